@@ -18,7 +18,8 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	if !ok || !n.Drained || n.DrainUntil.IsZero() {
 		return ErrNodeChanged // the drain or its deadline was canceled
 	}
-	a.Moved = fmt.Sprintf("node %s was to be empty by %s, drained by %s", cmp.Or(n.Name, string(n.ID)), n.DrainUntil.UTC().Format("2006-01-02 15:04:05 MST"), n.DrainedBy)
+	a.Moved = fmt.Sprintf("node %s was to be empty by %s, drained by %s", cmp.Or(n.Name, string(n.ID)),
+		n.DrainUntil.UTC().Format("2006-01-02 15:04:05 MST"), n.DrainedBy)
 	tx.putJob(j)
 	tx.emitJob(tx.buildOf(j), j)
 	tx.recordAttempt(j, TimelineMoved)

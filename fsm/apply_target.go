@@ -11,7 +11,8 @@ import (
 func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	next := c.Listener
 	class, short, _ := strings.Cut(next.Name, "/")
-	if short == "" || next.URL == "" || len(next.Sealed) == 0 || strings.ContainsRune(next.Name, 0) || (class == "webhook") != (next.Kind == KindWebhook) {
+	if short == "" || next.URL == "" || len(next.Sealed) == 0 || strings.ContainsRune(next.Name, 0) ||
+		(class == "webhook") != (next.Kind == KindWebhook) {
 		return fmt.Errorf("%w: a notification target requires a name, a URL and a secret", ErrInvalid)
 	}
 	if tx.version < 3 { // older nodes cannot send notifications

@@ -94,7 +94,8 @@ func (s *State) Needed() map[string]bool {
 func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 	return func(yield func(BlobRef, Blob) bool) {
 		for b := range s.Builds(0) {
-			if b.Commit.Bundle != "" && !yield(BlobRef{Kind: BlobBundle, Job: JobID{Build: b.ID}}, Blob{Digest: b.Commit.Bundle, Holders: b.Commit.Holders}) {
+			if b.Commit.Bundle != "" && !yield(BlobRef{Kind: BlobBundle, Job: JobID{Build: b.ID}},
+				Blob{Digest: b.Commit.Bundle, Holders: b.Commit.Holders}) {
 				return
 			}
 			for j := range s.Jobs(b.ID) {
@@ -115,7 +116,9 @@ func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 			}
 		}
 		for sch := range s.Schedules() { // a schedule outlives the build that defined it
-			if c := sch.Commit; c.Bundle != "" && !yield(BlobRef{Kind: BlobBundle, Job: JobID{Build: sch.Build}}, Blob{Digest: c.Bundle, Holders: c.Holders}) {
+			if c := sch.Commit; c.Bundle != "" &&
+				!yield(BlobRef{Kind: BlobBundle, Job: JobID{Build: sch.Build}},
+					Blob{Digest: c.Bundle, Holders: c.Holders}) {
 				return
 			}
 		}

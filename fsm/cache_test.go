@@ -18,11 +18,23 @@ func TestCacheScopes(t *testing.T) {
 		{"another branch", Commit{Ref: "refs/heads/dev", Event: EventPush}, []string{"refs/heads/dev", main}, []string{"repo"}},
 		{"a schedule", Commit{Ref: "refs/heads/dev", Event: EventSchedule}, []string{"refs/heads/dev", main}, []string{"repo"}},
 		{"a tag", Commit{Ref: "refs/tags/v1", Event: EventTag}, []string{"refs/tags/v1", main}, []string{"repo"}},
-		{"a bundle", Commit{Ref: "refs/heads/dev", Event: EventManual, Bundle: "aa"}, []string{"bundle/refs/heads/dev", "refs/heads/dev", main}, []string{"repo"}},
+		{
+			"a bundle", Commit{Ref: "refs/heads/dev", Event: EventManual, Bundle: "aa"},
+			[]string{"bundle/refs/heads/dev", "refs/heads/dev", main}, []string{"repo"},
+		},
 		{"a bundle for main", Commit{Ref: main, Event: EventManual, Bundle: "aa"}, []string{"bundle/" + main, main}, []string{"repo"}},
-		{"a pull request", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest, Base: "dev"}, []string{"pull/refs/pull/7/head", "refs/heads/dev", main}, []string{"pull/refs/pull/7/head", "repo"}},
-		{"a pull request for main", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest, Base: "main"}, []string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"}},
-		{"a pull request without a base", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest}, []string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"}},
+		{
+			"a pull request", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest, Base: "dev"},
+			[]string{"pull/refs/pull/7/head", "refs/heads/dev", main}, []string{"pull/refs/pull/7/head", "repo"},
+		},
+		{
+			"a pull request for main", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest, Base: "main"},
+			[]string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"},
+		},
+		{
+			"a pull request without a base", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest},
+			[]string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"},
+		},
 	} {
 		if got := newCurrentState().CacheScopes(tt.commit); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
@@ -51,7 +63,8 @@ func TestCacheScopesDefaultBranch(t *testing.T) {
 		s := newCurrentState()
 		for i, ref := range tt.heads {
 			s, _ = Apply(s, uint64(i+1), 1, []Command{{AddBuild: &AddBuild{Key: ref, Commit: Commit{
-				Repo: "acme/api", CloneURL: "https://git.example.com/acme/api.git", SHA: strings.Repeat("a", 40), Ref: ref, Event: EventPush,
+				Repo: "acme/api", CloneURL: "https://git.example.com/acme/api.git", SHA: strings.Repeat("a", 40),
+				Ref: ref, Event: EventPush,
 			}}}})
 		}
 		if got := s.CacheScopes(Commit{Repo: "acme/api", Ref: dev, Event: EventPush}); !slices.Equal(got, []string{dev, tt.want}) {

@@ -14,7 +14,10 @@ import (
 func (w *world) notificationCommand(f []string, arg func(int) string, opt lineOptions) (Command, bool) {
 	switch f[0] {
 	case "listen": // listen NAME KIND [repos=PATTERN] [on=STATUS/…]
-		l := NotificationTarget{Name: arg(1), Kind: TargetKind(arg(2)), URL: "https://" + arg(1), Sealed: []byte("s"), By: "somebody", Repos: opt["repos"]}
+		l := NotificationTarget{
+			Name: arg(1), Kind: TargetKind(arg(2)), URL: "https://" + arg(1), Sealed: []byte("s"), By: "somebody",
+			Repos: opt["repos"],
+		}
 		if on, ok := opt["on"]; ok {
 			for _, s := range strings.Split(on, "/") {
 				l.On = append(l.On, Status(s))
@@ -69,7 +72,8 @@ func verdict(b *Build) string {
 // drawNotificationCommand draws a command that sets or removes a target, or records a delivery.
 func drawNotificationCommand(t *rapid.T, s *State) Command {
 	l := rapid.SampledFrom([]NotificationTarget{
-		{Name: ForgeTargetName("a"), Kind: KindGitHub}, {Name: WebhookTargetName("w"), Kind: KindWebhook}, {Name: WebhookTargetName("v"), Kind: KindWebhook, On: []Status{Passed}},
+		{Name: ForgeTargetName("a"), Kind: KindGitHub}, {Name: WebhookTargetName("w"), Kind: KindWebhook},
+		{Name: WebhookTargetName("v"), Kind: KindWebhook, On: []Status{Passed}},
 	}).Draw(t, "listener")
 	l.URL, l.Sealed = "http://x", []byte("s")
 	for n := range s.Notifications(l.Name) {
@@ -94,7 +98,9 @@ func TestNotificationsAreBounded(t *testing.T) {
 		return results[0].Err
 	}
 	addTarget := func(name string) error {
-		return do(Command{SetListener: &SetNotificationTarget{Listener: NotificationTarget{Name: WebhookTargetName(name), Kind: KindWebhook, URL: "http://x", Sealed: []byte("s")}}})
+		return do(Command{SetListener: &SetNotificationTarget{Listener: NotificationTarget{
+			Name: WebhookTargetName(name), Kind: KindWebhook, URL: "http://x", Sealed: []byte("s"),
+		}}})
 	}
 	if err := addTarget("a"); err != nil {
 		t.Fatal(err)

@@ -20,8 +20,11 @@ func matrixPlan() *pipeline.Pipeline {
 	for i := range 256 {
 		p.Jobs = append(p.Jobs, pipeline.Job{
 			Name: fmt.Sprintf("all (%d)", i), Of: "all", Matrix: map[string]string{"n": fmt.Sprint(i)}, Image: "alpine",
-			Env:   map[string]string{"MATRIX_N": fmt.Sprint(i), "LONG": strings.Repeat("long ", 100)},
-			Steps: []pipeline.Step{{Name: "test", Command: []string{strings.Repeat("make test\n", 100)}}, {Name: fmt.Sprint(i), Command: []string{"true"}}},
+			Env: map[string]string{"MATRIX_N": fmt.Sprint(i), "LONG": strings.Repeat("long ", 100)},
+			Steps: []pipeline.Step{
+				{Name: "test", Command: []string{strings.Repeat("make test\n", 100)}},
+				{Name: fmt.Sprint(i), Command: []string{"true"}},
+			},
 		})
 	}
 	return p

@@ -190,18 +190,29 @@ func drawStoreCommand(t *rapid.T, s *State, ref AttemptRef) Command {
 	return rapid.SampledFrom([]Command{
 		{ExpireAttempt: &ExpireAttempt{Ref: ref, Message: "timed out"}},
 		{SeeHeads: drawUpdateRefs(t)}, {SeeHeads: drawUpdateRefs(t)},
-		{FireSchedule: &FireSchedule{Repo: "r", Branch: "main", Spec: cron(rapid.SampledFrom([]string{"x", "y"}).Draw(t, "spec"), "main"), Due: due}},
-		{SetSecret: &SetSecret{Secret: Secret{Repo: "r", Name: name, Sealed: []byte(scope)}}}, {RemoveSecret: &RemoveSecret{Repo: "r", Name: name}},
-		{AddGrant: &AddAPIToken{Grant: APIToken{Digest: tokenDigest(name + scope), Name: name, Role: RoleReader, Expires: due}}}, {RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: tokenDigest(name + scope)}).ID()}},
-		{NoteVisit: &RecordShellSession{ID: name, Job: ref.Job, N: max(ref.N, 1)}}, {NoteVisit: &RecordShellSession{ID: name, Job: ref.Job, N: max(ref.N, 1), Left: true}},
+		{FireSchedule: &FireSchedule{
+			Repo: "r", Branch: "main", Spec: cron(rapid.SampledFrom([]string{"x", "y"}).Draw(t, "spec"), "main"),
+			Due: due,
+		}},
+		{SetSecret: &SetSecret{Secret: Secret{Repo: "r", Name: name, Sealed: []byte(scope)}}},
+		{RemoveSecret: &RemoveSecret{Repo: "r", Name: name}},
+		{AddGrant: &AddAPIToken{Grant: APIToken{Digest: tokenDigest(name + scope), Name: name, Role: RoleReader,
+			Expires: due}}}, {RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: tokenDigest(name + scope)}).ID()}},
+		{NoteVisit: &RecordShellSession{ID: name, Job: ref.Job, N: max(ref.N, 1)}},
+		{NoteVisit: &RecordShellSession{ID: name, Job: ref.Job, N: max(ref.N, 1), Left: true}},
 		{SaveCache: &SaveCache{Entry: CacheEntry{Repo: "r", Scope: scope, Key: name, Blob: Blob{Digest: scope}}}},
 		{RaiseVersion: &RaiseVersion{Version: StateVersion}},
-		{UseCache: &UseCache{Repo: "r", Scope: scope, Key: name}}, {DropCache: &DropCache{Repo: "r", Scope: "repo", Key: name, Digest: scope}},
+		{UseCache: &UseCache{Repo: "r", Scope: scope, Key: name}},
+		{DropCache: &DropCache{Repo: "r", Scope: "repo", Key: name, Digest: scope}},
 	}).Draw(t, "stored")
 }
 
 func drawUpdateRefs(t *rapid.T) *UpdateRefs {
-	c := &UpdateRefs{Repo: rapid.SampledFrom([]string{"r", "q", "x"}).Draw(t, "of"), CloneURL: rapid.SampledFrom([]string{"git://a", "git://b"}).Draw(t, "at"), Done: rapid.Bool().Draw(t, "done")}
+	c := &UpdateRefs{
+		Repo:     rapid.SampledFrom([]string{"r", "q", "x"}).Draw(t, "of"),
+		CloneURL: rapid.SampledFrom([]string{"git://a", "git://b"}).Draw(t, "at"),
+		Done:     rapid.Bool().Draw(t, "done"),
+	}
 	for range rapid.IntRange(0, 3).Draw(t, "refs") {
 		sha := rapid.SampledFrom([]string{"", "", "0", "1", "2"})
 		ref := rapid.SampledFrom([]string{"refs/heads/main", "refs/heads/dev", "refs/tags/v1"}).Draw(t, "ref")

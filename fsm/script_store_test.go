@@ -68,7 +68,8 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 	case "revoke": // revoke TOKEN
 		return Command{RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: tokenDigest(arg(1))}).ID(), By: "somebody"}}
 	case "save": // save REPO SCOPE KEY DIGEST
-		return Command{SaveCache: &SaveCache{Entry: CacheEntry{Repo: arg(1), Scope: arg(2), Key: arg(3), Blob: Blob{Digest: arg(4), Size: 1}}}}
+		return Command{SaveCache: &SaveCache{Entry: CacheEntry{Repo: arg(1), Scope: arg(2), Key: arg(3),
+			Blob: Blob{Digest: arg(4), Size: 1}}}}
 	case "use": // use REPO SCOPE KEY
 		return Command{UseCache: &UseCache{Repo: arg(1), Scope: arg(2), Key: arg(3)}}
 	case "drop": // drop REPO SCOPE KEY DIGEST
@@ -86,7 +87,9 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 	case "seal": // seal JOB BYTES DIGEST HOLDER,… [n=N] [token=I]
 		bytes, err := strconv.ParseInt(arg(2), 10, 64)
 		w.check(err)
-		return Command{SealLog: &SealLog{Ref: w.ref(arg(1), opt), Bytes: bytes, Log: Blob{Digest: arg(3), Size: 1, Holders: holders(arg(4))}}}
+		return Command{SealLog: &SealLog{
+			Ref: w.ref(arg(1), opt), Bytes: bytes, Log: Blob{Digest: arg(3), Size: 1, Holders: holders(arg(4))},
+		}}
 	}
 	if c, ok := w.notificationCommand(f, arg, opt); ok {
 		return c
@@ -150,7 +153,8 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 		return func() string {
 			var b strings.Builder
 			for ref, blob := range w.state.Blobs() {
-				fmt.Fprintf(&b, "%s %s#%d %s%s%s: %s at %v\n", ref.Kind, ref.Job, ref.N, ref.Repo, ref.Scope, ref.Key, blob.Digest, blob.Holders)
+				fmt.Fprintf(&b, "%s %s#%d %s%s%s: %s at %v\n", ref.Kind, ref.Job, ref.N, ref.Repo, ref.Scope, ref.Key,
+					blob.Digest, blob.Holders)
 			}
 			return b.String()
 		}, true
@@ -169,7 +173,8 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 		return func() string {
 			var b strings.Builder
 			for s := range w.state.Schedules() {
-				fmt.Fprintf(&b, "%s %s %s: %s of build %d, last %s\n", s.Repo, s.Branch, s.Spec.Cron, s.Commit.SHA, s.Build, s.Last.Format(time.TimeOnly))
+				fmt.Fprintf(&b, "%s %s %s: %s of build %d, last %s\n", s.Repo, s.Branch, s.Spec.Cron, s.Commit.SHA,
+					s.Build, s.Last.Format(time.TimeOnly))
 			}
 			return b.String()
 		}, true
@@ -201,7 +206,8 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 		return func() string {
 			var b strings.Builder
 			for d := range w.state.AuditEvents(0) {
-				fmt.Fprintf(&b, "%d. %d/%d %s %s by %s: %s %s", d.Seq, d.Term, d.Index, d.At.Format(time.TimeOnly), d.Did, d.By, d.On, d.Repo)
+				fmt.Fprintf(&b, "%d. %d/%d %s %s by %s: %s %s", d.Seq, d.Term, d.Index, d.At.Format(time.TimeOnly),
+					d.Did, d.By, d.On, d.Repo)
 				if d.Build != 0 {
 					fmt.Fprintf(&b, " build %d", d.Build)
 				}

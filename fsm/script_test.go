@@ -274,8 +274,14 @@ func (w *world) command(f []string) Command {
 	}
 	opt := options(f)
 	switch f[0] {
-	case "push": // push REPO SHA [branch=B] [tag=T] [event=E] [url=U] [fork=1] [by=AUTHOR] [missed=1] [bundle=DIGEST] [input=K:V] [retry=BUILD] [failed=N] [hand=WHO]
-		c := Commit{Repo: arg(1), Author: opt["by"], CloneURL: opt.get("url", "git://"+arg(1)), SHA: arg(2), Ref: "refs/heads/" + opt.get("branch", "main"), Event: Event(opt.get("event", "push")), Fork: opt["fork"] != ""}
+	case "push":
+		// push REPO SHA [branch=B] [tag=T] [event=E] [url=U] [fork=1] [by=AUTHOR] [missed=1] [bundle=DIGEST]
+		// [input=K:V] [retry=BUILD] [failed=N] [hand=WHO]
+		c := Commit{
+			Repo: arg(1), Author: opt["by"], CloneURL: opt.get("url", "git://"+arg(1)), SHA: arg(2),
+			Ref: "refs/heads/" + opt.get("branch", "main"), Event: Event(opt.get("event", "push")),
+			Fork: opt["fork"] != "",
+		}
 		if digest, ok := opt["bundle"]; ok {
 			c.Bundle, c.Holders, c.CloneURL = digest, []NodeID{"n1", "n2"}, ""
 		}
@@ -283,7 +289,11 @@ func (w *world) command(f []string) Command {
 			c.Ref, c.Event = "refs/tags/"+tag, EventTag
 		}
 		arrival(&c, opt)
-		return Command{AddBuild: &AddBuild{Key: c.Key() + opt["retry"] + opt["failed"] + opt["key"], Commit: c, Inputs: inputs(opt["input"]), RetryOf: BuildID(opt.num(w, "retry", opt.num(w, "failed", 0))), Failed: opt["failed"] != "", Missed: opt["missed"] != "", By: opt["hand"]}}
+		return Command{AddBuild: &AddBuild{
+			Key: c.Key() + opt["retry"] + opt["failed"] + opt["key"], Commit: c, Inputs: inputs(opt["input"]),
+			RetryOf: BuildID(opt.num(w, "retry", opt.num(w, "failed", 0))), Failed: opt["failed"] != "",
+			Missed: opt["missed"] != "", By: opt["hand"],
+		}}
 	case "node": // node ID [cpu=MILLI] [start=N]
 		return Command{UpsertNode: &UpsertNode{Node: Node{ID: NodeID(arg(1)), Incarnation: opt.num(w, "start", 1),
 			Capacity: pipeline.Resources{CPU: int64(opt.num(w, "cpu", 4000)), Memory: 8 << 30}}}}
@@ -293,15 +303,23 @@ func (w *world) command(f []string) Command {
 		if j, ok := w.state.Job(id); ok {
 			n = len(j.Attempts) + 1
 		}
-		return Command{AssignJob: &AssignJob{Job: id, Node: NodeID(arg(2)), Incarnation: opt.num(w, "start", 1), N: int(opt.num(w, "n", uint64(n)))}}
+		return Command{AssignJob: &AssignJob{
+			Job: id, Node: NodeID(arg(2)), Incarnation: opt.num(w, "start", 1), N: int(opt.num(w, "n", uint64(n))),
+		}}
 	case "start": // start JOB [waiting=STEP/…] [n=N] [token=I]
 		start := &StartAttempt{Ref: w.ref(arg(1), opt)}
 		if steps, ok := opt["waiting"]; ok {
 			start.Waiting = strings.Split(steps, "/")
 		}
 		return Command{StartAttempt: start}
-	case "finish": // finish JOB STATUS [cause=C] [exit=N] [tests=P/F/S] [jobs=a,b:a] [cpu=MILLI] [loss=fail] [cron=EXPR[@BRANCH],…] [text=MESSAGE/AUTHOR] [left=DIGEST[/FOR]] [n=N] [token=I]
-		o := Outcome{Status: Status(arg(2)), Cause: Cause(opt["cause"]), Message: opt["msg"], ExitCode: int(opt.num(w, "exit", 0)), Tests: tests(w, opt["tests"]), Artifacts: w.parseArtifacts(opt["left"])}
+	case "finish":
+		// finish JOB STATUS [cause=C] [exit=N] [tests=P/F/S] [jobs=a,b:a] [cpu=MILLI] [loss=fail]
+		// [cron=EXPR[@BRANCH],…] [text=MESSAGE/AUTHOR] [left=DIGEST[/FOR]] [n=N] [token=I]
+		o := Outcome{
+			Status: Status(arg(2)), Cause: Cause(opt["cause"]), Message: opt["msg"],
+			ExitCode: int(opt.num(w, "exit", 0)), Tests: tests(w, opt["tests"]),
+			Artifacts: w.parseArtifacts(opt["left"]),
+		}
 		if jobs, ok := opt["jobs"]; ok {
 			o.Plan = plan(jobs, int64(opt.num(w, "cpu", 1000)), pipeline.NodeLoss(opt["loss"]))
 			o.Plan.Schedules = crons(opt["cron"])

@@ -116,7 +116,10 @@ func TestNewerSnapshotIsRejected(t *testing.T) {
 func TestCachesOfAPullRequestAreBounded(t *testing.T) {
 	s, _ := Apply(New(), 1, 1, []Command{{RaiseVersion: &RaiseVersion{Version: StateVersion}}})
 	save := func(scope string, n int) {
-		s, _ = Apply(s, s.Index()+1, 1, []Command{{At: s.Now().Add(1), SaveCache: &SaveCache{Entry: CacheEntry{Repo: "r", Scope: scope, Key: key(n), Blob: Blob{Digest: "d"}}}}})
+		s, _ = Apply(s, s.Index()+1, 1, []Command{{
+			At:        s.Now().Add(1),
+			SaveCache: &SaveCache{Entry: CacheEntry{Repo: "r", Scope: scope, Key: key(n), Blob: Blob{Digest: "d"}}},
+		}})
 	}
 	save("refs/heads/main", 0)
 	for i := range maxRepoCaches + 1 {

@@ -36,7 +36,8 @@ const (
 
 var timelineKindNames = [...]string{
 	TimelineAccepted: "accepted", TimelinePlanned: "planned", TimelineQueued: "queued", TimelineHeld: "held", TimelineApproved: "approved",
-	TimelineRejected: "rejected", TimelineAssigned: "assigned", TimelineStarted: "started", TimelineFinished: "finished", TimelineLost: "lost",
+	TimelineRejected: "rejected", TimelineAssigned: "assigned", TimelineStarted: "started",
+	TimelineFinished: "finished", TimelineLost: "lost",
 	TimelineReturned: "returned", TimelineExpired: "expired", TimelineRetried: "retried", TimelineCanceled: "canceled",
 	TimelineReplaced: "replaced", TimelineEnded: "ended", TimelineMoved: "moved", TimelineReused: "taken", TimelineNotifyRejected: "untold",
 }

@@ -54,7 +54,8 @@ func TestTimelinesAreBounded(t *testing.T) {
 	if want := 2 + 3*times + 3; len(all) != maxTimelineRecords || omitted+len(all) != want {
 		t.Fatalf("%d events and %d omitted, want %d in total", len(all), omitted, want)
 	}
-	if first, last := all[0], all[maxTimelineRecords-1]; first.Turn != TimelineAccepted || last.Turn != TimelineEnded || last.Status != Canceled || last.Job != nil {
+	if first, last := all[0], all[maxTimelineRecords-1]; first.Turn != TimelineAccepted || last.Turn != TimelineEnded ||
+		last.Status != Canceled || last.Job != nil {
 		t.Errorf("the first event is %+v and the last is %+v", first, last)
 	}
 	if gap := all[GapAt].Index - all[GapAt-1].Index; gap < 100 {

@@ -10,7 +10,8 @@ import (
 // Verify checks the state's invariants. It is slow, because it recomputes all counts and indexes. Tests and
 // simulations call it after each step.
 func (s *State) Verify() error {
-	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(), s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications())
+	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
+		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications())
 }
 
 func (s *State) verifyBuilds() error {
@@ -29,7 +30,8 @@ func (s *State) verifyBuilds() error {
 		case b.Status.Terminal() != (open == 0):
 			return fmt.Errorf("build %d is %s with %d open jobs", b.ID, b.Status, open)
 		}
-		if awaiting, verdict := awaitingApproval(s.jobs.Get, b); s.version >= sinceAwaitingApproval && !b.Status.Terminal() && (verdict != b.Verdict || awaiting && len(b.Entered) > 0) {
+		if awaiting, verdict := awaitingApproval(s.jobs.Get, b); s.version >= sinceAwaitingApproval &&
+			!b.Status.Terminal() && (verdict != b.Verdict || awaiting && len(b.Entered) > 0) {
 			return fmt.Errorf("build %d: awaiting approval is %v and the verdict should be %s, but it has verdict %q and slots in %q", b.ID, awaiting, verdict, b.Verdict, b.Entered)
 		}
 		if got, ok := s.keys.Get([]byte(b.Key)); !ok || (got == b.ID) == keys[b.Key] {
@@ -49,7 +51,8 @@ func (s *State) verifyBuilds() error {
 		}
 	}
 	if live != s.live.Len() || ended != s.ended || len(keys) != s.keys.Len() {
-		return fmt.Errorf("%d live and %d ended builds, but the indexes have %d live, %d ended and %d keys", live, ended, s.live.Len(), s.ended, s.keys.Len())
+		return fmt.Errorf("%d live and %d ended builds, but the indexes have %d live, %d ended and %d keys", live,
+			ended, s.live.Len(), s.ended, s.keys.Len())
 	}
 	if pushes != s.pushes.Len() {
 		return fmt.Errorf("%d builds of pushes, the index has %d", pushes, s.pushes.Len())

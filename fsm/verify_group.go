@@ -54,7 +54,8 @@ func (s *State) verifyReplaced() error {
 		if by != nil && by.ID.Build > j.ID.Build && j.CanceledBy == "" {
 			return fmt.Errorf("job %s should have been replaced by %s", j.ID, by.ID)
 		}
-		if by == nil && c.CancelInProgress && competesForGroup(j, s.version) && j.CanceledBy == "" && mayReplace(b, b, s.version) && !b.Commit.Fork {
+		if by == nil && c.CancelInProgress && competesForGroup(j, s.version) && j.CanceledBy == "" &&
+			mayReplace(b, b, s.version) && !b.Commit.Fork {
 			newest[key] = j
 		}
 	}
@@ -74,7 +75,8 @@ func (s *State) verifyStores() error {
 	}
 	builds := make(map[string]BuildID)
 	for v := range s.Schedules() {
-		if got, ok := s.schedules.Get(scheduleKey(v.Repo, v.Branch, &v.Spec)); !ok || got != v || v.Spec.Branch != v.Branch || v.Commit.Branch() != v.Branch {
+		if got, ok := s.schedules.Get(scheduleKey(v.Repo, v.Branch, &v.Spec)); !ok || got != v ||
+			v.Spec.Branch != v.Branch || v.Commit.Branch() != v.Branch {
 			return fmt.Errorf("schedule %q of %s %s is stored under the wrong key or branch", v.Spec.Cron, v.Repo, v.Branch)
 		}
 		branch := string(nameKey(v.Repo, v.Branch))
@@ -121,7 +123,8 @@ func (s *State) verifyHeads() error {
 		heads += n
 	}
 	if remotes != s.remoteCount || heads != s.headCount || heads != s.heads.Len() || remotes > maxRemotes || heads > maxHeads+MaxRepoHeads {
-		return fmt.Errorf("%d remotes with %d heads, but the counters are %d and %d and the tree has %d heads", remotes, heads, s.remoteCount, s.headCount, s.heads.Len())
+		return fmt.Errorf("%d remotes with %d heads, but the counters are %d and %d and the tree has %d heads", remotes,
+			heads, s.remoteCount, s.headCount, s.heads.Len())
 	}
 	return nil
 }

@@ -28,7 +28,8 @@ func (s *State) verifyNotifications() error {
 		all += waiting
 	}
 	if all != s.notifications.Len() || placed != s.statusSlots.Len() {
-		return fmt.Errorf("%d notifications, %d of them to forges, but the trees have %d and %d", all, placed, s.notifications.Len(), s.statusSlots.Len())
+		return fmt.Errorf("%d notifications, %d of them to forges, but the trees have %d and %d", all, placed,
+			s.notifications.Len(), s.statusSlots.Len())
 	}
 	return nil
 }

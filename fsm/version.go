@@ -24,7 +24,8 @@ func (s *State) Version() uint { return s.version }
 // MinStateVersion returns the lowest state version that can apply a command.
 func MinStateVersion(c Command) uint {
 	version := commandVersions.minVersion(reflect.ValueOf(c))
-	if f := c.FinishAttempt; f != nil && f.Outcome.Packed != nil && f.Outcome.Plan == nil && commandVersions.tagged[reflect.TypeFor[pipeline.Pipeline]()] {
+	if f := c.FinishAttempt; f != nil && f.Outcome.Packed != nil && f.Outcome.Plan == nil &&
+		commandVersions.tagged[reflect.TypeFor[pipeline.Pipeline]()] {
 		if plan, err := pipeline.Unpack(f.Outcome.Packed); err == nil { // Apply rejects a malformed plan
 			version = max(version, commandVersions.minVersion(reflect.ValueOf(plan)))
 		}

@@ -197,7 +197,9 @@ func TestMinStateVersion(t *testing.T) {
 	for want, all := range map[uint][]versionedOuter{
 		1: {{}, {Old: "x", Deep: &versionedInner{Old: "x"}, Many: []versionedInner{{}}, Self: &versionedOuter{Old: "x"}}},
 		2: {{New: 1}, {Self: &versionedOuter{Self: &versionedOuter{New: 1}}}},
-		3: {{Deep: &versionedInner{Newer: true}}, {Many: []versionedInner{{}, {Newer: true}}}, {Named: map[string]versionedInner{"x": {Newer: true}}}, {New: 1, Self: &versionedOuter{Many: []versionedInner{{Newer: true}}}}},
+		3: {{Deep: &versionedInner{Newer: true}}, {Many: []versionedInner{{}, {Newer: true}}},
+			{Named: map[string]versionedInner{"x": {Newer: true}}},
+			{New: 1, Self: &versionedOuter{Many: []versionedInner{{Newer: true}}}}},
 	} {
 		for i, v := range all {
 			if got := n.minVersion(reflect.ValueOf(v)); got != want {

@@ -98,12 +98,21 @@ func testRoundTrip(t *testing.T, open transport) {
 		Steps: []fsm.StepResult{{Name: "s", Status: fsm.Failed, ExitCode: 3, StartedAt: at, EndedAt: at}},
 		Plan:  &pipeline.Pipeline{Name: "p", Jobs: []pipeline.Job{*job}}}
 	up := &Up{
-		Hello:   &Hello{Node: fsm.Node{ID: "n1", Incarnation: 3, Labels: map[string]string{"os": "linux"}, JoinedAt: at}, Runs: []fsm.AttemptRef{ref}, Have: []string{"a/b"}},
+		Hello: &Hello{
+			Node: fsm.Node{ID: "n1", Incarnation: 3, Labels: map[string]string{"os": "linux"}, JoinedAt: at},
+			Runs: []fsm.AttemptRef{ref}, Have: []string{"a/b"},
+		},
 		Beat:    &Beat{Seq: 1, Load: Load{CPU: 1.5, Memory: 2, Disk: 3, Running: 4}, Have: []string{"a/b"}},
 		Reports: []Report{{ID: 1, Ref: ref, Started: true}, {ID: 2, Ref: ref, Outcome: outcome}},
 	}
 	down := &Down{Beat: 1, Acks: []Ack{{ID: 1}, {ID: 2, Stale: true}}, Desired: &Wanted{Index: 9, Attempts: []Assignment{
-		{Ref: ref, Work: &Work{Kind: fsm.KindRun, Name: "test", Commit: fsm.Commit{Repo: "a/b", SHA: "ab", Event: fsm.EventPush}, Spec: job}},
+		{
+			Ref: ref,
+			Work: &Work{
+				Kind: fsm.KindRun, Name: "test", Commit: fsm.Commit{Repo: "a/b", SHA: "ab", Event: fsm.EventPush},
+				Spec: job,
+			},
+		},
 		{Ref: ref, Cancel: true}}}}
 	var got *Up
 	err := open(t, "n1", handlerFunc(func(_ context.Context, peer fsm.NodeID, s Stream) error {
@@ -283,7 +292,8 @@ func newTLSNet(t *testing.T, names ...string) *tlsNet {
 	for i, name := range names {
 		key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 		der := must(x509.CreateCertificate(rand.Reader, &x509.Certificate{SerialNumber: big.NewInt(int64(i + 2)),
-			Subject: pkix.Name{CommonName: name}, DNSNames: []string{"node"}, NotAfter: time.Now().Add(time.Hour)}, ca, &key.PublicKey, caKey))
+			Subject: pkix.Name{CommonName: name}, DNSNames: []string{"node"}, NotAfter: time.Now().Add(time.Hour)}, ca,
+			&key.PublicKey, caKey))
 		n.certs[name] = tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 	}
 	return n

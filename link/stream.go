@@ -63,7 +63,8 @@ func (g *checkedStream) Recv() (*Up, error) {
 	case first && up.Hello == nil:
 		return nil, fmt.Errorf("%w: the first message from %s is not a hello", ErrRefused, g.peer)
 	case first && up.Hello.Node.ID != g.peer:
-		return nil, fmt.Errorf("%w: the certificate belongs to node %s, but the hello is from node %q", ErrRefused, g.peer, up.Hello.Node.ID)
+		return nil, fmt.Errorf("%w: the certificate belongs to node %s, but the hello is from node %q", ErrRefused,
+			g.peer, up.Hello.Node.ID)
 	case !first && up.Hello != nil:
 		return nil, fmt.Errorf("%w: %s sent a second hello", ErrRefused, g.peer)
 	}

@@ -57,7 +57,10 @@ type Limit func() (version uint, who string)
 // NewProposer returns a Proposer for log. now provides the timestamps of commands. If limit is nil, state versions
 // are not checked.
 func NewProposer(log Log, now func() time.Time, limit Limit) *Proposer {
-	return &Proposer{log: log, now: now, limit: limit, minVersion: fsm.MinStateVersion, queue: make(chan proposal, maxBatch), stopped: make(chan struct{})}
+	return &Proposer{
+		log: log, now: now, limit: limit, minVersion: fsm.MinStateVersion, queue: make(chan proposal, maxBatch),
+		stopped: make(chan struct{}),
+	}
 }
 
 // Propose timestamps a command, appends it to the Raft log and waits until this node has applied it. The error

@@ -117,11 +117,14 @@ func TestEntriesAreBounded(t *testing.T) {
 			t.Errorf("oversized command: got %v, want ErrTooLarge", err)
 		}
 		// An oversized command does not affect the others in the same call.
-		results, err := p.ProposeAll(ctx, []fsm.Command{addBuild(100, "r"), addBuild(99, string(make([]byte, maxEntry))), addBuild(101, "r")})
+		results, err := p.ProposeAll(ctx, []fsm.Command{addBuild(100, "r"),
+			addBuild(99, string(make([]byte, maxEntry))), addBuild(101, "r")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if results[0].Err != nil || !errors.Is(results[1].Err, fsm.ErrTooLarge) || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may be in separate entries, in either order
+		// they may be in separate entries, in either order
+		if results[0].Err != nil || !errors.Is(results[1].Err, fsm.ErrTooLarge) || results[2].Err != nil ||
+			results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build {
 			t.Errorf("oversized command among others: %+v", results)
 		}
 	})
@@ -158,10 +161,13 @@ func TestTooNewCommandsAreRejected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if results[0].Err != nil || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may be in separate entries, in either order
+		// they may be in separate entries, in either order
+		if results[0].Err != nil || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 ||
+			results[0].Build == results[2].Build {
 			t.Errorf("compatible commands failed: %v, %v", results[0].Err, results[2].Err)
 		}
-		if err := results[1].Err; !errors.Is(err, fsm.ErrVersionTooNew) || !strings.Contains(err.Error(), "state version 2, but node n3 (narwhal v1) supports only 1: upgrade that node") {
+		if err := results[1].Err; !errors.Is(err, fsm.ErrVersionTooNew) ||
+			!strings.Contains(err.Error(), "state version 2, but node n3 (narwhal v1) supports only 1: upgrade that node") {
 			t.Errorf("command that is too new: got %v", err)
 		}
 		version = 2

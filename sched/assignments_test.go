@@ -19,7 +19,8 @@ func nodeWithAttempts(t *testing.T, n int) (l *fakeLog, h link.Hello, before *fs
 		if err := l.push(t.Context(), fsm.Commit{Repo: "acme/api", SHA: strconv.Itoa(i)}); err != nil {
 			t.Fatal(err)
 		}
-		l.mustPropose(t, fsm.Command{AssignJob: &fsm.AssignJob{Job: fsm.JobID{Build: fsm.BuildID(i + 1)}, N: 1, Node: "n1", Incarnation: 1}})
+		l.mustPropose(t, fsm.Command{AssignJob: &fsm.AssignJob{Job: fsm.JobID{Build: fsm.BuildID(i + 1)}, N: 1,
+			Node: "n1", Incarnation: 1}})
 	}
 	return l, h, before
 }

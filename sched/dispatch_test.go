@@ -63,7 +63,9 @@ func TestLargeAssignmentsAreSplit(t *testing.T) {
 		}
 		large := strings.Repeat("x", 7<<20)
 		for _, plan := range n.waitAssignments(builds) {
-			p := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Env: map[string]string{"LARGE": large}, Resources: pipeline.Resources{CPU: 100}}}}
+			p := &pipeline.Pipeline{Jobs: []pipeline.Job{{
+				Name: "test", Env: map[string]string{"LARGE": large}, Resources: pipeline.Resources{CPU: 100},
+			}}}
 			n.report(finishReport(plan.Ref, fsm.Outcome{Status: fsm.Passed, Plan: p}))
 		}
 		for len(n.works) < 2*builds {

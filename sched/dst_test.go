@@ -43,7 +43,8 @@ func TestDaylightSavingTime(t *testing.T) {
 				}
 			}
 			if !next.Equal(at(want)) {
-				t.Errorf("%s in %s: the next time after %s is %s, want %s", c.cron, c.zone, now.Format(time.DateTime), next.Format(time.DateTime), want)
+				t.Errorf("%s in %s: the next time after %s is %s, want %s", c.cron, c.zone, now.Format(time.DateTime),
+					next.Format(time.DateTime), want)
 			}
 			now = at(want)
 		}

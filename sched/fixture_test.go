@@ -71,7 +71,8 @@ func (l *fakeLog) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm
 			results[i].Err = errors.Join(err, fsm.ErrTooLarge)
 			continue
 		}
-		if f := commands[i].FinishAttempt; f != nil && (l.rejectPlans && f.Outcome.Plan != nil || l.rejectCommitText && f.Outcome.Text != nil) {
+		if f := commands[i].FinishAttempt; f != nil &&
+			(l.rejectPlans && f.Outcome.Plan != nil || l.rejectCommitText && f.Outcome.Text != nil) {
 			results[i].Err = fmt.Errorf("%w: upgrade node n3", fsm.ErrVersionTooNew)
 			continue
 		}
@@ -294,4 +295,7 @@ func hello(id string, start uint64, runs ...fsm.AttemptRef) link.Hello {
 		Capacity: pipeline.Resources{CPU: 2000, Memory: 4 << 30}}}
 }
 
-var onePlan = fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Resources: pipeline.Resources{CPU: 1000}}}}}
+var onePlan = fsm.Outcome{
+	Status: fsm.Passed,
+	Plan:   &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Resources: pipeline.Resources{CPU: 1000}}}},
+}

@@ -70,9 +70,11 @@ func groupReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		}
 	}
 	taken := s.Slots(c.Group)
-	message := fmt.Sprintf("waiting for concurrency group %s: %d of %d slots in use by %s", c.Group, len(taken.Holders), c.Limit, firstJobIDs(taken.Holders))
+	message := fmt.Sprintf("waiting for concurrency group %s: %d of %d slots in use by %s", c.Group, len(taken.Holders),
+		c.Limit, firstJobIDs(taken.Holders))
 	if older := groups[c.Group].Holders[len(taken.Holders):]; len(older) > 0 {
-		message = fmt.Sprintf("waiting for concurrency group %s: %d of %d slots in use, queued behind %s", c.Group, len(taken.Holders), c.Limit, firstJobIDs(older))
+		message = fmt.Sprintf("waiting for concurrency group %s: %d of %d slots in use, queued behind %s", c.Group,
+			len(taken.Holders), c.Limit, firstJobIDs(older))
 	}
 	return fsm.Reason{Code: fsm.ReasonGroup, Message: message}, true
 }

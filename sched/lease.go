@@ -189,7 +189,10 @@ func exclusive(j *fsm.Job) bool {
 func (l *Leases) Next(now time.Time) time.Time {
 	var next time.Time
 	for _, n := range l.nodes {
-		for _, at := range []time.Time{n.lastSeen.Add(l.suspect), n.lastSeen.Add(l.lost), n.renewed.Add(l.lost), n.lastSeen.Add(l.restart), l.hostDeadline(n)} {
+		for _, at := range []time.Time{
+			n.lastSeen.Add(l.suspect), n.lastSeen.Add(l.lost), n.renewed.Add(l.lost), n.lastSeen.Add(l.restart),
+			l.hostDeadline(n),
+		} {
 			if at.After(now) && (next.IsZero() || at.Before(next)) {
 				next = at
 			}

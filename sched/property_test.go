@@ -118,7 +118,10 @@ func drawState(t *rapid.T) (*fsm.State, Fleet) {
 	for i := range rapid.IntRange(1, 5).Draw(t, "nodes") {
 		id := fsm.NodeID(fmt.Sprintf("n%d", i))
 		apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: id, Incarnation: 1, Labels: drawLabels(t),
-			Capacity: pipeline.Resources{CPU: rapid.Int64Range(0, 4).Draw(t, "cpu") * 1000, Memory: rapid.Int64Range(0, 4).Draw(t, "mem") << 30}}}})
+			Capacity: pipeline.Resources{
+				CPU:    rapid.Int64Range(0, 4).Draw(t, "cpu") * 1000,
+				Memory: rapid.Int64Range(0, 4).Draw(t, "mem") << 30,
+			}}}})
 		fleet[id] = Presence{Incarnation: rapid.Uint64Range(1, 2).Draw(t, "start"), Connected: rapid.Bool().Draw(t, "there"),
 			Full: rapid.IntRange(0, 5).Draw(t, "full") == 0}
 		if rapid.IntRange(0, 5).Draw(t, "drain") == 0 {
@@ -143,8 +146,12 @@ func drawState(t *rapid.T) (*fsm.State, Fleet) {
 func drawPlan(t *rapid.T) *pipeline.Pipeline {
 	p := &pipeline.Pipeline{}
 	for i := range rapid.IntRange(1, 4).Draw(t, "jobs") {
-		p.Jobs = append(p.Jobs, pipeline.Job{Name: fmt.Sprint(i), Labels: drawLabels(t), Priority: rapid.IntRange(-1, 1).Draw(t, "priority"),
-			Resources:   pipeline.Resources{CPU: rapid.Int64Range(0, 5).Draw(t, "cpu") * 500, Memory: rapid.Int64Range(0, 5).Draw(t, "mem") << 29},
+		p.Jobs = append(p.Jobs, pipeline.Job{Name: fmt.Sprint(i), Labels: drawLabels(t),
+			Priority: rapid.IntRange(-1, 1).Draw(t, "priority"),
+			Resources: pipeline.Resources{
+				CPU:    rapid.Int64Range(0, 5).Draw(t, "cpu") * 500,
+				Memory: rapid.Int64Range(0, 5).Draw(t, "mem") << 29,
+			},
 			Concurrency: concurrency(rapid.SampledFrom([]string{"", "", "g/1", "h/2", "p/1/build", "q/2/build"}).Draw(t, "group"))})
 	}
 	return p

@@ -77,7 +77,8 @@ func TestReportTooNewForOlderNode(t *testing.T) {
 		if j := s.job("2.0"); j.Status != fsm.Passed {
 			t.Errorf("after dropping the commit text, the plan job is %s (%s): %s", j.Status, j.Cause, j.Message)
 		}
-		if j := s.job("1.0"); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig || !strings.Contains(j.Message, "not all nodes support this feature yet: upgrade node n3; then retry the job. Original result: passed") {
+		if j := s.job("1.0"); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig ||
+			!strings.Contains(j.Message, "not all nodes support this feature yet: upgrade node n3; then retry the job. Original result: passed") {
 			t.Errorf("the plan is %s (%s): %s", j.Status, j.Cause, j.Message)
 		}
 	})

@@ -69,7 +69,10 @@ type scriptEnv struct {
 }
 
 func newScriptEnv(t *testing.T) *scriptEnv {
-	env := &scriptEnv{t: t, state: fsm.New(), calendar: NewCalendar(), timeouts: NewTimeoutTracker(), evictions: NewEvictions(), now: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
+	env := &scriptEnv{
+		t: t, state: fsm.New(), calendar: NewCalendar(), timeouts: NewTimeoutTracker(), evictions: NewEvictions(),
+		now: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC),
+	}
 	env.leases = NewLeases(env.state, 6*time.Second, 15*time.Second, env.now)
 	return env
 }
@@ -102,10 +105,18 @@ func (env *scriptEnv) line(f []string) string {
 		}
 	}
 	switch f[0] {
-	case "node": // node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1] [executor=docker]: the node connects
-		n := fsm.Node{ID: fsm.NodeID(f[1]), Name: f[1], Incarnation: uint64(num(opt, "start", 1)), Executor: opt["executor"], Labels: labels(opt["labels"]), Capacity: resources(opt)}
+	case "node":
+		// node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1]
+		// [executor=docker]: the node connects
+		n := fsm.Node{
+			ID: fsm.NodeID(f[1]), Name: f[1], Incarnation: uint64(num(opt, "start", 1)), Executor: opt["executor"],
+			Labels: labels(opt["labels"]), Capacity: resources(opt),
+		}
 		env.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: n}})
-		env.leases.Hello(&link.Hello{Node: n, Have: strings.Split(opt["have"], ","), Images: strings.Split(opt["images"], ","), DiskFull: opt["full"] != ""}, env.now)
+		env.leases.Hello(&link.Hello{
+			Node: n, Have: strings.Split(opt["have"], ","), Images: strings.Split(opt["images"], ","),
+			DiskFull: opt["full"] != "",
+		}, env.now)
 	case "beat", "gone": // beat ID [images=I,…] [full=1]
 		if f[0] == "beat" {
 			b := &link.Beat{Load: link.Load{DiskFull: opt["full"] != ""}}
@@ -126,7 +137,10 @@ func (env *scriptEnv) line(f []string) string {
 		env.drain(fsm.NodeID(f[1]), opt["for"])
 	case "push": // push REPO [event=E]: adds an unplanned build
 		env.push(f[1], fsm.Event(opt["event"]))
-	case "jobs": // jobs REPO NAME,… [cpu=MILLI] [mem=MIB] [disk=MIB] [labels=k:v] [priority=N] [event=E] [image=I] [services=I,…] [manual=1] [group=NAME/LIMIT[/build]] [timeout=D] [cron=MINUTES] [once=1]: adds a planned build
+	case "jobs":
+		// jobs REPO NAME,… [cpu=MILLI] [mem=MIB] [disk=MIB] [labels=k:v] [priority=N] [event=E] [image=I]
+		// [services=I,…] [manual=1] [group=NAME/LIMIT[/build]] [timeout=D] [cron=MINUTES] [once=1]: adds a planned
+		// build
 		env.jobs(f[1], strings.Split(f[2], ","), opt)
 	case "finish", "lose", "start", "fail":
 		env.end(f[0], f[1])
@@ -204,7 +218,8 @@ func (env *scriptEnv) decide() string {
 	var out strings.Builder
 	overdue, nextTimeout := env.timeouts.Overdue(env.state, env.now)
 	move, nextDrain := env.evictions.Due(env.state, env.wall(), env.now)
-	commands, due := Decide(env.state, Observations{Fleet: env.leases.Fleet(env.now), Overdue: overdue, Move: move}, env.calendar, env.wall())
+	commands, due := Decide(env.state, Observations{Fleet: env.leases.Fleet(env.now), Overdue: overdue, Move: move},
+		env.calendar, env.wall())
 	if !due.IsZero() {
 		due = due.Add(-env.wallOffset)
 	}
@@ -269,8 +284,10 @@ func (env *scriptEnv) jobs(repo string, names []string, opt map[string]string) {
 	p := &pipeline.Pipeline{}
 	for _, name := range names {
 		timeout, _ := time.ParseDuration(opt["timeout"])
-		p.Jobs = append(p.Jobs, pipeline.Job{Name: name, Resources: resources(opt), Labels: labels(opt["labels"]), Priority: int(num(opt, "priority", 0)),
-			Image: opt["image"], Services: services(opt["services"]), When: pipeline.When{Manual: opt["manual"] != ""}, Concurrency: concurrency(opt["group"]), Timeout: timeout})
+		p.Jobs = append(p.Jobs, pipeline.Job{Name: name, Resources: resources(opt), Labels: labels(opt["labels"]),
+			Priority: int(num(opt, "priority", 0)),
+			Image:    opt["image"], Services: services(opt["services"]), When: pipeline.When{Manual: opt["manual"] != ""},
+			Concurrency: concurrency(opt["group"]), Timeout: timeout})
 	}
 	if opt["once"] != "" { // on_node_loss: fail
 		for i := range p.Jobs {

@@ -227,7 +227,8 @@ func fallbackOutcome(o fsm.Outcome, reason string) fsm.Outcome {
 		original += ": " + strings.ToValidUTF8(o.Message[:min(maxMessage, len(o.Message))], "")
 	}
 	return fsm.Outcome{
-		Status: fsm.Errored, Cause: fsm.CauseConfig, ExitCode: o.ExitCode, LogBytes: o.LogBytes, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,
+		Status: fsm.Errored, Cause: fsm.CauseConfig, ExitCode: o.ExitCode, LogBytes: o.LogBytes,
+		PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,
 		Message: reason + ". Original result: " + original,
 	}
 }

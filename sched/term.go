@@ -29,7 +29,8 @@ type term struct {
 
 func newTerm(l *Leases, now time.Time) *term {
 	return &term{
-		done: make(chan struct{}), leases: l, pause: NewPauseDetector(now), calendar: NewCalendar(), timeouts: NewTimeoutTracker(), evictions: NewEvictions(), changed: make(chan struct{}),
+		done: make(chan struct{}), leases: l, pause: NewPauseDetector(now), calendar: NewCalendar(),
+		timeouts: NewTimeoutTracker(), evictions: NewEvictions(), changed: make(chan struct{}),
 		sessions: make(map[fsm.NodeID]*session), load: make(map[fsm.NodeID]link.Load),
 	}
 }

@@ -19,7 +19,10 @@ func TestPlacedMessageQuotesStepNames(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
-	decided := fsm.Attempt{N: 1, Status: fsm.Running, Waiting: []string{"ship"}, Decisions: []fsm.StepDecision{{Step: "ship", Approve: true}}}
+	decided := fsm.Attempt{
+		N: 1, Status: fsm.Running, Waiting: []string{"ship"},
+		Decisions: []fsm.StepDecision{{Step: "ship", Approve: true}},
+	}
 	if got, want := placedMessage(job, decided), "attempt 1 is running"; got != want {
 		t.Errorf("after approval: got %s, want %s", got, want)
 	}

@@ -91,7 +91,8 @@ func TestWorkOfAFork(t *testing.T) {
 func TestRegistryOf(t *testing.T) {
 	for image, want := range map[string]string{
 		"alpine": "docker.io", "alpine:3": "docker.io", "library/alpine": "docker.io", "docker.io/library/alpine": "docker.io",
-		"ghcr.example/acme/x@sha256:00": "ghcr.example", "localhost/x": "localhost", "localhost:5000/x": "localhost:5000", "host:5000/x": "host:5000",
+		"ghcr.example/acme/x@sha256:00": "ghcr.example", "localhost/x": "localhost",
+		"localhost:5000/x": "localhost:5000", "host:5000/x": "host:5000",
 	} {
 		if got := registryOf(image); got != want {
 			t.Errorf("registryOf(%s) = %s, want %s", image, got, want)

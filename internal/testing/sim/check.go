@@ -43,12 +43,16 @@ const hashEvery = 16
 
 func newCheck(w *world) check {
 	return check{
-		w: w, newest: fsm.New(), drainDeadlines: make(map[fsm.NodeID]drainDeadline), states: make(map[uint64]*fsm.State), hashes: make(map[uint64]string),
+		w: w, newest: fsm.New(), drainDeadlines: make(map[fsm.NodeID]drainDeadline),
+		states: make(map[uint64]*fsm.State), hashes: make(map[uint64]string),
 		bySHA: make(map[string]fsm.BuildID), ended: make(map[fsm.BuildID]int),
-		startedOn: make(map[fsm.AttemptRef]fsm.NodeID), nodeOutcomes: make(map[fsm.AttemptRef]fsm.Outcome), reported: make(map[fsm.AttemptRef]fsm.Outcome),
-		workSentBy: make(map[fsm.AttemptRef]*term), rejected: make(map[fsm.AttemptRef]bool), fenced: make(map[fsm.AttemptRef]bool), orphanedSince: make(map[*container]time.Duration),
+		startedOn: make(map[fsm.AttemptRef]fsm.NodeID), nodeOutcomes: make(map[fsm.AttemptRef]fsm.Outcome),
+		reported:   make(map[fsm.AttemptRef]fsm.Outcome),
+		workSentBy: make(map[fsm.AttemptRef]*term), rejected: make(map[fsm.AttemptRef]bool),
+		fenced: make(map[fsm.AttemptRef]bool), orphanedSince: make(map[*container]time.Duration),
 		approved: make(map[fsm.JobID]bool), startedAt: make(map[fsm.AttemptRef]time.Duration), expired: make(map[fsm.AttemptRef]bool),
-		fired: make(map[firing]fsm.BuildID), skipped: make(map[string]time.Time), scheduledSince: make(map[string]time.Time), scheduledBuilds: make(map[string]int),
+		fired: make(map[firing]fsm.BuildID), skipped: make(map[string]time.Time),
+		scheduledSince: make(map[string]time.Time), scheduledBuilds: make(map[string]int),
 		holdsSlot: make(map[fsm.BuildID]bool), heads: make(map[string]string),
 	}
 }
@@ -127,7 +131,8 @@ func (c *check) build(index uint64, old, b *fsm.Build) {
 	switch {
 	case old == nil && b.Commit.Event == fsm.EventSchedule:
 		if c.scheduledBuilds[b.Commit.Repo]++; c.scheduledBuilds[b.Commit.Repo] > len(dues()) {
-			c.w.fail("index %d: %d scheduled builds of %s, but the schedule was due only %d times", index, c.scheduledBuilds[b.Commit.Repo], b.Commit.Repo, len(dues()))
+			c.w.fail("index %d: %d scheduled builds of %s, but the schedule was due only %d times", index,
+				c.scheduledBuilds[b.Commit.Repo], b.Commit.Repo, len(dues()))
 		}
 	case b.Commit.Repo == remoteRepo && (old == nil || old.Jobs != b.Jobs):
 		c.w.remote.checkOrder()
@@ -162,7 +167,8 @@ func (c *check) job(index uint64, old, j *fsm.Job) {
 		a := j.Attempts[i]
 		switch {
 		case was.Status.Terminal() && !reflect.DeepEqual(was, a):
-			c.w.fail("index %d: attempt %s has a second result: %s %s, was %s %s", index, j.Ref(a), a.Status, a.Cause, was.Status, was.Cause)
+			c.w.fail("index %d: attempt %s has a second result: %s %s, was %s %s", index, j.Ref(a), a.Status, a.Cause,
+				was.Status, was.Cause)
 		case !was.Status.Terminal() && a.Status.Terminal():
 			c.result(index, j, a)
 		}
@@ -195,7 +201,8 @@ func (c *check) result(index uint64, j *fsm.Job, a fsm.Attempt) {
 	}
 	o, ok := c.nodeOutcomes[j.Ref(a)]
 	if !ok || o.Status != a.Status || o.Cause != a.Cause {
-		c.w.fail("index %d: attempt %s on %s is recorded as %s %s, but its node observed %q %s", index, j.Ref(a), a.Node, a.Status, a.Cause, o.Status, o.Cause)
+		c.w.fail("index %d: attempt %s on %s is recorded as %s %s, but its node observed %q %s", index, j.Ref(a),
+			a.Node, a.Status, a.Cause, o.Status, o.Cause)
 	}
 }
 

@@ -63,7 +63,8 @@ func (c *check) healthyStream(m *member) bool {
 		return false
 	}
 	s := m.node.stream
-	return s.leader == l && c.w.connected(m, l) && s.session != nil && s.session.registered && !s.session.closed && l.voter.applied >= len(c.w.raft.log)
+	return s.leader == l && c.w.connected(m, l) && s.session != nil && s.session.registered && !s.session.closed &&
+		l.voter.applied >= len(c.w.raft.log)
 }
 
 // planned returns a job as the generated pipeline defines it, independently of the state.

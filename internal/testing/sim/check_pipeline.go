@@ -200,7 +200,8 @@ func (c *check) unfired() string {
 	for sc := range c.newest.Schedules() {
 		for _, due := range dues() {
 			_, ok := c.fired[firing{sc.Repo, due}]
-			if since := c.scheduledSince[sc.Repo]; !ok && due.After(since) && !due.Before(c.skipped[sc.Repo]) && !due.After(c.newest.Now()) {
+			if since := c.scheduledSince[sc.Repo]; !ok && due.After(since) && !due.Before(c.skipped[sc.Repo]) &&
+				!due.After(c.newest.Now()) {
 				return fmt.Sprintf("the schedule of %s at %s has started no build", sc.Repo, due)
 			}
 		}

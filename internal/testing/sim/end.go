@@ -11,7 +11,8 @@ import (
 
 // quiescent reports whether all work is done. Every run must reach this state after its last fault.
 func (w *world) quiescent() bool {
-	if w.clients.open > 0 || len(w.broker.queue) > 0 || w.remote.pending > 0 || w.check.newest.LiveBuilds() > 0 || len(w.check.running) > 0 {
+	if w.clients.open > 0 || len(w.broker.queue) > 0 || w.remote.pending > 0 || w.check.newest.LiveBuilds() > 0 ||
+		len(w.check.running) > 0 {
 		return false
 	}
 	for _, m := range w.members {

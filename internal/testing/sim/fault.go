@@ -32,7 +32,10 @@ func (w *world) chooseFaults() {
 		w.faultFreeze, w.faultBlackout, w.faultSlowDisk, w.faultFullDisk, w.faultPacketLoss,
 	}
 	if w.chance(0.3) { // few faults and long jobs, so that leases expire and nodes return
-		all = []func(*member){w.faultKill, w.faultIsolate, w.cutFromLeader, w.cutFromLeader, w.faultLateResponse, w.faultLateResponse, w.faultClockStep, w.faultBreakStream, w.faultFreeze}
+		all = []func(*member){
+			w.faultKill, w.faultIsolate, w.cutFromLeader, w.cutFromLeader, w.faultLateResponse, w.faultLateResponse,
+			w.faultClockStep, w.faultBreakStream, w.faultFreeze,
+		}
 		w.longJobs = true
 	}
 	p := 0.2 + 0.6*w.rng.Float64()

@@ -35,7 +35,10 @@ func (m *member) openTerm() {
 	if m.w.opt.Bugs.LeasesNotRearmed {
 		known = fsm.New()
 	}
-	t := &term{m: m, began: m.leaseClock(), pause: sched.NewPauseDetector(m.mono()), calendar: sched.NewCalendar(), timeouts: sched.NewTimeoutTracker(), evictions: sched.NewEvictions(), full: make(map[fsm.NodeID]bool)}
+	t := &term{
+		m: m, began: m.leaseClock(), pause: sched.NewPauseDetector(m.mono()), calendar: sched.NewCalendar(),
+		timeouts: sched.NewTimeoutTracker(), evictions: sched.NewEvictions(), full: make(map[fsm.NodeID]bool),
+	}
 	t.leases = sched.NewLeases(known, suspect, lost, t.began)
 	t.leases.SetRestartGrace(restart)
 	t.leases.Inherit(m.lastSilence, t.began)

@@ -37,7 +37,8 @@ func TestSeeds(t *testing.T) {
 	}
 	sum := run(t)
 	t.Logf("%+v", sum)
-	for action, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "inherited losses": sum.InheritedLosses, "restart probes": sum.RestartProbes, "requeued": sum.Requeued,
+	for action, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses,
+		"inherited losses": sum.InheritedLosses, "restart probes": sum.RestartProbes, "requeued": sum.Requeued,
 		"stale": sum.Stale, "fenced": sum.Fenced, "quarantined": sum.Quarantined, "retried": sum.Retried,
 		"held": sum.Held, "skipped": sum.Skipped, "replaced": sum.Replaced, "timed out": sum.TimedOut, "fired": sum.Fired,
 		"split sets": sum.SplitSets, "awaiting approval": sum.AwaitingApproval, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
@@ -112,7 +113,8 @@ func TestFailureIncludesReplayCommand(t *testing.T) {
 	if found == nil {
 		t.Fatalf("not found within %d seeds", maxSeedsToFind)
 	}
-	if want := fmt.Sprintf("\nreplay: go test ./internal/testing/sim -run TestSeeds -seed %d -v", found.Seed); !strings.HasSuffix(found.Error(), want) {
+	if want := fmt.Sprintf("\nreplay: go test ./internal/testing/sim -run TestSeeds -seed %d -v",
+		found.Seed); !strings.HasSuffix(found.Error(), want) {
 		t.Errorf("got %q, want the suffix%s", found, want)
 	}
 	var again *Failure

@@ -27,8 +27,8 @@ func (tx *txn) saveCache(c *SaveCache) error {
 	}
 	e.SavedAt, e.UsedAt = tx.now, tx.now
 	tx.putCache(&e)
-	// added in state version 5
-	if untrusted := strings.HasPrefix(e.Scope, "pull/") || strings.HasPrefix(e.Scope, "bundle/"); untrusted && tx.version >= 5 {
+	untrusted := strings.HasPrefix(e.Scope, "pull/") || strings.HasPrefix(e.Scope, "bundle/")
+	if untrusted && tx.version >= 5 { // added in state version 5
 		tx.evict(nameKey(e.Repo, e.Scope, ""), maxUntrustedScopeCaches, key)
 	}
 	tx.evict(nameKey(e.Repo, ""), maxRepoCaches, key)

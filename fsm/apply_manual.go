@@ -47,6 +47,8 @@ func (tx *txn) decideJob(c *DecideJob) error {
 }
 
 // endOlderHeld cancels the oldest held job with j's name and ref if there are now more than maxHeld.
+//
+// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) endOlderHeld(j *Job) {
 	commit := tx.buildOf(j).Commit
 	var oldest *Job
@@ -74,6 +76,8 @@ func (tx *txn) endOlderHeld(j *Job) {
 }
 
 // expireHeld cancels the held jobs of builds that are older than approvalTimeout.
+//
+// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) expireHeld() {
 	var expired []*Job
 	tx.eachLive(func(b *Build) bool {

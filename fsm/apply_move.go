@@ -9,6 +9,8 @@ import (
 
 // moveAttempt requests the stop of an attempt whose node has reached its drain deadline. The attempt keeps its
 // reservation until the node has stopped it.
+//
+// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	j, a, err := tx.attempt(c.Ref)
 	if err != nil || a.Status.Terminal() || a.Moved != "" {
@@ -28,6 +30,8 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 
 // endMoved ends a moved attempt after its node has stopped it. A drain is neither a failure of the commit nor a node
 // loss, so the job is requeued without counting either. A job with on_node_loss: fail ends instead.
+//
+// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) endMoved(j *Job, a *Attempt, o Outcome) {
 	o.Message = a.Moved
 	if j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail {

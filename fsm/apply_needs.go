@@ -51,6 +51,8 @@ type jobLookup func(key []byte) (*Job, bool)
 
 // checkNeeds evaluates a job's When.On against the statuses of its dependencies. If the job is unrunnable, it also
 // returns the job's outcome.
+//
+// The message text is replicated state. Rewording it requires a new state version.
 func checkNeeds(get jobLookup, j *Job) (readiness, Outcome) {
 	open := false
 	for _, seq := range j.Needs {

@@ -7,6 +7,8 @@ import (
 
 // trimReport returns the part of an attempt's test report that fits in the build's budget, MaxBuildReports. Data
 // about passing tests may use only half of the budget, so that many passing jobs leave room for a failing one.
+//
+// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	if r == nil {
 		return nil
@@ -14,12 +16,12 @@ func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	if r.Size() > MaxReport {
 		return r.CountsOnly(fmt.Sprintf("what its tests say is left out: it has %d bytes, and a report keeps %d", r.Size(), MaxReport))
 	}
-	kept, omitted := *r, MaxBuildReports-tx.reportBytes(j.ID.Build)
+	kept, budget := *r, MaxBuildReports-tx.reportBytes(j.ID.Build)
 	kept.Slowest, kept.Passes = nil, nil
-	if kept.Size() > omitted {
+	if kept.Size() > budget {
 		return r.CountsOnly(fmt.Sprintf("what its tests say is left out: the reports of a build keep %d KiB together", MaxBuildReports>>10))
 	}
-	room := omitted - MaxBuildReports/2 - kept.Size()
+	room := budget - MaxBuildReports/2 - kept.Size()
 	if n := sizeOf(r.Slowest); n <= room {
 		kept.Slowest = r.Slowest
 		room -= n

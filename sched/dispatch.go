@@ -179,8 +179,8 @@ func (t *term) decide(s *fsm.State, departed []fsm.NodeID, now time.Time) (comma
 	t.mu.Unlock()
 	overdue, nextTimeout := t.timeouts.Overdue(s, now)
 	move, nextDrain := t.evictions.Due(s, now, now)
-	commands, nextDue := Decide(s, Observations{Fleet: fleet, Lost: lost, Overdue: overdue, Move: move,
-		Departed: departed}, t.calendar, now)
+	obs := Observations{Fleet: fleet, Lost: lost, Overdue: overdue, Move: move, Departed: departed}
+	commands, nextDue := Decide(s, obs, t.calendar, now)
 	return commands, earliest(due, nextTimeout, nextDrain, nextDue)
 }
 

@@ -76,11 +76,11 @@ func registries(s *fsm.State, j *fsm.Job) map[string][]byte {
 }
 
 // Registries returns the registry hosts of the job's images.
-func Registries(spec *pipeline.Job) (nodes []string) {
+func Registries(spec *pipeline.Job) (hosts []string) {
 	for _, image := range images(spec) {
-		nodes = append(nodes, registryOf(image))
+		hosts = append(hosts, registryOf(image))
 	}
-	return nodes
+	return hosts
 }
 
 // images returns the images of the job, its steps and its services.

@@ -33,8 +33,8 @@ func TestPlantedBugs(t *testing.T) {
 func findBug(bugs Bugs) string {
 	for s := *first; s < *first+maxSeedsToFind; s++ {
 		if _, err := Run(Options{Seed: s, Bugs: bugs}); err != nil {
-			action, _, _ := strings.Cut(err.Error(), "\n")
-			return fmt.Sprintf("after %d seeds: %s", s-*first+1, action)
+			msg, _, _ := strings.Cut(err.Error(), "\n")
+			return fmt.Sprintf("after %d seeds: %s", s-*first+1, msg)
 		}
 	}
 	return ""

@@ -37,8 +37,8 @@ func (c *check) end() {
 	if v := c.newest.Version(); v != c.w.version {
 		c.w.fail("at the end, the state version is %d, but all nodes support %d", v, c.w.version)
 	}
-	if action := c.unfired(); action != "" {
-		c.w.fail("at the end, %s", action)
+	if missed := c.unfired(); missed != "" {
+		c.w.fail("at the end, %s", missed)
 	}
 	for b := range c.newest.Builds(0) {
 		if !b.Status.Terminal() {
@@ -118,35 +118,35 @@ func (c *check) trace(index uint64, cmd *fsm.Command, r fsm.Result) {
 	if c.w.opt.Trace == nil {
 		return
 	}
-	action := ""
+	line := ""
 	switch {
 	case cmd.AddBuild != nil:
-		action = fmt.Sprintf("add build %d", r.Build)
+		line = fmt.Sprintf("add build %d", r.Build)
 	case cmd.AssignJob != nil:
-		action = fmt.Sprintf("assign %s#%d to %s", cmd.AssignJob.Job, cmd.AssignJob.N, cmd.AssignJob.Node)
+		line = fmt.Sprintf("assign %s#%d to %s", cmd.AssignJob.Job, cmd.AssignJob.N, cmd.AssignJob.Node)
 	case cmd.StartAttempt != nil:
-		action = "started " + cmd.StartAttempt.Ref.String()
+		line = "started " + cmd.StartAttempt.Ref.String()
 	case cmd.FinishAttempt != nil:
-		action = fmt.Sprintf("finished %s %s %s", cmd.FinishAttempt.Ref, cmd.FinishAttempt.Outcome.Status, cmd.FinishAttempt.Outcome.Cause)
+		line = fmt.Sprintf("finished %s %s %s", cmd.FinishAttempt.Ref, cmd.FinishAttempt.Outcome.Status, cmd.FinishAttempt.Outcome.Cause)
 	case cmd.LoseAttempt != nil:
-		action = fmt.Sprintf("lost %s, never started: %v", cmd.LoseAttempt.Ref, cmd.LoseAttempt.NeverStarted)
+		line = fmt.Sprintf("lost %s, never started: %v", cmd.LoseAttempt.Ref, cmd.LoseAttempt.NeverStarted)
 	case cmd.CancelBuild != nil:
-		action = fmt.Sprintf("cancel build %d", cmd.CancelBuild.Build)
+		line = fmt.Sprintf("cancel build %d", cmd.CancelBuild.Build)
 	case cmd.UpsertNode != nil:
-		action = fmt.Sprintf("node %s, incarnation %d", cmd.UpsertNode.Node.ID, cmd.UpsertNode.Node.Incarnation)
+		line = fmt.Sprintf("node %s, incarnation %d", cmd.UpsertNode.Node.ID, cmd.UpsertNode.Node.Incarnation)
 	case cmd.DecideJob != nil:
-		action = fmt.Sprintf("decide %s: %v", cmd.DecideJob.Job, cmd.DecideJob.Approve)
+		line = fmt.Sprintf("decide %s: %v", cmd.DecideJob.Job, cmd.DecideJob.Approve)
 	case cmd.ExpireAttempt != nil:
-		action = "expired " + cmd.ExpireAttempt.Ref.String()
+		line = "expired " + cmd.ExpireAttempt.Ref.String()
 	case cmd.FireSchedule != nil:
-		action = fmt.Sprintf("schedule of %s at %s: build %d", cmd.FireSchedule.Repo, cmd.FireSchedule.Due.Format(time.TimeOnly), r.Build)
+		line = fmt.Sprintf("schedule of %s at %s: build %d", cmd.FireSchedule.Repo, cmd.FireSchedule.Due.Format(time.TimeOnly), r.Build)
 	case cmd.RaiseVersion != nil:
-		action = fmt.Sprintf("state version %d", cmd.RaiseVersion.Version)
+		line = fmt.Sprintf("state version %d", cmd.RaiseVersion.Version)
 	case cmd.DrainNode != nil:
-		action = fmt.Sprintf("drain %s: %v", cmd.DrainNode.Node, cmd.DrainNode.Drain)
+		line = fmt.Sprintf("drain %s: %v", cmd.DrainNode.Node, cmd.DrainNode.Drain)
 	}
 	if r.Err != nil {
-		action += ": " + r.Err.Error()
+		line += ": " + r.Err.Error()
 	}
-	c.w.logf("  %d: %s", index, action)
+	c.w.logf("  %d: %s", index, line)
 }

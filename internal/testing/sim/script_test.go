@@ -23,13 +23,13 @@ func TestScripts(t *testing.T) {
 		if _, err := Run(opt); err != nil {
 			fmt.Fprintln(&out, strings.SplitN(err.Error(), "\n", 2)[0])
 		}
-		switch handle := out.String(); {
+		switch got := out.String(); {
 		case *rewrite:
-			if err := os.WriteFile(file, []byte(head+"----\n"+handle), 0o644); err != nil {
+			if err := os.WriteFile(file, []byte(head+"----\n"+got), 0o644); err != nil {
 				t.Fatal(err)
 			}
-		case handle != want:
-			t.Errorf("%s differs (-rewrite accepts it):\n%s", file, handle)
+		case got != want:
+			t.Errorf("%s differs (-rewrite accepts it):\n%s", file, got)
 		}
 	})
 }

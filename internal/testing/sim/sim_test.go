@@ -37,13 +37,13 @@ func TestSeeds(t *testing.T) {
 	}
 	sum := run(t)
 	t.Logf("%+v", sum)
-	for action, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses,
+	for name, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses,
 		"inherited losses": sum.InheritedLosses, "restart probes": sum.RestartProbes, "requeued": sum.Requeued,
 		"stale": sum.Stale, "fenced": sum.Fenced, "quarantined": sum.Quarantined, "retried": sum.Retried,
 		"held": sum.Held, "skipped": sum.Skipped, "replaced": sum.Replaced, "timed out": sum.TimedOut, "fired": sum.Fired,
 		"split sets": sum.SplitSets, "awaiting approval": sum.AwaitingApproval, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
 		if *seeds >= 200 && n == 0 {
-			t.Errorf("no run covered %q", action)
+			t.Errorf("no run covered %q", name)
 		}
 	}
 }
@@ -129,8 +129,8 @@ func TestScriptFailureNamesScript(t *testing.T) {
 	w := &world{opt: Options{Seed: 7, Script: "story.txt"}}
 	w.fail("an invariant does not hold")
 	const want = "\nreplay: go test ./internal/testing/sim -run 'TestScriptsOnOtherSeeds/^story.txt$' -seed 7 -v"
-	if handle := w.failure.Error(); !strings.HasSuffix(handle, want) {
-		t.Errorf("got %q, want the suffix %q", handle, want)
+	if got := w.failure.Error(); !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want the suffix %q", got, want)
 	}
 }
 
@@ -141,8 +141,8 @@ func (panickingWriter) Write([]byte) (int, error) { panic("planted panic") }
 func TestPanicIncludesReplayCommand(t *testing.T) {
 	defer func() {
 		const want = "seed 7: planted panic\nreplay: go test ./internal/testing/sim -run TestSeeds -seed 7 -v"
-		if handle := recover(); handle != want {
-			t.Errorf("got the panic %q, want %q", handle, want)
+		if got := recover(); got != want {
+			t.Errorf("got the panic %q, want %q", got, want)
 		}
 	}()
 	_, err := Run(Options{Seed: 7, Trace: panickingWriter{}})

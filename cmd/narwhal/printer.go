@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
@@ -22,13 +21,13 @@ type printer struct {
 
 	mu    sync.Mutex      // held while a line is written
 	tags  map[string]*tag // by job name
-	width int             // of the column of job names, in characters
+	width int             // of the column of job names, in terminal columns
 }
 
 // tag holds the prefix and the recent lines of one job.
 type tag struct {
 	name    string
-	code    string   // the colour of the name
+	code    string   // the color of the name
 	last    []string // at most lastLines lines, which the summary repeats if the job fails
 	partial bool     // the last line is incomplete
 	step    int      // the step that printed the last line
@@ -63,19 +62,19 @@ func newPrinter(stdout, stderr *os.File, color string) (*printer, error) {
 	return p, err
 }
 
-// SetJobs assigns each job a colour and sets the width of the column of names.
+// SetJobs assigns each job a color and sets the width of the column of names.
 func (p *printer) SetJobs(names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, name := range names {
 		p.tags[name] = &tag{name: terminal.Plain(name), code: terminal.JobColors[len(p.tags)%len(terminal.JobColors)]}
-		if n := utf8.RuneCountInString(terminal.Plain(name)); n <= maxNameWidth {
+		if n := terminal.Width(terminal.Plain(name)); n <= maxNameWidth {
 			p.width = max(p.width, n)
 		}
 	}
 }
 
-// Line prints a line of a job's log. On a terminal, the line keeps its own colours, which are reset at its end.
+// Line prints a line of a job's log. On a terminal, the line keeps its own colors, which are reset at its end.
 func (p *printer) Line(job string, attempt int, l joblog.Line) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +86,7 @@ func (p *printer) Line(job string, attempt int, l joblog.Line) {
 	if l.Step != joblog.Narwhal || l.Command {
 		t.remember(l)
 	}
-	prefix := p.out.Paint(t.code, fmt.Sprintf("%-*s |", p.width, t.name)) + " "
+	prefix := p.out.Paint(t.code, terminal.Pad(t.name, p.width)+" |") + " "
 	// Write errors are ignored: if the reader is gone, SIGPIPE ends the process.
 	if l.Step != joblog.Narwhal {
 		_ = p.log.Print(terminal.Source{Job: job, Attempt: attempt, Step: l.Step}, prefix, l.Text, l.Partial)
@@ -161,7 +160,7 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 
 // printResult prints one line with a job's status and duration.
 func (p *printer) printResult(j *fsm.Job) {
-	text := fmt.Sprintf("%-*s  %s", p.width, terminal.Plain(j.Name), terminal.WithCause(j.Status, j.Cause))
+	text := terminal.Pad(terminal.Plain(j.Name), p.width) + "  " + terminal.WithCause(j.Status, j.Cause)
 	if t := terminal.Took(j.StartedAt, j.EndedAt); t != "" {
 		text += " in " + t
 	}

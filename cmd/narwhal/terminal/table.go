@@ -126,7 +126,7 @@ func (t *Table) writeBlock(w *bufio.Writer, rows []line) {
 			}
 			pad := ""
 			if !last {
-				pad = strings.Repeat(" ", widths[i]-displayWidth(c.text)+gap)
+				pad = strings.Repeat(" ", widths[i]-Width(c.text)+gap)
 				remaining -= widths[i] + gap
 			}
 			_, _ = w.WriteString(t.out.Paint(c.code, c.text) + pad)
@@ -144,7 +144,7 @@ func columnWidths(rows []line) []int {
 				widths = append(widths, 0)
 			}
 			if i < len(r.cells)-1 {
-				widths[i] = max(widths[i], displayWidth(c.text))
+				widths[i] = max(widths[i], Width(c.text))
 			}
 		}
 	}
@@ -159,7 +159,7 @@ func fit(widths []int, rows []line, width int) {
 	want := append([]int(nil), widths...)
 	for _, r := range rows {
 		if i := len(r.cells) - 1; i == len(want)-1 {
-			want[i] = max(want[i], displayWidth(r.cells[i].text))
+			want[i] = max(want[i], Width(r.cells[i].text))
 		}
 	}
 	excess := gap*(len(want)-1) - width

@@ -6,9 +6,12 @@ import "github.com/mattn/go-runewidth"
 // common terminals.
 var measure = &runewidth.Condition{StrictEmojiNeutral: true}
 
-// displayWidth returns the number of terminal columns that text occupies. CJK characters and emoji take two columns,
+// Width returns the number of terminal columns that text occupies. CJK characters and emoji take two columns,
 // and combining marks take none.
-func displayWidth(text string) int { return measure.StringWidth(text) }
+func Width(text string) int { return measure.StringWidth(text) }
+
+// Pad appends spaces to text until it occupies at least width columns.
+func Pad(text string, width int) string { return measure.FillRight(text, width) }
 
 // shorten truncates text to at most width columns, and marks the truncation with an ellipsis.
 func shorten(text string, width int) string { return measure.Truncate(text, width, "…") }

@@ -18,9 +18,14 @@ type accessConfig struct {
 }
 
 func (c *accessConfig) flags(f *pflag.FlagSet) {
-	f.StringSliceVar(&c.publicRead, "public-read", nil, "a `repository` whose builds and logs anybody may read without a token, or all of an owner's, as acme/*, or * for all; may be given more than once")
-	f.StringSliceVar(&c.proxies, "trusted-proxy", nil, "the `address` of a proxy before this node, or a network such as 10.0.0.0/8, whose X-Forwarded-For says where a request comes from, and whose writes are forwarded to the leader; may be given more than once")
-	f.IntVar(&c.rateLimit, "rate-limit", 1000, "how many requests a second one token may make, and one address without a token; 0 is no limit")
+	f.StringSliceVar(&c.publicRead, "public-read", nil,
+		"let anyone read the builds and logs of this `repository` without a token; accepts acme/* and *; "+
+			"repeatable")
+	f.StringSliceVar(&c.proxies, "trusted-proxy", nil,
+		"IP `address` or CIDR range of a reverse proxy; its X-Forwarded-For header is trusted and its writes are "+
+			"forwarded to the leader; repeatable")
+	f.IntVar(&c.rateLimit, "rate-limit", 1000,
+		"maximum requests per second for each token, and for each address without a token; 0 means no limit")
 }
 
 func (c *accessConfig) complete() error {

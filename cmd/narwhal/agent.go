@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/internal/help"
 	"github.com/codepr/narwhal/internal/stage"
 )
 
@@ -33,11 +34,15 @@ func agentCommand() *cobra.Command {
 	var cfg agentConfig
 	cmd := &cobra.Command{
 		Use:   "agent",
-		Short: "Run the webhook side alone, for a host that reaches only RabbitMQ",
-		Long: "Run the webhook side alone: it verifies webhooks and publishes their commits to\n" +
-			"RabbitMQ, for a host in front of the network that the cluster is in. It belongs to\n" +
-			"no cluster and keeps nothing.",
-		Args: cobra.NoArgs,
+		Short: "Relay incoming webhooks to RabbitMQ",
+		Long: `Verify incoming webhooks and publish their commits to RabbitMQ. Use this on a
+host outside the cluster's network that can reach only the broker. The agent is
+not a member of any cluster and stores no data.
+
+Every flag can also be set as an environment variable, such as NARWHAL_AMQP for
+--amqp.`,
+		Example: `narwhal agent --amqp-file amqp-url --webhook-secret-file webhook-secret`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := flags.FromEnvironment(cmd); err != nil {
 				return err
@@ -49,12 +54,15 @@ func agentCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&cfg.listen, "listen", ":9797", "`host:port` of the webhooks")
-	f.StringVar(&cfg.amqp, "amqp", "", "RabbitMQ, as `amqp://user:password@host:port/`; better by NARWHAL_AMQP or --amqp-file, since it holds a password")
-	f.StringVar(&cfg.amqpFile, "amqp-file", "", "a `file` with the URL of --amqp")
-	f.StringVar(&cfg.name, "name", "narwhal-agent", "the `name` of its connections, as RabbitMQ shows it")
-	f.StringSliceVar(&cfg.protocols, "allow-protocol", []string{"https", "ssh"}, "the `protocols` that a webhook's clone URL may have")
-	cfg.webhooks.flags(f)
+	f.StringVar(&cfg.listen, "listen", ":9797", "`host:port` for incoming webhooks and /healthz")
+	f.StringVar(&cfg.amqp, "amqp", "",
+		"`URL` of the RabbitMQ broker (required), as amqp://user:password@host:port/; prefer NARWHAL_AMQP or "+
+			"--amqp-file, which hide the password")
+	f.StringVar(&cfg.amqpFile, "amqp-file", "", "read the RabbitMQ URL from this `file`")
+	f.StringVar(&cfg.name, "name", "narwhal-agent", "connection `name` shown in RabbitMQ")
+	f.StringSliceVar(&cfg.protocols, "allow-protocol", []string{"https", "ssh"},
+		"protocols allowed in a webhook's clone URL: https, ssh, http, git or file; repeatable")
+	help.AddSection(f, webhookSection, cfg.webhooks.flags)
 	cfg.log.Register(f)
 	return cmd
 }

@@ -51,9 +51,25 @@ func run(args []string) int {
 
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
-		Use:           "narwhal",
-		Short:         "A self-hosted CI without a server",
-		Long:          "narwhal is a CI whose nodes are all equal: each takes webhooks, serves the API, runs\njobs and may be elected leader. Start the first with `narwhal node`; it prints the line\nthat starts the next.",
+		Use:   "narwhal",
+		Short: "A self-hosted CI system without a central server",
+		Long: `narwhal is a self-hosted CI system in one binary. It has no central server:
+every node accepts webhooks, serves the API and the web UI, runs jobs, and can
+be elected leader.
+
+A repository defines its pipeline in narwhal.yml. Builds have numbers, such as
+42. Jobs are numbered within their build, such as 42.1.`,
+		Example: `# Create a pipeline and run it on this machine
+narwhal init
+narwhal run
+
+# Start a cluster; the node prints the command that adds the next one
+narwhal node
+
+# Build the working tree on the cluster, then inspect the result
+narwhal push
+narwhal builds
+narwhal logs 42.1`,
 		Version:       version,
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -70,6 +86,7 @@ func newRoot() *cobra.Command {
 	for _, cmd := range root.Commands() {
 		checkUsage(cmd)
 	}
+	setUpHelp(root)
 	return root
 }
 

@@ -19,12 +19,15 @@ func recoverCommand() *cobra.Command {
 	cfg := flags.Log{Level: "info", Format: "text"}
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Make this node the only voter, after the majority was lost for good",
-		Long: "Make this node the only voter of a new generation of its cluster, after the majority\n" +
-			"of the voters was lost for good. Run it on the surviving voter with the highest applied\n" +
-			"index, while no node runs. What only the lost nodes knew is lost; should they come back,\n" +
-			"they are refused.",
-		Args: cobra.NoArgs,
+		Short: "Recover a cluster that has lost its majority",
+		Long: `Make this node the only voter of a new generation of its cluster. Use this only
+after a majority of the voters is permanently lost.
+
+Stop all nodes, then run the command on the surviving voter with the highest
+applied index. Changes that only the lost nodes had are lost. If those nodes
+return, the cluster rejects them.`,
+		Example: `narwhal recover --data-dir /var/lib/narwhal --yes`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := flags.FromEnvironment(cmd); err != nil {
 				return err
@@ -43,7 +46,7 @@ func recoverCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "/var/lib/narwhal", "the node's data directory")
-	cmd.Flags().BoolVar(&yes, "yes", false, "the other voters are gone for good")
+	cmd.Flags().StringVar(&dir, "data-dir", "/var/lib/narwhal", "data `directory` of the surviving node")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that the other voters are permanently lost (required)")
 	return cmd
 }

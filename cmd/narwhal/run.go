@@ -33,29 +33,47 @@ type runOptions struct {
 func runCommand() *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
-		Use: "run [JOB]", Short: "Run narwhal.yml here, on this machine, without a cluster", Args: cobra.MaximumNArgs(1),
-		Long: "Run this directory's narwhal.yml on this machine, with what is not committed, in the same way as a\n" +
-			"cluster does: the same scheduler, runner and containers, in this process. With a JOB, run that one\n" +
-			"and what it needs, whatever their conditions; a JOB that waits for a person is approved by that.\n" +
-			"Other jobs and steps that wait for one are left out, with what depends on them, but for those that\n" +
-			"--approve names. Files that .gitignore names are left out. The exit status is 0 if the build passed,\n" +
-			"else 1; 2 if there is no such JOB, step or input, or the JOB needs what nobody has approved.",
-		Example: "  narwhal run                            all jobs, matrices and services included\n" +
-			"  narwhal run test --input level=debug   one job, and those that it needs\n" +
-			"  narwhal run --secret-file .env.ci      secrets, a NAME=value on each line",
+		Use:   "run [JOB]",
+		Short: "Run the pipeline locally, without a cluster",
+		Long: `Run the narwhal.yml of the current directory on this machine, with the same
+scheduler, runner and containers as a cluster. Uncommitted changes are included;
+files that git ignores are not. With JOB, run only that job and the jobs that it
+needs, regardless of their conditions.
+
+Naming a manual job as JOB approves it. Other manual jobs and all manual steps
+are skipped, with their dependents, unless --approve names them.
+
+The exit status is 0 if the build passed and 1 if it did not. It is 2 if a job,
+step or input does not exist, or if JOB needs a job or step that is not
+approved.`,
+		Example: `# Run all jobs
+narwhal run
+
+# Run one job and the jobs that it needs, with an input
+narwhal run test --input level=debug
+
+# Provide secrets, and save the artifacts in ./out
+narwhal run --secret-file .env.ci --artifacts out`,
+		Args: cobra.MaximumNArgs(1),
 	}
 	f := cmd.Flags()
-	f.StringVarP(&o.Dir, "directory", "C", ".", "the `folder` of the checkout")
-	f.StringArrayVar(&o.inputs, "input", nil, "an input that the file asks for, as `name=value`; may be given more than once")
-	f.StringArrayVar(&o.secretFiles, "secret-file", nil, "a `file` of secrets, a NAME=value on each line; may be given more than once")
-	f.StringArrayVar(&o.Approve, "approve", nil, "let the job or step with this `name` go on, that waits for a person; may be given more than once")
-	f.StringVar(&o.Executor, "executor", "docker", "how steps run: `docker`, or process, which isolates nothing")
-	f.StringVar(&o.DockerSocket, "docker-socket", "", "the `path` of the Docker engine's socket (default: DOCKER_HOST, or the current Docker context)")
-	f.StringVar(&o.DefaultImage, "default-image", "ubuntu", "the `image` of jobs that name none")
-	f.StringVar((*string)(&o.Pull), "pull", string(executor.PullIfNotPresent), "when an image is asked for at its registry: `if-not-present`, always or never")
-	f.StringVar(&o.ArtifactsDir, "artifacts", "", "unpack what jobs leave into this `folder`, one below it for each job")
-	f.StringVar(&o.color, "color", "auto", "colour the output: `auto` (at a terminal, unless NO_COLOR is set), always or never")
-	f.BoolVarP(&o.verbose, "verbose", "v", false, "say what narwhal itself does")
+	f.StringVarP(&o.Dir, "directory", "C", ".", "`directory` of the git checkout")
+	f.StringArrayVar(&o.inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
+	f.StringArrayVar(&o.secretFiles, "secret-file", nil,
+		"read secrets from this `file` in .env format; repeatable, and later files take precedence")
+	f.StringArrayVar(&o.Approve, "approve", nil, "approve the manual job or step with this `name`; repeatable")
+	f.StringVar(&o.Executor, "executor", "docker", "how steps run: docker, or process (no isolation)")
+	f.StringVar(&o.DockerSocket, "docker-socket", "",
+		"`path` of the Docker socket; the engine must be local, so ssh:// and TLS are rejected (default: "+
+			"DOCKER_HOST, then DOCKER_CONTEXT, then the current Docker context)")
+	f.StringVar(&o.DefaultImage, "default-image", "ubuntu", "`image` for jobs that do not specify one")
+	f.StringVar((*string)(&o.Pull), "pull", string(executor.PullIfNotPresent),
+		"when to pull images: if-not-present, always or never")
+	f.StringVar(&o.ArtifactsDir, "artifacts", "",
+		"extract each job's artifacts into a subdirectory of this `directory`")
+	f.StringVar(&o.color, "color", "auto",
+		"when to use color: auto (on a terminal, unless NO_COLOR is set), always or never")
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "print narwhal's own log to standard error")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			o.Job = args[0]

@@ -54,10 +54,14 @@ func superviseCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&satellite, "satellite", "", "run the steps that the job's own first process sends to this name")
-	cmd.Flags().BoolVar(&guard, "guard", false, "end the job that standard input describes when that ends, or its node's lease")
-	cmd.Flags().BoolVar(&warm, "warm", false, "wait until told to begin, and take the secrets then")
-	cmd.Flags().BoolVar(&shell, "shell", false, "run what a person calls for beside the steps, by standard input and output; an empty DIR takes all as it is here")
+	cmd.Flags().StringVar(&satellite, "satellite", "",
+		"run as the step container with this `name`, and execute the steps that the job's supervisor sends")
+	cmd.Flags().BoolVar(&guard, "guard", false,
+		"kill the job described on standard input when the input closes or the node's lease expires")
+	cmd.Flags().BoolVar(&warm, "warm", false,
+		"run as a pre-warmed container: wait for the start signal, then read the secrets")
+	cmd.Flags().BoolVar(&shell, "shell", false,
+		"serve a shell session on standard input and output; an empty DIR uses the current environment")
 	cmd.Flags().BoolVar(&chown, "chown", false, "change the owner of the files in DIR, as requested on standard input")
 	cmd.Flags().BoolVar(&empty, "empty", false, "delete the contents of DIR")
 	return cmd

@@ -10,6 +10,9 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 )
 
+// webhookSection is the title of the webhook flags in help.
+const webhookSection = "Incoming webhook flags"
+
 // webhookConfig is who may send commits.
 type webhookConfig struct {
 	secret      string
@@ -23,12 +26,22 @@ type webhookConfig struct {
 }
 
 func (c *webhookConfig) flags(f *pflag.FlagSet) {
-	f.StringVar(&c.secret, "webhook-secret", "", "the `secret` that signs webhooks; better by NARWHAL_WEBHOOK_SECRET or --webhook-secret-file")
-	f.StringSliceVar(&c.secretFiles, "webhook-secret-file", nil, "a `file` with the secret that signs webhooks, or `pattern=file` for the repositories that match, such as acme/*=/etc/narwhal/acme; may be given more than once")
-	f.StringSliceVar(&c.hosts, "github-host", []string{"github.com"}, "the `hosts` whose repositories a GitHub webhook may name")
-	f.StringSliceVar(&c.gitlab, "gitlab-host", []string{"gitlab.com"}, "the `hosts` whose repositories a GitLab webhook may name; a folder may stand behind, such as example.com/gitlab")
-	f.StringSliceVar(&c.gitea, "gitea-host", []string{"codeberg.org", "gitea.com"}, "the `hosts` whose repositories a webhook of Gitea's or Forgejo's may name")
-	f.BoolVar(&c.forks, "build-forks", false, "build pull requests from forks: whoever can open one runs what they like in a job")
+	f.StringVar(&c.secret, "webhook-secret", "",
+		"secret that webhooks are signed with, at least 8 characters; prefer NARWHAL_WEBHOOK_SECRET or "+
+			"--webhook-secret-file (default: reject all webhooks)")
+	f.StringSliceVar(&c.secretFiles, "webhook-secret-file", nil,
+		"read the webhook secret from this `file`; a prefix such as acme/**=/etc/narwhal/acme limits it to "+
+			"matching repositories; repeatable")
+	f.StringSliceVar(&c.hosts, "github-host", []string{"github.com"},
+		"`host` whose repositories GitHub webhooks may refer to; repeatable")
+	f.StringSliceVar(&c.gitlab, "gitlab-host", []string{"gitlab.com"},
+		"`host` whose repositories GitLab webhooks may refer to, optionally with a path, such as "+
+			"example.com/gitlab; repeatable")
+	f.StringSliceVar(&c.gitea, "gitea-host", []string{"codeberg.org", "gitea.com"},
+		"`host` whose repositories Gitea and Forgejo webhooks may refer to; repeatable")
+	f.BoolVar(&c.forks, "build-forks", false,
+		"build pull requests from forks; anyone who can open one can then run code in a job, which with the "+
+			"process executor runs as narwhal's user")
 }
 
 // complete reads the secrets, and checks them and the protocols of what they let in.

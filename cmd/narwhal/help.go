@@ -1,0 +1,65 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/codepr/narwhal/internal/help"
+)
+
+// commandGroups lists the top-level commands by their heading in `narwhal --help`.
+var commandGroups = []struct {
+	title    string
+	commands []string
+}{
+	{"Pipeline commands", []string{"init", "lint", "run", "schema"}},
+	{"Build commands", []string{
+		"approve", "artifacts", "build", "builds", "cancel", "jobs", "logs", "push", "reject", "retry", "shell", "why",
+	}},
+	{"Repository commands", []string{"forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
+	{"Cluster commands", []string{"agent", "drain", "leave", "node", "nodes", "status", "top"}},
+	{"Administration commands", []string{"audit", "drill", "recover", "snapshot", "token"}},
+	{"Other commands", []string{"completion", "help", "version"}},
+}
+
+// completionExamples shows how to install the completion script of each shell.
+var completionExamples = map[string]string{
+	"bash":       "# Add to ~/.bashrc (requires the bash-completion package)\nsource <(narwhal completion bash)",
+	"zsh":        "# Add to ~/.zshrc, after compinit\nsource <(narwhal completion zsh)",
+	"fish":       "narwhal completion fish > ~/.config/fish/completions/narwhal.fish",
+	"powershell": "# Add to your profile\nnarwhal completion powershell | Out-String | Invoke-Expression",
+}
+
+// setUpHelp installs the help format, groups root's commands, and rewords the commands that cobra adds.
+func setUpHelp(root *cobra.Command) {
+	help.Install(root)
+	root.InitDefaultHelpCmd()
+	for _, group := range commandGroups {
+		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
+		for _, cmd := range root.Commands() {
+			if slices.Contains(group.commands, cmd.Name()) {
+				cmd.GroupID = group.title
+			}
+		}
+	}
+	for _, cmd := range root.Commands() {
+		switch cmd.Name() {
+		case "help":
+			cmd.Use, cmd.Short, cmd.Long = "help [COMMAND]", "Show the help of a command", ""
+		case "completion":
+			describeCompletion(cmd)
+		}
+	}
+}
+
+func describeCompletion(cmd *cobra.Command) {
+	cmd.Short = "Print a shell completion script"
+	cmd.Long = `Print a shell completion script. It completes commands and flags, and asks the
+cluster for build and job numbers and for the names of nodes, repositories,
+branches and secrets.`
+	for _, shell := range cmd.Commands() {
+		shell.Short, shell.Long = "Print the completion script for "+shell.Name(), ""
+		shell.Example = completionExamples[shell.Name()]
+	}
+}

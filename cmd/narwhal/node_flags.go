@@ -1,0 +1,195 @@
+package main
+
+import (
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/help"
+	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/link"
+)
+
+// nodeFlags holds the flags of `narwhal node`. Most flags set a field of the embedded Config directly. The other fields
+// hold the flags that complete must parse or read first.
+type nodeFlags struct {
+	node.Config
+
+	tokenFile, amqpFile string
+	dockerSocket        string
+	jobNetworks         string
+	labels              []string // key=value
+	voterOnly, noVoter  bool
+	sizes               sizeFlags
+	webhooks            webhookConfig
+	access              accessConfig
+	log                 flags.Log
+}
+
+// sizeFlags holds the unparsed flags that are quantities, such as 8Gi, 500m or 85%.
+type sizeFlags struct {
+	cpu, memory, disk       string
+	logLimit, keepLogs      string
+	keepFiles, bucketCaches string
+	repairRate              string
+	diskHigh, diskLow       string
+}
+
+func (c *nodeFlags) register(f *pflag.FlagSet) {
+	f.StringVar(&c.DataDir, "data-dir", "/var/lib/narwhal",
+		"`directory` for the node's identity, Raft log, git mirrors and job data; one process at a time can use "+
+			"it")
+	f.StringVar(&c.Name, "name", "",
+		"`name` of the node, also the value of its \"node\" label (default: the hostname up to the first dot)")
+	help.AddSection(f, "Network flags", c.registerNetwork)
+	help.AddSection(f, "Cluster flags", c.registerCluster)
+	help.AddSection(f, "Job flags", c.registerJob)
+	help.AddSection(f, "Docker flags", c.registerDocker)
+	help.AddSection(f, "Git flags", c.registerGit)
+	help.AddSection(f, "Storage flags", c.registerStorage)
+	help.AddSection(f, "Integration flags", c.registerIntegration)
+	help.AddSection(f, "Access flags", c.access.flags)
+	help.AddSection(f, webhookSection, c.webhooks.flags)
+	c.log.Register(f)
+}
+
+func (c *nodeFlags) registerNetwork(f *pflag.FlagSet) {
+	f.StringVar(&c.API.Listen, "listen", ":9797", "`host:port` for the HTTP API, the web UI and incoming webhooks")
+	f.StringVar(&c.API.Advertise, "api-advertise", "",
+		"`host:port` at which others reach the HTTP API (default: detected)")
+	f.StringVar(&c.Cluster.Listen, "cluster-listen", ":9898",
+		"`host:port` for all traffic between nodes, both TCP and UDP")
+	f.StringVar(&c.Cluster.Advertise, "cluster-advertise", "",
+		"`host:port` at which other nodes reach the cluster port (default: detected)")
+	f.StringVar(&c.API.URL, "url", "",
+		"public `URL` of the web UI, passed to steps as NARWHAL_URL (default: this node's HTTP address)")
+	f.BoolVar(&c.API.Forward, "forward", false,
+		"forward writes to the leader instead of redirecting them with 307; live streams are always forwarded")
+}
+
+func (c *nodeFlags) registerCluster(f *pflag.FlagSet) {
+	f.StringSliceVar(&c.Cluster.Join, "join", nil,
+		"`host` of any node of the cluster to join, as host:port if the port is not 9898; repeatable (default: "+
+			"bootstrap a new cluster)")
+	f.StringVar(&c.Cluster.Token, "token", "",
+		"join token, needed for the first start with --join; it is in the file join-token in every node's data "+
+			"directory")
+	f.StringVar(&c.tokenFile, "token-file", "",
+		"read the join token from this `file`, which keeps it out of the process list")
+	f.BoolVar(&c.voterOnly, "voter-only", false, "act as a witness: vote in elections, but run no jobs")
+	f.BoolVar(&c.noVoter, "no-voter", false, "run jobs, but never vote in elections")
+	f.DurationVar(&c.Cluster.Heartbeat, "heartbeat", 500*time.Millisecond,
+		"time without contact from the leader before an election, at least 50ms; a leader whose process exits is "+
+			"replaced at once")
+	f.DurationVar(&c.Liveness.SuspectAfter, "suspect-after", link.DefaultSuspect,
+		"time without contact before a node gets no new jobs")
+	f.DurationVar(&c.Liveness.LostAfter, "lost-after", link.DefaultLost,
+		"time without contact before a node's jobs are rescheduled; must exceed --suspect-after; use the same "+
+			"value on all nodes")
+	f.DurationVar(&c.Liveness.RestartWithin, "restart-within", time.Minute,
+		"replaces --lost-after for Docker jobs whose host is reachable while narwhal is down; 0s disables this "+
+			"extra wait")
+	f.Uint64Var(&c.Cluster.SnapshotEntries, "snapshot-entries", 8192,
+		"number of Raft log entries between snapshots, at least 1; fewer shorten the log and restarts, but cost "+
+			"more with a large state")
+	f.DurationVar(&c.Cluster.SnapshotInterval, "snapshot-interval", 30*time.Second,
+		"how often a voter checks whether a Raft snapshot is due, at least 1s")
+	f.BoolVar(&c.API.AllowDrill, "allow-drill", false, "let an admin crash this node with \"narwhal drill\"")
+}
+
+func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
+	f.StringVar(&c.Worker.Executor.Kind, "executor", "docker",
+		"how steps run: docker, or process (no isolation, and no CPU or memory limits)")
+	f.StringSliceVar(&c.labels, "label", nil,
+		"add a `key=value` label that jobs can require; os, arch and node are reserved, and zone spreads the "+
+			"voters; repeatable")
+	f.StringVar(&c.sizes.cpu, "cpu", "", "`CPUs` to offer to jobs, such as 4 or 500m (default: all of the host's)")
+	f.StringVar(&c.sizes.memory, "memory", "",
+		"`size` of the memory to offer to jobs, such as 8Gi (default: 90% of the host's, leaving at least 256Mi)")
+	f.StringVar(&c.sizes.disk, "disk", "",
+		"`size` of the disk space to offer to jobs, such as 50Gi (default: 90% of the free space in --data-dir)")
+	f.DurationVar(&c.Worker.StopGrace, "stop-grace", 10*time.Second,
+		"time between SIGTERM and SIGKILL when a step is stopped, at most 45s")
+	f.StringVar(&c.sizes.logLimit, "log-limit", "64Mi",
+		"`size` at which a job's log is truncated; the job keeps running")
+}
+
+func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
+	f.StringVar(&c.dockerSocket, "docker-socket", "",
+		"absolute `path` of the Docker socket, such as /run/user/1000/docker.sock for rootless Docker; "+
+			"DOCKER_HOST is ignored (default: the standard socket)")
+	f.StringVar(&c.Worker.DefaultImage, "default-image", "ubuntu", "`image` for jobs that do not specify one")
+	f.StringVar((*string)(&c.Worker.Executor.Pull), "pull", string(executor.PullIfNotPresent),
+		"when to pull images: if-not-present, always or never")
+	f.IntVar(&c.Worker.Executor.WarmContainers, "warm", 1,
+		"pre-warmed containers per image that was used in the last 10 minutes, 0 to 4, with at most 4 in total; "+
+			"0 disables pre-warming")
+	f.StringVar(&c.jobNetworks, "job-networks", executor.DefaultPool.String(),
+		"IPv4 `CIDR` range for job networks, with a prefix length of 8 to 21; each job with services takes 16 "+
+			"addresses; must not overlap your LAN")
+	f.Int64Var(&c.Worker.Executor.MaxProcesses, "job-processes", executor.DefaultPids,
+		"maximum number of processes and threads in a job's container, at least 64")
+	f.BoolVar(&c.Worker.Executor.Firewall, "job-firewall", true,
+		"block job containers from the ports of all nodes with nftables; if that fails, the node warns, or "+
+			"refuses to start if this flag was set explicitly")
+	f.DurationVar(&c.Worker.KeepFailed, "keep-failed", 0,
+		"how long to keep a failed job's container and checkout for \"narwhal shell\", at most 1h (default: delete "+
+			"them at once)")
+}
+
+func (c *nodeFlags) registerGit(f *pflag.FlagSet) {
+	f.StringSliceVar(&c.Worker.Git.Protocols, "allow-protocol", []string{"https", "ssh"},
+		"protocols allowed for fetching repositories: https, ssh, http, git or file; repeatable")
+	f.StringSliceVar(&c.Worker.Git.SubmoduleHosts, "submodule-host", nil,
+		"another `host` or host:port that submodules may be fetched from, without credentials; repeatable")
+	f.StringVar(&c.Worker.Git.CredentialsFile, "git-credentials-file", "",
+		"`file` (mode 600) with one https://user:token@host line per git server and \"#\" for comments; reloaded "+
+			"when it changes")
+	f.BoolVar(&c.Intake.CatchUp, "catch-up", true,
+		"poll remotes for pushes whose webhooks were missed, and build them; use the same value on all nodes")
+}
+
+func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
+	f.BoolVar(&c.Storage.Logs.Replicate, "copy-logs", true,
+		"replicate each job log to a second node while it is written")
+	f.StringVar(&c.sizes.keepLogs, "keep-logs", "10Gi",
+		"total `size` of finished jobs' logs on this node, including replicas; the least recently read are "+
+			"evicted first")
+	f.DurationVar(&c.Storage.Logs.Retention, "keep-logs-for", 30*24*time.Hour,
+		"how long to keep a finished job's log after it was last read")
+	f.StringVar(&c.sizes.keepFiles, "keep-files", "20Gi",
+		"total `size` of caches and artifacts on this node; the least recently used are evicted first")
+	f.StringVar(&c.sizes.diskHigh, "disk-high", "85%",
+		"`threshold` at which eviction of images, mirrors, caches and old logs starts: a percentage in use, or a "+
+			"size that must stay free")
+	f.StringVar(&c.sizes.diskLow, "disk-low", "75%",
+		"`threshold` at which eviction stops, in the same format; a node that finds nothing more to evict "+
+			"accepts no jobs")
+	f.DurationVar(&c.Storage.Repair.After, "repair-after", 10*time.Minute,
+		"how long a node may be offline before its data is re-replicated; a node that has left the cluster is "+
+			"repaired at once")
+	f.StringVar(&c.sizes.repairRate, "repair-rate", "16Mi",
+		"maximum `size` that this node sends per second for re-replication")
+	f.DurationVar(&c.Storage.Repair.ScrubInterval, "scrub-every", 24*time.Hour,
+		"how often to verify the checksums of logs, archives and bundles, at a quarter of --repair-rate; corrupt "+
+			"files are fetched again")
+	f.StringVar(&c.Storage.Bucket.URL, "blob-bucket", "",
+		"`URL` of a bucket for finished logs, artifacts and caches: s3://BUCKET, gs://BUCKET, azblob://CONTAINER "+
+			"or file:///DIR; use the same value on all nodes (default: store them on the nodes)")
+	f.StringVar(&c.sizes.bucketCaches, "bucket-caches", "100Gi",
+		"total `size` of caches in the bucket; the least recently used are evicted first")
+	f.DurationVar(&c.Storage.Bucket.SweepInterval, "sweep-every", time.Hour,
+		"how often the leader deletes unreferenced objects from the bucket")
+}
+
+func (c *nodeFlags) registerIntegration(f *pflag.FlagSet) {
+	f.StringVar(&c.Intake.AMQP, "amqp", "",
+		"`URL` of a RabbitMQ broker that delivers commits and receives events, as "+
+			"amqp://user:password@host:port/; use the same value on all nodes; prefer NARWHAL_AMQP or --amqp-file, "+
+			"which hide the password")
+	f.StringVar(&c.amqpFile, "amqp-file", "", "read the RabbitMQ URL from this `file`")
+	f.StringVar(&c.OTLPEndpoint, "otlp", "",
+		"`URL` of an OpenTelemetry collector that receives a trace of each build, such as http://host:4318")
+}

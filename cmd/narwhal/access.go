@@ -10,14 +10,14 @@ import (
 )
 
 // accessConfig says what is open to whom shows no token, and how often anybody may ask.
-type accessConfig struct {
+type accessFlags struct {
 	publicRead []string
 	rateLimit  int // requests a second
 	proxies    []string
 	trusted    []netip.Prefix // of proxies
 }
 
-func (c *accessConfig) flags(f *pflag.FlagSet) {
+func (c *accessFlags) register(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.publicRead, "public-read", nil,
 		"let anyone read the builds and logs of this `repository` without a token; accepts acme/* and *; "+
 			"repeatable")
@@ -28,7 +28,7 @@ func (c *accessConfig) flags(f *pflag.FlagSet) {
 		"maximum requests per second for each token, and for each address without a token; 0 means no limit")
 }
 
-func (c *accessConfig) complete() error {
+func (c *accessFlags) complete() error {
 	for _, repo := range c.publicRead {
 		if !access.Scope(repo) {
 			return fmt.Errorf("--public-read %q: want a repository such as acme/api, or acme/* for all of an owner's, or * for all", repo)
@@ -36,7 +36,7 @@ func (c *accessConfig) complete() error {
 	}
 	for _, text := range c.proxies {
 		network, err := netip.ParsePrefix(text)
-		if addr, bad := netip.ParseAddr(text); bad == nil {
+		if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
 			network, err = addr.Prefix(addr.BitLen())
 		}
 		if err != nil {

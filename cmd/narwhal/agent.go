@@ -20,18 +20,18 @@ import (
 )
 
 // agentConfig is what `narwhal agent` was started with.
-type agentConfig struct {
+type agentFlags struct {
 	listen    string
 	amqp      string
 	amqpFile  string
 	name      string
 	protocols []string
-	webhooks  webhookConfig
+	webhooks  webhookFlags
 	log       flags.Log
 }
 
 func agentCommand() *cobra.Command {
-	var cfg agentConfig
+	var cfg agentFlags
 	cmd := &cobra.Command{
 		Use:   "agent",
 		Short: "Relay incoming webhooks to RabbitMQ",
@@ -62,13 +62,13 @@ Every flag can also be set as an environment variable, such as NARWHAL_AMQP for
 	f.StringVar(&cfg.name, "name", "narwhal-agent", "connection `name` shown in RabbitMQ")
 	f.StringSliceVar(&cfg.protocols, "allow-protocol", []string{"https", "ssh"},
 		"protocols allowed in a webhook's clone URL: https, ssh, http, git or file; repeatable")
-	help.AddSection(f, webhookSection, cfg.webhooks.flags)
+	help.AddSection(f, webhookSection, cfg.webhooks.register)
 	cfg.log.Register(f)
 	return cmd
 }
 
-func (c *agentConfig) complete() error {
-	if err := errors.Join(c.log.Complete(), readBroker(&c.amqp, c.amqpFile), c.webhooks.complete(c.protocols)); err != nil {
+func (c *agentFlags) complete() error {
+	if err := errors.Join(c.log.Complete(), readBrokerURL(&c.amqp, c.amqpFile), c.webhooks.complete(c.protocols)); err != nil {
 		return err
 	}
 	if c.amqp == "" {
@@ -77,12 +77,12 @@ func (c *agentConfig) complete() error {
 	return nil
 }
 
-func runAgent(ctx context.Context, cfg agentConfig, log *slog.Logger) error {
+func runAgent(ctx context.Context, cfg agentFlags, log *slog.Logger) error {
 	publisher, err := agent.NewPublisher(agent.Broker{URL: cfg.amqp, Name: cfg.name}, log)
 	if err != nil {
 		return err
 	}
-	handler, err := agent.Standalone(cfg.webhooks.agent(cfg.protocols), publisher, log)
+	handler, err := agent.Standalone(cfg.webhooks.agentConfig(cfg.protocols), publisher, log)
 	if err != nil {
 		return err
 	}

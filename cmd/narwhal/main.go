@@ -73,7 +73,7 @@ narwhal logs 42.1`,
 		Version:       version,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          noCommand,
+		Args:          rejectUnknownCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SuggestionsMinimumDistance = 2
@@ -84,7 +84,7 @@ narwhal logs 42.1`,
 	root.AddCommand(cli.Commands(version)...)
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {
-		checkUsage(cmd)
+		wrapArgErrors(cmd)
 	}
 	setUpHelp(root)
 	return root
@@ -92,30 +92,30 @@ narwhal logs 42.1`,
 
 // noCommand says that what was given is no command. Cobra says it too, but not so
 // that it can be told from a failure.
-func noCommand(root *cobra.Command, args []string) error {
+func rejectUnknownCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	hint := ""
-	if like := root.SuggestionsFor(args[0]); len(like) > 0 {
-		hint = fmt.Sprintf(", did you mean %s?", strings.Join(like, " or "))
+	if similar := root.SuggestionsFor(args[0]); len(similar) > 0 {
+		hint = fmt.Sprintf(", did you mean %s?", strings.Join(similar, " or "))
 	}
 	return exit.Misuse("unknown command %q%s; see `%s --help`", args[0], hint, root.CommandPath())
 }
 
 // checkUsage makes wrong arguments end with the status of usage errors.
-func checkUsage(cmd *cobra.Command) {
-	args := cmd.Args
-	cmd.Args = func(c *cobra.Command, given []string) error {
-		if args == nil {
+func wrapArgErrors(cmd *cobra.Command) {
+	validate := cmd.Args
+	cmd.Args = func(c *cobra.Command, args []string) error {
+		if validate == nil {
 			return nil
 		}
-		if err := args(c, given); err != nil {
+		if err := validate(c, args); err != nil {
 			return exit.Misuse("%w; see `%s --help`", err, c.CommandPath())
 		}
 		return nil
 	}
 	for _, sub := range cmd.Commands() {
-		checkUsage(sub)
+		wrapArgErrors(sub)
 	}
 }

@@ -23,8 +23,8 @@ type nodeFlags struct {
 	labels              []string // key=value
 	voterOnly, noVoter  bool
 	sizes               sizeFlags
-	webhooks            webhookConfig
-	access              accessConfig
+	webhooks            webhookFlags
+	access              accessFlags
 	log                 flags.Log
 }
 
@@ -50,8 +50,8 @@ func (c *nodeFlags) register(f *pflag.FlagSet) {
 	help.AddSection(f, "Git flags", c.registerGit)
 	help.AddSection(f, "Storage flags", c.registerStorage)
 	help.AddSection(f, "Integration flags", c.registerIntegration)
-	help.AddSection(f, "Access flags", c.access.flags)
-	help.AddSection(f, webhookSection, c.webhooks.flags)
+	help.AddSection(f, "Access flags", c.access.register)
+	help.AddSection(f, webhookSection, c.webhooks.register)
 	c.log.Register(f)
 }
 

@@ -16,7 +16,7 @@ import (
 func recoverCommand() *cobra.Command {
 	var dir string
 	var yes bool
-	cfg := flags.Log{Level: "info", Format: "text"}
+	logFlags := flags.Log{Level: "info", Format: "text"}
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover a cluster that has lost its majority",
@@ -35,7 +35,7 @@ return, the cluster rejects them.`,
 			if !yes {
 				return exit.Misuse("this can lose builds that only the lost nodes knew: give --yes if they are gone for good")
 			}
-			id, err := cluster.Recover(cluster.Config{DataDir: dir}, replica.New(), cfg.New(os.Stderr))
+			id, err := cluster.Recover(cluster.Config{DataDir: dir}, replica.New(), logFlags.New(os.Stderr))
 			if errors.Is(err, cluster.ErrLocked) {
 				return fmt.Errorf("%w: stop the node first", err)
 			}

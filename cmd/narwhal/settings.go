@@ -25,24 +25,24 @@ import (
 // complete checks what flags alone can tell and fills in what they left out.
 func (c *nodeFlags) complete() error {
 	for _, check := range []func() error{
-		c.times, c.containers, c.parseSizes, c.secrets, c.access.complete, c.log.Complete, c.targets, c.places, c.parseLabels,
+		c.checkDurations, c.checkExecutor, c.parseSizes, c.readSecrets, c.access.complete, c.log.Complete, c.checkEndpoints, c.completeIdentity, c.parseLabels,
 	} {
 		if err := check(); err != nil {
 			return err
 		}
 	}
 	c.Cluster.Role = c.role()
-	c.Intake.Webhooks = c.webhooks.agent(c.Worker.Git.Protocols)
+	c.Intake.Webhooks = c.webhooks.agentConfig(c.Worker.Git.Protocols)
 	c.API.PublicRead, c.API.RateLimit, c.API.TrustedProxies = c.access.publicRead, c.access.rateLimit, c.access.trusted
 	c.API.LogExpiryNote = fmt.Sprintf(": nodes keep logs for %s after they were last read, and up to %s",
-		days(c.Storage.Logs.Retention), c.sizes.keepLogs)
+		formatDays(c.Storage.Logs.Retention), c.sizes.keepLogs)
 	if c.dockerSocket != "" {
 		c.Worker.Executor.Host = "unix://" + c.dockerSocket
 	}
 	return nil
 }
 
-func days(d time.Duration) string {
+func formatDays(d time.Duration) string {
 	if day := 24 * time.Hour; d >= 2*day && d%day == 0 {
 		return fmt.Sprintf("%d days", d/day)
 	}
@@ -60,10 +60,10 @@ func (c *nodeFlags) role() cluster.Role {
 }
 
 // mostGrace leaves a node time to tell how a job has ended before the leader says it itself.
-const mostGrace = 45 * time.Second
+const maxStopGrace = 45 * time.Second
 
 // times checks how long is waited for what, and how often something is done.
-func (c *nodeFlags) times() error {
+func (c *nodeFlags) checkDurations() error {
 	switch {
 	case c.Liveness.SuspectAfter <= 0 || c.Liveness.LostAfter <= c.Liveness.SuspectAfter:
 		return fmt.Errorf("--lost-after %s must be longer than --suspect-after %s", c.Liveness.LostAfter, c.Liveness.SuspectAfter)
@@ -75,18 +75,18 @@ func (c *nodeFlags) times() error {
 		return fmt.Errorf("--snapshot-interval %s: want 1s or more", c.Cluster.SnapshotInterval)
 	case c.Storage.Bucket.SweepInterval <= 0:
 		return fmt.Errorf("--sweep-every %s: want more than 0", c.Storage.Bucket.SweepInterval)
-	case c.Worker.StopGrace <= 0 || c.Worker.StopGrace > mostGrace:
-		return fmt.Errorf("--stop-grace %s: want more than 0 and at most %s: a minute after a job's timeout the leader takes it for over", c.Worker.StopGrace, mostGrace)
+	case c.Worker.StopGrace <= 0 || c.Worker.StopGrace > maxStopGrace:
+		return fmt.Errorf("--stop-grace %s: want more than 0 and at most %s: a minute after a job's timeout the leader takes it for over", c.Worker.StopGrace, maxStopGrace)
 	}
 	return nil
 }
 
 // secrets reads what the node is given in files.
-func (c *nodeFlags) secrets() error {
-	if err := readInto(&c.Cluster.Token, c.tokenFile, "--token", "--token-file"); err != nil {
+func (c *nodeFlags) readSecrets() error {
+	if err := readSecretInto(&c.Cluster.Token, c.tokenFile, "--token", "--token-file"); err != nil {
 		return err
 	}
-	if err := readBroker(&c.Intake.AMQP, c.amqpFile); err != nil {
+	if err := readBrokerURL(&c.Intake.AMQP, c.amqpFile); err != nil {
 		return err
 	}
 	if err := c.webhooks.complete(c.Worker.Git.Protocols); err != nil {
@@ -104,7 +104,7 @@ func (c *nodeFlags) secrets() error {
 }
 
 // targets checks the URLs of what the node sends to.
-func (c *nodeFlags) targets() error {
+func (c *nodeFlags) checkEndpoints() error {
 	if c.Storage.Bucket.URL != "" {
 		if err := bucket.Validate(c.Storage.Bucket.URL); err != nil {
 			return fmt.Errorf("--blob-bucket: %w", err)
@@ -119,7 +119,7 @@ func (c *nodeFlags) targets() error {
 }
 
 // places finds out where the node is: on the disk, in the cluster, and by which name.
-func (c *nodeFlags) places() error {
+func (c *nodeFlags) completeIdentity() error {
 	if c.DataDir == "" {
 		return errors.New("--data-dir is empty")
 	}
@@ -148,7 +148,7 @@ func (c *nodeFlags) places() error {
 }
 
 // containers checks what jobs' containers are made by.
-func (c *nodeFlags) containers() error {
+func (c *nodeFlags) checkExecutor() error {
 	if !slices.Contains([]string{"docker", "process"}, c.Worker.Executor.Kind) {
 		return fmt.Errorf("--executor %q: want docker or process", c.Worker.Executor.Kind)
 	}
@@ -168,8 +168,8 @@ func (c *nodeFlags) containers() error {
 	if err != nil {
 		return fmt.Errorf("--job-networks %q: %w", c.jobNetworks, err)
 	}
-	if c.Worker.KeepFailed < 0 || c.Worker.KeepFailed > mostKeepFailed {
-		return fmt.Errorf("--keep-failed %s: want 0 to %s: what is kept takes room on the disk", c.Worker.KeepFailed, mostKeepFailed)
+	if c.Worker.KeepFailed < 0 || c.Worker.KeepFailed > maxKeepFailed {
+		return fmt.Errorf("--keep-failed %s: want 0 to %s: what is kept takes room on the disk", c.Worker.KeepFailed, maxKeepFailed)
 	}
 	if c.Worker.KeepFailed > 0 && c.Worker.Executor.Kind != "docker" {
 		return fmt.Errorf("--keep-failed %s: --executor %s has no containers to keep", c.Worker.KeepFailed, c.Worker.Executor.Kind)
@@ -184,14 +184,14 @@ func (c *nodeFlags) containers() error {
 }
 
 const (
-	minProcesses   = 64
-	mostKeepFailed = time.Hour
+	minProcesses  = 64
+	maxKeepFailed = time.Hour
 )
 
 // parseSizes reads what is given in bytes and CPUs, so that a wrong one ends the
 // process before it has founded or joined anything.
 func (c *nodeFlags) parseSizes() error {
-	for _, given := range []struct {
+	for _, size := range []struct {
 		flag, text string
 		value      *int64
 		parse      func(string) (int64, error)
@@ -205,18 +205,18 @@ func (c *nodeFlags) parseSizes() error {
 		{"--repair-rate", c.sizes.repairRate, &c.Storage.Repair.Rate, pipeline.ParseSize},
 		{"--bucket-caches", c.sizes.bucketCaches, &c.Storage.Bucket.CacheBudget, pipeline.ParseSize},
 	} {
-		if given.text == "" {
+		if size.text == "" {
 			continue // for the default
 		}
 		var err error
-		if *given.value, err = given.parse(given.text); err != nil {
-			return fmt.Errorf("%s %q: %w", given.flag, given.text, err)
+		if *size.value, err = size.parse(size.text); err != nil {
+			return fmt.Errorf("%s %q: %w", size.flag, size.text, err)
 		}
 	}
-	return c.readMarks()
+	return c.parseWatermarks()
 }
 
-func (c *nodeFlags) readMarks() (err error) {
+func (c *nodeFlags) parseWatermarks() (err error) {
 	if c.Storage.Watermarks.High, err = runner.ParseMark(c.sizes.diskHigh); err != nil {
 		return fmt.Errorf("--disk-high %q: %w", c.sizes.diskHigh, err)
 	}
@@ -227,7 +227,7 @@ func (c *nodeFlags) readMarks() (err error) {
 }
 
 // readInto fills value from file; both given is an error.
-func readInto(value *string, file, flag, fileFlag string) error {
+func readSecretInto(value *string, file, flag, fileFlag string) error {
 	if file == "" {
 		return nil
 	}
@@ -244,8 +244,8 @@ func readInto(value *string, file, flag, fileFlag string) error {
 
 // readBroker reads and checks RabbitMQ's URL, which may be left out. The error
 // shows no part of it: where it can't be parsed, no part is surely not the password.
-func readBroker(url *string, file string) error {
-	if err := readInto(url, file, "--amqp", "--amqp-file"); err != nil || *url == "" {
+func readBrokerURL(url *string, file string) error {
+	if err := readSecretInto(url, file, "--amqp", "--amqp-file"); err != nil || *url == "" {
 		return err
 	}
 	if (agent.Broker{URL: *url}).Validate() != nil {

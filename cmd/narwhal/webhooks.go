@@ -14,10 +14,10 @@ import (
 const webhookSection = "Incoming webhook flags"
 
 // webhookConfig is who may send commits.
-type webhookConfig struct {
+type webhookFlags struct {
 	secret      string
 	secretFiles []string
-	hosts       []string // GitHub's
+	github      []string // GitHub's
 	gitlab      []string
 	gitea       []string
 	forks       bool
@@ -25,14 +25,14 @@ type webhookConfig struct {
 	verbatim    map[string]string // see agent.Config.Verbatim
 }
 
-func (c *webhookConfig) flags(f *pflag.FlagSet) {
+func (c *webhookFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&c.secret, "webhook-secret", "",
 		"secret that webhooks are signed with, at least 8 characters; prefer NARWHAL_WEBHOOK_SECRET or "+
 			"--webhook-secret-file (default: reject all webhooks)")
 	f.StringSliceVar(&c.secretFiles, "webhook-secret-file", nil,
 		"read the webhook secret from this `file`; a prefix such as acme/**=/etc/narwhal/acme limits it to "+
 			"matching repositories; repeatable")
-	f.StringSliceVar(&c.hosts, "github-host", []string{"github.com"},
+	f.StringSliceVar(&c.github, "github-host", []string{"github.com"},
 		"`host` whose repositories GitHub webhooks may refer to; repeatable")
 	f.StringSliceVar(&c.gitlab, "gitlab-host", []string{"gitlab.com"},
 		"`host` whose repositories GitLab webhooks may refer to, optionally with a path, such as "+
@@ -45,16 +45,16 @@ func (c *webhookConfig) flags(f *pflag.FlagSet) {
 }
 
 // complete reads the secrets, and checks them and the protocols of what they let in.
-func (c *webhookConfig) complete(protocols []string) error {
+func (c *webhookFlags) complete(protocols []string) error {
 	c.secrets, c.verbatim = make(map[string]string), make(map[string]string)
-	for _, word := range c.secretFiles {
-		pattern, file, ok := strings.Cut(word, "=")
+	for _, arg := range c.secretFiles {
+		pattern, file, ok := strings.Cut(arg, "=")
 		if !ok {
-			pattern, file = "", word
+			pattern, file = "", arg
 		}
 		secret, verbatim, err := flags.ReadSharedSecret(file)
 		if err != nil {
-			return fmt.Errorf("--webhook-secret-file %s: %w", word, err)
+			return fmt.Errorf("--webhook-secret-file %s: %w", arg, err)
 		}
 		if verbatim != secret {
 			c.verbatim[secret] = verbatim
@@ -74,6 +74,6 @@ func (c *webhookConfig) complete(protocols []string) error {
 	return nil
 }
 
-func (c *webhookConfig) agent(protocols []string) agent.Config {
-	return agent.Config{Secret: c.secret, Secrets: c.secrets, Verbatim: c.verbatim, GitHubHosts: c.hosts, GitLabHosts: c.gitlab, GiteaHosts: c.gitea, Forks: c.forks, Protocols: protocols}
+func (c *webhookFlags) agentConfig(protocols []string) agent.Config {
+	return agent.Config{Secret: c.secret, Secrets: c.secrets, Verbatim: c.verbatim, GitHubHosts: c.github, GitLabHosts: c.gitlab, GiteaHosts: c.gitea, Forks: c.forks, Protocols: protocols}
 }

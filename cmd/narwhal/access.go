@@ -9,12 +9,12 @@ import (
 	"github.com/codepr/narwhal/access"
 )
 
-// accessConfig says what is open to whom shows no token, and how often anybody may ask.
+// accessFlags holds the flags for anonymous access, rate limits and trusted proxies.
 type accessFlags struct {
 	publicRead []string
-	rateLimit  int // requests a second
+	rateLimit  int // requests per second
 	proxies    []string
-	trusted    []netip.Prefix // of proxies
+	trusted    []netip.Prefix // parsed from proxies
 }
 
 func (c *accessFlags) register(f *pflag.FlagSet) {

@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/internal/stage"
 )
 
-// agentConfig is what `narwhal agent` was started with.
+// agentFlags holds the flags of `narwhal agent`.
 type agentFlags struct {
 	listen    string
 	amqp      string
@@ -98,7 +98,7 @@ func runAgent(ctx context.Context, cfg agentFlags, log *slog.Logger) error {
 	return stage.Run(ctx, queue, front)
 }
 
-// serveHTTP serves until ctx ends and lets what is under way finish.
+// serveHTTP serves until ctx is done, and then gives in-flight requests a few seconds to finish.
 func serveHTTP(ctx context.Context, ln net.Listener, handler http.Handler) error {
 	srv := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute}
 	stopped := make(chan error, 1)

@@ -1,6 +1,6 @@
-// Command narwhal is the one binary: a node of the cluster, the webhook side
-// alone, and the command line (cli). It owns flags, environment and wiring; what
-// the parts do is in their packages.
+// Command narwhal is the project's only binary. It runs a cluster node, the standalone webhook agent and the client
+// commands (package cli). This package only parses flags and the environment, and passes the result to other
+// packages.
 //
 // Start reading at package internal/node, whose comment has a diagram of the system.
 package main
@@ -28,7 +28,7 @@ func main() { os.Exit(run(os.Args[1:])) }
 func run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // the second signal ends the process, whatever it waits for
+	context.AfterFunc(ctx, stop) // a second signal kills the process at once
 	root := newRoot()
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
@@ -36,7 +36,7 @@ func run(args []string) int {
 		return 0
 	}
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
-		return exit.Interrupted // whoever pressed Ctrl-C knows why
+		return exit.Interrupted // the user pressed Ctrl-C, so no message is needed
 	}
 	var status exit.Error
 	if errors.As(err, &status) {
@@ -90,8 +90,8 @@ narwhal logs 42.1`,
 	return root
 }
 
-// noCommand says that what was given is no command. Cobra says it too, but not so
-// that it can be told from a failure.
+// rejectUnknownCommand returns a usage error if there are arguments, which at the root can only be an unknown
+// command. Cobra's own error for this cannot be distinguished from a command's failure.
 func rejectUnknownCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -103,7 +103,7 @@ func rejectUnknownCommand(root *cobra.Command, args []string) error {
 	return exit.Misuse("unknown command %q%s; see `%s --help`", args[0], hint, root.CommandPath())
 }
 
-// checkUsage makes wrong arguments end with the status of usage errors.
+// wrapArgErrors turns the argument errors of cmd and its subcommands into usage errors.
 func wrapArgErrors(cmd *cobra.Command) {
 	validate := cmd.Args
 	cmd.Args = func(c *cobra.Command, args []string) error {

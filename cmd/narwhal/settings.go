@@ -22,7 +22,7 @@ import (
 	"github.com/codepr/narwhal/trace"
 )
 
-// complete checks what flags alone can tell and fills in what they left out.
+// complete validates the flags, reads the files that they name and fills in the rest of the configuration.
 func (c *nodeFlags) complete() error {
 	for _, check := range []func() error{
 		c.checkDurations, c.checkExecutor, c.parseSizes, c.readSecrets, c.access.complete, c.log.Complete, c.checkEndpoints, c.completeIdentity, c.parseLabels,
@@ -59,10 +59,10 @@ func (c *nodeFlags) role() cluster.Role {
 	return cluster.RoleAny
 }
 
-// mostGrace leaves a node time to tell how a job has ended before the leader says it itself.
+// maxStopGrace leaves a node time to report a timed-out job before the leader ends the job itself.
 const maxStopGrace = 45 * time.Second
 
-// times checks how long is waited for what, and how often something is done.
+// checkDurations validates the timeouts and intervals.
 func (c *nodeFlags) checkDurations() error {
 	switch {
 	case c.Liveness.SuspectAfter <= 0 || c.Liveness.LostAfter <= c.Liveness.SuspectAfter:
@@ -81,7 +81,7 @@ func (c *nodeFlags) checkDurations() error {
 	return nil
 }
 
-// secrets reads what the node is given in files.
+// readSecrets reads the secret files, and validates the webhook and git settings.
 func (c *nodeFlags) readSecrets() error {
 	if err := readSecretInto(&c.Cluster.Token, c.tokenFile, "--token", "--token-file"); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (c *nodeFlags) readSecrets() error {
 	return nil
 }
 
-// targets checks the URLs of what the node sends to.
+// checkEndpoints validates the URLs of the bucket and the trace collector.
 func (c *nodeFlags) checkEndpoints() error {
 	if c.Storage.Bucket.URL != "" {
 		if err := bucket.Validate(c.Storage.Bucket.URL); err != nil {
@@ -118,7 +118,8 @@ func (c *nodeFlags) checkEndpoints() error {
 	return nil
 }
 
-// places finds out where the node is: on the disk, in the cluster, and by which name.
+// completeIdentity validates the data directory, the role and the cluster addresses. It sets the default name and
+// makes the data directory absolute.
 func (c *nodeFlags) completeIdentity() error {
 	if c.DataDir == "" {
 		return errors.New("--data-dir is empty")
@@ -147,7 +148,7 @@ func (c *nodeFlags) completeIdentity() error {
 	return nil
 }
 
-// containers checks what jobs' containers are made by.
+// checkExecutor validates the executor and container settings.
 func (c *nodeFlags) checkExecutor() error {
 	if !slices.Contains([]string{"docker", "process"}, c.Worker.Executor.Kind) {
 		return fmt.Errorf("--executor %q: want docker or process", c.Worker.Executor.Kind)
@@ -188,8 +189,8 @@ const (
 	maxKeepFailed = time.Hour
 )
 
-// parseSizes reads what is given in bytes and CPUs, so that a wrong one ends the
-// process before it has founded or joined anything.
+// parseSizes parses the byte and CPU quantities, so that an invalid one stops the node before it bootstraps or joins
+// a cluster.
 func (c *nodeFlags) parseSizes() error {
 	for _, size := range []struct {
 		flag, text string
@@ -206,7 +207,7 @@ func (c *nodeFlags) parseSizes() error {
 		{"--bucket-caches", c.sizes.bucketCaches, &c.Storage.Bucket.CacheBudget, pipeline.ParseSize},
 	} {
 		if size.text == "" {
-			continue // for the default
+			continue // use the default
 		}
 		var err error
 		if *size.value, err = size.parse(size.text); err != nil {
@@ -226,7 +227,7 @@ func (c *nodeFlags) parseWatermarks() (err error) {
 	return c.Storage.Watermarks.Validate()
 }
 
-// readInto fills value from file; both given is an error.
+// readSecretInto sets value from file, if a file is given. It is an error to give both a value and a file.
 func readSecretInto(value *string, file, flag, fileFlag string) error {
 	if file == "" {
 		return nil
@@ -242,8 +243,8 @@ func readSecretInto(value *string, file, flag, fileFlag string) error {
 	return nil
 }
 
-// readBroker reads and checks RabbitMQ's URL, which may be left out. The error
-// shows no part of it: where it can't be parsed, no part is surely not the password.
+// readBrokerURL reads and validates the optional RabbitMQ URL. The error does not quote the URL, because any part of
+// an unparsable URL could be the password.
 func readBrokerURL(url *string, file string) error {
 	if err := readSecretInto(url, file, "--amqp", "--amqp-file"); err != nil || *url == "" {
 		return err

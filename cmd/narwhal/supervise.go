@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// superviseCommand is what runs as the first process of a job's containers, or beside a
-// job without one. It is no command for people.
+// superviseCommand is the hidden command that runs as the first process in a job's containers, or as the parent of
+// the steps under the process executor. Only narwhal itself invokes it.
 func superviseCommand() *cobra.Command {
 	var (
 		satellite string

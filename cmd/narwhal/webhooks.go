@@ -13,11 +13,11 @@ import (
 // webhookSection is the title of the webhook flags in help.
 const webhookSection = "Incoming webhook flags"
 
-// webhookConfig is who may send commits.
+// webhookFlags holds the flags that determine which incoming webhooks are accepted.
 type webhookFlags struct {
 	secret      string
 	secretFiles []string
-	github      []string // GitHub's
+	github      []string // allowed hosts, like gitlab and gitea
 	gitlab      []string
 	gitea       []string
 	forks       bool
@@ -44,7 +44,7 @@ func (c *webhookFlags) register(f *pflag.FlagSet) {
 			"process executor runs as narwhal's user")
 }
 
-// complete reads the secrets, and checks them and the protocols of what they let in.
+// complete reads the secret files, and validates the secrets and the allowed clone protocols.
 func (c *webhookFlags) complete(protocols []string) error {
 	c.secrets, c.verbatim = make(map[string]string), make(map[string]string)
 	for _, arg := range c.secretFiles {

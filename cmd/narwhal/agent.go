@@ -72,7 +72,8 @@ func (c *agentFlags) complete() error {
 		return err
 	}
 	if c.amqp == "" {
-		return errors.New("--amqp, --amqp-file or NARWHAL_AMQP is needed: without RabbitMQ webhooks go to any node of the cluster")
+		return errors.New("--amqp, --amqp-file or NARWHAL_AMQP is required; " +
+			"without RabbitMQ, send webhooks directly to any node")
 	}
 	return nil
 }

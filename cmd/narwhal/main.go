@@ -98,7 +98,7 @@ func rejectUnknownCommand(root *cobra.Command, args []string) error {
 	}
 	hint := ""
 	if similar := root.SuggestionsFor(args[0]); len(similar) > 0 {
-		hint = fmt.Sprintf(", did you mean %s?", strings.Join(similar, " or "))
+		hint = fmt.Sprintf(" (did you mean %s?)", strings.Join(similar, " or "))
 	}
 	return exit.Misuse("unknown command %q%s; see `%s --help`", args[0], hint, root.CommandPath())
 }

@@ -33,7 +33,8 @@ return, the cluster rejects them.`,
 				return err
 			}
 			if !yes {
-				return exit.Misuse("this can lose builds that only the lost nodes knew: give --yes if they are gone for good")
+				return exit.Misuse("recovery can lose builds that only the lost nodes had; " +
+					"confirm with --yes that those nodes are permanently lost")
 			}
 			id, err := cluster.Recover(cluster.Config{DataDir: dir}, replica.New(), logFlags.New(os.Stderr))
 			if errors.Is(err, cluster.ErrLocked) {
@@ -42,7 +43,7 @@ return, the cluster rejects them.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "node %s is the only voter of cluster %s, generation %d: start it\n", id.NodeID, id.ClusterID, id.Generation)
+			fmt.Fprintf(cmd.OutOrStdout(), "node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n", id.NodeID, id.ClusterID, id.Generation)
 			return nil
 		},
 	}

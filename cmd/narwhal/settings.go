@@ -34,7 +34,7 @@ func (c *nodeFlags) complete() error {
 	c.Cluster.Role = c.role()
 	c.Intake.Webhooks = c.webhooks.agentConfig(c.Worker.Git.Protocols)
 	c.API.PublicRead, c.API.RateLimit, c.API.TrustedProxies = c.access.publicRead, c.access.rateLimit, c.access.trusted
-	c.API.LogExpiryNote = fmt.Sprintf(": nodes keep logs for %s after they were last read, and up to %s",
+	c.API.LogExpiryNote = fmt.Sprintf("; nodes keep logs for %s after they were last read, up to a total of %s",
 		formatDays(c.Storage.Logs.Retention), c.sizes.keepLogs)
 	if c.dockerSocket != "" {
 		c.Worker.Executor.Host = "unix://" + c.dockerSocket
@@ -68,15 +68,16 @@ func (c *nodeFlags) checkDurations() error {
 	case c.Liveness.SuspectAfter <= 0 || c.Liveness.LostAfter <= c.Liveness.SuspectAfter:
 		return fmt.Errorf("--lost-after %s must be longer than --suspect-after %s", c.Liveness.LostAfter, c.Liveness.SuspectAfter)
 	case c.Cluster.Heartbeat < 50*time.Millisecond:
-		return fmt.Errorf("--heartbeat %s: want 50ms or more; a busy machine elects all the time below", c.Cluster.Heartbeat)
+		return fmt.Errorf("--heartbeat %s: want 50ms or more; lower values cause constant elections on a busy host", c.Cluster.Heartbeat)
 	case c.Cluster.SnapshotEntries == 0:
-		return errors.New("--snapshot-entries 0: want 1 or more; few cost much where the state is large")
+		return errors.New("--snapshot-entries 0: want 1 or more; low values are expensive if the state is large")
 	case c.Cluster.SnapshotInterval < time.Second:
 		return fmt.Errorf("--snapshot-interval %s: want 1s or more", c.Cluster.SnapshotInterval)
 	case c.Storage.Bucket.SweepInterval <= 0:
 		return fmt.Errorf("--sweep-every %s: want more than 0", c.Storage.Bucket.SweepInterval)
 	case c.Worker.StopGrace <= 0 || c.Worker.StopGrace > maxStopGrace:
-		return fmt.Errorf("--stop-grace %s: want more than 0 and at most %s: a minute after a job's timeout the leader takes it for over", c.Worker.StopGrace, maxStopGrace)
+		return fmt.Errorf("--stop-grace %s: want more than 0 and at most %s, "+
+			"because the leader ends a job one minute after its timeout", c.Worker.StopGrace, maxStopGrace)
 	}
 	return nil
 }
@@ -125,7 +126,7 @@ func (c *nodeFlags) completeIdentity() error {
 		return errors.New("--data-dir is empty")
 	}
 	if c.voterOnly && c.noVoter {
-		return errors.New("--voter-only and --no-voter exclude each other")
+		return errors.New("--voter-only and --no-voter are mutually exclusive")
 	}
 	if err := (cluster.Config{DataDir: c.DataDir, Bind: c.Cluster.Listen}).Validate(); err != nil {
 		return fmt.Errorf("--cluster-listen: %w", err)
@@ -136,7 +137,7 @@ func (c *nodeFlags) completeIdentity() error {
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
-			return fmt.Errorf("--name is not given and the host has none: %w", err)
+			return fmt.Errorf("get the hostname as the default for --name: %w", err)
 		}
 		c.Name, _, _ = strings.Cut(host, ".")
 	}
@@ -170,16 +171,16 @@ func (c *nodeFlags) checkExecutor() error {
 		return fmt.Errorf("--job-networks %q: %w", c.jobNetworks, err)
 	}
 	if c.Worker.KeepFailed < 0 || c.Worker.KeepFailed > maxKeepFailed {
-		return fmt.Errorf("--keep-failed %s: want 0 to %s: what is kept takes room on the disk", c.Worker.KeepFailed, maxKeepFailed)
+		return fmt.Errorf("--keep-failed %s: want 0 to %s, because retained containers use disk space", c.Worker.KeepFailed, maxKeepFailed)
 	}
 	if c.Worker.KeepFailed > 0 && c.Worker.Executor.Kind != "docker" {
 		return fmt.Errorf("--keep-failed %s: --executor %s has no containers to keep", c.Worker.KeepFailed, c.Worker.Executor.Kind)
 	}
 	if c.Worker.Executor.RequireFirewall && c.Worker.Executor.Kind != "docker" {
-		return fmt.Errorf("--job-firewall: --executor %s has no containers to tell jobs by", c.Worker.Executor.Kind)
+		return fmt.Errorf("--job-firewall: --executor %s has no containers; the firewall requires Docker", c.Worker.Executor.Kind)
 	}
 	if c.Worker.Executor.MaxProcesses < minProcesses {
-		return fmt.Errorf("--job-processes %d: want %d or more: narwhal's own supervisor has some threads", c.Worker.Executor.MaxProcesses, minProcesses)
+		return fmt.Errorf("--job-processes %d: want %d or more, because the job supervisor needs several threads", c.Worker.Executor.MaxProcesses, minProcesses)
 	}
 	return nil
 }
@@ -233,7 +234,7 @@ func readSecretInto(value *string, file, flag, fileFlag string) error {
 		return nil
 	}
 	if *value != "" {
-		return fmt.Errorf("%s and %s exclude each other", flag, fileFlag)
+		return fmt.Errorf("%s and %s are mutually exclusive", flag, fileFlag)
 	}
 	secret, err := flags.ReadSecret(file)
 	if err != nil {
@@ -250,7 +251,8 @@ func readBrokerURL(url *string, file string) error {
 		return err
 	}
 	if (agent.Broker{URL: *url}).Validate() != nil {
-		return errors.New("--amqp: want amqp://user:password@host:5672/, where what is special in a URL is escaped, such as %2F for / in a password")
+		return errors.New("--amqp: want amqp://user:password@host:5672/ with special characters percent-encoded, " +
+			"such as %2F for / in a password")
 	}
 	return nil
 }

@@ -335,11 +335,11 @@ type Push struct {
 
 // Push uploads a bundle and starts a build of it. It returns once the bundle is stored on two nodes, or on the only
 // node.
-func (c *Client) Push(ctx context.Context, p Push) (api.Pushed, error) {
+func (c *Client) Push(ctx context.Context, p Push) (api.PushResult, error) {
 	q := url.Values{
 		"repo": {p.Repo}, "sha": {p.SHA}, "ref": {p.Ref}, "message": {p.Message}, "author": {p.Author}, "input": p.Inputs,
 	}
-	var out api.Pushed
+	var out api.PushResult
 	err := c.call(ctx, &request{
 		method: http.MethodPost, path: prefix + "/push", query: q, key: p.Key,
 		contentType: "application/octet-stream", body: p.Open, size: p.Size,

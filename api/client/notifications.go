@@ -62,6 +62,6 @@ func (c *Client) RemoveWebhook(ctx context.Context, name string) error {
 }
 
 // TestWebhook sends one test event to an outgoing webhook and returns the result.
-func (c *Client) TestWebhook(ctx context.Context, name string) (fsm.Answer, error) {
-	return post[fsm.Answer](ctx, c, "/webhooks/"+url.PathEscape(name)+"/test", "")
+func (c *Client) TestWebhook(ctx context.Context, name string) (fsm.DeliveryResult, error) {
+	return post[fsm.DeliveryResult](ctx, c, "/webhooks/"+url.PathEscape(name)+"/test", "")
 }

@@ -20,8 +20,8 @@ type tokenPage struct {
 }
 
 // CreateToken creates an API token. key is an idempotency key from NewKey.
-func (c *Client) CreateToken(ctx context.Context, t api.NewToken, key string) (api.MadeToken, error) {
-	var out api.MadeToken
+func (c *Client) CreateToken(ctx context.Context, t api.NewToken, key string) (api.CreatedToken, error) {
+	var out api.CreatedToken
 	body, size, err := jsonBody(t)
 	if err != nil {
 		return out, err

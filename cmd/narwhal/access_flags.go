@@ -30,7 +30,7 @@ func (c *accessFlags) register(f *pflag.FlagSet) {
 
 func (c *accessFlags) complete() error {
 	for _, repo := range c.publicRead {
-		if !access.Scope(repo) {
+		if !access.ValidScope(repo) {
 			return fmt.Errorf("--public-read %q: want a repository such as acme/api, "+
 				"acme/* for all of an owner's repositories, or * for all", repo)
 		}
@@ -41,7 +41,8 @@ func (c *accessFlags) complete() error {
 			network, err = addr.Prefix(addr.BitLen())
 		}
 		if err != nil {
-			return fmt.Errorf("--trusted-proxy %q: want an IP address such as 10.0.0.7, or a range such as 10.0.0.0/8", text)
+			return fmt.Errorf("--trusted-proxy %q: want an IP address such as 10.0.0.7, or a range such as 10.0.0.0/8",
+				text)
 		}
 		c.trusted = append(c.trusted, network)
 	}

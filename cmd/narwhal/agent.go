@@ -68,7 +68,8 @@ Every flag can also be set as an environment variable, such as NARWHAL_AMQP for
 }
 
 func (c *agentFlags) complete() error {
-	if err := errors.Join(c.log.Complete(), readBrokerURL(&c.amqp, c.amqpFile), c.webhooks.complete(c.protocols)); err != nil {
+	if err := errors.Join(c.log.Complete(), readBrokerURL(&c.amqp, c.amqpFile),
+		c.webhooks.complete(c.protocols)); err != nil {
 		return err
 	}
 	if c.amqp == "" {
@@ -101,7 +102,9 @@ func runAgent(ctx context.Context, cfg agentFlags, log *slog.Logger) error {
 
 // serveHTTP serves until ctx is done, and then gives in-flight requests a few seconds to finish.
 func serveHTTP(ctx context.Context, ln net.Listener, handler http.Handler) error {
-	srv := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute}
+	srv := &http.Server{
+		Handler: handler, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
+	}
 	stopped := make(chan error, 1)
 	stop := context.AfterFunc(ctx, func() {
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)

@@ -64,11 +64,11 @@ func runNode(ctx context.Context, cfg node.Config, logFlags flags.Log) (err erro
 	err = node.Run(ctx, cfg, thisProcess(), log)
 	// A restart cannot fix these errors, so the exit status tells the service manager not to try.
 	for _, permanent := range []error{
-		cluster.ErrForeign, cluster.ErrLeft, cluster.ErrSuperseded, cluster.ErrDamaged, cluster.ErrTwin,
-		cluster.ErrProtocol, cluster.ErrMachine,
+		cluster.ErrWrongCluster, cluster.ErrLeft, cluster.ErrSuperseded, cluster.ErrDamaged, cluster.ErrDuplicateNode,
+		cluster.ErrProtocol, cluster.ErrUnreadableEntry,
 	} {
 		if errors.Is(err, permanent) {
-			return exit.Error{Code: exit.Foreign, Err: err}
+			return exit.Error{Code: exit.NoRestart, Err: err}
 		}
 	}
 	return err

@@ -25,7 +25,8 @@ import (
 // complete validates the flags, reads the files that they name and fills in the rest of the configuration.
 func (c *nodeFlags) complete() error {
 	for _, check := range []func() error{
-		c.checkDurations, c.checkExecutor, c.parseSizes, c.readSecrets, c.access.complete, c.log.Complete, c.checkEndpoints, c.completeIdentity, c.parseLabels,
+		c.checkDurations, c.checkExecutor, c.parseSizes, c.readSecrets, c.access.complete, c.log.Complete,
+		c.checkEndpoints, c.completeIdentity, c.parseLabels,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -66,9 +67,11 @@ const maxStopGrace = 45 * time.Second
 func (c *nodeFlags) checkDurations() error {
 	switch {
 	case c.Liveness.SuspectAfter <= 0 || c.Liveness.LostAfter <= c.Liveness.SuspectAfter:
-		return fmt.Errorf("--lost-after %s must be longer than --suspect-after %s", c.Liveness.LostAfter, c.Liveness.SuspectAfter)
+		return fmt.Errorf("--lost-after %s must be longer than --suspect-after %s",
+			c.Liveness.LostAfter, c.Liveness.SuspectAfter)
 	case c.Cluster.Heartbeat < 50*time.Millisecond:
-		return fmt.Errorf("--heartbeat %s: want 50ms or more; lower values cause constant elections on a busy host", c.Cluster.Heartbeat)
+		return fmt.Errorf("--heartbeat %s: want 50ms or more; lower values cause constant elections on a busy host",
+			c.Cluster.Heartbeat)
 	case c.Cluster.SnapshotEntries == 0:
 		return errors.New("--snapshot-entries 0: want 1 or more; low values are expensive if the state is large")
 	case c.Cluster.SnapshotInterval < time.Second:
@@ -171,16 +174,20 @@ func (c *nodeFlags) checkExecutor() error {
 		return fmt.Errorf("--job-networks %q: %w", c.jobNetworks, err)
 	}
 	if c.Worker.KeepFailed < 0 || c.Worker.KeepFailed > maxKeepFailed {
-		return fmt.Errorf("--keep-failed %s: want 0 to %s, because retained containers use disk space", c.Worker.KeepFailed, maxKeepFailed)
+		return fmt.Errorf("--keep-failed %s: want 0 to %s, because retained containers use disk space",
+			c.Worker.KeepFailed, maxKeepFailed)
 	}
 	if c.Worker.KeepFailed > 0 && c.Worker.Executor.Kind != "docker" {
-		return fmt.Errorf("--keep-failed %s: --executor %s has no containers to keep", c.Worker.KeepFailed, c.Worker.Executor.Kind)
+		return fmt.Errorf("--keep-failed %s: --executor %s has no containers to keep",
+			c.Worker.KeepFailed, c.Worker.Executor.Kind)
 	}
 	if c.Worker.Executor.RequireFirewall && c.Worker.Executor.Kind != "docker" {
-		return fmt.Errorf("--job-firewall: --executor %s has no containers; the firewall requires Docker", c.Worker.Executor.Kind)
+		return fmt.Errorf("--job-firewall: --executor %s has no containers; the firewall requires Docker",
+			c.Worker.Executor.Kind)
 	}
 	if c.Worker.Executor.MaxProcesses < minProcesses {
-		return fmt.Errorf("--job-processes %d: want %d or more, because the job supervisor needs several threads", c.Worker.Executor.MaxProcesses, minProcesses)
+		return fmt.Errorf("--job-processes %d: want %d or more, because the job supervisor needs several threads",
+			c.Worker.Executor.MaxProcesses, minProcesses)
 	}
 	return nil
 }
@@ -219,10 +226,10 @@ func (c *nodeFlags) parseSizes() error {
 }
 
 func (c *nodeFlags) parseWatermarks() (err error) {
-	if c.Storage.Watermarks.High, err = runner.ParseMark(c.sizes.diskHigh); err != nil {
+	if c.Storage.Watermarks.High, err = runner.ParseWatermark(c.sizes.diskHigh); err != nil {
 		return fmt.Errorf("--disk-high %q: %w", c.sizes.diskHigh, err)
 	}
-	if c.Storage.Watermarks.Low, err = runner.ParseMark(c.sizes.diskLow); err != nil {
+	if c.Storage.Watermarks.Low, err = runner.ParseWatermark(c.sizes.diskLow); err != nil {
 		return fmt.Errorf("--disk-low %q: %w", c.sizes.diskLow, err)
 	}
 	return c.Storage.Watermarks.Validate()

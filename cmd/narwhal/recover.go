@@ -43,7 +43,8 @@ return, the cluster rejects them.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n", id.NodeID, id.ClusterID, id.Generation)
+			fmt.Fprintf(cmd.OutOrStdout(),
+				"node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n", id.NodeID, id.ClusterID, id.Generation)
 			return nil
 		},
 	}

@@ -154,7 +154,8 @@ func sharedTables(t *testing.T, root *cobra.Command) []*flagTable {
 				if row, ok := merged.rows[name]; !ok {
 					merged.names, merged.rows[name] = append(merged.names, name), table.rows[name]
 				} else if row != table.rows[name] {
-					t.Errorf("%s --%s differs from the same flag in other commands' %q", cmd.CommandPath(), name, table.title)
+					t.Errorf("%s --%s differs from the same flag in other commands' %q",
+						cmd.CommandPath(), name, table.title)
 				}
 			}
 		}

@@ -36,7 +36,7 @@ func superviseCommand() *cobra.Command {
 			case guard:
 				return executor.Guard(cmd.Context(), os.Stdin)
 			case satellite != "":
-				code = supervise.Satellite(cmd.Context(), satellite, args[0], os.Environ())
+				code = supervise.StepContainer(cmd.Context(), satellite, args[0], os.Environ())
 			case empty:
 				return supervise.EmptyDir(args[0])
 			case chown:

@@ -75,5 +75,8 @@ func (c *webhookFlags) complete(protocols []string) error {
 }
 
 func (c *webhookFlags) agentConfig(protocols []string) agent.Config {
-	return agent.Config{Secret: c.secret, Secrets: c.secrets, Verbatim: c.verbatim, GitHubHosts: c.github, GitLabHosts: c.gitlab, GiteaHosts: c.gitea, Forks: c.forks, Protocols: protocols}
+	return agent.Config{
+		Secret: c.secret, Secrets: c.secrets, Verbatim: c.verbatim, GitHubHosts: c.github, GitLabHosts: c.gitlab,
+		GiteaHosts: c.gitea, Forks: c.forks, Protocols: protocols,
+	}
 }

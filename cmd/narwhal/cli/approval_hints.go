@@ -33,11 +33,11 @@ func approvalHints(j *api.Job) []string {
 	var lines []string
 	if j.Status == fsm.Held {
 		lines = append(lines, fmt.Sprintf("job %s (%s) is awaiting approval: %s",
-			j.ID, terminal.Plain(j.Name), fsm.Approval(j.ID.String(), "")))
+			j.ID, terminal.Plain(j.Name), fsm.ApproveCommand(j.ID.String(), "")))
 	}
 	for _, step := range j.Waiting {
 		lines = append(lines, fmt.Sprintf("step %s of job %s (%s) is awaiting approval: %s",
-			terminal.Plain(step), j.ID, terminal.Plain(j.Name), terminal.Plain(fsm.Approval(j.ID.String(), step))))
+			terminal.Plain(step), j.ID, terminal.Plain(j.Name), terminal.Plain(fsm.ApproveCommand(j.ID.String(), step))))
 	}
 	return lines
 }

@@ -53,7 +53,7 @@ narwhal forge set git.example.com/acme --kind gitea --file token`,
 		if err != nil {
 			return err
 		}
-		f.Kind, f.Token = fsm.ListenerKind(kind), token
+		f.Kind, f.Token = fsm.TargetKind(kind), token
 		if err := r.client.SetForge(ctx, args[0], f); err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func forgeList() *cobra.Command {
 }
 
 // deliveryCells returns the PENDING, DROPPED, LAST, AGE and REASON cells for a forge or an outgoing webhook.
-func deliveryCells(stats api.Told) []any {
+func deliveryCells(stats api.DeliveryStats) []any {
 	if stats.Last == nil {
 		return []any{stats.Waiting, stats.Dropped, "", "", ""}
 	}
@@ -98,12 +98,12 @@ func deliveryCells(stats api.Told) []any {
 }
 
 // deliveryOutcome formats the result of a delivery, with the HTTP status code if there was a response.
-func deliveryOutcome(a *fsm.Answer) string {
+func deliveryOutcome(a *fsm.DeliveryResult) string {
 	outcome := string(a.Fate)
 	switch a.Fate {
-	case fsm.FateTaken:
+	case fsm.Delivered:
 		outcome = "delivered"
-	case fsm.FateRefused:
+	case fsm.Rejected:
 		outcome = "rejected"
 	}
 	if a.Code == 0 {

@@ -104,7 +104,7 @@ func reservedAndCapacity(n api.Node) (cpu, memory string) {
 }
 
 // hostUsage formats the current CPU and memory usage of a node's host.
-func hostUsage(u *api.NodeUse) string {
+func hostUsage(u *api.NodeUsage) string {
 	if u == nil {
 		return ""
 	}

@@ -42,7 +42,7 @@ func (p *passphrase) choose(cmd *cobra.Command) (string, error) {
 		return "", err
 	}
 	if p.file != "" || terminalInput(cmd) == nil {
-		if len(first.trimmed) < snapshot.Shortest && !textfile.IsUTF16([]byte(first.verbatim)) {
+		if len(first.trimmed) < snapshot.MinPassphraseLen && !textfile.IsUTF16([]byte(first.verbatim)) {
 			return first.verbatim, nil // the whitespace may be what makes it long enough
 		}
 		return first.trimmed, nil

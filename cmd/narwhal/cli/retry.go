@@ -60,7 +60,7 @@ narwhal retry 42 --input level=debug`,
 				return err
 			}
 		}
-		b, err := r.client.RetryOtherwise(ctx, id, opts, client.NewKey())
+		b, err := r.client.RetryBuildWith(ctx, id, opts, client.NewKey())
 		if err != nil {
 			return err
 		}

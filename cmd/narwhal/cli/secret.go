@@ -106,8 +106,8 @@ pass show ci/chat | narwhal secret set CHAT_URL`,
 			return err
 		}
 		r.infof("stored secret %s for %s", args[0], secretScope(v.repo))
-		if len(value) < mask.Shortest {
-			r.infof("warning: the value is too short to be masked in logs; use at least %d bytes", mask.Shortest)
+		if len(value) < mask.MinLength {
+			r.infof("warning: the value is too short to be masked in logs; use at least %d bytes", mask.MinLength)
 		}
 		return nil
 	})

@@ -48,13 +48,13 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 		if err != nil {
 			return exit.Misuse("%w; `narwhal jobs --status running` lists the running jobs", err)
 		}
-		conn, err := r.client.Enter(ctx, id)
+		conn, err := r.client.OpenShell(ctx, id)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = conn.Close() }()
-		status, err := r.runShell(ctx, conn, supervise.Call{Command: args[1:]}, cmd.InOrStdin())
-		if errors.Is(err, supervise.ErrCut) && ctx.Err() == nil {
+		status, err := r.runShell(ctx, conn, supervise.ExecRequest{Command: args[1:]}, cmd.InOrStdin())
+		if errors.Is(err, supervise.ErrConnectionLost) && ctx.Err() == nil {
 			return fmt.Errorf("the shell was closed because the job ended, the session was idle for too long, "+
 				"or a node failed; check the job with `narwhal why %s`", id)
 		}
@@ -67,11 +67,11 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 
 // runShell runs the remote command with this process's standard streams. If input and output are terminals, the
 // command gets a terminal too, and the local terminal is restored afterwards.
-func (r *remote) runShell(ctx context.Context, conn io.ReadWriteCloser, call supervise.Call, in io.Reader) (int, error) {
-	p := supervise.Person{In: in, Out: r.out.Writer, Err: r.err.Writer}
+func (r *remote) runShell(ctx context.Context, conn io.ReadWriteCloser, call supervise.ExecRequest, in io.Reader) (int, error) {
+	p := supervise.Terminal{In: in, Out: r.out.Writer, Err: r.err.Writer}
 	file, ok := in.(*os.File)
 	if !ok || r.out.Width == 0 || !term.IsTerminal(int(file.Fd())) {
-		return supervise.Visit(ctx, conn, call, p)
+		return supervise.Exec(ctx, conn, call, p)
 	}
 	fd := int(file.Fd())
 	saved, err := term.MakeRaw(fd)
@@ -90,7 +90,7 @@ func (r *remote) runShell(ctx context.Context, conn io.ReadWriteCloser, call sup
 	sizes := make(chan supervise.Size)
 	p.Sizes = sizes
 	watching.Go(func() { watchSize(ctx, fd, sizes) })
-	return supervise.Visit(ctx, conn, call, p)
+	return supervise.Exec(ctx, conn, call, p)
 }
 
 func terminalSize(fd int) supervise.Size {

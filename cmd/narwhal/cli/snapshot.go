@@ -254,7 +254,7 @@ directories and the same join token as before.`,
 		if err != nil {
 			return err
 		}
-		saved := cluster.Saved{Keys: keys, Index: s.Index(), Term: max(s.LastTerm(), 1), State: func(w io.Writer) error {
+		saved := cluster.SavedState{Keys: keys, Index: s.Index(), Term: max(s.LastTerm(), 1), State: func(w io.Writer) error {
 			_, err := s.WriteTo(w)
 			return err
 		}}

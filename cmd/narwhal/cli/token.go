@@ -55,7 +55,7 @@ narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		t.Name, t.Role = args[0], fsm.Role(role)
 		switch {
-		case !fsm.RoleAdmin.May(t.Role):
+		case !fsm.RoleAdmin.Allows(t.Role):
 			return exit.Misuse("--role %q: want reader, developer or admin", role)
 		case expires < 0:
 			return exit.Misuse("--expires %s: want more than 0", expires)

@@ -121,7 +121,7 @@ func webhookTest() *cobra.Command {
 			return err
 		}
 		err = r.print(a, func(w io.Writer) { terminal.Row(w, deliveryOutcome(&a), a.Text) })
-		if err != nil || a.Fate == fsm.FateTaken {
+		if err != nil || a.Fate == fsm.Delivered {
 			return err
 		}
 		return fmt.Errorf("webhook %s did not accept the test event", args[0])

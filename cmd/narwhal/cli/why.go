@@ -47,7 +47,7 @@ builds allow an estimate, also show when the job is likely to start.`,
 				}
 				terminal.Row(w, name, text)
 			}
-			if text := e.Estimate.Words(formatDuration); text != "" {
+			if text := e.Estimate.Describe(formatDuration); text != "" {
 				terminal.Row(w, "estimate", text)
 			}
 		})

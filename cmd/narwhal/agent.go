@@ -54,11 +54,12 @@ Every flag can also be set as an environment variable, such as NARWHAL_AMQP for
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&cfg.listen, "listen", ":9797", "`host:port` for incoming webhooks and /healthz")
+	f.StringVar(&cfg.listen, "listen", ":9797", "serve incoming webhooks and /healthz on this `host:port`")
 	f.StringVar(&cfg.amqp, "amqp", "",
-		"`URL` of the RabbitMQ broker (required), as amqp://user:password@host:port/; prefer NARWHAL_AMQP or "+
-			"--amqp-file, which hide the password")
-	f.StringVar(&cfg.amqpFile, "amqp-file", "", "read the RabbitMQ URL from this `file`")
+		"publish commits to the RabbitMQ at this `URL` (amqp://user:password@host:port/); required without "+
+			"--amqp-file")
+	f.StringVar(&cfg.amqpFile, "amqp-file", "",
+		"read the RabbitMQ URL from this `file`, which keeps its password out of the process list")
 	f.StringVar(&cfg.name, "name", "narwhal-agent", "connection `name` shown in RabbitMQ")
 	f.StringSliceVar(&cfg.protocols, "allow-protocol", []string{"https", "ssh"},
 		"protocols allowed in a webhook's clone URL: https, ssh, http, git or file; repeatable")
@@ -68,8 +69,8 @@ Every flag can also be set as an environment variable, such as NARWHAL_AMQP for
 }
 
 func (c *agentFlags) complete() error {
-	if err := errors.Join(c.log.Complete(), readBrokerURL(&c.amqp, c.amqpFile),
-		c.webhooks.complete(c.protocols)); err != nil {
+	err := errors.Join(c.log.Complete(), readBrokerURL(&c.amqp, c.amqpFile), c.webhooks.complete(c.protocols))
+	if err != nil {
 		return err
 	}
 	if c.amqp == "" {

@@ -57,8 +57,8 @@ func newRoot() *cobra.Command {
 every node accepts webhooks, serves the API and the web UI, runs jobs, and can
 be elected leader.
 
-A repository defines its pipeline in narwhal.yml. Builds have numbers, such as
-42. Jobs are numbered within their build, such as 42.1.`,
+A repository defines its pipeline in narwhal.yml. Commands refer to a build by
+its number, such as 42, and to a job by its build and position, such as 42.1.`,
 		Example: `# Create a pipeline and run it on this machine
 narwhal init
 narwhal run

@@ -39,8 +39,8 @@ type sizeFlags struct {
 
 func (c *nodeFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&c.DataDir, "data-dir", "/var/lib/narwhal",
-		"`directory` for the node's identity, Raft log, git mirrors and job data; one process at a time can use "+
-			"it")
+		"store the node's identity, Raft log, git mirrors and job data in this `directory`; only one process can "+
+			"use it")
 	f.StringVar(&c.Name, "name", "",
 		"`name` of the node, also the value of its \"node\" label (default: the hostname up to the first dot)")
 	help.AddSection(f, "Network flags", c.registerNetwork)
@@ -56,13 +56,14 @@ func (c *nodeFlags) register(f *pflag.FlagSet) {
 }
 
 func (c *nodeFlags) registerNetwork(f *pflag.FlagSet) {
-	f.StringVar(&c.API.Listen, "listen", ":9797", "`host:port` for the HTTP API, the web UI and incoming webhooks")
+	f.StringVar(&c.API.Listen, "listen", ":9797",
+		"serve the HTTP API, the web UI and incoming webhooks on this `host:port`")
 	f.StringVar(&c.API.Advertise, "api-advertise", "",
-		"`host:port` at which others reach the HTTP API (default: detected)")
+		"tell others to reach the HTTP API at this `host:port` (default: detected)")
 	f.StringVar(&c.Cluster.Listen, "cluster-listen", ":9898",
-		"`host:port` for all traffic between nodes, both TCP and UDP")
+		"listen on this `host:port` for all traffic between nodes, both TCP and UDP")
 	f.StringVar(&c.Cluster.Advertise, "cluster-advertise", "",
-		"`host:port` at which other nodes reach the cluster port (default: detected)")
+		"tell other nodes to reach the cluster port at this `host:port` (default: detected)")
 	f.StringVar(&c.API.URL, "url", "",
 		"public `URL` of the web UI, passed to steps as NARWHAL_URL (default: this node's HTTP address)")
 	f.BoolVar(&c.API.Forward, "forward", false,
@@ -71,8 +72,8 @@ func (c *nodeFlags) registerNetwork(f *pflag.FlagSet) {
 
 func (c *nodeFlags) registerCluster(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.Cluster.Join, "join", nil,
-		"`host` of any node of the cluster to join, as host:port if the port is not 9898; repeatable (default: "+
-			"bootstrap a new cluster)")
+		"join the cluster of this `host`, or host:port if the port is not 9898; repeatable (default: bootstrap a "+
+			"new cluster)")
 	f.StringVar(&c.Cluster.Token, "token", "",
 		"join token, needed for the first start with --join; it is in the file join-token in every node's data "+
 			"directory")
@@ -168,10 +169,9 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 		"`threshold` at which eviction stops, in the same format; a node that finds nothing more to evict "+
 			"accepts no jobs")
 	f.DurationVar(&c.Storage.Repair.After, "repair-after", 10*time.Minute,
-		"how long a node may be offline before its data is re-replicated; a node that has left the cluster is "+
-			"repaired at once")
+		"how long a node may be offline before its data is re-replicated; there is no delay if the node has left")
 	f.StringVar(&c.sizes.repairRate, "repair-rate", "16Mi",
-		"maximum `size` that this node sends per second for re-replication")
+		"maximum `size` of the data that this node sends per second for re-replication")
 	f.DurationVar(&c.Storage.Repair.ScrubInterval, "scrub-every", 24*time.Hour,
 		"how often to verify the checksums of logs, archives and bundles, at a quarter of --repair-rate; corrupt "+
 			"files are fetched again")
@@ -186,10 +186,10 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 
 func (c *nodeFlags) registerIntegration(f *pflag.FlagSet) {
 	f.StringVar(&c.Intake.AMQP, "amqp", "",
-		"`URL` of a RabbitMQ broker that delivers commits and receives events, as "+
-			"amqp://user:password@host:port/; use the same value on all nodes; prefer NARWHAL_AMQP or --amqp-file, "+
-			"which hide the password")
-	f.StringVar(&c.amqpFile, "amqp-file", "", "read the RabbitMQ URL from this `file`")
+		"receive commits from and send events to the RabbitMQ at this `URL` (amqp://user:password@host:port/); "+
+			"use the same value on all nodes")
+	f.StringVar(&c.amqpFile, "amqp-file", "",
+		"read the RabbitMQ URL from this `file`, which keeps its password out of the process list")
 	f.StringVar(&c.OTLPEndpoint, "otlp", "",
-		"`URL` of an OpenTelemetry collector that receives a trace of each build, such as http://host:4318")
+		"send a trace of each build to the OpenTelemetry collector at this `URL`, such as http://host:4318")
 }

@@ -35,7 +35,7 @@ func (c *nodeFlags) complete() error {
 	c.Cluster.Role = c.role()
 	c.Intake.Webhooks = c.webhooks.agentConfig(c.Worker.Git.Protocols)
 	c.API.PublicRead, c.API.RateLimit, c.API.TrustedProxies = c.access.publicRead, c.access.rateLimit, c.access.trusted
-	c.API.LogExpiryNote = fmt.Sprintf("; nodes keep logs for %s after they were last read, up to a total of %s",
+	c.API.LogExpiryNote = fmt.Sprintf(": nodes keep logs for %s after they were last read, up to a total of %s",
 		formatDays(c.Storage.Logs.Retention), c.sizes.keepLogs)
 	if c.dockerSocket != "" {
 		c.Worker.Executor.Host = "unix://" + c.dockerSocket

@@ -44,7 +44,8 @@ return, the cluster rejects them.`,
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(),
-				"node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n", id.NodeID, id.ClusterID, id.Generation)
+				"node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n",
+				id.NodeID, id.ClusterID, id.Generation)
 			return nil
 		},
 	}

@@ -208,7 +208,9 @@ func flagRow(cmd *cobra.Command, f *pflag.Flag) string {
 var literal = regexp.MustCompile(`"[^"]+"|'\{\{.*\}\}'|--[a-z][a-z-]*(=\w+)?|\b[A-Z]+(_[A-Z]+)+\b|` +
 	`\b(FILE(:LINE:COLUMN)?|JOB|BUILD|NAME|NODE|HOST|PATH|ADDRESS|REVISION)\b|[^\s(]*[/*]([^\s,;)]*[^\s,;).])?`)
 
+// markdown converts help text to Markdown, with one line per paragraph.
 func markdown(text string) string {
+	text = strings.NewReplacer("\n\n", "\n\n", "\n", " ").Replace(text)
 	return literal.ReplaceAllStringFunc(text, func(s string) string { return code(strings.Trim(s, `"`)) })
 }
 

@@ -57,7 +57,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	f := cmd.Flags()
-	f.StringVarP(&o.Dir, "directory", "C", ".", "`directory` of the git checkout")
+	f.StringVarP(&o.Dir, "directory", "C", ".", "use the git checkout in this `directory`")
 	f.StringArrayVar(&o.inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	f.StringArrayVar(&o.secretFiles, "secret-file", nil,
 		"read secrets from this `file` in .env format; repeatable, and later files take precedence")

@@ -30,7 +30,7 @@ func (c *webhookFlags) register(f *pflag.FlagSet) {
 		"secret that webhooks are signed with, at least 8 characters; prefer NARWHAL_WEBHOOK_SECRET or "+
 			"--webhook-secret-file (default: reject all webhooks)")
 	f.StringSliceVar(&c.secretFiles, "webhook-secret-file", nil,
-		"read the webhook secret from this `file`; a prefix such as acme/**=/etc/narwhal/acme limits it to "+
+		"read the webhook secret from this `file`; the form acme/**=/etc/narwhal/acme applies it only to "+
 			"matching repositories; repeatable")
 	f.StringSliceVar(&c.github, "github-host", []string{"github.com"},
 		"`host` whose repositories GitHub webhooks may refer to; repeatable")

@@ -84,7 +84,7 @@ narwhal artifacts get 42.1 report.xml -o -`,
 		"attempt number, starting at 1 (default: the latest attempt with artifacts)")
 	cmd.Flags().StringVarP(&out, "output", "o", "",
 		"`path` of the file or directory to write; \"-\" writes one file to standard output (default: the file's "+
-			"base name, or artifacts-JOB for all files)")
+			"base name, or \"artifacts-JOB\" for all files)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {

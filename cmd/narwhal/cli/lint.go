@@ -148,7 +148,7 @@ plain shell job. Review the file, then try it with "narwhal run".`,
 		Args:    cobra.NoArgs,
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite an existing pipeline file")
-	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "root `directory` of the repository")
+	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "create the file in this `directory`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		root, err := os.OpenRoot(dir)
 		if err != nil {

@@ -41,9 +41,9 @@ narwhal push --detach`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "print the build number and do not wait for the build")
-	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "`directory` of the git checkout")
+	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "use the git checkout in this `directory`")
 	cmd.Flags().StringVar(&repo, "repo", "",
-		"`repository` name to record the build under (default: from the origin remote or the directory name)")
+		"record the build under this `repository` name (default: from the origin remote or the directory name)")
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		if err := flags.CheckInputs(inputs); err != nil {

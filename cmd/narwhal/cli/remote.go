@@ -52,7 +52,7 @@ func (r *remote) command(cmd *cobra.Command, run func(ctx context.Context, args 
 		f.StringSliceVar(&r.addrs, "addr", []string{"http://127.0.0.1:9797"},
 			"`URL` of a node; repeat it to try several in turn")
 		f.StringVar(&r.token, "token", "",
-			"API token; prefer the variable or --token-file, which keep it out of the process list")
+			"API token; prefer the environment variable or --token-file, which keep it out of the process list")
 		f.StringVar(&r.tokenFile, "token-file", "",
 			"read the API token from this `file` (default: api-token in --data-dir)")
 		f.StringVar(&r.dataDir, "data-dir", "/var/lib/narwhal", "data `directory` of the node on this host")

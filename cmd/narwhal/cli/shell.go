@@ -67,11 +67,13 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 
 // runShell runs the remote command with this process's standard streams. If input and output are terminals, the
 // command gets a terminal too, and the local terminal is restored afterwards.
-func (r *remote) runShell(ctx context.Context, conn io.ReadWriteCloser, call supervise.ExecRequest, in io.Reader) (int, error) {
+func (r *remote) runShell(
+	ctx context.Context, conn io.ReadWriteCloser, req supervise.ExecRequest, in io.Reader,
+) (int, error) {
 	p := supervise.Terminal{In: in, Out: r.out.Writer, Err: r.err.Writer}
 	file, ok := in.(*os.File)
 	if !ok || r.out.Width == 0 || !term.IsTerminal(int(file.Fd())) {
-		return supervise.Exec(ctx, conn, call, p)
+		return supervise.Exec(ctx, conn, req, p)
 	}
 	fd := int(file.Fd())
 	saved, err := term.MakeRaw(fd)
@@ -79,10 +81,10 @@ func (r *remote) runShell(ctx context.Context, conn io.ReadWriteCloser, call sup
 		return 0, fmt.Errorf("prepare terminal: %w", err)
 	}
 	defer func() { _ = term.Restore(fd, saved) }()
-	if call.Terminal = os.Getenv("TERM"); call.Terminal == "" {
-		call.Terminal = "dumb"
+	if req.Terminal = os.Getenv("TERM"); req.Terminal == "" {
+		req.Terminal = "dumb"
 	}
-	call.Size = terminalSize(fd)
+	req.Size = terminalSize(fd)
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -90,7 +92,7 @@ func (r *remote) runShell(ctx context.Context, conn io.ReadWriteCloser, call sup
 	sizes := make(chan supervise.Size)
 	p.Sizes = sizes
 	watching.Go(func() { watchSize(ctx, fd, sizes) })
-	return supervise.Exec(ctx, conn, call, p)
+	return supervise.Exec(ctx, conn, req, p)
 }
 
 func terminalSize(fd int) supervise.Size {

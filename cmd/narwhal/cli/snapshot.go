@@ -254,10 +254,11 @@ directories and the same join token as before.`,
 		if err != nil {
 			return err
 		}
-		saved := cluster.SavedState{Keys: keys, Index: s.Index(), Term: max(s.LastTerm(), 1), State: func(w io.Writer) error {
-			_, err := s.WriteTo(w)
-			return err
-		}}
+		saved := cluster.SavedState{Keys: keys, Index: s.Index(), Term: max(s.LastTerm(), 1),
+			State: func(w io.Writer) error {
+				_, err := s.WriteTo(w)
+				return err
+			}}
 		id, err := cluster.Restore(cluster.Config{DataDir: dir}, saved, cfg.New(os.Stderr))
 		if errors.Is(err, cluster.ErrLocked) {
 			return fmt.Errorf("%w: stop the node first", err)

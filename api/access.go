@@ -8,23 +8,23 @@ import (
 // Access requirements of routes. If Repos is set, the handler returns only data from the caller's repositories, and
 // the router checks the scope of any build or job in the path before the handler runs.
 var (
-	noAuth           = access.Need{Free: true}
-	publicFeed       = access.Need{Repos: true, Password: true} // publicRead, also with Basic auth
-	publicRead       = access.Need{Repos: true}                 // reader, or anyone under --public-read
-	publicWithTicket = access.Need{Repos: true, Ticket: true}   // publicRead, also with a page ticket
-	reader           = access.Need{Role: fsm.RoleReader, Repos: true}
-	readerWithTicket = access.Need{Role: fsm.RoleReader, Repos: true, Ticket: true} // reader, also with a page ticket
-	developer        = access.Need{Role: fsm.RoleDeveloper, Repos: true}
-	admin            = access.Need{Role: fsm.RoleAdmin, Repos: true}
+	noAuth           = access.Requirement{Free: true}
+	publicFeed       = access.Requirement{Repos: true, Password: true} // publicRead, also with Basic auth
+	publicRead       = access.Requirement{Repos: true}                 // reader, or anyone under --public-read
+	publicWithTicket = access.Requirement{Repos: true, Ticket: true}   // publicRead, also with a page ticket
+	reader           = access.Requirement{Role: fsm.RoleReader, Repos: true}
+	readerWithTicket = access.Requirement{Role: fsm.RoleReader, Repos: true, Ticket: true} // reader, also with a page ticket
+	developer        = access.Requirement{Role: fsm.RoleDeveloper, Repos: true}
+	admin            = access.Requirement{Role: fsm.RoleAdmin, Repos: true}
 
 	// Cluster-wide routes. Tokens that are scoped to repositories cannot use them.
-	clusterReader = access.Need{Role: fsm.RoleReader}
-	clusterAdmin  = access.Need{Role: fsm.RoleAdmin}
+	clusterReader = access.Requirement{Role: fsm.RoleReader}
+	clusterAdmin  = access.Requirement{Role: fsm.RoleAdmin}
 )
 
 // routeAccess gives the access requirement of every public route, by method and path. A route that is missing here
 // rejects every caller, and a test fails.
-var routeAccess = map[string]access.Need{
+var routeAccess = map[string]access.Requirement{
 	// Health checks, sign-in, static files, and webhooks, which are authenticated by signature.
 	"GET /healthz":              noAuth,
 	"GET /readyz":               noAuth,

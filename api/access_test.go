@@ -77,7 +77,7 @@ func TestRoles(t *testing.T) {
 				allowed := strings.Contains(op.Role, string(role)) || op.Role == "no token"
 				if denied := a.Status == 403 || a.Status == 401; denied == allowed {
 					t.Errorf("%s %s as %s: status %d, but x-role is %s", method, path, role, a.Status, op.Role)
-				} else if denied && !strings.Contains(a.Body, "this takes the role") {
+				} else if denied && !strings.Contains(a.Body, "this requires the role") {
 					t.Errorf("%s %s as %s: %s", method, path, role, a.Body)
 				}
 				requests++

@@ -83,17 +83,17 @@ func safeMethod(method string) bool {
 }
 
 // accessFor returns the access requirement of a route. No caller can use a route that is missing from access.go.
-func (a *authenticator) accessFor(pattern string) access.Need {
+func (a *authenticator) accessFor(pattern string) access.Requirement {
 	if need, ok := routeAccess[pattern]; ok {
 		return need
 	}
 	a.log.Error("route has no access rule; denying the request", "route", pattern)
-	return access.Need{Role: "nobody"}
+	return access.Requirement{Role: "nobody"}
 }
 
 // authorize identifies the caller and applies the route's requirement and the rate limit. It returns a Problem if
 // the request is denied.
-func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Caller, *Problem) {
+func (a *authenticator) authorize(r *http.Request, need access.Requirement) (access.Caller, *Problem) {
 	caller, denied := a.identify(r, need)
 	if denied != nil {
 		return caller, denied
@@ -101,8 +101,8 @@ func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Cal
 	if caller.Open = nil; need.Role == "" { // a token never hides public repositories
 		caller.Open = a.publicRead
 	}
-	if why := need.Refuses(caller); why != "" {
-		if !caller.Known() {
+	if why := need.DenialReason(caller); why != "" {
+		if !caller.Authenticated() {
 			return caller, problem(http.StatusUnauthorized, CodeUnauthorized, "%s", why)
 		}
 		return caller, problem(http.StatusForbidden, CodeForbidden, "%s", why)
@@ -111,7 +111,7 @@ func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Cal
 		return caller, nil // the original request was already counted
 	}
 	key := caller.Name
-	if !caller.Known() {
+	if !caller.Authenticated() {
 		key = a.proxies.clientAddr(r)
 	}
 	return caller, tooManyRequests(a.rateLimiter.Take(key))
@@ -119,7 +119,7 @@ func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Cal
 
 // identify authenticates the caller. An internal read of a page inherits the page's caller, because a ticket appears
 // only in the URL of the page itself.
-func (a *authenticator) identify(r *http.Request, need access.Need) (access.Caller, *Problem) {
+func (a *authenticator) identify(r *http.Request, need access.Requirement) (access.Caller, *Problem) {
 	if r.Method == http.MethodGet && r.Context().Value(fromPageKey) != nil {
 		return callerOf(r.Context()), nil
 	}
@@ -128,14 +128,14 @@ func (a *authenticator) identify(r *http.Request, need access.Need) (access.Call
 	switch {
 	case err == nil:
 		return caller, nil
-	case errors.Is(err, access.ErrNothing) && len(a.publicRead) > 0:
-		return access.Anybody(a.publicRead), nil
-	case errors.Is(err, access.ErrNothing):
+	case errors.Is(err, access.ErrNoCredentials) && len(a.publicRead) > 0:
+		return access.Anonymous(a.publicRead), nil
+	case errors.Is(err, access.ErrNoCredentials):
 		return caller, problem(http.StatusUnauthorized, CodeUnauthorized,
 			"API token required: send `Authorization: Bearer nwa_…`; "+
 				"an admin can create one with `narwhal token create`, and the initial token is in the file "+
 				"api-token in each node's data directory")
-	case errors.Is(err, access.ErrUnknown):
+	case errors.Is(err, access.ErrInvalidToken):
 		detail := "API token is unknown, revoked or expired: see `narwhal token list` for the valid tokens of this cluster"
 		if given, ok := access.Bearer(r); ok && !strings.HasPrefix(given, access.TokenPrefix) {
 			detail = "malformed API token: it must start with " + access.TokenPrefix
@@ -159,7 +159,7 @@ func tooManyRequests(wait time.Duration) *Problem {
 }
 
 // deny responds to a denied request: with a page for browsers, and with a Problem for other clients.
-func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access.Need, p *Problem) {
+func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access.Requirement, p *Problem) {
 	browser := wantsHTML(r)
 	switch {
 	case need.Password && p.Status == http.StatusUnauthorized:
@@ -202,5 +202,5 @@ func (a *authenticator) stillAuthorized(r *http.Request) bool {
 		return denied.Status == http.StatusServiceUnavailable
 	}
 	original := callerOf(r.Context())
-	return need.Refuses(caller) == "" && caller.Name == original.Name && caller.Grant == original.Grant
+	return need.DenialReason(caller) == "" && caller.Name == original.Name && caller.Grant == original.Grant
 }

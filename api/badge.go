@@ -155,7 +155,7 @@ func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	caller := callerOf(r.Context())
-	found := branchStatuses(stateOf(r.Context()), func(of string) bool { return of == repo && caller.Sees(of) },
+	found := branchStatuses(stateOf(r.Context()), func(of string) bool { return of == repo && caller.CanSee(of) },
 		r.URL.Query().Get("branch"))
 	text, color := found[repo].badgeText()
 	w.Header().Set("Content-Type", "image/svg+xml")
@@ -195,7 +195,7 @@ func (h *badgeHandler) ccTray(w http.ResponseWriter, r *http.Request) {
 		XMLName  xml.Name    `xml:"Projects"`
 		Projects []ccProject `xml:"Project"`
 	}{}
-	for repo, st := range branchStatuses(stateOf(r.Context()), callerOf(r.Context()).Sees, r.URL.Query().Get("branch")) {
+	for repo, st := range branchStatuses(stateOf(r.Context()), callerOf(r.Context()).CanSee, r.URL.Query().Get("branch")) {
 		p := ccProject{Name: repo, Activity: "Sleeping", Status: "Unknown", URL: h.url + "/"}
 		if st.running {
 			p.Activity = "Building"

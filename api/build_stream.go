@@ -75,7 +75,7 @@ func newestBuilds(s *fsm.State) map[fsm.BuildID]*fsm.Build {
 // followBuilds sends an event each time one of the newest builds is created or changes. Like followBuild, it can
 // skip intermediate states.
 func (h *streamHandler) followBuilds(w http.ResponseWriter, r *http.Request) {
-	sees := callerOf(r.Context()).Sees
+	sees := callerOf(r.Context()).CanSee
 	last := newestBuilds(stateOf(r.Context()))
 	out, ctx := h.startEvents(w, r)
 	defer out.close()

@@ -203,7 +203,7 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 
 // addBuild validates and proposes a build, and returns the build that was created or already existed.
 func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
-	if !callerOf(ctx).Sees(c.Commit.Repo) {
+	if !callerOf(ctx).CanSee(c.Commit.Repo) {
 		return nil, outOfScope(ctx, c.Commit.Repo)
 	}
 	c.By = startedBy(ctx, h.state.State())
@@ -247,7 +247,7 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 	if c.Bundle != "" {
 		return nil
 	}
-	scoped := !callerOf(ctx).Whole()
+	scoped := !callerOf(ctx).ClusterWide()
 	from := origin.Sender{Token: callerOf(ctx).Name, KnownOnly: scoped && !origin.Named(c)}
 	err := origin.Check(h.state.State(), c, from)
 	switch {

@@ -23,7 +23,7 @@ func BuildsOf(ctx context.Context, before fsm.BuildID) iter.Seq[*fsm.Build] {
 	caller := callerOf(ctx)
 	return func(yield func(*fsm.Build) bool) {
 		for b := range stateOf(ctx).Builds(before) {
-			if caller.Sees(b.Commit.Repo) && !yield(b) {
+			if caller.CanSee(b.Commit.Repo) && !yield(b) {
 				return
 			}
 		}
@@ -43,14 +43,14 @@ func startedBy(ctx context.Context, s *fsm.State) string {
 // belong to another repository.
 func checkBuildScope(r *http.Request, state *fsm.State) *Problem {
 	caller := callerOf(r.Context())
-	if caller.Whole() {
+	if caller.ClusterWide() {
 		return nil
 	}
 	id, ok := buildInPath(r)
 	if !ok {
 		return nil
 	}
-	if b, exists := state.Build(id); !exists || !caller.Sees(b.Commit.Repo) {
+	if b, exists := state.Build(id); !exists || !caller.CanSee(b.Commit.Repo) {
 		return buildNotFound(id)
 	}
 	return nil
@@ -83,9 +83,9 @@ func (s *Server) MayPush(r *http.Request) bool {
 
 // Pusher is like MayPush, and also returns the token's name.
 func (s *Server) Pusher(r *http.Request) (name string, ok bool) {
-	need := access.Need{Role: fsm.RoleDeveloper}
+	need := access.Requirement{Role: fsm.RoleDeveloper}
 	caller, refused := s.authn.identify(r, need)
-	if refused != nil || caller.Session || need.Refuses(caller) != "" {
+	if refused != nil || caller.Session || need.DenialReason(caller) != "" {
 		return "", false
 	}
 	return caller.Name, true

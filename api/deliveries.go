@@ -155,7 +155,7 @@ func hookNotFound(id string) *Problem {
 // findHook finds a delivery within the caller's scope.
 func (h *deliveryHandler) findHook(ctx context.Context, id string) (*DeliveryBody, error) {
 	d, err := h.findAnyHook(ctx, id)
-	if c := callerOf(ctx); err == nil && !c.Whole() && (d.Repo == "" || !c.Sees(d.Repo)) {
+	if c := callerOf(ctx); err == nil && !c.ClusterWide() && (d.Repo == "" || !c.CanSee(d.Repo)) {
 		return nil, hookNotFound(id)
 	}
 	return d, err

@@ -127,7 +127,7 @@ const MaxDown = MaxCrashDowntime
 // Deprecated: Use [Server.LogIndex].
 //
 //go:fix inline
-func (s *Server) Book(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Book, error) {
+func (s *Server) Book(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Index, error) {
 	return s.LogIndex(ctx, job, a, upTo)
 }
 

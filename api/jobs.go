@@ -181,7 +181,7 @@ func (h *jobHandler) explainJobs(ctx context.Context, in *struct {
 		if err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 		}
-		if j, ok := state.Job(id); ok && caller.Sees(j.Repo) {
+		if j, ok := state.Job(id); ok && caller.CanSee(j.Repo) {
 			ids = append(ids, id)
 			out.Body.Jobs = append(out.Body.Jobs, Explanation{Job: id, Status: j.Status})
 		}

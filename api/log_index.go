@@ -38,7 +38,7 @@ type cachedIndex struct {
 	size int // guarded by logIndexCache.mu
 
 	lock     chan struct{} // held while reading more lines; guards the fields below
-	index    book.Book
+	index    book.Index
 	complete bool // no more lines will follow
 
 	err   error // result of the last read
@@ -75,12 +75,12 @@ func (c *logIndexCache) setSize(r *cachedIndex, size int) {
 // LogIndex returns the log of an attempt, indexed by line, from whichever node has it. If upTo is not 0, lines after
 // the first upTo may be missing. If part of the log is unavailable, it returns the available lines and an error that
 // can be shown to users.
-func (s *Server) LogIndex(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Book, error) {
+func (s *Server) LogIndex(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Index, error) {
 	return s.indexes.index(ctx, job, a, upTo)
 }
 
 // index implements Server.LogIndex.
-func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Book, error) {
+func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Index, error) {
 	key := logKey{job: job, attempt: a.N}
 	if a.Log != nil {
 		key.sealed = a.Log.Digest
@@ -90,13 +90,13 @@ func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt,
 	case r.lock <- struct{}{}:
 		defer func() { <-r.lock }()
 	case <-ctx.Done():
-		return &book.Book{}, ctx.Err()
+		return &book.Index{}, ctx.Err()
 	}
 	if r.err != nil && r.errAt.After(start) { // a read failed while this caller waited; do not repeat it
-		return r.index.Now(), r.err
+		return r.index.Snapshot(), r.err
 	}
 	if r.complete || upTo > 0 && r.index.Lines() >= upTo {
-		return r.index.Now(), nil
+		return r.index.Snapshot(), nil
 	}
 	var failed error
 	for line, err := range c.reader.lines(ctx, job, a, r.index.Offset(), false) {
@@ -109,12 +109,12 @@ func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt,
 	c.setSize(r, r.index.Size())
 	if errors.Is(failed, errNoLog) {
 		if a.LogBytes == 0 {
-			return r.index.Now(), nil // the attempt wrote nothing
+			return r.index.Snapshot(), nil // the attempt wrote nothing
 		}
 		failed = fmt.Errorf("%w%s", failed, c.retention)
 	}
 	r.err, r.errAt = failed, time.Now()
 	// The length of the log is unknown if the attempt's node was lost, so the log may grow until it is sealed.
 	r.complete = failed == nil && a.Status.Terminal() && (a.Log != nil || a.LogBytes > 0 && r.index.Offset() >= a.LogBytes)
-	return r.index.Now(), failed
+	return r.index.Snapshot(), failed
 }

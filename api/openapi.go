@@ -69,7 +69,7 @@ func normalizePaths(doc *huma.OpenAPI) {
 
 // annotateRoles adds the required role to each operation, as x-role.
 func annotateRoles(doc *huma.OpenAPI) {
-	byPattern := make(map[string]access.Need, len(routeAccess))
+	byPattern := make(map[string]access.Requirement, len(routeAccess))
 	for pattern, need := range routeAccess {
 		byPattern[documentedPattern(pattern)] = need
 	}

@@ -80,7 +80,7 @@ func StateOf(ctx context.Context) *fsm.State { return stateOf(ctx) }
 // Allowed reports whether the caller may use a route, such as "POST /api/v1/nodes/{id}/drain".
 func Allowed(ctx context.Context, route string) bool {
 	need, ok := routeAccess[route]
-	return ok && need.Refuses(callerOf(ctx)) == ""
+	return ok && need.DenialReason(callerOf(ctx)) == ""
 }
 
 // ViewBuild returns the API representation of a build, without its jobs.

@@ -105,7 +105,7 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	if commit.Ref == "" {
 		commit.Ref = "refs/heads/main"
 	}
-	if !callerOf(r.Context()).Sees(commit.Repo) {
+	if !callerOf(r.Context()).CanSee(commit.Repo) {
 		return nil, 0, outOfScope(r.Context(), commit.Repo)
 	}
 	if err := h.checkCommit(withShortText(commit)); err != nil {

@@ -51,7 +51,7 @@ func (h *scheduleHandler) removeSchedules(ctx context.Context, in *struct {
 	Branch string `query:"branch" required:"true" minLength:"1" maxLength:"1024"`
 },
 ) (*indexOutput, error) {
-	if !callerOf(ctx).Sees(in.Repo) {
+	if !callerOf(ctx).CanSee(in.Repo) {
 		return nil, outOfScope(ctx, in.Repo)
 	}
 	for entry := range stateOf(ctx).Schedules() {
@@ -81,7 +81,7 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	state, now, caller := stateOf(ctx), time.Now(), callerOf(ctx)
 	var all []Schedule
 	for entry := range state.Schedules() {
-		if caller.Sees(entry.Repo) && (in.Repo == "" || entry.Repo == in.Repo) {
+		if caller.CanSee(entry.Repo) && (in.Repo == "" || entry.Repo == in.Repo) {
 			all = append(all, scheduleView(state, entry, now))
 		}
 	}

@@ -79,7 +79,7 @@ func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 	var all []Secret
 	for secret := range stateOf(ctx).Secrets() {
 		applies := in.Repo == "" || slices.Contains(fsm.SecretScopes(in.Repo), secret.Repo)
-		if !applies || secret.Repo != "" && !caller.Sees(secret.Repo) {
+		if !applies || secret.Repo != "" && !caller.CanSee(secret.Repo) {
 			continue
 		}
 		v := Secret{Repo: secret.Repo, Name: secret.Name, By: secret.By, At: secret.At}
@@ -133,7 +133,7 @@ func checkSecretName(name string) error {
 }
 
 func (h *secretHandler) storeSecret(ctx context.Context, repo, name, value string) (*indexOutput, error) {
-	if !callerOf(ctx).Sees(repo) {
+	if !callerOf(ctx).CanSee(repo) {
 		return nil, outOfScope(ctx, repo)
 	}
 	if err := stateOf(ctx).CheckSecretScope(repo); err != nil {
@@ -157,7 +157,7 @@ func (h *secretHandler) removeSecret(ctx context.Context, in *struct {
 }
 
 func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, label string) (*indexOutput, error) {
-	if !callerOf(ctx).Sees(repo) {
+	if !callerOf(ctx).CanSee(repo) {
 		return nil, outOfScope(ctx, repo)
 	}
 	if stored, ok := stateOf(ctx).Secret(repo, name); !ok || stored.Repo != repo {

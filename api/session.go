@@ -75,7 +75,7 @@ func (h *sessionHandler) byToken(r *http.Request) (access.Caller, string) {
 	}
 	caller, err := h.auth.ByToken(r.Context(), r.PostFormValue("token"), h.tokens.lookupFor(r))
 	switch {
-	case errors.Is(err, access.ErrUnknown):
+	case errors.Is(err, access.ErrInvalidToken):
 		return caller, "This API token is unknown, revoked or expired."
 	case err != nil:
 		return caller, "The token cannot be verified at the moment. Try again."
@@ -98,6 +98,6 @@ func (h *sessionHandler) renewTicket(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *sessionHandler) logout(w http.ResponseWriter, r *http.Request) {
-	http.SetCookie(w, access.NoSession())
+	http.SetCookie(w, access.ClearSessionCookie())
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
 }

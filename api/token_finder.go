@@ -30,7 +30,7 @@ type tokenFinder struct {
 
 // lookupFor returns the function that looks up the token of r. Lookups of unknown tokens are rate limited by
 // address, because each can cost a request to the leader.
-func (f *tokenFinder) lookupFor(r *http.Request) access.Grants {
+func (f *tokenFinder) lookupFor(r *http.Request) access.TokenLookup {
 	from := f.proxies.clientAddr(r)
 	return func(ctx context.Context, digest []byte) (*fsm.APIToken, error) {
 		g, err := f.find(ctx, digest, func() *Problem { return tooManyRequests(f.badTokenLimiter.Wait(from)) })

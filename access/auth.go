@@ -57,7 +57,8 @@ func NewAuth(secret []byte, now func() time.Time) (*Auth, error) {
 	}
 	token := TokenPrefix + base64.RawURLEncoding.EncodeToString(derive(secret, "api-token v1"))
 	return &Auth{
-		token: token, digest: sha256.Sum256([]byte(token)), secret: derive(secret, "api-grants v1"), sessionKey: derive(secret, "api-session v2"), now: now,
+		token: token, digest: sha256.Sum256([]byte(token)), secret: derive(secret,
+			"api-grants v1"), sessionKey: derive(secret, "api-session v2"), now: now,
 		codes: make(map[[sha256.Size]byte]time.Time),
 	}, nil
 }

@@ -42,7 +42,8 @@ func (d *fixture) apply(c fsm.Command) {
 func (d *fixture) createToken(name string, role fsm.Role, expires time.Time, repos ...string) string {
 	d.t.Helper()
 	token, digest := d.auth.NewToken(admin(), "")
-	d.apply(fsm.Command{AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: name, Role: role, Expires: expires, Repos: repos}}})
+	d.apply(fsm.Command{AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: name, Role: role,
+		Expires: expires, Repos: repos}}})
 	return token
 }
 
@@ -81,12 +82,14 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 	} {
 		token := d.createToken(name, fsm.RoleDeveloper, d.now.Add(time.Hour), "acme/api")
 		c, err := d.caller("Authorization", "Bearer "+token)
-		if err != nil || c.Name != name || c.Role != fsm.RoleDeveloper || !c.CanSee("acme/api") || c.CanSee("acme/web") || c.ClusterWide() || c.Session {
+		if err != nil || c.Name != name || c.Role != fsm.RoleDeveloper || !c.CanSee("acme/api") ||
+			c.CanSee("acme/web") || c.ClusterWide() || c.Session {
 			t.Fatalf("%s: %+v, %v", name, c, err)
 		}
 		cookie := d.auth.NewSession(c, false).String()
 		cookie, _, _ = strings.Cut(cookie, ";")
-		if s, err := d.caller("Cookie", cookie); err != nil || s.Name != name || s.Role != fsm.RoleDeveloper || s.CanSee("acme/web") || !s.Session {
+		if s, err := d.caller("Cookie", cookie); err != nil || s.Name != name || s.Role != fsm.RoleDeveloper ||
+			s.CanSee("acme/web") || !s.Session {
 			t.Errorf("session of %s: %+v, %v", name, s, err)
 		}
 		end(c)
@@ -146,7 +149,8 @@ func TestNewTokenIsIdempotent(t *testing.T) {
 }
 
 func TestRequirement(t *testing.T) {
-	reader, scoped, anonymous := Caller{Name: "r", Role: fsm.RoleReader}, Caller{Name: "s", Role: fsm.RoleAdmin, Scope: []string{"acme/*"}}, Anonymous([]string{"oss/*"})
+	reader, scoped, anonymous := Caller{Name: "r", Role: fsm.RoleReader}, Caller{Name: "s", Role: fsm.RoleAdmin,
+		Scope: []string{"acme/*"}}, Anonymous([]string{"oss/*"})
 	for _, c := range []struct {
 		need   Requirement
 		caller Caller

@@ -40,7 +40,8 @@ func (a *Auth) NewTicket(c Caller, origin string) string {
 func (a *Auth) NewPass(c Caller, origin string) string { return a.issue(kindPass, c, origin, passTTL) }
 
 func (a *Auth) issue(kind string, c Caller, origin string, ttl time.Duration) string {
-	payload := strconv.FormatInt(a.now().Add(ttl).Unix(), 10) + "." + c.Grant + "." + base64.RawURLEncoding.EncodeToString([]byte(origin))
+	payload := strconv.FormatInt(a.now().Add(ttl).Unix(), 10) + "." + c.Grant + "." +
+		base64.RawURLEncoding.EncodeToString([]byte(origin))
 	return payload + "." + base64.RawURLEncoding.EncodeToString(derive(a.sessionKey, kind, payload))
 }
 

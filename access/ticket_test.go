@@ -29,8 +29,11 @@ func TestTicket(t *testing.T) {
 		t.Errorf("an admin's ticket gives %+v, %v; want a reader", c, err)
 	}
 	for name, refused := range map[string]func() (Caller, error){
-		"a write":                 func() (Caller, error) { return request(http.MethodPost, ticket, origin, ticketRoute) },
-		"another site's page":     func() (Caller, error) { return request(http.MethodGet, ticket, "http://evil.example", ticketRoute) },
+		"a write": func() (Caller, error) { return request(http.MethodPost, ticket, origin, ticketRoute) },
+		"another site's page": func() (Caller,
+			error) {
+			return request(http.MethodGet, ticket, "http://evil.example", ticketRoute)
+		},
 		"no origin":               func() (Caller, error) { return request(http.MethodGet, ticket, "", ticketRoute) },
 		"a forged ticket":         func() (Caller, error) { return request(http.MethodGet, "9"+ticket, origin, ticketRoute) },
 		"a truncated ticket":      func() (Caller, error) { return request(http.MethodGet, ticket[:20], origin, ticketRoute) },

@@ -111,7 +111,8 @@ func paths(sum archive.Summary) (out []string) {
 func TestRoundTrip(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{
 		"dist/app*": "binary", "dist/a/b/c.txt": "deep", "dist/empty/": "", "dist/l -> a/b": "", "dist/dangling -> nowhere": "", "dist/z": "",
-		"dist/large": strings.Repeat("0123456789abcdef", 100_000), "other": "not asked for", "dist/" + strings.Repeat("long/", 40) + "ü name": "x",
+		"dist/large": strings.Repeat("0123456789abcdef",
+			100_000), "other": "not asked for", "dist/" + strings.Repeat("long/", 40) + "ü name": "x",
 	})
 	must(t, os.Chmod(filepath.Join(src, "dist/a/b"), 0o555))
 	data, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"dist/"}})
@@ -186,7 +187,8 @@ func TestPatterns(t *testing.T) {
 		{paths: `\[x\]`, want: "[x]"},
 		{paths: "nothing no/*.where a-b", want: "a-b", missing: "nothing no/*.where"},
 	} {
-		opts := archive.PackOptions{Places: archive.Places{Root: src}, Paths: strings.Fields(c.paths), Exclude: strings.Fields(c.exclude)}
+		opts := archive.PackOptions{Places: archive.Places{Root: src}, Paths: strings.Fields(c.paths),
+			Exclude: strings.Fields(c.exclude)}
 		data, sum := pack(t, opts)
 		if got := strings.Join(paths(sum), " "); got != c.want || strings.Join(sum.Missing, " ") != c.missing {
 			t.Errorf("%s without %q: got %s (missing %v), want %s", c.paths, c.exclude, got, sum.Missing, c.want)
@@ -199,14 +201,16 @@ func TestPatterns(t *testing.T) {
 		unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}, OutsideLinks: true, Paths: opts.Paths})
 	}
 	for _, bad := range []string{"", "../x", "a/../../x", "a\x00", "/", "~/../x", "[a", "~/x"} {
-		_, err := archive.Pack(context.Background(), io.Discard, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{bad}})
+		_, err := archive.Pack(context.Background(), io.Discard,
+			archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{bad}})
 		if !errors.Is(err, archive.ErrPath) {
 			t.Errorf("%q: want ErrPath, got %v", bad, err)
 		}
 	}
 	for _, through := range []string{"out/passwd", "out/*"} {
 		var buf bytes.Buffer
-		sum, err := archive.Pack(context.Background(), &buf, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{through}})
+		sum, err := archive.Pack(context.Background(), &buf,
+			archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{through}})
 		if err == nil && sum.Files > 0 {
 			t.Errorf("%q packed %v through a link that leaves the workspace", through, paths(sum))
 		}
@@ -215,7 +219,8 @@ func TestPatterns(t *testing.T) {
 
 // A cache can be outside the workspace, and the home directory can differ when it is restored.
 func TestOutsideTheWorkspace(t *testing.T) {
-	at := tree(t, t.TempDir(), map[string]string{"go/pkg/mod/m@v1/x.go": "x", "go/pkg/sum": "no", "h1/.m2/repo/a": "a", "h1/.rc": "rc", "src/node_modules/n": "n"})
+	at := tree(t, t.TempDir(), map[string]string{"go/pkg/mod/m@v1/x.go": "x", "go/pkg/sum": "no", "h1/.m2/repo/a": "a",
+		"h1/.rc": "rc", "src/node_modules/n": "n"})
 	src := archive.Places{Root: filepath.Join(at, "src"), Home: filepath.Join(at, "h1")}
 	list := []string{filepath.Join(at, "go/pkg/mod"), "~/.m2/repo", "~/.rc", "node_modules"}
 	data, sum := pack(t, archive.PackOptions{Places: src, Paths: list})
@@ -226,14 +231,16 @@ func TestOutsideTheWorkspace(t *testing.T) {
 	dst := archive.Places{Root: filepath.Join(at, "new/src"), Home: filepath.Join(at, "new/home")}
 	unpack(t, data, archive.UnpackOptions{Places: dst, Paths: list})
 	got := files(t, at)
-	for name, want := range map[string]string{"go/pkg/mod/m@v1/x.go": "x", "new/home/.m2/repo/a": "a", "new/home/.rc": "rc", "new/src/node_modules/n": "n"} {
+	for name, want := range map[string]string{"go/pkg/mod/m@v1/x.go": "x", "new/home/.m2/repo/a": "a",
+		"new/home/.rc": "rc", "new/src/node_modules/n": "n"} {
 		if got[name] != "-rw-r----- "+want {
 			t.Errorf("%s is %q", name, got[name])
 		}
 	}
 	// Unpacking fails if any of the packed paths is not allowed.
 	for i := range list {
-		_, err := archive.Unpack(context.Background(), bytes.NewReader(data), archive.UnpackOptions{Places: dst, Paths: slices.Delete(slices.Clone(list), i, i+1)})
+		_, err := archive.Unpack(context.Background(), bytes.NewReader(data),
+			archive.UnpackOptions{Places: dst, Paths: slices.Delete(slices.Clone(list), i, i+1)})
 		if !errors.Is(err, archive.ErrUnsafe) {
 			t.Errorf("without %s: want ErrUnsafe, got %v", list[i], err)
 		}
@@ -264,11 +271,13 @@ func TestPackLimits(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if _, err := archive.Pack(ctx, io.Discard, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}}); !errors.Is(err, context.Canceled) {
+	if _, err := archive.Pack(ctx, io.Discard,
+		archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}}); !errors.Is(err, context.Canceled) {
 		t.Errorf("want canceled, got %v", err)
 	}
 	full := errors.New("disk full")
-	if _, err := archive.Pack(context.Background(), failingWriter{full}, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}}); !errors.Is(err, full) {
+	if _, err := archive.Pack(context.Background(), failingWriter{full},
+		archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}}); !errors.Is(err, full) {
 		t.Errorf("want %v, got %v", full, err)
 	}
 }
@@ -307,7 +316,8 @@ func TestHardLinks(t *testing.T) {
 		data []byte
 		same bool
 		opts archive.UnpackOptions
-	}{{separate, false, archive.UnpackOptions{}}, {linked, true, archive.UnpackOptions{}}, {linked, false, archive.UnpackOptions{Paths: []string{"a", "d"}}}} {
+	}{{separate, false, archive.UnpackOptions{}}, {linked, true, archive.UnpackOptions{}}, {linked, false,
+		archive.UnpackOptions{Paths: []string{"a", "d"}}}} {
 		c.opts.Root = t.TempDir()
 		unpack(t, c.data, c.opts)
 		a, err1 := os.Stat(filepath.Join(c.opts.Root, "a"))
@@ -332,7 +342,8 @@ func TestOpen(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"no", "dist", "l", "", "../a"} {
-		if _, _, err := archive.Open(context.Background(), bytes.NewReader(data), name, archive.Limits{}); !errors.Is(err, archive.ErrNotFound) {
+		if _, _, err := archive.Open(context.Background(), bytes.NewReader(data), name,
+			archive.Limits{}); !errors.Is(err, archive.ErrNotFound) {
 			t.Errorf("%q: want ErrNotFound, got %v", name, err)
 		}
 	}
@@ -346,7 +357,8 @@ func TestOpen(t *testing.T) {
 		t.Errorf("each: %v, want %v", got, want)
 	}
 	stop := errors.New("enough")
-	if err := archive.Each(context.Background(), bytes.NewReader(data), archive.Limits{}, func(archive.Entry, io.Reader) error { return stop }); !errors.Is(err, stop) {
+	if err := archive.Each(context.Background(), bytes.NewReader(data), archive.Limits{},
+		func(archive.Entry, io.Reader) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("want %v, got %v", stop, err)
 	}
 	r, _, err := archive.Open(context.Background(), bytes.NewReader(data), "a", archive.Limits{})

@@ -89,7 +89,8 @@ func packTo(b *testing.B, file, dir string) {
 	b.Helper()
 	f, err := os.Create(file)
 	must(b, err)
-	_, err = archive.Pack(context.Background(), f, archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}, HardLinks: true})
+	_, err = archive.Pack(context.Background(), f,
+		archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}, HardLinks: true})
 	must(b, err)
 	must(b, f.Close())
 }

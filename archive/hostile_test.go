@@ -72,48 +72,63 @@ func TestAttacks(t *testing.T) {
 		existing map[string]string // files already in the destination
 		want     error
 	}{
-		"parent":                             {entries: []stdtar.Header{evil("../outside/secret")}, want: archive.ErrUnsafe},
-		"parent inside the path":             {entries: []stdtar.Header{evil("a/../../outside/secret")}, want: archive.ErrUnsafe},
-		"parent of home":                     {entries: []stdtar.Header{evil("~/../outside/secret")}, opts: archive.UnpackOptions{Paths: []string{"~"}}, want: archive.ErrUnsafe},
-		"absolute":                           {entries: []stdtar.Header{evil("OUTSIDE/secret")}, want: archive.ErrUnsafe},
-		"absolute with paths":                {entries: []stdtar.Header{evil("OUTSIDE/secret")}, opts: archive.UnpackOptions{Paths: []string{"a", "/go"}}, want: archive.ErrUnsafe},
-		"sibling of an allowed path":         {entries: []stdtar.Header{evil("ab")}, opts: archive.UnpackOptions{Paths: []string{"a"}}, want: archive.ErrUnsafe},
-		"absolute, then parent":              {entries: []stdtar.Header{evil("OUTSIDE/in/../secret")}, opts: archive.UnpackOptions{Paths: []string{"OUTSIDE/in"}}, want: archive.ErrUnsafe},
-		"double slash":                       {entries: []stdtar.Header{evil("/" + "OUTSIDE/secret")}, opts: archive.UnpackOptions{Paths: []string{"a"}}, want: archive.ErrUnsafe},
+		"parent":                 {entries: []stdtar.Header{evil("../outside/secret")}, want: archive.ErrUnsafe},
+		"parent inside the path": {entries: []stdtar.Header{evil("a/../../outside/secret")}, want: archive.ErrUnsafe},
+		"parent of home": {entries: []stdtar.Header{evil("~/../outside/secret")},
+			opts: archive.UnpackOptions{Paths: []string{"~"}}, want: archive.ErrUnsafe},
+		"absolute": {entries: []stdtar.Header{evil("OUTSIDE/secret")}, want: archive.ErrUnsafe},
+		"absolute with paths": {entries: []stdtar.Header{evil("OUTSIDE/secret")},
+			opts: archive.UnpackOptions{Paths: []string{"a", "/go"}}, want: archive.ErrUnsafe},
+		"sibling of an allowed path": {entries: []stdtar.Header{evil("ab")},
+			opts: archive.UnpackOptions{Paths: []string{"a"}}, want: archive.ErrUnsafe},
+		"absolute, then parent": {entries: []stdtar.Header{evil("OUTSIDE/in/../secret")},
+			opts: archive.UnpackOptions{Paths: []string{"OUTSIDE/in"}}, want: archive.ErrUnsafe},
+		"double slash": {entries: []stdtar.Header{evil("/" + "OUTSIDE/secret")},
+			opts: archive.UnpackOptions{Paths: []string{"a"}}, want: archive.ErrUnsafe},
 		"backslash is an ordinary character": {entries: []stdtar.Header{evil(`..\outside\secret`)}},
 		"escaping link":                      {entries: []stdtar.Header{link("l", "../outside")}, want: archive.ErrUnsafe},
 		"escaping link, absolute":            {entries: []stdtar.Header{link("l", "OUTSIDE")}, want: archive.ErrUnsafe},
 		"escaping link in a directory":       {entries: []stdtar.Header{link("d/l", "../../outside")}, want: archive.ErrUnsafe},
 		"escaping link through other links":  {entries: []stdtar.Header{link("d", "."), link("l", "d/d/d/../../../../outside")}, want: archive.ErrUnsafe},
 		"escaping link through later links":  {entries: []stdtar.Header{link("a", "d/.."), link("d", "x/.."), link("x", "."), link("z", "a/../outside")}, want: archive.ErrUnsafe},
-		"through a link":                     {entries: []stdtar.Header{link("l", "../outside"), evil("l/secret")}, want: archive.ErrUnsafe},
-		"through a link, allowed":            {entries: []stdtar.Header{link("l", "OUTSIDE"), evil("l/secret")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
+		"through a link": {entries: []stdtar.Header{link("l", "../outside"), evil("l/secret")},
+			want: archive.ErrUnsafe},
+		"through a link, allowed": {entries: []stdtar.Header{link("l", "OUTSIDE"), evil("l/secret")},
+			opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
 		"through a link redeclared as a directory": {entries: []stdtar.Header{link("l", "OUTSIDE"), dir("l"), evil("l/secret")},
 			opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"link replaces a directory":       {entries: []stdtar.Header{evil("l/x"), link("l", "OUTSIDE"), evil("l/secret")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"onto a link":                     {entries: []stdtar.Header{link("l", "OUTSIDE/secret"), evil("l")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"onto an existing link":           {entries: []stdtar.Header{evil("l")}, existing: map[string]string{"l -> OUTSIDE/secret": ""}},
-		"through an existing link":        {entries: []stdtar.Header{evil("l/secret")}, existing: map[string]string{"l -> OUTSIDE": ""}},
-		"directory onto an existing link": {entries: []stdtar.Header{dir("l"), evil("l/secret")}, existing: map[string]string{"l -> OUTSIDE": ""}},
-		"escaping hard link":              {entries: []stdtar.Header{hard("l", "../outside/secret")}, want: archive.ErrUnsafe},
-		"hard link, absolute":             {entries: []stdtar.Header{hard("l", "OUTSIDE/secret")}, want: archive.ErrUnsafe},
-		"hard link to a symbolic link":    {entries: []stdtar.Header{link("y", "OUTSIDE/secret"), hard("l", "y")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"hard link to a directory":        {entries: []stdtar.Header{dir("d"), hard("l", "d")}, want: archive.ErrUnsafe},
-		"hard link to an existing file":   {entries: []stdtar.Header{hard("l", "mine")}, existing: map[string]string{"mine": "m"}, want: archive.ErrUnsafe},
-		"hard link, then write":           {entries: []stdtar.Header{evil("a"), hard("l", "a"), evil("l")}, want: archive.ErrUnsafe},
-		"twice":                           {entries: []stdtar.Header{evil("a"), evil("a")}, want: archive.ErrUnsafe},
-		"twice, spelled differently":      {entries: []stdtar.Header{evil("a"), evil("./a")}, want: archive.ErrUnsafe},
-		"file, then directory":            {entries: []stdtar.Header{evil("a"), evil("a/b")}, want: archive.ErrUnsafe},
-		"directory, then file":            {entries: []stdtar.Header{evil("a/b"), evil("a")}, want: archive.ErrUnsafe},
-		"the destination itself":          {entries: []stdtar.Header{evil("./.")}, want: archive.ErrUnsafe},
-		"device":                          {entries: []stdtar.Header{special(stdtar.TypeChar)}, want: archive.ErrUnsafe},
-		"block device":                    {entries: []stdtar.Header{special(stdtar.TypeBlock)}, want: archive.ErrUnsafe},
-		"fifo":                            {entries: []stdtar.Header{special(stdtar.TypeFifo)}, want: archive.ErrUnsafe},
-		"overlong name":                   {entries: []stdtar.Header{evil(strings.Repeat("a/", 5000) + "a")}, want: archive.ErrUnsafe},
-		"empty link":                      {entries: []stdtar.Header{link("l", "")}, want: archive.ErrUnsafe},
-		"too many bytes":                  {entries: []stdtar.Header{evil("a"), evil("b")}, opts: archive.UnpackOptions{Limits: archive.Limits{Bytes: 7}}, want: archive.ErrTooLarge},
-		"too many entries":                {entries: []stdtar.Header{evil("a"), evil("b")}, opts: archive.UnpackOptions{Limits: archive.Limits{Entries: 1}}, want: archive.ErrTooLarge},
-		"setuid":                          {entries: []stdtar.Header{{Name: "s", Typeflag: stdtar.TypeReg, Mode: 0o4755, Size: 4}}},
+		"link replaces a directory": {entries: []stdtar.Header{evil("l/x"), link("l", "OUTSIDE"), evil("l/secret")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
+		"onto a link": {entries: []stdtar.Header{link("l", "OUTSIDE/secret"), evil("l")},
+			opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
+		"onto an existing link": {entries: []stdtar.Header{evil("l")},
+			existing: map[string]string{"l -> OUTSIDE/secret": ""}},
+		"through an existing link": {entries: []stdtar.Header{evil("l/secret")},
+			existing: map[string]string{"l -> OUTSIDE": ""}},
+		"directory onto an existing link": {entries: []stdtar.Header{dir("l"), evil("l/secret")},
+			existing: map[string]string{"l -> OUTSIDE": ""}},
+		"escaping hard link":  {entries: []stdtar.Header{hard("l", "../outside/secret")}, want: archive.ErrUnsafe},
+		"hard link, absolute": {entries: []stdtar.Header{hard("l", "OUTSIDE/secret")}, want: archive.ErrUnsafe},
+		"hard link to a symbolic link": {entries: []stdtar.Header{link("y", "OUTSIDE/secret"), hard("l", "y")},
+			opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
+		"hard link to a directory": {entries: []stdtar.Header{dir("d"), hard("l", "d")}, want: archive.ErrUnsafe},
+		"hard link to an existing file": {entries: []stdtar.Header{hard("l", "mine")},
+			existing: map[string]string{"mine": "m"}, want: archive.ErrUnsafe},
+		"hard link, then write":      {entries: []stdtar.Header{evil("a"), hard("l", "a"), evil("l")}, want: archive.ErrUnsafe},
+		"twice":                      {entries: []stdtar.Header{evil("a"), evil("a")}, want: archive.ErrUnsafe},
+		"twice, spelled differently": {entries: []stdtar.Header{evil("a"), evil("./a")}, want: archive.ErrUnsafe},
+		"file, then directory":       {entries: []stdtar.Header{evil("a"), evil("a/b")}, want: archive.ErrUnsafe},
+		"directory, then file":       {entries: []stdtar.Header{evil("a/b"), evil("a")}, want: archive.ErrUnsafe},
+		"the destination itself":     {entries: []stdtar.Header{evil("./.")}, want: archive.ErrUnsafe},
+		"device":                     {entries: []stdtar.Header{special(stdtar.TypeChar)}, want: archive.ErrUnsafe},
+		"block device":               {entries: []stdtar.Header{special(stdtar.TypeBlock)}, want: archive.ErrUnsafe},
+		"fifo":                       {entries: []stdtar.Header{special(stdtar.TypeFifo)}, want: archive.ErrUnsafe},
+		"overlong name":              {entries: []stdtar.Header{evil(strings.Repeat("a/", 5000) + "a")}, want: archive.ErrUnsafe},
+		"empty link":                 {entries: []stdtar.Header{link("l", "")}, want: archive.ErrUnsafe},
+		"too many bytes": {entries: []stdtar.Header{evil("a"), evil("b")},
+			opts: archive.UnpackOptions{Limits: archive.Limits{Bytes: 7}}, want: archive.ErrTooLarge},
+		"too many entries": {entries: []stdtar.Header{evil("a"), evil("b")},
+			opts: archive.UnpackOptions{Limits: archive.Limits{Entries: 1}}, want: archive.ErrTooLarge},
+		"setuid": {entries: []stdtar.Header{{Name: "s", Typeflag: stdtar.TypeReg, Mode: 0o4755, Size: 4}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -173,7 +188,8 @@ func TestBombs(t *testing.T) {
 			t.Errorf("%s: want %v, got %v", what, want, err)
 		}
 		at := t.TempDir()
-		_, err = archive.Unpack(context.Background(), bytes.NewReader(data), archive.UnpackOptions{Places: archive.Places{Root: at}, Limits: limits})
+		_, err = archive.Unpack(context.Background(), bytes.NewReader(data),
+			archive.UnpackOptions{Places: archive.Places{Root: at}, Limits: limits})
 		if !errors.Is(err, want) {
 			t.Errorf("%s: want %v, got %v", what, want, err)
 		}
@@ -203,7 +219,8 @@ func TestBrokenStreams(t *testing.T) {
 	data, _ := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}})
 	try := func(what string, data []byte) {
 		t.Helper()
-		_, err := archive.Unpack(context.Background(), bytes.NewReader(data), archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}})
+		_, err := archive.Unpack(context.Background(), bytes.NewReader(data),
+			archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}})
 		if !errors.Is(err, archive.ErrCorrupt) {
 			t.Errorf("%s: want ErrCorrupt, got %v", what, err)
 		}
@@ -225,7 +242,8 @@ func TestBrokenStreams(t *testing.T) {
 		if decompressed, err := z.DecodeAll(flipped, nil); err == nil && bytes.Equal(decompressed, original) {
 			continue // this bit does not affect the output
 		}
-		if _, err := archive.List(context.Background(), bytes.NewReader(flipped), archive.Limits{}); !errors.Is(err, archive.ErrCorrupt) {
+		if _, err := archive.List(context.Background(), bytes.NewReader(flipped), archive.Limits{}); !errors.Is(err,
+			archive.ErrCorrupt) {
 			t.Errorf("byte %d flipped: want ErrCorrupt, got %v", i, err)
 		}
 	}
@@ -235,14 +253,16 @@ func TestBrokenStreams(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if _, err := archive.Unpack(ctx, bytes.NewReader(data), archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}}); !errors.Is(err, context.Canceled) {
+	if _, err := archive.Unpack(ctx, bytes.NewReader(data),
+		archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}}); !errors.Is(err, context.Canceled) {
 		t.Errorf("want canceled, got %v", err)
 	}
 }
 
 func FuzzUnpack(f *testing.F) {
 	for _, entries := range [][]stdtar.Header{
-		{evil("a"), dir("d"), evil("d/b"), link("l", "d"), hard("h", "a")}, {link("l", "../.."), evil("l/x")}, {evil("~/x"), evil("/abs/y")}, {link("d", "."), link("l", "d/d/../..")},
+		{evil("a"), dir("d"), evil("d/b"), link("l", "d"), hard("h", "a")}, {link("l", "../.."),
+			evil("l/x")}, {evil("~/x"), evil("/abs/y")}, {link("d", "."), link("l", "d/d/../..")},
 	} {
 		f.Add(rawTar(f, entries...))
 	}
@@ -254,7 +274,8 @@ func FuzzUnpack(f *testing.F) {
 		before := files(t, at)
 		for _, paths := range [][]string{nil, {"~/x", "a", "d/*"}} {
 			_, _ = archive.Unpack(context.Background(), bytes.NewReader(packed), archive.UnpackOptions{ // most inputs are invalid
-				Places: archive.Places{Root: filepath.Join(at, "root"), Home: filepath.Join(at, "home")}, Paths: paths, Limits: archive.Limits{Bytes: 1 << 20, Entries: 100},
+				Places: archive.Places{Root: filepath.Join(at, "root"),
+					Home: filepath.Join(at, "home")}, Paths: paths, Limits: archive.Limits{Bytes: 1 << 20, Entries: 100},
 			})
 		}
 		for name := range files(t, at) {
@@ -274,7 +295,8 @@ func TestManyNames(t *testing.T) {
 	}
 	data := compress(t, rawTar(t, headers...))
 	small := archive.Limits{Names: 200_000}
-	if _, err := archive.List(t.Context(), bytes.NewReader(data), small); !errors.Is(err, archive.ErrTooLarge) || !strings.Contains(err.Error(), "names of") {
+	if _, err := archive.List(t.Context(), bytes.NewReader(data), small); !errors.Is(err, archive.ErrTooLarge) ||
+		!strings.Contains(err.Error(), "names of") {
 		t.Errorf("List = %v, want ErrTooLarge for the names", err)
 	}
 	files, size, err := archive.Count(t.Context(), bytes.NewReader(data), archive.Limits{})

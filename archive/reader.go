@@ -54,7 +54,8 @@ type reader struct {
 
 func newReader(ctx context.Context, r io.Reader, limits Limits) (*reader, error) {
 	out := &reader{ctx: ctx, limits: limits.withDefaults()}
-	z, err := zstd.NewReader(countingReader{r, &out.compressed}, zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderMaxMemory(math.MaxInt64))
+	z, err := zstd.NewReader(countingReader{r, &out.compressed}, zstd.WithDecoderMaxWindow(maxWindow),
+		zstd.WithDecoderMaxMemory(math.MaxInt64))
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,8 @@ func Unpack(ctx context.Context, r io.Reader, opts UnpackOptions) (Summary, erro
 		return Summary{}, fmt.Errorf("unpack: %w", err)
 	}
 	defer in.close()
-	u := &unpacker{opts: opts, in: in, seen: make(map[string]fs.FileMode), createdDirs: make(map[destPath]bool), jobs: make(chan *writeJob, queueDepth)}
+	u := &unpacker{opts: opts, in: in, seen: make(map[string]fs.FileMode), createdDirs: make(map[destPath]bool),
+		jobs: make(chan *writeJob, queueDepth)}
 	if err := u.unpack(ctx); err != nil {
 		return Summary{}, fmt.Errorf("unpack: %w", err)
 	}

@@ -107,7 +107,8 @@ func (s *Store) removeOldest(list []Info, bytes int64, keep string) (freed int64
 			if freed >= bytes || time.Since(b.UsedAt) < s.cfg.Floor+s.touchInterval() {
 				break
 			}
-			if _, waits := s.waiting[b.Digest]; waits || b.Digest == keep || s.pinned[b.Digest] > 0 || needed[b.Digest] != evictNeeded {
+			if _, waits := s.waiting[b.Digest]; waits || b.Digest == keep || s.pinned[b.Digest] > 0 ||
+				needed[b.Digest] != evictNeeded {
 				continue
 			}
 			if rmErr := os.Remove(s.path(b.Digest)); rmErr != nil {

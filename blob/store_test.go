@@ -124,7 +124,8 @@ func TestPutAndOpen(t *testing.T) {
 		_, _, err := s.Open(bad)
 		_, err2 := s.Path(context.Background(), fsm.Blob{Digest: bad, Size: 5})
 		err3 := s.Verify(context.Background(), bad, -1)
-		if !errors.Is(err, blob.ErrNotFound) || !errors.Is(err2, blob.ErrNotFound) || !errors.Is(err3, blob.ErrNotFound) || s.Has(bad) || s.Remove(bad) != nil {
+		if !errors.Is(err, blob.ErrNotFound) || !errors.Is(err2, blob.ErrNotFound) ||
+			!errors.Is(err3, blob.ErrNotFound) || s.Has(bad) || s.Remove(bad) != nil {
 			t.Errorf("%q: %v, %v, %v, %v", bad, err, err2, err3, s.Has(bad))
 		}
 	}
@@ -140,8 +141,14 @@ func TestPutAndOpen(t *testing.T) {
 func TestVerify(t *testing.T) {
 	s, dir := open(t, blob.Config{})
 	for what, corrupt := range map[string]func(path string) error{
-		"flipped": func(path string) error { return rewrite(path, "abcdefgX") }, "cut": func(path string) error { return rewrite(path, "abc") },
-		"longer": func(path string) error { return rewrite(path, "abcdefghi") }, "empty": func(path string) error { return rewrite(path, "") },
+		"flipped": func(path string) error {
+			return rewrite(path,
+				"abcdefgX")
+		}, "cut": func(path string) error { return rewrite(path, "abc") },
+		"longer": func(path string) error {
+			return rewrite(path,
+				"abcdefghi")
+		}, "empty": func(path string) error { return rewrite(path, "") },
 		"bad sector": unreadable,
 	} {
 		digest := put(t, s, "abcdefgh")
@@ -184,7 +191,10 @@ func TestCorruptBlobIsRefetched(t *testing.T) {
 	}})
 	b := fsm.Blob{Digest: put(t, s, "abcdefgh"), Size: 8, Holders: []fsm.NodeID{"a"}}
 	for _, corrupt := range []func(path string) error{
-		func(path string) error { return rewrite(path, "abc") }, func(path string) error { return rewrite(path, "abcdefgX") }, unreadable,
+		func(path string) error { return rewrite(path, "abc") }, func(path string) error {
+			return rewrite(path,
+				"abcdefgX")
+		}, unreadable,
 	} {
 		if err := corrupt(filepath.Join(dir, b.Digest)); err != nil {
 			t.Fatal(err)
@@ -227,7 +237,8 @@ func TestFetch(t *testing.T) {
 	}})
 	b := fsm.Blob{Digest: digestOf("abcdefgh"), Size: 8, Holders: []fsm.NodeID{"down", "cut", "lies", "floods"}}
 	_, err := s.Path(context.Background(), b)
-	for _, want := range []string{"node down: it is down", "node cut: contents do not match", "(4 bytes)", "node lies: contents", "node floods: too large"} {
+	for _, want := range []string{"node down: it is down", "node cut: contents do not match", "(4 bytes)",
+		"node lies: contents", "node floods: too large"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v does not contain %q", err, want)
 		}
@@ -263,7 +274,8 @@ func TestTransferIsShared(t *testing.T) {
 	for range cap(started) {
 		wg.Go(func() {
 			started <- struct{}{}
-			if _, err := s.Path(context.Background(), fsm.Blob{Digest: digestOf("data"), Size: 4, Holders: []fsm.NodeID{"n"}}); err != nil {
+			if _, err := s.Path(context.Background(),
+				fsm.Blob{Digest: digestOf("data"), Size: 4, Holders: []fsm.NodeID{"n"}}); err != nil {
 				t.Error(err)
 			}
 		})

@@ -204,7 +204,8 @@ func (b *Bucket) checkMark(ctx context.Context) error {
 	case errors.Is(err, ErrNotFound):
 		return fmt.Errorf("%w: %s, which identifies bucket %s, is missing; if the bucket is a file system, check that it is mounted", ErrForeign, markKey, b.mark.ID)
 	case err == nil && mark != b.mark:
-		return fmt.Errorf("%w: %s names bucket %s of cluster %s, but previously named bucket %s", ErrForeign, markKey, mark.ID, mark.Cluster, b.mark.ID)
+		return fmt.Errorf("%w: %s names bucket %s of cluster %s, but previously named bucket %s", ErrForeign, markKey,
+			mark.ID, mark.Cluster, b.mark.ID)
 	}
 	return err
 }

@@ -104,7 +104,8 @@ func testDriver(t *testing.T, url string) {
 	if b.Holder() != again.Holder() || !b.Holder().IsBucket() || b.Holder() == "bucket:" {
 		t.Errorf("holder IDs of one bucket are %s and %s, want one valid ID", b.Holder(), again.Holder())
 	}
-	if _, err := open(t, Config{URL: url}).Claim(t.Context(), "c2"); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "c1") {
+	if _, err := open(t, Config{URL: url}).Claim(t.Context(), "c2"); !errors.Is(err, ErrForeign) ||
+		!strings.Contains(err.Error(), "c1") {
 		t.Errorf("Claim by another cluster = %v, want ErrForeign naming c1", err)
 	}
 	sep := "?"

@@ -12,7 +12,8 @@ import (
 )
 
 func cacheOf(keyName, digest string, size int64, holders ...fsm.NodeID) fsm.Command {
-	return fsm.Command{SaveCache: &fsm.SaveCache{Entry: fsm.CacheEntry{Repo: "r", Scope: "repo", Key: keyName, Blob: fsm.Blob{Digest: digest, Size: size, Holders: holders}}}}
+	return fsm.Command{SaveCache: &fsm.SaveCache{Entry: fsm.CacheEntry{Repo: "r", Scope: "repo", Key: keyName,
+		Blob: fsm.Blob{Digest: digest, Size: size, Holders: holders}}}}
 }
 
 func apply(t *testing.T, s *fsm.State, at time.Time, commands ...fsm.Command) *fsm.State {
@@ -65,7 +66,8 @@ func TestSweep(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		key(fsm.BlobArchive, name("named")), key(fsm.BlobArchive, name("elsewhere")), key(fsm.BlobArchive, name("young")), blobPrefix + "something else",
+		key(fsm.BlobArchive, name("named")), key(fsm.BlobArchive, name("elsewhere")), key(fsm.BlobArchive,
+			name("young")), blobPrefix + "something else",
 	}
 	slices.Sort(want)
 	if got := keys(t, b); !slices.Equal(got, want) {
@@ -84,7 +86,8 @@ func TestReferences(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	log, expired, lasting, shared := digestOf([]byte("log")), digestOf([]byte("expired")), digestOf([]byte("lasting")), digestOf([]byte("shared"))
 	n := References{now, 30 * 24 * time.Hour, map[string]bool{
-		key(fsm.BlobLog, log): true, key(fsm.BlobArchive, expired): false, key(fsm.BlobArchive, lasting): true, key(fsm.BlobArchive, shared): true,
+		key(fsm.BlobLog, log): true, key(fsm.BlobArchive, expired): false, key(fsm.BlobArchive,
+			lasting): true, key(fsm.BlobArchive, shared): true,
 	}}
 	for _, c := range []struct {
 		kind      fsm.BlobKind

@@ -31,7 +31,8 @@ func (c *Cluster) watchAddress(ctx context.Context) error {
 		}
 		if mismatches++; mismatches == addressChecks {
 			select {
-			case c.fatal <- fmt.Errorf("%w: advertised %s, now %s; restart the node to advertise the new address", ErrMoved, announced, current):
+			case c.fatal <- fmt.Errorf("%w: advertised %s, now %s; restart the node to advertise the new address",
+				ErrMoved, announced, current):
 			default: // the node is already stopping
 			}
 		}

@@ -50,12 +50,13 @@ func TestAddressChange(t *testing.T) {
 		peers     bool // the node knows a peer
 		stops     bool
 	}{
-		"new DHCP lease":                 {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, stops: true},
-		"new DHCP lease with peers":      {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, peers: true, stops: true},
-		"network comes up late":          {sourceIPs: []string{"127.0.0.1", "10.0.0.2"}, stops: true},
-		"route moves to other interface": {sourceIPs: []string{"192.168.0.1", "10.0.0.1"}, keeps: "192.168.0.1", peers: true, stops: true},
-		"link briefly down":              {sourceIPs: []string{"10.0.0.1", "127.0.0.1", "10.0.0.1"}},
-		"default route changes":          {sourceIPs: []string{"10.0.0.1", "172.16.0.1"}, keeps: "10.0.0.1"},
+		"new DHCP lease":            {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, stops: true},
+		"new DHCP lease with peers": {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, peers: true, stops: true},
+		"network comes up late":     {sourceIPs: []string{"127.0.0.1", "10.0.0.2"}, stops: true},
+		"route moves to other interface": {sourceIPs: []string{"192.168.0.1", "10.0.0.1"}, keeps: "192.168.0.1",
+			peers: true, stops: true},
+		"link briefly down":     {sourceIPs: []string{"10.0.0.1", "127.0.0.1", "10.0.0.1"}},
+		"default route changes": {sourceIPs: []string{"10.0.0.1", "172.16.0.1"}, keeps: "10.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -64,7 +65,8 @@ func TestAddressChange(t *testing.T) {
 			cfg := loopbackConfig(t, "a")
 			cfg.Bind, cfg.Network, cfg.LookAround = ":0", host, time.Millisecond
 			if test.peers {
-				if err := errors.Join(os.Mkdir(cfg.DataDir, 0o700), os.WriteFile(filepath.Join(cfg.DataDir, peersFile), []byte(`{"b": "127.0.0.1:1"}`), 0o600)); err != nil {
+				if err := errors.Join(os.Mkdir(cfg.DataDir, 0o700),
+					os.WriteFile(filepath.Join(cfg.DataDir, peersFile), []byte(`{"b": "127.0.0.1:1"}`), 0o600)); err != nil {
 					t.Fatal(err)
 				}
 			}

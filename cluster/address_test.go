@@ -19,7 +19,8 @@ func TestRaftDialVerifiesNodeID(t *testing.T) {
 	}
 	preVote := func(node string) error {
 		at := raft.ServerAddress(node + "@" + b.Addr().String())
-		request := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(a.nodeID), Addr: []byte(at)}}
+		request := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
+			ID: []byte(a.nodeID), Addr: []byte(at)}}
 		return a.trans.RequestPreVote("unknown node", at, &request, &raft.RequestPreVoteResponse{}) // an unknown ID makes Raft use the given address
 	}
 	if err := preVote(b.nodeID); err != nil {

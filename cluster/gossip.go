@@ -40,8 +40,10 @@ type gossip struct {
 	announcing     chan struct{} // semaphore: memberlist handles one announcement at a time
 }
 
-func newGossip(cfg Config, id Identity, b *memberTable, self func() Member, onMember func(Member), onIncompatible func(error), t *transport, log *slog.Logger) (*gossip, error) {
-	g := &gossip{cfg: cfg, log: log, clusterID: id.ClusterID, members: b, self: self, onMember: onMember, onIncompatible: onIncompatible, selfChanged: make(chan struct{}, 1), announcing: make(chan struct{}, 1)}
+func newGossip(cfg Config, id Identity, b *memberTable, self func() Member, onMember func(Member),
+	onIncompatible func(error), t *transport, log *slog.Logger) (*gossip, error) {
+	g := &gossip{cfg: cfg, log: log, clusterID: id.ClusterID, members: b, self: self, onMember: onMember,
+		onIncompatible: onIncompatible, selfChanged: make(chan struct{}, 1), announcing: make(chan struct{}, 1)}
 	if _, err := encodeMeta(g.clusterID, self()); err != nil {
 		return nil, err
 	}
@@ -116,7 +118,8 @@ func (g *gossip) NotifyLeave(n *memberlist.Node) { g.record(n, Dead) }
 // NotifyConflict is called when two nodes have the same gossip name. Names are unique per start, so one node must be
 // running from a copied data directory.
 func (g *gossip) NotifyConflict(old, other *memberlist.Node) {
-	g.log.Error("two processes have the same node ID; check for a copied data directory", "node", old.Name, "at", old.Address(), "and", other.Address())
+	g.log.Error("two processes have the same node ID; check for a copied data directory", "node", old.Name,
+		"at", old.Address(), "and", other.Address())
 	if id, incarnation := splitName(old.Name); id == g.members.self {
 		g.onMember(Member{ID: id, Addr: other.Address(), Incarnation: incarnation, State: Alive})
 	}

@@ -38,7 +38,8 @@ func (l *raftLogger) Warn(msg string, args ...any)  { l.log.Debug(msg, args...) 
 func (l *raftLogger) Error(msg string, args ...any) { l.logError(msg, args) }
 
 func (l *raftLogger) logError(msg string, args []any) {
-	for _, detail := range []string{"failed to heartbeat", "failed to appendEntries", "failed to make requestVote", "failed to pipeline", "failed to decode incoming"} {
+	for _, detail := range []string{"failed to heartbeat", "failed to appendEntries", "failed to make requestVote",
+		"failed to pipeline", "failed to decode incoming"} {
 		if strings.HasPrefix(msg, detail) {
 			l.log.Debug(msg, args...)
 			return
@@ -57,7 +58,8 @@ func (l *raftLogger) ImpliedArgs() []any { return l.args }
 func (l *raftLogger) Name() string       { return l.name }
 
 func (l *raftLogger) With(args ...any) hclog.Logger {
-	return &raftLogger{Logger: l.Logger, log: l.log.With(args...), name: l.name, args: append(l.args[:len(l.args):len(l.args)], args...)}
+	return &raftLogger{Logger: l.Logger, log: l.log.With(args...), name: l.name,
+		args: append(l.args[:len(l.args):len(l.args)], args...)}
 }
 
 func (l *raftLogger) Named(name string) hclog.Logger {

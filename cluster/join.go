@@ -100,7 +100,8 @@ func (j *joiner) run(ctx context.Context) ([]string, error) {
 			if errors.Is(err, ErrJoinSelf) && others > 0 {
 				continue // all hosts may be given the same join list
 			}
-			if errors.Is(err, ErrTokenRefused) || errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrJoinSelf) || errors.Is(err, ErrProtocol) {
+			if errors.Is(err, ErrTokenRefused) || errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrJoinSelf) ||
+				errors.Is(err, ErrProtocol) {
 				return nil, fmt.Errorf("join %s: %w", host, err)
 			}
 			lastErr = fmt.Errorf("%s: %w", host, err)
@@ -141,7 +142,8 @@ func (j *joiner) request(ctx context.Context, host string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := writeMessage(conn, joinRequest{Secret: j.token.secret, NodeID: j.id.NodeID, Request: request, versionInfo: versionInfoOf(j.cfg.Offer)}); err != nil {
+	if err := writeMessage(conn, joinRequest{Secret: j.token.secret, NodeID: j.id.NodeID, Request: request,
+		versionInfo: versionInfoOf(j.cfg.Offer)}); err != nil {
 		return nil, err
 	}
 	var response joinResponse
@@ -161,13 +163,15 @@ func (j *joiner) verify(state tls.ConnectionState) error {
 		}
 		roots := x509.NewCertPool()
 		roots.AddCert(ca)
-		if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}); err != nil {
+		if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots,
+			KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}); err != nil {
 			return fmt.Errorf("verify host certificate: %w", err)
 		}
 		return nil
 	}
 	clusterID, _ := certNames(leaf)
-	return fmt.Errorf("%w: the host belongs to cluster %s but the token is for another", ErrWrongCluster, orDefault(clusterID, "(none)"))
+	return fmt.Errorf("%w: the host belongs to cluster %s but the token is for another", ErrWrongCluster,
+		orDefault(clusterID, "(none)"))
 }
 
 func (j *joiner) handleResponse(resp joinResponse) error {

@@ -94,6 +94,7 @@ func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 	if err := raft.RecoverCluster(conf, newRaftFSM(machine), store.cache, store.bolt, store.snaps, trans, only); err != nil {
 		return Identity{}, fmt.Errorf("recover cluster: %w", err)
 	}
-	log.Warn("recovered the cluster with this node as its only member", "cluster", id.ClusterID, "node", id.NodeID, "generation", id.Generation)
+	log.Warn("recovered the cluster with this node as its only member", "cluster", id.ClusterID, "node", id.NodeID,
+		"generation", id.Generation)
 	return *id, nil
 }

@@ -64,7 +64,8 @@ func (d *raftFSM) Apply(entry *raft.Log) (response any) {
 	}
 	defer func() {
 		if reason := recover(); reason != nil {
-			response = d.fail(fmt.Errorf("%w: entry %d: %v; %s\n%s", ErrUnreadableEntry, entry.Index, reason, upgradeAdvice, debug.Stack()))
+			response = d.fail(fmt.Errorf("%w: entry %d: %v; %s\n%s", ErrUnreadableEntry, entry.Index, reason,
+				upgradeAdvice, debug.Stack()))
 		}
 	}()
 	result, err := d.machine.Apply(entry.Index, entry.Term, entry.Data)

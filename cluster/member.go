@@ -116,7 +116,8 @@ func (m meta) member() Member {
 	return Member{
 		Generation: m.Generation, Role: m.Role, Leaving: m.Leaving, Load: m.Load, InLog: m.InLog, hint: m.Hint, stopping: m.Stopping,
 		Started: time.Unix(m.Started, 0), LabelsHash: m.LabelsHash,
-		Offer: NodeInfo{Name: m.Name, APIAddr: m.API, Version: m.Version, Protocol: m.Protocol, Oldest: m.Oldest, State: m.State, CPU: m.CPU,
+		Offer: NodeInfo{Name: m.Name, APIAddr: m.API, Version: m.Version, Protocol: m.Protocol, Oldest: m.Oldest,
+			State: m.State, CPU: m.CPU,
 			Memory: m.Memory, Disk: m.Disk, OS: m.OS, Arch: m.Arch, Zone: m.Zone, Labels: m.Labels},
 	}
 }

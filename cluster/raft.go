@@ -109,7 +109,8 @@ func newCheckedStore(bolt *raftboltdb.BoltStore, path string, log *slog.Logger) 
 	if err != nil {
 		return nil, fmt.Errorf("reserve disk space for the Raft log: %w", err)
 	}
-	s := &checkedStore{BoltStore: bolt, file: file, reservedAt: -reservedBytes, log: log, stall: stallDetector{timeout: diskStallTimeout, log: log}}
+	s := &checkedStore{BoltStore: bolt, file: file, reservedAt: -reservedBytes, log: log,
+		stall: stallDetector{timeout: diskStallTimeout, log: log}}
 	return s, s.reserve()
 }
 
@@ -135,7 +136,8 @@ func (s *checkedStore) reserve() error {
 	}
 	s.reservedAt = info.Size()
 	if err != nil { // disk full, quota exceeded, or not supported
-		s.log.Warn("cannot reserve disk space for the Raft log; its writes may fail if the disk fills up", "file", s.file.Name(), "err", err)
+		s.log.Warn("cannot reserve disk space for the Raft log; its writes may fail if the disk fills up",
+			"file", s.file.Name(), "err", err)
 	}
 	return nil
 }
@@ -174,7 +176,8 @@ func (h hello) check(theirs hello, peer string) error {
 	case theirs.Cluster != h.Cluster:
 		return wrongClusterError(h.Cluster, theirs.Cluster)
 	case theirs.Generation != h.Generation:
-		return fmt.Errorf("%w: node %s has Raft log generation %d, this node has %d", ErrSuperseded, theirs.Node, theirs.Generation, h.Generation)
+		return fmt.Errorf("%w: node %s has Raft log generation %d, this node has %d", ErrSuperseded, theirs.Node,
+			theirs.Generation, h.Generation)
 	case theirs.Node != peer:
 		return fmt.Errorf("node %s identifies itself as %s", peer, theirs.Node)
 	}
@@ -212,7 +215,8 @@ type streamLayer struct {
 	stall       *stallDetector    // state of the local disk
 }
 
-func newStreamLayer(ctx context.Context, m *mux, addr net.Addr, self func() hello, onPeerClose func(string), disk *stallDetector, log *slog.Logger) *streamLayer {
+func newStreamLayer(ctx context.Context, m *mux, addr net.Addr, self func() hello, onPeerClose func(string),
+	disk *stallDetector, log *slog.Logger) *streamLayer {
 	s := &streamLayer{ctx: ctx, log: log, addr: addr, self: self, onPeerClose: onPeerClose, stall: disk}
 	s.protoListener = m.listen(alpnRaft, func(c *Conn) error { return self().exchange(c, false) })
 	return s

@@ -33,7 +33,8 @@ type voterReconciler struct {
 
 // reconcileVoters is the leader's loop around decide. It makes one change at a time.
 func (c *Cluster) reconcileVoters(ctx context.Context, _ uint64) error {
-	k := &voterReconciler{c: c, raft: c.raft.Load(), caughtUp: map[string]time.Time{}, lagging: map[string]time.Time{}, avoid: map[string]time.Time{}}
+	k := &voterReconciler{c: c, raft: c.raft.Load(), caughtUp: map[string]time.Time{}, lagging: map[string]time.Time{},
+		avoid: map[string]time.Time{}}
 	for backoff.Sleep(ctx, c.cfg.Reconcile) {
 		for ctx.Err() == nil {
 			e, err := k.observe(ctx, time.Now())

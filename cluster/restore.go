@@ -55,7 +55,8 @@ func UnmarshalKeys(text []byte) (Keys, error) {
 	if err := json.Unmarshal(text, &k); err != nil {
 		return Keys{}, fmt.Errorf("read cluster keys: %w", err)
 	}
-	if k.ClusterID == "" || len(k.CACert) == 0 || len(k.CAKey) == 0 || len(k.GossipKey) != 32 || len(k.JoinSecret) != secretSize || len(k.APISecret) != 32 {
+	if k.ClusterID == "" || len(k.CACert) == 0 || len(k.CAKey) == 0 || len(k.GossipKey) != 32 ||
+		len(k.JoinSecret) != secretSize || len(k.APISecret) != 32 {
 		return Keys{}, errors.New("read cluster keys: some keys are missing")
 	}
 	return k, nil
@@ -101,7 +102,8 @@ func Restore(cfg Config, saved SavedState, log *slog.Logger) (Identity, error) {
 	if err := commitRestore(cfg.DataDir, next, id); err != nil {
 		return Identity{}, fmt.Errorf("restore: %w", err)
 	}
-	log.Warn("restored the cluster with this node as its only member", "cluster", id.ClusterID, "node", id.NodeID, "generation", id.Generation, "index", saved.Index)
+	log.Warn("restored the cluster with this node as its only member", "cluster", id.ClusterID, "node", id.NodeID,
+		"generation", id.Generation, "index", saved.Index)
 	return *id, nil
 }
 

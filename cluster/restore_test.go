@@ -166,7 +166,8 @@ func TestRestoreErrors(t *testing.T) {
 	if err := other.stop(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Restore(other.cfg, s, testLog(t)); !errors.Is(err, ErrWrongCluster) || !strings.Contains(err.Error(), "empty --data-dir") {
+	if _, err := Restore(other.cfg, s, testLog(t)); !errors.Is(err, ErrWrongCluster) ||
+		!strings.Contains(err.Error(), "empty --data-dir") {
 		t.Errorf("Restore into another cluster's node = %v, want ErrWrongCluster", err)
 	}
 	cfg := loopbackConfig(t, "b")

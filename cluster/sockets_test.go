@@ -161,7 +161,8 @@ func TestWrongClusterIsRefusedAtRestart(t *testing.T) {
 	again := open(t, cfg)
 	defer again.Close()
 	err := again.Join(t.Context())
-	if !errors.Is(err, ErrWrongCluster) || !strings.Contains(err.Error(), a.Identity().ClusterID) || !strings.Contains(err.Error(), x.Identity().ClusterID) {
+	if !errors.Is(err, ErrWrongCluster) || !strings.Contains(err.Error(), a.Identity().ClusterID) ||
+		!strings.Contains(err.Error(), x.Identity().ClusterID) {
 		t.Errorf("join another cluster: %v", err)
 	}
 	again.Close()
@@ -190,7 +191,8 @@ func TestLeaderStops(t *testing.T) {
 	if restarted.Addr().String() == old.Addr().String() {
 		t.Fatal("the node restarted on the same port, so the test is ineffective")
 	}
-	restarted.waitFor("the missed entries", waitTimeout, func(Snapshot) bool { return slices.Equal(restarted.journal.all(), []string{"before", "after"}) })
+	restarted.waitFor("the missed entries", waitTimeout,
+		func(Snapshot) bool { return slices.Equal(restarted.journal.all(), []string{"before", "after"}) })
 	next.waitFor("the new address", waitTimeout, func(s Snapshot) bool {
 		m, _ := next.members.member(restarted.nodeID)
 		return m.State == Alive && m.Addr == restarted.Addr().String() && m.Incarnation == old.Identity().Incarnation+1
@@ -352,7 +354,8 @@ func TestRecover(t *testing.T) {
 	cfg := d.cfg
 	cfg.Join = []string{a2.Addr().String()}
 	d2 := start(t, cfg)
-	d2.waitFor("the new generation", waitTimeout, func(s Snapshot) bool { return s.HasLeader && d2.Identity().Generation == id.Generation })
+	d2.waitFor("the new generation", waitTimeout,
+		func(s Snapshot) bool { return s.HasLeader && d2.Identity().Generation == id.Generation })
 	cfg = b.cfg
 	cfg.Join = []string{a2.Addr().String()}
 	b2 := start(t, cfg)

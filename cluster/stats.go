@@ -52,7 +52,8 @@ func (c *Cluster) Stats() Stats {
 	if !s.HasLog {
 		return s
 	}
-	s.State = map[raft.RaftState]string{raft.Leader: "leader", raft.Follower: "follower", raft.Candidate: "candidate", raft.Shutdown: "none"}[state]
+	s.State = map[raft.RaftState]string{raft.Leader: "leader", raft.Follower: "follower", raft.Candidate: "candidate",
+		raft.Shutdown: "none"}[state]
 	voters, alive := 0, 0
 	for _, server := range r.GetConfiguration().Configuration().Servers {
 		x := ServerStats{ID: string(server.ID), Addr: string(server.Address), Voter: server.Suffrage == raft.Voter, State: Dead}

@@ -146,7 +146,8 @@ func TestVirtualFastFailoverSkipsLaggingVoter(t *testing.T) {
 		died := time.Now()
 		second := waitForNewLeader(t, rest, first.nodeID)
 		if took := time.Since(died); second != rest[1] || took >= first.Cluster.cfg.HeartbeatTimeout {
-			t.Errorf("%s became leader after %s, want %s within Raft's timeout of %s", second.nodeID, took, rest[1].nodeID, first.Cluster.cfg.HeartbeatTimeout)
+			t.Errorf("%s became leader after %s, want %s within Raft's timeout of %s", second.nodeID, took,
+				rest[1].nodeID, first.Cluster.cfg.HeartbeatTimeout)
 		}
 	})
 }
@@ -317,7 +318,8 @@ func TestVirtualPartition(t *testing.T) {
 		network.Partition(func(from, to string) bool { return slices.Contains(minority, from) != slices.Contains(minority, to) })
 		next := waitForNewLeader(t, voters, old.nodeID)
 		next.mustApply("of the majority")
-		if _, _, err := old.Apply(t.Context(), []byte("of the minority")); !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
+		if _, _, err := old.Apply(t.Context(), []byte("of the minority")); !errors.Is(err, ErrNotLeader) &&
+			!errors.Is(err, ErrUncertain) {
 			t.Errorf("apply in the minority: %v", err)
 		}
 		time.Sleep(5 * time.Minute)
@@ -366,7 +368,8 @@ func TestVirtualTwoClustersStayApart(t *testing.T) {
 		waitForLeader(t, time.Minute, x).mustApply("x")
 		// Simulate an operator's mistake: point each running cluster at the other.
 		for range 3 {
-			if n, err := a.gossip.list.Join([]string{"10.0.1.1:9898"}); n != 0 || err == nil || !strings.Contains(err.Error(), "wrong cluster") {
+			if n, err := a.gossip.list.Join([]string{"10.0.1.1:9898"}); n != 0 || err == nil ||
+				!strings.Contains(err.Error(), "wrong cluster") {
 				t.Errorf("gossip with another cluster: %d, %v", n, err)
 			}
 			if n, _ := x.gossip.list.Join([]string{"10.0.0.1:9898"}); n != 0 {

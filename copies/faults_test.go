@@ -226,7 +226,8 @@ func (w *simulation) check(a *numberedLog) {
 		for n := range a.at {
 			mayBeLost := a.linesAtCrash > 0 && n >= a.safeLines && n < a.linesAtCrash
 			if !mayBeLost && !slices.Contains(numbers, n) {
-				w.t.Errorf("the log of %s on %s lacks line %d of %d; power loss at line %d excuses only lines from %d", a.ref, id, n, len(a.at), a.linesAtCrash, a.safeLines)
+				w.t.Errorf("the log of %s on %s lacks line %d of %d; power loss at line %d excuses only lines from %d",
+					a.ref, id, n, len(a.at), a.linesAtCrash, a.safeLines)
 			}
 		}
 		if !slices.IsSorted(numbers) || len(slices.Compact(slices.Clone(numbers))) != len(numbers) {

@@ -49,7 +49,8 @@ type testNode struct {
 func withCluster(t *testing.T, test func(l *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &testCluster{t: t, nodes: map[fsm.NodeID]*testNode{}, ended: map[fsm.AttemptRef]bool{}, state: map[fsm.AttemptRef]fsm.SealLog{}}
+		l := &testCluster{t: t, nodes: map[fsm.NodeID]*testNode{}, ended: map[fsm.AttemptRef]bool{},
+			state: map[fsm.AttemptRef]fsm.SealLog{}}
 		defer func() {
 			for _, n := range l.nodes {
 				n.stop()
@@ -80,7 +81,8 @@ func (n *testNode) start() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.replicator, err = NewReplicator(Config{Self: n.id, Peers: n, Shelf: n.replicas, Sealed: n.sealed, Register: n.cluster.register, Bucket: n.cluster.bucket, Log: log})
+	n.replicator, err = NewReplicator(Config{Self: n.id, Peers: n, Shelf: n.replicas, Sealed: n.sealed,
+		Register: n.cluster.register, Bucket: n.cluster.bucket, Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -118,7 +118,8 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 		if ctx.Err() != nil || time.Since(e.restoreStarted) < c.cfg.Orphaned {
 			return "", err
 		}
-		c.cfg.Log.Warn("sealing a job log that may be incomplete; other nodes may have more of it", "attempt", e.ref.String(), "error", err)
+		c.cfg.Log.Warn("sealing a job log that may be incomplete; other nodes may have more of it",
+			"attempt", e.ref.String(), "error", err)
 	}
 	if size < e.lastCrashSize { // do not restore data that was truncated on purpose
 		replica = replica[:min(int64(len(replica)), size-from)]
@@ -134,7 +135,8 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 	if bytes.Equal(restored, log) {
 		return e.path, nil
 	}
-	c.cfg.Log.Warn("job log lost lines in a host crash; restoring them from its replica", "attempt", e.ref.String(), "bytes", len(log), "then", len(restored))
+	c.cfg.Log.Warn("job log lost lines in a host crash; restoring them from its replica", "attempt", e.ref.String(),
+		"bytes", len(log), "then", len(restored))
 	return e.path + ".whole", os.WriteFile(e.path+".whole", restored, 0o600)
 }
 

@@ -32,7 +32,8 @@ func TestTornOnAFullDisk(t *testing.T) {
 		l.add("before", "after")
 		l.nodes["before"].replicator.Torn(path)
 		e := &entry{path: path}
-		if err := l.nodes["after"].replicator.loadCrashState(e); err != nil || !e.torn || e.firstCrashSize != 8 || e.lastCrashSize != 8 {
+		if err := l.nodes["after"].replicator.loadCrashState(e); err != nil || !e.torn || e.firstCrashSize != 8 ||
+			e.lastCrashSize != 8 {
 			t.Errorf("entry after restart = %+v, %v; want torn with both crash sizes 8", e, err)
 		}
 	})

@@ -249,7 +249,8 @@ func (c *Replicator) sendSealedTo(ctx context.Context, peer fsm.NodeID, list []*
 			list = list[1:]
 			if e.packed == nil {
 				if err := c.cfg.Peers.Give(ctx, peer, e.seal.Log); err != nil {
-					c.cfg.Log.Info("sealed log replication failed; trying the next node", "node", peer, "attempt", e.ref.String(), "error", err)
+					c.cfg.Log.Info("sealed log replication failed; trying the next node", "node", peer,
+						"attempt", e.ref.String(), "error", err)
 					e.peerFailed()
 					continue
 				}

@@ -59,7 +59,8 @@ func (c *Replicator) pollUpload(ctx context.Context, e *entry) {
 	if e.upload = nil; p.err != nil {
 		e.uploadFailed = true
 		if ctx.Err() == nil {
-			c.cfg.Log.Info("cannot upload a sealed log to the bucket; keeping it on nodes for now", "attempt", e.ref.String(), "error", p.err)
+			c.cfg.Log.Info("cannot upload a sealed log to the bucket; keeping it on nodes for now",
+				"attempt", e.ref.String(), "error", p.err)
 		}
 		return
 	}

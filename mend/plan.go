@@ -113,7 +113,8 @@ func Plan(s *fsm.State, view ClusterView, timeout time.Duration, now time.Time) 
 // target picks the destination of a copy among the live nodes that have space and lack the blob. It prefers the
 // fewest failures, then the highest rank for the digest.
 func (view *ClusterView) target(ref fsm.BlobRef, digest string, live []fsm.NodeID) (fsm.NodeID, bool) {
-	others := slices.DeleteFunc(fsm.Rank(digest, view.Alive), func(id fsm.NodeID) bool { return slices.Contains(live, id) || slices.Contains(view.Full, id) })
+	others := slices.DeleteFunc(fsm.Rank(digest, view.Alive),
+		func(id fsm.NodeID) bool { return slices.Contains(live, id) || slices.Contains(view.Full, id) })
 	if len(others) == 0 {
 		return "", false
 	}

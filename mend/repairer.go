@@ -55,7 +55,8 @@ type Repairer struct {
 func New(cfg Config) *Repairer {
 	cfg.Patience = cmp.Or(cfg.Patience, 10*time.Minute)
 	cfg.Every = cmp.Or(cfg.Every, time.Minute)
-	return &Repairer{cfg: cfg, downSince: make(map[fsm.NodeID]time.Time), evicted: make(map[MissingReplica]bool), failed: make(map[MissingReplica]int)}
+	return &Repairer{cfg: cfg, downSince: make(map[fsm.NodeID]time.Time), evicted: make(map[MissingReplica]bool),
+		failed: make(map[MissingReplica]int)}
 }
 
 // maxConcurrentCopies limits the copies in progress. The nodes limit the bandwidth themselves.
@@ -95,7 +96,8 @@ func (m *Repairer) membership() (c membership) {
 }
 
 func (c membership) equal(o membership) bool {
-	return slices.Equal(c.Alive, o.Alive) && slices.Equal(c.left, o.left) && slices.Equal(c.Full, o.Full) && slices.Equal(c.Uploaders, o.Uploaders)
+	return slices.Equal(c.Alive, o.Alive) && slices.Equal(c.left, o.left) && slices.Equal(c.Full, o.Full) &&
+		slices.Equal(c.Uploaders, o.Uploaders)
 }
 
 // wait returns when the next check is due. A check scans all builds, and most gossip updates only report load, so if
@@ -181,7 +183,8 @@ func (m *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Comm
 			m.evicted[MissingReplica{t.Ref, t.Blob.Digest, t.From}] = true
 		case ctx.Err() == nil:
 			m.failed[MissingReplica{t.Ref, t.Blob.Digest, t.To}]++
-			m.cfg.Log.Warn("cannot replicate a blob; will retry", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To, "error", errs[i])
+			m.cfg.Log.Warn("cannot replicate a blob; will retry", "kind", t.Ref.Kind, "digest", t.Blob.Digest,
+				"from", t.From, "to", t.To, "error", errs[i])
 		}
 	}
 	return done

@@ -44,8 +44,10 @@ func stateWithCaches(t *testing.T, caches ...string) *fsm.State {
 
 func TestPlan(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	s := stateWithCaches(t, "both n1 n2", "lost n1 gone", "left n1 forever", "soon n1 brief", "alone n1", "nobody gone forever", "twice n2 gone forever")
-	view := ClusterView{Alive: []fsm.NodeID{"n1", "n2", "n3"}, Away: map[fsm.NodeID]time.Time{"gone": now.Add(-time.Hour), "brief": now.Add(-time.Minute)}}
+	s := stateWithCaches(t, "both n1 n2", "lost n1 gone", "left n1 forever", "soon n1 brief", "alone n1",
+		"nobody gone forever", "twice n2 gone forever")
+	view := ClusterView{Alive: []fsm.NodeID{"n1", "n2", "n3"},
+		Away: map[fsm.NodeID]time.Time{"gone": now.Add(-time.Hour), "brief": now.Add(-time.Minute)}}
 	var got []string
 	for _, task := range Plan(s, view, 10*time.Minute, now) {
 		if task.To == task.From || !slices.Contains(view.Alive, task.To) {
@@ -70,8 +72,10 @@ func TestPlan(t *testing.T) {
 func TestPlanWithBucket(t *testing.T) {
 	const live, otherBucket = fsm.NodeID("bucket:0123456789ab"), fsm.NodeID("bucket:ba9876543210")
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	s := stateWithCaches(t, "both n1 n2", "in n1 "+string(live), "alone n2", "other n3", "elsewhere n3 "+string(otherBucket), "lost gone "+string(live), "moves n2 "+string(otherBucket))
-	bundle := fsm.Command{AddBuild: &fsm.AddBuild{Key: "k", Commit: fsm.Commit{Repo: "r", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush, Bundle: "b", Holders: []fsm.NodeID{"n1", "n2"}}}}
+	s := stateWithCaches(t, "both n1 n2", "in n1 "+string(live), "alone n2", "other n3",
+		"elsewhere n3 "+string(otherBucket), "lost gone "+string(live), "moves n2 "+string(otherBucket))
+	bundle := fsm.Command{AddBuild: &fsm.AddBuild{Key: "k",
+		Commit: fsm.Commit{Repo: "r", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush, Bundle: "b", Holders: []fsm.NodeID{"n1", "n2"}}}}
 	s, results := fsm.Apply(s, 2, 1, []fsm.Command{bundle})
 	if results[0].Err != nil {
 		t.Fatal(results[0].Err)
@@ -91,7 +95,8 @@ func TestPlanWithBucket(t *testing.T) {
 		return got
 	}
 	in := " to " + string(live)
-	if got, want := plan(), []string{"alone from n2" + in, "both from n1" + in, "moves from n2" + in, "other from n3 to a node"}; !slices.Equal(got, want) {
+	if got, want := plan(), []string{"alone from n2" + in, "both from n1" + in, "moves from n2" + in,
+		"other from n3 to a node"}; !slices.Equal(got, want) {
 		t.Errorf("plan = %v, want %v", got, want)
 	}
 	if away := absent(s, view.Alive); len(away) != 1 || !away["gone"] {
@@ -283,7 +288,8 @@ func TestFallsBackToOtherDestination(t *testing.T) {
 		"all full": {first, "", []fsm.NodeID{"n1"}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1", "n2", "n3", "n4"}, full: tt.full, refuses: tt.refuses}
+			w := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1", "n2", "n3", "n4"},
+				full: tt.full, refuses: tt.refuses}
 			withRepairer(t, w, func() { advance(3*time.Minute + time.Second) })
 			if got := w.holders("a"); !slices.Equal(got, tt.holders) || w.requestCount() != tt.asked {
 				t.Errorf("requests %v, holders %v; want holders %v", w.requests, got, tt.holders)

@@ -29,18 +29,23 @@ func newBuildMetrics() *BuildMetrics {
 	t := &BuildMetrics{
 		accepted: counter("builds_accepted_total", "Builds accepted while this node was the leader, by triggering event.", "event"),
 		builds:   prometheus.NewHistogramVec(histogram("build_duration_seconds", "Time from accepting a build until it ends, by status.", longBuckets), []string{"status"}),
-		jobs:     counter("jobs_ended_total", "Jobs that ended while this node was the leader, by status and cause.", "status", "cause"),
-		attempts: counter("attempts_ended_total", "Job attempts that ended while this node was the leader, by status and cause.", "status", "cause"),
-		waited:   prometheus.NewHistogram(histogram("job_queue_seconds", "Time that jobs waited for a node.", longBuckets)),
-		started:  prometheus.NewHistogram(histogram("job_start_seconds", "Time from assigning a job until its node reports that it is running.", shortBuckets)),
-		ran:      prometheus.NewHistogramVec(histogram("job_duration_seconds", "Running time of jobs, by status.", longBuckets), []string{"status"}),
+		jobs: counter("jobs_ended_total", "Jobs that ended while this node was the leader, by status and cause.",
+			"status", "cause"),
+		attempts: counter("attempts_ended_total",
+			"Job attempts that ended while this node was the leader, by status and cause.", "status", "cause"),
+		waited: prometheus.NewHistogram(histogram("job_queue_seconds", "Time that jobs waited for a node.", longBuckets)),
+		started: prometheus.NewHistogram(histogram("job_start_seconds",
+			"Time from assigning a job until its node reports that it is running.", shortBuckets)),
+		ran: prometheus.NewHistogramVec(histogram("job_duration_seconds", "Running time of jobs, by status.", longBuckets), []string{"status"}),
 	}
 	for _, end := range []struct {
 		status fsm.Status
 		cause  fsm.Cause
 	}{
-		{fsm.Passed, ""}, {fsm.Failed, fsm.CauseFailure}, {fsm.Failed, fsm.CauseTimeout}, {fsm.Failed, fsm.CauseOOM}, {fsm.Canceled, fsm.CauseCanceled},
-		{fsm.Errored, fsm.CauseImagePull}, {fsm.Errored, fsm.CauseCheckout}, {fsm.Errored, fsm.CauseNodeLost}, {fsm.Errored, fsm.CauseConfig},
+		{fsm.Passed, ""}, {fsm.Failed, fsm.CauseFailure}, {fsm.Failed, fsm.CauseTimeout}, {fsm.Failed,
+			fsm.CauseOOM}, {fsm.Canceled, fsm.CauseCanceled},
+		{fsm.Errored, fsm.CauseImagePull}, {fsm.Errored, fsm.CauseCheckout}, {fsm.Errored,
+			fsm.CauseNodeLost}, {fsm.Errored, fsm.CauseConfig},
 		{fsm.Errored, fsm.CauseEngine},
 	} {
 		// Start each series at zero, because Prometheus cannot see an increase in a series' first sample.

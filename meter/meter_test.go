@@ -27,7 +27,8 @@ func newFixture(t *testing.T) *fixture {
 	d.meter = New(Config{
 		State: func() *fsm.State { return d.state },
 		Standing: func() RaftStats {
-			return RaftStats{Leads: true, HasLeader: true, HasLog: true, Term: 7, LastIndex: 12, Committed: 11, Applied: 10, LastContact: 250 * time.Millisecond, Voters: 3, AliveVoters: 2, Alive: 4, Silent: 1, BusyCPU: 1500, UsedMemory: 1024}
+			return RaftStats{Leads: true, HasLeader: true, HasLog: true, Term: 7, LastIndex: 12, Committed: 11,
+				Applied: 10, LastContact: 250 * time.Millisecond, Voters: 3, AliveVoters: 2, Alive: 4, Silent: 1, BusyCPU: 1500, UsedMemory: 1024}
 		},
 		Stores: func() []Store { return []Store{{Name: "logs", Bytes: 5, Budget: 9}} },
 		Disk:   func() (float64, bool) { return .5, true },
@@ -64,12 +65,14 @@ func (d *fixture) ref(job fsm.JobID) fsm.AttemptRef {
 func populatedFixture(t *testing.T) *fixture {
 	d := newFixture(t)
 	commit := fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush}
-	d.apply(0, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1, Executor: "docker", Capacity: pipeline.Resources{CPU: 4000, Memory: 8 << 30, Disk: 1 << 40}}}})
+	d.apply(0, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1,
+		Executor: "docker", Capacity: pipeline.Resources{CPU: 4000, Memory: 8 << 30, Disk: 1 << 40}}}})
 	d.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "1", Commit: commit}})
 	plan := fsm.JobID{Build: 1}
 	d.apply(2*time.Second, fsm.Command{AssignJob: &fsm.AssignJob{Job: plan, N: 1, Node: "a", Incarnation: 1}})
 	d.apply(20*time.Millisecond, fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: d.ref(plan)}})
-	ended := fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: d.ref(plan), Outcome: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "no narwhal.yml"}}}
+	ended := fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: d.ref(plan),
+		Outcome: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "no narwhal.yml"}}}
 	d.apply(3*time.Second, ended)
 	d.apply(time.Second, ended) // a duplicate must be counted only once
 	d.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "2", Commit: commit}})
@@ -112,7 +115,8 @@ func TestMetrics(t *testing.T) {
 // A node removed from the Raft configuration has a stale state in which a job stays queued forever.
 func TestNoStateMetricsWithoutRaftLog(t *testing.T) {
 	d := populatedFixture(t)
-	c := &stateCollector{Config{State: func() *fsm.State { return d.state }, Standing: func() RaftStats { return RaftStats{} }, Now: func() time.Time { return d.at }}}
+	c := &stateCollector{Config{State: func() *fsm.State { return d.state },
+		Standing: func() RaftStats { return RaftStats{} }, Now: func() time.Time { return d.at }}}
 	if n := testutil.CollectAndCount(c); n != 0 {
 		t.Errorf("%d metrics from a stale state, want 0", n)
 	}
@@ -121,7 +125,8 @@ func TestNoStateMetricsWithoutRaftLog(t *testing.T) {
 // TestConventions runs Prometheus's linter for names, units and help texts.
 func TestConventions(t *testing.T) {
 	d := populatedFixture(t)
-	d.request("GET /things/{id}", "GET", "/things/7", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
+	d.request("GET /things/{id}", "GET", "/things/7",
+		func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
 	_, span := d.meter.Calls.Tracer().Tracer("t").Start(t.Context(), "POST /v1.41/containers/3f/start")
 	span.End()
 	problems, err := testutil.GatherAndLint(d.meter.registry)
@@ -145,7 +150,8 @@ func (d *fixture) request(pattern, method, path string, handler http.HandlerFunc
 
 func TestRequests(t *testing.T) {
 	d := newFixture(t)
-	d.request("GET /things/{id}", "GET", "/things/7", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
+	d.request("GET /things/{id}", "GET", "/things/7",
+		func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
 	d.request("/things/{id}", "BREW", "/things/8", func(w http.ResponseWriter, _ *http.Request) {
 		if err := http.NewResponseController(w).Flush(); err != nil {
 			t.Error("cannot flush through the metrics wrapper:", err)

@@ -37,7 +37,8 @@ var (
 
 // Describe implements prometheus.Collector.
 func (c *raftCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{isLeader, hasLeader, raftTerm, raftLast, raftCommit, raftApplied, raftContact, raftVoters, gossipMember, machineCPU, machineMem} {
+	for _, d := range []*prometheus.Desc{isLeader, hasLeader, raftTerm, raftLast, raftCommit, raftApplied, raftContact,
+		raftVoters, gossipMember, machineCPU, machineMem} {
 		ch <- d
 	}
 }

@@ -21,7 +21,8 @@ func newRequests() *Requests {
 			Name: "narwhal_http_request_seconds", Buckets: shortBuckets,
 			Help: "Duration of API requests, by route, method and status code. A stream lasts as long as the client follows it.",
 		}, []string{"route", "method", "code"}),
-		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{Name: "narwhal_http_requests_open", Help: "API requests in progress, including streams."}),
+		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{Name: "narwhal_http_requests_open",
+			Help: "API requests in progress, including streams."}),
 	}
 }
 

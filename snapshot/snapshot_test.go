@@ -18,7 +18,8 @@ func TestMain(m *testing.M) {
 const testPassphrase = "correct horse battery"
 
 var header = Header{
-	ClusterID: "c1", Generation: 3, Index: 42, SavedAt: time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC), SavedBy: "v1", Keys: []byte("the-keys-of-the-cluster"),
+	ClusterID: "c1", Generation: 3, Index: 42, SavedAt: time.Date(2026, 5, 1, 12, 0, 0, 0,
+		time.UTC), SavedBy: "v1", Keys: []byte("the-keys-of-the-cluster"),
 }
 
 func writeSnapshot(t *testing.T, state string) []byte {
@@ -60,7 +61,8 @@ func checkContents(t *testing.T, file []byte, state string) {
 	if err != nil || string(got) != state {
 		t.Errorf("got %d bytes of state, %v; wrote %d", len(got), err, len(state))
 	}
-	if h.ClusterID != header.ClusterID || h.Generation != 3 || h.Index != 42 || !h.SavedAt.Equal(header.SavedAt) || h.SavedBy != "v1" || !bytes.Equal(h.Keys, header.Keys) {
+	if h.ClusterID != header.ClusterID || h.Generation != 3 || h.Index != 42 || !h.SavedAt.Equal(header.SavedAt) ||
+		h.SavedBy != "v1" || !bytes.Equal(h.Keys, header.Keys) {
 		t.Errorf("header %+v", h)
 	}
 	if err := r.Close(); err != nil {

@@ -25,8 +25,10 @@ type spanBuilder struct {
 }
 
 // span starts a span at a past time. It returns the context for child spans and a function that ends the span.
-func (d *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, from time.Time, attrs ...attribute.KeyValue) (context.Context, func(fsm.Status, string, time.Time)) {
-	ctx, s := d.tracer.Start(context.WithValue(ctx, idsKey{}, ids{d.trace, id}), name, otel.WithTimestamp(from), otel.WithAttributes(attrs...))
+func (d *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, from time.Time,
+	attrs ...attribute.KeyValue) (context.Context, func(fsm.Status, string, time.Time)) {
+	ctx, s := d.tracer.Start(context.WithValue(ctx, idsKey{}, ids{d.trace, id}), name, otel.WithTimestamp(from),
+		otel.WithAttributes(attrs...))
 	return ctx, func(status fsm.Status, message string, to time.Time) {
 		if status == fsm.Failed || status == fsm.Errored {
 			s.SetStatus(codes.Error, cmp.Or(message, string(status)))
@@ -86,7 +88,8 @@ func (d *spanBuilder) attempt(ctx context.Context, j *fsm.Job, a *fsm.Attempt) {
 		if s.StartedAt.IsZero() {
 			continue
 		}
-		_, done := d.span(ctx, d.cluster.step(j.ID, a.N, i), cmp.Or(s.Name, "step "+strconv.Itoa(i+1)), s.StartedAt, attribute.Int("process.exit.code", s.ExitCode))
+		_, done := d.span(ctx, d.cluster.step(j.ID, a.N, i), cmp.Or(s.Name, "step "+strconv.Itoa(i+1)), s.StartedAt,
+			attribute.Int("process.exit.code", s.ExitCode))
 		done(s.Status, string(s.Cause), s.EndedAt)
 	}
 	end(a.Status, a.Message, a.EndedAt)

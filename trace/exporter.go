@@ -87,12 +87,14 @@ func (e *Exporter) Run(ctx context.Context) error {
 	if u, err := url.Parse(target); err == nil && (u.Path == "" || u.Path == "/") {
 		target = u.JoinPath("v1", "traces").String()
 	}
-	client, err := otlptracehttp.New(context.WithoutCancel(ctx), otlptracehttp.WithEndpointURL(target), otlptracehttp.WithTimeout(sendTimeout))
+	client, err := otlptracehttp.New(context.WithoutCancel(ctx), otlptracehttp.WithEndpointURL(target),
+		otlptracehttp.WithTimeout(sendTimeout))
 	if err != nil {
 		return fmt.Errorf("create OTLP exporter: %w", err)
 	}
 	sender := &loggingExporter{SpanExporter: client, log: e.log}
-	provider := sdk.NewTracerProvider(sdk.WithBatcher(sender, sdk.WithBatchTimeout(time.Second), sdk.WithMaxQueueSize(64<<10), sdk.WithBlocking()),
+	provider := sdk.NewTracerProvider(sdk.WithBatcher(sender, sdk.WithBatchTimeout(time.Second),
+		sdk.WithMaxQueueSize(64<<10), sdk.WithBlocking()),
 		sdk.WithIDGenerator(contextIDGenerator{}), sdk.WithSampler(sdk.AlwaysSample()), sdk.WithResource(resource.NewSchemaless(
 			semconv.ServiceName("narwhal"), semconv.ServiceVersion(e.cfg.Version), semconv.ServiceInstanceID(e.cfg.Node),
 			semconv.ServiceNamespace(string(e.cfg.Cluster)))))

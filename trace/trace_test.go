@@ -77,8 +77,10 @@ func failedBuildState(t *testing.T) *fsm.State {
 		}
 		do(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: end}})
 	}
-	do(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1, Capacity: pipeline.Resources{CPU: 4000, Memory: 8 << 30, Disk: 1 << 40}}}})
-	do(fsm.Command{AddBuild: &fsm.AddBuild{Key: "1", Commit: fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush, ReceivedAt: at.Add(500 * time.Millisecond)}}})
+	do(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1,
+		Capacity: pipeline.Resources{CPU: 4000, Memory: 8 << 30, Disk: 1 << 40}}}})
+	do(fsm.Command{AddBuild: &fsm.AddBuild{Key: "1",
+		Commit: fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush, ReceivedAt: at.Add(500 * time.Millisecond)}}})
 	file, err := pipeline.Read("", []byte("image: x\nsteps:\n  - {name: build, command: make}\n  - {name: test, command: make test}\n"), pipeline.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -106,8 +108,10 @@ func TestTrace(t *testing.T) {
 		t.Fatalf("the build is %s", b.Status)
 	}
 	notification := fsm.Notice{Seq: 1, To: "forge", Build: b}
-	e.Posted(&fsm.Listener{Name: "forge", Kind: fsm.KindGitHub}, &notification, b.EndedAt, b.EndedAt.Add(30*time.Millisecond), fsm.Answer{Fate: fsm.FateTaken, Code: 201})
-	e.Posted(&fsm.Listener{Name: "ops", Kind: fsm.KindWebhook}, &fsm.Notice{Seq: 2, Build: b}, b.EndedAt, b.EndedAt.Add(40*time.Millisecond), fsm.Answer{Fate: fsm.FateFailed, Code: 502})
+	e.Posted(&fsm.Listener{Name: "forge", Kind: fsm.KindGitHub}, &notification, b.EndedAt,
+		b.EndedAt.Add(30*time.Millisecond), fsm.Answer{Fate: fsm.FateTaken, Code: 201})
+	e.Posted(&fsm.Listener{Name: "ops", Kind: fsm.KindWebhook}, &fsm.Notice{Seq: 2, Build: b}, b.EndedAt,
+		b.EndedAt.Add(40*time.Millisecond), fsm.Answer{Fate: fsm.FateFailed, Code: 502})
 	e.Ended(s, b)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // queued items are still flushed

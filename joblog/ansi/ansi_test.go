@@ -35,7 +35,8 @@ func TestColours(t *testing.T) {
 		{"markup in an escape", "\x1b[<script>m", "cript&gt;m"},
 		{"C1 control", "a\u009b31mb", "a31mb"},
 		{"private mode", "\x1b[?25lhidden cursor", "hidden cursor"},
-		{"markup in a colour", "\x1b[31m<script>alert(1)</script>", `<span class="term-fg31">&lt;script&gt;alert(1)&lt;&#47;script&gt;</span>`},
+		{"markup in a colour", "\x1b[31m<script>alert(1)</script>",
+			`<span class="term-fg31">&lt;script&gt;alert(1)&lt;&#47;script&gt;</span>`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if got := new(Colours).Line(tt.in); got != tt.want {

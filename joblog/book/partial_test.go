@@ -16,7 +16,8 @@ func TestPartialLineIsExtendedInPlace(t *testing.T) {
 		}
 		before := b.Snapshot()
 		b.Add(joblog.Line{Text: "ok", Offset: 7})
-		if got := slices.Collect(before.Read(1, 1))[0].HTML; got != `<span class="term-fg32">test ... </span>` || before.Unfinished()[0] != 1 {
+		if got := slices.Collect(before.Read(1, 1))[0].HTML; got != `<span class="term-fg32">test ... </span>` ||
+			before.Unfinished()[0] != 1 {
 			t.Errorf("the earlier snapshot has %q, and unfinished lines %v", got, before.Unfinished())
 		}
 		found, _, _ := b.Find(t.Context(), "test ... ok", 10)

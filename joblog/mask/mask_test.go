@@ -203,7 +203,8 @@ func TestWrappedWithinText(t *testing.T) {
 					limit += 2 * (fragmentLen - fragmentStep)
 				}
 				if unmasked > limit {
-					t.Errorf("%d-byte secret after %d bytes, wrapped at %d: %d characters of a line are unmasked", size, before, width, unmasked)
+					t.Errorf("%d-byte secret after %d bytes, wrapped at %d: %d characters of a line are unmasked", size,
+						before, width, unmasked)
 				}
 			}
 		}

@@ -34,7 +34,7 @@ var (
 
 // TokenLookup finds an API token by its SHA-256 digest, or by the digest's first 8 bytes, which are the token's ID.
 // It returns nil and no error if there is no such token. An error means that the lookup is currently impossible.
-type TokenLookup func(ctx context.Context, digest []byte) (*fsm.Grant, error)
+type TokenLookup func(ctx context.Context, digest []byte) (*fsm.APIToken, error)
 
 // Auth authenticates requests. All nodes share one secret, so each accepts the cluster's admin token and the
 // sessions created by other nodes. Sign-in codes are valid only on the node that created them.
@@ -57,8 +57,8 @@ func NewAuth(secret []byte, now func() time.Time) (*Auth, error) {
 	}
 	token := TokenPrefix + base64.RawURLEncoding.EncodeToString(derive(secret, "api-token v1"))
 	return &Auth{
-		token: token, digest: sha256.Sum256([]byte(token)), secret: derive(secret,
-			"api-grants v1"), sessionKey: derive(secret, "api-session v2"), now: now,
+		token: token, digest: sha256.Sum256([]byte(token)), secret: derive(secret, "api-grants v1"),
+		sessionKey: derive(secret, "api-session v2"), now: now,
 		codes: make(map[[sha256.Size]byte]time.Time),
 	}, nil
 }

@@ -42,13 +42,13 @@ func (d *fixture) apply(c fsm.Command) {
 func (d *fixture) createToken(name string, role fsm.Role, expires time.Time, repos ...string) string {
 	d.t.Helper()
 	token, digest := d.auth.NewToken(admin(), "")
-	d.apply(fsm.Command{AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: name, Role: role,
+	d.apply(fsm.Command{AddGrant: &fsm.AddAPIToken{Grant: fsm.APIToken{Digest: digest, Name: name, Role: role,
 		Expires: expires, Repos: repos}}})
 	return token
 }
 
-func (d *fixture) find(_ context.Context, digest []byte) (*fsm.Grant, error) {
-	g, _ := d.state.Grant(digest)
+func (d *fixture) find(_ context.Context, digest []byte) (*fsm.APIToken, error) {
+	g, _ := d.state.APIToken(digest)
 	return g, nil
 }
 
@@ -72,11 +72,11 @@ func (d *fixture) callerFor(n Requirement, headers ...string) (Caller, error) {
 func TestSessionEndsWithItsToken(t *testing.T) {
 	d := newFixture(t)
 	for name, end := range map[string]func(c Caller){
-		"revoked": func(c Caller) { d.apply(fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: c.Grant}}) },
+		"revoked": func(c Caller) { d.apply(fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: c.Grant}}) },
 		"expired": func(Caller) { d.now = d.now.Add(time.Hour) },
 		// A new token with the same name must not revive the old sessions.
 		"renewed": func(c Caller) {
-			d.apply(fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: c.Grant}})
+			d.apply(fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: c.Grant}})
 			d.createToken(c.Name, c.Role, time.Time{})
 		},
 	} {
@@ -149,8 +149,8 @@ func TestNewTokenIsIdempotent(t *testing.T) {
 }
 
 func TestRequirement(t *testing.T) {
-	reader, scoped, anonymous := Caller{Name: "r", Role: fsm.RoleReader}, Caller{Name: "s", Role: fsm.RoleAdmin,
-		Scope: []string{"acme/*"}}, Anonymous([]string{"oss/*"})
+	reader, scoped, anonymous := Caller{Name: "r", Role: fsm.RoleReader},
+		Caller{Name: "s", Role: fsm.RoleAdmin, Scope: []string{"acme/*"}}, Anonymous([]string{"oss/*"})
 	for _, c := range []struct {
 		need   Requirement
 		caller Caller

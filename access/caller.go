@@ -70,7 +70,7 @@ func (n Requirement) DenialReason(c Caller) string {
 	switch {
 	case n.Free:
 		return ""
-	case n.Role != "" && !c.Role.May(n.Role):
+	case n.Role != "" && !c.Role.Allows(n.Role):
 		return fmt.Sprintf("this requires the role %s, but %s; "+
 			"an admin can create a suitable token with `narwhal token create NAME --role %s`", rolesAtLeast(n.Role), c.describeRole(), n.Role)
 	case !n.Repos && !c.ClusterWide():
@@ -93,7 +93,7 @@ func rolesAtLeast(r fsm.Role) string {
 
 // ValidScope reports whether text is a valid entry in the list of public repositories: a pattern as in a token's
 // scope, or * for all.
-func ValidScope(text string) bool { return text == "*" || fsm.ScopeOf(text) }
+func ValidScope(text string) bool { return text == "*" || fsm.ValidScope(text) }
 
 // String describes the required credentials.
 func (n Requirement) String() string {

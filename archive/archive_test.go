@@ -111,8 +111,8 @@ func paths(sum archive.Summary) (out []string) {
 func TestRoundTrip(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{
 		"dist/app*": "binary", "dist/a/b/c.txt": "deep", "dist/empty/": "", "dist/l -> a/b": "", "dist/dangling -> nowhere": "", "dist/z": "",
-		"dist/large": strings.Repeat("0123456789abcdef",
-			100_000), "other": "not asked for", "dist/" + strings.Repeat("long/", 40) + "ü name": "x",
+		"dist/large": strings.Repeat("0123456789abcdef", 100_000), "other": "not asked for",
+		"dist/" + strings.Repeat("long/", 40) + "ü name": "x",
 	})
 	must(t, os.Chmod(filepath.Join(src, "dist/a/b"), 0o555))
 	data, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"dist/"}})
@@ -316,8 +316,8 @@ func TestHardLinks(t *testing.T) {
 		data []byte
 		same bool
 		opts archive.UnpackOptions
-	}{{separate, false, archive.UnpackOptions{}}, {linked, true, archive.UnpackOptions{}}, {linked, false,
-		archive.UnpackOptions{Paths: []string{"a", "d"}}}} {
+	}{{separate, false, archive.UnpackOptions{}}, {linked, true, archive.UnpackOptions{}},
+		{linked, false, archive.UnpackOptions{Paths: []string{"a", "d"}}}} {
 		c.opts.Root = t.TempDir()
 		unpack(t, c.data, c.opts)
 		a, err1 := os.Stat(filepath.Join(c.opts.Root, "a"))

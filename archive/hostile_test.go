@@ -242,8 +242,7 @@ func TestBrokenStreams(t *testing.T) {
 		if decompressed, err := z.DecodeAll(flipped, nil); err == nil && bytes.Equal(decompressed, original) {
 			continue // this bit does not affect the output
 		}
-		if _, err := archive.List(context.Background(), bytes.NewReader(flipped), archive.Limits{}); !errors.Is(err,
-			archive.ErrCorrupt) {
+		if _, err := archive.List(context.Background(), bytes.NewReader(flipped), archive.Limits{}); !errors.Is(err, archive.ErrCorrupt) {
 			t.Errorf("byte %d flipped: want ErrCorrupt, got %v", i, err)
 		}
 	}
@@ -261,8 +260,8 @@ func TestBrokenStreams(t *testing.T) {
 
 func FuzzUnpack(f *testing.F) {
 	for _, entries := range [][]stdtar.Header{
-		{evil("a"), dir("d"), evil("d/b"), link("l", "d"), hard("h", "a")}, {link("l", "../.."),
-			evil("l/x")}, {evil("~/x"), evil("/abs/y")}, {link("d", "."), link("l", "d/d/../..")},
+		{evil("a"), dir("d"), evil("d/b"), link("l", "d"), hard("h", "a")}, {link("l", "../.."), evil("l/x")},
+		{evil("~/x"), evil("/abs/y")}, {link("d", "."), link("l", "d/d/../..")},
 	} {
 		f.Add(rawTar(f, entries...))
 	}
@@ -274,8 +273,8 @@ func FuzzUnpack(f *testing.F) {
 		before := files(t, at)
 		for _, paths := range [][]string{nil, {"~/x", "a", "d/*"}} {
 			_, _ = archive.Unpack(context.Background(), bytes.NewReader(packed), archive.UnpackOptions{ // most inputs are invalid
-				Places: archive.Places{Root: filepath.Join(at, "root"),
-					Home: filepath.Join(at, "home")}, Paths: paths, Limits: archive.Limits{Bytes: 1 << 20, Entries: 100},
+				Places: archive.Places{Root: filepath.Join(at, "root"), Home: filepath.Join(at, "home")}, Paths: paths,
+				Limits: archive.Limits{Bytes: 1 << 20, Entries: 100},
 			})
 		}
 		for name := range files(t, at) {

@@ -107,7 +107,7 @@ func (s *Store) removeOldest(list []Info, bytes int64, keep string) (freed int64
 			if freed >= bytes || time.Since(b.UsedAt) < s.cfg.Floor+s.touchInterval() {
 				break
 			}
-			if _, waits := s.waiting[b.Digest]; waits || b.Digest == keep || s.pinned[b.Digest] > 0 ||
+			if _, waiting := s.waiting[b.Digest]; waiting || b.Digest == keep || s.pinned[b.Digest] > 0 ||
 				needed[b.Digest] != evictNeeded {
 				continue
 			}

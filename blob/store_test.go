@@ -141,14 +141,10 @@ func TestPutAndOpen(t *testing.T) {
 func TestVerify(t *testing.T) {
 	s, dir := open(t, blob.Config{})
 	for what, corrupt := range map[string]func(path string) error{
-		"flipped": func(path string) error {
-			return rewrite(path,
-				"abcdefgX")
-		}, "cut": func(path string) error { return rewrite(path, "abc") },
-		"longer": func(path string) error {
-			return rewrite(path,
-				"abcdefghi")
-		}, "empty": func(path string) error { return rewrite(path, "") },
+		"flipped":    func(path string) error { return rewrite(path, "abcdefgX") },
+		"cut":        func(path string) error { return rewrite(path, "abc") },
+		"longer":     func(path string) error { return rewrite(path, "abcdefghi") },
+		"empty":      func(path string) error { return rewrite(path, "") },
 		"bad sector": unreadable,
 	} {
 		digest := put(t, s, "abcdefgh")
@@ -191,10 +187,9 @@ func TestCorruptBlobIsRefetched(t *testing.T) {
 	}})
 	b := fsm.Blob{Digest: put(t, s, "abcdefgh"), Size: 8, Holders: []fsm.NodeID{"a"}}
 	for _, corrupt := range []func(path string) error{
-		func(path string) error { return rewrite(path, "abc") }, func(path string) error {
-			return rewrite(path,
-				"abcdefgX")
-		}, unreadable,
+		func(path string) error { return rewrite(path, "abc") },
+		func(path string) error { return rewrite(path, "abcdefgX") },
+		unreadable,
 	} {
 		if err := corrupt(filepath.Join(dir, b.Digest)); err != nil {
 			t.Fatal(err)

@@ -66,8 +66,8 @@ func TestSweep(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		key(fsm.BlobArchive, name("named")), key(fsm.BlobArchive, name("elsewhere")), key(fsm.BlobArchive,
-			name("young")), blobPrefix + "something else",
+		key(fsm.BlobArchive, name("named")), key(fsm.BlobArchive, name("elsewhere")),
+		key(fsm.BlobArchive, name("young")), blobPrefix + "something else",
 	}
 	slices.Sort(want)
 	if got := keys(t, b); !slices.Equal(got, want) {
@@ -86,8 +86,8 @@ func TestReferences(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	log, expired, lasting, shared := digestOf([]byte("log")), digestOf([]byte("expired")), digestOf([]byte("lasting")), digestOf([]byte("shared"))
 	n := References{now, 30 * 24 * time.Hour, map[string]bool{
-		key(fsm.BlobLog, log): true, key(fsm.BlobArchive, expired): false, key(fsm.BlobArchive,
-			lasting): true, key(fsm.BlobArchive, shared): true,
+		key(fsm.BlobLog, log): true, key(fsm.BlobArchive, expired): false, key(fsm.BlobArchive, lasting): true,
+		key(fsm.BlobArchive, shared): true,
 	}}
 	for _, c := range []struct {
 		kind      fsm.BlobKind

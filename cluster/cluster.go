@@ -67,8 +67,8 @@ func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 	cfg = cfg.withDefaults()
 	c := &Cluster{
 		cfg: cfg, log: log, fsm: newRaftFSM(machine), leadership: newLeadership(), ready: make(chan struct{}),
-		notify: make(chan bool, notifyBuffer), newerGeneration: make(chan uint64, 1), fatal: make(chan error,
-			1), leaderClosed: make(chan string, 1),
+		notify: make(chan bool, notifyBuffer), newerGeneration: make(chan uint64, 1), fatal: make(chan error, 1),
+		leaderClosed: make(chan string, 1),
 	}
 	c.load.Store(&Load{})
 	var err error

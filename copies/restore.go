@@ -233,7 +233,7 @@ func fill(log []byte, from, cut, last int64, replica []byte) []byte {
 		restored = append(restored, '\n')
 	}
 	if holes > 0 {
-		restored = append(restored, joblog.After(restored, fmt.Sprintf(
+		restored = append(restored, joblog.SystemRecord(restored, fmt.Sprintf(
 			"%d bytes are missing here: the host crashed before they were written to disk or replicated", holes))...)
 	}
 	return append(restored, since...)

@@ -178,7 +178,7 @@ func (m *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Comm
 			m.cfg.Log.Info("blob replicated", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To)
 			delete(m.evicted, MissingReplica{t.Ref, t.Blob.Digest, t.To})
 			delete(m.failed, MissingReplica{t.Ref, t.Blob.Digest, t.To})
-			done = append(done, fsm.Command{RehomeBlob: &fsm.RehomeBlob{Ref: t.Ref, Digest: t.Blob.Digest, Holders: t.Holders()}})
+			done = append(done, fsm.Command{RehomeBlob: &fsm.SetBlobHolders{Ref: t.Ref, Digest: t.Blob.Digest, Holders: t.Holders()}})
 		case errors.Is(errs[i], ErrNotHeld):
 			m.evicted[MissingReplica{t.Ref, t.Blob.Digest, t.From}] = true
 		case ctx.Err() == nil:

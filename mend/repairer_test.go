@@ -70,17 +70,17 @@ func TestPlan(t *testing.T) {
 // TestPlanWithBucket checks that blobs are uploaded by holders that can reach the bucket. If none can, the blobs get
 // two replicas, as without a bucket.
 func TestPlanWithBucket(t *testing.T) {
-	const live, otherBucket = fsm.NodeID("bucket:0123456789ab"), fsm.NodeID("bucket:ba9876543210")
+	const bucket, otherBucket = fsm.NodeID("bucket:0123456789ab"), fsm.NodeID("bucket:ba9876543210")
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	s := stateWithCaches(t, "both n1 n2", "in n1 "+string(live), "alone n2", "other n3",
-		"elsewhere n3 "+string(otherBucket), "lost gone "+string(live), "moves n2 "+string(otherBucket))
+	s := stateWithCaches(t, "both n1 n2", "in n1 "+string(bucket), "alone n2", "other n3",
+		"elsewhere n3 "+string(otherBucket), "lost gone "+string(bucket), "moves n2 "+string(otherBucket))
 	bundle := fsm.Command{AddBuild: &fsm.AddBuild{Key: "k",
 		Commit: fsm.Commit{Repo: "r", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush, Bundle: "b", Holders: []fsm.NodeID{"n1", "n2"}}}}
 	s, results := fsm.Apply(s, 2, 1, []fsm.Command{bundle})
 	if results[0].Err != nil {
 		t.Fatal(results[0].Err)
 	}
-	view := ClusterView{Alive: []fsm.NodeID{"n1", "n2", "n3"}, Bucket: live, Uploaders: []fsm.NodeID{"n2", "n1"}}
+	view := ClusterView{Alive: []fsm.NodeID{"n1", "n2", "n3"}, Bucket: bucket, Uploaders: []fsm.NodeID{"n2", "n1"}}
 	plan := func() (got []string) {
 		for _, task := range Plan(s, view, 10*time.Minute, now) {
 			to := string(task.To)
@@ -88,13 +88,13 @@ func TestPlanWithBucket(t *testing.T) {
 				to = "a node"
 			}
 			got = append(got, fmt.Sprintf("%s from %s to %s", task.Ref.Key, task.From, to))
-			if task.To.IsBucket() && !slices.Equal(task.Holders(), []fsm.NodeID{task.From, live}) {
+			if task.To.IsBucket() && !slices.Equal(task.Holders(), []fsm.NodeID{task.From, bucket}) {
 				t.Errorf("%s: wrong holders after the task: %v", task.Ref.Key, task.Holders())
 			}
 		}
 		return got
 	}
-	in := " to " + string(live)
+	in := " to " + string(bucket)
 	if got, want := plan(), []string{"alone from n2" + in, "both from n1" + in, "moves from n2" + in,
 		"other from n3 to a node"}; !slices.Equal(got, want) {
 		t.Errorf("plan = %v, want %v", got, want)

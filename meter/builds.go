@@ -42,10 +42,10 @@ func newBuildMetrics() *BuildMetrics {
 		status fsm.Status
 		cause  fsm.Cause
 	}{
-		{fsm.Passed, ""}, {fsm.Failed, fsm.CauseFailure}, {fsm.Failed, fsm.CauseTimeout}, {fsm.Failed,
-			fsm.CauseOOM}, {fsm.Canceled, fsm.CauseCanceled},
-		{fsm.Errored, fsm.CauseImagePull}, {fsm.Errored, fsm.CauseCheckout}, {fsm.Errored,
-			fsm.CauseNodeLost}, {fsm.Errored, fsm.CauseConfig},
+		{fsm.Passed, ""}, {fsm.Failed, fsm.CauseFailure}, {fsm.Failed, fsm.CauseTimeout}, {fsm.Failed, fsm.CauseOOM},
+		{fsm.Canceled, fsm.CauseCanceled},
+		{fsm.Errored, fsm.CauseImagePull}, {fsm.Errored, fsm.CauseCheckout}, {fsm.Errored, fsm.CauseNodeLost},
+		{fsm.Errored, fsm.CauseConfig},
 		{fsm.Errored, fsm.CauseEngine},
 	} {
 		// Start each series at zero, because Prometheus cannot see an increase in a series' first sample.
@@ -60,30 +60,30 @@ func (t *BuildMetrics) collectors() []prometheus.Collector {
 }
 
 // Count records a build event from a term in which this node is the leader.
-func (t *BuildMetrics) Count(_ *fsm.State, b *fsm.Build, m fsm.Moment) {
+func (t *BuildMetrics) Count(_ *fsm.State, b *fsm.Build, m fsm.TimelineEvent) {
 	var attempt *fsm.Attempt
 	if m.Job != nil && m.N > 0 && m.N <= len(m.Job.Attempts) {
 		attempt = &m.Job.Attempts[m.N-1]
 	}
 	switch m.Turn {
-	case fsm.TurnAccepted:
+	case fsm.TimelineAccepted:
 		t.accepted.WithLabelValues(string(b.Commit.Event)).Inc()
-	case fsm.TurnAssigned:
+	case fsm.TimelineAssigned:
 		if attempt != nil {
 			t.waited.Observe(secondsBetween(m.Job.QueuedAt, attempt.AssignedAt))
 		}
-	case fsm.TurnStarted:
+	case fsm.TimelineStarted:
 		if attempt != nil {
 			t.started.Observe(secondsBetween(attempt.AssignedAt, attempt.StartedAt))
 		}
-	case fsm.TurnFinished, fsm.TurnLost, fsm.TurnReturned, fsm.TurnExpired:
+	case fsm.TimelineFinished, fsm.TimelineLost, fsm.TimelineReturned, fsm.TimelineExpired:
 		t.attempts.WithLabelValues(string(m.Status), string(m.Cause)).Inc()
-	case fsm.TurnEnded:
+	case fsm.TimelineEnded:
 		t.end(b, m)
 	}
 }
 
-func (t *BuildMetrics) end(b *fsm.Build, m fsm.Moment) {
+func (t *BuildMetrics) end(b *fsm.Build, m fsm.TimelineEvent) {
 	if m.Job == nil {
 		t.builds.WithLabelValues(string(b.Status)).Observe(secondsBetween(b.CreatedAt, b.EndedAt))
 		return

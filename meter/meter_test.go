@@ -47,7 +47,7 @@ func (d *fixture) apply(after time.Duration, c fsm.Command) {
 		d.t.Fatal(results[0].Err)
 	}
 	d.state = next
-	for b, m := range next.Turns() {
+	for b, m := range next.LastEntryEvents() {
 		d.meter.Turns.Count(next, b, m)
 	}
 }

@@ -18,8 +18,8 @@ func TestMain(m *testing.M) {
 const testPassphrase = "correct horse battery"
 
 var header = Header{
-	ClusterID: "c1", Generation: 3, Index: 42, SavedAt: time.Date(2026, 5, 1, 12, 0, 0, 0,
-		time.UTC), SavedBy: "v1", Keys: []byte("the-keys-of-the-cluster"),
+	ClusterID: "c1", Generation: 3, Index: 42, SavedAt: time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC), SavedBy: "v1",
+	Keys: []byte("the-keys-of-the-cluster"),
 }
 
 func writeSnapshot(t *testing.T, state string) []byte {

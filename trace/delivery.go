@@ -13,7 +13,7 @@ import (
 
 // post creates the span for a notification sent to a forge or webhook. The build may still be running and its span
 // not yet exported, so the parent is referenced by ID.
-func (d *spanBuilder) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice, from, to time.Time, result fsm.Answer) {
+func (d *spanBuilder) post(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, result fsm.DeliveryResult) {
 	build := otel.NewSpanContext(otel.SpanContextConfig{TraceID: d.trace, SpanID: d.cluster.build(n.Build.ID),
 		TraceFlags: otel.FlagsSampled})
 	name := "status"
@@ -21,10 +21,10 @@ func (d *spanBuilder) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice, 
 		name = "notice"
 	}
 	_, end := d.span(otel.ContextWithRemoteSpanContext(ctx, build), d.cluster.post(n), name, from,
-		attribute.String("narwhal.listener", l.Name), attribute.String("narwhal.status",
-			string(n.Build.Status)), semconv.HTTPResponseStatusCode(result.Code))
+		attribute.String("narwhal.listener", l.Name), attribute.String("narwhal.status", string(n.Build.Status)),
+		semconv.HTTPResponseStatusCode(result.Code))
 	status := fsm.Passed
-	if result.Fate != fsm.FateTaken {
+	if result.Fate != fsm.Delivered {
 		status = fsm.Failed
 	}
 	end(status, result.Text, to)

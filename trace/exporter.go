@@ -69,7 +69,7 @@ func (e *Exporter) Ended(s *fsm.State, b *fsm.Build) {
 }
 
 // Posted queues a span for one delivery of a notification. It never blocks.
-func (e *Exporter) Posted(l *fsm.Listener, n *fsm.Notice, from, to time.Time, result fsm.Answer) {
+func (e *Exporter) Posted(l *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, result fsm.DeliveryResult) {
 	e.enqueue(queueItem{n.Build.ID, func(ctx context.Context, d *spanBuilder) { d.post(ctx, l, n, from, to, result) }})
 }
 

@@ -31,7 +31,9 @@ func (c Cluster) job(id fsm.JobID) otel.SpanID       { return c.span("job", id) 
 func (c Cluster) attempt(id fsm.JobID, n int) otel.SpanID {
 	return c.span("attempt", id, n)
 }
-func (c Cluster) post(n *fsm.Notice) otel.SpanID             { return c.span("post", n.Build.ID, n.Seq, n.Tries) }
+func (c Cluster) post(n *fsm.Notification) otel.SpanID {
+	return c.span("post", n.Build.ID, n.Seq, n.Tries)
+}
 func (c Cluster) step(id fsm.JobID, n, step int) otel.SpanID { return c.span("step", id, n, step) }
 
 func (c Cluster) span(of ...any) (id otel.SpanID) {

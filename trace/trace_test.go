@@ -107,11 +107,11 @@ func TestTrace(t *testing.T) {
 	if !b.Status.Terminal() {
 		t.Fatalf("the build is %s", b.Status)
 	}
-	notification := fsm.Notice{Seq: 1, To: "forge", Build: b}
-	e.Posted(&fsm.Listener{Name: "forge", Kind: fsm.KindGitHub}, &notification, b.EndedAt,
-		b.EndedAt.Add(30*time.Millisecond), fsm.Answer{Fate: fsm.FateTaken, Code: 201})
-	e.Posted(&fsm.Listener{Name: "ops", Kind: fsm.KindWebhook}, &fsm.Notice{Seq: 2, Build: b}, b.EndedAt,
-		b.EndedAt.Add(40*time.Millisecond), fsm.Answer{Fate: fsm.FateFailed, Code: 502})
+	notification := fsm.Notification{Seq: 1, To: "forge", Build: b}
+	e.Posted(&fsm.NotificationTarget{Name: "forge", Kind: fsm.KindGitHub}, &notification, b.EndedAt,
+		b.EndedAt.Add(30*time.Millisecond), fsm.DeliveryResult{Fate: fsm.Delivered, Code: 201})
+	e.Posted(&fsm.NotificationTarget{Name: "ops", Kind: fsm.KindWebhook}, &fsm.Notification{Seq: 2, Build: b}, b.EndedAt,
+		b.EndedAt.Add(40*time.Millisecond), fsm.DeliveryResult{Fate: fsm.DeliveryFailed, Code: 502})
 	e.Ended(s, b)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // queued items are still flushed

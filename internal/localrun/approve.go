@@ -30,7 +30,7 @@ func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) 
 		unapproved := j.When.Manual && !a.requested(j) && !a.approves(j.Name) && !a.approves(j.Of)
 		switch {
 		case unapproved && a.job == "" && j.Skip == "":
-			j.Skip = "it requires approval: run it with `narwhal run " + fsm.ShellWord(j.Name) + "`"
+			j.Skip = "it requires approval: run it with `narwhal run " + fsm.ShellQuote(j.Name) + "`"
 		case unapproved && a.job != "":
 			j.Skip = "it " + a.requiresApproval(j.Name)
 			notes = append(notes, "skipping job "+j.Name+", which "+a.requiresApproval(j.Name))
@@ -191,7 +191,7 @@ func inheritedBlocker(steps []pipeline.Step, blockedBy []string, i int) string {
 func (a localApprover) requiresApproval(name string) string {
 	command := "narwhal run "
 	if a.job != "" {
-		command += fsm.ShellWord(a.job) + " "
+		command += fsm.ShellQuote(a.job) + " "
 	}
-	return "requires approval: run it with `" + command + "--approve " + fsm.ShellWord(name) + "`"
+	return "requires approval: run it with `" + command + "--approve " + fsm.ShellQuote(name) + "`"
 }

@@ -85,7 +85,7 @@ func (l pipedLeader) stream(ctx context.Context, session link.Session) error {
 	}
 	served.Go(func() {
 		defer cancel()
-		_ = link.Greet(ctx, l.dispatcher, l.node, leaderEnd) // an error here also ends the session
+		_ = link.ServeChecked(ctx, l.dispatcher, l.node, leaderEnd) // an error here also ends the session
 	})
 	_ = session(ctx, runnerEnd) // Run reconnects
 	return nil

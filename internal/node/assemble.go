@@ -47,7 +47,7 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 	}
 	n.meter = n.newMeter()
 	n.timeline.subscribe(n.meter.Turns.Count)
-	n.replica.Tell(n.timeline.applied)
+	n.replica.OnApply(n.timeline.applied)
 	n.bucket, err = storage.OpenBucket(ctx, n.cfg.Storage.Bucket.URL, n.cfg.DataDir, n.log.With("part", "bucket"))
 	if err != nil {
 		return err
@@ -67,13 +67,13 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 }
 
 // gossipInfo returns the description of this node that other nodes receive.
-func (n *node) gossipInfo() (cluster.Offer, error) {
+func (n *node) gossipInfo() (cluster.NodeInfo, error) {
 	r, err := n.cfg.Worker.Capacity(n.cfg.DataDir)
 	if err != nil {
-		return cluster.Offer{}, err
+		return cluster.NodeInfo{}, err
 	}
 	labels := n.cfg.Worker.Labels
-	return cluster.Offer{
+	return cluster.NodeInfo{
 		Name: n.cfg.Name, APIAddr: n.apiAddr,
 		Version: n.cfg.Version, Protocol: protocol, Oldest: oldestProtocol, State: fsm.StateVersion,
 		CPU: r.CPU, Memory: r.Memory, Disk: r.Disk, OS: runtime.GOOS, Arch: runtime.GOARCH,
@@ -150,7 +150,7 @@ func (n *node) newDispatcher() *sched.Dispatcher {
 		States: n.replica, Proposer: n.proposer, Membership: membership{n.cluster}, Now: time.Now,
 		Suspect: timeouts.SuspectAfter, Lost: timeouts.LostAfter, Restart: timeouts.RestartWithin,
 		Knock: func(ctx context.Context, id fsm.NodeID) (responds, refuses bool) {
-			return n.cluster.Knock(ctx, string(id))
+			return n.cluster.Probe(ctx, string(id))
 		},
 		Log: n.log.With("part", "sched"),
 	})
@@ -180,7 +180,7 @@ func (n *node) openWorker() error {
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
 		},
 		DockerTracer: n.meter.Calls.Tracer(), TraceParent: n.traceParent(),
-		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.dispatcher.Told, OnLoad: n.load.recordUsage,
+		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.dispatcher.ObserveSilence, OnLoad: n.load.recordUsage,
 		OnDiskFull: func(full bool) { n.load.update(func(l *cluster.Load) { l.Full = full }) },
 		OnDiskHung: func(hung bool) { n.load.update(func(l *cluster.Load) { l.Hangs = hung }) },
 	}, log)
@@ -198,7 +198,7 @@ func (n *node) guardPorts(ctx context.Context) error {
 	if _, err := docker.Networks(ctx); err != nil {
 		return fmt.Errorf("list the job networks to block them from narwhal's ports: %w", err)
 	}
-	n.guard.block(docker.Local)
+	n.guard.block(docker.IsJobAddress)
 	return nil
 }
 

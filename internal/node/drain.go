@@ -24,7 +24,7 @@ func (n *node) leave(ctx context.Context) (err error) {
 	if err := n.drain(ctx, self); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
-	if err := n.storage.LogReplicator.Settled(ctx); err != nil {
+	if err := n.storage.LogReplicator.WaitSealed(ctx); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
 	return n.cluster.Leave(ctx)

@@ -42,7 +42,7 @@ func waitForDrill(ctx context.Context, cfg Config, log *slog.Logger) error {
 		return fmt.Errorf("check for a running drill: %w", err)
 	}
 	until, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(string(text)))
-	if err == nil && time.Until(until) <= api.MaxDown {
+	if err == nil && time.Until(until) <= api.MaxCrashDowntime {
 		log.Warn("a drill crashed this node; delaying the start", "until", until)
 		if !simulateDeadHost(ctx, cfg.Cluster.Listen, until) {
 			return nil // keep the file, because the drill may still be running at the next start

@@ -27,7 +27,7 @@ func (n *node) runFirewall(ctx context.Context) error {
 	if ok && n.cfg.Worker.Executor.Firewall {
 		n.updateFirewall(ctx, docker)
 	} else if ok {
-		if err := docker.KeepOffNothing(ctx); err != nil { // expected if there never was a table
+		if err := docker.ClearFirewall(ctx); err != nil { // expected if there never was a table
 			n.log.Debug("job firewall not removed", "reason", err)
 		}
 		n.load.update(func(l *cluster.Load) { l.Open = true })
@@ -48,7 +48,7 @@ func (n *node) updateFirewall(ctx context.Context, docker *executor.Docker) {
 		// A node that has just started may not know all members until it knows the leader. The rules of its previous run
 		// stay in place until then.
 		if snap.HasLeader && (due || !slices.Equal(tcp, newTCP) || !slices.Equal(udp, newUDP)) {
-			err := docker.KeepOff(ctx, newTCP, newUDP)
+			err := docker.SetFirewall(ctx, newTCP, newUDP)
 			if ctx.Err() != nil {
 				return
 			}

@@ -10,7 +10,7 @@ import (
 // Only valid addresses and ports from gossip may end up in the firewall rules.
 func TestMemberPorts(t *testing.T) {
 	member := func(addr, api string, state cluster.State) cluster.Member {
-		return cluster.Member{Addr: addr, Offer: cluster.Offer{APIAddr: api}, State: state}
+		return cluster.Member{Addr: addr, Offer: cluster.NodeInfo{APIAddr: api}, State: state}
 	}
 	tcp, udp := memberPorts([]cluster.Member{
 		member("10.0.0.1:9898", "10.0.0.9:80", cluster.Alive),

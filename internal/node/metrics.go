@@ -17,10 +17,10 @@ func (n *node) newMeter() *meter.Meter {
 	})
 }
 
-func (n *node) clusterStats() meter.Standing {
+func (n *node) clusterStats() meter.RaftStats {
 	raft, load := n.cluster.Stats(), n.load.current()
 	snap, _ := n.cluster.Watch()
-	stats := meter.Standing{
+	stats := meter.RaftStats{
 		Leads: raft.State == "leader", HasLeader: snap.HasLeader, HasLog: raft.HasLog, Term: raft.Term,
 		LastIndex: raft.LastIndex, Committed: raft.CommitIndex, Applied: raft.Applied, LastContact: raft.LastContact,
 		BusyCPU: load.CPU, UsedMemory: load.Memory,

@@ -13,11 +13,11 @@ import (
 // committing and applying the entry.
 type eventFanout struct {
 	term        atomic.Uint64 // the last term in which this node was the leader
-	subscribers []func(*fsm.State, *fsm.Build, fsm.Moment)
+	subscribers []func(*fsm.State, *fsm.Build, fsm.TimelineEvent)
 }
 
 // subscribe adds a subscriber, which must not block. Call it before the node starts.
-func (f *eventFanout) subscribe(subscriber func(*fsm.State, *fsm.Build, fsm.Moment)) {
+func (f *eventFanout) subscribe(subscriber func(*fsm.State, *fsm.Build, fsm.TimelineEvent)) {
 	f.subscribers = append(f.subscribers, subscriber)
 }
 
@@ -28,7 +28,7 @@ func (f *eventFanout) setTerm(term uint64) { f.term.Store(term) }
 // applied is called with the new state after each Raft log entry, in order.
 func (f *eventFanout) applied(s *fsm.State) {
 	term := f.term.Load()
-	for b, event := range s.Turns() {
+	for b, event := range s.LastEntryEvents() {
 		if event.Term != term {
 			return // all events of an entry have the same term
 		}

@@ -24,8 +24,8 @@ func (n *node) openTraces() (err error) {
 	if err != nil {
 		return err
 	}
-	n.timeline.subscribe(func(s *fsm.State, b *fsm.Build, event fsm.Moment) {
-		if event.Turn == fsm.TurnEnded && event.Job == nil {
+	n.timeline.subscribe(func(s *fsm.State, b *fsm.Build, event fsm.TimelineEvent) {
+		if event.Turn == fsm.TimelineEnded && event.Job == nil {
 			n.traces.Ended(s, b)
 		}
 	})

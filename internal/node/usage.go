@@ -51,11 +51,11 @@ func (g *gossipedLoad) recordUsage(sample link.Load) {
 }
 
 // usageOf returns a member's resource usage for the API, or nil if it has not reported any.
-func usageOf(l cluster.Load) *api.NodeUse {
+func usageOf(l cluster.Load) *api.NodeUsage {
 	if l.Memory == 0 { // a running host always uses some memory
 		return nil
 	}
-	return &api.NodeUse{CPU: l.CPU, Memory: l.Memory, DiskFree: l.Disk}
+	return &api.NodeUsage{CPU: l.CPU, Memory: l.Memory, DiskFree: l.Disk}
 }
 
 // bucketOf returns a member's bucket status for the API, or nil if it has no bucket.

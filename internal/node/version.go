@@ -67,7 +67,7 @@ func (n *node) raiseStateVersion(ctx context.Context) error {
 			switch {
 			case err == nil:
 				n.log.Info("raised the state version; all nodes support it", "state_version", version, "was", old)
-			case !errors.Is(err, fsm.ErrHeldBack): // that error only means that an older node has just joined
+			case !errors.Is(err, fsm.ErrVersionTooNew): // that error only means that an older node has just joined
 				return err
 			}
 		}

@@ -11,7 +11,7 @@ import (
 // state's current version.
 func TestCommonStateVersion(t *testing.T) {
 	member := func(id string, state uint32) cluster.Member {
-		return cluster.Member{ID: id, State: cluster.Alive, Offer: cluster.Offer{State: state}}
+		return cluster.Member{ID: id, State: cluster.Alive, Offer: cluster.NodeInfo{State: state}}
 	}
 	for _, tt := range []struct {
 		name    string

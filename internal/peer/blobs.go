@@ -19,7 +19,7 @@ func blobPath(store fsm.BlobKind, digest string) string {
 	case fsm.BlobLog:
 		return api.SealedPath(digest)
 	case fsm.BlobBundle:
-		return api.NodePath(digest)
+		return api.BundlePath(digest)
 	default:
 		return api.BlobPath(digest)
 	}
@@ -65,10 +65,10 @@ const replicateTimeout = 30 * time.Minute
 
 // Replicate asks a node to copy one of its blobs to another holder, and waits until the copy is complete. It returns
 // [ErrNotFound] if the node does not have the blob.
-func (c *Client) Replicate(ctx context.Context, node fsm.NodeID, request api.GiveCall) error {
+func (c *Client) Replicate(ctx context.Context, node fsm.NodeID, request api.ReplicateRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, replicateTimeout)
 	defer cancel()
-	resp, err := post(ctx, c.slowTransport, node, api.GivePath, request)
+	resp, err := post(ctx, c.slowTransport, node, api.ReplicatePath, request)
 	if err != nil {
 		return err
 	}

@@ -18,28 +18,28 @@ func (c *Client) Caches() CacheIndex { return CacheIndex{c} }
 func (c CacheIndex) Find(
 	ctx context.Context, repo string, scopes []string, key string, restore []string,
 ) (e fsm.CacheEntry, found bool, err error) {
-	request := api.CacheCall{Find: &api.FindCache{Repo: repo, Scopes: scopes, Key: key, Restore: restore}}
+	request := api.CacheRequest{Find: &api.FindCache{Repo: repo, Scopes: scopes, Key: key, Restore: restore}}
 	found, err = c.client.callLeader(ctx, api.CachePath, request, &e)
 	return e, found, err
 }
 
 // Save adds an entry.
 func (c CacheIndex) Save(ctx context.Context, e fsm.CacheEntry) error {
-	return c.update(ctx, api.CacheCall{Save: &fsm.SaveCache{Entry: e}})
+	return c.update(ctx, api.CacheRequest{Save: &fsm.SaveCache{Entry: e}})
 }
 
 // Used records that a job has restored an entry.
 func (c CacheIndex) Used(ctx context.Context, e fsm.CacheEntry) error {
-	return c.update(ctx, api.CacheCall{Use: &fsm.UseCache{Repo: e.Repo, Scope: e.Scope, Key: e.Key}})
+	return c.update(ctx, api.CacheRequest{Use: &fsm.UseCache{Repo: e.Repo, Scope: e.Scope, Key: e.Key}})
 }
 
 // Drop deletes an entry.
 func (c CacheIndex) Drop(ctx context.Context, e fsm.CacheEntry) error {
 	drop := fsm.DropCache{Repo: e.Repo, Scope: e.Scope, Key: e.Key, Digest: e.Blob.Digest}
-	return c.update(ctx, api.CacheCall{Drop: &drop})
+	return c.update(ctx, api.CacheRequest{Drop: &drop})
 }
 
-func (c CacheIndex) update(ctx context.Context, request api.CacheCall) error {
+func (c CacheIndex) update(ctx context.Context, request api.CacheRequest) error {
 	_, err := c.client.callLeader(ctx, api.CachePath, request, nil)
 	return err
 }

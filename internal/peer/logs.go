@@ -15,21 +15,21 @@ import (
 const logChunkTimeout = 10 * time.Second
 
 // SendLogChunks sends new parts of job logs to the node that keeps their replicas.
-func (c *Client) SendLogChunks(ctx context.Context, node fsm.NodeID, chunks []copies.Chunk) (copies.Answer, error) {
+func (c *Client) SendLogChunks(ctx context.Context, node fsm.NodeID, chunks []copies.Chunk) (copies.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, logChunkTimeout)
 	defer cancel()
-	return copies.Tell(ctx, c.transport, c.self(), nodeURL(node, api.CopiesPath), chunks)
+	return copies.Send(ctx, c.transport, c.self(), nodeURL(node, api.CopiesPath), chunks)
 }
 
 // FetchLog downloads a job log from the log replicator of another node.
-func (c *Client) FetchLog(ctx context.Context, node fsm.NodeID, want copies.Want) (io.ReadCloser, error) {
+func (c *Client) FetchLog(ctx context.Context, node fsm.NodeID, want copies.FetchRequest) (io.ReadCloser, error) {
 	return copies.Fetch(ctx, c.transport, c.self(), nodeURL(node, api.CopiesPath), want)
 }
 
 // RegisterSealedLogs asks the leader to record sealed logs in the state. It returns one result for each log: nil,
 // [fsm.ErrNotEnded] if the attempt has not ended yet, or [fsm.ErrStale].
 func (c *Client) RegisterSealedLogs(ctx context.Context, seals []fsm.SealLog) ([]error, error) {
-	var results []api.SealAnswer
+	var results []api.SealResult
 	if _, err := c.callLeader(ctx, api.SealsPath, seals, &results); err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (c *Client) RegisterSealedLogs(ctx context.Context, seals []fsm.SealLog) ([
 	errs := make([]error, len(seals))
 	for i, result := range results {
 		switch result {
-		case api.SealEntered:
+		case api.SealRecorded:
 		case api.SealEarly:
 			errs[i] = fsm.ErrNotEnded
 		default:

@@ -10,7 +10,7 @@ import (
 
 func TestByDistance(t *testing.T) {
 	member := func(id string, state cluster.State, zone string) cluster.Member {
-		return cluster.Member{ID: id, State: state, Offer: cluster.Offer{Zone: zone}}
+		return cluster.Member{ID: id, State: state, Offer: cluster.NodeInfo{Zone: zone}}
 	}
 	members := []cluster.Member{
 		member("dead", cluster.Dead, "here"), member("far", cluster.Alive, "there"), member("near", cluster.Alive, "here"), member("also", cluster.Alive, "here"),

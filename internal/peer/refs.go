@@ -16,7 +16,7 @@ const maxRefsResponse = 32 << 20
 
 // ListRemoteRefs asks a node to list the branches and tags of a git remote.
 func (c *Client) ListRemoteRefs(ctx context.Context, node fsm.NodeID, cloneURL string) ([]api.RemoteHead, error) {
-	resp, err := post(ctx, c.transport, node, api.HeadsPath, api.HeadsCall{CloneURL: cloneURL})
+	resp, err := post(ctx, c.transport, node, api.HeadsPath, api.HeadsRequest{CloneURL: cloneURL})
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func (s *Storage) openLogs() error {
 		return err
 	}
 	s.SealedLogs = SealedLogs{sealed}
-	if s.LogReplicas, err = copies.OpenShelf(filepath.Join(s.dir, "copies")); err != nil {
+	if s.LogReplicas, err = copies.OpenReplicaStore(filepath.Join(s.dir, "copies")); err != nil {
 		return err
 	}
 	cfg := copies.Config{
@@ -38,7 +38,7 @@ func (s *Storage) openLogs() error {
 	if s.deps.Bucket != nil {
 		cfg.Bucket = sealed.upload
 	}
-	s.LogReplicator, err = copies.NewCopier(cfg)
+	s.LogReplicator, err = copies.NewReplicator(cfg)
 	return err
 }
 
@@ -50,11 +50,11 @@ type logPeers struct {
 
 func (p logPeers) Alive() []fsm.NodeID { return p.peers.Available() }
 
-func (p logPeers) Tell(ctx context.Context, node fsm.NodeID, chunks []copies.Chunk) (copies.Answer, error) {
+func (p logPeers) Tell(ctx context.Context, node fsm.NodeID, chunks []copies.Chunk) (copies.Response, error) {
 	return p.peers.SendLogChunks(ctx, node, chunks)
 }
 
-func (p logPeers) Fetch(ctx context.Context, node fsm.NodeID, want copies.Want) (io.ReadCloser, error) {
+func (p logPeers) Fetch(ctx context.Context, node fsm.NodeID, want copies.FetchRequest) (io.ReadCloser, error) {
 	return p.peers.FetchLog(ctx, node, want)
 }
 
@@ -99,7 +99,7 @@ type JobLogs interface {
 // LocalLogs reads the unsealed logs on this node's disk: those of its own jobs, and replicas of other nodes' logs.
 type LocalLogs struct {
 	Own      JobLogs // nil on a witness
-	Replicas *copies.Shelf
+	Replicas *copies.ReplicaStore
 }
 
 var errNoJobs = errors.New("this node runs no jobs")

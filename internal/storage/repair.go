@@ -37,7 +37,7 @@ func (s *Storage) RepairCluster(ctx context.Context) error {
 }
 
 func (s *Storage) requestCopy(ctx context.Context, t mend.Task) error {
-	err := s.deps.Peers.Replicate(ctx, t.From, api.GiveCall{Kind: t.Ref.Kind, Digest: t.Blob.Digest, To: t.To})
+	err := s.deps.Peers.Replicate(ctx, t.From, api.ReplicateRequest{Kind: t.Ref.Kind, Digest: t.Blob.Digest, To: t.To})
 	if errors.Is(err, peer.ErrNotFound) {
 		return mend.ErrNotHeld
 	}

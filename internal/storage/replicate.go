@@ -24,7 +24,7 @@ func (s *Storage) NewReplicator() Replicator {
 	return Replicator{s.stores(), newLimiter(s.cfg.Repair.Rate)}
 }
 
-// Give implements api.Giver. It copies a blob to another node or to the bucket.
+// Give implements api.BlobReplicator. It copies a blob to another node or to the bucket.
 func (r Replicator) Give(ctx context.Context, kind fsm.BlobKind, digest string, to fsm.NodeID) error {
 	store, ok := r.stores[kind.Store()]
 	if !ok {

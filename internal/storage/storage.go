@@ -43,8 +43,8 @@ const (
 
 // Config holds the operator's storage settings. Sizes are in bytes.
 type Config struct {
-	ArchiveBudget int64        // total size of the caches and artifacts on this node
-	Watermarks    runner.Marks // the disk usage at which eviction starts and stops
+	ArchiveBudget int64             // total size of the caches and artifacts on this node
+	Watermarks    runner.Watermarks // the disk usage at which eviction starts and stops
 	Logs          LogConfig
 	Repair        RepairConfig
 	Bucket        BucketConfig
@@ -88,8 +88,8 @@ type Storage struct {
 	Archives      Store // caches and artifacts
 	SealedLogs    SealedLogs
 	Bundles       *bundle.Store
-	LogReplicas   *copies.Shelf // replicas of logs that other nodes are writing
-	LogReplicator *copies.Copier
+	LogReplicas   *copies.ReplicaStore // replicas of logs that other nodes are writing
+	LogReplicator *copies.Replicator
 
 	dir     string
 	cfg     Config

@@ -73,7 +73,7 @@ type Node struct {
 	LogLimit     int64 // maximum size of one job log, in bytes
 	LogBudget    int64 // maximum total size of finished jobs' logs, in bytes
 	LogRetention time.Duration
-	Watermarks   runner.Marks
+	Watermarks   runner.Watermarks
 }
 
 // Capacity returns the resources that are offered to jobs: the configured values, or else those of the host. It creates

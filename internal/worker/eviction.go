@@ -14,8 +14,8 @@ type FileStore interface {
 }
 
 // evictionSources returns everything that the runner may delete from when the disk fills up.
-func (w *Worker) evictionSources(stores map[string]FileStore) []runner.Shelf {
-	sources := []runner.Shelf{w.mirrorSource()}
+func (w *Worker) evictionSources(stores map[string]FileStore) []runner.EvictionSource {
+	sources := []runner.EvictionSource{w.mirrorSource()}
 	for name, store := range stores {
 		sources = append(sources, storeSource(name, store))
 	}
@@ -23,28 +23,30 @@ func (w *Worker) evictionSources(stores map[string]FileStore) []runner.Shelf {
 }
 
 // mirrorSource offers the git mirrors that no job is using.
-func (w *Worker) mirrorSource() runner.Shelf {
-	return runner.Shelf{
+func (w *Worker) mirrorSource() runner.EvictionSource {
+	return runner.EvictionSource{
 		Name: "mirrors",
-		List: func(context.Context) (list []runner.Kept, err error) {
-			for _, m := range w.Mirrors.Idle(w.Borrowed()) {
-				list = append(list, runner.Kept{Bytes: max(1, m.Bytes), Used: m.Used})
+		List: func(context.Context) (list []runner.Evictable, err error) {
+			for _, m := range w.Mirrors.Idle(w.ObjectDirsInUse()) {
+				list = append(list, runner.Evictable{Bytes: max(1, m.Bytes), Used: m.Used})
 			}
 			return list, nil
 		},
-		Free: func(_ context.Context, bytes int64) (int64, error) { return w.Mirrors.Evict(bytes, w.Borrowed()) },
+		Free: func(_ context.Context, bytes int64) (int64, error) {
+			return w.Mirrors.Evict(bytes, w.ObjectDirsInUse())
+		},
 	}
 }
 
 // storeSource offers the files of a store. The list includes files that are too new to be evicted. That is harmless,
 // because the runner gets to the newest files last.
-func storeSource(name string, store FileStore) runner.Shelf {
-	return runner.Shelf{
+func storeSource(name string, store FileStore) runner.EvictionSource {
+	return runner.EvictionSource{
 		Name: name,
-		List: func(context.Context) (list []runner.Kept, err error) {
+		List: func(context.Context) (list []runner.Evictable, err error) {
 			all, err := store.List()
 			for _, b := range all {
-				list = append(list, runner.Kept{Bytes: max(1, b.Size), Used: b.UsedAt})
+				list = append(list, runner.Evictable{Bytes: max(1, b.Size), Used: b.UsedAt})
 			}
 			return list, err
 		},

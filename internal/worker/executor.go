@@ -39,7 +39,7 @@ func CheckTools(ctx context.Context, cfg ExecutorConfig) error {
 	if !cfg.RequireFirewall {
 		return nil
 	}
-	if err := executor.CanKeepOff(ctx, engine); err != nil {
+	if err := executor.CheckFirewall(ctx, engine); err != nil {
 		return fmt.Errorf("--job-firewall: %w; the firewall requires root and the nft program; "+
 			"without this flag the node starts, but its jobs can reach other nodes' ports", err)
 	}

@@ -78,7 +78,7 @@ func parseGitCredentials(text string) (map[string]*url.Userinfo, error) {
 			return invalid("want a user and a token, as in https://user:token@host")
 		}
 		group := strings.Trim(u.Path, "/")
-		valid := group == "" || fsm.IsGroup(group) && fsm.ScopeOf(group)
+		valid := group == "" || fsm.IsGroup(group) && fsm.ValidScope(group)
 		if !valid || u.RawQuery != "" || u.Fragment != "" {
 			return invalid("credentials apply to a whole host, or to a group as in https://user:token@host/acme/**")
 		}

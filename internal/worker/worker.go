@@ -40,7 +40,7 @@ type Deps struct {
 
 	// The remaining fields are optional.
 
-	LogReplicator runner.Copies
+	LogReplicator runner.LogReplicator
 	Evictable     map[string]FileStore // the stores that may be shrunk when the disk fills up, by name
 
 	DockerTracer trace.TracerProvider                    // observes each call to the Docker engine
@@ -111,7 +111,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 			Capacity: capacity, Labels: runner.Labels(node.Name, cfg.Labels), Executor: w.executor.Name(),
 			Version: node.Version,
 		},
-		Checkout: w.Mirrors, Executor: w.executor, Boot: supervise.Boot(), LeaveRunning: w.executor.Name() == Docker,
+		Checkout: w.Mirrors, Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed,
 
 		// The lease and the grace period end before the leader declares the node lost and reschedules its jobs.
@@ -152,9 +152,9 @@ func (w *Worker) Run(ctx context.Context) error {
 	if !ok {
 		return w.Runner.Run(ctx)
 	}
-	defer context.AfterFunc(ctx, func() { docker.Leave(w.cleanupTimeout) })()
+	defer context.AfterFunc(ctx, func() { docker.BeginShutdown(w.cleanupTimeout) })()
 	err := w.Runner.Run(ctx)
-	docker.Leave(w.cleanupTimeout)
+	docker.BeginShutdown(w.cleanupTimeout)
 	if err := docker.RemoveNetwork(ctx); err != nil {
 		w.log.Warn("cannot remove this node's Docker network; leaving it for the next start", "error", err)
 	}

@@ -1,0 +1,92 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/testnode"
+)
+
+const trivialPipeline = smallJobs + "steps: [{command: 'true'}]\n"
+
+// These patterns match log records of catch-up by their attributes.
+var (
+	refsRecorded  = regexp.MustCompile(`part=heads.* heads=\d`)               // the first listing of a remote's refs
+	remoteChecked = regexp.MustCompile(`part=heads remotes=1 not_answered=0`) // a successful check of the only remote
+)
+
+// waitLog waits until the log of one of the nodes matches pattern.
+func waitLog(t *testing.T, nodes []*testnode.Node, pattern *regexp.Regexp) {
+	t.Helper()
+	testnode.Await(t, "a log record that matches "+pattern.String(), func(context.Context) (bool, error) {
+		found := slices.ContainsFunc(nodes, func(n *testnode.Node) bool { return pattern.MatchString(n.Log()) })
+		return found, errors.New("no node has logged one")
+	})
+}
+
+// wantSecondBuild waits for the cluster's second build, and checks that it is the only new one and passes for sha.
+func wantSecondBuild(t *testing.T, c *testnode.Cluster, sha string) {
+	t.Helper()
+	api := c.Leader(t).Client(t)
+	var ids []fsm.BuildID
+	testnode.Await(t, "the missed push to be built", func(context.Context) (bool, error) {
+		ids = buildIDs(t, api)
+		return len(ids) == 2, fmt.Errorf("builds: %v", ids)
+	})
+	if b := waitBuild(t, api, ids[1]); b.SHA != sha || b.Status != fsm.Passed {
+		t.Errorf("want commit %s to pass, got commit %s in %s", sha, b.SHA, describe(b))
+	}
+}
+
+// The forge sends its webhooks to one follower, which is down during a push. When the follower returns, the leader must
+// build that push, although leadership has not changed.
+func TestCatchUpAfterNodeReturns(t *testing.T) {
+	t.Parallel()
+	c, forge := startWithForge(t)
+	leader := c.Leader(t)
+	receiver := c.Nodes[slices.IndexFunc(c.Nodes, func(n *testnode.Node) bool { return n != leader })]
+	first := forge.push(t, receiver, "d1", "", commit(t, forge.repo, trivialPipeline))
+	wantStatus(t, waitBuild(t, leader.Client(t), first), fsm.Passed)
+	waitLog(t, c.Nodes, refsRecorded)
+
+	receiver.Stop(t)
+	missed := commit(t, forge.repo, trivialPipeline+"# missed\n")
+	receiver.Start(t)
+
+	wantSecondBuild(t, c, missed)
+	if c.Leader(t) != leader {
+		t.Error("leadership changed, which triggers catch-up by itself")
+	}
+}
+
+// A witness has no git. As the leader, it must ask another node to list the remote's refs.
+func TestCatchUpWithWitnessAsLeader(t *testing.T) {
+	t.Parallel()
+	c, forge := startWithForge(t)
+	worker, witnesses := c.Nodes[0], c.Nodes[1:]
+	first := forge.push(t, worker, "d1", "", commit(t, forge.repo, trivialPipeline))
+	wantStatus(t, waitBuild(t, c.Client(t), first), fsm.Passed)
+	waitLog(t, c.Nodes, refsRecorded)
+
+	c.Stop(t)
+	for _, n := range witnesses {
+		n.Config.Cluster.Role = cluster.RoleVoterOnly
+		n.ClearLog() // only a check by a witness counts
+	}
+	missed := commit(t, forge.repo, trivialPipeline+"# missed\n")
+	c.Restart(t)
+	for c.Leader(t) == worker {
+		worker.Stop(t)
+		c.Leader(t) // a witness takes over
+		worker.Start(t)
+	}
+
+	wantSecondBuild(t, c, missed)
+	waitLog(t, witnesses, remoteChecked)
+}

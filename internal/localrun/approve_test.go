@@ -63,10 +63,10 @@ jobs:
       - {name: test, command: x}
       - {name: ship it, when: manual, command: x}
       - {name: smoke, command: x}
-      - {name: tell, when: always, command: x}
-      - {name: cry, when: on_failure, command: x}
+      - {name: notify, when: always, command: x}
+      - {name: alert, when: on_failure, command: x}
       - {name: open, when: manual, needs: [smoke], command: x}
-      - {name: beside, needs: [test], command: x}
+      - {name: lint, needs: [test], command: x}
       - {name: last, command: x}
   b: {needs: [a], steps: [{name: b, command: x}]}
   c: {needs: [b], steps: [{name: c, command: x}]}
@@ -79,13 +79,15 @@ func TestUnapprovedStepsAreSkipped(t *testing.T) {
 		approved []string
 		runs     string
 	}{
-		{manualStepsFile, nil, "test, tell, cry, beside, b skipped, c, d"},
-		{manualStepsFile, []string{"ship it"}, "test, ship it, smoke, tell, cry, beside, b skipped, c, d"},
-		{manualStepsFile, []string{"open"}, "test, tell, cry, beside, b skipped, c, d"},
-		{manualStepsFile, []string{"open", "ship it"}, "test, ship it, smoke, tell, cry, open, beside, last, b, c, d"},
+		{manualStepsFile, nil, "test, notify, alert, lint, b skipped, c, d"},
+		{manualStepsFile, []string{"ship it"}, "test, ship it, smoke, notify, alert, lint, b skipped, c, d"},
+		{manualStepsFile, []string{"open"}, "test, notify, alert, lint, b skipped, c, d"},
+		{manualStepsFile, []string{"open", "ship it"}, "test, ship it, smoke, notify, alert, open, lint, last, b, c, d"},
 		// A step or job that may fail blocks nothing.
-		{strings.ReplaceAll(manualStepsFile, "when: manual", "when: manual, allow_failure: true"), nil, "test, smoke, tell, cry, beside, last, b, c, d"},
-		{strings.Replace(manualStepsFile, "  a:\n", "  a:\n    allow_failure: true\n", 1), nil, "test, tell, cry, beside, b, c, d"},
+		{strings.ReplaceAll(manualStepsFile, "when: manual", "when: manual, allow_failure: true"), nil,
+			"test, smoke, notify, alert, lint, last, b, c, d"},
+		{strings.Replace(manualStepsFile, "  a:\n", "  a:\n    allow_failure: true\n", 1), nil,
+			"test, notify, alert, lint, b, c, d"},
 	} {
 		runs, reasons, err := resolveAll(t, c.file, c.approved...)
 		if got := strings.Join(runs, ", "); err != nil || got != c.runs {
@@ -120,7 +122,7 @@ jobs:
   test: {when: {event: tag}, steps: [{name: test, command: x}]}
   gate: {needs: [test], when: manual, steps: [{name: gate, command: x}]}
   build: {needs: [gate], steps: [{name: build, command: x}, {name: sign, when: manual, command: x}]}
-  ship: {needs: [build], when: manual, steps: [{name: ship, command: x}, {name: tell, when: manual, command: x}, {name: told, command: x}]}
+  ship: {needs: [build], when: manual, steps: [{name: ship, command: x}, {name: notify, when: manual, command: x}, {name: finish, command: x}]}
 `
 
 // Asking for a job approves that job, but no other job and none of its steps.
@@ -140,8 +142,8 @@ func TestRequestedJobIsApproved(t *testing.T) {
 		{"ship", []string{"gate"}, "", "cannot run job ship: it needs build, whose step sign requires approval: " +
 			"run it with `narwhal run ship --approve sign`"},
 		{"ship", []string{"gate", "sign"}, "test, gate, build, sign, ship", ""},
-		{"ship", []string{"gate", "sign", "tell"}, "test, gate, build, sign, ship, tell, told", ""},
-		{"ship", []string{"test"}, "", "--approve test: not a manual job or step; valid names: gate, sign, ship, tell"},
+		{"ship", []string{"gate", "sign", "notify"}, "test, gate, build, sign, ship, notify, finish", ""},
+		{"ship", []string{"test"}, "", "--approve test: not a manual job or step; valid names: gate, sign, ship, notify"},
 		{"", []string{"gate", "sign"}, "test skipped, gate, build, sign, ship skipped", ""},
 	} {
 		runs, reasons, err := resolveFile(t, manualJobsFile, localApprover{c.job, c.approved})

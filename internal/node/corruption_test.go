@@ -55,7 +55,8 @@ func TestCorruptReplicaIsRepairedOnRead(t *testing.T) {
 			for _, via := range []*testnode.Node{nonHolder, holder} {
 				original := corrupt(t, path)
 				// One read may not be enough: just after a job has ended, its log is still read from the unsealed file.
-				testnode.Await(t, "a read through "+via.Config.Name+" to repair the replica", func(ctx context.Context) (bool, error) {
+				condition := "a read through " + via.Config.Name + " to repair the replica"
+				testnode.Await(t, condition, func(ctx context.Context) (bool, error) {
 					if via == nonHolder { // it caches what it has fetched, and would not contact the holder again
 						err := os.Remove(filepath.Join(via.Config.DataDir, tt.file))
 						if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -17,11 +17,14 @@ func TestLogRecordsHaveTraceID(t *testing.T) {
 	log := slog.New(traceIDHandler{Handler: slog.NewTextHandler(&out, nil), cluster: cluster})
 	want := "trace_id=" + cluster.Trace(42).String()
 	for name, write := range map[string]func(){
-		"build attribute":           func() { log.Info("x", "build", fsm.BuildID(42)) },
-		"job attribute":             func() { log.Info("x", "job", fsm.JobID{Build: 42, Seq: 1}) },
-		"logger with a build":       func() { log.With("listener", "chat", "build", fsm.BuildID(42)).Info("x") },
-		"logger with build and job": func() { log.With("build", fsm.BuildID(42)).With("job", "42.1").Info("x", "attempt", "42.1#2") },
-		"logger with a group":       func() { log.With("build", 42).WithGroup("g").Info("x", "n", 1) },
+		"build attribute":     func() { log.Info("x", "build", fsm.BuildID(42)) },
+		"job attribute":       func() { log.Info("x", "job", fsm.JobID{Build: 42, Seq: 1}) },
+		"logger with a build": func() { log.With("listener", "chat", "build", fsm.BuildID(42)).Info("x") },
+		"logger with build and job": func() {
+			log.With("build", fsm.BuildID(42)).With("job", "42.1").
+				Info("x", "attempt", "42.1#2")
+		},
+		"logger with a group": func() { log.With("build", 42).WithGroup("g").Info("x", "n", 1) },
 	} {
 		out.Reset()
 		if write(); strings.Count(out.String(), want) != 1 || strings.Count(out.String(), "trace_id") != 1 {

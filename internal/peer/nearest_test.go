@@ -13,7 +13,8 @@ func TestByDistance(t *testing.T) {
 		return cluster.Member{ID: id, State: state, Offer: cluster.NodeInfo{Zone: zone}}
 	}
 	members := []cluster.Member{
-		member("dead", cluster.Dead, "here"), member("far", cluster.Alive, "there"), member("near", cluster.Alive, "here"), member("also", cluster.Alive, "here"),
+		member("dead", cluster.Dead, "here"), member("far", cluster.Alive, "there"),
+		member("near", cluster.Alive, "here"), member("also", cluster.Alive, "here"),
 	}
 	holders := []fsm.NodeID{"unknown", "dead", "bucket:b", "far", "near", "also"}
 	want := []fsm.NodeID{"near", "also", "far", "bucket:b", "unknown", "dead"}

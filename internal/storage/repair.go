@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/mend"
 )
 
-// A copy of an artifact, cache, log or bundle can be lost in three ways. Each has its own loop:
+// A replica of an artifact, cache, log or bundle can be lost in three ways. Each has its own loop:
 //
 //	its node is lost     the leader has another holder make a new copy   Storage.RepairCluster
 //	its file is corrupt  the node deletes it and downloads it again      LocalRepairer.RepairCorrupt, and Scrub

@@ -44,12 +44,14 @@ func TestRefetchMissingBlob(t *testing.T) {
 				}
 				return io.NopCloser(strings.NewReader(text)), nil
 			}
-			store, err := blob.Open(blob.Config{Dir: t.TempDir(), Budget: tt.budget, Fetch: fetch}, slog.New(slog.DiscardHandler))
+			store, err := blob.Open(blob.Config{Dir: t.TempDir(), Budget: tt.budget, Fetch: fetch},
+				slog.New(slog.DiscardHandler))
 			if err != nil {
 				t.Fatal(err)
 			}
 			state, results := fsm.Apply(fsm.New(), 1, 1, []fsm.Command{{SaveCache: &fsm.SaveCache{Entry: fsm.CacheEntry{
-				Repo: "r", Scope: "repo", Key: "k", Blob: fsm.Blob{Digest: digest, Size: int64(len(text)), Holders: tt.holders},
+				Repo: "r", Scope: "repo", Key: "k",
+				Blob: fsm.Blob{Digest: digest, Size: int64(len(text)), Holders: tt.holders},
 			}}}})
 			if results[0].Err != nil {
 				t.Fatal(results[0].Err)
@@ -102,7 +104,8 @@ func TestCorruptBlobIsRetriedSoon(t *testing.T) {
 		fetch := func(context.Context, fsm.NodeID, string) (io.ReadCloser, error) {
 			return io.NopCloser(strings.NewReader(text)), nil
 		}
-		store, err := blob.Open(blob.Config{Dir: dir, Budget: 1 << 20, Fetch: fetch}, slog.New(slog.DiscardHandler))
+		store, err := blob.Open(blob.Config{Dir: dir, Budget: 1 << 20, Fetch: fetch},
+			slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +121,8 @@ func TestCorruptBlobIsRetriedSoon(t *testing.T) {
 			t.Fatal("the corrupt blob was not deleted")
 		}
 		state, _ = fsm.Apply(state, 1, 1, []fsm.Command{{SaveCache: &fsm.SaveCache{Entry: fsm.CacheEntry{
-			Repo: "r", Scope: "repo", Key: "k", Blob: fsm.Blob{Digest: digest, Size: int64(len(text)), Holders: []fsm.NodeID{"n1", "n2"}},
+			Repo: "r", Scope: "repo", Key: "k",
+			Blob: fsm.Blob{Digest: digest, Size: int64(len(text)), Holders: []fsm.NodeID{"n1", "n2"}},
 		}}}})
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute) // virtual time
 		defer stop()

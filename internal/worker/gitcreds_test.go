@@ -58,7 +58,8 @@ func TestGitCredentials(t *testing.T) {
 		{"https://u:hunter2@h\nhttps://v:hunter2@H", "line 2"},
 	} {
 		write(bad.text, 0o600, 0)
-		if err := CheckGitCredentials(path); err == nil || !strings.Contains(err.Error(), bad.want) || strings.Contains(err.Error(), "hunter2") {
+		if err := CheckGitCredentials(path); err == nil || !strings.Contains(err.Error(), bad.want) ||
+			strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: got %v, want an error with %q and without the token", bad.text, err, bad.want)
 		}
 	}

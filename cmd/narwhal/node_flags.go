@@ -59,11 +59,11 @@ func (c *nodeFlags) registerNetwork(f *pflag.FlagSet) {
 	f.StringVar(&c.API.Listen, "listen", ":9797",
 		"serve the HTTP API, the web UI and incoming webhooks on this `host:port`")
 	f.StringVar(&c.API.Advertise, "api-advertise", "",
-		"tell others to reach the HTTP API at this `host:port` (default: detected)")
+		"advertise this `host:port` as the address of the HTTP API (default: detected)")
 	f.StringVar(&c.Cluster.Listen, "cluster-listen", ":9898",
 		"listen on this `host:port` for all traffic between nodes, both TCP and UDP")
 	f.StringVar(&c.Cluster.Advertise, "cluster-advertise", "",
-		"tell other nodes to reach the cluster port at this `host:port` (default: detected)")
+		"advertise this `host:port` to other nodes as the cluster address (default: detected)")
 	f.StringVar(&c.API.URL, "url", "",
 		"public `URL` of the web UI, passed to steps as NARWHAL_URL (default: this node's HTTP address)")
 	f.BoolVar(&c.API.Forward, "forward", false,

@@ -21,9 +21,9 @@ var assetFiles embed.FS
 // so a browser keeps them for as long as they are the same, and modules find each
 // other by their names.
 type assets struct {
-	files  fs.FS
-	packed map[string][]byte // the same under gzip, by their names
-	hash   string
+	files   fs.FS
+	gzipped map[string][]byte // the same under gzip, by their names
+	hash    string
 }
 
 func readAssets() (assets, error) {
@@ -31,7 +31,7 @@ func readAssets() (assets, error) {
 	if err != nil {
 		return assets{}, fmt.Errorf("read assets: %w", err)
 	}
-	sum, small := sha256.New(), make(map[string][]byte)
+	sum, gzipped := sha256.New(), make(map[string][]byte)
 	err = fs.WalkDir(files, ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -41,13 +41,13 @@ func readAssets() (assets, error) {
 			return err
 		}
 		fmt.Fprintf(sum, "%s %d\n%s", path, len(data), data)
-		small[path], err = packed(data)
+		gzipped[path], err = gzipBytes(data)
 		return err
 	})
 	if err != nil {
 		return assets{}, fmt.Errorf("read assets: %w", err)
 	}
-	return assets{files, small, hex.EncodeToString(sum.Sum(nil)[:8])}, nil
+	return assets{files, gzipped, hex.EncodeToString(sum.Sum(nil)[:8])}, nil
 }
 
 // url is an asset's address by its name.
@@ -58,7 +58,7 @@ func (a assets) url(name string) string { return api.AssetPrefix + a.hash + "/" 
 // its own hash may be kept.
 func (a assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	hash, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, api.AssetPrefix), "/")
-	small, ok := a.packed[name]
+	gzipped, ok := a.gzipped[name]
 	if !ok {
 		http.Error(w, fmt.Sprintf("there is no asset %q", name), http.StatusNotFound)
 		return
@@ -67,10 +67,10 @@ func (a assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
 	w.Header().Set("Vary", "Accept-Encoding")
-	if !takesGzip(r.Header.Get("Accept-Encoding")) {
+	if !acceptsGzip(r.Header.Get("Accept-Encoding")) {
 		http.ServeFileFS(w, r, a.files, name)
 		return
 	}
 	w.Header().Set("Content-Encoding", "gzip")
-	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(small))
+	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(gzipped))
 }

@@ -16,41 +16,41 @@ import (
 )
 
 const (
-	explainWithin = time.Second // the page does not wait for a leader that is away
-	maxReasons    = 8           // that are shown of a job
-	maxPageTests  = 10          // failed tests that are shown of a job
+	explainTimeout = time.Second // the page does not wait for a leader that is away
+	maxReasons     = 8           // that are shown of a job
+	maxPageTests   = 10          // failed tests that are shown of a job
 )
 
 // buildPage is a build as a page.
 type buildPage struct {
-	Build api.Build
-	Forge atForge
-	Graph *graph
-	Jobs  []jobCard
-	Live  bool
-	Key   string // makes one build of a form that is sent twice
-	Story *api.Timeline
+	Build    api.Build
+	Forge    forgeLinks
+	Graph    *graph
+	Jobs     []jobCard
+	Live     bool
+	Key      string // makes one build of a form that is sent twice
+	Timeline *api.Timeline
 	// Inputs are those that it was started with, a line each.
 	Inputs string
 	// Takes are those that its file declares; empty where that can't be had.
-	Takes []taken
+	Declared []declaredInput
 	// Lacks says that it was not planned for want of one.
-	Lacks bool
+	MissingInput bool
 }
 
 // jobCard is a job on its build's page.
 type jobCard struct {
 	api.Job
-	Current   api.Attempt
-	Steps     []logStep
-	Blockers  []string // the jobs that it waits for
-	Reasons   []fsm.Reason
-	More      int    // reasons that are left out
-	Unknown   string // why it can't be said what it waits for
-	Estimate  string // what history says of it
-	Tests     *fsm.TestReport
-	Failures  []fsm.TestCase
-	Artifacts *fsm.Artifacts
+	Current      api.Attempt
+	Steps        []logStep
+	Blockers     []string // the jobs that it waits for
+	Reasons      []fsm.Reason
+	More         int    // reasons that are left out
+	ExplainError string // why it can't be said what it waits for
+	Estimate     string // what history says of it
+	Tests        *fsm.TestReport
+	Failures     []fsm.TestCase
+	Artifacts    *fsm.Artifacts
 }
 
 func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
@@ -58,10 +58,10 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 	id, _ := strconv.ParseUint(r.PathValue("id"), 10, 64) // there is no build 0
 	b, ok := state.Build(fsm.BuildID(id))
 	if !ok {
-		p.Problem(w, r, noBuild(fsm.BuildID(id)))
+		p.Problem(w, r, buildNotFound(fsm.BuildID(id)))
 		return
 	}
-	v := buildPage{Build: api.ViewBuild(b), Forge: linksOf(b.Commit), Live: !b.Status.Terminal(), Key: rand.Text()}
+	v := buildPage{Build: api.ViewBuild(b), Forge: commitLinks(b.Commit), Live: !b.Status.Terminal(), Key: rand.Text()}
 	for j := range state.Jobs(b.ID) {
 		v.Build.Jobs = append(v.Build.Jobs, api.ViewJob(state, j))
 	}
@@ -72,15 +72,15 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 	}
 	estimates := p.api.Estimates(r.Context(), b)
 	v.Inputs = inputLines(b.Inputs)
-	v.Takes = p.takes(r, b)
-	v.Lacks = b.Status == fsm.Errored && slices.ContainsFunc(v.Takes, func(in taken) bool { return in.Required && in.Value == "" })
-	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, b.ID)}, &v.Story); err != nil {
+	v.Declared = p.declaredInputs(r, b)
+	v.MissingInput = b.Status == fsm.Errored && slices.ContainsFunc(v.Declared, func(in declaredInput) bool { return in.Required && in.Value == "" })
+	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, b.ID)}, &v.Timeline); err != nil {
 		p.log.Debug("read timeline", "build", b.ID, "err", err) // the page is there without it
 	}
 	for j := range state.Jobs(b.ID) {
 		card := jobCard{Job: api.ViewJob(state, j)}
 		a, _ := j.Current()
-		card.Steps = stepsOf(&card.Job, a, -1)
+		card.Steps = stepStatuses(&card.Job, a, -1)
 		if n := len(card.Attempts); n > 0 {
 			card.Current = card.Attempts[n-1]
 		}
@@ -89,11 +89,11 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 				card.Blockers = append(card.Blockers, need)
 			}
 		}
-		card.Estimate = estimates[j.ID].Words(span)
-		card.results()
+		card.Estimate = estimates[j.ID].Words(formatDuration)
+		card.setResults()
 		v.Jobs = append(v.Jobs, card)
 	}
-	if rightsOf(r).Read {
+	if permissionsOf(r).Read {
 		var waiting []*jobCard
 		for i := range v.Jobs {
 			if v.Jobs[i].Status == fsm.Queued {
@@ -109,7 +109,7 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 }
 
 // results are what the newest attempt that has some has left.
-func (c *jobCard) results() {
+func (c *jobCard) setResults() {
 	for _, a := range c.Attempts {
 		if a.Tests != nil {
 			c.Tests = a.Tests
@@ -130,7 +130,7 @@ func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
 	if len(waiting) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), explainWithin)
+	ctx, cancel := context.WithTimeout(r.Context(), explainTimeout)
 	defer cancel()
 	cards := make(map[fsm.JobID]*jobCard, len(waiting))
 	ids := make([]string, len(waiting))
@@ -143,7 +143,7 @@ func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
 	_, err := p.api.Do(r.WithContext(ctx), api.Call{Method: http.MethodGet, Path: prefix + "/jobs/why?jobs=" + strings.Join(ids, ",")}, &found)
 	if err != nil {
 		for _, c := range waiting {
-			c.Unknown = fmt.Sprintf("What it waits for can't be said now: %s.", err)
+			c.ExplainError = fmt.Sprintf("What it waits for can't be said now: %s.", err)
 		}
 	}
 	for _, x := range found.Jobs {
@@ -163,6 +163,6 @@ func inputLines(inputs map[string]string) string {
 	return out.String()
 }
 
-func noBuild(id fsm.BuildID) *api.Problem {
-	return wrong(http.StatusNotFound, api.CodeNotFound, "there is no build %d: it never was, or it is older than the history that is kept", id)
+func buildNotFound(id fsm.BuildID) *api.Problem {
+	return newProblem(http.StatusNotFound, api.CodeNotFound, "there is no build %d: it never was, or it is older than the history that is kept", id)
 }

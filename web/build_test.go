@@ -14,7 +14,7 @@ import (
 )
 
 // needing has a build's plan bring jobs; each names those that it needs after a colon.
-func needing(w *apitest.World, jobs ...string) fsm.BuildID {
+func buildWithNeeds(w *apitest.World, jobs ...string) fsm.BuildID {
 	w.T.Helper()
 	id := w.Build()
 	p := &pipeline.Pipeline{}
@@ -37,7 +37,7 @@ var graphBoxes = regexp.MustCompile(`<a href="([^"]+)" class="node (\w+)"><title
 // TestBuildPageDrawsJobs holds the places of a diamond with a stray.
 func TestBuildPageDrawsJobs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
-	needing(w, "get", "lint:get", "unit:get", "ship:lint,unit", "docs")
+	buildWithNeeds(w, "get", "lint:get", "unit:get", "ship:lint,unit", "docs")
 	for _, at := range []fsm.NodeID{"a", "b"} { // b has to ask a, which leads, why jobs wait
 		page := w.Nodes[at].Call("GET", "/builds/1", "").Want(200)
 		wantPolicy(t, "a build", page)
@@ -55,9 +55,9 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 		if n := strings.Count(page.Body, `class="edge"`); n != 4 {
 			t.Errorf("at %s there are %d edges, want 4", at, n)
 		}
-		for _, word := range []string{"too little for 1.1", "Waits for <strong>lint</strong>, <strong>unit</strong>", `data-events="/api/v1/builds/1/events"`} {
-			if !strings.Contains(page.Body, word) {
-				t.Errorf("at %s the page has no %q:\n%s", at, word, page.Body)
+		for _, text := range []string{"too little for 1.1", "Waits for <strong>lint</strong>, <strong>unit</strong>", `data-events="/api/v1/builds/1/events"`} {
+			if !strings.Contains(page.Body, text) {
+				t.Errorf("at %s the page has no %q:\n%s", at, text, page.Body)
 			}
 		}
 	}
@@ -68,7 +68,7 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 }
 
 // TestBuildPageExplainsAllThatWaits, in one question; beyond what that takes it names the command.
-func TestBuildPageExplainsAllThatWaits(t *testing.T) {
+func TestBuildPageExplainsQueuedJobs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	var jobs []string
 	for i := range api.MaxExplained + 1 {
@@ -79,7 +79,7 @@ func TestBuildPageExplainsAllThatWaits(t *testing.T) {
 	if n := strings.Count(page, "too little for 1."); n != api.MaxExplained {
 		t.Errorf("%d jobs are explained, want %d", n, api.MaxExplained)
 	}
-	wantWords(t, "the last job", page, []string{"<code>narwhal why 1.101</code>"}, []string{"<code>narwhal why 1.100</code>"})
+	wantText(t, "the last job", page, []string{"<code>narwhal why 1.101</code>"}, []string{"<code>narwhal why 1.100</code>"})
 }
 
 // TestForms presses the buttons of a build's page, at the leader and at another node.
@@ -89,7 +89,7 @@ func TestForms(t *testing.T) {
 			w := newWorld(t, nil, "a", "b")
 			n := w.Nodes[at]
 			cookie := n.Browser()
-			needing(w, "test", "deploy")
+			buildWithNeeds(w, "test", "deploy")
 			page := n.Bare("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body
 			for _, form := range []string{`action="/builds/1/cancel"`, `action="/jobs/1.2/approve"`, `formaction="/jobs/1.2/reject"`} {
 				if !strings.Contains(page, form) {

@@ -22,17 +22,17 @@ type buildFilter struct {
 	before fsm.BuildID
 }
 
-func readFilter(r *http.Request) (buildFilter, *api.Problem) {
+func parseFilter(r *http.Request) (buildFilter, *api.Problem) {
 	q := r.URL.Query()
 	get := func(key string) string { return strings.TrimSpace(q.Get(key)) }
 	f := buildFilter{BuildFilter: api.BuildFilter{
 		Repo: get("repo"), Branch: get("branch"), Status: fsm.Status(get("status")), Event: fsm.Event(get("event")), Author: get("author"), Text: get("q"),
 	}}
 	if f.Status != "" && !slices.Contains(api.BuildStatuses, f.Status) {
-		return f, wrong(http.StatusUnprocessableEntity, api.CodeInvalid, "status: there is no %q: want one of %v", f.Status, api.BuildStatuses)
+		return f, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "status: there is no %q: want one of %v", f.Status, api.BuildStatuses)
 	}
 	if f.Event != "" && !slices.Contains(api.BuildEvents, f.Event) {
-		return f, wrong(http.StatusUnprocessableEntity, api.CodeInvalid, "event: there is no %q: want one of %v", f.Event, api.BuildEvents)
+		return f, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "event: there is no %q: want one of %v", f.Event, api.BuildEvents)
 	}
 	before, _ := strconv.ParseUint(q.Get("before"), 10, 64) // 0, the newest, for what is no number
 	f.before = fsm.BuildID(before)
@@ -40,7 +40,7 @@ func readFilter(r *http.Request) (buildFilter, *api.Problem) {
 }
 
 // older is the address of the page of builds before one.
-func (f buildFilter) older(id fsm.BuildID) string {
+func (f buildFilter) olderURL(id fsm.BuildID) string {
 	q := url.Values{"before": {strconv.FormatUint(uint64(id), 10)}}
 	for key, value := range map[string]string{
 		"repo": f.Repo, "branch": f.Branch, "status": string(f.Status), "event": string(f.Event), "author": f.Author, "q": f.Text,
@@ -53,9 +53,9 @@ func (f buildFilter) older(id fsm.BuildID) string {
 }
 
 func (p *Pages) builds(w http.ResponseWriter, r *http.Request) {
-	filter, bad := readFilter(r)
-	if bad != nil {
-		p.Problem(w, r, bad)
+	filter, problem := parseFilter(r)
+	if problem != nil {
+		p.Problem(w, r, problem)
 		return
 	}
 	data := struct {
@@ -76,7 +76,7 @@ func (p *Pages) builds(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		if len(data.Builds) == pageBuilds {
-			data.Older = filter.older(data.Builds[pageBuilds-1].ID)
+			data.Older = filter.olderURL(data.Builds[pageBuilds-1].ID)
 			break
 		}
 		data.Builds = append(data.Builds, api.ViewBuild(b))

@@ -18,45 +18,45 @@ const (
 
 // stand is how something stands that is no build: a word for it, and the status whose
 // shape and colour it has.
-type stand struct {
+type statusLabel struct {
 	Shape fsm.Status
-	Word  string
+	Text  string
 }
 
 // clusterPage is the cluster as a page.
 type clusterPage struct {
 	Status api.Status
-	Health []stand // gossip, Raft and the rest, in words
+	Health []statusLabel // gossip, Raft and the rest, in words
 	Nodes  []nodeCard
-	Queue  []queued
+	Queue  []queuedJob
 	More   int // jobs of the queue that are left out
 }
 
 // nodeCard is a node on the page.
 type nodeCard struct {
 	api.Node
-	State   stand
-	Bars    []bar
+	State   statusLabel
+	Bars    []resourceBar
 	Running []api.Job
 	More    int // that run there and are left out
 }
 
 // bar is how much of something is reserved for jobs, and how much of it the machine uses.
-type bar struct {
-	Name           string
-	Reserved, Used string // in words; Used is empty where it is not known
-	Part, Busy     int    // likewise, in percent; Busy is below 0 where there is no saying
+type resourceBar struct {
+	Name                         string
+	Reserved, Used               string // in words; Used is empty where it is not known
+	ReservedPercent, UsedPercent int    // likewise, in percent; Busy is below 0 where there is no saying
 }
 
 // queued is a job that waits for a node.
-type queued struct {
+type queuedJob struct {
 	jobCard
 	Repo string
 }
 
 func (p *Pages) cluster(w http.ResponseWriter, r *http.Request) {
 	var v clusterPage
-	nodes, err := every[api.Node](p, r, "nodes", nil)
+	nodes, err := listAll[api.Node](p, r, "nodes", nil)
 	if err == nil {
 		_, err = p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/status"}, &v.Status)
 	}
@@ -66,15 +66,15 @@ func (p *Pages) cluster(w http.ResponseWriter, r *http.Request) {
 	}
 	state := api.StateOf(r.Context())
 	for _, n := range nodes {
-		v.Nodes = append(v.Nodes, cardOf(state, n))
+		v.Nodes = append(v.Nodes, newNodeCard(state, n))
 	}
-	v.Health = inWords(&v.Status, nodes)
+	v.Health = healthSummary(&v.Status, nodes)
 	for j := range state.Queued() {
 		if len(v.Queue) == maxQueue {
 			v.More = state.QueuedCount() - maxQueue
 			break
 		}
-		v.Queue = append(v.Queue, queued{jobCard{Job: api.ViewJob(state, j)}, j.Repo})
+		v.Queue = append(v.Queue, queuedJob{jobCard{Job: api.ViewJob(state, j)}, j.Repo})
 	}
 	waiting := make([]*jobCard, len(v.Queue))
 	for i := range v.Queue {
@@ -84,10 +84,10 @@ func (p *Pages) cluster(w http.ResponseWriter, r *http.Request) {
 	p.page(w, r, "cluster", "Cluster", v)
 }
 
-func cardOf(s *fsm.State, n api.Node) nodeCard {
-	c := nodeCard{Node: n, State: standOf(&n)}
+func newNodeCard(s *fsm.State, n api.Node) nodeCard {
+	c := nodeCard{Node: n, State: nodeStatus(&n)}
 	if n.Capacity != nil && n.Reserved != nil {
-		c.Bars = bars(*n.Reserved, *n.Capacity, n.Used)
+		c.Bars = resourceBars(*n.Reserved, *n.Capacity, n.Used)
 	}
 	for j := range s.Placed(n.ID) {
 		if len(c.Running) == maxRunning {
@@ -100,34 +100,34 @@ func cardOf(s *fsm.State, n api.Node) nodeCard {
 }
 
 // standOf is the most that is to be said of a node.
-func standOf(n *api.Node) stand {
+func nodeStatus(n *api.Node) statusLabel {
 	switch {
 	case !n.Alive:
-		return stand{fsm.Failed, "lost"}
+		return statusLabel{fsm.Failed, "lost"}
 	case n.DiskFull:
-		return stand{fsm.Errored, "disk full: takes no jobs"}
+		return statusLabel{fsm.Errored, "disk full: takes no jobs"}
 	case n.Drained && n.Jobs > 0:
-		return stand{fsm.Held, "draining"}
+		return statusLabel{fsm.Held, "draining"}
 	case n.Drained:
-		return stand{fsm.Held, "drained"}
+		return statusLabel{fsm.Held, "drained"}
 	case n.Executor == "":
-		return stand{fsm.Skipped, "runs no jobs"}
+		return statusLabel{fsm.Skipped, "runs no jobs"}
 	}
-	return stand{fsm.Passed, "ready"}
+	return statusLabel{fsm.Passed, "ready"}
 }
 
-func bars(reserved, capacity pipeline.Resources, used *api.NodeUse) []bar {
-	gib := func(bytes int64) string { return inGiB(bytes) + " GiB" }
-	all := []bar{
-		{Name: "CPU", Reserved: inCores(reserved.CPU) + " of " + inCores(capacity.CPU), Part: percent(reserved.CPU, capacity.CPU)},
-		{Name: "Memory", Reserved: inGiB(reserved.Memory) + " of " + gib(capacity.Memory), Part: percent(reserved.Memory, capacity.Memory)},
-		{Name: "Disk", Reserved: inGiB(reserved.Disk) + " of " + gib(capacity.Disk), Part: percent(reserved.Disk, capacity.Disk)},
+func resourceBars(reserved, capacity pipeline.Resources, used *api.NodeUse) []resourceBar {
+	gib := func(bytes int64) string { return formatGiB(bytes) + " GiB" }
+	all := []resourceBar{
+		{Name: "CPU", Reserved: formatCores(reserved.CPU) + " of " + formatCores(capacity.CPU), ReservedPercent: percent(reserved.CPU, capacity.CPU)},
+		{Name: "Memory", Reserved: formatGiB(reserved.Memory) + " of " + gib(capacity.Memory), ReservedPercent: percent(reserved.Memory, capacity.Memory)},
+		{Name: "Disk", Reserved: formatGiB(reserved.Disk) + " of " + gib(capacity.Disk), ReservedPercent: percent(reserved.Disk, capacity.Disk)},
 	}
 	if used != nil {
-		all[0].Used, all[0].Busy = inCores(used.CPU)+" used", percent(used.CPU, capacity.CPU)
-		all[1].Used, all[1].Busy = gib(used.Memory)+" used", percent(used.Memory, capacity.Memory)
+		all[0].Used, all[0].UsedPercent = formatCores(used.CPU)+" used", percent(used.CPU, capacity.CPU)
+		all[1].Used, all[1].UsedPercent = gib(used.Memory)+" used", percent(used.Memory, capacity.Memory)
 		// What a disk has is what was free when its node started: nobody can say how much of that is used.
-		all[2].Used, all[2].Busy = gib(used.DiskFree)+" free", -1
+		all[2].Used, all[2].UsedPercent = gib(used.DiskFree)+" free", -1
 	}
 	if capacity.Disk == 0 {
 		all = all[:2]
@@ -143,33 +143,33 @@ func percent(part, whole int64) int {
 }
 
 // inWords says how the cluster stands: what gossip sees, who leads, and what is amiss.
-func inWords(s *api.Status, nodes []api.Node) []stand {
+func healthSummary(s *api.Status, nodes []api.Node) []statusLabel {
 	var lost []string
 	for i := range nodes {
 		if !nodes[i].Alive {
 			lost = append(lost, nodes[i].Name)
 		}
 	}
-	out := []stand{{fsm.Passed, fmt.Sprintf("Gossip sees all %d nodes.", len(nodes))}}
+	out := []statusLabel{{fsm.Passed, fmt.Sprintf("Gossip sees all %d nodes.", len(nodes))}}
 	if len(nodes) == 1 {
-		out[0].Word = "This node is alone."
+		out[0].Text = "This node is alone."
 	}
 	if len(lost) > 0 {
 		slices.Sort(lost)
-		out[0] = stand{fsm.Failed, fmt.Sprintf("Gossip sees %d of %d nodes. Lost: %s.", len(nodes)-len(lost), len(nodes), strings.Join(lost, ", "))}
+		out[0] = statusLabel{fsm.Failed, fmt.Sprintf("Gossip sees %d of %d nodes. Lost: %s.", len(nodes)-len(lost), len(nodes), strings.Join(lost, ", "))}
 	}
 	switch {
 	case s.Leader == nil:
-		out = append(out, stand{fsm.Failed, "There is no leader: what runs goes on, and nothing new begins until one is elected."})
+		out = append(out, statusLabel{fsm.Failed, "There is no leader: what runs goes on, and nothing new begins until one is elected."})
 	case s.AliveVoters < s.Voters:
-		out = append(out, stand{fsm.Errored, fmt.Sprintf("%s leads; %d of %d voters are there.", s.Leader.Name, s.AliveVoters, s.Voters)})
+		out = append(out, statusLabel{fsm.Errored, fmt.Sprintf("%s leads; %d of %d voters are there.", s.Leader.Name, s.AliveVoters, s.Voters)})
 	default:
-		out = append(out, stand{fsm.Passed, fmt.Sprintf("%s leads; the log is on %d voters.", s.Leader.Name, s.Voters)})
+		out = append(out, statusLabel{fsm.Passed, fmt.Sprintf("%s leads; the log is on %d voters.", s.Leader.Name, s.Voters)})
 	}
-	out = append(out, stand{ended, s.Tolerance})
-	for _, amiss := range []string{s.Mixed, s.Disagreement} {
-		if amiss != "" {
-			out = append(out, stand{fsm.Errored, amiss})
+	out = append(out, statusLabel{ended, s.Tolerance})
+	for _, warning := range []string{s.Mixed, s.Disagreement} {
+		if warning != "" {
+			out = append(out, statusLabel{fsm.Errored, warning})
 		}
 	}
 	return out

@@ -10,16 +10,16 @@ import (
 )
 
 // wantWords holds a page to its policy, and to what it has and has not.
-func wantWords(t *testing.T, name, body string, has, hasNot []string) {
+func wantText(t *testing.T, name, body string, has, hasNot []string) {
 	t.Helper()
-	for _, word := range has {
-		if !strings.Contains(body, word) {
-			t.Errorf("%s has no %q:\n%s", name, word, body)
+	for _, text := range has {
+		if !strings.Contains(body, text) {
+			t.Errorf("%s has no %q:\n%s", name, text, body)
 		}
 	}
-	for _, word := range hasNot {
-		if strings.Contains(body, word) {
-			t.Errorf("%s has %q", name, word)
+	for _, text := range hasNot {
+		if strings.Contains(body, text) {
+			t.Errorf("%s has %q", name, text)
 		}
 	}
 }
@@ -33,25 +33,25 @@ func TestClusterPage(t *testing.T) {
 	w.Nodes["b"].Used = &api.NodeUse{CPU: 2400, Memory: 3 << 30, DiskFree: 7 << 30}
 	n := w.Nodes["c"]
 	cookie := n.Browser()
-	look := func() string { return n.Bare("GET", "/nodes", "", "Cookie", cookie).Want(200).Body }
-	wantWords(t, "the cluster", look(), []string{
+	getPage := func() string { return n.Bare("GET", "/nodes", "", "Cookie", cookie).Want(200).Body }
+	wantText(t, "the cluster", getPage(), []string{
 		"Gossip sees all 3 nodes.", "host-a leads; the log is on 3 voters.", "0.1 of 8 reserved", "2.4 used", "0.0 of 16.0 GiB reserved", "3.0 GiB used", `<rect width="30" height="8" class="part"/>`, `href="/jobs/1.1/log"`,
 		`href="/builds/1#job-1.2"`, "too little for 1.2", `action="/nodes/b/drain"`,
 	}, []string{"/resume", "lost"})
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id}})
-	wantWords(t, "an empty queue", look(), []string{"narwhal node --join a.lan:9898 --token-file join-token"}, nil)
+	wantText(t, "an empty queue", getPage(), []string{"narwhal node --join a.lan:9898 --token-file join-token"}, nil)
 	to := n.Post(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
 	if !strings.HasPrefix(to, "/nodes?index=") {
 		t.Errorf("the browser is sent to %q", to)
 	}
-	wantWords(t, "a node that is drained", look(), []string{"draining", `action="/nodes/b/resume"`, "drained by admin"}, []string{`action="/nodes/b/drain"`})
+	wantText(t, "a node that is drained", getPage(), []string{"draining", `action="/nodes/b/resume"`, "drained by admin"}, []string{`action="/nodes/b/drain"`})
 	n.Post(cookie, "/nodes/b/resume", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303)
 	n.Post(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "cross-site").Want(403)
 	if b, _ := n.State().Node("b"); b.Drained {
 		t.Error("another site's form has drained a node, or it was not resumed")
 	}
 	w.Nodes["b"].Down = true
-	wantWords(t, "a lost node", look(), []string{"Gossip sees 2 of 3 nodes. Lost: host-b."}, nil)
+	wantText(t, "a lost node", getPage(), []string{"Gossip sees 2 of 3 nodes. Lost: host-b."}, nil)
 	n.Post(cookie, "/nodes/nobody/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(404)
 }
 
@@ -59,7 +59,7 @@ func TestClusterPage(t *testing.T) {
 func TestEventsPage(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
-	wantWords(t, "no events", n.Call("GET", "/events", "").Want(200).Body, []string{"<code>narwhal secret set NAME</code>"}, nil)
+	wantText(t, "no events", n.Call("GET", "/events", "").Want(200).Body, []string{"<code>narwhal secret set NAME</code>"}, nil)
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN", Sealed: []byte("x"), By: hostile}}})
 	for range 50 {
 		w.Must(fsm.Command{DrainNode: &fsm.DrainNode{Node: "a", Drain: true, By: "otter"}})
@@ -67,8 +67,8 @@ func TestEventsPage(t *testing.T) {
 	}
 	page := n.Call("GET", "/events", "").Want(200)
 	wantPolicy(t, "/events", page)
-	wantWords(t, "the first page", page.Body, []string{"<strong>otter</strong> drained node <code>host-a</code>", `href="/events?before=2"`}, []string{"TOKEN"})
+	wantText(t, "the first page", page.Body, []string{"<strong>otter</strong> drained node <code>host-a</code>", `href="/events?before=2"`}, []string{"TOKEN"})
 	page = n.Call("GET", "/events?before=2", "").Want(200)
 	wantPolicy(t, "/events", page)
-	wantWords(t, "the last page", page.Body, []string{`set secret <code>TOKEN</code> of <a href="/repos/acme/api">`}, []string{"Older"})
+	wantText(t, "the last page", page.Body, []string{`set secret <code>TOKEN</code> of <a href="/repos/acme/api">`}, []string{"Older"})
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // deeds say what somebody did, between who and on what.
-var deeds = map[fsm.Did]string{
+var actionPhrases = map[fsm.Did]string{
 	fsm.DidDrain: "drained node", fsm.DidResume: "resumed node", fsm.DidRemoveNode: "removed node",
 	fsm.DidSetSecret: "set secret", fsm.DidRemoveSecret: "removed secret",
 	fsm.DidSetRegistry: "set the credentials of", fsm.DidRemoveRegistry: "removed the credentials of",
@@ -22,9 +22,9 @@ var deeds = map[fsm.Did]string{
 }
 
 // did is a deed in words; one that is new here keeps its name.
-func did(d fsm.Did) string {
-	if words, ok := deeds[d]; ok {
-		return words
+func describeAction(d fsm.Did) string {
+	if phrase, ok := actionPhrases[d]; ok {
+		return phrase
 	}
 	return string(d)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // TestDeedsHaveWords reads all that can be done: the page of events is for people.
-func TestDeedsHaveWords(t *testing.T) {
+func TestAuditActionsHavePhrases(t *testing.T) {
 	source, err := os.ReadFile("../fsm/deed.go")
 	if err != nil {
 		t.Fatal(err)
@@ -19,7 +19,7 @@ func TestDeedsHaveWords(t *testing.T) {
 		t.Fatalf("fsm/deed.go has %d deeds: can't read it", len(found))
 	}
 	for _, m := range found {
-		if code := string(m[1]); did(fsm.Did(code)) == code {
+		if code := string(m[1]); describeAction(fsm.Did(code)) == code {
 			t.Errorf("%s has no words", code)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // atForge are where a build's commit is to be seen; empty where that is not known.
-type atForge struct {
+type forgeLinks struct {
 	Commit, Ref, Pull string
 }
 
@@ -28,10 +28,10 @@ var forgePaths = map[string][4]string{
 var knownForges = map[string]string{"github.com": "github", "gitlab.com": "gitlab", "codeberg.org": "gitea", "gitea.com": "gitea"}
 
 // linksOf makes a commit's links of its clone URL.
-func linksOf(c fsm.Commit) (at atForge) {
+func commitLinks(c fsm.Commit) (links forgeLinks) {
 	u, err := url.Parse(c.CloneURL)
 	if err != nil || u.Host == "" {
-		return at
+		return links
 	}
 	page := url.URL{Scheme: u.Scheme, Host: u.Host}
 	switch u.Scheme {
@@ -39,7 +39,7 @@ func linksOf(c fsm.Commit) (at atForge) {
 	case "ssh": // another port than that of the pages
 		page.Scheme, page.Host = "https", u.Hostname()
 	default:
-		return at
+		return links
 	}
 	kind := c.Forge
 	if kind == "" {
@@ -47,21 +47,21 @@ func linksOf(c fsm.Commit) (at atForge) {
 	}
 	paths, ok := forgePaths[kind]
 	if !ok {
-		return at
+		return links
 	}
 	repo := strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), ".git")
-	to := func(kind int, what string) string {
-		page.Path = repo + "/" + paths[kind] + "/" + what
+	linkTo := func(kind int, target string) string {
+		page.Path = repo + "/" + paths[kind] + "/" + target
 		return page.String()
 	}
-	at.Commit = to(0, c.SHA)
+	links.Commit = linkTo(0, c.SHA)
 	if name := c.Branch(); name != "" {
-		at.Ref = to(1, name)
+		links.Ref = linkTo(1, name)
 	} else if name := c.Tag(); name != "" {
-		at.Ref = to(2, name)
+		links.Ref = linkTo(2, name)
 	}
 	if c.PullRequest > 0 {
-		at.Pull = to(3, strconv.Itoa(c.PullRequest))
+		links.Pull = linkTo(3, strconv.Itoa(c.PullRequest))
 	}
-	return at
+	return links
 }

@@ -11,29 +11,29 @@ func TestLinksToForges(t *testing.T) {
 	const sha = "0123456789012345678901234567890123456789"
 	for name, test := range map[string]struct {
 		commit fsm.Commit
-		want   atForge
+		want   forgeLinks
 	}{
 		"GitHub": {
 			fsm.Commit{CloneURL: "https://github.com/acme/api.git", Ref: "refs/heads/fix/a#1", PullRequest: 7},
-			atForge{"https://github.com/acme/api/commit/" + sha, "https://github.com/acme/api/tree/fix/a%231", "https://github.com/acme/api/pull/7"},
+			forgeLinks{"https://github.com/acme/api/commit/" + sha, "https://github.com/acme/api/tree/fix/a%231", "https://github.com/acme/api/pull/7"},
 		},
 		"a GitLab of one's own, by ssh": {
 			fsm.Commit{CloneURL: "ssh://git@git.example.org:2222/group/sub/api.git", Forge: "gitlab", Ref: "refs/tags/v1", PullRequest: 8},
-			atForge{
+			forgeLinks{
 				"https://git.example.org/group/sub/api/-/commit/" + sha, "https://git.example.org/group/sub/api/-/tree/v1", "https://git.example.org/group/sub/api/-/merge_requests/8",
 			},
 		},
 		"Gitea in a folder, without TLS": {
 			fsm.Commit{CloneURL: "http://git.lan:3000/gitea/acme/api", Forge: "gitea", Ref: "refs/heads/main"},
-			atForge{"http://git.lan:3000/gitea/acme/api/commit/" + sha, "http://git.lan:3000/gitea/acme/api/src/branch/main", ""},
+			forgeLinks{"http://git.lan:3000/gitea/acme/api/commit/" + sha, "http://git.lan:3000/gitea/acme/api/src/branch/main", ""},
 		},
-		"a pull request's ref":   {fsm.Commit{CloneURL: "https://codeberg.org/a/b.git", Ref: "refs/pull/7/head"}, atForge{Commit: "https://codeberg.org/a/b/commit/" + sha}},
-		"a server of no forge's": {fsm.Commit{CloneURL: "https://git.example.org/api.git", Ref: "refs/heads/main"}, atForge{}},
-		"a folder":               {fsm.Commit{CloneURL: "file:///srv/api.git", Forge: "github", Ref: "refs/heads/main"}, atForge{}},
-		"what was pushed":        {fsm.Commit{Ref: "refs/heads/main"}, atForge{}},
+		"a pull request's ref":   {fsm.Commit{CloneURL: "https://codeberg.org/a/b.git", Ref: "refs/pull/7/head"}, forgeLinks{Commit: "https://codeberg.org/a/b/commit/" + sha}},
+		"a server of no forge's": {fsm.Commit{CloneURL: "https://git.example.org/api.git", Ref: "refs/heads/main"}, forgeLinks{}},
+		"a folder":               {fsm.Commit{CloneURL: "file:///srv/api.git", Forge: "github", Ref: "refs/heads/main"}, forgeLinks{}},
+		"what was pushed":        {fsm.Commit{Ref: "refs/heads/main"}, forgeLinks{}},
 	} {
 		test.commit.SHA = sha
-		if got := linksOf(test.commit); got != test.want {
+		if got := commitLinks(test.commit); got != test.want {
 			t.Errorf("%s: %+v, want %+v", name, got, test.want)
 		}
 	}

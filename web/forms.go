@@ -12,10 +12,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-const maxForm = 64 << 10 // bytes
+const maxFormBytes = 64 << 10 // bytes
 
 // decision is what a form asks a person for: a job, or a step of its attempt.
-type decision struct {
+type approvalTarget struct {
 	Job     fsm.JobID
 	Attempt int
 	Step    string
@@ -23,14 +23,14 @@ type decision struct {
 
 // forms are what the buttons of pages do: a call to the API each. Who pressed the button
 // is shown the page as it is after it.
-func (p *Pages) forms() {
+func (p *Pages) registerForms() {
 	build := func(r *http.Request, body any) (string, uint64, error) {
 		var b api.Build
-		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path, Key: url.QueryEscape(cut(r.PostFormValue("key"), 80)), Body: body}, &b)
+		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path, Key: url.QueryEscape(truncate(r.PostFormValue("key"), 80)), Body: body}, &b)
 		return fmt.Sprintf("/builds/%d", b.ID), index, err
 	}
-	p.form("/builds/{id}/cancel", func(r *http.Request) (string, uint64, error) { return build(r, nil) })
-	p.form("/builds/{id}/retry", func(r *http.Request) (string, uint64, error) {
+	p.handleForm("/builds/{id}/cancel", func(r *http.Request) (string, uint64, error) { return build(r, nil) })
+	p.handleForm("/builds/{id}/retry", func(r *http.Request) (string, uint64, error) {
 		switch {
 		case r.PostForm.Has("failed"):
 			return build(r, api.Retry{Failed: true})
@@ -39,7 +39,7 @@ func (p *Pages) forms() {
 		case !r.PostForm.Has("inputs"):
 			return build(r, nil)
 		}
-		inputs, err := readInputs(r.PostFormValue("inputs"))
+		inputs, err := parseInputs(r.PostFormValue("inputs"))
 		if err != nil {
 			return "", 0, err
 		}
@@ -56,9 +56,9 @@ func (p *Pages) forms() {
 		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path}, &n)
 		return "/nodes", index, err
 	}
-	p.form("/nodes/{id}/drain", node)
-	p.form("/nodes/{id}/resume", node)
-	p.form("/deliveries/{id}/replay", func(r *http.Request) (string, uint64, error) {
+	p.handleForm("/nodes/{id}/drain", node)
+	p.handleForm("/nodes/{id}/resume", node)
+	p.handleForm("/deliveries/{id}/replay", func(r *http.Request) (string, uint64, error) {
 		var d api.Delivery
 		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + "/hooks/" + url.PathEscape(r.PathValue("id")) + "/replay"}, &d)
 		if d.Build != 0 {
@@ -66,15 +66,15 @@ func (p *Pages) forms() {
 		}
 		return repoURL(r.PostFormValue("repo")), index, err
 	})
-	p.form("/jobs/{id}/approve", decide)
-	p.form("/jobs/{id}/reject", decide)
+	p.handleForm("/jobs/{id}/approve", decide)
+	p.handleForm("/jobs/{id}/reject", decide)
 }
 
-func (p *Pages) form(path string, do func(r *http.Request) (back string, index uint64, err error)) {
+func (p *Pages) handleForm(path string, do func(r *http.Request) (back string, index uint64, err error)) {
 	p.api.Page("POST "+path, func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		if err := r.ParseForm(); err != nil {
-			p.Problem(w, r, wrong(http.StatusBadRequest, api.CodeInvalid, "the form can't be read: %s", err))
+			p.Problem(w, r, newProblem(http.StatusBadRequest, api.CodeInvalid, "the form can't be read: %s", err))
 			return
 		}
 		back, index, err := do(r)
@@ -87,7 +87,7 @@ func (p *Pages) form(path string, do func(r *http.Request) (back string, index u
 }
 
 // readInputs reads what inputLines has written.
-func readInputs(text string) (map[string]string, error) {
+func parseInputs(text string) (map[string]string, error) {
 	inputs := make(map[string]string)
 	last := ""
 	for line := range strings.Lines(text) {
@@ -101,7 +101,7 @@ func readInputs(text string) (map[string]string, error) {
 		}
 		name, value, ok := strings.Cut(line, "=")
 		if !ok {
-			return nil, wrong(http.StatusUnprocessableEntity, api.CodeInvalid, "inputs: %.80q: want name=value, or a space before a value's further lines", line)
+			return nil, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "inputs: %.80q: want name=value, or a space before a value's further lines", line)
 		}
 		last = strings.TrimSpace(name)
 		inputs[last] = value

@@ -13,8 +13,8 @@ import (
 const (
 	boxWidth  = 190
 	boxHeight = 46
-	gapAcross = 54
-	gapDown   = 14
+	columnGap = 54
+	rowGap    = 14
 	margin    = 4
 )
 
@@ -44,11 +44,11 @@ func (*graph) BoxHeight() int { return boxHeight }
 // drawGraph places jobs; their plan is left out. Jobs that need each other in a circle,
 // which narwhal.yml can't have, would end in one column.
 func drawGraph(jobs []api.Job) *graph {
-	at := make(map[string]int) // places in list, by name
+	index := make(map[string]int) // places in list, by name
 	var list []api.Job
 	for _, j := range jobs {
 		if j.Kind != fsm.KindPlan {
-			at[j.Name] = len(list)
+			index[j.Name] = len(list)
 			list = append(list, j)
 		}
 	}
@@ -57,7 +57,7 @@ func drawGraph(jobs []api.Job) *graph {
 		moved := false
 		for i, j := range list {
 			for _, need := range j.Needs {
-				if k, ok := at[need]; ok && column[k] >= column[i] && column[k] < len(list) {
+				if k, ok := index[need]; ok && column[k] >= column[i] && column[k] < len(list) {
 					column[i], moved = column[k]+1, true
 				}
 			}
@@ -75,38 +75,40 @@ func drawGraph(jobs []api.Job) *graph {
 	for c := 0; c <= len(list); c++ {
 		boxes := columns[c]
 		// Beside what they need, so that few edges cross.
-		slices.SortStableFunc(boxes, func(a, b int) int { return cmp.Compare(middle(list[a], at, row), middle(list[b], at, row)) })
+		slices.SortStableFunc(boxes, func(a, b int) int {
+			return cmp.Compare(meanNeedsRow(list[a], index, row), meanNeedsRow(list[b], index, row))
+		})
 		for r, i := range boxes {
 			row[i] = r
-			b := graphBox{Job: list[i], X: margin + c*(boxWidth+gapAcross), Y: margin + r*(boxHeight+gapDown)}
-			b.Label, b.Sub, b.URL = cut(list[i].Name, 20), words(list[i]), fmt.Sprintf("/jobs/%s/log", list[i].ID)
+			b := graphBox{Job: list[i], X: margin + c*(boxWidth+columnGap), Y: margin + r*(boxHeight+rowGap)}
+			b.Label, b.Sub, b.URL = truncate(list[i].Name, 20), jobSummary(list[i]), fmt.Sprintf("/jobs/%s/log", list[i].ID)
 			g.Boxes = append(g.Boxes, b)
 			g.Width, g.Height = max(g.Width, b.X+boxWidth+margin), max(g.Height, b.Y+boxHeight+margin)
 		}
 	}
-	place := make(map[string]graphBox)
+	boxByName := make(map[string]graphBox)
 	for _, b := range g.Boxes {
-		place[b.Job.Name] = b
+		boxByName[b.Job.Name] = b
 	}
 	for _, b := range g.Boxes {
 		for _, need := range b.Job.Needs {
-			from, ok := place[need]
+			from, ok := boxByName[need]
 			if !ok {
 				continue
 			}
 			x1, y1, x2, y2 := from.X+boxWidth, from.Y+boxHeight/2, b.X, b.Y+boxHeight/2
-			bend := gapAcross / 2
-			g.Edges = append(g.Edges, fmt.Sprintf("M%d %dH%dC%d %d %d %d %d %d", x1, y1, x2-gapAcross, x2-bend, y1, x2-bend, y2, x2, y2))
+			bend := columnGap / 2
+			g.Edges = append(g.Edges, fmt.Sprintf("M%d %dH%dC%d %d %d %d %d %d", x1, y1, x2-columnGap, x2-bend, y1, x2-bend, y2, x2, y2))
 		}
 	}
 	return g
 }
 
 // middle is the mean of the rows of what a job needs.
-func middle(j api.Job, at map[string]int, row []int) float64 {
+func meanNeedsRow(j api.Job, index map[string]int, row []int) float64 {
 	sum, n := 0, 0
 	for _, need := range j.Needs {
-		if k, ok := at[need]; ok {
+		if k, ok := index[need]; ok {
 			sum, n = sum+row[k], n+1
 		}
 	}
@@ -117,7 +119,7 @@ func middle(j api.Job, at map[string]int, row []int) float64 {
 }
 
 // cut shortens a text to n characters.
-func cut(text string, n int) string {
+func truncate(text string, n int) string {
 	runes := []rune(text)
 	if len(runes) <= n {
 		return text
@@ -126,12 +128,12 @@ func cut(text string, n int) string {
 }
 
 // words say how a job stands, in a few.
-func words(j api.Job) string {
+func jobSummary(j api.Job) string {
 	text := string(j.Status)
 	if j.Allowed && (j.Status == fsm.Failed || j.Status == fsm.Errored) {
 		text += ", allowed"
 	}
-	if d := took(j.StartedAt, j.EndedAt); d != "" {
+	if d := elapsed(j.StartedAt, j.EndedAt); d != "" {
 		text += " · " + d
 	}
 	return text

@@ -12,10 +12,10 @@ import (
 )
 
 // takesWithin is how long a build's page waits to know what its file declares.
-const takesWithin = 300 * time.Millisecond
+const inputsTimeout = 300 * time.Millisecond
 
 // taken is an input that a build's file declares, with what it was given.
-type taken struct {
+type declaredInput struct {
 	pipeline.Input
 	Value string
 }
@@ -23,11 +23,11 @@ type taken struct {
 // fieldPrefix sets the names of inputs apart from a form's own.
 const fieldPrefix = "input."
 
-func (p *Pages) takes(r *http.Request, b *fsm.Build) (all []taken) {
+func (p *Pages) declaredInputs(r *http.Request, b *fsm.Build) (all []declaredInput) {
 	if !b.Status.Terminal() {
 		return nil // it is run again when it has ended
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), takesWithin)
+	ctx, cancel := context.WithTimeout(r.Context(), inputsTimeout)
 	defer cancel()
 	inputs, err := p.api.Inputs(ctx, b)
 	if err != nil {
@@ -38,35 +38,35 @@ func (p *Pages) takes(r *http.Request, b *fsm.Build) (all []taken) {
 		if !ok {
 			value = in.Default
 		}
-		all = append(all, taken{in, value})
+		all = append(all, declaredInput{in, value})
 	}
 	return all
 }
 
 // Field is its name in a form.
-func (t taken) Field() string { return fieldPrefix + t.Name }
+func (in declaredInput) Field() string { return fieldPrefix + in.Name }
 
 // Choices are what there is to choose from; empty where people write what they like.
-func (t taken) Choices() []string {
-	if t.Type == "boolean" {
+func (in declaredInput) Choices() []string {
+	if in.Type == "boolean" {
 		return []string{"true", "false"}
 	}
-	return t.Options
+	return in.Options
 }
 
 // Words say what it takes.
-func (t taken) Words() string {
-	words := []string{t.Type}
-	if len(t.Options) > 0 {
-		words = []string{"one of " + strings.Join(t.Options, ", ")}
+func (in declaredInput) Summary() string {
+	parts := []string{in.Type}
+	if len(in.Options) > 0 {
+		parts = []string{"one of " + strings.Join(in.Options, ", ")}
 	}
-	if t.Required {
-		words = append(words, "required")
+	if in.Required {
+		parts = append(parts, "required")
 	}
-	if t.Default != "" {
-		words = append(words, "default "+t.Default)
+	if in.Default != "" {
+		parts = append(parts, "default "+in.Default)
 	}
-	return strings.Join(words, "; ")
+	return strings.Join(parts, "; ")
 }
 
 // fieldInputs are those of a form that has a field for each. One that is empty is left out,

@@ -25,28 +25,28 @@ func TestDeclaredInputs(t *testing.T) {
 		w.Assign(job(id, 0), "c")
 		w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "place has to be given"})
 	}
-	hurried, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	b, _ := n.State().Build(1)
-	if _, err := n.Server.Inputs(hurried, b); err == nil {
+	if _, err := n.Server.Inputs(canceled, b); err == nil {
 		t.Error("who has no time is told")
 	}
 	page := n.Call("GET", "/builds/1", "").Want(200) // and others are, all the same
 	wantPolicy(t, "a build that takes inputs", page)
-	wantWords(t, "its page", page.Body, []string{
+	wantText(t, "its page", page.Body, []string{
 		`<details class="menu" open>`, `name="fields"`, `<option selected>info</option><option>debug</option>`, `how &lt;loud&gt;`, `name="input.place"`, `>place (required)`,
 		`inputmode="decimal"`, `<option>true</option><option selected>false</option>`, `<code>level</code> (one of info, debug; default info), <code>place</code> (string; required)`,
 	}, []string{`name="inputs"`})
 
-	again := url.Values{"key": {"k"}, "fields": {"yes"}, "input.level": {"debug"}, "input.place": {"here\r\nand there"}, "input.times": {""}, "input.dry": {"false"}}
-	n.Post(n.Browser(), "/builds/1/retry", again, "Sec-Fetch-Site", "same-origin").Want(303)
+	form := url.Values{"key": {"k"}, "fields": {"yes"}, "input.level": {"debug"}, "input.place": {"here\r\nand there"}, "input.times": {""}, "input.dry": {"false"}}
+	n.Post(n.Browser(), "/builds/1/retry", form, "Sec-Fetch-Site", "same-origin").Want(303)
 	want := map[string]string{"level": "debug", "place": "here\nand there", "dry": "false"}
 	if b, ok := n.State().Build(3); !ok || !maps.Equal(b.Inputs, want) {
 		t.Errorf("it was run again with %q, want %q", b.Inputs, want)
 	}
 
 	w.Nodes["c"].Down = true
-	wantWords(t, "the page of what was read before", n.Call("GET", "/builds/1", "").Want(200).Body, []string{`name="input.place"`}, nil)
-	wantWords(t, "the page while that node is away", n.Call("GET", "/builds/2", "").Want(200).Body, []string{`name="inputs"`}, []string{`name="input.place"`, `class="menu" open`})
+	wantText(t, "the page of what was read before", n.Call("GET", "/builds/1", "").Want(200).Body, []string{`name="input.place"`}, nil)
+	wantText(t, "the page while that node is away", n.Call("GET", "/builds/2", "").Want(200).Body, []string{`name="inputs"`}, []string{`name="input.place"`, `class="menu" open`})
 	n.Call("GET", "/api/v1/builds/2/inputs", "").Want(503)
 }

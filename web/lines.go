@@ -16,9 +16,9 @@ const (
 	chunkLines = 500 // which a browser lays out, and asks for, at a time; as in log.js
 	// What a page has of a log at once. A small one is whole; a script asks for the rest of
 	// others when it is looked at.
-	pageLines = 2500
-	pageBytes = 160 << 10 // of HTML
-	around    = 60        // lines that are in view with one
+	pageLines    = 2500
+	pageBytes    = 160 << 10 // of HTML
+	contextLines = 60        // lines that are in view with one
 )
 
 // logPart is some of a group's lines, which follow each other.
@@ -29,7 +29,7 @@ type logPart struct {
 
 // chunk is what the page has, or leaves out, at a time.
 type chunk struct {
-	of       *logGroup
+	group    *logGroup
 	from, to int
 	shown    logPart // its To is 0 where there was no room
 }
@@ -43,16 +43,16 @@ func (v *logView) fill(log *book.Book) {
 			if to = min(from+chunkLines-1, g.lines.To); from <= v.Failure && v.Failure < to {
 				to = v.Failure // which is in view as the chunk's end
 			}
-			all = append(all, &chunk{of: g, from: from, to: to})
+			all = append(all, &chunk{group: g, from: from, to: to})
 		}
 	}
 	rank := func(c *chunk) int {
 		switch {
-		case v.Failure > 0 && c.from <= v.Failure && c.to > v.Failure-around:
+		case v.Failure > 0 && c.from <= v.Failure && c.to > v.Failure-contextLines:
 			return 0
-		case c.to > v.Lines-around:
+		case c.to > v.Lines-contextLines:
 			return 1
-		case c.of.Open:
+		case c.group.Open:
 			return 2
 		}
 		return 3
@@ -65,26 +65,26 @@ func (v *logView) fill(log *book.Book) {
 			break
 		}
 		if first := rank(c) < 2; first {
-			c.shown = someLines(log, c.from, c.to, max(bytes, pageBytes/4), true)
+			c.shown = renderLines(log, c.from, c.to, max(bytes, pageBytes/4), true)
 		} else {
-			c.shown = someLines(log, c.from, c.to, bytes, false)
+			c.shown = renderLines(log, c.from, c.to, bytes, false)
 		}
 		lines -= c.shown.To - c.shown.From + 1
 		bytes -= len(c.shown.HTML)
 	}
 	for _, c := range all {
 		if c.shown.To == 0 {
-			c.of.leaveOut(c.from, c.to)
+			c.group.omit(c.from, c.to)
 			continue
 		}
-		c.of.leaveOut(c.from, c.shown.From-1)
-		c.of.Parts = append(c.of.Parts, c.shown)
-		c.of.leaveOut(c.shown.To+1, c.to)
+		c.group.omit(c.from, c.shown.From-1)
+		c.group.Parts = append(c.group.Parts, c.shown)
+		c.group.omit(c.shown.To+1, c.to)
 	}
 }
 
 // leaveOut has a group say that lines are missing, in one place where they follow each other.
-func (g *logGroup) leaveOut(from, to int) {
+func (g *logGroup) omit(from, to int) {
 	if to < from {
 		return
 	}
@@ -97,13 +97,13 @@ func (g *logGroup) leaveOut(from, to int) {
 
 // someLines are those from one number to another, or as many of them as there is room for,
 // but at least one: the first, or with end the last.
-func someLines(log *book.Book, from, to, bytes int, end bool) logPart {
+func renderLines(log *book.Book, from, to, bytes int, fromEnd bool) logPart {
 	var lines []string
 	size := 0
 	for line := range log.Read(from, to) {
-		lines = append(lines, lineMark(line))
+		lines = append(lines, lineHTML(line))
 		size += len(lines[len(lines)-1])
-		if size > bytes && !end {
+		if size > bytes && !fromEnd {
 			lines = lines[:max(len(lines)-1, 1)]
 			break
 		}
@@ -116,7 +116,7 @@ func someLines(log *book.Book, from, to, bytes int, end bool) logPart {
 	return logPart{from, from + len(lines) - 1, template.HTML(strings.Join(lines, ""))} //nolint:gosec // numbers of ours, and what colours made of the text
 }
 
-func lineMark(l book.Line) string {
+func lineHTML(l book.Line) string {
 	n, own := strconv.Itoa(l.N), ""
 	if l.Step == joblog.Narwhal {
 		own = ` class="own"`
@@ -126,20 +126,20 @@ func lineMark(l book.Line) string {
 
 // moreLines are some that a log's page has left out: from one number on, up to another and as
 // many as a page has room for. There are none where they can't be had now.
-func (p *Pages) moreLines(w http.ResponseWriter, r *http.Request) {
-	j, a, bad := askedLog(r)
-	if bad != nil {
-		p.Problem(w, r, bad)
+func (p *Pages) logLines(w http.ResponseWriter, r *http.Request) {
+	j, a, problem := requestedAttempt(r)
+	if problem != nil {
+		p.Problem(w, r, problem)
 		return
 	}
 	from, errFrom := strconv.Atoi(r.URL.Query().Get("from"))
 	to, errTo := strconv.Atoi(r.URL.Query().Get("to"))
 	if errFrom != nil || errTo != nil || from < 1 || to < from {
-		p.Problem(w, r, wrong(http.StatusUnprocessableEntity, api.CodeInvalid, "from, to: want the numbers of lines, from 1"))
+		p.Problem(w, r, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "from, to: want the numbers of lines, from 1"))
 		return
 	}
 	to = min(to, from+pageLines-1)
 	log, _ := p.api.Book(r.Context(), j.ID, a, to) // what is missing is asked for again
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write([]byte(someLines(log, from, to, pageBytes, false).HTML)) // the client has gone: there is nobody to tell
+	_, _ = w.Write([]byte(renderLines(log, from, to, pageBytes, false).HTML)) // the client has gone: there is nobody to tell
 }

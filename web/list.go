@@ -12,7 +12,7 @@ import (
 
 // every reads a list of the API to its end, page by page. What it has is under the list's
 // own name.
-func every[T any](p *Pages, r *http.Request, list string, query url.Values) ([]T, error) {
+func listAll[T any](p *Pages, r *http.Request, list string, query url.Values) ([]T, error) {
 	q := url.Values{"limit": {"200"}}
 	maps.Copy(q, query)
 	var all []T

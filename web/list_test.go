@@ -25,9 +25,9 @@ func TestPagesShowWholeLists(t *testing.T) {
 	}
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "OWN", Sealed: []byte("x")}}})
 	page := w.Nodes["a"].Call("GET", "/repos/acme/api", "").Want(200).Body
-	wantWords(t, "the repository", page, []string{"<code>OWN</code>", "<code>SHARED_209</code>"}, nil)
+	wantText(t, "the repository", page, []string{"<code>OWN</code>", "<code>SHARED_209</code>"}, nil)
 	if n := strings.Count(page, " 3 * * *</code> UTC"); n != len(p.Schedules) {
 		t.Errorf("%d schedules are shown, want %d", n, len(p.Schedules))
 	}
-	wantWords(t, "the cluster", w.Nodes["a"].Call("GET", "/nodes", "").Want(200).Body, []string{"Gossip sees 1 of 211 nodes."}, nil)
+	wantText(t, "the cluster", w.Nodes["a"].Call("GET", "/nodes", "").Want(200).Body, []string{"Gossip sees 1 of 211 nodes."}, nil)
 }

@@ -18,7 +18,7 @@ import (
 
 // steps has a build with a job of these steps, which runs, and has printed the lines:
 // each begins with its step and a space.
-func steps(w *apitest.World, names []string, lines ...string) fsm.JobID {
+func startJobWithLog(w *apitest.World, names []string, lines ...string) fsm.JobID {
 	w.T.Helper()
 	id := w.Build()
 	spec := pipeline.Job{Name: "test", Image: "alpine", Resources: pipeline.Resources{CPU: 100}}
@@ -68,7 +68,7 @@ func outlineLog(t *testing.T, body string) (out []string) {
 // TestLogPageGroups shows a log while it runs, and after it has ended.
 func TestLogPageGroups(t *testing.T) {
 	w := newWorld(t, nil, "a")
-	id := steps(w, []string{"build", "<b>test</b>", "clean", "publish"},
+	id := startJobWithLog(w, []string{"build", "<b>test</b>", "clean", "publish"},
 		"-1 fetched", "0 compiling", "0 \x1b[32mdone\x1b[0m", "1 \x1b[31m--- FAIL: <TestX>", "1 still red\x1b[0m", "2 cleaned", "1 late")
 	page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200)
 	wantPolicy(t, "a log that is written", page)
@@ -104,9 +104,9 @@ func TestLogPageGroups(t *testing.T) {
 	if !slices.Equal(heads, want) {
 		t.Errorf("at the end the page has the groups\n%s\nwant\n%s", strings.Join(heads, "\n"), strings.Join(want, "\n"))
 	}
-	for _, word := range []string{`href="#L5">First failure`, "2.5 s", "1 min 15 s", "CPU 1 min 30 s", "48.0 MiB", "CPU 2 min 0 s", "memory 64.0 MiB", "exit 3", "step test: exit status 3", `download="job-1.1-1.log"`} {
-		if !strings.Contains(page.Body, word) {
-			t.Errorf("the page has no %q:\n%s", word, page.Body)
+	for _, text := range []string{`href="#L5">First failure`, "2.5 s", "1 min 15 s", "CPU 1 min 30 s", "48.0 MiB", "CPU 2 min 0 s", "memory 64.0 MiB", "exit 3", "step test: exit status 3", `download="job-1.1-1.log"`} {
+		if !strings.Contains(page.Body, text) {
+			t.Errorf("the page has no %q:\n%s", text, page.Body)
 		}
 	}
 	if strings.Contains(page.Body, "data-stream") {
@@ -121,29 +121,29 @@ func TestLogPageGroups(t *testing.T) {
 // TestLogPageOfALostAttempt stays open for the next one, unless it was asked for that one.
 func TestLogPageOfALostAttempt(t *testing.T) {
 	w := newWorld(t, nil, "a")
-	id := steps(w, []string{"build"}, "0 one")
+	id := startJobWithLog(w, []string{"build"}, "0 one")
 	w.Must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: w.Ref(id), Message: "gone"}})
-	wantWords(t, "the job's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body, []string{"node_lost", `data-stream="`}, nil)
-	wantWords(t, "the attempt's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log?attempt=1", "").Want(200).Body, []string{"node_lost"}, []string{`data-stream="`})
+	wantText(t, "the job's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body, []string{"node_lost", `data-stream="`}, nil)
+	wantText(t, "the attempt's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log?attempt=1", "").Want(200).Body, []string{"node_lost"}, []string{`data-stream="`})
 }
 
 // TestLogPageBeforeItBegins says what to do about a job that waits.
-func TestLogPageBeforeItBegins(t *testing.T) {
+func TestLogPageBeforeJobStarts(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
 	page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200)
 	if !strings.Contains(page.Body, "narwhal why 1.1") || !strings.Contains(page.Body, `data-stream="/api/v1/jobs/1.1/logs/stream?format=html&amp;offset=0"`) {
 		t.Errorf("the page is %s", page.Body)
 	}
-	asks := regexp.MustCompile(`data-more="([^"]+)" data-find="([^"]+)"`).FindStringSubmatch(page.Body)
-	if asks == nil {
+	urls := regexp.MustCompile(`data-more="([^"]+)" data-find="([^"]+)"`).FindStringSubmatch(page.Body)
+	if urls == nil {
 		t.Fatalf("the page has no addresses of its lines: %s", page.Body)
 	}
 	w.Assign(job(1, 1), "a")
 	w.Start(job(1, 1))
 	w.Nodes["a"].Logs.Write(t, job(1, 1), 1, "hello")
 	for i, add := range []struct{ query, want string }{{"from=1&to=1", "hello"}, {"q=hello", `"total":1`}} {
-		path, query, _ := strings.Cut(asks[i+1], "?")
+		path, query, _ := strings.Cut(urls[i+1], "?")
 		a := w.Nodes["a"].Call("GET", path+"?"+add.query+"&"+query, "").Want(200)
 		if !strings.Contains(a.Body, add.want) {
 			t.Errorf("once it has begun, %s answers %s", path, a.Body)
@@ -154,7 +154,7 @@ func TestLogPageBeforeItBegins(t *testing.T) {
 // TestFollowLogAsHTML breaks the stream off in the middle and goes on where it was.
 func TestFollowLogAsHTML(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
-	steps(w, []string{"build"}, "0 <first>", "0 \x1b[31msecond\x1b[0m", "0 \x1b]8;;javascript:alert(1)\x07third")
+	startJobWithLog(w, []string{"build"}, "0 <first>", "0 \x1b[31msecond\x1b[0m", "0 \x1b]8;;javascript:alert(1)\x07third")
 	lines := func(s *apitest.Events, n int) (out []api.LogLine, last string) {
 		for len(out) < n {
 			e := s.Next()
@@ -170,8 +170,8 @@ func TestFollowLogAsHTML(t *testing.T) {
 		return out, last
 	}
 	const path = "/api/v1/jobs/1.1/logs/stream?format=html&attempt=1&offset=0"
-	first, place := lines(w.Nodes["a"].Stream(path), 2)
-	rest, _ := lines(w.Nodes["b"].Stream(path, "Last-Event-ID", place), 1)
+	first, lastID := lines(w.Nodes["a"].Stream(path), 2)
+	rest, _ := lines(w.Nodes["b"].Stream(path, "Last-Event-ID", lastID), 1)
 	var got []string
 	for _, line := range append(first, rest...) {
 		if line.Text != "" {
@@ -198,9 +198,9 @@ func TestLongLogPage(t *testing.T) {
 		}
 		lines = append(lines, []string{"0 ", "1 ", "0 "}[i/40_000]+text)
 	}
-	id := steps(w, []string{"build", "test"}, lines...)
+	id := startJobWithLog(w, []string{"build", "test"}, lines...)
 	body := w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
-	wantWords(t, "the page while it runs", body, []string{
+	wantText(t, "the page while it runs", body, []string{
 		`<p id="L1"><a href="#L1">1</a>line 1.</p>`, `<p id="L99501"><a href="#L99501">99501</a><span class="term-fg31">line 99501.</span></p>`, ">line 100000.<",
 		`<p class="gap" data-from="2001" data-to="40000">Lines 2001 to 40000 are left out here: <a href="/api/v1/jobs/1.1/logs?attempt=1">`,
 		`data-from="40001" data-to="80000"`, `data-from="80001" data-to="99500"`, `data-stream="`,
@@ -210,8 +210,8 @@ func TestLongLogPage(t *testing.T) {
 	}
 	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99, Steps: []fsm.StepResult{{Name: "build", Status: fsm.Passed}, {Name: "test", Status: fsm.Failed, ExitCode: 1}}})
 	body = w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
-	wantWords(t, "the page of what failed", body, []string{`href="#L80000">First failure`, `>80000</a><span class="term-fg31">line 80000.</span>`, `>40001</a>`, `>100000</a>`, `data-from="1" data-to="40000"`}, []string{`id="L1"`})
-	wantWords(t, "its heads", w.Nodes["b"].Call("GET", "/jobs/1.1/log/heads", "").Want(200).Body, []string{`data-failure="80000"`}, nil)
+	wantText(t, "the page of what failed", body, []string{`href="#L80000">First failure`, `>80000</a><span class="term-fg31">line 80000.</span>`, `>40001</a>`, `>100000</a>`, `data-from="1" data-to="40000"`}, []string{`id="L1"`})
+	wantText(t, "its heads", w.Nodes["b"].Call("GET", "/jobs/1.1/log/heads", "").Want(200).Body, []string{`data-failure="80000"`}, nil)
 
 	more := w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&from=59999&to=60001", "").Want(200).Body
 	want := `<p id="L59999"><a href="#L59999">59999</a>line 59999.</p>
@@ -245,9 +245,9 @@ func TestLogPageOfWideLines(t *testing.T) {
 	for i := range 1200 {
 		lines = append(lines, fmt.Sprintf("0 %d%s", i+1, strings.Repeat("&", 4000)))
 	}
-	steps(w, []string{"build"}, lines...)
+	startJobWithLog(w, []string{"build"}, lines...)
 	body := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
-	wantWords(t, "the page", body, []string{`id="L1200"`, `class="gap" data-from="2" data-to="11`}, nil)
+	wantText(t, "the page", body, []string{`id="L1200"`, `class="gap" data-from="2" data-to="11`}, nil)
 	if len(body) > 250_000 {
 		t.Errorf("the page has %d bytes", len(body))
 	}
@@ -258,17 +258,17 @@ func TestLogPageOfWideLines(t *testing.T) {
 }
 
 // TestLogPageOfStepsSideBySide has steps take turns at each line.
-func TestLogPageOfStepsSideBySide(t *testing.T) {
+func TestLogPageOfParallelSteps(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	var lines []string
 	for i := range 1000 {
 		lines = append(lines, fmt.Sprintf("%d line %d.", i%2, i+1))
 	}
-	id := steps(w, []string{"unit", "lint"}, lines...)
+	id := startJobWithLog(w, []string{"unit", "lint"}, lines...)
 	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99, Steps: []fsm.StepResult{{Name: "unit", Status: fsm.Passed}, {Name: "lint", Status: fsm.Passed}}})
 	body := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
 	if n := strings.Count(body, "<details"); n != 201 {
 		t.Errorf("the page has %d groups, want 200 and one for the rest", n)
 	}
-	wantWords(t, "the page", body, []string{"Steps side by side", `id="L1000"`, `id="L500"`}, []string{`class="gap"`})
+	wantText(t, "the page", body, []string{"Steps side by side", `id="L1000"`, `id="L500"`}, []string{`class="gap"`})
 }

@@ -30,12 +30,12 @@ var shapes = map[fsm.Status]template.HTML{
 }
 
 // mark is a status as a shape, without its word.
-func mark(s fsm.Status) template.HTML {
+func statusIcon(s fsm.Status) template.HTML {
 	return `<svg class="mark" viewBox="0 0 16 16" width="16" height="16" aria-hidden="true">` + shapes[s] + `</svg>`
 }
 
 // timeMark is a time as people say it, with the exact one beside.
-func timeMark(t time.Time) template.HTML {
+func timeTag(t time.Time) template.HTML {
 	if t.IsZero() {
 		return ""
 	}
@@ -45,7 +45,7 @@ func timeMark(t time.Time) template.HTML {
 }
 
 // clockMark is a time among others of the same day, with the day beside.
-func clockMark(t time.Time) template.HTML {
+func clockTag(t time.Time) template.HTML {
 	t = t.UTC()
 	return template.HTML(fmt.Sprintf(`<time class="clock" datetime="%s" title="%s">%s</time>`, //nolint:gosec // all three are ours
 		t.Format(time.RFC3339Nano), t.Format("2006-01-02 15:04:05.000 UTC"), t.Format("15:04:05 UTC")))
@@ -71,15 +71,15 @@ func ago(d time.Duration) string {
 }
 
 // took is how long something ran; empty while it does.
-func took(from, to time.Time) string {
+func elapsed(from, to time.Time) string {
 	if from.IsZero() || to.IsZero() {
 		return ""
 	}
-	return span(to.Sub(from))
+	return formatDuration(to.Sub(from))
 }
 
 // span is a time in words.
-func span(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < 100*time.Millisecond:
 		return fmt.Sprintf("%d ms", d.Milliseconds())
@@ -100,7 +100,7 @@ func artifactURL(job fsm.JobID) string {
 }
 
 // size is a number of bytes for people.
-func size(bytes int64) string {
+func formatBytes(bytes int64) string {
 	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
 	v := float64(bytes)
 	for i, unit := range units {
@@ -116,20 +116,20 @@ func size(bytes int64) string {
 }
 
 // inCores and inGiB are resources as people count them.
-func inCores(milli int64) string { return strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64) }
+func formatCores(milli int64) string { return strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64) }
 
-func inGiB(bytes int64) string { return strconv.FormatFloat(float64(bytes)/(1<<30), 'f', 1, 64) }
+func formatGiB(bytes int64) string { return strconv.FormatFloat(float64(bytes)/(1<<30), 'f', 1, 64) }
 
 // repoURL is the address of a repository's page.
 func repoURL(name string) string { return (&url.URL{Path: "/repos/" + name}).String() }
 
 // copied is a value with a button that copies it.
-type copied struct{ ID, Label, Value string }
+type copyField struct{ ID, Label, Value string }
 
 // delivered is how a webhook stands.
-func delivered(s inbox.Status) stand {
+func deliveryStatus(s inbox.Status) statusLabel {
 	shapes := map[inbox.Status]fsm.Status{
 		inbox.Waiting: fsm.Queued, inbox.Accepted: fsm.Passed, inbox.Known: fsm.Passed, inbox.Ignored: fsm.Skipped, inbox.Refused: fsm.Failed, inbox.Failed: fsm.Errored,
 	}
-	return stand{shapes[s], string(s)}
+	return statusLabel{shapes[s], string(s)}
 }

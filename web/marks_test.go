@@ -14,7 +14,7 @@ func TestEachStatusHasAShape(t *testing.T) {
 	seen := make(map[template.HTML]fsm.Status)
 	for _, s := range []fsm.Status{fsm.Blocked, fsm.Held, fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled, fsm.Skipped} {
 		shape := shapes[s]
-		if other, taken := seen[shape]; taken || shape == "" {
+		if other, used := seen[shape]; used || shape == "" {
 			t.Errorf("%s has the shape %q, as %q has", s, shape, other)
 		}
 		seen[shape] = s
@@ -24,8 +24,8 @@ func TestEachStatusHasAShape(t *testing.T) {
 // TestTimesAreExactOnHover.
 func TestTimesAreExactOnHover(t *testing.T) {
 	at := time.Now().Add(-3 * time.Hour)
-	mark := string(timeMark(at))
-	if !strings.Contains(mark, `title="`+at.UTC().Format(time.DateTime)+` UTC"`) || !strings.Contains(mark, ">3 h ago<") {
-		t.Errorf("%s is shown as %s", at, mark)
+	tag := string(timeTag(at))
+	if !strings.Contains(tag, `title="`+at.UTC().Format(time.DateTime)+` UTC"`) || !strings.Contains(tag, ">3 h ago<") {
+		t.Errorf("%s is shown as %s", at, tag)
 	}
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var onward = regexp.MustCompile(`<meta name="narwhal-nodes" content="([^"]+)">\s*<meta name="narwhal-ticket" content="([^"]+)">\s*<meta name="narwhal-pass" content="([^"]+)">`)
+var failoverMeta = regexp.MustCompile(`<meta name="narwhal-nodes" content="([^"]+)">\s*<meta name="narwhal-ticket" content="([^"]+)">\s*<meta name="narwhal-pass" content="([^"]+)">`)
 
 // TestOnward has a page read on at another node, with the ticket that it holds.
-func TestOnward(t *testing.T) {
+func TestFailover(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	a, b := w.Nodes["a"], w.Nodes["b"]
 	w.Build("test")
 	page := a.Bare("GET", "/builds/1", "", "Cookie", a.Browser()).Want(200)
-	found := onward.FindStringSubmatch(page.Body)
+	found := failoverMeta.FindStringSubmatch(page.Body)
 	if found == nil || found[1] != b.Public.URL {
 		t.Fatalf("the page knows %q, want %s", found, b.Public.URL)
 	}
@@ -26,11 +26,11 @@ func TestOnward(t *testing.T) {
 		t.Errorf("the page may not reach %s: %s", b.Public.URL, policy)
 	}
 	ticket := "?" + url.Values{"ticket": {found[2]}}.Encode()
-	there := b.Bare("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200)
-	if got := there.Header.Get("Access-Control-Allow-Origin"); got != a.Public.URL {
+	other := b.Bare("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200)
+	if got := other.Header.Get("Access-Control-Allow-Origin"); got != a.Public.URL {
 		t.Errorf("the browser keeps the answer from %s: it is for %q", a.Public.URL, got)
 	}
-	wantWords(t, "the page elsewhere", there.Body, []string{`id="job-1.1"`, "Sign out"}, []string{`action="/builds/`, "narwhal-ticket"})
+	wantText(t, "the page elsewhere", other.Body, []string{`id="job-1.1"`, "Sign out"}, []string{`action="/builds/`, "narwhal-ticket"})
 	for _, path := range []string{"/nodes", "/events", "/jobs/1.1/log", "/api/v1/builds", "/api/v1/secrets", "/api/v1/tokens"} {
 		b.Bare("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)
 	}
@@ -42,14 +42,14 @@ func TestOnward(t *testing.T) {
 		}
 	}
 	form := func(pass string) string { return url.Values{"pass": {pass}}.Encode() }
-	kind := []string{"Content-Type", "application/x-www-form-urlencoded", "Origin"}
-	renewed := b.Bare("POST", "/ticket", form(found[3]), append(kind, a.Public.URL)...).Want(200)
+	headers := []string{"Content-Type", "application/x-www-form-urlencoded", "Origin"}
+	renewed := b.Bare("POST", "/ticket", form(found[3]), append(headers, a.Public.URL)...).Want(200)
 	if got := renewed.Header.Get("Access-Control-Allow-Origin"); got != a.Public.URL {
 		t.Errorf("the browser keeps the new ticket from %s: it is for %q", a.Public.URL, got)
 	}
 	b.Bare("GET", "/builds/1?"+url.Values{"ticket": {renewed.Body}}.Encode(), "", "Origin", a.Public.URL).Want(200)
-	b.Bare("POST", "/ticket", form(found[3]), append(kind, "http://evil.example")...).Want(401)
-	b.Bare("POST", "/ticket", form(found[2]), append(kind, a.Public.URL)...).Want(401)
+	b.Bare("POST", "/ticket", form(found[3]), append(headers, "http://evil.example")...).Want(401)
+	b.Bare("POST", "/ticket", form(found[2]), append(headers, a.Public.URL)...).Want(401)
 	if page := a.Call("GET", "/builds/1", "").Want(200).Body; strings.Contains(page, "narwhal-ticket") {
 		t.Error("who shows a token gets a ticket too")
 	}
@@ -57,25 +57,25 @@ func TestOnward(t *testing.T) {
 
 // TestOnwardWithoutTheLog: a node that doesn't follow the log has the leader make its pages. They
 // are its own all the same: at its address, and with the leader to go on from.
-func TestOnwardWithoutTheLog(t *testing.T) {
+func TestFailoverFromNonReplica(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Build("test")
 	a, b := w.Nodes["a"], w.Nodes["b"]
 	b.Unfollow()
 	page := b.Bare("GET", "/builds/1", "", "Cookie", b.Browser()).Want(200)
-	found := onward.FindStringSubmatch(page.Body)
+	found := failoverMeta.FindStringSubmatch(page.Body)
 	if found == nil || found[1] != a.Public.URL {
 		t.Fatalf("the page knows %q, want %s", found, a.Public.URL)
 	}
-	there := a.Bare("GET", "/builds/1?"+url.Values{"ticket": {found[2]}}.Encode(), "", "Origin", b.Public.URL).Want(200)
-	if got := there.Header.Get("Access-Control-Allow-Origin"); got != b.Public.URL {
+	other := a.Bare("GET", "/builds/1?"+url.Values{"ticket": {found[2]}}.Encode(), "", "Origin", b.Public.URL).Want(200)
+	if got := other.Header.Get("Access-Control-Allow-Origin"); got != b.Public.URL {
 		t.Errorf("the browser keeps the answer from %s: it is for %q", b.Public.URL, got)
 	}
 }
 
 // TestOnwardTellsTheTruth: what a page asks the API for is not refused when the page is read
 // on at another node, be it the leader or not.
-func TestOnwardTellsTheTruth(t *testing.T) {
+func TestFailoverPagesAreComplete(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	a, b := w.Nodes["a"], w.Nodes["b"]
 	id := w.Build()
@@ -85,13 +85,13 @@ func TestOnwardTellsTheTruth(t *testing.T) {
 		Schedules: []pipeline.Schedule{{Cron: "30 3 * * *", Timezone: "UTC", Branch: "main"}},
 	}})
 	page := a.Bare("GET", "/builds/1", "", "Cookie", a.Browser()).Want(200)
-	ticket := "?" + url.Values{"ticket": {onward.FindStringSubmatch(page.Body)[2]}}.Encode()
+	ticket := "?" + url.Values{"ticket": {failoverMeta.FindStringSubmatch(page.Body)[2]}}.Encode()
 	for _, leader := range []fsm.NodeID{"a", "b"} {
 		w.Elect(leader)
 		build := b.Bare("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200).Body
-		wantWords(t, "a build's page elsewhere, led by "+string(leader), build, []string{"Waits, because"}, []string{"be said now", "API token"})
+		wantText(t, "a build's page elsewhere, led by "+string(leader), build, []string{"Waits, because"}, []string{"be said now", "API token"})
 		repo := b.Bare("GET", "/repos/acme/api"+ticket, "", "Origin", a.Public.URL).Want(200).Body
-		wantWords(t, "a repository's page elsewhere", repo, []string{"30 3 * * *"}, []string{"The clock starts nothing"})
+		wantText(t, "a repository's page elsewhere", repo, []string{"30 3 * * *"}, []string{"The clock starts nothing"})
 	}
 	for _, path := range []string{"/api/v1/schedules", "/api/v1/hooks"} {
 		b.Bare("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)

@@ -23,7 +23,7 @@ var (
 	quoted    = regexp.MustCompile(`"[^"]*"`)
 	// otherNodes are what a page may reach beyond its own.
 	otherNodes = regexp.MustCompile(` http://127\.0\.0\.1:\d+`)
-	inPage     = regexp.MustCompile(`(?i)<script|<style|<[^>]* style=|<[^>]* on[a-z]+=|javascript:`)
+	inlineCode = regexp.MustCompile(`(?i)<script|<style|<[^>]* style=|<[^>]* on[a-z]+=|javascript:`)
 )
 
 // wantPolicy holds a page to the policy that it is sent with.
@@ -37,7 +37,7 @@ func wantPolicy(t *testing.T, path string, a *apitest.Answer) {
 		t.Errorf("%s has the headers %v", path, a.Header)
 	}
 	rest := ownImage.ReplaceAllString(ownScript.ReplaceAllString(a.Body, ""), "")
-	if found := inPage.FindString(quoted.ReplaceAllString(rest, `""`)); found != "" {
+	if found := inlineCode.FindString(quoted.ReplaceAllString(rest, `""`)); found != "" {
 		t.Errorf("%s has what its policy forbids: %q", path, found)
 	}
 	if strings.Contains(rest, "<img") || strings.Contains(rest, "<script") {
@@ -52,7 +52,7 @@ func TestPages(t *testing.T) {
 	w.Start(job(id, 1))
 	w.Nodes["b"].Logs.Write(t, job(id, 1), 1, "from the other node")
 	cookie := w.Nodes["a"].Browser()
-	for path, words := range map[string][]string{
+	for path, texts := range map[string][]string{
 		"/":                         {`href="/builds/1"`, "acme/api", sha[:10], "running"},
 		"/builds/1":                 {sha, "test", "host-b", `href="/jobs/1.1/log?attempt=1"`},
 		"/jobs/1.1/log":             {"from the other node", "/api/v1/jobs/1.1/logs?attempt=1"},
@@ -67,9 +67,9 @@ func TestPages(t *testing.T) {
 		if got := a.Header.Get("Content-Type"); got != "text/html; charset=utf-8" {
 			t.Errorf("%s is %q", path, got)
 		}
-		for _, word := range append(words, "<!doctype html>", "</html>") {
-			if !strings.Contains(a.Body, word) {
-				t.Errorf("%s has no %q:\n%s", path, word, a.Body)
+		for _, text := range append(texts, "<!doctype html>", "</html>") {
+			if !strings.Contains(a.Body, text) {
+				t.Errorf("%s has no %q:\n%s", path, text, a.Body)
 			}
 		}
 		wantPolicy(t, path, a)
@@ -87,7 +87,7 @@ func TestPages(t *testing.T) {
 
 // TestPagesSayWhatIsAllowed has jobs end badly that may, and one of a plan in which
 // it may fail only.
-func TestPagesSayWhatIsAllowed(t *testing.T) {
+func TestPagesShowAllowedFailures(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := w.Build()
 	p := &pipeline.Pipeline{}
@@ -121,7 +121,7 @@ func TestPagesSayWhatIsAllowed(t *testing.T) {
 	}
 }
 
-func TestPagesOfManyBuilds(t *testing.T) {
+func TestBuildsPagination(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for range 51 {
 		w.Build()
@@ -165,7 +165,7 @@ func TestPagesEscape(t *testing.T) {
 }
 
 // TestStrangersSeeTheSignInPage tells people what to do, and programs too.
-func TestStrangersSeeTheSignInPage(t *testing.T) {
+func TestAnonymousUsersSeeSignInPage(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	w.Build("secret-job")
@@ -182,17 +182,17 @@ func TestStrangersSeeTheSignInPage(t *testing.T) {
 }
 
 // TestNothingThereIsAPage has people open what there is not, or not for them.
-func TestNothingThereIsAPage(t *testing.T) {
+func TestNotFoundPage(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"acme/open"} }, "a")
 	n := w.Nodes["a"]
 	w.Build("secret-job")
 	browser := []string{"Accept", "text/html,*/*"}
 	page := n.Bare("GET", "/builds/1?x=1", "", browser...).Want(404)
 	wantPolicy(t, "a build that is not open", page)
-	wantWords(t, "a build that is not open", page.Body, []string{"<!doctype html>", "there is no build 1", `href="/login?back=%2fbuilds%2f1%3fx%3d1"`}, []string{"secret-job"})
-	wantWords(t, "no address, for a stranger", n.Bare("GET", "/nothing", "", browser...).Want(401).Body, []string{"<!doctype html>", `name="back" value="/nothing"`}, nil)
+	wantText(t, "a build that is not open", page.Body, []string{"<!doctype html>", "there is no build 1", `href="/login?back=%2fbuilds%2f1%3fx%3d1"`}, []string{"secret-job"})
+	wantText(t, "no address, for a stranger", n.Bare("GET", "/nothing", "", browser...).Want(401).Body, []string{"<!doctype html>", `name="back" value="/nothing"`}, nil)
 	page = n.Bare("GET", "/nothing", "", append(browser, "Cookie", n.Browser())...).Want(404)
-	wantWords(t, "no address", page.Body, []string{"<!doctype html>", "there is nothing at GET /nothing", "Sign out"}, []string{"/login"})
+	wantText(t, "no address", page.Body, []string{"<!doctype html>", "there is nothing at GET /nothing", "Sign out"}, []string{"/login"})
 	n.Call("GET", "/nothing", "").WantProblem(404, api.CodeNotFound)
 }
 
@@ -247,7 +247,7 @@ func TestAssets(t *testing.T) {
 }
 
 // TestPageOfBuildsFilters asks for builds by what is known of their commits.
-func TestPageOfBuildsFilters(t *testing.T) {
+func TestBuildFilters(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for i, c := range []fsm.Commit{
 		{Repo: "acme/api", Ref: "refs/heads/main", Message: "Fix the Door", Author: "Ada"},
@@ -326,7 +326,7 @@ func TestFollowBuilds(t *testing.T) {
 }
 
 // TestNoLeaderIsAPage asks a node without the log while it can reach no leader and no voter.
-func TestNoLeaderIsAPage(t *testing.T) {
+func TestNoLeaderPage(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	n := w.Nodes["b"]
 	w.Build("test")
@@ -336,6 +336,6 @@ func TestNoLeaderIsAPage(t *testing.T) {
 	token := []string{"Authorization", "Bearer " + n.Auth.Token(), "Accept"}
 	a := n.Bare("GET", "/builds/1", "", append(token, "text/html,*/*")...).Want(503)
 	wantPolicy(t, "a page without a leader", a)
-	wantWords(t, "a page without a leader", a.Body, []string{"<!doctype html>", "has no leader now"}, nil)
+	wantText(t, "a page without a leader", a.Body, []string{"<!doctype html>", "has no leader now"}, nil)
 	n.Bare("GET", "/builds/1", "", append(token, "*/*")...).WantProblem(503, api.CodeNoLeader)
 }

@@ -37,27 +37,27 @@ func (p *Pages) repos(w http.ResponseWriter, r *http.Request) {
 // says so.
 type repoPage struct {
 	api.Repo
-	Chart      *trend
-	Secrets    []secretRow
-	Timed      bool // the schedules could be read
-	Schedules  []api.Schedule
-	Deliveries *api.DeliveryList
-	Hooks      []api.ForgeHook
-	Node       api.JobSettings
-	Markdown   string // the badge, as a README has it
+	Chart            *trend
+	Secrets          []secretRow
+	CanReadSchedules bool // the schedules could be read
+	Schedules        []api.Schedule
+	Deliveries       *api.DeliveryList
+	Hooks            []api.ForgeHook
+	Node             api.JobSettings
+	Markdown         string // the badge, as a README has it
 }
 
 type secretRow struct{ Name, For string }
 
 func (p *Pages) repo(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("repo")
-	repo, none := api.RepoOf(r.Context(), name)
-	if none != nil {
-		p.Problem(w, r, none)
+	repo, problem := api.RepoOf(r.Context(), name)
+	if problem != nil {
+		p.Problem(w, r, problem)
 		return
 	}
 	v := repoPage{Repo: repo, Chart: drawTrend(repo.Trend), Node: p.api.JobSettings()}
-	p.settings(r, &v)
+	p.loadSettings(r, &v)
 	base := p.api.Address(r)
 	v.Hooks = api.HooksAt(base)
 	v.Markdown = "[![builds](" + api.BadgeAt(base, name) + ")](" + base + repoURL(name) + ")"
@@ -66,9 +66,9 @@ func (p *Pages) repo(w http.ResponseWriter, r *http.Request) {
 
 // settings asks the API for what belongs to the repository beside its builds. What the
 // reader may not see stays empty.
-func (p *Pages) settings(r *http.Request, v *repoPage) {
-	of := url.Values{"repo": {v.Name}}
-	secrets, _ := every[api.Secret](p, r, "secrets", of)
+func (p *Pages) loadSettings(r *http.Request, v *repoPage) {
+	query := url.Values{"repo": {v.Name}}
+	secrets, _ := listAll[api.Secret](p, r, "secrets", query)
 	for _, s := range secrets {
 		row := secretRow{Name: cmp.Or(s.Name, s.Registry), For: "this repository"}
 		if s.Repo == "" {
@@ -77,16 +77,16 @@ func (p *Pages) settings(r *http.Request, v *repoPage) {
 		v.Secrets = append(v.Secrets, row)
 	}
 	slices.SortFunc(v.Secrets, func(a, b secretRow) int { return cmp.Compare(a.Name, b.Name) })
-	schedules, err := every[api.Schedule](p, r, "schedules", of)
-	v.Timed, v.Schedules = err == nil, schedules
-	of.Set("limit", "20")
-	v.Deliveries = p.deliveries(r, of)
+	schedules, err := listAll[api.Schedule](p, r, "schedules", query)
+	v.CanReadSchedules, v.Schedules = err == nil, schedules
+	query.Set("limit", "20")
+	v.Deliveries = p.deliveries(r, query)
 }
 
 // deliveries are webhooks that came in; nil where the reader may not see them.
-func (p *Pages) deliveries(r *http.Request, of url.Values) *api.DeliveryList {
+func (p *Pages) deliveries(r *http.Request, query url.Values) *api.DeliveryList {
 	var list api.DeliveryList
-	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/hooks?" + of.Encode()}, &list); err != nil {
+	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/hooks?" + query.Encode()}, &list); err != nil {
 		return nil
 	}
 	return &list

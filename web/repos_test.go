@@ -14,7 +14,7 @@ import (
 )
 
 // history has a cluster on whose clock a job has run five times, of which the third failed.
-func history(t *testing.T) *apitest.World {
+func newWorldWithHistory(t *testing.T) *apitest.World {
 	t.Helper()
 	now := time.Now()
 	w := newWorld(t, func(c *api.Config) { c.Now = func() time.Time { return now } }, "a", "b")
@@ -34,9 +34,9 @@ func history(t *testing.T) *apitest.World {
 }
 
 func TestRepoPages(t *testing.T) {
-	w := history(t)
+	w := newWorldWithHistory(t)
 	n := w.Nodes["b"]
-	wantWords(t, "the list", n.Call("GET", "/repos", "").Want(200).Body, []string{
+	wantText(t, "the list", n.Call("GET", "/repos", "").Want(200).Body, []string{
 		`href="/repos/acme/api"`, "80 %", "4 min 0 s", "The newest 5 builds, the oldest first: 80 % passed, the longest took 5 min 0 s.",
 	}, nil)
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN", Sealed: []byte("hunter2"), By: "otter"}}})
@@ -47,7 +47,7 @@ func TestRepoPages(t *testing.T) {
 	hook := d.ID
 	page := n.Call("GET", "/repos/acme/api", "").Want(200)
 	wantPolicy(t, "/repos", page)
-	wantWords(t, "the repository", page.Body, []string{
+	wantText(t, "the repository", page.Body, []string{
 		`height="96" rx="1" class="passed"><title>#5 passed, 5 min 0 s</title>`, `class="failed"><title>#3 failed, 3 min 0 s</title>`, "TestTurns", "4.0 s", "Test&lt;b&gt;Shines", "1 ×",
 		"<code>TOKEN</code>", "/hooks/github", "/badges/acme/api.svg", hook, `action="/deliveries/` + hook + `/replay"`,
 		`data-events="/api/v1/builds/events" data-repo="acme/api"`, "/repo.js",
@@ -58,7 +58,7 @@ func TestRepoPages(t *testing.T) {
 		t.Errorf("after the replay the browser is sent to %q", to)
 	}
 	n.Call("GET", "/repos/acme/nothing", "").Want(404)
-	wantWords(t, "no repositories", newWorld(t, nil, "a").Nodes["a"].Call("GET", "/repos", "").Want(200).Body, []string{"<code>narwhal push</code>"}, nil)
+	wantText(t, "no repositories", newWorld(t, nil, "a").Nodes["a"].Call("GET", "/repos", "").Want(200).Body, []string{"<code>narwhal push</code>"}, nil)
 }
 
 // TestNewRepository: the address for a webhook can be had before the first build, as the
@@ -69,23 +69,23 @@ func TestNewRepository(t *testing.T) {
 	const hook = `value="https://ci.example.com/hooks/gitlab"`
 	page := n.Call("GET", "/repos", "").Want(200)
 	wantPolicy(t, "/repos", page)
-	wantWords(t, "no repositories", page.Body, []string{hook, `href="#new"`, `href="/api"`, "No webhook has come in yet"}, nil)
+	wantText(t, "no repositories", page.Body, []string{hook, `href="#new"`, `href="/api"`, "No webhook has come in yet"}, nil)
 	d := inbox.Delivery{Path: "/hooks/gitlab", Event: "push", Outcome: inbox.Outcome{Status: inbox.Refused, Reason: "it has no signature"}}
 	if err := n.Inbox.Keep(&d, nil); err != nil {
 		t.Fatal(err)
 	}
-	wantWords(t, "a webhook of nobody knows which", n.Call("GET", "/repos", "").Want(200).Body, []string{"it has no signature"}, nil)
+	wantText(t, "a webhook of nobody knows which", n.Call("GET", "/repos", "").Want(200).Body, []string{"it has no signature"}, nil)
 	w.Build("test")
-	wantWords(t, "a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{hook, "acme/api", `href="/repos?new#new"`}, []string{"no signature"})
-	wantWords(t, "another to come", n.Call("GET", "/repos?new", "").Want(200).Body, []string{"acme/api", "it has no signature"}, nil)
-	wantWords(t, "its page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
+	wantText(t, "a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{hook, "acme/api", `href="/repos?new#new"`}, []string{"no signature"})
+	wantText(t, "another to come", n.Call("GET", "/repos?new", "").Want(200).Body, []string{"acme/api", "it has no signature"}, nil)
+	wantText(t, "its page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
 		hook, "(https://ci.example.com/badges/acme/api.svg)", "run in <code>ubuntu</code>", "--default-image", "forks are not built", "--build-forks",
 	}, nil)
 }
 
 // TestAddressesForOthers: where nobody has said --url, a forge is told the address by which one
 // has come, but never one that leads to the forge's own machine.
-func TestAddressesForOthers(t *testing.T) {
+func TestPublicURLs(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.URL, c.Found = "http://10.0.0.7:9797", true }, "a", "b")
 	n, follower := w.Nodes["a"], w.Nodes["b"]
 	follower.Unfollow() // has the leader answer
@@ -94,10 +94,10 @@ func TestAddressesForOthers(t *testing.T) {
 		"ci.lan:9797": "http://ci.lan:9797", "127.0.0.1:9797": "http://10.0.0.7:9797", "localhost:1": "http://10.0.0.7:9797", "[::1]:9797": "http://10.0.0.7:9797", "[fd00::1]": "http://[fd00::1]",
 	} {
 		for _, at := range []*apitest.Node{n, follower} {
-			wantWords(t, host, at.Call("GET", "/repos", "", "Host", host).Want(200).Body, []string{`value="` + want + `/hooks/github"`}, nil)
+			wantText(t, host, at.Call("GET", "/repos", "", "Host", host).Want(200).Body, []string{`value="` + want + `/hooks/github"`}, nil)
 			secure := at.Call("GET", "/repos", "", "Host", host, "X-Forwarded-Proto", "https").Want(200).Body
 			if strings.HasPrefix(want, "http://"+host) {
-				wantWords(t, host+" behind a proxy with TLS", secure, []string{`value="https://` + host + `/hooks/github"`}, nil)
+				wantText(t, host+" behind a proxy with TLS", secure, []string{`value="https://` + host + `/hooks/github"`}, nil)
 			}
 		}
 		var repo api.Repo
@@ -110,12 +110,12 @@ func TestAddressesForOthers(t *testing.T) {
 
 // TestEstimates has history say when jobs begin and end.
 func TestEstimates(t *testing.T) {
-	w := history(t)
-	id := needing(w, "test", "ship:test")
+	w := newWorldWithHistory(t)
+	id := buildWithNeeds(w, "test", "ship:test")
 	w.Assign(job(id, 1), "b")
 	w.Start(job(id, 1))
 	page := w.Nodes["a"].Call("GET", "/builds/6", "").Want(200).Body
-	wantWords(t, "a build that runs", page, []string{"to go, as it usually takes 4 min 0 s", "begins in about "}, nil)
+	wantText(t, "a build that runs", page, []string{"to go, as it usually takes 4 min 0 s", "begins in about "}, nil)
 }
 
 // TestInputs runs a build again with other inputs.
@@ -125,14 +125,14 @@ func TestInputs(t *testing.T) {
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 1}})
 	n := w.Nodes["b"]
 	cookie := n.Browser()
-	again := func(text string) *apitest.Answer {
+	retry := func(text string) *apitest.Answer {
 		return n.Post(cookie, "/builds/1/retry", url.Values{"key": {"k" + text}, "inputs": {text}}, "Sec-Fetch-Site", "same-origin")
 	}
-	again("level=debug\r\nplace = a=b\r\n\r\n").Want(303)
+	retry("level=debug\r\nplace = a=b\r\n\r\n").Want(303)
 	if b, ok := n.State().Build(2); !ok || b.RetryOf != 1 || len(b.Inputs) != 2 || b.Inputs["level"] != "debug" || b.Inputs["place"] != " a=b" {
 		t.Errorf("build %+v", b)
 	}
-	again("notes=first\r\n \r\n  indented = x\r\nlevel=debug\r\n").Want(303)
+	retry("notes=first\r\n \r\n  indented = x\r\nlevel=debug\r\n").Want(303)
 	many, _ := n.State().Build(3)
 	if len(many.Inputs) != 2 || many.Inputs["notes"] != "first\n\n indented = x" {
 		t.Errorf("a value of several lines is read as %q", many.Inputs)
@@ -149,7 +149,7 @@ func TestInputs(t *testing.T) {
 	if b, ok := n.State().Build(5); !ok || len(b.Inputs) > 0 {
 		t.Errorf("an empty field leaves the inputs %q", b.Inputs)
 	}
-	if a := again("no value"); a.Want(422).Body == "" || !strings.Contains(a.Body, "name=value") {
+	if a := retry("no value"); a.Want(422).Body == "" || !strings.Contains(a.Body, "name=value") {
 		t.Errorf("a line without a value: %s", a.Body)
 	}
 }

@@ -49,10 +49,10 @@ func (p *packing) begin() {
 // answer tells of a secret in it needs somebody who has a browser ask for it often, with
 // words of theirs in it: another site's request has no session, and the ticket in a page is
 // another one each second.
-func squeezed(page http.HandlerFunc) http.HandlerFunc {
+func withGzip(page http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Add("Vary", "Accept-Encoding")
-		if !takesGzip(r.Header.Get("Accept-Encoding")) {
+		if !acceptsGzip(r.Header.Get("Accept-Encoding")) {
 			page(w, r)
 			return
 		}
@@ -68,7 +68,7 @@ func squeezed(page http.HandlerFunc) http.HandlerFunc {
 }
 
 // packed is data under gzip, as small as it gets.
-func packed(data []byte) ([]byte, error) {
+func gzipBytes(data []byte) ([]byte, error) {
 	var out bytes.Buffer
 	z, err := gzip.NewWriterLevel(&out, gzip.BestCompression)
 	if err != nil {
@@ -83,11 +83,11 @@ func packed(data []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-func takesGzip(accepts string) bool {
-	for _, one := range strings.Split(accepts, ",") {
-		name, how, _ := strings.Cut(one, ";")
+func acceptsGzip(header string) bool {
+	for _, coding := range strings.Split(header, ",") {
+		name, params, _ := strings.Cut(coding, ";")
 		if strings.EqualFold(strings.TrimSpace(name), "gzip") {
-			quality := strings.TrimSpace(how)
+			quality := strings.TrimSpace(params)
 			return quality == "" || strings.Trim(quality, "q=0. ") != "" // RFC 9110, 12.4.2: 0 is a refusal
 		}
 	}

@@ -10,9 +10,9 @@ import (
 )
 
 // TestUnderGzip has pages and what they load be the same, and small, for who takes gzip.
-func TestUnderGzip(t *testing.T) {
+func TestGzip(t *testing.T) {
 	w := newWorld(t, nil, "a")
-	steps(w, []string{"count"}, slices.Repeat([]string{"0 the same line again"}, 2000)...)
+	startJobWithLog(w, []string{"count"}, slices.Repeat([]string{"0 the same line again"}, 2000)...)
 	n := w.Nodes["a"]
 	style := regexp.MustCompile(`/assets/[0-9a-f]+/style.css`).FindString(n.Call("GET", "/", "").Want(200).Body)
 	for _, path := range []string{"/", "/jobs/1.1/log", style, "/builds/99"} {

@@ -17,7 +17,7 @@ type trend struct {
 	Bars          []trendBar
 	Rate          string // the line's points
 	Top           string // what the highest bar stands for
-	Words         string // the same, for who does not see it
+	Description   string // the same, for who does not see it
 }
 
 type trendBar struct {
@@ -27,13 +27,13 @@ type trendBar struct {
 
 // Title is what the bar says when it is pointed at.
 func (b trendBar) Title() string {
-	return fmt.Sprintf("#%d %s, %s", b.Build, b.Status, span(b.Took))
+	return fmt.Sprintf("#%d %s, %s", b.Build, b.Status, formatDuration(b.Took))
 }
 
 const (
-	barStep = 8
-	barGap  = 2
-	rateOf  = 10 // builds that a point of the line counts
+	barStep        = 8
+	barGap         = 2
+	passRateWindow = 10 // builds that a point of the line counts
 
 	stripHeight = 24 // in the list of repositories
 	chartHeight = 96
@@ -45,15 +45,15 @@ func drawTrend(builds api.Trend) *trend {
 	if len(builds) == 0 {
 		return nil
 	}
-	bars, longest := barsOf(builds, chartHeight)
+	bars, longest := layoutBars(builds, chartHeight)
 	t := &trend{
-		Width: max(widthOf(len(builds)), widthOf(chartSlots)), Height: chartHeight, Bars: bars,
-		Top: span(longest), Words: trendWords(builds, longest),
+		Width: max(barsWidth(len(builds)), barsWidth(chartSlots)), Height: chartHeight, Bars: bars,
+		Top: formatDuration(longest), Description: describeTrend(builds, longest),
 	}
 	var points []string
 	for i := range slices.Backward(builds) {
-		upTo := builds[i:min(i+rateOf, len(builds))]
-		points = append(points, fmt.Sprintf("%d,%d", (len(builds)-1-i)*barStep+(barStep-barGap)/2, 1+(chartHeight-2)*(100-upTo.Passed())/100))
+		window := builds[i:min(i+passRateWindow, len(builds))]
+		points = append(points, fmt.Sprintf("%d,%d", (len(builds)-1-i)*barStep+(barStep-barGap)/2, 1+(chartHeight-2)*(100-window.Passed())/100))
 	}
 	t.Rate = strings.Join(points, " ")
 	return t
@@ -62,23 +62,23 @@ func drawTrend(builds api.Trend) *trend {
 // BarWidth is that of each bar.
 func (*trend) BarWidth() int { return barStep - barGap }
 
-func widthOf(bars int) int { return bars*barStep - barGap }
+func barsWidth(bars int) int { return bars*barStep - barGap }
 
 // barsOf places the bars, the oldest build's first.
-func barsOf(builds api.Trend, height int) (bars []trendBar, longest time.Duration) {
+func layoutBars(builds api.Trend, height int) (bars []trendBar, longest time.Duration) {
 	longest = 1
 	for _, b := range builds {
 		longest = max(longest, b.Took)
 	}
 	for i, b := range slices.Backward(builds) {
-		high := max(2, int(int64(height)*int64(b.Took)/int64(longest)))
-		bars = append(bars, trendBar{X: (len(builds) - 1 - i) * barStep, Y: height - high, Height: high, TrendBuild: b})
+		barHeight := max(2, int(int64(height)*int64(b.Took)/int64(longest)))
+		bars = append(bars, trendBar{X: (len(builds) - 1 - i) * barStep, Y: height - barHeight, Height: barHeight, TrendBuild: b})
 	}
 	return bars, longest
 }
 
-func trendWords(builds api.Trend, longest time.Duration) string {
-	return fmt.Sprintf("The newest %d builds, the oldest first: %d %% passed, the longest took %s.", len(builds), builds.Passed(), span(longest))
+func describeTrend(builds api.Trend, longest time.Duration) string {
+	return fmt.Sprintf("The newest %d builds, the oldest first: %d %% passed, the longest took %s.", len(builds), builds.Passed(), formatDuration(longest))
 }
 
 // strip is a trend in a row of a list. A list has thousands of bars, and as elements of
@@ -86,7 +86,7 @@ func trendWords(builds api.Trend, longest time.Duration) string {
 type strip struct {
 	Width, Height int
 	Shapes        []stripShape
-	Words         string
+	Description   string
 }
 
 type stripShape struct {
@@ -99,12 +99,12 @@ func drawStrip(builds api.Trend) *strip {
 	if len(builds) == 0 {
 		return nil
 	}
-	bars, longest := barsOf(builds, stripHeight)
+	bars, longest := layoutBars(builds, stripHeight)
 	paths := make(map[fsm.Status][]byte)
 	for _, b := range bars {
 		paths[b.Status] = fmt.Appendf(paths[b.Status], "M%d %dv-%dh%dv%dz", b.X, stripHeight, b.Height, barStep-barGap, b.Height)
 	}
-	s := &strip{Width: widthOf(len(builds)), Height: stripHeight, Words: trendWords(builds, longest)}
+	s := &strip{Width: barsWidth(len(builds)), Height: stripHeight, Description: describeTrend(builds, longest)}
 	for _, status := range api.BuildStatuses {
 		if path := paths[status]; path != nil {
 			s.Shapes = append(s.Shapes, stripShape{status, string(path)})

@@ -53,27 +53,27 @@ type schema struct {
 }
 
 // chapter is the operations of a tag.
-type chapter struct {
+type tagSection struct {
 	Name       string
 	Operations []*operation
 }
 
 // tryAPI shows each operation of the API with a form that calls it, in the name of who
 // looks at the page.
-func (p *Pages) tryAPI(w http.ResponseWriter, r *http.Request) {
+func (p *Pages) apiExplorer(w http.ResponseWriter, r *http.Request) {
 	var doc document
 	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/openapi.json"}, &doc); err != nil {
 		p.fail(w, r, err)
 		return
 	}
-	p.page(w, r, "api", "API", doc.chapters())
+	p.page(w, r, "api", "API", doc.sections())
 }
 
-func (d *document) chapters() []chapter {
+func (d *document) sections() []tagSection {
 	byTag := make(map[string][]*operation)
 	for path, methods := range d.Paths {
 		for method, op := range methods {
-			op.Method, op.Path, op.Body = strings.ToUpper(method), path, d.body(op)
+			op.Method, op.Path, op.Body = strings.ToUpper(method), path, d.exampleBody(op)
 			tag := "other"
 			if len(op.Tags) > 0 {
 				tag = op.Tags[0]
@@ -81,27 +81,27 @@ func (d *document) chapters() []chapter {
 			byTag[tag] = append(byTag[tag], op)
 		}
 	}
-	var out []chapter
+	var out []tagSection
 	for tag, ops := range byTag {
 		slices.SortFunc(ops, func(a, b *operation) int {
 			return cmp.Or(strings.Compare(a.Path, b.Path), strings.Compare(a.Method, b.Method))
 		})
-		out = append(out, chapter{tag, ops})
+		out = append(out, tagSection{tag, ops})
 	}
-	slices.SortFunc(out, func(a, b chapter) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b tagSection) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
 // body is an example of what an operation takes as JSON.
-func (d *document) body(op *operation) string {
+func (d *document) exampleBody(op *operation) string {
 	if op.RequestBody == nil {
 		return ""
 	}
-	kind, ok := op.RequestBody.Content["application/json"]
+	content, ok := op.RequestBody.Content["application/json"]
 	if !ok {
 		return ""
 	}
-	text, err := json.MarshalIndent(d.example(kind.Schema, 0), "", "  ")
+	text, err := json.MarshalIndent(d.example(content.Schema, 0), "", "  ")
 	if err != nil {
 		return "{}"
 	}
@@ -109,10 +109,10 @@ func (d *document) body(op *operation) string {
 }
 
 // deepest bounds an example: schemas may hold themselves.
-const deepest = 4
+const maxExampleDepth = 4
 
 func (d *document) example(s *schema, depth int) any {
-	if s == nil || depth > deepest {
+	if s == nil || depth > maxExampleDepth {
 		return nil
 	}
 	if name, ok := strings.CutPrefix(s.Ref, "#/components/schemas/"); ok {
@@ -127,9 +127,9 @@ func (d *document) example(s *schema, depth int) any {
 		return s.Enum[0]
 	case s.Properties != nil:
 		out := make(map[string]any)
-		for name, of := range s.Properties {
+		for name, property := range s.Properties {
 			if slices.Contains(s.Required, name) && !strings.HasPrefix(name, "$") {
-				out[name] = d.example(of, depth+1)
+				out[name] = d.example(property, depth+1)
 			}
 		}
 		return out

@@ -6,7 +6,7 @@ import (
 )
 
 // TestPageOfTheAPI has a form for each operation, with its fields and an example.
-func TestPageOfTheAPI(t *testing.T) {
+func TestAPIExplorer(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	a := n.Bare("GET", "/api", "", "Cookie", n.Browser()).Want(200)
 	wantPolicy(t, "/api", a)
@@ -21,11 +21,11 @@ func TestPageOfTheAPI(t *testing.T) {
 			}
 		}
 	}
-	for _, words := range []string{
+	for _, text := range []string{
 		`data-method="POST" data-path="/api/v1/builds"`, `&#34;repo&#34;: &#34;acme/api&#34;`, `name="Idempotency-Key" data-in="header"`, "the role admin, of a token for all repositories",
 	} {
-		if !strings.Contains(a.Body, words) {
-			t.Errorf("the page does not have %s", words)
+		if !strings.Contains(a.Body, text) {
+			t.Errorf("the page does not have %s", text)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// artifacts lists the files that a job left.
+// artifacts serves the page that lists a job's artifacts.
 func (p *Pages) artifacts(w http.ResponseWriter, r *http.Request) {
 	var list api.ArtifactList
 	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + r.URL.Path}, &list); err != nil {

@@ -17,12 +17,11 @@ import (
 //go:embed assets
 var assetFiles embed.FS
 
-// assets are what pages load beside themselves. Their URLs hold a hash of all of them,
-// so a browser keeps them for as long as they are the same, and modules find each
-// other by their names.
+// assets are the style sheet, scripts and icon. All their URLs share one hash of all the files, so browsers can
+// cache them until one changes, and JavaScript modules can import each other by relative name.
 type assets struct {
 	files   fs.FS
-	gzipped map[string][]byte // the same under gzip, by their names
+	gzipped map[string][]byte // compressed contents, by file name
 	hash    string
 }
 
@@ -50,12 +49,11 @@ func readAssets() (assets, error) {
 	return assets{files, gzipped, hex.EncodeToString(sum.Sum(nil)[:8])}, nil
 }
 
-// url is an asset's address by its name.
+// url returns the URL path of the named asset.
 func (a assets) url(name string) string { return api.AssetPrefix + a.hash + "/" + name }
 
-// ServeHTTP serves an asset whatever hash it is asked for with: while nodes are
-// upgraded, one's pages may load their assets from another. Only what is asked for by
-// its own hash may be kept.
+// ServeHTTP serves an asset regardless of the hash in the URL: during a rolling upgrade, a page from one node may
+// load its assets from another. The response is cacheable only if the hash matches.
 func (a assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	hash, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, api.AssetPrefix), "/")
 	gzipped, ok := a.gzipped[name]

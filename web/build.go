@@ -16,38 +16,38 @@ import (
 )
 
 const (
-	explainTimeout = time.Second // the page does not wait for a leader that is away
-	maxReasons     = 8           // that are shown of a job
-	maxPageTests   = 10          // failed tests that are shown of a job
+	explainTimeout = time.Second // keeps the page fast if the leader is unreachable
+	maxReasons     = 8           // wait reasons shown per job
+	maxPageTests   = 10          // failed tests shown per job
 )
 
-// buildPage is a build as a page.
+// buildPage is the data for build.html.
 type buildPage struct {
 	Build    api.Build
 	Forge    forgeLinks
 	Graph    *graph
 	Jobs     []jobCard
 	Live     bool
-	Key      string // makes one build of a form that is sent twice
+	Key      string // idempotency key: submitting a form twice creates one build
 	Timeline *api.Timeline
-	// Inputs are those that it was started with, a line each.
+	// Inputs holds the build's inputs, one per line.
 	Inputs string
-	// Takes are those that its file declares; empty where that can't be had.
+	// Declared lists the inputs that the pipeline file declares. It is empty if they can't be read.
 	Declared []declaredInput
-	// Lacks says that it was not planned for want of one.
+	// MissingInput is true if planning failed because a required input has no value.
 	MissingInput bool
 }
 
-// jobCard is a job on its build's page.
+// jobCard is one job on the build page.
 type jobCard struct {
 	api.Job
 	Current      api.Attempt
 	Steps        []logStep
-	Blockers     []string // the jobs that it waits for
+	Blockers     []string // unfinished jobs that this job needs
 	Reasons      []fsm.Reason
-	More         int    // reasons that are left out
-	ExplainError string // why it can't be said what it waits for
-	Estimate     string // what history says of it
+	More         int    // number of reasons omitted
+	ExplainError string // why the wait reasons are unavailable
+	Estimate     string // time estimate from earlier builds
 	Tests        *fsm.TestReport
 	Failures     []fsm.TestCase
 	Artifacts    *fsm.Artifacts
@@ -55,7 +55,7 @@ type jobCard struct {
 
 func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 	state := api.StateOf(r.Context())
-	id, _ := strconv.ParseUint(r.PathValue("id"), 10, 64) // there is no build 0
+	id, _ := strconv.ParseUint(r.PathValue("id"), 10, 64) // an invalid ID parses as 0, which is never found
 	b, ok := state.Build(fsm.BuildID(id))
 	if !ok {
 		p.Problem(w, r, buildNotFound(fsm.BuildID(id)))
@@ -75,7 +75,7 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 	v.Declared = p.declaredInputs(r, b)
 	v.MissingInput = b.Status == fsm.Errored && slices.ContainsFunc(v.Declared, func(in declaredInput) bool { return in.Required && in.Value == "" })
 	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, b.ID)}, &v.Timeline); err != nil {
-		p.log.Debug("read timeline", "build", b.ID, "err", err) // the page is there without it
+		p.log.Debug("read timeline", "build", b.ID, "err", err) // the page renders without a timeline
 	}
 	for j := range state.Jobs(b.ID) {
 		card := jobCard{Job: api.ViewJob(state, j)}
@@ -102,13 +102,13 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 		}
 		p.explain(r, waiting)
 	}
-	if n := len(v.Jobs); n > 1 && v.Jobs[0].Status == fsm.Passed { // the plan: who looks at jobs wants those that it brought
+	if n := len(v.Jobs); n > 1 && v.Jobs[0].Status == fsm.Passed { // move a passed plan job last; the other jobs matter more
 		v.Jobs = append(v.Jobs[1:n:n], v.Jobs[0])
 	}
 	p.page(w, r, "build", fmt.Sprintf("Build %d", b.ID), v)
 }
 
-// results are what the newest attempt that has some has left.
+// setResults copies the test report and the artifacts, each from the latest attempt that has them.
 func (c *jobCard) setResults() {
 	for _, a := range c.Attempts {
 		if a.Tests != nil {
@@ -123,8 +123,8 @@ func (c *jobCard) setResults() {
 	}
 }
 
-// explain asks the leader why jobs wait. Where there are many, the page names the command
-// that asks for the rest.
+// explain asks the leader why the jobs are waiting. For jobs beyond api.MaxExplained, the page shows the "narwhal
+// why" command instead.
 func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
 	waiting = waiting[:min(len(waiting), api.MaxExplained)]
 	if len(waiting) == 0 {
@@ -153,8 +153,8 @@ func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
 	}
 }
 
-// inputLines are inputs as the form has them: a line each, by their names. The further
-// lines of a value begin with a space.
+// inputLines formats inputs for the retry form: one name=value per line, sorted by name. Continuation lines of a
+// value start with a space.
 func inputLines(inputs map[string]string) string {
 	var out strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(inputs)) {

@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// needing has a build's plan bring jobs; each names those that it needs after a colon.
+// buildWithNeeds creates a build whose plan has the given jobs, each written as "name" or "name:need,need".
 func buildWithNeeds(w *apitest.World, jobs ...string) fsm.BuildID {
 	w.T.Helper()
 	id := w.Build()
@@ -34,11 +34,11 @@ func buildWithNeeds(w *apitest.World, jobs ...string) fsm.BuildID {
 
 var graphBoxes = regexp.MustCompile(`<a href="([^"]+)" class="node (\w+)"><title>([^<]*)</title>\s*<rect class="box" x="(\d+)" y="(\d+)"`)
 
-// TestBuildPageDrawsJobs holds the places of a diamond with a stray.
+// TestBuildPageDrawsJobs checks the layout of a diamond of jobs plus one independent job.
 func TestBuildPageDrawsJobs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	buildWithNeeds(w, "get", "lint:get", "unit:get", "ship:lint,unit", "docs")
-	for _, at := range []fsm.NodeID{"a", "b"} { // b has to ask a, which leads, why jobs wait
+	for _, at := range []fsm.NodeID{"a", "b"} { // b must ask the leader, a, why jobs are waiting
 		page := w.Nodes[at].Call("GET", "/builds/1", "").Want(200)
 		wantPolicy(t, "a build", page)
 		var got []string
@@ -67,7 +67,8 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 	}
 }
 
-// TestBuildPageExplainsAllThatWaits, in one question; beyond what that takes it names the command.
+// TestBuildPageExplainsQueuedJobs checks that the page explains as many jobs as one request allows, and shows the
+// "narwhal why" command for the rest.
 func TestBuildPageExplainsQueuedJobs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	var jobs []string
@@ -82,7 +83,7 @@ func TestBuildPageExplainsQueuedJobs(t *testing.T) {
 	wantText(t, "the last job", page, []string{"<code>narwhal why 1.101</code>"}, []string{"<code>narwhal why 1.100</code>"})
 }
 
-// TestForms presses the buttons of a build's page, at the leader and at another node.
+// TestForms submits the build page's forms on the leader and on a follower.
 func TestForms(t *testing.T) {
 	for _, at := range []fsm.NodeID{"a", "b"} {
 		t.Run("at "+string(at), func(t *testing.T) {
@@ -99,7 +100,7 @@ func TestForms(t *testing.T) {
 			const origin, here = "Sec-Fetch-Site", "same-origin"
 			for _, path := range []string{"/builds/1/cancel", "/builds/1/retry", "/jobs/1.2/approve", "/jobs/1.2/reject"} {
 				n.Post(cookie, path, nil, origin, "cross-site").Want(403)
-				n.Post(cookie, path, nil).Want(403) // a browser says where a form is from
+				n.Post(cookie, path, nil).Want(403) // browsers always identify a form's origin
 				n.Post("", path, nil, origin, here).Want(401)
 			}
 			to := n.Post(cookie, "/jobs/1.2/approve", nil, origin, here).Want(303).Header.Get("Location")
@@ -116,19 +117,19 @@ func TestForms(t *testing.T) {
 			if b, _ := n.State().Build(1); b.Status != fsm.Canceled || b.CanceledBy == "" {
 				t.Errorf("the build is %s", b.Status)
 			}
-			n.Post(cookie, "/builds/1/cancel", nil, origin, here).Want(303) // pressed twice, it changes nothing
+			n.Post(cookie, "/builds/1/cancel", nil, origin, here).Want(303) // canceling again has no effect
 			n.Post(cookie, "/builds/9/cancel", nil, origin, here).Want(404)
 			key := regexp.MustCompile(`name="key" value="([^"]{16,})"`).FindStringSubmatch(n.Bare("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body)
 			if key == nil {
 				t.Fatal("the form to retry has no key")
 			}
-			for range 2 { // a form that is sent twice makes one build
+			for range 2 { // submitting the form twice creates one build
 				to = n.Post(cookie, "/builds/1/retry", url.Values{"key": {key[1]}}, origin, here).Want(303).Header.Get("Location")
 				if !strings.HasPrefix(to, "/builds/2?index=") {
 					t.Errorf("the retry is at %q", to)
 				}
 			}
-			// What failed alone: test was canceled, and so was what needs it.
+			// Retry only the failed jobs, which include the canceled job test.
 			to = n.Post(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}}, origin, here).Want(303).Header.Get("Location")
 			if page := n.Bare("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `taken over from <a href="/builds/1#job-1.0">job 1.0</a>`) {
 				t.Errorf("the plan is not taken over:\n%s", page)

@@ -13,10 +13,10 @@ import (
 
 const (
 	pageBuilds = 50
-	pageRepos  = 50 // repositories whose names the page suggests
+	pageRepos  = 50 // repository names suggested in the filter
 )
 
-// buildFilter says which builds a page shows.
+// buildFilter selects the builds on the builds page.
 type buildFilter struct {
 	api.BuildFilter
 	before fsm.BuildID
@@ -34,12 +34,12 @@ func parseFilter(r *http.Request) (buildFilter, *api.Problem) {
 	if f.Event != "" && !slices.Contains(api.BuildEvents, f.Event) {
 		return f, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "event: there is no %q: want one of %v", f.Event, api.BuildEvents)
 	}
-	before, _ := strconv.ParseUint(q.Get("before"), 10, 64) // 0, the newest, for what is no number
+	before, _ := strconv.ParseUint(q.Get("before"), 10, 64) // an invalid number gives 0, the first page
 	f.before = fsm.BuildID(before)
 	return f, nil
 }
 
-// older is the address of the page of builds before one.
+// olderURL returns the URL of the page of builds older than id.
 func (f buildFilter) olderURL(id fsm.BuildID) string {
 	q := url.Values{"before": {strconv.FormatUint(uint64(id), 10)}}
 	for key, value := range map[string]string{

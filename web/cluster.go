@@ -12,43 +12,43 @@ import (
 )
 
 const (
-	maxQueue   = 30 // jobs of the queue that the page lists
-	maxRunning = 12 // jobs that it lists of a node
+	maxQueue   = 30 // queued jobs listed on the page
+	maxRunning = 12 // running jobs listed per node
 )
 
-// stand is how something stands that is no build: a word for it, and the status whose
-// shape and colour it has.
+// statusLabel displays the state of something other than a build or job: a text, with the icon and colour of the
+// status Shape.
 type statusLabel struct {
 	Shape fsm.Status
 	Text  string
 }
 
-// clusterPage is the cluster as a page.
+// clusterPage is the data for cluster.html.
 type clusterPage struct {
 	Status api.Status
-	Health []statusLabel // gossip, Raft and the rest, in words
+	Health []statusLabel // summary of gossip, Raft and warnings
 	Nodes  []nodeCard
 	Queue  []queuedJob
-	More   int // jobs of the queue that are left out
+	More   int // number of queued jobs omitted
 }
 
-// nodeCard is a node on the page.
+// nodeCard is one node on the cluster page.
 type nodeCard struct {
 	api.Node
 	State   statusLabel
 	Bars    []resourceBar
 	Running []api.Job
-	More    int // that run there and are left out
+	More    int // number of running jobs omitted
 }
 
-// bar is how much of something is reserved for jobs, and how much of it the machine uses.
+// resourceBar shows how much of a resource is reserved for jobs and how much the host uses.
 type resourceBar struct {
 	Name                         string
-	Reserved, Used               string // in words; Used is empty where it is not known
-	ReservedPercent, UsedPercent int    // likewise, in percent; Busy is below 0 where there is no saying
+	Reserved, Used               string // formatted amounts; Used is empty if unknown
+	ReservedPercent, UsedPercent int    // UsedPercent is negative if unknown
 }
 
-// queued is a job that waits for a node.
+// queuedJob is a job that is waiting for a node.
 type queuedJob struct {
 	jobCard
 	Repo string
@@ -99,7 +99,7 @@ func newNodeCard(s *fsm.State, n api.Node) nodeCard {
 	return c
 }
 
-// standOf is the most that is to be said of a node.
+// nodeStatus returns the most important status of a node.
 func nodeStatus(n *api.Node) statusLabel {
 	switch {
 	case !n.Alive:
@@ -126,7 +126,7 @@ func resourceBars(reserved, capacity pipeline.Resources, used *api.NodeUse) []re
 	if used != nil {
 		all[0].Used, all[0].UsedPercent = formatCores(used.CPU)+" used", percent(used.CPU, capacity.CPU)
 		all[1].Used, all[1].UsedPercent = gib(used.Memory)+" used", percent(used.Memory, capacity.Memory)
-		// What a disk has is what was free when its node started: nobody can say how much of that is used.
+		// Disk capacity is the free space when the node started, so the used share is unknown.
 		all[2].Used, all[2].UsedPercent = gib(used.DiskFree)+" free", -1
 	}
 	if capacity.Disk == 0 {
@@ -142,7 +142,7 @@ func percent(part, whole int64) int {
 	return int(min(100, 100*part/whole))
 }
 
-// inWords says how the cluster stands: what gossip sees, who leads, and what is amiss.
+// healthSummary describes the cluster's health: gossip membership, the leader and any warnings.
 func healthSummary(s *api.Status, nodes []api.Node) []statusLabel {
 	var lost []string
 	for i := range nodes {

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// wantWords holds a page to its policy, and to what it has and has not.
+// wantText checks that body contains every string in has and none in hasNot.
 func wantText(t *testing.T, name, body string, has, hasNot []string) {
 	t.Helper()
 	for _, text := range has {
@@ -24,7 +24,7 @@ func wantText(t *testing.T, name, body string, has, hasNot []string) {
 	}
 }
 
-// TestClusterPage has a node drained from its page, and another one lost.
+// TestClusterPage drains and resumes a node from the cluster page, then checks how a lost node is shown.
 func TestClusterPage(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	id := w.Build("runs", "waits")
@@ -55,7 +55,7 @@ func TestClusterPage(t *testing.T) {
 	n.Post(cookie, "/nodes/nobody/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(404)
 }
 
-// TestEventsPage tells who did what.
+// TestEventsPage checks that the events page shows the audit log.
 func TestEventsPage(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]

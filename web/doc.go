@@ -1,10 +1,8 @@
-// Package web is what people see: the pages of every node, rendered from templates,
-// and the style sheet and scripts beside them, which are embedded. It owns no state and
-// no rights: it reads the state that the API gives it, and what a button does goes
-// through the API, in the name of who pressed it.
+// Package web serves the web UI on every node: pages rendered from embedded templates, with their style sheet and
+// scripts. It has no state and no permissions of its own. It reads the state that the API provides, and every button
+// calls the API as the signed-in user.
 //
-// Invariant: a page holds no text that is not escaped, and loads nothing that is not
-// narwhal's own.
+// Invariant: all text on a page is escaped, and a page loads no third-party resources.
 //
-// Start reading at New (web.go): it has every page.
+// Start reading at New (web.go), which registers every page.
 package web

@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// deeds say what somebody did, between who and on what.
+// actionPhrases holds the phrase shown between the actor and the target of an audit event.
 var actionPhrases = map[fsm.Did]string{
 	fsm.DidDrain: "drained node", fsm.DidResume: "resumed node", fsm.DidRemoveNode: "removed node",
 	fsm.DidSetSecret: "set secret", fsm.DidRemoveSecret: "removed secret",
@@ -21,7 +21,7 @@ var actionPhrases = map[fsm.Did]string{
 	fsm.DidEnter: "opened a shell in job", fsm.DidLeave: "left the shell in job",
 }
 
-// did is a deed in words; one that is new here keeps its name.
+// describeAction returns the phrase for an audit action, or the action's code if it has none.
 func describeAction(d fsm.Did) string {
 	if phrase, ok := actionPhrases[d]; ok {
 		return phrase
@@ -41,7 +41,7 @@ func (p *Pages) events(w http.ResponseWriter, r *http.Request) {
 	}
 	state := api.StateOf(r.Context())
 	for i, d := range log.Deeds {
-		if n, ok := state.Node(fsm.NodeID(d.On)); ok && n.Name != "" { // people know nodes by their names
+		if n, ok := state.Node(fsm.NodeID(d.On)); ok && n.Name != "" { // show the node's name instead of its ID
 			log.Deeds[i].On = n.Name
 		}
 	}

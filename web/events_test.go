@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestDeedsHaveWords reads all that can be done: the page of events is for people.
+// TestAuditActionsHavePhrases checks that the events page has a phrase for every audit action in package fsm.
 func TestAuditActionsHavePhrases(t *testing.T) {
 	source, err := os.ReadFile("../fsm/deed.go")
 	if err != nil {

@@ -8,26 +8,25 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// atForge are where a build's commit is to be seen; empty where that is not known.
+// forgeLinks are the URLs of a commit, its ref and its pull request on the forge. Unknown URLs are empty.
 type forgeLinks struct {
 	Commit, Ref, Pull string
 }
 
-// link is a text that leads to what it names, where that is known.
+// link is a text with an optional URL.
 type link struct{ URL, Text string }
 
-// forgePaths are where the kinds of forges have a commit, a branch, a tag and a pull
-// request, below the repository's page.
+// forgePaths gives each forge's paths for a commit, branch, tag and pull request, relative to the repository's page.
 var forgePaths = map[string][4]string{
 	"github": {"commit", "tree", "tree", "pull"},
 	"gitlab": {"-/commit", "-/tree", "-/tree", "-/merge_requests"},
 	"gitea":  {"commit", "src/branch", "src/tag", "pulls"},
 }
 
-// knownForges are those of which nobody has to say what they are.
+// knownForges maps public hosts to their forge type, for commits that do not specify one.
 var knownForges = map[string]string{"github.com": "github", "gitlab.com": "gitlab", "codeberg.org": "gitea", "gitea.com": "gitea"}
 
-// linksOf makes a commit's links of its clone URL.
+// commitLinks derives a commit's links from its clone URL.
 func commitLinks(c fsm.Commit) (links forgeLinks) {
 	u, err := url.Parse(c.CloneURL)
 	if err != nil || u.Host == "" {
@@ -36,7 +35,7 @@ func commitLinks(c fsm.Commit) (links forgeLinks) {
 	page := url.URL{Scheme: u.Scheme, Host: u.Host}
 	switch u.Scheme {
 	case "http", "https":
-	case "ssh": // another port than that of the pages
+	case "ssh": // the SSH port is not the web port
 		page.Scheme, page.Host = "https", u.Hostname()
 	default:
 		return links

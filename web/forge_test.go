@@ -6,7 +6,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestLinksToForges holds the links against how the forges' own pages are called.
+// TestLinksToForges checks the links against each forge's URL scheme.
 func TestLinksToForges(t *testing.T) {
 	const sha = "0123456789012345678901234567890123456789"
 	for name, test := range map[string]struct {

@@ -12,17 +12,17 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-const maxFormBytes = 64 << 10 // bytes
+const maxFormBytes = 64 << 10
 
-// decision is what a form asks a person for: a job, or a step of its attempt.
+// approvalTarget is what an approval form refers to: a job, or one step of an attempt.
 type approvalTarget struct {
 	Job     fsm.JobID
 	Attempt int
 	Step    string
 }
 
-// forms are what the buttons of pages do: a call to the API each. Who pressed the button
-// is shown the page as it is after it.
+// registerForms registers the handlers for the pages' buttons. Each makes one API call and redirects to a page that
+// reflects the result.
 func (p *Pages) registerForms() {
 	build := func(r *http.Request, body any) (string, uint64, error) {
 		var b api.Build
@@ -86,7 +86,7 @@ func (p *Pages) handleForm(path string, do func(r *http.Request) (back string, i
 	})
 }
 
-// readInputs reads what inputLines has written.
+// parseInputs parses the format that inputLines writes.
 func parseInputs(text string) (map[string]string, error) {
 	inputs := make(map[string]string)
 	last := ""

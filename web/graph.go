@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// A graph's measures, in pixels.
+// Graph dimensions, in pixels.
 const (
 	boxWidth  = 190
 	boxHeight = 46
@@ -18,33 +18,32 @@ const (
 	margin    = 4
 )
 
-// graph is how the jobs of a build need each other, as a drawing: those that need
-// nothing on the left, and each other one a column to the right of the last that it
-// needs.
+// graph is the layout of a build's job dependencies. Jobs without dependencies are in the left column. Every other
+// job is one column to the right of its rightmost dependency.
 type graph struct {
 	Width, Height int
 	Boxes         []graphBox
-	Edges         []string // paths of SVG
+	Edges         []string // SVG path data
 }
 
 type graphBox struct {
 	Job   api.Job
 	X, Y  int
-	Label string // the name, cut to the box
-	Sub   string // what is said below it
+	Label string // the job's name, truncated to fit
+	Sub   string // the line below the label
 	URL   string
 }
 
-// BoxWidth is that of each box, in pixels.
+// BoxWidth returns the width of a box, in pixels.
 func (*graph) BoxWidth() int { return boxWidth }
 
-// BoxHeight is that of each box, in pixels.
+// BoxHeight returns the height of a box, in pixels.
 func (*graph) BoxHeight() int { return boxHeight }
 
-// drawGraph places jobs; their plan is left out. Jobs that need each other in a circle,
-// which narwhal.yml can't have, would end in one column.
+// drawGraph lays out the jobs, omitting the plan job. narwhal.yml does not allow dependency cycles; jobs in one
+// would end up in a single column.
 func drawGraph(jobs []api.Job) *graph {
-	index := make(map[string]int) // places in list, by name
+	index := make(map[string]int) // index in list, by job name
 	var list []api.Job
 	for _, j := range jobs {
 		if j.Kind != fsm.KindPlan {
@@ -53,7 +52,7 @@ func drawGraph(jobs []api.Job) *graph {
 		}
 	}
 	column := make([]int, len(list))
-	for range list { // as often as the longest way could have steps
+	for range list { // no dependency chain is longer than the list
 		moved := false
 		for i, j := range list {
 			for _, need := range j.Needs {
@@ -74,7 +73,7 @@ func drawGraph(jobs []api.Job) *graph {
 	row := make([]int, len(list))
 	for c := 0; c <= len(list); c++ {
 		boxes := columns[c]
-		// Beside what they need, so that few edges cross.
+		// Place jobs next to their dependencies to reduce edge crossings.
 		slices.SortStableFunc(boxes, func(a, b int) int {
 			return cmp.Compare(meanNeedsRow(list[a], index, row), meanNeedsRow(list[b], index, row))
 		})
@@ -104,7 +103,7 @@ func drawGraph(jobs []api.Job) *graph {
 	return g
 }
 
-// middle is the mean of the rows of what a job needs.
+// meanNeedsRow returns the mean row of a job's dependencies.
 func meanNeedsRow(j api.Job, index map[string]int, row []int) float64 {
 	sum, n := 0, 0
 	for _, need := range j.Needs {
@@ -118,7 +117,7 @@ func meanNeedsRow(j api.Job, index map[string]int, row []int) float64 {
 	return float64(sum) / float64(n)
 }
 
-// cut shortens a text to n characters.
+// truncate shortens text to n characters.
 func truncate(text string, n int) string {
 	runes := []rune(text)
 	if len(runes) <= n {
@@ -127,7 +126,7 @@ func truncate(text string, n int) string {
 	return string(runes[:n-1]) + "…"
 }
 
-// words say how a job stands, in a few.
+// jobSummary returns a job's status and duration as a short text.
 func jobSummary(j api.Job) string {
 	text := string(j.Status)
 	if j.Allowed && (j.Status == fsm.Failed || j.Status == fsm.Errored) {

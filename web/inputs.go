@@ -11,27 +11,27 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// takesWithin is how long a build's page waits to know what its file declares.
+// inputsTimeout limits how long the build page waits for the declared inputs.
 const inputsTimeout = 300 * time.Millisecond
 
-// taken is an input that a build's file declares, with what it was given.
+// declaredInput is an input that a pipeline file declares, with its value in the build.
 type declaredInput struct {
 	pipeline.Input
 	Value string
 }
 
-// fieldPrefix sets the names of inputs apart from a form's own.
+// fieldPrefix distinguishes input fields from a form's other fields.
 const fieldPrefix = "input."
 
 func (p *Pages) declaredInputs(r *http.Request, b *fsm.Build) (all []declaredInput) {
 	if !b.Status.Terminal() {
-		return nil // it is run again when it has ended
+		return nil // only a finished build can be retried
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), inputsTimeout)
 	defer cancel()
 	inputs, err := p.api.Inputs(ctx, b)
 	if err != nil {
-		p.log.Debug("read what inputs a build takes", "build", b.ID, "err", err) // the page has a field for all then
+		p.log.Debug("read what inputs a build takes", "build", b.ID, "err", err) // the page falls back to a single text area
 	}
 	for _, in := range inputs {
 		value, ok := b.Inputs[in.Name]
@@ -43,10 +43,10 @@ func (p *Pages) declaredInputs(r *http.Request, b *fsm.Build) (all []declaredInp
 	return all
 }
 
-// Field is its name in a form.
+// Field returns the input's form field name.
 func (in declaredInput) Field() string { return fieldPrefix + in.Name }
 
-// Choices are what there is to choose from; empty where people write what they like.
+// Choices returns the allowed values, or nothing for a free-text input.
 func (in declaredInput) Choices() []string {
 	if in.Type == "boolean" {
 		return []string{"true", "false"}
@@ -54,7 +54,7 @@ func (in declaredInput) Choices() []string {
 	return in.Options
 }
 
-// Words say what it takes.
+// Summary describes the input's type, whether it is required, and its default.
 func (in declaredInput) Summary() string {
 	parts := []string{in.Type}
 	if len(in.Options) > 0 {
@@ -69,8 +69,8 @@ func (in declaredInput) Summary() string {
 	return strings.Join(parts, "; ")
 }
 
-// fieldInputs are those of a form that has a field for each. One that is empty is left out,
-// and has its default.
+// fieldInputs returns the inputs from a form with one field per input. Empty fields are omitted, so that their
+// defaults apply.
 func fieldInputs(form url.Values) map[string]string {
 	inputs := make(map[string]string)
 	for field := range form {

@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestDeclaredInputs has a form with a field for each input that a build's file declares, also
-// where the plan has failed for want of one. The node that planned it knows them.
+// TestDeclaredInputs checks that the retry form has a field for each declared input, even if planning failed because
+// one was missing. The declarations come from the node that ran the plan job.
 func TestDeclaredInputs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	w.Nodes["c"].Declares = []pipeline.Input{
@@ -31,7 +31,7 @@ func TestDeclaredInputs(t *testing.T) {
 	if _, err := n.Server.Inputs(canceled, b); err == nil {
 		t.Error("who has no time is told")
 	}
-	page := n.Call("GET", "/builds/1", "").Want(200) // and others are, all the same
+	page := n.Call("GET", "/builds/1", "").Want(200) // the canceled call must not affect later ones
 	wantPolicy(t, "a build that takes inputs", page)
 	wantText(t, "its page", page.Body, []string{
 		`<details class="menu" open>`, `name="fields"`, `<option selected>info</option><option>debug</option>`, `how &lt;loud&gt;`, `name="input.place"`, `>place (required)`,

@@ -13,35 +13,35 @@ import (
 )
 
 const (
-	chunkLines = 500 // which a browser lays out, and asks for, at a time; as in log.js
-	// What a page has of a log at once. A small one is whole; a script asks for the rest of
-	// others when it is looked at.
+	chunkLines = 500 // lines that a browser lays out and fetches at a time; same as in lines.js
+	// Limits for the initial page. A small log is included in full. For a larger one, a script fetches the remaining
+	// lines when they scroll into view.
 	pageLines    = 2500
 	pageBytes    = 160 << 10 // of HTML
-	contextLines = 60        // lines that are in view with one
+	contextLines = 60        // lines visible around a given line
 )
 
-// logPart is some of a group's lines, which follow each other.
+// logPart is a range of consecutive lines in a group.
 type logPart struct {
 	From, To int
-	HTML     template.HTML // empty where they are left out
+	HTML     template.HTML // empty if the lines are omitted
 }
 
-// chunk is what the page has, or leaves out, at a time.
+// chunk is the unit in which lines are included in the page or omitted.
 type chunk struct {
 	group    *logGroup
 	from, to int
-	shown    logPart // its To is 0 where there was no room
+	shown    logPart // shown.To is 0 if the chunk did not fit
 }
 
-// fill gives the groups their lines, as far as there is room: first what people jump to and
-// the end, then from the top, and what is folded at last.
+// fill renders the groups' lines up to the page limits. The lines before the first failure and the end of the log
+// come first, then open groups from the top, then collapsed groups.
 func (v *logView) fill(log *book.Book) {
 	var all []*chunk
 	for _, g := range v.Groups {
 		for from, to := g.lines.From, 0; from > 0 && from <= g.lines.To; from = to + 1 {
 			if to = min(from+chunkLines-1, g.lines.To); from <= v.Failure && v.Failure < to {
-				to = v.Failure // which is in view as the chunk's end
+				to = v.Failure // end the chunk here so that the failure is always rendered
 			}
 			all = append(all, &chunk{group: g, from: from, to: to})
 		}
@@ -83,7 +83,7 @@ func (v *logView) fill(log *book.Book) {
 	}
 }
 
-// leaveOut has a group say that lines are missing, in one place where they follow each other.
+// omit records a range of omitted lines, merging it with a preceding omitted range.
 func (g *logGroup) omit(from, to int) {
 	if to < from {
 		return
@@ -95,8 +95,8 @@ func (g *logGroup) omit(from, to int) {
 	g.Parts = append(g.Parts, logPart{From: from, To: to})
 }
 
-// someLines are those from one number to another, or as many of them as there is room for,
-// but at least one: the first, or with end the last.
+// renderLines renders lines from through to, or as many as fit in bytes, but at least one. It keeps the first lines,
+// or the last ones if fromEnd is set.
 func renderLines(log *book.Book, from, to, bytes int, fromEnd bool) logPart {
 	var lines []string
 	size := 0
@@ -109,7 +109,7 @@ func renderLines(log *book.Book, from, to, bytes int, fromEnd bool) logPart {
 		}
 		for size > bytes && len(lines) > 1 {
 			size -= len(lines[0])
-			lines[0] = "" // it may be long, and there may be many
+			lines[0] = "" // free the memory; lines can be long and numerous
 			lines, from = lines[1:], from+1
 		}
 	}
@@ -124,8 +124,8 @@ func lineHTML(l book.Line) string {
 	return `<p id="L` + n + `"` + own + `><a href="#L` + n + `">` + n + `</a>` + l.HTML + "</p>\n"
 }
 
-// moreLines are some that a log's page has left out: from one number on, up to another and as
-// many as a page has room for. There are none where they can't be had now.
+// logLines serves lines that the log page omitted: the requested range, up to the page limits. The response is empty
+// if the log is currently unavailable.
 func (p *Pages) logLines(w http.ResponseWriter, r *http.Request) {
 	j, a, problem := requestedAttempt(r)
 	if problem != nil {
@@ -139,7 +139,7 @@ func (p *Pages) logLines(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	to = min(to, from+pageLines-1)
-	log, _ := p.api.Book(r.Context(), j.ID, a, to) // what is missing is asked for again
+	log, _ := p.api.Book(r.Context(), j.ID, a, to) // the script requests missing lines again
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write([]byte(renderLines(log, from, to, pageBytes, false).HTML)) // the client has gone: there is nobody to tell
+	_, _ = w.Write([]byte(renderLines(log, from, to, pageBytes, false).HTML)) // fails only if the client disconnected
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// every reads a list of the API to its end, page by page. What it has is under the list's
-// own name.
+// listAll reads all pages of an API list. Each response holds the items under the key list.
 func listAll[T any](p *Pages, r *http.Request, list string, query url.Values) ([]T, error) {
 	q := url.Values{"limit": {"200"}}
 	maps.Copy(q, query)

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestPagesShowWholeLists has more of everything than a page of the API takes.
+// TestPagesShowWholeLists checks that pages show lists that span several API pages.
 func TestPagesShowWholeLists(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	plan := fsm.JobID{Build: w.Build()}

@@ -13,52 +13,52 @@ import (
 	"github.com/codepr/narwhal/joblog/book"
 )
 
-// logView is a job's log as a page, of one attempt.
+// logView is the data for log.html: the log of one attempt.
 type logView struct {
 	Job       api.Job
 	Repo      string
-	Message   string // the commit's
-	N         int    // the attempt; 0 where the job has none yet
+	Message   string // commit message
+	N         int    // attempt number; 0 if the job has no attempt yet
 	Attempt   api.Attempt
 	Status    fsm.Status
-	Live      bool // more may come
-	Newer     int  // the attempt after this one; 0 where there is none
+	Live      bool // more output may follow
+	Newer     int  // number of the next attempt; 0 if there is none
 	Groups    []*logGroup
 	Steps     []logStep
 	Lines     int
-	Partial   map[int]int // by step, the number of its unfinished line
-	Failure   int         // the last line of the first step that failed; 0 where none did
-	ReadError string      // the log, or a part of it, can't be had
+	Partial   map[int]int // line number of each step's unfinished line
+	Failure   int         // last line of the first failed step; 0 if none failed
+	ReadError string      // why the log, or part of it, is unavailable
 	Raw       string
 	Stream    string
-	Heads     string // where the page's words on the attempt and its steps are had anew
-	More      string // where lines are had that are left out here
-	Find      string // where they are searched
+	Heads     string // URL that returns the current attempt and step headers
+	More      string // URL that returns omitted lines
+	Find      string // URL that searches the log
 }
 
-// logStep is how a step of the attempt stands.
+// logStep is the status of one step of the attempt.
 type logStep struct {
-	N        int // joblog.Narwhal for what is before the first step
+	N        int // joblog.Narwhal for output before the first step
 	Name     string
-	Status   fsm.Status // empty where there is nothing to say
+	Status   fsm.Status // empty if unknown
 	Allowed  bool
 	ExitCode int
 	Took     string
 
-	CPUTime    time.Duration // 0 where it isn't known, as its memory
-	PeakMemory int64         // bytes, of its largest process
+	CPUTime    time.Duration // 0 if unknown
+	PeakMemory int64         // bytes used by the largest process; 0 if unknown
 }
 
-// logGroup is what a step has printed in one go.
+// logGroup is a run of consecutive lines from one step.
 type logGroup struct {
 	logStep
-	First bool // it is the step's first group: its ID is the step's
+	First bool // the step's first group, which gets the step's HTML ID
 	Open  bool
 	Parts []logPart
 	lines book.Group
 }
 
-// attemptOf begins the view: all that can be said without the log.
+// newLogView returns a view with everything that does not require reading the log.
 func newLogView(s *fsm.State, j *fsm.Job, a fsm.Attempt, lastStep int) *logView {
 	v := &logView{Job: api.ViewJob(s, j), N: a.N, Status: j.Status, Live: !j.Status.Terminal()}
 	if b, ok := s.Build(j.ID.Build); ok {
@@ -67,7 +67,7 @@ func newLogView(s *fsm.State, j *fsm.Job, a fsm.Attempt, lastStep int) *logView 
 	base := "/jobs/" + j.ID.String()
 	v.Raw = fmt.Sprintf("%s%s/logs?attempt=%d", prefix, base, max(a.N, 1))
 	v.Heads, v.More, v.Find = base+"/log/heads", base+"/log/lines", prefix+base+"/logs/search"
-	if a.N > 0 { // without it they go by the current one, which the page may yet come to show
+	if a.N > 0 { // without an attempt number, the URLs follow the current attempt once there is one
 		v.Attempt, v.Status, v.Live = v.Job.Attempts[a.N-1], a.Status, !a.Status.Terminal()
 		query := fmt.Sprintf("?attempt=%d", a.N)
 		v.Heads, v.More, v.Find = v.Heads+query, v.More+query, v.Find+query
@@ -79,8 +79,8 @@ func newLogView(s *fsm.State, j *fsm.Job, a fsm.Attempt, lastStep int) *logView 
 	return v
 }
 
-// stepsOf says how an attempt's steps stand; seen is the last one that has printed.
-// What a step came to is known once the attempt has ended.
+// stepStatuses returns the status of each step of an attempt. lastStep is the last step that has produced output.
+// Step results are known only after the attempt has ended.
 func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int) []logStep {
 	pending := a.Asks()
 	var out []logStep
@@ -107,7 +107,7 @@ func (s logStep) failed() bool {
 	return (s.Status == fsm.Failed || s.Status == fsm.Errored) && !s.Allowed
 }
 
-// arrange gives a log's groups their steps, and those that printed nothing a place.
+// arrange assigns the log's groups to steps and adds empty groups for steps without output.
 func (v *logView) arrange(log *book.Book) {
 	v.Lines, v.Partial = log.Lines(), log.Unfinished()
 	next := 0
@@ -126,7 +126,7 @@ func (v *logView) arrange(log *book.Book) {
 		case g.N == book.Mixed:
 			g.Name = "Steps side by side"
 		case g.N >= len(v.Steps):
-			g.Name = fmt.Sprintf("Step %d", g.N+1) // a job may write to its own log
+			g.Name = fmt.Sprintf("Step %d", g.N+1) // a job can write records to its own log
 		default:
 			empty(g.N)
 			if g.First = g.N == next; g.First {
@@ -144,14 +144,14 @@ func (v *logView) arrange(log *book.Book) {
 	}
 }
 
-// failureIn is the last line of the first step that failed, of what that printed in one go.
+// firstFailureLine returns the last line of the first group whose step failed, or 0.
 func firstFailureLine(log *book.Book, steps []logStep) int {
 	for _, g := range log.Groups() {
 		if g.Step >= 0 && g.Step < len(steps) && steps[g.Step].failed() && g.Last > 0 {
 			return g.Last
 		}
 	}
-	for _, s := range steps { // it has printed among others alone
+	for _, s := range steps { // the step's output is only in the mixed group
 		if s.failed() && log.Last(s.N) > 0 {
 			return log.Last(s.N)
 		}
@@ -159,8 +159,8 @@ func firstFailureLine(log *book.Book, steps []logStep) int {
 	return 0
 }
 
-// askedLog finds the job and the attempt that a page is asked for: the current one where
-// it names none, the zero one where the job has none yet.
+// requestedAttempt returns the job and the attempt that a request names. The default is the current attempt, or the
+// zero Attempt if the job has none yet.
 func requestedAttempt(r *http.Request) (*fsm.Job, fsm.Attempt, *api.Problem) {
 	id, err := fsm.ParseJobID(r.PathValue("id"))
 	if err != nil {
@@ -202,14 +202,14 @@ func (p *Pages) jobLog(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.URL.Query().Get("attempt") != "":
 		v.Stream += fmt.Sprintf("&attempt=%d", a.N)
-	case a.N > 0: // who watches the job goes on to its next attempt
+	case a.N > 0: // no attempt was requested, so follow the job into its next attempt
 		v.Stream += fmt.Sprintf("&last=%d/%d", a.N, log.Offset())
 		v.Live = !j.Status.Terminal()
 	}
 	p.page(w, r, "log", fmt.Sprintf("%s · build %d", j.Name, j.ID.Build), v)
 }
 
-// logHeads is the part of a log's page that changes while lines are added to it.
+// logHeads serves the attempt and step headers of the log page, which change while the job runs.
 func (p *Pages) logHeads(w http.ResponseWriter, r *http.Request) {
 	j, a, problem := requestedAttempt(r)
 	if problem != nil {
@@ -222,7 +222,7 @@ func (p *Pages) logHeads(w http.ResponseWriter, r *http.Request) {
 	}
 	v := newLogView(api.StateOf(r.Context()), j, a, seen)
 	if slices.ContainsFunc(v.Steps, logStep.failed) {
-		log, _ := p.api.Book(r.Context(), j.ID, a, 0) // without it there is nothing to jump to
+		log, _ := p.api.Book(r.Context(), j.ID, a, 0) // on error, the page has no link to the failure
 		v.Failure = firstFailureLine(log, v.Steps)
 	}
 	p.renderPart(w, "log", "heads", v)

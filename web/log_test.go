@@ -16,8 +16,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// steps has a build with a job of these steps, which runs, and has printed the lines:
-// each begins with its step and a space.
+// startJobWithLog starts a job with the named steps and writes lines to its log. Each line starts with its step
+// number and a space.
 func startJobWithLog(w *apitest.World, names []string, lines ...string) fsm.JobID {
 	w.T.Helper()
 	id := w.Build()
@@ -46,7 +46,7 @@ var (
 	logLines  = regexp.MustCompile(`<p id="L(\d+)"(?: class="own")?><a href="#L(\d+)">(\d+)</a>(.*)</p>`)
 )
 
-// outlineLog is a log's page in short: a line for each group, and for each of its lines.
+// outlineLog summarizes a log page, with one entry per group and one per log line.
 func outlineLog(t *testing.T, body string) (out []string) {
 	t.Helper()
 	for _, g := range logGroups.FindAllStringSubmatch(body, -1) {
@@ -65,7 +65,7 @@ func outlineLog(t *testing.T, body string) (out []string) {
 	return out
 }
 
-// TestLogPageGroups shows a log while it runs, and after it has ended.
+// TestLogPageGroups checks the log page while the job runs and after it has ended.
 func TestLogPageGroups(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := startJobWithLog(w, []string{"build", "<b>test</b>", "clean", "publish"},
@@ -118,7 +118,8 @@ func TestLogPageGroups(t *testing.T) {
 	}
 }
 
-// TestLogPageOfALostAttempt stays open for the next one, unless it was asked for that one.
+// TestLogPageOfALostAttempt checks that the page keeps streaming for the next attempt, unless the lost attempt was
+// requested explicitly.
 func TestLogPageOfALostAttempt(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := startJobWithLog(w, []string{"build"}, "0 one")
@@ -127,7 +128,8 @@ func TestLogPageOfALostAttempt(t *testing.T) {
 	wantText(t, "the attempt's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log?attempt=1", "").Want(200).Body, []string{"node_lost"}, []string{`data-stream="`})
 }
 
-// TestLogPageBeforeItBegins says what to do about a job that waits.
+// TestLogPageBeforeJobStarts checks that a queued job's page suggests "narwhal why", and that its URLs work once the
+// job starts.
 func TestLogPageBeforeJobStarts(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
@@ -151,7 +153,7 @@ func TestLogPageBeforeJobStarts(t *testing.T) {
 	}
 }
 
-// TestFollowLogAsHTML breaks the stream off in the middle and goes on where it was.
+// TestFollowLogAsHTML interrupts the stream and resumes it on another node.
 func TestFollowLogAsHTML(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	startJobWithLog(w, []string{"build"}, "0 <first>", "0 \x1b[31msecond\x1b[0m", "0 \x1b]8;;javascript:alert(1)\x07third")
@@ -187,7 +189,7 @@ func TestFollowLogAsHTML(t *testing.T) {
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs/stream?format=ndjson", "").Want(422)
 }
 
-// TestLongLogPage has some lines of a log, and room for the others.
+// TestLongLogPage checks that the page of a long log has some lines, and placeholders for the rest.
 func TestLongLogPage(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	var lines []string
@@ -238,7 +240,7 @@ func TestLongLogPage(t *testing.T) {
 	}
 }
 
-// TestLogPageOfWideLines has as many of them as there is room for.
+// TestLogPageOfWideLines checks that long lines are limited by the page's byte budget.
 func TestLogPageOfWideLines(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	var lines []string
@@ -257,7 +259,7 @@ func TestLogPageOfWideLines(t *testing.T) {
 	}
 }
 
-// TestLogPageOfStepsSideBySide has steps take turns at each line.
+// TestLogPageOfParallelSteps checks a log in which two steps alternate on every line.
 func TestLogPageOfParallelSteps(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	var lines []string

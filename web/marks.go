@@ -11,10 +11,10 @@ import (
 	"github.com/codepr/narwhal/inbox"
 )
 
-// ended is how a step stands of which it is known only that a later one has begun.
+// ended is the status of a step if all that is known is that a later step has started.
 const ended fsm.Status = "ended"
 
-// shapes are what statuses look like beside their words and colours, in a square of 16.
+// shapes holds the 16x16 SVG icon of each status.
 var shapes = map[fsm.Status]template.HTML{
 	fsm.Passed:   `<circle cx="8" cy="8" r="7" class="f"/><path d="M4.6 8.4l2.3 2.3 4.5-5" class="o"/>`,
 	fsm.Failed:   `<path d="M5 1h6l4 4v6l-4 4H5l-4-4V5z" class="f"/><path d="M5.4 5.4l5.2 5.2m0-5.2l-5.2 5.2" class="o"/>`,
@@ -29,12 +29,12 @@ var shapes = map[fsm.Status]template.HTML{
 	ended:        `<circle cx="8" cy="8" r="3" class="f"/>`,
 }
 
-// mark is a status as a shape, without its word.
+// statusIcon returns the icon of a status, without its text.
 func statusIcon(s fsm.Status) template.HTML {
 	return `<svg class="mark" viewBox="0 0 16 16" width="16" height="16" aria-hidden="true">` + shapes[s] + `</svg>`
 }
 
-// timeMark is a time as people say it, with the exact one beside.
+// timeTag renders a relative time, with the exact time as a tooltip.
 func timeTag(t time.Time) template.HTML {
 	if t.IsZero() {
 		return ""
@@ -44,15 +44,14 @@ func timeTag(t time.Time) template.HTML {
 		t.Format(time.RFC3339), t.Format("2006-01-02 15:04:05 UTC"), ago(time.Since(t))))
 }
 
-// clockMark is a time among others of the same day, with the day beside.
+// clockTag renders a time of day, with the full timestamp as a tooltip.
 func clockTag(t time.Time) template.HTML {
 	t = t.UTC()
 	return template.HTML(fmt.Sprintf(`<time class="clock" datetime="%s" title="%s">%s</time>`, //nolint:gosec // all three are ours
 		t.Format(time.RFC3339Nano), t.Format("2006-01-02 15:04:05.000 UTC"), t.Format("15:04:05 UTC")))
 }
 
-// ago is how long ago something was, in a word or two. A clock that is behind
-// another's makes it a little less than nothing.
+// ago formats an age, such as "5 min ago". Clock skew between nodes can make d slightly negative.
 func ago(d time.Duration) string {
 	switch {
 	case d < -90*time.Minute:
@@ -70,7 +69,7 @@ func ago(d time.Duration) string {
 	}
 }
 
-// took is how long something ran; empty while it does.
+// elapsed formats the time between from and to. It returns "" if either is unset.
 func elapsed(from, to time.Time) string {
 	if from.IsZero() || to.IsZero() {
 		return ""
@@ -78,7 +77,7 @@ func elapsed(from, to time.Time) string {
 	return formatDuration(to.Sub(from))
 }
 
-// span is a time in words.
+// formatDuration formats d with at most two units.
 func formatDuration(d time.Duration) string {
 	switch {
 	case d < 100*time.Millisecond:
@@ -94,12 +93,12 @@ func formatDuration(d time.Duration) string {
 	}
 }
 
-// artifactURL is where all that an attempt has left can be had.
+// artifactURL returns the URL of the archive with all of a job's artifacts.
 func artifactURL(job fsm.JobID) string {
 	return (&url.URL{Path: prefix + "/jobs/" + job.String() + "/artifacts/archive"}).String()
 }
 
-// size is a number of bytes for people.
+// formatBytes formats a size in binary units.
 func formatBytes(bytes int64) string {
 	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
 	v := float64(bytes)
@@ -115,18 +114,18 @@ func formatBytes(bytes int64) string {
 	return ""
 }
 
-// inCores and inGiB are resources as people count them.
+// formatCores formats millicores as cores.
 func formatCores(milli int64) string { return strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64) }
 
 func formatGiB(bytes int64) string { return strconv.FormatFloat(float64(bytes)/(1<<30), 'f', 1, 64) }
 
-// repoURL is the address of a repository's page.
+// repoURL returns the URL path of a repository's page.
 func repoURL(name string) string { return (&url.URL{Path: "/repos/" + name}).String() }
 
-// copied is a value with a button that copies it.
+// copyField is a read-only field with a copy button.
 type copyField struct{ ID, Label, Value string }
 
-// delivered is how a webhook stands.
+// deliveryStatus returns the status label of an incoming webhook.
 func deliveryStatus(s inbox.Status) statusLabel {
 	shapes := map[inbox.Status]fsm.Status{
 		inbox.Waiting: fsm.Queued, inbox.Accepted: fsm.Passed, inbox.Known: fsm.Passed, inbox.Ignored: fsm.Skipped, inbox.Refused: fsm.Failed, inbox.Failed: fsm.Errored,

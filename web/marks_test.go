@@ -9,7 +9,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestEachStatusHasAShape that no other has: colours alone are not seen by all.
+// TestEachStatusHasAShape checks that every status has its own icon, because not everyone can distinguish the
+// colours.
 func TestEachStatusHasAShape(t *testing.T) {
 	seen := make(map[template.HTML]fsm.Status)
 	for _, s := range []fsm.Status{fsm.Blocked, fsm.Held, fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled, fsm.Skipped} {
@@ -21,7 +22,6 @@ func TestEachStatusHasAShape(t *testing.T) {
 	}
 }
 
-// TestTimesAreExactOnHover.
 func TestTimesAreExactOnHover(t *testing.T) {
 	at := time.Now().Add(-3 * time.Hour)
 	tag := string(timeTag(at))

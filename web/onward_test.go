@@ -12,7 +12,7 @@ import (
 
 var failoverMeta = regexp.MustCompile(`<meta name="narwhal-nodes" content="([^"]+)">\s*<meta name="narwhal-ticket" content="([^"]+)">\s*<meta name="narwhal-pass" content="([^"]+)">`)
 
-// TestOnward has a page read on at another node, with the ticket that it holds.
+// TestFailover checks that a page can use its ticket to reload itself from another node.
 func TestFailover(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	a, b := w.Nodes["a"], w.Nodes["b"]
@@ -55,8 +55,8 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestOnwardWithoutTheLog: a node that doesn't follow the log has the leader make its pages. They
-// are its own all the same: at its address, and with the leader to go on from.
+// TestFailoverFromNonReplica checks a node that does not replicate the Raft log, so the leader renders its pages.
+// The pages must still use that node's origin and list the leader as a failover node.
 func TestFailoverFromNonReplica(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Build("test")
@@ -73,8 +73,8 @@ func TestFailoverFromNonReplica(t *testing.T) {
 	}
 }
 
-// TestOnwardTellsTheTruth: what a page asks the API for is not refused when the page is read
-// on at another node, be it the leader or not.
+// TestFailoverPagesAreComplete checks that a page's own API calls are allowed when the page is loaded with a ticket
+// from another node, whether or not that node is the leader.
 func TestFailoverPagesAreComplete(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	a, b := w.Nodes["a"], w.Nodes["b"]

@@ -14,19 +14,19 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// hostile is what a commit's author or a job could put on a page.
+// hostile is markup that a commit author or a job could try to inject into a page.
 const hostile = `<script>alert(1)</script>"'><img src=x onerror=alert(2)>`
 
 var (
 	ownScript = regexp.MustCompile(`<script type="module" src="/assets/[0-9a-f]+/[a-z]+\.js"></script>`)
 	ownImage  = regexp.MustCompile(`<img src="/assets/[0-9a-f]+/icon\.svg" alt="" width="22" height="22">`)
 	quoted    = regexp.MustCompile(`"[^"]*"`)
-	// otherNodes are what a page may reach beyond its own.
+	// otherNodes matches the failover nodes in a Content-Security-Policy.
 	otherNodes = regexp.MustCompile(` http://127\.0\.0\.1:\d+`)
 	inlineCode = regexp.MustCompile(`(?i)<script|<style|<[^>]* style=|<[^>]* on[a-z]+=|javascript:`)
 )
 
-// wantPolicy holds a page to the policy that it is sent with.
+// wantPolicy checks a page's security headers, and that its markup complies with the Content-Security-Policy.
 func wantPolicy(t *testing.T, path string, a *apitest.Answer) {
 	t.Helper()
 	const want = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
@@ -85,8 +85,8 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// TestPagesSayWhatIsAllowed has jobs end badly that may, and one of a plan in which
-// it may fail only.
+// TestPagesShowAllowedFailures checks which failed and errored jobs are marked as allowed, including jobs from older
+// plans that allow failures but not errors.
 func TestPagesShowAllowedFailures(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := w.Build()
@@ -135,7 +135,7 @@ func TestBuildsPagination(t *testing.T) {
 	}
 }
 
-// TestPagesEscape puts hostile text wherever it can come from.
+// TestPagesEscape puts hostile text in every field that comes from outside.
 func TestPagesEscape(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "k", Commit: fsm.Commit{
@@ -157,14 +157,14 @@ func TestPagesEscape(t *testing.T) {
 	for path, times := range map[string]int{"/": 3, "/builds/1": 8, "/jobs/1.1/log": 3, "/nodes": 3} {
 		a := w.Nodes["a"].Call("GET", path, "").Want(200)
 		wantPolicy(t, path, a)
-		if got := strings.Count(a.Body, "alert(1)"); got < times { // or the text is not there at all
+		if got := strings.Count(a.Body, "alert(1)"); got < times { // make sure that the text is rendered at all
 			t.Errorf("%s shows the text %d times, want %d or more", path, got, times)
 		}
 	}
 	wantPolicy(t, "an address with markup", w.Nodes["a"].Call("GET", "/jobs/<script>/log", "").Want(422))
 }
 
-// TestStrangersSeeTheSignInPage tells people what to do, and programs too.
+// TestAnonymousUsersSeeSignInPage checks that browsers get the sign-in page and API clients get a JSON error.
 func TestAnonymousUsersSeeSignInPage(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
@@ -181,7 +181,7 @@ func TestAnonymousUsersSeeSignInPage(t *testing.T) {
 	}
 }
 
-// TestNothingThereIsAPage has people open what there is not, or not for them.
+// TestNotFoundPage checks the error pages for unknown URLs and for builds that the user may not see.
 func TestNotFoundPage(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"acme/open"} }, "a")
 	n := w.Nodes["a"]
@@ -207,7 +207,7 @@ func TestSignOut(t *testing.T) {
 	n.Bare("POST", "/logout", "", "Cookie", cookie, "Sec-Fetch-Site", "cross-site").Want(403)
 }
 
-// TestDiskFull: the nodes' list and page show who takes no jobs for want of room.
+// TestDiskFull checks that the node list and the cluster page show nodes whose disk is full.
 func TestDiskFull(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Nodes["b"].Full = true
@@ -221,8 +221,8 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// TestAssets follows what a page loads: it is kept for as long as it is the same, and
-// served to pages of a node of another version.
+// TestAssets checks that assets are cacheable under their own hash, and are served uncached under another version's
+// hash.
 func TestAssets(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	page := n.Bare("GET", "/login", "").Want(200)
@@ -246,7 +246,7 @@ func TestAssets(t *testing.T) {
 	}
 }
 
-// TestPageOfBuildsFilters asks for builds by what is known of their commits.
+// TestBuildFilters filters builds by their commit metadata, on the page and in the API.
 func TestBuildFilters(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for i, c := range []fsm.Commit{
@@ -279,7 +279,7 @@ func TestBuildFilters(t *testing.T) {
 		for _, b := range list.Builds {
 			listed += fmt.Sprint(b.ID)
 		}
-		if listed != want && !strings.Contains(query, "+door+") { // people leave spaces behind
+		if listed != want && !strings.Contains(query, "+door+") { // only the page trims spaces
 			t.Errorf("%q lists builds %q, want %q", query, listed, want)
 		}
 		if (want == "") != strings.Contains(page.Body, "no builds like that") {
@@ -301,7 +301,7 @@ func TestBuildFilters(t *testing.T) {
 	}
 }
 
-// TestFollowBuilds hears of a build that is new, and of what becomes of it.
+// TestFollowBuilds checks that the event stream reports a new build and its later changes.
 func TestFollowBuilds(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Build()
@@ -325,7 +325,8 @@ func TestFollowBuilds(t *testing.T) {
 	}
 }
 
-// TestNoLeaderIsAPage asks a node without the log while it can reach no leader and no voter.
+// TestNoLeaderPage checks the error page of a node that has no copy of the Raft log and can reach neither a leader
+// nor a voter.
 func TestNoLeaderPage(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	n := w.Nodes["b"]

@@ -9,17 +9,17 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// repoRow is a repository in the list of them.
+// repoRow is one row of the repository list.
 type repoRow struct {
 	api.Repo
 	Strip *strip
 }
 
-// reposPage is the list of repositories as a page, and how a new one comes to it.
+// reposPage is the data for repos.html: the repository list and the instructions for adding one.
 type reposPage struct {
 	Repos      []repoRow
 	Hooks      []api.ForgeHook
-	Deliveries *api.DeliveryList // for who adds one; nil for others, and who may not see them
+	Deliveries *api.DeliveryList // nil unless the user is adding a repository and may see deliveries
 }
 
 func (p *Pages) repos(w http.ResponseWriter, r *http.Request) {
@@ -33,18 +33,17 @@ func (p *Pages) repos(w http.ResponseWriter, r *http.Request) {
 	p.page(w, r, "repos", "Repositories", v)
 }
 
-// repoPage is a repository as a page. What its reader may not see is empty, and Denied
-// says so.
+// repoPage is the data for repo.html. Fields that the user may not see are empty.
 type repoPage struct {
 	api.Repo
 	Chart            *trend
 	Secrets          []secretRow
-	CanReadSchedules bool // the schedules could be read
+	CanReadSchedules bool
 	Schedules        []api.Schedule
 	Deliveries       *api.DeliveryList
 	Hooks            []api.ForgeHook
 	Node             api.JobSettings
-	Markdown         string // the badge, as a README has it
+	Markdown         string // the badge, as Markdown for a README
 }
 
 type secretRow struct{ Name, For string }
@@ -64,8 +63,8 @@ func (p *Pages) repo(w http.ResponseWriter, r *http.Request) {
 	p.page(w, r, "repo", name, v)
 }
 
-// settings asks the API for what belongs to the repository beside its builds. What the
-// reader may not see stays empty.
+// loadSettings fetches the repository's secrets, schedules and webhook deliveries from the API. Those that the user
+// may not see stay empty.
 func (p *Pages) loadSettings(r *http.Request, v *repoPage) {
 	query := url.Values{"repo": {v.Name}}
 	secrets, _ := listAll[api.Secret](p, r, "secrets", query)
@@ -83,7 +82,7 @@ func (p *Pages) loadSettings(r *http.Request, v *repoPage) {
 	v.Deliveries = p.deliveries(r, query)
 }
 
-// deliveries are webhooks that came in; nil where the reader may not see them.
+// deliveries returns the incoming webhooks, or nil if the user may not see them.
 func (p *Pages) deliveries(r *http.Request, query url.Values) *api.DeliveryList {
 	var list api.DeliveryList
 	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/hooks?" + query.Encode()}, &list); err != nil {

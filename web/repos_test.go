@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// history has a cluster on whose clock a job has run five times, of which the third failed.
+// newWorldWithHistory returns a cluster with a fake clock in which a job has run five times. The third run failed.
 func newWorldWithHistory(t *testing.T) *apitest.World {
 	t.Helper()
 	now := time.Now()
@@ -61,8 +61,7 @@ func TestRepoPages(t *testing.T) {
 	wantText(t, "no repositories", newWorld(t, nil, "a").Nodes["a"].Call("GET", "/repos", "").Want(200).Body, []string{"<code>narwhal push</code>"}, nil)
 }
 
-// TestNewRepository: the address for a webhook can be had before the first build, as the
-// operator says it, or else as it was found.
+// TestNewRepository checks that the webhook URL and recent deliveries are shown before a repository's first build.
 func TestNewRepository(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.URL = "https://ci.example.com/" }, "a")
 	n := w.Nodes["a"]
@@ -83,12 +82,12 @@ func TestNewRepository(t *testing.T) {
 	}, nil)
 }
 
-// TestAddressesForOthers: where nobody has said --url, a forge is told the address by which one
-// has come, but never one that leads to the forge's own machine.
+// TestPublicURLs checks the webhook and badge URLs when --url is not set. They use the request's host, unless it is
+// a loopback address, which a forge could not reach.
 func TestPublicURLs(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.URL, c.Found = "http://10.0.0.7:9797", true }, "a", "b")
 	n, follower := w.Nodes["a"], w.Nodes["b"]
-	follower.Unfollow() // has the leader answer
+	follower.Unfollow() // the leader renders its pages
 	w.Build("test")
 	for host, want := range map[string]string{
 		"ci.lan:9797": "http://ci.lan:9797", "127.0.0.1:9797": "http://10.0.0.7:9797", "localhost:1": "http://10.0.0.7:9797", "[::1]:9797": "http://10.0.0.7:9797", "[fd00::1]": "http://[fd00::1]",
@@ -108,7 +107,7 @@ func TestPublicURLs(t *testing.T) {
 	}
 }
 
-// TestEstimates has history say when jobs begin and end.
+// TestEstimates checks the start and end times that are estimated from earlier builds.
 func TestEstimates(t *testing.T) {
 	w := newWorldWithHistory(t)
 	id := buildWithNeeds(w, "test", "ship:test")
@@ -118,7 +117,7 @@ func TestEstimates(t *testing.T) {
 	wantText(t, "a build that runs", page, []string{"to go, as it usually takes 4 min 0 s", "begins in about "}, nil)
 }
 
-// TestInputs runs a build again with other inputs.
+// TestInputs retries a build with different inputs.
 func TestInputs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Build("test")

@@ -45,7 +45,7 @@ func (p *packing) begin() {
 	}
 }
 
-// squeezed has a page go out under gzip where the client takes it. That the length of an
+// withGzip has a page go out under gzip where the client takes it. That the length of an
 // answer tells of a secret in it needs somebody who has a browser ask for it often, with
 // words of theirs in it: another site's request has no session, and the ticket in a page is
 // another one each second.
@@ -67,7 +67,7 @@ func withGzip(page http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// packed is data under gzip, as small as it gets.
+// gzipBytes compresses data at the highest level.
 func gzipBytes(data []byte) ([]byte, error) {
 	var out bytes.Buffer
 	z, err := gzip.NewWriterLevel(&out, gzip.BestCompression)
@@ -88,7 +88,7 @@ func acceptsGzip(header string) bool {
 		name, params, _ := strings.Cut(coding, ";")
 		if strings.EqualFold(strings.TrimSpace(name), "gzip") {
 			quality := strings.TrimSpace(params)
-			return quality == "" || strings.Trim(quality, "q=0. ") != "" // RFC 9110, 12.4.2: 0 is a refusal
+			return quality == "" || strings.Trim(quality, "q=0. ") != "" // q=0 means "not acceptable" (RFC 9110, 12.4.2)
 		}
 	}
 	return false

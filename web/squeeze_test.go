@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// TestUnderGzip has pages and what they load be the same, and small, for who takes gzip.
+// TestGzip checks that pages and assets are compressed only if the client accepts gzip, and decompress to the same
+// content.
 func TestGzip(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	startJobWithLog(w, []string{"count"}, slices.Repeat([]string{"0 the same line again"}, 2000)...)

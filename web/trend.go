@@ -10,14 +10,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// trend draws builds from the oldest to the newest: a bar each, as high as it took long,
-// and a line of how many of the ten up to it have passed.
+// trend is a chart of builds from oldest to newest. Bars show each build's duration, and a line shows the pass rate
+// of the last passRateWindow builds.
 type trend struct {
 	Width, Height int
 	Bars          []trendBar
-	Rate          string // the line's points
-	Top           string // what the highest bar stands for
-	Description   string // the same, for who does not see it
+	Rate          string // points of the pass rate line
+	Top           string
+	Description   string // text alternative for screen readers
 }
 
 type trendBar struct {
@@ -25,7 +25,7 @@ type trendBar struct {
 	api.TrendBuild
 }
 
-// Title is what the bar says when it is pointed at.
+// Title returns the bar's tooltip.
 func (b trendBar) Title() string {
 	return fmt.Sprintf("#%d %s, %s", b.Build, b.Status, formatDuration(b.Took))
 }
@@ -33,14 +33,14 @@ func (b trendBar) Title() string {
 const (
 	barStep        = 8
 	barGap         = 2
-	passRateWindow = 10 // builds that a point of the line counts
+	passRateWindow = 10 // builds counted by each point of the line
 
-	stripHeight = 24 // in the list of repositories
+	stripHeight = 24 // in the repository list
 	chartHeight = 96
-	chartSlots  = 40 // for which a chart has room at least: it is as wide as its page, and three builds are no walls
+	chartSlots  = 40 // minimum width in bars; the chart is stretched, so fewer bars would be too wide
 )
 
-// drawTrend draws builds that come from the newest on; nil where there are none.
+// drawTrend lays out the chart for builds, which are ordered newest first. It returns nil if there are none.
 func drawTrend(builds api.Trend) *trend {
 	if len(builds) == 0 {
 		return nil
@@ -59,12 +59,12 @@ func drawTrend(builds api.Trend) *trend {
 	return t
 }
 
-// BarWidth is that of each bar.
+// BarWidth returns the width of a bar.
 func (*trend) BarWidth() int { return barStep - barGap }
 
 func barsWidth(bars int) int { return bars*barStep - barGap }
 
-// barsOf places the bars, the oldest build's first.
+// layoutBars positions the bars, oldest build first.
 func layoutBars(builds api.Trend, height int) (bars []trendBar, longest time.Duration) {
 	longest = 1
 	for _, b := range builds {
@@ -81,8 +81,8 @@ func describeTrend(builds api.Trend, longest time.Duration) string {
 	return fmt.Sprintf("The newest %d builds, the oldest first: %d %% passed, the longest took %s.", len(builds), builds.Passed(), formatDuration(longest))
 }
 
-// strip is a trend in a row of a list. A list has thousands of bars, and as elements of
-// their own they would be most of its page: here those of a status are one shape.
+// strip is a sparkline of build durations in the repository list. One element per bar would add thousands of
+// elements to the page, so all bars with the same status form one path.
 type strip struct {
 	Width, Height int
 	Shapes        []stripShape
@@ -94,7 +94,7 @@ type stripShape struct {
 	Path   string
 }
 
-// drawStrip is drawTrend for a list.
+// drawStrip is like drawTrend, but returns a sparkline.
 func drawStrip(builds api.Trend) *strip {
 	if len(builds) == 0 {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// document is what the page of the API shows of the OpenAPI document.
+// document is the part of the OpenAPI document that the API page shows.
 type document struct {
 	Paths      map[string]map[string]*operation `json:"paths"`
 	Components struct {
@@ -20,7 +20,7 @@ type document struct {
 
 type operation struct {
 	Method, Path string `json:"-"`
-	Body         string `json:"-"` // an example; empty where it takes none
+	Body         string `json:"-"` // example request body; empty if the operation has none
 
 	ID          string   `json:"operationId"`
 	Summary     string   `json:"summary"`
@@ -41,10 +41,10 @@ type operation struct {
 	} `json:"requestBody"`
 }
 
-// schema is as much of one as an example takes.
+// schema is the part of a JSON schema needed to generate an example.
 type schema struct {
 	Ref        string             `json:"$ref"`
-	Type       any                `json:"type"` // a name, or several
+	Type       any                `json:"type"` // a type name or a list of them
 	Enum       []any              `json:"enum"`
 	Default    any                `json:"default"`
 	Examples   []any              `json:"examples"`
@@ -52,14 +52,14 @@ type schema struct {
 	Required   []string           `json:"required"`
 }
 
-// chapter is the operations of a tag.
+// tagSection groups the operations with the same tag.
 type tagSection struct {
 	Name       string
 	Operations []*operation
 }
 
-// tryAPI shows each operation of the API with a form that calls it, in the name of who
-// looks at the page.
+// apiExplorer serves the API page, which has a form for each operation. The forms call the API as the signed-in
+// user.
 func (p *Pages) apiExplorer(w http.ResponseWriter, r *http.Request) {
 	var doc document
 	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/openapi.json"}, &doc); err != nil {
@@ -92,7 +92,7 @@ func (d *document) sections() []tagSection {
 	return out
 }
 
-// body is an example of what an operation takes as JSON.
+// exampleBody returns an example JSON request body for an operation.
 func (d *document) exampleBody(op *operation) string {
 	if op.RequestBody == nil {
 		return ""
@@ -108,7 +108,7 @@ func (d *document) exampleBody(op *operation) string {
 	return string(text)
 }
 
-// deepest bounds an example: schemas may hold themselves.
+// maxExampleDepth limits the nesting of examples, because schemas can be recursive.
 const maxExampleDepth = 4
 
 func (d *document) example(s *schema, depth int) any {

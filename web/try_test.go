@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestPageOfTheAPI has a form for each operation, with its fields and an example.
+// TestAPIExplorer checks that the API page has a form for each operation, with its fields and an example.
 func TestAPIExplorer(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	a := n.Bare("GET", "/api", "", "Cookie", n.Browser()).Want(200)

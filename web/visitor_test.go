@@ -11,8 +11,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestVisitors has somebody who has not signed in look at an open project: no page has an
-// error, or a link, that stands for what is not open.
+// TestVisitors checks that an anonymous user of a public repository sees no errors about private data and no links
+// to it.
 func TestVisitors(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"*"} }, "a")
 	n := w.Nodes["a"]

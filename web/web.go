@@ -17,18 +17,18 @@ import (
 //go:embed pages/*.html
 var pageFiles embed.FS
 
-// prefix is where the API is.
+// prefix is the base path of the API.
 const prefix = "/api/v1"
 
-// Pages are a node's.
+// Pages serves the web UI of one node.
 type Pages struct {
 	api    *api.Server
 	log    *slog.Logger
-	parsed map[string]*template.Template // by the name of their file
+	parsed map[string]*template.Template // by page name
 	assets assets
 }
 
-// New has the API of a node show pages.
+// New registers the web UI's pages with a node's API server.
 func New(server *api.Server, log *slog.Logger) error {
 	files, err := readAssets()
 	if err != nil {
@@ -86,13 +86,13 @@ func parse(a assets) (map[string]*template.Template, error) {
 	return out, nil
 }
 
-// rights are what who looks at a page may do: it has no button that would be refused.
+// permissions are what the current user may do. Pages hide buttons that the API would reject.
 type permissions struct {
-	SignedIn      bool // they have signed in
-	Read          bool // all that builds have: what they left, and why they wait
+	SignedIn      bool
+	Read          bool // read build details, such as artifacts and wait reasons
 	Build         bool // start, cancel and approve builds
-	ViewCluster   bool // the cluster
-	ManageCluster bool // drain nodes, and read who did what
+	ViewCluster   bool // see the nodes
+	ManageCluster bool // drain nodes and read the audit log
 }
 
 func permissionsOf(r *http.Request) permissions {
@@ -102,8 +102,8 @@ func permissionsOf(r *http.Request) permissions {
 	}
 }
 
-// page shows a page as it is for who asks for it. Its policy lets it reach the nodes that
-// it names, and nobody else.
+// page renders a page for the requesting user. It extends the Content-Security-Policy so that the page can connect
+// to its failover nodes, and to no other host.
 func (p *Pages) page(w http.ResponseWriter, r *http.Request, name, title string, data any) {
 	failover := p.api.Onward(r)
 	if len(failover.Nodes) > 0 {
@@ -113,14 +113,14 @@ func (p *Pages) page(w http.ResponseWriter, r *http.Request, name, title string,
 	p.render(w, http.StatusOK, name, title, viewer{permissionsOf(r), failover, api.Back(r)}, data)
 }
 
-// viewer is what a page knows of who looks at it.
+// viewer is the per-user data that every page gets.
 type viewer struct {
 	Can      permissions
 	Failover api.Onward
-	Back     string // to this page, after signing in
+	Back     string // URL to return to after signing in
 }
 
-// show renders a page whole before it sends any of it.
+// render buffers the whole page before sending it, so that a template error can't produce a partial page.
 func (p *Pages) render(w http.ResponseWriter, status int, name, title string, v viewer, data any) {
 	var buf bytes.Buffer
 	err := p.parsed[name].Execute(&buf, struct {
@@ -136,10 +136,10 @@ func (p *Pages) render(w http.ResponseWriter, status int, name, title string, v 
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write(buf.Bytes()) // the client has gone: there is nobody to tell
+	_, _ = w.Write(buf.Bytes()) // fails only if the client disconnected
 }
 
-// showPart renders a part of a page, which a script puts in the place of the old one.
+// renderPart renders a page fragment, which a script swaps in for the old one.
 func (p *Pages) renderPart(w http.ResponseWriter, name, part string, data any) {
 	var buf bytes.Buffer
 	if err := p.parsed[name].ExecuteTemplate(&buf, part, data); err != nil {
@@ -148,7 +148,7 @@ func (p *Pages) renderPart(w http.ResponseWriter, name, part string, data any) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write(buf.Bytes()) // the client has gone: there is nobody to tell
+	_, _ = w.Write(buf.Bytes()) // fails only if the client disconnected
 }
 
 // Problem implements api.Pages.
@@ -156,7 +156,7 @@ func (p *Pages) Problem(w http.ResponseWriter, r *http.Request, problem *api.Pro
 	p.render(w, problem.Status, "problem", problem.Title, viewer{Can: permissionsOf(r), Back: api.Back(r)}, problem)
 }
 
-// fail shows what the API has refused.
+// fail renders an API error as a page.
 func (p *Pages) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var problem *api.Problem
 	if !errors.As(err, &problem) {

@@ -58,7 +58,7 @@ func (a assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	hash, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, api.AssetPrefix), "/")
 	gzipped, ok := a.gzipped[name]
 	if !ok {
-		http.Error(w, fmt.Sprintf("there is no asset %q", name), http.StatusNotFound)
+		http.Error(w, fmt.Sprintf("asset %q not found", name), http.StatusNotFound)
 		return
 	}
 	if hash == a.hash {

@@ -143,7 +143,7 @@ func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
 	_, err := p.api.Do(r.WithContext(ctx), api.Call{Method: http.MethodGet, Path: prefix + "/jobs/why?jobs=" + strings.Join(ids, ",")}, &found)
 	if err != nil {
 		for _, c := range waiting {
-			c.ExplainError = fmt.Sprintf("What it waits for can't be said now: %s.", err)
+			c.ExplainError = fmt.Sprintf("Wait reason unavailable: %s.", err)
 		}
 	}
 	for _, x := range found.Jobs {
@@ -164,5 +164,5 @@ func inputLines(inputs map[string]string) string {
 }
 
 func buildNotFound(id fsm.BuildID) *api.Problem {
-	return newProblem(http.StatusNotFound, api.CodeNotFound, "there is no build %d: it never was, or it is older than the history that is kept", id)
+	return newProblem(http.StatusNotFound, api.CodeNotFound, "build %d not found: it does not exist or is older than the retained history", id)
 }

@@ -50,20 +50,20 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 			"/jobs/1.2/log blocked lint: blocked 248 4", "/jobs/1.3/log blocked unit: blocked 248 64", "/jobs/1.4/log blocked ship: blocked 492 4",
 		}
 		if strings.Join(got, "\n") != strings.Join(want, "\n") {
-			t.Errorf("at %s the boxes are\n%s\nwant\n%s", at, strings.Join(got, "\n"), strings.Join(want, "\n"))
+			t.Errorf("node %s: boxes:\n%s\nwant\n%s", at, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 		if n := strings.Count(page.Body, `class="edge"`); n != 4 {
-			t.Errorf("at %s there are %d edges, want 4", at, n)
+			t.Errorf("node %s: got %d edges, want 4", at, n)
 		}
-		for _, text := range []string{"too little for 1.1", "Waits for <strong>lint</strong>, <strong>unit</strong>", `data-events="/api/v1/builds/1/events"`} {
+		for _, text := range []string{"too little for 1.1", "Waiting for <strong>lint</strong>, <strong>unit</strong>", `data-events="/api/v1/builds/1/events"`} {
 			if !strings.Contains(page.Body, text) {
-				t.Errorf("at %s the page has no %q:\n%s", at, text, page.Body)
+				t.Errorf("node %s: page does not contain %q:\n%s", at, text, page.Body)
 			}
 		}
 	}
 	w.Nodes["a"].Deaf = true
 	if page := w.Nodes["b"].Call("GET", "/builds/1", "").Want(200).Body; !strings.Contains(page, "can&#39;t be said now: the leader, node host-a (a), does not answer") {
-		t.Errorf("a leader that is away: %s", page)
+		t.Errorf("page does not report the unreachable leader: %s", page)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestForms(t *testing.T) {
 			page := n.Bare("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body
 			for _, form := range []string{`action="/builds/1/cancel"`, `action="/jobs/1.2/approve"`, `formaction="/jobs/1.2/reject"`} {
 				if !strings.Contains(page, form) {
-					t.Errorf("the page has no %s", form)
+					t.Errorf("page does not contain %s", form)
 				}
 			}
 			const origin, here = "Sec-Fetch-Site", "same-origin"
@@ -105,34 +105,34 @@ func TestForms(t *testing.T) {
 			}
 			to := n.Post(cookie, "/jobs/1.2/approve", nil, origin, here).Want(303).Header.Get("Location")
 			if !strings.HasPrefix(to, "/builds/1?index=") {
-				t.Errorf("approved, the browser is sent to %q", to)
+				t.Errorf("approval redirects to %q", to)
 			}
 			if page := n.Bare("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, "approved by admin") || strings.Contains(page, "/approve") {
-				t.Errorf("what is approved is asked for again:\n%s", page)
+				t.Errorf("page does not show the job as approved:\n%s", page)
 			}
 			if a := n.Post(cookie, "/jobs/1.2/reject", nil, origin, here).Want(409); !strings.Contains(a.Body, "does not wait for a person") || !strings.Contains(a.Body, "<!doctype html>") {
-				t.Errorf("a second decision: %s", a.Body)
+				t.Errorf("rejecting an approved job: %s", a.Body)
 			}
 			n.Post(cookie, "/builds/1/cancel", nil, origin, here).Want(303)
 			if b, _ := n.State().Build(1); b.Status != fsm.Canceled || b.CanceledBy == "" {
-				t.Errorf("the build is %s", b.Status)
+				t.Errorf("build status = %s, want canceled by a user", b.Status)
 			}
 			n.Post(cookie, "/builds/1/cancel", nil, origin, here).Want(303) // canceling again has no effect
 			n.Post(cookie, "/builds/9/cancel", nil, origin, here).Want(404)
 			key := regexp.MustCompile(`name="key" value="([^"]{16,})"`).FindStringSubmatch(n.Bare("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body)
 			if key == nil {
-				t.Fatal("the form to retry has no key")
+				t.Fatal("retry form has no idempotency key")
 			}
 			for range 2 { // submitting the form twice creates one build
 				to = n.Post(cookie, "/builds/1/retry", url.Values{"key": {key[1]}}, origin, here).Want(303).Header.Get("Location")
 				if !strings.HasPrefix(to, "/builds/2?index=") {
-					t.Errorf("the retry is at %q", to)
+					t.Errorf("retry redirects to %q, want build 2", to)
 				}
 			}
 			// Retry only the failed jobs, which include the canceled job test.
 			to = n.Post(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}}, origin, here).Want(303).Header.Get("Location")
-			if page := n.Bare("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `taken over from <a href="/builds/1#job-1.0">job 1.0</a>`) {
-				t.Errorf("the plan is not taken over:\n%s", page)
+			if page := n.Bare("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `reused from <a href="/builds/1#job-1.0">job 1.0</a>`) {
+				t.Errorf("plan job was not reused:\n%s", page)
 			}
 		})
 	}

@@ -105,13 +105,13 @@ func nodeStatus(n *api.Node) statusLabel {
 	case !n.Alive:
 		return statusLabel{fsm.Failed, "lost"}
 	case n.DiskFull:
-		return statusLabel{fsm.Errored, "disk full: takes no jobs"}
+		return statusLabel{fsm.Errored, "disk full: not accepting jobs"}
 	case n.Drained && n.Jobs > 0:
 		return statusLabel{fsm.Held, "draining"}
 	case n.Drained:
 		return statusLabel{fsm.Held, "drained"}
 	case n.Executor == "":
-		return statusLabel{fsm.Skipped, "runs no jobs"}
+		return statusLabel{fsm.Skipped, "no executor"}
 	}
 	return statusLabel{fsm.Passed, "ready"}
 }
@@ -150,21 +150,21 @@ func healthSummary(s *api.Status, nodes []api.Node) []statusLabel {
 			lost = append(lost, nodes[i].Name)
 		}
 	}
-	out := []statusLabel{{fsm.Passed, fmt.Sprintf("Gossip sees all %d nodes.", len(nodes))}}
+	out := []statusLabel{{fsm.Passed, fmt.Sprintf("All %d nodes are online.", len(nodes))}}
 	if len(nodes) == 1 {
-		out[0].Text = "This node is alone."
+		out[0].Text = "Single-node cluster."
 	}
 	if len(lost) > 0 {
 		slices.Sort(lost)
-		out[0] = statusLabel{fsm.Failed, fmt.Sprintf("Gossip sees %d of %d nodes. Lost: %s.", len(nodes)-len(lost), len(nodes), strings.Join(lost, ", "))}
+		out[0] = statusLabel{fsm.Failed, fmt.Sprintf("%d of %d nodes are online. Lost: %s.", len(nodes)-len(lost), len(nodes), strings.Join(lost, ", "))}
 	}
 	switch {
 	case s.Leader == nil:
-		out = append(out, statusLabel{fsm.Failed, "There is no leader: what runs goes on, and nothing new begins until one is elected."})
+		out = append(out, statusLabel{fsm.Failed, "No leader. Running jobs continue, but no new jobs start until a leader is elected."})
 	case s.AliveVoters < s.Voters:
-		out = append(out, statusLabel{fsm.Errored, fmt.Sprintf("%s leads; %d of %d voters are there.", s.Leader.Name, s.AliveVoters, s.Voters)})
+		out = append(out, statusLabel{fsm.Errored, fmt.Sprintf("%s is the leader; %d of %d voters are online.", s.Leader.Name, s.AliveVoters, s.Voters)})
 	default:
-		out = append(out, statusLabel{fsm.Passed, fmt.Sprintf("%s leads; the log is on %d voters.", s.Leader.Name, s.Voters)})
+		out = append(out, statusLabel{fsm.Passed, fmt.Sprintf("%s is the leader; Raft voters: %d.", s.Leader.Name, s.Voters)})
 	}
 	out = append(out, statusLabel{ended, s.Tolerance})
 	for _, warning := range []string{s.Mixed, s.Disagreement} {

@@ -14,12 +14,12 @@ func wantText(t *testing.T, name, body string, has, hasNot []string) {
 	t.Helper()
 	for _, text := range has {
 		if !strings.Contains(body, text) {
-			t.Errorf("%s has no %q:\n%s", name, text, body)
+			t.Errorf("%s: page does not contain %q:\n%s", name, text, body)
 		}
 	}
 	for _, text := range hasNot {
 		if strings.Contains(body, text) {
-			t.Errorf("%s has %q", name, text)
+			t.Errorf("%s: page unexpectedly contains %q", name, text)
 		}
 	}
 }
@@ -35,23 +35,23 @@ func TestClusterPage(t *testing.T) {
 	cookie := n.Browser()
 	getPage := func() string { return n.Bare("GET", "/nodes", "", "Cookie", cookie).Want(200).Body }
 	wantText(t, "the cluster", getPage(), []string{
-		"Gossip sees all 3 nodes.", "host-a leads; the log is on 3 voters.", "0.1 of 8 reserved", "2.4 used", "0.0 of 16.0 GiB reserved", "3.0 GiB used", `<rect width="30" height="8" class="part"/>`, `href="/jobs/1.1/log"`,
+		"All 3 nodes are online.", "host-a is the leader; Raft voters: 3.", "0.1 of 8 reserved", "2.4 used", "0.0 of 16.0 GiB reserved", "3.0 GiB used", `<rect width="30" height="8" class="part"/>`, `href="/jobs/1.1/log"`,
 		`href="/builds/1#job-1.2"`, "too little for 1.2", `action="/nodes/b/drain"`,
 	}, []string{"/resume", "lost"})
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id}})
 	wantText(t, "an empty queue", getPage(), []string{"narwhal node --join a.lan:9898 --token-file join-token"}, nil)
 	to := n.Post(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
 	if !strings.HasPrefix(to, "/nodes?index=") {
-		t.Errorf("the browser is sent to %q", to)
+		t.Errorf("drain redirects to %q", to)
 	}
-	wantText(t, "a node that is drained", getPage(), []string{"draining", `action="/nodes/b/resume"`, "drained by admin"}, []string{`action="/nodes/b/drain"`})
+	wantText(t, "a drained node", getPage(), []string{"draining", `action="/nodes/b/resume"`, "drained by admin"}, []string{`action="/nodes/b/drain"`})
 	n.Post(cookie, "/nodes/b/resume", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303)
 	n.Post(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "cross-site").Want(403)
 	if b, _ := n.State().Node("b"); b.Drained {
-		t.Error("another site's form has drained a node, or it was not resumed")
+		t.Error("node is drained: a cross-site form was accepted, or resume failed")
 	}
 	w.Nodes["b"].Down = true
-	wantText(t, "a lost node", getPage(), []string{"Gossip sees 2 of 3 nodes. Lost: host-b."}, nil)
+	wantText(t, "a lost node", getPage(), []string{"2 of 3 nodes are online. Lost: host-b."}, nil)
 	n.Post(cookie, "/nodes/nobody/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(404)
 }
 

@@ -13,12 +13,12 @@ var actionPhrases = map[fsm.Did]string{
 	fsm.DidDrain: "drained node", fsm.DidResume: "resumed node", fsm.DidRemoveNode: "removed node",
 	fsm.DidSetSecret: "set secret", fsm.DidRemoveSecret: "removed secret",
 	fsm.DidSetRegistry: "set the credentials of", fsm.DidRemoveRegistry: "removed the credentials of",
-	fsm.DidRaiseEpoch: "began generation", fsm.DidFireSchedule: "started the schedule of branch", fsm.DidDropSchedules: "dropped the schedules of branch",
+	fsm.DidRaiseEpoch: "raised the epoch to", fsm.DidFireSchedule: "triggered the schedule of branch", fsm.DidDropSchedules: "removed the schedules of branch",
 	fsm.DidApprove: "approved job", fsm.DidReject: "rejected job", fsm.DidCancel: "canceled build",
 	fsm.DidAddToken: "created token", fsm.DidRemoveToken: "revoked token",
 	fsm.DidSetForge: "set the credentials of forge", fsm.DidRemoveForge: "removed the credentials of forge",
 	fsm.DidSetWebhook: "set webhook", fsm.DidRemoveWebhook: "removed webhook",
-	fsm.DidEnter: "opened a shell in job", fsm.DidLeave: "left the shell in job",
+	fsm.DidEnter: "opened a shell in job", fsm.DidLeave: "closed a shell in job",
 }
 
 // describeAction returns the phrase for an audit action, or the action's code if it has none.

@@ -20,7 +20,7 @@ func TestAuditActionsHavePhrases(t *testing.T) {
 	}
 	for _, m := range found {
 		if code := string(m[1]); describeAction(fsm.Did(code)) == code {
-			t.Errorf("%s has no words", code)
+			t.Errorf("audit action %s has no phrase", code)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func (p *Pages) handleForm(path string, do func(r *http.Request) (back string, i
 	p.api.Page("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		if err := r.ParseForm(); err != nil {
-			p.Problem(w, r, newProblem(http.StatusBadRequest, api.CodeInvalid, "the form can't be read: %s", err))
+			p.Problem(w, r, newProblem(http.StatusBadRequest, api.CodeInvalid, "invalid form: %s", err))
 			return
 		}
 		back, index, err := do(r)
@@ -101,7 +101,7 @@ func parseInputs(text string) (map[string]string, error) {
 		}
 		name, value, ok := strings.Cut(line, "=")
 		if !ok {
-			return nil, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "inputs: %.80q: want name=value, or a space before a value's further lines", line)
+			return nil, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "inputs: invalid line %.80q; use name=value, and start continuation lines with a space", line)
 		}
 		last = strings.TrimSpace(name)
 		inputs[last] = value

@@ -29,11 +29,11 @@ func TestDeclaredInputs(t *testing.T) {
 	cancel()
 	b, _ := n.State().Build(1)
 	if _, err := n.Server.Inputs(canceled, b); err == nil {
-		t.Error("who has no time is told")
+		t.Error("Inputs succeeded with a canceled context")
 	}
 	page := n.Call("GET", "/builds/1", "").Want(200) // the canceled call must not affect later ones
-	wantPolicy(t, "a build that takes inputs", page)
-	wantText(t, "its page", page.Body, []string{
+	wantPolicy(t, "a build with inputs", page)
+	wantText(t, "the build page", page.Body, []string{
 		`<details class="menu" open>`, `name="fields"`, `<option selected>info</option><option>debug</option>`, `how &lt;loud&gt;`, `name="input.place"`, `>place (required)`,
 		`inputmode="decimal"`, `<option>true</option><option selected>false</option>`, `<code>level</code> (one of info, debug; default info), <code>place</code> (string; required)`,
 	}, []string{`name="inputs"`})
@@ -42,11 +42,11 @@ func TestDeclaredInputs(t *testing.T) {
 	n.Post(n.Browser(), "/builds/1/retry", form, "Sec-Fetch-Site", "same-origin").Want(303)
 	want := map[string]string{"level": "debug", "place": "here\nand there", "dry": "false"}
 	if b, ok := n.State().Build(3); !ok || !maps.Equal(b.Inputs, want) {
-		t.Errorf("it was run again with %q, want %q", b.Inputs, want)
+		t.Errorf("retry inputs = %q, want %q", b.Inputs, want)
 	}
 
 	w.Nodes["c"].Down = true
-	wantText(t, "the page of what was read before", n.Call("GET", "/builds/1", "").Want(200).Body, []string{`name="input.place"`}, nil)
-	wantText(t, "the page while that node is away", n.Call("GET", "/builds/2", "").Want(200).Body, []string{`name="inputs"`}, []string{`name="input.place"`, `class="menu" open`})
+	wantText(t, "cached declarations", n.Call("GET", "/builds/1", "").Want(200).Body, []string{`name="input.place"`}, nil)
+	wantText(t, "planning node is down", n.Call("GET", "/builds/2", "").Want(200).Body, []string{`name="inputs"`}, []string{`name="input.place"`, `class="menu" open`})
 	n.Call("GET", "/api/v1/builds/2/inputs", "").Want(503)
 }

@@ -135,7 +135,7 @@ func (p *Pages) logLines(w http.ResponseWriter, r *http.Request) {
 	from, errFrom := strconv.Atoi(r.URL.Query().Get("from"))
 	to, errTo := strconv.Atoi(r.URL.Query().Get("to"))
 	if errFrom != nil || errTo != nil || from < 1 || to < from {
-		p.Problem(w, r, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "from, to: want the numbers of lines, from 1"))
+		p.Problem(w, r, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "from and to must be line numbers with 1 <= from <= to"))
 		return
 	}
 	to = min(to, from+pageLines-1)

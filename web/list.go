@@ -22,7 +22,7 @@ func listAll[T any](p *Pages, r *http.Request, list string, query url.Values) ([
 		}
 		var items []T
 		if err := json.Unmarshal(page[list], &items); err != nil {
-			return nil, fmt.Errorf("read the list of %s: %w", list, err)
+			return nil, fmt.Errorf("decode %s list: %w", list, err)
 		}
 		all = append(all, items...)
 		if page["next"] == nil {
@@ -30,7 +30,7 @@ func listAll[T any](p *Pages, r *http.Request, list string, query url.Values) ([
 		}
 		var next string
 		if err := json.Unmarshal(page["next"], &next); err != nil {
-			return nil, fmt.Errorf("read the list of %s: %w", list, err)
+			return nil, fmt.Errorf("decode %s list: %w", list, err)
 		}
 		q.Set("cursor", next)
 	}

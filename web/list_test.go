@@ -29,5 +29,5 @@ func TestPagesShowWholeLists(t *testing.T) {
 	if n := strings.Count(page, " 3 * * *</code> UTC"); n != len(p.Schedules) {
 		t.Errorf("%d schedules are shown, want %d", n, len(p.Schedules))
 	}
-	wantText(t, "the cluster", w.Nodes["a"].Call("GET", "/nodes", "").Want(200).Body, []string{"Gossip sees 1 of 211 nodes."}, nil)
+	wantText(t, "the cluster", w.Nodes["a"].Call("GET", "/nodes", "").Want(200).Body, []string{"1 of 211 nodes are online."}, nil)
 }

@@ -124,7 +124,7 @@ func (v *logView) arrange(log *book.Book) {
 		case g.N == joblog.Narwhal:
 			g.Name = "Preparing"
 		case g.N == book.Mixed:
-			g.Name = "Steps side by side"
+			g.Name = "Parallel steps"
 		case g.N >= len(v.Steps):
 			g.Name = fmt.Sprintf("Step %d", g.N+1) // a job can write records to its own log
 		default:
@@ -168,12 +168,12 @@ func requestedAttempt(r *http.Request) (*fsm.Job, fsm.Attempt, *api.Problem) {
 	}
 	j, ok := api.StateOf(r.Context()).Job(id)
 	if !ok {
-		return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound, "there is no job %s: see the jobs of build %d", id, id.Build)
+		return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound, "job %s not found; see the jobs of build %d", id, id.Build)
 	}
 	n := len(j.Attempts)
 	if text := r.URL.Query().Get("attempt"); text != "" {
 		if n, err = strconv.Atoi(text); err != nil || n < 1 || n > len(j.Attempts) {
-			return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound, "job %s has no attempt %.20q: it has %d", id, text, len(j.Attempts))
+			return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound, "job %s has no attempt %.20q (attempts: %d)", id, text, len(j.Attempts))
 		}
 	}
 	if n == 0 {

@@ -57,7 +57,7 @@ func outlineLog(t *testing.T, body string) (out []string) {
 		out = append(out, strings.TrimSpace(fmt.Sprintf("%s %s%s %s", g[4], status, g[1], g[3])))
 		for _, l := range logLines.FindAllStringSubmatch(g[6], -1) {
 			if l[1] != l[2] || l[1] != l[3] {
-				t.Errorf("a line's numbers differ: %s", l[0])
+				t.Errorf("line ID, link and label differ: %s", l[0])
 			}
 			out = append(out, l[1]+": "+l[4])
 		}
@@ -71,19 +71,19 @@ func TestLogPageGroups(t *testing.T) {
 	id := startJobWithLog(w, []string{"build", "<b>test</b>", "clean", "publish"},
 		"-1 fetched", "0 compiling", "0 \x1b[32mdone\x1b[0m", "1 \x1b[31m--- FAIL: <TestX>", "1 still red\x1b[0m", "2 cleaned", "1 late")
 	page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200)
-	wantPolicy(t, "a log that is written", page)
+	wantPolicy(t, "a running job's log", page)
 	want := []string{
 		"Preparing  open", "1: fetched", "build ended open step-0", "2: compiling", `3: <span class="term-fg32">done</span>`,
 		"&lt;b&gt;test&lt;/b&gt; ended open step-1", `4: <span class="term-fg31">--- FAIL: &lt;TestX&gt;</span>`, `5: <span class="term-fg31">still red</span>`,
 		"clean running open step-2", "6: cleaned", "&lt;b&gt;test&lt;/b&gt; ended open", "7: late",
 	}
 	if got := outlineLog(t, page.Body); !slices.Equal(got, want) {
-		t.Errorf("while it runs the page has\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		t.Errorf("running job: page outline:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	for path, from := range map[string]string{"/jobs/1.1/log": `&amp;last=1/\d+"`, "/jobs/1.1/log?attempt=1": `&amp;attempt=1"`} {
 		body := w.Nodes["a"].Call("GET", path, "").Want(200).Body
 		if !regexp.MustCompile(`data-stream="/api/v1/jobs/1.1/logs/stream\?format=html&amp;offset=\d+` + from).MatchString(body) {
-			t.Errorf("%s does not say where the rest comes from:\n%s", path, body)
+			t.Errorf("%s: missing or wrong stream URL:\n%s", path, body)
 		}
 	}
 	at := time.Date(2026, 11, 24, 9, 0, 0, 0, time.UTC)
@@ -93,7 +93,7 @@ func TestLogPageGroups(t *testing.T) {
 		{Name: "clean", Status: fsm.Passed}, {Name: "publish", Status: fsm.Skipped},
 	}})
 	page = w.Nodes["a"].Call("GET", "/jobs/1.1/log?attempt=1", "").Want(200)
-	wantPolicy(t, "a log that has ended", page)
+	wantPolicy(t, "a finished job's log", page)
 	var heads []string
 	for _, line := range outlineLog(t, page.Body) {
 		if !strings.Contains(line, ": ") {
@@ -102,19 +102,19 @@ func TestLogPageGroups(t *testing.T) {
 	}
 	want = []string{"Preparing", "build passed step-0", "&lt;b&gt;test&lt;/b&gt; failed open step-1", "clean passed step-2", "&lt;b&gt;test&lt;/b&gt; failed open", "publish skipped step-3"}
 	if !slices.Equal(heads, want) {
-		t.Errorf("at the end the page has the groups\n%s\nwant\n%s", strings.Join(heads, "\n"), strings.Join(want, "\n"))
+		t.Errorf("finished job: groups:\n%s\nwant\n%s", strings.Join(heads, "\n"), strings.Join(want, "\n"))
 	}
 	for _, text := range []string{`href="#L5">First failure`, "2.5 s", "1 min 15 s", "CPU 1 min 30 s", "48.0 MiB", "CPU 2 min 0 s", "memory 64.0 MiB", "exit 3", "step test: exit status 3", `download="job-1.1-1.log"`} {
 		if !strings.Contains(page.Body, text) {
-			t.Errorf("the page has no %q:\n%s", text, page.Body)
+			t.Errorf("page does not contain %q:\n%s", text, page.Body)
 		}
 	}
 	if strings.Contains(page.Body, "data-stream") {
-		t.Error("a page of a log that has ended waits for more")
+		t.Error("a finished job's page has a stream URL")
 	}
 	part := w.Nodes["a"].Call("GET", "/jobs/1.1/log/heads?attempt=1&seen=2", "").Want(200).Body
 	if !strings.Contains(part, `id="step-1-sum"`) || !strings.Contains(part, "exit 3") || strings.Contains(part, "<html") || strings.Contains(part, "<b>test") {
-		t.Errorf("the part that changes is %s", part)
+		t.Errorf("unexpected headers fragment: %s", part)
 	}
 }
 
@@ -135,11 +135,11 @@ func TestLogPageBeforeJobStarts(t *testing.T) {
 	w.Build("test")
 	page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200)
 	if !strings.Contains(page.Body, "narwhal why 1.1") || !strings.Contains(page.Body, `data-stream="/api/v1/jobs/1.1/logs/stream?format=html&amp;offset=0"`) {
-		t.Errorf("the page is %s", page.Body)
+		t.Errorf("unexpected page: %s", page.Body)
 	}
 	urls := regexp.MustCompile(`data-more="([^"]+)" data-find="([^"]+)"`).FindStringSubmatch(page.Body)
 	if urls == nil {
-		t.Fatalf("the page has no addresses of its lines: %s", page.Body)
+		t.Fatalf("page has no data-more and data-find URLs: %s", page.Body)
 	}
 	w.Assign(job(1, 1), "a")
 	w.Start(job(1, 1))
@@ -148,7 +148,7 @@ func TestLogPageBeforeJobStarts(t *testing.T) {
 		path, query, _ := strings.Cut(urls[i+1], "?")
 		a := w.Nodes["a"].Call("GET", path+"?"+add.query+"&"+query, "").Want(200)
 		if !strings.Contains(a.Body, add.want) {
-			t.Errorf("once it has begun, %s answers %s", path, a.Body)
+			t.Errorf("after the job started, %s returned %s", path, a.Body)
 		}
 	}
 }
@@ -177,13 +177,13 @@ func TestFollowLogAsHTML(t *testing.T) {
 	var got []string
 	for _, line := range append(first, rest...) {
 		if line.Text != "" {
-			t.Errorf("the text comes too: %q", line.Text)
+			t.Errorf("HTML stream also contains plain text: %q", line.Text)
 		}
 		got = append(got, line.HTML)
 	}
 	want := []string{"&lt;first&gt;", `<span class="term-fg31">second</span>`, "third"}
 	if !slices.Equal(got, want) {
-		t.Errorf("the stream has %q, want %q", got, want)
+		t.Errorf("stream lines = %q, want %q", got, want)
 	}
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs?format=html", "").Want(422)
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs/stream?format=ndjson", "").Want(422)
@@ -202,9 +202,9 @@ func TestLongLogPage(t *testing.T) {
 	}
 	id := startJobWithLog(w, []string{"build", "test"}, lines...)
 	body := w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
-	wantText(t, "the page while it runs", body, []string{
+	wantText(t, "a running job", body, []string{
 		`<p id="L1"><a href="#L1">1</a>line 1.</p>`, `<p id="L99501"><a href="#L99501">99501</a><span class="term-fg31">line 99501.</span></p>`, ">line 100000.<",
-		`<p class="gap" data-from="2001" data-to="40000">Lines 2001 to 40000 are left out here: <a href="/api/v1/jobs/1.1/logs?attempt=1">`,
+		`<p class="gap" data-from="2001" data-to="40000">Lines 2001 to 40000 are not shown. <a href="/api/v1/jobs/1.1/logs?attempt=1">`,
 		`data-from="40001" data-to="80000"`, `data-from="80001" data-to="99500"`, `data-stream="`,
 	}, []string{">line 2001.<", ">line 99500.<"})
 	if len(body) > 400_000 {
@@ -212,8 +212,8 @@ func TestLongLogPage(t *testing.T) {
 	}
 	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99, Steps: []fsm.StepResult{{Name: "build", Status: fsm.Passed}, {Name: "test", Status: fsm.Failed, ExitCode: 1}}})
 	body = w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
-	wantText(t, "the page of what failed", body, []string{`href="#L80000">First failure`, `>80000</a><span class="term-fg31">line 80000.</span>`, `>40001</a>`, `>100000</a>`, `data-from="1" data-to="40000"`}, []string{`id="L1"`})
-	wantText(t, "its heads", w.Nodes["b"].Call("GET", "/jobs/1.1/log/heads", "").Want(200).Body, []string{`data-failure="80000"`}, nil)
+	wantText(t, "a failed job", body, []string{`href="#L80000">First failure`, `>80000</a><span class="term-fg31">line 80000.</span>`, `>40001</a>`, `>100000</a>`, `data-from="1" data-to="40000"`}, []string{`id="L1"`})
+	wantText(t, "the headers fragment", w.Nodes["b"].Call("GET", "/jobs/1.1/log/heads", "").Want(200).Body, []string{`data-failure="80000"`}, nil)
 
 	more := w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&from=59999&to=60001", "").Want(200).Body
 	want := `<p id="L59999"><a href="#L59999">59999</a>line 59999.</p>
@@ -221,10 +221,10 @@ func TestLongLogPage(t *testing.T) {
 <p id="L60001"><a href="#L60001">60001</a><span class="term-fg31">line 60001.</span></p>
 `
 	if more != want {
-		t.Errorf("more lines are\n%s\nwant\n%s", more, want)
+		t.Errorf("fetched lines:\n%s\nwant\n%s", more, want)
 	}
 	if got := w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&from=100001&to=100500", "").Want(200).Body; got != "" {
-		t.Errorf("behind the end there is %q", got)
+		t.Errorf("lines past the end = %q, want none", got)
 	}
 	for _, q := range []string{"from=0&to=1", "from=5&to=4", "from=1", "to=1"} {
 		w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&"+q, "").Want(422)
@@ -255,7 +255,7 @@ func TestLogPageOfWideLines(t *testing.T) {
 	}
 	more := w.Nodes["a"].Call("GET", "/jobs/1.1/log/lines?attempt=1&from=1&to=500", "").Want(200).Body
 	if n := strings.Count(more, "<p "); n < 2 || n > 20 || !strings.HasPrefix(more, `<p id="L1">`) {
-		t.Errorf("%d lines came at once", n)
+		t.Errorf("got %d lines in one response, want 2 to 20 starting at line 1", n)
 	}
 }
 
@@ -272,5 +272,5 @@ func TestLogPageOfParallelSteps(t *testing.T) {
 	if n := strings.Count(body, "<details"); n != 201 {
 		t.Errorf("the page has %d groups, want 200 and one for the rest", n)
 	}
-	wantText(t, "the page", body, []string{"Steps side by side", `id="L1000"`, `id="L500"`}, []string{`class="gap"`})
+	wantText(t, "the page", body, []string{"Parallel steps", `id="L1000"`, `id="L500"`}, []string{`class="gap"`})
 }

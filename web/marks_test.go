@@ -16,7 +16,7 @@ func TestEachStatusHasAShape(t *testing.T) {
 	for _, s := range []fsm.Status{fsm.Blocked, fsm.Held, fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled, fsm.Skipped} {
 		shape := shapes[s]
 		if other, used := seen[shape]; used || shape == "" {
-			t.Errorf("%s has the shape %q, as %q has", s, shape, other)
+			t.Errorf("status %s has icon %q, which is empty or also used by %q", s, shape, other)
 		}
 		seen[shape] = s
 	}

@@ -20,17 +20,17 @@ func TestFailover(t *testing.T) {
 	page := a.Bare("GET", "/builds/1", "", "Cookie", a.Browser()).Want(200)
 	found := failoverMeta.FindStringSubmatch(page.Body)
 	if found == nil || found[1] != b.Public.URL {
-		t.Fatalf("the page knows %q, want %s", found, b.Public.URL)
+		t.Fatalf("failover meta tags = %q, want node %s", found, b.Public.URL)
 	}
 	if policy := page.Header.Get("Content-Security-Policy"); !strings.Contains(policy, "connect-src 'self' "+b.Public.URL+";") {
-		t.Errorf("the page may not reach %s: %s", b.Public.URL, policy)
+		t.Errorf("CSP does not allow connecting to %s: %s", b.Public.URL, policy)
 	}
 	ticket := "?" + url.Values{"ticket": {found[2]}}.Encode()
 	other := b.Bare("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200)
 	if got := other.Header.Get("Access-Control-Allow-Origin"); got != a.Public.URL {
-		t.Errorf("the browser keeps the answer from %s: it is for %q", a.Public.URL, got)
+		t.Errorf("request from %s: Access-Control-Allow-Origin = %q", a.Public.URL, got)
 	}
-	wantText(t, "the page elsewhere", other.Body, []string{`id="job-1.1"`, "Sign out"}, []string{`action="/builds/`, "narwhal-ticket"})
+	wantText(t, "the page on another node", other.Body, []string{`id="job-1.1"`, "Sign out"}, []string{`action="/builds/`, "narwhal-ticket"})
 	for _, path := range []string{"/nodes", "/events", "/jobs/1.1/log", "/api/v1/builds", "/api/v1/secrets", "/api/v1/tokens"} {
 		b.Bare("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)
 	}
@@ -38,20 +38,20 @@ func TestFailover(t *testing.T) {
 	for _, origin := range []string{"http://evil.example", "null", ""} {
 		refused := b.Bare("GET", "/builds/1"+ticket, "", "Origin", origin).Want(401)
 		if got := refused.Header.Get("Access-Control-Allow-Origin"); got != "" {
-			t.Errorf("a page of %q may read the answer: %q", origin, got)
+			t.Errorf("origin %q was allowed: Access-Control-Allow-Origin = %q", origin, got)
 		}
 	}
 	form := func(pass string) string { return url.Values{"pass": {pass}}.Encode() }
 	headers := []string{"Content-Type", "application/x-www-form-urlencoded", "Origin"}
 	renewed := b.Bare("POST", "/ticket", form(found[3]), append(headers, a.Public.URL)...).Want(200)
 	if got := renewed.Header.Get("Access-Control-Allow-Origin"); got != a.Public.URL {
-		t.Errorf("the browser keeps the new ticket from %s: it is for %q", a.Public.URL, got)
+		t.Errorf("ticket renewal from %s: Access-Control-Allow-Origin = %q", a.Public.URL, got)
 	}
 	b.Bare("GET", "/builds/1?"+url.Values{"ticket": {renewed.Body}}.Encode(), "", "Origin", a.Public.URL).Want(200)
 	b.Bare("POST", "/ticket", form(found[3]), append(headers, "http://evil.example")...).Want(401)
 	b.Bare("POST", "/ticket", form(found[2]), append(headers, a.Public.URL)...).Want(401)
 	if page := a.Call("GET", "/builds/1", "").Want(200).Body; strings.Contains(page, "narwhal-ticket") {
-		t.Error("who shows a token gets a ticket too")
+		t.Error("a request with a bearer token got a ticket")
 	}
 }
 
@@ -65,11 +65,11 @@ func TestFailoverFromNonReplica(t *testing.T) {
 	page := b.Bare("GET", "/builds/1", "", "Cookie", b.Browser()).Want(200)
 	found := failoverMeta.FindStringSubmatch(page.Body)
 	if found == nil || found[1] != a.Public.URL {
-		t.Fatalf("the page knows %q, want %s", found, a.Public.URL)
+		t.Fatalf("failover meta tags = %q, want node %s", found, a.Public.URL)
 	}
 	other := a.Bare("GET", "/builds/1?"+url.Values{"ticket": {found[2]}}.Encode(), "", "Origin", b.Public.URL).Want(200)
 	if got := other.Header.Get("Access-Control-Allow-Origin"); got != b.Public.URL {
-		t.Errorf("the browser keeps the answer from %s: it is for %q", b.Public.URL, got)
+		t.Errorf("request from %s: Access-Control-Allow-Origin = %q", b.Public.URL, got)
 	}
 }
 
@@ -89,9 +89,9 @@ func TestFailoverPagesAreComplete(t *testing.T) {
 	for _, leader := range []fsm.NodeID{"a", "b"} {
 		w.Elect(leader)
 		build := b.Bare("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200).Body
-		wantText(t, "a build's page elsewhere, led by "+string(leader), build, []string{"Waits, because"}, []string{"be said now", "API token"})
+		wantText(t, "the build page on another node, with leader "+string(leader), build, []string{"Waiting because"}, []string{"Wait reason unavailable", "API token"})
 		repo := b.Bare("GET", "/repos/acme/api"+ticket, "", "Origin", a.Public.URL).Want(200).Body
-		wantText(t, "a repository's page elsewhere", repo, []string{"30 3 * * *"}, []string{"The clock starts nothing"})
+		wantText(t, "the repository page on another node", repo, []string{"30 3 * * *"}, []string{"No schedules"})
 	}
 	for _, path := range []string{"/api/v1/schedules", "/api/v1/hooks"} {
 		b.Bare("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)

@@ -31,17 +31,17 @@ func wantPolicy(t *testing.T, path string, a *apitest.Answer) {
 	t.Helper()
 	const want = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 	if got := otherNodes.ReplaceAllString(a.Header.Get("Content-Security-Policy"), ""); got != want {
-		t.Errorf("%s has the policy %q, want %q", path, got, want)
+		t.Errorf("%s: Content-Security-Policy = %q, want %q", path, got, want)
 	}
 	if a.Header.Get("Referrer-Policy") != "same-origin" || a.Header.Get("X-Content-Type-Options") != "nosniff" {
-		t.Errorf("%s has the headers %v", path, a.Header)
+		t.Errorf("%s: missing security headers: %v", path, a.Header)
 	}
 	rest := ownImage.ReplaceAllString(ownScript.ReplaceAllString(a.Body, ""), "")
 	if found := inlineCode.FindString(quoted.ReplaceAllString(rest, `""`)); found != "" {
-		t.Errorf("%s has what its policy forbids: %q", path, found)
+		t.Errorf("%s: inline script or style violates the CSP: %q", path, found)
 	}
 	if strings.Contains(rest, "<img") || strings.Contains(rest, "<script") {
-		t.Errorf("%s has markup of a stranger's:\n%s", path, rest)
+		t.Errorf("%s: page contains injected markup:\n%s", path, rest)
 	}
 }
 
@@ -60,28 +60,28 @@ func TestPages(t *testing.T) {
 		"/nodes":                    {"host-a", "host-b", ">leader<", "stands it", "no isolation"},
 		"/login":                    {"prints a URL"},
 		"/builds/1?consistent":      {sha},
-		"/?before=1":                {"no builds like that"},
+		"/?before=1":                {"No builds match"},
 		"/?before=what%3Cis%3Ethis": {"acme/api"},
 	} {
 		a := w.Nodes["a"].Bare("GET", path, "", "Cookie", cookie).Want(200)
 		if got := a.Header.Get("Content-Type"); got != "text/html; charset=utf-8" {
-			t.Errorf("%s is %q", path, got)
+			t.Errorf("%s: Content-Type = %q", path, got)
 		}
 		for _, text := range append(texts, "<!doctype html>", "</html>") {
 			if !strings.Contains(a.Body, text) {
-				t.Errorf("%s has no %q:\n%s", path, text, a.Body)
+				t.Errorf("%s: page does not contain %q:\n%s", path, text, a.Body)
 			}
 		}
 		wantPolicy(t, path, a)
 	}
 	for path, status := range map[string]int{"/builds/9": 404, "/builds/x": 404, "/jobs/1.9/log": 404, "/jobs/x/log": 422, "/jobs/1.1/log?attempt=9": 404} {
 		if a := w.Nodes["a"].Bare("GET", path, "", "Cookie", cookie).Want(status); !strings.Contains(a.Body, "<!doctype html>") {
-			t.Errorf("%s is no page: %s", path, a.Body)
+			t.Errorf("%s: response is not an HTML page: %s", path, a.Body)
 		}
 	}
 	w.Nodes["b"].Down = true
 	if body := w.Nodes["a"].Bare("GET", "/jobs/1.1/log", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body, "host-b") || !strings.Contains(body, "does not answer") {
-		t.Errorf("a log that can't be had: %s", body)
+		t.Errorf("page does not report the unreachable log: %s", body)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestPagesShowAllowedFailures(t *testing.T) {
 		var got api.Job
 		w.Nodes["a"].Call("GET", "/api/v1/jobs/"+j.String(), "").Want(200).Into(&got)
 		if got.Allowed != want[spec.Name] {
-			t.Errorf("%s has ended %s, allowed: %v", spec.Name, got.Status, got.Allowed)
+			t.Errorf("%s: status %s, allowed = %v", spec.Name, got.Status, got.Allowed)
 		}
 	}
 	page := w.Nodes["a"].Bare("GET", "/builds/1", "", "Cookie", w.Nodes["a"].Browser()).Want(200).Body
@@ -128,7 +128,7 @@ func TestBuildsPagination(t *testing.T) {
 	}
 	first := w.Nodes["a"].Call("GET", "/", "").Want(200).Body
 	if !strings.Contains(first, `href="/?before=2"`) || strings.Contains(first, `href="/builds/1"`) {
-		t.Error("the first page is not of 50 builds with a link to the older ones")
+		t.Error("first page should have 50 builds and a link to older builds")
 	}
 	if second := w.Nodes["a"].Call("GET", "/?before=2", "").Want(200).Body; !strings.Contains(second, `href="/builds/1"`) || strings.Contains(second, "Older") {
 		t.Errorf("second page %s", second)
@@ -161,7 +161,7 @@ func TestPagesEscape(t *testing.T) {
 			t.Errorf("%s shows the text %d times, want %d or more", path, got, times)
 		}
 	}
-	wantPolicy(t, "an address with markup", w.Nodes["a"].Call("GET", "/jobs/<script>/log", "").Want(422))
+	wantPolicy(t, "a URL with markup", w.Nodes["a"].Call("GET", "/jobs/<script>/log", "").Want(422))
 }
 
 // TestAnonymousUsersSeeSignInPage checks that browsers get the sign-in page and API clients get a JSON error.
@@ -171,13 +171,13 @@ func TestAnonymousUsersSeeSignInPage(t *testing.T) {
 	w.Build("secret-job")
 	a := n.Bare("GET", "/builds/1", "", "Accept", "text/html,*/*").Want(401)
 	if !strings.Contains(a.Body, "prints a URL") || strings.Contains(a.Body, "secret-job") || strings.Contains(a.Body, "acme") {
-		t.Errorf("a stranger sees %s", a.Body)
+		t.Errorf("unexpected page for an anonymous user: %s", a.Body)
 	}
 	if !strings.Contains(a.Body, `name="back" value="/builds/1"`) {
-		t.Errorf("who signs in does not come to the build: %s", a.Body)
+		t.Errorf("sign-in form does not return to the build: %s", a.Body)
 	}
 	if a := n.Bare("GET", "/api/v1/builds", "", "Accept", "text/html").Want(401); !strings.HasPrefix(a.Body, "{") {
-		t.Errorf("the API answers %s", a.Body)
+		t.Errorf("API response is not JSON: %s", a.Body)
 	}
 }
 
@@ -188,11 +188,11 @@ func TestNotFoundPage(t *testing.T) {
 	w.Build("secret-job")
 	browser := []string{"Accept", "text/html,*/*"}
 	page := n.Bare("GET", "/builds/1?x=1", "", browser...).Want(404)
-	wantPolicy(t, "a build that is not open", page)
-	wantText(t, "a build that is not open", page.Body, []string{"<!doctype html>", "there is no build 1", `href="/login?back=%2fbuilds%2f1%3fx%3d1"`}, []string{"secret-job"})
-	wantText(t, "no address, for a stranger", n.Bare("GET", "/nothing", "", browser...).Want(401).Body, []string{"<!doctype html>", `name="back" value="/nothing"`}, nil)
+	wantPolicy(t, "a private build", page)
+	wantText(t, "a private build", page.Body, []string{"<!doctype html>", "there is no build 1", `href="/login?back=%2fbuilds%2f1%3fx%3d1"`}, []string{"secret-job"})
+	wantText(t, "unknown URL, anonymous", n.Bare("GET", "/nothing", "", browser...).Want(401).Body, []string{"<!doctype html>", `name="back" value="/nothing"`}, nil)
 	page = n.Bare("GET", "/nothing", "", append(browser, "Cookie", n.Browser())...).Want(404)
-	wantText(t, "no address", page.Body, []string{"<!doctype html>", "there is nothing at GET /nothing", "Sign out"}, []string{"/login"})
+	wantText(t, "unknown URL, signed in", page.Body, []string{"<!doctype html>", "there is nothing at GET /nothing", "Sign out"}, []string{"/login"})
 	n.Call("GET", "/nothing", "").WantProblem(404, api.CodeNotFound)
 }
 
@@ -216,8 +216,8 @@ func TestDiskFull(t *testing.T) {
 	if len(list.Nodes) != 2 || list.Nodes[0].DiskFull || !list.Nodes[1].DiskFull {
 		t.Errorf("nodes are %+v", list.Nodes)
 	}
-	if body := w.Nodes["a"].Call("GET", "/nodes", "").Want(200).Body; strings.Count(body, "disk full: takes no jobs") != 1 {
-		t.Errorf("the page does not say it once:\n%s", body)
+	if body := w.Nodes["a"].Call("GET", "/nodes", "").Want(200).Body; strings.Count(body, "disk full: not accepting jobs") != 1 {
+		t.Errorf("page should show the full disk exactly once:\n%s", body)
 	}
 }
 
@@ -232,16 +232,16 @@ func TestAssets(t *testing.T) {
 		url := regexp.MustCompile(`/assets/[0-9a-f]{16}/` + regexp.QuoteMeta(name)).FindString(page.Body)
 		a := n.Bare("GET", url, "").Want(200)
 		if got := a.Header.Get("Content-Type"); !strings.HasPrefix(got, kind) || !strings.Contains(a.Header.Get("Cache-Control"), "immutable") || a.Body == "" {
-			t.Errorf("%s is %q, %q", url, got, a.Header.Get("Cache-Control"))
+			t.Errorf("%s: Content-Type %q, Cache-Control %q", url, got, a.Header.Get("Cache-Control"))
 		}
 		other := n.Bare("GET", "/assets/0123456789abcdef/"+name, "").Want(200)
 		if got := other.Header.Get("Cache-Control"); other.Body != a.Body || got != "no-store" {
-			t.Errorf("%s by another hash is kept: %q", name, got)
+			t.Errorf("%s under another hash: wrong body or Cache-Control %q", name, got)
 		}
 	}
 	for _, path := range []string{"/assets/", "/assets/x", "/assets/x/", "/assets/x/../pages.go", "/assets/x/nothing.js"} {
 		if a := n.Bare("GET", path, ""); a.Status < 300 {
-			t.Errorf("%s answers %d", path, a.Status)
+			t.Errorf("%s: unexpected status %d", path, a.Status)
 		}
 	}
 }
@@ -282,15 +282,15 @@ func TestBuildFilters(t *testing.T) {
 		if listed != want && !strings.Contains(query, "+door+") { // only the page trims spaces
 			t.Errorf("%q lists builds %q, want %q", query, listed, want)
 		}
-		if (want == "") != strings.Contains(page.Body, "no builds like that") {
-			t.Errorf("%q does not say whether there is any", query)
+		if (want == "") != strings.Contains(page.Body, "No builds match") {
+			t.Errorf("%q: the empty-list message does not match the result", query)
 		}
 	}
 	if a := w.Nodes["a"].Call("GET", "/?status=purple", "").Want(422); !strings.Contains(a.Body, "purple") || !strings.Contains(a.Body, "passed") {
-		t.Errorf("a status that there is not: %s", a.Body)
+		t.Errorf("unknown status: %s", a.Body)
 	}
 	if a := w.Nodes["a"].Call("GET", "/?event=purple", "").Want(422); !strings.Contains(a.Body, "pull_request") {
-		t.Errorf("an event that there is not: %s", a.Body)
+		t.Errorf("unknown event: %s", a.Body)
 	}
 	for range 60 {
 		w.Build()
@@ -314,7 +314,7 @@ func TestFollowBuilds(t *testing.T) {
 			t.Fatalf("event %+v: %v", e, err)
 		}
 		if b.ID != id {
-			t.Errorf("build %d did not change", b.ID)
+			t.Errorf("got an event for unchanged build %d", b.ID)
 		}
 		if b.Status == fsm.Canceled {
 			return

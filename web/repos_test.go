@@ -37,7 +37,7 @@ func TestRepoPages(t *testing.T) {
 	w := newWorldWithHistory(t)
 	n := w.Nodes["b"]
 	wantText(t, "the list", n.Call("GET", "/repos", "").Want(200).Body, []string{
-		`href="/repos/acme/api"`, "80 %", "4 min 0 s", "The newest 5 builds, the oldest first: 80 % passed, the longest took 5 min 0 s.",
+		`href="/repos/acme/api"`, "80 %", "4 min 0 s", "Last 5 builds, oldest first: 80 % passed, longest duration 5 min 0 s.",
 	}, nil)
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN", Sealed: []byte("hunter2"), By: "otter"}}})
 	d := inbox.Delivery{Path: "/hooks/github", Event: "push", Repo: "acme/api"}
@@ -48,14 +48,14 @@ func TestRepoPages(t *testing.T) {
 	page := n.Call("GET", "/repos/acme/api", "").Want(200)
 	wantPolicy(t, "/repos", page)
 	wantText(t, "the repository", page.Body, []string{
-		`height="96" rx="1" class="passed"><title>#5 passed, 5 min 0 s</title>`, `class="failed"><title>#3 failed, 3 min 0 s</title>`, "TestTurns", "4.0 s", "Test&lt;b&gt;Shines", "1 ×",
+		`height="80" rx="1" class="passed"><title>#5 passed, 5 min 0 s</title>`, `class="failed"><title>#3 failed, 3 min 0 s</title>`, "TestTurns", "4.0 s", "Test&lt;b&gt;Shines", "1 ×",
 		"<code>TOKEN</code>", "/hooks/github", "/badges/acme/api.svg", hook, `action="/deliveries/` + hook + `/replay"`,
 		`data-events="/api/v1/builds/events" data-repo="acme/api"`, "/repo.js",
 	}, []string{"hunter2"})
 	cookie := n.Browser()
 	to := n.Post(cookie, "/deliveries/"+hook+"/replay", url.Values{"repo": {"acme/api"}}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
 	if !strings.HasPrefix(to, "/builds/7?") {
-		t.Errorf("after the replay the browser is sent to %q", to)
+		t.Errorf("replay redirects to %q", to)
 	}
 	n.Call("GET", "/repos/acme/nothing", "").Want(404)
 	wantText(t, "no repositories", newWorld(t, nil, "a").Nodes["a"].Call("GET", "/repos", "").Want(200).Body, []string{"<code>narwhal push</code>"}, nil)
@@ -68,16 +68,16 @@ func TestNewRepository(t *testing.T) {
 	const hook = `value="https://ci.example.com/hooks/gitlab"`
 	page := n.Call("GET", "/repos", "").Want(200)
 	wantPolicy(t, "/repos", page)
-	wantText(t, "no repositories", page.Body, []string{hook, `href="#new"`, `href="/api"`, "No webhook has come in yet"}, nil)
+	wantText(t, "no repositories", page.Body, []string{hook, `href="#new"`, `href="/api"`, "No webhooks received yet"}, nil)
 	d := inbox.Delivery{Path: "/hooks/gitlab", Event: "push", Outcome: inbox.Outcome{Status: inbox.Refused, Reason: "it has no signature"}}
 	if err := n.Inbox.Keep(&d, nil); err != nil {
 		t.Fatal(err)
 	}
-	wantText(t, "a webhook of nobody knows which", n.Call("GET", "/repos", "").Want(200).Body, []string{"it has no signature"}, nil)
+	wantText(t, "a webhook without a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{"it has no signature"}, nil)
 	w.Build("test")
 	wantText(t, "a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{hook, "acme/api", `href="/repos?new#new"`}, []string{"no signature"})
-	wantText(t, "another to come", n.Call("GET", "/repos?new", "").Want(200).Body, []string{"acme/api", "it has no signature"}, nil)
-	wantText(t, "its page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
+	wantText(t, "adding another repository", n.Call("GET", "/repos?new", "").Want(200).Body, []string{"acme/api", "it has no signature"}, nil)
+	wantText(t, "the repository page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
 		hook, "(https://ci.example.com/badges/acme/api.svg)", "run in <code>ubuntu</code>", "--default-image", "forks are not built", "--build-forks",
 	}, nil)
 }
@@ -102,7 +102,7 @@ func TestPublicURLs(t *testing.T) {
 		var repo api.Repo
 		n.Call("GET", "/api/v1/repos/acme/api", "", "Host", host).Want(200).Into(&repo)
 		if repo.Badge != want+"/badges/acme/api.svg" || len(repo.Webhooks) != 3 || repo.Webhooks[1] != (api.ForgeHook{Forge: "GitLab", URL: want + "/hooks/gitlab"}) {
-			t.Errorf("at %s the API tells of %+v and %s", host, repo.Webhooks, repo.Badge)
+			t.Errorf("host %s: API returned webhooks %+v and badge %s", host, repo.Webhooks, repo.Badge)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func TestEstimates(t *testing.T) {
 	w.Assign(job(id, 1), "b")
 	w.Start(job(id, 1))
 	page := w.Nodes["a"].Call("GET", "/builds/6", "").Want(200).Body
-	wantText(t, "a build that runs", page, []string{"to go, as it usually takes 4 min 0 s", "begins in about "}, nil)
+	wantText(t, "a running build", page, []string{"to go, as it usually takes 4 min 0 s", "begins in about "}, nil)
 }
 
 // TestInputs retries a build with different inputs.
@@ -134,7 +134,7 @@ func TestInputs(t *testing.T) {
 	retry("notes=first\r\n \r\n  indented = x\r\nlevel=debug\r\n").Want(303)
 	many, _ := n.State().Build(3)
 	if len(many.Inputs) != 2 || many.Inputs["notes"] != "first\n\n indented = x" {
-		t.Errorf("a value of several lines is read as %q", many.Inputs)
+		t.Errorf("multi-line value parsed as %q", many.Inputs)
 	}
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 3}})
 	page := n.Bare("GET", "/builds/3", "", "Cookie", cookie).Want(200).Body
@@ -142,11 +142,11 @@ func TestInputs(t *testing.T) {
 	text, _, _ = strings.Cut(text, "</textarea>")
 	n.Post(cookie, "/builds/3/retry", url.Values{"key": {"as it was"}, "inputs": {text}}, "Sec-Fetch-Site", "same-origin").Want(303)
 	if b, ok := n.State().Build(4); !ok || !maps.Equal(b.Inputs, many.Inputs) {
-		t.Errorf("what the form has is sent back as %q", b.Inputs)
+		t.Errorf("resubmitting the form unchanged gave inputs %q", b.Inputs)
 	}
 	n.Post(cookie, "/builds/3/retry", url.Values{"key": {"emptied"}, "inputs": {""}}, "Sec-Fetch-Site", "same-origin").Want(303)
 	if b, ok := n.State().Build(5); !ok || len(b.Inputs) > 0 {
-		t.Errorf("an empty field leaves the inputs %q", b.Inputs)
+		t.Errorf("an empty field gave inputs %q, want none", b.Inputs)
 	}
 	if a := retry("no value"); a.Want(422).Body == "" || !strings.Contains(a.Body, "name=value") {
 		t.Errorf("a line without a value: %s", a.Body)

@@ -22,11 +22,11 @@ func TestGzip(t *testing.T) {
 			a := n.Bare("GET", path, "", "Authorization", "Bearer "+n.Auth.Token(), "Accept-Encoding", accepts).Want(plain.Status)
 			got := a.Body
 			if a.Header.Get("Vary") != "Accept-Encoding" || (a.Header.Get("Content-Encoding") == "gzip") != gzipped {
-				t.Errorf("%s for %q is answered with %v", path, accepts, a.Header)
+				t.Errorf("%s with Accept-Encoding %q: headers %v", path, accepts, a.Header)
 			}
 			if gzipped {
 				if len(a.Body) > len(plain.Body)*2/3 {
-					t.Errorf("%s: %d bytes of %d are left", path, len(a.Body), len(plain.Body))
+					t.Errorf("%s: compressed to %d of %d bytes, want at most two thirds", path, len(a.Body), len(plain.Body))
 				}
 				z, err := gzip.NewReader(strings.NewReader(a.Body))
 				if err != nil {
@@ -39,7 +39,7 @@ func TestGzip(t *testing.T) {
 				got = string(text)
 			}
 			if got != plain.Body {
-				t.Errorf("%s for %q is answered with another page", path, accepts)
+				t.Errorf("%s with Accept-Encoding %q: body differs from the uncompressed one", path, accepts)
 			}
 		}
 	}

@@ -78,7 +78,7 @@ func layoutBars(builds api.Trend, height int) (bars []trendBar, longest time.Dur
 }
 
 func describeTrend(builds api.Trend, longest time.Duration) string {
-	return fmt.Sprintf("The newest %d builds, the oldest first: %d %% passed, the longest took %s.", len(builds), builds.Passed(), formatDuration(longest))
+	return fmt.Sprintf("Last %d builds, oldest first: %d %% passed, longest duration %s.", len(builds), builds.Passed(), formatDuration(longest))
 }
 
 // strip is a sparkline of build durations in the repository list. One element per bar would add thousands of

@@ -25,7 +25,7 @@ func TestAPIExplorer(t *testing.T) {
 		`data-method="POST" data-path="/api/v1/builds"`, `&#34;repo&#34;: &#34;acme/api&#34;`, `name="Idempotency-Key" data-in="header"`, "the role admin, of a token for all repositories",
 	} {
 		if !strings.Contains(a.Body, text) {
-			t.Errorf("the page does not have %s", text)
+			t.Errorf("page does not contain %s", text)
 		}
 	}
 }

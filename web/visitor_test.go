@@ -35,10 +35,10 @@ func TestVisitors(t *testing.T) {
 		Archive: fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{"a"}}, Files: sum.Files, Bytes: sum.Bytes,
 	}})
 	cookie := n.Browser()
-	const why, file, all = "Waits, because", `href="/api/v1/jobs/1.1/artifacts/file?`, "Download all"
-	wantText(t, "a visitor's build", n.Bare("GET", "/builds/1", "").Want(200).Body, []string{`id="job-1.2"`}, []string{why, "be said now", "takes the role"})
+	const why, file, all = "Waiting because", `href="/api/v1/jobs/1.1/artifacts/file?`, "Download all"
+	wantText(t, "a visitor's build", n.Bare("GET", "/builds/1", "").Want(200).Body, []string{`id="job-1.2"`}, []string{why, "Wait reason unavailable", "takes the role"})
 	wantText(t, "a member's build", n.Bare("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body, []string{why}, nil)
-	const schedules = "The clock starts nothing"
+	const schedules = "No schedules"
 	wantText(t, "a visitor's repository", n.Bare("GET", "/repos/acme/api", "").Want(200).Body, nil, []string{schedules})
 	wantText(t, "a member's repository", n.Bare("GET", "/repos/acme/api", "", "Cookie", cookie).Want(200).Body, []string{schedules}, nil)
 	wantText(t, "a visitor's artifacts", n.Bare("GET", "/jobs/1.1/artifacts", "").Want(200).Body, []string{"app", "Sign in to download"}, []string{file, all})

@@ -131,7 +131,7 @@ func (p *Pages) render(w http.ResponseWriter, status int, name, title string, v 
 	}{title, name, v, data})
 	if err != nil {
 		p.log.Error("render page", "page", name, "err", err)
-		http.Error(w, "an error inside narwhal: its log has it", http.StatusInternalServerError)
+		http.Error(w, "internal error; see the node's log", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -143,8 +143,8 @@ func (p *Pages) render(w http.ResponseWriter, status int, name, title string, v 
 func (p *Pages) renderPart(w http.ResponseWriter, name, part string, data any) {
 	var buf bytes.Buffer
 	if err := p.parsed[name].ExecuteTemplate(&buf, part, data); err != nil {
-		p.log.Error("render part of page", "page", name, "part", part, "err", err)
-		http.Error(w, "an error inside narwhal: its log has it", http.StatusInternalServerError)
+		p.log.Error("render page fragment", "page", name, "part", part, "err", err)
+		http.Error(w, "internal error; see the node's log", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -160,8 +160,8 @@ func (p *Pages) Problem(w http.ResponseWriter, r *http.Request, problem *api.Pro
 func (p *Pages) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var problem *api.Problem
 	if !errors.As(err, &problem) {
-		p.log.Error("answer page", "err", err)
-		problem = newProblem(http.StatusInternalServerError, api.CodeInternal, "an error inside narwhal: its log has it")
+		p.log.Error("serve page", "err", err)
+		problem = newProblem(http.StatusInternalServerError, api.CodeInternal, "internal error; see the node's log")
 	}
 	p.Problem(w, r, problem)
 }

@@ -5,66 +5,23 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 
+	"github.com/klauspost/compress/gzhttp"
 	"github.com/klauspost/compress/gzip"
 )
 
-// packers are gzip writers that are not in use: one takes longer to make than a small page
-// to compress.
-var packers = sync.Pool{New: func() any {
-	z, err := gzip.NewWriterLevel(nil, gzip.BestSpeed)
+// newGzipMiddleware returns middleware that compresses a page if the client accepts gzip.
+//
+// Compression does not expose secrets to a BREACH attack, which needs many authenticated
+// requests with text chosen by the attacker: cross-site requests carry no session, and the
+// ticket in a page changes every second.
+func newGzipMiddleware() (func(http.Handler) http.HandlerFunc, error) {
+	wrap, err := gzhttp.NewWrapper(
+		gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.MinSize(0), gzhttp.EnableZstd(false))
 	if err != nil {
-		panic(err) // there is no such level
+		return nil, fmt.Errorf("create gzip middleware: %w", err)
 	}
-	return z
-}}
-
-// packing is an answer that goes out under gzip once it has begun; who answers instead of a
-// page that fails before that does so as they like.
-type packing struct {
-	http.ResponseWriter
-	z     *gzip.Writer
-	begun bool
-}
-
-func (p *packing) WriteHeader(status int) {
-	p.begin()
-	p.ResponseWriter.WriteHeader(status)
-}
-
-func (p *packing) Write(data []byte) (int, error) {
-	p.begin()
-	return p.z.Write(data)
-}
-
-func (p *packing) begin() {
-	if !p.begun {
-		p.begun = true
-		p.Header().Set("Content-Encoding", "gzip")
-	}
-}
-
-// withGzip has a page go out under gzip where the client takes it. That the length of an
-// answer tells of a secret in it needs somebody who has a browser ask for it often, with
-// words of theirs in it: another site's request has no session, and the ticket in a page is
-// another one each second.
-func withGzip(page http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Add("Vary", "Accept-Encoding")
-		if !acceptsGzip(r.Header.Get("Accept-Encoding")) {
-			page(w, r)
-			return
-		}
-		z := packers.Get().(*gzip.Writer) //nolint:forcetypeassert // New's
-		defer packers.Put(z)
-		z.Reset(w)
-		out := &packing{ResponseWriter: w, z: z}
-		page(out, r)
-		if out.begun {
-			_ = z.Close() // the client has gone: there is nobody to tell
-		}
-	}
+	return wrap, nil
 }
 
 // gzipBytes compresses data at the highest level.
@@ -83,6 +40,8 @@ func gzipBytes(data []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
+// acceptsGzip reports whether an Accept-Encoding header allows gzip. Assets need it because they
+// are compressed once, at startup, and do not use the middleware.
 func acceptsGzip(header string) bool {
 	for _, coding := range strings.Split(header, ",") {
 		name, params, _ := strings.Cut(coding, ";")

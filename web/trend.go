@@ -3,6 +3,7 @@ package web
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,9 +16,18 @@ import (
 type trend struct {
 	Width, Height int
 	Bars          []trendBar
-	Rate          string // points of the pass rate line
-	Top           string
+	Rate          string   // points of the pass rate line
+	Unit          string   // unit of the duration axis
+	Ticks         []string // labels of the duration axis, top first
+	BuildTicks    []buildTick
 	Description   string // text alternative for screen readers
+}
+
+// buildTick is a label on the horizontal axis.
+type buildTick struct {
+	Build  fsm.BuildID
+	X      string // percentage of the chart's width
+	Anchor string // SVG text-anchor
 }
 
 type trendBar struct {
@@ -45,11 +55,17 @@ func drawTrend(builds api.Trend) *trend {
 	if len(builds) == 0 {
 		return nil
 	}
-	bars, longest := layoutBars(builds, chartHeight)
+	longest := longestDuration(builds)
+	top, unit, unitName := durationAxis(longest)
+	bars := layoutBars(builds, chartHeight, top)
 	t := &trend{
 		Width: max(barsWidth(len(builds)), barsWidth(chartSlots)), Height: chartHeight, Bars: bars,
-		Top: formatDuration(longest), Description: describeTrend(builds, longest),
+		Unit: unitName, Description: describeTrend(builds, longest),
 	}
+	for _, tick := range []time.Duration{top, top / 2, 0} {
+		t.Ticks = append(t.Ticks, strconv.FormatInt(int64(tick/unit), 10))
+	}
+	t.BuildTicks = buildTicks(bars, t.Width)
 	var points []string
 	for i := range slices.Backward(builds) {
 		window := builds[i:min(i+passRateWindow, len(builds))]
@@ -64,17 +80,52 @@ func (*trend) BarWidth() int { return barStep - barGap }
 
 func barsWidth(bars int) int { return bars*barStep - barGap }
 
-// layoutBars positions the bars, oldest build first.
-func layoutBars(builds api.Trend, height int) (bars []trendBar, longest time.Duration) {
-	longest = 1
+// longestDuration returns the duration of the longest build. It is never zero.
+func longestDuration(builds api.Trend) time.Duration {
+	longest := time.Duration(1)
 	for _, b := range builds {
 		longest = max(longest, b.Took)
 	}
+	return longest
+}
+
+// durationAxis returns the top of an axis that covers longest, and the unit of its labels. The
+// top and the midpoint are round numbers of that unit.
+func durationAxis(longest time.Duration) (top, unit time.Duration, unitName string) {
+	switch {
+	case longest > 2*time.Hour:
+		unit, unitName = time.Hour, "h"
+	case longest > 2*time.Minute:
+		unit, unitName = time.Minute, "min"
+	case longest > time.Second:
+		unit, unitName = time.Second, "s"
+	default:
+		unit, unitName = time.Millisecond, "ms"
+	}
+	step := 2 * unit
+	for longest/10 > step {
+		step *= 5
+	}
+	return (longest + step - 1) / step * step, unit, unitName
+}
+
+// buildTicks labels the first bar, and the last one if there is room for both labels.
+func buildTicks(bars []trendBar, width int) []buildTick {
+	ticks := []buildTick{{bars[0].Build, "0", "start"}}
+	last := bars[len(bars)-1]
+	if percent := 100 * float64(last.X+barStep-barGap) / float64(width); percent >= 50 {
+		ticks = append(ticks, buildTick{last.Build, fmt.Sprintf("%.1f%%", percent), "end"})
+	}
+	return ticks
+}
+
+// layoutBars positions the bars, oldest build first. A bar of duration top has the full height.
+func layoutBars(builds api.Trend, height int, top time.Duration) (bars []trendBar) {
 	for i, b := range slices.Backward(builds) {
-		barHeight := max(2, int(int64(height)*int64(b.Took)/int64(longest)))
+		barHeight := max(2, int(int64(height)*int64(b.Took)/int64(top)))
 		bars = append(bars, trendBar{X: (len(builds) - 1 - i) * barStep, Y: height - barHeight, Height: barHeight, TrendBuild: b})
 	}
-	return bars, longest
+	return bars
 }
 
 func describeTrend(builds api.Trend, longest time.Duration) string {
@@ -99,7 +150,8 @@ func drawStrip(builds api.Trend) *strip {
 	if len(builds) == 0 {
 		return nil
 	}
-	bars, longest := layoutBars(builds, stripHeight)
+	longest := longestDuration(builds)
+	bars := layoutBars(builds, stripHeight, longest)
 	paths := make(map[fsm.Status][]byte)
 	for _, b := range bars {
 		paths[b.Status] = fmt.Appendf(paths[b.Status], "M%d %dv-%dh%dv%dz", b.X, stripHeight, b.Height, barStep-barGap, b.Height)

@@ -38,6 +38,11 @@ func New(server *api.Server, log *slog.Logger) error {
 	if p.parsed, err = parse(files); err != nil {
 		return err
 	}
+	compress, err := newGzipMiddleware()
+	if err != nil {
+		return err
+	}
+	withGzip := func(page http.HandlerFunc) http.HandlerFunc { return compress(page) }
 	server.Show(p, files)
 	server.Page("GET /{$}", withGzip(p.builds))
 	server.Page("GET /builds/{id}", withGzip(p.build))
@@ -59,22 +64,22 @@ func parse(a assets) (map[string]*template.Template, error) {
 	funcs := template.FuncMap{
 		"short":     func(sha string) string { return sha[:min(len(sha), 10)] },
 		"time":      timeTag,
-		"mark":      statusIcon,
+		"icon":      statusIcon,
 		"asset":     a.url,
 		"size":      formatBytes,
 		"artifacts": artifactURL,
 		"decision": func(job fsm.JobID, attempt int, step string) approvalTarget {
 			return approvalTarget{job, attempt, step}
 		},
-		"took":      elapsed,
-		"approval":  func(job fsm.JobID, step string) string { return fsm.Approval(job.String(), step) },
-		"repo":      repoURL,
-		"span":      formatDuration,
-		"clock":     clockTag,
-		"did":       describeAction,
-		"delivered": deliveryStatus,
-		"linked":    func(url, text string) link { return link{url, text} },
-		"copy":      func(id, label, value string) copyField { return copyField{id, label, value} },
+		"elapsed":        elapsed,
+		"approval":       func(job fsm.JobID, step string) string { return fsm.Approval(job.String(), step) },
+		"repo":           repoURL,
+		"duration":       formatDuration,
+		"clock":          clockTag,
+		"action":         describeAction,
+		"deliveryStatus": deliveryStatus,
+		"linked":         func(url, text string) link { return link{url, text} },
+		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
 	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "events", "api", "login", "problem"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")

@@ -1,5 +1,5 @@
-// The page of a build: as it stands, until it has ended.
-import { follow, look } from "./live.js";
+// The build page: refreshes until the build ends.
+import { follow, poll } from "./live.js";
 
 const build = document.getElementById("build");
-if (build.dataset.events) follow(build.dataset.events, { ended: look(10_000) });
+if (build.dataset.events) follow(build.dataset.events, { ended: poll(10_000) });

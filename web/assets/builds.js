@@ -1,21 +1,21 @@
-// The pages of builds and of repositories: new ones as they come, and keys.
-import { follow, look } from "./live.js";
+// The builds and repositories pages: live updates and keyboard shortcuts.
+import { follow, poll } from "./live.js";
 
 follow(document.querySelector("[data-events]").dataset.events);
-if (document.getElementById("deliveries")) { // somebody waits for the first of a forge
-  if (!location.search) history.replaceState(null, "", "?new" + location.hash); // or its build would take them away
-  look(3000);
+if (document.getElementById("deliveries")) { // the user is waiting for a forge's first webhook
+  if (!location.search) history.replaceState(null, "", "?new" + location.hash); // keep the list after the first build
+  poll(3000);
 }
 
-// There is nothing to filter before the first build.
+// Hide the filter until there is a build.
 const filter = document.querySelector("form.filter[hidden]");
 if (filter) document.addEventListener("narwhal:fresh", () => { filter.hidden = !document.querySelector("ol.builds"); });
 
 function move(step) {
   const links = [...document.querySelectorAll("main a.to")];
   if (links.length === 0) return;
-  const at = links.indexOf(document.activeElement);
-  const next = at < 0 ? (step > 0 ? 0 : links.length - 1) : Math.min(Math.max(at + step, 0), links.length - 1);
+  const current = links.indexOf(document.activeElement);
+  const next = current < 0 ? (step > 0 ? 0 : links.length - 1) : Math.min(Math.max(current + step, 0), links.length - 1);
   links[next].focus();
 }
 

@@ -1,6 +1,5 @@
-// The pages of the cluster and of its events: nodes come and go without an event in the log,
-// so they look.
-import { look, refresh } from "./live.js";
+// The cluster and events pages. They poll, because node liveness changes without a Raft log entry.
+import { poll, refresh } from "./live.js";
 
-look(2000);
+poll(2000);
 document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });

@@ -1,119 +1,119 @@
-// Search in a log. A node looks through all of it; lines that match are marked, and Enter
-// goes from one to the next.
+// Log search. The server searches the whole log. Matching lines are highlighted, and Enter moves
+// to the next match.
 
 import { address, read } from "./nodes.js";
-import { dressed, lines, numberOf, reveal } from "./lines.js";
+import { onLineLoaded, lines, lineNumber, reveal } from "./lines.js";
 
 const find = document.getElementById("find");
 const found = document.getElementById("found");
 
-let text = ""; // that was looked for
-let hits = []; // numbers of lines
-let marked = new Set(); // the same
-let unnamed = 0; // how many more there are than a node names
-let searched = 0; // lines: the node may have had more than the page
-let now = -1; // which of them one stands at
-let asked = 0;
-let stop = new AbortController(); // of the search that goes on
-let part = ""; // why a part of the log was not searched
+let text = ""; // the current search text
+let hits = []; // matching line numbers
+let marked = new Set(); // hits, as a set
+let unlisted = 0; // matches beyond those that the server listed
+let searched = 0; // lines that the server searched; may be more than the page has
+let current = -1; // index of the selected hit
+let lastSearchId = 0;
+let stop = new AbortController(); // aborts the running search
+let missingNote = ""; // why part of the log was not searched
 
 const matches = (p) => p.textContent.toLowerCase().includes(text, p.firstChild.textContent.length);
 
 function mark(p) {
-  const n = numberOf(p);
+  const n = lineNumber(p);
   p.classList.toggle("hit", marked.has(n));
-  p.classList.toggle("now", now >= 0 && hits[now] === n);
+  p.classList.toggle("now", current >= 0 && hits[current] === n);
 }
-dressed(mark);
+onLineLoaded(mark);
 
 function markAll() {
   for (const p of lines.querySelectorAll(".chunk > p")) mark(p);
 }
 
-// added looks at a line that is new.
-export function added(p) {
+// checkNewLine highlights a new line if it matches.
+export function checkNewLine(p) {
   if (!text) return;
-  if (numberOf(p) <= searched) {
+  if (lineNumber(p) <= searched) {
     mark(p);
     return;
   }
-  if (marked.has(numberOf(p)) || !matches(p)) return; // a partial line is added again when it grows
-  if (unnamed > 0) {
-    unnamed++;
+  if (marked.has(lineNumber(p)) || !matches(p)) return; // a partial line is added again when it grows
+  if (unlisted > 0) {
+    unlisted++;
     return;
   }
-  hits.push(numberOf(p));
-  marked.add(numberOf(p));
+  hits.push(lineNumber(p));
+  marked.add(lineNumber(p));
   mark(p);
 }
 
-export function tell() {
-  const all = hits.length + unnamed;
+export function showMatchCount() {
+  const all = hits.length + unlisted;
   if (!text) found.textContent = "";
-  else if (now < 0) found.textContent = `${all} lines${part}`;
-  else found.textContent = `${now + 1} of ${all}`;
+  else if (current < 0) found.textContent = `${all} lines${missingNote}`;
+  else found.textContent = `${current + 1} of ${all}`;
 }
 
 async function search() {
-  const mine = ++asked;
+  const searchId = ++lastSearchId;
   stop.abort();
   stop = new AbortController();
   const wanted = find.value.toLowerCase();
-  let answer = { lines: [], total: 0, searched: Infinity };
+  let result = { lines: [], total: 0, searched: Infinity };
   if (wanted) {
     const response = await read(() => {
       const url = address(lines.dataset.find);
       url.searchParams.set("q", wanted);
       return url;
     }, stop.signal);
-    answer = response?.ok && await response.json().catch(() => null); // cut off by the next search, or with its node
-    if (mine !== asked) return;
-    if (!answer) {
-      found.textContent = "no answer: try again";
+    result = response?.ok && await response.json().catch(() => null); // aborted by a newer search, or the node failed
+    if (searchId !== lastSearchId) return;
+    if (!result) {
+      found.textContent = "search failed; try again";
       return;
     }
   }
   text = wanted;
-  now = -1;
-  searched = answer.searched;
-  hits = answer.lines;
+  current = -1;
+  searched = result.searched;
+  hits = result.lines;
   marked = new Set(hits);
-  unnamed = answer.total - hits.length;
-  part = answer.missing ? ` in a part of the log: ${answer.missing}` : "";
-  for (const p of [...lines.querySelectorAll(".chunk > p")].reverse()) { // what came while the node looked
-    if (numberOf(p) <= searched) break;
-    added(p);
+  unlisted = result.total - hits.length;
+  missingNote = result.missing ? ` (part of the log was not searched): ${result.missing}` : "";
+  for (const p of [...lines.querySelectorAll(".chunk > p")].reverse()) { // lines that arrived during the search
+    if (lineNumber(p) <= searched) break;
+    checkNewLine(p);
   }
   hits.sort((a, b) => a - b);
   markAll();
-  tell();
+  showMatchCount();
 }
 
-async function go(step) {
+async function selectHit(step) {
   if (hits.length === 0) return;
-  const from = now < 0 && step < 0 ? 0 : now;
-  now = (from + step + hits.length) % hits.length;
+  const from = current < 0 && step < 0 ? 0 : current;
+  current = (from + step + hits.length) % hits.length;
   document.getElementById("follow").checked = false;
-  tell();
-  const n = hits[now];
+  showMatchCount();
+  const n = hits[current];
   const p = await reveal(n);
-  if (!p || hits[now] !== n) return;
+  if (!p || hits[current] !== n) return;
   lines.querySelector(".now")?.classList.remove("now");
   mark(p);
   p.scrollIntoView({ block: "center" });
 }
 
-let typed = 0;
+let debounceTimer = 0;
 find.addEventListener("input", () => {
-  clearTimeout(typed);
-  typed = setTimeout(search, 120);
+  clearTimeout(debounceTimer);
+  debounceTimer = setTimeout(search, 120);
 });
 find.addEventListener("keydown", async (event) => {
   if (event.key === "Enter") {
     event.preventDefault();
-    clearTimeout(typed);
+    clearTimeout(debounceTimer);
     if (text !== find.value.toLowerCase()) await search();
-    go(event.shiftKey ? -1 : 1);
+    selectHit(event.shiftKey ? -1 : 1);
   } else if (event.key === "Escape") {
     find.value = "";
     search();

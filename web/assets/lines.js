@@ -1,71 +1,72 @@
-// The lines of a log's page. A long log comes in parts: what is left out keeps its room, and
-// comes when that is looked at, linked to or found.
+// The lines of the log page. A long log is loaded in chunks. An omitted chunk is a placeholder of
+// the same height, and is fetched when it scrolls into view, is linked to or has a search match.
 
-import { address, askAgainAfter, read } from "./nodes.js";
+import { address, retryDelay, read } from "./nodes.js";
 
 export const lines = document.getElementById("lines");
-const chunkLines = 500; // as in lines.go
-const maxLines = 20_000; // that a page holds: what is far from view makes room, and comes again
-const atATime = 2;
+const chunkLines = 500; // same as in log_lines.go
+const maxLines = 20_000; // above this, chunks far from the viewport are unloaded
+const maxFetches = 2;
 const height = parseFloat(getComputedStyle(lines).lineHeight);
 
-const held = new Map(); // chunks that have their lines, the oldest first, and how many
-const near = new Set(); // chunks in view or close to it
-const wanted = new Set(); // of them, those whose lines are to come
-let holds = 0; // lines
-let busy = 0;
+const loaded = new Map(); // line count of each loaded chunk, oldest first
+const near = new Set(); // chunks in or near the viewport
+const wanted = new Set(); // nearby chunks that still need to be fetched
+let loadedLines = 0; // total over loaded
+let activeFetches = 0;
 
-let dress = () => {};
-// dressed has a function be given each line that the page gets.
-export function dressed(by) { dress = by; }
+let decorate = () => {};
+// onLineLoaded registers a function that is called for each fetched line.
+export function onLineLoaded(callback) { decorate = callback; }
 
-export const numberOf = (p) => Number(p.id.slice(1));
+export const lineNumber = (p) => Number(p.id.slice(1));
 
-const looking = new IntersectionObserver((entries) => {
+const observer = new IntersectionObserver((entries) => {
   for (const { target, isIntersecting } of entries) {
     if (isIntersecting) near.add(target);
     else near.delete(target);
     if (isIntersecting && target.classList.contains("later")) wanted.add(target);
     else wanted.delete(target);
   }
-  pump();
+  fetchWanted();
 }, { rootMargin: "1500px 0px" });
 
-// The chunk that came into view last comes first: the others may have been scrolled past.
-function pump() {
-  while (busy < atATime && wanted.size > 0) {
+// Fetch the chunk that became visible last first, because the user may have scrolled past the
+// others.
+function fetchWanted() {
+  while (activeFetches < maxFetches && wanted.size > 0) {
     const el = [...wanted].at(-1);
     wanted.delete(el);
-    busy++;
-    bring(el).then((came) => {
-      busy--;
-      if (!came) setTimeout(() => { if (near.has(el)) { wanted.add(el); pump(); } }, askAgainAfter);
-      pump();
+    activeFetches++;
+    load(el).then((ok) => {
+      activeFetches--;
+      if (!ok) setTimeout(() => { if (near.has(el)) { wanted.add(el); fetchWanted(); } }, retryDelay);
+      fetchWanted();
     });
   }
 }
 
-// later makes a chunk one whose lines are still to come.
-function later(el, from, to, tall) {
+// makePlaceholder turns a chunk into a placeholder for the lines from through to.
+function makePlaceholder(el, from, to, pixels) {
   el.className = "chunk later";
   el.dataset.from = from;
   el.dataset.to = to;
-  el.style.height = `${tall || (to - from + 1) * height}px`;
+  el.style.height = `${pixels || (to - from + 1) * height}px`;
 }
 
-function leaveOut(before, from, to) {
+function insertPlaceholders(before, from, to) {
   for (; from <= to; from += chunkLines) {
     const el = document.createElement("div");
-    later(el, from, Math.min(from + chunkLines - 1, to));
+    makePlaceholder(el, from, Math.min(from + chunkLines - 1, to));
     before.before(el);
-    looking.observe(el);
+    observer.observe(el);
   }
 }
 
-// bring has a chunk get its lines, or the first of them where they are long.
-async function bring(el) {
-  if (el.coming) return el.coming;
-  el.coming = (async () => {
+// load fetches a chunk's lines. If they are long, it may get only the first ones.
+async function load(el) {
+  if (el.loading) return el.loading;
+  el.loading = (async () => {
     const to = Number(el.dataset.to);
     const response = await read(() => {
       const url = address(lines.dataset.more);
@@ -73,90 +74,90 @@ async function bring(el) {
       url.searchParams.set("to", to);
       return url;
     });
-    const html = response?.ok ? await response.text().catch(() => "") : ""; // half an answer is none
+    const html = response?.ok ? await response.text().catch(() => "") : ""; // discard a truncated response
     if (!html) return false;
-    el.innerHTML = html; // numbers, and what the server made of the lines: text, and spans with classes
+    el.innerHTML = html; // server-rendered and escaped: line numbers, text and spans with classes
     el.className = "chunk";
     el.style.height = "";
     el.style.containIntrinsicBlockSize = `auto ${el.childElementCount * height}px`;
-    const last = numberOf(el.lastElementChild);
+    const last = lineNumber(el.lastElementChild);
     if (last < to) {
       const end = document.createElement("div");
       el.after(end);
-      leaveOut(end, last + 1, to);
+      insertPlaceholders(end, last + 1, to);
       end.remove();
     }
-    for (const p of el.children) dress(p);
-    hold(el);
+    for (const p of el.children) decorate(p);
+    track(el);
     return true;
   })();
-  const came = await el.coming;
-  el.coming = null;
-  return came;
+  const ok = await el.loading;
+  el.loading = null;
+  return ok;
 }
 
-function hold(el) {
-  holds += el.childElementCount - (held.get(el) ?? 0);
-  held.set(el, el.childElementCount);
-  for (const [old, n] of held) {
-    if (holds <= maxLines) return;
+function track(el) {
+  loadedLines += el.childElementCount - (loaded.get(el) ?? 0);
+  loaded.set(el, el.childElementCount);
+  for (const [old, n] of loaded) {
+    if (loadedLines <= maxLines) return;
     if (near.has(old) || old.classList.contains("last") || old.querySelector(":target, .now")) continue;
-    held.delete(old);
-    holds -= n;
-    later(old, numberOf(old.firstElementChild), numberOf(old.lastElementChild), old.offsetHeight);
+    loaded.delete(old);
+    loadedLines -= n;
+    makePlaceholder(old, lineNumber(old.firstElementChild), lineNumber(old.lastElementChild), old.offsetHeight);
     old.replaceChildren();
   }
 }
 
-// newChunk is where lines go that are new; one before it in the group is full.
+// newChunk appends a chunk for new lines to a group. before is the previous, now complete chunk.
 export function newChunk(group, before) {
   before?.classList.remove("last");
-  if (before) hold(before);
+  if (before) track(before);
   const el = document.createElement("div");
   el.className = "chunk last";
   group.append(el);
-  looking.observe(el);
+  observer.observe(el);
   return el;
 }
 
-// room is how many more lines a chunk takes.
-export const room = (el) => (el ? chunkLines - el.childElementCount : 0);
+// freeLines returns how many more lines fit in a chunk.
+export const freeLines = (el) => (el ? chunkLines - el.childElementCount : 0);
 
-// reveal gives a line, which it brings where the page has left it out, in an open step. It is
-// null where the log has no such line, or it can't be had now.
+// reveal returns the element of line n, fetching it and expanding its step if needed. It returns
+// null if the line does not exist or is currently unavailable.
 export async function reveal(n) {
   let p = document.getElementById(`L${n}`);
   while (!p) {
     const el = [...lines.querySelectorAll(".later")].find((d) => Number(d.dataset.from) <= n && n <= Number(d.dataset.to));
-    if (!el || !(await bring(el))) return null;
+    if (!el || !(await load(el))) return null;
     p = document.getElementById(`L${n}`);
   }
   p.closest("details").open = true;
   return p;
 }
 
-// A link to a line that is not there leads nowhere until it is.
-async function toLinked() {
+// The browser can't scroll to a linked line until the line is loaded.
+async function scrollToLinkedLine() {
   const n = Number(/^#L(\d+)$/.exec(location.hash)?.[1]);
   if (!n) return;
-  const there = document.getElementById(`L${n}`);
+  const existing = document.getElementById(`L${n}`);
   const p = await reveal(n);
   if (!p) return;
-  if (!there) location.replace(location.hash); // the browser marks it only as it goes there
+  if (!existing) location.replace(location.hash); // navigate again so that :target matches
   p.scrollIntoView({ block: "center" });
 }
-addEventListener("hashchange", toLinked);
+addEventListener("hashchange", scrollToLinkedLine);
 document.addEventListener("click", (event) => {
   const link = event.target.closest?.('a[href^="#L"]');
-  if (link && link.hash === location.hash) toLinked(); // no change tells of it
+  if (link && link.hash === location.hash) scrollToLinkedLine(); // hashchange does not fire for the same hash
 });
 
 for (const gap of lines.querySelectorAll(".gap")) {
-  leaveOut(gap, Number(gap.dataset.from), Number(gap.dataset.to));
+  insertPlaceholders(gap, Number(gap.dataset.from), Number(gap.dataset.to));
   gap.remove();
 }
 for (const el of lines.querySelectorAll(".chunk:not(.later)")) {
-  looking.observe(el);
-  hold(el);
+  observer.observe(el);
+  track(el);
 }
-toLinked();
+scrollToLinkedLine();

@@ -1,29 +1,29 @@
-// Keeps a page as the server has it now. On a sign the page is loaded again, and what is
-// marked data-live takes the place of what was there: all words and shapes are the server's.
+// Keeps a page up to date. On each event the page is fetched again, and the elements marked data-
+// live are replaced. The server does all the rendering.
 
-import { address, alone, answerWithin, askAgainAfter, open, renew } from "./nodes.js";
+import { address, hasNoPeers, responseTimeout, retryDelay, open, renew } from "./nodes.js";
 
-let asking = false;
-let again = false;
+let refreshing = false;
+let refreshPending = false;
 let retry = 0;
-let index = ""; // of the last event: a refresh must not be older, even if there is no leader
+let index = ""; // Raft index of the last event; a refresh must not be older, even without a leader
 
 export async function refresh() {
-  if (asking) {
-    again = true;
+  if (refreshing) {
+    refreshPending = true;
     return;
   }
-  asking = true;
+  refreshing = true;
   do {
-    again = false;
+    refreshPending = false;
     clearTimeout(retry);
     let response = null;
     try {
       const url = address(location.pathname + location.search);
       if (index) url.searchParams.set("index", index);
-      response = await fetch(url, { signal: AbortSignal.timeout(answerWithin) });
+      response = await fetch(url, { signal: AbortSignal.timeout(responseTimeout) });
       if (response.status === 401 && response.url.startsWith(location.origin + "/")) {
-        location.assign(location.pathname + location.search); // to sign in
+        location.assign(location.pathname + location.search); // shows the sign-in page
         return;
       }
       if (!response.ok) throw new Error(response.statusText);
@@ -31,64 +31,64 @@ export async function refresh() {
       await released;
       replace(fresh);
     } catch {
-      missed();
+      onFailure();
       const gone = response?.status === 404;
-      if (follows && !gone) retry = setTimeout(refresh, askAgainAfter); // the sign may have been the last
+      if (streaming && !gone) retry = setTimeout(refresh, retryDelay); // no further event may arrive
     }
-    if (again) await new Promise((done) => setTimeout(done, 100)); // many signs make few pages
-  } while (again);
-  asking = false;
+    if (refreshPending) await new Promise((done) => setTimeout(done, 100)); // coalesce bursts of events
+  } while (refreshPending);
+  refreshing = false;
 }
 
-// A page that doesn't go on from another node says when its own is away.
-let follows = false;
-let misses = 0;
-function missed() {
-  misses++;
-  if ((follows && !alone()) || misses < 2 || document.getElementById("stale")) return;
+// A page that can't fail over shows a notice when its node is unreachable.
+let streaming = false;
+let failures = 0;
+function onFailure() {
+  failures++;
+  if ((streaming && !hasNoPeers()) || failures < 2 || document.getElementById("stale")) return;
   const note = document.createElement("p");
   note.id = "stale";
   note.className = "note wait";
   note.setAttribute("role", "status");
-  note.textContent = "This node does not answer; this is how it stood.";
+  note.textContent = "This node is not responding. The page may be out of date.";
   document.getElementById("main").prepend(note);
 }
 
-// path names an element within a part, so that the focus stays where it was.
+// path returns the child indexes from part to el. It is used to restore the focus.
 function path(part, el) {
-  const way = [];
-  for (; el && el !== part; el = el.parentElement) way.unshift([...el.parentElement.children].indexOf(el));
-  return way;
+  const indexes = [];
+  for (; el && el !== part; el = el.parentElement) indexes.unshift([...el.parentElement.children].indexOf(el));
+  return indexes;
 }
 
-// A click is lost where its button is replaced between press and release.
+// Delay updates during a click: replacing a button between press and release would lose the click.
 let released = null;
 document.addEventListener("pointerdown", (event) => {
   if (event.button !== 0 || !event.target.closest("a, button, summary")) return;
-  const over = new AbortController();
+  const controller = new AbortController();
   released = new Promise((done) => {
     for (const name of ["pointerup", "pointercancel", "contextmenu"]) {
-      addEventListener(name, () => { over.abort(); setTimeout(done); }, { signal: over.signal }); // after the click
+      addEventListener(name, () => { controller.abort(); setTimeout(done); }, { signal: controller.signal }); // resolves after the click event
     }
   });
 });
 
-// A part stays, with what was typed into it, while the server says the same of it. The keys that
-// make a form count once are new each time.
-const gist = (part) => part.innerHTML.replaceAll(/<input type="hidden" name="key"[^>]*>/g, "");
-const served = new Map([...document.querySelectorAll("[data-live][id]")].map((part) => [part.id, gist(part)]));
+// A part is replaced only if its HTML changed, which preserves typed text. Idempotency keys differ
+// in every response, so the comparison ignores them.
+const comparableHTML = (part) => part.innerHTML.replaceAll(/<input type="hidden" name="key"[^>]*>/g, "");
+const served = new Map([...document.querySelectorAll("[data-live][id]")].map((part) => [part.id, comparableHTML(part)]));
 
 function replace(fresh) {
   renew(fresh);
-  misses = 0;
+  failures = 0;
   document.getElementById("stale")?.remove();
   for (const part of document.querySelectorAll("[data-live][id]")) {
     const next = fresh.getElementById(part.id);
-    if (!next || gist(next) === served.get(part.id)) continue;
-    served.set(part.id, gist(next));
+    if (!next || comparableHTML(next) === served.get(part.id)) continue;
+    served.set(part.id, comparableHTML(next));
     const focus = part.contains(document.activeElement) ? document.activeElement : null;
     const href = focus?.getAttribute("href");
-    const way = focus ? path(part, focus) : [];
+    const indexes = focus ? path(part, focus) : [];
     const open = [...part.querySelectorAll("details[open]")].map((d) => d.textContent);
     const left = part.firstElementChild?.scrollLeft ?? 0;
     part.innerHTML = next.innerHTML;
@@ -96,29 +96,28 @@ function replace(fresh) {
     for (const d of part.querySelectorAll("details")) if (open.includes(d.textContent)) d.open = true;
     if (focus) {
       const same = href ? part.querySelector(`[href="${CSS.escape(href)}"]`) : null;
-      (same ?? way.reduce((el, i) => el?.children[i], part))?.focus({ preventScroll: true });
+      (same ?? indexes.reduce((el, i) => el?.children[i], part))?.focus({ preventScroll: true });
     }
   }
   document.dispatchEvent(new Event("narwhal:fresh"));
 }
 
-// look refreshes now and then, while the page is seen: estimates, why a job waits, and webhooks
-// that build nothing change without an event. It gives what stops it.
-export function look(every) {
-  const timer = setInterval(() => { if (!document.hidden) refresh(); }, every); // ms
+// poll refreshes periodically while the page is visible, and returns a function that stops it.
+// Estimates, wait reasons and webhooks that start no build change without an event.
+export function poll(interval) {
+  const timer = setInterval(() => { if (!document.hidden) refresh(); }, interval); // ms
   return () => clearInterval(timer);
 }
 
-// follow refreshes with each of a stream's events that is about something wanted, until the
-// event "end".
+// follow refreshes on each stream event for a wanted build, until the "end" event.
 export function follow(url, { wanted = () => true, ended = () => {} } = {}) {
-  follows = true;
+  streaming = true;
   const stream = open(() => url, {
     opened() {
-      index = ""; // a cluster that was restored counts anew
+      index = ""; // the index restarts after a restore from backup
       refresh();
     },
-    lost: missed,
+    lost: onFailure,
     events: {
       build(event) {
         index = event.lastEventId;

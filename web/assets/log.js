@@ -1,23 +1,23 @@
-// The page of a job's log: lines as they come, search, and the end in view.
+// The log page: streams new lines and keeps the end of the log in view.
 
-import { added, tell } from "./find.js";
-import { lines, newChunk, room } from "./lines.js";
-import { address, answerWithin, askAgainAfter, open, reload } from "./nodes.js";
+import { checkNewLine, showMatchCount } from "./find.js";
+import { lines, newChunk, freeLines } from "./lines.js";
+import { address, responseTimeout, retryDelay, open, reload } from "./nodes.js";
 
 const follow = document.getElementById("follow");
-const link = document.getElementById("link");
+const connectionStatus = document.getElementById("link");
 const names = lines.dataset.steps.split("\n");
-const maxGroups = 200; // as in package book
+const maxGroups = 200; // same as in package book
 const mixed = -2;
 
 let count = Number(lines.dataset.lines);
 let attempt = Number(lines.dataset.attempt);
-const printed = [...lines.querySelectorAll("details")].filter((d) => d.querySelector(".chunk")); // other steps are still to come
+const printed = [...lines.querySelectorAll("details")].filter((d) => d.querySelector(".chunk")); // the other steps have no output yet
 let groups = printed.length;
 let group = printed.at(-1);
 let chunk = group?.querySelector(":scope > .chunk:last-of-type") ?? null;
-if (lines.dataset.stream) chunk?.classList.add("last"); // lines are added to it: it is not to make room
-let seen = Math.max(-1, ...printed.map((d) => Number(d.dataset.step)));
+if (lines.dataset.stream) chunk?.classList.add("last"); // still growing, so it must not be unloaded
+let lastStep = Math.max(-1, ...printed.map((d) => Number(d.dataset.step)));
 
 function newGroup(step) {
   if (groups === maxGroups) step = mixed;
@@ -32,7 +32,7 @@ function newGroup(step) {
     group.dataset.step = step;
     const summary = document.createElement("summary");
     const name = document.createElement("b");
-    name.textContent = step === mixed ? "Steps side by side" : step < 0 ? "Preparing" : (names[step] ?? `Step ${step + 1}`);
+    name.textContent = step === mixed ? "Parallel steps" : step < 0 ? "Preparing" : (names[step] ?? `Step ${step + 1}`);
     const sum = document.createElement("span");
     sum.className = "sum";
     if (step >= 0 && !existing) {
@@ -56,7 +56,7 @@ function extend(line) {
   if (line.overwrite && line.html) p.replaceChildren(p.firstChild);
   p.insertAdjacentHTML("beforeend", line.html ?? "");
   p.normalize();
-  added(p);
+  checkNewLine(p);
 }
 
 function add(line) {
@@ -65,11 +65,11 @@ function add(line) {
     return;
   }
   if (line.command) line.step = line.command_step ?? 0;
-  const of = Number(group?.dataset.step);
-  if (!group || (line.step >= 0 && line.step !== of && of !== mixed)) newGroup(line.step);
-  else if (room(chunk) <= 0) chunk = newChunk(group, chunk);
-  if (line.step > seen) {
-    seen = line.step;
+  const groupStep = Number(group?.dataset.step);
+  if (!group || (line.step >= 0 && line.step !== groupStep && groupStep !== mixed)) newGroup(line.step);
+  else if (freeLines(chunk) <= 0) chunk = newChunk(group, chunk);
+  if (line.step > lastStep) {
+    lastStep = line.step;
     refresh();
   }
   count++;
@@ -78,66 +78,66 @@ function add(line) {
   if (line.step < 0) p.className = "own";
   if (line.command) p.className = "command";
   if (line.partial) partial.set(line.step, count);
-  // The server made this HTML of the line: text, and spans with classes.
+  // The HTML is server-rendered and escaped: text and spans with classes.
   p.innerHTML = `<a href="#L${count}">${count}</a>${line.html ?? ""}`;
   chunk.append(p);
-  added(p);
+  checkNewLine(p);
 }
 
-// What comes in quick succession is laid out together.
-let waiting = [];
-let due = false;
+// Batch the lines that arrive within one frame.
+let pendingLines = [];
+let flushScheduled = false;
 function flush() {
-  due = false;
-  const batch = waiting;
-  waiting = [];
+  flushScheduled = false;
+  const batch = pendingLines;
+  pendingLines = [];
   for (const line of batch) add(line);
-  tell();
-  if (follow.checked) toEnd();
+  showMatchCount();
+  if (follow.checked) scrollToEnd();
 }
-function later() {
-  if (due) return;
-  due = true;
-  if (document.hidden) setTimeout(flush, 50); // a page that nobody sees draws no frames
+function scheduleFlush() {
+  if (flushScheduled) return;
+  flushScheduled = true;
+  if (document.hidden) setTimeout(flush, 50); // hidden pages get no animation frames
   else requestAnimationFrame(flush);
 }
 
-// The last line is asked for by itself: how high the chunks before it are is an estimate
-// until they have been seen.
-function toEnd() {
+// Scroll to the last line itself: the heights of earlier chunks are estimates until they have been
+// rendered.
+function scrollToEnd() {
   const last = chunk?.lastElementChild;
   if (!last) return;
   group.open = true;
   last.scrollIntoView({ block: "end" });
 }
 
-// The words on the attempt and its steps are the server's, and so are their shapes.
-let asking = false;
-let again = false;
+// The attempt and step headers are rendered by the server.
+let refreshing = false;
+let refreshPending = false;
 let retry = 0;
 async function refresh() {
-  if (asking) {
-    again = true;
+  if (refreshing) {
+    refreshPending = true;
     return;
   }
-  asking = true;
+  refreshing = true;
   do {
-    again = false;
+    refreshPending = false;
     clearTimeout(retry);
     try {
       const url = address(lines.dataset.heads);
-      url.searchParams.set("seen", seen);
-      const response = await fetch(url, { signal: AbortSignal.timeout(answerWithin) });
+      url.searchParams.set("seen", lastStep);
+      const response = await fetch(url, { signal: AbortSignal.timeout(responseTimeout) });
       if (response.status >= 500) throw new Error(response.statusText);
-      if (response.ok) show(await response.text());
+      if (response.ok) showHeaders(await response.text());
     } catch {
-      retry = setTimeout(refresh, askAgainAfter); // the stream may have ended
+      retry = setTimeout(refresh, retryDelay); // no further event may arrive
     }
-  } while (again);
-  asking = false;
+  } while (refreshPending);
+  refreshing = false;
 }
 
-function show(html) {
+function showHeaders(html) {
   const heads = document.getElementById("heads");
   heads.innerHTML = html;
   for (const sum of lines.querySelectorAll(".sum[data-of]")) {
@@ -145,7 +145,7 @@ function show(html) {
     if (from) sum.innerHTML = from.innerHTML;
   }
   const behind = "ended" in lines.dataset && !("ended" in document.getElementById("state").dataset);
-  if (behind) retry = setTimeout(refresh, askAgainAfter); // the stream was the leader's
+  if (behind) retry = setTimeout(refresh, retryDelay); // the stream came from the leader; this node lags
   const jump = document.getElementById("failure");
   const failure = document.getElementById("state").dataset.failure;
   if (failure) {
@@ -154,41 +154,40 @@ function show(html) {
   }
 }
 
-// The stream. A connection that breaks is opened again, here or at another node, at the
-// line after the last that came.
-let place = "";
+// A broken stream is reopened, on this or another node, after the last line received.
+let lastEventId = "";
 function path() {
   const url = new URL(lines.dataset.stream, location.href);
-  if (place) {
-    const [n, offset] = place.split("/");
+  if (lastEventId) {
+    const [n, offset] = lastEventId.split("/");
     url.searchParams.set("offset", offset);
     if (!url.searchParams.has("attempt")) url.searchParams.set("last", `${n}/${offset}`);
   }
   return url.pathname + url.search;
 }
 
-function take(event) {
+function onLine(event) {
   const line = JSON.parse(event.data);
-  if (triedAgain(line)) return;
+  if (reloadIfRetried(line)) return;
   attempt = line.attempt;
-  place = event.lastEventId;
-  waiting.push(line);
-  later();
+  lastEventId = event.lastEventId;
+  pendingLines.push(line);
+  scheduleFlush();
 }
 
-// triedAgain has the page show the newer attempt, where the job has one.
-function triedAgain(now) {
-  if (attempt === 0 || !(now.attempt > attempt)) return false;
+// reloadIfRetried reloads the page if the job has a newer attempt.
+function reloadIfRetried(update) {
+  if (attempt === 0 || !(update.attempt > attempt)) return false;
   stream.close();
   reload();
   return true;
 }
 
 function end(event) {
-  if (triedAgain(JSON.parse(event.data))) return;
+  if (reloadIfRetried(JSON.parse(event.data))) return;
   stream.close();
   flush();
-  link.textContent = "";
+  connectionStatus.textContent = "";
   document.getElementById("following").hidden = true;
   lines.dataset.ended = "";
   refresh();
@@ -198,35 +197,35 @@ let stream = null;
 function connect() {
   stream = open(path, {
     opened() {
-      link.textContent = "live";
+      connectionStatus.textContent = "live";
       refresh();
     },
     lost() {
-      link.textContent = "connecting again…";
+      connectionStatus.textContent = "reconnecting…";
     },
     events: {
-      line: take,
+      line: onLine,
       status(event) {
-        if (!triedAgain(JSON.parse(event.data))) refresh();
+        if (!reloadIfRetried(JSON.parse(event.data))) refresh();
       },
       problem(event) {
-        link.textContent = JSON.parse(event.data).detail;
+        connectionStatus.textContent = JSON.parse(event.data).detail;
       },
       end,
     },
   });
 }
 
-// Who goes up wants to read, and not to be taken to the end with each line.
+// Stop following when the user scrolls up or jumps to a line.
 addEventListener("wheel", (event) => { if (event.deltaY < 0) follow.checked = false; }, { passive: true });
 addEventListener("touchmove", () => { follow.checked = false; }, { passive: true });
 addEventListener("keydown", (event) => { if (["ArrowUp", "PageUp", "Home"].includes(event.key)) follow.checked = false; });
 addEventListener("hashchange", () => { follow.checked = false; });
-follow.addEventListener("change", () => { if (follow.checked) toEnd(); });
+follow.addEventListener("change", () => { if (follow.checked) scrollToEnd(); });
 
 if (lines.dataset.stream) {
   document.getElementById("following").hidden = false;
   follow.checked = location.hash === "";
-  if (follow.checked) toEnd();
+  if (follow.checked) scrollToEnd();
   connect();
 }

@@ -1,15 +1,15 @@
-// A page outlives the node that served it. The page names the other nodes, and holds a ticket
-// with which they let it read on what it shows, and nothing else.
+// Failover keeps a page working after the node that served it goes down. The page lists the other
+// nodes and holds a ticket that lets it read its own data from them, and nothing else.
 
-let nodes = []; // the first, "", is the page's own
+let nodes = []; // the first entry, "", is the node that served the page
 let ticket = "";
 let pass = "";
-let at = 0;
-let allowed = null; // the nodes that the page was served with: its policy lets it reach no others
+let current = 0;
+let allowed = null; // the nodes listed at page load; the CSP blocks all others
 
-// renew takes the nodes that are there now, and a ticket that is good for longer.
+// renew takes the current node list and a fresh ticket from a reloaded page.
 export function renew(page) {
-  if (at !== 0) return; // another node's page has neither
+  if (current !== 0) return; // a page from another node has neither
   const meta = (name) => page.querySelector(`meta[name="${name}"]`)?.content ?? "";
   const others = meta("narwhal-nodes").split(" ").filter(Boolean);
   allowed ??= others;
@@ -24,47 +24,47 @@ export function renew(page) {
 }
 renew(document);
 
-// alone reports whether the page knows no other node.
-export const alone = () => nodes.length < 2;
+// hasNoPeers reports whether the page has no node to fail over to.
+export const hasNoPeers = () => nodes.length < 2;
 
-// A ticket is good for 15 minutes, and a page is watched for longer.
-const renewEvery = 5 * 60_000; // ms
+// A ticket expires after 15 minutes, and pages stay open longer.
+const renewInterval = 5 * 60_000; // ms
 async function renewTicket() {
   if (!pass) return;
   try {
-    const response = await fetch(new URL("/ticket", nodes[at] || location.href), { method: "POST", body: new URLSearchParams({ pass }) });
+    const response = await fetch(new URL("/ticket", nodes[current] || location.href), { method: "POST", body: new URLSearchParams({ pass }) });
     if (response.ok) ticket = await response.text();
   } catch {
-    // No answer: whoever is asked next gives one.
+    // No response. The ticket is renewed on failover to the next node.
   }
 }
-setInterval(renewTicket, renewEvery);
+setInterval(renewTicket, renewInterval);
 
-// address is where a path is read now.
+// address returns the URL of a path on the current node.
 export function address(path) {
-  if (at === 0) return new URL(path, location.href);
-  const url = new URL(path, nodes[at]);
+  if (current === 0) return new URL(path, location.href);
+  const url = new URL(path, nodes[current]);
   url.searchParams.set("ticket", ticket);
   return url;
 }
 
-// A stream does not tell why there is none: whoever was signed out is asked to sign in.
-async function mayBeSignedOut() {
+// EventSource does not report why it failed. If the session has expired, show the sign-in page.
+async function redirectIfSignedOut() {
   const page = address(location.pathname + location.search);
   try {
-    const response = await fetch(page, { signal: AbortSignal.timeout(answerWithin) });
+    const response = await fetch(page, { signal: AbortSignal.timeout(responseTimeout) });
     if (response.status === 401) location.assign(new URL(location.pathname + location.search, page));
   } catch {
-    // The node is away.
+    // The node is unreachable.
   }
 }
 
-function next() {
-  at = (at + 1) % nodes.length;
-  renewTicket(); // a machine that was asleep has an old one
-  document.documentElement.classList.toggle("elsewhere", at !== 0);
+function failOver() {
+  current = (current + 1) % nodes.length;
+  renewTicket(); // the ticket may have expired while the computer was asleep
+  document.documentElement.classList.toggle("elsewhere", current !== 0);
   let note = document.getElementById("elsewhere");
-  if (at === 0) {
+  if (current === 0) {
     note?.remove();
     return;
   }
@@ -76,112 +76,112 @@ function next() {
     document.getElementById("main").prepend(note);
   }
   const link = document.createElement("a");
-  link.href = new URL(location.pathname + location.search, nodes[at]);
-  link.textContent = new URL(nodes[at]).host;
-  note.replaceChildren("The node that served this page does not answer. It goes on from another: to press buttons, open it at ", link, ".");
+  link.href = new URL(location.pathname + location.search, nodes[current]);
+  link.textContent = new URL(nodes[current]).host;
+  note.replaceChildren("The node that served this page is not responding. Updates now come from another node. To use the buttons, open the page at ", link, ".");
 }
 
-// Links lead to a node that answers.
+// After a failover, point links at the current node.
 document.addEventListener("click", (event) => {
   const link = event.target.closest?.('a[href^="/"]');
-  if (at !== 0 && link) link.href = new URL(link.getAttribute("href"), nodes[at]);
+  if (current !== 0 && link) link.href = new URL(link.getAttribute("href"), nodes[current]);
 }, true);
 
-// reload loads the page anew, from a node that answers.
+// reload reloads the page from the current node.
 export function reload() {
-  if (at === 0) location.reload();
-  else location.assign(new URL(location.pathname + location.search, nodes[at]));
+  if (current === 0) location.reload();
+  else location.assign(new URL(location.pathname + location.search, nodes[current]));
 }
 
-export const answerWithin = 15_000; // ms: a long log is read whole before its first lines come
-export const askAgainAfter = 1000; // ms, for what could not be had
+export const responseTimeout = 15_000; // ms; the server reads a long log in full before it responds
+export const retryDelay = 1000; // ms
 
-// read fetches what url() says, from another node where the one that is asked does not answer. It is
-// null where none does.
+// read fetches url(), and fails over to the next node if the current one does not respond. It
+// returns null if no node responds.
 export async function read(url, stop = new AbortController().signal) {
   for (let tries = 0; tries < Math.max(nodes.length, 2); tries++) {
-    const asked = at;
+    const requestedNode = current;
     try {
-      return await fetch(url(), { signal: AbortSignal.any([stop, AbortSignal.timeout(answerWithin)]) });
+      return await fetch(url(), { signal: AbortSignal.any([stop, AbortSignal.timeout(responseTimeout)]) });
     } catch {
       if (stop.aborted) return null;
-      if (at === asked && nodes.length > 1) next();
+      if (current === requestedNode && nodes.length > 1) failOver();
     }
   }
   return null;
 }
 
-const patience = 4000; // ms that a node has to answer: one whose machine is off says nothing
-const silentFor = 45_000; // ms without a word, of three signs of life: a machine without power closes nothing
-const hiddenFor = 20_000; // ms: a browser has few connections to a node, and many tabs share them
+const connectTimeout = 4000; // ms; a host that is powered off never refuses the connection
+const idleTimeout = 45_000; // ms, or three pings; a host that loses power does not close its connections
+const hiddenTimeout = 20_000; // ms; all tabs share the browser's few connections to a node
 
-// open keeps a stream of events open while the page is seen. Where its node fails twice, it
-// goes on at the next one, from where path() says.
+// open keeps an event stream open while the page is visible. After two failures it moves to the
+// next node and resumes at path().
 export function open(path, { opened, lost, events }) {
   let source = null;
   let timer = 0;
-  let quiet = 0; // the timer of a stream that is open
-  let misses = 0;
-  let over = false;
-  let asked = 0;
+  let idleTimer = 0; // fires if the open stream stays silent
+  let failures = 0;
+  let closed = false;
+  let requestedNode = 0;
 
-  function drop() {
+  function disconnect() {
     clearTimeout(timer);
-    clearTimeout(quiet);
+    clearTimeout(idleTimer);
     source?.close();
     source = null;
   }
-  function heard() {
-    clearTimeout(quiet);
-    quiet = setTimeout(miss, silentFor);
+  function resetIdleTimer() {
+    clearTimeout(idleTimer);
+    idleTimer = setTimeout(onFailure, idleTimeout);
   }
   function connect() {
-    drop();
-    if (document.hidden) return; // seen() connects
-    asked = at;
+    disconnect();
+    if (document.hidden) return; // onVisibilityChange connects later
+    requestedNode = current;
     source = new EventSource(address(path()));
-    timer = setTimeout(miss, patience);
+    timer = setTimeout(onFailure, connectTimeout);
     source.onopen = () => {
       clearTimeout(timer);
-      misses = 0;
-      heard();
+      failures = 0;
+      resetIdleTimer();
       opened?.();
     };
-    source.onerror = miss;
+    source.onerror = onFailure;
     for (const [name, handle] of Object.entries({ ping() {}, ...events })) {
       source.addEventListener(name, (event) => {
-        heard();
+        resetIdleTimer();
         handle(event);
       });
     }
   }
-  function miss() {
-    drop();
-    if (over) return;
+  function onFailure() {
+    disconnect();
+    if (closed) return;
     lost?.();
-    misses++;
-    if (misses > 1 && at === asked) {
-      mayBeSignedOut();
-      next();
+    failures++;
+    if (failures > 1 && current === requestedNode) {
+      redirectIfSignedOut();
+      failOver();
     }
-    timer = setTimeout(connect, Math.min(150 * misses, 3000));
+    timer = setTimeout(connect, Math.min(150 * failures, 3000));
   }
-  function seen() {
-    if (over) return;
+  function onVisibilityChange() {
+    if (closed) return;
     clearTimeout(timer);
     if (!document.hidden) {
       if (source?.readyState !== EventSource.OPEN) connect();
     } else {
-      timer = setTimeout(drop, hiddenFor);
+      timer = setTimeout(disconnect, hiddenTimeout);
     }
   }
-  document.addEventListener("visibilitychange", seen);
+  document.addEventListener("visibilitychange", onVisibilityChange);
   connect();
   return {
     close() {
-      over = true;
-      drop();
-      document.removeEventListener("visibilitychange", seen);
+      closed = true;
+      disconnect();
+      document.removeEventListener("visibilitychange", onVisibilityChange);
     },
   };
 }

@@ -1,6 +1,6 @@
-// The page of a repository: anew with each of its own builds, and for what its forge has sent.
-import { follow, look } from "./live.js";
+// The repository page: refreshes on its own build events, and polls for webhook deliveries.
+import { follow, poll } from "./live.js";
 
 const page = document.querySelector("[data-events]").dataset;
 follow(page.events, { wanted: (build) => build.repo === page.repo });
-look(10_000);
+poll(10_000);

@@ -1,4 +1,4 @@
-// Keeps "5 min ago" true while a page is open. The words are those of ago in marks.go.
+// Updates relative times such as "5 min ago" while a page is open. Must match ago in format.go.
 
 export function ago(seconds) {
   if (seconds < -90 * 60) return `in ${Math.round(-seconds / 3600)} h`;
@@ -11,8 +11,8 @@ export function ago(seconds) {
 
 function tick() {
   for (const el of document.querySelectorAll("time[datetime]:not(.clock)")) {
-    const words = ago((Date.now() - Date.parse(el.dateTime)) / 1000);
-    if (el.textContent !== words) el.textContent = words;
+    const text = ago((Date.now() - Date.parse(el.dateTime)) / 1000);
+    if (el.textContent !== text) el.textContent = text;
   }
 }
 

@@ -1,6 +1,6 @@
-// The page of the API: a form sends its operation, and shows what comes back.
+// The API page: each form sends its request and shows the response.
 
-const longest = 100000; // characters that are shown of an answer
+const maxResponseLength = 100000; // characters
 
 function target(form) {
   let path = form.dataset.path;
@@ -9,7 +9,7 @@ function target(form) {
   for (const input of form.querySelectorAll("input")) {
     const value = input.value.trim();
     if (input.dataset.in === "path") {
-      // A repository's name has slashes of its own.
+      // Keep the slashes in repository names.
       path = path.replace(`{${input.name}}`, value.split("/").map(encodeURIComponent).join("/"));
     } else if (value !== "" && input.dataset.in === "query") {
       query.set(input.name, value);
@@ -24,11 +24,11 @@ async function send(form, out, signal) {
   const { url, headers } = target(form);
   const body = form.querySelector("textarea");
   if (body) headers["Content-Type"] = "application/json";
-  const answer = await fetch(url, { method: form.dataset.method, headers, body: body?.value, signal });
-  out.textContent = `${form.dataset.method} ${url}\n${answer.status} ${answer.statusText}\n\n`;
-  if (!answer.body) return;
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
-  for (let shown = 0; shown < longest; ) { // streams are shown as they come
+  const response = await fetch(url, { method: form.dataset.method, headers, body: body?.value, signal });
+  out.textContent = `${form.dataset.method} ${url}\n${response.status} ${response.statusText}\n\n`;
+  if (!response.body) return;
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let shown = 0; shown < maxResponseLength; ) { // show streamed responses incrementally
     const { done, value } = await reader.read();
     if (done) return;
     out.append(value);
@@ -39,16 +39,16 @@ async function send(form, out, signal) {
 }
 
 for (const form of document.querySelectorAll(".call form")) {
-  let before;
+  let controller;
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
-    before?.abort();
-    before = new AbortController();
+    controller?.abort();
+    controller = new AbortController();
     const out = form.parentElement.querySelector(".answer");
     out.hidden = false;
     out.textContent = "…";
     try {
-      await send(form, out, before.signal);
+      await send(form, out, controller.signal);
     } catch (error) {
       if (error.name !== "AbortError") out.textContent = String(error);
     }

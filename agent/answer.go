@@ -14,7 +14,7 @@ import (
 const retryAfter = "5" // seconds
 
 // answer is the body of a 2xx.
-type answer struct {
+type response struct {
 	Status string      `json:"status"` // "accepted", "ignored" or "pong"
 	Key    string      `json:"key,omitempty"`
 	Build  fsm.BuildID `json:"build,omitempty"` // where it is known already
@@ -23,20 +23,20 @@ type answer struct {
 }
 
 // answer answers a delivery that was handed in, or not.
-func (h *Hooks) answer(w http.ResponseWriter, d *inbox.Delivery, o inbox.Outcome, err error) {
-	log := h.logOf(d)
+func (h *Hooks) respond(w http.ResponseWriter, d *inbox.Delivery, o inbox.Outcome, err error) {
+	log := h.deliveryLog(d)
 	if o.Key != "" {
 		log = log.With("key", o.Key, "repo", d.Repo)
 	}
 	switch {
 	case err != nil:
-		h.answerError(w, log, err)
+		h.respondError(w, log, err)
 	case o.Status == inbox.Ignored:
 		log.Info("webhook ignored", "reason", o.Reason)
-		writeJSON(w, http.StatusOK, answer{Status: "ignored", Reason: o.Reason})
+		writeJSON(w, http.StatusOK, response{Status: "ignored", Reason: o.Reason})
 	default:
 		log.Info("webhook accepted", "build", o.Build, "known", o.Status == inbox.Known, "reason", o.Reason)
-		writeJSON(w, http.StatusAccepted, answer{
+		writeJSON(w, http.StatusAccepted, response{
 			Status: "accepted", Key: o.Key, Build: o.Build, Known: o.Status == inbox.Known, Reason: o.Reason,
 		})
 	}
@@ -49,12 +49,12 @@ type problem struct {
 	Detail string `json:"detail"`
 }
 
-func (h *Hooks) answerError(w http.ResponseWriter, log *slog.Logger, err error) {
+func (h *Hooks) respondError(w http.ResponseWriter, log *slog.Logger, err error) {
 	status, detail := http.StatusServiceUnavailable, "the webhook was not accepted; send it again later"
-	var refused *refusal
+	var rejected *httpError
 	switch {
-	case errors.As(err, &refused):
-		status, detail = refused.status, refused.detail
+	case errors.As(err, &rejected):
+		status, detail = rejected.status, rejected.detail
 	case errors.Is(err, ErrBadCommit):
 		status, detail = http.StatusUnprocessableEntity, err.Error()
 	}

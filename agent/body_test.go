@@ -17,7 +17,7 @@ func paddedPush(t *testing.T, size int) string {
 
 func TestLargestBodyIsStoredAndReplayed(t *testing.T) {
 	log := newFakeLog()
-	h, stored := keeping(t, log)
+	h, stored := hooksWithInbox(t, log)
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, delivery("push", paddedPush(t, 25<<20), acmeSecret))
 	if w.Code != http.StatusAccepted {
@@ -34,7 +34,7 @@ func TestLargestBodyIsStoredAndReplayed(t *testing.T) {
 
 func TestUnverifiedBodiesShareABudget(t *testing.T) {
 	const limit = 4 * freeBody
-	h, err := NewHooks(Config{Secret: acmeSecret, MaxBody: limit}, &recorder{}, Record{}, quiet())
+	h, err := NewHooks(Config{Secret: acmeSecret, MaxBody: limit}, &recorder{}, Record{}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	heartbeat      = 10 * time.Second
-	dialTimeout    = 10 * time.Second
-	closeTimeout   = time.Second
-	backoffFirst   = 200 * time.Millisecond
-	backoffLongest = 10 * time.Second
+	heartbeat         = 10 * time.Second
+	dialTimeout       = 10 * time.Second
+	closeTimeout      = time.Second
+	minReconnectDelay = 200 * time.Millisecond
+	maxReconnectDelay = 10 * time.Second
 	// errorBuffer holds what the client tells of a closing connection; a full
 	// channel there would stop its reader.
 	errorBuffer = 2
@@ -70,22 +70,22 @@ type session func(ctx context.Context, conn *amqp.Connection, ready func()) erro
 
 // supervise keeps a session going until ctx ends: it dials, runs it, and after a
 // break waits and dials again. It returns when all that it started has ended.
-func (b Broker) supervise(ctx context.Context, role string, log *slog.Logger, run session) {
-	wait := backoffFirst
+func (b Broker) runWithReconnect(ctx context.Context, role string, log *slog.Logger, run session) {
+	wait := minReconnectDelay
 	for ctx.Err() == nil {
 		err := b.connect(ctx, role, run, func() {
-			wait = backoffFirst
+			wait = minReconnectDelay
 			log.Info("connected to RabbitMQ", "role", role)
 		})
 		if ctx.Err() != nil {
 			return
 		}
-		pause := wait/2 + rand.N(wait/2+1)
-		wait = min(2*wait, backoffLongest)
-		log.Warn("connection to RabbitMQ broke", "role", role, "error", err, "retry_in", pause)
+		delay := wait/2 + rand.N(wait/2+1)
+		wait = min(2*wait, maxReconnectDelay)
+		log.Warn("connection to RabbitMQ broke", "role", role, "error", err, "retry_in", delay)
 		select {
 		case <-ctx.Done():
-		case <-time.After(pause):
+		case <-time.After(delay):
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (b Broker) connect(ctx context.Context, role string, run session, ready fun
 				cancel(amqp.ErrClosed)
 			}
 		case <-ctx.Done():
-			hangUp(conn, raw)
+			closeConnection(conn, raw)
 		}
 	})
 	err = run(ctx, conn, ready)
@@ -119,7 +119,7 @@ func (b Broker) connect(ctx context.Context, role string, run session, ready fun
 	}
 	cancel(nil)
 	watch.Wait()
-	hangUp(conn, raw)
+	closeConnection(conn, raw)
 	return err
 }
 
@@ -128,8 +128,8 @@ func (b Broker) dial(ctx context.Context, role string) (*amqp.Connection, net.Co
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	var raw net.Conn
-	unhook := func() bool { return true }
-	defer func() { unhook() }()
+	stopWatching := func() bool { return true }
+	defer func() { stopWatching() }()
 	conn, err := amqp.DialConfig(b.URL, amqp.Config{
 		Heartbeat:       heartbeat,
 		Properties:      amqp.Table{"connection_name": b.Name + " " + role, "product": "narwhal"},
@@ -139,7 +139,7 @@ func (b Broker) dial(ctx context.Context, role string) (*amqp.Connection, net.Co
 			if raw, err = new(net.Dialer).DialContext(ctx, network, addr); err != nil {
 				return nil, err
 			}
-			unhook = context.AfterFunc(ctx, func() { _ = raw.Close() })
+			stopWatching = context.AfterFunc(ctx, func() { _ = raw.Close() })
 			return raw, nil
 		},
 	})
@@ -154,7 +154,7 @@ func (b Broker) dial(ctx context.Context, role string) (*amqp.Connection, net.Co
 
 // hangUp closes in order where the broker answers, and without its consent where
 // it does not: a broker that blocks publishers reads nothing any more.
-func hangUp(conn *amqp.Connection, raw net.Conn) {
+func closeConnection(conn *amqp.Connection, raw net.Conn) {
 	_ = conn.CloseDeadline(time.Now().Add(closeTimeout))
 	_ = raw.Close()
 }

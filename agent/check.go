@@ -53,13 +53,13 @@ func CheckCommit(c fsm.Commit, protocols []string) error {
 		checkText("forge", c.Forge, maxAuthor), checkText("delivery", c.Delivery, maxDeliveryID),
 	}
 	if c.Previous != validSHA(c.Previous) {
-		checks = append(checks, bad("previous", c.Previous, "want 40 or 64 hexadecimal digits"))
+		checks = append(checks, invalidField("previous", c.Previous, "want 40 or 64 hexadecimal digits"))
 	}
 	if c.Base != "" {
 		checks = append(checks, checkRef("base", "refs/heads/"+c.Base))
 	}
 	if c.Before != "" && !shaPattern.MatchString(c.Before) {
-		checks = append(checks, bad("before", c.Before, "want 40 or 64 hexadecimal digits"))
+		checks = append(checks, invalidField("before", c.Before, "want 40 or 64 hexadecimal digits"))
 	}
 	for _, err := range checks {
 		if err != nil {
@@ -67,10 +67,10 @@ func CheckCommit(c fsm.Commit, protocols []string) error {
 		}
 	}
 	if !slices.Contains(knownEvents, c.Event) {
-		return bad("event", c.Event, "want push, tag, pull_request or manual")
+		return invalidField("event", c.Event, "want push, tag, pull_request or manual")
 	}
 	if c.PullRequest < 0 {
-		return bad("pull_request", c.PullRequest, "want a number from 1")
+		return invalidField("pull_request", c.PullRequest, "want a number from 1")
 	}
 	return nil
 }
@@ -80,13 +80,13 @@ func checkRepo(repo string) error {
 	case repo == "":
 		return fmt.Errorf("%w: repo is missing", ErrBadCommit)
 	case len(repo) > maxRepo:
-		return bad("repo", repo, fmt.Sprintf("want at most %d bytes", maxRepo))
+		return invalidField("repo", repo, fmt.Sprintf("want at most %d bytes", maxRepo))
 	case repo[0] == '-':
-		return bad("repo", repo, "want a name such as acme/api")
+		return invalidField("repo", repo, "want a name such as acme/api")
 	}
 	for part := range strings.SplitSeq(repo, "/") {
 		if !repoPart.MatchString(part) || part == "." || part == ".." {
-			return bad("repo", repo, "want a name such as acme/api")
+			return invalidField("repo", repo, "want a name such as acme/api")
 		}
 	}
 	return nil
@@ -97,9 +97,9 @@ func checkSHA(sha string) error {
 	case sha == "":
 		return fmt.Errorf("%w: commit is missing", ErrBadCommit)
 	case !shaPattern.MatchString(sha):
-		return bad("commit", sha, "want 40 or 64 hexadecimal digits")
+		return invalidField("commit", sha, "want 40 or 64 hexadecimal digits")
 	case strings.Trim(sha, "0") == "":
-		return bad("commit", sha, "it stands for no commit")
+		return invalidField("commit", sha, "it stands for no commit")
 	}
 	return nil
 }
@@ -111,19 +111,19 @@ func checkRef(field, ref string) error {
 	case ref == "":
 		return fmt.Errorf("%w: %s is missing", ErrBadCommit, field)
 	case len(ref) > maxRef:
-		return bad(field, ref, fmt.Sprintf("want at most %d bytes", maxRef))
+		return invalidField(field, ref, fmt.Sprintf("want at most %d bytes", maxRef))
 	case !utf8.ValidString(ref):
-		return bad(field, ref, "it is not UTF-8")
+		return invalidField(field, ref, "it is not UTF-8")
 	case !strings.HasPrefix(ref, "refs/") || strings.Count(ref, "/") < 2:
-		return bad(field, ref, "want a ref such as refs/heads/main")
+		return invalidField(field, ref, "want a ref such as refs/heads/main")
 	case strings.ContainsAny(ref, " ~^:?*[\\\x7f") || strings.ContainsFunc(ref, func(r rune) bool { return r < ' ' }):
-		return bad(field, ref, "it has a character that git allows in no ref")
+		return invalidField(field, ref, "it has a character that git allows in no ref")
 	case strings.Contains(ref, "..") || strings.Contains(ref, "@{") || strings.HasSuffix(ref, "."):
-		return bad(field, ref, "git allows no such ref")
+		return invalidField(field, ref, "git allows no such ref")
 	}
 	for part := range strings.SplitSeq(ref, "/") {
 		if part == "" || part[0] == '.' || strings.HasSuffix(part, ".lock") {
-			return bad(field, ref, "no part of it may be empty, begin with '.' or end in .lock")
+			return invalidField(field, ref, "no part of it may be empty, begin with '.' or end in .lock")
 		}
 	}
 	return nil
@@ -133,7 +133,7 @@ func checkRef(field, ref string) error {
 func checkSource(c fsm.Commit, protocols []string) error {
 	if c.Bundle != "" || len(c.Holders) > 0 {
 		if c.CloneURL != "" || !digestPattern.MatchString(c.Bundle) || len(c.Holders) == 0 || len(c.Holders) > maxHolders {
-			return bad("bundle", c.Bundle, "want a SHA-256, the nodes that hold it, and no clone URL")
+			return invalidField("bundle", c.Bundle, "want a SHA-256, the nodes that hold it, and no clone URL")
 		}
 		return nil
 	}
@@ -146,13 +146,13 @@ func checkURL(raw string, protocols []string) error {
 	case raw == "":
 		return fmt.Errorf("%w: %s is missing", ErrBadCommit, field)
 	case len(raw) > maxURL:
-		return bad(field, raw, fmt.Sprintf("want at most %d bytes", maxURL))
+		return invalidField(field, raw, fmt.Sprintf("want at most %d bytes", maxURL))
 	case raw[0] == '-' || strings.ContainsAny(raw, " \\") || strings.ContainsFunc(raw, oneline.Hidden):
-		return bad(field, raw, "want a URL such as https://github.com/acme/api.git")
+		return invalidField(field, raw, "want a URL such as https://github.com/acme/api.git")
 	}
 	u, err := url.Parse(raw)
 	if err != nil || u.Opaque != "" || !slices.Contains(protocols, u.Scheme) {
-		return bad(field, raw, "want a URL with one of the protocols "+strings.Join(protocols, ", ")+"; ssh is ssh://git@host/path")
+		return invalidField(field, raw, "want a URL with one of the protocols "+strings.Join(protocols, ", ")+"; ssh is ssh://git@host/path")
 	}
 	if u.User != nil {
 		if _, has := u.User.Password(); has || u.Scheme != "ssh" || !userPattern.MatchString(u.User.Username()) {
@@ -161,35 +161,35 @@ func checkURL(raw string, protocols []string) error {
 		}
 	}
 	if u.RawQuery != "" || u.Fragment != "" || u.ForceQuery {
-		return bad(field, raw, "it has a query or a fragment")
+		return invalidField(field, raw, "it has a query or a fragment")
 	}
 	if u.Scheme != "file" && !hostPattern.MatchString(u.Host) {
-		return bad(field, raw, "its host is not a host's name")
+		return invalidField(field, raw, "its host is not a host's name")
 	}
 	path := strings.TrimPrefix(u.Path, "/")
 	if strings.HasPrefix(path, "-") || slices.Contains(strings.Split(path, "/"), "..") || strings.ContainsFunc(path, oneline.Hidden) {
-		return bad(field, raw, "its path begins with '-', or contains '..' or a control character")
+		return invalidField(field, raw, "its path begins with '-', or contains '..' or a control character")
 	}
 	if strings.Trim(u.Path, "/") == "" {
-		return bad(field, raw, "it has no path")
+		return invalidField(field, raw, "it has no path")
 	}
 	return nil
 }
 
 func checkText(field, text string, limit int) error {
 	if len(text) > limit || !utf8.ValidString(text) || strings.ContainsFunc(text, oneline.Hidden) {
-		return bad(field, text, fmt.Sprintf("want a line of at most %d bytes", limit))
+		return invalidField(field, text, fmt.Sprintf("want a line of at most %d bytes", limit))
 	}
 	return nil
 }
 
 // line is oneline.Of.
-func line(text string, limit int) string { return oneline.Of(text, limit) }
+func oneLine(text string, limit int) string { return oneline.Of(text, limit) }
 
-func bad(field string, value any, why string) error {
+func invalidField(field string, value any, reason string) error {
 	shown := fmt.Sprint(value)
 	if len(shown) > 80 {
 		shown = shown[:80]
 	}
-	return fmt.Errorf("%w: %s %q: %s", ErrBadCommit, field, shown, why)
+	return fmt.Errorf("%w: %s %q: %s", ErrBadCommit, field, shown, reason)
 }

@@ -41,16 +41,16 @@ type commitBody struct {
 }
 
 // hosts are the hosting services that the original knew.
-var hosts = map[string]string{forgeGitHub: "github.com", "gitlab": "gitlab.com", "bitbucket": "bitbucket.org"}
+var legacyHosts = map[string]string{forgeGitHub: "github.com", "gitlab": "gitlab.com", "bitbucket": "bitbucket.org"}
 
 // readCommit reads POST /commit in a form of ours.
-func readCommit(body []byte) (verdict, error) {
+func parseCommit(body []byte) (parsedEvent, error) {
 	b, err := decodeCommit(body)
 	if err != nil {
-		return verdict{}, refuse(http.StatusBadRequest, "the body could not be read: %s", line(err.Error(), 200))
+		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body could not be read: %s", oneLine(err.Error(), 200))
 	}
 	c, err := b.commit()
-	return verdict{commit: c}, err
+	return parsedEvent{commit: c}, err
 }
 
 func decodeCommit(body []byte) (commitBody, error) {
@@ -61,23 +61,23 @@ func decodeCommit(body []byte) (commitBody, error) {
 		return b, err
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return b, refuse(http.StatusBadRequest, "there is more than one JSON value")
+		return b, httpErrorf(http.StatusBadRequest, "there is more than one JSON value")
 	}
 	return b, nil
 }
 
-func (b commitBody) repo() string { return either(b.Repo, b.Repository.Name) }
+func (b commitBody) repo() string { return firstNonEmpty(b.Repo, b.Repository.Name) }
 
 // commit returns the commit that the body describes. Its ref is unverified.
 func (b commitBody) commit() (fsm.Commit, error) {
 	c := fsm.Commit{
-		Repo: b.repo(), CloneURL: b.CloneURL, SHA: strings.ToLower(either(b.Commit, either(b.SHA, b.ID))),
-		Ref: either(b.Ref, b.Repository.Branch), Event: b.Event, Unverified: true,
-		Message: line(b.Message, maxMessage), Author: line(b.Author, maxAuthor),
-		PullRequest: b.PullRequest, Fork: b.Fork, Base: b.Base, Before: known(strings.ToLower(b.Before)),
+		Repo: b.repo(), CloneURL: b.CloneURL, SHA: strings.ToLower(firstNonEmpty(b.Commit, firstNonEmpty(b.SHA, b.ID))),
+		Ref: firstNonEmpty(b.Ref, b.Repository.Branch), Event: b.Event, Unverified: true,
+		Message: oneLine(b.Message, maxMessage), Author: oneLine(b.Author, maxAuthor),
+		PullRequest: b.PullRequest, Fork: b.Fork, Base: b.Base, Before: nonZeroSHA(strings.ToLower(b.Before)),
 	}
 	service := strings.ToLower(b.Repository.HostingService)
-	if host, ok := hosts[service]; ok && c.CloneURL == "" {
+	if host, ok := legacyHosts[service]; ok && c.CloneURL == "" {
 		c.CloneURL = "https://" + host + "/" + c.Repo + ".git"
 		if service == forgeGitHub {
 			c.Forge = forgeGitHub
@@ -109,14 +109,14 @@ func matchEventToRef(c *fsm.Commit) error {
 	if found := pullRef.FindStringSubmatch(c.Ref); found != nil {
 		number, _ := strconv.Atoi(found[1]) // at most nine digits
 		if c.PullRequest != 0 && c.PullRequest != number {
-			return bad("pull_request", c.PullRequest, "the ref is that of pull request "+found[1])
+			return invalidField("pull_request", c.PullRequest, "the ref is that of pull request "+found[1])
 		}
 		c.PullRequest = number
 	}
 	switch {
 	case c.Event != "" && !slices.Contains(knownEvents, c.Event): // CheckCommit reports it
 	case c.Event == fsm.EventTag && c.Tag() == "":
-		return bad("event", c.Event, "want a ref such as refs/tags/v1 with this event")
+		return invalidField("event", c.Event, "want a ref such as refs/tags/v1 with this event")
 	case described:
 		c.Event = fsm.EventPullRequest
 	case c.Branch() == "" && c.Tag() == "":
@@ -130,7 +130,7 @@ func matchEventToRef(c *fsm.Commit) error {
 	return nil
 }
 
-func either(a, b string) string {
+func firstNonEmpty(a, b string) string {
 	if a != "" {
 		return a
 	}

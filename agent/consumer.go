@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	prefetch       = 64 // and so the most commits that one round proposes
-	proposeBackoff = 50 * time.Millisecond
-	proposeLongest = 2 * time.Second
+	prefetch        = 64 // and so the most commits that one round proposes
+	minProposeDelay = 50 * time.Millisecond
+	maxProposeDelay = 2 * time.Second
 )
 
 // Consumer writes the messages of RabbitMQ's queue to the replicated log, in the queue's order.
@@ -31,27 +31,27 @@ type Consumer struct {
 	// State returns the leader's state, which a request's clone URL is checked against. Optional.
 	State func() *fsm.State
 
-	broker    Broker
-	names     topology
-	proposer  Proposer
-	overtaken Overtaken
-	log       *slog.Logger
+	broker     Broker
+	names      topology
+	proposer   Proposer
+	superseded SupersededFunc
+	log        *slog.Logger
 }
 
 // NewConsumer makes a consumer; it connects in Run. overtaken asks the state that the
 // proposer changes. If proposer is a BatchProposer, waiting commits share a log entry.
-func NewConsumer(broker Broker, proposer Proposer, overtaken Overtaken, log *slog.Logger) (*Consumer, error) {
+func NewConsumer(broker Broker, proposer Proposer, superseded SupersededFunc, log *slog.Logger) (*Consumer, error) {
 	if err := broker.Validate(); err != nil {
 		return nil, err
 	}
 	broker = broker.withDefaults()
-	return &Consumer{broker: broker, names: broker.topology(), proposer: proposer, overtaken: overtaken, log: log}, nil
+	return &Consumer{broker: broker, names: broker.topology(), proposer: proposer, superseded: superseded, log: log}, nil
 }
 
 // Run consumes until ctx ends, and then returns nil; what has not been proposed
 // by then goes to the next leader.
 func (c *Consumer) Run(ctx context.Context) error {
-	c.broker.supervise(ctx, "consume", c.log, c.session)
+	c.broker.runWithReconnect(ctx, "consume", c.log, c.session)
 	return nil
 }
 
@@ -76,11 +76,11 @@ func (c *Consumer) session(ctx context.Context, conn *amqp.Connection, ready fun
 	default: // nobody wants it, or the last one has not been taken
 	}
 	for {
-		batch, err := gather(ctx, deliveries)
+		batch, err := nextBatch(ctx, deliveries)
 		if err != nil {
 			return err
 		}
-		if err := c.take(ctx, ch, batch); err != nil {
+		if err := c.processBatch(ctx, ch, batch); err != nil {
 			return err // closes the channel: all that is not acknowledged is delivered again
 		}
 	}
@@ -88,7 +88,7 @@ func (c *Consumer) session(ctx context.Context, conn *amqp.Connection, ready fun
 
 // gather waits for a delivery and adds those that are there already: a round is as
 // large as what came while the last one was committed, and never waits to grow.
-func gather(ctx context.Context, deliveries <-chan amqp.Delivery) ([]amqp.Delivery, error) {
+func nextBatch(ctx context.Context, deliveries <-chan amqp.Delivery) ([]amqp.Delivery, error) {
 	var batch []amqp.Delivery
 	select {
 	case <-ctx.Done():
@@ -121,7 +121,7 @@ type pending struct {
 
 // take writes a batch to the log in order, and acknowledges each part once it is there. After an
 // error, the broker still has the rest.
-func (c *Consumer) take(ctx context.Context, ch amqp.Acknowledger, batch []amqp.Delivery) error {
+func (c *Consumer) processBatch(ctx context.Context, ch amqp.Acknowledger, batch []amqp.Delivery) error {
 	queue := make([]pending, 0, len(batch))
 	for i := range batch {
 		m, err := decodeMessage(batch[i].Body)
@@ -136,7 +136,7 @@ func (c *Consumer) take(ctx context.Context, ch amqp.Acknowledger, batch []amqp.
 		if err != nil {
 			return fmt.Errorf("propose %d of %d messages: %w", len(queue), len(batch), err)
 		}
-		if err := c.settle(ch, queue, outcomes); err != nil {
+		if err := c.acknowledge(ch, queue, outcomes); err != nil {
 			return err
 		}
 		queue = queue[len(outcomes):]
@@ -146,7 +146,7 @@ func (c *Consumer) take(ctx context.Context, ch amqp.Acknowledger, batch []amqp.
 
 // settle rejects the messages whose outcome is an error, and acknowledges the others in one
 // frame. That frame must not name a rejected message: the broker would close the channel.
-func (c *Consumer) settle(ch amqp.Acknowledger, queue []pending, outcomes []error) error {
+func (c *Consumer) acknowledge(ch amqp.Acknowledger, queue []pending, outcomes []error) error {
 	var last *amqp.Delivery
 	for i, outcome := range outcomes {
 		if outcome == nil {
@@ -166,7 +166,7 @@ func (c *Consumer) settle(ch amqp.Acknowledger, queue []pending, outcomes []erro
 
 func (c *Consumer) reject(ch amqp.Acknowledger, d *amqp.Delivery, cause error) error {
 	c.log.Error("dead-lettered a message of the commit queue",
-		"queue", c.names.dead, "message", line(d.MessageId, 80), "error", cause)
+		"queue", c.names.dead, "message", oneLine(d.MessageId, 80), "error", cause)
 	if err := ch.Reject(d.DeliveryTag, false); err != nil {
 		return fmt.Errorf("reject message: %w", err)
 	}
@@ -176,7 +176,7 @@ func (c *Consumer) reject(ch amqp.Acknowledger, d *amqp.Delivery, cause error) e
 // proposeWithRetry calls propose until it succeeds, ctx ends or this node is not the leader.
 // Returning a message to the broker instead would only use up its delivery limit.
 func (c *Consumer) proposeWithRetry(ctx context.Context, queue []pending) ([]error, error) {
-	for wait := proposeBackoff; ; wait = min(2*wait, proposeLongest) {
+	for wait := minProposeDelay; ; wait = min(2*wait, maxProposeDelay) {
 		outcomes, err := c.propose(ctx, queue)
 		if len(outcomes) > 0 {
 			return outcomes, nil
@@ -184,7 +184,7 @@ func (c *Consumer) proposeWithRetry(ctx context.Context, queue []pending) ([]err
 		if errors.Is(err, ErrNotLeader) || ctx.Err() != nil {
 			return nil, err
 		}
-		c.logOf(&queue[0]).Warn("message not taken yet", "error", err, "retry_in", wait)
+		c.messageLog(&queue[0]).Warn("message not taken yet", "error", err, "retry_in", wait)
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -208,7 +208,7 @@ func (c *Consumer) propose(ctx context.Context, queue []pending) (outcomes []err
 		return nil, err
 	}
 	for i, r := range results {
-		switch log := c.logOf(&queue[i]); {
+		switch log := c.messageLog(&queue[i]); {
 		case r.Err == nil:
 			log.Info("commit taken from RabbitMQ", "build", r.Build, "known", r.Known)
 		case errors.Is(r.Err, ErrLate):
@@ -223,14 +223,14 @@ func (c *Consumer) propose(ctx context.Context, queue []pending) (outcomes []err
 }
 
 func (c *Consumer) proposeDeletion(ctx context.Context, p *pending) ([]error, error) {
-	dropped, err := forget(ctx, c.proposer, c.overtaken, *p.Deleted)
+	dropped, err := dropSchedules(ctx, c.proposer, c.superseded, *p.Deleted)
 	switch {
 	case errors.Is(err, fsm.ErrInvalid):
 		return []error{err}, nil
 	case err != nil:
 		return nil, err
 	}
-	c.logOf(p).Info("deletion of a branch taken from RabbitMQ", "branch", p.Deleted.Branch, "overtaken", !dropped)
+	c.messageLog(p).Info("deletion of a branch taken from RabbitMQ", "branch", p.Deleted.Branch, "overtaken", !dropped)
 	return []error{nil}, nil
 }
 
@@ -263,6 +263,6 @@ func (c *Consumer) proposeCommands(ctx context.Context, commands []fsm.Command) 
 	return []fsm.Result{result}, nil
 }
 
-func (c *Consumer) logOf(p *pending) *slog.Logger {
+func (c *Consumer) messageLog(p *pending) *slog.Logger {
 	return c.log.With("key", p.key(), "repo", p.repo(), "delivery", p.Delivery, "redelivered", p.source.Redelivered)
 }

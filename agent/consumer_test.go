@@ -55,7 +55,7 @@ func commitMessage(n int) message { return message{Version: commitVersion, Commi
 
 func TestConsumerBatches(t *testing.T) {
 	log := &batchLog{fakeLog: newFakeLog()}
-	c := &Consumer{proposer: log, overtaken: log.overtaken, State: log.now, log: quiet()}
+	c := &Consumer{proposer: log, superseded: log.superseded, State: log.current, log: discardLog()}
 	elsewhere := commitMessage(9)
 	elsewhere.Commit.CloneURL, elsewhere.Commit.Unverified = "https://elsewhere.example/acme/api.v2.git", true
 	// The deletion is overtaken by the second push of the same batch.
@@ -63,7 +63,7 @@ func TestConsumerBatches(t *testing.T) {
 	var ch acks
 	batch := deliveriesOf(t,
 		commitMessage(1), message{}, commitMessage(2), elsewhere, commitMessage(3), commitMessage(4), deletion, commitMessage(5))
-	if err := c.take(t.Context(), &ch, batch); err != nil {
+	if err := c.processBatch(t.Context(), &ch, batch); err != nil {
 		t.Fatal(err)
 	}
 	for i, cmd := range log.commands {
@@ -82,9 +82,9 @@ func TestConsumerStopsAtAFailure(t *testing.T) {
 	log.setFault(func(cmd fsm.Command) error {
 		return map[string]error{sha(1): ErrLate, sha(3): ErrNotLeader}[cmd.AddBuild.Commit.SHA]
 	})
-	c := &Consumer{proposer: log, log: quiet()}
+	c := &Consumer{proposer: log, log: discardLog()}
 	var ch acks
-	err := c.take(t.Context(), &ch, deliveriesOf(t, commitMessage(1), commitMessage(2), commitMessage(3), commitMessage(4)))
+	err := c.processBatch(t.Context(), &ch, deliveriesOf(t, commitMessage(1), commitMessage(2), commitMessage(3), commitMessage(4)))
 	if !errors.Is(err, ErrNotLeader) || log.builds() != 1 || !slices.Equal(ch.acked, []uint64{1, 2}) {
 		t.Errorf("got %v with %d builds, acknowledged up to %v", err, log.builds(), ch.acked)
 	}
@@ -116,8 +116,8 @@ func testQueueOrder(t *testing.T, url string) {
 	}
 	log := &batchLog{fakeLog: r.log}
 	r.consume(t, log)
-	r.log.mustUntil(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == n })
-	for b := range r.log.now().Builds(0) {
+	r.log.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == n })
+	for b := range r.log.current().Builds(0) {
 		if b.Commit.SHA != sha(int(b.ID)) {
 			t.Fatalf("build %d is of commit %s", b.ID, b.Commit.SHA)
 		}

@@ -40,12 +40,12 @@ func CheckDeletion(d Deletion) error {
 
 // Overtaken reports whether a deletion is old news: the branch has been pushed again
 // since. A redelivery may come at any time.
-type Overtaken func(Deletion) bool
+type SupersededFunc func(Deletion) bool
 
 // forget has the schedules of a branch that was deleted dropped from the replicated
 // state; that there are none is no error. dropped is false where it is old news.
-func forget(ctx context.Context, p Proposer, old Overtaken, d Deletion) (dropped bool, err error) {
-	if old(d) {
+func dropSchedules(ctx context.Context, p Proposer, superseded SupersededFunc, d Deletion) (dropped bool, err error) {
+	if superseded(d) {
 		return false, nil
 	}
 	drop := &fsm.DropSchedules{Repo: d.Repo, Branch: d.Branch, By: fsm.ByWebhook}
@@ -58,7 +58,7 @@ func forget(ctx context.Context, p Proposer, old Overtaken, d Deletion) (dropped
 
 // Forget implements Queue.
 func (q LogQueue) Forget(ctx context.Context, d Deletion, _ string) error {
-	_, err := forget(ctx, q.Proposer, q.Overtaken, d)
+	_, err := dropSchedules(ctx, q.Proposer, q.Overtaken, d)
 	if err != nil {
 		return fmt.Errorf("%w: propose that %s has no branch %s: %w", ErrUnavailable, d.Repo, d.Branch, err)
 	}

@@ -18,49 +18,49 @@ import (
 )
 
 // dialect is how a kind of forge tells of what happens in its repositories.
-type dialect struct {
+type provider struct {
 	name string // of the forge's kind
 	// event and proof are the headers with the event's kind and with the signature or token.
-	event, proof string
+	eventHeader, authHeader string
 	// signingToken is true if the forge can send a Standard Webhooks signature instead of proof.
 	signingToken bool
 	// delivery lists the headers that can hold the delivery's ID, the preferred one first.
-	delivery []string
+	deliveryHeaders []string
 	// proven reports whether the proof fits the body and the secret.
-	proven func(proof string, body, secret []byte) bool
+	verify func(proof string, body, secret []byte) bool
 	// repo is the repository that a payload says it is about; empty where it says none.
 	repo func(text []byte) string
 	// read reads a payload of a kind of event.
-	read func(kind string, text []byte) (verdict, error)
+	parse func(kind string, text []byte) (parsedEvent, error)
 	// hosts are those whose repositories it may name.
 	hosts func(*Config) []string
 }
 
 // dialects are the forges' by the path that they send webhooks to.
-var dialects = map[string]*dialect{
+var providers = map[string]*provider{
 	"/hooks/github": {
-		name: forgeGitHub, event: github.EventTypeHeader, proof: github.SHA256SignatureHeader,
-		delivery: []string{github.DeliveryIDHeader},
-		proven:   signedAsGitHub, repo: namedRepo, read: readGitHub, hosts: func(c *Config) []string { return c.GitHubHosts },
+		name: forgeGitHub, eventHeader: github.EventTypeHeader, authHeader: github.SHA256SignatureHeader,
+		deliveryHeaders: []string{github.DeliveryIDHeader},
+		verify:          verifyGitHubSignature, repo: repoName, parse: parseGitHub, hosts: func(c *Config) []string { return c.GitHubHosts },
 	},
 	"/hooks/gitlab": {
-		name: forgeGitLab, event: "X-Gitlab-Event", proof: "X-Gitlab-Token", signingToken: true,
+		name: forgeGitLab, eventHeader: "X-Gitlab-Event", authHeader: "X-Gitlab-Token", signingToken: true,
 		// The first two have the same value, which a retry keeps. Older versions send only the third.
-		delivery: []string{webhooksig.HeaderID, "Idempotency-Key", "X-Gitlab-Event-Uuid"},
-		proven:   sameToken, repo: namedProject, read: readGitLab, hosts: func(c *Config) []string { return c.GitLabHosts },
+		deliveryHeaders: []string{webhooksig.HeaderID, "Idempotency-Key", "X-Gitlab-Event-Uuid"},
+		verify:          verifyGitLabToken, repo: projectName, parse: parseGitLab, hosts: func(c *Config) []string { return c.GitLabHosts },
 	},
 	"/hooks/gitea": {
-		name: forgeGitea, event: "X-Gitea-Event", proof: "X-Gitea-Signature",
-		delivery: []string{"X-Gitea-Delivery"}, // Gitea never retries, and a manual redelivery gets a new ID
-		proven:   signedAsGitea, repo: namedRepo, read: readGitea, hosts: func(c *Config) []string { return c.GiteaHosts },
+		name: forgeGitea, eventHeader: "X-Gitea-Event", authHeader: "X-Gitea-Signature",
+		deliveryHeaders: []string{"X-Gitea-Delivery"}, // Gitea never retries, and a manual redelivery gets a new ID
+		verify:          verifyGiteaSignature, repo: repoName, parse: parseGitea, hosts: func(c *Config) []string { return c.GiteaHosts },
 	},
 }
 
 // ours is a commit in a form of ours, which scripts sign as GitHub does. It has no events,
 // and is read by readCommit.
-var ours = dialect{
-	event: github.EventTypeHeader, proof: github.SHA256SignatureHeader, proven: signedAsGitHub,
-	delivery: []string{github.DeliveryIDHeader},
+var genericProvider = provider{
+	eventHeader: github.EventTypeHeader, authHeader: github.SHA256SignatureHeader, verify: verifyGitHubSignature,
+	deliveryHeaders: []string{github.DeliveryIDHeader},
 	repo: func(body []byte) string {
 		b, _ := decodeCommit(body) // what is wrong with it is told to who has signed it
 		return b.repo()
@@ -69,37 +69,37 @@ var ours = dialect{
 
 // dialectOf finds the dialect of what came to a path. GitHub's webhooks may come to /commit
 // too: the original's agent was sent them there.
-func dialectOf(path string, header http.Header) *dialect {
-	if d := dialects[path]; d != nil {
-		return d
+func providerFor(path string, header http.Header) *provider {
+	if p := providers[path]; p != nil {
+		return p
 	}
-	if header.Get(ours.event) != "" {
-		return dialects["/hooks/github"]
+	if header.Get(genericProvider.eventHeader) != "" {
+		return providers["/hooks/github"]
 	}
-	return &ours
+	return &genericProvider
 }
 
 // keptDialect is dialectOf for a delivery that was kept.
-func keptDialect(d *inbox.Delivery) *dialect {
+func providerOfDelivery(d *inbox.Delivery) *provider {
 	header := make(http.Header)
-	header.Set(ours.event, d.Event)
-	return dialectOf(d.Path, header)
+	header.Set(genericProvider.eventHeader, d.Event)
+	return providerFor(d.Path, header)
 }
 
-func signedAsGitHub(proof string, body, secret []byte) bool {
+func verifyGitHubSignature(signature string, body, secret []byte) bool {
 	// go-github would take SHA-1 here too.
-	return strings.HasPrefix(proof, tokenPrefix) && github.ValidateSignature(proof, body, secret) == nil
+	return strings.HasPrefix(signature, signaturePrefix) && github.ValidateSignature(signature, body, secret) == nil
 }
 
 // sameToken is for GitLab, which sends the secret itself. Digests are compared, so that
 // the time tells nothing of its length.
-func sameToken(proof string, _, secret []byte) bool {
-	a, b := sha256.Sum256([]byte(proof)), sha256.Sum256(secret)
+func verifyGitLabToken(token string, _, secret []byte) bool {
+	a, b := sha256.Sum256([]byte(token)), sha256.Sum256(secret)
 	return subtle.ConstantTimeCompare(a[:], b[:]) == 1
 }
 
-func signedAsGitea(proof string, body, secret []byte) bool {
-	given, err := hex.DecodeString(proof)
+func verifyGiteaSignature(signature string, body, secret []byte) bool {
+	given, err := hex.DecodeString(signature)
 	mac := hmac.New(sha256.New, secret)
 	mac.Write(body)
 	return err == nil && hmac.Equal(given, mac.Sum(nil))
@@ -108,24 +108,24 @@ func signedAsGitea(proof string, body, secret []byte) bool {
 // readForge reads a forge's webhook. Which secret proves it depends on the repository that
 // the body names: that name was read, and the whole body verified with that repository's
 // secret, before the rest is read here, which must be about the same repository.
-func (h *Hooks) readForge(from *dialect, d *inbox.Delivery, body []byte) (verdict, error) {
+func (h *Hooks) parseForgeEvent(from *provider, d *inbox.Delivery, body []byte) (parsedEvent, error) {
 	text, err := payload(d.Type, body)
 	if err != nil {
-		return verdict{}, err
+		return parsedEvent{}, err
 	}
 	if d.Event == "" {
-		return verdict{}, refuse(http.StatusBadRequest, "the header %s is missing", from.event)
+		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the header %s is missing", from.eventHeader)
 	}
-	v, err := from.read(d.Event, text)
+	v, err := from.parse(d.Event, text)
 	switch {
 	case err != nil:
-		return verdict{}, refuse(http.StatusBadRequest, "the %s event could not be read: %s", line(d.Event, 40), line(err.Error(), 200))
+		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the %s event could not be read: %s", oneLine(d.Event, 40), oneLine(err.Error(), 200))
 	case v.commit.Fork && !h.config.Forks:
-		return verdict{ignored: "pull requests from forks build nothing without --build-forks"}, nil
+		return parsedEvent{ignored: "pull requests from forks build nothing without --build-forks"}, nil
 	case v.ignored != "":
 		return v, nil
 	case v.repo() != from.repo(text):
-		return verdict{}, refuse(http.StatusBadRequest, "the body names more than one repository")
+		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body names more than one repository")
 	case v.deleted != nil: // nothing is fetched for it
 		return v, nil
 	}
@@ -135,22 +135,22 @@ func (h *Hooks) readForge(from *dialect, d *inbox.Delivery, body []byte) (verdic
 
 // checkHost holds the clone URL to the hosts of the forge and to the name that the webhook
 // is about, so that a webhook makes narwhal fetch from nowhere else.
-func (h *Hooks) checkHost(from *dialect, c fsm.Commit) error {
+func (h *Hooks) checkHost(from *provider, c fsm.Commit) error {
 	if err := CheckCommit(c, h.config.Protocols); err != nil {
 		return err
 	}
 	hosts := from.hosts(&h.config)
 	u, err := url.Parse(c.CloneURL)
 	if err != nil {
-		return bad("clone_url", c.CloneURL, "want a URL")
+		return invalidField("clone_url", c.CloneURL, "want a URL")
 	}
-	at := strings.ToLower(u.Host + strings.TrimSuffix(u.Path, ".git"))
-	below := func(host string) bool { return strings.HasPrefix(at, strings.ToLower(host)+"/") }
-	if !slices.ContainsFunc(hosts, below) {
-		return bad("clone_url", c.CloneURL, "a webhook to /hooks/"+from.name+" may name only the hosts "+strings.Join(hosts, ", ")+": see --"+from.name+"-host")
+	location := strings.ToLower(u.Host + strings.TrimSuffix(u.Path, ".git"))
+	onHost := func(host string) bool { return strings.HasPrefix(location, strings.ToLower(host)+"/") }
+	if !slices.ContainsFunc(hosts, onHost) {
+		return invalidField("clone_url", c.CloneURL, "a webhook to /hooks/"+from.name+" may name only the hosts "+strings.Join(hosts, ", ")+": see --"+from.name+"-host")
 	}
-	if !slices.ContainsFunc(hosts, func(host string) bool { return at == strings.ToLower(host+"/"+c.Repo) }) {
-		return bad("clone_url", c.CloneURL, "it is not that of "+c.Repo)
+	if !slices.ContainsFunc(hosts, func(host string) bool { return location == strings.ToLower(host+"/"+c.Repo) }) {
+		return invalidField("clone_url", c.CloneURL, "it is not that of "+c.Repo)
 	}
 	return nil
 }

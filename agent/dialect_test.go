@@ -46,11 +46,11 @@ func forgeEvents(kind, host string) map[string]struct {
 	}
 	tagged := pushed
 	tagged.Ref, tagged.Event, tagged.Before, tagged.Previous = "refs/tags/v1.2.0", fsm.EventTag, "", zeroSHA
-	asked := fsm.Commit{
+	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: pushed.CloneURL, SHA: headSHA, Ref: "refs/merge-requests/17/head", Event: fsm.EventPullRequest,
 		Message: "Make it quick", Author: "Heron", Forge: kind, PullRequest: 17, Base: "main", Delivery: pushed.Delivery,
 	}
-	updated := asked
+	updated := pullRequest
 	updated.Previous = beforeSHA
 	type event = struct {
 		event string
@@ -59,13 +59,13 @@ func forgeEvents(kind, host string) map[string]struct {
 	if kind == "gitlab" {
 		return map[string]event{
 			"gitlab_push": {"Push Hook", pushed}, "gitlab_tag_annotated": {"Tag Push Hook", tagged},
-			"gitlab_merge_request_open": {"Merge Request Hook", asked}, "gitlab_merge_request_update": {"Merge Request Hook", updated},
+			"gitlab_merge_request_open": {"Merge Request Hook", pullRequest}, "gitlab_merge_request_update": {"Merge Request Hook", updated},
 		}
 	}
 	pushed.Author, tagged.Author = "otter", "otter"
-	asked.Ref, asked.Author, asked.Before = "refs/pull/17/head", "heron", beforeSHA
+	pullRequest.Ref, pullRequest.Author, pullRequest.Before = "refs/pull/17/head", "heron", beforeSHA
 	return map[string]event{
-		"gitea_push": {"push", pushed}, "gitea_push_tag_annotated": {"push", tagged}, "gitea_pull_request_opened": {"pull_request", asked},
+		"gitea_push": {"push", pushed}, "gitea_push_tag_annotated": {"push", tagged}, "gitea_pull_request_opened": {"pull_request", pullRequest},
 	}
 }
 
@@ -75,9 +75,9 @@ func TestForgeEvents(t *testing.T) {
 			var q recorder
 			body := testdata(t, file)
 			for range 2 { // a redelivery
-				status, answer, _ := post(t, testConfig(), &q, forgeDelivery(kind, test.event, body, acmeSecret))
+				status, reply, _ := post(t, testConfig(), &q, forgeDelivery(kind, test.event, body, acmeSecret))
 				if status != http.StatusAccepted {
-					t.Fatalf("%s: answered %d %s", file, status, answer)
+					t.Fatalf("%s: answered %d %s", file, status, reply)
 				}
 			}
 			if !reflect.DeepEqual(q.commits[0], test.want) {
@@ -110,7 +110,7 @@ func TestForgeForks(t *testing.T) {
 	}
 }
 
-func TestForgeEventsThatBuildNothing(t *testing.T) {
+func TestForgeEventsWithoutBuilds(t *testing.T) {
 	for file, event := range map[string]string{
 		"gitlab_merge_request_retitled": "Merge Request Hook", "gitlab_merge_request_merged": "Merge Request Hook", "gitlab_push": "Pipeline Hook",
 		"gitea_pull_request_closed": "pull_request", "gitea_delete_tag": "delete", "gitea_push": "create", "gitea_push_tag_annotated": "issues",
@@ -137,7 +137,7 @@ func TestForgeEventsThatBuildNothing(t *testing.T) {
 }
 
 // TestForgeryOfForges has webhooks come that are not what they say.
-func TestForgeryOfForges(t *testing.T) {
+func TestForgedWebhooks(t *testing.T) {
 	// edited changes one value of a payload, which is signed after it.
 	edited := func(file, old, new string) string {
 		t.Helper()
@@ -150,9 +150,9 @@ func TestForgeryOfForges(t *testing.T) {
 	for kind, event := range map[string]string{"gitlab": "Push Hook", "gitea": "push"} {
 		body := testdata(t, kind+"_push")
 		without := forgeDelivery(kind, event, body, acmeSecret)
-		without.Header.Del(dialects["/hooks/"+kind].proof)
+		without.Header.Del(providers["/hooks/"+kind].authHeader)
 		unnamed := forgeDelivery(kind, event, body, acmeSecret)
-		unnamed.Header.Del(dialects["/hooks/"+kind].event)
+		unnamed.Header.Del(providers["/hooks/"+kind].eventHeader)
 		for name, test := range map[string]struct {
 			request *http.Request
 			want    int
@@ -167,11 +167,11 @@ func TestForgeryOfForges(t *testing.T) {
 			"that is no JSON":           {forgeDelivery(kind, event, body[:len(body)/2], acmeSecret), http.StatusForbidden},
 		} {
 			var q recorder
-			status, answer, _ := post(t, testConfig(), &q, test.request)
+			status, reply, _ := post(t, testConfig(), &q, test.request)
 			if status != test.want || len(q.commits) > 0 {
-				t.Errorf("%s %s: answered %d %s, want %d; queued %v", kind, name, status, answer, test.want, q.commits)
+				t.Errorf("%s %s: answered %d %s, want %d; queued %v", kind, name, status, reply, test.want, q.commits)
 			}
-			if strings.Contains(answer, acmeSecret) {
+			if strings.Contains(reply, acmeSecret) {
 				t.Errorf("%s %s: the answer has the secret", kind, name)
 			}
 		}
@@ -179,14 +179,14 @@ func TestForgeryOfForges(t *testing.T) {
 }
 
 // TestForgeInAFolder has a forge whose pages, and repositories, lie in a folder of its host.
-func TestForgeInAFolder(t *testing.T) {
+func TestForgeUnderSubpath(t *testing.T) {
 	config := testConfig()
 	config.GitLabHosts = []string{"example.com/gitlab"}
 	body := strings.ReplaceAll(testdata(t, "gitlab_push"), "https://gitlab.com/", "https://example.com/gitlab/")
 	var q recorder
-	status, answer, _ := post(t, config, &q, forgeDelivery("gitlab", "Push Hook", body, acmeSecret))
+	status, reply, _ := post(t, config, &q, forgeDelivery("gitlab", "Push Hook", body, acmeSecret))
 	if status != http.StatusAccepted || len(q.commits) != 1 || q.commits[0].CloneURL != "https://example.com/gitlab/acme/api.git" {
-		t.Errorf("answered %d %s, queued %v", status, answer, q.commits)
+		t.Errorf("answered %d %s, queued %v", status, reply, q.commits)
 	}
 	var e map[string]any
 	if err := json.Unmarshal([]byte(body), &e); err != nil {
@@ -197,7 +197,7 @@ func TestForgeInAFolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if status, answer, _ = post(t, config, &q, forgeDelivery("gitlab", "Push Hook", string(moved), acmeSecret)); status != http.StatusUnprocessableEntity {
-		t.Errorf("from another folder: answered %d %s", status, answer)
+	if status, reply, _ = post(t, config, &q, forgeDelivery("gitlab", "Push Hook", string(moved), acmeSecret)); status != http.StatusUnprocessableEntity {
+		t.Errorf("from another folder: answered %d %s", status, reply)
 	}
 }

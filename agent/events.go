@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	eventVersion   = 1
-	eventWindow    = 256 // events on their way to the broker at a time
-	metricInterval = 10 * time.Second
-	ackRetry       = time.Second
-	maxEventPause  = 30 * time.Second // between two tries to publish an event
+	eventVersion       = 1
+	eventWindow        = 256 // events on their way to the broker at a time
+	metricInterval     = 10 * time.Second
+	retryDelay         = time.Second
+	maxEventRetryDelay = 30 * time.Second // between two tries to publish an event
 )
 
 // Outbox is the replicated list of what has to be told outside.
@@ -89,23 +89,23 @@ func (e *Events) Run(ctx context.Context) error {
 
 func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 	var after uint64
-	pause := ackRetry
+	pause := retryDelay
 	for {
-		news, err := e.Outbox.Wait(ctx, after)
+		transitions, err := e.Outbox.Wait(ctx, after)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if err != nil {
 			return fmt.Errorf("wait for the outbox: %w", err)
 		}
-		for len(news) > 0 {
-			window := news[:min(len(news), eventWindow)]
+		for len(transitions) > 0 {
+			window := transitions[:min(len(transitions), eventWindow)]
 			n, err := e.publish(ctx, window)
 			if n > 0 {
 				after = window[n-1].Seq
-				news = news[n:]
-				replace(confirmed, after)
-				pause = ackRetry
+				transitions = transitions[n:]
+				sendLatest(confirmed, after)
+				pause = retryDelay
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -119,7 +119,7 @@ func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 				case <-ctx.Done():
 					return ctx.Err()
 				}
-				pause = min(2*pause, maxEventPause)
+				pause = min(2*pause, maxEventRetryDelay)
 			}
 		}
 	}
@@ -151,11 +151,11 @@ func (e *Events) publish(ctx context.Context, window []fsm.Transition) (int, err
 }
 
 func (e *Events) request(t *fsm.Transition) (*request, error) {
-	told := event{Version: eventVersion, Cluster: e.Cluster, Transition: *t}
+	payload := event{Version: eventVersion, Cluster: e.Cluster, Transition: *t}
 	if t.Tests != nil && t.Job != nil && e.Tests != nil {
-		told.Report = e.Tests(*t.Job, t.N)
+		payload.Report = e.Tests(*t.Job, t.N)
 	}
-	body, err := json.Marshal(told)
+	body, err := json.Marshal(payload)
 	if err != nil {
 		return nil, fmt.Errorf("encode event %d: %w", t.Seq, err)
 	}
@@ -167,7 +167,7 @@ func (e *Events) request(t *fsm.Transition) (*request, error) {
 }
 
 // replace leaves only the newest value in a channel of one.
-func replace(ch chan uint64, seq uint64) {
+func sendLatest(ch chan uint64, seq uint64) {
 	select {
 	case <-ch:
 	default:
@@ -192,7 +192,7 @@ func (e *Events) ackLoop(ctx context.Context, confirmed <-chan uint64) error {
 		if err != nil && ctx.Err() == nil {
 			// At worst the next leader tells them again.
 			e.Log.Warn("events not acknowledged yet", "seq", seq, "error", err)
-			retry = time.After(ackRetry)
+			retry = time.After(retryDelay)
 		}
 	}
 }
@@ -252,7 +252,7 @@ func (e *Events) publishMetrics(ctx context.Context) error {
 // escapeKey makes a name one word of a routing key. Names are cut where the key
 // would be longer than the protocol's 255 bytes.
 func escapeKey(name string) string {
-	const longest = 200
+	const maxLen = 200
 	var b strings.Builder
 	for i := range len(name) {
 		c := name[i]
@@ -261,7 +261,7 @@ func escapeKey(name string) string {
 		} else {
 			b.WriteByte(c)
 		}
-		if b.Len() > longest-3 {
+		if b.Len() > maxLen-3 {
 			break
 		}
 	}

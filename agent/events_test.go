@@ -9,7 +9,7 @@ import (
 
 // TestEventTellsOfTests: a job's end brings what failed, with its text, where the state
 // has it, and nothing else does.
-func TestEventTellsOfTests(t *testing.T) {
+func TestEventIncludesTestReport(t *testing.T) {
 	report := &fsm.TestReport{Passed: 3, Failed: 1, Failures: []fsm.TestCase{{Name: "TestSum", Text: "want 4"}}}
 	counts := &fsm.TestCounts{Passed: 3, Failed: 1}
 	e := &Events{Publisher: &Publisher{}, Tests: func(job fsm.JobID, attempt int) *fsm.TestReport {

@@ -12,8 +12,8 @@ import (
 
 // Together these leave the leader time to commit within the four seconds that a webhook may take.
 const (
-	confirmWithin = 1500 * time.Millisecond // until a message is also sent to the leader
-	checkWithin   = time.Second             // for the leader to check a request's clone URL
+	confirmTimeout = 1500 * time.Millisecond // until a message is also sent to the leader
+	checkTimeout   = time.Second             // for the leader to check a request's clone URL
 )
 
 // FallbackQueue is the Queue of a node with RabbitMQ. It publishes to the broker. If the broker
@@ -40,20 +40,20 @@ func (q FallbackQueue) Forget(ctx context.Context, d Deletion, delivery string) 
 
 // submit implements requestQueue. The clone URL is checked first, because the consumer
 // cannot report a rejection to the sender.
-func (q FallbackQueue) submit(ctx context.Context, call deskCall) (Receipt, error) {
-	if call.Again != "" {
-		return q.Leader.submit(ctx, call)
+func (q FallbackQueue) submit(ctx context.Context, request LeaderRequest) (Receipt, error) {
+	if request.Again != "" {
+		return q.Leader.submit(ctx, request)
 	}
-	checking, cancel := context.WithTimeout(ctx, checkWithin)
+	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	_, err := q.Leader.submit(checking, deskCall{message: call.message, CheckOnly: true})
+	_, err := q.Leader.submit(checking, LeaderRequest{message: request.message, CheckOnly: true})
 	switch {
 	case errors.Is(err, ErrBadCommit):
 		return Receipt{}, err
-	case err != nil && call.checkOrigin(q.State) != nil:
-		return q.Leader.submit(ctx, call) // this node's state may be stale, so only the leader rejects
+	case err != nil && request.checkOrigin(q.State) != nil:
+		return q.Leader.submit(ctx, request) // this node's state may be stale, so only the leader rejects
 	}
-	return q.store(ctx, call.message)
+	return q.store(ctx, request.message)
 }
 
 func (q FallbackQueue) store(ctx context.Context, m message) (Receipt, error) {
@@ -65,7 +65,7 @@ func (q FallbackQueue) store(ctx context.Context, m message) (Receipt, error) {
 	var brokerErr error
 	publishing.Go(func() {
 		defer close(published)
-		if brokerErr = q.Broker.queue(ctx, &m); brokerErr == nil {
+		if brokerErr = q.Broker.publishMessage(ctx, &m); brokerErr == nil {
 			cancel() // ends the call to the leader
 		}
 	})
@@ -75,10 +75,10 @@ func (q FallbackQueue) store(ctx context.Context, m message) (Receipt, error) {
 			if brokerErr == nil {
 				return Receipt{}, nil
 			}
-		case <-time.After(confirmWithin):
+		case <-time.After(confirmTimeout):
 		}
 	}
-	receipt, err := q.Leader.submit(ctx, deskCall{message: m})
+	receipt, err := q.Leader.submit(ctx, LeaderRequest{message: m})
 	if err == nil {
 		q.Log.Warn("RabbitMQ is unavailable; the leader stored the message", "key", m.key(), "repo", m.repo())
 	}

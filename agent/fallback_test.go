@@ -14,13 +14,13 @@ import (
 )
 
 func fallbackTo(log *fakeLog, p *Publisher) FallbackQueue {
-	return FallbackQueue{Broker: p, Leader: atDesk(log), State: log.now, Log: quiet()}
+	return FallbackQueue{Broker: p, Leader: leaderQueueFor(log), State: log.current, Log: discardLog()}
 }
 
 // idlePublisher returns a publisher that never dials. The test can play its session.
 func idlePublisher(t *testing.T, connected bool) *Publisher {
 	t.Helper()
-	p, err := NewPublisher(Broker{URL: "amqp://127.0.0.1:1/"}, quiet())
+	p, err := NewPublisher(Broker{URL: "amqp://127.0.0.1:1/"}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestFallbackWithoutABroker(t *testing.T) {
 		testRequests(t, fallbackTo(log, idlePublisher(t, false)), log)
 	})
 	// A connection that looks healthy and confirms nothing is the slowest case.
-	for connected, want := range map[bool]time.Duration{false: 0, true: 2 * confirmWithin} {
+	for connected, want := range map[bool]time.Duration{false: 0, true: 2 * confirmTimeout} {
 		synctest.Test(t, func(t *testing.T) {
 			log, start := newFakeLog(), time.Now()
 			q := fallbackTo(log, idlePublisher(t, connected))
@@ -57,17 +57,17 @@ func TestFallbackWithoutALeader(t *testing.T) {
 		propose(t, log, addBuild(someCommit(1)))
 		q := fallbackTo(log, idlePublisher(t, true))
 		q.Leader.Call = func(ctx context.Context, _, _ any) error { <-ctx.Done(); return ctx.Err() }
-		ctx, cancel := context.WithTimeout(t.Context(), handInWithin)
+		ctx, cancel := context.WithTimeout(t.Context(), enqueueTimeout)
 		defer cancel()
 		if _, err := q.Publish(ctx, someCommit(2), ""); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("without a broker either: got %v, want ErrUnavailable", err)
 		}
 		request := commitMessage(3)
 		request.Commit.CloneURL, request.Commit.Unverified = "https://elsewhere.example/acme/api.v2.git", true
-		time.AfterFunc(handInWithin+2*confirmWithin, func() { (<-q.Broker.requests).done <- nil })
-		ctx, cancel = context.WithTimeout(t.Context(), handInWithin)
+		time.AfterFunc(enqueueTimeout+2*confirmTimeout, func() { (<-q.Broker.requests).done <- nil })
+		ctx, cancel = context.WithTimeout(t.Context(), enqueueTimeout)
 		defer cancel()
-		if _, err := q.submit(ctx, deskCall{message: request}); !errors.Is(err, ErrUnavailable) || strings.Contains(err.Error(), "publish") {
+		if _, err := q.submit(ctx, LeaderRequest{message: request}); !errors.Is(err, ErrUnavailable) || strings.Contains(err.Error(), "publish") {
 			t.Errorf("another host: got %v, want ErrUnavailable from the leader", err)
 		}
 		if _, err := q.Publish(t.Context(), someCommit(2), ""); err != nil {
@@ -83,21 +83,21 @@ func historyCommit(n int) fsm.Commit {
 	return c
 }
 
-func testRequestsAtTheBroker(t *testing.T, url string) {
+func testRequestsViaBroker(t *testing.T, url string) {
 	r := newRig(t, url, "requests")
-	c, err := NewConsumer(r.broker, r.log, r.log.overtaken, quiet())
+	c, err := NewConsumer(r.broker, r.log, r.log.superseded, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.State = r.log.now
-	running(t, c.Run)
+	c.State = r.log.current
+	runInBackground(t, c.Run)
 	q := fallbackTo(r.log, r.publisher)
 	toLeader := q.Leader.Call
-	q.Leader.Call = func(ctx context.Context, call, answer any) error {
-		if !call.(deskCall).CheckOnly && call.(deskCall).Again == "" {
+	q.Leader.Call = func(ctx context.Context, request, reply any) error {
+		if !request.(LeaderRequest).CheckOnly && request.(LeaderRequest).Again == "" {
 			return errDown // commits must pass through the broker
 		}
-		return toLeader(ctx, call, answer)
+		return toLeader(ctx, request, reply)
 	}
 	testRequests(t, q, r.log)
 }
@@ -109,7 +109,7 @@ func testBlockedBroker(t *testing.T, url string, server *rabbittest.Broker) {
 	propose(t, r.log, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	r.consume(t, r.log)
 	r.publish(t, 1)
-	r.log.mustUntil(t, "the first build exists", hasBuild(1))
+	r.log.mustWaitFor(t, "the first build exists", hasBuild(1))
 	server.Control(t, "eval", "rabbit_alarm:set_alarm({{resource_limit, disk, node()}, []}).")
 	q := fallbackTo(r.log, r.publisher)
 	for n := 2; n <= 3; n++ {
@@ -122,12 +122,12 @@ func testBlockedBroker(t *testing.T, url string, server *rabbittest.Broker) {
 	if _, err := r.publisher.Publish(t.Context(), historyCommit(4), ""); err != nil {
 		t.Fatal(err)
 	}
-	r.log.mustUntil(t, "the last build exists", hasBuild(4))
+	r.log.mustWaitFor(t, "the last build exists", hasBuild(4))
 	if copies := r.log.applied() - before - 1; copies == 0 || r.log.builds() != 4 {
 		t.Errorf("%d builds after %d second copies, want 4 builds and a second copy", r.log.builds(), copies)
 	}
 	for n := 2; n <= 4; n++ {
-		if b, _ := r.log.now().BuildByKey(someCommit(n).Key()); !reflect.DeepEqual(b.Commit, historyCommit(n)) {
+		if b, _ := r.log.current().BuildByKey(someCommit(n).Key()); !reflect.DeepEqual(b.Commit, historyCommit(n)) {
 			t.Errorf("stored %+v, want %+v", b.Commit, historyCommit(n))
 		}
 	}

@@ -26,9 +26,9 @@ func FuzzPayload(f *testing.F) {
 			r := delivery("x", string(body), acmeSecret)
 			r.URL.Path = path
 			r.Header.Set("X-GitHub-Event", event)
-			status, answer, _ := post(t, Config{Secret: acmeSecret}, &q, r)
+			status, reply, _ := post(t, Config{Secret: acmeSecret}, &q, r)
 			if status >= 500 || (status == 202) != (len(q.commits)+len(q.deleted) == 1) {
-				t.Fatalf("answered %d %s, queued %d and %d", status, answer, len(q.commits), len(q.deleted))
+				t.Fatalf("answered %d %s, queued %d and %d", status, reply, len(q.commits), len(q.deleted))
 			}
 			for _, d := range q.deleted {
 				sent, err := (&message{Version: deletionVersion, Deleted: &d}).encode()

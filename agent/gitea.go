@@ -59,52 +59,52 @@ type giteaBranch struct {
 	Repo giteaRepo `json:"repo"` // empty where it was deleted
 }
 
-func (u *giteaUser) shown() string { return author(u.Login, u.Username, u.Name) }
+func (u *giteaUser) displayName() string { return author(u.Login, u.Username, u.Name) }
 
-func readGitea(kind string, text []byte) (verdict, error) {
+func parseGitea(kind string, text []byte) (parsedEvent, error) {
 	var e giteaEvent
 	switch kind {
 	case "push", "delete", "pull_request":
 	case "create":
-		return verdict{ignored: "create: the push event tells of the new branch or tag"}, nil
+		return parsedEvent{ignored: "create: the push event tells of the new branch or tag"}, nil
 	default:
-		return verdict{ignored: "events of kind " + line(kind, 40) + " build nothing"}, nil
+		return parsedEvent{ignored: "events of kind " + oneLine(kind, 40) + " build nothing"}, nil
 	}
 	if err := json.Unmarshal(text, &e); err != nil {
-		return verdict{}, err
+		return parsedEvent{}, err
 	}
 	switch {
 	case kind == "pull_request":
 		return e.pullRequest(), nil
 	case kind == "delete" && e.RefType == "branch":
-		return gone(e.Repo.Name, "refs/heads/"+e.Ref, ""), nil
+		return refDeleted(e.Repo.Name, "refs/heads/"+e.Ref, ""), nil
 	case kind == "delete":
-		return verdict{ignored: "it deleted a " + line(e.RefType, 40)}, nil
-	case known(e.After) == "":
-		return gone(e.Repo.Name, e.Ref, e.Before), nil
+		return parsedEvent{ignored: "it deleted a " + oneLine(e.RefType, 40)}, nil
+	case nonZeroSHA(e.After) == "":
+		return refDeleted(e.Repo.Name, e.Ref, e.Before), nil
 	}
-	return pushed(fsm.Commit{
-		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: either(e.Head.ID, e.After), Ref: e.Ref, Before: known(e.Before),
-		Message: line(e.Head.Message, maxMessage), Author: e.Head.Author.shown(), Previous: validSHA(e.Before),
+	return refPushed(fsm.Commit{
+		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: firstNonEmpty(e.Head.ID, e.After), Ref: e.Ref, Before: nonZeroSHA(e.Before),
+		Message: oneLine(e.Head.Message, maxMessage), Author: e.Head.Author.displayName(), Previous: validSHA(e.Before),
 	}), nil
 }
 
 // pullRequest builds a pull request's head, from the repository that it is for.
-func (e *giteaEvent) pullRequest() verdict {
+func (e *giteaEvent) pullRequest() parsedEvent {
 	switch e.Action {
 	case "opened", "synchronized", "reopened":
 	case "edited":
 		if e.Changes.Base.From == "" {
-			return verdict{ignored: ignoredEdit}
+			return parsedEvent{ignored: ignoredEdit}
 		}
 	default:
-		return verdict{ignored: "pull requests that are " + line(e.Action, 40) + " build nothing"}
+		return parsedEvent{ignored: "pull requests that are " + oneLine(e.Action, 40) + " build nothing"}
 	}
 	p := &e.Pull
-	return verdict{commit: fsm.Commit{
+	return parsedEvent{commit: fsm.Commit{
 		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: p.Head.SHA, Event: fsm.EventPullRequest,
-		Ref: "refs/pull/" + strconv.Itoa(e.Number) + "/head", PullRequest: e.Number, Base: p.Base.Ref, Before: known(p.Base.SHA),
-		Message: line(p.Title, maxMessage), Author: p.User.shown(),
+		Ref: "refs/pull/" + strconv.Itoa(e.Number) + "/head", PullRequest: e.Number, Base: p.Base.Ref, Before: nonZeroSHA(p.Base.SHA),
+		Message: oneLine(p.Title, maxMessage), Author: p.User.displayName(),
 		Previous: validSHA(e.Before), Reopened: e.Action == "reopened",
 		// A head whose repository has been deleted was a fork's, too.
 		Fork: !strings.EqualFold(p.Head.Repo.Name, e.Repo.Name),

@@ -14,19 +14,19 @@ import (
 const forgeGitHub = "github"
 
 // readGitHub reads a GitHub webhook.
-func readGitHub(kind string, text []byte) (verdict, error) {
+func parseGitHub(kind string, text []byte) (parsedEvent, error) {
 	switch kind {
 	case "push", "pull_request", "merge_group":
 	case "ping":
-		return verdict{ignored: "ping: the webhook works"}, nil
+		return parsedEvent{ignored: "ping: the webhook works"}, nil
 	case "create":
-		return verdict{ignored: "create: the push event tells of the new branch or tag"}, nil
+		return parsedEvent{ignored: "create: the push event tells of the new branch or tag"}, nil
 	default:
-		return verdict{ignored: "events of kind " + line(kind, 40) + " build nothing"}, nil
+		return parsedEvent{ignored: "events of kind " + oneLine(kind, 40) + " build nothing"}, nil
 	}
 	event, err := github.ParseWebHook(kind, text)
 	if err != nil {
-		return verdict{}, err
+		return parsedEvent{}, err
 	}
 	switch e := event.(type) {
 	case *github.PushEvent:
@@ -36,14 +36,14 @@ func readGitHub(kind string, text []byte) (verdict, error) {
 	case *github.MergeGroupEvent:
 		return fromMergeGroup(e), nil
 	default: // of "null"
-		return verdict{}, nil
+		return parsedEvent{}, nil
 	}
 }
 
 // namedRepo is the repository that a payload says it is about. A webhook of an
 // organization names none in its ping: that is signed with the secret for
 // "organization/".
-func namedRepo(text []byte) string {
+func repoName(text []byte) string {
 	var named struct {
 		Repository struct {
 			FullName string `json:"full_name"`
@@ -61,42 +61,42 @@ func namedRepo(text []byte) string {
 	return named.Repository.FullName
 }
 
-func fromPush(e *github.PushEvent) verdict {
+func fromPush(e *github.PushEvent) parsedEvent {
 	sha, repo := e.GetAfter(), e.GetRepo()
-	if e.GetDeleted() || sha != "" && known(sha) == "" {
-		return gone(repo.GetFullName(), e.GetRef(), e.GetBefore())
+	if e.GetDeleted() || sha != "" && nonZeroSHA(sha) == "" {
+		return refDeleted(repo.GetFullName(), e.GetRef(), e.GetBefore())
 	}
 	head := e.GetHeadCommit()
-	return pushed(fsm.Commit{
-		Repo: repo.GetFullName(), CloneURL: repo.GetCloneURL(), Ref: e.GetRef(), Before: known(e.GetBefore()),
+	return refPushed(fsm.Commit{
+		Repo: repo.GetFullName(), CloneURL: repo.GetCloneURL(), Ref: e.GetRef(), Before: nonZeroSHA(e.GetBefore()),
 		Previous: validSHA(e.GetBefore()),
-		SHA:      either(head.GetID(), sha), // after is the tag object where an annotated tag was pushed
-		Message:  line(head.GetMessage(), maxMessage), Author: author(head.GetAuthor().GetLogin(), head.GetAuthor().GetName()),
+		SHA:      firstNonEmpty(head.GetID(), sha), // after is the tag object where an annotated tag was pushed
+		Message:  oneLine(head.GetMessage(), maxMessage), Author: author(head.GetAuthor().GetLogin(), head.GetAuthor().GetName()),
 	})
 }
 
 // gone is the end of a branch; that of anything else builds nothing.
-func gone(repo, ref, head string) verdict {
+func refDeleted(repo, ref, head string) parsedEvent {
 	if branch, ok := strings.CutPrefix(ref, "refs/heads/"); ok {
-		return verdict{deleted: &Deletion{Repo: repo, Branch: branch, Head: known(head)}}
+		return parsedEvent{deleted: &Deletion{Repo: repo, Branch: branch, Head: nonZeroSHA(head)}}
 	}
-	return verdict{ignored: "the push deleted " + line(ref, maxRef)}
+	return parsedEvent{ignored: "the push deleted " + oneLine(ref, maxRef)}
 }
 
 // pushed builds what was pushed to a branch or tag.
-func pushed(c fsm.Commit) verdict {
+func refPushed(c fsm.Commit) parsedEvent {
 	c.Event = fsm.EventPush
 	switch {
 	case c.Tag() != "":
 		c.Event = fsm.EventTag
 	case c.Branch() == "":
-		return verdict{ignored: "neither a branch nor a tag was pushed, but " + line(c.Ref, maxRef)}
+		return parsedEvent{ignored: "neither a branch nor a tag was pushed, but " + oneLine(c.Ref, maxRef)}
 	}
-	return verdict{commit: c}
+	return parsedEvent{commit: c}
 }
 
 // known is empty for the SHA of zeros, which stands for a branch that was not there.
-func known(sha string) string {
+func nonZeroSHA(sha string) string {
 	if strings.Trim(sha, "0") == "" {
 		return ""
 	}
@@ -117,15 +117,15 @@ const ignoredEdit = "the edit changed neither the commits nor the base branch of
 // fromPullRequest builds a pull request's head. It is fetched from the repository
 // that the pull request is for, which has it under refs/pull: nobody can point
 // narwhal at another host by opening one.
-func fromPullRequest(e *github.PullRequestEvent) verdict {
+func fromPullRequest(e *github.PullRequestEvent) parsedEvent {
 	switch e.GetAction() {
 	case "opened", "synchronize", "reopened":
 	case "edited":
 		if e.GetChanges().GetBase() == nil {
-			return verdict{ignored: ignoredEdit}
+			return parsedEvent{ignored: ignoredEdit}
 		}
 	default:
-		return verdict{ignored: "pull requests that are " + line(e.GetAction(), 40) + " build nothing"}
+		return parsedEvent{ignored: "pull requests that are " + oneLine(e.GetAction(), 40) + " build nothing"}
 	}
 	pr := e.GetPullRequest()
 	number := e.GetNumber()
@@ -133,11 +133,11 @@ func fromPullRequest(e *github.PullRequestEvent) verdict {
 		number = pr.GetNumber()
 	}
 	repo := e.GetRepo().GetFullName()
-	return verdict{commit: fsm.Commit{
+	return parsedEvent{commit: fsm.Commit{
 		Repo: repo, CloneURL: e.GetRepo().GetCloneURL(),
 		SHA: pr.GetHead().GetSHA(), Ref: "refs/pull/" + strconv.Itoa(number) + "/head", Event: fsm.EventPullRequest,
-		Message: line(pr.GetTitle(), maxMessage), Author: author(pr.GetUser().GetLogin(), pr.GetUser().GetName()),
-		PullRequest: number, Base: pr.GetBase().GetRef(), Before: known(pr.GetBase().GetSHA()),
+		Message: oneLine(pr.GetTitle(), maxMessage), Author: author(pr.GetUser().GetLogin(), pr.GetUser().GetName()),
+		PullRequest: number, Base: pr.GetBase().GetRef(), Before: nonZeroSHA(pr.GetBase().GetSHA()),
 		Previous: validSHA(e.GetBefore()), Reopened: e.GetAction() == "reopened",
 		// A head whose repository has been deleted was a fork's, too.
 		Fork: !strings.EqualFold(pr.GetHead().GetRepo().GetFullName(), repo),
@@ -151,26 +151,26 @@ var queueBranch = regexp.MustCompile(`/pr-([0-9]{1,9})-[0-9a-f]+$`)
 // requires the same checks of both, so the build needs a pull request's jobs and status name.
 // Before stays empty: base_sha is the previous entry of the queue, and a path filter that
 // started there would miss the changes of the other pull requests in the group.
-func fromMergeGroup(e *github.MergeGroupEvent) verdict {
+func fromMergeGroup(e *github.MergeGroupEvent) parsedEvent {
 	if e.GetAction() != "checks_requested" {
-		return verdict{ignored: "merge groups that are " + line(e.GetAction(), 40) + " build nothing"}
+		return parsedEvent{ignored: "merge groups that are " + oneLine(e.GetAction(), 40) + " build nothing"}
 	}
 	group := e.GetMergeGroup()
 	c := fsm.Commit{
 		Repo: e.GetRepo().GetFullName(), CloneURL: e.GetRepo().GetCloneURL(), Event: fsm.EventPullRequest,
 		SHA: group.GetHeadSHA(), Ref: group.GetHeadRef(), Base: strings.TrimPrefix(group.GetBaseRef(), "refs/heads/"),
-		Message: line(group.GetHeadCommit().GetMessage(), maxMessage),
+		Message: oneLine(group.GetHeadCommit().GetMessage(), maxMessage),
 		Author:  author(e.GetSender().GetLogin(), group.GetHeadCommit().GetAuthor().GetName()),
 	}
 	if found := queueBranch.FindStringSubmatch(c.Ref); found != nil {
 		c.PullRequest, _ = strconv.Atoi(found[1]) // at most nine digits
 	}
-	return verdict{commit: c}
+	return parsedEvent{commit: c}
 }
 
 func author(names ...string) string {
 	for _, name := range names {
-		if name = line(name, maxAuthor); name != "" {
+		if name = oneLine(name, maxAuthor); name != "" {
 			return name
 		}
 	}

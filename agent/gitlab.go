@@ -58,7 +58,7 @@ type gitlabCommit struct {
 }
 
 // namedProject is the project that a payload says it is about.
-func namedProject(text []byte) string {
+func projectName(text []byte) string {
 	var e struct {
 		Project struct {
 			Path string `json:"path_with_namespace"`
@@ -77,48 +77,48 @@ func systemHookKind(text []byte) (string, error) {
 		Name string `json:"event_name"`
 	}
 	err := json.Unmarshal(text, &e)
-	return either(e.Kind, e.Name), err
+	return firstNonEmpty(e.Kind, e.Name), err
 }
 
-func readGitLab(kind string, text []byte) (verdict, error) {
+func parseGitLab(kind string, text []byte) (parsedEvent, error) {
 	if kind == "System Hook" {
 		var err error
 		if kind, err = systemHookKind(text); err != nil {
-			return verdict{}, err
+			return parsedEvent{}, err
 		}
 	}
-	var read func(*gitlabEvent) verdict
+	var convert func(*gitlabEvent) parsedEvent
 	switch kind {
 	case "Push Hook", "Tag Push Hook", "push", "tag_push":
-		read = (*gitlabEvent).push
+		convert = (*gitlabEvent).push
 	case "Merge Request Hook", "merge_request":
-		read = (*gitlabEvent).mergeRequest
+		convert = (*gitlabEvent).mergeRequest
 	case "repository_update":
-		return verdict{ignored: "repository update events build nothing: enable the hook's push and tag push events"}, nil
+		return parsedEvent{ignored: "repository update events build nothing: enable the hook's push and tag push events"}, nil
 	default:
-		return verdict{ignored: "events of kind " + line(kind, 40) + " build nothing"}, nil
+		return parsedEvent{ignored: "events of kind " + oneLine(kind, 40) + " build nothing"}, nil
 	}
 	var e gitlabEvent
 	if err := json.Unmarshal(text, &e); err != nil {
-		return verdict{}, err
+		return parsedEvent{}, err
 	}
-	return read(&e), nil
+	return convert(&e), nil
 }
 
-func (e *gitlabEvent) push() verdict {
-	if known(e.After) == "" {
-		return gone(e.Project.Path, e.Ref, e.Before)
+func (e *gitlabEvent) push() parsedEvent {
+	if nonZeroSHA(e.After) == "" {
+		return refDeleted(e.Project.Path, e.Ref, e.Before)
 	}
 	c := fsm.Commit{
-		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: either(e.Checkout, e.After), Ref: e.Ref,
-		Before: known(e.Before), Previous: validSHA(e.Before),
+		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: firstNonEmpty(e.Checkout, e.After), Ref: e.Ref,
+		Before: nonZeroSHA(e.Before), Previous: validSHA(e.Before),
 	}
-	for _, one := range e.Commits { // the newest 20
-		if one.ID == c.SHA {
-			c.Message, c.Author = line(one.Message, maxMessage), author(one.Author.Name, e.Username)
+	for _, commit := range e.Commits { // the newest 20
+		if commit.ID == c.SHA {
+			c.Message, c.Author = oneLine(commit.Message, maxMessage), author(commit.Author.Name, e.Username)
 		}
 	}
-	return pushed(c)
+	return refPushed(c)
 }
 
 // retargeted reports whether an update changed the merge request's target branch. GitLab resets
@@ -130,19 +130,19 @@ func (e *gitlabEvent) retargeted() bool {
 
 // mergeRequest builds a merge request's head. It is fetched from the project that it is
 // for, which has it under refs/merge-requests: nobody can point narwhal at another one.
-func (e *gitlabEvent) mergeRequest() verdict {
+func (e *gitlabEvent) mergeRequest() parsedEvent {
 	m := &e.Merge
 	switch {
 	case m.Action == "open" || m.Action == "reopen" || m.Action == "update" && (m.Changed != "" || e.retargeted()):
 	case m.Action == "update":
-		return verdict{ignored: ignoredEdit}
+		return parsedEvent{ignored: ignoredEdit}
 	default:
-		return verdict{ignored: "merge requests that come to " + line(m.Action, 40) + " build nothing"}
+		return parsedEvent{ignored: "merge requests that come to " + oneLine(m.Action, 40) + " build nothing"}
 	}
-	return verdict{commit: fsm.Commit{
+	return parsedEvent{commit: fsm.Commit{
 		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: m.Head.ID, Event: fsm.EventPullRequest,
 		Ref: "refs/merge-requests/" + strconv.Itoa(m.ID) + "/head", PullRequest: m.ID, Base: m.Target,
-		Message: line(m.Title, maxMessage), Author: author(m.Head.Author.Name, e.User.Username),
+		Message: oneLine(m.Title, maxMessage), Author: author(m.Head.Author.Name, e.User.Username),
 		Previous: validSHA(m.Changed), Reopened: m.Action == "reopen",
 		// A project that has been deleted was a fork, too.
 		Fork: m.From != m.Into || m.Into == 0,

@@ -12,26 +12,26 @@ const (
 	maxReason = 300 // bytes of an outcome's reason
 	// settleWithin is how old a delivery may be that is handed in without anybody's
 	// asking: what it tells is old news after that.
-	settleWithin = 24 * time.Hour
-	settlePause  = time.Second // between two passes over those that wait, at first
-	settleRest   = 30 * time.Second
+	maxRetryAge   = 24 * time.Hour
+	minRetryDelay = time.Second // between two passes over those that wait, at first
+	maxRetryDelay = 30 * time.Second
 )
 
 // handIn has the queue take what a verified delivery brings, and says what became of
 // it. The error is why there is no 2xx for it. With again, the commit is built though it
 // was before.
-func (h *Hooks) handIn(ctx context.Context, d *inbox.Delivery, body []byte, again string) (inbox.Outcome, error) {
-	v, err := h.read(d, body)
+func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, forceKey string) (inbox.Outcome, error) {
+	v, err := h.parse(d, body)
 	if err == nil {
 		err = v.check(h.config.Protocols)
 	}
 	switch {
 	case err != nil:
-		return outcomeOf(err), err
+		return errorOutcome(err), err
 	case v.ignored != "":
 		return inbox.Outcome{Status: inbox.Ignored, Reason: v.ignored}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, handInWithin)
+	ctx, cancel := context.WithTimeout(ctx, enqueueTimeout)
 	defer cancel()
 	o := inbox.Outcome{Status: inbox.Accepted}
 	if v.deleted != nil {
@@ -40,7 +40,7 @@ func (h *Hooks) handIn(ctx context.Context, d *inbox.Delivery, body []byte, agai
 	} else {
 		o.Key = v.commit.Key()
 		var receipt Receipt
-		receipt, err = h.enqueue(ctx, d, v.commit, again)
+		receipt, err = h.enqueue(ctx, d, v.commit, forceKey)
 		switch o.Build = receipt.Build; {
 		case receipt.Known:
 			o.Status = inbox.Known
@@ -50,29 +50,29 @@ func (h *Hooks) handIn(ctx context.Context, d *inbox.Delivery, body []byte, agai
 	}
 	if err != nil {
 		key := o.Key
-		o = outcomeOf(err)
+		o = errorOutcome(err)
 		o.Key = key
 	}
 	return o, err
 }
 
 // outcomeOf tells what is refused for good from what is tried again.
-func outcomeOf(err error) inbox.Outcome {
-	o := inbox.Outcome{Status: inbox.Waiting, Reason: line(err.Error(), maxReason)}
-	var refused *refusal
-	if errors.As(err, &refused) || errors.Is(err, ErrBadCommit) {
+func errorOutcome(err error) inbox.Outcome {
+	o := inbox.Outcome{Status: inbox.Waiting, Reason: oneLine(err.Error(), maxReason)}
+	var rejected *httpError
+	if errors.As(err, &rejected) || errors.Is(err, ErrBadCommit) {
 		o.Status = inbox.Refused
 	}
 	return o
 }
 
-func (h *Hooks) settle(d *inbox.Delivery, o inbox.Outcome) (written bool) {
+func (h *Hooks) recordOutcome(d *inbox.Delivery, o inbox.Outcome) (written bool) {
 	if h.record.Inbox == nil {
 		return true
 	}
 	err := h.record.Inbox.Settle(d.ID, o)
 	if err != nil {
-		h.logOf(d).Error("what became of a webhook could not be written down: it is handed in again", "error", err)
+		h.deliveryLog(d).Error("what became of a webhook could not be written down: it is handed in again", "error", err)
 	}
 	return err == nil
 }
@@ -84,50 +84,50 @@ func (h *Hooks) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	pause := settlePause
+	pause := minRetryDelay
 	for {
-		left, err := h.settleAll(ctx)
+		remaining, err := h.retryPending(ctx)
 		if err != nil && ctx.Err() == nil {
 			h.log.Error("webhooks that wait could not be read", "error", err)
-			left = true
+			remaining = true
 		}
 		wakes := h.record.Inbox.Wakes()
-		var again <-chan time.Time
-		if left {
-			wakes, again = nil, time.After(pause)
-			pause = min(2*pause, settleRest)
+		var retry <-chan time.Time
+		if remaining {
+			wakes, retry = nil, time.After(pause)
+			pause = min(2*pause, maxRetryDelay)
 		} else {
-			pause = settlePause
+			pause = minRetryDelay
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-wakes:
-		case <-again:
+		case <-retry:
 		}
 	}
 }
 
 // settleAll hands in, oldest first, all that waits; left says that some still does.
-func (h *Hooks) settleAll(ctx context.Context) (left bool, err error) {
+func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
 	last := ""
 	for ctx.Err() == nil {
 		d, body, ok, err := h.record.Inbox.Waiting(last)
 		if err != nil || !ok {
-			return left, err
+			return remaining, err
 		}
 		last = d.ID
-		log := h.logOf(&d).With("repo", d.Repo, "age", time.Since(d.At).Round(time.Second))
+		log := h.deliveryLog(&d).With("repo", d.Repo, "age", time.Since(d.At).Round(time.Second))
 		o := inbox.Outcome{Status: inbox.Failed, Reason: "no leader could be reached for a day: replay it if it is still wanted"}
-		if time.Since(d.At) < settleWithin {
-			o, err = h.handIn(ctx, &d, body, "")
+		if time.Since(d.At) < maxRetryAge {
+			o, err = h.process(ctx, &d, body, "")
 		}
-		if !h.settle(&d, o) {
-			left = true
+		if !h.recordOutcome(&d, o) {
+			remaining = true
 		}
 		switch o.Status {
 		case inbox.Waiting:
-			left = true
+			remaining = true
 			log.Warn("webhook not handed in yet", "error", err)
 		case inbox.Failed:
 			log.Warn("webhook not handed in", "reason", o.Reason)
@@ -142,7 +142,7 @@ func (h *Hooks) settleAll(ctx context.Context) (left bool, err error) {
 // build. With again, which names the asking, it is built anew; the same word makes one
 // build. The error is inbox.ErrNotFound, inbox.ErrUnverified, or the inbox's; what else
 // went wrong is the delivery's outcome.
-func (h *Hooks) Replay(ctx context.Context, id, again string) (inbox.Delivery, error) {
+func (h *Hooks) Replay(ctx context.Context, id, forceKey string) (inbox.Delivery, error) {
 	d, body, err := h.record.Inbox.Find(id)
 	if err != nil {
 		return d, err
@@ -150,8 +150,8 @@ func (h *Hooks) Replay(ctx context.Context, id, again string) (inbox.Delivery, e
 	if !d.Verified {
 		return d, inbox.ErrUnverified
 	}
-	o, err := h.handIn(ctx, &d, body, again)
-	h.logOf(&d).Info("webhook replayed", "repo", d.Repo, "outcome", o.Status, "build", o.Build, "anew", again != "", "error", err)
+	o, err := h.process(ctx, &d, body, forceKey)
+	h.deliveryLog(&d).Info("webhook replayed", "repo", d.Repo, "outcome", o.Status, "build", o.Build, "anew", forceKey != "", "error", err)
 	if err := h.record.Inbox.Replayed(id, o); err != nil {
 		return d, err
 	}

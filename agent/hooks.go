@@ -16,7 +16,7 @@ import (
 const (
 	// handInWithin is how long a leader or the broker is waited for: GitHub gives up
 	// after ten seconds.
-	handInWithin = 8 * time.Second
+	enqueueTimeout = 8 * time.Second
 )
 
 // HeaderDelivery names the delivery that a webhook was kept as, in its answer.
@@ -47,7 +47,7 @@ func NewHooks(config Config, queue Queue, record Record, log *slog.Logger) (*Hoo
 	}
 	h := &Hooks{config: config.withDefaults(), queue: queue, record: record, log: log, mux: http.NewServeMux()}
 	h.budget = semaphore.NewWeighted(budgetBodies * h.config.MaxBody)
-	for path := range dialects {
+	for path := range providers {
 		h.mux.HandleFunc("POST "+path, h.serve)
 	}
 	h.mux.HandleFunc("POST /commit", h.serve)
@@ -59,20 +59,20 @@ func (h *Hooks) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.mux.ServeH
 
 // verdict is what a request came to: a commit to build, a branch that is there no
 // more, or why there is neither.
-type verdict struct {
+type parsedEvent struct {
 	commit  fsm.Commit
 	deleted *Deletion
 	ignored string
 }
 
-func (v *verdict) repo() string {
+func (v *parsedEvent) repo() string {
 	if v.deleted != nil {
 		return v.deleted.Repo
 	}
 	return v.commit.Repo
 }
 
-func (v *verdict) check(protocols []string) error {
+func (v *parsedEvent) check(protocols []string) error {
 	switch {
 	case v.ignored != "":
 		return nil
@@ -84,46 +84,46 @@ func (v *verdict) check(protocols []string) error {
 }
 
 // refusal is an answer that is not 2xx.
-type refusal struct {
+type httpError struct {
 	status int
 	detail string
 }
 
-func (r *refusal) Error() string { return r.detail }
+func (r *httpError) Error() string { return r.detail }
 
-func refuse(status int, format string, args ...any) error {
-	return &refusal{status: status, detail: fmt.Sprintf(format, args...)}
+func httpErrorf(status int, format string, args ...any) error {
+	return &httpError{status: status, detail: fmt.Sprintf(format, args...)}
 }
 
 // serve takes a webhook: it is verified, kept, handed in, and answered.
 func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
-	from := dialectOf(r.URL.Path, r.Header)
+	from := providerFor(r.URL.Path, r.Header)
 	d := inbox.Delivery{
-		At: time.Now().UTC(), Path: r.URL.Path, Event: line(r.Header.Get(from.event), 40),
-		ForgeID: from.deliveryID(r.Header), Type: line(r.Header.Get("Content-Type"), 100),
+		At: time.Now().UTC(), Path: r.URL.Path, Event: oneLine(r.Header.Get(from.eventHeader), 40),
+		ForgeID: from.deliveryID(r.Header), Type: oneLine(r.Header.Get("Content-Type"), 100),
 	}
-	body, err := h.admit(w, r, from, &d)
+	body, err := h.authenticate(w, r, from, &d)
 	if err != nil {
-		h.turnAway(w, &d, err)
+		h.reject(w, &d, err)
 		return
 	}
-	unkept := h.keep(w, &d, body)
-	o, err := h.handIn(r.Context(), &d, body, "")
-	if unkept == nil {
-		h.settle(&d, o)
+	storeErr := h.store(w, &d, body)
+	o, err := h.process(r.Context(), &d, body, "")
+	if storeErr == nil {
+		h.recordOutcome(&d, o)
 	} else { // the disk is full: the leader's, or the broker's, may have room
-		h.logOf(&d).Error("a webhook could not be written down: it can't be shown or replayed", "error", unkept)
+		h.deliveryLog(&d).Error("a webhook could not be written down: it can't be shown or replayed", "error", storeErr)
 	}
-	h.answer(w, &d, o, err)
+	h.respond(w, &d, o, err)
 }
 
 // admit reads a body, within bounds, and verifies who sent it. What it says is looked
 // at only for the repository that it is about, since that has the secret.
-func (h *Hooks) admit(w http.ResponseWriter, r *http.Request, from *dialect, d *inbox.Delivery) ([]byte, error) {
+func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, from *provider, d *inbox.Delivery) ([]byte, error) {
 	// Told apart before the body is read: who has no credentials costs no memory.
 	token, trusted := h.authorized(r)
-	if r.Header.Get(from.proof) == "" && !from.hasSigningToken(r.Header) && !trusted {
-		return nil, refuse(http.StatusUnauthorized, "%s", unsigned(r, from))
+	if r.Header.Get(from.authHeader) == "" && !from.hasSigningToken(r.Header) && !trusted {
+		return nil, httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, from))
 	}
 	received := unverifiedBody{budget: h.budget}
 	defer received.release()
@@ -133,42 +133,42 @@ func (h *Hooks) admit(w http.ResponseWriter, r *http.Request, from *dialect, d *
 	}
 	body := received.data
 	text := body
-	if from != &ours {
+	if from != &genericProvider {
 		if text, err = payload(d.Type, body); err != nil {
 			return nil, err
 		}
 	}
 	repo := from.repo(text)
-	d.Repo = line(repo, maxRepo)
-	if trusted && from == &ours {
+	d.Repo = oneLine(repo, maxRepo)
+	if trusted && from == &genericProvider {
 		d.By = token
 		return body, nil
 	}
 	return body, h.verify(r, from, body, repo)
 }
 
-func (h *Hooks) read(d *inbox.Delivery, body []byte) (verdict, error) {
-	if from := keptDialect(d); from != &ours {
-		return h.readForge(from, d, body)
+func (h *Hooks) parse(d *inbox.Delivery, body []byte) (parsedEvent, error) {
+	if from := providerOfDelivery(d); from != &genericProvider {
+		return h.parseForgeEvent(from, d, body)
 	}
-	return readCommit(body)
+	return parseCommit(body)
 }
 
-func (h *Hooks) logOf(d *inbox.Delivery) *slog.Logger {
+func (h *Hooks) deliveryLog(d *inbox.Delivery) *slog.Logger {
 	return h.log.With("path", d.Path, "event", d.Event, "delivery", d.ForgeID, "hook", d.ID)
 }
 
 // turnAway answers who did not show to be a forge.
-func (h *Hooks) turnAway(w http.ResponseWriter, d *inbox.Delivery, why error) {
+func (h *Hooks) reject(w http.ResponseWriter, d *inbox.Delivery, cause error) {
 	if h.record.Inbox != nil {
-		if err := h.record.Inbox.Refuse(d, line(why.Error(), maxReason)); err != nil {
-			h.logOf(d).Error("a refused webhook could not be noted", "error", err)
+		if err := h.record.Inbox.Refuse(d, oneLine(cause.Error(), maxReason)); err != nil {
+			h.deliveryLog(d).Error("a refused webhook could not be noted", "error", err)
 		}
 	}
-	h.answerError(w, h.logOf(d), why)
+	h.respondError(w, h.deliveryLog(d), cause)
 }
 
-func (h *Hooks) keep(w http.ResponseWriter, d *inbox.Delivery, body []byte) error {
+func (h *Hooks) store(w http.ResponseWriter, d *inbox.Delivery, body []byte) error {
 	if h.record.Inbox == nil {
 		return nil
 	}

@@ -91,7 +91,7 @@ func delivery(event, body, secret string) *http.Request {
 
 func post(t testing.TB, config Config, q Queue, r *http.Request) (int, string, http.Header) {
 	t.Helper()
-	h, err := NewHooks(config, q, Record{}, quiet())
+	h, err := NewHooks(config, q, Record{}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,12 +120,12 @@ func TestGitHubEvents(t *testing.T) {
 	tagged := pushed
 	tagged.Ref, tagged.Event, tagged.Before = "refs/tags/v1.2.0", fsm.EventTag, "" // the tag was not there before
 	tagged.Previous = zeroSHA
-	asked := fsm.Commit{
+	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: headSHA, Ref: "refs/pull/17/head",
 		Event: fsm.EventPullRequest, Message: "Make it quick", Author: "heron", Forge: "github", PullRequest: 17, Base: "main",
 		Delivery: githubDelivery, Before: beforeSHA, // the head of main
 	}
-	forked := asked
+	forked := pullRequest
 	forked.Fork = true
 	reopened := forked
 	reopened.Reopened = true
@@ -137,7 +137,7 @@ func TestGitHubEvents(t *testing.T) {
 		{"push_branch", "push", &pushed, ""},
 		{"push_tag_annotated", "push", &tagged, ""},
 		{"push_notes", "push", nil, "neither a branch nor a tag"},
-		{"pull_request_opened", "pull_request", &asked, ""},
+		{"pull_request_opened", "pull_request", &pullRequest, ""},
 		{"pull_request_fork_synchronize", "pull_request", &forked, ""},
 		{"pull_request_fork_deleted_reopened", "pull_request", &reopened, ""},
 		{"pull_request_closed", "pull_request", nil, "closed"},
@@ -165,7 +165,7 @@ func TestGitHubEvents(t *testing.T) {
 			if got, want := fmt.Sprintf("%+v", q.commits[0]), fmt.Sprintf("%+v", *tt.want); got != want {
 				t.Errorf("queued\n%s, want\n%s", got, want)
 			}
-			var a answer
+			var a response
 			if err := json.Unmarshal([]byte(body), &a); err != nil || a.Key != tt.want.Key() || a.Status != "accepted" || a.Build != 1 {
 				t.Errorf("answered %s", body)
 			}
@@ -226,9 +226,9 @@ func TestSignatures(t *testing.T) {
 				tt.config(&config)
 			}
 			var q recorder
-			status, answer, header := post(t, config, &q, r)
-			if status != tt.want || !strings.Contains(answer, tt.detail) {
-				t.Errorf("answered %d %s, want %d with %q", status, answer, tt.want, tt.detail)
+			status, reply, header := post(t, config, &q, r)
+			if status != tt.want || !strings.Contains(reply, tt.detail) {
+				t.Errorf("answered %d %s, want %d with %q", status, reply, tt.want, tt.detail)
 			}
 			if (status == 202) != (len(q.commits) == 1) {
 				t.Errorf("queued %d commits", len(q.commits))
@@ -265,22 +265,22 @@ func TestDeletions(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var q recorder
 			body := strings.Replace(body, tt.old, tt.new, 1)
-			status, said, _ := post(t, testConfig(), &q, delivery("push", body, tt.secret))
+			status, reply, _ := post(t, testConfig(), &q, delivery("push", body, tt.secret))
 			if status != tt.status || len(q.commits) > 0 || (tt.want != nil) != (len(q.deleted) == 1) || tt.want != nil && q.deleted[0] != *tt.want {
-				t.Errorf("answered %d %s, queued %+v and %+v; want %d, %+v", status, said, q.deleted, q.commits, tt.status, tt.want)
+				t.Errorf("answered %d %s, queued %+v and %+v; want %d, %+v", status, reply, q.deleted, q.commits, tt.status, tt.want)
 			}
 		})
 	}
 	q := recorder{err: fmt.Errorf("%w: dial amqp.internal: refused", ErrUnavailable)}
-	status, said, header := post(t, testConfig(), &q, delivery("push", body, acmeSecret))
-	if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" || strings.Contains(said, "amqp.internal") {
-		t.Errorf("a deletion that can't be queued is answered %d %s", status, said)
+	status, reply, header := post(t, testConfig(), &q, delivery("push", body, acmeSecret))
+	if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" || strings.Contains(reply, "amqp.internal") {
+		t.Errorf("a deletion that can't be queued is answered %d %s", status, reply)
 	}
 }
 
 // TestOneSecretSignsForItsRepositoryOnly sends a body that names two
 // repositories: one to choose the secret by, one to build.
-func TestOneSecretSignsForItsRepositoryOnly(t *testing.T) {
+func TestSecretIsLimitedToItsRepository(t *testing.T) {
 	body := testdata(t, "push_branch")
 	twice := strings.Replace(body, "{", `{"repository": {"full_name": "other/api", "clone_url": "https://github.com/other/api.git"},`, 1)
 	twiceCased := strings.Replace(body, "{", `{"Repository": {"full_name": "other/api"},`, 1)
@@ -298,23 +298,23 @@ func TestOneSecretSignsForItsRepositoryOnly(t *testing.T) {
 
 func TestReplayBuildsOnce(t *testing.T) {
 	log := newFakeLog()
-	q := LogQueue{log, log.overtaken}
-	var answers [3]answer
+	q := LogQueue{log, log.superseded}
+	var responses [3]response
 	// A replay of somebody who listened, and the forge's own redelivery under a new
 	// ID: neither needs a new signature.
 	for i, id := range []string{"first", "first", "second"} {
 		r := delivery("push", testdata(t, "push_branch"), acmeSecret)
 		r.Header.Set("X-GitHub-Delivery", id)
 		status, body, _ := post(t, testConfig(), q, r)
-		if err := json.Unmarshal([]byte(body), &answers[i]); err != nil || status != http.StatusAccepted {
+		if err := json.Unmarshal([]byte(body), &responses[i]); err != nil || status != http.StatusAccepted {
 			t.Fatalf("answered %d %s", status, body)
 		}
 	}
 	if log.builds() != 1 {
 		t.Errorf("made %d builds, want 1", log.builds())
 	}
-	if answers[0].Known || !answers[1].Known || !answers[2].Known || answers[1].Build != answers[0].Build || answers[2].Build != answers[0].Build {
-		t.Errorf("answers %+v", answers)
+	if responses[0].Known || !responses[1].Known || !responses[2].Known || responses[1].Build != responses[0].Build || responses[2].Build != responses[0].Build {
+		t.Errorf("answers %+v", responses)
 	}
 	// The same commit elsewhere, or as something else, is another event: it builds.
 	for event, body := range map[string]string{
@@ -322,13 +322,13 @@ func TestReplayBuildsOnce(t *testing.T) {
 		"pull_request": strings.ReplaceAll(testdata(t, "pull_request_opened"), headSHA, pushedSHA),
 	} {
 		before := log.builds()
-		if status, answer, _ := post(t, testConfig(), q, delivery(event, body, acmeSecret)); status != http.StatusAccepted || log.builds() != before+1 {
-			t.Errorf("%s of the same commit answered %d %s", event, status, answer)
+		if status, reply, _ := post(t, testConfig(), q, delivery(event, body, acmeSecret)); status != http.StatusAccepted || log.builds() != before+1 {
+			t.Errorf("%s of the same commit answered %d %s", event, status, reply)
 		}
 	}
 }
 
-func TestForms(t *testing.T) {
+func TestContentTypes(t *testing.T) {
 	text := testdata(t, "push_branch")
 	form := url.Values{"payload": {text}}.Encode()
 	tests := []struct {
@@ -360,8 +360,8 @@ func TestForms(t *testing.T) {
 				r := delivery("push", body, acmeSecret)
 				r.URL.Path = path
 				var q recorder
-				if status, answer, _ := post(t, Config{Secret: acmeSecret}, &q, r); status != http.StatusBadRequest && status != http.StatusUnprocessableEntity || len(q.commits) > 0 {
-					t.Errorf("%s with %q answered %d %s, want 400 or 422", path, body, status, answer)
+				if status, reply, _ := post(t, Config{Secret: acmeSecret}, &q, r); status != http.StatusBadRequest && status != http.StatusUnprocessableEntity || len(q.commits) > 0 {
+					t.Errorf("%s with %q answered %d %s, want 400 or 422", path, body, status, reply)
 				}
 			}
 		}
@@ -405,17 +405,17 @@ func TestHostilePayloads(t *testing.T) {
 			}
 			var q recorder
 			config := testConfig()
-			status, answer, _ := post(t, config, &q, delivery("push", body, acmeSecret))
-			if len(q.commits) > 0 || status == 202 || status >= 500 || !strings.Contains(answer, tt.detail) {
-				t.Errorf("answered %d %s, queued %d; want a refusal with %q", status, answer, len(q.commits), tt.detail)
+			status, reply, _ := post(t, config, &q, delivery("push", body, acmeSecret))
+			if len(q.commits) > 0 || status == 202 || status >= 500 || !strings.Contains(reply, tt.detail) {
+				t.Errorf("answered %d %s, queued %d; want a refusal with %q", status, reply, len(q.commits), tt.detail)
 			}
 		})
 	}
 	t.Run("message is cleaned", func(t *testing.T) {
 		body := strings.ReplaceAll(testdata(t, "push_branch"), "cache: forget", `\u001b]0;x\u0007`+strings.Repeat("ä", 5000))
 		var q recorder
-		if status, answer, _ := post(t, testConfig(), &q, delivery("push", body, acmeSecret)); status != 202 {
-			t.Fatalf("answered %d %s", status, answer)
+		if status, reply, _ := post(t, testConfig(), &q, delivery("push", body, acmeSecret)); status != 202 {
+			t.Fatalf("answered %d %s", status, reply)
 		}
 		if got := q.commits[0].Message; len(got) > maxMessage || strings.ContainsAny(got, "\x1b\x07") || !strings.HasSuffix(got, "ä…") {
 			t.Errorf("message %q", got)
@@ -510,11 +510,11 @@ func TestConfigValidate(t *testing.T) {
 }
 
 func TestStandalone(t *testing.T) {
-	p, err := NewPublisher(Broker{URL: "amqp://127.0.0.1:1/", PublishTimeout: 1}, quiet())
+	p, err := NewPublisher(Broker{URL: "amqp://127.0.0.1:1/", PublishTimeout: 1}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, err := Standalone(testConfig(), p, quiet())
+	h, err := Standalone(testConfig(), p, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ import (
 
 func openInbox(t *testing.T) *inbox.Inbox {
 	t.Helper()
-	b, err := inbox.Open(filepath.Join(t.TempDir(), "inbox.db"), inbox.Bounds{}, quiet())
+	b, err := inbox.Open(filepath.Join(t.TempDir(), "inbox.db"), inbox.Bounds{}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,47 +31,47 @@ func openInbox(t *testing.T) *inbox.Inbox {
 }
 
 // atDesk calls a leader's desk as other nodes do, over its log.
-func atDesk(log *fakeLog) LeaderQueue {
-	desk := &Desk{Proposer: log, Overtaken: log.overtaken, State: log.now, Log: quiet(), Made: func(key string) (fsm.BuildID, bool) {
-		if b, ok := log.now().BuildByKey(key); ok {
+func leaderQueueFor(log *fakeLog) LeaderQueue {
+	handler := &LeaderHandler{Proposer: log, Overtaken: log.superseded, State: log.current, Log: discardLog(), Made: func(key string) (fsm.BuildID, bool) {
+		if b, ok := log.current().BuildByKey(key); ok {
 			return b.ID, true
 		}
 		return 0, false
 	}}
-	return LeaderQueue{Call: func(ctx context.Context, call, answer any) error {
-		body, err := json.Marshal(call)
+	return LeaderQueue{Call: func(ctx context.Context, request, reply any) error {
+		body, err := json.Marshal(request)
 		if err != nil {
 			return err
 		}
 		w := httptest.NewRecorder()
-		desk.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/", bytes.NewReader(body)))
+		handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/", bytes.NewReader(body)))
 		if w.Code != http.StatusOK {
 			return fmt.Errorf("it answered %d", w.Code)
 		}
-		return json.Unmarshal(w.Body.Bytes(), answer)
+		return json.Unmarshal(w.Body.Bytes(), reply)
 	}}
 }
 
 // keeping are hooks that keep what comes, before a leader.
-func keeping(t *testing.T, log *fakeLog) (*Hooks, *inbox.Inbox) {
+func hooksWithInbox(t *testing.T, log *fakeLog) (*Hooks, *inbox.Inbox) {
 	t.Helper()
-	b, q := openInbox(t), atDesk(log)
-	h, err := NewHooks(testConfig(), q, Record{Inbox: b, Again: q.Again}, quiet())
+	b, q := openInbox(t), leaderQueueFor(log)
+	h, err := NewHooks(testConfig(), q, Record{Inbox: b, Again: q.Again}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return h, b
 }
 
-func sent(h *Hooks, r *http.Request) *httptest.ResponseRecorder {
+func serveRequest(h *Hooks, r *http.Request) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w
 }
 
-func TestDeliveriesAreKeptWithTheirOutcome(t *testing.T) {
+func TestDeliveriesAreStoredWithOutcome(t *testing.T) {
 	log := newFakeLog()
-	h, b := keeping(t, log)
+	h, b := hooksWithInbox(t, log)
 	push := testdata(t, "push_branch")
 	hostile := strings.ReplaceAll(push, "https://github.com/acme/api.git", "https://evil.example/acme/api.git")
 	forged := delivery("push", push, "a guess at it")
@@ -93,7 +93,7 @@ func TestDeliveriesAreKeptWithTheirOutcome(t *testing.T) {
 		{"a bad signature", forged, 403, inbox.Refused, "does not fit", 0},
 		{"none", unsigned, 401, inbox.Refused, "not signed", 0},
 	} {
-		w := sent(h, tt.r)
+		w := serveRequest(h, tt.r)
 		all, err := b.List(inbox.Filter{Limit: 1})
 		if err != nil || len(all) != 1 {
 			t.Fatal(all, err)
@@ -106,71 +106,71 @@ func TestDeliveriesAreKeptWithTheirOutcome(t *testing.T) {
 		if d.Verified != trusted || (len(body) > 0) != trusted || trusted != (w.Header().Get(HeaderDelivery) == d.ID) {
 			t.Errorf("%s: verified %v, with a body of %d bytes, answered as %q", tt.name, d.Verified, len(body), w.Header().Get(HeaderDelivery))
 		}
-		whole, err := json.Marshal(d)
-		if err != nil || strings.Contains(string(whole), "Bearer") || strings.Contains(string(whole), "sha256=") {
-			t.Errorf("%s: a credential was kept: %s, %v", tt.name, whole, err)
+		encoded, err := json.Marshal(d)
+		if err != nil || strings.Contains(string(encoded), "Bearer") || strings.Contains(string(encoded), "sha256=") {
+			t.Errorf("%s: a credential was kept: %s, %v", tt.name, encoded, err)
 		}
 	}
 }
 
 // TestNoRoomForTheRecord has a node's disk take nothing more: its webhooks are handed in
 // all the same, and answered by what came of that.
-func TestNoRoomForTheRecord(t *testing.T) {
+func TestInboxWriteFailure(t *testing.T) {
 	log := newFakeLog()
-	h, b := keeping(t, log)
+	h, b := hooksWithInbox(t, log)
 	if err := b.Close(); err != nil { // from then on every write fails
 		t.Fatal(err)
 	}
 	push := delivery("push", testdata(t, "push_branch"), acmeSecret)
-	if w := sent(h, push); w.Code != http.StatusAccepted || w.Header().Get(HeaderDelivery) != "" || log.now().BuildCount() != 1 {
-		t.Errorf("answered %d %s; there are %d builds", w.Code, w.Body, log.now().BuildCount())
+	if w := serveRequest(h, push); w.Code != http.StatusAccepted || w.Header().Get(HeaderDelivery) != "" || log.current().BuildCount() != 1 {
+		t.Errorf("answered %d %s; there are %d builds", w.Code, w.Body, log.current().BuildCount())
 	}
 	log.setFault(func(fsm.Command) error { return ErrNotLeader })
 	push = delivery("push", testdata(t, "push_branch"), acmeSecret)
-	if w := sent(h, push); w.Code != http.StatusServiceUnavailable {
+	if w := serveRequest(h, push); w.Code != http.StatusServiceUnavailable {
 		t.Errorf("with no leader either it is answered %d", w.Code)
 	}
 }
 
 // TestCutOff has the leader away, and then comes the end of the process: what was kept is
 // handed in by the next one, once.
-func TestCutOff(t *testing.T) {
+func TestPendingDeliveriesAreRetried(t *testing.T) {
 	log := newFakeLog()
-	h, b := keeping(t, log)
-	away := func(fsm.Command) error { return fmt.Errorf("%w: elect", ErrNotLeader) }
-	log.setFault(away)
+	h, b := hooksWithInbox(t, log)
+	noLeader := func(fsm.Command) error { return fmt.Errorf("%w: elect", ErrNotLeader) }
+	log.setFault(noLeader)
 	push := testdata(t, "push_branch")
-	if w := sent(h, delivery("push", push, acmeSecret)); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || strings.Contains(w.Body.String(), "elect") {
+	if w := serveRequest(h, delivery("push", push, acmeSecret)); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || strings.Contains(w.Body.String(), "elect") {
 		t.Fatalf("answered %d %s", w.Code, w.Body)
 	}
-	cut := inbox.Delivery{Path: "/hooks/github", Event: "push", Type: "application/json", Repo: "acme/api"}
-	if err := b.Keep(&cut, []byte(strings.ReplaceAll(push, "refs/heads/main", "refs/heads/dev"))); err != nil {
+	interrupted := inbox.Delivery{Path: "/hooks/github", Event: "push", Type: "application/json", Repo: "acme/api"}
+	if err := b.Keep(&interrupted, []byte(strings.ReplaceAll(push, "refs/heads/main", "refs/heads/dev"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Settle(cut.ID, inbox.Outcome{Status: inbox.Waiting}); err != nil { // nobody holds it: as after a crash
+	if err := b.Settle(interrupted.ID, inbox.Outcome{Status: inbox.Waiting}); err != nil { // nobody holds it: as after a crash
 		t.Fatal(err)
 	}
-	left, err := h.settleAll(t.Context())
-	if all, _ := b.List(inbox.Filter{Status: inbox.Waiting}); !left || err != nil || len(all) != 2 || !strings.Contains(all[0].Reason, "503") {
-		t.Fatalf("without a leader: %v, %v, %+v", left, err, all)
+	remaining, err := h.retryPending(t.Context())
+	if all, _ := b.List(inbox.Filter{Status: inbox.Waiting}); !remaining || err != nil || len(all) != 2 || !strings.Contains(all[0].Reason, "503") {
+		t.Fatalf("without a leader: %v, %v, %+v", remaining, err, all)
 	}
 	log.setFault(nil)
-	stop := running(t, h.Run)
-	log.mustUntil(t, "both are built", func(s *fsm.State) bool { return s.BuildCount() == 2 })
+	stop := runInBackground(t, h.Run)
+	log.mustWaitFor(t, "both are built", func(s *fsm.State) bool { return s.BuildCount() == 2 })
 	stop()
 	all, err := b.List(inbox.Filter{Status: inbox.Accepted})
 	if err != nil || len(all) != 2 || log.builds() != 2 {
 		t.Errorf("%d builds, accepted: %+v, %v", log.builds(), all, err)
 	}
-	if left, err := h.settleAll(t.Context()); left || err != nil || log.builds() != 2 {
-		t.Errorf("again: %v, %v, %d builds", left, err, log.builds())
+	if remaining, err := h.retryPending(t.Context()); remaining || err != nil || log.builds() != 2 {
+		t.Errorf("again: %v, %v, %d builds", remaining, err, log.builds())
 	}
 }
 
 func TestReplay(t *testing.T) {
 	log := newFakeLog()
-	h, b := keeping(t, log)
-	w := sent(h, delivery("push", testdata(t, "push_branch"), acmeSecret))
+	h, b := hooksWithInbox(t, log)
+	w := serveRequest(h, delivery("push", testdata(t, "push_branch"), acmeSecret))
 	id := w.Header().Get(HeaderDelivery)
 	d, err := h.Replay(t.Context(), id, "")
 	if err != nil || d.Status != inbox.Known || d.Build != 1 {
@@ -181,27 +181,27 @@ func TestReplay(t *testing.T) {
 			t.Errorf("replayed anew: %+v, %v", d, err)
 		}
 	}
-	made, _ := log.now().Build(2)
-	if log.builds() != 2 || made.RetryOf != 1 || made.Commit.Author != "otter" {
-		t.Errorf("%d builds; the second is %+v", log.builds(), made)
+	forced, _ := log.current().Build(2)
+	if log.builds() != 2 || forced.RetryOf != 1 || forced.Commit.Author != "otter" {
+		t.Errorf("%d builds; the second is %+v", log.builds(), forced)
 	}
-	if first, _ := log.now().Build(1); !first.Commit.ReceivedAt.Equal(d.At) || !made.Commit.ReceivedAt.IsZero() {
-		t.Errorf("it came at %s, the builds say %s and, of one that no webhook asked for, %s", d.At, first.Commit.ReceivedAt, made.Commit.ReceivedAt)
+	if first, _ := log.current().Build(1); !first.Commit.ReceivedAt.Equal(d.At) || !forced.Commit.ReceivedAt.IsZero() {
+		t.Errorf("it came at %s, the builds say %s and, of one that no webhook asked for, %s", d.At, first.Commit.ReceivedAt, forced.Commit.ReceivedAt)
 	}
-	if kept, _, err := b.Find(id); err != nil || kept.Replays != 3 {
-		t.Errorf("kept %+v, %v", kept, err)
+	if stored, _, err := b.Find(id); err != nil || stored.Replays != 3 {
+		t.Errorf("kept %+v, %v", stored, err)
 	}
 	log.setFault(func(fsm.Command) error { return ErrNotLeader })
 	if d, err = h.Replay(t.Context(), id, ""); err != nil || d.Status != inbox.Waiting {
 		t.Errorf("without a leader: %+v, %v", d, err)
 	}
-	if kept, _, err := b.Find(id); err != nil || kept.Status != inbox.Accepted || kept.Replays != 4 {
-		t.Errorf("a replay that came to nothing leaves %+v, %v", kept, err)
+	if stored, _, err := b.Find(id); err != nil || stored.Status != inbox.Accepted || stored.Replays != 4 {
+		t.Errorf("a replay that came to nothing leaves %+v, %v", stored, err)
 	}
 	if _, err := h.Replay(t.Context(), "0123456789ABCDEF", ""); !errors.Is(err, inbox.ErrNotFound) {
 		t.Errorf("one that is not there: %v", err)
 	}
-	sent(h, delivery("push", testdata(t, "push_branch"), otherSecret))
+	serveRequest(h, delivery("push", testdata(t, "push_branch"), otherSecret))
 	all, err := b.List(inbox.Filter{Status: inbox.Refused})
 	if err != nil || len(all) != 1 {
 		t.Fatal(all, err)
@@ -212,9 +212,9 @@ func TestReplay(t *testing.T) {
 }
 
 // TestDeskTrustsNoNode hands in what no webhook would bring.
-func TestDeskTrustsNoNode(t *testing.T) {
+func TestLeaderValidatesRequests(t *testing.T) {
 	log := newFakeLog()
-	q := atDesk(log)
+	q := leaderQueueFor(log)
 	c := someCommit(1)
 	c.CloneURL = "ext::sh -c id"
 	if _, err := q.Publish(t.Context(), c, ""); !errors.Is(err, ErrBadCommit) || log.builds() != 0 {
@@ -228,11 +228,11 @@ func TestDeskTrustsNoNode(t *testing.T) {
 // The ref may have moved since the delivery, so its commit must not be taken for the head.
 func TestForcedReplayWithoutABuildIsUnverified(t *testing.T) {
 	log := newFakeLog()
-	receipt, err := atDesk(log).Again(t.Context(), someCommit(1), "forced")
+	receipt, err := leaderQueueFor(log).Again(t.Context(), someCommit(1), "forced")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, _ := log.now().Build(receipt.Build); !b.Commit.Unverified {
+	if b, _ := log.current().Build(receipt.Build); !b.Commit.Unverified {
 		t.Errorf("the commit is trusted as the head: %+v", b.Commit)
 	}
 }

@@ -17,12 +17,12 @@ import (
 type LeaderQueue struct {
 	// Call carries a call to the leader's Desk, and brings the answer. It tries again
 	// while leadership changes, until ctx ends.
-	Call func(ctx context.Context, call, answer any) error
+	Call func(ctx context.Context, request, reply any) error
 }
 
 // deskCall is a message for the leader. Again is set where the commit is to be built
 // though it was before, and makes one build, however often it comes.
-type deskCall struct {
+type LeaderRequest struct {
 	message
 	Again string `json:"again,omitempty"`
 	// CheckOnly asks the leader only to check the clone URL. A leader of an older version builds
@@ -31,7 +31,7 @@ type deskCall struct {
 }
 
 // deskAnswer is what came of a call; Bad is why the commit is not acceptable.
-type deskAnswer struct {
+type LeaderResponse struct {
 	Build fsm.BuildID `json:"build,omitempty"`
 	Known bool        `json:"known,omitempty"`
 	Late  bool        `json:"late,omitempty"`
@@ -40,37 +40,37 @@ type deskAnswer struct {
 
 // Publish implements Queue.
 func (q LeaderQueue) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
-	return q.submit(ctx, deskCall{message: message{Version: commitVersion, Commit: c, Delivery: delivery}})
+	return q.submit(ctx, LeaderRequest{message: message{Version: commitVersion, Commit: c, Delivery: delivery}})
 }
 
 // Forget implements Queue.
 func (q LeaderQueue) Forget(ctx context.Context, d Deletion, delivery string) error {
-	_, err := q.submit(ctx, deskCall{message: message{Version: deletionVersion, Deleted: &d, Delivery: delivery}})
+	_, err := q.submit(ctx, LeaderRequest{message: message{Version: deletionVersion, Deleted: &d, Delivery: delivery}})
 	return err
 }
 
 // Again has a commit built though it was before; see Record.
 func (q LeaderQueue) Again(ctx context.Context, c fsm.Commit, key string) (Receipt, error) {
-	return q.submit(ctx, deskCall{message: message{Version: commitVersion, Commit: c}, Again: key})
+	return q.submit(ctx, LeaderRequest{message: message{Version: commitVersion, Commit: c}, Again: key})
 }
 
 // submit implements requestQueue.
-func (q LeaderQueue) submit(ctx context.Context, call deskCall) (Receipt, error) {
-	var a deskAnswer
-	if err := q.Call(ctx, call, &a); err != nil {
-		return Receipt{}, fmt.Errorf("%w: hand %s to the leader: %w", ErrUnavailable, call.key(), err)
+func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt, error) {
+	var reply LeaderResponse
+	if err := q.Call(ctx, request, &reply); err != nil {
+		return Receipt{}, fmt.Errorf("%w: hand %s to the leader: %w", ErrUnavailable, request.key(), err)
 	}
-	if a.Bad != "" {
-		return Receipt{}, fmt.Errorf("%w: %s", ErrBadCommit, strings.TrimPrefix(a.Bad, ErrBadCommit.Error()+": "))
+	if reply.Bad != "" {
+		return Receipt{}, fmt.Errorf("%w: %s", ErrBadCommit, strings.TrimPrefix(reply.Bad, ErrBadCommit.Error()+": "))
 	}
-	return Receipt{Build: a.Build, Known: a.Known, Late: a.Late}, nil
+	return Receipt{Build: reply.Build, Known: reply.Known, Late: reply.Late}, nil
 }
 
 // Desk takes what other nodes hand to the leader, by POST. It is served to nodes of the
 // cluster only. It answers 503 where this node does not lead.
-type Desk struct {
+type LeaderHandler struct {
 	Proposer  Proposer
-	Overtaken Overtaken
+	Overtaken SupersededFunc
 	// Made finds the build that a key has made.
 	Made func(key string) (fsm.BuildID, bool)
 	// State returns the leader's state, which a request's clone URL is checked against. Optional.
@@ -79,42 +79,42 @@ type Desk struct {
 }
 
 // ServeHTTP implements http.Handler.
-func (d *Desk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var call deskCall
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessageBody)).Decode(&call)
+func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var request LeaderRequest
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessageBody)).Decode(&request)
 	if err == nil {
-		err = call.check()
+		err = request.check()
 	}
 	if err != nil {
-		writeJSON(w, http.StatusOK, deskAnswer{Bad: err.Error()})
+		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error()})
 		return
 	}
-	receipt, err := d.take(r.Context(), &call)
+	receipt, err := h.handle(r.Context(), &request)
 	switch {
 	case errors.Is(err, ErrBadCommit):
-		writeJSON(w, http.StatusOK, deskAnswer{Bad: err.Error()})
+		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error()})
 	case err != nil:
-		d.Log.Warn("a commit that another node handed in was not taken", "key", call.key(), "repo", call.repo(), "error", err)
+		h.Log.Warn("a commit that another node handed in was not taken", "key", request.key(), "repo", request.repo(), "error", err)
 		writeJSON(w, http.StatusServiceUnavailable, problem{Title: "not taken", Status: http.StatusServiceUnavailable, Detail: err.Error()})
 	default:
-		writeJSON(w, http.StatusOK, deskAnswer{Build: receipt.Build, Known: receipt.Known, Late: receipt.Late})
+		writeJSON(w, http.StatusOK, LeaderResponse{Build: receipt.Build, Known: receipt.Known, Late: receipt.Late})
 	}
 }
 
-func (d *Desk) take(ctx context.Context, call *deskCall) (Receipt, error) {
-	log := LogQueue{Proposer: d.Proposer, Overtaken: d.Overtaken}
-	if call.Deleted != nil {
-		return Receipt{}, log.Forget(ctx, *call.Deleted, call.Delivery)
+func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Receipt, error) {
+	queue := LogQueue{Proposer: h.Proposer, Overtaken: h.Overtaken}
+	if request.Deleted != nil {
+		return Receipt{}, queue.Forget(ctx, *request.Deleted, request.Delivery)
 	}
-	if err := call.checkOrigin(d.State); err != nil || call.CheckOnly {
+	if err := request.checkOrigin(h.State); err != nil || request.CheckOnly {
 		return Receipt{}, err
 	}
-	if call.Again == "" {
-		return log.propose(ctx, call.command().AddBuild)
+	if request.Again == "" {
+		return queue.propose(ctx, request.command().AddBuild)
 	}
-	made, built := d.Made(call.Commit.Key())
+	original, built := h.Made(request.Commit.Key())
 	if !built { // it is no retry, and the ref may have moved since the delivery
-		call.Commit.Unverified = true
+		request.Commit.Unverified = true
 	}
-	return log.propose(ctx, &fsm.AddBuild{Key: "replay:" + call.Again, Commit: call.Commit, RetryOf: made})
+	return queue.propose(ctx, &fsm.AddBuild{Key: "replay:" + request.Again, Commit: request.Commit, RetryOf: original})
 }

@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const deadline = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // fakeLog is a replicated log of one node in memory, around the real state
 // machine. fault, where set, is asked before a command is applied.
@@ -68,7 +68,7 @@ func (l *fakeLog) plan(t *testing.T, c fsm.Commit) {
 	must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Incarnation: 1}}})
 	job := fsm.JobID{Build: must(addBuild(c)).Build}
 	must(fsm.Command{AssignJob: &fsm.AssignJob{Job: job, N: 1, Node: "n1", Incarnation: 1}})
-	j, _ := l.now().Job(job)
+	j, _ := l.current().Job(job)
 	a, _ := j.Current()
 	must(fsm.Command{FinishAttempt: &fsm.FinishAttempt{
 		Ref: fsm.AttemptRef{Job: job, N: 1, Token: a.Token},
@@ -81,20 +81,20 @@ func (l *fakeLog) plan(t *testing.T, c fsm.Commit) {
 
 // scheduled are the branches that have schedules.
 func (l *fakeLog) scheduled() (branches []string) {
-	for s := range l.now().Schedules() {
+	for s := range l.current().Schedules() {
 		branches = append(branches, s.Branch)
 	}
 	return branches
 }
 
-func (l *fakeLog) now() *fsm.State {
+func (l *fakeLog) current() *fsm.State {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state
 }
 
-func (l *fakeLog) overtaken(d Deletion) bool {
-	return l.now().Overtaken(d.Repo, d.Branch, d.Head)
+func (l *fakeLog) superseded(d Deletion) bool {
+	return l.current().Overtaken(d.Repo, d.Branch, d.Head)
 }
 
 func (l *fakeLog) setFault(f func(fsm.Command) error) {
@@ -104,7 +104,7 @@ func (l *fakeLog) setFault(f func(fsm.Command) error) {
 }
 
 // until waits for a state of which cond holds.
-func (l *fakeLog) until(ctx context.Context, cond func(*fsm.State) bool) error {
+func (l *fakeLog) waitFor(ctx context.Context, cond func(*fsm.State) bool) error {
 	for {
 		l.mu.Lock()
 		state, changed := l.state, l.changed
@@ -120,11 +120,11 @@ func (l *fakeLog) until(ctx context.Context, cond func(*fsm.State) bool) error {
 	}
 }
 
-func (l *fakeLog) mustUntil(t *testing.T, what string, cond func(*fsm.State) bool) {
+func (l *fakeLog) mustWaitFor(t *testing.T, what string, cond func(*fsm.State) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), deadline)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	if err := l.until(ctx, cond); err != nil {
+	if err := l.waitFor(ctx, cond); err != nil {
 		t.Fatalf("waiting until %s: %v (builds: %d)", what, err, l.builds())
 	}
 }
@@ -150,22 +150,22 @@ func (l *fakeLog) applied() uint64 {
 }
 
 // Wait makes fakeLog an Outbox.
-func (l *fakeLog) Wait(ctx context.Context, after uint64) (news []fsm.Transition, err error) {
-	err = l.until(ctx, func(s *fsm.State) bool {
+func (l *fakeLog) Wait(ctx context.Context, after uint64) (transitions []fsm.Transition, err error) {
+	err = l.waitFor(ctx, func(s *fsm.State) bool {
 		for t := range s.Outbox(after) {
-			news = append(news, t)
+			transitions = append(transitions, t)
 		}
-		return len(news) > 0
+		return len(transitions) > 0
 	})
-	return news, err
+	return transitions, err
 }
 
 var errDown = errors.New("down")
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // running runs a loop in the background until stop is called or the test ends.
-func running(t *testing.T, run func(context.Context) error) (stop func()) {
+func runInBackground(t *testing.T, run func(context.Context) error) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup

@@ -73,12 +73,12 @@ func (m *message) check() error {
 	case commitVersion:
 		m.Deleted = nil
 		if m.Commit.Bundle != "" {
-			return bad("bundle", m.Commit.Bundle, "only narwhal push can bring one")
+			return invalidField("bundle", m.Commit.Bundle, "only narwhal push can bring one")
 		}
 		return cmp.Or(CheckCommit(m.Commit, nil), checkText("by", m.By, maxAuthor))
 	case deletionVersion:
 		if m.Deleted == nil {
-			return errNothing
+			return errEmptyMessage
 		}
 		m.Commit = fsm.Commit{}
 		return CheckDeletion(*m.Deleted)
@@ -87,7 +87,7 @@ func (m *message) check() error {
 	}
 }
 
-var errNothing = errors.New("it is about no commit and no deletion")
+var errEmptyMessage = errors.New("it is about no commit and no deletion")
 
 // decodeMessage reads and checks a message: who may write to the broker may not
 // be trusted further than a forge. The error wraps ErrBadMessage.

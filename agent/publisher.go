@@ -40,7 +40,7 @@ func NewPublisher(broker Broker, log *slog.Logger) (*Publisher, error) {
 // Run keeps the connection up until ctx ends, and then returns nil. What is not
 // confirmed by then fails with ErrUnavailable.
 func (p *Publisher) Run(ctx context.Context) error {
-	p.broker.supervise(ctx, "publish", p.log, p.session)
+	p.broker.runWithReconnect(ctx, "publish", p.log, p.session)
 	return nil
 }
 
@@ -50,15 +50,15 @@ func (p *Publisher) Connected() bool { return p.up.Load() }
 // Publish implements Queue: nil says that the broker has confirmed the commit and
 // has put it into the queue.
 func (p *Publisher) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
-	return Receipt{}, p.queue(ctx, &message{Version: commitVersion, Commit: c, Delivery: delivery})
+	return Receipt{}, p.publishMessage(ctx, &message{Version: commitVersion, Commit: c, Delivery: delivery})
 }
 
 // Forget implements Queue: as Publish.
 func (p *Publisher) Forget(ctx context.Context, d Deletion, delivery string) error {
-	return p.queue(ctx, &message{Version: deletionVersion, Deleted: &d, Delivery: delivery})
+	return p.publishMessage(ctx, &message{Version: deletionVersion, Deleted: &d, Delivery: delivery})
 }
 
-func (p *Publisher) queue(ctx context.Context, m *message) error {
+func (p *Publisher) publishMessage(ctx context.Context, m *message) error {
 	body, err := m.encode()
 	if err != nil {
 		return err
@@ -117,12 +117,12 @@ func (r *request) wait(ctx context.Context) error {
 
 // unsettled are the messages that the broker has not confirmed, by their number
 // on the channel.
-type unsettled struct {
+type unconfirmed struct {
 	mu    sync.Mutex
 	byTag map[uint64]*request
 }
 
-func (u *unsettled) add(tag uint64, r *request) {
+func (u *unconfirmed) add(tag uint64, r *request) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.byTag[tag] = r
@@ -130,7 +130,7 @@ func (u *unsettled) add(tag uint64, r *request) {
 
 // markReturned notes that the broker sent a message back. Two messages of one
 // commit look the same and went the same way: both are marked.
-func (u *unsettled) markReturned(ret amqp.Return) {
+func (u *unconfirmed) markReturned(ret amqp.Return) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, r := range u.byTag {
@@ -140,7 +140,7 @@ func (u *unsettled) markReturned(ret amqp.Return) {
 	}
 }
 
-func (u *unsettled) settle(c amqp.Confirmation) {
+func (u *unconfirmed) confirm(c amqp.Confirmation) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	r, ok := u.byTag[c.DeliveryTag]
@@ -158,7 +158,7 @@ func (u *unsettled) settle(c amqp.Confirmation) {
 	}
 }
 
-func (u *unsettled) fail(err error) {
+func (u *unconfirmed) fail(err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for tag, r := range u.byTag {
@@ -167,7 +167,7 @@ func (u *unsettled) fail(err error) {
 	}
 }
 
-var errBroken = errors.New("the connection broke before RabbitMQ confirmed")
+var errConnectionLost = errors.New("the connection broke before RabbitMQ confirmed")
 
 // session publishes over one connection until it breaks.
 func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready func()) error {
@@ -185,7 +185,7 @@ func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready fu
 	returns := ch.NotifyReturn(make(chan amqp.Return, 64))
 	blocked := conn.NotifyBlocked(make(chan amqp.Blocking, 4))
 	closed := ch.NotifyClose(make(chan *amqp.Error, errorBuffer))
-	waiting := &unsettled{byTag: make(map[uint64]*request)}
+	waiting := &unconfirmed{byTag: make(map[uint64]*request)}
 	ready()
 	p.up.Store(true)
 	defer p.up.Store(false)
@@ -193,20 +193,20 @@ func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready fu
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		// Closed as soon as the channel is: the other loop ends by that, too.
-		p.settleLoop(confirms, returns, blocked, waiting)
-		return errBroken
+		p.confirmLoop(confirms, returns, blocked, waiting)
+		return errConnectionLost
 	})
 	g.Go(func() error { return p.writeLoop(ctx, ch, waiting) })
 	err = g.Wait()
 	if cause, ok := <-closed; ok && cause != nil {
 		err = cause
 	}
-	waiting.fail(fmt.Errorf("%w: %w", ErrUnavailable, errBroken))
+	waiting.fail(fmt.Errorf("%w: %w", ErrUnavailable, errConnectionLost))
 	return err
 }
 
 // writeLoop ends with ctx. Only it publishes on ch, so the next number is its own.
-func (p *Publisher) writeLoop(ctx context.Context, ch *amqp.Channel, waiting *unsettled) error {
+func (p *Publisher) writeLoop(ctx context.Context, ch *amqp.Channel, waiting *unconfirmed) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -224,7 +224,7 @@ func (p *Publisher) writeLoop(ctx context.Context, ch *amqp.Channel, waiting *un
 
 // settleLoop hands the broker's answers on until the channel is closed. It never
 // waits for anything else: the client's reader would stand still behind it.
-func (p *Publisher) settleLoop(confirms <-chan amqp.Confirmation, returns <-chan amqp.Return, blocked <-chan amqp.Blocking, waiting *unsettled) {
+func (p *Publisher) confirmLoop(confirms <-chan amqp.Confirmation, returns <-chan amqp.Return, blocked <-chan amqp.Blocking, waiting *unconfirmed) {
 	for {
 		select {
 		case c, ok := <-confirms:
@@ -232,8 +232,8 @@ func (p *Publisher) settleLoop(confirms <-chan amqp.Confirmation, returns <-chan
 				return
 			}
 			// A message's return comes before its confirm, so it is here by now.
-			drain(returns, waiting)
-			waiting.settle(c)
+			drainReturns(returns, waiting)
+			waiting.confirm(c)
 		case r, ok := <-returns:
 			if !ok {
 				returns = nil
@@ -251,7 +251,7 @@ func (p *Publisher) settleLoop(confirms <-chan amqp.Confirmation, returns <-chan
 	}
 }
 
-func drain(returns <-chan amqp.Return, waiting *unsettled) {
+func drainReturns(returns <-chan amqp.Return, waiting *unconfirmed) {
 	for {
 		select {
 		case r, ok := <-returns:

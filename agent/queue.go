@@ -48,7 +48,7 @@ type BatchProposer interface {
 // LogQueue is the replicated log itself, at the node that leads.
 type LogQueue struct {
 	Proposer  Proposer
-	Overtaken Overtaken
+	Overtaken SupersededFunc
 }
 
 // Publish implements Queue.

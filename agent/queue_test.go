@@ -17,7 +17,7 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		if _, err := q.Publish(t.Context(), someCommit(1), "d1"); err != nil {
 			t.Fatal(err)
 		}
-		log.mustUntil(t, "the build is there", func(s *fsm.State) bool {
+		log.mustWaitFor(t, "the build is there", func(s *fsm.State) bool {
 			b, ok := s.BuildByKey(someCommit(1).Key())
 			return ok && b.Commit.SHA == sha(1)
 		})
@@ -32,7 +32,7 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		if _, err := q.Publish(t.Context(), someCommit(3), "d3"); err != nil {
 			t.Fatal(err)
 		}
-		log.mustUntil(t, "all four are applied", func(s *fsm.State) bool { return s.Index() >= index+4 && hasBuild(3)(s) })
+		log.mustWaitFor(t, "all four are applied", func(s *fsm.State) bool { return s.Index() >= index+4 && hasBuild(3)(s) })
 		if got := log.builds() - before; got != 2 {
 			t.Errorf("made %d builds, want 2", got)
 		}
@@ -49,7 +49,7 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		if err := errors.Join(errs...); err != nil {
 			t.Fatal(err)
 		}
-		log.mustUntil(t, "all are there", func(s *fsm.State) bool { return s.BuildCount() == before+len(errs) })
+		log.mustWaitFor(t, "all are there", func(s *fsm.State) bool { return s.BuildCount() == before+len(errs) })
 	})
 	t.Run("a context that has ended", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -67,7 +67,7 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		if _, err := q.Publish(t.Context(), someCommit(5), ""); err != nil {
 			t.Error(err)
 		}
-		log.mustUntil(t, "the build is there", hasBuild(5))
+		log.mustWaitFor(t, "the build is there", hasBuild(5))
 	})
 }
 
@@ -79,22 +79,22 @@ func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, 
 		c.Ref = "refs/heads/" + name
 		return c
 	}
-	old, anew := branch("nightly", 41), branch("nightly", 42)
+	old, newer := branch("nightly", 41), branch("nightly", 42)
 	other := branch("other", 43)
 	log.plan(t, old)
-	log.plan(t, anew)
+	log.plan(t, newer)
 	log.plan(t, other)
-	gone := func(n int) Deletion { return Deletion{Repo: old.Repo, Branch: "nightly", Head: sha(n)} }
-	if err := q.Forget(t.Context(), gone(41), "d1"); err != nil {
+	deletion := func(n int) Deletion { return Deletion{Repo: old.Repo, Branch: "nightly", Head: sha(n)} }
+	if err := q.Forget(t.Context(), deletion(41), "d1"); err != nil {
 		t.Fatal(err)
 	}
 	// What comes after it is behind it in the queue, or in a later round.
 	if _, err := q.Publish(t.Context(), someCommit(44), ""); err != nil {
 		t.Fatal(err)
 	}
-	log.mustUntil(t, "the commit behind it is there", hasBuild(44))
+	log.mustWaitFor(t, "the commit behind it is there", hasBuild(44))
 	setDown(t, true)
-	if err := q.Forget(t.Context(), gone(42), "d2"); !errors.Is(err, ErrUnavailable) {
+	if err := q.Forget(t.Context(), deletion(42), "d2"); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
 	setDown(t, false)
@@ -103,15 +103,15 @@ func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, 
 	}
 	before := log.applied()
 	for range 2 {
-		if err := q.Forget(t.Context(), gone(42), "d2"); err != nil {
+		if err := q.Forget(t.Context(), deletion(42), "d2"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	log.mustUntil(t, "its schedules are gone", func(s *fsm.State) bool { return s.ScheduleCount() == 1 })
+	log.mustWaitFor(t, "its schedules are gone", func(s *fsm.State) bool { return s.ScheduleCount() == 1 })
 	if got := log.scheduled(); len(got) != 1 || got[0] != "other" {
 		t.Errorf("schedules of %v are left", got)
 	}
-	for d := range log.now().Deeds(0) {
+	for d := range log.current().Deeds(0) {
 		if d.Did != fsm.DidDropSchedules || d.By != "webhook" || d.On != "nightly" || d.Repo != old.Repo || d.Seq != 1 || d.Index <= before {
 			t.Errorf("the audit log has %+v", d)
 		}
@@ -119,7 +119,7 @@ func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, 
 	if err := q.Forget(t.Context(), Deletion{Repo: other.Repo, Branch: "other"}, ""); err != nil {
 		t.Fatal(err)
 	}
-	log.mustUntil(t, "and the other's", func(s *fsm.State) bool { return s.ScheduleCount() == 0 })
+	log.mustWaitFor(t, "and the other's", func(s *fsm.State) bool { return s.ScheduleCount() == 0 })
 }
 
 func hasBuild(n int) func(*fsm.State) bool {
@@ -131,7 +131,7 @@ func hasBuild(n int) func(*fsm.State) bool {
 
 func TestLogQueue(t *testing.T) {
 	log := newFakeLog()
-	testQueue(t, LogQueue{log, log.overtaken}, log, func(_ *testing.T, down bool) {
+	testQueue(t, LogQueue{log, log.superseded}, log, func(_ *testing.T, down bool) {
 		log.setFault(func(fsm.Command) error {
 			if down {
 				return fmt.Errorf("propose: %w", errDown)
@@ -140,8 +140,8 @@ func TestLogQueue(t *testing.T) {
 		})
 	})
 	t.Run("tells the build's number", func(t *testing.T) {
-		first, err1 := LogQueue{log, log.overtaken}.Publish(t.Context(), someCommit(7), "")
-		second, err2 := LogQueue{log, log.overtaken}.Publish(t.Context(), someCommit(7), "")
+		first, err1 := LogQueue{log, log.superseded}.Publish(t.Context(), someCommit(7), "")
+		second, err2 := LogQueue{log, log.superseded}.Publish(t.Context(), someCommit(7), "")
 		if err1 != nil || err2 != nil || first.Build == 0 || second != (Receipt{Build: first.Build, Known: true}) {
 			t.Errorf("got %+v %v, %+v %v", first, err1, second, err2)
 		}

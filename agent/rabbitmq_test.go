@@ -29,9 +29,9 @@ type rig struct {
 
 func newRig(t *testing.T, url, prefix string) *rig {
 	t.Helper()
-	r := &rig{broker: Broker{URL: url, Prefix: prefix, Name: t.Name(), PublishTimeout: deadline}, log: newFakeLog()}
+	r := &rig{broker: Broker{URL: url, Prefix: prefix, Name: t.Name(), PublishTimeout: testTimeout}, log: newFakeLog()}
 	var err error
-	if r.publisher, err = NewPublisher(r.broker, quiet()); err != nil {
+	if r.publisher, err = NewPublisher(r.broker, discardLog()); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := amqp.Dial(url)
@@ -45,18 +45,18 @@ func newRig(t *testing.T, url, prefix string) *rig {
 	if err := r.broker.topology().declare(r.ch); err != nil {
 		t.Fatal(err)
 	}
-	running(t, r.publisher.Run)
+	runInBackground(t, r.publisher.Run)
 	return r
 }
 
 // consume starts a leader's consumer.
 func (r *rig) consume(t *testing.T, proposer Proposer) (stop func()) {
 	t.Helper()
-	c, err := NewConsumer(r.broker, proposer, r.log.overtaken, quiet())
+	c, err := NewConsumer(r.broker, proposer, r.log.superseded, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return running(t, c.Run)
+	return runInBackground(t, c.Run)
 }
 
 func (r *rig) publish(t *testing.T, commits ...int) {
@@ -69,11 +69,11 @@ func (r *rig) publish(t *testing.T, commits ...int) {
 }
 
 // depth waits until a queue holds want messages that nobody has.
-func (r *rig) depth(t *testing.T, queue string, want int) {
+func (r *rig) waitForDepth(t *testing.T, queue string, want int) {
 	t.Helper()
 	var got amqp.Queue
 	var err error
-	for end := time.Now().Add(deadline); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if got, err = r.ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -85,10 +85,10 @@ func (r *rig) depth(t *testing.T, queue string, want int) {
 }
 
 // dead takes the one message that the dead-letter queue is to hold.
-func (r *rig) dead(t *testing.T) amqp.Delivery {
+func (r *rig) deadLetter(t *testing.T) amqp.Delivery {
 	t.Helper()
 	name := r.broker.topology().dead
-	r.depth(t, name, 1)
+	r.waitForDepth(t, name, 1)
 	d, ok, err := r.ch.Get(name, true)
 	if err != nil || !ok {
 		t.Fatalf("get: %v %v", ok, err)
@@ -98,7 +98,7 @@ func (r *rig) dead(t *testing.T) amqp.Delivery {
 
 // take consumes one message: RabbitMQ gives none by basic.get from a queue with a
 // single active consumer.
-func (r *rig) take(t *testing.T, queue string) amqp.Delivery {
+func (r *rig) consumeOne(t *testing.T, queue string) amqp.Delivery {
 	t.Helper()
 	deliveries, err := r.ch.Consume(queue, "take", true, false, false, false, nil)
 	if err != nil {
@@ -110,7 +110,7 @@ func (r *rig) take(t *testing.T, queue string) amqp.Delivery {
 			t.Fatal(err)
 		}
 		return d
-	case <-time.After(deadline):
+	case <-time.After(testTimeout):
 		t.Fatalf("queue %s is empty", queue)
 		return amqp.Delivery{}
 	}
@@ -124,12 +124,12 @@ func TestRabbitMQ(t *testing.T) {
 	t.Run("a consumer's crash delivers again", func(t *testing.T) { testConsumerCrash(t, url) })
 	t.Run("a leader that is none gives back", func(t *testing.T) { testNotLeader(t, url) })
 	t.Run("order", func(t *testing.T) { testQueueOrder(t, url) })
-	t.Run("requests", func(t *testing.T) { testRequestsAtTheBroker(t, url) })
+	t.Run("requests", func(t *testing.T) { testRequestsViaBroker(t, url) })
 	t.Run("a blocked broker", func(t *testing.T) { testBlockedBroker(t, url, server) })
 	t.Run("poison", func(t *testing.T) { testPoison(t, url) })
-	t.Run("one active consumer", func(t *testing.T) { testOneActive(t, url) })
+	t.Run("one active consumer", func(t *testing.T) { testSingleActiveConsumer(t, url) })
 	t.Run("events", func(t *testing.T) { testEvents(t, url) })
-	t.Run("other arguments", func(t *testing.T) { testOtherArguments(t, url) })
+	t.Run("other arguments", func(t *testing.T) { testConflictingQueueArguments(t, url) })
 	t.Run("a queue that is full", func(t *testing.T) { testFullQueue(t, url, server) })
 	t.Run("restarts with commits in flight", func(t *testing.T) { testBrokerRestarts(t, url, server) })
 }
@@ -156,7 +156,7 @@ func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 		t.Fatalf("a queue of 5 has taken %v, and refused %d", accepted, refused)
 	}
 	r.consume(t, r.log)
-	r.log.mustUntil(t, "what was accepted is built", func(s *fsm.State) bool {
+	r.log.mustWaitFor(t, "what was accepted is built", func(s *fsm.State) bool {
 		for _, i := range accepted {
 			if !hasBuild(i)(s) {
 				return false
@@ -168,7 +168,7 @@ func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 		t.Errorf("commit %d was refused, and is built", refused)
 	}
 	r.publish(t, refused) // as the forge does
-	r.log.mustUntil(t, "and what came again", hasBuild(refused))
+	r.log.mustWaitFor(t, "and what came again", hasBuild(refused))
 }
 
 func testBrokerQueue(t *testing.T, url string) {
@@ -193,7 +193,7 @@ func testPublishing(t *testing.T, url string) {
 	r := newRig(t, url, "publishing")
 	names := r.broker.topology()
 	r.publish(t, 1)
-	d := r.take(t, names.commits)
+	d := r.consumeOne(t, names.commits)
 	want := fmt.Sprintf(`{"v":1,"commit":{"repo":"acme/api.v2","clone_url":"https://github.com/acme/api.v2.git","sha":%q,"ref":"refs/heads/main","event":"push","message":"change it","author":"otter"},"delivery":"delivery 1"}`, sha(1))
 	if string(d.Body) != want || d.MessageId != someCommit(1).Key() || d.DeliveryMode != amqp.Persistent || d.RoutingKey != "commit.acme/api%2Ev2" {
 		t.Errorf("message %s\nid %s mode %d key %s", d.Body, d.MessageId, d.DeliveryMode, d.RoutingKey)
@@ -203,7 +203,7 @@ func testPublishing(t *testing.T, url string) {
 	if err := r.publisher.Forget(t.Context(), gone, "delivery 2"); err != nil {
 		t.Fatal(err)
 	}
-	d = r.take(t, names.commits)
+	d = r.consumeOne(t, names.commits)
 	want = fmt.Sprintf(`{"v":2,"deleted":{"repo":"acme/api.v2","branch":"old","head":%q},"delivery":"delivery 2"}`, sha(1))
 	if string(d.Body) != want || d.MessageId != gone.Key() || d.DeliveryMode != amqp.Persistent || d.RoutingKey != "commit.acme/api%2Ev2" {
 		t.Errorf("message %s\nid %s mode %d key %s", d.Body, d.MessageId, d.DeliveryMode, d.RoutingKey)
@@ -237,10 +237,10 @@ func testAckAfterCommit(t *testing.T, url string) {
 	r.publish(t, 1)
 	receive(t, proposed, "the commit is proposed")
 	stop() // before the log had it
-	r.depth(t, r.broker.topology().commits, 1)
+	r.waitForDepth(t, r.broker.topology().commits, 1)
 	r.consume(t, r.log)
-	r.log.mustUntil(t, "the build is there", hasBuild(1))
-	r.depth(t, r.broker.topology().commits, 0)
+	r.log.mustWaitFor(t, "the build is there", hasBuild(1))
+	r.waitForDepth(t, r.broker.topology().commits, 0)
 }
 
 // testConsumerCrash ends a leader between its log entry and its acknowledgement,
@@ -265,10 +265,10 @@ func testConsumerCrash(t *testing.T, url string) {
 		t.Fatalf("%d builds before the crash, want 1", got)
 	}
 	stop()
-	r.depth(t, r.broker.topology().commits, 2)
+	r.waitForDepth(t, r.broker.topology().commits, 2)
 	r.consume(t, r.log)
-	r.log.mustUntil(t, "the second build is there", hasBuild(2))
-	r.depth(t, r.broker.topology().commits, 0)
+	r.log.mustWaitFor(t, "the second build is there", hasBuild(2))
+	r.waitForDepth(t, r.broker.topology().commits, 0)
 	if got := r.log.builds(); got != 2 {
 		t.Errorf("%d builds, want 2", got)
 	}
@@ -297,8 +297,8 @@ func testNotLeader(t *testing.T, url string) {
 	}
 	r.log.setFault(nil)
 	r.consume(t, r.log)
-	r.log.mustUntil(t, "all builds are there", func(s *fsm.State) bool { return s.BuildCount() == 3 })
-	r.depth(t, r.broker.topology().commits, 0)
+	r.log.mustWaitFor(t, "all builds are there", func(s *fsm.State) bool { return s.BuildCount() == 3 })
+	r.waitForDepth(t, r.broker.topology().commits, 0)
 }
 
 func testPoison(t *testing.T, url string) {
@@ -310,35 +310,35 @@ func testPoison(t *testing.T, url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var breaks breakCounter
-	consumer, err := NewConsumer(r.broker, r.log, r.log.overtaken, slog.New(&breaks))
+	var failures failureCounter
+	consumer, err := NewConsumer(r.broker, r.log, r.log.superseded, slog.New(&failures))
 	if err != nil {
 		t.Fatal(err)
 	}
-	running(t, consumer.Run)
+	runInBackground(t, consumer.Run)
 	for i, body := range []string{`{`, `{"v":2,"commit":{}}`, `{"v":3,"commit":{}}`, `{"v":2,"deleted":{"repo":"a/b","branch":"../x"}}`, `{"v":1,"commit":{"repo":"a/b"}}`, string(hostile), "\x00\xff"} {
 		r.publish(t, 100+i)
 		err := r.ch.Publish(names.ingest, "commit.x", true, false, amqp.Publishing{Body: []byte(body), DeliveryMode: amqp.Persistent})
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := r.dead(t)
+		d := r.deadLetter(t)
 		deaths, _ := d.Headers["x-death"].([]any)
 		if string(d.Body) != body || len(deaths) != 1 || deaths[0].(amqp.Table)["reason"] != "rejected" {
 			t.Errorf("dead letter %q with %v, want %q rejected", d.Body, d.Headers, body)
 		}
-		r.log.mustUntil(t, "the commit before the poison is built", hasBuild(100+i))
+		r.log.mustWaitFor(t, "the commit before the poison is built", hasBuild(100+i))
 	}
 	// Alone in its round: there is nothing else to acknowledge.
 	if err := r.ch.Publish(names.ingest, "commit.x", true, false, amqp.Publishing{Body: []byte("alone"), DeliveryMode: amqp.Persistent}); err != nil {
 		t.Fatal(err)
 	}
-	if d := r.dead(t); string(d.Body) != "alone" {
+	if d := r.deadLetter(t); string(d.Body) != "alone" {
 		t.Errorf("dead letter %q", d.Body)
 	}
 	r.publish(t, 200)
-	r.log.mustUntil(t, "the commit after the poison is built", hasBuild(200))
-	if n := breaks.Load(); n != 0 {
+	r.log.mustWaitFor(t, "the commit after the poison is built", hasBuild(200))
+	if n := failures.Load(); n != 0 {
 		t.Errorf("poison broke the connection %d times", n)
 	}
 	t.Run("that only the state recognizes", func(t *testing.T) {
@@ -349,10 +349,10 @@ func testPoison(t *testing.T, url string) {
 			return nil
 		})
 		r.publish(t, 7, 8)
-		if d := r.dead(t); d.MessageId != someCommit(7).Key() {
+		if d := r.deadLetter(t); d.MessageId != someCommit(7).Key() {
 			t.Errorf("dead letter %s", d.Body)
 		}
-		r.log.mustUntil(t, "the one after it is built", hasBuild(8))
+		r.log.mustWaitFor(t, "the one after it is built", hasBuild(8))
 	})
 	t.Run("not what fails for a while", func(t *testing.T) {
 		left := 3
@@ -363,44 +363,44 @@ func testPoison(t *testing.T, url string) {
 			return nil
 		})
 		r.publish(t, 20)
-		r.log.mustUntil(t, "it is built", hasBuild(20))
-		r.depth(t, names.dead, 0)
+		r.log.mustWaitFor(t, "it is built", hasBuild(20))
+		r.waitForDepth(t, names.dead, 0)
 	})
 }
 
 // breakCounter is a log that counts how often the connection broke.
-type breakCounter struct {
+type failureCounter struct {
 	slog.Handler
 	atomic.Int32
 }
 
-func (b *breakCounter) Enabled(context.Context, slog.Level) bool { return true }
-func (b *breakCounter) WithAttrs([]slog.Attr) slog.Handler       { return b }
+func (b *failureCounter) Enabled(context.Context, slog.Level) bool { return true }
+func (b *failureCounter) WithAttrs([]slog.Attr) slog.Handler       { return b }
 
-func (b *breakCounter) Handle(_ context.Context, r slog.Record) error {
+func (b *failureCounter) Handle(_ context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, "broke") {
 		b.Add(1)
 	}
 	return nil
 }
 
-func testOneActive(t *testing.T, url string) {
+func testSingleActiveConsumer(t *testing.T, url string) {
 	r := newRig(t, url, "active")
 	other := newFakeLog()
 	stopFirst := r.consume(t, r.log)
 	r.publish(t, 1)
-	r.log.mustUntil(t, "the first takes it", hasBuild(1))
+	r.log.mustWaitFor(t, "the first takes it", hasBuild(1))
 	r.consume(t, other)
 	for n := 2; n < 30; n++ {
 		r.publish(t, n)
 	}
-	r.log.mustUntil(t, "the first takes all", func(s *fsm.State) bool { return s.BuildCount() == 29 })
+	r.log.mustWaitFor(t, "the first takes all", func(s *fsm.State) bool { return s.BuildCount() == 29 })
 	if n := other.builds(); n != 0 {
 		t.Errorf("the second took %d while the first was there", n)
 	}
 	stopFirst()
 	r.publish(t, 30)
-	other.mustUntil(t, "the second takes over", hasBuild(30))
+	other.mustWaitFor(t, "the second takes over", hasBuild(30))
 }
 
 func testEvents(t *testing.T, url string) {
@@ -422,17 +422,17 @@ func testEvents(t *testing.T, url string) {
 	propose(t, r.log, fsm.Command{SetSinks: &fsm.SetSinks{Events: true}})
 	r.consume(t, r.log)
 	events := &Events{
-		Cluster: "c1", Series: "c1-2", Publisher: r.publisher, Outbox: r.log, Proposer: r.log, Log: quiet(), MetricInterval: 50 * time.Millisecond,
+		Cluster: "c1", Series: "c1-2", Publisher: r.publisher, Outbox: r.log, Proposer: r.log, Log: discardLog(), MetricInterval: 50 * time.Millisecond,
 		Metrics: func() []NodeMetrics {
 			return []NodeMetrics{{Node: "n1", Name: "host.lan", CPU: 0.5, Memory: 1 << 30, Running: 2}}
 		},
 	}
-	running(t, events.Run)
+	runInBackground(t, events.Run)
 	const builds = 300 // more than a window
 	for n := range builds {
 		r.publish(t, n)
 	}
-	r.log.mustUntil(t, "the outbox is empty", func(s *fsm.State) bool {
+	r.log.mustWaitFor(t, "the outbox is empty", func(s *fsm.State) bool {
 		waiting, dropped := s.OutboxLen()
 		return s.BuildCount() == builds && waiting == 0 && dropped == 0
 	})
@@ -448,7 +448,7 @@ func testEvents(t *testing.T, url string) {
 			}
 			seq++
 			checkEvent(t, d, seq)
-		case <-time.After(deadline):
+		case <-time.After(testTimeout):
 			t.Fatalf("got %d events and %d metrics", seq, metrics)
 		}
 	}
@@ -483,7 +483,7 @@ func checkMetrics(t *testing.T, d amqp.Delivery) {
 	}
 }
 
-func testOtherArguments(t *testing.T, url string) {
+func testConflictingQueueArguments(t *testing.T, url string) {
 	broker := Broker{URL: url, Prefix: "args", PublishTimeout: 500 * time.Millisecond}
 	conn, err := amqp.Dial(url)
 	if err != nil {
@@ -497,11 +497,11 @@ func testOtherArguments(t *testing.T, url string) {
 	if _, err := ch.QueueDeclare("args.commits.v1", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	p, err := NewPublisher(broker, quiet())
+	p, err := NewPublisher(broker, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
-	running(t, p.Run)
+	runInBackground(t, p.Run)
 	if _, err := p.Publish(t.Context(), someCommit(1), ""); !errors.Is(err, ErrUnavailable) || p.Connected() {
 		t.Errorf("got %v, connected %v", err, p.Connected())
 	}
@@ -511,7 +511,7 @@ func receive(t *testing.T, ch <-chan struct{}, what string) {
 	t.Helper()
 	select {
 	case <-ch:
-	case <-time.After(deadline):
+	case <-time.After(testTimeout):
 		t.Fatalf("waiting until %s", what)
 	}
 }

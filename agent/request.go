@@ -15,24 +15,24 @@ import (
 // requestQueue is a Queue that checks a request's clone URL against the cluster's state, and
 // records the name of its token.
 type requestQueue interface {
-	submit(ctx context.Context, call deskCall) (Receipt, error)
+	submit(ctx context.Context, request LeaderRequest) (Receipt, error)
 }
 
 // enqueue passes a delivery's commit on. If again is set, it is built even if it was built before.
-func (h *Hooks) enqueue(ctx context.Context, d *inbox.Delivery, c fsm.Commit, again string) (Receipt, error) {
+func (h *Hooks) enqueue(ctx context.Context, d *inbox.Delivery, c fsm.Commit, forceKey string) (Receipt, error) {
 	m := message{Version: commitVersion, Commit: c, Delivery: d.ForgeID}
-	if again == "" {
+	if forceKey == "" {
 		m.Commit.ReceivedAt, m.By = d.At, d.By
 	}
 	m.KnownOnly = c.Unverified && d.By == "" && !h.config.signerMayCreate(c)
 	q, checksURL := h.queue.(requestQueue)
 	switch {
 	case c.Unverified && checksURL:
-		return q.submit(ctx, deskCall{message: m, Again: again})
+		return q.submit(ctx, LeaderRequest{message: m, Again: forceKey})
 	case m.KnownOnly:
 		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, origin.NotNamed(c))
-	case again != "":
-		return h.record.Again(ctx, c, again)
+	case forceKey != "":
+		return h.record.Again(ctx, c, forceKey)
 	}
 	return h.queue.Publish(ctx, m.Commit, d.ForgeID)
 }

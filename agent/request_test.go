@@ -28,7 +28,7 @@ func TestFirstRequestNamesItsRepository(t *testing.T) {
 		{global, globalSecret, "ssh://git@github.com:22/other/private.git", 422},
 	} {
 		// The recorder has no state, like a standalone agent.
-		for _, q := range []Queue{atDesk(newFakeLog()), &recorder{}} {
+		for _, q := range []Queue{leaderQueueFor(newFakeLog()), &recorder{}} {
 			status, body, _ := post(t, test.config, q, commitRequest(test.cloneURL, `"ref":"main"`, test.secret))
 			if status != test.want {
 				t.Errorf("%s with secret %q at a %T: %d %s", test.cloneURL, test.secret, q, status, body)
@@ -46,20 +46,20 @@ func namingConfig() Config {
 
 // testRequests sends POST /commit through a queue that leads to log.
 func testRequests(t *testing.T, q Queue, log *fakeLog) {
-	h, err := NewHooks(namingConfig(), q, Record{Inbox: openInbox(t), Again: atDesk(log).Again}, quiet())
+	h, err := NewHooks(namingConfig(), q, Record{Inbox: openInbox(t), Again: leaderQueueFor(log).Again}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
 	const first = "https://git.example.com/api.git"
-	if w := sent(h, commitRequest(first, `"ref":"main","before":"`+beforeSHA+`"`, "")); w.Code != http.StatusAccepted {
+	if w := serveRequest(h, commitRequest(first, `"ref":"main","before":"`+beforeSHA+`"`, "")); w.Code != http.StatusAccepted {
 		t.Fatalf("first request: %d %s", w.Code, w.Body)
 	}
-	log.mustUntil(t, "the build exists", func(s *fsm.State) bool { return s.BuildCount() == 1 })
-	if b, _ := log.now().Build(1); b.By != "dana" || !b.Commit.Unverified || b.Commit.Previous != beforeSHA {
+	log.mustWaitFor(t, "the build exists", func(s *fsm.State) bool { return s.BuildCount() == 1 })
+	if b, _ := log.current().Build(1); b.By != "dana" || !b.Commit.Unverified || b.Commit.Previous != beforeSHA {
 		t.Errorf("build %+v", b)
 	}
 	for _, secret := range []string{"", acmeSecret} {
-		w := sent(h, commitRequest("https://elsewhere.example/acme/api.git", `"ref":"other"`, secret))
+		w := serveRequest(h, commitRequest("https://elsewhere.example/acme/api.git", `"ref":"other"`, secret))
 		if w.Code != http.StatusUnprocessableEntity {
 			t.Errorf("another host with secret %q: %d %s", secret, w.Code, w.Body)
 		}
@@ -67,34 +67,34 @@ func testRequests(t *testing.T, q Queue, log *fakeLog) {
 			t.Errorf("forced replay: %+v, %v", d, err)
 		}
 	}
-	if w := sent(h, commitRequest(first, `"ref":"signed"`, acmeSecret)); w.Code != http.StatusAccepted {
+	if w := serveRequest(h, commitRequest(first, `"ref":"signed"`, acmeSecret)); w.Code != http.StatusAccepted {
 		t.Errorf("the known URL, signed: %d %s", w.Code, w.Body)
 	}
-	log.mustUntil(t, "the second build exists", func(s *fsm.State) bool { return s.BuildCount() == 2 })
-	if b, _ := log.now().Build(2); b.By != "" || b.Commit.Branch() != "signed" {
+	log.mustWaitFor(t, "the second build exists", func(s *fsm.State) bool { return s.BuildCount() == 2 })
+	if b, _ := log.current().Build(2); b.By != "" || b.Commit.Branch() != "signed" {
 		t.Errorf("build %+v", b)
 	}
 }
 
 func TestRequestsAtTheLeader(t *testing.T) {
 	log := newFakeLog()
-	testRequests(t, atDesk(log), log)
+	testRequests(t, leaderQueueFor(log), log)
 }
 
 func TestWaitingRequestKeepsItsToken(t *testing.T) {
 	log := newFakeLog()
-	h, err := NewHooks(namingConfig(), atDesk(log), Record{Inbox: openInbox(t)}, quiet())
+	h, err := NewHooks(namingConfig(), leaderQueueFor(log), Record{Inbox: openInbox(t)}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
 	log.setFault(func(fsm.Command) error { return context.DeadlineExceeded })
-	if w := sent(h, commitRequest(acmeURL, `"ref":"main"`, "")); w.Code != http.StatusServiceUnavailable {
+	if w := serveRequest(h, commitRequest(acmeURL, `"ref":"main"`, "")); w.Code != http.StatusServiceUnavailable {
 		t.Fatalf("without a quorum: %d %s", w.Code, w.Body)
 	}
 	log.setFault(nil)
-	running(t, h.Run)
-	log.mustUntil(t, "the build exists", func(s *fsm.State) bool { return s.BuildCount() == 1 })
-	if b, _ := log.now().Build(1); b.By != "dana" || !b.Commit.Unverified {
+	runInBackground(t, h.Run)
+	log.mustWaitFor(t, "the build exists", func(s *fsm.State) bool { return s.BuildCount() == 1 })
+	if b, _ := log.current().Build(1); b.By != "dana" || !b.Commit.Unverified {
 		t.Errorf("build %+v", b)
 	}
 }

@@ -19,12 +19,12 @@ import (
 func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 	r := newRig(t, url, "restarts")
 	back := make(chan struct{}, 1)
-	consumer, err := NewConsumer(r.broker, r.log, r.log.overtaken, quiet())
+	consumer, err := NewConsumer(r.broker, r.log, r.log.superseded, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
 	consumer.Back = back
-	running(t, consumer.Run)
+	runInBackground(t, consumer.Run)
 	r.publish(t, 0)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -54,7 +54,7 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 	// where it was killed before.
 	for _, end := range []func(testing.TB){server.Stop, server.Kill} {
 		before := r.log.builds()
-		r.log.mustUntil(t, "commits flow", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
+		r.log.mustWaitFor(t, "commits flow", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 		end(t)
 		select {
 		case <-back: // of the start before
@@ -63,30 +63,30 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 		server.Restart(t)
 		select {
 		case <-back:
-		case <-time.After(deadline):
+		case <-time.After(testTimeout):
 			t.Error("nobody is told that the broker is back")
 		}
 	}
 	before := r.log.builds()
-	r.log.mustUntil(t, "commits flow again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
+	r.log.mustWaitFor(t, "commits flow again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 	cancel()
 	senders.Wait()
 	confirmed, missing := len(accepted), accepted
-	waiting, stop := context.WithTimeout(t.Context(), deadline)
+	waiting, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
-	if err := r.log.until(waiting, func(s *fsm.State) bool {
+	if err := r.log.waitFor(waiting, func(s *fsm.State) bool {
 		for len(missing) > 0 && hasBuild(missing[0])(s) {
 			missing = missing[1:]
 		}
 		return len(missing) == 0
 	}); err != nil {
-		t.Errorf("of %d confirmed commits %d or fewer are not built, %d to begin with; %s", confirmed, len(missing), missing[0], queueNow(url, r.broker.topology().commits))
+		t.Errorf("of %d confirmed commits %d or fewer are not built, %d to begin with; %s", confirmed, len(missing), missing[0], describeQueue(url, r.broker.topology().commits))
 	}
 	t.Logf("%d commits sent, %d confirmed, %d built", next-1, confirmed, r.log.builds())
 }
 
 // queueNow says what a queue holds and who consumes it, for a failure's text.
-func queueNow(url, name string) string {
+func describeQueue(url, name string) string {
 	conn, err := amqp.Dial(url)
 	if err != nil {
 		return err.Error()

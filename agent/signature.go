@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/webhooksig"
 )
 
-const tokenPrefix = "sha256="
+const signaturePrefix = "sha256="
 
 // authorized reports whether a request has a token instead of a signature, and returns the
 // token's name if it is known. Forges send no tokens, so only /commit accepts one.
@@ -32,43 +32,43 @@ func (h *Hooks) authorized(r *http.Request) (name string, ok bool) {
 const unnamedToken = "token"
 
 // hasSigningToken reports whether a request carries a signature made with GitLab's signing token.
-func (d *dialect) hasSigningToken(header http.Header) bool {
-	return d.signingToken && header.Get(webhooksig.HeaderSignature) != ""
+func (p *provider) hasSigningToken(header http.Header) bool {
+	return p.signingToken && header.Get(webhooksig.HeaderSignature) != ""
 }
 
 // verify checks that the sender of a request knows the secret for repo. If GitLab sends both a
 // secret token and a signature, either one is enough.
-func (h *Hooks) verify(r *http.Request, from *dialect, body []byte, repo string) error {
-	secret, shown := h.config.secretFor(repo), line(repo, maxRepo)
-	proof := r.Header.Get(from.proof)
-	proven := func(secret string) bool {
-		return proof != "" && secret != "" && from.proven(proof, body, []byte(secret))
+func (h *Hooks) verify(r *http.Request, from *provider, body []byte, repo string) error {
+	secret, shown := h.config.secretFor(repo), oneLine(repo, maxRepo)
+	credential := r.Header.Get(from.authHeader)
+	matches := func(secret string) bool {
+		return credential != "" && secret != "" && from.verify(credential, body, []byte(secret))
 	}
 	switch {
 	case secret == "":
-		return refuse(http.StatusForbidden, "no webhook secret is configured for %q: "+
+		return httpErrorf(http.StatusForbidden, "no webhook secret is configured for %q: "+
 			"give narwhal one (for all repositories or a pattern), and the forge the same", shown)
-	case proven(secret), proven(h.config.Verbatim[secret]):
+	case matches(secret), matches(h.config.Verbatim[secret]):
 		return nil
 	case from.hasSigningToken(r.Header):
 		if err := webhooksig.Verify(secret, r.Header, body, time.Now()); err != nil {
-			return refuse(http.StatusForbidden, "verify %s with the secret for %q: %v", webhooksig.HeaderSignature, shown, err)
+			return httpErrorf(http.StatusForbidden, "verify %s with the secret for %q: %v", webhooksig.HeaderSignature, shown, err)
 		}
 		return nil
-	case proof == "":
-		return refuse(http.StatusUnauthorized, "%s", unsigned(r, from))
-	case from.proof == github.SHA256SignatureHeader && !strings.HasPrefix(proof, tokenPrefix):
-		return refuse(http.StatusUnauthorized, "the signature in %s is not %s…", from.proof, tokenPrefix)
+	case credential == "":
+		return httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, from))
+	case from.authHeader == github.SHA256SignatureHeader && !strings.HasPrefix(credential, signaturePrefix):
+		return httpErrorf(http.StatusUnauthorized, "the signature in %s is not %s…", from.authHeader, signaturePrefix)
 	}
-	return refuse(http.StatusForbidden, "the signature, or token, in %s does not fit the body and the secret for %q",
-		from.proof, shown)
+	return httpErrorf(http.StatusForbidden, "the signature, or token, in %s does not fit the body and the secret for %q",
+		from.authHeader, shown)
 }
 
-func unsigned(r *http.Request, from *dialect) string {
-	if from.proof == github.SHA256SignatureHeader && r.Header.Get(github.SHA1SignatureHeader) != "" {
-		return "the webhook is signed with SHA-1 only: want " + from.proof
+func unsignedMessage(r *http.Request, from *provider) string {
+	if from.authHeader == github.SHA256SignatureHeader && r.Header.Get(github.SHA1SignatureHeader) != "" {
+		return "the webhook is signed with SHA-1 only: want " + from.authHeader
 	}
-	return "the request is not signed: set a secret on the forge's side, so that it sends " + from.proof
+	return "the request is not signed: set a secret on the forge's side, so that it sends " + from.authHeader
 }
 
 // payload takes the JSON out of a body of one of the types that forges send.
@@ -83,11 +83,11 @@ func payload(contentType string, body []byte) ([]byte, error) {
 	case "application/x-www-form-urlencoded":
 		form, err := url.ParseQuery(string(body))
 		if err != nil {
-			return nil, refuse(http.StatusBadRequest, "the form could not be read: %v", err)
+			return nil, httpErrorf(http.StatusBadRequest, "the form could not be read: %v", err)
 		}
 		return []byte(form.Get("payload")), nil
 	default:
-		return nil, refuse(http.StatusUnsupportedMediaType, "content type %q: want application/json or application/x-www-form-urlencoded", line(kind, 80))
+		return nil, httpErrorf(http.StatusUnsupportedMediaType, "content type %q: want application/json or application/x-www-form-urlencoded", oneLine(kind, 80))
 	}
 }
 
@@ -95,8 +95,8 @@ func payload(contentType string, body []byte) ([]byte, error) {
 const maxDeliveryID = 128
 
 // deliveryID returns the forge's ID of the request, or "" if no header holds a short, printable one.
-func (d *dialect) deliveryID(header http.Header) string {
-	for _, name := range d.delivery {
+func (p *provider) deliveryID(header http.Header) string {
+	for _, name := range p.deliveryHeaders {
 		if id := header.Get(name); id != "" && checkText("delivery", id, maxDeliveryID) == nil {
 			return id
 		}

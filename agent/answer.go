@@ -13,16 +13,16 @@ import (
 
 const retryAfter = "5" // seconds
 
-// answer is the body of a 2xx.
+// response is the body of a 2xx response.
 type response struct {
 	Status string      `json:"status"` // "accepted", "ignored" or "pong"
 	Key    string      `json:"key,omitempty"`
-	Build  fsm.BuildID `json:"build,omitempty"` // where it is known already
-	Known  bool        `json:"known,omitempty"` // a redelivery: it had been built before
+	Build  fsm.BuildID `json:"build,omitempty"` // if already known
+	Known  bool        `json:"known,omitempty"` // a redelivery; the build already existed
 	Reason string      `json:"reason,omitempty"`
 }
 
-// answer answers a delivery that was handed in, or not.
+// respond logs the outcome of a delivery and writes the response.
 func (h *Hooks) respond(w http.ResponseWriter, d *inbox.Delivery, o inbox.Outcome, err error) {
 	log := h.deliveryLog(d)
 	if o.Key != "" {
@@ -42,7 +42,7 @@ func (h *Hooks) respond(w http.ResponseWriter, d *inbox.Delivery, o inbox.Outcom
 	}
 }
 
-// problem is the body of every other answer, after RFC 9457.
+// problem is the body of an error response (RFC 9457).
 type problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
@@ -59,7 +59,7 @@ func (h *Hooks) respondError(w http.ResponseWriter, log *slog.Logger, err error)
 		status, detail = http.StatusUnprocessableEntity, err.Error()
 	}
 	if status == http.StatusServiceUnavailable {
-		// The cause may name hosts; it is for the log only.
+		// The cause may contain host names, so it is only logged.
 		log.Error("webhook not accepted", "error", err)
 		w.Header().Set("Retry-After", retryAfter)
 	} else {
@@ -71,11 +71,11 @@ func (h *Hooks) respondError(w http.ResponseWriter, log *slog.Logger, err error)
 
 func writeJSON(w http.ResponseWriter, status int, body any) {
 	var buf bytes.Buffer
-	_ = json.NewEncoder(&buf).Encode(body) // plain structs: it can't fail
+	_ = json.NewEncoder(&buf).Encode(body) // encoding plain structs cannot fail
 	if w.Header().Get("Content-Type") == "" {
 		w.Header().Set("Content-Type", "application/json")
 	}
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
-	_, _ = w.Write(buf.Bytes()) // the sender has gone: it will send again
+	_, _ = w.Write(buf.Bytes()) // fails only if the sender disconnected; it will retry
 }

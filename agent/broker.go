@@ -20,32 +20,31 @@ const (
 	closeTimeout      = time.Second
 	minReconnectDelay = 200 * time.Millisecond
 	maxReconnectDelay = 10 * time.Second
-	// errorBuffer holds what the client tells of a closing connection; a full
-	// channel there would stop its reader.
+	// errorBuffer is the capacity of channels that receive close notifications. A full channel would block the AMQP
+	// client's reader.
 	errorBuffer = 2
 )
 
-// Broker is a RabbitMQ and what is narwhal's in it.
+// Broker configures the connection to RabbitMQ and the names of narwhal's exchanges and queues.
 type Broker struct {
 	// URL is amqp://user:password@host:port/vhost, or amqps://.
 	URL string
-	// Prefix begins the name of every exchange and queue, so that several clusters
-	// can share a broker. Default: "narwhal".
+	// Prefix starts the name of every exchange and queue, so that several clusters can share a broker. Default:
+	// "narwhal".
 	Prefix string
-	// Name is shown as the connections' name; the node's name is a good one.
+	// Name is the connection name that RabbitMQ shows, usually the node's name.
 	Name string
-	// TLS is used with amqps. Default: the system's roots.
+	// TLS is used with amqps. Default: the system's root certificates.
 	TLS *tls.Config
-	// PublishTimeout is how long a commit waits for the broker's confirm, a broken
-	// connection's renewal included, before the forge is told to come again. Forges
-	// wait 10 s. Default: 5 s.
+	// PublishTimeout limits the wait for a publisher confirm, including any reconnect. After it, the forge is asked
+	// to retry. Forges time out after 10 s. Default: 5 s.
 	PublishTimeout time.Duration
 }
 
-// Validate tells what is wrong with b.
+// Validate returns an error if b is invalid.
 func (b Broker) Validate() error {
 	if _, err := amqp.ParseURI(b.URL); err != nil {
-		// The parser's words hold the URL, and with it the password.
+		// The parser's error contains the URL, including the password.
 		return errors.New("RabbitMQ's URL is none: want amqp://user:password@host:5672/")
 	}
 	if len(b.Prefix) > 100 || len(b.Name) > 100 {
@@ -64,12 +63,11 @@ func (b Broker) withDefaults() Broker {
 	return b
 }
 
-// session is one connection's life. ready is called once the connection does what
-// it is for: the next break is tried anew at once.
+// session uses one connection until it fails. It calls ready once it is set up, which resets the reconnect delay.
 type session func(ctx context.Context, conn *amqp.Connection, ready func()) error
 
-// supervise keeps a session going until ctx ends: it dials, runs it, and after a
-// break waits and dials again. It returns when all that it started has ended.
+// runWithReconnect dials and runs a session, and reconnects with backoff after each failure, until ctx is done. It
+// returns after all its goroutines have exited.
 func (b Broker) runWithReconnect(ctx context.Context, role string, log *slog.Logger, run session) {
 	wait := minReconnectDelay
 	for ctx.Err() == nil {
@@ -90,8 +88,7 @@ func (b Broker) runWithReconnect(ctx context.Context, role string, log *slog.Log
 	}
 }
 
-// connect dials and runs one session. The session's context ends, too, when the
-// connection does.
+// connect dials and runs one session. The session's context is canceled when the connection closes.
 func (b Broker) connect(ctx context.Context, role string, run session, ready func()) error {
 	conn, raw, err := b.dial(ctx, role)
 	if err != nil {
@@ -115,7 +112,7 @@ func (b Broker) connect(ctx context.Context, role string, run session, ready fun
 	})
 	err = run(ctx, conn, ready)
 	if cause := context.Cause(ctx); cause != nil {
-		err = cause // a call on a closed channel says less
+		err = cause // more informative than a "channel closed" error
 	}
 	cancel(nil)
 	watch.Wait()
@@ -123,7 +120,7 @@ func (b Broker) connect(ctx context.Context, role string, run session, ready fun
 	return err
 }
 
-// dial opens a connection. Both the dialing and the handshake end with ctx.
+// dial opens a connection. Canceling ctx aborts both the dial and the handshake.
 func (b Broker) dial(ctx context.Context, role string) (*amqp.Connection, net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -152,8 +149,8 @@ func (b Broker) dial(ctx context.Context, role string) (*amqp.Connection, net.Co
 	return conn, raw, nil
 }
 
-// hangUp closes in order where the broker answers, and without its consent where
-// it does not: a broker that blocks publishers reads nothing any more.
+// closeConnection tries a graceful close and then closes the socket. A broker that blocks publishers stops reading,
+// so it never completes a graceful close.
 func closeConnection(conn *amqp.Connection, raw net.Conn) {
 	_ = conn.CloseDeadline(time.Now().Add(closeTimeout))
 	_ = raw.Close()

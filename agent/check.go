@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/oneline"
 )
 
-// What a commit from outside may be at most, in bytes.
+// Size limits for external commits, in bytes.
 const (
 	maxRepo    = 1024
 	maxRef     = 1024
@@ -28,21 +28,19 @@ var (
 	repoPart      = regexp.MustCompile(`^[\pL\pM\pN_.+~@-]+$`)
 	shaPattern    = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 	digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	// hostPattern leaves no room for what ssh would take for an option.
+	// hostPattern rejects anything that ssh could parse as an option.
 	hostPattern = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9.-]*|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?$`)
 	userPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
 	knownEvents = []fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual}
-	// knownProtocols are those that narwhal ever hands to git; ext:: and the like
-	// run commands.
+	// knownProtocols are the only protocols that narwhal passes to git. Others, such as ext::, can run commands.
 	knownProtocols = []string{"https", "ssh", "http", "git", "file"}
 )
 
-// CheckCommit tells whether c, that came from outside, is fit to be handed to git
-// and to be shown: names without options, traversal or control characters, sizes
-// within bounds, a clone URL with one of the protocols and without a password.
-// Nil protocols stand for every one that narwhal knows: which of them is used is
-// the node's decision then. The error wraps ErrBadCommit and names the field.
+// CheckCommit checks that an external commit is safe to pass to git and to display. Names must not contain options,
+// path traversal or control characters, and sizes must be within limits. The clone URL must use one of the protocols
+// and contain no password. If protocols is nil, every known protocol is allowed, and the node restricts them later.
+// The error wraps ErrBadCommit and names the field.
 func CheckCommit(c fsm.Commit, protocols []string) error {
 	if protocols == nil {
 		protocols = knownProtocols
@@ -129,7 +127,7 @@ func checkRef(field, ref string) error {
 	return nil
 }
 
-// checkSource looks at where the commit is to be had: a clone URL, or a bundle.
+// checkSource validates the commit's source: a clone URL or a bundle.
 func checkSource(c fsm.Commit, protocols []string) error {
 	if c.Bundle != "" || len(c.Holders) > 0 {
 		if c.CloneURL != "" || !digestPattern.MatchString(c.Bundle) || len(c.Holders) == 0 || len(c.Holders) > maxHolders {
@@ -156,7 +154,7 @@ func checkURL(raw string, protocols []string) error {
 	}
 	if u.User != nil {
 		if _, has := u.User.Password(); has || u.Scheme != "ssh" || !userPattern.MatchString(u.User.Username()) {
-			// Not with bad(): the text would show the password.
+			// invalidField would include the password in the message.
 			return fmt.Errorf("%w: %s: it holds credentials; give them to the nodes instead", ErrBadCommit, field)
 		}
 	}
@@ -183,7 +181,7 @@ func checkText(field, text string, limit int) error {
 	return nil
 }
 
-// line is oneline.Of.
+// oneLine returns text as one printable line of at most limit bytes.
 func oneLine(text string, limit int) string { return oneline.Of(text, limit) }
 
 func invalidField(field string, value any, reason string) error {

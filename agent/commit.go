@@ -14,25 +14,25 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// commitBody is what POST /commit takes: narwhal's own form, or that of the
-// original's Commit (id, timestamp, language, repository).
+// commitBody is the body of POST /commit. It has narwhal's own fields and the legacy fields of the original
+// narwhal's Commit (id, timestamp, language, repository).
 type commitBody struct {
 	Repo        string    `json:"repo"`      // such as "acme/api"
-	CloneURL    string    `json:"clone_url"` // where git fetches it from
+	CloneURL    string    `json:"clone_url"` // the URL that git fetches
 	Commit      string    `json:"commit"`    // the SHA
-	SHA         string    `json:"sha"`       // the same, by its other name
+	SHA         string    `json:"sha"`       // alias of Commit
 	Ref         string    `json:"ref"`       // "refs/heads/main", or "main"
-	Event       fsm.Event `json:"event"`     // by default what Ref says: push or tag
+	Event       fsm.Event `json:"event"`     // default: push or tag, depending on Ref
 	Message     string    `json:"message"`
 	Author      string    `json:"author"`
 	PullRequest int       `json:"pull_request"`
 	Fork        bool      `json:"fork"`
 	Base        string    `json:"base"`
-	Before      string    `json:"before"` // the SHA that changed files are counted from
+	Before      string    `json:"before"` // base SHA for the list of changed files
 
 	ID         string          `json:"id"`
-	Timestamp  json.RawMessage `json:"timestamp"` // taken, of no use here
-	Language   json.RawMessage `json:"language"`  // likewise
+	Timestamp  json.RawMessage `json:"timestamp"` // accepted and ignored
+	Language   json.RawMessage `json:"language"`  // accepted and ignored
 	Repository struct {
 		HostingService string `json:"hosting_service"` // "github", "gitlab" or "bitbucket"
 		Name           string `json:"name"`
@@ -40,10 +40,10 @@ type commitBody struct {
 	} `json:"repository"`
 }
 
-// hosts are the hosting services that the original knew.
+// legacyHosts maps the legacy hosting_service values to host names.
 var legacyHosts = map[string]string{forgeGitHub: "github.com", "gitlab": "gitlab.com", "bitbucket": "bitbucket.org"}
 
-// readCommit reads POST /commit in a form of ours.
+// parseCommit parses the body of POST /commit.
 func parseCommit(body []byte) (parsedEvent, error) {
 	b, err := decodeCommit(body)
 	if err != nil {

@@ -17,10 +17,10 @@ const (
 	minSecret      = 8
 )
 
-// Config is who may send commits, and which.
+// Config controls who may submit commits, and which commits are accepted.
 type Config struct {
-	// Secret signs webhooks of the repositories that no pattern of Secrets names.
-	// Empty: those are refused.
+	// Secret verifies webhooks for repositories that match no pattern in Secrets. If it is empty, those webhooks are
+	// rejected.
 	Secret string
 	// Secrets maps patterns of fsm.MatchRepo, such as "acme/*" or "acme/**", to secrets.
 	// If several match, the repository's own name is used, or else the longest pattern.
@@ -28,28 +28,28 @@ type Config struct {
 	// Verbatim maps a secret to the untrimmed text of its file. A webhook may be signed with either,
 	// because the forge's copy may include the file's byte order mark or spaces.
 	Verbatim map[string]string
-	// Authorize reports whether a request carries a token of the API; such a
-	// request to /commit needs no signature. Nil: there are no tokens.
+	// Authorize reports whether a request carries a valid API token. Such a request to /commit needs no signature.
+	// If Authorize is nil, tokens are not accepted.
 	Authorize func(*http.Request) bool
 	// Identify is like Authorize, and also returns the token's name for the build's timeline.
 	// If it is set, Authorize is not called.
 	Identify func(*http.Request) (name string, ok bool)
-	// GitHubHosts are the hosts whose clone URLs a GitHub webhook may name.
-	// Default: github.com. GitHub Enterprise's host comes here.
+	// GitHubHosts are the hosts allowed in the clone URL of a GitHub webhook. Add GitHub Enterprise hosts here.
+	// Default: github.com.
 	GitHubHosts []string
-	// GitLabHosts and GiteaHosts are the same for these; where a forge lies in a folder of
-	// its host, the folder stands behind it. Default: gitlab.com; codeberg.org and gitea.com.
+	// GitLabHosts and GiteaHosts are the equivalents for GitLab and Gitea. For a forge under a subpath, use
+	// host/path. Defaults: gitlab.com; codeberg.org and gitea.com.
 	GitLabHosts, GiteaHosts []string
-	// Forks has pull requests from forks built. Whoever can open one then runs what
-	// they like in a job.
+	// Forks enables builds of pull requests from forks. Anyone who can open one can then run arbitrary code in a
+	// job.
 	Forks bool
 	// Protocols are the schemes that a clone URL may have. Default: https, ssh.
 	Protocols []string
-	// MaxBody is the largest body taken, in bytes. Default: 25 MiB.
+	// MaxBody is the maximum body size in bytes. Default: 25 MiB.
 	MaxBody int64
 }
 
-// Validate tells what is wrong with c.
+// Validate returns an error if c is invalid.
 func (c Config) Validate() error {
 	var errs []error
 	if c.Secret != "" && len(c.Secret) < minSecret {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	prefetch        = 64 // and so the most commits that one round proposes
+	prefetch        = 64 // also the maximum batch size
 	minProposeDelay = 50 * time.Millisecond
 	maxProposeDelay = 2 * time.Second
 )
@@ -25,8 +25,8 @@ const (
 // It runs only on the leader. Two consumers may overlap briefly: the queue feeds one at a time,
 // and the log recognizes a redelivery.
 type Consumer struct {
-	// Back is given a token whenever the broker can be consumed from again: what could not be
-	// handed to it meanwhile is with nobody. Optional.
+	// Back is signaled whenever the consumer has (re)connected to the broker. Webhooks may have been lost while the
+	// broker was down. Optional.
 	Back chan<- struct{}
 	// State returns the leader's state, which a request's clone URL is checked against. Optional.
 	State func() *fsm.State
@@ -38,8 +38,8 @@ type Consumer struct {
 	log        *slog.Logger
 }
 
-// NewConsumer makes a consumer; it connects in Run. overtaken asks the state that the
-// proposer changes. If proposer is a BatchProposer, waiting commits share a log entry.
+// NewConsumer returns a consumer, which connects in Run. superseded must read the state that proposer updates. If
+// proposer is a BatchProposer, queued commits share a log entry.
 func NewConsumer(broker Broker, proposer Proposer, superseded SupersededFunc, log *slog.Logger) (*Consumer, error) {
 	if err := broker.Validate(); err != nil {
 		return nil, err
@@ -48,8 +48,8 @@ func NewConsumer(broker Broker, proposer Proposer, superseded SupersededFunc, lo
 	return &Consumer{broker: broker, names: broker.topology(), proposer: proposer, superseded: superseded, log: log}, nil
 }
 
-// Run consumes until ctx ends, and then returns nil; what has not been proposed
-// by then goes to the next leader.
+// Run consumes until ctx is done, and then returns nil. Messages that have not been proposed by then are redelivered
+// to the next leader.
 func (c *Consumer) Run(ctx context.Context) error {
 	c.broker.runWithReconnect(ctx, "consume", c.log, c.session)
 	return nil
@@ -73,7 +73,7 @@ func (c *Consumer) session(ctx context.Context, conn *amqp.Connection, ready fun
 	ready()
 	select {
 	case c.Back <- struct{}{}:
-	default: // nobody wants it, or the last one has not been taken
+	default: // Back is nil, or a signal is already pending
 	}
 	for {
 		batch, err := nextBatch(ctx, deliveries)
@@ -81,13 +81,13 @@ func (c *Consumer) session(ctx context.Context, conn *amqp.Connection, ready fun
 			return err
 		}
 		if err := c.processBatch(ctx, ch, batch); err != nil {
-			return err // closes the channel: all that is not acknowledged is delivered again
+			return err // closes the channel, so unacknowledged messages are redelivered
 		}
 	}
 }
 
-// gather waits for a delivery and adds those that are there already: a round is as
-// large as what came while the last one was committed, and never waits to grow.
+// nextBatch waits for one delivery and adds those that are already buffered. It never waits for more, so a batch
+// holds the messages that arrived while the previous one was committed.
 func nextBatch(ctx context.Context, deliveries <-chan amqp.Delivery) ([]amqp.Delivery, error) {
 	var batch []amqp.Delivery
 	select {
@@ -103,7 +103,7 @@ func nextBatch(ctx context.Context, deliveries <-chan amqp.Delivery) ([]amqp.Del
 		select {
 		case d, ok := <-deliveries:
 			if !ok {
-				return batch, nil // the next call says so
+				return batch, nil // the next call returns the error
 			}
 			batch = append(batch, d)
 		default:
@@ -119,8 +119,8 @@ type pending struct {
 	source *amqp.Delivery
 }
 
-// take writes a batch to the log in order, and acknowledges each part once it is there. After an
-// error, the broker still has the rest.
+// processBatch writes a batch to the log in order, and acknowledges each part once it is committed. After an error,
+// the broker still has the rest.
 func (c *Consumer) processBatch(ctx context.Context, ch amqp.Acknowledger, batch []amqp.Delivery) error {
 	queue := make([]pending, 0, len(batch))
 	for i := range batch {
@@ -144,8 +144,8 @@ func (c *Consumer) processBatch(ctx context.Context, ch amqp.Acknowledger, batch
 	return nil
 }
 
-// settle rejects the messages whose outcome is an error, and acknowledges the others in one
-// frame. That frame must not name a rejected message: the broker would close the channel.
+// acknowledge rejects the messages whose outcome is an error, and acknowledges the others in one frame. That frame
+// must not name a rejected message: the broker would close the channel.
 func (c *Consumer) acknowledge(ch amqp.Acknowledger, queue []pending, outcomes []error) error {
 	var last *amqp.Delivery
 	for i, outcome := range outcomes {

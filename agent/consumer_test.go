@@ -58,7 +58,7 @@ func TestConsumerBatches(t *testing.T) {
 	c := &Consumer{proposer: log, superseded: log.superseded, State: log.current, log: discardLog()}
 	elsewhere := commitMessage(9)
 	elsewhere.Commit.CloneURL, elsewhere.Commit.Unverified = "https://elsewhere.example/acme/api.v2.git", true
-	// The deletion is overtaken by the second push of the same batch.
+	// The deletion is superseded by a push in the same batch.
 	deletion := message{Version: deletionVersion, Deleted: &Deletion{Repo: "acme/api.v2", Branch: "main", Head: sha(3)}}
 	var ch acks
 	batch := deliveriesOf(t,

@@ -10,21 +10,21 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Deletion is the news that a branch is there no more.
+// Deletion reports that a branch was deleted.
 type Deletion struct {
 	Repo   string `json:"repo"`
 	Branch string `json:"branch"`
-	// Head is the SHA that the branch had last; empty where the forge doesn't say.
+	// Head is the branch's last SHA. It is empty if the forge does not send it.
 	Head string `json:"head,omitempty"`
 }
 
-// Key is its identity in the commit queue.
+// Key returns the deletion's message ID in the commit queue.
 func (d Deletion) Key() string {
 	sum := sha256.Sum256([]byte(d.Repo + "\x00" + d.Branch + "\x00" + d.Head))
 	return "deletion-" + hex.EncodeToString(sum[:16])
 }
 
-// CheckDeletion holds a deletion from outside to the rules of CheckCommit.
+// CheckDeletion validates an external deletion by the same rules as CheckCommit.
 func CheckDeletion(d Deletion) error {
 	if err := checkRepo(d.Repo); err != nil {
 		return err
@@ -38,12 +38,12 @@ func CheckDeletion(d Deletion) error {
 	return nil
 }
 
-// Overtaken reports whether a deletion is old news: the branch has been pushed again
-// since. A redelivery may come at any time.
+// SupersededFunc reports whether the branch has been pushed again since the deletion. This check is needed because a
+// deletion can be redelivered at any time.
 type SupersededFunc func(Deletion) bool
 
-// forget has the schedules of a branch that was deleted dropped from the replicated
-// state; that there are none is no error. dropped is false where it is old news.
+// dropSchedules removes a deleted branch's schedules, if any, from the replicated state. dropped is false if the
+// deletion is superseded.
 func dropSchedules(ctx context.Context, p Proposer, superseded SupersededFunc, d Deletion) (dropped bool, err error) {
 	if superseded(d) {
 		return false, nil

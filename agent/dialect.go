@@ -17,26 +17,26 @@ import (
 	"github.com/codepr/narwhal/internal/webhooksig"
 )
 
-// dialect is how a kind of forge tells of what happens in its repositories.
+// provider describes the webhook format of one type of forge.
 type provider struct {
-	name string // of the forge's kind
-	// event and proof are the headers with the event's kind and with the signature or token.
+	name string // forge type
+	// eventHeader holds the event type, and authHeader the signature or token.
 	eventHeader, authHeader string
-	// signingToken is true if the forge can send a Standard Webhooks signature instead of proof.
+	// signingToken is true if the forge can send a Standard Webhooks signature instead of authHeader.
 	signingToken bool
-	// delivery lists the headers that can hold the delivery's ID, the preferred one first.
+	// deliveryHeaders lists the headers that can hold the delivery's ID, the preferred one first.
 	deliveryHeaders []string
-	// proven reports whether the proof fits the body and the secret.
+	// verify reports whether the value of authHeader is valid for the body and the secret.
 	verify func(proof string, body, secret []byte) bool
-	// repo is the repository that a payload says it is about; empty where it says none.
+	// repo returns the repository named in a payload, or "".
 	repo func(text []byte) string
-	// read reads a payload of a kind of event.
+	// parse parses the payload of an event type.
 	parse func(kind string, text []byte) (parsedEvent, error)
-	// hosts are those whose repositories it may name.
+	// hosts returns the hosts allowed in clone URLs.
 	hosts func(*Config) []string
 }
 
-// dialects are the forges' by the path that they send webhooks to.
+// providers maps each webhook path to its forge's provider.
 var providers = map[string]*provider{
 	"/hooks/github": {
 		name: forgeGitHub, eventHeader: github.EventTypeHeader, authHeader: github.SHA256SignatureHeader,
@@ -56,19 +56,19 @@ var providers = map[string]*provider{
 	},
 }
 
-// ours is a commit in a form of ours, which scripts sign as GitHub does. It has no events,
-// and is read by readCommit.
+// genericProvider handles POST /commit, which scripts sign in the same way as GitHub. It has no event types, and
+// parseCommit parses its body.
 var genericProvider = provider{
 	eventHeader: github.EventTypeHeader, authHeader: github.SHA256SignatureHeader, verify: verifyGitHubSignature,
 	deliveryHeaders: []string{github.DeliveryIDHeader},
 	repo: func(body []byte) string {
-		b, _ := decodeCommit(body) // what is wrong with it is told to who has signed it
+		b, _ := decodeCommit(body) // parse errors are reported only after authentication
 		return b.repo()
 	},
 }
 
-// dialectOf finds the dialect of what came to a path. GitHub's webhooks may come to /commit
-// too: the original's agent was sent them there.
+// providerFor returns the provider for a request. GitHub webhooks are also accepted at /commit, where the original
+// narwhal agent received them.
 func providerFor(path string, header http.Header) *provider {
 	if p := providers[path]; p != nil {
 		return p
@@ -79,7 +79,7 @@ func providerFor(path string, header http.Header) *provider {
 	return &genericProvider
 }
 
-// keptDialect is dialectOf for a delivery that was kept.
+// providerOfDelivery is providerFor for a stored delivery.
 func providerOfDelivery(d *inbox.Delivery) *provider {
 	header := make(http.Header)
 	header.Set(genericProvider.eventHeader, d.Event)
@@ -87,12 +87,12 @@ func providerOfDelivery(d *inbox.Delivery) *provider {
 }
 
 func verifyGitHubSignature(signature string, body, secret []byte) bool {
-	// go-github would take SHA-1 here too.
+	// go-github would also accept SHA-1.
 	return strings.HasPrefix(signature, signaturePrefix) && github.ValidateSignature(signature, body, secret) == nil
 }
 
-// sameToken is for GitLab, which sends the secret itself. Digests are compared, so that
-// the time tells nothing of its length.
+// verifyGitLabToken checks GitLab's token, which is the secret itself. It compares digests, so that timing does not
+// reveal the secret's length.
 func verifyGitLabToken(token string, _, secret []byte) bool {
 	a, b := sha256.Sum256([]byte(token)), sha256.Sum256(secret)
 	return subtle.ConstantTimeCompare(a[:], b[:]) == 1
@@ -105,9 +105,8 @@ func verifyGiteaSignature(signature string, body, secret []byte) bool {
 	return err == nil && hmac.Equal(given, mac.Sum(nil))
 }
 
-// readForge reads a forge's webhook. Which secret proves it depends on the repository that
-// the body names: that name was read, and the whole body verified with that repository's
-// secret, before the rest is read here, which must be about the same repository.
+// parseForgeEvent parses a forge's webhook. The body has already been verified with the secret of the repository
+// that it names, so the parsed event must be about that same repository.
 func (h *Hooks) parseForgeEvent(from *provider, d *inbox.Delivery, body []byte) (parsedEvent, error) {
 	text, err := payload(d.Type, body)
 	if err != nil {
@@ -126,15 +125,15 @@ func (h *Hooks) parseForgeEvent(from *provider, d *inbox.Delivery, body []byte) 
 		return v, nil
 	case v.repo() != from.repo(text):
 		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body names more than one repository")
-	case v.deleted != nil: // nothing is fetched for it
+	case v.deleted != nil: // a deletion has no clone URL to check
 		return v, nil
 	}
 	v.commit.Forge, v.commit.Delivery = from.name, d.ForgeID
 	return v, h.checkHost(from, v.commit)
 }
 
-// checkHost holds the clone URL to the hosts of the forge and to the name that the webhook
-// is about, so that a webhook makes narwhal fetch from nowhere else.
+// checkHost checks that the clone URL is on one of the forge's hosts and matches the webhook's repository, so that a
+// webhook can't make narwhal fetch from anywhere else.
 func (h *Hooks) checkHost(from *provider, c fsm.Commit) error {
 	if err := CheckCommit(c, h.config.Protocols); err != nil {
 		return err

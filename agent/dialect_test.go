@@ -14,7 +14,7 @@ import (
 
 const beforeSHA = "0a1b2c3d4e5f60718293a4b5c6d7e8f900112233"
 
-// forgeDelivery is a request as GitLab or Gitea sends it.
+// forgeDelivery returns a webhook request as GitLab or Gitea sends it.
 func forgeDelivery(kind, event, body, secret string) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, "/hooks/"+kind, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
@@ -25,7 +25,7 @@ func forgeDelivery(kind, event, body, secret string) *http.Request {
 		return r
 	}
 	signature := strings.TrimPrefix(sign(sha256.New, "sha256", secret, body), "sha256=")
-	for header, value := range map[string]string{ // Gitea speaks as GitHub and Gogs at the same time
+	for header, value := range map[string]string{ // Gitea also sends GitHub's headers
 		"X-Gitea-Event": event, "X-Gitea-Delivery": giteaDelivery, "X-Gitea-Signature": signature,
 		"X-GitHub-Event": event, "X-GitHub-Delivery": giteaDelivery, "X-Hub-Signature-256": "sha256=" + signature,
 	} {
@@ -34,7 +34,7 @@ func forgeDelivery(kind, event, body, secret string) *http.Request {
 	return r
 }
 
-// forgeEvents are events of GitLab and Gitea that build something, by their payloads.
+// forgeEvents returns the GitLab or Gitea events that start a build, by testdata file name.
 func forgeEvents(kind, host string) map[string]struct {
 	event string
 	want  fsm.Commit
@@ -136,9 +136,9 @@ func TestForgeEventsWithoutBuilds(t *testing.T) {
 	}
 }
 
-// TestForgeryOfForges has webhooks come that are not what they say.
+// TestForgedWebhooks checks that unauthenticated and invalid GitLab and Gitea webhooks are rejected.
 func TestForgedWebhooks(t *testing.T) {
-	// edited changes one value of a payload, which is signed after it.
+	// edited replaces one value in a payload, before it is signed.
 	edited := func(file, old, new string) string {
 		t.Helper()
 		body := testdata(t, file)
@@ -178,7 +178,7 @@ func TestForgedWebhooks(t *testing.T) {
 	}
 }
 
-// TestForgeInAFolder has a forge whose pages, and repositories, lie in a folder of its host.
+// TestForgeUnderSubpath checks a forge that is served under a subpath of its host.
 func TestForgeUnderSubpath(t *testing.T) {
 	config := testConfig()
 	config.GitLabHosts = []string{"example.com/gitlab"}

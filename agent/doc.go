@@ -1,28 +1,36 @@
-// Package agent is the forge side: it hears of commits and of branches' ends, hands
-// them to the queue, takes them from the queue into the replicated log, and tells
-// the world outside what became of them.
+// Package agent receives webhooks from forges and turns them into builds. It also publishes build events to
+// RabbitMQ. It does not own the replicated state; it changes it through a Proposer.
 //
-// It owns the webhooks (Hooks), how a node hands commits to the leader (LeaderQueue and
-// Desk), what a commit or deletion from outside may look
-// like (CheckCommit, CheckDeletion), the RabbitMQ topology (Broker), and the roads
-// over it: Publisher on every node, Consumer and Events on the leader alone. It does
-// not own the replicated state: it proposes through a Proposer that cmd passes in.
+// A webhook takes this path:
+//
+//	any node:  api route POST /hooks/{forge} or /commit
+//	           Hooks.serve             webhook.go  authenticate, store in the inbox, respond
+//	           Hooks.process           enqueue.go  parse and validate
+//	           LeaderQueue.submit      leader.go   send a LeaderRequest with the LeaderClient
+//	leader:    LeaderHandler.handle    leader.go   check the clone URL
+//	           LogQueue.propose        queue.go    propose fsm.AddBuild to Raft
+//
+// With RabbitMQ, FallbackQueue (fallback.go) sends the commit through the Publisher instead, and the leader's
+// Consumer proposes it. LeaderQueue is then used only to check clone URLs, for forced replays and if the broker is
+// unavailable.
 //
 // Invariants:
 //
-//   - Nothing unsigned is parsed beyond the name of its repository, and nothing is
-//     answered 2xx "accepted" before Queue.Publish has returned nil: the commit then is
-//     on a majority's disks or confirmed, and routed, by RabbitMQ.
-//   - What was signed is in the inbox before it is handed in: what a crash cuts off
-//     there is handed in by Hooks.Run.
-//   - A message is acknowledged only after the log holds its commit. Whatever
-//     dies in between, it is delivered again, and fsm.Commit.Key makes it build
-//     once. A deletion that comes again, once its branch was pushed anew, drops
-//     nothing.
-//   - The queue's order is the log's order.
-//   - The key that signs for one repository signs for no other, and a request cannot name
-//     another repository's clone URL (request.go).
+//   - Before a request is authenticated, only its repository name is parsed.
+//   - The response is "accepted" only after the commit is durable: stored by a majority of
 //
-// Start reading at Hooks (hooks.go), then handin.go, Queue (queue.go), Publisher
-// (publisher.go), FallbackQueue (fallback.go) and Consumer (consumer.go).
+// the voters, or routed and confirmed by RabbitMQ.
+//   - An authenticated delivery is stored in the inbox before it is enqueued. Hooks.Run
+//
+// enqueues the deliveries that a crash interrupted.
+//   - A RabbitMQ message is acknowledged only after its commit is in the Raft log. After a
+//
+// crash it is redelivered, and fsm.Commit.Key prevents a second build. A redelivered
+// deletion has no effect if the branch has been pushed again.
+//   - Commits enter the Raft log in queue order.
+//   - One repository's secret is not valid for another, and a request cannot name
+//
+// another repository's clone URL (request.go).
+//
+// Start reading at Hooks.serve (webhook.go).
 package agent

@@ -18,51 +18,50 @@ import (
 
 const (
 	eventVersion       = 1
-	eventWindow        = 256 // events on their way to the broker at a time
+	eventWindow        = 256 // maximum number of unconfirmed events
 	metricInterval     = 10 * time.Second
 	retryDelay         = time.Second
-	maxEventRetryDelay = 30 * time.Second // between two tries to publish an event
+	maxEventRetryDelay = 30 * time.Second // between attempts to publish an event
 )
 
-// Outbox is the replicated list of what has to be told outside.
+// Outbox is the replicated list of transitions that have not been published yet.
 type Outbox interface {
-	// Wait blocks until there are transitions beyond seq after, and returns them in
-	// order, or ctx's error.
+	// Wait blocks until there are transitions with a Seq greater than after, and returns them in order. If ctx is
+	// done first, it returns ctx's error.
 	Wait(ctx context.Context, after uint64) ([]fsm.Transition, error)
 }
 
-// NodeMetrics is how busy a node is.
+// NodeMetrics is a node's current load.
 type NodeMetrics struct {
 	Node    fsm.NodeID `json:"node"`
 	Name    string     `json:"name"`
-	CPU     float64    `json:"cpu"`     // share of all its cores in use, 0 to 1
+	CPU     float64    `json:"cpu"`     // fraction of all cores in use, 0 to 1
 	Memory  int64      `json:"memory"`  // bytes in use
 	Running int        `json:"running"` // jobs
 	At      time.Time  `json:"at"`
 }
 
-// Events tells RabbitMQ's topic exchange <prefix>.events what happens. Routing
-// keys are build.<repo>.<status>, job.<repo>.<status> and node.<name>.metrics; in
-// names dots and the wildcards are escaped as in URLs (%2E). Events are told at
-// least once and in the order of their Seq; the MessageId <series>-<seq> tells
-// repeats. It runs only while this node leads.
+// Events publishes events to the RabbitMQ topic exchange <prefix>.events. It runs only on the leader. The routing
+// keys are build.<repo>.<status>, job.<repo>.<status> and node.<name>.metrics. Dots and wildcards in names are
+// percent-encoded (%2E). Events are delivered at least once, in Seq order. Consumers can detect duplicates by the
+// MessageId, <series>-<seq>.
 type Events struct {
 	Cluster   string
-	Series    string // what Seq counts in: see cluster.Identity
+	Series    string // namespace of Seq; see cluster.Identity
 	Publisher *Publisher
 	Outbox    Outbox
 	Proposer  Proposer
-	// Tests is what a job's attempt said of its tests, for as long as the state has it;
-	// nil where it had none. Nil: events carry their counts only.
+	// Tests returns an attempt's test report, or nil if it has none or was pruned. If Tests is nil, events carry
+	// only the test counts.
 	Tests func(job fsm.JobID, attempt int) *fsm.TestReport
-	// Metrics gives every node's figures. Nil: none are published.
+	// Metrics returns the load of every node. If it is nil, no metrics are published.
 	Metrics func() []NodeMetrics
-	// MetricInterval is the time between two rounds of metrics. Default: 10 s.
+	// MetricInterval is how often metrics are published. Default: 10 s.
 	MetricInterval time.Duration
 	Log            *slog.Logger
 }
 
-// event is a transition's body: the transition's fields and these.
+// event is the message body for a transition.
 type event struct {
 	Version int    `json:"v"`
 	Cluster string `json:"cluster"`
@@ -70,8 +69,7 @@ type event struct {
 	Report *fsm.TestReport `json:"test_report,omitempty"`
 }
 
-// Run publishes until ctx ends, and then returns nil. Another error than ctx's is
-// the outbox's.
+// Run publishes until ctx is done, and then returns nil. It returns an error only if the outbox fails.
 func (e *Events) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	confirmed := make(chan uint64, 1)
@@ -113,7 +111,7 @@ func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 			if err != nil {
 				e.Log.Warn("events wait for RabbitMQ", "from_seq", after+1, "error", err)
 			}
-			if err != nil && n == 0 { // one full queue refuses what all others have got: each try doubles it there
+			if err != nil && n == 0 { // back off: if one bound queue is full, each retry duplicates the event in the others
 				select {
 				case <-time.After(pause):
 				case <-ctx.Done():
@@ -125,7 +123,7 @@ func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 	}
 }
 
-// publish sends a window and returns how many from its front are confirmed.
+// publish sends a window of events and returns the length of the confirmed prefix.
 func (e *Events) publish(ctx context.Context, window []fsm.Transition) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.Publisher.broker.PublishTimeout)
 	defer cancel()
@@ -166,17 +164,17 @@ func (e *Events) request(t *fsm.Transition) (*request, error) {
 	}), nil
 }
 
-// replace leaves only the newest value in a channel of one.
+// sendLatest sends seq on a channel of capacity one, replacing any unread value.
 func sendLatest(ch chan uint64, seq uint64) {
 	select {
 	case <-ch:
 	default:
 	}
-	ch <- seq // there is room: only one goroutine puts something in
+	ch <- seq // does not block, because there is only one sender
 }
 
-// ackLoop drops from the outbox what the broker has. One proposal is on its way
-// at a time, and covers all that was confirmed while the last one was.
+// ackLoop removes confirmed events from the outbox. It has one proposal in flight at a time, which covers all events
+// confirmed during the previous one.
 func (e *Events) ackLoop(ctx context.Context, confirmed <-chan uint64) error {
 	var seq uint64
 	var retry <-chan time.Time
@@ -190,14 +188,14 @@ func (e *Events) ackLoop(ctx context.Context, confirmed <-chan uint64) error {
 		retry = nil
 		_, err := e.Proposer.Propose(ctx, fsm.Command{At: time.Now().UTC(), AckEvents: &fsm.AckEvents{Seq: seq}})
 		if err != nil && ctx.Err() == nil {
-			// At worst the next leader tells them again.
+			// At worst, the next leader publishes the events again.
 			e.Log.Warn("events not acknowledged yet", "seq", seq, "error", err)
 			retry = time.After(retryDelay)
 		}
 	}
 }
 
-// metricLoop is told as it is: nobody misses a metric that the broker missed.
+// metricLoop publishes metrics periodically. It does not retry, because the next round replaces them.
 func (e *Events) metricLoop(ctx context.Context) error {
 	interval := e.MetricInterval
 	if interval == 0 {
@@ -249,8 +247,8 @@ func (e *Events) publishMetrics(ctx context.Context) error {
 	return nil
 }
 
-// escapeKey makes a name one word of a routing key. Names are cut where the key
-// would be longer than the protocol's 255 bytes.
+// escapeKey escapes a name for use as one word of a routing key. It truncates long names to keep the key within
+// AMQP's limit of 255 bytes.
 func escapeKey(name string) string {
 	const maxLen = 200
 	var b strings.Builder

@@ -7,8 +7,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestEventTellsOfTests: a job's end brings what failed, with its text, where the state
-// has it, and nothing else does.
+// TestEventIncludesTestReport checks that only a finished job's event includes the failed tests, and only while the
+// state still has the report.
 func TestEventIncludesTestReport(t *testing.T) {
 	report := &fsm.TestReport{Passed: 3, Failed: 1, Failures: []fsm.TestCase{{Name: "TestSum", Text: "want 4"}}}
 	counts := &fsm.TestCounts{Passed: 3, Failed: 1}

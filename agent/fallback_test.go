@@ -17,7 +17,7 @@ func fallbackTo(log *fakeLog, p *Publisher) FallbackQueue {
 	return FallbackQueue{Broker: p, Leader: leaderQueueFor(log), State: log.current, Log: discardLog()}
 }
 
-// idlePublisher returns a publisher that never dials. The test can play its session.
+// idlePublisher returns a publisher that never dials, so the test can act as its session.
 func idlePublisher(t *testing.T, connected bool) *Publisher {
 	t.Helper()
 	p, err := NewPublisher(Broker{URL: "amqp://127.0.0.1:1/"}, discardLog())

@@ -10,23 +10,23 @@ import (
 
 const forgeGitea = "gitea"
 
-// giteaEvent is what narwhal reads of the events of Gitea and Forgejo. They are much like
-// GitHub's, but for a branch's end and some words.
+// giteaEvent holds the fields that narwhal uses from Gitea and Forgejo events. They resemble GitHub's, except for
+// branch deletions and some action names.
 type giteaEvent struct {
 	Repo giteaRepo `json:"repository"`
 
-	// Of pushes, and of the ends of branches.
+	// Push and delete events.
 	Ref     string `json:"ref"`
 	RefType string `json:"ref_type"`
 	Before  string `json:"before"`
-	After   string `json:"after"` // the tag's own SHA where an annotated tag was pushed
+	After   string `json:"after"` // for an annotated tag, the SHA of the tag object
 	Head    struct {
 		ID      string    `json:"id"`
 		Message string    `json:"message"`
 		Author  giteaUser `json:"author"`
 	} `json:"head_commit"`
 
-	// Of pull requests.
+	// Pull request events.
 	Action string `json:"action"`
 	Number int    `json:"number"`
 	Pull   struct {
@@ -56,7 +56,7 @@ type giteaUser struct {
 type giteaBranch struct {
 	Ref  string    `json:"ref"`
 	SHA  string    `json:"sha"`
-	Repo giteaRepo `json:"repo"` // empty where it was deleted
+	Repo giteaRepo `json:"repo"` // empty if the repository was deleted
 }
 
 func (u *giteaUser) displayName() string { return author(u.Login, u.Username, u.Name) }
@@ -89,7 +89,7 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 	}), nil
 }
 
-// pullRequest builds a pull request's head, from the repository that it is for.
+// pullRequest returns the pull request's head commit, to be fetched from the base repository.
 func (e *giteaEvent) pullRequest() parsedEvent {
 	switch e.Action {
 	case "opened", "synchronized", "reopened":
@@ -106,7 +106,7 @@ func (e *giteaEvent) pullRequest() parsedEvent {
 		Ref: "refs/pull/" + strconv.Itoa(e.Number) + "/head", PullRequest: e.Number, Base: p.Base.Ref, Before: nonZeroSHA(p.Base.SHA),
 		Message: oneLine(p.Title, maxMessage), Author: p.User.displayName(),
 		Previous: validSHA(e.Before), Reopened: e.Action == "reopened",
-		// A head whose repository has been deleted was a fork's, too.
+		// A deleted head repository also counts as a fork.
 		Fork: !strings.EqualFold(p.Head.Repo.Name, e.Repo.Name),
 	}}
 }

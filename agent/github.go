@@ -13,7 +13,7 @@ import (
 
 const forgeGitHub = "github"
 
-// readGitHub reads a GitHub webhook.
+// parseGitHub parses a GitHub webhook.
 func parseGitHub(kind string, text []byte) (parsedEvent, error) {
 	switch kind {
 	case "push", "pull_request", "merge_group":
@@ -35,14 +35,13 @@ func parseGitHub(kind string, text []byte) (parsedEvent, error) {
 		return fromPullRequest(e), nil
 	case *github.MergeGroupEvent:
 		return fromMergeGroup(e), nil
-	default: // of "null"
+	default: // the payload is "null"
 		return parsedEvent{}, nil
 	}
 }
 
-// namedRepo is the repository that a payload says it is about. A webhook of an
-// organization names none in its ping: that is signed with the secret for
-// "organization/".
+// repoName returns the repository named in a payload. An organization webhook's ping has no repository, so it is
+// verified with the secret for "organization/".
 func repoName(text []byte) string {
 	var named struct {
 		Repository struct {
@@ -70,12 +69,12 @@ func fromPush(e *github.PushEvent) parsedEvent {
 	return refPushed(fsm.Commit{
 		Repo: repo.GetFullName(), CloneURL: repo.GetCloneURL(), Ref: e.GetRef(), Before: nonZeroSHA(e.GetBefore()),
 		Previous: validSHA(e.GetBefore()),
-		SHA:      firstNonEmpty(head.GetID(), sha), // after is the tag object where an annotated tag was pushed
+		SHA:      firstNonEmpty(head.GetID(), sha), // for an annotated tag, after is the tag object
 		Message:  oneLine(head.GetMessage(), maxMessage), Author: author(head.GetAuthor().GetLogin(), head.GetAuthor().GetName()),
 	})
 }
 
-// gone is the end of a branch; that of anything else builds nothing.
+// refDeleted returns the event for a deleted ref. Refs other than branches are ignored.
 func refDeleted(repo, ref, head string) parsedEvent {
 	if branch, ok := strings.CutPrefix(ref, "refs/heads/"); ok {
 		return parsedEvent{deleted: &Deletion{Repo: repo, Branch: branch, Head: nonZeroSHA(head)}}
@@ -83,7 +82,7 @@ func refDeleted(repo, ref, head string) parsedEvent {
 	return parsedEvent{ignored: "the push deleted " + oneLine(ref, maxRef)}
 }
 
-// pushed builds what was pushed to a branch or tag.
+// refPushed returns the event for a pushed ref. Refs other than branches and tags are ignored.
 func refPushed(c fsm.Commit) parsedEvent {
 	c.Event = fsm.EventPush
 	switch {
@@ -95,7 +94,7 @@ func refPushed(c fsm.Commit) parsedEvent {
 	return parsedEvent{commit: c}
 }
 
-// known is empty for the SHA of zeros, which stands for a branch that was not there.
+// nonZeroSHA returns "" for the all-zero SHA, which means that the ref does not exist, and sha otherwise.
 func nonZeroSHA(sha string) string {
 	if strings.Trim(sha, "0") == "" {
 		return ""
@@ -114,9 +113,8 @@ func validSHA(sha string) string {
 // ignoredEdit is the reason for ignoring an edit of a pull request's title, description or labels.
 const ignoredEdit = "the edit changed neither the commits nor the base branch of the pull request"
 
-// fromPullRequest builds a pull request's head. It is fetched from the repository
-// that the pull request is for, which has it under refs/pull: nobody can point
-// narwhal at another host by opening one.
+// fromPullRequest returns a pull request's head commit. It is fetched from refs/pull in the base repository, so
+// opening a pull request can't point narwhal at another host.
 func fromPullRequest(e *github.PullRequestEvent) parsedEvent {
 	switch e.GetAction() {
 	case "opened", "synchronize", "reopened":
@@ -139,7 +137,7 @@ func fromPullRequest(e *github.PullRequestEvent) parsedEvent {
 		Message: oneLine(pr.GetTitle(), maxMessage), Author: author(pr.GetUser().GetLogin(), pr.GetUser().GetName()),
 		PullRequest: number, Base: pr.GetBase().GetRef(), Before: nonZeroSHA(pr.GetBase().GetSHA()),
 		Previous: validSHA(e.GetBefore()), Reopened: e.GetAction() == "reopened",
-		// A head whose repository has been deleted was a fork's, too.
+		// A deleted head repository also counts as a fork.
 		Fork: !strings.EqualFold(pr.GetHead().GetRepo().GetFullName(), repo),
 	}}
 }

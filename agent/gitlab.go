@@ -9,7 +9,7 @@ import (
 
 const forgeGitLab = "gitlab"
 
-// gitlabEvent is what narwhal reads of GitLab's pushes, tags and merge requests.
+// gitlabEvent holds the fields that narwhal uses from GitLab's push, tag and merge request events.
 type gitlabEvent struct {
 	Project struct {
 		Path string `json:"path_with_namespace"`
@@ -19,23 +19,23 @@ type gitlabEvent struct {
 		Username string `json:"username"`
 	} `json:"user"`
 
-	// Of pushes and tags.
+	// Push and tag events.
 	Ref      string         `json:"ref"`
 	Before   string         `json:"before"`
 	After    string         `json:"after"`
-	Checkout string         `json:"checkout_sha"` // the commit's, also for an annotated tag
+	Checkout string         `json:"checkout_sha"` // the commit's SHA, even for an annotated tag
 	Username string         `json:"user_username"`
 	Commits  []gitlabCommit `json:"commits"`
 
-	// Of merge requests.
+	// Merge request events.
 	Merge struct {
 		ID      int          `json:"iid"`
 		Title   string       `json:"title"`
 		Action  string       `json:"action"`
 		Target  string       `json:"target_branch"`
-		From    int64        `json:"source_project_id"` // 0 where it was deleted
+		From    int64        `json:"source_project_id"` // 0 if the project was deleted
 		Into    int64        `json:"target_project_id"`
-		Changed string       `json:"oldrev"` // the head before; only where it is another one now
+		Changed string       `json:"oldrev"` // the previous head; set only if the head changed
 		Head    gitlabCommit `json:"last_commit"`
 	} `json:"object_attributes"`
 	Changes struct {
@@ -57,7 +57,7 @@ type gitlabCommit struct {
 	} `json:"author"`
 }
 
-// namedProject is the project that a payload says it is about.
+// projectName returns the project named in a payload.
 func projectName(text []byte) string {
 	var e struct {
 		Project struct {
@@ -70,7 +70,7 @@ func projectName(text []byte) string {
 	return e.Project.Path
 }
 
-// systemHookKind returns the kind of a system hook's event. These have one header for all kinds.
+// systemHookKind returns the event type of a system hook. All system hooks have the same event header.
 func systemHookKind(text []byte) (string, error) {
 	var e struct {
 		Kind string `json:"object_kind"`
@@ -113,7 +113,7 @@ func (e *gitlabEvent) push() parsedEvent {
 		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: firstNonEmpty(e.Checkout, e.After), Ref: e.Ref,
 		Before: nonZeroSHA(e.Before), Previous: validSHA(e.Before),
 	}
-	for _, commit := range e.Commits { // the newest 20
+	for _, commit := range e.Commits { // GitLab sends the newest 20
 		if commit.ID == c.SHA {
 			c.Message, c.Author = oneLine(commit.Message, maxMessage), author(commit.Author.Name, e.Username)
 		}
@@ -128,8 +128,8 @@ func (e *gitlabEvent) retargeted() bool {
 	return e.Changes.Target.Current != "" || status == "unchecked" || status == "cannot_be_merged_recheck"
 }
 
-// mergeRequest builds a merge request's head. It is fetched from the project that it is
-// for, which has it under refs/merge-requests: nobody can point narwhal at another one.
+// mergeRequest returns a merge request's head commit. It is fetched from refs/merge-requests in the target project,
+// so opening a merge request can't point narwhal at another project.
 func (e *gitlabEvent) mergeRequest() parsedEvent {
 	m := &e.Merge
 	switch {
@@ -144,7 +144,7 @@ func (e *gitlabEvent) mergeRequest() parsedEvent {
 		Ref: "refs/merge-requests/" + strconv.Itoa(m.ID) + "/head", PullRequest: m.ID, Base: m.Target,
 		Message: oneLine(m.Title, maxMessage), Author: author(m.Head.Author.Name, e.User.Username),
 		Previous: validSHA(m.Changed), Reopened: m.Action == "reopen",
-		// A project that has been deleted was a fork, too.
+		// A deleted source project also counts as a fork.
 		Fork: m.From != m.Into || m.Into == 0,
 	}}
 }

@@ -9,17 +9,15 @@ import (
 )
 
 const (
-	maxReason = 300 // bytes of an outcome's reason
-	// settleWithin is how old a delivery may be that is handed in without anybody's
-	// asking: what it tells is old news after that.
+	maxReason = 300 // maximum length of an outcome's reason, in bytes
+	// maxRetryAge is how long a delivery is retried automatically. Older deliveries are considered stale.
 	maxRetryAge   = 24 * time.Hour
-	minRetryDelay = time.Second // between two passes over those that wait, at first
+	minRetryDelay = time.Second // between passes over the pending deliveries
 	maxRetryDelay = 30 * time.Second
 )
 
-// handIn has the queue take what a verified delivery brings, and says what became of
-// it. The error is why there is no 2xx for it. With again, the commit is built though it
-// was before.
+// process parses a verified delivery, enqueues its commit or deletion, and returns the outcome. An error means that
+// the response must not be 2xx. If forceKey is set, the commit is built even if it was built before.
 func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, forceKey string) (inbox.Outcome, error) {
 	v, err := h.parse(d, body)
 	if err == nil {
@@ -56,7 +54,7 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 	return o, err
 }
 
-// outcomeOf tells what is refused for good from what is tried again.
+// errorOutcome classifies an error as permanent (Refused) or retryable (Waiting).
 func errorOutcome(err error) inbox.Outcome {
 	o := inbox.Outcome{Status: inbox.Waiting, Reason: oneLine(err.Error(), maxReason)}
 	var rejected *httpError
@@ -77,8 +75,8 @@ func (h *Hooks) recordOutcome(d *inbox.Delivery, o inbox.Outcome) (written bool)
 	return err == nil
 }
 
-// Run hands in what a crash cut off, and what no leader could be reached for, until ctx
-// ends.
+// Run retries pending deliveries until ctx is done. A delivery is pending if a crash interrupted it or no leader was
+// reachable.
 func (h *Hooks) Run(ctx context.Context) error {
 	if h.record.Inbox == nil {
 		<-ctx.Done()
@@ -108,7 +106,7 @@ func (h *Hooks) Run(ctx context.Context) error {
 	}
 }
 
-// settleAll hands in, oldest first, all that waits; left says that some still does.
+// retryPending processes all pending deliveries, oldest first. remaining is true if some are still pending.
 func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
 	last := ""
 	for ctx.Err() == nil {
@@ -138,10 +136,9 @@ func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
 	return true, nil
 }
 
-// Replay hands a delivery in once more: its commit is known then, and made no second
-// build. With again, which names the asking, it is built anew; the same word makes one
-// build. The error is inbox.ErrNotFound, inbox.ErrUnverified, or the inbox's; what else
-// went wrong is the delivery's outcome.
+// Replay processes a stored delivery again. A commit that already has a build gets no second one, unless forceKey is
+// set. forceKey is an idempotency key: replays with the same key create one build. The error is inbox.ErrNotFound,
+// inbox.ErrUnverified or a storage error. Other failures are reported in the delivery's outcome.
 func (h *Hooks) Replay(ctx context.Context, id, forceKey string) (inbox.Delivery, error) {
 	d, body, err := h.record.Inbox.Find(id)
 	if err != nil {
@@ -158,6 +155,6 @@ func (h *Hooks) Replay(ctx context.Context, id, forceKey string) (inbox.Delivery
 	if d, _, err = h.record.Inbox.Find(id); err != nil {
 		return d, err
 	}
-	d.Outcome = o // also where it is not what the delivery itself has made
+	d.Outcome = o // the replay's outcome, even if the stored one was kept
 	return d, nil
 }

@@ -14,12 +14,11 @@ import (
 )
 
 const (
-	// handInWithin is how long a leader or the broker is waited for: GitHub gives up
-	// after ten seconds.
+	// enqueueTimeout limits the wait for the leader or the broker. GitHub times out after ten seconds.
 	enqueueTimeout = 8 * time.Second
 )
 
-// HeaderDelivery names the delivery that a webhook was kept as, in its answer.
+// HeaderDelivery is the response header with the delivery's ID in the inbox.
 const HeaderDelivery = "X-Narwhal-Delivery"
 
 // Hooks serves the webhooks: POST /hooks/github, /hooks/gitlab, /hooks/gitea and /commit.
@@ -32,15 +31,14 @@ type Hooks struct {
 	budget *semaphore.Weighted // bytes; see unverifiedBody
 }
 
-// Record is where deliveries are kept. The zero value keeps none.
+// Record configures storage and replay of deliveries. The zero value stores nothing.
 type Record struct {
 	Inbox *inbox.Inbox
-	// Again has a commit built though it was built before; key makes one build, however
-	// often it comes.
+	// Again builds a commit even if it was built before. Calls with the same key create one build.
 	Again func(ctx context.Context, c fsm.Commit, key string) (Receipt, error)
 }
 
-// NewHooks makes the handler. Every commit and deletion that it accepts goes to queue.
+// NewHooks returns the webhook handler. It sends every accepted commit and deletion to queue.
 func NewHooks(config Config, queue Queue, record Record, log *slog.Logger) (*Hooks, error) {
 	if err := config.Validate(); err != nil {
 		return nil, fmt.Errorf("configure webhooks: %w", err)
@@ -57,8 +55,7 @@ func NewHooks(config Config, queue Queue, record Record, log *slog.Logger) (*Hoo
 // ServeHTTP implements http.Handler.
 func (h *Hooks) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.mux.ServeHTTP(w, r) }
 
-// verdict is what a request came to: a commit to build, a branch that is there no
-// more, or why there is neither.
+// parsedEvent is the content of a webhook: a commit to build, a deleted branch, or the reason for ignoring it.
 type parsedEvent struct {
 	commit  fsm.Commit
 	deleted *Deletion
@@ -83,7 +80,7 @@ func (v *parsedEvent) check(protocols []string) error {
 	}
 }
 
-// refusal is an answer that is not 2xx.
+// httpError is an error with an HTTP status and a message for the sender.
 type httpError struct {
 	status int
 	detail string
@@ -95,7 +92,7 @@ func httpErrorf(status int, format string, args ...any) error {
 	return &httpError{status: status, detail: fmt.Sprintf(format, args...)}
 }
 
-// serve takes a webhook: it is verified, kept, handed in, and answered.
+// serve is where a webhook enters. It authenticates, stores and enqueues the delivery, and then responds.
 func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 	from := providerFor(r.URL.Path, r.Header)
 	d := inbox.Delivery{
@@ -111,16 +108,16 @@ func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 	o, err := h.process(r.Context(), &d, body, "")
 	if storeErr == nil {
 		h.recordOutcome(&d, o)
-	} else { // the disk is full: the leader's, or the broker's, may have room
+	} else { // the local disk may be full; the leader or broker can still store the commit
 		h.deliveryLog(&d).Error("a webhook could not be written down: it can't be shown or replayed", "error", storeErr)
 	}
 	h.respond(w, &d, o, err)
 }
 
-// admit reads a body, within bounds, and verifies who sent it. What it says is looked
-// at only for the repository that it is about, since that has the secret.
+// authenticate reads the size-limited body and verifies the sender. It parses only the repository name, which
+// selects the secret.
 func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, from *provider, d *inbox.Delivery) ([]byte, error) {
-	// Told apart before the body is read: who has no credentials costs no memory.
+	// Check for credentials before reading the body, so that anonymous requests use no memory.
 	token, trusted := h.authorized(r)
 	if r.Header.Get(from.authHeader) == "" && !from.hasSigningToken(r.Header) && !trusted {
 		return nil, httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, from))
@@ -158,7 +155,7 @@ func (h *Hooks) deliveryLog(d *inbox.Delivery) *slog.Logger {
 	return h.log.With("path", d.Path, "event", d.Event, "delivery", d.ForgeID, "hook", d.ID)
 }
 
-// turnAway answers who did not show to be a forge.
+// reject records a request that failed authentication and writes the error response.
 func (h *Hooks) reject(w http.ResponseWriter, d *inbox.Delivery, cause error) {
 	if h.record.Inbox != nil {
 		if err := h.record.Inbox.Refuse(d, oneLine(cause.Error(), maxReason)); err != nil {

@@ -41,7 +41,7 @@ func testConfig() Config {
 	}
 }
 
-// recorder is a queue that keeps what it is given, but for the time.
+// recorder is a Queue that records its input, with ReceivedAt cleared.
 type recorder struct {
 	commits []fsm.Commit
 	deleted []Deletion
@@ -79,7 +79,7 @@ func sign(newHash func() hash.Hash, name, secret, body string) string {
 	return name + "=" + hex.EncodeToString(mac.Sum(nil))
 }
 
-// delivery is a request as GitHub sends it.
+// delivery returns a webhook request as GitHub sends it.
 func delivery(event, body, secret string) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, "/hooks/github", strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
@@ -100,7 +100,7 @@ func post(t testing.TB, config Config, q Queue, r *http.Request) (int, string, h
 	return w.Code, w.Body.String(), w.Result().Header
 }
 
-// TestForksAreNotBuilt holds by default: a fork's narwhal.yml is a stranger's.
+// TestForksAreNotBuilt checks the default. A fork's narwhal.yml is untrusted.
 func TestForksAreNotBuilt(t *testing.T) {
 	for _, file := range []string{"pull_request_fork_synchronize", "pull_request_fork_deleted_reopened"} {
 		var q recorder
@@ -118,7 +118,7 @@ func TestGitHubEvents(t *testing.T) {
 		Before: beforeSHA, Previous: beforeSHA, Delivery: githubDelivery,
 	}
 	tagged := pushed
-	tagged.Ref, tagged.Event, tagged.Before = "refs/tags/v1.2.0", fsm.EventTag, "" // the tag was not there before
+	tagged.Ref, tagged.Event, tagged.Before = "refs/tags/v1.2.0", fsm.EventTag, "" // a new tag
 	tagged.Previous = zeroSHA
 	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: headSHA, Ref: "refs/pull/17/head",
@@ -278,8 +278,8 @@ func TestDeletions(t *testing.T) {
 	}
 }
 
-// TestOneSecretSignsForItsRepositoryOnly sends a body that names two
-// repositories: one to choose the secret by, one to build.
+// TestSecretIsLimitedToItsRepository sends a body that names two repositories: one that selects the secret and one
+// to build.
 func TestSecretIsLimitedToItsRepository(t *testing.T) {
 	body := testdata(t, "push_branch")
 	twice := strings.Replace(body, "{", `{"repository": {"full_name": "other/api", "clone_url": "https://github.com/other/api.git"},`, 1)
@@ -300,8 +300,7 @@ func TestReplayBuildsOnce(t *testing.T) {
 	log := newFakeLog()
 	q := LogQueue{log, log.superseded}
 	var responses [3]response
-	// A replay of somebody who listened, and the forge's own redelivery under a new
-	// ID: neither needs a new signature.
+	// An eavesdropper's replay and the forge's redelivery under a new ID both reuse the signature.
 	for i, id := range []string{"first", "first", "second"} {
 		r := delivery("push", testdata(t, "push_branch"), acmeSecret)
 		r.Header.Set("X-GitHub-Delivery", id)
@@ -316,7 +315,7 @@ func TestReplayBuildsOnce(t *testing.T) {
 	if responses[0].Known || !responses[1].Known || !responses[2].Known || responses[1].Build != responses[0].Build || responses[2].Build != responses[0].Build {
 		t.Errorf("answers %+v", responses)
 	}
-	// The same commit elsewhere, or as something else, is another event: it builds.
+	// The same commit on another ref, or in another event type, gets its own build.
 	for event, body := range map[string]string{
 		"push":         strings.Replace(testdata(t, "push_branch"), "refs/heads/main", "refs/heads/release", 1),
 		"pull_request": strings.ReplaceAll(testdata(t, "pull_request_opened"), headSHA, pushedSHA),

@@ -30,7 +30,7 @@ func openInbox(t *testing.T) *inbox.Inbox {
 	return b
 }
 
-// atDesk calls a leader's desk as other nodes do, over its log.
+// leaderQueueFor returns a LeaderQueue whose leader writes to log.
 func leaderQueueFor(log *fakeLog) LeaderQueue {
 	handler := &LeaderHandler{Proposer: log, Overtaken: log.superseded, State: log.current, Log: discardLog(), Made: func(key string) (fsm.BuildID, bool) {
 		if b, ok := log.current().BuildByKey(key); ok {
@@ -52,7 +52,7 @@ func leaderQueueFor(log *fakeLog) LeaderQueue {
 	}}
 }
 
-// keeping are hooks that keep what comes, before a leader.
+// hooksWithInbox returns Hooks that store deliveries in an inbox and send commits to a leader that writes to log.
 func hooksWithInbox(t *testing.T, log *fakeLog) (*Hooks, *inbox.Inbox) {
 	t.Helper()
 	b, q := openInbox(t), leaderQueueFor(log)
@@ -113,12 +113,12 @@ func TestDeliveriesAreStoredWithOutcome(t *testing.T) {
 	}
 }
 
-// TestNoRoomForTheRecord has a node's disk take nothing more: its webhooks are handed in
-// all the same, and answered by what came of that.
+// TestInboxWriteFailure checks that webhooks are still enqueued, and get the right response, if the inbox can't be
+// written.
 func TestInboxWriteFailure(t *testing.T) {
 	log := newFakeLog()
 	h, b := hooksWithInbox(t, log)
-	if err := b.Close(); err != nil { // from then on every write fails
+	if err := b.Close(); err != nil { // makes every write fail
 		t.Fatal(err)
 	}
 	push := delivery("push", testdata(t, "push_branch"), acmeSecret)
@@ -132,8 +132,8 @@ func TestInboxWriteFailure(t *testing.T) {
 	}
 }
 
-// TestCutOff has the leader away, and then comes the end of the process: what was kept is
-// handed in by the next one, once.
+// TestPendingDeliveriesAreRetried checks that deliveries left pending by a missing leader or a crash are each
+// enqueued exactly once later.
 func TestPendingDeliveriesAreRetried(t *testing.T) {
 	log := newFakeLog()
 	h, b := hooksWithInbox(t, log)
@@ -147,7 +147,7 @@ func TestPendingDeliveriesAreRetried(t *testing.T) {
 	if err := b.Keep(&interrupted, []byte(strings.ReplaceAll(push, "refs/heads/main", "refs/heads/dev"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Settle(interrupted.ID, inbox.Outcome{Status: inbox.Waiting}); err != nil { // nobody holds it: as after a crash
+	if err := b.Settle(interrupted.ID, inbox.Outcome{Status: inbox.Waiting}); err != nil { // release the claim, as a restart does
 		t.Fatal(err)
 	}
 	remaining, err := h.retryPending(t.Context())
@@ -176,7 +176,7 @@ func TestReplay(t *testing.T) {
 	if err != nil || d.Status != inbox.Known || d.Build != 1 {
 		t.Errorf("replayed: %+v, %v", d, err)
 	}
-	for range 2 { // the answer to the first was lost
+	for range 2 { // as if the first response was lost
 		if d, err = h.Replay(t.Context(), id, "word"); err != nil || d.Build != 2 {
 			t.Errorf("replayed anew: %+v, %v", d, err)
 		}
@@ -211,7 +211,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestDeskTrustsNoNode hands in what no webhook would bring.
+// TestLeaderValidatesRequests sends the leader requests that the webhook handler would have rejected.
 func TestLeaderValidatesRequests(t *testing.T) {
 	log := newFakeLog()
 	q := leaderQueueFor(log)
@@ -225,7 +225,7 @@ func TestLeaderValidatesRequests(t *testing.T) {
 	}
 }
 
-// The ref may have moved since the delivery, so its commit must not be taken for the head.
+// The ref may have moved since the delivery, so its commit must not be treated as the head.
 func TestForcedReplayWithoutABuildIsUnverified(t *testing.T) {
 	log := newFakeLog()
 	receipt, err := leaderQueueFor(log).Again(t.Context(), someCommit(1), "forced")

@@ -12,16 +12,17 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// LeaderQueue sends commits to the leader's Desk, which writes them to the replicated log. It is
-// the queue of a node without RabbitMQ, and the fallback of a node with it.
+// LeaderQueue sends commits to the leader's LeaderHandler, which writes them to the replicated log. It is the queue
+// of a node without RabbitMQ, and the fallback of a node with it.
 type LeaderQueue struct {
-	// Call carries a call to the leader's Desk, and brings the answer. It tries again
-	// while leadership changes, until ctx ends.
+	// Call is used if Client is nil.
+	//
+	// Deprecated: Set Client.
 	Call func(ctx context.Context, request, reply any) error
 }
 
-// deskCall is a message for the leader. Again is set where the commit is to be built
-// though it was before, and makes one build, however often it comes.
+// LeaderRequest is the JSON body that a node sends to the leader: a commit or a deletion. If Again is set, the
+// commit is built even if it was built before. Requests with the same Again create one build.
 type LeaderRequest struct {
 	message
 	Again string `json:"again,omitempty"`
@@ -30,7 +31,8 @@ type LeaderRequest struct {
 	CheckOnly bool `json:"check_only,omitempty"`
 }
 
-// deskAnswer is what came of a call; Bad is why the commit is not acceptable.
+// LeaderResponse is the leader's reply to a LeaderRequest. Bad is the validation error, if any. The other fields are
+// as in Receipt.
 type LeaderResponse struct {
 	Build fsm.BuildID `json:"build,omitempty"`
 	Known bool        `json:"known,omitempty"`
@@ -49,7 +51,7 @@ func (q LeaderQueue) Forget(ctx context.Context, d Deletion, delivery string) er
 	return err
 }
 
-// Again has a commit built though it was before; see Record.
+// Again builds a commit even if it was built before; see Record.
 func (q LeaderQueue) Again(ctx context.Context, c fsm.Commit, key string) (Receipt, error) {
 	return q.submit(ctx, LeaderRequest{message: message{Version: commitVersion, Commit: c}, Again: key})
 }
@@ -66,12 +68,12 @@ func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt
 	return Receipt{Build: reply.Build, Known: reply.Known, Late: reply.Late}, nil
 }
 
-// Desk takes what other nodes hand to the leader, by POST. It is served to nodes of the
-// cluster only. It answers 503 where this node does not lead.
+// LeaderHandler receives LeaderRequests by POST and proposes them. Only cluster nodes can reach it. It responds with
+// 503 if this node is not the leader.
 type LeaderHandler struct {
 	Proposer  Proposer
 	Overtaken SupersededFunc
-	// Made finds the build that a key has made.
+	// Made returns the build that was created with an idempotency key.
 	Made func(key string) (fsm.BuildID, bool)
 	// State returns the leader's state, which a request's clone URL is checked against. Optional.
 	State func() *fsm.State
@@ -113,7 +115,7 @@ func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Rec
 		return queue.propose(ctx, request.command().AddBuild)
 	}
 	original, built := h.Made(request.Commit.Key())
-	if !built { // it is no retry, and the ref may have moved since the delivery
+	if !built { // not a retry, and the ref may have moved since the delivery
 		request.Commit.Unverified = true
 	}
 	return queue.propose(ctx, &fsm.AddBuild{Key: "replay:" + request.Again, Commit: request.Commit, RetryOf: original})

@@ -18,8 +18,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const testTimeout = 2 * time.Minute
 
-// fakeLog is a replicated log of one node in memory, around the real state
-// machine. fault, where set, is asked before a command is applied.
+// fakeLog is an in-memory, single-node log around the real state machine. If fault is set, it is called before each
+// command and can fail it.
 type fakeLog struct {
 	mu       sync.Mutex
 	state    *fsm.State
@@ -53,7 +53,7 @@ func (l *fakeLog) Propose(ctx context.Context, cmd fsm.Command) (fsm.Result, err
 	return results[0], nil
 }
 
-// plan has a commit built and planned, by a file with a schedule for its branch.
+// plan creates and plans a build of c, with a schedule for c's branch.
 func (l *fakeLog) plan(t *testing.T, c fsm.Commit) {
 	t.Helper()
 	must := func(cmd fsm.Command) fsm.Result {
@@ -79,7 +79,7 @@ func (l *fakeLog) plan(t *testing.T, c fsm.Commit) {
 	}})
 }
 
-// scheduled are the branches that have schedules.
+// scheduled returns the branches that have schedules.
 func (l *fakeLog) scheduled() (branches []string) {
 	for s := range l.current().Schedules() {
 		branches = append(branches, s.Branch)
@@ -103,7 +103,7 @@ func (l *fakeLog) setFault(f func(fsm.Command) error) {
 	l.fault = f
 }
 
-// until waits for a state of which cond holds.
+// waitFor blocks until the state satisfies cond.
 func (l *fakeLog) waitFor(ctx context.Context, cond func(*fsm.State) bool) error {
 	for {
 		l.mu.Lock()
@@ -135,21 +135,21 @@ func (l *fakeLog) builds() int {
 	return l.state.BuildCount()
 }
 
-// has tells whether a commit is built.
+// has reports whether commit n has a build.
 func (l *fakeLog) has(n int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return hasBuild(n)(l.state)
 }
 
-// applied is the index of the last command.
+// applied returns the index of the last command.
 func (l *fakeLog) applied() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.index
 }
 
-// Wait makes fakeLog an Outbox.
+// Wait implements Outbox.
 func (l *fakeLog) Wait(ctx context.Context, after uint64) (transitions []fsm.Transition, err error) {
 	err = l.waitFor(ctx, func(s *fsm.State) bool {
 		for t := range s.Outbox(after) {
@@ -164,7 +164,7 @@ var errDown = errors.New("down")
 
 func discardLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// running runs a loop in the background until stop is called or the test ends.
+// runInBackground runs a loop until stop is called or the test ends.
 func runInBackground(t *testing.T, run func(context.Context) error) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -9,22 +9,22 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// A message's version changes when it can't be read by the narwhal before. A field
-// more is no such change: readers pass over what they don't know.
+// The message version changes only if older releases can't read the message. Adding a field needs no new version,
+// because readers ignore unknown fields.
 const (
 	commitVersion = 1
-	// deletionVersion has whoever only knows of commits dead-letter a deletion.
+	// deletionVersion makes releases that know only commits dead-letter a deletion.
 	deletionVersion = 2
 )
 
-// message is what travels through the commit queue: a commit or a deletion. Its
-// MessageId is that one's key.
+// message is an entry in the commit queue: a commit or a deletion. Its AMQP MessageId is the key of that commit or
+// deletion.
 type message struct {
 	Version  int        `json:"v"`
 	Commit   fsm.Commit `json:"commit,omitzero"`
 	Deleted  *Deletion  `json:"deleted,omitempty"`
-	Delivery string     `json:"delivery,omitempty"` // the forge's, for the logs
-	// By is the name of the token that a request had.
+	Delivery string     `json:"delivery,omitempty"` // the forge's delivery ID, for logging
+	// By is the name of the API token that the request used.
 	By string `json:"by,omitempty"`
 	// KnownOnly is true if the request may not create a repository with this clone URL.
 	KnownOnly bool `json:"known_only,omitempty"`
@@ -37,7 +37,7 @@ func (m *message) command() fsm.Command {
 	return cmd
 }
 
-// kind is the AMQP type of the message.
+// kind returns the AMQP type of the message.
 func (m *message) kind() string {
 	if m.Deleted != nil {
 		return "deletion"
@@ -67,7 +67,7 @@ func (m *message) encode() ([]byte, error) {
 	return body, nil
 }
 
-// check also takes away what the version doesn't know.
+// check validates m and clears the fields that do not belong to its version.
 func (m *message) check() error {
 	switch m.Version {
 	case commitVersion:
@@ -89,8 +89,8 @@ func (m *message) check() error {
 
 var errEmptyMessage = errors.New("it is about no commit and no deletion")
 
-// decodeMessage reads and checks a message: who may write to the broker may not
-// be trusted further than a forge. The error wraps ErrBadMessage.
+// decodeMessage decodes and validates a message. Broker clients are trusted no more than forges. The error wraps
+// ErrBadMessage.
 func decodeMessage(body []byte) (message, error) {
 	var m message
 	if len(body) > maxMessageBody {

@@ -15,20 +15,19 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Publisher is a node's one connection by which it writes to RabbitMQ. Its
-// methods may be called from many goroutines; what they publish waits while the
-// broker is away, until its time is up.
+// Publisher is a node's single publishing connection to RabbitMQ. It is safe for concurrent use. While the broker is
+// down, calls block until they time out.
 type Publisher struct {
 	broker   Broker
 	names    topology
 	log      *slog.Logger
-	requests chan *request // taken by the session, while there is one
+	requests chan *request // read by the current session, if any
 	up       atomic.Bool
 }
 
 var _ Queue = (*Publisher)(nil)
 
-// NewPublisher makes a publisher; it connects in Run.
+// NewPublisher returns a publisher, which connects in Run.
 func NewPublisher(broker Broker, log *slog.Logger) (*Publisher, error) {
 	if err := broker.Validate(); err != nil {
 		return nil, err
@@ -37,23 +36,22 @@ func NewPublisher(broker Broker, log *slog.Logger) (*Publisher, error) {
 	return &Publisher{broker: broker, names: broker.topology(), log: log, requests: make(chan *request)}, nil
 }
 
-// Run keeps the connection up until ctx ends, and then returns nil. What is not
-// confirmed by then fails with ErrUnavailable.
+// Run maintains the connection until ctx is done, and then returns nil. Messages that are still unconfirmed fail
+// with ErrUnavailable.
 func (p *Publisher) Run(ctx context.Context) error {
 	p.broker.runWithReconnect(ctx, "publish", p.log, p.session)
 	return nil
 }
 
-// Connected tells whether the broker would take a commit now.
+// Connected reports whether the broker is connected and not blocking publishers.
 func (p *Publisher) Connected() bool { return p.up.Load() }
 
-// Publish implements Queue: nil says that the broker has confirmed the commit and
-// has put it into the queue.
+// Publish implements Queue. It returns nil once the broker has routed and confirmed the commit.
 func (p *Publisher) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
 	return Receipt{}, p.publishMessage(ctx, &message{Version: commitVersion, Commit: c, Delivery: delivery})
 }
 
-// Forget implements Queue: as Publish.
+// Forget implements Queue, with the same guarantee as Publish.
 func (p *Publisher) Forget(ctx context.Context, d Deletion, delivery string) error {
 	return p.publishMessage(ctx, &message{Version: deletionVersion, Deleted: &d, Delivery: delivery})
 }
@@ -75,13 +73,13 @@ func (p *Publisher) publishMessage(ctx context.Context, m *message) error {
 	return nil
 }
 
-// request is one message on its way to the broker.
+// request is one message to publish.
 type request struct {
 	exchange, key string
-	mandatory     bool // it must end up in a queue
+	mandatory     bool // fail if no queue receives it
 	publishing    amqp.Publishing
-	done          chan error // buffered: whoever asked may have given up
-	returned      string     // why the broker sent it back; the session's
+	done          chan error // buffered, because the caller may have timed out
+	returned      string     // why the broker returned it; used only by the session
 }
 
 func newRequest(exchange, key string, mandatory bool, publishing amqp.Publishing) *request {
@@ -95,7 +93,7 @@ func (p *Publisher) do(ctx context.Context, req *request) error {
 	return req.wait(ctx)
 }
 
-// send hands req to the session; messages are written in the order of send.
+// send passes req to the session. Messages are written in the order of the calls.
 func (p *Publisher) send(ctx context.Context, req *request) error {
 	select {
 	case p.requests <- req:
@@ -115,8 +113,7 @@ func (r *request) wait(ctx context.Context) error {
 	}
 }
 
-// unsettled are the messages that the broker has not confirmed, by their number
-// on the channel.
+// unconfirmed holds the messages that the broker has not confirmed, by delivery tag.
 type unconfirmed struct {
 	mu    sync.Mutex
 	byTag map[uint64]*request
@@ -128,8 +125,8 @@ func (u *unconfirmed) add(tag uint64, r *request) {
 	u.byTag[tag] = r
 }
 
-// markReturned notes that the broker sent a message back. Two messages of one
-// commit look the same and went the same way: both are marked.
+// markReturned records that the broker returned a message. Two messages for the same commit are indistinguishable
+// and are routed identically, so both are marked.
 func (u *unconfirmed) markReturned(ret amqp.Return) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -169,7 +166,7 @@ func (u *unconfirmed) fail(err error) {
 
 var errConnectionLost = errors.New("the connection broke before RabbitMQ confirmed")
 
-// session publishes over one connection until it breaks.
+// session publishes over one connection until it fails.
 func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready func()) error {
 	ch, err := conn.Channel()
 	if err != nil {
@@ -192,7 +189,7 @@ func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready fu
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
-		// Closed as soon as the channel is: the other loop ends by that, too.
+		// confirmLoop returns when the channel closes, and the error then stops writeLoop.
 		p.confirmLoop(confirms, returns, blocked, waiting)
 		return errConnectionLost
 	})
@@ -205,12 +202,13 @@ func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready fu
 	return err
 }
 
-// writeLoop ends with ctx. Only it publishes on ch, so the next number is its own.
+// writeLoop publishes requests until ctx is done. It is the only publisher on ch, so the next delivery tag is
+// predictable.
 func (p *Publisher) writeLoop(ctx context.Context, ch *amqp.Channel, waiting *unconfirmed) error {
 	for {
 		select {
 		case <-ctx.Done():
-			_ = ch.Close() // ends settleLoop; on a dead connection it is closed already
+			_ = ch.Close() // stops confirmLoop; fails if the connection is already closed
 			return ctx.Err()
 		case req := <-p.requests:
 			waiting.add(ch.GetNextPublishSeqNo(), req)
@@ -222,8 +220,8 @@ func (p *Publisher) writeLoop(ctx context.Context, ch *amqp.Channel, waiting *un
 	}
 }
 
-// settleLoop hands the broker's answers on until the channel is closed. It never
-// waits for anything else: the client's reader would stand still behind it.
+// confirmLoop dispatches the broker's notifications until the channel closes. It must not block on anything else,
+// because that would stall the AMQP client's reader.
 func (p *Publisher) confirmLoop(confirms <-chan amqp.Confirmation, returns <-chan amqp.Return, blocked <-chan amqp.Blocking, waiting *unconfirmed) {
 	for {
 		select {
@@ -231,7 +229,7 @@ func (p *Publisher) confirmLoop(confirms <-chan amqp.Confirmation, returns <-cha
 			if !ok {
 				return
 			}
-			// A message's return comes before its confirm, so it is here by now.
+			// A message's return precedes its confirm, so it has already arrived.
 			drainReturns(returns, waiting)
 			waiting.confirm(c)
 		case r, ok := <-returns:

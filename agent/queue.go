@@ -9,31 +9,30 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Queue takes commits and deletions that have been verified.
+// Queue accepts validated commits and deletions.
 type Queue interface {
-	// Publish returns nil once the commit can't be lost any more: a majority has it
-	// on disk, or RabbitMQ has confirmed it. delivery is the forge's identity of the
-	// request, for the logs; it may be empty. Publishing a commit again is harmless.
-	// Errors wrap ErrUnavailable where the sender is to try again.
+	// Publish returns nil once the commit is durable: a majority of voters has it on disk, or RabbitMQ has confirmed
+	// it. It is idempotent. delivery is the forge's delivery ID, for logging, and may be empty. The error wraps
+	// ErrUnavailable if the sender should retry.
 	Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error)
-	// Forget does the same for the news that a branch was deleted: its schedules are
-	// dropped, unless it has been pushed again since.
+	// Forget is like Publish, for a branch deletion. The branch's schedules are removed, unless it has been pushed
+	// again since.
 	Forget(ctx context.Context, d Deletion, delivery string) error
 }
 
-// Receipt is what is known of a commit that was taken.
+// Receipt describes the result of enqueuing a commit.
 type Receipt struct {
-	Build fsm.BuildID // 0 where it is not known yet
-	Known bool        // the commit had made this build before
-	Late  bool        // nothing is built: see ErrLate
+	Build fsm.BuildID // 0 if not known yet
+	Known bool        // the build already existed
+	Late  bool        // nothing was built; see ErrLate
 }
 
-// Proposer takes commands to the replicated log. It must be safe for use by many
-// goroutines at once: it is what puts their commands together into log entries.
+// Proposer writes commands to the replicated log. It must be safe for concurrent use, and it is responsible for
+// batching concurrent commands into log entries.
 type Proposer interface {
-	// Propose returns after the command has been applied. An error says that it may
-	// or may not be in the log; it wraps ErrNotLeader where this node can't put it
-	// there. Result.Err is the state's refusal.
+	// Propose returns after the command has been applied. After an error, the command may or may not be in the log.
+	// The error wraps ErrNotLeader if this node is not the leader. Result.Err is set if the state machine rejected
+	// the command.
 	Propose(ctx context.Context, cmd fsm.Command) (fsm.Result, error)
 }
 
@@ -45,7 +44,7 @@ type BatchProposer interface {
 	ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error)
 }
 
-// LogQueue is the replicated log itself, at the node that leads.
+// LogQueue is a Queue that proposes directly to the replicated log. It works only on the leader.
 type LogQueue struct {
 	Proposer  Proposer
 	Overtaken SupersededFunc

@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// testQueue is the contract of Queue. log is where the commits end up in the end;
-// setDown makes the queue unable to take commits, and able again.
+// testQueue is the conformance suite for Queue. Commits must end up in log. setDown makes the queue unavailable or
+// available again.
 func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, down bool)) {
 	t.Run("an accepted commit is built", func(t *testing.T) {
 		if _, err := q.Publish(t.Context(), someCommit(1), "d1"); err != nil {
@@ -71,8 +71,8 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 	})
 }
 
-// testForget deletes a branch that has schedules: while the queue is away, when it has
-// been pushed again, and for good.
+// testForget deletes a branch with schedules in three cases: after a newer push, while the queue is unavailable, and
+// normally.
 func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, down bool)) {
 	branch := func(name string, n int) fsm.Commit {
 		c := someCommit(n)
@@ -88,7 +88,7 @@ func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, 
 	if err := q.Forget(t.Context(), deletion(41), "d1"); err != nil {
 		t.Fatal(err)
 	}
-	// What comes after it is behind it in the queue, or in a later round.
+	// The queue is ordered, so the deletion has been processed once this commit is built.
 	if _, err := q.Publish(t.Context(), someCommit(44), ""); err != nil {
 		t.Fatal(err)
 	}

@@ -19,12 +19,12 @@ import (
 	"github.com/codepr/narwhal/internal/testing/rabbittest"
 )
 
-// rig is one cluster's corner of the broker that the subtests share.
+// rig is one subtest's set of exchanges and queues on the shared broker.
 type rig struct {
 	broker    Broker
 	publisher *Publisher
 	log       *fakeLog
-	ch        *amqp.Channel // the test's own
+	ch        *amqp.Channel // for the test's own operations
 }
 
 func newRig(t *testing.T, url, prefix string) *rig {
@@ -68,7 +68,7 @@ func (r *rig) publish(t *testing.T, commits ...int) {
 	}
 }
 
-// depth waits until a queue holds want messages that nobody has.
+// waitForDepth waits until a queue has want ready messages.
 func (r *rig) waitForDepth(t *testing.T, queue string, want int) {
 	t.Helper()
 	var got amqp.Queue
@@ -84,7 +84,7 @@ func (r *rig) waitForDepth(t *testing.T, queue string, want int) {
 	t.Fatalf("queue %s holds %d messages, want %d", queue, got.Messages, want)
 }
 
-// dead takes the one message that the dead-letter queue is to hold.
+// deadLetter removes and returns the only message in the dead-letter queue.
 func (r *rig) deadLetter(t *testing.T) amqp.Delivery {
 	t.Helper()
 	name := r.broker.topology().dead
@@ -96,8 +96,7 @@ func (r *rig) deadLetter(t *testing.T) amqp.Delivery {
 	return d
 }
 
-// take consumes one message: RabbitMQ gives none by basic.get from a queue with a
-// single active consumer.
+// consumeOne consumes one message. RabbitMQ does not support basic.get on a queue with a single active consumer.
 func (r *rig) consumeOne(t *testing.T, queue string) amqp.Delivery {
 	t.Helper()
 	deliveries, err := r.ch.Consume(queue, "take", true, false, false, false, nil)
@@ -134,15 +133,15 @@ func TestRabbitMQ(t *testing.T) {
 	t.Run("restarts with commits in flight", func(t *testing.T) { testBrokerRestarts(t, url, server) })
 }
 
-// testFullQueue bounds the queue, as an operator's policy does: what does not fit is not
-// accepted, and it is once there is room; what was accepted is built.
+// testFullQueue limits the queue's length with a policy. Commits are rejected while it is full and accepted once
+// there is room. Every accepted commit is built.
 func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 	r := newRig(t, url, "full")
 	server.Control(t, "set_policy", "full", "^"+regexp.QuoteMeta(r.broker.topology().commits)+"$", `{"max-length":5,"overflow":"reject-publish"}`, "--apply-to", "queues")
 	t.Cleanup(func() { server.Control(t, "clear_policy", "full") })
 	var accepted []int
 	refused := -1
-	for i := 0; refused < 0 && i < 200; i++ { // a quorum queue counts a moment late
+	for i := 0; refused < 0 && i < 200; i++ { // a quorum queue enforces its limit with a delay
 		switch _, err := r.publisher.Publish(t.Context(), someCommit(i), ""); {
 		case err == nil:
 			accepted = append(accepted, i)
@@ -167,7 +166,7 @@ func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 	if r.log.has(refused) {
 		t.Errorf("commit %d was refused, and is built", refused)
 	}
-	r.publish(t, refused) // as the forge does
+	r.publish(t, refused) // the forge retries
 	r.log.mustWaitFor(t, "and what came again", hasBuild(refused))
 }
 
@@ -176,9 +175,9 @@ func testBrokerQueue(t *testing.T, url string) {
 	r.consume(t, r.log)
 	names := r.broker.topology()
 	r.publish(t, 0)
-	r.publisher.broker.PublishTimeout = 15 * time.Second // two hundred at once take their time on a busy machine
+	r.publisher.broker.PublishTimeout = 15 * time.Second // 200 concurrent commits are slow on a busy host
 	testQueue(t, r.publisher, r.log, func(t *testing.T, down bool) {
-		// What a queue that takes no more looks like from outside: it can't be routed to.
+		// Simulate an unavailable queue by removing its binding.
 		bind := r.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil)
 		if !down {
 			bind = r.ch.QueueBind(names.commits, "commit.#", names.ingest, false, nil)
@@ -198,7 +197,7 @@ func testPublishing(t *testing.T, url string) {
 	if string(d.Body) != want || d.MessageId != someCommit(1).Key() || d.DeliveryMode != amqp.Persistent || d.RoutingKey != "commit.acme/api%2Ev2" {
 		t.Errorf("message %s\nid %s mode %d key %s", d.Body, d.MessageId, d.DeliveryMode, d.RoutingKey)
 	}
-	// A consumer of the version before refuses this one, by its number.
+	// Older consumers reject this message because of its version.
 	gone := Deletion{Repo: "acme/api.v2", Branch: "old", Head: sha(1)}
 	if err := r.publisher.Forget(t.Context(), gone, "delivery 2"); err != nil {
 		t.Fatal(err)
@@ -211,7 +210,7 @@ func testPublishing(t *testing.T, url string) {
 	if err := r.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil); err != nil {
 		t.Fatal(err)
 	}
-	// RabbitMQ confirms these: only the return tells that nothing holds them.
+	// RabbitMQ confirms unroutable messages too; only the return reveals the failure.
 	var wg sync.WaitGroup
 	errs := make([]error, 50)
 	for i := range errs {
@@ -236,15 +235,15 @@ func testAckAfterCommit(t *testing.T, url string) {
 	stop := r.consume(t, slow)
 	r.publish(t, 1)
 	receive(t, proposed, "the commit is proposed")
-	stop() // before the log had it
+	stop() // before the commit is in the log
 	r.waitForDepth(t, r.broker.topology().commits, 1)
 	r.consume(t, r.log)
 	r.log.mustWaitFor(t, "the build is there", hasBuild(1))
 	r.waitForDepth(t, r.broker.topology().commits, 0)
 }
 
-// testConsumerCrash ends a leader between its log entry and its acknowledgement,
-// and before its log entry.
+// testConsumerCrash stops the consumer when one commit is in the log but unacknowledged, and another is not in the
+// log yet.
 func testConsumerCrash(t *testing.T, url string) {
 	r := newRig(t, url, "crash")
 	r.publish(t, 1, 2)
@@ -329,7 +328,7 @@ func testPoison(t *testing.T, url string) {
 		}
 		r.log.mustWaitFor(t, "the commit before the poison is built", hasBuild(100+i))
 	}
-	// Alone in its round: there is nothing else to acknowledge.
+	// The message is alone in its batch, so there is nothing to acknowledge.
 	if err := r.ch.Publish(names.ingest, "commit.x", true, false, amqp.Publishing{Body: []byte("alone"), DeliveryMode: amqp.Persistent}); err != nil {
 		t.Fatal(err)
 	}
@@ -368,7 +367,7 @@ func testPoison(t *testing.T, url string) {
 	})
 }
 
-// breakCounter is a log that counts how often the connection broke.
+// failureCounter is a log handler that counts connection failures.
 type failureCounter struct {
 	slog.Handler
 	atomic.Int32
@@ -438,7 +437,7 @@ func testEvents(t *testing.T, url string) {
 	})
 	var seq uint64
 	metrics := 0
-	for seq < 2*builds || metrics == 0 { // a build and its plan, each queued
+	for seq < 2*builds || metrics == 0 { // two "queued" events per build: the build and its plan job
 		select {
 		case d := <-got:
 			if d.Type == "metrics" {

@@ -18,7 +18,7 @@ type requestQueue interface {
 	submit(ctx context.Context, request LeaderRequest) (Receipt, error)
 }
 
-// enqueue passes a delivery's commit on. If again is set, it is built even if it was built before.
+// enqueue sends a delivery's commit to the queue. If forceKey is set, it is built even if it was built before.
 func (h *Hooks) enqueue(ctx context.Context, d *inbox.Delivery, c fsm.Commit, forceKey string) (Receipt, error) {
 	m := message{Version: commitVersion, Commit: c, Delivery: d.ForgeID}
 	if forceKey == "" {

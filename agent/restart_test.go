@@ -14,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/rabbittest"
 )
 
-// testBrokerRestarts publishes from many sides while the broker is ended, once in
-// order and once by SIGKILL, and started again: what was confirmed must all be built.
+// testBrokerRestarts publishes concurrently while the broker is restarted, first gracefully and then with SIGKILL.
+// Every confirmed commit must be built.
 func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 	r := newRig(t, url, "restarts")
 	back := make(chan struct{}, 1)
@@ -49,15 +49,14 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 			}
 		})
 	}
-	// In order first: RabbitMQ 3.10 writes down half a second after it has declared
-	// a queue that there is one, and starts with an empty queue that elects no leader
-	// where it was killed before.
+	// Stop gracefully first. RabbitMQ 3.10 persists a new queue half a second after declaring it. If it is killed
+	// earlier, it restarts with an empty queue that never elects a leader.
 	for _, end := range []func(testing.TB){server.Stop, server.Kill} {
 		before := r.log.builds()
 		r.log.mustWaitFor(t, "commits flow", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 		end(t)
 		select {
-		case <-back: // of the start before
+		case <-back: // discard the signal from the previous connection
 		default:
 		}
 		server.Restart(t)
@@ -85,7 +84,7 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 	t.Logf("%d commits sent, %d confirmed, %d built", next-1, confirmed, r.log.builds())
 }
 
-// queueNow says what a queue holds and who consumes it, for a failure's text.
+// describeQueue returns a queue's message and consumer counts, for failure messages.
 func describeQueue(url, name string) string {
 	conn, err := amqp.Dial(url)
 	if err != nil {

@@ -71,7 +71,7 @@ func unsignedMessage(r *http.Request, from *provider) string {
 	return "the request is not signed: set a secret on the forge's side, so that it sends " + from.authHeader
 }
 
-// payload takes the JSON out of a body of one of the types that forges send.
+// payload extracts the JSON payload from a JSON or form-encoded body.
 func payload(contentType string, body []byte) ([]byte, error) {
 	kind, _, err := mime.ParseMediaType(contentType)
 	if err != nil {

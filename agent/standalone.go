@@ -5,10 +5,9 @@ import (
 	"net/http"
 )
 
-// Standalone is what `narwhal agent` serves on a host that belongs to no cluster
-// and reaches only RabbitMQ: the webhooks, and /healthz, which answers 503 while
-// the broker would take no commit (/health is its name in the original). It keeps no
-// deliveries. The caller runs the publisher.
+// Standalone returns the handler for `narwhal agent`, which runs outside the cluster and connects only to RabbitMQ.
+// It serves the webhooks and /healthz (legacy name: /health), which returns 503 while the broker is unavailable. It
+// stores no deliveries. The caller must run the publisher.
 func Standalone(config Config, publisher *Publisher, log *slog.Logger) (http.Handler, error) {
 	hooks, err := NewHooks(config, publisher, Record{}, log)
 	if err != nil {

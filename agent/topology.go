@@ -6,18 +6,17 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// deliveryLimit is how often a message is delivered before the broker takes it
-// for poison. A leader's death counts as a delivery, so it is not small; poison
-// that narwhal recognizes is dead-lettered at once.
+// deliveryLimit is the number of deliveries after which the broker dead-letters a message. It is generous because
+// each leader failure uses up one. Messages that narwhal finds invalid are dead-lettered immediately.
 const deliveryLimit = 20
 
-// topology are the names of what narwhal has in a broker.
+// topology holds the names of narwhal's exchanges and queues.
 //
 //	ingest ──commit.#──▶ commits.v1 ──rejected, or 20 deliveries──▶ dlx ──▶ commits.dead.v1
-//	events: topic exchange; consumers bring their own queues
+//	events: topic exchange; consumers declare their own queues
 //
-// A queue can't be declared again with other arguments, so its name carries a
-// version: a narwhal that wants other arguments takes the next one.
+// A queue can't be redeclared with different arguments, so queue names carry a version. Increment it when the
+// arguments change.
 type topology struct {
 	ingest, commits, dlx, dead, events string
 }
@@ -34,7 +33,7 @@ func (b Broker) topology() topology {
 	}
 }
 
-// declare makes what is missing. Declaring again what is there changes nothing.
+// declare creates any missing exchanges, queues and bindings. It is idempotent.
 func (t topology) declare(ch *amqp.Channel) error {
 	exchanges := []struct{ name, kind string }{
 		{t.ingest, amqp.ExchangeTopic}, {t.dlx, amqp.ExchangeFanout}, {t.events, amqp.ExchangeTopic},
@@ -53,7 +52,7 @@ func (t topology) declare(ch *amqp.Channel) error {
 			amqp.QueueTypeArg:          amqp.QueueTypeQuorum,
 			"x-delivery-limit":         int32(deliveryLimit),
 			"x-dead-letter-exchange":   t.dlx,
-			"x-dead-letter-strategy":   "at-least-once", // wants reject-publish
+			"x-dead-letter-strategy":   "at-least-once", // requires reject-publish
 			"x-overflow":               "reject-publish",
 			"x-single-active-consumer": true,
 		}},

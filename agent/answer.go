@@ -50,7 +50,7 @@ type problem struct {
 }
 
 func (h *Hooks) respondError(w http.ResponseWriter, log *slog.Logger, err error) {
-	status, detail := http.StatusServiceUnavailable, "the webhook was not accepted; send it again later"
+	status, detail := http.StatusServiceUnavailable, "the webhook was not accepted; retry later"
 	var rejected *httpError
 	switch {
 	case errors.As(err, &rejected):
@@ -63,7 +63,7 @@ func (h *Hooks) respondError(w http.ResponseWriter, log *slog.Logger, err error)
 		log.Error("webhook not accepted", "error", err)
 		w.Header().Set("Retry-After", retryAfter)
 	} else {
-		log.Warn("webhook refused", "status", status, "error", err)
+		log.Warn("webhook rejected", "status", status, "error", err)
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	writeJSON(w, status, problem{Title: http.StatusText(status), Status: status, Detail: detail})

@@ -40,7 +40,7 @@ func (b *unverifiedBody) read(w http.ResponseWriter, r *http.Request, limit int6
 	for {
 		// The extra byte leaves room for the read that returns io.EOF.
 		if len(b.data) == cap(b.data) && !b.grow(limit+1) {
-			return httpErrorf(http.StatusServiceUnavailable, "too many large webhooks are in progress; send it again later")
+			return httpErrorf(http.StatusServiceUnavailable, "too many large webhooks are in progress; retry later")
 		}
 		n, err := body.Read(b.data[len(b.data):cap(b.data)])
 		b.data = b.data[:len(b.data)+n]
@@ -51,7 +51,7 @@ func (b *unverifiedBody) read(w http.ResponseWriter, r *http.Request, limit int6
 		case errors.As(err, &exceeded):
 			return tooLarge
 		case err != nil:
-			return httpErrorf(http.StatusBadRequest, "the body could not be read: %v", err)
+			return httpErrorf(http.StatusBadRequest, "cannot read the body: %v", err)
 		}
 	}
 }

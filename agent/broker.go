@@ -45,10 +45,10 @@ type Broker struct {
 func (b Broker) Validate() error {
 	if _, err := amqp.ParseURI(b.URL); err != nil {
 		// The parser's error contains the URL, including the password.
-		return errors.New("RabbitMQ's URL is none: want amqp://user:password@host:5672/")
+		return errors.New("invalid RabbitMQ URL: want amqp://user:password@host:5672/")
 	}
 	if len(b.Prefix) > 100 || len(b.Name) > 100 {
-		return errors.New("RabbitMQ's prefix and name: want at most 100 bytes")
+		return errors.New("RabbitMQ prefix and name must be at most 100 bytes each")
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (b Broker) runWithReconnect(ctx context.Context, role string, log *slog.Log
 		}
 		delay := wait/2 + rand.N(wait/2+1)
 		wait = min(2*wait, maxReconnectDelay)
-		log.Warn("connection to RabbitMQ broke", "role", role, "error", err, "retry_in", delay)
+		log.Warn("RabbitMQ connection failed", "role", role, "error", err, "retry_in", delay)
 		select {
 		case <-ctx.Done():
 		case <-time.After(delay):

@@ -68,7 +68,7 @@ func CheckCommit(c fsm.Commit, protocols []string) error {
 		return invalidField("event", c.Event, "want push, tag, pull_request or manual")
 	}
 	if c.PullRequest < 0 {
-		return invalidField("pull_request", c.PullRequest, "want a number from 1")
+		return invalidField("pull_request", c.PullRequest, "want a positive number")
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func checkSHA(sha string) error {
 	case !shaPattern.MatchString(sha):
 		return invalidField("commit", sha, "want 40 or 64 hexadecimal digits")
 	case strings.Trim(sha, "0") == "":
-		return invalidField("commit", sha, "it stands for no commit")
+		return invalidField("commit", sha, "the all-zero SHA is not a commit")
 	}
 	return nil
 }
@@ -111,17 +111,17 @@ func checkRef(field, ref string) error {
 	case len(ref) > maxRef:
 		return invalidField(field, ref, fmt.Sprintf("want at most %d bytes", maxRef))
 	case !utf8.ValidString(ref):
-		return invalidField(field, ref, "it is not UTF-8")
+		return invalidField(field, ref, "not valid UTF-8")
 	case !strings.HasPrefix(ref, "refs/") || strings.Count(ref, "/") < 2:
 		return invalidField(field, ref, "want a ref such as refs/heads/main")
 	case strings.ContainsAny(ref, " ~^:?*[\\\x7f") || strings.ContainsFunc(ref, func(r rune) bool { return r < ' ' }):
-		return invalidField(field, ref, "it has a character that git allows in no ref")
+		return invalidField(field, ref, "contains a character that git does not allow in refs")
 	case strings.Contains(ref, "..") || strings.Contains(ref, "@{") || strings.HasSuffix(ref, "."):
-		return invalidField(field, ref, "git allows no such ref")
+		return invalidField(field, ref, "not a valid git ref name")
 	}
 	for part := range strings.SplitSeq(ref, "/") {
 		if part == "" || part[0] == '.' || strings.HasSuffix(part, ".lock") {
-			return invalidField(field, ref, "no part of it may be empty, begin with '.' or end in .lock")
+			return invalidField(field, ref, "path components must not be empty, begin with '.' or end in .lock")
 		}
 	}
 	return nil
@@ -150,26 +150,26 @@ func checkURL(raw string, protocols []string) error {
 	}
 	u, err := url.Parse(raw)
 	if err != nil || u.Opaque != "" || !slices.Contains(protocols, u.Scheme) {
-		return invalidField(field, raw, "want a URL with one of the protocols "+strings.Join(protocols, ", ")+"; ssh is ssh://git@host/path")
+		return invalidField(field, raw, "want a URL with one of the protocols "+strings.Join(protocols, ", ")+"; write SSH URLs as ssh://git@host/path")
 	}
 	if u.User != nil {
 		if _, has := u.User.Password(); has || u.Scheme != "ssh" || !userPattern.MatchString(u.User.Username()) {
 			// invalidField would include the password in the message.
-			return fmt.Errorf("%w: %s: it holds credentials; give them to the nodes instead", ErrBadCommit, field)
+			return fmt.Errorf("%w: %s must not contain credentials; configure them on the nodes instead", ErrBadCommit, field)
 		}
 	}
 	if u.RawQuery != "" || u.Fragment != "" || u.ForceQuery {
-		return invalidField(field, raw, "it has a query or a fragment")
+		return invalidField(field, raw, "must not have a query or a fragment")
 	}
 	if u.Scheme != "file" && !hostPattern.MatchString(u.Host) {
-		return invalidField(field, raw, "its host is not a host's name")
+		return invalidField(field, raw, "invalid host name")
 	}
 	path := strings.TrimPrefix(u.Path, "/")
 	if strings.HasPrefix(path, "-") || slices.Contains(strings.Split(path, "/"), "..") || strings.ContainsFunc(path, oneline.Hidden) {
-		return invalidField(field, raw, "its path begins with '-', or contains '..' or a control character")
+		return invalidField(field, raw, "the path must not begin with '-', or contain '..' or a control character")
 	}
 	if strings.Trim(u.Path, "/") == "" {
-		return invalidField(field, raw, "it has no path")
+		return invalidField(field, raw, "the path is missing")
 	}
 	return nil
 }

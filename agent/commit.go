@@ -47,7 +47,7 @@ var legacyHosts = map[string]string{forgeGitHub: "github.com", "gitlab": "gitlab
 func parseCommit(body []byte) (parsedEvent, error) {
 	b, err := decodeCommit(body)
 	if err != nil {
-		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body could not be read: %s", oneLine(err.Error(), 200))
+		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "cannot parse the body: %s", oneLine(err.Error(), 200))
 	}
 	c, err := b.commit()
 	return parsedEvent{commit: c}, err
@@ -61,7 +61,7 @@ func decodeCommit(body []byte) (commitBody, error) {
 		return b, err
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return b, httpErrorf(http.StatusBadRequest, "there is more than one JSON value")
+		return b, httpErrorf(http.StatusBadRequest, "the body contains more than one JSON value")
 	}
 	return b, nil
 }
@@ -109,7 +109,7 @@ func matchEventToRef(c *fsm.Commit) error {
 	if found := pullRef.FindStringSubmatch(c.Ref); found != nil {
 		number, _ := strconv.Atoi(found[1]) // at most nine digits
 		if c.PullRequest != 0 && c.PullRequest != number {
-			return invalidField("pull_request", c.PullRequest, "the ref is that of pull request "+found[1])
+			return invalidField("pull_request", c.PullRequest, "the ref belongs to pull request "+found[1])
 		}
 		c.PullRequest = number
 	}

@@ -69,7 +69,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.MaxBody < 0 {
-		errs = append(errs, errors.New("largest webhook body: want a positive number of bytes"))
+		errs = append(errs, errors.New("maximum webhook body size must not be negative"))
 	}
 	return errors.Join(errs...)
 }

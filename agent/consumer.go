@@ -64,7 +64,7 @@ func (c *Consumer) session(ctx context.Context, conn *amqp.Connection, ready fun
 		return err
 	}
 	if err := ch.Qos(prefetch, 0, false); err != nil {
-		return fmt.Errorf("limit deliveries: %w", err)
+		return fmt.Errorf("set prefetch limit: %w", err)
 	}
 	deliveries, err := ch.Consume(c.names.commits, "", false, false, false, false, nil)
 	if err != nil {
@@ -95,7 +95,7 @@ func nextBatch(ctx context.Context, deliveries <-chan amqp.Delivery) ([]amqp.Del
 		return nil, ctx.Err()
 	case d, ok := <-deliveries:
 		if !ok {
-			return nil, fmt.Errorf("the broker ended the consumer: %w", amqp.ErrClosed)
+			return nil, fmt.Errorf("the broker canceled the consumer: %w", amqp.ErrClosed)
 		}
 		batch = append(batch, d)
 	}
@@ -165,7 +165,7 @@ func (c *Consumer) acknowledge(ch amqp.Acknowledger, queue []pending, outcomes [
 }
 
 func (c *Consumer) reject(ch amqp.Acknowledger, d *amqp.Delivery, cause error) error {
-	c.log.Error("dead-lettered a message of the commit queue",
+	c.log.Error("dead-lettered a message from the commit queue",
 		"queue", c.names.dead, "message", oneLine(d.MessageId, 80), "error", cause)
 	if err := ch.Reject(d.DeliveryTag, false); err != nil {
 		return fmt.Errorf("reject message: %w", err)
@@ -184,7 +184,7 @@ func (c *Consumer) proposeWithRetry(ctx context.Context, queue []pending) ([]err
 		if errors.Is(err, ErrNotLeader) || ctx.Err() != nil {
 			return nil, err
 		}
-		c.messageLog(&queue[0]).Warn("message not taken yet", "error", err, "retry_in", wait)
+		c.messageLog(&queue[0]).Warn("cannot propose message; retrying", "error", err, "retry_in", wait)
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -210,9 +210,9 @@ func (c *Consumer) propose(ctx context.Context, queue []pending) (outcomes []err
 	for i, r := range results {
 		switch log := c.messageLog(&queue[i]); {
 		case r.Err == nil:
-			log.Info("commit taken from RabbitMQ", "build", r.Build, "known", r.Known)
+			log.Info("commit consumed from RabbitMQ", "build", r.Build, "known", r.Known)
 		case errors.Is(r.Err, ErrLate):
-			log.Info("late push from RabbitMQ is not built", "reason", r.Err)
+			log.Info("skipped a late push from RabbitMQ", "reason", r.Err)
 			r.Err = nil
 		case !errors.Is(r.Err, fsm.ErrInvalid):
 			return outcomes, r.Err
@@ -230,7 +230,7 @@ func (c *Consumer) proposeDeletion(ctx context.Context, p *pending) ([]error, er
 	case err != nil:
 		return nil, err
 	}
-	c.messageLog(p).Info("deletion of a branch taken from RabbitMQ", "branch", p.Deleted.Branch, "overtaken", !dropped)
+	c.messageLog(p).Info("branch deletion consumed from RabbitMQ", "branch", p.Deleted.Branch, "overtaken", !dropped)
 	return []error{nil}, nil
 }
 

@@ -60,7 +60,7 @@ func dropSchedules(ctx context.Context, p Proposer, superseded SupersededFunc, d
 func (q LogQueue) Forget(ctx context.Context, d Deletion, _ string) error {
 	_, err := dropSchedules(ctx, q.Proposer, q.Overtaken, d)
 	if err != nil {
-		return fmt.Errorf("%w: propose that %s has no branch %s: %w", ErrUnavailable, d.Repo, d.Branch, err)
+		return fmt.Errorf("%w: propose deletion of %s branch %s: %w", ErrUnavailable, d.Repo, d.Branch, err)
 	}
 	return nil
 }

@@ -77,14 +77,14 @@ func TestForgeEvents(t *testing.T) {
 			for range 2 { // a redelivery
 				status, reply, _ := post(t, testConfig(), &q, forgeDelivery(kind, test.event, body, acmeSecret))
 				if status != http.StatusAccepted {
-					t.Fatalf("%s: answered %d %s", file, status, reply)
+					t.Fatalf("%s: response %d %s", file, status, reply)
 				}
 			}
 			if !reflect.DeepEqual(q.commits[0], test.want) {
 				t.Errorf("%s: queued\n%+v, want\n%+v", file, q.commits[0], test.want)
 			}
 			if q.commits[0].Key() != q.commits[1].Key() {
-				t.Errorf("%s: a redelivery is another commit", file)
+				t.Errorf("%s: the redelivery has a different key", file)
 			}
 		}
 	}
@@ -99,13 +99,13 @@ func TestForgeForks(t *testing.T) {
 		var q recorder
 		status, body, _ := post(t, testConfig(), &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret))
 		if status != http.StatusOK || !strings.Contains(body, "--build-forks") || len(q.commits) > 0 {
-			t.Errorf("%s: answered %d %s, queued %v", file, status, body, q.commits)
+			t.Errorf("%s: response %d %s, queued %v", file, status, body, q.commits)
 		}
 		config := testConfig()
 		config.Forks = true
 		status, body, _ = post(t, config, &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret))
 		if status != http.StatusAccepted || len(q.commits) != 1 || !q.commits[0].Fork || q.commits[0].Repo != "acme/api" || strings.Contains(q.commits[0].CloneURL, "stranger") {
-			t.Errorf("%s, with forks: answered %d %s, queued %+v", file, status, body, q.commits)
+			t.Errorf("%s, with forks: response %d %s, queued %+v", file, status, body, q.commits)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func TestForgeEventsWithoutBuilds(t *testing.T) {
 		kind, _, _ := strings.Cut(file, "_")
 		var q recorder
 		if status, body, _ := post(t, testConfig(), &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret)); status != http.StatusOK || len(q.commits)+len(q.deleted) > 0 {
-			t.Errorf("%s: answered %d %s, queued %v %v", file, status, body, q.commits, q.deleted)
+			t.Errorf("%s: response %d %s, queued %v %v", file, status, body, q.commits, q.deleted)
 		}
 	}
 	for file, want := range map[string]Deletion{
@@ -131,7 +131,7 @@ func TestForgeEventsWithoutBuilds(t *testing.T) {
 		var q recorder
 		status, body, _ := post(t, testConfig(), &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret))
 		if status != http.StatusAccepted || len(q.deleted) != 1 || q.deleted[0] != want {
-			t.Errorf("%s: answered %d %s, forgot %v", file, status, body, q.deleted)
+			t.Errorf("%s: response %d %s, deletions %v", file, status, body, q.deleted)
 		}
 	}
 }
@@ -143,7 +143,7 @@ func TestForgedWebhooks(t *testing.T) {
 		t.Helper()
 		body := testdata(t, file)
 		if !strings.Contains(body, old) {
-			t.Fatalf("%s has no %s", file, old)
+			t.Fatalf("%s does not contain %s", file, old)
 		}
 		return strings.ReplaceAll(body, old, new)
 	}
@@ -157,22 +157,22 @@ func TestForgedWebhooks(t *testing.T) {
 			request *http.Request
 			want    int
 		}{
-			"without a secret":          {without, http.StatusUnauthorized},
-			"with another's secret":     {forgeDelivery(kind, event, body, otherSecret), http.StatusForbidden},
-			"with a part of the secret": {forgeDelivery(kind, event, body, acmeSecret[:4]), http.StatusForbidden},
-			"of no event":               {unnamed, http.StatusBadRequest},
-			"of nobody's repository":    {forgeDelivery(kind, event, edited(kind+"_push", "acme/api", "nobody/api"), acmeSecret), http.StatusForbidden},
-			"that fetches elsewhere":    {forgeDelivery(kind, event, edited(kind+"_push", "https://", "https://evil.example.com/"), acmeSecret), http.StatusUnprocessableEntity},
-			"with an invalid ref":       {forgeDelivery(kind, event, edited(kind+"_push", "refs/heads/main", "refs/heads/a..b"), acmeSecret), http.StatusUnprocessableEntity},
-			"that is no JSON":           {forgeDelivery(kind, event, body[:len(body)/2], acmeSecret), http.StatusForbidden},
+			"without a secret":                  {without, http.StatusUnauthorized},
+			"with another repository's secret":  {forgeDelivery(kind, event, body, otherSecret), http.StatusForbidden},
+			"with a prefix of the secret":       {forgeDelivery(kind, event, body, acmeSecret[:4]), http.StatusForbidden},
+			"without an event type":             {unnamed, http.StatusBadRequest},
+			"for a repository without a secret": {forgeDelivery(kind, event, edited(kind+"_push", "acme/api", "nobody/api"), acmeSecret), http.StatusForbidden},
+			"with a clone URL on another host":  {forgeDelivery(kind, event, edited(kind+"_push", "https://", "https://evil.example.com/"), acmeSecret), http.StatusUnprocessableEntity},
+			"with an invalid ref":               {forgeDelivery(kind, event, edited(kind+"_push", "refs/heads/main", "refs/heads/a..b"), acmeSecret), http.StatusUnprocessableEntity},
+			"with invalid JSON":                 {forgeDelivery(kind, event, body[:len(body)/2], acmeSecret), http.StatusForbidden},
 		} {
 			var q recorder
 			status, reply, _ := post(t, testConfig(), &q, test.request)
 			if status != test.want || len(q.commits) > 0 {
-				t.Errorf("%s %s: answered %d %s, want %d; queued %v", kind, name, status, reply, test.want, q.commits)
+				t.Errorf("%s %s: response %d %s, want %d; queued %v", kind, name, status, reply, test.want, q.commits)
 			}
 			if strings.Contains(reply, acmeSecret) {
-				t.Errorf("%s %s: the answer has the secret", kind, name)
+				t.Errorf("%s %s: the response contains the secret", kind, name)
 			}
 		}
 	}
@@ -186,7 +186,7 @@ func TestForgeUnderSubpath(t *testing.T) {
 	var q recorder
 	status, reply, _ := post(t, config, &q, forgeDelivery("gitlab", "Push Hook", body, acmeSecret))
 	if status != http.StatusAccepted || len(q.commits) != 1 || q.commits[0].CloneURL != "https://example.com/gitlab/acme/api.git" {
-		t.Errorf("answered %d %s, queued %v", status, reply, q.commits)
+		t.Errorf("response %d %s, queued %v", status, reply, q.commits)
 	}
 	var e map[string]any
 	if err := json.Unmarshal([]byte(body), &e); err != nil {
@@ -198,6 +198,6 @@ func TestForgeUnderSubpath(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, reply, _ = post(t, config, &q, forgeDelivery("gitlab", "Push Hook", string(moved), acmeSecret)); status != http.StatusUnprocessableEntity {
-		t.Errorf("from another folder: answered %d %s", status, reply)
+		t.Errorf("another subpath: response %d %s", status, reply)
 	}
 }

@@ -8,7 +8,7 @@ var (
 	ErrUnavailable = errors.New("the commit queue is not available")
 	// ErrUnroutable is returned when the broker could not route a message, because the queue or its binding was
 	// deleted.
-	ErrUnroutable = errors.New("the broker routed the message to no queue")
+	ErrUnroutable = errors.New("the broker could not route the message to a queue")
 	// ErrNotLeader is returned by a Proposer when this node is not, or no longer, the leader. The command may or may
 	// not be in the log.
 	ErrNotLeader = errors.New("this node is not the leader")

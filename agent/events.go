@@ -109,7 +109,7 @@ func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 				return ctx.Err()
 			}
 			if err != nil {
-				e.Log.Warn("events wait for RabbitMQ", "from_seq", after+1, "error", err)
+				e.Log.Warn("cannot publish events to RabbitMQ; retrying", "from_seq", after+1, "error", err)
 			}
 			if err != nil && n == 0 { // back off: if one bound queue is full, each retry duplicates the event in the others
 				select {
@@ -189,7 +189,7 @@ func (e *Events) ackLoop(ctx context.Context, confirmed <-chan uint64) error {
 		_, err := e.Proposer.Propose(ctx, fsm.Command{At: time.Now().UTC(), AckEvents: &fsm.AckEvents{Seq: seq}})
 		if err != nil && ctx.Err() == nil {
 			// At worst, the next leader publishes the events again.
-			e.Log.Warn("events not acknowledged yet", "seq", seq, "error", err)
+			e.Log.Warn("cannot acknowledge events; retrying", "seq", seq, "error", err)
 			retry = time.After(retryDelay)
 		}
 	}
@@ -213,7 +213,7 @@ func (e *Events) metricLoop(ctx context.Context) error {
 			continue
 		}
 		if err := e.publishMetrics(ctx); err != nil && ctx.Err() == nil {
-			e.Log.Warn("node metrics not published", "error", err)
+			e.Log.Warn("cannot publish node metrics", "error", err)
 		}
 	}
 }

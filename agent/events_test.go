@@ -23,10 +23,10 @@ func TestEventIncludesTestReport(t *testing.T) {
 		told fsm.Transition
 		want int
 	}{
-		"the end of a job":   {fsm.Transition{Kind: "job", Job: job(2), N: 3, Tests: counts}, 1},
-		"one without tests":  {fsm.Transition{Kind: "job", Job: job(2), N: 3}, 0},
-		"one that is pruned": {fsm.Transition{Kind: "job", Job: job(7), N: 1, Tests: counts}, 0},
-		"a build":            {fsm.Transition{Kind: "build"}, 0},
+		"finished job":      {fsm.Transition{Kind: "job", Job: job(2), N: 3, Tests: counts}, 1},
+		"job without tests": {fsm.Transition{Kind: "job", Job: job(2), N: 3}, 0},
+		"pruned job":        {fsm.Transition{Kind: "job", Job: job(7), N: 1, Tests: counts}, 0},
+		"build":             {fsm.Transition{Kind: "build"}, 0},
 	} {
 		req, err := e.request(&tt.told)
 		if err != nil {

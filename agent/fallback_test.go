@@ -60,7 +60,7 @@ func TestFallbackWithoutALeader(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), enqueueTimeout)
 		defer cancel()
 		if _, err := q.Publish(ctx, someCommit(2), ""); !errors.Is(err, ErrUnavailable) {
-			t.Errorf("without a broker either: got %v, want ErrUnavailable", err)
+			t.Errorf("no leader and no broker: got %v, want ErrUnavailable", err)
 		}
 		request := commitMessage(3)
 		request.Commit.CloneURL, request.Commit.Unverified = "https://elsewhere.example/acme/api.v2.git", true

@@ -28,7 +28,7 @@ func FuzzPayload(f *testing.F) {
 			r.Header.Set("X-GitHub-Event", event)
 			status, reply, _ := post(t, Config{Secret: acmeSecret}, &q, r)
 			if status >= 500 || (status == 202) != (len(q.commits)+len(q.deleted) == 1) {
-				t.Fatalf("answered %d %s, queued %d and %d", status, reply, len(q.commits), len(q.deleted))
+				t.Fatalf("response %d %s, queued %d commits and %d deletions", status, reply, len(q.commits), len(q.deleted))
 			}
 			for _, d := range q.deleted {
 				sent, err := (&message{Version: deletionVersion, Deleted: &d}).encode()
@@ -36,7 +36,7 @@ func FuzzPayload(f *testing.F) {
 					t.Fatal(err)
 				}
 				if m, err := decodeMessage(sent); err != nil || *m.Deleted != d {
-					t.Fatalf("its message can't be read: %v", err)
+					t.Fatalf("deletion does not round-trip: %v", err)
 				}
 			}
 			for _, c := range q.commits {
@@ -48,7 +48,7 @@ func FuzzPayload(f *testing.F) {
 					t.Fatal(err)
 				}
 				if m, err := decodeMessage(sent); err != nil || m.Commit.Key() != c.Key() {
-					t.Fatalf("its message can't be read: %v", err)
+					t.Fatalf("commit does not round-trip: %v", err)
 				}
 			}
 		}

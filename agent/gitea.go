@@ -66,9 +66,9 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 	switch kind {
 	case "push", "delete", "pull_request":
 	case "create":
-		return parsedEvent{ignored: "create: the push event tells of the new branch or tag"}, nil
+		return parsedEvent{ignored: "create events are ignored; the push event reports the new branch or tag"}, nil
 	default:
-		return parsedEvent{ignored: "events of kind " + oneLine(kind, 40) + " build nothing"}, nil
+		return parsedEvent{ignored: "events of type " + oneLine(kind, 40) + " do not start builds"}, nil
 	}
 	if err := json.Unmarshal(text, &e); err != nil {
 		return parsedEvent{}, err
@@ -79,7 +79,7 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 	case kind == "delete" && e.RefType == "branch":
 		return refDeleted(e.Repo.Name, "refs/heads/"+e.Ref, ""), nil
 	case kind == "delete":
-		return parsedEvent{ignored: "it deleted a " + oneLine(e.RefType, 40)}, nil
+		return parsedEvent{ignored: "the event deleted a " + oneLine(e.RefType, 40)}, nil
 	case nonZeroSHA(e.After) == "":
 		return refDeleted(e.Repo.Name, e.Ref, e.Before), nil
 	}
@@ -98,7 +98,7 @@ func (e *giteaEvent) pullRequest() parsedEvent {
 			return parsedEvent{ignored: ignoredEdit}
 		}
 	default:
-		return parsedEvent{ignored: "pull requests that are " + oneLine(e.Action, 40) + " build nothing"}
+		return parsedEvent{ignored: "the pull request action " + oneLine(e.Action, 40) + " does not start a build"}
 	}
 	p := &e.Pull
 	return parsedEvent{commit: fsm.Commit{

@@ -20,9 +20,9 @@ func parseGitHub(kind string, text []byte) (parsedEvent, error) {
 	case "ping":
 		return parsedEvent{ignored: "ping: the webhook works"}, nil
 	case "create":
-		return parsedEvent{ignored: "create: the push event tells of the new branch or tag"}, nil
+		return parsedEvent{ignored: "create events are ignored; the push event reports the new branch or tag"}, nil
 	default:
-		return parsedEvent{ignored: "events of kind " + oneLine(kind, 40) + " build nothing"}, nil
+		return parsedEvent{ignored: "events of type " + oneLine(kind, 40) + " do not start builds"}, nil
 	}
 	event, err := github.ParseWebHook(kind, text)
 	if err != nil {
@@ -89,7 +89,7 @@ func refPushed(c fsm.Commit) parsedEvent {
 	case c.Tag() != "":
 		c.Event = fsm.EventTag
 	case c.Branch() == "":
-		return parsedEvent{ignored: "neither a branch nor a tag was pushed, but " + oneLine(c.Ref, maxRef)}
+		return parsedEvent{ignored: "the pushed ref is neither a branch nor a tag: " + oneLine(c.Ref, maxRef)}
 	}
 	return parsedEvent{commit: c}
 }
@@ -123,7 +123,7 @@ func fromPullRequest(e *github.PullRequestEvent) parsedEvent {
 			return parsedEvent{ignored: ignoredEdit}
 		}
 	default:
-		return parsedEvent{ignored: "pull requests that are " + oneLine(e.GetAction(), 40) + " build nothing"}
+		return parsedEvent{ignored: "the pull request action " + oneLine(e.GetAction(), 40) + " does not start a build"}
 	}
 	pr := e.GetPullRequest()
 	number := e.GetNumber()
@@ -151,7 +151,7 @@ var queueBranch = regexp.MustCompile(`/pr-([0-9]{1,9})-[0-9a-f]+$`)
 // started there would miss the changes of the other pull requests in the group.
 func fromMergeGroup(e *github.MergeGroupEvent) parsedEvent {
 	if e.GetAction() != "checks_requested" {
-		return parsedEvent{ignored: "merge groups that are " + oneLine(e.GetAction(), 40) + " build nothing"}
+		return parsedEvent{ignored: "the merge group action " + oneLine(e.GetAction(), 40) + " does not start a build"}
 	}
 	group := e.GetMergeGroup()
 	c := fsm.Commit{

@@ -94,9 +94,9 @@ func parseGitLab(kind string, text []byte) (parsedEvent, error) {
 	case "Merge Request Hook", "merge_request":
 		convert = (*gitlabEvent).mergeRequest
 	case "repository_update":
-		return parsedEvent{ignored: "repository update events build nothing: enable the hook's push and tag push events"}, nil
+		return parsedEvent{ignored: "repository update events do not start builds; enable the hook's push and tag push events"}, nil
 	default:
-		return parsedEvent{ignored: "events of kind " + oneLine(kind, 40) + " build nothing"}, nil
+		return parsedEvent{ignored: "events of type " + oneLine(kind, 40) + " do not start builds"}, nil
 	}
 	var e gitlabEvent
 	if err := json.Unmarshal(text, &e); err != nil {
@@ -137,7 +137,7 @@ func (e *gitlabEvent) mergeRequest() parsedEvent {
 	case m.Action == "update":
 		return parsedEvent{ignored: ignoredEdit}
 	default:
-		return parsedEvent{ignored: "merge requests that come to " + oneLine(m.Action, 40) + " build nothing"}
+		return parsedEvent{ignored: "the merge request action " + oneLine(m.Action, 40) + " does not start a build"}
 	}
 	return parsedEvent{commit: fsm.Commit{
 		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: m.Head.ID, Event: fsm.EventPullRequest,

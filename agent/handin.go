@@ -43,7 +43,7 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 		case receipt.Known:
 			o.Status = inbox.Known
 		case receipt.Late:
-			o.Status, o.Reason = inbox.Ignored, "it waited here, and "+ErrLate.Error()+" since: replay it with --force if it is wanted"
+			o.Status, o.Reason = inbox.Ignored, "the delivery was delayed and "+ErrLate.Error()+"; to build it anyway, replay it with --force"
 		}
 	}
 	if err != nil {
@@ -70,7 +70,7 @@ func (h *Hooks) recordOutcome(d *inbox.Delivery, o inbox.Outcome) (written bool)
 	}
 	err := h.record.Inbox.Settle(d.ID, o)
 	if err != nil {
-		h.deliveryLog(d).Error("what became of a webhook could not be written down: it is handed in again", "error", err)
+		h.deliveryLog(d).Error("cannot record the webhook's outcome; it will be enqueued again", "error", err)
 	}
 	return err == nil
 }
@@ -86,7 +86,7 @@ func (h *Hooks) Run(ctx context.Context) error {
 	for {
 		remaining, err := h.retryPending(ctx)
 		if err != nil && ctx.Err() == nil {
-			h.log.Error("webhooks that wait could not be read", "error", err)
+			h.log.Error("cannot read pending webhooks", "error", err)
 			remaining = true
 		}
 		wakes := h.record.Inbox.Wakes()
@@ -116,7 +116,7 @@ func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
 		}
 		last = d.ID
 		log := h.deliveryLog(&d).With("repo", d.Repo, "age", time.Since(d.At).Round(time.Second))
-		o := inbox.Outcome{Status: inbox.Failed, Reason: "no leader could be reached for a day: replay it if it is still wanted"}
+		o := inbox.Outcome{Status: inbox.Failed, Reason: "no leader was reachable for a day; replay the delivery if you still need the build"}
 		if time.Since(d.At) < maxRetryAge {
 			o, err = h.process(ctx, &d, body, "")
 		}
@@ -126,11 +126,11 @@ func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
 		switch o.Status {
 		case inbox.Waiting:
 			remaining = true
-			log.Warn("webhook not handed in yet", "error", err)
+			log.Warn("cannot enqueue webhook; retrying", "error", err)
 		case inbox.Failed:
-			log.Warn("webhook not handed in", "reason", o.Reason)
+			log.Warn("gave up enqueuing webhook", "reason", o.Reason)
 		default:
-			log.Info("webhook that waited is handed in", "outcome", o.Status, "build", o.Build, "reason", o.Reason)
+			log.Info("pending webhook processed", "outcome", o.Status, "build", o.Build, "reason", o.Reason)
 		}
 	}
 	return true, nil

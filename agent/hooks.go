@@ -109,7 +109,7 @@ func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 	if storeErr == nil {
 		h.recordOutcome(&d, o)
 	} else { // the local disk may be full; the leader or broker can still store the commit
-		h.deliveryLog(&d).Error("a webhook could not be written down: it can't be shown or replayed", "error", storeErr)
+		h.deliveryLog(&d).Error("cannot store webhook; it will not be listed and cannot be replayed", "error", storeErr)
 	}
 	h.respond(w, &d, o, err)
 }
@@ -159,7 +159,7 @@ func (h *Hooks) deliveryLog(d *inbox.Delivery) *slog.Logger {
 func (h *Hooks) reject(w http.ResponseWriter, d *inbox.Delivery, cause error) {
 	if h.record.Inbox != nil {
 		if err := h.record.Inbox.Refuse(d, oneLine(cause.Error(), maxReason)); err != nil {
-			h.deliveryLog(d).Error("a refused webhook could not be noted", "error", err)
+			h.deliveryLog(d).Error("cannot record rejected webhook", "error", err)
 		}
 	}
 	h.respondError(w, h.deliveryLog(d), cause)

@@ -106,7 +106,7 @@ func TestForksAreNotBuilt(t *testing.T) {
 		var q recorder
 		status, body, _ := post(t, testConfig(), &q, delivery("pull_request", testdata(t, file), acmeSecret))
 		if status != http.StatusOK || !strings.Contains(body, "--build-forks") || len(q.commits) > 0 {
-			t.Errorf("%s: answered %d %s, queued %v", file, status, body, q.commits)
+			t.Errorf("%s: response %d %s, queued %v", file, status, body, q.commits)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestGitHubEvents(t *testing.T) {
 		{"pull_request_fork_synchronize", "pull_request", &forked, ""},
 		{"pull_request_fork_deleted_reopened", "pull_request", &reopened, ""},
 		{"pull_request_closed", "pull_request", nil, "closed"},
-		{"create", "create", nil, "push event tells"},
+		{"create", "create", nil, "push event reports"},
 		{"ping", "ping", nil, "works"},
 		{"ping_organization", "ping", nil, "works"},
 		{"issues", "issues", nil, "issues"},
@@ -155,19 +155,19 @@ func TestGitHubEvents(t *testing.T) {
 			status, body, _ := post(t, config, &q, delivery(tt.event, testdata(t, tt.file), acmeSecret))
 			if tt.want == nil {
 				if status != http.StatusOK || !strings.Contains(body, `"ignored"`) || !strings.Contains(body, tt.ignored) || len(q.commits) > 0 {
-					t.Errorf("answered %d %s, queued %v; want it ignored because of %q", status, body, q.commits, tt.ignored)
+					t.Errorf("response %d %s, queued %v; want it ignored with reason %q", status, body, q.commits, tt.ignored)
 				}
 				return
 			}
 			if status != http.StatusAccepted || len(q.commits) != 1 {
-				t.Fatalf("answered %d %s, queued %d commits", status, body, len(q.commits))
+				t.Fatalf("response %d %s, queued %d commits", status, body, len(q.commits))
 			}
 			if got, want := fmt.Sprintf("%+v", q.commits[0]), fmt.Sprintf("%+v", *tt.want); got != want {
 				t.Errorf("queued\n%s, want\n%s", got, want)
 			}
 			var a response
 			if err := json.Unmarshal([]byte(body), &a); err != nil || a.Key != tt.want.Key() || a.Status != "accepted" || a.Build != 1 {
-				t.Errorf("answered %s", body)
+				t.Errorf("unexpected response %s", body)
 			}
 		})
 	}
@@ -185,35 +185,35 @@ func TestSignatures(t *testing.T) {
 		{"missing", func(r *http.Request) { r.Header.Del("X-Hub-Signature-256") }, nil, 401, "not signed"},
 		{"forged", func(r *http.Request) {
 			r.Header.Set("X-Hub-Signature-256", sign(sha256.New, "sha256", "a guess at it", body))
-		}, nil, 403, "does not fit"},
-		{"of another body", func(r *http.Request) {
+		}, nil, 403, "does not match"},
+		{"for another body", func(r *http.Request) {
 			r.Header.Set("X-Hub-Signature-256", sign(sha256.New, "sha256", acmeSecret, body+" "))
-		}, nil, 403, "does not fit"},
-		{"of another repository's owner", func(r *http.Request) {
+		}, nil, 403, "does not match"},
+		{"with another repository's secret", func(r *http.Request) {
 			r.Header.Set("X-Hub-Signature-256", sign(sha256.New, "sha256", otherSecret, body))
-		}, nil, 403, "does not fit"},
-		{"by SHA-1 in SHA-1's header", func(r *http.Request) {
+		}, nil, 403, "does not match"},
+		{"SHA-1 in the SHA-1 header", func(r *http.Request) {
 			r.Header.Del("X-Hub-Signature-256")
 			r.Header.Set("X-Hub-Signature", sign(sha1.New, "sha1", acmeSecret, body))
 		}, nil, 401, "SHA-1 only"},
-		{"by SHA-1 in SHA-256's header", func(r *http.Request) {
+		{"SHA-1 in the SHA-256 header", func(r *http.Request) {
 			r.Header.Set("X-Hub-Signature-256", sign(sha1.New, "sha1", acmeSecret, body))
 		}, nil, 401, "sha256="},
-		{"no hexadecimal", func(r *http.Request) { r.Header.Set("X-Hub-Signature-256", "sha256=xyz") }, nil, 403, "does not fit"},
-		{"cut short", func(r *http.Request) {
+		{"not hexadecimal", func(r *http.Request) { r.Header.Set("X-Hub-Signature-256", "sha256=xyz") }, nil, 403, "does not match"},
+		{"truncated", func(r *http.Request) {
 			r.Header.Set("X-Hub-Signature-256", sign(sha256.New, "sha256", acmeSecret, body)[:20])
-		}, nil, 403, "does not fit"},
-		{"empty", func(r *http.Request) { r.Header.Set("X-Hub-Signature-256", "sha256=") }, nil, 403, "does not fit"},
-		{"no secret for it", nil, func(c *Config) { delete(c.Secrets, "acme/*") }, 403, "no webhook secret is configured"},
-		{"no secret, signed with the empty one", func(r *http.Request) {
+		}, nil, 403, "does not match"},
+		{"empty", func(r *http.Request) { r.Header.Set("X-Hub-Signature-256", "sha256=") }, nil, 403, "does not match"},
+		{"no secret configured", nil, func(c *Config) { delete(c.Secrets, "acme/*") }, 403, "no webhook secret is configured"},
+		{"no secret configured, signed with an empty one", func(r *http.Request) {
 			r.Header.Set("X-Hub-Signature-256", sign(sha256.New, "sha256", "", body))
 		}, func(c *Config) { c.Secrets = nil }, 403, "no webhook secret is configured"},
-		{"a token instead", func(r *http.Request) {
+		{"API token instead of a signature", func(r *http.Request) {
 			r.Header.Del("X-Hub-Signature-256")
 			r.Header.Set("Authorization", "Bearer token")
 		}, nil, 401, "not signed"},
-		{"the longest pattern counts", nil, func(c *Config) { c.Secrets["*/*"] = otherSecret; c.Secret = otherSecret }, 202, ""},
-		{"the default", nil, func(c *Config) { c.Secrets, c.Secret = nil, acmeSecret }, 202, ""},
+		{"longest pattern wins", nil, func(c *Config) { c.Secrets["*/*"] = otherSecret; c.Secret = otherSecret }, 202, ""},
+		{"default secret", nil, func(c *Config) { c.Secrets, c.Secret = nil, acmeSecret }, 202, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -228,7 +228,7 @@ func TestSignatures(t *testing.T) {
 			var q recorder
 			status, reply, header := post(t, config, &q, r)
 			if status != tt.want || !strings.Contains(reply, tt.detail) {
-				t.Errorf("answered %d %s, want %d with %q", status, reply, tt.want, tt.detail)
+				t.Errorf("response %d %s, want %d with %q", status, reply, tt.want, tt.detail)
 			}
 			if (status == 202) != (len(q.commits) == 1) {
 				t.Errorf("queued %d commits", len(q.commits))
@@ -250,16 +250,16 @@ func TestDeletions(t *testing.T) {
 		want           *Deletion
 	}{
 		{"a branch", "", "", acmeSecret, 202, &Deletion{"acme/api", "old", head}},
-		{"a branch with parts", "heads/old", "heads/team/old", acmeSecret, 202, &Deletion{"acme/api", "team/old", head}},
-		{"known by its zeros", `"deleted": true`, `"deleted": false`, acmeSecret, 202, &Deletion{"acme/api", "old", head}},
-		{"nothing is known of its head", head, strings.Repeat("0", 40), acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "old"}},
+		{"branch with a slash", "heads/old", "heads/team/old", acmeSecret, 202, &Deletion{"acme/api", "team/old", head}},
+		{"detected by the all-zero SHA", `"deleted": true`, `"deleted": false`, acmeSecret, 202, &Deletion{"acme/api", "old", head}},
+		{"unknown head", head, strings.Repeat("0", 40), acmeSecret, 202, &Deletion{Repo: "acme/api", Branch: "old"}},
 		{"a tag", "refs/heads/old", "refs/tags/old", acmeSecret, 200, nil},
-		{"another's secret", "", "", otherSecret, 403, nil},
-		{"another repository beside it", "{", `{"Repository": {"full_name": "other/api"},`, otherSecret, 403, nil},
+		{"another repository's secret", "", "", otherSecret, 403, nil},
+		{"two repositories in the body", "{", `{"Repository": {"full_name": "other/api"},`, otherSecret, 403, nil},
 		{"a leading dash", "heads/old", "heads/--all", acmeSecret, 202, &Deletion{"acme/api", "--all", head}},
 		{"a line break", "heads/old", `heads/a\nb`, acmeSecret, 422, nil},
 		{"no name", "heads/old", "heads/", acmeSecret, 422, nil},
-		{"a head that is none", head, "HEAD", acmeSecret, 422, nil},
+		{"invalid head", head, "HEAD", acmeSecret, 422, nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -267,14 +267,14 @@ func TestDeletions(t *testing.T) {
 			body := strings.Replace(body, tt.old, tt.new, 1)
 			status, reply, _ := post(t, testConfig(), &q, delivery("push", body, tt.secret))
 			if status != tt.status || len(q.commits) > 0 || (tt.want != nil) != (len(q.deleted) == 1) || tt.want != nil && q.deleted[0] != *tt.want {
-				t.Errorf("answered %d %s, queued %+v and %+v; want %d, %+v", status, reply, q.deleted, q.commits, tt.status, tt.want)
+				t.Errorf("response %d %s, queued %+v and %+v; want %d, %+v", status, reply, q.deleted, q.commits, tt.status, tt.want)
 			}
 		})
 	}
 	q := recorder{err: fmt.Errorf("%w: dial amqp.internal: refused", ErrUnavailable)}
 	status, reply, header := post(t, testConfig(), &q, delivery("push", body, acmeSecret))
 	if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" || strings.Contains(reply, "amqp.internal") {
-		t.Errorf("a deletion that can't be queued is answered %d %s", status, reply)
+		t.Errorf("queue unavailable: response %d %s", status, reply)
 	}
 }
 
@@ -306,14 +306,14 @@ func TestReplayBuildsOnce(t *testing.T) {
 		r.Header.Set("X-GitHub-Delivery", id)
 		status, body, _ := post(t, testConfig(), q, r)
 		if err := json.Unmarshal([]byte(body), &responses[i]); err != nil || status != http.StatusAccepted {
-			t.Fatalf("answered %d %s", status, body)
+			t.Fatalf("response %d %s", status, body)
 		}
 	}
 	if log.builds() != 1 {
-		t.Errorf("made %d builds, want 1", log.builds())
+		t.Errorf("got %d builds, want 1", log.builds())
 	}
 	if responses[0].Known || !responses[1].Known || !responses[2].Known || responses[1].Build != responses[0].Build || responses[2].Build != responses[0].Build {
-		t.Errorf("answers %+v", responses)
+		t.Errorf("responses %+v", responses)
 	}
 	// The same commit on another ref, or in another event type, gets its own build.
 	for event, body := range map[string]string{
@@ -322,7 +322,7 @@ func TestReplayBuildsOnce(t *testing.T) {
 	} {
 		before := log.builds()
 		if status, reply, _ := post(t, testConfig(), q, delivery(event, body, acmeSecret)); status != http.StatusAccepted || log.builds() != before+1 {
-			t.Errorf("%s of the same commit answered %d %s", event, status, reply)
+			t.Errorf("%s with the same commit: response %d %s", event, status, reply)
 		}
 	}
 }
@@ -338,7 +338,7 @@ func TestContentTypes(t *testing.T) {
 		{"json with charset", "application/json; charset=utf-8", text, 202},
 		{"no type", "", text, 415},
 		{"xml", "application/xml", text, 415},
-		{"form that is none", "application/x-www-form-urlencoded", "%zz", 400},
+		{"invalid form", "application/x-www-form-urlencoded", "%zz", 400},
 		{"not json", "application/json", "{", 403}, // it names no repository, and there is no default secret
 		{"too large", "application/json", text + strings.Repeat(" ", defaultMaxBody), 413},
 	}
@@ -349,27 +349,27 @@ func TestContentTypes(t *testing.T) {
 			r.Header.Set("Content-Type", tt.kind)
 			status, body, _ := post(t, testConfig(), &q, r)
 			if status != tt.want {
-				t.Errorf("answered %d %s, want %d", status, body, tt.want)
+				t.Errorf("response %d %s, want %d", status, body, tt.want)
 			}
 		})
 	}
-	t.Run("signed, and no JSON", func(t *testing.T) {
+	t.Run("signed but invalid JSON", func(t *testing.T) {
 		for _, body := range []string{"", "{", "null", `"text"`, "[]", `{"ref":`, "\xff\xfe"} {
 			for _, path := range []string{"/hooks/github", "/commit"} {
 				r := delivery("push", body, acmeSecret)
 				r.URL.Path = path
 				var q recorder
 				if status, reply, _ := post(t, Config{Secret: acmeSecret}, &q, r); status != http.StatusBadRequest && status != http.StatusUnprocessableEntity || len(q.commits) > 0 {
-					t.Errorf("%s with %q answered %d %s, want 400 or 422", path, body, status, reply)
+					t.Errorf("%s with %q: response %d %s, want 400 or 422", path, body, status, reply)
 				}
 			}
 		}
 	})
-	t.Run("deep", func(t *testing.T) {
+	t.Run("deeply nested", func(t *testing.T) {
 		deep := strings.Repeat("[", 100_000)
 		status, body, _ := post(t, Config{Secret: acmeSecret}, &recorder{}, delivery("push", deep, acmeSecret))
 		if status != http.StatusBadRequest {
-			t.Errorf("answered %d %s, want 400", status, body)
+			t.Errorf("response %d %s, want 400", status, body)
 		}
 	})
 }
@@ -377,44 +377,44 @@ func TestContentTypes(t *testing.T) {
 func TestHostilePayloads(t *testing.T) {
 	tests := []struct{ name, old, new, detail string }{
 		{"ref without refs", `"refs/heads/main"`, `"--upload-pack=id"`, "ignored"},
-		{"ref climbs", "refs/heads/main", "refs/heads/../../x", "git allows no such ref"},
-		{"ref has a line break", "refs/heads/main", `refs/heads/a\nb`, "no ref"},
-		{"ref has an escape", "refs/heads/main", `refs/heads/a\u001b[2J`, "no ref"},
+		{"ref has path traversal", "refs/heads/main", "refs/heads/../../x", "not a valid git ref name"},
+		{"ref has a line break", "refs/heads/main", `refs/heads/a\nb`, "does not allow in refs"},
+		{"ref has an escape", "refs/heads/main", `refs/heads/a\u001b[2J`, "does not allow in refs"},
 		{"ref is huge", "refs/heads/main", "refs/heads/" + strings.Repeat("x", 300_000), "at most 1024"},
 		{"sha is an option", pushedSHA, "--upload-pack=id", "hexadecimal"},
 		{"sha is short", pushedSHA, "5f0c1d2", "hexadecimal"},
 		{"clone url is another host", "https://github.com/acme/api.git", "https://127.0.0.1:1/acme/api.git", "only the hosts"},
-		{"clone url has a look-alike", "https://github.com/acme/api.git", "https://github.com.evil.example/acme/api.git", "only the hosts"},
+		{"clone url has a look-alike host", "https://github.com/acme/api.git", "https://github.com.evil.example/acme/api.git", "only the hosts"},
 		{"clone url has a user", "https://github.com/acme/api.git", "https://github.com@evil.example/acme/api.git", "credentials"},
 		{"clone url has a port", "https://github.com/acme/api.git", "https://github.com:8080/acme/api.git", "only the hosts"},
-		{"clone url is another repository", "https://github.com/acme/api.git", "https://github.com/other/api.git", "not that of"},
+		{"clone url is another repository", "https://github.com/acme/api.git", "https://github.com/other/api.git", "does not match repository"},
 		{"clone url runs a command", "https://github.com/acme/api.git", "ext::sh -c id", "want a URL"},
 		{"clone url is a file", "https://github.com/acme/api.git", "file:///etc", "protocols"},
 		{"clone url is an option", "https://github.com/acme/api.git", "--upload-pack=id", "want a URL"},
 		{"clone url is missing", `"clone_url": "https://github.com/acme/api.git",`, "", "missing"},
-		{"repo climbs", `"acme/api"`, `"acme/.."`, "want a name"},
+		{"repo has path traversal", `"acme/api"`, `"acme/.."`, "want a name"},
 		{"repo has a space", `"acme/api"`, `"acme/a pi"`, "want a name"},
-		{"ref is a number", `"refs/heads/main"`, `7`, "could not be read"},
+		{"ref is a number", `"refs/heads/main"`, `7`, "cannot parse"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			body := strings.ReplaceAll(testdata(t, "push_branch"), tt.old, tt.new)
 			if body == testdata(t, "push_branch") {
-				t.Fatal("changed nothing")
+				t.Fatal("the replacement did not change the payload")
 			}
 			var q recorder
 			config := testConfig()
 			status, reply, _ := post(t, config, &q, delivery("push", body, acmeSecret))
 			if len(q.commits) > 0 || status == 202 || status >= 500 || !strings.Contains(reply, tt.detail) {
-				t.Errorf("answered %d %s, queued %d; want a refusal with %q", status, reply, len(q.commits), tt.detail)
+				t.Errorf("response %d %s, queued %d; want a rejection with %q", status, reply, len(q.commits), tt.detail)
 			}
 		})
 	}
-	t.Run("message is cleaned", func(t *testing.T) {
+	t.Run("message is sanitized", func(t *testing.T) {
 		body := strings.ReplaceAll(testdata(t, "push_branch"), "cache: forget", `\u001b]0;x\u0007`+strings.Repeat("ä", 5000))
 		var q recorder
 		if status, reply, _ := post(t, testConfig(), &q, delivery("push", body, acmeSecret)); status != 202 {
-			t.Fatalf("answered %d %s", status, reply)
+			t.Fatalf("response %d %s", status, reply)
 		}
 		if got := q.commits[0].Message; len(got) > maxMessage || strings.ContainsAny(got, "\x1b\x07") || !strings.HasSuffix(got, "ä…") {
 			t.Errorf("message %q", got)
@@ -429,10 +429,10 @@ func TestCommitEndpoint(t *testing.T) {
 		status               int
 		detail               string
 	}{
-		{"own form", testdata(t, "commit"), "https://git.example.com/acme/api.git", 202, ""},
-		{"the original's form", testdata(t, "commit_original"), "https://github.com/acme/api.git", 202, ""},
-		{"a branch's name", `{"repo":"acme/api","sha":"` + strings.ToUpper(pushedSHA) + `","ref":"main","clone_url":"ssh://git@host:22/acme/api.git"}`, "ssh://git@host:22/acme/api.git", 202, ""},
-		{"a typing mistake", `{"repo":"acme/api","comit":"` + pushedSHA + `"}`, "", 400, "comit"},
+		{"current format", testdata(t, "commit"), "https://git.example.com/acme/api.git", 202, ""},
+		{"legacy format", testdata(t, "commit_original"), "https://github.com/acme/api.git", 202, ""},
+		{"short branch name", `{"repo":"acme/api","sha":"` + strings.ToUpper(pushedSHA) + `","ref":"main","clone_url":"ssh://git@host:22/acme/api.git"}`, "ssh://git@host:22/acme/api.git", 202, ""},
+		{"misspelled field", `{"repo":"acme/api","comit":"` + pushedSHA + `"}`, "", 400, "comit"},
 		{"no commit", `{"repo":"acme/api","ref":"main","clone_url":"https://h/acme/api"}`, "", 422, "commit is missing"},
 		{"no ref", `{"repo":"acme/api","commit":"` + pushedSHA + `","clone_url":"https://h/acme/api"}`, "", 422, "ref is missing"},
 		{"no url", `{"repo":"acme/api","commit":"` + pushedSHA + `","ref":"main"}`, "", 422, "clone_url is missing"},
@@ -459,7 +459,7 @@ func TestCommitEndpoint(t *testing.T) {
 				var q recorder
 				got, body, _ := post(t, testConfig(), &q, r)
 				if got != status || status == tt.status && !strings.Contains(body, tt.detail) || strings.Contains(body, "hunter2") {
-					t.Fatalf("answered %d %s, want %d with %q", got, body, status, tt.detail)
+					t.Fatalf("response %d %s, want %d with %q", got, body, status, tt.detail)
 				}
 				if status != 202 {
 					return
@@ -471,12 +471,12 @@ func TestCommitEndpoint(t *testing.T) {
 			})
 		}
 	}
-	t.Run("a GitHub webhook, as the original took it here", func(t *testing.T) {
+	t.Run("GitHub webhook at the legacy path", func(t *testing.T) {
 		r := delivery("push", testdata(t, "push_branch"), acmeSecret)
 		r.URL.Path = "/commit"
 		var q recorder
 		if status, body, _ := post(t, testConfig(), &q, r); status != 202 || q.commits[0].Key() != want.Key() {
-			t.Errorf("answered %d %s", status, body)
+			t.Errorf("response %d %s", status, body)
 		}
 	})
 }
@@ -485,14 +485,14 @@ func TestUnavailableQueue(t *testing.T) {
 	q := recorder{err: fmt.Errorf("%w: dial amqp.internal: refused", ErrUnavailable)}
 	status, body, header := post(t, testConfig(), &q, delivery("push", testdata(t, "push_branch"), acmeSecret))
 	if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" || strings.Contains(body, "internal") {
-		t.Errorf("answered %d %s, header %v; want 503 with Retry-After and no host's name", status, body, header)
+		t.Errorf("response %d %s, header %v; want 503 with Retry-After and no host name", status, body, header)
 	}
 }
 
 func TestMethods(t *testing.T) {
 	for _, path := range []string{"/hooks/github", "/commit"} {
 		if status, _, _ := post(t, testConfig(), &recorder{}, httptest.NewRequest(http.MethodGet, path, nil)); status != http.StatusMethodNotAllowed {
-			t.Errorf("GET %s answered %d", path, status)
+			t.Errorf("GET %s: status %d", path, status)
 		}
 	}
 }
@@ -503,7 +503,7 @@ func TestConfigValidate(t *testing.T) {
 		{Protocols: []string{"ext"}}, {MaxBody: -1},
 	} {
 		if err := c.Validate(); err == nil {
-			t.Errorf("%+v is valid", c)
+			t.Errorf("Validate accepted %+v", c)
 		}
 	}
 }
@@ -526,11 +526,11 @@ func TestStandalone(t *testing.T) {
 	_, _ = io.Copy(io.Discard, resp.Body)
 	_ = resp.Body.Close()
 	if resp.StatusCode != http.StatusServiceUnavailable {
-		t.Errorf("/healthz answered %d without a broker", resp.StatusCode)
+		t.Errorf("/healthz without a broker: status %d", resp.StatusCode)
 	}
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, delivery("push", testdata(t, "push_branch"), acmeSecret))
 	if w.Code != http.StatusServiceUnavailable {
-		t.Errorf("a webhook was answered %d without a broker", w.Code)
+		t.Errorf("webhook without a broker: status %d", w.Code)
 	}
 }

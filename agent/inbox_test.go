@@ -46,7 +46,7 @@ func leaderQueueFor(log *fakeLog) LeaderQueue {
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/", bytes.NewReader(body)))
 		if w.Code != http.StatusOK {
-			return fmt.Errorf("it answered %d", w.Code)
+			return fmt.Errorf("status %d", w.Code)
 		}
 		return json.Unmarshal(w.Body.Bytes(), reply)
 	}}
@@ -86,11 +86,11 @@ func TestDeliveriesAreStoredWithOutcome(t *testing.T) {
 		build  fsm.BuildID
 	}{
 		{"a push", delivery("push", push, acmeSecret), 202, inbox.Accepted, "", 1},
-		{"the same", delivery("push", push, acmeSecret), 202, inbox.Known, "", 1},
+		{"a redelivery", delivery("push", push, acmeSecret), 202, inbox.Known, "", 1},
 		{"a ping", delivery("ping", testdata(t, "ping"), acmeSecret), 200, inbox.Ignored, "works", 0},
 		{"a deletion", delivery("push", testdata(t, "push_branch_deleted"), acmeSecret), 202, inbox.Accepted, "deleted branch old", 0},
 		{"another host", delivery("push", hostile, acmeSecret), 422, inbox.Refused, "only the hosts", 0},
-		{"a bad signature", forged, 403, inbox.Refused, "does not fit", 0},
+		{"a bad signature", forged, 403, inbox.Refused, "does not match", 0},
 		{"none", unsigned, 401, inbox.Refused, "not signed", 0},
 	} {
 		w := serveRequest(h, tt.r)
@@ -100,15 +100,15 @@ func TestDeliveriesAreStoredWithOutcome(t *testing.T) {
 		}
 		d, body, err := b.Find(all[0].ID)
 		if err != nil || w.Code != tt.code || d.Status != tt.status || !strings.Contains(d.Reason, tt.reason) || d.Build != tt.build {
-			t.Errorf("%s: answered %d, kept %+v, %v", tt.name, w.Code, d, err)
+			t.Errorf("%s: status %d, stored %+v, %v", tt.name, w.Code, d, err)
 		}
 		trusted := tt.code != 401 && tt.code != 403
 		if d.Verified != trusted || (len(body) > 0) != trusted || trusted != (w.Header().Get(HeaderDelivery) == d.ID) {
-			t.Errorf("%s: verified %v, with a body of %d bytes, answered as %q", tt.name, d.Verified, len(body), w.Header().Get(HeaderDelivery))
+			t.Errorf("%s: verified %v, body of %d bytes, delivery header %q", tt.name, d.Verified, len(body), w.Header().Get(HeaderDelivery))
 		}
 		encoded, err := json.Marshal(d)
 		if err != nil || strings.Contains(string(encoded), "Bearer") || strings.Contains(string(encoded), "sha256=") {
-			t.Errorf("%s: a credential was kept: %s, %v", tt.name, encoded, err)
+			t.Errorf("%s: a credential was stored: %s, %v", tt.name, encoded, err)
 		}
 	}
 }
@@ -123,12 +123,12 @@ func TestInboxWriteFailure(t *testing.T) {
 	}
 	push := delivery("push", testdata(t, "push_branch"), acmeSecret)
 	if w := serveRequest(h, push); w.Code != http.StatusAccepted || w.Header().Get(HeaderDelivery) != "" || log.current().BuildCount() != 1 {
-		t.Errorf("answered %d %s; there are %d builds", w.Code, w.Body, log.current().BuildCount())
+		t.Errorf("response %d %s, %d builds", w.Code, w.Body, log.current().BuildCount())
 	}
 	log.setFault(func(fsm.Command) error { return ErrNotLeader })
 	push = delivery("push", testdata(t, "push_branch"), acmeSecret)
 	if w := serveRequest(h, push); w.Code != http.StatusServiceUnavailable {
-		t.Errorf("with no leader either it is answered %d", w.Code)
+		t.Errorf("no inbox and no leader: status %d", w.Code)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestPendingDeliveriesAreRetried(t *testing.T) {
 	log.setFault(noLeader)
 	push := testdata(t, "push_branch")
 	if w := serveRequest(h, delivery("push", push, acmeSecret)); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || strings.Contains(w.Body.String(), "elect") {
-		t.Fatalf("answered %d %s", w.Code, w.Body)
+		t.Fatalf("response %d %s", w.Code, w.Body)
 	}
 	interrupted := inbox.Delivery{Path: "/hooks/github", Event: "push", Type: "application/json", Repo: "acme/api"}
 	if err := b.Keep(&interrupted, []byte(strings.ReplaceAll(push, "refs/heads/main", "refs/heads/dev"))); err != nil {
@@ -163,7 +163,7 @@ func TestPendingDeliveriesAreRetried(t *testing.T) {
 		t.Errorf("%d builds, accepted: %+v, %v", log.builds(), all, err)
 	}
 	if remaining, err := h.retryPending(t.Context()); remaining || err != nil || log.builds() != 2 {
-		t.Errorf("again: %v, %v, %d builds", remaining, err, log.builds())
+		t.Errorf("second pass: %v, %v, %d builds", remaining, err, log.builds())
 	}
 }
 
@@ -178,7 +178,7 @@ func TestReplay(t *testing.T) {
 	}
 	for range 2 { // as if the first response was lost
 		if d, err = h.Replay(t.Context(), id, "word"); err != nil || d.Build != 2 {
-			t.Errorf("replayed anew: %+v, %v", d, err)
+			t.Errorf("forced replay: %+v, %v", d, err)
 		}
 	}
 	forced, _ := log.current().Build(2)
@@ -186,20 +186,20 @@ func TestReplay(t *testing.T) {
 		t.Errorf("%d builds; the second is %+v", log.builds(), forced)
 	}
 	if first, _ := log.current().Build(1); !first.Commit.ReceivedAt.Equal(d.At) || !forced.Commit.ReceivedAt.IsZero() {
-		t.Errorf("it came at %s, the builds say %s and, of one that no webhook asked for, %s", d.At, first.Commit.ReceivedAt, forced.Commit.ReceivedAt)
+		t.Errorf("delivery received at %s; ReceivedAt is %s for the first build and %s (want zero) for the forced one", d.At, first.Commit.ReceivedAt, forced.Commit.ReceivedAt)
 	}
 	if stored, _, err := b.Find(id); err != nil || stored.Replays != 3 {
-		t.Errorf("kept %+v, %v", stored, err)
+		t.Errorf("stored %+v, %v", stored, err)
 	}
 	log.setFault(func(fsm.Command) error { return ErrNotLeader })
 	if d, err = h.Replay(t.Context(), id, ""); err != nil || d.Status != inbox.Waiting {
 		t.Errorf("without a leader: %+v, %v", d, err)
 	}
 	if stored, _, err := b.Find(id); err != nil || stored.Status != inbox.Accepted || stored.Replays != 4 {
-		t.Errorf("a replay that came to nothing leaves %+v, %v", stored, err)
+		t.Errorf("after a failed replay: stored %+v, %v", stored, err)
 	}
 	if _, err := h.Replay(t.Context(), "0123456789ABCDEF", ""); !errors.Is(err, inbox.ErrNotFound) {
-		t.Errorf("one that is not there: %v", err)
+		t.Errorf("unknown delivery: %v", err)
 	}
 	serveRequest(h, delivery("push", testdata(t, "push_branch"), otherSecret))
 	all, err := b.List(inbox.Filter{Status: inbox.Refused})
@@ -207,7 +207,7 @@ func TestReplay(t *testing.T) {
 		t.Fatal(all, err)
 	}
 	if _, err := h.Replay(t.Context(), all[0].ID, "word"); !errors.Is(err, inbox.ErrUnverified) || log.builds() != 2 {
-		t.Errorf("a stranger's: %v, %d builds", err, log.builds())
+		t.Errorf("unverified delivery: %v, %d builds", err, log.builds())
 	}
 }
 

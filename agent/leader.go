@@ -60,7 +60,7 @@ func (q LeaderQueue) Again(ctx context.Context, c fsm.Commit, key string) (Recei
 func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt, error) {
 	var reply LeaderResponse
 	if err := q.Call(ctx, request, &reply); err != nil {
-		return Receipt{}, fmt.Errorf("%w: hand %s to the leader: %w", ErrUnavailable, request.key(), err)
+		return Receipt{}, fmt.Errorf("%w: send %s to the leader: %w", ErrUnavailable, request.key(), err)
 	}
 	if reply.Bad != "" {
 		return Receipt{}, fmt.Errorf("%w: %s", ErrBadCommit, strings.TrimPrefix(reply.Bad, ErrBadCommit.Error()+": "))
@@ -96,8 +96,8 @@ func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, ErrBadCommit):
 		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error()})
 	case err != nil:
-		h.Log.Warn("a commit that another node handed in was not taken", "key", request.key(), "repo", request.repo(), "error", err)
-		writeJSON(w, http.StatusServiceUnavailable, problem{Title: "not taken", Status: http.StatusServiceUnavailable, Detail: err.Error()})
+		h.Log.Warn("cannot propose a commit received from a node", "key", request.key(), "repo", request.repo(), "error", err)
+		writeJSON(w, http.StatusServiceUnavailable, problem{Title: "commit not accepted", Status: http.StatusServiceUnavailable, Detail: err.Error()})
 	default:
 		writeJSON(w, http.StatusOK, LeaderResponse{Build: receipt.Build, Known: receipt.Known, Late: receipt.Late})
 	}

@@ -73,7 +73,7 @@ func (m *message) check() error {
 	case commitVersion:
 		m.Deleted = nil
 		if m.Commit.Bundle != "" {
-			return invalidField("bundle", m.Commit.Bundle, "only narwhal push can bring one")
+			return invalidField("bundle", m.Commit.Bundle, "bundles are accepted only from narwhal push")
 		}
 		return cmp.Or(CheckCommit(m.Commit, nil), checkText("by", m.By, maxAuthor))
 	case deletionVersion:
@@ -83,18 +83,18 @@ func (m *message) check() error {
 		m.Commit = fsm.Commit{}
 		return CheckDeletion(*m.Deleted)
 	default:
-		return fmt.Errorf("version %d, this node reads up to %d: upgrade this node or the agent", m.Version, deletionVersion)
+		return fmt.Errorf("version %d is not supported (maximum %d); upgrade this node or the agent", m.Version, deletionVersion)
 	}
 }
 
-var errEmptyMessage = errors.New("it is about no commit and no deletion")
+var errEmptyMessage = errors.New("the message has neither a commit nor a deletion")
 
 // decodeMessage decodes and validates a message. Broker clients are trusted no more than forges. The error wraps
 // ErrBadMessage.
 func decodeMessage(body []byte) (message, error) {
 	var m message
 	if len(body) > maxMessageBody {
-		return m, fmt.Errorf("%w: %d bytes are too many", ErrBadMessage, len(body))
+		return m, fmt.Errorf("%w: too large (%d bytes)", ErrBadMessage, len(body))
 	}
 	if err := json.Unmarshal(body, &m); err != nil {
 		return m, fmt.Errorf("%w: %w", ErrBadMessage, err)

@@ -109,7 +109,7 @@ func (r *request) wait(ctx context.Context) error {
 	case err := <-r.done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("%w: RabbitMQ has not confirmed: %w", ErrUnavailable, ctx.Err())
+		return fmt.Errorf("%w: no confirmation from RabbitMQ: %w", ErrUnavailable, ctx.Err())
 	}
 }
 
@@ -147,7 +147,7 @@ func (u *unconfirmed) confirm(c amqp.Confirmation) {
 	delete(u.byTag, c.DeliveryTag)
 	switch {
 	case !c.Ack:
-		r.done <- fmt.Errorf("%w: RabbitMQ refused the message (is the queue full?)", ErrUnavailable)
+		r.done <- fmt.Errorf("%w: RabbitMQ rejected the message (is the queue full?)", ErrUnavailable)
 	case r.returned != "":
 		r.done <- fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrUnroutable, r.returned)
 	default:
@@ -164,7 +164,7 @@ func (u *unconfirmed) fail(err error) {
 	}
 }
 
-var errConnectionLost = errors.New("the connection broke before RabbitMQ confirmed")
+var errConnectionLost = errors.New("connection lost before RabbitMQ confirmed")
 
 // session publishes over one connection until it fails.
 func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready func()) error {
@@ -176,7 +176,7 @@ func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready fu
 		return err
 	}
 	if err := ch.Confirm(false); err != nil {
-		return fmt.Errorf("ask for confirms: %w", err)
+		return fmt.Errorf("enable publisher confirms: %w", err)
 	}
 	confirms := ch.NotifyPublish(make(chan amqp.Confirmation, 1024))
 	returns := ch.NotifyReturn(make(chan amqp.Return, 64))
@@ -244,7 +244,7 @@ func (p *Publisher) confirmLoop(confirms <-chan amqp.Confirmation, returns <-cha
 				continue
 			}
 			p.up.Store(!b.Active)
-			p.log.Warn("RabbitMQ's alarm for memory or disk has changed", "blocks_publishers", b.Active, "reason", b.Reason)
+			p.log.Warn("RabbitMQ memory or disk alarm changed", "blocks_publishers", b.Active, "reason", b.Reason)
 		}
 	}
 }

@@ -17,12 +17,12 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		if _, err := q.Publish(t.Context(), someCommit(1), "d1"); err != nil {
 			t.Fatal(err)
 		}
-		log.mustWaitFor(t, "the build is there", func(s *fsm.State) bool {
+		log.mustWaitFor(t, "the build exists", func(s *fsm.State) bool {
 			b, ok := s.BuildByKey(someCommit(1).Key())
 			return ok && b.Commit.SHA == sha(1)
 		})
 	})
-	t.Run("a commit that comes again is built once", func(t *testing.T) {
+	t.Run("a redelivered commit is built once", func(t *testing.T) {
 		before, index := log.builds(), log.applied()
 		for range 3 {
 			if _, err := q.Publish(t.Context(), someCommit(2), "d2"); err != nil {
@@ -34,11 +34,11 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		}
 		log.mustWaitFor(t, "all four are applied", func(s *fsm.State) bool { return s.Index() >= index+4 && hasBuild(3)(s) })
 		if got := log.builds() - before; got != 2 {
-			t.Errorf("made %d builds, want 2", got)
+			t.Errorf("got %d builds, want 2", got)
 		}
 	})
-	t.Run("a branch that was deleted", func(t *testing.T) { testForget(t, q, log, setDown) })
-	t.Run("many at once", func(t *testing.T) {
+	t.Run("branch deletion", func(t *testing.T) { testForget(t, q, log, setDown) })
+	t.Run("concurrent commits", func(t *testing.T) {
 		before := log.builds()
 		var wg sync.WaitGroup
 		errs := make([]error, 200)
@@ -49,13 +49,13 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		if err := errors.Join(errs...); err != nil {
 			t.Fatal(err)
 		}
-		log.mustWaitFor(t, "all are there", func(s *fsm.State) bool { return s.BuildCount() == before+len(errs) })
+		log.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == before+len(errs) })
 	})
-	t.Run("a context that has ended", func(t *testing.T) {
+	t.Run("canceled context", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := q.Publish(ctx, someCommit(4), ""); err == nil {
-			t.Error("published")
+			t.Error("Publish succeeded")
 		}
 	})
 	t.Run("unavailable, and then available", func(t *testing.T) {
@@ -67,7 +67,7 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		if _, err := q.Publish(t.Context(), someCommit(5), ""); err != nil {
 			t.Error(err)
 		}
-		log.mustWaitFor(t, "the build is there", hasBuild(5))
+		log.mustWaitFor(t, "the build exists", hasBuild(5))
 	})
 }
 
@@ -92,14 +92,14 @@ func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, 
 	if _, err := q.Publish(t.Context(), someCommit(44), ""); err != nil {
 		t.Fatal(err)
 	}
-	log.mustWaitFor(t, "the commit behind it is there", hasBuild(44))
+	log.mustWaitFor(t, "the following commit is built", hasBuild(44))
 	setDown(t, true)
 	if err := q.Forget(t.Context(), deletion(42), "d2"); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
 	setDown(t, false)
 	if got := log.scheduled(); len(got) != 2 {
-		t.Errorf("schedules of %v are left by deletions that don't count", got)
+		t.Errorf("scheduled branches = %v; a superseded or failed deletion must not remove any", got)
 	}
 	before := log.applied()
 	for range 2 {
@@ -107,19 +107,19 @@ func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, 
 			t.Fatal(err)
 		}
 	}
-	log.mustWaitFor(t, "its schedules are gone", func(s *fsm.State) bool { return s.ScheduleCount() == 1 })
+	log.mustWaitFor(t, "the branch's schedules are removed", func(s *fsm.State) bool { return s.ScheduleCount() == 1 })
 	if got := log.scheduled(); len(got) != 1 || got[0] != "other" {
-		t.Errorf("schedules of %v are left", got)
+		t.Errorf("scheduled branches = %v, want [other]", got)
 	}
 	for d := range log.current().Deeds(0) {
 		if d.Did != fsm.DidDropSchedules || d.By != "webhook" || d.On != "nightly" || d.Repo != old.Repo || d.Seq != 1 || d.Index <= before {
-			t.Errorf("the audit log has %+v", d)
+			t.Errorf("unexpected audit event %+v", d)
 		}
 	}
 	if err := q.Forget(t.Context(), Deletion{Repo: other.Repo, Branch: "other"}, ""); err != nil {
 		t.Fatal(err)
 	}
-	log.mustWaitFor(t, "and the other's", func(s *fsm.State) bool { return s.ScheduleCount() == 0 })
+	log.mustWaitFor(t, "the other branch's schedules are removed", func(s *fsm.State) bool { return s.ScheduleCount() == 0 })
 }
 
 func hasBuild(n int) func(*fsm.State) bool {
@@ -139,7 +139,7 @@ func TestLogQueue(t *testing.T) {
 			return nil
 		})
 	})
-	t.Run("tells the build's number", func(t *testing.T) {
+	t.Run("returns the build ID", func(t *testing.T) {
 		first, err1 := LogQueue{log, log.superseded}.Publish(t.Context(), someCommit(7), "")
 		second, err2 := LogQueue{log, log.superseded}.Publish(t.Context(), someCommit(7), "")
 		if err1 != nil || err2 != nil || first.Build == 0 || second != (Receipt{Build: first.Build, Known: true}) {

@@ -119,17 +119,17 @@ func TestRabbitMQ(t *testing.T) {
 	url, server := rabbittest.Start(t)
 	t.Run("conformance", func(t *testing.T) { testBrokerQueue(t, url) })
 	t.Run("publishing", func(t *testing.T) { testPublishing(t, url) })
-	t.Run("acknowledged after the log only", func(t *testing.T) { testAckAfterCommit(t, url) })
-	t.Run("a consumer's crash delivers again", func(t *testing.T) { testConsumerCrash(t, url) })
-	t.Run("a leader that is none gives back", func(t *testing.T) { testNotLeader(t, url) })
+	t.Run("acknowledges only after commit", func(t *testing.T) { testAckAfterCommit(t, url) })
+	t.Run("redelivers after a consumer crash", func(t *testing.T) { testConsumerCrash(t, url) })
+	t.Run("requeues after losing leadership", func(t *testing.T) { testNotLeader(t, url) })
 	t.Run("order", func(t *testing.T) { testQueueOrder(t, url) })
 	t.Run("requests", func(t *testing.T) { testRequestsViaBroker(t, url) })
 	t.Run("a blocked broker", func(t *testing.T) { testBlockedBroker(t, url, server) })
 	t.Run("poison", func(t *testing.T) { testPoison(t, url) })
 	t.Run("one active consumer", func(t *testing.T) { testSingleActiveConsumer(t, url) })
 	t.Run("events", func(t *testing.T) { testEvents(t, url) })
-	t.Run("other arguments", func(t *testing.T) { testConflictingQueueArguments(t, url) })
-	t.Run("a queue that is full", func(t *testing.T) { testFullQueue(t, url, server) })
+	t.Run("conflicting queue arguments", func(t *testing.T) { testConflictingQueueArguments(t, url) })
+	t.Run("full queue", func(t *testing.T) { testFullQueue(t, url, server) })
 	t.Run("restarts with commits in flight", func(t *testing.T) { testBrokerRestarts(t, url, server) })
 }
 
@@ -152,10 +152,10 @@ func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 		}
 	}
 	if refused < 5 {
-		t.Fatalf("a queue of 5 has taken %v, and refused %d", accepted, refused)
+		t.Fatalf("queue of length 5 accepted %v and first rejected %d", accepted, refused)
 	}
 	r.consume(t, r.log)
-	r.log.mustWaitFor(t, "what was accepted is built", func(s *fsm.State) bool {
+	r.log.mustWaitFor(t, "the accepted commits are built", func(s *fsm.State) bool {
 		for _, i := range accepted {
 			if !hasBuild(i)(s) {
 				return false
@@ -164,10 +164,10 @@ func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 		return true
 	})
 	if r.log.has(refused) {
-		t.Errorf("commit %d was refused, and is built", refused)
+		t.Errorf("rejected commit %d was built", refused)
 	}
 	r.publish(t, refused) // the forge retries
-	r.log.mustWaitFor(t, "and what came again", hasBuild(refused))
+	r.log.mustWaitFor(t, "the retried commit is built", hasBuild(refused))
 }
 
 func testBrokerQueue(t *testing.T, url string) {
@@ -219,7 +219,7 @@ func testPublishing(t *testing.T, url string) {
 	wg.Wait()
 	for _, err := range errs {
 		if !errors.Is(err, ErrUnroutable) || !errors.Is(err, ErrUnavailable) {
-			t.Fatalf("publishing to no queue: %v", err)
+			t.Fatalf("publishing without a bound queue: %v", err)
 		}
 	}
 }
@@ -238,7 +238,7 @@ func testAckAfterCommit(t *testing.T, url string) {
 	stop() // before the commit is in the log
 	r.waitForDepth(t, r.broker.topology().commits, 1)
 	r.consume(t, r.log)
-	r.log.mustWaitFor(t, "the build is there", hasBuild(1))
+	r.log.mustWaitFor(t, "the build exists", hasBuild(1))
 	r.waitForDepth(t, r.broker.topology().commits, 0)
 }
 
@@ -266,7 +266,7 @@ func testConsumerCrash(t *testing.T, url string) {
 	stop()
 	r.waitForDepth(t, r.broker.topology().commits, 2)
 	r.consume(t, r.log)
-	r.log.mustWaitFor(t, "the second build is there", hasBuild(2))
+	r.log.mustWaitFor(t, "the second build exists", hasBuild(2))
 	r.waitForDepth(t, r.broker.topology().commits, 0)
 	if got := r.log.builds(); got != 2 {
 		t.Errorf("%d builds, want 2", got)
@@ -288,15 +288,15 @@ func testNotLeader(t *testing.T, url string) {
 		return nil
 	})
 	stop := r.consume(t, r.log)
-	receive(t, refused, "it is refused")
-	receive(t, refused, "it is delivered again to the next session and refused")
+	receive(t, refused, "the proposal fails")
+	receive(t, refused, "the redelivered proposal fails in the next session")
 	stop()
 	if r.log.has(2) {
-		t.Error("a commit that was refused is built")
+		t.Error("a commit whose proposal failed was built")
 	}
 	r.log.setFault(nil)
 	r.consume(t, r.log)
-	r.log.mustWaitFor(t, "all builds are there", func(s *fsm.State) bool { return s.BuildCount() == 3 })
+	r.log.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == 3 })
 	r.waitForDepth(t, r.broker.topology().commits, 0)
 }
 
@@ -338,9 +338,9 @@ func testPoison(t *testing.T, url string) {
 	r.publish(t, 200)
 	r.log.mustWaitFor(t, "the commit after the poison is built", hasBuild(200))
 	if n := failures.Load(); n != 0 {
-		t.Errorf("poison broke the connection %d times", n)
+		t.Errorf("poison messages caused %d connection failures", n)
 	}
-	t.Run("that only the state recognizes", func(t *testing.T) {
+	t.Run("rejected by the state machine", func(t *testing.T) {
 		r.log.setFault(func(cmd fsm.Command) error {
 			if cmd.AddBuild.Key == someCommit(7).Key() {
 				return fmt.Errorf("%w: planted", fsm.ErrInvalid)
@@ -351,9 +351,9 @@ func testPoison(t *testing.T, url string) {
 		if d := r.deadLetter(t); d.MessageId != someCommit(7).Key() {
 			t.Errorf("dead letter %s", d.Body)
 		}
-		r.log.mustWaitFor(t, "the one after it is built", hasBuild(8))
+		r.log.mustWaitFor(t, "the next commit is built", hasBuild(8))
 	})
-	t.Run("not what fails for a while", func(t *testing.T) {
+	t.Run("transient errors are not dead-lettered", func(t *testing.T) {
 		left := 3
 		r.log.setFault(func(fsm.Command) error {
 			if left--; left >= 0 {
@@ -362,7 +362,7 @@ func testPoison(t *testing.T, url string) {
 			return nil
 		})
 		r.publish(t, 20)
-		r.log.mustWaitFor(t, "it is built", hasBuild(20))
+		r.log.mustWaitFor(t, "the commit is built", hasBuild(20))
 		r.waitForDepth(t, names.dead, 0)
 	})
 }
@@ -388,18 +388,18 @@ func testSingleActiveConsumer(t *testing.T, url string) {
 	other := newFakeLog()
 	stopFirst := r.consume(t, r.log)
 	r.publish(t, 1)
-	r.log.mustWaitFor(t, "the first takes it", hasBuild(1))
+	r.log.mustWaitFor(t, "the first consumer is active", hasBuild(1))
 	r.consume(t, other)
 	for n := 2; n < 30; n++ {
 		r.publish(t, n)
 	}
-	r.log.mustWaitFor(t, "the first takes all", func(s *fsm.State) bool { return s.BuildCount() == 29 })
+	r.log.mustWaitFor(t, "the first consumer has all commits", func(s *fsm.State) bool { return s.BuildCount() == 29 })
 	if n := other.builds(); n != 0 {
-		t.Errorf("the second took %d while the first was there", n)
+		t.Errorf("the second consumer got %d commits while the first was active", n)
 	}
 	stopFirst()
 	r.publish(t, 30)
-	other.mustWaitFor(t, "the second takes over", hasBuild(30))
+	other.mustWaitFor(t, "the second consumer takes over", hasBuild(30))
 }
 
 func testEvents(t *testing.T, url string) {

@@ -31,7 +31,7 @@ func TestFirstRequestNamesItsRepository(t *testing.T) {
 		for _, q := range []Queue{leaderQueueFor(newFakeLog()), &recorder{}} {
 			status, body, _ := post(t, test.config, q, commitRequest(test.cloneURL, `"ref":"main"`, test.secret))
 			if status != test.want {
-				t.Errorf("%s with secret %q at a %T: %d %s", test.cloneURL, test.secret, q, status, body)
+				t.Errorf("%s with secret %q via %T: %d %s", test.cloneURL, test.secret, q, status, body)
 			}
 		}
 	}

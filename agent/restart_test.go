@@ -53,7 +53,7 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 	// earlier, it restarts with an empty queue that never elects a leader.
 	for _, end := range []func(testing.TB){server.Stop, server.Kill} {
 		before := r.log.builds()
-		r.log.mustWaitFor(t, "commits flow", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
+		r.log.mustWaitFor(t, "commits are being built", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 		end(t)
 		select {
 		case <-back: // discard the signal from the previous connection
@@ -63,11 +63,11 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 		select {
 		case <-back:
 		case <-time.After(testTimeout):
-			t.Error("nobody is told that the broker is back")
+			t.Error("Back was not signaled after the restart")
 		}
 	}
 	before := r.log.builds()
-	r.log.mustWaitFor(t, "commits flow again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
+	r.log.mustWaitFor(t, "commits are being built again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 	cancel()
 	senders.Wait()
 	confirmed, missing := len(accepted), accepted
@@ -79,7 +79,7 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 		}
 		return len(missing) == 0
 	}); err != nil {
-		t.Errorf("of %d confirmed commits %d or fewer are not built, %d to begin with; %s", confirmed, len(missing), missing[0], describeQueue(url, r.broker.topology().commits))
+		t.Errorf("of %d confirmed commits, up to %d were not built, starting with %d; %s", confirmed, len(missing), missing[0], describeQueue(url, r.broker.topology().commits))
 	}
 	t.Logf("%d commits sent, %d confirmed, %d built", next-1, confirmed, r.log.builds())
 }

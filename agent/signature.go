@@ -46,8 +46,8 @@ func (h *Hooks) verify(r *http.Request, from *provider, body []byte, repo string
 	}
 	switch {
 	case secret == "":
-		return httpErrorf(http.StatusForbidden, "no webhook secret is configured for %q: "+
-			"give narwhal one (for all repositories or a pattern), and the forge the same", shown)
+		return httpErrorf(http.StatusForbidden, "no webhook secret is configured for %q; "+
+			"configure one in narwhal (for all repositories or a pattern) and set the same one in the forge", shown)
 	case matches(secret), matches(h.config.Verbatim[secret]):
 		return nil
 	case from.hasSigningToken(r.Header):
@@ -58,17 +58,17 @@ func (h *Hooks) verify(r *http.Request, from *provider, body []byte, repo string
 	case credential == "":
 		return httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, from))
 	case from.authHeader == github.SHA256SignatureHeader && !strings.HasPrefix(credential, signaturePrefix):
-		return httpErrorf(http.StatusUnauthorized, "the signature in %s is not %s…", from.authHeader, signaturePrefix)
+		return httpErrorf(http.StatusUnauthorized, "the signature in %s must start with %s", from.authHeader, signaturePrefix)
 	}
-	return httpErrorf(http.StatusForbidden, "the signature, or token, in %s does not fit the body and the secret for %q",
+	return httpErrorf(http.StatusForbidden, "the signature or token in %s does not match the body and the secret for %q",
 		from.authHeader, shown)
 }
 
 func unsignedMessage(r *http.Request, from *provider) string {
 	if from.authHeader == github.SHA256SignatureHeader && r.Header.Get(github.SHA1SignatureHeader) != "" {
-		return "the webhook is signed with SHA-1 only: want " + from.authHeader
+		return "the webhook is signed with SHA-1 only; narwhal requires " + from.authHeader
 	}
-	return "the request is not signed: set a secret on the forge's side, so that it sends " + from.authHeader
+	return "the request is not signed; set a webhook secret in the forge so that it sends " + from.authHeader
 }
 
 // payload extracts the JSON payload from a JSON or form-encoded body.
@@ -83,7 +83,7 @@ func payload(contentType string, body []byte) ([]byte, error) {
 	case "application/x-www-form-urlencoded":
 		form, err := url.ParseQuery(string(body))
 		if err != nil {
-			return nil, httpErrorf(http.StatusBadRequest, "the form could not be read: %v", err)
+			return nil, httpErrorf(http.StatusBadRequest, "cannot parse the form: %v", err)
 		}
 		return []byte(form.Get("payload")), nil
 	default:

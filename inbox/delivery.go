@@ -57,13 +57,13 @@ type Outcome struct {
 }
 
 // idText has its digits in the order of their bytes, so that IDs sort by time.
-var idText = base32.HexEncoding.WithPadding(base32.NoPadding)
+var idEncoding = base32.HexEncoding.WithPadding(base32.NoPadding)
 
 // IDPattern is what IDs look like.
 var IDPattern = regexp.MustCompile(`^[0-9A-V]{16}$`)
 
 // stamp gives a delivery its time and ID. IDs of one node only grow.
-func (b *Inbox) stamp(d *Delivery) {
+func (b *Inbox) assignID(d *Delivery) {
 	d.At = time.Now().UTC()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,7 +77,7 @@ func newID(ms int64) string {
 	b := binary.BigEndian.AppendUint64(nil, uint64(ms))[2:]
 	b = append(b, 0, 0, 0, 0)
 	_, _ = rand.Read(b[6:]) // never fails: it ends the process instead
-	return idText.EncodeToString(b)
+	return idEncoding.EncodeToString(b)
 }
 
 // firstID is the smallest ID of a time.

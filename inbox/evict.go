@@ -17,14 +17,14 @@ import (
 )
 
 // count changes the sums of what was verified.
-func count(tx *bbolt.Tx, deliveries, bytes int64) error {
-	n, size := counted(tx)
+func addToTotals(tx *bbolt.Tx, deliveries, bytes int64) error {
+	n, size := totals(tx)
 	data := binary.BigEndian.AppendUint64(nil, uint64(n+deliveries))
-	return tx.Bucket(sums).Put(verified, binary.BigEndian.AppendUint64(data, uint64(size+bytes)))
+	return tx.Bucket(totalsBucket).Put(verifiedBucket, binary.BigEndian.AppendUint64(data, uint64(size+bytes)))
 }
 
-func counted(tx *bbolt.Tx) (deliveries, bytes int64) {
-	data := tx.Bucket(sums).Get(verified)
+func totals(tx *bbolt.Tx) (deliveries, bytes int64) {
+	data := tx.Bucket(totalsBucket).Get(verifiedBucket)
 	if len(data) != 16 {
 		return 0, 0
 	}
@@ -34,10 +34,10 @@ func counted(tx *bbolt.Tx) (deliveries, bytes int64) {
 // expire lets go what is too old or too much, the oldest first.
 func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 	oldest := firstID(now.Add(-b.bounds.Age))
-	known := tx.Bucket(verified)
+	verifiedDeliveries := tx.Bucket(verifiedBucket)
 	for {
-		n, size := counted(tx)
-		k, v := known.Cursor().First()
+		n, size := totals(tx)
+		k, v := verifiedDeliveries.Cursor().First()
 		if k == nil || string(k) >= oldest && n <= int64(b.bounds.Count) && size <= b.bounds.Bytes {
 			break
 		}
@@ -48,21 +48,21 @@ func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 		if d.Status == Waiting {
 			b.log.Warn("a webhook that could not be handed in is forgotten: there is no room for more", "hook", d.ID, "repo", d.Repo)
 		}
-		if err := errors.Join(known.Delete(k), tx.Bucket(bodies).Delete([]byte(d.ID)), count(tx, -1, -int64(d.Size))); err != nil {
+		if err := errors.Join(verifiedDeliveries.Delete(k), tx.Bucket(bodiesBucket).Delete([]byte(d.ID)), addToTotals(tx, -1, -int64(d.Size))); err != nil {
 			return err
 		}
 	}
-	others := tx.Bucket(strangers)
-	var gone [][]byte
+	unverifiedDeliveries := tx.Bucket(unverifiedBucket)
+	var expired [][]byte
 	n := 0
-	c := others.Cursor()
+	c := unverifiedDeliveries.Cursor()
 	for k, _ := c.Last(); k != nil; k, _ = c.Prev() {
 		if n++; n > b.bounds.Strangers || string(k) < oldest {
-			gone = append(gone, bytes.Clone(k))
+			expired = append(expired, bytes.Clone(k))
 		}
 	}
-	for _, k := range gone {
-		if err := others.Delete(k); err != nil {
+	for _, k := range expired {
+		if err := unverifiedDeliveries.Delete(k); err != nil {
 			return err
 		}
 	}
@@ -70,18 +70,18 @@ func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 }
 
 // errUnfit is why a file is not trusted.
-var errUnfit = errors.New("it can't be read to its end")
+var errCorrupt = errors.New("it can't be read to its end")
 
 // readable reads the file to its end: bbolt maps it into memory, and where it is torn
 // the process would end by a fault at whatever moment it comes to that page.
-func readable(path string) (err error) {
+func checkFile(path string) (err error) {
 	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
 		return nil
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if reason := recover(); reason != nil { // bbolt's word on pages that it did not write, or a fault
-			err = fmt.Errorf("%w: %v", errUnfit, reason)
+			err = fmt.Errorf("%w: %v", errCorrupt, reason)
 		}
 	}()
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
@@ -89,20 +89,20 @@ func readable(path string) (err error) {
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUnfit, err)
+		return fmt.Errorf("%w: %w", errCorrupt, err)
 	}
 	sum := byte(0)
 	err = db.View(func(tx *bbolt.Tx) error {
-		for _, name := range [][]byte{verified, strangers} {
+		for _, name := range [][]byte{verifiedBucket, unverifiedBucket} {
 			bucket := tx.Bucket(name)
 			if bucket == nil {
 				continue
 			}
 			if err := bucket.ForEach(func(_, v []byte) error { return json.Unmarshal(v, &Delivery{}) }); err != nil {
-				return fmt.Errorf("%w: %w", errUnfit, err)
+				return fmt.Errorf("%w: %w", errCorrupt, err)
 			}
 		}
-		all := tx.Bucket(bodies)
+		all := tx.Bucket(bodiesBucket)
 		if all == nil {
 			return nil
 		}

@@ -64,18 +64,18 @@ func (b Bounds) withDefaults() Bounds {
 }
 
 const (
-	strangersEach  = time.Second
-	strangersBurst = 20
+	unverifiedInterval = time.Second
+	unverifiedBurst    = 20
 	// gather is how long a write waits for others, to share its fsync with them.
-	gather = 200 * time.Microsecond
+	batchDelay = 200 * time.Microsecond
 )
 
 // The buckets. Keys are IDs, and so in the order of time.
 var (
-	verified  = []byte("verified")  // Delivery, as JSON
-	strangers = []byte("strangers") // likewise
-	bodies    = []byte("bodies")    // of verified
-	sums      = []byte("sums")      // of verified: how many, how many bytes
+	verifiedBucket   = []byte("verified")  // Delivery, as JSON
+	unverifiedBucket = []byte("strangers") // likewise
+	bodiesBucket     = []byte("bodies")    // of verified
+	totalsBucket     = []byte("sums")      // of verified: how many, how many bytes
 )
 
 // Inbox is the record. Its methods may be called from any goroutine.
@@ -98,13 +98,13 @@ func Open(path string, bounds Bounds, log *slog.Logger) (*Inbox, error) {
 		return nil, fmt.Errorf("open inbox: %w", err)
 	}
 	b := &Inbox{
-		bounds: bounds.withDefaults(), log: log, limit: rate.NewLimiter(rate.Every(strangersEach), strangersBurst),
+		bounds: bounds.withDefaults(), log: log, limit: rate.NewLimiter(rate.Every(unverifiedInterval), unverifiedBurst),
 		waiting: make(map[string]bool), wakes: make(chan struct{}, 1),
 	}
-	if err := readable(path); errors.Is(err, errUnfit) {
-		aside := path + ".damaged-" + time.Now().UTC().Format("20060102T150405")
-		log.Error("the record of webhooks is damaged: it is set aside and begun anew", "file", path, "aside", aside, "error", err)
-		if err := os.Rename(path, aside); err != nil {
+	if err := checkFile(path); errors.Is(err, errCorrupt) {
+		backup := path + ".damaged-" + time.Now().UTC().Format("20060102T150405")
+		log.Error("the record of webhooks is damaged: it is set aside and begun anew", "file", path, "aside", backup, "error", err)
+		if err := os.Rename(path, backup); err != nil {
 			return nil, fmt.Errorf("open inbox: set the damaged file aside: %w", err)
 		}
 	} else if err != nil {
@@ -114,8 +114,8 @@ func Open(path string, bounds Bounds, log *slog.Logger) (*Inbox, error) {
 	if b.db, err = bbolt.Open(path, 0o600, options()); err != nil {
 		return nil, fmt.Errorf("open inbox %s: %w", path, err)
 	}
-	b.db.MaxBatchDelay = gather
-	if err := b.db.Update(b.begin); err != nil {
+	b.db.MaxBatchDelay = batchDelay
+	if err := b.db.Update(b.initialize); err != nil {
 		return nil, errors.Join(fmt.Errorf("open inbox %s: %w", path, err), b.db.Close())
 	}
 	return b, nil
@@ -125,8 +125,8 @@ func options() *bbolt.Options {
 	return &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: time.Second}
 }
 
-func (b *Inbox) begin(tx *bbolt.Tx) error {
-	for _, name := range [][]byte{verified, strangers, bodies, sums} {
+func (b *Inbox) initialize(tx *bbolt.Tx) error {
+	for _, name := range [][]byte{verifiedBucket, unverifiedBucket, bodiesBucket, totalsBucket} {
 		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (b *Inbox) begin(tx *bbolt.Tx) error {
 	if err := b.expire(tx, time.Now()); err != nil {
 		return err
 	}
-	return tx.Bucket(verified).ForEach(func(k, v []byte) error {
+	return tx.Bucket(verifiedBucket).ForEach(func(k, v []byte) error {
 		var d Delivery
 		if err := json.Unmarshal(v, &d); err != nil {
 			return err
@@ -158,23 +158,23 @@ func (b *Inbox) Close() error {
 // and time. It waits for an outcome then, and is the caller's until Settle: Waiting
 // leaves it out.
 func (b *Inbox) Keep(d *Delivery, body []byte) error {
-	b.stamp(d)
+	b.assignID(d)
 	d.Size, d.Status, d.Verified = len(body), Waiting, true
-	b.note(d.ID, true, true)
+	b.setPending(d.ID, true, true)
 	err := b.db.Batch(func(tx *bbolt.Tx) error {
-		if err := tx.Bucket(bodies).Put([]byte(d.ID), body); err != nil {
+		if err := tx.Bucket(bodiesBucket).Put([]byte(d.ID), body); err != nil {
 			return err
 		}
-		if err := put(tx, verified, d); err != nil {
+		if err := put(tx, verifiedBucket, d); err != nil {
 			return err
 		}
-		if err := count(tx, 1, int64(len(body))); err != nil {
+		if err := addToTotals(tx, 1, int64(len(body))); err != nil {
 			return err
 		}
 		return b.expire(tx, d.At)
 	})
 	if err != nil {
-		b.note(d.ID, false, false)
+		b.setPending(d.ID, false, false)
 		return fmt.Errorf("keep delivery: %w", err)
 	}
 	return nil
@@ -187,10 +187,10 @@ func (b *Inbox) Refuse(d *Delivery, reason string) error {
 	if !b.limit.Allow() {
 		return nil
 	}
-	b.stamp(d)
+	b.assignID(d)
 	d.Outcome = Outcome{Status: Refused, Reason: reason, SettledAt: d.At}
 	err := b.db.Batch(func(tx *bbolt.Tx) error {
-		if err := put(tx, strangers, d); err != nil {
+		if err := put(tx, unverifiedBucket, d); err != nil {
 			return err
 		}
 		return b.expire(tx, d.At)
@@ -205,7 +205,7 @@ func (b *Inbox) Refuse(d *Delivery, reason string) error {
 // still waits is among Waiting from then on. It is no error where the delivery has gone
 // meanwhile.
 func (b *Inbox) Settle(id string, o Outcome) error {
-	return b.change(id, func(d *Delivery) {
+	return b.update(id, func(d *Delivery) {
 		o.SettledAt = time.Now().UTC()
 		d.Outcome = o
 	})
@@ -213,7 +213,7 @@ func (b *Inbox) Settle(id string, o Outcome) error {
 
 // Replayed is Settle for a delivery that somebody had handed in once more.
 func (b *Inbox) Replayed(id string, o Outcome) error {
-	return b.change(id, func(d *Delivery) {
+	return b.update(id, func(d *Delivery) {
 		now := time.Now().UTC()
 		d.Replays, d.ReplayedAt = d.Replays+1, now
 		if o.Status == Known && d.Status == Accepted && o.Build == d.Build {
@@ -229,22 +229,22 @@ func (b *Inbox) Replayed(id string, o Outcome) error {
 
 // change writes a delivery's outcome. Where that fails the delivery still waits, on the
 // disk and here: what is handed in twice is built once.
-func (b *Inbox) change(id string, with func(*Delivery)) error {
-	var now Status
+func (b *Inbox) update(id string, modify func(*Delivery)) error {
+	var status Status
 	err := b.db.Batch(func(tx *bbolt.Tx) error {
-		d, err := find(tx, verified, id)
+		d, err := find(tx, verifiedBucket, id)
 		if errors.Is(err, ErrNotFound) {
-			now = Failed
+			status = Failed
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		with(&d)
-		now = d.Status
-		return put(tx, verified, &d)
+		modify(&d)
+		status = d.Status
+		return put(tx, verifiedBucket, &d)
 	})
-	b.note(id, err != nil || now == Waiting, false)
+	b.setPending(id, err != nil || status == Waiting, false)
 	if err != nil {
 		return fmt.Errorf("settle delivery %s: %w", id, err)
 	}
@@ -254,14 +254,14 @@ func (b *Inbox) change(id string, with func(*Delivery)) error {
 // Find is a delivery with its body, which is nil where it was not kept.
 func (b *Inbox) Find(id string) (d Delivery, body []byte, err error) {
 	err = b.db.View(func(tx *bbolt.Tx) error {
-		if d, err = find(tx, verified, id); errors.Is(err, ErrNotFound) {
-			d, err = find(tx, strangers, id)
+		if d, err = find(tx, verifiedBucket, id); errors.Is(err, ErrNotFound) {
+			d, err = find(tx, unverifiedBucket, id)
 			return err
 		}
 		if err != nil {
 			return err
 		}
-		body = append([]byte{}, tx.Bucket(bodies).Get([]byte(id))...)
+		body = append([]byte{}, tx.Bucket(bodiesBucket).Get([]byte(id))...)
 		return nil
 	})
 	if err != nil {

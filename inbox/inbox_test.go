@@ -23,7 +23,7 @@ func open(t *testing.T, path string, bounds Bounds) *Inbox {
 	return b
 }
 
-func file(t *testing.T) string { return filepath.Join(t.TempDir(), "inbox.db") }
+func tempPath(t *testing.T) string { return filepath.Join(t.TempDir(), "inbox.db") }
 
 func keep(t *testing.T, b *Inbox, repo, body string) string {
 	t.Helper()
@@ -57,15 +57,15 @@ func list(t *testing.T, b *Inbox, f Filter) (ids []string) {
 // TestCrash opens the file again without an orderly end: what waited waits, what was
 // settled is.
 func TestCrash(t *testing.T) {
-	path := file(t)
+	path := tempPath(t)
 	b := open(t, path, Bounds{})
 	settled := keep(t, b, "acme/api", "first")
 	must(t, b.Settle(settled, Outcome{Status: Accepted, Build: 4, Key: "k"}))
-	cut := keep(t, b, "acme/api", "second")
+	interrupted := keep(t, b, "acme/api", "second")
 	later := keep(t, b, "acme/web", "third")
 	data, err := os.ReadFile(path) // as a crash leaves it
 	must(t, err)
-	copied := file(t)
+	copied := tempPath(t)
 	must(t, os.WriteFile(copied, data, 0o600))
 
 	if d, _, ok, err := b.Waiting(""); ok || err != nil {
@@ -76,7 +76,7 @@ func TestCrash(t *testing.T) {
 	if err != nil || d.Status != Accepted || d.Build != 4 || string(body) != "first" || d.SettledAt.IsZero() || !d.Verified {
 		t.Errorf("%+v %q %v", d, body, err)
 	}
-	for _, want := range []string{cut, later} {
+	for _, want := range []string{interrupted, later} {
 		d, _, ok, err := b.Waiting("")
 		if err != nil || !ok || d.ID != want || d.Status != Waiting {
 			t.Fatalf("waiting: %+v, %v, %v; want %s", d, ok, err, want)
@@ -85,19 +85,19 @@ func TestCrash(t *testing.T) {
 	if _, _, ok, err := b.Waiting(""); ok || err != nil {
 		t.Errorf("one more waits: %v", err)
 	}
-	must(t, b.Settle(cut, Outcome{Status: Waiting, Reason: "no leader"}))
+	must(t, b.Settle(interrupted, Outcome{Status: Waiting, Reason: "no leader"}))
 	select {
 	case <-b.Wakes():
 	default:
 		t.Error("nobody is told that one waits again")
 	}
-	if _, _, ok, _ := b.Waiting(cut); ok {
+	if _, _, ok, _ := b.Waiting(interrupted); ok {
 		t.Error("it comes after itself")
 	}
-	if d, _, ok, _ := b.Waiting(""); !ok || d.ID != cut || d.Reason != "no leader" {
+	if d, _, ok, _ := b.Waiting(""); !ok || d.ID != interrupted || d.Reason != "no leader" {
 		t.Errorf("waiting: %+v", d)
 	}
-	must(t, b.Settle(cut, Outcome{Status: Known, Build: 4}))
+	must(t, b.Settle(interrupted, Outcome{Status: Known, Build: 4}))
 	must(t, b.Settle(later, Outcome{Status: Ignored, Reason: "ping"}))
 	if _, _, ok, _ := b.Waiting(""); ok {
 		t.Error("one still waits")
@@ -105,7 +105,7 @@ func TestCrash(t *testing.T) {
 }
 
 func TestBounds(t *testing.T) {
-	b := open(t, file(t), Bounds{Count: 4, Bytes: 100, Strangers: 3})
+	b := open(t, tempPath(t), Bounds{Count: 4, Bytes: 100, Strangers: 3})
 	var ids []string
 	for i := range 6 {
 		ids = append(ids, keep(t, b, "acme/api", fmt.Sprint("body ", i)))
@@ -128,27 +128,27 @@ func TestBounds(t *testing.T) {
 	}
 	must(t, b.Settle(huge, Outcome{Status: Accepted}))
 	must(t, b.db.View(func(tx *bbolt.Tx) error {
-		if n, bytes := counted(tx); n != 0 || bytes != 0 || tx.Bucket(bodies).Stats().KeyN != 0 {
-			t.Errorf("%d deliveries and %d bytes are counted, %d bodies are there", n, bytes, tx.Bucket(bodies).Stats().KeyN)
+		if n, bytes := totals(tx); n != 0 || bytes != 0 || tx.Bucket(bodiesBucket).Stats().KeyN != 0 {
+			t.Errorf("%d deliveries and %d bytes are counted, %d bodies are there", n, bytes, tx.Bucket(bodiesBucket).Stats().KeyN)
 		}
 		return nil
 	}))
 }
 
 // TestStrangers sends so much that is not signed that it would push out all that is.
-func TestStrangers(t *testing.T) {
-	b := open(t, file(t), Bounds{Count: 5, Strangers: 3})
+func TestUnverifiedDeliveries(t *testing.T) {
+	b := open(t, tempPath(t), Bounds{Count: 5, Strangers: 3})
 	signed := keep(t, b, "acme/api", "signed")
-	noted := 0
+	stored := 0
 	for range 1000 {
 		d := Delivery{Path: "/hooks/github", Repo: "acme/api"}
 		must(t, b.Refuse(&d, "the signature does not fit"))
 		if d.ID != "" {
-			noted++
+			stored++
 		}
 	}
-	if noted < strangersBurst || noted > 500 {
-		t.Errorf("%d of 1000 at once were noted", noted)
+	if stored < unverifiedBurst || stored > 500 {
+		t.Errorf("%d of 1000 at once were noted", stored)
 	}
 	all, err := b.List(Filter{Status: Refused})
 	must(t, err)
@@ -163,8 +163,8 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-func TestOldOnesGo(t *testing.T) {
-	path := file(t)
+func TestExpiry(t *testing.T) {
+	path := tempPath(t)
 	b := open(t, path, Bounds{})
 	id := keep(t, b, "acme/api", "x")
 	d := Delivery{Path: "/commit"}
@@ -184,7 +184,7 @@ func TestOldOnesGo(t *testing.T) {
 }
 
 func TestReplays(t *testing.T) {
-	b := open(t, file(t), Bounds{})
+	b := open(t, tempPath(t), Bounds{})
 	id := keep(t, b, "acme/api", "x")
 	must(t, b.Settle(id, Outcome{Status: Accepted, Build: 3}))
 	must(t, b.Replayed(id, Outcome{Status: Known, Build: 3}))
@@ -199,13 +199,13 @@ func TestReplays(t *testing.T) {
 
 // TestDamaged cuts the file, and overwrites it: what it held is set aside, and webhooks
 // are taken.
-func TestDamaged(t *testing.T) {
-	for name, harm := range map[string]func([]byte) []byte{
+func TestCorruptFile(t *testing.T) {
+	for name, corrupt := range map[string]func([]byte) []byte{
 		"cut":         func(data []byte) []byte { return data[:len(data)/2] },
 		"overwritten": func(data []byte) []byte { return append(make([]byte, 16<<10), data[16<<10:]...) },
 		"none":        func([]byte) []byte { return []byte("not a file of bbolt's at all") },
 	} {
-		path := file(t)
+		path := tempPath(t)
 		b := open(t, path, Bounds{})
 		for range 50 {
 			keep(t, b, "acme/api", string(make([]byte, 5000)))
@@ -213,7 +213,7 @@ func TestDamaged(t *testing.T) {
 		must(t, b.Close())
 		data, err := os.ReadFile(path)
 		must(t, err)
-		must(t, os.WriteFile(path, harm(data), 0o600))
+		must(t, os.WriteFile(path, corrupt(data), 0o600))
 		b = open(t, path, Bounds{})
 		keep(t, b, "acme/api", "y")
 		if got := list(t, b, Filter{}); len(got) != 1 {
@@ -227,7 +227,7 @@ func TestDamaged(t *testing.T) {
 }
 
 func TestTwoProcesses(t *testing.T) {
-	path := file(t)
+	path := tempPath(t)
 	open(t, path, Bounds{})
 	if _, err := Open(path, Bounds{}, slog.New(slog.DiscardHandler)); err == nil {
 		t.Fatal("a file that is in use was opened")
@@ -237,8 +237,8 @@ func TestTwoProcesses(t *testing.T) {
 	}
 }
 
-func TestMany(t *testing.T) {
-	b := open(t, file(t), Bounds{})
+func TestConcurrentWrites(t *testing.T) {
+	b := open(t, tempPath(t), Bounds{})
 	var sending sync.WaitGroup
 	for range 50 {
 		sending.Go(func() {

@@ -21,7 +21,7 @@ type Filter struct {
 	Scope  []string // only of these repositories, as a grant has them
 }
 
-func (f Filter) wants(d *Delivery) bool {
+func (f Filter) matches(d *Delivery) bool {
 	return (len(f.Scope) == 0 || d.Repo != "" && fsm.Covers(f.Scope, d.Repo)) &&
 		(f.Repo == "" || strings.EqualFold(f.Repo, d.Repo)) && (f.Status == "" || f.Status == d.Status)
 }
@@ -30,15 +30,15 @@ func (f Filter) wants(d *Delivery) bool {
 func (b *Inbox) List(f Filter) ([]Delivery, error) {
 	var found []Delivery
 	err := b.db.View(func(tx *bbolt.Tx) error {
-		for _, bucket := range [][]byte{verified, strangers} {
+		for _, bucket := range [][]byte{verifiedBucket, unverifiedBucket} {
 			n := 0
 			c := tx.Bucket(bucket).Cursor()
-			for k, v := last(c, f.Before); k != nil && (f.Limit == 0 || n < f.Limit); k, v = c.Prev() {
+			for k, v := seekBefore(c, f.Before); k != nil && (f.Limit == 0 || n < f.Limit); k, v = c.Prev() {
 				var d Delivery
 				if err := json.Unmarshal(v, &d); err != nil {
 					return fmt.Errorf("read delivery %s: %w", k, err)
 				}
-				if f.wants(&d) {
+				if f.matches(&d) {
 					found = append(found, d)
 					n++
 				}
@@ -53,7 +53,7 @@ func (b *Inbox) List(f Filter) ([]Delivery, error) {
 }
 
 // last goes to the newest delivery before an ID, or of all where that is empty.
-func last(c *bbolt.Cursor, before string) (k, v []byte) {
+func seekBefore(c *bbolt.Cursor, before string) (k, v []byte) {
 	if before == "" {
 		return c.Last()
 	}
@@ -78,27 +78,27 @@ func Newest(all []Delivery, limit int) []Delivery {
 // is none.
 func (b *Inbox) Waiting(after string) (d Delivery, body []byte, ok bool, err error) {
 	for {
-		id := b.next(after)
+		id := b.claimNext(after)
 		if id == "" {
 			return d, nil, false, nil
 		}
 		d, body, err = b.Find(id)
 		if errors.Is(err, ErrNotFound) { // there was no room for it
-			b.note(id, false, false)
+			b.setPending(id, false, false)
 			continue
 		}
 		if err != nil {
-			b.note(id, true, false)
+			b.setPending(id, true, false)
 		}
 		return d, body, err == nil, err
 	}
 }
 
-func (b *Inbox) next(after string) (id string) {
+func (b *Inbox) claimNext(after string) (id string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for waiting, held := range b.waiting {
-		if !held && waiting > after && (id == "" || waiting < id) {
+	for waiting, claimed := range b.waiting {
+		if !claimed && waiting > after && (id == "" || waiting < id) {
 			id = waiting
 		}
 	}
@@ -112,15 +112,15 @@ func (b *Inbox) next(after string) (id string) {
 func (b *Inbox) Wakes() <-chan struct{} { return b.wakes }
 
 // note says whether a delivery waits for its outcome, and whether somebody sees to it.
-func (b *Inbox) note(id string, waits, held bool) {
+func (b *Inbox) setPending(id string, pending, claimed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !waits {
+	if !pending {
 		delete(b.waiting, id)
 		return
 	}
-	b.waiting[id] = held
-	if !held {
+	b.waiting[id] = claimed
+	if !claimed {
 		select {
 		case b.wakes <- struct{}{}:
 		default: // it is known already

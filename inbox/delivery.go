@@ -10,23 +10,23 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Status is what became of a delivery.
+// Status is the result of processing a delivery.
 type Status string
 
-// The statuses.
+// Delivery statuses.
 const (
-	Waiting  Status = "waiting"  // it has not been handed in: a crash came, or no leader could be reached; its node tries again
-	Accepted Status = "accepted" // it made a build, or dropped a branch's schedules
-	Known    Status = "known"    // its commit had made a build before
-	Ignored  Status = "ignored"  // there is nothing to build in it
-	Refused  Status = "refused"  // it was not signed, or what it says is not acceptable
-	Failed   Status = "failed"   // it waited for too long; it can be replayed
+	Waiting  Status = "waiting"  // not enqueued yet, after a crash or without a leader; the node retries
+	Accepted Status = "accepted" // created a build, or removed a branch's schedules
+	Known    Status = "known"    // the commit already had a build
+	Ignored  Status = "ignored"  // nothing to build
+	Refused  Status = "refused"  // not authenticated, or invalid
+	Failed   Status = "failed"   // pending for too long; can be replayed
 )
 
-// Statuses are all of them.
+// Statuses returns all statuses.
 func Statuses() []Status { return []Status{Waiting, Accepted, Known, Ignored, Refused, Failed} }
 
-// Delivery is a webhook that came in.
+// Delivery is an incoming webhook request.
 type Delivery struct {
 	ID      string    `json:"id" doc:"This node's: 16 characters, in the order of time"`
 	At      time.Time `json:"at"`
@@ -36,7 +36,7 @@ type Delivery struct {
 	Type    string    `json:"content_type,omitempty"`
 	Repo    string    `json:"repo,omitempty" doc:"As its body says"`
 	Size    int       `json:"size" doc:"Of its body, bytes"`
-	// Verified says that its signature or token was good. Only then it can be replayed.
+	// Verified is true if the signature or token was valid. Only verified deliveries can be replayed.
 	Verified bool `json:"verified" doc:"Its signature or token was good"`
 	// By is empty for a signed delivery.
 	By string `json:"by,omitempty" doc:"The name of the API token that it was sent with"`
@@ -47,7 +47,7 @@ type Delivery struct {
 	ReplayedAt time.Time `json:"replayed_at,omitzero"`
 }
 
-// Outcome is what became of a delivery, by the last that is known.
+// Outcome is the latest result of processing a delivery.
 type Outcome struct {
 	Status    Status      `json:"outcome" enum:"waiting,accepted,known,ignored,refused,failed"`
 	Reason    string      `json:"reason,omitempty"`
@@ -56,13 +56,13 @@ type Outcome struct {
 	SettledAt time.Time   `json:"settled_at,omitzero"`
 }
 
-// idText has its digits in the order of their bytes, so that IDs sort by time.
+// idEncoding preserves byte order, so IDs sort by time.
 var idEncoding = base32.HexEncoding.WithPadding(base32.NoPadding)
 
-// IDPattern is what IDs look like.
+// IDPattern matches a delivery ID.
 var IDPattern = regexp.MustCompile(`^[0-9A-V]{16}$`)
 
-// stamp gives a delivery its time and ID. IDs of one node only grow.
+// assignID sets a delivery's time and ID. A node's IDs are strictly increasing.
 func (b *Inbox) assignID(d *Delivery) {
 	d.At = time.Now().UTC()
 	b.mu.Lock()
@@ -71,16 +71,15 @@ func (b *Inbox) assignID(d *Delivery) {
 	d.ID = newID(b.last)
 }
 
-// newID is the time in milliseconds, of 6 bytes, and 4 bytes by chance: nodes give them
-// out without asking each other.
+// newID encodes a 6-byte millisecond timestamp and 4 random bytes, so nodes need no coordination.
 func newID(ms int64) string {
 	b := binary.BigEndian.AppendUint64(nil, uint64(ms))[2:]
 	b = append(b, 0, 0, 0, 0)
-	_, _ = rand.Read(b[6:]) // never fails: it ends the process instead
+	_, _ = rand.Read(b[6:]) // never returns an error
 	return idEncoding.EncodeToString(b)
 }
 
-// firstID is the smallest ID of a time.
+// firstID returns a lower bound for the IDs at a given time.
 func firstID(at time.Time) string {
-	return newID(at.UnixMilli())[:9] // 45 bits: within 8 ms
+	return newID(at.UnixMilli())[:9] // 45 bits: accurate to 8 ms
 }

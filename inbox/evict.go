@@ -16,7 +16,7 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-// count changes the sums of what was verified.
+// addToTotals adjusts the count and total size of the verified deliveries.
 func addToTotals(tx *bbolt.Tx, deliveries, bytes int64) error {
 	n, size := totals(tx)
 	data := binary.BigEndian.AppendUint64(nil, uint64(n+deliveries))
@@ -31,7 +31,7 @@ func totals(tx *bbolt.Tx) (deliveries, bytes int64) {
 	return int64(binary.BigEndian.Uint64(data)), int64(binary.BigEndian.Uint64(data[8:]))
 }
 
-// expire lets go what is too old or too much, the oldest first.
+// expire evicts deliveries that exceed the age, count or size limits, oldest first.
 func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 	oldest := firstID(now.Add(-b.bounds.Age))
 	verifiedDeliveries := tx.Bucket(verifiedBucket)
@@ -69,18 +69,18 @@ func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 	return nil
 }
 
-// errUnfit is why a file is not trusted.
+// errCorrupt is returned by checkFile for a damaged file.
 var errCorrupt = errors.New("it can't be read to its end")
 
-// readable reads the file to its end: bbolt maps it into memory, and where it is torn
-// the process would end by a fault at whatever moment it comes to that page.
+// checkFile reads the whole database to detect corruption at startup. bbolt maps the file into memory, so a damaged
+// page would otherwise crash the process whenever it is first accessed.
 func checkFile(path string) (err error) {
 	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
 		return nil
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if reason := recover(); reason != nil { // bbolt's word on pages that it did not write, or a fault
+		if reason := recover(); reason != nil { // a bbolt panic on an invalid page, or a memory fault
 			err = fmt.Errorf("%w: %v", errCorrupt, reason)
 		}
 	}()
@@ -113,6 +113,6 @@ func checkFile(path string) (err error) {
 			return nil
 		})
 	})
-	runtime.KeepAlive(sum) // or the compiler might leave out what is only read
+	runtime.KeepAlive(sum) // keep the compiler from removing the reads
 	return errors.Join(err, db.Close())
 }

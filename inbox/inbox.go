@@ -1,15 +1,13 @@
-// Package inbox is a node's record of the webhooks that came to it: each is on this
-// disk, with its body, before it is answered, and what became of it is written beside
-// it. So a delivery that a crash cut off is handed in at the next start, and any can be
-// looked at and replayed.
+// Package inbox stores the webhooks that a node has received. Each delivery is written to the local disk, with its
+// body, before the response is sent, and its outcome is added later. A delivery interrupted by a crash can therefore
+// be enqueued after the restart, and deliveries can be inspected and replayed.
 //
-// It does not judge deliveries: package agent says what they mean, and whether the
-// sender was who it said. Nor does it hold credentials: a delivery that is here for its
-// content was verified before, and neither tokens nor signatures are kept.
+// Package agent authenticates and interprets deliveries. The inbox stores no tokens or signatures, and stores a body
+// only after it has been verified.
 //
-// Invariants: what strangers send (Refuse) has a place of its own, without bodies and
-// as large as it is, so that it neither fills the disk nor pushes out what was signed.
-// Both places are bounded by number, bytes and age; the oldest go first.
+// Invariants: unverified deliveries (Refuse) are stored without bodies in a separate, bounded bucket, so they can
+// neither fill the disk nor evict verified ones. Both buckets are limited by count, size and age, and evict the
+// oldest delivery first.
 //
 // Start reading at Inbox, then Delivery (delivery.go).
 package inbox
@@ -29,21 +27,19 @@ import (
 )
 
 var (
-	// ErrNotFound is returned when there is no delivery of that ID here, or not any
-	// more.
+	// ErrNotFound is returned when a delivery does not exist on this node or has been evicted.
 	ErrNotFound = errors.New("no such delivery")
-	// ErrUnverified is returned when a delivery is to be replayed of which nobody knows
-	// who sent it.
+	// ErrUnverified is returned for an attempt to replay an unauthenticated delivery.
 	ErrUnverified = errors.New("nothing shows that the forge sent this delivery, and its body was not kept: have the forge send it again")
 )
 
-// Bounds are how much is kept. Zero fields take the default that their comment names.
+// Bounds are the retention limits. Zero fields use the defaults.
 type Bounds struct {
-	Age   time.Duration // of any delivery; default 30 days
-	Count int           // of deliveries that were verified; default 5,000
-	Bytes int64         // of their bodies; default 256 MiB
-	// Strangers is how many of the others are kept; default 200. Of those that come
-	// faster than one a second, after the first 20, none is.
+	Age   time.Duration // maximum age of any delivery; default 30 days
+	Count int           // maximum number of verified deliveries; default 5,000
+	Bytes int64         // maximum total size of their bodies; default 256 MiB
+	// Strangers is the maximum number of unverified deliveries; default 200. They are also rate-limited to one per
+	// second, with a burst of 20.
 	Strangers int
 }
 
@@ -66,33 +62,33 @@ func (b Bounds) withDefaults() Bounds {
 const (
 	unverifiedInterval = time.Second
 	unverifiedBurst    = 20
-	// gather is how long a write waits for others, to share its fsync with them.
+	// batchDelay is how long a write waits for other writes to share its fsync.
 	batchDelay = 200 * time.Microsecond
 )
 
-// The buckets. Keys are IDs, and so in the order of time.
+// Bucket names. The keys are delivery IDs, which sort by time.
 var (
 	verifiedBucket   = []byte("verified")  // Delivery, as JSON
-	unverifiedBucket = []byte("strangers") // likewise
-	bodiesBucket     = []byte("bodies")    // of verified
-	totalsBucket     = []byte("sums")      // of verified: how many, how many bytes
+	unverifiedBucket = []byte("strangers") // Delivery, as JSON
+	bodiesBucket     = []byte("bodies")    // bodies of verified deliveries
+	totalsBucket     = []byte("sums")      // count and total size of verified deliveries
 )
 
-// Inbox is the record. Its methods may be called from any goroutine.
+// Inbox is the delivery store. It is safe for concurrent use.
 type Inbox struct {
 	db     *bbolt.DB
 	bounds Bounds
 	log    *slog.Logger
-	limit  *rate.Limiter // of strangers
+	limit  *rate.Limiter // for unverified deliveries
 
 	mu      sync.Mutex
-	waiting map[string]bool // by ID: those whose outcome is Waiting; true where somebody sees to it
-	last    int64           // the time of the newest ID, in milliseconds
+	waiting map[string]bool // IDs of deliveries with status Waiting; true if claimed by a caller
+	last    int64           // timestamp of the newest ID, in milliseconds
 	wakes   chan struct{}
 }
 
-// Open opens the file at path, or makes it. One that is damaged is set aside, and told
-// of in the log: it holds nothing that the cluster goes by.
+// Open opens or creates the inbox at path. A corrupt file is renamed, logged and replaced with an empty one, because
+// no cluster state depends on it.
 func Open(path string, bounds Bounds, log *slog.Logger) (*Inbox, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("open inbox: %w", err)
@@ -146,7 +142,7 @@ func (b *Inbox) initialize(tx *bbolt.Tx) error {
 	})
 }
 
-// Close closes the file. No other method may run or be called any more.
+// Close closes the file. It must not run concurrently with other methods, and none may be called afterwards.
 func (b *Inbox) Close() error {
 	if err := b.db.Close(); err != nil {
 		return fmt.Errorf("close inbox: %w", err)
@@ -154,9 +150,8 @@ func (b *Inbox) Close() error {
 	return nil
 }
 
-// Keep writes down a delivery that was verified, with its body, and gives it its ID
-// and time. It waits for an outcome then, and is the caller's until Settle: Waiting
-// leaves it out.
+// Keep stores a verified delivery with its body, and sets its ID and time. The delivery has status Waiting, but the
+// caller holds a claim on it until Settle, so the Waiting method skips it.
 func (b *Inbox) Keep(d *Delivery, body []byte) error {
 	b.assignID(d)
 	d.Size, d.Status, d.Verified = len(body), Waiting, true
@@ -180,9 +175,8 @@ func (b *Inbox) Keep(d *Delivery, body []byte) error {
 	return nil
 }
 
-// Refuse notes a delivery of which nobody knows who sent it, without its body, and why
-// it was refused; but not where too many of them come. It gives it an ID and a time
-// where it is noted.
+// Refuse stores an unauthenticated delivery and the reason for rejecting it, without its body, and sets its ID and
+// time. Above the rate limit it does nothing.
 func (b *Inbox) Refuse(d *Delivery, reason string) error {
 	if !b.limit.Allow() {
 		return nil
@@ -201,9 +195,8 @@ func (b *Inbox) Refuse(d *Delivery, reason string) error {
 	return nil
 }
 
-// Settle writes down what became of a delivery that was kept, and lets it go. One that
-// still waits is among Waiting from then on. It is no error where the delivery has gone
-// meanwhile.
+// Settle records the outcome of a stored delivery and releases the claim. If the status is still Waiting, the
+// Waiting method can return the delivery again. It is not an error if the delivery has been evicted.
 func (b *Inbox) Settle(id string, o Outcome) error {
 	return b.update(id, func(d *Delivery) {
 		o.SettledAt = time.Now().UTC()
@@ -211,24 +204,24 @@ func (b *Inbox) Settle(id string, o Outcome) error {
 	})
 }
 
-// Replayed is Settle for a delivery that somebody had handed in once more.
+// Replayed is like Settle, for the outcome of a replay.
 func (b *Inbox) Replayed(id string, o Outcome) error {
 	return b.update(id, func(d *Delivery) {
 		now := time.Now().UTC()
 		d.Replays, d.ReplayedAt = d.Replays+1, now
 		if o.Status == Known && d.Status == Accepted && o.Build == d.Build {
-			return // it is the one that this delivery made
+			return // the build is the one that this delivery created
 		}
 		if o.Status == Waiting && d.Status != Waiting {
-			return // nothing came of it: who asked is told so
+			return // the replay failed; only its caller gets the error
 		}
 		o.SettledAt = now
 		d.Outcome = o
 	})
 }
 
-// change writes a delivery's outcome. Where that fails the delivery still waits, on the
-// disk and here: what is handed in twice is built once.
+// update modifies a stored delivery. If the write fails, the delivery stays pending on disk and in memory. That is
+// safe, because enqueuing is idempotent.
 func (b *Inbox) update(id string, modify func(*Delivery)) error {
 	var status Status
 	err := b.db.Batch(func(tx *bbolt.Tx) error {
@@ -251,7 +244,7 @@ func (b *Inbox) update(id string, modify func(*Delivery)) error {
 	return nil
 }
 
-// Find is a delivery with its body, which is nil where it was not kept.
+// Find returns a delivery and its body. The body is nil if it was not stored.
 func (b *Inbox) Find(id string) (d Delivery, body []byte, err error) {
 	err = b.db.View(func(tx *bbolt.Tx) error {
 		if d, err = find(tx, verifiedBucket, id); errors.Is(err, ErrNotFound) {

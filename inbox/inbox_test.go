@@ -54,8 +54,7 @@ func list(t *testing.T, b *Inbox, f Filter) (ids []string) {
 	return ids
 }
 
-// TestCrash opens the file again without an orderly end: what waited waits, what was
-// settled is.
+// TestCrash reopens a file that was not closed. Pending deliveries must still be pending, and settled ones settled.
 func TestCrash(t *testing.T) {
 	path := tempPath(t)
 	b := open(t, path, Bounds{})
@@ -63,7 +62,7 @@ func TestCrash(t *testing.T) {
 	must(t, b.Settle(settled, Outcome{Status: Accepted, Build: 4, Key: "k"}))
 	interrupted := keep(t, b, "acme/api", "second")
 	later := keep(t, b, "acme/web", "third")
-	data, err := os.ReadFile(path) // as a crash leaves it
+	data, err := os.ReadFile(path) // the contents that a crash would leave
 	must(t, err)
 	copied := tempPath(t)
 	must(t, os.WriteFile(copied, data, 0o600))
@@ -121,7 +120,7 @@ func TestBounds(t *testing.T) {
 	if got := list(t, b, Filter{}); len(got) != 2 || got[0] != big {
 		t.Errorf("beside a large one there are %v", got)
 	}
-	// A larger one than there is room for is not refused for that: it was not answered yet.
+	// A delivery above the size limit is evicted at once, but Keep succeeds so that the webhook is still processed.
 	huge := keep(t, b, "acme/api", string(make([]byte, 101)))
 	if got := list(t, b, Filter{}); len(got) != 0 {
 		t.Errorf("%v are there, %s among them?", got, huge)
@@ -135,7 +134,7 @@ func TestBounds(t *testing.T) {
 	}))
 }
 
-// TestStrangers sends so much that is not signed that it would push out all that is.
+// TestUnverifiedDeliveries checks that a flood of unsigned requests does not evict signed ones.
 func TestUnverifiedDeliveries(t *testing.T) {
 	b := open(t, tempPath(t), Bounds{Count: 5, Strangers: 3})
 	signed := keep(t, b, "acme/api", "signed")
@@ -177,7 +176,7 @@ func TestExpiry(t *testing.T) {
 	if got := list(t, b, Filter{}); len(got) != 0 {
 		t.Errorf("after 31 days there are %v", got)
 	}
-	if d, _, ok, err := b.Waiting(""); ok || err != nil { // nobody comes for it
+	if d, _, ok, err := b.Waiting(""); ok || err != nil { // an evicted delivery is not retried
 		t.Errorf("%+v waits, %v", d, err)
 	}
 	must(t, b.Settle(id, Outcome{Status: Accepted}))
@@ -197,8 +196,7 @@ func TestReplays(t *testing.T) {
 	}
 }
 
-// TestDamaged cuts the file, and overwrites it: what it held is set aside, and webhooks
-// are taken.
+// TestCorruptFile checks that a truncated or overwritten file is renamed, and that the new inbox works.
 func TestCorruptFile(t *testing.T) {
 	for name, corrupt := range map[string]func([]byte) []byte{
 		"cut":         func(data []byte) []byte { return data[:len(data)/2] },

@@ -12,13 +12,13 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Filter says which deliveries to list. Zero fields say nothing.
+// Filter selects the deliveries to list. Zero fields match everything.
 type Filter struct {
 	Repo   string
 	Status Status
 	Limit  int
-	Before string   // only those with a smaller ID, which are older
-	Scope  []string // only of these repositories, as a grant has them
+	Before string   // only older deliveries, with a smaller ID
+	Scope  []string // repository patterns, as in an API token's scope
 }
 
 func (f Filter) matches(d *Delivery) bool {
@@ -26,7 +26,7 @@ func (f Filter) matches(d *Delivery) bool {
 		(f.Repo == "" || strings.EqualFold(f.Repo, d.Repo)) && (f.Status == "" || f.Status == d.Status)
 }
 
-// List gives deliveries, the newest first.
+// List returns the matching deliveries, newest first.
 func (b *Inbox) List(f Filter) ([]Delivery, error) {
 	var found []Delivery
 	err := b.db.View(func(tx *bbolt.Tx) error {
@@ -52,7 +52,7 @@ func (b *Inbox) List(f Filter) ([]Delivery, error) {
 	return Newest(found, f.Limit), nil
 }
 
-// last goes to the newest delivery before an ID, or of all where that is empty.
+// seekBefore moves to the newest delivery with an ID less than before, or to the newest of all if before is empty.
 func seekBefore(c *bbolt.Cursor, before string) (k, v []byte) {
 	if before == "" {
 		return c.Last()
@@ -63,8 +63,8 @@ func seekBefore(c *bbolt.Cursor, before string) (k, v []byte) {
 	return c.Prev()
 }
 
-// Newest puts deliveries, of several nodes, in order, and cuts them to limit; 0 is no
-// limit.
+// Newest sorts deliveries, possibly from several nodes, newest first and returns at most limit of them. A limit of 0
+// means no limit.
 func Newest(all []Delivery, limit int) []Delivery {
 	slices.SortFunc(all, func(a, b Delivery) int { return strings.Compare(b.ID, a.ID) })
 	if limit > 0 && len(all) > limit {
@@ -73,9 +73,8 @@ func Newest(all []Delivery, limit int) []Delivery {
 	return all
 }
 
-// Waiting takes a delivery that waits for its outcome and that nobody sees to: the
-// oldest of those after an ID. It is the caller's until Settle; ok is false where there
-// is none.
+// Waiting claims and returns the oldest unclaimed pending delivery with an ID greater than after. The caller holds
+// the claim until Settle. ok is false if there is no such delivery.
 func (b *Inbox) Waiting(after string) (d Delivery, body []byte, ok bool, err error) {
 	for {
 		id := b.claimNext(after)
@@ -83,7 +82,7 @@ func (b *Inbox) Waiting(after string) (d Delivery, body []byte, ok bool, err err
 			return d, nil, false, nil
 		}
 		d, body, err = b.Find(id)
-		if errors.Is(err, ErrNotFound) { // there was no room for it
+		if errors.Is(err, ErrNotFound) { // evicted
 			b.setPending(id, false, false)
 			continue
 		}
@@ -108,10 +107,10 @@ func (b *Inbox) claimNext(after string) (id string) {
 	return id
 }
 
-// Wakes has something when a delivery has come among Waiting.
+// Wakes returns a channel that is signaled when a pending delivery becomes unclaimed.
 func (b *Inbox) Wakes() <-chan struct{} { return b.wakes }
 
-// note says whether a delivery waits for its outcome, and whether somebody sees to it.
+// setPending records whether a delivery is pending and whether it is claimed.
 func (b *Inbox) setPending(id string, pending, claimed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -123,7 +122,7 @@ func (b *Inbox) setPending(id string, pending, claimed bool) {
 	if !claimed {
 		select {
 		case b.wakes <- struct{}{}:
-		default: // it is known already
+		default: // a signal is already pending
 		}
 	}
 }

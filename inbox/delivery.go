@@ -28,22 +28,22 @@ func Statuses() []Status { return []Status{Waiting, Accepted, Known, Ignored, Re
 
 // Delivery is an incoming webhook request.
 type Delivery struct {
-	ID      string    `json:"id" doc:"This node's: 16 characters, in the order of time"`
+	ID      string    `json:"id" doc:"Assigned by the receiving node; 16 characters, sortable by time"`
 	At      time.Time `json:"at"`
-	Path    string    `json:"path" doc:"What it was sent to, such as /hooks/github"`
-	Event   string    `json:"event,omitempty" doc:"As the forge names it"`
-	ForgeID string    `json:"forge_id,omitempty" doc:"The forge's own ID of it"`
+	Path    string    `json:"path" doc:"Request path, such as /hooks/github"`
+	Event   string    `json:"event,omitempty" doc:"The forge's event type"`
+	ForgeID string    `json:"forge_id,omitempty" doc:"The forge's delivery ID"`
 	Type    string    `json:"content_type,omitempty"`
-	Repo    string    `json:"repo,omitempty" doc:"As its body says"`
-	Size    int       `json:"size" doc:"Of its body, bytes"`
+	Repo    string    `json:"repo,omitempty" doc:"Repository named in the body"`
+	Size    int       `json:"size" doc:"Body size in bytes"`
 	// Verified is true if the signature or token was valid. Only verified deliveries can be replayed.
-	Verified bool `json:"verified" doc:"Its signature or token was good"`
+	Verified bool `json:"verified" doc:"Whether the signature or token was valid"`
 	// By is empty for a signed delivery.
-	By string `json:"by,omitempty" doc:"The name of the API token that it was sent with"`
+	By string `json:"by,omitempty" doc:"Name of the API token that the request used"`
 
 	Outcome
 
-	Replays    int       `json:"replays,omitempty" doc:"How often it was replayed"`
+	Replays    int       `json:"replays,omitempty" doc:"Number of replays"`
 	ReplayedAt time.Time `json:"replayed_at,omitzero"`
 }
 
@@ -51,8 +51,8 @@ type Delivery struct {
 type Outcome struct {
 	Status    Status      `json:"outcome" enum:"waiting,accepted,known,ignored,refused,failed"`
 	Reason    string      `json:"reason,omitempty"`
-	Key       string      `json:"key,omitempty" doc:"The commit's identity"`
-	Build     fsm.BuildID `json:"build,omitempty" doc:"What it made, or had made; absent where RabbitMQ has it"`
+	Key       string      `json:"key,omitempty" doc:"The commit's idempotency key"`
+	Build     fsm.BuildID `json:"build,omitempty" doc:"The new or existing build; absent if the commit was sent to RabbitMQ"`
 	SettledAt time.Time   `json:"settled_at,omitzero"`
 }
 

@@ -46,7 +46,7 @@ func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 			return err
 		}
 		if d.Status == Waiting {
-			b.log.Warn("a webhook that could not be handed in is forgotten: there is no room for more", "hook", d.ID, "repo", d.Repo)
+			b.log.Warn("evicted a pending webhook because it expired or the inbox is full", "hook", d.ID, "repo", d.Repo)
 		}
 		if err := errors.Join(verifiedDeliveries.Delete(k), tx.Bucket(bodiesBucket).Delete([]byte(d.ID)), addToTotals(tx, -1, -int64(d.Size))); err != nil {
 			return err
@@ -70,7 +70,7 @@ func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 }
 
 // errCorrupt is returned by checkFile for a damaged file.
-var errCorrupt = errors.New("it can't be read to its end")
+var errCorrupt = errors.New("the file is corrupt")
 
 // checkFile reads the whole database to detect corruption at startup. bbolt maps the file into memory, so a damaged
 // page would otherwise crash the process whenever it is first accessed.

@@ -30,7 +30,7 @@ var (
 	// ErrNotFound is returned when a delivery does not exist on this node or has been evicted.
 	ErrNotFound = errors.New("no such delivery")
 	// ErrUnverified is returned for an attempt to replay an unauthenticated delivery.
-	ErrUnverified = errors.New("nothing shows that the forge sent this delivery, and its body was not kept: have the forge send it again")
+	ErrUnverified = errors.New("the delivery was not authenticated, so its body was not stored; redeliver it from the forge")
 )
 
 // Bounds are the retention limits. Zero fields use the defaults.
@@ -99,9 +99,9 @@ func Open(path string, bounds Bounds, log *slog.Logger) (*Inbox, error) {
 	}
 	if err := checkFile(path); errors.Is(err, errCorrupt) {
 		backup := path + ".damaged-" + time.Now().UTC().Format("20060102T150405")
-		log.Error("the record of webhooks is damaged: it is set aside and begun anew", "file", path, "aside", backup, "error", err)
+		log.Error("the webhook inbox is corrupt; moving it aside and starting an empty one", "file", path, "aside", backup, "error", err)
 		if err := os.Rename(path, backup); err != nil {
-			return nil, fmt.Errorf("open inbox: set the damaged file aside: %w", err)
+			return nil, fmt.Errorf("open inbox: rename corrupt file: %w", err)
 		}
 	} else if err != nil {
 		return nil, fmt.Errorf("open inbox %s: %w", path, err)
@@ -170,7 +170,7 @@ func (b *Inbox) Keep(d *Delivery, body []byte) error {
 	})
 	if err != nil {
 		b.setPending(d.ID, false, false)
-		return fmt.Errorf("keep delivery: %w", err)
+		return fmt.Errorf("store delivery: %w", err)
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func (b *Inbox) Refuse(d *Delivery, reason string) error {
 		return b.expire(tx, d.At)
 	})
 	if err != nil {
-		return fmt.Errorf("note refused delivery: %w", err)
+		return fmt.Errorf("store rejected delivery: %w", err)
 	}
 	return nil
 }
@@ -239,7 +239,7 @@ func (b *Inbox) update(id string, modify func(*Delivery)) error {
 	})
 	b.setPending(id, err != nil || status == Waiting, false)
 	if err != nil {
-		return fmt.Errorf("settle delivery %s: %w", id, err)
+		return fmt.Errorf("update delivery %s: %w", id, err)
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func TestCrash(t *testing.T) {
 	must(t, os.WriteFile(copied, data, 0o600))
 
 	if d, _, ok, err := b.Waiting(""); ok || err != nil {
-		t.Fatalf("%s is given to two at a time: %v", d.ID, err)
+		t.Fatalf("claimed delivery %s was returned again: %v", d.ID, err)
 	}
 	b = open(t, copied, Bounds{})
 	d, body, err := b.Find(settled)
@@ -82,16 +82,16 @@ func TestCrash(t *testing.T) {
 		}
 	}
 	if _, _, ok, err := b.Waiting(""); ok || err != nil {
-		t.Errorf("one more waits: %v", err)
+		t.Errorf("unexpected extra pending delivery: %v", err)
 	}
 	must(t, b.Settle(interrupted, Outcome{Status: Waiting, Reason: "no leader"}))
 	select {
 	case <-b.Wakes():
 	default:
-		t.Error("nobody is told that one waits again")
+		t.Error("Wakes was not signaled")
 	}
 	if _, _, ok, _ := b.Waiting(interrupted); ok {
-		t.Error("it comes after itself")
+		t.Error("Waiting(id) returned a delivery, want none after id")
 	}
 	if d, _, ok, _ := b.Waiting(""); !ok || d.ID != interrupted || d.Reason != "no leader" {
 		t.Errorf("waiting: %+v", d)
@@ -99,7 +99,7 @@ func TestCrash(t *testing.T) {
 	must(t, b.Settle(interrupted, Outcome{Status: Known, Build: 4}))
 	must(t, b.Settle(later, Outcome{Status: Ignored, Reason: "ping"}))
 	if _, _, ok, _ := b.Waiting(""); ok {
-		t.Error("one still waits")
+		t.Error("a delivery is still pending")
 	}
 }
 
@@ -111,24 +111,24 @@ func TestBounds(t *testing.T) {
 		must(t, b.Settle(ids[i], Outcome{Status: Accepted}))
 	}
 	if got := list(t, b, Filter{}); len(got) != 4 || got[0] != ids[5] || got[3] != ids[2] {
-		t.Errorf("of %v there are %v", ids, got)
+		t.Errorf("stored %v, listed %v", ids, got)
 	}
 	if _, _, err := b.Find(ids[0]); !errors.Is(err, ErrNotFound) {
-		t.Errorf("the first: %v", err)
+		t.Errorf("oldest delivery: got %v, want ErrNotFound", err)
 	}
 	big := keep(t, b, "acme/api", string(make([]byte, 90)))
 	if got := list(t, b, Filter{}); len(got) != 2 || got[0] != big {
-		t.Errorf("beside a large one there are %v", got)
+		t.Errorf("after a large delivery: listed %v", got)
 	}
 	// A delivery above the size limit is evicted at once, but Keep succeeds so that the webhook is still processed.
 	huge := keep(t, b, "acme/api", string(make([]byte, 101)))
 	if got := list(t, b, Filter{}); len(got) != 0 {
-		t.Errorf("%v are there, %s among them?", got, huge)
+		t.Errorf("listed %v after oversized delivery %s, want none", got, huge)
 	}
 	must(t, b.Settle(huge, Outcome{Status: Accepted}))
 	must(t, b.db.View(func(tx *bbolt.Tx) error {
 		if n, bytes := totals(tx); n != 0 || bytes != 0 || tx.Bucket(bodiesBucket).Stats().KeyN != 0 {
-			t.Errorf("%d deliveries and %d bytes are counted, %d bodies are there", n, bytes, tx.Bucket(bodiesBucket).Stats().KeyN)
+			t.Errorf("totals are %d deliveries and %d bytes, with %d bodies; want all zero", n, bytes, tx.Bucket(bodiesBucket).Stats().KeyN)
 		}
 		return nil
 	}))
@@ -147,7 +147,7 @@ func TestUnverifiedDeliveries(t *testing.T) {
 		}
 	}
 	if stored < unverifiedBurst || stored > 500 {
-		t.Errorf("%d of 1000 at once were noted", stored)
+		t.Errorf("stored %d of a burst of 1000", stored)
 	}
 	all, err := b.List(Filter{Status: Refused})
 	must(t, err)
@@ -155,10 +155,10 @@ func TestUnverifiedDeliveries(t *testing.T) {
 		t.Errorf("refused: %+v", all)
 	}
 	if _, body, err := b.Find(all[0].ID); err != nil || body != nil {
-		t.Errorf("a stranger's body is here: %q, %v", body, err)
+		t.Errorf("unverified body was stored: %q, %v", body, err)
 	}
 	if d, body, err := b.Find(signed); err != nil || string(body) != "signed" || d.Status != Waiting {
-		t.Errorf("the signed one: %+v %q %v", d, body, err)
+		t.Errorf("signed delivery: %+v %q %v", d, body, err)
 	}
 }
 
@@ -170,14 +170,14 @@ func TestExpiry(t *testing.T) {
 	must(t, b.Refuse(&d, "not signed"))
 	must(t, b.db.Update(func(tx *bbolt.Tx) error { return b.expire(tx, time.Now().Add(29*24*time.Hour)) }))
 	if got := list(t, b, Filter{}); len(got) != 2 {
-		t.Fatalf("after 29 days there are %v", got)
+		t.Fatalf("after 29 days: listed %v", got)
 	}
 	must(t, b.db.Update(func(tx *bbolt.Tx) error { return b.expire(tx, time.Now().Add(31*24*time.Hour)) }))
 	if got := list(t, b, Filter{}); len(got) != 0 {
-		t.Errorf("after 31 days there are %v", got)
+		t.Errorf("after 31 days: listed %v", got)
 	}
 	if d, _, ok, err := b.Waiting(""); ok || err != nil { // an evicted delivery is not retried
-		t.Errorf("%+v waits, %v", d, err)
+		t.Errorf("%+v is pending, %v", d, err)
 	}
 	must(t, b.Settle(id, Outcome{Status: Accepted}))
 }
@@ -215,10 +215,10 @@ func TestCorruptFile(t *testing.T) {
 		b = open(t, path, Bounds{})
 		keep(t, b, "acme/api", "y")
 		if got := list(t, b, Filter{}); len(got) != 1 {
-			t.Errorf("%s: there are %d", name, len(got))
+			t.Errorf("%s: listed %d deliveries, want 1", name, len(got))
 		}
 		if aside, err := filepath.Glob(path + ".damaged-*"); err != nil || len(aside) != 1 {
-			t.Errorf("%s: set aside are %v, %v", name, aside, err)
+			t.Errorf("%s: renamed files %v, %v; want one", name, aside, err)
 		}
 		must(t, b.Close())
 	}
@@ -231,7 +231,7 @@ func TestTwoProcesses(t *testing.T) {
 		t.Fatal("a file that is in use was opened")
 	}
 	if aside, _ := filepath.Glob(path + ".*"); len(aside) != 0 {
-		t.Errorf("a file that is in use was set aside: %v", aside)
+		t.Errorf("a file that is in use was renamed: %v", aside)
 	}
 }
 
@@ -248,6 +248,6 @@ func TestConcurrentWrites(t *testing.T) {
 	}
 	sending.Wait()
 	if got := list(t, b, Filter{Status: Accepted}); len(got) != 50 {
-		t.Errorf("%d of 50 are there", len(got))
+		t.Errorf("listed %d deliveries, want 50", len(got))
 	}
 }

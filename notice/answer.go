@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	maxAnswer = 16 << 10 // bytes that are read of it
-	maxText   = 200      // characters that are kept
+	maxResponseBytes = 16 << 10 // bytes that are read of it
+	maxText          = 200      // characters that are kept
 )
 
 // unanswered is for a listener that could not be reached, or did not answer in time.
-func unanswered(err error) fsm.Answer {
+func classifyError(err error) fsm.Answer {
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return fsm.Answer{Fate: fsm.FateRefused, Text: "the server does not use TLS: set a URL that begins with http://"}
 	}
@@ -27,31 +27,31 @@ func unanswered(err error) fsm.Answer {
 	if errors.As(err, &outer) {
 		err = outer.Err // without the URL, in which people put what should be seen by nobody
 	}
-	return fsm.Answer{Fate: fsm.FateFailed, Text: cut(err.Error(), maxText)}
+	return fsm.Answer{Fate: fsm.FateFailed, Text: truncate(err.Error(), maxText)}
 }
 
 // understand tells what is tried again from what would be refused again.
-func understand(l *fsm.Listener, resp *http.Response, secret string) fsm.Answer {
-	a := fsm.Answer{Code: resp.StatusCode, Fate: fsm.FateTaken}
+func classifyResponse(l *fsm.Listener, resp *http.Response, secret string) fsm.Answer {
+	result := fsm.Answer{Code: resp.StatusCode, Fate: fsm.FateTaken}
 	if resp.StatusCode/100 == 2 {
-		return a
+		return result
 	}
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswer)) // what there is of it says enough
-	said := explanation(body)
-	a.Text = cut(strings.ReplaceAll(strings.TrimSuffix(http.StatusText(resp.StatusCode)+": "+said, ": "), secret, "***"), maxText)
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)) // what there is of it says enough
+	message := errorMessage(body)
+	result.Text = truncate(strings.ReplaceAll(strings.TrimSuffix(http.StatusText(resp.StatusCode)+": "+message, ": "), secret, "***"), maxText)
 	switch {
 	case resp.StatusCode/100 == 3:
-		a.Fate, a.Text = fsm.FateRefused, "it redirects, and is not followed: set the URL that it redirects to"
-	case l.Kind == fsm.KindGitLab && strings.Contains(said, "Cannot transition status"):
-		a.Fate, a.Text = fsm.FateTaken, "" // it shows this status already: a leader died before it could write that down
+		result.Fate, result.Text = fsm.FateRefused, "it redirects, and is not followed: set the URL that it redirects to"
+	case l.Kind == fsm.KindGitLab && strings.Contains(message, "Cannot transition status"):
+		result.Fate, result.Text = fsm.FateTaken, "" // it shows this status already: a leader died before it could write that down
 	case rateLimited(resp, body):
-		a.Fate, a.Spare = fsm.FateFailed, rateLimitWait(l, resp.Header)
+		result.Fate, result.Spare = fsm.FateFailed, rateLimitWait(l, resp.Header)
 	case transient(l, resp.StatusCode):
-		a.Fate, a.Spare = fsm.FateFailed, requestedWait(resp.Header)
+		result.Fate, result.Spare = fsm.FateFailed, requestedWait(resp.Header)
 	default:
-		a.Fate = fsm.FateRefused
+		result.Fate = fsm.FateRefused
 	}
-	return a
+	return result
 }
 
 // transient reports whether a retry can succeed after an error status. For a webhook only 410 is
@@ -68,21 +68,21 @@ func transient(l *fsm.Listener, code int) bool {
 }
 
 // explanation is what forges say with an error, in a line.
-func explanation(body []byte) string {
-	var said struct {
+func errorMessage(body []byte) string {
+	var parsed struct {
 		Message any    `json:"message"`
 		Error   string `json:"error"`
 	}
 	text := string(body)
-	if json.Unmarshal(body, &said) == nil {
-		message, plain := said.Message.(string)
-		if !plain && said.Message != nil {
-			inner, err := json.Marshal(said.Message)
+	if json.Unmarshal(body, &parsed) == nil {
+		message, plain := parsed.Message.(string)
+		if !plain && parsed.Message != nil {
+			inner, err := json.Marshal(parsed.Message)
 			if err == nil {
 				message = string(inner)
 			}
 		}
-		text = cmp.Or(message, said.Error, text)
+		text = cmp.Or(message, parsed.Error, text)
 	}
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) || unicode.Is(unicode.Cf, r) {

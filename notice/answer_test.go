@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-func TestUnderstand(t *testing.T) {
+func TestClassifyResponse(t *testing.T) {
 	soon := strconv.FormatInt(time.Now().Add(time.Hour/2).Unix(), 10)
 	for _, test := range []struct {
 		kind   fsm.ListenerKind
@@ -45,7 +45,7 @@ func TestUnderstand(t *testing.T) {
 	} {
 		w := httptest.NewRecorder()
 		failing(test.status, test.header...)(w)
-		a := understand(&fsm.Listener{Kind: test.kind}, w.Result(), "secret")
+		a := classifyResponse(&fsm.Listener{Kind: test.kind}, w.Result(), "secret")
 		if a.Fate != test.want || (a.Spare > 0) != test.spare || a.Spare > fsm.MaxSpare || a.Code != test.status {
 			t.Errorf("%s %d %v: %+v, want %s", test.kind, test.status, test.header, a, test.want)
 		}
@@ -74,7 +74,7 @@ func TestRateLimitWithoutHeaders(t *testing.T) {
 		w := httptest.NewRecorder()
 		failing(test.status, "X-RateLimit-Remaining", "4990")(w)
 		_, _ = w.WriteString(test.body)
-		if a := understand(&test.listener, w.Result(), "secret"); a.Fate != test.want || a.Spare != test.wait {
+		if a := classifyResponse(&test.listener, w.Result(), "secret"); a.Fate != test.want || a.Spare != test.wait {
 			t.Errorf("%+v: %+v", test, a)
 		}
 	}
@@ -82,22 +82,22 @@ func TestRateLimitWithoutHeaders(t *testing.T) {
 
 func TestHTTPSToPlainServerIsNotRetried(t *testing.T) {
 	w := newWorld(t)
-	_, clone := w.serve("gitea", "right")
-	l := *listenerOf(w.State())
+	_, clone := w.startForge("gitea", "right")
+	l := *firstTarget(w.State())
 	l.URL = strings.Replace(l.URL, "http:", "https:", 1)
-	w.listen(l, "right")
+	w.setTarget(l, "right")
 	b := &fsm.Build{Status: fsm.Queued, Commit: fsm.Commit{CloneURL: clone, SHA: sha}}
-	if a := w.poster().post(t.Context(), listenerOf(w.State()), &fsm.Notice{Build: b}); a.Fate != fsm.FateRefused {
+	if a := w.notifier().post(t.Context(), firstTarget(w.State()), &fsm.Notice{Build: b}); a.Fate != fsm.FateRefused {
 		t.Errorf("result %+v", a)
 	}
 }
 
 // TestAnswerHidesTheSecret has a listener repeat what it was sent.
-func TestAnswerHidesTheSecret(t *testing.T) {
+func TestResultMasksSecret(t *testing.T) {
 	w := httptest.NewRecorder()
 	w.WriteHeader(http.StatusBadRequest)
 	_, _ = w.WriteString(`{"message": "no such token:\u001b[31m secret"}`)
-	if a := understand(&fsm.Listener{Kind: fsm.KindGitea}, w.Result(), "secret"); a.Text != "Bad Request: no such token: [31m ***" {
+	if a := classifyResponse(&fsm.Listener{Kind: fsm.KindGitea}, w.Result(), "secret"); a.Text != "Bad Request: no such token: [31m ***" {
 		t.Errorf("it is kept as %q", a.Text)
 	}
 }

@@ -7,10 +7,10 @@ import (
 )
 
 // atATime is how many notices are on their way to a listener at most.
-const atATime = 4
+const maxInFlight = 4
 
 // lane is what notices share that must not overtake each other.
-type lane struct{ to, what string }
+type lane struct{ target, subject string }
 
 func laneOf(l *fsm.Listener, n *fsm.Notice) lane {
 	if l.Kind == fsm.KindWebhook {
@@ -27,48 +27,48 @@ func laneOf(l *fsm.Listener, n *fsm.Notice) lane {
 func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notice, next time.Duration) {
 	next = time.Hour
 	for l := range s.Listeners() {
-		rest := l.RestUntil.Sub(now)
-		if rest > fsm.MaxSpare { // by a clock that was ahead
-			rest = 0
+		wait := l.RestUntil.Sub(now)
+		if wait > fsm.MaxSpare { // by a clock that was ahead
+			wait = 0
 		}
-		if l.Waiting > 0 && rest > 0 {
-			next = min(next, rest)
+		if l.Waiting > 0 && wait > 0 {
+			next = min(next, wait)
 		}
-		if rest <= 0 || !l.Spared {
-			due = append(due, dueTo(l, s, busy, rest > 0)...)
+		if wait <= 0 || !l.Spared {
+			due = append(due, dueForTarget(l, s, busy, wait > 0)...)
 		}
 	}
 	return due, next
 }
 
 // dueTo are those to one listener, the oldest first.
-func dueTo(l *fsm.Listener, s *fsm.State, busy map[lane]bool, resting bool) (due []*fsm.Notice) {
-	free := atATime
+func dueForTarget(l *fsm.Listener, s *fsm.State, busy map[lane]bool, backingOff bool) (due []*fsm.Notice) {
+	free := maxInFlight
 	for b := range busy {
-		if b.to == l.Name {
+		if b.target == l.Name {
 			free--
 		}
 	}
-	var again *fsm.Notice // after a failure one is tried once more, not all
-	passed := make(map[lane]bool)
+	var retry *fsm.Notice // after a failure one is tried once more, not all
+	visited := make(map[lane]bool)
 	for n := range s.Notices(l.Name) {
 		if len(due) >= free {
 			return due
 		}
-		on := laneOf(l, n)
+		key := laneOf(l, n)
 		switch {
 		case n.Refused:
 			continue
-		case busy[on] || passed[on]:
+		case busy[key] || visited[key]:
 		case n.Tries == 0 || l.Fails == 0:
 			due = append(due, n)
-		case !resting && (again == nil || n.Tries < again.Tries):
-			again = n
+		case !backingOff && (retry == nil || n.Tries < retry.Tries):
+			retry = n
 		}
-		passed[on] = true
+		visited[key] = true
 	}
-	if again != nil && len(due) < free {
-		due = append(due, again)
+	if retry != nil && len(due) < free {
+		due = append(due, retry)
 	}
 	return due
 }

@@ -18,7 +18,7 @@ import (
 
 // status is a commit's status, as GitHub and Gitea take it. GitLab has another word for
 // Context, and wants the branch.
-type status struct {
+type commitStatus struct {
 	State       string `json:"state"`
 	TargetURL   string `json:"target_url"`
 	Description string `json:"description"`
@@ -28,7 +28,7 @@ type status struct {
 }
 
 // states are the forges' words for how a build stands.
-var states = map[fsm.ListenerKind]map[fsm.Status]string{
+var forgeStates = map[fsm.ListenerKind]map[fsm.Status]string{
 	fsm.KindGitHub: {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure", fsm.Errored: "error", fsm.Canceled: "error"},
 	fsm.KindGitea:  {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure", fsm.Errored: "error", fsm.Canceled: "error"},
 	fsm.KindGitLab: {fsm.Queued: "pending", fsm.Running: "running", fsm.Passed: "success", fsm.Failed: "failed", fsm.Errored: "failed", fsm.Canceled: "canceled"},
@@ -37,15 +37,15 @@ var states = map[fsm.ListenerKind]map[fsm.Status]string{
 // maxDescription is what GitHub takes, in characters: the least of the three.
 const maxDescription = 140
 
-func (p *Poster) statusRequest(ctx context.Context, l *fsm.Listener, b *fsm.Build, token string) (*http.Request, error) {
-	said := status{
-		State: states[l.Kind][cmp.Or(b.Verdict, b.Status)], TargetURL: fmt.Sprintf("%s/builds/%d", p.cfg.URL, b.ID),
+func (p *Notifier) statusRequest(ctx context.Context, l *fsm.Listener, b *fsm.Build, token string) (*http.Request, error) {
+	status := commitStatus{
+		State: forgeStates[l.Kind][cmp.Or(b.Verdict, b.Status)], TargetURL: fmt.Sprintf("%s/builds/%d", p.cfg.URL, b.ID),
 		Description: describe(b), Context: "narwhal/" + string(b.Commit.Event),
 	}
 	if l.Kind == fsm.KindGitLab {
-		said.Name, said.Context, said.Ref = said.Context, "", gitlabRef(b.Commit)
+		status.Name, status.Context, status.Ref = status.Context, "", gitlabRef(b.Commit)
 	}
-	body, err := json.Marshal(said)
+	body, err := json.Marshal(status)
 	if err != nil {
 		return nil, fmt.Errorf("encode the status of build %d: %w", b.ID, err)
 	}
@@ -106,9 +106,9 @@ func projectOf(api *url.URL, c fsm.Commit) string {
 		return ""
 	}
 	project := strings.TrimSuffix(strings.Trim(remote.Path, "/"), ".git")
-	folder, _, _ := strings.Cut(strings.TrimPrefix(api.Path, "/"), "api/")
+	subpath, _, _ := strings.Cut(strings.TrimPrefix(api.Path, "/"), "api/")
 	if strings.EqualFold(api.Hostname(), remote.Hostname()) && remote.Scheme != "ssh" {
-		project = strings.TrimPrefix(project, folder)
+		project = strings.TrimPrefix(project, subpath)
 	}
 	return project
 }
@@ -130,7 +130,7 @@ func describe(b *fsm.Build) string {
 	case fsm.Passed:
 		return fmt.Sprintf("build %d passed in %s", b.ID, b.EndedAt.Sub(b.CreatedAt).Round(time.Second))
 	}
-	message := cut(strings.Map(acceptedRune, b.Message), maxDescription)
+	message := truncate(strings.Map(acceptedRune, b.Message), maxDescription)
 	return cmp.Or(message, fmt.Sprintf("build %d: %s", b.ID, b.Status))
 }
 
@@ -148,7 +148,7 @@ func acceptedRune(r rune) rune {
 }
 
 // cut makes a line of a text, of at most limit characters.
-func cut(text string, limit int) string {
+func truncate(text string, limit int) string {
 	line := []rune(strings.Join(strings.Fields(text), " "))
 	if len(line) <= limit {
 		return string(line)

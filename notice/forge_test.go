@@ -18,29 +18,29 @@ var kinds = []string{"github", "gitlab", "gitea"}
 // TestStatus has each kind of forge be told of a build, and holds what arrives to what the
 // kind's API documents.
 func TestStatus(t *testing.T) {
-	words := map[string][3]string{"github": {"pending", "pending", "error"}, "gitlab": {"pending", "running", "failed"}, "gitea": {"pending", "pending", "error"}}
+	states := map[string][3]string{"github": {"pending", "pending", "error"}, "gitlab": {"pending", "running", "failed"}, "gitea": {"pending", "pending", "error"}}
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			w := newWorld(t)
-			f, clone := w.serve(kind, "right")
-			w.lead()
+			f, clone := w.startForge(kind, "right")
+			w.startNotifier()
 			b := w.push(clone, sha)
-			w.told()
+			w.waitForDelivery()
 			w.run(b)
-			w.told()
-			w.end(b, broken)
-			w.told()
+			w.waitForDelivery()
+			w.finish(b, broken)
+			w.waitForDelivery()
 			got := f.Taken(sha)
 			if len(got) != 3 {
 				t.Fatalf("the forge has %+v", got)
 			}
 			for i, s := range got {
-				if s.State != words[kind][i] || s.Project != "acme/api" || s.Context != "narwhal/push" || s.TargetURL != "http://narwhal.example.com/builds/1" {
-					t.Errorf("status %d is %+v, want %s", i, s, words[kind][i])
+				if s.State != states[kind][i] || s.Project != "acme/api" || s.Context != "narwhal/push" || s.TargetURL != "http://narwhal.example.com/builds/1" {
+					t.Errorf("status %d is %+v, want %s", i, s, states[kind][i])
 				}
 			}
-			if want := fmt.Sprintf("[%[1]s queued taken %[1]s running taken %[1]s errored taken]", kind); fmt.Sprint(w.heard) != want {
-				t.Errorf("of the posts is heard %s, want %s", w.heard, want)
+			if want := fmt.Sprintf("[%[1]s queued taken %[1]s running taken %[1]s errored taken]", kind); fmt.Sprint(w.posted) != want {
+				t.Errorf("of the posts is heard %s, want %s", w.posted, want)
 			}
 			if last := got[2].Description; !strings.Contains(last, `unknown key "step"`) || utf8.RuneCountInString(last) != maxDescription {
 				t.Errorf("the last one says %q", last)
@@ -51,18 +51,18 @@ func TestStatus(t *testing.T) {
 
 // TestManualJobHoldsNoCommit: who may merge is not asked to decide on a deployment first, and
 // what nobody wants to run is no fault of the commit's.
-func TestManualJobHoldsNoCommit(t *testing.T) {
+func TestManualJobDoesNotBlockStatus(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			w := newWorld(t)
-			f, clone := w.serve(kind, "right")
-			w.lead()
+			f, clone := w.startForge(kind, "right")
+			w.startNotifier()
 			b := w.push(clone, sha)
 			w.run(b)
-			w.end(b, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", When: pipeline.When{Manual: true}}}}})
-			w.told()
+			w.finish(b, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", When: pipeline.When{Manual: true}}}}})
+			w.waitForDelivery()
 			w.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "somebody"}})
-			w.told()
+			w.waitForDelivery()
 			got := f.Taken(sha)
 			for i, want := range []string{"the remaining jobs need approval", "jobs that needed approval did not run"} {
 				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 passed: "+want {
@@ -75,33 +75,33 @@ func TestManualJobHoldsNoCommit(t *testing.T) {
 
 // TestForgeComesBack kills the leader while the forge is away: what it missed of a build is
 // moot, how it ended arrives.
-func TestForgeComesBack(t *testing.T) {
+func TestForgeRecovers(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
-			f, clone := w.serve(kind, "right")
+			f, clone := w.startForge(kind, "right")
 			f.Out(failing(http.StatusBadGateway))
-			end := w.lead()
+			end := w.startNotifier()
 			b := w.push(clone, sha)
-			w.until("a failure", func(s *fsm.State) bool { return listenerOf(s).Fails > 0 })
+			w.waitFor("a failure", func(s *fsm.State) bool { return firstTarget(s).Fails > 0 })
 			end()
 			w.run(b)
-			w.lead()
-			w.end(b, broken)
+			w.startNotifier()
+			w.finish(b, broken)
 			f.Out(nil)
-			w.told()
+			w.waitForDelivery()
 			if got := f.Taken(sha); len(got) == 0 || !strings.Contains(got[len(got)-1].Description, "unknown key") {
 				t.Errorf("the forge has %+v", got)
 			}
-			if l := listenerOf(w.State()); l.Fails != 0 || l.Last.Fate != fsm.FateTaken {
+			if l := firstTarget(w.State()); l.Fails != 0 || l.Last.Fate != fsm.FateTaken {
 				t.Errorf("the listener stands at %+v, %+v", l, l.Last)
 			}
 		})
 	}
 }
 
-func listenerOf(s *fsm.State) *fsm.Listener {
+func firstTarget(s *fsm.State) *fsm.Listener {
 	for l := range s.Listeners() {
 		return l
 	}
@@ -113,38 +113,38 @@ func TestWrongToken(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			w := newWorld(t)
-			f, clone := w.serve(kind, "wrong")
-			w.lead()
+			f, clone := w.startForge(kind, "wrong")
+			w.startNotifier()
 			b := w.push(clone, sha)
 			w.run(b)
-			w.end(b, broken)
-			w.until("a refusal of the end", func(s *fsm.State) bool {
-				for n := range s.Notices(listenerOf(s).Name) {
+			w.finish(b, broken)
+			w.waitFor("a refusal of the end", func(s *fsm.State) bool {
+				for n := range s.Notices(firstTarget(s).Name) {
 					return n.Refused && n.Build.Status.Terminal()
 				}
 				return false
 			})
-			l := listenerOf(w.State())
+			l := firstTarget(w.State())
 			if l.Last.Fate != fsm.FateRefused || l.Last.Code != http.StatusUnauthorized || !strings.Contains(l.Last.Text, "Bad credentials") {
 				t.Errorf("the answer was %+v", l.Last)
 			}
-			asked := f.Asked()
-			again := *l
-			w.listen(again, "right")
-			w.told()
-			if got := f.Taken(sha); len(got) != 1 || asked > 3 {
-				t.Errorf("after %d refusals the forge has %+v", asked, got)
+			requests := f.Asked()
+			updated := *l
+			w.setTarget(updated, "right")
+			w.waitForDelivery()
+			if got := f.Taken(sha); len(got) != 1 || requests > 3 {
+				t.Errorf("after %d refusals the forge has %+v", requests, got)
 			}
 		})
 	}
 }
 
 // TestGitLabHasItAlready tells GitLab twice what it shows, as after a leader's death.
-func TestGitLabHasItAlready(t *testing.T) {
+func TestGitLabDuplicateStatus(t *testing.T) {
 	w := newWorld(t)
-	f, clone := w.serve("gitlab", "right")
+	f, clone := w.startForge("gitlab", "right")
 	b := w.push(clone, sha)
-	p, l := w.poster(), listenerOf(w.State())
+	p, l := w.notifier(), firstTarget(w.State())
 	for n := range w.State().Notices(l.Name) {
 		for range 2 {
 			if a := p.post(t.Context(), l, n); a.Fate != fsm.FateTaken {
@@ -158,19 +158,19 @@ func TestGitLabHasItAlready(t *testing.T) {
 }
 
 // TestTokenStays has a forge redirect, and a listener be turned to another host.
-func TestTokenStays(t *testing.T) {
+func TestTokenIsNotSentElsewhere(t *testing.T) {
 	var elsewhere atomic.Int32
-	thief := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { elsewhere.Add(1) }))
-	defer thief.Close()
+	otherHost := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { elsewhere.Add(1) }))
+	defer otherHost.Close()
 	w := newWorld(t)
-	f, clone := w.serve("github", "right")
-	f.Out(failing(http.StatusTemporaryRedirect, "Location", thief.URL))
+	f, clone := w.startForge("github", "right")
+	f.Out(failing(http.StatusTemporaryRedirect, "Location", otherHost.URL))
 	w.push(clone, sha)
-	p, l := w.poster(), listenerOf(w.State())
-	turned := *l
-	turned.URL = thief.URL
+	p, l := w.notifier(), firstTarget(w.State())
+	changed := *l
+	changed.URL = otherHost.URL
 	for n := range w.State().Notices(l.Name) {
-		for _, to := range []*fsm.Listener{l, &turned} {
+		for _, to := range []*fsm.Listener{l, &changed} {
 			if a := p.post(t.Context(), to, n); a.Fate != fsm.FateRefused || strings.Contains(a.Text, "right") {
 				t.Errorf("%s answered %+v", to.URL, a)
 			}

@@ -17,15 +17,15 @@ import (
 )
 
 // patience is far above what anything here takes.
-const patience = time.Minute
+const testTimeout = time.Minute
 
 // world is a log of one node, and its leader's poster.
 type world struct {
 	t *testing.T
 	*replica.Replica
-	mu    sync.Mutex
-	index uint64
-	heard []string // of what was posted
+	mu     sync.Mutex
+	index  uint64
+	posted []string // of what was posted
 }
 
 func newWorld(t *testing.T) *world {
@@ -65,7 +65,7 @@ func (w *world) must(c fsm.Command) fsm.Result {
 }
 
 // poster is one of a leader: sealed is what is kept, with its name before it.
-func (w *world) poster() *Poster {
+func (w *world) notifier() *Notifier {
 	return New(Config{
 		Watch: w.Watch, Propose: w.Propose, URL: "http://narwhal.example.com", Cluster: "c1", Series: "c1-2", Log: slog.New(slog.DiscardHandler),
 		Open: func(name string, sealed []byte) (string, error) {
@@ -81,40 +81,40 @@ func (w *world) poster() *Poster {
 			if to.Before(from) {
 				w.t.Errorf("a post ended at %s and began at %s", to, from)
 			}
-			w.heard = append(w.heard, fmt.Sprint(l.Kind, " ", n.Build.Status, " ", answer.Fate))
+			w.posted = append(w.posted, fmt.Sprint(l.Kind, " ", n.Build.Status, " ", answer.Fate))
 		},
 	})
 }
 
 // lead has a poster run until the function that it returns has been called, or the test ends.
-func (w *world) lead() (end func()) {
+func (w *world) startNotifier() (stop func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := w.poster().Run(ctx); err != nil {
+		if err := w.notifier().Run(ctx); err != nil {
 			w.t.Error(err)
 		}
 	})
-	end = func() { cancel(); running.Wait() }
-	w.t.Cleanup(end)
-	return end
+	stop = func() { cancel(); running.Wait() }
+	w.t.Cleanup(stop)
+	return stop
 }
 
 // listen keeps a listener with its secret.
-func (w *world) listen(l fsm.Listener, secret string) {
+func (w *world) setTarget(l fsm.Listener, secret string) {
 	w.t.Helper()
 	l.Sealed = []byte(l.SealedFor() + "=" + secret)
 	w.must(fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
 }
 
 // until waits for the state to be as wanted.
-func (w *world) until(what string, so func(*fsm.State) bool) {
+func (w *world) waitFor(what string, cond func(*fsm.State) bool) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 	defer cancel()
 	for {
 		s, changed := w.Watch()
-		if so(s) {
+		if cond(s) {
 			return
 		}
 		select {
@@ -123,15 +123,15 @@ func (w *world) until(what string, so func(*fsm.State) bool) {
 			for l := range s.Listeners() {
 				w.t.Logf("%+v, last %+v", l, l.Last)
 			}
-			w.t.Fatalf("%s: not within %s", what, patience)
+			w.t.Fatalf("%s: not within %s", what, testTimeout)
 		}
 	}
 }
 
 // told waits until nobody is to be told anything more.
-func (w *world) told() {
+func (w *world) waitForDelivery() {
 	w.t.Helper()
-	w.until("all is told", func(s *fsm.State) bool {
+	w.waitFor("all is told", func(s *fsm.State) bool {
 		for l := range s.Listeners() {
 			if l.Waiting > 0 {
 				return false
@@ -156,7 +156,7 @@ func (w *world) run(b fsm.BuildID) {
 }
 
 // end ends a build whose plan was placed.
-func (w *world) end(b fsm.BuildID, o fsm.Outcome) {
+func (w *world) finish(b fsm.BuildID, o fsm.Outcome) {
 	w.t.Helper()
 	j, _ := w.State().Job(fsm.JobID{Build: b})
 	a, _ := j.Current()
@@ -168,16 +168,16 @@ var broken = fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "
 const sha = "5f0c1d2e3b4a59687786a5b4c3d2e1f001122334"
 
 // serve starts a forge of a kind with the project acme/api, and has it be told.
-func (w *world) serve(kind, token string) (f *forgetest.Forge, clone string) {
+func (w *world) startForge(kind, token string) (f *forgetest.Forge, clone string) {
 	w.t.Helper()
 	f = &forgetest.Forge{Kind: kind, Token: "right", Projects: []string{"acme/api"}}
 	server := httptest.NewServer(f)
 	w.t.Cleanup(server.Close)
-	w.listen(w.listener(f, server.URL), token)
+	w.setTarget(w.forgeTarget(f, server.URL), token)
 	return f, server.URL + "/acme/api.git"
 }
 
-func (w *world) listener(f *forgetest.Forge, url string) fsm.Listener {
+func (w *world) forgeTarget(f *forgetest.Forge, url string) fsm.Listener {
 	return fsm.Listener{Name: fsm.ForgeListener(strings.TrimPrefix(url, "http://")), Kind: fsm.ListenerKind(f.Kind), URL: url + f.Path()}
 }
 

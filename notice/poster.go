@@ -31,14 +31,14 @@ type Config struct {
 }
 
 const (
-	postWithin = 10 * time.Second
+	postTimeout = 10 * time.Second
 	// settleAgain is when a notice is posted once more whose answer could not be written
 	// down.
-	settleAgain = time.Second
+	recordRetryDelay = time.Second
 )
 
 // Poster is the leader's: see the package.
-type Poster struct {
+type Notifier struct {
 	cfg    Config
 	client *http.Client
 
@@ -48,13 +48,13 @@ type Poster struct {
 }
 
 // New makes a poster.
-func New(cfg Config) *Poster {
+func New(cfg Config) *Notifier {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.MaxIdleConnsPerHost = atATime
-	return &Poster{
+	transport.MaxIdleConnsPerHost = maxInFlight
+	return &Notifier{
 		cfg: cfg, busy: make(map[lane]bool), free: make(chan struct{}, 1),
 		client: &http.Client{
-			Transport: transport, Timeout: postWithin,
+			Transport: transport, Timeout: postTimeout,
 			// Elsewhere the secret would be in hands that it was not meant for.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
@@ -62,30 +62,30 @@ func New(cfg Config) *Poster {
 }
 
 // Run posts until ctx, which is the leadership's, ends.
-func (p *Poster) Run(ctx context.Context) error {
+func (p *Notifier) Run(ctx context.Context) error {
 	var posts sync.WaitGroup
 	defer p.client.CloseIdleConnections()
 	defer posts.Wait()
 	var seen *fsm.State
-	again := time.NewTimer(0)
-	defer again.Stop()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	for {
 		s, changed := p.cfg.Watch()
 		if seen == nil || !s.SameNotices(seen) {
 			var due []*fsm.Notice
 			var next time.Duration
-			seen, due, next = p.take()
-			again.Reset(next)
+			seen, due, next = p.claimDue()
+			timer.Reset(next)
 			for _, n := range due {
 				l, _ := seen.Listener(n.To)
-				posts.Go(func() { p.tell(ctx, l, n) })
+				posts.Go(func() { p.deliver(ctx, l, n) })
 			}
 		}
 		select {
 		case <-changed:
 		case <-p.free:
 			seen = nil
-		case <-again.C:
+		case <-timer.C:
 			seen = nil
 		case <-ctx.Done():
 			return nil
@@ -95,7 +95,7 @@ func (p *Poster) Run(ctx context.Context) error {
 
 // take finds what is due, and keeps its lanes busy. The state is read after all lanes that
 // are free were: it holds what was answered there.
-func (p *Poster) take() (s *fsm.State, due []*fsm.Notice, next time.Duration) {
+func (p *Notifier) claimDue() (s *fsm.State, due []*fsm.Notice, next time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s, _ = p.cfg.Watch()
@@ -108,9 +108,9 @@ func (p *Poster) take() (s *fsm.State, due []*fsm.Notice, next time.Duration) {
 }
 
 // leave frees the lane of a notice that was on its way.
-func (p *Poster) leave(on lane) {
+func (p *Notifier) release(key lane) {
 	p.mu.Lock()
-	delete(p.busy, on)
+	delete(p.busy, key)
 	p.mu.Unlock()
 	select {
 	case p.free <- struct{}{}:
@@ -119,29 +119,29 @@ func (p *Poster) leave(on lane) {
 }
 
 // tell posts a notice, and has the answer written down.
-func (p *Poster) tell(ctx context.Context, l *fsm.Listener, n *fsm.Notice) {
-	defer p.leave(laneOf(l, n))
+func (p *Notifier) deliver(ctx context.Context, l *fsm.Listener, n *fsm.Notice) {
+	defer p.release(laneOf(l, n))
 	from := time.Now()
-	answer := p.post(ctx, l, n)
+	result := p.post(ctx, l, n)
 	if ctx.Err() != nil {
 		return // the next leader tells it
 	}
 	if p.cfg.Posted != nil {
-		p.cfg.Posted(l, n, from, time.Now(), answer)
+		p.cfg.Posted(l, n, from, time.Now(), result)
 	}
-	log := p.cfg.Log.With("listener", l.Name, "build", n.Build.ID, "status", n.Build.Status, "http", answer.Code)
-	switch answer.Fate {
+	log := p.cfg.Log.With("listener", l.Name, "build", n.Build.ID, "status", n.Build.Status, "http", result.Code)
+	switch result.Fate {
 	case fsm.FateRefused:
-		log.Warn("a notice was refused: it waits until the listener is set anew", "reason", answer.Text)
+		log.Warn("a notice was refused: it waits until the listener is set anew", "reason", result.Text)
 	case fsm.FateFailed:
-		log.Warn("a notice was not taken: it is tried again", "tries", n.Tries+1, "reason", answer.Text)
+		log.Warn("a notice was not taken: it is tried again", "tries", n.Tries+1, "reason", result.Text)
 	default:
 		log.Debug("a notice was taken")
 	}
-	settle := fsm.Command{At: time.Now().UTC(), SettleNotice: &fsm.SettleNotice{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: answer}}
-	if _, err := p.cfg.Propose(ctx, settle); err != nil && ctx.Err() == nil {
+	record := fsm.Command{At: time.Now().UTC(), SettleNotice: &fsm.SettleNotice{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: result}}
+	if _, err := p.cfg.Propose(ctx, record); err != nil && ctx.Err() == nil {
 		log.Warn("what was answered to a notice could not be written down: it is told again", "error", err)
-		pause := time.NewTimer(settleAgain)
+		pause := time.NewTimer(recordRetryDelay)
 		defer pause.Stop()
 		select {
 		case <-pause.C:
@@ -151,11 +151,11 @@ func (p *Poster) tell(ctx context.Context, l *fsm.Listener, n *fsm.Notice) {
 }
 
 // Test posts to a webhook what says only that it is a test.
-func (p *Poster) Test(ctx context.Context, l *fsm.Listener) fsm.Answer {
+func (p *Notifier) Test(ctx context.Context, l *fsm.Listener) fsm.Answer {
 	return p.post(ctx, l, &fsm.Notice{To: l.Name, At: time.Now().UTC()})
 }
 
-func (p *Poster) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice) fsm.Answer {
+func (p *Notifier) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice) fsm.Answer {
 	secret, err := p.cfg.Open(l.SealedFor(), l.Sealed)
 	if err != nil {
 		return fsm.Answer{Fate: fsm.FateRefused, Text: err.Error()}
@@ -168,13 +168,13 @@ func (p *Poster) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice) fsm.A
 	req.Header.Set("User-Agent", "narwhal")
 	resp, err := p.client.Do(req)
 	if err != nil {
-		return unanswered(err)
+		return classifyError(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	return understand(l, resp, secret)
+	return classifyResponse(l, resp, secret)
 }
 
-func (p *Poster) request(ctx context.Context, l *fsm.Listener, n *fsm.Notice, secret string) (*http.Request, error) {
+func (p *Notifier) request(ctx context.Context, l *fsm.Listener, n *fsm.Notice, secret string) (*http.Request, error) {
 	if l.Kind == fsm.KindWebhook {
 		return p.webhookRequest(ctx, l, n, secret)
 	}

@@ -18,9 +18,9 @@ func TestDescriptionIsAccepted(t *testing.T) {
 	} {
 		for _, kind := range kinds {
 			w := newWorld(t)
-			f, clone := w.serve(kind, "right")
+			f, clone := w.startForge(kind, "right")
 			b := &fsm.Build{ID: 1, Status: fsm.Errored, Message: message, Commit: fsm.Commit{CloneURL: clone, SHA: sha}}
-			a := w.poster().post(t.Context(), listenerOf(w.State()), &fsm.Notice{Build: b})
+			a := w.notifier().post(t.Context(), firstTarget(w.State()), &fsm.Notice{Build: b})
 			if got := f.Taken(sha); len(got) != 1 || got[0].Description != want {
 				t.Errorf("%s, %q: result %+v, statuses %+v, want %q", kind, message, a, got, want)
 			}
@@ -32,13 +32,13 @@ func TestDescriptionIsAccepted(t *testing.T) {
 // keep its old status forever.
 func TestGitLabGetsAStatusForEachRef(t *testing.T) {
 	w := newWorld(t)
-	f, clone := w.serve("gitlab", "right")
+	f, clone := w.startForge("gitlab", "right")
 	for _, branch := range []string{"main", "release"} {
 		c := fsm.Commit{Repo: "acme/api", CloneURL: clone, SHA: sha, Ref: "refs/heads/" + branch, Event: fsm.EventPush}
 		w.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 	}
-	w.lead()
-	w.told()
+	w.startNotifier()
+	w.waitForDelivery()
 	var refs []string
 	for _, s := range f.Taken(sha) {
 		refs = append(refs, s.Ref)
@@ -50,12 +50,12 @@ func TestGitLabGetsAStatusForEachRef(t *testing.T) {
 
 func TestSamePathOnTwoForges(t *testing.T) {
 	w := newWorld(t)
-	github, first := w.serve("github", "right")
-	gitlab, second := w.serve("gitlab", "right")
+	github, first := w.startForge("github", "right")
+	gitlab, second := w.startForge("gitlab", "right")
 	w.push(first, sha)
 	w.push(second, sha)
-	w.lead()
-	w.told()
+	w.startNotifier()
+	w.waitForDelivery()
 	for link, got := range map[string][]forgetest.Status{"/builds/1": github.Taken(sha), "/builds/2": gitlab.Taken(sha)} {
 		if len(got) != 1 || !strings.HasSuffix(got[0].TargetURL, link) {
 			t.Errorf("statuses %+v, want one that links to %s", got, link)

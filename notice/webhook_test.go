@@ -26,15 +26,15 @@ func TestSign(t *testing.T) {
 }
 
 // ear is a receiver that fails as often as it is told to.
-type ear struct {
-	mu    sync.Mutex
-	fails int
-	ids   []string
-	heard []Message
-	t     *testing.T
+type receiver struct {
+	mu       sync.Mutex
+	fails    int
+	ids      []string
+	messages []Message
+	t        *testing.T
 }
 
-func (e *ear) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (e *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	body, err := io.ReadAll(r.Body)
@@ -54,23 +54,23 @@ func (e *ear) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := json.Unmarshal(body, &m); err != nil {
 		e.t.Error(err)
 	}
-	e.ids, e.heard = append(e.ids, id), append(e.heard, m)
+	e.ids, e.messages = append(e.ids, id), append(e.messages, m)
 }
 
 // TestWebhook has a receiver fail at first: it hears all of a build, in order.
 func TestWebhook(t *testing.T) {
 	w := newWorld(t)
-	e := &ear{t: t, fails: 1}
+	e := &receiver{t: t, fails: 1}
 	server := httptest.NewServer(e)
 	defer server.Close()
-	w.listen(fsm.Listener{Name: fsm.WebhookListener("all"), Kind: fsm.KindWebhook, URL: server.URL + "/hook?a=b"}, "a key of both")
+	w.setTarget(fsm.Listener{Name: fsm.WebhookListener("all"), Kind: fsm.KindWebhook, URL: server.URL + "/hook?a=b"}, "a key of both")
 	b := w.push("https://git.example.com/acme/api.git", sha)
 	w.run(b)
-	w.end(b, broken)
-	w.lead()
-	w.told()
+	w.finish(b, broken)
+	w.startNotifier()
+	w.waitForDelivery()
 	var statuses []fsm.Status
-	for _, m := range e.heard {
+	for _, m := range e.messages {
 		if m.Type != "build" || m.Cluster != "c1" || m.Build.ID != b || m.Build.SHA != sha || m.Build.URL != "http://narwhal.example.com/builds/1" {
 			t.Errorf("heard %+v, %+v", m, m.Build)
 		}
@@ -82,8 +82,8 @@ func TestWebhook(t *testing.T) {
 	if !slices.Equal(e.ids, []string{"c1-2-1", "c1-2-2", "c1-2-3"}) {
 		t.Errorf("the messages are %s", e.ids)
 	}
-	a := w.poster().Test(t.Context(), listenerOf(w.State()))
-	if last := e.heard[len(e.heard)-1]; a.Fate != fsm.FateTaken || last.Type != "test" || last.Build != nil {
+	a := w.notifier().Test(t.Context(), firstTarget(w.State()))
+	if last := e.messages[len(e.messages)-1]; a.Fate != fsm.FateTaken || last.Type != "test" || last.Build != nil {
 		t.Errorf("a test is answered %+v, heard was %+v", a, last)
 	}
 }
@@ -94,7 +94,7 @@ func TestUnreachable(t *testing.T) {
 	server.Close()
 	l := fsm.Listener{Name: fsm.WebhookListener("x"), Kind: fsm.KindWebhook, URL: server.URL + "/hidden"}
 	l.Sealed = []byte(l.SealedFor() + "=key")
-	if a := newWorld(t).poster().Test(t.Context(), &l); a.Fate != fsm.FateFailed || !strings.Contains(a.Text, "refused") || strings.Contains(a.Text, "hidden") {
+	if a := newWorld(t).notifier().Test(t.Context(), &l); a.Fate != fsm.FateFailed || !strings.Contains(a.Text, "refused") || strings.Contains(a.Text, "hidden") {
 		t.Errorf("answered %+v", a)
 	}
 }
@@ -102,8 +102,8 @@ func TestUnreachable(t *testing.T) {
 // TestDue has a listener fail, and looks at who is tried when.
 func TestDue(t *testing.T) {
 	w := newWorld(t)
-	w.listen(fsm.Listener{Name: fsm.WebhookListener("x"), Kind: fsm.KindWebhook, URL: "http://x"}, "key")
-	settle := func(seq uint64, try int, a fsm.Answer) {
+	w.setTarget(fsm.Listener{Name: fsm.WebhookListener("x"), Kind: fsm.KindWebhook, URL: "http://x"}, "key")
+	record := func(seq uint64, try int, a fsm.Answer) {
 		w.must(fsm.Command{SettleNotice: &fsm.SettleNotice{To: "webhook/x", Seq: seq, Try: try, Answer: a}})
 	}
 	want := func(what string, busy map[lane]bool, in time.Duration, seqs ...uint64) {
@@ -126,14 +126,14 @@ func TestDue(t *testing.T) {
 	w.run(1) // notice 7
 	want("in order", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
 	for seq := range uint64(5) {
-		settle(seq+1, 0, fsm.Answer{Fate: fsm.FateFailed})
+		record(seq+1, 0, fsm.Answer{Fate: fsm.FateFailed})
 	}
 	want("while it rests", nil, 0, 6)
 	want("after that", nil, fsm.MaxRest, 6, 1)
 	want("by a clock that was put back", nil, -2*fsm.MaxSpare, 6, 1)
-	settle(1, 1, fsm.Answer{Fate: fsm.FateFailed, Spare: time.Minute})
+	record(1, 1, fsm.Answer{Fate: fsm.FateFailed, Spare: time.Minute})
 	want("where it is to be spared", nil, 0)
 	want("later", nil, time.Hour, 6, 2)
-	settle(6, 0, fsm.Answer{Fate: fsm.FateTaken})
+	record(6, 0, fsm.Answer{Fate: fsm.FateTaken})
 	want("when it is back", nil, 0, 1, 2, 3, 4)
 }

@@ -1,0 +1,6 @@
+package notice
+
+// Deprecated: Use [Notifier].
+//
+//go:fix inline
+type Poster = Notifier

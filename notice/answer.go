@@ -14,36 +14,36 @@ import (
 )
 
 const (
-	maxResponseBytes = 16 << 10 // bytes that are read of it
-	maxText          = 200      // characters that are kept
+	maxResponseBytes = 16 << 10 // how much of a response is read
+	maxText          = 200      // characters of an error message that are stored
 )
 
-// unanswered is for a listener that could not be reached, or did not answer in time.
+// classifyError returns the result for a target that was unreachable or timed out.
 func classifyError(err error) fsm.Answer {
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return fsm.Answer{Fate: fsm.FateRefused, Text: "the server does not use TLS: set a URL that begins with http://"}
 	}
 	var outer *url.Error
 	if errors.As(err, &outer) {
-		err = outer.Err // without the URL, in which people put what should be seen by nobody
+		err = outer.Err // omit the URL, which may contain a secret
 	}
 	return fsm.Answer{Fate: fsm.FateFailed, Text: truncate(err.Error(), maxText)}
 }
 
-// understand tells what is tried again from what would be refused again.
+// classifyResponse decides whether a notification was delivered, should be retried or was rejected permanently.
 func classifyResponse(l *fsm.Listener, resp *http.Response, secret string) fsm.Answer {
 	result := fsm.Answer{Code: resp.StatusCode, Fate: fsm.FateTaken}
 	if resp.StatusCode/100 == 2 {
 		return result
 	}
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)) // what there is of it says enough
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)) // a partial body is good enough
 	message := errorMessage(body)
 	result.Text = truncate(strings.ReplaceAll(strings.TrimSuffix(http.StatusText(resp.StatusCode)+": "+message, ": "), secret, "***"), maxText)
 	switch {
 	case resp.StatusCode/100 == 3:
 		result.Fate, result.Text = fsm.FateRefused, "it redirects, and is not followed: set the URL that it redirects to"
 	case l.Kind == fsm.KindGitLab && strings.Contains(message, "Cannot transition status"):
-		result.Fate, result.Text = fsm.FateTaken, "" // it shows this status already: a leader died before it could write that down
+		result.Fate, result.Text = fsm.FateTaken, "" // already set, by a leader that failed before recording it
 	case rateLimited(resp, body):
 		result.Fate, result.Spare = fsm.FateFailed, rateLimitWait(l, resp.Header)
 	case transient(l, resp.StatusCode):
@@ -67,7 +67,7 @@ func transient(l *fsm.Listener, code int) bool {
 	return code >= 500 || code == http.StatusRequestTimeout || code == http.StatusConflict
 }
 
-// explanation is what forges say with an error, in a line.
+// errorMessage extracts the message from a forge's error response, as one line.
 func errorMessage(body []byte) string {
 	var parsed struct {
 		Message any    `json:"message"`

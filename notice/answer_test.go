@@ -92,7 +92,7 @@ func TestHTTPSToPlainServerIsNotRetried(t *testing.T) {
 	}
 }
 
-// TestAnswerHidesTheSecret has a listener repeat what it was sent.
+// TestResultMasksSecret checks a response that echoes the secret.
 func TestResultMasksSecret(t *testing.T) {
 	w := httptest.NewRecorder()
 	w.WriteHeader(http.StatusBadRequest)

@@ -1,17 +1,19 @@
-// Package notice tells forges and webhooks what became of builds: it posts the notices
-// that wait in the replicated state, and writes down what was answered. It is the leader's.
+// Package notice sends commit statuses to forges and build events to outgoing webhooks. It runs on the leader. It
+// posts the notifications that are pending in the replicated state, and records the results there.
 //
-// It owns how each kind of listener is spoken to (forge.go, webhook.go) and what an answer
-// means (answer.go). Who is told what, and when a listener is left alone, is decided in
-// package fsm and kept there: a new leader goes on where the old one was.
+// This package builds the requests (forge.go, webhook.go) and classifies the responses (response.go). Package fsm
+// decides which target gets which notification and when to back off, so a new leader continues where the old one
+// stopped.
 //
 // Invariants:
 //
-//   - What a listener has taken is told once more only where a leader died before it could
-//     write that down.
-//   - Of one commit's place at a forge, and of one build at a webhook, one notice is on its
-//     way at a time: nothing that is older arrives after something newer.
-//   - A secret goes to the URL that it was set with, and nowhere that it redirects to.
+//   - A delivered notification is sent again only if the leader failed to record the
 //
-// Start reading at Due (due.go), then Poster.Run.
+// delivery.
+//   - At most one notification is in flight per commit status on a forge, and per build on
+//
+// a webhook, so an older one never arrives after a newer one.
+//   - A secret is sent only to the URL that it was configured with. Redirects are not followed.
+//
+// Start reading at Due (due.go), then Notifier.Run.
 package notice

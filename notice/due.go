@@ -6,10 +6,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// atATime is how many notices are on their way to a listener at most.
+// maxInFlight is the maximum number of concurrent requests to one target.
 const maxInFlight = 4
 
-// lane is what notices share that must not overtake each other.
+// lane identifies notifications that must be delivered in order.
 type lane struct{ target, subject string }
 
 func laneOf(l *fsm.Listener, n *fsm.Notice) lane {
@@ -19,16 +19,16 @@ func laneOf(l *fsm.Listener, n *fsm.Notice) lane {
 	return lane{l.Name, n.Place()}
 }
 
-// Due are the notices to post now, where those of the busy lanes are on their way. Next is
-// how long nothing else becomes due, unless the state changes.
+// Due returns the notifications to post now. busy holds the lanes with a request in flight. next is the time until
+// another notification becomes due if the state does not change.
 //
-// What was never tried is posted at once, also to a listener that has just failed: it may
-// be back, and then all the others follow.
+// A first attempt is made immediately, even if the target has just failed. If the target has recovered, the
+// remaining notifications then follow.
 func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notice, next time.Duration) {
 	next = time.Hour
 	for l := range s.Listeners() {
 		wait := l.RestUntil.Sub(now)
-		if wait > fsm.MaxSpare { // by a clock that was ahead
+		if wait > fsm.MaxSpare { // set by a leader whose clock was ahead
 			wait = 0
 		}
 		if l.Waiting > 0 && wait > 0 {
@@ -41,7 +41,7 @@ func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notice, ne
 	return due, next
 }
 
-// dueTo are those to one listener, the oldest first.
+// dueForTarget returns the notifications that are due for one target, oldest first.
 func dueForTarget(l *fsm.Listener, s *fsm.State, busy map[lane]bool, backingOff bool) (due []*fsm.Notice) {
 	free := maxInFlight
 	for b := range busy {
@@ -49,7 +49,7 @@ func dueForTarget(l *fsm.Listener, s *fsm.State, busy map[lane]bool, backingOff 
 			free--
 		}
 	}
-	var retry *fsm.Notice // after a failure one is tried once more, not all
+	var retry *fsm.Notice // after a failure, retry only one notification
 	visited := make(map[lane]bool)
 	for n := range s.Notices(l.Name) {
 		if len(due) >= free {

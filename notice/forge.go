@@ -16,8 +16,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// status is a commit's status, as GitHub and Gitea take it. GitLab has another word for
-// Context, and wants the branch.
+// commitStatus is the request body for GitHub and Gitea. GitLab uses Name instead of Context, and also needs Ref.
 type commitStatus struct {
 	State       string `json:"state"`
 	TargetURL   string `json:"target_url"`
@@ -27,14 +26,14 @@ type commitStatus struct {
 	Ref         string `json:"ref,omitempty"`
 }
 
-// states are the forges' words for how a build stands.
+// forgeStates maps build statuses to each forge's commit states.
 var forgeStates = map[fsm.ListenerKind]map[fsm.Status]string{
 	fsm.KindGitHub: {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure", fsm.Errored: "error", fsm.Canceled: "error"},
 	fsm.KindGitea:  {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure", fsm.Errored: "error", fsm.Canceled: "error"},
 	fsm.KindGitLab: {fsm.Queued: "pending", fsm.Running: "running", fsm.Passed: "success", fsm.Failed: "failed", fsm.Errored: "failed", fsm.Canceled: "canceled"},
 }
 
-// maxDescription is what GitHub takes, in characters: the least of the three.
+// maxDescription is GitHub's limit in characters, the lowest of the three forges.
 const maxDescription = 140
 
 func (p *Notifier) statusRequest(ctx context.Context, l *fsm.Listener, b *fsm.Build, token string) (*http.Request, error) {
@@ -70,8 +69,8 @@ func (p *Notifier) statusRequest(ctx context.Context, l *fsm.Listener, b *fsm.Bu
 	return req, nil
 }
 
-// gitlabRef has GitLab show the status with the branch or tag. It finds that of a merge
-// request by itself, but where the commit is on none of its branches.
+// gitlabRef returns the branch or tag under which GitLab should show the status. GitLab finds a merge request's
+// branch itself, unless the commit is from a fork.
 func gitlabRef(c fsm.Commit) string {
 	if c.PullRequest > 0 && !c.Fork {
 		return ""
@@ -82,7 +81,7 @@ func gitlabRef(c fsm.Commit) string {
 	return c.Ref
 }
 
-// statusURL is where a commit's status is posted.
+// statusURL returns the URL to which a commit's status is posted.
 func statusURL(l *fsm.Listener, c fsm.Commit) (string, error) {
 	api, err := url.Parse(l.URL)
 	if err != nil {
@@ -98,8 +97,8 @@ func statusURL(l *fsm.Listener, c fsm.Commit) (string, error) {
 	return api.JoinPath("repos", project, "statuses", c.SHA).String(), nil
 }
 
-// projectOf is a repository's path at its forge. That may lie in a folder of its host, and
-// then its API does too.
+// projectOf returns a repository's path on its forge. If the forge is served under a subpath, the API URL has the
+// same subpath, and it is removed.
 func projectOf(api *url.URL, c fsm.Commit) string {
 	remote, err := url.Parse(c.CloneURL)
 	if err != nil {
@@ -147,7 +146,7 @@ func acceptedRune(r rune) rune {
 	return r
 }
 
-// cut makes a line of a text, of at most limit characters.
+// truncate returns text as one line of at most limit characters.
 func truncate(text string, limit int) string {
 	line := []rune(strings.Join(strings.Fields(text), " "))
 	if len(line) <= limit {

@@ -15,8 +15,7 @@ import (
 
 var kinds = []string{"github", "gitlab", "gitea"}
 
-// TestStatus has each kind of forge be told of a build, and holds what arrives to what the
-// kind's API documents.
+// TestStatus checks the statuses that each type of forge receives against its documented API.
 func TestStatus(t *testing.T) {
 	states := map[string][3]string{"github": {"pending", "pending", "error"}, "gitlab": {"pending", "running", "failed"}, "gitea": {"pending", "pending", "error"}}
 	for _, kind := range kinds {
@@ -49,8 +48,8 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// TestManualJobHoldsNoCommit: who may merge is not asked to decide on a deployment first, and
-// what nobody wants to run is no fault of the commit's.
+// TestManualJobDoesNotBlockStatus checks that a commit's status is "success" while a manual job awaits approval, so
+// that merging is not blocked, and also after the job is rejected.
 func TestManualJobDoesNotBlockStatus(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
@@ -73,8 +72,8 @@ func TestManualJobDoesNotBlockStatus(t *testing.T) {
 	}
 }
 
-// TestForgeComesBack kills the leader while the forge is away: what it missed of a build is
-// moot, how it ended arrives.
+// TestForgeRecovers changes the leader while the forge is down. The forge may miss intermediate statuses, but must
+// get the final one.
 func TestForgeRecovers(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
@@ -108,7 +107,7 @@ func firstTarget(s *fsm.State) *fsm.Listener {
 	return nil
 }
 
-// TestWrongToken is asked once, seen, and forgiven when there is another one.
+// TestWrongToken checks that a rejected status is recorded and not retried until the token is replaced.
 func TestWrongToken(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
@@ -139,7 +138,7 @@ func TestWrongToken(t *testing.T) {
 	}
 }
 
-// TestGitLabHasItAlready tells GitLab twice what it shows, as after a leader's death.
+// TestGitLabDuplicateStatus sends GitLab the same status twice, as can happen after a leader failure.
 func TestGitLabDuplicateStatus(t *testing.T) {
 	w := newWorld(t)
 	f, clone := w.startForge("gitlab", "right")
@@ -157,7 +156,8 @@ func TestGitLabDuplicateStatus(t *testing.T) {
 	}
 }
 
-// TestTokenStays has a forge redirect, and a listener be turned to another host.
+// TestTokenIsNotSentElsewhere checks that neither a redirect nor a changed target URL sends the token to another
+// host.
 func TestTokenIsNotSentElsewhere(t *testing.T) {
 	var elsewhere atomic.Int32
 	otherHost := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { elsewhere.Add(1) }))

@@ -16,16 +16,16 @@ import (
 	"github.com/codepr/narwhal/replica"
 )
 
-// patience is far above what anything here takes.
+// testTimeout is far longer than any step should take.
 const testTimeout = time.Minute
 
-// world is a log of one node, and its leader's poster.
+// world is a single-node replicated log for testing a Notifier.
 type world struct {
 	t *testing.T
 	*replica.Replica
 	mu     sync.Mutex
 	index  uint64
-	posted []string // of what was posted
+	posted []string // calls of Config.Posted
 }
 
 func newWorld(t *testing.T) *world {
@@ -64,7 +64,7 @@ func (w *world) must(c fsm.Command) fsm.Result {
 	return result
 }
 
-// poster is one of a leader: sealed is what is kept, with its name before it.
+// notifier returns a Notifier with fake encryption: an encrypted secret is "name=secret".
 func (w *world) notifier() *Notifier {
 	return New(Config{
 		Watch: w.Watch, Propose: w.Propose, URL: "http://narwhal.example.com", Cluster: "c1", Series: "c1-2", Log: slog.New(slog.DiscardHandler),
@@ -86,7 +86,7 @@ func (w *world) notifier() *Notifier {
 	})
 }
 
-// lead has a poster run until the function that it returns has been called, or the test ends.
+// startNotifier runs a Notifier until stop is called or the test ends.
 func (w *world) startNotifier() (stop func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
@@ -100,14 +100,14 @@ func (w *world) startNotifier() (stop func()) {
 	return stop
 }
 
-// listen keeps a listener with its secret.
+// setTarget stores a notification target with its secret.
 func (w *world) setTarget(l fsm.Listener, secret string) {
 	w.t.Helper()
 	l.Sealed = []byte(l.SealedFor() + "=" + secret)
 	w.must(fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
 }
 
-// until waits for the state to be as wanted.
+// waitFor blocks until the state satisfies cond.
 func (w *world) waitFor(what string, cond func(*fsm.State) bool) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
@@ -128,7 +128,7 @@ func (w *world) waitFor(what string, cond func(*fsm.State) bool) {
 	}
 }
 
-// told waits until nobody is to be told anything more.
+// waitForDelivery blocks until no notifications are pending.
 func (w *world) waitForDelivery() {
 	w.t.Helper()
 	w.waitFor("all is told", func(s *fsm.State) bool {
@@ -141,7 +141,7 @@ func (w *world) waitForDelivery() {
 	})
 }
 
-// push adds a build of a repository, and node n1 that may run it.
+// push adds a build, and a node n1 that can run it.
 func (w *world) push(clone, sha string) fsm.BuildID {
 	w.t.Helper()
 	w.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Incarnation: 1}}})
@@ -149,13 +149,13 @@ func (w *world) push(clone, sha string) fsm.BuildID {
 	return w.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
 }
 
-// run places a build's plan.
+// run assigns a build's plan job.
 func (w *world) run(b fsm.BuildID) {
 	w.t.Helper()
 	w.must(fsm.Command{AssignJob: &fsm.AssignJob{Job: fsm.JobID{Build: b}, N: 1, Node: "n1", Incarnation: 1}})
 }
 
-// end ends a build whose plan was placed.
+// finish ends a build's assigned plan job.
 func (w *world) finish(b fsm.BuildID, o fsm.Outcome) {
 	w.t.Helper()
 	j, _ := w.State().Job(fsm.JobID{Build: b})
@@ -167,7 +167,7 @@ var broken = fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "
 
 const sha = "5f0c1d2e3b4a59687786a5b4c3d2e1f001122334"
 
-// serve starts a forge of a kind with the project acme/api, and has it be told.
+// startForge starts a fake forge with the project acme/api and adds it as a target.
 func (w *world) startForge(kind, token string) (f *forgetest.Forge, clone string) {
 	w.t.Helper()
 	f = &forgetest.Forge{Kind: kind, Token: "right", Projects: []string{"acme/api"}}

@@ -10,44 +10,42 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Config is what a Poster works with.
+// Config holds the dependencies of a Notifier.
 type Config struct {
-	// Watch gives the newest state, and a channel that is closed when there is a newer one.
+	// Watch returns the current state and a channel that is closed when it changes.
 	Watch func() (*fsm.State, <-chan struct{})
-	// Propose enters a command.
+	// Propose writes a command to the replicated log.
 	Propose func(ctx context.Context, c fsm.Command) (fsm.Result, error)
-	// Open gives what was sealed, for the name that it was sealed for.
+	// Open decrypts a secret that was encrypted for the name sealedFor.
 	Open func(sealedFor string, sealed []byte) (string, error)
-	// URL is where people reach the cluster's pages.
+	// URL is the base URL of the web UI.
 	URL string
-	// Cluster is its ID.
+	// Cluster is the cluster's ID.
 	Cluster string
-	// Series is what the numbers of messages count in: see cluster.Identity.
+	// Series is the namespace of message numbers; see cluster.Identity.
 	Series string
-	// Posted hears of each post, when it began and ended, and what was answered. It must
-	// not block; nil where nobody wants to hear.
+	// Posted is called after each request with its start time, end time and result. It must not block. Optional.
 	Posted func(l *fsm.Listener, n *fsm.Notice, from, to time.Time, answer fsm.Answer)
 	Log    *slog.Logger
 }
 
 const (
 	postTimeout = 10 * time.Second
-	// settleAgain is when a notice is posted once more whose answer could not be written
-	// down.
+	// recordRetryDelay is the delay before a notification is sent again if its result could not be recorded.
 	recordRetryDelay = time.Second
 )
 
-// Poster is the leader's: see the package.
+// Notifier delivers pending notifications. It runs on the leader.
 type Notifier struct {
 	cfg    Config
 	client *http.Client
 
 	mu   sync.Mutex
 	busy map[lane]bool
-	free chan struct{} // a lane is free again
+	free chan struct{} // signaled when a lane is released
 }
 
-// New makes a poster.
+// New returns a Notifier.
 func New(cfg Config) *Notifier {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = maxInFlight
@@ -55,13 +53,13 @@ func New(cfg Config) *Notifier {
 		cfg: cfg, busy: make(map[lane]bool), free: make(chan struct{}, 1),
 		client: &http.Client{
 			Transport: transport, Timeout: postTimeout,
-			// Elsewhere the secret would be in hands that it was not meant for.
+			// Following a redirect could leak the secret to another host.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}
 }
 
-// Run posts until ctx, which is the leadership's, ends.
+// Run delivers notifications until ctx is done. The caller cancels ctx when leadership ends.
 func (p *Notifier) Run(ctx context.Context) error {
 	var posts sync.WaitGroup
 	defer p.client.CloseIdleConnections()
@@ -93,8 +91,8 @@ func (p *Notifier) Run(ctx context.Context) error {
 	}
 }
 
-// take finds what is due, and keeps its lanes busy. The state is read after all lanes that
-// are free were: it holds what was answered there.
+// claimDue returns the due notifications and marks their lanes busy. It reads the state under the lock, so the state
+// includes the result of every lane that has been released.
 func (p *Notifier) claimDue() (s *fsm.State, due []*fsm.Notice, next time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,7 +105,7 @@ func (p *Notifier) claimDue() (s *fsm.State, due []*fsm.Notice, next time.Durati
 	return s, due, next
 }
 
-// leave frees the lane of a notice that was on its way.
+// release marks a lane as free.
 func (p *Notifier) release(key lane) {
 	p.mu.Lock()
 	delete(p.busy, key)
@@ -118,13 +116,13 @@ func (p *Notifier) release(key lane) {
 	}
 }
 
-// tell posts a notice, and has the answer written down.
+// deliver posts a notification and records the result.
 func (p *Notifier) deliver(ctx context.Context, l *fsm.Listener, n *fsm.Notice) {
 	defer p.release(laneOf(l, n))
 	from := time.Now()
 	result := p.post(ctx, l, n)
 	if ctx.Err() != nil {
-		return // the next leader tells it
+		return // the next leader sends it
 	}
 	if p.cfg.Posted != nil {
 		p.cfg.Posted(l, n, from, time.Now(), result)
@@ -150,7 +148,7 @@ func (p *Notifier) deliver(ctx context.Context, l *fsm.Listener, n *fsm.Notice) 
 	}
 }
 
-// Test posts to a webhook what says only that it is a test.
+// Test sends a test message to a webhook.
 func (p *Notifier) Test(ctx context.Context, l *fsm.Listener) fsm.Answer {
 	return p.post(ctx, l, &fsm.Notice{To: l.Name, At: time.Now().UTC()})
 }

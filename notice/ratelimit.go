@@ -27,8 +27,8 @@ func rateLimited(resp *http.Response, body []byte) bool {
 	return false
 }
 
-// rateLimitWait returns how long to send nothing to a listener that reported a rate limit. If it
-// returns 0, only the normal backoff applies.
+// rateLimitWait returns how long to pause requests to a target that reported a rate limit. If it returns 0, only the
+// normal backoff applies.
 func rateLimitWait(l *fsm.Listener, header http.Header) time.Duration {
 	wait := requestedWait(header)
 	if wait == 0 && l.Kind == fsm.KindGitHub {
@@ -37,8 +37,8 @@ func rateLimitWait(l *fsm.Listener, header http.Header) time.Duration {
 	return wait
 }
 
-// requestedWait returns the wait that a response's headers ask for, at most fsm.MaxSpare, or 0.
-// It reads Retry-After in both forms, GitHub's X-RateLimit-Reset and GitLab's RateLimit-Reset.
+// requestedWait returns the wait that a response's headers ask for, at most fsm.MaxRetryAfter, or 0. It reads
+// Retry-After in both forms, GitHub's X-RateLimit-Reset and GitLab's RateLimit-Reset.
 func requestedWait(header http.Header) time.Duration {
 	after := header.Get("Retry-After")
 	if seconds, err := strconv.Atoi(after); err == nil && seconds > 0 {

@@ -28,8 +28,8 @@ func TestDescriptionIsAccepted(t *testing.T) {
 	}
 }
 
-// GitLab keeps a status for each ref. If one ref's notice replaced another's, that ref would
-// keep its old status forever.
+// GitLab keeps a status for each ref. If one ref's notification replaced another's, that ref would keep its old
+// status forever.
 func TestGitLabGetsAStatusForEachRef(t *testing.T) {
 	w := newWorld(t)
 	f, clone := w.startForge("gitlab", "right")

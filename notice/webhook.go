@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/webhooksig"
 )
 
-// Message is the body of what a webhook is told.
+// Message is the request body of an outgoing webhook.
 type Message struct {
 	Version int       `json:"v"`
 	Type    string    `json:"type"` // "build" or "test"
@@ -22,7 +22,7 @@ type Message struct {
 	Build   *Build    `json:"build,omitempty"`
 }
 
-// Build is a build as it stood then.
+// Build is a snapshot of a build at the time of the event.
 type Build struct {
 	ID          fsm.BuildID `json:"id"`
 	URL         string      `json:"url"`

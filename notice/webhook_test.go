@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestSign holds the signature to one that the libraries of Standard Webhooks verify.
+// TestSign checks the signature against a Standard Webhooks test vector.
 func TestSign(t *testing.T) {
 	got := Sign("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "msg_p5jXN8AQM9LWM0D4loKWxJek", "1614265330", []byte(`{"test": 2432232314}`))
 	if want := "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="; got != want {
@@ -25,7 +25,7 @@ func TestSign(t *testing.T) {
 	}
 }
 
-// ear is a receiver that fails as often as it is told to.
+// receiver is a webhook endpoint that fails a given number of requests first.
 type receiver struct {
 	mu       sync.Mutex
 	fails    int
@@ -57,7 +57,7 @@ func (e *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	e.ids, e.messages = append(e.ids, id), append(e.messages, m)
 }
 
-// TestWebhook has a receiver fail at first: it hears all of a build, in order.
+// TestWebhook checks that a receiver that fails at first still gets all of a build's events, in order.
 func TestWebhook(t *testing.T) {
 	w := newWorld(t)
 	e := &receiver{t: t, fails: 1}
@@ -88,7 +88,7 @@ func TestWebhook(t *testing.T) {
 	}
 }
 
-// TestUnreachable shows no more of a URL than is needed.
+// TestUnreachable checks that a connection error does not reveal the URL's path.
 func TestUnreachable(t *testing.T) {
 	server := httptest.NewServer(nil)
 	server.Close()
@@ -99,7 +99,7 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
-// TestDue has a listener fail, and looks at who is tried when.
+// TestDue checks which notifications are due while a target fails and recovers.
 func TestDue(t *testing.T) {
 	w := newWorld(t)
 	w.setTarget(fsm.Listener{Name: fsm.WebhookListener("x"), Kind: fsm.KindWebhook, URL: "http://x"}, "key")
@@ -123,7 +123,7 @@ func TestDue(t *testing.T) {
 	want("at first", nil, 0, 1, 2, 3, 4)
 	first, _ := w.State().Build(1)
 	want("beside the first", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
-	w.run(1) // notice 7
+	w.run(1) // notification 7
 	want("in order", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
 	for seq := range uint64(5) {
 		record(seq+1, 0, fsm.Answer{Fate: fsm.FateFailed})

@@ -21,7 +21,7 @@ const (
 // classifyError returns the result for a target that was unreachable or timed out.
 func classifyError(err error) fsm.Answer {
 	if errors.Is(err, http.ErrSchemeMismatch) {
-		return fsm.Answer{Fate: fsm.FateRefused, Text: "the server does not use TLS: set a URL that begins with http://"}
+		return fsm.Answer{Fate: fsm.FateRefused, Text: "the server does not use TLS; set a URL that begins with http://"}
 	}
 	var outer *url.Error
 	if errors.As(err, &outer) {
@@ -41,7 +41,7 @@ func classifyResponse(l *fsm.Listener, resp *http.Response, secret string) fsm.A
 	result.Text = truncate(strings.ReplaceAll(strings.TrimSuffix(http.StatusText(resp.StatusCode)+": "+message, ": "), secret, "***"), maxText)
 	switch {
 	case resp.StatusCode/100 == 3:
-		result.Fate, result.Text = fsm.FateRefused, "it redirects, and is not followed: set the URL that it redirects to"
+		result.Fate, result.Text = fsm.FateRefused, "redirects are not followed; set the URL to the redirect's target"
 	case l.Kind == fsm.KindGitLab && strings.Contains(message, "Cannot transition status"):
 		result.Fate, result.Text = fsm.FateTaken, "" // already set, by a leader that failed before recording it
 	case rateLimited(resp, body):

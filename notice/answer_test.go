@@ -98,6 +98,6 @@ func TestResultMasksSecret(t *testing.T) {
 	w.WriteHeader(http.StatusBadRequest)
 	_, _ = w.WriteString(`{"message": "no such token:\u001b[31m secret"}`)
 	if a := classifyResponse(&fsm.Listener{Kind: fsm.KindGitea}, w.Result(), "secret"); a.Text != "Bad Request: no such token: [31m ***" {
-		t.Errorf("it is kept as %q", a.Text)
+		t.Errorf("stored text = %q", a.Text)
 	}
 }

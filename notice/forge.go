@@ -54,7 +54,7 @@ func (p *Notifier) statusRequest(ctx context.Context, l *fsm.Listener, b *fsm.Bu
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(body))
 	if err != nil {
-		return nil, fmt.Errorf("make the request for %s: %w", l.Short(), err)
+		return nil, fmt.Errorf("create request for %s: %w", l.Short(), err)
 	}
 	switch l.Kind {
 	case fsm.KindGitLab:
@@ -85,11 +85,11 @@ func gitlabRef(c fsm.Commit) string {
 func statusURL(l *fsm.Listener, c fsm.Commit) (string, error) {
 	api, err := url.Parse(l.URL)
 	if err != nil {
-		return "", fmt.Errorf("the URL of forge %s: %w", l.Short(), err)
+		return "", fmt.Errorf("parse URL of forge %s: %w", l.Short(), err)
 	}
 	project := projectOf(api, c)
 	if project == "" {
-		return "", fmt.Errorf("%s has no repository at %s", l.Short(), c.Address())
+		return "", fmt.Errorf("forge %s: no repository path in %s", l.Short(), c.Address())
 	}
 	if l.Kind == fsm.KindGitLab {
 		return api.JoinPath("projects").String() + "/" + url.PathEscape(project) + "/statuses/" + url.PathEscape(c.SHA), nil

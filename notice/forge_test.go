@@ -31,7 +31,7 @@ func TestStatus(t *testing.T) {
 			w.waitForDelivery()
 			got := f.Taken(sha)
 			if len(got) != 3 {
-				t.Fatalf("the forge has %+v", got)
+				t.Fatalf("statuses = %+v, want 3", got)
 			}
 			for i, s := range got {
 				if s.State != states[kind][i] || s.Project != "acme/api" || s.Context != "narwhal/push" || s.TargetURL != "http://narwhal.example.com/builds/1" {
@@ -39,10 +39,10 @@ func TestStatus(t *testing.T) {
 				}
 			}
 			if want := fmt.Sprintf("[%[1]s queued taken %[1]s running taken %[1]s errored taken]", kind); fmt.Sprint(w.posted) != want {
-				t.Errorf("of the posts is heard %s, want %s", w.posted, want)
+				t.Errorf("Posted calls = %s, want %s", w.posted, want)
 			}
 			if last := got[2].Description; !strings.Contains(last, `unknown key "step"`) || utf8.RuneCountInString(last) != maxDescription {
-				t.Errorf("the last one says %q", last)
+				t.Errorf("last description = %q", last)
 			}
 		})
 	}
@@ -65,7 +65,7 @@ func TestManualJobDoesNotBlockStatus(t *testing.T) {
 			got := f.Taken(sha)
 			for i, want := range []string{"the remaining jobs need approval", "jobs that needed approval did not run"} {
 				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 passed: "+want {
-					t.Errorf("the forge has %+v", got)
+					t.Errorf("statuses = %+v", got)
 				}
 			}
 		})
@@ -91,10 +91,10 @@ func TestForgeRecovers(t *testing.T) {
 			f.Out(nil)
 			w.waitForDelivery()
 			if got := f.Taken(sha); len(got) == 0 || !strings.Contains(got[len(got)-1].Description, "unknown key") {
-				t.Errorf("the forge has %+v", got)
+				t.Errorf("statuses = %+v", got)
 			}
 			if l := firstTarget(w.State()); l.Fails != 0 || l.Last.Fate != fsm.FateTaken {
-				t.Errorf("the listener stands at %+v, %+v", l, l.Last)
+				t.Errorf("target = %+v, last result %+v", l, l.Last)
 			}
 		})
 	}
@@ -117,7 +117,7 @@ func TestWrongToken(t *testing.T) {
 			b := w.push(clone, sha)
 			w.run(b)
 			w.finish(b, broken)
-			w.waitFor("a refusal of the end", func(s *fsm.State) bool {
+			w.waitFor("the final status is rejected", func(s *fsm.State) bool {
 				for n := range s.Notices(firstTarget(s).Name) {
 					return n.Refused && n.Build.Status.Terminal()
 				}
@@ -125,14 +125,14 @@ func TestWrongToken(t *testing.T) {
 			})
 			l := firstTarget(w.State())
 			if l.Last.Fate != fsm.FateRefused || l.Last.Code != http.StatusUnauthorized || !strings.Contains(l.Last.Text, "Bad credentials") {
-				t.Errorf("the answer was %+v", l.Last)
+				t.Errorf("last result = %+v", l.Last)
 			}
 			requests := f.Asked()
 			updated := *l
 			w.setTarget(updated, "right")
 			w.waitForDelivery()
 			if got := f.Taken(sha); len(got) != 1 || requests > 3 {
-				t.Errorf("after %d refusals the forge has %+v", requests, got)
+				t.Errorf("after %d rejections: statuses = %+v", requests, got)
 			}
 		})
 	}
@@ -147,12 +147,12 @@ func TestGitLabDuplicateStatus(t *testing.T) {
 	for n := range w.State().Notices(l.Name) {
 		for range 2 {
 			if a := p.post(t.Context(), l, n); a.Fate != fsm.FateTaken {
-				t.Errorf("answered %+v", a)
+				t.Errorf("result = %+v", a)
 			}
 		}
 	}
 	if got := f.Taken(sha); len(got) != 1 || f.Asked() != 2 {
-		t.Errorf("of build %d the forge has %+v, and was asked %d times", b, got, f.Asked())
+		t.Errorf("build %d: statuses = %+v after %d requests", b, got, f.Asked())
 	}
 }
 
@@ -172,12 +172,12 @@ func TestTokenIsNotSentElsewhere(t *testing.T) {
 	for n := range w.State().Notices(l.Name) {
 		for _, to := range []*fsm.Listener{l, &changed} {
 			if a := p.post(t.Context(), to, n); a.Fate != fsm.FateRefused || strings.Contains(a.Text, "right") {
-				t.Errorf("%s answered %+v", to.URL, a)
+				t.Errorf("%s: result = %+v", to.URL, a)
 			}
 		}
 	}
 	if elsewhere.Load() != 0 || f.Asked() != 1 {
-		t.Errorf("another host was asked %d times, the forge %d times", elsewhere.Load(), f.Asked())
+		t.Errorf("the other host got %d requests and the forge %d, want 0 and 1", elsewhere.Load(), f.Asked())
 	}
 }
 

@@ -71,7 +71,7 @@ func (w *world) notifier() *Notifier {
 		Open: func(name string, sealed []byte) (string, error) {
 			secret, ok := strings.CutPrefix(string(sealed), name+"=")
 			if !ok {
-				return "", fmt.Errorf("it was sealed for another name than %q", name)
+				return "", fmt.Errorf("the secret was not encrypted for %q", name)
 			}
 			return secret, nil
 		},
@@ -79,7 +79,7 @@ func (w *world) notifier() *Notifier {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if to.Before(from) {
-				w.t.Errorf("a post ended at %s and began at %s", to, from)
+				w.t.Errorf("request ended at %s, before its start at %s", to, from)
 			}
 			w.posted = append(w.posted, fmt.Sprint(l.Kind, " ", n.Build.Status, " ", answer.Fate))
 		},
@@ -131,7 +131,7 @@ func (w *world) waitFor(what string, cond func(*fsm.State) bool) {
 // waitForDelivery blocks until no notifications are pending.
 func (w *world) waitForDelivery() {
 	w.t.Helper()
-	w.waitFor("all is told", func(s *fsm.State) bool {
+	w.waitFor("all notifications are delivered", func(s *fsm.State) bool {
 		for l := range s.Listeners() {
 			if l.Waiting > 0 {
 				return false

@@ -130,15 +130,15 @@ func (p *Notifier) deliver(ctx context.Context, l *fsm.Listener, n *fsm.Notice) 
 	log := p.cfg.Log.With("listener", l.Name, "build", n.Build.ID, "status", n.Build.Status, "http", result.Code)
 	switch result.Fate {
 	case fsm.FateRefused:
-		log.Warn("a notice was refused: it waits until the listener is set anew", "reason", result.Text)
+		log.Warn("notification rejected; it is retried when the target is reconfigured", "reason", result.Text)
 	case fsm.FateFailed:
-		log.Warn("a notice was not taken: it is tried again", "tries", n.Tries+1, "reason", result.Text)
+		log.Warn("notification failed; retrying", "tries", n.Tries+1, "reason", result.Text)
 	default:
-		log.Debug("a notice was taken")
+		log.Debug("notification delivered")
 	}
 	record := fsm.Command{At: time.Now().UTC(), SettleNotice: &fsm.SettleNotice{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: result}}
 	if _, err := p.cfg.Propose(ctx, record); err != nil && ctx.Err() == nil {
-		log.Warn("what was answered to a notice could not be written down: it is told again", "error", err)
+		log.Warn("cannot record the notification's result; it will be sent again", "error", err)
 		pause := time.NewTimer(recordRetryDelay)
 		defer pause.Stop()
 		select {

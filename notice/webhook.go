@@ -67,7 +67,7 @@ func (p *Notifier) webhookRequest(ctx context.Context, l *fsm.Listener, n *fsm.N
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, l.URL, bytes.NewReader(body))
 	if err != nil {
-		return nil, fmt.Errorf("make the request for webhook %s: %w", l.Short(), err)
+		return nil, fmt.Errorf("create request for webhook %s: %w", l.Short(), err)
 	}
 	at := strconv.FormatInt(time.Now().Unix(), 10)
 	req.Header.Set(HeaderID, id)

@@ -21,7 +21,7 @@ func TestSign(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 	if Sign("plain", "a", "1", nil) == Sign("plain", "a", "2", nil) {
-		t.Error("the time is not signed")
+		t.Error("the signature does not cover the timestamp")
 	}
 }
 
@@ -43,7 +43,7 @@ func (e *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	id, at := r.Header.Get(HeaderID), r.Header.Get(HeaderTimestamp)
 	if r.Header.Get(HeaderSignature) != Sign("a key of both", id, at, body) {
-		e.t.Errorf("message %s is signed as %q", id, r.Header.Get(HeaderSignature))
+		e.t.Errorf("message %s has the wrong signature %q", id, r.Header.Get(HeaderSignature))
 	}
 	if e.fails > 0 {
 		e.fails--
@@ -72,19 +72,19 @@ func TestWebhook(t *testing.T) {
 	var statuses []fsm.Status
 	for _, m := range e.messages {
 		if m.Type != "build" || m.Cluster != "c1" || m.Build.ID != b || m.Build.SHA != sha || m.Build.URL != "http://narwhal.example.com/builds/1" {
-			t.Errorf("heard %+v, %+v", m, m.Build)
+			t.Errorf("received %+v, %+v", m, m.Build)
 		}
 		statuses = append(statuses, m.Build.Status)
 	}
 	if want := []fsm.Status{fsm.Queued, fsm.Running, fsm.Errored}; !slices.Equal(statuses, want) {
-		t.Errorf("heard of %s, want %s", statuses, want)
+		t.Errorf("received statuses %s, want %s", statuses, want)
 	}
 	if !slices.Equal(e.ids, []string{"c1-2-1", "c1-2-2", "c1-2-3"}) {
-		t.Errorf("the messages are %s", e.ids)
+		t.Errorf("message IDs = %s", e.ids)
 	}
 	a := w.notifier().Test(t.Context(), firstTarget(w.State()))
 	if last := e.messages[len(e.messages)-1]; a.Fate != fsm.FateTaken || last.Type != "test" || last.Build != nil {
-		t.Errorf("a test is answered %+v, heard was %+v", a, last)
+		t.Errorf("test: result %+v, received %+v", a, last)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestUnreachable(t *testing.T) {
 	l := fsm.Listener{Name: fsm.WebhookListener("x"), Kind: fsm.KindWebhook, URL: server.URL + "/hidden"}
 	l.Sealed = []byte(l.SealedFor() + "=key")
 	if a := newWorld(t).notifier().Test(t.Context(), &l); a.Fate != fsm.FateFailed || !strings.Contains(a.Text, "refused") || strings.Contains(a.Text, "hidden") {
-		t.Errorf("answered %+v", a)
+		t.Errorf("result = %+v", a)
 	}
 }
 
@@ -120,20 +120,20 @@ func TestDue(t *testing.T) {
 	for i := range 6 {
 		w.push("", strings.Repeat(string(rune('a'+i)), 40))
 	}
-	want("at first", nil, 0, 1, 2, 3, 4)
+	want("initially", nil, 0, 1, 2, 3, 4)
 	first, _ := w.State().Build(1)
-	want("beside the first", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
+	want("first lane busy", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
 	w.run(1) // notification 7
-	want("in order", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
+	want("second notification in a busy lane", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
 	for seq := range uint64(5) {
 		record(seq+1, 0, fsm.Answer{Fate: fsm.FateFailed})
 	}
-	want("while it rests", nil, 0, 6)
-	want("after that", nil, fsm.MaxRest, 6, 1)
-	want("by a clock that was put back", nil, -2*fsm.MaxSpare, 6, 1)
+	want("during backoff", nil, 0, 6)
+	want("after backoff", nil, fsm.MaxRest, 6, 1)
+	want("clock set back", nil, -2*fsm.MaxSpare, 6, 1)
 	record(1, 1, fsm.Answer{Fate: fsm.FateFailed, Spare: time.Minute})
-	want("where it is to be spared", nil, 0)
+	want("during Retry-After", nil, 0)
 	want("later", nil, time.Hour, 6, 2)
 	record(6, 0, fsm.Answer{Fate: fsm.FateTaken})
-	want("when it is back", nil, 0, 1, 2, 3, 4)
+	want("after recovery", nil, 0, 1, 2, 3, 4)
 }

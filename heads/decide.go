@@ -35,28 +35,28 @@ func Decide(r *fsm.Remote, known map[string]string, heads []Head, missed bool) F
 		f.Empty = true
 		return f
 	}
-	crowded := len(heads) > fsm.MaxRepoHeads // not all are known: what is not may be old
-	there := make(map[string]bool, len(heads))
+	overLimit := len(heads) > fsm.MaxRepoHeads // not all are known: what is not may be old
+	present := make(map[string]bool, len(heads))
 	added := 0
 	for _, h := range heads {
-		there[h.Ref] = true
-		was := known[h.Ref]
+		present[h.Ref] = true
+		previous := known[h.Ref]
 		switch {
-		case was == h.SHA || was != "" && !missed:
+		case previous == h.SHA || previous != "" && !missed:
 			continue // in the second case somebody is being told of it just now
-		case was != "":
-			f.Build = append(f.Build, commit(r, h, was))
+		case previous != "":
+			f.Build = append(f.Build, commit(r, h, previous))
 		case !missed || !r.Looked:
-		case crowded || added == MaxNew:
+		case overLimit || added == MaxNew:
 			f.Left++
 		default:
 			added++
 			f.Build = append(f.Build, commit(r, h, ""))
 		}
-		f.Seen = append(f.Seen, fsm.SeenHead{Ref: h.Ref, Was: was, SHA: h.SHA})
+		f.Seen = append(f.Seen, fsm.SeenHead{Ref: h.Ref, Was: previous, SHA: h.SHA})
 	}
 	for _, ref := range slices.Sorted(maps.Keys(known)) {
-		if missed && !there[ref] {
+		if missed && !present[ref] {
 			f.Seen = append(f.Seen, fsm.SeenHead{Ref: ref, Was: known[ref]})
 		}
 	}

@@ -53,27 +53,27 @@ type Config struct {
 }
 
 const (
-	atATime = 4 // remotes that are asked
+	maxConcurrentChecks = 4 // remotes that are asked
 	// maxTries and maxDoublings have a remote that does not answer asked for about a day,
 	// at last every five minutes: where the power failed, it may come back long after us.
 	maxTries     = 275
 	maxDoublings = 5
 	// rest is the least time between two looks at the state.
-	rest = time.Second
+	minPollInterval = time.Second
 	// lotBytes bounds one command, well below what a log entry takes.
-	lotBytes = 64 << 10
+	maxCommandBytes = 64 << 10
 )
 
 // Watcher is the leader's: see the package.
 type Watcher struct {
 	cfg Config
 
-	mu     sync.Mutex
-	missed map[string]bool // repositories to compare, since nobody may have been listening
-	tries  map[string]try  // by repository and URL
+	mu      sync.Mutex
+	missed  map[string]bool       // repositories to compare, since nobody may have been listening
+	retries map[string]retryState // by repository and URL
 }
 
-type try struct {
+type retryState struct {
 	n   int
 	due time.Time
 }
@@ -81,7 +81,7 @@ type try struct {
 // New makes a watcher; it remembers nothing of what another leader has seen.
 func New(cfg Config) *Watcher {
 	cfg.Pause, cfg.Retry, cfg.Age = cmp.Or(cfg.Pause, 5*time.Second), cmp.Or(cfg.Retry, 10*time.Second), cmp.Or(cfg.Age, 30*24*time.Hour)
-	return &Watcher{cfg: cfg, missed: make(map[string]bool), tries: make(map[string]try)}
+	return &Watcher{cfg: cfg, missed: make(map[string]bool), retries: make(map[string]retryState)}
 }
 
 // Run looks until ctx, which is the leadership's, ends.
@@ -93,40 +93,40 @@ func (w *Watcher) Run(ctx context.Context) error {
 	case <-w.cfg.Back: // who was back by now is covered by this look
 	default:
 	}
-	asked := w.miss()
+	marked := w.markMissed()
 	for {
 		s, changed := w.cfg.Watch()
-		w.lookAll(ctx, s)
-		if asked > 0 && ctx.Err() == nil {
-			w.cfg.Log.Info("remotes were asked for what was pushed while nobody listened", "remotes", asked, "not_answered", len(w.missed))
-			asked = 0
+		w.checkAll(ctx, s)
+		if marked > 0 && ctx.Err() == nil {
+			w.cfg.Log.Info("remotes were asked for what was pushed while nobody listened", "remotes", marked, "not_answered", len(w.missed))
+			marked = 0
 		}
-		again := time.NewTimer(w.next(time.Now()))
+		timer := time.NewTimer(w.nextRetry(time.Now()))
 		select {
 		case <-changed:
-		case <-again.C:
+		case <-timer.C:
 		case <-w.cfg.Back:
 			if sleep(ctx, w.cfg.Pause) {
-				asked = w.miss()
+				marked = w.markMissed()
 			}
 		case <-ctx.Done():
 		}
-		again.Stop()
-		if !sleep(ctx, rest) {
+		timer.Stop()
+		if !sleep(ctx, minPollInterval) {
 			return nil
 		}
 	}
 }
 
 // miss has all remotes looked at that were pushed to of late, and counts them.
-func (w *Watcher) miss() int {
+func (w *Watcher) markMissed() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s, _ := w.cfg.Watch()
 	for r := range s.Remotes() {
 		if time.Since(r.PushedAt) < w.cfg.Age {
 			w.missed[r.Repo] = true
-			delete(w.tries, nameOf(r))
+			delete(w.retries, remoteKey(r))
 		}
 	}
 	return len(w.missed)
@@ -144,39 +144,39 @@ func sleep(ctx context.Context, d time.Duration) bool {
 }
 
 // lookAll looks at the remotes whose turn it is.
-func (w *Watcher) lookAll(ctx context.Context, s *fsm.State) {
-	var looking errgroup.Group
-	looking.SetLimit(atATime)
+func (w *Watcher) checkAll(ctx context.Context, s *fsm.State) {
+	var checks errgroup.Group
+	checks.SetLimit(maxConcurrentChecks)
 	for r := range s.Remotes() {
-		missed, ok := w.turn(r, time.Now())
+		missed, ok := w.isDue(r, time.Now())
 		if !ok {
 			continue
 		}
-		looking.Go(func() error {
-			w.note(r, missed, w.look(ctx, s, r, missed))
+		checks.Go(func() error {
+			w.recordResult(r, missed, w.check(ctx, s, r, missed))
 			return nil
 		})
 	}
-	_ = looking.Wait() // each has told of its own
+	_ = checks.Wait() // each has told of its own
 }
 
 // turn says whether a remote is to be looked at now, and whether it was missed.
-func (w *Watcher) turn(r *fsm.Remote, now time.Time) (missed, ok bool) {
+func (w *Watcher) isDue(r *fsm.Remote, now time.Time) (missed, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	missed = w.missed[r.Repo]
-	t := w.tries[nameOf(r)]
+	t := w.retries[remoteKey(r)]
 	return missed, (missed || !r.Looked) && t.n < maxTries && !now.Before(t.due)
 }
 
-func nameOf(r *fsm.Remote) string { return r.Repo + "\x00" + r.CloneURL }
+func remoteKey(r *fsm.Remote) string { return r.Repo + "\x00" + r.CloneURL }
 
 // next is when a remote is to be asked again.
-func (w *Watcher) next(now time.Time) time.Duration {
+func (w *Watcher) nextRetry(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	next := time.Hour // nothing is due
-	for _, t := range w.tries {
+	for _, t := range w.retries {
 		if t.n < maxTries {
 			next = min(next, max(t.due.Sub(now), 0))
 		}
@@ -185,21 +185,21 @@ func (w *Watcher) next(now time.Time) time.Duration {
 }
 
 // note keeps how a look ended.
-func (w *Watcher) note(r *fsm.Remote, missed bool, err error) {
+func (w *Watcher) recordResult(r *fsm.Remote, missed bool, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	name := nameOf(r)
+	name := remoteKey(r)
 	if err == nil {
-		w.tries[name] = try{n: maxTries} // this leader asks no more
+		w.retries[name] = retryState{n: maxTries} // this leader asks no more
 		if missed {
 			delete(w.missed, r.Repo)
 		}
 		return
 	}
-	t := w.tries[name]
+	t := w.retries[name]
 	t.due = time.Now().Add(w.cfg.Retry << min(t.n, maxDoublings))
 	t.n++
-	w.tries[name] = t
+	w.retries[name] = t
 	log := w.cfg.Log.With("repo", r.Repo, "error", err)
 	switch {
 	case errors.Is(err, context.Canceled): // this node leads no more
@@ -211,7 +211,7 @@ func (w *Watcher) note(r *fsm.Remote, missed bool, err error) {
 }
 
 // look compares a remote with the state, and enters what differs.
-func (w *Watcher) look(ctx context.Context, s *fsm.State, r *fsm.Remote, missed bool) error {
+func (w *Watcher) check(ctx context.Context, s *fsm.State, r *fsm.Remote, missed bool) error {
 	heads, err := w.cfg.Look(ctx, r.CloneURL)
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ func (w *Watcher) look(ctx context.Context, s *fsm.State, r *fsm.Remote, missed 
 	if err := w.build(ctx, f.Build, log); err != nil {
 		return err
 	}
-	return w.enter(ctx, r, f.Seen)
+	return w.recordRefs(ctx, r, f.Seen)
 }
 
 // build adds what was missed.
@@ -267,14 +267,14 @@ func (w *Watcher) build(ctx context.Context, missed []fsm.Commit, log *slog.Logg
 
 // enter notes what was seen, in lots that a log entry can take. The last one says that
 // there was a look.
-func (w *Watcher) enter(ctx context.Context, r *fsm.Remote, seen []fsm.SeenHead) error {
+func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.SeenHead) error {
 	if len(seen) == 0 && r.Looked {
 		return nil
 	}
 	var commands []fsm.Command
 	for done := false; !done; {
 		n, size := 0, 0
-		for n < len(seen) && size < lotBytes {
+		for n < len(seen) && size < maxCommandBytes {
 			size += len(seen[n].Ref) + len(seen[n].Was) + len(seen[n].SHA) + 32
 			n++
 		}

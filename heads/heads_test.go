@@ -22,22 +22,22 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // world is a replicated state and the git servers outside of it.
 type world struct {
-	t       *testing.T
-	mu      sync.Mutex
-	state   *fsm.State
-	changed chan struct{}
-	largest int // bytes of a command
-	servers map[string][]Head
-	asked   map[string]int
-	down    map[string]bool
-	during  func() // while a server is asked
-	lose    bool   // leadership, with the next proposal
-	back    chan struct{}
+	t              *testing.T
+	mu             sync.Mutex
+	state          *fsm.State
+	changed        chan struct{}
+	largest        int // bytes of a command
+	servers        map[string][]Head
+	listings       map[string]int
+	down           map[string]bool
+	onList         func() // while a server is asked
+	loseLeadership bool   // leadership, with the next proposal
+	back           chan struct{}
 }
 
 func newWorld(t *testing.T) *world {
 	state, _ := fsm.Apply(fsm.New(), 1, 1, []fsm.Command{{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}})
-	return &world{t: t, state: state, changed: make(chan struct{}), servers: map[string][]Head{}, asked: map[string]int{}, down: map[string]bool{}, back: make(chan struct{}, 1)}
+	return &world{t: t, state: state, changed: make(chan struct{}), servers: map[string][]Head{}, listings: map[string]int{}, down: map[string]bool{}, back: make(chan struct{}, 1)}
 }
 
 func (w *world) watch() (*fsm.State, <-chan struct{}) {
@@ -51,7 +51,7 @@ var errLost = errors.New("leadership was lost")
 func (w *world) propose(_ context.Context, commands []fsm.Command) (results []fsm.Result, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.lose {
+	if w.loseLeadership {
 		return nil, errLost
 	}
 	for _, c := range commands {
@@ -73,10 +73,10 @@ func (w *world) propose(_ context.Context, commands []fsm.Command) (results []fs
 	return results, nil
 }
 
-func (w *world) look(_ context.Context, url string) ([]Head, error) {
+func (w *world) listRefs(_ context.Context, url string) ([]Head, error) {
 	w.mu.Lock()
-	w.asked[url]++
-	during := w.during
+	w.listings[url]++
+	during := w.onList
 	heads, down := slices.Clone(w.servers[url]), w.down[url]
 	w.mu.Unlock()
 	if during != nil {
@@ -89,7 +89,7 @@ func (w *world) look(_ context.Context, url string) ([]Head, error) {
 }
 
 // push changes a server, and is told of where told is set.
-func (w *world) push(repo, ref, sha string, told bool) {
+func (w *world) push(repo, ref, sha string, sendWebhook bool) {
 	w.t.Helper()
 	url := "https://h/" + repo
 	w.mu.Lock()
@@ -101,13 +101,13 @@ func (w *world) push(repo, ref, sha string, told bool) {
 		w.servers[url] = append(w.servers[url], Head{ref, sha})
 	}
 	w.mu.Unlock()
-	if told {
-		w.tell(repo, ref, sha)
+	if sendWebhook {
+		w.webhook(repo, ref, sha)
 	}
 }
 
 // tell is the webhook of a push.
-func (w *world) tell(repo, ref, sha string) fsm.Result {
+func (w *world) webhook(repo, ref, sha string) fsm.Result {
 	w.t.Helper()
 	c := commit(&fsm.Remote{Repo: repo, CloneURL: "https://h/" + repo, Forge: "github"}, Head{ref, sha}, "")
 	c.Author = "otter"
@@ -128,7 +128,7 @@ func (w *world) lead(d time.Duration) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), d)
 	defer cancel()
-	watcher := New(Config{Watch: w.watch, Look: w.look, Propose: w.propose, Back: w.back, Log: slog.New(slog.DiscardHandler), Check: func(c fsm.Commit) error {
+	watcher := New(Config{Watch: w.watch, Look: w.listRefs, Propose: w.propose, Back: w.back, Log: slog.New(slog.DiscardHandler), Check: func(c fsm.Commit) error {
 		if strings.Contains(c.Ref, "--") {
 			return errors.New("an option")
 		}
@@ -189,20 +189,20 @@ func TestCatchUp(t *testing.T) {
 		if b, _ := s.Build(4); b.Commit.Event != fsm.EventTag {
 			t.Errorf("built is %+v", b.Commit)
 		}
-		if r := w.tell("acme/api", "refs/heads/main", "3"); !r.Known || r.Build != 2 { // its webhook, late
+		if r := w.webhook("acme/api", "refs/heads/main", "3"); !r.Known || r.Build != 2 { // its webhook, late
 			t.Errorf("the webhook made %+v", r)
 		}
 		w.lead(time.Minute)
 		w.lead(time.Minute)
 		w.wantBuilt("main@1 main@3 new@4 refs/tags/v1@3")
-		if n := w.asked["https://h/acme/api"]; n != 4 {
+		if n := w.listings["https://h/acme/api"]; n != 4 {
 			t.Errorf("asked %d times by 4 leaders", n)
 		}
 	})
 }
 
 // TestBack has the node away that is told of pushes, while another leads on.
-func TestBack(t *testing.T) {
+func TestReceiverReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
@@ -216,14 +216,14 @@ func TestBack(t *testing.T) {
 			w.wantBuilt(want)
 		}
 		leading.Wait()
-		if n := w.asked["https://h/acme/api"]; n != 3 {
+		if n := w.listings["https://h/acme/api"]; n != 3 {
 			t.Errorf("asked %d times", n)
 		}
 	})
 }
 
 // TestFirstLook is at a remote of which only one push was told, before all went down.
-func TestFirstLook(t *testing.T) {
+func TestFirstCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		for i := range 50 {
@@ -241,7 +241,7 @@ func TestFirstLook(t *testing.T) {
 
 // TestLookWhileTold looks for the first time while pushes are told of: what they bring is
 // theirs.
-func TestLookWhileTold(t *testing.T) {
+func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		var leading sync.WaitGroup
@@ -255,23 +255,23 @@ func TestLookWhileTold(t *testing.T) {
 		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1", "refs/heads/dev": "0"}) {
 			t.Errorf("known are %v", got)
 		}
-		w.tell("acme/api", "refs/heads/main", "2")
+		w.webhook("acme/api", "refs/heads/main", "2")
 		leading.Wait()
 		w.wantBuilt("main@1 main@2")
-		if n := w.asked["https://h/acme/api"]; n != 1 {
+		if n := w.listings["https://h/acme/api"]; n != 1 {
 			t.Errorf("asked %d times", n)
 		}
 	})
 }
 
 // TestPushedMeanwhile has a webhook come while the remote is asked.
-func TestPushedMeanwhile(t *testing.T) {
+func TestPushDuringCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
 		w.lead(time.Minute)
 		w.push("acme/api", "refs/heads/main", "2", false)
-		w.during = sync.OnceFunc(func() { w.push("acme/api", "refs/heads/main", "3", true) })
+		w.onList = sync.OnceFunc(func() { w.push("acme/api", "refs/heads/main", "3", true) })
 		w.lead(time.Minute)
 		if got := w.heads("acme/api")["refs/heads/main"]; got != "3" && got != "2" {
 			t.Errorf("main is at %s", got)
@@ -284,7 +284,7 @@ func TestPushedMeanwhile(t *testing.T) {
 	})
 }
 
-func TestGoneRefs(t *testing.T) {
+func TestDeletedRefs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
@@ -330,7 +330,7 @@ func TestManyNewRefs(t *testing.T) {
 
 // TestWebhookIsGone has nobody told of a repository for a month, though leaders find what
 // is pushed there: it is left alone then.
-func TestWebhookIsGone(t *testing.T) {
+func TestInactiveRepositoryIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
@@ -343,7 +343,7 @@ func TestWebhookIsGone(t *testing.T) {
 		w.push("acme/api", "refs/heads/main", "3", false)
 		w.lead(time.Minute)
 		w.wantBuilt("main@1 main@2")
-		w.tell("acme/api", "refs/heads/main", "3")
+		w.webhook("acme/api", "refs/heads/main", "3")
 		w.push("acme/api", "refs/heads/main", "4", false)
 		w.lead(time.Minute)
 		w.wantBuilt("main@1 main@2 main@3 main@4")
@@ -351,7 +351,7 @@ func TestWebhookIsGone(t *testing.T) {
 }
 
 // TestServerAway tries again, for about a day: it may come back long after this node.
-func TestServerAway(t *testing.T) {
+func TestUnreachableRemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
@@ -359,7 +359,7 @@ func TestServerAway(t *testing.T) {
 		w.lead(time.Minute)
 		w.push("acme/api", "refs/heads/main", "2", false)
 		w.push("acme/web", "refs/heads/main", "b", false)
-		before := maps.Clone(w.asked)
+		before := maps.Clone(w.listings)
 		w.down["https://h/acme/api"] = true
 		var leading sync.WaitGroup
 		leading.Go(func() { w.lead(time.Hour) })
@@ -372,12 +372,12 @@ func TestServerAway(t *testing.T) {
 		w.wantBuilt("main@1 main@a main@b main@2")
 		leading.Wait()
 		w.down["https://h/acme/api"] = true
-		middle := w.asked["https://h/acme/api"]
+		middle := w.listings["https://h/acme/api"]
 		w.lead(72 * time.Hour)
-		if n := w.asked["https://h/acme/api"] - middle; n != maxTries {
+		if n := w.listings["https://h/acme/api"] - middle; n != maxTries {
 			t.Errorf("asked %d times in three days", n)
 		}
-		if n := w.asked["https://h/acme/web"] - before["https://h/acme/web"]; n != 2 {
+		if n := w.listings["https://h/acme/web"] - before["https://h/acme/web"]; n != 2 {
 			t.Errorf("the one that answers was asked %d times by two leaders", n)
 		}
 	})
@@ -390,9 +390,9 @@ func TestLeadershipLost(t *testing.T) {
 		w.push("acme/api", "refs/heads/main", "1", true)
 		w.lead(time.Minute)
 		w.push("acme/api", "refs/heads/main", "2", false)
-		w.lose = true
+		w.loseLeadership = true
 		w.lead(8 * time.Second)
-		w.lose = false
+		w.loseLeadership = false
 		w.wantBuilt("main@1")
 		w.lead(time.Minute)
 		w.wantBuilt("main@1 main@2")

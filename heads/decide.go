@@ -8,34 +8,34 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// MaxNew is how many refs that are new are built after one look. Many at once are more
-// likely a repository that was moved here than work that was missed.
+// MaxNew is the maximum number of new refs that one check builds. A larger number usually means that a repository
+// was imported, not that pushes were missed.
 const MaxNew = 20
 
-// Head is what a branch or tag of a remote points at.
+// Head is a branch or tag on a remote, with its commit.
 type Head struct {
 	Ref string // such as "refs/heads/main"
-	SHA string // the commit's, also for an annotated tag
+	SHA string // the commit's SHA, even for an annotated tag
 }
 
-// Finding is what a look at a remote comes to.
+// Finding is the result of comparing a remote with the state.
 type Finding struct {
-	Build []fsm.Commit   // what nobody was told of
-	Seen  []fsm.SeenHead // what is to be noted
-	Left  int            // new refs that are not built, since there are too many
-	Empty bool           // the remote has no refs, where some are known: nothing is believed
+	Build []fsm.Commit   // missed pushes
+	Seen  []fsm.SeenHead // ref updates to record
+	Left  int            // new refs that are not built because there are too many
+	Empty bool           // the remote lists no refs although some are known; the listing is ignored
 }
 
-// Decide compares a remote's heads with those that the state knows, by ref. Where nobody
-// was listening for a while, missed is set: what has moved is built, and what is new, but
-// for the first look at the remote. Else the look only makes known what there is.
+// Decide compares a remote's heads with known, which maps refs to their recorded SHAs. Set missed if webhooks may
+// have been lost. Decide then builds the refs that have moved, and also new refs unless this is the remote's first
+// check. If missed is false, it only records unknown refs.
 func Decide(r *fsm.Remote, known map[string]string, heads []Head, missed bool) Finding {
 	var f Finding
 	if len(heads) == 0 && len(known) > 0 {
 		f.Empty = true
 		return f
 	}
-	overLimit := len(heads) > fsm.MaxRepoHeads // not all are known: what is not may be old
+	overLimit := len(heads) > fsm.MaxRepoHeads // not all refs are recorded, so an unknown one may be old
 	present := make(map[string]bool, len(heads))
 	added := 0
 	for _, h := range heads {
@@ -43,7 +43,7 @@ func Decide(r *fsm.Remote, known map[string]string, heads []Head, missed bool) F
 		previous := known[h.Ref]
 		switch {
 		case previous == h.SHA || previous != "" && !missed:
-			continue // in the second case somebody is being told of it just now
+			continue // in the second case, the webhook is probably in flight
 		case previous != "":
 			f.Build = append(f.Build, commit(r, h, previous))
 		case !missed || !r.Looked:
@@ -63,8 +63,8 @@ func Decide(r *fsm.Remote, known map[string]string, heads []Head, missed bool) F
 	return f
 }
 
-// commit is what a webhook would have told, but for what only git knows: its message and
-// author come with its plan.
+// commit returns the commit that the webhook would have reported. Its message and author are filled in later, by the
+// plan job.
 func commit(r *fsm.Remote, h Head, before string) fsm.Commit {
 	c := fsm.Commit{Repo: r.Repo, CloneURL: r.CloneURL, Forge: r.Forge, SHA: h.SHA, Ref: h.Ref, Event: fsm.EventPush, Before: before}
 	if strings.HasPrefix(h.Ref, "refs/tags/") {

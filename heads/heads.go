@@ -1,14 +1,12 @@
-// Package heads finds what was pushed while nobody was told: a new leader compares the
-// branches and tags of the remotes that the state knows with what was last seen of them,
-// and has the difference built. It is the leader's.
+// Package heads catches up on pushes whose webhooks were missed. It runs on the leader, compares each known remote's
+// branches and tags with the recorded ones, and builds the differences.
 //
-// It does not ask remotes itself (Config.Look does), and polls none: each is looked at
-// once when a leadership begins, once when a node is back that may have been the one that
-// is told of pushes, and once when the first push to it is told of, so that what is there
-// already is known and never taken for new.
+// It lists refs through Config.Look and does not poll. A remote is checked once when a node becomes leader, and once
+// when a node that may receive webhooks comes back. It is also checked after its first webhook, so that existing
+// refs are recorded and not mistaken for new ones later.
 //
-// Invariant: what it adds has the key that the webhook's commit has, so that a commit is
-// built once, whoever tells of it and how often.
+// Invariant: a catch-up build has the same key as the webhook's build, so a commit is built once, however it is
+// reported.
 //
 // Start reading at Decide (decide.go), then Watcher.Run.
 package heads
@@ -27,50 +25,48 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Config is what a Watcher works with.
+// Config holds the dependencies and settings of a Watcher.
 type Config struct {
-	// Watch gives the newest state, and a channel that is closed when there is a newer one.
+	// Watch returns the current state and a channel that is closed when it changes.
 	Watch func() (*fsm.State, <-chan struct{})
-	// Look asks a remote for its branches and tags.
+	// Look lists a remote's branches and tags.
 	Look func(ctx context.Context, cloneURL string) ([]Head, error)
-	// Propose enters commands; what was refused is in the results.
+	// Propose writes commands to the replicated log. Rejections are reported in the results.
 	Propose func(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error)
-	// Check says what is wrong with a commit from outside.
+	// Check validates an external commit.
 	Check func(fsm.Commit) error
-	// Back holds a token when somebody is back who is told of pushes: a node, or the broker.
-	// Optional.
+	// Back is signaled when a webhook receiver, a node or the broker, is available again. Optional.
 	Back <-chan struct{}
-	// Age is how long ago the newest push that was told of may be: a repository whose
-	// webhook is gone is to be left alone. Default 30 days.
+	// Age is the maximum time since a repository's last webhook. After that, its webhook is assumed to be deleted
+	// and the repository is skipped. Default: 30 days.
 	Age time.Duration
-	// Pause is how long a new leader waits, and after a node's return: what was kept of
-	// webhooks comes in before, and says more of a commit. Default 5s.
+	// Pause is the delay after becoming leader or after a signal on Back. It lets stored webhooks arrive first,
+	// because they have more details. Default: 5s.
 	Pause time.Duration
-	// Retry is when a remote that could not be asked is asked again at first, and twice
-	// as late each time, five times; default 10s.
+	// Retry is the first retry delay for an unreachable remote. It doubles five times. Default: 10s.
 	Retry time.Duration
 	Log   *slog.Logger
 }
 
 const (
-	maxConcurrentChecks = 4 // remotes that are asked
-	// maxTries and maxDoublings have a remote that does not answer asked for about a day,
-	// at last every five minutes: where the power failed, it may come back long after us.
+	maxConcurrentChecks = 4 // remotes checked at the same time
+	// With maxTries and maxDoublings, an unreachable remote is retried for about a day, eventually every five
+	// minutes. After a power failure, it may come back long after the cluster.
 	maxTries     = 275
 	maxDoublings = 5
-	// rest is the least time between two looks at the state.
+	// minPollInterval is the minimum time between two reads of the state.
 	minPollInterval = time.Second
-	// lotBytes bounds one command, well below what a log entry takes.
+	// maxCommandBytes keeps each command well below the size limit of a log entry.
 	maxCommandBytes = 64 << 10
 )
 
-// Watcher is the leader's: see the package.
+// Watcher finds and builds missed pushes. It runs on the leader.
 type Watcher struct {
 	cfg Config
 
 	mu      sync.Mutex
-	missed  map[string]bool       // repositories to compare, since nobody may have been listening
-	retries map[string]retryState // by repository and URL
+	missed  map[string]bool       // repositories whose webhooks may have been lost
+	retries map[string]retryState // by remoteKey
 }
 
 type retryState struct {
@@ -78,19 +74,19 @@ type retryState struct {
 	due time.Time
 }
 
-// New makes a watcher; it remembers nothing of what another leader has seen.
+// New returns a Watcher. It does not inherit retry state from earlier leaders.
 func New(cfg Config) *Watcher {
 	cfg.Pause, cfg.Retry, cfg.Age = cmp.Or(cfg.Pause, 5*time.Second), cmp.Or(cfg.Retry, 10*time.Second), cmp.Or(cfg.Age, 30*24*time.Hour)
 	return &Watcher{cfg: cfg, missed: make(map[string]bool), retries: make(map[string]retryState)}
 }
 
-// Run looks until ctx, which is the leadership's, ends.
+// Run checks remotes until ctx is done. The caller cancels ctx when leadership ends.
 func (w *Watcher) Run(ctx context.Context) error {
 	if !sleep(ctx, w.cfg.Pause) {
 		return nil
 	}
 	select {
-	case <-w.cfg.Back: // who was back by now is covered by this look
+	case <-w.cfg.Back: // the first check covers earlier signals
 	default:
 	}
 	marked := w.markMissed()
@@ -118,7 +114,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 }
 
-// miss has all remotes looked at that were pushed to of late, and counts them.
+// markMissed schedules a check of every remote with a recent push, and returns the number of scheduled remotes.
 func (w *Watcher) markMissed() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -143,7 +139,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// lookAll looks at the remotes whose turn it is.
+// checkAll checks the remotes that are due.
 func (w *Watcher) checkAll(ctx context.Context, s *fsm.State) {
 	var checks errgroup.Group
 	checks.SetLimit(maxConcurrentChecks)
@@ -157,10 +153,10 @@ func (w *Watcher) checkAll(ctx context.Context, s *fsm.State) {
 			return nil
 		})
 	}
-	_ = checks.Wait() // each has told of its own
+	_ = checks.Wait() // each check logs its own error
 }
 
-// turn says whether a remote is to be looked at now, and whether it was missed.
+// isDue reports whether a remote's webhooks may have been missed, and whether it should be checked now.
 func (w *Watcher) isDue(r *fsm.Remote, now time.Time) (missed, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -171,7 +167,7 @@ func (w *Watcher) isDue(r *fsm.Remote, now time.Time) (missed, ok bool) {
 
 func remoteKey(r *fsm.Remote) string { return r.Repo + "\x00" + r.CloneURL }
 
-// next is when a remote is to be asked again.
+// nextRetry returns the time until the next retry.
 func (w *Watcher) nextRetry(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -184,13 +180,13 @@ func (w *Watcher) nextRetry(now time.Time) time.Duration {
 	return next
 }
 
-// note keeps how a look ended.
+// recordResult updates a remote's retry state after a check.
 func (w *Watcher) recordResult(r *fsm.Remote, missed bool, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	name := remoteKey(r)
 	if err == nil {
-		w.retries[name] = retryState{n: maxTries} // this leader asks no more
+		w.retries[name] = retryState{n: maxTries} // no further attempts
 		if missed {
 			delete(w.missed, r.Repo)
 		}
@@ -202,7 +198,7 @@ func (w *Watcher) recordResult(r *fsm.Remote, missed bool, err error) {
 	w.retries[name] = t
 	log := w.cfg.Log.With("repo", r.Repo, "error", err)
 	switch {
-	case errors.Is(err, context.Canceled): // this node leads no more
+	case errors.Is(err, context.Canceled): // leadership ended
 	case t.n == maxTries:
 		log.Warn("a remote's heads could not be seen: what was pushed there while nobody listened is not built until another leader looks")
 	default:
@@ -210,7 +206,7 @@ func (w *Watcher) recordResult(r *fsm.Remote, missed bool, err error) {
 	}
 }
 
-// look compares a remote with the state, and enters what differs.
+// check compares a remote with the state, and builds and records the differences.
 func (w *Watcher) check(ctx context.Context, s *fsm.State, r *fsm.Remote, missed bool) error {
 	heads, err := w.cfg.Look(ctx, r.CloneURL)
 	if err != nil {
@@ -238,7 +234,7 @@ func (w *Watcher) check(ctx context.Context, s *fsm.State, r *fsm.Remote, missed
 	return w.recordRefs(ctx, r, f.Seen)
 }
 
-// build adds what was missed.
+// build adds a build for each missed push.
 func (w *Watcher) build(ctx context.Context, missed []fsm.Commit, log *slog.Logger) error {
 	var commands []fsm.Command
 	for _, c := range missed {
@@ -265,8 +261,8 @@ func (w *Watcher) build(ctx context.Context, missed []fsm.Commit, log *slog.Logg
 	return nil
 }
 
-// enter notes what was seen, in lots that a log entry can take. The last one says that
-// there was a look.
+// recordRefs proposes the ref updates in batches that fit in a log entry. The last batch marks the remote as
+// checked.
 func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.SeenHead) error {
 	if len(seen) == 0 && r.Looked {
 		return nil
@@ -282,7 +278,7 @@ func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.Seen
 		commands = append(commands, fsm.Command{SeeHeads: &fsm.SeeHeads{Repo: r.Repo, CloneURL: r.CloneURL, Heads: seen[:n], Done: done}})
 		seen = seen[n:]
 	}
-	// One after the other: that there was a look is not to be known before what it showed.
+	// Propose in sequence, so that the remote is marked as checked only after all its refs are recorded.
 	for _, c := range commands {
 		results, err := w.cfg.Propose(ctx, []fsm.Command{c})
 		if err == nil {

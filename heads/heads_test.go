@@ -20,18 +20,18 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// world is a replicated state and the git servers outside of it.
+// world is a replicated state and a set of fake git servers.
 type world struct {
 	t              *testing.T
 	mu             sync.Mutex
 	state          *fsm.State
 	changed        chan struct{}
-	largest        int // bytes of a command
+	largest        int // size of the largest command, in bytes
 	servers        map[string][]Head
 	listings       map[string]int
 	down           map[string]bool
-	onList         func() // while a server is asked
-	loseLeadership bool   // leadership, with the next proposal
+	onList         func() // called while refs are being listed
+	loseLeadership bool   // makes proposals fail
 	back           chan struct{}
 }
 
@@ -88,7 +88,7 @@ func (w *world) listRefs(_ context.Context, url string) ([]Head, error) {
 	return heads, nil
 }
 
-// push changes a server, and is told of where told is set.
+// push updates a ref on a server and optionally delivers its webhook.
 func (w *world) push(repo, ref, sha string, sendWebhook bool) {
 	w.t.Helper()
 	url := "https://h/" + repo
@@ -106,7 +106,7 @@ func (w *world) push(repo, ref, sha string, sendWebhook bool) {
 	}
 }
 
-// tell is the webhook of a push.
+// webhook delivers the webhook for a push.
 func (w *world) webhook(repo, ref, sha string) fsm.Result {
 	w.t.Helper()
 	c := commit(&fsm.Remote{Repo: repo, CloneURL: "https://h/" + repo, Forge: "github"}, Head{ref, sha}, "")
@@ -123,7 +123,7 @@ func (w *world) remove(repo, ref string) {
 	w.servers[url] = slices.DeleteFunc(w.servers[url], func(h Head) bool { return h.Ref == ref })
 }
 
-// lead has a leader run for a while.
+// lead runs a new leader's Watcher for d.
 func (w *world) lead(d time.Duration) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), d)
@@ -139,7 +139,7 @@ func (w *world) lead(d time.Duration) {
 	}
 }
 
-// built are the builds there are, the oldest first, as "ref@sha".
+// built returns all builds as "ref@sha", oldest first.
 func (w *world) built() string {
 	s, _ := w.watch()
 	var all []string
@@ -166,13 +166,13 @@ func (w *world) heads(repo string) map[string]string {
 	return all
 }
 
-// TestCatchUp pushes while nobody leads.
+// TestCatchUp checks that pushes made while there is no leader are built.
 func TestCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.push("acme/api", "refs/heads/old", "0", false) // long before
+		w.push("acme/api", "refs/heads/old", "0", false) // predates the first webhook
 		w.push("acme/api", "refs/heads/main", "1", true)
-		w.lead(time.Minute) // it is known from then on
+		w.lead(time.Minute) // records the existing refs
 		w.wantBuilt("main@1")
 
 		w.push("acme/api", "refs/heads/main", "2", false)
@@ -189,7 +189,7 @@ func TestCatchUp(t *testing.T) {
 		if b, _ := s.Build(4); b.Commit.Event != fsm.EventTag {
 			t.Errorf("built is %+v", b.Commit)
 		}
-		if r := w.webhook("acme/api", "refs/heads/main", "3"); !r.Known || r.Build != 2 { // its webhook, late
+		if r := w.webhook("acme/api", "refs/heads/main", "3"); !r.Known || r.Build != 2 { // the webhook arrives late
 			t.Errorf("the webhook made %+v", r)
 		}
 		w.lead(time.Minute)
@@ -201,7 +201,7 @@ func TestCatchUp(t *testing.T) {
 	})
 }
 
-// TestBack has the node away that is told of pushes, while another leads on.
+// TestReceiverReturns checks catch-up when the node that receives webhooks comes back under the same leader.
 func TestReceiverReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -222,7 +222,7 @@ func TestReceiverReturns(t *testing.T) {
 	})
 }
 
-// TestFirstLook is at a remote of which only one push was told, before all went down.
+// TestFirstCheck covers a remote that sent only one webhook before the cluster went down.
 func TestFirstCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -239,8 +239,7 @@ func TestFirstCheck(t *testing.T) {
 	})
 }
 
-// TestLookWhileTold looks for the first time while pushes are told of: what they bring is
-// theirs.
+// TestFirstCheckWithWebhookInFlight checks that a remote's first check leaves a new push to its webhook.
 func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -249,7 +248,7 @@ func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.push("acme/api", "refs/heads/dev", "0", false)
 		w.push("acme/api", "refs/heads/main", "1", true)
-		w.push("acme/api", "refs/heads/main", "2", false) // its webhook is on the way
+		w.push("acme/api", "refs/heads/main", "2", false) // its webhook has not arrived yet
 		time.Sleep(10 * time.Second)
 		w.wantBuilt("main@1")
 		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1", "refs/heads/dev": "0"}) {
@@ -264,7 +263,7 @@ func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 	})
 }
 
-// TestPushedMeanwhile has a webhook come while the remote is asked.
+// TestPushDuringCheck delivers a webhook while the remote's refs are being listed.
 func TestPushDuringCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -280,7 +279,7 @@ func TestPushDuringCheck(t *testing.T) {
 		if got := w.heads("acme/api")["refs/heads/main"]; got != "3" {
 			t.Errorf("main is at %s", got)
 		}
-		w.wantBuilt("main@1 main@3 main@2") // both were there, and each is built once
+		w.wantBuilt("main@1 main@3 main@2") // each commit is built once
 	})
 }
 
@@ -295,7 +294,7 @@ func TestDeletedRefs(t *testing.T) {
 		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1"}) {
 			t.Errorf("known are %v", got)
 		}
-		w.remove("acme/api", "refs/heads/main") // all at once is more likely a server's fault
+		w.remove("acme/api", "refs/heads/main") // an empty listing is more likely a server fault
 		w.lead(time.Minute)
 		if got := w.heads("acme/api"); len(got) != 1 {
 			t.Errorf("known are %v", got)
@@ -303,7 +302,7 @@ func TestDeletedRefs(t *testing.T) {
 	})
 }
 
-// TestManyNewRefs has a repository filled while nobody looks.
+// TestManyNewRefs adds thousands of refs while there is no leader.
 func TestManyNewRefs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -328,8 +327,8 @@ func TestManyNewRefs(t *testing.T) {
 	})
 }
 
-// TestWebhookIsGone has nobody told of a repository for a month, though leaders find what
-// is pushed there: it is left alone then.
+// TestInactiveRepositoryIsSkipped checks that catch-up stops a month after a repository's last webhook, even if it
+// has found pushes since.
 func TestInactiveRepositoryIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -350,7 +349,7 @@ func TestInactiveRepositoryIsSkipped(t *testing.T) {
 	})
 }
 
-// TestServerAway tries again, for about a day: it may come back long after this node.
+// TestUnreachableRemote checks that a remote is retried for about a day.
 func TestUnreachableRemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -383,7 +382,7 @@ func TestUnreachableRemote(t *testing.T) {
 	})
 }
 
-// TestLeadershipLost loses it before anything is written: the next leader does it.
+// TestLeadershipLost checks that the next leader catches up if leadership is lost before anything is written.
 func TestLeadershipLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

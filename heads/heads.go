@@ -94,7 +94,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		s, changed := w.cfg.Watch()
 		w.checkAll(ctx, s)
 		if marked > 0 && ctx.Err() == nil {
-			w.cfg.Log.Info("remotes were asked for what was pushed while nobody listened", "remotes", marked, "not_answered", len(w.missed))
+			w.cfg.Log.Info("checked remotes for missed pushes", "remotes", marked, "not_answered", len(w.missed))
 			marked = 0
 		}
 		timer := time.NewTimer(w.nextRetry(time.Now()))
@@ -200,9 +200,9 @@ func (w *Watcher) recordResult(r *fsm.Remote, missed bool, err error) {
 	switch {
 	case errors.Is(err, context.Canceled): // leadership ended
 	case t.n == maxTries:
-		log.Warn("a remote's heads could not be seen: what was pushed there while nobody listened is not built until another leader looks")
+		log.Warn("cannot list the remote's refs; giving up, so missed pushes are not built until the leader changes")
 	default:
-		log.Warn("a remote's heads could not be seen yet", "retry_in", time.Until(t.due).Round(time.Second))
+		log.Warn("cannot list the remote's refs; retrying", "retry_in", time.Until(t.due).Round(time.Second))
 	}
 }
 
@@ -219,14 +219,14 @@ func (w *Watcher) check(ctx context.Context, s *fsm.State, r *fsm.Remote, missed
 	f := Decide(r, known, heads, missed)
 	log := w.cfg.Log.With("repo", r.Repo)
 	if f.Empty {
-		log.Warn("a remote has no branches and tags any more: its schedules are left as they are", "known", len(known))
+		log.Warn("the remote lists no branches or tags; keeping its schedules", "known", len(known))
 		return nil
 	}
 	if f.Left > 0 {
-		log.Warn("a remote has more new branches and tags than are built at once: the rest is built when it is pushed to", "left", f.Left)
+		log.Warn("the remote has too many new branches and tags; the rest are built on their next push", "left", f.Left)
 	}
 	if !r.Looked {
-		log.Info("a remote's branches and tags are known from here on", "heads", len(heads))
+		log.Info("recorded the remote's branches and tags", "heads", len(heads))
 	}
 	if err := w.build(ctx, f.Build, log); err != nil {
 		return err
@@ -239,7 +239,7 @@ func (w *Watcher) build(ctx context.Context, missed []fsm.Commit, log *slog.Logg
 	var commands []fsm.Command
 	for _, c := range missed {
 		if err := w.cfg.Check(c); err != nil {
-			log.Warn("a push that nobody was told of is not built", "ref", c.Ref, "sha", c.SHA, "error", err)
+			log.Warn("skipping an invalid missed push", "ref", c.Ref, "sha", c.SHA, "error", err)
 			continue
 		}
 		commands = append(commands, fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c, Missed: true}})
@@ -249,14 +249,14 @@ func (w *Watcher) build(ctx context.Context, missed []fsm.Commit, log *slog.Logg
 	}
 	results, err := w.cfg.Propose(ctx, commands)
 	if err != nil {
-		return fmt.Errorf("add what was missed: %w", err)
+		return fmt.Errorf("add builds for missed pushes: %w", err)
 	}
 	for i, result := range results {
 		c := &commands[i].AddBuild.Commit
 		if result.Err != nil {
 			return fmt.Errorf("add %s at %s: %w", c.Ref, c.SHA, result.Err)
 		}
-		log.Info("a push that nobody was told of", "ref", c.Ref, "sha", c.SHA, "build", result.Build, "known", result.Known)
+		log.Info("found a missed push", "ref", c.Ref, "sha", c.SHA, "build", result.Build, "known", result.Known)
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.Seen
 			err = results[0].Err
 		}
 		if err != nil {
-			return fmt.Errorf("note what a remote has: %w", err)
+			return fmt.Errorf("record the remote's refs: %w", err)
 		}
 	}
 	return nil

@@ -153,7 +153,7 @@ func (w *world) built() string {
 func (w *world) wantBuilt(want string) {
 	w.t.Helper()
 	if got := w.built(); got != want {
-		w.t.Fatalf("built are %s, want %s", got, want)
+		w.t.Fatalf("builds = %s, want %s", got, want)
 	}
 }
 
@@ -184,19 +184,19 @@ func TestCatchUp(t *testing.T) {
 		w.wantBuilt("main@1 main@3 new@4 refs/tags/v1@3")
 		s, _ := w.watch()
 		if b, _ := s.Build(2); b.Commit.Before != "1" || b.Commit.Forge != "github" || b.Commit.Event != fsm.EventPush {
-			t.Errorf("built is %+v", b.Commit)
+			t.Errorf("build 2 has commit %+v", b.Commit)
 		}
 		if b, _ := s.Build(4); b.Commit.Event != fsm.EventTag {
-			t.Errorf("built is %+v", b.Commit)
+			t.Errorf("build 4 has commit %+v", b.Commit)
 		}
 		if r := w.webhook("acme/api", "refs/heads/main", "3"); !r.Known || r.Build != 2 { // the webhook arrives late
-			t.Errorf("the webhook made %+v", r)
+			t.Errorf("late webhook: result %+v, want known build 2", r)
 		}
 		w.lead(time.Minute)
 		w.lead(time.Minute)
 		w.wantBuilt("main@1 main@3 new@4 refs/tags/v1@3")
 		if n := w.listings["https://h/acme/api"]; n != 4 {
-			t.Errorf("asked %d times by 4 leaders", n)
+			t.Errorf("4 leaders listed the refs %d times, want 4", n)
 		}
 	})
 }
@@ -217,7 +217,7 @@ func TestReceiverReturns(t *testing.T) {
 		}
 		leading.Wait()
 		if n := w.listings["https://h/acme/api"]; n != 3 {
-			t.Errorf("asked %d times", n)
+			t.Errorf("listed the refs %d times, want 3", n)
 		}
 	})
 }
@@ -234,7 +234,7 @@ func TestFirstCheck(t *testing.T) {
 		w.lead(time.Minute)
 		w.wantBuilt("main@1 main@2")
 		if n := len(w.heads("acme/api")); n != 51 {
-			t.Errorf("%d heads are known", n)
+			t.Errorf("recorded %d refs, want 51", n)
 		}
 	})
 }
@@ -252,13 +252,13 @@ func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.wantBuilt("main@1")
 		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1", "refs/heads/dev": "0"}) {
-			t.Errorf("known are %v", got)
+			t.Errorf("recorded refs = %v", got)
 		}
 		w.webhook("acme/api", "refs/heads/main", "2")
 		leading.Wait()
 		w.wantBuilt("main@1 main@2")
 		if n := w.listings["https://h/acme/api"]; n != 1 {
-			t.Errorf("asked %d times", n)
+			t.Errorf("listed the refs %d times, want 1", n)
 		}
 	})
 }
@@ -292,12 +292,12 @@ func TestDeletedRefs(t *testing.T) {
 		w.remove("acme/api", "refs/heads/gone")
 		w.lead(time.Minute)
 		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1"}) {
-			t.Errorf("known are %v", got)
+			t.Errorf("recorded refs = %v", got)
 		}
 		w.remove("acme/api", "refs/heads/main") // an empty listing is more likely a server fault
 		w.lead(time.Minute)
 		if got := w.heads("acme/api"); len(got) != 1 {
-			t.Errorf("known are %v", got)
+			t.Errorf("recorded refs = %v", got)
 		}
 	})
 }
@@ -322,7 +322,7 @@ func TestManyNewRefs(t *testing.T) {
 		}
 		w.lead(time.Minute)
 		if s, _ = w.watch(); s.BuildCount() != 1+MaxNew {
-			t.Errorf("the next leader has built %d", s.BuildCount())
+			t.Errorf("%d builds after the next leader's check, want no new ones", s.BuildCount())
 		}
 	})
 }
@@ -374,10 +374,10 @@ func TestUnreachableRemote(t *testing.T) {
 		middle := w.listings["https://h/acme/api"]
 		w.lead(72 * time.Hour)
 		if n := w.listings["https://h/acme/api"] - middle; n != maxTries {
-			t.Errorf("asked %d times in three days", n)
+			t.Errorf("listed the refs %d times in three days", n)
 		}
 		if n := w.listings["https://h/acme/web"] - before["https://h/acme/web"]; n != 2 {
-			t.Errorf("the one that answers was asked %d times by two leaders", n)
+			t.Errorf("two leaders listed the reachable remote %d times, want 2", n)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestSecretsOfGroups(t *testing.T) {
-	_, n := listening(t)
+	_, n := newNotificationWorld(t)
 	for _, scope := range []string{"", "acme/**", "acme/ops/**", "acme/ops/own"} {
 		n.Call("PUT", "/api/v1/secrets/TOKEN?repo="+scope, `{"value":"a value"}`).Want(204)
 	}
@@ -35,7 +35,7 @@ func TestSecretsOfGroups(t *testing.T) {
 }
 
 func TestTokensForgesAndWebhooksOfGroups(t *testing.T) {
-	w, n := listening(t)
+	w, n := newNotificationWorld(t)
 	n.Call("POST", "/api/v1/tokens", `{"name":"ci","role":"reader","repos":["acme/**"]}`).Want(201)
 	if g, _ := n.State().APITokenByName("ci"); !g.Covers("acme/backend/api") || g.Covers("acme-labs/api") {
 		t.Errorf("the token is for the wrong repositories: %+v", g)

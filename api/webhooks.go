@@ -103,26 +103,26 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "repos %.80q: want a name or a pattern such as acme/*", in.Body.Repos)
 	}
 	l := fsm.Listener{Name: fsm.WebhookListener(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL, Repos: in.Body.Repos, On: in.Body.On, By: callerOf(ctx).Name}
-	was, known := stateOf(ctx).Listener(l.Name)
-	secret, made := in.Body.Secret, ""
+	existing, known := stateOf(ctx).Listener(l.Name)
+	secret, generated := in.Body.Secret, ""
 	if secret != "" && in.Body.Anew {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "secret and new_secret exclude each other")
 	}
 	var done *indexOutput
 	var err error
-	if secret == "" && known && was.URL == l.URL && !in.Body.Anew {
-		l.Sealed = was.Sealed
+	if secret == "" && known && existing.URL == l.URL && !in.Body.Anew {
+		l.Sealed = existing.Sealed
 		done, err = h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
 	} else {
 		if secret == "" {
-			made = newWebhookSecret()
+			generated = newWebhookSecret()
 		}
-		done, err = h.setTarget(ctx, l, cmp.Or(secret, made))
+		done, err = h.setTarget(ctx, l, cmp.Or(secret, generated))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &webhookOutput{done.Index, WebhookSecret{made}}, nil
+	return &webhookOutput{done.Index, WebhookSecret{generated}}, nil
 }
 
 // newWebhookSecret is in the form of Standard Webhooks, which its libraries take.
@@ -145,7 +145,7 @@ func (h *notificationHandler) testWebhook(ctx context.Context, in *WebhookInput)
 	if !ok {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", webhookNotFound(in.Name))
 	}
-	answer := h.sendTest(ctx, l)
-	answer.At = h.now()
-	return &struct{ Body fsm.Answer }{answer}, nil
+	result := h.sendTest(ctx, l)
+	result.At = h.now()
+	return &struct{ Body fsm.Answer }{result}, nil
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-func listening(t *testing.T) (*apitest.World, *apitest.Node) {
+func newNotificationWorld(t *testing.T) (*apitest.World, *apitest.Node) {
 	w := newWorld(t, nil, "a", "b")
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	return w, w.Nodes["a"]
 }
 
 func TestForges(t *testing.T) {
-	w, n := listening(t)
+	w, n := newNotificationWorld(t)
 	const token = "swordfish-and-more"
 	n.Call("PUT", "/api/v1/forges/GitHub.com", `{"token":"`+token+`"}`).Want(204)
 	n.Call("PUT", "/api/v1/forges/git.example.com:3000%2Facme", `{"token":"`+token+`","kind":"gitea"}`).Want(204)
@@ -65,26 +65,26 @@ func TestForges(t *testing.T) {
 }
 
 func TestWebhooks(t *testing.T) {
-	w, n := listening(t)
-	var made, again api.WebhookSecret
-	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x"}`).Want(200).Into(&made)
-	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","repos":"acme/*","on":["failed","errored"]}`).Want(200).Into(&again)
-	if !strings.HasPrefix(made.Secret, "whsec_") || again.Secret != "" {
-		t.Errorf("secrets were made: %q, and once more %q", made.Secret, again.Secret)
+	w, n := newNotificationWorld(t)
+	var created, updated api.WebhookSecret
+	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x"}`).Want(200).Into(&created)
+	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","repos":"acme/*","on":["failed","errored"]}`).Want(200).Into(&updated)
+	if !strings.HasPrefix(created.Secret, "whsec_") || updated.Secret != "" {
+		t.Errorf("secrets were made: %q, and once more %q", created.Secret, updated.Secret)
 	}
-	lost := made.Secret // the answer never came
-	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true}`).Want(200).Into(&made)
-	if !strings.HasPrefix(made.Secret, "whsec_") || made.Secret == lost {
-		t.Errorf("in the place of a secret that was lost there is %q", made.Secret)
+	lost := created.Secret // the answer never came
+	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true}`).Want(200).Into(&created)
+	if !strings.HasPrefix(created.Secret, "whsec_") || created.Secret == lost {
+		t.Errorf("in the place of a secret that was lost there is %q", created.Secret)
 	}
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true,"secret":"own"}`).WantProblem(422, api.CodeInvalid)
 	l, _ := n.State().Listener(fsm.WebhookListener("chat"))
-	if got, err := apitest.Box(t).Open("", l.SealedFor(), l.Sealed); err != nil || got != made.Secret {
+	if got, err := apitest.Box(t).Open("", l.SealedFor(), l.Sealed); err != nil || got != created.Secret {
 		t.Errorf("the secret opens as %q, %v", got, err)
 	}
-	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/y"}`).Want(200).Into(&again)
-	if again.Secret == "" || again.Secret == made.Secret {
-		t.Errorf("for another URL the secret is %q", again.Secret)
+	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/y"}`).Want(200).Into(&updated)
+	if updated.Secret == "" || updated.Secret == created.Secret {
+		t.Errorf("for another URL the secret is %q", updated.Secret)
 	}
 	own := n.Call("PUT", "/api/v1/webhooks/own", `{"url":"http://10.0.0.1/x","secret":"of both"}`).Want(200)
 	if got := own.Header.Get(api.HeaderIndex); got != fmt.Sprint(w.Index) {

@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Webhook is a URL that is told of builds.
+// Webhook is an outgoing webhook: a URL that receives build events.
 type Webhook struct {
 	Name  string       `json:"name"`
 	URL   string       `json:"url"`
@@ -23,7 +23,7 @@ type Webhook struct {
 	Told
 }
 
-// NewWebhook says what a webhook is told, and where.
+// NewWebhook configures an outgoing webhook.
 type NewWebhook struct {
 	URL    string       `json:"url" maxLength:"2048"`
 	Repos  string       `json:"repos,omitempty" maxLength:"200"`
@@ -32,7 +32,7 @@ type NewWebhook struct {
 	Anew   bool         `json:"new_secret,omitempty" doc:"Make a new one in any case, such as when the answer with the old one was lost"`
 }
 
-// WebhookSecret is what its receiver needs to know.
+// WebhookSecret holds the secret that the receiver needs to verify signatures.
 type WebhookSecret struct {
 	Secret string `json:"secret,omitempty" doc:"Where a new one was made: it is shown this once"`
 }
@@ -125,10 +125,10 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	return &webhookOutput{done.Index, WebhookSecret{generated}}, nil
 }
 
-// newWebhookSecret is in the form of Standard Webhooks, which its libraries take.
+// newWebhookSecret generates a secret in the format that Standard Webhooks libraries expect.
 func newWebhookSecret() string {
 	key := make([]byte, 32)
-	_, _ = rand.Read(key) // it never fails
+	_, _ = rand.Read(key) // never returns an error
 	return "whsec_" + base64.StdEncoding.EncodeToString(key)
 }
 

@@ -72,7 +72,7 @@ func TestWebhooks(t *testing.T) {
 	if !strings.HasPrefix(created.Secret, "whsec_") || updated.Secret != "" {
 		t.Errorf("secrets were made: %q, and once more %q", created.Secret, updated.Secret)
 	}
-	lost := created.Secret // the answer never came
+	lost := created.Secret // as if the response was lost
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true}`).Want(200).Into(&created)
 	if !strings.HasPrefix(created.Secret, "whsec_") || created.Secret == lost {
 		t.Errorf("in the place of a secret that was lost there is %q", created.Secret)

@@ -18,8 +18,8 @@ import (
 type Webhook struct {
 	Name  string       `json:"name"`
 	URL   string       `json:"url"`
-	Repos string       `json:"repos,omitempty" doc:"Only of repositories that match, such as acme/*, or acme/** with subgroups"`
-	On    []fsm.Status `json:"on,omitempty" doc:"Only of builds that came to one of these; empty: of each step on their road"`
+	Repos string       `json:"repos,omitempty" doc:"Only send events for matching repositories, such as acme/*, or acme/** to include subgroups"`
+	On    []fsm.Status `json:"on,omitempty" doc:"Only send events for these build statuses; if empty, send every status change"`
 	Told
 }
 
@@ -28,38 +28,38 @@ type NewWebhook struct {
 	URL    string       `json:"url" maxLength:"2048"`
 	Repos  string       `json:"repos,omitempty" maxLength:"200"`
 	On     []fsm.Status `json:"on,omitempty" maxItems:"6" enum:"queued,running,passed,failed,errored,canceled"`
-	Secret string       `json:"secret,omitempty" doc:"That signs what it is told; default: the one that it has, where the URL stays, or a new one"`
-	Anew   bool         `json:"new_secret,omitempty" doc:"Make a new one in any case, such as when the answer with the old one was lost"`
+	Secret string       `json:"secret,omitempty" doc:"Signing secret. By default, the existing secret is kept if the URL is unchanged; otherwise a new one is generated"`
+	Anew   bool         `json:"new_secret,omitempty" doc:"Always generate a new secret, for example if the old one was lost"`
 }
 
 // WebhookSecret holds the secret that the receiver needs to verify signatures.
 type WebhookSecret struct {
-	Secret string `json:"secret,omitempty" doc:"Where a new one was made: it is shown this once"`
+	Secret string `json:"secret,omitempty" doc:"The generated secret, if any. It is returned only once"`
 }
 
 func (h *notificationHandler) registerWebhooks(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-webhooks", Method: http.MethodGet, Path: prefix + "/webhooks", Tags: []string{"webhooks"},
-		Summary: "List the URLs that are told of builds", Middlewares: reg.withETag(fromState),
+		Summary: "List outgoing webhooks", Middlewares: reg.withETag(fromState),
 	}, h.listWebhooks)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-webhook", Method: http.MethodPut, Path: prefix + "/webhooks/{name}", Tags: []string{"webhooks"},
-		Summary: "Have a URL be told of builds", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		Summary: "Create or update an outgoing webhook", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setWebhook)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-webhook", Method: http.MethodDelete, Path: prefix + "/webhooks/{name}", Tags: []string{"webhooks"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Tell a URL nothing more", Middlewares: reg.routed(leaderWrite),
+		Summary: "Delete an outgoing webhook", Middlewares: reg.routed(leaderWrite),
 	}, h.removeWebhook)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "test-webhook", Method: http.MethodPost, Path: prefix + "/webhooks/{name}/test", Tags: []string{"webhooks"},
-		Summary: "Send a test to a URL, once, and say what it answered", Middlewares: reg.routed(leaderWrite),
+		Summary: "Send one test event to an outgoing webhook and return the result", Middlewares: reg.routed(leaderWrite),
 	}, h.testWebhook)
 }
 
 type webhookList struct {
 	Body struct {
 		Webhooks []Webhook `json:"webhooks"`
-		Next     string    `json:"next,omitempty" doc:"The cursor of the next page; absent on the last one"`
+		Next     string    `json:"next,omitempty" doc:"Cursor of the next page; absent on the last page"`
 	}
 }
 
@@ -97,7 +97,7 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 },
 ) (*webhookOutput, error) {
 	if !webhookName.MatchString(in.Name) {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "name %.80q: want small letters, digits, dots and dashes", in.Name)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "invalid name %.80q: use lowercase letters, digits, dots, dashes and underscores", in.Name)
 	}
 	if _, err := path.Match(in.Body.Repos, ""); err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "repos %.80q: want a name or a pattern such as acme/*", in.Body.Repos)
@@ -106,7 +106,7 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	existing, known := stateOf(ctx).Listener(l.Name)
 	secret, generated := in.Body.Secret, ""
 	if secret != "" && in.Body.Anew {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "secret and new_secret exclude each other")
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "secret and new_secret cannot be used together")
 	}
 	var done *indexOutput
 	var err error
@@ -137,7 +137,7 @@ func (h *notificationHandler) removeWebhook(ctx context.Context, in *WebhookInpu
 }
 
 func webhookNotFound(name string) string {
-	return "there is no webhook " + name + ": see `narwhal webhook list`"
+	return "webhook " + name + " not found; see `narwhal webhook list`"
 }
 
 func (h *notificationHandler) testWebhook(ctx context.Context, in *WebhookInput) (*struct{ Body fsm.Answer }, error) {

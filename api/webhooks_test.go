@@ -26,23 +26,23 @@ func TestForges(t *testing.T) {
 	listed := w.Nodes["b"].Call("GET", "/api/v1/forges", "").Want(200)
 	listed.Into(&page)
 	if strings.Contains(listed.Body, token) || len(page.Forges) != 3 {
-		t.Fatalf("listed as %s", listed.Body)
+		t.Fatalf("unexpected list: %s", listed.Body)
 	}
 	for i, want := range []string{
 		"example.com/lab gitlab https://example.com/lab/api/v4", "git.example.com:3000/acme gitea https://git.example.com:3000/api/v1", "github.com github https://api.github.com",
 	} {
 		if f := page.Forges[i]; f.Address+" "+string(f.Kind)+" "+f.URL != want || f.By != "admin" {
-			t.Errorf("listed is %+v, want %s", f, want)
+			t.Errorf("listed %+v, want %s", f, want)
 		}
 	}
 	l, _ := n.State().Listener(fsm.ForgeListener("github.com"))
 	if got, err := apitest.Box(t).Open("", l.SealedFor(), l.Sealed); err != nil || got != token {
-		t.Errorf("the token opens as %q, %v", got, err)
+		t.Errorf("decrypted token = %q, %v", got, err)
 	}
 	l2 := *l
 	l2.URL = "https://evil.example.com"
 	if got, err := apitest.Box(t).Open("", l2.SealedFor(), l.Sealed); err == nil {
-		t.Errorf("for another URL the token opens as %q", got)
+		t.Errorf("the token decrypts for another URL: %q", got)
 	}
 	n.Call("DELETE", "/api/v1/forges/git.example.com:3000%2Facme", "").Want(204)
 	n.Call("DELETE", "/api/v1/forges/git.example.com:3000%2Facme", "").WantProblem(404, api.CodeNotFound)
@@ -56,11 +56,11 @@ func TestForges(t *testing.T) {
 		"codeberg.org%2Fa":        `{"token":"x","kind":"webhook"}`,
 	} {
 		if a := n.Call("PUT", "/api/v1/forges/"+path, body); a.Status != 422 {
-			t.Errorf("%s %s: answered %d %s", path, body, a.Status, a.Body)
+			t.Errorf("%s %s: response %d %s", path, body, a.Status, a.Body)
 		}
 	}
 	if n.Bare("PUT", "/api/v1/forges/github.com", `{"token":"x"}`).Status != 401 {
-		t.Error("a stranger could set a forge")
+		t.Error("an anonymous request was not rejected with 401")
 	}
 }
 
@@ -70,43 +70,43 @@ func TestWebhooks(t *testing.T) {
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x"}`).Want(200).Into(&created)
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","repos":"acme/*","on":["failed","errored"]}`).Want(200).Into(&updated)
 	if !strings.HasPrefix(created.Secret, "whsec_") || updated.Secret != "" {
-		t.Errorf("secrets were made: %q, and once more %q", created.Secret, updated.Secret)
+		t.Errorf("secrets: %q on create and %q on update, want one only on create", created.Secret, updated.Secret)
 	}
 	lost := created.Secret // as if the response was lost
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true}`).Want(200).Into(&created)
 	if !strings.HasPrefix(created.Secret, "whsec_") || created.Secret == lost {
-		t.Errorf("in the place of a secret that was lost there is %q", created.Secret)
+		t.Errorf("new_secret returned %q, want a new secret", created.Secret)
 	}
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true,"secret":"own"}`).WantProblem(422, api.CodeInvalid)
 	l, _ := n.State().Listener(fsm.WebhookListener("chat"))
 	if got, err := apitest.Box(t).Open("", l.SealedFor(), l.Sealed); err != nil || got != created.Secret {
-		t.Errorf("the secret opens as %q, %v", got, err)
+		t.Errorf("decrypted secret = %q, %v", got, err)
 	}
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/y"}`).Want(200).Into(&updated)
 	if updated.Secret == "" || updated.Secret == created.Secret {
-		t.Errorf("for another URL the secret is %q", updated.Secret)
+		t.Errorf("secret after changing the URL = %q, want a new one", updated.Secret)
 	}
 	own := n.Call("PUT", "/api/v1/webhooks/own", `{"url":"http://10.0.0.1/x","secret":"of both"}`).Want(200)
 	if got := own.Header.Get(api.HeaderIndex); got != fmt.Sprint(w.Index) {
-		t.Errorf("it was written at index %s, want %d: who reads next waits for that", got, w.Index)
+		t.Errorf("index header = %s, want %d", got, w.Index)
 	}
 	for name, want := range map[string]fsm.Fate{"own": fsm.FateTaken, "chat": fsm.FateFailed} {
 		var a fsm.Answer
 		if n.Call("POST", "/api/v1/webhooks/"+name+"/test", "").Want(200).Into(&a); a.Fate != want || a.At.IsZero() {
-			t.Errorf("a test of %s is answered %+v", name, a)
+			t.Errorf("test of %s: result %+v", name, a)
 		}
 	}
 	var page struct{ Webhooks []api.Webhook }
 	listed := w.Nodes["b"].Call("GET", "/api/v1/webhooks", "").Want(200)
 	listed.Into(&page)
 	if strings.Contains(listed.Body, "whsec_") || len(page.Webhooks) != 2 || page.Webhooks[0].Name != "chat" {
-		t.Errorf("listed as %s", listed.Body)
+		t.Errorf("unexpected list: %s", listed.Body)
 	}
 	n.Call("DELETE", "/api/v1/webhooks/own", "").Want(204)
 	n.Call("POST", "/api/v1/webhooks/own/test", "").WantProblem(404, api.CodeNotFound)
 	for _, body := range []string{`{"url":"x"}`, `{"url":"https://x.example.com","on":["done"]}`, `{"url":"https://x.example.com","repos":"["}`, `{"url":"https://u:p@x.example.com"}`} {
 		if a := n.Call("PUT", "/api/v1/webhooks/bad", body); a.Status != 422 {
-			t.Errorf("%s: answered %d %s", body, a.Status, a.Body)
+			t.Errorf("%s: response %d %s", body, a.Status, a.Body)
 		}
 	}
 }

@@ -56,7 +56,10 @@ func TestFallbackWithoutALeader(t *testing.T) {
 		log := newFakeLog()
 		propose(t, log, addBuild(someCommit(1)))
 		q := fallbackTo(log, idlePublisher(t, true))
-		q.Leader.Call = func(ctx context.Context, _, _ any) error { <-ctx.Done(); return ctx.Err() }
+		q.Leader.Client = clientFunc(func(ctx context.Context, _ LeaderRequest) (LeaderResponse, error) {
+			<-ctx.Done()
+			return LeaderResponse{}, ctx.Err()
+		})
 		ctx, cancel := context.WithTimeout(t.Context(), enqueueTimeout)
 		defer cancel()
 		if _, err := q.Publish(ctx, someCommit(2), ""); !errors.Is(err, ErrUnavailable) {
@@ -92,13 +95,13 @@ func testRequestsViaBroker(t *testing.T, url string) {
 	c.State = r.log.current
 	runInBackground(t, c.Run)
 	q := fallbackTo(r.log, r.publisher)
-	toLeader := q.Leader.Call
-	q.Leader.Call = func(ctx context.Context, request, reply any) error {
-		if !request.(LeaderRequest).CheckOnly && request.(LeaderRequest).Again == "" {
-			return errDown // commits must pass through the broker
+	toLeader := q.Leader.Client
+	q.Leader.Client = clientFunc(func(ctx context.Context, request LeaderRequest) (LeaderResponse, error) {
+		if !request.CheckOnly && request.Again == "" {
+			return LeaderResponse{}, errDown // commits must pass through the broker
 		}
-		return toLeader(ctx, request, reply)
-	}
+		return toLeader.SubmitCommit(ctx, request)
+	})
 	testRequests(t, q, r.log)
 }
 

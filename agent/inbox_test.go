@@ -38,18 +38,25 @@ func leaderQueueFor(log *fakeLog) LeaderQueue {
 		}
 		return 0, false
 	}}
-	return LeaderQueue{Call: func(ctx context.Context, request, reply any) error {
+	return LeaderQueue{Client: clientFunc(func(ctx context.Context, request LeaderRequest) (reply LeaderResponse, err error) {
 		body, err := json.Marshal(request)
 		if err != nil {
-			return err
+			return reply, err
 		}
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/", bytes.NewReader(body)))
 		if w.Code != http.StatusOK {
-			return fmt.Errorf("status %d", w.Code)
+			return reply, fmt.Errorf("status %d", w.Code)
 		}
-		return json.Unmarshal(w.Body.Bytes(), reply)
-	}}
+		err = json.Unmarshal(w.Body.Bytes(), &reply)
+		return reply, err
+	})}
+}
+
+type clientFunc func(context.Context, LeaderRequest) (LeaderResponse, error)
+
+func (f clientFunc) SubmitCommit(ctx context.Context, request LeaderRequest) (LeaderResponse, error) {
+	return f(ctx, request)
 }
 
 // hooksWithInbox returns Hooks that store deliveries in an inbox and send commits to a leader that writes to log.

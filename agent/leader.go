@@ -15,10 +15,20 @@ import (
 // LeaderQueue sends commits to the leader's LeaderHandler, which writes them to the replicated log. It is the queue
 // of a node without RabbitMQ, and the fallback of a node with it.
 type LeaderQueue struct {
+	Client LeaderClient
+
 	// Call is used if Client is nil.
 	//
 	// Deprecated: Set Client.
 	Call func(ctx context.Context, request, reply any) error
+}
+
+// LeaderClient is the connection from a node to the leader's LeaderHandler. In a running node it is
+// peer.Client (internal/peer/webhooks.go).
+type LeaderClient interface {
+	// SubmitCommit posts the request as JSON and returns the leader's reply. It retries while the
+	// leadership changes, until ctx is done.
+	SubmitCommit(ctx context.Context, request LeaderRequest) (LeaderResponse, error)
 }
 
 // LeaderRequest is the JSON body that a node sends to the leader: a commit or a deletion. If Again is set, the
@@ -58,8 +68,12 @@ func (q LeaderQueue) Again(ctx context.Context, c fsm.Commit, key string) (Recei
 
 // submit implements requestQueue.
 func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt, error) {
-	var reply LeaderResponse
-	if err := q.Call(ctx, request, &reply); err != nil {
+	client := q.Client
+	if client == nil {
+		client = untypedClient(q.Call)
+	}
+	reply, err := client.SubmitCommit(ctx, request)
+	if err != nil {
 		return Receipt{}, fmt.Errorf("%w: send %s to the leader: %w", ErrUnavailable, request.key(), err)
 	}
 	if reply.Bad != "" {
@@ -103,6 +117,7 @@ func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// handle proposes the request's commit or deletion.
 func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Receipt, error) {
 	queue := LogQueue{Proposer: h.Proposer, Overtaken: h.Overtaken}
 	if request.Deleted != nil {

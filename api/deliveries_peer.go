@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/inbox"
 )
 
-// CommitsPath is where a node hands commits to the leader, on NodeHandler, by POST.
+// CommitsPath is the NodeHandler route to which nodes POST the commits of incoming webhooks for the leader.
 const CommitsPath = nodePrefix + "/commits"
 
 func hooksPath(f inbox.Filter) string {

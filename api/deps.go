@@ -203,7 +203,7 @@ type Deps struct {
 	Hooks http.Handler
 	// Deliveries holds the webhooks that Hooks received.
 	Deliveries Deliveries
-	// Commits takes what other nodes hand to the leader, at CommitsPath.
+	// Commits serves CommitsPath. It is an agent.LeaderHandler.
 	Commits http.Handler
 	// Heads lists the branches and tags of a remote. It is nil if this node has no git.
 	Heads func(ctx context.Context, cloneURL string) ([]RemoteHead, error)

@@ -8,16 +8,12 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/heads"
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/latepush"
 )
 
-// An incoming webhook takes this path:
-//
-//  1. The API of any node passes the request to agent.Hooks, which verifies it and stores it in the node's inbox.
-//  2. Its commit goes to RabbitMQ if that is configured and available, and otherwise directly to the leader.
-//  3. On the leader, the RabbitMQ consumer or the commit handler proposes a build.
+// This file only wires webhook intake. A webhook enters at agent/webhook.go, and the comment of package agent
+// traces its path to the Raft proposal.
 
 // openWebhooks opens the inbox, creates the webhook handlers and adds them to the API's dependencies.
 func (n *node) openWebhooks(deps *api.Deps) (err error) {
@@ -27,7 +23,7 @@ func (n *node) openWebhooks(deps *api.Deps) (err error) {
 	}
 	config := n.cfg.Intake.Webhooks
 	config.Identify = func(r *http.Request) (string, bool) { return n.api.Pusher(r) } // n.api is set later
-	toLeader := n.peers.WebhookQueue()
+	toLeader := agent.LeaderQueue{Client: n.peers}
 	var queue agent.Queue = toLeader
 	if n.publisher != nil {
 		queue = agent.FallbackQueue{Broker: n.publisher, Leader: toLeader, State: n.replica.State, Log: log}
@@ -55,8 +51,9 @@ func (n *node) closeWebhooks() {
 // newCommitHandler returns the handler for the commits that nodes send to this node while it is the leader.
 func (n *node) newCommitHandler() *agent.Desk {
 	return &agent.Desk{
-		Proposer: webhookProposer{n.proposer, n.replica.State, n.listRefs}, Overtaken: n.deletionSuperseded,
-		State: n.replica.State, Log: n.log.With("part", "agent"),
+		Proposer:  latepush.Guard{Proposer: n.proposer, Detector: n.latePushDetector()},
+		Overtaken: n.deletionSuperseded,
+		State:     n.replica.State, Log: n.log.With("part", "agent"),
 		Made: func(key string) (fsm.BuildID, bool) {
 			if b, ok := n.replica.State().BuildByKey(key); ok {
 				return b.ID, true
@@ -68,7 +65,7 @@ func (n *node) newCommitHandler() *agent.Desk {
 
 // newConsumer returns the leader's reader of RabbitMQ's commit queue.
 func (n *node) newConsumer() (*agent.Consumer, error) {
-	filter := latepush.Filter{Proposer: n.proposer, Detector: latepush.Detector{State: n.replica.State, Look: n.listRefs}}
+	filter := latepush.Filter{Proposer: n.proposer, Detector: n.latePushDetector()}
 	consumer, err := agent.NewConsumer(n.broker, filter, n.deletionSuperseded, n.log.With("part", "agent"))
 	if err != nil {
 		return nil, err
@@ -77,20 +74,8 @@ func (n *node) newConsumer() (*agent.Consumer, error) {
 	return consumer, nil
 }
 
-// webhookProposer proposes the commits that nodes send to the leader. It rejects a delayed push if the branch has moved
-// on since.
-type webhookProposer struct {
-	agent.Proposer
-	state    func() *fsm.State
-	listRefs func(ctx context.Context, cloneURL string) ([]heads.Head, error)
-}
-
-// Propose implements agent.Proposer.
-func (p webhookProposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	if c.AddBuild != nil && (latepush.Detector{State: p.state, Look: p.listRefs}).Late(ctx, c.AddBuild) {
-		return fsm.Result{Err: agent.ErrLate}, nil
-	}
-	return p.Proposer.Propose(ctx, c)
+func (n *node) latePushDetector() latepush.Detector {
+	return latepush.Detector{State: n.replica.State, Look: n.listRefs}
 }
 
 // deliveries gives the API access to the webhooks that this node has received.

@@ -7,10 +7,11 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// WebhookQueue returns the queue that sends the commits of incoming webhooks to the leader.
-func (c *Client) WebhookQueue() agent.LeaderQueue {
-	return agent.LeaderQueue{Call: func(ctx context.Context, request, response any) error {
-		_, err := c.callLeader(ctx, api.CommitsPath, request, response)
-		return err
-	}}
+var _ agent.LeaderClient = (*Client)(nil)
+
+// SubmitCommit sends the commit or deletion of an incoming webhook to agent.LeaderHandler on the leader.
+func (c *Client) SubmitCommit(ctx context.Context, request agent.LeaderRequest) (agent.LeaderResponse, error) {
+	var response agent.LeaderResponse
+	_, err := c.callLeader(ctx, api.CommitsPath, request, &response)
+	return response, err
 }

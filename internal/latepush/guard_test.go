@@ -1,4 +1,4 @@
-package node
+package latepush
 
 import (
 	"cmp"
@@ -55,7 +55,7 @@ func TestLatePush(t *testing.T) {
 			push := func(c fsm.Commit, listRefs func(context.Context, string) ([]heads.Head, error)) error {
 				t.Helper()
 				c.Repo, c.CloneURL, c.Event = "acme/api", "https://example.com/api.git", fsm.EventPush
-				p := webhookProposer{proposer, func() *fsm.State { return proposer.state }, listRefs}
+				p := Guard{proposer, Detector{State: func() *fsm.State { return proposer.state }, Look: listRefs}}
 				result, err := p.Propose(t.Context(), fsm.Command{AddBuild: &fsm.AddBuild{Key: c.SHA, Commit: c}})
 				return cmp.Or(err, result.Err)
 			}

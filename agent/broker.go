@@ -12,6 +12,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -69,22 +71,19 @@ type session func(ctx context.Context, conn *amqp.Connection, ready func()) erro
 // runWithReconnect dials and runs a session, and reconnects with backoff after each failure, until ctx is done. It
 // returns after all its goroutines have exited.
 func (b Broker) runWithReconnect(ctx context.Context, role string, log *slog.Logger, run session) {
-	wait := minReconnectDelay
+	delays := backoff.Exponential{First: minReconnectDelay, Max: maxReconnectDelay}
 	for ctx.Err() == nil {
 		err := b.connect(ctx, role, run, func() {
-			wait = minReconnectDelay
+			delays.Reset()
 			log.Info("connected to RabbitMQ", "role", role)
 		})
 		if ctx.Err() != nil {
 			return
 		}
+		wait := delays.Next()
 		delay := wait/2 + rand.N(wait/2+1)
-		wait = min(2*wait, maxReconnectDelay)
 		log.Warn("RabbitMQ connection failed", "role", role, "error", err, "retry_in", delay)
-		select {
-		case <-ctx.Done():
-		case <-time.After(delay):
-		}
+		backoff.Sleep(ctx, delay)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -176,7 +177,8 @@ func (c *Consumer) reject(ch amqp.Acknowledger, d *amqp.Delivery, cause error) e
 // proposeWithRetry calls propose until it succeeds, ctx ends or this node is not the leader.
 // Returning a message to the broker instead would only use up its delivery limit.
 func (c *Consumer) proposeWithRetry(ctx context.Context, queue []pending) ([]error, error) {
-	for wait := minProposeDelay; ; wait = min(2*wait, maxProposeDelay) {
+	delays := backoff.Exponential{First: minProposeDelay, Max: maxProposeDelay}
+	for {
 		outcomes, err := c.propose(ctx, queue)
 		if len(outcomes) > 0 {
 			return outcomes, nil
@@ -184,11 +186,10 @@ func (c *Consumer) proposeWithRetry(ctx context.Context, queue []pending) ([]err
 		if errors.Is(err, ErrNotLeader) || ctx.Err() != nil {
 			return nil, err
 		}
+		wait := delays.Next()
 		c.messageLog(&queue[0]).Warn("cannot propose message; retrying", "error", err, "retry_in", wait)
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			return nil, ctx.Err()
-		case <-time.After(wait):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -82,7 +83,7 @@ func (h *Hooks) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	pause := minRetryDelay
+	delays := backoff.Exponential{First: minRetryDelay, Max: maxRetryDelay}
 	for {
 		remaining, err := h.retryPending(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -92,10 +93,9 @@ func (h *Hooks) Run(ctx context.Context) error {
 		wakes := h.record.Inbox.Wakes()
 		var retry <-chan time.Time
 		if remaining {
-			wakes, retry = nil, time.After(pause)
-			pause = min(2*pause, maxRetryDelay)
+			wakes, retry = nil, time.After(delays.Next())
 		} else {
-			pause = minRetryDelay
+			delays.Reset()
 		}
 		select {
 		case <-ctx.Done():

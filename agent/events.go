@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -87,7 +88,7 @@ func (e *Events) Run(ctx context.Context) error {
 
 func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 	var after uint64
-	pause := retryDelay
+	delays := backoff.Exponential{First: retryDelay, Max: maxEventRetryDelay}
 	for {
 		transitions, err := e.Outbox.Wait(ctx, after)
 		if ctx.Err() != nil {
@@ -103,7 +104,7 @@ func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 				after = window[n-1].Seq
 				transitions = transitions[n:]
 				sendLatest(confirmed, after)
-				pause = retryDelay
+				delays.Reset()
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -111,13 +112,9 @@ func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 			if err != nil {
 				e.Log.Warn("cannot publish events to RabbitMQ; retrying", "from_seq", after+1, "error", err)
 			}
-			if err != nil && n == 0 { // back off: if one bound queue is full, each retry duplicates the event in the others
-				select {
-				case <-time.After(pause):
-				case <-ctx.Done():
-					return ctx.Err()
-				}
-				pause = min(2*pause, maxEventRetryDelay)
+			// Back off, because if one bound queue is full, each retry duplicates the event in the others.
+			if err != nil && n == 0 && !delays.Wait(ctx) {
+				return ctx.Err()
 			}
 		}
 	}

@@ -377,7 +377,7 @@ func (b *failureCounter) Enabled(context.Context, slog.Level) bool { return true
 func (b *failureCounter) WithAttrs([]slog.Attr) slog.Handler       { return b }
 
 func (b *failureCounter) Handle(_ context.Context, r slog.Record) error {
-	if strings.Contains(r.Message, "broke") {
+	if strings.Contains(r.Message, "connection failed") {
 		b.Add(1)
 	}
 	return nil

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // Config holds the dependencies and settings of a Watcher.
@@ -82,7 +83,7 @@ func New(cfg Config) *Watcher {
 
 // Run checks remotes until ctx is done. The caller cancels ctx when leadership ends.
 func (w *Watcher) Run(ctx context.Context) error {
-	if !sleep(ctx, w.cfg.Pause) {
+	if !backoff.Sleep(ctx, w.cfg.Pause) {
 		return nil
 	}
 	select {
@@ -102,13 +103,13 @@ func (w *Watcher) Run(ctx context.Context) error {
 		case <-changed:
 		case <-timer.C:
 		case <-w.cfg.Back:
-			if sleep(ctx, w.cfg.Pause) {
+			if backoff.Sleep(ctx, w.cfg.Pause) {
 				marked = w.markMissed()
 			}
 		case <-ctx.Done():
 		}
 		timer.Stop()
-		if !sleep(ctx, minPollInterval) {
+		if !backoff.Sleep(ctx, minPollInterval) {
 			return nil
 		}
 	}
@@ -126,17 +127,6 @@ func (w *Watcher) markMissed() int {
 		}
 	}
 	return len(w.missed)
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // checkAll checks the remotes that are due.

@@ -83,7 +83,7 @@ func TestForgeRecovers(t *testing.T) {
 			f.Out(failing(http.StatusBadGateway))
 			end := w.startNotifier()
 			b := w.push(clone, sha)
-			w.waitFor("a failure", func(s *fsm.State) bool { return firstTarget(s).Fails > 0 })
+			w.waitFor("a request fails", func(s *fsm.State) bool { return firstTarget(s).Fails > 0 })
 			end()
 			w.run(b)
 			w.startNotifier()

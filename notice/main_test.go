@@ -123,7 +123,7 @@ func (w *world) waitFor(what string, cond func(*fsm.State) bool) {
 			for l := range s.Listeners() {
 				w.t.Logf("%+v, last %+v", l, l.Last)
 			}
-			w.t.Fatalf("%s: not within %s", what, testTimeout)
+			w.t.Fatalf("waiting until %s: timed out after %s", what, testTimeout)
 		}
 	}
 }

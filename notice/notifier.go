@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // Config holds the dependencies of a Notifier.
@@ -139,12 +140,7 @@ func (p *Notifier) deliver(ctx context.Context, l *fsm.Listener, n *fsm.Notice) 
 	record := fsm.Command{At: time.Now().UTC(), SettleNotice: &fsm.SettleNotice{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: result}}
 	if _, err := p.cfg.Propose(ctx, record); err != nil && ctx.Err() == nil {
 		log.Warn("cannot record the notification's result; it will be sent again", "error", err)
-		pause := time.NewTimer(recordRetryDelay)
-		defer pause.Stop()
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, recordRetryDelay)
 	}
 }
 

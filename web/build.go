@@ -164,5 +164,5 @@ func inputLines(inputs map[string]string) string {
 }
 
 func buildNotFound(id fsm.BuildID) *api.Problem {
-	return newProblem(http.StatusNotFound, api.CodeNotFound, "build %d not found: it does not exist or is older than the retained history", id)
+	return newProblem(http.StatusNotFound, api.CodeNotFound, "build %d not found: it does not exist or was pruned from the history", id)
 }

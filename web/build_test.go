@@ -62,7 +62,7 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 		}
 	}
 	w.Nodes["a"].Deaf = true
-	if page := w.Nodes["b"].Call("GET", "/builds/1", "").Want(200).Body; !strings.Contains(page, "can&#39;t be said now: the leader, node host-a (a), does not answer") {
+	if page := w.Nodes["b"].Call("GET", "/builds/1", "").Want(200).Body; !strings.Contains(page, "Wait reason unavailable: leader node host-a (a) is unreachable") {
 		t.Errorf("page does not report the unreachable leader: %s", page)
 	}
 }
@@ -110,7 +110,7 @@ func TestForms(t *testing.T) {
 			if page := n.Bare("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, "approved by admin") || strings.Contains(page, "/approve") {
 				t.Errorf("page does not show the job as approved:\n%s", page)
 			}
-			if a := n.Post(cookie, "/jobs/1.2/reject", nil, origin, here).Want(409); !strings.Contains(a.Body, "does not wait for a person") || !strings.Contains(a.Body, "<!doctype html>") {
+			if a := n.Post(cookie, "/jobs/1.2/reject", nil, origin, here).Want(409); !strings.Contains(a.Body, "is not awaiting approval") || !strings.Contains(a.Body, "<!doctype html>") {
 				t.Errorf("rejecting an approved job: %s", a.Body)
 			}
 			n.Post(cookie, "/builds/1/cancel", nil, origin, here).Want(303)

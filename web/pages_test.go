@@ -80,7 +80,7 @@ func TestPages(t *testing.T) {
 		}
 	}
 	w.Nodes["b"].Down = true
-	if body := w.Nodes["a"].Bare("GET", "/jobs/1.1/log", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body, "host-b") || !strings.Contains(body, "does not answer") {
+	if body := w.Nodes["a"].Bare("GET", "/jobs/1.1/log", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body, "host-b") || !strings.Contains(body, "is unreachable") {
 		t.Errorf("page does not report the unreachable log: %s", body)
 	}
 }
@@ -189,10 +189,10 @@ func TestNotFoundPage(t *testing.T) {
 	browser := []string{"Accept", "text/html,*/*"}
 	page := n.Bare("GET", "/builds/1?x=1", "", browser...).Want(404)
 	wantPolicy(t, "a private build", page)
-	wantText(t, "a private build", page.Body, []string{"<!doctype html>", "there is no build 1", `href="/login?back=%2fbuilds%2f1%3fx%3d1"`}, []string{"secret-job"})
+	wantText(t, "a private build", page.Body, []string{"<!doctype html>", "build 1 not found", `href="/login?back=%2fbuilds%2f1%3fx%3d1"`}, []string{"secret-job"})
 	wantText(t, "unknown URL, anonymous", n.Bare("GET", "/nothing", "", browser...).Want(401).Body, []string{"<!doctype html>", `name="back" value="/nothing"`}, nil)
 	page = n.Bare("GET", "/nothing", "", append(browser, "Cookie", n.Browser())...).Want(404)
-	wantText(t, "unknown URL, signed in", page.Body, []string{"<!doctype html>", "there is nothing at GET /nothing", "Sign out"}, []string{"/login"})
+	wantText(t, "unknown URL, signed in", page.Body, []string{"<!doctype html>", "no route for GET /nothing", "Sign out"}, []string{"/login"})
 	n.Call("GET", "/nothing", "").WantProblem(404, api.CodeNotFound)
 }
 
@@ -337,6 +337,6 @@ func TestNoLeaderPage(t *testing.T) {
 	token := []string{"Authorization", "Bearer " + n.Auth.Token(), "Accept"}
 	a := n.Bare("GET", "/builds/1", "", append(token, "text/html,*/*")...).Want(503)
 	wantPolicy(t, "a page without a leader", a)
-	wantText(t, "a page without a leader", a.Body, []string{"<!doctype html>", "has no leader now"}, nil)
+	wantText(t, "a page without a leader", a.Body, []string{"<!doctype html>", "the cluster has no leader"}, nil)
 	n.Bare("GET", "/builds/1", "", append(token, "*/*")...).WantProblem(503, api.CodeNoLeader)
 }

@@ -114,7 +114,7 @@ func TestEstimates(t *testing.T) {
 	w.Assign(job(id, 1), "b")
 	w.Start(job(id, 1))
 	page := w.Nodes["a"].Call("GET", "/builds/6", "").Want(200).Body
-	wantText(t, "a running build", page, []string{"to go, as it usually takes 4 min 0 s", "begins in about "}, nil)
+	wantText(t, "a running build", page, []string{"left; usually takes 4 min 0 s", "starts in about "}, nil)
 }
 
 // TestInputs retries a build with different inputs.

@@ -94,7 +94,7 @@ func (l *fakeLog) current() *fsm.State {
 }
 
 func (l *fakeLog) superseded(d Deletion) bool {
-	return l.current().Overtaken(d.Repo, d.Branch, d.Head)
+	return l.current().Superseded(d.Repo, d.Branch, d.Head)
 }
 
 func (l *fakeLog) setFault(f func(fsm.Command) error) {

@@ -111,8 +111,8 @@ func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, 
 	if got := log.scheduled(); len(got) != 1 || got[0] != "other" {
 		t.Errorf("scheduled branches = %v, want [other]", got)
 	}
-	for d := range log.current().Deeds(0) {
-		if d.Did != fsm.DidDropSchedules || d.By != "webhook" || d.On != "nightly" || d.Repo != old.Repo || d.Seq != 1 || d.Index <= before {
+	for d := range log.current().AuditEvents(0) {
+		if d.Did != fsm.AuditSchedulesDropped || d.By != "webhook" || d.On != "nightly" || d.Repo != old.Repo || d.Seq != 1 || d.Index <= before {
 			t.Errorf("unexpected audit event %+v", d)
 		}
 	}

@@ -20,10 +20,10 @@ type Head struct {
 
 // Finding is the result of comparing a remote with the state.
 type Finding struct {
-	Build []fsm.Commit   // missed pushes
-	Seen  []fsm.SeenHead // ref updates to record
-	Left  int            // new refs that are not built because there are too many
-	Empty bool           // the remote lists no refs although some are known; the listing is ignored
+	Build []fsm.Commit    // missed pushes
+	Seen  []fsm.RefUpdate // ref updates to record
+	Left  int             // new refs that are not built because there are too many
+	Empty bool            // the remote lists no refs although some are known; the listing is ignored
 }
 
 // Decide compares a remote's heads with known, which maps refs to their recorded SHAs. Set missed if webhooks may
@@ -53,11 +53,11 @@ func Decide(r *fsm.Remote, known map[string]string, heads []Head, missed bool) F
 			added++
 			f.Build = append(f.Build, commit(r, h, ""))
 		}
-		f.Seen = append(f.Seen, fsm.SeenHead{Ref: h.Ref, Was: previous, SHA: h.SHA})
+		f.Seen = append(f.Seen, fsm.RefUpdate{Ref: h.Ref, Was: previous, SHA: h.SHA})
 	}
 	for _, ref := range slices.Sorted(maps.Keys(known)) {
 		if missed && !present[ref] {
-			f.Seen = append(f.Seen, fsm.SeenHead{Ref: ref, Was: known[ref]})
+			f.Seen = append(f.Seen, fsm.RefUpdate{Ref: ref, Was: known[ref]})
 		}
 	}
 	return f

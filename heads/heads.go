@@ -253,7 +253,7 @@ func (w *Watcher) build(ctx context.Context, missed []fsm.Commit, log *slog.Logg
 
 // recordRefs proposes the ref updates in batches that fit in a log entry. The last batch marks the remote as
 // checked.
-func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.SeenHead) error {
+func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.RefUpdate) error {
 	if len(seen) == 0 && r.Looked {
 		return nil
 	}
@@ -265,7 +265,7 @@ func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.Seen
 			n++
 		}
 		done = n == len(seen)
-		commands = append(commands, fsm.Command{SeeHeads: &fsm.SeeHeads{Repo: r.Repo, CloneURL: r.CloneURL, Heads: seen[:n], Done: done}})
+		commands = append(commands, fsm.Command{SeeHeads: &fsm.UpdateRefs{Repo: r.Repo, CloneURL: r.CloneURL, Heads: seen[:n], Done: done}})
 		seen = seen[n:]
 	}
 	// Propose in sequence, so that the remote is marked as checked only after all its refs are recorded.

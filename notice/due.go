@@ -12,11 +12,11 @@ const maxInFlight = 4
 // lane identifies notifications that must be delivered in order.
 type lane struct{ target, subject string }
 
-func laneOf(l *fsm.Listener, n *fsm.Notice) lane {
+func laneOf(l *fsm.NotificationTarget, n *fsm.Notification) lane {
 	if l.Kind == fsm.KindWebhook {
 		return lane{l.Name, n.Build.Key}
 	}
-	return lane{l.Name, n.Place()}
+	return lane{l.Name, n.StatusSlot()}
 }
 
 // Due returns the notifications to post now. busy holds the lanes with a request in flight. next is the time until
@@ -24,11 +24,11 @@ func laneOf(l *fsm.Listener, n *fsm.Notice) lane {
 //
 // A first attempt is made immediately, even if the target has just failed. If the target has recovered, the
 // remaining notifications then follow.
-func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notice, next time.Duration) {
+func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notification, next time.Duration) {
 	next = time.Hour
-	for l := range s.Listeners() {
+	for l := range s.NotificationTargets() {
 		wait := l.RestUntil.Sub(now)
-		if wait > fsm.MaxSpare { // set by a leader whose clock was ahead
+		if wait > fsm.MaxRetryAfter { // set by a leader whose clock was ahead
 			wait = 0
 		}
 		if l.Waiting > 0 && wait > 0 {
@@ -42,16 +42,16 @@ func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notice, ne
 }
 
 // dueForTarget returns the notifications that are due for one target, oldest first.
-func dueForTarget(l *fsm.Listener, s *fsm.State, busy map[lane]bool, backingOff bool) (due []*fsm.Notice) {
+func dueForTarget(l *fsm.NotificationTarget, s *fsm.State, busy map[lane]bool, backingOff bool) (due []*fsm.Notification) {
 	free := maxInFlight
 	for b := range busy {
 		if b.target == l.Name {
 			free--
 		}
 	}
-	var retry *fsm.Notice // after a failure, retry only one notification
+	var retry *fsm.Notification // after a failure, retry only one notification
 	visited := make(map[lane]bool)
-	for n := range s.Notices(l.Name) {
+	for n := range s.Notifications(l.Name) {
 		if len(due) >= free {
 			return due
 		}

@@ -27,7 +27,7 @@ type commitStatus struct {
 }
 
 // forgeStates maps build statuses to each forge's commit states.
-var forgeStates = map[fsm.ListenerKind]map[fsm.Status]string{
+var forgeStates = map[fsm.TargetKind]map[fsm.Status]string{
 	fsm.KindGitHub: {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure", fsm.Errored: "error", fsm.Canceled: "error"},
 	fsm.KindGitea:  {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure", fsm.Errored: "error", fsm.Canceled: "error"},
 	fsm.KindGitLab: {fsm.Queued: "pending", fsm.Running: "running", fsm.Passed: "success", fsm.Failed: "failed", fsm.Errored: "failed", fsm.Canceled: "canceled"},
@@ -36,7 +36,7 @@ var forgeStates = map[fsm.ListenerKind]map[fsm.Status]string{
 // maxDescription is GitHub's limit in characters, the lowest of the three forges.
 const maxDescription = 140
 
-func (p *Notifier) statusRequest(ctx context.Context, l *fsm.Listener, b *fsm.Build, token string) (*http.Request, error) {
+func (p *Notifier) statusRequest(ctx context.Context, l *fsm.NotificationTarget, b *fsm.Build, token string) (*http.Request, error) {
 	status := commitStatus{
 		State: forgeStates[l.Kind][cmp.Or(b.Verdict, b.Status)], TargetURL: fmt.Sprintf("%s/builds/%d", p.cfg.URL, b.ID),
 		Description: describe(b), Context: "narwhal/" + string(b.Commit.Event),
@@ -82,7 +82,7 @@ func gitlabRef(c fsm.Commit) string {
 }
 
 // statusURL returns the URL to which a commit's status is posted.
-func statusURL(l *fsm.Listener, c fsm.Commit) (string, error) {
+func statusURL(l *fsm.NotificationTarget, c fsm.Commit) (string, error) {
 	api, err := url.Parse(l.URL)
 	if err != nil {
 		return "", fmt.Errorf("parse URL of forge %s: %w", l.Short(), err)

@@ -29,7 +29,7 @@ func TestStatus(t *testing.T) {
 			w.waitForDelivery()
 			w.finish(b, broken)
 			w.waitForDelivery()
-			got := f.Taken(sha)
+			got := f.Statuses(sha)
 			if len(got) != 3 {
 				t.Fatalf("statuses = %+v, want 3", got)
 			}
@@ -62,7 +62,7 @@ func TestManualJobDoesNotBlockStatus(t *testing.T) {
 			w.waitForDelivery()
 			w.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "somebody"}})
 			w.waitForDelivery()
-			got := f.Taken(sha)
+			got := f.Statuses(sha)
 			for i, want := range []string{"the remaining jobs need approval", "jobs that needed approval did not run"} {
 				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 passed: "+want {
 					t.Errorf("statuses = %+v", got)
@@ -80,7 +80,7 @@ func TestForgeRecovers(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			f, clone := w.startForge(kind, "right")
-			f.Out(failing(http.StatusBadGateway))
+			f.Override(failing(http.StatusBadGateway))
 			end := w.startNotifier()
 			b := w.push(clone, sha)
 			w.waitFor("a request fails", func(s *fsm.State) bool { return firstTarget(s).Fails > 0 })
@@ -88,20 +88,20 @@ func TestForgeRecovers(t *testing.T) {
 			w.run(b)
 			w.startNotifier()
 			w.finish(b, broken)
-			f.Out(nil)
+			f.Override(nil)
 			w.waitForDelivery()
-			if got := f.Taken(sha); len(got) == 0 || !strings.Contains(got[len(got)-1].Description, "unknown key") {
+			if got := f.Statuses(sha); len(got) == 0 || !strings.Contains(got[len(got)-1].Description, "unknown key") {
 				t.Errorf("statuses = %+v", got)
 			}
-			if l := firstTarget(w.State()); l.Fails != 0 || l.Last.Fate != fsm.FateTaken {
+			if l := firstTarget(w.State()); l.Fails != 0 || l.Last.Fate != fsm.Delivered {
 				t.Errorf("target = %+v, last result %+v", l, l.Last)
 			}
 		})
 	}
 }
 
-func firstTarget(s *fsm.State) *fsm.Listener {
-	for l := range s.Listeners() {
+func firstTarget(s *fsm.State) *fsm.NotificationTarget {
+	for l := range s.NotificationTargets() {
 		return l
 	}
 	return nil
@@ -118,20 +118,20 @@ func TestWrongToken(t *testing.T) {
 			w.run(b)
 			w.finish(b, broken)
 			w.waitFor("the final status is rejected", func(s *fsm.State) bool {
-				for n := range s.Notices(firstTarget(s).Name) {
+				for n := range s.Notifications(firstTarget(s).Name) {
 					return n.Refused && n.Build.Status.Terminal()
 				}
 				return false
 			})
 			l := firstTarget(w.State())
-			if l.Last.Fate != fsm.FateRefused || l.Last.Code != http.StatusUnauthorized || !strings.Contains(l.Last.Text, "Bad credentials") {
+			if l.Last.Fate != fsm.Rejected || l.Last.Code != http.StatusUnauthorized || !strings.Contains(l.Last.Text, "Bad credentials") {
 				t.Errorf("last result = %+v", l.Last)
 			}
-			requests := f.Asked()
+			requests := f.Requests()
 			updated := *l
 			w.setTarget(updated, "right")
 			w.waitForDelivery()
-			if got := f.Taken(sha); len(got) != 1 || requests > 3 {
+			if got := f.Statuses(sha); len(got) != 1 || requests > 3 {
 				t.Errorf("after %d rejections: statuses = %+v", requests, got)
 			}
 		})
@@ -144,15 +144,15 @@ func TestGitLabDuplicateStatus(t *testing.T) {
 	f, clone := w.startForge("gitlab", "right")
 	b := w.push(clone, sha)
 	p, l := w.notifier(), firstTarget(w.State())
-	for n := range w.State().Notices(l.Name) {
+	for n := range w.State().Notifications(l.Name) {
 		for range 2 {
-			if a := p.post(t.Context(), l, n); a.Fate != fsm.FateTaken {
+			if a := p.post(t.Context(), l, n); a.Fate != fsm.Delivered {
 				t.Errorf("result = %+v", a)
 			}
 		}
 	}
-	if got := f.Taken(sha); len(got) != 1 || f.Asked() != 2 {
-		t.Errorf("build %d: statuses = %+v after %d requests", b, got, f.Asked())
+	if got := f.Statuses(sha); len(got) != 1 || f.Requests() != 2 {
+		t.Errorf("build %d: statuses = %+v after %d requests", b, got, f.Requests())
 	}
 }
 
@@ -164,20 +164,20 @@ func TestTokenIsNotSentElsewhere(t *testing.T) {
 	defer otherHost.Close()
 	w := newWorld(t)
 	f, clone := w.startForge("github", "right")
-	f.Out(failing(http.StatusTemporaryRedirect, "Location", otherHost.URL))
+	f.Override(failing(http.StatusTemporaryRedirect, "Location", otherHost.URL))
 	w.push(clone, sha)
 	p, l := w.notifier(), firstTarget(w.State())
 	changed := *l
 	changed.URL = otherHost.URL
-	for n := range w.State().Notices(l.Name) {
-		for _, to := range []*fsm.Listener{l, &changed} {
-			if a := p.post(t.Context(), to, n); a.Fate != fsm.FateRefused || strings.Contains(a.Text, "right") {
+	for n := range w.State().Notifications(l.Name) {
+		for _, to := range []*fsm.NotificationTarget{l, &changed} {
+			if a := p.post(t.Context(), to, n); a.Fate != fsm.Rejected || strings.Contains(a.Text, "right") {
 				t.Errorf("%s: result = %+v", to.URL, a)
 			}
 		}
 	}
-	if elsewhere.Load() != 0 || f.Asked() != 1 {
-		t.Errorf("the other host got %d requests and the forge %d, want 0 and 1", elsewhere.Load(), f.Asked())
+	if elsewhere.Load() != 0 || f.Requests() != 1 {
+		t.Errorf("the other host got %d requests and the forge %d, want 0 and 1", elsewhere.Load(), f.Requests())
 	}
 }
 
@@ -190,7 +190,7 @@ func TestStatusURL(t *testing.T) {
 		{"gitlab", "https://example.com/lab/api/v4", "https://example.com/lab/a/b/c.git", "https://example.com/lab/api/v4/projects/a%2Fb%2Fc/statuses/abc"},
 		{"gitlab", "https://gitlab.com/api/v4", "https://gitlab.com/", ""},
 	} {
-		got, err := statusURL(&fsm.Listener{Kind: fsm.ListenerKind(test.kind), URL: test.api}, fsm.Commit{CloneURL: test.clone, SHA: "abc"})
+		got, err := statusURL(&fsm.NotificationTarget{Kind: fsm.TargetKind(test.kind), URL: test.api}, fsm.Commit{CloneURL: test.clone, SHA: "abc"})
 		if got != test.want || (err != nil) != (test.want == "") {
 			t.Errorf("%s %s: %s, %v; want %s", test.kind, test.clone, got, err, test.want)
 		}

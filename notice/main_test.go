@@ -75,7 +75,7 @@ func (w *world) notifier() *Notifier {
 			}
 			return secret, nil
 		},
-		Posted: func(l *fsm.Listener, n *fsm.Notice, from, to time.Time, answer fsm.Answer) {
+		Posted: func(l *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, answer fsm.DeliveryResult) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if to.Before(from) {
@@ -101,10 +101,10 @@ func (w *world) startNotifier() (stop func()) {
 }
 
 // setTarget stores a notification target with its secret.
-func (w *world) setTarget(l fsm.Listener, secret string) {
+func (w *world) setTarget(l fsm.NotificationTarget, secret string) {
 	w.t.Helper()
 	l.Sealed = []byte(l.SealedFor() + "=" + secret)
-	w.must(fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
+	w.must(fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: l}})
 }
 
 // waitFor blocks until the state satisfies cond.
@@ -120,7 +120,7 @@ func (w *world) waitFor(what string, cond func(*fsm.State) bool) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			for l := range s.Listeners() {
+			for l := range s.NotificationTargets() {
 				w.t.Logf("%+v, last %+v", l, l.Last)
 			}
 			w.t.Fatalf("waiting until %s: timed out after %s", what, testTimeout)
@@ -132,7 +132,7 @@ func (w *world) waitFor(what string, cond func(*fsm.State) bool) {
 func (w *world) waitForDelivery() {
 	w.t.Helper()
 	w.waitFor("all notifications are delivered", func(s *fsm.State) bool {
-		for l := range s.Listeners() {
+		for l := range s.NotificationTargets() {
 			if l.Waiting > 0 {
 				return false
 			}
@@ -177,8 +177,8 @@ func (w *world) startForge(kind, token string) (f *forgetest.Forge, clone string
 	return f, server.URL + "/acme/api.git"
 }
 
-func (w *world) forgeTarget(f *forgetest.Forge, url string) fsm.Listener {
-	return fsm.Listener{Name: fsm.ForgeListener(strings.TrimPrefix(url, "http://")), Kind: fsm.ListenerKind(f.Kind), URL: url + f.Path()}
+func (w *world) forgeTarget(f *forgetest.Forge, url string) fsm.NotificationTarget {
+	return fsm.NotificationTarget{Name: fsm.ForgeTargetName(strings.TrimPrefix(url, "http://")), Kind: fsm.TargetKind(f.Kind), URL: url + f.Path()}
 }
 
 func failing(status int, header ...string) func(http.ResponseWriter) {

@@ -26,7 +26,7 @@ type Config struct {
 	// Series is the namespace of message numbers; see cluster.Identity.
 	Series string
 	// Posted is called after each request with its start time, end time and result. It must not block. Optional.
-	Posted func(l *fsm.Listener, n *fsm.Notice, from, to time.Time, answer fsm.Answer)
+	Posted func(l *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, answer fsm.DeliveryResult)
 	Log    *slog.Logger
 }
 
@@ -70,13 +70,13 @@ func (p *Notifier) Run(ctx context.Context) error {
 	defer timer.Stop()
 	for {
 		s, changed := p.cfg.Watch()
-		if seen == nil || !s.SameNotices(seen) {
-			var due []*fsm.Notice
+		if seen == nil || !s.SameNotifications(seen) {
+			var due []*fsm.Notification
 			var next time.Duration
 			seen, due, next = p.claimDue()
 			timer.Reset(next)
 			for _, n := range due {
-				l, _ := seen.Listener(n.To)
+				l, _ := seen.NotificationTarget(n.To)
 				posts.Go(func() { p.deliver(ctx, l, n) })
 			}
 		}
@@ -94,13 +94,13 @@ func (p *Notifier) Run(ctx context.Context) error {
 
 // claimDue returns the due notifications and marks their lanes busy. It reads the state under the lock, so the state
 // includes the result of every lane that has been released.
-func (p *Notifier) claimDue() (s *fsm.State, due []*fsm.Notice, next time.Duration) {
+func (p *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s, _ = p.cfg.Watch()
 	due, next = Due(s, p.busy, time.Now())
 	for _, n := range due {
-		l, _ := s.Listener(n.To)
+		l, _ := s.NotificationTarget(n.To)
 		p.busy[laneOf(l, n)] = true
 	}
 	return s, due, next
@@ -118,7 +118,7 @@ func (p *Notifier) release(key lane) {
 }
 
 // deliver posts a notification and records the result.
-func (p *Notifier) deliver(ctx context.Context, l *fsm.Listener, n *fsm.Notice) {
+func (p *Notifier) deliver(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification) {
 	defer p.release(laneOf(l, n))
 	from := time.Now()
 	result := p.post(ctx, l, n)
@@ -130,14 +130,14 @@ func (p *Notifier) deliver(ctx context.Context, l *fsm.Listener, n *fsm.Notice) 
 	}
 	log := p.cfg.Log.With("listener", l.Name, "build", n.Build.ID, "status", n.Build.Status, "http", result.Code)
 	switch result.Fate {
-	case fsm.FateRefused:
+	case fsm.Rejected:
 		log.Warn("notification rejected; it is retried when the target is reconfigured", "reason", result.Text)
-	case fsm.FateFailed:
+	case fsm.DeliveryFailed:
 		log.Warn("notification failed; retrying", "tries", n.Tries+1, "reason", result.Text)
 	default:
 		log.Debug("notification delivered")
 	}
-	record := fsm.Command{At: time.Now().UTC(), SettleNotice: &fsm.SettleNotice{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: result}}
+	record := fsm.Command{At: time.Now().UTC(), SettleNotice: &fsm.RecordDelivery{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: result}}
 	if _, err := p.cfg.Propose(ctx, record); err != nil && ctx.Err() == nil {
 		log.Warn("cannot record the notification's result; it will be sent again", "error", err)
 		backoff.Sleep(ctx, recordRetryDelay)
@@ -145,18 +145,18 @@ func (p *Notifier) deliver(ctx context.Context, l *fsm.Listener, n *fsm.Notice) 
 }
 
 // Test sends a test message to a webhook.
-func (p *Notifier) Test(ctx context.Context, l *fsm.Listener) fsm.Answer {
-	return p.post(ctx, l, &fsm.Notice{To: l.Name, At: time.Now().UTC()})
+func (p *Notifier) Test(ctx context.Context, l *fsm.NotificationTarget) fsm.DeliveryResult {
+	return p.post(ctx, l, &fsm.Notification{To: l.Name, At: time.Now().UTC()})
 }
 
-func (p *Notifier) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice) fsm.Answer {
+func (p *Notifier) post(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification) fsm.DeliveryResult {
 	secret, err := p.cfg.Open(l.SealedFor(), l.Sealed)
 	if err != nil {
-		return fsm.Answer{Fate: fsm.FateRefused, Text: err.Error()}
+		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
 	req, err := p.request(ctx, l, n, secret)
 	if err != nil {
-		return fsm.Answer{Fate: fsm.FateRefused, Text: err.Error()}
+		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "narwhal")
@@ -168,7 +168,7 @@ func (p *Notifier) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice) fsm
 	return classifyResponse(l, resp, secret)
 }
 
-func (p *Notifier) request(ctx context.Context, l *fsm.Listener, n *fsm.Notice, secret string) (*http.Request, error) {
+func (p *Notifier) request(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification, secret string) (*http.Request, error) {
 	if l.Kind == fsm.KindWebhook {
 		return p.webhookRequest(ctx, l, n, secret)
 	}

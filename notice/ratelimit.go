@@ -29,7 +29,7 @@ func rateLimited(resp *http.Response, body []byte) bool {
 
 // rateLimitWait returns how long to pause requests to a target that reported a rate limit. If it returns 0, only the
 // normal backoff applies.
-func rateLimitWait(l *fsm.Listener, header http.Header) time.Duration {
+func rateLimitWait(l *fsm.NotificationTarget, header http.Header) time.Duration {
 	wait := requestedWait(header)
 	if wait == 0 && l.Kind == fsm.KindGitHub {
 		return time.Minute << min(l.Fails, 3) // GitHub asks for at least a minute, and longer each time
@@ -42,7 +42,7 @@ func rateLimitWait(l *fsm.Listener, header http.Header) time.Duration {
 func requestedWait(header http.Header) time.Duration {
 	after := header.Get("Retry-After")
 	if seconds, err := strconv.Atoi(after); err == nil && seconds > 0 {
-		return time.Duration(min(seconds, int(fsm.MaxSpare/time.Second))) * time.Second
+		return time.Duration(min(seconds, int(fsm.MaxRetryAfter/time.Second))) * time.Second
 	}
 	if at, err := http.ParseTime(after); err == nil {
 		return waitUntil(at)
@@ -58,5 +58,5 @@ func requestedWait(header http.Header) time.Duration {
 }
 
 func waitUntil(at time.Time) time.Duration {
-	return min(max(time.Until(at), time.Second), fsm.MaxSpare)
+	return min(max(time.Until(at), time.Second), fsm.MaxRetryAfter)
 }

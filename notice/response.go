@@ -19,20 +19,20 @@ const (
 )
 
 // classifyError returns the result for a target that was unreachable or timed out.
-func classifyError(err error) fsm.Answer {
+func classifyError(err error) fsm.DeliveryResult {
 	if errors.Is(err, http.ErrSchemeMismatch) {
-		return fsm.Answer{Fate: fsm.FateRefused, Text: "the server does not use TLS; set a URL that begins with http://"}
+		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: "the server does not use TLS; set a URL that begins with http://"}
 	}
 	var outer *url.Error
 	if errors.As(err, &outer) {
 		err = outer.Err // omit the URL, which may contain a secret
 	}
-	return fsm.Answer{Fate: fsm.FateFailed, Text: truncate(err.Error(), maxText)}
+	return fsm.DeliveryResult{Fate: fsm.DeliveryFailed, Text: truncate(err.Error(), maxText)}
 }
 
 // classifyResponse decides whether a notification was delivered, should be retried or was rejected permanently.
-func classifyResponse(l *fsm.Listener, resp *http.Response, secret string) fsm.Answer {
-	result := fsm.Answer{Code: resp.StatusCode, Fate: fsm.FateTaken}
+func classifyResponse(l *fsm.NotificationTarget, resp *http.Response, secret string) fsm.DeliveryResult {
+	result := fsm.DeliveryResult{Code: resp.StatusCode, Fate: fsm.Delivered}
 	if resp.StatusCode/100 == 2 {
 		return result
 	}
@@ -41,22 +41,22 @@ func classifyResponse(l *fsm.Listener, resp *http.Response, secret string) fsm.A
 	result.Text = truncate(strings.ReplaceAll(strings.TrimSuffix(http.StatusText(resp.StatusCode)+": "+message, ": "), secret, "***"), maxText)
 	switch {
 	case resp.StatusCode/100 == 3:
-		result.Fate, result.Text = fsm.FateRefused, "redirects are not followed; set the URL to the redirect's target"
+		result.Fate, result.Text = fsm.Rejected, "redirects are not followed; set the URL to the redirect's target"
 	case l.Kind == fsm.KindGitLab && strings.Contains(message, "Cannot transition status"):
-		result.Fate, result.Text = fsm.FateTaken, "" // already set, by a leader that failed before recording it
+		result.Fate, result.Text = fsm.Delivered, "" // already set, by a leader that failed before recording it
 	case rateLimited(resp, body):
-		result.Fate, result.Spare = fsm.FateFailed, rateLimitWait(l, resp.Header)
+		result.Fate, result.Spare = fsm.DeliveryFailed, rateLimitWait(l, resp.Header)
 	case transient(l, resp.StatusCode):
-		result.Fate, result.Spare = fsm.FateFailed, requestedWait(resp.Header)
+		result.Fate, result.Spare = fsm.DeliveryFailed, requestedWait(resp.Header)
 	default:
-		result.Fate = fsm.FateRefused
+		result.Fate = fsm.Rejected
 	}
 	return result
 }
 
 // transient reports whether a retry can succeed after an error status. For a webhook only 410 is
 // final, because a receiver that is being deployed can return anything.
-func transient(l *fsm.Listener, code int) bool {
+func transient(l *fsm.NotificationTarget, code int) bool {
 	switch {
 	case l.Kind == fsm.KindWebhook:
 		return code != http.StatusGone

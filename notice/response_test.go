@@ -14,39 +14,39 @@ import (
 func TestClassifyResponse(t *testing.T) {
 	soon := strconv.FormatInt(time.Now().Add(time.Hour/2).Unix(), 10)
 	for _, test := range []struct {
-		kind   fsm.ListenerKind
+		kind   fsm.TargetKind
 		status int
 		header []string
-		want   fsm.Fate
+		want   fsm.DeliveryStatus
 		spare  bool
 	}{
-		{fsm.KindGitHub, 201, nil, fsm.FateTaken, false},
-		{fsm.KindGitHub, 401, nil, fsm.FateRefused, false},
-		{fsm.KindGitHub, 403, nil, fsm.FateRefused, false},
-		{fsm.KindGitHub, 403, []string{"Retry-After", "60"}, fsm.FateFailed, true},
-		{fsm.KindGitHub, 403, []string{"X-RateLimit-Remaining", "0", "X-RateLimit-Reset", soon}, fsm.FateFailed, true},
-		{fsm.KindGitHub, 403, []string{"X-RateLimit-Remaining", "12", "X-RateLimit-Reset", soon}, fsm.FateRefused, false},
-		{fsm.KindGitHub, 429, nil, fsm.FateFailed, true},
-		{fsm.KindGitHub, 404, []string{"X-RateLimit-Remaining", "0", "X-RateLimit-Reset", soon}, fsm.FateRefused, false},
-		{fsm.KindGitLab, 429, []string{"RateLimit-Remaining", "0", "RateLimit-Reset", soon}, fsm.FateFailed, true},
-		{fsm.KindGitLab, 409, nil, fsm.FateFailed, false},
-		{fsm.KindGitea, 429, []string{"Retry-After", "Fri, 01 Jan 2100 00:00:00 GMT"}, fsm.FateFailed, true},
-		{fsm.KindGitea, 501, nil, fsm.FateRefused, false},
-		{fsm.KindWebhook, 410, []string{"Retry-After", "60"}, fsm.FateRefused, false},
-		{fsm.KindGitLab, 404, nil, fsm.FateRefused, false},
-		{fsm.KindGitLab, 429, nil, fsm.FateFailed, false},
-		{fsm.KindGitea, 422, nil, fsm.FateRefused, false},
-		{fsm.KindGitea, 500, nil, fsm.FateFailed, false},
-		{fsm.KindGitea, 503, []string{"Retry-After", "999999999"}, fsm.FateFailed, true},
-		{fsm.KindWebhook, 204, nil, fsm.FateTaken, false},
-		{fsm.KindWebhook, 404, nil, fsm.FateFailed, false},
-		{fsm.KindWebhook, 410, nil, fsm.FateRefused, false},
-		{fsm.KindWebhook, 302, nil, fsm.FateRefused, false},
+		{fsm.KindGitHub, 201, nil, fsm.Delivered, false},
+		{fsm.KindGitHub, 401, nil, fsm.Rejected, false},
+		{fsm.KindGitHub, 403, nil, fsm.Rejected, false},
+		{fsm.KindGitHub, 403, []string{"Retry-After", "60"}, fsm.DeliveryFailed, true},
+		{fsm.KindGitHub, 403, []string{"X-RateLimit-Remaining", "0", "X-RateLimit-Reset", soon}, fsm.DeliveryFailed, true},
+		{fsm.KindGitHub, 403, []string{"X-RateLimit-Remaining", "12", "X-RateLimit-Reset", soon}, fsm.Rejected, false},
+		{fsm.KindGitHub, 429, nil, fsm.DeliveryFailed, true},
+		{fsm.KindGitHub, 404, []string{"X-RateLimit-Remaining", "0", "X-RateLimit-Reset", soon}, fsm.Rejected, false},
+		{fsm.KindGitLab, 429, []string{"RateLimit-Remaining", "0", "RateLimit-Reset", soon}, fsm.DeliveryFailed, true},
+		{fsm.KindGitLab, 409, nil, fsm.DeliveryFailed, false},
+		{fsm.KindGitea, 429, []string{"Retry-After", "Fri, 01 Jan 2100 00:00:00 GMT"}, fsm.DeliveryFailed, true},
+		{fsm.KindGitea, 501, nil, fsm.Rejected, false},
+		{fsm.KindWebhook, 410, []string{"Retry-After", "60"}, fsm.Rejected, false},
+		{fsm.KindGitLab, 404, nil, fsm.Rejected, false},
+		{fsm.KindGitLab, 429, nil, fsm.DeliveryFailed, false},
+		{fsm.KindGitea, 422, nil, fsm.Rejected, false},
+		{fsm.KindGitea, 500, nil, fsm.DeliveryFailed, false},
+		{fsm.KindGitea, 503, []string{"Retry-After", "999999999"}, fsm.DeliveryFailed, true},
+		{fsm.KindWebhook, 204, nil, fsm.Delivered, false},
+		{fsm.KindWebhook, 404, nil, fsm.DeliveryFailed, false},
+		{fsm.KindWebhook, 410, nil, fsm.Rejected, false},
+		{fsm.KindWebhook, 302, nil, fsm.Rejected, false},
 	} {
 		w := httptest.NewRecorder()
 		failing(test.status, test.header...)(w)
-		a := classifyResponse(&fsm.Listener{Kind: test.kind}, w.Result(), "secret")
-		if a.Fate != test.want || (a.Spare > 0) != test.spare || a.Spare > fsm.MaxSpare || a.Code != test.status {
+		a := classifyResponse(&fsm.NotificationTarget{Kind: test.kind}, w.Result(), "secret")
+		if a.Fate != test.want || (a.Spare > 0) != test.spare || a.Spare > fsm.MaxRetryAfter || a.Code != test.status {
 			t.Errorf("%s %d %v: %+v, want %s", test.kind, test.status, test.header, a, test.want)
 		}
 	}
@@ -58,18 +58,18 @@ func TestRateLimitWithoutHeaders(t *testing.T) {
 		tooQuick  = `{"message": "Validation Failed", "errors": [{"message": "was submitted too quickly"}]}`
 	)
 	for _, test := range []struct {
-		listener fsm.Listener
+		listener fsm.NotificationTarget
 		status   int
 		body     string
-		want     fsm.Fate
+		want     fsm.DeliveryStatus
 		wait     time.Duration
 	}{
-		{fsm.Listener{Kind: fsm.KindGitHub}, 403, secondary, fsm.FateFailed, time.Minute},
-		{fsm.Listener{Kind: fsm.KindGitHub, Fails: 2}, 403, secondary, fsm.FateFailed, 4 * time.Minute},
-		{fsm.Listener{Kind: fsm.KindGitHub, Fails: 99}, 403, secondary, fsm.FateFailed, 8 * time.Minute},
-		{fsm.Listener{Kind: fsm.KindGitHub}, 422, tooQuick, fsm.FateFailed, time.Minute},
-		{fsm.Listener{Kind: fsm.KindGitHub}, 403, "Resource not accessible by this token", fsm.FateRefused, 0},
-		{fsm.Listener{Kind: fsm.KindGitea}, 403, "Rate limit exceeded", fsm.FateFailed, 0},
+		{fsm.NotificationTarget{Kind: fsm.KindGitHub}, 403, secondary, fsm.DeliveryFailed, time.Minute},
+		{fsm.NotificationTarget{Kind: fsm.KindGitHub, Fails: 2}, 403, secondary, fsm.DeliveryFailed, 4 * time.Minute},
+		{fsm.NotificationTarget{Kind: fsm.KindGitHub, Fails: 99}, 403, secondary, fsm.DeliveryFailed, 8 * time.Minute},
+		{fsm.NotificationTarget{Kind: fsm.KindGitHub}, 422, tooQuick, fsm.DeliveryFailed, time.Minute},
+		{fsm.NotificationTarget{Kind: fsm.KindGitHub}, 403, "Resource not accessible by this token", fsm.Rejected, 0},
+		{fsm.NotificationTarget{Kind: fsm.KindGitea}, 403, "Rate limit exceeded", fsm.DeliveryFailed, 0},
 	} {
 		w := httptest.NewRecorder()
 		failing(test.status, "X-RateLimit-Remaining", "4990")(w)
@@ -87,7 +87,7 @@ func TestHTTPSToPlainServerIsNotRetried(t *testing.T) {
 	l.URL = strings.Replace(l.URL, "http:", "https:", 1)
 	w.setTarget(l, "right")
 	b := &fsm.Build{Status: fsm.Queued, Commit: fsm.Commit{CloneURL: clone, SHA: sha}}
-	if a := w.notifier().post(t.Context(), firstTarget(w.State()), &fsm.Notice{Build: b}); a.Fate != fsm.FateRefused {
+	if a := w.notifier().post(t.Context(), firstTarget(w.State()), &fsm.Notification{Build: b}); a.Fate != fsm.Rejected {
 		t.Errorf("result %+v", a)
 	}
 }
@@ -97,7 +97,7 @@ func TestResultMasksSecret(t *testing.T) {
 	w := httptest.NewRecorder()
 	w.WriteHeader(http.StatusBadRequest)
 	_, _ = w.WriteString(`{"message": "no such token:\u001b[31m secret"}`)
-	if a := classifyResponse(&fsm.Listener{Kind: fsm.KindGitea}, w.Result(), "secret"); a.Text != "Bad Request: no such token: [31m ***" {
+	if a := classifyResponse(&fsm.NotificationTarget{Kind: fsm.KindGitea}, w.Result(), "secret"); a.Text != "Bad Request: no such token: [31m ***" {
 		t.Errorf("stored text = %q", a.Text)
 	}
 }

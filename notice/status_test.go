@@ -20,8 +20,8 @@ func TestDescriptionIsAccepted(t *testing.T) {
 			w := newWorld(t)
 			f, clone := w.startForge(kind, "right")
 			b := &fsm.Build{ID: 1, Status: fsm.Errored, Message: message, Commit: fsm.Commit{CloneURL: clone, SHA: sha}}
-			a := w.notifier().post(t.Context(), firstTarget(w.State()), &fsm.Notice{Build: b})
-			if got := f.Taken(sha); len(got) != 1 || got[0].Description != want {
+			a := w.notifier().post(t.Context(), firstTarget(w.State()), &fsm.Notification{Build: b})
+			if got := f.Statuses(sha); len(got) != 1 || got[0].Description != want {
 				t.Errorf("%s, %q: result %+v, statuses %+v, want %q", kind, message, a, got, want)
 			}
 		}
@@ -40,7 +40,7 @@ func TestGitLabGetsAStatusForEachRef(t *testing.T) {
 	w.startNotifier()
 	w.waitForDelivery()
 	var refs []string
-	for _, s := range f.Taken(sha) {
+	for _, s := range f.Statuses(sha) {
 		refs = append(refs, s.Ref)
 	}
 	if slices.Sort(refs); !slices.Equal(refs, []string{"main", "release"}) {
@@ -56,7 +56,7 @@ func TestSamePathOnTwoForges(t *testing.T) {
 	w.push(second, sha)
 	w.startNotifier()
 	w.waitForDelivery()
-	for link, got := range map[string][]forgetest.Status{"/builds/1": github.Taken(sha), "/builds/2": gitlab.Taken(sha)} {
+	for link, got := range map[string][]forgetest.Status{"/builds/1": github.Statuses(sha), "/builds/2": gitlab.Statuses(sha)} {
 		if len(got) != 1 || !strings.HasSuffix(got[0].TargetURL, link) {
 			t.Errorf("statuses %+v, want one that links to %s", got, link)
 		}

@@ -49,7 +49,7 @@ const (
 	HeaderSignature = webhooksig.HeaderSignature
 )
 
-func (p *Notifier) webhookRequest(ctx context.Context, l *fsm.Listener, n *fsm.Notice, key string) (*http.Request, error) {
+func (p *Notifier) webhookRequest(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification, key string) (*http.Request, error) {
 	m := Message{Version: 1, Type: "test", Cluster: p.cfg.Cluster, At: n.At}
 	id := p.cfg.Series + "-test-" + strconv.FormatInt(n.At.UnixNano(), 10)
 	if b := n.Build; b != nil {

@@ -63,7 +63,7 @@ func TestWebhook(t *testing.T) {
 	e := &receiver{t: t, fails: 1}
 	server := httptest.NewServer(e)
 	defer server.Close()
-	w.setTarget(fsm.Listener{Name: fsm.WebhookListener("all"), Kind: fsm.KindWebhook, URL: server.URL + "/hook?a=b"}, "a key of both")
+	w.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("all"), Kind: fsm.KindWebhook, URL: server.URL + "/hook?a=b"}, "a key of both")
 	b := w.push("https://git.example.com/acme/api.git", sha)
 	w.run(b)
 	w.finish(b, broken)
@@ -83,7 +83,7 @@ func TestWebhook(t *testing.T) {
 		t.Errorf("message IDs = %s", e.ids)
 	}
 	a := w.notifier().Test(t.Context(), firstTarget(w.State()))
-	if last := e.messages[len(e.messages)-1]; a.Fate != fsm.FateTaken || last.Type != "test" || last.Build != nil {
+	if last := e.messages[len(e.messages)-1]; a.Fate != fsm.Delivered || last.Type != "test" || last.Build != nil {
 		t.Errorf("test: result %+v, received %+v", a, last)
 	}
 }
@@ -92,9 +92,9 @@ func TestWebhook(t *testing.T) {
 func TestUnreachable(t *testing.T) {
 	server := httptest.NewServer(nil)
 	server.Close()
-	l := fsm.Listener{Name: fsm.WebhookListener("x"), Kind: fsm.KindWebhook, URL: server.URL + "/hidden"}
+	l := fsm.NotificationTarget{Name: fsm.WebhookTargetName("x"), Kind: fsm.KindWebhook, URL: server.URL + "/hidden"}
 	l.Sealed = []byte(l.SealedFor() + "=key")
-	if a := newWorld(t).notifier().Test(t.Context(), &l); a.Fate != fsm.FateFailed || !strings.Contains(a.Text, "refused") || strings.Contains(a.Text, "hidden") {
+	if a := newWorld(t).notifier().Test(t.Context(), &l); a.Fate != fsm.DeliveryFailed || !strings.Contains(a.Text, "refused") || strings.Contains(a.Text, "hidden") {
 		t.Errorf("result = %+v", a)
 	}
 }
@@ -102,9 +102,9 @@ func TestUnreachable(t *testing.T) {
 // TestDue checks which notifications are due while a target fails and recovers.
 func TestDue(t *testing.T) {
 	w := newWorld(t)
-	w.setTarget(fsm.Listener{Name: fsm.WebhookListener("x"), Kind: fsm.KindWebhook, URL: "http://x"}, "key")
-	record := func(seq uint64, try int, a fsm.Answer) {
-		w.must(fsm.Command{SettleNotice: &fsm.SettleNotice{To: "webhook/x", Seq: seq, Try: try, Answer: a}})
+	w.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("x"), Kind: fsm.KindWebhook, URL: "http://x"}, "key")
+	record := func(seq uint64, try int, a fsm.DeliveryResult) {
+		w.must(fsm.Command{SettleNotice: &fsm.RecordDelivery{To: "webhook/x", Seq: seq, Try: try, Answer: a}})
 	}
 	want := func(what string, busy map[lane]bool, in time.Duration, seqs ...uint64) {
 		t.Helper()
@@ -126,14 +126,14 @@ func TestDue(t *testing.T) {
 	w.run(1) // notification 7
 	want("second notification in a busy lane", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
 	for seq := range uint64(5) {
-		record(seq+1, 0, fsm.Answer{Fate: fsm.FateFailed})
+		record(seq+1, 0, fsm.DeliveryResult{Fate: fsm.DeliveryFailed})
 	}
 	want("during backoff", nil, 0, 6)
-	want("after backoff", nil, fsm.MaxRest, 6, 1)
-	want("clock set back", nil, -2*fsm.MaxSpare, 6, 1)
-	record(1, 1, fsm.Answer{Fate: fsm.FateFailed, Spare: time.Minute})
+	want("after backoff", nil, fsm.MaxBackoff, 6, 1)
+	want("clock set back", nil, -2*fsm.MaxRetryAfter, 6, 1)
+	record(1, 1, fsm.DeliveryResult{Fate: fsm.DeliveryFailed, Spare: time.Minute})
 	want("during Retry-After", nil, 0)
 	want("later", nil, time.Hour, 6, 2)
-	record(6, 0, fsm.Answer{Fate: fsm.FateTaken})
+	record(6, 0, fsm.DeliveryResult{Fate: fsm.Delivered})
 	want("after recovery", nil, 0, 1, 2, 3, 4)
 }

@@ -8,12 +8,12 @@ import (
 // TestAPIExplorer checks that the API page has a form for each operation, with its fields and an example.
 func TestAPIExplorer(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
-	a := n.Bare("GET", "/api", "", "Cookie", n.Browser()).Want(200)
+	a := n.CallWithoutToken("GET", "/api", "", "Cookie", n.SignIn()).Want(200)
 	wantPolicy(t, "/api", a)
 	var doc struct {
 		Paths map[string]map[string]struct{ OperationID string }
 	}
-	n.Call("GET", "/api/v1/openapi.json", "").Want(200).Into(&doc)
+	n.Call("GET", "/api/v1/openapi.json", "").Want(200).Decode(&doc)
 	for path, methods := range doc.Paths {
 		for _, op := range methods {
 			if !strings.Contains(a.Body, ` id="`+op.OperationID+`"`) {

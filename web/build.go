@@ -89,7 +89,7 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 				card.Blockers = append(card.Blockers, need)
 			}
 		}
-		card.Estimate = estimates[j.ID].Words(formatDuration)
+		card.Estimate = estimates[j.ID].Describe(formatDuration)
 		card.setResults()
 		v.Jobs = append(v.Jobs, card)
 	}

@@ -89,9 +89,9 @@ func TestForms(t *testing.T) {
 		t.Run("at "+string(at), func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b")
 			n := w.Nodes[at]
-			cookie := n.Browser()
+			cookie := n.SignIn()
 			buildWithNeeds(w, "test", "deploy")
-			page := n.Bare("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body
+			page := n.CallWithoutToken("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body
 			for _, form := range []string{`action="/builds/1/cancel"`, `action="/jobs/1.2/approve"`, `formaction="/jobs/1.2/reject"`} {
 				if !strings.Contains(page, form) {
 					t.Errorf("page does not contain %s", form)
@@ -99,39 +99,39 @@ func TestForms(t *testing.T) {
 			}
 			const origin, here = "Sec-Fetch-Site", "same-origin"
 			for _, path := range []string{"/builds/1/cancel", "/builds/1/retry", "/jobs/1.2/approve", "/jobs/1.2/reject"} {
-				n.Post(cookie, path, nil, origin, "cross-site").Want(403)
-				n.Post(cookie, path, nil).Want(403) // browsers always identify a form's origin
-				n.Post("", path, nil, origin, here).Want(401)
+				n.PostForm(cookie, path, nil, origin, "cross-site").Want(403)
+				n.PostForm(cookie, path, nil).Want(403) // browsers always identify a form's origin
+				n.PostForm("", path, nil, origin, here).Want(401)
 			}
-			to := n.Post(cookie, "/jobs/1.2/approve", nil, origin, here).Want(303).Header.Get("Location")
+			to := n.PostForm(cookie, "/jobs/1.2/approve", nil, origin, here).Want(303).Header.Get("Location")
 			if !strings.HasPrefix(to, "/builds/1?index=") {
 				t.Errorf("approval redirects to %q", to)
 			}
-			if page := n.Bare("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, "approved by admin") || strings.Contains(page, "/approve") {
+			if page := n.CallWithoutToken("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, "approved by admin") || strings.Contains(page, "/approve") {
 				t.Errorf("page does not show the job as approved:\n%s", page)
 			}
-			if a := n.Post(cookie, "/jobs/1.2/reject", nil, origin, here).Want(409); !strings.Contains(a.Body, "is not awaiting approval") || !strings.Contains(a.Body, "<!doctype html>") {
+			if a := n.PostForm(cookie, "/jobs/1.2/reject", nil, origin, here).Want(409); !strings.Contains(a.Body, "is not awaiting approval") || !strings.Contains(a.Body, "<!doctype html>") {
 				t.Errorf("rejecting an approved job: %s", a.Body)
 			}
-			n.Post(cookie, "/builds/1/cancel", nil, origin, here).Want(303)
+			n.PostForm(cookie, "/builds/1/cancel", nil, origin, here).Want(303)
 			if b, _ := n.State().Build(1); b.Status != fsm.Canceled || b.CanceledBy == "" {
 				t.Errorf("build status = %s, want canceled by a user", b.Status)
 			}
-			n.Post(cookie, "/builds/1/cancel", nil, origin, here).Want(303) // canceling again has no effect
-			n.Post(cookie, "/builds/9/cancel", nil, origin, here).Want(404)
-			key := regexp.MustCompile(`name="key" value="([^"]{16,})"`).FindStringSubmatch(n.Bare("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body)
+			n.PostForm(cookie, "/builds/1/cancel", nil, origin, here).Want(303) // canceling again has no effect
+			n.PostForm(cookie, "/builds/9/cancel", nil, origin, here).Want(404)
+			key := regexp.MustCompile(`name="key" value="([^"]{16,})"`).FindStringSubmatch(n.CallWithoutToken("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body)
 			if key == nil {
 				t.Fatal("retry form has no idempotency key")
 			}
 			for range 2 { // submitting the form twice creates one build
-				to = n.Post(cookie, "/builds/1/retry", url.Values{"key": {key[1]}}, origin, here).Want(303).Header.Get("Location")
+				to = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1]}}, origin, here).Want(303).Header.Get("Location")
 				if !strings.HasPrefix(to, "/builds/2?index=") {
 					t.Errorf("retry redirects to %q, want build 2", to)
 				}
 			}
 			// Retry only the failed jobs, which include the canceled job test.
-			to = n.Post(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}}, origin, here).Want(303).Header.Get("Location")
-			if page := n.Bare("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `reused from <a href="/builds/1#job-1.0">job 1.0</a>`) {
+			to = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}}, origin, here).Want(303).Header.Get("Location")
+			if page := n.CallWithoutToken("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `reused from <a href="/builds/1#job-1.0">job 1.0</a>`) {
 				t.Errorf("plan job was not reused:\n%s", page)
 			}
 		})

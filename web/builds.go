@@ -72,7 +72,7 @@ func (p *Pages) builds(w http.ResponseWriter, r *http.Request) {
 		if len(data.Repos) < pageRepos && !slices.Contains(data.Repos, b.Commit.Repo) {
 			data.Repos = append(data.Repos, b.Commit.Repo)
 		}
-		if !filter.Takes(b) {
+		if !filter.Matches(b) {
 			continue
 		}
 		if len(data.Builds) == pageBuilds {

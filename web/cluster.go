@@ -116,7 +116,7 @@ func nodeStatus(n *api.Node) statusLabel {
 	return statusLabel{fsm.Passed, "ready"}
 }
 
-func resourceBars(reserved, capacity pipeline.Resources, used *api.NodeUse) []resourceBar {
+func resourceBars(reserved, capacity pipeline.Resources, used *api.NodeUsage) []resourceBar {
 	gib := func(bytes int64) string { return formatGiB(bytes) + " GiB" }
 	all := []resourceBar{
 		{Name: "CPU", Reserved: formatCores(reserved.CPU) + " of " + formatCores(capacity.CPU), ReservedPercent: percent(reserved.CPU, capacity.CPU)},

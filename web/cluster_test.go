@@ -30,29 +30,29 @@ func TestClusterPage(t *testing.T) {
 	id := w.Build("runs", "waits")
 	w.Assign(job(id, 1), "b")
 	w.Start(job(id, 1))
-	w.Nodes["b"].Used = &api.NodeUse{CPU: 2400, Memory: 3 << 30, DiskFree: 7 << 30}
+	w.Nodes["b"].Used = &api.NodeUsage{CPU: 2400, Memory: 3 << 30, DiskFree: 7 << 30}
 	n := w.Nodes["c"]
-	cookie := n.Browser()
-	getPage := func() string { return n.Bare("GET", "/nodes", "", "Cookie", cookie).Want(200).Body }
+	cookie := n.SignIn()
+	getPage := func() string { return n.CallWithoutToken("GET", "/nodes", "", "Cookie", cookie).Want(200).Body }
 	wantText(t, "the cluster", getPage(), []string{
 		"All 3 nodes are online.", "host-a is the leader; Raft voters: 3.", "0.1 of 8 reserved", "2.4 used", "0.0 of 16.0 GiB reserved", "3.0 GiB used", `<rect width="30" height="8" class="part"/>`, `href="/jobs/1.1/log"`,
 		`href="/builds/1#job-1.2"`, "too little for 1.2", `action="/nodes/b/drain"`,
 	}, []string{"/resume", "lost"})
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id}})
 	wantText(t, "an empty queue", getPage(), []string{"narwhal node --join a.lan:9898 --token-file join-token"}, nil)
-	to := n.Post(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
+	to := n.PostForm(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
 	if !strings.HasPrefix(to, "/nodes?index=") {
 		t.Errorf("drain redirects to %q", to)
 	}
 	wantText(t, "a drained node", getPage(), []string{"draining", `action="/nodes/b/resume"`, "drained by admin"}, []string{`action="/nodes/b/drain"`})
-	n.Post(cookie, "/nodes/b/resume", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303)
-	n.Post(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "cross-site").Want(403)
+	n.PostForm(cookie, "/nodes/b/resume", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303)
+	n.PostForm(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "cross-site").Want(403)
 	if b, _ := n.State().Node("b"); b.Drained {
 		t.Error("node is drained: a cross-site form was accepted, or resume failed")
 	}
 	w.Nodes["b"].Down = true
 	wantText(t, "a lost node", getPage(), []string{"2 of 3 nodes are online. Lost: host-b."}, nil)
-	n.Post(cookie, "/nodes/nobody/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(404)
+	n.PostForm(cookie, "/nodes/nobody/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(404)
 }
 
 // TestEventsPage checks that the events page shows the audit log.

@@ -9,20 +9,20 @@ import (
 )
 
 // actionPhrases holds the phrase shown between the actor and the target of an audit event.
-var actionPhrases = map[fsm.Did]string{
-	fsm.DidDrain: "drained node", fsm.DidResume: "resumed node", fsm.DidRemoveNode: "removed node",
-	fsm.DidSetSecret: "set secret", fsm.DidRemoveSecret: "removed secret",
-	fsm.DidSetRegistry: "set the credentials of", fsm.DidRemoveRegistry: "removed the credentials of",
-	fsm.DidRaiseEpoch: "raised the epoch to", fsm.DidFireSchedule: "triggered the schedule of branch", fsm.DidDropSchedules: "removed the schedules of branch",
-	fsm.DidApprove: "approved job", fsm.DidReject: "rejected job", fsm.DidCancel: "canceled build",
-	fsm.DidAddToken: "created token", fsm.DidRemoveToken: "revoked token",
-	fsm.DidSetForge: "set the credentials of forge", fsm.DidRemoveForge: "removed the credentials of forge",
-	fsm.DidSetWebhook: "set webhook", fsm.DidRemoveWebhook: "removed webhook",
-	fsm.DidEnter: "opened a shell in job", fsm.DidLeave: "closed a shell in job",
+var actionPhrases = map[fsm.AuditAction]string{
+	fsm.AuditNodeDrained: "drained node", fsm.AuditNodeResumed: "resumed node", fsm.AuditNodeRemoved: "removed node",
+	fsm.AuditSecretSet: "set secret", fsm.AuditSecretRemoved: "removed secret",
+	fsm.AuditRegistrySet: "set the credentials of", fsm.AuditRegistryRemoved: "removed the credentials of",
+	fsm.AuditEpochRaised: "raised the epoch to", fsm.AuditScheduleFired: "triggered the schedule of branch", fsm.AuditSchedulesDropped: "removed the schedules of branch",
+	fsm.AuditJobApproved: "approved job", fsm.AuditJobRejected: "rejected job", fsm.AuditBuildCanceled: "canceled build",
+	fsm.AuditTokenCreated: "created token", fsm.AuditTokenRevoked: "revoked token",
+	fsm.AuditForgeSet: "set the credentials of forge", fsm.AuditForgeRemoved: "removed the credentials of forge",
+	fsm.AuditWebhookSet: "set webhook", fsm.AuditWebhookRemoved: "removed webhook",
+	fsm.AuditShellOpened: "opened a shell in job", fsm.AuditShellClosed: "closed a shell in job",
 }
 
 // describeAction returns the phrase for an audit action, or the action's code if it has none.
-func describeAction(d fsm.Did) string {
+func describeAction(d fsm.AuditAction) string {
 	if phrase, ok := actionPhrases[d]; ok {
 		return phrase
 	}

@@ -19,7 +19,7 @@ func TestAuditActionsHavePhrases(t *testing.T) {
 		t.Fatalf("found %d actions in fsm/audit.go, want at least 20", len(found))
 	}
 	for _, m := range found {
-		if code := string(m[1]); describeAction(fsm.Did(code)) == code {
+		if code := string(m[1]); describeAction(fsm.AuditAction(code)) == code {
 			t.Errorf("audit action %s has no phrase", code)
 		}
 	}

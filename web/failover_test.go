@@ -17,7 +17,7 @@ func TestFailover(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	a, b := w.Nodes["a"], w.Nodes["b"]
 	w.Build("test")
-	page := a.Bare("GET", "/builds/1", "", "Cookie", a.Browser()).Want(200)
+	page := a.CallWithoutToken("GET", "/builds/1", "", "Cookie", a.SignIn()).Want(200)
 	found := failoverMeta.FindStringSubmatch(page.Body)
 	if found == nil || found[1] != b.Public.URL {
 		t.Fatalf("failover meta tags = %q, want node %s", found, b.Public.URL)
@@ -26,30 +26,30 @@ func TestFailover(t *testing.T) {
 		t.Errorf("CSP does not allow connecting to %s: %s", b.Public.URL, policy)
 	}
 	ticket := "?" + url.Values{"ticket": {found[2]}}.Encode()
-	other := b.Bare("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200)
+	other := b.CallWithoutToken("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200)
 	if got := other.Header.Get("Access-Control-Allow-Origin"); got != a.Public.URL {
 		t.Errorf("request from %s: Access-Control-Allow-Origin = %q", a.Public.URL, got)
 	}
 	wantText(t, "the page on another node", other.Body, []string{`id="job-1.1"`, "Sign out"}, []string{`action="/builds/`, "narwhal-ticket"})
 	for _, path := range []string{"/nodes", "/events", "/jobs/1.1/log", "/api/v1/builds", "/api/v1/secrets", "/api/v1/tokens"} {
-		b.Bare("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)
+		b.CallWithoutToken("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)
 	}
-	b.Bare("POST", "/builds/1/cancel"+ticket, "", "Origin", a.Public.URL).Want(401)
+	b.CallWithoutToken("POST", "/builds/1/cancel"+ticket, "", "Origin", a.Public.URL).Want(401)
 	for _, origin := range []string{"http://evil.example", "null", ""} {
-		refused := b.Bare("GET", "/builds/1"+ticket, "", "Origin", origin).Want(401)
+		refused := b.CallWithoutToken("GET", "/builds/1"+ticket, "", "Origin", origin).Want(401)
 		if got := refused.Header.Get("Access-Control-Allow-Origin"); got != "" {
 			t.Errorf("origin %q was allowed: Access-Control-Allow-Origin = %q", origin, got)
 		}
 	}
 	form := func(pass string) string { return url.Values{"pass": {pass}}.Encode() }
 	headers := []string{"Content-Type", "application/x-www-form-urlencoded", "Origin"}
-	renewed := b.Bare("POST", "/ticket", form(found[3]), append(headers, a.Public.URL)...).Want(200)
+	renewed := b.CallWithoutToken("POST", "/ticket", form(found[3]), append(headers, a.Public.URL)...).Want(200)
 	if got := renewed.Header.Get("Access-Control-Allow-Origin"); got != a.Public.URL {
 		t.Errorf("ticket renewal from %s: Access-Control-Allow-Origin = %q", a.Public.URL, got)
 	}
-	b.Bare("GET", "/builds/1?"+url.Values{"ticket": {renewed.Body}}.Encode(), "", "Origin", a.Public.URL).Want(200)
-	b.Bare("POST", "/ticket", form(found[3]), append(headers, "http://evil.example")...).Want(401)
-	b.Bare("POST", "/ticket", form(found[2]), append(headers, a.Public.URL)...).Want(401)
+	b.CallWithoutToken("GET", "/builds/1?"+url.Values{"ticket": {renewed.Body}}.Encode(), "", "Origin", a.Public.URL).Want(200)
+	b.CallWithoutToken("POST", "/ticket", form(found[3]), append(headers, "http://evil.example")...).Want(401)
+	b.CallWithoutToken("POST", "/ticket", form(found[2]), append(headers, a.Public.URL)...).Want(401)
 	if page := a.Call("GET", "/builds/1", "").Want(200).Body; strings.Contains(page, "narwhal-ticket") {
 		t.Error("a request with a bearer token got a ticket")
 	}
@@ -61,13 +61,13 @@ func TestFailoverFromNonReplica(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Build("test")
 	a, b := w.Nodes["a"], w.Nodes["b"]
-	b.Unfollow()
-	page := b.Bare("GET", "/builds/1", "", "Cookie", b.Browser()).Want(200)
+	b.StopReplicating()
+	page := b.CallWithoutToken("GET", "/builds/1", "", "Cookie", b.SignIn()).Want(200)
 	found := failoverMeta.FindStringSubmatch(page.Body)
 	if found == nil || found[1] != a.Public.URL {
 		t.Fatalf("failover meta tags = %q, want node %s", found, a.Public.URL)
 	}
-	other := a.Bare("GET", "/builds/1?"+url.Values{"ticket": {found[2]}}.Encode(), "", "Origin", b.Public.URL).Want(200)
+	other := a.CallWithoutToken("GET", "/builds/1?"+url.Values{"ticket": {found[2]}}.Encode(), "", "Origin", b.Public.URL).Want(200)
 	if got := other.Header.Get("Access-Control-Allow-Origin"); got != b.Public.URL {
 		t.Errorf("request from %s: Access-Control-Allow-Origin = %q", b.Public.URL, got)
 	}
@@ -84,16 +84,16 @@ func TestFailoverPagesAreComplete(t *testing.T) {
 		Jobs:      []pipeline.Job{{Name: "test", Image: "alpine", Steps: []pipeline.Step{{Name: "step"}}}},
 		Schedules: []pipeline.Schedule{{Cron: "30 3 * * *", Timezone: "UTC", Branch: "main"}},
 	}})
-	page := a.Bare("GET", "/builds/1", "", "Cookie", a.Browser()).Want(200)
+	page := a.CallWithoutToken("GET", "/builds/1", "", "Cookie", a.SignIn()).Want(200)
 	ticket := "?" + url.Values{"ticket": {failoverMeta.FindStringSubmatch(page.Body)[2]}}.Encode()
 	for _, leader := range []fsm.NodeID{"a", "b"} {
 		w.Elect(leader)
-		build := b.Bare("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200).Body
+		build := b.CallWithoutToken("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200).Body
 		wantText(t, "the build page on another node, with leader "+string(leader), build, []string{"Waiting because"}, []string{"Wait reason unavailable", "API token"})
-		repo := b.Bare("GET", "/repos/acme/api"+ticket, "", "Origin", a.Public.URL).Want(200).Body
+		repo := b.CallWithoutToken("GET", "/repos/acme/api"+ticket, "", "Origin", a.Public.URL).Want(200).Body
 		wantText(t, "the repository page on another node", repo, []string{"30 3 * * *"}, []string{"No schedules"})
 	}
 	for _, path := range []string{"/api/v1/schedules", "/api/v1/hooks"} {
-		b.Bare("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)
+		b.CallWithoutToken("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)
 	}
 }

@@ -71,7 +71,7 @@ func (p *Pages) registerForms() {
 }
 
 func (p *Pages) handleForm(path string, do func(r *http.Request) (back string, index uint64, err error)) {
-	p.api.Page("POST "+path, func(w http.ResponseWriter, r *http.Request) {
+	p.api.HandlePage("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		if err := r.ParseForm(); err != nil {
 			p.Problem(w, r, newProblem(http.StatusBadRequest, api.CodeInvalid, "invalid form: %s", err))

@@ -39,7 +39,7 @@ func TestDeclaredInputs(t *testing.T) {
 	}, []string{`name="inputs"`})
 
 	form := url.Values{"key": {"k"}, "fields": {"yes"}, "input.level": {"debug"}, "input.place": {"here\r\nand there"}, "input.times": {""}, "input.dry": {"false"}}
-	n.Post(n.Browser(), "/builds/1/retry", form, "Sec-Fetch-Site", "same-origin").Want(303)
+	n.PostForm(n.SignIn(), "/builds/1/retry", form, "Sec-Fetch-Site", "same-origin").Want(303)
 	want := map[string]string{"level": "debug", "place": "here\nand there", "dry": "false"}
 	if b, ok := n.State().Build(3); !ok || !maps.Equal(b.Inputs, want) {
 		t.Errorf("retry inputs = %q, want %q", b.Inputs, want)

@@ -82,7 +82,7 @@ func newLogView(s *fsm.State, j *fsm.Job, a fsm.Attempt, lastStep int) *logView 
 // stepStatuses returns the status of each step of an attempt. lastStep is the last step that has produced output.
 // Step results are known only after the attempt has ended.
 func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int) []logStep {
-	pending := a.Asks()
+	pending := a.PendingApprovals()
 	var out []logStep
 	for i, name := range job.Steps {
 		s := logStep{N: i, Name: job.StepTitles[i]}
@@ -108,7 +108,7 @@ func (s logStep) failed() bool {
 }
 
 // arrange assigns the log's groups to steps and adds empty groups for steps without output.
-func (v *logView) arrange(log *book.Book) {
+func (v *logView) arrange(log *book.Index) {
 	v.Lines, v.Partial = log.Lines(), log.Unfinished()
 	next := 0
 	empty := func(upTo int) {
@@ -145,7 +145,7 @@ func (v *logView) arrange(log *book.Book) {
 }
 
 // firstFailureLine returns the last line of the first group whose step failed, or 0.
-func firstFailureLine(log *book.Book, steps []logStep) int {
+func firstFailureLine(log *book.Index, steps []logStep) int {
 	for _, g := range log.Groups() {
 		if g.Step >= 0 && g.Step < len(steps) && steps[g.Step].failed() && g.Last > 0 {
 			return g.Last
@@ -188,11 +188,11 @@ func (p *Pages) jobLog(w http.ResponseWriter, r *http.Request) {
 		p.Problem(w, r, problem)
 		return
 	}
-	log, readErr := &book.Book{}, error(nil)
+	log, readErr := &book.Index{}, error(nil)
 	if a.N > 0 {
-		log, readErr = p.api.Book(r.Context(), j.ID, a, 0)
+		log, readErr = p.api.LogIndex(r.Context(), j.ID, a, 0)
 	}
-	v := newLogView(api.StateOf(r.Context()), j, a, log.Seen())
+	v := newLogView(api.StateOf(r.Context()), j, a, log.HighestStep())
 	if readErr != nil {
 		v.ReadError = readErr.Error()
 	}
@@ -222,7 +222,7 @@ func (p *Pages) logHeads(w http.ResponseWriter, r *http.Request) {
 	}
 	v := newLogView(api.StateOf(r.Context()), j, a, seen)
 	if slices.ContainsFunc(v.Steps, logStep.failed) {
-		log, _ := p.api.Book(r.Context(), j.ID, a, 0) // on error, the page has no link to the failure
+		log, _ := p.api.LogIndex(r.Context(), j.ID, a, 0) // on error, the page has no link to the failure
 		v.Failure = firstFailureLine(log, v.Steps)
 	}
 	p.renderPart(w, "log", "heads", v)

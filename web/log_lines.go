@@ -36,7 +36,7 @@ type chunk struct {
 
 // fill renders the groups' lines up to the page limits. The lines before the first failure and the end of the log
 // come first, then open groups from the top, then collapsed groups.
-func (v *logView) fill(log *book.Book) {
+func (v *logView) fill(log *book.Index) {
 	var all []*chunk
 	for _, g := range v.Groups {
 		for from, to := g.lines.From, 0; from > 0 && from <= g.lines.To; from = to + 1 {
@@ -97,7 +97,7 @@ func (g *logGroup) omit(from, to int) {
 
 // renderLines renders lines from through to, or as many as fit in bytes, but at least one. It keeps the first lines,
 // or the last ones if fromEnd is set.
-func renderLines(log *book.Book, from, to, bytes int, fromEnd bool) logPart {
+func renderLines(log *book.Index, from, to, bytes int, fromEnd bool) logPart {
 	var lines []string
 	size := 0
 	for line := range log.Read(from, to) {
@@ -139,7 +139,7 @@ func (p *Pages) logLines(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	to = min(to, from+pageLines-1)
-	log, _ := p.api.Book(r.Context(), j.ID, a, to) // the script requests missing lines again
+	log, _ := p.api.LogIndex(r.Context(), j.ID, a, to) // the script requests missing lines again
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	_, _ = w.Write([]byte(renderLines(log, from, to, pageBytes, false).HTML)) // fails only if the client disconnected
 }

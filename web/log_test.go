@@ -230,11 +230,11 @@ func TestLongLogPage(t *testing.T) {
 		w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&"+q, "").Want(422)
 	}
 	var found api.FoundLines
-	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.1/logs/search?q=LINE+777.", "").Want(200).Into(&found)
+	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.1/logs/search?q=LINE+777.", "").Want(200).Decode(&found)
 	if !slices.Equal(found.Lines, []int{777}) || found.Total != 1 || found.Searched != 100_000 {
 		t.Errorf("found %+v", found)
 	}
-	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.1/logs/search?q=line", "").Want(200).Into(&found)
+	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.1/logs/search?q=line", "").Want(200).Decode(&found)
 	if len(found.Lines) != 10_000 || found.Total != 99_999 {
 		t.Errorf("found %d lines of %d", len(found.Lines), found.Total)
 	}

@@ -27,7 +27,7 @@ var (
 )
 
 // wantPolicy checks a page's security headers, and that its markup complies with the Content-Security-Policy.
-func wantPolicy(t *testing.T, path string, a *apitest.Answer) {
+func wantPolicy(t *testing.T, path string, a *apitest.Response) {
 	t.Helper()
 	const want = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 	if got := otherNodes.ReplaceAllString(a.Header.Get("Content-Security-Policy"), ""); got != want {
@@ -51,7 +51,7 @@ func TestPages(t *testing.T) {
 	w.Assign(job(id, 1), "b")
 	w.Start(job(id, 1))
 	w.Nodes["b"].Logs.Write(t, job(id, 1), 1, "from the other node")
-	cookie := w.Nodes["a"].Browser()
+	cookie := w.Nodes["a"].SignIn()
 	for path, texts := range map[string][]string{
 		"/":                         {`href="/builds/1"`, "acme/api", sha[:10], "running"},
 		"/builds/1":                 {sha, "test", "host-b", `href="/jobs/1.1/log?attempt=1"`},
@@ -63,7 +63,7 @@ func TestPages(t *testing.T) {
 		"/?before=1":                {"No builds match"},
 		"/?before=what%3Cis%3Ethis": {"acme/api"},
 	} {
-		a := w.Nodes["a"].Bare("GET", path, "", "Cookie", cookie).Want(200)
+		a := w.Nodes["a"].CallWithoutToken("GET", path, "", "Cookie", cookie).Want(200)
 		if got := a.Header.Get("Content-Type"); got != "text/html; charset=utf-8" {
 			t.Errorf("%s: Content-Type = %q", path, got)
 		}
@@ -75,12 +75,12 @@ func TestPages(t *testing.T) {
 		wantPolicy(t, path, a)
 	}
 	for path, status := range map[string]int{"/builds/9": 404, "/builds/x": 404, "/jobs/1.9/log": 404, "/jobs/x/log": 422, "/jobs/1.1/log?attempt=9": 404} {
-		if a := w.Nodes["a"].Bare("GET", path, "", "Cookie", cookie).Want(status); !strings.Contains(a.Body, "<!doctype html>") {
+		if a := w.Nodes["a"].CallWithoutToken("GET", path, "", "Cookie", cookie).Want(status); !strings.Contains(a.Body, "<!doctype html>") {
 			t.Errorf("%s: response is not an HTML page: %s", path, a.Body)
 		}
 	}
 	w.Nodes["b"].Down = true
-	if body := w.Nodes["a"].Bare("GET", "/jobs/1.1/log", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body, "host-b") || !strings.Contains(body, "is unreachable") {
+	if body := w.Nodes["a"].CallWithoutToken("GET", "/jobs/1.1/log", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body, "host-b") || !strings.Contains(body, "is unreachable") {
 		t.Errorf("page does not report the unreachable log: %s", body)
 	}
 }
@@ -108,12 +108,12 @@ func TestPagesShowAllowedFailures(t *testing.T) {
 		w.Assign(j, "a")
 		w.Finish(j, fsm.Outcome{Status: status, Cause: cause})
 		var got api.Job
-		w.Nodes["a"].Call("GET", "/api/v1/jobs/"+j.String(), "").Want(200).Into(&got)
+		w.Nodes["a"].Call("GET", "/api/v1/jobs/"+j.String(), "").Want(200).Decode(&got)
 		if got.Allowed != want[spec.Name] {
 			t.Errorf("%s: status %s, allowed = %v", spec.Name, got.Status, got.Allowed)
 		}
 	}
-	page := w.Nodes["a"].Bare("GET", "/builds/1", "", "Cookie", w.Nodes["a"].Browser()).Want(200).Body
+	page := w.Nodes["a"].CallWithoutToken("GET", "/builds/1", "", "Cookie", w.Nodes["a"].SignIn()).Want(200).Body
 	for text, n := range map[string]int{"failed</span> (failure), allowed\n": 2, "errored</span> (config), allowed\n": 1, ">failed, allowed<": 2, ">errored, allowed<": 1, ", allowed": 6} {
 		if got := strings.Count(page, text); got != n {
 			t.Errorf("the page has %q %d times, want %d:\n%s", text, got, n, page)
@@ -169,14 +169,14 @@ func TestAnonymousUsersSeeSignInPage(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	w.Build("secret-job")
-	a := n.Bare("GET", "/builds/1", "", "Accept", "text/html,*/*").Want(401)
+	a := n.CallWithoutToken("GET", "/builds/1", "", "Accept", "text/html,*/*").Want(401)
 	if !strings.Contains(a.Body, "prints a URL") || strings.Contains(a.Body, "secret-job") || strings.Contains(a.Body, "acme") {
 		t.Errorf("unexpected page for an anonymous user: %s", a.Body)
 	}
 	if !strings.Contains(a.Body, `name="back" value="/builds/1"`) {
 		t.Errorf("sign-in form does not return to the build: %s", a.Body)
 	}
-	if a := n.Bare("GET", "/api/v1/builds", "", "Accept", "text/html").Want(401); !strings.HasPrefix(a.Body, "{") {
+	if a := n.CallWithoutToken("GET", "/api/v1/builds", "", "Accept", "text/html").Want(401); !strings.HasPrefix(a.Body, "{") {
 		t.Errorf("API response is not JSON: %s", a.Body)
 	}
 }
@@ -187,11 +187,11 @@ func TestNotFoundPage(t *testing.T) {
 	n := w.Nodes["a"]
 	w.Build("secret-job")
 	browser := []string{"Accept", "text/html,*/*"}
-	page := n.Bare("GET", "/builds/1?x=1", "", browser...).Want(404)
+	page := n.CallWithoutToken("GET", "/builds/1?x=1", "", browser...).Want(404)
 	wantPolicy(t, "a private build", page)
 	wantText(t, "a private build", page.Body, []string{"<!doctype html>", "build 1 not found", `href="/login?back=%2fbuilds%2f1%3fx%3d1"`}, []string{"secret-job"})
-	wantText(t, "unknown URL, anonymous", n.Bare("GET", "/nothing", "", browser...).Want(401).Body, []string{"<!doctype html>", `name="back" value="/nothing"`}, nil)
-	page = n.Bare("GET", "/nothing", "", append(browser, "Cookie", n.Browser())...).Want(404)
+	wantText(t, "unknown URL, anonymous", n.CallWithoutToken("GET", "/nothing", "", browser...).Want(401).Body, []string{"<!doctype html>", `name="back" value="/nothing"`}, nil)
+	page = n.CallWithoutToken("GET", "/nothing", "", append(browser, "Cookie", n.SignIn())...).Want(404)
 	wantText(t, "unknown URL, signed in", page.Body, []string{"<!doctype html>", "no route for GET /nothing", "Sign out"}, []string{"/login"})
 	n.Call("GET", "/nothing", "").WantProblem(404, api.CodeNotFound)
 }
@@ -199,12 +199,12 @@ func TestNotFoundPage(t *testing.T) {
 func TestSignOut(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
-	cookie := n.Browser()
-	a := n.Bare("POST", "/logout", "", "Cookie", cookie, "Sec-Fetch-Site", "same-origin").Want(303)
+	cookie := n.SignIn()
+	a := n.CallWithoutToken("POST", "/logout", "", "Cookie", cookie, "Sec-Fetch-Site", "same-origin").Want(303)
 	if got := a.Header.Get("Set-Cookie"); !strings.HasPrefix(got, "narwhal_session=;") || !strings.Contains(got, "Max-Age=0") {
 		t.Errorf("cookie %q", got)
 	}
-	n.Bare("POST", "/logout", "", "Cookie", cookie, "Sec-Fetch-Site", "cross-site").Want(403)
+	n.CallWithoutToken("POST", "/logout", "", "Cookie", cookie, "Sec-Fetch-Site", "cross-site").Want(403)
 }
 
 // TestDiskFull checks that the node list and the cluster page show nodes whose disk is full.
@@ -212,7 +212,7 @@ func TestDiskFull(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Nodes["b"].Full = true
 	var list struct{ Nodes []api.Node }
-	w.Nodes["a"].Call("GET", "/api/v1/nodes", "").Want(200).Into(&list)
+	w.Nodes["a"].Call("GET", "/api/v1/nodes", "").Want(200).Decode(&list)
 	if len(list.Nodes) != 2 || list.Nodes[0].DiskFull || !list.Nodes[1].DiskFull {
 		t.Errorf("nodes are %+v", list.Nodes)
 	}
@@ -225,22 +225,22 @@ func TestDiskFull(t *testing.T) {
 // hash.
 func TestAssets(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
-	page := n.Bare("GET", "/login", "").Want(200)
+	page := n.CallWithoutToken("GET", "/login", "").Want(200)
 	wantPolicy(t, "/login", page)
 	kinds := map[string]string{"style.css": "text/css", "time.js": "text/javascript", "icon.svg": "image/svg+xml"}
 	for name, kind := range kinds {
 		url := regexp.MustCompile(`/assets/[0-9a-f]{16}/` + regexp.QuoteMeta(name)).FindString(page.Body)
-		a := n.Bare("GET", url, "").Want(200)
+		a := n.CallWithoutToken("GET", url, "").Want(200)
 		if got := a.Header.Get("Content-Type"); !strings.HasPrefix(got, kind) || !strings.Contains(a.Header.Get("Cache-Control"), "immutable") || a.Body == "" {
 			t.Errorf("%s: Content-Type %q, Cache-Control %q", url, got, a.Header.Get("Cache-Control"))
 		}
-		other := n.Bare("GET", "/assets/0123456789abcdef/"+name, "").Want(200)
+		other := n.CallWithoutToken("GET", "/assets/0123456789abcdef/"+name, "").Want(200)
 		if got := other.Header.Get("Cache-Control"); other.Body != a.Body || got != "no-store" {
 			t.Errorf("%s under another hash: wrong body or Cache-Control %q", name, got)
 		}
 	}
 	for _, path := range []string{"/assets/", "/assets/x", "/assets/x/", "/assets/x/../pages.go", "/assets/x/nothing.js"} {
-		if a := n.Bare("GET", path, ""); a.Status < 300 {
+		if a := n.CallWithoutToken("GET", path, ""); a.Status < 300 {
 			t.Errorf("%s: unexpected status %d", path, a.Status)
 		}
 	}
@@ -274,7 +274,7 @@ func TestBuildFilters(t *testing.T) {
 			t.Errorf("%q shows builds %q, want %q", query, got, want)
 		}
 		var list struct{ Builds []api.Build }
-		w.Nodes["a"].Call("GET", "/api/v1/builds?"+strings.ReplaceAll(query, "before=", "cursor="), "").Want(200).Into(&list)
+		w.Nodes["a"].Call("GET", "/api/v1/builds?"+strings.ReplaceAll(query, "before=", "cursor="), "").Want(200).Decode(&list)
 		listed := ""
 		for _, b := range list.Builds {
 			listed += fmt.Sprint(b.ID)
@@ -335,8 +335,8 @@ func TestNoLeaderPage(t *testing.T) {
 	w.Nodes["a"].Down = true
 	w.Elect("")
 	token := []string{"Authorization", "Bearer " + n.Auth.Token(), "Accept"}
-	a := n.Bare("GET", "/builds/1", "", append(token, "text/html,*/*")...).Want(503)
+	a := n.CallWithoutToken("GET", "/builds/1", "", append(token, "text/html,*/*")...).Want(503)
 	wantPolicy(t, "a page without a leader", a)
 	wantText(t, "a page without a leader", a.Body, []string{"<!doctype html>", "the cluster has no leader"}, nil)
-	n.Bare("GET", "/builds/1", "", append(token, "*/*")...).WantProblem(503, api.CodeNoLeader)
+	n.CallWithoutToken("GET", "/builds/1", "", append(token, "*/*")...).WantProblem(503, api.CodeNoLeader)
 }

@@ -23,7 +23,7 @@ type reposPage struct {
 }
 
 func (p *Pages) repos(w http.ResponseWriter, r *http.Request) {
-	v := reposPage{Hooks: api.HooksAt(p.api.Address(r))}
+	v := reposPage{Hooks: api.ForgeHookURLs(p.api.Address(r))}
 	for _, repo := range api.ReposOf(r.Context()) {
 		v.Repos = append(v.Repos, repoRow{repo, drawStrip(repo.Trend)})
 	}
@@ -58,8 +58,8 @@ func (p *Pages) repo(w http.ResponseWriter, r *http.Request) {
 	v := repoPage{Repo: repo, Chart: drawTrend(repo.Trend), Node: p.api.JobSettings()}
 	p.loadSettings(r, &v)
 	base := p.api.Address(r)
-	v.Hooks = api.HooksAt(base)
-	v.Markdown = "[![builds](" + api.BadgeAt(base, name) + ")](" + base + repoURL(name) + ")"
+	v.Hooks = api.ForgeHookURLs(base)
+	v.Markdown = "[![builds](" + api.BadgeURL(base, name) + ")](" + base + repoURL(name) + ")"
 	p.page(w, r, "repo", name, v)
 }
 

@@ -52,8 +52,8 @@ func TestRepoPages(t *testing.T) {
 		"<code>TOKEN</code>", "/hooks/github", "/badges/acme/api.svg", hook, `action="/deliveries/` + hook + `/replay"`,
 		`data-events="/api/v1/builds/events" data-repo="acme/api"`, "/repo.js",
 	}, []string{"hunter2"})
-	cookie := n.Browser()
-	to := n.Post(cookie, "/deliveries/"+hook+"/replay", url.Values{"repo": {"acme/api"}}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
+	cookie := n.SignIn()
+	to := n.PostForm(cookie, "/deliveries/"+hook+"/replay", url.Values{"repo": {"acme/api"}}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
 	if !strings.HasPrefix(to, "/builds/7?") {
 		t.Errorf("replay redirects to %q", to)
 	}
@@ -87,7 +87,7 @@ func TestNewRepository(t *testing.T) {
 func TestPublicURLs(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.URL, c.Found = "http://10.0.0.7:9797", true }, "a", "b")
 	n, follower := w.Nodes["a"], w.Nodes["b"]
-	follower.Unfollow() // the leader renders its pages
+	follower.StopReplicating() // the leader renders its pages
 	w.Build("test")
 	for host, want := range map[string]string{
 		"ci.lan:9797": "http://ci.lan:9797", "127.0.0.1:9797": "http://10.0.0.7:9797", "localhost:1": "http://10.0.0.7:9797", "[::1]:9797": "http://10.0.0.7:9797", "[fd00::1]": "http://[fd00::1]",
@@ -100,7 +100,7 @@ func TestPublicURLs(t *testing.T) {
 			}
 		}
 		var repo api.Repo
-		n.Call("GET", "/api/v1/repos/acme/api", "", "Host", host).Want(200).Into(&repo)
+		n.Call("GET", "/api/v1/repos/acme/api", "", "Host", host).Want(200).Decode(&repo)
 		if repo.Badge != want+"/badges/acme/api.svg" || len(repo.Webhooks) != 3 || repo.Webhooks[1] != (api.ForgeHook{Forge: "GitLab", URL: want + "/hooks/gitlab"}) {
 			t.Errorf("host %s: API returned webhooks %+v and badge %s", host, repo.Webhooks, repo.Badge)
 		}
@@ -123,9 +123,9 @@ func TestInputs(t *testing.T) {
 	w.Build("test")
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 1}})
 	n := w.Nodes["b"]
-	cookie := n.Browser()
-	retry := func(text string) *apitest.Answer {
-		return n.Post(cookie, "/builds/1/retry", url.Values{"key": {"k" + text}, "inputs": {text}}, "Sec-Fetch-Site", "same-origin")
+	cookie := n.SignIn()
+	retry := func(text string) *apitest.Response {
+		return n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {"k" + text}, "inputs": {text}}, "Sec-Fetch-Site", "same-origin")
 	}
 	retry("level=debug\r\nplace = a=b\r\n\r\n").Want(303)
 	if b, ok := n.State().Build(2); !ok || b.RetryOf != 1 || len(b.Inputs) != 2 || b.Inputs["level"] != "debug" || b.Inputs["place"] != " a=b" {
@@ -137,14 +137,14 @@ func TestInputs(t *testing.T) {
 		t.Errorf("multi-line value parsed as %q", many.Inputs)
 	}
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 3}})
-	page := n.Bare("GET", "/builds/3", "", "Cookie", cookie).Want(200).Body
+	page := n.CallWithoutToken("GET", "/builds/3", "", "Cookie", cookie).Want(200).Body
 	_, text, _ := strings.Cut(page, `cols="32" spellcheck="false">`)
 	text, _, _ = strings.Cut(text, "</textarea>")
-	n.Post(cookie, "/builds/3/retry", url.Values{"key": {"as it was"}, "inputs": {text}}, "Sec-Fetch-Site", "same-origin").Want(303)
+	n.PostForm(cookie, "/builds/3/retry", url.Values{"key": {"as it was"}, "inputs": {text}}, "Sec-Fetch-Site", "same-origin").Want(303)
 	if b, ok := n.State().Build(4); !ok || !maps.Equal(b.Inputs, many.Inputs) {
 		t.Errorf("resubmitting the form unchanged gave inputs %q", b.Inputs)
 	}
-	n.Post(cookie, "/builds/3/retry", url.Values{"key": {"emptied"}, "inputs": {""}}, "Sec-Fetch-Site", "same-origin").Want(303)
+	n.PostForm(cookie, "/builds/3/retry", url.Values{"key": {"emptied"}, "inputs": {""}}, "Sec-Fetch-Site", "same-origin").Want(303)
 	if b, ok := n.State().Build(5); !ok || len(b.Inputs) > 0 {
 		t.Errorf("an empty field gave inputs %q, want none", b.Inputs)
 	}

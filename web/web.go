@@ -43,18 +43,18 @@ func New(server *api.Server, log *slog.Logger) error {
 		return err
 	}
 	withGzip := func(page http.HandlerFunc) http.HandlerFunc { return compress(page) }
-	server.Show(p, files)
-	server.Page("GET /{$}", withGzip(p.builds))
-	server.Page("GET /builds/{id}", withGzip(p.build))
-	server.Page("GET /jobs/{id}/log", withGzip(p.jobLog))
-	server.Page("GET /jobs/{id}/log/heads", withGzip(p.logHeads))
-	server.Page("GET /jobs/{id}/log/lines", withGzip(p.logLines))
-	server.Page("GET /jobs/{id}/artifacts", withGzip(p.artifacts))
-	server.Page("GET /repos", withGzip(p.repos))
-	server.Page("GET /repos/{repo...}", withGzip(p.repo))
-	server.Page("GET /nodes", withGzip(p.cluster))
-	server.Page("GET /events", withGzip(p.events))
-	server.Page("GET /api", withGzip(p.apiExplorer))
+	server.SetPages(p, files)
+	server.HandlePage("GET /{$}", withGzip(p.builds))
+	server.HandlePage("GET /builds/{id}", withGzip(p.build))
+	server.HandlePage("GET /jobs/{id}/log", withGzip(p.jobLog))
+	server.HandlePage("GET /jobs/{id}/log/heads", withGzip(p.logHeads))
+	server.HandlePage("GET /jobs/{id}/log/lines", withGzip(p.logLines))
+	server.HandlePage("GET /jobs/{id}/artifacts", withGzip(p.artifacts))
+	server.HandlePage("GET /repos", withGzip(p.repos))
+	server.HandlePage("GET /repos/{repo...}", withGzip(p.repo))
+	server.HandlePage("GET /nodes", withGzip(p.cluster))
+	server.HandlePage("GET /events", withGzip(p.events))
+	server.HandlePage("GET /api", withGzip(p.apiExplorer))
 	p.registerForms()
 	return nil
 }
@@ -72,7 +72,7 @@ func parse(a assets) (map[string]*template.Template, error) {
 			return approvalTarget{job, attempt, step}
 		},
 		"elapsed":        elapsed,
-		"approval":       func(job fsm.JobID, step string) string { return fsm.Approval(job.String(), step) },
+		"approval":       func(job fsm.JobID, step string) string { return fsm.ApproveCommand(job.String(), step) },
 		"repo":           repoURL,
 		"duration":       formatDuration,
 		"clock":          clockTag,
@@ -102,26 +102,26 @@ type permissions struct {
 
 func permissionsOf(r *http.Request) permissions {
 	return permissions{
-		SignedIn: api.May(r.Context(), "POST /logout"), Read: api.May(r.Context(), "GET "+prefix+"/jobs/{id}/why"), Build: api.May(r.Context(), "POST "+prefix+"/builds/{id}/cancel"),
-		ViewCluster: api.May(r.Context(), "GET "+prefix+"/nodes"), ManageCluster: api.May(r.Context(), "POST "+prefix+"/nodes/{id}/drain"),
+		SignedIn: api.Allowed(r.Context(), "POST /logout"), Read: api.Allowed(r.Context(), "GET "+prefix+"/jobs/{id}/why"), Build: api.Allowed(r.Context(), "POST "+prefix+"/builds/{id}/cancel"),
+		ViewCluster: api.Allowed(r.Context(), "GET "+prefix+"/nodes"), ManageCluster: api.Allowed(r.Context(), "POST "+prefix+"/nodes/{id}/drain"),
 	}
 }
 
 // page renders a page for the requesting user. It extends the Content-Security-Policy so that the page can connect
 // to its failover nodes, and to no other host.
 func (p *Pages) page(w http.ResponseWriter, r *http.Request, name, title string, data any) {
-	failover := p.api.Onward(r)
+	failover := p.api.PageFailover(r)
 	if len(failover.Nodes) > 0 {
 		policy := w.Header().Get("Content-Security-Policy")
 		w.Header().Set("Content-Security-Policy", strings.Replace(policy, "connect-src 'self'", "connect-src 'self' "+strings.Join(failover.Nodes, " "), 1))
 	}
-	p.render(w, http.StatusOK, name, title, viewer{permissionsOf(r), failover, api.Back(r)}, data)
+	p.render(w, http.StatusOK, name, title, viewer{permissionsOf(r), failover, api.ReturnPath(r)}, data)
 }
 
 // viewer is the per-user data that every page gets.
 type viewer struct {
 	Can      permissions
-	Failover api.Onward
+	Failover api.PageFailover
 	Back     string // URL to return to after signing in
 }
 
@@ -158,7 +158,7 @@ func (p *Pages) renderPart(w http.ResponseWriter, name, part string, data any) {
 
 // Problem implements api.Pages.
 func (p *Pages) Problem(w http.ResponseWriter, r *http.Request, problem *api.Problem) {
-	p.render(w, problem.Status, "problem", problem.Title, viewer{Can: permissionsOf(r), Back: api.Back(r)}, problem)
+	p.render(w, problem.Status, "problem", problem.Title, viewer{Can: permissionsOf(r), Back: api.ReturnPath(r)}, problem)
 }
 
 // fail renders an API error as a page.

@@ -236,7 +236,8 @@ type Deps struct {
 func (d Deps) validate() error {
 	switch {
 	case d.State == nil, d.Proposer == nil, d.Cluster == nil, d.Transport == nil, d.Logs == nil,
-		d.Explainer == nil, d.Bundles == nil, d.Blobs == nil, d.Sealed == nil, d.Giver == nil, d.Copies == nil, d.Deliveries == nil, d.Commits == nil, d.Sealer == nil, d.TestWebhook == nil, d.Auth == nil:
+		d.Explainer == nil, d.Bundles == nil, d.Blobs == nil, d.Sealed == nil, d.Giver == nil, d.Copies == nil,
+		d.Deliveries == nil, d.Commits == nil, d.Sealer == nil, d.TestWebhook == nil, d.Auth == nil:
 		return errors.New("api: a required dependency is nil")
 	}
 	return nil

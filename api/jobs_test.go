@@ -99,8 +99,9 @@ func TestBuildPageShowsPendingApprovals(t *testing.T) {
 	w.Assign(id, "a")
 	w.Must(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: w.Ref(id), Waiting: []string{"de ploy", "undo"}}})
 
-	const held = `waits for a person: <code>narwhal approve 1.2</code>`
-	const deploy, undo = `step de ploy waits for a person: <code>narwhal approve 1.1 --step &#39;de ploy&#39;</code>`, `step undo waits for a person: <code>narwhal approve 1.1 --step undo</code>`
+	const held = `Awaiting approval. Run <code>narwhal approve 1.2</code>`
+	const deploy = `Step de ploy is awaiting approval. Run <code>narwhal approve 1.1 --step &#39;de ploy&#39;</code>`
+	const undo = `Step undo is awaiting approval. Run <code>narwhal approve 1.1 --step undo</code>`
 	page := n.Call("GET", "/builds/1", "").Want(200).Body
 	for _, want := range []string{held, deploy, undo} {
 		if !strings.Contains(page, want) {

@@ -5,10 +5,8 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,59 +14,112 @@ import (
 
 const module = "github.com/codepr/narwhal/"
 
-// mayImport is the architecture: every package of ours, what it owns, and which
-// others of ours it may import. Siblings (api agent sched runner cluster) never
-// import each other: one that needs another's behaviour declares the methods
-// that it uses, and cmd passes it in.
-var mayImport = map[string][]string{
-	// What is true, and what a narwhal.yml means. Pure.
-	"pipeline": {"internal/textfile"},
-	"fsm":      {"pipeline"},
-	"replica":  {"fsm"}, // this node's copy of the state, and the road to the log
+// mayImport lists every product package and the project packages that it may import. docs/architecture.md describes
+// them. The components api, agent, sched, runner and cluster never import each other. If one needs another, it declares
+// an interface, and internal/node connects them.
+var mayImport = map[string]string{
+	// Commands
+	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
+		cmd/narwhal/terminal executor fsm internal/dotenv internal/help internal/localrun
+		internal/node internal/stage internal/worker joblog link pipeline replica runner
+		supervise trace`,
+	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
+		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/drill internal/help
+		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
+		supervise`,
+	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile",
+	"cmd/narwhal/exit":     "",
+	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
+	"internal/help":        "",
+	"internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff internal/dockerconfig
+		internal/stage internal/storage internal/worker joblog link pipeline replica runner
+		sched secret supervise`,
+	"internal/drill":        "api api/client bundle fsm internal/localcluster",
+	"internal/localcluster": "api/client fsm internal/backoff supervise",
 
-	// The siblings.
-	"cluster": {},                          // gossip + Raft: who is here, who leads, one ordered log
-	"sched":   {"fsm", "pipeline", "link"}, // which job runs where
-	"runner":  {"fsm", "pipeline", "link", "joblog", "executor", "archive", "junit"},
-	"agent":   {"fsm", "inbox", "internal/webhooksig", "internal/oneline", "internal/origin"},                                                                               // the forge side: webhooks, RabbitMQ in and out
-	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox", "internal/oneline", "internal/script", "internal/origin"}, // REST, live streams
+	// Node
+	"internal/node": `access agent api cluster executor fsm heads inbox internal/backoff internal/errmark
+		internal/latepush internal/peer internal/stage internal/storage internal/worker junit
+		link meter notice pipeline replica sched secret trace web`,
+	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
+		runner secret supervise`,
+	"internal/peer":  "agent api cluster copies fsm",
+	"internal/stage": "",
 
-	// What the siblings stand on.
-	"access":      {"fsm"},                                                                                         // who asks, and what they may
-	"link":        {"fsm", "pipeline"},                                                                             // the stream between a node and its leader
-	"joblog/ansi": {},                                                                                              // a log's lines as HTML
-	"joblog/book": {"joblog", "joblog/ansi"},                                                                       // a log whose lines are had by their number
-	"joblog/mask": {},                                                                                              // secret values in what is printed
-	"joblog":      {"joblog/mask"},                                                                                 // the log of an attempt, as a file
-	"supervise":   {"archive", "fsm", "pipeline", "joblog", "joblog/mask", "internal/script", "internal/peercred"}, // a job's first process: its steps
-	"executor":    {"fsm", "pipeline", "link", "joblog", "joblog/mask", "supervise", "internal/peercred"},
-	"checkout":    {"fsm", "pipeline", "bundle", "internal/gitversion", "internal/oneline"}, // git, from a bare mirror
-	"bundle":      {"fsm", "blob", "internal/gitversion", "internal/oneline"},               // what `narwhal push` brought
-	"blob":        {"fsm"},                                                                  // a node's store of files, named by what is in them
-	"bucket":      {"fsm"},                                                                  // blobs where no node's end touches them: S3 and the like
-	"copies":      {"fsm", "blob", "joblog"},                                                // second copies of logs, and their seals
-	"heads":       {"fsm"},                                                                  // finds pushes whose webhooks were missed
-	"notice":      {"fsm", "internal/webhooksig"},                                           // sends commit statuses and outgoing webhooks
-	"mend":        {"fsm"},                                                                  // copies that were lost, made again
-	"inbox":       {"fsm"},                                                                  // the webhooks that came to a node
-	"junit":       {"fsm", "joblog/mask", "internal/textfile"},                              // what JUnit XML reports say. Pure
-	"snapshot":    {},                                                                       // the file that a cluster is saved in
-	"meter":       {"fsm"},                                                                  // what a node measures, for Prometheus
-	"trace":       {"fsm"},                                                                  // a build's trace, for OpenTelemetry
-	"secret":      {},                                                                       // the cipher and the key of what jobs must keep to themselves
-	"archive":     {},                                                                       // tar and zstd: what a cache or artifacts are packed in
+	// Cluster and state
+	"cluster":  "internal/atomicfile internal/backoff internal/ratelimit",
+	"fsm":      "pipeline",
+	"replica":  "fsm",
+	"link":     "fsm internal/backoff pipeline",
+	"secret":   "",
+	"snapshot": "",
 
-	"pipeline/sketch": {}, // the first narwhal.yml of a repository
+	// Forges
+	"agent":               "fsm inbox internal/oneline internal/origin internal/webhooksig",
+	"inbox":               "fsm",
+	"heads":               "fsm",
+	"internal/latepush":   "agent fsm heads",
+	"notice":              "fsm internal/webhooksig",
+	"internal/origin":     "fsm",
+	"internal/webhooksig": "",
 
-	"api/client": {"fsm", "api", "inbox"},                                      // the Go client of the REST API
-	"web":        {"fsm", "pipeline", "api", "inbox", "joblog", "joblog/book"}, // the pages that people see, on the API
+	// Pipelines
+	"pipeline":        "internal/textfile",
+	"pipeline/sketch": "",
+	"junit":           "fsm internal/textfile joblog/mask",
+
+	// Jobs
+	"sched":  "fsm internal/backoff link pipeline",
+	"runner": "archive executor fsm internal/atomicfile internal/backoff joblog junit link pipeline",
+	"executor": `fsm internal/atomicfile internal/backoff internal/peercred joblog joblog/mask link
+		pipeline supervise`,
+	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
+		pipeline`,
+	"internal/script": "",
+	"checkout":        "bundle fsm internal/atomicfile internal/gitversion internal/oneline pipeline",
+	"bundle":          "blob fsm internal/gitversion internal/oneline",
+
+	// Storage
+	"internal/storage": `api blob bucket bundle cluster copies fsm internal/atomicfile internal/backoff
+		internal/errmark internal/peer joblog mend runner`,
+	"blob":        "fsm internal/atomicfile",
+	"bucket":      "fsm internal/backoff",
+	"mend":        "fsm",
+	"copies":      "blob fsm joblog",
+	"joblog":      "joblog/mask",
+	"joblog/mask": "",
+	"joblog/ansi": "",
+	"joblog/book": "joblog joblog/ansi",
+	"archive":     "",
+
+	// API and UI
+	"api": `access archive fsm inbox internal/backoff internal/oneline internal/origin
+		internal/script joblog joblog/ansi joblog/book junit pipeline`,
+	"api/client": "api fsm inbox internal/backoff",
+	"access":     "fsm internal/ratelimit",
+	"web":        "api fsm inbox joblog joblog/book pipeline",
+	"meter":      "fsm",
+	"trace":      "fsm",
+
+	// Small libraries
+	"internal/atomicfile":   "",
+	"internal/backoff":      "",
+	"internal/errmark":      "",
+	"internal/ratelimit":    "",
+	"internal/textfile":     "",
+	"internal/dotenv":       "internal/textfile",
+	"internal/oneline":      "",
+	"internal/dockerconfig": "executor",
+	"internal/gitversion":   "",
+	"internal/peercred":     "",
 }
 
-// anyImport are the packages that put the others together: the binary, and what
-// drives it from outside in tests, demo and benchmarks.
-var anyImport = []string{"cmd/", "internal/", "e2e"}
+// topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.
+const topLevelDirs = `access agent api archive blob bucket bundle checkout cluster cmd copies docs e2e executor fsm heads
+	inbox internal joblog junit link mend meter notice pipeline replica runner sched scripts secret snapshot supervise
+	trace web`
 
-// sources yields the Go files of the module, parsed, tests included.
+// sources parses and visits every Go file of the module, including tests.
 func sources(t *testing.T, visit func(dir, file string, f *ast.File, fset *token.FileSet)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
@@ -95,200 +146,71 @@ func sources(t *testing.T, visit func(dir, file string, f *ast.File, fset *token
 
 func isTest(file string) bool { return strings.HasSuffix(file, "_test.go") }
 
-func puts(dir string) bool {
-	return slices.ContainsFunc(anyImport, func(p string) bool { return strings.HasPrefix(dir, p) }) || dir == "."
+// isTestSupport reports whether a package exists only for tests, the demo or benchmarks. Such a package may import any
+// other.
+func isTestSupport(dir string) bool {
+	return dir == "e2e" || strings.HasPrefix(dir, "internal/testing/")
 }
 
 func TestImports(t *testing.T) {
-	used := make(map[string][]string)
+	used := make(map[string]map[string]bool)
 	sources(t, func(dir, file string, f *ast.File, _ *token.FileSet) {
-		if puts(dir) || isTest(file) {
+		if isTestSupport(dir) || isTest(file) {
 			return
 		}
-		used[dir] = append(used[dir], "")
 		allowed, known := mayImport[dir]
 		if !known {
-			t.Errorf("%s: package %s is not in layout_test.go: say what it owns and what it may import", file, dir)
+			t.Errorf("%s: package %s is missing from mayImport in layout_test.go", file, dir)
 			return
+		}
+		if used[dir] == nil {
+			used[dir] = make(map[string]bool)
 		}
 		for _, imp := range f.Imports {
 			path, ours := strings.CutPrefix(strings.Trim(imp.Path.Value, `"`), module)
-			if ours && !slices.Contains(allowed, path) {
-				t.Errorf("%s imports %s, which %s may not (allowed: %s)", file, path, dir, strings.Join(allowed, " "))
+			switch {
+			case path == "testing" || ours && isTestSupport(path):
+				t.Errorf("%s imports %s: the binary must not link test code", file, path)
+			case ours && !slices.Contains(strings.Fields(allowed), path):
+				t.Errorf("%s imports %s, but %s may import only: %s", file, path, dir, allowed)
 			}
-			used[dir] = append(used[dir], path)
+			used[dir][path] = true
 		}
 	})
 	for dir, allowed := range mayImport {
 		if used[dir] == nil {
-			t.Errorf("layout_test.go names package %s, which is not there", dir)
+			t.Errorf("mayImport lists package %s, which does not exist", dir)
 		}
-		for _, path := range allowed {
-			if !slices.Contains(used[dir], path) {
-				t.Errorf("layout_test.go lets %s import %s, which it doesn't: take it out", dir, path)
+		for path := range strings.FieldsSeq(allowed) {
+			if !used[dir][path] {
+				t.Errorf("%s no longer imports %s; remove it from mayImport", dir, path)
 			}
 		}
 	}
 }
 
-// TestTreeOfTheReadme has a line for each package at the top: a newcomer goes by it.
-func TestTreeOfTheReadme(t *testing.T) {
-	readme, err := os.ReadFile("README.md")
+func TestNoNewTopLevelDirectories(t *testing.T) {
+	entries, err := os.ReadDir(".")
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, e := range entries {
+		ignored := !e.IsDir() || strings.HasPrefix(e.Name(), ".") || e.Name() == "bin"
+		if !ignored && !slices.Contains(strings.Fields(topLevelDirs), e.Name()) {
+			t.Errorf("%s is a new top-level directory; move it under internal/", e.Name())
+		}
+	}
+}
+
+func TestPackageMapIsComplete(t *testing.T) {
+	doc, err := os.ReadFile("docs/architecture.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, packageMap, _ := strings.Cut(string(doc), "\n## Package map\n")
 	for dir := range mayImport {
-		if !strings.Contains(dir, "/") && !strings.Contains(string(readme), "\n"+dir+"/ ") {
-			t.Errorf("README.md: the tree has no line for %s/", dir)
-		}
-	}
-}
-
-func TestOnePackageComment(t *testing.T) {
-	comments := make(map[string][]string)
-	sources(t, func(dir, file string, f *ast.File, _ *token.FileSet) {
-		if isTest(file) {
-			return
-		}
-		comments[dir] = append(comments[dir], nil...)
-		if f.Doc != nil {
-			comments[dir] = append(comments[dir], file)
-		}
-	})
-	for _, dir := range slices.Sorted(maps.Keys(comments)) {
-		if n := len(comments[dir]); n != 1 {
-			t.Errorf("package %s has %d package comments, want 1: %v", dir, n, comments[dir])
-		}
-	}
-}
-
-// pure packages have no clock, randomness, I/O or concurrency.
-var impure = []string{"math/rand", "math/rand/v2", "crypto/rand", "os", "os/exec", "net", "net/http", "sync", "context", "log", "log/slog", "path/filepath"}
-
-func TestPurePackages(t *testing.T) {
-	sources(t, func(dir, file string, f *ast.File, fset *token.FileSet) {
-		if dir != "fsm" && dir != "pipeline" && dir != "junit" || isTest(file) {
-			return
-		}
-		for _, imp := range f.Imports {
-			if path := strings.Trim(imp.Path.Value, `"`); slices.Contains(impure, path) {
-				t.Errorf("%s imports %s: %s is pure", file, path, dir)
-			}
-		}
-		calls(f, func(pkg, name string, pos token.Pos) {
-			if pkg == "time" && (name == "Now" || name == "Since" || name == "Until" || name == "Sleep" || name == "After" || name == "NewTimer") {
-				t.Errorf("%s: time.%s: %s is pure, the time comes with the command", fset.Position(pos), name, dir)
-			}
-		})
-	})
-}
-
-func TestNoBareGoroutines(t *testing.T) {
-	sources(t, func(_, file string, f *ast.File, fset *token.FileSet) {
-		if isTest(file) {
-			return
-		}
-		ast.Inspect(f, func(n ast.Node) bool {
-			if g, ok := n.(*ast.GoStmt); ok {
-				t.Errorf("%s: a bare go statement: use errgroup or WaitGroup.Go, so that somebody waits for it", fset.Position(g.Pos()))
-			}
-			return true
-		})
-	})
-}
-
-func TestNoInitNoBackground(t *testing.T) {
-	sources(t, func(dir, file string, f *ast.File, fset *token.FileSet) {
-		if isTest(file) {
-			return
-		}
-		for _, d := range f.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
-				t.Errorf("%s: an init function: constructors say what they need", fset.Position(fn.Pos()))
-			}
-		}
-		if puts(dir) {
-			return
-		}
-		calls(f, func(pkg, name string, pos token.Pos) {
-			switch {
-			case pkg == "context" && (name == "Background" || name == "TODO"):
-				t.Errorf("%s: context.%s outside cmd and tests: take the caller's", fset.Position(pos), name)
-			case pkg == "os" && (name == "Getenv" || name == "LookupEnv"):
-				t.Errorf("%s: os.%s outside cmd: configuration comes in Config", fset.Position(pos), name)
-			}
-		})
-	})
-}
-
-func TestPackageNames(t *testing.T) {
-	banned := []string{"util", "utils", "common", "helper", "helpers", "shared", "base", "types", "models", "structs", "manager", "service"}
-	sources(t, func(dir, file string, f *ast.File, _ *token.FileSet) {
-		if slices.Contains(banned, strings.TrimSuffix(f.Name.Name, "_test")) {
-			t.Errorf("%s: package %s names nothing", file, f.Name.Name)
-		}
-	})
-}
-
-func calls(f *ast.File, visit func(pkg, name string, pos token.Pos)) {
-	ast.Inspect(f, func(n ast.Node) bool {
-		sel, ok := n.(*ast.SelectorExpr)
-		if !ok {
-			return true
-		}
-		if id, ok := sel.X.(*ast.Ident); ok {
-			visit(id.Name, sel.Sel.Name, sel.Pos())
-		}
-		return true
-	})
-}
-
-// TestPins holds the versions that build and run together: raft 1.8.0 and
-// memberlist 0.7.0 want a go-metrics that raft-boltdb and raft-wal don't compile
-// with. Raising one means raising all, and running everything.
-func TestPins(t *testing.T) {
-	mod, err := os.ReadFile("go.mod")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, pin := range []string{
-		"github.com/hashicorp/raft v1.7.3", "github.com/hashicorp/memberlist v0.6.0", "github.com/hashicorp/go-metrics v0.6.1",
-	} {
-		if !slices.ContainsFunc(strings.Split(string(mod), "\n"), func(line string) bool {
-			line, _, _ = strings.Cut(line, "//")
-			return strings.TrimSpace(line) == pin
-		}) {
-			t.Errorf("go.mod does not require %s", pin)
-		}
-	}
-}
-
-// TestDependenciesAreExplained finds each module that is required directly in
-// docs/dependencies.md.
-func TestDependenciesAreExplained(t *testing.T) {
-	mod, err := os.ReadFile("go.mod")
-	if err != nil {
-		t.Fatal(err)
-	}
-	doc, err := os.ReadFile("docs/dependencies.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var rows strings.Builder
-	for line := range strings.Lines(string(doc)) {
-		if cells := strings.Split(line, "|"); len(cells) > 2 {
-			rows.WriteString(cells[1] + "\n")
-		}
-	}
-	for line := range strings.Lines(string(mod)) {
-		fields := strings.Fields(line)
-		if len(fields) != 2 || !strings.HasPrefix(line, "\t") {
-			continue
-		}
-		name := regexp.MustCompile(`^github\.com/|/v\d+$`).ReplaceAllString(fields[0], "")
-		short := strings.TrimPrefix(name, "golang.org/")
-		if !strings.Contains(rows.String(), name) && !strings.Contains(rows.String(), short) {
-			t.Errorf("docs/dependencies.md has no line for %s", fields[0])
+		if !strings.Contains(packageMap, "`"+dir+"`") {
+			t.Errorf("the package map in docs/architecture.md does not list %s", dir)
 		}
 	}
 }

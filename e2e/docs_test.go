@@ -18,7 +18,7 @@ var (
 	lineCall   = regexp.MustCompile(`(?m)^\s*(?:sudo )?(narwhal [^#\n]+)`)
 )
 
-// docCalls are the command lines of narwhal in a document, in fences and in text.
+// docCalls returns the narwhal command lines in a document's code blocks and inline code.
 func docCalls(text string) []string {
 	var found []string
 	for _, m := range fence.FindAllStringSubmatch(text, -1) {
@@ -35,15 +35,15 @@ func docCalls(text string) []string {
 	return found
 }
 
-// checkCall says what is wrong with a command line of a document; nothing of it is
-// run. COMMAND stands for any command.
+// checkCall returns a description of the unknown command or flag in a command line, or "" if there is none. It does not
+// run the command. COMMAND is a placeholder for any command.
 func checkCall(t *testing.T, call string, known []string) string {
 	words := strings.Fields(call)[1:]
 	if words[0] == "COMMAND" {
 		return ""
 	}
 	if !slices.Contains(known, words[0]) {
-		return "there is no command " + words[0]
+		return "unknown command " + words[0]
 	}
 	command := words[:1]
 	if len(words) > 1 && slices.Contains(known, words[0]+" "+words[1]) {
@@ -51,7 +51,7 @@ func checkCall(t *testing.T, call string, known []string) string {
 	}
 	have := options(t, command...)
 	for _, word := range words[len(command):] {
-		if word == "--" { // what follows is another program's
+		if word == "--" || word == "[--" { // the remaining arguments belong to another program
 			break
 		}
 		name, long := strings.CutPrefix(strings.Trim(word, "[],…"), "--")
@@ -71,7 +71,7 @@ func checkCall(t *testing.T, call string, known []string) string {
 	return ""
 }
 
-func TestCommandLinesOfTheDocuments(t *testing.T) {
+func TestDocsCommandLines(t *testing.T) {
 	files, err := filepath.Glob("../docs/*.md")
 	if err != nil || len(files) < 4 {
 		t.Fatalf("%q, %v", files, err)
@@ -80,8 +80,8 @@ func TestCommandLinesOfTheDocuments(t *testing.T) {
 	for _, file := range append(files, "../README.md") {
 		for _, call := range docCalls(document(t, strings.TrimPrefix(file, "../"))) {
 			seen++
-			if wrong := checkCall(t, call, known); wrong != "" {
-				t.Errorf("%s: `%s`: %s", file, call, wrong)
+			if problem := checkCall(t, call, known); problem != "" {
+				t.Errorf("%s: `%s`: %s", file, call, problem)
 			}
 		}
 	}
@@ -90,14 +90,14 @@ func TestCommandLinesOfTheDocuments(t *testing.T) {
 	}
 	for _, call := range []string{"narwhal nope", "narwhal push --nope", "narwhal logs -x 42", "narwhal secret set A --json"} {
 		if checkCall(t, call, known) == "" {
-			t.Errorf("`%s` passes this test", call)
+			t.Errorf("checkCall accepts the invalid command line `%s`", call)
 		}
 	}
 }
 
-// TestFilesOfTheDocuments reads and plans every example of narwhal.yml, and this
-// repository's own file. Blocks of yml, not of yaml, are other systems' files.
-func TestFilesOfTheDocuments(t *testing.T) {
+// TestDocsPipelines parses and plans every narwhal.yml example, and this repository's own file. Code blocks that are
+// marked yml instead of yaml belong to other CI systems.
+func TestDocsPipelines(t *testing.T) {
 	files := map[string]string{"narwhal.yml": document(t, "narwhal.yml")}
 	docs, err := filepath.Glob("../docs/*.md")
 	if err != nil {
@@ -113,9 +113,9 @@ func TestFilesOfTheDocuments(t *testing.T) {
 			}
 		}
 	}
-	for path, most := range map[string]int{"README.md": 1, "docs/pipeline.md": 25, "docs/migrating.md": 4} {
-		if in[path] < most {
-			t.Errorf("%s has %d examples: can't read it", path, in[path])
+	for path, least := range map[string]int{"README.md": 1, "docs/pipeline.md": 25, "docs/migrating.md": 4} {
+		if in[path] < least {
+			t.Errorf("found %d examples in %s, want at least %d", in[path], path, least)
 		}
 	}
 	for name, text := range files {
@@ -135,13 +135,13 @@ func TestFilesOfTheDocuments(t *testing.T) {
 
 var docLink = regexp.MustCompile(`\]\(([^)#:]+\.md)?(#[^)]*)?\)`)
 
-// TestLinksOfTheDocuments follows the links from one document to another.
-func TestLinksOfTheDocuments(t *testing.T) {
+// TestDocsLinks checks that every link between pages names an existing file and heading.
+func TestDocsLinks(t *testing.T) {
 	files, err := filepath.Glob("../docs/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range append(files, "../README.md") {
+	for _, file := range append(files, "../README.md", "../CONTRIBUTING.md", "../docs/monitoring/README.md") {
 		text := document(t, strings.TrimPrefix(file, "../"))
 		for _, m := range docLink.FindAllStringSubmatch(text, -1) {
 			target := file
@@ -162,7 +162,7 @@ func TestLinksOfTheDocuments(t *testing.T) {
 
 var notInAnchor = regexp.MustCompile(`[^a-z0-9 _-]`)
 
-// anchors are a document's headings as links name them.
+// anchors returns the link fragments of a document's headings.
 func anchors(text string) []string {
 	var found []string
 	for line := range strings.Lines(text) {

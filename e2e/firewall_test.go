@@ -14,12 +14,11 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestFirewallOfThePage: the lines that docs/isolation.md gives keep jobs from narwhal's
-// ports on other machines, and from nothing else. All of it is in namespaces: the
-// machine's own firewall is not touched.
-func TestFirewallOfThePage(t *testing.T) {
+// TestDocumentedFirewallRules checks that the iptables rules in docs/security.md block narwhal's ports on other hosts,
+// and no other port. It runs in network namespaces and does not change the host's firewall.
+func TestDocumentedFirewallRules(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/isolation.md")
+	page, err := os.ReadFile("../docs/security.md")
 	must(t, err)
 	var lines string
 	for _, m := range fence.FindAllStringSubmatch(strings.ReplaceAll(string(page), "\n  ", "\n"), -1) {
@@ -28,7 +27,7 @@ func TestFirewallOfThePage(t *testing.T) {
 		}
 	}
 	if lines == "" {
-		t.Fatal("the page has no lines for the firewall")
+		t.Fatal("docs/security.md has no iptables rules")
 	}
 	own, _, l := startPrivateEngine(t, "--iptables=true", "--ip-forward=true")
 	const other = "198.51.100.2"
@@ -40,11 +39,11 @@ func TestFirewallOfThePage(t *testing.T) {
 		ip -n %[1]s addr add %[3]s/30 dev here; ip -n %[1]s link set here up`, space, own.Space(), other))
 	t.Cleanup(func() { shell(t, "ip netns delete "+space) })
 	for _, port := range []string{"9797", "9898", "8080"} {
-		greet(t, space, net.JoinHostPort(other, port))
+		serveHello(t, space, net.JoinHostPort(other, port))
 	}
 	c, r := anyNode(t, l), repository(t)
-	sha := commit(t, r, inBusybox+`steps: [{command: 'for p in 9797 9898 8080; do nc -w 10 `+other+` $p </dev/null | grep -q hello && echo "reached $p"; done; echo knocked'}]`+"\n")
-	knock := func(want ...string) {
+	sha := commit(t, r, inBusybox+`steps: [{command: 'for p in 9797 9898 8080; do nc -w 10 `+other+` $p </dev/null | grep -q hello && echo "reached $p"; done; echo done'}]`+"\n")
+	wantReachable := func(want ...string) {
 		t.Helper()
 		b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 		wantStatus(t, b, fsm.Passed)
@@ -55,12 +54,12 @@ func TestFirewallOfThePage(t *testing.T) {
 			}
 		}
 		if strings.Join(got, " ") != strings.Join(want, " ") {
-			t.Errorf("a job reaches the ports %q of another machine, want %q", got, want)
+			t.Errorf("the job reached ports %q on the other host, want %q", got, want)
 		}
 	}
-	knock("9797", "9898", "8080")
+	wantReachable("9797", "9898", "8080")
 	shell(t, "set -e; exec nsenter --net=/run/netns/"+own.Space()+" sh -ec '"+lines+"'")
-	knock("8080")
+	wantReachable("8080")
 }
 
 func shell(t *testing.T, script string) {
@@ -70,8 +69,8 @@ func shell(t *testing.T, script string) {
 	}
 }
 
-// greet says hello to whoever connects to an address of a network namespace.
-func greet(t *testing.T, space, addr string) {
+// serveHello listens on addr in a network namespace and writes "hello" to each connection.
+func serveHello(t *testing.T, space, addr string) {
 	t.Helper()
 	target, err := os.Open("/run/netns/" + space)
 	must(t, err)
@@ -79,7 +78,7 @@ func greet(t *testing.T, space, addr string) {
 	created := make(chan error)
 	var listener net.Listener
 	go func() {
-		runtime.LockOSThread() // for good: the thread ends with this function, and its namespace with it
+		runtime.LockOSThread() // never unlocked, so that the thread exits instead of being reused in this namespace
 		err := unix.Setns(int(target.Fd()), unix.CLONE_NEWNET)
 		if err == nil {
 			listener, err = net.Listen("tcp", addr)

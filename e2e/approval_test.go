@@ -29,7 +29,7 @@ func TestManualStep(t *testing.T) {
 
 	j := awaitStepApproval(t, c, trigger(t, c, r, sha).ID)
 	awaitLog(t, c, j.ID, "went on\n")
-	awaitLog(t, c, j.ID, "step deploy waits for a person: narwhal approve "+j.ID.String()+" --step deploy, or reject")
+	awaitLog(t, c, j.ID, "step deploy is awaiting approval: narwhal approve "+j.ID.String()+" --step deploy, or reject")
 	other := nodeClient(t, follower(t, l))
 	if _, err := other.Approve(deadline(t, waitTimeout), j.ID); err == nil || !strings.Contains(err.Error(), "step deploy") {
 		t.Errorf("approving the job instead of its step: error = %v", err)
@@ -78,7 +78,7 @@ func TestManualStepSurvivesRestart(t *testing.T) {
 	must(t, n.Kill())
 	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
-	awaitLog(t, c, j.ID, "goes on with the job")
+	awaitLog(t, c, j.ID, "resuming the job")
 	j = awaitStepApproval(t, c, j.Build)
 	if _, err := nodeClient(t, l.Nodes[(at+1)%len(l.Nodes)]).DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", true); err != nil {
 		t.Fatal(err)
@@ -109,25 +109,25 @@ func TestRunManualStep(t *testing.T) {
 	r := h.run(t, "--executor", "process")
 	out, code := r.wait(t)
 	if code != 0 || strings.Contains(out, "| deployed\n") || strings.Contains(out, "| followed\n") || strings.Contains(out, "| told\n") || !strings.Contains(out, "| went on\n") ||
-		!strings.Contains(out, "step deploy is left out: it waits for a person: run it with `narwhal run --approve deploy`") ||
-		!strings.Contains(out, "step after is left out: it needs deploy, which waits for a person") ||
-		!strings.Contains(r.stderr.String(), "narwhal: step deploy waits for a person, and is left out: run it with `narwhal run --approve deploy`\n") {
+		!strings.Contains(out, "step deploy skipped: it requires approval: run it with `narwhal run --approve deploy`") ||
+		!strings.Contains(out, "step after skipped: it needs deploy, which requires approval") ||
+		!strings.Contains(r.stderr.String(), "narwhal: skipping step deploy, which requires approval: run it with `narwhal run --approve deploy`\n") {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	for _, args := range [][]string{{"--approve", "deploy"}, {"build", "--approve", "deploy"}} {
 		r := h.run(t, append([]string{"--executor", "process"}, args...)...)
 		out, code := r.wait(t)
-		if code != 0 || !strings.Contains(out, "| deployed\n") || !strings.Contains(out, "| followed\n") || strings.Contains(r.stderr.String(), "left out") {
+		if code != 0 || !strings.Contains(out, "| deployed\n") || !strings.Contains(out, "| followed\n") || strings.Contains(r.stderr.String(), "skipping") {
 			t.Errorf("with %q: exit status %d, output:\n%s%s", args, code, out, r.stderr.String())
 		}
 	}
 	r = h.run(t, "--executor", "process", "build")
 	if out, code := r.wait(t); code != 0 || strings.Contains(out, "| deployed\n") ||
-		!strings.Contains(r.stderr.String(), "narwhal: step deploy waits for a person, and is left out: run it with `narwhal run build --approve deploy`\n") {
+		!strings.Contains(r.stderr.String(), "narwhal: skipping step deploy, which requires approval: run it with `narwhal run build --approve deploy`\n") {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	r = h.run(t, "--executor", "process", "--approve", "nosuch")
-	if out, code := r.wait(t); code != 2 || !strings.Contains(r.stderr.String(), "narwhal: --approve nosuch: nothing of that name waits for a person: what does is deploy") {
+	if out, code := r.wait(t); code != 2 || !strings.Contains(r.stderr.String(), "narwhal: --approve nosuch: not a manual job or step; valid names: deploy") {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 }
@@ -142,7 +142,7 @@ jobs:
 `)
 	r := h.run(t, "--executor", "process", "ship")
 	if out, code := r.wait(t); code != 2 || strings.Contains(out, "| ") ||
-		!strings.Contains(r.stderr.String(), "job ship can't be run: it needs gate: it waits for a person: run it with `narwhal run ship --approve gate`") {
+		!strings.Contains(r.stderr.String(), "cannot run job ship: it needs gate: it requires approval: run it with `narwhal run ship --approve gate`") {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	for _, args := range [][]string{{"ship", "--approve", "gate"}, {"--approve", "gate", "--approve", "ship"}} {

@@ -140,8 +140,8 @@ func rejectedRestores(t *testing.T, saved, passphraseFile string) {
 		says string
 	}{
 		"without --yes":    {[]string{saved, "--passphrase-file", passphraseFile}, 2, "--yes"},
-		"wrong passphrase": {[]string{saved, "--passphrase-file", wrong, "--yes"}, 1, "the passphrase does not open it"},
-		"not a snapshot":   {[]string{passphraseFile, "--passphrase-file", passphraseFile, "--yes"}, 1, "no snapshot"},
+		"wrong passphrase": {[]string{saved, "--passphrase-file", wrong, "--yes"}, 1, "wrong passphrase"},
+		"not a snapshot":   {[]string{passphraseFile, "--passphrase-file", passphraseFile, "--yes"}, 1, "not a narwhal snapshot"},
 		"missing file":     {[]string{filepath.Join(dir, "none"), "--passphrase-file", passphraseFile, "--yes"}, 1, "no such file"},
 	} {
 		_, stderr, code := cli(t, nil, append([]string{"snapshot", "restore", "--data-dir", dir}, c.args...)...)

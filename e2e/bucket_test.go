@@ -185,7 +185,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	for _, path := range localBlobs(t, reader) {
 		must(t, os.Remove(path))
 	}
-	if _, err := nodeClient(t, reader).Artifacts(deadline(t, waitTimeout), id, 0); err == nil || !strings.Contains(err.Error(), "not the ones of that name") {
+	if _, err := nodeClient(t, reader).Artifacts(deadline(t, waitTimeout), id, 0); err == nil || !strings.Contains(err.Error(), "contents do not match the digest") {
 		t.Errorf("reading a corrupt blob from the bucket: error = %v", err)
 	}
 
@@ -241,7 +241,7 @@ func TestBucketOutage(t *testing.T) {
 		return false, fmt.Errorf("members = %+v", s.Members)
 	})
 	out, _, code := cli(t, nil, "status", "--addr", runner.API, "--data-dir", runner.Dir)
-	if code != 0 || !strings.Contains(out, "down since") || !strings.Contains(out, "wait on their nodes") {
+	if code != 0 || !strings.Contains(out, "down since") || !strings.Contains(out, "uploads pending") {
 		t.Errorf("narwhal status: exit status %d:\n%s", code, out)
 	}
 	// A blob that exists only in the bucket cannot be read, and the error says why.
@@ -321,7 +321,7 @@ func TestBucketAddedLater(t *testing.T) {
 	other := cluster(t, testcluster.Options{Nodes: 1})
 	spare := other.Spare(f.flags()...)
 	must(t, spare.Launch())
-	if err := spare.Await(deadline(t, waitTimeout)); err == nil || !strings.Contains(spare.Log(), "give each cluster a bucket") {
+	if err := spare.Await(deadline(t, waitTimeout)); err == nil || !strings.Contains(spare.Log(), "give each cluster its own bucket") {
 		t.Errorf("a node with another cluster's bucket exited with %v; log: %s", err, spare.Log())
 	}
 }

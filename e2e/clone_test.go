@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path"
 	"path/filepath"
@@ -112,7 +113,14 @@ func TestClone(t *testing.T) {
 	id, _ = build(map[string]string{"narwhal.yml": smallJob + "jobs:\n  all: {" + steps + "}\n"})
 	wantLogLines(t, c, id, "version https://git-lfs.github.com/spec/v1", "4")
 
-	for url, why := range map[string]string{"file://" + r.Dir: "its host", "http://elsewhere.example/lfs": "elsewhere.example"} {
+	other := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+		t.Errorf("the other host received %s %s", req.Method, req.URL)
+	}))
+	defer other.Close()
+	for url, why := range map[string]string{
+		"file://" + r.Dir:  "differs from the repository's host",
+		other.URL + "/lfs": other.Listener.Addr().String(),
+	} {
 		_, summary := build(map[string]string{
 			"narwhal.yml": smallJob + "jobs:\n  all: {clone: {lfs: true}, steps: [{command: echo never}]}\n", ".lfsconfig": "[lfs]\n\turl = " + url + "\n",
 		})

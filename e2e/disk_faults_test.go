@@ -173,12 +173,12 @@ func TestHangingDisk(t *testing.T) {
 		s, err := c.Status(ctx)
 		return err == nil && slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == old.ID && m.Hangs }), err
 	})
-	if out, err := runNarwhal(t, otherNode(l, old), "", "status"); err != nil || !strings.Contains(out, "on "+old.Name+": no job runs there until it answers") {
+	if out, err := runNarwhal(t, otherNode(l, old), "", "status"); err != nil || !strings.Contains(out, "on "+old.Name+": no jobs run there until the disk recovers") {
 		t.Errorf("narwhal status: %v\n%s", err, out)
 	}
 	resume()
 	await(t, "the old leader to recover", func(context.Context) (bool, error) {
-		return strings.Contains(old.Log(), "the disk answers again"), nil
+		return strings.Contains(old.Log(), "disk is responding again"), nil
 	})
 	settle(t, l)
 	withOnlyNode(t, l, old, func() {

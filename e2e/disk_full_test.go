@@ -52,7 +52,7 @@ func TestDiskFull(t *testing.T) {
 		_, err := os.Stat(labels[0])
 		return os.IsNotExist(err), err
 	})
-	const full = "the disk is full: this node takes no jobs until there is room (160.0 MiB free)"
+	const full = "disk is full; not accepting jobs until the low watermark is reached (160.0 MiB free)"
 	await(t, "the node to log that its disk is full", func(context.Context) (bool, error) {
 		return strings.Contains(n.Log(), full), fmt.Errorf("not logged yet")
 	})
@@ -69,7 +69,7 @@ func TestDiskFull(t *testing.T) {
 
 	must(t, os.Remove(filler))
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
-	if log := n.Log(); strings.Count(log, full) != 1 || strings.Count(log, "there is room on the disk again") != 1 {
+	if log := n.Log(); strings.Count(log, full) != 1 || strings.Count(log, "disk has free space again") != 1 {
 		t.Error("want one log message when the disk fills up and one when space is freed")
 	}
 }

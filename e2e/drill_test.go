@@ -78,7 +78,7 @@ func TestDrill(t *testing.T) {
 		{[]string{"drill"}, 2, "--yes"},
 		{[]string{"drill", "--yes", "--partition"}, 2, "--local"},
 		{[]string{"drill", "--local", "2"}, 2, "--local 2"},
-		{[]string{"drill", "--yes"}, 1, l.Nodes[0].Name + " do not take part: start every node with --allow-drill"},
+		{[]string{"drill", "--yes"}, 1, "drills are not enabled on " + l.Nodes[0].Name + ": start every node with --allow-drill"},
 	} {
 		if out, errs, code := cli(t, env, tt.args...); code != tt.code || !strings.Contains(errs, tt.want) {
 			t.Errorf("%q: exit status %d, %s%s", tt.args, code, out, errs)
@@ -101,7 +101,7 @@ func TestDrill(t *testing.T) {
 	if d.Leader.Dispatch.N != 1 || d.Runner.Rerun.N < 1 || d.Runner.Rerun.Max <= d.Leader.Dispatch.Max {
 		t.Errorf("%+v", d)
 	}
-	if crashes := strings.Count(l.Nodes[0].Log()+l.Nodes[1].Log()+l.Nodes[2].Log(), "a drill ends this process"); crashes != 2 {
+	if crashes := strings.Count(l.Nodes[0].Log()+l.Nodes[1].Log()+l.Nodes[2].Log(), "crashing this process for a drill"); crashes != 2 {
 		t.Errorf("the node logs record %d crashes, want 2", crashes)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -107,7 +106,7 @@ func TestStopWhileEngineHangs(t *testing.T) {
 	if took > 25*time.Second { // 5 s for the engine, and slack for a busy machine
 		t.Errorf("the node took %s to stop", took)
 	}
-	if !strings.Contains(n.Log()[logStart:], "to the next start") {
+	if !deferredCleanup.MatchString(n.Log()[logStart:]) {
 		t.Error("the node did not log that it deferred the cleanup")
 	}
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -118,6 +119,9 @@ func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Lab, en
 	return l, e
 }
 
+// deferredCleanup matches the messages that a stopping node logs when it leaves resources in the engine.
+var deferredCleanup = regexp.MustCompile(`leaving .* (to|for) the next start`)
+
 // stopNodes stops all nodes. A stopping node waits only a few seconds for the engine, and logs a message if it
 // defers cleanup to its next start. In that case stopNodes restarts the nodes and waits for that cleanup.
 func (e engine) stopNodes(ctx context.Context, l *testcluster.Lab) error {
@@ -127,7 +131,7 @@ func (e engine) stopNodes(ctx context.Context, l *testcluster.Lab) error {
 		if err := forEachNode(nodes, func(n *testcluster.Node) error {
 			from := len(n.Log())
 			err := n.Stop()
-			if strings.Contains(n.Log()[from:], "to the next start") {
+			if deferredCleanup.MatchString(n.Log()[from:]) {
 				again.Store(true)
 			}
 			return err

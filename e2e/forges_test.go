@@ -197,7 +197,7 @@ func (f *forgeCluster) checkRevokedToken(t *testing.T, r *testcluster.Repository
 		return last.What == "untold" && strings.Contains(last.Reason, "401"), fmt.Errorf("last event = %+v", last)
 	})
 	out, err := runNarwhal(t, leader(t, f.Lab), "", "forge", "list")
-	if err != nil || !strings.Contains(out, "refused (401)") || !strings.Contains(out, "Bad credentials") || strings.Contains(out, statusToken) {
+	if err != nil || !strings.Contains(out, "rejected (401)") || !strings.Contains(out, "Bad credentials") || strings.Contains(out, statusToken) {
 		t.Errorf("forge list printed %s, %v", out, err)
 	}
 	_, err = runNarwhal(t, leader(t, f.Lab), "another token", "forge", "set", f.host+"/github", "--kind", "github", "--url", f.url+f.apis["github"].Path())

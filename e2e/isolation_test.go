@@ -231,7 +231,7 @@ jobs:
 	for _, name := range []string{"plain", "beside"} {
 		wantLogLines(t, c, job(t, b, name).ID, "10.177.", "99")
 	}
-	if j := job(t, b, "pulls"); j.Cause != fsm.CauseImagePull || !strings.Contains(j.Reason, "the node's policy is to pull none") {
+	if j := job(t, b, "pulls"); j.Cause != fsm.CauseImagePull || !strings.Contains(j.Reason, `the node's pull policy is "never"`) {
 		t.Errorf("pulls: %s", summarize(b))
 	}
 }

@@ -71,7 +71,7 @@ func wrongToken(t *testing.T, l *testcluster.Lab) {
 }
 
 func foreignToken(t *testing.T, ours, theirs *testcluster.Lab) {
-	wantJoinRejected(t, ours, 78, "another cluster", "--join", ours.Nodes[0].Cluster(), "--token-file", theirs.Nodes[0].JoinToken())
+	wantJoinRejected(t, ours, 78, "wrong cluster", "--join", ours.Nodes[0].Cluster(), "--token-file", theirs.Nodes[0].JoinToken())
 	wantHealthyAlone(t, ours)
 	wantHealthyAlone(t, theirs)
 }
@@ -87,7 +87,7 @@ func wantForeignHostRejected(t *testing.T, n, host *testcluster.Node) {
 		longestPause := measurePauses(t, host)
 		must(t, n.Launch())
 		must(t, testcluster.Await(ctx, n.Name+" to be rejected", func(context.Context) (bool, error) {
-			ignored = strings.Contains(n.Log()[from:], "going on without")
+			ignored = strings.Contains(n.Log()[from:], "continuing without it")
 			return ctx.Err() == nil && (ignored || !n.Running()), nil
 		}))
 		pause := longestPause()
@@ -98,7 +98,7 @@ func wantForeignHostRejected(t *testing.T, n, host *testcluster.Node) {
 			t.Fatalf("%s ignored its host, which was paused for at most %s", n.Name, pause)
 		}
 	}
-	wantExit(t, n, 78, "another cluster")
+	wantExit(t, n, 78, "wrong cluster")
 }
 
 // foreignDataDir restarts a node with its existing data directory, but with the address and the token of another
@@ -125,7 +125,7 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 		n.Args = nil
 		must(t, n.Start(deadline(t, waitTimeout)))
 	}
-	before := strings.Count(pair[0].Log()+pair[1].Log(), "another cluster")
+	before := strings.Count(pair[0].Log()+pair[1].Log(), "wrong cluster")
 	for i, n := range pair {
 		must(t, n.Stop())
 		n.Args = []string{"--join", pair[1-i].Cluster()}
@@ -135,7 +135,7 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 	}
 	await(t, "one node to reject the other", func(context.Context) (bool, error) {
 		logs := pair[0].Log() + pair[1].Log()
-		return strings.Count(logs, "another cluster") > before, fmt.Errorf("logs:\n%s", logs)
+		return strings.Count(logs, "wrong cluster") > before, fmt.Errorf("logs:\n%s", logs)
 	})
 	for _, n := range pair {
 		n.Args = nil

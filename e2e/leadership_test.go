@@ -72,7 +72,7 @@ func fastFailover(t *testing.T, l *testcluster.Lab) {
 // fastFailovers counts the elections that nodes started because they found the leader's process gone.
 func fastFailovers(l *testcluster.Lab) (times int) {
 	for _, n := range l.Nodes {
-		times += strings.Count(n.Log(), "the leader's process is gone, standing for election")
+		times += strings.Count(n.Log(), "leader process exited; starting an election")
 	}
 	return times
 }

@@ -55,7 +55,7 @@ func TestCorruptRaftLog(t *testing.T) {
 		must(t, os.WriteFile(path, flipped, 0o600))
 		for range 2 { // the first start must not hide the damage
 			must(t, n.Launch())
-			wantExit(t, n, 78, "is not what it was; move the data directory away and join anew")
+			wantExit(t, n, 78, "has a wrong checksum; move the data directory away and join again")
 		}
 	})
 	must(t, os.WriteFile(path, original, 0o600))

@@ -54,7 +54,7 @@ jobs:
 	n := l.Nodes[len(l.Nodes)-1]
 	out, errs, code := cli(t, nil, "retry", strconv.FormatUint(uint64(first.ID), 10), "--failed", "--addr", n.API, "--data-dir", n.Dir)
 	id, err := parseID(out)
-	if code != 0 || err != nil || !strings.Contains(errs, "runs what failed of build") {
+	if code != 0 || err != nil || !strings.Contains(errs, "retries the failed jobs of build") {
 		t.Fatalf("retry --failed: exit status %d, stdout %q: %s", code, out, errs)
 	}
 	b := awaitEnd(t, c, id)
@@ -76,7 +76,7 @@ jobs:
 		t.Errorf("the first build changed: %s", summarize(now))
 	}
 	_, errs, code = cli(t, nil, "retry", strings.TrimSpace(out), "--failed", "--addr", n.API, "--data-dir", n.Dir)
-	if code == 0 || !strings.Contains(errs, "nothing of build") {
+	if code == 0 || !strings.Contains(errs, "has no failed jobs") {
 		t.Errorf("retry --failed on a passed build: exit status %d: %s", code, errs)
 	}
 }

@@ -78,7 +78,7 @@ func TestShellInFailedJob(t *testing.T) {
 			t.Fatalf("the shell in job %s did not start: %v", id, err)
 		}
 		if id == warm {
-			if _, errs, code := runShell(cold, "true"); code == 0 || !strings.Contains(errs, "have all of the memory") {
+			if _, errs, code := runShell(cold, "true"); code == 0 || !strings.Contains(errs, "have reserved the node's memory") {
 				t.Errorf("want a second shell rejected for lack of memory; exit status %d: %s", code, errs)
 			}
 		}
@@ -87,7 +87,7 @@ func TestShellInFailedJob(t *testing.T) {
 		if err := session.Wait(); !errors.As(err, &exit) {
 			t.Errorf("the evicted shell exited with %v, want a non-zero status", err)
 		}
-		if _, errs, code := runShell(id, "true"); code == 0 || !strings.Contains(errs, "does not run on this node") {
+		if _, errs, code := runShell(id, "true"); code == 0 || !strings.Contains(errs, "is not running on this node") {
 			t.Errorf("want a shell in the evicted job rejected; exit status %d: %s", code, errs)
 		}
 	}

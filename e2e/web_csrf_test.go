@@ -106,7 +106,7 @@ func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
   form.submit();
 })()`, n.API, w.runningBuild), nil))
 		if origin == s.url {
-			b.awaitText("a session is good for narwhal's own pages only") // the cookie was sent but rejected
+			b.awaitText("session cookies are valid only on narwhal's own pages") // the cookie was sent but rejected
 		} else {
 			b.awaitText("API token")
 		}

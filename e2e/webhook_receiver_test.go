@@ -52,7 +52,7 @@ func (r *webhookReceiver) subscribe(t *testing.T, n *testcluster.Node, url, repo
 		r.secret = strings.TrimSpace(out)
 		r.mu.Unlock()
 	}
-	if out, err := runNarwhal(t, n, "", "webhook", "test", "ear"); err != nil || !strings.Contains(out, "taken") {
+	if out, err := runNarwhal(t, n, "", "webhook", "test", "ear"); err != nil || !strings.Contains(out, "delivered") {
 		t.Errorf("webhook test printed %s, %v", out, err)
 	}
 }

@@ -123,7 +123,7 @@ jobs:
 	if text := logText(t, c, missing.ID); missing.Status != fsm.Passed || !strings.Contains(text, "apk add --no-cache figlet\n") || !strings.Contains(text, "I am figlet\n") {
 		t.Errorf("the job whose image lacks a dependency is %s:\n%s", missing.Status, text)
 	}
-	if noInstaller.Status != fsm.Errored || noInstaller.Cause != fsm.CauseConfig || !strings.Contains(noInstaller.Reason, "cannot install figlet: "+busyboxImage+" has no supported package manager") {
+	if noInstaller.Status != fsm.Errored || noInstaller.Cause != fsm.CauseConfig || !strings.Contains(noInstaller.Reason, "cannot install figlet: image "+busyboxImage+" has no supported package manager") {
 		t.Errorf("the job whose image has no package manager is %s (%s): %s", noInstaller.Status, noInstaller.Cause, noInstaller.Reason)
 	}
 }

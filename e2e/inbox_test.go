@@ -115,7 +115,7 @@ func TestDeliveries(t *testing.T) {
 		if stderr, err := runHooks(t, n, &again, "replay", original); err != nil || again.Build != first.Build || again.Status != inbox.Known {
 			t.Errorf("replay at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
-		if stderr, err := runHooks(t, n, &again, "replay", forged, "--force"); err == nil || !strings.Contains(stderr, "have the forge send it again") {
+		if stderr, err := runHooks(t, n, &again, "replay", forged, "--force"); err == nil || !strings.Contains(stderr, "redeliver it from the forge") {
 			t.Errorf("replay of a forged webhook at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
 	}

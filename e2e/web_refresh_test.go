@@ -129,7 +129,7 @@ func lineFetchFails(t *testing.T, b *tab, c *client.Client, base string) {
 	created := awaitEnd(t, c, triggerCommand(t, c, "seq 9000").ID)
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%d.1/log", base, created.ID)), chromedp.Evaluate(truncateResponses, nil))
 	b.do(chromedp.SendKeys("#find", "7"))
-	b.await("the search to report the failure", `document.querySelector("#found").textContent === "no answer: try again"`)
+	b.await("the search to report the failure", `document.querySelector("#found").textContent === "search failed; try again"`)
 	b.do(chromedp.Evaluate(`window.cut = 0; window.room = document.querySelectorAll(".later")[4]; room.scrollIntoView({ block: "center" })`, nil))
 	b.await("the page to request lines", `window.cut > 0`)
 	b.do(chromedp.Evaluate(`window.cutting = false`, nil))

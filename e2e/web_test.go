@@ -264,7 +264,7 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path))
 	b.awaitText("the end")
 	b.do(chromedp.Evaluate(`document.querySelector("#step-0").open = true`, nil))
-	b.awaitText("are left out here: the whole log is there as text")
+	b.awaitText("are not shown. View the full log as text")
 	b.enableScripts(true)
 }
 

@@ -182,7 +182,7 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 
 	must(t, w.c.RemoveSchedules(deadline(t, waitTimeout), w.repo, payloadBranch))
 	b.do(chromedp.Navigate(n.API+"/events"), chromedp.WaitReady("#main"))
-	b.await("the audit event for the branch", `document.querySelector("#events").textContent.includes("dropped the schedules")`)
+	b.await("the audit event for the branch", `document.querySelector("#events").textContent.includes("removed the schedules")`)
 	check("", payloadBranch)
 }
 
@@ -228,9 +228,9 @@ func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) 
 		{`.crumbs a:last-of-type`, "waits"},
 		{`.top nav a[href="/repos"]`, "usually takes"},
 		{`.repos a.to`, "Slowest tests"},
-		{`.top nav a[href="/nodes"]`, "Gossip sees all 3 nodes."},
+		{`.top nav a[href="/nodes"]`, "All 3 nodes are online."},
 		{`#queue li a`, "Timeline"},
-		{`.top nav a[href="/events"]`, "dropped the schedules"},
+		{`.top nav a[href="/events"]`, "removed the schedules"},
 		{`.top nav a[href="/"]`, "Repository"},
 	} {
 		b.click(s.click)

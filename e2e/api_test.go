@@ -20,7 +20,8 @@ func TestAPIExamples(t *testing.T) {
 	l := sharedCluster(t)
 	r := repository(t)
 	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
-	_, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: "acme/api", CloneURL: r.URL(), SHA: sha}, client.NewKey())
+	_, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout),
+		api.NewBuild{Repo: "acme/api", CloneURL: r.URL(), SHA: sha}, client.NewKey())
 	must(t, err) // registers the repository's clone URL
 	script, blocks := "set -euo pipefail\n", 0
 	for _, m := range fence.FindAllStringSubmatch(document(t, "docs/api.md"), -1) {
@@ -34,7 +35,10 @@ func TestAPIExamples(t *testing.T) {
 	}
 	cmd := exec.CommandContext(deadline(t, waitTimeout), "bash", "-c", script)
 	cmd.Dir = t.TempDir()
-	cmd.Env = []string{"PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH"), "NARWHAL=" + l.Nodes[1].API, "TOKEN=" + l.Nodes[1].Token, "REPO_URL=" + r.URL(), "SHA=" + sha}
+	cmd.Env = []string{
+		"PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH"), "NARWHAL=" + l.Nodes[1].API,
+		"TOKEN=" + l.Nodes[1].Token, "REPO_URL=" + r.URL(), "SHA=" + sha,
+	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("script failed: %v\n%s\n%s", err, strings.TrimSpace(script), out)
 	}
@@ -51,7 +55,10 @@ func TestGeneratedClient(t *testing.T) {
 	program, err := os.ReadFile("testdata/generated/main.go")
 	must(t, err)
 	must(t, os.Mkdir(filepath.Join(dir, "narwhal"), 0o755))
-	for name, text := range map[string]string{"main.go": string(program), "go.mod": "module generated\n\ngo 1.25\n", "openapi.json": httpGet(t, n.API+"/api/v1/openapi.json", n.Token)} {
+	for name, text := range map[string]string{
+		"main.go": string(program), "go.mod": "module generated\n\ngo 1.25\n",
+		"openapi.json": httpGet(t, n.API+"/api/v1/openapi.json", n.Token),
+	} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	for _, line := range []string{

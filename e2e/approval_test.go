@@ -45,7 +45,8 @@ func TestManualStep(t *testing.T) {
 	if _, err := other.DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", true); err != nil {
 		t.Errorf("repeating the approval, as after a lost connection: %v", err)
 	}
-	if _, err := other.DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", false); err == nil || !strings.Contains(err.Error(), "ended") {
+	if _, err := other.DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", false); err == nil ||
+		!strings.Contains(err.Error(), "ended") {
 		t.Errorf("rejecting a step of a finished job: error = %v", err)
 	}
 
@@ -108,7 +109,8 @@ func TestRunManualStep(t *testing.T) {
 	h := newLocalCheckout(t, manualFile)
 	r := h.run(t, "--executor", "process")
 	out, code := r.wait(t)
-	if code != 0 || strings.Contains(out, "| deployed\n") || strings.Contains(out, "| followed\n") || strings.Contains(out, "| told\n") || !strings.Contains(out, "| went on\n") ||
+	if code != 0 || strings.Contains(out, "| deployed\n") || strings.Contains(out, "| followed\n") ||
+		strings.Contains(out, "| told\n") || !strings.Contains(out, "| went on\n") ||
 		!strings.Contains(out, "step deploy skipped: it requires approval: run it with `narwhal run --approve deploy`") ||
 		!strings.Contains(out, "step after skipped: it needs deploy, which requires approval") ||
 		!strings.Contains(r.stderr.String(), "narwhal: skipping step deploy, which requires approval: run it with `narwhal run --approve deploy`\n") {
@@ -117,7 +119,8 @@ func TestRunManualStep(t *testing.T) {
 	for _, args := range [][]string{{"--approve", "deploy"}, {"build", "--approve", "deploy"}} {
 		r := h.run(t, append([]string{"--executor", "process"}, args...)...)
 		out, code := r.wait(t)
-		if code != 0 || !strings.Contains(out, "| deployed\n") || !strings.Contains(out, "| followed\n") || strings.Contains(r.stderr.String(), "skipping") {
+		if code != 0 || !strings.Contains(out, "| deployed\n") || !strings.Contains(out, "| followed\n") ||
+			strings.Contains(r.stderr.String(), "skipping") {
 			t.Errorf("with %q: exit status %d, output:\n%s%s", args, code, out, r.stderr.String())
 		}
 	}
@@ -127,7 +130,8 @@ func TestRunManualStep(t *testing.T) {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	r = h.run(t, "--executor", "process", "--approve", "nosuch")
-	if out, code := r.wait(t); code != 2 || !strings.Contains(r.stderr.String(), "narwhal: --approve nosuch: not a manual job or step; valid names: deploy") {
+	if out, code := r.wait(t); code != 2 || !strings.Contains(r.stderr.String(),
+		"narwhal: --approve nosuch: not a manual job or step; valid names: deploy") {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 }

@@ -33,15 +33,16 @@ func (f dirBucket) flags() []string { return []string{"--blob-bucket", "file://"
 
 // blobs returns the paths of all blobs of one kind.
 func (f dirBucket) blobs(kind fsm.BlobKind) (paths []string, err error) {
-	err = filepath.WalkDir(filepath.Join(string(f), "narwhal", "blobs", string(kind)), func(path string, d fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err == nil && !d.IsDir() && len(d.Name()) == 64 {
-			paths = append(paths, path)
-		}
-		return err
-	})
+	err = filepath.WalkDir(filepath.Join(string(f), "narwhal", "blobs", string(kind)),
+		func(path string, d fs.DirEntry, err error) error {
+			if errors.Is(err, fs.ErrNotExist) {
+				return nil
+			}
+			if err == nil && !d.IsDir() && len(d.Name()) == 64 {
+				paths = append(paths, path)
+			}
+			return err
+		})
 	return paths, err
 }
 
@@ -51,7 +52,8 @@ func (f dirBucket) awaitBlobs(t *testing.T, logs, archives int) {
 	await(t, "blobs in the bucket", func(context.Context) (bool, error) {
 		l, errL := f.blobs(fsm.BlobLog)
 		a, errA := f.blobs(fsm.BlobArchive)
-		return len(l) == logs && len(a) == archives, errors.Join(fmt.Errorf("found %d logs and %d archives", len(l), len(a)), errL, errA)
+		return len(l) == logs && len(a) == archives,
+			errors.Join(fmt.Errorf("found %d logs and %d archives", len(l), len(a)), errL, errA)
 	})
 }
 
@@ -122,7 +124,8 @@ func awaitSealed(t *testing.T, l *testcluster.Lab, id fsm.JobID) {
 				return false, err
 			}
 			j, ok := s.Job(id)
-			return ok && j.Attempts[0].Log != nil && slices.ContainsFunc(j.Attempts[0].Log.Holders, fsm.NodeID.IsBucket), fmt.Errorf("%s has job %+v", n.Name, j)
+			return ok && j.Attempts[0].Log != nil &&
+				slices.ContainsFunc(j.Attempts[0].Log.Holders, fsm.NodeID.IsBucket), fmt.Errorf("%s has job %+v", n.Name, j)
 		})
 	}
 }
@@ -185,7 +188,8 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	for _, path := range localBlobs(t, reader) {
 		must(t, os.Remove(path))
 	}
-	if _, err := nodeClient(t, reader).Artifacts(deadline(t, waitTimeout), id, 0); err == nil || !strings.Contains(err.Error(), "contents do not match the digest") {
+	if _, err := nodeClient(t, reader).Artifacts(deadline(t, waitTimeout), id, 0); err == nil ||
+		!strings.Contains(err.Error(), "contents do not match the digest") {
 		t.Errorf("reading a corrupt blob from the bucket: error = %v", err)
 	}
 
@@ -203,7 +207,8 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	await(t, "the expired archive to be deleted", func(ctx context.Context) (bool, error) {
 		_, err := c.Artifacts(ctx, job(t, b, "build").ID, 0)
 		have, errHas := f.blobs(fsm.BlobArchive)
-		return hasCode(err, api.CodeGone) && len(have) == 1 && have[0] == archives[0], errors.Join(fmt.Errorf("the bucket has %v; list artifacts: %w", have, err), errHas)
+		return hasCode(err, api.CodeGone) && len(have) == 1 &&
+			have[0] == archives[0], errors.Join(fmt.Errorf("the bucket has %v; list artifacts: %w", have, err), errHas)
 	})
 	f.awaitBlobs(t, 4, 1)
 }
@@ -307,9 +312,11 @@ func TestBucketAddedLater(t *testing.T) {
 		wantLogAndArtifacts(t, n, id)
 		await(t, "the status to show which nodes have the bucket", func(ctx context.Context) (bool, error) {
 			s, err := nodeClient(t, n).Status(ctx)
-			return err == nil && (s.Disagreement == "") == (i == len(l.Nodes)-1), errors.Join(fmt.Errorf("disagreement = %q", s.Disagreement), err)
+			return err == nil && (s.Disagreement == "") == (i == len(l.Nodes)-1),
+				errors.Join(fmt.Errorf("disagreement = %q", s.Disagreement), err)
 		})
-		if out, _, code := cli(t, nil, "nodes", "--addr", n.API, "--data-dir", n.Dir); code != 0 || !strings.Contains(out, "BUCKET") || strings.Contains(out, "none") && i == len(l.Nodes)-1 {
+		if out, _, code := cli(t, nil, "nodes", "--addr", n.API, "--data-dir", n.Dir); code != 0 ||
+			!strings.Contains(out, "BUCKET") || strings.Contains(out, "none") && i == len(l.Nodes)-1 {
 			t.Errorf("narwhal nodes printed:\n%s", out)
 		}
 	}
@@ -354,7 +361,8 @@ func TestS3Bucket(t *testing.T) {
 	during := job(t, b, "build").ID
 	await(t, "the status to report the outage", func(context.Context) (bool, error) {
 		out, stderr, _ := cli(t, nil, "status", "--addr", reader.API, "--data-dir", reader.Dir)
-		return strings.Contains(out, "s3://builds (") && strings.Contains(out, "down since") && strings.Contains(out, "ServiceUnavailable"), errors.New(out + stderr)
+		return strings.Contains(out, "s3://builds (") && strings.Contains(out, "down since") &&
+			strings.Contains(out, "ServiceUnavailable"), errors.New(out + stderr)
 	})
 	store.Set(func(s *s3test.State) { s.Refuse = false })
 	await(t, "the artifacts to be in the bucket", func(ctx context.Context) (bool, error) {

@@ -68,7 +68,10 @@ jobs:
 	wantStatus(t, b, fsm.Passed)
 	lines := ran.lines(t)
 	at := func(line string) int { return slices.Index(lines, line) }
-	for _, order := range [][2]string{{"compile", "test-1"}, {"test-1", "test-2"}, {"test-2", "test-3"}, {"test-3", "publish"}, {"lint", "publish"}} {
+	for _, order := range [][2]string{
+		{"compile", "test-1"}, {"test-1", "test-2"}, {"test-2", "test-3"}, {"test-3", "publish"},
+		{"lint", "publish"},
+	} {
 		if at(order[0]) < 0 || at(order[0]) > at(order[1]) {
 			t.Errorf("%s ran after %s, or did not run: %q", order[0], order[1], lines)
 		}
@@ -167,7 +170,8 @@ jobs:
 `))).ID)
 	wantStatus(t, b, fsm.Failed)
 	j := job(t, b, "breaks")
-	if b.Cause != fsm.CauseFailure || j.Status != fsm.Failed || len(j.Attempts) != 1 || j.Attempts[0].ExitCode != 7 || !strings.Contains(b.Reason, "bad") {
+	if b.Cause != fsm.CauseFailure || j.Status != fsm.Failed || len(j.Attempts) != 1 || j.Attempts[0].ExitCode != 7 ||
+		!strings.Contains(b.Reason, "bad") {
 		t.Errorf("want one attempt that failed with exit status 7 in step bad: %s", summarize(b))
 	}
 	if after := job(t, b, "after"); after.Status != fsm.Canceled || after.Cause != fsm.CauseNeeds || len(after.Attempts) != 0 {

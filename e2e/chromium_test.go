@@ -63,10 +63,11 @@ func newTab(t *testing.T) *tab {
 		stop()
 		cleanupCtx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's context has ended
 		defer cancel()
-		if err := testcluster.Await(cleanupCtx, "the browser's child processes to release its profile", func(context.Context) (bool, error) {
-			err := os.RemoveAll(profile)
-			return err == nil, err
-		}); err != nil {
+		if err := testcluster.Await(cleanupCtx, "the browser's child processes to release its profile",
+			func(context.Context) (bool, error) {
+				err := os.RemoveAll(profile)
+				return err == nil, err
+			}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -75,7 +76,8 @@ func newTab(t *testing.T) *tab {
 		case *runtime.EventExceptionThrown:
 			b.addProblem("uncaught exception: " + e.ExceptionDetails.Error())
 		case *log.EventEntryAdded:
-			if e.Entry.Source == log.SourceSecurity || e.Entry.Source == log.SourceJavascript { // not network errors: tests cut connections
+			// not network errors: tests cut connections
+			if e.Entry.Source == log.SourceSecurity || e.Entry.Source == log.SourceJavascript {
 				b.addProblem(fmt.Sprintf("%s: %s", e.Entry.Source, e.Entry.Text))
 			}
 		}

@@ -117,13 +117,15 @@ type resourceSet struct{ container, network, volume string }
 func (e engine) createResources(t *testing.T, labels map[string]string) resourceSet {
 	t.Helper()
 	ctx := deadline(t, waitTimeout)
-	created, err := e.api.ContainerCreate(ctx, &container.Config{Image: busyboxImage, Cmd: []string{"true"}, Labels: labels}, nil, nil, nil, "")
+	created, err := e.api.ContainerCreate(ctx,
+		&container.Config{Image: busyboxImage, Cmd: []string{"true"}, Labels: labels}, nil, nil, nil, "")
 	must(t, err)
 	name := fmt.Sprintf("e2e-%d", time.Now().UnixNano())
 	t.Cleanup(func() {
 		ctx := context.Background()
 		for _, err := range []error{
-			e.api.ContainerRemove(ctx, created.ID, container.RemoveOptions{Force: true}), e.api.NetworkRemove(ctx, name), e.api.VolumeRemove(ctx, name, true),
+			e.api.ContainerRemove(ctx, created.ID, container.RemoveOptions{Force: true}),
+			e.api.NetworkRemove(ctx, name), e.api.VolumeRemove(ctx, name, true),
 		} {
 			if err != nil && !errdefs.IsNotFound(err) {
 				t.Error(err)

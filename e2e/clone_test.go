@@ -91,7 +91,9 @@ func TestClone(t *testing.T) {
 		t.Helper()
 		sha, err := r.Commit("next", files)
 		must(t, err)
-		b := awaitEnd(t, c, postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":"%s/acme/api.git","commit":%q,"ref":"refs/heads/main"}`, r.Name, f.url, sha)))
+		b := awaitEnd(t, c, postCommit(t, l, r,
+			fmt.Sprintf(`{"repo":%q,"clone_url":"%s/acme/api.git","commit":%q,"ref":"refs/heads/main"}`, r.Name, f.url,
+				sha)))
 		return job(t, b, "all").ID, summarize(b)
 	}
 	_, err = r.Commit("a submodule", map[string]string{
@@ -122,7 +124,8 @@ func TestClone(t *testing.T) {
 		other.URL + "/lfs": other.Listener.Addr().String(),
 	} {
 		_, summary := build(map[string]string{
-			"narwhal.yml": smallJob + "jobs:\n  all: {clone: {lfs: true}, steps: [{command: echo never}]}\n", ".lfsconfig": "[lfs]\n\turl = " + url + "\n",
+			"narwhal.yml": smallJob + "jobs:\n  all: {clone: {lfs: true}, steps: [{command: echo never}]}\n",
+			".lfsconfig":  "[lfs]\n\turl = " + url + "\n",
 		})
 		if !strings.Contains(summary, why) || strings.Contains(summary, "all passed") {
 			t.Errorf("LFS URL %s: %s", url, summary)

@@ -109,7 +109,8 @@ func TestPowerLossDuringJob(t *testing.T) {
 		left, err := filepath.Glob(filepath.Join(l.Nodes[0].Dir, "..", "*", "copies", id.String()+"-1-*"))
 		return len(left) == 0, errors.Join(err, fmt.Errorf("remaining replicas: %v", left))
 	})
-	if err := os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log")); !errors.Is(err, os.ErrNotExist) { // the node would delete it a minute later
+	// the node would delete it a minute later
+	if err := os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log")); !errors.Is(err, os.ErrNotExist) {
 		must(t, err)
 	}
 	if after := firstLog(); !strings.HasPrefix(after, before) {
@@ -173,7 +174,8 @@ func TestHangingDisk(t *testing.T) {
 		s, err := c.Status(ctx)
 		return err == nil && slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == old.ID && m.Hangs }), err
 	})
-	if out, err := runNarwhal(t, otherNode(l, old), "", "status"); err != nil || !strings.Contains(out, "on "+old.Name+": no jobs run there until the disk recovers") {
+	if out, err := runNarwhal(t, otherNode(l, old), "", "status"); err != nil ||
+		!strings.Contains(out, "on "+old.Name+": no jobs run there until the disk recovers") {
 		t.Errorf("narwhal status: %v\n%s", err, out)
 	}
 	resume()

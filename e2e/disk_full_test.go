@@ -31,7 +31,9 @@ func TestDiskFull(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	l := cluster(t, testcluster.Options{Nodes: 1, Dir: filepath.Join(dir, "nodes"), Args: []string{"--disk-high", "80%", "--disk-low", "160Mi"}})
+	l := cluster(t, testcluster.Options{
+		Nodes: 1, Dir: filepath.Join(dir, "nodes"), Args: []string{"--disk-high", "80%", "--disk-low", "160Mi"},
+	})
 	n, r := l.Nodes[0], repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
 	first := trigger(t, anyNode(t, l), r, sha)
@@ -82,7 +84,8 @@ func awaitDiskFullReason(t *testing.T, c *client.Client, job fsm.JobID) {
 		if err != nil {
 			return false, err
 		}
-		found := slices.ContainsFunc(x.Reasons, func(r fsm.Reason) bool { return r.Code == fsm.ReasonDisk && r.Message == "its disk is full" })
+		found := slices.ContainsFunc(x.Reasons,
+			func(r fsm.Reason) bool { return r.Code == fsm.ReasonDisk && r.Message == "its disk is full" })
 		return found, fmt.Errorf("%s: %+v", x.Status, x.Reasons)
 	})
 }

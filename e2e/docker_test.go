@@ -117,13 +117,17 @@ jobs:
 `)).ID)
 	wantStatus(t, b, fsm.Errored)
 	installed, missing, noInstaller := job(t, b, "there"), job(t, b, "missing"), job(t, b, "nobody")
-	if text := logText(t, c, installed.ID); installed.Status != fsm.Passed || !strings.Contains(text, "git version") || strings.Contains(text, "installing") {
+	if text := logText(t, c, installed.ID); installed.Status != fsm.Passed || !strings.Contains(text, "git version") ||
+		strings.Contains(text, "installing") {
 		t.Errorf("the job whose image has its dependencies is %s, want it passed without installing:\n%s", installed.Status, text)
 	}
-	if text := logText(t, c, missing.ID); missing.Status != fsm.Passed || !strings.Contains(text, "apk add --no-cache figlet\n") || !strings.Contains(text, "I am figlet\n") {
+	if text := logText(t, c, missing.ID); missing.Status != fsm.Passed ||
+		!strings.Contains(text, "apk add --no-cache figlet\n") || !strings.Contains(text, "I am figlet\n") {
 		t.Errorf("the job whose image lacks a dependency is %s:\n%s", missing.Status, text)
 	}
-	if noInstaller.Status != fsm.Errored || noInstaller.Cause != fsm.CauseConfig || !strings.Contains(noInstaller.Reason, "cannot install figlet: image "+busyboxImage+" has no supported package manager") {
+	if noInstaller.Status != fsm.Errored || noInstaller.Cause != fsm.CauseConfig ||
+		!strings.Contains(noInstaller.Reason,
+			"cannot install figlet: image "+busyboxImage+" has no supported package manager") {
 		t.Errorf("the job whose image has no package manager is %s (%s): %s", noInstaller.Status, noInstaller.Cause, noInstaller.Reason)
 	}
 }
@@ -178,7 +182,8 @@ steps:
 		t.Errorf("want cause oom, a reason that names the limit, and one attempt: %s", summarize(b))
 	}
 	a := j.Attempts[0]
-	if steps := a.Steps; len(steps) != 3 || steps[0].Status != fsm.Passed || steps[1].Cause != fsm.CauseOOM || steps[2].Status != fsm.Skipped {
+	if steps := a.Steps; len(steps) != 3 || steps[0].Status != fsm.Passed || steps[1].Cause != fsm.CauseOOM ||
+		steps[2].Status != fsm.Skipped {
 		t.Errorf("steps %+v", a.Steps)
 	}
 	if a.PeakMemory < 32<<20 || a.PeakMemory > 64<<20 {
@@ -188,7 +193,8 @@ steps:
 
 func containerTimeout(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
-	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+"timeout: 1s\nsteps: [{command: sleep 600}, {command: echo later}]\n")).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r,
+		inBusybox+"timeout: 1s\nsteps: [{command: sleep 600}, {command: echo later}]\n")).ID)
 	wantStatus(t, b, fsm.Failed)
 	if j := job(t, b, "build"); j.Cause != fsm.CauseTimeout || len(e.containers(t, j.ID)) != 0 {
 		t.Errorf("want timeout and no container: %s", summarize(b))
@@ -261,7 +267,8 @@ func missingImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	const name = "127.0.0.1:1/no/such:image"
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: "+name+"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
-	if j := job(t, b, "build"); j.Cause != fsm.CauseImagePull || len(j.Attempts) != 3 || !strings.Contains(j.Reason, "pull image "+name) {
+	if j := job(t, b, "build"); j.Cause != fsm.CauseImagePull || len(j.Attempts) != 3 ||
+		!strings.Contains(j.Reason, "pull image "+name) {
 		t.Errorf("want three attempts, and the image's name: %s", summarize(b))
 	}
 	if !strings.Contains(b.Reason, name) {

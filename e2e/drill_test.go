@@ -54,7 +54,8 @@ func TestLocalDrill(t *testing.T) {
 	}
 	d := runDrill(t, nil, "--local", "3", "--partition", "--runner-kills", "0")
 	d.check(t, 2*45)
-	if d.Nodes != 3 || d.Voters != 3 || d.Leader.Dispatch.N != 1 || d.Leader.Dispatch.Max <= 0 || d.Partition.Dispatch.N != 1 || d.Partition.Dispatch.Max <= 0 {
+	if d.Nodes != 3 || d.Voters != 3 || d.Leader.Dispatch.N != 1 || d.Leader.Dispatch.Max <= 0 ||
+		d.Partition.Dispatch.N != 1 || d.Partition.Dispatch.Max <= 0 {
 		t.Errorf("%+v", d)
 	}
 }

@@ -180,7 +180,8 @@ func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Lab) error {
 	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
 	problems = append(problems, err)
 	for _, c := range found {
-		problems = append(problems, fmt.Errorf("container %.12s of job %s was left behind (%s)", c.ID, c.Labels["narwhal.job"], c.Status),
+		problems = append(problems, fmt.Errorf("container %.12s of job %s was left behind (%s)", c.ID,
+			c.Labels["narwhal.job"], c.Status),
 			e.api.ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}))
 	}
 	networks, err := e.api.NetworkList(ctx, network.ListOptions{Filters: e.labelFilter()})
@@ -209,7 +210,8 @@ func (e engine) labelFilter(more ...string) filters.Args {
 // containers returns a job's existing containers, in any state.
 func (e engine) containers(t *testing.T, id fsm.JobID) []container.InspectResponse {
 	t.Helper()
-	found, err := e.api.ContainerList(deadline(t, waitTimeout), container.ListOptions{All: true, Filters: e.labelFilter("narwhal.job=" + id.String())})
+	found, err := e.api.ContainerList(deadline(t, waitTimeout),
+		container.ListOptions{All: true, Filters: e.labelFilter("narwhal.job=" + id.String())})
 	must(t, err)
 	var all []container.InspectResponse
 	for _, c := range found {

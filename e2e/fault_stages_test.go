@@ -28,7 +28,13 @@ const stagesLease = 30 * time.Second
 // build at every stage of its life cycle. Every build must pass exactly once.
 func TestFaultAtEveryStage(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--suspect-after", "25s", "--lost-after", stagesLease.String(), "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
+	l := cluster(t, testcluster.Options{
+		Protocol: "file,http",
+		Args: []string{
+			"--suspect-after", "25s", "--lost-after", stagesLease.String(), "--cpu", "2", "--memory", "2Gi",
+			"--stop-grace", "1s",
+		},
+	})
 	for target, role := range []string{"leader", "follower", "runner"} {
 		t.Run(role+" is killed", func(t *testing.T) { injectFault(t, l, syscall.SIGKILL, target) })
 		t.Run(role+" is frozen", func(t *testing.T) { injectFault(t, l, syscall.SIGSTOP, target) })

@@ -39,9 +39,11 @@ func TestExclusiveJobIsFenced(t *testing.T) {
 					return l
 				}
 			}
-			l := start(t, testcluster.Options{Args: []string{"--warm", "0"}}) // a killed node removes its pre-warmed containers only some time after its restart
+			// a killed node removes its pre-warmed containers only some time after its restart
+			l := start(t, testcluster.Options{Args: []string{"--warm", "0"}})
 			t.Run("narwhal is killed", func(t *testing.T) {
-				checkFencing(t, l, file, (*testcluster.Node).Kill, func(n *testcluster.Node) error { return n.Start(deadline(t, waitTimeout)) })
+				checkFencing(t, l, file, (*testcluster.Node).Kill,
+					func(n *testcluster.Node) error { return n.Start(deadline(t, waitTimeout)) })
 			})
 			t.Run("narwhal is frozen", func(t *testing.T) {
 				checkFencing(t, l, file, func(n *testcluster.Node) error { return n.Signal(syscall.SIGSTOP) },

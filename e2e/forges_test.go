@@ -54,7 +54,13 @@ func newForgeCluster(t *testing.T) *forgeCluster {
 	})
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
-	f.Lab = cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host, "--gitlab-host", f.host, "--gitea-host", f.host, "--otlp", f.spans.url}})
+	f.Lab = cluster(t, testcluster.Options{
+		Protocol: "file,http",
+		Args: []string{
+			"--webhook-secret-file", file, "--github-host", f.host, "--gitlab-host", f.host, "--gitea-host", f.host,
+			"--otlp", f.spans.url,
+		},
+	})
 	return f
 }
 
@@ -104,7 +110,8 @@ func (f *forgeCluster) awaitStatuses(t *testing.T, kind, sha string) []forgetest
 		all, err := anyNode(t, f.Lab).Forges(ctx)
 		for _, registered := range all {
 			if string(registered.Kind) == kind {
-				return registered.Waiting == 0 && registered.Last != nil, fmt.Errorf("forge = %+v, last delivery = %+v", registered, registered.Last)
+				return registered.Waiting == 0 &&
+					registered.Last != nil, fmt.Errorf("forge = %+v, last delivery = %+v", registered, registered.Last)
 			}
 		}
 		return false, errors.Join(err, errors.New("the forge is not listed"))
@@ -120,7 +127,8 @@ func TestForgeStatuses(t *testing.T) {
 	repos := make(map[string]*testcluster.Repository)
 	for kind, a := range f.apis {
 		repos[kind] = f.repository(t, kind+"/api")
-		_, err := runNarwhal(t, follower(t, f.Lab), statusToken+"\n", "forge", "set", f.host+"/"+kind, "--kind", kind, "--url", f.url+a.Path())
+		_, err := runNarwhal(t, follower(t, f.Lab), statusToken+"\n", "forge", "set", f.host+"/"+kind, "--kind", kind,
+			"--url", f.url+a.Path())
 		must(t, err)
 	}
 	f.receiver.subscribe(t, follower(t, f.Lab), f.url+"/ear", "gitea/*")
@@ -135,7 +143,9 @@ func TestForgeStatuses(t *testing.T) {
 		}
 		got := f.awaitStatuses(t, kind, sha)
 		last := got[len(got)-1]
-		if last.State != failed[kind] || last.Context != "narwhal/push" || !strings.Contains(last.Description, "unit") || !strings.HasSuffix(last.TargetURL, fmt.Sprintf("/builds/%d", id)) {
+		if last.State != failed[kind] || last.Context != "narwhal/push" ||
+			!strings.Contains(last.Description, "unit") ||
+			!strings.HasSuffix(last.TargetURL, fmt.Sprintf("/builds/%d", id)) {
 			t.Errorf("%s received %+v", kind, got)
 		}
 	}
@@ -197,10 +207,12 @@ func (f *forgeCluster) checkRevokedToken(t *testing.T, r *testcluster.Repository
 		return last.What == "untold" && strings.Contains(last.Reason, "401"), fmt.Errorf("last event = %+v", last)
 	})
 	out, err := runNarwhal(t, leader(t, f.Lab), "", "forge", "list")
-	if err != nil || !strings.Contains(out, "rejected (401)") || !strings.Contains(out, "Bad credentials") || strings.Contains(out, statusToken) {
+	if err != nil || !strings.Contains(out, "rejected (401)") || !strings.Contains(out, "Bad credentials") ||
+		strings.Contains(out, statusToken) {
 		t.Errorf("forge list printed %s, %v", out, err)
 	}
-	_, err = runNarwhal(t, leader(t, f.Lab), "another token", "forge", "set", f.host+"/github", "--kind", "github", "--url", f.url+f.apis["github"].Path())
+	_, err = runNarwhal(t, leader(t, f.Lab), "another token", "forge", "set", f.host+"/github", "--kind", "github",
+		"--url", f.url+f.apis["github"].Path())
 	must(t, err)
 	if got := f.awaitStatuses(t, "github", sha); len(got) == 0 || got[len(got)-1].State != "success" {
 		t.Errorf("with the new token, the forge received %+v", got)

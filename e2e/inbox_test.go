@@ -28,7 +28,9 @@ func webhookCluster(t *testing.T, f *forge) *testcluster.Lab {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
-	return cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
+	return cluster(t, testcluster.Options{
+		Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host},
+	})
 }
 
 // runHooks runs `narwhal hooks` against n and decodes its JSON output into out.
@@ -94,11 +96,13 @@ func TestDeliveries(t *testing.T) {
 			t.Fatalf("%s lists %+v", n.Name, all)
 		}
 		for i, w := range want {
-			if d := all[i]; d.ForgeID != w.forgeID || d.Status != w.status || d.Build != w.build || d.NodeName != recipient.Name || d.Repo != r.Name {
+			if d := all[i]; d.ForgeID != w.forgeID || d.Status != w.status || d.Build != w.build ||
+				d.NodeName != recipient.Name || d.Repo != r.Name {
 				t.Errorf("%s lists %+v, want %+v", n.Name, d, w)
 			}
 		}
-		if some := deliveriesAt(t, n, "--outcome", "refused", "--repo", r.Name, "--limit", "5"); len(some) != 1 || !strings.Contains(some[0].Reason, "signature") {
+		if some := deliveriesAt(t, n, "--outcome", "refused", "--repo", r.Name, "--limit", "5"); len(some) != 1 ||
+			!strings.Contains(some[0].Reason, "signature") {
 			t.Errorf("%s lists the refused deliveries %+v", n.Name, some)
 		}
 	}
@@ -112,17 +116,20 @@ func TestDeliveries(t *testing.T) {
 	}
 	var again api.Delivery
 	for _, n := range l.Nodes {
-		if stderr, err := runHooks(t, n, &again, "replay", original); err != nil || again.Build != first.Build || again.Status != inbox.Known {
+		if stderr, err := runHooks(t, n, &again, "replay", original); err != nil || again.Build != first.Build ||
+			again.Status != inbox.Known {
 			t.Errorf("replay at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
-		if stderr, err := runHooks(t, n, &again, "replay", forged, "--force"); err == nil || !strings.Contains(stderr, "redeliver it from the forge") {
+		if stderr, err := runHooks(t, n, &again, "replay", forged, "--force"); err == nil ||
+			!strings.Contains(stderr, "redeliver it from the forge") {
 			t.Errorf("replay of a forged webhook at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
 	}
 	if builds := buildsAtLeader(t, l); len(builds) != 1 {
 		t.Fatalf("replays created the builds %v", builds)
 	}
-	if stderr, err := runHooks(t, other, &again, "replay", original, "--force"); err != nil || again.Build == first.Build || again.Status != inbox.Accepted {
+	if stderr, err := runHooks(t, other, &again, "replay", original, "--force"); err != nil ||
+		again.Build == first.Build || again.Status != inbox.Accepted {
 		t.Fatalf("forced replay: %+v, %v %s", again, err, stderr)
 	}
 	created := awaitEnd(t, anyNode(t, l), again.Build)
@@ -137,7 +144,8 @@ func TestDeliveries(t *testing.T) {
 	// While the receiving node is down, the others report that its deliveries are missing.
 	must(t, recipient.Kill())
 	var rest api.DeliveryList
-	if stderr, err := runHooks(t, other, &rest, "list"); err != nil || len(rest.Deliveries) != 0 || len(rest.Missing) != 1 || !strings.Contains(stderr, recipient.Name) {
+	if stderr, err := runHooks(t, other, &rest, "list"); err != nil || len(rest.Deliveries) != 0 ||
+		len(rest.Missing) != 1 || !strings.Contains(stderr, recipient.Name) {
 		t.Errorf("without %s: %+v, %v %s", recipient.Name, rest, err, stderr)
 	}
 	must(t, recipient.Start(deadline(t, waitTimeout)))
@@ -244,7 +252,8 @@ func TestWebhookWithoutLeader(t *testing.T) {
 	if builds := buildsAtLeader(t, l); b.SHA != sha || len(builds) != 1 {
 		t.Errorf("built commit %s; builds = %v", b.SHA, builds)
 	}
-	if a, err = sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body)); err != nil || !a.Known || a.Build != b.ID {
+	if a, err = sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body,
+		signedHeaders("d1", webhookSecret, body)); err != nil || !a.Known || a.Build != b.ID {
 		t.Errorf("redelivery: response %+v, %v", a, err)
 	}
 }

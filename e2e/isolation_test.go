@@ -132,7 +132,8 @@ func TestJobsCannotReachOtherNodes(t *testing.T) {
 	_, port, err := net.SplitHostPort(other.Addr().String())
 	must(t, err)
 
-	probe := `for p in ` + strings.Join(ports, " ") + `; do nc -w 2 ` + host + ` $p </dev/null 2>&1 | grep -q refused || echo "reached $p"; done`
+	probe := `for p in ` + strings.Join(ports,
+		" ") + `; do nc -w 2 ` + host + ` $p </dev/null 2>&1 | grep -q refused || echo "reached $p"; done`
 	steps := `
     steps:
       - command: |
@@ -194,7 +195,8 @@ func TestMissingNft(t *testing.T) {
 	path := t.TempDir()
 	must(t, os.Symlink(git, filepath.Join(path, "git")))
 	env := []string{"PATH=" + path}
-	_, stderr, code := cli(t, env, "node", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--cluster-listen", "127.0.0.1:0", "--job-firewall")
+	_, stderr, code := cli(t, env, "node", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--cluster-listen",
+		"127.0.0.1:0", "--job-firewall")
 	if code != 1 || !strings.Contains(stderr, "--job-firewall: ") || !strings.Contains(stderr, `"nft": executable file not found`) {
 		t.Errorf("exit status %d: %s", code, stderr)
 	}
@@ -205,7 +207,8 @@ func TestMissingNft(t *testing.T) {
 		return err == nil && s.Members[0].Open, err
 	})
 	out, _, _ := cli(t, nil, "status", "--addr", n.API, "--data-dir", n.Dir)
-	if !strings.Contains(out, "no job firewall") || !strings.Contains(out, "on n1") || strings.Count(n.Log(), `"nft\": executable file not found`) != 1 {
+	if !strings.Contains(out, "no job firewall") || !strings.Contains(out, "on n1") ||
+		strings.Count(n.Log(), `"nft\": executable file not found`) != 1 {
 		t.Errorf("status:\n%s\nnode log:\n%s", out, n.Log())
 	}
 }
@@ -218,7 +221,9 @@ func dropTable(ctx context.Context, n *testcluster.Node) bool {
 // TestContainerFlags checks that --job-networks, --job-processes and --pull apply to containers.
 func TestContainerFlags(t *testing.T) {
 	t.Parallel()
-	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--pull", "never", "--job-networks", "10.177.0.0/20", "--job-processes", "99"}})
+	l, _ := dockerCluster(t, testcluster.Options{
+		Nodes: 1, Args: []string{"--pull", "never", "--job-networks", "10.177.0.0/20", "--job-processes", "99"},
+	})
 	c := anyNode(t, l)
 	const script = "hostname -i | grep -o '^10[.]177[.]'; cat /sys/fs/cgroup/pids.max 2>/dev/null || cat /sys/fs/cgroup/pids/pids.max"
 	b := buildFile(t, c, inBusybox+`

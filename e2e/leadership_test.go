@@ -130,7 +130,8 @@ func frozenLeader(t *testing.T, l *testcluster.Lab) {
 	}
 	b := awaitEnd(t, h.client, h.build)
 	wantStatus(t, b, fsm.Passed)
-	if a := job(t, b, "build").Attempts; len(a) != 2 || a[0].Cause != fsm.CauseNodeLost || a[0].Node != old.ID || a[1].Node == old.ID || a[1].Status != fsm.Passed {
+	if a := job(t, b, "build").Attempts; len(a) != 2 || a[0].Cause != fsm.CauseNodeLost || a[0].Node != old.ID ||
+		a[1].Node == old.ID || a[1].Status != fsm.Passed {
 		t.Errorf("want the second attempt's result to count: %s", summarize(b))
 	}
 	settle(t, l)

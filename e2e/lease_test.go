@@ -41,7 +41,8 @@ func TestLeaseSurvivesLeaderChange(t *testing.T) {
 	must(t, err)
 	event := func(what string, attempt int) api.Moment {
 		t.Helper()
-		i := slices.IndexFunc(timeline.Moments, func(m api.Moment) bool { return m.Name == "build" && m.What == what && m.Attempt == attempt })
+		i := slices.IndexFunc(timeline.Moments,
+			func(m api.Moment) bool { return m.Name == "build" && m.What == what && m.Attempt == attempt })
 		if i < 0 {
 			t.Fatalf("the timeline does not show attempt %d %s: %+v", attempt, what, timeline.Moments)
 		}

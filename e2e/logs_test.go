@@ -71,13 +71,15 @@ steps:
 	}
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	for _, n := range l.Nodes {
-		if got := strings.Split(strings.TrimSuffix(rawLog(t, caughtUpClient(t, n, created.ID), j.ID), "\n"), "\n"); !slices.Equal(got, text) {
+		if got := strings.Split(strings.TrimSuffix(rawLog(t, caughtUpClient(t, n, created.ID), j.ID), "\n"),
+			"\n"); !slices.Equal(got, text) {
 			t.Errorf("%s returned\n%s, but the stream had\n%s", n.Name, strings.Join(got, "\n"), strings.Join(text, "\n"))
 		}
 	}
 	var none bytes.Buffer
 	var p *api.Problem
-	if err := c.ReadLog(deadline(t, waitTimeout), fsm.JobID{Build: created.ID, Seq: 99}, 0, &none); !errors.As(err, &p) || p.Status != 404 {
+	if err := c.ReadLog(deadline(t, waitTimeout), fsm.JobID{Build: created.ID, Seq: 99}, 0, &none); !errors.As(err,
+		&p) || p.Status != 404 {
 		t.Errorf("log of an unknown job: error = %v, want 404", err)
 	}
 }
@@ -110,7 +112,8 @@ jobs:
 				if x.Status != fsm.Queued || len(x.Reasons) != len(l.Nodes)+1 || !x.Reasons[len(l.Nodes)].Never {
 					return false, mismatch
 				}
-				return !slices.ContainsFunc(x.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool { // a briefly silent node has a different reason
+				// a briefly silent node has a different reason
+				return !slices.ContainsFunc(x.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool {
 					return r.Code != tt.code || !r.Never || !strings.Contains(r.Message, tt.message)
 				}), mismatch
 			})
@@ -118,7 +121,8 @@ jobs:
 	}
 	x, err := c.Why(deadline(t, waitTimeout), job(t, b, "needs").ID)
 	must(t, err)
-	if x.Status != fsm.Blocked || len(x.Reasons) != 1 || x.Reasons[0].Code != fsm.ReasonBlocked || !strings.Contains(x.Reasons[0].Message, "size") {
+	if x.Status != fsm.Blocked || len(x.Reasons) != 1 || x.Reasons[0].Code != fsm.ReasonBlocked ||
+		!strings.Contains(x.Reasons[0].Message, "size") {
 		t.Errorf("reasons for a blocked job: %+v", x)
 	}
 	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)

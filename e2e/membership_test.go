@@ -93,7 +93,8 @@ func drainWithDeadline(t *testing.T, l *testcluster.Lab) {
 	b = awaitEnd(t, c, b.ID)
 	wantStatus(t, b, fsm.Passed)
 	a := job(t, b, "build").Attempts
-	if len(a) != 2 || a[0].Node != n.ID || a[0].Status != fsm.Canceled || !strings.Contains(a[0].Reason, "was to be empty by") || a[1].Node == n.ID {
+	if len(a) != 2 || a[0].Node != n.ID || a[0].Status != fsm.Canceled ||
+		!strings.Contains(a[0].Reason, "was to be empty by") || a[1].Node == n.ID {
 		t.Errorf("want one attempt canceled by the drain and one on another node: %s", summarize(b))
 	}
 	if got := ran.count(t, "ran"); got != 2 {

@@ -39,7 +39,8 @@ var loweredThresholds = map[string][2]string{
 // TestAlertRules checks the unmodified rules against synthetic series, because no test can wait for their real
 // durations.
 func TestAlertRules(t *testing.T) {
-	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules",
+		"testdata/alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -40,7 +40,8 @@ jobs:
 		reader := caughtUpClient(t, n, b.ID)
 		list, err := reader.Artifacts(deadline(t, waitTimeout), test, 0)
 		must(t, err)
-		if len(list.Files) != 2 || list.Files[0].Path != "dist/app" || len(list.Artifacts.Archive.Holders) != 2 || list.Artifacts.ExpireAt.IsZero() {
+		if len(list.Files) != 2 || list.Files[0].Path != "dist/app" || len(list.Artifacts.Archive.Holders) != 2 ||
+			list.Artifacts.ExpireAt.IsZero() {
 			t.Errorf("%s lists %+v", n.Name, list)
 		}
 		body, err := reader.Artifact(deadline(t, waitTimeout), test, 0, "dist/deep/file")
@@ -58,7 +59,8 @@ jobs:
 		t.Fatalf("tests = %+v", tests)
 	}
 	report := tests.Jobs[0].Report
-	if f := report.Failures; len(f) != 1 || f[0].Name != "pays" || !strings.Contains(f[0].Text, "at shop.go:7") || report.Slowest[0].Name != "pays" {
+	if f := report.Failures; len(f) != 1 || f[0].Name != "pays" || !strings.Contains(f[0].Text, "at shop.go:7") ||
+		report.Slowest[0].Name != "pays" {
 		t.Errorf("report = %+v", report)
 	}
 }

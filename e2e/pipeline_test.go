@@ -225,7 +225,8 @@ jobs:
 	before := commit(t, r, file)
 	after, err := r.Commit("web", map[string]string{"web/app/x.js": "1"})
 	must(t, err)
-	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: after, Ref: "refs/heads/main", Before: before}, client.NewKey())
+	created, err := c.CreateBuild(deadline(t, waitTimeout),
+		api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: after, Ref: "refs/heads/main", Before: before}, client.NewKey())
 	must(t, err)
 	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
@@ -315,7 +316,8 @@ jobs:
 		t.Errorf("next: %s", summarize(b))
 	}
 	scan := job(t, b, "scan")
-	if s := scan.Attempts[0].Steps[0]; scan.Status != fsm.Passed || len(scan.Attempts) != 1 || s.Status != fsm.Errored || s.Cause != fsm.CauseImagePull || !s.Allowed {
+	if s := scan.Attempts[0].Steps[0]; scan.Status != fsm.Passed || len(scan.Attempts) != 1 ||
+		s.Status != fsm.Errored || s.Cause != fsm.CauseImagePull || !s.Allowed {
 		t.Errorf("scan: %s, %+v", summarize(b), s)
 	}
 	wantLogLines(t, c, scan.ID, "went on")
@@ -344,7 +346,8 @@ jobs:
 	_, err = c.Reject(deadline(t, waitTimeout), job(t, b, "other").ID)
 	must(t, err)
 	b = awaitEnd(t, c, created.ID)
-	if d, o := job(t, b, "deploy"), job(t, b, "other"); d.Status != fsm.Passed || d.ApprovedBy == "" || o.Status != fsm.Canceled || o.Cause != fsm.CauseRejected {
+	if d, o := job(t, b, "deploy"), job(t, b, "other"); d.Status != fsm.Passed || d.ApprovedBy == "" ||
+		o.Status != fsm.Canceled || o.Cause != fsm.CauseRejected {
 		t.Errorf("want one approved, one rejected: %s", summarize(b))
 	}
 }
@@ -389,7 +392,8 @@ func cancelInProgress(t *testing.T, l *testcluster.Lab, _ engine) {
 	created := trigger(t, c, r, fast)
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	b := awaitEnd(t, c, old.ID)
-	if j := job(t, b, "build"); j.Status != fsm.Canceled || j.Cause != fsm.CauseReplaced || !strings.Contains(j.Reason, fmt.Sprint(created.ID)) {
+	if j := job(t, b, "build"); j.Status != fsm.Canceled || j.Cause != fsm.CauseReplaced ||
+		!strings.Contains(j.Reason, fmt.Sprint(created.ID)) {
 		t.Errorf("want it replaced by build %d: %s", created.ID, summarize(b))
 	}
 }
@@ -411,7 +415,8 @@ steps:
 	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
 	wantLogLines(t, c, j.ID, "[***]", "***Cg==", "***", "none: []", "0") // Cg== encodes the newline from echo
-	if text := rawLog(t, c, j.ID); strings.Contains(text, "swordfish") || strings.Contains(text, "second line") || strings.Contains(text, "c3dvcmRmaXNo") {
+	if text := rawLog(t, c, j.ID); strings.Contains(text, "swordfish") || strings.Contains(text, "second line") ||
+		strings.Contains(text, "c3dvcmRmaXNo") {
 		t.Errorf("the log shows the secret:\n%s", text)
 	}
 	if strings.Contains(fmt.Sprintf("%+v %+v", info.Config, info.HostConfig), "swordfish") {
@@ -444,8 +449,9 @@ func wantNotOnDisk(t *testing.T, dir, text string) {
 // buildPullRequest builds a commit as a pull request, and returns the finished build.
 func buildPullRequest(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
 	t.Helper()
-	return awaitEnd(t, anyNode(t, l), postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/pull/%d/head","event":"pull_request","pull_request":%d,"base":"main","fork":%v}`,
-		r.Name, r.URL(), sha, number, number, fork)))
+	return awaitEnd(t, anyNode(t, l), postCommit(t, l, r,
+		fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/pull/%d/head","event":"pull_request","pull_request":%d,"base":"main","fork":%v}`,
+			r.Name, r.URL(), sha, number, number, fork)))
 }
 
 // postCommit posts body to /commit, as a generic forge does, and returns the ID of the repository's newest build.

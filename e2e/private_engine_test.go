@@ -30,7 +30,9 @@ func startPrivateEngine(t *testing.T, options ...string) (*testcluster.Engine, *
 	api, err := daemon.Client()
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
-	return daemon, api, cluster(t, testcluster.Options{Nodes: 1, Executor: "docker", Args: []string{"--docker-socket", daemon.Socket(), "--warm", "0"}})
+	return daemon, api, cluster(t, testcluster.Options{
+		Nodes: 1, Executor: "docker", Args: []string{"--docker-socket", daemon.Socket(), "--warm", "0"},
+	})
 }
 
 // TestEngineRestarts kills and restarts an engine that has live-restore enabled. Jobs must keep running, and their
@@ -65,7 +67,8 @@ func TestEngineRestarts(t *testing.T) {
 			continue
 		}
 		text := "\n" + logText(t, c, j.ID)
-		if n := strings.Count(text, "\nline "); len(j.Attempts) != 1 || !hasNumberedLines(text, n) || !strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
+		if n := strings.Count(text, "\nline "); len(j.Attempts) != 1 || !hasNumberedLines(text, n) ||
+			!strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
 			t.Errorf("log of %s after %d attempts:\n%s", j.Name, len(j.Attempts), text)
 		}
 	}
@@ -129,6 +132,7 @@ func TestFrozenJobs(t *testing.T) {
 		}
 	}
 	for _, j := range b.Jobs {
-		await(t, "the containers to be removed", func(ctx context.Context) (bool, error) { return len(e.containers(t, j.ID)) == 0, nil })
+		await(t, "the containers to be removed",
+			func(ctx context.Context) (bool, error) { return len(e.containers(t, j.ID)) == 0, nil })
 	}
 }

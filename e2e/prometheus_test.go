@@ -49,7 +49,8 @@ func startPrometheus(t *testing.T, l *testcluster.Lab, rules string) prometheus 
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), config, 0o600))
 	addr := testcluster.Loopback() + ":9090"
-	cmd := exec.Command("prometheus", "--config.file", filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
+	cmd := exec.Command("prometheus", "--config.file", filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path",
+		filepath.Join(dir, "data"),
 		"--web.listen-address", addr, "--log.level", "warn")
 	log := &strings.Builder{}
 	cmd.Stdout, cmd.Stderr = log, log

@@ -103,7 +103,8 @@ func (b *brokerCluster) consumeUntil(t *testing.T, what string, done func() bool
 func (b *brokerCluster) allEnded(builds []api.Build) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(builds, func(x api.Build) bool {
-			return !slices.ContainsFunc(b.events, func(h brokerEvent) bool { return h.Kind == "build" && h.Build == x.ID && h.Status.Terminal() })
+			return !slices.ContainsFunc(b.events,
+				func(h brokerEvent) bool { return h.Kind == "build" && h.Build == x.ID && h.Status.Terminal() })
 		})
 	}
 }
@@ -150,10 +151,12 @@ func (b *brokerCluster) buildEvents(t *testing.T) {
 		if h.Build != id {
 			continue
 		}
-		if h.Version != 1 || h.Cluster == "" || h.id != h.Cluster+"-"+strconv.FormatUint(h.Seq, 10) || h.SHA != shas[0] || h.Repo != forgeRepo || h.At.IsZero() {
+		if h.Version != 1 || h.Cluster == "" || h.id != h.Cluster+"-"+strconv.FormatUint(h.Seq, 10) ||
+			h.SHA != shas[0] || h.Repo != forgeRepo || h.At.IsZero() {
 			t.Errorf("event %+v", h)
 		}
-		if h.Job != "" && h.Status != fsm.Queued && (h.Attempt != 1 || !slices.ContainsFunc(b.Nodes, func(n *testcluster.Node) bool { return n.ID == h.Node })) {
+		if h.Job != "" && h.Status != fsm.Queued &&
+			(h.Attempt != 1 || !slices.ContainsFunc(b.Nodes, func(n *testcluster.Node) bool { return n.ID == h.Node })) {
 			t.Errorf("event of job %s, attempt %d on node %q", h.Job, h.Attempt, h.Node)
 		}
 	}
@@ -183,15 +186,18 @@ artifacts: {when: always, reports: {junit: [report.xml]}}
 		}
 		return *b.events[at].Report
 	}
-	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: forgeRepo, CloneURL: b.clone, SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
+	created, err := c.CreateBuild(deadline(t, waitTimeout),
+		api.NewBuild{Repo: forgeRepo, CloneURL: b.clone, SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
 	must(t, err)
-	if r := report(created); r.Passed != 1 || r.Failed != 1 || len(r.Failures) != 1 || r.Failures[0].Name != "pays" || !strings.Contains(r.Failures[0].Text, "at shop.go:7") || len(r.Flaky) != 0 {
+	if r := report(created); r.Passed != 1 || r.Failed != 1 || len(r.Failures) != 1 || r.Failures[0].Name != "pays" ||
+		!strings.Contains(r.Failures[0].Text, "at shop.go:7") || len(r.Flaky) != 0 {
 		t.Errorf("report with one failing test = %+v", r)
 	}
 	must(t, os.WriteFile(fixed, nil, 0o644))
 	again, err := c.RetryBuild(deadline(t, waitTimeout), created.ID, client.NewKey())
 	must(t, err)
-	if r := report(again); r.Passed != 2 || r.Failed != 0 || len(r.Flaky) != 1 || r.Flaky[0].Name != "pays" || r.Slowest[0].Name != "pays" {
+	if r := report(again); r.Passed != 2 || r.Failed != 0 || len(r.Flaky) != 1 || r.Flaky[0].Name != "pays" ||
+		r.Slowest[0].Name != "pays" {
 		t.Errorf("report of the passing retry = %+v", r)
 	}
 }
@@ -205,10 +211,12 @@ func (b *brokerCluster) nodeMetrics(t *testing.T) {
 		}
 		return nil
 	}
-	b.consumeUntil(t, "metrics from every node", func() bool { return metricsOf("n1") != nil && metricsOf("n2") != nil && metricsOf("n3") != nil })
+	b.consumeUntil(t, "metrics from every node",
+		func() bool { return metricsOf("n1") != nil && metricsOf("n2") != nil && metricsOf("n3") != nil })
 	for _, n := range b.Nodes {
 		h := metricsOf(n.Name)
-		if h.Node != n.ID || h.Name != n.Name || *h.CPU < 0 || *h.CPU > 1 || h.Memory == nil || *h.Memory <= 0 || h.Running == nil || *h.Running < 0 || h.At.IsZero() {
+		if h.Node != n.ID || h.Name != n.Name || *h.CPU < 0 || *h.CPU > 1 || h.Memory == nil || *h.Memory <= 0 ||
+			h.Running == nil || *h.Running < 0 || h.At.IsZero() {
 			t.Errorf("metrics of %s: %+v", n.Name, h)
 		}
 	}

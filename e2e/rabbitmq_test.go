@@ -66,7 +66,10 @@ func TestRabbitMQ(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	host, _, _ := strings.Cut(strings.TrimPrefix(b.clone, "http://"), "/")
-	b.flags = []string{"--amqp-file", filepath.Join(dir, "amqp"), "--webhook-secret-file", filepath.Join(dir, "secret"), "--github-host", host}
+	b.flags = []string{
+		"--amqp-file", filepath.Join(dir, "amqp"), "--webhook-secret-file", filepath.Join(dir, "secret"),
+		"--github-host", host,
+	}
 	b.Lab = cluster(t, testcluster.Options{Protocol: "http", Args: b.flags, Env: []string{"no_proxy=127.0.0.1"}})
 
 	for _, part := range []struct {
@@ -231,7 +234,8 @@ func (b *brokerCluster) webhookAtAnyNode(t *testing.T) {
 		}
 	}
 	for _, n := range b.Nodes {
-		if status, body, err := b.sendPush(deadline(t, waitTimeout), n.API, shas[0], "a forger's secret"); status != http.StatusForbidden {
+		if status, body, err := b.sendPush(deadline(t, waitTimeout), n.API, shas[0],
+			"a forger's secret"); status != http.StatusForbidden {
 			t.Errorf("a forged webhook at %s: %d %s %v", n.Name, status, body, err)
 		}
 	}
@@ -267,9 +271,14 @@ func (b *brokerCluster) deletedBranch(t *testing.T) {
 // the dead-letter queue.
 func (b *brokerCluster) invalidMessages(t *testing.T) {
 	ch := b.channel(t)
-	bad := []string{"garbage", `{"v":99,"commit":{}}`, `{"v":1,"commit":{"repo":"acme/api","clone_url":"ext::sh -c id","sha":"` + strings.Repeat("a", 40) + `","ref":"refs/heads/main","event":"push"}}`}
+	bad := []string{
+		"garbage", `{"v":99,"commit":{}}`,
+		`{"v":1,"commit":{"repo":"acme/api","clone_url":"ext::sh -c id","sha":"` + strings.Repeat("a",
+			40) + `","ref":"refs/heads/main","event":"push"}}`,
+	}
 	for _, body := range bad {
-		must(t, ch.PublishWithContext(deadline(t, waitTimeout), "narwhal.ingest", "commit", true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(body)}))
+		must(t, ch.PublishWithContext(deadline(t, waitTimeout), "narwhal.ingest", "commit", true, false,
+			amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(body)}))
 	}
 	shas := b.commits(t, 1)
 	b.mustPush(t, b.Nodes[0].API, shas[0])
@@ -294,7 +303,8 @@ func (b *brokerCluster) invalidMessages(t *testing.T) {
 
 // standaloneAgent runs `narwhal agent` without the address of any node.
 func (b *brokerCluster) standaloneAgent(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), binary, append([]string{"agent", "--listen", "127.0.0.1:0", "--allow-protocol", "http"}, b.flags...)...)
+	cmd := exec.CommandContext(t.Context(), binary,
+		append([]string{"agent", "--listen", "127.0.0.1:0", "--allow-protocol", "http"}, b.flags...)...)
 	var log bytes.Buffer
 	cmd.Stderr = &log
 	out, err := cmd.StdoutPipe()
@@ -366,7 +376,8 @@ func (b *brokerCluster) brokerRestarts(t *testing.T) {
 		b.mustPush(t, b.Nodes[i%len(b.Nodes)].API, sha)
 	}
 	body := deletionPayload(t, forgeRepo, b.clone, "gone", shas[0])
-	a, err := sendWebhook(deadline(t, waitTimeout), follower(t, b.Lab), "/hooks/github", body, signedHeaders("gone", brokerHookSecret, body))
+	a, err := sendWebhook(deadline(t, waitTimeout), follower(t, b.Lab), "/hooks/github", body,
+		signedHeaders("gone", brokerHookSecret, body))
 	if err != nil || a.code != http.StatusAccepted {
 		t.Errorf("a deletion without the broker: %+v, %v", a, err)
 	}

@@ -21,7 +21,8 @@ func BenchmarkReadBarrier(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	l, err := testcluster.Start(b.Context(), testcluster.Options{Binary: binary, Dir: filepath.Join(b.TempDir(), "nodes"), Args: stableFlags})
+	l, err := testcluster.Start(b.Context(), testcluster.Options{Binary: binary,
+		Dir: filepath.Join(b.TempDir(), "nodes"), Args: stableFlags})
 	check(b, err)
 	b.Cleanup(func() { check(b, l.Close()) })
 	leaderNode, err := l.Leader(b.Context())

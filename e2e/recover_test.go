@@ -66,7 +66,8 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	if _, stderr, code := cli(t, nil, "recover", "--data-dir", survivor.Dir); code != 2 || !strings.Contains(stderr, "--yes") {
 		t.Errorf("without --yes: exit status %d, %s", code, stderr)
 	}
-	if _, stderr, code := cli(t, nil, "recover", "--data-dir", follower.Dir, "--yes"); code != 1 || !strings.Contains(stderr, "has no Raft log") {
+	if _, stderr, code := cli(t, nil, "recover", "--data-dir", follower.Dir, "--yes"); code != 1 ||
+		!strings.Contains(stderr, "has no Raft log") {
 		t.Errorf("on a node without a Raft log: exit status %d, %s", code, stderr)
 	}
 	stdout, stderr, code := cli(t, nil, "recover", "--data-dir", survivor.Dir, "--yes")

@@ -38,7 +38,8 @@ func TestRegistry(t *testing.T) {
 	wantPullDenied := func() {
 		t.Helper()
 		b := buildFile(t, c, privateImageJob(r))
-		if j := job(t, b, "build"); j.Status != fsm.Errored || j.Cause != fsm.CauseImagePull || !strings.Contains(j.Reason, "narwhal registry set "+r.Host) {
+		if j := job(t, b, "build"); j.Status != fsm.Errored || j.Cause != fsm.CauseImagePull ||
+			!strings.Contains(j.Reason, "narwhal registry set "+r.Host) {
 			t.Errorf("without the password: %s", summarize(b))
 		}
 	}

@@ -135,7 +135,8 @@ func startCountingJobs(t *testing.T, l *testcluster.Lab) api.Build {
 	must(t, err)
 	var b api.Build
 	n := 0
-	err = c.FollowBuild(deadline(t, 3*waitTimeout), trigger(t, c, r, sha).ID, func(now api.Build) error { // the engine starts them one at a time
+	// the engine starts them one at a time
+	err = c.FollowBuild(deadline(t, 3*waitTimeout), trigger(t, c, r, sha).ID, func(now api.Build) error {
 		b, n = now, 0
 		for _, j := range b.Jobs {
 			if j.Kind == fsm.KindRun && j.Status == fsm.Running {
@@ -180,7 +181,8 @@ func wantUndisturbed(t *testing.T, c *client.Client, e engine, b api.Build, i, a
 		t.Errorf("the engine created %d containers for job %s", created, j.ID)
 	}
 	text := logText(t, c, j.ID)
-	if n := strings.Count("\n"+text, "\nline "); n < 40 || !hasNumberedLines(text, n) || !strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
+	if n := strings.Count("\n"+text, "\nline "); n < 40 || !hasNumberedLines(text, n) ||
+		!strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
 		t.Errorf("the log of %s has missing or repeated lines:\n%s", j.Name, text)
 	}
 }

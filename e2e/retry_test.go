@@ -66,7 +66,8 @@ jobs:
 	wantLogLines(t, c, job(t, b, "publish").ID, "program")
 	reused, original := job(t, b, "compile"), job(t, first, "compile").ID
 	if reused.TakenFrom == nil || *reused.TakenFrom != original || job(t, b, "test").TakenFrom != nil {
-		t.Errorf("compile was reused from %v, want %s; test from %v, want none", reused.TakenFrom, original, job(t, b, "test").TakenFrom)
+		t.Errorf("compile was reused from %v, want %s; test from %v, want none", reused.TakenFrom, original,
+			job(t, b, "test").TakenFrom)
 	}
 	wantLogLines(t, c, reused.ID, "compiled")
 	if list, err := c.Artifacts(deadline(t, waitTimeout), reused.ID, 0); err != nil || len(list.Files) != 1 {

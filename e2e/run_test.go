@@ -143,7 +143,8 @@ func TestRunInterrupted(t *testing.T) {
 	if code != 130 || !strings.Contains(rest, "| told to stop\n") || strings.Contains(rest, "| after\n") {
 		t.Errorf("exit status %d, output:\n%s", code, rest)
 	}
-	if errs := r.stderr.String(); !strings.Contains(errs, "narwhal: stopping") || !strings.Contains(errs, "narwhal: the build canceled") {
+	if errs := r.stderr.String(); !strings.Contains(errs, "narwhal: stopping") ||
+		!strings.Contains(errs, "narwhal: the build canceled") {
 		t.Errorf("stderr:\n%s", errs)
 	}
 	if left := h.resources(t); len(left) > 0 {

@@ -36,8 +36,10 @@ func TestScreenshots(t *testing.T) {
 	b.signIn(base, l.Nodes[0])
 	shown, failed := createDemoBuilds(t, l)
 	for name, path := range map[string]string{
-		"builds": "/", "build": fmt.Sprintf("/builds/%d", shown), "failed": fmt.Sprintf("/builds/%d", failed.Build), "log": fmt.Sprintf("/jobs/%s/log", failed), "artifacts": "/jobs/1.1/artifacts",
-		"repositories": "/repos", "repository": "/repos/acme/lighthouse", "cluster": "/nodes", "events": "/events", "api": "/api", "problem": "/builds/999",
+		"builds": "/", "build": fmt.Sprintf("/builds/%d", shown), "failed": fmt.Sprintf("/builds/%d", failed.Build),
+		"log": fmt.Sprintf("/jobs/%s/log", failed), "artifacts": "/jobs/1.1/artifacts",
+		"repositories": "/repos", "repository": "/repos/acme/lighthouse", "cluster": "/nodes", "events": "/events",
+		"api": "/api", "problem": "/builds/999",
 	} {
 		b.do(chromedp.Navigate(base+path), chromedp.WaitVisible("#main"))
 		b.await("the page's text", `document.querySelector("main").textContent.trim() !== ""`)
@@ -72,7 +74,9 @@ func (b *tab) screenshot(dir, name string, dark, phone bool) {
 	name += "-" + scheme
 	var shot []byte
 	b.do(chromedp.EmulateViewport(width, height),
-		emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"}}),
+		emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
+			{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"},
+		}),
 		chromedp.CaptureScreenshot(&shot))
 	b.wantAccessible(name)
 	if dir != "" {
@@ -129,7 +133,8 @@ jobs:
 `
 	var before []fsm.BuildID
 	for i, message := range []string{
-		"lens: grind it finer", "stairs: count them", "lamp: burn less oil", "door: paint it green", "lamp: a spare wick", "boat: mend the oars", "log: note the wind",
+		"lens: grind it finer", "stairs: count them", "lamp: burn less oil", "door: paint it green",
+		"lamp: a spare wick", "boat: mend the oars", "log: note the wind",
 	} {
 		before = append(before, build("main", []string{"otter", "puffin", "heron"}[i%3], message, shortJob))
 	}
@@ -169,7 +174,9 @@ jobs:
   deploy: {needs: [lint], when: {manual: true}, steps: [{name: deploy, command: "true"}]}
 `)
 	awaitBuild(t, c, id, "its jobs have reached their statuses", func(b api.Build) bool {
-		for name, status := range map[string]fsm.Status{"unit": fsm.Running, "docs": fsm.Failed, "deploy": fsm.Held, "lint": fsm.Passed, "arm64": fsm.Queued} {
+		for name, status := range map[string]fsm.Status{
+			"unit": fsm.Running, "docs": fsm.Failed, "deploy": fsm.Held, "lint": fsm.Passed, "arm64": fsm.Queued,
+		} {
 			if j, ok := findJob(b, name); !ok || j.Status != status {
 				return false
 			}

@@ -31,7 +31,8 @@ func TestShellInFailedJob(t *testing.T) {
 		wantStatus(t, awaitEnd(t, c, trigger(t, c, r, commit(t, r, file("{command: 'true'}"))).ID), fsm.Passed)
 	}
 	runFailing := func(more string) fsm.JobID {
-		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, file("{secrets: [PASSWORD], command: 'sleep 1000 & echo here > trace; echo there > /tmp/trace; exit 3'}")+more)).ID)
+		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r,
+			file("{secrets: [PASSWORD], command: 'sleep 1000 & echo here > trace; echo there > /tmp/trace; exit 3'}")+more)).ID)
 		wantStatus(t, b, fsm.Failed)
 		return job(t, b, "build").ID
 	}
@@ -70,7 +71,8 @@ func TestShellInFailedJob(t *testing.T) {
 
 	// Keep a shell open, and start a job that needs the memory.
 	for _, id := range []fsm.JobID{warm, cold} {
-		session := exec.CommandContext(deadline(t, waitTimeout), binary, "shell", "--addr", other.API, "--data-dir", other.Dir, id.String(), "--", "sh", "-c", "echo inside; sleep 1000")
+		session := exec.CommandContext(deadline(t, waitTimeout), binary, "shell", "--addr", other.API, "--data-dir",
+			other.Dir, id.String(), "--", "sh", "-c", "echo inside; sleep 1000")
 		out, err := session.StdoutPipe()
 		must(t, err)
 		must(t, session.Start())

@@ -25,7 +25,8 @@ func TestTokens(t *testing.T) {
 	r := repository(t)
 	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
 	createToken := func(args ...string) string {
-		out, errs, code := cli(t, []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token}, append([]string{"token", "create"}, args...)...)
+		out, errs, code := cli(t, []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token},
+			append([]string{"token", "create"}, args...)...)
 		if code != 0 || strings.Contains(errs, strings.TrimSpace(out)) {
 			t.Fatalf("narwhal token create %q: exit status %d: %s", args, code, errs)
 		}
@@ -39,7 +40,8 @@ func TestTokens(t *testing.T) {
 	wantForbidden := func(err error, detail string) {
 		t.Helper()
 		var p *api.Problem
-		if !errors.As(err, &p) || p.Status != http.StatusForbidden || p.Code != api.CodeForbidden || !strings.Contains(p.Detail, detail) {
+		if !errors.As(err, &p) || p.Status != http.StatusForbidden || p.Code != api.CodeForbidden ||
+			!strings.Contains(p.Detail, detail) {
 			t.Errorf("error = %v, want 403 with %q", err, detail)
 		}
 	}
@@ -57,7 +59,8 @@ func TestTokens(t *testing.T) {
 	})
 	_, err = clientWith(stateless, watcher).CancelBuild(ctx, b.ID)
 	wantForbidden(err, "role developer")
-	_, err = clientWith(l.Nodes[1], ci).CreateBuild(ctx, api.NewBuild{Repo: "other/one", CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
+	_, err = clientWith(l.Nodes[1], ci).CreateBuild(ctx,
+		api.NewBuild{Repo: "other/one", CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
 	wantForbidden(err, r.Name)
 	_, err = clientWith(l.Nodes[1], ci).Nodes(ctx)
 	wantForbidden(err, "whole cluster")
@@ -99,7 +102,8 @@ func TestTokens(t *testing.T) {
 // signIn signs in with a token as a browser would, and returns the session cookie.
 func signIn(t *testing.T, n *testcluster.Node, token string) string {
 	t.Helper()
-	resp := request(t, http.MethodPost, n.API+"/login", url.Values{"token": {token}}.Encode(), "Content-Type", "application/x-www-form-urlencoded", "Sec-Fetch-Site", "same-origin")
+	resp := request(t, http.MethodPost, n.API+"/login", url.Values{"token": {token}}.Encode(), "Content-Type",
+		"application/x-www-form-urlencoded", "Sec-Fetch-Site", "same-origin")
 	cookie, _, _ := strings.Cut(resp.Header.Get("Set-Cookie"), ";")
 	if cookie == "" {
 		t.Fatalf("no session at %s: %s", n.Name, resp.Status)

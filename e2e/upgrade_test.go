@@ -74,7 +74,8 @@ func TestRollingUpgrade(t *testing.T) {
 		await(t, "the status to show whether versions are mixed", func(context.Context) (bool, error) {
 			out, stderr, code := cli(t, nil, "status", "--addr", n.API, "--data-dir", n.Dir)
 			mixed := strings.Contains(out, "finish the upgrade")
-			return code == 0 && mixed == (i < len(order)-1), fmt.Errorf("after %d of %d nodes: exit status %d: %s\n%s", i+1, len(order), code, stderr, out)
+			return code == 0 && mixed == (i < len(order)-1),
+				fmt.Errorf("after %d of %d nodes: exit status %d: %s\n%s", i+1, len(order), code, stderr, out)
 		})
 		if last := order[len(order)-1]; i == len(order)-2 && leader(t, l) == last {
 			must(t, last.Stop()) // so that an upgraded node becomes the leader

@@ -29,7 +29,8 @@ func TestWebComponents(t *testing.T) {
 	t.Run("api", b.subtest(func(t *testing.T) { tryAPI(t, nodeClient(t, n), b, n.API) }))
 	t.Run("copy", b.subtest(func(t *testing.T) { copyButtons(t, b, n) }))
 	b.wantNoProblems()
-	t.Run("signed out", b.subtest(func(t *testing.T) { tokenRevoked(t, b, n) })) // after wantNoProblems: other nodes also reject the page's requests
+	// after wantNoProblems: other nodes also reject the page's requests
+	t.Run("signed out", b.subtest(func(t *testing.T) { tokenRevoked(t, b, n) }))
 }
 
 // tokenRevoked revokes the token of an open page. The page must show the sign-in form, and must not report that the
@@ -67,7 +68,8 @@ func filteredList(t *testing.T, l *testcluster.Lab, b *tab, base string) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: sleep 600}]\n")
 	build := func(repo string) api.Build {
-		created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: repo, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
+		created, err := c.CreateBuild(deadline(t, waitTimeout),
+			api.NewBuild{Repo: repo, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
 		must(t, err)
 		return created
 	}
@@ -142,9 +144,12 @@ func tryAPI(t *testing.T, c *client.Client, b *tab, base string) {
 
 // copyButtons tests a copy button both with the Clipboard API and without it, as on an address without TLS.
 func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
-	b.do(browser.GrantPermissions([]browser.PermissionType{browser.PermissionTypeClipboardReadWrite, browser.PermissionTypeClipboardSanitizedWrite}))
+	b.do(browser.GrantPermissions([]browser.PermissionType{
+		browser.PermissionTypeClipboardReadWrite, browser.PermissionTypeClipboardSanitizedWrite,
+	}))
 	read := func() (text string) {
-		b.do(chromedp.Evaluate(`navigator.clipboard.readText()`, &text, func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
+		b.do(chromedp.Evaluate(`navigator.clipboard.readText()`, &text,
+			func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
 		return text
 	}
 	_, other := newProxy(t, n)

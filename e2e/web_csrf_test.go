@@ -92,9 +92,10 @@ func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	for _, origin := range []string{s.url, strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)} {
 		b.do(chromedp.Navigate(origin))
 		var read []string
-		b.do(chromedp.Evaluate(fmt.Sprintf("%s(%q, %d, %q)", crossSiteRequests, n.API, w.runningBuild, n.ID), &read, func(p *runtime.EvaluateParams) *runtime.EvaluateParams {
-			return p.WithAwaitPromise(true)
-		}))
+		b.do(chromedp.Evaluate(fmt.Sprintf("%s(%q, %d, %q)", crossSiteRequests, n.API, w.runningBuild, n.ID), &read,
+			func(p *runtime.EvaluateParams) *runtime.EvaluateParams {
+				return p.WithAwaitPromise(true)
+			}))
 		if len(read) > 0 {
 			t.Errorf("a page at %s was able to read %q", origin, read)
 		}

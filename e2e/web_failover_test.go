@@ -38,7 +38,8 @@ steps:
 	b.do(chromedp.Navigate(server.API+"/jobs/"+j.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
 	b.await("new lines", `document.querySelector("#lines").textContent.includes("meanwhile-20")`)
 	must(t, server.Kill())
-	b.await("the page to report the failover", `document.querySelector("#elsewhere a") !== null && document.querySelector("#link").textContent === "live"`)
+	b.await("the page to report the failover",
+		`document.querySelector("#elsewhere a") !== null && document.querySelector("#link").textContent === "live"`)
 	must(t, os.WriteFile(filepath.Join(dir, "killed"), nil, 0o600))
 	b.await("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
@@ -53,7 +54,8 @@ steps:
 	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo live}]\n")).ID)
 	b.await("the page to be live", `document.querySelectorAll("ol.builds li").length === 2`)
 	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo again}]\n")).ID)
-	b.await("the page to learn about other nodes", `document.querySelector("meta[name=narwhal-nodes]") !== null && document.querySelectorAll("ol.builds li").length === 3`)
+	b.await("the page to learn about other nodes",
+		`document.querySelector("meta[name=narwhal-nodes]") !== null && document.querySelectorAll("ol.builds li").length === 3`)
 	must(t, server.Signal(syscall.SIGSTOP)) // connections stay open, as after a power failure
 	next := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: sleep 600}]\n"))
 	b.await("the new build", `document.querySelector("ol.builds li:first-child .running") !== null && document.querySelectorAll("ol.builds li").length === 4`)

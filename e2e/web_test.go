@@ -50,7 +50,7 @@ func TestWebUI(t *testing.T) {
 // is back.
 func staleClusterPage(t *testing.T, b *tab, n *testcluster.Node) {
 	must(t, n.Kill())
-	b.await("the page to show that it is stale", `document.querySelector("#stale")?.textContent.includes("does not answer")`)
+	b.await("the page to show that it is stale", `document.querySelector("#stale")?.textContent.includes("is not responding")`)
 	must(t, n.Start(deadline(t, waitTimeout)))
 	b.await("the page to be current", `document.querySelector("#stale") === null`)
 }
@@ -69,7 +69,8 @@ jobs:
   deploy: {when: {manual: true}, steps: [{command: "true"}]}
 `)
 	const message = `<i>not markup</i> <img src=x onerror=alert(1)>`
-	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Message: message}, client.NewKey())
+	created, err := c.CreateBuild(deadline(t, waitTimeout),
+		api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Message: message}, client.NewKey())
 	must(t, err)
 	b.await("the build to appear on the builds page", `document.querySelector("ol.builds .to[href='/builds/1']") !== null`)
 	b.await("its status", `document.querySelector("ol.builds .running svg") !== null`)
@@ -79,7 +80,8 @@ jobs:
 
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
 	b.await("the running job", `document.querySelector(".graph .node.running title")?.textContent.startsWith("first")`)
-	b.await("the reason why a job is waiting", `[...document.querySelectorAll(".job .note")].some((n) => n.textContent.includes("planet=mars"))`)
+	b.await("the reason why a job is waiting",
+		`[...document.querySelectorAll(".job .note")].some((n) => n.textContent.includes("planet=mars"))`)
 	if got := b.text(".graph .node.blocked .label"); !slices.Equal(got, []string{"second"}) {
 		t.Errorf("blocked jobs = %q", got)
 	}
@@ -94,7 +96,8 @@ jobs:
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
 	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	b.await("the cancellation without a reload", loaded+` && document.querySelector("#facts .canceled svg") !== null && document.querySelector("#actions form[action$=retry]") !== null`)
+	b.await("the cancellation without a reload",
+		loaded+` && document.querySelector("#facts .canceled svg") !== null && document.querySelector("#actions form[action$=retry]") !== null`)
 	b.click("#actions button")
 	b.await("the retry", `location.pathname === "/builds/2" && document.querySelector("#actions form[action$=cancel]") !== null`)
 	b.click("#actions button")
@@ -232,7 +235,8 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 			t.Errorf("line %d is %q, want %q", n, before[2], all[n-1])
 		}
 		awaitLoaded("the surrounding lines")
-		if now := eval[float64](b, fmt.Sprintf(`Math.round(document.getElementById("L%d").getBoundingClientRect().top)`, n)); now != before[1] {
+		if now := eval[float64](b, fmt.Sprintf(`Math.round(document.getElementById("L%d").getBoundingClientRect().top)`,
+			n)); now != before[1] {
 			t.Errorf("line %d moved from %v to %v when other lines loaded", n, before[1], now)
 		}
 	}
@@ -245,7 +249,8 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	b.do(chromedp.SendKeys("#find", "\r"))
 	b.await("the first match", `document.querySelector("#found").textContent === "1 of 11" && document.querySelector(".now")?.textContent.includes("number 7777 of")`)
 	b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(input.ModifierShift)))
-	b.await("the search to wrap around to the last match", `document.querySelector("#found").textContent === "11 of 11" && document.querySelector(".now")?.textContent.includes("number 77779 of")`)
+	b.await("the search to wrap around to the last match",
+		`document.querySelector("#found").textContent === "11 of 11" && document.querySelector(".now")?.textContent.includes("number 77779 of")`)
 	if got := b.text(".now"); len(got) != 1 {
 		t.Errorf("current matches = %q, want one", got)
 	}
@@ -274,7 +279,10 @@ func endlessLog(t *testing.T, c *client.Client, b *tab, base string) {
 	r, gate := repository(t), filepath.Join(t.TempDir(), "sign")
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"seq -f 'early %.0f' 100700; while [ ! -e "+gate+" ]; do sleep 0.02; done; seq -f 'late %.0f' 120000\"}]\n"))
 	id := awaitRunning(t, c, created.ID, "build").ID
-	await(t, "the first lines", func(context.Context) (bool, error) { return strings.Contains(logText(t, c, id), "early 100700\n"), nil })
+	await(t, "the first lines", func(context.Context) (bool,
+		error) {
+		return strings.Contains(logText(t, c, id), "early 100700\n"), nil
+	})
 	b.do(chromedp.Navigate(base+"/jobs/"+id.String()+"/log"), chromedp.WaitVisible("#lines"))
 	b.await("a live connection", `document.querySelector("#link").textContent === "live"`)
 	b.do(chromedp.SendKeys("#find", " 77777"))

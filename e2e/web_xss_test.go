@@ -65,7 +65,8 @@ func createTaintedBuilds(t *testing.T, n *testcluster.Node) taintedBuilds {
 		sha, err := r.Commit("paint", files)
 		must(t, err)
 		created, err := w.c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
-			Repo: w.repo, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/" + payloadBranch, Message: payload("message"), Author: payload("author"),
+			Repo: w.repo, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/" + payloadBranch, Message: payload("message"),
+			Author: payload("author"),
 			Inputs: map[string]string{"note": payload("input")},
 		}, client.NewKey())
 		must(t, err)
@@ -163,7 +164,8 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	check("/", "message", "author", payloadBranch)
 	check("/?"+url.Values{"q": {payload("message")}, "branch": {payloadBranch}, "repo": {w.repo}}.Encode(), "message", payloadBranch)
 	check("/?status="+url.QueryEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
-	check(fmt.Sprintf("/builds/%d", w.runningBuild), "message", "author", "input", "matrix", "group", "step", "live-step", "test", "suite", "failure", payloadBranch)
+	check(fmt.Sprintf("/builds/%d", w.runningBuild), "message", "author", "input", "matrix", "group", "step",
+		"live-step", "test", "suite", "failure", payloadBranch)
 	check(fmt.Sprintf("/builds/%d", w.invalidBuild), "<img src=x onerror=pwned=1 alt=key>")
 	check("/jobs/"+w.finishedJob.String()+"/log", "log", "colour", "step", "message", "matrix")
 	check("/jobs/"+w.finishedJob.String()+"/artifacts", "artifact")
@@ -171,7 +173,8 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	check("/repos/"+w.repo, payloadBranch, "event")
 	check("/repos/"+url.PathEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
 	b.do(chromedp.Navigate(n.API+"/nodes"), chromedp.WaitReady("#main"))
-	b.await("the reason why a job is waiting", `document.querySelector("#queue").textContent.includes("planet=")`) // the leader may take a second; the page asks again
+	// the leader may take a second; the page asks again
+	b.await("the reason why a job is waiting", `document.querySelector("#queue").textContent.includes("planet=")`)
 	check("", "label")
 
 	check(log, "live-step")
@@ -226,7 +229,7 @@ func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) 
 		{`ol.builds li:last-child a.to`, "Timeline"},
 		{fmt.Sprintf(`#job-%s h3 a`, strings.ReplaceAll(w.runningJob.String(), ".", `\.`)), "the end"},
 		{`.crumbs a:last-of-type`, "waits"},
-		{`.top nav a[href="/repos"]`, "usually takes"},
+		{`.top nav a[href="/repos"]`, "typical duration"},
 		{`.repos a.to`, "Slowest tests"},
 		{`.top nav a[href="/nodes"]`, "All 3 nodes are online."},
 		{`#queue li a`, "Timeline"},

@@ -75,7 +75,8 @@ func (r *webhookReceiver) wantResults(t *testing.T, l *testcluster.Lab, want map
 			got[m.Build.ID] = m.Build.Status
 		}
 	}
-	if !slices.ContainsFunc(r.messages, func(m notice.Message) bool { return m.Type == "test" }) || fmt.Sprint(got) != fmt.Sprint(want) {
+	if !slices.ContainsFunc(r.messages, func(m notice.Message) bool { return m.Type == "test" }) ||
+		fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("received the results %v, want %v", got, want)
 	}
 }

@@ -174,7 +174,11 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 		{"the wrong secret", signedHeaders("d1", "a guess", body), http.StatusForbidden},
 		{"another body's signature", signedHeaders("d1", webhookSecret, other), http.StatusForbidden},
 		{"no signature", map[string]string{"X-GitHub-Event": "push", "X-GitHub-Delivery": "d1"}, http.StatusUnauthorized},
-		{"a token instead of a signature", map[string]string{"X-GitHub-Event": "push", "Authorization": "Bearer " + n.Token}, http.StatusUnauthorized},
+		{
+			"a token instead of a signature",
+			map[string]string{"X-GitHub-Event": "push", "Authorization": "Bearer " + n.Token},
+			http.StatusUnauthorized,
+		},
 	} {
 		if a, err := sendWebhook(ctx, n, "/hooks/github", body, tt.header); err != nil || a.code != tt.code {
 			t.Errorf("webhook with %s: response %+v, %v; want %d", tt.name, a, err, tt.code)
@@ -193,7 +197,8 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 	var replays errgroup.Group
 	for i := range 9 {
 		replays.Go(func() error {
-			a, err := sendWebhook(ctx, l.Nodes[i%3], "/hooks/github", body, signedHeaders(fmt.Sprintf("d%d", i/3+1), webhookSecret, body))
+			a, err := sendWebhook(ctx, l.Nodes[i%3], "/hooks/github", body,
+				signedHeaders(fmt.Sprintf("d%d", i/3+1), webhookSecret, body))
 			if err == nil && (a.code != http.StatusAccepted || a.Build != first.Build || !a.Known) {
 				err = fmt.Errorf("redelivery: response %+v, the first was %+v", a, first)
 			}
@@ -334,7 +339,8 @@ func noToken(t *testing.T, l *testcluster.Lab) {
 	for _, n := range l.Nodes {
 		for _, path := range []string{
 			"GET /", "GET /builds/1", "GET /metrics", "GET /api/v1/builds", "GET /api/v1/builds/1", "GET /api/v1/builds/1/events",
-			"GET /api/v1/jobs", "GET /api/v1/jobs/1.1/logs", "GET /api/v1/jobs/1.1/logs/stream", "GET /api/v1/nodes", "GET /api/v1/status",
+			"GET /api/v1/jobs", "GET /api/v1/jobs/1.1/logs", "GET /api/v1/jobs/1.1/logs/stream", "GET /api/v1/nodes",
+			"GET /api/v1/status",
 			"GET /api/v1/hooks", "GET /api/v1/hooks/0123456789ABCDEF", "POST /api/v1/hooks/0123456789ABCDEF/replay",
 			"POST /api/v1/builds", "POST /api/v1/builds/1/cancel", "POST /api/v1/builds/1/retry", "POST /api/v1/push",
 			"POST /api/v1/nodes/" + string(leaderNode.ID) + "/drain", "POST /api/v1/leave",

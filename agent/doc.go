@@ -18,19 +18,15 @@
 //
 //   - Before a request is authenticated, only its repository name is parsed.
 //   - The response is "accepted" only after the commit is durable: stored by a majority of
-//
-// the voters, or routed and confirmed by RabbitMQ.
+//     the voters, or routed and confirmed by RabbitMQ.
 //   - An authenticated delivery is stored in the inbox before it is enqueued. Hooks.Run
-//
-// enqueues the deliveries that a crash interrupted.
+//     enqueues the deliveries that a crash interrupted.
 //   - A RabbitMQ message is acknowledged only after its commit is in the Raft log. After a
-//
-// crash it is redelivered, and fsm.Commit.Key prevents a second build. A redelivered
-// deletion has no effect if the branch has been pushed again.
+//     crash it is redelivered, and fsm.Commit.Key prevents a second build. A redelivered
+//     deletion has no effect if the branch has been pushed again.
 //   - Commits enter the Raft log in queue order.
 //   - One repository's secret is not valid for another, and a request cannot name
-//
-// another repository's clone URL (request.go).
+//     another repository's clone URL (request.go).
 //
 // Start reading at Hooks.serve (webhook.go).
 package agent

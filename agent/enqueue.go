@@ -116,7 +116,8 @@ func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
 		}
 		last = d.ID
 		log := h.deliveryLog(&d).With("repo", d.Repo, "age", time.Since(d.At).Round(time.Second))
-		o := inbox.Outcome{Status: inbox.Failed, Reason: "no leader was reachable for a day; replay the delivery if you still need the build"}
+		o := inbox.Outcome{Status: inbox.Failed,
+			Reason: "no leader was reachable for a day; replay the delivery if you still need the build"}
 		if time.Since(d.At) < maxRetryAge {
 			o, err = h.process(ctx, &d, body, "")
 		}
@@ -148,7 +149,8 @@ func (h *Hooks) Replay(ctx context.Context, id, forceKey string) (inbox.Delivery
 		return d, inbox.ErrUnverified
 	}
 	o, err := h.process(ctx, &d, body, forceKey)
-	h.deliveryLog(&d).Info("webhook replayed", "repo", d.Repo, "outcome", o.Status, "build", o.Build, "anew", forceKey != "", "error", err)
+	h.deliveryLog(&d).Info("webhook replayed", "repo", d.Repo, "outcome", o.Status, "build", o.Build, "anew",
+		forceKey != "", "error", err)
 	if err := h.record.Inbox.Replayed(id, o); err != nil {
 		return d, err
 	}

@@ -229,7 +229,8 @@ func (e *Events) publishMetrics(ctx context.Context) error {
 			return fmt.Errorf("encode metrics of node %s: %w", m.Name, err)
 		}
 		req := newRequest(e.Publisher.names.events, "node."+escapeKey(m.Name)+".metrics", false, amqp.Publishing{
-			DeliveryMode: amqp.Transient, Type: "metrics", AppId: "narwhal", ContentType: "application/json", Timestamp: m.At, Body: body,
+			DeliveryMode: amqp.Transient, Type: "metrics", AppId: "narwhal", ContentType: "application/json",
+			Timestamp: m.At, Body: body,
 		})
 		if err := e.Publisher.send(ctx, req); err != nil {
 			return err

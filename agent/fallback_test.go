@@ -70,7 +70,8 @@ func TestFallbackWithoutALeader(t *testing.T) {
 		time.AfterFunc(enqueueTimeout+2*confirmTimeout, func() { (<-q.Broker.requests).done <- nil })
 		ctx, cancel = context.WithTimeout(t.Context(), enqueueTimeout)
 		defer cancel()
-		if _, err := q.submit(ctx, LeaderRequest{message: request}); !errors.Is(err, ErrUnavailable) || strings.Contains(err.Error(), "publish") {
+		if _, err := q.submit(ctx, LeaderRequest{message: request}); !errors.Is(err, ErrUnavailable) ||
+			strings.Contains(err.Error(), "publish") {
 			t.Errorf("another host: got %v, want ErrUnavailable from the leader", err)
 		}
 		if _, err := q.Publish(t.Context(), someCommit(2), ""); err != nil {

@@ -111,7 +111,8 @@ func TestDeliveriesAreStoredWithOutcome(t *testing.T) {
 		}
 		trusted := tt.code != 401 && tt.code != 403
 		if d.Verified != trusted || (len(body) > 0) != trusted || trusted != (w.Header().Get(HeaderDelivery) == d.ID) {
-			t.Errorf("%s: verified %v, body of %d bytes, delivery header %q", tt.name, d.Verified, len(body), w.Header().Get(HeaderDelivery))
+			t.Errorf("%s: verified %v, body of %d bytes, delivery header %q", tt.name, d.Verified, len(body),
+				w.Header().Get(HeaderDelivery))
 		}
 		encoded, err := json.Marshal(d)
 		if err != nil || strings.Contains(string(encoded), "Bearer") || strings.Contains(string(encoded), "sha256=") {
@@ -129,7 +130,8 @@ func TestInboxWriteFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	push := delivery("push", testdata(t, "push_branch"), acmeSecret)
-	if w := serveRequest(h, push); w.Code != http.StatusAccepted || w.Header().Get(HeaderDelivery) != "" || log.current().BuildCount() != 1 {
+	if w := serveRequest(h, push); w.Code != http.StatusAccepted || w.Header().Get(HeaderDelivery) != "" ||
+		log.current().BuildCount() != 1 {
 		t.Errorf("response %d %s, %d builds", w.Code, w.Body, log.current().BuildCount())
 	}
 	log.setFault(func(fsm.Command) error { return ErrNotLeader })
@@ -147,7 +149,8 @@ func TestPendingDeliveriesAreRetried(t *testing.T) {
 	noLeader := func(fsm.Command) error { return fmt.Errorf("%w: elect", ErrNotLeader) }
 	log.setFault(noLeader)
 	push := testdata(t, "push_branch")
-	if w := serveRequest(h, delivery("push", push, acmeSecret)); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || strings.Contains(w.Body.String(), "elect") {
+	if w := serveRequest(h, delivery("push", push, acmeSecret)); w.Code != http.StatusServiceUnavailable ||
+		w.Header().Get("Retry-After") == "" || strings.Contains(w.Body.String(), "elect") {
 		t.Fatalf("response %d %s", w.Code, w.Body)
 	}
 	interrupted := inbox.Delivery{Path: "/hooks/github", Event: "push", Type: "application/json", Repo: "acme/api"}
@@ -158,7 +161,8 @@ func TestPendingDeliveriesAreRetried(t *testing.T) {
 		t.Fatal(err)
 	}
 	remaining, err := h.retryPending(t.Context())
-	if all, _ := b.List(inbox.Filter{Status: inbox.Waiting}); !remaining || err != nil || len(all) != 2 || !strings.Contains(all[0].Reason, "503") {
+	if all, _ := b.List(inbox.Filter{Status: inbox.Waiting}); !remaining || err != nil || len(all) != 2 ||
+		!strings.Contains(all[0].Reason, "503") {
 		t.Fatalf("without a leader: %v, %v, %+v", remaining, err, all)
 	}
 	log.setFault(nil)
@@ -193,7 +197,8 @@ func TestReplay(t *testing.T) {
 		t.Errorf("%d builds; the second is %+v", log.builds(), forced)
 	}
 	if first, _ := log.current().Build(1); !first.Commit.ReceivedAt.Equal(d.At) || !forced.Commit.ReceivedAt.IsZero() {
-		t.Errorf("delivery received at %s; ReceivedAt is %s for the first build and %s (want zero) for the forced one", d.At, first.Commit.ReceivedAt, forced.Commit.ReceivedAt)
+		t.Errorf("delivery received at %s; ReceivedAt is %s for the first build and %s (want zero) for the forced one",
+			d.At, first.Commit.ReceivedAt, forced.Commit.ReceivedAt)
 	}
 	if stored, _, err := b.Find(id); err != nil || stored.Replays != 3 {
 		t.Errorf("stored %+v, %v", stored, err)

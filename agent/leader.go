@@ -111,7 +111,8 @@ func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error()})
 	case err != nil:
 		h.Log.Warn("cannot propose a commit received from a node", "key", request.key(), "repo", request.repo(), "error", err)
-		writeJSON(w, http.StatusServiceUnavailable, problem{Title: "commit not accepted", Status: http.StatusServiceUnavailable, Detail: err.Error()})
+		writeJSON(w, http.StatusServiceUnavailable,
+			problem{Title: "commit not accepted", Status: http.StatusServiceUnavailable, Detail: err.Error()})
 	default:
 		writeJSON(w, http.StatusOK, LeaderResponse{Build: receipt.Build, Known: receipt.Known, Late: receipt.Late})
 	}

@@ -118,7 +118,8 @@ func (h *Hooks) parseForgeEvent(from *provider, d *inbox.Delivery, body []byte) 
 	v, err := from.parse(d.Event, text)
 	switch {
 	case err != nil:
-		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "cannot parse the %s event: %s", oneLine(d.Event, 40), oneLine(err.Error(), 200))
+		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "cannot parse the %s event: %s", oneLine(d.Event, 40),
+			oneLine(err.Error(), 200))
 	case v.commit.Fork && !h.config.Forks:
 		return parsedEvent{ignored: "pull requests from forks are not built without --build-forks"}, nil
 	case v.ignored != "":
@@ -146,7 +147,9 @@ func (h *Hooks) checkHost(from *provider, c fsm.Commit) error {
 	location := strings.ToLower(u.Host + strings.TrimSuffix(u.Path, ".git"))
 	onHost := func(host string) bool { return strings.HasPrefix(location, strings.ToLower(host)+"/") }
 	if !slices.ContainsFunc(hosts, onHost) {
-		return invalidField("clone_url", c.CloneURL, "a webhook to /hooks/"+from.name+" may use only the hosts "+strings.Join(hosts, ", ")+"; add others with --"+from.name+"-host")
+		return invalidField("clone_url", c.CloneURL,
+			"a webhook to /hooks/"+from.name+" may use only the hosts "+strings.Join(hosts,
+				", ")+"; add others with --"+from.name+"-host")
 	}
 	if !slices.ContainsFunc(hosts, func(host string) bool { return location == strings.ToLower(host+"/"+c.Repo) }) {
 		return invalidField("clone_url", c.CloneURL, "does not match repository "+c.Repo)

@@ -59,13 +59,15 @@ func forgeEvents(kind, host string) map[string]struct {
 	if kind == "gitlab" {
 		return map[string]event{
 			"gitlab_push": {"Push Hook", pushed}, "gitlab_tag_annotated": {"Tag Push Hook", tagged},
-			"gitlab_merge_request_open": {"Merge Request Hook", pullRequest}, "gitlab_merge_request_update": {"Merge Request Hook", updated},
+			"gitlab_merge_request_open":   {"Merge Request Hook", pullRequest},
+			"gitlab_merge_request_update": {"Merge Request Hook", updated},
 		}
 	}
 	pushed.Author, tagged.Author = "otter", "otter"
 	pullRequest.Ref, pullRequest.Author, pullRequest.Before = "refs/pull/17/head", "heron", beforeSHA
 	return map[string]event{
-		"gitea_push": {"push", pushed}, "gitea_push_tag_annotated": {"push", tagged}, "gitea_pull_request_opened": {"pull_request", pullRequest},
+		"gitea_push": {"push", pushed}, "gitea_push_tag_annotated": {"push", tagged},
+		"gitea_pull_request_opened": {"pull_request", pullRequest},
 	}
 }
 
@@ -104,7 +106,8 @@ func TestForgeForks(t *testing.T) {
 		config := testConfig()
 		config.Forks = true
 		status, body, _ = post(t, config, &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret))
-		if status != http.StatusAccepted || len(q.commits) != 1 || !q.commits[0].Fork || q.commits[0].Repo != "acme/api" || strings.Contains(q.commits[0].CloneURL, "stranger") {
+		if status != http.StatusAccepted || len(q.commits) != 1 || !q.commits[0].Fork ||
+			q.commits[0].Repo != "acme/api" || strings.Contains(q.commits[0].CloneURL, "stranger") {
 			t.Errorf("%s, with forks: response %d %s, queued %+v", file, status, body, q.commits)
 		}
 	}
@@ -112,12 +115,15 @@ func TestForgeForks(t *testing.T) {
 
 func TestForgeEventsWithoutBuilds(t *testing.T) {
 	for file, event := range map[string]string{
-		"gitlab_merge_request_retitled": "Merge Request Hook", "gitlab_merge_request_merged": "Merge Request Hook", "gitlab_push": "Pipeline Hook",
-		"gitea_pull_request_closed": "pull_request", "gitea_delete_tag": "delete", "gitea_push": "create", "gitea_push_tag_annotated": "issues",
+		"gitlab_merge_request_retitled": "Merge Request Hook", "gitlab_merge_request_merged": "Merge Request Hook",
+		"gitlab_push":               "Pipeline Hook",
+		"gitea_pull_request_closed": "pull_request", "gitea_delete_tag": "delete", "gitea_push": "create",
+		"gitea_push_tag_annotated": "issues",
 	} {
 		kind, _, _ := strings.Cut(file, "_")
 		var q recorder
-		if status, body, _ := post(t, testConfig(), &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret)); status != http.StatusOK || len(q.commits)+len(q.deleted) > 0 {
+		if status, body, _ := post(t, testConfig(), &q,
+			forgeDelivery(kind, event, testdata(t, file), acmeSecret)); status != http.StatusOK || len(q.commits)+len(q.deleted) > 0 {
 			t.Errorf("%s: response %d %s, queued %v %v", file, status, body, q.commits, q.deleted)
 		}
 	}
@@ -157,14 +163,17 @@ func TestForgedWebhooks(t *testing.T) {
 			request *http.Request
 			want    int
 		}{
-			"without a secret":                  {without, http.StatusUnauthorized},
-			"with another repository's secret":  {forgeDelivery(kind, event, body, otherSecret), http.StatusForbidden},
-			"with a prefix of the secret":       {forgeDelivery(kind, event, body, acmeSecret[:4]), http.StatusForbidden},
-			"without an event type":             {unnamed, http.StatusBadRequest},
-			"for a repository without a secret": {forgeDelivery(kind, event, edited(kind+"_push", "acme/api", "nobody/api"), acmeSecret), http.StatusForbidden},
-			"with a clone URL on another host":  {forgeDelivery(kind, event, edited(kind+"_push", "https://", "https://evil.example.com/"), acmeSecret), http.StatusUnprocessableEntity},
-			"with an invalid ref":               {forgeDelivery(kind, event, edited(kind+"_push", "refs/heads/main", "refs/heads/a..b"), acmeSecret), http.StatusUnprocessableEntity},
-			"with invalid JSON":                 {forgeDelivery(kind, event, body[:len(body)/2], acmeSecret), http.StatusForbidden},
+			"without a secret":                 {without, http.StatusUnauthorized},
+			"with another repository's secret": {forgeDelivery(kind, event, body, otherSecret), http.StatusForbidden},
+			"with a prefix of the secret":      {forgeDelivery(kind, event, body, acmeSecret[:4]), http.StatusForbidden},
+			"without an event type":            {unnamed, http.StatusBadRequest},
+			"for a repository without a secret": {forgeDelivery(kind, event,
+				edited(kind+"_push", "acme/api", "nobody/api"), acmeSecret), http.StatusForbidden},
+			"with a clone URL on another host": {forgeDelivery(kind, event,
+				edited(kind+"_push", "https://", "https://evil.example.com/"), acmeSecret), http.StatusUnprocessableEntity},
+			"with an invalid ref": {forgeDelivery(kind, event,
+				edited(kind+"_push", "refs/heads/main", "refs/heads/a..b"), acmeSecret), http.StatusUnprocessableEntity},
+			"with invalid JSON": {forgeDelivery(kind, event, body[:len(body)/2], acmeSecret), http.StatusForbidden},
 		} {
 			var q recorder
 			status, reply, _ := post(t, testConfig(), &q, test.request)
@@ -197,7 +206,8 @@ func TestForgeUnderSubpath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if status, reply, _ = post(t, config, &q, forgeDelivery("gitlab", "Push Hook", string(moved), acmeSecret)); status != http.StatusUnprocessableEntity {
+	if status, reply, _ = post(t, config, &q,
+		forgeDelivery("gitlab", "Push Hook", string(moved), acmeSecret)); status != http.StatusUnprocessableEntity {
 		t.Errorf("another subpath: response %d %s", status, reply)
 	}
 }

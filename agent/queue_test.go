@@ -112,7 +112,8 @@ func testForget(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, 
 		t.Errorf("scheduled branches = %v, want [other]", got)
 	}
 	for d := range log.current().AuditEvents(0) {
-		if d.Did != fsm.AuditSchedulesDropped || d.By != "webhook" || d.On != "nightly" || d.Repo != old.Repo || d.Seq != 1 || d.Index <= before {
+		if d.Did != fsm.AuditSchedulesDropped || d.By != "webhook" || d.On != "nightly" || d.Repo != old.Repo ||
+			d.Seq != 1 || d.Index <= before {
 			t.Errorf("unexpected audit event %+v", d)
 		}
 	}

@@ -194,7 +194,8 @@ func testPublishing(t *testing.T, url string) {
 	r.publish(t, 1)
 	d := r.consumeOne(t, names.commits)
 	want := fmt.Sprintf(`{"v":1,"commit":{"repo":"acme/api.v2","clone_url":"https://github.com/acme/api.v2.git","sha":%q,"ref":"refs/heads/main","event":"push","message":"change it","author":"otter"},"delivery":"delivery 1"}`, sha(1))
-	if string(d.Body) != want || d.MessageId != someCommit(1).Key() || d.DeliveryMode != amqp.Persistent || d.RoutingKey != "commit.acme/api%2Ev2" {
+	if string(d.Body) != want || d.MessageId != someCommit(1).Key() || d.DeliveryMode != amqp.Persistent ||
+		d.RoutingKey != "commit.acme/api%2Ev2" {
 		t.Errorf("message %s\nid %s mode %d key %s", d.Body, d.MessageId, d.DeliveryMode, d.RoutingKey)
 	}
 	// Older consumers reject this message because of its version.
@@ -204,7 +205,8 @@ func testPublishing(t *testing.T, url string) {
 	}
 	d = r.consumeOne(t, names.commits)
 	want = fmt.Sprintf(`{"v":2,"deleted":{"repo":"acme/api.v2","branch":"old","head":%q},"delivery":"delivery 2"}`, sha(1))
-	if string(d.Body) != want || d.MessageId != gone.Key() || d.DeliveryMode != amqp.Persistent || d.RoutingKey != "commit.acme/api%2Ev2" {
+	if string(d.Body) != want || d.MessageId != gone.Key() || d.DeliveryMode != amqp.Persistent ||
+		d.RoutingKey != "commit.acme/api%2Ev2" {
 		t.Errorf("message %s\nid %s mode %d key %s", d.Body, d.MessageId, d.DeliveryMode, d.RoutingKey)
 	}
 	if err := r.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil); err != nil {
@@ -329,7 +331,8 @@ func testPoison(t *testing.T, url string) {
 		r.log.mustWaitFor(t, "the commit before the poison is built", hasBuild(100+i))
 	}
 	// The message is alone in its batch, so there is nothing to acknowledge.
-	if err := r.ch.Publish(names.ingest, "commit.x", true, false, amqp.Publishing{Body: []byte("alone"), DeliveryMode: amqp.Persistent}); err != nil {
+	if err := r.ch.Publish(names.ingest, "commit.x", true, false,
+		amqp.Publishing{Body: []byte("alone"), DeliveryMode: amqp.Persistent}); err != nil {
 		t.Fatal(err)
 	}
 	if d := r.deadLetter(t); string(d.Body) != "alone" {
@@ -421,7 +424,8 @@ func testEvents(t *testing.T, url string) {
 	propose(t, r.log, fsm.Command{SetSinks: &fsm.SetSinks{Events: true}})
 	r.consume(t, r.log)
 	events := &Events{
-		Cluster: "c1", Series: "c1-2", Publisher: r.publisher, Outbox: r.log, Proposer: r.log, Log: discardLog(), MetricInterval: 50 * time.Millisecond,
+		Cluster: "c1", Series: "c1-2", Publisher: r.publisher, Outbox: r.log, Proposer: r.log, Log: discardLog(),
+		MetricInterval: 50 * time.Millisecond,
 		Metrics: func() []NodeMetrics {
 			return []NodeMetrics{{Node: "n1", Name: "host.lan", CPU: 0.5, Memory: 1 << 30, Running: 2}}
 		},
@@ -477,7 +481,8 @@ func checkMetrics(t *testing.T, d amqp.Delivery) {
 		Cluster string `json:"cluster"`
 		NodeMetrics
 	}
-	if err := json.Unmarshal(d.Body, &m); err != nil || m.Running != 2 || m.CPU != 0.5 || m.Cluster != "c1" || d.RoutingKey != "node.host%2Elan.metrics" {
+	if err := json.Unmarshal(d.Body, &m); err != nil || m.Running != 2 || m.CPU != 0.5 || m.Cluster != "c1" ||
+		d.RoutingKey != "node.host%2Elan.metrics" {
 		t.Fatalf("metrics %s %s: %v", d.RoutingKey, d.Body, err)
 	}
 }

@@ -79,7 +79,8 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 		}
 		return len(missing) == 0
 	}); err != nil {
-		t.Errorf("of %d confirmed commits, up to %d were not built, starting with %d; %s", confirmed, len(missing), missing[0], describeQueue(url, r.broker.topology().commits))
+		t.Errorf("of %d confirmed commits, up to %d were not built, starting with %d; %s", confirmed, len(missing),
+			missing[0], describeQueue(url, r.broker.topology().commits))
 	}
 	t.Logf("%d commits sent, %d confirmed, %d built", next-1, confirmed, r.log.builds())
 }

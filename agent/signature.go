@@ -87,7 +87,8 @@ func payload(contentType string, body []byte) ([]byte, error) {
 		}
 		return []byte(form.Get("payload")), nil
 	default:
-		return nil, httpErrorf(http.StatusUnsupportedMediaType, "content type %q: want application/json or application/x-www-form-urlencoded", oneLine(kind, 80))
+		return nil, httpErrorf(http.StatusUnsupportedMediaType,
+			"content type %q: want application/json or application/x-www-form-urlencoded", oneLine(kind, 80))
 	}
 }
 

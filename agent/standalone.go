@@ -18,7 +18,8 @@ func Standalone(config Config, publisher *Publisher, log *slog.Logger) (http.Han
 	mux.Handle("/commit", hooks)
 	health := func(w http.ResponseWriter, _ *http.Request) {
 		if !publisher.Connected() {
-			writeJSON(w, http.StatusServiceUnavailable, response{Status: "unavailable", Reason: "not connected to RabbitMQ, or blocked by it"})
+			writeJSON(w, http.StatusServiceUnavailable,
+				response{Status: "unavailable", Reason: "not connected to RabbitMQ, or blocked by it"})
 			return
 		}
 		writeJSON(w, http.StatusOK, response{Status: "ok"})

@@ -150,7 +150,8 @@ func checkURL(raw string, protocols []string) error {
 	}
 	u, err := url.Parse(raw)
 	if err != nil || u.Opaque != "" || !slices.Contains(protocols, u.Scheme) {
-		return invalidField(field, raw, "want a URL with one of the protocols "+strings.Join(protocols, ", ")+"; write SSH URLs as ssh://git@host/path")
+		return invalidField(field, raw,
+			"want a URL with one of the protocols "+strings.Join(protocols, ", ")+"; write SSH URLs as ssh://git@host/path")
 	}
 	if u.User != nil {
 		if _, has := u.User.Password(); has || u.Scheme != "ssh" || !userPattern.MatchString(u.User.Username()) {

@@ -166,7 +166,8 @@ func TestGitHubEvents(t *testing.T) {
 				t.Errorf("queued\n%s, want\n%s", got, want)
 			}
 			var a response
-			if err := json.Unmarshal([]byte(body), &a); err != nil || a.Key != tt.want.Key() || a.Status != "accepted" || a.Build != 1 {
+			if err := json.Unmarshal([]byte(body), &a); err != nil || a.Key != tt.want.Key() ||
+				a.Status != "accepted" || a.Build != 1 {
 				t.Errorf("unexpected response %s", body)
 			}
 		})
@@ -266,7 +267,8 @@ func TestDeletions(t *testing.T) {
 			var q recorder
 			body := strings.Replace(body, tt.old, tt.new, 1)
 			status, reply, _ := post(t, testConfig(), &q, delivery("push", body, tt.secret))
-			if status != tt.status || len(q.commits) > 0 || (tt.want != nil) != (len(q.deleted) == 1) || tt.want != nil && q.deleted[0] != *tt.want {
+			if status != tt.status || len(q.commits) > 0 || (tt.want != nil) != (len(q.deleted) == 1) ||
+				tt.want != nil && q.deleted[0] != *tt.want {
 				t.Errorf("response %d %s, queued %+v and %+v; want %d, %+v", status, reply, q.deleted, q.commits, tt.status, tt.want)
 			}
 		})
@@ -312,7 +314,8 @@ func TestReplayBuildsOnce(t *testing.T) {
 	if log.builds() != 1 {
 		t.Errorf("got %d builds, want 1", log.builds())
 	}
-	if responses[0].Known || !responses[1].Known || !responses[2].Known || responses[1].Build != responses[0].Build || responses[2].Build != responses[0].Build {
+	if responses[0].Known || !responses[1].Known || !responses[2].Known || responses[1].Build != responses[0].Build ||
+		responses[2].Build != responses[0].Build {
 		t.Errorf("responses %+v", responses)
 	}
 	// The same commit on another ref, or in another event type, gets its own build.
@@ -321,7 +324,8 @@ func TestReplayBuildsOnce(t *testing.T) {
 		"pull_request": strings.ReplaceAll(testdata(t, "pull_request_opened"), headSHA, pushedSHA),
 	} {
 		before := log.builds()
-		if status, reply, _ := post(t, testConfig(), q, delivery(event, body, acmeSecret)); status != http.StatusAccepted || log.builds() != before+1 {
+		if status, reply, _ := post(t, testConfig(), q,
+			delivery(event, body, acmeSecret)); status != http.StatusAccepted || log.builds() != before+1 {
 			t.Errorf("%s with the same commit: response %d %s", event, status, reply)
 		}
 	}
@@ -359,7 +363,8 @@ func TestContentTypes(t *testing.T) {
 				r := delivery("push", body, acmeSecret)
 				r.URL.Path = path
 				var q recorder
-				if status, reply, _ := post(t, Config{Secret: acmeSecret}, &q, r); status != http.StatusBadRequest && status != http.StatusUnprocessableEntity || len(q.commits) > 0 {
+				if status, reply, _ := post(t, Config{Secret: acmeSecret}, &q, r); status != http.StatusBadRequest &&
+					status != http.StatusUnprocessableEntity || len(q.commits) > 0 {
 					t.Errorf("%s with %q: response %d %s, want 400 or 422", path, body, status, reply)
 				}
 			}
@@ -384,10 +389,12 @@ func TestHostilePayloads(t *testing.T) {
 		{"sha is an option", pushedSHA, "--upload-pack=id", "hexadecimal"},
 		{"sha is short", pushedSHA, "5f0c1d2", "hexadecimal"},
 		{"clone url is another host", "https://github.com/acme/api.git", "https://127.0.0.1:1/acme/api.git", "only the hosts"},
-		{"clone url has a look-alike host", "https://github.com/acme/api.git", "https://github.com.evil.example/acme/api.git", "only the hosts"},
+		{"clone url has a look-alike host", "https://github.com/acme/api.git",
+			"https://github.com.evil.example/acme/api.git", "only the hosts"},
 		{"clone url has a user", "https://github.com/acme/api.git", "https://github.com@evil.example/acme/api.git", "credentials"},
 		{"clone url has a port", "https://github.com/acme/api.git", "https://github.com:8080/acme/api.git", "only the hosts"},
-		{"clone url is another repository", "https://github.com/acme/api.git", "https://github.com/other/api.git", "does not match repository"},
+		{"clone url is another repository", "https://github.com/acme/api.git", "https://github.com/other/api.git",
+			"does not match repository"},
 		{"clone url runs a command", "https://github.com/acme/api.git", "ext::sh -c id", "want a URL"},
 		{"clone url is a file", "https://github.com/acme/api.git", "file:///etc", "protocols"},
 		{"clone url is an option", "https://github.com/acme/api.git", "--upload-pack=id", "want a URL"},
@@ -416,7 +423,8 @@ func TestHostilePayloads(t *testing.T) {
 		if status, reply, _ := post(t, testConfig(), &q, delivery("push", body, acmeSecret)); status != 202 {
 			t.Fatalf("response %d %s", status, reply)
 		}
-		if got := q.commits[0].Message; len(got) > maxMessage || strings.ContainsAny(got, "\x1b\x07") || !strings.HasSuffix(got, "ä…") {
+		if got := q.commits[0].Message; len(got) > maxMessage || strings.ContainsAny(got, "\x1b\x07") ||
+			!strings.HasSuffix(got, "ä…") {
 			t.Errorf("message %q", got)
 		}
 	})
@@ -491,7 +499,8 @@ func TestUnavailableQueue(t *testing.T) {
 
 func TestMethods(t *testing.T) {
 	for _, path := range []string{"/hooks/github", "/commit"} {
-		if status, _, _ := post(t, testConfig(), &recorder{}, httptest.NewRequest(http.MethodGet, path, nil)); status != http.StatusMethodNotAllowed {
+		if status, _, _ := post(t, testConfig(), &recorder{},
+			httptest.NewRequest(http.MethodGet, path, nil)); status != http.StatusMethodNotAllowed {
 			t.Errorf("GET %s: status %d", path, status)
 		}
 	}

@@ -44,10 +44,12 @@ func (h *notificationHandler) registerWebhooks(reg *registrar) {
 	}, h.listWebhooks)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-webhook", Method: http.MethodPut, Path: prefix + "/webhooks/{name}", Tags: []string{"webhooks"},
-		Summary: "Create or update an outgoing webhook", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		Summary: "Create or update an outgoing webhook", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody,
+		BodyReadTimeout: bodyTimeout,
 	}, h.setWebhook)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "remove-webhook", Method: http.MethodDelete, Path: prefix + "/webhooks/{name}", Tags: []string{"webhooks"}, DefaultStatus: http.StatusNoContent,
+		OperationID: "remove-webhook", Method: http.MethodDelete, Path: prefix + "/webhooks/{name}",
+		Tags: []string{"webhooks"}, DefaultStatus: http.StatusNoContent,
 		Summary: "Delete an outgoing webhook", Middlewares: reg.routed(leaderWrite),
 	}, h.removeWebhook)
 	huma.Register(reg.api, huma.Operation{
@@ -69,7 +71,7 @@ func (h *notificationHandler) listWebhooks(ctx context.Context, in *struct {
 },
 ) (out *webhookList, err error) {
 	var all []Webhook
-	for l := range stateOf(ctx).Listeners() {
+	for l := range stateOf(ctx).NotificationTargets() {
 		if l.Kind == fsm.KindWebhook {
 			all = append(all, Webhook{Name: l.Short(), URL: l.URL, Repos: l.Repos, On: l.On, Told: deliveryStatsOf(l)})
 		}
@@ -97,13 +99,16 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 },
 ) (*webhookOutput, error) {
 	if !webhookName.MatchString(in.Name) {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "invalid name %.80q: use lowercase letters, digits, dots, dashes and underscores", in.Name)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"invalid name %.80q: use lowercase letters, digits, dots, dashes and underscores", in.Name)
 	}
 	if _, err := path.Match(in.Body.Repos, ""); err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "repos %.80q: want a name or a pattern such as acme/*", in.Body.Repos)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"repos %.80q: want a name or a pattern such as acme/*", in.Body.Repos)
 	}
-	l := fsm.Listener{Name: fsm.WebhookListener(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL, Repos: in.Body.Repos, On: in.Body.On, By: callerOf(ctx).Name}
-	existing, known := stateOf(ctx).Listener(l.Name)
+	l := fsm.NotificationTarget{Name: fsm.WebhookTargetName(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL, Repos: in.Body.Repos,
+		On: in.Body.On, By: callerOf(ctx).Name}
+	existing, known := stateOf(ctx).NotificationTarget(l.Name)
 	secret, generated := in.Body.Secret, ""
 	if secret != "" && in.Body.Anew {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "secret and new_secret cannot be used together")
@@ -112,7 +117,7 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	var err error
 	if secret == "" && known && existing.URL == l.URL && !in.Body.Anew {
 		l.Sealed = existing.Sealed
-		done, err = h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
+		done, err = h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: l}})
 	} else {
 		if secret == "" {
 			generated = newWebhookSecret()
@@ -133,19 +138,19 @@ func newWebhookSecret() string {
 }
 
 func (h *notificationHandler) removeWebhook(ctx context.Context, in *WebhookInput) (*indexOutput, error) {
-	return h.removeTarget(ctx, fsm.WebhookListener(in.Name), webhookNotFound(in.Name))
+	return h.removeTarget(ctx, fsm.WebhookTargetName(in.Name), webhookNotFound(in.Name))
 }
 
 func webhookNotFound(name string) string {
 	return "webhook " + name + " not found; see `narwhal webhook list`"
 }
 
-func (h *notificationHandler) testWebhook(ctx context.Context, in *WebhookInput) (*struct{ Body fsm.Answer }, error) {
-	l, ok := stateOf(ctx).Listener(fsm.WebhookListener(in.Name))
+func (h *notificationHandler) testWebhook(ctx context.Context, in *WebhookInput) (*struct{ Body fsm.DeliveryResult }, error) {
+	l, ok := stateOf(ctx).NotificationTarget(fsm.WebhookTargetName(in.Name))
 	if !ok {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", webhookNotFound(in.Name))
 	}
 	result := h.sendTest(ctx, l)
 	result.At = h.now()
-	return &struct{ Body fsm.Answer }{result}, nil
+	return &struct{ Body fsm.DeliveryResult }{result}, nil
 }

@@ -24,18 +24,19 @@ func TestForges(t *testing.T) {
 	n.Call("PUT", "/api/v1/forges/example.com%2Flab", `{"token":"`+token+`","kind":"gitlab","url":"https://example.com/lab/api/v4/"}`).Want(204)
 	var page struct{ Forges []api.Forge }
 	listed := w.Nodes["b"].Call("GET", "/api/v1/forges", "").Want(200)
-	listed.Into(&page)
+	listed.Decode(&page)
 	if strings.Contains(listed.Body, token) || len(page.Forges) != 3 {
 		t.Fatalf("unexpected list: %s", listed.Body)
 	}
 	for i, want := range []string{
-		"example.com/lab gitlab https://example.com/lab/api/v4", "git.example.com:3000/acme gitea https://git.example.com:3000/api/v1", "github.com github https://api.github.com",
+		"example.com/lab gitlab https://example.com/lab/api/v4",
+		"git.example.com:3000/acme gitea https://git.example.com:3000/api/v1", "github.com github https://api.github.com",
 	} {
 		if f := page.Forges[i]; f.Address+" "+string(f.Kind)+" "+f.URL != want || f.By != "admin" {
 			t.Errorf("listed %+v, want %s", f, want)
 		}
 	}
-	l, _ := n.State().Listener(fsm.ForgeListener("github.com"))
+	l, _ := n.State().NotificationTarget(fsm.ForgeTargetName("github.com"))
 	if got, err := apitest.Box(t).Open("", l.SealedFor(), l.Sealed); err != nil || got != token {
 		t.Errorf("decrypted token = %q, %v", got, err)
 	}
@@ -59,7 +60,7 @@ func TestForges(t *testing.T) {
 			t.Errorf("%s %s: response %d %s", path, body, a.Status, a.Body)
 		}
 	}
-	if n.Bare("PUT", "/api/v1/forges/github.com", `{"token":"x"}`).Status != 401 {
+	if n.CallWithoutToken("PUT", "/api/v1/forges/github.com", `{"token":"x"}`).Status != 401 {
 		t.Error("an anonymous request was not rejected with 401")
 	}
 }
@@ -67,22 +68,22 @@ func TestForges(t *testing.T) {
 func TestWebhooks(t *testing.T) {
 	w, n := newNotificationWorld(t)
 	var created, updated api.WebhookSecret
-	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x"}`).Want(200).Into(&created)
-	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","repos":"acme/*","on":["failed","errored"]}`).Want(200).Into(&updated)
+	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x"}`).Want(200).Decode(&created)
+	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","repos":"acme/*","on":["failed","errored"]}`).Want(200).Decode(&updated)
 	if !strings.HasPrefix(created.Secret, "whsec_") || updated.Secret != "" {
 		t.Errorf("secrets: %q on create and %q on update, want one only on create", created.Secret, updated.Secret)
 	}
 	lost := created.Secret // as if the response was lost
-	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true}`).Want(200).Into(&created)
+	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true}`).Want(200).Decode(&created)
 	if !strings.HasPrefix(created.Secret, "whsec_") || created.Secret == lost {
 		t.Errorf("new_secret returned %q, want a new secret", created.Secret)
 	}
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true,"secret":"own"}`).WantProblem(422, api.CodeInvalid)
-	l, _ := n.State().Listener(fsm.WebhookListener("chat"))
+	l, _ := n.State().NotificationTarget(fsm.WebhookTargetName("chat"))
 	if got, err := apitest.Box(t).Open("", l.SealedFor(), l.Sealed); err != nil || got != created.Secret {
 		t.Errorf("decrypted secret = %q, %v", got, err)
 	}
-	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/y"}`).Want(200).Into(&updated)
+	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/y"}`).Want(200).Decode(&updated)
 	if updated.Secret == "" || updated.Secret == created.Secret {
 		t.Errorf("secret after changing the URL = %q, want a new one", updated.Secret)
 	}
@@ -90,15 +91,15 @@ func TestWebhooks(t *testing.T) {
 	if got := own.Header.Get(api.HeaderIndex); got != fmt.Sprint(w.Index) {
 		t.Errorf("index header = %s, want %d", got, w.Index)
 	}
-	for name, want := range map[string]fsm.Fate{"own": fsm.FateTaken, "chat": fsm.FateFailed} {
-		var a fsm.Answer
-		if n.Call("POST", "/api/v1/webhooks/"+name+"/test", "").Want(200).Into(&a); a.Fate != want || a.At.IsZero() {
+	for name, want := range map[string]fsm.DeliveryStatus{"own": fsm.Delivered, "chat": fsm.DeliveryFailed} {
+		var a fsm.DeliveryResult
+		if n.Call("POST", "/api/v1/webhooks/"+name+"/test", "").Want(200).Decode(&a); a.Fate != want || a.At.IsZero() {
 			t.Errorf("test of %s: result %+v", name, a)
 		}
 	}
 	var page struct{ Webhooks []api.Webhook }
 	listed := w.Nodes["b"].Call("GET", "/api/v1/webhooks", "").Want(200)
-	listed.Into(&page)
+	listed.Decode(&page)
 	if strings.Contains(listed.Body, "whsec_") || len(page.Webhooks) != 2 || page.Webhooks[0].Name != "chat" {
 		t.Errorf("unexpected list: %s", listed.Body)
 	}

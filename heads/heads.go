@@ -77,7 +77,8 @@ type retryState struct {
 
 // New returns a Watcher. It does not inherit retry state from earlier leaders.
 func New(cfg Config) *Watcher {
-	cfg.Pause, cfg.Retry, cfg.Age = cmp.Or(cfg.Pause, 5*time.Second), cmp.Or(cfg.Retry, 10*time.Second), cmp.Or(cfg.Age, 30*24*time.Hour)
+	cfg.Pause, cfg.Retry, cfg.Age = cmp.Or(cfg.Pause, 5*time.Second), cmp.Or(cfg.Retry, 10*time.Second), cmp.Or(cfg.Age,
+		30*24*time.Hour)
 	return &Watcher{cfg: cfg, missed: make(map[string]bool), retries: make(map[string]retryState)}
 }
 
@@ -265,7 +266,8 @@ func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.RefU
 			n++
 		}
 		done = n == len(seen)
-		commands = append(commands, fsm.Command{SeeHeads: &fsm.UpdateRefs{Repo: r.Repo, CloneURL: r.CloneURL, Heads: seen[:n], Done: done}})
+		commands = append(commands, fsm.Command{SeeHeads: &fsm.UpdateRefs{Repo: r.Repo, CloneURL: r.CloneURL,
+			Heads: seen[:n], Done: done}})
 		seen = seen[n:]
 	}
 	// Propose in sequence, so that the remote is marked as checked only after all its refs are recorded.

@@ -37,7 +37,8 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	state, _ := fsm.Apply(fsm.New(), 1, 1, []fsm.Command{{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}})
-	return &world{t: t, state: state, changed: make(chan struct{}), servers: map[string][]Head{}, listings: map[string]int{}, down: map[string]bool{}, back: make(chan struct{}, 1)}
+	return &world{t: t, state: state, changed: make(chan struct{}), servers: map[string][]Head{},
+		listings: map[string]int{}, down: map[string]bool{}, back: make(chan struct{}, 1)}
 }
 
 func (w *world) watch() (*fsm.State, <-chan struct{}) {

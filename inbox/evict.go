@@ -48,7 +48,8 @@ func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 		if d.Status == Waiting {
 			b.log.Warn("evicted a pending webhook because it expired or the inbox is full", "hook", d.ID, "repo", d.Repo)
 		}
-		if err := errors.Join(verifiedDeliveries.Delete(k), tx.Bucket(bodiesBucket).Delete([]byte(d.ID)), addToTotals(tx, -1, -int64(d.Size))); err != nil {
+		if err := errors.Join(verifiedDeliveries.Delete(k), tx.Bucket(bodiesBucket).Delete([]byte(d.ID)),
+			addToTotals(tx, -1, -int64(d.Size))); err != nil {
 			return err
 		}
 	}

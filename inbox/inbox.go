@@ -99,7 +99,8 @@ func Open(path string, bounds Bounds, log *slog.Logger) (*Inbox, error) {
 	}
 	if err := checkFile(path); errors.Is(err, errCorrupt) {
 		backup := path + ".damaged-" + time.Now().UTC().Format("20060102T150405")
-		log.Error("the webhook inbox is corrupt; moving it aside and starting an empty one", "file", path, "aside", backup, "error", err)
+		log.Error("the webhook inbox is corrupt; moving it aside and starting an empty one", "file", path, "aside",
+			backup, "error", err)
 		if err := os.Rename(path, backup); err != nil {
 			return nil, fmt.Errorf("open inbox: rename corrupt file: %w", err)
 		}

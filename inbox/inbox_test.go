@@ -128,7 +128,8 @@ func TestBounds(t *testing.T) {
 	must(t, b.Settle(huge, Outcome{Status: Accepted}))
 	must(t, b.db.View(func(tx *bbolt.Tx) error {
 		if n, bytes := totals(tx); n != 0 || bytes != 0 || tx.Bucket(bodiesBucket).Stats().KeyN != 0 {
-			t.Errorf("totals are %d deliveries and %d bytes, with %d bodies; want all zero", n, bytes, tx.Bucket(bodiesBucket).Stats().KeyN)
+			t.Errorf("totals are %d deliveries and %d bytes, with %d bodies; want all zero", n, bytes,
+				tx.Bucket(bodiesBucket).Stats().KeyN)
 		}
 		return nil
 	}))
@@ -141,7 +142,7 @@ func TestUnverifiedDeliveries(t *testing.T) {
 	stored := 0
 	for range 1000 {
 		d := Delivery{Path: "/hooks/github", Repo: "acme/api"}
-		must(t, b.Refuse(&d, "the signature does not fit"))
+		must(t, b.Refuse(&d, "the signature does not match"))
 		if d.ID != "" {
 			stored++
 		}
@@ -151,7 +152,7 @@ func TestUnverifiedDeliveries(t *testing.T) {
 	}
 	all, err := b.List(Filter{Status: Refused})
 	must(t, err)
-	if len(all) != 3 || all[0].Verified || all[0].Reason != "the signature does not fit" {
+	if len(all) != 3 || all[0].Verified || all[0].Reason != "the signature does not match" {
 		t.Errorf("refused: %+v", all)
 	}
 	if _, body, err := b.Find(all[0].ID); err != nil || body != nil {

@@ -8,11 +8,9 @@
 // Invariants:
 //
 //   - A delivered notification is sent again only if the leader failed to record the
-//
-// delivery.
+//     delivery.
 //   - At most one notification is in flight per commit status on a forge, and per build on
-//
-// a webhook, so an older one never arrives after a newer one.
+//     a webhook, so an older one never arrives after a newer one.
 //   - A secret is sent only to the URL that it was configured with. Redirects are not followed.
 //
 // Start reading at Due (due.go), then Notifier.Run.

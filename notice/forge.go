@@ -28,9 +28,12 @@ type commitStatus struct {
 
 // forgeStates maps build statuses to each forge's commit states.
 var forgeStates = map[fsm.TargetKind]map[fsm.Status]string{
-	fsm.KindGitHub: {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure", fsm.Errored: "error", fsm.Canceled: "error"},
-	fsm.KindGitea:  {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure", fsm.Errored: "error", fsm.Canceled: "error"},
-	fsm.KindGitLab: {fsm.Queued: "pending", fsm.Running: "running", fsm.Passed: "success", fsm.Failed: "failed", fsm.Errored: "failed", fsm.Canceled: "canceled"},
+	fsm.KindGitHub: {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure",
+		fsm.Errored: "error", fsm.Canceled: "error"},
+	fsm.KindGitea: {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure",
+		fsm.Errored: "error", fsm.Canceled: "error"},
+	fsm.KindGitLab: {fsm.Queued: "pending", fsm.Running: "running", fsm.Passed: "success", fsm.Failed: "failed",
+		fsm.Errored: "failed", fsm.Canceled: "canceled"},
 }
 
 // maxDescription is GitHub's limit in characters, the lowest of the three forges.

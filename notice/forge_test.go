@@ -17,7 +17,8 @@ var kinds = []string{"github", "gitlab", "gitea"}
 
 // TestStatus checks the statuses that each type of forge receives against its documented API.
 func TestStatus(t *testing.T) {
-	states := map[string][3]string{"github": {"pending", "pending", "error"}, "gitlab": {"pending", "running", "failed"}, "gitea": {"pending", "pending", "error"}}
+	states := map[string][3]string{"github": {"pending", "pending", "error"},
+		"gitlab": {"pending", "running", "failed"}, "gitea": {"pending", "pending", "error"}}
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			w := newWorld(t)
@@ -34,11 +35,13 @@ func TestStatus(t *testing.T) {
 				t.Fatalf("statuses = %+v, want 3", got)
 			}
 			for i, s := range got {
-				if s.State != states[kind][i] || s.Project != "acme/api" || s.Context != "narwhal/push" || s.TargetURL != "http://narwhal.example.com/builds/1" {
+				if s.State != states[kind][i] || s.Project != "acme/api" || s.Context != "narwhal/push" ||
+					s.TargetURL != "http://narwhal.example.com/builds/1" {
 					t.Errorf("status %d is %+v, want %s", i, s, states[kind][i])
 				}
 			}
-			if want := fmt.Sprintf("[%[1]s queued taken %[1]s running taken %[1]s errored taken]", kind); fmt.Sprint(w.posted) != want {
+			if want := fmt.Sprintf("[%[1]s queued taken %[1]s running taken %[1]s errored taken]",
+				kind); fmt.Sprint(w.posted) != want {
 				t.Errorf("Posted calls = %s, want %s", w.posted, want)
 			}
 			if last := got[2].Description; !strings.Contains(last, `unknown key "step"`) || utf8.RuneCountInString(last) != maxDescription {
@@ -58,7 +61,8 @@ func TestManualJobDoesNotBlockStatus(t *testing.T) {
 			w.startNotifier()
 			b := w.push(clone, sha)
 			w.run(b)
-			w.finish(b, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", When: pipeline.When{Manual: true}}}}})
+			w.finish(b, fsm.Outcome{Status: fsm.Passed,
+				Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", When: pipeline.When{Manual: true}}}}})
 			w.waitForDelivery()
 			w.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "somebody"}})
 			w.waitForDelivery()
@@ -124,7 +128,8 @@ func TestWrongToken(t *testing.T) {
 				return false
 			})
 			l := firstTarget(w.State())
-			if l.Last.Fate != fsm.Rejected || l.Last.Code != http.StatusUnauthorized || !strings.Contains(l.Last.Text, "Bad credentials") {
+			if l.Last.Fate != fsm.Rejected || l.Last.Code != http.StatusUnauthorized ||
+				!strings.Contains(l.Last.Text, "Bad credentials") {
 				t.Errorf("last result = %+v", l.Last)
 			}
 			requests := f.Requests()
@@ -185,12 +190,16 @@ func TestStatusURL(t *testing.T) {
 	for _, test := range []struct{ kind, api, clone, want string }{
 		{"github", "https://api.github.com", "https://github.com/Acme/api.git", "https://api.github.com/repos/Acme/api/statuses/abc"},
 		{"github", "https://api.github.com", "ssh://git@github.com/acme/api", "https://api.github.com/repos/acme/api/statuses/abc"},
-		{"gitea", "https://git.example.com/api/v1", "https://git.example.com/acme/api.git", "https://git.example.com/api/v1/repos/acme/api/statuses/abc"},
-		{"gitea", "https://example.com/git/api/v1", "https://example.com/git/acme/api.git", "https://example.com/git/api/v1/repos/acme/api/statuses/abc"},
-		{"gitlab", "https://example.com/lab/api/v4", "https://example.com/lab/a/b/c.git", "https://example.com/lab/api/v4/projects/a%2Fb%2Fc/statuses/abc"},
+		{"gitea", "https://git.example.com/api/v1", "https://git.example.com/acme/api.git",
+			"https://git.example.com/api/v1/repos/acme/api/statuses/abc"},
+		{"gitea", "https://example.com/git/api/v1", "https://example.com/git/acme/api.git",
+			"https://example.com/git/api/v1/repos/acme/api/statuses/abc"},
+		{"gitlab", "https://example.com/lab/api/v4", "https://example.com/lab/a/b/c.git",
+			"https://example.com/lab/api/v4/projects/a%2Fb%2Fc/statuses/abc"},
 		{"gitlab", "https://gitlab.com/api/v4", "https://gitlab.com/", ""},
 	} {
-		got, err := statusURL(&fsm.NotificationTarget{Kind: fsm.TargetKind(test.kind), URL: test.api}, fsm.Commit{CloneURL: test.clone, SHA: "abc"})
+		got, err := statusURL(&fsm.NotificationTarget{Kind: fsm.TargetKind(test.kind), URL: test.api},
+			fsm.Commit{CloneURL: test.clone, SHA: "abc"})
 		if got != test.want || (err != nil) != (test.want == "") {
 			t.Errorf("%s %s: %s, %v; want %s", test.kind, test.clone, got, err, test.want)
 		}

@@ -67,7 +67,8 @@ func (w *world) must(c fsm.Command) fsm.Result {
 // notifier returns a Notifier with fake encryption: an encrypted secret is "name=secret".
 func (w *world) notifier() *Notifier {
 	return New(Config{
-		Watch: w.Watch, Propose: w.Propose, URL: "http://narwhal.example.com", Cluster: "c1", Series: "c1-2", Log: slog.New(slog.DiscardHandler),
+		Watch: w.Watch, Propose: w.Propose, URL: "http://narwhal.example.com", Cluster: "c1", Series: "c1-2",
+		Log: slog.New(slog.DiscardHandler),
 		Open: func(name string, sealed []byte) (string, error) {
 			secret, ok := strings.CutPrefix(string(sealed), name+"=")
 			if !ok {
@@ -163,7 +164,8 @@ func (w *world) finish(b fsm.BuildID, o fsm.Outcome) {
 	w.must(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: o}})
 }
 
-var broken = fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "narwhal.yml:3:1: unknown key \"step\": did you mean \"steps\"?\nnarwhal.yml:9:1: " + strings.Repeat("ü", 300)}
+var broken = fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig,
+	Message: "narwhal.yml:3:1: unknown key \"step\": did you mean \"steps\"?\nnarwhal.yml:9:1: " + strings.Repeat("ü", 300)}
 
 const sha = "5f0c1d2e3b4a59687786a5b4c3d2e1f001122334"
 
@@ -178,7 +180,8 @@ func (w *world) startForge(kind, token string) (f *forgetest.Forge, clone string
 }
 
 func (w *world) forgeTarget(f *forgetest.Forge, url string) fsm.NotificationTarget {
-	return fsm.NotificationTarget{Name: fsm.ForgeTargetName(strings.TrimPrefix(url, "http://")), Kind: fsm.TargetKind(f.Kind), URL: url + f.Path()}
+	return fsm.NotificationTarget{Name: fsm.ForgeTargetName(strings.TrimPrefix(url, "http://")),
+		Kind: fsm.TargetKind(f.Kind), URL: url + f.Path()}
 }
 
 func failing(status int, header ...string) func(http.ResponseWriter) {

@@ -38,7 +38,8 @@ func classifyResponse(l *fsm.NotificationTarget, resp *http.Response, secret str
 	}
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)) // a partial body is good enough
 	message := errorMessage(body)
-	result.Text = truncate(strings.ReplaceAll(strings.TrimSuffix(http.StatusText(resp.StatusCode)+": "+message, ": "), secret, "***"), maxText)
+	result.Text = truncate(strings.ReplaceAll(strings.TrimSuffix(http.StatusText(resp.StatusCode)+": "+message, ": "),
+		secret, "***"), maxText)
 	switch {
 	case resp.StatusCode/100 == 3:
 		result.Fate, result.Text = fsm.Rejected, "redirects are not followed; set the URL to the redirect's target"

@@ -97,7 +97,8 @@ func TestResultMasksSecret(t *testing.T) {
 	w := httptest.NewRecorder()
 	w.WriteHeader(http.StatusBadRequest)
 	_, _ = w.WriteString(`{"message": "no such token:\u001b[31m secret"}`)
-	if a := classifyResponse(&fsm.NotificationTarget{Kind: fsm.KindGitea}, w.Result(), "secret"); a.Text != "Bad Request: no such token: [31m ***" {
+	if a := classifyResponse(&fsm.NotificationTarget{Kind: fsm.KindGitea}, w.Result(),
+		"secret"); a.Text != "Bad Request: no such token: [31m ***" {
 		t.Errorf("stored text = %q", a.Text)
 	}
 }

@@ -63,7 +63,8 @@ func TestWebhook(t *testing.T) {
 	e := &receiver{t: t, fails: 1}
 	server := httptest.NewServer(e)
 	defer server.Close()
-	w.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("all"), Kind: fsm.KindWebhook, URL: server.URL + "/hook?a=b"}, "a key of both")
+	w.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("all"), Kind: fsm.KindWebhook,
+		URL: server.URL + "/hook?a=b"}, "a key of both")
 	b := w.push("https://git.example.com/acme/api.git", sha)
 	w.run(b)
 	w.finish(b, broken)
@@ -71,7 +72,8 @@ func TestWebhook(t *testing.T) {
 	w.waitForDelivery()
 	var statuses []fsm.Status
 	for _, m := range e.messages {
-		if m.Type != "build" || m.Cluster != "c1" || m.Build.ID != b || m.Build.SHA != sha || m.Build.URL != "http://narwhal.example.com/builds/1" {
+		if m.Type != "build" || m.Cluster != "c1" || m.Build.ID != b || m.Build.SHA != sha ||
+			m.Build.URL != "http://narwhal.example.com/builds/1" {
 			t.Errorf("received %+v, %+v", m, m.Build)
 		}
 		statuses = append(statuses, m.Build.Status)
@@ -94,7 +96,8 @@ func TestUnreachable(t *testing.T) {
 	server.Close()
 	l := fsm.NotificationTarget{Name: fsm.WebhookTargetName("x"), Kind: fsm.KindWebhook, URL: server.URL + "/hidden"}
 	l.Sealed = []byte(l.SealedFor() + "=key")
-	if a := newWorld(t).notifier().Test(t.Context(), &l); a.Fate != fsm.DeliveryFailed || !strings.Contains(a.Text, "refused") || strings.Contains(a.Text, "hidden") {
+	if a := newWorld(t).notifier().Test(t.Context(), &l); a.Fate != fsm.DeliveryFailed ||
+		!strings.Contains(a.Text, "refused") || strings.Contains(a.Text, "hidden") {
 		t.Errorf("result = %+v", a)
 	}
 }

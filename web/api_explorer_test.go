@@ -22,7 +22,7 @@ func TestAPIExplorer(t *testing.T) {
 		}
 	}
 	for _, text := range []string{
-		`data-method="POST" data-path="/api/v1/builds"`, `&#34;repo&#34;: &#34;acme/api&#34;`, `name="Idempotency-Key" data-in="header"`, "the role admin, of a token for all repositories",
+		`data-method="POST" data-path="/api/v1/builds"`, `&#34;repo&#34;: &#34;acme/api&#34;`, `name="Idempotency-Key" data-in="header"`, "the role admin, on a token for all repositories",
 	} {
 		if !strings.Contains(a.Body, text) {
 			t.Errorf("page does not contain %s", text)

@@ -74,7 +74,8 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 	v.Inputs = inputLines(b.Inputs)
 	v.Declared = p.declaredInputs(r, b)
 	v.MissingInput = b.Status == fsm.Errored && slices.ContainsFunc(v.Declared, func(in declaredInput) bool { return in.Required && in.Value == "" })
-	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, b.ID)}, &v.Timeline); err != nil {
+	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, b.ID)},
+		&v.Timeline); err != nil {
 		p.log.Debug("read timeline", "build", b.ID, "err", err) // the page renders without a timeline
 	}
 	for j := range state.Jobs(b.ID) {
@@ -140,7 +141,8 @@ func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
 	var found struct {
 		Jobs []api.Explanation `json:"jobs"`
 	}
-	_, err := p.api.Do(r.WithContext(ctx), api.Call{Method: http.MethodGet, Path: prefix + "/jobs/why?jobs=" + strings.Join(ids, ",")}, &found)
+	_, err := p.api.Do(r.WithContext(ctx),
+		api.Call{Method: http.MethodGet, Path: prefix + "/jobs/why?jobs=" + strings.Join(ids, ",")}, &found)
 	if err != nil {
 		for _, c := range waiting {
 			c.ExplainError = fmt.Sprintf("Wait reason unavailable: %s.", err)
@@ -164,5 +166,6 @@ func inputLines(inputs map[string]string) string {
 }
 
 func buildNotFound(id fsm.BuildID) *api.Problem {
-	return newProblem(http.StatusNotFound, api.CodeNotFound, "build %d not found: it does not exist or was pruned from the history", id)
+	return newProblem(http.StatusNotFound, api.CodeNotFound,
+		"build %d not found: it does not exist or was pruned from the history", id)
 }

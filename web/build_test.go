@@ -20,7 +20,8 @@ func buildWithNeeds(w *apitest.World, jobs ...string) fsm.BuildID {
 	p := &pipeline.Pipeline{}
 	for _, text := range jobs {
 		name, needs, _ := strings.Cut(text, ":")
-		spec := pipeline.Job{Name: name, Image: "alpine", Resources: pipeline.Resources{CPU: 100}, Steps: []pipeline.Step{{Name: "step"}}}
+		spec := pipeline.Job{Name: name, Image: "alpine", Resources: pipeline.Resources{CPU: 100},
+			Steps: []pipeline.Step{{Name: "step"}}}
 		if needs != "" {
 			spec.Needs = strings.Split(needs, ",")
 		}
@@ -47,7 +48,8 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 		}
 		want := []string{
 			"/jobs/1.1/log queued get: queued 4 4", "/jobs/1.5/log queued docs: queued 4 64",
-			"/jobs/1.2/log blocked lint: blocked 248 4", "/jobs/1.3/log blocked unit: blocked 248 64", "/jobs/1.4/log blocked ship: blocked 492 4",
+			"/jobs/1.2/log blocked lint: blocked 248 4", "/jobs/1.3/log blocked unit: blocked 248 64",
+			"/jobs/1.4/log blocked ship: blocked 492 4",
 		}
 		if strings.Join(got, "\n") != strings.Join(want, "\n") {
 			t.Errorf("node %s: boxes:\n%s\nwant\n%s", at, strings.Join(got, "\n"), strings.Join(want, "\n"))
@@ -62,7 +64,8 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 		}
 	}
 	w.Nodes["a"].Deaf = true
-	if page := w.Nodes["b"].Call("GET", "/builds/1", "").Want(200).Body; !strings.Contains(page, "Wait reason unavailable: leader node host-a (a) is unreachable") {
+	if page := w.Nodes["b"].Call("GET", "/builds/1", "").Want(200).Body; !strings.Contains(page,
+		"Wait reason unavailable: leader node host-a (a) is unreachable") {
 		t.Errorf("page does not report the unreachable leader: %s", page)
 	}
 }
@@ -107,10 +110,12 @@ func TestForms(t *testing.T) {
 			if !strings.HasPrefix(to, "/builds/1?index=") {
 				t.Errorf("approval redirects to %q", to)
 			}
-			if page := n.CallWithoutToken("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, "approved by admin") || strings.Contains(page, "/approve") {
+			if page := n.CallWithoutToken("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page,
+				"approved by admin") || strings.Contains(page, "/approve") {
 				t.Errorf("page does not show the job as approved:\n%s", page)
 			}
-			if a := n.PostForm(cookie, "/jobs/1.2/reject", nil, origin, here).Want(409); !strings.Contains(a.Body, "is not awaiting approval") || !strings.Contains(a.Body, "<!doctype html>") {
+			if a := n.PostForm(cookie, "/jobs/1.2/reject", nil, origin, here).Want(409); !strings.Contains(a.Body,
+				"is not awaiting approval") || !strings.Contains(a.Body, "<!doctype html>") {
 				t.Errorf("rejecting an approved job: %s", a.Body)
 			}
 			n.PostForm(cookie, "/builds/1/cancel", nil, origin, here).Want(303)
@@ -130,7 +135,8 @@ func TestForms(t *testing.T) {
 				}
 			}
 			// Retry only the failed jobs, which include the canceled job test.
-			to = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}}, origin, here).Want(303).Header.Get("Location")
+			to = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}},
+				origin, here).Want(303).Header.Get("Location")
 			if page := n.CallWithoutToken("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `reused from <a href="/builds/1#job-1.0">job 1.0</a>`) {
 				t.Errorf("plan job was not reused:\n%s", page)
 			}

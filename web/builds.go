@@ -26,13 +26,16 @@ func parseFilter(r *http.Request) (buildFilter, *api.Problem) {
 	q := r.URL.Query()
 	get := func(key string) string { return strings.TrimSpace(q.Get(key)) }
 	f := buildFilter{BuildFilter: api.BuildFilter{
-		Repo: get("repo"), Branch: get("branch"), Status: fsm.Status(get("status")), Event: fsm.Event(get("event")), Author: get("author"), Text: get("q"),
+		Repo: get("repo"), Branch: get("branch"), Status: fsm.Status(get("status")), Event: fsm.Event(get("event")),
+		Author: get("author"), Text: get("q"),
 	}}
 	if f.Status != "" && !slices.Contains(api.BuildStatuses, f.Status) {
-		return f, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "status: unknown value %q; valid values: %v", f.Status, api.BuildStatuses)
+		return f, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid,
+			"status: unknown value %q; valid values: %v", f.Status, api.BuildStatuses)
 	}
 	if f.Event != "" && !slices.Contains(api.BuildEvents, f.Event) {
-		return f, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "event: unknown value %q; valid values: %v", f.Event, api.BuildEvents)
+		return f, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid,
+			"event: unknown value %q; valid values: %v", f.Event, api.BuildEvents)
 	}
 	before, _ := strconv.ParseUint(q.Get("before"), 10, 64) // an invalid number gives 0, the first page
 	f.before = fsm.BuildID(before)

@@ -119,9 +119,12 @@ func nodeStatus(n *api.Node) statusLabel {
 func resourceBars(reserved, capacity pipeline.Resources, used *api.NodeUsage) []resourceBar {
 	gib := func(bytes int64) string { return formatGiB(bytes) + " GiB" }
 	all := []resourceBar{
-		{Name: "CPU", Reserved: formatCores(reserved.CPU) + " of " + formatCores(capacity.CPU), ReservedPercent: percent(reserved.CPU, capacity.CPU)},
-		{Name: "Memory", Reserved: formatGiB(reserved.Memory) + " of " + gib(capacity.Memory), ReservedPercent: percent(reserved.Memory, capacity.Memory)},
-		{Name: "Disk", Reserved: formatGiB(reserved.Disk) + " of " + gib(capacity.Disk), ReservedPercent: percent(reserved.Disk, capacity.Disk)},
+		{Name: "CPU", Reserved: formatCores(reserved.CPU) + " of " + formatCores(capacity.CPU),
+			ReservedPercent: percent(reserved.CPU, capacity.CPU)},
+		{Name: "Memory", Reserved: formatGiB(reserved.Memory) + " of " + gib(capacity.Memory),
+			ReservedPercent: percent(reserved.Memory, capacity.Memory)},
+		{Name: "Disk", Reserved: formatGiB(reserved.Disk) + " of " + gib(capacity.Disk),
+			ReservedPercent: percent(reserved.Disk, capacity.Disk)},
 	}
 	if used != nil {
 		all[0].Used, all[0].UsedPercent = formatCores(used.CPU)+" used", percent(used.CPU, capacity.CPU)
@@ -156,13 +159,16 @@ func healthSummary(s *api.Status, nodes []api.Node) []statusLabel {
 	}
 	if len(lost) > 0 {
 		slices.Sort(lost)
-		out[0] = statusLabel{fsm.Failed, fmt.Sprintf("%d of %d nodes are online. Lost: %s.", len(nodes)-len(lost), len(nodes), strings.Join(lost, ", "))}
+		out[0] = statusLabel{fsm.Failed,
+			fmt.Sprintf("%d of %d nodes are online. Lost: %s.", len(nodes)-len(lost), len(nodes), strings.Join(lost, ", "))}
 	}
 	switch {
 	case s.Leader == nil:
-		out = append(out, statusLabel{fsm.Failed, "No leader. Running jobs continue, but no new jobs start until a leader is elected."})
+		out = append(out, statusLabel{fsm.Failed,
+			"No leader. Running jobs continue, but no new jobs start until a leader is elected."})
 	case s.AliveVoters < s.Voters:
-		out = append(out, statusLabel{fsm.Errored, fmt.Sprintf("%s is the leader; %d of %d voters are online.", s.Leader.Name, s.AliveVoters, s.Voters)})
+		out = append(out, statusLabel{fsm.Errored,
+			fmt.Sprintf("%s is the leader; %d of %d voters are online.", s.Leader.Name, s.AliveVoters, s.Voters)})
 	default:
 		out = append(out, statusLabel{fsm.Passed, fmt.Sprintf("%s is the leader; Raft voters: %d.", s.Leader.Name, s.Voters)})
 	}

@@ -60,7 +60,8 @@ func TestEventsPage(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	wantText(t, "no events", n.Call("GET", "/events", "").Want(200).Body, []string{"<code>narwhal secret set NAME</code>"}, nil)
-	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN", Sealed: []byte("x"), By: hostile}}})
+	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN",
+		Sealed: []byte("x"), By: hostile}}})
 	for range 50 {
 		w.Must(fsm.Command{DrainNode: &fsm.DrainNode{Node: "a", Drain: true, By: "otter"}})
 		w.Must(fsm.Command{DrainNode: &fsm.DrainNode{Node: "a", By: "otter"}})

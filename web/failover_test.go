@@ -89,7 +89,8 @@ func TestFailoverPagesAreComplete(t *testing.T) {
 	for _, leader := range []fsm.NodeID{"a", "b"} {
 		w.Elect(leader)
 		build := b.CallWithoutToken("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200).Body
-		wantText(t, "the build page on another node, with leader "+string(leader), build, []string{"Waiting because"}, []string{"Wait reason unavailable", "API token"})
+		wantText(t, "the build page on another node, with leader "+string(leader), build, []string{"Waiting because"},
+			[]string{"Wait reason unavailable", "API token"})
 		repo := b.CallWithoutToken("GET", "/repos/acme/api"+ticket, "", "Origin", a.Public.URL).Want(200).Body
 		wantText(t, "the repository page on another node", repo, []string{"30 3 * * *"}, []string{"No schedules"})
 	}

@@ -15,22 +15,26 @@ func TestLinksToForges(t *testing.T) {
 	}{
 		"GitHub": {
 			fsm.Commit{CloneURL: "https://github.com/acme/api.git", Ref: "refs/heads/fix/a#1", PullRequest: 7},
-			forgeLinks{"https://github.com/acme/api/commit/" + sha, "https://github.com/acme/api/tree/fix/a%231", "https://github.com/acme/api/pull/7"},
+			forgeLinks{"https://github.com/acme/api/commit/" + sha, "https://github.com/acme/api/tree/fix/a%231",
+				"https://github.com/acme/api/pull/7"},
 		},
 		"self-hosted GitLab over SSH": {
-			fsm.Commit{CloneURL: "ssh://git@git.example.org:2222/group/sub/api.git", Forge: "gitlab", Ref: "refs/tags/v1", PullRequest: 8},
+			fsm.Commit{CloneURL: "ssh://git@git.example.org:2222/group/sub/api.git", Forge: "gitlab",
+				Ref: "refs/tags/v1", PullRequest: 8},
 			forgeLinks{
-				"https://git.example.org/group/sub/api/-/commit/" + sha, "https://git.example.org/group/sub/api/-/tree/v1", "https://git.example.org/group/sub/api/-/merge_requests/8",
+				"https://git.example.org/group/sub/api/-/commit/" + sha,
+				"https://git.example.org/group/sub/api/-/tree/v1", "https://git.example.org/group/sub/api/-/merge_requests/8",
 			},
 		},
 		"Gitea under a subpath, without TLS": {
 			fsm.Commit{CloneURL: "http://git.lan:3000/gitea/acme/api", Forge: "gitea", Ref: "refs/heads/main"},
 			forgeLinks{"http://git.lan:3000/gitea/acme/api/commit/" + sha, "http://git.lan:3000/gitea/acme/api/src/branch/main", ""},
 		},
-		"pull request ref": {fsm.Commit{CloneURL: "https://codeberg.org/a/b.git", Ref: "refs/pull/7/head"}, forgeLinks{Commit: "https://codeberg.org/a/b/commit/" + sha}},
-		"unknown forge":    {fsm.Commit{CloneURL: "https://git.example.org/api.git", Ref: "refs/heads/main"}, forgeLinks{}},
-		"local directory":  {fsm.Commit{CloneURL: "file:///srv/api.git", Forge: "github", Ref: "refs/heads/main"}, forgeLinks{}},
-		"no clone URL":     {fsm.Commit{Ref: "refs/heads/main"}, forgeLinks{}},
+		"pull request ref": {fsm.Commit{CloneURL: "https://codeberg.org/a/b.git", Ref: "refs/pull/7/head"},
+			forgeLinks{Commit: "https://codeberg.org/a/b/commit/" + sha}},
+		"unknown forge":   {fsm.Commit{CloneURL: "https://git.example.org/api.git", Ref: "refs/heads/main"}, forgeLinks{}},
+		"local directory": {fsm.Commit{CloneURL: "file:///srv/api.git", Forge: "github", Ref: "refs/heads/main"}, forgeLinks{}},
+		"no clone URL":    {fsm.Commit{Ref: "refs/heads/main"}, forgeLinks{}},
 	} {
 		test.commit.SHA = sha
 		if got := commitLinks(test.commit); got != test.want {

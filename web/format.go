@@ -40,14 +40,14 @@ func timeTag(t time.Time) template.HTML {
 		return ""
 	}
 	t = t.UTC()
-	return template.HTML(fmt.Sprintf(`<time datetime="%s" title="%s">%s</time>`, //nolint:gosec // all three are ours
+	return template.HTML(fmt.Sprintf(`<time datetime="%s" title="%s">%s</time>`, //nolint:gosec // formatted times only
 		t.Format(time.RFC3339), t.Format("2006-01-02 15:04:05 UTC"), ago(time.Since(t))))
 }
 
 // clockTag renders a time of day, with the full timestamp as a tooltip.
 func clockTag(t time.Time) template.HTML {
 	t = t.UTC()
-	return template.HTML(fmt.Sprintf(`<time class="clock" datetime="%s" title="%s">%s</time>`, //nolint:gosec // all three are ours
+	return template.HTML(fmt.Sprintf(`<time class="clock" datetime="%s" title="%s">%s</time>`, //nolint:gosec // formatted times only
 		t.Format(time.RFC3339Nano), t.Format("2006-01-02 15:04:05.000 UTC"), t.Format("15:04:05 UTC")))
 }
 
@@ -128,7 +128,8 @@ type copyField struct{ ID, Label, Value string }
 // deliveryStatus returns the status label of an incoming webhook.
 func deliveryStatus(s inbox.Status) statusLabel {
 	shapes := map[inbox.Status]fsm.Status{
-		inbox.Waiting: fsm.Queued, inbox.Accepted: fsm.Passed, inbox.Known: fsm.Passed, inbox.Ignored: fsm.Skipped, inbox.Refused: fsm.Failed, inbox.Failed: fsm.Errored,
+		inbox.Waiting: fsm.Queued, inbox.Accepted: fsm.Passed, inbox.Known: fsm.Passed, inbox.Ignored: fsm.Skipped,
+		inbox.Refused: fsm.Failed, inbox.Failed: fsm.Errored,
 	}
 	return statusLabel{shapes[s], string(s)}
 }

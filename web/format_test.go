@@ -13,7 +13,8 @@ import (
 // colours.
 func TestEachStatusHasAShape(t *testing.T) {
 	seen := make(map[template.HTML]fsm.Status)
-	for _, s := range []fsm.Status{fsm.Blocked, fsm.Held, fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled, fsm.Skipped} {
+	for _, s := range []fsm.Status{fsm.Blocked, fsm.Held, fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed, fsm.Failed,
+		fsm.Errored, fsm.Canceled, fsm.Skipped} {
 		shape := shapes[s]
 		if other, used := seen[shape]; used || shape == "" {
 			t.Errorf("status %s has icon %q, which is empty or also used by %q", s, shape, other)

@@ -26,7 +26,8 @@ type approvalTarget struct {
 func (p *Pages) registerForms() {
 	build := func(r *http.Request, body any) (string, uint64, error) {
 		var b api.Build
-		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path, Key: url.QueryEscape(truncate(r.PostFormValue("key"), 80)), Body: body}, &b)
+		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path,
+			Key: url.QueryEscape(truncate(r.PostFormValue("key"), 80)), Body: body}, &b)
 		return fmt.Sprintf("/builds/%d", b.ID), index, err
 	}
 	p.handleForm("/builds/{id}/cancel", func(r *http.Request) (string, uint64, error) { return build(r, nil) })
@@ -60,7 +61,8 @@ func (p *Pages) registerForms() {
 	p.handleForm("/nodes/{id}/resume", node)
 	p.handleForm("/deliveries/{id}/replay", func(r *http.Request) (string, uint64, error) {
 		var d api.Delivery
-		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + "/hooks/" + url.PathEscape(r.PathValue("id")) + "/replay"}, &d)
+		index, err := p.api.Do(r, api.Call{Method: http.MethodPost,
+			Path: prefix + "/hooks/" + url.PathEscape(r.PathValue("id")) + "/replay"}, &d)
 		if d.Build != 0 {
 			return fmt.Sprintf("/builds/%d", d.Build), index, err
 		}
@@ -101,7 +103,8 @@ func parseInputs(text string) (map[string]string, error) {
 		}
 		name, value, ok := strings.Cut(line, "=")
 		if !ok {
-			return nil, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "inputs: invalid line %.80q; use name=value, and start continuation lines with a space", line)
+			return nil, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid,
+				"inputs: invalid line %.80q; use name=value, and start continuation lines with a space", line)
 		}
 		last = strings.TrimSpace(name)
 		inputs[last] = value

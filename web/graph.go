@@ -97,7 +97,8 @@ func drawGraph(jobs []api.Job) *graph {
 			}
 			x1, y1, x2, y2 := from.X+boxWidth, from.Y+boxHeight/2, b.X, b.Y+boxHeight/2
 			bend := columnGap / 2
-			g.Edges = append(g.Edges, fmt.Sprintf("M%d %dH%dC%d %d %d %d %d %d", x1, y1, x2-columnGap, x2-bend, y1, x2-bend, y2, x2, y2))
+			g.Edges = append(g.Edges,
+				fmt.Sprintf("M%d %dH%dC%d %d %d %d %d %d", x1, y1, x2-columnGap, x2-bend, y1, x2-bend, y2, x2, y2))
 		}
 	}
 	return g

@@ -18,8 +18,10 @@ func TestGzip(t *testing.T) {
 	style := regexp.MustCompile(`/assets/[0-9a-f]+/style.css`).FindString(n.Call("GET", "/", "").Want(200).Body)
 	for _, path := range []string{"/", "/jobs/1.1/log", style, "/builds/99"} {
 		plain := n.Call("GET", path, "")
-		for accepts, gzipped := range map[string]bool{"gzip": true, "br, GZIP;q=0.5": true, "gzip;q=0": false, "gzip; q=0.00, br": false, "identity": false} {
-			a := n.CallWithoutToken("GET", path, "", "Authorization", "Bearer "+n.Auth.Token(), "Accept-Encoding", accepts).Want(plain.Status)
+		for accepts, gzipped := range map[string]bool{"gzip": true, "br, GZIP;q=0.5": true, "gzip;q=0": false,
+			"gzip; q=0.00, br": false, "identity": false} {
+			a := n.CallWithoutToken("GET", path, "", "Authorization", "Bearer "+n.Auth.Token(), "Accept-Encoding",
+				accepts).Want(plain.Status)
 			got := a.Body
 			if a.Header.Get("Vary") != "Accept-Encoding" || (a.Header.Get("Content-Encoding") == "gzip") != gzipped {
 				t.Errorf("%s with Accept-Encoding %q: headers %v", path, accepts, a.Header)

@@ -15,15 +15,17 @@ import (
 func TestDeclaredInputs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	w.Nodes["c"].Declares = []pipeline.Input{
-		{Name: "level", Type: "choice", Options: []string{"info", "debug"}, Default: "info", HasDefault: true, Description: "how <loud>"},
-		{Name: "place", Type: "string", Required: true}, {Name: "times", Type: "number"}, {Name: "dry", Type: "boolean", Default: "false"},
+		{Name: "level", Type: "choice", Options: []string{"info", "debug"}, Default: "info", HasDefault: true,
+			Description: "how <loud>"},
+		{Name: "place", Type: "string", Required: true}, {Name: "times", Type: "number"},
+		{Name: "dry", Type: "boolean", Default: "false"},
 	}
 	w.Nodes["c"].Follows = false
 	n := w.Nodes["b"]
 	for range 2 {
 		id := w.Build()
 		w.Assign(job(id, 0), "c")
-		w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "place has to be given"})
+		w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "place is required"})
 	}
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -38,7 +40,8 @@ func TestDeclaredInputs(t *testing.T) {
 		`inputmode="decimal"`, `<option>true</option><option selected>false</option>`, `<code>level</code> (one of info, debug; default info), <code>place</code> (string; required)`,
 	}, []string{`name="inputs"`})
 
-	form := url.Values{"key": {"k"}, "fields": {"yes"}, "input.level": {"debug"}, "input.place": {"here\r\nand there"}, "input.times": {""}, "input.dry": {"false"}}
+	form := url.Values{"key": {"k"}, "fields": {"yes"}, "input.level": {"debug"}, "input.place": {"here\r\nand there"},
+		"input.times": {""}, "input.dry": {"false"}}
 	n.PostForm(n.SignIn(), "/builds/1/retry", form, "Sec-Fetch-Site", "same-origin").Want(303)
 	want := map[string]string{"level": "debug", "place": "here\nand there", "dry": "false"}
 	if b, ok := n.State().Build(3); !ok || !maps.Equal(b.Inputs, want) {

@@ -13,7 +13,8 @@ import (
 func TestPagesShowWholeLists(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	plan := fsm.JobID{Build: w.Build()}
-	p := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Resources: pipeline.Resources{CPU: 1}, Steps: []pipeline.Step{{Name: "x"}}}}}
+	p := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Resources: pipeline.Resources{CPU: 1},
+		Steps: []pipeline.Step{{Name: "x"}}}}}
 	for i := range 60 {
 		p.Schedules = append(p.Schedules, pipeline.Schedule{Cron: fmt.Sprintf("%d 3 * * *", i), Timezone: "UTC", Branch: "main"})
 	}
@@ -21,7 +22,8 @@ func TestPagesShowWholeLists(t *testing.T) {
 	w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: p})
 	for i := range 210 {
 		w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Name: fmt.Sprint("SHARED_", i), Sealed: []byte("x")}}})
-		w.Must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: fsm.NodeID(fmt.Sprint("n", i)), Name: fmt.Sprint("other-", i), Incarnation: 1}}})
+		w.Must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: fsm.NodeID(fmt.Sprint("n", i)),
+			Name: fmt.Sprint("other-", i), Incarnation: 1}}})
 	}
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "OWN", Sealed: []byte("x")}}})
 	page := w.Nodes["a"].Call("GET", "/repos/acme/api", "").Want(200).Body

@@ -168,12 +168,14 @@ func requestedAttempt(r *http.Request) (*fsm.Job, fsm.Attempt, *api.Problem) {
 	}
 	j, ok := api.StateOf(r.Context()).Job(id)
 	if !ok {
-		return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound, "job %s not found; see the jobs of build %d", id, id.Build)
+		return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound,
+			"job %s not found; see the jobs of build %d", id, id.Build)
 	}
 	n := len(j.Attempts)
 	if text := r.URL.Query().Get("attempt"); text != "" {
 		if n, err = strconv.Atoi(text); err != nil || n < 1 || n > len(j.Attempts) {
-			return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound, "job %s has no attempt %.20q (attempts: %d)", id, text, len(j.Attempts))
+			return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound,
+				"job %s has no attempt %.20q (attempts: %d)", id, text, len(j.Attempts))
 		}
 	}
 	if n == 0 {

@@ -113,7 +113,7 @@ func renderLines(log *book.Index, from, to, bytes int, fromEnd bool) logPart {
 			lines, from = lines[1:], from+1
 		}
 	}
-	return logPart{from, from + len(lines) - 1, template.HTML(strings.Join(lines, ""))} //nolint:gosec // numbers of ours, and what colours made of the text
+	return logPart{from, from + len(lines) - 1, template.HTML(strings.Join(lines, ""))} //nolint:gosec // book escapes the text
 }
 
 func lineHTML(l book.Line) string {
@@ -135,7 +135,8 @@ func (p *Pages) logLines(w http.ResponseWriter, r *http.Request) {
 	from, errFrom := strconv.Atoi(r.URL.Query().Get("from"))
 	to, errTo := strconv.Atoi(r.URL.Query().Get("to"))
 	if errFrom != nil || errTo != nil || from < 1 || to < from {
-		p.Problem(w, r, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "from and to must be line numbers with 1 <= from <= to"))
+		p.Problem(w, r, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid,
+			"from and to must be line numbers with 1 <= from <= to"))
 		return
 	}
 	to = min(to, from+pageLines-1)

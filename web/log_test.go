@@ -87,11 +87,13 @@ func TestLogPageGroups(t *testing.T) {
 		}
 	}
 	at := time.Date(2026, 11, 24, 9, 0, 0, 0, time.UTC)
-	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Message: "step test: exit status 3", LogBytes: 99, CPUTime: 2 * time.Minute, PeakMemory: 64 << 20, Steps: []fsm.StepResult{
-		{Name: "build", Status: fsm.Passed, StartedAt: at, EndedAt: at.Add(2500 * time.Millisecond)},
-		{Name: "<b>test</b>", Status: fsm.Failed, ExitCode: 3, StartedAt: at, EndedAt: at.Add(75 * time.Second), CPUTime: 90 * time.Second, PeakMemory: 48 << 20},
-		{Name: "clean", Status: fsm.Passed}, {Name: "publish", Status: fsm.Skipped},
-	}})
+	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Message: "step test: exit status 3",
+		LogBytes: 99, CPUTime: 2 * time.Minute, PeakMemory: 64 << 20, Steps: []fsm.StepResult{
+			{Name: "build", Status: fsm.Passed, StartedAt: at, EndedAt: at.Add(2500 * time.Millisecond)},
+			{Name: "<b>test</b>", Status: fsm.Failed, ExitCode: 3, StartedAt: at, EndedAt: at.Add(75 * time.Second),
+				CPUTime: 90 * time.Second, PeakMemory: 48 << 20},
+			{Name: "clean", Status: fsm.Passed}, {Name: "publish", Status: fsm.Skipped},
+		}})
 	page = w.Nodes["a"].Call("GET", "/jobs/1.1/log?attempt=1", "").Want(200)
 	wantPolicy(t, "a finished job's log", page)
 	var heads []string
@@ -100,7 +102,8 @@ func TestLogPageGroups(t *testing.T) {
 			heads = append(heads, line)
 		}
 	}
-	want = []string{"Preparing", "build passed step-0", "&lt;b&gt;test&lt;/b&gt; failed open step-1", "clean passed step-2", "&lt;b&gt;test&lt;/b&gt; failed open", "publish skipped step-3"}
+	want = []string{"Preparing", "build passed step-0", "&lt;b&gt;test&lt;/b&gt; failed open step-1",
+		"clean passed step-2", "&lt;b&gt;test&lt;/b&gt; failed open", "publish skipped step-3"}
 	if !slices.Equal(heads, want) {
 		t.Errorf("finished job: groups:\n%s\nwant\n%s", strings.Join(heads, "\n"), strings.Join(want, "\n"))
 	}
@@ -210,7 +213,8 @@ func TestLongLogPage(t *testing.T) {
 	if len(body) > 400_000 {
 		t.Errorf("the page has %d bytes", len(body))
 	}
-	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99, Steps: []fsm.StepResult{{Name: "build", Status: fsm.Passed}, {Name: "test", Status: fsm.Failed, ExitCode: 1}}})
+	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99,
+		Steps: []fsm.StepResult{{Name: "build", Status: fsm.Passed}, {Name: "test", Status: fsm.Failed, ExitCode: 1}}})
 	body = w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
 	wantText(t, "a failed job", body, []string{`href="#L80000">First failure`, `>80000</a><span class="term-fg31">line 80000.</span>`, `>40001</a>`, `>100000</a>`, `data-from="1" data-to="40000"`}, []string{`id="L1"`})
 	wantText(t, "the headers fragment", w.Nodes["b"].Call("GET", "/jobs/1.1/log/heads", "").Want(200).Body, []string{`data-failure="80000"`}, nil)
@@ -267,7 +271,8 @@ func TestLogPageOfParallelSteps(t *testing.T) {
 		lines = append(lines, fmt.Sprintf("%d line %d.", i%2, i+1))
 	}
 	id := startJobWithLog(w, []string{"unit", "lint"}, lines...)
-	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99, Steps: []fsm.StepResult{{Name: "unit", Status: fsm.Passed}, {Name: "lint", Status: fsm.Passed}}})
+	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99,
+		Steps: []fsm.StepResult{{Name: "unit", Status: fsm.Passed}, {Name: "lint", Status: fsm.Passed}}})
 	body := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
 	if n := strings.Count(body, "<details"); n != 201 {
 		t.Errorf("the page has %d groups, want 200 and one for the rest", n)

@@ -74,13 +74,16 @@ func TestPages(t *testing.T) {
 		}
 		wantPolicy(t, path, a)
 	}
-	for path, status := range map[string]int{"/builds/9": 404, "/builds/x": 404, "/jobs/1.9/log": 404, "/jobs/x/log": 422, "/jobs/1.1/log?attempt=9": 404} {
-		if a := w.Nodes["a"].CallWithoutToken("GET", path, "", "Cookie", cookie).Want(status); !strings.Contains(a.Body, "<!doctype html>") {
+	for path, status := range map[string]int{"/builds/9": 404, "/builds/x": 404, "/jobs/1.9/log": 404,
+		"/jobs/x/log": 422, "/jobs/1.1/log?attempt=9": 404} {
+		if a := w.Nodes["a"].CallWithoutToken("GET", path, "", "Cookie", cookie).Want(status); !strings.Contains(a.Body,
+			"<!doctype html>") {
 			t.Errorf("%s: response is not an HTML page: %s", path, a.Body)
 		}
 	}
 	w.Nodes["b"].Down = true
-	if body := w.Nodes["a"].CallWithoutToken("GET", "/jobs/1.1/log", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body, "host-b") || !strings.Contains(body, "is unreachable") {
+	if body := w.Nodes["a"].CallWithoutToken("GET", "/jobs/1.1/log", "", "Cookie",
+		cookie).Want(200).Body; !strings.Contains(body, "host-b") || !strings.Contains(body, "is unreachable") {
 		t.Errorf("page does not report the unreachable log: %s", body)
 	}
 }
@@ -93,7 +96,8 @@ func TestPagesShowAllowedFailures(t *testing.T) {
 	p := &pipeline.Pipeline{}
 	for name, errs := range map[string]bool{"new": true, "old": false} {
 		for _, end := range []string{"fails", "errs"} {
-			p.Jobs = append(p.Jobs, pipeline.Job{Name: name + end, Image: "alpine", Steps: []pipeline.Step{{Name: "step"}}, AllowFailure: true, AllowErrors: errs})
+			p.Jobs = append(p.Jobs, pipeline.Job{Name: name + end, Image: "alpine",
+				Steps: []pipeline.Step{{Name: "step"}}, AllowFailure: true, AllowErrors: errs})
 		}
 	}
 	w.Assign(job(id, 0), "a")
@@ -114,7 +118,8 @@ func TestPagesShowAllowedFailures(t *testing.T) {
 		}
 	}
 	page := w.Nodes["a"].CallWithoutToken("GET", "/builds/1", "", "Cookie", w.Nodes["a"].SignIn()).Want(200).Body
-	for text, n := range map[string]int{"failed</span> (failure), allowed\n": 2, "errored</span> (config), allowed\n": 1, ">failed, allowed<": 2, ">errored, allowed<": 1, ", allowed": 6} {
+	for text, n := range map[string]int{"failed</span> (failure), allowed\n": 2,
+		"errored</span> (config), allowed\n": 1, ">failed, allowed<": 2, ">errored, allowed<": 1, ", allowed": 6} {
 		if got := strings.Count(page, text); got != n {
 			t.Errorf("the page has %q %d times, want %d:\n%s", text, got, n, page)
 		}
@@ -139,7 +144,8 @@ func TestBuildsPagination(t *testing.T) {
 func TestPagesEscape(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "k", Commit: fsm.Commit{
-		Repo: "acme/" + hostile, CloneURL: "https://example.org/x.git", SHA: hostile, Ref: "refs/heads/" + hostile, Event: fsm.EventPush,
+		Repo: "acme/" + hostile, CloneURL: "https://example.org/x.git", SHA: hostile, Ref: "refs/heads/" + hostile,
+		Event:   fsm.EventPush,
 		Message: hostile, Author: hostile,
 	}}}).Build
 	plan := fsm.JobID{Build: id}
@@ -192,7 +198,8 @@ func TestNotFoundPage(t *testing.T) {
 	wantText(t, "a private build", page.Body, []string{"<!doctype html>", "build 1 not found", `href="/login?back=%2fbuilds%2f1%3fx%3d1"`}, []string{"secret-job"})
 	wantText(t, "unknown URL, anonymous", n.CallWithoutToken("GET", "/nothing", "", browser...).Want(401).Body, []string{"<!doctype html>", `name="back" value="/nothing"`}, nil)
 	page = n.CallWithoutToken("GET", "/nothing", "", append(browser, "Cookie", n.SignIn())...).Want(404)
-	wantText(t, "unknown URL, signed in", page.Body, []string{"<!doctype html>", "no route for GET /nothing", "Sign out"}, []string{"/login"})
+	wantText(t, "unknown URL, signed in", page.Body,
+		[]string{"<!doctype html>", "no route for GET /nothing", "Sign out"}, []string{"/login"})
 	n.Call("GET", "/nothing", "").WantProblem(404, api.CodeNotFound)
 }
 
@@ -231,7 +238,8 @@ func TestAssets(t *testing.T) {
 	for name, kind := range kinds {
 		url := regexp.MustCompile(`/assets/[0-9a-f]{16}/` + regexp.QuoteMeta(name)).FindString(page.Body)
 		a := n.CallWithoutToken("GET", url, "").Want(200)
-		if got := a.Header.Get("Content-Type"); !strings.HasPrefix(got, kind) || !strings.Contains(a.Header.Get("Cache-Control"), "immutable") || a.Body == "" {
+		if got := a.Header.Get("Content-Type"); !strings.HasPrefix(got, kind) ||
+			!strings.Contains(a.Header.Get("Cache-Control"), "immutable") || a.Body == "" {
 			t.Errorf("%s: Content-Type %q, Cache-Control %q", url, got, a.Header.Get("Cache-Control"))
 		}
 		other := n.CallWithoutToken("GET", "/assets/0123456789abcdef/"+name, "").Want(200)
@@ -260,7 +268,8 @@ func TestBuildFilters(t *testing.T) {
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 2}})
 	link := regexp.MustCompile(`class="to" href="/builds/(\d+)"`)
 	for query, want := range map[string]string{
-		"": "321", "q=DOOR": "1", "q=ada": "31", "q=nothing": "", "repo=acme/api": "21", "repo=acme": "", "branch=main": "31", "status=canceled": "2",
+		"": "321", "q=DOOR": "1", "q=ada": "31", "q=nothing": "", "repo=acme/api": "21", "repo=acme": "",
+		"branch=main": "31", "status=canceled": "2",
 		"status=queued&q=ada&repo=acme/web": "3", "q=%25+%26+m": "3", "before=3": "21", "q=" + sha[:8]: "321", "q=+door+": "1",
 		"event=push": "21", "event=schedule&author=ada": "3", "author=grace": "2", "author=window": "",
 	} {
@@ -286,7 +295,8 @@ func TestBuildFilters(t *testing.T) {
 			t.Errorf("%q: the empty-list message does not match the result", query)
 		}
 	}
-	if a := w.Nodes["a"].Call("GET", "/?status=purple", "").Want(422); !strings.Contains(a.Body, "purple") || !strings.Contains(a.Body, "passed") {
+	if a := w.Nodes["a"].Call("GET", "/?status=purple", "").Want(422); !strings.Contains(a.Body, "purple") ||
+		!strings.Contains(a.Body, "passed") {
 		t.Errorf("unknown status: %s", a.Body)
 	}
 	if a := w.Nodes["a"].Call("GET", "/?event=purple", "").Want(422); !strings.Contains(a.Body, "pull_request") {

@@ -23,7 +23,9 @@ func newWorldWithHistory(t *testing.T) *apitest.World {
 		w.Assign(job(id, 1), "b")
 		w.Start(job(id, 1))
 		now = now.Add(time.Duration(i+1) * time.Minute)
-		o := fsm.Outcome{Status: fsm.Passed, Tests: &fsm.TestReport{Passed: 1, Slowest: []fsm.TestCase{{Suite: "lens", Name: "TestTurns", Time: time.Duration(i) * time.Second}}}}
+		o := fsm.Outcome{Status: fsm.Passed,
+			Tests: &fsm.TestReport{Passed: 1,
+				Slowest: []fsm.TestCase{{Suite: "lens", Name: "TestTurns", Time: time.Duration(i) * time.Second}}}}
 		if i == 2 {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseFailure
 			o.Tests.Flaky = []fsm.TestCase{{Suite: "lens", Name: "Test<b>Shines", Time: time.Second}}
@@ -39,7 +41,8 @@ func TestRepoPages(t *testing.T) {
 	wantText(t, "the list", n.Call("GET", "/repos", "").Want(200).Body, []string{
 		`href="/repos/acme/api"`, "80 %", "4 min 0 s", "Last 5 builds, oldest first: 80 % passed, longest duration 5 min 0 s.",
 	}, nil)
-	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN", Sealed: []byte("hunter2"), By: "otter"}}})
+	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN",
+		Sealed: []byte("hunter2"), By: "otter"}}})
 	d := inbox.Delivery{Path: "/hooks/github", Event: "push", Repo: "acme/api"}
 	if err := w.Nodes["a"].Inbox.Keep(&d, []byte("{}")); err != nil {
 		t.Fatal(err)
@@ -49,16 +52,19 @@ func TestRepoPages(t *testing.T) {
 	wantPolicy(t, "/repos", page)
 	wantText(t, "the repository", page.Body, []string{
 		`height="80" rx="1" class="passed"><title>#5 passed, 5 min 0 s</title>`, `class="failed"><title>#3 failed, 3 min 0 s</title>`, "TestTurns", "4.0 s", "Test&lt;b&gt;Shines", "1 ×",
+		"Duration (min)", "<span>6</span><span>3</span><span>0</span>", "Pass rate (last 10 builds)",
 		"<code>TOKEN</code>", "/hooks/github", "/badges/acme/api.svg", hook, `action="/deliveries/` + hook + `/replay"`,
 		`data-events="/api/v1/builds/events" data-repo="acme/api"`, "/repo.js",
 	}, []string{"hunter2"})
 	cookie := n.SignIn()
-	to := n.PostForm(cookie, "/deliveries/"+hook+"/replay", url.Values{"repo": {"acme/api"}}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
+	to := n.PostForm(cookie, "/deliveries/"+hook+"/replay", url.Values{"repo": {"acme/api"}}, "Sec-Fetch-Site",
+		"same-origin").Want(303).Header.Get("Location")
 	if !strings.HasPrefix(to, "/builds/7?") {
 		t.Errorf("replay redirects to %q", to)
 	}
 	n.Call("GET", "/repos/acme/nothing", "").Want(404)
-	wantText(t, "no repositories", newWorld(t, nil, "a").Nodes["a"].Call("GET", "/repos", "").Want(200).Body, []string{"<code>narwhal push</code>"}, nil)
+	wantText(t, "no repositories", newWorld(t, nil, "a").Nodes["a"].Call("GET", "/repos", "").Want(200).Body,
+		[]string{"<code>narwhal push</code>"}, nil)
 }
 
 // TestNewRepository checks that the webhook URL and recent deliveries are shown before a repository's first build.
@@ -69,16 +75,19 @@ func TestNewRepository(t *testing.T) {
 	page := n.Call("GET", "/repos", "").Want(200)
 	wantPolicy(t, "/repos", page)
 	wantText(t, "no repositories", page.Body, []string{hook, `href="#new"`, `href="/api"`, "No webhooks received yet"}, nil)
-	d := inbox.Delivery{Path: "/hooks/gitlab", Event: "push", Outcome: inbox.Outcome{Status: inbox.Refused, Reason: "it has no signature"}}
+	d := inbox.Delivery{Path: "/hooks/gitlab", Event: "push",
+		Outcome: inbox.Outcome{Status: inbox.Refused, Reason: "it has no signature"}}
 	if err := n.Inbox.Keep(&d, nil); err != nil {
 		t.Fatal(err)
 	}
 	wantText(t, "a webhook without a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{"it has no signature"}, nil)
 	w.Build("test")
 	wantText(t, "a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{hook, "acme/api", `href="/repos?new#new"`}, []string{"no signature"})
-	wantText(t, "adding another repository", n.Call("GET", "/repos?new", "").Want(200).Body, []string{"acme/api", "it has no signature"}, nil)
+	wantText(t, "adding another repository", n.Call("GET", "/repos?new", "").Want(200).Body,
+		[]string{"acme/api", "it has no signature"}, nil)
 	wantText(t, "the repository page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
-		hook, "(https://ci.example.com/badges/acme/api.svg)", "run in <code>ubuntu</code>", "--default-image", "forks are not built", "--build-forks",
+		hook, "(https://ci.example.com/badges/acme/api.svg)", "run in <code>ubuntu</code>", "--default-image",
+		"forks are not built", "--build-forks",
 	}, nil)
 }
 
@@ -90,7 +99,8 @@ func TestPublicURLs(t *testing.T) {
 	follower.StopReplicating() // the leader renders its pages
 	w.Build("test")
 	for host, want := range map[string]string{
-		"ci.lan:9797": "http://ci.lan:9797", "127.0.0.1:9797": "http://10.0.0.7:9797", "localhost:1": "http://10.0.0.7:9797", "[::1]:9797": "http://10.0.0.7:9797", "[fd00::1]": "http://[fd00::1]",
+		"ci.lan:9797": "http://ci.lan:9797", "127.0.0.1:9797": "http://10.0.0.7:9797",
+		"localhost:1": "http://10.0.0.7:9797", "[::1]:9797": "http://10.0.0.7:9797", "[fd00::1]": "http://[fd00::1]",
 	} {
 		for _, at := range []*apitest.Node{n, follower} {
 			wantText(t, host, at.Call("GET", "/repos", "", "Host", host).Want(200).Body, []string{`value="` + want + `/hooks/github"`}, nil)
@@ -101,7 +111,8 @@ func TestPublicURLs(t *testing.T) {
 		}
 		var repo api.Repo
 		n.Call("GET", "/api/v1/repos/acme/api", "", "Host", host).Want(200).Decode(&repo)
-		if repo.Badge != want+"/badges/acme/api.svg" || len(repo.Webhooks) != 3 || repo.Webhooks[1] != (api.ForgeHook{Forge: "GitLab", URL: want + "/hooks/gitlab"}) {
+		if repo.Badge != want+"/badges/acme/api.svg" || len(repo.Webhooks) != 3 ||
+			repo.Webhooks[1] != (api.ForgeHook{Forge: "GitLab", URL: want + "/hooks/gitlab"}) {
 			t.Errorf("host %s: API returned webhooks %+v and badge %s", host, repo.Webhooks, repo.Badge)
 		}
 	}
@@ -125,10 +136,12 @@ func TestInputs(t *testing.T) {
 	n := w.Nodes["b"]
 	cookie := n.SignIn()
 	retry := func(text string) *apitest.Response {
-		return n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {"k" + text}, "inputs": {text}}, "Sec-Fetch-Site", "same-origin")
+		return n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {"k" + text}, "inputs": {text}},
+			"Sec-Fetch-Site", "same-origin")
 	}
 	retry("level=debug\r\nplace = a=b\r\n\r\n").Want(303)
-	if b, ok := n.State().Build(2); !ok || b.RetryOf != 1 || len(b.Inputs) != 2 || b.Inputs["level"] != "debug" || b.Inputs["place"] != " a=b" {
+	if b, ok := n.State().Build(2); !ok || b.RetryOf != 1 || len(b.Inputs) != 2 || b.Inputs["level"] != "debug" ||
+		b.Inputs["place"] != " a=b" {
 		t.Errorf("build %+v", b)
 	}
 	retry("notes=first\r\n \r\n  indented = x\r\nlevel=debug\r\n").Want(303)
@@ -140,7 +153,8 @@ func TestInputs(t *testing.T) {
 	page := n.CallWithoutToken("GET", "/builds/3", "", "Cookie", cookie).Want(200).Body
 	_, text, _ := strings.Cut(page, `cols="32" spellcheck="false">`)
 	text, _, _ = strings.Cut(text, "</textarea>")
-	n.PostForm(cookie, "/builds/3/retry", url.Values{"key": {"as it was"}, "inputs": {text}}, "Sec-Fetch-Site", "same-origin").Want(303)
+	n.PostForm(cookie, "/builds/3/retry", url.Values{"key": {"as it was"}, "inputs": {text}}, "Sec-Fetch-Site",
+		"same-origin").Want(303)
 	if b, ok := n.State().Build(4); !ok || !maps.Equal(b.Inputs, many.Inputs) {
 		t.Errorf("resubmitting the form unchanged gave inputs %q", b.Inputs)
 	}

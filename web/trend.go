@@ -69,7 +69,8 @@ func drawTrend(builds api.Trend) *trend {
 	var points []string
 	for i := range slices.Backward(builds) {
 		window := builds[i:min(i+passRateWindow, len(builds))]
-		points = append(points, fmt.Sprintf("%d,%d", (len(builds)-1-i)*barStep+(barStep-barGap)/2, 1+(chartHeight-2)*(100-window.Passed())/100))
+		points = append(points, fmt.Sprintf("%d,%d", (len(builds)-1-i)*barStep+(barStep-barGap)/2,
+			1+(chartHeight-2)*(100-window.Passed())/100))
 	}
 	t.Rate = strings.Join(points, " ")
 	return t
@@ -113,8 +114,12 @@ func durationAxis(longest time.Duration) (top, unit time.Duration, unitName stri
 func buildTicks(bars []trendBar, width int) []buildTick {
 	ticks := []buildTick{{bars[0].Build, "0", "start"}}
 	last := bars[len(bars)-1]
-	if percent := 100 * float64(last.X+barStep-barGap) / float64(width); percent >= 50 {
-		ticks = append(ticks, buildTick{last.Build, fmt.Sprintf("%.1f%%", percent), "end"})
+	percent := func(x int) string { return fmt.Sprintf("%.1f%%", 100*float64(x)/float64(width)) }
+	switch {
+	case last.X >= width/2:
+		ticks = append(ticks, buildTick{last.Build, percent(last.X + barStep - barGap), "end"})
+	case last.X >= width/5:
+		ticks = append(ticks, buildTick{last.Build, percent(last.X), "start"})
 	}
 	return ticks
 }
@@ -129,7 +134,8 @@ func layoutBars(builds api.Trend, height int, top time.Duration) (bars []trendBa
 }
 
 func describeTrend(builds api.Trend, longest time.Duration) string {
-	return fmt.Sprintf("Last %d builds, oldest first: %d %% passed, longest duration %s.", len(builds), builds.Passed(), formatDuration(longest))
+	return fmt.Sprintf("Last %d builds, oldest first: %d %% passed, longest duration %s.", len(builds), builds.Passed(),
+		formatDuration(longest))
 }
 
 // strip is a sparkline of build durations in the repository list. One element per bar would add thousands of

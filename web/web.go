@@ -81,7 +81,8 @@ func parse(a assets) (map[string]*template.Template, error) {
 		"linked":         func(url, text string) link { return link{url, text} },
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
-	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "events", "api", "login", "problem"} {
+	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "events", "api",
+		"login", "problem"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)
@@ -102,8 +103,11 @@ type permissions struct {
 
 func permissionsOf(r *http.Request) permissions {
 	return permissions{
-		SignedIn: api.Allowed(r.Context(), "POST /logout"), Read: api.Allowed(r.Context(), "GET "+prefix+"/jobs/{id}/why"), Build: api.Allowed(r.Context(), "POST "+prefix+"/builds/{id}/cancel"),
-		ViewCluster: api.Allowed(r.Context(), "GET "+prefix+"/nodes"), ManageCluster: api.Allowed(r.Context(), "POST "+prefix+"/nodes/{id}/drain"),
+		SignedIn:      api.Allowed(r.Context(), "POST /logout"),
+		Read:          api.Allowed(r.Context(), "GET "+prefix+"/jobs/{id}/why"),
+		Build:         api.Allowed(r.Context(), "POST "+prefix+"/builds/{id}/cancel"),
+		ViewCluster:   api.Allowed(r.Context(), "GET "+prefix+"/nodes"),
+		ManageCluster: api.Allowed(r.Context(), "POST "+prefix+"/nodes/{id}/drain"),
 	}
 }
 
@@ -113,7 +117,8 @@ func (p *Pages) page(w http.ResponseWriter, r *http.Request, name, title string,
 	failover := p.api.PageFailover(r)
 	if len(failover.Nodes) > 0 {
 		policy := w.Header().Get("Content-Security-Policy")
-		w.Header().Set("Content-Security-Policy", strings.Replace(policy, "connect-src 'self'", "connect-src 'self' "+strings.Join(failover.Nodes, " "), 1))
+		w.Header().Set("Content-Security-Policy",
+			strings.Replace(policy, "connect-src 'self'", "connect-src 'self' "+strings.Join(failover.Nodes, " "), 1))
 	}
 	p.render(w, http.StatusOK, name, title, viewer{permissionsOf(r), failover, api.ReturnPath(r)}, data)
 }

@@ -18,8 +18,8 @@ const (
 
 var (
 	// ownSyntax matches the parts of a command that narwhal rewrites and that a shell cannot parse.
-	ownSyntax = regexp.MustCompile(`\$\$\{|\$\{(matrix|inputs)\.[^}\n]*\}`)
-	quietFlag = regexp.MustCompile(`^(-[a-zA-Z]*q[a-zA-Z]*|--quiet|--silent)$`)
+	narwhalSyntax = regexp.MustCompile(`\$\$\{|\$\{(matrix|inputs)\.[^}\n]*\}`)
+	quietFlag     = regexp.MustCompile(`^(-[a-zA-Z]*q[a-zA-Z]*|--quiet|--silent)$`)
 )
 
 // warnIgnoredAndList reports a top-level `a && b` before the last statement of a script of several lines. The shell's
@@ -30,12 +30,12 @@ func (r *reader) warnIgnoredAndList(n *yaml.Node, what, script string) {
 		return
 	}
 	r.parsed += len(script)
-	shell := ownSyntax.ReplaceAllStringFunc(script, func(s string) string { return strings.Repeat("_", len(s)) })
+	shell := narwhalSyntax.ReplaceAllStringFunc(script, func(s string) string { return strings.Repeat("_", len(s)) })
 	file, err := syntax.NewParser().Parse(strings.NewReader(shell), "")
 	if err != nil {
 		return
 	}
-	text := func(node syntax.Node) string {
+	source := func(node syntax.Node) string {
 		end := min(int(node.End().Offset()), len(script))
 		return script[min(int(node.Pos().Offset()), end):end]
 	}
@@ -43,12 +43,12 @@ func (r *reader) warnIgnoredAndList(n *yaml.Node, what, script string) {
 	for i, stmt := range file.Stmts[:max(len(file.Stmts)-1, 0)] {
 		errexit = errexitAfter(stmt, errexit)
 		ignored := ignoredOperand(stmt)
-		if ignored == nil || !errexit || stmt.Background || strings.Contains(text(file.Stmts[i+1]), "$?") {
+		if ignored == nil || !errexit || stmt.Background || strings.Contains(source(file.Stmts[i+1]), "$?") {
 			continue
 		}
 		r.warnf(r.positionIn(n, script[:stmt.Pos().Offset()]),
 			`%s: a failure of %s does not fail the step, because "sh -e" ignores commands before "&&"; `+
-				`put each command on its own line, or append "|| exit 1"`, what, quote(text(ignored)))
+				`put each command on its own line, or append "|| exit 1"`, what, quote(source(ignored)))
 	}
 }
 

@@ -20,15 +20,15 @@ import (
 // yaml.v3 keeps aliases as pointers in a Node tree, so decoding itself costs no
 // more than the file's own size allows (about 130 MB at worst for 1 MiB, freed
 // at once). Decoding into Go values would multiply; nothing here does.
-func readDocument(name string, data []byte) (*yaml.Node, map[*yaml.Node]measure, Errors) {
+func readDocument(name string, data []byte) (*yaml.Node, map[*yaml.Node]treeSize, Errors) {
 	if e := checkBytes(data); e != nil {
 		e.File = name
 		return nil, nil, Errors{*e}
 	}
 	root, e := decodeOne(data)
-	var anchors map[*yaml.Node]measure
+	var anchors map[*yaml.Node]treeSize
 	if e == nil {
-		anchors, e = measureAll(root)
+		anchors, e = measureAnchors(root)
 	}
 	if e != nil {
 		e.File = name
@@ -191,22 +191,22 @@ func firstColumn(data []byte, line int) int {
 }
 
 // measure is a node's size with all aliases below it written out.
-type measure struct{ nodes, bytes, depth int }
+type treeSize struct{ nodes, bytes, depth int }
 
 // measurer measures each anchor once, so its work is linear in the file.
-type measurer struct {
-	done map[*yaml.Node]measure // of what has an anchor
-	open map[*yaml.Node]bool    // anchored nodes that are being measured
-	err  *Error                 // the first limit broken; all stops then
+type sizer struct {
+	done map[*yaml.Node]treeSize // of what has an anchor
+	open map[*yaml.Node]bool     // anchored nodes that are being measured
+	err  *Error                  // the first limit broken; all stops then
 }
 
-func measureAll(root *yaml.Node) (map[*yaml.Node]measure, *Error) {
-	m := measurer{done: map[*yaml.Node]measure{}, open: map[*yaml.Node]bool{}}
-	m.node(root, 1)
+func measureAnchors(root *yaml.Node) (map[*yaml.Node]treeSize, *Error) {
+	m := sizer{done: map[*yaml.Node]treeSize{}, open: map[*yaml.Node]bool{}}
+	m.measure(root, 1)
 	return m.done, m.err
 }
 
-func (m *measurer) node(n *yaml.Node, level int) measure {
+func (m *sizer) measure(n *yaml.Node, level int) treeSize {
 	if n.Kind == yaml.AliasNode {
 		if m.open[n.Alias] {
 			m.fail(n, fmt.Sprintf("*%s is inside the very value that &%s names", n.Value, n.Value))
@@ -215,14 +215,14 @@ func (m *measurer) node(n *yaml.Node, level int) measure {
 	}
 	if level > maxDepth {
 		m.fail(n, fmt.Sprintf("nested more than %d deep", maxDepth))
-		return measure{}
+		return treeSize{}
 	}
 	if n.Anchor != "" {
 		m.open[n] = true
 	}
-	sum := measure{nodes: 1, bytes: len(n.Value), depth: 1}
+	sum := treeSize{nodes: 1, bytes: len(n.Value), depth: 1}
 	for _, child := range n.Content {
-		c := m.node(child, level+1)
+		c := m.measure(child, level+1)
 		sum.nodes += c.nodes
 		sum.bytes += c.bytes
 		sum.depth = max(sum.depth, c.depth+1)
@@ -245,7 +245,7 @@ func (m *measurer) node(n *yaml.Node, level int) measure {
 	return sum
 }
 
-func (m *measurer) fail(n *yaml.Node, message string) {
+func (m *sizer) fail(n *yaml.Node, message string) {
 	if m.err == nil {
 		m.err = &Error{Line: n.Line, Column: n.Column, Message: message}
 	}

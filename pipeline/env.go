@@ -30,7 +30,7 @@ func (r *reader) env(n *yaml.Node) []*variable {
 			r.errorf(e.at, "env: name %s: use letters, digits and _, the first no digit", quote(e.key))
 			continue
 		}
-		if reserved(e.key) {
+		if isReserved(e.key) {
 			r.errorf(e.at, "env: %s: %s", short(e.key), reservedHint)
 			continue
 		}
@@ -40,11 +40,11 @@ func (r *reader) env(n *yaml.Node) []*variable {
 		}
 		if !isNull(e.value) {
 			var ok bool
-			if v.text, ok = r.written(e.value, "env."+e.key, "a string"); !ok {
+			if v.text, ok = r.rawScalar(e.value, "env."+e.key, "a string"); !ok {
 				continue
 			}
 		}
-		if ours(e.key) {
+		if isBuiltIn(e.key) {
 			r.warnf(e.at, "env: %s is set by narwhal itself: this value has no effect", e.key)
 		}
 		vs = append(vs, v)
@@ -53,13 +53,13 @@ func (r *reader) env(n *yaml.Node) []*variable {
 }
 
 // ours says whether narwhal sets a variable of this name itself.
-func ours(name string) bool {
+func isBuiltIn(name string) bool {
 	return name == "CI" || name == "NARWHAL" || strings.HasPrefix(name, "NARWHAL_")
 }
 
 // reserved says whether a variable of this name could be mistaken for what a
 // ${matrix.x} or ${inputs.x} of a command reaches the shell as.
-func reserved(name string) bool {
+func isReserved(name string) bool {
 	return strings.HasPrefix(name, matrixPrefix) || strings.HasPrefix(name, inputPrefix)
 }
 
@@ -77,9 +77,9 @@ func (r *reader) secrets(n *yaml.Node) []string {
 		switch {
 		case !isEnvName(s.text):
 			r.errorf(s.at, "secrets: name %s: use letters, digits and _, the first no digit", quote(s.text))
-		case ours(s.text):
+		case isBuiltIn(s.text):
 			r.errorf(s.at, "secrets: %s is set by narwhal itself", s.text)
-		case reserved(s.text):
+		case isReserved(s.text):
 			r.errorf(s.at, "secrets: %s: %s", s.text, reservedHint)
 		default:
 			all = append(all, s.text)
@@ -89,10 +89,10 @@ func (r *reader) secrets(n *yaml.Node) []string {
 }
 
 // union gives the words of both, each once, in their order.
-func union(below, above []string) []string {
+func union(first, earlier []string) []string {
 	var all []string
-	seen := make(map[string]bool, len(below)+len(above))
-	for _, list := range [][]string{below, above} {
+	seen := make(map[string]bool, len(first)+len(earlier))
+	for _, list := range [][]string{first, earlier} {
 		for _, s := range list {
 			if !seen[s] {
 				seen[s] = true

@@ -83,14 +83,14 @@ func (r *reader) clone(to *Clone, n *yaml.Node) {
 }
 
 // number reads a whole number. It answers false where to is left as it was.
-func (r *reader) number(to *int, n *yaml.Node, what string, least, most int) bool {
+func (r *reader) number(to *int, n *yaml.Node, what string, lowest, highest int) bool {
 	s, ok := r.scalar(n, what, "a whole number")
 	if !ok {
 		return false
 	}
 	v, err := strconv.Atoi(s)
-	if err != nil || v < least || v > most {
-		r.errorf(n, "%s: expected a whole number from %d to %d, found %s", what, least, most, quote(s))
+	if err != nil || v < lowest || v > highest {
+		r.errorf(n, "%s: expected a whole number from %d to %d, found %s", what, lowest, highest, quote(s))
 		return false
 	}
 	*to = v

@@ -16,13 +16,13 @@ type File struct {
 	WantsPaths bool
 
 	file  string // its name, for errors
-	top   outer
-	jobs  []*body
+	top   topLevel
+	jobs  []*jobDecl
 	image string // the operator's default
 }
 
 // outer is what stands at the top of a file beside its jobs.
-type outer struct {
+type topLevel struct {
 	name     *entry
 	settings []entry
 	inputs   *entry
@@ -31,21 +31,21 @@ type outer struct {
 }
 
 // body is a job as it stands in the file: one, whatever its matrix makes of it.
-type body struct {
-	name      string
-	entry     entry   // for positions
-	settings  []entry // its own, none of the top's
-	needs     []name
-	steps     entry
-	allow     *entry // allow_failure
-	instances []instance
+type jobDecl struct {
+	name         string
+	entry        entry   // for positions
+	settings     []entry // its own, none of the top's
+	needs        []posString
+	steps        entry
+	allowFailure *entry // allow_failure
+	instances    []instance
 }
 
 // instance is one of the jobs that a body stands for.
 type instance struct {
-	name   string
-	values map[string]string // nil without a matrix; else has every key of it
-	given  map[string]string // those that the combination has
+	name        string
+	values      map[string]string // nil without a matrix; else has every key of it
+	combination map[string]string // those that the combination has
 }
 
 // Facts are what is known of the commit that a file is planned for.
@@ -81,7 +81,7 @@ func (f Facts) variables() map[string]string {
 }
 
 // target is the branch that a when's branch means. A tag has none.
-func (f Facts) target() string {
+func (f Facts) targetBranch() string {
 	if f.Event == eventPullRequest {
 		return f.Base
 	}

@@ -46,13 +46,13 @@ func parseGlob(glob string) []globPart {
 
 // globFits says whether a glob fits the whole of s, in time of the product of
 // their lengths. * and ? don't go over a slash, ** does.
-func globFits(glob, s string) bool {
+func matchGlob(glob, s string) bool {
 	text := []rune(s)
 	reached := make([]bool, len(text)+1) // the places that the parts so far can end at
 	next := make([]bool, len(text)+1)
 	reached[0] = true
 	for _, p := range parseGlob(glob) {
-		some, before := false, false
+		reachable, before := false, false
 		for j := range next {
 			prior := rune(0)
 			if j > 0 {
@@ -71,9 +71,9 @@ func globFits(glob, s string) bool {
 			case globDirs:
 				next[j] = reached[j] || before && prior == '/'
 			}
-			some = some || next[j]
+			reachable = reachable || next[j]
 		}
-		if !some {
+		if !reachable {
 			return false
 		}
 		reached, next = next, reached
@@ -84,16 +84,16 @@ func globFits(glob, s string) bool {
 // globsFit goes through a list: the last glob that fits decides, and one that
 // begins with ! decides against. A list that begins with such a one leaves out
 // of everything, others pick from nothing.
-func globsFit(globs []string, s string) bool {
-	fits := len(globs) == 0 || globs[0][0] == '!'
+func matchGlobs(globs []string, s string) bool {
+	matched := len(globs) == 0 || globs[0][0] == '!'
 	for _, g := range globs {
 		negative := g[0] == '!'
 		if negative {
 			g = g[1:]
 		}
-		if negative == fits && globFits(g, s) {
-			fits = !negative
+		if negative == matched && matchGlob(g, s) {
+			matched = !negative
 		}
 	}
-	return fits
+	return matched
 }

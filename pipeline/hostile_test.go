@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const fine = "\nsteps: [{command: make}]\n"
+const validSteps = "\nsteps: [{command: make}]\n"
 
 // fill gives head, lines, and a step, as long as a file may be.
 func fill(head string, line func(i int) string) string {
@@ -15,8 +15,8 @@ func fill(head string, line func(i int) string) string {
 	b.WriteString(head)
 	for i := 0; ; i++ {
 		s := line(i)
-		if b.Len()+len(s)+len(fine) > MaxSize {
-			return b.String() + fine
+		if b.Len()+len(s)+len(validSteps) > MaxSize {
+			return b.String() + validSteps
 		}
 		b.WriteString(s)
 	}
@@ -46,24 +46,24 @@ func bombs() map[string][2]string {
 		jobs += fmt.Sprintf("  j%d: {steps: [{command: a}]}\n", i)
 	}
 	return map[string][2]string{
-		"laughs":        {laughs + fine, "more than 100000 values"},
+		"laughs":        {laughs + validSteps, "more than 100000 values"},
 		"laughs, full":  {fill(laughs, func(int) string { return "#" + strings.Repeat("x", 1000) + "\n" }), "more than 100000 values"},
-		"merges":        {merges + "env: *a29" + fine, "more than 100000 values"},
-		"merge chain":   {chain + "env: *a19999" + fine, "more than 64 deep"},
-		"text":          {"x-a: &a " + big + "\nx-b: [*a, *a, *a, *a, *a]" + fine, "larger than 4 MiB"},
+		"merges":        {merges + "env: *a29" + validSteps, "more than 100000 values"},
+		"merge chain":   {chain + "env: *a19999" + validSteps, "more than 64 deep"},
+		"text":          {"x-a: &a " + big + "\nx-b: [*a, *a, *a, *a, *a]" + validSteps, "larger than 4 MiB"},
 		"text in steps": {"x-a: &a " + big + "\nsteps: [{commands: [*a, *a, *a, *a, *a]}]\n", "larger than 4 MiB"},
 		"env in jobs":   {env + jobs, "written out the jobs up to this one have more than 400000 values"},
-		"cycle":         {"x-a: &a [*a]" + fine, "inside the very value"},
-		"cycle of map":  {"env: &a {<<: *a}" + fine, "inside the very value"},
+		"cycle":         {"x-a: &a [*a]" + validSteps, "inside the very value"},
+		"cycle of map":  {"env: &a {<<: *a}" + validSteps, "inside the very value"},
 		"brackets":      {strings.Repeat("[", MaxSize), "exceeded max depth"},
-		"brackets ok":   {"x-a: " + strings.Repeat("[", 9000) + strings.Repeat("]", 9000) + fine, "more than 64 deep"},
+		"brackets ok":   {"x-a: " + strings.Repeat("[", 9000) + strings.Repeat("]", 9000) + validSteps, "more than 64 deep"},
 		"dashes":        {strings.Repeat("- ", MaxSize/2), "exceeded max depth"},
 		"questions":     {strings.Repeat("? ", 9000), "more than 64 deep"},
 		"items":         {fill("x-a:\n", func(int) string { return "-\n" }), "more than 100000 values"},
 		"short keys":    {fill("", func(i int) string { return fmt.Sprintf("%x:\n", i) }), "more than 100000 values"},
 		"unknown keys":  {fill("", func(i int) string { return fmt.Sprintf("imag%025d: v\n", i) }), "unknown key"},
-		"long key":      {strings.Repeat("k", 900<<10) + ": v" + fine, "not YAML"},
-		"long key 2":    {"? " + strings.Repeat("k", 900<<10) + "\n: v" + fine, "unknown key"},
+		"long key":      {strings.Repeat("k", 900<<10) + ": v" + validSteps, "not YAML"},
+		"long key 2":    {"? " + strings.Repeat("k", 900<<10) + "\n: v" + validSteps, "unknown key"},
 		"comments":      {fill("x-a:\n", func(int) string { return "- a\n#\n" }), "more than 100000 values"},
 		"too large":     {strings.Repeat("#", MaxSize+1), "at most 1048576"},
 	}
@@ -99,7 +99,7 @@ func TestYAMLBombs(t *testing.T) {
 }
 
 // TestSkippedJobSpendsAll: nothing that comes after it is read, so that it can't be left out.
-func TestSkippedJobSpendsAll(t *testing.T) {
+func TestSkippedJobExhaustsBudget(t *testing.T) {
 	file := "inputs: {x: {}}\njobs:\n  other:\n    when: {branch: other}\n    env:\n"
 	for i := range 100 {
 		file += fmt.Sprintf("      V%d: %s\n", i, strings.Repeat("${inputs.x}", 15))
@@ -109,16 +109,16 @@ func TestSkippedJobSpendsAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	facts := example
+	facts := sampleFacts
 	facts.Inputs = map[string]string{"x": strings.Repeat("x", maxInputValue)}
 	p, err := f.Plan(facts)
-	if err == nil || !strings.Contains(err.Error(), tooLong) {
+	if err == nil || !strings.Contains(err.Error(), expandedTooLarge) {
 		t.Errorf("got %d jobs, %v", len(p.Jobs), err)
 	}
 }
 
 // TestForksHaveTheirOwnGroups: a pull request must not take the place of a deployment.
-func TestForksHaveTheirOwnGroups(t *testing.T) {
+func TestForksUseSeparateConcurrencyGroups(t *testing.T) {
 	f, err := Read("narwhal.yml", []byte("concurrency: ci\njobs:\n  a: {steps: [{command: a}]}\n  b: {concurrency: production, steps: [{command: a}]}\n"), Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func TestForksHaveTheirOwnGroups(t *testing.T) {
 	}
 }
 
-func TestBytes(t *testing.T) {
+func TestEncodings(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
 		{"NUL", "name: \u00f6\x00", "narwhal.yml:1:8: the file has a NUL byte"},
 		{"not UTF-8", "a: b\nname: \u00f6\xff", "narwhal.yml:2:8: the file is not UTF-8"},
@@ -208,7 +208,7 @@ func TestAtTheLimits(t *testing.T) {
 	}
 }
 
-func TestNeedsOfAllByAll(t *testing.T) {
+func TestFullyConnectedNeeds(t *testing.T) {
 	var names []string
 	for i := range maxJobs {
 		names = append(names, fmt.Sprintf("j%d", i))
@@ -226,7 +226,7 @@ func TestNeedsOfAllByAll(t *testing.T) {
 
 // multipliers are files that Read takes, or not, and whose plans would be far
 // larger than they are.
-func multipliers() map[string]string {
+func expandingFiles() map[string]string {
 	value := strings.Repeat("v", 60<<10)
 	names := func(n int) string {
 		var b strings.Builder
@@ -241,7 +241,7 @@ func multipliers() map[string]string {
 		for i := range n {
 			b.WriteString(line(i))
 		}
-		return b.String() + fine
+		return b.String() + validSteps
 	}
 	double := "env:\n  A0: aaaaaaaaaa\n"
 	for i := 1; i < 60; i++ {
@@ -265,8 +265,8 @@ func multipliers() map[string]string {
 	return map[string]string{
 		"one value, many times": "env: {A: " + value + "}\nname: a\nsteps: [{command: x, env: {B: \"" + strings.Repeat("${A}", 200000) + "\"}}]",
 		"in labels":             lines("env: {A: "+value+"}\nlabels:\n", 40000, func(i int) string { return fmt.Sprintf("  l%d: ${A}\n", i) }),
-		"doubled":               double + fine,
-		"deep":                  deep + "  A5000: b" + fine,
+		"doubled":               double + validSteps,
+		"deep":                  deep + "  A5000: b" + validSteps,
 		"unknown names":         lines("env:\n", 40000, func(i int) string { return fmt.Sprintf("  A%d: ${B%d}\n", i, i) }),
 		"unknown among many":    lines("env:\n", 30000, func(i int) string { return fmt.Sprintf("  A%dAAAA: ${AA%dAAA}\n", i, i) }),
 		"matrix of a script":    "jobs:\n  a:\n    matrix: {n: [" + names(256) + "]}\n    steps: [{command: " + strings.Repeat("x", 100<<10) + "}]",
@@ -277,26 +277,26 @@ func multipliers() map[string]string {
 			return fmt.Sprintf("  j%d: {matrix: {n: [%s]}, steps: [{command: x}]}\n", i, names(200))
 		}),
 		"top in every job":       "cache: [" + strings.Repeat("{key: a, paths: [a, b, c]}, ", 16) + "]\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
-		"errors in every job":    strings.TrimSuffix(lines("labels:\n", 40, func(i int) string { return fmt.Sprintf("  \"? %d\": b\n", i) }), fine) + "\njobs:\n" + jobs,
+		"errors in every job":    strings.TrimSuffix(lines("labels:\n", 40, func(i int) string { return fmt.Sprintf("  \"? %d\": b\n", i) }), validSteps) + "\njobs:\n" + jobs,
 		"globs":                  "when: {path: [" + globs + "]}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
 		"many inputs":            "inputs: {" + strings.TrimSuffix(inputs.String(), ", ") + "}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
 		"inputs in every job":    "inputs: {a: {default: " + strings.Repeat("x", 4000) + "}, b: {default: " + strings.Repeat("x", 4000) + "}}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
 		"many variables":         lines("env:\n", 40000, func(i int) string { return fmt.Sprintf("  A%d: b\n", i) }),
 		"aliases of elsewhere":   aliases,
-		"variables in all steps": strings.TrimSuffix(lines("env: {A: "+value+"}\nsteps:\n", 900, func(int) string { return "- {command: x, env: {B: \"${A}\", C: \"${A}\"}}\n" }), fine),
+		"variables in all steps": strings.TrimSuffix(lines("env: {A: "+value+"}\nsteps:\n", 900, func(int) string { return "- {command: x, env: {B: \"${A}\", C: \"${A}\"}}\n" }), validSteps),
 	}
 }
 
 // TestMultipliers sees that neither Read nor Plan does more than their limits let
 // them, for the worst commit there is.
-func TestMultipliers(t *testing.T) {
+func TestExpansionIsBounded(t *testing.T) {
 	facts := onMain
 	facts.ChangedKnown = true
 	for i := range 20000 {
 		facts.Changed = append(facts.Changed, fmt.Sprintf("%s%d", strings.Repeat("a", 200), i))
 	}
 	const most = 500 << 20
-	for name, file := range multipliers() {
+	for name, file := range expandingFiles() {
 		t.Run(name, func(t *testing.T) {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
@@ -342,8 +342,8 @@ func TestLongKeys(t *testing.T) {
 		"? " + key + "\n: x",
 	} {
 		text := "jobs:\n  one:\n    " + strings.ReplaceAll(file, "\n", "\n    ") + "\n    steps: [{command: x}]\n"
-		for _, text := range []string{text, file + fine} {
-			if err := failure("narwhal.yml", text); len(err) > 20_000 {
+		for _, text := range []string{text, file + validSteps} {
+			if err := errorText("narwhal.yml", text); len(err) > 20_000 {
 				t.Errorf("%.40q…: its errors have %d bytes: %.300s…", file, len(err), err)
 			}
 		}
@@ -351,7 +351,7 @@ func TestLongKeys(t *testing.T) {
 }
 
 // failure is what is wrong with a file, when it is read or planned.
-func failure(name, text string) string {
+func errorText(name, text string) string {
 	f, err := Read(name, []byte(text), Options{})
 	if err == nil {
 		_, err = f.Plan(Facts{})

@@ -7,7 +7,7 @@ import (
 
 func TestImageName(t *testing.T) {
 	digest := "@sha256:" + strings.Repeat("a1", 32)
-	for written, want := range map[string]string{
+	for image, want := range map[string]string{
 		"python":                             "docker.io/library/python:latest",
 		"python:3.13-slim":                   "docker.io/library/python:3.13-slim",
 		"docker.io/python:3.13-slim":         "docker.io/library/python:3.13-slim",
@@ -18,8 +18,8 @@ func TestImageName(t *testing.T) {
 		"<none>:<none>":                      "<none>:<none>",
 		"":                                   "",
 	} {
-		if got := ImageName(written); got != want {
-			t.Errorf("%q is %q, want %q", written, got, want)
+		if got := ImageName(image); got != want {
+			t.Errorf("%q is %q, want %q", image, got, want)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (r *reader) readInputs(n *yaml.Node) []Input {
 	for _, e := range all {
 		variable := variableOf(inputPrefix, e.key)
 		switch {
-		case !inputNames.fit(e.key, maxJobName):
+		case !inputNames.valid(e.key, maxJobName):
 			r.errorf(e.at, "inputs: name %s: use letters, digits, _ and -, at most %d, the first a letter", quote(e.key), maxJobName)
 		case variables[variable] != "":
 			r.errorf(e.at, "inputs: %s and %s would both be %s in a step", quote(variables[variable]), quote(e.key), variable)
@@ -48,7 +48,7 @@ func (r *reader) input(e entry) Input {
 	for _, f := range all {
 		switch f.key {
 		case "type":
-			if s, ok := r.word(f.value, what+".type", inputTypes); ok {
+			if s, ok := r.keyword(f.value, what+".type", inputTypes); ok {
 				in.Type = s
 			}
 		case "default":
@@ -63,9 +63,9 @@ func (r *reader) input(e entry) Input {
 	}
 	choice := in.Type == "choice"
 	switch {
-	case choice && !has(all, "options"):
+	case choice && !hasEntry(all, "options"):
 		r.errorf(e.value, `%s: a choice needs "options"`, what)
-	case !choice && has(all, "options"):
+	case !choice && hasEntry(all, "options"):
 		r.errorf(e.value, `%s: "options" are for type: choice`, what)
 	case choice && def == nil && !in.Required:
 		r.errorf(e.value, `%s: a choice needs a "default" or "required: true"`, what)
@@ -125,7 +125,7 @@ func (in Input) Check(value string) error {
 	case in.Type == "boolean" && value != "true" && value != "false":
 		return fmt.Errorf("expected true or false, found %s", quote(value))
 	case in.Type == "choice" && len(in.Options) > 0 && !slices.Contains(in.Options, value):
-		return fmt.Errorf("%s", notOne(value, in.Options))
+		return fmt.Errorf("%s", invalidChoice(value, in.Options))
 	}
 	return nil
 }
@@ -137,20 +137,20 @@ func isDecimal(s string) bool {
 
 // given sees that inputs which were given are those of the file, and that none
 // which must be given is missing. tell gets what is wrong.
-func given(inputs []Input, values map[string]string, must bool, tell func(in *Input, message string)) {
+func checkInputs(inputs []Input, values map[string]string, mustReject bool, report func(in *Input, message string)) {
 	known := make(map[string]bool, len(inputs))
 	var names []string
 	for i := range inputs {
 		in := &inputs[i]
 		known[in.Name] = true
 		names = append(names, in.Name)
-		value, is := values[in.Name]
-		if is {
+		value, supplied := values[in.Name]
+		if supplied {
 			if err := in.Check(value); err != nil {
-				tell(in, fmt.Sprintf("input %s: %v", quote(in.Name), err))
+				report(in, fmt.Sprintf("input %s: %v", quote(in.Name), err))
 			}
-		} else if must && in.Required && !in.HasDefault {
-			tell(in, fmt.Sprintf("input %s must be given", quote(in.Name)))
+		} else if mustReject && in.Required && !in.HasDefault {
+			report(in, fmt.Sprintf("input %s must be given", quote(in.Name)))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -161,21 +161,21 @@ func given(inputs []Input, values map[string]string, must bool, tell func(in *In
 		if s := suggest(name, names); s != "" {
 			message += fmt.Sprintf(": did you mean %q?", s)
 		} else if len(names) > 0 {
-			message += ": the file has " + someOf(names)
+			message += ": the file has " + joinNames(names)
 		}
-		tell(nil, message)
+		report(nil, message)
 	}
 }
 
 // giveInputs gives every input of the file its value. One that must be given can
 // be missing where nobody was asked, as for a push.
-func (r *reader) giveInputs(f *File, facts Facts) map[string]string {
+func (r *reader) resolveInputs(f *File, facts Facts) map[string]string {
 	at := yaml.Node{Line: 1, Column: 1}
 	if f.top.inputs != nil {
 		at = *f.top.inputs.at
 	}
-	asked := facts.Event == eventManual || facts.Event == eventSchedule
-	given(f.Inputs, facts.Inputs, asked, func(_ *Input, message string) { r.errorf(&at, "%s", message) })
+	manual := facts.Event == eventManual || facts.Event == eventSchedule
+	checkInputs(f.Inputs, facts.Inputs, manual, func(_ *Input, message string) { r.errorf(&at, "%s", message) })
 	values := make(map[string]string, len(f.Inputs))
 	for _, in := range f.Inputs {
 		values[in.Name] = in.Default

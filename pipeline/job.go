@@ -26,7 +26,7 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 	case "clone":
 		r.clone(&job.Clone, e.value)
 	case "on_node_loss":
-		if s, ok := r.word(e.value, "on_node_loss", []string{string(NodeLossRerun), string(NodeLossFail)}); ok {
+		if s, ok := r.keyword(e.value, "on_node_loss", []string{string(NodeLossRerun), string(NodeLossFail)}); ok {
 			job.OnNodeLoss = NodeLoss(s)
 		}
 	case "concurrency":
@@ -46,7 +46,7 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 
 // shell reads sh, which is the empty Shell, or bash.
 func (r *reader) shell(to *Shell, e entry) {
-	s, ok := r.word(e.value, "shell", []string{"sh", string(ShellBash)})
+	s, ok := r.keyword(e.value, "shell", []string{"sh", string(ShellBash)})
 	switch {
 	case ok && s == "sh":
 		*to = ShellSh
@@ -56,11 +56,11 @@ func (r *reader) shell(to *Shell, e entry) {
 }
 
 // overlay leaves both maps as they are.
-func overlay(below, above map[string]string) map[string]string {
-	if len(below) == 0 {
-		return above
+func overlay(base, earlier map[string]string) map[string]string {
+	if len(base) == 0 {
+		return earlier
 	}
-	both := maps.Clone(below)
-	maps.Copy(both, above)
-	return both
+	merged := maps.Clone(base)
+	maps.Copy(merged, earlier)
+	return merged
 }

@@ -26,22 +26,22 @@ func (r *reader) cache(n *yaml.Node) Cache {
 	if !ok {
 		return c
 	}
-	r.wanted(n, "a cache", all, inCache)
+	r.requireKeys(n, "a cache", all, inCache)
 	for _, e := range all {
 		switch e.key {
 		case "key":
 			r.warnChecksums("cache.key", e.value)
-			r.in(withChecksums(r.scope), func() { c.Key, _ = r.line(e.value, "cache.key", maxCacheKey) })
+			r.withScope(withChecksums(r.scope), func() { c.Key, _ = r.line(e.value, "cache.key", maxCacheKey) })
 		case "restore_keys":
 			r.warnChecksums("cache.restore_keys", e.value)
-			r.in(withChecksums(r.scope), func() {
-				c.RestoreKeys = textsOf(r.some(e.value, "cache.restore_keys", maxCacheKey, maxPaths))
+			r.withScope(withChecksums(r.scope), func() {
+				c.RestoreKeys = textsOf(r.oneOrMore(e.value, "cache.restore_keys", maxCacheKey, maxPaths))
 			})
 		case "paths":
 			const expected = "a path in the workspace, or one that begins with / or ~/, without .."
-			c.Paths = textsOf(r.pathsAt("cache.paths", e.value, isCachePath, expected))
+			c.Paths = textsOf(r.pathList("cache.paths", e.value, isCachePath, expected))
 		case "policy":
-			if s, ok := r.word(e.value, "cache.policy", []string{policyPullPush, string(CachePull), string(CachePush)}); ok && s != policyPullPush {
+			if s, ok := r.keyword(e.value, "cache.policy", []string{policyPullPush, string(CachePull), string(CachePush)}); ok && s != policyPullPush {
 				c.Policy = CachePolicy(s)
 			}
 		}
@@ -63,10 +63,10 @@ func isCachePath(path string) bool {
 }
 
 // pathsAt reads one path or several.
-func (r *reader) pathsAt(what string, n *yaml.Node, fits func(string) bool, expected string) []name {
-	var all []name
-	for _, p := range r.some(n, what, maxPathLen, maxPaths) {
-		if !fits(p.text) {
+func (r *reader) pathList(what string, n *yaml.Node, matched func(string) bool, expected string) []posString {
+	var all []posString
+	for _, p := range r.oneOrMore(n, what, maxPathLen, maxPaths) {
+		if !matched(p.text) {
 			r.errorf(p.at, "%s: %s: expected %s", what, quote(p.text), expected)
 			continue
 		}
@@ -81,28 +81,28 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 	const inside = "a path or glob in the workspace, without .. or a / before it"
 	to := &Artifacts{}
 	all, ok := r.fields(n, "artifacts", inArtifacts)
-	if ok && !has(all, "paths") && !has(all, "reports") {
+	if ok && !hasEntry(all, "paths") && !hasEntry(all, "reports") {
 		r.errorf(n, `artifacts: "paths" are missing: which files are kept?`)
 	}
-	var paths, excludes []name
+	var paths, excludes []posString
 	known := true
 	for _, e := range all {
 		switch e.key {
 		case "paths":
-			paths = r.pathsAt("artifacts.paths", e.value, isInside, inside)
+			paths = r.pathList("artifacts.paths", e.value, isInside, inside)
 			known = allKnown(e.value, paths)
 		case "exclude":
-			excludes = r.pathsAt("artifacts.exclude", e.value, isInside, inside)
+			excludes = r.pathList("artifacts.exclude", e.value, isInside, inside)
 		case "when":
-			if s, ok := r.word(e.value, "artifacts.when", []string{statusSuccess, string(OnFailure), string(Always)}); ok && s != statusSuccess {
+			if s, ok := r.keyword(e.value, "artifacts.when", []string{statusSuccess, string(OnFailure), string(Always)}); ok && s != statusSuccess {
 				to.When = RunOn(s)
 			}
 		case "expire_in":
-			setParsed(r, &to.ExpireIn, e, "artifacts.expire_in", "a time", timeUpTo(maxExpire))
+			setParsed(r, &to.ExpireIn, e, "artifacts.expire_in", "a time", durationUpTo(maxExpire))
 		case "reports":
 			reports, _ := r.fields(e.value, "artifacts.reports", inReports)
 			for _, e := range reports {
-				to.JUnit = textsOf(r.pathsAt("artifacts.reports.junit", e.value, isInside, inside))
+				to.JUnit = textsOf(r.pathList("artifacts.reports.junit", e.value, isInside, inside))
 			}
 		}
 	}
@@ -114,9 +114,9 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 }
 
 // wanted notes the keys that a place can't do without.
-func (r *reader) wanted(n *yaml.Node, what string, all []entry, in *place) {
-	for _, key := range in.must {
-		if !has(all, key) {
+func (r *reader) requireKeys(n *yaml.Node, what string, all []entry, in *section) {
+	for _, key := range in.required {
+		if !hasEntry(all, key) {
 			r.errorf(n, "%s needs %q", what, key)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // elsewhere are words of other CI systems for what has another name here.
-var elsewhere = map[string]string{
+var foreignKeys = map[string]string{
 	"environment": "env", "variables": "env", "run": "command", "script": "commands",
 	"depends_on": "needs", "dependson": "needs", "runs-on": "labels", "tags": "labels",
 	"packages": "dependencies", "cpus": "cpu", "mem": "memory", "ram": "memory",
@@ -22,7 +22,7 @@ var elsewhere = map[string]string{
 
 // instead says what to do in the place of other systems' keys that there is no other word
 // for here.
-var instead = map[string]string{
+var unsupportedKeys = map[string]string{
 	"uses":              "there are no actions: a step is a command in an image, and the checkout is there before the first",
 	"with":              "there are no actions: a step is a command in an image",
 	"stages":            `there are no stages: a job names those that it "needs"`,
@@ -38,7 +38,7 @@ var instead = map[string]string{
 }
 
 // unknown notes the error of a key that is not read where it stands.
-func (r *reader) unknown(e entry, in *place) {
+func (r *reader) unknownKey(e entry, in *section) {
 	if r.full() {
 		return
 	}
@@ -47,12 +47,12 @@ func (r *reader) unknown(e entry, in *place) {
 		r.errorf(e.at, `there is no "on" key, since YAML 1.1 reads it as a boolean: use "when"`)
 	case in == inJob && e.key == "name":
 		r.errorf(e.at, `"name" does not belong in a job: a job's name is its key under "jobs"`)
-	case instead[e.key] != "":
-		r.errorf(e.at, "unknown key %s: %s", quote(e.key), instead[e.key])
+	case unsupportedKeys[e.key] != "":
+		r.errorf(e.at, "unknown key %s: %s", quote(e.key), unsupportedKeys[e.key])
 	case in == inTop && looksLikeJob(e.value):
 		r.errorf(e.at, `unknown key %s: a job stands below "jobs"`, quote(e.key))
 	default:
-		r.errorf(e.at, "%s", misplaced(e.key, in))
+		r.errorf(e.at, "%s", unknownKeyMessage(e.key, in))
 	}
 }
 
@@ -61,7 +61,7 @@ func looksLikeJob(n *yaml.Node) bool { return hasKey(n, "steps", "script", "runs
 
 // triedCommand reports whether a step has another system's word for a command, of which
 // unknown has told.
-func triedCommand(n *yaml.Node) bool { return hasKey(n, "run", "script", "uses") }
+func hasForeignCommand(n *yaml.Node) bool { return hasKey(n, "run", "script", "uses") }
 
 func hasKey(n *yaml.Node, keys ...string) bool {
 	n = resolve(n)
@@ -73,13 +73,13 @@ func hasKey(n *yaml.Node, keys ...string) bool {
 	return false
 }
 
-func misplaced(key string, in *place) string {
+func unknownKeyMessage(key string, in *section) string {
 	known := in.keys()
 	if s := suggest(key, known); s != "" {
 		return fmt.Sprintf("unknown key %s: did you mean %q?", quote(key), s)
 	}
 	var at []string
-	for _, p := range places {
+	for _, p := range sections {
 		if p.has(key) {
 			at = append(at, p.where)
 		}
@@ -96,33 +96,33 @@ func suggest(word string, known []string) string {
 		return ""
 	}
 	word = strings.ToLower(word)
-	if s := elsewhere[word]; slices.Contains(known, s) {
+	if s := foreignKeys[word]; slices.Contains(known, s) {
 		return s
 	}
-	best, least := "", 1+min(2, len(word)/3)
-	squashed := squash(word)
+	best, bestDistance := "", 1+min(2, len(word)/3)
+	normalized := normalizeKey(word)
 	for _, k := range known {
-		if squashed == squash(k) {
+		if normalized == normalizeKey(k) {
 			return k
 		}
-		if apart := len(word) - len(k); apart > 8 || apart < -8 {
+		if diff := len(word) - len(k); diff > 8 || diff < -8 {
 			continue
 		}
-		if d := distance(word, strings.ToLower(k)); d < least {
-			best, least = k, d
+		if d := editDistance(word, strings.ToLower(k)); d < bestDistance {
+			best, bestDistance = k, d
 		}
 	}
 	return best
 }
 
 // squash makes onNodeLoss, on-node-loss and on_node_loss one.
-func squash(s string) string { return joiners.Replace(strings.ToLower(s)) }
+func normalizeKey(s string) string { return separators.Replace(strings.ToLower(s)) }
 
-var joiners = strings.NewReplacer("-", "", "_", "", " ", "")
+var separators = strings.NewReplacer("-", "", "_", "", " ", "")
 
 // distance counts the letters to insert, drop, change or swap with their
 // neighbour to get from a to b.
-func distance(a, b string) int {
+func editDistance(a, b string) int {
 	x, y := []rune(a), []rune(b)
 	rows := make([][]int, len(x)+1)
 	for i := range rows {

@@ -21,26 +21,26 @@ type combination map[string]string
 // matrix reads a matrix and gives the jobs that it makes, in their order. Of one
 // that has errors it gives one job, so that the job's own errors are found too.
 func (r *reader) matrix(job string, n *yaml.Node) []instance {
-	before := len(r.found)
+	before := len(r.errs)
 	all, ok := r.entries(n, "matrix")
 	if !ok {
 		return []instance{{name: job}}
 	}
 	var axes []axis
 	var include, exclude []combination
-	var added, left []string // keys of include and of exclude
+	var includeKeys, excludeKeys []string // keys of include and of exclude
 	for _, e := range all {
 		switch e.key {
 		case "include":
-			include, added = r.combinations(e.value, "matrix.include")
+			include, includeKeys = r.combinations(e.value, "matrix.include")
 		case "exclude":
-			exclude, left = r.combinations(e.value, "matrix.exclude")
+			exclude, excludeKeys = r.combinations(e.value, "matrix.exclude")
 		default:
 			axes = append(axes, r.axis(e))
 		}
 	}
-	keys := r.matrixKeys(n, axes, added, left)
-	if len(r.found) == before {
+	keys := r.matrixKeys(n, axes, includeKeys, excludeKeys)
+	if len(r.errs) == before {
 		combinations := expandMatrix(axes, include, exclude)
 		switch {
 		case len(combinations) == 0:
@@ -51,11 +51,11 @@ func (r *reader) matrix(job string, n *yaml.Node) []instance {
 			return r.instances(job, n, keys, combinations)
 		}
 	}
-	one := instance{name: job, values: make(map[string]string, len(keys))}
+	inst := instance{name: job, values: make(map[string]string, len(keys))}
 	for _, k := range keys {
-		one.values[k] = ""
+		inst.values[k] = ""
 	}
-	return []instance{one}
+	return []instance{inst}
 }
 
 func (r *reader) axis(e entry) axis {
@@ -118,22 +118,22 @@ func (r *reader) combinations(n *yaml.Node, what string) (all []combination, key
 // matrixKeys gives the keys that there are, lists first, and sees that they are
 // fit to be variables, that exclude names lists, and that the lists stay within
 // their limits.
-func (r *reader) matrixKeys(n *yaml.Node, axes []axis, added, left []string) []string {
+func (r *reader) matrixKeys(n *yaml.Node, axes []axis, includeKeys, excludeKeys []string) []string {
 	var keys []string
-	lists := make(map[string]bool, len(axes))
+	isAxis := make(map[string]bool, len(axes))
 	count := 1
 	for _, a := range axes {
-		lists[a.key] = true
+		isAxis[a.key] = true
 		keys = append(keys, a.key)
 		count = min(count*len(a.values), maxMatrixValues+1)
 	}
-	for _, k := range added {
+	for _, k := range includeKeys {
 		if len(keys) <= maxMatrixKeys && !slices.Contains(keys, k) {
 			keys = append(keys, k)
 		}
 	}
-	for _, k := range left {
-		if !lists[k] {
+	for _, k := range excludeKeys {
+		if !isAxis[k] {
 			r.errorf(n, "matrix.exclude: %s is none of its lists", quote(k))
 		}
 	}
@@ -141,7 +141,7 @@ func (r *reader) matrixKeys(n *yaml.Node, axes []axis, added, left []string) []s
 	for _, k := range keys {
 		variable := variableOf(matrixPrefix, k)
 		switch {
-		case !matrixNames.fit(k, maxJobName):
+		case !matrixNames.valid(k, maxJobName):
 			r.errorf(n, "matrix: name %s: use letters, digits, _ . and -, at most %d, the first a letter", quote(k), maxJobName)
 		case variables[variable] != "":
 			r.errorf(n, "matrix: %s and %s would both be %s in a step", quote(variables[variable]), quote(k), variable)
@@ -168,15 +168,15 @@ func expandMatrix(axes []axis, include, exclude []combination) []combination {
 	if len(axes) > 0 {
 		all = []combination{{}}
 	}
-	original := make(map[string]bool, len(axes))
+	isAxis := make(map[string]bool, len(axes))
 	for _, a := range axes {
-		original[a.key] = true
+		isAxis[a.key] = true
 		var longer []combination
 		for _, c := range all {
 			for _, v := range a.values {
-				one := maps.Clone(c)
-				one[a.key] = v
-				longer = append(longer, one)
+				inst := maps.Clone(c)
+				inst[a.key] = v
+				longer = append(longer, inst)
 			}
 		}
 		all = longer
@@ -186,16 +186,16 @@ func expandMatrix(axes []axis, include, exclude []combination) []combination {
 			return len(ex) > 0 && agrees(c, ex, nil)
 		})
 	})
-	lists := len(all)
+	baseCount := len(all)
 	for _, in := range include {
-		placed := false
-		for _, c := range all[:lists] {
-			if agrees(c, in, original) {
+		merged := false
+		for _, c := range all[:baseCount] {
+			if agrees(c, in, isAxis) {
 				maps.Copy(c, in)
-				placed = true
+				merged = true
 			}
 		}
-		if !placed {
+		if !merged {
 			all = append(all, maps.Clone(in))
 		}
 	}
@@ -203,9 +203,9 @@ func expandMatrix(axes []axis, include, exclude []combination) []combination {
 }
 
 // agrees says whether c has the values of wish, as far as its keys are of some.
-func agrees(c, wish combination, of map[string]bool) bool {
-	for k, v := range wish {
-		if have, ok := c[k]; (of == nil || of[k]) && (!ok || have != v) {
+func agrees(c, want combination, keys map[string]bool) bool {
+	for k, v := range want {
+		if have, ok := c[k]; (keys == nil || keys[k]) && (!ok || have != v) {
 			return false
 		}
 	}
@@ -217,17 +217,17 @@ func agrees(c, wish combination, of map[string]bool) bool {
 func (r *reader) instances(job string, n *yaml.Node, keys []string, all []combination) []instance {
 	for _, withKeys := range []bool{false, true} {
 		seen := make(map[string]bool, len(all))
-		var made []instance
+		var result []instance
 		for _, c := range all {
-			one := instance{name: instanceName(job, keys, c, withKeys), values: make(map[string]string, len(keys)), given: c}
+			inst := instance{name: instanceName(job, keys, c, withKeys), values: make(map[string]string, len(keys)), combination: c}
 			for _, k := range keys {
-				one.values[k] = c[k]
+				inst.values[k] = c[k]
 			}
-			seen[one.name] = true
-			made = append(made, one)
+			seen[inst.name] = true
+			result = append(result, inst)
 		}
 		if len(seen) == len(all) {
-			return made
+			return result
 		}
 	}
 	r.errorf(n, "matrix: include makes a combination that is there already")
@@ -235,7 +235,7 @@ func (r *reader) instances(job string, n *yaml.Node, keys []string, all []combin
 }
 
 func instanceName(job string, keys []string, c combination, withKeys bool) string {
-	var words []string
+	var assignments []string
 	for _, k := range keys {
 		v, ok := c[k]
 		switch {
@@ -247,7 +247,7 @@ func instanceName(job string, keys []string, c combination, withKeys bool) strin
 		if withKeys {
 			v = k + " " + v
 		}
-		words = append(words, v)
+		assignments = append(assignments, v)
 	}
-	return fmt.Sprintf("%s (%s)", job, strings.Join(words, ", "))
+	return fmt.Sprintf("%s (%s)", job, strings.Join(assignments, ", "))
 }

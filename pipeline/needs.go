@@ -4,7 +4,7 @@ import "strings"
 
 // checkNeeds sees that needs name other jobs, each once, without a cycle: a job
 // that can never start must not be accepted.
-func (r *reader) checkNeeds(jobs []*body) {
+func (r *reader) checkNeeds(jobs []*jobDecl) {
 	index := make(map[string]int, len(jobs))
 	names := make([]string, len(jobs))
 	for i, job := range jobs {
@@ -29,13 +29,13 @@ func (r *reader) checkNeeds(jobs []*body) {
 			seen[need.text] = true
 		}
 	}
-	f := cycleFinder{r: r, names: names, graph: graph, state: make([]visit, len(jobs)), told: make([]bool, len(jobs))}
+	f := cycleFinder{r: r, names: names, graph: graph, state: make([]visit, len(jobs)), reported: make([]bool, len(jobs))}
 	for i := range jobs {
 		f.visit(i)
 	}
 }
 
-func (r *reader) unknownNeed(need name, names []string) {
+func (r *reader) unknownNeed(need posString, names []string) {
 	if s := suggest(need.text, names); s != "" {
 		r.errorf(need.at, "needs: there is no job %s: did you mean %q?", quote(need.text), s)
 		return
@@ -45,7 +45,7 @@ func (r *reader) unknownNeed(need name, names []string) {
 
 type edge struct {
 	to   int
-	need name
+	need posString
 }
 
 type visit int
@@ -59,12 +59,12 @@ const (
 // cycleFinder walks depth first and tells each job's cycle at most once, since
 // jobs that all need each other make more cycles than anyone can read.
 type cycleFinder struct {
-	r     *reader
-	names []string
-	graph [][]edge
-	state []visit
-	path  []int
-	told  []bool
+	r        *reader
+	names    []string
+	graph    [][]edge
+	state    []visit
+	path     []int
+	reported []bool
 }
 
 func (f *cycleFinder) visit(i int) {
@@ -75,7 +75,7 @@ func (f *cycleFinder) visit(i int) {
 	f.path = append(f.path, i)
 	for _, e := range f.graph[i] {
 		if f.state[e.to] == onPath {
-			f.tell(e)
+			f.report(e)
 			continue
 		}
 		f.visit(e.to)
@@ -85,20 +85,20 @@ func (f *cycleFinder) visit(i int) {
 }
 
 // tell notes the cycle that the edge e closes, from the job it leads to.
-func (f *cycleFinder) tell(e edge) {
+func (f *cycleFinder) report(e edge) {
 	start := len(f.path) - 1
 	for f.path[start] != e.to {
 		start--
 	}
 	cycle := f.path[start:]
 	for _, i := range cycle {
-		if f.told[i] {
+		if f.reported[i] {
 			return
 		}
 	}
 	var names []string
 	for _, i := range cycle {
-		f.told[i] = true
+		f.reported[i] = true
 		names = append(names, f.names[i])
 	}
 	const most = 10

@@ -24,31 +24,31 @@ var plainTags = map[yaml.Kind][]string{
 // reader walks a measured document and collects what is wrong with it. Its
 // methods answer false, with the error noted, where a value is not usable.
 type reader struct {
-	file   string
-	found  Errors
-	known  map[Error]bool // what is in found
-	warned Errors
+	file     string
+	errs     Errors
+	seenErrs map[Error]bool // what is in found
+	warnings Errors
 	// anchors are the sizes of what has an anchor, wherever in the file it stands.
-	anchors map[*yaml.Node]measure
+	anchors map[*yaml.Node]treeSize
 	// scope is what ${…} may name where the reader is; nil where nothing is
 	// replaced.
-	scope   *scope
-	budget  int        // bytes that may still be written in the place of references
-	spent   *yaml.Node // where they were used up, which has been told
-	globbed int        // work of comparing globs so far
-	deep    int        // variables that are being worked out, each for the one before
-	paths   bool       // some when asks for changed paths
-	loose   *yaml.Node // the job's when, where it names a branch and takes any event
+	scope        *scope
+	budget       int        // bytes that may still be written in the place of references
+	exhaustedAt  *yaml.Node // where they were used up, which has been told
+	globWork     int        // work of comparing globs so far
+	refDepth     int        // variables that are being worked out, each for the one before
+	usesPaths    bool       // some when asks for changed paths
+	anyEventWhen *yaml.Node // the job's when, where it names a branch and takes any event
 
 	restored    map[*yaml.Node]bool // commands whose leading "!" was restored
-	compared    int                 // work spent on comparing patterns with each other
+	lintWork    int                 // work spent on comparing patterns with each other
 	parsed      int                 // bytes of shell text parsed for warnings
 	source      []byte              // the content of the file
 	sourceLines []string            // the lines of source; nil until a warning needs them
 }
 
 // in reads in a scope.
-func (r *reader) in(sc *scope, read func()) {
+func (r *reader) withScope(sc *scope, read func()) {
 	before := r.scope
 	r.scope = sc
 	read()
@@ -60,38 +60,38 @@ func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
 		return
 	}
 	e := Error{File: r.file, Line: n.Line, Column: n.Column, Message: fmt.Sprintf(format, args...)}
-	if r.known[e] {
+	if r.seenErrs[e] {
 		return // what stands at the top is read for every job
 	}
-	if r.known == nil {
-		r.known = make(map[Error]bool)
+	if r.seenErrs == nil {
+		r.seenErrs = make(map[Error]bool)
 	}
-	r.known[e] = true
-	r.found = append(r.found, e)
+	r.seenErrs[e] = true
+	r.errs = append(r.errs, e)
 }
 
 // aside reads something whose errors don't count, but for one: what comes after it can't
 // be read where it has used up the bytes there are.
-func (r *reader) aside(read func()) {
-	found, known, spent := r.found, r.known, r.spent
-	r.found, r.known = nil, nil
+func (r *reader) ignoreErrors(read func()) {
+	errs, seen, exhaustedAt := r.errs, r.seenErrs, r.exhaustedAt
+	r.errs, r.seenErrs = nil, nil
 	read()
-	r.found, r.known = found, known
-	if r.spent != spent {
-		r.errorf(r.spent, "%s", tooLong)
+	r.errs, r.seenErrs = errs, seen
+	if r.exhaustedAt != exhaustedAt {
+		r.errorf(r.exhaustedAt, "%s", expandedTooLarge)
 	}
 }
 
 func (r *reader) warnf(n *yaml.Node, format string, args ...any) {
 	e := Error{File: r.file, Line: n.Line, Column: n.Column, Message: fmt.Sprintf(format, args...)}
-	if len(r.warned) < maxErrors && !slices.Contains(r.warned, e) {
-		r.warned = append(r.warned, e)
+	if len(r.warnings) < maxErrors && !slices.Contains(r.warnings, e) {
+		r.warnings = append(r.warnings, e)
 	}
 }
 
-func (r *reader) full() bool { return len(r.found) >= maxFound }
+func (r *reader) full() bool { return len(r.errs) >= maxFound }
 
-func (r *reader) report() Errors { return sorted(r.found) }
+func (r *reader) report() Errors { return sorted(r.errs) }
 
 // entry is a key of a map with its value, which is no alias.
 type entry struct {
@@ -109,7 +109,7 @@ func resolve(n *yaml.Node) *yaml.Node {
 }
 
 // kind names what was found, for people.
-func kind(n *yaml.Node) string {
+func describeKind(n *yaml.Node) string {
 	switch {
 	case n.Kind == yaml.MappingNode:
 		return "a map"
@@ -126,7 +126,7 @@ func kind(n *yaml.Node) string {
 }
 
 // usable refuses tags such as !!binary, which would change what a value means.
-func (r *reader) usable(n *yaml.Node, what string) bool {
+func (r *reader) checkTag(n *yaml.Node, what string) bool {
 	if n.Style&yaml.TaggedStyle != 0 && !slices.Contains(plainTags[n.Kind], n.ShortTag()) {
 		fix := "remove it"
 		if !strings.HasPrefix(n.Tag, "!!") {
@@ -143,10 +143,10 @@ func (r *reader) usable(n *yaml.Node, what string) bool {
 func (r *reader) entries(n *yaml.Node, what string) ([]entry, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.MappingNode {
-		r.errorf(n, "%s: expected a map, found %s%s", what, kind(n), asMap(n, what))
+		r.errorf(n, "%s: expected a map, found %s%s", what, describeKind(n), mapHint(n, what))
 		return nil, false
 	}
-	if !r.usable(n, what) {
+	if !r.checkTag(n, what) {
 		return nil, false
 	}
 	all := r.merged(n, what)
@@ -155,14 +155,14 @@ func (r *reader) entries(n *yaml.Node, what string) ([]entry, bool) {
 
 // fields gives a map's entries as far as they are keys of a place. What else
 // there is is noted as an error.
-func (r *reader) fields(n *yaml.Node, what string, in *place) ([]entry, bool) {
+func (r *reader) fields(n *yaml.Node, what string, in *section) ([]entry, bool) {
 	all, ok := r.entries(n, what)
 	known := all[:0]
 	for _, e := range all {
 		if in.has(e.key) {
 			known = append(known, e)
 		} else {
-			r.unknown(e, in)
+			r.unknownKey(e, in)
 		}
 	}
 	return known, ok
@@ -175,10 +175,10 @@ func (r *reader) merged(n *yaml.Node, what string) []entry {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := resolve(n.Content[i])
 		if key.Kind != yaml.ScalarNode || key.Tag == nullTag {
-			r.errorf(n.Content[i], "%s: a key must be a string, found %s", what, kind(key))
+			r.errorf(n.Content[i], "%s: a key must be a string, found %s", what, describeKind(key))
 			continue
 		}
-		if line, twice := own[key.Value]; twice {
+		if line, duplicate := own[key.Value]; duplicate {
 			r.errorf(n.Content[i], "%s: duplicate key %s: it is also at line %d", what, quote(key.Value), line)
 			continue
 		}
@@ -194,7 +194,7 @@ func (r *reader) merged(n *yaml.Node, what string) []entry {
 		}
 		if key.Tag == mergeTag {
 			for _, e := range r.mergeValue(value, what) {
-				if _, mine := own[e.key]; !mine && !seen[e.key] {
+				if _, overridden := own[e.key]; !overridden && !seen[e.key] {
 					seen[e.key] = true
 					all = append(all, e)
 				}
@@ -220,7 +220,7 @@ func (r *reader) mergeValue(n *yaml.Node, what string) []entry {
 	for _, source := range sources {
 		source = resolve(source)
 		if source.Kind != yaml.MappingNode {
-			r.errorf(source, "%s: << expected a map or a list of maps, found %s", what, kind(source))
+			r.errorf(source, "%s: << expected a map or a list of maps, found %s", what, describeKind(source))
 			continue
 		}
 		all = append(all, r.merged(source, what)...)
@@ -232,7 +232,7 @@ func (r *reader) mergeValue(n *yaml.Node, what string) []entry {
 var plainWord = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 
 // asList says how to write a value for which a list was expected, where that is known.
-func asList(n *yaml.Node, what string) string {
+func listHint(n *yaml.Node, what string) string {
 	switch {
 	case n.Kind == yaml.MappingNode && (what == "steps" || what == "services"):
 		return `: write "- name: x" in the place of each "x:"`
@@ -243,7 +243,7 @@ func asList(n *yaml.Node, what string) string {
 }
 
 // asMap is asList for a map.
-func asMap(n *yaml.Node, what string) string {
+func mapHint(n *yaml.Node, what string) string {
 	if what == "step" && n.Kind == yaml.ScalarNode && n.Tag != nullTag {
 		return ": write {command: …}"
 	}
@@ -254,10 +254,10 @@ func asMap(n *yaml.Node, what string) string {
 func (r *reader) items(n *yaml.Node, what string) ([]*yaml.Node, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.SequenceNode {
-		r.errorf(n, "%s: expected a list, found %s%s", what, kind(n), asList(n, what))
+		r.errorf(n, "%s: expected a list, found %s%s", what, describeKind(n), listHint(n, what))
 		return nil, false
 	}
-	if !r.usable(n, what) {
+	if !r.checkTag(n, what) {
 		return nil, false
 	}
 	items := make([]*yaml.Node, len(n.Content))
@@ -271,7 +271,7 @@ func (r *reader) items(n *yaml.Node, what string) ([]*yaml.Node, bool) {
 // for its references, which are replaced. It answers false without an error where
 // a reference's value isn't known yet.
 func (r *reader) scalar(n *yaml.Node, what, expected string) (string, bool) {
-	s, ok := r.written(n, what, expected)
+	s, ok := r.rawScalar(n, what, expected)
 	if !ok {
 		return "", false
 	}
@@ -280,13 +280,13 @@ func (r *reader) scalar(n *yaml.Node, what, expected string) (string, bool) {
 }
 
 // written gives a value as it is written.
-func (r *reader) written(n *yaml.Node, what, expected string) (string, bool) {
+func (r *reader) rawScalar(n *yaml.Node, what, expected string) (string, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.ScalarNode || n.Tag == nullTag {
-		r.errorf(n, "%s: expected %s, found %s", what, expected, kind(n))
+		r.errorf(n, "%s: expected %s, found %s", what, expected, describeKind(n))
 		return "", false
 	}
-	if !r.usable(n, what) {
+	if !r.checkTag(n, what) {
 		return "", false
 	}
 	if strings.ContainsRune(n.Value, 0) {

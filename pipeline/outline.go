@@ -46,18 +46,18 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 		r.errorf(root, `the file needs "steps" (one job) or "jobs" (several)`)
 	case f.top.body.key == "steps":
 		job := slug(f.Name)
-		f.jobs = []*body{{name: job, entry: *f.top.body, steps: *f.top.body, instances: []instance{{name: job}}}}
+		f.jobs = []*jobDecl{{name: job, entry: *f.top.body, steps: *f.top.body, instances: []instance{{name: job}}}}
 	default:
-		f.jobs = r.bodies(*f.top.body)
+		f.jobs = r.jobDecls(*f.top.body)
 	}
 	return f
 }
 
 // slug makes a job's name of a pipeline's, which may hold anything.
 func slug(name string) string {
-	fit := func(c rune) bool { return c < 0x80 && inSet(byte(c), "a0_.-") }
-	words := strings.FieldsFunc(name, func(c rune) bool { return !fit(c) })
-	name = strings.TrimLeft(strings.Join(words, "-"), "_.-")
+	valid := func(c rune) bool { return c < 0x80 && inSet(byte(c), "a0_.-") }
+	assignments := strings.FieldsFunc(name, func(c rune) bool { return !valid(c) })
+	name = strings.TrimLeft(strings.Join(assignments, "-"), "_.-")
 	name = name[:min(len(name), maxJobName)]
 	if name == "" {
 		return "build"
@@ -66,7 +66,7 @@ func slug(name string) string {
 }
 
 // bodies reads the outlines of the jobs.
-func (r *reader) bodies(jobs entry) []*body {
+func (r *reader) jobDecls(jobs entry) []*jobDecl {
 	all, ok := r.entries(jobs.value, "jobs")
 	switch {
 	case !ok:
@@ -78,22 +78,22 @@ func (r *reader) bodies(jobs entry) []*body {
 		r.errorf(all[maxJobs].at, "jobs: %d jobs: at most %d are allowed", len(all), maxJobs)
 		return nil
 	}
-	bodies := make([]*body, 0, len(all))
+	decls := make([]*jobDecl, 0, len(all))
 	count := 0
 	for _, e := range all {
-		b := r.body(e)
-		bodies = append(bodies, b)
+		b := r.jobDecl(e)
+		decls = append(decls, b)
 		if count += len(b.instances); count > maxJobs {
 			r.errorf(e.at, "jobs: with matrices written out there are more than %d", maxJobs)
 			break
 		}
 	}
-	r.checkNeeds(bodies)
-	return bodies
+	r.checkNeeds(decls)
+	return decls
 }
 
-func (r *reader) body(e entry) *body {
-	b := &body{name: e.key, entry: e, instances: []instance{{name: e.key}}}
+func (r *reader) jobDecl(e entry) *jobDecl {
+	b := &jobDecl{name: e.key, entry: e, instances: []instance{{name: e.key}}}
 	if !isJobName(e.key) {
 		r.errorf(e.at, "jobs: name %s: use letters, digits, _ . and -, at most %d, the first a letter or digit",
 			quote(e.key), maxJobName)
@@ -109,7 +109,7 @@ func (r *reader) body(e entry) *body {
 		case "steps":
 			b.steps = s
 		case "allow_failure":
-			b.allow = &s
+			b.allowFailure = &s
 		case "matrix":
 			b.instances = r.matrix(e.key, s.value)
 		default:
@@ -124,22 +124,22 @@ func (r *reader) body(e entry) *body {
 
 // fits sees that the file stays within its limits with each job's defaults and
 // matrix written out: Plan's work and memory follow from that.
-func (r *reader) fits(f *File) bool {
-	m := measurer{done: r.anchors, open: map[*yaml.Node]bool{}}
-	of := func(all []entry) (sum measure) {
+func (r *reader) checkExpandedSize(f *File) bool {
+	m := sizer{done: r.anchors, open: map[*yaml.Node]bool{}}
+	sizeOf := func(all []entry) (sum treeSize) {
 		for _, e := range all {
-			one := m.node(e.value, 1)
-			sum.nodes += one.nodes + 1
-			sum.bytes += one.bytes + len(e.key)
+			inst := m.measure(e.value, 1)
+			sum.nodes += inst.nodes + 1
+			sum.bytes += inst.bytes + len(e.key)
 		}
 		return sum
 	}
-	top := of(f.top.settings)
+	top := sizeOf(f.top.settings)
 	steps, nodes, bytes := 0, 0, 0
 	for _, b := range f.jobs {
-		own := of(b.settings)
+		own := sizeOf(b.settings)
 		if b.steps.value != nil {
-			all := m.node(b.steps.value, 1)
+			all := m.measure(b.steps.value, 1)
 			own.nodes += all.nodes
 			own.bytes += all.bytes
 			steps += len(b.steps.value.Content)

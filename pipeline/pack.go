@@ -10,7 +10,7 @@ import (
 const (
 	// MaxWritten is the most bytes that a plan may have as CBOR, with matrices and
 	// the top's defaults written out: every node keeps it in memory.
-	MaxWritten = 8 << 20
+	MaxEncoded = 8 << 20
 	// MaxPacked is the most bytes that it may have packed: it travels as one entry
 	// of the replicated log, which takes 256 KiB.
 	MaxPacked = 224 << 10
@@ -18,11 +18,11 @@ const (
 
 // room is what Read keeps of both for commits: it measures the plan of an example,
 // and names and inputs of real ones may be longer.
-func room(most int) int { return most - most/8 }
+func withHeadroom(most int) int { return most - most/8 }
 
 // Written encodes a plan deterministically. It omits Warnings: they must not count towards the size limits, and an
 // older node stops at a packed plan with an unknown field.
-func (p Pipeline) Written() ([]byte, error) {
+func (p Pipeline) Encode() ([]byte, error) {
 	p.Warnings = nil
 	mode, err := cbor.CoreDetEncOptions().EncMode()
 	if err != nil {
@@ -37,57 +37,57 @@ func (p Pipeline) Written() ([]byte, error) {
 
 // Pack compresses a plan: the jobs of a matrix are all but the same.
 func (p Pipeline) Pack() ([]byte, error) {
-	data, err := p.Written()
+	data, err := p.Encode()
 	if err != nil {
 		return nil, err
 	}
-	return squeeze(data)
+	return compress(data)
 }
 
 // Plans that Read or Plan refuse by their size alone.
 const (
-	tooMuch  = "with the top's defaults and matrices written out the jobs have %d bytes, this one most of them: at most %d are allowed"
-	tooDense = "packed for the cluster's log the jobs have %d bytes, and this one is the largest: at most %d are allowed; " +
+	encodedTooLarge = "with the top's defaults and matrices written out the jobs have %d bytes, this one most of them: at most %d are allowed"
+	packedTooLarge  = "packed for the cluster's log the jobs have %d bytes, and this one is the largest: at most %d are allowed; " +
 		"keep what is long in files of the repository, and run these"
 )
 
 // measured sees that a plan stays within the limits: most is what becomes of each.
-func (r *reader) measured(f *File, p Pipeline, most func(int) int) {
-	written, err := p.Written()
-	size := len(written)
-	message, limit := tooMuch, most(MaxWritten)
-	if err == nil && size <= limit && size > most(MaxPacked) {
+func (r *reader) checkPlanSize(f *File, p Pipeline, adjust func(int) int) {
+	encoded, err := p.Encode()
+	size := len(encoded)
+	message, limit := encodedTooLarge, adjust(MaxEncoded)
+	if err == nil && size <= limit && size > adjust(MaxPacked) {
 		var packed []byte
-		packed, err = squeeze(written)
-		size, message, limit = len(packed), tooDense, most(MaxPacked)
+		packed, err = compress(encoded)
+		size, message, limit = len(packed), packedTooLarge, adjust(MaxPacked)
 	}
 	switch {
 	case err != nil:
 		r.errorf(f.jobs[0].entry.at, "%v", err)
 	case size > limit:
-		r.errorf(f.heaviest(p, message == tooDense).entry.at, message, size, limit)
+		r.errorf(f.largestJob(p, message == packedTooLarge).entry.at, message, size, limit)
 	}
 }
 
 // heaviest is the job with the most bytes: with all that its matrix makes, or of one.
-func (f *File) heaviest(p Pipeline, one bool) *body {
-	heaviest, most, at := f.jobs[0], 0, 0
+func (f *File) largestJob(p Pipeline, inst bool) *jobDecl {
+	largest, largestSize, at := f.jobs[0], 0, 0
 	for _, b := range f.jobs {
 		sum := 0
 		for i := range b.instances {
-			written, _ := Pipeline{Jobs: p.Jobs[at+i : at+i+1]}.Written() // which p was too
-			if sum += len(written); one {
-				sum = len(written)
+			encoded, _ := Pipeline{Jobs: p.Jobs[at+i : at+i+1]}.Encode() // which p was too
+			if sum += len(encoded); inst {
+				sum = len(encoded)
 			}
 		}
-		if at += len(b.instances); sum > most {
-			heaviest, most = b, sum
+		if at += len(b.instances); sum > largestSize {
+			largest, largestSize = b, sum
 		}
 	}
-	return heaviest
+	return largest
 }
 
-func squeeze(data []byte) ([]byte, error) {
+func compress(data []byte) ([]byte, error) {
 	enc, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedBestCompression))
 	if err != nil {
 		return nil, fmt.Errorf("set up zstd: %w", err)
@@ -98,7 +98,7 @@ func squeeze(data []byte) ([]byte, error) {
 // Unpack reads what Pack made. It takes no more than MaxWritten, whatever the bytes
 // are, and knows every field, or fails with a cbor.UnknownFieldError.
 func Unpack(packed []byte) (*Pipeline, error) {
-	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(MaxWritten))
+	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(MaxEncoded))
 	if err != nil {
 		return nil, fmt.Errorf("set up zstd: %w", err)
 	}

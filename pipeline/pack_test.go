@@ -13,7 +13,7 @@ import (
 )
 
 // square is a matrix of 256 with these lines in each of its jobs.
-func square(head, lines string) string {
+func fullMatrix(head, lines string) string {
 	var n []string
 	for i := range 16 {
 		n = append(n, fmt.Sprint(i))
@@ -24,7 +24,7 @@ func square(head, lines string) string {
 
 // TestSizeOfPlans sees that what Read takes can be planned for commits whose names are
 // long, and that what can't is refused by Read, with the place and the number.
-func TestSizeOfPlans(t *testing.T) {
+func TestPlanSizeLimits(t *testing.T) {
 	rng := rand.NewChaCha8([32]byte{7})
 	noise := func(size int) string {
 		raw := make([]byte, size*3/4)
@@ -47,12 +47,12 @@ func TestSizeOfPlans(t *testing.T) {
 	long.Repo = strings.Repeat("long/", 40) + "name"
 	long.Ref, long.Branch = "refs/heads/"+strings.Repeat("b", 200), strings.Repeat("b", 200)
 	for _, c := range []struct{ name, file, want string }{
-		{"256 jobs of six steps", square("", six), ""},
-		{"256 jobs of names of commits", square("env: {X: \"${NARWHAL_REPO} ${NARWHAL_REF} ${NARWHAL_COMMIT}\"}\n", six), ""},
+		{"256 jobs of six steps", fullMatrix("", six), ""},
+		{"256 jobs of names of commits", fullMatrix("env: {X: \"${NARWHAL_REPO} ${NARWHAL_REF} ${NARWHAL_COMMIT}\"}\n", six), ""},
 		{"250 KB of script", "jobs:\n  one:\n    steps:\n" + script(5000), ""},
 		{"scripts that can't be packed", "jobs:\n  one: {steps: [{command: make}]}\n  two: {steps: [{command: " + noise(120<<10) + "}, {command: " + noise(120<<10) + "}, {command: " + noise(60<<10) + "}]}\n",
 			"narwhal.yml:3:3: packed for the cluster's log the jobs have "},
-		{"written out", square("env: {A: "+strings.Repeat("a", 5000)+"}\n", wide),
+		{"written out", fullMatrix("env: {A: "+strings.Repeat("a", 5000)+"}\n", wide),
 			"narwhal.yml:3:3: with the top's defaults and matrices written out the jobs have "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -75,11 +75,11 @@ func TestSizeOfPlans(t *testing.T) {
 			if err != nil || len(packed) > MaxPacked {
 				t.Fatalf("packed it has %d bytes: %v", len(packed), err)
 			}
-			written, err := p.Written()
+			encoded, err := p.Encode()
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Logf("%d bytes of a file, %d written out, %d packed", len(c.file), len(written), len(packed))
+			t.Logf("%d bytes of a file, %d written out, %d packed", len(c.file), len(encoded), len(packed))
 			back, err := Unpack(packed)
 			if err != nil || !reflect.DeepEqual(*back, p) {
 				t.Errorf("it is another when unpacked: %v", err)
@@ -114,13 +114,13 @@ func TestInputsMakeAPlanTooLarge(t *testing.T) {
 }
 
 // TestUnpackHostile has what no node of this version packs.
-func TestUnpackHostile(t *testing.T) {
+func TestUnpackRejectsInvalidData(t *testing.T) {
 	newer, err := cbor.Marshal(map[string]any{"name": "a", "shape": "round"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, data := range map[string][]byte{"bomb": make([]byte, 100<<20), "no CBOR": []byte("\xff"), "newer": newer} {
-		packed, err := squeeze(data)
+		packed, err := compress(data)
 		if err != nil {
 			t.Fatal(err)
 		}

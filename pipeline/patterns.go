@@ -26,20 +26,20 @@ var (
 const maxLintWork = 5_000_000
 
 // mayCompare charges the comparison of every pair of patterns to the file's budget.
-func (r *reader) mayCompare(patterns []name) bool {
+func (r *reader) mayCompare(patterns []posString) bool {
 	size := 0
 	for _, p := range patterns {
 		size += len(p.text) + 1
 	}
-	r.compared = min(r.compared+min(size, 1<<15)*min(size, 1<<15), maxLintWork+1)
-	return r.compared <= maxLintWork
+	r.lintWork = min(r.lintWork+min(size, 1<<15)*min(size, 1<<15), maxLintWork+1)
+	return r.lintWork <= maxLintWork
 }
 
 // pathGlobs rewrites the globs of when.path to match the names that git reports: "./src/**", "src/" and "src" all
 // match the files in src.
-func pathGlobs(written []string) []string {
+func pathGlobs(globs []string) []string {
 	var all []string
-	for _, g := range written {
+	for _, g := range globs {
 		sign := ""
 		if rest, ok := strings.CutPrefix(g, "!"); ok {
 			sign, g = "!", rest
@@ -94,7 +94,7 @@ func refMistake(glob string) string {
 }
 
 // warnGlobs checks the globs of when.branch, when.tag or when.path. complete is false if some are not known yet.
-func (r *reader) warnGlobs(what string, globs []name, complete bool) {
+func (r *reader) warnGlobs(what string, globs []posString, complete bool) {
 	if !r.scope.static || strings.HasPrefix(what, "when.env") {
 		return
 	}
@@ -114,7 +114,7 @@ func (r *reader) warnGlobs(what string, globs []name, complete bool) {
 }
 
 // warnOrder reports globs that have no effect because of their position in the list.
-func (r *reader) warnOrder(what string, globs []name) {
+func (r *reader) warnOrder(what string, globs []posString) {
 	forms := make([][]string, len(globs)) // the globs that each entry stands for, without the "!"
 	for i, g := range globs {
 		forms[i] = []string{strings.TrimPrefix(g.text, "!")}
@@ -152,7 +152,7 @@ var (
 
 // covers reports whether the glob wide matches everything that narrow does, judged by a short and a long example.
 func covers(wide, narrow string) bool {
-	return globFits(wide, shortestMatch.Replace(narrow)) && globFits(wide, longMatch.Replace(narrow))
+	return matchGlob(wide, shortestMatch.Replace(narrow)) && matchGlob(wide, longMatch.Replace(narrow))
 }
 
 // mayOverlap returns false only if no file is at or below a match of both patterns.
@@ -161,14 +161,14 @@ func mayOverlap(a, b string) bool {
 	if a == "." || b == "." {
 		return true
 	}
-	left, right := strings.Split(a, "/"), strings.Split(b, "/")
-	for i := range min(len(left), len(right)) {
-		x, y := left[i], right[i]
+	excludeKeys, right := strings.Split(a, "/"), strings.Split(b, "/")
+	for i := range min(len(excludeKeys), len(right)) {
+		x, y := excludeKeys[i], right[i]
 		wildX, wildY := strings.ContainsAny(x, "*?"), strings.ContainsAny(y, "*?")
 		switch {
 		case strings.Contains(x, "**"), strings.Contains(y, "**"), strings.ContainsAny(x+y, `[{\`):
 			return true
-		case !wildY && !globFits(x, y), wildY && !wildX && !globFits(y, x):
+		case !wildY && !matchGlob(x, y), wildY && !wildX && !matchGlob(y, x):
 			return false
 		}
 	}
@@ -192,7 +192,7 @@ func fileMistake(pattern string) string {
 }
 
 // warnPaths checks the paths of a cache, of artifacts or of reports. complete is false if some are not known yet.
-func (r *reader) warnPaths(what string, paths []name, complete bool) {
+func (r *reader) warnPaths(what string, paths []posString, complete bool) {
 	if !r.scope.static {
 		return
 	}
@@ -214,7 +214,7 @@ func (r *reader) warnPaths(what string, paths []name, complete bool) {
 const exclusionHint = `an exclusion must match the whole path, as in "dist/*.map" or "**/*.map"`
 
 // warnExcludes reports the entries of artifacts.exclude that match nothing in artifacts.paths.
-func (r *reader) warnExcludes(excludes, paths []name) {
+func (r *reader) warnExcludes(excludes, paths []posString) {
 	if !r.scope.static || len(excludes) == 0 || !r.mayCompare(slices.Concat(excludes, paths)) {
 		return
 	}
@@ -225,8 +225,8 @@ func (r *reader) warnExcludes(excludes, paths []name) {
 	}
 }
 
-func excludesAny(exclusion string, paths []name) bool {
-	return slices.ContainsFunc(paths, func(p name) bool { return !isExclusion(p.text) && mayOverlap(exclusion, p.text) })
+func excludesAny(exclusion string, paths []posString) bool {
+	return slices.ContainsFunc(paths, func(p posString) bool { return !isExclusion(p.text) && mayOverlap(exclusion, p.text) })
 }
 
 var checksumRef = regexp.MustCompile(`(?:^|[^$])\$\{checksum:([^}]+)\}`)
@@ -263,4 +263,4 @@ func checksumMistake(pattern string) string {
 }
 
 // allKnown reports whether items has every entry of n, which is a string or a list.
-func allKnown(n *yaml.Node, items []name) bool { return len(items) == max(len(n.Content), 1) }
+func allKnown(n *yaml.Node, items []posString) bool { return len(items) == max(len(n.Content), 1) }

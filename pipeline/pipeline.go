@@ -50,13 +50,13 @@ func Read(name string, data []byte, opts Options) (*File, error) {
 	if !r.full() {
 		r.check(f)
 	}
-	if len(r.found) == 0 {
-		r.rehearse(f)
+	if len(r.errs) == 0 {
+		r.checkSamplePlan(f)
 	}
 	if errs := r.report(); len(errs) > 0 {
 		return nil, errs
 	}
 	r.warnBangs(bangs)
-	f.Warnings = sorted(r.warned)
+	f.Warnings = sorted(r.warnings)
 	return f, nil
 }

@@ -52,7 +52,7 @@ func runScript(t *testing.T, path string) {
 			t.Errorf("%s is there twice", f.Name)
 		}
 		seen[base] = true
-		name, got := outcome(t, base, f.Data)
+		name, got := goldenOutput(t, base, f.Data)
 		out.Files = append(out.Files, f, txtar.File{Name: name, Data: []byte(got)})
 		if want, ok := wants[name]; !*rewrite && (!ok || got != want) {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, want)
@@ -81,7 +81,7 @@ var onMain = Facts{
 
 // outcome reads a file and plans it: for a push to main, and then for each line
 // "# facts: key=value …" that it holds.
-func outcome(t *testing.T, base string, data []byte) (name, text string) {
+func goldenOutput(t *testing.T, base string, data []byte) (name, text string) {
 	t.Helper()
 	f, err := Read("narwhal.yml", data, Options{})
 	if err != nil {
@@ -92,17 +92,17 @@ func outcome(t *testing.T, base string, data []byte) (name, text string) {
 	for _, w := range f.Warnings {
 		fmt.Fprintf(&b, "warning: %s\n", w)
 	}
-	b.WriteString(planned(t, f, onMain))
+	b.WriteString(planText(t, f, onMain))
 	for line := range strings.Lines(string(data)) {
-		if words, ok := strings.CutPrefix(line, "# facts: "); ok {
-			fmt.Fprintf(&b, "\n== %s", words)
-			b.WriteString(planned(t, f, factsOf(t, words)))
+		if assignments, ok := strings.CutPrefix(line, "# facts: "); ok {
+			fmt.Fprintf(&b, "\n== %s", assignments)
+			b.WriteString(planText(t, f, parseFacts(t, assignments)))
 		}
 	}
 	return base + ".plan", b.String()
 }
 
-func planned(t *testing.T, f *File, facts Facts) string {
+func planText(t *testing.T, f *File, facts Facts) string {
 	t.Helper()
 	p, err := f.Plan(facts)
 	if err != nil {
@@ -115,12 +115,12 @@ func planned(t *testing.T, f *File, facts Facts) string {
 
 // factsOf changes onMain by words: branch=, tag=, pr=BASE, event=, changed=A,B,
 // input.NAME=.
-func factsOf(t *testing.T, words string) Facts {
+func parseFacts(t *testing.T, assignments string) Facts {
 	t.Helper()
 	f := onMain
 	f.Inputs = map[string]string{}
-	for _, word := range strings.Fields(words) {
-		key, value, _ := strings.Cut(word, "=")
+	for _, assignment := range strings.Fields(assignments) {
+		key, value, _ := strings.Cut(assignment, "=")
 		input, isInput := strings.CutPrefix(key, "input.")
 		switch {
 		case isInput:
@@ -136,7 +136,7 @@ func factsOf(t *testing.T, words string) Facts {
 		case key == "changed":
 			f.Changed, f.ChangedKnown = strings.Split(value, ","), true
 		default:
-			t.Fatalf("facts: %q", word)
+			t.Fatalf("facts: %q", assignment)
 		}
 	}
 	return f
@@ -354,7 +354,7 @@ func TestDocs(t *testing.T) {
 	if blocks < 10 || start > 0 {
 		t.Errorf("%d yaml blocks, the last open: %v", blocks, start > 0)
 	}
-	for _, p := range places {
+	for _, p := range sections {
 		for _, key := range p.keys() {
 			if !bytes.Contains(doc, []byte("`"+key+"`")) {
 				t.Errorf("docs/pipeline.md does not tell of `%s` %s", key, p.where)

@@ -10,7 +10,7 @@ import (
 
 // check walks the file without facts.
 func (r *reader) check(f *File) {
-	if !r.fits(f) {
+	if !r.checkExpandedSize(f) {
 		return
 	}
 	names := make(map[string]string)
@@ -18,23 +18,23 @@ func (r *reader) check(f *File) {
 		names[in.Name] = ""
 	}
 	base := &scope{facts: Facts{}.variables(), inputs: names, static: true}
-	r.title(f, base)
+	r.pipelineName(f, base)
 	jobs := f.jobs
 	if len(jobs) == 0 { // which is an error, and not a reason to be silent on others
-		jobs = []*body{{entry: entry{at: &yaml.Node{Line: 1, Column: 1}}, instances: []instance{{}}}}
+		jobs = []*jobDecl{{entry: entry{at: &yaml.Node{Line: 1, Column: 1}}, instances: []instance{{}}}}
 	}
 	for _, b := range jobs {
-		if len(r.found) >= maxErrors {
+		if len(r.errs) >= maxErrors {
 			break // no more are shown, and each job reads the top's again
 		}
-		r.loose = nil
+		r.anyEventWhen = nil
 		job := r.job(f, b, b.instances[0], base, nil)
-		if r.loose != nil && len(job.SecretNames()) > 0 {
-			r.warnf(r.loose, "when: job %s has secrets, and its branch also fits pull requests for it and `narwhal push`: add event: push, or list the events that are meant", quote(b.name))
+		if r.anyEventWhen != nil && len(job.SecretNames()) > 0 {
+			r.warnf(r.anyEventWhen, "when: job %s has secrets, and its branch also fits pull requests for it and `narwhal push`: add event: push, or list the events that are meant", quote(b.name))
 		}
-		r.warnSteps(b)
+		r.warnStepDependencies(b)
 	}
-	f.WantsPaths = r.paths
+	f.WantsPaths = r.usesPaths
 }
 
 // SecretNames are those that the job names, for all of its steps or for one, each once.
@@ -52,7 +52,7 @@ func (j *Job) SecretNames() []string {
 // is nil or an Errors: an input that is not right, or what ${…} came to.
 func (f *File) Plan(facts Facts) (Pipeline, error) {
 	r := reader{file: f.file, budget: maxExpanded}
-	inputs := r.giveInputs(f, facts)
+	inputs := r.resolveInputs(f, facts)
 	if errs := r.report(); len(errs) > 0 {
 		return Pipeline{}, errs
 	}
@@ -60,7 +60,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	if errs := r.report(); len(errs) > 0 {
 		return Pipeline{}, errs
 	}
-	if r.measured(f, p, func(most int) int { return most }); len(r.found) > 0 {
+	if r.checkPlanSize(f, p, func(most int) int { return most }); len(r.errs) > 0 {
 		return Pipeline{}, r.report()
 	}
 	p.Warnings = firstWarnings(f.Warnings)
@@ -70,16 +70,16 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 // plan makes a commit's plan, which is whole unless r is full or spent.
 func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 	base := &scope{facts: facts.variables(), inputs: inputs}
-	p := Pipeline{Name: r.title(f, base)}
+	p := Pipeline{Name: r.pipelineName(f, base)}
 	for _, b := range f.jobs {
-		for _, one := range b.instances {
-			p.Jobs = append(p.Jobs, r.job(f, b, one, base, &facts))
-			if r.full() || r.spent != nil {
+		for _, inst := range b.instances {
+			p.Jobs = append(p.Jobs, r.job(f, b, inst, base, &facts))
+			if r.full() || r.exhaustedAt != nil {
 				return p
 			}
 		}
 	}
-	f.connect(&p)
+	f.expandNeeds(&p)
 	for _, s := range f.Schedules {
 		if s.Branch == facts.Branch {
 			p.Schedules = append(p.Schedules, s)
@@ -89,48 +89,48 @@ func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 }
 
 // example is a commit like many, by which Read sees how large a plan gets.
-var example = Facts{
+var sampleFacts = Facts{
 	Repo: "organization/repository", Commit: "2fd4e1c67a2d28fced849ee1bb76e7391b93eb12", Ref: "refs/heads/main",
 	Branch: "main", Event: "push", Build: "1000",
 }
 
 // rehearse plans an example, so that what is too large is told before there is a
 // commit. Nothing else of it is an error: another commit may be fine.
-func (r *reader) rehearse(f *File) {
+func (r *reader) checkSamplePlan(f *File) {
 	trial := reader{file: r.file, anchors: r.anchors, budget: maxExpanded}
-	p := trial.plan(f, example, trial.giveInputs(f, example))
+	p := trial.plan(f, sampleFacts, trial.resolveInputs(f, sampleFacts))
 	switch {
-	case trial.spent != nil:
-		r.errorf(trial.spent, "%s", tooLong)
+	case trial.exhaustedAt != nil:
+		r.errorf(trial.exhaustedAt, "%s", expandedTooLarge)
 	case !trial.full():
-		r.measured(f, p, room)
+		r.checkPlanSize(f, p, withHeadroom)
 	}
 }
 
 // title gives the pipeline's name.
-func (r *reader) title(f *File, base *scope) (title string) {
+func (r *reader) pipelineName(f *File, base *scope) (title string) {
 	if f.top.name == nil {
 		return ""
 	}
-	sc := base.under(r.variables(f.top.settings))
-	r.in(sc, func() { title, _ = r.line(f.top.name.value, "name", maxNameLen) })
+	sc := base.withEnv(r.variables(f.top.settings))
+	r.withScope(sc, func() { title, _ = r.line(f.top.name.value, "name", maxNameLen) })
 	return strings.TrimSpace(title)
 }
 
 // connect turns needs, which name jobs of the file, into what matrices made of
 // them.
-func (f *File) connect(p *Pipeline) {
-	made := make(map[string][]string, len(f.jobs))
+func (f *File) expandNeeds(p *Pipeline) {
+	instanceNames := make(map[string][]string, len(f.jobs))
 	for _, b := range f.jobs {
-		for _, one := range b.instances {
-			made[b.name] = append(made[b.name], one.name)
+		for _, inst := range b.instances {
+			instanceNames[b.name] = append(instanceNames[b.name], inst.name)
 		}
 	}
 	i := 0
 	for _, b := range f.jobs {
 		var needs []string
 		for _, need := range b.needs {
-			needs = append(needs, made[need.text]...)
+			needs = append(needs, instanceNames[need.text]...)
 		}
 		for range b.instances {
 			p.Jobs[i].Needs = append([]string(nil), needs...)
@@ -140,38 +140,38 @@ func (f *File) connect(p *Pipeline) {
 }
 
 // job reads one job: facts are nil while they aren't known.
-func (r *reader) job(f *File, b *body, one instance, base *scope, facts *Facts) Job {
+func (r *reader) job(f *File, b *jobDecl, inst instance, base *scope, facts *Facts) Job {
 	job := Job{
-		Name: one.name, Image: f.image, Resources: Resources{CPU: defaultCPU, Memory: defaultMemory},
+		Name: inst.name, Image: f.image, Resources: Resources{CPU: defaultCPU, Memory: defaultMemory},
 		Timeout: defaultTimeout, OnNodeLoss: NodeLossRerun,
 	}
-	if one.values != nil {
-		job.Of, job.Matrix = b.name, maps.Clone(one.given)
+	if inst.values != nil {
+		job.Of, job.Matrix = b.name, maps.Clone(inst.combination)
 	}
 	sc := *base
-	sc.job, sc.matrix = b.name, one.values
-	inner := sc.under(r.variables(f.top.settings)).under(r.variables(b.settings))
-	r.in(inner, func() { r.jobIn(&job, f, b, facts) })
+	sc.job, sc.matrix = b.name, inst.values
+	inner := sc.withEnv(r.variables(f.top.settings)).withEnv(r.variables(b.settings))
+	r.withScope(inner, func() { r.jobInScope(&job, f, b, facts) })
 	return job
 }
 
 // jobIn reads a job in its scope.
-func (r *reader) jobIn(job *Job, f *File, b *body, facts *Facts) {
-	v := r.whenOf(facts, b, b.settings, f.top.settings)
+func (r *reader) jobInScope(job *Job, f *File, b *jobDecl, facts *Facts) {
+	v := r.jobWhen(facts, b, b.settings, f.top.settings)
 	job.When, job.Skip = v.When, v.skip
-	read := func() { r.filled(job, f, b, facts) }
+	read := func() { r.fillJob(job, f, b, facts) }
 	if job.Skip != "" {
-		r.aside(read) // what doesn't run can't be wrong for this commit
+		r.ignoreErrors(read) // what doesn't run can't be wrong for this commit
 		return
 	}
 	read()
 }
 
 // filled reads all of a job but its when.
-func (r *reader) filled(job *Job, f *File, b *body, facts *Facts) {
+func (r *reader) fillJob(job *Job, f *File, b *jobDecl, facts *Facts) {
 	var defaults stepDefaults
 	for _, e := range f.top.settings {
-		if merges[e.key] || !has(b.settings, e.key) {
+		if mergedSettings[e.key] || !hasEntry(b.settings, e.key) {
 			r.setting(job, &defaults, e)
 		}
 	}
@@ -184,8 +184,8 @@ func (r *reader) filled(job *Job, f *File, b *body, facts *Facts) {
 	if facts != nil && facts.Fork && job.Concurrency != nil { // whoever has a fork may name any group
 		job.Concurrency.Group += " (forks of " + facts.Repo + ")"
 	}
-	if b.allow != nil {
-		r.boolean(&job.AllowFailure, b.allow.value, "allow_failure")
+	if b.allowFailure != nil {
+		r.boolean(&job.AllowFailure, b.allowFailure.value, "allow_failure")
 		job.AllowErrors = job.AllowFailure
 	}
 	job.Env = r.jobEnv(r.scope, b.entry.at)
@@ -195,9 +195,9 @@ func (r *reader) filled(job *Job, f *File, b *body, facts *Facts) {
 }
 
 // merges are the settings of which a job's own and the top's both count.
-var merges = map[string]bool{"env": true, "secrets": true, "labels": true, "resources": true, "clone": true}
+var mergedSettings = map[string]bool{"env": true, "secrets": true, "labels": true, "resources": true, "clone": true}
 
-func has(all []entry, key string) bool {
+func hasEntry(all []entry, key string) bool {
 	for _, e := range all {
 		if e.key == key {
 			return true
@@ -228,7 +228,7 @@ func (r *reader) jobEnv(sc *scope, at *yaml.Node) map[string]string {
 // resolveAll puts the values of a scope's own layers into env.
 func (r *reader) resolveAll(sc *scope, env map[string]string) {
 	var layers []*layer
-	for l := sc.env; l != nil; l = l.below {
+	for l := sc.env; l != nil; l = l.parent {
 		layers = append(layers, l)
 	}
 	for i := len(layers) - 1; i >= 0; i-- {
@@ -251,12 +251,12 @@ func (r *reader) resolveLayer(sc *scope, l *layer, env map[string]string) {
 }
 
 // warnSteps tells of dependencies that were probably meant as needs.
-func (r *reader) warnSteps(b *body) {
+func (r *reader) warnStepDependencies(b *jobDecl) {
 	if b.steps.value == nil || b.steps.value.Kind != yaml.SequenceNode {
 		return
 	}
-	known := map[string]bool{}
-	var wanted []name
+	stepNames := map[string]bool{}
+	var packages []posString
 	for _, item := range b.steps.value.Content {
 		item = resolve(item)
 		if item.Kind != yaml.MappingNode {
@@ -265,16 +265,16 @@ func (r *reader) warnSteps(b *body) {
 		for _, e := range r.merged(item, "step") {
 			switch {
 			case e.key == "name":
-				known[e.value.Value] = true
+				stepNames[e.value.Value] = true
 			case e.key == "dependencies" && e.value.Kind == yaml.SequenceNode:
 				for _, d := range e.value.Content {
-					wanted = append(wanted, name{resolve(d).Value, d})
+					packages = append(packages, posString{resolve(d).Value, d})
 				}
 			}
 		}
 	}
-	for _, d := range wanted {
-		if known[d.text] {
+	for _, d := range packages {
+		if stepNames[d.text] {
 			r.warnf(d.at, "dependencies: %s is a step of this job: dependencies are packages to install; for order use needs", quote(d.text))
 		}
 	}

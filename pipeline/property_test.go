@@ -12,7 +12,7 @@ import (
 )
 
 // drawn is a matrix as a test draws it.
-type drawn struct {
+type randomMatrix struct {
 	axes             []axis
 	include, exclude []combination
 }
@@ -33,8 +33,8 @@ func drawCombinations(t *rapid.T, label string, keys []string) []combination {
 	return all
 }
 
-func drawMatrix(t *rapid.T) drawn {
-	var d drawn
+func drawMatrix(t *rapid.T) randomMatrix {
+	var d randomMatrix
 	var keys []string
 	for i := range rapid.IntRange(0, 3).Draw(t, "axes") {
 		a := axis{key: string(rune('a' + i))}
@@ -49,7 +49,7 @@ func drawMatrix(t *rapid.T) drawn {
 	return d
 }
 
-func (d drawn) yaml() string {
+func (d randomMatrix) yaml() string {
 	var b strings.Builder
 	b.WriteString("jobs:\n  j:\n    steps: [{command: x}]\n    matrix:\n      x-none:\n")
 	for _, a := range d.axes {
@@ -73,7 +73,7 @@ func (d drawn) yaml() string {
 
 // dumb is the second implementation. It counts through the combinations like an
 // odometer, and asks of each which includes are its own.
-func (d drawn) dumb() []map[string]string {
+func (d randomMatrix) naiveExpand() []map[string]string {
 	total := 1
 	for _, a := range d.axes {
 		total *= len(a.values)
@@ -81,9 +81,9 @@ func (d drawn) dumb() []map[string]string {
 	if len(d.axes) == 0 {
 		total = 0
 	}
-	fits := func(one map[string]string, c combination, only func(k string) bool) bool {
+	matched := func(inst map[string]string, c combination, only func(k string) bool) bool {
 		for k, v := range c {
-			if only(k) && one[k] != v {
+			if only(k) && inst[k] != v {
 				return false
 			}
 		}
@@ -95,22 +95,22 @@ func (d drawn) dumb() []map[string]string {
 	var all []map[string]string
 	used := map[int]bool{}
 	for n := range total {
-		one, rest := map[string]string{}, n
+		inst, rest := map[string]string{}, n
 		for i := len(d.axes) - 1; i >= 0; i-- {
 			values := d.axes[i].values
-			one[d.axes[i].key] = values[rest%len(values)]
+			inst[d.axes[i].key] = values[rest%len(values)]
 			rest /= len(values)
 		}
 		out := false
 		for _, ex := range d.exclude {
-			out = out || fits(one, ex, func(string) bool { return true })
+			out = out || matched(inst, ex, func(string) bool { return true })
 		}
 		if out {
 			continue
 		}
-		full := maps.Clone(one)
+		full := maps.Clone(inst)
 		for i, in := range d.include {
-			if fits(one, in, isAxis) {
+			if matched(inst, in, isAxis) {
 				used[i] = true
 				for k, v := range in {
 					full[k] = v
@@ -130,16 +130,16 @@ func (d drawn) dumb() []map[string]string {
 func TestMatrixProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawMatrix(t)
-		want := d.dumb()
-		twice := false
+		want := d.naiveExpand()
+		duplicate := false
 		for i := range want {
 			for j := range i {
-				twice = twice || maps.Equal(want[i], want[j])
+				duplicate = duplicate || maps.Equal(want[i], want[j])
 			}
 		}
 		p, err := plan("", []byte(d.yaml()), Options{})
-		if refuse := twice || len(want) == 0; refuse != (err != nil) {
-			t.Fatalf("refused: %v, want %v\n%s", err, refuse, d.yaml())
+		if wantErr := duplicate || len(want) == 0; wantErr != (err != nil) {
+			t.Fatalf("refused: %v, want %v\n%s", err, wantErr, d.yaml())
 		}
 		if err != nil {
 			return
@@ -209,7 +209,7 @@ func TestNeedsProperty(t *testing.T) {
 		if err != nil {
 			return
 		}
-		of := func(j Job) int {
+		jobIndex := func(j Job) int {
 			i := 0
 			_, _ = fmt.Sscanf(j.Name, "j%d", &i)
 			return i
@@ -217,7 +217,7 @@ func TestNeedsProperty(t *testing.T) {
 		for _, job := range p.Jobs {
 			var want []string
 			for _, other := range p.Jobs {
-				if needs[of(job)][of(other)] {
+				if needs[jobIndex(job)][jobIndex(other)] {
 					want = append(want, other.Name)
 				}
 			}
@@ -234,31 +234,31 @@ func TestGlobProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		glob := strings.Join(rapid.SliceOfN(pieces, 0, 6).Draw(t, "glob"), "")
 		text := strings.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "/"}), 0, 7).Draw(t, "text"), "")
-		if got, want := globFits(glob, text), dumbGlob(parseGlob(glob), text); got != want {
+		if got, want := matchGlob(glob, text), naiveMatch(parseGlob(glob), text); got != want {
 			t.Fatalf("%q fits %q: %v, want %v", glob, text, got, want)
 		}
 	})
 }
 
-func dumbGlob(parts []globPart, s string) bool {
+func naiveMatch(parts []globPart, s string) bool {
 	if len(parts) == 0 {
 		return s == ""
 	}
 	for i := range len(s) + 1 {
-		head, fits := s[:i], false
+		head, matched := s[:i], false
 		switch parts[0].kind {
 		case globChar:
-			fits = head == string(parts[0].char)
+			matched = head == string(parts[0].char)
 		case globAny:
-			fits = i == 1 && head != "/"
+			matched = i == 1 && head != "/"
 		case globStar:
-			fits = !strings.Contains(head, "/")
+			matched = !strings.Contains(head, "/")
 		case globAll:
-			fits = true
+			matched = true
 		case globDirs:
-			fits = head == "" || strings.HasSuffix(head, "/")
+			matched = head == "" || strings.HasSuffix(head, "/")
 		}
-		if fits && dumbGlob(parts[1:], s[i:]) {
+		if matched && naiveMatch(parts[1:], s[i:]) {
 			return true
 		}
 	}

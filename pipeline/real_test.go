@@ -21,7 +21,7 @@ func TestRealFiles(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			name, got := outcome(t, base, data)
+			name, got := goldenOutput(t, base, data)
 			if name != base+".plan" {
 				t.Fatal(got)
 			}

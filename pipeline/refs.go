@@ -6,19 +6,19 @@ import (
 )
 
 // piece is a stretch of text as it is, or a reference to what replaces it.
-type piece struct {
+type segment struct {
 	text string // for a reference what stands between ${ and }
 	ref  bool
 }
 
 // pieces takes a value apart: ${X} is a reference, $${ stands for ${, and any
 // other $ for itself.
-func pieces(s string) ([]piece, error) {
-	var all []piece
+func splitRefs(s string) ([]segment, error) {
+	var all []segment
 	var plain strings.Builder
 	flush := func() {
 		if plain.Len() > 0 {
-			all = append(all, piece{text: plain.String()})
+			all = append(all, segment{text: plain.String()})
 			plain.Reset()
 		}
 	}
@@ -41,7 +41,7 @@ func pieces(s string) ([]piece, error) {
 				return nil, fmt.Errorf("%s is not closed: write $${ where ${ itself is meant", quote(s))
 			}
 			flush()
-			all = append(all, piece{s[len("${"):end], true})
+			all = append(all, segment{s[len("${"):end], true})
 			s = s[end+1:]
 		default:
 			plain.WriteByte('$')
@@ -69,7 +69,7 @@ const (
 // "; rm -r /" would be run. $${ becomes ${, all else is the shell's own.
 //
 // known answers with what is wrong with a reference, or nil.
-func shellRefs(s string, known func(ref string) error) (string, error) {
+func shellRefs(s string, check func(ref string) error) (string, error) {
 	var b strings.Builder
 	for {
 		i := strings.IndexByte(s, '$')
@@ -84,13 +84,13 @@ func shellRefs(s string, known func(ref string) error) (string, error) {
 			s = s[len("$${"):]
 			continue
 		}
-		ref, rest, ok := ownRef(s)
+		ref, rest, ok := cutParamRef(s)
 		if !ok {
 			b.WriteByte('$')
 			s = s[1:]
 			continue
 		}
-		if err := known(ref); err != nil {
+		if err := check(ref); err != nil {
 			return "", err
 		}
 		kind, name, _ := strings.Cut(ref, ".")
@@ -104,7 +104,7 @@ func shellRefs(s string, known func(ref string) error) (string, error) {
 }
 
 // ownRef takes a ${matrix.x} or ${inputs.x} from the front of s.
-func ownRef(s string) (ref, rest string, ok bool) {
+func cutParamRef(s string) (ref, rest string, ok bool) {
 	if !strings.HasPrefix(s, "${matrix.") && !strings.HasPrefix(s, "${inputs.") {
 		return "", s, false
 	}
@@ -117,15 +117,15 @@ func ownRef(s string) (ref, rest string, ok bool) {
 
 // expression finds what people write who are used to other systems, ${{ matrix.go }}
 // or ${ matrix.go }, and says what is meant.
-func expression(s string) (wrong, right string) {
+func findExpression(s string) (wrong, right string) {
 	for i := strings.Index(s, "${"); i >= 0; i = strings.Index(s, "${") {
 		escaped := i > 0 && s[i-1] == '$'
 		s = s[i:]
 		inner := strings.TrimLeft(s[len("${"):], "{")
 		double := len(inner) < len(s)-len("${")
 		name := strings.TrimLeft(inner, " \t")
-		own := strings.HasPrefix(name, "matrix.") || strings.HasPrefix(name, "inputs.")
-		if escaped || !double && (!own || len(name) == len(inner)) {
+		isParam := strings.HasPrefix(name, "matrix.") || strings.HasPrefix(name, "inputs.")
+		if escaped || !double && (!isParam || len(name) == len(inner)) {
 			s = s[len("${"):]
 			continue
 		}
@@ -135,7 +135,7 @@ func expression(s string) (wrong, right string) {
 			closed := end + 1 + len(wrong[end+1:]) - len(strings.TrimLeft(wrong[end+1:], "}"))
 			wrong = wrong[:closed]
 		}
-		if name = strings.TrimSpace(name); own && !strings.ContainsAny(name, " \t\n") {
+		if name = strings.TrimSpace(name); isParam && !strings.ContainsAny(name, " \t\n") {
 			return wrong, "${" + short(name) + "}"
 		}
 		return wrong, "${matrix.x}, ${inputs.x} or a variable such as $NARWHAL_COMMIT"

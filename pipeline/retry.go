@@ -15,7 +15,7 @@ func (r *reader) retry(n *yaml.Node, job bool) *Retry {
 		return to
 	}
 	all, _ := r.fields(n, "retry", inRetry)
-	if !has(all, "max") {
+	if !hasEntry(all, "max") {
 		r.errorf(n, `retry: "max" is missing: how often is it tried again?`)
 	}
 	for _, e := range all {
@@ -27,7 +27,7 @@ func (r *reader) retry(n *yaml.Node, job bool) *Retry {
 		case "exit_codes":
 			to.ExitCodes = r.exitCodes(e.value)
 		case "backoff":
-			setParsed(r, &to.Backoff, e, "retry.backoff", "a time", timeUpTo(maxBackoff))
+			setParsed(r, &to.Backoff, e, "retry.backoff", "a time", durationUpTo(maxBackoff))
 		}
 	}
 	if len(to.ExitCodes) > 0 && len(to.When) > 0 &&
@@ -42,11 +42,11 @@ func (r *reader) retry(n *yaml.Node, job bool) *Retry {
 
 func (r *reader) classes(n *yaml.Node, job bool) []Class {
 	var all []Class
-	for _, s := range r.some(n, "retry.when", maxNameLen, maxPaths) {
+	for _, s := range r.oneOrMore(n, "retry.when", maxNameLen, maxPaths) {
 		c := Class(s.text)
 		switch {
 		case !slices.Contains(classes(), s.text):
-			r.errorf(s.at, "retry.when: %s", notOne(s.text, classes()))
+			r.errorf(s.at, "retry.when: %s", invalidChoice(s.text, classes()))
 		case !job && (c == ClassNodeLost || c == ClassImagePull):
 			r.errorf(s.at, "retry.when: a step is tried again within its job, which %s ends: put this retry in the job", c)
 		case !slices.Contains(all, c):
@@ -83,7 +83,7 @@ func (r *reader) concurrency(n *yaml.Node) *Concurrency {
 		return to
 	}
 	all, _ := r.fields(n, "concurrency", inConcurrency)
-	if !has(all, "group") {
+	if !hasEntry(all, "group") {
 		r.errorf(n, `concurrency: "group" is missing: what is counted together?`)
 	}
 	for _, e := range all {

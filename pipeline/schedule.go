@@ -32,7 +32,7 @@ func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
 	if !ok {
 		return s
 	}
-	r.wanted(n, "a schedule", all, inSchedule)
+	r.requireKeys(n, "a schedule", all, inSchedule)
 	for _, e := range all {
 		switch e.key {
 		case "cron":
@@ -60,7 +60,7 @@ func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
 			s.Inputs = r.scheduleInputs(e.value, inputs)
 		}
 	}
-	given(inputs, s.Inputs, true, func(_ *Input, message string) { r.errorf(n, "schedule: %s", message) })
+	checkInputs(inputs, s.Inputs, true, func(_ *Input, message string) { r.errorf(n, "schedule: %s", message) })
 	return s
 }
 
@@ -86,11 +86,11 @@ func (r *reader) scheduleInputs(n *yaml.Node, inputs []Input) map[string]string 
 // gives answers in the zone of the times that it is asked with; see wallClock for the
 // days on which the clocks there change.
 func ParseCron(text string) (cron.Schedule, error) {
-	for _, word := range strings.Fields(text) {
+	for _, field := range strings.Fields(text) {
 		switch {
-		case strings.Contains(word, "="):
+		case strings.Contains(field, "="):
 			return nil, errors.New(`the zone belongs in "timezone"`)
-		case strings.HasPrefix(word, "@every"), strings.HasPrefix(word, "@reboot"):
+		case strings.HasPrefix(field, "@every"), strings.HasPrefix(field, "@reboot"):
 			return nil, errCron
 		}
 	}

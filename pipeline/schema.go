@@ -8,8 +8,8 @@ import (
 // Schema gives the JSON Schema (draft 2020-12) of a narwhal.yml, for editors. What
 // it refuses Read refuses too; Read, which knows more, refuses more.
 func Schema() []byte {
-	defs := make(map[string]any, len(places))
-	for _, p := range places {
+	defs := make(map[string]any, len(sections))
+	for _, p := range sections {
 		defs[p.id] = p.schema()
 	}
 	// An editor resolves aliases before it validates, so it sees a list alias as a nested list.
@@ -30,29 +30,29 @@ func Schema() []byte {
 }
 
 // ignored are the keys that give YAML anchors a home.
-const ignored = "^x-"
+const extensionKeyPattern = "^x-"
 
-func (p *place) schema() map[string]any {
+func (p *section) schema() map[string]any {
 	properties := make(map[string]any, len(p.fields))
 	for _, f := range p.fields {
-		s := f.takes.schema()
+		s := f.shape.schema()
 		s["description"] = f.doc
 		properties[f.key] = s
 	}
 	s := map[string]any{
 		"type":                 "object",
 		"properties":           properties,
-		"patternProperties":    map[string]any{ignored: true},
+		"patternProperties":    map[string]any{extensionKeyPattern: true},
 		"additionalProperties": false,
 	}
 	if p.rest != nil {
 		s["additionalProperties"] = p.rest.schema()
 	}
-	if len(p.must) > 0 {
-		s["required"] = p.must
+	if len(p.required) > 0 {
+		s["required"] = p.required
 	}
 	var groups []any
-	for _, keys := range p.one {
+	for _, keys := range p.exactlyOne {
 		var either []any
 		for _, k := range keys {
 			either = append(either, map[string]any{"required": []string{k}})
@@ -66,44 +66,44 @@ func (p *place) schema() map[string]any {
 }
 
 // reference is in a text that holds a ${…}, which nothing is known of yet.
-const reference = `\$\{`
+const referencePattern = `\$\{`
 
 func (s *shape) schema() map[string]any {
 	var to map[string]any
 	switch s.kind {
 	case isText:
 		types := []string{"string", "number", "boolean"}
-		if s.nothing {
+		if s.nullable {
 			types = append(types, "null")
 		}
 		return map[string]any{"type": types}
 	case isNumber:
-		to = anyOf(map[string]any{"type": "integer", "minimum": s.least, "maximum": s.most},
-			map[string]any{"type": "string", "pattern": `^[+-]?[0-9]+$|` + reference})
+		to = anyOf(map[string]any{"type": "integer", "minimum": s.min, "maximum": s.max},
+			map[string]any{"type": "string", "pattern": `^[+-]?[0-9]+$|` + referencePattern})
 	case isBool:
 		to = anyOf(map[string]any{"type": "boolean"},
-			map[string]any{"type": "string", "pattern": "^(true|True|TRUE|false|False|FALSE)$|" + reference})
+			map[string]any{"type": "string", "pattern": "^(true|True|TRUE|false|False|FALSE)$|" + referencePattern})
 	case isChoice:
-		to = anyOf(map[string]any{"enum": s.words}, map[string]any{"type": "string", "pattern": reference})
+		to = anyOf(map[string]any{"enum": s.choices}, map[string]any{"type": "string", "pattern": referencePattern})
 	case isList:
-		to = map[string]any{"type": "array", "items": s.of.schema()}
-		if s.some {
+		to = map[string]any{"type": "array", "items": s.elem.schema()}
+		if s.nonEmpty {
 			to["minItems"] = 1
 		}
 	case isMap:
 		to = s.mapSchema()
 	case isObject:
-		to = map[string]any{"$ref": "#/$defs/" + s.in.id}
+		to = map[string]any{"$ref": "#/$defs/" + s.section.id}
 	case isCommands:
 		to = anyOf(text.schema(), map[string]any{"type": "array", "items": commandsRef(), "minItems": 1})
 	case isEither:
 		var all []map[string]any
-		for _, one := range s.any {
-			all = append(all, one.schema())
+		for _, inst := range s.alternatives {
+			all = append(all, inst.schema())
 		}
 		to = anyOf(all...)
 	}
-	if s.nothing {
+	if s.nullable {
 		return anyOf(to, map[string]any{"type": "null"})
 	}
 	return to
@@ -116,10 +116,10 @@ func anyOf(all ...map[string]any) map[string]any { return map[string]any{"anyOf"
 func (s *shape) mapSchema() map[string]any {
 	to := map[string]any{
 		"type":                 "object",
-		"patternProperties":    map[string]any{ignored: true, s.names.pattern: s.of.schema()},
+		"patternProperties":    map[string]any{extensionKeyPattern: true, s.names.pattern: s.elem.schema()},
 		"additionalProperties": false,
 	}
-	if s.some {
+	if s.nonEmpty {
 		to["minProperties"] = 1
 	}
 	return to

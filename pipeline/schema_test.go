@@ -34,7 +34,7 @@ func TestSchemaFile(t *testing.T) {
 	}
 }
 
-func compiled(t *testing.T) *jsonschema.Schema {
+func compileSchema(t *testing.T) *jsonschema.Schema {
 	t.Helper()
 	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(Schema()))
 	if err != nil {
@@ -101,7 +101,7 @@ func asJSON(t *testing.T, data []byte) any {
 	if err := yaml.Unmarshal(data, &v); err != nil {
 		t.Fatalf("%v\n%s", err, data)
 	}
-	encoded, err := json.Marshal(texted(v))
+	encoded, err := json.Marshal(stringifyKeys(v))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, data)
 	}
@@ -113,28 +113,28 @@ func asJSON(t *testing.T, data []byte) any {
 }
 
 // texted makes keys strings, as JSON has them.
-func texted(v any) any {
+func stringifyKeys(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
 		for k := range v {
-			v[k] = texted(v[k])
+			v[k] = stringifyKeys(v[k])
 		}
 	case map[any]any:
 		m := make(map[string]any, len(v))
 		for k := range v {
-			m[fmt.Sprint(k)] = texted(v[k])
+			m[fmt.Sprint(k)] = stringifyKeys(v[k])
 		}
 		return m
 	case []any:
 		for i := range v {
-			v[i] = texted(v[i])
+			v[i] = stringifyKeys(v[i])
 		}
 	}
 	return v
 }
 
-func TestSchemaTakesWhatIsRead(t *testing.T) {
-	schema := compiled(t)
+func TestSchemaAcceptsValidFiles(t *testing.T) {
+	schema := compileSchema(t)
 	all := samples(t)
 	if len(all) < 40 {
 		t.Errorf("only %d samples", len(all))
@@ -150,14 +150,14 @@ func TestSchemaTakesWhatIsRead(t *testing.T) {
 const everyKey = "every.txt"
 
 // keysOf are the keys that the samples whose names begin so have, by place.
-func keysOf(t *testing.T, begin string) map[string]bool {
+func usedKeys(t *testing.T, prefix string) map[string]bool {
 	t.Helper()
 	used := make(map[string]bool)
 	for _, s := range samples(t) {
-		if !strings.HasPrefix(s.name, begin) {
+		if !strings.HasPrefix(s.name, prefix) {
 			continue
 		}
-		walkPlaces(asJSON(t, s.data), object(inTop), func(v map[string]any, p *place) {
+		walkSections(asJSON(t, s.data), object(inTop), func(v map[string]any, p *section) {
 			for k := range v {
 				used[p.id+"."+k] = true
 			}
@@ -168,8 +168,8 @@ func keysOf(t *testing.T, begin string) map[string]bool {
 
 // TestEveryKey keeps the mutations below honest.
 func TestEveryKey(t *testing.T) {
-	used := keysOf(t, everyKey)
-	for _, p := range places {
+	used := usedKeys(t, everyKey)
+	for _, p := range sections {
 		for _, f := range p.fields {
 			if !used[p.id+"."+f.key] {
 				t.Errorf("%s has no %q %s", everyKey, f.key, p.where)
@@ -182,12 +182,12 @@ func TestEveryKey(t *testing.T) {
 // What can stand at the top and in a job is shown at one of the two.
 func TestExampleOfEveryKey(t *testing.T) {
 	const reference = "docs/pipeline.md"
-	used := keysOf(t, reference)
+	used := usedKeys(t, reference)
 	for _, f := range settings {
 		either := used[inTop.id+"."+f.key] || used[inJob.id+"."+f.key]
 		used[inTop.id+"."+f.key], used[inJob.id+"."+f.key] = either, either
 	}
-	for _, p := range places {
+	for _, p := range sections {
 		for _, f := range p.fields {
 			if !used[p.id+"."+f.key] {
 				t.Errorf("%s has no example of %q %s", reference, f.key, p.where)
@@ -197,32 +197,32 @@ func TestExampleOfEveryKey(t *testing.T) {
 }
 
 // walkPlaces visits the maps of a document that are places.
-func walkPlaces(v any, s *shape, visit func(map[string]any, *place)) {
+func walkSections(v any, s *shape, visit func(map[string]any, *section)) {
 	switch s.kind {
 	case isList:
 		if list, ok := v.([]any); ok {
 			for _, item := range list {
-				walkPlaces(item, s.of, visit)
+				walkSections(item, s.elem, visit)
 			}
 		}
 	case isMap:
 		if m, ok := v.(map[string]any); ok {
 			for k, item := range m {
 				if !strings.HasPrefix(k, "x-") {
-					walkPlaces(item, s.of, visit)
+					walkSections(item, s.elem, visit)
 				}
 			}
 		}
 	case isEither:
-		for _, one := range s.any {
-			walkPlaces(v, one, visit)
+		for _, inst := range s.alternatives {
+			walkSections(v, inst, visit)
 		}
 	case isObject:
 		if m, ok := v.(map[string]any); ok {
-			visit(m, s.in)
-			for _, f := range s.in.fields {
+			visit(m, s.section)
+			for _, f := range s.section.fields {
 				if item, ok := m[f.key]; ok {
-					walkPlaces(item, f.takes, visit)
+					walkSections(item, f.shape, visit)
 				}
 			}
 		}
@@ -231,8 +231,8 @@ func walkPlaces(v any, s *shape, visit func(map[string]any, *place)) {
 
 // mutations change one value at a time and give the file that has it, and whether
 // the schema must see what is wrong with it.
-func mutations(root any, s *shape, try func(what string, must bool)) {
-	walkPlaces(root, s, func(m map[string]any, p *place) {
+func forEachMutation(root any, s *shape, try func(what string, mustReject bool)) {
+	walkSections(root, s, func(m map[string]any, p *section) {
 		if p.rest == nil {
 			m["zzz"] = "a"
 			try("an unknown key "+p.where, true)
@@ -242,7 +242,7 @@ func mutations(root any, s *shape, try func(what string, must bool)) {
 			if strings.HasPrefix(key, "x-") {
 				continue
 			}
-			was := m[key]
+			original := m[key]
 			nested := []any{[]any{1}}
 			if p == inStep && strings.HasPrefix(key, "command") { // the schema cannot tell a list alias from a list
 				nested = []any{[]any{map[string]any{}}}
@@ -257,7 +257,7 @@ func mutations(root any, s *shape, try func(what string, must bool)) {
 			}
 			delete(m, key)
 			try(fmt.Sprintf("no %s %s", key, p.where), false)
-			m[key] = was
+			m[key] = original
 		}
 	})
 }
@@ -266,44 +266,44 @@ func mutations(root any, s *shape, try func(what string, must bool)) {
 // refuses must be refused by Read; of a wrong type or a key that there isn't, both
 // must tell.
 func TestSchemaAgainstRead(t *testing.T) {
-	schema := compiled(t)
-	count, refused := 0, 0
+	schema := compileSchema(t)
+	count, rejected := 0, 0
 	for _, s := range samples(t) {
 		if !strings.HasPrefix(s.name, everyKey) {
 			continue
 		}
 		root := asJSON(t, s.data)
-		mutations(root, object(inTop), func(what string, must bool) {
+		forEachMutation(root, object(inTop), func(what string, mustReject bool) {
 			count++
 			data, err := json.Marshal(root) // which is YAML too
 			if err != nil {
 				t.Fatal(err)
 			}
-			read, wrong := error(nil), schema.Validate(asJSON(t, data))
-			if _, read = Read("narwhal.yml", data, Options{}); wrong != nil {
-				refused++
+			readErr, schemaErr := error(nil), schema.Validate(asJSON(t, data))
+			if _, readErr = Read("narwhal.yml", data, Options{}); schemaErr != nil {
+				rejected++
 			}
 			switch {
-			case wrong != nil && read == nil:
-				t.Errorf("%s: %s: the schema refuses it, Read doesn't: %v", s.name, what, wrong)
-			case must && (read == nil || wrong == nil):
-				t.Errorf("%s: %s: read %v, schema %v", s.name, what, read, wrong)
+			case schemaErr != nil && readErr == nil:
+				t.Errorf("%s: %s: the schema refuses it, Read doesn't: %v", s.name, what, schemaErr)
+			case mustReject && (readErr == nil || schemaErr == nil):
+				t.Errorf("%s: %s: read %v, schema %v", s.name, what, readErr, schemaErr)
 			}
 		})
 	}
-	t.Logf("%d changes, %d refused by the schema", count, refused)
-	if refused < 900 {
-		t.Errorf("of %d changes the schema refuses %d", count, refused)
+	t.Logf("%d changes, %d refused by the schema", count, rejected)
+	if rejected < 900 {
+		t.Errorf("of %d changes the schema refuses %d", count, rejected)
 	}
 }
 
 // TestKeyNames compares the two ways of saying which keys there are.
 func TestKeyNames(t *testing.T) {
-	words := []string{"", "a", "x", "xa", "x-", "x-a", "X-a", "x_", "x.", "x/", "_", "_a", "9", "9a", "a9", "a-b", "a.b", "a/b", "-a", ".a", "/a", "a b", "ä", "a_", "x9", "xx-"}
+	assignments := []string{"", "a", "x", "xa", "x-", "x-a", "X-a", "x_", "x.", "x/", "_", "_a", "9", "9a", "a9", "a-b", "a.b", "a/b", "-a", ".a", "/a", "a b", "ä", "a_", "x9", "xx-"}
 	for _, k := range []keyNames{variableNames, inputNames, matrixNames, jobNames, labelNames} {
 		re := regexp.MustCompile(k.pattern)
-		for _, w := range words {
-			if got, want := re.MatchString(w), k.fit(w, 63) && !strings.HasPrefix(w, "x-"); got != want {
+		for _, w := range assignments {
+			if got, want := re.MatchString(w), k.valid(w, 63) && !strings.HasPrefix(w, "x-"); got != want {
 				t.Errorf("%s: %q fits: %v, want %v", k.pattern, w, got, want)
 			}
 		}

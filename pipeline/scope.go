@@ -25,7 +25,7 @@ type scope struct {
 
 // layer is one env of the file, laid over those of the places around it.
 type layer struct {
-	below     *layer
+	parent    *layer
 	variables map[string]*variable
 	order     []*variable // as in the file, so that the same error is told every time
 }
@@ -42,10 +42,10 @@ type variable struct {
 }
 
 // under gives a scope whose innermost env is that of variables.
-func (sc *scope) under(variables []*variable) *scope {
+func (sc *scope) withEnv(variables []*variable) *scope {
 	inner := *sc
 	if len(variables) > 0 {
-		l := &layer{below: sc.env, variables: make(map[string]*variable, len(variables)), order: variables}
+		l := &layer{parent: sc.env, variables: make(map[string]*variable, len(variables)), order: variables}
 		for _, v := range variables {
 			l.variables[v.name] = v
 		}
@@ -57,7 +57,7 @@ func (sc *scope) under(variables []*variable) *scope {
 // find looks a variable up, from a layer downwards. A variable that names itself
 // means the one that it is laid over.
 func (l *layer) find(name string, self *variable) (*variable, *layer) {
-	for ; l != nil; l = l.below {
+	for ; l != nil; l = l.parent {
 		if v := l.variables[name]; v != nil && v != self {
 			return v, l
 		}
@@ -79,7 +79,7 @@ func (r *reader) expand(n *yaml.Node, what, s string) (string, bool) {
 
 // literal takes a value where nothing is replaced.
 func (r *reader) literal(n *yaml.Node, what, s string) (string, bool) {
-	all, err := pieces(s)
+	all, err := splitRefs(s)
 	if err != nil || len(all) > 1 || len(all) == 1 && all[0].ref {
 		r.errorf(n, "%s: %s: nothing is replaced here, write the value itself, or $${ where ${ is meant", what, quote(s))
 		return "", false
@@ -89,7 +89,7 @@ func (r *reader) literal(n *yaml.Node, what, s string) (string, bool) {
 
 // expandIn works in a scope, for the variable self where its value is wanted.
 func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, what, s string) (string, bool) {
-	all, err := pieces(s)
+	all, err := splitRefs(s)
 	if err != nil {
 		r.errorf(n, "%s: %v", what, err)
 		return "", false
@@ -102,7 +102,7 @@ func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, what, s strin
 		}
 		text, ok := p.text, true
 		if p.ref {
-			text, ok, err = r.value(sc, self, p.text)
+			text, ok, err = r.lookup(sc, self, p.text)
 			if err != nil {
 				r.errorf(n, "%s: %v", what, err)
 			}
@@ -124,55 +124,55 @@ func (r *reader) spend(n *yaml.Node, size int) bool {
 	if r.budget -= size; r.budget >= 0 {
 		return true
 	}
-	if r.spent == nil {
-		r.spent = n
-		r.errorf(n, "%s", tooLong)
+	if r.exhaustedAt == nil {
+		r.exhaustedAt = n
+		r.errorf(n, "%s", expandedTooLarge)
 	}
 	return false
 }
 
-const tooLong = "with all ${…} replaced the file is larger than 4 MiB"
+const expandedTooLarge = "with all ${…} replaced the file is larger than 4 MiB"
 
 // value gives what replaces a reference. It answers false and no error where
 // that isn't known yet, or where the error has been noted already.
-func (r *reader) value(sc *scope, self *variable, ref string) (string, bool, error) {
+func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, error) {
 	if path, ok := strings.CutPrefix(ref, "checksum:"); ok {
 		if !sc.checksums {
 			return "", false, fmt.Errorf("${%s}: checksums are for the key and the restore_keys of a cache", short(ref))
 		}
-		if err := checksumPath(path); err != nil {
+		if err := checkChecksumPath(path); err != nil {
 			return "", false, err
 		}
 		return "${" + ref + "}", true, nil
 	}
 	if strings.HasPrefix(ref, "matrix.") || strings.HasPrefix(ref, "inputs.") {
-		if err := sc.checkOwn(ref); err != nil {
+		if err := sc.checkParamRef(ref); err != nil {
 			return "", false, err
 		}
 		from := sc.inputs
 		if strings.HasPrefix(ref, "matrix.") {
 			from = sc.matrix
 		}
-		return r.safe(sc, ref, from[ref[len("matrix."):]])
+		return r.checkedValue(sc, ref, from[ref[len("matrix."):]])
 	}
 	if v, builtIn := sc.facts[ref]; builtIn {
-		return r.safe(sc, ref, v)
+		return r.checkedValue(sc, ref, v)
 	}
 	if !isEnvName(ref) {
-		return "", false, badRef(ref)
+		return "", false, invalidRef(ref)
 	}
 	v, at := sc.env.find(ref, self)
 	switch {
 	case v == nil && self != nil && self.name == ref:
 		return "", false, fmt.Errorf("${%s} names itself: there is no other below it", short(ref))
 	case v == nil:
-		return "", false, sc.unknown(ref, len(r.found) < 2*maxErrors)
+		return "", false, sc.unknownVariable(ref, len(r.errs) < 2*maxErrors)
 	}
 	return r.resolve(sc, v, at, ref)
 }
 
 // safe gives a value, unless it would ask for a checksum that the file doesn't.
-func (r *reader) safe(sc *scope, ref, value string) (string, bool, error) {
+func (r *reader) checkedValue(sc *scope, ref, value string) (string, bool, error) {
 	if sc.static {
 		return "", false, nil
 	}
@@ -189,8 +189,8 @@ func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string,
 		return "", false, fmt.Errorf("${%s}: variables that are made of each other", short(ref))
 	case finished:
 	case unvisited:
-		if r.deep++; r.deep > maxRefDepth {
-			r.deep--
+		if r.refDepth++; r.refDepth > maxRefDepth {
+			r.refDepth--
 			return "", false, fmt.Errorf("${%s}: variables made of each other more than %d deep", short(ref), maxRefDepth)
 		}
 		v.state = onPath
@@ -202,7 +202,7 @@ func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string,
 			v.ok = false
 		}
 		v.state = finished
-		r.deep--
+		r.refDepth--
 	}
 	if !v.ok {
 		return "", false, nil
@@ -214,7 +214,7 @@ func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string,
 }
 
 // checkOwn says what is wrong with a matrix.x or inputs.x.
-func (sc *scope) checkOwn(ref string) error {
+func (sc *scope) checkParamRef(ref string) error {
 	kind, name, _ := strings.Cut(ref, ".")
 	known, none := sc.inputs, `the file has no "inputs"`
 	if kind == "matrix" {
@@ -233,21 +233,21 @@ func (sc *scope) checkOwn(ref string) error {
 	if s := suggest(name, names); s != "" {
 		return fmt.Errorf("${%s}: there is no %s: did you mean ${%s.%s}?", short(ref), quote(name), kind, s)
 	}
-	return fmt.Errorf("${%s}: there is no %s: %s has %s", short(ref), quote(name), kind, someOf(names))
+	return fmt.Errorf("${%s}: there is no %s: %s has %s", short(ref), quote(name), kind, joinNames(names))
 }
 
 // later are variables that a step has, and that nobody knows before it runs.
-var later = []string{
+var runtimeVariables = []string{
 	"NARWHAL_ATTEMPT", "NARWHAL_FENCE_TOKEN", "NARWHAL_JOB", "NARWHAL_JOB_NAME", "NARWHAL_NODE", "NARWHAL_NODE_ID", "NARWHAL_URL",
 }
 
 // unknown says that there is no such variable, and with hint which was meant.
-func (sc *scope) unknown(ref string, hint bool) error {
-	if slices.Contains(later, ref) {
+func (sc *scope) unknownVariable(ref string, hint bool) error {
+	if slices.Contains(runtimeVariables, ref) {
 		return fmt.Errorf("${%s} is known only while the job runs: use it in a command", ref)
 	}
-	names := slices.Concat(slices.Sorted(maps.Keys(sc.facts)), later)
-	for l := sc.env; l != nil && hint; l = l.below {
+	names := slices.Concat(slices.Sorted(maps.Keys(sc.facts)), runtimeVariables)
+	for l := sc.env; l != nil && hint; l = l.parent {
 		for _, v := range l.order[:min(len(l.order), maxSuggested)] {
 			names = append(names, v.name)
 		}
@@ -259,7 +259,7 @@ func (sc *scope) unknown(ref string, hint bool) error {
 		"write $${ where ${ itself is meant", short(ref))
 }
 
-func badRef(ref string) error {
+func invalidRef(ref string) error {
 	hint := "${VAR}, ${matrix.x}, ${inputs.x} and ${checksum:path} are all there is; write $${ where ${ itself is meant"
 	switch {
 	case strings.Contains(ref, "secrets."):
@@ -271,7 +271,7 @@ func badRef(ref string) error {
 }
 
 // checksumPath says what is wrong with the path of a ${checksum:path}.
-func checksumPath(path string) error {
+func checkChecksumPath(path string) error {
 	switch {
 	case path == "":
 		return errors.New("${checksum:}: the path of a file is missing")
@@ -291,7 +291,7 @@ func short(s string) string {
 }
 
 // someOf lists names, but not hundreds.
-func someOf(names []string) string {
+func joinNames(names []string) string {
 	const most = 20
 	if len(names) > most {
 		return strings.Join(names[:most], ", ") + ", …"

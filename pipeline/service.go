@@ -32,16 +32,16 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 	if !ok {
 		return s, n
 	}
-	r.wanted(n, "a service", all, inService)
+	r.requireKeys(n, "a service", all, inService)
 	at = n
 	// A service sees its own env alone, and can be made of the job's.
 	vs := r.variables(all)
-	own := r.scope.under(vs)
+	own := r.scope.withEnv(vs)
 	if len(vs) > 0 {
 		s.Env = make(map[string]string)
 		r.resolveLayer(own, own.env, s.Env)
 	}
-	r.in(own, func() {
+	r.withScope(own, func() {
 		for _, e := range all {
 			switch e.key {
 			case "name":
@@ -75,7 +75,7 @@ func (r *reader) arguments(s *Service, e entry, what string) []string {
 		var all []string
 		script := hasScript(items)
 		for _, item := range items {
-			arg, ok := r.written(item, what, "a string")
+			arg, ok := r.rawScalar(item, what, "a string")
 			if !ok {
 				continue
 			}
@@ -92,18 +92,18 @@ func (r *reader) arguments(s *Service, e entry, what string) []string {
 	if !ok {
 		return nil
 	}
-	r.scriptFits(e.value, what, len(line))
+	r.checkScriptSize(e.value, what, len(line))
 	if strings.Contains(line, "${"+matrixPrefix) || strings.Contains(line, "${"+inputPrefix) {
-		given := make(map[string]string)
+		env := make(map[string]string)
 		for name, v := range r.scope.matrix {
-			given[variableOf(matrixPrefix, name)] = v
+			env[variableOf(matrixPrefix, name)] = v
 		}
 		for name, v := range r.scope.inputs {
 			r.budget -= len(v)
-			given[variableOf(inputPrefix, name)] = v
+			env[variableOf(inputPrefix, name)] = v
 		}
-		maps.Copy(given, s.Env)
-		s.Env = given
+		maps.Copy(env, s.Env)
+		s.Env = env
 	}
 	return []string{"sh", "-c", line}
 }
@@ -111,7 +111,7 @@ func (r *reader) arguments(s *Service, e entry, what string) []string {
 func (r *reader) ready(s *Service, n *yaml.Node) *Ready {
 	to := &Ready{Timeout: defaultReady}
 	all, ok := r.fields(n, "ready", inReady)
-	if ok && has(all, "port") == has(all, "command") {
+	if ok && hasEntry(all, "port") == hasEntry(all, "command") {
 		r.errorf(n, `ready: needs either "port" or "command"`)
 	}
 	for _, e := range all {
@@ -121,7 +121,7 @@ func (r *reader) ready(s *Service, n *yaml.Node) *Ready {
 		case "command":
 			to.Command = r.arguments(s, e, "ready.command")
 		case "timeout":
-			setParsed(r, &to.Timeout, e, "ready.timeout", "a time", timeUpTo(maxReady))
+			setParsed(r, &to.Timeout, e, "ready.timeout", "a time", durationUpTo(maxReady))
 		}
 	}
 	return to

@@ -3,15 +3,15 @@ package pipeline
 // shape is what kind of value a key takes, as far as that can be told from the
 // value alone. The reader knows more; the JSON Schema is made of these.
 type shape struct {
-	kind        shapeKind
-	least, most int      // of a number
-	words       []string // of a choice
-	of          *shape   // of a list or a map
-	in          *place   // of an object
-	any         []*shape // of alternatives
-	names       keyNames // of a map's keys
-	nothing     bool     // the value may be left out behind the key
-	some        bool     // a list or map has at least one
+	kind         shapeKind
+	min, max     int      // of a number
+	choices      []string // of a choice
+	elem         *shape   // of a list or a map
+	section      *section // of an object
+	alternatives []*shape // of alternatives
+	names        keyNames // of a map's keys
+	nullable     bool     // the value may be left out behind the key
+	nonEmpty     bool     // a list or map has at least one
 }
 
 type shapeKind int
@@ -32,21 +32,21 @@ const (
 var (
 	text    = &shape{kind: isText}
 	boolean = &shape{kind: isBool}
-	texts   = &shape{kind: isList, of: text}
+	texts   = &shape{kind: isList, elem: text}
 	// textOrTexts is one string, or a list of several.
-	textOrTexts = either(text, &shape{kind: isList, of: text, some: true})
-	envMap      = &shape{kind: isMap, of: &shape{kind: isText, nothing: true}, names: variableNames, nothing: true}
+	textOrTexts = either(text, &shape{kind: isList, elem: text, nonEmpty: true})
+	envMap      = &shape{kind: isMap, elem: &shape{kind: isText, nullable: true}, names: variableNames, nullable: true}
 )
 
-func number(least, most int) *shape { return &shape{kind: isNumber, least: least, most: most} }
+func number(lowest, highest int) *shape { return &shape{kind: isNumber, min: lowest, max: highest} }
 
-func choice(words ...string) *shape { return &shape{kind: isChoice, words: words} }
+func choice(assignments ...string) *shape { return &shape{kind: isChoice, choices: assignments} }
 
-func either(shapes ...*shape) *shape { return &shape{kind: isEither, any: shapes} }
+func either(shapes ...*shape) *shape { return &shape{kind: isEither, alternatives: shapes} }
 
-func listOf(s *shape) *shape { return &shape{kind: isList, of: s} }
+func listOf(s *shape) *shape { return &shape{kind: isList, elem: s} }
 
-func object(p *place) *shape { return &shape{kind: isObject, in: p} }
+func object(p *section) *shape { return &shape{kind: isObject, section: p} }
 
 // keyNames are two sets of characters, as inSet has them: a key's first, and its
 // others. pattern says the same as a regular expression, without keys that begin
@@ -62,27 +62,27 @@ var (
 	labelNames    = keyNames{"a0", "a0_./-", "^([A-Za-wyz0-9]|x([A-Za-z0-9_./]|$))[A-Za-z0-9_./-]*$"}
 )
 
-func (k keyNames) fit(s string, most int) bool { return matches(s, k.first, k.rest, most) }
+func (k keyNames) valid(s string, most int) bool { return matches(s, k.first, k.rest, most) }
 
 // field is a key and what it takes.
 type field struct {
 	key   string
-	takes *shape
+	shape *shape
 	doc   string // one sentence, for editors
 }
 
 // place is somewhere in a file where keys are read: nowhere is another key
 // taken than those of its fields.
-type place struct {
-	id     string // in the JSON Schema
-	where  string // "in a job"
-	fields []field
-	must   []string   // keys that must be there
-	one    [][]string // of each of these exactly one
-	rest   *shape     // of keys of any other name; nil where there are none
+type section struct {
+	id         string // in the JSON Schema
+	where      string // "in a job"
+	fields     []field
+	required   []string   // keys that must be there
+	exactlyOne [][]string // of each of these exactly one
+	rest       *shape     // of keys of any other name; nil where there are none
 }
 
-func (p *place) keys() []string {
+func (p *section) keys() []string {
 	all := make([]string, len(p.fields))
 	for i, f := range p.fields {
 		all[i] = f.key
@@ -90,7 +90,7 @@ func (p *place) keys() []string {
 	return all
 }
 
-func (p *place) has(key string) bool {
+func (p *section) has(key string) bool {
 	for _, f := range p.fields {
 		if f.key == key {
 			return true

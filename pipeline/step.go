@@ -16,34 +16,34 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 	if len(items) == 0 {
 		r.errorf(n, "steps: is empty: it needs at least one step")
 	}
-	written := make(map[string][]int) // places of the names as they are written
+	indexes := make(map[string][]int) // places of the names as they are written
 	var steps []Step
 	for i, item := range items {
 		all, ok := r.fields(item, "step", inStep)
 		step := Step{Name: fmt.Sprintf("step-%d", i+1), Shell: defaults.shell}
 		if ok {
 			vs := r.variables(all)
-			sc := r.scope.under(vs)
+			sc := r.scope.withEnv(vs)
 			if len(vs) > 0 {
 				step.Env = make(map[string]string)
 				r.resolveLayer(sc, sc.env, step.Env)
 			}
-			r.in(sc, func() { r.step(&step, item, all, facts) })
-			r.stepNeeds(&step, all, written, i, items)
+			r.withScope(sc, func() { r.step(&step, item, all, facts) })
+			r.stepNeeds(&step, all, indexes, i, items)
 		}
-		title := step.Name
+		rawName := step.Name
 		for _, e := range all {
 			if e.key == "name" {
-				title = e.value.Value
+				rawName = e.value.Value
 			}
 		}
-		named := func(j int) bool { return facts != nil || slices.Contains(written[title], j) } // before values are known, as written
-		twice := false
+		sameName := func(j int) bool { return facts != nil || slices.Contains(indexes[rawName], j) } // before values are known, as written
+		duplicate := false
 		for j := range steps {
-			twice = twice || steps[j].When.Manual && steps[j].Name == step.Name && named(j)
+			duplicate = duplicate || steps[j].When.Manual && steps[j].Name == step.Name && sameName(j)
 		}
-		written[title] = append(written[title], i)
-		if step.When.Manual && twice {
+		indexes[rawName] = append(indexes[rawName], i)
+		if step.When.Manual && duplicate {
 			r.errorf(item, "when: two manual steps are called %s, and whoever approves one names it: give each a name of its own", quote(step.Name))
 		}
 		steps = append(steps, step)
@@ -71,7 +71,7 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 			r.stepSetting(step, e, facts)
 		}
 	}
-	if command == nil && !triedCommand(n) {
+	if command == nil && !hasForeignCommand(n) {
 		r.errorf(n, `step %s has no "command"`, quote(step.Name))
 	}
 }
@@ -100,7 +100,7 @@ func (r *reader) stepSetting(step *Step, e entry, facts *Facts) {
 
 // stepNeeds turns the names that a step needs into places. Names are compared as
 // they are written.
-func (r *reader) stepNeeds(step *Step, all []entry, above map[string][]int, i int, items []*yaml.Node) {
+func (r *reader) stepNeeds(step *Step, all []entry, earlier map[string][]int, i int, items []*yaml.Node) {
 	for _, e := range all {
 		if e.key != "needs" {
 			continue
@@ -108,11 +108,11 @@ func (r *reader) stepNeeds(step *Step, all []entry, above map[string][]int, i in
 		step.Parallel = true
 		list, _ := r.items(e.value, "needs")
 		for _, item := range list {
-			need, ok := r.written(item, "needs", "the name of a step")
+			need, ok := r.rawScalar(item, "needs", "the name of a step")
 			if !ok {
 				continue
 			}
-			at := above[need]
+			at := earlier[need]
 			switch {
 			case len(at) == 1 && slices.Contains(step.Needs, at[0]):
 				r.errorf(item, "needs: %s is there twice", quote(need))
@@ -121,16 +121,16 @@ func (r *reader) stepNeeds(step *Step, all []entry, above map[string][]int, i in
 			case len(at) > 1:
 				r.errorf(item, "needs: %d steps are called %s: give each a name of its own", len(at), quote(need))
 			default:
-				r.errorf(item, "needs: %s", noStep(need, above, items[i:]))
+				r.errorf(item, "needs: %s", unknownStepMessage(need, earlier, items[i:]))
 			}
 		}
 	}
 }
 
 // noStep says why a name is none of a step above.
-func noStep(need string, above map[string][]int, from []*yaml.Node) string {
+func unknownStepMessage(need string, earlier map[string][]int, from []*yaml.Node) string {
 	for i, item := range from {
-		if nameOf(item) != need {
+		if stepName(item) != need {
 			continue
 		}
 		if i == 0 {
@@ -139,7 +139,7 @@ func noStep(need string, above map[string][]int, from []*yaml.Node) string {
 		return fmt.Sprintf("step %s stands below: steps go from top to bottom, so put it above this one", quote(need))
 	}
 	var names []string
-	for n := range above {
+	for n := range earlier {
 		names = append(names, n)
 	}
 	slices.Sort(names)
@@ -150,7 +150,7 @@ func noStep(need string, above map[string][]int, from []*yaml.Node) string {
 }
 
 // nameOf is a step's name as it is written.
-func nameOf(step *yaml.Node) string {
+func stepName(step *yaml.Node) string {
 	step = resolve(step)
 	if step.Kind != yaml.MappingNode {
 		return ""
@@ -187,12 +187,12 @@ func (r *reader) command(n *yaml.Node, what string) []string {
 			size += len("\n") + len(s)
 		}
 	}
-	r.scriptFits(n, what, size)
+	r.checkScriptSize(n, what, size)
 	return all
 }
 
 // scriptFits sees that a shell can be given what it is to run.
-func (r *reader) scriptFits(n *yaml.Node, what string, size int) {
+func (r *reader) checkScriptSize(n *yaml.Node, what string, size int) {
 	if size > MaxScript {
 		r.errorf(n, "%s: has %d bytes: a shell takes at most %d (%d KiB); put it into a file of the repository, and run that",
 			what, size, MaxScript, MaxScript>>10)
@@ -201,7 +201,7 @@ func (r *reader) scriptFits(n *yaml.Node, what string, size int) {
 
 // shellText reads what a shell runs.
 func (r *reader) shellText(n *yaml.Node, what, expected string) (string, bool) {
-	s, ok := r.written(n, what, expected)
+	s, ok := r.rawScalar(n, what, expected)
 	if !ok {
 		return "", false
 	}
@@ -209,12 +209,12 @@ func (r *reader) shellText(n *yaml.Node, what, expected string) (string, bool) {
 		r.errorf(n, "%s: is empty", what)
 		return "", false
 	}
-	if wrong, right := expression(s); wrong != "" {
+	if wrong, right := findExpression(s); wrong != "" {
 		r.warnf(n, "%s: %s: there are no expressions, and no shell knows this: write %s", what, quote(wrong), right)
 	}
 	r.warnIgnoredNegation(n, what, s)
 	r.warnIgnoredAndList(n, what, s)
-	s, err := shellRefs(r.restoreBang(n, s), r.scope.checkOwn)
+	s, err := shellRefs(r.restoreBang(n, s), r.scope.checkParamRef)
 	if err != nil {
 		r.errorf(n, "%s: %v", what, err)
 		return "", false

@@ -8,7 +8,7 @@ var settings = []field{
 	{"image", text, "The container image that the steps run in."},
 	{"env", envMap, "Environment variables."},
 	{"secrets", texts, "Names of secrets, each given as an environment variable."},
-	{"labels", &shape{kind: isMap, of: text, names: labelNames, nothing: true}, "What a node must be labelled with; os, arch and node are built in."},
+	{"labels", &shape{kind: isMap, elem: text, names: labelNames, nullable: true}, "What a node must be labelled with; os, arch and node are built in."},
 	{"resources", object(inResources), "What is reserved on the node, and the hard limit."},
 	{"timeout", text, "How long the job may take, such as 20m."},
 	{"retry", retry, "Which ends of the job are tried again, and how often."},
@@ -25,30 +25,30 @@ var settings = []field{
 var (
 	// whenOne is one of the alternatives of a when.
 	whenOne = either(choice(statusSuccess, string(OnFailure), string(Always), onManual), object(inWhen))
-	when    = either(whenOne, &shape{kind: isList, of: whenOne, some: true})
+	when    = either(whenOne, &shape{kind: isList, elem: whenOne, nonEmpty: true})
 	retry   = either(number(0, maxRetries), object(inRetry))
-	command = either(text, &shape{kind: isList, of: text, some: true})
+	command = either(text, &shape{kind: isList, elem: text, nonEmpty: true})
 )
 
 var (
-	inTop = &place{id: "top", where: "at the top", one: [][]string{{"steps", "jobs"}}, fields: slices.Concat([]field{
+	inTop = &section{id: "top", where: "at the top", exactlyOne: [][]string{{"steps", "jobs"}}, fields: slices.Concat([]field{
 		{"name", text, "What people see."},
-		{"steps", &shape{kind: isList, of: object(inStep), some: true}, "The steps of the file's one job."},
-		{"jobs", &shape{kind: isMap, of: object(inJob), names: jobNames, some: true}, "Several jobs, by name."},
-		{"inputs", &shape{kind: isMap, of: &shape{kind: isObject, in: inInput, nothing: true}, names: inputNames, nothing: true}, "What is asked for when a build is started by hand."},
+		{"steps", &shape{kind: isList, elem: object(inStep), nonEmpty: true}, "The steps of the file's one job."},
+		{"jobs", &shape{kind: isMap, elem: object(inJob), names: jobNames, nonEmpty: true}, "Several jobs, by name."},
+		{"inputs", &shape{kind: isMap, elem: &shape{kind: isObject, section: inInput, nullable: true}, names: inputNames, nullable: true}, "What is asked for when a build is started by hand."},
 		{"schedule", listOf(object(inSchedule)), "Builds that the clock starts."},
 	}, settings)}
-	inJob = &place{id: "job", where: "in a job", must: []string{"steps"}, fields: slices.Concat([]field{
+	inJob = &section{id: "job", where: "in a job", required: []string{"steps"}, fields: slices.Concat([]field{
 		{"needs", texts, "Jobs that must have passed before."},
-		{"steps", &shape{kind: isList, of: object(inStep), some: true}, "Commands, one after the other."},
+		{"steps", &shape{kind: isList, elem: object(inStep), nonEmpty: true}, "Commands, one after the other."},
 		{"matrix", object(inMatrix), "Lists of values: one job for each combination."},
 		{"allow_failure", boolean, "That it fails, or can't be run, doesn't fail the build."},
 	}, settings)}
-	inStep = &place{id: "step", where: "in a step", one: [][]string{{"command", "commands"}}, fields: []field{
+	inStep = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands"}}, fields: []field{
 		{"name", text, "What people see."},
 		{"command", &shape{kind: isCommands}, "One or more pieces of shell."},
 		{"commands", &shape{kind: isCommands}, "The same as command."},
-		{"dependencies", &shape{kind: isList, of: text, nothing: true}, "Packages to install before the step; not an order."},
+		{"dependencies", &shape{kind: isList, elem: text, nullable: true}, "Packages to install before the step; not an order."},
 		{"needs", texts, "Steps above that must have passed before; the step then waits for no other."},
 		{"when", when, "Whether the step runs."},
 		{"image", text, "An image of the step's own, on the same workspace."},
@@ -62,85 +62,85 @@ var (
 )
 
 var (
-	inResources = &place{id: "resources", where: `in "resources"`, fields: []field{
+	inResources = &section{id: "resources", where: `in "resources"`, fields: []field{
 		{"cpu", text, "CPUs, such as 2, 0.5 or 500m."},
 		{"memory", text, "Memory, such as 512Mi or 2Gi."},
 		{"disk", text, "Disk, such as 10Gi."},
 	}}
-	inClone = &place{id: "clone", where: `in "clone"`, fields: []field{
+	inClone = &section{id: "clone", where: `in "clone"`, fields: []field{
 		{"depth", number(0, maxCloneDepth), "Commits of history; 0 is all."},
 		{"submodules", boolean, "With submodules."},
 		{"lfs", boolean, "With large files from Git LFS."},
 		{"skip", boolean, "Check out nothing."},
 	}}
-	inWhen = &place{id: "when", where: `in "when"`, fields: []field{
+	inWhen = &section{id: "when", where: `in "when"`, fields: []field{
 		{"event", textOrTexts, "push, tag, pull_request, manual or schedule; ! before one leaves it out."},
 		{"branch", textOrTexts, "Globs of branches; of a pull request, the branch that it is for."},
 		{"tag", textOrTexts, "Globs of tags."},
 		{"path", textOrTexts, "Globs of changed files."},
 		{"status", textOrTexts, "success, failure, or both."},
-		{"env", &shape{kind: isMap, of: textOrTexts, names: variableNames}, "Globs of the values of variables, by name."},
+		{"env", &shape{kind: isMap, elem: textOrTexts, names: variableNames}, "Globs of the values of variables, by name."},
 		{"manual", boolean, "Wait for a person."},
 	}}
-	inRetry = &place{id: "retry", where: `in "retry"`, must: []string{"max"}, fields: []field{
+	inRetry = &section{id: "retry", where: `in "retry"`, required: []string{"max"}, fields: []field{
 		{"max", number(0, maxRetries), "How often it is tried again."},
 		{"when", either(choice(classes()...), listOf(choice(classes()...))), "After which kinds of failure."},
 		{"exit_codes", either(number(1, 255), listOf(number(1, 255))), "After a failure, with which exit codes alone."},
 		{"backoff", text, "How long to wait before the first time; twice as long before each next."},
 	}}
-	inConcurrency = &place{id: "concurrency", where: `in "concurrency"`, must: []string{"group"}, fields: []field{
+	inConcurrency = &section{id: "concurrency", where: `in "concurrency"`, required: []string{"group"}, fields: []field{
 		{"group", text, "What is counted together."},
 		{"limit", number(1, maxGroupLimit), "How many run at a time."},
 		{"cancel_in_progress", boolean, "End what older builds have in the group."},
 	}}
-	inService = &place{id: "service", where: "in a service", must: []string{"name", "image"}, fields: []field{
+	inService = &section{id: "service", where: "in a service", required: []string{"name", "image"}, fields: []field{
 		{"name", text, "The service's host name."},
 		{"image", text, "The service's container image."},
 		{"env", envMap, "The service's environment variables."},
 		{"command", command, "In the place of the image's own: a string for its sh, or a list of arguments."},
 		{"ready", object(inReady), "How it is known to be up."},
 	}}
-	inReady = &place{id: "ready", where: `in "ready"`, one: [][]string{{"port", "command"}}, fields: []field{
+	inReady = &section{id: "ready", where: `in "ready"`, exactlyOne: [][]string{{"port", "command"}}, fields: []field{
 		{"port", number(1, 65535), "A TCP port that takes connections."},
 		{"command", command, "A command in the service's container that exits with 0."},
 		{"timeout", text, "How long that may take; default 30s."},
 	}}
-	inCache = &place{id: "cache", where: "in a cache", must: []string{"key", "paths"}, fields: []field{
+	inCache = &section{id: "cache", where: "in a cache", required: []string{"key", "paths"}, fields: []field{
 		{"key", text, "What the files belong to; may hold ${checksum:path}."},
 		{"paths", textOrTexts, "Folders and files."},
 		{"restore_keys", textOrTexts, "Beginnings of other keys to fall back to, in order."},
 		{"policy", choice(policyPullPush, string(CachePull), string(CachePush)), "What is done with it."},
 	}}
-	inArtifacts = &place{id: "artifacts", where: `in "artifacts"`, fields: []field{
+	inArtifacts = &section{id: "artifacts", where: `in "artifacts"`, fields: []field{
 		{"paths", textOrTexts, "Globs of files, from the workspace."},
 		{"exclude", textOrTexts, "Globs of files to leave out."},
 		{"when", choice(statusSuccess, string(OnFailure), string(Always)), "After which ends of the job."},
 		{"expire_in", text, "How long they are kept, such as 7d."},
 		{"reports", object(inReports), "Files that narwhal reads."},
 	}}
-	inReports = &place{id: "reports", where: `in "reports"`, fields: []field{
+	inReports = &section{id: "reports", where: `in "reports"`, fields: []field{
 		{"junit", textOrTexts, "Globs of JUnit reports."},
 	}}
-	inInput = &place{id: "input", where: "in an input", fields: []field{
+	inInput = &section{id: "input", where: "in an input", fields: []field{
 		{"type", choice(inputTypes...), "What values it takes; default string."},
 		{"default", text, "The value where none is given."},
 		{"required", boolean, "It must be given."},
-		{"options", &shape{kind: isList, of: text, some: true}, "The values of a choice."},
+		{"options", &shape{kind: isList, elem: text, nonEmpty: true}, "The values of a choice."},
 		{"description", text, "What people are asked."},
 	}}
-	inSchedule = &place{id: "schedule", where: "in a schedule", must: []string{"cron"}, fields: []field{
+	inSchedule = &section{id: "schedule", where: "in a schedule", required: []string{"cron"}, fields: []field{
 		{"cron", text, "Minute, hour, day of month, month, day of week; or @daily and the like."},
 		{"timezone", text, "A name of the IANA database; default UTC."},
 		{"branch", text, "The branch to build; default main."},
-		{"inputs", &shape{kind: isMap, of: text, names: anyNames}, "Values of the file's inputs."},
+		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values of the file's inputs."},
 	}}
 	// inMatrix has these beside the lists of values, which have any name.
-	inMatrix = &place{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, of: text, some: true}, fields: []field{
-		{"include", listOf(&shape{kind: isMap, of: text, names: anyNames, some: true}), "Values to add to combinations, or combinations to add."},
-		{"exclude", listOf(&shape{kind: isMap, of: text, names: anyNames, some: true}), "Combinations to leave out."},
+	inMatrix = &section{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, elem: text, nonEmpty: true}, fields: []field{
+		{"include", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Values to add to combinations, or combinations to add."},
+		{"exclude", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Combinations to leave out."},
 	}}
 
-	places = []*place{
+	sections = []*section{
 		inTop, inJob, inStep, inResources, inClone, inWhen, inRetry, inConcurrency, inService, inReady,
 		inCache, inArtifacts, inReports, inInput, inSchedule, inMatrix,
 	}

@@ -16,7 +16,7 @@ func (p Pipeline) String() string {
 		fmt.Fprintf(&b, "pipeline %s\n", p.Name)
 	}
 	for _, s := range p.Schedules {
-		fmt.Fprintf(&b, "schedule %s, %s, branch %s%s\n", s.Cron, s.Timezone, s.Branch, after(" with ", assignments(s.Inputs)))
+		fmt.Fprintf(&b, "schedule %s, %s, branch %s%s\n", s.Cron, s.Timezone, s.Branch, prefixed(" with ", assignments(s.Inputs)))
 	}
 	for _, job := range p.Jobs {
 		job.write(&b)
@@ -32,11 +32,11 @@ func row(b *strings.Builder, indent, key, value string) {
 }
 
 // after gives a value behind a word, or nothing.
-func after(word, value string) string {
+func prefixed(prefix, value string) string {
 	if value == "" {
 		return ""
 	}
-	return word + value
+	return prefix + value
 }
 
 func (j Job) write(b *strings.Builder) {
@@ -173,7 +173,7 @@ func (r *Ready) String() string {
 
 // String gives the keys, the paths and the policy.
 func (c Cache) String() string {
-	return c.Key + after(" else ", strings.Join(c.RestoreKeys, ", ")) + after(": ", strings.Join(c.Paths, ", ")) + after(", ", string(c.Policy))
+	return c.Key + prefixed(" else ", strings.Join(c.RestoreKeys, ", ")) + prefixed(": ", strings.Join(c.Paths, ", ")) + prefixed(", ", string(c.Policy))
 }
 
 // String gives the files, and when and how long they are kept.
@@ -181,8 +181,8 @@ func (a *Artifacts) String() string {
 	if a == nil {
 		return ""
 	}
-	s := strings.Join(a.Paths, ", ") + after(" without ", strings.Join(a.Exclude, ", ")) +
-		after("; junit ", strings.Join(a.JUnit, ", ")) + after("; ", string(a.When))
+	s := strings.Join(a.Paths, ", ") + prefixed(" without ", strings.Join(a.Exclude, ", ")) +
+		prefixed("; junit ", strings.Join(a.JUnit, ", ")) + prefixed("; ", string(a.When))
 	if a.ExpireIn > 0 {
 		s += "; for " + a.ExpireIn.String()
 	}
@@ -200,9 +200,9 @@ func quoted(args []string) string {
 
 // String gives cpu, memory and disk as they can be written in a file.
 func (r Resources) String() string {
-	s := fmt.Sprintf("cpu %dm, memory %s", r.CPU, size(r.Memory))
+	s := fmt.Sprintf("cpu %dm, memory %s", r.CPU, formatSize(r.Memory))
 	if r.Disk > 0 {
-		s += ", disk " + size(r.Disk)
+		s += ", disk " + formatSize(r.Disk)
 	}
 	return s
 }
@@ -225,7 +225,7 @@ func (c Clone) String() string {
 }
 
 // size gives bytes in the largest unit that divides them.
-func size(n int64) string {
+func formatSize(n int64) string {
 	for _, unit := range []string{"Ti", "Gi", "Mi", "Ki"} {
 		if n > 0 && n%units[unit] == 0 {
 			return fmt.Sprintf("%d%s", n/units[unit], unit)

@@ -18,9 +18,9 @@ var units = map[string]int64{
 }
 
 var (
-	errCPU   = errors.New("expected a number of CPUs such as 2, 0.5 or 500m")
-	errBytes = errors.New("expected a size such as 512Mi, 2Gi, 1G or a number of bytes")
-	errTime  = errors.New("expected a time such as 90s, 20m, 1h30m or 1d")
+	errCPU      = errors.New("expected a number of CPUs such as 2, 0.5 or 500m")
+	errBytes    = errors.New("expected a size such as 512Mi, 2Gi, 1G or a number of bytes")
+	errDuration = errors.New("expected a time such as 90s, 20m, 1h30m or 1d")
 )
 
 // ParseCPU reads CPUs, such as "2", "0.5" or "500m", as milli-CPU.
@@ -67,7 +67,7 @@ func ParseSize(s string) (int64, error) {
 func parseMemory(s string) (int64, error) {
 	n, err := ParseSize(s)
 	if err == nil && n < minMemory {
-		return 0, fmt.Errorf("must be at least %s", size(minMemory))
+		return 0, fmt.Errorf("must be at least %s", formatSize(minMemory))
 	}
 	return n, err
 }
@@ -95,21 +95,21 @@ func digits(s string) bool {
 }
 
 // parseTimeout reads the time that a job or step may take.
-func parseTimeout(s string) (time.Duration, error) { return parseTime(s, maxTimeout) }
+func parseTimeout(s string) (time.Duration, error) { return parseDuration(s, maxTimeout) }
 
 // timeUpTo gives a parser of times of at most so much.
-func timeUpTo(most time.Duration) func(string) (time.Duration, error) {
-	return func(s string) (time.Duration, error) { return parseTime(s, most) }
+func durationUpTo(most time.Duration) func(string) (time.Duration, error) {
+	return func(s string) (time.Duration, error) { return parseDuration(s, most) }
 }
 
 // parseTime reads a Go duration, which may begin with whole days.
-func parseTime(s string, most time.Duration) (time.Duration, error) {
+func parseDuration(s string, most time.Duration) (time.Duration, error) {
 	rest := s
 	var total time.Duration
 	if days, after, ok := strings.Cut(s, "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 32)
 		if err != nil {
-			return 0, errTime
+			return 0, errDuration
 		}
 		total, rest = time.Duration(min(n, 100_000))*24*time.Hour, after
 	}
@@ -117,9 +117,9 @@ func parseTime(s string, most time.Duration) (time.Duration, error) {
 		d, err := time.ParseDuration(rest)
 		switch {
 		case err != nil && digits(s):
-			return 0, fmt.Errorf("%w: %s of what?", errTime, s[:min(len(s), 20)])
+			return 0, fmt.Errorf("%w: %s of what?", errDuration, s[:min(len(s), 20)])
 		case err != nil, total > 0 && (rest[0] == '-' || rest[0] == '+'):
-			return 0, errTime
+			return 0, errDuration
 		}
 		if d > most {
 			d = most + 1
@@ -164,16 +164,16 @@ func inSet(c byte, set string) bool {
 	return strings.IndexByte(set, c) >= 0
 }
 
-func isJobName(s string) bool  { return jobNames.fit(s, maxJobName) }
-func isEnvName(s string) bool  { return variableNames.fit(s, 255) }
-func isLabelKey(s string) bool { return labelNames.fit(s, 63) }
+func isJobName(s string) bool  { return jobNames.valid(s, maxJobName) }
+func isEnvName(s string) bool  { return variableNames.valid(s, 255) }
+func isLabelKey(s string) bool { return labelNames.valid(s, 63) }
 
 // IsPackage says whether an installer may be handed s: a package, a group of them such as
 // @development-tools, or one of a release such as git/bookworm-backports; never an option,
 // a path, an address or shell.
 func IsPackage(s string) bool {
-	name, release, of := strings.Cut(strings.TrimPrefix(s, "@"), "/")
-	return len(s) <= maxPackage && matches(name, "a0", "a0@+._:=~-", maxPackage) && (!of || matches(release, "a0", "a0+._~-", maxPackage))
+	name, release, hasRelease := strings.Cut(strings.TrimPrefix(s, "@"), "/")
+	return len(s) <= maxPackage && matches(name, "a0", "a0@+._:=~-", maxPackage) && (!hasRelease || matches(release, "a0", "a0+._~-", maxPackage))
 }
 
 // isHost says whether s can be a host name on a network: one label of it, in

@@ -12,26 +12,26 @@ import (
 // condition is one alternative of a when. What is nil fits everything.
 type condition struct {
 	events, branches, tags, paths []string
-	env                           []wish
+	env                           []envCondition
 	success, failure              bool // what must have become of what came before
 	manual                        bool
 }
 
 // wish is a variable that must have one of some values.
-type wish struct {
+type envCondition struct {
 	name, value string
 	globs       []string
 }
 
 // verdict is what a when comes to.
-type verdict struct {
+type whenResult struct {
 	When
 	skip string // why it doesn't run
 }
 
 // whenOf reads the first when there is of a job. Facts are nil while they aren't known.
-func (r *reader) whenOf(facts *Facts, b *body, places ...[]entry) verdict {
-	for _, all := range places {
+func (r *reader) jobWhen(facts *Facts, b *jobDecl, levels ...[]entry) whenResult {
+	for _, all := range levels {
 		for _, e := range all {
 			if e.key != "when" {
 				continue
@@ -41,28 +41,28 @@ func (r *reader) whenOf(facts *Facts, b *body, places ...[]entry) verdict {
 				r.warnf(e.at, "when: job %s never runs: it waits for a failure of what it needs, and needs nothing", quote(b.name))
 			}
 			if slices.ContainsFunc(conditions, func(c condition) bool { return c.branches != nil && c.events == nil && !c.manual }) {
-				r.loose = e.at
+				r.anyEventWhen = e.at
 			}
 			if !ok || facts == nil {
-				return verdict{}
+				return whenResult{}
 			}
-			return r.weigh(conditions, *facts)
+			return r.evaluate(conditions, *facts)
 		}
 	}
-	return verdict{}
+	return whenResult{}
 }
 
 // when reads a step's alternatives and, where facts are known, weighs them.
-func (r *reader) when(n *yaml.Node, facts *Facts) verdict {
+func (r *reader) when(n *yaml.Node, facts *Facts) whenResult {
 	conditions, ok := r.conditions(n)
 	if !ok {
-		return verdict{}
+		return whenResult{}
 	}
 	if facts == nil { // whatever the facts are: a person is asked
-		other := slices.ContainsFunc(conditions, func(c condition) bool { return !c.manual })
-		return verdict{When: When{Manual: !other}}
+		automatic := slices.ContainsFunc(conditions, func(c condition) bool { return !c.manual })
+		return whenResult{When: When{Manual: !automatic}}
 	}
-	return r.weigh(conditions, *facts)
+	return r.evaluate(conditions, *facts)
 }
 
 // conditions reads alternatives; ok is false where there is something wrong with one.
@@ -78,13 +78,13 @@ func (r *reader) conditions(n *yaml.Node) (all []condition, ok bool) {
 		}
 	}
 	for _, item := range items {
-		before := len(r.found)
+		before := len(r.errs)
 		c := r.condition(item)
-		if len(r.found) == before {
+		if len(r.errs) == before {
 			all = append(all, c)
 		}
 	}
-	if mixed(all) {
+	if mixesApproval(all) {
 		r.errorf(n, "when: a person is asked after one outcome, and not after the other: write two jobs, or two steps, one with the manual entry and one with the others")
 	}
 	return all, len(all) == len(items)
@@ -92,15 +92,15 @@ func (r *reader) conditions(n *yaml.Node) (all []condition, ok bool) {
 
 // mixed reports whether there are commits for which a person is surely asked after one
 // outcome alone. One job can't do that.
-func mixed(all []condition) bool {
-	for _, asked := range all {
-		var unasked condition
+func mixesApproval(all []condition) bool {
+	for _, manual := range all {
+		var automatic condition
 		for _, c := range all {
-			if !c.manual && c.meets(asked) {
-				unasked.join(c)
+			if !c.manual && c.overlaps(manual) {
+				automatic.addOutcomes(c)
 			}
 		}
-		if asked.manual && (unasked.success || unasked.failure) && asked.beyond(unasked) {
+		if manual.manual && (automatic.success || automatic.failure) && manual.hasOutcomeOutside(automatic) {
 			return true
 		}
 	}
@@ -109,89 +109,89 @@ func mixed(all []condition) bool {
 
 // meets reports whether what fits one of two surely fits the other too: where one
 // wants nothing of a commit, or both want the same.
-func (c condition) meets(other condition) bool {
-	for _, one := range []*condition{&c, &other} {
-		one.success, one.failure, one.manual = false, false, false
+func (c condition) overlaps(other condition) bool {
+	for _, inst := range []*condition{&c, &other} {
+		inst.success, inst.failure, inst.manual = false, false, false
 	}
 	return reflect.DeepEqual(c, other) || reflect.DeepEqual(c, condition{}) || reflect.DeepEqual(other, condition{})
 }
 
 // join adds the outcomes of another.
-func (c *condition) join(other condition) {
+func (c *condition) addOutcomes(other condition) {
 	c.success, c.failure = c.success || other.success, c.failure || other.failure
 }
 
 // beyond reports whether c allows an outcome that other doesn't.
-func (c condition) beyond(other condition) bool {
+func (c condition) hasOutcomeOutside(other condition) bool {
 	return c.success && !other.success || c.failure && !other.failure
 }
 
 // weigh joins the alternatives that fit: any of them is enough. Where only those that
 // ask a person allow an outcome, one is asked, whatever the outcome.
-func (r *reader) weigh(all []condition, facts Facts) verdict {
-	var why []string
-	var asked, unasked condition
+func (r *reader) evaluate(all []condition, facts Facts) whenResult {
+	var reasons []string
+	var manual, automatic condition
 	for _, c := range all {
-		if reason := r.misses(c, facts); reason != "" {
-			why = append(why, reason)
+		if reason := r.mismatch(c, facts); reason != "" {
+			reasons = append(reasons, reason)
 			continue
 		}
 		if c.manual {
-			asked.join(c)
+			manual.addOutcomes(c)
 		} else {
-			unasked.join(c)
+			automatic.addOutcomes(c)
 		}
 	}
 	switch {
-	case len(why) == len(all) && len(all) == 1:
-		return verdict{skip: why[0]}
-	case len(why) == len(all):
+	case len(reasons) == len(all) && len(all) == 1:
+		return whenResult{skip: reasons[0]}
+	case len(reasons) == len(all):
 		const most = 5
-		return verdict{skip: fmt.Sprintf("none of %d conditions fits: %s", len(all), strings.Join(why[:min(most, len(why))], " · "))}
+		return whenResult{skip: fmt.Sprintf("none of %d conditions fits: %s", len(all), strings.Join(reasons[:min(most, len(reasons))], " · "))}
 	}
-	v := verdict{When: When{Manual: asked.beyond(unasked)}}
-	unasked.join(asked)
+	v := whenResult{When: When{Manual: manual.hasOutcomeOutside(automatic)}}
+	automatic.addOutcomes(manual)
 	switch {
-	case unasked.success && unasked.failure:
+	case automatic.success && automatic.failure:
 		v.On = Always
-	case unasked.failure:
+	case automatic.failure:
 		v.On = OnFailure
 	}
 	return v
 }
 
 // misses says why a condition doesn't fit; empty where it does.
-func (r *reader) misses(c condition, f Facts) string {
+func (r *reader) mismatch(c condition, f Facts) string {
 	switch {
-	case !globsFit(c.events, f.Event):
-		return fmt.Sprintf("event is %s; it wants %s", f.Event, wants(c.events))
-	case c.branches != nil && f.target() == "":
-		return "there is no branch; it wants " + wants(c.branches)
-	case !globsFit(c.branches, f.target()):
-		return fmt.Sprintf("branch is %s; it wants %s", plain(f.target()), wants(c.branches))
+	case !matchGlobs(c.events, f.Event):
+		return fmt.Sprintf("event is %s; it wants %s", f.Event, describeGlobs(c.events))
+	case c.branches != nil && f.targetBranch() == "":
+		return "there is no branch; it wants " + describeGlobs(c.branches)
+	case !matchGlobs(c.branches, f.targetBranch()):
+		return fmt.Sprintf("branch is %s; it wants %s", quoteIfNeeded(f.targetBranch()), describeGlobs(c.branches))
 	case c.tags != nil && f.Tag == "":
-		return "there is no tag; it wants " + wants(c.tags)
-	case !globsFit(c.tags, f.Tag):
-		return fmt.Sprintf("tag is %s; it wants %s", plain(f.Tag), wants(c.tags))
-	case c.paths != nil && f.ChangedKnown && !r.touches(pathGlobs(c.paths), f.Changed):
-		return "no changed path fits " + wants(c.paths)
+		return "there is no tag; it wants " + describeGlobs(c.tags)
+	case !matchGlobs(c.tags, f.Tag):
+		return fmt.Sprintf("tag is %s; it wants %s", quoteIfNeeded(f.Tag), describeGlobs(c.tags))
+	case c.paths != nil && f.ChangedKnown && !r.anyPathMatches(pathGlobs(c.paths), f.Changed):
+		return "no changed path fits " + describeGlobs(c.paths)
 	}
 	for _, w := range c.env {
-		if !globsFit(w.globs, w.value) {
-			return fmt.Sprintf("%s is %s; it wants %s", w.name, quote(w.value), wants(w.globs))
+		if !matchGlobs(w.globs, w.value) {
+			return fmt.Sprintf("%s is %s; it wants %s", w.name, quote(w.value), describeGlobs(w.globs))
 		}
 	}
 	return ""
 }
 
 // touches says whether one of the paths fits.
-func (r *reader) touches(globs, paths []string) bool {
+func (r *reader) anyPathMatches(globs, paths []string) bool {
 	size := 0
 	for _, g := range globs {
 		size += len(g)
 	}
 	for _, path := range paths {
-		if r.globbed += size * (len(path) + 1); r.globbed > maxGlobWork || globsFit(globs, path) {
+		if r.globWork += size * (len(path) + 1); r.globWork > maxGlobWork || matchGlobs(globs, path) {
 			return true
 		}
 	}
@@ -199,24 +199,24 @@ func (r *reader) touches(globs, paths []string) bool {
 }
 
 // wants lists globs for people.
-func wants(globs []string) string {
+func describeGlobs(globs []string) string {
 	const most = 5
-	var words []string
+	var assignments []string
 	for _, g := range globs[:min(most, len(globs))] {
-		word, not := strings.CutPrefix(g, "!")
-		if word = plain(word); not {
-			word = "not " + word
+		part, negated := strings.CutPrefix(g, "!")
+		if part = quoteIfNeeded(part); negated {
+			part = "not " + part
 		}
-		words = append(words, word)
+		assignments = append(assignments, part)
 	}
 	if len(globs) > most {
-		words = append(words, "…")
+		assignments = append(assignments, "…")
 	}
-	return strings.Join(words, " or ")
+	return strings.Join(assignments, " or ")
 }
 
 // plain shows a name, in quotes only where it would not be one word.
-func plain(s string) string {
+func quoteIfNeeded(s string) string {
 	if len(s) > maxNameLen || strings.ContainsFunc(s, func(c rune) bool { return c == ' ' || c == '"' || isControl(c) }) || s == "" {
 		return quote(s)
 	}
@@ -226,7 +226,7 @@ func plain(s string) string {
 // condition reads one alternative.
 func (r *reader) condition(n *yaml.Node) condition {
 	if n.Kind != yaml.MappingNode {
-		return r.conditionWord(n)
+		return r.conditionKeyword(n)
 	}
 	c := condition{success: true}
 	all, _ := r.fields(n, "when", inWhen)
@@ -239,12 +239,12 @@ func (r *reader) condition(n *yaml.Node) condition {
 		case "tag":
 			c.tags = r.globs(e.value, "when.tag")
 		case "path":
-			r.paths = true
+			r.usesPaths = true
 			c.paths = r.globs(e.value, "when.path")
 		case "status":
 			r.status(&c, e.value)
 		case "env":
-			c.env = r.wishes(e.value)
+			c.env = r.envConditions(e.value)
 		case "manual":
 			r.boolean(&c.manual, e.value, "when.manual")
 		}
@@ -256,9 +256,9 @@ func (r *reader) condition(n *yaml.Node) condition {
 }
 
 // conditionWord reads on_success, on_failure, always or manual.
-func (r *reader) conditionWord(n *yaml.Node) condition {
-	words := []string{statusSuccess, string(OnFailure), string(Always), onManual}
-	s, ok := r.word(n, "when", words, "a map, or a list of these")
+func (r *reader) conditionKeyword(n *yaml.Node) condition {
+	assignments := []string{statusSuccess, string(OnFailure), string(Always), onManual}
+	s, ok := r.keyword(n, "when", assignments, "a map, or a list of these")
 	if !ok {
 		return condition{}
 	}
@@ -272,9 +272,9 @@ func (r *reader) conditionWord(n *yaml.Node) condition {
 // events reads names of events.
 func (r *reader) events(n *yaml.Node) []string {
 	var all []string
-	for _, e := range r.some(n, "when.event", maxNameLen, maxPaths) {
+	for _, e := range r.oneOrMore(n, "when.event", maxNameLen, maxPaths) {
 		if word := strings.TrimPrefix(e.text, "!"); !slices.Contains(eventNames, word) {
-			r.errorf(e.at, "when.event: %s", notOne(word, eventNames))
+			r.errorf(e.at, "when.event: %s", invalidChoice(word, eventNames))
 			continue
 		}
 		all = append(all, e.text)
@@ -284,8 +284,8 @@ func (r *reader) events(n *yaml.Node) []string {
 
 // globs reads one glob or a list of them.
 func (r *reader) globs(n *yaml.Node, what string) []string {
-	var all []name
-	for _, g := range r.some(n, what, maxPathLen, maxPaths) {
+	var all []posString
+	for _, g := range r.oneOrMore(n, what, maxPathLen, maxPaths) {
 		switch {
 		case strings.ContainsAny(g.text, "[]{}"):
 			r.errorf(g.at, "%s: %s: a glob has *, ?, ** and a leading ! alone; write alternatives as a list", what, quote(g.text))
@@ -303,32 +303,32 @@ func (r *reader) globs(n *yaml.Node, what string) []string {
 
 func (r *reader) status(c *condition, n *yaml.Node) {
 	c.success = false
-	words := []string{"success", "failure"}
-	for _, s := range r.some(n, "when.status", maxNameLen, maxPaths) {
+	assignments := []string{"success", "failure"}
+	for _, s := range r.oneOrMore(n, "when.status", maxNameLen, maxPaths) {
 		switch s.text {
 		case "success":
 			c.success = true
 		case "failure":
 			c.failure = true
 		default:
-			r.errorf(s.at, "when.status: %s", notOne(s.text, words))
+			r.errorf(s.at, "when.status: %s", invalidChoice(s.text, assignments))
 		}
 	}
 }
 
 // wishes reads the env of a when: globs by the names of variables.
-func (r *reader) wishes(n *yaml.Node) []wish {
+func (r *reader) envConditions(n *yaml.Node) []envCondition {
 	all, _ := r.entries(n, "when.env")
-	var wishes []wish
+	var conditions []envCondition
 	for _, e := range all {
-		w := wish{name: e.key, globs: r.globs(e.value, "when.env."+short(e.key))}
-		value, ok, err := r.value(r.scope, nil, e.key)
+		w := envCondition{name: e.key, globs: r.globs(e.value, "when.env."+short(e.key))}
+		value, ok, err := r.lookup(r.scope, nil, e.key)
 		if err != nil {
 			r.errorf(e.at, "when.env: %v", err)
 		}
 		if w.value = value; ok && w.globs != nil {
-			wishes = append(wishes, w)
+			conditions = append(conditions, w)
 		}
 	}
-	return wishes
+	return conditions
 }

@@ -9,13 +9,13 @@ import (
 )
 
 // name is a word of the file and where it stands.
-type name struct {
+type posString struct {
 	text string
 	at   *yaml.Node
 }
 
 // names reads a list of one-line strings.
-func (r *reader) names(n *yaml.Node, what string) []name {
+func (r *reader) names(n *yaml.Node, what string) []posString {
 	items, ok := r.items(n, what)
 	if !ok {
 		return nil
@@ -24,10 +24,10 @@ func (r *reader) names(n *yaml.Node, what string) []name {
 }
 
 // some reads one string or a list of at least one, and at most so many.
-func (r *reader) some(n *yaml.Node, what string, length, most int) []name {
+func (r *reader) oneOrMore(n *yaml.Node, what string, length, most int) []posString {
 	if n.Kind != yaml.SequenceNode {
 		if s, ok := r.scalar(n, what, "a string or a list of strings"); ok && r.oneLine(n, what, s, length) {
-			return []name{{s, n}}
+			return []posString{{s, n}}
 		}
 		return nil
 	}
@@ -44,52 +44,52 @@ func (r *reader) some(n *yaml.Node, what string, length, most int) []name {
 	return r.lines(items, what, length)
 }
 
-func (r *reader) lines(items []*yaml.Node, what string, length int) []name {
-	var all []name
+func (r *reader) lines(items []*yaml.Node, what string, length int) []posString {
+	var all []posString
 	for _, item := range items {
 		if s, ok := r.line(item, what, length); ok {
-			all = append(all, name{s, item})
+			all = append(all, posString{s, item})
 		}
 	}
 	return all
 }
 
 // texts are the words alone.
-func textsOf(all []name) []string {
-	var words []string
+func textsOf(all []posString) []string {
+	var assignments []string
 	for _, n := range all {
-		words = append(words, n.text)
+		assignments = append(assignments, n.text)
 	}
-	return words
+	return assignments
 }
 
 // word reads one of some words.
-func (r *reader) word(n *yaml.Node, what string, words []string, more ...string) (string, bool) {
-	expected := oneOf(append(slices.Clone(words), more...))
+func (r *reader) keyword(n *yaml.Node, what string, assignments []string, more ...string) (string, bool) {
+	expected := oneOf(append(slices.Clone(assignments), more...))
 	s, ok := r.scalar(n, what, expected)
 	if !ok {
 		return "", false
 	}
-	if !slices.Contains(words, s) {
-		r.errorf(n, "%s: %s", what, notOne(s, words, more...))
+	if !slices.Contains(assignments, s) {
+		r.errorf(n, "%s: %s", what, invalidChoice(s, assignments, more...))
 		return "", false
 	}
 	return s, true
 }
 
 // notOne says which words were expected, and which was probably meant.
-func notOne(s string, words []string, more ...string) string {
-	message := fmt.Sprintf("expected %s, found %s", oneOf(append(slices.Clone(words), more...)), quote(s))
-	if meant := suggest(s, words); meant != "" {
-		message += fmt.Sprintf(": did you mean %q?", meant)
+func invalidChoice(s string, assignments []string, more ...string) string {
+	message := fmt.Sprintf("expected %s, found %s", oneOf(append(slices.Clone(assignments), more...)), quote(s))
+	if suggestion := suggest(s, assignments); suggestion != "" {
+		message += fmt.Sprintf(": did you mean %q?", suggestion)
 	}
 	return message
 }
 
-func oneOf(words []string) string {
-	last := len(words) - 1
+func oneOf(assignments []string) string {
+	last := len(assignments) - 1
 	if last == 0 {
-		return words[0]
+		return assignments[0]
 	}
-	return strings.Join(words[:last], ", ") + " or " + words[last]
+	return strings.Join(assignments[:last], ", ") + " or " + assignments[last]
 }

@@ -17,7 +17,7 @@ const (
 )
 
 var (
-	// ownSyntax matches the parts of a command that narwhal rewrites and that a shell cannot parse.
+	// narwhalSyntax matches the parts of a command that narwhal rewrites and that a shell cannot parse.
 	narwhalSyntax = regexp.MustCompile(`\$\$\{|\$\{(matrix|inputs)\.[^}\n]*\}`)
 	quietFlag     = regexp.MustCompile(`^(-[a-zA-Z]*q[a-zA-Z]*|--quiet|--silent)$`)
 )

@@ -13,13 +13,13 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// readDocument gives the root of the one YAML document in data, and what each of
-// its anchors measures. It is safe to walk: no alias leads back into itself, and written out in full it
-// stays within maxNodes, maxExpanded and maxDepth.
+// readDocument returns the root of the single YAML document in data, and the expanded size of each anchored node.
+// The tree is safe to walk: no alias refers to itself, and with aliases expanded it stays within maxNodes,
+// maxExpanded and maxDepth.
 //
-// yaml.v3 keeps aliases as pointers in a Node tree, so decoding itself costs no
-// more than the file's own size allows (about 130 MB at worst for 1 MiB, freed
-// at once). Decoding into Go values would multiply; nothing here does.
+// yaml.v3 keeps aliases as pointers in a Node tree, so the cost of decoding is bounded by the file's size (at worst
+// about 130 MB of short-lived memory for 1 MiB). Decoding into Go values would expand the aliases, so this package
+// never does that.
 func readDocument(name string, data []byte) (*yaml.Node, map[*yaml.Node]treeSize, Errors) {
 	if e := checkBytes(data); e != nil {
 		e.File = name
@@ -37,7 +37,8 @@ func readDocument(name string, data []byte) (*yaml.Node, map[*yaml.Node]treeSize
 	return root, anchors, nil
 }
 
-// checkBytes tells what the YAML reader would refuse without saying where.
+// checkBytes rejects oversized files, and reports the position of characters that the YAML parser would reject
+// without a position.
 func checkBytes(data []byte) *Error {
 	if len(data) > MaxSize {
 		return &Error{Line: 1, Column: 1, Message: fmt.Sprintf(
@@ -95,8 +96,8 @@ func decodeOne(data []byte) (*yaml.Node, *Error) {
 	return root, nil
 }
 
-// decode turns a panic of the YAML parser, which has had some on hostile input,
-// into an error: a file must never take a node down.
+// decode converts a panic in the YAML parser into an error. The parser has had such bugs, and a pipeline file must
+// never crash a node.
 func decode(dec *yaml.Decoder, n *yaml.Node) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -106,8 +107,8 @@ func decode(dec *yaml.Decoder, n *yaml.Node) (err error) {
 	return dec.Decode(n)
 }
 
-// syntaxError says where and in plainer words. The parser knows the line at
-// best, and for some errors not even that.
+// syntaxError adds a position and a hint to a parser error. The parser reports at most a line number, and for some
+// errors no position at all.
 func syntaxError(data []byte, err error) *Error {
 	message := strings.TrimPrefix(err.Error(), "yaml: ")
 	line := 1
@@ -160,8 +161,8 @@ func pasteError(data []byte, line int) *Error {
 	return nil
 }
 
-// parserMessages come with a line that yaml.v3 counts from 0; the others', which
-// are its scanner's, count from 1.
+// parserMessages are the errors for which yaml.v3 counts lines from 0. The other errors come from its scanner, which
+// counts from 1.
 var parserMessages = map[string]bool{
 	"did not find expected key":              true,
 	"did not find expected '-' indicator":    true,
@@ -181,7 +182,7 @@ var syntaxHints = map[string]string{
 	"found unexpected end of stream": "a quote is not closed",
 }
 
-// firstColumn is where the text of a line begins.
+// firstColumn returns the column of the first character in a line that is not a space.
 func firstColumn(data []byte, line int) int {
 	for range line - 1 {
 		_, data, _ = bytes.Cut(data, []byte("\n"))
@@ -190,14 +191,14 @@ func firstColumn(data []byte, line int) int {
 	return len(text) - len(bytes.TrimLeft(text, " ")) + 1
 }
 
-// measure is a node's size with all aliases below it written out.
+// treeSize is the size of a node with all its aliases expanded.
 type treeSize struct{ nodes, bytes, depth int }
 
-// measurer measures each anchor once, so its work is linear in the file.
+// sizer computes treeSizes. It measures each anchor once, so its work is linear in the size of the file.
 type sizer struct {
-	done map[*yaml.Node]treeSize // of what has an anchor
+	done map[*yaml.Node]treeSize // sizes of anchored nodes
 	open map[*yaml.Node]bool     // anchored nodes that are being measured
-	err  *Error                  // the first limit broken; all stops then
+	err  *Error                  // the first exceeded limit, which stops the walk
 }
 
 func measureAnchors(root *yaml.Node) (map[*yaml.Node]treeSize, *Error) {
@@ -211,7 +212,7 @@ func (m *sizer) measure(n *yaml.Node, level int) treeSize {
 		if m.open[n.Alias] {
 			m.fail(n, fmt.Sprintf("*%s is inside the very value that &%s names", n.Value, n.Value))
 		}
-		return m.done[n.Alias] // an anchor always stands before its aliases
+		return m.done[n.Alias] // an anchor always precedes its aliases
 	}
 	if level > maxDepth {
 		m.fail(n, fmt.Sprintf("nested more than %d deep", maxDepth))

@@ -32,7 +32,7 @@ func (r *reader) warnUnexpanded(sc *scope, self *variable, n *yaml.Node, what st
 	}
 }
 
-// unexpandedFix says what to write instead of $name. It returns "" if the literal text is probably intended.
+// unexpandedFix returns advice on what to write instead of $name, or "" if the literal text is probably intended.
 func unexpandedFix(sc *scope, self *variable, name, what string) string {
 	switch {
 	case sc != nil && sc.defines(name, self):

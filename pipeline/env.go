@@ -6,7 +6,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// variables finds the env among the keys of a place.
+// variables reads the "env" entry among all, if there is one.
 func (r *reader) variables(all []entry) []*variable {
 	for _, e := range all {
 		if e.key == "env" {
@@ -16,8 +16,7 @@ func (r *reader) variables(all []entry) []*variable {
 	return nil
 }
 
-// env reads variables as they are written. One without a value is empty, as in
-// the original format.
+// env reads variables without expanding them. A variable without a value is the empty string.
 func (r *reader) env(n *yaml.Node) []*variable {
 	if isNull(n) {
 		return nil
@@ -52,20 +51,20 @@ func (r *reader) env(n *yaml.Node) []*variable {
 	return vs
 }
 
-// ours says whether narwhal sets a variable of this name itself.
+// isBuiltIn reports whether narwhal sets the variable itself.
 func isBuiltIn(name string) bool {
 	return name == "CI" || name == "NARWHAL" || strings.HasPrefix(name, "NARWHAL_")
 }
 
-// reserved says whether a variable of this name could be mistaken for what a
-// ${matrix.x} or ${inputs.x} of a command reaches the shell as.
+// isReserved reports whether name could collide with the variables that pass ${matrix.x} and ${inputs.x} to the
+// shell.
 func isReserved(name string) bool {
 	return strings.HasPrefix(name, matrixPrefix) || strings.HasPrefix(name, inputPrefix)
 }
 
 const reservedHint = "names that begin with MATRIX_ or INPUT_ are kept for the values of the matrix and the inputs: choose another"
 
-// secrets reads names of secrets, each once.
+// secrets reads a list of secret names and removes duplicates.
 func (r *reader) secrets(n *yaml.Node) []string {
 	items, ok := r.items(n, "secrets")
 	if ok && len(items) > maxSecrets {
@@ -88,7 +87,7 @@ func (r *reader) secrets(n *yaml.Node) []string {
 	return union(nil, all)
 }
 
-// union gives the words of both, each once, in their order.
+// union concatenates two lists and removes duplicates, keeping the first occurrence.
 func union(first, earlier []string) []string {
 	var all []string
 	seen := make(map[string]bool, len(first)+len(earlier))

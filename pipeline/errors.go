@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Error is one thing that is wrong with a file. Line and Column count from 1,
-// Column in characters.
+// Error is an error or a warning at a position in a file. Line and Column count from 1; Column counts characters.
 type Error struct {
 	File    string `json:"file,omitempty"`
 	Line    int    `json:"line,omitempty"`
@@ -16,15 +15,15 @@ type Error struct {
 	Message string `json:"message,omitempty"`
 }
 
-// Error gives file:line:column: message.
+// Error formats e as file:line:column: message.
 func (e Error) Error() string {
 	return fmt.Sprintf("%s:%d:%d: %s", e.File, e.Line, e.Column, e.Message)
 }
 
-// Errors is all that is wrong with a file, by position, at most 50.
+// Errors lists up to 50 errors in a file, ordered by position.
 type Errors []Error
 
-// Error gives a line for each.
+// Error returns one line per error.
 func (es Errors) Error() string {
 	lines := make([]string, len(es))
 	for i, e := range es {
@@ -33,8 +32,8 @@ func (es Errors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// sorted orders errors by position and drops what was found twice, which
-// happens below an alias that is used twice. The last of too many says so.
+// sorted orders errors by position and removes duplicates, which occur when an alias is used twice. If there are
+// more than maxErrors, it truncates the list and the last entry says so.
 func sorted(es Errors) Errors {
 	slices.SortStableFunc(es, func(a, b Error) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column),
@@ -48,7 +47,7 @@ func sorted(es Errors) Errors {
 	return es
 }
 
-// quote shows a piece of the file in a message: on one line, and short.
+// quote quotes and truncates text from the file for use in a one-line message.
 func quote(s string) string {
 	const most = 60
 	n := 0

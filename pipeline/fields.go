@@ -7,7 +7,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// setParsed reads a scalar by parse into to.
+// setParsed parses a scalar with parse and stores the result in to.
 func setParsed[T any](r *reader, to *T, e entry, what, expected string, parse func(string) (T, error)) {
 	s, ok := r.scalar(e.value, what, expected)
 	if !ok {
@@ -82,7 +82,7 @@ func (r *reader) clone(to *Clone, n *yaml.Node) {
 	}
 }
 
-// number reads a whole number. It answers false where to is left as it was.
+// number reads an integer into to. It returns false if it left to unchanged.
 func (r *reader) number(to *int, n *yaml.Node, what string, lowest, highest int) bool {
 	s, ok := r.scalar(n, what, "a whole number")
 	if !ok {
@@ -113,7 +113,7 @@ func (r *reader) boolean(to *bool, n *yaml.Node, what string) {
 		return
 	}
 	if s == "" && hasRefs(n.Value) {
-		s = "false" // a value that only some combinations of a matrix have
+		s = "false" // a matrix value that this combination does not have
 	}
 	if s = lowerBoolean(s); s != "true" && s != "false" {
 		r.errorf(n, "%s: expected true or false, found %s", what, quote(s))

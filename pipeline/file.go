@@ -1,76 +1,73 @@
 package pipeline
 
-// File is a narwhal.yml that has been read and has nothing wrong with it that
-// could be told without a commit.
+// File is a parsed narwhal.yml that has passed every check that does not depend on a commit.
 type File struct {
-	// Name is what people see, as it is written; empty where the file has none.
+	// Name is the pipeline's display name, with references unexpanded. It may be empty.
 	Name string
-	// Inputs are in the order of the file.
+	// Inputs are in file order.
 	Inputs []Input
-	// Schedules are those of all branches.
+	// Schedules holds the schedules of all branches.
 	Schedules []Schedule
-	// Warnings are what is allowed and probably not meant, by position.
+	// Warnings reports valid constructs that are probably mistakes, ordered by position.
 	Warnings Errors
-	// WantsPaths says that some when asks which paths the commit changes: nobody
-	// needs to find out for other files.
+	// WantsPaths is true if the file uses when.path. Otherwise the caller need not compute Facts.Changed.
 	WantsPaths bool
 
-	file  string // its name, for errors
+	file  string // file name, for errors
 	top   topLevel
 	jobs  []*jobDecl
-	image string // the operator's default
+	image string // the operator's default image
 }
 
-// outer is what stands at the top of a file beside its jobs.
+// topLevel holds the top-level entries of a file.
 type topLevel struct {
 	name     *entry
 	settings []entry
 	inputs   *entry
 	schedule *entry
-	body     *entry // steps or jobs
+	body     *entry // "steps" or "jobs"
 }
 
-// body is a job as it stands in the file: one, whatever its matrix makes of it.
+// jobDecl is a job as declared in the file, before its matrix is expanded.
 type jobDecl struct {
 	name         string
-	entry        entry   // for positions
-	settings     []entry // its own, none of the top's
+	entry        entry   // for error positions
+	settings     []entry // the job's own, without top-level defaults
 	needs        []posString
 	steps        entry
-	allowFailure *entry // allow_failure
+	allowFailure *entry
 	instances    []instance
 }
 
-// instance is one of the jobs that a body stands for.
+// instance is one of the jobs that a jobDecl expands to.
 type instance struct {
 	name        string
-	values      map[string]string // nil without a matrix; else has every key of it
-	combination map[string]string // those that the combination has
+	values      map[string]string // a value for every matrix key; nil without a matrix
+	combination map[string]string // only the keys that this combination sets
 }
 
-// Facts are what is known of the commit that a file is planned for.
+// Facts describes the commit that a file is planned for.
 type Facts struct {
 	Repo   string // such as "acme/api"
 	Commit string // SHA
 	Ref    string // such as "refs/heads/main"
-	Branch string // that was pushed, or empty
-	Tag    string // that was pushed, or empty
-	Base   string // the branch that a pull request is for, or empty
+	Branch string // the pushed branch, or empty
+	Tag    string // the pushed tag, or empty
+	Base   string // the target branch of a pull request, or empty
 	Event  string // push, tag, pull_request, manual or schedule
-	Fork   bool   // it comes from a fork of Repo
-	// PullRequest is its number, or empty.
+	Fork   bool   // the commit comes from a fork of Repo
+	// PullRequest is the pull request number, or empty.
 	PullRequest string
-	Build       string // its number
-	// Inputs are those that the starter gave.
+	Build       string // the build number
+	// Inputs are the values supplied when the build was started.
 	Inputs map[string]string
-	// Changed are the paths that the commit changes, from the root, with slashes.
+	// Changed lists the changed paths, slash-separated and relative to the repository root.
 	Changed []string
-	// ChangedKnown is false where Changed could not be found out: every path
-	// counts as changed then.
+	// ChangedKnown is false if Changed could not be computed. Every path then counts as changed.
 	ChangedKnown bool
 }
 
-// variables are those of every step that are known before it runs.
+// variables returns the built-in variables that are known at plan time.
 func (f Facts) variables() map[string]string {
 	return map[string]string{
 		"CI": "true", "NARWHAL": "true",
@@ -80,7 +77,7 @@ func (f Facts) variables() map[string]string {
 	}
 }
 
-// target is the branch that a when's branch means. A tag has none.
+// targetBranch returns the branch that when.branch is matched against. It is empty for a tag.
 func (f Facts) targetBranch() string {
 	if f.Event == eventPullRequest {
 		return f.Base

@@ -9,9 +9,8 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 )
 
-// FuzzRead looks for panics, for errors that cannot be shown, for plans that
-// break what checkPlan states, and for answers that differ between two calls. It
-// plans what can be read for some commits.
+// FuzzRead looks for panics, malformed errors, plans that violate checkPlan's invariants, and results that differ
+// between two calls. It plans every valid file for several commits.
 func FuzzRead(f *testing.F) {
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil {
@@ -69,16 +68,15 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// mostValues is above what Read lets a file have written out: a plan has the needs of
-// each job by the names of all that a matrix makes, and the variables of inputs and
-// matrices, beside that.
+// maxPlanValues exceeds Read's limit on an expanded file, because a plan also has the expanded needs and the input
+// and matrix variables of each job.
 const maxPlanValues = maxPlanNodes + maxJobs*(maxJobs+2*(maxInputs+maxMatrixKeys)+100)
 
-// values counts what is set in a value, keys included.
+// countValues counts the non-zero values in v, including map keys.
 func countValues(v reflect.Value) (n int) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		return countValues(v.Elem()) // of nil there is none
+		return countValues(v.Elem()) // nil counts as zero
 	case reflect.Struct:
 		for i := range v.NumField() {
 			n += countValues(v.Field(i))

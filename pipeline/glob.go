@@ -2,7 +2,7 @@ package pipeline
 
 import "unicode/utf8"
 
-// globPart is a piece of a glob.
+// globPart is a literal character or a wildcard in a glob.
 type globPart struct {
 	kind globKind
 	char rune
@@ -12,10 +12,10 @@ type globKind int
 
 const (
 	globChar globKind = iota
-	globAny           // ?: one character, no slash
-	globStar          // *: any number of them
-	globAll           // **: anything
-	globDirs          // **/: nothing, or anything up to a slash
+	globAny           // ?: one character other than a slash
+	globStar          // *: any characters other than a slash
+	globAll           // **: any characters
+	globDirs          // **/: zero or more directories
 )
 
 func parseGlob(glob string) []globPart {
@@ -44,11 +44,11 @@ func parseGlob(glob string) []globPart {
 	return parts
 }
 
-// globFits says whether a glob fits the whole of s, in time of the product of
-// their lengths. * and ? don't go over a slash, ** does.
+// matchGlob reports whether glob matches all of s, in O(len(glob)*len(s)) time. * and ? do not match a slash; **
+// does.
 func matchGlob(glob, s string) bool {
 	text := []rune(s)
-	reached := make([]bool, len(text)+1) // the places that the parts so far can end at
+	reached := make([]bool, len(text)+1) // offsets at which a match of the parts so far can end
 	next := make([]bool, len(text)+1)
 	reached[0] = true
 	for _, p := range parseGlob(glob) {
@@ -81,9 +81,8 @@ func matchGlob(glob, s string) bool {
 	return reached[len(text)]
 }
 
-// globsFit goes through a list: the last glob that fits decides, and one that
-// begins with ! decides against. A list that begins with such a one leaves out
-// of everything, others pick from nothing.
+// matchGlobs matches s against a list of globs. The last matching glob decides, and one that starts with ! excludes.
+// If no glob matches, the result is true only if the list is empty or starts with an exclusion.
 func matchGlobs(globs []string, s string) bool {
 	matched := len(globs) == 0 || globs[0][0] == '!'
 	for _, g := range globs {

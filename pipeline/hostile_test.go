@@ -9,7 +9,7 @@ import (
 
 const validSteps = "\nsteps: [{command: make}]\n"
 
-// fill gives head, lines, and a step, as long as a file may be.
+// fill returns head, as many lines as fit within MaxSize, and a valid step.
 func fill(head string, line func(i int) string) string {
 	var b strings.Builder
 	b.WriteString(head)
@@ -22,7 +22,7 @@ func fill(head string, line func(i int) string) string {
 	}
 }
 
-// bombs are files of at most MaxSize, and what their first error says.
+// bombs returns malicious files, each with a substring of its expected error.
 func bombs() map[string][2]string {
 	laughs := "x-0: &a0 [ha, ha, ha, ha, ha, ha, ha, ha, ha, ha]\n"
 	merges := "x-0: &a0 {A: b, C: d}\n"
@@ -69,11 +69,10 @@ func bombs() map[string][2]string {
 	}
 }
 
-// TestYAMLBombs sees that each is refused, and that refusing costs memory in
-// proportion to the file, not to what it would multiply to: undefused, most of
-// these come to gigabytes, the laughs to 10^30 values.
+// TestYAMLBombs checks that each bomb is rejected, using memory proportional to the file and not to its expansion.
+// Most would expand to gigabytes, and the "billion laughs" file to 10^30 values.
 func TestYAMLBombs(t *testing.T) {
-	const most = 400 << 20 // allocated in all; the most that is alive at a time is a third
+	const most = 400 << 20 // total allocations; about a third is live at once
 	for name, bomb := range bombs() {
 		t.Run(name, func(t *testing.T) {
 			data := []byte(bomb[0])
@@ -98,7 +97,8 @@ func TestYAMLBombs(t *testing.T) {
 	}
 }
 
-// TestSkippedJobSpendsAll: nothing that comes after it is read, so that it can't be left out.
+// Errors in a skipped job are normally ignored. Exhausting the expansion budget must still fail the plan, because
+// the later jobs would otherwise be missing from it.
 func TestSkippedJobExhaustsBudget(t *testing.T) {
 	file := "inputs: {x: {}}\njobs:\n  other:\n    when: {branch: other}\n    env:\n"
 	for i := range 100 {
@@ -117,7 +117,7 @@ func TestSkippedJobExhaustsBudget(t *testing.T) {
 	}
 }
 
-// TestForksHaveTheirOwnGroups: a pull request must not take the place of a deployment.
+// A pull request from a fork must not occupy the concurrency group of a deployment.
 func TestForksUseSeparateConcurrencyGroups(t *testing.T) {
 	f, err := Read("narwhal.yml", []byte("concurrency: ci\njobs:\n  a: {steps: [{command: a}]}\n  b: {concurrency: production, steps: [{command: a}]}\n"), Options{})
 	if err != nil {
@@ -224,8 +224,7 @@ func TestFullyConnectedNeeds(t *testing.T) {
 	checkErrors(t, err)
 }
 
-// multipliers are files that Read takes, or not, and whose plans would be far
-// larger than they are.
+// expandingFiles returns valid and invalid files whose plans would be far larger than the files themselves.
 func expandingFiles() map[string]string {
 	value := strings.Repeat("v", 60<<10)
 	names := func(n int) string {
@@ -287,8 +286,8 @@ func expandingFiles() map[string]string {
 	}
 }
 
-// TestMultipliers sees that neither Read nor Plan does more than their limits let
-// them, for the worst commit there is.
+// TestExpansionIsBounded checks that the memory use of Read and Plan stays bounded, even for a commit with very many
+// changed paths.
 func TestExpansionIsBounded(t *testing.T) {
 	facts := onMain
 	facts.ChangedKnown = true
@@ -322,8 +321,7 @@ func TestExpansionIsBounded(t *testing.T) {
 	}
 }
 
-// TestLongKeys has files whose keys are as long as the file may be: an error shows the
-// beginning of one.
+// TestLongKeys checks that error messages truncate very long keys.
 func TestLongKeys(t *testing.T) {
 	key := strings.Repeat("k", 300_000)
 	for _, file := range []string{
@@ -350,7 +348,7 @@ func TestLongKeys(t *testing.T) {
 	}
 }
 
-// failure is what is wrong with a file, when it is read or planned.
+// errorText reads and plans a file and returns the error message, or "".
 func errorText(name, text string) string {
 	f, err := Read(name, []byte(text), Options{})
 	if err == nil {

@@ -2,9 +2,8 @@ package pipeline
 
 import docker "github.com/distribution/reference"
 
-// ImageName gives the one name that all ways to write an image's come to: "python" is
-// "docker.io/library/python:latest". Where there is a digest the tag doesn't count. What
-// is no name stays as it is.
+// ImageName returns the canonical form of an image reference: "python" becomes "docker.io/library/python:latest". If
+// there is a digest, the tag is dropped. An invalid reference is returned unchanged.
 func ImageName(encoded string) string {
 	name, err := docker.ParseDockerRef(encoded)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// readInputs reads what is asked for when a build is started by hand.
+// readInputs reads the declarations of the inputs of manual and scheduled builds.
 func (r *reader) readInputs(n *yaml.Node) []Input {
 	if isNull(n) {
 		return nil
@@ -111,7 +111,7 @@ func (r *reader) options(n *yaml.Node, what string) []string {
 	return all
 }
 
-// Check says what is wrong with a value for this input, or nil.
+// Check returns an error if value is not valid for the input.
 func (in Input) Check(value string) error {
 	switch {
 	case in.Required && value == "":
@@ -135,8 +135,8 @@ func isDecimal(s string) bool {
 	return digits(whole) && (!dot || digits(fraction))
 }
 
-// given sees that inputs which were given are those of the file, and that none
-// which must be given is missing. tell gets what is wrong.
+// checkInputs calls report for each value that is invalid or undeclared. If enforceRequired is set, it also reports
+// missing required inputs.
 func checkInputs(inputs []Input, values map[string]string, mustReject bool, report func(in *Input, message string)) {
 	known := make(map[string]bool, len(inputs))
 	var names []string
@@ -167,8 +167,8 @@ func checkInputs(inputs []Input, values map[string]string, mustReject bool, repo
 	}
 }
 
-// giveInputs gives every input of the file its value. One that must be given can
-// be missing where nobody was asked, as for a push.
+// resolveInputs returns the value of every declared input. Required inputs are enforced only for manual and
+// scheduled builds, because other events, such as a push, cannot supply values.
 func (r *reader) resolveInputs(f *File, facts Facts) map[string]string {
 	at := yaml.Node{Line: 1, Column: 1}
 	if f.top.inputs != nil {

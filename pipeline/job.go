@@ -2,11 +2,11 @@ package pipeline
 
 import "maps"
 
-// stepDefaults are settings of a job that only its steps have.
+// stepDefaults holds the job settings that only serve as defaults for its steps.
 type stepDefaults struct{ shell Shell }
 
-// setting reads a key that stands at the top or in a job, over what job has by
-// default. env and when are read before, since others depend on them.
+// setting applies one top-level or job-level key to job. It ignores env and when, which are read first because other
+// keys depend on them.
 func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 	switch e.key {
 	case "image":
@@ -44,7 +44,7 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 	}
 }
 
-// shell reads sh, which is the empty Shell, or bash.
+// shell reads "sh" or "bash". "sh" is stored as the empty Shell.
 func (r *reader) shell(to *Shell, e entry) {
 	s, ok := r.keyword(e.value, "shell", []string{"sh", string(ShellBash)})
 	switch {
@@ -55,7 +55,7 @@ func (r *reader) shell(to *Shell, e entry) {
 	}
 }
 
-// overlay leaves both maps as they are.
+// overlay returns base with overrides applied. It modifies neither map.
 func overlay(base, earlier map[string]string) map[string]string {
 	if len(base) == 0 {
 		return earlier

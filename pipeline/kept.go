@@ -6,7 +6,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// caches reads what is kept from one build to the next.
+// caches reads the "cache" list.
 func (r *reader) caches(n *yaml.Node) []Cache {
 	items, _ := r.items(n, "cache")
 	if len(items) > maxCaches {
@@ -55,14 +55,13 @@ func withChecksums(sc *scope) *scope {
 	return &with
 }
 
-// isCachePath: what is cached may lie outside of the workspace, in the job's own
-// container.
+// isCachePath reports whether path can be cached. It may be outside the workspace, in the job's container.
 func isCachePath(path string) bool {
 	path = strings.TrimPrefix(path, "~/")
 	return isInside(strings.TrimPrefix(path, "/"))
 }
 
-// pathsAt reads one path or several.
+// pathList reads a path or a list of paths.
 func (r *reader) pathList(what string, n *yaml.Node, matched func(string) bool, expected string) []posString {
 	var all []posString
 	for _, p := range r.oneOrMore(n, what, maxPathLen, maxPaths) {
@@ -76,7 +75,7 @@ func (r *reader) pathList(what string, n *yaml.Node, matched func(string) bool, 
 	return all
 }
 
-// artifacts reads what a job leaves.
+// artifacts reads the "artifacts" map.
 func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 	const inside = "a path or glob in the workspace, without .. or a / before it"
 	to := &Artifacts{}
@@ -113,7 +112,7 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 	return to
 }
 
-// wanted notes the keys that a place can't do without.
+// requireKeys reports an error for each required key of a section that is missing from all.
 func (r *reader) requireKeys(n *yaml.Node, what string, all []entry, in *section) {
 	for _, key := range in.required {
 		if !hasEntry(all, key) {

@@ -8,7 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// elsewhere are words of other CI systems for what has another name here.
+// foreignKeys maps terms of other CI systems to narwhal's equivalents.
 var foreignKeys = map[string]string{
 	"environment": "env", "variables": "env", "run": "command", "script": "commands",
 	"depends_on": "needs", "dependson": "needs", "runs-on": "labels", "tags": "labels",
@@ -20,8 +20,7 @@ var foreignKeys = map[string]string{
 	"branches": "branch", "events": "event", "refs": "branch", "entrypoint": "command", "healthcheck": "ready",
 }
 
-// instead says what to do in the place of other systems' keys that there is no other word
-// for here.
+// unsupportedKeys maps keys of other CI systems that have no equivalent to advice on what to do instead.
 var unsupportedKeys = map[string]string{
 	"uses":              "there are no actions: a step is a command in an image, and the checkout is there before the first",
 	"with":              "there are no actions: a step is a command in an image",
@@ -37,7 +36,7 @@ var unsupportedKeys = map[string]string{
 	"privileged":        "there are no privileged jobs",
 }
 
-// unknown notes the error of a key that is not read where it stands.
+// unknownKey reports a key that is not valid in the section, with the most specific advice available.
 func (r *reader) unknownKey(e entry, in *section) {
 	if r.full() {
 		return
@@ -56,11 +55,11 @@ func (r *reader) unknownKey(e entry, in *section) {
 	}
 }
 
-// looksLikeJob reports whether a value has what jobs have, here or elsewhere.
+// looksLikeJob reports whether n has a key that is typical of a job in narwhal or another CI system.
 func looksLikeJob(n *yaml.Node) bool { return hasKey(n, "steps", "script", "runs-on") }
 
-// triedCommand reports whether a step has another system's word for a command, of which
-// unknown has told.
+// hasForeignCommand reports whether a step uses another CI system's key for its command. unknownKey has then already
+// reported an error.
 func hasForeignCommand(n *yaml.Node) bool { return hasKey(n, "run", "script", "uses") }
 
 func hasKey(n *yaml.Node, keys ...string) bool {
@@ -90,7 +89,7 @@ func unknownKeyMessage(key string, in *section) string {
 	return fmt.Sprintf("unknown key %s: read %s are %s", quote(key), in.where, strings.Join(known, ", "))
 }
 
-// suggest gives the word that was probably meant, or nothing.
+// suggest returns the entry of known that word is probably a misspelling or a synonym of, or "".
 func suggest(word string, known []string) string {
 	if len(word) > 40 {
 		return ""
@@ -115,13 +114,13 @@ func suggest(word string, known []string) string {
 	return best
 }
 
-// squash makes onNodeLoss, on-node-loss and on_node_loss one.
+// normalizeKey maps onNodeLoss, on-node-loss and on_node_loss to the same string.
 func normalizeKey(s string) string { return separators.Replace(strings.ToLower(s)) }
 
 var separators = strings.NewReplacer("-", "", "_", "", " ", "")
 
-// distance counts the letters to insert, drop, change or swap with their
-// neighbour to get from a to b.
+// editDistance returns the number of insertions, deletions, substitutions and adjacent transpositions that turn a
+// into b.
 func editDistance(a, b string) int {
 	x, y := []rune(a), []rune(b)
 	rows := make([][]int, len(x)+1)

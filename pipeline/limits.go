@@ -2,11 +2,11 @@ package pipeline
 
 import "time"
 
-// MaxSize is the most bytes that a file may have.
+// MaxSize is the maximum size of a pipeline file in bytes.
 const MaxSize = 1 << 20
 
-// MaxScript is the most bytes that the commands of a step may have: a shell gets them
-// as one argument, which is what Linux takes.
+// MaxScript is the maximum total size of a step's commands in bytes. The shell receives them as one argument, and
+// Linux limits the size of an argument.
 const MaxScript = 127 << 10
 
 const (
@@ -15,13 +15,12 @@ const (
 
 	maxMatrixKeys   = 16
 	maxMatrixValues = 4096 // combinations before exclude
-	maxMatrixItems  = 1024 // of include and of exclude, each
-	// maxPlanNodes bounds what the file has with matrices and the top's defaults
-	// written out.
+	maxMatrixItems  = 1024 // entries in each of include and exclude
+	// maxPlanNodes limits the number of YAML nodes after expanding matrices and top-level defaults.
 	maxPlanNodes = 4 * maxNodes
-	maxRefDepth  = 50 // variables made of variables
-	// maxGlobWork bounds the comparing of globs with changed paths, in
-	// characters times characters. What goes beyond it counts as changed.
+	maxRefDepth  = 50 // nesting of variables that refer to variables
+	// maxGlobWork limits the work of matching globs against changed paths, counted as glob length times path length.
+	// Beyond the limit, a filter counts as matched.
 	maxGlobWork = 100_000_000
 
 	maxInputs      = 50
@@ -30,7 +29,7 @@ const (
 	maxSchedules   = 20
 	maxServices    = 16
 	maxCaches      = 16
-	maxPaths       = 100 // of a cache or of artifacts, and globs of a when
+	maxPaths       = 100 // paths of a cache or of artifacts; globs in a when
 	maxPathLen     = 1024
 	maxSecrets     = 100
 	maxGroupName   = 200
@@ -39,21 +38,19 @@ const (
 	maxRetries     = 10
 	maxExitCodes   = 100
 
-	// A file is measured with its aliases written out, so that a few anchors
-	// cannot multiply to more than this, and neither can defaults that each
-	// job gets a copy of.
+	// These limits apply after expanding aliases, so that neither a few anchors nor defaults that are copied into
+	// every job can produce a huge document.
 	maxNodes    = 100_000
 	maxExpanded = 4 * MaxSize // bytes of text
 	maxDepth    = 64
 
 	maxErrors = 50
-	// maxFound bounds the work on a file that is nothing but errors. It is
-	// above maxErrors because errors are not found in the order of the file.
+	// maxFound limits the work spent on a file that is full of errors. It exceeds maxErrors because errors are not
+	// found in file order.
 	maxFound = 1000
 
 	maxJobName = 63
-	// maxSuggested is how many variables of an env are looked through for the one
-	// that was meant.
+	// maxSuggested limits how many names are searched for a "did you mean" suggestion.
 	maxSuggested = 200
 
 	maxNameLen  = 100
@@ -69,11 +66,11 @@ const (
 	maxReady       = time.Hour
 
 	defaultCPU = 1000 // milli-CPU
-	minCPU     = 10   // the least that a container can be limited to
+	minCPU     = 10   // the smallest CPU limit that a container can have
 	maxCPU     = 1024 * 1000
 
 	defaultMemory = 1 << 30
-	minMemory     = 6 << 20 // the least that Docker accepts
+	minMemory     = 6 << 20 // the smallest memory limit that Docker accepts
 	maxBytes      = 1 << 50 // memory and disk
 
 	maxPriority   = 100

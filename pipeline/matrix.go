@@ -9,17 +9,17 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// axis is a list of a matrix.
+// axis is one key of a matrix with its list of values.
 type axis struct {
 	key    string
 	values []string
 }
 
-// combination is a value for each of some keys.
+// combination maps matrix keys to values.
 type combination map[string]string
 
-// matrix reads a matrix and gives the jobs that it makes, in their order. Of one
-// that has errors it gives one job, so that the job's own errors are found too.
+// matrix reads a matrix and returns its jobs in order. If the matrix has errors, it returns a single job so that the
+// rest of the job is still checked.
 func (r *reader) matrix(job string, n *yaml.Node) []instance {
 	before := len(r.errs)
 	all, ok := r.entries(n, "matrix")
@@ -28,7 +28,7 @@ func (r *reader) matrix(job string, n *yaml.Node) []instance {
 	}
 	var axes []axis
 	var include, exclude []combination
-	var includeKeys, excludeKeys []string // keys of include and of exclude
+	var includeKeys, excludeKeys []string
 	for _, e := range all {
 		switch e.key {
 		case "include":
@@ -78,7 +78,7 @@ func (r *reader) axis(e entry) axis {
 	return a
 }
 
-// matrixValue reads a value: it is in a job's name, so it is short and one line.
+// matrixValue reads a matrix value. It becomes part of a job name, so it must be one short line.
 func (r *reader) matrixValue(n *yaml.Node, what string) (string, bool) {
 	s, ok := r.scalar(n, what, "a string, a number or a boolean")
 	if !ok || s == "" {
@@ -87,7 +87,7 @@ func (r *reader) matrixValue(n *yaml.Node, what string) (string, bool) {
 	return s, r.oneLine(n, what, s, maxNameLen)
 }
 
-// combinations reads include or exclude, and gives the keys in them too.
+// combinations reads "include" or "exclude". It also returns the keys that the entries use.
 func (r *reader) combinations(n *yaml.Node, what string) (all []combination, keys []string) {
 	items, _ := r.items(n, what)
 	if len(items) > maxMatrixItems {
@@ -115,9 +115,8 @@ func (r *reader) combinations(n *yaml.Node, what string) (all []combination, key
 	return all, keys
 }
 
-// matrixKeys gives the keys that there are, lists first, and sees that they are
-// fit to be variables, that exclude names lists, and that the lists stay within
-// their limits.
+// matrixKeys returns all keys of a matrix, axes first. It checks that each key maps to a distinct variable name,
+// that exclude refers only to axes, and that the matrix is within its limits.
 func (r *reader) matrixKeys(n *yaml.Node, axes []axis, includeKeys, excludeKeys []string) []string {
 	var keys []string
 	isAxis := make(map[string]bool, len(axes))
@@ -159,10 +158,9 @@ func (r *reader) matrixKeys(n *yaml.Node, axes []axis, includeKeys, excludeKeys 
 	return keys
 }
 
-// expandMatrix gives the combinations of the lists, the last list turning
-// fastest, without those that an exclude fits. Then each include is laid over the
-// combinations of the lists that agree with it in every value of a list; one that
-// no combination agrees with, or where there is none, is a combination itself.
+// expandMatrix returns the Cartesian product of the axes, with the last axis varying fastest, minus the combinations
+// that match an exclude. Each include is then merged into every remaining combination that has the same values for
+// the axes it names. An include that matches none is appended as a new combination.
 func expandMatrix(axes []axis, include, exclude []combination) []combination {
 	var all []combination
 	if len(axes) > 0 {
@@ -202,7 +200,7 @@ func expandMatrix(axes []axis, include, exclude []combination) []combination {
 	return all
 }
 
-// agrees says whether c has the values of wish, as far as its keys are of some.
+// agrees reports whether c has the values in want. If keys is not nil, only those keys are compared.
 func agrees(c, want combination, keys map[string]bool) bool {
 	for k, v := range want {
 		if have, ok := c[k]; (keys == nil || keys[k]) && (!ok || have != v) {
@@ -212,8 +210,8 @@ func agrees(c, want combination, keys map[string]bool) bool {
 	return true
 }
 
-// instances names the jobs of combinations by their values, and by their keys too
-// where that doesn't tell them apart.
+// instances returns one job per combination, named after its values. If those names are not unique, they include the
+// keys too.
 func (r *reader) instances(job string, n *yaml.Node, keys []string, all []combination) []instance {
 	for _, withKeys := range []bool{false, true} {
 		seen := make(map[string]bool, len(all))

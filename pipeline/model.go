@@ -2,44 +2,43 @@ package pipeline
 
 import "time"
 
-// Pipeline is what a commit's file asks for: at least one job, in the order of
-// the file, with matrices written out and every ${…} replaced.
+// Pipeline is the plan for one commit: at least one job, in file order, with matrices and ${…} references expanded.
 type Pipeline struct {
-	// Name is what people see; empty where the file has none.
+	// Name is the display name. It may be empty.
 	Name string `json:"name,omitempty"`
 	Jobs []Job  `json:"jobs,omitempty"`
-	// Schedules are those of the commit's branch.
+	// Schedules holds the schedules of the commit's branch.
 	Schedules []Schedule `json:"schedules,omitempty"`
-	// Warnings are the first 2 KiB of File.Warnings. Written and Pack omit them.
+	// Warnings are the first 2 KiB of File.Warnings. Encode and Pack omit them.
 	Warnings Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 }
 
-// Job is what is placed on one node. All defaults are filled in.
+// Job is a list of steps that runs on one node. All defaults are filled in.
 type Job struct {
-	// Name is unique in the pipeline: [A-Za-z0-9][A-Za-z0-9_.-]{0,62}, and for one
-	// of a matrix the values behind it, as in "test (1.26, 17)".
+	// Name is unique in the pipeline and matches [A-Za-z0-9][A-Za-z0-9_.-]{0,62}. For a matrix job, the values
+	// follow in parentheses, as in "test (1.26, 17)".
 	Name string `json:"name,omitempty"`
-	// Of is the job's name in the file where a matrix made several of it.
+	// Of is the name under which a matrix job is declared in the file. It is empty for other jobs.
 	Of     string            `json:"of,omitempty"`
 	Matrix map[string]string `json:"matrix,omitempty"`
-	// Needs names jobs of the same pipeline: all that a matrix made of one. There
-	// are no cycles.
+	// Needs names jobs of the same pipeline. A dependency on a matrix job lists all its combinations. There are no
+	// cycles.
 	Needs []string `json:"needs,omitempty"`
 	When  When     `json:"when,omitempty"`
-	// Skip says why the job is left out: its when doesn't fit the commit.
+	// Skip is set if the job's "when" does not match the commit, and gives the reason.
 	Skip      string            `json:"skip,omitempty"`
 	Image     string            `json:"image,omitempty"`
 	Env       map[string]string `json:"env,omitempty"`
-	Secrets   []string          `json:"secrets,omitempty"` // names; given to every step
+	Secrets   []string          `json:"secrets,omitempty"` // names of secrets that every step receives
 	Labels    map[string]string `json:"labels,omitempty"`
 	Resources Resources         `json:"resources,omitempty"`
-	// Timeout bounds the whole job; it is never zero.
+	// Timeout limits the whole job. It is never zero.
 	Timeout time.Duration `json:"timeout,omitempty"`
-	// Retry is nil where the file says nothing: image_pull is then tried again
-	// twice, and node_lost once, as it is at most.
+	// Retry is nil if the file does not set it. The default is two retries after image_pull and one after node_lost.
+	// A job is never retried more than once after node_lost.
 	Retry *Retry `json:"retry,omitempty"`
 	Clone Clone  `json:"clone,omitempty"`
-	// Priority is from -100 to 100; higher goes first.
+	// Priority ranges from -100 to 100. Higher priorities are placed first.
 	Priority     int          `json:"priority,omitempty"`
 	OnNodeLoss   NodeLoss     `json:"on_node_loss,omitempty"`
 	Concurrency  *Concurrency `json:"concurrency,omitempty"`
@@ -47,69 +46,67 @@ type Job struct {
 	Cache        []Cache      `json:"cache,omitempty"`
 	Artifacts    *Artifacts   `json:"artifacts,omitempty"`
 	AllowFailure bool         `json:"allow_failure,omitempty"`
-	// AllowErrors goes with AllowFailure: what could not be run, or not to its end, may
-	// be so too. Plans of the versions before it don't have it and stay what they were;
-	// a version that doesn't know it stops at it, instead of deciding otherwise.
+	// AllowErrors extends AllowFailure to jobs that could not be started or completed. It is a separate field so
+	// that plans from older versions, which lack it, keep their meaning. An older node stops at the unknown field
+	// instead of computing a different state.
 	AllowErrors bool `json:"allow_errors,omitempty"`
-	// Steps run in this order, but for those that are Parallel. There is at least one.
+	// Steps run in order, except for Parallel ones. There is at least one.
 	Steps []Step `json:"steps,omitempty"`
 }
 
-// Step is a command in a job.
+// Step is one command or script of a job.
 type Step struct {
-	// Name is what people see: never empty, unique where a step needs it.
+	// Name is the display name. It is never empty, and it is unique if another step needs this one.
 	Name string `json:"name,omitempty"`
-	// Parallel says that the step waits for Needs alone, and not for all steps
-	// above it.
+	// Parallel means that the step waits only for Needs, not for all earlier steps.
 	Parallel bool `json:"parallel,omitempty"`
-	// Needs are places in Steps, each smaller than the step's own.
+	// Needs holds the indexes of earlier steps in Job.Steps.
 	Needs []int `json:"needs,omitempty"`
 	When  When  `json:"when,omitempty"`
-	// Skip says why the step is left out: its when doesn't fit the commit.
+	// Skip is set if the step's "when" does not match the commit, and gives the reason.
 	Skip string `json:"skip,omitempty"`
-	// Image is empty where the step runs in the job's own container.
+	// Image is empty if the step runs in the job's container.
 	Image string `json:"image,omitempty"`
-	// Command is one or more pieces of shell, each possibly of several lines,
-	// to be run one after the other by one Shell.
+	// Command holds one or more shell scripts, which run in order in a single shell.
 	Command []string `json:"command,omitempty"`
 	// Dependencies are packages to install before Command runs.
 	Dependencies []string `json:"dependencies,omitempty"`
-	// Env is the step's own; it is to be laid over the job's.
+	// Env holds the step's own variables, which override the job's.
 	Env     map[string]string `json:"env,omitempty"`
-	Secrets []string          `json:"secrets,omitempty"` // beside the job's
-	// Timeout is zero where only the job's applies.
+	Secrets []string          `json:"secrets,omitempty"` // in addition to the job's
+	// Timeout is zero if only the job's timeout applies.
 	Timeout      time.Duration `json:"timeout,omitempty"`
-	Retry        *Retry        `json:"retry,omitempty"` // within the attempt; nil for never
+	Retry        *Retry        `json:"retry,omitempty"` // within the attempt; nil means no retries
 	AllowFailure bool          `json:"allow_failure,omitempty"`
-	Shell        Shell         `json:"shell,omitempty"` // empty is sh
+	Shell        Shell         `json:"shell,omitempty"` // empty means sh
 }
 
-// When is what is left of a when once the commit is known.
+// When is the part of a "when" condition that is evaluated at run time.
 type When struct {
 	On RunOn `json:"on,omitempty"`
-	// Manual waits for a person, once what it needs allows it. A step that does is
-	// called by its name.
+	// Manual requires approval once the dependencies allow the job or step to run. A manual step is approved by its
+	// name.
 	Manual bool `json:"manual,omitempty"`
 }
 
-// RunOn says what must have become of what came before.
+// RunOn selects the results of the dependencies after which a job or step runs.
 type RunOn string
 
 // The values of RunOn.
 const (
 	OnSuccess RunOn = ""           // all passed; the default
-	OnFailure RunOn = "on_failure" // one failed
+	OnFailure RunOn = "on_failure" // at least one failed
 	Always    RunOn = "always"
 )
 
-// Retry says which ends of an attempt are tried again.
+// Retry selects the failures that are retried.
 type Retry struct {
-	Max int `json:"max,omitempty"` // attempts beside the first; 0 is never
-	// When are failure classes. Empty is all but canceled and config.
+	Max int `json:"max,omitempty"` // attempts after the first; 0 means no retries
+	// When lists failure classes. Empty means every cause except canceled and config.
 	When []Class `json:"when,omitempty"`
-	// ExitCodes restricts failure to these; empty is all.
+	// ExitCodes restricts ClassFailure to these exit codes. Empty means any.
 	ExitCodes []int `json:"exit_codes,omitempty"`
-	// Backoff is waited before the first retry, and twice as long before each next.
+	// Backoff is the delay before the first retry. It doubles with each further retry.
 	Backoff time.Duration `json:"backoff,omitempty"`
 }
 
@@ -123,74 +120,74 @@ const (
 	ClassOOM       Class = "oom"
 	ClassImagePull Class = "image_pull"
 	ClassNodeLost  Class = "node_lost"
-	ClassAlways    Class = "always" // all of them
+	ClassAlways    Class = "always" // every class
 )
 
-// Concurrency bounds how many run at a time in the whole cluster.
+// Concurrency limits how many jobs or builds of a group run at once in the cluster.
 type Concurrency struct {
 	Group string `json:"group,omitempty"`
 	Limit int    `json:"limit,omitempty"` // never zero
-	// CancelInProgress ends what older builds have in the group.
+	// CancelInProgress cancels older builds' work in the group.
 	CancelInProgress bool `json:"cancel_in_progress,omitempty"`
-	// PerBuild counts builds and not jobs: it stood at the top of the file.
+	// PerBuild counts builds instead of jobs. It is set if "concurrency" is a top-level key.
 	PerBuild bool `json:"per_build,omitempty"`
 }
 
-// Service runs beside a job, reachable by its name.
+// Service is a container that runs beside a job and is reachable by its name.
 type Service struct {
 	Name  string            `json:"name,omitempty"` // a host name
 	Image string            `json:"image,omitempty"`
 	Env   map[string]string `json:"env,omitempty"`
-	// Command are the arguments in the place of the image's; empty keeps these.
+	// Command replaces the image's default arguments, unless it is empty.
 	Command []string `json:"command,omitempty"`
-	Ready   *Ready   `json:"ready,omitempty"` // nil is ready once it runs
+	Ready   *Ready   `json:"ready,omitempty"` // nil means ready as soon as it runs
 }
 
-// Ready is how a service is known to be up: one of Port and Command.
+// Ready is a service's readiness check. Exactly one of Port and Command is set.
 type Ready struct {
-	Port    int           `json:"port,omitempty"`    // TCP; takes connections
-	Command []string      `json:"command,omitempty"` // arguments; exits with 0 in the service's container
+	Port    int           `json:"port,omitempty"`    // a TCP port that must accept connections
+	Command []string      `json:"command,omitempty"` // must exit with 0 in the service's container
 	Timeout time.Duration `json:"timeout,omitempty"` // never zero
 }
 
-// Cache is what is kept from one build to the next.
+// Cache describes files that are saved for later builds.
 type Cache struct {
-	// Key may hold ${checksum:PATH}, which the node replaces that has the files.
+	// Key may contain ${checksum:PATH}, which the node that runs the job expands.
 	Key         string      `json:"key,omitempty"`
 	RestoreKeys []string    `json:"restore_keys,omitempty"` // prefixes, tried in order
 	Paths       []string    `json:"paths,omitempty"`
 	Policy      CachePolicy `json:"policy,omitempty"`
 }
 
-// CachePolicy says what is done with a cache.
+// CachePolicy selects whether a cache is restored, saved or both.
 type CachePolicy string
 
-// The values of policy.
+// The values of CachePolicy.
 const (
 	CachePullPush CachePolicy = "" // the default
 	CachePull     CachePolicy = "pull"
 	CachePush     CachePolicy = "push"
 )
 
-// Artifacts are the files that a job leaves.
+// Artifacts describes the files that a job saves for later jobs and for download.
 type Artifacts struct {
-	Paths    []string      `json:"paths,omitempty"`     // globs, from the workspace
+	Paths    []string      `json:"paths,omitempty"`     // globs, relative to the workspace
 	Exclude  []string      `json:"exclude,omitempty"`   // globs
-	When     RunOn         `json:"when,omitempty"`      // of the job's steps
-	ExpireIn time.Duration `json:"expire_in,omitempty"` // zero leaves it to the cluster
-	JUnit    []string      `json:"junit,omitempty"`     // globs of reports
+	When     RunOn         `json:"when,omitempty"`      // depends on the result of the job's steps
+	ExpireIn time.Duration `json:"expire_in,omitempty"` // zero means the cluster's default
+	JUnit    []string      `json:"junit,omitempty"`     // globs of JUnit reports
 }
 
-// Shell runs commands.
+// Shell selects the shell that runs a step's commands.
 type Shell string
 
-// The values of shell.
+// The values of Shell.
 const (
 	ShellSh   Shell = ""     // sh -e
 	ShellBash Shell = "bash" // bash -eo pipefail
 )
 
-// Input is asked for when a build is started by hand.
+// Input declares a parameter of manual and scheduled builds.
 type Input struct {
 	Name        string   `json:"name,omitempty"`
 	Type        string   `json:"type,omitempty"` // "string", "number", "boolean" or "choice"
@@ -201,24 +198,24 @@ type Input struct {
 	Description string   `json:"description,omitempty"`
 }
 
-// Schedule starts builds by the clock.
+// Schedule starts builds periodically.
 type Schedule struct {
 	Cron     string            `json:"cron,omitempty"`     // five fields
-	Timezone string            `json:"timezone,omitempty"` // of the IANA database; never empty
+	Timezone string            `json:"timezone,omitempty"` // an IANA time zone; never empty
 	Branch   string            `json:"branch,omitempty"`   // never empty
 	Inputs   map[string]string `json:"inputs,omitempty"`
 }
 
-// Resources is what is reserved on the node, and the hard limit.
+// Resources is both a job's reservation on its node and its hard limit.
 type Resources struct {
 	CPU    int64 `json:"cpu,omitempty"`    // milli-CPU, never zero
 	Memory int64 `json:"memory,omitempty"` // bytes, never zero
 	Disk   int64 `json:"disk,omitempty"`   // bytes; zero reserves none
 }
 
-// Clone says how a job's checkout is made.
+// Clone configures a job's checkout.
 type Clone struct {
-	// Depth is the number of commits of history; zero is all of it.
+	// Depth is the number of commits to fetch. Zero means the full history.
 	Depth      int  `json:"depth,omitempty"`
 	Submodules bool `json:"submodules,omitempty"`
 	LFS        bool `json:"lfs,omitempty"`
@@ -226,11 +223,11 @@ type Clone struct {
 	Skip bool `json:"skip,omitempty"`
 }
 
-// NodeLoss is what becomes of a running job when its node dies.
+// NodeLoss selects what happens to a running job when its node is lost.
 type NodeLoss string
 
-// The values of on_node_loss.
+// The values of NodeLoss.
 const (
-	NodeLossRerun NodeLoss = "rerun" // the default: run again elsewhere
-	NodeLossFail  NodeLoss = "fail"  // never twice at a time, so never again
+	NodeLossRerun NodeLoss = "rerun" // the default: run again on another node
+	NodeLossFail  NodeLoss = "fail"  // do not rerun, so that it never runs twice at once
 )

@@ -2,8 +2,8 @@ package pipeline
 
 import "strings"
 
-// checkNeeds sees that needs name other jobs, each once, without a cycle: a job
-// that can never start must not be accepted.
+// checkNeeds checks that every "needs" entry names another job, without duplicates or cycles. A job that can never
+// start must be rejected.
 func (r *reader) checkNeeds(jobs []*jobDecl) {
 	index := make(map[string]int, len(jobs))
 	names := make([]string, len(jobs))
@@ -56,8 +56,8 @@ const (
 	finished
 )
 
-// cycleFinder walks depth first and tells each job's cycle at most once, since
-// jobs that all need each other make more cycles than anyone can read.
+// cycleFinder finds dependency cycles by depth-first search. It reports at most one cycle per job, because a dense
+// graph has too many cycles to list.
 type cycleFinder struct {
 	r        *reader
 	names    []string
@@ -84,7 +84,7 @@ func (f *cycleFinder) visit(i int) {
 	f.state[i] = finished
 }
 
-// tell notes the cycle that the edge e closes, from the job it leads to.
+// report reports the cycle that e closes, starting at the job that e points to.
 func (f *cycleFinder) report(e edge) {
 	start := len(f.path) - 1
 	for f.path[start] != e.to {

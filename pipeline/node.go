@@ -14,31 +14,31 @@ const (
 	mergeTag = "!!merge"
 )
 
-// plainTags are the types that YAML gives to what people write without a tag.
+// plainTags lists the tags that YAML infers for untagged values.
 var plainTags = map[yaml.Kind][]string{
 	yaml.ScalarNode:   {"!!str", "!!int", "!!float", "!!bool", "!!timestamp", nullTag, mergeTag},
 	yaml.MappingNode:  {"!!map"},
 	yaml.SequenceNode: {"!!seq"},
 }
 
-// reader walks a measured document and collects what is wrong with it. Its
-// methods answer false, with the error noted, where a value is not usable.
+// reader walks a document that readDocument has accepted and collects its errors. If a value is invalid, the method
+// that reads it records an error and returns false.
 type reader struct {
 	file     string
 	errs     Errors
-	seenErrs map[Error]bool // what is in found
+	seenErrs map[Error]bool // the contents of errs, as a set
 	warnings Errors
-	// anchors are the sizes of what has an anchor, wherever in the file it stands.
+	// anchors holds the expanded size of every anchored node in the file.
 	anchors map[*yaml.Node]treeSize
-	// scope is what ${…} may name where the reader is; nil where nothing is
-	// replaced.
+	// scope holds the names that ${…} can refer to at the current position. It is nil if references are not allowed
+	// there.
 	scope        *scope
-	budget       int        // bytes that may still be written in the place of references
-	exhaustedAt  *yaml.Node // where they were used up, which has been told
-	globWork     int        // work of comparing globs so far
-	refDepth     int        // variables that are being worked out, each for the one before
-	usesPaths    bool       // some when asks for changed paths
-	anyEventWhen *yaml.Node // the job's when, where it names a branch and takes any event
+	budget       int        // bytes that expanding references may still produce
+	exhaustedAt  *yaml.Node // where the budget ran out; already reported
+	globWork     int        // work spent on matching changed paths
+	refDepth     int        // number of variables being resolved recursively
+	usesPaths    bool       // the file uses when.path
+	anyEventWhen *yaml.Node // the job's "when", if it has a branch but no event
 
 	restored    map[*yaml.Node]bool // commands whose leading "!" was restored
 	lintWork    int                 // work spent on comparing patterns with each other
@@ -47,7 +47,7 @@ type reader struct {
 	sourceLines []string            // the lines of source; nil until a warning needs them
 }
 
-// in reads in a scope.
+// withScope calls read with sc as the current scope.
 func (r *reader) withScope(sc *scope, read func()) {
 	before := r.scope
 	r.scope = sc
@@ -61,7 +61,7 @@ func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
 	}
 	e := Error{File: r.file, Line: n.Line, Column: n.Column, Message: fmt.Sprintf(format, args...)}
 	if r.seenErrs[e] {
-		return // what stands at the top is read for every job
+		return // top-level settings are read once per job
 	}
 	if r.seenErrs == nil {
 		r.seenErrs = make(map[Error]bool)
@@ -70,8 +70,8 @@ func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
 	r.errs = append(r.errs, e)
 }
 
-// aside reads something whose errors don't count, but for one: what comes after it can't
-// be read where it has used up the bytes there are.
+// ignoreErrors calls read and discards its errors. Exhausting the expansion budget is still an error, because the
+// rest of the file then cannot be read.
 func (r *reader) ignoreErrors(read func()) {
 	errs, seen, exhaustedAt := r.errs, r.seenErrs, r.exhaustedAt
 	r.errs, r.seenErrs = nil, nil
@@ -93,14 +93,14 @@ func (r *reader) full() bool { return len(r.errs) >= maxFound }
 
 func (r *reader) report() Errors { return sorted(r.errs) }
 
-// entry is a key of a map with its value, which is no alias.
+// entry is a key and its value in a map. The value is never an alias.
 type entry struct {
 	key   string
-	at    *yaml.Node // the key's place
+	at    *yaml.Node // the key's position
 	value *yaml.Node
 }
 
-// resolve follows an alias. An alias never leads to another.
+// resolve follows an alias. An alias never points to another alias.
 func resolve(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
@@ -108,7 +108,7 @@ func resolve(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// kind names what was found, for people.
+// describeKind describes the type of n for an error message.
 func describeKind(n *yaml.Node) string {
 	switch {
 	case n.Kind == yaml.MappingNode:
@@ -125,7 +125,7 @@ func describeKind(n *yaml.Node) string {
 	return "a string"
 }
 
-// usable refuses tags such as !!binary, which would change what a value means.
+// checkTag rejects tags such as !!binary, which would change the meaning of a value.
 func (r *reader) checkTag(n *yaml.Node, what string) bool {
 	if n.Style&yaml.TaggedStyle != 0 && !slices.Contains(plainTags[n.Kind], n.ShortTag()) {
 		fix := "remove it"
@@ -138,8 +138,8 @@ func (r *reader) checkTag(n *yaml.Node, what string) bool {
 	return true
 }
 
-// entries gives a map's keys in the order of the file, with merge keys (<<)
-// written out in their place and x- keys left out.
+// entries returns a map's entries in file order. It expands merge keys (<<) in place and omits keys that start with
+// "x-".
 func (r *reader) entries(n *yaml.Node, what string) ([]entry, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.MappingNode {
@@ -153,8 +153,7 @@ func (r *reader) entries(n *yaml.Node, what string) ([]entry, bool) {
 	return slices.DeleteFunc(all, func(e entry) bool { return strings.HasPrefix(e.key, "x-") }), true
 }
 
-// fields gives a map's entries as far as they are keys of a place. What else
-// there is is noted as an error.
+// fields returns the entries of a map whose keys are valid in the section, and reports the others as errors.
 func (r *reader) fields(n *yaml.Node, what string, in *section) ([]entry, bool) {
 	all, ok := r.entries(n, what)
 	known := all[:0]
@@ -168,8 +167,8 @@ func (r *reader) fields(n *yaml.Node, what string, in *section) ([]entry, bool) 
 	return known, ok
 }
 
-// merged gives a map's entries. Its own keys win over merged ones, and the
-// first of several merged maps over the later ones.
+// merged returns a map's entries with merge keys expanded. The map's own keys take precedence over merged ones, and
+// earlier merged maps over later ones.
 func (r *reader) merged(n *yaml.Node, what string) []entry {
 	own := make(map[string]int, len(n.Content)/2)
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -209,8 +208,8 @@ func (r *reader) merged(n *yaml.Node, what string) []entry {
 	return all
 }
 
-// mergeValue gives the entries of what stands at <<: a map or a list of maps.
-// It ends because the document is no deeper than maxDepth with aliases followed.
+// mergeValue returns the entries of the value of a << key, which is a map or a list of maps. The recursion ends
+// because the expanded document is at most maxDepth deep.
 func (r *reader) mergeValue(n *yaml.Node, what string) []entry {
 	sources := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
@@ -228,10 +227,10 @@ func (r *reader) mergeValue(n *yaml.Node, what string) []entry {
 	return all
 }
 
-// plainWord is one that stands in a list as it is.
+// plainWord matches a string that needs no quotes in a YAML list.
 var plainWord = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 
-// asList says how to write a value for which a list was expected, where that is known.
+// listHint suggests how to rewrite n as a list, or returns "".
 func listHint(n *yaml.Node, what string) string {
 	switch {
 	case n.Kind == yaml.MappingNode && (what == "steps" || what == "services"):
@@ -242,7 +241,7 @@ func listHint(n *yaml.Node, what string) string {
 	return ""
 }
 
-// asMap is asList for a map.
+// mapHint suggests how to rewrite n as a map, or returns "".
 func mapHint(n *yaml.Node, what string) string {
 	if what == "step" && n.Kind == yaml.ScalarNode && n.Tag != nullTag {
 		return ": write {command: …}"
@@ -250,7 +249,7 @@ func mapHint(n *yaml.Node, what string) string {
 	return ""
 }
 
-// items gives a list's values.
+// items returns the elements of a list, with aliases resolved.
 func (r *reader) items(n *yaml.Node, what string) ([]*yaml.Node, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.SequenceNode {
@@ -267,9 +266,8 @@ func (r *reader) items(n *yaml.Node, what string) ([]*yaml.Node, bool) {
 	return items, true
 }
 
-// scalar gives a value as it is written, 1.10 stays 1.10 and yes stays yes, but
-// for its references, which are replaced. It answers false without an error where
-// a reference's value isn't known yet.
+// scalar returns a scalar's text with references expanded. YAML's type conversions do not apply: 1.10 stays "1.10"
+// and yes stays "yes". It returns false without an error if the value of a reference is not known yet.
 func (r *reader) scalar(n *yaml.Node, what, expected string) (string, bool) {
 	s, ok := r.rawScalar(n, what, expected)
 	if !ok {
@@ -279,7 +277,7 @@ func (r *reader) scalar(n *yaml.Node, what, expected string) (string, bool) {
 	return r.expand(resolve(n), what, s)
 }
 
-// written gives a value as it is written.
+// rawScalar returns a scalar's text without expanding references.
 func (r *reader) rawScalar(n *yaml.Node, what, expected string) (string, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.ScalarNode || n.Tag == nullTag {
@@ -296,13 +294,13 @@ func (r *reader) rawScalar(n *yaml.Node, what, expected string) (string, bool) {
 	return n.Value, true
 }
 
-// line gives a string of one line with something in it.
+// line reads a non-blank, single-line string of at most limit bytes.
 func (r *reader) line(n *yaml.Node, what string, most int) (string, bool) {
 	s, ok := r.scalar(n, what, "a string")
 	return s, ok && r.oneLine(n, what, s, most)
 }
 
-// oneLine sees that s, which stands at n, is a line with something in it.
+// oneLine checks that s, the value of n, is a non-blank single line of at most limit bytes.
 func (r *reader) oneLine(n *yaml.Node, what, s string, most int) bool {
 	n = resolve(n)
 	switch {

@@ -6,7 +6,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// outline finds the parts of a file: what needs no ${…} to be known.
+// outline reads the structure of a file: the parts that do not depend on ${…} references.
 func (r *reader) outline(root *yaml.Node, opts Options) *File {
 	f := &File{file: r.file, image: opts.DefaultImage}
 	if f.image == "" {
@@ -53,7 +53,7 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 	return f
 }
 
-// slug makes a job's name of a pipeline's, which may hold anything.
+// slug derives a valid job name from a pipeline name, which may contain any character.
 func slug(name string) string {
 	valid := func(c rune) bool { return c < 0x80 && inSet(byte(c), "a0_.-") }
 	assignments := strings.FieldsFunc(name, func(c rune) bool { return !valid(c) })
@@ -65,7 +65,7 @@ func slug(name string) string {
 	return name
 }
 
-// bodies reads the outlines of the jobs.
+// jobDecls reads the structure of each job.
 func (r *reader) jobDecls(jobs entry) []*jobDecl {
 	all, ok := r.entries(jobs.value, "jobs")
 	switch {
@@ -122,8 +122,8 @@ func (r *reader) jobDecl(e entry) *jobDecl {
 	return b
 }
 
-// fits sees that the file stays within its limits with each job's defaults and
-// matrix written out: Plan's work and memory follow from that.
+// checkExpandedSize checks that the file stays within its limits after defaults and matrices are expanded. This
+// bounds the time and memory that Plan uses.
 func (r *reader) checkExpandedSize(f *File) bool {
 	m := sizer{done: r.anchors, open: map[*yaml.Node]bool{}}
 	sizeOf := func(all []entry) (sum treeSize) {

@@ -8,19 +8,18 @@ import (
 )
 
 const (
-	// MaxWritten is the most bytes that a plan may have as CBOR, with matrices and
-	// the top's defaults written out: every node keeps it in memory.
+	// MaxEncoded is the maximum size of a plan in bytes of uncompressed CBOR. Every node keeps the plan in memory.
 	MaxEncoded = 8 << 20
-	// MaxPacked is the most bytes that it may have packed: it travels as one entry
-	// of the replicated log, which takes 256 KiB.
+	// MaxPacked is the maximum size of a compressed plan in bytes. The plan must fit in one Raft log entry, which is
+	// limited to 256 KiB.
 	MaxPacked = 224 << 10
 )
 
-// room is what Read keeps of both for commits: it measures the plan of an example,
-// and names and inputs of real ones may be longer.
+// withHeadroom lowers a size limit by an eighth. Read measures the plan of a sample commit, and real commits may
+// have longer names and inputs.
 func withHeadroom(most int) int { return most - most/8 }
 
-// Written encodes a plan deterministically. It omits Warnings: they must not count towards the size limits, and an
+// Encode encodes a plan deterministically. It omits Warnings: they must not count towards the size limits, and an
 // older node stops at a packed plan with an unknown field.
 func (p Pipeline) Encode() ([]byte, error) {
 	p.Warnings = nil
@@ -35,7 +34,7 @@ func (p Pipeline) Encode() ([]byte, error) {
 	return data, nil
 }
 
-// Pack compresses a plan: the jobs of a matrix are all but the same.
+// Pack encodes and compresses a plan. The jobs of a matrix are nearly identical, so they compress well.
 func (p Pipeline) Pack() ([]byte, error) {
 	data, err := p.Encode()
 	if err != nil {
@@ -44,14 +43,14 @@ func (p Pipeline) Pack() ([]byte, error) {
 	return compress(data)
 }
 
-// Plans that Read or Plan refuse by their size alone.
+// Messages for plans that exceed a size limit.
 const (
 	encodedTooLarge = "with the top's defaults and matrices written out the jobs have %d bytes, this one most of them: at most %d are allowed"
 	packedTooLarge  = "packed for the cluster's log the jobs have %d bytes, and this one is the largest: at most %d are allowed; " +
 		"keep what is long in files of the repository, and run these"
 )
 
-// measured sees that a plan stays within the limits: most is what becomes of each.
+// checkPlanSize checks a plan against MaxEncoded and MaxPacked. adjust is applied to each limit first.
 func (r *reader) checkPlanSize(f *File, p Pipeline, adjust func(int) int) {
 	encoded, err := p.Encode()
 	size := len(encoded)
@@ -69,13 +68,14 @@ func (r *reader) checkPlanSize(f *File, p Pipeline, adjust func(int) int) {
 	}
 }
 
-// heaviest is the job with the most bytes: with all that its matrix makes, or of one.
+// largestJob returns the job with the largest encoding. It adds up the combinations of a matrix, unless
+// singleInstance is set.
 func (f *File) largestJob(p Pipeline, inst bool) *jobDecl {
 	largest, largestSize, at := f.jobs[0], 0, 0
 	for _, b := range f.jobs {
 		sum := 0
 		for i := range b.instances {
-			encoded, _ := Pipeline{Jobs: p.Jobs[at+i : at+i+1]}.Encode() // which p was too
+			encoded, _ := Pipeline{Jobs: p.Jobs[at+i : at+i+1]}.Encode() // cannot fail: p has been encoded
 			if sum += len(encoded); inst {
 				sum = len(encoded)
 			}
@@ -95,8 +95,8 @@ func compress(data []byte) ([]byte, error) {
 	return enc.EncodeAll(data, nil), nil
 }
 
-// Unpack reads what Pack made. It takes no more than MaxWritten, whatever the bytes
-// are, and knows every field, or fails with a cbor.UnknownFieldError.
+// Unpack decodes the output of Pack. It decompresses at most MaxEncoded bytes, whatever the input. If the plan has
+// an unknown field, the error wraps a cbor.UnknownFieldError.
 func Unpack(packed []byte) (*Pipeline, error) {
 	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(MaxEncoded))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// square is a matrix of 256 with these lines in each of its jobs.
+// fullMatrix returns a file with a 16×16 matrix job. head precedes "jobs", and lines is the rest of the job.
 func fullMatrix(head, lines string) string {
 	var n []string
 	for i := range 16 {
@@ -22,8 +22,8 @@ func fullMatrix(head, lines string) string {
 	return head + "jobs:\n  all:\n    matrix: {a: [" + all + "], b: [" + all + "]}\n" + lines
 }
 
-// TestSizeOfPlans sees that what Read takes can be planned for commits whose names are
-// long, and that what can't is refused by Read, with the place and the number.
+// TestPlanSizeLimits checks that a file that Read accepts can be planned for a commit with long names, and that Read
+// rejects an oversized plan with its position and size.
 func TestPlanSizeLimits(t *testing.T) {
 	rng := rand.NewChaCha8([32]byte{7})
 	noise := func(size int) string {
@@ -88,7 +88,7 @@ func TestPlanSizeLimits(t *testing.T) {
 	}
 }
 
-// TestInputsMakeAPlanTooLarge has what no example shows: values of a starter.
+// TestInputsMakeAPlanTooLarge covers large input values, which Read's sample plan cannot anticipate.
 func TestInputsMakeAPlanTooLarge(t *testing.T) {
 	rng := rand.NewChaCha8([32]byte{8})
 	file, facts := "inputs:\n", onMain
@@ -113,7 +113,7 @@ func TestInputsMakeAPlanTooLarge(t *testing.T) {
 	checkErrors(t, err)
 }
 
-// TestUnpackHostile has what no node of this version packs.
+// TestUnpackRejectsInvalidData unpacks data that this version's Pack never produces.
 func TestUnpackRejectsInvalidData(t *testing.T) {
 	newer, err := cbor.Marshal(map[string]any{"name": "a", "shape": "round"})
 	if err != nil {

@@ -115,7 +115,7 @@ func (r *reader) warnGlobs(what string, globs []posString, complete bool) {
 
 // warnOrder reports globs that have no effect because of their position in the list.
 func (r *reader) warnOrder(what string, globs []posString) {
-	forms := make([][]string, len(globs)) // the globs that each entry stands for, without the "!"
+	forms := make([][]string, len(globs)) // each entry's normalized globs, without the "!"
 	for i, g := range globs {
 		forms[i] = []string{strings.TrimPrefix(g.text, "!")}
 		if what == "when.path" {

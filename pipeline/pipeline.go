@@ -1,38 +1,31 @@
-// Package pipeline owns the meaning of a narwhal.yml: which keys there are,
-// what each of them defaults to, what is wrong with a bad file, and which jobs
-// a commit gets of a good one.
+// Package pipeline parses and validates narwhal.yml, and plans the jobs for a commit. It defines the keys, their
+// defaults and the error messages.
 //
-// It doesn't own what becomes of them: package fsm keeps jobs, the scheduler
-// places them and the runner runs their steps. What is known on a node alone,
-// such as the checksums in a cache's key, is left in place.
+// It does not run jobs: package fsm stores them, the scheduler places them and the runner runs their steps.
+// References that only a node can resolve, such as the checksums in a cache key, are left unexpanded.
 //
-// Invariant: Read and Plan are functions of their arguments alone. The same
-// bytes and facts give the same Pipeline or the same Errors on every node and
-// in every process, no input makes them panic, and their work is bounded by
-// MaxSize and the limits in limits.go, whatever the file's anchors, matrices
-// and ${…} multiply to.
+// Invariant: Read and Plan are pure functions. The same bytes and facts produce the same Pipeline or the same Errors
+// on every node. No input makes them panic. Their work is bounded by MaxSize and the limits in limits.go, however
+// far anchors, matrices and ${…} references expand.
 //
-// A file is walked twice by the same code. Read walks it without facts: a value
-// that holds a ${…} is checked for the names in it and otherwise left alone.
-// Plan walks it again, for each job that a matrix makes, with all of them known.
-// Read does so too, for an example of a commit, and only to see how large it gets.
+// The same code walks a file twice. Read walks it without facts, and checks only the names in ${…} references. Plan
+// walks it once per matrix combination, with all values known. Read also plans a sample commit, only to check the
+// size of the result.
 //
-// Start reading at Read, then plan.go; table.go has every key there is, job.go
-// and step.go read them, scope.go replaces ${…}, node.go is what the file is
-// walked with, document.go is what guards all of it from hostile bytes.
+// Start reading at Read, then plan.go. table.go lists every key, job.go and step.go read them, scope.go expands
+// references, reader.go walks the YAML tree, and document.go guards against malicious input.
 package pipeline
 
 import "github.com/codepr/narwhal/internal/textfile"
 
-// Options are the operator's, not the file's.
+// Options holds the operator's settings for Read.
 type Options struct {
-	// DefaultImage is for files that name none; empty means ubuntu.
+	// DefaultImage is used if the file sets no image. Empty means "ubuntu".
 	DefaultImage string
 }
 
-// Read reads a file of this name, which only serves to locate errors, and
-// checks all that can be checked without a commit. The error is nil or an
-// Errors with all that is wrong with the file; the File is nil then.
+// Read parses a pipeline file and runs every check that does not depend on a commit. name is used only in error
+// positions. If the file is invalid, Read returns a nil File and an Errors value that lists the problems.
 func Read(name string, data []byte, opts Options) (*File, error) {
 	if name == "" {
 		name = "narwhal.yml"

@@ -18,8 +18,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what is read now into testdata/*.txt, to be checked by eye")
 
-// TestScripts reads testdata/*.txt: txtar archives of inputs NAME.yml, each
-// followed by NAME.plan or NAME.errors.
+// TestScripts runs the txtar archives in testdata/*.txt. Each input NAME.yml is followed by its expected NAME.plan
+// or NAME.errors.
 func TestScripts(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(paths) == 0 {
@@ -79,8 +79,8 @@ var onMain = Facts{
 	Event: "push", Build: "42",
 }
 
-// outcome reads a file and plans it: for a push to main, and then for each line
-// "# facts: key=value …" that it holds.
+// goldenOutput returns the golden file's name and content for an input. It plans the file for a push to main, and
+// again for each "# facts: key=value …" line in it.
 func goldenOutput(t *testing.T, base string, data []byte) (name, text string) {
 	t.Helper()
 	f, err := Read("narwhal.yml", data, Options{})
@@ -113,7 +113,7 @@ func planText(t *testing.T, f *File, facts Facts) string {
 	return p.String()
 }
 
-// factsOf changes onMain by words: branch=, tag=, pr=BASE, event=, changed=A,B,
+// parseFacts returns onMain modified by space-separated assignments: branch=, tag=, pr=BASE, event=, changed=A,B and
 // input.NAME=.
 func parseFacts(t *testing.T, assignments string) Facts {
 	t.Helper()
@@ -142,7 +142,7 @@ func parseFacts(t *testing.T, assignments string) Facts {
 	return f
 }
 
-// checkPlan states what everyone may rely on in a plan.
+// checkPlan checks the invariants that every plan must satisfy.
 func checkPlan(t *testing.T, p Pipeline) {
 	t.Helper()
 	names := map[string]bool{}
@@ -173,7 +173,7 @@ func checkPlan(t *testing.T, p Pipeline) {
 	if len(p.Jobs) == 0 || len(p.Jobs) > maxJobs {
 		t.Errorf("%d jobs", len(p.Jobs))
 	}
-	// With all needs known and no cycle, some order runs every job.
+	// If all dependencies exist and have no cycle, some order runs every job.
 	for ran := map[string]bool{}; len(ran) < len(p.Jobs); {
 		before := len(ran)
 		for _, j := range p.Jobs {
@@ -228,8 +228,8 @@ jobs:
 	}
 }
 
-// TestAllowedErrors has every plan say, for the state, that an allowed job may be
-// one that could not be run.
+// TestAllowedErrors checks that a job's allow_failure also sets AllowErrors, so that the state machine tolerates a
+// job that could not run.
 func TestAllowedErrors(t *testing.T) {
 	p, err := plan("", []byte(`
 jobs:
@@ -325,7 +325,8 @@ func TestSuggest(t *testing.T) {
 	}
 }
 
-// TestDocs reads every yaml block of the reference, each a complete file.
+// TestDocs checks that every YAML block in the reference is a valid pipeline, and that the reference mentions every
+// key.
 func TestDocs(t *testing.T) {
 	doc, err := os.ReadFile("../docs/pipeline.md")
 	if err != nil {

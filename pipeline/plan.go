@@ -8,7 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// check walks the file without facts.
+// check validates the file without facts.
 func (r *reader) check(f *File) {
 	if !r.checkExpandedSize(f) {
 		return
@@ -20,12 +20,12 @@ func (r *reader) check(f *File) {
 	base := &scope{facts: Facts{}.variables(), inputs: names, static: true}
 	r.pipelineName(f, base)
 	jobs := f.jobs
-	if len(jobs) == 0 { // which is an error, and not a reason to be silent on others
+	if len(jobs) == 0 { // already an error, but still check the top-level settings
 		jobs = []*jobDecl{{entry: entry{at: &yaml.Node{Line: 1, Column: 1}}, instances: []instance{{}}}}
 	}
 	for _, b := range jobs {
 		if len(r.errs) >= maxErrors {
-			break // no more are shown, and each job reads the top's again
+			break // further errors are not shown, and each job rereads the top-level settings
 		}
 		r.anyEventWhen = nil
 		job := r.job(f, b, b.instances[0], base, nil)
@@ -37,7 +37,7 @@ func (r *reader) check(f *File) {
 	f.WantsPaths = r.usesPaths
 }
 
-// SecretNames are those that the job names, for all of its steps or for one, each once.
+// SecretNames returns the sorted, distinct names of the secrets that the job and its steps use.
 func (j *Job) SecretNames() []string {
 	names := slices.Clone(j.Secrets)
 	for i := range j.Steps {
@@ -47,9 +47,9 @@ func (j *Job) SecretNames() []string {
 	return slices.Compact(names)
 }
 
-// Plan gives the jobs of a commit. A job or step whose when doesn't fit the facts
-// is there too, with Skip set, so that everyone sees why it doesn't run. The error
-// is nil or an Errors: an input that is not right, or what ${…} came to.
+// Plan returns the jobs for a commit. A job or step whose "when" does not match is included with Skip set, so that
+// users can see why it did not run. If an input or an expanded ${…} reference is invalid, Plan returns an Errors
+// value.
 func (f *File) Plan(facts Facts) (Pipeline, error) {
 	r := reader{file: f.file, budget: maxExpanded}
 	inputs := r.resolveInputs(f, facts)
@@ -67,7 +67,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	return p, nil
 }
 
-// plan makes a commit's plan, which is whole unless r is full or spent.
+// plan builds the plan for a commit. The plan is incomplete if r reached its error limit or exhausted its budget.
 func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 	base := &scope{facts: facts.variables(), inputs: inputs}
 	p := Pipeline{Name: r.pipelineName(f, base)}
@@ -88,14 +88,14 @@ func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 	return p
 }
 
-// example is a commit like many, by which Read sees how large a plan gets.
+// sampleFacts is a typical commit, which Read plans to estimate the size of real plans.
 var sampleFacts = Facts{
 	Repo: "organization/repository", Commit: "2fd4e1c67a2d28fced849ee1bb76e7391b93eb12", Ref: "refs/heads/main",
 	Branch: "main", Event: "push", Build: "1000",
 }
 
-// rehearse plans an example, so that what is too large is told before there is a
-// commit. Nothing else of it is an error: another commit may be fine.
+// checkSamplePlan plans sampleFacts so that Read can reject a file whose plans are too large. Other planning errors
+// are ignored, because they may not occur for a real commit.
 func (r *reader) checkSamplePlan(f *File) {
 	trial := reader{file: r.file, anchors: r.anchors, budget: maxExpanded}
 	p := trial.plan(f, sampleFacts, trial.resolveInputs(f, sampleFacts))
@@ -107,7 +107,7 @@ func (r *reader) checkSamplePlan(f *File) {
 	}
 }
 
-// title gives the pipeline's name.
+// pipelineName returns the pipeline's name with references expanded.
 func (r *reader) pipelineName(f *File, base *scope) (title string) {
 	if f.top.name == nil {
 		return ""
@@ -117,8 +117,7 @@ func (r *reader) pipelineName(f *File, base *scope) (title string) {
 	return strings.TrimSpace(title)
 }
 
-// connect turns needs, which name jobs of the file, into what matrices made of
-// them.
+// expandNeeds fills in Job.Needs, replacing each matrix job's name with the names of its combinations.
 func (f *File) expandNeeds(p *Pipeline) {
 	instanceNames := make(map[string][]string, len(f.jobs))
 	for _, b := range f.jobs {
@@ -139,7 +138,7 @@ func (f *File) expandNeeds(p *Pipeline) {
 	}
 }
 
-// job reads one job: facts are nil while they aren't known.
+// job reads one job. facts is nil during Read.
 func (r *reader) job(f *File, b *jobDecl, inst instance, base *scope, facts *Facts) Job {
 	job := Job{
 		Name: inst.name, Image: f.image, Resources: Resources{CPU: defaultCPU, Memory: defaultMemory},
@@ -155,19 +154,19 @@ func (r *reader) job(f *File, b *jobDecl, inst instance, base *scope, facts *Fac
 	return job
 }
 
-// jobIn reads a job in its scope.
+// jobInScope reads a job once its scope is set.
 func (r *reader) jobInScope(job *Job, f *File, b *jobDecl, facts *Facts) {
 	v := r.jobWhen(facts, b, b.settings, f.top.settings)
 	job.When, job.Skip = v.When, v.skip
 	read := func() { r.fillJob(job, f, b, facts) }
 	if job.Skip != "" {
-		r.ignoreErrors(read) // what doesn't run can't be wrong for this commit
+		r.ignoreErrors(read) // errors in a skipped job do not fail the plan
 		return
 	}
 	read()
 }
 
-// filled reads all of a job but its when.
+// fillJob reads everything in a job except its "when".
 func (r *reader) fillJob(job *Job, f *File, b *jobDecl, facts *Facts) {
 	var defaults stepDefaults
 	for _, e := range f.top.settings {
@@ -181,7 +180,7 @@ func (r *reader) fillJob(job *Job, f *File, b *jobDecl, facts *Facts) {
 	for _, e := range b.settings {
 		r.setting(job, &defaults, e)
 	}
-	if facts != nil && facts.Fork && job.Concurrency != nil { // whoever has a fork may name any group
+	if facts != nil && facts.Fork && job.Concurrency != nil { // a fork can name any group, so it gets separate ones
 		job.Concurrency.Group += " (forks of " + facts.Repo + ")"
 	}
 	if b.allowFailure != nil {
@@ -194,7 +193,7 @@ func (r *reader) fillJob(job *Job, f *File, b *jobDecl, facts *Facts) {
 	}
 }
 
-// merges are the settings of which a job's own and the top's both count.
+// mergedSettings lists the keys whose job-level value is merged with the top-level value instead of replacing it.
 var mergedSettings = map[string]bool{"env": true, "secrets": true, "labels": true, "resources": true, "clone": true}
 
 func hasEntry(all []entry, key string) bool {
@@ -206,8 +205,7 @@ func hasEntry(all []entry, key string) bool {
 	return false
 }
 
-// jobEnv gives the variables of all layers, and those that hold the inputs and
-// the values of the matrix.
+// jobEnv returns the variables of all layers, plus the INPUT_ and MATRIX_ variables.
 func (r *reader) jobEnv(sc *scope, at *yaml.Node) map[string]string {
 	env := make(map[string]string)
 	r.resolveAll(sc, env)
@@ -225,7 +223,7 @@ func (r *reader) jobEnv(sc *scope, at *yaml.Node) map[string]string {
 	return env
 }
 
-// resolveAll puts the values of a scope's own layers into env.
+// resolveAll stores the variables of all the scope's layers in env, outermost layer first.
 func (r *reader) resolveAll(sc *scope, env map[string]string) {
 	var layers []*layer
 	for l := sc.env; l != nil; l = l.parent {
@@ -236,7 +234,7 @@ func (r *reader) resolveAll(sc *scope, env map[string]string) {
 	}
 }
 
-// resolveLayer puts the values of one layer into env.
+// resolveLayer stores the variables of one layer in env.
 func (r *reader) resolveLayer(sc *scope, l *layer, env map[string]string) {
 	for _, v := range l.order {
 		r.warnVariable(sc, l, v)
@@ -250,7 +248,7 @@ func (r *reader) resolveLayer(sc *scope, l *layer, env map[string]string) {
 	}
 }
 
-// warnSteps tells of dependencies that were probably meant as needs.
+// warnStepDependencies reports "dependencies" entries that name a step and were probably meant as "needs".
 func (r *reader) warnStepDependencies(b *jobDecl) {
 	if b.steps.value == nil || b.steps.value.Kind != yaml.SequenceNode {
 		return

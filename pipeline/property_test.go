@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drawn is a matrix as a test draws it.
+// randomMatrix is a generated matrix.
 type randomMatrix struct {
 	axes             []axis
 	include, exclude []combination
@@ -71,8 +71,8 @@ func (d randomMatrix) yaml() string {
 	return b.String()
 }
 
-// dumb is the second implementation. It counts through the combinations like an
-// odometer, and asks of each which includes are its own.
+// naiveExpand is an independent implementation of expandMatrix. It enumerates the combinations by index and applies
+// the matching includes to each.
 func (d randomMatrix) naiveExpand() []map[string]string {
 	total := 1
 	for _, a := range d.axes {
@@ -161,9 +161,8 @@ func TestMatrixProperty(t *testing.T) {
 	})
 }
 
-// TestNeedsProperty draws jobs that need each other, some of them a matrix. A
-// file is refused exactly if a job can reach itself, which is found by squaring
-// the relation.
+// TestNeedsProperty generates jobs with random dependencies, some with a matrix. A file must be rejected exactly if
+// the transitive closure shows that a job depends on itself.
 func TestNeedsProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 7).Draw(t, "jobs")
@@ -228,7 +227,7 @@ func TestNeedsProperty(t *testing.T) {
 	})
 }
 
-// TestGlobProperty compares globs with a dumb matcher that tries everything.
+// TestGlobProperty compares matchGlob with a naive backtracking matcher.
 func TestGlobProperty(t *testing.T) {
 	pieces := rapid.SampledFrom([]string{"a", "b", "/", "*", "**", "?", "**/", "/**"})
 	rapid.Check(t, func(t *rapid.T) {

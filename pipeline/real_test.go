@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestRealFiles reads testdata/real/*.yml, as people would write them, and
-// compares what they come to with the .plan beside each.
+// TestRealFiles plans the realistic pipelines in testdata/real/*.yml and compares each with its .plan file.
 func TestRealFiles(t *testing.T) {
 	paths, err := filepath.Glob("testdata/real/*.yml")
 	if err != nil || len(paths) < 12 {

@@ -5,14 +5,13 @@ import (
 	"strings"
 )
 
-// piece is a stretch of text as it is, or a reference to what replaces it.
+// segment is either literal text or a ${…} reference.
 type segment struct {
-	text string // for a reference what stands between ${ and }
+	text string // for a reference, the text between ${ and }
 	ref  bool
 }
 
-// pieces takes a value apart: ${X} is a reference, $${ stands for ${, and any
-// other $ for itself.
+// splitRefs splits a value into segments. ${X} is a reference, $${ is a literal ${, and any other $ is literal.
 func splitRefs(s string) ([]segment, error) {
 	var all []segment
 	var plain strings.Builder
@@ -50,11 +49,11 @@ func splitRefs(s string) ([]segment, error) {
 	}
 }
 
-// hasRefs says whether a value is more than plain text.
+// hasRefs reports whether s contains a reference or an escaped one.
 func hasRefs(s string) bool { return strings.Contains(s, "${") }
 
-// variableOf is the environment variable that an input or a matrix value has in
-// every step: level is INPUT_LEVEL, go-version MATRIX_GO_VERSION.
+// variableOf returns the environment variable that holds an input or a matrix value in every step. For example, the
+// input level is INPUT_LEVEL and the matrix key go-version is MATRIX_GO_VERSION.
 func variableOf(prefix, name string) string {
 	return prefix + strings.NewReplacer("-", "_", ".", "_").Replace(strings.ToUpper(name))
 }
@@ -64,11 +63,11 @@ const (
 	inputPrefix  = "INPUT_"
 )
 
-// shellRefs rewrites a command. Inputs and values of a matrix become references
-// to the variables that hold them: pasted into a shell's text, an input of
-// "; rm -r /" would be run. $${ becomes ${, all else is the shell's own.
+// shellRefs rewrites ${inputs.x} and ${matrix.x} in a command as references to their environment variables. Pasting
+// the values into the script would allow shell injection with an input such as "; rm -r /". $${ becomes ${, and
+// everything else is left to the shell.
 //
-// known answers with what is wrong with a reference, or nil.
+// check returns an error if a reference is invalid.
 func shellRefs(s string, check func(ref string) error) (string, error) {
 	var b strings.Builder
 	for {
@@ -103,7 +102,7 @@ func shellRefs(s string, check func(ref string) error) (string, error) {
 	}
 }
 
-// ownRef takes a ${matrix.x} or ${inputs.x} from the front of s.
+// cutParamRef removes a leading ${matrix.x} or ${inputs.x} from s.
 func cutParamRef(s string) (ref, rest string, ok bool) {
 	if !strings.HasPrefix(s, "${matrix.") && !strings.HasPrefix(s, "${inputs.") {
 		return "", s, false
@@ -115,8 +114,8 @@ func cutParamRef(s string) (ref, rest string, ok bool) {
 	return s[len("${"):end], s[end+1:], true
 }
 
-// expression finds what people write who are used to other systems, ${{ matrix.go }}
-// or ${ matrix.go }, and says what is meant.
+// findExpression finds the first use of another CI system's syntax, such as ${{ matrix.go }} or ${ matrix.go }. It
+// returns that text and a suggested replacement.
 func findExpression(s string) (wrong, right string) {
 	for i := strings.Index(s, "${"); i >= 0; i = strings.Index(s, "${") {
 		escaped := i > 0 && s[i-1] == '$'

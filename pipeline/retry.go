@@ -6,8 +6,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// retry reads a number of retries, or which ends are tried again. A step, which
-// is tried again within its attempt, doesn't outlive its node or its image.
+// retry reads a retry count or a retry policy. job is false for a step. A step is retried within its attempt, so it
+// cannot be retried after node_lost or image_pull.
 func (r *reader) retry(n *yaml.Node, job bool) *Retry {
 	to := &Retry{}
 	if n.Kind != yaml.MappingNode {
@@ -75,7 +75,7 @@ func (r *reader) exitCodes(n *yaml.Node) []int {
 	return all
 }
 
-// concurrency reads a group, or a group with its limit.
+// concurrency reads a group name, or a map with a group and its options.
 func (r *reader) concurrency(n *yaml.Node) *Concurrency {
 	to := &Concurrency{Limit: 1}
 	if n.Kind != yaml.MappingNode {

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 	"time"
-	_ "time/tzdata" // a node without a zone database knows every zone too
+	_ "time/tzdata" // for nodes that have no time zone database
 
 	"github.com/robfig/cron/v3"
 	"gopkg.in/yaml.v3"
 )
 
-// readSchedules reads the builds that the clock starts.
+// readSchedules reads the "schedule" list.
 func (r *reader) readSchedules(n *yaml.Node, inputs []Input) []Schedule {
 	items, _ := r.items(n, "schedule")
 	if len(items) > maxSchedules {
@@ -81,10 +81,9 @@ func (r *reader) scheduleInputs(n *yaml.Node, inputs []Input) map[string]string 
 	return values
 }
 
-// ParseCron reads the cron of a Schedule: minute, hour, day of the month, month
-// and day of the week, or @hourly, @daily, @weekly, @monthly, @yearly. What it
-// gives answers in the zone of the times that it is asked with; see wallClock for the
-// days on which the clocks there change.
+// ParseCron parses Schedule.Cron: five fields (minute, hour, day of month, month, day of week), or one of @hourly,
+// @daily, @weekly, @monthly and @yearly. The result's Next method works in the time zone of its argument. See
+// wallClock for daylight saving time.
 func ParseCron(text string) (cron.Schedule, error) {
 	for _, field := range strings.Fields(text) {
 		switch {

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 )
 
-// Schema gives the JSON Schema (draft 2020-12) of a narwhal.yml, for editors. What
-// it refuses Read refuses too; Read, which knows more, refuses more.
+// Schema returns the JSON Schema (draft 2020-12) of narwhal.yml, for editors. Read rejects every file that the
+// schema rejects, and applies further checks.
 func Schema() []byte {
 	defs := make(map[string]any, len(sections))
 	for _, p := range sections {
@@ -18,7 +18,7 @@ func Schema() []byte {
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
-	// Nothing here fails to encode: there are maps, lists, strings and numbers.
+	// Encoding cannot fail: the value has only maps, lists, strings and numbers.
 	_ = enc.Encode(map[string]any{
 		"$schema":     "https://json-schema.org/draft/2020-12/schema",
 		"title":       "narwhal.yml",
@@ -29,7 +29,7 @@ func Schema() []byte {
 	return b.Bytes()
 }
 
-// ignored are the keys that give YAML anchors a home.
+// extensionKeyPattern matches the ignored keys under which files define YAML anchors.
 const extensionKeyPattern = "^x-"
 
 func (p *section) schema() map[string]any {
@@ -65,7 +65,7 @@ func (p *section) schema() map[string]any {
 	return s
 }
 
-// reference is in a text that holds a ${…}, which nothing is known of yet.
+// referencePattern matches a string with a ${…} reference, whose value the schema cannot check.
 const referencePattern = `\$\{`
 
 func (s *shape) schema() map[string]any {

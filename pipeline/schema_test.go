@@ -51,13 +51,13 @@ func compileSchema(t *testing.T) *jsonschema.Schema {
 	return schema
 }
 
-// sample is a file that is read without an error.
+// sample is a valid pipeline file.
 type sample struct {
 	name string
 	data []byte
 }
 
-// samples are all files of the tests and of the documents that are right.
+// samples returns all valid pipeline files in testdata and in the reference.
 func samples(t *testing.T) []sample {
 	t.Helper()
 	var all []sample
@@ -94,7 +94,7 @@ func samples(t *testing.T) []sample {
 	})
 }
 
-// asJSON gives a file as an editor's validator sees it.
+// asJSON decodes a file as an editor's schema validator does.
 func asJSON(t *testing.T, data []byte) any {
 	t.Helper()
 	var v any
@@ -112,7 +112,7 @@ func asJSON(t *testing.T, data []byte) any {
 	return back
 }
 
-// texted makes keys strings, as JSON has them.
+// stringifyKeys converts all map keys to strings, as JSON requires.
 func stringifyKeys(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -146,10 +146,10 @@ func TestSchemaAcceptsValidFiles(t *testing.T) {
 	}
 }
 
-// everyKey is the script whose files have every key there is.
+// everyKey is the testdata archive whose files use every key.
 const everyKey = "every.txt"
 
-// keysOf are the keys that the samples whose names begin so have, by place.
+// usedKeys returns the keys, as "section.key", that occur in the samples whose names start with prefix.
 func usedKeys(t *testing.T, prefix string) map[string]bool {
 	t.Helper()
 	used := make(map[string]bool)
@@ -166,7 +166,7 @@ func usedKeys(t *testing.T, prefix string) map[string]bool {
 	return used
 }
 
-// TestEveryKey keeps the mutations below honest.
+// TestEveryKey ensures that TestSchemaAgainstRead mutates every key.
 func TestEveryKey(t *testing.T) {
 	used := usedKeys(t, everyKey)
 	for _, p := range sections {
@@ -178,8 +178,8 @@ func TestEveryKey(t *testing.T) {
 	}
 }
 
-// TestExampleOfEveryKey: the reference shows each key at work; e2e runs its examples.
-// What can stand at the top and in a job is shown at one of the two.
+// TestExampleOfEveryKey checks that the reference has an example of each key; package e2e runs those examples. A
+// setting that is valid both at the top level and in a job needs only one example.
 func TestExampleOfEveryKey(t *testing.T) {
 	const reference = "docs/pipeline.md"
 	used := usedKeys(t, reference)
@@ -196,7 +196,7 @@ func TestExampleOfEveryKey(t *testing.T) {
 	}
 }
 
-// walkPlaces visits the maps of a document that are places.
+// walkSections calls visit for each map in a document that corresponds to a section.
 func walkSections(v any, s *shape, visit func(map[string]any, *section)) {
 	switch s.kind {
 	case isList:
@@ -229,8 +229,8 @@ func walkSections(v any, s *shape, visit func(map[string]any, *section)) {
 	}
 }
 
-// mutations change one value at a time and give the file that has it, and whether
-// the schema must see what is wrong with it.
+// forEachMutation changes one value in root at a time and calls try after each change. mustReject is true if the
+// schema has to reject the change.
 func forEachMutation(root any, s *shape, try func(what string, mustReject bool)) {
 	walkSections(root, s, func(m map[string]any, p *section) {
 		if p.rest == nil {
@@ -262,9 +262,8 @@ func forEachMutation(root any, s *shape, try func(what string, mustReject bool))
 	})
 }
 
-// TestSchemaAgainstRead changes every value of the files with every key. What the schema
-// refuses must be refused by Read; of a wrong type or a key that there isn't, both
-// must tell.
+// TestSchemaAgainstRead mutates every value in the everyKey files. Read must reject everything that the schema
+// rejects, and both must reject wrong types and unknown keys.
 func TestSchemaAgainstRead(t *testing.T) {
 	schema := compileSchema(t)
 	count, rejected := 0, 0
@@ -275,7 +274,7 @@ func TestSchemaAgainstRead(t *testing.T) {
 		root := asJSON(t, s.data)
 		forEachMutation(root, object(inTop), func(what string, mustReject bool) {
 			count++
-			data, err := json.Marshal(root) // which is YAML too
+			data, err := json.Marshal(root) // JSON is valid YAML
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -297,7 +296,7 @@ func TestSchemaAgainstRead(t *testing.T) {
 	}
 }
 
-// TestKeyNames compares the two ways of saying which keys there are.
+// TestKeyNames checks that the pattern and the character sets of each keyNames agree.
 func TestKeyNames(t *testing.T) {
 	assignments := []string{"", "a", "x", "xa", "x-", "x-a", "X-a", "x_", "x.", "x/", "_", "_a", "9", "9a", "a9", "a-b", "a.b", "a/b", "-a", ".a", "/a", "a b", "ä", "a_", "x9", "xx-"}
 	for _, k := range []keyNames{variableNames, inputNames, matrixNames, jobNames, labelNames} {

@@ -10,38 +10,38 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// scope is what a ${…} may name where it stands. In Read the values aren't known
-// yet, and only the names count.
+// scope holds the names that a ${…} reference can use at some position in the file. During Read only the names are
+// known, not their values.
 type scope struct {
 	facts  map[string]string // built-in variables
 	inputs map[string]string
-	matrix map[string]string // nil outside of a matrix
-	job    string            // whose matrix it is, for messages
-	env    *layer            // of the innermost place
-	static bool              // values aren't known
-	// checksums says that ${checksum:path} is welcome, and left in place.
+	matrix map[string]string // nil outside a matrix job
+	job    string            // the current job's name, for messages
+	env    *layer            // the innermost env
+	static bool              // values are not known yet
+	// checksums allows ${checksum:path}, which is left unexpanded.
 	checksums bool
 }
 
-// layer is one env of the file, laid over those of the places around it.
+// layer is one "env" map. Its variables override those of the enclosing layers.
 type layer struct {
 	parent    *layer
 	variables map[string]*variable
-	order     []*variable // as in the file, so that the same error is told every time
+	order     []*variable // in file order, so that errors are deterministic
 }
 
-// variable is a variable of a file's env. Its value is found when it is asked
-// for: it may name variables below it, or others of its own layer.
+// variable is an entry of an "env" map. Its value is resolved on demand, because it may refer to variables in the
+// same layer or in enclosing ones.
 type variable struct {
 	name  string
 	at    *yaml.Node
-	text  string // as it is written
+	text  string // unexpanded
 	state visit
 	value string
 	ok    bool // value is known
 }
 
-// under gives a scope whose innermost env is that of variables.
+// withEnv returns a copy of sc with variables as its innermost layer.
 func (sc *scope) withEnv(variables []*variable) *scope {
 	inner := *sc
 	if len(variables) > 0 {
@@ -54,8 +54,8 @@ func (sc *scope) withEnv(variables []*variable) *scope {
 	return &inner
 }
 
-// find looks a variable up, from a layer downwards. A variable that names itself
-// means the one that it is laid over.
+// find looks up a variable in l and its enclosing layers. It skips self, so a variable that refers to its own name
+// gets the value that it overrides.
 func (l *layer) find(name string, self *variable) (*variable, *layer) {
 	for ; l != nil; l = l.parent {
 		if v := l.variables[name]; v != nil && v != self {
@@ -65,8 +65,7 @@ func (l *layer) find(name string, self *variable) (*variable, *layer) {
 	return nil, nil
 }
 
-// expand replaces the references of a value. It answers false with the error
-// noted, and without one where a value is not known yet.
+// expand replaces the references in s. It returns false if it recorded an error, or if a value is not known yet.
 func (r *reader) expand(n *yaml.Node, what, s string) (string, bool) {
 	if !hasRefs(s) {
 		return s, true
@@ -77,7 +76,7 @@ func (r *reader) expand(n *yaml.Node, what, s string) (string, bool) {
 	return r.expandIn(r.scope, nil, n, what, s)
 }
 
-// literal takes a value where nothing is replaced.
+// literal reads a value in which references are not allowed. It unescapes $${.
 func (r *reader) literal(n *yaml.Node, what, s string) (string, bool) {
 	all, err := splitRefs(s)
 	if err != nil || len(all) > 1 || len(all) == 1 && all[0].ref {
@@ -87,7 +86,7 @@ func (r *reader) literal(n *yaml.Node, what, s string) (string, bool) {
 	return all[0].text, true
 }
 
-// expandIn works in a scope, for the variable self where its value is wanted.
+// expandIn replaces the references in s using sc. self is the variable that s defines, or nil.
 func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, what, s string) (string, bool) {
 	all, err := splitRefs(s)
 	if err != nil {
@@ -108,7 +107,7 @@ func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, what, s strin
 			}
 		}
 		if known = known && ok; !known {
-			continue // the names of the others are checked too
+			continue // still check the names of the remaining references
 		}
 		if !r.spend(n, len(text)) {
 			return "", false
@@ -118,8 +117,7 @@ func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, what, s strin
 	return b.String(), known
 }
 
-// spend counts bytes that were written in the place of references. What they
-// come to in all is bounded as the file itself is.
+// spend charges size bytes of expanded text to the file's budget. It returns false if the budget is exhausted.
 func (r *reader) spend(n *yaml.Node, size int) bool {
 	if r.budget -= size; r.budget >= 0 {
 		return true
@@ -133,8 +131,8 @@ func (r *reader) spend(n *yaml.Node, size int) bool {
 
 const expandedTooLarge = "with all ${…} replaced the file is larger than 4 MiB"
 
-// value gives what replaces a reference. It answers false and no error where
-// that isn't known yet, or where the error has been noted already.
+// lookup returns the value of a reference. It returns false and no error if the value is not known yet, or if its
+// error has already been recorded.
 func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, error) {
 	if path, ok := strings.CutPrefix(ref, "checksum:"); ok {
 		if !sc.checksums {
@@ -171,7 +169,8 @@ func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, er
 	return r.resolve(sc, v, at, ref)
 }
 
-// safe gives a value, unless it would ask for a checksum that the file doesn't.
+// checkedValue returns value if it is known. In a cache key it rejects a value that contains "${", which could
+// inject a ${checksum:…} that the file does not have.
 func (r *reader) checkedValue(sc *scope, ref, value string) (string, bool, error) {
 	if sc.static {
 		return "", false, nil
@@ -182,7 +181,7 @@ func (r *reader) checkedValue(sc *scope, ref, value string) (string, bool, error
 	return value, true, nil
 }
 
-// resolve gives a variable's value, which is worked out once.
+// resolve returns a variable's value. The value is computed once.
 func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string, bool, error) {
 	switch v.state {
 	case onPath:
@@ -213,7 +212,7 @@ func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string,
 	return v.value, true, nil
 }
 
-// checkOwn says what is wrong with a matrix.x or inputs.x.
+// checkParamRef returns an error if a matrix.x or inputs.x reference is not defined.
 func (sc *scope) checkParamRef(ref string) error {
 	kind, name, _ := strings.Cut(ref, ".")
 	known, none := sc.inputs, `the file has no "inputs"`
@@ -236,12 +235,13 @@ func (sc *scope) checkParamRef(ref string) error {
 	return fmt.Errorf("${%s}: there is no %s: %s has %s", short(ref), quote(name), kind, joinNames(names))
 }
 
-// later are variables that a step has, and that nobody knows before it runs.
+// runtimeVariables lists the built-in variables that are not known until the job runs.
 var runtimeVariables = []string{
 	"NARWHAL_ATTEMPT", "NARWHAL_FENCE_TOKEN", "NARWHAL_JOB", "NARWHAL_JOB_NAME", "NARWHAL_NODE", "NARWHAL_NODE_ID", "NARWHAL_URL",
 }
 
-// unknown says that there is no such variable, and with hint which was meant.
+// unknownVariable returns the error for an undefined variable. If hint is set, the file's own variables are also
+// searched for a suggestion.
 func (sc *scope) unknownVariable(ref string, hint bool) error {
 	if slices.Contains(runtimeVariables, ref) {
 		return fmt.Errorf("${%s} is known only while the job runs: use it in a command", ref)
@@ -270,7 +270,7 @@ func invalidRef(ref string) error {
 	return fmt.Errorf("${%s}: %s", short(ref), hint)
 }
 
-// checksumPath says what is wrong with the path of a ${checksum:path}.
+// checkChecksumPath validates the path in ${checksum:path}.
 func checkChecksumPath(path string) error {
 	switch {
 	case path == "":
@@ -281,7 +281,7 @@ func checkChecksumPath(path string) error {
 	return nil
 }
 
-// short keeps a piece of the file in a message to one line.
+// short is like quote, but without the quotation marks.
 func short(s string) string {
 	q := strings.TrimPrefix(quote(s), `"`)
 	if cut, ok := strings.CutSuffix(q, `"…`); ok {
@@ -290,7 +290,7 @@ func short(s string) string {
 	return strings.TrimSuffix(q, `"`)
 }
 
-// someOf lists names, but not hundreds.
+// joinNames joins the first 20 names for a message.
 func joinNames(names []string) string {
 	const most = 20
 	if len(names) > most {

@@ -7,7 +7,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// services reads the containers beside a job.
+// services reads the "services" list.
 func (r *reader) services(n *yaml.Node) []Service {
 	items, _ := r.items(n, "services")
 	if len(items) > maxServices {
@@ -34,7 +34,7 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 	}
 	r.requireKeys(n, "a service", all, inService)
 	at = n
-	// A service sees its own env alone, and can be made of the job's.
+	// A service receives only its own env, but the values can refer to the job's variables.
 	vs := r.variables(all)
 	own := r.scope.withEnv(vs)
 	if len(vs) > 0 {
@@ -63,9 +63,8 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 	return s, at
 }
 
-// arguments reads a command of a service: a list is taken as it is, a string is
-// one for its shell. What is given to a shell is treated as in a step: the values
-// that it names come as variables.
+// arguments reads a service's command. A list is used as the arguments; a string is run by sh. As in a step, a
+// string receives inputs and matrix values through environment variables.
 func (r *reader) arguments(s *Service, e entry, what string) []string {
 	if e.value.Kind == yaml.SequenceNode {
 		items, _ := r.items(e.value, what)

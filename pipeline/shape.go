@@ -1,17 +1,16 @@
 package pipeline
 
-// shape is what kind of value a key takes, as far as that can be told from the
-// value alone. The reader knows more; the JSON Schema is made of these.
+// shape is the type of a key's value. The JSON Schema is generated from shapes; the reader applies further checks.
 type shape struct {
 	kind         shapeKind
-	min, max     int      // of a number
-	choices      []string // of a choice
-	elem         *shape   // of a list or a map
-	section      *section // of an object
-	alternatives []*shape // of alternatives
-	names        keyNames // of a map's keys
-	nullable     bool     // the value may be left out behind the key
-	nonEmpty     bool     // a list or map has at least one
+	min, max     int      // range of a number
+	choices      []string // values of a choice
+	elem         *shape   // element of a list or map
+	section      *section // keys of an object
+	alternatives []*shape // for isEither
+	names        keyNames // valid keys of a map
+	nullable     bool     // the value may be omitted
+	nonEmpty     bool     // a list or map needs at least one element
 }
 
 type shapeKind int
@@ -28,12 +27,12 @@ const (
 	isCommands // a string, or a list of strings and of such lists
 )
 
-// The shapes of the table.
+// Shapes that table.go uses for several keys.
 var (
 	text    = &shape{kind: isText}
 	boolean = &shape{kind: isBool}
 	texts   = &shape{kind: isList, elem: text}
-	// textOrTexts is one string, or a list of several.
+	// textOrTexts is a string or a non-empty list of strings.
 	textOrTexts = either(text, &shape{kind: isList, elem: text, nonEmpty: true})
 	envMap      = &shape{kind: isMap, elem: &shape{kind: isText, nullable: true}, names: variableNames, nullable: true}
 )
@@ -48,9 +47,9 @@ func listOf(s *shape) *shape { return &shape{kind: isList, elem: s} }
 
 func object(p *section) *shape { return &shape{kind: isObject, section: p} }
 
-// keyNames are two sets of characters, as inSet has them: a key's first, and its
-// others. pattern says the same as a regular expression, without keys that begin
-// with x-; it doesn't look ahead, since not all readers of schemas can.
+// keyNames describes the valid keys of a map. first and rest are the character sets, in inSet's notation, for a
+// key's first and remaining characters. pattern is the equivalent regular expression, except that it excludes keys
+// that start with "x-". It avoids lookahead, which some schema validators lack.
 type keyNames struct{ first, rest, pattern string }
 
 var (
@@ -64,22 +63,21 @@ var (
 
 func (k keyNames) valid(s string, most int) bool { return matches(s, k.first, k.rest, most) }
 
-// field is a key and what it takes.
+// field is a key and the shape of its value.
 type field struct {
 	key   string
 	shape *shape
-	doc   string // one sentence, for editors
+	doc   string // description shown in editors
 }
 
-// place is somewhere in a file where keys are read: nowhere is another key
-// taken than those of its fields.
+// section is a map with a fixed set of keys, such as a job or a step.
 type section struct {
-	id         string // in the JSON Schema
-	where      string // "in a job"
+	id         string // name in the JSON Schema
+	where      string // for messages, such as "in a job"
 	fields     []field
-	required   []string   // keys that must be there
-	exactlyOne [][]string // of each of these exactly one
-	rest       *shape     // of keys of any other name; nil where there are none
+	required   []string   // keys that must be present
+	exactlyOne [][]string // groups of keys of which exactly one must be present
+	rest       *shape     // shape of all other keys; nil if none are allowed
 }
 
 func (p *section) keys() []string {

@@ -16,7 +16,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 	if len(items) == 0 {
 		r.errorf(n, "steps: is empty: it needs at least one step")
 	}
-	indexes := make(map[string][]int) // places of the names as they are written
+	indexes := make(map[string][]int) // step indexes by unexpanded name
 	var steps []Step
 	for i, item := range items {
 		all, ok := r.fields(item, "step", inStep)
@@ -37,7 +37,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 				rawName = e.value.Value
 			}
 		}
-		sameName := func(j int) bool { return facts != nil || slices.Contains(indexes[rawName], j) } // before values are known, as written
+		sameName := func(j int) bool { return facts != nil || slices.Contains(indexes[rawName], j) } // Read compares unexpanded names
 		duplicate := false
 		for j := range steps {
 			duplicate = duplicate || steps[j].When.Manual && steps[j].Name == step.Name && sameName(j)
@@ -51,7 +51,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 	return steps
 }
 
-// step reads a step in its own scope.
+// step reads a step. The caller has set the step's scope.
 func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 	var command *entry
 	for _, e := range all {
@@ -98,8 +98,7 @@ func (r *reader) stepSetting(step *Step, e entry, facts *Facts) {
 	}
 }
 
-// stepNeeds turns the names that a step needs into places. Names are compared as
-// they are written.
+// stepNeeds converts the names in a step's "needs" to step indexes. It compares unexpanded names.
 func (r *reader) stepNeeds(step *Step, all []entry, earlier map[string][]int, i int, items []*yaml.Node) {
 	for _, e := range all {
 		if e.key != "needs" {
@@ -127,7 +126,8 @@ func (r *reader) stepNeeds(step *Step, all []entry, earlier map[string][]int, i 
 	}
 }
 
-// noStep says why a name is none of a step above.
+// unknownStepMessage explains why need is not the name of an earlier step. from holds the current step and the later
+// ones.
 func unknownStepMessage(need string, earlier map[string][]int, from []*yaml.Node) string {
 	for i, item := range from {
 		if stepName(item) != need {
@@ -149,7 +149,7 @@ func unknownStepMessage(need string, earlier map[string][]int, from []*yaml.Node
 	return fmt.Sprintf("there is no step %s above", quote(need))
 }
 
-// nameOf is a step's name as it is written.
+// stepName returns a step's unexpanded name, or "".
 func stepName(step *yaml.Node) string {
 	step = resolve(step)
 	if step.Kind != yaml.MappingNode {
@@ -163,7 +163,7 @@ func stepName(step *yaml.Node) string {
 	return ""
 }
 
-// command reads a string or a list of strings, none of them blank.
+// command reads a string or a list of strings. None may be blank.
 func (r *reader) command(n *yaml.Node, what string) []string {
 	lines := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
@@ -191,7 +191,7 @@ func (r *reader) command(n *yaml.Node, what string) []string {
 	return all
 }
 
-// scriptFits sees that a shell can be given what it is to run.
+// checkScriptSize checks that a script is small enough to pass to a shell as one argument.
 func (r *reader) checkScriptSize(n *yaml.Node, what string, size int) {
 	if size > MaxScript {
 		r.errorf(n, "%s: has %d bytes: a shell takes at most %d (%d KiB); put it into a file of the repository, and run that",
@@ -199,7 +199,7 @@ func (r *reader) checkScriptSize(n *yaml.Node, what string, size int) {
 	}
 }
 
-// shellText reads what a shell runs.
+// shellText reads a shell script, warns about common mistakes and rewrites its references with shellRefs.
 func (r *reader) shellText(n *yaml.Node, what, expected string) (string, bool) {
 	s, ok := r.rawScalar(n, what, expected)
 	if !ok {
@@ -224,7 +224,7 @@ func (r *reader) shellText(n *yaml.Node, what, expected string) (string, bool) {
 
 func (r *reader) dependencies(n *yaml.Node) []string {
 	if isNull(n) {
-		return nil // as in the original format
+		return nil // an empty "dependencies:" is valid
 	}
 	var all []string
 	for _, d := range r.names(n, "dependencies") {

@@ -2,7 +2,7 @@ package pipeline
 
 import "slices"
 
-// settings stand at the top, as the default for every job, and in a job.
+// settings are the keys that are valid both in a job and, as defaults for all jobs, at the top level.
 var settings = []field{
 	{"when", when, "Whether it runs: on_success, on_failure, always, manual, or what the commit must be like."},
 	{"image", text, "The container image that the steps run in."},
@@ -23,7 +23,7 @@ var settings = []field{
 }
 
 var (
-	// whenOne is one of the alternatives of a when.
+	// whenOne is a single alternative in a "when".
 	whenOne = either(choice(statusSuccess, string(OnFailure), string(Always), onManual), object(inWhen))
 	when    = either(whenOne, &shape{kind: isList, elem: whenOne, nonEmpty: true})
 	retry   = either(number(0, maxRetries), object(inRetry))
@@ -134,7 +134,7 @@ var (
 		{"branch", text, "The branch to build; default main."},
 		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values of the file's inputs."},
 	}}
-	// inMatrix has these beside the lists of values, which have any name.
+	// inMatrix also accepts any other key, as an axis with a list of values.
 	inMatrix = &section{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, elem: text, nonEmpty: true}, fields: []field{
 		{"include", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Values to add to combinations, or combinations to add."},
 		{"exclude", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Combinations to leave out."},
@@ -146,7 +146,7 @@ var (
 	}
 )
 
-// Words of the format that stand for no value of the model.
+// Keywords of the file format that have no constant in model.go.
 const (
 	onManual       = "manual"
 	policyPullPush = "pull-push"

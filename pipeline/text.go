@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// String gives the plan as text, for people and for golden files: every job
-// with its defaults filled in, in the order of the file.
+// String formats the plan for users and golden files. It lists the jobs in file order, with defaults filled in.
 func (p Pipeline) String() string {
 	var b strings.Builder
 	if p.Name != "" {
@@ -24,14 +23,14 @@ func (p Pipeline) String() string {
 	return b.String()
 }
 
-// row writes a key and what it is, where it is anything.
+// row writes a key and its value, unless the value is empty.
 func row(b *strings.Builder, indent, key, value string) {
 	if value != "" {
 		fmt.Fprintf(b, "%s%-10s %s\n", indent, key, value)
 	}
 }
 
-// after gives a value behind a word, or nothing.
+// prefixed returns prefix+value, or "" if value is empty.
 func prefixed(prefix, value string) string {
 	if value == "" {
 		return ""
@@ -114,7 +113,7 @@ func (s Step) write(b *strings.Builder, all []Step) {
 	}
 }
 
-// String is empty for what runs once all before it has passed.
+// String returns "" for the default condition, which is to run after success.
 func (w When) String() string {
 	s := string(w.On)
 	if w.Manual {
@@ -123,7 +122,7 @@ func (w When) String() string {
 	return s
 }
 
-// String gives how often, and after what.
+// String describes the number of retries and their conditions.
 func (r *Retry) String() string {
 	if r == nil {
 		return ""
@@ -141,7 +140,7 @@ func (r *Retry) String() string {
 	return s
 }
 
-// String gives the group and how many may run in it.
+// String describes the group and its limit.
 func (c *Concurrency) String() string {
 	if c == nil {
 		return ""
@@ -157,10 +156,10 @@ func (c *Concurrency) String() string {
 	return s
 }
 
-// String gives the name and the image.
+// String returns the service's name and image.
 func (s Service) String() string { return s.Name + " " + s.Image }
 
-// String gives what is waited for, and how long.
+// String describes the readiness check and its timeout.
 func (r *Ready) String() string {
 	switch {
 	case r == nil:
@@ -171,12 +170,12 @@ func (r *Ready) String() string {
 	return fmt.Sprintf("%s within %s", quoted(r.Command), r.Timeout)
 }
 
-// String gives the keys, the paths and the policy.
+// String describes the keys, paths and policy.
 func (c Cache) String() string {
 	return c.Key + prefixed(" else ", strings.Join(c.RestoreKeys, ", ")) + prefixed(": ", strings.Join(c.Paths, ", ")) + prefixed(", ", string(c.Policy))
 }
 
-// String gives the files, and when and how long they are kept.
+// String describes the files, when they are saved and how long they are kept.
 func (a *Artifacts) String() string {
 	if a == nil {
 		return ""
@@ -189,7 +188,7 @@ func (a *Artifacts) String() string {
 	return strings.TrimPrefix(s, "; ")
 }
 
-// quoted gives arguments so that it can be seen where each ends.
+// quoted quotes and joins arguments, so that their boundaries are visible.
 func quoted(args []string) string {
 	var all []string
 	for _, a := range args {
@@ -198,7 +197,7 @@ func quoted(args []string) string {
 	return strings.Join(all, " ")
 }
 
-// String gives cpu, memory and disk as they can be written in a file.
+// String formats CPU, memory and disk in the units that a file uses.
 func (r Resources) String() string {
 	s := fmt.Sprintf("cpu %dm, memory %s", r.CPU, formatSize(r.Memory))
 	if r.Disk > 0 {
@@ -207,7 +206,7 @@ func (r Resources) String() string {
 	return s
 }
 
-// String gives what differs from a plain checkout of the whole history.
+// String lists the options that differ from a plain, full checkout.
 func (c Clone) String() string {
 	var all []string
 	if c.Depth > 0 {
@@ -224,7 +223,7 @@ func (c Clone) String() string {
 	return strings.Join(all, ", ")
 }
 
-// size gives bytes in the largest unit that divides them.
+// formatSize formats n bytes in the largest binary unit that divides n.
 func formatSize(n int64) string {
 	for _, unit := range []string{"Ti", "Gi", "Mi", "Ki"} {
 		if n > 0 && n%units[unit] == 0 {
@@ -234,7 +233,7 @@ func formatSize(n int64) string {
 	return fmt.Sprintf("%d", n)
 }
 
-// assignments gives A="1" B="2", sorted.
+// assignments formats m as A="1" B="2", sorted by key.
 func assignments(m map[string]string) string {
 	var all []string
 	for _, k := range slices.Sorted(maps.Keys(m)) {

@@ -11,7 +11,7 @@ import (
 	"unicode"
 )
 
-// units of memory and disk, in bytes.
+// units maps the suffixes of memory and disk sizes to bytes.
 var units = map[string]int64{
 	"": 1, "k": 1e3, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12,
 	"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40,
@@ -23,7 +23,7 @@ var (
 	errDuration = errors.New("expected a time such as 90s, 20m, 1h30m or 1d")
 )
 
-// ParseCPU reads CPUs, such as "2", "0.5" or "500m", as milli-CPU.
+// ParseCPU parses a number of CPUs, such as "2", "0.5" or "500m", and returns milli-CPU.
 func ParseCPU(s string) (int64, error) {
 	var milli int64
 	var err error
@@ -41,7 +41,7 @@ func ParseCPU(s string) (int64, error) {
 	return milli, nil
 }
 
-// ParseSize reads a size, such as "512Mi" or "2G", as bytes.
+// ParseSize parses a size, such as "512Mi" or "2G", and returns bytes.
 func ParseSize(s string) (int64, error) {
 	end := strings.LastIndexAny(s, "0123456789.") + 1
 	unit, ok := units[s[end:]]
@@ -63,7 +63,7 @@ func ParseSize(s string) (int64, error) {
 	return n, nil
 }
 
-// parseMemory gives bytes.
+// parseMemory is like ParseSize, but enforces minMemory.
 func parseMemory(s string) (int64, error) {
 	n, err := ParseSize(s)
 	if err == nil && n < minMemory {
@@ -72,7 +72,7 @@ func parseMemory(s string) (int64, error) {
 	return n, err
 }
 
-// scaled gives a decimal number times a unit, rounded down to a whole number.
+// scaled returns the decimal number s multiplied by unit, rounded down.
 func scaled(s string, unit int64) (int64, error) {
 	whole, frac, dot := strings.Cut(s, ".")
 	if len(s) > 32 || !digits(whole) || dot && (!digits(frac) || unit == 1) {
@@ -94,15 +94,15 @@ func digits(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
-// parseTimeout reads the time that a job or step may take.
+// parseTimeout parses the timeout of a job or step.
 func parseTimeout(s string) (time.Duration, error) { return parseDuration(s, maxTimeout) }
 
-// timeUpTo gives a parser of times of at most so much.
+// durationUpTo returns a parser for durations of at most limit.
 func durationUpTo(most time.Duration) func(string) (time.Duration, error) {
 	return func(s string) (time.Duration, error) { return parseDuration(s, most) }
 }
 
-// parseTime reads a Go duration, which may begin with whole days.
+// parseDuration parses a Go duration that may start with a whole number of days, such as "1d12h".
 func parseDuration(s string, most time.Duration) (time.Duration, error) {
 	rest := s
 	var total time.Duration
@@ -140,8 +140,8 @@ func parseDuration(s string, most time.Duration) (time.Duration, error) {
 
 func isControl(c rune) bool { return unicode.IsControl(c) || c == '\u2028' || c == '\u2029' }
 
-// matches says whether s is first, then up to most-1 characters of rest. Both
-// are sets of ASCII classes: 'a' letters, '0' digits, the rest themselves.
+// matches reports whether s has at most limit bytes, starts with a byte in the set first, and has only bytes in the
+// set rest. In a set, 'a' stands for any ASCII letter, '0' for any digit, and other bytes for themselves.
 func matches(s, first, rest string, most int) bool {
 	if s == "" || len(s) > most || !inSet(s[0], first) {
 		return false
@@ -168,21 +168,21 @@ func isJobName(s string) bool  { return jobNames.valid(s, maxJobName) }
 func isEnvName(s string) bool  { return variableNames.valid(s, 255) }
 func isLabelKey(s string) bool { return labelNames.valid(s, 63) }
 
-// IsPackage says whether an installer may be handed s: a package, a group of them such as
-// @development-tools, or one of a release such as git/bookworm-backports; never an option,
-// a path, an address or shell.
+// IsPackage reports whether s is safe to pass to a package manager. It accepts a package name, a group such as
+// @development-tools, and a package from a release such as git/bookworm-backports. It rejects options, paths, URLs
+// and shell syntax.
 func IsPackage(s string) bool {
 	name, release, hasRelease := strings.Cut(strings.TrimPrefix(s, "@"), "/")
 	return len(s) <= maxPackage && matches(name, "a0", "a0@+._:=~-", maxPackage) && (!hasRelease || matches(release, "a0", "a0+._~-", maxPackage))
 }
 
-// isHost says whether s can be a host name on a network: one label of it, in
-// lower case, since resolvers differ on the rest.
+// isHost reports whether s is a valid service host name. Only a single lower-case DNS label is accepted, because
+// resolvers treat other names inconsistently.
 func isHost(s string) bool {
 	return matches(s, "a0", "a0-", 63) && s[len(s)-1] != '-' && s == strings.ToLower(s) && s != "localhost"
 }
 
-// isInside says whether a path, which may be a glob, stays in the workspace.
+// isInside reports whether a path or glob stays inside the workspace.
 func isInside(path string) bool {
 	if path == "" || path[0] == '/' || path[0] == '~' {
 		return false

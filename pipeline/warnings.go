@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// maxPlanWarnings is the most bytes of warnings in a plan. Every node keeps them in memory with the build.
+// maxPlanWarnings limits the bytes of warnings in a plan. Every node keeps them in memory with the build.
 const maxPlanWarnings = 2 << 10
 
 // Warning formats e as file:line:column: warning: message.

@@ -9,27 +9,28 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// condition is one alternative of a when. What is nil fits everything.
+// condition is one alternative of a "when". A nil list matches everything.
 type condition struct {
 	events, branches, tags, paths []string
 	env                           []envCondition
-	success, failure              bool // what must have become of what came before
+	success, failure              bool // results of the dependencies that allow a run
 	manual                        bool
 }
 
-// wish is a variable that must have one of some values.
+// envCondition requires a variable's value to match a list of globs.
 type envCondition struct {
 	name, value string
 	globs       []string
 }
 
-// verdict is what a when comes to.
+// whenResult is the result of evaluating a "when" for a commit.
 type whenResult struct {
 	When
-	skip string // why it doesn't run
+	skip string // why the job or step is skipped, or empty
 }
 
-// whenOf reads the first when there is of a job. Facts are nil while they aren't known.
+// jobWhen reads and evaluates the first "when" in levels, which are the job's settings and then the top-level ones.
+// facts is nil during Read.
 func (r *reader) jobWhen(facts *Facts, b *jobDecl, levels ...[]entry) whenResult {
 	for _, all := range levels {
 		for _, e := range all {
@@ -52,20 +53,20 @@ func (r *reader) jobWhen(facts *Facts, b *jobDecl, levels ...[]entry) whenResult
 	return whenResult{}
 }
 
-// when reads a step's alternatives and, where facts are known, weighs them.
+// when reads a step's "when", and evaluates it if facts is not nil.
 func (r *reader) when(n *yaml.Node, facts *Facts) whenResult {
 	conditions, ok := r.conditions(n)
 	if !ok {
 		return whenResult{}
 	}
-	if facts == nil { // whatever the facts are: a person is asked
+	if facts == nil { // report only whether the step is manual for every commit
 		automatic := slices.ContainsFunc(conditions, func(c condition) bool { return !c.manual })
 		return whenResult{When: When{Manual: !automatic}}
 	}
 	return r.evaluate(conditions, *facts)
 }
 
-// conditions reads alternatives; ok is false where there is something wrong with one.
+// conditions reads the alternatives of a "when". ok is false if any is invalid.
 func (r *reader) conditions(n *yaml.Node) (all []condition, ok bool) {
 	items := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
@@ -90,8 +91,8 @@ func (r *reader) conditions(n *yaml.Node) (all []condition, ok bool) {
 	return all, len(all) == len(items)
 }
 
-// mixed reports whether there are commits for which a person is surely asked after one
-// outcome alone. One job can't do that.
+// mixesApproval reports whether some commit would certainly need approval after one result (success or failure) but
+// not after the other. A single job cannot express that.
 func mixesApproval(all []condition) bool {
 	for _, manual := range all {
 		var automatic condition
@@ -107,8 +108,8 @@ func mixesApproval(all []condition) bool {
 	return false
 }
 
-// meets reports whether what fits one of two surely fits the other too: where one
-// wants nothing of a commit, or both want the same.
+// overlaps reports whether two conditions certainly match the same commit: their commit filters are equal, or one of
+// them has none.
 func (c condition) overlaps(other condition) bool {
 	for _, inst := range []*condition{&c, &other} {
 		inst.success, inst.failure, inst.manual = false, false, false
@@ -116,18 +117,18 @@ func (c condition) overlaps(other condition) bool {
 	return reflect.DeepEqual(c, other) || reflect.DeepEqual(c, condition{}) || reflect.DeepEqual(other, condition{})
 }
 
-// join adds the outcomes of another.
+// addOutcomes makes c also allow the results that other allows.
 func (c *condition) addOutcomes(other condition) {
 	c.success, c.failure = c.success || other.success, c.failure || other.failure
 }
 
-// beyond reports whether c allows an outcome that other doesn't.
+// hasOutcomeOutside reports whether c allows a result that other does not.
 func (c condition) hasOutcomeOutside(other condition) bool {
 	return c.success && !other.success || c.failure && !other.failure
 }
 
-// weigh joins the alternatives that fit: any of them is enough. Where only those that
-// ask a person allow an outcome, one is asked, whatever the outcome.
+// evaluate combines the alternatives that match the commit; one match is enough. If some result is allowed only by
+// manual alternatives, approval is required after every result.
 func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 	var reasons []string
 	var manual, automatic condition
@@ -160,7 +161,7 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 	return v
 }
 
-// misses says why a condition doesn't fit; empty where it does.
+// mismatch returns the reason why c does not match the commit, or "" if it matches.
 func (r *reader) mismatch(c condition, f Facts) string {
 	switch {
 	case !matchGlobs(c.events, f.Event):
@@ -184,7 +185,7 @@ func (r *reader) mismatch(c condition, f Facts) string {
 	return ""
 }
 
-// touches says whether one of the paths fits.
+// anyPathMatches reports whether any path matches globs. It also returns true once maxGlobWork is exceeded.
 func (r *reader) anyPathMatches(globs, paths []string) bool {
 	size := 0
 	for _, g := range globs {
@@ -198,7 +199,7 @@ func (r *reader) anyPathMatches(globs, paths []string) bool {
 	return false
 }
 
-// wants lists globs for people.
+// describeGlobs formats the first few globs for a skip reason.
 func describeGlobs(globs []string) string {
 	const most = 5
 	var assignments []string
@@ -215,7 +216,7 @@ func describeGlobs(globs []string) string {
 	return strings.Join(assignments, " or ")
 }
 
-// plain shows a name, in quotes only where it would not be one word.
+// quoteIfNeeded quotes s if it is empty, too long, or not a single plain word.
 func quoteIfNeeded(s string) string {
 	if len(s) > maxNameLen || strings.ContainsFunc(s, func(c rune) bool { return c == ' ' || c == '"' || isControl(c) }) || s == "" {
 		return quote(s)
@@ -255,7 +256,7 @@ func (r *reader) condition(n *yaml.Node) condition {
 	return c
 }
 
-// conditionWord reads on_success, on_failure, always or manual.
+// conditionKeyword reads on_success, on_failure, always or manual.
 func (r *reader) conditionKeyword(n *yaml.Node) condition {
 	assignments := []string{statusSuccess, string(OnFailure), string(Always), onManual}
 	s, ok := r.keyword(n, "when", assignments, "a map, or a list of these")
@@ -269,7 +270,7 @@ func (r *reader) conditionKeyword(n *yaml.Node) condition {
 	}
 }
 
-// events reads names of events.
+// events reads when.event.
 func (r *reader) events(n *yaml.Node) []string {
 	var all []string
 	for _, e := range r.oneOrMore(n, "when.event", maxNameLen, maxPaths) {
@@ -316,7 +317,7 @@ func (r *reader) status(c *condition, n *yaml.Node) {
 	}
 }
 
-// wishes reads the env of a when: globs by the names of variables.
+// envConditions reads when.env, which maps variable names to globs.
 func (r *reader) envConditions(n *yaml.Node) []envCondition {
 	all, _ := r.entries(n, "when.env")
 	var conditions []envCondition

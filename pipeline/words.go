@@ -8,7 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// name is a word of the file and where it stands.
+// posString is a string from the file with its position.
 type posString struct {
 	text string
 	at   *yaml.Node
@@ -23,7 +23,7 @@ func (r *reader) names(n *yaml.Node, what string) []posString {
 	return r.lines(items, what, maxPackage)
 }
 
-// some reads one string or a list of at least one, and at most so many.
+// oneOrMore reads a string, or a list of 1 to limit strings. Each has at most length bytes.
 func (r *reader) oneOrMore(n *yaml.Node, what string, length, most int) []posString {
 	if n.Kind != yaml.SequenceNode {
 		if s, ok := r.scalar(n, what, "a string or a list of strings"); ok && r.oneLine(n, what, s, length) {
@@ -54,7 +54,7 @@ func (r *reader) lines(items []*yaml.Node, what string, length int) []posString 
 	return all
 }
 
-// texts are the words alone.
+// textsOf returns the strings without their positions.
 func textsOf(all []posString) []string {
 	var assignments []string
 	for _, n := range all {
@@ -63,7 +63,7 @@ func textsOf(all []posString) []string {
 	return assignments
 }
 
-// word reads one of some words.
+// keyword reads one of choices. more describes other valid forms, for the error message.
 func (r *reader) keyword(n *yaml.Node, what string, assignments []string, more ...string) (string, bool) {
 	expected := oneOf(append(slices.Clone(assignments), more...))
 	s, ok := r.scalar(n, what, expected)
@@ -77,7 +77,7 @@ func (r *reader) keyword(n *yaml.Node, what string, assignments []string, more .
 	return s, true
 }
 
-// notOne says which words were expected, and which was probably meant.
+// invalidChoice returns a message that lists the valid choices and suggests the closest one.
 func invalidChoice(s string, assignments []string, more ...string) string {
 	message := fmt.Sprintf("expected %s, found %s", oneOf(append(slices.Clone(assignments), more...)), quote(s))
 	if suggestion := suggest(s, assignments); suggestion != "" {

@@ -42,7 +42,7 @@ func readDocument(name string, data []byte) (*yaml.Node, map[*yaml.Node]treeSize
 func checkBytes(data []byte) *Error {
 	if len(data) > MaxSize {
 		return &Error{Line: 1, Column: 1, Message: fmt.Sprintf(
-			"the file has %d bytes: at most %d (1 MiB) are read", len(data), MaxSize)}
+			"the file is %d bytes; the limit is %d (1 MiB)", len(data), MaxSize)}
 	}
 	line, column := 1, 1
 	for i := 0; i < len(data); {
@@ -50,12 +50,12 @@ func checkBytes(data []byte) *Error {
 		message := ""
 		switch {
 		case c == utf8.RuneError && size == 1:
-			message = "the file is not UTF-8 text"
+			message = "the file is not valid UTF-8; save it as UTF-8"
 		case c == 0:
-			message = "the file has a NUL byte: it is not text"
+			message = "the file contains a NUL byte; save it as UTF-8 text"
 		case c < ' ' && c != '\t' && c != '\n' && c != '\r', c == 0x7f, c > 0x7f && c < 0xa0 && c != 0x85,
 			c == 0xfeff && i > 0, c == 0xfffe, c == 0xffff:
-			message = fmt.Sprintf("control character %U is not allowed", c)
+			message = fmt.Sprintf("control character %U is not allowed; remove it", c)
 		}
 		if message != "" {
 			return &Error{Line: line, Column: column, Message: message}
@@ -75,7 +75,7 @@ func decodeOne(data []byte) (*yaml.Node, *Error) {
 	err := decode(dec, &doc)
 	switch {
 	case errors.Is(err, io.EOF):
-		return nil, &Error{Line: 1, Column: 1, Message: `the file is empty: it needs "steps" or "jobs"`}
+		return nil, &Error{Line: 1, Column: 1, Message: `the file is empty; add "steps" or "jobs"`}
 	case err != nil:
 		return nil, syntaxError(data, err)
 	}
@@ -84,14 +84,14 @@ func decodeOne(data []byte) (*yaml.Node, *Error) {
 	switch {
 	case err == nil:
 		return nil, &Error{Line: second.Line, Column: second.Column,
-			Message: "a second YAML document begins here: a file holds one"}
+			Message: `a second YAML document starts here; only one is allowed, so remove the "---"`}
 	case !errors.Is(err, io.EOF):
 		return nil, syntaxError(data, err)
 	}
 	root := doc.Content[0]
 	if root.Kind == yaml.ScalarNode && root.Tag == nullTag {
 		return nil, &Error{Line: root.Line, Column: root.Column,
-			Message: `the file is empty: it needs "steps" or "jobs"`}
+			Message: `the file is empty; add "steps" or "jobs"`}
 	}
 	return root, nil
 }
@@ -128,7 +128,7 @@ func syntaxError(data []byte, err error) *Error {
 		before := data[:at]
 		start := bytes.LastIndexByte(before, '\n') + 1
 		return &Error{Line: bytes.Count(before, []byte("\n")) + 1, Column: utf8.RuneCount(before[start:]) + 1,
-			Message: fmt.Sprintf("*%s has no anchor &%s before it", anchor, anchor)}
+			Message: fmt.Sprintf("undefined alias *%s; define the anchor &%s before it", anchor, anchor)}
 	}
 	if e := pasteError(data, line); e != nil {
 		return e
@@ -136,7 +136,7 @@ func syntaxError(data []byte, err error) *Error {
 	if hint := syntaxHints[message]; hint != "" {
 		message += ": " + hint
 	}
-	return &Error{Line: line, Column: firstColumn(data, line), Message: "not YAML: " + message}
+	return &Error{Line: line, Column: firstColumn(data, line), Message: "invalid YAML: " + message}
 }
 
 // pasted matches a Markdown fence, or a no-break space where YAML needs a space.
@@ -152,10 +152,10 @@ func pasteError(data []byte, line int) *Error {
 		}
 		switch match := pasted.Find(text); {
 		case string(match) == "```":
-			return &Error{Line: n, Column: 1, Message: "not YAML: remove the Markdown code fence"}
+			return &Error{Line: n, Column: 1, Message: "invalid YAML: remove the Markdown code fence"}
 		case match != nil:
 			return &Error{Line: n, Column: utf8.RuneCount(match),
-				Message: "not YAML: this is a no-break space (U+00A0); replace it with a space"}
+				Message: "invalid YAML: this is a no-break space (U+00A0); replace it with a space"}
 		}
 	}
 	return nil
@@ -173,13 +173,13 @@ var parserMessages = map[string]bool{
 }
 
 var syntaxHints = map[string]string{
-	"found character that cannot start any token": "indent with spaces, not tabs, and quote what begins with @, ` or %",
-	"did not find expected key":                   "look for a wrong indentation or a missing quote here or below",
-	"did not find expected '-' indicator":         "look for a wrong indentation here or below",
-	"did not find expected node content":          "look for a stray or missing bracket or comma",
-	"mapping values are not allowed in this context": "a value that holds \": \" needs quotes, " +
-		"and a key its line",
-	"found unexpected end of stream": "a quote is not closed",
+	"found character that cannot start any token": "indent with spaces, not tabs, and quote values that start with @, ` or %",
+	"did not find expected key":                   "check for wrong indentation or a missing quote here or below",
+	"did not find expected '-' indicator":         "check for wrong indentation here or below",
+	"did not find expected node content":          "check for an extra or missing bracket or comma",
+	"mapping values are not allowed in this context": "quote values that contain \": \", " +
+		"and put each key on its own line",
+	"found unexpected end of stream": "a closing quote is missing",
 }
 
 // firstColumn returns the column of the first character in a line that is not a space.
@@ -210,12 +210,12 @@ func measureAnchors(root *yaml.Node) (map[*yaml.Node]treeSize, *Error) {
 func (m *sizer) measure(n *yaml.Node, level int) treeSize {
 	if n.Kind == yaml.AliasNode {
 		if m.open[n.Alias] {
-			m.fail(n, fmt.Sprintf("*%s is inside the very value that &%s names", n.Value, n.Value))
+			m.fail(n, fmt.Sprintf("alias *%s is used inside its own anchor &%s", n.Value, n.Value))
 		}
 		return m.done[n.Alias] // an anchor always precedes its aliases
 	}
 	if level > maxDepth {
-		m.fail(n, fmt.Sprintf("nested more than %d deep", maxDepth))
+		m.fail(n, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
 		return treeSize{}
 	}
 	if n.Anchor != "" {
@@ -229,11 +229,11 @@ func (m *sizer) measure(n *yaml.Node, level int) treeSize {
 		sum.depth = max(sum.depth, c.depth+1)
 		switch {
 		case sum.nodes > maxNodes:
-			m.fail(child, fmt.Sprintf("with its aliases written out the file has more than %d values", maxNodes))
+			m.fail(child, fmt.Sprintf("the file has more than %d values after expanding aliases", maxNodes))
 		case sum.bytes > maxExpanded:
-			m.fail(child, fmt.Sprintf("with its aliases written out the file is larger than %d MiB", maxExpanded>>20))
+			m.fail(child, fmt.Sprintf("the file is larger than %d MiB after expanding aliases", maxExpanded>>20))
 		case sum.depth > maxDepth:
-			m.fail(child, fmt.Sprintf("nested more than %d deep", maxDepth))
+			m.fail(child, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
 		}
 		if m.err != nil {
 			return sum

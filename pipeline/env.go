@@ -26,7 +26,7 @@ func (r *reader) env(n *yaml.Node) []*variable {
 	for _, e := range all {
 		v := &variable{name: e.key, at: e.value}
 		if !isEnvName(e.key) {
-			r.errorf(e.at, "env: name %s: use letters, digits and _, the first no digit", quote(e.key))
+			r.errorf(e.at, "env: invalid name %s; use letters, digits and _, and do not start with a digit", quote(e.key))
 			continue
 		}
 		if isReserved(e.key) {
@@ -34,7 +34,7 @@ func (r *reader) env(n *yaml.Node) []*variable {
 			continue
 		}
 		if len(e.value.Value) > maxEnvValue {
-			r.errorf(e.value, "env: %s is longer than %d bytes", e.key, maxEnvValue)
+			r.errorf(e.value, "env: the value of %s is longer than %d bytes", e.key, maxEnvValue)
 			continue
 		}
 		if !isNull(e.value) {
@@ -44,7 +44,7 @@ func (r *reader) env(n *yaml.Node) []*variable {
 			}
 		}
 		if isBuiltIn(e.key) {
-			r.warnf(e.at, "env: %s is set by narwhal itself: this value has no effect", e.key)
+			r.warnf(e.at, "env: %s is set by narwhal, so this value has no effect", e.key)
 		}
 		vs = append(vs, v)
 	}
@@ -62,22 +62,22 @@ func isReserved(name string) bool {
 	return strings.HasPrefix(name, matrixPrefix) || strings.HasPrefix(name, inputPrefix)
 }
 
-const reservedHint = "names that begin with MATRIX_ or INPUT_ are kept for the values of the matrix and the inputs: choose another"
+const reservedHint = "the prefixes MATRIX_ and INPUT_ are reserved for matrix values and inputs; choose another name"
 
 // secrets reads a list of secret names and removes duplicates.
 func (r *reader) secrets(n *yaml.Node) []string {
 	items, ok := r.items(n, "secrets")
 	if ok && len(items) > maxSecrets {
-		r.errorf(items[maxSecrets], "secrets: more than %d", maxSecrets)
+		r.errorf(items[maxSecrets], "secrets: too many entries; the limit is %d", maxSecrets)
 		return nil
 	}
 	var all []string
 	for _, s := range r.lines(items, "secrets", maxNameLen) {
 		switch {
 		case !isEnvName(s.text):
-			r.errorf(s.at, "secrets: name %s: use letters, digits and _, the first no digit", quote(s.text))
+			r.errorf(s.at, "secrets: invalid name %s; use letters, digits and _, and do not start with a digit", quote(s.text))
 		case isBuiltIn(s.text):
-			r.errorf(s.at, "secrets: %s is set by narwhal itself", s.text)
+			r.errorf(s.at, "secrets: %s is set by narwhal; choose another name", s.text)
 		case isReserved(s.text):
 			r.errorf(s.at, "secrets: %s: %s", s.text, reservedHint)
 		default:

@@ -42,7 +42,7 @@ func sorted(es Errors) Errors {
 	es = slices.Compact(es)
 	if len(es) > maxErrors {
 		es = es[:maxErrors]
-		es[maxErrors-1].Message = "too many errors: those from here on are not shown"
+		es[maxErrors-1].Message = "too many errors; the rest are not shown"
 	}
 	return es
 }

@@ -24,7 +24,7 @@ func setParsed[T any](r *reader, to *T, e entry, what, expected string, parse fu
 func (r *reader) image(n *yaml.Node) (string, bool) {
 	s, ok := r.line(n, "image", maxImageLen)
 	if ok && (strings.ContainsAny(s, " \t") || s[0] == '-') {
-		r.errorf(n, "image: %s is no image reference", quote(s))
+		r.errorf(n, `image: %s is not a valid image reference; expected a name such as "alpine:3"`, quote(s))
 		return "", false
 	}
 	return s, ok
@@ -41,7 +41,7 @@ func (r *reader) labels(n *yaml.Node) map[string]string {
 	m := make(map[string]string, len(all))
 	for _, e := range all {
 		if !isLabelKey(e.key) {
-			r.errorf(e.at, "labels: name %s: use letters, digits and _ . / -, at most 63, the first a letter or digit",
+			r.errorf(e.at, "labels: invalid name %s; use up to 63 letters, digits and _ . / -, starting with a letter or digit",
 				quote(e.key))
 			continue
 		}
@@ -84,13 +84,13 @@ func (r *reader) clone(to *Clone, n *yaml.Node) {
 
 // number reads an integer into to. It returns false if it left to unchanged.
 func (r *reader) number(to *int, n *yaml.Node, what string, lowest, highest int) bool {
-	s, ok := r.scalar(n, what, "a whole number")
+	s, ok := r.scalar(n, what, "an integer")
 	if !ok {
 		return false
 	}
 	v, err := strconv.Atoi(s)
 	if err != nil || v < lowest || v > highest {
-		r.errorf(n, "%s: expected a whole number from %d to %d, found %s", what, lowest, highest, quote(s))
+		r.errorf(n, "%s: expected an integer from %d to %d, found %s", what, lowest, highest, quote(s))
 		return false
 	}
 	*to = v

@@ -38,12 +38,12 @@ func FuzzRead(f *testing.F) {
 		}
 		f.Add(data)
 	}
-	f.Add([]byte(expandingFiles()["aliases of elsewhere"]))
+	f.Add([]byte(expandingFiles()["aliased steps in a matrix"]))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		file, err := Read("narwhal.yml", data, Options{})
 		again, err2 := Read("narwhal.yml", data, Options{})
 		if (file == nil) != (again == nil) || !reflect.DeepEqual(err, err2) {
-			t.Fatalf("two answers: %v and %v", err, err2)
+			t.Fatalf("Read is not deterministic: %v and %v", err, err2)
 		}
 		if err != nil {
 			checkErrors(t, err)
@@ -53,7 +53,7 @@ func FuzzRead(f *testing.F) {
 			p, err := file.Plan(facts)
 			q, err2 := again.Plan(facts)
 			if !reflect.DeepEqual(p, q) || !reflect.DeepEqual(err, err2) {
-				t.Fatalf("two plans: %v %v and %v %v", p, err, q, err2)
+				t.Fatalf("Plan is not deterministic: %v %v and %v %v", p, err, q, err2)
 			}
 			if err != nil {
 				checkErrors(t, err)
@@ -61,7 +61,7 @@ func FuzzRead(f *testing.F) {
 			}
 			checkPlan(t, p)
 			if n := countValues(reflect.ValueOf(p)); n > maxPlanValues {
-				t.Fatalf("%d bytes of a file made a plan of %d values", len(data), n)
+				t.Fatalf("a file of %d bytes produced a plan with %d values", len(data), n)
 			}
 			_ = p.String()
 		}

@@ -46,26 +46,26 @@ func bombs() map[string][2]string {
 		jobs += fmt.Sprintf("  j%d: {steps: [{command: a}]}\n", i)
 	}
 	return map[string][2]string{
-		"laughs":        {laughs + validSteps, "more than 100000 values"},
-		"laughs, full":  {fill(laughs, func(int) string { return "#" + strings.Repeat("x", 1000) + "\n" }), "more than 100000 values"},
-		"merges":        {merges + "env: *a29" + validSteps, "more than 100000 values"},
-		"merge chain":   {chain + "env: *a19999" + validSteps, "more than 64 deep"},
-		"text":          {"x-a: &a " + big + "\nx-b: [*a, *a, *a, *a, *a]" + validSteps, "larger than 4 MiB"},
-		"text in steps": {"x-a: &a " + big + "\nsteps: [{commands: [*a, *a, *a, *a, *a]}]\n", "larger than 4 MiB"},
-		"env in jobs":   {env + jobs, "written out the jobs up to this one have more than 400000 values"},
-		"cycle":         {"x-a: &a [*a]" + validSteps, "inside the very value"},
-		"cycle of map":  {"env: &a {<<: *a}" + validSteps, "inside the very value"},
-		"brackets":      {strings.Repeat("[", MaxSize), "exceeded max depth"},
-		"brackets ok":   {"x-a: " + strings.Repeat("[", 9000) + strings.Repeat("]", 9000) + validSteps, "more than 64 deep"},
-		"dashes":        {strings.Repeat("- ", MaxSize/2), "exceeded max depth"},
-		"questions":     {strings.Repeat("? ", 9000), "more than 64 deep"},
-		"items":         {fill("x-a:\n", func(int) string { return "-\n" }), "more than 100000 values"},
-		"short keys":    {fill("", func(i int) string { return fmt.Sprintf("%x:\n", i) }), "more than 100000 values"},
-		"unknown keys":  {fill("", func(i int) string { return fmt.Sprintf("imag%025d: v\n", i) }), "unknown key"},
-		"long key":      {strings.Repeat("k", 900<<10) + ": v" + validSteps, "not YAML"},
-		"long key 2":    {"? " + strings.Repeat("k", 900<<10) + "\n: v" + validSteps, "unknown key"},
-		"comments":      {fill("x-a:\n", func(int) string { return "- a\n#\n" }), "more than 100000 values"},
-		"too large":     {strings.Repeat("#", MaxSize+1), "at most 1048576"},
+		"laughs":                   {laughs + validSteps, "more than 100000 values"},
+		"laughs at the size limit": {fill(laughs, func(int) string { return "#" + strings.Repeat("x", 1000) + "\n" }), "more than 100000 values"},
+		"merges":                   {merges + "env: *a29" + validSteps, "more than 100000 values"},
+		"merge chain":              {chain + "env: *a19999" + validSteps, "more than 64 levels deep"},
+		"text":                     {"x-a: &a " + big + "\nx-b: [*a, *a, *a, *a, *a]" + validSteps, "larger than 4 MiB"},
+		"text in steps":            {"x-a: &a " + big + "\nsteps: [{commands: [*a, *a, *a, *a, *a]}]\n", "larger than 4 MiB"},
+		"env in jobs":              {env + jobs, "the jobs up to this one have more than 400000 values after expanding"},
+		"cycle":                    {"x-a: &a [*a]" + validSteps, "inside its own anchor"},
+		"cycle through a merge":    {"env: &a {<<: *a}" + validSteps, "inside its own anchor"},
+		"brackets":                 {strings.Repeat("[", MaxSize), "exceeded max depth"},
+		"balanced brackets":        {"x-a: " + strings.Repeat("[", 9000) + strings.Repeat("]", 9000) + validSteps, "more than 64 levels deep"},
+		"dashes":                   {strings.Repeat("- ", MaxSize/2), "exceeded max depth"},
+		"questions":                {strings.Repeat("? ", 9000), "more than 64 levels deep"},
+		"items":                    {fill("x-a:\n", func(int) string { return "-\n" }), "more than 100000 values"},
+		"short keys":               {fill("", func(i int) string { return fmt.Sprintf("%x:\n", i) }), "more than 100000 values"},
+		"unknown keys":             {fill("", func(i int) string { return fmt.Sprintf("imag%025d: v\n", i) }), "unknown key"},
+		"long key":                 {strings.Repeat("k", 900<<10) + ": v" + validSteps, "invalid YAML"},
+		"long explicit key":        {"? " + strings.Repeat("k", 900<<10) + "\n: v" + validSteps, "unknown key"},
+		"comments":                 {fill("x-a:\n", func(int) string { return "- a\n#\n" }), "more than 100000 values"},
+		"too large":                {strings.Repeat("#", MaxSize+1), "the limit is 1048576"},
 	}
 }
 
@@ -82,7 +82,7 @@ func TestYAMLBombs(t *testing.T) {
 			_, err := plan("narwhal.yml", data, Options{})
 			runtime.ReadMemStats(&after)
 			if err == nil {
-				t.Fatal("was accepted")
+				t.Fatal("the file was accepted, want an error")
 			}
 			checkErrors(t, err)
 			if !strings.Contains(err.Error(), bomb[1]) {
@@ -91,7 +91,7 @@ func TestYAMLBombs(t *testing.T) {
 			used := after.TotalAlloc - before.TotalAlloc
 			t.Logf("%d KiB in, %d MiB allocated: %.120s", len(data)>>10, used>>20, err)
 			if used > most {
-				t.Errorf("allocated %d MiB, at most %d", used>>20, most>>20)
+				t.Errorf("allocated %d MiB, want at most %d", used>>20, most>>20)
 			}
 		})
 	}
@@ -139,16 +139,16 @@ func TestForksUseSeparateConcurrencyGroups(t *testing.T) {
 
 func TestEncodings(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
-		{"NUL", "name: \u00f6\x00", "narwhal.yml:1:8: the file has a NUL byte"},
-		{"not UTF-8", "a: b\nname: \u00f6\xff", "narwhal.yml:2:8: the file is not UTF-8"},
-		{"truncated UTF-16", "\xff\xfes\x00t", "narwhal.yml:1:1: the file is not UTF-8"},
+		{"NUL", "name: \u00f6\x00", "narwhal.yml:1:8: the file contains a NUL byte"},
+		{"not UTF-8", "a: b\nname: \u00f6\xff", "narwhal.yml:2:8: the file is not valid UTF-8"},
+		{"truncated UTF-16", "\xff\xfes\x00t", "narwhal.yml:1:1: the file is not valid UTF-8"},
 		{"escape", "name: \x1b[31m", "narwhal.yml:1:7: control character U+001B"},
-		{"mark inside", "a: b\ufeff", "narwhal.yml:1:5: control character U+FEFF"},
-		{"mark first", "\ufeffsteps: [{command: a}]", ""},
+		{"BOM in the middle", "a: b\ufeff", "narwhal.yml:1:5: control character U+FEFF"},
+		{"BOM at the start", "\ufeffsteps: [{command: a}]", ""},
 		{"CRLF", "steps:\r\n- command: a\r\n", ""},
-		{"CRLF, bad", "steps:\r\n- comand: a\r\n  command: b", "narwhal.yml:2:3: unknown key"},
+		{"CRLF with an error", "steps:\r\n- comand: a\r\n  command: b", "narwhal.yml:2:3: unknown key"},
 		{"column in characters", "{name: \"\u00f6\u65e5\U0001f433\", imagee: x, steps: [{command: a}]}", "narwhal.yml:1:15: unknown key"},
-		{"bell by escape", `{name: "\a", steps: [{command: a}]}`, "control character"},
+		{"escaped bell character", `{name: "\a", steps: [{command: a}]}`, "control character"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := plan("narwhal.yml", []byte(c.file), Options{})
@@ -178,17 +178,17 @@ func TestAtTheLimits(t *testing.T) {
 		name, file, want string
 	}{
 		{"256 jobs", build(maxJobs, 1), ""},
-		{"257 jobs", build(maxJobs+1, 1), "257 jobs: at most 256"},
+		{"257 jobs", build(maxJobs+1, 1), "too many jobs (257); the limit is 256"},
 		{"1000 steps", build(1, maxSteps), ""},
 		{"1000 steps in 200 jobs", build(200, 5), ""},
-		{"1001 steps", build(7, 143), "more than 1000"},
-		{"self", all, "job \"j0\" needs itself"},
+		{"1001 steps", build(7, 143), "too many steps in the file; the limit is 1000"},
+		{"self", all, "job \"j0\" cannot depend on itself"},
 		{"1 MiB of scripts", "steps:\n" + strings.Repeat("- command: |\n"+strings.Repeat("    echo 0123456789abcdef\n", 5000), 8), ""},
 		{"a script of 127 KiB", "steps:\n- commands: [" + strings.Repeat("x", MaxScript-2) + ", x]\n", ""},
-		{"a script that is longer", "steps:\n- commands: [" + strings.Repeat("x", MaxScript-2) + ", xx]\n",
-			"narwhal.yml:2:13: commands: has 130049 bytes: a shell takes at most 130048 (127 KiB)"},
-		{"a service's script that is longer", "services: [{name: a, image: b, command: " + strings.Repeat("x", MaxScript+1) + "}]\nsteps: [{command: x}]\n",
-			"services.command: has 130049 bytes"},
+		{"script over the limit", "steps:\n- commands: [" + strings.Repeat("x", MaxScript-2) + ", xx]\n",
+			"narwhal.yml:2:13: commands: the script is 130049 bytes; the limit is 130048 (127 KiB)"},
+		{"service script over the limit", "services: [{name: a, image: b, command: " + strings.Repeat("x", MaxScript+1) + "}]\nsteps: [{command: x}]\n",
+			"services.command: the script is 130049 bytes"},
 		{"too many errors", "steps:\n" + strings.Repeat("- {comand: a}\n", 300), "too many errors"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -218,7 +218,7 @@ func TestFullyConnectedNeeds(t *testing.T) {
 		s += fmt.Sprintf("  %s: {needs: *all, steps: [{command: a}]}\n", n)
 	}
 	_, err := plan("narwhal.yml", []byte(s), Options{})
-	if err == nil || !strings.Contains(err.Error(), "wait for each other") {
+	if err == nil || !strings.Contains(err.Error(), "dependency cycle") {
 		t.Fatalf("got %.300v", err)
 	}
 	checkErrors(t, err)
@@ -275,14 +275,14 @@ func expandingFiles() map[string]string {
 		"matrix in every job": fill("jobs:\n", func(i int) string {
 			return fmt.Sprintf("  j%d: {matrix: {n: [%s]}, steps: [{command: x}]}\n", i, names(200))
 		}),
-		"top in every job":       "cache: [" + strings.Repeat("{key: a, paths: [a, b, c]}, ", 16) + "]\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
-		"errors in every job":    strings.TrimSuffix(lines("labels:\n", 40, func(i int) string { return fmt.Sprintf("  \"? %d\": b\n", i) }), validSteps) + "\njobs:\n" + jobs,
-		"globs":                  "when: {path: [" + globs + "]}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
-		"many inputs":            "inputs: {" + strings.TrimSuffix(inputs.String(), ", ") + "}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
-		"inputs in every job":    "inputs: {a: {default: " + strings.Repeat("x", 4000) + "}, b: {default: " + strings.Repeat("x", 4000) + "}}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
-		"many variables":         lines("env:\n", 40000, func(i int) string { return fmt.Sprintf("  A%d: b\n", i) }),
-		"aliases of elsewhere":   aliases,
-		"variables in all steps": strings.TrimSuffix(lines("env: {A: "+value+"}\nsteps:\n", 900, func(int) string { return "- {command: x, env: {B: \"${A}\", C: \"${A}\"}}\n" }), validSteps),
+		"top-level defaults in every job": "cache: [" + strings.Repeat("{key: a, paths: [a, b, c]}, ", 16) + "]\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
+		"errors in every job":             strings.TrimSuffix(lines("labels:\n", 40, func(i int) string { return fmt.Sprintf("  \"? %d\": b\n", i) }), validSteps) + "\njobs:\n" + jobs,
+		"globs":                           "when: {path: [" + globs + "]}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
+		"many inputs":                     "inputs: {" + strings.TrimSuffix(inputs.String(), ", ") + "}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
+		"inputs in every job":             "inputs: {a: {default: " + strings.Repeat("x", 4000) + "}, b: {default: " + strings.Repeat("x", 4000) + "}}\njobs:\n  a: {matrix: {n: [" + names(256) + "]}, steps: [{command: x}]}",
+		"many variables":                  lines("env:\n", 40000, func(i int) string { return fmt.Sprintf("  A%d: b\n", i) }),
+		"aliased steps in a matrix":       aliases,
+		"variables in all steps":          strings.TrimSuffix(lines("env: {A: "+value+"}\nsteps:\n", 900, func(int) string { return "- {command: x, env: {B: \"${A}\", C: \"${A}\"}}\n" }), validSteps),
 	}
 }
 
@@ -315,7 +315,7 @@ func TestExpansionIsBounded(t *testing.T) {
 			used := after.TotalAlloc - before.TotalAlloc
 			t.Logf("%d KiB in, %d MiB allocated: %.140s", len(file)>>10, used>>20, result)
 			if used > most {
-				t.Errorf("allocated %d MiB, at most %d", used>>20, most>>20)
+				t.Errorf("allocated %d MiB, want at most %d", used>>20, most>>20)
 			}
 		})
 	}
@@ -342,7 +342,7 @@ func TestLongKeys(t *testing.T) {
 		text := "jobs:\n  one:\n    " + strings.ReplaceAll(file, "\n", "\n    ") + "\n    steps: [{command: x}]\n"
 		for _, text := range []string{text, file + validSteps} {
 			if err := errorText("narwhal.yml", text); len(err) > 20_000 {
-				t.Errorf("%.40q…: its errors have %d bytes: %.300s…", file, len(err), err)
+				t.Errorf("%.40q…: the errors are %d bytes long: %.300s…", file, len(err), err)
 			}
 		}
 	}

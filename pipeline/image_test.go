@@ -19,7 +19,7 @@ func TestImageName(t *testing.T) {
 		"":                                   "",
 	} {
 		if got := ImageName(image); got != want {
-			t.Errorf("%q is %q, want %q", image, got, want)
+			t.Errorf("ImageName(%q) = %q, want %q", image, got, want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func (r *reader) readInputs(n *yaml.Node) []Input {
 	}
 	all, _ := r.entries(n, "inputs")
 	if len(all) > maxInputs {
-		r.errorf(all[maxInputs].at, "inputs: more than %d", maxInputs)
+		r.errorf(all[maxInputs].at, "inputs: too many entries; the limit is %d", maxInputs)
 		return nil
 	}
 	var inputs []Input
@@ -26,9 +26,9 @@ func (r *reader) readInputs(n *yaml.Node) []Input {
 		variable := variableOf(inputPrefix, e.key)
 		switch {
 		case !inputNames.valid(e.key, maxJobName):
-			r.errorf(e.at, "inputs: name %s: use letters, digits, _ and -, at most %d, the first a letter", quote(e.key), maxJobName)
+			r.errorf(e.at, "inputs: invalid name %s; use up to %d letters, digits, _ and -, starting with a letter or _", quote(e.key), maxJobName)
 		case variables[variable] != "":
-			r.errorf(e.at, "inputs: %s and %s would both be %s in a step", quote(variables[variable]), quote(e.key), variable)
+			r.errorf(e.at, "inputs: %s and %s both map to the variable %s; rename one", quote(variables[variable]), quote(e.key), variable)
 		default:
 			variables[variable] = e.key
 		}
@@ -64,11 +64,11 @@ func (r *reader) input(e entry) Input {
 	choice := in.Type == "choice"
 	switch {
 	case choice && !hasEntry(all, "options"):
-		r.errorf(e.value, `%s: a choice needs "options"`, what)
+		r.errorf(e.value, `%s: type "choice" requires "options"`, what)
 	case !choice && hasEntry(all, "options"):
-		r.errorf(e.value, `%s: "options" are for type: choice`, what)
+		r.errorf(e.value, `%s: "options" requires "type: choice"`, what)
 	case choice && def == nil && !in.Required:
-		r.errorf(e.value, `%s: a choice needs a "default" or "required: true"`, what)
+		r.errorf(e.value, `%s: type "choice" requires a "default" or "required: true"`, what)
 	}
 	if in.Type == "boolean" {
 		in.Default = "false"
@@ -97,13 +97,13 @@ func (r *reader) inputDefault(in *Input, n *yaml.Node, what string) {
 func (r *reader) options(n *yaml.Node, what string) []string {
 	items, ok := r.items(n, what)
 	if ok && (len(items) == 0 || len(items) > maxPaths) {
-		r.errorf(n, "%s: expected from 1 to %d of them", what, maxPaths)
+		r.errorf(n, "%s: expected 1 to %d options", what, maxPaths)
 		return nil
 	}
 	var all []string
 	for _, o := range r.lines(items, what, maxNameLen) {
 		if slices.Contains(all, o.text) {
-			r.errorf(o.at, "%s: %s is there twice", what, quote(o.text))
+			r.errorf(o.at, "%s: duplicate option %s", what, quote(o.text))
 			continue
 		}
 		all = append(all, o.text)
@@ -115,11 +115,11 @@ func (r *reader) options(n *yaml.Node, what string) []string {
 func (in Input) Check(value string) error {
 	switch {
 	case in.Required && value == "":
-		return errors.New("it is required, and must not be empty")
+		return errors.New("a required input must not be empty")
 	case len(value) > maxInputValue:
-		return fmt.Errorf("is longer than %d bytes", maxInputValue)
+		return fmt.Errorf("the value is longer than %d bytes", maxInputValue)
 	case strings.ContainsFunc(value, isControl), strings.ToValidUTF8(value, "") != value:
-		return fmt.Errorf("%s holds a line break or a control character", quote(value))
+		return fmt.Errorf("%s contains a line break or a control character", quote(value))
 	case in.Type == "number" && !isDecimal(value):
 		return fmt.Errorf("expected a number, found %s", quote(value))
 	case in.Type == "boolean" && value != "true" && value != "false":
@@ -150,18 +150,18 @@ func checkInputs(inputs []Input, values map[string]string, mustReject bool, repo
 				report(in, fmt.Sprintf("input %s: %v", quote(in.Name), err))
 			}
 		} else if mustReject && in.Required && !in.HasDefault {
-			report(in, fmt.Sprintf("input %s must be given", quote(in.Name)))
+			report(in, fmt.Sprintf("missing required input %s", quote(in.Name)))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if known[name] {
 			continue
 		}
-		message := fmt.Sprintf("there is no input %s", quote(name))
+		message := fmt.Sprintf("unknown input %s", quote(name))
 		if s := suggest(name, names); s != "" {
 			message += fmt.Sprintf(": did you mean %q?", s)
 		} else if len(names) > 0 {
-			message += ": the file has " + joinNames(names)
+			message += "; valid inputs: " + joinNames(names)
 		}
 		report(nil, message)
 	}

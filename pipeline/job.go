@@ -20,7 +20,7 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 	case "resources":
 		r.resources(&job.Resources, e.value)
 	case "timeout":
-		setParsed(r, &job.Timeout, e, "timeout", "a time", parseTimeout)
+		setParsed(r, &job.Timeout, e, "timeout", "a duration", parseTimeout)
 	case "retry":
 		job.Retry = r.retry(e.value, true)
 	case "clone":

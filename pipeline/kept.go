@@ -10,7 +10,7 @@ import (
 func (r *reader) caches(n *yaml.Node) []Cache {
 	items, _ := r.items(n, "cache")
 	if len(items) > maxCaches {
-		r.errorf(items[maxCaches], "cache: more than %d", maxCaches)
+		r.errorf(items[maxCaches], "cache: too many entries; the limit is %d", maxCaches)
 		return nil
 	}
 	var all []Cache
@@ -26,7 +26,7 @@ func (r *reader) cache(n *yaml.Node) Cache {
 	if !ok {
 		return c
 	}
-	r.requireKeys(n, "a cache", all, inCache)
+	r.requireKeys(n, "cache", all, inCache)
 	for _, e := range all {
 		switch e.key {
 		case "key":
@@ -38,7 +38,7 @@ func (r *reader) cache(n *yaml.Node) Cache {
 				c.RestoreKeys = textsOf(r.oneOrMore(e.value, "cache.restore_keys", maxCacheKey, maxPaths))
 			})
 		case "paths":
-			const expected = "a path in the workspace, or one that begins with / or ~/, without .."
+			const expected = `a path without ".." that is relative to the workspace or starts with / or ~/`
 			c.Paths = textsOf(r.pathList("cache.paths", e.value, isCachePath, expected))
 		case "policy":
 			if s, ok := r.keyword(e.value, "cache.policy", []string{policyPullPush, string(CachePull), string(CachePush)}); ok && s != policyPullPush {
@@ -77,11 +77,11 @@ func (r *reader) pathList(what string, n *yaml.Node, matched func(string) bool, 
 
 // artifacts reads the "artifacts" map.
 func (r *reader) artifacts(n *yaml.Node) *Artifacts {
-	const inside = "a path or glob in the workspace, without .. or a / before it"
+	const inside = `a path or glob relative to the workspace, without ".." or a leading /`
 	to := &Artifacts{}
 	all, ok := r.fields(n, "artifacts", inArtifacts)
 	if ok && !hasEntry(all, "paths") && !hasEntry(all, "reports") {
-		r.errorf(n, `artifacts: "paths" are missing: which files are kept?`)
+		r.errorf(n, `artifacts: missing required key "paths"; list the files to save`)
 	}
 	var paths, excludes []posString
 	known := true
@@ -97,7 +97,7 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 				to.When = RunOn(s)
 			}
 		case "expire_in":
-			setParsed(r, &to.ExpireIn, e, "artifacts.expire_in", "a time", durationUpTo(maxExpire))
+			setParsed(r, &to.ExpireIn, e, "artifacts.expire_in", "a duration", durationUpTo(maxExpire))
 		case "reports":
 			reports, _ := r.fields(e.value, "artifacts.reports", inReports)
 			for _, e := range reports {
@@ -116,7 +116,7 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 func (r *reader) requireKeys(n *yaml.Node, what string, all []entry, in *section) {
 	for _, key := range in.required {
 		if !hasEntry(all, key) {
-			r.errorf(n, "%s needs %q", what, key)
+			r.errorf(n, "%s: missing required key %q", what, key)
 		}
 	}
 }

@@ -22,18 +22,18 @@ var foreignKeys = map[string]string{
 
 // unsupportedKeys maps keys of other CI systems that have no equivalent to advice on what to do instead.
 var unsupportedKeys = map[string]string{
-	"uses":              "there are no actions: a step is a command in an image, and the checkout is there before the first",
-	"with":              "there are no actions: a step is a command in an image",
-	"stages":            `there are no stages: a job names those that it "needs"`,
-	"stage":             `there are no stages: a job names those that it "needs"`,
-	"before_script":     "write its commands into the first step",
-	"after_script":      `write its commands into a last step with "when: always"`,
-	"default":           "what stands at the top is the default for every job",
-	"extends":           `write what is shared below a key that begins with "x-", and merge it by <<`,
-	"working-directory": "begin the command with cd",
-	"working_directory": "begin the command with cd",
-	"volumes":           `jobs see nothing of the machine: "cache" and "artifacts" keep files`,
-	"privileged":        "there are no privileged jobs",
+	"uses":              "narwhal has no actions; a step runs a command in an image, and the repository is already checked out",
+	"with":              "narwhal has no actions; a step runs a command in an image",
+	"stages":            `narwhal has no stages; order jobs with "needs"`,
+	"stage":             `narwhal has no stages; order jobs with "needs"`,
+	"before_script":     "put these commands in the first step",
+	"after_script":      `put these commands in a last step with "when: always"`,
+	"default":           "put the defaults for all jobs at the top level",
+	"extends":           `put shared settings under a key that starts with "x-", give it an anchor, and merge it with <<`,
+	"working-directory": "start the command with cd",
+	"working_directory": "start the command with cd",
+	"volumes":           `jobs cannot mount host directories; use "cache" or "artifacts" to keep files`,
+	"privileged":        "privileged jobs are not supported",
 }
 
 // unknownKey reports a key that is not valid in the section, with the most specific advice available.
@@ -43,13 +43,13 @@ func (r *reader) unknownKey(e entry, in *section) {
 	}
 	switch {
 	case e.key == "on":
-		r.errorf(e.at, `there is no "on" key, since YAML 1.1 reads it as a boolean: use "when"`)
+		r.errorf(e.at, `unknown key "on": use "when" (YAML 1.1 reads "on" as a boolean)`)
 	case in == inJob && e.key == "name":
-		r.errorf(e.at, `"name" does not belong in a job: a job's name is its key under "jobs"`)
+		r.errorf(e.at, `"name" is not allowed in a job; a job is named by its key under "jobs"`)
 	case unsupportedKeys[e.key] != "":
 		r.errorf(e.at, "unknown key %s: %s", quote(e.key), unsupportedKeys[e.key])
 	case in == inTop && looksLikeJob(e.value):
-		r.errorf(e.at, `unknown key %s: a job stands below "jobs"`, quote(e.key))
+		r.errorf(e.at, `unknown key %s: if this is a job, move it under "jobs"`, quote(e.key))
 	default:
 		r.errorf(e.at, "%s", unknownKeyMessage(e.key, in))
 	}
@@ -84,9 +84,9 @@ func unknownKeyMessage(key string, in *section) string {
 		}
 	}
 	if len(at) > 0 {
-		return fmt.Sprintf("%q does not belong %s: it is read %s", key, in.where, strings.Join(at, " and "))
+		return fmt.Sprintf("unknown key %q %s (it is valid %s); valid keys here: %s", key, in.where, strings.Join(at, " and "))
 	}
-	return fmt.Sprintf("unknown key %s: read %s are %s", quote(key), in.where, strings.Join(known, ", "))
+	return fmt.Sprintf("unknown key %s; valid keys %s: %s", quote(key), in.where, strings.Join(known, ", "))
 }
 
 // suggest returns the entry of known that word is probably a misspelling or a synonym of, or "".

@@ -44,9 +44,9 @@ func (r *reader) matrix(job string, n *yaml.Node) []instance {
 		combinations := expandMatrix(axes, include, exclude)
 		switch {
 		case len(combinations) == 0:
-			r.errorf(n, "matrix: no combination is left")
+			r.errorf(n, `matrix: "exclude" removes every combination`)
 		case len(combinations) > maxJobs:
-			r.errorf(n, "matrix: %d combinations: at most %d are allowed", len(combinations), maxJobs)
+			r.errorf(n, "matrix: too many combinations (%d); the limit is %d", len(combinations), maxJobs)
 		default:
 			return r.instances(job, n, keys, combinations)
 		}
@@ -62,16 +62,16 @@ func (r *reader) axis(e entry) axis {
 	a := axis{key: e.key}
 	items, ok := r.items(e.value, "matrix."+short(e.key))
 	if ok && len(items) == 0 {
-		r.errorf(e.value, "matrix.%s: is empty", short(e.key))
+		r.errorf(e.value, "matrix.%s: must not be empty", short(e.key))
 	}
 	if len(items) > maxJobs {
-		r.errorf(e.value, "matrix.%s: %d values: at most %d are allowed", short(e.key), len(items), maxJobs)
+		r.errorf(e.value, "matrix.%s: too many values (%d); the limit is %d", short(e.key), len(items), maxJobs)
 		return a
 	}
 	for _, item := range items {
 		s, ok := r.matrixValue(item, "matrix."+short(e.key))
 		if ok && slices.Contains(a.values, s) {
-			r.errorf(item, "matrix.%s: %s is there twice", short(e.key), quote(s))
+			r.errorf(item, "matrix.%s: duplicate value %s", short(e.key), quote(s))
 		}
 		a.values = append(a.values, s)
 	}
@@ -91,14 +91,14 @@ func (r *reader) matrixValue(n *yaml.Node, what string) (string, bool) {
 func (r *reader) combinations(n *yaml.Node, what string) (all []combination, keys []string) {
 	items, _ := r.items(n, what)
 	if len(items) > maxMatrixItems {
-		r.errorf(items[maxMatrixItems], "%s: more than %d", what, maxMatrixItems)
+		r.errorf(items[maxMatrixItems], "%s: too many entries; the limit is %d", what, maxMatrixItems)
 		return nil, nil
 	}
 	seen := make(map[string]bool)
 	for _, item := range items {
 		entries, ok := r.entries(item, what)
 		if ok && len(entries) == 0 {
-			r.errorf(item, "%s: is empty", what)
+			r.errorf(item, "%s: an entry must not be empty", what)
 		}
 		c := combination{}
 		for _, e := range entries {
@@ -133,7 +133,7 @@ func (r *reader) matrixKeys(n *yaml.Node, axes []axis, includeKeys, excludeKeys 
 	}
 	for _, k := range excludeKeys {
 		if !isAxis[k] {
-			r.errorf(n, "matrix.exclude: %s is none of its lists", quote(k))
+			r.errorf(n, "matrix.exclude: unknown key %s; only keys that have a list of values can be excluded", quote(k))
 		}
 	}
 	variables := make(map[string]string)
@@ -141,19 +141,19 @@ func (r *reader) matrixKeys(n *yaml.Node, axes []axis, includeKeys, excludeKeys 
 		variable := variableOf(matrixPrefix, k)
 		switch {
 		case !matrixNames.valid(k, maxJobName):
-			r.errorf(n, "matrix: name %s: use letters, digits, _ . and -, at most %d, the first a letter", quote(k), maxJobName)
+			r.errorf(n, "matrix: invalid name %s; use up to %d letters, digits and _ . -, starting with a letter or _", quote(k), maxJobName)
 		case variables[variable] != "":
-			r.errorf(n, "matrix: %s and %s would both be %s in a step", quote(variables[variable]), quote(k), variable)
+			r.errorf(n, "matrix: %s and %s both map to the variable %s; rename one", quote(variables[variable]), quote(k), variable)
 		}
 		variables[variable] = k
 	}
 	switch {
 	case len(keys) == 0:
-		r.errorf(n, "matrix: is empty: it needs a list of values")
+		r.errorf(n, "matrix: must not be empty; add a key with a list of values")
 	case len(keys) > maxMatrixKeys:
-		r.errorf(n, "matrix: more than %d names", maxMatrixKeys)
+		r.errorf(n, "matrix: too many keys; the limit is %d", maxMatrixKeys)
 	case count > maxMatrixValues:
-		r.errorf(n, "matrix: its lists make more than %d combinations", maxMatrixValues)
+		r.errorf(n, `matrix: too many combinations before "exclude"; the limit is %d`, maxMatrixValues)
 	}
 	return keys
 }
@@ -228,7 +228,7 @@ func (r *reader) instances(job string, n *yaml.Node, keys []string, all []combin
 			return result
 		}
 	}
-	r.errorf(n, "matrix: include makes a combination that is there already")
+	r.errorf(n, `matrix: "include" adds a duplicate combination`)
 	return []instance{{name: job, values: all[0]}}
 }
 

@@ -18,9 +18,9 @@ func (r *reader) checkNeeds(jobs []*jobDecl) {
 			to, known := index[need.text]
 			switch {
 			case seen[need.text]:
-				r.errorf(need.at, "needs: %s is there twice", quote(need.text))
+				r.errorf(need.at, "needs: duplicate entry %s", quote(need.text))
 			case need.text == job.name:
-				r.errorf(need.at, "needs: job %s needs itself", quote(need.text))
+				r.errorf(need.at, "needs: job %s cannot depend on itself", quote(need.text))
 			case !known:
 				r.unknownNeed(need, names)
 			default:
@@ -37,10 +37,10 @@ func (r *reader) checkNeeds(jobs []*jobDecl) {
 
 func (r *reader) unknownNeed(need posString, names []string) {
 	if s := suggest(need.text, names); s != "" {
-		r.errorf(need.at, "needs: there is no job %s: did you mean %q?", quote(need.text), s)
+		r.errorf(need.at, "needs: unknown job %s: did you mean %q?", quote(need.text), s)
 		return
 	}
-	r.errorf(need.at, "needs: there is no job %s", quote(need.text))
+	r.errorf(need.at, "needs: unknown job %s", quote(need.text))
 }
 
 type edge struct {
@@ -105,5 +105,5 @@ func (f *cycleFinder) report(e edge) {
 	if len(names) > most {
 		names = append(names[:most-1], "…", names[len(names)-1])
 	}
-	f.r.errorf(e.need.at, "needs: jobs wait for each other: %s → %s", strings.Join(names, " → "), names[0])
+	f.r.errorf(e.need.at, "needs: dependency cycle: %s → %s", strings.Join(names, " → "), names[0])
 }

@@ -132,7 +132,7 @@ func (r *reader) checkTag(n *yaml.Node, what string) bool {
 		if !strings.HasPrefix(n.Tag, "!!") {
 			fix += `, or put the value in quotes if it starts with "!"`
 		}
-		r.errorf(n, "%s: tag %s is not read: %s", what, quote(n.Tag), fix)
+		r.errorf(n, "%s: unsupported YAML tag %s; %s", what, quote(n.Tag), fix)
 		return false
 	}
 	return true
@@ -178,7 +178,7 @@ func (r *reader) merged(n *yaml.Node, what string) []entry {
 			continue
 		}
 		if line, duplicate := own[key.Value]; duplicate {
-			r.errorf(n.Content[i], "%s: duplicate key %s: it is also at line %d", what, quote(key.Value), line)
+			r.errorf(n.Content[i], "%s: duplicate key %s, first defined on line %d", what, quote(key.Value), line)
 			continue
 		}
 		own[key.Value] = n.Content[i].Line
@@ -219,7 +219,7 @@ func (r *reader) mergeValue(n *yaml.Node, what string) []entry {
 	for _, source := range sources {
 		source = resolve(source)
 		if source.Kind != yaml.MappingNode {
-			r.errorf(source, "%s: << expected a map or a list of maps, found %s", what, describeKind(source))
+			r.errorf(source, "%s: expected a map or a list of maps after <<, found %s", what, describeKind(source))
 			continue
 		}
 		all = append(all, r.merged(source, what)...)
@@ -234,9 +234,9 @@ var plainWord = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 func listHint(n *yaml.Node, what string) string {
 	switch {
 	case n.Kind == yaml.MappingNode && (what == "steps" || what == "services"):
-		return `: write "- name: x" in the place of each "x:"`
+		return `; write "- name: x" instead of "x:"`
 	case n.Kind == yaml.ScalarNode && n.Tag != nullTag && plainWord.MatchString(n.Value) && slices.Contains([]string{"needs", "secrets", "dependencies"}, what):
-		return ": write [" + n.Value + "]"
+		return "; write [" + n.Value + "]"
 	}
 	return ""
 }
@@ -244,7 +244,7 @@ func listHint(n *yaml.Node, what string) string {
 // mapHint suggests how to rewrite n as a map, or returns "".
 func mapHint(n *yaml.Node, what string) string {
 	if what == "step" && n.Kind == yaml.ScalarNode && n.Tag != nullTag {
-		return ": write {command: …}"
+		return "; write {command: …}"
 	}
 	return ""
 }
@@ -305,11 +305,11 @@ func (r *reader) oneLine(n *yaml.Node, what, s string, most int) bool {
 	n = resolve(n)
 	switch {
 	case strings.TrimSpace(s) == "":
-		r.errorf(n, "%s: is empty", what)
+		r.errorf(n, "%s: must not be empty", what)
 	case len(s) > most:
-		r.errorf(n, "%s: is longer than %d bytes", what, most)
+		r.errorf(n, "%s: the value is longer than %d bytes", what, most)
 	case strings.ContainsFunc(s, isControl):
-		r.errorf(n, "%s: %s holds a line break or a control character", what, quote(s))
+		r.errorf(n, "%s: %s contains a line break or a control character", what, quote(s))
 	default:
 		return true
 	}

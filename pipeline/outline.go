@@ -12,7 +12,7 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 	if f.image == "" {
 		f.image = "ubuntu"
 	}
-	all, ok := r.fields(root, "the file", inTop)
+	all, ok := r.fields(root, "top level", inTop)
 	if !ok {
 		return f
 	}
@@ -27,7 +27,7 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 			f.top.schedule = &e
 		case "steps", "jobs":
 			if f.top.body != nil {
-				r.errorf(e.at, `the file has both "steps" and "jobs": keep one, and move the steps into a job`)
+				r.errorf(e.at, `the file has both "steps" and "jobs"; move the steps into a job`)
 				continue
 			}
 			f.top.body = &e
@@ -43,7 +43,7 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 	}
 	switch {
 	case f.top.body == nil:
-		r.errorf(root, `the file needs "steps" (one job) or "jobs" (several)`)
+		r.errorf(root, `the file must have "steps" (for one job) or "jobs" (for several)`)
 	case f.top.body.key == "steps":
 		job := slug(f.Name)
 		f.jobs = []*jobDecl{{name: job, entry: *f.top.body, steps: *f.top.body, instances: []instance{{name: job}}}}
@@ -72,10 +72,10 @@ func (r *reader) jobDecls(jobs entry) []*jobDecl {
 	case !ok:
 		return nil
 	case len(all) == 0:
-		r.errorf(jobs.value, "jobs: is empty: it needs at least one job")
+		r.errorf(jobs.value, "jobs: must not be empty; add at least one job")
 		return nil
 	case len(all) > maxJobs:
-		r.errorf(all[maxJobs].at, "jobs: %d jobs: at most %d are allowed", len(all), maxJobs)
+		r.errorf(all[maxJobs].at, "jobs: too many jobs (%d); the limit is %d", len(all), maxJobs)
 		return nil
 	}
 	decls := make([]*jobDecl, 0, len(all))
@@ -84,7 +84,7 @@ func (r *reader) jobDecls(jobs entry) []*jobDecl {
 		b := r.jobDecl(e)
 		decls = append(decls, b)
 		if count += len(b.instances); count > maxJobs {
-			r.errorf(e.at, "jobs: with matrices written out there are more than %d", maxJobs)
+			r.errorf(e.at, "jobs: too many jobs after expanding matrices; the limit is %d", maxJobs)
 			break
 		}
 	}
@@ -95,7 +95,7 @@ func (r *reader) jobDecls(jobs entry) []*jobDecl {
 func (r *reader) jobDecl(e entry) *jobDecl {
 	b := &jobDecl{name: e.key, entry: e, instances: []instance{{name: e.key}}}
 	if !isJobName(e.key) {
-		r.errorf(e.at, "jobs: name %s: use letters, digits, _ . and -, at most %d, the first a letter or digit",
+		r.errorf(e.at, "jobs: invalid name %s; use up to %d letters, digits and _ . -, starting with a letter or digit",
 			quote(e.key), maxJobName)
 	}
 	all, ok := r.fields(e.value, "job "+quote(e.key), inJob)
@@ -117,7 +117,7 @@ func (r *reader) jobDecl(e entry) *jobDecl {
 		}
 	}
 	if b.steps.value == nil {
-		r.errorf(e.at, `job %s has no "steps"`, quote(e.key))
+		r.errorf(e.at, `job %s: missing required key "steps"`, quote(e.key))
 	}
 	return b
 }
@@ -148,11 +148,11 @@ func (r *reader) checkExpandedSize(f *File) bool {
 		bytes += (top.bytes + own.bytes) * len(b.instances)
 		switch {
 		case steps > maxSteps:
-			r.errorf(b.steps.at, "steps: more than %d in the file", maxSteps)
+			r.errorf(b.steps.at, "steps: too many steps in the file; the limit is %d", maxSteps)
 		case nodes > maxPlanNodes:
-			r.errorf(b.entry.at, "with the top's defaults and matrices written out the jobs up to this one have more than %d values", maxPlanNodes)
+			r.errorf(b.entry.at, "the jobs up to this one have more than %d values after expanding defaults and matrices", maxPlanNodes)
 		case bytes > maxExpanded:
-			r.errorf(b.entry.at, "with the top's defaults and matrices written out the jobs up to this one are larger than %d MiB", maxExpanded>>20)
+			r.errorf(b.entry.at, "the jobs up to this one are larger than %d MiB after expanding defaults and matrices", maxExpanded>>20)
 		default:
 			continue
 		}

@@ -45,9 +45,10 @@ func (p Pipeline) Pack() ([]byte, error) {
 
 // Messages for plans that exceed a size limit.
 const (
-	encodedTooLarge = "with the top's defaults and matrices written out the jobs have %d bytes, this one most of them: at most %d are allowed"
-	packedTooLarge  = "packed for the cluster's log the jobs have %d bytes, and this one is the largest: at most %d are allowed; " +
-		"keep what is long in files of the repository, and run these"
+	encodedTooLarge = "the plan is %d bytes after expanding defaults and matrices; the limit is %d, " +
+		"and this job is the largest"
+	packedTooLarge = "the compressed plan is %d bytes; the limit is %d, and this job is the largest; " +
+		"move long scripts into files in the repository"
 )
 
 // checkPlanSize checks a plan against MaxEncoded and MaxPacked. adjust is applied to each limit first.

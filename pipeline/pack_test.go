@@ -48,12 +48,12 @@ func TestPlanSizeLimits(t *testing.T) {
 	long.Ref, long.Branch = "refs/heads/"+strings.Repeat("b", 200), strings.Repeat("b", 200)
 	for _, c := range []struct{ name, file, want string }{
 		{"256 jobs of six steps", fullMatrix("", six), ""},
-		{"256 jobs of names of commits", fullMatrix("env: {X: \"${NARWHAL_REPO} ${NARWHAL_REF} ${NARWHAL_COMMIT}\"}\n", six), ""},
+		{"256 jobs that use commit variables", fullMatrix("env: {X: \"${NARWHAL_REPO} ${NARWHAL_REF} ${NARWHAL_COMMIT}\"}\n", six), ""},
 		{"250 KB of script", "jobs:\n  one:\n    steps:\n" + script(5000), ""},
-		{"scripts that can't be packed", "jobs:\n  one: {steps: [{command: make}]}\n  two: {steps: [{command: " + noise(120<<10) + "}, {command: " + noise(120<<10) + "}, {command: " + noise(60<<10) + "}]}\n",
-			"narwhal.yml:3:3: packed for the cluster's log the jobs have "},
-		{"written out", fullMatrix("env: {A: "+strings.Repeat("a", 5000)+"}\n", wide),
-			"narwhal.yml:3:3: with the top's defaults and matrices written out the jobs have "},
+		{"incompressible scripts", "jobs:\n  one: {steps: [{command: make}]}\n  two: {steps: [{command: " + noise(120<<10) + "}, {command: " + noise(120<<10) + "}, {command: " + noise(60<<10) + "}]}\n",
+			"narwhal.yml:3:3: the compressed plan is "},
+		{"too large after expansion", fullMatrix("env: {A: "+strings.Repeat("a", 5000)+"}\n", wide),
+			"narwhal.yml:3:3: the plan is "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f, err := Read("narwhal.yml", []byte(c.file), Options{})
@@ -73,16 +73,16 @@ func TestPlanSizeLimits(t *testing.T) {
 			}
 			packed, err := p.Pack()
 			if err != nil || len(packed) > MaxPacked {
-				t.Fatalf("packed it has %d bytes: %v", len(packed), err)
+				t.Fatalf("packed plan is %d bytes, error %v", len(packed), err)
 			}
 			encoded, err := p.Encode()
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Logf("%d bytes of a file, %d written out, %d packed", len(c.file), len(encoded), len(packed))
+			t.Logf("file: %d bytes, encoded: %d, packed: %d", len(c.file), len(encoded), len(packed))
 			back, err := Unpack(packed)
 			if err != nil || !reflect.DeepEqual(*back, p) {
-				t.Errorf("it is another when unpacked: %v", err)
+				t.Errorf("the unpacked plan differs from the original; error %v", err)
 			}
 		})
 	}
@@ -107,7 +107,7 @@ func TestInputsMakeAPlanTooLarge(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = f.Plan(facts)
-	if err == nil || !strings.Contains(err.Error(), "packed for the cluster's log") {
+	if err == nil || !strings.Contains(err.Error(), "the compressed plan is") {
 		t.Fatalf("got %.300v", err)
 	}
 	checkErrors(t, err)
@@ -119,7 +119,7 @@ func TestUnpackRejectsInvalidData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, data := range map[string][]byte{"bomb": make([]byte, 100<<20), "no CBOR": []byte("\xff"), "newer": newer} {
+	for name, data := range map[string][]byte{"bomb": make([]byte, 100<<20), "not CBOR": []byte("\xff"), "newer": newer} {
 		packed, err := compress(data)
 		if err != nil {
 			t.Fatal(err)
@@ -130,6 +130,6 @@ func TestUnpackRejectsInvalidData(t *testing.T) {
 		}
 	}
 	if _, err := Unpack([]byte("garbage")); err == nil {
-		t.Error("garbage was unpacked")
+		t.Error("Unpack accepted garbage")
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what is read now into testdata/*.txt, to be checked by eye")
+var rewrite = flag.Bool("rewrite", false, "update the golden files; review the diff afterwards")
 
 // TestScripts runs the txtar archives in testdata/*.txt. Each input NAME.yml is followed by its expected NAME.plan
 // or NAME.errors.
@@ -49,7 +49,7 @@ func runScript(t *testing.T, path string) {
 			continue
 		}
 		if seen[base] {
-			t.Errorf("%s is there twice", f.Name)
+			t.Errorf("duplicate file %s", f.Name)
 		}
 		seen[base] = true
 		name, got := goldenOutput(t, base, f.Data)
@@ -136,7 +136,7 @@ func parseFacts(t *testing.T, assignments string) Facts {
 		case key == "changed":
 			f.Changed, f.ChangedKnown = strings.Split(value, ","), true
 		default:
-			t.Fatalf("facts: %q", assignment)
+			t.Fatalf("unknown fact %q", assignment)
 		}
 	}
 	return f
@@ -152,7 +152,7 @@ func checkPlan(t *testing.T, p Pipeline) {
 			of = j.Of
 		}
 		if names[j.Name] || !isJobName(of) || isMatrix != (j.Matrix != nil) || !strings.HasPrefix(j.Name, of) {
-			t.Errorf("job name %q is bad or there twice", j.Name)
+			t.Errorf("job name %q is invalid or not unique", j.Name)
 		}
 		names[j.Name] = true
 		if len(j.Steps) == 0 || j.Image == "" || j.Timeout <= 0 || j.Timeout > maxTimeout ||
@@ -186,7 +186,7 @@ func checkPlan(t *testing.T, p Pipeline) {
 			}
 		}
 		if len(ran) == before {
-			t.Fatalf("jobs wait forever: %d of %d ran", before, len(p.Jobs))
+			t.Fatalf("dependencies cannot be satisfied: only %d of %d jobs can run", before, len(p.Jobs))
 		}
 	}
 }
@@ -195,12 +195,12 @@ func checkErrors(t *testing.T, err error) {
 	t.Helper()
 	var errs Errors
 	if !errors.As(err, &errs) || len(errs) == 0 || len(errs) > maxErrors {
-		t.Fatalf("error is no Errors, or too many: %T %v", err, err)
+		t.Fatalf("got %T %v, want Errors with 1 to maxErrors entries", err, err)
 	}
 	for i, e := range errs {
 		if e.File == "" || e.Line < 1 || e.Column < 1 || e.Message == "" || len(e.Message) > 1500 ||
 			strings.ContainsAny(e.Message, "\n\r\x00") {
-			t.Errorf("error is not fit to show: %#v", e)
+			t.Errorf("malformed error: %#v", e)
 		}
 		if i > 0 && (e.Line < errs[i-1].Line || e.Line == errs[i-1].Line && e.Column < errs[i-1].Column) {
 			t.Errorf("errors are not in order: %v after %v", e, errs[i-1])
@@ -221,7 +221,7 @@ jobs:
 	}
 	p.Jobs[0].Env["A"], p.Jobs[0].Labels["zone"] = "2", "b"
 	if p.Jobs[1].Env["A"] != "1" || p.Jobs[1].Labels["zone"] != "a" {
-		t.Errorf("a change of job one reached job two: %+v", p.Jobs[1])
+		t.Errorf("modifying job one changed job two: %+v", p.Jobs[1])
 	}
 	if p.Jobs[0].Image != "alpine:3" {
 		t.Errorf("image = %q, want the operator's default", p.Jobs[0].Image)
@@ -353,12 +353,12 @@ func TestDocs(t *testing.T) {
 		}
 	}
 	if blocks < 10 || start > 0 {
-		t.Errorf("%d yaml blocks, the last open: %v", blocks, start > 0)
+		t.Errorf("found %d YAML blocks, want at least 10; last block unclosed: %v", blocks, start > 0)
 	}
 	for _, p := range sections {
 		for _, key := range p.keys() {
 			if !bytes.Contains(doc, []byte("`"+key+"`")) {
-				t.Errorf("docs/pipeline.md does not tell of `%s` %s", key, p.where)
+				t.Errorf("docs/pipeline.md does not mention `%s` %s", key, p.where)
 			}
 		}
 	}

@@ -30,7 +30,8 @@ func (r *reader) check(f *File) {
 		r.anyEventWhen = nil
 		job := r.job(f, b, b.instances[0], base, nil)
 		if r.anyEventWhen != nil && len(job.SecretNames()) > 0 {
-			r.warnf(r.anyEventWhen, "when: job %s has secrets, and its branch also fits pull requests for it and `narwhal push`: add event: push, or list the events that are meant", quote(b.name))
+			r.warnf(r.anyEventWhen, "when: job %s has secrets, and its branch filter also matches pull requests and `narwhal push`; "+
+				`add "event: push", or list the intended events`, quote(b.name))
 		}
 		r.warnStepDependencies(b)
 	}
@@ -273,7 +274,8 @@ func (r *reader) warnStepDependencies(b *jobDecl) {
 	}
 	for _, d := range packages {
 		if stepNames[d.text] {
-			r.warnf(d.at, "dependencies: %s is a step of this job: dependencies are packages to install; for order use needs", quote(d.text))
+			r.warnf(d.at, `dependencies: %s is a step of this job, but "dependencies" lists packages to install; `+
+				`use "needs" to order steps`, quote(d.text))
 		}
 	}
 }

@@ -139,7 +139,7 @@ func TestMatrixProperty(t *testing.T) {
 		}
 		p, err := plan("", []byte(d.yaml()), Options{})
 		if wantErr := duplicate || len(want) == 0; wantErr != (err != nil) {
-			t.Fatalf("refused: %v, want %v\n%s", err, wantErr, d.yaml())
+			t.Fatalf("got error %v, want an error: %v\n%s", err, wantErr, d.yaml())
 		}
 		if err != nil {
 			return
@@ -203,7 +203,7 @@ func TestNeedsProperty(t *testing.T) {
 		}
 		p, err := plan("", []byte(b.String()), Options{})
 		if cyclic != (err != nil) {
-			t.Fatalf("%v, with a cycle: %v\n%s", err, cyclic, b.String())
+			t.Fatalf("got error %v, has a cycle: %v\n%s", err, cyclic, b.String())
 		}
 		if err != nil {
 			return
@@ -234,7 +234,7 @@ func TestGlobProperty(t *testing.T) {
 		glob := strings.Join(rapid.SliceOfN(pieces, 0, 6).Draw(t, "glob"), "")
 		text := strings.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "/"}), 0, 7).Draw(t, "text"), "")
 		if got, want := matchGlob(glob, text), naiveMatch(parseGlob(glob), text); got != want {
-			t.Fatalf("%q fits %q: %v, want %v", glob, text, got, want)
+			t.Fatalf("matchGlob(%q, %q) = %v, want %v", glob, text, got, want)
 		}
 	})
 }

@@ -11,7 +11,7 @@ import (
 func TestRealFiles(t *testing.T) {
 	paths, err := filepath.Glob("testdata/real/*.yml")
 	if err != nil || len(paths) < 12 {
-		t.Fatalf("%d files, %v", len(paths), err)
+		t.Fatalf("found %d files, want at least 12; error %v", len(paths), err)
 	}
 	for _, path := range paths {
 		base := strings.TrimSuffix(path, ".yml")

@@ -37,7 +37,7 @@ func splitRefs(s string) ([]segment, error) {
 		case strings.HasPrefix(s, "${"):
 			end := strings.IndexByte(s, '}')
 			if end < 0 {
-				return nil, fmt.Errorf("%s is not closed: write $${ where ${ itself is meant", quote(s))
+				return nil, fmt.Errorf("%s has no closing }; write $${ for a literal ${", quote(s))
 			}
 			flush()
 			all = append(all, segment{s[len("${"):end], true})

@@ -16,7 +16,7 @@ func (r *reader) retry(n *yaml.Node, job bool) *Retry {
 	}
 	all, _ := r.fields(n, "retry", inRetry)
 	if !hasEntry(all, "max") {
-		r.errorf(n, `retry: "max" is missing: how often is it tried again?`)
+		r.errorf(n, `retry: missing required key "max"; set it to the number of retries`)
 	}
 	for _, e := range all {
 		switch e.key {
@@ -27,15 +27,16 @@ func (r *reader) retry(n *yaml.Node, job bool) *Retry {
 		case "exit_codes":
 			to.ExitCodes = r.exitCodes(e.value)
 		case "backoff":
-			setParsed(r, &to.Backoff, e, "retry.backoff", "a time", durationUpTo(maxBackoff))
+			setParsed(r, &to.Backoff, e, "retry.backoff", "a duration", durationUpTo(maxBackoff))
 		}
 	}
 	if len(to.ExitCodes) > 0 && len(to.When) > 0 &&
 		!slices.Contains(to.When, ClassFailure) && !slices.Contains(to.When, ClassAlways) {
-		r.errorf(n, `retry: "exit_codes" are those of a failure, which is not in "when"`)
+		r.errorf(n, `retry: "exit_codes" applies only to the class "failure"; add it to "when"`)
 	}
 	if to.Max > 1 && len(to.When) == 1 && to.When[0] == ClassNodeLost {
-		r.warnf(n, "retry: after node_lost a job is tried again once, whatever max says: one that has lost two nodes is not given a third")
+		r.warnf(n, `retry: a job is retried only once after node_lost, regardless of "max"; `+
+			"a job that has lost two nodes is quarantined")
 	}
 	return to
 }
@@ -48,7 +49,7 @@ func (r *reader) classes(n *yaml.Node, job bool) []Class {
 		case !slices.Contains(classes(), s.text):
 			r.errorf(s.at, "retry.when: %s", invalidChoice(s.text, classes()))
 		case !job && (c == ClassNodeLost || c == ClassImagePull):
-			r.errorf(s.at, "retry.when: a step is tried again within its job, which %s ends: put this retry in the job", c)
+			r.errorf(s.at, "retry.when: a step cannot be retried after %s, which ends the whole attempt; move this retry to the job", c)
 		case !slices.Contains(all, c):
 			all = append(all, c)
 		}
@@ -61,7 +62,7 @@ func (r *reader) exitCodes(n *yaml.Node) []int {
 	if n.Kind == yaml.SequenceNode {
 		items, _ = r.items(n, "retry.exit_codes")
 		if len(items) == 0 || len(items) > maxExitCodes {
-			r.errorf(n, "retry.exit_codes: expected from 1 to %d of them", maxExitCodes)
+			r.errorf(n, "retry.exit_codes: expected 1 to %d exit codes", maxExitCodes)
 			return nil
 		}
 	}
@@ -84,7 +85,7 @@ func (r *reader) concurrency(n *yaml.Node) *Concurrency {
 	}
 	all, _ := r.fields(n, "concurrency", inConcurrency)
 	if !hasEntry(all, "group") {
-		r.errorf(n, `concurrency: "group" is missing: what is counted together?`)
+		r.errorf(n, `concurrency: missing required key "group"`)
 	}
 	for _, e := range all {
 		switch e.key {

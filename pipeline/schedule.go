@@ -16,7 +16,7 @@ import (
 func (r *reader) readSchedules(n *yaml.Node, inputs []Input) []Schedule {
 	items, _ := r.items(n, "schedule")
 	if len(items) > maxSchedules {
-		r.errorf(items[maxSchedules], "schedule: more than %d", maxSchedules)
+		r.errorf(items[maxSchedules], "schedule: too many entries; the limit is %d", maxSchedules)
 		return nil
 	}
 	var all []Schedule
@@ -32,7 +32,7 @@ func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
 	if !ok {
 		return s
 	}
-	r.requireKeys(n, "a schedule", all, inSchedule)
+	r.requireKeys(n, "schedule", all, inSchedule)
 	for _, e := range all {
 		switch e.key {
 		case "cron":
@@ -46,14 +46,14 @@ func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
 			if text, ok := r.line(e.value, "schedule.timezone", maxNameLen); ok {
 				s.Timezone = text
 				if _, err := time.LoadLocation(text); err != nil || text == "Local" {
-					r.errorf(e.value, "schedule.timezone: %s: expected a name of the IANA database, such as UTC or Europe/Berlin", quote(text))
+					r.errorf(e.value, "schedule.timezone: unknown time zone %s; use an IANA name such as UTC or Europe/Berlin", quote(text))
 				}
 			}
 		case "branch":
 			if text, ok := r.line(e.value, "schedule.branch", maxNameLen); ok {
 				s.Branch = text
 				if strings.ContainsAny(text, "*? ~^:[\\") {
-					r.errorf(e.value, "schedule.branch: %s: expected the name of one branch", quote(text))
+					r.errorf(e.value, "schedule.branch: %s: expected a single branch name, not a pattern", quote(text))
 				}
 			}
 		case "inputs":
@@ -88,7 +88,7 @@ func ParseCron(text string) (cron.Schedule, error) {
 	for _, field := range strings.Fields(text) {
 		switch {
 		case strings.Contains(field, "="):
-			return nil, errors.New(`the zone belongs in "timezone"`)
+			return nil, errors.New(`set the time zone with the "timezone" key`)
 		case strings.HasPrefix(field, "@every"), strings.HasPrefix(field, "@reboot"):
 			return nil, errCron
 		}
@@ -99,9 +99,10 @@ func ParseCron(text string) (cron.Schedule, error) {
 		return nil, fmt.Errorf("%w: %w", errCron, err)
 	}
 	if s.Next(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
-		return nil, errors.New("there is no such day")
+		return nil, errors.New("the expression matches no date")
 	}
 	return newWallClock(s), nil
 }
 
-var errCron = errors.New(`expected minute, hour, day of the month, month and day of the week, such as "30 3 * * 1-5", or @daily and the like`)
+var errCron = errors.New(`expected five fields (minute, hour, day of month, month, day of week) ` +
+	`such as "30 3 * * 1-5", or a shortcut such as @daily`)

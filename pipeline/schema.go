@@ -22,7 +22,7 @@ func Schema() []byte {
 	_ = enc.Encode(map[string]any{
 		"$schema":     "https://json-schema.org/draft/2020-12/schema",
 		"title":       "narwhal.yml",
-		"description": "What narwhal builds for a commit.",
+		"description": "A narwhal pipeline: the jobs to run for a commit.",
 		"$ref":        "#/$defs/" + inTop.id,
 		"$defs":       defs,
 	})

@@ -30,7 +30,7 @@ func TestSchemaFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(data, Schema()) {
-		t.Errorf("%s is not what Schema gives: run this test with -rewrite", schemaFile)
+		t.Errorf("%s is out of date; run this test with -rewrite", schemaFile)
 	}
 }
 
@@ -284,15 +284,15 @@ func TestSchemaAgainstRead(t *testing.T) {
 			}
 			switch {
 			case schemaErr != nil && readErr == nil:
-				t.Errorf("%s: %s: the schema refuses it, Read doesn't: %v", s.name, what, schemaErr)
+				t.Errorf("%s: %s: the schema rejects it, but Read accepts it: %v", s.name, what, schemaErr)
 			case mustReject && (readErr == nil || schemaErr == nil):
-				t.Errorf("%s: %s: read %v, schema %v", s.name, what, readErr, schemaErr)
+				t.Errorf("%s: %s: want two errors, got %v from Read and %v from the schema", s.name, what, readErr, schemaErr)
 			}
 		})
 	}
-	t.Logf("%d changes, %d refused by the schema", count, rejected)
+	t.Logf("%d mutations, %d rejected by the schema", count, rejected)
 	if rejected < 900 {
-		t.Errorf("of %d changes the schema refuses %d", count, rejected)
+		t.Errorf("of %d mutations the schema rejected only %d", count, rejected)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestKeyNames(t *testing.T) {
 		re := regexp.MustCompile(k.pattern)
 		for _, w := range assignments {
 			if got, want := re.MatchString(w), k.valid(w, 63) && !strings.HasPrefix(w, "x-"); got != want {
-				t.Errorf("%s: %q fits: %v, want %v", k.pattern, w, got, want)
+				t.Errorf("%s: match of %q = %v, want %v", k.pattern, w, got, want)
 			}
 		}
 	}

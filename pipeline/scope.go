@@ -80,7 +80,7 @@ func (r *reader) expand(n *yaml.Node, what, s string) (string, bool) {
 func (r *reader) literal(n *yaml.Node, what, s string) (string, bool) {
 	all, err := splitRefs(s)
 	if err != nil || len(all) > 1 || len(all) == 1 && all[0].ref {
-		r.errorf(n, "%s: %s: nothing is replaced here, write the value itself, or $${ where ${ is meant", what, quote(s))
+		r.errorf(n, "%s: %s: references are not supported here; write the value itself, or $${ for a literal ${", what, quote(s))
 		return "", false
 	}
 	return all[0].text, true
@@ -129,14 +129,14 @@ func (r *reader) spend(n *yaml.Node, size int) bool {
 	return false
 }
 
-const expandedTooLarge = "with all ${…} replaced the file is larger than 4 MiB"
+const expandedTooLarge = "the file is larger than 4 MiB after expanding ${…} references"
 
 // lookup returns the value of a reference. It returns false and no error if the value is not known yet, or if its
 // error has already been recorded.
 func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, error) {
 	if path, ok := strings.CutPrefix(ref, "checksum:"); ok {
 		if !sc.checksums {
-			return "", false, fmt.Errorf("${%s}: checksums are for the key and the restore_keys of a cache", short(ref))
+			return "", false, fmt.Errorf(`${%s}: checksums are allowed only in a cache's "key" and "restore_keys"`, short(ref))
 		}
 		if err := checkChecksumPath(path); err != nil {
 			return "", false, err
@@ -162,7 +162,7 @@ func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, er
 	v, at := sc.env.find(ref, self)
 	switch {
 	case v == nil && self != nil && self.name == ref:
-		return "", false, fmt.Errorf("${%s} names itself: there is no other below it", short(ref))
+		return "", false, fmt.Errorf("${%s} refers to itself, and no enclosing env defines it", short(ref))
 	case v == nil:
 		return "", false, sc.unknownVariable(ref, len(r.errs) < 2*maxErrors)
 	}
@@ -176,7 +176,7 @@ func (r *reader) checkedValue(sc *scope, ref, value string) (string, bool, error
 		return "", false, nil
 	}
 	if sc.checksums && hasRefs(value) {
-		return "", false, fmt.Errorf("${%s} holds %s: a cache's key can't have a ${ from elsewhere", ref, quote(value))
+		return "", false, fmt.Errorf("${%s} is %s, but a value used in a cache key must not contain ${", ref, quote(value))
 	}
 	return value, true, nil
 }
@@ -185,19 +185,19 @@ func (r *reader) checkedValue(sc *scope, ref, value string) (string, bool, error
 func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string, bool, error) {
 	switch v.state {
 	case onPath:
-		return "", false, fmt.Errorf("${%s}: variables that are made of each other", short(ref))
+		return "", false, fmt.Errorf("${%s}: circular reference between variables", short(ref))
 	case finished:
 	case unvisited:
 		if r.refDepth++; r.refDepth > maxRefDepth {
 			r.refDepth--
-			return "", false, fmt.Errorf("${%s}: variables made of each other more than %d deep", short(ref), maxRefDepth)
+			return "", false, fmt.Errorf("${%s}: variable references are nested more than %d levels deep", short(ref), maxRefDepth)
 		}
 		v.state = onPath
 		own := *sc
 		own.env, own.checksums = at, false
 		v.value, v.ok = r.expandIn(&own, v, v.at, "env."+v.name, v.text)
 		if v.ok && len(v.value) > maxEnvValue {
-			r.errorf(v.at, "env: %s is longer than %d bytes", v.name, maxEnvValue)
+			r.errorf(v.at, "env: the value of %s is longer than %d bytes", v.name, maxEnvValue)
 			v.ok = false
 		}
 		v.state = finished
@@ -207,7 +207,7 @@ func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string,
 		return "", false, nil
 	}
 	if sc.checksums && hasRefs(v.value) {
-		return "", false, fmt.Errorf("${%s} holds %s: a cache's key can't have a ${ from elsewhere", ref, quote(v.value))
+		return "", false, fmt.Errorf("${%s} is %s, but a value used in a cache key must not contain ${", ref, quote(v.value))
 	}
 	return v.value, true, nil
 }
@@ -217,7 +217,7 @@ func (sc *scope) checkParamRef(ref string) error {
 	kind, name, _ := strings.Cut(ref, ".")
 	known, none := sc.inputs, `the file has no "inputs"`
 	if kind == "matrix" {
-		known, none = sc.matrix, `there is no "matrix" here`
+		known, none = sc.matrix, `"matrix" values are available only in a job`
 		if sc.job != "" {
 			none = fmt.Sprintf(`job %s has no "matrix"`, quote(sc.job))
 		}
@@ -230,9 +230,9 @@ func (sc *scope) checkParamRef(ref string) error {
 	}
 	names := slices.Sorted(maps.Keys(known))
 	if s := suggest(name, names); s != "" {
-		return fmt.Errorf("${%s}: there is no %s: did you mean ${%s.%s}?", short(ref), quote(name), kind, s)
+		return fmt.Errorf("${%s}: unknown name %s: did you mean ${%s.%s}?", short(ref), quote(name), kind, s)
 	}
-	return fmt.Errorf("${%s}: there is no %s: %s has %s", short(ref), quote(name), kind, joinNames(names))
+	return fmt.Errorf("${%s}: unknown name %s; valid names in %q: %s", short(ref), quote(name), kind, joinNames(names))
 }
 
 // runtimeVariables lists the built-in variables that are not known until the job runs.
@@ -244,7 +244,7 @@ var runtimeVariables = []string{
 // searched for a suggestion.
 func (sc *scope) unknownVariable(ref string, hint bool) error {
 	if slices.Contains(runtimeVariables, ref) {
-		return fmt.Errorf("${%s} is known only while the job runs: use it in a command", ref)
+		return fmt.Errorf("${%s} is not known until the job runs; use it in a command instead", ref)
 	}
 	names := slices.Concat(slices.Sorted(maps.Keys(sc.facts)), runtimeVariables)
 	for l := sc.env; l != nil && hint; l = l.parent {
@@ -253,19 +253,19 @@ func (sc *scope) unknownVariable(ref string, hint bool) error {
 		}
 	}
 	if s := suggest(ref, names); s != "" {
-		return fmt.Errorf("there is no variable ${%s}: did you mean ${%s}?", short(ref), s)
+		return fmt.Errorf("unknown variable ${%s}: did you mean ${%s}?", short(ref), s)
 	}
-	return fmt.Errorf("there is no variable ${%s}: outside of commands only those of env in this file and NARWHAL_… are known; "+
-		"write $${ where ${ itself is meant", short(ref))
+	return fmt.Errorf(`unknown variable ${%s}; outside commands, only this file's "env" and NARWHAL_… are available; `+
+		"write $${ for a literal ${", short(ref))
 }
 
 func invalidRef(ref string) error {
-	hint := "${VAR}, ${matrix.x}, ${inputs.x} and ${checksum:path} are all there is; write $${ where ${ itself is meant"
+	hint := "valid references are ${VAR}, ${matrix.x}, ${inputs.x} and ${checksum:path}; write $${ for a literal ${"
 	switch {
 	case strings.Contains(ref, "secrets."):
-		hint = `name the secret under "secrets": the steps then have it as a variable`
+		hint = `list the secret under "secrets"; steps then receive it as an environment variable`
 	case strings.HasPrefix(ref, "{"):
-		hint = "there are no expressions; " + hint
+		hint = "expressions are not supported; " + hint
 	}
 	return fmt.Errorf("${%s}: %s", short(ref), hint)
 }
@@ -274,9 +274,9 @@ func invalidRef(ref string) error {
 func checkChecksumPath(path string) error {
 	switch {
 	case path == "":
-		return errors.New("${checksum:}: the path of a file is missing")
+		return errors.New("${checksum:}: missing file path")
 	case !isInside(path) || strings.ContainsAny(path, "${\\"):
-		return fmt.Errorf("${checksum:%s}: expected the path of a file, from the root of the repository", short(path))
+		return fmt.Errorf("${checksum:%s}: expected a file path relative to the repository root", short(path))
 	}
 	return nil
 }

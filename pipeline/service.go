@@ -11,7 +11,7 @@ import (
 func (r *reader) services(n *yaml.Node) []Service {
 	items, _ := r.items(n, "services")
 	if len(items) > maxServices {
-		r.errorf(items[maxServices], "services: more than %d", maxServices)
+		r.errorf(items[maxServices], "services: too many entries; the limit is %d", maxServices)
 		return nil
 	}
 	var all []Service
@@ -19,7 +19,7 @@ func (r *reader) services(n *yaml.Node) []Service {
 	for _, item := range items {
 		s, at := r.service(item)
 		if s.Name != "" && names[s.Name] {
-			r.errorf(at, "services: name %s is there twice", quote(s.Name))
+			r.errorf(at, "services: duplicate name %s", quote(s.Name))
 		}
 		names[s.Name] = true
 		all = append(all, s)
@@ -32,7 +32,7 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 	if !ok {
 		return s, n
 	}
-	r.requireKeys(n, "a service", all, inService)
+	r.requireKeys(n, "service", all, inService)
 	at = n
 	// A service receives only its own env, but the values can refer to the job's variables.
 	vs := r.variables(all)
@@ -47,7 +47,7 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 			case "name":
 				at = e.value
 				if name, ok := r.line(e.value, "services.name", maxNameLen); ok && !isHost(name) {
-					r.errorf(e.value, "services: name %s: use a host name of lower-case letters, digits and -", quote(name))
+					r.errorf(e.value, "services: invalid name %s; use a host name of lower-case letters, digits and -", quote(name))
 				} else {
 					s.Name = name
 				}
@@ -69,7 +69,7 @@ func (r *reader) arguments(s *Service, e entry, what string) []string {
 	if e.value.Kind == yaml.SequenceNode {
 		items, _ := r.items(e.value, what)
 		if len(items) == 0 {
-			r.errorf(e.value, "%s: is empty", what)
+			r.errorf(e.value, "%s: must not be empty", what)
 		}
 		var all []string
 		script := hasScript(items)
@@ -111,7 +111,7 @@ func (r *reader) ready(s *Service, n *yaml.Node) *Ready {
 	to := &Ready{Timeout: defaultReady}
 	all, ok := r.fields(n, "ready", inReady)
 	if ok && hasEntry(all, "port") == hasEntry(all, "command") {
-		r.errorf(n, `ready: needs either "port" or "command"`)
+		r.errorf(n, `ready: set exactly one of "port" and "command"`)
 	}
 	for _, e := range all {
 		switch e.key {
@@ -120,7 +120,7 @@ func (r *reader) ready(s *Service, n *yaml.Node) *Ready {
 		case "command":
 			to.Command = r.arguments(s, e, "ready.command")
 		case "timeout":
-			setParsed(r, &to.Timeout, e, "ready.timeout", "a time", durationUpTo(maxReady))
+			setParsed(r, &to.Timeout, e, "ready.timeout", "a duration", durationUpTo(maxReady))
 		}
 	}
 	return to

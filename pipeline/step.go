@@ -14,7 +14,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 		return nil
 	}
 	if len(items) == 0 {
-		r.errorf(n, "steps: is empty: it needs at least one step")
+		r.errorf(n, "steps: must not be empty; add at least one step")
 	}
 	indexes := make(map[string][]int) // step indexes by unexpanded name
 	var steps []Step
@@ -44,7 +44,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 		}
 		indexes[rawName] = append(indexes[rawName], i)
 		if step.When.Manual && duplicate {
-			r.errorf(item, "when: two manual steps are called %s, and whoever approves one names it: give each a name of its own", quote(step.Name))
+			r.errorf(item, "when: two manual steps are named %s; steps are approved by name, so give each a unique name", quote(step.Name))
 		}
 		steps = append(steps, step)
 	}
@@ -62,7 +62,7 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 			}
 		case "command", "commands":
 			if command != nil {
-				r.errorf(e.at, `a step has "command" or "commands", not both`)
+				r.errorf(e.at, `step: set only one of "command" and "commands"`)
 				continue
 			}
 			command = &e
@@ -72,7 +72,7 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 		}
 	}
 	if command == nil && !hasForeignCommand(n) {
-		r.errorf(n, `step %s has no "command"`, quote(step.Name))
+		r.errorf(n, `step %s: missing required key "command"`, quote(step.Name))
 	}
 }
 
@@ -88,7 +88,7 @@ func (r *reader) stepSetting(step *Step, e entry, facts *Facts) {
 	case "secrets":
 		step.Secrets = r.secrets(e.value)
 	case "timeout":
-		setParsed(r, &step.Timeout, e, "timeout", "a time", parseTimeout)
+		setParsed(r, &step.Timeout, e, "timeout", "a duration", parseTimeout)
 	case "retry":
 		step.Retry = r.retry(e.value, false)
 	case "allow_failure":
@@ -114,11 +114,11 @@ func (r *reader) stepNeeds(step *Step, all []entry, earlier map[string][]int, i 
 			at := earlier[need]
 			switch {
 			case len(at) == 1 && slices.Contains(step.Needs, at[0]):
-				r.errorf(item, "needs: %s is there twice", quote(need))
+				r.errorf(item, "needs: duplicate entry %s", quote(need))
 			case len(at) == 1:
 				step.Needs = append(step.Needs, at[0])
 			case len(at) > 1:
-				r.errorf(item, "needs: %d steps are called %s: give each a name of its own", len(at), quote(need))
+				r.errorf(item, "needs: %d steps are named %s; give each a unique name", len(at), quote(need))
 			default:
 				r.errorf(item, "needs: %s", unknownStepMessage(need, earlier, items[i:]))
 			}
@@ -134,9 +134,9 @@ func unknownStepMessage(need string, earlier map[string][]int, from []*yaml.Node
 			continue
 		}
 		if i == 0 {
-			return fmt.Sprintf("step %s needs itself", quote(need))
+			return fmt.Sprintf("step %s cannot depend on itself", quote(need))
 		}
-		return fmt.Sprintf("step %s stands below: steps go from top to bottom, so put it above this one", quote(need))
+		return fmt.Sprintf("step %s is defined later; a step can depend only on earlier steps, so move it above this one", quote(need))
 	}
 	var names []string
 	for n := range earlier {
@@ -144,9 +144,9 @@ func unknownStepMessage(need string, earlier map[string][]int, from []*yaml.Node
 	}
 	slices.Sort(names)
 	if s := suggest(need, names[:min(len(names), maxSuggested)]); s != "" {
-		return fmt.Sprintf("there is no step %s above: did you mean %q?", quote(need), s)
+		return fmt.Sprintf("no earlier step is named %s: did you mean %q?", quote(need), s)
 	}
-	return fmt.Sprintf("there is no step %s above", quote(need))
+	return fmt.Sprintf("no earlier step is named %s", quote(need))
 }
 
 // stepName returns a step's unexpanded name, or "".
@@ -172,7 +172,7 @@ func (r *reader) command(n *yaml.Node, what string) []string {
 			return nil
 		}
 		if lines = r.flatten(lines, what); len(lines) == 0 {
-			r.errorf(n, "%s: is empty", what)
+			r.errorf(n, "%s: must not be empty", what)
 		}
 	}
 	expected := "a string or a list of strings"
@@ -194,7 +194,7 @@ func (r *reader) command(n *yaml.Node, what string) []string {
 // checkScriptSize checks that a script is small enough to pass to a shell as one argument.
 func (r *reader) checkScriptSize(n *yaml.Node, what string, size int) {
 	if size > MaxScript {
-		r.errorf(n, "%s: has %d bytes: a shell takes at most %d (%d KiB); put it into a file of the repository, and run that",
+		r.errorf(n, "%s: the script is %d bytes; the limit is %d (%d KiB), so move it into a file in the repository",
 			what, size, MaxScript, MaxScript>>10)
 	}
 }
@@ -206,11 +206,11 @@ func (r *reader) shellText(n *yaml.Node, what, expected string) (string, bool) {
 		return "", false
 	}
 	if strings.TrimSpace(s) == "" {
-		r.errorf(n, "%s: is empty", what)
+		r.errorf(n, "%s: must not be empty", what)
 		return "", false
 	}
 	if wrong, right := findExpression(s); wrong != "" {
-		r.warnf(n, "%s: %s: there are no expressions, and no shell knows this: write %s", what, quote(wrong), right)
+		r.warnf(n, "%s: %s: expressions are not supported, and the shell cannot expand this; write %s", what, quote(wrong), right)
 	}
 	r.warnIgnoredNegation(n, what, s)
 	r.warnIgnoredAndList(n, what, s)
@@ -229,7 +229,7 @@ func (r *reader) dependencies(n *yaml.Node) []string {
 	var all []string
 	for _, d := range r.names(n, "dependencies") {
 		if !IsPackage(d.text) {
-			r.errorf(d.at, "dependencies: %s is no name of a package", quote(d.text))
+			r.errorf(d.at, "dependencies: %s is not a valid package name", quote(d.text))
 			continue
 		}
 		if !slices.Contains(all, d.text) {

@@ -4,22 +4,22 @@ import "slices"
 
 // settings are the keys that are valid both in a job and, as defaults for all jobs, at the top level.
 var settings = []field{
-	{"when", when, "Whether it runs: on_success, on_failure, always, manual, or what the commit must be like."},
+	{"when", when, "When the job runs: on_success, on_failure, always, manual, or conditions on the commit."},
 	{"image", text, "The container image that the steps run in."},
 	{"env", envMap, "Environment variables."},
-	{"secrets", texts, "Names of secrets, each given as an environment variable."},
-	{"labels", &shape{kind: isMap, elem: text, names: labelNames, nullable: true}, "What a node must be labelled with; os, arch and node are built in."},
-	{"resources", object(inResources), "What is reserved on the node, and the hard limit."},
-	{"timeout", text, "How long the job may take, such as 20m."},
-	{"retry", retry, "Which ends of the job are tried again, and how often."},
+	{"secrets", texts, "Names of secrets to pass as environment variables."},
+	{"labels", &shape{kind: isMap, elem: text, names: labelNames, nullable: true}, "Labels that the node must have; os, arch and node are built in."},
+	{"resources", object(inResources), "Resources to reserve on the node, which are also the hard limits."},
+	{"timeout", text, "Maximum duration of the job, such as 20m."},
+	{"retry", retry, "How many times to retry the job, and after which failures."},
 	{"clone", object(inClone), "How the repository is checked out."},
-	{"on_node_loss", choice(string(NodeLossRerun), string(NodeLossFail)), "What becomes of the job when its node dies."},
-	{"concurrency", either(text, object(inConcurrency)), "A group of which only so many run at a time in the whole cluster."},
-	{"priority", number(-maxPriority, maxPriority), "Of the jobs that wait, higher ones go first."},
-	{"services", listOf(object(inService)), "Containers beside the job, reachable by their names."},
-	{"cache", listOf(object(inCache)), "Files that are kept from one build to the next."},
-	{"artifacts", object(inArtifacts), "Files that the job leaves."},
-	{"shell", choice("sh", string(ShellBash)), "What runs the commands."},
+	{"on_node_loss", choice(string(NodeLossRerun), string(NodeLossFail)), "Whether to rerun or fail the job if its node is lost."},
+	{"concurrency", either(text, object(inConcurrency)), "A group that limits how many jobs or builds run at once in the cluster."},
+	{"priority", number(-maxPriority, maxPriority), "Queued jobs with a higher priority start first."},
+	{"services", listOf(object(inService)), "Containers that run beside the job, reachable by name."},
+	{"cache", listOf(object(inCache)), "Files to save for later builds."},
+	{"artifacts", object(inArtifacts), "Files to save for later jobs and for download."},
+	{"shell", choice("sh", string(ShellBash)), "The shell that runs the commands."},
 }
 
 var (
@@ -31,33 +31,33 @@ var (
 )
 
 var (
-	inTop = &section{id: "top", where: "at the top", exactlyOne: [][]string{{"steps", "jobs"}}, fields: slices.Concat([]field{
-		{"name", text, "What people see."},
-		{"steps", &shape{kind: isList, elem: object(inStep), nonEmpty: true}, "The steps of the file's one job."},
-		{"jobs", &shape{kind: isMap, elem: object(inJob), names: jobNames, nonEmpty: true}, "Several jobs, by name."},
-		{"inputs", &shape{kind: isMap, elem: &shape{kind: isObject, section: inInput, nullable: true}, names: inputNames, nullable: true}, "What is asked for when a build is started by hand."},
-		{"schedule", listOf(object(inSchedule)), "Builds that the clock starts."},
+	inTop = &section{id: "top", where: "at the top level", exactlyOne: [][]string{{"steps", "jobs"}}, fields: slices.Concat([]field{
+		{"name", text, "Display name of the pipeline."},
+		{"steps", &shape{kind: isList, elem: object(inStep), nonEmpty: true}, "The steps of a pipeline that has a single job."},
+		{"jobs", &shape{kind: isMap, elem: object(inJob), names: jobNames, nonEmpty: true}, "The jobs, by name."},
+		{"inputs", &shape{kind: isMap, elem: &shape{kind: isObject, section: inInput, nullable: true}, names: inputNames, nullable: true}, "Parameters of manual and scheduled builds."},
+		{"schedule", listOf(object(inSchedule)), "Schedules that start builds periodically."},
 	}, settings)}
 	inJob = &section{id: "job", where: "in a job", required: []string{"steps"}, fields: slices.Concat([]field{
-		{"needs", texts, "Jobs that must have passed before."},
-		{"steps", &shape{kind: isList, elem: object(inStep), nonEmpty: true}, "Commands, one after the other."},
-		{"matrix", object(inMatrix), "Lists of values: one job for each combination."},
-		{"allow_failure", boolean, "That it fails, or can't be run, doesn't fail the build."},
+		{"needs", texts, "Jobs that must pass before this one starts."},
+		{"steps", &shape{kind: isList, elem: object(inStep), nonEmpty: true}, "The steps, which run in order."},
+		{"matrix", object(inMatrix), "Lists of values; one job runs for each combination."},
+		{"allow_failure", boolean, "If true, the build can pass even if this job fails or cannot run."},
 	}, settings)}
 	inStep = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands"}}, fields: []field{
-		{"name", text, "What people see."},
-		{"command", &shape{kind: isCommands}, "One or more pieces of shell."},
-		{"commands", &shape{kind: isCommands}, "The same as command."},
-		{"dependencies", &shape{kind: isList, elem: text, nullable: true}, "Packages to install before the step; not an order."},
-		{"needs", texts, "Steps above that must have passed before; the step then waits for no other."},
-		{"when", when, "Whether the step runs."},
-		{"image", text, "An image of the step's own, on the same workspace."},
-		{"env", envMap, "Environment variables, over the job's."},
-		{"secrets", texts, "Names of secrets, beside the job's."},
-		{"timeout", text, "How long the step may take."},
-		{"retry", retry, "How often the step is tried again, and when."},
-		{"allow_failure", boolean, "A failure doesn't fail the job."},
-		{"shell", choice("sh", string(ShellBash)), "What runs the command."},
+		{"name", text, "Display name of the step."},
+		{"command", &shape{kind: isCommands}, "A shell script, or a list of scripts."},
+		{"commands", &shape{kind: isCommands}, "Alias of command."},
+		{"dependencies", &shape{kind: isList, elem: text, nullable: true}, "Packages to install before the step. To order steps, use needs."},
+		{"needs", texts, "Earlier steps that must pass first; the step waits only for these."},
+		{"when", when, "When the step runs."},
+		{"image", text, "A separate container image for this step, with the same workspace."},
+		{"env", envMap, "Environment variables that override the job's."},
+		{"secrets", texts, "Names of secrets, in addition to the job's."},
+		{"timeout", text, "Maximum duration of the step."},
+		{"retry", retry, "How many times to retry the step, and after which failures."},
+		{"allow_failure", boolean, "If true, the job can pass even if this step fails."},
+		{"shell", choice("sh", string(ShellBash)), "The shell that runs the command."},
 	}}
 )
 
@@ -65,79 +65,79 @@ var (
 	inResources = &section{id: "resources", where: `in "resources"`, fields: []field{
 		{"cpu", text, "CPUs, such as 2, 0.5 or 500m."},
 		{"memory", text, "Memory, such as 512Mi or 2Gi."},
-		{"disk", text, "Disk, such as 10Gi."},
+		{"disk", text, "Disk space, such as 10Gi."},
 	}}
 	inClone = &section{id: "clone", where: `in "clone"`, fields: []field{
-		{"depth", number(0, maxCloneDepth), "Commits of history; 0 is all."},
-		{"submodules", boolean, "With submodules."},
-		{"lfs", boolean, "With large files from Git LFS."},
-		{"skip", boolean, "Check out nothing."},
+		{"depth", number(0, maxCloneDepth), "Number of commits to fetch; 0 is the full history."},
+		{"submodules", boolean, "Check out submodules."},
+		{"lfs", boolean, "Download Git LFS files."},
+		{"skip", boolean, "Skip the checkout and leave the workspace empty."},
 	}}
 	inWhen = &section{id: "when", where: `in "when"`, fields: []field{
-		{"event", textOrTexts, "push, tag, pull_request, manual or schedule; ! before one leaves it out."},
-		{"branch", textOrTexts, "Globs of branches; of a pull request, the branch that it is for."},
-		{"tag", textOrTexts, "Globs of tags."},
-		{"path", textOrTexts, "Globs of changed files."},
-		{"status", textOrTexts, "success, failure, or both."},
-		{"env", &shape{kind: isMap, elem: textOrTexts, names: variableNames}, "Globs of the values of variables, by name."},
-		{"manual", boolean, "Wait for a person."},
+		{"event", textOrTexts, "push, tag, pull_request, manual or schedule; a leading ! excludes the event."},
+		{"branch", textOrTexts, "Branch globs; for a pull request, matched against the target branch."},
+		{"tag", textOrTexts, "Tag globs."},
+		{"path", textOrTexts, "Globs matched against the changed files."},
+		{"status", textOrTexts, "Required result of the dependencies: success, failure, or both."},
+		{"env", &shape{kind: isMap, elem: textOrTexts, names: variableNames}, "Globs that the values of variables must match, by variable name."},
+		{"manual", boolean, "Wait for approval."},
 	}}
 	inRetry = &section{id: "retry", where: `in "retry"`, required: []string{"max"}, fields: []field{
-		{"max", number(0, maxRetries), "How often it is tried again."},
-		{"when", either(choice(classes()...), listOf(choice(classes()...))), "After which kinds of failure."},
-		{"exit_codes", either(number(1, 255), listOf(number(1, 255))), "After a failure, with which exit codes alone."},
-		{"backoff", text, "How long to wait before the first time; twice as long before each next."},
+		{"max", number(0, maxRetries), "Maximum number of retries."},
+		{"when", either(choice(classes()...), listOf(choice(classes()...))), "Failure classes to retry."},
+		{"exit_codes", either(number(1, 255), listOf(number(1, 255))), "Retry a failed command only for these exit codes."},
+		{"backoff", text, "Delay before the first retry; it doubles with each further retry."},
 	}}
 	inConcurrency = &section{id: "concurrency", where: `in "concurrency"`, required: []string{"group"}, fields: []field{
-		{"group", text, "What is counted together."},
-		{"limit", number(1, maxGroupLimit), "How many run at a time."},
-		{"cancel_in_progress", boolean, "End what older builds have in the group."},
+		{"group", text, "Name of the concurrency group."},
+		{"limit", number(1, maxGroupLimit), "How many jobs or builds of the group can run at once."},
+		{"cancel_in_progress", boolean, "Cancel older builds' work in the group."},
 	}}
 	inService = &section{id: "service", where: "in a service", required: []string{"name", "image"}, fields: []field{
 		{"name", text, "The service's host name."},
 		{"image", text, "The service's container image."},
 		{"env", envMap, "The service's environment variables."},
-		{"command", command, "In the place of the image's own: a string for its sh, or a list of arguments."},
-		{"ready", object(inReady), "How it is known to be up."},
+		{"command", command, "Overrides the image's command: a script for sh, or a list of arguments."},
+		{"ready", object(inReady), "The service's readiness check."},
 	}}
 	inReady = &section{id: "ready", where: `in "ready"`, exactlyOne: [][]string{{"port", "command"}}, fields: []field{
-		{"port", number(1, 65535), "A TCP port that takes connections."},
-		{"command", command, "A command in the service's container that exits with 0."},
-		{"timeout", text, "How long that may take; default 30s."},
+		{"port", number(1, 65535), "A TCP port that must accept connections."},
+		{"command", command, "A command that must exit with 0 in the service's container."},
+		{"timeout", text, "How long to wait for the service; default 30s."},
 	}}
 	inCache = &section{id: "cache", where: "in a cache", required: []string{"key", "paths"}, fields: []field{
-		{"key", text, "What the files belong to; may hold ${checksum:path}."},
-		{"paths", textOrTexts, "Folders and files."},
-		{"restore_keys", textOrTexts, "Beginnings of other keys to fall back to, in order."},
-		{"policy", choice(policyPullPush, string(CachePull), string(CachePush)), "What is done with it."},
+		{"key", text, "The cache key; may contain ${checksum:path}."},
+		{"paths", textOrTexts, "Directories and files to cache."},
+		{"restore_keys", textOrTexts, "Key prefixes to try, in order, if the key is not found."},
+		{"policy", choice(policyPullPush, string(CachePull), string(CachePush)), "Whether to restore the cache (pull), save it (push), or both."},
 	}}
 	inArtifacts = &section{id: "artifacts", where: `in "artifacts"`, fields: []field{
-		{"paths", textOrTexts, "Globs of files, from the workspace."},
-		{"exclude", textOrTexts, "Globs of files to leave out."},
-		{"when", choice(statusSuccess, string(OnFailure), string(Always)), "After which ends of the job."},
-		{"expire_in", text, "How long they are kept, such as 7d."},
-		{"reports", object(inReports), "Files that narwhal reads."},
+		{"paths", textOrTexts, "Globs of files to save, relative to the workspace."},
+		{"exclude", textOrTexts, "Globs of files to exclude."},
+		{"when", choice(statusSuccess, string(OnFailure), string(Always)), "The job results after which the files are saved."},
+		{"expire_in", text, "How long to keep the files, such as 7d."},
+		{"reports", object(inReports), "Test reports for narwhal to parse."},
 	}}
 	inReports = &section{id: "reports", where: `in "reports"`, fields: []field{
 		{"junit", textOrTexts, "Globs of JUnit reports."},
 	}}
 	inInput = &section{id: "input", where: "in an input", fields: []field{
-		{"type", choice(inputTypes...), "What values it takes; default string."},
-		{"default", text, "The value where none is given."},
-		{"required", boolean, "It must be given."},
-		{"options", &shape{kind: isList, elem: text, nonEmpty: true}, "The values of a choice."},
-		{"description", text, "What people are asked."},
+		{"type", choice(inputTypes...), "Type of the value; default string."},
+		{"default", text, "The value to use if none is supplied."},
+		{"required", boolean, "If true, manual and scheduled builds need a non-empty value."},
+		{"options", &shape{kind: isList, elem: text, nonEmpty: true}, "The valid values of a choice."},
+		{"description", text, "Help text shown when starting a build."},
 	}}
 	inSchedule = &section{id: "schedule", where: "in a schedule", required: []string{"cron"}, fields: []field{
-		{"cron", text, "Minute, hour, day of month, month, day of week; or @daily and the like."},
-		{"timezone", text, "A name of the IANA database; default UTC."},
+		{"cron", text, "Minute, hour, day of month, month and day of week, or a shortcut such as @daily."},
+		{"timezone", text, "An IANA time zone; default UTC."},
 		{"branch", text, "The branch to build; default main."},
-		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values of the file's inputs."},
+		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values for the pipeline's inputs."},
 	}}
 	// inMatrix also accepts any other key, as an axis with a list of values.
 	inMatrix = &section{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, elem: text, nonEmpty: true}, fields: []field{
-		{"include", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Values to add to combinations, or combinations to add."},
-		{"exclude", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Combinations to leave out."},
+		{"include", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Extra values for existing combinations, or extra combinations."},
+		{"exclude", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Combinations to remove."},
 	}}
 
 	sections = []*section{

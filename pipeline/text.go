@@ -151,7 +151,7 @@ func (c *Concurrency) String() string {
 	}
 	s := fmt.Sprintf("%s, %s %d", c.Group, what, c.Limit)
 	if c.CancelInProgress {
-		s += ", older are canceled"
+		s += ", cancel in progress"
 	}
 	return s
 }

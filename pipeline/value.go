@@ -20,7 +20,7 @@ var units = map[string]int64{
 var (
 	errCPU      = errors.New("expected a number of CPUs such as 2, 0.5 or 500m")
 	errBytes    = errors.New("expected a size such as 512Mi, 2Gi, 1G or a number of bytes")
-	errDuration = errors.New("expected a time such as 90s, 20m, 1h30m or 1d")
+	errDuration = errors.New("expected a duration such as 90s, 20m, 1h30m or 1d")
 )
 
 // ParseCPU parses a number of CPUs, such as "2", "0.5" or "500m", and returns milli-CPU.
@@ -117,7 +117,7 @@ func parseDuration(s string, most time.Duration) (time.Duration, error) {
 		d, err := time.ParseDuration(rest)
 		switch {
 		case err != nil && digits(s):
-			return 0, fmt.Errorf("%w: %s of what?", errDuration, s[:min(len(s), 20)])
+			return 0, fmt.Errorf("%w; add a unit after %s", errDuration, s[:min(len(s), 20)])
 		case err != nil, total > 0 && (rest[0] == '-' || rest[0] == '+'):
 			return 0, errDuration
 		}
@@ -127,7 +127,7 @@ func parseDuration(s string, most time.Duration) (time.Duration, error) {
 		total += d
 	}
 	if total <= 0 {
-		return 0, errors.New("must be more than 0")
+		return 0, errors.New("must be greater than 0")
 	}
 	switch {
 	case total <= most:

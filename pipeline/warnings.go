@@ -18,7 +18,7 @@ func firstWarnings(all Errors) Errors {
 	size := 0
 	for i, w := range all {
 		if size += len(w.File) + len(w.Message); size > maxPlanWarnings {
-			w.Message = fmt.Sprintf(`%d more from here on; run "narwhal lint" to see them`, len(all)-i)
+			w.Message = fmt.Sprintf(`%d more warnings; run "narwhal lint" to see them`, len(all)-i)
 			return append(slices.Clone(all[:i]), w)
 		}
 	}

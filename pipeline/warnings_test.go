@@ -207,15 +207,15 @@ func TestListAliasInCommands(t *testing.T) {
 	}
 	for _, commands := range []string{"[a, [ -f x ]]", "[&none []]"} {
 		if _, err := Read("", []byte("steps: [{commands: "+commands+"}]"), Options{}); err == nil {
-			t.Errorf("%s is accepted", commands)
+			t.Errorf("%s was accepted, want an error", commands)
 		}
 	}
 }
 
 func TestPastedTextNamesTheCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"```yaml\nsteps: [{command: x}]\n```\n": "f:1:1: not YAML: remove the Markdown code fence",
-		"name:\u00a0a" + oneStep:                "f:1:6: not YAML: this is a no-break space",
+		"```yaml\nsteps: [{command: x}]\n```\n": "f:1:1: invalid YAML: remove the Markdown code fence",
+		"name:\u00a0a" + oneStep:                "f:1:6: invalid YAML: this is a no-break space",
 	} {
 		if _, err := Read("f", []byte(text), Options{}); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)

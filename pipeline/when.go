@@ -39,7 +39,7 @@ func (r *reader) jobWhen(facts *Facts, b *jobDecl, levels ...[]entry) whenResult
 			}
 			conditions, ok := r.conditions(e.value)
 			if ok && len(b.needs) == 0 && !slices.ContainsFunc(conditions, func(c condition) bool { return c.success }) {
-				r.warnf(e.at, "when: job %s never runs: it waits for a failure of what it needs, and needs nothing", quote(b.name))
+				r.warnf(e.at, `when: job %s never runs, because it runs only after a failure and has no "needs"`, quote(b.name))
 			}
 			if slices.ContainsFunc(conditions, func(c condition) bool { return c.branches != nil && c.events == nil && !c.manual }) {
 				r.anyEventWhen = e.at
@@ -74,7 +74,7 @@ func (r *reader) conditions(n *yaml.Node) (all []condition, ok bool) {
 			return nil, false
 		}
 		if len(items) == 0 {
-			r.errorf(n, "when: is empty: it needs at least one alternative")
+			r.errorf(n, "when: must not be empty; add at least one condition")
 			return nil, false
 		}
 	}
@@ -86,7 +86,8 @@ func (r *reader) conditions(n *yaml.Node) (all []condition, ok bool) {
 		}
 	}
 	if mixesApproval(all) {
-		r.errorf(n, "when: a person is asked after one outcome, and not after the other: write two jobs, or two steps, one with the manual entry and one with the others")
+		r.errorf(n, "when: approval would be required after one result but not after the other; "+
+			"split this into two jobs or steps, one with the manual condition and one with the others")
 	}
 	return all, len(all) == len(items)
 }
@@ -148,7 +149,7 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 		return whenResult{skip: reasons[0]}
 	case len(reasons) == len(all):
 		const most = 5
-		return whenResult{skip: fmt.Sprintf("none of %d conditions fits: %s", len(all), strings.Join(reasons[:min(most, len(reasons))], " · "))}
+		return whenResult{skip: fmt.Sprintf("none of %d conditions matches: %s", len(all), strings.Join(reasons[:min(most, len(reasons))], " · "))}
 	}
 	v := whenResult{When: When{Manual: manual.hasOutcomeOutside(automatic)}}
 	automatic.addOutcomes(manual)
@@ -165,21 +166,21 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 func (r *reader) mismatch(c condition, f Facts) string {
 	switch {
 	case !matchGlobs(c.events, f.Event):
-		return fmt.Sprintf("event is %s; it wants %s", f.Event, describeGlobs(c.events))
+		return fmt.Sprintf("event is %s; requires %s", f.Event, describeGlobs(c.events))
 	case c.branches != nil && f.targetBranch() == "":
-		return "there is no branch; it wants " + describeGlobs(c.branches)
+		return "no branch; requires " + describeGlobs(c.branches)
 	case !matchGlobs(c.branches, f.targetBranch()):
-		return fmt.Sprintf("branch is %s; it wants %s", quoteIfNeeded(f.targetBranch()), describeGlobs(c.branches))
+		return fmt.Sprintf("branch is %s; requires %s", quoteIfNeeded(f.targetBranch()), describeGlobs(c.branches))
 	case c.tags != nil && f.Tag == "":
-		return "there is no tag; it wants " + describeGlobs(c.tags)
+		return "no tag; requires " + describeGlobs(c.tags)
 	case !matchGlobs(c.tags, f.Tag):
-		return fmt.Sprintf("tag is %s; it wants %s", quoteIfNeeded(f.Tag), describeGlobs(c.tags))
+		return fmt.Sprintf("tag is %s; requires %s", quoteIfNeeded(f.Tag), describeGlobs(c.tags))
 	case c.paths != nil && f.ChangedKnown && !r.anyPathMatches(pathGlobs(c.paths), f.Changed):
-		return "no changed path fits " + describeGlobs(c.paths)
+		return "no changed path matches " + describeGlobs(c.paths)
 	}
 	for _, w := range c.env {
 		if !matchGlobs(w.globs, w.value) {
-			return fmt.Sprintf("%s is %s; it wants %s", w.name, quote(w.value), describeGlobs(w.globs))
+			return fmt.Sprintf("%s is %s; requires %s", w.name, quote(w.value), describeGlobs(w.globs))
 		}
 	}
 	return ""
@@ -251,7 +252,8 @@ func (r *reader) condition(n *yaml.Node) condition {
 		}
 	}
 	if c.branches != nil && c.tags != nil {
-		r.warnf(n, "when: this never fits: a commit has a branch or a tag, not both; a list of two would fit either")
+		r.warnf(n, `when: this never matches, because a build has a branch or a tag but not both; `+
+			"to match either, write a list of two conditions")
 	}
 	return c
 }
@@ -289,11 +291,11 @@ func (r *reader) globs(n *yaml.Node, what string) []string {
 	for _, g := range r.oneOrMore(n, what, maxPathLen, maxPaths) {
 		switch {
 		case strings.ContainsAny(g.text, "[]{}"):
-			r.errorf(g.at, "%s: %s: a glob has *, ?, ** and a leading ! alone; write alternatives as a list", what, quote(g.text))
+			r.errorf(g.at, "%s: %s: globs here support only *, ?, ** and a leading !; write alternatives as a list", what, quote(g.text))
 		case g.text == "!":
-			r.errorf(g.at, `%s: "!" has no glob behind it`, what)
+			r.errorf(g.at, `%s: "!" must be followed by a glob`, what)
 		case what == "when.path" && !isInside(strings.TrimPrefix(g.text, "!")):
-			r.errorf(g.at, "%s: %s: paths begin at the root of the repository, without / or ..", what, quote(g.text))
+			r.errorf(g.at, `%s: %s: expected a path relative to the repository root, without ".." or a leading /`, what, quote(g.text))
 		default:
 			all = append(all, g)
 		}

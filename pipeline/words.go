@@ -36,9 +36,9 @@ func (r *reader) oneOrMore(n *yaml.Node, what string, length, most int) []posStr
 	case !ok:
 		return nil
 	case len(items) == 0:
-		r.errorf(n, "%s: is empty", what)
+		r.errorf(n, "%s: must not be empty", what)
 	case len(items) > most:
-		r.errorf(items[most], "%s: more than %d", what, most)
+		r.errorf(items[most], "%s: too many entries; the limit is %d", what, most)
 		return nil
 	}
 	return r.lines(items, what, length)

@@ -26,7 +26,7 @@ func (d dir) first(names ...string) string {
 }
 
 // some says whether a glob fits anything.
-func (d dir) some(globs ...string) bool {
+func (d dir) hasMatch(globs ...string) bool {
 	for _, glob := range globs {
 		if found, err := fs.Glob(d, glob); err == nil && len(found) > 0 {
 			return true
@@ -36,19 +36,19 @@ func (d dir) some(globs ...string) bool {
 }
 
 // text gives a file as far as it is of interest, or nothing.
-func (d dir) text(name string) string {
-	const most = 256 << 10
+func (d dir) read(name string) string {
+	const limit = 256 << 10
 	data, err := fs.ReadFile(d, name)
 	if err != nil {
 		return ""
 	}
-	return string(data[:min(most, len(data))])
+	return string(data[:min(limit, len(data))])
 }
 
 // find gives what the first group of a regular expression fits in a file, or the
 // fallback.
 func (d dir) find(name, expression, fallback string) string {
-	m := regexp.MustCompile(expression).FindStringSubmatch(d.text(name))
+	m := regexp.MustCompile(expression).FindStringSubmatch(d.read(name))
 	if m == nil {
 		return fallback
 	}

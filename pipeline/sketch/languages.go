@@ -7,12 +7,12 @@ import (
 )
 
 // golang is a module at the root.
-func golang(d dir) (job, bool) {
+func detectGo(d dir) (job, bool) {
 	if !d.has("go.mod") {
 		return job{}, false
 	}
 	return job{
-		name: "go", about: "Go: vet and test.", image: "golang:" + d.find("go.mod", `(?m)^go (\d{1,3}\.\d{1,3})`, "1"),
+		name: "go", comment: "Go: vet and test.", image: "golang:" + d.find("go.mod", `(?m)^go (\d{1,3}\.\d{1,3})`, "1"),
 		cache: []string{"/go/pkg/mod", "/root/.cache/go-build"}, key: "go-", lock: d.first("go.sum", "go.mod"),
 		steps: []step{
 			{name: "vet", commands: []string{"go vet ./..."}},
@@ -22,12 +22,12 @@ func golang(d dir) (job, bool) {
 }
 
 // node is a package at the root, with whatever manager its lock file is of.
-func node(d dir) (job, bool) {
+func detectNode(d dir) (job, bool) {
 	if !d.has("package.json") {
 		return job{}, false
 	}
 	j := job{
-		name: "node", about: "Node: install, and the scripts of package.json.",
+		name: "node", comment: "Node: install, and the scripts of package.json.",
 		image: "node:" + d.find(".nvmrc", `^v?(\d{1,3})`, "24"), key: "node-", lock: "package.json",
 	}
 	run := "npm run "
@@ -53,7 +53,7 @@ func node(d dir) (job, bool) {
 		Scripts map[string]any `json:"scripts"`
 	}
 	// A manifest that isn't JSON has no scripts.
-	_ = json.Unmarshal([]byte(d.text("package.json")), &manifest)
+	_ = json.Unmarshal([]byte(d.read("package.json")), &manifest)
 	for _, script := range []string{"lint", "build", "test"} {
 		// npm init writes a test that fails and says so.
 		if text, ok := manifest.Scripts[script].(string); ok && !strings.Contains(text, "no test specified") {
@@ -62,20 +62,20 @@ func node(d dir) (job, bool) {
 	}
 	if len(j.steps) == 1 {
 		j.steps = append(j.steps, step{
-			name: "test", about: "package.json has no script called test: this finds tests by their names.", commands: []string{"node --test"},
+			name: "test", comment: "package.json has no script called test: this finds tests by their names.", commands: []string{"node --test"},
 		})
 	}
 	return j, true
 }
 
 // python is a project or a list of requirements at the root.
-func python(d dir) (job, bool) {
+func detectPython(d dir) (job, bool) {
 	from := d.first("uv.lock", "poetry.lock", "requirements.txt", "pyproject.toml", "setup.py")
 	if from == "" {
 		return job{}, false
 	}
 	j := job{
-		name: "python", about: "Python: install and test.", image: "python:" + d.find(".python-version", `^(3\.\d{1,2})`, "3.13"),
+		name: "python", comment: "Python: install and test.", image: "python:" + d.find(".python-version", `^(3\.\d{1,2})`, "3.13"),
 		cache: []string{"/root/.cache/pip"}, key: "python-", lock: from,
 	}
 	prefix := ""
@@ -94,7 +94,7 @@ func python(d dir) (job, bool) {
 		}
 	}
 	test := step{name: "test", commands: []string{prefix + "python -m unittest"}}
-	if d.has("pytest.ini") || d.has("conftest.py") || d.some("tests/conftest.py", "tests/test_*.py") ||
+	if d.has("pytest.ini") || d.has("conftest.py") || d.hasMatch("tests/conftest.py", "tests/test_*.py") ||
 		slices.ContainsFunc([]string{"pyproject.toml", "setup.cfg", "tox.ini", "requirements.txt", "requirements-dev.txt"},
 			func(name string) bool { return d.find(name, `(pytest)`, "") != "" }) {
 		test.commands = []string{prefix + "python -m pytest"}
@@ -107,12 +107,12 @@ func python(d dir) (job, bool) {
 }
 
 // rust is a crate or a workspace at the root.
-func rust(d dir) (job, bool) {
+func detectRust(d dir) (job, bool) {
 	if !d.has("Cargo.toml") {
 		return job{}, false
 	}
 	j := job{
-		name: "rust", about: "Rust: build and test.", image: "rust:1",
+		name: "rust", comment: "Rust: build and test.", image: "rust:1",
 		cache: []string{"/usr/local/cargo/registry", "target"}, key: "rust-", lock: "Cargo.toml",
 	}
 	locked := ""
@@ -127,8 +127,8 @@ func rust(d dir) (job, bool) {
 }
 
 // c is C or C++, or whatever a Makefile makes.
-func c(d dir) (job, bool) {
-	j := job{name: "make", about: "C or C++: build and test.", image: "gcc:14"}
+func detectC(d dir) (job, bool) {
+	j := job{name: "make", comment: "C or C++: build and test.", image: "gcc:14"}
 	build := step{name: "build"}
 	test := step{name: "test", commands: []string{"make test"}}
 	makefile := d.first("GNUmakefile", "makefile", "Makefile")
@@ -160,23 +160,23 @@ func c(d dir) (job, bool) {
 }
 
 // shell is a repository of scripts.
-func shell(d dir) (job, bool) {
+func detectShell(d dir) (job, bool) {
 	var globs []string
 	for _, glob := range []string{"*.sh", "bin/*.sh", "scripts/*.sh"} {
-		if d.some(glob) {
+		if d.hasMatch(glob) {
 			globs = append(globs, glob)
 		}
 	}
 	if globs == nil {
 		return job{}, false
 	}
-	j := job{name: "shell", about: "Shell: check the scripts.", image: "alpine:3"}
+	j := job{name: "shell", comment: "Shell: check the scripts.", image: "alpine:3"}
 	check := step{name: "check", dependencies: []string{"shellcheck"}, commands: []string{"shellcheck"}}
 	for _, glob := range globs {
 		check.commands[0] += " " + glob
 	}
 	j.steps = []step{check}
-	if tests := d.first("test", "tests"); tests != "" && d.some(tests+"/*.bats") {
+	if tests := d.first("test", "tests"); tests != "" && d.hasMatch(tests+"/*.bats") {
 		j.steps = append(j.steps, step{name: "test", dependencies: []string{"bash", "bats"}, commands: []string{"bats " + tests}})
 	}
 	return j, true

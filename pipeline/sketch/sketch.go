@@ -21,14 +21,14 @@ import (
 func File(root fs.FS) []byte {
 	d := dir{root}
 	var jobs []job
-	for _, guess := range []func(dir) (job, bool){golang, node, python, rust} {
-		if j, ok := guess(d); ok {
+	for _, detect := range []func(dir) (job, bool){detectGo, detectNode, detectPython, detectRust} {
+		if j, ok := detect(d); ok {
 			jobs = append(jobs, j)
 		}
 	}
 	if len(jobs) == 0 {
-		for _, guess := range []func(dir) (job, bool){c, shell} {
-			if j, ok := guess(d); ok {
+		for _, detect := range []func(dir) (job, bool){detectC, detectShell} {
+			if j, ok := detect(d); ok {
 				jobs = append(jobs, j)
 				break
 			}
@@ -36,12 +36,12 @@ func File(root fs.FS) []byte {
 	}
 	if len(jobs) == 0 {
 		jobs = []job{{
-			name: "build", image: "ubuntu:24.04", about: "Nothing here that narwhal knows: say what builds and tests it.",
+			name: "build", image: "ubuntu:24.04", comment: "Nothing here that narwhal knows: say what builds and tests it.",
 			steps: []step{{name: "build", commands: []string{"echo put your command here"}}},
 		}}
 	}
 	var b strings.Builder
-	b.WriteString(head)
+	b.WriteString(header)
 	for _, j := range jobs {
 		j.write(&b)
 	}
@@ -49,11 +49,11 @@ func File(root fs.FS) []byte {
 	for _, j := range jobs {
 		names = append(names, j.name)
 	}
-	fmt.Fprintf(&b, tail, strings.Join(names, ", "))
+	fmt.Fprintf(&b, footer, strings.Join(names, ", "))
 	return []byte(b.String())
 }
 
-const head = `# What narwhal builds for every commit. "narwhal lint" checks this file.
+const header = `# What narwhal builds for every commit. "narwhal lint" checks this file.
 # Jobs run side by side, each in a container of its own; steps one after the other.
 
 # A new push ends what still runs for the same branch.
@@ -63,7 +63,7 @@ timeout: 30m
 jobs:
 `
 
-const tail = `
+const footer = `
   # A job that only runs on main, once the others have passed. Its group is its own, so
   # that a new push doesn't end it halfway: the next one waits.
   # deploy:
@@ -78,22 +78,22 @@ const tail = `
 
 // job is a job of the file.
 type job struct {
-	name, image, about string
-	cache              []string // paths
-	key                string   // of the cache, such as "gomod-"; lock is added to it
-	lock               string   // the file whose checksum is in the key
-	steps              []step
+	name, image, comment string
+	cache                []string // paths
+	key                  string   // of the cache, such as "gomod-"; lock is added to it
+	lock                 string   // the file whose checksum is in the key
+	steps                []step
 }
 
 type step struct {
 	name         string
-	about        string
+	comment      string
 	dependencies []string
 	commands     []string
 }
 
 func (j job) write(b *strings.Builder) {
-	fmt.Fprintf(b, "  # %s\n  %s:\n    image: %s\n", j.about, j.name, j.image)
+	fmt.Fprintf(b, "  # %s\n  %s:\n    image: %s\n", j.comment, j.name, j.image)
 	if len(j.cache) > 0 {
 		fmt.Fprintf(b, "    cache:\n      - key: \"%s${checksum:%s}\"\n        restore_keys: [%s]\n        paths: [%s]\n",
 			j.key, j.lock, j.key, strings.Join(j.cache, ", "))
@@ -105,8 +105,8 @@ func (j job) write(b *strings.Builder) {
 }
 
 func (s step) write(b *strings.Builder) {
-	if s.about != "" {
-		fmt.Fprintf(b, "      # %s\n", s.about)
+	if s.comment != "" {
+		fmt.Fprintf(b, "      # %s\n", s.comment)
 	}
 	fmt.Fprintf(b, "      - name: %s\n", s.name)
 	if len(s.dependencies) > 0 {

@@ -17,7 +17,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what is sketched now into testdata/*.txt, to be checked by eye")
 
-const sketched = "WANT narwhal.yml"
+const goldenName = "WANT narwhal.yml"
 
 // TestSketches reads testdata/*.txt: the files of a repository, and then what is
 // sketched for it.
@@ -36,7 +36,7 @@ func TestSketches(t *testing.T) {
 			out := &txtar.Archive{Comment: script.Comment}
 			var want []byte
 			for _, f := range script.Files {
-				if f.Name == sketched {
+				if f.Name == goldenName {
 					want = f.Data
 					continue
 				}
@@ -44,9 +44,9 @@ func TestSketches(t *testing.T) {
 				out.Files = append(out.Files, f)
 			}
 			got := File(root)
-			check(t, got)
+			checkValid(t, got)
 			if *rewrite {
-				out.Files = append(out.Files, txtar.File{Name: sketched, Data: got})
+				out.Files = append(out.Files, txtar.File{Name: goldenName, Data: got})
 				if err := os.WriteFile(path, txtar.Format(out), 0o644); err != nil {
 					t.Fatal(err)
 				}
@@ -83,7 +83,7 @@ type reporter interface {
 }
 
 // check sees that a sketch is a file that is read, warns of nothing and plans jobs.
-func check(t reporter, file []byte) pipeline.Pipeline {
+func checkValid(t reporter, file []byte) pipeline.Pipeline {
 	t.Helper()
 	f, err := pipeline.Read("narwhal.yml", file, pipeline.Options{})
 	if err != nil || len(f.Warnings) > 0 {
@@ -113,6 +113,6 @@ func TestAnyRoot(t *testing.T) {
 		for _, name := range rapid.SliceOfDistinct(rapid.SampledFrom(names), rapid.ID).Draw(t, "names") {
 			root[name] = &fstest.MapFile{Data: []byte(content.Draw(t, name))}
 		}
-		check(t, File(root))
+		checkValid(t, File(root))
 	})
 }

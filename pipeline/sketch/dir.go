@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// dir is the root of a repository.
+// dir is the root directory of a repository.
 type dir struct{ fs.FS }
 
-// has says whether there is a file or folder of this name.
+// has reports whether a file or directory exists.
 func (d dir) has(name string) bool {
 	_, err := fs.Stat(d, name)
 	return err == nil
 }
 
-// first gives the first of some files that is there, or nothing.
+// first returns the first of names that exists, or "".
 func (d dir) first(names ...string) string {
 	for _, name := range names {
 		if d.has(name) {
@@ -25,7 +25,7 @@ func (d dir) first(names ...string) string {
 	return ""
 }
 
-// some says whether a glob fits anything.
+// hasMatch reports whether any of the globs matches a file.
 func (d dir) hasMatch(globs ...string) bool {
 	for _, glob := range globs {
 		if found, err := fs.Glob(d, glob); err == nil && len(found) > 0 {
@@ -35,7 +35,7 @@ func (d dir) hasMatch(globs ...string) bool {
 	return false
 }
 
-// text gives a file as far as it is of interest, or nothing.
+// read returns the first 256 KiB of a file, or "" if it cannot be read.
 func (d dir) read(name string) string {
 	const limit = 256 << 10
 	data, err := fs.ReadFile(d, name)
@@ -45,8 +45,7 @@ func (d dir) read(name string) string {
 	return string(data[:min(limit, len(data))])
 }
 
-// find gives what the first group of a regular expression fits in a file, or the
-// fallback.
+// find returns the first submatch of a regular expression in a file, or fallback if there is no match.
 func (d dir) find(name, expression, fallback string) string {
 	m := regexp.MustCompile(expression).FindStringSubmatch(d.read(name))
 	if m == nil {

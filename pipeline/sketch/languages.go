@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// golang is a module at the root.
+// detectGo returns a job if the root has a Go module.
 func detectGo(d dir) (job, bool) {
 	if !d.has("go.mod") {
 		return job{}, false
@@ -21,7 +21,7 @@ func detectGo(d dir) (job, bool) {
 	}, true
 }
 
-// node is a package at the root, with whatever manager its lock file is of.
+// detectNode returns a job if the root has a package.json. The lock file selects the package manager.
 func detectNode(d dir) (job, bool) {
 	if !d.has("package.json") {
 		return job{}, false
@@ -52,10 +52,10 @@ func detectNode(d dir) (job, bool) {
 	var manifest struct {
 		Scripts map[string]any `json:"scripts"`
 	}
-	// A manifest that isn't JSON has no scripts.
+	// An invalid manifest is treated as having no scripts.
 	_ = json.Unmarshal([]byte(d.read("package.json")), &manifest)
 	for _, script := range []string{"lint", "build", "test"} {
-		// npm init writes a test that fails and says so.
+		// Skip the placeholder test script that npm init writes, which always fails.
 		if text, ok := manifest.Scripts[script].(string); ok && !strings.Contains(text, "no test specified") {
 			j.steps = append(j.steps, step{name: script, commands: []string{run + script}})
 		}
@@ -68,7 +68,7 @@ func detectNode(d dir) (job, bool) {
 	return j, true
 }
 
-// python is a project or a list of requirements at the root.
+// detectPython returns a job if the root has a Python project or a requirements file.
 func detectPython(d dir) (job, bool) {
 	from := d.first("uv.lock", "poetry.lock", "requirements.txt", "pyproject.toml", "setup.py")
 	if from == "" {
@@ -106,7 +106,7 @@ func detectPython(d dir) (job, bool) {
 	return j, true
 }
 
-// rust is a crate or a workspace at the root.
+// detectRust returns a job if the root has a Cargo crate or workspace.
 func detectRust(d dir) (job, bool) {
 	if !d.has("Cargo.toml") {
 		return job{}, false
@@ -126,7 +126,7 @@ func detectRust(d dir) (job, bool) {
 	return j, true
 }
 
-// c is C or C++, or whatever a Makefile makes.
+// detectC returns a job if the root has a CMake, Meson, configure or make build.
 func detectC(d dir) (job, bool) {
 	j := job{name: "make", comment: "C or C++: build and test.", image: "gcc:14"}
 	build := step{name: "build"}
@@ -159,7 +159,7 @@ func detectC(d dir) (job, bool) {
 	return j, true
 }
 
-// shell is a repository of scripts.
+// detectShell returns a job if the repository has shell scripts.
 func detectShell(d dir) (job, bool) {
 	var globs []string
 	for _, glob := range []string{"*.sh", "bin/*.sh", "scripts/*.sh"} {

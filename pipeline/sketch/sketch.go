@@ -1,14 +1,12 @@
-// Package sketch writes the first narwhal.yml of a repository: it looks at what
-// lies at the root and guesses how people build and test it there.
+// Package sketch generates a starter narwhal.yml for "narwhal init". It inspects the files in the repository's root
+// and guesses how to build and test the project.
 //
-// It doesn't own the format: what it writes is a file like any other, which
-// package pipeline reads. A guess is better than an empty page and worse than
-// what the repository's people know, so the file says in comments what to change.
+// Package pipeline defines the file format. The result is only a guess, so it has comments that explain what to
+// change.
 //
-// Invariant: whatever the root holds, the file is one that pipeline.Read takes
-// without an error or a warning.
+// Invariant: whatever the repository contains, pipeline.Read accepts the generated file without errors or warnings.
 //
-// Start reading at File; each language has a function of its own.
+// Start reading at File. languages.go has one detection function per language.
 package sketch
 
 import (
@@ -17,7 +15,7 @@ import (
 	"strings"
 )
 
-// File gives the file for the repository whose root is root.
+// File returns a starter pipeline for the repository at root.
 func File(root fs.FS) []byte {
 	d := dir{root}
 	var jobs []job
@@ -76,12 +74,12 @@ const footer = `
   #     - {name: ship, command: ./deploy.sh}
 `
 
-// job is a job of the file.
+// job is a job in the generated file.
 type job struct {
 	name, image, comment string
 	cache                []string // paths
-	key                  string   // of the cache, such as "gomod-"; lock is added to it
-	lock                 string   // the file whose checksum is in the key
+	key                  string   // cache key prefix, such as "go-"
+	lock                 string   // the file whose checksum completes the key
 	steps                []step
 }
 

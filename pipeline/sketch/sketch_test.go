@@ -19,8 +19,7 @@ var rewrite = flag.Bool("rewrite", false, "write what is sketched now into testd
 
 const goldenName = "WANT narwhal.yml"
 
-// TestSketches reads testdata/*.txt: the files of a repository, and then what is
-// sketched for it.
+// TestSketches runs the txtar archives in testdata/*.txt. Each has a repository's files and the expected pipeline.
 func TestSketches(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(paths) < 10 {
@@ -57,7 +56,7 @@ func TestSketches(t *testing.T) {
 	}
 }
 
-// What the file offers as a deployment is no comment for long: a push must not end it.
+// Users will uncomment the deploy job, so it must be valid, and a new push must not cancel it.
 func TestDeployment(t *testing.T) {
 	head, deploy, ok := strings.Cut(string(File(fstest.MapFS{"go.mod": {Data: []byte("module a\n")}, "Cargo.toml": {Data: []byte("[package]\n")}})), "  # deploy:\n")
 	if !ok {
@@ -82,7 +81,7 @@ type reporter interface {
 	Fatalf(format string, args ...any)
 }
 
-// check sees that a sketch is a file that is read, warns of nothing and plans jobs.
+// checkValid checks that a generated file is valid, has no warnings and plans at least one job.
 func checkValid(t reporter, file []byte) pipeline.Pipeline {
 	t.Helper()
 	f, err := pipeline.Read("narwhal.yml", file, pipeline.Options{})
@@ -96,8 +95,7 @@ func checkValid(t reporter, file []byte) pipeline.Pipeline {
 	return p
 }
 
-// TestAnyRoot sketches for roots with any of the files that are looked at, which
-// hold anything.
+// TestAnyRoot generates pipelines for random combinations of the detected files, with valid and invalid contents.
 func TestAnyRoot(t *testing.T) {
 	names := []string{
 		"go.mod", "go.sum", "package.json", "package-lock.json", "yarn.lock", ".yarnrc.yml", "pnpm-lock.yaml", ".nvmrc",

@@ -27,7 +27,7 @@ func detectNode(d dir) (job, bool) {
 		return job{}, false
 	}
 	j := job{
-		name: "node", comment: "Node: install, and the scripts of package.json.",
+		name: "node", comment: "Node: install dependencies and run the scripts in package.json.",
 		image: "node:" + d.find(".nvmrc", `^v?(\d{1,3})`, "24"), key: "node-", lock: "package.json",
 	}
 	run := "npm run "
@@ -62,7 +62,7 @@ func detectNode(d dir) (job, bool) {
 	}
 	if len(j.steps) == 1 {
 		j.steps = append(j.steps, step{
-			name: "test", comment: "package.json has no script called test: this finds tests by their names.", commands: []string{"node --test"},
+			name: "test", comment: "package.json has no test script, so Node finds the tests by file name.", commands: []string{"node --test"},
 		})
 	}
 	return j, true

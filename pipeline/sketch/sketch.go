@@ -34,7 +34,7 @@ func File(root fs.FS) []byte {
 	}
 	if len(jobs) == 0 {
 		jobs = []job{{
-			name: "build", image: "ubuntu:24.04", comment: "Nothing here that narwhal knows: say what builds and tests it.",
+			name: "build", image: "ubuntu:24.04", comment: "No known project type was found. Add your build and test commands.",
 			steps: []step{{name: "build", commands: []string{"echo put your command here"}}},
 		}}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what is sketched now into testdata/*.txt, to be checked by eye")
+var rewrite = flag.Bool("rewrite", false, "update the golden files; review the diff afterwards")
 
 const goldenName = "WANT narwhal.yml"
 
@@ -23,7 +23,7 @@ const goldenName = "WANT narwhal.yml"
 func TestSketches(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(paths) < 10 {
-		t.Fatalf("%d scripts, %v", len(paths), err)
+		t.Fatalf("found %d archives, want at least 10; error %v", len(paths), err)
 	}
 	for _, path := range paths {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestSketches(t *testing.T) {
 func TestDeployment(t *testing.T) {
 	head, deploy, ok := strings.Cut(string(File(fstest.MapFS{"go.mod": {Data: []byte("module a\n")}, "Cargo.toml": {Data: []byte("[package]\n")}})), "  # deploy:\n")
 	if !ok {
-		t.Fatal("there is no deployment")
+		t.Fatal("the file has no commented-out deploy job")
 	}
 	f, err := pipeline.Read("narwhal.yml", []byte(head+"  deploy:\n"+strings.ReplaceAll(deploy, "  # ", "  ")), pipeline.Options{})
 	if err != nil || len(f.Warnings) > 0 {
@@ -72,7 +72,7 @@ func TestDeployment(t *testing.T) {
 	}
 	job := p.Jobs[len(p.Jobs)-1]
 	if c := job.Concurrency; job.Name != "deploy" || c == nil || c.CancelInProgress || c.PerBuild || c.Group != "acme/api/deploy" || len(job.Needs) != len(p.Jobs)-1 {
-		t.Errorf("its group and needs are %+v, %q", c, job.Needs)
+		t.Errorf("unexpected concurrency %+v or needs %q", c, job.Needs)
 	}
 }
 

@@ -16,17 +16,17 @@ import (
 
 // cleaned is a report as UTF-8 in which every character is one that XML allows:
 // encoding/xml would give up at the first that isn't.
-type cleaned struct {
+type sanitizer struct {
 	in      *bufio.Reader
-	latin   bool // the bytes are code points
+	latin1  bool // the bytes are code points
 	pending []byte
 }
 
 var encodingPattern = regexp.MustCompile(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']*)["']`)
 
 // clean looks at the report's first bytes to tell its encoding.
-func clean(r io.Reader) (*cleaned, error) {
-	c := &cleaned{in: bufio.NewReaderSize(r, 32<<10)}
+func newSanitizer(r io.Reader) (*sanitizer, error) {
+	c := &sanitizer{in: bufio.NewReaderSize(r, 32<<10)}
 	head, err := c.in.Peek(1 << 10)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -48,14 +48,14 @@ func clean(r io.Reader) (*cleaned, error) {
 	switch strings.ToLower(string(declared[1])) {
 	case "utf-8", "utf8", "us-ascii", "ascii":
 	case "iso-8859-1", "latin1", "latin-1", "windows-1252": // the last differs in some quotes and dashes
-		c.latin = true
+		c.latin1 = true
 	default:
 		return nil, fmt.Errorf("its encoding is %q: UTF-8 and ISO-8859-1 can be read", declared[1])
 	}
 	return c, nil
 }
 
-func (c *cleaned) Read(p []byte) (n int, err error) {
+func (c *sanitizer) Read(p []byte) (n int, err error) {
 	for n < len(p) {
 		if len(c.pending) == 0 {
 			if n > 0 && c.in.Buffered() == 0 {
@@ -73,19 +73,19 @@ func (c *cleaned) Read(p []byte) (n int, err error) {
 }
 
 // plain are the bytes that need no look at: ASCII without controls and &.
-func plain(b byte) bool {
+func isPlain(b byte) bool {
 	return b >= 0x20 && b < 0x7f && b != '&' || b == '\n' || b == '\t' || b == '\r'
 }
 
 // next gives the next piece: a run of plain bytes, or one character made clean.
 // What it gives is good until it is called again.
-func (c *cleaned) next() ([]byte, error) {
+func (c *sanitizer) next() ([]byte, error) {
 	if _, err := c.in.Peek(1); err != nil {
 		return nil, err
 	}
 	buf, _ := c.in.Peek(c.in.Buffered())
 	n := 0
-	for n < len(buf) && plain(buf[n]) {
+	for n < len(buf) && isPlain(buf[n]) {
 		n++
 	}
 	if n > 0 {
@@ -95,16 +95,16 @@ func (c *cleaned) next() ([]byte, error) {
 	if buf[0] == '&' {
 		return c.reference()
 	}
-	if c.latin {
+	if c.latin1 {
 		b, err := c.in.ReadByte()
-		return allowed(rune(b)), err
+		return encodeRune(rune(b)), err
 	}
 	r, _, err := c.in.ReadRune() // U+FFFD where it is none
-	return allowed(r), err
+	return encodeRune(r), err
 }
 
 // reference gives & itself, but U+FFFD for a number that no character has.
-func (c *cleaned) reference() ([]byte, error) {
+func (c *sanitizer) reference() ([]byte, error) {
 	const longest = len("&#x0010ffff;")
 	buf, _ := c.in.Peek(longest)
 	end := bytes.IndexByte(buf, ';')
@@ -113,7 +113,7 @@ func (c *cleaned) reference() ([]byte, error) {
 		if hex, ok := strings.CutPrefix(digits, "x"); ok {
 			digits, base = hex, 16
 		}
-		if n, err := strconv.ParseUint(digits, base, 32); err == nil && (n > utf8.MaxRune || !inXML(rune(n))) {
+		if n, err := strconv.ParseUint(digits, base, 32); err == nil && (n > utf8.MaxRune || !isXMLChar(rune(n))) {
 			_, err := c.in.Discard(end + 1)
 			return []byte("\ufffd"), err
 		}
@@ -122,14 +122,14 @@ func (c *cleaned) reference() ([]byte, error) {
 	return []byte("&"), err
 }
 
-func allowed(r rune) []byte {
-	if !inXML(r) {
+func encodeRune(r rune) []byte {
+	if !isXMLChar(r) {
 		r = utf8.RuneError
 	}
 	return utf8.AppendRune(nil, r)
 }
 
 // inXML is the production Char of XML 1.0.
-func inXML(r rune) bool {
+func isXMLChar(r rune) bool {
 	return r == '\t' || r == '\n' || r == '\r' || r >= 0x20 && r <= 0xd7ff || r >= 0xe000 && r <= 0xfffd || r >= 0x10000 && r <= utf8.MaxRune
 }

@@ -15,8 +15,8 @@ import (
 // number of tests, so that some that are may be missed.
 func Flaky(a, b fsm.TestReport) []fsm.TestCase {
 	var out []fsm.TestCase
-	for _, c := range slices.Concat(a.Flaky, b.Flaky, onlyIn(&a, &b), onlyIn(&b, &a)) {
-		if !listed(out, c) {
+	for _, c := range slices.Concat(a.Flaky, b.Flaky, failedOnlyIn(&a, &b), failedOnlyIn(&b, &a)) {
+		if !containsTest(out, c) {
 			out = append(out, c)
 		}
 	}
@@ -24,7 +24,7 @@ func Flaky(a, b fsm.TestReport) []fsm.TestCase {
 }
 
 // onlyIn are the failures of a that passed in b.
-func onlyIn(a, b *fsm.TestReport) (out []fsm.TestCase) {
+func failedOnlyIn(a, b *fsm.TestReport) (out []fsm.TestCase) {
 	for i := range a.Failures {
 		if passedIn(b, &a.Failures[i]) {
 			out = append(out, a.Failures[i])
@@ -33,6 +33,6 @@ func onlyIn(a, b *fsm.TestReport) (out []fsm.TestCase) {
 	return out
 }
 
-func listed(list []fsm.TestCase, c fsm.TestCase) bool {
+func containsTest(list []fsm.TestCase, c fsm.TestCase) bool {
 	return slices.ContainsFunc(list, func(l fsm.TestCase) bool { return l.Suite == c.Suite && l.Name == c.Name })
 }

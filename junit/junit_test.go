@@ -110,7 +110,7 @@ func TestReportLimits(t *testing.T) {
 	if len(r.Broken) != 1 || !strings.Contains(r.Broken[0], "cut short: a report keeps 16 KiB") {
 		t.Errorf("it says %q", r.Broken)
 	}
-	withinBounds(t, r)
+	checkSize(t, r)
 	// Others find their place where the names are short.
 	r = parse(t, suite(strings.ReplaceAll(b.String(), strings.Repeat("n", 1000), "")))
 	if len(r.Failures) != fsm.MaxFailures || len(r.Flaky) != fsm.MaxFlaky || len(r.Slowest) != fsm.MaxSlowest {
@@ -121,18 +121,18 @@ func TestReportLimits(t *testing.T) {
 			t.Errorf("slowest %d: %v %.20s", i, c.Time, c.Text)
 		}
 	}
-	withinBounds(t, r)
+	checkSize(t, r)
 	// So do reports of which nothing can be read.
 	var sum junit.Reports
 	for i := range 50 {
 		sum.Add(fmt.Sprint(i, strings.Repeat("n", 1000)), strings.NewReader(`<`+strings.Repeat("x", 1000)+`>`))
 		sum.Add("tests", strings.NewReader(suite(b.String())))
 	}
-	withinBounds(t, *sum.Report())
+	checkSize(t, *sum.Report())
 }
 
 // withinBounds compares with what the state takes, and Size with what the log has.
-func withinBounds(t *testing.T, r fsm.TestReport) {
+func checkSize(t *testing.T, r fsm.TestReport) {
 	t.Helper()
 	data, err := fsm.EncodeCommand(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Outcome: fsm.Outcome{Tests: &r}}})
 	if err != nil || r.Size() > fsm.MaxReport || len(data) > r.Size()+1000 {
@@ -202,8 +202,8 @@ func TestMemory(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	_, err := junit.Parse(io.MultiReader(strings.NewReader(`<testsuite><testcase `), endless(`a="b" `)))
 	runtime.ReadMemStats(&after)
-	if taken := after.TotalAlloc - before.TotalAlloc; err == nil || taken > 128<<20 {
-		t.Errorf("%d bytes were taken for a tag without end (%v)", taken, err)
+	if allocated := after.TotalAlloc - before.TotalAlloc; err == nil || allocated > 128<<20 {
+		t.Errorf("%d bytes were taken for a tag without end (%v)", allocated, err)
 	}
 }
 
@@ -233,7 +233,7 @@ func TestReports(t *testing.T) {
 
 // TestSecretsAreHidden in all that a report may say, also where a text is cut in the
 // middle of one.
-func TestSecretsAreHidden(t *testing.T) {
+func TestSecretsAreMasked(t *testing.T) {
 	const token, word = "hunter2&co<secret>", "a-plain-word"
 	xmlToken := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(token)
 	key := strings.Repeat("abcdefghijklmnopqrstuv0123456789", 100)
@@ -325,8 +325,8 @@ func TestFlakyOfManyTests(t *testing.T) {
 		return out.String()
 	}
 	few, many := parse(t, suite(all(fsm.MaxPasses, ""))), parse(t, suite(all(20*fsm.MaxPasses, "")))
-	withinBounds(t, few)
-	withinBounds(t, many)
+	checkSize(t, few)
+	checkSize(t, many)
 	if len(many.Passes) != 4*fsm.MaxPasses || many.Passed != 20*fsm.MaxPasses {
 		t.Errorf("%d of %d are known", len(many.Passes)/4, many.Passed)
 	}

@@ -33,31 +33,31 @@ const (
 // testCase is a test of a report.
 type testCase struct {
 	fsm.TestCase
-	result result
-	flaky  bool // it failed first, and passed when it was run again
-	known  bool // it has a name, which is whole: what is left of one may be another's too
+	result    result
+	flaky     bool // it failed first, and passed when it was run again
+	exactName bool // it has a name, which is whole: what is left of one may be another's too
 }
 
 // parser goes through one report.
 type parser struct {
 	xml     *xml.Decoder
 	secrets *mask.Set
-	found   func(testCase) error // is given each test
+	emit    func(testCase) error // is given each test
 	suites  []string             // names of the suites that are open
 	depth   int
 }
 
-var errTooLong = fmt.Errorf("it is larger than %d bytes", MaxSize)
+var errTooLarge = fmt.Errorf("it is larger than %d bytes", MaxSize)
 
 // limited is a reader that fails where a report is too large, instead of ending.
-type limited struct {
+type limitedReader struct {
 	r    io.Reader
 	left int64
 }
 
-func (l *limited) Read(p []byte) (int, error) {
+func (l *limitedReader) Read(p []byte) (int, error) {
 	if l.left <= 0 {
-		return 0, errTooLong
+		return 0, errTooLarge
 	}
 	n, err := l.r.Read(p[:min(int64(len(p)), l.left)])
 	l.left -= int64(n)
@@ -66,12 +66,12 @@ func (l *limited) Read(p []byte) (int, error) {
 
 // parse gives each test of the report to found, whose errors end it. Secrets are
 // hidden in the tests, but not in the error.
-func parse(r io.Reader, secrets *mask.Set, found func(testCase) error) error {
-	in, err := clean(&limited{r, MaxSize + 1})
+func parse(r io.Reader, secrets *mask.Set, emit func(testCase) error) error {
+	in, err := newSanitizer(&limitedReader{r, MaxSize + 1})
 	if err != nil {
 		return err
 	}
-	p := &parser{xml: xml.NewDecoder(&tags{r: in}), secrets: secrets, found: found}
+	p := &parser{xml: xml.NewDecoder(&tagLimiter{r: in}), secrets: secrets, emit: emit}
 	p.xml.Strict = false
 	p.xml.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // it is UTF-8 by now
 	root, err := p.root()
@@ -134,11 +134,11 @@ func (p *parser) child(start xml.StartElement) error {
 	case "testsuite", "testsuites":
 		return p.element(start)
 	case "failure", "error": // of the suite itself: it could not be set up
-		text, err := p.text(start)
+		text, err := p.failureText(start)
 		if err != nil {
 			return err
 		}
-		return p.found(testCase{TestCase: fsm.TestCase{Suite: p.suite(), Name: "(suite)", Text: text}, result: failed})
+		return p.emit(testCase{TestCase: fsm.TestCase{Suite: p.suite(), Name: "(suite)", Text: text}, result: failed})
 	}
 	return p.skip()
 }
@@ -184,7 +184,7 @@ func (p *parser) suite() string {
 // test reads a test to its end.
 func (p *parser) test(start xml.StartElement) error {
 	c := testCase{TestCase: fsm.TestCase{Suite: p.attr(start, "classname"), Name: p.attr(start, "name")}}
-	c.Time = seconds(attr(start, "time"))
+	c.Time = parseSeconds(attr(start, "time"))
 	if c.Suite == "" {
 		c.Suite = p.suite()
 	}
@@ -198,9 +198,9 @@ func (p *parser) test(start xml.StartElement) error {
 		}
 		switch token := token.(type) {
 		case xml.EndElement:
-			return p.found(c)
+			return p.emit(c)
 		case xml.StartElement:
-			if err := p.verdict(&c, token); err != nil {
+			if err := p.testChild(&c, token); err != nil {
 				return err
 			}
 		}
@@ -208,16 +208,16 @@ func (p *parser) test(start xml.StartElement) error {
 }
 
 // verdict reads an element of a test. One that failed stays so whatever follows.
-func (p *parser) verdict(c *testCase, start xml.StartElement) error {
+func (p *parser) testChild(c *testCase, start xml.StartElement) error {
 	switch start.Name.Local {
 	case "failure", "error":
-		text, err := p.text(start)
+		text, err := p.failureText(start)
 		if c.result != failed || c.Text == "" {
 			c.result, c.Text = failed, text
 		}
 		return err
 	case "flakyFailure", "flakyError": // of a run before the one that passed
-		text, err := p.text(start)
+		text, err := p.failureText(start)
 		if c.result == passed && !c.flaky {
 			c.flaky, c.Text = true, text
 		}
@@ -231,9 +231,9 @@ func (p *parser) verdict(c *testCase, start xml.StartElement) error {
 }
 
 // text is what a failure says: its message, and its text where that says more.
-func (p *parser) text(start xml.StartElement) (string, error) {
-	message := cut(p.attr(start, "message"), fsm.MaxFailureText)
-	body := hidden{stream: p.secrets.Stream(), most: 2 * fsm.MaxFailureText}
+func (p *parser) failureText(start xml.StartElement) (string, error) {
+	message := truncate(p.attr(start, "message"), fsm.MaxFailureText)
+	body := maskedText{stream: p.secrets.Stream(), limit: 2 * fsm.MaxFailureText}
 	for depth := 1; depth > 0; {
 		token, err := p.token()
 		if err != nil {
@@ -267,7 +267,7 @@ func (p *parser) text(start xml.StartElement) (string, error) {
 
 // attr is an attribute without the space around it.
 func (p *parser) attr(e xml.StartElement, name string) string {
-	return strings.TrimSpace(hide(p.secrets, attr(e, name)))
+	return strings.TrimSpace(maskSecrets(p.secrets, attr(e, name)))
 }
 
 func attr(e xml.StartElement, name string) string {
@@ -279,13 +279,13 @@ func attr(e xml.StartElement, name string) string {
 	return ""
 }
 
-const longest = 1000 * time.Hour
+const maxTestTime = 1000 * time.Hour
 
 // seconds reads a time: "1.5", "1,234.567" as surefire writes from 1,000 seconds
 // on, "0,123" as tools do where that is how a number is written. What is none is zero.
-func seconds(s string) time.Duration {
+func parseSeconds(s string) time.Duration {
 	s = strings.TrimSuffix(strings.TrimSpace(s), "s")
-	if whole, part, found := strings.Cut(s, ","); found {
+	if whole, part, ok := strings.Cut(s, ","); ok {
 		if strings.ContainsAny(part, ",.") || len(part) == 3 && whole != "0" && whole != "" {
 			s = strings.ReplaceAll(s, ",", "")
 		} else {
@@ -296,5 +296,5 @@ func seconds(s string) time.Duration {
 	if err != nil || math.IsNaN(n) || n <= 0 {
 		return 0
 	}
-	return time.Duration(min(n, longest.Seconds()) * float64(time.Second))
+	return time.Duration(min(n, maxTestTime.Seconds()) * float64(time.Second))
 }

@@ -18,7 +18,7 @@ func hash(suite, name string) uint32 {
 // passes are the hashes of those that passed and didn't fail, as TestReport.Passes
 // holds them, in room bytes. The smallest are kept, so that they are those of the same
 // tests in each run.
-func (r *Reports) passes(room int) []byte {
+func (r *Reports) passes(budget int) []byte {
 	failed := make(map[uint32]bool, len(r.failed))
 	for key := range r.failed {
 		failed[hash(key[0], key[1])] = true
@@ -27,7 +27,7 @@ func (r *Reports) passes(room int) []byte {
 	slices.Sort(all)
 	all = slices.DeleteFunc(slices.Compact(all), func(h uint32) bool { return failed[h] })
 	var out []byte
-	for _, h := range all[:min(len(all), fsm.MaxPasses, room/4)] {
+	for _, h := range all[:min(len(all), fsm.MaxPasses, budget/4)] {
 		out = binary.BigEndian.AppendUint32(out, h)
 	}
 	return out

@@ -3,7 +3,7 @@ package junit
 import "github.com/codepr/narwhal/fsm"
 
 // sameCommit bounds the builds that are looked through for other runs of a commit.
-const sameCommit = 500
+const maxBuildsSearched = 500
 
 // Runs are the reports of all runs of a commit, by the jobs' names.
 type Runs map[string][]fsm.TestReport
@@ -12,9 +12,9 @@ type Runs map[string][]fsm.TestReport
 // builds around it of the same commit.
 func RunsOf(s *fsm.State, b *fsm.Build) Runs {
 	runs := make(Runs)
-	looked := 0
-	for other := range s.Builds(b.ID + sameCommit/2) {
-		if looked++; looked > sameCommit {
+	searched := 0
+	for other := range s.Builds(b.ID + maxBuildsSearched/2) {
+		if searched++; searched > maxBuildsSearched {
 			break
 		}
 		if other.Commit.Repo != b.Commit.Repo || other.Commit.SHA != b.Commit.SHA {
@@ -36,7 +36,7 @@ func (r Runs) Flaky(job string, report fsm.TestReport) []fsm.TestCase {
 	out := Flaky(report, report)
 	for _, other := range r[job] {
 		for _, c := range Flaky(report, other) {
-			if !listed(out, c) {
+			if !containsTest(out, c) {
 				out = append(out, c)
 			}
 		}

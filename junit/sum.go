@@ -31,18 +31,18 @@ type Reports struct {
 	passed []uint32           // hashes of those that passed
 	broken int
 	tests  int
-	any    bool
+	added  bool
 }
 
-var errTooMany = fmt.Errorf("there are more than %d tests", MaxTests)
+var errTooManyTests = fmt.Errorf("there are more than %d tests", MaxTests)
 
 // Add reads a report; name is what people know it by. It doesn't fail: one that
 // can't be read to its end is noted, and counts with the tests that it has told
 // until then.
 func (r *Reports) Add(name string, in io.Reader) {
-	r.any = true
+	r.added = true
 	tests := r.tests
-	err := parse(in, r.Secrets, r.found)
+	err := parse(in, r.Secrets, r.addTest)
 	syntax, isSyntax := errors.AsType[*xml.SyntaxError](err)
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF) || isSyntax && syntax.Msg == "unexpected EOF":
@@ -56,22 +56,22 @@ func (r *Reports) Add(name string, in io.Reader) {
 
 // Broken notes a report that could not even be opened.
 func (r *Reports) Broken(name string, reason error) {
-	r.any = true
+	r.added = true
 	if r.broken++; r.broken <= maxBroken {
-		r.sum.Broken = append(r.sum.Broken, cut(oneLine(hide(r.Secrets, name)), maxName)+": "+cut(oneLine(hide(r.Secrets, reason.Error())), maxReason))
+		r.sum.Broken = append(r.sum.Broken, truncate(oneLine(maskSecrets(r.Secrets, name)), maxName)+": "+truncate(oneLine(maskSecrets(r.Secrets, reason.Error())), maxReason))
 	}
 }
 
 // Report is the sum; nil where no report was added.
 func (r *Reports) Report() *fsm.TestReport {
-	if !r.any {
+	if !r.added {
 		return nil
 	}
 	sum := r.sum
 	if n := r.broken - len(sum.Broken); n > 0 {
 		sum.Broken = append(slices.Clone(sum.Broken), fmt.Sprintf("and %d more", n))
 	}
-	sum = r.bounded(sum)
+	sum = r.finish(sum)
 	return &sum
 }
 
@@ -79,21 +79,21 @@ func (r *Reports) Report() *fsm.TestReport {
 // end, with what it has told until then.
 func Parse(in io.Reader) (fsm.TestReport, error) {
 	var r Reports
-	err := parse(in, nil, r.found)
-	return r.bounded(r.sum), err
+	err := parse(in, nil, r.addTest)
+	return r.finish(r.sum), err
 }
 
-func (r *Reports) found(c testCase) error {
+func (r *Reports) addTest(c testCase) error {
 	if r.tests++; r.tests > MaxTests {
-		return errTooMany
+		return errTooManyTests
 	}
 	suite, name := oneLine(c.Suite), oneLine(c.Name)
-	c.Suite, c.Name = cut(suite, maxName), cut(name, maxName)
-	c.known = c.Suite == suite && c.Name == name && name != ""
+	c.Suite, c.Name = truncate(suite, maxName), truncate(name, maxName)
+	c.exactName = c.Suite == suite && c.Name == name && name != ""
 	if c.Name == "" {
 		c.Name = "(without a name)"
 	}
-	c.Text = cut(c.Text, fsm.MaxFailureText)
+	c.Text = truncate(c.Text, fsm.MaxFailureText)
 	r.sum.Time += c.Time
 	switch c.result {
 	case skipped:
@@ -106,7 +106,7 @@ func (r *Reports) found(c testCase) error {
 	}
 	if c.Time > 0 {
 		c.Text = ""
-		r.sum.Slowest = insert(r.sum.Slowest, c.TestCase)
+		r.sum.Slowest = insertSlowest(r.sum.Slowest, c.TestCase)
 	}
 	return nil
 }
@@ -128,11 +128,11 @@ func (r *Reports) fail(c testCase) {
 // a second one of the same name. Its failure stays: two tests may have one name.
 func (r *Reports) pass(c testCase) {
 	r.sum.Passed++
-	if c.known {
+	if c.exactName {
 		r.passed = append(r.passed, hash(c.Suite, c.Name))
 	}
 	key := [2]string{c.Suite, c.Name}
-	if again, before := r.failed[key]; before && !again && c.known {
+	if passedSince, failedBefore := r.failed[key]; failedBefore && !passedSince && c.exactName {
 		r.failed[key] = true
 		c.flaky, c.Text = true, ""
 	}
@@ -143,7 +143,7 @@ func (r *Reports) pass(c testCase) {
 
 // insert keeps the slowest, the slowest first; of two that are as slow the one that
 // was there.
-func insert(slowest []fsm.TestCase, c fsm.TestCase) []fsm.TestCase {
+func insertSlowest(slowest []fsm.TestCase, c fsm.TestCase) []fsm.TestCase {
 	i, _ := slices.BinarySearchFunc(slowest, c, func(a, b fsm.TestCase) int {
 		return cmp.Or(cmp.Compare(b.Time, a.Time), -1)
 	})
@@ -155,16 +155,16 @@ func insert(slowest []fsm.TestCase, c fsm.TestCase) []fsm.TestCase {
 }
 
 // more stands at the end of what was cut.
-const more = "…"
+const ellipsis = "…"
 
 // cut shortens a text to n bytes without breaking a character.
-func cut(s string, n int) string {
+func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
-	for n -= len(more); n > 0 && !utf8.RuneStart(s[n]); n-- {
+	for n -= len(ellipsis); n > 0 && !utf8.RuneStart(s[n]); n-- {
 	}
-	return s[:n] + more
+	return s[:n] + ellipsis
 }
 
 func oneLine(s string) string {

@@ -9,17 +9,17 @@ import (
 // times that, as it keeps each attribute; a failure's message may be one.
 const maxTag = 1 << 20
 
-var errTag = fmt.Errorf("a tag of it is larger than %d bytes", maxTag)
+var errTagTooLarge = fmt.Errorf("a tag of it is larger than %d bytes", maxTag)
 
 // tags passes on what it reads, until a tag is too large. It doesn't know what is
 // a comment or CDATA: a < in one begins a tag for it too, and the next < another.
-type tags struct {
+type tagLimiter struct {
 	r     io.Reader
 	size  int  // of the tag that is open; 0 for none
 	quote byte // that is open in the tag
 }
 
-func (t *tags) Read(p []byte) (int, error) {
+func (t *tagLimiter) Read(p []byte) (int, error) {
 	n, err := t.r.Read(p)
 	for _, b := range p[:n] {
 		switch {
@@ -42,7 +42,7 @@ func (t *tags) Read(p []byte) (int, error) {
 			t.size++
 		}
 		if t.size > maxTag {
-			return 0, errTag
+			return 0, errTagTooLarge
 		}
 	}
 	return n, err

@@ -7,15 +7,15 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// bounded brings the sum within what the replicated state can bear. What failed comes
-// first.
+// finish truncates sum to the size limits of the replicated state, and fills the remaining space with hashes of the
+// passed tests.
 func (r *Reports) finish(sum fsm.TestReport) fsm.TestReport {
 	sum = truncateReport(sum)
 	sum.Passes = r.passes(fsm.MaxReport - sum.Size())
 	return sum
 }
 
-// bound bounds what the tests say, the first failures first.
+// truncateReport limits the total size of test names and failure texts. Earlier failures take priority.
 func truncateReport(r fsm.TestReport) fsm.TestReport {
 	names := fsm.MaxReportNames
 	r.Failures = takeWithin(r.Failures, &names)
@@ -44,13 +44,13 @@ func truncateReport(r fsm.TestReport) fsm.TestReport {
 	return r
 }
 
-// named are the first tests, in a list of their own, as far as there is room for
-// their names.
+// takeWithin returns a copy of the longest prefix of tests whose names fit in budget, and reduces budget
+// accordingly.
 func takeWithin(tests []fsm.TestCase, budget *int) []fsm.TestCase {
 	for i := range tests {
 		size := tests[i].Size() - len(tests[i].Text)
 		if *budget < size {
-			*budget = 0 // for what is behind it
+			*budget = 0 // leave nothing for later lists
 			return slices.Clone(tests[:i])
 		}
 		*budget -= size

@@ -14,17 +14,17 @@ import (
 	"github.com/codepr/narwhal/internal/textfile"
 )
 
-// cleaned is a report as UTF-8 in which every character is one that XML allows:
-// encoding/xml would give up at the first that isn't.
+// sanitizer converts a report to UTF-8 and replaces the characters that XML forbids. encoding/xml would stop at the
+// first one.
 type sanitizer struct {
 	in      *bufio.Reader
-	latin1  bool // the bytes are code points
+	latin1  bool // the input is ISO-8859-1
 	pending []byte
 }
 
 var encodingPattern = regexp.MustCompile(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']*)["']`)
 
-// clean looks at the report's first bytes to tell its encoding.
+// newSanitizer detects the report's encoding from its first bytes.
 func newSanitizer(r io.Reader) (*sanitizer, error) {
 	c := &sanitizer{in: bufio.NewReaderSize(r, 32<<10)}
 	head, err := c.in.Peek(1 << 10)
@@ -47,7 +47,7 @@ func newSanitizer(r io.Reader) (*sanitizer, error) {
 	}
 	switch strings.ToLower(string(declared[1])) {
 	case "utf-8", "utf8", "us-ascii", "ascii":
-	case "iso-8859-1", "latin1", "latin-1", "windows-1252": // the last differs in some quotes and dashes
+	case "iso-8859-1", "latin1", "latin-1", "windows-1252": // windows-1252 differs only in some quotes and dashes
 		c.latin1 = true
 	default:
 		return nil, fmt.Errorf("its encoding is %q: UTF-8 and ISO-8859-1 can be read", declared[1])
@@ -72,13 +72,12 @@ func (c *sanitizer) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// plain are the bytes that need no look at: ASCII without controls and &.
+// isPlain reports whether b can be copied unchanged: ASCII other than "&" and the forbidden control characters.
 func isPlain(b byte) bool {
 	return b >= 0x20 && b < 0x7f && b != '&' || b == '\n' || b == '\t' || b == '\r'
 }
 
-// next gives the next piece: a run of plain bytes, or one character made clean.
-// What it gives is good until it is called again.
+// next returns a run of plain bytes or one sanitized character. The result is valid until the next call.
 func (c *sanitizer) next() ([]byte, error) {
 	if _, err := c.in.Peek(1); err != nil {
 		return nil, err
@@ -99,11 +98,12 @@ func (c *sanitizer) next() ([]byte, error) {
 		b, err := c.in.ReadByte()
 		return encodeRune(rune(b)), err
 	}
-	r, _, err := c.in.ReadRune() // U+FFFD where it is none
+	r, _, err := c.in.ReadRune() // U+FFFD for invalid UTF-8
 	return encodeRune(r), err
 }
 
-// reference gives & itself, but U+FFFD for a number that no character has.
+// reference handles an "&". It replaces a numeric reference to a forbidden character with U+FFFD, and otherwise
+// passes the "&" through.
 func (c *sanitizer) reference() ([]byte, error) {
 	const longest = len("&#x0010ffff;")
 	buf, _ := c.in.Peek(longest)
@@ -129,7 +129,7 @@ func encodeRune(r rune) []byte {
 	return utf8.AppendRune(nil, r)
 }
 
-// inXML is the production Char of XML 1.0.
+// isXMLChar reports whether r matches the Char production of XML 1.0.
 func isXMLChar(r rune) bool {
 	return r == '\t' || r == '\n' || r == '\r' || r >= 0x20 && r <= 0xd7ff || r >= 0xe000 && r <= 0xfffd || r >= 0x10000 && r <= utf8.MaxRune
 }

@@ -1,18 +1,15 @@
-// Package junit owns what JUnit XML reports say: it reads those of the tools that
-// write them, each in its own dialect, and sums them up as an fsm.TestReport. It
-// is pure: where reports lie and who may read them is not its business.
+// Package junit parses JUnit XML reports, in the dialects of common test tools, and summarizes them as an
+// fsm.TestReport. The caller finds and opens the files.
 //
-// Reports come from jobs, so nothing in one is trusted: size, depth and number are
-// bounded, entities that a report defines are never expanded, and what is kept is
-// cut to what the replicated state can bear. A report that breaks off counts with
-// what it has said until then, and is named in TestReport.Broken.
+// Reports come from jobs and are untrusted. Their size, depth and number of tests are limited, entities that they
+// define are never expanded, and the summary is truncated to fit the replicated state. If a report is incomplete,
+// the tests read so far still count, and the report is listed in TestReport.Broken.
 //
-// What a report says is shown to people and kept by all voters, so that secrets are
-// taken out of it as it is read, before anything is cut.
+// The summary is shown to users and stored by every voter, so secrets are masked during parsing, before any
+// truncation.
 //
-// Characters that XML forbids, which tools copy from a test's output all the
-// same, are read as U+FFFD, and so are bytes that are no UTF-8; unknown entities are
-// left as they are written.
+// Tools often copy characters that XML forbids from a test's output. These and invalid UTF-8 are read as U+FFFD.
+// Unknown entities are left unchanged.
 //
-// Start reading at Reports; flaky.go compares two runs.
+// Start reading at Reports. flaky.go compares two runs.
 package junit

@@ -6,13 +6,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Flaky are the tests that failed in one of two runs of the same job at the same
-// commit and passed in the other, in a's order and then b's, each once; with those
-// that either run has found to be so by itself.
+// Flaky compares two runs of the same job at the same commit. It returns the tests that either run marked as flaky,
+// followed by those that failed in one run and passed in the other. Within each group a's tests come first, and no
+// test is listed twice.
 //
-// A test counts only where a report names it as failed, and the other knows that it
-// passed: one that was skipped there, or not run, is not flaky. Both know a bounded
-// number of tests, so that some that are may be missed.
+// A test that was skipped or not run in the other run is not flaky. Each report records a limited number of failures
+// and passes, so some flaky tests may be missed.
 func Flaky(a, b fsm.TestReport) []fsm.TestCase {
 	var out []fsm.TestCase
 	for _, c := range slices.Concat(a.Flaky, b.Flaky, failedOnlyIn(&a, &b), failedOnlyIn(&b, &a)) {
@@ -23,7 +22,7 @@ func Flaky(a, b fsm.TestReport) []fsm.TestCase {
 	return out
 }
 
-// onlyIn are the failures of a that passed in b.
+// failedOnlyIn returns the tests that failed in a and passed in b.
 func failedOnlyIn(a, b *fsm.TestReport) (out []fsm.TestCase) {
 	for i := range a.Failures {
 		if passedIn(b, &a.Failures[i]) {

@@ -7,17 +7,17 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// hide takes the secrets out of a text that is whole. It comes before a text is cut
-// or its line ends are changed: what is left of a secret then is none of its forms.
+// maskSecrets masks the secrets in a complete text. Call it before truncating the text or changing its line endings,
+// because a partial or altered secret is no longer recognized.
 func maskSecrets(secrets *mask.Set, text string) string {
 	return strings.ToValidUTF8(secrets.String(text), "\ufffd")
 }
 
-// hidden gathers the beginning of a text that comes in pieces, without its secrets.
-// What may be the beginning of one is not in it where the text goes on beyond most.
+// maskedText collects the start of a text that arrives in chunks, and masks its secrets. If the text exceeds limit,
+// trailing bytes that could be the start of a secret are dropped.
 type maskedText struct {
 	stream  *mask.Stream
-	limit   int // bytes; a little more may be there
+	limit   int // in bytes; out may be slightly longer
 	out     []byte
 	started bool
 	full    bool
@@ -36,7 +36,7 @@ func (h *maskedText) add(piece []byte) {
 	}
 }
 
-// text ends it.
+// text finishes masking and returns the result.
 func (h *maskedText) text() string {
 	if !h.full {
 		h.out = h.stream.Close(h.out)

@@ -23,7 +23,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
 
-// TestTools reads what each tool writes, hand-written in its dialect.
+// TestTools parses a sample report in the dialect of each supported tool.
 func TestTools(t *testing.T) {
 	names, err := filepath.Glob("testdata/*.xml")
 	if err != nil || len(names) < 12 {
@@ -111,7 +111,7 @@ func TestReportLimits(t *testing.T) {
 		t.Errorf("it says %q", r.Broken)
 	}
 	checkSize(t, r)
-	// Others find their place where the names are short.
+	// With short names, there is also room for the flaky and the slowest tests.
 	r = parse(t, suite(strings.ReplaceAll(b.String(), strings.Repeat("n", 1000), "")))
 	if len(r.Failures) != fsm.MaxFailures || len(r.Flaky) != fsm.MaxFlaky || len(r.Slowest) != fsm.MaxSlowest {
 		t.Errorf("%d, %d, %d are listed", len(r.Failures), len(r.Flaky), len(r.Slowest))
@@ -122,7 +122,7 @@ func TestReportLimits(t *testing.T) {
 		}
 	}
 	checkSize(t, r)
-	// So do reports of which nothing can be read.
+	// The size limit also holds with many unreadable reports.
 	var sum junit.Reports
 	for i := range 50 {
 		sum.Add(fmt.Sprint(i, strings.Repeat("n", 1000)), strings.NewReader(`<`+strings.Repeat("x", 1000)+`>`))
@@ -131,7 +131,7 @@ func TestReportLimits(t *testing.T) {
 	checkSize(t, *sum.Report())
 }
 
-// withinBounds compares with what the state takes, and Size with what the log has.
+// checkSize checks that r fits in the replicated state, and that Size is close to its size in the Raft log.
 func checkSize(t *testing.T, r fsm.TestReport) {
 	t.Helper()
 	data, err := fsm.EncodeCommand(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Outcome: fsm.Outcome{Tests: &r}}})
@@ -140,7 +140,7 @@ func checkSize(t *testing.T, r fsm.TestReport) {
 	}
 }
 
-// repeat is text without end, or n of it.
+// repeat is a reader that yields text n times, or forever if n is negative.
 type repeat struct {
 	text string
 	n    int
@@ -160,7 +160,7 @@ func (r *repeat) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// endless gives text over and over, in pieces of some size.
+// endless returns a reader that repeats text forever, in chunks of about 4 KiB.
 func endless(text string) io.Reader {
 	return &repeat{text: strings.Repeat(text, 1+4096/len(text)), n: -1}
 }
@@ -196,7 +196,7 @@ func TestHostileReports(t *testing.T) {
 	}
 }
 
-// What is made of a tag is many times its size, so that tags are bounded too.
+// The decoder allocates many times the size of a tag, so the limit on tags must bound its memory.
 func TestMemory(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -231,8 +231,8 @@ func TestReports(t *testing.T) {
 	}
 }
 
-// TestSecretsAreHidden in all that a report may say, also where a text is cut in the
-// middle of one.
+// TestSecretsAreMasked checks every text field of the summary, including texts that are truncated in the middle of a
+// secret.
 func TestSecretsAreMasked(t *testing.T) {
 	const token, word = "hunter2&co<secret>", "a-plain-word"
 	xmlToken := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(token)
@@ -314,8 +314,8 @@ func TestFlaky(t *testing.T) {
 	}
 }
 
-// TestFlakyOfManyTests bounds what is known of those that passed: of more it can't be
-// said that they are flaky, and it isn't.
+// TestFlakyOfManyTests checks the limit on recorded passes. A test whose pass was not recorded must not be reported
+// as flaky.
 func TestFlakyOfManyTests(t *testing.T) {
 	all := func(n int, verdict string) string {
 		var out strings.Builder

@@ -14,14 +14,14 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// What a report may have at most.
+// Limits on reports.
 const (
 	MaxSize  = 32 << 20 // bytes
-	MaxDepth = 64       // elements within each other
-	MaxTests = 100_000  // of all reports that are summed up together
+	MaxDepth = 64       // nested elements
+	MaxTests = 100_000  // in all reports of one attempt
 )
 
-// result is what became of a test.
+// result is the outcome of a test.
 type result int
 
 const (
@@ -30,26 +30,26 @@ const (
 	skipped
 )
 
-// testCase is a test of a report.
+// testCase is one test in a report.
 type testCase struct {
 	fsm.TestCase
 	result    result
-	flaky     bool // it failed first, and passed when it was run again
-	exactName bool // it has a name, which is whole: what is left of one may be another's too
+	flaky     bool // failed at first, then passed on a rerun
+	exactName bool // the name is neither empty nor truncated, so it identifies the test
 }
 
-// parser goes through one report.
+// parser parses one report.
 type parser struct {
 	xml     *xml.Decoder
 	secrets *mask.Set
-	emit    func(testCase) error // is given each test
-	suites  []string             // names of the suites that are open
+	emit    func(testCase) error // called for each test
+	suites  []string             // names of the enclosing suites
 	depth   int
 }
 
 var errTooLarge = fmt.Errorf("it is larger than %d bytes", MaxSize)
 
-// limited is a reader that fails where a report is too large, instead of ending.
+// limitedReader is like io.LimitedReader, but returns errTooLarge instead of io.EOF at the limit.
 type limitedReader struct {
 	r    io.Reader
 	left int64
@@ -64,8 +64,8 @@ func (l *limitedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// parse gives each test of the report to found, whose errors end it. Secrets are
-// hidden in the tests, but not in the error.
+// parse calls emit for each test in the report, and stops if emit returns an error. Secrets are masked in the tests,
+// but not in the returned error.
 func parse(r io.Reader, secrets *mask.Set, emit func(testCase) error) error {
 	in, err := newSanitizer(&limitedReader{r, MaxSize + 1})
 	if err != nil {
@@ -73,7 +73,7 @@ func parse(r io.Reader, secrets *mask.Set, emit func(testCase) error) error {
 	}
 	p := &parser{xml: xml.NewDecoder(&tagLimiter{r: in}), secrets: secrets, emit: emit}
 	p.xml.Strict = false
-	p.xml.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // it is UTF-8 by now
+	p.xml.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // already UTF-8
 	root, err := p.root()
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (p *parser) root() (xml.StartElement, error) {
 	}
 }
 
-// element reads a suite, or what lies around suites, to its end.
+// element reads a testsuite or testsuites element to its end.
 func (p *parser) element(start xml.StartElement) error {
 	if p.depth++; p.depth > MaxDepth {
 		return fmt.Errorf("its elements are more than %d deep", MaxDepth)
@@ -126,14 +126,14 @@ func (p *parser) element(start xml.StartElement) error {
 	}
 }
 
-// child reads an element of a suite.
+// child reads a child element of a suite.
 func (p *parser) child(start xml.StartElement) error {
 	switch start.Name.Local {
 	case "testcase":
 		return p.test(start)
 	case "testsuite", "testsuites":
 		return p.element(start)
-	case "failure", "error": // of the suite itself: it could not be set up
+	case "failure", "error": // the suite itself failed, for example during setup
 		text, err := p.failureText(start)
 		if err != nil {
 			return err
@@ -143,7 +143,7 @@ func (p *parser) child(start xml.StartElement) error {
 	return p.skip()
 }
 
-// token is the next one; a report that ends here is broken.
+// token returns the next token inside an element. The end of the input is an error there.
 func (p *parser) token() (xml.Token, error) {
 	token, err := p.xml.Token()
 	if errors.Is(err, io.EOF) {
@@ -152,7 +152,7 @@ func (p *parser) token() (xml.Token, error) {
 	return token, err
 }
 
-// skip reads to the end of the element that has just begun.
+// skip reads to the end of the element that has just started.
 func (p *parser) skip() error {
 	for depth := 1; depth > 0; {
 		token, err := p.token()
@@ -181,7 +181,7 @@ func (p *parser) suite() string {
 	return ""
 }
 
-// test reads a test to its end.
+// test reads a testcase element to its end.
 func (p *parser) test(start xml.StartElement) error {
 	c := testCase{TestCase: fsm.TestCase{Suite: p.attr(start, "classname"), Name: p.attr(start, "name")}}
 	c.Time = parseSeconds(attr(start, "time"))
@@ -207,7 +207,7 @@ func (p *parser) test(start xml.StartElement) error {
 	}
 }
 
-// verdict reads an element of a test. One that failed stays so whatever follows.
+// testChild reads a child element of a testcase. Once a test has failed, later elements do not change its result.
 func (p *parser) testChild(c *testCase, start xml.StartElement) error {
 	switch start.Name.Local {
 	case "failure", "error":
@@ -216,7 +216,7 @@ func (p *parser) testChild(c *testCase, start xml.StartElement) error {
 			c.result, c.Text = failed, text
 		}
 		return err
-	case "flakyFailure", "flakyError": // of a run before the one that passed
+	case "flakyFailure", "flakyError": // a failed run before the one that passed
 		text, err := p.failureText(start)
 		if c.result == passed && !c.flaky {
 			c.flaky, c.Text = true, text
@@ -230,7 +230,7 @@ func (p *parser) testChild(c *testCase, start xml.StartElement) error {
 	return p.skip()
 }
 
-// text is what a failure says: its message, and its text where that says more.
+// failureText returns a failure's message attribute and body. It omits the message if the body contains it.
 func (p *parser) failureText(start xml.StartElement) (string, error) {
 	message := truncate(p.attr(start, "message"), fsm.MaxFailureText)
 	body := maskedText{stream: p.secrets.Stream(), limit: 2 * fsm.MaxFailureText}
@@ -265,7 +265,7 @@ func (p *parser) failureText(start xml.StartElement) (string, error) {
 	return text, nil
 }
 
-// attr is an attribute without the space around it.
+// attr returns an attribute's value, masked and trimmed.
 func (p *parser) attr(e xml.StartElement, name string) string {
 	return strings.TrimSpace(maskSecrets(p.secrets, attr(e, name)))
 }
@@ -281,8 +281,8 @@ func attr(e xml.StartElement, name string) string {
 
 const maxTestTime = 1000 * time.Hour
 
-// seconds reads a time: "1.5", "1,234.567" as surefire writes from 1,000 seconds
-// on, "0,123" as tools do where that is how a number is written. What is none is zero.
+// parseSeconds parses a time attribute. It accepts "1.5", "1,234.567" (Surefire's format from 1,000 seconds on) and
+// "0,123" (locales with a decimal comma). It returns zero for invalid input.
 func parseSeconds(s string) time.Duration {
 	s = strings.TrimSuffix(strings.TrimSpace(s), "s")
 	if whole, part, ok := strings.Cut(s, ","); ok {

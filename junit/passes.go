@@ -9,15 +9,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// hash stands for a test's name. Of two tests in four billion it is the same.
+// hash returns a 32-bit hash of a test's name. Two names collide with a probability of one in four billion.
 func hash(suite, name string) uint32 {
 	sum := sha256.Sum256([]byte(suite + "\x00" + name))
 	return binary.BigEndian.Uint32(sum[:])
 }
 
-// passes are the hashes of those that passed and didn't fail, as TestReport.Passes
-// holds them, in room bytes. The smallest are kept, so that they are those of the same
-// tests in each run.
+// passes encodes TestReport.Passes in at most budget bytes: the sorted hashes of the tests that passed and never
+// failed. If not all fit, it keeps the smallest hashes, so that every run keeps the same tests.
 func (r *Reports) passes(budget int) []byte {
 	failed := make(map[uint32]bool, len(r.failed))
 	for key := range r.failed {

@@ -2,14 +2,13 @@ package junit
 
 import "github.com/codepr/narwhal/fsm"
 
-// sameCommit bounds the builds that are looked through for other runs of a commit.
+// maxBuildsSearched limits how many builds RunsOf searches for other runs of a commit.
 const maxBuildsSearched = 500
 
-// Runs are the reports of all runs of a commit, by the jobs' names.
+// Runs holds the test reports of all runs of a commit, by job name.
 type Runs map[string][]fsm.TestReport
 
-// RunsOf gives those of a build's commit: its own attempts, and those of the newest
-// builds around it of the same commit.
+// RunsOf returns the reports of b's attempts and of nearby builds of the same commit.
 func RunsOf(s *fsm.State, b *fsm.Build) Runs {
 	runs := make(Runs)
 	searched := 0
@@ -31,7 +30,8 @@ func RunsOf(s *fsm.State, b *fsm.Build) Runs {
 	return runs
 }
 
-// Flaky are the report's own, and those that another run of the job contradicts.
+// Flaky returns the tests that report marks as flaky, and those that had the opposite result in another run of the
+// job.
 func (r Runs) Flaky(job string, report fsm.TestReport) []fsm.TestCase {
 	out := Flaky(report, report)
 	for _, other := range r[job] {

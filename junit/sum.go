@@ -16,19 +16,19 @@ import (
 )
 
 const (
-	maxName   = 256 // bytes of a test's or suite's name
-	maxBroken = 20  // reports that are named
-	maxReason = 300 // bytes of why one could not be read
+	maxName   = 256 // bytes in a test or suite name
+	maxBroken = 20  // unreadable reports that are listed by name
+	maxReason = 300 // bytes in the reason why a report is unreadable
 )
 
-// Reports sums up the reports of one attempt. Its zero value has none.
+// Reports summarizes the reports of one attempt. The zero value is ready to use.
 type Reports struct {
-	// Secrets are hidden in all that the sum says; nil hides nothing.
+	// Secrets are masked in all text of the summary. It may be nil.
 	Secrets *mask.Set
 
 	sum    fsm.TestReport
-	failed map[[2]string]bool // those that failed; true once one of that name passed
-	passed []uint32           // hashes of those that passed
+	failed map[[2]string]bool // failed tests; true once a test of the same name has passed
+	passed []uint32           // hashes of the passed tests
 	broken int
 	tests  int
 	added  bool
@@ -36,9 +36,8 @@ type Reports struct {
 
 var errTooManyTests = fmt.Errorf("there are more than %d tests", MaxTests)
 
-// Add reads a report; name is what people know it by. It doesn't fail: one that
-// can't be read to its end is noted, and counts with the tests that it has told
-// until then.
+// Add reads a report. name identifies it in messages. If the report cannot be read to its end, Add records it as
+// broken and keeps the tests read so far.
 func (r *Reports) Add(name string, in io.Reader) {
 	r.added = true
 	tests := r.tests
@@ -54,7 +53,7 @@ func (r *Reports) Add(name string, in io.Reader) {
 	}
 }
 
-// Broken notes a report that could not even be opened.
+// Broken records a report that could not be opened or parsed.
 func (r *Reports) Broken(name string, reason error) {
 	r.added = true
 	if r.broken++; r.broken <= maxBroken {
@@ -62,7 +61,7 @@ func (r *Reports) Broken(name string, reason error) {
 	}
 }
 
-// Report is the sum; nil where no report was added.
+// Report returns the summary, or nil if no report was added.
 func (r *Reports) Report() *fsm.TestReport {
 	if !r.added {
 		return nil
@@ -75,8 +74,7 @@ func (r *Reports) Report() *fsm.TestReport {
 	return &sum
 }
 
-// Parse reads one report; its error is that of a report that can't be read to its
-// end, with what it has told until then.
+// Parse reads one report. If it cannot read the report to its end, it returns the tests read so far and an error.
 func Parse(in io.Reader) (fsm.TestReport, error) {
 	var r Reports
 	err := parse(in, nil, r.addTest)
@@ -124,8 +122,8 @@ func (r *Reports) fail(c testCase) {
 	}
 }
 
-// pass also sees a test that failed before and was run again, of which tools make
-// a second one of the same name. Its failure stays: two tests may have one name.
+// pass records a passed test. If a test of the same name failed earlier, it is marked as flaky, because tools report
+// a rerun as a second test. The failure still counts, because two different tests may share a name.
 func (r *Reports) pass(c testCase) {
 	r.sum.Passed++
 	if c.exactName {
@@ -141,8 +139,8 @@ func (r *Reports) pass(c testCase) {
 	}
 }
 
-// insert keeps the slowest, the slowest first; of two that are as slow the one that
-// was there.
+// insertSlowest adds c to the list of slowest tests, which is sorted by descending time. On a tie, the earlier test
+// comes first.
 func insertSlowest(slowest []fsm.TestCase, c fsm.TestCase) []fsm.TestCase {
 	i, _ := slices.BinarySearchFunc(slowest, c, func(a, b fsm.TestCase) int {
 		return cmp.Or(cmp.Compare(b.Time, a.Time), -1)
@@ -154,10 +152,10 @@ func insertSlowest(slowest []fsm.TestCase, c fsm.TestCase) []fsm.TestCase {
 	return slowest[:min(len(slowest), fsm.MaxSlowest)]
 }
 
-// more stands at the end of what was cut.
+// ellipsis marks the end of truncated text.
 const ellipsis = "…"
 
-// cut shortens a text to n bytes without breaking a character.
+// truncate shortens s to n bytes without splitting a character.
 func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s

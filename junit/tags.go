@@ -5,18 +5,18 @@ import (
 	"io"
 )
 
-// maxTag is how many bytes a tag with its attributes may have. A decoder takes many
-// times that, as it keeps each attribute; a failure's message may be one.
+// maxTag limits the size of a tag with its attributes, in bytes. The decoder stores every attribute and so uses many
+// times that much memory. The limit is generous because a failure message can be an attribute.
 const maxTag = 1 << 20
 
 var errTagTooLarge = fmt.Errorf("a tag of it is larger than %d bytes", maxTag)
 
-// tags passes on what it reads, until a tag is too large. It doesn't know what is
-// a comment or CDATA: a < in one begins a tag for it too, and the next < another.
+// tagLimiter is a reader that fails when a tag exceeds maxTag. It does not track comments or CDATA: every "<" starts
+// a new tag.
 type tagLimiter struct {
 	r     io.Reader
-	size  int  // of the tag that is open; 0 for none
-	quote byte // that is open in the tag
+	size  int  // bytes in the current tag; 0 outside a tag
+	quote byte // the open quote character in the tag, or 0
 }
 
 func (t *tagLimiter) Read(p []byte) (int, error) {

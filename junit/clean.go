@@ -39,7 +39,7 @@ func newSanitizer(r io.Reader) (*sanitizer, error) {
 		c.in = bufio.NewReaderSize(textfile.NewUTF16Reader(c.in), c.in.Size())
 		return c, nil
 	case bytes.HasPrefix(head, []byte("<\x00")) || bytes.HasPrefix(head, []byte("\x00<")):
-		return nil, errors.New("it is UTF-16 without a byte order mark; write it as UTF-8")
+		return nil, errors.New("the report is UTF-16 without a byte order mark; write it as UTF-8")
 	}
 	declared := encodingPattern.FindSubmatch(head)
 	if declared == nil {
@@ -50,7 +50,7 @@ func newSanitizer(r io.Reader) (*sanitizer, error) {
 	case "iso-8859-1", "latin1", "latin-1", "windows-1252": // windows-1252 differs only in some quotes and dashes
 		c.latin1 = true
 	default:
-		return nil, fmt.Errorf("its encoding is %q: UTF-8 and ISO-8859-1 can be read", declared[1])
+		return nil, fmt.Errorf("unsupported encoding %q; use UTF-8 or ISO-8859-1", declared[1])
 	}
 	return c, nil
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/codepr/narwhal/junit"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
+var rewrite = flag.Bool("rewrite", false, "update the golden files")
 
 // TestTools parses a sample report in the dialect of each supported tool.
 func TestTools(t *testing.T) {
@@ -43,7 +43,7 @@ func TestTools(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got != "" && got != string(text)+"\n" {
-				t.Errorf("%s reads otherwise byte by byte:\n%s", name, text)
+				t.Errorf("%s: the result differs when read byte by byte:\n%s", name, text)
 			}
 			got = string(text) + "\n"
 		}
@@ -78,7 +78,7 @@ func TestTimes(t *testing.T) {
 		" 2 ": 2 * time.Second, "3s": 3 * time.Second, "soon": 0, "1e999": 0,
 	} {
 		if got := parse(t, suite(`<testcase name="a" time="`+text+`"/>`)).Time; got != want {
-			t.Errorf("%q is %v, want %v", text, got, want)
+			t.Errorf("time %q = %v, want %v", text, got, want)
 		}
 	}
 }
@@ -105,16 +105,16 @@ func TestReportLimits(t *testing.T) {
 		}
 	}
 	if whole != fsm.MaxReportTexts/fsm.MaxFailureText || texts > fsm.MaxReportTexts+3*fsm.MaxFailures {
-		t.Errorf("%d texts are whole, all have %d bytes", whole, texts)
+		t.Errorf("%d texts are complete; all texts total %d bytes", whole, texts)
 	}
-	if len(r.Broken) != 1 || !strings.Contains(r.Broken[0], "cut short: a report keeps 16 KiB") {
-		t.Errorf("it says %q", r.Broken)
+	if len(r.Broken) != 1 || !strings.Contains(r.Broken[0], "truncated; a report keeps 16 KiB") {
+		t.Errorf("Broken = %q, want one truncation notice", r.Broken)
 	}
 	checkSize(t, r)
 	// With short names, there is also room for the flaky and the slowest tests.
 	r = parse(t, suite(strings.ReplaceAll(b.String(), strings.Repeat("n", 1000), "")))
 	if len(r.Failures) != fsm.MaxFailures || len(r.Flaky) != fsm.MaxFlaky || len(r.Slowest) != fsm.MaxSlowest {
-		t.Errorf("%d, %d, %d are listed", len(r.Failures), len(r.Flaky), len(r.Slowest))
+		t.Errorf("listed %d failures, %d flaky and %d slowest tests, want the maximum of each", len(r.Failures), len(r.Flaky), len(r.Slowest))
 	}
 	for i, c := range r.Slowest {
 		if c.Text != "" || i > 0 && c.Time > r.Slowest[i-1].Time || c.Time < 95*time.Second {
@@ -136,7 +136,7 @@ func checkSize(t *testing.T, r fsm.TestReport) {
 	t.Helper()
 	data, err := fsm.EncodeCommand(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Outcome: fsm.Outcome{Tests: &r}}})
 	if err != nil || r.Size() > fsm.MaxReport || len(data) > r.Size()+1000 {
-		t.Errorf("its size is %d, and encoded %d bytes, %v", r.Size(), len(data), err)
+		t.Errorf("Size() = %d, encoded size %d, error %v", r.Size(), len(data), err)
 	}
 }
 
@@ -169,26 +169,26 @@ func TestHostileReports(t *testing.T) {
 	laughs := `<!DOCTYPE x [<!ENTITY a "ha"><!ENTITY b "&a;&a;&a;&a;&a;&a;&a;&a;"><!ENTITY c "&b;&b;&b;&b;&b;&b;"><!ENTITY f SYSTEM "file:///etc/passwd">]>`
 	r := parse(t, laughs+suite(`<testcase name="&c;"><failure message="&f;">&c;&c;</failure></testcase>`))
 	if r.Failures[0].Name != "&c;" || r.Failures[0].Text != "&f;\n&c;&c;" {
-		t.Errorf("entities became %+v", r.Failures)
+		t.Errorf("entities were expanded: %+v", r.Failures)
 	}
 	for what, c := range map[string]struct {
 		in   io.Reader
 		want string
 	}{
-		"text without end":       {io.MultiReader(strings.NewReader(`<testsuite><testcase name="a"><failure>`), endless("abc ")), "larger than 33554432 bytes"},
-		"a name without end":     {io.MultiReader(strings.NewReader(`<testsuite><testcase name="`), endless("x")), "tag of it is larger than 1048576"},
-		"attributes without end": {io.MultiReader(strings.NewReader(`<testsuite><testcase `), endless(`a=">" `)), "tag of it is larger than"},
-		"tests without end":      {io.MultiReader(strings.NewReader(`<testsuite>`), endless(`<testcase name="a"/>`)), "more than 100000 tests"},
-		"suites without end":     {endless(`<testsuite>`), "deep"},
-		"depth elsewhere":        {io.MultiReader(strings.NewReader(`<testsuite>`), endless(`<x>`)), "deep"},
-		"depth in a failure":     {io.MultiReader(strings.NewReader(`<testsuite><testcase name="a"><failure>`), endless(`<x>`)), "deep"},
-		"empty":                  {strings.NewReader(""), "empty"},
-		"a page":                 {strings.NewReader("<!DOCTYPE html><html><testsuite/></html>"), "begins with <html>"},
-		"text":                   {strings.NewReader("ok  \tpkg\t0.1s"), "empty"},
-		"UTF-16":                 {strings.NewReader("<\x00?\x00"), "UTF-16"},
-		"an unknown encoding":    {strings.NewReader(`<?xml version="1.0" encoding="EBCDIC"?><testsuite/>`), `"EBCDIC"`},
-		"breaks off":             {strings.NewReader(`<testsuite><testcase name="a"/><testcase name="b">`), "unexpected EOF"},
-		"breaks off in a tag":    {strings.NewReader(`<testsuite><testcase name="a"/><testca`), "unexpected EOF"},
+		"endless text":               {io.MultiReader(strings.NewReader(`<testsuite><testcase name="a"><failure>`), endless("abc ")), "larger than 33554432 bytes"},
+		"endless name":               {io.MultiReader(strings.NewReader(`<testsuite><testcase name="`), endless("x")), "tag is larger than 1048576"},
+		"endless attributes":         {io.MultiReader(strings.NewReader(`<testsuite><testcase `), endless(`a=">" `)), "tag is larger than"},
+		"endless tests":              {io.MultiReader(strings.NewReader(`<testsuite>`), endless(`<testcase name="a"/>`)), "more than 100000 tests"},
+		"endless suites":             {endless(`<testsuite>`), "deep"},
+		"deep unknown elements":      {io.MultiReader(strings.NewReader(`<testsuite>`), endless(`<x>`)), "deep"},
+		"deep elements in a failure": {io.MultiReader(strings.NewReader(`<testsuite><testcase name="a"><failure>`), endless(`<x>`)), "deep"},
+		"empty":                      {strings.NewReader(""), "empty"},
+		"HTML page":                  {strings.NewReader("<!DOCTYPE html><html><testsuite/></html>"), "root element is <html>"},
+		"text":                       {strings.NewReader("ok  \tpkg\t0.1s"), "empty"},
+		"UTF-16":                     {strings.NewReader("<\x00?\x00"), "UTF-16"},
+		"unknown encoding":           {strings.NewReader(`<?xml version="1.0" encoding="EBCDIC"?><testsuite/>`), `"EBCDIC"`},
+		"truncated":                  {strings.NewReader(`<testsuite><testcase name="a"/><testcase name="b">`), "unexpected EOF"},
+		"truncated in a tag":         {strings.NewReader(`<testsuite><testcase name="a"/><testca`), "unexpected EOF"},
 	} {
 		if _, err := junit.Parse(c.in); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: want an error with %q, got %v", what, c.want, err)
@@ -203,14 +203,14 @@ func TestMemory(t *testing.T) {
 	_, err := junit.Parse(io.MultiReader(strings.NewReader(`<testsuite><testcase `), endless(`a="b" `)))
 	runtime.ReadMemStats(&after)
 	if allocated := after.TotalAlloc - before.TotalAlloc; err == nil || allocated > 128<<20 {
-		t.Errorf("%d bytes were taken for a tag without end (%v)", allocated, err)
+		t.Errorf("allocated %d bytes for an endless tag; error %v", allocated, err)
 	}
 }
 
 func TestReports(t *testing.T) {
 	var r junit.Reports
 	if r.Report() != nil {
-		t.Error("a report of nothing")
+		t.Error("Report() is not nil before any report was added")
 	}
 	r.Add("a.xml", strings.NewReader(suite(`<testcase name="ok" time="2"/><testcase name="no"><failure>f</failure></testcase>`)))
 	r.Add("b.xml", strings.NewReader(`<testsuite name="s"><testcase name="ok" time="3"/><testcase name="half"/><testcase name="br`))
@@ -222,12 +222,12 @@ func TestReports(t *testing.T) {
 	if sum.Passed != 3 || sum.Failed != 1 || sum.Time != 5*time.Second || sum.Slowest[0].Time != 3*time.Second {
 		t.Errorf("%+v", sum)
 	}
-	if len(sum.Broken) != 21 || sum.Broken[0] != "b.xml: it breaks off after 2 tests" || !strings.HasPrefix(sum.Broken[1], "c .xml: it is no JUnit report") ||
+	if len(sum.Broken) != 21 || sum.Broken[0] != "b.xml: the report ends unexpectedly after 2 tests" || !strings.HasPrefix(sum.Broken[1], "c .xml: not a JUnit report") ||
 		sum.Broken[20] != "and 12 more" {
 		t.Errorf("%q", sum.Broken)
 	}
 	if again := r.Report(); len(again.Broken) != 21 {
-		t.Errorf("asked again: %q", again.Broken)
+		t.Errorf("second call of Report: Broken = %q", again.Broken)
 	}
 }
 
@@ -260,12 +260,12 @@ func TestSecretsAreMasked(t *testing.T) {
 	}
 	for _, shown := range []string{"hunter2", "secret>", "secret\\u003e", key[:32], "line one", "line two", word} {
 		if strings.Contains(string(data), shown) {
-			t.Errorf("it shows %q", shown)
+			t.Errorf("the summary leaks %q", shown)
 		}
 	}
-	for _, want := range []string{`"c ***"`, `"n ***"`, `"m ***\nt ***"`, `"one ***"`, "begins with", "g ***.xml"} {
+	for _, want := range []string{`"c ***"`, `"n ***"`, `"m ***\nt ***"`, `"one ***"`, "root element is", "g ***.xml"} {
 		if !strings.Contains(string(data), want) {
-			t.Errorf("%s is not there", want)
+			t.Errorf("the summary does not contain %s", want)
 		}
 	}
 	if t.Failed() {
@@ -287,22 +287,22 @@ func TestFlaky(t *testing.T) {
 		many += fmt.Sprint(" m", i)
 	}
 	for what, c := range map[string]struct{ a, b, want string }{
-		"failed, then passed":     {fail("x") + pass("y"), pass("x y"), "x"},
-		"passed, then failed":     {pass("x y"), fail("x") + pass("y"), "x"},
-		"each another":            {fail("x") + pass("y"), fail("y") + pass("x"), "x y"},
-		"failed both times":       {fail("x y"), fail("x") + pass("y"), "y"},
-		"was skipped":             {fail("x") + pass("y"), skip("x") + pass("y"), ""},
-		"was not run":             {fail("x") + pass("y"), pass("y"), ""},
-		"is not of the other run": {fail("x"), pass("y z"), ""},
-		"only failures run again": {fail("x y") + pass("v w"), pass("x") + fail("y"), "x"},
-		"not all are listed":      {fail("x") + pass("y"+many), pass("x") + fail("y"+many), "x y" + strings.TrimSuffix(many, " m49")},
-		"two tests of one name":   {fail("x"), pass("x") + fail("x"), ""},
-		"names that are cut":      {fail(long + "1"), pass(long + "2"), ""},
-		"tests without a name":    {`<testcase><failure/></testcase>`, `<testcase/>`, ""},
-		"and at once":             {fail(long+"1") + pass(long+"2"), "", ""},
-		"another suite":           {`<testcase classname="a" name="x"><failure/></testcase>`, `<testcase classname="b" name="x"/>`, ""},
-		"run again at once":       {fail("x") + pass("x"), fail("x") + pass("x"), "x"},
-		"both passed":             {pass("x"), pass("x"), ""},
+		"failed, then passed":           {fail("x") + pass("y"), pass("x y"), "x"},
+		"passed, then failed":           {pass("x y"), fail("x") + pass("y"), "x"},
+		"different failures":            {fail("x") + pass("y"), fail("y") + pass("x"), "x y"},
+		"failed both times":             {fail("x y"), fail("x") + pass("y"), "y"},
+		"skipped in the other run":      {fail("x") + pass("y"), skip("x") + pass("y"), ""},
+		"not run in the other run":      {fail("x") + pass("y"), pass("y"), ""},
+		"absent from the other run":     {fail("x"), pass("y z"), ""},
+		"only failures were rerun":      {fail("x y") + pass("v w"), pass("x") + fail("y"), "x"},
+		"more failures than are listed": {fail("x") + pass("y"+many), pass("x") + fail("y"+many), "x y" + strings.TrimSuffix(many, " m49")},
+		"two tests with the same name":  {fail("x"), pass("x") + fail("x"), ""},
+		"truncated names":               {fail(long + "1"), pass(long + "2"), ""},
+		"tests without a name":          {`<testcase><failure/></testcase>`, `<testcase/>`, ""},
+		"truncated names in one run":    {fail(long+"1") + pass(long+"2"), "", ""},
+		"different suites":              {`<testcase classname="a" name="x"><failure/></testcase>`, `<testcase classname="b" name="x"/>`, ""},
+		"rerun within one report":       {fail("x") + pass("x"), fail("x") + pass("x"), "x"},
+		"both passed":                   {pass("x"), pass("x"), ""},
 	} {
 		got := ""
 		for _, f := range junit.Flaky(parse(t, suite(c.a)), parse(t, suite(c.b))) {
@@ -328,18 +328,18 @@ func TestFlakyOfManyTests(t *testing.T) {
 	checkSize(t, few)
 	checkSize(t, many)
 	if len(many.Passes) != 4*fsm.MaxPasses || many.Passed != 20*fsm.MaxPasses {
-		t.Errorf("%d of %d are known", len(many.Passes)/4, many.Passed)
+		t.Errorf("recorded %d of %d passes", len(many.Passes)/4, many.Passed)
 	}
 	failed := parse(t, suite(all(20*fsm.MaxPasses, "<failure/>")))
 	if got := len(junit.Flaky(failed, few)); got != fsm.MaxFailures {
-		t.Errorf("%d are flaky, of those that are known", got)
+		t.Errorf("got %d flaky tests with all passes recorded, want MaxFailures", got)
 	}
 	if got := len(junit.Flaky(failed, many)); got == fsm.MaxFailures {
-		t.Errorf("%d are flaky, and a twentieth is known", got)
+		t.Errorf("got %d flaky tests, want fewer with only a twentieth of the passes recorded", got)
 	}
 	never := parse(t, suite(strings.ReplaceAll(all(200, "<failure/>"), "test", "never")))
 	if got := junit.Flaky(never, many); len(got) > 0 {
-		t.Errorf("%+v are flaky, and were not run", got)
+		t.Errorf("tests that did not run are reported as flaky: %+v", got)
 	}
 }
 
@@ -358,7 +358,7 @@ func FuzzParse(f *testing.F) {
 		one, _ := json.Marshal(r)
 		two, _ := json.Marshal(again)
 		if string(one) != string(two) || (err == nil) != (err2 == nil) {
-			t.Errorf("read twice: %s (%v) and %s (%v)", one, err, two, err2)
+			t.Errorf("two reads differ: %s (%v) and %s (%v)", one, err, two, err2)
 		}
 		if r.Failed < len(r.Failures) || r.Passed < 0 || r.Time < 0 {
 			t.Errorf("%+v", r)

@@ -47,7 +47,7 @@ type parser struct {
 	depth   int
 }
 
-var errTooLarge = fmt.Errorf("it is larger than %d bytes", MaxSize)
+var errTooLarge = fmt.Errorf("the report is larger than %d bytes", MaxSize)
 
 // limitedReader is like io.LimitedReader, but returns errTooLarge instead of io.EOF at the limit.
 type limitedReader struct {
@@ -86,14 +86,14 @@ func (p *parser) root() (xml.StartElement, error) {
 	for {
 		token, err := p.xml.Token()
 		if errors.Is(err, io.EOF) {
-			return xml.StartElement{}, errors.New("it is empty")
+			return xml.StartElement{}, errors.New("the report is empty")
 		}
 		if err != nil {
 			return xml.StartElement{}, err
 		}
 		if start, ok := token.(xml.StartElement); ok {
 			if name := start.Name.Local; name != "testsuites" && name != "testsuite" {
-				return start, fmt.Errorf("it is no JUnit report: it begins with <%s>", name)
+				return start, fmt.Errorf("not a JUnit report: the root element is <%s>", name)
 			}
 			return start, nil
 		}
@@ -103,7 +103,7 @@ func (p *parser) root() (xml.StartElement, error) {
 // element reads a testsuite or testsuites element to its end.
 func (p *parser) element(start xml.StartElement) error {
 	if p.depth++; p.depth > MaxDepth {
-		return fmt.Errorf("its elements are more than %d deep", MaxDepth)
+		return fmt.Errorf("elements are nested more than %d levels deep", MaxDepth)
 	}
 	defer func() { p.depth-- }()
 	if start.Name.Local == "testsuite" {
@@ -166,7 +166,7 @@ func (p *parser) skip() error {
 			depth--
 		}
 		if p.depth+depth > MaxDepth {
-			return fmt.Errorf("its elements are more than %d deep", MaxDepth)
+			return fmt.Errorf("elements are nested more than %d levels deep", MaxDepth)
 		}
 	}
 	return nil
@@ -242,7 +242,7 @@ func (p *parser) failureText(start xml.StartElement) (string, error) {
 		switch token := token.(type) {
 		case xml.StartElement:
 			if depth++; p.depth+depth > MaxDepth {
-				return "", fmt.Errorf("its elements are more than %d deep", MaxDepth)
+				return "", fmt.Errorf("elements are nested more than %d levels deep", MaxDepth)
 			}
 		case xml.EndElement:
 			depth--

@@ -34,7 +34,7 @@ type Reports struct {
 	added  bool
 }
 
-var errTooManyTests = fmt.Errorf("there are more than %d tests", MaxTests)
+var errTooManyTests = fmt.Errorf("the reports have more than %d tests", MaxTests)
 
 // Add reads a report. name identifies it in messages. If the report cannot be read to its end, Add records it as
 // broken and keeps the tests read so far.
@@ -45,7 +45,7 @@ func (r *Reports) Add(name string, in io.Reader) {
 	syntax, isSyntax := errors.AsType[*xml.SyntaxError](err)
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF) || isSyntax && syntax.Msg == "unexpected EOF":
-		r.Broken(name, fmt.Errorf("it breaks off after %d tests", r.tests-tests))
+		r.Broken(name, fmt.Errorf("the report ends unexpectedly after %d tests", r.tests-tests))
 	case err != nil && r.tests > tests:
 		r.Broken(name, fmt.Errorf("after %d tests: %w", r.tests-tests, err))
 	case err != nil:

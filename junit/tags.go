@@ -9,7 +9,7 @@ import (
 // times that much memory. The limit is generous because a failure message can be an attribute.
 const maxTag = 1 << 20
 
-var errTagTooLarge = fmt.Errorf("a tag of it is larger than %d bytes", maxTag)
+var errTagTooLarge = fmt.Errorf("an XML tag is larger than %d bytes", maxTag)
 
 // tagLimiter is a reader that fails when a tag exceeds maxTag. It does not track comments or CDATA: every "<" starts
 // a new tag.

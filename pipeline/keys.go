@@ -84,7 +84,8 @@ func unknownKeyMessage(key string, in *section) string {
 		}
 	}
 	if len(at) > 0 {
-		return fmt.Sprintf("unknown key %q %s (it is valid %s); valid keys here: %s", key, in.where, strings.Join(at, " and "))
+		return fmt.Sprintf("unknown key %q %s (it is valid %s); valid keys here: %s",
+			key, in.where, strings.Join(at, " and "), strings.Join(known, ", "))
 	}
 	return fmt.Sprintf("unknown key %s; valid keys %s: %s", quote(key), in.where, strings.Join(known, ", "))
 }

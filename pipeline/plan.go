@@ -61,7 +61,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	if errs := r.report(); len(errs) > 0 {
 		return Pipeline{}, errs
 	}
-	if r.checkPlanSize(f, p, func(most int) int { return most }); len(r.errs) > 0 {
+	if r.checkPlanSize(f, p, func(limit int) int { return limit }); len(r.errs) > 0 {
 		return Pipeline{}, r.report()
 	}
 	p.Warnings = firstWarnings(f.Warnings)

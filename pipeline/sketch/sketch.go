@@ -51,10 +51,10 @@ func File(root fs.FS) []byte {
 	return []byte(b.String())
 }
 
-const header = `# What narwhal builds for every commit. "narwhal lint" checks this file.
-# Jobs run side by side, each in a container of its own; steps one after the other.
+const header = `# narwhal runs this pipeline for every commit. Check it with "narwhal lint".
+# Jobs run in parallel, each in its own container. The steps of a job run in order.
 
-# A new push ends what still runs for the same branch.
+# A new push cancels the running build of the same branch.
 concurrency: {group: "${NARWHAL_REPO}/${NARWHAL_REF}", cancel_in_progress: true}
 timeout: 30m
 
@@ -62,8 +62,8 @@ jobs:
 `
 
 const footer = `
-  # A job that only runs on main, once the others have passed. Its group is its own, so
-  # that a new push doesn't end it halfway: the next one waits.
+  # This job runs only on main, after the others have passed. It has its own concurrency
+  # group, so a new push waits for a running deployment instead of canceling it.
   # deploy:
   #   needs: [%s]
   #   when: {event: push, branch: main}

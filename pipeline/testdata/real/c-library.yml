@@ -1,4 +1,4 @@
-# A C library with make, several compilers, sanitizers and a fuzzer at night.
+# A C library with make, several compilers, sanitizers and a nightly fuzzer.
 # facts: event=schedule
 # facts: branch=main changed=docs/manual.md
 name: libring

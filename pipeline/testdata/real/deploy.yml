@@ -1,4 +1,4 @@
-# A deployment through two stages, the second of which waits for a person.
+# A deployment in two stages; the second requires approval.
 # facts: event=manual input.target=staging input.dry-run=true
 # facts: event=manual input.target=moon
 # facts: branch=dev

@@ -1,4 +1,4 @@
-# Documents that are built when they change, and published from main.
+# Documentation that is built when it changes, and published from main.
 # facts: changed=src/main.c
 # facts: changed=docs/index.md,src/main.c
 name: docs

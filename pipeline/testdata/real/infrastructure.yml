@@ -1,4 +1,4 @@
-# Terraform: a plan for a pull request, applied on main after somebody has looked.
+# Terraform: plan for a pull request; apply on main after approval.
 # facts: pr=main changed=infra/eu/main.tf
 # facts: changed=infra/eu/main.tf
 name: infra

@@ -1,4 +1,4 @@
-# An application that needs machines of its own kind, and signs what it builds.
+# A mobile application that needs specific hosts and signs its builds.
 # facts: branch=release/7
 name: app
 clone: {depth: 1, lfs: true, submodules: true}

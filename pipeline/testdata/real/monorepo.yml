@@ -1,4 +1,4 @@
-# Several projects in one repository: each is built if what it is made of changed.
+# Several projects in one repository; each is built only if its files changed.
 # facts: pr=main changed=web/src/app.ts
 # facts: pr=main changed=proto/orders.proto,docs/x.md
 name: mono

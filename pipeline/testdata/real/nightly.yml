@@ -1,4 +1,4 @@
-# What only the clock starts, with inputs of its own.
+# Scheduled builds with inputs.
 # facts: event=schedule input.suite=full
 # facts: event=manual input.suite=quick
 name: nightly ${inputs.suite}

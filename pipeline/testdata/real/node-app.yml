@@ -1,4 +1,4 @@
-# A web application in TypeScript, with pnpm and a browser test of its own image.
+# A TypeScript web application with pnpm, and a browser test in a separate image.
 # facts: branch=feature/cart
 name: shop
 image: node:24

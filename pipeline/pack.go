@@ -17,7 +17,7 @@ const (
 
 // withHeadroom lowers a size limit by an eighth. Read measures the plan of a sample commit, and real commits may
 // have longer names and inputs.
-func withHeadroom(most int) int { return most - most/8 }
+func withHeadroom(limit int) int { return limit - limit/8 }
 
 // Encode encodes a plan deterministically. It omits Warnings: they must not count towards the size limits, and an
 // older node stops at a packed plan with an unknown field.

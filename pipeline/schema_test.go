@@ -231,7 +231,7 @@ func walkSections(v any, s *shape, visit func(map[string]any, *section)) {
 
 // forEachMutation changes one value in root at a time and calls try after each change. mustReject is true if the
 // schema has to reject the change.
-func forEachMutation(root any, s *shape, try func(what string, mustReject bool)) {
+func forEachMutation(root any, s *shape, try func(change string, mustReject bool)) {
 	walkSections(root, s, func(m map[string]any, p *section) {
 		if p.rest == nil {
 			m["zzz"] = "a"
@@ -272,7 +272,7 @@ func TestSchemaAgainstRead(t *testing.T) {
 			continue
 		}
 		root := asJSON(t, s.data)
-		forEachMutation(root, object(inTop), func(what string, mustReject bool) {
+		forEachMutation(root, object(inTop), func(change string, mustReject bool) {
 			count++
 			data, err := json.Marshal(root) // JSON is valid YAML
 			if err != nil {
@@ -284,9 +284,9 @@ func TestSchemaAgainstRead(t *testing.T) {
 			}
 			switch {
 			case schemaErr != nil && readErr == nil:
-				t.Errorf("%s: %s: the schema rejects it, but Read accepts it: %v", s.name, what, schemaErr)
+				t.Errorf("%s: %s: the schema rejects it, but Read accepts it: %v", s.name, change, schemaErr)
 			case mustReject && (readErr == nil || schemaErr == nil):
-				t.Errorf("%s: %s: want two errors, got %v from Read and %v from the schema", s.name, what, readErr, schemaErr)
+				t.Errorf("%s: %s: want two errors, got %v from Read and %v from the schema", s.name, change, readErr, schemaErr)
 			}
 		})
 	}

@@ -145,11 +145,11 @@ func (c *Concurrency) String() string {
 	if c == nil {
 		return ""
 	}
-	what := "jobs"
+	unit := "jobs"
 	if c.PerBuild {
-		what = "builds"
+		unit = "builds"
 	}
-	s := fmt.Sprintf("%s, %s %d", c.Group, what, c.Limit)
+	s := fmt.Sprintf("%s, %s %d", c.Group, unit, c.Limit)
 	if c.CancelInProgress {
 		s += ", cancel in progress"
 	}

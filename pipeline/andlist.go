@@ -24,7 +24,7 @@ var (
 
 // warnIgnoredAndList reports a top-level `a && b` before the last statement of a script of several lines. The shell's
 // -e option does not apply to a, so the script continues if a fails.
-func (r *reader) warnIgnoredAndList(n *yaml.Node, what, script string) {
+func (r *reader) warnIgnoredAndList(n *yaml.Node, keyPath, script string) {
 	if !strings.Contains(script, "&&") || !strings.Contains(strings.TrimSpace(script), "\n") ||
 		len(script) > maxLintedScript || r.parsed > maxLintedTotal {
 		return
@@ -48,7 +48,7 @@ func (r *reader) warnIgnoredAndList(n *yaml.Node, what, script string) {
 		}
 		r.warnf(r.positionIn(n, script[:stmt.Pos().Offset()]),
 			`%s: a failure of %s does not fail the step, because "sh -e" ignores commands before "&&"; `+
-				`put each command on its own line, or append "|| exit 1"`, what, quote(source(ignored)))
+				`put each command on its own line, or append "|| exit 1"`, keyPath, quote(source(ignored)))
 	}
 }
 

@@ -93,7 +93,7 @@ func (r *reader) warnBangs(nodes []*yaml.Node) {
 
 // warnIgnoredNegation reports a line such as `! grep x` in the middle of a script. The shell's -e option does not
 // apply to a negated command, so only the last line's status counts.
-func (r *reader) warnIgnoredNegation(n *yaml.Node, what, script string) {
+func (r *reader) warnIgnoredNegation(n *yaml.Node, keyPath, script string) {
 	if !strings.Contains(script, "! ") || strings.Contains(script, "<<") || strings.Contains(script, "$?") {
 		return
 	}
@@ -105,7 +105,7 @@ func (r *reader) warnIgnoredNegation(n *yaml.Node, what, script string) {
 		}
 		if negated != "" {
 			r.warnf(n, `%s: %s cannot fail the step, because "sh -e" ignores negated commands; append "|| exit 1"`,
-				what, quote(negated))
+				keyPath, quote(negated))
 			return
 		}
 		continues := strings.ContainsAny(text[len(text)-1:], `\|&`)

@@ -62,16 +62,16 @@ func isCachePath(path string) bool {
 }
 
 // pathList reads a path or a list of paths.
-func (r *reader) pathList(what string, n *yaml.Node, matched func(string) bool, expected string) []posString {
+func (r *reader) pathList(keyPath string, n *yaml.Node, matched func(string) bool, expected string) []posString {
 	var all []posString
-	for _, p := range r.oneOrMore(n, what, maxPathLen, maxPaths) {
+	for _, p := range r.oneOrMore(n, keyPath, maxPathLen, maxPaths) {
 		if !matched(p.text) {
-			r.errorf(p.at, "%s: %s: expected %s", what, quote(p.text), expected)
+			r.errorf(p.at, "%s: %s: expected %s", keyPath, quote(p.text), expected)
 			continue
 		}
 		all = append(all, p)
 	}
-	r.warnPaths(what, all, allKnown(n, all))
+	r.warnPaths(keyPath, all, allKnown(n, all))
 	return all
 }
 
@@ -113,10 +113,10 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 }
 
 // requireKeys reports an error for each required key of a section that is missing from all.
-func (r *reader) requireKeys(n *yaml.Node, what string, all []entry, in *section) {
+func (r *reader) requireKeys(n *yaml.Node, keyPath string, all []entry, in *section) {
 	for _, key := range in.required {
 		if !hasEntry(all, key) {
-			r.errorf(n, "%s: missing required key %q", what, key)
+			r.errorf(n, "%s: missing required key %q", keyPath, key)
 		}
 	}
 }

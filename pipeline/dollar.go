@@ -19,33 +19,33 @@ var (
 )
 
 // warnUnexpanded reports shell syntax in a value that no shell reads. self is the variable that n defines, or nil.
-func (r *reader) warnUnexpanded(sc *scope, self *variable, n *yaml.Node, what string) {
-	if sc != nil && !sc.static || !strings.Contains(n.Value, "$") || strings.HasSuffix(what, ".description") {
+func (r *reader) warnUnexpanded(sc *scope, self *variable, n *yaml.Node, keyPath string) {
+	if sc != nil && !sc.static || !strings.Contains(n.Value, "$") || strings.HasSuffix(keyPath, ".description") {
 		return
 	}
-	const most = 10
-	for _, match := range shellSyntax.FindAllStringSubmatch(n.Value, most) {
-		if fix := unexpandedFix(sc, self, match[1], what); fix != "" {
-			r.warnf(n, "%s: $%s is not expanded here; %s", what, short(match[1]), fix)
+	const limit = 10
+	for _, match := range shellSyntax.FindAllStringSubmatch(n.Value, limit) {
+		if fix := unexpandedFix(sc, self, match[1], keyPath); fix != "" {
+			r.warnf(n, "%s: $%s is not expanded here; %s", keyPath, short(match[1]), fix)
 			return
 		}
 	}
 }
 
 // unexpandedFix returns advice on what to write instead of $name, or "" if the literal text is probably intended.
-func unexpandedFix(sc *scope, self *variable, name, what string) string {
+func unexpandedFix(sc *scope, self *variable, name, keyPath string) string {
 	switch {
 	case sc != nil && sc.defines(name, self):
 		return fmt.Sprintf("write ${%s}", short(name))
-	case what == "name", name == "ORIGIN": // the dynamic linker expands $ORIGIN
+	case keyPath == "name", name == "ORIGIN": // the dynamic linker expands $ORIGIN
 		return ""
 	case name[0] != '(' && !upperName.MatchString(name):
 		return ""
-	case name == "HOME" && what == "cache.paths":
+	case name == "HOME" && keyPath == "cache.paths":
 		return "write ~/ for the home directory"
 	case self != nil:
 		return fmt.Sprintf(`set the variable in a command instead: export %s="…"`, short(self.name))
-	case strings.HasPrefix(what, "cache.paths"), strings.HasPrefix(what, "artifacts."):
+	case strings.HasPrefix(keyPath, "cache.paths"), strings.HasPrefix(keyPath, "artifacts."):
 		return "write the path itself; a relative path starts in the workspace"
 	}
 	return "only commands are read by a shell, so write the value itself"

@@ -49,10 +49,10 @@ func sorted(es Errors) Errors {
 
 // quote quotes and truncates text from the file for use in a one-line message.
 func quote(s string) string {
-	const most = 60
+	const limit = 60
 	n := 0
 	for i := range s {
-		if n == most {
+		if n == limit {
 			return fmt.Sprintf("%q…", s[:i])
 		}
 		n++

@@ -8,14 +8,14 @@ import (
 )
 
 // setParsed parses a scalar with parse and stores the result in to.
-func setParsed[T any](r *reader, to *T, e entry, what, expected string, parse func(string) (T, error)) {
-	s, ok := r.scalar(e.value, what, expected)
+func setParsed[T any](r *reader, to *T, e entry, keyPath, expected string, parse func(string) (T, error)) {
+	s, ok := r.scalar(e.value, keyPath, expected)
 	if !ok {
 		return
 	}
 	v, err := parse(s)
 	if err != nil {
-		r.errorf(e.value, "%s: %s: %v", what, quote(s), err)
+		r.errorf(e.value, "%s: %s: %v", keyPath, quote(s), err)
 		return
 	}
 	*to = v
@@ -83,14 +83,14 @@ func (r *reader) clone(to *Clone, n *yaml.Node) {
 }
 
 // number reads an integer into to. It returns false if it left to unchanged.
-func (r *reader) number(to *int, n *yaml.Node, what string, lowest, highest int) bool {
-	s, ok := r.scalar(n, what, "an integer")
+func (r *reader) number(to *int, n *yaml.Node, keyPath string, lowest, highest int) bool {
+	s, ok := r.scalar(n, keyPath, "an integer")
 	if !ok {
 		return false
 	}
 	v, err := strconv.Atoi(s)
 	if err != nil || v < lowest || v > highest {
-		r.errorf(n, "%s: expected an integer from %d to %d, found %s", what, lowest, highest, quote(s))
+		r.errorf(n, "%s: expected an integer from %d to %d, found %s", keyPath, lowest, highest, quote(s))
 		return false
 	}
 	*to = v
@@ -107,8 +107,8 @@ func lowerBoolean(s string) string {
 }
 
 // boolean reads a YAML 1.2 boolean; YAML 1.1's yes, no, on and off are errors. An empty ${…} is false.
-func (r *reader) boolean(to *bool, n *yaml.Node, what string) {
-	s, ok := r.scalar(n, what, "true or false")
+func (r *reader) boolean(to *bool, n *yaml.Node, keyPath string) {
+	s, ok := r.scalar(n, keyPath, "true or false")
 	if !ok {
 		return
 	}
@@ -116,7 +116,7 @@ func (r *reader) boolean(to *bool, n *yaml.Node, what string) {
 		s = "false" // a matrix value that this combination does not have
 	}
 	if s = lowerBoolean(s); s != "true" && s != "false" {
-		r.errorf(n, "%s: expected true or false, found %s", what, quote(s))
+		r.errorf(n, "%s: expected true or false, found %s", keyPath, quote(s))
 		return
 	}
 	*to = s == "true"

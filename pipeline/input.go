@@ -39,48 +39,48 @@ func (r *reader) readInputs(n *yaml.Node) []Input {
 
 func (r *reader) input(e entry) Input {
 	in := Input{Name: e.key, Type: inputTypes[0]}
-	what := "inputs." + short(e.key)
+	keyPath := "inputs." + short(e.key)
 	if isNull(e.value) {
 		return in
 	}
-	all, _ := r.fields(e.value, what, inInput)
+	all, _ := r.fields(e.value, keyPath, inInput)
 	var def *entry
 	for _, f := range all {
 		switch f.key {
 		case "type":
-			if s, ok := r.keyword(f.value, what+".type", inputTypes); ok {
+			if s, ok := r.keyword(f.value, keyPath+".type", inputTypes); ok {
 				in.Type = s
 			}
 		case "default":
 			def = &f
 		case "required":
-			r.boolean(&in.Required, f.value, what+".required")
+			r.boolean(&in.Required, f.value, keyPath+".required")
 		case "options":
-			in.Options = r.options(f.value, what+".options")
+			in.Options = r.options(f.value, keyPath+".options")
 		case "description":
-			in.Description, _ = r.line(f.value, what+".description", maxDescription)
+			in.Description, _ = r.line(f.value, keyPath+".description", maxDescription)
 		}
 	}
 	choice := in.Type == "choice"
 	switch {
 	case choice && !hasEntry(all, "options"):
-		r.errorf(e.value, `%s: type "choice" requires "options"`, what)
+		r.errorf(e.value, `%s: type "choice" requires "options"`, keyPath)
 	case !choice && hasEntry(all, "options"):
-		r.errorf(e.value, `%s: "options" requires "type: choice"`, what)
+		r.errorf(e.value, `%s: "options" requires "type: choice"`, keyPath)
 	case choice && def == nil && !in.Required:
-		r.errorf(e.value, `%s: type "choice" requires a "default" or "required: true"`, what)
+		r.errorf(e.value, `%s: type "choice" requires a "default" or "required: true"`, keyPath)
 	}
 	if in.Type == "boolean" {
 		in.Default = "false"
 	}
 	if def != nil {
-		r.inputDefault(&in, def.value, what)
+		r.inputDefault(&in, def.value, keyPath)
 	}
 	return in
 }
 
-func (r *reader) inputDefault(in *Input, n *yaml.Node, what string) {
-	s, ok := r.scalar(n, what+".default", "a value")
+func (r *reader) inputDefault(in *Input, n *yaml.Node, keyPath string) {
+	s, ok := r.scalar(n, keyPath+".default", "a value")
 	if !ok {
 		return
 	}
@@ -88,22 +88,22 @@ func (r *reader) inputDefault(in *Input, n *yaml.Node, what string) {
 		s = lowerBoolean(s)
 	}
 	if err := in.Check(s); err != nil {
-		r.errorf(n, "%s.default: %v", what, err)
+		r.errorf(n, "%s.default: %v", keyPath, err)
 		return
 	}
 	in.Default, in.HasDefault = s, true
 }
 
-func (r *reader) options(n *yaml.Node, what string) []string {
-	items, ok := r.items(n, what)
+func (r *reader) options(n *yaml.Node, keyPath string) []string {
+	items, ok := r.items(n, keyPath)
 	if ok && (len(items) == 0 || len(items) > maxPaths) {
-		r.errorf(n, "%s: expected 1 to %d options", what, maxPaths)
+		r.errorf(n, "%s: expected 1 to %d options", keyPath, maxPaths)
 		return nil
 	}
 	var all []string
-	for _, o := range r.lines(items, what, maxNameLen) {
+	for _, o := range r.lines(items, keyPath, maxNameLen) {
 		if slices.Contains(all, o.text) {
-			r.errorf(o.at, "%s: duplicate option %s", what, quote(o.text))
+			r.errorf(o.at, "%s: duplicate option %s", keyPath, quote(o.text))
 			continue
 		}
 		all = append(all, o.text)

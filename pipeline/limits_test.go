@@ -72,7 +72,7 @@ func bombs() map[string][2]string {
 // TestYAMLBombs checks that each bomb is rejected, using memory proportional to the file and not to its expansion.
 // Most would expand to gigabytes, and the "billion laughs" file to 10^30 values.
 func TestYAMLBombs(t *testing.T) {
-	const most = 400 << 20 // total allocations; about a third is live at once
+	const limit = 400 << 20 // total allocations; about a third is live at once
 	for name, bomb := range bombs() {
 		t.Run(name, func(t *testing.T) {
 			data := []byte(bomb[0])
@@ -90,8 +90,8 @@ func TestYAMLBombs(t *testing.T) {
 			}
 			used := after.TotalAlloc - before.TotalAlloc
 			t.Logf("%d KiB in, %d MiB allocated: %.120s", len(data)>>10, used>>20, err)
-			if used > most {
-				t.Errorf("allocated %d MiB, want at most %d", used>>20, most>>20)
+			if used > limit {
+				t.Errorf("allocated %d MiB, want at most %d", used>>20, limit>>20)
 			}
 		})
 	}
@@ -294,7 +294,7 @@ func TestExpansionIsBounded(t *testing.T) {
 	for i := range 20000 {
 		facts.Changed = append(facts.Changed, fmt.Sprintf("%s%d", strings.Repeat("a", 200), i))
 	}
-	const most = 500 << 20
+	const limit = 500 << 20
 	for name, file := range expandingFiles() {
 		t.Run(name, func(t *testing.T) {
 			var before, after runtime.MemStats
@@ -314,8 +314,8 @@ func TestExpansionIsBounded(t *testing.T) {
 			}
 			used := after.TotalAlloc - before.TotalAlloc
 			t.Logf("%d KiB in, %d MiB allocated: %.140s", len(file)>>10, used>>20, result)
-			if used > most {
-				t.Errorf("allocated %d MiB, want at most %d", used>>20, most>>20)
+			if used > limit {
+				t.Errorf("allocated %d MiB, want at most %d", used>>20, limit>>20)
 			}
 		})
 	}

@@ -79,26 +79,26 @@ func (r *reader) axis(e entry) axis {
 }
 
 // matrixValue reads a matrix value. It becomes part of a job name, so it must be one short line.
-func (r *reader) matrixValue(n *yaml.Node, what string) (string, bool) {
-	s, ok := r.scalar(n, what, "a string, a number or a boolean")
+func (r *reader) matrixValue(n *yaml.Node, keyPath string) (string, bool) {
+	s, ok := r.scalar(n, keyPath, "a string, a number or a boolean")
 	if !ok || s == "" {
 		return s, ok
 	}
-	return s, r.oneLine(n, what, s, maxNameLen)
+	return s, r.oneLine(n, keyPath, s, maxNameLen)
 }
 
 // combinations reads "include" or "exclude". It also returns the keys that the entries use.
-func (r *reader) combinations(n *yaml.Node, what string) (all []combination, keys []string) {
-	items, _ := r.items(n, what)
+func (r *reader) combinations(n *yaml.Node, keyPath string) (all []combination, keys []string) {
+	items, _ := r.items(n, keyPath)
 	if len(items) > maxMatrixItems {
-		r.errorf(items[maxMatrixItems], "%s: too many entries; the limit is %d", what, maxMatrixItems)
+		r.errorf(items[maxMatrixItems], "%s: too many entries; the limit is %d", keyPath, maxMatrixItems)
 		return nil, nil
 	}
 	seen := make(map[string]bool)
 	for _, item := range items {
-		entries, ok := r.entries(item, what)
+		entries, ok := r.entries(item, keyPath)
 		if ok && len(entries) == 0 {
-			r.errorf(item, "%s: an entry must not be empty", what)
+			r.errorf(item, "%s: an entry must not be empty", keyPath)
 		}
 		c := combination{}
 		for _, e := range entries {
@@ -106,7 +106,7 @@ func (r *reader) combinations(n *yaml.Node, what string) (all []combination, key
 				seen[e.key] = true
 				keys = append(keys, e.key)
 			}
-			if s, ok := r.matrixValue(e.value, what+"."+short(e.key)); ok {
+			if s, ok := r.matrixValue(e.value, keyPath+"."+short(e.key)); ok {
 				c[e.key] = s
 			}
 		}

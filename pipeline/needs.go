@@ -101,9 +101,9 @@ func (f *cycleFinder) report(e edge) {
 		f.reported[i] = true
 		names = append(names, f.names[i])
 	}
-	const most = 10
-	if len(names) > most {
-		names = append(names[:most-1], "…", names[len(names)-1])
+	const limit = 10
+	if len(names) > limit {
+		names = append(names[:limit-1], "…", names[len(names)-1])
 	}
 	f.r.errorf(e.need.at, "needs: dependency cycle: %s → %s", strings.Join(names, " → "), names[0])
 }

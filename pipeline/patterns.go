@@ -94,31 +94,31 @@ func refMistake(glob string) string {
 }
 
 // warnGlobs checks the globs of when.branch, when.tag or when.path. complete is false if some are not known yet.
-func (r *reader) warnGlobs(what string, globs []posString, complete bool) {
-	if !r.scope.static || strings.HasPrefix(what, "when.env") {
+func (r *reader) warnGlobs(keyPath string, globs []posString, complete bool) {
+	if !r.scope.static || strings.HasPrefix(keyPath, "when.env") {
 		return
 	}
 	mistake := refMistake
-	if what == "when.path" {
+	if keyPath == "when.path" {
 		mistake = pathMistake
 	}
 	for _, g := range globs {
 		text := strings.TrimPrefix(g.text, "!")
 		if why := mistake(text); why != "" {
-			r.warnf(g.at, "%s: %s: %s", what, quote(g.text), why)
+			r.warnf(g.at, "%s: %s: %s", keyPath, quote(g.text), why)
 		}
 	}
 	if complete && len(globs) > 1 && r.mayCompare(globs) {
-		r.warnOrder(what, globs)
+		r.warnOrder(keyPath, globs)
 	}
 }
 
 // warnOrder reports globs that have no effect because of their position in the list.
-func (r *reader) warnOrder(what string, globs []posString) {
+func (r *reader) warnOrder(keyPath string, globs []posString) {
 	forms := make([][]string, len(globs)) // each entry's normalized globs, without the "!"
 	for i, g := range globs {
 		forms[i] = []string{strings.TrimPrefix(g.text, "!")}
-		if what == "when.path" {
+		if keyPath == "when.path" {
 			forms[i] = pathGlobs(forms[i])
 		}
 	}
@@ -130,14 +130,14 @@ func (r *reader) warnOrder(what string, globs []posString) {
 			}
 			if j > i && slices.ContainsFunc(forms[j], func(wide string) bool { return covers(wide, forms[i][0]) }) {
 				r.warnf(g.at, "%s: %s is overridden by the later %s; the last matching pattern decides, so swap them",
-					what, quote(g.text), quote(other.text))
+					keyPath, quote(g.text), quote(other.text))
 				return
 			}
 			reincludes = reincludes || j < i && mayOverlap(forms[j][0], forms[i][0])
 		}
 		if isExclusion(globs[0].text) && !isExclusion(g.text) && !reincludes {
 			r.warnf(g.at, "%s: %s has no effect, because a list that starts with an exclusion matches everything else; "+
-				"put the exclusions last", what, quote(g.text))
+				"put the exclusions last", keyPath, quote(g.text))
 			return
 		}
 	}
@@ -192,7 +192,7 @@ func fileMistake(pattern string) string {
 }
 
 // warnPaths checks the paths of a cache, of artifacts or of reports. complete is false if some are not known yet.
-func (r *reader) warnPaths(what string, paths []posString, complete bool) {
+func (r *reader) warnPaths(keyPath string, paths []posString, complete bool) {
 	if !r.scope.static {
 		return
 	}
@@ -201,12 +201,12 @@ func (r *reader) warnPaths(what string, paths []posString, complete bool) {
 		text, exclusion := strings.CutPrefix(p.text, "!")
 		switch why := fileMistake(text); {
 		case why != "":
-			r.warnf(p.at, "%s: %s: %s", what, quote(p.text), why)
-		case exclusion && what == "artifacts.exclude":
+			r.warnf(p.at, "%s: %s: %s", keyPath, quote(p.text), why)
+		case exclusion && keyPath == "artifacts.exclude":
 			r.warnf(p.at, `%s: %s: "!" is part of the file name here; remove it, or list the file last in "paths" `+
-				`after a "!" pattern to keep it`, what, quote(p.text))
+				`after a "!" pattern to keep it`, keyPath, quote(p.text))
 		case exclusion && compare && !excludesAny(text, paths[:i]):
-			r.warnf(p.at, "%s: %s matches nothing in the paths before it; %s", what, quote(p.text), exclusionHint)
+			r.warnf(p.at, "%s: %s matches nothing in the paths before it; %s", keyPath, quote(p.text), exclusionHint)
 		}
 	}
 }
@@ -232,7 +232,7 @@ func excludesAny(exclusion string, paths []posString) bool {
 var checksumRef = regexp.MustCompile(`(?:^|[^$])\$\{checksum:([^}]+)\}`)
 
 // warnChecksums reports checksums of patterns that match no file. Such a key never changes, so the cache goes stale.
-func (r *reader) warnChecksums(what string, n *yaml.Node) {
+func (r *reader) warnChecksums(keyPath string, n *yaml.Node) {
 	if !r.scope.static {
 		return
 	}
@@ -240,11 +240,11 @@ func (r *reader) warnChecksums(what string, n *yaml.Node) {
 	if n.Kind == yaml.SequenceNode {
 		values = n.Content
 	}
-	const most = 10
+	const limit = 10
 	for _, value := range values {
-		for _, match := range checksumRef.FindAllStringSubmatch(resolve(value).Value, most) {
+		for _, match := range checksumRef.FindAllStringSubmatch(resolve(value).Value, limit) {
 			if why := checksumMistake(match[1]); why != "" {
-				r.warnf(resolve(value), "%s: ${checksum:%s}: %s", what, short(match[1]), why)
+				r.warnf(resolve(value), "%s: ${checksum:%s}: %s", keyPath, short(match[1]), why)
 			}
 		}
 	}

@@ -126,13 +126,13 @@ func describeKind(n *yaml.Node) string {
 }
 
 // checkTag rejects tags such as !!binary, which would change the meaning of a value.
-func (r *reader) checkTag(n *yaml.Node, what string) bool {
+func (r *reader) checkTag(n *yaml.Node, keyPath string) bool {
 	if n.Style&yaml.TaggedStyle != 0 && !slices.Contains(plainTags[n.Kind], n.ShortTag()) {
 		fix := "remove it"
 		if !strings.HasPrefix(n.Tag, "!!") {
 			fix += `, or put the value in quotes if it starts with "!"`
 		}
-		r.errorf(n, "%s: unsupported YAML tag %s; %s", what, quote(n.Tag), fix)
+		r.errorf(n, "%s: unsupported YAML tag %s; %s", keyPath, quote(n.Tag), fix)
 		return false
 	}
 	return true
@@ -140,22 +140,22 @@ func (r *reader) checkTag(n *yaml.Node, what string) bool {
 
 // entries returns a map's entries in file order. It expands merge keys (<<) in place and omits keys that start with
 // "x-".
-func (r *reader) entries(n *yaml.Node, what string) ([]entry, bool) {
+func (r *reader) entries(n *yaml.Node, keyPath string) ([]entry, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.MappingNode {
-		r.errorf(n, "%s: expected a map, found %s%s", what, describeKind(n), mapHint(n, what))
+		r.errorf(n, "%s: expected a map, found %s%s", keyPath, describeKind(n), mapHint(n, keyPath))
 		return nil, false
 	}
-	if !r.checkTag(n, what) {
+	if !r.checkTag(n, keyPath) {
 		return nil, false
 	}
-	all := r.merged(n, what)
+	all := r.merged(n, keyPath)
 	return slices.DeleteFunc(all, func(e entry) bool { return strings.HasPrefix(e.key, "x-") }), true
 }
 
 // fields returns the entries of a map whose keys are valid in the section, and reports the others as errors.
-func (r *reader) fields(n *yaml.Node, what string, in *section) ([]entry, bool) {
-	all, ok := r.entries(n, what)
+func (r *reader) fields(n *yaml.Node, keyPath string, in *section) ([]entry, bool) {
+	all, ok := r.entries(n, keyPath)
 	known := all[:0]
 	for _, e := range all {
 		if in.has(e.key) {
@@ -169,16 +169,16 @@ func (r *reader) fields(n *yaml.Node, what string, in *section) ([]entry, bool) 
 
 // merged returns a map's entries with merge keys expanded. The map's own keys take precedence over merged ones, and
 // earlier merged maps over later ones.
-func (r *reader) merged(n *yaml.Node, what string) []entry {
+func (r *reader) merged(n *yaml.Node, keyPath string) []entry {
 	own := make(map[string]int, len(n.Content)/2)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := resolve(n.Content[i])
 		if key.Kind != yaml.ScalarNode || key.Tag == nullTag {
-			r.errorf(n.Content[i], "%s: a key must be a string, found %s", what, describeKind(key))
+			r.errorf(n.Content[i], "%s: a key must be a string, found %s", keyPath, describeKind(key))
 			continue
 		}
 		if line, duplicate := own[key.Value]; duplicate {
-			r.errorf(n.Content[i], "%s: duplicate key %s, first defined on line %d", what, quote(key.Value), line)
+			r.errorf(n.Content[i], "%s: duplicate key %s, first defined on line %d", keyPath, quote(key.Value), line)
 			continue
 		}
 		own[key.Value] = n.Content[i].Line
@@ -192,7 +192,7 @@ func (r *reader) merged(n *yaml.Node, what string) []entry {
 			continue
 		}
 		if key.Tag == mergeTag {
-			for _, e := range r.mergeValue(value, what) {
+			for _, e := range r.mergeValue(value, keyPath) {
 				if _, overridden := own[e.key]; !overridden && !seen[e.key] {
 					seen[e.key] = true
 					all = append(all, e)
@@ -210,7 +210,7 @@ func (r *reader) merged(n *yaml.Node, what string) []entry {
 
 // mergeValue returns the entries of the value of a << key, which is a map or a list of maps. The recursion ends
 // because the expanded document is at most maxDepth deep.
-func (r *reader) mergeValue(n *yaml.Node, what string) []entry {
+func (r *reader) mergeValue(n *yaml.Node, keyPath string) []entry {
 	sources := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
 		sources = n.Content
@@ -219,10 +219,10 @@ func (r *reader) mergeValue(n *yaml.Node, what string) []entry {
 	for _, source := range sources {
 		source = resolve(source)
 		if source.Kind != yaml.MappingNode {
-			r.errorf(source, "%s: expected a map or a list of maps after <<, found %s", what, describeKind(source))
+			r.errorf(source, "%s: expected a map or a list of maps after <<, found %s", keyPath, describeKind(source))
 			continue
 		}
-		all = append(all, r.merged(source, what)...)
+		all = append(all, r.merged(source, keyPath)...)
 	}
 	return all
 }
@@ -231,32 +231,32 @@ func (r *reader) mergeValue(n *yaml.Node, what string) []entry {
 var plainWord = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 
 // listHint suggests how to rewrite n as a list, or returns "".
-func listHint(n *yaml.Node, what string) string {
+func listHint(n *yaml.Node, keyPath string) string {
 	switch {
-	case n.Kind == yaml.MappingNode && (what == "steps" || what == "services"):
+	case n.Kind == yaml.MappingNode && (keyPath == "steps" || keyPath == "services"):
 		return `; write "- name: x" instead of "x:"`
-	case n.Kind == yaml.ScalarNode && n.Tag != nullTag && plainWord.MatchString(n.Value) && slices.Contains([]string{"needs", "secrets", "dependencies"}, what):
+	case n.Kind == yaml.ScalarNode && n.Tag != nullTag && plainWord.MatchString(n.Value) && slices.Contains([]string{"needs", "secrets", "dependencies"}, keyPath):
 		return "; write [" + n.Value + "]"
 	}
 	return ""
 }
 
 // mapHint suggests how to rewrite n as a map, or returns "".
-func mapHint(n *yaml.Node, what string) string {
-	if what == "step" && n.Kind == yaml.ScalarNode && n.Tag != nullTag {
+func mapHint(n *yaml.Node, keyPath string) string {
+	if keyPath == "step" && n.Kind == yaml.ScalarNode && n.Tag != nullTag {
 		return "; write {command: …}"
 	}
 	return ""
 }
 
 // items returns the elements of a list, with aliases resolved.
-func (r *reader) items(n *yaml.Node, what string) ([]*yaml.Node, bool) {
+func (r *reader) items(n *yaml.Node, keyPath string) ([]*yaml.Node, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.SequenceNode {
-		r.errorf(n, "%s: expected a list, found %s%s", what, describeKind(n), listHint(n, what))
+		r.errorf(n, "%s: expected a list, found %s%s", keyPath, describeKind(n), listHint(n, keyPath))
 		return nil, false
 	}
-	if !r.checkTag(n, what) {
+	if !r.checkTag(n, keyPath) {
 		return nil, false
 	}
 	items := make([]*yaml.Node, len(n.Content))
@@ -268,48 +268,48 @@ func (r *reader) items(n *yaml.Node, what string) ([]*yaml.Node, bool) {
 
 // scalar returns a scalar's text with references expanded. YAML's type conversions do not apply: 1.10 stays "1.10"
 // and yes stays "yes". It returns false without an error if the value of a reference is not known yet.
-func (r *reader) scalar(n *yaml.Node, what, expected string) (string, bool) {
-	s, ok := r.rawScalar(n, what, expected)
+func (r *reader) scalar(n *yaml.Node, keyPath, expected string) (string, bool) {
+	s, ok := r.rawScalar(n, keyPath, expected)
 	if !ok {
 		return "", false
 	}
-	r.warnUnexpanded(r.scope, nil, resolve(n), what)
-	return r.expand(resolve(n), what, s)
+	r.warnUnexpanded(r.scope, nil, resolve(n), keyPath)
+	return r.expand(resolve(n), keyPath, s)
 }
 
 // rawScalar returns a scalar's text without expanding references.
-func (r *reader) rawScalar(n *yaml.Node, what, expected string) (string, bool) {
+func (r *reader) rawScalar(n *yaml.Node, keyPath, expected string) (string, bool) {
 	n = resolve(n)
 	if n.Kind != yaml.ScalarNode || n.Tag == nullTag {
-		r.errorf(n, "%s: expected %s, found %s", what, expected, describeKind(n))
+		r.errorf(n, "%s: expected %s, found %s", keyPath, expected, describeKind(n))
 		return "", false
 	}
-	if !r.checkTag(n, what) {
+	if !r.checkTag(n, keyPath) {
 		return "", false
 	}
 	if strings.ContainsRune(n.Value, 0) {
-		r.errorf(n, "%s: a NUL character is not allowed", what)
+		r.errorf(n, "%s: a NUL character is not allowed", keyPath)
 		return "", false
 	}
 	return n.Value, true
 }
 
 // line reads a non-blank, single-line string of at most limit bytes.
-func (r *reader) line(n *yaml.Node, what string, most int) (string, bool) {
-	s, ok := r.scalar(n, what, "a string")
-	return s, ok && r.oneLine(n, what, s, most)
+func (r *reader) line(n *yaml.Node, keyPath string, limit int) (string, bool) {
+	s, ok := r.scalar(n, keyPath, "a string")
+	return s, ok && r.oneLine(n, keyPath, s, limit)
 }
 
 // oneLine checks that s, the value of n, is a non-blank single line of at most limit bytes.
-func (r *reader) oneLine(n *yaml.Node, what, s string, most int) bool {
+func (r *reader) oneLine(n *yaml.Node, keyPath, s string, limit int) bool {
 	n = resolve(n)
 	switch {
 	case strings.TrimSpace(s) == "":
-		r.errorf(n, "%s: must not be empty", what)
-	case len(s) > most:
-		r.errorf(n, "%s: the value is longer than %d bytes", what, most)
+		r.errorf(n, "%s: must not be empty", keyPath)
+	case len(s) > limit:
+		r.errorf(n, "%s: the value is longer than %d bytes", keyPath, limit)
 	case strings.ContainsFunc(s, isControl):
-		r.errorf(n, "%s: %s contains a line break or a control character", what, quote(s))
+		r.errorf(n, "%s: %s contains a line break or a control character", keyPath, quote(s))
 	default:
 		return true
 	}

@@ -66,31 +66,31 @@ func (l *layer) find(name string, self *variable) (*variable, *layer) {
 }
 
 // expand replaces the references in s. It returns false if it recorded an error, or if a value is not known yet.
-func (r *reader) expand(n *yaml.Node, what, s string) (string, bool) {
+func (r *reader) expand(n *yaml.Node, keyPath, s string) (string, bool) {
 	if !hasRefs(s) {
 		return s, true
 	}
 	if r.scope == nil {
-		return r.literal(n, what, s)
+		return r.literal(n, keyPath, s)
 	}
-	return r.expandIn(r.scope, nil, n, what, s)
+	return r.expandIn(r.scope, nil, n, keyPath, s)
 }
 
 // literal reads a value in which references are not allowed. It unescapes $${.
-func (r *reader) literal(n *yaml.Node, what, s string) (string, bool) {
+func (r *reader) literal(n *yaml.Node, keyPath, s string) (string, bool) {
 	all, err := splitRefs(s)
 	if err != nil || len(all) > 1 || len(all) == 1 && all[0].ref {
-		r.errorf(n, "%s: %s: references are not supported here; write the value itself, or $${ for a literal ${", what, quote(s))
+		r.errorf(n, "%s: %s: references are not supported here; write the value itself, or $${ for a literal ${", keyPath, quote(s))
 		return "", false
 	}
 	return all[0].text, true
 }
 
 // expandIn replaces the references in s using sc. self is the variable that s defines, or nil.
-func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, what, s string) (string, bool) {
+func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, keyPath, s string) (string, bool) {
 	all, err := splitRefs(s)
 	if err != nil {
-		r.errorf(n, "%s: %v", what, err)
+		r.errorf(n, "%s: %v", keyPath, err)
 		return "", false
 	}
 	var b strings.Builder
@@ -103,7 +103,7 @@ func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, what, s strin
 		if p.ref {
 			text, ok, err = r.lookup(sc, self, p.text)
 			if err != nil {
-				r.errorf(n, "%s: %v", what, err)
+				r.errorf(n, "%s: %v", keyPath, err)
 			}
 		}
 		if known = known && ok; !known {
@@ -292,9 +292,9 @@ func short(s string) string {
 
 // joinNames joins the first 20 names for a message.
 func joinNames(names []string) string {
-	const most = 20
-	if len(names) > most {
-		return strings.Join(names[:most], ", ") + ", …"
+	const limit = 20
+	if len(names) > limit {
+		return strings.Join(names[:limit], ", ") + ", …"
 	}
 	return strings.Join(names, ", ")
 }

@@ -65,33 +65,33 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 
 // arguments reads a service's command. A list is used as the arguments; a string is run by sh. As in a step, a
 // string receives inputs and matrix values through environment variables.
-func (r *reader) arguments(s *Service, e entry, what string) []string {
+func (r *reader) arguments(s *Service, e entry, keyPath string) []string {
 	if e.value.Kind == yaml.SequenceNode {
-		items, _ := r.items(e.value, what)
+		items, _ := r.items(e.value, keyPath)
 		if len(items) == 0 {
-			r.errorf(e.value, "%s: must not be empty", what)
+			r.errorf(e.value, "%s: must not be empty", keyPath)
 		}
 		var all []string
 		script := hasScript(items)
 		for _, item := range items {
-			arg, ok := r.rawScalar(item, what, "a string")
+			arg, ok := r.rawScalar(item, keyPath, "a string")
 			if !ok {
 				continue
 			}
 			if !script {
-				r.warnUnexpanded(r.scope, nil, item, what)
+				r.warnUnexpanded(r.scope, nil, item, keyPath)
 			}
-			if arg, ok := r.expand(item, what, arg); ok {
+			if arg, ok := r.expand(item, keyPath, arg); ok {
 				all = append(all, arg)
 			}
 		}
 		return all
 	}
-	line, ok := r.shellText(e.value, what, "a string or a list of strings")
+	line, ok := r.shellText(e.value, keyPath, "a string or a list of strings")
 	if !ok {
 		return nil
 	}
-	r.checkScriptSize(e.value, what, len(line))
+	r.checkScriptSize(e.value, keyPath, len(line))
 	if strings.Contains(line, "${"+matrixPrefix) || strings.Contains(line, "${"+inputPrefix) {
 		env := make(map[string]string)
 		for name, v := range r.scope.matrix {

@@ -61,7 +61,7 @@ var (
 	labelNames    = keyNames{"a0", "a0_./-", "^([A-Za-wyz0-9]|x([A-Za-z0-9_./]|$))[A-Za-z0-9_./-]*$"}
 )
 
-func (k keyNames) valid(s string, most int) bool { return matches(s, k.first, k.rest, most) }
+func (k keyNames) valid(s string, limit int) bool { return matches(s, k.first, k.rest, limit) }
 
 // field is a key and the shape of its value.
 type field struct {

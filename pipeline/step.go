@@ -164,15 +164,15 @@ func stepName(step *yaml.Node) string {
 }
 
 // command reads a string or a list of strings. None may be blank.
-func (r *reader) command(n *yaml.Node, what string) []string {
+func (r *reader) command(n *yaml.Node, keyPath string) []string {
 	lines := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
 		var ok bool
-		if lines, ok = r.items(n, what); !ok {
+		if lines, ok = r.items(n, keyPath); !ok {
 			return nil
 		}
-		if lines = r.flatten(lines, what); len(lines) == 0 {
-			r.errorf(n, "%s: must not be empty", what)
+		if lines = r.flatten(lines, keyPath); len(lines) == 0 {
+			r.errorf(n, "%s: must not be empty", keyPath)
 		}
 	}
 	expected := "a string or a list of strings"
@@ -182,41 +182,41 @@ func (r *reader) command(n *yaml.Node, what string) []string {
 	var all []string
 	size := -1
 	for _, line := range lines {
-		if s, ok := r.shellText(line, what, expected); ok {
+		if s, ok := r.shellText(line, keyPath, expected); ok {
 			all = append(all, s)
 			size += len("\n") + len(s)
 		}
 	}
-	r.checkScriptSize(n, what, size)
+	r.checkScriptSize(n, keyPath, size)
 	return all
 }
 
 // checkScriptSize checks that a script is small enough to pass to a shell as one argument.
-func (r *reader) checkScriptSize(n *yaml.Node, what string, size int) {
+func (r *reader) checkScriptSize(n *yaml.Node, keyPath string, size int) {
 	if size > MaxScript {
 		r.errorf(n, "%s: the script is %d bytes; the limit is %d (%d KiB), so move it into a file in the repository",
-			what, size, MaxScript, MaxScript>>10)
+			keyPath, size, MaxScript, MaxScript>>10)
 	}
 }
 
 // shellText reads a shell script, warns about common mistakes and rewrites its references with shellRefs.
-func (r *reader) shellText(n *yaml.Node, what, expected string) (string, bool) {
-	s, ok := r.rawScalar(n, what, expected)
+func (r *reader) shellText(n *yaml.Node, keyPath, expected string) (string, bool) {
+	s, ok := r.rawScalar(n, keyPath, expected)
 	if !ok {
 		return "", false
 	}
 	if strings.TrimSpace(s) == "" {
-		r.errorf(n, "%s: must not be empty", what)
+		r.errorf(n, "%s: must not be empty", keyPath)
 		return "", false
 	}
 	if wrong, right := findExpression(s); wrong != "" {
-		r.warnf(n, "%s: %s: expressions are not supported, and the shell cannot expand this; write %s", what, quote(wrong), right)
+		r.warnf(n, "%s: %s: expressions are not supported, and the shell cannot expand this; write %s", keyPath, quote(wrong), right)
 	}
-	r.warnIgnoredNegation(n, what, s)
-	r.warnIgnoredAndList(n, what, s)
+	r.warnIgnoredNegation(n, keyPath, s)
+	r.warnIgnoredAndList(n, keyPath, s)
 	s, err := shellRefs(r.restoreBang(n, s), r.scope.checkParamRef)
 	if err != nil {
-		r.errorf(n, "%s: %v", what, err)
+		r.errorf(n, "%s: %v", keyPath, err)
 		return "", false
 	}
 	return s, true

@@ -15,39 +15,39 @@ type posString struct {
 }
 
 // names reads a list of one-line strings.
-func (r *reader) names(n *yaml.Node, what string) []posString {
-	items, ok := r.items(n, what)
+func (r *reader) names(n *yaml.Node, keyPath string) []posString {
+	items, ok := r.items(n, keyPath)
 	if !ok {
 		return nil
 	}
-	return r.lines(items, what, maxPackage)
+	return r.lines(items, keyPath, maxPackage)
 }
 
 // oneOrMore reads a string, or a list of 1 to limit strings. Each has at most length bytes.
-func (r *reader) oneOrMore(n *yaml.Node, what string, length, most int) []posString {
+func (r *reader) oneOrMore(n *yaml.Node, keyPath string, length, limit int) []posString {
 	if n.Kind != yaml.SequenceNode {
-		if s, ok := r.scalar(n, what, "a string or a list of strings"); ok && r.oneLine(n, what, s, length) {
+		if s, ok := r.scalar(n, keyPath, "a string or a list of strings"); ok && r.oneLine(n, keyPath, s, length) {
 			return []posString{{s, n}}
 		}
 		return nil
 	}
-	items, ok := r.items(n, what)
+	items, ok := r.items(n, keyPath)
 	switch {
 	case !ok:
 		return nil
 	case len(items) == 0:
-		r.errorf(n, "%s: must not be empty", what)
-	case len(items) > most:
-		r.errorf(items[most], "%s: too many entries; the limit is %d", what, most)
+		r.errorf(n, "%s: must not be empty", keyPath)
+	case len(items) > limit:
+		r.errorf(items[limit], "%s: too many entries; the limit is %d", keyPath, limit)
 		return nil
 	}
-	return r.lines(items, what, length)
+	return r.lines(items, keyPath, length)
 }
 
-func (r *reader) lines(items []*yaml.Node, what string, length int) []posString {
+func (r *reader) lines(items []*yaml.Node, keyPath string, length int) []posString {
 	var all []posString
 	for _, item := range items {
-		if s, ok := r.line(item, what, length); ok {
+		if s, ok := r.line(item, keyPath, length); ok {
 			all = append(all, posString{s, item})
 		}
 	}
@@ -64,14 +64,14 @@ func textsOf(all []posString) []string {
 }
 
 // keyword reads one of choices. more describes other valid forms, for the error message.
-func (r *reader) keyword(n *yaml.Node, what string, assignments []string, more ...string) (string, bool) {
+func (r *reader) keyword(n *yaml.Node, keyPath string, assignments []string, more ...string) (string, bool) {
 	expected := oneOf(append(slices.Clone(assignments), more...))
-	s, ok := r.scalar(n, what, expected)
+	s, ok := r.scalar(n, keyPath, expected)
 	if !ok {
 		return "", false
 	}
 	if !slices.Contains(assignments, s) {
-		r.errorf(n, "%s: %s", what, invalidChoice(s, assignments, more...))
+		r.errorf(n, "%s: %s", keyPath, invalidChoice(s, assignments, more...))
 		return "", false
 	}
 	return s, true

@@ -98,12 +98,12 @@ func digits(s string) bool {
 func parseTimeout(s string) (time.Duration, error) { return parseDuration(s, maxTimeout) }
 
 // durationUpTo returns a parser for durations of at most limit.
-func durationUpTo(most time.Duration) func(string) (time.Duration, error) {
-	return func(s string) (time.Duration, error) { return parseDuration(s, most) }
+func durationUpTo(limit time.Duration) func(string) (time.Duration, error) {
+	return func(s string) (time.Duration, error) { return parseDuration(s, limit) }
 }
 
 // parseDuration parses a Go duration that may start with a whole number of days, such as "1d12h".
-func parseDuration(s string, most time.Duration) (time.Duration, error) {
+func parseDuration(s string, limit time.Duration) (time.Duration, error) {
 	rest := s
 	var total time.Duration
 	if days, after, ok := strings.Cut(s, "d"); ok {
@@ -121,8 +121,8 @@ func parseDuration(s string, most time.Duration) (time.Duration, error) {
 		case err != nil, total > 0 && (rest[0] == '-' || rest[0] == '+'):
 			return 0, errDuration
 		}
-		if d > most {
-			d = most + 1
+		if d > limit {
+			d = limit + 1
 		}
 		total += d
 	}
@@ -130,20 +130,20 @@ func parseDuration(s string, most time.Duration) (time.Duration, error) {
 		return 0, errors.New("must be greater than 0")
 	}
 	switch {
-	case total <= most:
+	case total <= limit:
 		return total, nil
-	case most >= 24*time.Hour:
-		return 0, fmt.Errorf("must be at most %dd", most/(24*time.Hour))
+	case limit >= 24*time.Hour:
+		return 0, fmt.Errorf("must be at most %dd", limit/(24*time.Hour))
 	}
-	return 0, fmt.Errorf("must be at most %s", most)
+	return 0, fmt.Errorf("must be at most %s", limit)
 }
 
 func isControl(c rune) bool { return unicode.IsControl(c) || c == '\u2028' || c == '\u2029' }
 
 // matches reports whether s has at most limit bytes, starts with a byte in the set first, and has only bytes in the
 // set rest. In a set, 'a' stands for any ASCII letter, '0' for any digit, and other bytes for themselves.
-func matches(s, first, rest string, most int) bool {
-	if s == "" || len(s) > most || !inSet(s[0], first) {
+func matches(s, first, rest string, limit int) bool {
+	if s == "" || len(s) > limit || !inSet(s[0], first) {
 		return false
 	}
 	for i := range len(s) {

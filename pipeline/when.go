@@ -148,8 +148,8 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 	case len(reasons) == len(all) && len(all) == 1:
 		return whenResult{skip: reasons[0]}
 	case len(reasons) == len(all):
-		const most = 5
-		return whenResult{skip: fmt.Sprintf("none of %d conditions matches: %s", len(all), strings.Join(reasons[:min(most, len(reasons))], " · "))}
+		const limit = 5
+		return whenResult{skip: fmt.Sprintf("none of %d conditions matches: %s", len(all), strings.Join(reasons[:min(limit, len(reasons))], " · "))}
 	}
 	v := whenResult{When: When{Manual: manual.hasOutcomeOutside(automatic)}}
 	automatic.addOutcomes(manual)
@@ -202,16 +202,16 @@ func (r *reader) anyPathMatches(globs, paths []string) bool {
 
 // describeGlobs formats the first few globs for a skip reason.
 func describeGlobs(globs []string) string {
-	const most = 5
+	const limit = 5
 	var assignments []string
-	for _, g := range globs[:min(most, len(globs))] {
+	for _, g := range globs[:min(limit, len(globs))] {
 		part, negated := strings.CutPrefix(g, "!")
 		if part = quoteIfNeeded(part); negated {
 			part = "not " + part
 		}
 		assignments = append(assignments, part)
 	}
-	if len(globs) > most {
+	if len(globs) > limit {
 		assignments = append(assignments, "…")
 	}
 	return strings.Join(assignments, " or ")
@@ -286,21 +286,21 @@ func (r *reader) events(n *yaml.Node) []string {
 }
 
 // globs reads one glob or a list of them.
-func (r *reader) globs(n *yaml.Node, what string) []string {
+func (r *reader) globs(n *yaml.Node, keyPath string) []string {
 	var all []posString
-	for _, g := range r.oneOrMore(n, what, maxPathLen, maxPaths) {
+	for _, g := range r.oneOrMore(n, keyPath, maxPathLen, maxPaths) {
 		switch {
 		case strings.ContainsAny(g.text, "[]{}"):
-			r.errorf(g.at, "%s: %s: globs here support only *, ?, ** and a leading !; write alternatives as a list", what, quote(g.text))
+			r.errorf(g.at, "%s: %s: globs here support only *, ?, ** and a leading !; write alternatives as a list", keyPath, quote(g.text))
 		case g.text == "!":
-			r.errorf(g.at, `%s: "!" must be followed by a glob`, what)
-		case what == "when.path" && !isInside(strings.TrimPrefix(g.text, "!")):
-			r.errorf(g.at, `%s: %s: expected a path relative to the repository root, without ".." or a leading /`, what, quote(g.text))
+			r.errorf(g.at, `%s: "!" must be followed by a glob`, keyPath)
+		case keyPath == "when.path" && !isInside(strings.TrimPrefix(g.text, "!")):
+			r.errorf(g.at, `%s: %s: expected a path relative to the repository root, without ".." or a leading /`, keyPath, quote(g.text))
 		default:
 			all = append(all, g)
 		}
 	}
-	r.warnGlobs(what, all, allKnown(n, all))
+	r.warnGlobs(keyPath, all, allKnown(n, all))
 	return textsOf(all)
 }
 

@@ -102,7 +102,7 @@ func (c *nodeFlags) registerCluster(f *pflag.FlagSet) {
 
 func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
 	f.StringVar(&c.Worker.Executor.Kind, "executor", "docker",
-		"how steps run: docker, or process (no isolation, and no CPU or memory limits)")
+		"how steps run: docker, or process (no isolation; CPU and memory limits need cgroup access)")
 	f.StringSliceVar(&c.labels, "label", nil,
 		"add a `key=value` label that jobs can require; os, arch and node are reserved, and zone spreads the "+
 			"voters; repeatable")
@@ -149,7 +149,7 @@ func (c *nodeFlags) registerGit(f *pflag.FlagSet) {
 		"`file` (mode 600) with one https://user:token@host line per git server and \"#\" for comments; reloaded "+
 			"when it changes")
 	f.BoolVar(&c.Intake.CatchUp, "catch-up", true,
-		"poll remotes for pushes whose webhooks were missed, and build them; use the same value on all nodes")
+		"after an outage, check remotes for missed pushes and build them; use the same value on all nodes")
 }
 
 func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {

@@ -12,11 +12,10 @@ func leaveCommand() *cobra.Command {
 		Use:   "leave",
 		Short: "Remove a node from the cluster permanently",
 		Long: `Remove the node at --addr from the cluster permanently. By default this is the
-node on this host. Other nodes take over its roles as voter and leader, and then
-its process exits.
+node on this host. The node waits for its jobs to finish. Other nodes then take
+over its roles as voter and leader, and its process exits.
 
-To let its jobs finish first, run "narwhal drain NODE". To take a node offline
-temporarily, stop its process instead.`,
+To take a node offline temporarily, stop its process instead.`,
 		Example: `narwhal leave
 narwhal leave --addr http://rack-2:9797`,
 		Args: cobra.NoArgs,

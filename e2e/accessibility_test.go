@@ -41,8 +41,8 @@ func TestAccessibilityAudit(t *testing.T) {
 	b.do(chromedp.Navigate(server.URL + "/faults.html"))
 	found := b.accessibilityViolations()
 	expected := []string{
-		"3.1.1 the page has no language", "2.4.2 the page has no title", "1.4.10 the page is",
-		"1.3.1 the page has 0 main", "4.1.1 two elements",
+		"3.1.1 the page has no language", "2.4.2 the page has no title", "1.4.10 the page is", "1.3.1 the page has 0 main",
+		"4.1.1 two elements",
 		"1.3.1 reference to the missing id nothing", "1.3.1 the page must have exactly one h1",
 		"1.3.1 a heading of level 4 after one of level 2", "2.4.6 a heading is empty",
 		"1.3.1 two navigations", "1.3.1 a list", "1.3.1 a table", "3.3.2 a field has no label",

@@ -45,8 +45,8 @@ func TestSnapshotRestore(t *testing.T) {
 	}
 	rejectedRestores(t, saved, passphraseFile)
 	restored := l.Spare(fastFlags...)
-	stdout, stderr, code = cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", passphraseFile, "--data-dir",
-		restored.Dir, "--yes")
+	stdout, stderr, code = cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", passphraseFile,
+		"--data-dir", restored.Dir, "--yes")
 	if code != 0 || !strings.Contains(stdout, inspected.ClusterID) {
 		t.Fatalf("restore: exit status %d, %s%s", code, stdout, stderr)
 	}
@@ -96,8 +96,8 @@ func TestRestoreDiscardsOldLogs(t *testing.T) {
 	forgotten := trigger(t, nodeClient(t, n), r, commit(t, r, smallJob+"steps: [{command: sleep 60}]\n"))
 	awaitRunning(t, nodeClient(t, n), forgotten.ID, "build")
 	must(t, n.Kill())
-	if _, stderr, code := cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", passphraseFile, "--data-dir",
-		n.Dir, "--yes"); code != 0 {
+	if _, stderr, code := cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", passphraseFile,
+		"--data-dir", n.Dir, "--yes"); code != 0 {
 		t.Fatalf("restore: exit status %d, %s", code, stderr)
 	}
 	must(t, n.Start(deadline(t, waitTimeout)))

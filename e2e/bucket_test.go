@@ -124,8 +124,8 @@ func awaitSealed(t *testing.T, l *testcluster.Lab, id fsm.JobID) {
 				return false, err
 			}
 			j, ok := s.Job(id)
-			return ok && j.Attempts[0].Log != nil &&
-				slices.ContainsFunc(j.Attempts[0].Log.Holders, fsm.NodeID.IsBucket), fmt.Errorf("%s has job %+v", n.Name, j)
+			return ok && j.Attempts[0].Log != nil && slices.ContainsFunc(j.Attempts[0].Log.Holders, fsm.NodeID.IsBucket),
+				fmt.Errorf("%s has job %+v", n.Name, j)
 		})
 	}
 }
@@ -207,8 +207,8 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	await(t, "the expired archive to be deleted", func(ctx context.Context) (bool, error) {
 		_, err := c.Artifacts(ctx, job(t, b, "build").ID, 0)
 		have, errHas := f.blobs(fsm.BlobArchive)
-		return hasCode(err, api.CodeGone) && len(have) == 1 &&
-			have[0] == archives[0], errors.Join(fmt.Errorf("the bucket has %v; list artifacts: %w", have, err), errHas)
+		return hasCode(err, api.CodeGone) && len(have) == 1 && have[0] == archives[0],
+			errors.Join(fmt.Errorf("the bucket has %v; list artifacts: %w", have, err), errHas)
 	})
 	f.awaitBlobs(t, 4, 1)
 }

@@ -124,8 +124,8 @@ func (e engine) createResources(t *testing.T, labels map[string]string) resource
 	t.Cleanup(func() {
 		ctx := context.Background()
 		for _, err := range []error{
-			e.api.ContainerRemove(ctx, created.ID, container.RemoveOptions{Force: true}),
-			e.api.NetworkRemove(ctx, name), e.api.VolumeRemove(ctx, name, true),
+			e.api.ContainerRemove(ctx, created.ID, container.RemoveOptions{Force: true}), e.api.NetworkRemove(ctx, name),
+			e.api.VolumeRemove(ctx, name, true),
 		} {
 			if err != nil && !errdefs.IsNotFound(err) {
 				t.Error(err)

@@ -110,8 +110,8 @@ func (f *forgeCluster) awaitStatuses(t *testing.T, kind, sha string) []forgetest
 		all, err := anyNode(t, f.Lab).Forges(ctx)
 		for _, registered := range all {
 			if string(registered.Kind) == kind {
-				return registered.Waiting == 0 &&
-					registered.Last != nil, fmt.Errorf("forge = %+v, last delivery = %+v", registered, registered.Last)
+				return registered.Waiting == 0 && registered.Last != nil,
+					fmt.Errorf("forge = %+v, last delivery = %+v", registered, registered.Last)
 			}
 		}
 		return false, errors.Join(err, errors.New("the forge is not listed"))

@@ -195,8 +195,8 @@ func TestMissingNft(t *testing.T) {
 	path := t.TempDir()
 	must(t, os.Symlink(git, filepath.Join(path, "git")))
 	env := []string{"PATH=" + path}
-	_, stderr, code := cli(t, env, "node", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--cluster-listen",
-		"127.0.0.1:0", "--job-firewall")
+	_, stderr, code := cli(t, env, "node", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0",
+		"--cluster-listen", "127.0.0.1:0", "--job-firewall")
 	if code != 1 || !strings.Contains(stderr, "--job-firewall: ") || !strings.Contains(stderr, `"nft": executable file not found`) {
 		t.Errorf("exit status %d: %s", code, stderr)
 	}

@@ -133,8 +133,8 @@ jobs:
 `
 	var before []fsm.BuildID
 	for i, message := range []string{
-		"lens: grind it finer", "stairs: count them", "lamp: burn less oil", "door: paint it green",
-		"lamp: a spare wick", "boat: mend the oars", "log: note the wind",
+		"lens: grind it finer", "stairs: count them", "lamp: burn less oil", "door: paint it green", "lamp: a spare wick",
+		"boat: mend the oars", "log: note the wind",
 	} {
 		before = append(before, build("main", []string{"otter", "puffin", "heron"}[i%3], message, shortJob))
 	}

@@ -71,8 +71,8 @@ func TestShellInFailedJob(t *testing.T) {
 
 	// Keep a shell open, and start a job that needs the memory.
 	for _, id := range []fsm.JobID{warm, cold} {
-		session := exec.CommandContext(deadline(t, waitTimeout), binary, "shell", "--addr", other.API, "--data-dir",
-			other.Dir, id.String(), "--", "sh", "-c", "echo inside; sleep 1000")
+		session := exec.CommandContext(deadline(t, waitTimeout), binary, "shell", "--addr", other.API,
+			"--data-dir", other.Dir, id.String(), "--", "sh", "-c", "echo inside; sleep 1000")
 		out, err := session.StdoutPipe()
 		must(t, err)
 		must(t, session.Start())

@@ -19,7 +19,6 @@ import (
 const (
 	maxBody     = 1 << 20 // bytes of JSON
 	bodyTimeout = 30 * time.Second
-	maxList     = 200
 )
 
 // buildHandler lists, creates, cancels and retries builds.

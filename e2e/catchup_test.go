@@ -129,6 +129,37 @@ func TestCatchUpAfterOutage(t *testing.T) {
 	}
 }
 
+// TestCatchUpAfterNodeReturns kills the one follower that receives the forge's webhooks, and pushes while it is down. When
+// the follower returns, the leader must build that push, although leadership has not changed.
+func TestCatchUpAfterNodeReturns(t *testing.T) {
+	t.Parallel()
+	f := newForge(t)
+	l := webhookCluster(t, f)
+	r := f.repository(t, "acme/api")
+	file := smallJob + "steps: [{command: 'true'}]\n"
+	original := leader(t, l)
+	receiver, c := otherNode(l, original), nodeClient(t, original)
+	body := pushPayload(t, r.Name, f.url+"/"+r.Name+".git", "main", commit(t, r, file))
+	a, err := sendWebhook(deadline(t, waitTimeout), receiver, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
+	must(t, err)
+	wantStatus(t, awaitEnd(t, c, a.Build), fsm.Passed)
+	logged(t, l, refsRecorded, 1)
+
+	must(t, receiver.Kill())
+	missed := commit(t, r, file+"# missed\n")
+	must(t, receiver.Start(deadline(t, waitTimeout)))
+	await(t, "the missed push to be built", func(context.Context) (bool, error) {
+		ids := allBuilds(t, c)
+		return len(ids) == 2, fmt.Errorf("builds = %v, want 2", ids)
+	})
+	if b := awaitEnd(t, c, allBuilds(t, c)[1]); b.SHA != missed || b.Status != fsm.Passed {
+		t.Errorf("second build = %+v, want commit %s to pass", b, missed)
+	}
+	if leader(t, l) != original {
+		t.Error("leadership changed, which triggers catch-up by itself")
+	}
+}
+
 // wantMissedPush checks the commit metadata of a build that catch-up created.
 func wantMissedPush(t *testing.T, b api.Build, r *testcluster.Repository) {
 	t.Helper()

@@ -44,27 +44,6 @@ func wantSecondBuild(t *testing.T, c *testnode.Cluster, sha string) {
 	}
 }
 
-// The forge sends its webhooks to one follower, which is down during a push. When the follower returns, the leader must
-// build that push, although leadership has not changed.
-func TestCatchUpAfterNodeReturns(t *testing.T) {
-	t.Parallel()
-	c, forge := startWithForge(t)
-	leader := c.Leader(t)
-	receiver := c.Nodes[slices.IndexFunc(c.Nodes, func(n *testnode.Node) bool { return n != leader })]
-	first := forge.push(t, receiver, "d1", "", commit(t, forge.repo, trivialPipeline))
-	wantStatus(t, waitBuild(t, leader.Client(t), first), fsm.Passed)
-	waitLog(t, c.Nodes, refsRecorded)
-
-	receiver.Stop(t)
-	missed := commit(t, forge.repo, trivialPipeline+"# missed\n")
-	receiver.Start(t)
-
-	wantSecondBuild(t, c, missed)
-	if c.Leader(t) != leader {
-		t.Error("leadership changed, which triggers catch-up by itself")
-	}
-}
-
 // A witness has no git. As the leader, it must ask another node to list the remote's refs.
 func TestCatchUpWithWitnessAsLeader(t *testing.T) {
 	t.Parallel()

@@ -79,7 +79,7 @@ var (
 )
 
 func examples(t *testing.T) (all []*example) {
-	for _, of := range []string{"docs/pipeline.md", "docs/migrating.md", "README.md"} {
+	for _, of := range []string{"docs/pipeline.md", "docs/migrating.md", "docs/first-build.md", "README.md"} {
 		all = append(all, examplesOf(of, document(t, of))...)
 	}
 	return all
@@ -152,7 +152,9 @@ func (e engine) shelve(t *testing.T, created string, all []*example) {
 	names := make(map[string]bool)
 	for _, x := range all {
 		file, given := x.inputs(t)
-		p, err := file.Plan(pipeline.Facts{Repo: "acme/api", Ref: "refs/heads/main", Branch: "main", Event: "manual", Inputs: given})
+		p, err := file.Plan(pipeline.Facts{
+			Repo: "acme/api", Ref: "refs/heads/main", Branch: "main", Event: "manual", Inputs: given,
+		})
 		must(t, err)
 		for _, j := range p.Jobs {
 			names[j.Image] = true
@@ -210,12 +212,14 @@ func (x *example) start(t *testing.T, l *testcluster.Lab, shop map[string]string
 	must(t, err)
 	if strings.Contains(x.title, ", inputs,") || strings.Contains(x.title, ", schedule,") {
 		_, given := x.inputs(t)
-		b, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: given}, client.NewKey())
+		request := api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: given}
+		b, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout), request, client.NewKey())
 		must(t, err)
 		x.build = b.ID
 		return
 	}
-	x.build = postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/main","event":"push"}`, r.Name, r.URL(), sha))
+	x.build = postCommit(t, l, r, fmt.Sprintf(
+		`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/main","event":"push"}`, r.Name, r.URL(), sha))
 }
 
 // end approves all that waits for a person, and tells the build's story.

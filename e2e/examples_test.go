@@ -26,9 +26,9 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write what the examples of the documents come to")
 
 const (
-	storyFile = "testdata/examples.txt" // what became of each example
-	shopFile  = "testdata/shop.txtar"   // what they call
-	shelf     = "narwhal/examples/"     // goes before the names of their images
+	examplesGolden  = "testdata/examples.txt" // what became of each example
+	stubsFile       = "testdata/shop.txtar"   // what they call
+	stubImagePrefix = "narwhal/examples/"     // goes before the names of their images
 )
 
 // TestExamples builds every narwhal.yml of the documents in containers, and holds what
@@ -37,29 +37,29 @@ const (
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{
-		"--label", "zone=dmz", "--cpu", "8", "--memory", "16Gi", "--warm", "0", "--default-image", shelf + "ubuntu",
+		"--label", "zone=dmz", "--cpu", "8", "--memory", "16Gi", "--warm", "0", "--default-image", stubImagePrefix + "ubuntu",
 	}})
 	c := anyNode(t, l)
 	for _, name := range []string{"NPM_TOKEN", "DEPLOY_KEY", "DEPLOY_TOKEN", "CHAT_URL"} {
 		must(t, c.SetSecret(deadline(t, waitTimeout), "", name, "the "+name))
 	}
-	image, shop := shopFiles(t)
-	all := append(examples(t), sketches(t)...)
-	e.shelve(t, e.deriveImage(t, debianImage, image, `CMD ["listen"]`), all)
+	image, repoFiles := stubFiles(t)
+	all := append(examples(t), initExamples(t)...)
+	e.tagStubImages(t, e.deriveImage(t, debianImage, image, `CMD ["listen"]`), all)
 	for _, x := range all {
-		x.start(t, l, shop)
+		x.start(t, l, repoFiles)
 	}
-	var story strings.Builder
+	var transcript strings.Builder
 	for _, x := range all {
-		fmt.Fprintf(&story, "## %s\n%s\n", x.title, x.end(t, c))
+		fmt.Fprintf(&transcript, "## %s\n%s\n", x.title, x.finish(t, c))
 	}
 	if *rewrite {
-		must(t, os.WriteFile(storyFile, []byte(story.String()), 0o644))
+		must(t, os.WriteFile(examplesGolden, []byte(transcript.String()), 0o644))
 	}
-	known := strings.SplitAfter(document(t, "e2e/"+storyFile), "\n\n")
-	for _, part := range strings.SplitAfter(story.String(), "\n\n") {
-		if !slices.Contains(known, part) {
-			t.Errorf("%s tells it otherwise, or not; -rewrite writes it:\n%s", storyFile, part)
+	golden := strings.SplitAfter(document(t, "e2e/"+examplesGolden), "\n\n")
+	for _, part := range strings.SplitAfter(transcript.String(), "\n\n") {
+		if !slices.Contains(golden, part) {
+			t.Errorf("%s tells it otherwise, or not; -rewrite writes it:\n%s", examplesGolden, part)
 		}
 	}
 }
@@ -73,30 +73,30 @@ type example struct {
 }
 
 var (
-	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	imageOf = regexp.MustCompile(`\bimage: ("?)`)
-	readyIn = regexp.MustCompile(`(\bready: \{.*?)(, timeout: \w+)?\}`)
+	heading  = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	imageKey = regexp.MustCompile(`\bimage: ("?)`)
+	readyMap = regexp.MustCompile(`(\bready: \{.*?)(, timeout: \w+)?\}`)
 )
 
 func examples(t *testing.T) (all []*example) {
-	for _, of := range []string{"docs/pipeline.md", "docs/migrating.md", "docs/first-build.md", "README.md"} {
-		all = append(all, examplesOf(of, document(t, of))...)
+	for _, page := range []string{"docs/pipeline.md", "docs/migrating.md", "docs/first-build.md", "README.md"} {
+		all = append(all, parseExamples(page, document(t, page))...)
 	}
 	return all
 }
 
-func examplesOf(name, text string) (all []*example) {
+func parseExamples(name, text string) (all []*example) {
 	count := make(map[string]int)
 	for _, m := range fence.FindAllStringSubmatchIndex(text, -1) {
 		if text[m[2]:m[3]] != "yaml" {
 			continue
 		}
-		above := heading.FindAllStringSubmatch(fence.ReplaceAllString(text[:m[0]], ""), -1)
-		title := strings.ReplaceAll(above[len(above)-1][1], "`", "")
+		headings := heading.FindAllStringSubmatch(fence.ReplaceAllString(text[:m[0]], ""), -1)
+		title := strings.ReplaceAll(headings[len(headings)-1][1], "`", "")
 		count[title]++
 		all = append(all, &example{
 			title: fmt.Sprintf("%s, %s, %d", name, title, count[title]),
-			file:  shelved(text[m[4]:m[5]]),
+			file:  withStubImages(text[m[4]:m[5]]),
 		})
 	}
 	return all
@@ -104,12 +104,12 @@ func examplesOf(name, text string) (all []*example) {
 
 // shelved is an example with the images of the test, whose services have time to come up
 // beside those of all other examples.
-func shelved(file string) string {
-	return readyIn.ReplaceAllString(imageOf.ReplaceAllString(file, "image: ${1}"+shelf), "${1}, timeout: 10m}")
+func withStubImages(file string) string {
+	return readyMap.ReplaceAllString(imageKey.ReplaceAllString(file, "image: ${1}"+stubImagePrefix), "${1}, timeout: 10m}")
 }
 
 // sketches are the files that `narwhal init` writes, for a repository of each kind.
-func sketches(t *testing.T) (all []*example) {
+func initExamples(t *testing.T) (all []*example) {
 	t.Helper()
 	for _, kind := range []string{"go", "npm", "python-pip", "rust", "make", "shell"} {
 		script, err := txtar.ParseFile("../pipeline/sketch/testdata/" + kind + ".txt")
@@ -125,35 +125,35 @@ func sketches(t *testing.T) (all []*example) {
 		if _, stderr, code := cli(t, nil, "init", "-C", dir); code != 0 {
 			t.Fatalf("narwhal init for %s: %s", kind, stderr)
 		}
-		written, err := os.ReadFile(filepath.Join(dir, "narwhal.yml"))
+		generated, err := os.ReadFile(filepath.Join(dir, "narwhal.yml"))
 		must(t, err)
-		all = append(all, &example{title: "narwhal init, " + kind, file: shelved(string(written)), files: files})
+		all = append(all, &example{title: "narwhal init, " + kind, file: withStubImages(string(generated)), files: files})
 	}
 	return all
 }
 
 // inputs are what the file asks for and has no default for.
-func (x *example) inputs(t *testing.T) (file *pipeline.File, given map[string]string) {
+func (x *example) inputs(t *testing.T) (file *pipeline.File, values map[string]string) {
 	t.Helper()
-	file, err := pipeline.Read(x.title, []byte(x.file), pipeline.Options{DefaultImage: shelf + "ubuntu"})
+	file, err := pipeline.Read(x.title, []byte(x.file), pipeline.Options{DefaultImage: stubImagePrefix + "ubuntu"})
 	must(t, err)
-	given = make(map[string]string)
+	values = make(map[string]string)
 	for _, in := range file.Inputs {
 		if in.Required {
-			given[in.Name] = "because"
+			values[in.Name] = "because"
 		}
 	}
-	return file, given
+	return file, values
 }
 
 // shelve gives the image each name that the examples have for one.
-func (e engine) shelve(t *testing.T, created string, all []*example) {
+func (e engine) tagStubImages(t *testing.T, created string, all []*example) {
 	t.Helper()
 	names := make(map[string]bool)
 	for _, x := range all {
-		file, given := x.inputs(t)
+		file, values := x.inputs(t)
 		p, err := file.Plan(pipeline.Facts{
-			Repo: "acme/api", Ref: "refs/heads/main", Branch: "main", Event: "manual", Inputs: given,
+			Repo: "acme/api", Ref: "refs/heads/main", Branch: "main", Event: "manual", Inputs: values,
 		})
 		must(t, err)
 		for _, j := range p.Jobs {
@@ -178,30 +178,30 @@ func (e engine) shelve(t *testing.T, created string, all []*example) {
 }
 
 // shopFiles are the programs of the images and the files of the repository.
-func shopFiles(t *testing.T) (image, shop map[string]string) {
+func stubFiles(t *testing.T) (image, repoFiles map[string]string) {
 	t.Helper()
-	script, err := txtar.ParseFile(shopFile)
+	script, err := txtar.ParseFile(stubsFile)
 	must(t, err)
-	image, shop = make(map[string]string), make(map[string]string)
+	image, repoFiles = make(map[string]string), make(map[string]string)
 	for _, f := range script.Files {
 		if name, ok := strings.CutPrefix(f.Name, "image/"); ok {
 			image[name] = string(f.Data)
 		} else {
-			shop[strings.TrimPrefix(f.Name, "shop/")] = string(f.Data)
+			repoFiles[strings.TrimPrefix(f.Name, "shop/")] = string(f.Data)
 		}
 	}
-	return image, shop
+	return image, repoFiles
 }
 
 // start has a repository of the example's own built: as a push, or by hand where the
 // example is of that.
-func (x *example) start(t *testing.T, l *testcluster.Lab, shop map[string]string) {
+func (x *example) start(t *testing.T, l *testcluster.Lab, repoFiles map[string]string) {
 	t.Helper()
 	r := repository(t)
 	r.Name = "acme/" + strings.Trim(nonSlugChars.ReplaceAllString(strings.ToLower(x.title), "-"), "-")
 	files := map[string]string{"narwhal.yml": x.file}
 	maps.Copy(files, x.files)
-	maps.Copy(files, shop)
+	maps.Copy(files, repoFiles)
 	_, err := r.Commit("all", files)
 	must(t, err)
 	_, err = r.Git("update-index", "--chmod=+x", "deploy.sh", "integration.sh", "report.sh", "server.sh", "tell.sh")
@@ -211,8 +211,8 @@ func (x *example) start(t *testing.T, l *testcluster.Lab, shop map[string]string
 	sha, err := r.Git("rev-parse", "HEAD")
 	must(t, err)
 	if strings.Contains(x.title, ", inputs,") || strings.Contains(x.title, ", schedule,") {
-		_, given := x.inputs(t)
-		request := api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: given}
+		_, values := x.inputs(t)
+		request := api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: values}
 		b, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout), request, client.NewKey())
 		must(t, err)
 		x.build = b.ID
@@ -223,16 +223,16 @@ func (x *example) start(t *testing.T, l *testcluster.Lab, shop map[string]string
 }
 
 // end approves all that waits for a person, and tells the build's story.
-func (x *example) end(t *testing.T, c *client.Client) string {
+func (x *example) finish(t *testing.T, c *client.Client) string {
 	t.Helper()
 	var b api.Build
 	approved := make(map[string]bool)
-	approve := func(what string, do func() (api.Job, error)) {
-		if !approved[what] {
+	approve := func(key string, do func() (api.Job, error)) {
+		if !approved[key] {
 			_, err := do()
 			must(t, err)
 		}
-		approved[what] = true
+		approved[key] = true
 	}
 	must(t, c.FollowBuild(deadline(t, 5*time.Minute), x.build, func(seen api.Build) error {
 		b = seen
@@ -248,20 +248,20 @@ func (x *example) end(t *testing.T, c *client.Client) string {
 		}
 		return nil
 	}))
-	story := told(string(b.Status), b.Reason)
+	transcript := statusLine(string(b.Status), b.Reason)
 	for _, j := range b.Jobs {
 		if j.Kind != fsm.KindRun {
 			continue
 		}
-		story += j.Name + ": " + told(string(j.Status), j.Reason)
+		transcript += j.Name + ": " + statusLine(string(j.Status), j.Reason)
 		for _, a := range j.Attempts {
-			story += spoken(t, c, j, a)
+			transcript += stepOutput(t, c, j, a)
 		}
 	}
-	return story
+	return transcript
 }
 
-func told(status, reason string) string {
+func statusLine(status, reason string) string {
 	if reason != "" {
 		reason = ": " + reason
 	}
@@ -270,17 +270,17 @@ func told(status, reason string) string {
 
 // spoken is what the steps of an attempt said, each by itself: those that run at a time
 // mix their lines.
-func spoken(t *testing.T, c *client.Client, j api.Job, a api.Attempt) (story string) {
+func stepOutput(t *testing.T, c *client.Client, j api.Job, a api.Attempt) (transcript string) {
 	t.Helper()
-	said := make([]string, len(a.Steps))
+	output := make([]string, len(a.Steps))
 	must(t, c.FollowLog(deadline(t, waitTimeout), j.ID, a.N, func(e client.LogEvent) error {
 		if e.Line != nil && e.Line.Step >= 0 {
-			said[e.Line.Step] += "    " + e.Line.Text + "\n"
+			output[e.Line.Step] += "    " + e.Line.Text + "\n"
 		}
 		return nil
 	}))
 	for i, s := range a.Steps {
-		story += "  " + s.Name + ": " + string(s.Status) + "\n" + said[i]
+		transcript += "  " + s.Name + ": " + string(s.Status) + "\n" + output[i]
 	}
-	return story
+	return transcript
 }

@@ -26,14 +26,13 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write what the examples of the documents come to")
 
 const (
-	examplesGolden  = "testdata/examples.txt" // what became of each example
-	stubsFile       = "testdata/shop.txtar"   // what they call
-	stubImagePrefix = "narwhal/examples/"     // goes before the names of their images
+	examplesGolden  = "testdata/examples.txt" // the expected result of each example
+	stubsFile       = "testdata/shop.txtar"   // stubs of the programs that the examples call
+	stubImagePrefix = "narwhal/examples/"     // prepended to the examples' image names
 )
 
-// TestExamples builds every narwhal.yml of the documents in containers, and holds what
-// became of its jobs and what their steps said against storyFile. Only the images are not
-// the real ones: they have small programs that tell how they were called.
+// TestExamples builds every pipeline in the documentation in containers, and compares the job results and step
+// output with examplesGolden. The images are replaced by stubs, whose programs print how they were called.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{
@@ -64,11 +63,11 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// example is a file of the reference and its build.
+// example is a pipeline from the documentation and its build.
 type example struct {
-	title string // its section's, and which of its examples it is
+	title string // page, heading and position under the heading
 	file  string
-	files map[string]string // that its repository has beside those of all
+	files map[string]string // extra files in its repository
 	build fsm.BuildID
 }
 
@@ -102,13 +101,13 @@ func parseExamples(name, text string) (all []*example) {
 	return all
 }
 
-// shelved is an example with the images of the test, whose services have time to come up
-// beside those of all other examples.
+// withStubImages rewrites a pipeline to use the stub images. It also extends the readiness timeouts, because the
+// services of all examples start at the same time.
 func withStubImages(file string) string {
 	return readyMap.ReplaceAllString(imageKey.ReplaceAllString(file, "image: ${1}"+stubImagePrefix), "${1}, timeout: 10m}")
 }
 
-// sketches are the files that `narwhal init` writes, for a repository of each kind.
+// initExamples returns the pipelines that `narwhal init` generates for several kinds of repository.
 func initExamples(t *testing.T) (all []*example) {
 	t.Helper()
 	for _, kind := range []string{"go", "npm", "python-pip", "rust", "make", "shell"} {
@@ -132,7 +131,7 @@ func initExamples(t *testing.T) (all []*example) {
 	return all
 }
 
-// inputs are what the file asks for and has no default for.
+// inputs parses the example and returns a value for each required input.
 func (x *example) inputs(t *testing.T) (file *pipeline.File, values map[string]string) {
 	t.Helper()
 	file, err := pipeline.Read(x.title, []byte(x.file), pipeline.Options{DefaultImage: stubImagePrefix + "ubuntu"})
@@ -146,7 +145,7 @@ func (x *example) inputs(t *testing.T) (file *pipeline.File, values map[string]s
 	return file, values
 }
 
-// shelve gives the image each name that the examples have for one.
+// tagStubImages tags the stub image with every image name that the examples use.
 func (e engine) tagStubImages(t *testing.T, created string, all []*example) {
 	t.Helper()
 	names := make(map[string]bool)
@@ -177,7 +176,7 @@ func (e engine) tagStubImages(t *testing.T, created string, all []*example) {
 	}
 }
 
-// shopFiles are the programs of the images and the files of the repository.
+// stubFiles returns the files of the stub image and the files that every example's repository has.
 func stubFiles(t *testing.T) (image, repoFiles map[string]string) {
 	t.Helper()
 	script, err := txtar.ParseFile(stubsFile)
@@ -193,8 +192,8 @@ func stubFiles(t *testing.T) (image, repoFiles map[string]string) {
 	return image, repoFiles
 }
 
-// start has a repository of the example's own built: as a push, or by hand where the
-// example is of that.
+// start creates a repository for the example and starts a build. The examples of inputs and schedules get a manual
+// build; the others get a push.
 func (x *example) start(t *testing.T, l *testcluster.Lab, repoFiles map[string]string) {
 	t.Helper()
 	r := repository(t)
@@ -222,7 +221,7 @@ func (x *example) start(t *testing.T, l *testcluster.Lab, repoFiles map[string]s
 		`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/main","event":"push"}`, r.Name, r.URL(), sha))
 }
 
-// end approves all that waits for a person, and tells the build's story.
+// finish follows the build to its end, approves all manual jobs and steps, and returns a transcript.
 func (x *example) finish(t *testing.T, c *client.Client) string {
 	t.Helper()
 	var b api.Build
@@ -268,8 +267,8 @@ func statusLine(status, reason string) string {
 	return status + reason + "\n"
 }
 
-// spoken is what the steps of an attempt said, each by itself: those that run at a time
-// mix their lines.
+// stepOutput returns the status and output of an attempt's steps. It groups the lines by step, because parallel
+// steps interleave them.
 func stepOutput(t *testing.T, c *client.Client, j api.Job, a api.Attempt) (transcript string) {
 	t.Helper()
 	output := make([]string, len(a.Steps))

@@ -23,7 +23,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what the examples of the documents come to")
+var rewrite = flag.Bool("rewrite", false, "update the golden files; review the diff afterwards")
 
 const (
 	examplesGolden  = "testdata/examples.txt" // the expected result of each example
@@ -58,7 +58,7 @@ func TestExamples(t *testing.T) {
 	golden := strings.SplitAfter(document(t, "e2e/"+examplesGolden), "\n\n")
 	for _, part := range strings.SplitAfter(transcript.String(), "\n\n") {
 		if !slices.Contains(golden, part) {
-			t.Errorf("%s tells it otherwise, or not; -rewrite writes it:\n%s", examplesGolden, part)
+			t.Errorf("this result is missing from %s or differs; update it with -rewrite:\n%s", examplesGolden, part)
 		}
 	}
 }

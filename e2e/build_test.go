@@ -120,7 +120,7 @@ jobs:
 	}
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, "jobs: {noise: {steps: ["+noise+"]}}\n")).ID)
 	wantStatus(t, b, fsm.Errored)
-	if !strings.Contains(b.Reason, "narwhal.yml:1:8: packed for the cluster's log the jobs have") {
+	if !strings.Contains(b.Reason, "narwhal.yml:1:8: the compressed plan is") {
 		t.Errorf("reason for an oversized pipeline = %q", b.Reason)
 	}
 }
@@ -222,7 +222,7 @@ jobs:
 	}
 	for _, want := range []string{
 		`narwhal.yml:2:1: unknown key "imagee": did you mean "image"?`,
-		`narwhal.yml:5:13: needs: there is no job "biuld": did you mean "build"?`,
+		`narwhal.yml:5:13: needs: unknown job "biuld": did you mean "build"?`,
 		`narwhal.yml:6:14: timeout: "20"`,
 		`narwhal.yml:10:22: resources.cpu: "lots"`,
 		`narwhal.yml:11:12: steps`,
@@ -262,8 +262,8 @@ func yamlBomb(t *testing.T, l *testcluster.Lab) {
 		return bomb.String() + strings.Repeat("# "+strings.Repeat("x", 61)+"\n", (size-bomb.Len())/64)
 	}
 	for _, tt := range []struct{ name, file, reason string }{
-		{"small", bomb.String(), "with its aliases written out the file has more than"},
-		{"nearly 1 MiB", fill(1 << 20), "with its aliases written out the file has more than"},
+		{"small", bomb.String(), "values after expanding aliases"},
+		{"nearly 1 MiB", fill(1 << 20), "values after expanding aliases"},
 		{"2 MiB", fill(2 << 20), "1 MiB"},
 		{"deep", "x-a: " + strings.Repeat("[", 1<<20-10), "narwhal.yml:1:"},
 	} {

@@ -16,7 +16,7 @@ import (
 func TestNetworkComesUpLate(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	output, err := os.Create(filepath.Join(dir, "said"))
+	output, err := os.Create(filepath.Join(dir, "output"))
 	must(t, err)
 	defer output.Close()
 	node := exec.CommandContext(t.Context(), "unshare", "--net", "sh", "-c", `ip link set lo up; exec "$0" "$@"`,

@@ -165,10 +165,10 @@ func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
 		// The confirmation is shown only briefly, so polling could miss it.
 		b.do(chromedp.Evaluate(`{
 			const button = document.querySelector("button[data-copy=hook-GitLab]");
-			new MutationObserver(() => { window.said ??= button.textContent; }).observe(button, {characterData: true, subtree: true});
+			new MutationObserver(() => { window.confirmation ??= button.textContent; }).observe(button, {characterData: true, subtree: true});
 		}`, nil))
 		b.click("button[data-copy=hook-GitLab]")
-		b.await("the button to confirm", `(window.said ?? "").startsWith("Copied")`)
+		b.await("the button to confirm", `(window.confirmation ?? "").startsWith("Copied")`)
 		b.do(chromedp.Navigate(n.API + "/repos"))
 		if got := read(); got != want || !strings.HasSuffix(got, "/hooks/gitlab") {
 			t.Errorf("at %s, copied %q, want %q", base, got, want)

@@ -39,7 +39,8 @@ func truncateReport(r fsm.TestReport) fsm.TestReport {
 		}
 	}
 	if truncated > 0 {
-		r.Broken = append(slices.Clip(r.Broken), fmt.Sprintf("the output of %d tests was truncated; a report keeps %d KiB of output", truncated, fsm.MaxReportTexts>>10))
+		r.Broken = append(slices.Clip(r.Broken), fmt.Sprintf(
+			"the output of %d tests was truncated; a report keeps %d KiB of output", truncated, fsm.MaxReportTexts>>10))
 	}
 	return r
 }

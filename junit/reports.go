@@ -57,7 +57,8 @@ func (r *Reports) Add(name string, in io.Reader) {
 func (r *Reports) Broken(name string, reason error) {
 	r.added = true
 	if r.broken++; r.broken <= maxBroken {
-		r.sum.Broken = append(r.sum.Broken, truncate(oneLine(maskSecrets(r.Secrets, name)), maxName)+": "+truncate(oneLine(maskSecrets(r.Secrets, reason.Error())), maxReason))
+		r.sum.Broken = append(r.sum.Broken, truncate(oneLine(maskSecrets(r.Secrets, name)), maxName)+": "+
+			truncate(oneLine(maskSecrets(r.Secrets, reason.Error())), maxReason))
 	}
 }
 

@@ -41,7 +41,8 @@ func (r *reader) cache(n *yaml.Node) Cache {
 			const expected = `a path without ".." that is relative to the workspace or starts with / or ~/`
 			c.Paths = textsOf(r.pathList("cache.paths", e.value, isCachePath, expected))
 		case "policy":
-			if s, ok := r.keyword(e.value, "cache.policy", []string{policyPullPush, string(CachePull), string(CachePush)}); ok && s != policyPullPush {
+			choices := []string{policyPullPush, string(CachePull), string(CachePush)}
+			if s, ok := r.keyword(e.value, "cache.policy", choices); ok && s != policyPullPush {
 				c.Policy = CachePolicy(s)
 			}
 		}
@@ -93,7 +94,8 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 		case "exclude":
 			excludes = r.pathList("artifacts.exclude", e.value, isInside, inside)
 		case "when":
-			if s, ok := r.keyword(e.value, "artifacts.when", []string{statusSuccess, string(OnFailure), string(Always)}); ok && s != statusSuccess {
+			choices := []string{statusSuccess, string(OnFailure), string(Always)}
+			if s, ok := r.keyword(e.value, "artifacts.when", choices); ok && s != statusSuccess {
 				to.When = RunOn(s)
 			}
 		case "expire_in":

@@ -26,9 +26,11 @@ func (r *reader) readInputs(n *yaml.Node) []Input {
 		variable := variableOf(inputPrefix, e.key)
 		switch {
 		case !inputNames.valid(e.key, maxJobName):
-			r.errorf(e.at, "inputs: invalid name %s; use up to %d letters, digits, _ and -, starting with a letter or _", quote(e.key), maxJobName)
+			r.errorf(e.at, "inputs: invalid name %s; use up to %d letters, digits, _ and -, starting with a letter or _",
+				quote(e.key), maxJobName)
 		case variables[variable] != "":
-			r.errorf(e.at, "inputs: %s and %s both map to the variable %s; rename one", quote(variables[variable]), quote(e.key), variable)
+			r.errorf(e.at, "inputs: %s and %s both map to the variable %s; rename one",
+				quote(variables[variable]), quote(e.key), variable)
 		default:
 			variables[variable] = e.key
 		}

@@ -141,7 +141,8 @@ func (r *reader) matrixKeys(n *yaml.Node, axes []axis, includeKeys, excludeKeys 
 		variable := variableOf(matrixPrefix, k)
 		switch {
 		case !matrixNames.valid(k, maxJobName):
-			r.errorf(n, "matrix: invalid name %s; use up to %d letters, digits and _ . -, starting with a letter or _", quote(k), maxJobName)
+			r.errorf(n, "matrix: invalid name %s; use up to %d letters, digits and _ . -, starting with a letter or _",
+				quote(k), maxJobName)
 		case variables[variable] != "":
 			r.errorf(n, "matrix: %s and %s both map to the variable %s; rename one", quote(variables[variable]), quote(k), variable)
 		}

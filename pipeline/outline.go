@@ -150,9 +150,11 @@ func (r *reader) checkExpandedSize(f *File) bool {
 		case steps > maxSteps:
 			r.errorf(b.steps.at, "steps: too many steps in the file; the limit is %d", maxSteps)
 		case nodes > maxPlanNodes:
-			r.errorf(b.entry.at, "the jobs up to this one have more than %d values after expanding defaults and matrices", maxPlanNodes)
+			r.errorf(b.entry.at,
+				"the jobs up to this one have more than %d values after expanding defaults and matrices", maxPlanNodes)
 		case bytes > maxExpanded:
-			r.errorf(b.entry.at, "the jobs up to this one are larger than %d MiB after expanding defaults and matrices", maxExpanded>>20)
+			r.errorf(b.entry.at,
+				"the jobs up to this one are larger than %d MiB after expanding defaults and matrices", maxExpanded>>20)
 		default:
 			continue
 		}

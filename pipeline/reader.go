@@ -235,7 +235,8 @@ func listHint(n *yaml.Node, keyPath string) string {
 	switch {
 	case n.Kind == yaml.MappingNode && (keyPath == "steps" || keyPath == "services"):
 		return `; write "- name: x" instead of "x:"`
-	case n.Kind == yaml.ScalarNode && n.Tag != nullTag && plainWord.MatchString(n.Value) && slices.Contains([]string{"needs", "secrets", "dependencies"}, keyPath):
+	case n.Kind == yaml.ScalarNode && n.Tag != nullTag && plainWord.MatchString(n.Value) &&
+		slices.Contains([]string{"needs", "secrets", "dependencies"}, keyPath):
 		return "; write [" + n.Value + "]"
 	}
 	return ""

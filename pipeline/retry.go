@@ -49,7 +49,8 @@ func (r *reader) classes(n *yaml.Node, job bool) []Class {
 		case !slices.Contains(classes(), s.text):
 			r.errorf(s.at, "retry.when: %s", invalidChoice(s.text, classes()))
 		case !job && (c == ClassNodeLost || c == ClassImagePull):
-			r.errorf(s.at, "retry.when: a step cannot be retried after %s, which ends the whole attempt; move this retry to the job", c)
+			r.errorf(s.at,
+				"retry.when: a step cannot be retried after %s, which ends the whole attempt; move this retry to the job", c)
 		case !slices.Contains(all, c):
 			all = append(all, c)
 		}

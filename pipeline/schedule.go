@@ -46,7 +46,8 @@ func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
 			if text, ok := r.line(e.value, "schedule.timezone", maxNameLen); ok {
 				s.Timezone = text
 				if _, err := time.LoadLocation(text); err != nil || text == "Local" {
-					r.errorf(e.value, "schedule.timezone: unknown time zone %s; use an IANA name such as UTC or Europe/Berlin", quote(text))
+					r.errorf(e.value,
+						"schedule.timezone: unknown time zone %s; use an IANA name such as UTC or Europe/Berlin", quote(text))
 				}
 			}
 		case "branch":

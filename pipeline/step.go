@@ -44,7 +44,8 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 		}
 		indexes[rawName] = append(indexes[rawName], i)
 		if step.When.Manual && duplicate {
-			r.errorf(item, "when: two manual steps are named %s; steps are approved by name, so give each a unique name", quote(step.Name))
+			r.errorf(item, "when: two manual steps are named %s; steps are approved by name, so give each a unique name",
+				quote(step.Name))
 		}
 		steps = append(steps, step)
 	}

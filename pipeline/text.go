@@ -172,7 +172,8 @@ func (r *Ready) String() string {
 
 // String describes the keys, paths and policy.
 func (c Cache) String() string {
-	return c.Key + prefixed(" else ", strings.Join(c.RestoreKeys, ", ")) + prefixed(": ", strings.Join(c.Paths, ", ")) + prefixed(", ", string(c.Policy))
+	return c.Key + prefixed(" else ", strings.Join(c.RestoreKeys, ", ")) +
+		prefixed(": ", strings.Join(c.Paths, ", ")) + prefixed(", ", string(c.Policy))
 }
 
 // String describes the files, when they are saved and how long they are kept.

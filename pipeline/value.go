@@ -173,7 +173,8 @@ func isLabelKey(s string) bool { return labelNames.valid(s, 63) }
 // and shell syntax.
 func IsPackage(s string) bool {
 	name, release, hasRelease := strings.Cut(strings.TrimPrefix(s, "@"), "/")
-	return len(s) <= maxPackage && matches(name, "a0", "a0@+._:=~-", maxPackage) && (!hasRelease || matches(release, "a0", "a0+._~-", maxPackage))
+	return len(s) <= maxPackage && matches(name, "a0", "a0@+._:=~-", maxPackage) &&
+		(!hasRelease || matches(release, "a0", "a0+._~-", maxPackage))
 }
 
 // isHost reports whether s is a valid service host name. Only a single lower-case DNS label is accepted, because

@@ -149,7 +149,8 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 		return whenResult{skip: reasons[0]}
 	case len(reasons) == len(all):
 		const limit = 5
-		return whenResult{skip: fmt.Sprintf("none of %d conditions matches: %s", len(all), strings.Join(reasons[:min(limit, len(reasons))], " · "))}
+		return whenResult{skip: fmt.Sprintf("none of %d conditions matches: %s",
+			len(all), strings.Join(reasons[:min(limit, len(reasons))], " · "))}
 	}
 	v := whenResult{When: When{Manual: manual.hasOutcomeOutside(automatic)}}
 	automatic.addOutcomes(manual)
@@ -291,11 +292,13 @@ func (r *reader) globs(n *yaml.Node, keyPath string) []string {
 	for _, g := range r.oneOrMore(n, keyPath, maxPathLen, maxPaths) {
 		switch {
 		case strings.ContainsAny(g.text, "[]{}"):
-			r.errorf(g.at, "%s: %s: globs here support only *, ?, ** and a leading !; write alternatives as a list", keyPath, quote(g.text))
+			r.errorf(g.at, "%s: %s: globs here support only *, ?, ** and a leading !; write alternatives as a list",
+				keyPath, quote(g.text))
 		case g.text == "!":
 			r.errorf(g.at, `%s: "!" must be followed by a glob`, keyPath)
 		case keyPath == "when.path" && !isInside(strings.TrimPrefix(g.text, "!")):
-			r.errorf(g.at, `%s: %s: expected a path relative to the repository root, without ".." or a leading /`, keyPath, quote(g.text))
+			r.errorf(g.at, `%s: %s: expected a path relative to the repository root, without ".." or a leading /`,
+				keyPath, quote(g.text))
 		default:
 			all = append(all, g)
 		}

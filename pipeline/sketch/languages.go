@@ -62,7 +62,8 @@ func detectNode(d dir) (job, bool) {
 	}
 	if len(j.steps) == 1 {
 		j.steps = append(j.steps, step{
-			name: "test", comment: "package.json has no test script, so Node finds the tests by file name.", commands: []string{"node --test"},
+			name: "test", comment: "package.json has no test script, so Node finds the tests by file name.",
+			commands: []string{"node --test"},
 		})
 	}
 	return j, true

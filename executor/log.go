@@ -37,7 +37,7 @@ func (t Task) logf(limit int64, format string, args ...any) {
 // writes to the file directly. No process of the job may be running. A failure to truncate is only logged, so that
 // the job can still finish.
 func (t Task) finishLog(limit int64, log *slog.Logger) int64 {
-	if err := joblog.Bound(t.log(), limit); err != nil {
+	if err := joblog.Truncate(t.log(), limit); err != nil {
 		log.Warn("cannot truncate oversized job log", "attempt", t.Ref.String(), "error", err)
 	}
 	info, err := os.Stat(t.log())

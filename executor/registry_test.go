@@ -43,9 +43,9 @@ func TestConcurrentJobsShareOnePull(t *testing.T) {
 	for _, task := range tasks { // all jobs are waiting before the registry responds
 		waitForLogText(t, task, "pulling image "+name)
 	}
-	r.Open()
+	r.Release()
 	wg.Wait()
-	if n := r.Layers(); n != 1 {
+	if n := r.LayerRequests(); n != 1 {
 		t.Errorf("the layer was requested %d times, want 1", n)
 	}
 	for _, task := range tasks {
@@ -69,7 +69,7 @@ func TestConcurrentJobsShareOnePull(t *testing.T) {
 // a canceled attempt, even the one that started the pull.
 func TestPullProgressReachesAllWaiters(t *testing.T) {
 	r, h := registrytest.New(t, ""), newDocker(t)
-	r.Drip()
+	r.Trickle()
 	name := r.Host + "/public/shell:4"
 	start := func() (task executor.Task, stopWaiting func()) {
 		task = h.task(t, "echo ran")
@@ -105,7 +105,7 @@ func TestPullProgressReachesAllWaiters(t *testing.T) {
 
 func TestPullPolicies(t *testing.T) {
 	r := registrytest.New(t, "")
-	r.Open()
+	r.Release()
 	name := r.Host + "/public/shell:2"
 	try := func(policy executor.PullPolicy) (fsm.Outcome, string) {
 		h := newDocker(t, func(c *executor.DockerConfig) { c.PullPolicy = policy })
@@ -134,7 +134,7 @@ func TestPullPolicies(t *testing.T) {
 // present.
 func TestCredentials(t *testing.T) {
 	r := registrytest.New(t, "pa55")
-	r.Open()
+	r.Release()
 	h := newDocker(t, func(c *executor.DockerConfig) { c.Dir = t.TempDir() })
 	name := r.Host + "/private/shell:1"
 	right, wrong := executor.Credentials{Username: "ci", Password: "pa55"}, executor.Credentials{Username: "ci", Password: "w0rd"}
@@ -209,7 +209,7 @@ func startPull(t *testing.T, r *registrytest.Server, h *harness, name, user, pas
 
 func awaitLayer(t *testing.T, r *registrytest.Server) {
 	t.Helper()
-	for deadline := time.Now().Add(testTimeout); r.Layers() == 0; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); r.LayerRequests() == 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("timed out waiting for a request for the layer")
 		}
@@ -226,16 +226,16 @@ func TestOnePullAtATime(t *testing.T) {
 	_, second := startPull(t, r, h, name, "cd", "pa55")
 	_, third := startPull(t, r, h, name, "ci", "w0rd")
 	for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if got := r.Askers(); !slices.Equal(got, []string{"ci"}) {
+		if got := r.ManifestUsers(); !slices.Equal(got, []string{"ci"}) {
 			t.Errorf("concurrent pulls: the manifest was requested by %v", got)
 			break
 		}
 	}
-	r.Open()
+	r.Release()
 	expect(t, first(), fsm.Passed, "", "")
 	expect(t, second(), fsm.Passed, "", "")
 	expect(t, third(), fsm.Errored, fsm.CauseImagePull, name)
-	if got, n := r.Askers(), r.Layers(); !slices.Contains(got, "cd") || n != 1 {
+	if got, n := r.ManifestUsers(), r.LayerRequests(); !slices.Contains(got, "cd") || n != 1 {
 		t.Errorf("the manifest was requested by %v, and the layer %d times", got, n)
 	}
 }
@@ -252,7 +252,7 @@ func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
 	if err := os.CopyFS(crashed, os.DirFS(h.docker.Dir)); err != nil {
 		t.Fatal(err)
 	}
-	r.Open()
+	r.Release()
 	expect(t, first(), fsm.Passed, "", "")
 	if _, err := os.Stat(filepath.Join(crashed, "images.json")); err == nil {
 		t.Fatal("the image was recorded before the pull finished")
@@ -280,7 +280,7 @@ func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
 // TestTidy checks that Tidy removes only unused images that narwhal pulled.
 func TestTidy(t *testing.T) {
 	r, c := registrytest.New(t, ""), engineClient(t)
-	r.Open()
+	r.Release()
 	h := newDocker(t, func(c *executor.DockerConfig) { c.Dir = t.TempDir() })
 	d, name := h.ex.(*executor.Docker), r.Host+"/public/shell:3"
 	expectPresent := func(want bool) {

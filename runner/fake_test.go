@@ -115,7 +115,7 @@ func (l *fakeLeader) stream(ctx context.Context, session link.Session) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	wg.Go(func() { _ = link.Greet(ctx, l, "n1", ls); cancel() })
+	wg.Go(func() { _ = link.ServeChecked(ctx, l, "n1", ls); cancel() })
 	_ = session(ctx, ns)
 }
 

@@ -35,7 +35,7 @@ func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 		omitted := "test messages"
 		if outcomeSize(o) > maxOutcome {
 			omitted = "test names"
-			o.Tests = o.Tests.Counts(omitted + " were omitted")
+			o.Tests = o.Tests.CountsOnly(omitted + " were omitted")
 		}
 		o.Message = appendMessage(o.Message, omitted+" were omitted because the result is too large to store")
 	}

@@ -73,7 +73,7 @@ func (r *Runner) planFile(a *attempt, sysLog *systemLog) fsm.Outcome {
 	if err != nil {
 		return erroredOutcome(err, fsm.CauseConfig)
 	}
-	if a.work.Commit.Untold() {
+	if a.work.Commit.LacksMetadata() {
 		message, author, err := r.cfg.Checkout.Describe(a.prepCtx, a.work.Commit)
 		if err != nil {
 			return erroredOutcome(err, fsm.CauseCheckout)
@@ -86,7 +86,7 @@ func (r *Runner) planFile(a *attempt, sysLog *systemLog) fsm.Outcome {
 
 // planOutcome returns a passed outcome that carries the plan, compressed if necessary.
 func planOutcome(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
-	written, err := p.Written()
+	written, err := p.Encode()
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
@@ -97,9 +97,9 @@ func planOutcome(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
-	if len(written) > pipeline.MaxWritten || len(packed) > maxPlan { // possible after Config.Adjust
+	if len(written) > pipeline.MaxEncoded || len(packed) > maxPlan { // possible after Config.Adjust
 		return fsm.Outcome{}, fmt.Errorf("%s: the expanded jobs are too large: %d bytes, or %d compressed; the limits are %d and %d",
-			name, len(written), len(packed), pipeline.MaxWritten, maxPlan)
+			name, len(written), len(packed), pipeline.MaxEncoded, maxPlan)
 	}
 	return fsm.Outcome{Status: fsm.Passed, Packed: packed, Warnings: p.Warnings}, nil
 }

@@ -37,7 +37,7 @@ func (k *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) *
 	}
 	r := summary.Report()
 	if !t.SecretsKnown() {
-		return r.Counts("test details were omitted because the job's secrets could not be decrypted to mask them")
+		return r.CountsOnly("test details were omitted because the job's secrets could not be decrypted to mask them")
 	}
 	return r
 }

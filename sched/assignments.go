@@ -54,7 +54,7 @@ func (w *AssignmentTracker) wanted(s *fsm.State) []link.Assignment {
 }
 
 // maxWorkPerMessage keeps a message below link.MaxMessage. The jobs of one pipeline file take at most 8 MiB
-// (pipeline.MaxWritten).
+// (pipeline.MaxEncoded).
 const maxWorkPerMessage = 3
 
 // attachWork adds Work to the attempts that are new to the node, at most maxWorkPerMessage at a time. It omits

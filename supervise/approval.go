@@ -107,7 +107,7 @@ func (r *run) awaitApproval(ctx context.Context, i int) exitResult {
 	}
 	decision, ok, changed := r.task.Desk.lookup(step.Name)
 	if !ok {
-		r.log.Printf("step %s is awaiting approval: %s, or reject", step.Name, fsm.Approval(r.task.Job, step.Name))
+		r.log.Printf("step %s is awaiting approval: %s, or reject", step.Name, fsm.ApproveCommand(r.task.Job, step.Name))
 		if err := r.journal.Append(Record{Kind: RecordWait, Step: i}); err != nil {
 			return internalError("%v", err)
 		}

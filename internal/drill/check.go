@@ -21,7 +21,7 @@ func acceptedTerm(builds []history) uint64 {
 	newest := uint64(0)
 	for _, b := range builds {
 		for _, event := range b.events {
-			if event.What == fsm.TurnAccepted.String() {
+			if event.What == fsm.TimelineAccepted.String() {
 				newest = max(newest, event.Term)
 			}
 		}
@@ -34,7 +34,7 @@ func acceptedTerm(builds []history) uint64 {
 func firstDispatch(builds []history, after uint64) (first time.Time, ok bool) {
 	for _, b := range builds {
 		for _, event := range b.events {
-			if event.What == fsm.TurnAssigned.String() && event.Term > after && (!ok || event.At.Before(first)) {
+			if event.What == fsm.TimelineAssigned.String() && event.Term > after && (!ok || event.At.Before(first)) {
 				first, ok = event.At, true
 			}
 		}
@@ -71,9 +71,9 @@ func (f fault) interrupted(b history, job fsm.JobID, n int) bool {
 			continue
 		}
 		switch event.What {
-		case fsm.TurnStarted.String():
+		case fsm.TimelineStarted.String():
 			started = f.isAfter(event)
-		case fsm.TurnFinished.String(), fsm.TurnLost.String(), fsm.TurnReturned.String(), fsm.TurnExpired.String():
+		case fsm.TimelineFinished.String(), fsm.TimelineLost.String(), fsm.TimelineReturned.String(), fsm.TimelineExpired.String():
 			ended = f.isAfter(event)
 		}
 	}

@@ -14,7 +14,7 @@ var (
 )
 
 // eventAt returns a timeline event of the job's first attempt, the given number of seconds after noon.
-func eventAt(kind fsm.Turn, term uint64, seconds float64) api.TimelineEvent {
+func eventAt(kind fsm.TimelineKind, term uint64, seconds float64) api.TimelineEvent {
 	return api.TimelineEvent{What: kind.String(), Term: term, At: noon.Add(time.Duration(seconds * float64(time.Second))),
 		Job: &job, Attempt: 1}
 }
@@ -30,7 +30,7 @@ func TestRoundCheck(t *testing.T) {
 	onVictim := lost
 	onVictim.Node = "victim"
 	retry := api.Attempt{N: 2, Node: "other", Status: fsm.Passed}
-	lostAfterFault := []api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnLost, 4, 1)}
+	lostAfterFault := []api.TimelineEvent{eventAt(fsm.TimelineStarted, 3, -1), eventAt(fsm.TimelineLost, 4, 1)}
 	for _, tt := range []struct {
 		name      string
 		build     history
@@ -39,7 +39,7 @@ func TestRoundCheck(t *testing.T) {
 		lost, doubled, disturbed int
 	}{
 		{name: "unaffected job", build: buildWith(fsm.Passed,
-			[]api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnFinished, 4, 1)}, passed)},
+			[]api.TimelineEvent{eventAt(fsm.TimelineStarted, 3, -1), eventAt(fsm.TimelineFinished, 4, 1)}, passed)},
 		{name: "lost build", build: buildWith(fsm.Errored, nil), lost: 1},
 		{name: "job passed twice", build: buildWith(fsm.Passed, nil, passed, retry), doubled: 1},
 		{name: "job on another node was retried", build: buildWith(fsm.Passed, lostAfterFault, lost, retry), disturbed: 1},
@@ -47,9 +47,9 @@ func TestRoundCheck(t *testing.T) {
 		{name: "victim's job is expected to be lost", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry),
 			losesJobs: true},
 		{name: "attempt ended before the fault", build: buildWith(fsm.Passed,
-			[]api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -2), eventAt(fsm.TurnFinished, 3, -1)}, lost, retry)},
+			[]api.TimelineEvent{eventAt(fsm.TimelineStarted, 3, -2), eventAt(fsm.TimelineFinished, 3, -1)}, lost, retry)},
 		{name: "attempt started after the fault", build: buildWith(fsm.Passed,
-			[]api.TimelineEvent{eventAt(fsm.TurnStarted, 4, 1), eventAt(fsm.TurnLost, 4, 2)}, lost, retry)},
+			[]api.TimelineEvent{eventAt(fsm.TimelineStarted, 4, 1), eventAt(fsm.TimelineLost, 4, 2)}, lost, retry)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for name, f := range map[string]fault{
@@ -68,8 +68,8 @@ func TestRoundCheck(t *testing.T) {
 
 func TestFirstDispatch(t *testing.T) {
 	b := history{events: []api.TimelineEvent{
-		{What: "accepted", Term: 3, At: noon}, eventAt(fsm.TurnAssigned, 3, 1), eventAt(fsm.TurnStarted, 4, 2),
-		eventAt(fsm.TurnAssigned, 4, 4), eventAt(fsm.TurnAssigned, 4, 3),
+		{What: "accepted", Term: 3, At: noon}, eventAt(fsm.TimelineAssigned, 3, 1), eventAt(fsm.TimelineStarted, 4, 2),
+		eventAt(fsm.TimelineAssigned, 4, 4), eventAt(fsm.TimelineAssigned, 4, 3),
 	}}
 	if got := acceptedTerm([]history{b}); got != 3 {
 		t.Errorf("acceptedTerm = %d, want 3", got)

@@ -76,7 +76,7 @@ type node struct {
 	// Events, notifications and monitoring.
 	broker    agent.Broker
 	publisher *agent.Publisher // nil without RabbitMQ
-	notifier  *notice.Poster
+	notifier  *notice.Notifier
 	timeline  eventFanout
 	meter     *meter.Meter
 	traces    *trace.Exporter // nil if tracing is disabled

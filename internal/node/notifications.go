@@ -3,7 +3,7 @@ package node
 import "github.com/codepr/narwhal/notice"
 
 // newNotifier returns the sender of commit statuses and outgoing webhooks. Its loop runs on the leader.
-func (n *node) newNotifier() *notice.Poster {
+func (n *node) newNotifier() *notice.Notifier {
 	id := n.cluster.Identity()
 	cfg := notice.Config{
 		Watch: n.replica.Watch, Propose: n.proposer.Propose, URL: n.cfg.API.URL, Cluster: id.ClusterID, Series: id.Series(),

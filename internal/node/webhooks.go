@@ -49,8 +49,8 @@ func (n *node) closeWebhooks() {
 }
 
 // newCommitHandler returns the handler for the commits that nodes send to this node while it is the leader.
-func (n *node) newCommitHandler() *agent.Desk {
-	return &agent.Desk{
+func (n *node) newCommitHandler() *agent.LeaderHandler {
+	return &agent.LeaderHandler{
 		Proposer:  latepush.Guard{Proposer: n.proposer, Detector: n.latePushDetector()},
 		Overtaken: n.deletionSuperseded,
 		State:     n.replica.State, Log: n.log.With("part", "agent"),
@@ -92,7 +92,7 @@ func (d deliveries) Replay(ctx context.Context, id, key string) (inbox.Delivery,
 // deletionSuperseded reports whether a branch has been pushed again since its deletion. This node's state may lag
 // slightly. An outdated deletion can therefore be treated as current, but a current one is never treated as outdated.
 func (n *node) deletionSuperseded(d agent.Deletion) bool {
-	return n.replica.State().Overtaken(d.Repo, d.Branch, d.Head)
+	return n.replica.State().Superseded(d.Repo, d.Branch, d.Head)
 }
 
 // checkCommit validates a commit from the API or from catch-up by the same rules as one from a webhook.

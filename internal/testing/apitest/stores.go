@@ -173,9 +173,9 @@ func (b *Blobs) Digests() (out []string) {
 }
 
 // testWebhook simulates a webhook receiver that requires the secret "of both".
-func (n *Node) testWebhook(_ context.Context, l *fsm.Listener) fsm.Answer {
+func (n *Node) testWebhook(_ context.Context, l *fsm.NotificationTarget) fsm.DeliveryResult {
 	if secret, err := Box(n.World.T).Open("", l.SealedFor(), l.Sealed); err != nil || secret != "of both" {
-		return fsm.Answer{Fate: fsm.FateFailed, Code: http.StatusForbidden}
+		return fsm.DeliveryResult{Fate: fsm.DeliveryFailed, Code: http.StatusForbidden}
 	}
-	return fsm.Answer{Fate: fsm.FateTaken, Code: http.StatusNoContent}
+	return fsm.DeliveryResult{Fate: fsm.Delivered, Code: http.StatusNoContent}
 }

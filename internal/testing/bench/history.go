@@ -17,7 +17,7 @@ func generateState(builds int) (*fsm.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	sb := &stateBuilder{state: fsm.NewKeeping(builds),
+	sb := &stateBuilder{state: fsm.NewWithHistory(builds),
 		at: time.Now().Add(-time.Duration(builds) * (time.Minute + 2*time.Second)).UTC(), plan: plan}
 	sb.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	for i := range 2 {

@@ -115,7 +115,7 @@ func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 	if !a.alive() {
 		return
 	}
-	result, report := runner.Settle(a.state, o)
+	result, report := runner.FinalOutcome(a.state, o)
 	if !report {
 		r.drop(a)
 		return

@@ -40,6 +40,7 @@ var noToken = []map[string][]string{{}}
 func (reg *registrar) serveOpenAPI() {
 	normalizePaths(reg.openAPI)
 	annotateRoles(reg.openAPI)
+	describeStatusCounts(reg.openAPI.Components.Schemas)
 	serve := func(format string, render func() ([]byte, error)) {
 		rendered := sync.OnceValues(render)
 		reg.public.HandleFunc("GET "+prefix+"/openapi."+format, func(w http.ResponseWriter, r *http.Request) {

@@ -104,18 +104,31 @@ type Status struct {
 	Mixed string `json:"mixed_versions,omitempty" doc:"Which nodes run which version, if the versions differ"`
 	// Disagreement is empty if all live nodes use the same bucket.
 	Disagreement string `json:"disagreement,omitempty" doc:"Which nodes use which bucket, if the buckets differ"`
-	Builds       struct {
+
+	// Tags are part of an anonymous struct's type, so changing the ones below would break the Go API.
+	// describeStatusCounts replaces them in the OpenAPI document.
+	Builds struct {
 		Kept int `json:"kept"`
-		Live int `json:"live" doc:"Number of unfinished builds"`
+		Live int `json:"live" doc:"Have not ended"`
 	} `json:"builds"`
 	Jobs struct {
-		Queued int `json:"queued" doc:"Number of jobs waiting for a node"`
-		Placed int `json:"placed" doc:"Number of jobs placed on a node"`
+		Queued int `json:"queued" doc:"Wait for a node"`
+		Placed int `json:"placed" doc:"Lie on a node"`
 	} `json:"jobs"`
 	Events struct {
 		Waiting int    `json:"waiting"`
 		Dropped uint64 `json:"dropped"`
 	} `json:"events"`
+}
+
+// describeStatusCounts sets the OpenAPI descriptions of the counts in Status.
+func describeStatusCounts(schemas huma.Registry) {
+	status := schemas.Map()["Status"]
+	builds := schemas.SchemaFromRef(status.Properties["builds"].Ref)
+	builds.Properties["live"].Description = "Number of unfinished builds"
+	jobs := schemas.SchemaFromRef(status.Properties["jobs"].Ref)
+	jobs.Properties["queued"].Description = "Number of jobs waiting for a node"
+	jobs.Properties["placed"].Description = "Number of jobs placed on a node"
 }
 
 func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{ Body Status }, error) {

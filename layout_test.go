@@ -55,11 +55,11 @@ var mayImport = map[string]string{
 	"snapshot": "",
 
 	// Forges
-	"agent":               "fsm inbox internal/oneline internal/origin internal/webhooksig",
+	"agent":               "fsm inbox internal/backoff internal/oneline internal/origin internal/webhooksig",
 	"inbox":               "fsm",
-	"heads":               "fsm",
+	"heads":               "fsm internal/backoff",
 	"internal/latepush":   "agent fsm heads",
-	"notice":              "fsm internal/webhooksig",
+	"notice":              "fsm internal/backoff internal/webhooksig",
 	"internal/origin":     "fsm",
 	"internal/webhooksig": "",
 

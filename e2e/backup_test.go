@@ -44,7 +44,7 @@ func TestSnapshotRestore(t *testing.T) {
 		must(t, n.Kill())
 	}
 	rejectedRestores(t, saved, passphraseFile)
-	restored := l.Spare(fastFlags...)
+	restored := l.NewNode(fastFlags...)
 	stdout, stderr, code = cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", passphraseFile,
 		"--data-dir", restored.Dir, "--yes")
 	if code != 0 || !strings.Contains(stdout, inspected.ClusterID) {
@@ -67,7 +67,7 @@ func TestSnapshotRestore(t *testing.T) {
 		t.Errorf("the join token has changed, %v", err)
 	}
 	old := l.Nodes[0]
-	old.Args = append(old.Args, "--join", restored.Cluster())
+	old.Args = append(old.Args, "--join", restored.ClusterAddr())
 	must(t, old.Launch())
 	wantExit(t, old, 78, "recovered without this node")
 	corruptRaftSnapshot(t, restored)

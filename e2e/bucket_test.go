@@ -108,7 +108,7 @@ func localBlobs(t *testing.T, n *testcluster.Node) (paths []string) {
 }
 
 // awaitSealed waits until the state of every running node records that the bucket has the job's log.
-func awaitSealed(t *testing.T, l *testcluster.Lab, id fsm.JobID) {
+func awaitSealed(t *testing.T, l *testcluster.Cluster, id fsm.JobID) {
 	t.Helper()
 	for _, n := range l.Nodes {
 		if !n.Running() {
@@ -326,9 +326,9 @@ func TestBucketAddedLater(t *testing.T) {
 	}
 	// Another cluster must not use the same bucket.
 	other := cluster(t, testcluster.Options{Nodes: 1})
-	spare := other.Spare(f.flags()...)
+	spare := other.NewNode(f.flags()...)
 	must(t, spare.Launch())
-	if err := spare.Await(deadline(t, waitTimeout)); err == nil || !strings.Contains(spare.Log(), "give each cluster its own bucket") {
+	if err := spare.WaitExit(deadline(t, waitTimeout)); err == nil || !strings.Contains(spare.Log(), "give each cluster its own bucket") {
 		t.Errorf("a node with another cluster's bucket exited with %v; log: %s", err, spare.Log())
 	}
 }

@@ -22,7 +22,7 @@ import (
 // TestBuild builds many kinds of pipeline on one cluster.
 func TestBuild(t *testing.T) {
 	l := sharedCluster(t)
-	for name, test := range map[string]func(*testing.T, *testcluster.Lab){
+	for name, test := range map[string]func(*testing.T, *testcluster.Cluster){
 		"several jobs":    severalJobs,
 		"environment":     stepEnvironment,
 		"step fails":      stepFails,
@@ -47,7 +47,7 @@ func TestBuild(t *testing.T) {
 	}
 }
 
-func severalJobs(t *testing.T, l *testcluster.Lab) {
+func severalJobs(t *testing.T, l *testcluster.Cluster) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 name: several
@@ -86,7 +86,7 @@ jobs:
 
 // largeFiles builds a matrix of 240 jobs, all skipped to save time, together with 250 KB of scripts. It then checks
 // the error for a pipeline that is too large for the Raft log.
-func largeFiles(t *testing.T, l *testcluster.Lab) {
+func largeFiles(t *testing.T, l *testcluster.Cluster) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	var script strings.Builder
 	for i := range 8000 {
@@ -125,7 +125,7 @@ jobs:
 	}
 }
 
-func stepEnvironment(t *testing.T, l *testcluster.Lab) {
+func stepEnvironment(t *testing.T, l *testcluster.Cluster) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+`
 env: {A: top, B: top, C: top}
@@ -155,7 +155,7 @@ jobs:
 	}
 }
 
-func stepFails(t *testing.T, l *testcluster.Lab) {
+func stepFails(t *testing.T, l *testcluster.Cluster) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
@@ -182,7 +182,7 @@ jobs:
 	}
 }
 
-func jobTimeout(t *testing.T, l *testcluster.Lab) {
+func jobTimeout(t *testing.T, l *testcluster.Cluster) {
 	c, r := anyNode(t, l), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+`
 jobs:
@@ -202,7 +202,7 @@ jobs:
 	}
 }
 
-func invalidFile(t *testing.T, l *testcluster.Lab) {
+func invalidFile(t *testing.T, l *testcluster.Cluster) {
 	c, r := anyNode(t, l), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, `name: broken
 imagee: alpine
@@ -236,7 +236,7 @@ jobs:
 	}
 }
 
-func noFile(t *testing.T, l *testcluster.Lab) {
+func noFile(t *testing.T, l *testcluster.Cluster) {
 	c, r := anyNode(t, l), repository(t)
 	sha, err := r.Commit("nothing to build", map[string]string{"README": "Nothing.\n"})
 	must(t, err)
@@ -249,7 +249,7 @@ func noFile(t *testing.T, l *testcluster.Lab) {
 
 // yamlBomb checks that files are rejected if their aliases expand to a million times their size, or if they are too
 // large even without expansion. No node may crash.
-func yamlBomb(t *testing.T, l *testcluster.Lab) {
+func yamlBomb(t *testing.T, l *testcluster.Cluster) {
 	c, r := anyNode(t, l), repository(t)
 	before := pids(l)
 	var bomb strings.Builder
@@ -283,7 +283,7 @@ func yamlBomb(t *testing.T, l *testcluster.Lab) {
 	wantStatus(t, b, fsm.Passed)
 }
 
-func pids(l *testcluster.Lab) []int {
+func pids(l *testcluster.Cluster) []int {
 	var out []int
 	for _, n := range l.Nodes {
 		out = append(out, n.PID())
@@ -291,7 +291,7 @@ func pids(l *testcluster.Lab) []int {
 	return out
 }
 
-func cloneSkip(t *testing.T, l *testcluster.Lab) {
+func cloneSkip(t *testing.T, l *testcluster.Cluster) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 clone: {skip: true}
@@ -304,7 +304,7 @@ steps: [{command: "echo files: $(ls -A) >> LEDGER"}]
 }
 
 // cancelRunning cancels two running jobs. One exits on SIGTERM; the other ignores it and must be killed.
-func cancelRunning(t *testing.T, l *testcluster.Lab) {
+func cancelRunning(t *testing.T, l *testcluster.Cluster) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	created := trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
@@ -351,7 +351,7 @@ jobs:
 	}
 }
 
-func cancelQueued(t *testing.T, l *testcluster.Lab) {
+func cancelQueued(t *testing.T, l *testcluster.Cluster) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+"labels: {planet: mars}\nsteps: [{command: \"true\"}]\n"))
 	awaitBuild(t, c, created.ID, "its job is queued", func(b api.Build) bool { return len(b.Jobs) == 2 })
@@ -365,7 +365,7 @@ func cancelQueued(t *testing.T, l *testcluster.Lab) {
 }
 
 // idempotencyKey sends the same request concurrently to all nodes, and expects one build.
-func idempotencyKey(t *testing.T, l *testcluster.Lab) {
+func idempotencyKey(t *testing.T, l *testcluster.Cluster) {
 	r, ran := repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo run >> LEDGER}]\n"))
 	key, ids := client.NewKey(), make([]fsm.BuildID, 12)

@@ -16,7 +16,7 @@ import (
 )
 
 // logged waits until the nodes' logs together contain text at least the given number of times.
-func logged(t *testing.T, l *testcluster.Lab, text string, times int) {
+func logged(t *testing.T, l *testcluster.Cluster, text string, times int) {
 	t.Helper()
 	await(t, "a node to log "+text, func(context.Context) (bool, error) {
 		n := 0
@@ -84,7 +84,7 @@ func TestCatchUpAfterOutage(t *testing.T) {
 		must(t, n.Launch())
 	}
 	for _, n := range l.Nodes {
-		must(t, n.Up(deadline(t, waitTimeout)))
+		must(t, n.WaitReady(deadline(t, waitTimeout)))
 	}
 	settle(t, l)
 

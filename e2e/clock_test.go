@@ -19,7 +19,7 @@ import (
 func TestClockSkew(t *testing.T) {
 	t.Parallel()
 	clockBinary := filepath.Join(t.TempDir(), "narwhal")
-	must(t, testcluster.BuildClocked(t.Context(), "..", clockBinary))
+	must(t, testcluster.BuildWithClock(t.Context(), "..", clockBinary))
 	l := cluster(t, testcluster.Options{Binary: clockBinary, Args: fastFlags, Clocks: []time.Duration{0, time.Hour, -time.Hour}})
 	for i, want := range []time.Duration{0, time.Hour, -time.Hour} {
 		wantClock(t, l.Nodes[i], want)
@@ -52,7 +52,7 @@ func wantClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 }
 
 // clocksJumpDuringJobs moves all clocks back and forth and kills the leader, while each other node runs a job.
-func clocksJumpDuringJobs(t *testing.T, l *testcluster.Lab) {
+func clocksJumpDuringJobs(t *testing.T, l *testcluster.Cluster) {
 	leaderNode := leader(t, l)
 	var jobs []gatedBuild
 	for _, n := range l.Nodes {
@@ -90,7 +90,7 @@ func clocksJumpDuringJobs(t *testing.T, l *testcluster.Lab) {
 
 // scheduleAfterClockJump moves the clocks past a scheduled time twice, under a leader whose clock is an hour behind
 // the previous leader's. The scheduled time must create exactly one build.
-func scheduleAfterClockJump(t *testing.T, l *testcluster.Lab) {
+func scheduleAfterClockJump(t *testing.T, l *testcluster.Cluster) {
 	c, r := anyNode(t, l), repository(t)
 	due := time.Now().UTC().Add(30 * time.Minute)
 	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, commit(t, r, fmt.Sprintf(smallJob+`
@@ -128,7 +128,7 @@ steps: [{command: 'true'}]
 
 // wantMonotonicTimelines checks that time never decreases within a build's timeline, or from the start of one build
 // to the start of the next.
-func wantMonotonicTimelines(t *testing.T, l *testcluster.Lab) {
+func wantMonotonicTimelines(t *testing.T, l *testcluster.Cluster) {
 	t.Helper()
 	c := anyNode(t, l)
 	var accepted time.Time

@@ -21,14 +21,14 @@ var stableFlags = []string{"--heartbeat", testHeartbeat.String(), "--lost-after"
 
 // cluster starts a cluster for one test, with three nodes by default. If the test kills nothing
 // and needs no flags, use sharedCluster.
-func cluster(t *testing.T, opts testcluster.Options) *testcluster.Lab {
+func cluster(t *testing.T, opts testcluster.Options) *testcluster.Cluster {
 	t.Helper()
 	opts.Args = slices.Concat(stableFlags, opts.Args)
 	return clusterWithDefaultTimeouts(t, opts)
 }
 
 // clusterWithDefaultTimeouts is cluster with the timeouts that users get.
-func clusterWithDefaultTimeouts(t *testing.T, opts testcluster.Options) *testcluster.Lab {
+func clusterWithDefaultTimeouts(t *testing.T, opts testcluster.Options) *testcluster.Cluster {
 	t.Helper()
 	if opts.Binary == "" {
 		opts.Binary = binary
@@ -48,14 +48,14 @@ func clusterWithDefaultTimeouts(t *testing.T, opts testcluster.Options) *testclu
 }
 
 // shared is the cluster that sharedCluster returns; nil until it is first needed.
-var shared *testcluster.Lab
+var shared *testcluster.Cluster
 
 // sharedCluster returns the cluster of the tests that kill nothing. Its first three nodes vote, and
 // the fourth has no copy of the state. Followers apply the log late.
 //
 // The test must not call t.Parallel, so that it has the cluster to itself; its subtests may. It
 // must tolerate the builds of earlier tests. Mark it "shared" in tiers.txt.
-func sharedCluster(t *testing.T) *testcluster.Lab {
+func sharedCluster(t *testing.T) *testcluster.Cluster {
 	t.Helper()
 	if shared == nil {
 		ctx := deadline(t, waitTimeout)
@@ -81,7 +81,7 @@ func sharedCluster(t *testing.T) *testcluster.Lab {
 }
 
 // revokeTokens frees the names of all tokens for the next test.
-func revokeTokens(t *testing.T, l *testcluster.Lab) {
+func revokeTokens(t *testing.T, l *testcluster.Cluster) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's context has ended
 	defer cancel()
 	c := anyNode(t, l)
@@ -99,10 +99,10 @@ func closeSharedCluster() error {
 	return shared.Close()
 }
 
-func logNodesOnFailure(t *testing.T, l *testcluster.Lab) {
+func logNodesOnFailure(t *testing.T, l *testcluster.Cluster) {
 	if t.Failed() {
 		var logs strings.Builder
-		l.Logs(&logs)
+		l.WriteLogs(&logs)
 		t.Log(logs.String())
 	}
 }

@@ -38,7 +38,7 @@ func TestCrashUnderLoad(t *testing.T) {
 	}
 }
 
-func crashUnderLoad(t *testing.T, l *testcluster.Lab, crash func(*testing.T) []*testcluster.Node) {
+func crashUnderLoad(t *testing.T, l *testcluster.Cluster, crash func(*testing.T) []*testcluster.Node) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	gate := filepath.Join(t.TempDir(), "died") // the jobs run until this file exists
 	sha := commit(t, r, strings.ReplaceAll(ran.file(`
@@ -60,7 +60,7 @@ steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD
 			must(t, n.Launch())
 		}
 		for _, n := range dead {
-			must(t, n.Up(deadline(t, waitTimeout)))
+			must(t, n.WaitReady(deadline(t, waitTimeout)))
 		}
 	}
 	// Builds that are requested during the election must be accepted too.
@@ -81,7 +81,7 @@ steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD
 }
 
 // wantBuilds waits until every node lists exactly these builds. A follower may lag briefly.
-func wantBuilds(t *testing.T, l *testcluster.Lab, want []fsm.BuildID) {
+func wantBuilds(t *testing.T, l *testcluster.Cluster, want []fsm.BuildID) {
 	t.Helper()
 	for _, n := range l.Nodes {
 		c := nodeClient(t, n)
@@ -108,7 +108,7 @@ func createAll(ctx context.Context, c *client.Client, r *testcluster.Repository,
 }
 
 // awaitBusyLeader waits until the leader runs jobs and more are queued, and returns it.
-func awaitBusyLeader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
+func awaitBusyLeader(t *testing.T, l *testcluster.Cluster) *testcluster.Node {
 	t.Helper()
 	leaderNode, c := leader(t, l), anyNode(t, l)
 	await(t, "jobs on the leader and in the queue", func(ctx context.Context) (bool, error) {
@@ -140,7 +140,7 @@ func allBuilds(t *testing.T, c *client.Client) []fsm.BuildID {
 }
 
 // buildsAtLeader is allBuilds read from the leader, because another node may lag.
-func buildsAtLeader(t *testing.T, l *testcluster.Lab) []fsm.BuildID {
+func buildsAtLeader(t *testing.T, l *testcluster.Cluster) []fsm.BuildID {
 	t.Helper()
 	return allBuilds(t, nodeClient(t, leader(t, l)))
 }
@@ -181,11 +181,11 @@ func TestNodeFailure(t *testing.T) {
 
 // twoNodesCrash crashes the node of two successive attempts. The job must be quarantined instead of retried a third
 // time.
-func twoNodesCrash(t *testing.T, l *testcluster.Lab) {
+func twoNodesCrash(t *testing.T, l *testcluster.Cluster) {
 	h := startGatedBuild(t, l, follower(t, l))
 	for attempt := 1; attempt <= 2; attempt++ {
 		h.awaitAttempt(t, attempt)
-		b, err := h.client.BuildNow(deadline(t, waitTimeout), h.build)
+		b, err := h.client.BuildConsistent(deadline(t, waitTimeout), h.build)
 		must(t, err)
 		a := job(t, b, "build").Attempts
 		at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID == a[attempt-1].Node })
@@ -222,7 +222,7 @@ type gatedBuild struct {
 }
 
 // startGatedBuild starts a gatedBuild on n, and returns once its step is running.
-func startGatedBuild(t *testing.T, l *testcluster.Lab, n *testcluster.Node) gatedBuild {
+func startGatedBuild(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) gatedBuild {
 	t.Helper()
 	c, r := anyNode(t, l), repository(t)
 	h := gatedBuild{client: c, ran: newLedger(t), gate: filepath.Join(t.TempDir(), "sign")}
@@ -286,7 +286,7 @@ func processExited(t *testing.T, pid int) bool {
 	return !slices.ContainsFunc(all, func(p supervise.Proc) bool { return p.Pid == pid })
 }
 
-func hostCrashes(t *testing.T, l *testcluster.Lab) {
+func hostCrashes(t *testing.T, l *testcluster.Cluster) {
 	victim := follower(t, l)
 	h := startGatedBuild(t, l, victim)
 	awaitLogReplica(t, l, fsm.JobID{Build: h.build, Seq: 1}, "1 begins")
@@ -320,7 +320,7 @@ func hostCrashes(t *testing.T, l *testcluster.Lab) {
 
 // processRestarts stops only the narwhal process and restarts it at once. The first attempt's processes must be gone
 // before the second attempt runs.
-func processRestarts(t *testing.T, l *testcluster.Lab, stop func(*testcluster.Node) error) {
+func processRestarts(t *testing.T, l *testcluster.Cluster, stop func(*testcluster.Node) error) {
 	n := follower(t, l)
 	h := startGatedBuild(t, l, n)
 	step := h.awaitAttempt(t, 1)

@@ -57,7 +57,7 @@ func TestPowerLoss(t *testing.T) {
 			must(t, n.Launch())
 		}
 		for _, n := range l.Nodes {
-			must(t, n.Up(deadline(t, waitTimeout)))
+			must(t, n.WaitReady(deadline(t, waitTimeout)))
 		}
 		must(t, sender.Wait())
 		for _, id := range ids {
@@ -125,7 +125,7 @@ func TestSlowDisk(t *testing.T) {
 	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
 	for _, tt := range []struct {
 		name string
-		node func(*testing.T, *testcluster.Lab) *testcluster.Node
+		node func(*testing.T, *testcluster.Cluster) *testcluster.Node
 	}{{"leader", leader}, {"follower", follower}} {
 		t.Run(tt.name, func(t *testing.T) {
 			wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {

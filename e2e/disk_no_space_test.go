@@ -74,7 +74,7 @@ func TestVoterOutOfSpace(t *testing.T) {
 	})
 }
 
-func outOfSpace(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk string) {
+func outOfSpace(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, disk string) {
 	await(t, "the node to reserve space for its next start", func(context.Context) (bool, error) {
 		info, err := os.Stat(filepath.Join(n.Dir, "ballast"))
 		return err == nil && info.Size() == 8<<20, err
@@ -126,7 +126,7 @@ func passesElsewhere(t *testing.T, c *client.Client, n *testcluster.Node) {
 }
 
 // wantAgreement waits until all voters have the same state.
-func wantAgreement(t *testing.T, l *testcluster.Lab) {
+func wantAgreement(t *testing.T, l *testcluster.Cluster) {
 	t.Helper()
 	different, err := l.Diverged(deadline(t, waitTimeout))
 	must(t, err)

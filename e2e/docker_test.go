@@ -29,7 +29,7 @@ func TestDocker(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}}) // treat a killed node as a lost host
 	t.Run("while all nodes run", func(t *testing.T) {
-		for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
+		for name, test := range map[string]func(*testing.T, *testcluster.Cluster, engine){
 			"step environment":   containerEnvironment,
 			"dependencies":       dependencies,
 			"labels and limits":  labelsAndLimits,
@@ -52,7 +52,7 @@ func TestDocker(t *testing.T) {
 	t.Run("rescheduled after a kill", func(t *testing.T) { rescheduleAfterKill(t, l, e) })
 }
 
-func containerEnvironment(t *testing.T, l *testcluster.Lab, _ engine) {
+func containerEnvironment(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, `
 image: `+busyboxImage+`
@@ -91,7 +91,7 @@ steps:
 	}
 }
 
-func dependencies(t *testing.T, l *testcluster.Lab, e engine) {
+func dependencies(t *testing.T, l *testcluster.Cluster, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	withAPK := e.deriveImage(t, busyboxImage, map[string]string{
 		"sbin/apk": "#!/bin/sh\necho apk \"$@\"\nprintf '#!/bin/sh\\necho I am figlet\\n' >/bin/figlet\nchmod +x /bin/figlet\n",
@@ -132,7 +132,7 @@ jobs:
 	}
 }
 
-func labelsAndLimits(t *testing.T, l *testcluster.Lab, e engine) {
+func labelsAndLimits(t *testing.T, l *testcluster.Cluster, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))
 	j := awaitRunning(t, c, created.ID, "build")
@@ -166,7 +166,7 @@ func labelsAndLimits(t *testing.T, l *testcluster.Lab, e engine) {
 	}
 }
 
-func outOfMemory(t *testing.T, l *testcluster.Lab, _ engine) {
+func outOfMemory(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, `
 image: `+busyboxImage+`
@@ -191,7 +191,7 @@ steps:
 	}
 }
 
-func containerTimeout(t *testing.T, l *testcluster.Lab, e engine) {
+func containerTimeout(t *testing.T, l *testcluster.Cluster, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r,
 		inBusybox+"timeout: 1s\nsteps: [{command: sleep 600}, {command: echo later}]\n")).ID)
@@ -202,7 +202,7 @@ func containerTimeout(t *testing.T, l *testcluster.Lab, e engine) {
 }
 
 // cancelContainers cancels two jobs. One exits on SIGTERM; the other ignores it and must be killed.
-func cancelContainers(t *testing.T, l *testcluster.Lab, e engine) {
+func cancelContainers(t *testing.T, l *testcluster.Cluster, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
@@ -243,7 +243,7 @@ jobs:
 
 // volumeIsRemoved builds in an image that declares a volume, for which the engine creates an anonymous volume in
 // each container.
-func volumeIsRemoved(t *testing.T, l *testcluster.Lab, e engine) {
+func volumeIsRemoved(t *testing.T, l *testcluster.Cluster, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, "image: "+e.deriveImage(t, busyboxImage, nil, "VOLUME /data")+`
 resources: {cpu: 250m, memory: 32Mi}
@@ -262,7 +262,7 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 }
 
 // missingImage is slow: the pull is retried twice, after 5 s and 20 s.
-func missingImage(t *testing.T, l *testcluster.Lab, _ engine) {
+func missingImage(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const name = "127.0.0.1:1/no/such:image"
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: "+name+"\nsteps: [{command: echo never}]\n")).ID)
@@ -278,7 +278,7 @@ func missingImage(t *testing.T, l *testcluster.Lab, _ engine) {
 
 // defaultImage builds a file that names no image. The test host has neither the ubuntu image nor a registry, so the
 // test checks only which image the job requests.
-func defaultImage(t *testing.T, l *testcluster.Lab, _ engine) {
+func defaultImage(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, "labels: {nowhere: \"yes\"}\nsteps: [{command: echo never}]\n"))
 	b := awaitBuild(t, c, created.ID, "it is planned", func(b api.Build) bool { _, ok := findJob(b, "build"); return ok })
@@ -289,7 +289,7 @@ func defaultImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	must(t, err)
 }
 
-func invalidImageName(t *testing.T, l *testcluster.Lab, _ engine) {
+func invalidImageName(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: \"Not/A/Name:\"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
@@ -313,7 +313,7 @@ steps:
 
 // adoptAfterRestart stops the job's node and starts it again. The job's first step ends, and its second starts,
 // while narwhal is not running.
-func adoptAfterRestart(t *testing.T, l *testcluster.Lab, e engine, stop func(*testcluster.Node) error) {
+func adoptAfterRestart(t *testing.T, l *testcluster.Cluster, e engine, stop func(*testcluster.Node) error) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, twoGatedSteps))
 	j := awaitRunning(t, c, created.ID, "build")
@@ -350,7 +350,7 @@ func adoptAfterRestart(t *testing.T, l *testcluster.Lab, e engine, stop func(*te
 
 // rescheduleAfterKill kills the job's node. The container keeps running while the job is retried on another node,
 // and is removed when its node returns.
-func rescheduleAfterKill(t *testing.T, l *testcluster.Lab, e engine) {
+func rescheduleAfterKill(t *testing.T, l *testcluster.Cluster, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, twoGatedSteps))
 	j := awaitRunning(t, c, created.ID, "build")
@@ -420,7 +420,7 @@ func progressLines(text string) string {
 	return strings.Join(lines, ", ")
 }
 
-func nodeByID(t *testing.T, l *testcluster.Lab, id fsm.NodeID) *testcluster.Node {
+func nodeByID(t *testing.T, l *testcluster.Cluster, id fsm.NodeID) *testcluster.Node {
 	t.Helper()
 	for _, n := range l.Nodes {
 		if n.ID == id {

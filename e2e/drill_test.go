@@ -92,7 +92,7 @@ func TestDrill(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var supervisor errgroup.Group
-	supervisor.Go(func() error { return l.Tend(ctx) })
+	supervisor.Go(func() error { return l.Supervise(ctx) })
 	t.Cleanup(func() {
 		cancel()
 		must(t, supervisor.Wait())

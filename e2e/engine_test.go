@@ -83,7 +83,7 @@ func countCreations(t *testing.T, api *docker.Client) *createCounter {
 
 // dockerCluster starts nodes that run jobs in containers. When the test ends it stops them gracefully, and fails the
 // test if they left anything in the engine.
-func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Lab, engine) {
+func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Cluster, engine) {
 	t.Helper()
 	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
 	must(t, err)
@@ -124,7 +124,7 @@ var deferredCleanup = regexp.MustCompile(`leaving .* (to|for) the next start`)
 
 // stopNodes stops all nodes. A stopping node waits only a few seconds for the engine, and logs a message if it
 // defers cleanup to its next start. In that case stopNodes restarts the nodes and waits for that cleanup.
-func (e engine) stopNodes(ctx context.Context, l *testcluster.Lab) error {
+func (e engine) stopNodes(ctx context.Context, l *testcluster.Cluster) error {
 	nodes := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return !n.Running() })
 	for range 3 {
 		var again atomic.Bool
@@ -175,7 +175,7 @@ func forEachNode(nodes []*testcluster.Node, do func(*testcluster.Node) error) er
 
 // removeLeftovers returns an error for each container and network that the cluster left behind. It also removes
 // them, so that they do not make other tests fail.
-func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Lab) error {
+func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Cluster) error {
 	var problems []error
 	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
 	problems = append(problems, err)

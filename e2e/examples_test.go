@@ -194,7 +194,7 @@ func stubFiles(t *testing.T) (image, repoFiles map[string]string) {
 
 // start creates a repository for the example and starts a build. The examples of inputs and schedules get a manual
 // build; the others get a push.
-func (x *example) start(t *testing.T, l *testcluster.Lab, repoFiles map[string]string) {
+func (x *example) start(t *testing.T, l *testcluster.Cluster, repoFiles map[string]string) {
 	t.Helper()
 	r := repository(t)
 	r.Name = "acme/" + strings.Trim(nonSlugChars.ReplaceAllString(strings.ToLower(x.title), "-"), "-")

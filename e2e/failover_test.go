@@ -18,7 +18,7 @@ func TestFailoverWithDefaultTimeouts(t *testing.T) {
 
 // leaderCrashesDuringJobs runs a job on every node and crashes the leader. A new leader must dispatch builds, and
 // only the old leader's job may run again.
-func leaderCrashesDuringJobs(t *testing.T, l *testcluster.Lab) {
+func leaderCrashesDuringJobs(t *testing.T, l *testcluster.Cluster) {
 	jobs := make(map[*testcluster.Node]gatedBuild)
 	for _, n := range l.Nodes {
 		jobs[n] = startGatedBuild(t, l, n)

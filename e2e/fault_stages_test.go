@@ -44,7 +44,7 @@ func TestFaultAtEveryStage(t *testing.T) {
 
 // injectFault brings one build to each stage on one node, the runner. It then sends s to the leader (target 0), a
 // follower (1) or the runner (2).
-func injectFault(t *testing.T, l *testcluster.Lab, s syscall.Signal, target int) {
+func injectFault(t *testing.T, l *testcluster.Cluster, s syscall.Signal, target int) {
 	leaderNode := leader(t, l)
 	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
 	runner, victim := others[1], []*testcluster.Node{leaderNode, others[0], others[1]}[target]

@@ -34,7 +34,7 @@ func TestExclusiveJobIsFenced(t *testing.T) {
 		t.Run(executor, func(t *testing.T) {
 			start := cluster
 			if executor == "docker" {
-				start = func(t *testing.T, opts testcluster.Options) *testcluster.Lab {
+				start = func(t *testing.T, opts testcluster.Options) *testcluster.Cluster {
 					l, _ := dockerCluster(t, opts)
 					return l
 				}
@@ -53,7 +53,7 @@ func TestExclusiveJobIsFenced(t *testing.T) {
 	}
 }
 
-func checkFencing(t *testing.T, l *testcluster.Lab, file string, stop, resume func(*testcluster.Node) error) {
+func checkFencing(t *testing.T, l *testcluster.Cluster, file string, stop, resume func(*testcluster.Node) error) {
 	n, r := follower(t, l), repository(t)
 	c := nodeClient(t, leader(t, l))
 	var created api.Build
@@ -111,7 +111,7 @@ func TestExclusiveJobSurvivesRestart(t *testing.T) {
 }
 
 // awaitWriting waits until a deployJob has started to write.
-func awaitWriting(t *testing.T, l *testcluster.Lab, j api.Job) {
+func awaitWriting(t *testing.T, l *testcluster.Cluster, j api.Job) {
 	t.Helper()
 	await(t, "the job to write", func(context.Context) (bool, error) {
 		return !lastWrite(t, nodeByID(t, l, j.Node), j).IsZero(), nil

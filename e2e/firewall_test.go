@@ -31,12 +31,12 @@ func TestDocumentedFirewallRules(t *testing.T) {
 	}
 	own, _, l := startPrivateEngine(t, "--iptables=true", "--ip-forward=true")
 	const other = "198.51.100.2"
-	space := own.Space() + "-o"
+	space := own.Namespace() + "-o"
 	shell(t, fmt.Sprintf(`set -e
 		ip netns add %[1]s
 		ip -n %[2]s link add other type veth peer name here netns %[1]s
 		ip -n %[2]s addr add 198.51.100.1/30 dev other; ip -n %[2]s link set other up
-		ip -n %[1]s addr add %[3]s/30 dev here; ip -n %[1]s link set here up`, space, own.Space(), other))
+		ip -n %[1]s addr add %[3]s/30 dev here; ip -n %[1]s link set here up`, space, own.Namespace(), other))
 	t.Cleanup(func() { shell(t, "ip netns delete "+space) })
 	for _, port := range []string{"9797", "9898", "8080"} {
 		serveHello(t, space, net.JoinHostPort(other, port))
@@ -58,7 +58,7 @@ func TestDocumentedFirewallRules(t *testing.T) {
 		}
 	}
 	wantReachable("9797", "9898", "8080")
-	shell(t, "set -e; exec nsenter --net=/run/netns/"+own.Space()+" sh -ec '"+lines+"'")
+	shell(t, "set -e; exec nsenter --net=/run/netns/"+own.Namespace()+" sh -ec '"+lines+"'")
 	wantReachable("8080")
 }
 

@@ -39,7 +39,7 @@ func await(t *testing.T, what string, check func(context.Context) (bool, error))
 }
 
 // webhookAtAnyNode returns a client that can use any running node.
-func anyNode(t *testing.T, l *testcluster.Lab) *client.Client {
+func anyNode(t *testing.T, l *testcluster.Cluster) *client.Client {
 	t.Helper()
 	c, err := l.Client()
 	if err != nil {
@@ -62,13 +62,13 @@ func nodeClient(t *testing.T, n *testcluster.Node) *client.Client {
 func caughtUpClient(t *testing.T, n *testcluster.Node, id fsm.BuildID) *client.Client {
 	t.Helper()
 	c := nodeClient(t, n)
-	_, err := c.BuildNow(deadline(t, waitTimeout), id) // the client remembers the leader's index
+	_, err := c.BuildConsistent(deadline(t, waitTimeout), id) // the client remembers the leader's index
 	must(t, err)
 	return c
 }
 
 // leader waits for a running leader and returns it.
-func leader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
+func leader(t *testing.T, l *testcluster.Cluster) *testcluster.Node {
 	t.Helper()
 	var found *testcluster.Node
 	await(t, "a leader", func(ctx context.Context) (bool, error) {
@@ -80,7 +80,7 @@ func leader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 }
 
 // follower returns a running node that is not the leader.
-func follower(t *testing.T, l *testcluster.Lab) *testcluster.Node {
+func follower(t *testing.T, l *testcluster.Cluster) *testcluster.Node {
 	t.Helper()
 	leaderNode := leader(t, l)
 	for _, n := range l.Nodes {
@@ -93,9 +93,9 @@ func follower(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 }
 
 // settle waits until the cluster has all of its expected voters and nodes.
-func settle(t *testing.T, l *testcluster.Lab) {
+func settle(t *testing.T, l *testcluster.Cluster) {
 	t.Helper()
-	if err := l.Settle(deadline(t, waitTimeout)); err != nil {
+	if err := l.WaitReady(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -288,7 +288,7 @@ func (l ledger) count(t *testing.T, line string) int {
 }
 
 // withOnlyNode calls do while all running nodes except n are drained.
-func withOnlyNode(t *testing.T, l *testcluster.Lab, n *testcluster.Node, do func()) {
+func withOnlyNode(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, do func()) {
 	t.Helper()
 	c := anyNode(t, l)
 	var drained []fsm.NodeID

@@ -24,7 +24,7 @@ const statusToken = "a token that may set a status"
 // one host, and each has a group named after its kind.
 type forgeCluster struct {
 	*forge
-	*testcluster.Lab
+	*testcluster.Cluster
 	apis     map[string]*forgetest.Forge
 	receiver *webhookReceiver // served at /ear
 
@@ -54,7 +54,7 @@ func newForgeCluster(t *testing.T) *forgeCluster {
 	})
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
-	f.Lab = cluster(t, testcluster.Options{
+	f.Cluster = cluster(t, testcluster.Options{
 		Protocol: "file,http",
 		Args: []string{
 			"--webhook-secret-file", file, "--github-host", f.host, "--gitlab-host", f.host, "--gitea-host", f.host,
@@ -107,7 +107,7 @@ func (f *forgeCluster) sendPush(t *testing.T, n *testcluster.Node, kind string, 
 func (f *forgeCluster) awaitStatuses(t *testing.T, kind, sha string) []forgetest.Status {
 	t.Helper()
 	await(t, kind+" to receive all statuses", func(ctx context.Context) (bool, error) {
-		all, err := anyNode(t, f.Lab).Forges(ctx)
+		all, err := anyNode(t, f.Cluster).Forges(ctx)
 		for _, registered := range all {
 			if string(registered.Kind) == kind {
 				return registered.Waiting == 0 && registered.Last != nil,
@@ -116,7 +116,7 @@ func (f *forgeCluster) awaitStatuses(t *testing.T, kind, sha string) []forgetest
 		}
 		return false, errors.Join(err, errors.New("the forge is not listed"))
 	})
-	return f.apis[kind].Taken(sha)
+	return f.apis[kind].Statuses(sha)
 }
 
 // TestForgeStatuses pushes to each kind of forge and checks the commit statuses that it receives, also after a forge
@@ -127,17 +127,17 @@ func TestForgeStatuses(t *testing.T) {
 	repos := make(map[string]*testcluster.Repository)
 	for kind, a := range f.apis {
 		repos[kind] = f.repository(t, kind+"/api")
-		_, err := runNarwhal(t, follower(t, f.Lab), statusToken+"\n", "forge", "set", f.host+"/"+kind, "--kind", kind,
+		_, err := runNarwhal(t, follower(t, f.Cluster), statusToken+"\n", "forge", "set", f.host+"/"+kind, "--kind", kind,
 			"--url", f.url+a.Path())
 		must(t, err)
 	}
-	f.receiver.subscribe(t, follower(t, f.Lab), f.url+"/ear", "gitea/*")
+	f.receiver.subscribe(t, follower(t, f.Cluster), f.url+"/ear", "gitea/*")
 	ends := make(map[fsm.BuildID]fsm.Status)
 	failed := map[string]string{"github": "failure", "gitlab": "failed", "gitea": "failure"}
 	for kind, r := range repos {
 		sha := commit(t, r, smallJob+"steps: [{name: unit, command: 'exit 3'}]\n")
-		id := f.sendPush(t, follower(t, f.Lab), kind, r, sha)
-		wantStatus(t, awaitEnd(t, anyNode(t, f.Lab), id), fsm.Failed)
+		id := f.sendPush(t, follower(t, f.Cluster), kind, r, sha)
+		wantStatus(t, awaitEnd(t, anyNode(t, f.Cluster), id), fsm.Failed)
 		if kind == "gitea" {
 			ends[id] = fsm.Failed
 		}
@@ -153,7 +153,7 @@ func TestForgeStatuses(t *testing.T) {
 	f.spans.await(t, "webhook", "status", "notice")
 
 	dead := f.checkOutage(t, repos, ends)
-	f.receiver.wantResults(t, f.Lab, ends)
+	f.receiver.wantResults(t, f.Cluster, ends)
 	must(t, dead.Start(deadline(t, waitTimeout)))
 	f.checkRevokedToken(t, repos["github"])
 }
@@ -166,21 +166,21 @@ func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.R
 	shas := make(map[string]string)
 	var builds []fsm.BuildID
 	for kind, r := range repos {
-		f.apis[kind].Out(unavailable)
+		f.apis[kind].Override(unavailable)
 		shas[kind] = commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
-		builds = append(builds, f.sendPush(t, follower(t, f.Lab), kind, r, shas[kind]))
+		builds = append(builds, f.sendPush(t, follower(t, f.Cluster), kind, r, shas[kind]))
 		if kind == "gitea" {
 			ends[builds[len(builds)-1]] = fsm.Passed
 		}
 	}
 	for _, id := range builds {
-		wantStatus(t, awaitEnd(t, anyNode(t, f.Lab), id), fsm.Passed)
+		wantStatus(t, awaitEnd(t, anyNode(t, f.Cluster), id), fsm.Passed)
 	}
-	dead = leader(t, f.Lab)
+	dead = leader(t, f.Cluster)
 	must(t, dead.Kill())
-	leader(t, f.Lab)
+	leader(t, f.Cluster)
 	for _, a := range f.apis {
-		a.Out(nil)
+		a.Override(nil)
 	}
 	for kind, sha := range shas {
 		got := f.awaitStatuses(t, kind, sha)
@@ -194,34 +194,34 @@ func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.R
 // checkRevokedToken revokes the token at the forge. The rejection must be visible, and setting a new token must
 // deliver the status.
 func (f *forgeCluster) checkRevokedToken(t *testing.T, r *testcluster.Repository) {
-	f.apis["github"].Allow("another token")
+	f.apis["github"].SetToken("another token")
 	sha := commit(t, r, smallJob+"steps: [{command: echo}]\n")
-	id := f.sendPush(t, leader(t, f.Lab), "github", r, sha)
-	wantStatus(t, awaitEnd(t, anyNode(t, f.Lab), id), fsm.Passed)
+	id := f.sendPush(t, leader(t, f.Cluster), "github", r, sha)
+	wantStatus(t, awaitEnd(t, anyNode(t, f.Cluster), id), fsm.Passed)
 	await(t, "the rejection to appear in the timeline", func(ctx context.Context) (bool, error) {
-		timeline, err := anyNode(t, f.Lab).Timeline(ctx, id)
+		timeline, err := anyNode(t, f.Cluster).Timeline(ctx, id)
 		if err != nil {
 			return false, err
 		}
 		last := timeline.Moments[len(timeline.Moments)-1]
 		return last.What == "untold" && strings.Contains(last.Reason, "401"), fmt.Errorf("last event = %+v", last)
 	})
-	out, err := runNarwhal(t, leader(t, f.Lab), "", "forge", "list")
+	out, err := runNarwhal(t, leader(t, f.Cluster), "", "forge", "list")
 	if err != nil || !strings.Contains(out, "rejected (401)") || !strings.Contains(out, "Bad credentials") ||
 		strings.Contains(out, statusToken) {
 		t.Errorf("forge list printed %s, %v", out, err)
 	}
-	_, err = runNarwhal(t, leader(t, f.Lab), "another token", "forge", "set", f.host+"/github", "--kind", "github",
+	_, err = runNarwhal(t, leader(t, f.Cluster), "another token", "forge", "set", f.host+"/github", "--kind", "github",
 		"--url", f.url+f.apis["github"].Path())
 	must(t, err)
 	if got := f.awaitStatuses(t, "github", sha); len(got) == 0 || got[len(got)-1].State != "success" {
 		t.Errorf("with the new token, the forge received %+v", got)
 	}
-	if _, err = runNarwhal(t, leader(t, f.Lab), "", "forge", "rm", f.host+"/github"); err != nil {
+	if _, err = runNarwhal(t, leader(t, f.Cluster), "", "forge", "rm", f.host+"/github"); err != nil {
 		t.Error(err)
 	}
 	var list struct{ Forges []api.Forge }
-	out, err = runNarwhal(t, leader(t, f.Lab), "", "forge", "list", "--json")
+	out, err = runNarwhal(t, leader(t, f.Cluster), "", "forge", "list", "--json")
 	if must(t, errors.Join(err, json.Unmarshal([]byte(out), &list))); len(list.Forges) != 2 {
 		t.Errorf("forges after removing one: %s", out)
 	}

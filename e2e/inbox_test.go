@@ -24,7 +24,7 @@ import (
 )
 
 // webhookCluster starts a cluster that accepts webhooks from f.
-func webhookCluster(t *testing.T, f *forge) *testcluster.Lab {
+func webhookCluster(t *testing.T, f *forge) *testcluster.Cluster {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
@@ -154,7 +154,7 @@ func TestDeliveries(t *testing.T) {
 	}
 }
 
-func otherNode(l *testcluster.Lab, except *testcluster.Node) *testcluster.Node {
+func otherNode(l *testcluster.Cluster, except *testcluster.Node) *testcluster.Node {
 	for _, n := range l.Nodes {
 		if n != except {
 			return n
@@ -204,7 +204,7 @@ func TestWebhookSurvivesKill(t *testing.T) {
 }
 
 // freezeOthers sends SIGSTOP to all nodes but one, as if their hosts hung, until resume is called.
-func freezeOthers(t *testing.T, l *testcluster.Lab, except *testcluster.Node) (resume func()) {
+func freezeOthers(t *testing.T, l *testcluster.Cluster, except *testcluster.Node) (resume func()) {
 	t.Helper()
 	signal := func(s syscall.Signal) {
 		t.Helper()
@@ -219,7 +219,7 @@ func freezeOthers(t *testing.T, l *testcluster.Lab, except *testcluster.Node) (r
 }
 
 // awaitWebhookBuild waits until the only webhook that n received is enqueued and its build has ended.
-func awaitWebhookBuild(t *testing.T, l *testcluster.Lab, n *testcluster.Node) api.Build {
+func awaitWebhookBuild(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) api.Build {
 	t.Helper()
 	var settled api.Delivery
 	await(t, "the webhook to be enqueued", func(context.Context) (bool, error) {

@@ -40,7 +40,7 @@ func TestJobsCannotReachOwnNode(t *testing.T) {
 	t.Cleanup(func() { _ = plain.Close() })
 	go func() { _ = plain.Serve(control) }()
 	request := []byte("GET /healthz HTTP/1.0\r\n\r\n")
-	ports := map[string][]byte{strings.TrimPrefix(n.API, "http://"): request, n.Cluster(): clientHello(t)}
+	ports := map[string][]byte{strings.TrimPrefix(n.API, "http://"): request, n.ClusterAddr(): clientHello(t)}
 	for addr, payload := range ports {
 		if len(exchange(t, addr, payload)) == 0 {
 			t.Fatalf("%s does not respond to the host itself", addr)
@@ -117,7 +117,7 @@ func TestJobsCannotReachOtherNodes(t *testing.T) {
 	var ports []string
 	for _, n := range l.Nodes {
 		must(t, n.Start(deadline(t, waitTimeout)))
-		for _, addr := range []string{strings.TrimPrefix(n.API, "http://"), n.Cluster()} {
+		for _, addr := range []string{strings.TrimPrefix(n.API, "http://"), n.ClusterAddr()} {
 			_, port, err := net.SplitHostPort(addr)
 			must(t, err)
 			ports = append(ports, port)

@@ -28,7 +28,7 @@ func TestJoin(t *testing.T) {
 }
 
 // wantHealthyAlone checks that a one-node cluster can run builds and lists no other node.
-func wantHealthyAlone(t *testing.T, l *testcluster.Lab) {
+func wantHealthyAlone(t *testing.T, l *testcluster.Cluster) {
 	t.Helper()
 	settle(t, l) // it may have just restarted
 	n := l.Nodes[0]
@@ -43,9 +43,9 @@ func wantHealthyAlone(t *testing.T, l *testcluster.Lab) {
 
 // wantJoinRejected starts a node that must exit with the given status and message. It must leave no file that a
 // later start would treat as a membership.
-func wantJoinRejected(t *testing.T, l *testcluster.Lab, status int, why string, args ...string) {
+func wantJoinRejected(t *testing.T, l *testcluster.Cluster, status int, why string, args ...string) {
 	t.Helper()
-	n := l.Spare(args...)
+	n := l.NewNode(args...)
 	must(t, n.Launch())
 	wantExit(t, n, status, why)
 	if _, err := os.Stat(filepath.Join(n.Dir, "node.json")); !errors.Is(err, os.ErrNotExist) {
@@ -53,25 +53,25 @@ func wantJoinRejected(t *testing.T, l *testcluster.Lab, status int, why string, 
 	}
 }
 
-func wrongToken(t *testing.T, l *testcluster.Lab) {
+func wrongToken(t *testing.T, l *testcluster.Cluster) {
 	n := l.Nodes[0]
 	data, err := os.ReadFile(n.JoinToken())
 	must(t, err)
 	good := strings.TrimSpace(string(data))
-	wantJoinRejected(t, l, 1, "token", "--join", n.Cluster(), "--token", "NWL1-nonsense")
-	wantJoinRejected(t, l, 1, "token", "--join", n.Cluster())
+	wantJoinRejected(t, l, 1, "token", "--join", n.ClusterAddr(), "--token", "NWL1-nonsense")
+	wantJoinRejected(t, l, 1, "token", "--join", n.ClusterAddr())
 	// The cluster's own token, with one letter of the secret changed.
 	last := good[len(good)-2]
 	other := byte('a')
 	if last == other {
 		other = 'b'
 	}
-	wantJoinRejected(t, l, 1, "token", "--join", n.Cluster(), "--token", good[:len(good)-2]+string(other)+good[len(good)-1:])
+	wantJoinRejected(t, l, 1, "token", "--join", n.ClusterAddr(), "--token", good[:len(good)-2]+string(other)+good[len(good)-1:])
 	wantHealthyAlone(t, l)
 }
 
-func foreignToken(t *testing.T, ours, theirs *testcluster.Lab) {
-	wantJoinRejected(t, ours, 78, "wrong cluster", "--join", ours.Nodes[0].Cluster(), "--token-file", theirs.Nodes[0].JoinToken())
+func foreignToken(t *testing.T, ours, theirs *testcluster.Cluster) {
+	wantJoinRejected(t, ours, 78, "wrong cluster", "--join", ours.Nodes[0].ClusterAddr(), "--token-file", theirs.Nodes[0].JoinToken())
 	wantHealthyAlone(t, ours)
 	wantHealthyAlone(t, theirs)
 }
@@ -103,10 +103,10 @@ func wantForeignHostRejected(t *testing.T, n, host *testcluster.Node) {
 
 // foreignDataDir restarts a node with its existing data directory, but with the address and the token of another
 // cluster.
-func foreignDataDir(t *testing.T, ours, theirs *testcluster.Lab) {
+func foreignDataDir(t *testing.T, ours, theirs *testcluster.Cluster) {
 	n := theirs.Nodes[0]
 	must(t, n.Stop())
-	n.Args = []string{"--join", ours.Nodes[0].Cluster(), "--token-file", ours.Nodes[0].JoinToken()}
+	n.Args = []string{"--join", ours.Nodes[0].ClusterAddr(), "--token-file", ours.Nodes[0].JoinToken()}
 	wantForeignHostRejected(t, n, ours.Nodes[0])
 	n.Args = nil
 	must(t, n.Start(deadline(t, waitTimeout)))
@@ -116,11 +116,11 @@ func foreignDataDir(t *testing.T, ours, theirs *testcluster.Lab) {
 
 // twoClusters restarts the nodes of two clusters with --join set to each other: first one at a time, then both at
 // once. A node that finds the other running is rejected.
-func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
+func twoClusters(t *testing.T, ours, theirs *testcluster.Cluster) {
 	pair := []*testcluster.Node{ours.Nodes[0], theirs.Nodes[0]}
 	for i, n := range pair {
 		must(t, n.Stop())
-		n.Args = []string{"--join", pair[1-i].Cluster()}
+		n.Args = []string{"--join", pair[1-i].ClusterAddr()}
 		wantForeignHostRejected(t, n, pair[1-i])
 		n.Args = nil
 		must(t, n.Start(deadline(t, waitTimeout)))
@@ -128,7 +128,7 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 	before := strings.Count(pair[0].Log()+pair[1].Log(), "wrong cluster")
 	for i, n := range pair {
 		must(t, n.Stop())
-		n.Args = []string{"--join", pair[1-i].Cluster()}
+		n.Args = []string{"--join", pair[1-i].ClusterAddr()}
 	}
 	for _, n := range pair {
 		must(t, n.Launch())
@@ -169,7 +169,7 @@ func TestAddressChange(t *testing.T) {
 			must(t, n.Launch())
 		}
 		for _, n := range l.Nodes {
-			must(t, n.Up(deadline(t, waitTimeout)))
+			must(t, n.WaitReady(deadline(t, waitTimeout)))
 		}
 		wantMoved(t, l, l.Nodes...)
 	})
@@ -193,7 +193,7 @@ func TestAddressChange(t *testing.T) {
 
 // wantMoved checks that every node lists the new addresses of the moved nodes, and that each moved node can run a
 // job.
-func wantMoved(t *testing.T, l *testcluster.Lab, moved ...*testcluster.Node) {
+func wantMoved(t *testing.T, l *testcluster.Cluster, moved ...*testcluster.Node) {
 	t.Helper()
 	settle(t, l)
 	for _, n := range moved {
@@ -202,9 +202,9 @@ func wantMoved(t *testing.T, l *testcluster.Lab, moved ...*testcluster.Node) {
 			await(t, observer.Name+" to know the address of "+n.Name, func(ctx context.Context) (bool, error) {
 				nodes, err := c.Nodes(ctx)
 				ok := slices.ContainsFunc(nodes, func(m api.Node) bool {
-					return m.ID == n.ID && m.Addr == n.Cluster() && strings.HasPrefix(m.APIAddr, n.Host+":") && m.Alive
+					return m.ID == n.ID && m.Addr == n.ClusterAddr() && strings.HasPrefix(m.APIAddr, n.Host+":") && m.Alive
 				})
-				return ok, errors.Join(err, fmt.Errorf("nodes %+v, want %s at %s", nodes, n.ID, n.Cluster()))
+				return ok, errors.Join(err, fmt.Errorf("nodes %+v, want %s at %s", nodes, n.ID, n.ClusterAddr()))
 			})
 		}
 		withOnlyNode(t, l, n, func() {

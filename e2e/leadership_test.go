@@ -24,7 +24,7 @@ func TestLeaderChange(t *testing.T) {
 
 // leadershipTransfer stops the leader gracefully. It must transfer leadership before it exits, and a job on another
 // node must be unaffected.
-func leadershipTransfer(t *testing.T, l *testcluster.Lab) {
+func leadershipTransfer(t *testing.T, l *testcluster.Cluster) {
 	old, other := leader(t, l), follower(t, l)
 	h := startGatedBuild(t, l, other)
 	before, stopTime := fastFailovers(l), time.Now()
@@ -50,7 +50,7 @@ func leadershipTransfer(t *testing.T, l *testcluster.Lab) {
 
 // fastFailover kills the leader. Another voter must detect that the process is gone and start an election without
 // waiting for Raft's timeout. A job on another node must be unaffected.
-func fastFailover(t *testing.T, l *testcluster.Lab) {
+func fastFailover(t *testing.T, l *testcluster.Cluster) {
 	old, other := leader(t, l), follower(t, l)
 	h := startGatedBuild(t, l, other)
 	before := fastFailovers(l)
@@ -70,7 +70,7 @@ func fastFailover(t *testing.T, l *testcluster.Lab) {
 }
 
 // fastFailovers counts the elections that nodes started because they found the leader's process gone.
-func fastFailovers(l *testcluster.Lab) (times int) {
+func fastFailovers(l *testcluster.Cluster) (times int) {
 	for _, n := range l.Nodes {
 		times += strings.Count(n.Log(), "leader process exited; starting an election")
 	}
@@ -103,7 +103,7 @@ func awaitLeaderSince(t *testing.T, n *testcluster.Node, after time.Time) (at ti
 
 // frozenLeader freezes the leader until another node is elected and its job runs elsewhere, and then resumes it. For
 // a moment it still believes that it is the leader, and it has a stale result that must be ignored.
-func frozenLeader(t *testing.T, l *testcluster.Lab) {
+func frozenLeader(t *testing.T, l *testcluster.Cluster) {
 	old := leader(t, l)
 	h := startGatedBuild(t, l, old)
 	must(t, old.Signal(syscall.SIGSTOP))

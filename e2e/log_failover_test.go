@@ -120,7 +120,7 @@ steps:
 }
 
 // awaitLogReplica waits until a running node has a replica of the log of the job's first attempt that contains text.
-func awaitLogReplica(t *testing.T, l *testcluster.Lab, id fsm.JobID, text string) {
+func awaitLogReplica(t *testing.T, l *testcluster.Cluster, id fsm.JobID, text string) {
 	t.Helper()
 	await(t, fmt.Sprintf("a log replica that contains %q", text), func(context.Context) (bool, error) {
 		for _, n := range l.Nodes {

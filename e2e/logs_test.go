@@ -19,7 +19,7 @@ import (
 
 // followLogs follows a running job's log through a node that does not run the job. It then reads the finished log
 // from every node.
-func followLogs(t *testing.T, l *testcluster.Lab) {
+func followLogs(t *testing.T, l *testcluster.Cluster) {
 	c, r := anyNode(t, l), repository(t)
 	gate := filepath.Join(t.TempDir(), "sign")
 	created := trigger(t, c, r, commit(t, r, strings.ReplaceAll(smallJob+`
@@ -86,7 +86,7 @@ steps:
 
 // whyWaiting asks every node why jobs are waiting: two that no node can ever run, and one that is blocked by a
 // dependency.
-func whyWaiting(t *testing.T, l *testcluster.Lab) {
+func whyWaiting(t *testing.T, l *testcluster.Cluster) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+`
 jobs:

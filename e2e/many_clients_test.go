@@ -27,14 +27,14 @@ func TestManyClients(t *testing.T) {
 	l := cluster(t, testcluster.Options{Args: []string{"--rate-limit", "1000000"}})
 	c, r := anyNode(t, l), repository(t)
 	gate := filepath.Join(t.TempDir(), "sign")
-	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: "+strconv.Quote(testcluster.Numbers(gate,
+	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: "+strconv.Quote(testcluster.NumberedLinesScript(gate,
 		lines, 1000))+"}]\n"))
 	id := awaitRunning(t, c, created.ID, "build").ID
 
 	all, ctx := errgroup.WithContext(deadline(t, 2*waitTimeout))
 	ready := make(chan struct{}, browsers)
 	for i := range browsers {
-		f := &testcluster.Follower{
+		f := &testcluster.LogFollower{
 			Node: l.Nodes[i%len(l.Nodes)], Job: id, Ready: func() { ready <- struct{}{} }, Late: func(float64) {},
 		}
 		if i%10 == 0 {

@@ -43,7 +43,7 @@ func runBuilds(t *testing.T, c *client.Client, n int) []fsm.NodeID {
 	return slices.Compact(slices.Sorted(slices.Values(nodes)))
 }
 
-func drain(t *testing.T, l *testcluster.Lab) {
+func drain(t *testing.T, l *testcluster.Cluster) {
 	n, c := follower(t, l), anyNode(t, l)
 	h := startGatedBuild(t, l, n)
 	node, err := c.Drain(deadline(t, waitTimeout), n.Name)
@@ -74,7 +74,7 @@ func drain(t *testing.T, l *testcluster.Lab) {
 
 // drainWithDeadline drains a node with a deadline, and kills the leader before it expires. The next leader must stop
 // the node's job and run it on another node, where it passes.
-func drainWithDeadline(t *testing.T, l *testcluster.Lab) {
+func drainWithDeadline(t *testing.T, l *testcluster.Cluster) {
 	n, leaderNode := follower(t, l), leader(t, l)
 	r, c := repository(t), nodeClient(t, n)
 	ran := newLedger(t)
@@ -107,8 +107,8 @@ func drainWithDeadline(t *testing.T, l *testcluster.Lab) {
 }
 
 // leave removes a follower and then the leader from the cluster.
-func leave(t *testing.T, l *testcluster.Lab) {
-	for _, pick := range []func(*testing.T, *testcluster.Lab) *testcluster.Node{follower, leader} {
+func leave(t *testing.T, l *testcluster.Cluster) {
+	for _, pick := range []func(*testing.T, *testcluster.Cluster) *testcluster.Node{follower, leader} {
 		n := pick(t, l)
 		began := time.Now()
 		left, err := nodeClient(t, n).Leave(deadline(t, waitTimeout))
@@ -117,7 +117,7 @@ func leave(t *testing.T, l *testcluster.Lab) {
 		if !left.Left || left.Node != n.ID {
 			t.Errorf("leave response = %+v", left)
 		}
-		if err := n.Await(deadline(t, waitTimeout)); err != nil {
+		if err := n.WaitExit(deadline(t, waitTimeout)); err != nil {
 			t.Errorf("the node that left exited with %v", err)
 		}
 		settle(t, l)
@@ -144,7 +144,7 @@ func leave(t *testing.T, l *testcluster.Lab) {
 // wantExit checks that a node exits with the given status and that its log contains message.
 func wantExit(t *testing.T, n *testcluster.Node, status int, message string) {
 	t.Helper()
-	err := n.Await(deadline(t, waitTimeout))
+	err := n.WaitExit(deadline(t, waitTimeout))
 	if n.Running() {
 		must(t, n.Abort()) // makes it log what it is waiting for
 	}

@@ -32,16 +32,18 @@ func TestUnreliableNetwork(t *testing.T) {
 		{"follower receives nothing", deafFollower},
 		{"leader receives from one follower", halfDeafLeader},
 		{"flapping link", flappingLink},
-		{"10 percent packet loss", func(t *testing.T, l *testcluster.Lab) { packetLoss(t, l, 0.1) }},
-		{"30 percent packet loss", func(t *testing.T, l *testcluster.Lab) { packetLoss(t, l, 0.3) }},
-		{"0 to 40 ms delay", func(t *testing.T, l *testcluster.Lab) { networkDelay(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
-		{"200 ms round trip", func(t *testing.T, l *testcluster.Lab) { networkDelay(t, l, 100*time.Millisecond, 0) }},
+		{"10 percent packet loss", func(t *testing.T, l *testcluster.Cluster) { packetLoss(t, l, 0.1) }},
+		{"30 percent packet loss", func(t *testing.T, l *testcluster.Cluster) { packetLoss(t, l, 0.3) }},
+		{"0 to 40 ms delay", func(t *testing.T, l *testcluster.Cluster) {
+			networkDelay(t, l, 20*time.Millisecond, 20*time.Millisecond)
+		}},
+		{"200 ms round trip", func(t *testing.T, l *testcluster.Cluster) { networkDelay(t, l, 100*time.Millisecond, 0) }},
 	})
 }
 
 type networkFault struct {
 	name string
-	run  func(*testing.T, *testcluster.Lab)
+	run  func(*testing.T, *testcluster.Cluster)
 }
 
 // runNetworkFaults runs the faults in order on three nodes that each have a network namespace.
@@ -67,13 +69,13 @@ func runNetworkFaults(t *testing.T, faults []networkFault) {
 	}
 }
 
-func heal(t *testing.T, l *testcluster.Lab) {
+func heal(t *testing.T, l *testcluster.Cluster) {
 	t.Helper()
 	must(t, l.Heal(deadline(t, waitTimeout)))
 }
 
 // awaitNewLeader waits until a node other than old is the leader, and returns it.
-func awaitNewLeader(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (next *testcluster.Node) {
+func awaitNewLeader(t *testing.T, l *testcluster.Cluster, old *testcluster.Node) (next *testcluster.Node) {
 	t.Helper()
 	await(t, "a new leader", func(ctx context.Context) (bool, error) {
 		for _, n := range l.Nodes {
@@ -106,7 +108,7 @@ func runPassingBuild(t *testing.T, n *testcluster.Node) (term uint64) {
 // isolatedLeader cuts off the leader. The majority must keep working. The old leader must reject writes with
 // no_leader and still serve reads. Its job is retried elsewhere, and the first attempt keeps running until the
 // partition heals.
-func isolatedLeader(t *testing.T, l *testcluster.Lab) {
+func isolatedLeader(t *testing.T, l *testcluster.Cluster) {
 	old := leader(t, l)
 	h := startGatedBuild(t, l, old)
 	must(t, l.Isolate(deadline(t, waitTimeout), old))
@@ -141,7 +143,7 @@ func isolatedLeader(t *testing.T, l *testcluster.Lab) {
 
 // finishWhileIsolated lets a job finish on a briefly isolated node. The result must be reported after the partition
 // heals.
-func finishWhileIsolated(t *testing.T, l *testcluster.Lab) {
+func finishWhileIsolated(t *testing.T, l *testcluster.Cluster) {
 	n := follower(t, l)
 	h := startGatedBuild(t, l, n)
 	must(t, l.Isolate(deadline(t, waitTimeout), n))
@@ -157,7 +159,7 @@ func finishWhileIsolated(t *testing.T, l *testcluster.Lab) {
 
 // isolatedExclusiveJob isolates the node of a job with on_node_loss: fail. The job must end with node_lost and must
 // not run again.
-func isolatedExclusiveJob(t *testing.T, l *testcluster.Lab) {
+func isolatedExclusiveJob(t *testing.T, l *testcluster.Cluster) {
 	n := follower(t, l)
 	c, r, ran := nodeClient(t, leader(t, l)), repository(t), newLedger(t)
 	sha := commit(t, r, smallJob+"on_node_loss: fail\n"+ran.file("steps: [{command: 'echo begins >> LEDGER; sleep 300'}]\n"))
@@ -180,7 +182,7 @@ func isolatedExclusiveJob(t *testing.T, l *testcluster.Lab) {
 }
 
 // deafFollower drops all packets to a follower, but none from it. It must not cause an election.
-func deafFollower(t *testing.T, l *testcluster.Lab) {
+func deafFollower(t *testing.T, l *testcluster.Cluster) {
 	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
 		deaf := follower(t, l)
@@ -194,7 +196,7 @@ func deafFollower(t *testing.T, l *testcluster.Lab) {
 }
 
 // halfDeafLeader drops the packets from one of the two followers to the leader, which must stay leader.
-func halfDeafLeader(t *testing.T, l *testcluster.Lab) {
+func halfDeafLeader(t *testing.T, l *testcluster.Cluster) {
 	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
 		must(t, l.Drop(deadline(t, waitTimeout), follower(t, l), leaderNode))
@@ -205,7 +207,7 @@ func halfDeafLeader(t *testing.T, l *testcluster.Lab) {
 // wantNoElection checks that a fault causes no election. The fault returns the term of a build that passed under it.
 // An election proves nothing if a node was measured to be paused for long enough to cost the leader its lease; only
 // then is the fault repeated.
-func wantNoElection(t *testing.T, l *testcluster.Lab, fault func(leaderNode *testcluster.Node) (term uint64)) {
+func wantNoElection(t *testing.T, l *testcluster.Cluster, fault func(leaderNode *testcluster.Node) (term uint64)) {
 	t.Helper()
 	const (
 		lease = testHeartbeat / 2 // counted from the last Raft heartbeat
@@ -240,7 +242,7 @@ func keepBuilding(t *testing.T, n *testcluster.Node) (term uint64) {
 
 // flappingLink repeatedly isolates and reconnects a follower. No build may fail, and there may be at most two
 // elections.
-func flappingLink(t *testing.T, l *testcluster.Lab) {
+func flappingLink(t *testing.T, l *testcluster.Cluster) {
 	leaderNode, n := leader(t, l), follower(t, l)
 	before := runPassingBuild(t, leaderNode)
 	for range 5 {
@@ -256,11 +258,11 @@ func flappingLink(t *testing.T, l *testcluster.Lab) {
 
 // packetLoss creates builds while packets are dropped at random, and checks that each ends once. Nodes may be
 // declared lost, so a job may have a second attempt, but no attempt may run twice.
-func packetLoss(t *testing.T, l *testcluster.Lab, share float64) {
+func packetLoss(t *testing.T, l *testcluster.Cluster, share float64) {
 	r, ran := repository(t), newLedger(t)
 	sha := commit(t, r, smallJob+ran.file("steps: [{command: 'echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER'}]\n"))
 	c := anyNode(t, l)
-	must(t, l.Lose(deadline(t, waitTimeout), share))
+	must(t, l.DropRandom(deadline(t, waitTimeout), share))
 	ids := make([]fsm.BuildID, 20)
 	must(t, createAll(deadline(t, waitTimeout), c, r, sha, ids))
 	if unique := slices.Compact(slices.Sorted(slices.Values(ids))); len(unique) != len(ids) {
@@ -280,7 +282,7 @@ func packetLoss(t *testing.T, l *testcluster.Lab, share float64) {
 }
 
 // networkDelay delays the packets between nodes. Builds must pass, and there must be no election.
-func networkDelay(t *testing.T, l *testcluster.Lab, delay, jitter time.Duration) {
+func networkDelay(t *testing.T, l *testcluster.Cluster, delay, jitter time.Duration) {
 	wantNoElection(t, l, func(*testcluster.Node) (term uint64) {
 		defer heal(t, l)
 		other := follower(t, l)

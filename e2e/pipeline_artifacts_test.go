@@ -16,7 +16,7 @@ import (
 
 // artifactsAndReports checks that a job's artifacts reach the next job, and that every node serves them through the
 // API.
-func artifactsAndReports(t *testing.T, l *testcluster.Lab, _ engine) {
+func artifactsAndReports(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+`
 jobs:
@@ -66,7 +66,7 @@ jobs:
 }
 
 // cacheAcrossNodes saves a cache on one node and restores it on another.
-func cacheAcrossNodes(t *testing.T, l *testcluster.Lab, _ engine) {
+func cacheAcrossNodes(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	pipelineOn := func(n *testcluster.Node) string {
 		return inBusybox + "labels: {node: " + n.Name + `}
@@ -90,7 +90,7 @@ steps: [{command: 'cat /cache/deps/file || echo nothing; mkdir -p /cache/deps; e
 
 // cacheScopes checks that a pull request can read its base branch's cache and a branch can read main's, but neither
 // can overwrite another scope's cache.
-func cacheScopes(t *testing.T, l *testcluster.Lab, _ engine) {
+func cacheScopes(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const file = inBusybox + `
 cache: [{key: "k-${checksum:lock}", paths: [/cache/k], restore_keys: [k-]}]
@@ -121,7 +121,7 @@ steps: [{command: 'cat /cache/k/file || echo nothing; mkdir -p /cache/k; echo "b
 }
 
 // cronSchedule sets a schedule for every minute and waits for its first build.
-func cronSchedule(t *testing.T, l *testcluster.Lab, _ engine) {
+func cronSchedule(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+`
 schedule: [{cron: "* * * * *", branch: main, inputs: {who: clock}}]

@@ -19,7 +19,7 @@ import (
 func TestPipelineFields(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--stop-grace", "1s", "--cpu", "4"}})
-	for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
+	for name, test := range map[string]func(*testing.T, *testcluster.Cluster, engine){
 		"matrix and inputs":     matrixAndInputs,
 		"services":              services,
 		"parallel steps":        parallelSteps,
@@ -69,7 +69,7 @@ func wantLogLines(t *testing.T, c *client.Client, id fsm.JobID, want ...string) 
 	}
 }
 
-func matrixAndInputs(t *testing.T, l *testcluster.Lab, _ engine) {
+func matrixAndInputs(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+`
 inputs:
@@ -115,7 +115,7 @@ jobs:
 	}
 }
 
-func services(t *testing.T, l *testcluster.Lab, e engine) {
+func services(t *testing.T, l *testcluster.Cluster, e engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, inBusybox+`
 services:
@@ -145,7 +145,7 @@ steps:
 	}
 }
 
-func parallelSteps(t *testing.T, l *testcluster.Lab, _ engine) {
+func parallelSteps(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, inBusybox+`
 steps:
@@ -160,7 +160,7 @@ steps:
 	wantLogLines(t, c, j.ID, "right", "last")
 }
 
-func stepImage(t *testing.T, l *testcluster.Lab, e engine) {
+func stepImage(t *testing.T, l *testcluster.Cluster, e engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, "image: "+busyboxImage+`
 resources: {cpu: 500m, memory: 128Mi}
@@ -177,7 +177,7 @@ steps:
 	}
 }
 
-func conditions(t *testing.T, l *testcluster.Lab, _ engine) {
+func conditions(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, inBusybox+`
 jobs:
@@ -215,7 +215,7 @@ jobs:
 	}
 }
 
-func changedPaths(t *testing.T, l *testcluster.Lab, _ engine) {
+func changedPaths(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const file = inBusybox + `
 jobs:
@@ -239,7 +239,7 @@ jobs:
 	}
 }
 
-func retries(t *testing.T, l *testcluster.Lab, _ engine) {
+func retries(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, inBusybox+`
 jobs:
@@ -265,7 +265,7 @@ jobs:
 	}
 }
 
-func stepTimeout(t *testing.T, l *testcluster.Lab, _ engine) {
+func stepTimeout(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, inBusybox+`
 steps:
@@ -280,7 +280,7 @@ steps:
 	wantLogLines(t, c, j.ID, "told")
 }
 
-func diskLimit(t *testing.T, l *testcluster.Lab, _ engine) {
+func diskLimit(t *testing.T, l *testcluster.Cluster, _ engine) {
 	b := buildFile(t, anyNode(t, l), inBusybox+`
 jobs:
   fill:
@@ -293,7 +293,7 @@ jobs:
 	}
 }
 
-func allowFailure(t *testing.T, l *testcluster.Lab, _ engine) {
+func allowFailure(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, inBusybox+`
 jobs:
@@ -323,7 +323,7 @@ jobs:
 	wantLogLines(t, c, scan.ID, "went on")
 }
 
-func manualJobs(t *testing.T, l *testcluster.Lab, _ engine) {
+func manualJobs(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
@@ -354,7 +354,7 @@ jobs:
 
 // concurrency starts five builds in a group with a limit of two, and uses the start and end times of their steps to
 // check the limit.
-func concurrency(t *testing.T, l *testcluster.Lab, _ engine) {
+func concurrency(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+"concurrency: {group: \"${NARWHAL_REPO}\", limit: 2}\nsteps: [{command: sleep 1}]\n")
 	var all []api.Build
@@ -382,7 +382,7 @@ func concurrency(t *testing.T, l *testcluster.Lab, _ engine) {
 	}
 }
 
-func cancelInProgress(t *testing.T, l *testcluster.Lab, _ engine) {
+func cancelInProgress(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+"concurrency: {group: \"${NARWHAL_REPO}/${NARWHAL_BRANCH}\", cancel_in_progress: true}\nsteps: [{command: 'test -e fast || sleep 600'}]\n")
 	old := trigger(t, c, r, sha)
@@ -398,7 +398,7 @@ func cancelInProgress(t *testing.T, l *testcluster.Lab, _ engine) {
 	}
 }
 
-func secrets(t *testing.T, l *testcluster.Lab, e engine) {
+func secrets(t *testing.T, l *testcluster.Cluster, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	const token = "swordfish-is-the-word\nand a second line"
 	must(t, c.SetSecret(deadline(t, waitTimeout), r.Name, "TOKEN", token))
@@ -447,7 +447,7 @@ func wantNotOnDisk(t *testing.T, dir, text string) {
 }
 
 // buildPullRequest builds a commit as a pull request, and returns the finished build.
-func buildPullRequest(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
+func buildPullRequest(t *testing.T, l *testcluster.Cluster, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
 	t.Helper()
 	return awaitEnd(t, anyNode(t, l), postCommit(t, l, r,
 		fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/pull/%d/head","event":"pull_request","pull_request":%d,"base":"main","fork":%v}`,
@@ -455,7 +455,7 @@ func buildPullRequest(t *testing.T, l *testcluster.Lab, r *testcluster.Repositor
 }
 
 // postCommit posts body to /commit, as a generic forge does, and returns the ID of the repository's newest build.
-func postCommit(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, body string) fsm.BuildID {
+func postCommit(t *testing.T, l *testcluster.Cluster, r *testcluster.Repository, body string) fsm.BuildID {
 	t.Helper()
 	n := leader(t, l)
 	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), http.MethodPost, n.API+"/commit", strings.NewReader(body))
@@ -479,7 +479,7 @@ func postCommit(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, bod
 	return page.Builds[0].ID
 }
 
-func forkSecrets(t *testing.T, l *testcluster.Lab, _ engine) {
+func forkSecrets(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	must(t, c.SetSecret(deadline(t, waitTimeout), r.Name, "TOKEN", "swordfish"))
 	sha := commit(t, r, inBusybox+"steps: [{secrets: [TOKEN], command: 'echo \"length ${#TOKEN}\"'}]\n")
@@ -494,7 +494,7 @@ func forkSecrets(t *testing.T, l *testcluster.Lab, _ engine) {
 	}
 }
 
-func missingInput(t *testing.T, l *testcluster.Lab, _ engine) {
+func missingInput(t *testing.T, l *testcluster.Cluster, _ engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, inBusybox+"inputs: {who: {required: true}}\nsteps: [{command: echo never}]\n")
 	if b.Status != fsm.Errored || b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "who") {

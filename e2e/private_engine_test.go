@@ -18,7 +18,7 @@ import (
 )
 
 // startPrivateEngine starts a Docker engine for this test only, and a node that runs jobs on it.
-func startPrivateEngine(t *testing.T, options ...string) (*testcluster.Engine, *docker.Client, *testcluster.Lab) {
+func startPrivateEngine(t *testing.T, options ...string) (*testcluster.Engine, *docker.Client, *testcluster.Cluster) {
 	t.Helper()
 	daemon, err := testcluster.StartEngine(deadline(t, waitTimeout), []string{busyboxImage}, options...)
 	must(t, err)

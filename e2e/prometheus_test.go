@@ -29,7 +29,7 @@ type sample struct {
 }
 
 // startPrometheus starts a Prometheus that scrapes every node once a second and evaluates the given rules file.
-func startPrometheus(t *testing.T, l *testcluster.Lab, rules string) prometheus {
+func startPrometheus(t *testing.T, l *testcluster.Cluster, rules string) prometheus {
 	t.Helper()
 	dir := t.TempDir()
 	var targets []string

@@ -175,7 +175,7 @@ steps:
 artifacts: {when: always, reports: {junit: [report.xml]}}
 `)
 	defer commit(t, b.repo, b.file)
-	c := anyNode(t, b.Lab)
+	c := anyNode(t, b.Cluster)
 	report := func(created api.Build) fsm.TestReport {
 		t.Helper()
 		awaitEnd(t, c, created.ID)
@@ -250,7 +250,7 @@ func (b *brokerCluster) eventOrder(t *testing.T) {
 			terminal[key] = h.Status
 		}
 	}
-	all, err := anyNode(t, b.Lab).Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
+	all, err := anyNode(t, b.Cluster).Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
 	must(t, err)
 	for _, x := range all.Builds {
 		if got := terminal[fmt.Sprintf("build %d ", x.ID)]; got != x.Status {

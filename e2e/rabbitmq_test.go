@@ -41,7 +41,7 @@ const (
 // brokerCluster is a cluster that receives commits through RabbitMQ, together with a forge and a consumer of its
 // events.
 type brokerCluster struct {
-	*testcluster.Lab
+	*testcluster.Cluster
 	url    string // the broker's URL
 	broker *rabbittest.Broker
 	repo   *testcluster.Repository
@@ -70,7 +70,7 @@ func TestRabbitMQ(t *testing.T) {
 		"--amqp-file", filepath.Join(dir, "amqp"), "--webhook-secret-file", filepath.Join(dir, "secret"),
 		"--github-host", host,
 	}
-	b.Lab = cluster(t, testcluster.Options{Protocol: "http", Args: b.flags, Env: []string{"no_proxy=127.0.0.1"}})
+	b.Cluster = cluster(t, testcluster.Options{Protocol: "http", Args: b.flags, Env: []string{"no_proxy=127.0.0.1"}})
 
 	for _, part := range []struct {
 		name string
@@ -180,7 +180,7 @@ func (b *brokerCluster) redeliver(ctx context.Context, addrs []string, shas []st
 // awaitBuilt waits until each commit has a build. It checks that the build passes and that no commit has two.
 func (b *brokerCluster) awaitBuilt(t *testing.T, shas []string) []api.Build {
 	t.Helper()
-	c, bySHA := anyNode(t, b.Lab), map[string][]api.Build{}
+	c, bySHA := anyNode(t, b.Cluster), map[string][]api.Build{}
 	await(t, "a build of every commit", func(ctx context.Context) (bool, error) {
 		list, err := c.Builds(ctx, client.Filter{Limit: 200})
 		if err != nil || list.Next != 0 {
@@ -249,22 +249,22 @@ func (b *brokerCluster) deletedBranch(t *testing.T) {
 	must(t, err)
 	post := func(body []byte) {
 		t.Helper()
-		a, err := sendWebhook(ctx, follower(t, b.Lab), "/hooks/github", body, signedHeaders("nightly", brokerHookSecret, body))
+		a, err := sendWebhook(ctx, follower(t, b.Cluster), "/hooks/github", body, signedHeaders("nightly", brokerHookSecret, body))
 		if err != nil || a.code != http.StatusAccepted {
 			t.Fatalf("webhook: response %+v, %v", a, err)
 		}
 	}
 	post(pushPayload(t, forgeRepo, b.clone, "nightly", sha))
 	b.awaitBuilt(t, []string{sha})
-	if got := scheduledBranches(t, leader(t, b.Lab), forgeRepo); got != "nightly" {
+	if got := scheduledBranches(t, leader(t, b.Cluster), forgeRepo); got != "nightly" {
 		t.Fatalf("scheduled branches = %q", got)
 	}
 	post(deletionPayload(t, forgeRepo, b.clone, "nightly", sha))
 	await(t, "the branch's schedules to be removed", func(context.Context) (bool, error) {
-		got := scheduledBranches(t, leader(t, b.Lab), forgeRepo)
+		got := scheduledBranches(t, leader(t, b.Cluster), forgeRepo)
 		return got == "", fmt.Errorf("scheduled branches = %q", got)
 	})
-	awaitSchedulesDropped(t, b.Lab, forgeRepo, "nightly")
+	awaitSchedulesDropped(t, b.Cluster, forgeRepo, "nightly")
 }
 
 // invalidMessages publishes invalid messages, as any client with write access to the broker can. They must end up in
@@ -341,7 +341,7 @@ func (b *brokerCluster) standaloneAgent(t *testing.T) {
 
 // commitRequest sends POST /commit to a follower.
 func (b *brokerCluster) commitRequest(t *testing.T) {
-	ctx, n, shas := deadline(t, waitTimeout), follower(t, b.Lab), b.commits(t, 1)
+	ctx, n, shas := deadline(t, waitTimeout), follower(t, b.Cluster), b.commits(t, 1)
 	for cloneURL, want := range map[string]int{
 		b.clone: http.StatusAccepted, strings.Replace(b.clone, forgeRepo, "other/private", 1): http.StatusUnprocessableEntity,
 	} {
@@ -351,7 +351,7 @@ func (b *brokerCluster) commitRequest(t *testing.T) {
 			t.Fatalf("%s: response %+v, %v; want %d", cloneURL, a, err, want)
 		}
 	}
-	timeline, err := anyNode(t, b.Lab).Timeline(ctx, b.awaitBuilt(t, shas)[0].ID)
+	timeline, err := anyNode(t, b.Cluster).Timeline(ctx, b.awaitBuilt(t, shas)[0].ID)
 	must(t, err)
 	if by := timeline.Moments[0].By; by != fsm.ByAdmin {
 		t.Errorf("the timeline names %q, want the token", by)
@@ -376,7 +376,7 @@ func (b *brokerCluster) brokerRestarts(t *testing.T) {
 		b.mustPush(t, b.Nodes[i%len(b.Nodes)].API, sha)
 	}
 	body := deletionPayload(t, forgeRepo, b.clone, "gone", shas[0])
-	a, err := sendWebhook(deadline(t, waitTimeout), follower(t, b.Lab), "/hooks/github", body,
+	a, err := sendWebhook(deadline(t, waitTimeout), follower(t, b.Cluster), "/hooks/github", body,
 		signedHeaders("gone", brokerHookSecret, body))
 	if err != nil || a.code != http.StatusAccepted {
 		t.Errorf("a deletion without the broker: %+v, %v", a, err)
@@ -423,7 +423,7 @@ func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 	// The test is repeated only if the leader was stopped for that long.
 	const brokerTimeout = 10 * time.Second
 	for range 3 {
-		leaderNode, other := leader(t, b.Lab), follower(t, b.Lab)
+		leaderNode, other := leader(t, b.Cluster), follower(t, b.Cluster)
 		shas := b.commits(t, 12)
 		stopped := time.Now()
 		must(t, leaderNode.Signal(syscall.SIGSTOP))
@@ -439,7 +439,7 @@ func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 		must(t, leaderNode.Kill())
 		b.wantBuiltOnce(t, shas)
 		must(t, leaderNode.Start(deadline(t, waitTimeout)))
-		settle(t, b.Lab)
+		settle(t, b.Cluster)
 		if unread {
 			return
 		}
@@ -452,14 +452,14 @@ func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 
 // leaderDiesWhileConsuming kills the leader while it consumes commits from the queue.
 func (b *brokerCluster) leaderDiesWhileConsuming(t *testing.T) {
-	leaderNode := leader(t, b.Lab)
+	leaderNode := leader(t, b.Cluster)
 	shas := b.commits(t, 24)
 	must(t, b.redeliver(deadline(t, waitTimeout), b.urlsExcept(leaderNode), shas[:20]))
 	must(t, leaderNode.Kill())
 	must(t, b.redeliver(deadline(t, waitTimeout), b.urlsExcept(leaderNode), shas[20:]))
 	b.wantBuiltOnce(t, shas)
 	must(t, leaderNode.Start(deadline(t, waitTimeout)))
-	settle(t, b.Lab)
+	settle(t, b.Cluster)
 }
 
 func (b *brokerCluster) urlsExcept(n *testcluster.Node) []string {

@@ -163,7 +163,7 @@ func (c *lateCluster) secretsAndDrain(t *testing.T) {
 
 func (c *lateCluster) newToken(t *testing.T, name string) string {
 	t.Helper()
-	var created api.MadeToken
+	var created api.CreatedToken
 	body := c.write(t, http.MethodPost, "/tokens", fmt.Sprintf(`{"name": %q, "role": "reader"}`, name), http.StatusCreated)
 	must(t, json.Unmarshal([]byte(body), &created))
 	return created.Secret

@@ -22,7 +22,7 @@ func roleOf(nodes []api.Node, id fsm.NodeID) string {
 }
 
 // awaitRole waits until the cluster lists n with the given role.
-func awaitRole(t *testing.T, l *testcluster.Lab, n *testcluster.Node, role string) {
+func awaitRole(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, role string) {
 	t.Helper()
 	c := anyNode(t, l)
 	await(t, n.Name+" to be "+role, func(ctx context.Context) (bool, error) {

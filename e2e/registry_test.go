@@ -26,7 +26,7 @@ steps: [{command: echo ran}]
 func TestRegistry(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New(t, "hunter2")
-	r.Open()
+	r.Release()
 	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0"}})
 	n, c := l.Nodes[0], anyNode(t, l)
 	narwhal := func(args ...string) {
@@ -62,7 +62,7 @@ func TestRegistry(t *testing.T) {
 func TestRunUsesDockerLogin(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New(t, "hunter2")
-	r.Open()
+	r.Release()
 	h := newLocalCheckout(t, privateImageJob(r))
 	run := func(config string, want int, message string) {
 		t.Helper()

@@ -60,7 +60,7 @@ func TestRestartWithin(t *testing.T) {
 	}
 }
 
-func restartOneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
+func restartOneOfThree(t *testing.T, l *testcluster.Cluster, e engine, late bool) {
 	created := startCountingJobs(t, l)
 	n := busyFollower(t, l, created)
 	must(t, n.Kill())
@@ -102,7 +102,7 @@ func restartOneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
 }
 
 // busyFollower returns a follower that runs some of the build's jobs.
-func busyFollower(t *testing.T, l *testcluster.Lab, b api.Build) *testcluster.Node {
+func busyFollower(t *testing.T, l *testcluster.Cluster, b api.Build) *testcluster.Node {
 	t.Helper()
 	leaderNode := leader(t, l)
 	for _, j := range b.Jobs {
@@ -119,7 +119,7 @@ func busyFollower(t *testing.T, l *testcluster.Lab, b api.Build) *testcluster.No
 const countingJobs = 20
 
 // startCountingJobs starts the jobs and returns once all are running. They run until releaseCountingJobs is called.
-func startCountingJobs(t *testing.T, l *testcluster.Lab) api.Build {
+func startCountingJobs(t *testing.T, l *testcluster.Cluster) api.Build {
 	t.Helper()
 	c, r := anyNode(t, l), repository(t)
 	var file strings.Builder
@@ -155,7 +155,7 @@ func startCountingJobs(t *testing.T, l *testcluster.Lab) api.Build {
 }
 
 // releaseCountingJobs lets the jobs from startCountingJobs finish.
-func releaseCountingJobs(t *testing.T, l *testcluster.Lab, b api.Build) {
+func releaseCountingJobs(t *testing.T, l *testcluster.Cluster, b api.Build) {
 	t.Helper()
 	for _, j := range b.Jobs {
 		if j.Kind == fsm.KindRun {

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-func retryBuild(t *testing.T, l *testcluster.Lab) {
+func retryBuild(t *testing.T, l *testcluster.Cluster) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	first := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
@@ -34,7 +34,7 @@ steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
 
 // retryFailed makes one of four jobs fail once, and re-runs only that job and the one that needs it. The jobs that
 // passed are reused, with their logs and artifacts.
-func retryFailed(t *testing.T, l *testcluster.Lab) {
+func retryFailed(t *testing.T, l *testcluster.Cluster) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	first := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:

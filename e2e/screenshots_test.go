@@ -107,7 +107,7 @@ func reducePalette(t *testing.T, shot []byte) []byte {
 
 // createDemoBuilds fills a cluster with realistic builds. It returns a build that has jobs in many different
 // statuses, and the failed job of another build.
-func createDemoBuilds(t *testing.T, l *testcluster.Lab) (shown fsm.BuildID, failed fsm.JobID) {
+func createDemoBuilds(t *testing.T, l *testcluster.Cluster) (shown fsm.BuildID, failed fsm.JobID) {
 	t.Helper()
 	c := anyNode(t, l)
 	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), "acme/lighthouse")

@@ -65,7 +65,7 @@ func TestShellInFailedJob(t *testing.T) {
 	inspect(warm)
 	timeline, err := c.Timeline(deadline(t, waitTimeout), cold.Build)
 	must(t, err)
-	if n := len(slices.DeleteFunc(timeline.Moments, func(m api.Moment) bool { return m.What != "entered" || m.By == "" })); n != 2 {
+	if n := len(slices.DeleteFunc(timeline.Moments, func(m api.TimelineEvent) bool { return m.What != "entered" || m.By == "" })); n != 2 {
 		t.Errorf("the timeline records %d shell sessions, want 2", n)
 	}
 

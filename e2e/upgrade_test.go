@@ -161,8 +161,8 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 	must(t, old.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	wantHeldBack("with the old node running", old)
-	if !old.Running() || len(old.Ends()) > 0 {
-		t.Fatalf("the old node has exited: %v", old.Ends())
+	if !old.Running() || len(old.UnexpectedExits()) > 0 {
+		t.Fatalf("the old node has exited: %v", old.UnexpectedExits())
 	}
 
 	upgrade(t, l, old)
@@ -174,7 +174,7 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 }
 
 // upgrade restarts a node with the binary under test.
-func upgrade(t *testing.T, l *testcluster.Lab, n *testcluster.Node) {
+func upgrade(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	must(t, n.Stop())
 	n.Binary = binary
@@ -222,7 +222,7 @@ func supportedStateVersion(t *testing.T, n *testcluster.Node) uint {
 }
 
 // awaitStateVersion waits until the state of every node has the given version.
-func awaitStateVersion(t *testing.T, l *testcluster.Lab, want uint) {
+func awaitStateVersion(t *testing.T, l *testcluster.Cluster, want uint) {
 	t.Helper()
 	for _, n := range l.Nodes {
 		await(t, fmt.Sprintf("state version %d on %s", want, n.Name), func(context.Context) (bool, error) {
@@ -233,7 +233,7 @@ func awaitStateVersion(t *testing.T, l *testcluster.Lab, want uint) {
 }
 
 // awaitVersions waits until `narwhal nodes` shows the given version for exactly old nodes.
-func awaitVersions(t *testing.T, l *testcluster.Lab, version string, old int) {
+func awaitVersions(t *testing.T, l *testcluster.Cluster, version string, old int) {
 	t.Helper()
 	n := l.Nodes[0]
 	await(t, "the nodes' versions", func(ctx context.Context) (bool, error) {
@@ -256,7 +256,7 @@ func stateVersion(t *testing.T, n *testcluster.Node) uint {
 }
 
 // wantSameState waits until all nodes have applied the same index, and checks that their states are identical.
-func wantSameState(t *testing.T, l *testcluster.Lab) {
+func wantSameState(t *testing.T, l *testcluster.Cluster) {
 	t.Helper()
 	await(t, "all nodes to apply the same index", func(ctx context.Context) (bool, error) {
 		hashes := make(map[string][]string) // by index

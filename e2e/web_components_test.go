@@ -47,7 +47,7 @@ func tokenRevoked(t *testing.T, b *tab, n *testcluster.Node) {
 }
 
 // firstUse opens the pages of a new cluster. The first webhook and the first build must appear without a reload.
-func firstUse(t *testing.T, l *testcluster.Lab, b *tab, n *testcluster.Node) {
+func firstUse(t *testing.T, l *testcluster.Cluster, b *tab, n *testcluster.Node) {
 	b.do(chromedp.Navigate(n.API+"/repos"), chromedp.WaitVisible("#deliveries"))
 	_, err := sendWebhook(deadline(t, waitTimeout), otherNode(l, n), "/hooks/github", []byte("{}"), nil)
 	must(t, err)
@@ -64,7 +64,7 @@ func firstUse(t *testing.T, l *testcluster.Lab, b *tab, n *testcluster.Node) {
 }
 
 // filteredList creates and cancels builds while a filtered list is open.
-func filteredList(t *testing.T, l *testcluster.Lab, b *tab, base string) {
+func filteredList(t *testing.T, l *testcluster.Cluster, b *tab, base string) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: sleep 600}]\n")
 	build := func(repo string) api.Build {
@@ -106,7 +106,7 @@ func filteredList(t *testing.T, l *testcluster.Lab, b *tab, base string) {
 }
 
 // capacityBars checks a node's memory bar while a job reserves and releases memory.
-func capacityBars(t *testing.T, l *testcluster.Lab, b *tab, base string) {
+func capacityBars(t *testing.T, l *testcluster.Cluster, b *tab, base string) {
 	c, r, node := anyNode(t, l), repository(t), l.Nodes[0]
 	b.do(chromedp.Navigate(base+"/nodes"), chromedp.WaitVisible("#nodes"))
 	memory := fmt.Sprintf(`document.querySelector("#node-%s .bars > div:nth-child(2)")`, node.ID)

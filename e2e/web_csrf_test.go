@@ -112,7 +112,7 @@ func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 			b.awaitText("API token")
 		}
 	}
-	build, err := w.c.BuildNow(deadline(t, waitTimeout), w.runningBuild)
+	build, err := w.c.BuildConsistent(deadline(t, waitTimeout), w.runningBuild)
 	must(t, err)
 	wantStatus(t, build, fsm.Running)
 	nodes, err := w.c.Nodes(deadline(t, waitTimeout))

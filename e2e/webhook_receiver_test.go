@@ -58,7 +58,7 @@ func (r *webhookReceiver) subscribe(t *testing.T, n *testcluster.Node, url, repo
 }
 
 // wantResults waits until no message is pending, and compares the build results that were received with want.
-func (r *webhookReceiver) wantResults(t *testing.T, l *testcluster.Lab, want map[fsm.BuildID]fsm.Status) {
+func (r *webhookReceiver) wantResults(t *testing.T, l *testcluster.Cluster, want map[fsm.BuildID]fsm.Status) {
 	t.Helper()
 	await(t, "the webhook to receive all messages", func(ctx context.Context) (bool, error) {
 		all, err := anyNode(t, l).Webhooks(ctx)

@@ -158,7 +158,7 @@ func TestWebhooks(t *testing.T) {
 
 // gitHubPush sends a push to a follower, first with invalid signatures and then with a valid one. It then redelivers
 // the push in each way that forges do.
-func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
+func gitHubPush(t *testing.T, l *testcluster.Cluster, f *forge) {
 	ctx := deadline(t, waitTimeout)
 	n, ran := follower(t, l), newLedger(t)
 	r := f.repository(t, "acme/api")
@@ -223,7 +223,7 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 
 // deletedBranch deletes a branch that has a schedule. It then pushes the branch again and redelivers the deletion,
 // which must have no effect.
-func deletedBranch(t *testing.T, l *testcluster.Lab, f *forge) {
+func deletedBranch(t *testing.T, l *testcluster.Cluster, f *forge) {
 	ctx := deadline(t, waitTimeout)
 	n, r := follower(t, l), f.repository(t, "acme/nightly")
 	clone := f.url + "/" + r.Name + ".git"
@@ -275,12 +275,12 @@ func deletedBranch(t *testing.T, l *testcluster.Lab, f *forge) {
 }
 
 // awaitSchedulesDropped waits until the audit log records that a webhook dropped the branch's schedules.
-func awaitSchedulesDropped(t *testing.T, l *testcluster.Lab, repo, branch string) {
+func awaitSchedulesDropped(t *testing.T, l *testcluster.Cluster, repo, branch string) {
 	t.Helper()
 	await(t, "the webhook in the audit log", func(ctx context.Context) (bool, error) {
 		audit, err := anyNode(t, l).Audit(ctx, 0, 100)
 		for _, d := range audit.Deeds {
-			if d.Did == fsm.DidDropSchedules && d.Repo == repo && d.On == branch && d.By == fsm.ByWebhook {
+			if d.Did == fsm.AuditSchedulesDropped && d.Repo == repo && d.On == branch && d.By == fsm.ByWebhook {
 				return true, nil
 			}
 		}
@@ -290,7 +290,7 @@ func awaitSchedulesDropped(t *testing.T, l *testcluster.Lab, repo, branch string
 
 // commitHook posts a commit to /commit, the route of the original narwhal agent, once with a token and once with a
 // signature.
-func commitHook(t *testing.T, l *testcluster.Lab) {
+func commitHook(t *testing.T, l *testcluster.Cluster) {
 	ctx := deadline(t, waitTimeout)
 	n, r, ran := follower(t, l), repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo run >> LEDGER}]\n"))
@@ -320,7 +320,7 @@ func commitHook(t *testing.T, l *testcluster.Lab) {
 }
 
 // noToken checks that every node rejects requests without a valid token, even on loopback.
-func noToken(t *testing.T, l *testcluster.Lab) {
+func noToken(t *testing.T, l *testcluster.Cluster) {
 	status := func(n *testcluster.Node, method, path, token string) int {
 		t.Helper()
 		req, err := http.NewRequestWithContext(deadline(t, waitTimeout), method, n.API+path, nil)

@@ -185,7 +185,7 @@ func TestPublicRead(t *testing.T) {
 // A token for other repositories can still read public ones, but cannot write to them.
 func TestPublicReadWithAToken(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a", "b")
-	w.Nodes["b"].Follows = false
+	w.Nodes["b"].AppliesLog = false
 	public, own, hidden := addPlannedBuild(w, "oss/tool"), addPlannedBuild(w, "acme/api"), addPlannedBuild(w, "other/app")
 	auth := token(w, "ci", fsm.RoleDeveloper, "acme/*")
 	for _, n := range []*apitest.Node{w.Nodes["a"], w.Nodes["b"]} {
@@ -217,7 +217,7 @@ func TestPublicReadWithARevokedSession(t *testing.T) {
 // token, including a node without the Raft log.
 func TestTokenLifecycle(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
-	w.Nodes["c"].Follows = false
+	w.Nodes["c"].AppliesLog = false
 	n := w.Nodes["a"]
 	body := `{"name": "ci", "role": "reader", "repos": ["acme/*"], "expires_in": "1h"}`
 	var created, again api.CreatedToken

@@ -32,7 +32,7 @@ func wantNewest(t *testing.T, n *apitest.Node, path string) {
 func TestFollowerWaitsForTheLeadersIndex(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.HoldForIndex = 10 * time.Second }, "a", "b")
 	b := w.Nodes["b"]
-	b.Waits = make(chan struct{}, 1)
+	b.WaitCalled = make(chan struct{}, 1)
 	b.Pause()
 	w.Build("test")
 	var applying sync.WaitGroup
@@ -41,7 +41,7 @@ func TestFollowerWaitsForTheLeadersIndex(t *testing.T) {
 	defer close(done)
 	applying.Go(func() {
 		select {
-		case <-b.Waits:
+		case <-b.WaitCalled:
 			b.Resume()
 		case <-done:
 		}
@@ -74,14 +74,14 @@ func TestLeaderAnnouncesACommitOnceToAFollowerThatLacksIt(t *testing.T) {
 func TestLaggingFollowerForwardsReads(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	b := w.Nodes["b"]
-	b.Waits = make(chan struct{}, len(stateReads))
+	b.WaitCalled = make(chan struct{}, len(stateReads))
 	b.Pause()
 	w.Build("test")
 	for _, path := range stateReads {
 		wantNewest(t, b, path)
 	}
-	if len(b.Waits) != 1 {
-		t.Errorf("%d reads waited for the local state, want only the first", len(b.Waits))
+	if len(b.WaitCalled) != 1 {
+		t.Errorf("%d reads waited for the local state, want only the first", len(b.WaitCalled))
 	}
 	b.Call("GET", "/api/v1/builds/2", "").WantProblem(404, api.CodeNotFound)
 	b.Call("GET", "/api/v1/jobs/1.2", "").WantProblem(404, api.CodeNotFound)
@@ -136,7 +136,7 @@ func TestReadsWithoutALeader(t *testing.T) {
 	for name, fail := range map[string]func(*apitest.World){
 		"no leader elected":  func(w *apitest.World) { w.Elect("") },
 		"leader unreachable": func(w *apitest.World) { w.Nodes["a"].Disconnect() },
-		"leader deposed":     func(w *apitest.World) { w.Elect(""); w.Nodes["b"].Believes = "a" },
+		"leader deposed":     func(w *apitest.World) { w.Elect(""); w.Nodes["b"].StaleLeader = "a" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c")
@@ -181,7 +181,7 @@ func TestNewLeaderAppliesItsBacklogFirst(t *testing.T) {
 	w.Build("test")
 	b.Backlog.Store(true)
 	w.Elect("b")
-	b.Verify = api.ErrNotLeader // b loses the leadership before it has applied the build
+	b.VerifyErr = api.ErrNotLeader // b loses the leadership before it has applied the build
 	for _, n := range []*apitest.Node{b, c} {
 		n.Call("GET", "/api/v1/builds/1", "").WantProblem(503, api.CodeNotLeader)
 	}

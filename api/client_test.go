@@ -184,10 +184,10 @@ func TestClientSurvivesLeaderFailure(t *testing.T) {
 	c := newRecordingClient(t, w.Nodes["a"].Auth.Token(), w.Nodes["a"], w.Nodes["b"])
 	w.Nodes["a"].Public.CloseClientConnections()
 	w.Nodes["a"].Public.Close() // gossip still lists the node
-	w.Nodes["b"].Asked = make(chan struct{}, 1)
+	w.Nodes["b"].LeaderCalled = make(chan struct{}, 1)
 	var electing sync.WaitGroup
 	electing.Go(func() {
-		<-w.Nodes["b"].Asked
+		<-w.Nodes["b"].LeaderCalled
 		w.Elect("b")
 	})
 	b, err := c.CreateBuild(t.Context(),

@@ -70,7 +70,7 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 		a.CallWithoutToken("GET", path, "").WantProblem(401, api.CodeUnauthorized)
 	}
 
-	b.Deaf = true
+	b.Unreachable = true
 	ids, l := list(a, "")
 	if len(ids) != 1 || len(l.Missing) != 1 || l.Missing[0].Node != "b" || !strings.Contains(l.Missing[0].Reason, "refused") {
 		t.Errorf("without b: %+v", l)
@@ -98,8 +98,8 @@ func TestReplayAtAnyNode(t *testing.T) {
 			}
 		}
 	}
-	if len(b.Again) != 4 || b.Again[0] != b.Again[1] || b.Again[1] == b.Again[2] || b.Again[2] != b.Again[3] {
-		t.Errorf("replayed with keys %q", b.Again)
+	if len(b.ReplayKeys) != 4 || b.ReplayKeys[0] != b.ReplayKeys[1] || b.ReplayKeys[1] == b.ReplayKeys[2] || b.ReplayKeys[2] != b.ReplayKeys[3] {
+		t.Errorf("replayed with keys %q", b.ReplayKeys)
 	}
 	unsigned := inbox.Delivery{Path: "/hooks/github"}
 	if err := b.Inbox.Refuse(&unsigned, "not signed"); err != nil {
@@ -109,7 +109,7 @@ func TestReplayAtAnyNode(t *testing.T) {
 		n.Call("POST", "/api/v1/hooks/"+unsigned.ID+"/replay?force=true", "").WantProblem(409, api.CodeConflict)
 		n.CallWithoutToken("POST", "/api/v1/hooks/"+id+"/replay", "").WantProblem(401, api.CodeUnauthorized)
 	}
-	b.Deaf = true
+	b.Unreachable = true
 	a.Call("POST", "/api/v1/hooks/"+id+"/replay", "").WantProblem(503, api.CodeNodeUnreachable)
 }
 

@@ -41,7 +41,7 @@ func seal(w *apitest.World, id fsm.JobID, n int, from, to *apitest.Node) fsm.Blo
 func TestLogOfADeadNode(t *testing.T) {
 	for name, down := range map[string]func(*apitest.Node){
 		"down in gossip":                  func(n *apitest.Node) { n.Down = true },
-		"unreachable but alive in gossip": func(n *apitest.Node) { n.Deaf = true },
+		"unreachable but alive in gossip": func(n *apitest.Node) { n.Unreachable = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c", "d")

@@ -91,7 +91,7 @@ func TestPushRejectsInvalidRequests(t *testing.T) {
 func TestPushReplicatesTheBundle(t *testing.T) {
 	t.Run("skips an unreachable node", func(t *testing.T) {
 		w := newWorld(t, nil, "a", "b", "c")
-		w.Nodes["b"].Deaf = true // gossip has not noticed yet
+		w.Nodes["b"].Unreachable = true // gossip has not noticed yet
 		var p api.PushResult
 		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Decode(&p)
 		if !slices.Equal(p.Nodes, []fsm.NodeID{"a", "c"}) {
@@ -100,7 +100,7 @@ func TestPushReplicatesTheBundle(t *testing.T) {
 	})
 	t.Run("fails if no other node is reachable", func(t *testing.T) {
 		w := newWorld(t, nil, "a", "b")
-		w.Nodes["b"].Deaf = true
+		w.Nodes["b"].Unreachable = true
 		a := push(w.Nodes["a"], pushQuery(), bundle).WantProblem(503, api.CodeNoCopy)
 		if a.Header.Get("Retry-After") == "" || w.Nodes["a"].State().BuildCount() != 0 {
 			t.Errorf("the push created a build, or the error has no Retry-After: %s", a.Body)

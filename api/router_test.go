@@ -79,8 +79,8 @@ func TestWebhooksAreServedByAnyNode(t *testing.T) {
 // Two nodes each believe that the other is the leader.
 func TestRequestsAreForwardedOnlyOnce(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.Forward = true }, "a", "b")
-	w.Nodes["a"].Believes = "b"
-	w.Nodes["b"].Believes = "a"
+	w.Nodes["a"].StaleLeader = "b"
+	w.Nodes["b"].StaleLeader = "a"
 	for _, path := range []string{"/api/v1/push", "/api/v1/builds/1/retry"} {
 		for _, forged := range []string{"", "-5", "x"} {
 			headers := []string{}
@@ -101,7 +101,7 @@ func TestRequestsAreForwardedOnlyOnce(t *testing.T) {
 	// such as a forge, that cannot follow it.
 	w = newWorld(t, nil, "a", "b", "c")
 	w.Elect("c")
-	w.Nodes["a"].Believes = "b"
+	w.Nodes["a"].StaleLeader = "b"
 	w.Nodes["a"].Call("GET", "/api/v1/builds?consistent", "").WantProblem(503, api.CodeLoop)
 }
 
@@ -123,18 +123,18 @@ func TestIndexAndConsistentReads(t *testing.T) {
 
 	// The leader serves a consistent read after confirming its leadership with a quorum.
 	for _, query := range []string{"consistent", "consistent=true", "consistent=1"} {
-		before := w.Nodes["a"].Verified
+		before := w.Nodes["a"].VerifyCalls
 		n.Call("GET", "/api/v1/builds?"+query, "").Want(200)
-		if w.Nodes["a"].Verified != before+1 {
+		if w.Nodes["a"].VerifyCalls != before+1 {
 			t.Errorf("?%s was served without verifying the leader", query)
 		}
 	}
-	before := w.Nodes["a"].Verified
+	before := w.Nodes["a"].VerifyCalls
 	n.Call("GET", "/api/v1/builds?consistent=false", "").Want(200)
-	if w.Nodes["a"].Verified != before {
+	if w.Nodes["a"].VerifyCalls != before {
 		t.Error("a plain read verified the leader")
 	}
-	w.Nodes["a"].Verify = context.DeadlineExceeded
+	w.Nodes["a"].VerifyErr = context.DeadlineExceeded
 	n.Call("GET", "/api/v1/builds?consistent", "").WantProblem(503, api.CodeNotLeader)
 	w.Elect("")
 	n.Call("GET", "/api/v1/builds?consistent", "").WantProblem(503, api.CodeNoLeader)
@@ -145,11 +145,11 @@ func TestIndexAndConsistentReads(t *testing.T) {
 func TestReadYourWrite(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.HoldForIndex = 10 * time.Second }, "a", "b")
 	n := w.Nodes["b"]
-	n.Waits = make(chan struct{}, 1)
+	n.WaitCalled = make(chan struct{}, 1)
 	index := w.Index + 1
 	var adding sync.WaitGroup
 	adding.Go(func() {
-		<-n.Waits
+		<-n.WaitCalled
 		w.Build()
 	})
 	var b api.Build
@@ -165,10 +165,10 @@ func TestRequestWaitsForAnElection(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.HoldWithoutLeader = 10 * time.Second }, "a", "b")
 	w.Elect("")
 	n := w.Nodes["b"]
-	n.Asked = make(chan struct{}, 1)
+	n.LeaderCalled = make(chan struct{}, 1)
 	var electing sync.WaitGroup
 	electing.Go(func() {
-		<-n.Asked
+		<-n.LeaderCalled
 		w.Elect("a")
 	})
 	n.Call("GET", "/api/v1/builds?consistent", "").Want(200)
@@ -209,7 +209,7 @@ func (l leaderless) Leader() (api.Leader, <-chan struct{}) { return api.Leader{}
 func TestNodeWithoutLog(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	n := w.Nodes["b"]
-	n.Follows = false
+	n.AppliesLog = false
 	w.Build("test")
 	var b api.Build
 	a := n.Call("GET", "/api/v1/builds/1", "").Want(200)
@@ -264,10 +264,10 @@ func TestNewLeaderCatchesUpBeforeReads(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := w.Build("test")
 	a := w.Nodes["a"]
-	a.Follows = false
-	before := a.Verified
+	a.AppliesLog = false
+	before := a.VerifyCalls
 	a.Call("GET", fmt.Sprintf("/api/v1/builds/%d", id), "").Want(200)
-	if a.Verified != before+1 {
-		t.Errorf("VerifyLeader was called %d times, want 1", a.Verified-before)
+	if a.VerifyCalls != before+1 {
+		t.Errorf("VerifyLeader was called %d times, want 1", a.VerifyCalls-before)
 	}
 }

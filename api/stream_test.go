@@ -18,7 +18,7 @@ func TestFollowLog(t *testing.T) {
 	for _, at := range []fsm.NodeID{"a", "b", "c"} {
 		t.Run("at "+string(at), func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c")
-			w.Nodes["c"].Follows = false
+			w.Nodes["c"].AppliesLog = false
 			id := job(w.Build("test"), 1)
 			runner := w.Nodes["b"]
 			s := w.Nodes[at].Stream("/api/v1/jobs/1.1/logs/stream")

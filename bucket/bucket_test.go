@@ -202,7 +202,7 @@ func TestProbe(t *testing.T) {
 	}
 	refused(url+"&hunter=hunter2", "unknown query parameter")
 	refused(strings.Replace(url, "//builds", "//other", 1), "write test object")
-	s.Set(func(s *s3test.State) { s.Lie = []byte("other") })
+	s.Set(func(s *s3test.State) { s.CorruptData = []byte("other") })
 	refused(url, "read test object: data differs")
 	refused("file://"+filepath.Join(t.TempDir(), "none"), "no such")
 }
@@ -225,7 +225,7 @@ func TestOutage(t *testing.T) {
 	data := []byte("kept")
 	digest := put(t, b, fsm.BlobLog, data)
 	changed := b.Changed()
-	s.Set(func(s *s3test.State) { s.Refuse = true })
+	s.Set(func(s *s3test.State) { s.Unavailable = true })
 	if _, err := get(b, fsm.BlobLog, digest); err == nil || b.Health().Err == nil {
 		t.Fatalf("read from a bucket that is down: %v", err)
 	}
@@ -239,7 +239,7 @@ func TestOutage(t *testing.T) {
 		}
 	}
 	changed = b.Changed()
-	s.Set(func(s *s3test.State) { s.Refuse = false })
+	s.Set(func(s *s3test.State) { s.Unavailable = false })
 	<-changed
 	if b.Health().Err != nil {
 		t.Fatalf("bucket did not recover: %v", b.Health().Err)
@@ -251,7 +251,7 @@ func TestOutage(t *testing.T) {
 	// A different bucket at the same URL must be rejected.
 	b.markDown(errors.New("down"))
 	s.Set(func(s *s3test.State) {
-		s.Have[markKey] = s3test.Object{Data: []byte(`{"id":"0123456789ab","cluster":"c1"}`), At: time.Now()}
+		s.Objects[markKey] = s3test.Object{Data: []byte(`{"id":"0123456789ab","cluster":"c1"}`), ModTime: time.Now()}
 	})
 	b.reprobe(t.Context())
 	if err := b.Health().Err; !errors.Is(err, ErrForeign) {

@@ -47,13 +47,13 @@ func TestSweep(t *testing.T) {
 	state = apply(t, state, now.Add(-2*time.Hour), cacheOf("k2", name("named"), 60, "n1", b.Holder()))
 	state = apply(t, state, now.Add(-4*time.Hour), cacheOf("k3", name("elsewhere"), 1000, "n1"))
 	store.Set(func(s *s3test.State) {
-		for k, o := range s.Have {
+		for k, o := range s.Objects {
 			if k != key(fsm.BlobArchive, name("young")) {
-				o.At = now.Add(-48 * time.Hour)
-				s.Have[k] = o
+				o.ModTime = now.Add(-48 * time.Hour)
+				s.Objects[k] = o
 			}
 		}
-		s.Have[blobPrefix+"something else"] = s3test.Object{At: now.Add(-1000 * time.Hour)}
+		s.Objects[blobPrefix+"something else"] = s3test.Object{ModTime: now.Add(-1000 * time.Hour)}
 	})
 	sweeper := NewSweeper(SweepConfig{
 		Bucket: b, State: func() *fsm.State { return state }, KeepLogs: 24 * time.Hour, Caches: 100, Log: slog.New(slog.DiscardHandler),

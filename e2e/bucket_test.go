@@ -355,7 +355,7 @@ func TestS3Bucket(t *testing.T) {
 
 	// The bucket becomes unavailable for a while.
 	c, reader := anyNode(t, l), leader(t, l)
-	store.Set(func(s *s3test.State) { s.Refuse = true })
+	store.Set(func(s *s3test.State) { s.Unavailable = true })
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(artifactJobOn(reader), "left behind", "left in an outage", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
 	during := job(t, b, "build").ID
@@ -364,7 +364,7 @@ func TestS3Bucket(t *testing.T) {
 		return strings.Contains(out, "s3://builds (") && strings.Contains(out, "down since") &&
 			strings.Contains(out, "ServiceUnavailable"), errors.New(out + stderr)
 	})
-	store.Set(func(s *s3test.State) { s.Refuse = false })
+	store.Set(func(s *s3test.State) { s.Unavailable = false })
 	await(t, "the artifacts to be in the bucket", func(ctx context.Context) (bool, error) {
 		list, err := c.Artifacts(ctx, during, 0)
 		if err != nil {

@@ -35,10 +35,10 @@ func TestManyClients(t *testing.T) {
 	ready := make(chan struct{}, browsers)
 	for i := range browsers {
 		f := &testcluster.LogFollower{
-			Node: l.Nodes[i%len(l.Nodes)], Job: id, Ready: func() { ready <- struct{}{} }, Late: func(float64) {},
+			Node: l.Nodes[i%len(l.Nodes)], Job: id, OnReady: func() { ready <- struct{}{} }, OnLine: func(float64) {},
 		}
 		if i%10 == 0 {
-			f.Cut = lines / 2
+			f.DisconnectAfter = lines / 2
 		}
 		all.Go(func() error {
 			err := f.Follow(ctx)

@@ -63,7 +63,7 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 			}
 		}
 	}
-	w.Nodes["a"].Deaf = true
+	w.Nodes["a"].Unreachable = true
 	if page := w.Nodes["b"].Call("GET", "/builds/1", "").Want(200).Body; !strings.Contains(page,
 		"Wait reason unavailable: leader node host-a (a) is unreachable") {
 		t.Errorf("page does not report the unreachable leader: %s", page)

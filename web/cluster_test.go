@@ -30,7 +30,7 @@ func TestClusterPage(t *testing.T) {
 	id := w.Build("runs", "waits")
 	w.Assign(job(id, 1), "b")
 	w.Start(job(id, 1))
-	w.Nodes["b"].Used = &api.NodeUsage{CPU: 2400, Memory: 3 << 30, DiskFree: 7 << 30}
+	w.Nodes["b"].Usage = &api.NodeUsage{CPU: 2400, Memory: 3 << 30, DiskFree: 7 << 30}
 	n := w.Nodes["c"]
 	cookie := n.SignIn()
 	getPage := func() string { return n.CallWithoutToken("GET", "/nodes", "", "Cookie", cookie).Want(200).Body }

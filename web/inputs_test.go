@@ -14,13 +14,13 @@ import (
 // one was missing. The declarations come from the node that ran the plan job.
 func TestDeclaredInputs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
-	w.Nodes["c"].Declares = []pipeline.Input{
+	w.Nodes["c"].Inputs = []pipeline.Input{
 		{Name: "level", Type: "choice", Options: []string{"info", "debug"}, Default: "info", HasDefault: true,
 			Description: "how <loud>"},
 		{Name: "place", Type: "string", Required: true}, {Name: "times", Type: "number"},
 		{Name: "dry", Type: "boolean", Default: "false"},
 	}
-	w.Nodes["c"].Follows = false
+	w.Nodes["c"].AppliesLog = false
 	n := w.Nodes["b"]
 	for range 2 {
 		id := w.Build()

@@ -341,7 +341,7 @@ func TestNoLeaderPage(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	n := w.Nodes["b"]
 	w.Build("test")
-	n.Follows = false
+	n.AppliesLog = false
 	w.Nodes["a"].Down = true
 	w.Elect("")
 	token := []string{"Authorization", "Bearer " + n.Auth.Token(), "Accept"}

@@ -89,7 +89,7 @@ func (w *World) Propose(c fsm.Command) fsm.Result {
 	}
 	var result fsm.Result
 	for _, n := range w.Nodes {
-		if !n.Follows {
+		if !n.AppliesLog {
 			continue
 		}
 		if n.paused {

@@ -29,30 +29,30 @@ import (
 // Node is a node of a World. It serves the public API and the node-to-node API.
 type Node struct {
 	*replica.Replica
-	World    *World
-	ID       fsm.NodeID
-	Follows  bool // it applies the Raft log
-	Down     bool // it is unreachable, and gossip reports it as down
-	Deaf     bool // it is unreachable, but gossip still reports it as alive
-	Server   *api.Server
-	Auth     *access.Auth
-	Public   *httptest.Server
-	Private  *httptest.Server
-	Logs     Logs
-	Bundles  *Blobs
-	Blobs    *Blobs
-	Inbox    *inbox.Inbox
-	Again    []string       // the "again" arguments of delivery replays
-	Full     bool           // gossip reports its disk as full
-	Used     *api.NodeUsage // the usage that gossip reports; nil if there is none yet
-	Left     bool
-	Crashed  []time.Duration  // the requested downtime of each drill crash
-	Verify   error            // the result of VerifyLeader
-	Verified int              // number of calls of VerifyLeader
-	Declares []pipeline.Input // the inputs that every commit's pipeline declares
-	Believes fsm.NodeID       // if set, Leader returns this node instead of the real leader
-	Asked    chan struct{}    // if set, notified when Leader is called
-	Waits    chan struct{}    // if set, notified when Wait is called
+	World        *World
+	ID           fsm.NodeID
+	AppliesLog   bool // it applies the Raft log
+	Down         bool // it is unreachable, and gossip reports it as down
+	Unreachable  bool // it is unreachable, but gossip still reports it as alive
+	Server       *api.Server
+	Auth         *access.Auth
+	Public       *httptest.Server
+	Private      *httptest.Server
+	Logs         Logs
+	Bundles      *Blobs
+	Blobs        *Blobs
+	Inbox        *inbox.Inbox
+	ReplayKeys   []string       // the "again" arguments of delivery replays
+	Full         bool           // gossip reports its disk as full
+	Usage        *api.NodeUsage // the usage that gossip reports; nil if there is none yet
+	Left         bool
+	Crashed      []time.Duration  // the requested downtime of each drill crash
+	VerifyErr    error            // the result of VerifyLeader
+	VerifyCalls  int              // number of calls of VerifyLeader
+	Inputs       []pipeline.Input // the inputs that every commit's pipeline declares
+	StaleLeader  fsm.NodeID       // if set, Leader returns this node instead of the real leader
+	LeaderCalled chan struct{}    // if set, notified when Leader is called
+	WaitCalled   chan struct{}    // if set, notified when Wait is called
 
 	Backlog atomic.Bool // as leader, it has not applied the entries of earlier terms
 
@@ -63,7 +63,7 @@ type Node struct {
 }
 
 func (w *World) add(name string, configure func(*api.Config)) {
-	n := &Node{Replica: replica.New(), World: w, ID: fsm.NodeID(name), Follows: true, Logs: Logs(w.T.TempDir()),
+	n := &Node{Replica: replica.New(), World: w, ID: fsm.NodeID(name), AppliesLog: true, Logs: Logs(w.T.TempDir()),
 		Bundles: &Blobs{}, Blobs: &Blobs{}}
 	var err error
 	if n.Auth, err = access.NewAuth(Secret, time.Now); err != nil {
@@ -117,7 +117,7 @@ func (n *Node) Deps() api.Deps {
 		Copies: http.NotFoundHandler(), Commits: http.NotFoundHandler(),
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),
-		Inputs:         func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Declares, nil },
+		Inputs:         func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Inputs, nil },
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
 		AnnounceCommit: func() { n.Announcements.Add(1) },
 	}
@@ -157,10 +157,10 @@ func (n *Node) Self() fsm.NodeID { return n.ID }
 func (n *Node) Leader() (api.Leader, <-chan struct{}) {
 	n.World.mu.Lock()
 	defer n.World.mu.Unlock()
-	notify(n.Asked)
+	notify(n.LeaderCalled)
 	leader := n.World.leader
-	if n.Believes != "" {
-		leader = n.Believes
+	if n.StaleLeader != "" {
+		leader = n.StaleLeader
 	}
 	if leader == "" {
 		return api.Leader{}, n.World.changed
@@ -170,7 +170,7 @@ func (n *Node) Leader() (api.Leader, <-chan struct{}) {
 
 // Wait wraps the replica's Wait, to notify the test that a request is waiting.
 func (n *Node) Wait(ctx context.Context, index uint64) (*fsm.State, error) {
-	notify(n.Waits)
+	notify(n.WaitCalled)
 	return n.Replica.Wait(ctx, index)
 }
 
@@ -189,7 +189,7 @@ func (n *Node) Members() []api.Member {
 		m := n.World.Nodes[id]
 		out = append(out, api.Member{
 			ID: id, Name: "host-" + string(id), Role: "voter", Leader: id == n.World.leader,
-			Alive: !m.Down, Full: m.Full, Used: m.Used, Version: "test",
+			Alive: !m.Down, Full: m.Full, Used: m.Usage, Version: "test",
 			Addr: string(id) + ".lan:9898", APIAddr: strings.TrimPrefix(m.Public.URL, "http://"),
 		})
 	}
@@ -199,14 +199,14 @@ func (n *Node) Members() []api.Member {
 func (n *Node) HasLog() bool {
 	n.World.mu.Lock()
 	defer n.World.mu.Unlock()
-	return n.Follows
+	return n.AppliesLog
 }
 
 // StopReplicating stops the node from applying the Raft log. It is safe to call while the node serves requests.
 func (n *Node) StopReplicating() {
 	n.World.mu.Lock()
 	defer n.World.mu.Unlock()
-	n.Follows = false
+	n.AppliesLog = false
 }
 
 func (n *Node) voters() []fsm.NodeID {
@@ -214,7 +214,7 @@ func (n *Node) voters() []fsm.NodeID {
 	defer n.World.mu.Unlock()
 	var out []fsm.NodeID
 	for _, id := range n.World.Order {
-		if m := n.World.Nodes[id]; m.Follows && !m.Down {
+		if m := n.World.Nodes[id]; m.AppliesLog && !m.Down {
 			out = append(out, id)
 		}
 	}
@@ -247,14 +247,14 @@ func (n *Node) Resume() {
 }
 
 func (n *Node) VerifyLeader(context.Context) error {
-	n.Verified++
-	return n.Verify
+	n.VerifyCalls++
+	return n.VerifyErr
 }
 
 // Disconnect closes the connections from other nodes, and makes new requests from them fail.
 func (n *Node) Disconnect() {
 	n.World.mu.Lock()
-	n.Deaf = true
+	n.Unreachable = true
 	n.World.mu.Unlock()
 	n.Private.CloseClientConnections()
 }
@@ -263,7 +263,7 @@ func (n *Node) Disconnect() {
 func (n *Node) abortIfDisconnected(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n.World.mu.Lock()
-		disconnected := n.Deaf
+		disconnected := n.Unreachable
 		n.World.mu.Unlock()
 		if disconnected {
 			panic(http.ErrAbortHandler)
@@ -317,7 +317,7 @@ func (n *Node) Node(id fsm.NodeID) http.RoundTripper {
 		}
 		n.World.mu.Lock()
 		to := n.World.Nodes[id]
-		down := to == nil || to.Down || to.Deaf
+		down := to == nil || to.Down || to.Unreachable
 		n.World.mu.Unlock()
 		n.World.Requests.Add(1)
 		if down {

@@ -120,7 +120,7 @@ func (d deliveries) Replay(_ context.Context, id, again string) (inbox.Delivery,
 	o := inbox.Outcome{Status: inbox.Known, Build: 7}
 	if again != "" {
 		o = inbox.Outcome{Status: inbox.Accepted, Build: 8}
-		d.n.Again = append(d.n.Again, again)
+		d.n.ReplayKeys = append(d.n.ReplayKeys, again)
 	}
 	if err := d.Replayed(id, o); err != nil {
 		return found, err

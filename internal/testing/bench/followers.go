@@ -65,13 +65,13 @@ func (b *bench) followAll(ctx context.Context, job fsm.JobID, startFile string, 
 	group, ctx := errgroup.WithContext(ctx)
 	for i := range count {
 		f := &testcluster.LogFollower{Node: b.cluster.Nodes[i%len(b.cluster.Nodes)], Job: job,
-			Ready: func() { ready <- struct{}{} }}
+			OnReady: func() { ready <- struct{}{} }}
 		if i%10 == 0 {
-			f.Cut = lines / 3
+			f.DisconnectAfter = lines / 3
 		}
 		group.Go(func() error {
 			var own []float64
-			f.Late = func(ms float64) {
+			f.OnLine = func(ms float64) {
 				if f.Lines%10 == i%10 {
 					own = append(own, ms)
 				}

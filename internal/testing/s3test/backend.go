@@ -48,7 +48,7 @@ func (b backend) ListBucket(name string, prefix *gofakes3.Prefix, page gofakes3.
 // GetObject omits the checksums of corrupted content, so that the SDK passes it on to the code under test.
 func (b backend) GetObject(bucket, key string, byteRange *gofakes3.ObjectRangeRequest) (*gofakes3.Object, error) {
 	o, err := b.Backend.GetObject(bucket, key, byteRange)
-	corrupt := b.server.currentFaults().Lie
+	corrupt := b.server.currentFaults().CorruptData
 	if err != nil || corrupt == nil {
 		return o, err
 	}
@@ -67,7 +67,7 @@ func (s *Server) editObjects(edit func(map[string]Object) map[string]Object) err
 	}
 	after := maps.Clone(before)
 	for key, o := range after {
-		after[key] = Object{bytes.Clone(o.Data), o.At}
+		after[key] = Object{bytes.Clone(o.Data), o.ModTime}
 	}
 	after = edit(after)
 	for key := range before {
@@ -77,8 +77,8 @@ func (s *Server) editObjects(edit func(map[string]Object) map[string]Object) err
 		}
 	}
 	for key, o := range after {
-		if old, ok := before[key]; !ok || !old.At.Equal(o.At) || !bytes.Equal(old.Data, o.Data) {
-			meta := map[string]string{lastModified: o.At.UTC().Format(http.TimeFormat)}
+		if old, ok := before[key]; !ok || !old.ModTime.Equal(o.ModTime) || !bytes.Equal(old.Data, o.Data) {
+			meta := map[string]string{lastModified: o.ModTime.UTC().Format(http.TimeFormat)}
 			_, putErr := s.store.PutObject(s.bucket, key, meta, bytes.NewReader(o.Data), int64(len(o.Data)), nil)
 			err = errors.Join(err, putErr)
 		}

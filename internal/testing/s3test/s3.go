@@ -47,16 +47,16 @@ type Server struct {
 
 // State holds the objects and faults of a Server.
 type State struct {
-	Have   map[string]Object // the objects, by key
-	Refuse bool              // respond to every request with 503
-	Hang   chan struct{}     // if not nil, requests block until it is closed
-	Lie    []byte            // if not nil, replaces the content of every downloaded object
+	Objects     map[string]Object // the objects, by key
+	Unavailable bool              // respond to every request with 503
+	Hang        chan struct{}     // if not nil, requests block until it is closed
+	CorruptData []byte            // if not nil, replaces the content of every downloaded object
 }
 
 // Object is an object in the bucket.
 type Object struct {
-	Data []byte
-	At   time.Time // modification time, stored in whole seconds
+	Data    []byte
+	ModTime time.Time // modification time, stored in whole seconds
 }
 
 // New serves an empty bucket until the test ends.
@@ -79,9 +79,9 @@ func (s *Server) Set(change func(*State)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.editObjects(func(objects map[string]Object) map[string]Object {
-		s.state.Have = objects
+		s.state.Objects = objects
 		change(&s.state)
-		objects, s.state.Have = s.state.Have, nil
+		objects, s.state.Objects = s.state.Objects, nil
 		return objects
 	}); err != nil {
 		s.t.Errorf("edit the objects of bucket %s: %v", s.bucket, err)
@@ -108,7 +108,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !strings.HasPrefix(auth, "AWS4-HMAC-SHA256 Credential="+Key+"/") || !strings.Contains(auth, "/"+region+"/s3/"):
 		writeError(w, r, http.StatusForbidden, "AccessDenied")
-	case s.currentFaults().Refuse:
+	case s.currentFaults().Unavailable:
 		writeError(w, r, http.StatusServiceUnavailable, "ServiceUnavailable")
 	default:
 		s.handler.ServeHTTP(w, r)

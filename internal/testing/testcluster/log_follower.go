@@ -44,12 +44,12 @@ func UptimeMillis() float64 {
 // LogFollower follows the log of a NumberedLinesScript in the same way as the web UI: it requests HTML, and resumes
 // from its last position after a disconnect.
 type LogFollower struct {
-	Node *Node
-	Job  fsm.JobID
-	Cut  int // if not 0, disconnect once after this many lines
+	Node            *Node
+	Job             fsm.JobID
+	DisconnectAfter int // if not 0, disconnect once after this many lines
 
-	Ready func()           // called when the script is ready
-	Late  func(ms float64) // called with the latency of each line
+	OnReady func()           // called when the script is ready
+	OnLine  func(ms float64) // called with the latency of each line
 
 	Lines int // number of consecutive lines received
 
@@ -135,7 +135,7 @@ func (f *LogFollower) handleEvent(event string, data []byte) error {
 		return fmt.Errorf("line %d is followed by %s: %w", f.Lines, data, err)
 	}
 	if n == 0 {
-		f.Ready()
+		f.OnReady()
 		return nil
 	}
 	if n != f.Lines+1 {
@@ -146,8 +146,8 @@ func (f *LogFollower) handleEvent(event string, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("line %d: %w", n, err)
 	}
-	f.Late(UptimeMillis() - at*1e3)
-	if n == f.Cut {
+	f.OnLine(UptimeMillis() - at*1e3)
+	if n == f.DisconnectAfter {
 		return errDisconnect
 	}
 	return nil

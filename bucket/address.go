@@ -51,7 +51,7 @@ func parse(raw string) (address, error) {
 	case u.Scheme == "file" && (u.Host != "" || !path.IsAbs(u.Path)):
 		return a, errors.New("want file:///DIRECTORY with an absolute path")
 	case u.Scheme != "file" && (u.Host == "" || strings.Trim(u.Path, "/") != ""):
-		return a, fmt.Errorf("want %s://BUCKET; to use a folder in it, add ?prefix=FOLDER/", u.Scheme)
+		return a, fmt.Errorf("want %s://BUCKET; to use part of the bucket, add ?prefix=PATH/", u.Scheme)
 	}
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {

@@ -114,7 +114,7 @@ func (b *Bucket) Claim(ctx context.Context, cluster string) (Mark, error) {
 		b.mark = mark
 	}
 	if b.mark.Cluster != cluster {
-		return Mark{}, fmt.Errorf("%s: %w: according to %s it belongs to cluster %s; give each cluster its own bucket or ?prefix=FOLDER/", b, ErrForeign, markKey, b.mark.Cluster)
+		return Mark{}, fmt.Errorf("%s: %w: according to %s it belongs to cluster %s; give each cluster its own bucket or ?prefix=PATH/", b, ErrForeign, markKey, b.mark.Cluster)
 	}
 	return b.mark, nil
 }

@@ -161,7 +161,7 @@ func TestInvalidURLs(t *testing.T) {
 	for url, want := range map[string]string{
 		"ftp://x":               `unknown scheme "ftp"`,
 		"s3://user:hunter2@b":   "credentials come from the environment",
-		"s3://b/folder":         "?prefix=FOLDER/",
+		"s3://b/folder":         "?prefix=PATH/",
 		"s3://":                 "want s3://BUCKET",
 		"file://relative/path":  "absolute path",
 		"s3://b?prefix=hunter2": "must end with /",

@@ -76,7 +76,7 @@ func TestRunUsesDockerLogin(t *testing.T) {
 	}
 	run(`{}`, 1, "docker login "+r.Host)
 	run(`{"auths": {"`+r.Host+`": {"auth": "`+base64.StdEncoding.EncodeToString([]byte("ci:hunter2"))+`"}}}`, 0, "| ran\n")
-	run(`{"auths": {"`+r.Host+`": {"auth": "hunter2"}}}`, 1, "docker's credentials for "+r.Host+" can't be read")
+	run(`{"auths": {"`+r.Host+`": {"auth": "hunter2"}}}`, 1, "cannot read Docker's credentials for "+r.Host)
 
 	programs := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(programs, "docker-credential-drawer"), []byte(`#!/bin/sh

@@ -45,7 +45,7 @@ const dockerHubKey = "https://index.docker.io/v1/"
 // registry's credential helper or else the credential store, and then looks at config.json.
 func (c *Config) Credentials(host string) (*executor.Credentials, error) {
 	if c.loadErr != nil {
-		return nil, fmt.Errorf("docker's credentials for %s can't be read: %w", host, c.loadErr)
+		return nil, fmt.Errorf("cannot read Docker's credentials for %s: %w", host, c.loadErr)
 	}
 	keys := []string{host}
 	if host == "docker.io" {
@@ -65,7 +65,7 @@ func (c *Config) Credentials(host string) (*executor.Credentials, error) {
 		helper := cmp.Or(c.file.CredentialHelpers[keys[0]], c.file.CredentialsStore)
 		// After "out:", the error quotes the helper's output, which can hold a credential.
 		cause, _, _ := strings.Cut(err.Error(), ", out:")
-		return nil, fmt.Errorf("ask docker-credential-%s for %s: %s", helper, host, cause)
+		return nil, fmt.Errorf("run docker-credential-%s for %s: %s", helper, host, cause)
 	}
 	return nil, nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestCrash(t *testing.T) {
-	w := newWorld(t, nil, "a", "b", "shy")
+	w := newWorld(t, nil, "a", "b", "no-drills")
 	for _, tt := range []struct {
 		name, path string
 		status     int
@@ -33,7 +33,7 @@ func TestCrash(t *testing.T) {
 		})
 	}
 	w.Nodes["a"].CallWithoutToken(http.MethodPost, "/api/v1/nodes/a/crash", "").WantProblem(http.StatusUnauthorized, api.CodeUnauthorized)
-	for id, want := range map[string][]time.Duration{"a": {0}, "b": {20 * time.Second}, "shy": nil} {
+	for id, want := range map[string][]time.Duration{"a": {0}, "b": {20 * time.Second}, "no-drills": nil} {
 		if got := w.Nodes[fsmID(id)].Crashed; !slices.Equal(got, want) {
 			t.Errorf("node %s crashed with downtimes %v, want %v", id, got, want)
 		}

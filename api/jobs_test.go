@@ -134,7 +134,7 @@ func TestWhy(t *testing.T) {
 	}
 	scoped := token(w, "narrow", fsm.RoleReader, "other/*")
 	if a := w.Nodes["a"].CallWithoutToken("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body,
-		"too little") {
+		"not enough CPU") {
 		t.Errorf("a token without access to the repository got %s", a.Body)
 	}
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=one", "").WantProblem(422, api.CodeInvalid)

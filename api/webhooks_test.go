@@ -87,7 +87,7 @@ func TestWebhooks(t *testing.T) {
 	if updated.Secret == "" || updated.Secret == created.Secret {
 		t.Errorf("secret after changing the URL = %q, want a new one", updated.Secret)
 	}
-	own := n.Call("PUT", "/api/v1/webhooks/own", `{"url":"http://10.0.0.1/x","secret":"of both"}`).Want(200)
+	own := n.Call("PUT", "/api/v1/webhooks/own", `{"url":"http://10.0.0.1/x","secret":"shared key"}`).Want(200)
 	if got := own.Header.Get(api.HeaderIndex); got != fmt.Sprint(w.Index) {
 		t.Errorf("index header = %s, want %d", got, w.Index)
 	}

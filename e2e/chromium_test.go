@@ -210,7 +210,12 @@ func eval[T any](b *tab, expression string) (v T) {
 // signIn opens the web UI at the given URL and signs in with the node's token.
 func (b *tab) signIn(at string, n *testcluster.Node) {
 	b.t.Helper()
-	b.do(chromedp.Navigate(at), chromedp.SendKeys("#token", n.Token+"\r"), chromedp.WaitVisible(`.top nav`))
+	b.signInWithToken(at, n.Token)
+}
+
+func (b *tab) signInWithToken(at, token string) {
+	b.t.Helper()
+	b.do(chromedp.Navigate(at), chromedp.SendKeys("#token", token+"\r"), chromedp.WaitVisible(`.top nav`))
 }
 
 // tcpProxy forwards connections to a node. A test can cut them.

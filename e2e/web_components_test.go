@@ -40,7 +40,7 @@ func tokenRevoked(t *testing.T, b *tab, n *testcluster.Node) {
 	created, err := c.CreateToken(deadline(t, waitTimeout), api.NewToken{Name: "guest", Role: fsm.RoleReader}, client.NewKey())
 	must(t, err)
 	b.do(network.ClearBrowserCookies())
-	b.signIn(n.API, &testcluster.Node{Token: created.Secret})
+	b.signInWithToken(n.API, created.Secret)
 	b.await("the list to be live", `performance.getEntriesByType("resource").length > 0 && document.querySelector("ol.builds") !== null`)
 	must(t, c.RevokeToken(deadline(t, waitTimeout), "guest"))
 	b.await("the sign-in form", `document.querySelector("#token") !== null`)

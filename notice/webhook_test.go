@@ -42,7 +42,7 @@ func (e *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		e.t.Error(err)
 	}
 	id, at := r.Header.Get(HeaderID), r.Header.Get(HeaderTimestamp)
-	if r.Header.Get(HeaderSignature) != Sign("a key of both", id, at, body) {
+	if r.Header.Get(HeaderSignature) != Sign("a shared key", id, at, body) {
 		e.t.Errorf("message %s has the wrong signature %q", id, r.Header.Get(HeaderSignature))
 	}
 	if e.fails > 0 {
@@ -64,7 +64,7 @@ func TestWebhook(t *testing.T) {
 	server := httptest.NewServer(e)
 	defer server.Close()
 	w.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("all"), Kind: fsm.KindWebhook,
-		URL: server.URL + "/hook?a=b"}, "a key of both")
+		URL: server.URL + "/hook?a=b"}, "a shared key")
 	b := w.push("https://git.example.com/acme/api.git", sha)
 	w.run(b)
 	w.finish(b, broken)

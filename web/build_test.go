@@ -57,7 +57,7 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 		if n := strings.Count(page.Body, `class="edge"`); n != 4 {
 			t.Errorf("node %s: got %d edges, want 4", at, n)
 		}
-		for _, text := range []string{"too little for 1.1", "Waiting for <strong>lint</strong>, <strong>unit</strong>", `data-events="/api/v1/builds/1/events"`} {
+		for _, text := range []string{"not enough CPU for 1.1", "Waiting for <strong>lint</strong>, <strong>unit</strong>", `data-events="/api/v1/builds/1/events"`} {
 			if !strings.Contains(page.Body, text) {
 				t.Errorf("node %s: page does not contain %q:\n%s", at, text, page.Body)
 			}
@@ -80,7 +80,7 @@ func TestBuildPageExplainsQueuedJobs(t *testing.T) {
 	}
 	w.Build(jobs...)
 	page := w.Nodes["b"].Call("GET", "/builds/1", "").Want(200).Body
-	if n := strings.Count(page, "too little for 1."); n != api.MaxExplained {
+	if n := strings.Count(page, "not enough CPU for 1."); n != api.MaxExplained {
 		t.Errorf("%d jobs are explained, want %d", n, api.MaxExplained)
 	}
 	wantText(t, "the last job", page, []string{"<code>narwhal why 1.101</code>"}, []string{"<code>narwhal why 1.100</code>"})

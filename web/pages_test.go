@@ -57,7 +57,7 @@ func TestPages(t *testing.T) {
 		"/builds/1":                 {sha, "test", "host-b", `href="/jobs/1.1/log?attempt=1"`},
 		"/jobs/1.1/log":             {"from the other node", "/api/v1/jobs/1.1/logs?attempt=1"},
 		"/jobs/1.1/log?attempt=1":   {"from the other node"},
-		"/nodes":                    {"host-a", "host-b", ">leader<", "stands it", "no isolation"},
+		"/nodes":                    {"host-a", "host-b", ">leader<", "tolerates one failure", "no isolation"},
 		"/login":                    {"prints a URL"},
 		"/builds/1?consistent":      {sha},
 		"/?before=1":                {"No builds match"},

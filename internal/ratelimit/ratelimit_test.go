@@ -89,7 +89,9 @@ func TestAllowOverflow(t *testing.T) {
 	if l.Take("first") != 0 || l.Take("first") == 0 {
 		t.Error("a tracked key was not limited")
 	}
-	if l.Take("second") != 0 || l.Take("second") != 0 || len(l.buckets) != 1 {
-		t.Error("a key beyond MaxKeys was limited or tracked")
+	for range 2 {
+		if l.Take("second") != 0 || len(l.buckets) != 1 {
+			t.Error("a key beyond MaxKeys was limited or tracked")
+		}
 	}
 }

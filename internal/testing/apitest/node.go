@@ -272,9 +272,9 @@ func (n *Node) abortIfDisconnected(next http.Handler) http.Handler {
 	})
 }
 
-// crashFunc returns the node's Deps.Crash. A node named "shy" does not allow drills.
+// crashFunc returns the node's Deps.Crash. A node named "no-drills" does not allow drills.
 func (n *Node) crashFunc() func(time.Duration) error {
-	if n.ID == "shy" {
+	if n.ID == "no-drills" {
 		return nil
 	}
 	return func(down time.Duration) error {
@@ -288,7 +288,7 @@ func (n *Node) crashFunc() func(time.Duration) error {
 func (n *Node) Leave(context.Context) error { n.Left = true; return nil }
 
 func (n *Node) Health() api.Health {
-	return api.Health{ClusterID: "c1", Voters: len(n.World.Order), AliveVoters: len(n.World.Order), Tolerance: "stands it"}
+	return api.Health{ClusterID: "c1", Voters: len(n.World.Order), AliveVoters: len(n.World.Order), Tolerance: "tolerates one failure"}
 }
 
 func (n *Node) Why(_ context.Context, jobs ...fsm.JobID) ([][]fsm.Reason, error) {
@@ -299,7 +299,7 @@ func (n *Node) Why(_ context.Context, jobs ...fsm.JobID) ([][]fsm.Reason, error)
 	}
 	var out [][]fsm.Reason
 	for _, job := range jobs {
-		out = append(out, []fsm.Reason{{Node: n.ID, Code: fsm.ReasonCPU, Message: "too little for " + job.String()}})
+		out = append(out, []fsm.Reason{{Node: n.ID, Code: fsm.ReasonCPU, Message: "not enough CPU for " + job.String()}})
 	}
 	return out, nil
 }

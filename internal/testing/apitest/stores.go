@@ -172,9 +172,9 @@ func (b *Blobs) Digests() (out []string) {
 	return out
 }
 
-// testWebhook simulates a webhook receiver that requires the secret "of both".
+// testWebhook simulates a webhook receiver that requires the secret "shared key".
 func (n *Node) testWebhook(_ context.Context, l *fsm.NotificationTarget) fsm.DeliveryResult {
-	if secret, err := Box(n.World.T).Open("", l.SealedFor(), l.Sealed); err != nil || secret != "of both" {
+	if secret, err := Box(n.World.T).Open("", l.SealedFor(), l.Sealed); err != nil || secret != "shared key" {
 		return fsm.DeliveryResult{Fate: fsm.DeliveryFailed, Code: http.StatusForbidden}
 	}
 	return fsm.DeliveryResult{Fate: fsm.Delivered, Code: http.StatusNoContent}

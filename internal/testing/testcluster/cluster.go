@@ -111,11 +111,7 @@ func (c *Cluster) start(ctx context.Context) error {
 			return err
 		}
 	}
-	err := c.local.Start(ctx)
-	for _, n := range c.Nodes {
-		n.Token = n.Node.Token
-	}
-	return err
+	return c.local.Start(ctx)
 }
 
 // Add starts another node with the given flags and joins it to the cluster.

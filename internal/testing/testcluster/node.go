@@ -1,8 +1,6 @@
 package testcluster
 
 import (
-	"context"
-
 	"github.com/codepr/narwhal/internal/localcluster"
 )
 
@@ -10,23 +8,7 @@ import (
 type Node struct {
 	*localcluster.Node
 
-	Token string // copy of the embedded node's API token, so that a composite literal can set it
-	Disk  *Disk  // holds the data directory; nil without Options.Disks
-}
-
-// Start launches the process and waits until its API responds.
-func (n *Node) Start(ctx context.Context) error {
-	if err := n.Launch(); err != nil {
-		return err
-	}
-	return n.WaitReady(ctx)
-}
-
-// WaitReady waits until the API of a launched process responds.
-func (n *Node) WaitReady(ctx context.Context) error {
-	err := n.Node.WaitReady(ctx)
-	n.Token = n.Node.Token
-	return err
+	Disk *Disk // holds the data directory; nil without Options.Disks
 }
 
 // Crash kills the process and its steps, as a host failure would. If the node has a Disk, its boot ID also changes.

@@ -18,7 +18,7 @@ func TestCrash(t *testing.T) {
 	}{
 		{"responding node", "/api/v1/nodes/a/crash", http.StatusAccepted, ""},
 		{"other node by name", "/api/v1/nodes/host-b/crash?down=20s", http.StatusAccepted, ""},
-		{"drills not allowed", "/api/v1/nodes/shy/crash", http.StatusForbidden, api.CodeForbidden},
+		{"drills not allowed", "/api/v1/nodes/no-drills/crash", http.StatusForbidden, api.CodeForbidden},
 		{"none", "/api/v1/nodes/c/crash", http.StatusNotFound, api.CodeNotFound},
 		{"downtime too long", "/api/v1/nodes/a/crash?down=6m", http.StatusUnprocessableEntity, api.CodeInvalid},
 		{"invalid downtime", "/api/v1/nodes/b/crash?down=soon", http.StatusUnprocessableEntity, api.CodeInvalid},

@@ -188,7 +188,7 @@ func TestNextHolderIsTried(t *testing.T) {
 	if err == nil || !errors.Is(err, bundle.ErrTooLarge) {
 		t.Errorf("want every holder's error, got %v", err)
 	}
-	for _, want := range []string{"node down: it is down", "node lies: its bytes"} {
+	for _, want := range []string{"node down: it is down", "node lies: contents do not match the digest"} {
 		if err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v lacks %q", err, want)
 		}

@@ -229,7 +229,7 @@ func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) 
 		{`ol.builds li:last-child a.to`, "Timeline"},
 		{fmt.Sprintf(`#job-%s h3 a`, strings.ReplaceAll(w.runningJob.String(), ".", `\.`)), "the end"},
 		{`.crumbs a:last-of-type`, "waits"},
-		{`.top nav a[href="/repos"]`, "typical duration"},
+		{`.top nav a[href="/repos"]`, "median duration"},
 		{`.repos a.to`, "Slowest tests"},
 		{`.top nav a[href="/nodes"]`, "All 3 nodes are online."},
 		{`#queue li a`, "Timeline"},

@@ -46,5 +46,5 @@ func (p *Pages) events(w http.ResponseWriter, r *http.Request) {
 			log.Deeds[i].On = n.Name
 		}
 	}
-	p.page(w, r, "events", "Events", log)
+	p.page(w, r, "events", "Audit log", log)
 }

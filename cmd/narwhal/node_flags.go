@@ -82,16 +82,16 @@ func (c *nodeFlags) registerCluster(f *pflag.FlagSet) {
 	f.BoolVar(&c.voterOnly, "voter-only", false, "act as a witness: vote in elections, but run no jobs")
 	f.BoolVar(&c.noVoter, "no-voter", false, "run jobs, but never vote in elections")
 	f.DurationVar(&c.Cluster.Heartbeat, "heartbeat", 500*time.Millisecond,
-		"time without contact from the leader before an election, at least 50ms; a leader whose process exits is "+
-			"replaced at once")
+		"election timeout: time without contact from the leader before an election, at least 50ms; a leader whose "+
+			"process exits is replaced at once")
 	f.DurationVar(&c.Liveness.SuspectAfter, "suspect-after", link.DefaultSuspect,
 		"time without contact before a node gets no new jobs")
 	f.DurationVar(&c.Liveness.LostAfter, "lost-after", link.DefaultLost,
 		"time without contact before a node's jobs are rescheduled; must exceed --suspect-after; use the same "+
 			"value on all nodes")
 	f.DurationVar(&c.Liveness.RestartWithin, "restart-within", time.Minute,
-		"replaces --lost-after for Docker jobs whose host is reachable while narwhal is down; 0s disables this "+
-			"extra wait")
+		"if narwhal stops but its host responds, wait this long instead of --lost-after before rescheduling its "+
+			"Docker jobs; 0s disables this")
 	f.Uint64Var(&c.Cluster.SnapshotEntries, "snapshot-entries", 8192,
 		"number of Raft log entries between snapshots, at least 1; fewer shorten the log and restarts, but cost "+
 			"more with a large state")
@@ -104,13 +104,13 @@ func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
 	f.StringVar(&c.Worker.Executor.Kind, "executor", "docker",
 		"how steps run: docker, or process (no isolation; CPU and memory limits need cgroup access)")
 	f.StringSliceVar(&c.labels, "label", nil,
-		"add a `key=value` label that jobs can require; os, arch and node are reserved, and zone spreads the "+
-			"voters; repeatable")
+		"add a `key=value` label that jobs can require; os, arch and node are reserved, and voters are spread "+
+			"across the values of zone; repeatable")
 	f.StringVar(&c.sizes.cpu, "cpu", "", "`CPUs` to offer to jobs, such as 4 or 500m (default: all of the host's)")
 	f.StringVar(&c.sizes.memory, "memory", "",
-		"`size` of the memory to offer to jobs, such as 8Gi (default: 90% of the host's, leaving at least 256Mi)")
+		"memory `size` to offer to jobs, such as 8Gi (default: 90% of the host's, leaving at least 256Mi)")
 	f.StringVar(&c.sizes.disk, "disk", "",
-		"`size` of the disk space to offer to jobs, such as 50Gi (default: 90% of the free space in --data-dir)")
+		"disk `size` to offer to jobs, such as 50Gi (default: 90% of the free space in --data-dir)")
 	f.DurationVar(&c.Worker.StopGrace, "stop-grace", 10*time.Second,
 		"time between SIGTERM and SIGKILL when a step is stopped, at most 45s")
 	f.StringVar(&c.sizes.logLimit, "log-limit", "64Mi",
@@ -164,20 +164,19 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 		"total `size` of caches and artifacts on this node; the least recently used are evicted first")
 	f.StringVar(&c.sizes.diskHigh, "disk-high", "85%",
 		"`threshold` at which eviction of images, mirrors, caches and old logs starts: a percentage in use, or a "+
-			"size that must stay free")
+			"size that must stay free; if eviction cannot get below it, the node accepts no jobs")
 	f.StringVar(&c.sizes.diskLow, "disk-low", "75%",
-		"`threshold` at which eviction stops, in the same format; a node that finds nothing more to evict "+
-			"accepts no jobs")
+		"`threshold` at which eviction stops, in the same format as --disk-high")
 	f.DurationVar(&c.Storage.Repair.After, "repair-after", 10*time.Minute,
 		"how long a node may be offline before its data is re-replicated; there is no delay if the node has left")
 	f.StringVar(&c.sizes.repairRate, "repair-rate", "16Mi",
-		"maximum `size` of the data that this node sends per second for re-replication")
+		"limit this node's re-replication traffic to this `size` per second")
 	f.DurationVar(&c.Storage.Repair.ScrubInterval, "scrub-every", 24*time.Hour,
 		"how often to verify the checksums of logs, archives and bundles, at a quarter of --repair-rate; corrupt "+
 			"files are fetched again")
 	f.StringVar(&c.Storage.Bucket.URL, "blob-bucket", "",
 		"`URL` of a bucket for finished logs, artifacts and caches: s3://BUCKET, gs://BUCKET, azblob://CONTAINER "+
-			"or file:///DIR; use the same value on all nodes (default: store them on the nodes)")
+			"or file:///DIR; use the same value on all nodes (default: no bucket)")
 	f.StringVar(&c.sizes.bucketCaches, "bucket-caches", "100Gi",
 		"total `size` of caches in the bucket; the least recently used are evicted first")
 	f.DurationVar(&c.Storage.Bucket.SweepInterval, "sweep-every", time.Hour,

@@ -24,7 +24,7 @@ func recoverCommand() *cobra.Command {
 after a majority of the voters is permanently lost.
 
 Stop all nodes, then run the command on the surviving voter with the highest
-applied index. Changes that only the lost nodes had are lost. If those nodes
+applied index. Changes not replicated to this node are lost. If the other nodes
 return, the cluster rejects them.`,
 		Example: `narwhal recover --data-dir /var/lib/narwhal --yes`,
 		Args:    cobra.NoArgs,
@@ -33,7 +33,7 @@ return, the cluster rejects them.`,
 				return err
 			}
 			if !yes {
-				return exit.Misuse("recovery can lose builds that only the lost nodes had; " +
+				return exit.Misuse("recovery can lose builds that were not replicated to this node; " +
 					"confirm with --yes that those nodes are permanently lost")
 			}
 			id, err := cluster.Recover(cluster.Config{DataDir: dir}, replica.New(), logFlags.New(os.Stderr))

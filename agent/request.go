@@ -30,7 +30,7 @@ func (h *Hooks) enqueue(ctx context.Context, d *inbox.Delivery, c fsm.Commit, fo
 	case c.Unverified && checksURL:
 		return q.submit(ctx, LeaderRequest{message: m, Again: forceKey})
 	case m.KnownOnly:
-		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, origin.NotNamed(c))
+		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, origin.NameMismatchError(c))
 	case forceKey != "":
 		return h.record.Again(ctx, c, forceKey)
 	}

@@ -48,7 +48,7 @@ func Check(s *fsm.State, c fsm.Commit, from Sender) error {
 		return fmt.Errorf("%w: %s is at %s, not at %.200q; use that host and path",
 			ErrMismatch, c.Repo, strings.Join(known, " and "), c.CloneURL)
 	case from.KnownOnly:
-		return NotNamed(c)
+		return NameMismatchError(c)
 	}
 	for r := range s.Remotes() {
 		if r.Forge != "" && requested.matches(parse(r.CloneURL), r.Repo) {
@@ -59,7 +59,7 @@ func Check(s *fsm.State, c fsm.Commit, from Sender) error {
 }
 
 // NotNamed returns the error for a new repository whose clone URL must have its name, and does not.
-func NotNamed(c fsm.Commit) error {
+func NameMismatchError(c fsm.Commit) error {
 	return fmt.Errorf("%w: the path of %.200q is not %s; correct it, or start the first build with a token "+
 		"for all repositories", ErrMismatch, c.CloneURL, c.Repo)
 }

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	readTimeout = 15 * time.Second // for a whole body; slower senders are disconnected
-	firstBuffer = 16 << 10
+	readTimeout       = 15 * time.Second // for a whole body; slower senders are disconnected
+	initialBufferSize = 16 << 10
 	// freeBody is how much of each body is not charged to the budget, so that large requests
 	// cannot crowd out ordinary webhooks.
-	freeBody = 128 << 10
+	unchargedBodyBytes = 128 << 10
 	// budgetBodies is the size of the budget, in bodies of the maximum size.
 	budgetBodies = 4
 )
@@ -59,8 +59,8 @@ func (b *unverifiedBody) read(w http.ResponseWriter, r *http.Request, limit int6
 // grow doubles the buffer, up to limit bytes. It returns false if the budget is exhausted.
 // It does not wait, because requests that each hold a part of the budget could deadlock.
 func (b *unverifiedBody) grow(limit int64) bool {
-	size := min(max(2*int64(cap(b.data)), firstBuffer), limit)
-	if more := size - freeBody - b.charged; more > 0 {
+	size := min(max(2*int64(cap(b.data)), initialBufferSize), limit)
+	if more := size - unchargedBodyBytes - b.charged; more > 0 {
 		if !b.budget.TryAcquire(more) {
 			return false
 		}

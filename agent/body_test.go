@@ -33,7 +33,7 @@ func TestLargestBodyIsStoredAndReplayed(t *testing.T) {
 }
 
 func TestUnverifiedBodiesShareABudget(t *testing.T) {
-	const limit = 4 * freeBody
+	const limit = 4 * unchargedBodyBytes
 	h, err := NewHooks(Config{Secret: acmeSecret, MaxBody: limit}, &recorder{}, Record{}, discardLog())
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestUnverifiedBodiesShareABudget(t *testing.T) {
 
 	var requests sync.WaitGroup
 	var stalled []*io.PipeWriter
-	for range budgetBodies * limit / (limit - freeBody) {
+	for range budgetBodies * limit / (limit - unchargedBodyBytes) {
 		body, sender := io.Pipe()
 		r := delivery("push", "", otherSecret)
 		r.Body, r.ContentLength = body, -1
@@ -65,7 +65,7 @@ func TestUnverifiedBodiesShareABudget(t *testing.T) {
 		stalled = append(stalled, sender)
 	}
 	expect(limit, http.StatusServiceUnavailable)
-	expect(freeBody-1, http.StatusAccepted)
+	expect(unchargedBodyBytes-1, http.StatusAccepted)
 
 	for _, sender := range stalled {
 		_ = sender.Close()

@@ -105,7 +105,7 @@ var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 // number that contradicts the ref. A ref that is neither a branch nor a tag can hold untrusted
 // code: unless the request describes it as a pull request, it is built as one from a fork.
 func matchEventToRef(c *fsm.Commit) error {
-	described := c.Event == fsm.EventPullRequest || c.Event == "" && c.PullRequest > 0
+	isPullRequest := c.Event == fsm.EventPullRequest || c.Event == "" && c.PullRequest > 0
 	if found := pullRef.FindStringSubmatch(c.Ref); found != nil {
 		number, _ := strconv.Atoi(found[1]) // at most nine digits
 		if c.PullRequest != 0 && c.PullRequest != number {
@@ -117,7 +117,7 @@ func matchEventToRef(c *fsm.Commit) error {
 	case c.Event != "" && !slices.Contains(knownEvents, c.Event): // CheckCommit reports it
 	case c.Event == fsm.EventTag && c.Tag() == "":
 		return invalidField("event", c.Event, "want a ref such as refs/tags/v1 with this event")
-	case described:
+	case isPullRequest:
 		c.Event = fsm.EventPullRequest
 	case c.Branch() == "" && c.Tag() == "":
 		c.Event, c.Fork = fsm.EventPullRequest, true

@@ -109,15 +109,15 @@ func TestMessagesAreValidated(t *testing.T) {
 
 // testQueueOrder fills the queue before the consumer starts, so that it reads full batches.
 func testQueueOrder(t *testing.T, url string) {
-	r := newRig(t, url, "order")
+	r := newBrokerFixture(t, url, "order")
 	const n = prefetch + 10
 	for i := range n {
 		r.publish(t, i+1)
 	}
-	log := &batchLog{fakeLog: r.log}
+	log := &batchLog{fakeLog: r.raftLog}
 	r.consume(t, log)
-	r.log.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == n })
-	for b := range r.log.current().Builds(0) {
+	r.raftLog.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == n })
+	for b := range r.raftLog.current().Builds(0) {
 		if b.Commit.SHA != sha(int(b.ID)) {
 			t.Fatalf("build %d is of commit %s", b.ID, b.Commit.SHA)
 		}

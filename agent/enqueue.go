@@ -20,39 +20,39 @@ const (
 // process parses a verified delivery, enqueues its commit or deletion, and returns the outcome. An error means that
 // the response must not be 2xx. If forceKey is set, the commit is built even if it was built before.
 func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, forceKey string) (inbox.Outcome, error) {
-	v, err := h.parse(d, body)
+	event, err := h.parse(d, body)
 	if err == nil {
-		err = v.check(h.config.Protocols)
+		err = event.check(h.config.Protocols)
 	}
 	switch {
 	case err != nil:
 		return errorOutcome(err), err
-	case v.ignored != "":
-		return inbox.Outcome{Status: inbox.Ignored, Reason: v.ignored}, nil
+	case event.ignored != "":
+		return inbox.Outcome{Status: inbox.Ignored, Reason: event.ignored}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, enqueueTimeout)
 	defer cancel()
-	o := inbox.Outcome{Status: inbox.Accepted}
-	if v.deleted != nil {
-		o.Key, o.Reason = v.deleted.Key(), "the push deleted branch "+v.deleted.Branch
-		err = h.queue.Forget(ctx, *v.deleted, d.ForgeID)
+	outcome := inbox.Outcome{Status: inbox.Accepted}
+	if event.deleted != nil {
+		outcome.Key, outcome.Reason = event.deleted.Key(), "the push deleted branch "+event.deleted.Branch
+		err = h.queue.Forget(ctx, *event.deleted, d.ForgeID)
 	} else {
-		o.Key = v.commit.Key()
+		outcome.Key = event.commit.Key()
 		var receipt Receipt
-		receipt, err = h.enqueue(ctx, d, v.commit, forceKey)
-		switch o.Build = receipt.Build; {
+		receipt, err = h.enqueue(ctx, d, event.commit, forceKey)
+		switch outcome.Build = receipt.Build; {
 		case receipt.Known:
-			o.Status = inbox.Known
+			outcome.Status = inbox.Known
 		case receipt.Late:
-			o.Status, o.Reason = inbox.Ignored, "the delivery was delayed and "+ErrLate.Error()+"; to build it anyway, replay it with --force"
+			outcome.Status, outcome.Reason = inbox.Ignored, "the delivery was delayed and "+ErrLate.Error()+"; to build it anyway, replay it with --force"
 		}
 	}
 	if err != nil {
-		key := o.Key
-		o = errorOutcome(err)
-		o.Key = key
+		key := outcome.Key
+		outcome = errorOutcome(err)
+		outcome.Key = key
 	}
-	return o, err
+	return outcome, err
 }
 
 // errorOutcome classifies an error as permanent (Refused) or retryable (Waiting).

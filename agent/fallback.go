@@ -44,9 +44,9 @@ func (q FallbackQueue) submit(ctx context.Context, request LeaderRequest) (Recei
 	if request.Again != "" {
 		return q.Leader.submit(ctx, request)
 	}
-	checking, cancel := context.WithTimeout(ctx, checkTimeout)
+	checkCtx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	_, err := q.Leader.submit(checking, LeaderRequest{message: request.message, CheckOnly: true})
+	_, err := q.Leader.submit(checkCtx, LeaderRequest{message: request.message, CheckOnly: true})
 	switch {
 	case errors.Is(err, ErrBadCommit):
 		return Receipt{}, err

@@ -88,14 +88,14 @@ func historyCommit(n int) fsm.Commit {
 }
 
 func testRequestsViaBroker(t *testing.T, url string) {
-	r := newRig(t, url, "requests")
-	c, err := NewConsumer(r.broker, r.log, r.log.superseded, discardLog())
+	r := newBrokerFixture(t, url, "requests")
+	c, err := NewConsumer(r.broker, r.raftLog, r.raftLog.superseded, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.State = r.log.current
+	c.State = r.raftLog.current
 	runInBackground(t, c.Run)
-	q := fallbackTo(r.log, r.publisher)
+	q := fallbackTo(r.raftLog, r.publisher)
 	toLeader := q.Leader.Client
 	q.Leader.Client = clientFunc(func(ctx context.Context, request LeaderRequest) (LeaderResponse, error) {
 		if !request.CheckOnly && request.Again == "" {
@@ -103,35 +103,35 @@ func testRequestsViaBroker(t *testing.T, url string) {
 		}
 		return toLeader.SubmitCommit(ctx, request)
 	})
-	testRequests(t, q, r.log)
+	testRequests(t, q, r.raftLog)
 }
 
 // testBlockedBroker raises the broker's disk alarm. The first message is already on its way
 // when the broker blocks the connection, so it reaches both the broker and the log.
 func testBlockedBroker(t *testing.T, url string, server *rabbittest.Broker) {
-	r := newRig(t, url, "blocked")
-	propose(t, r.log, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
-	r.consume(t, r.log)
+	r := newBrokerFixture(t, url, "blocked")
+	propose(t, r.raftLog, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	r.consume(t, r.raftLog)
 	r.publish(t, 1)
-	r.log.mustWaitFor(t, "the first build exists", hasBuild(1))
+	r.raftLog.mustWaitFor(t, "the first build exists", hasBuild(1))
 	server.Control(t, "eval", "rabbit_alarm:set_alarm({{resource_limit, disk, node()}, []}).")
-	q := fallbackTo(r.log, r.publisher)
+	q := fallbackTo(r.raftLog, r.publisher)
 	for n := 2; n <= 3; n++ {
 		if receipt, err := q.Publish(t.Context(), historyCommit(n), ""); err != nil || receipt.Build != fsm.BuildID(n) {
 			t.Errorf("commit %d: %+v, %v", n, receipt, err)
 		}
 	}
-	before := r.log.applied()
+	before := r.raftLog.applied()
 	server.Control(t, "eval", "rabbit_alarm:clear_alarm({resource_limit, disk, node()}).")
 	if _, err := r.publisher.Publish(t.Context(), historyCommit(4), ""); err != nil {
 		t.Fatal(err)
 	}
-	r.log.mustWaitFor(t, "the last build exists", hasBuild(4))
-	if copies := r.log.applied() - before - 1; copies == 0 || r.log.builds() != 4 {
-		t.Errorf("%d builds after %d second copies, want 4 builds and a second copy", r.log.builds(), copies)
+	r.raftLog.mustWaitFor(t, "the last build exists", hasBuild(4))
+	if copies := r.raftLog.applied() - before - 1; copies == 0 || r.raftLog.builds() != 4 {
+		t.Errorf("%d builds after %d second copies, want 4 builds and a second copy", r.raftLog.builds(), copies)
 	}
 	for n := 2; n <= 4; n++ {
-		if b, _ := r.log.current().BuildByKey(someCommit(n).Key()); !reflect.DeepEqual(b.Commit, historyCommit(n)) {
+		if b, _ := r.raftLog.current().BuildByKey(someCommit(n).Key()); !reflect.DeepEqual(b.Commit, historyCommit(n)) {
 			t.Errorf("stored %+v, want %+v", b.Commit, historyCommit(n))
 		}
 	}

@@ -107,39 +107,39 @@ func verifyGiteaSignature(signature string, body, secret []byte) bool {
 
 // parseForgeEvent parses a forge's webhook. The body has already been verified with the secret of the repository
 // that it names, so the parsed event must be about that same repository.
-func (h *Hooks) parseForgeEvent(from *provider, d *inbox.Delivery, body []byte) (parsedEvent, error) {
+func (h *Hooks) parseForgeEvent(forge *provider, d *inbox.Delivery, body []byte) (parsedEvent, error) {
 	text, err := payload(d.Type, body)
 	if err != nil {
 		return parsedEvent{}, err
 	}
 	if d.Event == "" {
-		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the header %s is missing", from.eventHeader)
+		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the header %s is missing", forge.eventHeader)
 	}
-	v, err := from.parse(d.Event, text)
+	event, err := forge.parse(d.Event, text)
 	switch {
 	case err != nil:
 		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "cannot parse the %s event: %s", oneLine(d.Event, 40),
 			oneLine(err.Error(), 200))
-	case v.commit.Fork && !h.config.Forks:
+	case event.commit.Fork && !h.config.Forks:
 		return parsedEvent{ignored: "pull requests from forks are not built without --build-forks"}, nil
-	case v.ignored != "":
-		return v, nil
-	case v.repo() != from.repo(text):
+	case event.ignored != "":
+		return event, nil
+	case event.repo() != forge.repo(text):
 		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body names more than one repository")
-	case v.deleted != nil: // a deletion has no clone URL to check
-		return v, nil
+	case event.deleted != nil: // a deletion has no clone URL to check
+		return event, nil
 	}
-	v.commit.Forge, v.commit.Delivery = from.name, d.ForgeID
-	return v, h.checkHost(from, v.commit)
+	event.commit.Forge, event.commit.Delivery = forge.name, d.ForgeID
+	return event, h.checkHost(forge, event.commit)
 }
 
 // checkHost checks that the clone URL is on one of the forge's hosts and matches the webhook's repository, so that a
 // webhook can't make narwhal fetch from anywhere else.
-func (h *Hooks) checkHost(from *provider, c fsm.Commit) error {
+func (h *Hooks) checkHost(forge *provider, c fsm.Commit) error {
 	if err := CheckCommit(c, h.config.Protocols); err != nil {
 		return err
 	}
-	hosts := from.hosts(&h.config)
+	hosts := forge.hosts(&h.config)
 	u, err := url.Parse(c.CloneURL)
 	if err != nil {
 		return invalidField("clone_url", c.CloneURL, "want a URL")
@@ -148,8 +148,8 @@ func (h *Hooks) checkHost(from *provider, c fsm.Commit) error {
 	onHost := func(host string) bool { return strings.HasPrefix(location, strings.ToLower(host)+"/") }
 	if !slices.ContainsFunc(hosts, onHost) {
 		return invalidField("clone_url", c.CloneURL,
-			"a webhook to /hooks/"+from.name+" may use only the hosts "+strings.Join(hosts,
-				", ")+"; add others with --"+from.name+"-host")
+			"a webhook to /hooks/"+forge.name+" may use only the hosts "+strings.Join(hosts,
+				", ")+"; add others with --"+forge.name+"-host")
 	}
 	if !slices.ContainsFunc(hosts, func(host string) bool { return location == strings.ToLower(host+"/"+c.Repo) }) {
 		return invalidField("clone_url", c.CloneURL, "does not match repository "+c.Repo)

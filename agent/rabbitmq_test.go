@@ -20,16 +20,16 @@ import (
 )
 
 // rig is one subtest's set of exchanges and queues on the shared broker.
-type rig struct {
+type brokerFixture struct {
 	broker    Broker
 	publisher *Publisher
-	log       *fakeLog
+	raftLog   *fakeLog
 	ch        *amqp.Channel // for the test's own operations
 }
 
-func newRig(t *testing.T, url, prefix string) *rig {
+func newBrokerFixture(t *testing.T, url, prefix string) *brokerFixture {
 	t.Helper()
-	r := &rig{broker: Broker{URL: url, Prefix: prefix, Name: t.Name(), PublishTimeout: testTimeout}, log: newFakeLog()}
+	r := &brokerFixture{broker: Broker{URL: url, Prefix: prefix, Name: t.Name(), PublishTimeout: testTimeout}, raftLog: newFakeLog()}
 	var err error
 	if r.publisher, err = NewPublisher(r.broker, discardLog()); err != nil {
 		t.Fatal(err)
@@ -50,31 +50,31 @@ func newRig(t *testing.T, url, prefix string) *rig {
 }
 
 // consume starts a leader's consumer.
-func (r *rig) consume(t *testing.T, proposer Proposer) (stop func()) {
+func (f *brokerFixture) consume(t *testing.T, proposer Proposer) (stop func()) {
 	t.Helper()
-	c, err := NewConsumer(r.broker, proposer, r.log.superseded, discardLog())
+	c, err := NewConsumer(f.broker, proposer, f.raftLog.superseded, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return runInBackground(t, c.Run)
 }
 
-func (r *rig) publish(t *testing.T, commits ...int) {
+func (f *brokerFixture) publish(t *testing.T, commits ...int) {
 	t.Helper()
 	for _, n := range commits {
-		if _, err := r.publisher.Publish(t.Context(), someCommit(n), fmt.Sprint("delivery ", n)); err != nil {
+		if _, err := f.publisher.Publish(t.Context(), someCommit(n), fmt.Sprint("delivery ", n)); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
 // waitForDepth waits until a queue has want ready messages.
-func (r *rig) waitForDepth(t *testing.T, queue string, want int) {
+func (f *brokerFixture) waitForDepth(t *testing.T, queue string, want int) {
 	t.Helper()
 	var got amqp.Queue
 	var err error
 	for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if got, err = r.ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil {
+		if got, err = f.ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil {
 			t.Fatal(err)
 		}
 		if got.Messages == want {
@@ -85,11 +85,11 @@ func (r *rig) waitForDepth(t *testing.T, queue string, want int) {
 }
 
 // deadLetter removes and returns the only message in the dead-letter queue.
-func (r *rig) deadLetter(t *testing.T) amqp.Delivery {
+func (f *brokerFixture) deadLetter(t *testing.T) amqp.Delivery {
 	t.Helper()
-	name := r.broker.topology().dead
-	r.waitForDepth(t, name, 1)
-	d, ok, err := r.ch.Get(name, true)
+	name := f.broker.topology().dead
+	f.waitForDepth(t, name, 1)
+	d, ok, err := f.ch.Get(name, true)
 	if err != nil || !ok {
 		t.Fatalf("get: %v %v", ok, err)
 	}
@@ -97,15 +97,15 @@ func (r *rig) deadLetter(t *testing.T) amqp.Delivery {
 }
 
 // consumeOne consumes one message. RabbitMQ does not support basic.get on a queue with a single active consumer.
-func (r *rig) consumeOne(t *testing.T, queue string) amqp.Delivery {
+func (f *brokerFixture) consumeOne(t *testing.T, queue string) amqp.Delivery {
 	t.Helper()
-	deliveries, err := r.ch.Consume(queue, "take", true, false, false, false, nil)
+	deliveries, err := f.ch.Consume(queue, "take", true, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	select {
 	case d := <-deliveries:
-		if err := r.ch.Cancel("take", false); err != nil {
+		if err := f.ch.Cancel("take", false); err != nil {
 			t.Fatal(err)
 		}
 		return d
@@ -136,7 +136,7 @@ func TestRabbitMQ(t *testing.T) {
 // testFullQueue limits the queue's length with a policy. Commits are rejected while it is full and accepted once
 // there is room. Every accepted commit is built.
 func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
-	r := newRig(t, url, "full")
+	r := newBrokerFixture(t, url, "full")
 	server.Control(t, "set_policy", "full", "^"+regexp.QuoteMeta(r.broker.topology().commits)+"$", `{"max-length":5,"overflow":"reject-publish"}`, "--apply-to", "queues")
 	t.Cleanup(func() { server.Control(t, "clear_policy", "full") })
 	var accepted []int
@@ -154,8 +154,8 @@ func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 	if refused < 5 {
 		t.Fatalf("queue of length 5 accepted %v and first rejected %d", accepted, refused)
 	}
-	r.consume(t, r.log)
-	r.log.mustWaitFor(t, "the accepted commits are built", func(s *fsm.State) bool {
+	r.consume(t, r.raftLog)
+	r.raftLog.mustWaitFor(t, "the accepted commits are built", func(s *fsm.State) bool {
 		for _, i := range accepted {
 			if !hasBuild(i)(s) {
 				return false
@@ -163,20 +163,20 @@ func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 		}
 		return true
 	})
-	if r.log.has(refused) {
+	if r.raftLog.has(refused) {
 		t.Errorf("rejected commit %d was built", refused)
 	}
 	r.publish(t, refused) // the forge retries
-	r.log.mustWaitFor(t, "the retried commit is built", hasBuild(refused))
+	r.raftLog.mustWaitFor(t, "the retried commit is built", hasBuild(refused))
 }
 
 func testBrokerQueue(t *testing.T, url string) {
-	r := newRig(t, url, "conformance")
-	r.consume(t, r.log)
+	r := newBrokerFixture(t, url, "conformance")
+	r.consume(t, r.raftLog)
 	names := r.broker.topology()
 	r.publish(t, 0)
 	r.publisher.broker.PublishTimeout = 15 * time.Second // 200 concurrent commits are slow on a busy host
-	testQueue(t, r.publisher, r.log, func(t *testing.T, down bool) {
+	testQueue(t, r.publisher, r.raftLog, func(t *testing.T, down bool) {
 		// Simulate an unavailable queue by removing its binding.
 		bind := r.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil)
 		if !down {
@@ -189,7 +189,7 @@ func testBrokerQueue(t *testing.T, url string) {
 }
 
 func testPublishing(t *testing.T, url string) {
-	r := newRig(t, url, "publishing")
+	r := newBrokerFixture(t, url, "publishing")
 	names := r.broker.topology()
 	r.publish(t, 1)
 	d := r.consumeOne(t, names.commits)
@@ -227,7 +227,7 @@ func testPublishing(t *testing.T, url string) {
 }
 
 func testAckAfterCommit(t *testing.T, url string) {
-	r := newRig(t, url, "after")
+	r := newBrokerFixture(t, url, "after")
 	proposed := make(chan struct{}, prefetch)
 	slow := proposerFunc(func(ctx context.Context, _ fsm.Command) (fsm.Result, error) {
 		proposed <- struct{}{}
@@ -239,20 +239,20 @@ func testAckAfterCommit(t *testing.T, url string) {
 	receive(t, proposed, "the commit is proposed")
 	stop() // before the commit is in the log
 	r.waitForDepth(t, r.broker.topology().commits, 1)
-	r.consume(t, r.log)
-	r.log.mustWaitFor(t, "the build exists", hasBuild(1))
+	r.consume(t, r.raftLog)
+	r.raftLog.mustWaitFor(t, "the build exists", hasBuild(1))
 	r.waitForDepth(t, r.broker.topology().commits, 0)
 }
 
 // testConsumerCrash stops the consumer when one commit is in the log but unacknowledged, and another is not in the
 // log yet.
 func testConsumerCrash(t *testing.T, url string) {
-	r := newRig(t, url, "crash")
+	r := newBrokerFixture(t, url, "crash")
 	r.publish(t, 1, 2)
 	held := make(chan struct{}, prefetch)
 	crashing := proposerFunc(func(ctx context.Context, cmd fsm.Command) (fsm.Result, error) {
 		if cmd.AddBuild.Key == someCommit(1).Key() {
-			if _, err := r.log.Propose(ctx, cmd); err != nil {
+			if _, err := r.raftLog.Propose(ctx, cmd); err != nil {
 				t.Error(err)
 			}
 			held <- struct{}{}
@@ -262,24 +262,24 @@ func testConsumerCrash(t *testing.T, url string) {
 	})
 	stop := r.consume(t, crashing)
 	receive(t, held, "the first commit is in the log")
-	if got := r.log.builds(); got != 1 {
+	if got := r.raftLog.builds(); got != 1 {
 		t.Fatalf("%d builds before the crash, want 1", got)
 	}
 	stop()
 	r.waitForDepth(t, r.broker.topology().commits, 2)
-	r.consume(t, r.log)
-	r.log.mustWaitFor(t, "the second build exists", hasBuild(2))
+	r.consume(t, r.raftLog)
+	r.raftLog.mustWaitFor(t, "the second build exists", hasBuild(2))
 	r.waitForDepth(t, r.broker.topology().commits, 0)
-	if got := r.log.builds(); got != 2 {
+	if got := r.raftLog.builds(); got != 2 {
 		t.Errorf("%d builds, want 2", got)
 	}
 }
 
 func testNotLeader(t *testing.T, url string) {
-	r := newRig(t, url, "notleader")
+	r := newBrokerFixture(t, url, "notleader")
 	r.publish(t, 1, 2, 3)
 	refused := make(chan struct{}, 100)
-	r.log.setFault(func(cmd fsm.Command) error {
+	r.raftLog.setFault(func(cmd fsm.Command) error {
 		if cmd.AddBuild.Key == someCommit(2).Key() {
 			select {
 			case refused <- struct{}{}:
@@ -289,21 +289,21 @@ func testNotLeader(t *testing.T, url string) {
 		}
 		return nil
 	})
-	stop := r.consume(t, r.log)
+	stop := r.consume(t, r.raftLog)
 	receive(t, refused, "the proposal fails")
 	receive(t, refused, "the redelivered proposal fails in the next session")
 	stop()
-	if r.log.has(2) {
+	if r.raftLog.has(2) {
 		t.Error("a commit whose proposal failed was built")
 	}
-	r.log.setFault(nil)
-	r.consume(t, r.log)
-	r.log.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == 3 })
+	r.raftLog.setFault(nil)
+	r.consume(t, r.raftLog)
+	r.raftLog.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == 3 })
 	r.waitForDepth(t, r.broker.topology().commits, 0)
 }
 
 func testPoison(t *testing.T, url string) {
-	r := newRig(t, url, "poison")
+	r := newBrokerFixture(t, url, "poison")
 	names := r.broker.topology()
 	evil := someCommit(9)
 	evil.Ref = "--upload-pack=id"
@@ -312,7 +312,7 @@ func testPoison(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	var failures failureCounter
-	consumer, err := NewConsumer(r.broker, r.log, r.log.superseded, slog.New(&failures))
+	consumer, err := NewConsumer(r.broker, r.raftLog, r.raftLog.superseded, slog.New(&failures))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -328,7 +328,7 @@ func testPoison(t *testing.T, url string) {
 		if string(d.Body) != body || len(deaths) != 1 || deaths[0].(amqp.Table)["reason"] != "rejected" {
 			t.Errorf("dead letter %q with %v, want %q rejected", d.Body, d.Headers, body)
 		}
-		r.log.mustWaitFor(t, "the commit before the poison is built", hasBuild(100+i))
+		r.raftLog.mustWaitFor(t, "the commit before the poison is built", hasBuild(100+i))
 	}
 	// The message is alone in its batch, so there is nothing to acknowledge.
 	if err := r.ch.Publish(names.ingest, "commit.x", true, false,
@@ -339,12 +339,12 @@ func testPoison(t *testing.T, url string) {
 		t.Errorf("dead letter %q", d.Body)
 	}
 	r.publish(t, 200)
-	r.log.mustWaitFor(t, "the commit after the poison is built", hasBuild(200))
+	r.raftLog.mustWaitFor(t, "the commit after the poison is built", hasBuild(200))
 	if n := failures.Load(); n != 0 {
 		t.Errorf("poison messages caused %d connection failures", n)
 	}
 	t.Run("rejected by the state machine", func(t *testing.T) {
-		r.log.setFault(func(cmd fsm.Command) error {
+		r.raftLog.setFault(func(cmd fsm.Command) error {
 			if cmd.AddBuild.Key == someCommit(7).Key() {
 				return fmt.Errorf("%w: planted", fsm.ErrInvalid)
 			}
@@ -354,18 +354,18 @@ func testPoison(t *testing.T, url string) {
 		if d := r.deadLetter(t); d.MessageId != someCommit(7).Key() {
 			t.Errorf("dead letter %s", d.Body)
 		}
-		r.log.mustWaitFor(t, "the next commit is built", hasBuild(8))
+		r.raftLog.mustWaitFor(t, "the next commit is built", hasBuild(8))
 	})
 	t.Run("transient errors are not dead-lettered", func(t *testing.T) {
 		left := 3
-		r.log.setFault(func(fsm.Command) error {
+		r.raftLog.setFault(func(fsm.Command) error {
 			if left--; left >= 0 {
 				return errDown
 			}
 			return nil
 		})
 		r.publish(t, 20)
-		r.log.mustWaitFor(t, "the commit is built", hasBuild(20))
+		r.raftLog.mustWaitFor(t, "the commit is built", hasBuild(20))
 		r.waitForDepth(t, names.dead, 0)
 	})
 }
@@ -387,16 +387,16 @@ func (b *failureCounter) Handle(_ context.Context, r slog.Record) error {
 }
 
 func testSingleActiveConsumer(t *testing.T, url string) {
-	r := newRig(t, url, "active")
+	r := newBrokerFixture(t, url, "active")
 	other := newFakeLog()
-	stopFirst := r.consume(t, r.log)
+	stopFirst := r.consume(t, r.raftLog)
 	r.publish(t, 1)
-	r.log.mustWaitFor(t, "the first consumer is active", hasBuild(1))
+	r.raftLog.mustWaitFor(t, "the first consumer is active", hasBuild(1))
 	r.consume(t, other)
 	for n := 2; n < 30; n++ {
 		r.publish(t, n)
 	}
-	r.log.mustWaitFor(t, "the first consumer has all commits", func(s *fsm.State) bool { return s.BuildCount() == 29 })
+	r.raftLog.mustWaitFor(t, "the first consumer has all commits", func(s *fsm.State) bool { return s.BuildCount() == 29 })
 	if n := other.builds(); n != 0 {
 		t.Errorf("the second consumer got %d commits while the first was active", n)
 	}
@@ -406,7 +406,7 @@ func testSingleActiveConsumer(t *testing.T, url string) {
 }
 
 func testEvents(t *testing.T, url string) {
-	r := newRig(t, url, "events")
+	r := newBrokerFixture(t, url, "events")
 	names := r.broker.topology()
 	q, err := r.ch.QueueDeclare("", false, true, true, false, nil)
 	if err != nil {
@@ -421,10 +421,10 @@ func testEvents(t *testing.T, url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	propose(t, r.log, fsm.Command{SetSinks: &fsm.SetSinks{Events: true}})
-	r.consume(t, r.log)
+	propose(t, r.raftLog, fsm.Command{SetSinks: &fsm.SetSinks{Events: true}})
+	r.consume(t, r.raftLog)
 	events := &Events{
-		Cluster: "c1", Series: "c1-2", Publisher: r.publisher, Outbox: r.log, Proposer: r.log, Log: discardLog(),
+		Cluster: "c1", Series: "c1-2", Publisher: r.publisher, Outbox: r.raftLog, Proposer: r.raftLog, Log: discardLog(),
 		MetricInterval: 50 * time.Millisecond,
 		Metrics: func() []NodeMetrics {
 			return []NodeMetrics{{Node: "n1", Name: "host.lan", CPU: 0.5, Memory: 1 << 30, Running: 2}}
@@ -435,7 +435,7 @@ func testEvents(t *testing.T, url string) {
 	for n := range builds {
 		r.publish(t, n)
 	}
-	r.log.mustWaitFor(t, "the outbox is empty", func(s *fsm.State) bool {
+	r.raftLog.mustWaitFor(t, "the outbox is empty", func(s *fsm.State) bool {
 		waiting, dropped := s.OutboxLen()
 		return s.BuildCount() == builds && waiting == 0 && dropped == 0
 	})

@@ -17,9 +17,9 @@ import (
 // testBrokerRestarts publishes concurrently while the broker is restarted, first gracefully and then with SIGKILL.
 // Every confirmed commit must be built.
 func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
-	r := newRig(t, url, "restarts")
+	r := newBrokerFixture(t, url, "restarts")
 	back := make(chan struct{}, 1)
-	consumer, err := NewConsumer(r.broker, r.log, r.log.superseded, discardLog())
+	consumer, err := NewConsumer(r.broker, r.raftLog, r.raftLog.superseded, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,8 +52,8 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 	// Stop gracefully first. RabbitMQ 3.10 persists a new queue half a second after declaring it. If it is killed
 	// earlier, it restarts with an empty queue that never elects a leader.
 	for _, end := range []func(testing.TB){server.Stop, server.Kill} {
-		before := r.log.builds()
-		r.log.mustWaitFor(t, "commits are being built", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
+		before := r.raftLog.builds()
+		r.raftLog.mustWaitFor(t, "commits are being built", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 		end(t)
 		select {
 		case <-back: // discard the signal from the previous connection
@@ -66,14 +66,14 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 			t.Error("Back was not signaled after the restart")
 		}
 	}
-	before := r.log.builds()
-	r.log.mustWaitFor(t, "commits are being built again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
+	before := r.raftLog.builds()
+	r.raftLog.mustWaitFor(t, "commits are being built again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 	cancel()
 	senders.Wait()
 	confirmed, missing := len(accepted), accepted
 	waiting, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
-	if err := r.log.waitFor(waiting, func(s *fsm.State) bool {
+	if err := r.raftLog.waitFor(waiting, func(s *fsm.State) bool {
 		for len(missing) > 0 && hasBuild(missing[0])(s) {
 			missing = missing[1:]
 		}
@@ -82,7 +82,7 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 		t.Errorf("of %d confirmed commits, up to %d were not built, starting with %d; %s", confirmed, len(missing),
 			missing[0], describeQueue(url, r.broker.topology().commits))
 	}
-	t.Logf("%d commits sent, %d confirmed, %d built", next-1, confirmed, r.log.builds())
+	t.Logf("%d commits sent, %d confirmed, %d built", next-1, confirmed, r.raftLog.builds())
 }
 
 // describeQueue returns a queue's message and consumer counts, for failure messages.

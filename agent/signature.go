@@ -38,11 +38,11 @@ func (p *provider) hasSigningToken(header http.Header) bool {
 
 // verify checks that the sender of a request knows the secret for repo. If GitLab sends both a
 // secret token and a signature, either one is enough.
-func (h *Hooks) verify(r *http.Request, from *provider, body []byte, repo string) error {
+func (h *Hooks) verify(r *http.Request, forge *provider, body []byte, repo string) error {
 	secret, shown := h.config.secretFor(repo), oneLine(repo, maxRepo)
-	credential := r.Header.Get(from.authHeader)
+	credential := r.Header.Get(forge.authHeader)
 	matches := func(secret string) bool {
-		return credential != "" && secret != "" && from.verify(credential, body, []byte(secret))
+		return credential != "" && secret != "" && forge.verify(credential, body, []byte(secret))
 	}
 	switch {
 	case secret == "":
@@ -50,25 +50,25 @@ func (h *Hooks) verify(r *http.Request, from *provider, body []byte, repo string
 			"configure one in narwhal (for all repositories or a pattern) and set the same one in the forge", shown)
 	case matches(secret), matches(h.config.Verbatim[secret]):
 		return nil
-	case from.hasSigningToken(r.Header):
+	case forge.hasSigningToken(r.Header):
 		if err := webhooksig.Verify(secret, r.Header, body, time.Now()); err != nil {
 			return httpErrorf(http.StatusForbidden, "verify %s with the secret for %q: %v", webhooksig.HeaderSignature, shown, err)
 		}
 		return nil
 	case credential == "":
-		return httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, from))
-	case from.authHeader == github.SHA256SignatureHeader && !strings.HasPrefix(credential, signaturePrefix):
-		return httpErrorf(http.StatusUnauthorized, "the signature in %s must start with %s", from.authHeader, signaturePrefix)
+		return httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, forge))
+	case forge.authHeader == github.SHA256SignatureHeader && !strings.HasPrefix(credential, signaturePrefix):
+		return httpErrorf(http.StatusUnauthorized, "the signature in %s must start with %s", forge.authHeader, signaturePrefix)
 	}
 	return httpErrorf(http.StatusForbidden, "the signature or token in %s does not match the body and the secret for %q",
-		from.authHeader, shown)
+		forge.authHeader, shown)
 }
 
-func unsignedMessage(r *http.Request, from *provider) string {
-	if from.authHeader == github.SHA256SignatureHeader && r.Header.Get(github.SHA1SignatureHeader) != "" {
-		return "the webhook is signed with SHA-1 only; narwhal requires " + from.authHeader
+func unsignedMessage(r *http.Request, forge *provider) string {
+	if forge.authHeader == github.SHA256SignatureHeader && r.Header.Get(github.SHA1SignatureHeader) != "" {
+		return "the webhook is signed with SHA-1 only; narwhal requires " + forge.authHeader
 	}
-	return "the request is not signed; set a webhook secret in the forge so that it sends " + from.authHeader
+	return "the request is not signed; set a webhook secret in the forge so that it sends " + forge.authHeader
 }
 
 // payload extracts the JSON payload from a JSON or form-encoded body.

@@ -62,21 +62,21 @@ type parsedEvent struct {
 	ignored string
 }
 
-func (v *parsedEvent) repo() string {
-	if v.deleted != nil {
-		return v.deleted.Repo
+func (e *parsedEvent) repo() string {
+	if e.deleted != nil {
+		return e.deleted.Repo
 	}
-	return v.commit.Repo
+	return e.commit.Repo
 }
 
-func (v *parsedEvent) check(protocols []string) error {
+func (e *parsedEvent) check(protocols []string) error {
 	switch {
-	case v.ignored != "":
+	case e.ignored != "":
 		return nil
-	case v.deleted != nil:
-		return CheckDeletion(*v.deleted)
+	case e.deleted != nil:
+		return CheckDeletion(*e.deleted)
 	default:
-		return CheckCommit(v.commit, protocols)
+		return CheckCommit(e.commit, protocols)
 	}
 }
 
@@ -86,7 +86,7 @@ type httpError struct {
 	detail string
 }
 
-func (r *httpError) Error() string { return r.detail }
+func (e *httpError) Error() string { return e.detail }
 
 func httpErrorf(status int, format string, args ...any) error {
 	return &httpError{status: status, detail: fmt.Sprintf(format, args...)}
@@ -94,12 +94,12 @@ func httpErrorf(status int, format string, args ...any) error {
 
 // serve is where a webhook enters. It authenticates, stores and enqueues the delivery, and then responds.
 func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
-	from := providerFor(r.URL.Path, r.Header)
+	forge := providerFor(r.URL.Path, r.Header)
 	d := inbox.Delivery{
-		At: time.Now().UTC(), Path: r.URL.Path, Event: oneLine(r.Header.Get(from.eventHeader), 40),
-		ForgeID: from.deliveryID(r.Header), Type: oneLine(r.Header.Get("Content-Type"), 100),
+		At: time.Now().UTC(), Path: r.URL.Path, Event: oneLine(r.Header.Get(forge.eventHeader), 40),
+		ForgeID: forge.deliveryID(r.Header), Type: oneLine(r.Header.Get("Content-Type"), 100),
 	}
-	body, err := h.authenticate(w, r, from, &d)
+	body, err := h.authenticate(w, r, forge, &d)
 	if err != nil {
 		h.reject(w, &d, err)
 		return
@@ -116,11 +116,11 @@ func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 
 // authenticate reads the size-limited body and verifies the sender. It parses only the repository name, which
 // selects the secret.
-func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, from *provider, d *inbox.Delivery) ([]byte, error) {
+func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, forge *provider, d *inbox.Delivery) ([]byte, error) {
 	// Check for credentials before reading the body, so that anonymous requests use no memory.
 	token, trusted := h.authorized(r)
-	if r.Header.Get(from.authHeader) == "" && !from.hasSigningToken(r.Header) && !trusted {
-		return nil, httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, from))
+	if r.Header.Get(forge.authHeader) == "" && !forge.hasSigningToken(r.Header) && !trusted {
+		return nil, httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, forge))
 	}
 	received := unverifiedBody{budget: h.budget}
 	defer received.release()
@@ -130,23 +130,23 @@ func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, from *provi
 	}
 	body := received.data
 	text := body
-	if from != &genericProvider {
+	if forge != &genericProvider {
 		if text, err = payload(d.Type, body); err != nil {
 			return nil, err
 		}
 	}
-	repo := from.repo(text)
+	repo := forge.repo(text)
 	d.Repo = oneLine(repo, maxRepo)
-	if trusted && from == &genericProvider {
+	if trusted && forge == &genericProvider {
 		d.By = token
 		return body, nil
 	}
-	return body, h.verify(r, from, body, repo)
+	return body, h.verify(r, forge, body, repo)
 }
 
 func (h *Hooks) parse(d *inbox.Delivery, body []byte) (parsedEvent, error) {
-	if from := providerOfDelivery(d); from != &genericProvider {
-		return h.parseForgeEvent(from, d, body)
+	if forge := providerOfDelivery(d); forge != &genericProvider {
+		return h.parseForgeEvent(forge, d, body)
 	}
 	return parseCommit(body)
 }

@@ -12,8 +12,8 @@ import (
 const (
 	readTimeout       = 15 * time.Second // for a whole body; slower senders are disconnected
 	initialBufferSize = 16 << 10
-	// freeBody is how much of each body is not charged to the budget, so that large requests
-	// cannot crowd out ordinary webhooks.
+	// unchargedBodyBytes is how much of each body is not charged to the budget, so that large requests cannot crowd
+	// out ordinary webhooks.
 	unchargedBodyBytes = 128 << 10
 	// budgetBodies is the size of the budget, in bodies of the maximum size.
 	budgetBodies = 4

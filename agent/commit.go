@@ -101,9 +101,9 @@ func (b commitBody) commit() (fsm.Commit, error) {
 // pullRef matches the refs under which forges store a pull request's commits.
 var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 
-// matchEventToRef derives a missing event from the ref, and rejects an event or a pull request
-// number that contradicts the ref. A ref that is neither a branch nor a tag can hold untrusted
-// code: unless the request describes it as a pull request, it is built as one from a fork.
+// matchEventToRef derives a missing event from the ref, and rejects an event or a pull request number that
+// contradicts the ref. A ref that is neither a branch nor a tag can hold untrusted code, so it is built as a pull
+// request from a fork, unless the request already declares a pull request.
 func matchEventToRef(c *fsm.Commit) error {
 	isPullRequest := c.Event == fsm.EventPullRequest || c.Event == "" && c.PullRequest > 0
 	if found := pullRef.FindStringSubmatch(c.Ref); found != nil {

@@ -145,8 +145,8 @@ func (c *Consumer) processBatch(ctx context.Context, ch amqp.Acknowledger, batch
 	return nil
 }
 
-// acknowledge rejects the messages whose outcome is an error, and acknowledges the others in one frame. That frame
-// must not name a rejected message: the broker would close the channel.
+// acknowledge rejects the messages whose outcome is an error, and acknowledges the others with a single cumulative
+// ack. The ack must not use the delivery tag of a rejected message, or the broker would close the channel.
 func (c *Consumer) acknowledge(ch amqp.Acknowledger, queue []pending, outcomes []error) error {
 	var last *amqp.Delivery
 	for i, outcome := range outcomes {
@@ -235,9 +235,9 @@ func (c *Consumer) proposeDeletion(ctx context.Context, p *pending) ([]error, er
 	return []error{nil}, nil
 }
 
-// batchable returns the commands of the leading messages that can share a log entry. It stops at
-// a message that must be checked against the state after the earlier ones: a deletion, or a
-// request whose clone URL is rejected now or differs from an earlier one of its repository.
+// batchable returns the commands of the leading messages that can share a log entry. It stops at the first message
+// that can be checked only after the earlier messages are applied. That is a deletion, or a request whose clone URL
+// is currently rejected or differs from the URL in an earlier message for the same repository.
 func (c *Consumer) batchable(queue []pending) []fsm.Command {
 	commands := []fsm.Command{queue[0].command()}
 	for i := 1; i < len(queue); i++ {

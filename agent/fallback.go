@@ -10,9 +10,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Together these leave the leader time to commit within the four seconds that a webhook may take.
+// These timeouts are short enough to leave the leader time to commit within the four seconds that a webhook may
+// take.
 const (
-	confirmTimeout = 1500 * time.Millisecond // until a message is also sent to the leader
+	confirmTimeout = 1500 * time.Millisecond // wait for the broker before also sending to the leader
 	checkTimeout   = time.Second             // for the leader to check a request's clone URL
 )
 
@@ -22,7 +23,7 @@ const (
 type FallbackQueue struct {
 	Broker *Publisher
 	Leader LeaderQueue
-	// State returns this node's state. It checks a request's clone URL if no leader responds.
+	// State returns this node's state, which a request's clone URL is checked against if no leader responds.
 	State func() *fsm.State
 	Log   *slog.Logger
 }

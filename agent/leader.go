@@ -83,7 +83,7 @@ func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt
 }
 
 // LeaderHandler receives LeaderRequests by POST and proposes them. Only cluster nodes can reach it. It responds with
-// 503 if this node is not the leader.
+// 503 if this node is not the leader. Overtaken reports whether a branch has been pushed again since its deletion.
 type LeaderHandler struct {
 	Proposer  Proposer
 	Overtaken SupersededFunc

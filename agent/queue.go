@@ -44,7 +44,8 @@ type BatchProposer interface {
 	ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error)
 }
 
-// LogQueue is a Queue that proposes directly to the replicated log. It works only on the leader.
+// LogQueue is a Queue that proposes directly to the replicated log. It works only on the leader. Overtaken reports
+// whether a branch has been pushed again since its deletion.
 type LogQueue struct {
 	Proposer  Proposer
 	Overtaken SupersededFunc

@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/rabbittest"
 )
 
-// rig is one subtest's set of exchanges and queues on the shared broker.
+// brokerFixture is one subtest's set of exchanges and queues on the shared broker.
 type brokerFixture struct {
 	broker    Broker
 	publisher *Publisher

@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/internal/origin"
 )
 
-// requestQueue is a Queue that checks a request's clone URL against the cluster's state, and
-// records the name of its token.
+// requestQueue is a Queue that checks a request's clone URL against the cluster's state, and records the name of the
+// request's API token.
 type requestQueue interface {
 	submit(ctx context.Context, request LeaderRequest) (Receipt, error)
 }
@@ -37,9 +37,9 @@ func (h *Hooks) enqueue(ctx context.Context, d *inbox.Delivery, c fsm.Commit, fo
 	return h.queue.Publish(ctx, m.Commit, d.ForgeID)
 }
 
-// signerMayCreate reports whether a signed request may create a repository with the commit's
-// clone URL. On a configured forge, the URL must name the repository, as in a webhook. Elsewhere
-// only the secret for all repositories may use another path.
+// signerMayCreate reports whether a signed request may create a repository with the commit's clone URL. On a
+// configured forge, the URL's path must match the repository's name, as in a webhook. On other hosts, the path may
+// differ from the name only if the request is signed with the global secret, Config.Secret.
 func (c Config) signerMayCreate(commit fsm.Commit) bool {
 	u, err := url.Parse(commit.CloneURL)
 	if err != nil {

@@ -71,8 +71,8 @@ type Watcher struct {
 }
 
 type retryState struct {
-	n   int
-	due time.Time
+	tries int
+	due   time.Time
 }
 
 // New returns a Watcher. It does not inherit retry state from earlier leaders.
@@ -152,8 +152,8 @@ func (w *Watcher) isDue(r *fsm.Remote, now time.Time) (missed, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	missed = w.missed[r.Repo]
-	t := w.retries[remoteKey(r)]
-	return missed, (missed || !r.Looked) && t.n < maxTries && !now.Before(t.due)
+	retry := w.retries[remoteKey(r)]
+	return missed, (missed || !r.Looked) && retry.tries < maxTries && !now.Before(retry.due)
 }
 
 func remoteKey(r *fsm.Remote) string { return r.Repo + "\x00" + r.CloneURL }
@@ -163,9 +163,9 @@ func (w *Watcher) nextRetry(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	next := time.Hour // nothing is due
-	for _, t := range w.retries {
-		if t.n < maxTries {
-			next = min(next, max(t.due.Sub(now), 0))
+	for _, retry := range w.retries {
+		if retry.tries < maxTries {
+			next = min(next, max(retry.due.Sub(now), 0))
 		}
 	}
 	return next
@@ -175,25 +175,25 @@ func (w *Watcher) nextRetry(now time.Time) time.Duration {
 func (w *Watcher) recordResult(r *fsm.Remote, missed bool, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	name := remoteKey(r)
+	key := remoteKey(r)
 	if err == nil {
-		w.retries[name] = retryState{n: maxTries} // no further attempts
+		w.retries[key] = retryState{tries: maxTries} // no further attempts
 		if missed {
 			delete(w.missed, r.Repo)
 		}
 		return
 	}
-	t := w.retries[name]
-	t.due = time.Now().Add(w.cfg.Retry << min(t.n, maxDoublings))
-	t.n++
-	w.retries[name] = t
+	retry := w.retries[key]
+	retry.due = time.Now().Add(w.cfg.Retry << min(retry.tries, maxDoublings))
+	retry.tries++
+	w.retries[key] = retry
 	log := w.cfg.Log.With("repo", r.Repo, "error", err)
 	switch {
 	case errors.Is(err, context.Canceled): // leadership ended
-	case t.n == maxTries:
+	case retry.tries == maxTries:
 		log.Warn("cannot list the remote's refs; giving up, so missed pushes are not built until the leader changes")
 	default:
-		log.Warn("cannot list the remote's refs; retrying", "retry_in", time.Until(t.due).Round(time.Second))
+		log.Warn("cannot list the remote's refs; retrying", "retry_in", time.Until(retry.due).Round(time.Second))
 	}
 }
 
@@ -254,21 +254,21 @@ func (w *Watcher) build(ctx context.Context, missed []fsm.Commit, log *slog.Logg
 
 // recordRefs proposes the ref updates in batches that fit in a log entry. The last batch marks the remote as
 // checked.
-func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, seen []fsm.RefUpdate) error {
-	if len(seen) == 0 && r.Looked {
+func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, updates []fsm.RefUpdate) error {
+	if len(updates) == 0 && r.Looked {
 		return nil
 	}
 	var commands []fsm.Command
 	for done := false; !done; {
 		n, size := 0, 0
-		for n < len(seen) && size < maxCommandBytes {
-			size += len(seen[n].Ref) + len(seen[n].Was) + len(seen[n].SHA) + 32
+		for n < len(updates) && size < maxCommandBytes {
+			size += len(updates[n].Ref) + len(updates[n].Was) + len(updates[n].SHA) + 32
 			n++
 		}
-		done = n == len(seen)
+		done = n == len(updates)
 		commands = append(commands, fsm.Command{SeeHeads: &fsm.UpdateRefs{Repo: r.Repo, CloneURL: r.CloneURL,
-			Heads: seen[:n], Done: done}})
-		seen = seen[n:]
+			Heads: updates[:n], Done: done}})
+		updates = updates[n:]
 	}
 	// Propose in sequence, so that the remote is marked as checked only after all its refs are recorded.
 	for _, c := range commands {

@@ -8,7 +8,7 @@
 // Invariant: a catch-up build has the same key as the webhook's build, so a commit is built once, however it is
 // reported.
 //
-// Start reading at Decide (decide.go), then Watcher.Run.
+// Start reading at Decide (compare_refs.go), then Watcher.Run.
 package heads
 
 import (

@@ -63,12 +63,12 @@ var idEncoding = base32.HexEncoding.WithPadding(base32.NoPadding)
 var IDPattern = regexp.MustCompile(`^[0-9A-V]{16}$`)
 
 // assignID sets a delivery's time and ID. A node's IDs are strictly increasing.
-func (b *Inbox) assignID(d *Delivery) {
+func (in *Inbox) assignID(d *Delivery) {
 	d.At = time.Now().UTC()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.last = max(d.At.UnixMilli(), b.last+1)
-	d.ID = newID(b.last)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.lastIDMillis = max(d.At.UnixMilli(), in.lastIDMillis+1)
+	d.ID = newID(in.lastIDMillis)
 }
 
 // newID encodes a 6-byte millisecond timestamp and 4 random bytes, so nodes need no coordination.

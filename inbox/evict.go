@@ -32,13 +32,13 @@ func totals(tx *bbolt.Tx) (deliveries, bytes int64) {
 }
 
 // expire evicts deliveries that exceed the age, count or size limits, oldest first.
-func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
-	oldest := firstID(now.Add(-b.bounds.Age))
+func (in *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
+	oldest := firstID(now.Add(-in.bounds.Age))
 	verifiedDeliveries := tx.Bucket(verifiedBucket)
 	for {
 		n, size := totals(tx)
 		k, v := verifiedDeliveries.Cursor().First()
-		if k == nil || string(k) >= oldest && n <= int64(b.bounds.Count) && size <= b.bounds.Bytes {
+		if k == nil || string(k) >= oldest && n <= int64(in.bounds.Count) && size <= in.bounds.Bytes {
 			break
 		}
 		var d Delivery
@@ -46,7 +46,7 @@ func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 			return err
 		}
 		if d.Status == Waiting {
-			b.log.Warn("evicted a pending webhook because it expired or the inbox is full", "hook", d.ID, "repo", d.Repo)
+			in.log.Warn("evicted a pending webhook because it expired or the inbox is full", "hook", d.ID, "repo", d.Repo)
 		}
 		if err := errors.Join(verifiedDeliveries.Delete(k), tx.Bucket(bodiesBucket).Delete([]byte(d.ID)),
 			addToTotals(tx, -1, -int64(d.Size))); err != nil {
@@ -58,7 +58,7 @@ func (b *Inbox) expire(tx *bbolt.Tx, now time.Time) error {
 	n := 0
 	c := unverifiedDeliveries.Cursor()
 	for k, _ := c.Last(); k != nil; k, _ = c.Prev() {
-		if n++; n > b.bounds.Strangers || string(k) < oldest {
+		if n++; n > in.bounds.Strangers || string(k) < oldest {
 			expired = append(expired, bytes.Clone(k))
 		}
 	}
@@ -103,13 +103,13 @@ func checkFile(path string) (err error) {
 				return fmt.Errorf("%w: %w", errCorrupt, err)
 			}
 		}
-		all := tx.Bucket(bodiesBucket)
-		if all == nil {
+		bodies := tx.Bucket(bodiesBucket)
+		if bodies == nil {
 			return nil
 		}
-		return all.ForEach(func(_, v []byte) error {
-			for at := 0; at < len(v); at += os.Getpagesize() {
-				sum += v[at]
+		return bodies.ForEach(func(_, v []byte) error {
+			for offset := 0; offset < len(v); offset += os.Getpagesize() {
+				sum += v[offset]
 			}
 			return nil
 		})

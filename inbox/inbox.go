@@ -76,15 +76,15 @@ var (
 
 // Inbox is the delivery store. It is safe for concurrent use.
 type Inbox struct {
-	db     *bbolt.DB
-	bounds Bounds
-	log    *slog.Logger
-	limit  *rate.Limiter // for unverified deliveries
+	db      *bbolt.DB
+	bounds  Bounds
+	log     *slog.Logger
+	limiter *rate.Limiter // for unverified deliveries
 
-	mu      sync.Mutex
-	waiting map[string]bool // IDs of deliveries with status Waiting; true if claimed by a caller
-	last    int64           // timestamp of the newest ID, in milliseconds
-	wakes   chan struct{}
+	mu           sync.Mutex
+	waiting      map[string]bool // IDs of deliveries with status Waiting; true if claimed by a caller
+	lastIDMillis int64           // timestamp of the newest ID, in milliseconds
+	wakes        chan struct{}
 }
 
 // Open opens or creates the inbox at path. A corrupt file is renamed, logged and replaced with an empty one, because
@@ -94,7 +94,7 @@ func Open(path string, bounds Bounds, log *slog.Logger) (*Inbox, error) {
 		return nil, fmt.Errorf("open inbox: %w", err)
 	}
 	b := &Inbox{
-		bounds: bounds.withDefaults(), log: log, limit: rate.NewLimiter(rate.Every(unverifiedInterval), unverifiedBurst),
+		bounds: bounds.withDefaults(), log: log, limiter: rate.NewLimiter(rate.Every(unverifiedInterval), unverifiedBurst),
 		waiting: make(map[string]bool), wakes: make(chan struct{}, 1),
 	}
 	if err := checkFile(path); errors.Is(err, errCorrupt) {
@@ -122,13 +122,13 @@ func options() *bbolt.Options {
 	return &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: time.Second}
 }
 
-func (b *Inbox) initialize(tx *bbolt.Tx) error {
+func (in *Inbox) initialize(tx *bbolt.Tx) error {
 	for _, name := range [][]byte{verifiedBucket, unverifiedBucket, bodiesBucket, totalsBucket} {
 		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 			return err
 		}
 	}
-	if err := b.expire(tx, time.Now()); err != nil {
+	if err := in.expire(tx, time.Now()); err != nil {
 		return err
 	}
 	return tx.Bucket(verifiedBucket).ForEach(func(k, v []byte) error {
@@ -137,15 +137,15 @@ func (b *Inbox) initialize(tx *bbolt.Tx) error {
 			return err
 		}
 		if d.Status == Waiting {
-			b.waiting[d.ID] = false
+			in.waiting[d.ID] = false
 		}
 		return nil
 	})
 }
 
 // Close closes the file. It must not run concurrently with other methods, and none may be called afterwards.
-func (b *Inbox) Close() error {
-	if err := b.db.Close(); err != nil {
+func (in *Inbox) Close() error {
+	if err := in.db.Close(); err != nil {
 		return fmt.Errorf("close inbox: %w", err)
 	}
 	return nil
@@ -153,11 +153,11 @@ func (b *Inbox) Close() error {
 
 // Keep stores a verified delivery with its body, and sets its ID and time. The delivery has status Waiting, but the
 // caller holds a claim on it until Settle, so the Waiting method skips it.
-func (b *Inbox) Keep(d *Delivery, body []byte) error {
-	b.assignID(d)
+func (in *Inbox) Keep(d *Delivery, body []byte) error {
+	in.assignID(d)
 	d.Size, d.Status, d.Verified = len(body), Waiting, true
-	b.setPending(d.ID, true, true)
-	err := b.db.Batch(func(tx *bbolt.Tx) error {
+	in.setPending(d.ID, true, true)
+	err := in.db.Batch(func(tx *bbolt.Tx) error {
 		if err := tx.Bucket(bodiesBucket).Put([]byte(d.ID), body); err != nil {
 			return err
 		}
@@ -167,10 +167,10 @@ func (b *Inbox) Keep(d *Delivery, body []byte) error {
 		if err := addToTotals(tx, 1, int64(len(body))); err != nil {
 			return err
 		}
-		return b.expire(tx, d.At)
+		return in.expire(tx, d.At)
 	})
 	if err != nil {
-		b.setPending(d.ID, false, false)
+		in.setPending(d.ID, false, false)
 		return fmt.Errorf("store delivery: %w", err)
 	}
 	return nil
@@ -178,17 +178,17 @@ func (b *Inbox) Keep(d *Delivery, body []byte) error {
 
 // Refuse stores an unauthenticated delivery and the reason for rejecting it, without its body, and sets its ID and
 // time. Above the rate limit it does nothing.
-func (b *Inbox) Refuse(d *Delivery, reason string) error {
-	if !b.limit.Allow() {
+func (in *Inbox) Refuse(d *Delivery, reason string) error {
+	if !in.limiter.Allow() {
 		return nil
 	}
-	b.assignID(d)
+	in.assignID(d)
 	d.Outcome = Outcome{Status: Refused, Reason: reason, SettledAt: d.At}
-	err := b.db.Batch(func(tx *bbolt.Tx) error {
+	err := in.db.Batch(func(tx *bbolt.Tx) error {
 		if err := put(tx, unverifiedBucket, d); err != nil {
 			return err
 		}
-		return b.expire(tx, d.At)
+		return in.expire(tx, d.At)
 	})
 	if err != nil {
 		return fmt.Errorf("store rejected delivery: %w", err)
@@ -198,16 +198,16 @@ func (b *Inbox) Refuse(d *Delivery, reason string) error {
 
 // Settle records the outcome of a stored delivery and releases the claim. If the status is still Waiting, the
 // Waiting method can return the delivery again. It is not an error if the delivery has been evicted.
-func (b *Inbox) Settle(id string, o Outcome) error {
-	return b.update(id, func(d *Delivery) {
+func (in *Inbox) Settle(id string, o Outcome) error {
+	return in.update(id, func(d *Delivery) {
 		o.SettledAt = time.Now().UTC()
 		d.Outcome = o
 	})
 }
 
 // Replayed is like Settle, for the outcome of a replay.
-func (b *Inbox) Replayed(id string, o Outcome) error {
-	return b.update(id, func(d *Delivery) {
+func (in *Inbox) Replayed(id string, o Outcome) error {
+	return in.update(id, func(d *Delivery) {
 		now := time.Now().UTC()
 		d.Replays, d.ReplayedAt = d.Replays+1, now
 		if o.Status == Known && d.Status == Accepted && o.Build == d.Build {
@@ -223,9 +223,9 @@ func (b *Inbox) Replayed(id string, o Outcome) error {
 
 // update modifies a stored delivery. If the write fails, the delivery stays pending on disk and in memory. That is
 // safe, because enqueuing is idempotent.
-func (b *Inbox) update(id string, modify func(*Delivery)) error {
+func (in *Inbox) update(id string, modify func(*Delivery)) error {
 	var status Status
-	err := b.db.Batch(func(tx *bbolt.Tx) error {
+	err := in.db.Batch(func(tx *bbolt.Tx) error {
 		d, err := find(tx, verifiedBucket, id)
 		if errors.Is(err, ErrNotFound) {
 			status = Failed
@@ -238,7 +238,7 @@ func (b *Inbox) update(id string, modify func(*Delivery)) error {
 		status = d.Status
 		return put(tx, verifiedBucket, &d)
 	})
-	b.setPending(id, err != nil || status == Waiting, false)
+	in.setPending(id, err != nil || status == Waiting, false)
 	if err != nil {
 		return fmt.Errorf("update delivery %s: %w", id, err)
 	}
@@ -246,8 +246,8 @@ func (b *Inbox) update(id string, modify func(*Delivery)) error {
 }
 
 // Find returns a delivery and its body. The body is nil if it was not stored.
-func (b *Inbox) Find(id string) (d Delivery, body []byte, err error) {
-	err = b.db.View(func(tx *bbolt.Tx) error {
+func (in *Inbox) Find(id string) (d Delivery, body []byte, err error) {
+	err = in.db.View(func(tx *bbolt.Tx) error {
 		if d, err = find(tx, verifiedBucket, id); errors.Is(err, ErrNotFound) {
 			d, err = find(tx, unverifiedBucket, id)
 			return err

@@ -27,9 +27,9 @@ func (f Filter) matches(d *Delivery) bool {
 }
 
 // List returns the matching deliveries, newest first.
-func (b *Inbox) List(f Filter) ([]Delivery, error) {
+func (in *Inbox) List(f Filter) ([]Delivery, error) {
 	var found []Delivery
-	err := b.db.View(func(tx *bbolt.Tx) error {
+	err := in.db.View(func(tx *bbolt.Tx) error {
 		for _, bucket := range [][]byte{verifiedBucket, unverifiedBucket} {
 			n := 0
 			c := tx.Bucket(bucket).Cursor()
@@ -75,53 +75,53 @@ func Newest(all []Delivery, limit int) []Delivery {
 
 // Waiting claims and returns the oldest unclaimed pending delivery with an ID greater than after. The caller holds
 // the claim until Settle. ok is false if there is no such delivery.
-func (b *Inbox) Waiting(after string) (d Delivery, body []byte, ok bool, err error) {
+func (in *Inbox) Waiting(after string) (d Delivery, body []byte, ok bool, err error) {
 	for {
-		id := b.claimNext(after)
+		id := in.claimNext(after)
 		if id == "" {
 			return d, nil, false, nil
 		}
-		d, body, err = b.Find(id)
+		d, body, err = in.Find(id)
 		if errors.Is(err, ErrNotFound) { // evicted
-			b.setPending(id, false, false)
+			in.setPending(id, false, false)
 			continue
 		}
 		if err != nil {
-			b.setPending(id, true, false)
+			in.setPending(id, true, false)
 		}
 		return d, body, err == nil, err
 	}
 }
 
-func (b *Inbox) claimNext(after string) (id string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for waiting, claimed := range b.waiting {
-		if !claimed && waiting > after && (id == "" || waiting < id) {
-			id = waiting
+func (in *Inbox) claimNext(after string) (id string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for candidate, claimed := range in.waiting {
+		if !claimed && candidate > after && (id == "" || candidate < id) {
+			id = candidate
 		}
 	}
 	if id != "" {
-		b.waiting[id] = true
+		in.waiting[id] = true
 	}
 	return id
 }
 
 // Wakes returns a channel that is signaled when a pending delivery becomes unclaimed.
-func (b *Inbox) Wakes() <-chan struct{} { return b.wakes }
+func (in *Inbox) Wakes() <-chan struct{} { return in.wakes }
 
 // setPending records whether a delivery is pending and whether it is claimed.
-func (b *Inbox) setPending(id string, pending, claimed bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (in *Inbox) setPending(id string, pending, claimed bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	if !pending {
-		delete(b.waiting, id)
+		delete(in.waiting, id)
 		return
 	}
-	b.waiting[id] = claimed
+	in.waiting[id] = claimed
 	if !claimed {
 		select {
-		case b.wakes <- struct{}{}:
+		case in.wakes <- struct{}{}:
 		default: // a signal is already pending
 		}
 	}

@@ -12,11 +12,11 @@ const maxInFlight = 4
 // lane identifies notifications that must be delivered in order.
 type lane struct{ target, subject string }
 
-func laneOf(l *fsm.NotificationTarget, n *fsm.Notification) lane {
-	if l.Kind == fsm.KindWebhook {
-		return lane{l.Name, n.Build.Key}
+func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
+	if target.Kind == fsm.KindWebhook {
+		return lane{target.Name, n.Build.Key}
 	}
-	return lane{l.Name, n.StatusSlot()}
+	return lane{target.Name, n.StatusSlot()}
 }
 
 // Due returns the notifications to post now. busy holds the lanes with a request in flight. next is the time until
@@ -26,41 +26,41 @@ func laneOf(l *fsm.NotificationTarget, n *fsm.Notification) lane {
 // remaining notifications then follow.
 func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notification, next time.Duration) {
 	next = time.Hour
-	for l := range s.NotificationTargets() {
-		wait := l.RestUntil.Sub(now)
+	for target := range s.NotificationTargets() {
+		wait := target.RestUntil.Sub(now)
 		if wait > fsm.MaxRetryAfter { // set by a leader whose clock was ahead
 			wait = 0
 		}
-		if l.Waiting > 0 && wait > 0 {
+		if target.Waiting > 0 && wait > 0 {
 			next = min(next, wait)
 		}
-		if wait <= 0 || !l.Spared {
-			due = append(due, dueForTarget(l, s, busy, wait > 0)...)
+		if wait <= 0 || !target.Spared {
+			due = append(due, dueForTarget(target, s, busy, wait > 0)...)
 		}
 	}
 	return due, next
 }
 
 // dueForTarget returns the notifications that are due for one target, oldest first.
-func dueForTarget(l *fsm.NotificationTarget, s *fsm.State, busy map[lane]bool, backingOff bool) (due []*fsm.Notification) {
+func dueForTarget(target *fsm.NotificationTarget, s *fsm.State, busy map[lane]bool, backingOff bool) (due []*fsm.Notification) {
 	free := maxInFlight
 	for b := range busy {
-		if b.target == l.Name {
+		if b.target == target.Name {
 			free--
 		}
 	}
 	var retry *fsm.Notification // after a failure, retry only one notification
 	visited := make(map[lane]bool)
-	for n := range s.Notifications(l.Name) {
+	for n := range s.Notifications(target.Name) {
 		if len(due) >= free {
 			return due
 		}
-		key := laneOf(l, n)
+		key := laneOf(target, n)
 		switch {
 		case n.Refused:
 			continue
 		case busy[key] || visited[key]:
-		case n.Tries == 0 || l.Fails == 0:
+		case n.Tries == 0 || target.Fails == 0:
 			due = append(due, n)
 		case !backingOff && (retry == nil || n.Tries < retry.Tries):
 			retry = n

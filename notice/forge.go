@@ -39,27 +39,27 @@ var forgeStates = map[fsm.TargetKind]map[fsm.Status]string{
 // maxDescription is GitHub's limit in characters, the lowest of the three forges.
 const maxDescription = 140
 
-func (p *Notifier) statusRequest(ctx context.Context, l *fsm.NotificationTarget, b *fsm.Build, token string) (*http.Request, error) {
+func (nt *Notifier) statusRequest(ctx context.Context, forge *fsm.NotificationTarget, b *fsm.Build, token string) (*http.Request, error) {
 	status := commitStatus{
-		State: forgeStates[l.Kind][cmp.Or(b.Verdict, b.Status)], TargetURL: fmt.Sprintf("%s/builds/%d", p.cfg.URL, b.ID),
+		State: forgeStates[forge.Kind][cmp.Or(b.Verdict, b.Status)], TargetURL: fmt.Sprintf("%s/builds/%d", nt.cfg.URL, b.ID),
 		Description: describe(b), Context: "narwhal/" + string(b.Commit.Event),
 	}
-	if l.Kind == fsm.KindGitLab {
+	if forge.Kind == fsm.KindGitLab {
 		status.Name, status.Context, status.Ref = status.Context, "", gitlabRef(b.Commit)
 	}
 	body, err := json.Marshal(status)
 	if err != nil {
 		return nil, fmt.Errorf("encode the status of build %d: %w", b.ID, err)
 	}
-	target, err := statusURL(l, b.Commit)
+	target, err := statusURL(forge, b.Commit)
 	if err != nil {
 		return nil, err
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(body))
 	if err != nil {
-		return nil, fmt.Errorf("create request for %s: %w", l.Short(), err)
+		return nil, fmt.Errorf("create request for %s: %w", forge.Short(), err)
 	}
-	switch l.Kind {
+	switch forge.Kind {
 	case fsm.KindGitLab:
 		req.Header.Set("PRIVATE-TOKEN", token)
 	case fsm.KindGitea:
@@ -85,16 +85,16 @@ func gitlabRef(c fsm.Commit) string {
 }
 
 // statusURL returns the URL to which a commit's status is posted.
-func statusURL(l *fsm.NotificationTarget, c fsm.Commit) (string, error) {
-	api, err := url.Parse(l.URL)
+func statusURL(target *fsm.NotificationTarget, c fsm.Commit) (string, error) {
+	api, err := url.Parse(target.URL)
 	if err != nil {
-		return "", fmt.Errorf("parse URL of forge %s: %w", l.Short(), err)
+		return "", fmt.Errorf("parse URL of forge %s: %w", target.Short(), err)
 	}
 	project := projectOf(api, c)
 	if project == "" {
-		return "", fmt.Errorf("forge %s: no repository path in %s", l.Short(), c.Address())
+		return "", fmt.Errorf("forge %s: no repository path in %s", target.Short(), c.Address())
 	}
-	if l.Kind == fsm.KindGitLab {
+	if target.Kind == fsm.KindGitLab {
 		return api.JoinPath("projects").String() + "/" + url.PathEscape(project) + "/statuses/" + url.PathEscape(c.SHA), nil
 	}
 	return api.JoinPath("repos", project, "statuses", c.SHA).String(), nil

@@ -26,7 +26,7 @@ type Config struct {
 	// Series is the namespace of message numbers; see cluster.Identity.
 	Series string
 	// Posted is called after each request with its start time, end time and result. It must not block. Optional.
-	Posted func(l *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, answer fsm.DeliveryResult)
+	Posted func(target *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, answer fsm.DeliveryResult)
 	Log    *slog.Logger
 }
 
@@ -41,9 +41,9 @@ type Notifier struct {
 	cfg    Config
 	client *http.Client
 
-	mu   sync.Mutex
-	busy map[lane]bool
-	free chan struct{} // signaled when a lane is released
+	mu       sync.Mutex
+	busy     map[lane]bool
+	released chan struct{} // signaled when a lane is released
 }
 
 // New returns a Notifier.
@@ -51,7 +51,7 @@ func New(cfg Config) *Notifier {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = maxInFlight
 	return &Notifier{
-		cfg: cfg, busy: make(map[lane]bool), free: make(chan struct{}, 1),
+		cfg: cfg, busy: make(map[lane]bool), released: make(chan struct{}, 1),
 		client: &http.Client{
 			Transport: transport, Timeout: postTimeout,
 			// Following a redirect could leak the secret to another host.
@@ -61,28 +61,28 @@ func New(cfg Config) *Notifier {
 }
 
 // Run delivers notifications until ctx is done. The caller cancels ctx when leadership ends.
-func (p *Notifier) Run(ctx context.Context) error {
+func (nt *Notifier) Run(ctx context.Context) error {
 	var posts sync.WaitGroup
-	defer p.client.CloseIdleConnections()
+	defer nt.client.CloseIdleConnections()
 	defer posts.Wait()
 	var seen *fsm.State
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		s, changed := p.cfg.Watch()
+		s, changed := nt.cfg.Watch()
 		if seen == nil || !s.SameNotifications(seen) {
 			var due []*fsm.Notification
 			var next time.Duration
-			seen, due, next = p.claimDue()
+			seen, due, next = nt.claimDue()
 			timer.Reset(next)
 			for _, n := range due {
-				l, _ := seen.NotificationTarget(n.To)
-				posts.Go(func() { p.deliver(ctx, l, n) })
+				target, _ := seen.NotificationTarget(n.To)
+				posts.Go(func() { nt.deliver(ctx, target, n) })
 			}
 		}
 		select {
 		case <-changed:
-		case <-p.free:
+		case <-nt.released:
 			seen = nil
 		case <-timer.C:
 			seen = nil
@@ -94,41 +94,41 @@ func (p *Notifier) Run(ctx context.Context) error {
 
 // claimDue returns the due notifications and marks their lanes busy. It reads the state under the lock, so the state
 // includes the result of every lane that has been released.
-func (p *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	s, _ = p.cfg.Watch()
-	due, next = Due(s, p.busy, time.Now())
+func (nt *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time.Duration) {
+	nt.mu.Lock()
+	defer nt.mu.Unlock()
+	s, _ = nt.cfg.Watch()
+	due, next = Due(s, nt.busy, time.Now())
 	for _, n := range due {
-		l, _ := s.NotificationTarget(n.To)
-		p.busy[laneOf(l, n)] = true
+		target, _ := s.NotificationTarget(n.To)
+		nt.busy[laneOf(target, n)] = true
 	}
 	return s, due, next
 }
 
 // release marks a lane as free.
-func (p *Notifier) release(key lane) {
-	p.mu.Lock()
-	delete(p.busy, key)
-	p.mu.Unlock()
+func (nt *Notifier) release(key lane) {
+	nt.mu.Lock()
+	delete(nt.busy, key)
+	nt.mu.Unlock()
 	select {
-	case p.free <- struct{}{}:
+	case nt.released <- struct{}{}:
 	default:
 	}
 }
 
 // deliver posts a notification and records the result.
-func (p *Notifier) deliver(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification) {
-	defer p.release(laneOf(l, n))
-	from := time.Now()
-	result := p.post(ctx, l, n)
+func (nt *Notifier) deliver(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification) {
+	defer nt.release(laneOf(target, n))
+	start := time.Now()
+	result := nt.post(ctx, target, n)
 	if ctx.Err() != nil {
 		return // the next leader sends it
 	}
-	if p.cfg.Posted != nil {
-		p.cfg.Posted(l, n, from, time.Now(), result)
+	if nt.cfg.Posted != nil {
+		nt.cfg.Posted(target, n, start, time.Now(), result)
 	}
-	log := p.cfg.Log.With("listener", l.Name, "build", n.Build.ID, "status", n.Build.Status, "http", result.Code)
+	log := nt.cfg.Log.With("listener", target.Name, "build", n.Build.ID, "status", n.Build.Status, "http", result.Code)
 	switch result.Fate {
 	case fsm.Rejected:
 		log.Warn("notification rejected; it is retried when the target is reconfigured", "reason", result.Text)
@@ -138,39 +138,39 @@ func (p *Notifier) deliver(ctx context.Context, l *fsm.NotificationTarget, n *fs
 		log.Debug("notification delivered")
 	}
 	record := fsm.Command{At: time.Now().UTC(), SettleNotice: &fsm.RecordDelivery{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: result}}
-	if _, err := p.cfg.Propose(ctx, record); err != nil && ctx.Err() == nil {
+	if _, err := nt.cfg.Propose(ctx, record); err != nil && ctx.Err() == nil {
 		log.Warn("cannot record the notification's result; it will be sent again", "error", err)
 		backoff.Sleep(ctx, recordRetryDelay)
 	}
 }
 
 // Test sends a test message to a webhook.
-func (p *Notifier) Test(ctx context.Context, l *fsm.NotificationTarget) fsm.DeliveryResult {
-	return p.post(ctx, l, &fsm.Notification{To: l.Name, At: time.Now().UTC()})
+func (nt *Notifier) Test(ctx context.Context, target *fsm.NotificationTarget) fsm.DeliveryResult {
+	return nt.post(ctx, target, &fsm.Notification{To: target.Name, At: time.Now().UTC()})
 }
 
-func (p *Notifier) post(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification) fsm.DeliveryResult {
-	secret, err := p.cfg.Open(l.SealedFor(), l.Sealed)
+func (nt *Notifier) post(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification) fsm.DeliveryResult {
+	secret, err := nt.cfg.Open(target.SealedFor(), target.Sealed)
 	if err != nil {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
-	req, err := p.request(ctx, l, n, secret)
+	req, err := nt.request(ctx, target, n, secret)
 	if err != nil {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "narwhal")
-	resp, err := p.client.Do(req)
+	resp, err := nt.client.Do(req)
 	if err != nil {
 		return classifyError(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	return classifyResponse(l, resp, secret)
+	return classifyResponse(target, resp, secret)
 }
 
-func (p *Notifier) request(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification, secret string) (*http.Request, error) {
-	if l.Kind == fsm.KindWebhook {
-		return p.webhookRequest(ctx, l, n, secret)
+func (nt *Notifier) request(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, secret string) (*http.Request, error) {
+	if target.Kind == fsm.KindWebhook {
+		return nt.webhookRequest(ctx, target, n, secret)
 	}
-	return p.statusRequest(ctx, l, n.Build, secret)
+	return nt.statusRequest(ctx, target, n.Build, secret)
 }

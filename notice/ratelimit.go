@@ -29,10 +29,10 @@ func rateLimited(resp *http.Response, body []byte) bool {
 
 // rateLimitWait returns how long to pause requests to a target that reported a rate limit. If it returns 0, only the
 // normal backoff applies.
-func rateLimitWait(l *fsm.NotificationTarget, header http.Header) time.Duration {
+func rateLimitWait(target *fsm.NotificationTarget, header http.Header) time.Duration {
 	wait := requestedWait(header)
-	if wait == 0 && l.Kind == fsm.KindGitHub {
-		return time.Minute << min(l.Fails, 3) // GitHub asks for at least a minute, and longer each time
+	if wait == 0 && target.Kind == fsm.KindGitHub {
+		return time.Minute << min(target.Fails, 3) // GitHub asks for at least a minute, and longer each time
 	}
 	return wait
 }

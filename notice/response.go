@@ -31,7 +31,7 @@ func classifyError(err error) fsm.DeliveryResult {
 }
 
 // classifyResponse decides whether a notification was delivered, should be retried or was rejected permanently.
-func classifyResponse(l *fsm.NotificationTarget, resp *http.Response, secret string) fsm.DeliveryResult {
+func classifyResponse(target *fsm.NotificationTarget, resp *http.Response, secret string) fsm.DeliveryResult {
 	result := fsm.DeliveryResult{Code: resp.StatusCode, Fate: fsm.Delivered}
 	if resp.StatusCode/100 == 2 {
 		return result
@@ -43,11 +43,11 @@ func classifyResponse(l *fsm.NotificationTarget, resp *http.Response, secret str
 	switch {
 	case resp.StatusCode/100 == 3:
 		result.Fate, result.Text = fsm.Rejected, "redirects are not followed; set the URL to the redirect's target"
-	case l.Kind == fsm.KindGitLab && strings.Contains(message, "Cannot transition status"):
+	case target.Kind == fsm.KindGitLab && strings.Contains(message, "Cannot transition status"):
 		result.Fate, result.Text = fsm.Delivered, "" // already set, by a leader that failed before recording it
 	case rateLimited(resp, body):
-		result.Fate, result.Spare = fsm.DeliveryFailed, rateLimitWait(l, resp.Header)
-	case transient(l, resp.StatusCode):
+		result.Fate, result.Spare = fsm.DeliveryFailed, rateLimitWait(target, resp.Header)
+	case transient(target, resp.StatusCode):
 		result.Fate, result.Spare = fsm.DeliveryFailed, requestedWait(resp.Header)
 	default:
 		result.Fate = fsm.Rejected
@@ -57,9 +57,9 @@ func classifyResponse(l *fsm.NotificationTarget, resp *http.Response, secret str
 
 // transient reports whether a retry can succeed after an error status. For a webhook only 410 is
 // final, because a receiver that is being deployed can return anything.
-func transient(l *fsm.NotificationTarget, code int) bool {
+func transient(target *fsm.NotificationTarget, code int) bool {
 	switch {
-	case l.Kind == fsm.KindWebhook:
+	case target.Kind == fsm.KindWebhook:
 		return code != http.StatusGone
 	case code == http.StatusNotImplemented, code == http.StatusHTTPVersionNotSupported:
 		return false
@@ -76,8 +76,8 @@ func errorMessage(body []byte) string {
 	}
 	text := string(body)
 	if json.Unmarshal(body, &parsed) == nil {
-		message, plain := parsed.Message.(string)
-		if !plain && parsed.Message != nil {
+		message, isString := parsed.Message.(string)
+		if !isString && parsed.Message != nil {
 			inner, err := json.Marshal(parsed.Message)
 			if err == nil {
 				message = string(inner)

@@ -49,14 +49,14 @@ const (
 	HeaderSignature = webhooksig.HeaderSignature
 )
 
-func (p *Notifier) webhookRequest(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification, key string) (*http.Request, error) {
-	m := Message{Version: 1, Type: "test", Cluster: p.cfg.Cluster, At: n.At}
-	id := p.cfg.Series + "-test-" + strconv.FormatInt(n.At.UnixNano(), 10)
+func (nt *Notifier) webhookRequest(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, key string) (*http.Request, error) {
+	m := Message{Version: 1, Type: "test", Cluster: nt.cfg.Cluster, At: n.At}
+	id := nt.cfg.Series + "-test-" + strconv.FormatInt(n.At.UnixNano(), 10)
 	if b := n.Build; b != nil {
 		c := &b.Commit
-		m.Type, id = "build", p.cfg.Series+"-"+strconv.FormatUint(n.Seq, 10)
+		m.Type, id = "build", nt.cfg.Series+"-"+strconv.FormatUint(n.Seq, 10)
 		m.Build = &Build{
-			ID: b.ID, URL: fmt.Sprintf("%s/builds/%d", p.cfg.URL, b.ID), Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: c.Event,
+			ID: b.ID, URL: fmt.Sprintf("%s/builds/%d", nt.cfg.URL, b.ID), Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: c.Event,
 			PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, Status: b.Status, Cause: b.Cause, Reason: b.Message,
 			RetryOf: b.RetryOf, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt, EndedAt: b.EndedAt,
 		}
@@ -65,14 +65,14 @@ func (p *Notifier) webhookRequest(ctx context.Context, l *fsm.NotificationTarget
 	if err != nil {
 		return nil, fmt.Errorf("encode message %s: %w", id, err)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, l.URL, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target.URL, bytes.NewReader(body))
 	if err != nil {
-		return nil, fmt.Errorf("create request for webhook %s: %w", l.Short(), err)
+		return nil, fmt.Errorf("create request for webhook %s: %w", target.Short(), err)
 	}
-	at := strconv.FormatInt(time.Now().Unix(), 10)
+	timestamp := strconv.FormatInt(time.Now().Unix(), 10)
 	req.Header.Set(HeaderID, id)
-	req.Header.Set(HeaderTimestamp, at)
-	req.Header.Set(HeaderSignature, Sign(key, id, at, body))
+	req.Header.Set(HeaderTimestamp, timestamp)
+	req.Header.Set(HeaderSignature, Sign(key, id, timestamp, body))
 	return req, nil
 }
 

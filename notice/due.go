@@ -22,8 +22,8 @@ func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 // Due returns the notifications to post now. busy holds the lanes with a request in flight. next is the time until
 // another notification becomes due if the state does not change.
 //
-// A first attempt is made immediately, even if the target has just failed. If the target has recovered, the
-// remaining notifications then follow.
+// The first attempt of a notification is made immediately, even if the target has just failed. If that attempt
+// succeeds, the target's other pending notifications become due.
 func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notification, next time.Duration) {
 	next = time.Hour
 	for target := range s.NotificationTargets() {

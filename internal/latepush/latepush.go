@@ -19,13 +19,13 @@ import (
 
 const (
 	// orderedSince is the state version from which fsm.Apply orders pushes by their previous SHA.
-	orderedSince = 6
+	minOrderedVersion = 6
 	// lateAfter is the age from which a webhook counts as delayed.
 	lateAfter = 10 * time.Second
 	// clockSlack absorbs differences between the clocks of the nodes that receive webhooks.
-	clockSlack = time.Second
+	maxClockSkew = time.Second
 	// lookWithin leaves most of a webhook's time to the proposal.
-	lookWithin = 2 * time.Second
+	listRefsTimeout = 2 * time.Second
 )
 
 // Detector recognizes late pushes on the leader.
@@ -40,17 +40,17 @@ func (d Detector) Late(ctx context.Context, add *fsm.AddBuild) bool {
 	if time.Since(add.Commit.ReceivedAt) < lateAfter {
 		return false
 	}
-	head, ok := otherHead(d.State(), add)
+	head, ok := conflictingHead(d.State(), add)
 	return ok && d.isHead(ctx, &add.Commit, head)
 }
 
 // unordered reports whether c came from a webhook and fsm.Apply cannot order it.
 func unordered(s *fsm.State, c *fsm.Commit) bool {
-	return !c.ReceivedAt.IsZero() && (c.Previous == "" || s.Version() < orderedSince)
+	return !c.ReceivedAt.IsZero() && (c.Previous == "" || s.Version() < minOrderedVersion)
 }
 
 // otherHead returns the recorded head of the ref of a new, unordered push that does not follow it.
-func otherHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
+func conflictingHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
 	c := &add.Commit
 	if _, built := s.BuildByKey(add.Key); built || !unordered(s, c) {
 		return "", false
@@ -65,7 +65,7 @@ func otherHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
 
 // isHead reports whether the remote confirms that c's ref points to sha.
 func (d Detector) isHead(ctx context.Context, c *fsm.Commit, sha string) bool {
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	ctx, cancel := context.WithTimeout(ctx, listRefsTimeout)
 	defer cancel()
 	found, err := d.Look(ctx, c.CloneURL)
 	return err == nil && slices.Contains(found, heads.Head{Ref: c.Ref, SHA: sha})
@@ -88,7 +88,7 @@ type Filter struct {
 // is agent.ErrLate.
 func (f Filter) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	s, first := f.Detector.State(), commands[0].AddBuild
-	if head, ok := overtakingHead(s, first); ok && f.Detector.isHead(ctx, &first.Commit, head) {
+	if head, ok := newerHead(s, first); ok && f.Detector.isHead(ctx, &first.Commit, head) {
 		return []fsm.Result{{Err: agent.ErrLate}}, nil
 	}
 	n := 1
@@ -99,22 +99,22 @@ func (f Filter) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm
 }
 
 // mayBeLate reports whether add must be checked after the commands before it are applied.
-func mayBeLate(s *fsm.State, before []fsm.Command, add *fsm.AddBuild) bool {
+func mayBeLate(s *fsm.State, earlier []fsm.Command, add *fsm.AddBuild) bool {
 	c := &add.Commit
 	if !unordered(s, c) {
 		return false
 	}
-	_, overtaken := overtakingHead(s, add)
-	return overtaken || slices.ContainsFunc(before, func(cmd fsm.Command) bool {
+	_, hasNewerHead := newerHead(s, add)
+	return hasNewerHead || slices.ContainsFunc(earlier, func(cmd fsm.Command) bool {
 		other := &cmd.AddBuild.Commit
-		return other.Repo == c.Repo && other.Ref == c.Ref && overtakes(other.ReceivedAt, c)
+		return other.Repo == c.Repo && other.Ref == c.Ref && isNewerPush(other.ReceivedAt, c)
 	})
 }
 
 // overtakingHead is otherHead for a head that was reported after add.
-func overtakingHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
+func newerHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
 	head := add.Commit
-	if head.SHA, ok = otherHead(s, add); !ok {
+	if head.SHA, ok = conflictingHead(s, add); !ok {
 		return "", false
 	}
 	b, ok := s.BuildByKey(head.Key())
@@ -125,11 +125,11 @@ func overtakingHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
 	if reported.IsZero() { // it was found on the remote
 		reported = b.CreatedAt
 	}
-	return head.SHA, overtakes(reported, &add.Commit)
+	return head.SHA, isNewerPush(reported, &add.Commit)
 }
 
 // overtakes reports whether a push that was received at a given time is later than c.
-func overtakes(received time.Time, c *fsm.Commit) bool {
+func isNewerPush(received time.Time, c *fsm.Commit) bool {
 	gap := received.Sub(c.ReceivedAt)
-	return gap >= clockSlack || gap > 0 && time.Since(c.ReceivedAt) >= lateAfter
+	return gap >= maxClockSkew || gap > 0 && time.Since(c.ReceivedAt) >= lateAfter
 }

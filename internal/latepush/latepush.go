@@ -1,8 +1,8 @@
-// Package latepush drops delayed pushes that the replicated state cannot order by itself: those
-// without a previous SHA, and all pushes while the cluster has a node of an older version.
+// Package latepush drops delayed pushes that the replicated state cannot order by itself: pushes without a previous
+// SHA, and all pushes while the cluster has a node of an older version.
 //
-// Invariant: a push is dropped only if the remote confirms that the recorded head of its ref,
-// another commit, is still the head. In doubt it is built.
+// Invariant: a push is dropped only if the state records a different commit as the head of its ref, and the remote
+// confirms that this commit is still the head. Otherwise the push is built.
 //
 // Start reading at Detector.Late.
 package latepush
@@ -18,13 +18,14 @@ import (
 )
 
 const (
-	// orderedSince is the state version from which fsm.Apply orders pushes by their previous SHA.
+	// minOrderedVersion is the first state version in which fsm.Apply orders pushes by their previous SHA.
 	minOrderedVersion = 6
 	// lateAfter is the age from which a webhook counts as delayed.
 	lateAfter = 10 * time.Second
-	// clockSlack absorbs differences between the clocks of the nodes that receive webhooks.
+	// maxClockSkew is the tolerated difference between the clocks of the nodes that receive webhooks.
 	maxClockSkew = time.Second
-	// lookWithin leaves most of a webhook's time to the proposal.
+	// listRefsTimeout limits the query to the remote. It is short, so that the proposal can finish before the
+	// webhook times out.
 	listRefsTimeout = 2 * time.Second
 )
 
@@ -35,7 +36,8 @@ type Detector struct {
 	Look func(ctx context.Context, cloneURL string) ([]heads.Head, error)
 }
 
-// Late reports whether a push waited at its node while a later push to its ref was built.
+// Late reports whether a push was delayed on the node that received it, while a later push to the same ref was
+// built.
 func (d Detector) Late(ctx context.Context, add *fsm.AddBuild) bool {
 	if time.Since(add.Commit.ReceivedAt) < lateAfter {
 		return false
@@ -49,7 +51,8 @@ func unordered(s *fsm.State, c *fsm.Commit) bool {
 	return !c.ReceivedAt.IsZero() && (c.Previous == "" || s.Version() < minOrderedVersion)
 }
 
-// otherHead returns the recorded head of the ref of a new, unordered push that does not follow it.
+// conflictingHead returns the recorded head of the push's ref, if that head is neither the pushed commit nor the
+// commit before the push. ok is false if the push already has a build or fsm.Apply can order it.
 func conflictingHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
 	c := &add.Commit
 	if _, built := s.BuildByKey(add.Key); built || !unordered(s, c) {
@@ -71,14 +74,14 @@ func (d Detector) isHead(ctx context.Context, c *fsm.Commit, sha string) bool {
 	return err == nil && slices.Contains(found, heads.Head{Ref: c.Ref, SHA: sha})
 }
 
-// Proposer is the log as RabbitMQ's consumer needs it.
+// Proposer is the interface through which the RabbitMQ consumer writes to the replicated log.
 type Proposer interface {
 	agent.Proposer
 	agent.BatchProposer
 }
 
-// Filter is the Proposer of RabbitMQ's consumer. The age of a message says little there, because a
-// backlog is old but in order. Filter asks the remote only about a push that another has overtaken.
+// Filter is the Proposer of the RabbitMQ consumer. A message's age does not show that it is late, because a backlog
+// is old but in order. Filter therefore queries the remote only if a newer push to the same ref has been built.
 type Filter struct {
 	Proposer
 	Detector Detector
@@ -98,7 +101,7 @@ func (f Filter) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm
 	return f.Proposer.ProposeBatch(ctx, commands[:n])
 }
 
-// mayBeLate reports whether add must be checked after the commands before it are applied.
+// mayBeLate reports whether the check of add must wait until the earlier commands are applied.
 func mayBeLate(s *fsm.State, earlier []fsm.Command, add *fsm.AddBuild) bool {
 	c := &add.Commit
 	if !unordered(s, c) {
@@ -111,7 +114,7 @@ func mayBeLate(s *fsm.State, earlier []fsm.Command, add *fsm.AddBuild) bool {
 	})
 }
 
-// overtakingHead is otherHead for a head that was reported after add.
+// newerHead is like conflictingHead, but ok is true only if the head was reported later than add.
 func newerHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
 	head := add.Commit
 	if head.SHA, ok = conflictingHead(s, add); !ok {
@@ -122,13 +125,13 @@ func newerHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
 		return "", false
 	}
 	reported := b.Commit.ReceivedAt
-	if reported.IsZero() { // it was found on the remote
+	if reported.IsZero() { // catch-up found the head; there was no webhook
 		reported = b.CreatedAt
 	}
 	return head.SHA, isNewerPush(reported, &add.Commit)
 }
 
-// overtakes reports whether a push that was received at a given time is later than c.
+// isNewerPush reports whether a push received at the given time is newer than c.
 func isNewerPush(received time.Time, c *fsm.Commit) bool {
 	gap := received.Sub(c.ReceivedAt)
 	return gap >= maxClockSkew || gap > 0 && time.Since(c.ReceivedAt) >= lateAfter

@@ -47,38 +47,38 @@ type traceIDHandler struct {
 	hasID   bool // the ID is already among the handler's attributes
 }
 
-func (t traceIDHandler) Handle(ctx context.Context, r slog.Record) error {
-	if !t.hasID {
+func (h traceIDHandler) Handle(ctx context.Context, r slog.Record) error {
+	if !h.hasID {
 		r.Attrs(func(a slog.Attr) bool {
-			id, ok := t.traceID(a)
+			id, ok := h.traceID(a)
 			if ok {
 				r.AddAttrs(id)
 			}
 			return !ok
 		})
 	}
-	return t.Handler.Handle(ctx, r)
+	return h.Handler.Handle(ctx, r)
 }
 
 // traceID returns the trace_id attribute for an attribute that names a build (42), a job (42.1) or an attempt (42.1#2).
-func (t traceIDHandler) traceID(a slog.Attr) (slog.Attr, bool) {
+func (h traceIDHandler) traceID(a slog.Attr) (slog.Attr, bool) {
 	if a.Key != "build" && a.Key != "job" && a.Key != "attempt" {
 		return slog.Attr{}, false
 	}
 	text, _, _ := strings.Cut(a.Value.String(), ".")
 	id, err := strconv.ParseUint(text, 10, 64)
-	return slog.String("trace_id", t.cluster.Trace(fsm.BuildID(id)).String()), err == nil
+	return slog.String("trace_id", h.cluster.Trace(fsm.BuildID(id)).String()), err == nil
 }
 
-func (t traceIDHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+func (h traceIDHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	for _, a := range attrs {
-		if id, ok := t.traceID(a); ok && !t.hasID {
-			t.hasID, attrs = true, append(slices.Clip(attrs), id)
+		if id, ok := h.traceID(a); ok && !h.hasID {
+			h.hasID, attrs = true, append(slices.Clip(attrs), id)
 		}
 	}
-	return traceIDHandler{t.Handler.WithAttrs(attrs), t.cluster, t.hasID}
+	return traceIDHandler{h.Handler.WithAttrs(attrs), h.cluster, h.hasID}
 }
 
-func (t traceIDHandler) WithGroup(name string) slog.Handler {
-	return traceIDHandler{t.Handler.WithGroup(name), t.cluster, t.hasID}
+func (h traceIDHandler) WithGroup(name string) slog.Handler {
+	return traceIDHandler{h.Handler.WithGroup(name), h.cluster, h.hasID}
 }

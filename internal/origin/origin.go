@@ -35,19 +35,19 @@ type Sender struct {
 //
 // A repository that is only a local directory can be built from another one with the cluster's own
 // token. That token is stored on the nodes, so its holder already has access to their files.
-func Check(s *fsm.State, c fsm.Commit, from Sender) error {
+func Check(s *fsm.State, c fsm.Commit, sender Sender) error {
 	requested := parse(c.CloneURL)
-	matches := func(known string) bool { return requested.matches(parse(known), c.Repo) }
-	known := knownURLs(s, c)
+	matches := func(urls string) bool { return requested.matches(parse(urls), c.Repo) }
+	urls := knownURLs(s, c)
 	switch {
-	case slices.ContainsFunc(known, matches):
+	case slices.ContainsFunc(urls, matches):
 		return nil
-	case from.Token == fsm.ByAdmin && len(known) == 1 && requested.scheme == "file" && parse(known[0]).scheme == "file":
+	case sender.Token == fsm.ByAdmin && len(urls) == 1 && requested.scheme == "file" && parse(urls[0]).scheme == "file":
 		return nil
-	case len(known) > 0:
+	case len(urls) > 0:
 		return fmt.Errorf("%w: %s is at %s, not at %.200q; use that host and path",
-			ErrMismatch, c.Repo, strings.Join(known, " and "), c.CloneURL)
-	case from.KnownOnly:
+			ErrMismatch, c.Repo, strings.Join(urls, " and "), c.CloneURL)
+	case sender.KnownOnly:
 		return NameMismatchError(c)
 	}
 	for r := range s.Remotes() {
@@ -85,8 +85,8 @@ func knownURLs(s *fsm.State, c fsm.Commit) []string {
 		}
 		fromForge := past.Forge != "" && !past.Unverified
 		// A request that is newer than every webhook has passed this check. A retry has not.
-		accepted := len(fromForges) == 0 && b.RetryOf == 0
-		if past.CloneURL == c.CloneURL && (fromForge || accepted) {
+		alreadyChecked := len(fromForges) == 0 && b.RetryOf == 0
+		if past.CloneURL == c.CloneURL && (fromForge || alreadyChecked) {
 			return []string{c.CloneURL}
 		}
 		if fromForge && !slices.Contains(fromForges, past.CloneURL) {

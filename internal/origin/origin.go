@@ -1,7 +1,7 @@
-// Package origin decides whether an API request may name a clone URL for a repository.
+// Package origin decides whether an API request may use a clone URL for a repository.
 //
-// Invariant: only a forge's signed webhook adds a server to a repository that the cluster
-// already knows. A request can only name the location of a new repository.
+// Invariant: once the cluster knows a repository, only a signed webhook from a forge can give it a clone URL on
+// another server. An API request can choose the clone URL only for a new repository.
 //
 // Start reading at Check.
 package origin
@@ -23,18 +23,20 @@ var ErrMismatch = errors.New("clone_url does not belong to the repository")
 type Sender struct {
 	// Token is the name of the API token. It is empty for a signed request.
 	Token string
-	// KnownOnly is true if the sender may not create a repository with this clone URL.
+	// KnownOnly is true if the sender may build only repositories that the cluster already knows, and may not create
+	// one with this clone URL.
 	KnownOnly bool
 }
 
 // Check returns an error that wraps ErrMismatch if a request may not build c from c.CloneURL.
 //
-// The URL of a known repository must have the host and path of one of its webhooks, or of its
-// first build if it has had no webhook. A new repository can have any URL that webhooks have not
-// shown to be another repository's.
+// For a known repository, the URL must have the same host and path as the URL in one of the repository's webhooks.
+// If there has been no webhook, it must match the URL of the repository's first build. A new repository can have any
+// URL, except a URL that a webhook has reported for another repository.
 //
-// A repository that is only a local directory can be built from another one with the cluster's own
-// token. That token is stored on the nodes, so its holder already has access to their files.
+// There is one exception. If a repository's only URL is a local directory, a request with the cluster's admin token
+// may use a different local directory. The admin token is stored on the nodes, so its holder already has access to
+// their files.
 func Check(s *fsm.State, c fsm.Commit, sender Sender) error {
 	requested := parse(c.CloneURL)
 	matches := func(urls string) bool { return requested.matches(parse(urls), c.Repo) }
@@ -58,20 +60,21 @@ func Check(s *fsm.State, c fsm.Commit, sender Sender) error {
 	return nil
 }
 
-// NotNamed returns the error for a new repository whose clone URL must have its name, and does not.
+// NameMismatchError returns the error for a new repository whose clone URL is rejected because its path differs from
+// the repository's name.
 func NameMismatchError(c fsm.Commit) error {
 	return fmt.Errorf("%w: the path of %.200q is not %s; correct it, or start the first build with a token "+
 		"for all repositories", ErrMismatch, c.CloneURL, c.Repo)
 }
 
-// Named reports whether the path of c.CloneURL is the repository's name.
+// Named reports whether the path of c.CloneURL equals the repository's name, ignoring case and a ".git" suffix.
 func Named(c fsm.Commit) bool {
 	return strings.EqualFold(strings.TrimSuffix(parse(c.CloneURL).path, ".git"), c.Repo)
 }
 
-// knownURLs returns the clone URLs that c's repository is known by. Names are compared without
-// case, as on the forges. It stops at the first URL that equals c.CloneURL, so that the usual
-// request does not read the whole history.
+// knownURLs returns the clone URLs that the state records for c's repository. Repository names are compared
+// case-insensitively, as on the forges. It returns as soon as it finds a trusted URL that equals c.CloneURL, so that
+// a typical request does not scan the whole build history.
 func knownURLs(s *fsm.State, c fsm.Commit) []string {
 	if r, ok := s.Remote(c.Repo); ok && r.Forge != "" && r.CloneURL == c.CloneURL {
 		return []string{c.CloneURL}
@@ -84,7 +87,8 @@ func knownURLs(s *fsm.State, c fsm.Commit) []string {
 			continue
 		}
 		fromForge := past.Forge != "" && !past.Unverified
-		// A request that is newer than every webhook has passed this check. A retry has not.
+		// Builds are visited newest first. If no webhook for the repository is newer than this build, its URL has
+		// already passed Check. Retries do not count, because they reuse an old URL without calling Check.
 		alreadyChecked := len(fromForges) == 0 && b.RetryOf == 0
 		if past.CloneURL == c.CloneURL && (fromForge || alreadyChecked) {
 			return []string{c.CloneURL}
@@ -103,8 +107,8 @@ func knownURLs(s *fsm.State, c fsm.Commit) []string {
 	return []string{oldest}
 }
 
-// remoteURLs returns the repository's recorded remotes, which outlast its builds: those that a
-// forge reported, and the others.
+// remoteURLs returns the clone URLs of the repository's recorded remotes, which are kept after its builds are
+// pruned. fromForges holds the URLs that a forge reported, and others holds the rest.
 func remoteURLs(s *fsm.State, repo string) (fromForges, others []string) {
 	for r := range s.Remotes() {
 		switch {
@@ -122,7 +126,7 @@ func remoteURLs(s *fsm.State, repo string) (fromForges, others []string) {
 type location struct {
 	scheme, host string
 	port         string // empty for the scheme's default
-	path         string // without surrounding slashes and ".git"
+	path         string // no surrounding slashes; ".git" is removed, except in file URLs
 }
 
 var defaultPorts = map[string]string{"https": "443", "http": "80", "ssh": "22", "git": "9418"}
@@ -137,13 +141,13 @@ func parse(cloneURL string) location {
 	if l.port == defaultPorts[l.scheme] {
 		l.port = ""
 	}
-	if l.path = strings.Trim(u.Path, "/"); l.scheme != "file" { // api and api.git are two directories
+	if l.path = strings.Trim(u.Path, "/"); l.scheme != "file" { // file URLs keep ".git": api and api.git are different directories
 		l.path = strings.TrimSuffix(strings.ToLower(l.path), ".git")
 	}
 	return l
 }
 
-// matches reports whether l is the repository at known.
+// matches reports whether l and known refer to the same repository. repo is the repository's name.
 func (l location) matches(known location, repo string) bool {
 	if l.path == "" || l.host != known.host || (l.scheme == "file") != (known.scheme == "file") {
 		return false

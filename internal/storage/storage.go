@@ -102,16 +102,16 @@ type Storage struct {
 func Open(dir string, cfg Config, deps Deps, log *slog.Logger) (*Storage, error) {
 	s := &Storage{dir: dir, cfg: cfg, deps: deps, corrupt: make(corruptBlobs, 64), log: log}
 	// Blobs that unfinished builds still need are evicted last. A node without the Raft log knows of none.
-	needed := func() map[string]bool { return deps.State().Needed() }
+	neededDigests := func() map[string]bool { return deps.State().Needed() }
 	var err error
 	s.Bundles, err = bundle.Open(bundle.Config{
-		Dir: filepath.Join(dir, "bundles"), Needed: needed, Fetch: deps.Peers.FetchBundle,
+		Dir: filepath.Join(dir, "bundles"), Needed: neededDigests, Fetch: deps.Peers.FetchBundle,
 	}, log)
 	if err != nil {
 		return nil, err
 	}
 	s.Archives, err = s.openStore(fsm.BlobArchive, blob.Config{
-		Dir: filepath.Join(dir, "blobs"), Budget: cfg.ArchiveBudget, Needed: needed, Limit: MaxArchiveSize,
+		Dir: filepath.Join(dir, "blobs"), Budget: cfg.ArchiveBudget, Needed: neededDigests, Limit: MaxArchiveSize,
 	})
 	if err != nil {
 		return nil, err

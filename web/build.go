@@ -148,10 +148,10 @@ func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
 			c.ExplainError = fmt.Sprintf("Wait reason unavailable: %s.", err)
 		}
 	}
-	for _, x := range found.Jobs {
-		c := cards[x.Job]
-		c.More = max(0, len(x.Reasons)-maxReasons)
-		c.Reasons = x.Reasons[:len(x.Reasons)-c.More]
+	for _, explanation := range found.Jobs {
+		c := cards[explanation.Job]
+		c.More = max(0, len(explanation.Reasons)-maxReasons)
+		c.Reasons = explanation.Reasons[:len(explanation.Reasons)-c.More]
 	}
 }
 

@@ -118,7 +118,7 @@ func nodeStatus(n *api.Node) statusLabel {
 
 func resourceBars(reserved, capacity pipeline.Resources, used *api.NodeUsage) []resourceBar {
 	gib := func(bytes int64) string { return formatGiB(bytes) + " GiB" }
-	all := []resourceBar{
+	bars := []resourceBar{
 		{Name: "CPU", Reserved: formatCores(reserved.CPU) + " of " + formatCores(capacity.CPU),
 			ReservedPercent: percent(reserved.CPU, capacity.CPU)},
 		{Name: "Memory", Reserved: formatGiB(reserved.Memory) + " of " + gib(capacity.Memory),
@@ -127,15 +127,15 @@ func resourceBars(reserved, capacity pipeline.Resources, used *api.NodeUsage) []
 			ReservedPercent: percent(reserved.Disk, capacity.Disk)},
 	}
 	if used != nil {
-		all[0].Used, all[0].UsedPercent = formatCores(used.CPU)+" used", percent(used.CPU, capacity.CPU)
-		all[1].Used, all[1].UsedPercent = gib(used.Memory)+" used", percent(used.Memory, capacity.Memory)
+		bars[0].Used, bars[0].UsedPercent = formatCores(used.CPU)+" used", percent(used.CPU, capacity.CPU)
+		bars[1].Used, bars[1].UsedPercent = gib(used.Memory)+" used", percent(used.Memory, capacity.Memory)
 		// Disk capacity is the free space when the node started, so the used share is unknown.
-		all[2].Used, all[2].UsedPercent = gib(used.DiskFree)+" free", -1
+		bars[2].Used, bars[2].UsedPercent = gib(used.DiskFree)+" free", -1
 	}
 	if capacity.Disk == 0 {
-		all = all[:2]
+		bars = bars[:2]
 	}
-	return all
+	return bars
 }
 
 func percent(part, whole int64) int {
@@ -172,7 +172,7 @@ func healthSummary(s *api.Status, nodes []api.Node) []statusLabel {
 	default:
 		out = append(out, statusLabel{fsm.Passed, fmt.Sprintf("%s is the leader; Raft voters: %d.", s.Leader.Name, s.Voters)})
 	}
-	out = append(out, statusLabel{ended, s.Tolerance})
+	out = append(out, statusLabel{statusEnded, s.Tolerance})
 	for _, warning := range []string{s.Mixed, s.Disagreement} {
 		if warning != "" {
 			out = append(out, statusLabel{fsm.Errored, warning})

@@ -23,11 +23,11 @@ var actionPhrases = map[fsm.AuditAction]string{
 }
 
 // describeAction returns the phrase for an audit action, or the action's code if it has none.
-func describeAction(d fsm.AuditAction) string {
-	if phrase, ok := actionPhrases[d]; ok {
+func describeAction(action fsm.AuditAction) string {
+	if phrase, ok := actionPhrases[action]; ok {
 		return phrase
 	}
-	return string(d)
+	return string(action)
 }
 
 func (p *Pages) events(w http.ResponseWriter, r *http.Request) {
@@ -41,8 +41,8 @@ func (p *Pages) events(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	state := api.StateOf(r.Context())
-	for i, d := range log.Deeds {
-		if n, ok := state.Node(fsm.NodeID(d.On)); ok && n.Name != "" { // show the node's name instead of its ID
+	for i, event := range log.Deeds {
+		if n, ok := state.Node(fsm.NodeID(event.On)); ok && n.Name != "" { // show the node's name instead of its ID
 			log.Deeds[i].On = n.Name
 		}
 	}

@@ -12,10 +12,10 @@ import (
 )
 
 // ended is the status of a step if all that is known is that a later step has started.
-const ended fsm.Status = "ended"
+const statusEnded fsm.Status = "ended"
 
 // shapes holds the 16x16 SVG icon of each status.
-var shapes = map[fsm.Status]template.HTML{
+var statusIcons = map[fsm.Status]template.HTML{
 	fsm.Passed:   `<circle cx="8" cy="8" r="7" class="f"/><path d="M4.6 8.4l2.3 2.3 4.5-5" class="o"/>`,
 	fsm.Failed:   `<path d="M5 1h6l4 4v6l-4 4H5l-4-4V5z" class="f"/><path d="M5.4 5.4l5.2 5.2m0-5.2l-5.2 5.2" class="o"/>`,
 	fsm.Errored:  `<path d="M8 1l7.4 13.5H.6z" class="f"/><path d="M8 6v4m0 2v.6" class="o"/>`,
@@ -26,12 +26,12 @@ var shapes = map[fsm.Status]template.HTML{
 	fsm.Held:     `<rect x="2" y="2" width="12" height="12" rx="2" class="s"/><path d="M6.2 5.4v5.2m3.6-5.2v5.2" class="s"/>`,
 	fsm.Canceled: `<circle cx="8" cy="8" r="6.2" class="s"/><path d="M3.8 12.2l8.4-8.4" class="s"/>`,
 	fsm.Skipped:  `<path d="M3 4l5 4-5 4zM8.4 4l5 4-5 4z" class="f"/>`,
-	ended:        `<circle cx="8" cy="8" r="3" class="f"/>`,
+	statusEnded:  `<circle cx="8" cy="8" r="3" class="f"/>`,
 }
 
 // statusIcon returns the icon of a status, without its text.
 func statusIcon(s fsm.Status) template.HTML {
-	return `<svg class="mark" viewBox="0 0 16 16" width="16" height="16" aria-hidden="true">` + shapes[s] + `</svg>`
+	return `<svg class="mark" viewBox="0 0 16 16" width="16" height="16" aria-hidden="true">` + statusIcons[s] + `</svg>`
 }
 
 // timeTag renders a relative time, with the exact time as a tooltip.
@@ -127,9 +127,9 @@ type copyField struct{ ID, Label, Value string }
 
 // deliveryStatus returns the status label of an incoming webhook.
 func deliveryStatus(s inbox.Status) statusLabel {
-	shapes := map[inbox.Status]fsm.Status{
+	statuses := map[inbox.Status]fsm.Status{
 		inbox.Waiting: fsm.Queued, inbox.Accepted: fsm.Passed, inbox.Known: fsm.Passed, inbox.Ignored: fsm.Skipped,
 		inbox.Refused: fsm.Failed, inbox.Failed: fsm.Errored,
 	}
-	return statusLabel{shapes[s], string(s)}
+	return statusLabel{statuses[s], string(s)}
 }

@@ -15,7 +15,7 @@ func TestEachStatusHasAShape(t *testing.T) {
 	seen := make(map[template.HTML]fsm.Status)
 	for _, s := range []fsm.Status{fsm.Blocked, fsm.Held, fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed, fsm.Failed,
 		fsm.Errored, fsm.Canceled, fsm.Skipped} {
-		shape := shapes[s]
+		shape := statusIcons[s]
 		if other, used := seen[shape]; used || shape == "" {
 			t.Errorf("status %s has icon %q, which is empty or also used by %q", s, shape, other)
 		}

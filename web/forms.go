@@ -72,19 +72,19 @@ func (p *Pages) registerForms() {
 	p.handleForm("/jobs/{id}/reject", decide)
 }
 
-func (p *Pages) handleForm(path string, do func(r *http.Request) (back string, index uint64, err error)) {
+func (p *Pages) handleForm(path string, do func(r *http.Request) (redirect string, index uint64, err error)) {
 	p.api.HandlePage("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		if err := r.ParseForm(); err != nil {
 			p.Problem(w, r, newProblem(http.StatusBadRequest, api.CodeInvalid, "invalid form: %s", err))
 			return
 		}
-		back, index, err := do(r)
+		redirect, index, err := do(r)
 		if err != nil {
 			p.fail(w, r, err)
 			return
 		}
-		http.Redirect(w, r, back+"?index="+strconv.FormatUint(index, 10), http.StatusSeeOther)
+		http.Redirect(w, r, redirect+"?index="+strconv.FormatUint(index, 10), http.StatusSeeOther)
 	})
 }
 

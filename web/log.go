@@ -96,7 +96,7 @@ func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int) []logStep {
 		case a.Status == fsm.Running && i == lastStep:
 			s.Status = fsm.Running
 		case i < lastStep:
-			s.Status = ended
+			s.Status = statusEnded
 		}
 		out = append(out, s)
 	}
@@ -111,7 +111,7 @@ func (s logStep) failed() bool {
 func (v *logView) arrange(log *book.Index) {
 	v.Lines, v.Partial = log.Lines(), log.Unfinished()
 	next := 0
-	empty := func(upTo int) {
+	addEmptyGroups := func(upTo int) {
 		for ; next < upTo; next++ {
 			if v.Steps[next].Status != "" {
 				v.Groups = append(v.Groups, &logGroup{logStep: v.Steps[next], First: true})
@@ -128,7 +128,7 @@ func (v *logView) arrange(log *book.Index) {
 		case g.N >= len(v.Steps):
 			g.Name = fmt.Sprintf("Step %d", g.N+1) // a job can write records to its own log
 		default:
-			empty(g.N)
+			addEmptyGroups(g.N)
 			if g.First = g.N == next; g.First {
 				next++
 			}
@@ -136,7 +136,7 @@ func (v *logView) arrange(log *book.Index) {
 		}
 		v.Groups = append(v.Groups, g)
 	}
-	empty(len(v.Steps))
+	addEmptyGroups(len(v.Steps))
 	v.Failure = firstFailureLine(log, v.Steps)
 	failed := slices.ContainsFunc(v.Groups, func(g *logGroup) bool { return g.failed() })
 	for _, g := range v.Groups {
@@ -212,17 +212,17 @@ func (p *Pages) jobLog(w http.ResponseWriter, r *http.Request) {
 }
 
 // logHeads serves the attempt and step headers of the log page, which change while the job runs.
-func (p *Pages) logHeads(w http.ResponseWriter, r *http.Request) {
+func (p *Pages) logHeaders(w http.ResponseWriter, r *http.Request) {
 	j, a, problem := requestedAttempt(r)
 	if problem != nil {
 		p.Problem(w, r, problem)
 		return
 	}
-	seen, err := strconv.Atoi(r.URL.Query().Get("seen"))
+	lastStep, err := strconv.Atoi(r.URL.Query().Get("seen"))
 	if err != nil {
-		seen = joblog.Narwhal
+		lastStep = joblog.Narwhal
 	}
-	v := newLogView(api.StateOf(r.Context()), j, a, seen)
+	v := newLogView(api.StateOf(r.Context()), j, a, lastStep)
 	if slices.ContainsFunc(v.Steps, logStep.failed) {
 		log, _ := p.api.LogIndex(r.Context(), j.ID, a, 0) // on error, the page has no link to the failure
 		v.Failure = firstFailureLine(log, v.Steps)

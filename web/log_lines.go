@@ -37,13 +37,13 @@ type chunk struct {
 // fill renders the groups' lines up to the page limits. The lines before the first failure and the end of the log
 // come first, then open groups from the top, then collapsed groups.
 func (v *logView) fill(log *book.Index) {
-	var all []*chunk
+	var chunks []*chunk
 	for _, g := range v.Groups {
 		for from, to := g.lines.From, 0; from > 0 && from <= g.lines.To; from = to + 1 {
 			if to = min(from+chunkLines-1, g.lines.To); from <= v.Failure && v.Failure < to {
 				to = v.Failure // end the chunk here so that the failure is always rendered
 			}
-			all = append(all, &chunk{group: g, from: from, to: to})
+			chunks = append(chunks, &chunk{group: g, from: from, to: to})
 		}
 	}
 	rank := func(c *chunk) int {
@@ -57,22 +57,22 @@ func (v *logView) fill(log *book.Index) {
 		}
 		return 3
 	}
-	order := slices.Clone(all)
+	order := slices.Clone(chunks)
 	slices.SortStableFunc(order, func(a, b *chunk) int { return rank(a) - rank(b) })
-	lines, bytes := pageLines, pageBytes
+	linesLeft, bytesLeft := pageLines, pageBytes
 	for _, c := range order {
-		if (lines <= 0 || bytes <= 0) && rank(c) > 1 {
+		if (linesLeft <= 0 || bytesLeft <= 0) && rank(c) > 1 {
 			break
 		}
-		if first := rank(c) < 2; first {
-			c.shown = renderLines(log, c.from, c.to, max(bytes, pageBytes/4), true)
+		if priority := rank(c) < 2; priority {
+			c.shown = renderLines(log, c.from, c.to, max(bytesLeft, pageBytes/4), true)
 		} else {
-			c.shown = renderLines(log, c.from, c.to, bytes, false)
+			c.shown = renderLines(log, c.from, c.to, bytesLeft, false)
 		}
-		lines -= c.shown.To - c.shown.From + 1
-		bytes -= len(c.shown.HTML)
+		linesLeft -= c.shown.To - c.shown.From + 1
+		bytesLeft -= len(c.shown.HTML)
 	}
-	for _, c := range all {
+	for _, c := range chunks {
 		if c.shown.To == 0 {
 			c.group.omit(c.from, c.to)
 			continue
@@ -97,17 +97,17 @@ func (g *logGroup) omit(from, to int) {
 
 // renderLines renders lines from through to, or as many as fit in bytes, but at least one. It keeps the first lines,
 // or the last ones if fromEnd is set.
-func renderLines(log *book.Index, from, to, bytes int, fromEnd bool) logPart {
+func renderLines(log *book.Index, from, to, maxBytes int, fromEnd bool) logPart {
 	var lines []string
 	size := 0
 	for line := range log.Read(from, to) {
 		lines = append(lines, lineHTML(line))
 		size += len(lines[len(lines)-1])
-		if size > bytes && !fromEnd {
+		if size > maxBytes && !fromEnd {
 			lines = lines[:max(len(lines)-1, 1)]
 			break
 		}
-		for size > bytes && len(lines) > 1 {
+		for size > maxBytes && len(lines) > 1 {
 			size -= len(lines[0])
 			lines[0] = "" // free the memory; lines can be long and numerous
 			lines, from = lines[1:], from+1
@@ -117,11 +117,11 @@ func renderLines(log *book.Index, from, to, bytes int, fromEnd bool) logPart {
 }
 
 func lineHTML(l book.Line) string {
-	n, own := strconv.Itoa(l.N), ""
+	n, class := strconv.Itoa(l.N), ""
 	if l.Step == joblog.Narwhal {
-		own = ` class="own"`
+		class = ` class="own"`
 	}
-	return `<p id="L` + n + `"` + own + `><a href="#L` + n + `">` + n + `</a>` + l.HTML + "</p>\n"
+	return `<p id="L` + n + `"` + class + `><a href="#L` + n + `">` + n + `</a>` + l.HTML + "</p>\n"
 }
 
 // logLines serves lines that the log page omitted: the requested range, up to the page limits. The response is empty

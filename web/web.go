@@ -35,7 +35,7 @@ func New(server *api.Server, log *slog.Logger) error {
 		return err
 	}
 	p := &Pages{api: server, log: log, assets: files}
-	if p.parsed, err = parse(files); err != nil {
+	if p.parsed, err = parseTemplates(files); err != nil {
 		return err
 	}
 	compress, err := newGzipMiddleware()
@@ -47,7 +47,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.HandlePage("GET /{$}", withGzip(p.builds))
 	server.HandlePage("GET /builds/{id}", withGzip(p.build))
 	server.HandlePage("GET /jobs/{id}/log", withGzip(p.jobLog))
-	server.HandlePage("GET /jobs/{id}/log/heads", withGzip(p.logHeads))
+	server.HandlePage("GET /jobs/{id}/log/heads", withGzip(p.logHeaders))
 	server.HandlePage("GET /jobs/{id}/log/lines", withGzip(p.logLines))
 	server.HandlePage("GET /jobs/{id}/artifacts", withGzip(p.artifacts))
 	server.HandlePage("GET /repos", withGzip(p.repos))
@@ -59,7 +59,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	return nil
 }
 
-func parse(a assets) (map[string]*template.Template, error) {
+func parseTemplates(a assets) (map[string]*template.Template, error) {
 	out := make(map[string]*template.Template)
 	funcs := template.FuncMap{
 		"short":     func(sha string) string { return sha[:min(len(sha), 10)] },

@@ -16,8 +16,8 @@ const (
 	maxRunning = 12 // running jobs listed per node
 )
 
-// statusLabel displays the state of something other than a build or job: a text, with the icon and colour of the
-// status Shape.
+// statusLabel displays the state of something other than a build or job. Text is shown with the icon and colour of
+// the build status in Shape.
 type statusLabel struct {
 	Shape fsm.Status
 	Text  string

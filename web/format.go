@@ -11,10 +11,10 @@ import (
 	"github.com/codepr/narwhal/inbox"
 )
 
-// ended is the status of a step if all that is known is that a later step has started.
+// statusEnded is the status of a step whose result is not known yet, although a later step has started.
 const statusEnded fsm.Status = "ended"
 
-// shapes holds the 16x16 SVG icon of each status.
+// statusIcons holds the 16x16 SVG icon of each status.
 var statusIcons = map[fsm.Status]template.HTML{
 	fsm.Passed:   `<circle cx="8" cy="8" r="7" class="f"/><path d="M4.6 8.4l2.3 2.3 4.5-5" class="o"/>`,
 	fsm.Failed:   `<path d="M5 1h6l4 4v6l-4 4H5l-4-4V5z" class="f"/><path d="M5.4 5.4l5.2 5.2m0-5.2l-5.2 5.2" class="o"/>`,

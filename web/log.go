@@ -211,7 +211,7 @@ func (p *Pages) jobLog(w http.ResponseWriter, r *http.Request) {
 	p.page(w, r, "log", fmt.Sprintf("%s · build %d", j.Name, j.ID.Build), v)
 }
 
-// logHeads serves the attempt and step headers of the log page, which change while the job runs.
+// logHeaders serves the attempt and step headers of the log page, which change while the job runs.
 func (p *Pages) logHeaders(w http.ResponseWriter, r *http.Request) {
 	j, a, problem := requestedAttempt(r)
 	if problem != nil {

@@ -34,8 +34,8 @@ type chunk struct {
 	shown    logPart // shown.To is 0 if the chunk did not fit
 }
 
-// fill renders the groups' lines up to the page limits. The lines before the first failure and the end of the log
-// come first, then open groups from the top, then collapsed groups.
+// fill renders the groups' lines up to the page limits. It first renders the lines before the first failure and the
+// lines at the end of the log. It then renders open groups from the top, and finally collapsed groups.
 func (v *logView) fill(log *book.Index) {
 	var chunks []*chunk
 	for _, g := range v.Groups {
@@ -95,8 +95,8 @@ func (g *logGroup) omit(from, to int) {
 	g.Parts = append(g.Parts, logPart{From: from, To: to})
 }
 
-// renderLines renders lines from through to, or as many as fit in bytes, but at least one. It keeps the first lines,
-// or the last ones if fromEnd is set.
+// renderLines renders the lines in the range [from, to], or as many as fit in maxBytes, but at least one. It keeps
+// the first lines, or the last ones if fromEnd is set.
 func renderLines(log *book.Index, from, to, maxBytes int, fromEnd bool) logPart {
 	var lines []string
 	size := 0

@@ -16,16 +16,16 @@ func paddedPush(t *testing.T, size int) string {
 }
 
 func TestLargestBodyIsStoredAndReplayed(t *testing.T) {
-	log := newFakeLog()
-	h, stored := hooksWithInbox(t, log)
+	raftLog := newFakeLog()
+	h, stored := hooksWithInbox(t, raftLog)
 	w := httptest.NewRecorder()
-	h.ServeHTTP(w, delivery("push", paddedPush(t, 25<<20), acmeSecret))
+	h.ServeHTTP(w, githubRequest("push", paddedPush(t, 25<<20), acmeSecret))
 	if w.Code != http.StatusAccepted {
 		t.Fatalf("response %d %s", w.Code, w.Body)
 	}
 	id := w.Header().Get(HeaderDelivery)
-	if d, err := h.Replay(t.Context(), id, "again"); err != nil || log.builds() != 2 {
-		t.Errorf("replay: %+v, %v; %d builds", d, err, log.builds())
+	if d, err := h.Replay(t.Context(), id, "again"); err != nil || raftLog.builds() != 2 {
+		t.Errorf("replay: %+v, %v; %d builds", d, err, raftLog.builds())
 	}
 	if _, body, err := stored.Find(id); err != nil || len(body) != 25<<20 {
 		t.Errorf("stored %d bytes: %v", len(body), err)
@@ -34,13 +34,13 @@ func TestLargestBodyIsStoredAndReplayed(t *testing.T) {
 
 func TestUnverifiedBodiesShareABudget(t *testing.T) {
 	const limit = 4 * unchargedBodyBytes
-	h, err := NewHooks(Config{Secret: acmeSecret, MaxBody: limit}, &recorder{}, Record{}, discardLog())
+	h, err := NewHooks(Config{Secret: acmeSecret, MaxBody: limit}, &recordingQueue{}, Record{}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
 	expect := func(size, want int) {
 		t.Helper()
-		w, r := httptest.NewRecorder(), delivery("push", paddedPush(t, size), acmeSecret)
+		w, r := httptest.NewRecorder(), githubRequest("push", paddedPush(t, size), acmeSecret)
 		r.ContentLength = -1
 		h.ServeHTTP(w, r)
 		if w.Code != want {
@@ -53,7 +53,7 @@ func TestUnverifiedBodiesShareABudget(t *testing.T) {
 	var stalled []*io.PipeWriter
 	for range budgetBodies * limit / (limit - unchargedBodyBytes) {
 		body, sender := io.Pipe()
-		r := delivery("push", "", otherSecret)
+		r := githubRequest("push", "", otherSecret)
 		r.Body, r.ContentLength = body, -1
 		requests.Go(func() {
 			defer func() { _ = body.Close() }()

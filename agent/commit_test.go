@@ -60,7 +60,7 @@ func TestCommitRequestClaims(t *testing.T) {
 		`"ref":"main","forge":"github"`:             http.StatusBadRequest,
 		`"ref":"main","holders":["n1"]`:             http.StatusBadRequest,
 	} {
-		var q recorder
+		var q recordingQueue
 		if status, body, _ := post(t, testConfig(), &q, commitRequest(acmeURL, fields, "")); status != want {
 			t.Errorf("%s: response %d %s, want %d", fields, status, body, want)
 		}

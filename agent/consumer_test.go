@@ -31,13 +31,16 @@ func (l *batchLog) ProposeBatch(ctx context.Context, commands []fsm.Command) (re
 }
 
 // acks records the delivery tags that a consumer settles.
-type acks struct {
+type fakeAcknowledger struct {
 	amqp.Acknowledger
 	acked, rejected []uint64
 }
 
-func (a *acks) Ack(tag uint64, _ bool) error    { a.acked = append(a.acked, tag); return nil }
-func (a *acks) Reject(tag uint64, _ bool) error { a.rejected = append(a.rejected, tag); return nil }
+func (a *fakeAcknowledger) Ack(tag uint64, _ bool) error { a.acked = append(a.acked, tag); return nil }
+func (a *fakeAcknowledger) Reject(tag uint64, _ bool) error {
+	a.rejected = append(a.rejected, tag)
+	return nil
+}
 
 func deliveriesOf(t *testing.T, messages ...message) (batch []amqp.Delivery) {
 	t.Helper()
@@ -51,42 +54,42 @@ func deliveriesOf(t *testing.T, messages ...message) (batch []amqp.Delivery) {
 	return batch
 }
 
-func commitMessage(n int) message { return message{Version: commitVersion, Commit: someCommit(n)} }
+func commitMessage(n int) message { return message{Version: commitVersion, Commit: testCommit(n)} }
 
 func TestConsumerBatches(t *testing.T) {
-	log := &batchLog{fakeLog: newFakeLog()}
-	c := &Consumer{proposer: log, superseded: log.superseded, State: log.current, log: discardLog()}
-	elsewhere := commitMessage(9)
-	elsewhere.Commit.CloneURL, elsewhere.Commit.Unverified = "https://elsewhere.example/acme/api.v2.git", true
+	raftLog := &batchLog{fakeLog: newFakeLog()}
+	c := &Consumer{proposer: raftLog, superseded: raftLog.superseded, State: raftLog.current, log: discardLog()}
+	otherHost := commitMessage(9)
+	otherHost.Commit.CloneURL, otherHost.Commit.Unverified = "https://elsewhere.example/acme/api.v2.git", true
 	// The deletion is superseded by a push in the same batch.
 	deletion := message{Version: deletionVersion, Deleted: &Deletion{Repo: "acme/api.v2", Branch: "main", Head: sha(3)}}
-	var ch acks
+	var ch fakeAcknowledger
 	batch := deliveriesOf(t,
-		commitMessage(1), message{}, commitMessage(2), elsewhere, commitMessage(3), commitMessage(4), deletion, commitMessage(5))
+		commitMessage(1), message{}, commitMessage(2), otherHost, commitMessage(3), commitMessage(4), deletion, commitMessage(5))
 	if err := c.processBatch(t.Context(), &ch, batch); err != nil {
 		t.Fatal(err)
 	}
-	for i, cmd := range log.commands {
+	for i, cmd := range raftLog.commands {
 		if cmd.AddBuild == nil || cmd.AddBuild.Commit.SHA != sha(i+1) {
 			t.Errorf("command %d is %+v", i+1, cmd)
 		}
 	}
-	if !slices.Equal(log.sizes, []int{2, 2, 1}) || !slices.Equal(ch.acked, []uint64{3, 6, 7, 8}) ||
+	if !slices.Equal(raftLog.sizes, []int{2, 2, 1}) || !slices.Equal(ch.acked, []uint64{3, 6, 7, 8}) ||
 		!slices.Equal(ch.rejected, []uint64{2, 4}) {
-		t.Errorf("batches of %v, acknowledged up to %v, rejected %v", log.sizes, ch.acked, ch.rejected)
+		t.Errorf("batches of %v, acknowledged up to %v, rejected %v", raftLog.sizes, ch.acked, ch.rejected)
 	}
 }
 
 func TestConsumerStopsAtAFailure(t *testing.T) {
-	log := newFakeLog()
-	log.setFault(func(cmd fsm.Command) error {
+	raftLog := newFakeLog()
+	raftLog.setFault(func(cmd fsm.Command) error {
 		return map[string]error{sha(1): ErrLate, sha(3): ErrNotLeader}[cmd.AddBuild.Commit.SHA]
 	})
-	c := &Consumer{proposer: log, log: discardLog()}
-	var ch acks
+	c := &Consumer{proposer: raftLog, log: discardLog()}
+	var ch fakeAcknowledger
 	err := c.processBatch(t.Context(), &ch, deliveriesOf(t, commitMessage(1), commitMessage(2), commitMessage(3), commitMessage(4)))
-	if !errors.Is(err, ErrNotLeader) || log.builds() != 1 || !slices.Equal(ch.acked, []uint64{1, 2}) {
-		t.Errorf("got %v with %d builds, acknowledged up to %v", err, log.builds(), ch.acked)
+	if !errors.Is(err, ErrNotLeader) || raftLog.builds() != 1 || !slices.Equal(ch.acked, []uint64{1, 2}) {
+		t.Errorf("got %v with %d builds, acknowledged up to %v", err, raftLog.builds(), ch.acked)
 	}
 }
 
@@ -109,15 +112,15 @@ func TestMessagesAreValidated(t *testing.T) {
 
 // testQueueOrder fills the queue before the consumer starts, so that it reads full batches.
 func testQueueOrder(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "order")
+	f := newBrokerFixture(t, url, "order")
 	const n = prefetch + 10
 	for i := range n {
-		r.publish(t, i+1)
+		f.publish(t, i+1)
 	}
-	log := &batchLog{fakeLog: r.raftLog}
-	r.consume(t, log)
-	r.raftLog.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == n })
-	for b := range r.raftLog.current().Builds(0) {
+	raftLog := &batchLog{fakeLog: f.raftLog}
+	f.consume(t, raftLog)
+	f.raftLog.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == n })
+	for b := range f.raftLog.current().Builds(0) {
 		if b.Commit.SHA != sha(int(b.ID)) {
 			t.Fatalf("build %d is of commit %s", b.ID, b.Commit.SHA)
 		}

@@ -18,7 +18,7 @@ func TestLeaderQueueCall(t *testing.T) {
 		}
 		return json.Unmarshal([]byte(`{"build":7,"known":true}`), response)
 	}}
-	if got, err := q.Again(t.Context(), someCommit(1), "key"); err != nil || got != (Receipt{Build: 7, Known: true}) {
+	if got, err := q.Again(t.Context(), testCommit(1), "key"); err != nil || got != (Receipt{Build: 7, Known: true}) {
 		t.Errorf("Again = %+v, %v; want known build 7", got, err)
 	}
 }

@@ -22,8 +22,8 @@ func FuzzPayload(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, event string, body []byte) {
 		for _, path := range []string{"/hooks/github", "/commit"} {
-			var q recorder
-			r := delivery("x", string(body), acmeSecret)
+			var q recordingQueue
+			r := githubRequest("x", string(body), acmeSecret)
 			r.URL.Path = path
 			r.Header.Set("X-GitHub-Event", event)
 			status, reply, _ := post(t, Config{Secret: acmeSecret}, &q, r)
@@ -57,7 +57,7 @@ func FuzzPayload(f *testing.F) {
 
 func FuzzMessage(f *testing.F) {
 	for _, m := range []message{
-		{Version: commitVersion, Commit: someCommit(1), Delivery: "d"},
+		{Version: commitVersion, Commit: testCommit(1), Delivery: "d"},
 		{Version: deletionVersion, Deleted: &Deletion{"acme/api", "old", sha(1)}},
 	} {
 		good, err := m.encode()

@@ -9,7 +9,7 @@ import (
 )
 
 func TestMergeGroup(t *testing.T) {
-	got := queuedCommit(t, delivery("merge_group", testdata(t, "merge_group"), acmeSecret))
+	got := queuedCommit(t, githubRequest("merge_group", testdata(t, "merge_group"), acmeSecret))
 	want := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: headSHA, Event: fsm.EventPullRequest,
 		Ref: "refs/heads/gh-readonly-queue/main/pr-17-" + beforeSHA, PullRequest: 17, Base: "main",
@@ -22,9 +22,9 @@ func TestMergeGroup(t *testing.T) {
 		t.Errorf("the build writes the caches of %s", written)
 	}
 
-	var q recorder
+	var q recordingQueue
 	destroyed := editedPayload(t, "merge_group", "checks_requested", "destroyed")
-	status, body, _ := post(t, testConfig(), &q, delivery("merge_group", destroyed, acmeSecret))
+	status, body, _ := post(t, testConfig(), &q, githubRequest("merge_group", destroyed, acmeSecret))
 	if status != http.StatusOK || len(q.commits) > 0 {
 		t.Errorf("destroyed group: response %d %s, queued %v", status, body, q.commits)
 	}

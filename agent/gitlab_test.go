@@ -14,20 +14,20 @@ import (
 
 func TestGitLabSystemHook(t *testing.T) {
 	for file, test := range forgeEvents("gitlab", "gitlab.com") {
-		got := queuedCommit(t, forgeDelivery("gitlab", "System Hook", testdata(t, file), acmeSecret))
+		got := queuedCommit(t, forgeRequest("gitlab", "System Hook", testdata(t, file), acmeSecret))
 		if !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: queued\n%+v, want\n%+v", file, got, test.want)
 		}
 	}
 	onlyName := editedPayload(t, "gitlab_push", `"object_kind": "push",`, "")
-	queuedCommit(t, forgeDelivery("gitlab", "System Hook", onlyName, acmeSecret))
+	queuedCommit(t, forgeRequest("gitlab", "System Hook", onlyName, acmeSecret))
 
 	for _, body := range []string{
 		`{"event_name": "repository_update", "project": {"path_with_namespace": "acme/api"}, "changes": [{}]}`,
 		`{"event_name": "user_create", "username": "otter"}`,
 	} {
-		var q recorder
-		status, response, _ := post(t, Config{Secret: acmeSecret}, &q, forgeDelivery("gitlab", "System Hook", body, acmeSecret))
+		var q recordingQueue
+		status, response, _ := post(t, Config{Secret: acmeSecret}, &q, forgeRequest("gitlab", "System Hook", body, acmeSecret))
 		if status != http.StatusOK || len(q.commits)+len(q.deleted) > 0 {
 			t.Errorf("%s: response %d %s", body, status, response)
 		}
@@ -56,11 +56,11 @@ func TestGitLabSigningToken(t *testing.T) {
 		at := strconv.FormatInt(time.Now().Add(-test.age).Unix(), 10)
 		mac := hmac.New(sha256.New, []byte(test.key))
 		mac.Write([]byte("m-1." + at + "." + body))
-		r := forgeDelivery("gitlab", "Push Hook", body+test.appended, test.secretToken)
+		r := forgeRequest("gitlab", "Push Hook", body+test.appended, test.secretToken)
 		r.Header.Set("webhook-id", "m-1")
 		r.Header.Set("webhook-timestamp", at)
 		r.Header.Set("webhook-signature", test.otherSignature+"v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
-		var q recorder
+		var q recordingQueue
 		status, response, _ := post(t, Config{Secret: token}, &q, r)
 		if status != test.want || (status == 202) != (len(q.commits) == 1) || strings.Contains(response, token) {
 			t.Errorf("%s: response %d %s, want %d; queued %v", name, status, response, test.want, q.commits)

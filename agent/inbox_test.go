@@ -18,22 +18,22 @@ import (
 
 func openInbox(t *testing.T) *inbox.Inbox {
 	t.Helper()
-	b, err := inbox.Open(filepath.Join(t.TempDir(), "inbox.db"), inbox.Bounds{}, discardLog())
+	store, err := inbox.Open(filepath.Join(t.TempDir(), "inbox.db"), inbox.Bounds{}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := b.Close(); err != nil {
+		if err := store.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	return b
+	return store
 }
 
 // leaderQueueFor returns a LeaderQueue whose leader writes to log.
-func leaderQueueFor(log *fakeLog) LeaderQueue {
-	handler := &LeaderHandler{Proposer: log, Overtaken: log.superseded, State: log.current, Log: discardLog(), Made: func(key string) (fsm.BuildID, bool) {
-		if b, ok := log.current().BuildByKey(key); ok {
+func leaderQueueFor(raftLog *fakeLog) LeaderQueue {
+	handler := &LeaderHandler{Proposer: raftLog, Overtaken: raftLog.superseded, State: raftLog.current, Log: discardLog(), Made: func(key string) (fsm.BuildID, bool) {
+		if b, ok := raftLog.current().BuildByKey(key); ok {
 			return b.ID, true
 		}
 		return 0, false
@@ -60,14 +60,14 @@ func (f clientFunc) SubmitCommit(ctx context.Context, request LeaderRequest) (Le
 }
 
 // hooksWithInbox returns Hooks that store deliveries in an inbox and send commits to a leader that writes to log.
-func hooksWithInbox(t *testing.T, log *fakeLog) (*Hooks, *inbox.Inbox) {
+func hooksWithInbox(t *testing.T, raftLog *fakeLog) (*Hooks, *inbox.Inbox) {
 	t.Helper()
-	b, q := openInbox(t), leaderQueueFor(log)
-	h, err := NewHooks(testConfig(), q, Record{Inbox: b, Again: q.Again}, discardLog())
+	store, q := openInbox(t), leaderQueueFor(raftLog)
+	h, err := NewHooks(testConfig(), q, Record{Inbox: store, Again: q.Again}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return h, b
+	return h, store
 }
 
 func serveRequest(h *Hooks, r *http.Request) *httptest.ResponseRecorder {
@@ -77,11 +77,11 @@ func serveRequest(h *Hooks, r *http.Request) *httptest.ResponseRecorder {
 }
 
 func TestDeliveriesAreStoredWithOutcome(t *testing.T) {
-	log := newFakeLog()
-	h, b := hooksWithInbox(t, log)
+	raftLog := newFakeLog()
+	h, store := hooksWithInbox(t, raftLog)
 	push := testdata(t, "push_branch")
 	hostile := strings.ReplaceAll(push, "https://github.com/acme/api.git", "https://evil.example/acme/api.git")
-	forged := delivery("push", push, "a guess at it")
+	forged := githubRequest("push", push, "a guess at it")
 	forged.Header.Set("Authorization", "Bearer token")
 	unsigned := httptest.NewRequest(http.MethodPost, "/hooks/github", strings.NewReader(push))
 	for _, tt := range []struct {
@@ -92,20 +92,20 @@ func TestDeliveriesAreStoredWithOutcome(t *testing.T) {
 		reason string
 		build  fsm.BuildID
 	}{
-		{"a push", delivery("push", push, acmeSecret), 202, inbox.Accepted, "", 1},
-		{"a redelivery", delivery("push", push, acmeSecret), 202, inbox.Known, "", 1},
-		{"a ping", delivery("ping", testdata(t, "ping"), acmeSecret), 200, inbox.Ignored, "works", 0},
-		{"a deletion", delivery("push", testdata(t, "push_branch_deleted"), acmeSecret), 202, inbox.Accepted, "deleted branch old", 0},
-		{"another host", delivery("push", hostile, acmeSecret), 422, inbox.Refused, "only the hosts", 0},
+		{"a push", githubRequest("push", push, acmeSecret), 202, inbox.Accepted, "", 1},
+		{"a redelivery", githubRequest("push", push, acmeSecret), 202, inbox.Known, "", 1},
+		{"a ping", githubRequest("ping", testdata(t, "ping"), acmeSecret), 200, inbox.Ignored, "works", 0},
+		{"a deletion", githubRequest("push", testdata(t, "push_branch_deleted"), acmeSecret), 202, inbox.Accepted, "deleted branch old", 0},
+		{"another host", githubRequest("push", hostile, acmeSecret), 422, inbox.Refused, "only the hosts", 0},
 		{"a bad signature", forged, 403, inbox.Refused, "does not match", 0},
 		{"none", unsigned, 401, inbox.Refused, "not signed", 0},
 	} {
 		w := serveRequest(h, tt.r)
-		all, err := b.List(inbox.Filter{Limit: 1})
+		all, err := store.List(inbox.Filter{Limit: 1})
 		if err != nil || len(all) != 1 {
 			t.Fatal(all, err)
 		}
-		d, body, err := b.Find(all[0].ID)
+		d, body, err := store.Find(all[0].ID)
 		if err != nil || w.Code != tt.code || d.Status != tt.status || !strings.Contains(d.Reason, tt.reason) || d.Build != tt.build {
 			t.Errorf("%s: status %d, stored %+v, %v", tt.name, w.Code, d, err)
 		}
@@ -124,18 +124,18 @@ func TestDeliveriesAreStoredWithOutcome(t *testing.T) {
 // TestInboxWriteFailure checks that webhooks are still enqueued, and get the right response, if the inbox can't be
 // written.
 func TestInboxWriteFailure(t *testing.T) {
-	log := newFakeLog()
-	h, b := hooksWithInbox(t, log)
-	if err := b.Close(); err != nil { // makes every write fail
+	raftLog := newFakeLog()
+	h, store := hooksWithInbox(t, raftLog)
+	if err := store.Close(); err != nil { // makes every write fail
 		t.Fatal(err)
 	}
-	push := delivery("push", testdata(t, "push_branch"), acmeSecret)
+	push := githubRequest("push", testdata(t, "push_branch"), acmeSecret)
 	if w := serveRequest(h, push); w.Code != http.StatusAccepted || w.Header().Get(HeaderDelivery) != "" ||
-		log.current().BuildCount() != 1 {
-		t.Errorf("response %d %s, %d builds", w.Code, w.Body, log.current().BuildCount())
+		raftLog.current().BuildCount() != 1 {
+		t.Errorf("response %d %s, %d builds", w.Code, w.Body, raftLog.current().BuildCount())
 	}
-	log.setFault(func(fsm.Command) error { return ErrNotLeader })
-	push = delivery("push", testdata(t, "push_branch"), acmeSecret)
+	raftLog.setFault(func(fsm.Command) error { return ErrNotLeader })
+	push = githubRequest("push", testdata(t, "push_branch"), acmeSecret)
 	if w := serveRequest(h, push); w.Code != http.StatusServiceUnavailable {
 		t.Errorf("no inbox and no leader: status %d", w.Code)
 	}
@@ -144,44 +144,44 @@ func TestInboxWriteFailure(t *testing.T) {
 // TestPendingDeliveriesAreRetried checks that deliveries left pending by a missing leader or a crash are each
 // enqueued exactly once later.
 func TestPendingDeliveriesAreRetried(t *testing.T) {
-	log := newFakeLog()
-	h, b := hooksWithInbox(t, log)
+	raftLog := newFakeLog()
+	h, store := hooksWithInbox(t, raftLog)
 	noLeader := func(fsm.Command) error { return fmt.Errorf("%w: elect", ErrNotLeader) }
-	log.setFault(noLeader)
+	raftLog.setFault(noLeader)
 	push := testdata(t, "push_branch")
-	if w := serveRequest(h, delivery("push", push, acmeSecret)); w.Code != http.StatusServiceUnavailable ||
+	if w := serveRequest(h, githubRequest("push", push, acmeSecret)); w.Code != http.StatusServiceUnavailable ||
 		w.Header().Get("Retry-After") == "" || strings.Contains(w.Body.String(), "elect") {
 		t.Fatalf("response %d %s", w.Code, w.Body)
 	}
 	interrupted := inbox.Delivery{Path: "/hooks/github", Event: "push", Type: "application/json", Repo: "acme/api"}
-	if err := b.Keep(&interrupted, []byte(strings.ReplaceAll(push, "refs/heads/main", "refs/heads/dev"))); err != nil {
+	if err := store.Keep(&interrupted, []byte(strings.ReplaceAll(push, "refs/heads/main", "refs/heads/dev"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Settle(interrupted.ID, inbox.Outcome{Status: inbox.Waiting}); err != nil { // release the claim, as a restart does
+	if err := store.Settle(interrupted.ID, inbox.Outcome{Status: inbox.Waiting}); err != nil { // release the claim, as a restart does
 		t.Fatal(err)
 	}
 	remaining, err := h.retryPending(t.Context())
-	if all, _ := b.List(inbox.Filter{Status: inbox.Waiting}); !remaining || err != nil || len(all) != 2 ||
+	if all, _ := store.List(inbox.Filter{Status: inbox.Waiting}); !remaining || err != nil || len(all) != 2 ||
 		!strings.Contains(all[0].Reason, "503") {
 		t.Fatalf("without a leader: %v, %v, %+v", remaining, err, all)
 	}
-	log.setFault(nil)
+	raftLog.setFault(nil)
 	stop := runInBackground(t, h.Run)
-	log.mustWaitFor(t, "both are built", func(s *fsm.State) bool { return s.BuildCount() == 2 })
+	raftLog.mustWaitFor(t, "both are built", func(s *fsm.State) bool { return s.BuildCount() == 2 })
 	stop()
-	all, err := b.List(inbox.Filter{Status: inbox.Accepted})
-	if err != nil || len(all) != 2 || log.builds() != 2 {
-		t.Errorf("%d builds, accepted: %+v, %v", log.builds(), all, err)
+	all, err := store.List(inbox.Filter{Status: inbox.Accepted})
+	if err != nil || len(all) != 2 || raftLog.builds() != 2 {
+		t.Errorf("%d builds, accepted: %+v, %v", raftLog.builds(), all, err)
 	}
-	if remaining, err := h.retryPending(t.Context()); remaining || err != nil || log.builds() != 2 {
-		t.Errorf("second pass: %v, %v, %d builds", remaining, err, log.builds())
+	if remaining, err := h.retryPending(t.Context()); remaining || err != nil || raftLog.builds() != 2 {
+		t.Errorf("second pass: %v, %v, %d builds", remaining, err, raftLog.builds())
 	}
 }
 
 func TestReplay(t *testing.T) {
-	log := newFakeLog()
-	h, b := hooksWithInbox(t, log)
-	w := serveRequest(h, delivery("push", testdata(t, "push_branch"), acmeSecret))
+	raftLog := newFakeLog()
+	h, store := hooksWithInbox(t, raftLog)
+	w := serveRequest(h, githubRequest("push", testdata(t, "push_branch"), acmeSecret))
 	id := w.Header().Get(HeaderDelivery)
 	d, err := h.Replay(t.Context(), id, "")
 	if err != nil || d.Status != inbox.Known || d.Build != 1 {
@@ -192,45 +192,45 @@ func TestReplay(t *testing.T) {
 			t.Errorf("forced replay: %+v, %v", d, err)
 		}
 	}
-	forced, _ := log.current().Build(2)
-	if log.builds() != 2 || forced.RetryOf != 1 || forced.Commit.Author != "otter" {
-		t.Errorf("%d builds; the second is %+v", log.builds(), forced)
+	forced, _ := raftLog.current().Build(2)
+	if raftLog.builds() != 2 || forced.RetryOf != 1 || forced.Commit.Author != "otter" {
+		t.Errorf("%d builds; the second is %+v", raftLog.builds(), forced)
 	}
-	if first, _ := log.current().Build(1); !first.Commit.ReceivedAt.Equal(d.At) || !forced.Commit.ReceivedAt.IsZero() {
+	if first, _ := raftLog.current().Build(1); !first.Commit.ReceivedAt.Equal(d.At) || !forced.Commit.ReceivedAt.IsZero() {
 		t.Errorf("delivery received at %s; ReceivedAt is %s for the first build and %s (want zero) for the forced one",
 			d.At, first.Commit.ReceivedAt, forced.Commit.ReceivedAt)
 	}
-	if stored, _, err := b.Find(id); err != nil || stored.Replays != 3 {
+	if stored, _, err := store.Find(id); err != nil || stored.Replays != 3 {
 		t.Errorf("stored %+v, %v", stored, err)
 	}
-	log.setFault(func(fsm.Command) error { return ErrNotLeader })
+	raftLog.setFault(func(fsm.Command) error { return ErrNotLeader })
 	if d, err = h.Replay(t.Context(), id, ""); err != nil || d.Status != inbox.Waiting {
 		t.Errorf("without a leader: %+v, %v", d, err)
 	}
-	if stored, _, err := b.Find(id); err != nil || stored.Status != inbox.Accepted || stored.Replays != 4 {
+	if stored, _, err := store.Find(id); err != nil || stored.Status != inbox.Accepted || stored.Replays != 4 {
 		t.Errorf("after a failed replay: stored %+v, %v", stored, err)
 	}
 	if _, err := h.Replay(t.Context(), "0123456789ABCDEF", ""); !errors.Is(err, inbox.ErrNotFound) {
 		t.Errorf("unknown delivery: %v", err)
 	}
-	serveRequest(h, delivery("push", testdata(t, "push_branch"), otherSecret))
-	all, err := b.List(inbox.Filter{Status: inbox.Refused})
+	serveRequest(h, githubRequest("push", testdata(t, "push_branch"), otherSecret))
+	all, err := store.List(inbox.Filter{Status: inbox.Refused})
 	if err != nil || len(all) != 1 {
 		t.Fatal(all, err)
 	}
-	if _, err := h.Replay(t.Context(), all[0].ID, "word"); !errors.Is(err, inbox.ErrUnverified) || log.builds() != 2 {
-		t.Errorf("unverified delivery: %v, %d builds", err, log.builds())
+	if _, err := h.Replay(t.Context(), all[0].ID, "word"); !errors.Is(err, inbox.ErrUnverified) || raftLog.builds() != 2 {
+		t.Errorf("unverified delivery: %v, %d builds", err, raftLog.builds())
 	}
 }
 
 // TestLeaderValidatesRequests sends the leader requests that the webhook handler would have rejected.
 func TestLeaderValidatesRequests(t *testing.T) {
-	log := newFakeLog()
-	q := leaderQueueFor(log)
-	c := someCommit(1)
+	raftLog := newFakeLog()
+	q := leaderQueueFor(raftLog)
+	c := testCommit(1)
 	c.CloneURL = "ext::sh -c id"
-	if _, err := q.Publish(t.Context(), c, ""); !errors.Is(err, ErrBadCommit) || log.builds() != 0 {
-		t.Errorf("%v, %d builds", err, log.builds())
+	if _, err := q.Publish(t.Context(), c, ""); !errors.Is(err, ErrBadCommit) || raftLog.builds() != 0 {
+		t.Errorf("%v, %d builds", err, raftLog.builds())
 	}
 	if err := q.Forget(t.Context(), Deletion{Repo: "acme/api", Branch: "a..b"}, ""); !errors.Is(err, ErrBadCommit) {
 		t.Error(err)
@@ -239,12 +239,12 @@ func TestLeaderValidatesRequests(t *testing.T) {
 
 // The ref may have moved since the delivery, so its commit must not be treated as the head.
 func TestForcedReplayWithoutABuildIsUnverified(t *testing.T) {
-	log := newFakeLog()
-	receipt, err := leaderQueueFor(log).Again(t.Context(), someCommit(1), "forced")
+	raftLog := newFakeLog()
+	receipt, err := leaderQueueFor(raftLog).Again(t.Context(), testCommit(1), "forced")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, _ := log.current().Build(receipt.Build); !b.Commit.Unverified {
+	if b, _ := raftLog.current().Build(receipt.Build); !b.Commit.Unverified {
 		t.Errorf("the commit is trusted as the head: %+v", b.Commit)
 	}
 }

@@ -120,12 +120,12 @@ func (l *fakeLog) waitFor(ctx context.Context, cond func(*fsm.State) bool) error
 	}
 }
 
-func (l *fakeLog) mustWaitFor(t *testing.T, what string, cond func(*fsm.State) bool) {
+func (l *fakeLog) mustWaitFor(t *testing.T, description string, cond func(*fsm.State) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := l.waitFor(ctx, cond); err != nil {
-		t.Fatalf("waiting until %s: %v (builds: %d)", what, err, l.builds())
+		t.Fatalf("waiting until %s: %v (builds: %d)", description, err, l.builds())
 	}
 }
 
@@ -182,7 +182,7 @@ func runInBackground(t *testing.T, run func(context.Context) error) (stop func()
 	return stop
 }
 
-func someCommit(n int) fsm.Commit {
+func testCommit(n int) fsm.Commit {
 	return fsm.Commit{
 		Repo: "acme/api.v2", CloneURL: "https://github.com/acme/api.v2.git", Event: fsm.EventPush,
 		SHA: sha(n), Ref: "refs/heads/main", Message: "change it", Author: "otter",

@@ -24,7 +24,7 @@ func editedPayload(t *testing.T, file string, oldNew ...string) string {
 // queuedCommit posts a webhook and returns the commit that it queued.
 func queuedCommit(t *testing.T, r *http.Request) fsm.Commit {
 	t.Helper()
-	var q recorder
+	var q recordingQueue
 	if status, body, _ := post(t, testConfig(), &q, r); status != http.StatusAccepted || len(q.commits) != 1 {
 		t.Fatalf("response %d %s, queued %v", status, body, q.commits)
 	}
@@ -33,15 +33,15 @@ func queuedCommit(t *testing.T, r *http.Request) fsm.Commit {
 
 func TestPullRequestActions(t *testing.T) {
 	github := func(action string) *http.Request {
-		return delivery("pull_request", editedPayload(t, "pull_request_opened", `"opened"`, action), acmeSecret)
+		return githubRequest("pull_request", editedPayload(t, "pull_request_opened", `"opened"`, action), acmeSecret)
 	}
 	gitea := func(action string) *http.Request {
 		body := editedPayload(t, "gitea_pull_request_opened", `"opened"`, action)
-		return forgeDelivery("gitea", "pull_request", body, acmeSecret)
+		return forgeRequest("gitea", "pull_request", body, acmeSecret)
 	}
 	gitlab := func(action, changes string) *http.Request {
 		body := editedPayload(t, "gitlab_merge_request_retitled", `"update"`, action, `"changes": {}`, `"changes": `+changes)
-		return forgeDelivery("gitlab", "Merge Request Hook", body, acmeSecret)
+		return forgeRequest("gitlab", "Merge Request Hook", body, acmeSecret)
 	}
 	for name, test := range map[string]struct {
 		request  *http.Request
@@ -71,7 +71,7 @@ func TestPullRequestActions(t *testing.T) {
 		"gitea":  gitea(`"edited", "changes": {"title": {"from": "Draft"}}`),
 		"gitlab": gitlab(`"update"`, `{"title": {"previous": "Draft", "current": "Make it quick"}}`),
 	} {
-		var q recorder
+		var q recordingQueue
 		if status, body, _ := post(t, testConfig(), &q, r); status != http.StatusOK || len(q.commits) > 0 {
 			t.Errorf("%s, new title: response %d %s, queued %v", name, status, body, q.commits)
 		}
@@ -85,7 +85,7 @@ func TestGitLabDeliveryID(t *testing.T) {
 		{"Idempotency-Key", strings.Repeat("x", maxDeliveryID+1), gitlabDelivery},
 		{"Idempotency-Key", "a\x1b[2J", gitlabDelivery},
 	} {
-		r := forgeDelivery("gitlab", "Push Hook", testdata(t, "gitlab_push"), acmeSecret)
+		r := forgeRequest("gitlab", "Push Hook", testdata(t, "gitlab_push"), acmeSecret)
 		r.Header.Set(test.header, test.value)
 		if got := queuedCommit(t, r).Delivery; got != test.want {
 			t.Errorf("%s: %q: delivery %q, want %q", test.header, test.value, got, test.want)
@@ -94,7 +94,7 @@ func TestGitLabDeliveryID(t *testing.T) {
 }
 
 func TestCheckCommitChecksDeliveryFields(t *testing.T) {
-	previous, id := someCommit(1), someCommit(1)
+	previous, id := testCommit(1), testCommit(1)
 	previous.Previous, id.Delivery = "--upload-pack=id", "a\nb"
 	for _, c := range []fsm.Commit{previous, id} {
 		if CheckCommit(c, nil) == nil {

@@ -15,7 +15,7 @@ import (
 const beforeSHA = "0a1b2c3d4e5f60718293a4b5c6d7e8f900112233"
 
 // forgeDelivery returns a webhook request as GitLab or Gitea sends it.
-func forgeDelivery(kind, event, body, secret string) *http.Request {
+func forgeRequest(kind, event, body, secret string) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, "/hooks/"+kind, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	if kind == "gitlab" {
@@ -74,10 +74,10 @@ func forgeEvents(kind, host string) map[string]struct {
 func TestForgeEvents(t *testing.T) {
 	for kind, host := range map[string]string{"gitlab": "gitlab.com", "gitea": "codeberg.org"} {
 		for file, test := range forgeEvents(kind, host) {
-			var q recorder
+			var q recordingQueue
 			body := testdata(t, file)
 			for range 2 { // a redelivery
-				status, reply, _ := post(t, testConfig(), &q, forgeDelivery(kind, test.event, body, acmeSecret))
+				status, reply, _ := post(t, testConfig(), &q, forgeRequest(kind, test.event, body, acmeSecret))
 				if status != http.StatusAccepted {
 					t.Fatalf("%s: response %d %s", file, status, reply)
 				}
@@ -98,14 +98,14 @@ func TestForgeForks(t *testing.T) {
 		"gitea_pull_request_fork": "pull_request", "gitea_pull_request_fork_deleted": "pull_request",
 	} {
 		kind, _, _ := strings.Cut(file, "_")
-		var q recorder
-		status, body, _ := post(t, testConfig(), &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret))
+		var q recordingQueue
+		status, body, _ := post(t, testConfig(), &q, forgeRequest(kind, event, testdata(t, file), acmeSecret))
 		if status != http.StatusOK || !strings.Contains(body, "--build-forks") || len(q.commits) > 0 {
 			t.Errorf("%s: response %d %s, queued %v", file, status, body, q.commits)
 		}
 		config := testConfig()
 		config.Forks = true
-		status, body, _ = post(t, config, &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret))
+		status, body, _ = post(t, config, &q, forgeRequest(kind, event, testdata(t, file), acmeSecret))
 		if status != http.StatusAccepted || len(q.commits) != 1 || !q.commits[0].Fork ||
 			q.commits[0].Repo != "acme/api" || strings.Contains(q.commits[0].CloneURL, "stranger") {
 			t.Errorf("%s, with forks: response %d %s, queued %+v", file, status, body, q.commits)
@@ -121,9 +121,9 @@ func TestForgeEventsWithoutBuilds(t *testing.T) {
 		"gitea_push_tag_annotated": "issues",
 	} {
 		kind, _, _ := strings.Cut(file, "_")
-		var q recorder
+		var q recordingQueue
 		if status, body, _ := post(t, testConfig(), &q,
-			forgeDelivery(kind, event, testdata(t, file), acmeSecret)); status != http.StatusOK || len(q.commits)+len(q.deleted) > 0 {
+			forgeRequest(kind, event, testdata(t, file), acmeSecret)); status != http.StatusOK || len(q.commits)+len(q.deleted) > 0 {
 			t.Errorf("%s: response %d %s, queued %v %v", file, status, body, q.commits, q.deleted)
 		}
 	}
@@ -134,8 +134,8 @@ func TestForgeEventsWithoutBuilds(t *testing.T) {
 		if kind == "gitlab" {
 			event = "Push Hook"
 		}
-		var q recorder
-		status, body, _ := post(t, testConfig(), &q, forgeDelivery(kind, event, testdata(t, file), acmeSecret))
+		var q recordingQueue
+		status, body, _ := post(t, testConfig(), &q, forgeRequest(kind, event, testdata(t, file), acmeSecret))
 		if status != http.StatusAccepted || len(q.deleted) != 1 || q.deleted[0] != want {
 			t.Errorf("%s: response %d %s, deletions %v", file, status, body, q.deleted)
 		}
@@ -155,27 +155,27 @@ func TestForgedWebhooks(t *testing.T) {
 	}
 	for kind, event := range map[string]string{"gitlab": "Push Hook", "gitea": "push"} {
 		body := testdata(t, kind+"_push")
-		without := forgeDelivery(kind, event, body, acmeSecret)
-		without.Header.Del(providers["/hooks/"+kind].authHeader)
-		unnamed := forgeDelivery(kind, event, body, acmeSecret)
-		unnamed.Header.Del(providers["/hooks/"+kind].eventHeader)
+		unsigned := forgeRequest(kind, event, body, acmeSecret)
+		unsigned.Header.Del(providers["/hooks/"+kind].authHeader)
+		noEventType := forgeRequest(kind, event, body, acmeSecret)
+		noEventType.Header.Del(providers["/hooks/"+kind].eventHeader)
 		for name, test := range map[string]struct {
 			request *http.Request
 			want    int
 		}{
-			"without a secret":                 {without, http.StatusUnauthorized},
-			"with another repository's secret": {forgeDelivery(kind, event, body, otherSecret), http.StatusForbidden},
-			"with a prefix of the secret":      {forgeDelivery(kind, event, body, acmeSecret[:4]), http.StatusForbidden},
-			"without an event type":            {unnamed, http.StatusBadRequest},
-			"for a repository without a secret": {forgeDelivery(kind, event,
+			"without a secret":                 {unsigned, http.StatusUnauthorized},
+			"with another repository's secret": {forgeRequest(kind, event, body, otherSecret), http.StatusForbidden},
+			"with a prefix of the secret":      {forgeRequest(kind, event, body, acmeSecret[:4]), http.StatusForbidden},
+			"without an event type":            {noEventType, http.StatusBadRequest},
+			"for a repository without a secret": {forgeRequest(kind, event,
 				edited(kind+"_push", "acme/api", "nobody/api"), acmeSecret), http.StatusForbidden},
-			"with a clone URL on another host": {forgeDelivery(kind, event,
+			"with a clone URL on another host": {forgeRequest(kind, event,
 				edited(kind+"_push", "https://", "https://evil.example.com/"), acmeSecret), http.StatusUnprocessableEntity},
-			"with an invalid ref": {forgeDelivery(kind, event,
+			"with an invalid ref": {forgeRequest(kind, event,
 				edited(kind+"_push", "refs/heads/main", "refs/heads/a..b"), acmeSecret), http.StatusUnprocessableEntity},
-			"with invalid JSON": {forgeDelivery(kind, event, body[:len(body)/2], acmeSecret), http.StatusForbidden},
+			"with invalid JSON": {forgeRequest(kind, event, body[:len(body)/2], acmeSecret), http.StatusForbidden},
 		} {
-			var q recorder
+			var q recordingQueue
 			status, reply, _ := post(t, testConfig(), &q, test.request)
 			if status != test.want || len(q.commits) > 0 {
 				t.Errorf("%s %s: response %d %s, want %d; queued %v", kind, name, status, reply, test.want, q.commits)
@@ -192,8 +192,8 @@ func TestForgeUnderSubpath(t *testing.T) {
 	config := testConfig()
 	config.GitLabHosts = []string{"example.com/gitlab"}
 	body := strings.ReplaceAll(testdata(t, "gitlab_push"), "https://gitlab.com/", "https://example.com/gitlab/")
-	var q recorder
-	status, reply, _ := post(t, config, &q, forgeDelivery("gitlab", "Push Hook", body, acmeSecret))
+	var q recordingQueue
+	status, reply, _ := post(t, config, &q, forgeRequest("gitlab", "Push Hook", body, acmeSecret))
 	if status != http.StatusAccepted || len(q.commits) != 1 || q.commits[0].CloneURL != "https://example.com/gitlab/acme/api.git" {
 		t.Errorf("response %d %s, queued %v", status, reply, q.commits)
 	}
@@ -207,7 +207,7 @@ func TestForgeUnderSubpath(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, reply, _ = post(t, config, &q,
-		forgeDelivery("gitlab", "Push Hook", string(moved), acmeSecret)); status != http.StatusUnprocessableEntity {
+		forgeRequest("gitlab", "Push Hook", string(moved), acmeSecret)); status != http.StatusUnprocessableEntity {
 		t.Errorf("another subpath: response %d %s", status, reply)
 	}
 }

@@ -29,9 +29,9 @@ type brokerFixture struct {
 
 func newBrokerFixture(t *testing.T, url, prefix string) *brokerFixture {
 	t.Helper()
-	r := &brokerFixture{broker: Broker{URL: url, Prefix: prefix, Name: t.Name(), PublishTimeout: testTimeout}, raftLog: newFakeLog()}
+	f := &brokerFixture{broker: Broker{URL: url, Prefix: prefix, Name: t.Name(), PublishTimeout: testTimeout}, raftLog: newFakeLog()}
 	var err error
-	if r.publisher, err = NewPublisher(r.broker, discardLog()); err != nil {
+	if f.publisher, err = NewPublisher(f.broker, discardLog()); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := amqp.Dial(url)
@@ -39,14 +39,14 @@ func newBrokerFixture(t *testing.T, url, prefix string) *brokerFixture {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	if r.ch, err = conn.Channel(); err != nil {
+	if f.ch, err = conn.Channel(); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.broker.topology().declare(r.ch); err != nil {
+	if err := f.broker.topology().declare(f.ch); err != nil {
 		t.Fatal(err)
 	}
-	runInBackground(t, r.publisher.Run)
-	return r
+	runInBackground(t, f.publisher.Run)
+	return f
 }
 
 // consume starts a leader's consumer.
@@ -62,7 +62,7 @@ func (f *brokerFixture) consume(t *testing.T, proposer Proposer) (stop func()) {
 func (f *brokerFixture) publish(t *testing.T, commits ...int) {
 	t.Helper()
 	for _, n := range commits {
-		if _, err := f.publisher.Publish(t.Context(), someCommit(n), fmt.Sprint("delivery ", n)); err != nil {
+		if _, err := f.publisher.Publish(t.Context(), testCommit(n), fmt.Sprint("delivery ", n)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -136,26 +136,26 @@ func TestRabbitMQ(t *testing.T) {
 // testFullQueue limits the queue's length with a policy. Commits are rejected while it is full and accepted once
 // there is room. Every accepted commit is built.
 func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
-	r := newBrokerFixture(t, url, "full")
-	server.Control(t, "set_policy", "full", "^"+regexp.QuoteMeta(r.broker.topology().commits)+"$", `{"max-length":5,"overflow":"reject-publish"}`, "--apply-to", "queues")
+	f := newBrokerFixture(t, url, "full")
+	server.Control(t, "set_policy", "full", "^"+regexp.QuoteMeta(f.broker.topology().commits)+"$", `{"max-length":5,"overflow":"reject-publish"}`, "--apply-to", "queues")
 	t.Cleanup(func() { server.Control(t, "clear_policy", "full") })
 	var accepted []int
-	refused := -1
-	for i := 0; refused < 0 && i < 200; i++ { // a quorum queue enforces its limit with a delay
-		switch _, err := r.publisher.Publish(t.Context(), someCommit(i), ""); {
+	rejected := -1
+	for i := 0; rejected < 0 && i < 200; i++ { // a quorum queue enforces its limit with a delay
+		switch _, err := f.publisher.Publish(t.Context(), testCommit(i), ""); {
 		case err == nil:
 			accepted = append(accepted, i)
 		case errors.Is(err, ErrUnavailable):
-			refused = i
+			rejected = i
 		default:
 			t.Fatal(err)
 		}
 	}
-	if refused < 5 {
-		t.Fatalf("queue of length 5 accepted %v and first rejected %d", accepted, refused)
+	if rejected < 5 {
+		t.Fatalf("queue of length 5 accepted %v and first rejected %d", accepted, rejected)
 	}
-	r.consume(t, r.raftLog)
-	r.raftLog.mustWaitFor(t, "the accepted commits are built", func(s *fsm.State) bool {
+	f.consume(t, f.raftLog)
+	f.raftLog.mustWaitFor(t, "the accepted commits are built", func(s *fsm.State) bool {
 		for _, i := range accepted {
 			if !hasBuild(i)(s) {
 				return false
@@ -163,60 +163,60 @@ func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 		}
 		return true
 	})
-	if r.raftLog.has(refused) {
-		t.Errorf("rejected commit %d was built", refused)
+	if f.raftLog.has(rejected) {
+		t.Errorf("rejected commit %d was built", rejected)
 	}
-	r.publish(t, refused) // the forge retries
-	r.raftLog.mustWaitFor(t, "the retried commit is built", hasBuild(refused))
+	f.publish(t, rejected) // the forge retries
+	f.raftLog.mustWaitFor(t, "the retried commit is built", hasBuild(rejected))
 }
 
 func testBrokerQueue(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "conformance")
-	r.consume(t, r.raftLog)
-	names := r.broker.topology()
-	r.publish(t, 0)
-	r.publisher.broker.PublishTimeout = 15 * time.Second // 200 concurrent commits are slow on a busy host
-	testQueue(t, r.publisher, r.raftLog, func(t *testing.T, down bool) {
+	f := newBrokerFixture(t, url, "conformance")
+	f.consume(t, f.raftLog)
+	names := f.broker.topology()
+	f.publish(t, 0)
+	f.publisher.broker.PublishTimeout = 15 * time.Second // 200 concurrent commits are slow on a busy host
+	testQueue(t, f.publisher, f.raftLog, func(t *testing.T, down bool) {
 		// Simulate an unavailable queue by removing its binding.
-		bind := r.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil)
+		err := f.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil)
 		if !down {
-			bind = r.ch.QueueBind(names.commits, "commit.#", names.ingest, false, nil)
+			err = f.ch.QueueBind(names.commits, "commit.#", names.ingest, false, nil)
 		}
-		if bind != nil {
-			t.Fatal(bind)
+		if err != nil {
+			t.Fatal(err)
 		}
 	})
 }
 
 func testPublishing(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "publishing")
-	names := r.broker.topology()
-	r.publish(t, 1)
-	d := r.consumeOne(t, names.commits)
+	f := newBrokerFixture(t, url, "publishing")
+	names := f.broker.topology()
+	f.publish(t, 1)
+	d := f.consumeOne(t, names.commits)
 	want := fmt.Sprintf(`{"v":1,"commit":{"repo":"acme/api.v2","clone_url":"https://github.com/acme/api.v2.git","sha":%q,"ref":"refs/heads/main","event":"push","message":"change it","author":"otter"},"delivery":"delivery 1"}`, sha(1))
-	if string(d.Body) != want || d.MessageId != someCommit(1).Key() || d.DeliveryMode != amqp.Persistent ||
+	if string(d.Body) != want || d.MessageId != testCommit(1).Key() || d.DeliveryMode != amqp.Persistent ||
 		d.RoutingKey != "commit.acme/api%2Ev2" {
 		t.Errorf("message %s\nid %s mode %d key %s", d.Body, d.MessageId, d.DeliveryMode, d.RoutingKey)
 	}
 	// Older consumers reject this message because of its version.
-	gone := Deletion{Repo: "acme/api.v2", Branch: "old", Head: sha(1)}
-	if err := r.publisher.Forget(t.Context(), gone, "delivery 2"); err != nil {
+	deletion := Deletion{Repo: "acme/api.v2", Branch: "old", Head: sha(1)}
+	if err := f.publisher.Forget(t.Context(), deletion, "delivery 2"); err != nil {
 		t.Fatal(err)
 	}
-	d = r.consumeOne(t, names.commits)
+	d = f.consumeOne(t, names.commits)
 	want = fmt.Sprintf(`{"v":2,"deleted":{"repo":"acme/api.v2","branch":"old","head":%q},"delivery":"delivery 2"}`, sha(1))
-	if string(d.Body) != want || d.MessageId != gone.Key() || d.DeliveryMode != amqp.Persistent ||
+	if string(d.Body) != want || d.MessageId != deletion.Key() || d.DeliveryMode != amqp.Persistent ||
 		d.RoutingKey != "commit.acme/api%2Ev2" {
 		t.Errorf("message %s\nid %s mode %d key %s", d.Body, d.MessageId, d.DeliveryMode, d.RoutingKey)
 	}
-	if err := r.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil); err != nil {
+	if err := f.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil); err != nil {
 		t.Fatal(err)
 	}
 	// RabbitMQ confirms unroutable messages too; only the return reveals the failure.
 	var wg sync.WaitGroup
 	errs := make([]error, 50)
 	for i := range errs {
-		wg.Go(func() { _, errs[i] = r.publisher.Publish(t.Context(), someCommit(10+i), "") })
+		wg.Go(func() { _, errs[i] = f.publisher.Publish(t.Context(), testCommit(10+i), "") })
 	}
 	wg.Wait()
 	for _, err := range errs {
@@ -227,146 +227,146 @@ func testPublishing(t *testing.T, url string) {
 }
 
 func testAckAfterCommit(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "after")
+	f := newBrokerFixture(t, url, "after")
 	proposed := make(chan struct{}, prefetch)
 	slow := proposerFunc(func(ctx context.Context, _ fsm.Command) (fsm.Result, error) {
 		proposed <- struct{}{}
 		<-ctx.Done()
 		return fsm.Result{}, ctx.Err()
 	})
-	stop := r.consume(t, slow)
-	r.publish(t, 1)
+	stop := f.consume(t, slow)
+	f.publish(t, 1)
 	receive(t, proposed, "the commit is proposed")
 	stop() // before the commit is in the log
-	r.waitForDepth(t, r.broker.topology().commits, 1)
-	r.consume(t, r.raftLog)
-	r.raftLog.mustWaitFor(t, "the build exists", hasBuild(1))
-	r.waitForDepth(t, r.broker.topology().commits, 0)
+	f.waitForDepth(t, f.broker.topology().commits, 1)
+	f.consume(t, f.raftLog)
+	f.raftLog.mustWaitFor(t, "the build exists", hasBuild(1))
+	f.waitForDepth(t, f.broker.topology().commits, 0)
 }
 
 // testConsumerCrash stops the consumer when one commit is in the log but unacknowledged, and another is not in the
 // log yet.
 func testConsumerCrash(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "crash")
-	r.publish(t, 1, 2)
-	held := make(chan struct{}, prefetch)
+	f := newBrokerFixture(t, url, "crash")
+	f.publish(t, 1, 2)
+	committed := make(chan struct{}, prefetch)
 	crashing := proposerFunc(func(ctx context.Context, cmd fsm.Command) (fsm.Result, error) {
-		if cmd.AddBuild.Key == someCommit(1).Key() {
-			if _, err := r.raftLog.Propose(ctx, cmd); err != nil {
+		if cmd.AddBuild.Key == testCommit(1).Key() {
+			if _, err := f.raftLog.Propose(ctx, cmd); err != nil {
 				t.Error(err)
 			}
-			held <- struct{}{}
+			committed <- struct{}{}
 		}
 		<-ctx.Done()
 		return fsm.Result{}, ctx.Err()
 	})
-	stop := r.consume(t, crashing)
-	receive(t, held, "the first commit is in the log")
-	if got := r.raftLog.builds(); got != 1 {
+	stop := f.consume(t, crashing)
+	receive(t, committed, "the first commit is in the log")
+	if got := f.raftLog.builds(); got != 1 {
 		t.Fatalf("%d builds before the crash, want 1", got)
 	}
 	stop()
-	r.waitForDepth(t, r.broker.topology().commits, 2)
-	r.consume(t, r.raftLog)
-	r.raftLog.mustWaitFor(t, "the second build exists", hasBuild(2))
-	r.waitForDepth(t, r.broker.topology().commits, 0)
-	if got := r.raftLog.builds(); got != 2 {
+	f.waitForDepth(t, f.broker.topology().commits, 2)
+	f.consume(t, f.raftLog)
+	f.raftLog.mustWaitFor(t, "the second build exists", hasBuild(2))
+	f.waitForDepth(t, f.broker.topology().commits, 0)
+	if got := f.raftLog.builds(); got != 2 {
 		t.Errorf("%d builds, want 2", got)
 	}
 }
 
 func testNotLeader(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "notleader")
-	r.publish(t, 1, 2, 3)
-	refused := make(chan struct{}, 100)
-	r.raftLog.setFault(func(cmd fsm.Command) error {
-		if cmd.AddBuild.Key == someCommit(2).Key() {
+	f := newBrokerFixture(t, url, "notleader")
+	f.publish(t, 1, 2, 3)
+	proposalFailed := make(chan struct{}, 100)
+	f.raftLog.setFault(func(cmd fsm.Command) error {
+		if cmd.AddBuild.Key == testCommit(2).Key() {
 			select {
-			case refused <- struct{}{}:
+			case proposalFailed <- struct{}{}:
 			default:
 			}
 			return fmt.Errorf("propose: %w", ErrNotLeader)
 		}
 		return nil
 	})
-	stop := r.consume(t, r.raftLog)
-	receive(t, refused, "the proposal fails")
-	receive(t, refused, "the redelivered proposal fails in the next session")
+	stop := f.consume(t, f.raftLog)
+	receive(t, proposalFailed, "the proposal fails")
+	receive(t, proposalFailed, "the redelivered proposal fails in the next session")
 	stop()
-	if r.raftLog.has(2) {
+	if f.raftLog.has(2) {
 		t.Error("a commit whose proposal failed was built")
 	}
-	r.raftLog.setFault(nil)
-	r.consume(t, r.raftLog)
-	r.raftLog.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == 3 })
-	r.waitForDepth(t, r.broker.topology().commits, 0)
+	f.raftLog.setFault(nil)
+	f.consume(t, f.raftLog)
+	f.raftLog.mustWaitFor(t, "all builds exist", func(s *fsm.State) bool { return s.BuildCount() == 3 })
+	f.waitForDepth(t, f.broker.topology().commits, 0)
 }
 
 func testPoison(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "poison")
-	names := r.broker.topology()
-	evil := someCommit(9)
-	evil.Ref = "--upload-pack=id"
-	hostile, err := (&message{Version: commitVersion, Commit: evil}).encode()
+	f := newBrokerFixture(t, url, "poison")
+	names := f.broker.topology()
+	invalid := testCommit(9)
+	invalid.Ref = "--upload-pack=id"
+	hostile, err := (&message{Version: commitVersion, Commit: invalid}).encode()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var failures failureCounter
-	consumer, err := NewConsumer(r.broker, r.raftLog, r.raftLog.superseded, slog.New(&failures))
+	consumer, err := NewConsumer(f.broker, f.raftLog, f.raftLog.superseded, slog.New(&failures))
 	if err != nil {
 		t.Fatal(err)
 	}
 	runInBackground(t, consumer.Run)
 	for i, body := range []string{`{`, `{"v":2,"commit":{}}`, `{"v":3,"commit":{}}`, `{"v":2,"deleted":{"repo":"a/b","branch":"../x"}}`, `{"v":1,"commit":{"repo":"a/b"}}`, string(hostile), "\x00\xff"} {
-		r.publish(t, 100+i)
-		err := r.ch.Publish(names.ingest, "commit.x", true, false, amqp.Publishing{Body: []byte(body), DeliveryMode: amqp.Persistent})
+		f.publish(t, 100+i)
+		err := f.ch.Publish(names.ingest, "commit.x", true, false, amqp.Publishing{Body: []byte(body), DeliveryMode: amqp.Persistent})
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := r.deadLetter(t)
+		d := f.deadLetter(t)
 		deaths, _ := d.Headers["x-death"].([]any)
 		if string(d.Body) != body || len(deaths) != 1 || deaths[0].(amqp.Table)["reason"] != "rejected" {
 			t.Errorf("dead letter %q with %v, want %q rejected", d.Body, d.Headers, body)
 		}
-		r.raftLog.mustWaitFor(t, "the commit before the poison is built", hasBuild(100+i))
+		f.raftLog.mustWaitFor(t, "the commit before the poison is built", hasBuild(100+i))
 	}
 	// The message is alone in its batch, so there is nothing to acknowledge.
-	if err := r.ch.Publish(names.ingest, "commit.x", true, false,
+	if err := f.ch.Publish(names.ingest, "commit.x", true, false,
 		amqp.Publishing{Body: []byte("alone"), DeliveryMode: amqp.Persistent}); err != nil {
 		t.Fatal(err)
 	}
-	if d := r.deadLetter(t); string(d.Body) != "alone" {
+	if d := f.deadLetter(t); string(d.Body) != "alone" {
 		t.Errorf("dead letter %q", d.Body)
 	}
-	r.publish(t, 200)
-	r.raftLog.mustWaitFor(t, "the commit after the poison is built", hasBuild(200))
+	f.publish(t, 200)
+	f.raftLog.mustWaitFor(t, "the commit after the poison is built", hasBuild(200))
 	if n := failures.Load(); n != 0 {
 		t.Errorf("poison messages caused %d connection failures", n)
 	}
 	t.Run("rejected by the state machine", func(t *testing.T) {
-		r.raftLog.setFault(func(cmd fsm.Command) error {
-			if cmd.AddBuild.Key == someCommit(7).Key() {
+		f.raftLog.setFault(func(cmd fsm.Command) error {
+			if cmd.AddBuild.Key == testCommit(7).Key() {
 				return fmt.Errorf("%w: planted", fsm.ErrInvalid)
 			}
 			return nil
 		})
-		r.publish(t, 7, 8)
-		if d := r.deadLetter(t); d.MessageId != someCommit(7).Key() {
+		f.publish(t, 7, 8)
+		if d := f.deadLetter(t); d.MessageId != testCommit(7).Key() {
 			t.Errorf("dead letter %s", d.Body)
 		}
-		r.raftLog.mustWaitFor(t, "the next commit is built", hasBuild(8))
+		f.raftLog.mustWaitFor(t, "the next commit is built", hasBuild(8))
 	})
 	t.Run("transient errors are not dead-lettered", func(t *testing.T) {
-		left := 3
-		r.raftLog.setFault(func(fsm.Command) error {
-			if left--; left >= 0 {
+		failuresLeft := 3
+		f.raftLog.setFault(func(fsm.Command) error {
+			if failuresLeft--; failuresLeft >= 0 {
 				return errDown
 			}
 			return nil
 		})
-		r.publish(t, 20)
-		r.raftLog.mustWaitFor(t, "the commit is built", hasBuild(20))
-		r.waitForDepth(t, names.dead, 0)
+		f.publish(t, 20)
+		f.raftLog.mustWaitFor(t, "the commit is built", hasBuild(20))
+		f.waitForDepth(t, names.dead, 0)
 	})
 }
 
@@ -376,55 +376,55 @@ type failureCounter struct {
 	atomic.Int32
 }
 
-func (b *failureCounter) Enabled(context.Context, slog.Level) bool { return true }
-func (b *failureCounter) WithAttrs([]slog.Attr) slog.Handler       { return b }
+func (c *failureCounter) Enabled(context.Context, slog.Level) bool { return true }
+func (c *failureCounter) WithAttrs([]slog.Attr) slog.Handler       { return c }
 
-func (b *failureCounter) Handle(_ context.Context, r slog.Record) error {
+func (c *failureCounter) Handle(_ context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, "connection failed") {
-		b.Add(1)
+		c.Add(1)
 	}
 	return nil
 }
 
 func testSingleActiveConsumer(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "active")
+	f := newBrokerFixture(t, url, "active")
 	other := newFakeLog()
-	stopFirst := r.consume(t, r.raftLog)
-	r.publish(t, 1)
-	r.raftLog.mustWaitFor(t, "the first consumer is active", hasBuild(1))
-	r.consume(t, other)
+	stopFirst := f.consume(t, f.raftLog)
+	f.publish(t, 1)
+	f.raftLog.mustWaitFor(t, "the first consumer is active", hasBuild(1))
+	f.consume(t, other)
 	for n := 2; n < 30; n++ {
-		r.publish(t, n)
+		f.publish(t, n)
 	}
-	r.raftLog.mustWaitFor(t, "the first consumer has all commits", func(s *fsm.State) bool { return s.BuildCount() == 29 })
+	f.raftLog.mustWaitFor(t, "the first consumer has all commits", func(s *fsm.State) bool { return s.BuildCount() == 29 })
 	if n := other.builds(); n != 0 {
 		t.Errorf("the second consumer got %d commits while the first was active", n)
 	}
 	stopFirst()
-	r.publish(t, 30)
+	f.publish(t, 30)
 	other.mustWaitFor(t, "the second consumer takes over", hasBuild(30))
 }
 
 func testEvents(t *testing.T, url string) {
-	r := newBrokerFixture(t, url, "events")
-	names := r.broker.topology()
-	q, err := r.ch.QueueDeclare("", false, true, true, false, nil)
+	f := newBrokerFixture(t, url, "events")
+	names := f.broker.topology()
+	q, err := f.ch.QueueDeclare("", false, true, true, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, key := range []string{"build.acme/api%2Ev2.*", "job.#", "node.*.metrics"} {
-		if err := r.ch.QueueBind(q.Name, key, names.events, false, nil); err != nil {
+		if err := f.ch.QueueBind(q.Name, key, names.events, false, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	got, err := r.ch.Consume(q.Name, "", true, true, false, false, nil)
+	got, err := f.ch.Consume(q.Name, "", true, true, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	propose(t, r.raftLog, fsm.Command{SetSinks: &fsm.SetSinks{Events: true}})
-	r.consume(t, r.raftLog)
+	propose(t, f.raftLog, fsm.Command{SetSinks: &fsm.SetSinks{Events: true}})
+	f.consume(t, f.raftLog)
 	events := &Events{
-		Cluster: "c1", Series: "c1-2", Publisher: r.publisher, Outbox: r.raftLog, Proposer: r.raftLog, Log: discardLog(),
+		Cluster: "c1", Series: "c1-2", Publisher: f.publisher, Outbox: f.raftLog, Proposer: f.raftLog, Log: discardLog(),
 		MetricInterval: 50 * time.Millisecond,
 		Metrics: func() []NodeMetrics {
 			return []NodeMetrics{{Node: "n1", Name: "host.lan", CPU: 0.5, Memory: 1 << 30, Running: 2}}
@@ -433,9 +433,9 @@ func testEvents(t *testing.T, url string) {
 	runInBackground(t, events.Run)
 	const builds = 300 // more than a window
 	for n := range builds {
-		r.publish(t, n)
+		f.publish(t, n)
 	}
-	r.raftLog.mustWaitFor(t, "the outbox is empty", func(s *fsm.State) bool {
+	f.raftLog.mustWaitFor(t, "the outbox is empty", func(s *fsm.State) bool {
 		waiting, dropped := s.OutboxLen()
 		return s.BuildCount() == builds && waiting == 0 && dropped == 0
 	})
@@ -506,17 +506,17 @@ func testConflictingQueueArguments(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	runInBackground(t, p.Run)
-	if _, err := p.Publish(t.Context(), someCommit(1), ""); !errors.Is(err, ErrUnavailable) || p.Connected() {
+	if _, err := p.Publish(t.Context(), testCommit(1), ""); !errors.Is(err, ErrUnavailable) || p.Connected() {
 		t.Errorf("got %v, connected %v", err, p.Connected())
 	}
 }
 
-func receive(t *testing.T, ch <-chan struct{}, what string) {
+func receive(t *testing.T, ch <-chan struct{}, description string) {
 	t.Helper()
 	select {
 	case <-ch:
 	case <-time.After(testTimeout):
-		t.Fatalf("waiting until %s", what)
+		t.Fatalf("waiting until %s", description)
 	}
 }
 

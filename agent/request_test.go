@@ -28,7 +28,7 @@ func TestFirstRequestNamesItsRepository(t *testing.T) {
 		{global, globalSecret, "ssh://git@github.com:22/other/private.git", 422},
 	} {
 		// The recorder has no state, like a standalone agent.
-		for _, q := range []Queue{leaderQueueFor(newFakeLog()), &recorder{}} {
+		for _, q := range []Queue{leaderQueueFor(newFakeLog()), &recordingQueue{}} {
 			status, body, _ := post(t, test.config, q, commitRequest(test.cloneURL, `"ref":"main"`, test.secret))
 			if status != test.want {
 				t.Errorf("%s with secret %q via %T: %d %s", test.cloneURL, test.secret, q, status, body)
@@ -38,15 +38,15 @@ func TestFirstRequestNamesItsRepository(t *testing.T) {
 }
 
 // namingConfig is testConfig with a token named dana.
-func namingConfig() Config {
+func configWithTokenName() Config {
 	config := testConfig()
 	config.Identify = func(r *http.Request) (string, bool) { return "dana", config.Authorize(r) }
 	return config
 }
 
 // testRequests sends POST /commit through a queue that leads to log.
-func testRequests(t *testing.T, q Queue, log *fakeLog) {
-	h, err := NewHooks(namingConfig(), q, Record{Inbox: openInbox(t), Again: leaderQueueFor(log).Again}, discardLog())
+func testRequests(t *testing.T, q Queue, raftLog *fakeLog) {
+	h, err := NewHooks(configWithTokenName(), q, Record{Inbox: openInbox(t), Again: leaderQueueFor(raftLog).Again}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,8 +54,8 @@ func testRequests(t *testing.T, q Queue, log *fakeLog) {
 	if w := serveRequest(h, commitRequest(first, `"ref":"main","before":"`+beforeSHA+`"`, "")); w.Code != http.StatusAccepted {
 		t.Fatalf("first request: %d %s", w.Code, w.Body)
 	}
-	log.mustWaitFor(t, "the build exists", func(s *fsm.State) bool { return s.BuildCount() == 1 })
-	if b, _ := log.current().Build(1); b.By != "dana" || !b.Commit.Unverified || b.Commit.Previous != beforeSHA {
+	raftLog.mustWaitFor(t, "the build exists", func(s *fsm.State) bool { return s.BuildCount() == 1 })
+	if b, _ := raftLog.current().Build(1); b.By != "dana" || !b.Commit.Unverified || b.Commit.Previous != beforeSHA {
 		t.Errorf("build %+v", b)
 	}
 	for _, secret := range []string{"", acmeSecret} {
@@ -70,31 +70,31 @@ func testRequests(t *testing.T, q Queue, log *fakeLog) {
 	if w := serveRequest(h, commitRequest(first, `"ref":"signed"`, acmeSecret)); w.Code != http.StatusAccepted {
 		t.Errorf("the known URL, signed: %d %s", w.Code, w.Body)
 	}
-	log.mustWaitFor(t, "the second build exists", func(s *fsm.State) bool { return s.BuildCount() == 2 })
-	if b, _ := log.current().Build(2); b.By != "" || b.Commit.Branch() != "signed" {
+	raftLog.mustWaitFor(t, "the second build exists", func(s *fsm.State) bool { return s.BuildCount() == 2 })
+	if b, _ := raftLog.current().Build(2); b.By != "" || b.Commit.Branch() != "signed" {
 		t.Errorf("build %+v", b)
 	}
 }
 
 func TestRequestsAtTheLeader(t *testing.T) {
-	log := newFakeLog()
-	testRequests(t, leaderQueueFor(log), log)
+	raftLog := newFakeLog()
+	testRequests(t, leaderQueueFor(raftLog), raftLog)
 }
 
 func TestWaitingRequestKeepsItsToken(t *testing.T) {
-	log := newFakeLog()
-	h, err := NewHooks(namingConfig(), leaderQueueFor(log), Record{Inbox: openInbox(t)}, discardLog())
+	raftLog := newFakeLog()
+	h, err := NewHooks(configWithTokenName(), leaderQueueFor(raftLog), Record{Inbox: openInbox(t)}, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
-	log.setFault(func(fsm.Command) error { return context.DeadlineExceeded })
+	raftLog.setFault(func(fsm.Command) error { return context.DeadlineExceeded })
 	if w := serveRequest(h, commitRequest(acmeURL, `"ref":"main"`, "")); w.Code != http.StatusServiceUnavailable {
 		t.Fatalf("without a quorum: %d %s", w.Code, w.Body)
 	}
-	log.setFault(nil)
+	raftLog.setFault(nil)
 	runInBackground(t, h.Run)
-	log.mustWaitFor(t, "the build exists", func(s *fsm.State) bool { return s.BuildCount() == 1 })
-	if b, _ := log.current().Build(1); b.By != "dana" || !b.Commit.Unverified {
+	raftLog.mustWaitFor(t, "the build exists", func(s *fsm.State) bool { return s.BuildCount() == 1 })
+	if b, _ := raftLog.current().Build(1); b.By != "dana" || !b.Commit.Unverified {
 		t.Errorf("build %+v", b)
 	}
 }

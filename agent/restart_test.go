@@ -17,15 +17,15 @@ import (
 // testBrokerRestarts publishes concurrently while the broker is restarted, first gracefully and then with SIGKILL.
 // Every confirmed commit must be built.
 func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
-	r := newBrokerFixture(t, url, "restarts")
-	back := make(chan struct{}, 1)
-	consumer, err := NewConsumer(r.broker, r.raftLog, r.raftLog.superseded, discardLog())
+	f := newBrokerFixture(t, url, "restarts")
+	reconnected := make(chan struct{}, 1)
+	consumer, err := NewConsumer(f.broker, f.raftLog, f.raftLog.superseded, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
-	consumer.Back = back
+	consumer.Back = reconnected
 	runInBackground(t, consumer.Run)
-	r.publish(t, 0)
+	f.publish(t, 0)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var mu sync.Mutex
@@ -39,7 +39,7 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 				n := next
 				next++
 				mu.Unlock()
-				if _, err := r.publisher.Publish(t.Context(), someCommit(n), ""); err == nil {
+				if _, err := f.publisher.Publish(t.Context(), testCommit(n), ""); err == nil {
 					mu.Lock()
 					accepted = append(accepted, n)
 					mu.Unlock()
@@ -51,38 +51,38 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 	}
 	// Stop gracefully first. RabbitMQ 3.10 persists a new queue half a second after declaring it. If it is killed
 	// earlier, it restarts with an empty queue that never elects a leader.
-	for _, end := range []func(testing.TB){server.Stop, server.Kill} {
-		before := r.raftLog.builds()
-		r.raftLog.mustWaitFor(t, "commits are being built", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
-		end(t)
+	for _, stopBroker := range []func(testing.TB){server.Stop, server.Kill} {
+		before := f.raftLog.builds()
+		f.raftLog.mustWaitFor(t, "commits are being built", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
+		stopBroker(t)
 		select {
-		case <-back: // discard the signal from the previous connection
+		case <-reconnected: // discard the signal from the previous connection
 		default:
 		}
 		server.Restart(t)
 		select {
-		case <-back:
+		case <-reconnected:
 		case <-time.After(testTimeout):
 			t.Error("Back was not signaled after the restart")
 		}
 	}
-	before := r.raftLog.builds()
-	r.raftLog.mustWaitFor(t, "commits are being built again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
+	before := f.raftLog.builds()
+	f.raftLog.mustWaitFor(t, "commits are being built again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 	cancel()
 	senders.Wait()
 	confirmed, missing := len(accepted), accepted
-	waiting, stop := context.WithTimeout(t.Context(), testTimeout)
+	waitCtx, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
-	if err := r.raftLog.waitFor(waiting, func(s *fsm.State) bool {
+	if err := f.raftLog.waitFor(waitCtx, func(s *fsm.State) bool {
 		for len(missing) > 0 && hasBuild(missing[0])(s) {
 			missing = missing[1:]
 		}
 		return len(missing) == 0
 	}); err != nil {
 		t.Errorf("of %d confirmed commits, up to %d were not built, starting with %d; %s", confirmed, len(missing),
-			missing[0], describeQueue(url, r.broker.topology().commits))
+			missing[0], describeQueue(url, f.broker.topology().commits))
 	}
-	t.Logf("%d commits sent, %d confirmed, %d built", next-1, confirmed, r.raftLog.builds())
+	t.Logf("%d commits sent, %d confirmed, %d built", next-1, confirmed, f.raftLog.builds())
 }
 
 // describeQueue returns a queue's message and consumer counts, for failure messages.

@@ -10,13 +10,13 @@ func TestUntrimmedSecretStillSigns(t *testing.T) {
 	config.Verbatim = map[string]string{acmeSecret: acmeSecret + " ", otherSecret: otherSecret + " "}
 	body := testdata(t, "push_branch")
 	for secret, want := range map[string]bool{acmeSecret: true, acmeSecret + " ": true, otherSecret + " ": false, "": false} {
-		var q recorder
-		status, response, _ := post(t, config, &q, delivery("push", body, secret))
+		var q recordingQueue
+		status, response, _ := post(t, config, &q, githubRequest("push", body, secret))
 		if (len(q.commits) == 1) != want || (status == http.StatusForbidden) == want {
 			t.Errorf("signed with %q: %d %s", secret, status, response)
 		}
 	}
-	if status, _, _ := post(t, testConfig(), &recorder{}, delivery("push", body, "")); status != http.StatusForbidden {
+	if status, _, _ := post(t, testConfig(), &recordingQueue{}, githubRequest("push", body, "")); status != http.StatusForbidden {
 		t.Errorf("signed with an empty secret, without Verbatim: %d", status)
 	}
 }

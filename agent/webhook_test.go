@@ -42,13 +42,13 @@ func testConfig() Config {
 }
 
 // recorder is a Queue that records its input, with ReceivedAt cleared.
-type recorder struct {
+type recordingQueue struct {
 	commits []fsm.Commit
 	deleted []Deletion
 	err     error
 }
 
-func (q *recorder) Publish(_ context.Context, c fsm.Commit, _ string) (Receipt, error) {
+func (q *recordingQueue) Publish(_ context.Context, c fsm.Commit, _ string) (Receipt, error) {
 	if q.err != nil {
 		return Receipt{}, q.err
 	}
@@ -57,7 +57,7 @@ func (q *recorder) Publish(_ context.Context, c fsm.Commit, _ string) (Receipt, 
 	return Receipt{Build: fsm.BuildID(len(q.commits))}, nil
 }
 
-func (q *recorder) Forget(_ context.Context, d Deletion, _ string) error {
+func (q *recordingQueue) Forget(_ context.Context, d Deletion, _ string) error {
 	if q.err == nil {
 		q.deleted = append(q.deleted, d)
 	}
@@ -80,7 +80,7 @@ func sign(newHash func() hash.Hash, name, secret, body string) string {
 }
 
 // delivery returns a webhook request as GitHub sends it.
-func delivery(event, body, secret string) *http.Request {
+func githubRequest(event, body, secret string) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, "/hooks/github", strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("X-GitHub-Event", event)
@@ -103,8 +103,8 @@ func post(t testing.TB, config Config, q Queue, r *http.Request) (int, string, h
 // TestForksAreNotBuilt checks the default. A fork's narwhal.yml is untrusted.
 func TestForksAreNotBuilt(t *testing.T) {
 	for _, file := range []string{"pull_request_fork_synchronize", "pull_request_fork_deleted_reopened"} {
-		var q recorder
-		status, body, _ := post(t, testConfig(), &q, delivery("pull_request", testdata(t, file), acmeSecret))
+		var q recordingQueue
+		status, body, _ := post(t, testConfig(), &q, githubRequest("pull_request", testdata(t, file), acmeSecret))
 		if status != http.StatusOK || !strings.Contains(body, "--build-forks") || len(q.commits) > 0 {
 			t.Errorf("%s: response %d %s, queued %v", file, status, body, q.commits)
 		}
@@ -149,10 +149,10 @@ func TestGitHubEvents(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.file+"_"+tt.event, func(t *testing.T) {
-			var q recorder
+			var q recordingQueue
 			config := testConfig()
 			config.Forks = true
-			status, body, _ := post(t, config, &q, delivery(tt.event, testdata(t, tt.file), acmeSecret))
+			status, body, _ := post(t, config, &q, githubRequest(tt.event, testdata(t, tt.file), acmeSecret))
 			if tt.want == nil {
 				if status != http.StatusOK || !strings.Contains(body, `"ignored"`) || !strings.Contains(body, tt.ignored) || len(q.commits) > 0 {
 					t.Errorf("response %d %s, queued %v; want it ignored with reason %q", status, body, q.commits, tt.ignored)
@@ -165,9 +165,9 @@ func TestGitHubEvents(t *testing.T) {
 			if got, want := fmt.Sprintf("%+v", q.commits[0]), fmt.Sprintf("%+v", *tt.want); got != want {
 				t.Errorf("queued\n%s, want\n%s", got, want)
 			}
-			var a response
-			if err := json.Unmarshal([]byte(body), &a); err != nil || a.Key != tt.want.Key() ||
-				a.Status != "accepted" || a.Build != 1 {
+			var resp response
+			if err := json.Unmarshal([]byte(body), &resp); err != nil || resp.Key != tt.want.Key() ||
+				resp.Status != "accepted" || resp.Build != 1 {
 				t.Errorf("unexpected response %s", body)
 			}
 		})
@@ -219,14 +219,14 @@ func TestSignatures(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			config := testConfig()
-			r := delivery("push", body, acmeSecret)
+			r := githubRequest("push", body, acmeSecret)
 			if tt.change != nil {
 				tt.change(r)
 			}
 			if tt.config != nil {
 				tt.config(&config)
 			}
-			var q recorder
+			var q recordingQueue
 			status, reply, header := post(t, config, &q, r)
 			if status != tt.want || !strings.Contains(reply, tt.detail) {
 				t.Errorf("response %d %s, want %d with %q", status, reply, tt.want, tt.detail)
@@ -264,17 +264,17 @@ func TestDeletions(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var q recorder
+			var q recordingQueue
 			body := strings.Replace(body, tt.old, tt.new, 1)
-			status, reply, _ := post(t, testConfig(), &q, delivery("push", body, tt.secret))
+			status, reply, _ := post(t, testConfig(), &q, githubRequest("push", body, tt.secret))
 			if status != tt.status || len(q.commits) > 0 || (tt.want != nil) != (len(q.deleted) == 1) ||
 				tt.want != nil && q.deleted[0] != *tt.want {
 				t.Errorf("response %d %s, queued %+v and %+v; want %d, %+v", status, reply, q.deleted, q.commits, tt.status, tt.want)
 			}
 		})
 	}
-	q := recorder{err: fmt.Errorf("%w: dial amqp.internal: refused", ErrUnavailable)}
-	status, reply, header := post(t, testConfig(), &q, delivery("push", body, acmeSecret))
+	q := recordingQueue{err: fmt.Errorf("%w: dial amqp.internal: refused", ErrUnavailable)}
+	status, reply, header := post(t, testConfig(), &q, githubRequest("push", body, acmeSecret))
 	if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" || strings.Contains(reply, "amqp.internal") {
 		t.Errorf("queue unavailable: response %d %s", status, reply)
 	}
@@ -288,8 +288,8 @@ func TestSecretIsLimitedToItsRepository(t *testing.T) {
 	twiceCased := strings.Replace(body, "{", `{"Repository": {"full_name": "other/api"},`, 1)
 	after := strings.TrimSuffix(strings.TrimSpace(body), "}") + `, "REPOSITORY": {"full_name": "other/api"}}`
 	for _, body := range []string{twice, twiceCased, after} {
-		var q recorder
-		_, _, _ = post(t, testConfig(), &q, delivery("push", body, otherSecret))
+		var q recordingQueue
+		_, _, _ = post(t, testConfig(), &q, githubRequest("push", body, otherSecret))
 		for _, c := range q.commits {
 			if !strings.HasPrefix(c.Repo, "other/") || !strings.HasPrefix(c.CloneURL, "https://github.com/other/") {
 				t.Errorf("other's secret started a build of %s from %s", c.Repo, c.CloneURL)
@@ -299,20 +299,20 @@ func TestSecretIsLimitedToItsRepository(t *testing.T) {
 }
 
 func TestReplayBuildsOnce(t *testing.T) {
-	log := newFakeLog()
-	q := LogQueue{log, log.superseded}
+	raftLog := newFakeLog()
+	q := LogQueue{raftLog, raftLog.superseded}
 	var responses [3]response
 	// An eavesdropper's replay and the forge's redelivery under a new ID both reuse the signature.
 	for i, id := range []string{"first", "first", "second"} {
-		r := delivery("push", testdata(t, "push_branch"), acmeSecret)
+		r := githubRequest("push", testdata(t, "push_branch"), acmeSecret)
 		r.Header.Set("X-GitHub-Delivery", id)
 		status, body, _ := post(t, testConfig(), q, r)
 		if err := json.Unmarshal([]byte(body), &responses[i]); err != nil || status != http.StatusAccepted {
 			t.Fatalf("response %d %s", status, body)
 		}
 	}
-	if log.builds() != 1 {
-		t.Errorf("got %d builds, want 1", log.builds())
+	if raftLog.builds() != 1 {
+		t.Errorf("got %d builds, want 1", raftLog.builds())
 	}
 	if responses[0].Known || !responses[1].Known || !responses[2].Known || responses[1].Build != responses[0].Build ||
 		responses[2].Build != responses[0].Build {
@@ -323,9 +323,9 @@ func TestReplayBuildsOnce(t *testing.T) {
 		"push":         strings.Replace(testdata(t, "push_branch"), "refs/heads/main", "refs/heads/release", 1),
 		"pull_request": strings.ReplaceAll(testdata(t, "pull_request_opened"), headSHA, pushedSHA),
 	} {
-		before := log.builds()
+		before := raftLog.builds()
 		if status, reply, _ := post(t, testConfig(), q,
-			delivery(event, body, acmeSecret)); status != http.StatusAccepted || log.builds() != before+1 {
+			githubRequest(event, body, acmeSecret)); status != http.StatusAccepted || raftLog.builds() != before+1 {
 			t.Errorf("%s with the same commit: response %d %s", event, status, reply)
 		}
 	}
@@ -348,8 +348,8 @@ func TestContentTypes(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var q recorder
-			r := delivery("push", tt.body, acmeSecret)
+			var q recordingQueue
+			r := githubRequest("push", tt.body, acmeSecret)
 			r.Header.Set("Content-Type", tt.kind)
 			status, body, _ := post(t, testConfig(), &q, r)
 			if status != tt.want {
@@ -360,9 +360,9 @@ func TestContentTypes(t *testing.T) {
 	t.Run("signed but invalid JSON", func(t *testing.T) {
 		for _, body := range []string{"", "{", "null", `"text"`, "[]", `{"ref":`, "\xff\xfe"} {
 			for _, path := range []string{"/hooks/github", "/commit"} {
-				r := delivery("push", body, acmeSecret)
+				r := githubRequest("push", body, acmeSecret)
 				r.URL.Path = path
-				var q recorder
+				var q recordingQueue
 				if status, reply, _ := post(t, Config{Secret: acmeSecret}, &q, r); status != http.StatusBadRequest &&
 					status != http.StatusUnprocessableEntity || len(q.commits) > 0 {
 					t.Errorf("%s with %q: response %d %s, want 400 or 422", path, body, status, reply)
@@ -372,7 +372,7 @@ func TestContentTypes(t *testing.T) {
 	})
 	t.Run("deeply nested", func(t *testing.T) {
 		deep := strings.Repeat("[", 100_000)
-		status, body, _ := post(t, Config{Secret: acmeSecret}, &recorder{}, delivery("push", deep, acmeSecret))
+		status, body, _ := post(t, Config{Secret: acmeSecret}, &recordingQueue{}, githubRequest("push", deep, acmeSecret))
 		if status != http.StatusBadRequest {
 			t.Errorf("response %d %s, want 400", status, body)
 		}
@@ -409,9 +409,9 @@ func TestHostilePayloads(t *testing.T) {
 			if body == testdata(t, "push_branch") {
 				t.Fatal("the replacement did not change the payload")
 			}
-			var q recorder
+			var q recordingQueue
 			config := testConfig()
-			status, reply, _ := post(t, config, &q, delivery("push", body, acmeSecret))
+			status, reply, _ := post(t, config, &q, githubRequest("push", body, acmeSecret))
 			if len(q.commits) > 0 || status == 202 || status >= 500 || !strings.Contains(reply, tt.detail) {
 				t.Errorf("response %d %s, queued %d; want a rejection with %q", status, reply, len(q.commits), tt.detail)
 			}
@@ -419,8 +419,8 @@ func TestHostilePayloads(t *testing.T) {
 	}
 	t.Run("message is sanitized", func(t *testing.T) {
 		body := strings.ReplaceAll(testdata(t, "push_branch"), "cache: forget", `\u001b]0;x\u0007`+strings.Repeat("ä", 5000))
-		var q recorder
-		if status, reply, _ := post(t, testConfig(), &q, delivery("push", body, acmeSecret)); status != 202 {
+		var q recordingQueue
+		if status, reply, _ := post(t, testConfig(), &q, githubRequest("push", body, acmeSecret)); status != 202 {
 			t.Fatalf("response %d %s", status, reply)
 		}
 		if got := q.commits[0].Message; len(got) > maxMessage || strings.ContainsAny(got, "\x1b\x07") ||
@@ -464,7 +464,7 @@ func TestCommitEndpoint(t *testing.T) {
 				case "none":
 					status = 401
 				}
-				var q recorder
+				var q recordingQueue
 				got, body, _ := post(t, testConfig(), &q, r)
 				if got != status || status == tt.status && !strings.Contains(body, tt.detail) || strings.Contains(body, "hunter2") {
 					t.Fatalf("response %d %s, want %d with %q", got, body, status, tt.detail)
@@ -480,9 +480,9 @@ func TestCommitEndpoint(t *testing.T) {
 		}
 	}
 	t.Run("GitHub webhook at the legacy path", func(t *testing.T) {
-		r := delivery("push", testdata(t, "push_branch"), acmeSecret)
+		r := githubRequest("push", testdata(t, "push_branch"), acmeSecret)
 		r.URL.Path = "/commit"
-		var q recorder
+		var q recordingQueue
 		if status, body, _ := post(t, testConfig(), &q, r); status != 202 || q.commits[0].Key() != want.Key() {
 			t.Errorf("response %d %s", status, body)
 		}
@@ -490,8 +490,8 @@ func TestCommitEndpoint(t *testing.T) {
 }
 
 func TestUnavailableQueue(t *testing.T) {
-	q := recorder{err: fmt.Errorf("%w: dial amqp.internal: refused", ErrUnavailable)}
-	status, body, header := post(t, testConfig(), &q, delivery("push", testdata(t, "push_branch"), acmeSecret))
+	q := recordingQueue{err: fmt.Errorf("%w: dial amqp.internal: refused", ErrUnavailable)}
+	status, body, header := post(t, testConfig(), &q, githubRequest("push", testdata(t, "push_branch"), acmeSecret))
 	if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" || strings.Contains(body, "internal") {
 		t.Errorf("response %d %s, header %v; want 503 with Retry-After and no host name", status, body, header)
 	}
@@ -499,7 +499,7 @@ func TestUnavailableQueue(t *testing.T) {
 
 func TestMethods(t *testing.T) {
 	for _, path := range []string{"/hooks/github", "/commit"} {
-		if status, _, _ := post(t, testConfig(), &recorder{},
+		if status, _, _ := post(t, testConfig(), &recordingQueue{},
 			httptest.NewRequest(http.MethodGet, path, nil)); status != http.StatusMethodNotAllowed {
 			t.Errorf("GET %s: status %d", path, status)
 		}
@@ -538,7 +538,7 @@ func TestStandalone(t *testing.T) {
 		t.Errorf("/healthz without a broker: status %d", resp.StatusCode)
 	}
 	w := httptest.NewRecorder()
-	h.ServeHTTP(w, delivery("push", testdata(t, "push_branch"), acmeSecret))
+	h.ServeHTTP(w, githubRequest("push", testdata(t, "push_branch"), acmeSecret))
 	if w.Code != http.StatusServiceUnavailable {
 		t.Errorf("webhook without a broker: status %d", w.Code)
 	}

@@ -30,7 +30,7 @@ func (l *batchLog) ProposeBatch(ctx context.Context, commands []fsm.Command) (re
 	return results, nil
 }
 
-// acks records the delivery tags that a consumer settles.
+// fakeAcknowledger records the delivery tags that a consumer acknowledges or rejects.
 type fakeAcknowledger struct {
 	amqp.Acknowledger
 	acked, rejected []uint64

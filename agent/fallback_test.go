@@ -33,7 +33,7 @@ func TestFallbackWithoutABroker(t *testing.T) {
 		raftLog := newFakeLog()
 		testRequests(t, fallbackTo(raftLog, idlePublisher(t, false)), raftLog)
 	})
-	// A connection that looks healthy and confirms nothing is the slowest case.
+	// The slowest case is a connection that looks healthy but never confirms a message.
 	for connected, want := range map[bool]time.Duration{false: 0, true: 2 * confirmTimeout} {
 		synctest.Test(t, func(t *testing.T) {
 			raftLog, start := newFakeLog(), time.Now()
@@ -80,7 +80,7 @@ func TestFallbackWithoutALeader(t *testing.T) {
 	})
 }
 
-// historyCommit returns a commit with all the fields that order pushes.
+// commitWithOrdering returns a commit that sets all the fields used to order pushes.
 func commitWithOrdering(n int) fsm.Commit {
 	c := testCommit(n)
 	c.Previous, c.Delivery, c.Reopened, c.Unverified = sha(n-1), "delivery-"+sha(n), true, true
@@ -106,8 +106,8 @@ func testRequestsViaBroker(t *testing.T, url string) {
 	testRequests(t, q, f.raftLog)
 }
 
-// testBlockedBroker raises the broker's disk alarm. The first message is already on its way
-// when the broker blocks the connection, so it reaches both the broker and the log.
+// testBlockedBroker raises the broker's disk alarm. The first message is already in flight when the broker blocks
+// the connection, so it reaches both the broker and the Raft log.
 func testBlockedBroker(t *testing.T, url string, server *rabbittest.Broker) {
 	f := newBrokerFixture(t, url, "blocked")
 	propose(t, f.raftLog, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})

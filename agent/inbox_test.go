@@ -30,7 +30,7 @@ func openInbox(t *testing.T) *inbox.Inbox {
 	return store
 }
 
-// leaderQueueFor returns a LeaderQueue whose leader writes to log.
+// leaderQueueFor returns a LeaderQueue whose leader writes to raftLog.
 func leaderQueueFor(raftLog *fakeLog) LeaderQueue {
 	handler := &LeaderHandler{Proposer: raftLog, Overtaken: raftLog.superseded, State: raftLog.current, Log: discardLog(), Made: func(key string) (fsm.BuildID, bool) {
 		if b, ok := raftLog.current().BuildByKey(key); ok {
@@ -59,7 +59,8 @@ func (f clientFunc) SubmitCommit(ctx context.Context, request LeaderRequest) (Le
 	return f(ctx, request)
 }
 
-// hooksWithInbox returns Hooks that store deliveries in an inbox and send commits to a leader that writes to log.
+// hooksWithInbox returns Hooks that store deliveries in an inbox and send commits to a leader that writes to
+// raftLog.
 func hooksWithInbox(t *testing.T, raftLog *fakeLog) (*Hooks, *inbox.Inbox) {
 	t.Helper()
 	store, q := openInbox(t), leaderQueueFor(raftLog)

@@ -14,7 +14,7 @@ import (
 
 const beforeSHA = "0a1b2c3d4e5f60718293a4b5c6d7e8f900112233"
 
-// forgeDelivery returns a webhook request as GitLab or Gitea sends it.
+// forgeRequest returns a webhook request as GitLab or Gitea sends it.
 func forgeRequest(kind, event, body, secret string) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, "/hooks/"+kind, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")

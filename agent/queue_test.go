@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// testQueue is the conformance suite for Queue. Commits must end up in log. setDown makes the queue unavailable or
-// available again.
+// testQueue is the conformance suite for Queue. Commits must end up in raftLog. setDown makes the queue unavailable
+// or available again.
 func testQueue(t *testing.T, q Queue, raftLog *fakeLog, setDown func(t *testing.T, down bool)) {
 	t.Run("an accepted commit is built", func(t *testing.T) {
 		if _, err := q.Publish(t.Context(), testCommit(1), "d1"); err != nil {

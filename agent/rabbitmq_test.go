@@ -431,7 +431,7 @@ func testEvents(t *testing.T, url string) {
 		},
 	}
 	runInBackground(t, events.Run)
-	const builds = 300 // more than a window
+	const builds = 300 // more than eventWindow
 	for n := range builds {
 		f.publish(t, n)
 	}

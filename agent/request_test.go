@@ -27,7 +27,7 @@ func TestFirstRequestNamesItsRepository(t *testing.T) {
 		{global, globalSecret, "https://github.com/other/private.git", 422},
 		{global, globalSecret, "ssh://git@github.com:22/other/private.git", 422},
 	} {
-		// The recorder has no state, like a standalone agent.
+		// A recordingQueue has no cluster state, like a standalone agent.
 		for _, q := range []Queue{leaderQueueFor(newFakeLog()), &recordingQueue{}} {
 			status, body, _ := post(t, test.config, q, commitRequest(test.cloneURL, `"ref":"main"`, test.secret))
 			if status != test.want {
@@ -37,14 +37,14 @@ func TestFirstRequestNamesItsRepository(t *testing.T) {
 	}
 }
 
-// namingConfig is testConfig with a token named dana.
+// configWithTokenName is testConfig with an API token named dana.
 func configWithTokenName() Config {
 	config := testConfig()
 	config.Identify = func(r *http.Request) (string, bool) { return "dana", config.Authorize(r) }
 	return config
 }
 
-// testRequests sends POST /commit through a queue that leads to log.
+// testRequests sends POST /commit requests through q, which must write to raftLog.
 func testRequests(t *testing.T, q Queue, raftLog *fakeLog) {
 	h, err := NewHooks(configWithTokenName(), q, Record{Inbox: openInbox(t), Again: leaderQueueFor(raftLog).Again}, discardLog())
 	if err != nil {

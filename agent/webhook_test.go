@@ -41,7 +41,7 @@ func testConfig() Config {
 	}
 }
 
-// recorder is a Queue that records its input, with ReceivedAt cleared.
+// recordingQueue is a Queue that records its input, with ReceivedAt cleared.
 type recordingQueue struct {
 	commits []fsm.Commit
 	deleted []Deletion
@@ -79,7 +79,7 @@ func sign(newHash func() hash.Hash, name, secret, body string) string {
 	return name + "=" + hex.EncodeToString(mac.Sum(nil))
 }
 
-// delivery returns a webhook request as GitHub sends it.
+// githubRequest returns a webhook request as GitHub sends it.
 func githubRequest(event, body, secret string) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, "/hooks/github", strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")

@@ -128,7 +128,7 @@ func testBlockedBroker(t *testing.T, url string, server *rabbittest.Broker) {
 	}
 	f.raftLog.mustWaitFor(t, "the last build exists", hasBuild(4))
 	if duplicates := f.raftLog.applied() - before - 1; duplicates == 0 || f.raftLog.builds() != 4 {
-		t.Errorf("%d builds after %d second copies, want 4 builds and a second copy", f.raftLog.builds(), duplicates)
+		t.Errorf("got %d builds and %d duplicate messages, want 4 builds and at least one duplicate", f.raftLog.builds(), duplicates)
 	}
 	for n := 2; n <= 4; n++ {
 		if b, _ := f.raftLog.current().BuildByKey(testCommit(n).Key()); !reflect.DeepEqual(b.Commit, commitWithOrdering(n)) {

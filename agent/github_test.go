@@ -19,7 +19,7 @@ func TestMergeGroup(t *testing.T) {
 		t.Errorf("queued\n%+v, want\n%+v", got, want)
 	}
 	if written := fsm.New().CacheScopes(got)[0]; written != "pull/"+want.Ref {
-		t.Errorf("the build writes the caches of %s", written)
+		t.Errorf("the build writes to cache scope %s, want the pull request's scope", written)
 	}
 
 	var q recordingQueue

@@ -328,7 +328,7 @@ func testPoison(t *testing.T, url string) {
 		if string(d.Body) != body || len(deaths) != 1 || deaths[0].(amqp.Table)["reason"] != "rejected" {
 			t.Errorf("dead letter %q with %v, want %q rejected", d.Body, d.Headers, body)
 		}
-		f.raftLog.mustWaitFor(t, "the commit before the poison is built", hasBuild(100+i))
+		f.raftLog.mustWaitFor(t, "the commit before the poison message is built", hasBuild(100+i))
 	}
 	// The message is alone in its batch, so there is nothing to acknowledge.
 	if err := f.ch.Publish(names.ingest, "commit.x", true, false,
@@ -339,7 +339,7 @@ func testPoison(t *testing.T, url string) {
 		t.Errorf("dead letter %q", d.Body)
 	}
 	f.publish(t, 200)
-	f.raftLog.mustWaitFor(t, "the commit after the poison is built", hasBuild(200))
+	f.raftLog.mustWaitFor(t, "the commit after the poison message is built", hasBuild(200))
 	if n := failures.Load(); n != 0 {
 		t.Errorf("poison messages caused %d connection failures", n)
 	}

@@ -21,39 +21,39 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // world is a replicated state and a set of fake git servers.
-type world struct {
+type fixture struct {
 	t              *testing.T
 	mu             sync.Mutex
 	state          *fsm.State
 	changed        chan struct{}
-	largest        int // size of the largest command, in bytes
+	maxCommandSize int // size of the largest command, in bytes
 	servers        map[string][]Head
 	listings       map[string]int
 	down           map[string]bool
 	onList         func() // called while refs are being listed
 	loseLeadership bool   // makes proposals fail
-	back           chan struct{}
+	receiverBack   chan struct{}
 }
 
-func newWorld(t *testing.T) *world {
+func newFixture(t *testing.T) *fixture {
 	state, _ := fsm.Apply(fsm.New(), 1, 1, []fsm.Command{{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}})
-	return &world{t: t, state: state, changed: make(chan struct{}), servers: map[string][]Head{},
-		listings: map[string]int{}, down: map[string]bool{}, back: make(chan struct{}, 1)}
+	return &fixture{t: t, state: state, changed: make(chan struct{}), servers: map[string][]Head{},
+		listings: map[string]int{}, down: map[string]bool{}, receiverBack: make(chan struct{}, 1)}
 }
 
-func (w *world) watch() (*fsm.State, <-chan struct{}) {
+func (w *fixture) watch() (*fsm.State, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state, w.changed
 }
 
-var errLost = errors.New("leadership was lost")
+var errLeadershipLost = errors.New("leadership was lost")
 
-func (w *world) propose(_ context.Context, commands []fsm.Command) (results []fsm.Result, err error) {
+func (w *fixture) propose(_ context.Context, commands []fsm.Command) (results []fsm.Result, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.loseLeadership {
-		return nil, errLost
+		return nil, errLeadershipLost
 	}
 	for _, c := range commands {
 		c.At = time.Now()
@@ -61,7 +61,7 @@ func (w *world) propose(_ context.Context, commands []fsm.Command) (results []fs
 		if err != nil {
 			w.t.Error(err)
 		}
-		w.largest = max(w.largest, len(data))
+		w.maxCommandSize = max(w.maxCommandSize, len(data))
 		var r []fsm.Result
 		w.state, r = fsm.Apply(w.state, w.state.Index()+1, 1, []fsm.Command{c})
 		results = append(results, r...)
@@ -74,14 +74,14 @@ func (w *world) propose(_ context.Context, commands []fsm.Command) (results []fs
 	return results, nil
 }
 
-func (w *world) listRefs(_ context.Context, url string) ([]Head, error) {
+func (w *fixture) listRefs(_ context.Context, url string) ([]Head, error) {
 	w.mu.Lock()
 	w.listings[url]++
-	during := w.onList
+	onList := w.onList
 	heads, down := slices.Clone(w.servers[url]), w.down[url]
 	w.mu.Unlock()
-	if during != nil {
-		during()
+	if onList != nil {
+		onList()
 	}
 	if down {
 		return nil, errors.New("no route to host")
@@ -90,14 +90,14 @@ func (w *world) listRefs(_ context.Context, url string) ([]Head, error) {
 }
 
 // push updates a ref on a server and optionally delivers its webhook.
-func (w *world) push(repo, ref, sha string, sendWebhook bool) {
+func (w *fixture) push(repo, ref, sha string, sendWebhook bool) {
 	w.t.Helper()
 	url := "https://h/" + repo
 	w.mu.Lock()
-	at := slices.IndexFunc(w.servers[url], func(h Head) bool { return h.Ref == ref })
+	i := slices.IndexFunc(w.servers[url], func(h Head) bool { return h.Ref == ref })
 	switch {
-	case at >= 0:
-		w.servers[url][at].SHA = sha
+	case i >= 0:
+		w.servers[url][i].SHA = sha
 	default:
 		w.servers[url] = append(w.servers[url], Head{ref, sha})
 	}
@@ -108,7 +108,7 @@ func (w *world) push(repo, ref, sha string, sendWebhook bool) {
 }
 
 // webhook delivers the webhook for a push.
-func (w *world) webhook(repo, ref, sha string) fsm.Result {
+func (w *fixture) webhook(repo, ref, sha string) fsm.Result {
 	w.t.Helper()
 	c := commit(&fsm.Remote{Repo: repo, CloneURL: "https://h/" + repo, Forge: "github"}, Head{ref, sha}, "")
 	c.Author = "otter"
@@ -119,17 +119,17 @@ func (w *world) webhook(repo, ref, sha string) fsm.Result {
 	return results[0]
 }
 
-func (w *world) remove(repo, ref string) {
+func (w *fixture) remove(repo, ref string) {
 	url := "https://h/" + repo
 	w.servers[url] = slices.DeleteFunc(w.servers[url], func(h Head) bool { return h.Ref == ref })
 }
 
 // lead runs a new leader's Watcher for d.
-func (w *world) lead(d time.Duration) {
+func (w *fixture) runLeader(d time.Duration) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), d)
 	defer cancel()
-	watcher := New(Config{Watch: w.watch, Look: w.listRefs, Propose: w.propose, Back: w.back, Log: slog.New(slog.DiscardHandler), Check: func(c fsm.Commit) error {
+	watcher := New(Config{Watch: w.watch, Look: w.listRefs, Propose: w.propose, Back: w.receiverBack, Log: slog.New(slog.DiscardHandler), Check: func(c fsm.Commit) error {
 		if strings.Contains(c.Ref, "--") {
 			return errors.New("an option")
 		}
@@ -141,7 +141,7 @@ func (w *world) lead(d time.Duration) {
 }
 
 // built returns all builds as "ref@sha", oldest first.
-func (w *world) built() string {
+func (w *fixture) buildList() string {
 	s, _ := w.watch()
 	var all []string
 	for b := range s.Builds(0) {
@@ -151,14 +151,14 @@ func (w *world) built() string {
 	return strings.Join(all, " ")
 }
 
-func (w *world) wantBuilt(want string) {
+func (w *fixture) wantBuilds(want string) {
 	w.t.Helper()
-	if got := w.built(); got != want {
+	if got := w.buildList(); got != want {
 		w.t.Fatalf("builds = %s, want %s", got, want)
 	}
 }
 
-func (w *world) heads(repo string) map[string]string {
+func (w *fixture) heads(repo string) map[string]string {
 	s, _ := w.watch()
 	all := map[string]string{}
 	for h := range s.Heads(repo) {
@@ -170,19 +170,19 @@ func (w *world) heads(repo string) map[string]string {
 // TestCatchUp checks that pushes made while there is no leader are built.
 func TestCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.push("acme/api", "refs/heads/old", "0", false) // predates the first webhook
 		w.push("acme/api", "refs/heads/main", "1", true)
-		w.lead(time.Minute) // records the existing refs
-		w.wantBuilt("main@1")
+		w.runLeader(time.Minute) // records the existing refs
+		w.wantBuilds("main@1")
 
 		w.push("acme/api", "refs/heads/main", "2", false)
 		w.push("acme/api", "refs/heads/main", "3", false)
 		w.push("acme/api", "refs/heads/new", "4", false)
 		w.push("acme/api", "refs/tags/v1", "3", false)
 		w.push("acme/api", "refs/heads/--x", "3", false)
-		w.lead(time.Minute)
-		w.wantBuilt("main@1 main@3 new@4 refs/tags/v1@3")
+		w.runLeader(time.Minute)
+		w.wantBuilds("main@1 main@3 new@4 refs/tags/v1@3")
 		s, _ := w.watch()
 		if b, _ := s.Build(2); b.Commit.Before != "1" || b.Commit.Forge != "github" || b.Commit.Event != fsm.EventPush {
 			t.Errorf("build 2 has commit %+v", b.Commit)
@@ -193,9 +193,9 @@ func TestCatchUp(t *testing.T) {
 		if r := w.webhook("acme/api", "refs/heads/main", "3"); !r.Known || r.Build != 2 { // the webhook arrives late
 			t.Errorf("late webhook: result %+v, want known build 2", r)
 		}
-		w.lead(time.Minute)
-		w.lead(time.Minute)
-		w.wantBuilt("main@1 main@3 new@4 refs/tags/v1@3")
+		w.runLeader(time.Minute)
+		w.runLeader(time.Minute)
+		w.wantBuilds("main@1 main@3 new@4 refs/tags/v1@3")
 		if n := w.listings["https://h/acme/api"]; n != 4 {
 			t.Errorf("4 leaders listed the refs %d times, want 4", n)
 		}
@@ -205,16 +205,16 @@ func TestCatchUp(t *testing.T) {
 // TestReceiverReturns checks catch-up when the node that receives webhooks comes back under the same leader.
 func TestReceiverReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
 		var leading sync.WaitGroup
-		leading.Go(func() { w.lead(time.Hour) })
+		leading.Go(func() { w.runLeader(time.Hour) })
 		time.Sleep(time.Minute)
 		for i, want := range []string{"main@1 main@2", "main@1 main@2 main@3"} {
 			w.push("acme/api", "refs/heads/main", fmt.Sprint(i+2), false)
-			w.back <- struct{}{}
+			w.receiverBack <- struct{}{}
 			time.Sleep(10 * time.Second)
-			w.wantBuilt(want)
+			w.wantBuilds(want)
 		}
 		leading.Wait()
 		if n := w.listings["https://h/acme/api"]; n != 3 {
@@ -226,14 +226,14 @@ func TestReceiverReturns(t *testing.T) {
 // TestFirstCheck covers a remote that sent only one webhook before the cluster went down.
 func TestFirstCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		for i := range 50 {
 			w.push("acme/api", fmt.Sprint("refs/heads/b", i), "0", false)
 		}
 		w.push("acme/api", "refs/heads/main", "1", true)
 		w.push("acme/api", "refs/heads/main", "2", false)
-		w.lead(time.Minute)
-		w.wantBuilt("main@1 main@2")
+		w.runLeader(time.Minute)
+		w.wantBuilds("main@1 main@2")
 		if n := len(w.heads("acme/api")); n != 51 {
 			t.Errorf("recorded %d refs, want 51", n)
 		}
@@ -243,21 +243,21 @@ func TestFirstCheck(t *testing.T) {
 // TestFirstCheckWithWebhookInFlight checks that a remote's first check leaves a new push to its webhook.
 func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		var leading sync.WaitGroup
-		leading.Go(func() { w.lead(time.Minute) })
+		leading.Go(func() { w.runLeader(time.Minute) })
 		time.Sleep(10 * time.Second)
 		w.push("acme/api", "refs/heads/dev", "0", false)
 		w.push("acme/api", "refs/heads/main", "1", true)
 		w.push("acme/api", "refs/heads/main", "2", false) // its webhook has not arrived yet
 		time.Sleep(10 * time.Second)
-		w.wantBuilt("main@1")
+		w.wantBuilds("main@1")
 		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1", "refs/heads/dev": "0"}) {
 			t.Errorf("recorded refs = %v", got)
 		}
 		w.webhook("acme/api", "refs/heads/main", "2")
 		leading.Wait()
-		w.wantBuilt("main@1 main@2")
+		w.wantBuilds("main@1 main@2")
 		if n := w.listings["https://h/acme/api"]; n != 1 {
 			t.Errorf("listed the refs %d times, want 1", n)
 		}
@@ -267,36 +267,36 @@ func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 // TestPushDuringCheck delivers a webhook while the remote's refs are being listed.
 func TestPushDuringCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		w.push("acme/api", "refs/heads/main", "2", false)
 		w.onList = sync.OnceFunc(func() { w.push("acme/api", "refs/heads/main", "3", true) })
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		if got := w.heads("acme/api")["refs/heads/main"]; got != "3" && got != "2" {
 			t.Errorf("main is at %s", got)
 		}
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		if got := w.heads("acme/api")["refs/heads/main"]; got != "3" {
 			t.Errorf("main is at %s", got)
 		}
-		w.wantBuilt("main@1 main@3 main@2") // each commit is built once
+		w.wantBuilds("main@1 main@3 main@2") // each commit is built once
 	})
 }
 
 func TestDeletedRefs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
 		w.push("acme/api", "refs/heads/gone", "2", true)
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		w.remove("acme/api", "refs/heads/gone")
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1"}) {
 			t.Errorf("recorded refs = %v", got)
 		}
 		w.remove("acme/api", "refs/heads/main") // an empty listing is more likely a server fault
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		if got := w.heads("acme/api"); len(got) != 1 {
 			t.Errorf("recorded refs = %v", got)
 		}
@@ -306,22 +306,22 @@ func TestDeletedRefs(t *testing.T) {
 // TestManyNewRefs adds thousands of refs while there is no leader.
 func TestManyNewRefs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		long := strings.Repeat("x", 200)
 		for i := range 4000 {
 			w.push("acme/api", fmt.Sprintf("refs/heads/%s%04d", long, i), strings.Repeat("a", 40), false)
 		}
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		s, _ := w.watch()
 		if n := s.BuildCount(); n != 1+MaxNew || len(w.heads("acme/api")) != 4001 {
 			t.Errorf("%d builds, %d heads", n, len(w.heads("acme/api")))
 		}
-		if w.largest > 256<<10 {
-			t.Errorf("a command has %d bytes", w.largest)
+		if w.maxCommandSize > 256<<10 {
+			t.Errorf("a command has %d bytes", w.maxCommandSize)
 		}
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		if s, _ = w.watch(); s.BuildCount() != 1+MaxNew {
 			t.Errorf("%d builds after the next leader's check, want no new ones", s.BuildCount())
 		}
@@ -332,49 +332,49 @@ func TestManyNewRefs(t *testing.T) {
 // has found pushes since.
 func TestInactiveRepositoryIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		time.Sleep(29 * 24 * time.Hour)
 		w.push("acme/api", "refs/heads/main", "2", false)
-		w.lead(time.Minute)
-		w.wantBuilt("main@1 main@2")
+		w.runLeader(time.Minute)
+		w.wantBuilds("main@1 main@2")
 		time.Sleep(2 * 24 * time.Hour)
 		w.push("acme/api", "refs/heads/main", "3", false)
-		w.lead(time.Minute)
-		w.wantBuilt("main@1 main@2")
+		w.runLeader(time.Minute)
+		w.wantBuilds("main@1 main@2")
 		w.webhook("acme/api", "refs/heads/main", "3")
 		w.push("acme/api", "refs/heads/main", "4", false)
-		w.lead(time.Minute)
-		w.wantBuilt("main@1 main@2 main@3 main@4")
+		w.runLeader(time.Minute)
+		w.wantBuilds("main@1 main@2 main@3 main@4")
 	})
 }
 
 // TestUnreachableRemote checks that a remote is retried for about a day.
 func TestUnreachableRemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
 		w.push("acme/web", "refs/heads/main", "a", true)
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		w.push("acme/api", "refs/heads/main", "2", false)
 		w.push("acme/web", "refs/heads/main", "b", false)
 		before := maps.Clone(w.listings)
 		w.down["https://h/acme/api"] = true
 		var leading sync.WaitGroup
-		leading.Go(func() { w.lead(time.Hour) })
+		leading.Go(func() { w.runLeader(time.Hour) })
 		time.Sleep(20 * time.Second)
-		w.wantBuilt("main@1 main@a main@b")
+		w.wantBuilds("main@1 main@a main@b")
 		w.mu.Lock()
 		w.down["https://h/acme/api"] = false
 		w.mu.Unlock()
 		time.Sleep(time.Minute)
-		w.wantBuilt("main@1 main@a main@b main@2")
+		w.wantBuilds("main@1 main@a main@b main@2")
 		leading.Wait()
 		w.down["https://h/acme/api"] = true
-		middle := w.listings["https://h/acme/api"]
-		w.lead(72 * time.Hour)
-		if n := w.listings["https://h/acme/api"] - middle; n != maxTries {
+		listingsBefore := w.listings["https://h/acme/api"]
+		w.runLeader(72 * time.Hour)
+		if n := w.listings["https://h/acme/api"] - listingsBefore; n != maxTries {
 			t.Errorf("listed the refs %d times in three days", n)
 		}
 		if n := w.listings["https://h/acme/web"] - before["https://h/acme/web"]; n != 2 {
@@ -386,15 +386,15 @@ func TestUnreachableRemote(t *testing.T) {
 // TestLeadershipLost checks that the next leader catches up if leadership is lost before anything is written.
 func TestLeadershipLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.push("acme/api", "refs/heads/main", "1", true)
-		w.lead(time.Minute)
+		w.runLeader(time.Minute)
 		w.push("acme/api", "refs/heads/main", "2", false)
 		w.loseLeadership = true
-		w.lead(8 * time.Second)
+		w.runLeader(8 * time.Second)
 		w.loseLeadership = false
-		w.wantBuilt("main@1")
-		w.lead(time.Minute)
-		w.wantBuilt("main@1 main@2")
+		w.wantBuilds("main@1")
+		w.runLeader(time.Minute)
+		w.wantBuilds("main@1 main@2")
 	})
 }

@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// world is a replicated state and a set of fake git servers.
+// fixture is a replicated state and a set of fake git servers.
 type fixture struct {
 	t              *testing.T
 	mu             sync.Mutex
@@ -124,7 +124,7 @@ func (w *fixture) remove(repo, ref string) {
 	w.servers[url] = slices.DeleteFunc(w.servers[url], func(h Head) bool { return h.Ref == ref })
 }
 
-// lead runs a new leader's Watcher for d.
+// runLeader runs a new leader's Watcher for d.
 func (w *fixture) runLeader(d time.Duration) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), d)
@@ -140,7 +140,7 @@ func (w *fixture) runLeader(d time.Duration) {
 	}
 }
 
-// built returns all builds as "ref@sha", oldest first.
+// buildList returns all builds as "ref@sha", oldest first.
 func (w *fixture) buildList() string {
 	s, _ := w.watch()
 	var all []string

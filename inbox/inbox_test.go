@@ -73,7 +73,7 @@ func TestCrash(t *testing.T) {
 	in = openInbox(t, copied, Bounds{})
 	d, body, err := in.Find(settled)
 	if err != nil || d.Status != Accepted || d.Build != 4 || string(body) != "first" || d.SettledAt.IsZero() || !d.Verified {
-		t.Errorf("%+v %q %v", d, body, err)
+		t.Errorf("settled delivery after the crash: %+v, body %q, error %v", d, body, err)
 	}
 	for _, want := range []string{interrupted, later} {
 		d, _, ok, err := in.Waiting("")
@@ -189,11 +189,11 @@ func TestReplays(t *testing.T) {
 	must(t, in.Settle(id, Outcome{Status: Accepted, Build: 3}))
 	must(t, in.Replayed(id, Outcome{Status: Known, Build: 3}))
 	if d, _, err := in.Find(id); err != nil || d.Status != Accepted || d.Build != 3 || d.Replays != 1 || d.ReplayedAt.IsZero() {
-		t.Errorf("%+v %v", d, err)
+		t.Errorf("after a replay that found the same build: %+v, %v", d, err)
 	}
 	must(t, in.Replayed(id, Outcome{Status: Accepted, Build: 9}))
 	if d, _, err := in.Find(id); err != nil || d.Build != 9 || d.Replays != 2 {
-		t.Errorf("%+v %v", d, err)
+		t.Errorf("after a replay that created a build: %+v, %v", d, err)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 // memoryLog applies commands at once. Its remote's main branch points to "c".
 type memoryLog struct {
 	agent.Proposer
-	state          *fsm.State
-	entries, looks int
+	state             *fsm.State
+	entries, listings int
 }
 
 func newLog(version uint) *memoryLog {
@@ -34,7 +34,7 @@ func (l *memoryLog) detector() Detector {
 	return Detector{
 		State: func() *fsm.State { return l.state },
 		Look: func(context.Context, string) ([]heads.Head, error) {
-			l.looks++
+			l.listings++
 			return []heads.Head{{Ref: "refs/heads/main", SHA: "c"}}, nil
 		},
 	}
@@ -87,8 +87,8 @@ func TestFilter(t *testing.T) {
 				}
 				queue = queue[len(results):]
 			}
-			if !slices.Equal(dropped, test.dropped) || log.entries != test.entries || log.looks != test.looks {
-				t.Errorf("dropped %v with %d entries and %d looks, want %+v", dropped, log.entries, log.looks, test)
+			if !slices.Equal(dropped, test.dropped) || log.entries != test.entries || log.listings != test.looks {
+				t.Errorf("dropped %v with %d entries and %d looks, want %+v", dropped, log.entries, log.listings, test)
 			}
 		})
 	}

@@ -56,21 +56,21 @@ func TestFilter(t *testing.T) {
 		dropped        []string
 		entries, looks int
 	}{
-		"a backlog in order is one entry": {
+		"ordered backlog is proposed as one entry": {
 			version: 6, queue: []fsm.Command{push("", "a", 3*minute), push("", "b", 2*minute), push("", "c", minute)}, entries: 1,
 		},
-		"an overtaken push is dropped": {
+		"push older than the head is dropped": {
 			version: 6, queue: []fsm.Command{push("", "c", 0), push("", "b", 3*second)},
 			dropped: []string{"b"}, entries: 1, looks: 1,
 		},
-		"the state orders a push with a previous SHA": {
+		"state version 6 orders pushes by previous SHA": {
 			version: 6, queue: []fsm.Command{push("b", "c", 0), push("a", "b", minute)}, entries: 1,
 		},
-		"an older state does not": {
+		"state version 5 needs the remote to order pushes": {
 			version: 5, queue: []fsm.Command{push("b", "c", 0), push("a", "b", minute)},
 			dropped: []string{"b"}, entries: 1, looks: 1,
 		},
-		"the remote's head is built": {
+		"delayed push of the remote's head is built": {
 			version: 6, queue: []fsm.Command{push("", "b", 0), push("", "c", minute)}, entries: 2, looks: 1,
 		},
 	} {
@@ -88,7 +88,7 @@ func TestFilter(t *testing.T) {
 				queue = queue[len(results):]
 			}
 			if !slices.Equal(dropped, test.dropped) || log.entries != test.entries || log.listings != test.looks {
-				t.Errorf("dropped %v with %d entries and %d looks, want %+v", dropped, log.entries, log.listings, test)
+				t.Errorf("dropped %v with %d log entries and %d ref listings, want %+v", dropped, log.entries, log.listings, test)
 			}
 		})
 	}

@@ -56,7 +56,7 @@ func TestCheck(t *testing.T) {
 				"ssh://git@github.com/acme/web.git", "ssh://git@other.example/acme/api.git",
 			},
 		},
-		"known under another case": {
+		"repository name in different case": {
 			history: []fsm.Commit{webhook("Acme/API", github)}, accepted: []string{github}, rejected: []string{other},
 		},
 		"two forges": {
@@ -71,11 +71,11 @@ func TestCheck(t *testing.T) {
 			history: []fsm.Commit{request("acme/api", "file:///srv/x.git")}, from: Sender{KnownOnly: true},
 			accepted: []string{"file:///srv/x.git"}, rejected: []string{github, "file:///srv/x", "file:///srv/X.git"},
 		},
-		"the cluster's token and a directory": {
+		"admin token may change a local directory": {
 			history: []fsm.Commit{request("acme/api", "file:///srv/x.git")}, from: Sender{Token: fsm.ByAdmin},
 			accepted: []string{"file:///srv/y.git"}, rejected: []string{github},
 		},
-		"the cluster's token and a server": {
+		"admin token may not change a server URL": {
 			history: []fsm.Commit{request("acme/api", github)}, from: Sender{Token: fsm.ByAdmin},
 			rejected: []string{"file:///srv/y.git", other},
 		},
@@ -83,11 +83,11 @@ func TestCheck(t *testing.T) {
 			history:  []fsm.Commit{request("acme/api", other), webhook("acme/api", github)},
 			accepted: []string{github}, rejected: []string{other},
 		},
-		"ssh does not lead to another port": {
+		"known ssh URL does not allow another https port": {
 			history:  []fsm.Commit{request("acme/api", github), request("acme/api", "ssh://git@github.com/acme/api.git")},
 			rejected: []string{"https://github.com:8443/acme/api.git"},
 		},
-		"a bundle has no location": {history: []fsm.Commit{request("acme/api", "")}, accepted: []string{github}},
+		"earlier bundle build sets no clone URL": {history: []fsm.Commit{request("acme/api", "")}, accepted: []string{github}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := stateWith(t, test.history...)

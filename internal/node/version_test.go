@@ -19,11 +19,11 @@ func TestCommonStateVersion(t *testing.T) {
 		current uint
 		want    uint
 	}{
-		{"all are new", []cluster.Member{member("a", fsm.StateVersion), member("b", fsm.StateVersion)}, 1, fsm.StateVersion},
-		{"one is old", []cluster.Member{member("a", fsm.StateVersion), member("b", 2)}, 1, 2},
-		{"one is older than the state", []cluster.Member{member("a", fsm.StateVersion), member("b", 2)}, 3, 2},
-		{"one has not been seen", []cluster.Member{member("a", fsm.StateVersion)}, 0, 1},
-		{"one has not been seen since the state was raised", []cluster.Member{member("a", fsm.StateVersion)}, 3, 3},
+		{"all nodes are up to date", []cluster.Member{member("a", fsm.StateVersion), member("b", fsm.StateVersion)}, 1, fsm.StateVersion},
+		{"one node is older", []cluster.Member{member("a", fsm.StateVersion), member("b", 2)}, 1, 2},
+		{"one node is older than the state version", []cluster.Member{member("a", fsm.StateVersion), member("b", 2)}, 3, 2},
+		{"one node has not been seen", []cluster.Member{member("a", fsm.StateVersion)}, 0, 1},
+		{"one node has not been seen since the state version was raised", []cluster.Member{member("a", fsm.StateVersion)}, 3, 3},
 	} {
 		if got, node := commonStateVersion(tt.members, map[string]bool{"a": true, "b": true}, tt.current); got != tt.want {
 			t.Errorf("%s: got %d (limited by %s), want %d", tt.name, got, node, tt.want)

@@ -8,7 +8,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Available members receive replicas. A node with a hung disk gives up its jobs only if one of them runs jobs.
+// Available members receive replicas. A node with a hung disk gives up its jobs only if an available member can run
+// them.
 func TestAvailableMembers(t *testing.T) {
 	for name, c := range map[string]struct {
 		other cluster.Member

@@ -17,7 +17,7 @@ func TestAvailableMembers(t *testing.T) {
 		jobs  bool
 	}{
 		"healthy":   {cluster.Member{ID: "b", State: cluster.Alive}, []fsm.NodeID{"b"}, true},
-		"no voter":  {cluster.Member{ID: "b", State: cluster.Alive, Role: cluster.RoleNoVoter}, []fsm.NodeID{"b"}, true},
+		"non-voter": {cluster.Member{ID: "b", State: cluster.Alive, Role: cluster.RoleNoVoter}, []fsm.NodeID{"b"}, true},
 		"witness":   {cluster.Member{ID: "b", State: cluster.Alive, Role: cluster.RoleVoterOnly}, []fsm.NodeID{"b"}, false},
 		"hung disk": {cluster.Member{ID: "b", State: cluster.Alive, Load: cluster.Load{Hangs: true}}, nil, false},
 		"left":      {cluster.Member{ID: "b", State: cluster.Left}, nil, false},

@@ -13,24 +13,24 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var kinds = []string{"github", "gitlab", "gitea"}
+var forgeKinds = []string{"github", "gitlab", "gitea"}
 
 // TestStatus checks the statuses that each type of forge receives against its documented API.
 func TestStatus(t *testing.T) {
 	states := map[string][3]string{"github": {"pending", "pending", "error"},
 		"gitlab": {"pending", "running", "failed"}, "gitea": {"pending", "pending", "error"}}
-	for _, kind := range kinds {
+	for _, kind := range forgeKinds {
 		t.Run(kind, func(t *testing.T) {
-			w := newWorld(t)
-			f, clone := w.startForge(kind, "right")
-			w.startNotifier()
-			b := w.push(clone, sha)
-			w.waitForDelivery()
-			w.run(b)
-			w.waitForDelivery()
-			w.finish(b, broken)
-			w.waitForDelivery()
-			got := f.Statuses(sha)
+			fx := newFixture(t)
+			forge, cloneURL := fx.startForge(kind, "right")
+			fx.startNotifier()
+			b := fx.push(cloneURL, sha)
+			fx.waitForDelivery()
+			fx.assignPlanJob(b)
+			fx.waitForDelivery()
+			fx.finishPlanJob(b, configError)
+			fx.waitForDelivery()
+			got := forge.Statuses(sha)
 			if len(got) != 3 {
 				t.Fatalf("statuses = %+v, want 3", got)
 			}
@@ -41,8 +41,8 @@ func TestStatus(t *testing.T) {
 				}
 			}
 			if want := fmt.Sprintf("[%[1]s queued taken %[1]s running taken %[1]s errored taken]",
-				kind); fmt.Sprint(w.posted) != want {
-				t.Errorf("Posted calls = %s, want %s", w.posted, want)
+				kind); fmt.Sprint(fx.posted) != want {
+				t.Errorf("Posted calls = %s, want %s", fx.posted, want)
 			}
 			if last := got[2].Description; !strings.Contains(last, `unknown key "step"`) || utf8.RuneCountInString(last) != maxDescription {
 				t.Errorf("last description = %q", last)
@@ -54,19 +54,19 @@ func TestStatus(t *testing.T) {
 // TestManualJobDoesNotBlockStatus checks that a commit's status is "success" while a manual job awaits approval, so
 // that merging is not blocked, and also after the job is rejected.
 func TestManualJobDoesNotBlockStatus(t *testing.T) {
-	for _, kind := range kinds {
+	for _, kind := range forgeKinds {
 		t.Run(kind, func(t *testing.T) {
-			w := newWorld(t)
-			f, clone := w.startForge(kind, "right")
-			w.startNotifier()
-			b := w.push(clone, sha)
-			w.run(b)
-			w.finish(b, fsm.Outcome{Status: fsm.Passed,
+			fx := newFixture(t)
+			forge, cloneURL := fx.startForge(kind, "right")
+			fx.startNotifier()
+			b := fx.push(cloneURL, sha)
+			fx.assignPlanJob(b)
+			fx.finishPlanJob(b, fsm.Outcome{Status: fsm.Passed,
 				Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", When: pipeline.When{Manual: true}}}}})
-			w.waitForDelivery()
-			w.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "somebody"}})
-			w.waitForDelivery()
-			got := f.Statuses(sha)
+			fx.waitForDelivery()
+			fx.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "somebody"}})
+			fx.waitForDelivery()
+			got := forge.Statuses(sha)
 			for i, want := range []string{"the remaining jobs need approval", "jobs that needed approval did not run"} {
 				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 passed: "+want {
 					t.Errorf("statuses = %+v", got)
@@ -79,64 +79,64 @@ func TestManualJobDoesNotBlockStatus(t *testing.T) {
 // TestForgeRecovers changes the leader while the forge is down. The forge may miss intermediate statuses, but must
 // get the final one.
 func TestForgeRecovers(t *testing.T) {
-	for _, kind := range kinds {
+	for _, kind := range forgeKinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t)
-			f, clone := w.startForge(kind, "right")
-			f.Override(failing(http.StatusBadGateway))
-			end := w.startNotifier()
-			b := w.push(clone, sha)
-			w.waitFor("a request fails", func(s *fsm.State) bool { return firstTarget(s).Fails > 0 })
-			end()
-			w.run(b)
-			w.startNotifier()
-			w.finish(b, broken)
-			f.Override(nil)
-			w.waitForDelivery()
-			if got := f.Statuses(sha); len(got) == 0 || !strings.Contains(got[len(got)-1].Description, "unknown key") {
+			fx := newFixture(t)
+			forge, cloneURL := fx.startForge(kind, "right")
+			forge.Override(respondWith(http.StatusBadGateway))
+			stop := fx.startNotifier()
+			b := fx.push(cloneURL, sha)
+			fx.waitFor("a request fails", func(s *fsm.State) bool { return firstTarget(s).Fails > 0 })
+			stop()
+			fx.assignPlanJob(b)
+			fx.startNotifier()
+			fx.finishPlanJob(b, configError)
+			forge.Override(nil)
+			fx.waitForDelivery()
+			if got := forge.Statuses(sha); len(got) == 0 || !strings.Contains(got[len(got)-1].Description, "unknown key") {
 				t.Errorf("statuses = %+v", got)
 			}
-			if l := firstTarget(w.State()); l.Fails != 0 || l.Last.Fate != fsm.Delivered {
-				t.Errorf("target = %+v, last result %+v", l, l.Last)
+			if target := firstTarget(fx.State()); target.Fails != 0 || target.Last.Fate != fsm.Delivered {
+				t.Errorf("target = %+v, last result %+v", target, target.Last)
 			}
 		})
 	}
 }
 
 func firstTarget(s *fsm.State) *fsm.NotificationTarget {
-	for l := range s.NotificationTargets() {
-		return l
+	for target := range s.NotificationTargets() {
+		return target
 	}
 	return nil
 }
 
 // TestWrongToken checks that a rejected status is recorded and not retried until the token is replaced.
 func TestWrongToken(t *testing.T) {
-	for _, kind := range kinds {
+	for _, kind := range forgeKinds {
 		t.Run(kind, func(t *testing.T) {
-			w := newWorld(t)
-			f, clone := w.startForge(kind, "wrong")
-			w.startNotifier()
-			b := w.push(clone, sha)
-			w.run(b)
-			w.finish(b, broken)
-			w.waitFor("the final status is rejected", func(s *fsm.State) bool {
+			fx := newFixture(t)
+			forge, cloneURL := fx.startForge(kind, "wrong")
+			fx.startNotifier()
+			b := fx.push(cloneURL, sha)
+			fx.assignPlanJob(b)
+			fx.finishPlanJob(b, configError)
+			fx.waitFor("the final status is rejected", func(s *fsm.State) bool {
 				for n := range s.Notifications(firstTarget(s).Name) {
 					return n.Refused && n.Build.Status.Terminal()
 				}
 				return false
 			})
-			l := firstTarget(w.State())
-			if l.Last.Fate != fsm.Rejected || l.Last.Code != http.StatusUnauthorized ||
-				!strings.Contains(l.Last.Text, "Bad credentials") {
-				t.Errorf("last result = %+v", l.Last)
+			target := firstTarget(fx.State())
+			if target.Last.Fate != fsm.Rejected || target.Last.Code != http.StatusUnauthorized ||
+				!strings.Contains(target.Last.Text, "Bad credentials") {
+				t.Errorf("last result = %+v", target.Last)
 			}
-			requests := f.Requests()
-			updated := *l
-			w.setTarget(updated, "right")
-			w.waitForDelivery()
-			if got := f.Statuses(sha); len(got) != 1 || requests > 3 {
+			requests := forge.Requests()
+			updated := *target
+			fx.setTarget(updated, "right")
+			fx.waitForDelivery()
+			if got := forge.Statuses(sha); len(got) != 1 || requests > 3 {
 				t.Errorf("after %d rejections: statuses = %+v", requests, got)
 			}
 		})
@@ -145,19 +145,19 @@ func TestWrongToken(t *testing.T) {
 
 // TestGitLabDuplicateStatus sends GitLab the same status twice, as can happen after a leader failure.
 func TestGitLabDuplicateStatus(t *testing.T) {
-	w := newWorld(t)
-	f, clone := w.startForge("gitlab", "right")
-	b := w.push(clone, sha)
-	p, l := w.notifier(), firstTarget(w.State())
-	for n := range w.State().Notifications(l.Name) {
+	fx := newFixture(t)
+	forge, cloneURL := fx.startForge("gitlab", "right")
+	b := fx.push(cloneURL, sha)
+	notifier, target := fx.notifier(), firstTarget(fx.State())
+	for n := range fx.State().Notifications(target.Name) {
 		for range 2 {
-			if a := p.post(t.Context(), l, n); a.Fate != fsm.Delivered {
-				t.Errorf("result = %+v", a)
+			if result := notifier.post(t.Context(), target, n); result.Fate != fsm.Delivered {
+				t.Errorf("result = %+v", result)
 			}
 		}
 	}
-	if got := f.Statuses(sha); len(got) != 1 || f.Requests() != 2 {
-		t.Errorf("build %d: statuses = %+v after %d requests", b, got, f.Requests())
+	if got := forge.Statuses(sha); len(got) != 1 || forge.Requests() != 2 {
+		t.Errorf("build %d: statuses = %+v after %d requests", b, got, forge.Requests())
 	}
 }
 
@@ -167,22 +167,22 @@ func TestTokenIsNotSentElsewhere(t *testing.T) {
 	var elsewhere atomic.Int32
 	otherHost := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { elsewhere.Add(1) }))
 	defer otherHost.Close()
-	w := newWorld(t)
-	f, clone := w.startForge("github", "right")
-	f.Override(failing(http.StatusTemporaryRedirect, "Location", otherHost.URL))
-	w.push(clone, sha)
-	p, l := w.notifier(), firstTarget(w.State())
-	changed := *l
+	fx := newFixture(t)
+	forge, cloneURL := fx.startForge("github", "right")
+	forge.Override(respondWith(http.StatusTemporaryRedirect, "Location", otherHost.URL))
+	fx.push(cloneURL, sha)
+	notifier, target := fx.notifier(), firstTarget(fx.State())
+	changed := *target
 	changed.URL = otherHost.URL
-	for n := range w.State().Notifications(l.Name) {
-		for _, to := range []*fsm.NotificationTarget{l, &changed} {
-			if a := p.post(t.Context(), to, n); a.Fate != fsm.Rejected || strings.Contains(a.Text, "right") {
-				t.Errorf("%s: result = %+v", to.URL, a)
+	for n := range fx.State().Notifications(target.Name) {
+		for _, to := range []*fsm.NotificationTarget{target, &changed} {
+			if result := notifier.post(t.Context(), to, n); result.Fate != fsm.Rejected || strings.Contains(result.Text, "right") {
+				t.Errorf("%s: result = %+v", to.URL, result)
 			}
 		}
 	}
-	if elsewhere.Load() != 0 || f.Requests() != 1 {
-		t.Errorf("the other host got %d requests and the forge %d, want 0 and 1", elsewhere.Load(), f.Requests())
+	if elsewhere.Load() != 0 || forge.Requests() != 1 {
+		t.Errorf("the other host got %d requests and the forge %d, want 0 and 1", elsewhere.Load(), forge.Requests())
 	}
 }
 

@@ -44,10 +44,10 @@ func TestClassifyResponse(t *testing.T) {
 		{fsm.KindWebhook, 302, nil, fsm.Rejected, false},
 	} {
 		w := httptest.NewRecorder()
-		failing(test.status, test.header...)(w)
-		a := classifyResponse(&fsm.NotificationTarget{Kind: test.kind}, w.Result(), "secret")
-		if a.Fate != test.want || (a.Spare > 0) != test.spare || a.Spare > fsm.MaxRetryAfter || a.Code != test.status {
-			t.Errorf("%s %d %v: %+v, want %s", test.kind, test.status, test.header, a, test.want)
+		respondWith(test.status, test.header...)(w)
+		result := classifyResponse(&fsm.NotificationTarget{Kind: test.kind}, w.Result(), "secret")
+		if result.Fate != test.want || (result.Spare > 0) != test.spare || result.Spare > fsm.MaxRetryAfter || result.Code != test.status {
+			t.Errorf("%s %d %v: %+v, want %s", test.kind, test.status, test.header, result, test.want)
 		}
 	}
 }
@@ -72,23 +72,23 @@ func TestRateLimitWithoutHeaders(t *testing.T) {
 		{fsm.NotificationTarget{Kind: fsm.KindGitea}, 403, "Rate limit exceeded", fsm.DeliveryFailed, 0},
 	} {
 		w := httptest.NewRecorder()
-		failing(test.status, "X-RateLimit-Remaining", "4990")(w)
+		respondWith(test.status, "X-RateLimit-Remaining", "4990")(w)
 		_, _ = w.WriteString(test.body)
-		if a := classifyResponse(&test.listener, w.Result(), "secret"); a.Fate != test.want || a.Spare != test.wait {
-			t.Errorf("%+v: %+v", test, a)
+		if result := classifyResponse(&test.listener, w.Result(), "secret"); result.Fate != test.want || result.Spare != test.wait {
+			t.Errorf("%+v: %+v", test, result)
 		}
 	}
 }
 
 func TestHTTPSToPlainServerIsNotRetried(t *testing.T) {
-	w := newWorld(t)
-	_, clone := w.startForge("gitea", "right")
-	l := *firstTarget(w.State())
-	l.URL = strings.Replace(l.URL, "http:", "https:", 1)
-	w.setTarget(l, "right")
-	b := &fsm.Build{Status: fsm.Queued, Commit: fsm.Commit{CloneURL: clone, SHA: sha}}
-	if a := w.notifier().post(t.Context(), firstTarget(w.State()), &fsm.Notification{Build: b}); a.Fate != fsm.Rejected {
-		t.Errorf("result %+v", a)
+	fx := newFixture(t)
+	_, cloneURL := fx.startForge("gitea", "right")
+	target := *firstTarget(fx.State())
+	target.URL = strings.Replace(target.URL, "http:", "https:", 1)
+	fx.setTarget(target, "right")
+	b := &fsm.Build{Status: fsm.Queued, Commit: fsm.Commit{CloneURL: cloneURL, SHA: sha}}
+	if result := fx.notifier().post(t.Context(), firstTarget(fx.State()), &fsm.Notification{Build: b}); result.Fate != fsm.Rejected {
+		t.Errorf("result %+v", result)
 	}
 }
 
@@ -97,8 +97,8 @@ func TestResultMasksSecret(t *testing.T) {
 	w := httptest.NewRecorder()
 	w.WriteHeader(http.StatusBadRequest)
 	_, _ = w.WriteString(`{"message": "no such token:\u001b[31m secret"}`)
-	if a := classifyResponse(&fsm.NotificationTarget{Kind: fsm.KindGitea}, w.Result(),
-		"secret"); a.Text != "Bad Request: no such token: [31m ***" {
-		t.Errorf("stored text = %q", a.Text)
+	if result := classifyResponse(&fsm.NotificationTarget{Kind: fsm.KindGitea}, w.Result(),
+		"secret"); result.Text != "Bad Request: no such token: [31m ***" {
+		t.Errorf("stored text = %q", result.Text)
 	}
 }

@@ -16,13 +16,13 @@ func TestDescriptionIsAccepted(t *testing.T) {
 		"🧪":                       "build 1: errored",
 		strings.Repeat("🧪x", 200): strings.Repeat("x", maxDescription-1) + "…",
 	} {
-		for _, kind := range kinds {
-			w := newWorld(t)
-			f, clone := w.startForge(kind, "right")
-			b := &fsm.Build{ID: 1, Status: fsm.Errored, Message: message, Commit: fsm.Commit{CloneURL: clone, SHA: sha}}
-			a := w.notifier().post(t.Context(), firstTarget(w.State()), &fsm.Notification{Build: b})
-			if got := f.Statuses(sha); len(got) != 1 || got[0].Description != want {
-				t.Errorf("%s, %q: result %+v, statuses %+v, want %q", kind, message, a, got, want)
+		for _, kind := range forgeKinds {
+			fx := newFixture(t)
+			forge, cloneURL := fx.startForge(kind, "right")
+			b := &fsm.Build{ID: 1, Status: fsm.Errored, Message: message, Commit: fsm.Commit{CloneURL: cloneURL, SHA: sha}}
+			result := fx.notifier().post(t.Context(), firstTarget(fx.State()), &fsm.Notification{Build: b})
+			if got := forge.Statuses(sha); len(got) != 1 || got[0].Description != want {
+				t.Errorf("%s, %q: result %+v, statuses %+v, want %q", kind, message, result, got, want)
 			}
 		}
 	}
@@ -31,16 +31,16 @@ func TestDescriptionIsAccepted(t *testing.T) {
 // GitLab keeps a status for each ref. If one ref's notification replaced another's, that ref would keep its old
 // status forever.
 func TestGitLabGetsAStatusForEachRef(t *testing.T) {
-	w := newWorld(t)
-	f, clone := w.startForge("gitlab", "right")
+	fx := newFixture(t)
+	forge, cloneURL := fx.startForge("gitlab", "right")
 	for _, branch := range []string{"main", "release"} {
-		c := fsm.Commit{Repo: "acme/api", CloneURL: clone, SHA: sha, Ref: "refs/heads/" + branch, Event: fsm.EventPush}
-		w.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+		c := fsm.Commit{Repo: "acme/api", CloneURL: cloneURL, SHA: sha, Ref: "refs/heads/" + branch, Event: fsm.EventPush}
+		fx.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 	}
-	w.startNotifier()
-	w.waitForDelivery()
+	fx.startNotifier()
+	fx.waitForDelivery()
 	var refs []string
-	for _, s := range f.Statuses(sha) {
+	for _, s := range forge.Statuses(sha) {
 		refs = append(refs, s.Ref)
 	}
 	if slices.Sort(refs); !slices.Equal(refs, []string{"main", "release"}) {
@@ -49,13 +49,13 @@ func TestGitLabGetsAStatusForEachRef(t *testing.T) {
 }
 
 func TestSamePathOnTwoForges(t *testing.T) {
-	w := newWorld(t)
-	github, first := w.startForge("github", "right")
-	gitlab, second := w.startForge("gitlab", "right")
-	w.push(first, sha)
-	w.push(second, sha)
-	w.startNotifier()
-	w.waitForDelivery()
+	fx := newFixture(t)
+	github, first := fx.startForge("github", "right")
+	gitlab, second := fx.startForge("gitlab", "right")
+	fx.push(first, sha)
+	fx.push(second, sha)
+	fx.startNotifier()
+	fx.waitForDelivery()
 	for link, got := range map[string][]forgetest.Status{"/builds/1": github.Statuses(sha), "/builds/2": gitlab.Statuses(sha)} {
 		if len(got) != 1 || !strings.HasSuffix(got[0].TargetURL, link) {
 			t.Errorf("statuses %+v, want one that links to %s", got, link)

@@ -34,44 +34,44 @@ type receiver struct {
 	t        *testing.T
 }
 
-func (e *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (recv *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	recv.mu.Lock()
+	defer recv.mu.Unlock()
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		e.t.Error(err)
+		recv.t.Error(err)
 	}
 	id, at := r.Header.Get(HeaderID), r.Header.Get(HeaderTimestamp)
 	if r.Header.Get(HeaderSignature) != Sign("a shared key", id, at, body) {
-		e.t.Errorf("message %s has the wrong signature %q", id, r.Header.Get(HeaderSignature))
+		recv.t.Errorf("message %s has the wrong signature %q", id, r.Header.Get(HeaderSignature))
 	}
-	if e.fails > 0 {
-		e.fails--
+	if recv.fails > 0 {
+		recv.fails--
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}
 	var m Message
 	if err := json.Unmarshal(body, &m); err != nil {
-		e.t.Error(err)
+		recv.t.Error(err)
 	}
-	e.ids, e.messages = append(e.ids, id), append(e.messages, m)
+	recv.ids, recv.messages = append(recv.ids, id), append(recv.messages, m)
 }
 
 // TestWebhook checks that a receiver that fails at first still gets all of a build's events, in order.
 func TestWebhook(t *testing.T) {
-	w := newWorld(t)
-	e := &receiver{t: t, fails: 1}
-	server := httptest.NewServer(e)
+	fx := newFixture(t)
+	recv := &receiver{t: t, fails: 1}
+	server := httptest.NewServer(recv)
 	defer server.Close()
-	w.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("all"), Kind: fsm.KindWebhook,
+	fx.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("all"), Kind: fsm.KindWebhook,
 		URL: server.URL + "/hook?a=b"}, "a shared key")
-	b := w.push("https://git.example.com/acme/api.git", sha)
-	w.run(b)
-	w.finish(b, broken)
-	w.startNotifier()
-	w.waitForDelivery()
+	b := fx.push("https://git.example.com/acme/api.git", sha)
+	fx.assignPlanJob(b)
+	fx.finishPlanJob(b, configError)
+	fx.startNotifier()
+	fx.waitForDelivery()
 	var statuses []fsm.Status
-	for _, m := range e.messages {
+	for _, m := range recv.messages {
 		if m.Type != "build" || m.Cluster != "c1" || m.Build.ID != b || m.Build.SHA != sha ||
 			m.Build.URL != "http://narwhal.example.com/builds/1" {
 			t.Errorf("received %+v, %+v", m, m.Build)
@@ -81,12 +81,12 @@ func TestWebhook(t *testing.T) {
 	if want := []fsm.Status{fsm.Queued, fsm.Running, fsm.Errored}; !slices.Equal(statuses, want) {
 		t.Errorf("received statuses %s, want %s", statuses, want)
 	}
-	if !slices.Equal(e.ids, []string{"c1-2-1", "c1-2-2", "c1-2-3"}) {
-		t.Errorf("message IDs = %s", e.ids)
+	if !slices.Equal(recv.ids, []string{"c1-2-1", "c1-2-2", "c1-2-3"}) {
+		t.Errorf("message IDs = %s", recv.ids)
 	}
-	a := w.notifier().Test(t.Context(), firstTarget(w.State()))
-	if last := e.messages[len(e.messages)-1]; a.Fate != fsm.Delivered || last.Type != "test" || last.Build != nil {
-		t.Errorf("test: result %+v, received %+v", a, last)
+	result := fx.notifier().Test(t.Context(), firstTarget(fx.State()))
+	if last := recv.messages[len(recv.messages)-1]; result.Fate != fsm.Delivered || last.Type != "test" || last.Build != nil {
+		t.Errorf("test: result %+v, received %+v", result, last)
 	}
 }
 
@@ -94,39 +94,39 @@ func TestWebhook(t *testing.T) {
 func TestUnreachable(t *testing.T) {
 	server := httptest.NewServer(nil)
 	server.Close()
-	l := fsm.NotificationTarget{Name: fsm.WebhookTargetName("x"), Kind: fsm.KindWebhook, URL: server.URL + "/hidden"}
-	l.Sealed = []byte(l.SealedFor() + "=key")
-	if a := newWorld(t).notifier().Test(t.Context(), &l); a.Fate != fsm.DeliveryFailed ||
-		!strings.Contains(a.Text, "refused") || strings.Contains(a.Text, "hidden") {
-		t.Errorf("result = %+v", a)
+	target := fsm.NotificationTarget{Name: fsm.WebhookTargetName("x"), Kind: fsm.KindWebhook, URL: server.URL + "/hidden"}
+	target.Sealed = []byte(target.SealedFor() + "=key")
+	if result := newFixture(t).notifier().Test(t.Context(), &target); result.Fate != fsm.DeliveryFailed ||
+		!strings.Contains(result.Text, "refused") || strings.Contains(result.Text, "hidden") {
+		t.Errorf("result = %+v", result)
 	}
 }
 
 // TestDue checks which notifications are due while a target fails and recovers.
 func TestDue(t *testing.T) {
-	w := newWorld(t)
-	w.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("x"), Kind: fsm.KindWebhook, URL: "http://x"}, "key")
-	record := func(seq uint64, try int, a fsm.DeliveryResult) {
-		w.must(fsm.Command{SettleNotice: &fsm.RecordDelivery{To: "webhook/x", Seq: seq, Try: try, Answer: a}})
+	fx := newFixture(t)
+	fx.setTarget(fsm.NotificationTarget{Name: fsm.WebhookTargetName("x"), Kind: fsm.KindWebhook, URL: "http://x"}, "key")
+	record := func(seq uint64, try int, result fsm.DeliveryResult) {
+		fx.must(fsm.Command{SettleNotice: &fsm.RecordDelivery{To: "webhook/x", Seq: seq, Try: try, Answer: result}})
 	}
-	want := func(what string, busy map[lane]bool, in time.Duration, seqs ...uint64) {
+	want := func(name string, busy map[lane]bool, after time.Duration, seqs ...uint64) {
 		t.Helper()
-		due, _ := Due(w.State(), busy, time.Now().Add(in))
+		due, _ := Due(fx.State(), busy, time.Now().Add(after))
 		var got []uint64
 		for _, n := range due {
 			got = append(got, n.Seq)
 		}
 		if !slices.Equal(got, seqs) {
-			t.Errorf("%s: %v are due, want %v", what, got, seqs)
+			t.Errorf("%s: %v are due, want %v", name, got, seqs)
 		}
 	}
 	for i := range 6 {
-		w.push("", strings.Repeat(string(rune('a'+i)), 40))
+		fx.push("", strings.Repeat(string(rune('a'+i)), 40))
 	}
 	want("initially", nil, 0, 1, 2, 3, 4)
-	first, _ := w.State().Build(1)
+	first, _ := fx.State().Build(1)
 	want("first lane busy", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
-	w.run(1) // notification 7
+	fx.assignPlanJob(1) // notification 7
 	want("second notification in a busy lane", map[lane]bool{{"webhook/x", first.Key}: true}, 0, 2, 3, 4)
 	for seq := range uint64(5) {
 		record(seq+1, 0, fsm.DeliveryResult{Fate: fsm.DeliveryFailed})

@@ -19,7 +19,7 @@ import (
 // testTimeout is far longer than any step should take.
 const testTimeout = time.Minute
 
-// world is a single-node replicated log for testing a Notifier.
+// fixture is a single-node replicated log for testing a Notifier.
 type fixture struct {
 	t *testing.T
 	*replica.Replica
@@ -150,13 +150,13 @@ func (fx *fixture) push(cloneURL, sha string) fsm.BuildID {
 	return fx.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
 }
 
-// run assigns a build's plan job.
+// assignPlanJob assigns a build's plan job to node n1.
 func (fx *fixture) assignPlanJob(b fsm.BuildID) {
 	fx.t.Helper()
 	fx.must(fsm.Command{AssignJob: &fsm.AssignJob{Job: fsm.JobID{Build: b}, N: 1, Node: "n1", Incarnation: 1}})
 }
 
-// finish ends a build's assigned plan job.
+// finishPlanJob ends a build's assigned plan job.
 func (fx *fixture) finishPlanJob(b fsm.BuildID, o fsm.Outcome) {
 	fx.t.Helper()
 	j, _ := fx.State().Job(fsm.JobID{Build: b})

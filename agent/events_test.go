@@ -20,15 +20,15 @@ func TestEventIncludesTestReport(t *testing.T) {
 	}}
 	job := func(seq uint32) *fsm.JobID { return &fsm.JobID{Build: 1, Seq: seq} }
 	for name, tt := range map[string]struct {
-		told fsm.Transition
-		want int
+		transition fsm.Transition
+		want       int
 	}{
 		"finished job":      {fsm.Transition{Kind: "job", Job: job(2), N: 3, Tests: counts}, 1},
 		"job without tests": {fsm.Transition{Kind: "job", Job: job(2), N: 3}, 0},
 		"pruned job":        {fsm.Transition{Kind: "job", Job: job(7), N: 1, Tests: counts}, 0},
 		"build":             {fsm.Transition{Kind: "build"}, 0},
 	} {
-		req, err := e.request(&tt.told)
+		req, err := e.request(&tt.transition)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,11 +14,11 @@ import (
 func TestClassifyResponse(t *testing.T) {
 	soon := strconv.FormatInt(time.Now().Add(time.Hour/2).Unix(), 10)
 	for _, test := range []struct {
-		kind   fsm.TargetKind
-		status int
-		header []string
-		want   fsm.DeliveryStatus
-		spare  bool
+		kind      fsm.TargetKind
+		status    int
+		header    []string
+		want      fsm.DeliveryStatus
+		wantsWait bool
 	}{
 		{fsm.KindGitHub, 201, nil, fsm.Delivered, false},
 		{fsm.KindGitHub, 401, nil, fsm.Rejected, false},
@@ -46,7 +46,7 @@ func TestClassifyResponse(t *testing.T) {
 		w := httptest.NewRecorder()
 		respondWith(test.status, test.header...)(w)
 		result := classifyResponse(&fsm.NotificationTarget{Kind: test.kind}, w.Result(), "secret")
-		if result.Fate != test.want || (result.Spare > 0) != test.spare || result.Spare > fsm.MaxRetryAfter || result.Code != test.status {
+		if result.Fate != test.want || (result.Spare > 0) != test.wantsWait || result.Spare > fsm.MaxRetryAfter || result.Code != test.status {
 			t.Errorf("%s %d %v: %+v, want %s", test.kind, test.status, test.header, result, test.want)
 		}
 	}
@@ -58,11 +58,11 @@ func TestRateLimitWithoutHeaders(t *testing.T) {
 		tooQuick  = `{"message": "Validation Failed", "errors": [{"message": "was submitted too quickly"}]}`
 	)
 	for _, test := range []struct {
-		listener fsm.NotificationTarget
-		status   int
-		body     string
-		want     fsm.DeliveryStatus
-		wait     time.Duration
+		target fsm.NotificationTarget
+		status int
+		body   string
+		want   fsm.DeliveryStatus
+		wait   time.Duration
 	}{
 		{fsm.NotificationTarget{Kind: fsm.KindGitHub}, 403, secondary, fsm.DeliveryFailed, time.Minute},
 		{fsm.NotificationTarget{Kind: fsm.KindGitHub, Fails: 2}, 403, secondary, fsm.DeliveryFailed, 4 * time.Minute},
@@ -74,7 +74,7 @@ func TestRateLimitWithoutHeaders(t *testing.T) {
 		w := httptest.NewRecorder()
 		respondWith(test.status, "X-RateLimit-Remaining", "4990")(w)
 		_, _ = w.WriteString(test.body)
-		if result := classifyResponse(&test.listener, w.Result(), "secret"); result.Fate != test.want || result.Spare != test.wait {
+		if result := classifyResponse(&test.target, w.Result(), "secret"); result.Fate != test.want || result.Spare != test.wait {
 			t.Errorf("%+v: %+v", test, result)
 		}
 	}

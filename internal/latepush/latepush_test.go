@@ -51,27 +51,27 @@ func push(previous, sha string, age time.Duration) fsm.Command {
 func TestFilter(t *testing.T) {
 	const second, minute = time.Second, time.Minute
 	for name, test := range map[string]struct {
-		version        uint
-		queue          []fsm.Command
-		dropped        []string
-		entries, looks int
+		version           uint
+		queue             []fsm.Command
+		dropped           []string
+		entries, listings int
 	}{
 		"ordered backlog is proposed as one entry": {
 			version: 6, queue: []fsm.Command{push("", "a", 3*minute), push("", "b", 2*minute), push("", "c", minute)}, entries: 1,
 		},
 		"push older than the head is dropped": {
 			version: 6, queue: []fsm.Command{push("", "c", 0), push("", "b", 3*second)},
-			dropped: []string{"b"}, entries: 1, looks: 1,
+			dropped: []string{"b"}, entries: 1, listings: 1,
 		},
 		"state version 6 orders pushes by previous SHA": {
 			version: 6, queue: []fsm.Command{push("b", "c", 0), push("a", "b", minute)}, entries: 1,
 		},
 		"state version 5 needs the remote to order pushes": {
 			version: 5, queue: []fsm.Command{push("b", "c", 0), push("a", "b", minute)},
-			dropped: []string{"b"}, entries: 1, looks: 1,
+			dropped: []string{"b"}, entries: 1, listings: 1,
 		},
 		"delayed push of the remote's head is built": {
-			version: 6, queue: []fsm.Command{push("", "b", 0), push("", "c", minute)}, entries: 2, looks: 1,
+			version: 6, queue: []fsm.Command{push("", "b", 0), push("", "c", minute)}, entries: 2, listings: 1,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestFilter(t *testing.T) {
 				}
 				queue = queue[len(results):]
 			}
-			if !slices.Equal(dropped, test.dropped) || log.entries != test.entries || log.listings != test.looks {
+			if !slices.Equal(dropped, test.dropped) || log.entries != test.entries || log.listings != test.listings {
 				t.Errorf("dropped %v with %d log entries and %d ref listings, want %+v", dropped, log.entries, log.listings, test)
 			}
 		})

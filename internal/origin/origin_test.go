@@ -37,7 +37,7 @@ func TestCheck(t *testing.T) {
 	const github, other = "https://github.com/acme/api.git", "https://other.example/acme/api.git"
 	for name, test := range map[string]struct {
 		history            []fsm.Commit
-		from               Sender
+		sender             Sender
 		accepted, rejected []string
 	}{
 		"new repository": {
@@ -45,7 +45,7 @@ func TestCheck(t *testing.T) {
 			accepted: []string{github, other, "file:///srv/x.git"},
 			rejected: []string{"https://github.com/other/private", "ssh://git@github.com/other/private.git"},
 		},
-		"new repository, known URLs only": {from: Sender{KnownOnly: true}, rejected: []string{github}},
+		"new repository, known URLs only": {sender: Sender{KnownOnly: true}, rejected: []string{github}},
 		"known from a webhook": {
 			history: []fsm.Commit{webhook("acme/api", github)},
 			accepted: []string{
@@ -68,15 +68,15 @@ func TestCheck(t *testing.T) {
 			accepted: []string{"ssh://git@git.lan/acme/api.git"}, rejected: []string{"https://git.lan/acme/api.git"},
 		},
 		"known from a request": {
-			history: []fsm.Commit{request("acme/api", "file:///srv/x.git")}, from: Sender{KnownOnly: true},
+			history: []fsm.Commit{request("acme/api", "file:///srv/x.git")}, sender: Sender{KnownOnly: true},
 			accepted: []string{"file:///srv/x.git"}, rejected: []string{github, "file:///srv/x", "file:///srv/X.git"},
 		},
 		"admin token may change a local directory": {
-			history: []fsm.Commit{request("acme/api", "file:///srv/x.git")}, from: Sender{Token: fsm.ByAdmin},
+			history: []fsm.Commit{request("acme/api", "file:///srv/x.git")}, sender: Sender{Token: fsm.ByAdmin},
 			accepted: []string{"file:///srv/y.git"}, rejected: []string{github},
 		},
 		"admin token may not change a server URL": {
-			history: []fsm.Commit{request("acme/api", github)}, from: Sender{Token: fsm.ByAdmin},
+			history: []fsm.Commit{request("acme/api", github)}, sender: Sender{Token: fsm.ByAdmin},
 			rejected: []string{"file:///srv/y.git", other},
 		},
 		"a webhook overrides the first request": {
@@ -92,12 +92,12 @@ func TestCheck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := stateWith(t, test.history...)
 			for _, cloneURL := range test.accepted {
-				if err := Check(s, request("acme/api", cloneURL), test.from); err != nil {
+				if err := Check(s, request("acme/api", cloneURL), test.sender); err != nil {
 					t.Errorf("%s: %v", cloneURL, err)
 				}
 			}
 			for _, cloneURL := range test.rejected {
-				if err := Check(s, request("acme/api", cloneURL), test.from); !errors.Is(err, ErrMismatch) {
+				if err := Check(s, request("acme/api", cloneURL), test.sender); !errors.Is(err, ErrMismatch) {
 					t.Errorf("%s: got %v, want ErrMismatch", cloneURL, err)
 				}
 			}

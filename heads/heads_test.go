@@ -41,45 +41,45 @@ func newFixture(t *testing.T) *fixture {
 		listings: map[string]int{}, down: map[string]bool{}, receiverBack: make(chan struct{}, 1)}
 }
 
-func (w *fixture) watch() (*fsm.State, <-chan struct{}) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.state, w.changed
+func (f *fixture) watch() (*fsm.State, <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.state, f.changed
 }
 
 var errLeadershipLost = errors.New("leadership was lost")
 
-func (w *fixture) propose(_ context.Context, commands []fsm.Command) (results []fsm.Result, err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.loseLeadership {
+func (f *fixture) propose(_ context.Context, commands []fsm.Command) (results []fsm.Result, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.loseLeadership {
 		return nil, errLeadershipLost
 	}
 	for _, c := range commands {
 		c.At = time.Now()
 		data, err := fsm.EncodeCommand(c)
 		if err != nil {
-			w.t.Error(err)
+			f.t.Error(err)
 		}
-		w.maxCommandSize = max(w.maxCommandSize, len(data))
+		f.maxCommandSize = max(f.maxCommandSize, len(data))
 		var r []fsm.Result
-		w.state, r = fsm.Apply(w.state, w.state.Index()+1, 1, []fsm.Command{c})
+		f.state, r = fsm.Apply(f.state, f.state.Index()+1, 1, []fsm.Command{c})
 		results = append(results, r...)
 	}
-	if err := w.state.Verify(); err != nil {
-		w.t.Error(err)
+	if err := f.state.Verify(); err != nil {
+		f.t.Error(err)
 	}
-	close(w.changed)
-	w.changed = make(chan struct{})
+	close(f.changed)
+	f.changed = make(chan struct{})
 	return results, nil
 }
 
-func (w *fixture) listRefs(_ context.Context, url string) ([]Head, error) {
-	w.mu.Lock()
-	w.listings[url]++
-	onList := w.onList
-	heads, down := slices.Clone(w.servers[url]), w.down[url]
-	w.mu.Unlock()
+func (f *fixture) listRefs(_ context.Context, url string) ([]Head, error) {
+	f.mu.Lock()
+	f.listings[url]++
+	onList := f.onList
+	heads, down := slices.Clone(f.servers[url]), f.down[url]
+	f.mu.Unlock()
 	if onList != nil {
 		onList()
 	}
@@ -90,59 +90,59 @@ func (w *fixture) listRefs(_ context.Context, url string) ([]Head, error) {
 }
 
 // push updates a ref on a server and optionally delivers its webhook.
-func (w *fixture) push(repo, ref, sha string, sendWebhook bool) {
-	w.t.Helper()
+func (f *fixture) push(repo, ref, sha string, sendWebhook bool) {
+	f.t.Helper()
 	url := "https://h/" + repo
-	w.mu.Lock()
-	i := slices.IndexFunc(w.servers[url], func(h Head) bool { return h.Ref == ref })
+	f.mu.Lock()
+	i := slices.IndexFunc(f.servers[url], func(h Head) bool { return h.Ref == ref })
 	switch {
 	case i >= 0:
-		w.servers[url][i].SHA = sha
+		f.servers[url][i].SHA = sha
 	default:
-		w.servers[url] = append(w.servers[url], Head{ref, sha})
+		f.servers[url] = append(f.servers[url], Head{ref, sha})
 	}
-	w.mu.Unlock()
+	f.mu.Unlock()
 	if sendWebhook {
-		w.webhook(repo, ref, sha)
+		f.webhook(repo, ref, sha)
 	}
 }
 
 // webhook delivers the webhook for a push.
-func (w *fixture) webhook(repo, ref, sha string) fsm.Result {
-	w.t.Helper()
+func (f *fixture) webhook(repo, ref, sha string) fsm.Result {
+	f.t.Helper()
 	c := commit(&fsm.Remote{Repo: repo, CloneURL: "https://h/" + repo, Forge: "github"}, Head{ref, sha}, "")
 	c.Author = "otter"
-	results, err := w.propose(w.t.Context(), []fsm.Command{{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}})
+	results, err := f.propose(f.t.Context(), []fsm.Command{{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}})
 	if err != nil || results[0].Err != nil {
-		w.t.Fatal(err, results)
+		f.t.Fatal(err, results)
 	}
 	return results[0]
 }
 
-func (w *fixture) remove(repo, ref string) {
+func (f *fixture) remove(repo, ref string) {
 	url := "https://h/" + repo
-	w.servers[url] = slices.DeleteFunc(w.servers[url], func(h Head) bool { return h.Ref == ref })
+	f.servers[url] = slices.DeleteFunc(f.servers[url], func(h Head) bool { return h.Ref == ref })
 }
 
 // runLeader runs a new leader's Watcher for d.
-func (w *fixture) runLeader(d time.Duration) {
-	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), d)
+func (f *fixture) runLeader(d time.Duration) {
+	f.t.Helper()
+	ctx, cancel := context.WithTimeout(f.t.Context(), d)
 	defer cancel()
-	watcher := New(Config{Watch: w.watch, Look: w.listRefs, Propose: w.propose, Back: w.receiverBack, Log: slog.New(slog.DiscardHandler), Check: func(c fsm.Commit) error {
+	watcher := New(Config{Watch: f.watch, Look: f.listRefs, Propose: f.propose, Back: f.receiverBack, Log: slog.New(slog.DiscardHandler), Check: func(c fsm.Commit) error {
 		if strings.Contains(c.Ref, "--") {
 			return errors.New("an option")
 		}
 		return nil
 	}})
 	if err := watcher.Run(ctx); err != nil {
-		w.t.Error(err)
+		f.t.Error(err)
 	}
 }
 
 // buildList returns all builds as "ref@sha", oldest first.
-func (w *fixture) buildList() string {
-	s, _ := w.watch()
+func (f *fixture) buildList() string {
+	s, _ := f.watch()
 	var all []string
 	for b := range s.Builds(0) {
 		all = append(all, strings.TrimPrefix(b.Commit.Ref, "refs/heads/")+"@"+b.Commit.SHA)
@@ -151,15 +151,15 @@ func (w *fixture) buildList() string {
 	return strings.Join(all, " ")
 }
 
-func (w *fixture) wantBuilds(want string) {
-	w.t.Helper()
-	if got := w.buildList(); got != want {
-		w.t.Fatalf("builds = %s, want %s", got, want)
+func (f *fixture) wantBuilds(want string) {
+	f.t.Helper()
+	if got := f.buildList(); got != want {
+		f.t.Fatalf("builds = %s, want %s", got, want)
 	}
 }
 
-func (w *fixture) heads(repo string) map[string]string {
-	s, _ := w.watch()
+func (f *fixture) heads(repo string) map[string]string {
+	s, _ := f.watch()
 	all := map[string]string{}
 	for h := range s.Heads(repo) {
 		all[h.Ref] = h.SHA
@@ -170,33 +170,33 @@ func (w *fixture) heads(repo string) map[string]string {
 // TestCatchUp checks that pushes made while there is no leader are built.
 func TestCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
-		w.push("acme/api", "refs/heads/old", "0", false) // predates the first webhook
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.runLeader(time.Minute) // records the existing refs
-		w.wantBuilds("main@1")
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/old", "0", false) // predates the first webhook
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.runLeader(time.Minute) // records the existing refs
+		f.wantBuilds("main@1")
 
-		w.push("acme/api", "refs/heads/main", "2", false)
-		w.push("acme/api", "refs/heads/main", "3", false)
-		w.push("acme/api", "refs/heads/new", "4", false)
-		w.push("acme/api", "refs/tags/v1", "3", false)
-		w.push("acme/api", "refs/heads/--x", "3", false)
-		w.runLeader(time.Minute)
-		w.wantBuilds("main@1 main@3 new@4 refs/tags/v1@3")
-		s, _ := w.watch()
+		f.push("acme/api", "refs/heads/main", "2", false)
+		f.push("acme/api", "refs/heads/main", "3", false)
+		f.push("acme/api", "refs/heads/new", "4", false)
+		f.push("acme/api", "refs/tags/v1", "3", false)
+		f.push("acme/api", "refs/heads/--x", "3", false)
+		f.runLeader(time.Minute)
+		f.wantBuilds("main@1 main@3 new@4 refs/tags/v1@3")
+		s, _ := f.watch()
 		if b, _ := s.Build(2); b.Commit.Before != "1" || b.Commit.Forge != "github" || b.Commit.Event != fsm.EventPush {
 			t.Errorf("build 2 has commit %+v", b.Commit)
 		}
 		if b, _ := s.Build(4); b.Commit.Event != fsm.EventTag {
 			t.Errorf("build 4 has commit %+v", b.Commit)
 		}
-		if r := w.webhook("acme/api", "refs/heads/main", "3"); !r.Known || r.Build != 2 { // the webhook arrives late
+		if r := f.webhook("acme/api", "refs/heads/main", "3"); !r.Known || r.Build != 2 { // the webhook arrives late
 			t.Errorf("late webhook: result %+v, want known build 2", r)
 		}
-		w.runLeader(time.Minute)
-		w.runLeader(time.Minute)
-		w.wantBuilds("main@1 main@3 new@4 refs/tags/v1@3")
-		if n := w.listings["https://h/acme/api"]; n != 4 {
+		f.runLeader(time.Minute)
+		f.runLeader(time.Minute)
+		f.wantBuilds("main@1 main@3 new@4 refs/tags/v1@3")
+		if n := f.listings["https://h/acme/api"]; n != 4 {
 			t.Errorf("4 leaders listed the refs %d times, want 4", n)
 		}
 	})
@@ -205,19 +205,19 @@ func TestCatchUp(t *testing.T) {
 // TestReceiverReturns checks catch-up when the node that receives webhooks comes back under the same leader.
 func TestReceiverReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
-		w.push("acme/api", "refs/heads/main", "1", true)
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
 		var leading sync.WaitGroup
-		leading.Go(func() { w.runLeader(time.Hour) })
+		leading.Go(func() { f.runLeader(time.Hour) })
 		time.Sleep(time.Minute)
 		for i, want := range []string{"main@1 main@2", "main@1 main@2 main@3"} {
-			w.push("acme/api", "refs/heads/main", fmt.Sprint(i+2), false)
-			w.receiverBack <- struct{}{}
+			f.push("acme/api", "refs/heads/main", fmt.Sprint(i+2), false)
+			f.receiverBack <- struct{}{}
 			time.Sleep(10 * time.Second)
-			w.wantBuilds(want)
+			f.wantBuilds(want)
 		}
 		leading.Wait()
-		if n := w.listings["https://h/acme/api"]; n != 3 {
+		if n := f.listings["https://h/acme/api"]; n != 3 {
 			t.Errorf("listed the refs %d times, want 3", n)
 		}
 	})
@@ -226,15 +226,15 @@ func TestReceiverReturns(t *testing.T) {
 // TestFirstCheck covers a remote that sent only one webhook before the cluster went down.
 func TestFirstCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
+		f := newFixture(t)
 		for i := range 50 {
-			w.push("acme/api", fmt.Sprint("refs/heads/b", i), "0", false)
+			f.push("acme/api", fmt.Sprint("refs/heads/b", i), "0", false)
 		}
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.push("acme/api", "refs/heads/main", "2", false)
-		w.runLeader(time.Minute)
-		w.wantBuilds("main@1 main@2")
-		if n := len(w.heads("acme/api")); n != 51 {
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.push("acme/api", "refs/heads/main", "2", false)
+		f.runLeader(time.Minute)
+		f.wantBuilds("main@1 main@2")
+		if n := len(f.heads("acme/api")); n != 51 {
 			t.Errorf("recorded %d refs, want 51", n)
 		}
 	})
@@ -243,22 +243,22 @@ func TestFirstCheck(t *testing.T) {
 // TestFirstCheckWithWebhookInFlight checks that a remote's first check leaves a new push to its webhook.
 func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
+		f := newFixture(t)
 		var leading sync.WaitGroup
-		leading.Go(func() { w.runLeader(time.Minute) })
+		leading.Go(func() { f.runLeader(time.Minute) })
 		time.Sleep(10 * time.Second)
-		w.push("acme/api", "refs/heads/dev", "0", false)
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.push("acme/api", "refs/heads/main", "2", false) // its webhook has not arrived yet
+		f.push("acme/api", "refs/heads/dev", "0", false)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.push("acme/api", "refs/heads/main", "2", false) // its webhook has not arrived yet
 		time.Sleep(10 * time.Second)
-		w.wantBuilds("main@1")
-		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1", "refs/heads/dev": "0"}) {
+		f.wantBuilds("main@1")
+		if got := f.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1", "refs/heads/dev": "0"}) {
 			t.Errorf("recorded refs = %v", got)
 		}
-		w.webhook("acme/api", "refs/heads/main", "2")
+		f.webhook("acme/api", "refs/heads/main", "2")
 		leading.Wait()
-		w.wantBuilds("main@1 main@2")
-		if n := w.listings["https://h/acme/api"]; n != 1 {
+		f.wantBuilds("main@1 main@2")
+		if n := f.listings["https://h/acme/api"]; n != 1 {
 			t.Errorf("listed the refs %d times, want 1", n)
 		}
 	})
@@ -267,37 +267,37 @@ func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 // TestPushDuringCheck delivers a webhook while the remote's refs are being listed.
 func TestPushDuringCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.runLeader(time.Minute)
-		w.push("acme/api", "refs/heads/main", "2", false)
-		w.onList = sync.OnceFunc(func() { w.push("acme/api", "refs/heads/main", "3", true) })
-		w.runLeader(time.Minute)
-		if got := w.heads("acme/api")["refs/heads/main"]; got != "3" && got != "2" {
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.runLeader(time.Minute)
+		f.push("acme/api", "refs/heads/main", "2", false)
+		f.onList = sync.OnceFunc(func() { f.push("acme/api", "refs/heads/main", "3", true) })
+		f.runLeader(time.Minute)
+		if got := f.heads("acme/api")["refs/heads/main"]; got != "3" && got != "2" {
 			t.Errorf("main is at %s", got)
 		}
-		w.runLeader(time.Minute)
-		if got := w.heads("acme/api")["refs/heads/main"]; got != "3" {
+		f.runLeader(time.Minute)
+		if got := f.heads("acme/api")["refs/heads/main"]; got != "3" {
 			t.Errorf("main is at %s", got)
 		}
-		w.wantBuilds("main@1 main@3 main@2") // each commit is built once
+		f.wantBuilds("main@1 main@3 main@2") // each commit is built once
 	})
 }
 
 func TestDeletedRefs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.push("acme/api", "refs/heads/gone", "2", true)
-		w.runLeader(time.Minute)
-		w.remove("acme/api", "refs/heads/gone")
-		w.runLeader(time.Minute)
-		if got := w.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1"}) {
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.push("acme/api", "refs/heads/gone", "2", true)
+		f.runLeader(time.Minute)
+		f.remove("acme/api", "refs/heads/gone")
+		f.runLeader(time.Minute)
+		if got := f.heads("acme/api"); !maps.Equal(got, map[string]string{"refs/heads/main": "1"}) {
 			t.Errorf("recorded refs = %v", got)
 		}
-		w.remove("acme/api", "refs/heads/main") // an empty listing is more likely a server fault
-		w.runLeader(time.Minute)
-		if got := w.heads("acme/api"); len(got) != 1 {
+		f.remove("acme/api", "refs/heads/main") // an empty listing is more likely a server fault
+		f.runLeader(time.Minute)
+		if got := f.heads("acme/api"); len(got) != 1 {
 			t.Errorf("recorded refs = %v", got)
 		}
 	})
@@ -306,23 +306,23 @@ func TestDeletedRefs(t *testing.T) {
 // TestManyNewRefs adds thousands of refs while there is no leader.
 func TestManyNewRefs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.runLeader(time.Minute)
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.runLeader(time.Minute)
 		long := strings.Repeat("x", 200)
 		for i := range 4000 {
-			w.push("acme/api", fmt.Sprintf("refs/heads/%s%04d", long, i), strings.Repeat("a", 40), false)
+			f.push("acme/api", fmt.Sprintf("refs/heads/%s%04d", long, i), strings.Repeat("a", 40), false)
 		}
-		w.runLeader(time.Minute)
-		s, _ := w.watch()
-		if n := s.BuildCount(); n != 1+MaxNew || len(w.heads("acme/api")) != 4001 {
-			t.Errorf("%d builds, %d heads", n, len(w.heads("acme/api")))
+		f.runLeader(time.Minute)
+		s, _ := f.watch()
+		if n := s.BuildCount(); n != 1+MaxNew || len(f.heads("acme/api")) != 4001 {
+			t.Errorf("%d builds, %d heads", n, len(f.heads("acme/api")))
 		}
-		if w.maxCommandSize > 256<<10 {
-			t.Errorf("a command has %d bytes", w.maxCommandSize)
+		if f.maxCommandSize > 256<<10 {
+			t.Errorf("a command has %d bytes", f.maxCommandSize)
 		}
-		w.runLeader(time.Minute)
-		if s, _ = w.watch(); s.BuildCount() != 1+MaxNew {
+		f.runLeader(time.Minute)
+		if s, _ = f.watch(); s.BuildCount() != 1+MaxNew {
 			t.Errorf("%d builds after the next leader's check, want no new ones", s.BuildCount())
 		}
 	})
@@ -332,52 +332,52 @@ func TestManyNewRefs(t *testing.T) {
 // has found pushes since.
 func TestInactiveRepositoryIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.runLeader(time.Minute)
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.runLeader(time.Minute)
 		time.Sleep(29 * 24 * time.Hour)
-		w.push("acme/api", "refs/heads/main", "2", false)
-		w.runLeader(time.Minute)
-		w.wantBuilds("main@1 main@2")
+		f.push("acme/api", "refs/heads/main", "2", false)
+		f.runLeader(time.Minute)
+		f.wantBuilds("main@1 main@2")
 		time.Sleep(2 * 24 * time.Hour)
-		w.push("acme/api", "refs/heads/main", "3", false)
-		w.runLeader(time.Minute)
-		w.wantBuilds("main@1 main@2")
-		w.webhook("acme/api", "refs/heads/main", "3")
-		w.push("acme/api", "refs/heads/main", "4", false)
-		w.runLeader(time.Minute)
-		w.wantBuilds("main@1 main@2 main@3 main@4")
+		f.push("acme/api", "refs/heads/main", "3", false)
+		f.runLeader(time.Minute)
+		f.wantBuilds("main@1 main@2")
+		f.webhook("acme/api", "refs/heads/main", "3")
+		f.push("acme/api", "refs/heads/main", "4", false)
+		f.runLeader(time.Minute)
+		f.wantBuilds("main@1 main@2 main@3 main@4")
 	})
 }
 
 // TestUnreachableRemote checks that a remote is retried for about a day.
 func TestUnreachableRemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.push("acme/web", "refs/heads/main", "a", true)
-		w.runLeader(time.Minute)
-		w.push("acme/api", "refs/heads/main", "2", false)
-		w.push("acme/web", "refs/heads/main", "b", false)
-		before := maps.Clone(w.listings)
-		w.down["https://h/acme/api"] = true
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.push("acme/web", "refs/heads/main", "a", true)
+		f.runLeader(time.Minute)
+		f.push("acme/api", "refs/heads/main", "2", false)
+		f.push("acme/web", "refs/heads/main", "b", false)
+		before := maps.Clone(f.listings)
+		f.down["https://h/acme/api"] = true
 		var leading sync.WaitGroup
-		leading.Go(func() { w.runLeader(time.Hour) })
+		leading.Go(func() { f.runLeader(time.Hour) })
 		time.Sleep(20 * time.Second)
-		w.wantBuilds("main@1 main@a main@b")
-		w.mu.Lock()
-		w.down["https://h/acme/api"] = false
-		w.mu.Unlock()
+		f.wantBuilds("main@1 main@a main@b")
+		f.mu.Lock()
+		f.down["https://h/acme/api"] = false
+		f.mu.Unlock()
 		time.Sleep(time.Minute)
-		w.wantBuilds("main@1 main@a main@b main@2")
+		f.wantBuilds("main@1 main@a main@b main@2")
 		leading.Wait()
-		w.down["https://h/acme/api"] = true
-		listingsBefore := w.listings["https://h/acme/api"]
-		w.runLeader(72 * time.Hour)
-		if n := w.listings["https://h/acme/api"] - listingsBefore; n != maxTries {
+		f.down["https://h/acme/api"] = true
+		listingsBefore := f.listings["https://h/acme/api"]
+		f.runLeader(72 * time.Hour)
+		if n := f.listings["https://h/acme/api"] - listingsBefore; n != maxTries {
 			t.Errorf("listed the refs %d times in three days", n)
 		}
-		if n := w.listings["https://h/acme/web"] - before["https://h/acme/web"]; n != 2 {
+		if n := f.listings["https://h/acme/web"] - before["https://h/acme/web"]; n != 2 {
 			t.Errorf("two leaders listed the reachable remote %d times, want 2", n)
 		}
 	})
@@ -386,15 +386,15 @@ func TestUnreachableRemote(t *testing.T) {
 // TestLeadershipLost checks that the next leader catches up if leadership is lost before anything is written.
 func TestLeadershipLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFixture(t)
-		w.push("acme/api", "refs/heads/main", "1", true)
-		w.runLeader(time.Minute)
-		w.push("acme/api", "refs/heads/main", "2", false)
-		w.loseLeadership = true
-		w.runLeader(8 * time.Second)
-		w.loseLeadership = false
-		w.wantBuilds("main@1")
-		w.runLeader(time.Minute)
-		w.wantBuilds("main@1 main@2")
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.runLeader(time.Minute)
+		f.push("acme/api", "refs/heads/main", "2", false)
+		f.loseLeadership = true
+		f.runLeader(8 * time.Second)
+		f.loseLeadership = false
+		f.wantBuilds("main@1")
+		f.runLeader(time.Minute)
+		f.wantBuilds("main@1 main@2")
 	})
 }

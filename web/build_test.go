@@ -39,8 +39,8 @@ var graphBoxes = regexp.MustCompile(`<a href="([^"]+)" class="node (\w+)"><title
 func TestBuildPageDrawsJobs(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	buildWithNeeds(w, "get", "lint:get", "unit:get", "ship:lint,unit", "docs")
-	for _, at := range []fsm.NodeID{"a", "b"} { // b must ask the leader, a, why jobs are waiting
-		page := w.Nodes[at].Call("GET", "/builds/1", "").Want(200)
+	for _, nodeID := range []fsm.NodeID{"a", "b"} { // b must ask the leader, a, why jobs are waiting
+		page := w.Nodes[nodeID].Call("GET", "/builds/1", "").Want(200)
 		wantPolicy(t, "a build", page)
 		var got []string
 		for _, m := range graphBoxes.FindAllStringSubmatch(page.Body, -1) {
@@ -52,14 +52,14 @@ func TestBuildPageDrawsJobs(t *testing.T) {
 			"/jobs/1.4/log blocked ship: blocked 492 4",
 		}
 		if strings.Join(got, "\n") != strings.Join(want, "\n") {
-			t.Errorf("node %s: boxes:\n%s\nwant\n%s", at, strings.Join(got, "\n"), strings.Join(want, "\n"))
+			t.Errorf("node %s: boxes:\n%s\nwant\n%s", nodeID, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 		if n := strings.Count(page.Body, `class="edge"`); n != 4 {
-			t.Errorf("node %s: got %d edges, want 4", at, n)
+			t.Errorf("node %s: got %d edges, want 4", nodeID, n)
 		}
 		for _, text := range []string{"not enough CPU for 1.1", "Waiting for <strong>lint</strong>, <strong>unit</strong>", `data-events="/api/v1/builds/1/events"`} {
 			if !strings.Contains(page.Body, text) {
-				t.Errorf("node %s: page does not contain %q:\n%s", at, text, page.Body)
+				t.Errorf("node %s: page does not contain %q:\n%s", nodeID, text, page.Body)
 			}
 		}
 	}
@@ -88,10 +88,10 @@ func TestBuildPageExplainsQueuedJobs(t *testing.T) {
 
 // TestForms submits the build page's forms on the leader and on a follower.
 func TestForms(t *testing.T) {
-	for _, at := range []fsm.NodeID{"a", "b"} {
-		t.Run("at "+string(at), func(t *testing.T) {
+	for _, nodeID := range []fsm.NodeID{"a", "b"} {
+		t.Run("at "+string(nodeID), func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b")
-			n := w.Nodes[at]
+			n := w.Nodes[nodeID]
 			cookie := n.SignIn()
 			buildWithNeeds(w, "test", "deploy")
 			page := n.CallWithoutToken("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body
@@ -100,44 +100,44 @@ func TestForms(t *testing.T) {
 					t.Errorf("page does not contain %s", form)
 				}
 			}
-			const origin, here = "Sec-Fetch-Site", "same-origin"
+			const fetchSite, sameOrigin = "Sec-Fetch-Site", "same-origin"
 			for _, path := range []string{"/builds/1/cancel", "/builds/1/retry", "/jobs/1.2/approve", "/jobs/1.2/reject"} {
-				n.PostForm(cookie, path, nil, origin, "cross-site").Want(403)
+				n.PostForm(cookie, path, nil, fetchSite, "cross-site").Want(403)
 				n.PostForm(cookie, path, nil).Want(403) // browsers always identify a form's origin
-				n.PostForm("", path, nil, origin, here).Want(401)
+				n.PostForm("", path, nil, fetchSite, sameOrigin).Want(401)
 			}
-			to := n.PostForm(cookie, "/jobs/1.2/approve", nil, origin, here).Want(303).Header.Get("Location")
-			if !strings.HasPrefix(to, "/builds/1?index=") {
-				t.Errorf("approval redirects to %q", to)
+			location := n.PostForm(cookie, "/jobs/1.2/approve", nil, fetchSite, sameOrigin).Want(303).Header.Get("Location")
+			if !strings.HasPrefix(location, "/builds/1?index=") {
+				t.Errorf("approval redirects to %q", location)
 			}
-			if page := n.CallWithoutToken("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page,
+			if page := n.CallWithoutToken("GET", location, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page,
 				"approved by admin") || strings.Contains(page, "/approve") {
 				t.Errorf("page does not show the job as approved:\n%s", page)
 			}
-			if a := n.PostForm(cookie, "/jobs/1.2/reject", nil, origin, here).Want(409); !strings.Contains(a.Body,
-				"is not awaiting approval") || !strings.Contains(a.Body, "<!doctype html>") {
-				t.Errorf("rejecting an approved job: %s", a.Body)
+			if resp := n.PostForm(cookie, "/jobs/1.2/reject", nil, fetchSite, sameOrigin).Want(409); !strings.Contains(resp.Body,
+				"is not awaiting approval") || !strings.Contains(resp.Body, "<!doctype html>") {
+				t.Errorf("rejecting an approved job: %s", resp.Body)
 			}
-			n.PostForm(cookie, "/builds/1/cancel", nil, origin, here).Want(303)
+			n.PostForm(cookie, "/builds/1/cancel", nil, fetchSite, sameOrigin).Want(303)
 			if b, _ := n.State().Build(1); b.Status != fsm.Canceled || b.CanceledBy == "" {
 				t.Errorf("build status = %s, want canceled by a user", b.Status)
 			}
-			n.PostForm(cookie, "/builds/1/cancel", nil, origin, here).Want(303) // canceling again has no effect
-			n.PostForm(cookie, "/builds/9/cancel", nil, origin, here).Want(404)
+			n.PostForm(cookie, "/builds/1/cancel", nil, fetchSite, sameOrigin).Want(303) // canceling again has no effect
+			n.PostForm(cookie, "/builds/9/cancel", nil, fetchSite, sameOrigin).Want(404)
 			key := regexp.MustCompile(`name="key" value="([^"]{16,})"`).FindStringSubmatch(n.CallWithoutToken("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body)
 			if key == nil {
 				t.Fatal("retry form has no idempotency key")
 			}
 			for range 2 { // submitting the form twice creates one build
-				to = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1]}}, origin, here).Want(303).Header.Get("Location")
-				if !strings.HasPrefix(to, "/builds/2?index=") {
-					t.Errorf("retry redirects to %q, want build 2", to)
+				location = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1]}}, fetchSite, sameOrigin).Want(303).Header.Get("Location")
+				if !strings.HasPrefix(location, "/builds/2?index=") {
+					t.Errorf("retry redirects to %q, want build 2", location)
 				}
 			}
 			// Retry only the failed jobs, which include the canceled job test.
-			to = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}},
-				origin, here).Want(303).Header.Get("Location")
-			if page := n.CallWithoutToken("GET", to, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `reused from <a href="/builds/1#job-1.0">job 1.0</a>`) {
+			location = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}},
+				fetchSite, sameOrigin).Want(303).Header.Get("Location")
+			if page := n.CallWithoutToken("GET", location, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `reused from <a href="/builds/1#job-1.0">job 1.0</a>`) {
 				t.Errorf("plan job was not reused:\n%s", page)
 			}
 		})

@@ -40,9 +40,9 @@ func TestClusterPage(t *testing.T) {
 	}, []string{"/resume", "lost"})
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id}})
 	wantText(t, "an empty queue", getPage(), []string{"narwhal node --join a.lan:9898 --token-file join-token"}, nil)
-	to := n.PostForm(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
-	if !strings.HasPrefix(to, "/nodes?index=") {
-		t.Errorf("drain redirects to %q", to)
+	location := n.PostForm(cookie, "/nodes/b/drain", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Location")
+	if !strings.HasPrefix(location, "/nodes?index=") {
+		t.Errorf("drain redirects to %q", location)
 	}
 	wantText(t, "a drained node", getPage(), []string{"draining", `action="/nodes/b/resume"`, "drained by admin"}, []string{`action="/nodes/b/drain"`})
 	n.PostForm(cookie, "/nodes/b/resume", url.Values{}, "Sec-Fetch-Site", "same-origin").Want(303)

@@ -36,8 +36,8 @@ func TestFailover(t *testing.T) {
 	}
 	b.CallWithoutToken("POST", "/builds/1/cancel"+ticket, "", "Origin", a.Public.URL).Want(401)
 	for _, origin := range []string{"http://evil.example", "null", ""} {
-		refused := b.CallWithoutToken("GET", "/builds/1"+ticket, "", "Origin", origin).Want(401)
-		if got := refused.Header.Get("Access-Control-Allow-Origin"); got != "" {
+		rejected := b.CallWithoutToken("GET", "/builds/1"+ticket, "", "Origin", origin).Want(401)
+		if got := rejected.Header.Get("Access-Control-Allow-Origin"); got != "" {
 			t.Errorf("origin %q was allowed: Access-Control-Allow-Origin = %q", origin, got)
 		}
 	}

@@ -20,17 +20,17 @@ func TestGzip(t *testing.T) {
 		plain := n.Call("GET", path, "")
 		for accepts, gzipped := range map[string]bool{"gzip": true, "br, GZIP;q=0.5": true, "gzip;q=0": false,
 			"gzip; q=0.00, br": false, "identity": false} {
-			a := n.CallWithoutToken("GET", path, "", "Authorization", "Bearer "+n.Auth.Token(), "Accept-Encoding",
+			resp := n.CallWithoutToken("GET", path, "", "Authorization", "Bearer "+n.Auth.Token(), "Accept-Encoding",
 				accepts).Want(plain.Status)
-			got := a.Body
-			if a.Header.Get("Vary") != "Accept-Encoding" || (a.Header.Get("Content-Encoding") == "gzip") != gzipped {
-				t.Errorf("%s with Accept-Encoding %q: headers %v", path, accepts, a.Header)
+			got := resp.Body
+			if resp.Header.Get("Vary") != "Accept-Encoding" || (resp.Header.Get("Content-Encoding") == "gzip") != gzipped {
+				t.Errorf("%s with Accept-Encoding %q: headers %v", path, accepts, resp.Header)
 			}
 			if gzipped {
-				if len(a.Body) > len(plain.Body)*2/3 {
-					t.Errorf("%s: compressed to %d of %d bytes, want at most two thirds", path, len(a.Body), len(plain.Body))
+				if len(resp.Body) > len(plain.Body)*2/3 {
+					t.Errorf("%s: compressed to %d of %d bytes, want at most two thirds", path, len(resp.Body), len(plain.Body))
 				}
-				z, err := gzip.NewReader(strings.NewReader(a.Body))
+				z, err := gzip.NewReader(strings.NewReader(resp.Body))
 				if err != nil {
 					t.Fatal(err)
 				}

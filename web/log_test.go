@@ -80,9 +80,9 @@ func TestLogPageGroups(t *testing.T) {
 	if got := outlineLog(t, page.Body); !slices.Equal(got, want) {
 		t.Errorf("running job: page outline:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	for path, from := range map[string]string{"/jobs/1.1/log": `&amp;last=1/\d+"`, "/jobs/1.1/log?attempt=1": `&amp;attempt=1"`} {
+	for path, suffix := range map[string]string{"/jobs/1.1/log": `&amp;last=1/\d+"`, "/jobs/1.1/log?attempt=1": `&amp;attempt=1"`} {
 		body := w.Nodes["a"].Call("GET", path, "").Want(200).Body
-		if !regexp.MustCompile(`data-stream="/api/v1/jobs/1.1/logs/stream\?format=html&amp;offset=\d+` + from).MatchString(body) {
+		if !regexp.MustCompile(`data-stream="/api/v1/jobs/1.1/logs/stream\?format=html&amp;offset=\d+` + suffix).MatchString(body) {
 			t.Errorf("%s: missing or wrong stream URL:\n%s", path, body)
 		}
 	}
@@ -96,16 +96,16 @@ func TestLogPageGroups(t *testing.T) {
 		}})
 	page = w.Nodes["a"].Call("GET", "/jobs/1.1/log?attempt=1", "").Want(200)
 	wantPolicy(t, "a finished job's log", page)
-	var heads []string
+	var headers []string
 	for _, line := range outlineLog(t, page.Body) {
 		if !strings.Contains(line, ": ") {
-			heads = append(heads, line)
+			headers = append(headers, line)
 		}
 	}
 	want = []string{"Preparing", "build passed step-0", "&lt;b&gt;test&lt;/b&gt; failed open step-1",
 		"clean passed step-2", "&lt;b&gt;test&lt;/b&gt; failed open", "publish skipped step-3"}
-	if !slices.Equal(heads, want) {
-		t.Errorf("finished job: groups:\n%s\nwant\n%s", strings.Join(heads, "\n"), strings.Join(want, "\n"))
+	if !slices.Equal(headers, want) {
+		t.Errorf("finished job: groups:\n%s\nwant\n%s", strings.Join(headers, "\n"), strings.Join(want, "\n"))
 	}
 	for _, text := range []string{`href="#L5">First failure`, "2.5 s", "1 min 15 s", "CPU 1 min 30 s", "48.0 MiB", "CPU 2 min 0 s", "memory 64.0 MiB", "exit 3", "step test: exit status 3", `download="job-1.1-1.log"`} {
 		if !strings.Contains(page.Body, text) {
@@ -149,9 +149,9 @@ func TestLogPageBeforeJobStarts(t *testing.T) {
 	w.Nodes["a"].Logs.Write(t, job(1, 1), 1, "hello")
 	for i, add := range []struct{ query, want string }{{"from=1&to=1", "hello"}, {"q=hello", `"total":1`}} {
 		path, query, _ := strings.Cut(urls[i+1], "?")
-		a := w.Nodes["a"].Call("GET", path+"?"+add.query+"&"+query, "").Want(200)
-		if !strings.Contains(a.Body, add.want) {
-			t.Errorf("after the job started, %s returned %s", path, a.Body)
+		resp := w.Nodes["a"].Call("GET", path+"?"+add.query+"&"+query, "").Want(200)
+		if !strings.Contains(resp.Body, add.want) {
+			t.Errorf("after the job started, %s returned %s", path, resp.Body)
 		}
 	}
 }

@@ -18,25 +18,25 @@ import (
 const hostile = `<script>alert(1)</script>"'><img src=x onerror=alert(2)>`
 
 var (
-	ownScript = regexp.MustCompile(`<script type="module" src="/assets/[0-9a-f]+/[a-z]+\.js"></script>`)
-	ownImage  = regexp.MustCompile(`<img src="/assets/[0-9a-f]+/icon\.svg" alt="" width="22" height="22">`)
-	quoted    = regexp.MustCompile(`"[^"]*"`)
+	assetScript = regexp.MustCompile(`<script type="module" src="/assets/[0-9a-f]+/[a-z]+\.js"></script>`)
+	assetImage  = regexp.MustCompile(`<img src="/assets/[0-9a-f]+/icon\.svg" alt="" width="22" height="22">`)
+	quoted      = regexp.MustCompile(`"[^"]*"`)
 	// otherNodes matches the failover nodes in a Content-Security-Policy.
 	otherNodes = regexp.MustCompile(` http://127\.0\.0\.1:\d+`)
 	inlineCode = regexp.MustCompile(`(?i)<script|<style|<[^>]* style=|<[^>]* on[a-z]+=|javascript:`)
 )
 
 // wantPolicy checks a page's security headers, and that its markup complies with the Content-Security-Policy.
-func wantPolicy(t *testing.T, path string, a *apitest.Response) {
+func wantPolicy(t *testing.T, path string, resp *apitest.Response) {
 	t.Helper()
 	const want = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
-	if got := otherNodes.ReplaceAllString(a.Header.Get("Content-Security-Policy"), ""); got != want {
+	if got := otherNodes.ReplaceAllString(resp.Header.Get("Content-Security-Policy"), ""); got != want {
 		t.Errorf("%s: Content-Security-Policy = %q, want %q", path, got, want)
 	}
-	if a.Header.Get("Referrer-Policy") != "same-origin" || a.Header.Get("X-Content-Type-Options") != "nosniff" {
-		t.Errorf("%s: missing security headers: %v", path, a.Header)
+	if resp.Header.Get("Referrer-Policy") != "same-origin" || resp.Header.Get("X-Content-Type-Options") != "nosniff" {
+		t.Errorf("%s: missing security headers: %v", path, resp.Header)
 	}
-	rest := ownImage.ReplaceAllString(ownScript.ReplaceAllString(a.Body, ""), "")
+	rest := assetImage.ReplaceAllString(assetScript.ReplaceAllString(resp.Body, ""), "")
 	if found := inlineCode.FindString(quoted.ReplaceAllString(rest, `""`)); found != "" {
 		t.Errorf("%s: inline script or style violates the CSP: %q", path, found)
 	}
@@ -63,22 +63,22 @@ func TestPages(t *testing.T) {
 		"/?before=1":                {"No builds match"},
 		"/?before=what%3Cis%3Ethis": {"acme/api"},
 	} {
-		a := w.Nodes["a"].CallWithoutToken("GET", path, "", "Cookie", cookie).Want(200)
-		if got := a.Header.Get("Content-Type"); got != "text/html; charset=utf-8" {
+		resp := w.Nodes["a"].CallWithoutToken("GET", path, "", "Cookie", cookie).Want(200)
+		if got := resp.Header.Get("Content-Type"); got != "text/html; charset=utf-8" {
 			t.Errorf("%s: Content-Type = %q", path, got)
 		}
 		for _, text := range append(texts, "<!doctype html>", "</html>") {
-			if !strings.Contains(a.Body, text) {
-				t.Errorf("%s: page does not contain %q:\n%s", path, text, a.Body)
+			if !strings.Contains(resp.Body, text) {
+				t.Errorf("%s: page does not contain %q:\n%s", path, text, resp.Body)
 			}
 		}
-		wantPolicy(t, path, a)
+		wantPolicy(t, path, resp)
 	}
 	for path, status := range map[string]int{"/builds/9": 404, "/builds/x": 404, "/jobs/1.9/log": 404,
 		"/jobs/x/log": 422, "/jobs/1.1/log?attempt=9": 404} {
-		if a := w.Nodes["a"].CallWithoutToken("GET", path, "", "Cookie", cookie).Want(status); !strings.Contains(a.Body,
+		if resp := w.Nodes["a"].CallWithoutToken("GET", path, "", "Cookie", cookie).Want(status); !strings.Contains(resp.Body,
 			"<!doctype html>") {
-			t.Errorf("%s: response is not an HTML page: %s", path, a.Body)
+			t.Errorf("%s: response is not an HTML page: %s", path, resp.Body)
 		}
 	}
 	w.Nodes["b"].Down = true
@@ -161,9 +161,9 @@ func TestPagesEscape(t *testing.T) {
 		ID: "a", Name: hostile, Incarnation: 2, Executor: hostile, Version: hostile, Capacity: pipeline.Resources{CPU: 8000},
 	}}})
 	for path, times := range map[string]int{"/": 3, "/builds/1": 8, "/jobs/1.1/log": 3, "/nodes": 3} {
-		a := w.Nodes["a"].Call("GET", path, "").Want(200)
-		wantPolicy(t, path, a)
-		if got := strings.Count(a.Body, "alert(1)"); got < times { // make sure that the text is rendered at all
+		resp := w.Nodes["a"].Call("GET", path, "").Want(200)
+		wantPolicy(t, path, resp)
+		if got := strings.Count(resp.Body, "alert(1)"); got < times { // make sure that the text is rendered at all
 			t.Errorf("%s shows the text %d times, want %d or more", path, got, times)
 		}
 	}
@@ -175,15 +175,15 @@ func TestAnonymousUsersSeeSignInPage(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	w.Build("secret-job")
-	a := n.CallWithoutToken("GET", "/builds/1", "", "Accept", "text/html,*/*").Want(401)
-	if !strings.Contains(a.Body, "prints a URL") || strings.Contains(a.Body, "secret-job") || strings.Contains(a.Body, "acme") {
-		t.Errorf("unexpected page for an anonymous user: %s", a.Body)
+	resp := n.CallWithoutToken("GET", "/builds/1", "", "Accept", "text/html,*/*").Want(401)
+	if !strings.Contains(resp.Body, "prints a URL") || strings.Contains(resp.Body, "secret-job") || strings.Contains(resp.Body, "acme") {
+		t.Errorf("unexpected page for an anonymous user: %s", resp.Body)
 	}
-	if !strings.Contains(a.Body, `name="back" value="/builds/1"`) {
-		t.Errorf("sign-in form does not return to the build: %s", a.Body)
+	if !strings.Contains(resp.Body, `name="back" value="/builds/1"`) {
+		t.Errorf("sign-in form does not return to the build: %s", resp.Body)
 	}
-	if a := n.CallWithoutToken("GET", "/api/v1/builds", "", "Accept", "text/html").Want(401); !strings.HasPrefix(a.Body, "{") {
-		t.Errorf("API response is not JSON: %s", a.Body)
+	if resp := n.CallWithoutToken("GET", "/api/v1/builds", "", "Accept", "text/html").Want(401); !strings.HasPrefix(resp.Body, "{") {
+		t.Errorf("API response is not JSON: %s", resp.Body)
 	}
 }
 
@@ -207,8 +207,8 @@ func TestSignOut(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	cookie := n.SignIn()
-	a := n.CallWithoutToken("POST", "/logout", "", "Cookie", cookie, "Sec-Fetch-Site", "same-origin").Want(303)
-	if got := a.Header.Get("Set-Cookie"); !strings.HasPrefix(got, "narwhal_session=;") || !strings.Contains(got, "Max-Age=0") {
+	resp := n.CallWithoutToken("POST", "/logout", "", "Cookie", cookie, "Sec-Fetch-Site", "same-origin").Want(303)
+	if got := resp.Header.Get("Set-Cookie"); !strings.HasPrefix(got, "narwhal_session=;") || !strings.Contains(got, "Max-Age=0") {
 		t.Errorf("cookie %q", got)
 	}
 	n.CallWithoutToken("POST", "/logout", "", "Cookie", cookie, "Sec-Fetch-Site", "cross-site").Want(403)
@@ -237,19 +237,19 @@ func TestAssets(t *testing.T) {
 	kinds := map[string]string{"style.css": "text/css", "time.js": "text/javascript", "icon.svg": "image/svg+xml"}
 	for name, kind := range kinds {
 		url := regexp.MustCompile(`/assets/[0-9a-f]{16}/` + regexp.QuoteMeta(name)).FindString(page.Body)
-		a := n.CallWithoutToken("GET", url, "").Want(200)
-		if got := a.Header.Get("Content-Type"); !strings.HasPrefix(got, kind) ||
-			!strings.Contains(a.Header.Get("Cache-Control"), "immutable") || a.Body == "" {
-			t.Errorf("%s: Content-Type %q, Cache-Control %q", url, got, a.Header.Get("Cache-Control"))
+		resp := n.CallWithoutToken("GET", url, "").Want(200)
+		if got := resp.Header.Get("Content-Type"); !strings.HasPrefix(got, kind) ||
+			!strings.Contains(resp.Header.Get("Cache-Control"), "immutable") || resp.Body == "" {
+			t.Errorf("%s: Content-Type %q, Cache-Control %q", url, got, resp.Header.Get("Cache-Control"))
 		}
 		other := n.CallWithoutToken("GET", "/assets/0123456789abcdef/"+name, "").Want(200)
-		if got := other.Header.Get("Cache-Control"); other.Body != a.Body || got != "no-store" {
+		if got := other.Header.Get("Cache-Control"); other.Body != resp.Body || got != "no-store" {
 			t.Errorf("%s under another hash: wrong body or Cache-Control %q", name, got)
 		}
 	}
 	for _, path := range []string{"/assets/", "/assets/x", "/assets/x/", "/assets/x/../pages.go", "/assets/x/nothing.js"} {
-		if a := n.CallWithoutToken("GET", path, ""); a.Status < 300 {
-			t.Errorf("%s: unexpected status %d", path, a.Status)
+		if resp := n.CallWithoutToken("GET", path, ""); resp.Status < 300 {
+			t.Errorf("%s: unexpected status %d", path, resp.Status)
 		}
 	}
 }
@@ -295,12 +295,12 @@ func TestBuildFilters(t *testing.T) {
 			t.Errorf("%q: the empty-list message does not match the result", query)
 		}
 	}
-	if a := w.Nodes["a"].Call("GET", "/?status=purple", "").Want(422); !strings.Contains(a.Body, "purple") ||
-		!strings.Contains(a.Body, "passed") {
-		t.Errorf("unknown status: %s", a.Body)
+	if resp := w.Nodes["a"].Call("GET", "/?status=purple", "").Want(422); !strings.Contains(resp.Body, "purple") ||
+		!strings.Contains(resp.Body, "passed") {
+		t.Errorf("unknown status: %s", resp.Body)
 	}
-	if a := w.Nodes["a"].Call("GET", "/?event=purple", "").Want(422); !strings.Contains(a.Body, "pull_request") {
-		t.Errorf("unknown event: %s", a.Body)
+	if resp := w.Nodes["a"].Call("GET", "/?event=purple", "").Want(422); !strings.Contains(resp.Body, "pull_request") {
+		t.Errorf("unknown event: %s", resp.Body)
 	}
 	for range 60 {
 		w.Build()
@@ -345,8 +345,8 @@ func TestNoLeaderPage(t *testing.T) {
 	w.Nodes["a"].Down = true
 	w.Elect("")
 	token := []string{"Authorization", "Bearer " + n.Auth.Token(), "Accept"}
-	a := n.CallWithoutToken("GET", "/builds/1", "", append(token, "text/html,*/*")...).Want(503)
-	wantPolicy(t, "a page without a leader", a)
-	wantText(t, "a page without a leader", a.Body, []string{"<!doctype html>", "the cluster has no leader"}, nil)
+	resp := n.CallWithoutToken("GET", "/builds/1", "", append(token, "text/html,*/*")...).Want(503)
+	wantPolicy(t, "a page without a leader", resp)
+	wantText(t, "a page without a leader", resp.Body, []string{"<!doctype html>", "the cluster has no leader"}, nil)
 	n.CallWithoutToken("GET", "/builds/1", "", append(token, "*/*")...).WantProblem(503, api.CodeNoLeader)
 }

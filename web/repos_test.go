@@ -57,10 +57,10 @@ func TestRepoPages(t *testing.T) {
 		`data-events="/api/v1/builds/events" data-repo="acme/api"`, "/repo.js",
 	}, []string{"hunter2"})
 	cookie := n.SignIn()
-	to := n.PostForm(cookie, "/deliveries/"+hook+"/replay", url.Values{"repo": {"acme/api"}}, "Sec-Fetch-Site",
+	location := n.PostForm(cookie, "/deliveries/"+hook+"/replay", url.Values{"repo": {"acme/api"}}, "Sec-Fetch-Site",
 		"same-origin").Want(303).Header.Get("Location")
-	if !strings.HasPrefix(to, "/builds/7?") {
-		t.Errorf("replay redirects to %q", to)
+	if !strings.HasPrefix(location, "/builds/7?") {
+		t.Errorf("replay redirects to %q", location)
 	}
 	n.Call("GET", "/repos/acme/nothing", "").Want(404)
 	wantText(t, "no repositories", newWorld(t, nil, "a").Nodes["a"].Call("GET", "/repos", "").Want(200).Body,
@@ -102,9 +102,9 @@ func TestPublicURLs(t *testing.T) {
 		"ci.lan:9797": "http://ci.lan:9797", "127.0.0.1:9797": "http://10.0.0.7:9797",
 		"localhost:1": "http://10.0.0.7:9797", "[::1]:9797": "http://10.0.0.7:9797", "[fd00::1]": "http://[fd00::1]",
 	} {
-		for _, at := range []*apitest.Node{n, follower} {
-			wantText(t, host, at.Call("GET", "/repos", "", "Host", host).Want(200).Body, []string{`value="` + want + `/hooks/github"`}, nil)
-			secure := at.Call("GET", "/repos", "", "Host", host, "X-Forwarded-Proto", "https").Want(200).Body
+		for _, node := range []*apitest.Node{n, follower} {
+			wantText(t, host, node.Call("GET", "/repos", "", "Host", host).Want(200).Body, []string{`value="` + want + `/hooks/github"`}, nil)
+			secure := node.Call("GET", "/repos", "", "Host", host, "X-Forwarded-Proto", "https").Want(200).Body
 			if strings.HasPrefix(want, "http://"+host) {
 				wantText(t, host+" behind a proxy with TLS", secure, []string{`value="https://` + host + `/hooks/github"`}, nil)
 			}
@@ -145,9 +145,9 @@ func TestInputs(t *testing.T) {
 		t.Errorf("build %+v", b)
 	}
 	retry("notes=first\r\n \r\n  indented = x\r\nlevel=debug\r\n").Want(303)
-	many, _ := n.State().Build(3)
-	if len(many.Inputs) != 2 || many.Inputs["notes"] != "first\n\n indented = x" {
-		t.Errorf("multi-line value parsed as %q", many.Inputs)
+	multiline, _ := n.State().Build(3)
+	if len(multiline.Inputs) != 2 || multiline.Inputs["notes"] != "first\n\n indented = x" {
+		t.Errorf("multi-line value parsed as %q", multiline.Inputs)
 	}
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 3}})
 	page := n.CallWithoutToken("GET", "/builds/3", "", "Cookie", cookie).Want(200).Body
@@ -155,14 +155,14 @@ func TestInputs(t *testing.T) {
 	text, _, _ = strings.Cut(text, "</textarea>")
 	n.PostForm(cookie, "/builds/3/retry", url.Values{"key": {"as it was"}, "inputs": {text}}, "Sec-Fetch-Site",
 		"same-origin").Want(303)
-	if b, ok := n.State().Build(4); !ok || !maps.Equal(b.Inputs, many.Inputs) {
+	if b, ok := n.State().Build(4); !ok || !maps.Equal(b.Inputs, multiline.Inputs) {
 		t.Errorf("resubmitting the form unchanged gave inputs %q", b.Inputs)
 	}
 	n.PostForm(cookie, "/builds/3/retry", url.Values{"key": {"emptied"}, "inputs": {""}}, "Sec-Fetch-Site", "same-origin").Want(303)
 	if b, ok := n.State().Build(5); !ok || len(b.Inputs) > 0 {
 		t.Errorf("an empty field gave inputs %q, want none", b.Inputs)
 	}
-	if a := retry("no value"); a.Want(422).Body == "" || !strings.Contains(a.Body, "name=value") {
-		t.Errorf("a line without a value: %s", a.Body)
+	if resp := retry("no value"); resp.Want(422).Body == "" || !strings.Contains(resp.Body, "name=value") {
+		t.Errorf("a line without a value: %s", resp.Body)
 	}
 }

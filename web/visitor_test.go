@@ -36,14 +36,14 @@ func TestVisitors(t *testing.T) {
 	}})
 	cookie := n.SignIn()
 	const why, file, all = "Waiting because", `href="/api/v1/jobs/1.1/artifacts/file?`, "Download all"
-	wantText(t, "a visitor's build", n.CallWithoutToken("GET", "/builds/1", "").Want(200).Body, []string{`id="job-1.2"`}, []string{why, "Wait reason unavailable", "requires the role"})
-	wantText(t, "a member's build", n.CallWithoutToken("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body, []string{why}, nil)
+	wantText(t, "build page, anonymous", n.CallWithoutToken("GET", "/builds/1", "").Want(200).Body, []string{`id="job-1.2"`}, []string{why, "Wait reason unavailable", "requires the role"})
+	wantText(t, "build page, signed in", n.CallWithoutToken("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body, []string{why}, nil)
 	const schedules = "No schedules"
-	wantText(t, "a visitor's repository", n.CallWithoutToken("GET", "/repos/acme/api", "").Want(200).Body, nil, []string{schedules})
-	wantText(t, "a member's repository",
+	wantText(t, "repository page, anonymous", n.CallWithoutToken("GET", "/repos/acme/api", "").Want(200).Body, nil, []string{schedules})
+	wantText(t, "repository page, signed in",
 		n.CallWithoutToken("GET", "/repos/acme/api", "", "Cookie", cookie).Want(200).Body, []string{schedules}, nil)
-	wantText(t, "a visitor's artifacts", n.CallWithoutToken("GET", "/jobs/1.1/artifacts", "").Want(200).Body,
+	wantText(t, "artifacts page, anonymous", n.CallWithoutToken("GET", "/jobs/1.1/artifacts", "").Want(200).Body,
 		[]string{"app", "Sign in to download"}, []string{file, all})
-	wantText(t, "a member's artifacts",
+	wantText(t, "artifacts page, signed in",
 		n.CallWithoutToken("GET", "/jobs/1.1/artifacts", "", "Cookie", cookie).Want(200).Body, []string{file, all}, nil)
 }

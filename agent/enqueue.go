@@ -44,7 +44,8 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 		case receipt.Known:
 			outcome.Status = inbox.Known
 		case receipt.Late:
-			outcome.Status, outcome.Reason = inbox.Ignored, "the delivery was delayed and "+ErrLate.Error()+"; to build it anyway, replay it with --force"
+			outcome.Status = inbox.Ignored
+			outcome.Reason = "the delivery was delayed and "+ErrLate.Error()+"; to build it anyway, replay it with --force"
 		}
 	}
 	if err != nil {

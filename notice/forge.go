@@ -39,7 +39,9 @@ var forgeStates = map[fsm.TargetKind]map[fsm.Status]string{
 // maxDescription is GitHub's limit in characters, the lowest of the three forges.
 const maxDescription = 140
 
-func (nt *Notifier) statusRequest(ctx context.Context, forge *fsm.NotificationTarget, b *fsm.Build, token string) (*http.Request, error) {
+func (nt *Notifier) statusRequest(
+	ctx context.Context, forge *fsm.NotificationTarget, b *fsm.Build, token string,
+) (*http.Request, error) {
 	status := commitStatus{
 		State: forgeStates[forge.Kind][cmp.Or(b.Verdict, b.Status)], TargetURL: fmt.Sprintf("%s/builds/%d", nt.cfg.URL, b.ID),
 		Description: describe(b), Context: "narwhal/" + string(b.Commit.Event),

@@ -168,7 +168,9 @@ func (nt *Notifier) post(ctx context.Context, target *fsm.NotificationTarget, n 
 	return classifyResponse(target, resp, secret)
 }
 
-func (nt *Notifier) request(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, secret string) (*http.Request, error) {
+func (nt *Notifier) request(
+	ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, secret string,
+) (*http.Request, error) {
 	if target.Kind == fsm.KindWebhook {
 		return nt.webhookRequest(ctx, target, n, secret)
 	}

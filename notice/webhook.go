@@ -49,7 +49,9 @@ const (
 	HeaderSignature = webhooksig.HeaderSignature
 )
 
-func (nt *Notifier) webhookRequest(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, key string) (*http.Request, error) {
+func (nt *Notifier) webhookRequest(
+	ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, key string,
+) (*http.Request, error) {
 	m := Message{Version: 1, Type: "test", Cluster: nt.cfg.Cluster, At: n.At}
 	id := nt.cfg.Series + "-test-" + strconv.FormatInt(n.At.UnixNano(), 10)
 	if b := n.Build; b != nil {

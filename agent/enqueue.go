@@ -45,7 +45,7 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 			outcome.Status = inbox.Known
 		case receipt.Late:
 			outcome.Status = inbox.Ignored
-			outcome.Reason = "the delivery was delayed and "+ErrLate.Error()+"; to build it anyway, replay it with --force"
+			outcome.Reason = "the delivery was delayed and " + ErrLate.Error() + "; to build it anyway, replay it with --force"
 		}
 	}
 	if err != nil {

@@ -45,8 +45,8 @@ func TestAdoptWithSidecars(t *testing.T) {
 func TestStepsShareTheNetwork(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
-	serve := func(port, answer string) string {
-		return "echo " + answer + " > " + port + "; (while :; do nc -l -p " + port + " < " + port + "; done) > /dev/null 2>&1 &"
+	serve := func(port, response string) string {
+		return "echo " + response + " > " + port + "; (while :; do nc -l -p " + port + " < " + port + "; done) > /dev/null 2>&1 &"
 	}
 	fetch := func(port string) string {
 		return "until [ -s got" + port + " ]; do nc -w 2 127.0.0.1 " + port + " < /dev/null > got" + port + " 2> /dev/null || sleep 0.05; done; cat got" + port

@@ -15,14 +15,14 @@ import (
 func TestArchivesThroughSymlink(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir() // the container has its own directory at this path
-	linked := func(h *harness) executor.Task {
+	newLinkTask := func(h *harness) executor.Task {
 		task := h.task(t, "mkdir -p "+store+"; echo built > "+store+"/app; ln -s "+store+" out")
 		task.Work.Spec.Artifacts = &pipeline.Artifacts{Paths: []string{"out/"}, JUnit: []string{"out/a*"}}
 		task.Caches = []executor.Cache{{Name: "cache", Key: "k", Paths: []string{"out/app"}, File: "cache"}}
 		return task
 	}
 	h := newDocker(t)
-	task := linked(h)
+	task := newLinkTask(h)
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	for _, name := range []string{executor.ArtifactsFile, executor.JUnitFile, "cache"} {
 		file, err := os.Open(filepath.Join(task.Dir, executor.OutDir, name))
@@ -35,5 +35,5 @@ func TestArchivesThroughSymlink(t *testing.T) {
 		}
 	}
 	h = newProcess(t)
-	expect(t, h.run(t, linked(h)), fsm.Errored, fsm.CauseConfig, "out is a symbolic link that leads out of the workspace")
+	expect(t, h.run(t, newLinkTask(h)), fsm.Errored, fsm.CauseConfig, "out is a symbolic link that leads out of the workspace")
 }

@@ -66,7 +66,7 @@ func (d *Docker) adoptNotBegun(ctx context.Context, t Task, found container.Summ
 	if waits && len(t.Secrets) > 0 && len(stepContainerNames(t)) == 0 && !stopped { // step containers may be missing
 		switch found.State {
 		case container.StateCreated: // narwhal exited between creating and starting it
-			return d.begin(ctx, &attemptSetup{t: t}, found.ID)
+			return d.startJobContainer(ctx, &attemptSetup{t: t}, found.ID)
 		case container.StateRunning:
 			if err := d.sendBegin(ctx, t, found.ID); err != nil {
 				return nil, err
@@ -95,16 +95,16 @@ func (d *Docker) notBegun(ctx context.Context, found container.Summary, records 
 	if supervise.Has(records, supervise.RecordBegun) {
 		return false, false, nil
 	}
-	full, err := d.api.ContainerInspect(ctx, found.ID)
+	inspected, err := d.api.ContainerInspect(ctx, found.ID)
 	if errdefs.IsNotFound(err) {
 		return false, false, nil
 	}
 	if err != nil {
 		return false, false, fmt.Errorf("inspect container: %w", err)
 	}
-	if slices.Contains(full.Config.Entrypoint, waitFlag) {
+	if slices.Contains(inspected.Config.Entrypoint, waitFlag) {
 		return true, true, nil
 	}
 	isSecretsFile := func(m mount.Mount) bool { return m.Target == filepath.Join(containerJobDir, supervise.SecretsFile) }
-	return found.State == container.StateCreated && slices.ContainsFunc(full.HostConfig.Mounts, isSecretsFile), false, nil
+	return found.State == container.StateCreated && slices.ContainsFunc(inspected.HostConfig.Mounts, isSecretsFile), false, nil
 }

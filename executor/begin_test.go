@@ -66,7 +66,7 @@ func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id 
 // secrets. The next narwhal must begin the job exactly once.
 func TestAdoptNotBegun(t *testing.T) {
 	t.Parallel()
-	for stage, reach := range map[string]func(*testing.T, *client.Client, executor.Task, string){
+	for stage, advance := range map[string]func(*testing.T, *client.Client, executor.Task, string){
 		"made": func(*testing.T, *client.Client, executor.Task, string) {},
 		"started": func(t *testing.T, c *client.Client, task executor.Task, id string) {
 			startAndAwaitSocket(t, c, task, id)
@@ -83,7 +83,7 @@ func TestAdoptNotBegun(t *testing.T) {
 		t.Run(stage, func(t *testing.T) {
 			h, c := newDocker(t), engineClient(t)
 			task, id := createNotBegun(t, h, c, nil)
-			reach(t, c, task, id)
+			advance(t, c, task, id)
 			if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestAdoptNotBegun(t *testing.T) {
 // secrets or its supervisor has stopped waiting.
 func TestAdoptNotBegunFails(t *testing.T) {
 	t.Parallel()
-	for stage, reach := range map[string]func(*testing.T, *client.Client, *executor.Task, string){
+	for stage, advance := range map[string]func(*testing.T, *client.Client, *executor.Task, string){
 		"started, secrets unavailable": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
 			startAndAwaitSocket(t, c, *task, id)
 			task.Secrets = nil
@@ -122,7 +122,7 @@ func TestAdoptNotBegunFails(t *testing.T) {
 		t.Run(stage, func(t *testing.T) {
 			h, c := newDocker(t), engineClient(t)
 			task, id := createNotBegun(t, h, c, nil)
-			reach(t, c, &task, id)
+			advance(t, c, &task, id)
 			expectGone(t, h, c, task, id)
 		})
 	}
@@ -164,14 +164,14 @@ func TestAdoptNotBegunAfterStop(t *testing.T) {
 // container is adopted. One that was not started is removed.
 func TestAdoptWithLegacySecretFile(t *testing.T) {
 	t.Parallel()
-	memory := t.TempDir()
-	h, c := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = memory }), engineClient(t)
-	file := filepath.Join(memory, "narwhal-"+string(h.node))
+	secretDir := t.TempDir()
+	h, c := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = secretDir }), engineClient(t)
+	nodeDir := filepath.Join(secretDir, "narwhal-"+string(h.node))
 	asOldRelease := func(task *executor.Task, config *container.Config, host *container.HostConfig) {
-		if err := os.MkdirAll(file, 0o700); err != nil {
+		if err := os.MkdirAll(nodeDir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		path := filepath.Join(file, task.Ref.Job.String()+"_1_"+task.Ref.Token.String())
+		path := filepath.Join(nodeDir, task.Ref.Job.String()+"_1_"+task.Ref.Token.String())
 		if err := errors.Join(os.WriteFile(path, []byte(`{"TOKEN": "s3cr3t-t0k3n", "OTHER": "an other value"}`), 0o600), os.Chmod(path, 0o666)); err != nil {
 			t.Fatal(err)
 		}
@@ -195,7 +195,7 @@ func TestAdoptWithLegacySecretFile(t *testing.T) {
 	if err := h.ex.Sweep(t.Context(), keepNone); err != nil {
 		t.Fatal(err)
 	}
-	if left, err := filepath.Glob(filepath.Join(memory, "*")); err != nil || len(left) != 0 {
+	if left, err := filepath.Glob(filepath.Join(secretDir, "*")); err != nil || len(left) != 0 {
 		t.Errorf("leftover secret files: %v, %v", left, err)
 	}
 }

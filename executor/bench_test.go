@@ -21,16 +21,16 @@ import (
 
 // measureMedian benchmarks op and also reports the median, because the engine's latency has outliers.
 func measureMedian(b *testing.B, op func() error) {
-	var took []time.Duration
+	var durations []time.Duration
 	for b.Loop() {
-		began := time.Now()
+		startTime := time.Now()
 		if err := op(); err != nil {
 			b.Fatal(err)
 		}
-		took = append(took, time.Since(began))
+		durations = append(durations, time.Since(startTime))
 	}
-	slices.Sort(took)
-	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1e3, "p50-ms")
+	slices.Sort(durations)
+	b.ReportMetric(float64(durations[len(durations)/2].Microseconds())/1e3, "p50-ms")
 }
 
 func runOnce(b *testing.B, h *harness, t *testing.T) error {
@@ -144,7 +144,7 @@ func BenchmarkDockerStart(b *testing.B) {
 }
 
 func startOnce(b *testing.B, h *harness, task executor.Task) (start, total time.Duration) {
-	began := time.Now()
+	startTime := time.Now()
 	run, err := h.ex.Start(b.Context(), task)
 	if err != nil {
 		b.Fatal(err)
@@ -157,15 +157,15 @@ func startOnce(b *testing.B, h *harness, task executor.Task) (start, total time.
 			break
 		}
 	}
-	start = time.Since(began)
+	start = time.Since(startTime)
 	o, err := run.Wait(b.Context())
 	if err != nil || o.Status != fsm.Passed {
 		b.Fatalf("%+v, %v", o, err)
 	}
-	return start, time.Since(began)
+	return start, time.Since(startTime)
 }
 
-func median(took []time.Duration) float64 {
-	slices.Sort(took)
-	return float64(took[len(took)/2].Microseconds()) / 1e3
+func median(durations []time.Duration) float64 {
+	slices.Sort(durations)
+	return float64(durations[len(durations)/2].Microseconds()) / 1e3
 }

@@ -39,11 +39,11 @@ type limits struct {
 }
 
 func detectCgroups() cgroups {
-	var found unix.Statfs_t
-	if err := unix.Statfs(cgroupRoot, &found); err != nil {
+	var stat unix.Statfs_t
+	if err := unix.Statfs(cgroupRoot, &stat); err != nil {
 		return cgroups{}
 	}
-	c := cgroups{v2: found.Type == unix.CGROUP2_SUPER_MAGIC, roots: make(map[string]string)}
+	c := cgroups{v2: stat.Type == unix.CGROUP2_SUPER_MAGIC, roots: make(map[string]string)}
 	for _, controller := range []string{"memory", "cpu", "pids"} {
 		root := cgroupRoot
 		if !c.v2 {
@@ -96,17 +96,17 @@ func (c cgroups) create(group string, l limits) error {
 
 // delegate enables the controllers in all ancestors of group (cgroup v2).
 func (c cgroups) delegate(group string) error {
-	at := cgroupRoot
+	dir := cgroupRoot
 	for _, name := range strings.Split(filepath.Dir(group), "/") {
 		for _, controller := range []string{"+memory", "+cpu", "+pids"} {
-			if err := os.WriteFile(filepath.Join(at, "cgroup.subtree_control"), []byte(controller), 0); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte(controller), 0); err != nil {
 				return err
 			}
 		}
-		at = filepath.Join(at, name)
+		dir = filepath.Join(dir, name)
 	}
 	for _, controller := range []string{"+memory", "+cpu", "+pids"} {
-		if err := os.WriteFile(filepath.Join(at, "cgroup.subtree_control"), []byte(controller), 0); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte(controller), 0); err != nil {
 			return err
 		}
 	}
@@ -254,8 +254,8 @@ func (d *Docker) createCgroup(s *attemptSetup) (string, error) {
 		return "", nil
 	}
 	group := d.attemptCgroup(s.t.Ref)
-	want := limits{cpu: max(min(s.t.Work.Spec.Resources.CPU, s.engine.CPU), 10), memory: memoryLimit(s.t), pids: d.cfg.Pids}
-	if err := d.cgroups.create(group, want); err != nil {
+	jobLimits := limits{cpu: max(min(s.t.Work.Spec.Resources.CPU, s.engine.CPU), 10), memory: memoryLimit(s.t), pids: d.cfg.Pids}
+	if err := d.cgroups.create(group, jobLimits); err != nil {
 		return "", err
 	}
 	return "/" + group, nil

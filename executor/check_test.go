@@ -53,7 +53,7 @@ func TestCheckEngineWarnings(t *testing.T) {
 			case "version":
 				respond(t, w, http.StatusOK, types.Version{Components: []types.ComponentVersion{{Name: c.component}}})
 			default:
-				refuse(t, w, http.StatusNotFound, "no such image")
+				respondError(t, w, http.StatusNotFound, "no such image")
 			}
 		})
 		if got, err := executor.CheckEngine(t.Context(), host, supervisor, t.TempDir()); got != c.want || err != nil {

@@ -19,7 +19,7 @@ import (
 // TestConformance checks the behavior that all executors share.
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	kits := map[string]func(*testing.T) *harness{
+	executors := map[string]func(*testing.T) *harness{
 		"process": func(t *testing.T) *harness { return newProcess(t) },
 		"docker":  func(t *testing.T) *harness { return newDocker(t) },
 		"warm":    newWarm,
@@ -28,27 +28,27 @@ func TestConformance(t *testing.T) {
 		"steps share a workspace":    stepsShareAWorkspace,
 		"failing step ends the job":  failingStepEndsJob,
 		"environment":                stepEnvironment,
-		"timeout":                    timeoutStopsJob,
-		"cancel":                     cancelRunsHandlers,
+		"timeout":                    jobAndStepTimeouts,
+		"cancel":                     cancelRunsSignalHandlers,
 		"cancel kills after grace":   cancelKillsAfterGrace,
 		"second stop shortens grace": secondStopShortensGrace,
-		"wait again":                 waitAgain,
-		"nothing is left behind":     nothingIsLeftBehind,
-		"unwritable files":           unwritableFiles,
+		"wait again":                 waitCanBeRepeated,
+		"nothing is left behind":     backgroundProcessesAreKilled,
+		"unwritable files":           unwritableFilesAndMissingDir,
 		"task without a spec":        taskWithoutSpecIsRejected,
-		"missing dependency":         missingDependency,
+		"missing dependency":         dependenciesAndResourceLimits,
 		"parallel steps":             parallelSteps,
-		"steps after a failure":      stepsAfterAFailure,
+		"steps after a failure":      stepConditions,
 		"step is retried":            stepIsRetried,
-		"no bash":                    noBash,
+		"no bash":                    bashShell,
 		"allowed failure":            allowedFailure,
 		"secrets":                    secretsAreMasked,
-		"artifacts":                  artifactsAreSavedAndRestored,
+		"artifacts":                  artifactsAndCaches,
 	}
-	for name, open := range kits {
+	for name, newHarness := range executors {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := open(t)
+			h := newHarness(t)
 			if h.ex.Name() != name && !h.warm {
 				t.Errorf("Name() = %q", h.ex.Name())
 			}
@@ -116,7 +116,7 @@ func stepEnvironment(t *testing.T, h *harness) {
 	}
 }
 
-func timeoutStopsJob(t *testing.T, h *harness) {
+func jobAndStepTimeouts(t *testing.T, h *harness) {
 	task := h.task(t, "sleep 600", "echo later")
 	task.Work.Spec.Timeout = 300 * time.Millisecond
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "the job timed out after 300ms")
@@ -137,7 +137,7 @@ func stop(t *testing.T, run executor.Run, grace time.Duration) {
 	}
 }
 
-func cancelRunsHandlers(t *testing.T, h *harness) {
+func cancelRunsSignalHandlers(t *testing.T, h *harness) {
 	task := h.task(t, "trap 'echo tidied; exit 5' TERM; sh -c 'echo up; exec sleep 600' & wait", "echo later")
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
@@ -173,7 +173,7 @@ func secondStopShortensGrace(t *testing.T, h *harness) {
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "")
 }
 
-func waitAgain(t *testing.T, h *harness) {
+func waitCanBeRepeated(t *testing.T, h *harness) {
 	task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
@@ -191,7 +191,7 @@ func waitAgain(t *testing.T, h *harness) {
 	expect(t, wait(t, run), fsm.Passed, "", "")
 }
 
-func nothingIsLeftBehind(t *testing.T, h *harness) {
+func backgroundProcessesAreKilled(t *testing.T, h *harness) {
 	before, err := supervise.Processes()
 	if err != nil {
 		t.Fatal(err)
@@ -224,7 +224,7 @@ func nothingIsLeftBehind(t *testing.T, h *harness) {
 	}
 }
 
-func unwritableFiles(t *testing.T, h *harness) {
+func unwritableFilesAndMissingDir(t *testing.T, h *harness) {
 	task := h.task(t, "mkdir -p a/b; echo x > a/b/c; chmod 000 a/b/c a/b a; umask 777; echo y > d; echo done")
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if err := os.RemoveAll(task.Dir); err != nil { // works because the tests run as root
@@ -249,7 +249,7 @@ func taskWithoutSpecIsRejected(t *testing.T, h *harness) {
 	}
 }
 
-func missingDependency(t *testing.T, h *harness) {
+func dependenciesAndResourceLimits(t *testing.T, h *harness) {
 	task := h.task(t, "echo not reached")
 	task.Work.Spec.Steps[0].Dependencies = []string{"sh", "no-such-package"}
 	o := h.run(t, task)
@@ -280,7 +280,7 @@ func parallelSteps(t *testing.T, h *harness) {
 	}
 }
 
-func stepsAfterAFailure(t *testing.T, h *harness) {
+func stepConditions(t *testing.T, h *harness) {
 	commands := []string{"echo one; exit 3", "echo two", "echo broken", "echo always"}
 	task := h.task(t, commands...)
 	steps := task.Work.Spec.Steps
@@ -310,7 +310,7 @@ func stepIsRetried(t *testing.T, h *harness) {
 	}
 }
 
-func noBash(t *testing.T, h *harness) {
+func bashShell(t *testing.T, h *harness) {
 	task := h.task(t, "echo not reached")
 	task.Work.Spec.Steps[0].Shell = pipeline.ShellBash
 	if h.docker == nil { // the host has bash, so check that pipefail works
@@ -345,12 +345,12 @@ func secretsAreMasked(t *testing.T, h *harness) {
 	}
 }
 
-func artifactsAreSavedAndRestored(t *testing.T, h *harness) {
+func artifactsAndCaches(t *testing.T, h *harness) {
 	task := h.task(t, "mkdir dist; echo one > dist/one; echo '<testsuites/>' > report.xml", "exit 1")
 	task.Work.Spec.Artifacts = &pipeline.Artifacts{Paths: []string{"dist/"}, When: pipeline.Always, JUnit: []string{"*.xml"}}
 	task.Caches = []executor.Cache{{Name: "cache x", Key: "x", Paths: []string{"dist"}, File: "cache-0"}}
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "")
-	names := func() (list []string) {
+	listOutDir := func() (list []string) {
 		entries, err := os.ReadDir(filepath.Join(task.Dir, executor.OutDir))
 		if err != nil {
 			t.Fatal(err)
@@ -363,14 +363,14 @@ func artifactsAreSavedAndRestored(t *testing.T, h *harness) {
 		}
 		return list
 	}
-	if got := names(); !slices.Equal(got, []string{executor.ArtifactsFile, executor.JUnitFile}) {
+	if got := listOutDir(); !slices.Equal(got, []string{executor.ArtifactsFile, executor.JUnitFile}) {
 		t.Errorf("OutDir contains %v", got)
 	}
-	created := filepath.Join(task.Dir, executor.OutDir, executor.ArtifactsFile)
+	artifactsPath := filepath.Join(task.Dir, executor.OutDir, executor.ArtifactsFile)
 	next := h.task(t, "cat dist/one")
 	next.Restore = []executor.Restore{{Name: "artifacts of test", Archive: "a"}}
 	next.Caches = task.Caches
-	data, err := os.ReadFile(created)
+	data, err := os.ReadFile(artifactsPath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -382,7 +382,7 @@ func artifactsAreSavedAndRestored(t *testing.T, h *harness) {
 		t.Errorf("output = %q", got)
 	}
 	task = next
-	if got := names(); !slices.Equal(got, []string{"cache-0"}) {
+	if got := listOutDir(); !slices.Equal(got, []string{"cache-0"}) {
 		t.Errorf("OutDir contains %v", got)
 	}
 }

@@ -51,44 +51,44 @@ type attemptSetup struct {
 }
 
 // create creates one of the attempt's containers.
-func (d *Docker) create(ctx context.Context, s *attemptSetup, p containerSpec) (string, error) {
-	config := p.config
-	config.Image = p.image
+func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec) (string, error) {
+	config := spec.config
+	config.Image = spec.image
 	var name string
-	name, config.Labels = d.nameAndLabels(s.t, p)
-	if image := s.images[p.image]; !image.runsAsRoot() && (p.role == roleJob || p.role == roleWarm) {
+	name, config.Labels = d.nameAndLabels(s.t, spec)
+	if image := s.images[spec.image]; !image.runsAsRoot() && (spec.role == roleJob || spec.role == roleWarm) {
 		// The supervisor needs root to take over the checkout. It then switches to the image's user.
 		config.User, config.Labels[labelUser] = "0:0", image.user
 	}
 	config.Healthcheck = s.engine.healthCheck(config.Healthcheck)
 	host := d.hostConfig(s)
-	host.Mounts = p.mounts
-	if p.role == roleWarm {
+	host.Mounts = spec.mounts
+	if spec.role == roleWarm {
 		// The size cannot be changed later, so it must suit any job.
 		host.ShmSize = max(host.ShmSize, s.engine.Memory)
 	}
-	if p.networkOf != "" {
-		host.NetworkMode = container.NetworkMode("container:" + p.networkOf)
+	if spec.networkOf != "" {
+		host.NetworkMode = container.NetworkMode("container:" + spec.networkOf)
 	}
-	for _, path := range s.images[p.image].volumes {
-		if !slices.ContainsFunc(p.mounts, func(m mount.Mount) bool { return m.Target == filepath.Clean(path) }) {
+	for _, path := range s.images[spec.image].volumes {
+		if !slices.ContainsFunc(spec.mounts, func(m mount.Mount) bool { return m.Target == filepath.Clean(path) }) {
 			host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeVolume, Target: path,
 				VolumeOptions: &mount.VolumeOptions{Labels: labels(s.t, roleVolume, "")}})
 		}
 	}
-	if s.engine.SELinux && p.role != roleService {
+	if s.engine.SELinux && spec.role != roleService {
 		labelForSELinux(host, s.t)
 	}
 	var nets *network.NetworkingConfig
-	if len(p.aliases) > 0 {
-		nets = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{s.network: {Aliases: p.aliases}}}
+	if len(spec.aliases) > 0 {
+		nets = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{s.network: {Aliases: spec.aliases}}}
 	}
 	// Do not cancel the request. The engine would create the container anyway, possibly after the cleanup has looked
 	// for it.
 	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), &config, host, nets, nil, name)
-	waiting, cancel := context.WithTimeout(ctx, nameTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
-	for errdefs.IsConflict(err) && d.reclaimName(waiting, name) {
+	for errdefs.IsConflict(err) && d.reclaimName(waitCtx, name) {
 		created, err = d.api.ContainerCreate(d.cleanupContext(ctx), &config, host, nets, nil, name)
 	}
 	if err == nil {
@@ -127,15 +127,15 @@ func (d *Docker) reclaimName(ctx context.Context, name string) bool {
 
 // nameAndLabels returns the name and labels for one of the attempt's containers, or for a warm container that has no
 // attempt yet.
-func (d *Docker) nameAndLabels(t Task, p containerSpec) (string, map[string]string) {
-	switch p.role {
+func (d *Docker) nameAndLabels(t Task, spec containerSpec) (string, map[string]string) {
+	switch spec.role {
 	case roleWarm:
-		return d.warmName(p.name), map[string]string{
-			labelCluster: t.Cluster, labelNode: string(t.Node), labelRole: roleWarm, labelSlot: p.name}
+		return d.warmName(spec.name), map[string]string{
+			labelCluster: t.Cluster, labelNode: string(t.Node), labelRole: roleWarm, labelSlot: spec.name}
 	case roleJob:
-		return d.containerName(t), labels(t, p.role, p.name)
+		return d.containerName(t), labels(t, spec.role, spec.name)
 	default:
-		return d.containerName(t) + "-" + p.role + "-" + p.name, labels(t, p.role, p.name)
+		return d.containerName(t) + "-" + spec.role + "-" + spec.name, labels(t, spec.role, spec.name)
 	}
 }
 
@@ -161,8 +161,8 @@ func (d *Docker) jobSpec(t Task) containerSpec {
 // hostConfig returns a container's isolation settings and limits. Each container gets the job's full limits. The
 // parent cgroup, if there is one, limits their total.
 func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
-	want := s.t.Work.Spec.Resources
-	cpu := max(min(want.CPU, s.engine.CPU), 10) // the engine rejects more CPUs than it has
+	resources := s.t.Work.Spec.Resources
+	cpu := max(min(resources.CPU, s.engine.CPU), 10) // the engine rejects more CPUs than it has
 	memory := memoryLimit(s.t)
 	noInit := false // the supervisor reaps, and not every host has docker-init
 	host := &container.HostConfig{
@@ -190,8 +190,8 @@ func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 	if s.engine.CPULimit {
 		host.NanoCPUs = cpu * 1e6
 	}
-	if want.Disk > 0 && s.engine.DiskLimit {
-		host.StorageOpt = map[string]string{"size": fmt.Sprint(want.Disk)}
+	if resources.Disk > 0 && s.engine.DiskLimit {
+		host.StorageOpt = map[string]string{"size": fmt.Sprint(resources.Disk)}
 	}
 	return host
 }

@@ -196,15 +196,15 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if failed := checkSecretsSize(t); failed != nil {
 		return finishedRun{*failed}, nil
 	}
-	defer d.warm.starting()()
+	defer d.warm.trackStart()()
 	hold := d.store.hold()
 	defer hold.release()
 	images, failed, err := d.ensureImages(ctx, t, hold)
 	if failed != nil {
 		return finishedRun{*failed}, nil
 	}
-	if isRefusal(err) {
-		return finishedRun{refusalOutcome(err)}, nil
+	if isEngineError(err) {
+		return finishedRun{engineErrorOutcome(err)}, nil
 	}
 	var r Run
 	if err == nil {
@@ -237,7 +237,7 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	}
 	id, err := d.createContainers(ctx, s)
 	if err == nil {
-		return d.begin(ctx, s, id)
+		return d.startJobContainer(ctx, s, id)
 	}
 	if errdefs.IsConflict(err) { // the attempt is already running, so its containers must stay
 		return nil, err
@@ -264,7 +264,7 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 
 // begin waits for the services and starts the job's container. It then starts the step containers, and sends the
 // begin request if the supervisor needs one.
-func (d *Docker) begin(ctx context.Context, s *attemptSetup, id string) (Run, error) {
+func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id string) (Run, error) {
 	t := s.t
 	failed, err := d.awaitServices(ctx, t)
 	if failed != nil {
@@ -294,8 +294,8 @@ func (d *Docker) begin(ctx context.Context, s *attemptSetup, id string) (Run, er
 func (d *Docker) abortStart(ctx context.Context, t Task, err error) (Run, error) {
 	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 	defer cancel()
-	if removeErr := d.discard(cleanup, t); removeErr != nil || ctx.Err() != nil || !isRefusal(err) {
+	if removeErr := d.discard(cleanup, t); removeErr != nil || ctx.Err() != nil || !isEngineError(err) {
 		return nil, errors.Join(err, removeErr)
 	}
-	return finishedRun{refusalOutcome(err)}, nil
+	return finishedRun{engineErrorOutcome(err)}, nil
 }

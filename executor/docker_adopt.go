@@ -74,7 +74,7 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 	if found[0].State != container.StateCreated {
 		return &dockerRun{d: d, t: t, id: id}, nil
 	}
-	return d.begin(ctx, &attemptSetup{t: t}, id) // narwhal exited between creating and starting it
+	return d.startJobContainer(ctx, &attemptSetup{t: t}, id) // narwhal exited between creating and starting it
 }
 
 // neverRan reports whether the job's container has not run and should not be started. Either it is being removed, or

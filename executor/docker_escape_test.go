@@ -242,15 +242,15 @@ func TestEscapeSupervisor(t *testing.T) {
 // socket and no writable tmpfs file.
 func TestEscapeSecretLeftovers(t *testing.T) {
 	t.Parallel()
-	memory := t.TempDir()
-	h := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = memory })
+	secretDir := t.TempDir()
+	h := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = secretDir })
 	task := h.task(t, `if [ -e /narwhal/job/secrets ] || ls /narwhal/job/sock | grep -v control.sock || grep /narwhal/job/secrets /proc/mounts`+reportEscape+`
 		[ -z "$TOKEN" ] && echo not mine; echo up; while [ ! -e go ]; do sleep 0.05; done`)
 	task.Work.Spec.Steps[0].Secrets = nil
 	task.Secrets = map[string]string{"TOKEN": "s3cr3t-t0k3n"}
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
-	if files, err := filepath.Glob(filepath.Join(memory, "*")); err != nil || len(files) != 0 {
+	if files, err := filepath.Glob(filepath.Join(secretDir, "*")); err != nil || len(files) != 0 {
 		t.Errorf("files in the secrets directory: %v, %v", files, err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))

@@ -37,12 +37,12 @@ type dockerRun struct {
 // Wait waits for the job's container to exit, across restarts of the engine. It writes the outcome to the journal
 // and only then removes the containers, so an interrupted Wait can be repeated.
 func (r *dockerRun) Wait(ctx context.Context) (fsm.Outcome, error) {
-	watching, stop := context.WithCancel(ctx)
+	watchCtx, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer stop()
 	if hasSidecars(r.t) {
-		watch.Go(func() { r.watchSidecars(watching) })
+		watch.Go(func() { r.watchSidecars(watchCtx) })
 	}
 	var o fsm.Outcome
 	err := r.d.retry(ctx, "wait for attempt "+r.t.Ref.String(), func() (err error) {

@@ -346,7 +346,7 @@ func TestStoppedFromOutside(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
 	grace := 60
-	for what, end := range map[string]func(id string) error{
+	for caseName, end := range map[string]func(id string) error{
 		"stopped": func(id string) error {
 			return c.ContainerStop(t.Context(), id, container.StopOptions{Timeout: &grace})
 		},
@@ -359,8 +359,8 @@ func TestStoppedFromOutside(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
-		if tidied := strings.Contains(stepOutput(t, task), "tidied"); tidied != (what == "stopped") {
-			t.Errorf("%s: SIGTERM handler ran = %v", what, tidied)
+		if handlerRan := strings.Contains(stepOutput(t, task), "tidied"); handlerRan != (caseName == "stopped") {
+			t.Errorf("%s: SIGTERM handler ran = %v", caseName, handlerRan)
 		}
 	}
 }
@@ -491,41 +491,41 @@ func TestEngineHangs(t *testing.T) {
 }
 
 type socketProxy struct {
-	path   string
-	t      *testing.T
-	mu     sync.Mutex
-	hangs  bool // accept connections but never respond
-	listen net.Listener
-	conns  map[net.Conn]bool
+	path     string
+	t        *testing.T
+	mu       sync.Mutex
+	hangs    bool // accept connections but never respond
+	listener net.Listener
+	conns    map[net.Conn]bool
 }
 
 func newSocketProxy(t *testing.T) *socketProxy {
-	g := &socketProxy{path: filepath.Join(t.TempDir(), "sock"), t: t, conns: make(map[net.Conn]bool)}
-	g.open()
-	t.Cleanup(g.close)
-	return g
+	p := &socketProxy{path: filepath.Join(t.TempDir(), "sock"), t: t, conns: make(map[net.Conn]bool)}
+	p.open()
+	t.Cleanup(p.close)
+	return p
 }
 
-func (g *socketProxy) open() {
-	l, err := net.Listen("unix", g.path)
+func (p *socketProxy) open() {
+	l, err := net.Listen("unix", p.path)
 	if err != nil {
-		g.t.Fatal(err)
+		p.t.Fatal(err)
 	}
-	g.mu.Lock()
-	g.listen = l
-	g.mu.Unlock()
+	p.mu.Lock()
+	p.listener = l
+	p.mu.Unlock()
 	go func() {
 		for {
 			in, err := l.Accept()
 			if err != nil {
 				return
 			}
-			g.mu.Lock()
-			hangs := g.hangs
+			p.mu.Lock()
+			hangs := p.hangs
 			if hangs {
-				g.conns[in] = true
+				p.conns[in] = true
 			}
-			g.mu.Unlock()
+			p.mu.Unlock()
 			if hangs {
 				continue
 			}
@@ -534,9 +534,9 @@ func (g *socketProxy) open() {
 				_ = in.Close()
 				continue
 			}
-			g.mu.Lock()
-			g.conns[in], g.conns[out] = true, true
-			g.mu.Unlock()
+			p.mu.Lock()
+			p.conns[in], p.conns[out] = true, true
+			p.mu.Unlock()
 			for _, pair := range [][2]net.Conn{{in, out}, {out, in}} {
 				go func() {
 					buf := make([]byte, 32<<10)
@@ -556,20 +556,20 @@ func (g *socketProxy) open() {
 	}()
 }
 
-func (g *socketProxy) hang() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.hangs = true
+func (p *socketProxy) hang() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.hangs = true
 }
 
-func (g *socketProxy) close() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	_ = g.listen.Close()
-	for c := range g.conns {
+func (p *socketProxy) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_ = p.listener.Close()
+	for c := range p.conns {
 		_ = c.Close()
 	}
-	clear(g.conns)
+	clear(p.conns)
 }
 
 func TestNothingIsLeftInTheEngine(t *testing.T) {

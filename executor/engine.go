@@ -113,11 +113,11 @@ func (e *Engine) healthCheck(probe *container.HealthConfig) *container.HealthCon
 	if probe == nil {
 		return &container.HealthConfig{Test: []string{"NONE"}}
 	}
-	next := *probe
+	adapted := *probe
 	if versions.GreaterThanOrEqualTo(e.API, "1.44") {
-		next.StartInterval = next.Interval
+		adapted.StartInterval = adapted.Interval
 	}
-	return &next
+	return &adapted
 }
 
 // limitsDisk reports whether the storage driver supports the size option. overlay2 does so only on XFS with project
@@ -158,18 +158,18 @@ func hasQuota(mounts, dir string) (quota bool) {
 // cachedEngine returns a function that queries the engine, and caches the first successful result.
 func (d *Docker) cachedEngine() func(context.Context) (Engine, error) {
 	var (
-		mu    sync.Mutex
-		known *Engine
+		mu     sync.Mutex
+		cached *Engine
 	)
 	return func(ctx context.Context) (Engine, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if known != nil {
-			return *known, nil
+		if cached != nil {
+			return *cached, nil
 		}
 		e, err := queryEngine(ctx, d.api)
 		if err == nil {
-			known = &e
+			cached = &e
 		}
 		return e, err
 	}

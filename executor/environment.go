@@ -107,11 +107,11 @@ func supervisorStep(step pipeline.Step, spec *pipeline.Job, reserved map[string]
 	}
 }
 
-func artifacts(want *pipeline.Artifacts) *supervise.Artifacts {
-	if want == nil {
+func artifacts(spec *pipeline.Artifacts) *supervise.Artifacts {
+	if spec == nil {
 		return nil
 	}
-	a := &supervise.Artifacts{Paths: want.Paths, Exclude: want.Exclude, When: want.When, JUnit: want.JUnit}
+	a := &supervise.Artifacts{Paths: spec.Paths, Exclude: spec.Exclude, When: spec.When, JUnit: spec.JUnit}
 	if len(a.Paths) > 0 {
 		a.File = ArtifactsFile
 	}

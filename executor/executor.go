@@ -121,9 +121,9 @@ type Enterer interface {
 // finishedRun is a Run whose outcome is already known, such as an attempt that could not start.
 type finishedRun struct{ outcome fsm.Outcome }
 
-func (e finishedRun) Wait(context.Context) (fsm.Outcome, error) { return e.outcome, nil }
-func (e finishedRun) Stop(context.Context, time.Duration) error { return nil }
-func (e finishedRun) Decide(context.Context, Decision) error    { return nil }
+func (r finishedRun) Wait(context.Context) (fsm.Outcome, error) { return r.outcome, nil }
+func (r finishedRun) Stop(context.Context, time.Duration) error { return nil }
+func (r finishedRun) Decide(context.Context, Decision) error    { return nil }
 
 // Waiting returns the names of the steps that are awaiting approval, according to the attempt's journal.
 func (t Task) Waiting() ([]string, error) {

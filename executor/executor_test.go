@@ -117,14 +117,14 @@ func runFirst(d *executor.Docker, s starter) {
 
 // harness is an executor under test, with its configuration.
 type harness struct {
-	ex       executor.Executor
-	node     fsm.NodeID
-	attempts string
-	docker   *executor.DockerConfig
-	process  *executor.ProcessConfig
-	first    *executor.Task // starter.First for startInKilledProcess
-	ready    func()         // called by startInKilledProcess before the kill
-	warm     bool           // each task gets a warm container
+	ex         executor.Executor
+	node       fsm.NodeID
+	attempts   string
+	docker     *executor.DockerConfig
+	process    *executor.ProcessConfig
+	first      *executor.Task // starter.First for startInKilledProcess
+	beforeKill func()         // called by startInKilledProcess before the kill
+	warm       bool           // each task gets a warm container
 }
 
 var idCounter atomic.Uint64
@@ -175,21 +175,21 @@ func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *harness {
 		if err := d.Close(); err != nil {
 			t.Error(err)
 		}
-		plain := *h.docker
-		if strings.Contains(plain.Host, t.Name()) { // a proxy, which may already be closed
-			plain.Host = ""
+		cfg := *h.docker
+		if strings.Contains(cfg.Host, t.Name()) { // a proxy, which may already be closed
+			cfg.Host = ""
 		}
-		last, err := executor.NewDocker(plain, slog.New(slog.DiscardHandler))
+		cleaner, err := executor.NewDocker(cfg, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := last.Sweep(ctx, func(fsm.AttemptRef) bool { return false }); err != nil {
+		if err := cleaner.Sweep(ctx, func(fsm.AttemptRef) bool { return false }); err != nil {
 			t.Error(err)
 		}
-		if err := last.RemoveNetwork(ctx); err != nil {
+		if err := cleaner.RemoveNetwork(ctx); err != nil {
 			t.Error(err)
 		}
-		if err := last.Close(); err != nil {
+		if err := cleaner.Close(); err != nil {
 			t.Error(err)
 		}
 	})
@@ -312,8 +312,8 @@ func (h *harness) startInKilledProcess(t *testing.T, task executor.Task) {
 		t.Fatalf("the other narwhal did not start the attempt: %v", err)
 	}
 	waitForLine(t, task, "up")
-	if h.ready != nil {
-		h.ready()
+	if h.beforeKill != nil {
+		h.beforeKill()
 	}
 	if err := other.Process.Kill(); err != nil {
 		t.Fatal(err)

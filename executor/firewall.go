@@ -53,23 +53,23 @@ func dropTableScript(table string) string {
 }
 
 // String returns an nft script that atomically creates or replaces the table.
-func (w nftTable) String() string {
+func (t nftTable) String() string {
 	var s strings.Builder
-	s.WriteString(dropTableScript(w.table))
-	fmt.Fprintf(&s, "table inet %s {\n\tchain at_%d {\n\t}\n\tchain closed {\n", w.table, w.written.Unix())
-	writeRejectRules(&s, "tcp", "reject with tcp reset", w.tcp)
-	writeRejectRules(&s, "udp", "reject", w.udp)
+	s.WriteString(dropTableScript(t.table))
+	fmt.Fprintf(&s, "table inet %s {\n\tchain at_%d {\n\t}\n\tchain closed {\n", t.table, t.written.Unix())
+	writeRejectRules(&s, "tcp", "reject with tcp reset", t.tcp)
+	writeRejectRules(&s, "udp", "reject", t.udp)
 	s.WriteString("\t}\n\tchain jobs {\n\t\ttype filter hook prerouting priority -160; policy accept;\n")
-	for _, b := range w.bridges {
+	for _, b := range t.bridges {
 		fmt.Fprintf(&s, "\t\tiifname \"%s\" goto closed\n", b)
 	}
 	s.WriteString("\t}\n}\n")
 	return s.String()
 }
 
-func writeRejectRules(s *strings.Builder, protocol, verdict string, all []netip.AddrPort) {
+func writeRejectRules(s *strings.Builder, protocol, verdict string, addrs []netip.AddrPort) {
 	families := map[string][]string{}
-	for _, a := range all {
+	for _, a := range addrs {
 		addr := a.Addr().Unmap().WithZone("") // a zone could inject arbitrary text
 		switch {
 		case addr.Is4():
@@ -137,7 +137,7 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 // until the next call, or until RemoveNetwork finds no job containers.
 func (d *Docker) SetFirewall(ctx context.Context, tcp, udp []netip.AddrPort) error {
 	bridges, err := d.bridges(ctx)
-	last := d.nets.firewalled.Load()
+	last := d.nets.firewallBridges.Load()
 	if err != nil && last != nil && !errors.Is(err, errForeignNetns) {
 		bridges, err = *last, nil // the engine is down; the last list still covers all bridges
 	}
@@ -149,11 +149,11 @@ func (d *Docker) SetFirewall(ctx context.Context, tcp, udp []netip.AddrPort) err
 	if ctx.Err() != nil { // RemoveNetwork may already have cleared the table
 		return ctx.Err()
 	}
-	w := nftTable{table: tableName(d.cfg.Node), written: time.Now(), bridges: bridges, tcp: tcp, udp: udp}
-	if _, err := nft(ctx, w.String(), "-f", "-"); err != nil {
+	table := nftTable{table: tableName(d.cfg.Node), written: time.Now(), bridges: bridges, tcp: tcp, udp: udp}
+	if _, err := nft(ctx, table.String(), "-f", "-"); err != nil {
 		return err
 	}
-	d.nets.firewalled.Store(&bridges)
+	d.nets.firewallBridges.Store(&bridges)
 	if last == nil {
 		if err := dropStaleTables(ctx); err != nil {
 			d.log.Warn("cannot remove stale nftables tables of other nodes", "error", err)

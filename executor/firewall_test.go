@@ -20,7 +20,7 @@ func addrPorts(list ...string) (ps []netip.AddrPort) {
 
 // TestNFTTable checks the generated script, and that node IDs and address zones cannot inject nft commands.
 func TestNFTTable(t *testing.T) {
-	w := nftTable{
+	table := nftTable{
 		table: tableName("n-1; flush ruleset\n"), written: time.Unix(1700000000, 0), bridges: []string{"nwlabcde*", "br-0123456789ab"},
 		tcp: append(addrPorts("10.0.0.2:9898", "10.0.0.1:9797", "[::ffff:10.0.0.1]:9797", "[fd00::1]:9797", "[fe80::1%} flush ruleset]:9898"), netip.AddrPort{}),
 		udp: addrPorts("[fd00::1]:9898"),
@@ -42,10 +42,10 @@ table inet narwhal_n_1__flush_ruleset_ {
 	}
 }
 `
-	if got := w.String(); got != want {
+	if got := table.String(); got != want {
 		t.Errorf("got\n%s", got)
 	}
-	if _, err := nft(t.Context(), w.String()+dropTableScript(w.table), "-f", "-"); err != nil {
+	if _, err := nft(t.Context(), table.String()+dropTableScript(table.table), "-f", "-"); err != nil {
 		t.Errorf("nft rejected the script: %v", err)
 	}
 }
@@ -72,14 +72,14 @@ func TestDropStaleTables(t *testing.T) {
 		written time.Time
 		goes    bool
 	}{{used, old, false}, {"0000feed00000002", time.Now(), false}, {"0000feed00000003", old, true}} {
-		w := nftTable{table: tableName(c.node), written: c.written, bridges: []string{bridgePrefix(c.node) + "*"}, tcp: addrPorts("192.0.2.1:1")}
-		if _, err := nft(t.Context(), w.String(), "-f", "-"); err != nil {
+		table := nftTable{table: tableName(c.node), written: c.written, bridges: []string{bridgePrefix(c.node) + "*"}, tcp: addrPorts("192.0.2.1:1")}
+		if _, err := nft(t.Context(), table.String(), "-f", "-"); err != nil {
 			t.Fatal(err)
 		}
 		if err := dropStaleTables(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		_, err := nft(t.Context(), "delete table inet "+w.table+"\n", "-f", "-")
+		_, err := nft(t.Context(), "delete table inet "+table.table+"\n", "-f", "-")
 		if _, gone := errors.AsType[*exec.ExitError](err); gone != c.goes {
 			t.Errorf("node %s: table removed = %t (%v)", c.node, gone, err)
 		}

@@ -32,11 +32,11 @@ const guardKillInterval = 200 * time.Millisecond
 // attempt's processes when in reaches EOF, which happens at the latest when narwhal exits. It also kills them if the
 // node's lease expires.
 func Guard(ctx context.Context, in io.Reader) error {
-	var c guardedAttempt
-	if err := json.NewDecoder(in).Decode(&c); err != nil {
+	var attempt guardedAttempt
+	if err := json.NewDecoder(in).Decode(&attempt); err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}
-	if len(c.Marks) < len(identityVars) {
+	if len(attempt.Marks) < len(identityVars) {
 		return errors.New("guard: the request does not identify an attempt") // it would match every process
 	}
 	// Ignore ctx: a signal to narwhal's process group is meant for narwhal, which stops its jobs gracefully.
@@ -48,23 +48,23 @@ func Guard(ctx context.Context, in io.Reader) error {
 		defer cancel()
 		_, _ = io.Copy(io.Discard, in)
 	})
-	if supervise.WaitLeaseExpiry(ctx, c.Lease) {
-		for backoff.Sleep(ctx, c.Grace); ctx.Err() == nil; backoff.Sleep(ctx, guardKillInterval) {
-			if err := c.kill(); err != nil {
+	if supervise.WaitLeaseExpiry(ctx, attempt.Lease) {
+		for backoff.Sleep(ctx, attempt.Grace); ctx.Err() == nil; backoff.Sleep(ctx, guardKillInterval) {
+			if err := attempt.kill(); err != nil {
 				return err
 			}
 		}
 	}
-	return c.kill()
+	return attempt.kill()
 }
 
 // kill kills all processes of the attempt.
-func (c *guardedAttempt) kill() error {
-	records, err := supervise.ReadJournal(c.Journal)
-	for _, dir := range c.Groups {
+func (a *guardedAttempt) kill() error {
+	records, err := supervise.ReadJournal(a.Journal)
+	for _, dir := range a.Groups {
 		killGroup(dir)
 	}
-	marked, recorded := supervise.MatchEnv(c.Marks), supervise.MatchSessions(records)
+	marked, recorded := supervise.MatchEnv(a.Marks), supervise.MatchSessions(records)
 	_, killErr := supervise.KillAll(func(p supervise.Proc) bool { return marked(p) || recorded(p) })
 	return errors.Join(err, killErr)
 }

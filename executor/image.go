@@ -83,26 +83,26 @@ func imagesOf(t Task) []string {
 // unavailable, and err if the engine cannot be reached.
 func (d *Docker) ensureImages(ctx context.Context, t Task, hold *imageHold) (images map[string]imageInfo, failed *fsm.Outcome, err error) {
 	names := imagesOf(t)
-	infos, fails := make([]imageInfo, len(names)), make([]*fsm.Outcome, len(names))
+	infos, failures := make([]imageInfo, len(names)), make([]*fsm.Outcome, len(names))
 	group, ctx := errgroup.WithContext(ctx)
 	for i, name := range names {
 		group.Go(func() (err error) {
-			infos[i], fails[i], err = d.ensureImage(ctx, t, name, hold)
+			infos[i], failures[i], err = d.ensureImage(ctx, t, name, hold)
 			return err
 		})
 	}
 	err = group.Wait()
 	images = make(map[string]imageInfo, len(names))
 	for i, name := range names {
-		if fails[i] != nil {
+		if failures[i] != nil {
 			step, allowed := imageUsers(t, name)
 			if !allowed {
 				if step != "" {
-					fails[i].Message = "step " + step + ": " + fails[i].Message
+					failures[i].Message = "step " + step + ": " + failures[i].Message
 				}
-				return nil, fails[i], nil
+				return nil, failures[i], nil
 			}
-			infos[i].unavailable = fails[i]
+			infos[i].unavailable = failures[i]
 		}
 		images[name] = infos[i]
 	}
@@ -225,7 +225,7 @@ func (d *Docker) pullShared(ctx context.Context, t Task, name string, creds Cred
 // isAuthError reports whether the registry requires or rejected credentials. The engine passes on only the error's
 // text.
 func isAuthError(err error) bool {
-	return mentions(err, "unauthorized", "denied", "no basic auth credentials", "authentication required")
+	return errorContains(err, "unauthorized", "denied", "no basic auth credentials", "authentication required")
 }
 
 // invalidNameOutcome returns an outcome if the engine rejected the image name as invalid, and nil otherwise.
@@ -252,23 +252,23 @@ func (d *Docker) inspectImage(ctx context.Context, name string, hold *imageHold)
 		return imageInfo{}, fmt.Errorf("inspect image: %w", err)
 	}
 	hold.add(found.ID)
-	p := imageInfo{id: found.ID}
+	info := imageInfo{id: found.ID}
 	if found.Config != nil {
-		p.user = found.Config.User
-		p.setsHome = slices.ContainsFunc(found.Config.Env, func(entry string) bool {
+		info.user = found.Config.User
+		info.setsHome = slices.ContainsFunc(found.Config.Env, func(entry string) bool {
 			return strings.HasPrefix(entry, "HOME=") && entry != "HOME="
 		})
 		for path := range found.Config.Volumes {
-			p.volumes = append(p.volumes, path)
+			info.volumes = append(info.volumes, path)
 		}
-		slices.Sort(p.volumes)
+		slices.Sort(info.volumes)
 	}
-	return p, nil
+	return info, nil
 }
 
 // runsAsRoot reports whether the image's default user is root.
-func (p imageInfo) runsAsRoot() bool {
-	name, _, _ := strings.Cut(p.user, ":")
+func (i imageInfo) runsAsRoot() bool {
+	name, _, _ := strings.Cut(i.user, ":")
 	return name == "" || name == "0" || name == "root"
 }
 

@@ -70,10 +70,10 @@ func openStore(dir string) (*imageStore, error) {
 }
 
 // allows reports whether a job with the credentials p may use the image.
-func (s *imageStore) allows(id string, p credentialHash) bool {
+func (s *imageStore) allows(id string, creds credentialHash) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.images[id].Private || s.accepted[id][p]
+	return !s.images[id].Private || s.accepted[id][creds]
 }
 
 // markUsed records the use of an image, even one that narwhal did not pull.
@@ -90,7 +90,7 @@ func (s *imageStore) markUsed(id string, at time.Time) {
 }
 
 // add records an image that was pulled with the credentials p.
-func (s *imageStore) add(id string, entry imageRecord, p credentialHash) error {
+func (s *imageStore) add(id string, entry imageRecord, creds credentialHash) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old, known := s.images[id]
@@ -106,7 +106,7 @@ func (s *imageStore) add(id string, entry imageRecord, p credentialHash) error {
 	if s.accepted[id] == nil {
 		s.accepted[id] = make(map[credentialHash]bool)
 	}
-	s.accepted[id][p] = true
+	s.accepted[id][creds] = true
 	return s.write()
 }
 

@@ -97,9 +97,9 @@ func refName(ref fsm.AttemptRef) string { return fmt.Sprintf("%s_%d_%s", ref.Job
 
 // parseRefName is the inverse of refName.
 func parseRefName(name string) (fsm.AttemptRef, error) {
-	specs := strings.Split(name, "_")
-	if len(specs) != 3 {
+	parts := strings.Split(name, "_")
+	if len(parts) != 3 {
 		return fsm.AttemptRef{}, fmt.Errorf("invalid attempt name %q", name)
 	}
-	return parseRef(specs[0], specs[1], specs[2])
+	return parseRef(parts[0], parts[1], parts[2])
 }

@@ -36,8 +36,8 @@ func (s secretDir) dir() string {
 }
 
 func inMemory(dir string) bool {
-	var found unix.Statfs_t
-	if err := unix.Statfs(dir, &found); err != nil || found.Type != unix.TMPFS_MAGIC {
+	var stat unix.Statfs_t
+	if err := unix.Statfs(dir, &stat); err != nil || stat.Type != unix.TMPFS_MAGIC {
 		return false
 	}
 	return unix.Access(dir, unix.W_OK) == nil

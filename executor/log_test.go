@@ -17,7 +17,7 @@ import (
 func TestOversizedLogIsTruncated(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20
-	for name, open := range map[string]func(*testing.T) (h *harness, log string){
+	for name, newHarness := range map[string]func(*testing.T) (h *harness, log string){
 		"process": func(t *testing.T) (*harness, string) {
 			return newProcess(t, func(c *executor.ProcessConfig) { c.LogLimit = limit }), "../log"
 		},
@@ -27,7 +27,7 @@ func TestOversizedLogIsTruncated(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h, log := open(t)
+			h, log := newHarness(t)
 			task := h.task(t, "echo first", "dd if=/dev/zero of="+log+" bs=1024k count=4 seek=1 conv=notrunc 2>/dev/null")
 			o := h.run(t, task)
 			expect(t, o, fsm.Passed, "", "")
@@ -56,7 +56,7 @@ func TestOversizedLogOfLostJobIsTruncated(t *testing.T) {
 	// Wait for "up" to reach the log before extending the file. Otherwise it would land beyond the part that is
 	// read.
 	task := h.task(t, "echo up; until grep -q 'up$' ../log; do sleep 0.05; done; dd if=/dev/zero of=../log bs=1024k count=4 seek=1 conv=notrunc 2>/dev/null; touch ../long; sleep 600")
-	h.ready = func() { waitForFile(t, filepath.Join(task.Dir, "long")) }
+	h.beforeKill = func() { waitForFile(t, filepath.Join(task.Dir, "long")) }
 	h.startInKilledProcess(t, task)
 	if _, err := h.ex.Adopt(t.Context(), task); err == nil {
 		t.Fatal("Adopt succeeded, want an error")

@@ -29,8 +29,8 @@ type networks struct {
 	known map[string]netip.Prefix // subnets of all narwhal networks in the engine, by name
 	node  string                  // name of the shared network; empty until it is first needed
 
-	firewalled atomic.Pointer[[]string] // the bridges in the last SetFirewall; nil if there was none
-	firewallMu sync.Mutex               // held while the nftables table is written or removed
+	firewallBridges atomic.Pointer[[]string] // the bridges in the last SetFirewall; nil if there was none
+	firewallMu      sync.Mutex               // held while the nftables table is written or removed
 }
 
 // network returns the name of the network for the attempt's containers, and creates it if necessary.
@@ -113,7 +113,7 @@ func (d *Docker) createNetwork(ctx context.Context, name string, bits int, optio
 	options.Options[bridgeOption] = bridge
 	name += "-" + bridge
 	for {
-		subnet, err := d.nets.pool.take(bits, used)
+		subnet, err := d.nets.pool.allocate(bits, used)
 		if err != nil {
 			return "", fmt.Errorf("create network: %w", err)
 		}
@@ -218,7 +218,7 @@ func (d *Docker) RemoveNetwork(ctx context.Context) error {
 		return nil
 	}
 	none := func(fsm.AttemptRef) bool { return false }
-	if err = d.ClearFirewall(ctx); d.nets.firewalled.Load() == nil {
+	if err = d.ClearFirewall(ctx); d.nets.firewallBridges.Load() == nil {
 		err = nil // only an earlier process may have left a table, and nft may not be installed
 	}
 	d.nets.setNodeNetwork("")
@@ -260,12 +260,12 @@ func (d *Docker) dropNetwork(ctx context.Context, n network.Summary) error {
 
 // hasStaleEndpoints reports whether the engine refuses to remove a network because it counts endpoints that no
 // longer exist (moby/moby#42119). No API call can fix that.
-func (d *Docker) hasStaleEndpoints(ctx context.Context, id string, refusal error) bool {
-	if !strings.Contains(refusal.Error(), "has active endpoints") {
+func (d *Docker) hasStaleEndpoints(ctx context.Context, id string, removeErr error) bool {
+	if !strings.Contains(removeErr.Error(), "has active endpoints") {
 		return false
 	}
-	seen, err := d.api.NetworkInspect(ctx, id, network.InspectOptions{})
-	return err == nil && len(seen.Containers) == 0
+	inspected, err := d.api.NetworkInspect(ctx, id, network.InspectOptions{})
+	return err == nil && len(inspected.Containers) == 0
 }
 
 // sweepNetworks removes the attempts' networks that match args, except those for which keep returns true.

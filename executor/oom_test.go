@@ -11,13 +11,13 @@ import (
 func TestEarlierOOMIsNotTheJobsCause(t *testing.T) {
 	t.Parallel()
 	const allocate = "dd if=/dev/zero of=/dev/null bs=200M count=1"
-	for name, open := range map[string]func(*testing.T) *harness{
+	for name, newHarness := range map[string]func(*testing.T) *harness{
 		"process": func(t *testing.T) *harness { h := newProcess(t); requireCgroups(t, h); return h },
 		"docker":  func(t *testing.T) *harness { return newDocker(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := open(t)
+			h := newHarness(t)
 			task := h.task(t, "sh -c '"+allocate+"'; exit 9", allocate+" || true", "exit 3")
 			task.Work.Spec.Resources.Memory = 64 << 20
 			task.Work.Spec.Steps[0].AllowFailure = true
@@ -48,14 +48,14 @@ func TestOOMAttribution(t *testing.T) {
 		untilKilled = "while [ ! -e killed ]; do sleep 0.02; done; "
 		allocate    = "dd if=/dev/zero of=/dev/null bs=200M count=1"
 	)
-	for name, open := range map[string]func(*testing.T) *harness{
+	for name, newHarness := range map[string]func(*testing.T) *harness{
 		"process": func(t *testing.T) *harness { h := newProcess(t); requireCgroups(t, h); return h },
 		"docker":  func(t *testing.T) *harness { return newDocker(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := open(t)
-			for what, c := range map[string]struct {
+			h := newHarness(t)
+			for caseName, c := range map[string]struct {
 				first, second string
 				parallel      bool
 				causes        [2]fsm.Cause
@@ -67,7 +67,7 @@ func TestOOMAttribution(t *testing.T) {
 					`step s1: "` + untilKilled + `exit 3" exited with code 3` + "; a process of the job was killed for exceeding the memory limit of 64 MiB, " +
 						"but it may not have belonged to this step"},
 			} {
-				if what == "parallel, child process" && name == "process" {
+				if caseName == "parallel, child process" && name == "process" {
 					continue // a child inherits its parent's peak, which may exceed the job's limit
 				}
 				task := h.task(t, c.first, c.second)
@@ -75,10 +75,10 @@ func TestOOMAttribution(t *testing.T) {
 				task.Work.Spec.Steps[1].Parallel = c.parallel
 				o := h.run(t, task)
 				if len(o.Steps) != 2 || o.Steps[0].Cause != c.causes[0] || o.Steps[1].Cause != c.causes[1] || o.Steps[1].ExitCode != 3 {
-					t.Errorf("%s: steps %+v, %q", what, o.Steps, o.Message)
+					t.Errorf("%s: steps %+v, %q", caseName, o.Steps, o.Message)
 				}
 				if c.message != "" && o.Message != c.message {
-					t.Errorf("%s: message = %q", what, o.Message)
+					t.Errorf("%s: message = %q", caseName, o.Message)
 				}
 			}
 		})

@@ -90,16 +90,16 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		return o, fmt.Errorf("list step containers: %w", err)
 	}
 	for _, c := range found {
-		full, err := d.api.ContainerInspect(ctx, c.ID)
+		inspected, err := d.api.ContainerInspect(ctx, c.ID)
 		if err != nil {
 			return o, fmt.Errorf("inspect step container: %w", err)
 		}
 		// Check only the container's first process. It has reported any other OOM kill itself.
-		killed := full.State.OOMKilled && full.State.ExitCode == 128+int(syscall.SIGKILL)
+		killed := inspected.State.OOMKilled && inspected.State.ExitCode == 128+int(syscall.SIGKILL)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
 			o.Message = fmt.Sprintf("a step in image %s exceeded the job's memory limit of %s; raise resources.memory",
-				full.Config.Image, formatBytes(memoryLimit(t)))
+				inspected.Config.Image, formatBytes(memoryLimit(t)))
 		}
 	}
 	return o, nil

@@ -72,10 +72,10 @@ func TestCheckoutBelongsToEachStepsUser(t *testing.T) {
 
 	t.Run("two users at once", func(t *testing.T) {
 		h := newDocker(t)
-		meet := func(me, other string) string {
+		rendezvous := func(me, other string) string {
 			return "echo " + me + " >> dir/file; until grep -q " + other + " dir/file; do sleep 0.02; done; touch dir/" + me
 		}
-		task := h.task(t, meet("ann", "bob"), meet("bob", "ann"), showOwners)
+		task := h.task(t, rendezvous("ann", "bob"), rendezvous("bob", "ann"), showOwners)
 		task.Work.Spec.Image = ann
 		task.Work.Spec.Steps[1].Image, task.Work.Spec.Steps[1].Parallel = bob, true
 		checkOut(t, task)
@@ -115,7 +115,7 @@ func TestImageUserIsResolved(t *testing.T) {
 		task.Work.Spec.Steps[1].Image = deriveWithFiles(t, accounts, changes...)
 		expect(t, h.run(t, task), fsm.Passed, "", "")
 		got := stepOutput(t, task)
-		if job, satellite := got[:len(got)/2], got[len(got)/2:]; job != satellite || !strings.HasPrefix(job, "uid=") {
+		if job, stepContainer := got[:len(got)/2], got[len(got)/2:]; job != stepContainer || !strings.HasPrefix(job, "uid=") {
 			t.Errorf("%v: the identities in the job's container and the step container differ:\n%s", changes, got)
 		}
 	}
@@ -167,7 +167,7 @@ func TestShellRunsAsTheImagesUser(t *testing.T) {
 			t.Error(err)
 		}
 		users <- options.User
-		refuse(t, w, http.StatusInternalServerError, "recorded")
+		respondError(t, w, http.StatusInternalServerError, "recorded")
 	})
 	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
 	task := h.task(t, "true")

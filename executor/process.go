@@ -49,11 +49,11 @@ type Process struct {
 	cgroups cgroups
 	lease   func() (*supervise.Lease, error) // returns nil if cfg.Lease is empty
 
-	jobs     sync.WaitGroup
-	sweeping sync.Mutex // held during Sweep and while an attempt starts
-	mu       sync.Mutex
-	runs     map[fsm.AttemptRef]*processRun
-	closed   bool
+	jobs    sync.WaitGroup
+	sweepMu sync.Mutex // held during Sweep and while an attempt starts
+	mu      sync.Mutex
+	runs    map[fsm.AttemptRef]*processRun
+	closed  bool
 }
 
 var _ Executor = (*Process)(nil)
@@ -106,9 +106,9 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 		}
 	}
 	runCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	p.sweeping.Lock() // a concurrent Sweep would remove this attempt's cgroup
-	defer p.sweeping.Unlock()
-	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), now: make(chan struct{}), approvals: supervise.NewApprovals()}
+	p.sweepMu.Lock() // a concurrent Sweep would remove this attempt's cgroup
+	defer p.sweepMu.Unlock()
+	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), killNow: make(chan struct{}), approvals: supervise.NewApprovals()}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed || p.runs[t.Ref] != nil {
@@ -158,8 +158,8 @@ func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Ap
 	if !p.Limits() {
 		return supervise.Run(ctx, spec, t.log(), t.journal())
 	}
-	want := t.Work.Spec.Resources
-	if err := p.cgroups.create(group, limits{cpu: want.CPU, memory: memoryLimit(t), pids: p.cfg.Pids}); err != nil {
+	resources := t.Work.Spec.Resources
+	if err := p.cgroups.create(group, limits{cpu: resources.CPU, memory: memoryLimit(t), pids: p.cfg.Pids}); err != nil {
 		p.log.Warn("cannot create cgroup; running the attempt without limits", "attempt", t.Ref.String(), "error", err)
 	} else {
 		setCgroupPrelude(&spec, p.cgroups.dirs(group))
@@ -201,7 +201,7 @@ func (p *Process) Close() error {
 	p.mu.Lock()
 	p.closed = true
 	for _, r := range p.runs {
-		r.cancel(&supervise.Stop{Grace: p.cfg.Grace, Now: r.now})
+		r.cancel(&supervise.Stop{Grace: p.cfg.Grace, Now: r.killNow})
 	}
 	p.mu.Unlock()
 	p.jobs.Wait()

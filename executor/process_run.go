@@ -14,9 +14,9 @@ type processRun struct {
 	p         *Process
 	t         Task
 	cancel    context.CancelCauseFunc
-	now       chan struct{}
+	killNow   chan struct{}
 	approvals *supervise.Approvals
-	once      sync.Once
+	killOnce  sync.Once
 	done      chan struct{}
 
 	outcome fsm.Outcome // outcome and err are valid after done is closed
@@ -33,12 +33,12 @@ func (r *processRun) Wait(ctx context.Context) (fsm.Outcome, error) {
 }
 
 func (r *processRun) Stop(ctx context.Context, grace time.Duration) error {
-	r.cancel(&supervise.Stop{Grace: grace, Now: r.now})
+	r.cancel(&supervise.Stop{Grace: grace, Now: r.killNow})
 	timer := time.NewTimer(grace)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		r.once.Do(func() { close(r.now) })
+		r.killOnce.Do(func() { close(r.killNow) })
 	case <-r.done:
 		return nil
 	case <-ctx.Done():

@@ -16,8 +16,8 @@ import (
 // Sweep kills the processes that earlier narwhal processes of this node left running. It ignores keep: attempts of
 // this process are always kept, and no others can be resumed.
 func (p *Process) Sweep(ctx context.Context, _ func(fsm.AttemptRef) bool) error {
-	p.sweeping.Lock()
-	defer p.sweeping.Unlock()
+	p.sweepMu.Lock()
+	defer p.sweepMu.Unlock()
 	recorded, err := p.recordedSessions(ctx)
 	if err != nil {
 		return err
@@ -65,15 +65,15 @@ func (p *Process) isRunningDir(dir string) bool {
 
 // isOrphan reports whether environ belongs to an attempt of this node that is not running.
 func (p *Process) isOrphan(environ []string) bool {
-	got := make(map[string]string, len(identityVars))
+	env := make(map[string]string, len(identityVars))
 	for _, entry := range environ {
 		key, value, _ := strings.Cut(entry, "=")
-		got[key] = value
+		env[key] = value
 	}
-	if p.cfg.Node == "" || got["NARWHAL_NODE_ID"] != string(p.cfg.Node) {
+	if p.cfg.Node == "" || env["NARWHAL_NODE_ID"] != string(p.cfg.Node) {
 		return false
 	}
-	ref, err := parseRef(got["NARWHAL_JOB"], got["NARWHAL_ATTEMPT"], got["NARWHAL_FENCE_TOKEN"])
+	ref, err := parseRef(env["NARWHAL_JOB"], env["NARWHAL_ATTEMPT"], env["NARWHAL_FENCE_TOKEN"])
 	return err == nil && !p.isRunning(ref)
 }
 

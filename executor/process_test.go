@@ -41,7 +41,7 @@ func leaveOrphans(t *testing.T, h *harness) (task executor.Task, alive func() in
 	}
 }
 
-func awaitNone(t *testing.T, alive func() int) {
+func waitForNoneAlive(t *testing.T, alive func() int) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); alive() > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -57,17 +57,17 @@ func TestProcessLeftoversAreSwept(t *testing.T) {
 	if err := other.ex.Sweep(t.Context(), keepNone); err != nil { // another node's Sweep must not kill them
 		t.Fatal(err)
 	}
-	mine := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
-	run := h.start(t, mine)
-	waitForLine(t, mine, "up")
+	running := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
+	run := h.start(t, running)
+	waitForLine(t, running, "up")
 	if n := alive(); n != 3 {
 		t.Fatalf("%d leftovers before the sweep, want 3", n)
 	}
 	if err := h.ex.Sweep(t.Context(), keepNone); err != nil {
 		t.Fatal(err)
 	}
-	awaitNone(t, alive)
-	if err := os.WriteFile(filepath.Join(mine.Workspace, "go"), nil, 0o644); err != nil {
+	waitForNoneAlive(t, alive)
+	if err := os.WriteFile(filepath.Join(running.Workspace, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Passed, "", "") // Sweep did not touch the running attempt
@@ -85,7 +85,7 @@ func TestProcessAdoptKillsLeftovers(t *testing.T) {
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
 		t.Fatalf("Adopt error = %v, want ErrGone", err)
 	}
-	awaitNone(t, alive)
+	waitForNoneAlive(t, alive)
 }
 
 // requireCgroups fails the test if narwhal cannot create cgroups.
@@ -129,7 +129,7 @@ func TestCgroupCatchesDetachedProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	awaitNone(t, func() int {
+	waitForNoneAlive(t, func() int {
 		if _, err := os.Stat("/proc/" + strings.TrimSpace(string(text)) + "/exe"); err == nil {
 			return 1
 		}
@@ -145,9 +145,9 @@ func TestProcessForkBombIsContained(t *testing.T) {
 	if o := h.run(t, task); o.Status == fsm.Passed || strings.Contains(stepOutput(t, task), "got out") {
 		t.Errorf("200 processes were started: %+v", o)
 	}
-	usual := newProcess(t)
-	task = usual.task(t, "cat /sys/fs/cgroup/pids$(sed -n 's/.*:pids://p' /proc/self/cgroup)/pids.max || cat /sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/pids.max")
-	expect(t, usual.run(t, task), fsm.Passed, "", "")
+	withDefaults := newProcess(t)
+	task = withDefaults.task(t, "cat /sys/fs/cgroup/pids$(sed -n 's/.*:pids://p' /proc/self/cgroup)/pids.max || cat /sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/pids.max")
+	expect(t, withDefaults.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); !strings.HasSuffix(got, "2048\n") {
 		t.Errorf("default pids.max = %q, want 2048", got)
 	}

@@ -149,25 +149,25 @@ type pullLock struct {
 }
 
 // lock waits until no other pull of the image is in progress. The caller must call unlock.
-func (t *pullLocks) lock(name string) (unlock func()) {
-	t.mu.Lock()
-	if t.names == nil {
-		t.names = make(map[string]*pullLock)
+func (p *pullLocks) lock(name string) (unlock func()) {
+	p.mu.Lock()
+	if p.names == nil {
+		p.names = make(map[string]*pullLock)
 	}
-	l := t.names[name]
+	l := p.names[name]
 	if l == nil {
 		l = &pullLock{}
-		t.names[name] = l
+		p.names[name] = l
 	}
 	l.users++
-	t.mu.Unlock()
+	p.mu.Unlock()
 	l.Lock()
 	return func() {
 		l.Unlock()
-		t.mu.Lock()
-		defer t.mu.Unlock()
+		p.mu.Lock()
+		defer p.mu.Unlock()
 		if l.users--; l.users == 0 {
-			delete(t.names, name)
+			delete(p.names, name)
 		}
 	}
 }

@@ -10,29 +10,29 @@ type pullWaiters struct {
 }
 
 // join registers an attempt for the progress of a pull. After leave returns, nothing more is written to its log.
-func (a *pullWaiters) join(pull string, t *Task) (leave func()) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.byPull == nil {
-		a.byPull = make(map[string]map[*Task]bool)
+func (w *pullWaiters) join(pull string, t *Task) (leave func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.byPull == nil {
+		w.byPull = make(map[string]map[*Task]bool)
 	}
-	if a.byPull[pull] == nil {
-		a.byPull[pull] = make(map[*Task]bool)
+	if w.byPull[pull] == nil {
+		w.byPull[pull] = make(map[*Task]bool)
 	}
-	a.byPull[pull][t] = true
+	w.byPull[pull][t] = true
 	return func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if delete(a.byPull[pull], t); len(a.byPull[pull]) == 0 {
-			delete(a.byPull, pull)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if delete(w.byPull[pull], t); len(w.byPull[pull]) == 0 {
+			delete(w.byPull, pull)
 		}
 	}
 }
 
-func (a *pullWaiters) report(pull string, logLimit int64, text string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for t := range a.byPull[pull] {
+func (w *pullWaiters) report(pull string, logLimit int64, text string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for t := range w.byPull[pull] {
 		t.logf(logLimit, "%s", text)
 	}
 }

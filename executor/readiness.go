@@ -194,20 +194,20 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 		if role != roleStepContainer && !(role == roleService && awaited) {
 			continue
 		}
-		full, err := d.api.ContainerInspect(ctx, c.ID)
+		inspected, err := d.api.ContainerInspect(ctx, c.ID)
 		if err != nil {
 			return nil, fmt.Errorf("inspect %s %s: %w", role, name, err)
 		}
 		// Use the inspected state: the list can lag behind the engine's exit event.
-		if s := full.State.Status; s != container.StateExited && s != container.StateDead {
+		if s := inspected.State.Status; s != container.StateExited && s != container.StateDead {
 			continue
 		}
 		if role == roleService {
-			return notReadyOutcome(name, describeExit(full.State)+" before it was ready"), nil
+			return notReadyOutcome(name, describeExit(inspected.State)+" before it was ready"), nil
 		}
 		return &fsm.Outcome{Status: fsm.Errored,
 			Message: fmt.Sprintf("the step container for image %s exited with code %d before the steps started",
-				full.Config.Image, full.State.ExitCode)}, nil
+				inspected.Config.Image, inspected.State.ExitCode)}, nil
 	}
 	return nil, nil
 }

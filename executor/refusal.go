@@ -14,11 +14,11 @@ import (
 
 // isRefusal reports whether err is an error response from the engine, as opposed to a failed
 // connection or a local error. The client has no type for it, only this prefix.
-func isRefusal(err error) bool {
+func isEngineError(err error) bool {
 	if err == nil || client.IsErrConnectionFailed(err) || errors.Is(err, context.Canceled) {
 		return false
 	}
-	return mentions(err, "error response from daemon")
+	return errorContains(err, "error response from daemon")
 }
 
 // refusalOutcome returns the outcome of an attempt that the engine refused to start.
@@ -26,7 +26,7 @@ func isRefusal(err error) bool {
 // The cause is config if the job or its image is at fault, and engine otherwise. An engine error
 // is permanent if it comes from the engine's settings. Engines return status 500 for several
 // such errors, so the text decides.
-func refusalOutcome(err error) fsm.Outcome {
+func engineErrorOutcome(err error) fsm.Outcome {
 	o := fsm.Outcome{
 		Status: fsm.Errored, Cause: fsm.CauseEngine, Message: "the container could not be started: " + err.Error(),
 	}
@@ -34,15 +34,15 @@ func refusalOutcome(err error) fsm.Outcome {
 	case isMountError(err):
 		o.Permanent = true
 		o.Message += "; " + mountAdvice
-	case mentions(err, "failed to initialize logging driver") && !mentions(err, "no space left"):
+	case errorContains(err, "failed to initialize logging driver") && !errorContains(err, "no space left"):
 		o.Permanent = true
 		o.Message += "; check log-opts in the engine's daemon.json"
 	case errdefs.IsPermissionDenied(err), errdefs.IsUnauthorized(err), errdefs.IsNotImplemented(err):
 		o.Permanent = true
-	case mentions(err, "unable to find user", "unable to find group", "no matching entries in"):
+	case errorContains(err, "unable to find user", "unable to find group", "no matching entries in"):
 		o.Cause = fsm.CauseConfig
 		o.Message += "; the image's USER must exist in the image, or be a number"
-	case errdefs.IsInvalidArgument(err), mentions(err, "executable file not found", "no command specified"):
+	case errdefs.IsInvalidArgument(err), errorContains(err, "executable file not found", "no command specified"):
 		o.Cause = fsm.CauseConfig
 	}
 	return o
@@ -52,22 +52,22 @@ const mountAdvice = "the engine must see narwhal's binary and data directory at 
 
 // isMountError reports whether the engine rejected the source of a bind mount.
 func isMountError(err error) bool {
-	return mentions(err, "invalid mount config", "bind source path does not exist", "mounts denied")
+	return errorContains(err, "invalid mount config", "bind source path does not exist", "mounts denied")
 }
 
 // isPermanentPullError reports whether the registry does not have the image, or rejects the
 // credentials. An image for another platform is not permanent, because nodes may differ.
 func isPermanentPullError(err error) bool {
-	if mentions(err, "no matching manifest", "no match for platform", "toomanyrequests") {
+	if errorContains(err, "no matching manifest", "no match for platform", "toomanyrequests") {
 		return false
 	}
-	return errdefs.IsNotFound(err) || mentions(err,
+	return errdefs.IsNotFound(err) || errorContains(err,
 		"manifest unknown", "name unknown", "access denied", "access to the resource is denied",
 		"unauthorized", "no basic auth credentials", "authentication required")
 }
 
 // mentions reports whether the error's text contains one of the lower-case phrases.
-func mentions(err error, phrases ...string) bool {
+func errorContains(err error, phrases ...string) bool {
 	text := strings.ToLower(err.Error())
 	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(text, phrase) })
 }

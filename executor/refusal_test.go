@@ -19,7 +19,7 @@ func respond(t *testing.T, w http.ResponseWriter, status int, body any) {
 	}
 }
 
-func refuse(t *testing.T, w http.ResponseWriter, status int, message string) {
+func respondError(t *testing.T, w http.ResponseWriter, status int, message string) {
 	respond(t, w, status, map[string]string{"message": message})
 }
 
@@ -48,7 +48,7 @@ func TestEngineRefusals(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 				if strings.HasSuffix(r.URL.Path, c.route) {
-					refuse(t, w, c.status, c.message)
+					respondError(t, w, c.status, c.message)
 					return
 				}
 				engine.ServeHTTP(w, r)

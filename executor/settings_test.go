@@ -71,18 +71,18 @@ func TestContainerSettings(t *testing.T) {
 			t.Errorf("%s: /dev/shm has %d bytes, log options are %v", role, got.ShmSize, got.LogConfig.Config)
 		}
 	}
-	job, satellite := created("job"), created("satellite")
+	job, stepContainer := created("job"), created("satellite")
 	for _, bind := range []string{task.Workspace + ":/narwhal/src:z", supervisor + ":/narwhal/bin/narwhal:ro,z"} {
-		if !slices.Contains(job.Binds, bind) || !slices.Contains(satellite.Binds, bind) {
-			t.Errorf("%s is missing from %v or %v", bind, job.Binds, satellite.Binds)
+		if !slices.Contains(job.Binds, bind) || !slices.Contains(stepContainer.Binds, bind) {
+			t.Errorf("%s is missing from %v or %v", bind, job.Binds, stepContainer.Binds)
 		}
 	}
 	if len(job.Mounts) > 0 {
 		t.Errorf("unlabelled mounts: %v", job.Mounts)
 	}
 	level := job.SecurityOpt[len(job.SecurityOpt)-1]
-	if !strings.HasPrefix(level, "label=level:s0:c") || !slices.Contains(satellite.SecurityOpt, level) {
-		t.Errorf("security options: job %v, step container %v; want the same level", job.SecurityOpt, satellite.SecurityOpt)
+	if !strings.HasPrefix(level, "label=level:s0:c") || !slices.Contains(stepContainer.SecurityOpt, level) {
+		t.Errorf("security options: job %v, step container %v; want the same level", job.SecurityOpt, stepContainer.SecurityOpt)
 	}
 }
 

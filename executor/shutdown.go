@@ -26,12 +26,12 @@ type cleanupCtx struct {
 }
 
 // Done implements context.Context.
-func (a cleanupCtx) Done() <-chan struct{} { return a.deadline }
+func (c cleanupCtx) Done() <-chan struct{} { return c.deadline }
 
 // Err implements context.Context.
-func (a cleanupCtx) Err() error {
+func (c cleanupCtx) Err() error {
 	select {
-	case <-a.deadline:
+	case <-c.deadline:
 		return context.DeadlineExceeded
 	default:
 		return nil

@@ -58,30 +58,30 @@ func serviceSpecs(t Task) []containerSpec {
 }
 
 func serviceSpec(s pipeline.Service) containerSpec {
-	p := containerSpec{role: roleService, name: s.Name, image: s.Image, aliases: []string{s.Name}, config: container.Config{
+	spec := containerSpec{role: roleService, name: s.Name, image: s.Image, aliases: []string{s.Name}, config: container.Config{
 		Hostname: s.Name, Cmd: s.Command, Env: envList(s.Env),
 	}}
 	if s.Ready != nil && len(s.Ready.Command) > 0 {
-		p.config.Healthcheck = &container.HealthConfig{
+		spec.config.Healthcheck = &container.HealthConfig{
 			Test: append([]string{"CMD"}, s.Ready.Command...), Interval: healthInterval, Timeout: s.Ready.Timeout,
 			// The engine has no overall timeout for a health check, so awaitServices enforces it.
 			StartPeriod: s.Ready.Timeout, Retries: 1 << 20,
 		}
 	}
-	return p
+	return spec
 }
 
 // startSidecars creates and starts the containers concurrently.
 func (d *Docker) startSidecars(ctx context.Context, s *attemptSetup, specs []containerSpec) error {
 	group, ctx := errgroup.WithContext(ctx)
-	for _, p := range specs {
+	for _, spec := range specs {
 		group.Go(func() error {
-			id, err := d.create(ctx, s, p)
+			id, err := d.create(ctx, s, spec)
 			if err == nil {
 				err = d.api.ContainerStart(ctx, id, container.StartOptions{})
 			}
 			if err != nil {
-				return fmt.Errorf("%s (image %s): %w", p, p.image, err)
+				return fmt.Errorf("%s (image %s): %w", spec, spec.image, err)
 			}
 			return nil
 		})
@@ -89,9 +89,9 @@ func (d *Docker) startSidecars(ctx context.Context, s *attemptSetup, specs []con
 	return group.Wait()
 }
 
-func (p containerSpec) String() string {
-	if p.role == roleService {
-		return "service " + p.name
+func (s containerSpec) String() string {
+	if s.role == roleService {
+		return "service " + s.name
 	}
 	return "step container"
 }

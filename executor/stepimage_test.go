@@ -15,14 +15,14 @@ const unavailableImage = "127.0.0.1:1/no/such:image"
 func TestUnavailableStepImage(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
-	with := func(allowed bool) executor.Task {
+	newTask := func(allowed bool) executor.Task {
 		task := h.task(t, "echo first", "echo scanned", "echo last")
 		task.Work.Spec.Steps[1].Image, task.Work.Spec.Steps[1].AllowFailure = unavailableImage, allowed
 		task.Work.Spec.Steps = append(task.Work.Spec.Steps, pipeline.Step{Name: "else", Image: deriveImage(t, "ENV MARK=another"), Command: []string{"echo $MARK"}},
 			pipeline.Step{Name: "cry", Command: []string{"echo cried"}, When: pipeline.When{On: pipeline.OnFailure}})
 		return task
 	}
-	task := with(true)
+	task := newTask(true)
 	o := h.run(t, task)
 	expect(t, o, fsm.Passed, "", "")
 	if s := o.Steps[1]; s.Status != fsm.Errored || s.Cause != fsm.CauseImagePull || !s.Allowed {
@@ -33,19 +33,19 @@ func TestUnavailableStepImage(t *testing.T) {
 	}
 	waitForLogText(t, task, "step s1: pull image "+unavailableImage)
 
-	task = with(false)
+	task = newTask(false)
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseImagePull, "step s1: pull image "+unavailableImage)
 	if got := stepOutput(t, task); got != "" {
 		t.Errorf("output = %q, want none", got)
 	}
 
 	// Two steps use the image, and only one has allow_failure.
-	task = with(true)
+	task = newTask(true)
 	task.Work.Spec.Steps[2].Image = unavailableImage
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseImagePull, "step s2: pull image "+unavailableImage)
 
 	// A skipped step needs no image.
-	task = with(false)
+	task = newTask(false)
 	task.Work.Spec.Steps[1].Skip = "not on this branch"
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 

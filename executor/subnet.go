@@ -36,31 +36,31 @@ func CheckPool(p netip.Prefix) error {
 
 // subnetPool allocates subnets. The engine's default pools suffice for only 31 networks.
 type subnetPool struct {
-	all  netip.Prefix
-	next uint32 // address at which the next search starts
+	prefix netip.Prefix
+	next   uint32 // address at which the next search starts
 }
 
 // newSubnetPool returns a pool whose first subnet depends on name, so that nodes that share an engine rarely try the
 // same one.
-func newSubnetPool(all netip.Prefix, name string) *subnetPool {
+func newSubnetPool(prefix netip.Prefix, name string) *subnetPool {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(name))
-	size := uint32(1) << (32 - all.Bits())
-	return &subnetPool{all: all.Masked(), next: toNumber(all.Masked().Addr()) + hash.Sum32()%size}
+	size := uint32(1) << (32 - prefix.Bits())
+	return &subnetPool{prefix: prefix.Masked(), next: toNumber(prefix.Masked().Addr()) + hash.Sum32()%size}
 }
 
 // take returns a subnet that does not overlap any prefix in used.
-func (p *subnetPool) take(bits int, used []netip.Prefix) (netip.Prefix, error) {
+func (p *subnetPool) allocate(bits int, used []netip.Prefix) (netip.Prefix, error) {
 	var (
-		step  = uint32(1) << (32 - bits)
-		size  = uint32(1) << (32 - p.all.Bits())
-		first = toNumber(p.all.Addr())
-		at    = (p.next - first) / step * step
+		step   = uint32(1) << (32 - bits)
+		size   = uint32(1) << (32 - p.prefix.Bits())
+		first  = toNumber(p.prefix.Addr())
+		offset = (p.next - first) / step * step
 	)
 	for tried := uint32(0); tried < size; tried += step {
-		candidate := netip.PrefixFrom(toAddr(first+(at+tried)%size), bits)
+		candidate := netip.PrefixFrom(toAddr(first+(offset+tried)%size), bits)
 		if !overlapsAny(candidate, used) {
-			p.next = first + (at+tried+step)%size
+			p.next = first + (offset+tried+step)%size
 			return candidate, nil
 		}
 	}
@@ -117,13 +117,13 @@ func parseRoute(fields []string) (netip.Prefix, bool) {
 	if len(fields) < 8 {
 		return netip.Prefix{}, false
 	}
-	to, err1 := strconv.ParseUint(fields[1], 16, 32)
+	dest, err1 := strconv.ParseUint(fields[1], 16, 32)
 	mask, err2 := strconv.ParseUint(fields[7], 16, 32)
 	if err1 != nil || err2 != nil || mask == 0 {
 		return netip.Prefix{}, false
 	}
 	var addr, ones [4]byte
-	binary.NativeEndian.PutUint32(addr[:], uint32(to))
+	binary.NativeEndian.PutUint32(addr[:], uint32(dest))
 	binary.NativeEndian.PutUint32(ones[:], uint32(mask))
 	bits, _ := net.IPMask(ones[:]).Size()
 	return netip.PrefixFrom(netip.AddrFrom4(addr), bits).Masked(), true

@@ -16,19 +16,19 @@ func TestPoolAllocatesEachSubnetOnce(t *testing.T) {
 	p := newSubnetPool(netip.MustParsePrefix("10.213.0.0/21"), "node")
 	used := prefixes("10.213.1.0/24", "0.0.0.0/32")
 	for range 128 - 16 {
-		got, err := p.take(jobBits, used)
+		got, err := p.allocate(jobBits, used)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if overlapsAny(got, used) || !p.all.Overlaps(got) || got.Masked() != got {
+		if overlapsAny(got, used) || !p.prefix.Overlaps(got) || got.Masked() != got {
 			t.Fatalf("invalid or overlapping subnet %s", got)
 		}
 		used = append(used, got)
 	}
-	if got, err := p.take(jobBits, used); err == nil {
+	if got, err := p.allocate(jobBits, used); err == nil {
 		t.Errorf("a full pool returned %s", got)
 	}
-	if got, err := p.take(nodeBits, prefixes("10.213.0.0/28")); err != nil || got.String() != "10.213.4.0/22" {
+	if got, err := p.allocate(nodeBits, prefixes("10.213.0.0/28")); err != nil || got.String() != "10.213.4.0/22" {
 		t.Errorf("larger subnet = %s, %v; want 10.213.4.0/22", got, err)
 	}
 }

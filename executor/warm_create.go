@@ -115,7 +115,7 @@ func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	t.Dir, t.Workspace = s.dir, filepath.Join(s.dir, slotSource)
 	hold := d.store.hold()
 	defer hold.release()
-	found, err := d.inspectImage(ctx, s.key.image, hold)
+	image, err := d.inspectImage(ctx, s.key.image, hold)
 	if err != nil {
 		return err
 	}
@@ -126,11 +126,11 @@ func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	if err != nil {
 		return err
 	}
-	bridge, err := d.nodeNetwork(ctx)
+	networkName, err := d.nodeNetwork(ctx)
 	if err != nil {
 		return err
 	}
-	setup := &attemptSetup{t: t, engine: engine, images: map[string]imageInfo{s.key.image: found}, network: bridge}
+	setup := &attemptSetup{t: t, engine: engine, images: map[string]imageInfo{s.key.image: image}, network: networkName}
 	s.fingerprint, s.limits = d.fingerprint(setup), d.hostConfig(setup).Resources
 	if s.container, err = d.create(ctx, setup, d.warmSpec(t, s.id)); err != nil {
 		return err
@@ -193,10 +193,10 @@ func statMountSources(t Task) (map[string]fs.FileInfo, error) {
 
 // warmSpec returns a job container whose supervisor waits for the begin request.
 func (d *Docker) warmSpec(t Task, id string) containerSpec {
-	p := d.jobSpec(t)
-	p.role, p.name = roleWarm, id
-	p.config.Entrypoint = []string{containerBinary, "supervise", waitFlag, containerJobDir}
-	return p
+	spec := d.jobSpec(t)
+	spec.role, spec.name = roleWarm, id
+	spec.config.Entrypoint = []string{containerBinary, "supervise", waitFlag, containerJobDir}
+	return spec
 }
 
 // fingerprint encodes the container settings that must be equal for a job to use a warm container. It omits the
@@ -204,13 +204,13 @@ func (d *Docker) warmSpec(t Task, id string) containerSpec {
 func (d *Docker) fingerprint(s *attemptSetup) string {
 	t := s.t
 	t.Secrets = nil
-	p, host := d.jobSpec(t), d.hostConfig(s)
+	spec, host := d.jobSpec(t), d.hostConfig(s)
 	host.Resources, host.ShmSize = container.Resources{}, 0 // a warm container's /dev/shm suits any job
-	for _, m := range p.mounts {
+	for _, m := range spec.mounts {
 		m.Source = strings.TrimPrefix(m.Source, t.Dir+string(filepath.Separator))
 		host.Mounts = append(host.Mounts, m)
 	}
-	data, err := json.Marshal([]any{p.config, host, s.images[p.image].id, t.Cluster, t.Node})
+	data, err := json.Marshal([]any{spec.config, host, s.images[spec.image].id, t.Cluster, t.Node})
 	if err != nil {
 		return "" // unreachable: the values are plain data
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // starting records that a call of Start is in progress. The caller must call done when it returns.
-func (w *warmPool) starting() (done func()) {
+func (w *warmPool) trackStart() (done func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.starts++
@@ -65,7 +65,7 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, wait time.
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	wait = w.expireUses(now)
-	have := make(map[warmKey]int)
+	free := make(map[warmKey]int)
 	for _, s := range w.slots {
 		_, used := w.uses[s.key]
 		switch {
@@ -73,13 +73,13 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, wait time.
 			s.state = slotDiscarded
 			return s, nil, use, 0
 		case s.state == slotFree:
-			have[s.key]++
+			free[s.key]++
 		}
 	}
 	if w.starts > 0 || w.disabled || w.full() {
 		return nil, nil, use, wait // the end of a start or job wakes up the loop
 	}
-	key, oldest, total := w.rankKeys(have)
+	key, oldest, total := w.rankKeys(free)
 	use = w.uses[key]
 	switch {
 	case use.at.IsZero():
@@ -115,13 +115,13 @@ func (w *warmPool) expireUses(now time.Time) time.Duration {
 
 // rankKeys returns the most recently used key that has too few free slots, the least recently used key that has any,
 // and the total number of free slots.
-func (w *warmPool) rankKeys(have map[warmKey]int) (want, oldest warmKey, total int) {
+func (w *warmPool) rankKeys(free map[warmKey]int) (want, oldest warmKey, total int) {
 	for key, u := range w.uses {
-		total += have[key]
-		if have[key] < w.perKey && u.at.After(w.uses[want].at) {
+		total += free[key]
+		if free[key] < w.perKey && u.at.After(w.uses[want].at) {
 			want = key
 		}
-		if have[key] > 0 && (oldest == warmKey{} || u.at.Before(w.uses[oldest].at)) {
+		if free[key] > 0 && (oldest == warmKey{} || u.at.Before(w.uses[oldest].at)) {
 			oldest = key
 		}
 	}

@@ -17,7 +17,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 	w := newWarmPool(DockerConfig{Warm: 1, WarmDir: "/warm", Offer: pipeline.Resources{CPU: 2000, Memory: 1 << 30}})
 	now := time.Unix(1e9, 0)
 	use := func(image string) { w.uses[warmKey{image: image}] = warmUse{at: now} }
-	created := func(want string) *slot {
+	expectAdd := func(want string) *slot {
 		t.Helper()
 		drop, add, _, _ := w.next(now)
 		if drop != nil || add == nil || add.key.image != want {
@@ -26,7 +26,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 		add.state = slotFree
 		return add
 	}
-	idle := func() time.Duration {
+	expectIdle := func() time.Duration {
 		t.Helper()
 		drop, add, _, wait := w.next(now)
 		if drop != nil || add != nil {
@@ -34,7 +34,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 		}
 		return wait
 	}
-	dropped := func(want *slot) {
+	expectDrop := func(want *slot) {
 		t.Helper()
 		drop, add, _, _ := w.next(now)
 		if drop != want || add != nil {
@@ -42,33 +42,33 @@ func TestWarmPoolDecisions(t *testing.T) {
 		}
 		w.forget(drop.id)
 	}
-	idle()
+	expectIdle()
 	use("a")
-	done := w.starting()
-	idle() // a Start is in progress
+	done := w.trackStart()
+	expectIdle() // a Start is in progress
 	done()
 	ref := fsm.AttemptRef{N: 1}
 	w.running[ref] = pipeline.Resources{CPU: 500, Memory: 1 << 30}
-	idle() // jobs use all of the memory
+	expectIdle() // jobs use all of the memory
 	w.jobFinished(ref)
-	a := created("a")
-	if wait := idle(); wait != warmIdleTimeout {
+	a := expectAdd("a")
+	if wait := expectIdle(); wait != warmIdleTimeout {
 		t.Errorf("wait = %s, want the idle timeout", wait)
 	}
 	a.state = slotClaimed
-	first, a := a, created("a")
+	first, a := a, expectAdd("a")
 	w.release(first)
-	dropped(first)
+	expectDrop(first)
 	for _, image := range []string{"b", "c", "d"} {
 		now = now.Add(time.Minute)
 		use(image)
-		created(image)
+		expectAdd(image)
 	}
 	now = now.Add(time.Minute)
 	use("e")
-	dropped(a) // the pool is full, and "a" is the least recently used
-	created("e")
-	idle()
+	expectDrop(a) // the pool is full, and "a" is the least recently used
+	expectAdd("e")
+	expectIdle()
 	now = now.Add(warmIdleTimeout)
 	for range 4 {
 		drop, _, _, _ := w.next(now)
@@ -77,7 +77,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 		}
 		w.forget(drop.id)
 	}
-	idle()
+	expectIdle()
 	if len(w.slots)+len(w.uses) > 0 {
 		t.Errorf("leftover slots and uses: %v, %v", w.slots, w.uses)
 	}

@@ -48,9 +48,9 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 }
 
 // assignSlot gives the warm container to the attempt and begins the job. The spec must already be written.
-func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, w *slot) error {
+func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) error {
 	s.network = d.nets.nodeNetwork()
-	if hasSidecars(s.t) || d.fingerprint(s) != w.fingerprint {
+	if hasSidecars(s.t) || d.fingerprint(s) != warm.fingerprint {
 		return errors.New("its settings differ from this job's")
 	}
 	if s.engine.SELinux && len(s.t.Restore) > 0 {
@@ -61,21 +61,21 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, w *slot) error
 	if err != nil {
 		return err
 	}
-	if len(current) != len(w.files) {
+	if len(current) != len(warm.files) {
 		return errors.New("its mounts differ from this job's")
 	}
 	for path, info := range current {
-		if w.files[path] == nil || !os.SameFile(info, w.files[path]) {
+		if warm.files[path] == nil || !os.SameFile(info, warm.files[path]) {
 			return fmt.Errorf("mount source %s was replaced", filepath.Base(path))
 		}
 	}
-	if want := d.hostConfig(s).Resources; !sameLimits(want, w.limits) {
-		if _, err := d.api.ContainerUpdate(ctx, w.container, container.UpdateConfig{Resources: want}); err != nil {
+	if want := d.hostConfig(s).Resources; !sameLimits(want, warm.limits) {
+		if _, err := d.api.ContainerUpdate(ctx, warm.container, container.UpdateConfig{Resources: want}); err != nil {
 			return fmt.Errorf("update container limits: %w", err)
 		}
 	}
 	// The name marks the container as possibly begun. Unlike the journal, it survives a crash of the host.
-	if err := d.api.ContainerRename(ctx, w.container, d.containerName(s.t)); err != nil {
+	if err := d.api.ContainerRename(ctx, warm.container, d.containerName(s.t)); err != nil {
 		return fmt.Errorf("rename container: %w", err)
 	}
 	return supervise.Begin(ctx, filepath.Join(s.t.Dir, supervise.SocketsDir, supervise.WarmSocket), s.t.Secrets)
@@ -89,7 +89,7 @@ func sameLimits(a, b container.Resources) bool {
 // adoptWarm adopts an attempt that runs in a warm container. It returns a nil Run if there is no such container, or
 // if the job has not begun in it, in which case the container is removed.
 func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
-	c, names, err := d.findWarm(ctx, t)
+	c, named, err := d.findWarm(ctx, t)
 	if err != nil || c == nil {
 		return nil, errors.Join(err, removeSlotFiles(t.Dir))
 	}
@@ -97,7 +97,7 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	if supervise.Has(records, supervise.RecordBegun) || names && !c.State.Running {
+	if supervise.Has(records, supervise.RecordBegun) || named && !c.State.Running {
 		return &dockerRun{d: d, t: t, id: c.ID}, nil
 	}
 	if err := d.removeAndWait(ctx, c.ID); err != nil {
@@ -118,7 +118,7 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 
 // findWarm finds the attempt's warm container by name or, failing that, through slotFile. It returns nil if there is
 // none. named reports whether the container already has the attempt's name.
-func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResponse, names bool, err error) {
+func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResponse, named bool, err error) {
 	inspect := func(id, slot string) (*container.InspectResponse, error) {
 		found, err := d.api.ContainerInspect(ctx, id)
 		switch {
@@ -166,11 +166,11 @@ func (d *Docker) keepWarm(c container.Summary, keep func(fsm.AttemptRef) bool) b
 // parseContainerName is the inverse of containerName.
 func (d *Docker) parseContainerName(name string) (fsm.AttemptRef, error) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, "/"), "narwhal-"+string(d.cfg.Node)+"-")
-	specs := strings.SplitN(rest, "-", 3)
-	if !ok || len(specs) != 3 {
+	parts := strings.SplitN(rest, "-", 3)
+	if !ok || len(parts) != 3 {
 		return fsm.AttemptRef{}, fmt.Errorf("invalid attempt container name %q", name)
 	}
-	return parseRef(specs[0], specs[1], specs[2])
+	return parseRef(parts[0], parts[1], parts[2])
 }
 
 // sweepSlots removes the slot directories that an earlier process left.

@@ -47,12 +47,12 @@ func newPrimedWarm(t *testing.T, change func(*executor.DockerConfig)) *harness {
 	return h
 }
 
-func (h *harness) engine() *executor.Docker { return h.ex.(*executor.Docker) }
+func (h *harness) dockerExecutor() *executor.Docker { return h.ex.(*executor.Docker) }
 
 // restart simulates a crash of the harness's executor, and returns its successor.
 func (h *harness) restart(t *testing.T) *executor.Docker {
 	t.Helper()
-	h.engine().Crash()
+	h.dockerExecutor().Crash()
 	d, err := executor.NewDocker(*h.docker, logger(t))
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func (h *harness) restart(t *testing.T) *executor.Docker {
 func (h *harness) prepare(t *testing.T, task executor.Task) (release func()) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
-		release := h.engine().Prepare(task)
+		release := h.dockerExecutor().Prepare(task)
 		if claimed(t, task) {
 			return release
 		}
@@ -162,9 +162,9 @@ func TestWarmContainerGetsJobSettings(t *testing.T) {
 			t.Errorf("missing %q in:\n%s", want, got)
 		}
 	}
-	for _, not := range []string{"warm.sock", "quite secret"} {
-		if strings.Contains(got, not) {
-			t.Errorf("unexpected %q in:\n%s", not, got)
+	for _, unwanted := range []string{"warm.sock", "quite secret"} {
+		if strings.Contains(got, unwanted) {
+			t.Errorf("unexpected %q in:\n%s", unwanted, got)
 		}
 	}
 	if _, err := c.ContainerInspect(t.Context(), containerName(h, task)); err == nil {
@@ -176,10 +176,10 @@ func TestWarmContainerGetsJobSettings(t *testing.T) {
 	oom := h.task(t, "echo first", "tail /dev/zero")
 	oom.Work.Spec.Resources.Memory = 64 << 20
 	expect(t, h.run(t, oom), fsm.Failed, fsm.CauseOOM, "step s1: exceeded the memory limit of 64 MiB")
-	more := h.task(t, "cat /sys/fs/cgroup/memory/memory.limit_in_bytes")
-	more.Work.Spec.Resources.Memory = 512 << 20
-	expect(t, h.run(t, more), fsm.Passed, "", "")
-	if got := stepOutput(t, more); got != "536870912\n" {
+	larger := h.task(t, "cat /sys/fs/cgroup/memory/memory.limit_in_bytes")
+	larger.Work.Spec.Resources.Memory = 512 << 20
+	expect(t, h.run(t, larger), fsm.Passed, "", "")
+	if got := stepOutput(t, larger); got != "536870912\n" {
 		t.Errorf("memory limit = %q, want 512 MiB", got)
 	}
 }
@@ -218,7 +218,7 @@ func TestTwoJobsOneWarmContainer(t *testing.T) {
 	if err := os.RemoveAll(second.Dir); err != nil {
 		t.Fatal(err)
 	}
-	h.engine().Prepare(second)() // the pool is not refilled until a Start has finished
+	h.dockerExecutor().Prepare(second)() // the pool is not refilled until a Start has finished
 	if claimed(t, second) {
 		t.Fatal("both jobs claimed a warm container")
 	}
@@ -237,7 +237,7 @@ func TestTwoJobsOneWarmContainer(t *testing.T) {
 // TestUnsuitableWarmContainer checks that such a container is removed and the job gets a new one.
 func TestUnsuitableWarmContainer(t *testing.T) {
 	t.Parallel()
-	for what, change := range map[string]func(*testing.T, *executor.Task){
+	for caseName, change := range map[string]func(*testing.T, *executor.Task){
 		"different image":       func(t *testing.T, task *executor.Task) { task.Work.Spec.Image = deriveImage(t, "ENV X=Y") },
 		"new objects directory": func(t *testing.T, task *executor.Task) { task.ObjectsDir = t.TempDir() },
 		"replaced checkout":     func(t *testing.T, task *executor.Task) { recreateDir(t, task.Workspace) },
@@ -246,7 +246,7 @@ func TestUnsuitableWarmContainer(t *testing.T) {
 		},
 		"container removed": func(t *testing.T, task *executor.Task) { removeContainer(t, slotContainer(t, *task)) },
 	} {
-		t.Run(what, func(t *testing.T) {
+		t.Run(caseName, func(t *testing.T) {
 			h, c := newPrimedWarm(t, nil), engineClient(t)
 			task := h.warmTask(t, "ls /narwhal/job/sock; cat file")
 			id := slotContainer(t, task)
@@ -289,7 +289,7 @@ func TestCrashWhileTakingWarmContainer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for stage, reach := range map[string]func(*testing.T, *client.Client, *harness, executor.Task){
+	for stage, advance := range map[string]func(*testing.T, *client.Client, *harness, executor.Task){
 		"claimed": func(*testing.T, *client.Client, *harness, executor.Task) {},
 		"limited": func(t *testing.T, c *client.Client, _ *harness, task executor.Task) {
 			if _, err := c.ContainerUpdate(t.Context(), slotContainer(t, task), limit); err != nil {
@@ -312,7 +312,7 @@ func TestCrashWhileTakingWarmContainer(t *testing.T) {
 			h, c := newPrimedWarm(t, nil), engineClient(t)
 			task := h.warmTask(t, "echo once")
 			id := slotContainer(t, task)
-			reach(t, c, h, task)
+			advance(t, c, h, task)
 			next := h.restart(t)
 			if err := next.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 				t.Fatal(err)
@@ -406,7 +406,7 @@ func TestAdoptWarmContainerAfterKill(t *testing.T) {
 	first, task := h.task(t, "true"), h.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo end")
 	h.first = &first
 	c := engineClient(t)
-	h.ready = func() { waitForIdleContainer(t, c, h.node) }
+	h.beforeKill = func() { waitForIdleContainer(t, c, h.node) }
 	h.startInKilledProcess(t, task)
 	if !hasBegun(t, task) {
 		t.Fatal("the job did not run in a warm container")
@@ -449,8 +449,8 @@ func TestSweepOfWarmContainers(t *testing.T) {
 	sweptRun := h.start(t, swept)
 	waitForLine(t, swept, "up")
 	waiting := h.warmTask(t, "echo mine") // claimed, not begun
-	mine := func(ref fsm.AttemptRef) bool { return ref == kept.Ref || ref == waiting.Ref }
-	if err := h.ex.Sweep(t.Context(), mine); err != nil {
+	keep := func(ref fsm.AttemptRef) bool { return ref == kept.Ref || ref == waiting.Ref }
+	if err := h.ex.Sweep(t.Context(), keep); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, sweptRun), fsm.Errored, fsm.CauseNodeLost, "")
@@ -458,7 +458,7 @@ func TestSweepOfWarmContainers(t *testing.T) {
 	expect(t, h.run(t, waiting), fsm.Passed, "", "")
 	free := h.task(t, "true")
 	id := slotContainer(t, free)
-	if err := h.restart(t).Sweep(t.Context(), mine); err != nil {
+	if err := h.restart(t).Sweep(t.Context(), keep); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
@@ -494,7 +494,7 @@ func TestWarmContainersAreRemoved(t *testing.T) {
 		t.Error("the released container was not removed")
 	}
 	h.warmTask(t, "true") // never begun
-	if err := h.engine().RemoveNetwork(t.Context()); err != nil {
+	if err := h.dockerExecutor().RemoveNetwork(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) > 0 {
@@ -565,7 +565,7 @@ func TestStockTogglesWarmContainers(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)
 	waitForIdleContainer(t, c, h.node)
-	h.engine().Stock(false)
+	h.dockerExecutor().Stock(false)
 	for deadline := time.Now().Add(testTimeout); len(idleContainers(t, c, h.node)) > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("warm containers remain after Stock(false)")
@@ -575,6 +575,6 @@ func TestStockTogglesWarmContainers(t *testing.T) {
 	if got := idleContainers(t, c, h.node); len(got) > 0 {
 		t.Errorf("warm containers were created after Stock(false): %v", got)
 	}
-	h.engine().Stock(true)
+	h.dockerExecutor().Stock(true)
 	waitForIdleContainer(t, c, h.node)
 }

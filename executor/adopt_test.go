@@ -66,8 +66,8 @@ func TestStepsShareTheNetwork(t *testing.T) {
 	}
 }
 
-// TestAdoptNotBegunWithStepContainers checks that such a job is removed so that it can start again. Some of its
-// containers may not exist, and no step has run.
+// TestAdoptNotBegunWithStepContainers checks that Adopt removes a job that has step containers and has not begun, so
+// that the job can start again. Some of its containers may not exist, and no step has run.
 func TestAdoptNotBegunWithStepContainers(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)

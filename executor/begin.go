@@ -42,7 +42,7 @@ func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 		if beginErr == nil {
 			return nil
 		}
-		// An earlier request may have succeeded, or only the response was lost.
+		// This request or an earlier one may have succeeded although its response was lost.
 		records, err := supervise.ReadJournal(t.journal())
 		if err != nil || supervise.Has(records, supervise.RecordBegun) {
 			return err

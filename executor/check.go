@@ -15,11 +15,11 @@ import (
 	"github.com/docker/docker/client"
 )
 
-// EngineWarnings is a set of guarantees that an engine does not keep. Nodes gossip it, so the
-// values of the bits must not change.
+// EngineWarnings is a bit set of the limits and isolation features that an engine does not enforce. Nodes gossip it,
+// so the values of the bits must not change.
 type EngineWarnings uint32
 
-// The warnings.
+// Bits of EngineWarnings, in the same order as warningTexts.
 const (
 	NoMemoryLimit EngineWarnings = 1 << iota
 	NoCPULimit
@@ -46,9 +46,8 @@ func (w EngineWarnings) Texts() (texts []string) {
 	return texts
 }
 
-// CheckEngine examines the engine at host (empty for the usual socket). It returns an error if no
-// job can run there because the engine does not see binary or dataDir. It needs no image and
-// starts no container.
+// CheckEngine examines the engine at host (empty for the default socket). It returns an error if the engine cannot
+// mount binary or dataDir, in which case no job can run. It needs no image and starts no container.
 func CheckEngine(ctx context.Context, host, binary, dataDir string) (EngineWarnings, error) {
 	api, err := connect(host, nil, defaultResponseTimeout)
 	if err != nil {
@@ -87,10 +86,11 @@ func isolationWarnings(ctx context.Context, api *client.Client) EngineWarnings {
 	return 0
 }
 
-// checkMounts asks the engine to create a container with bind mounts, from an image that does
-// not exist. Docker validates the mounts first, so its error tells whether it sees their sources.
+// checkMounts asks the engine to create a container with bind mounts, from an image that does not exist. Docker
+// validates the mounts before the image, so the error shows whether the engine can access the mount sources.
 func checkMounts(ctx context.Context, api *client.Client, binary, dataDir string) error {
-	// The engine's machine may have another directory with the same path, but not this file.
+	// Mount a new temporary file. An engine on another machine may have a directory with the same path as dataDir,
+	// but cannot have this file.
 	source := dataDir
 	if marker, err := os.CreateTemp(dataDir, ".engine-check-"); err == nil { // a full disk must not stop the node
 		source = marker.Name()

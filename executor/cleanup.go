@@ -16,8 +16,8 @@ import (
 
 const cleanupTimeout = 2 * time.Minute
 
-// EmptyDir deletes the contents of dir from a container that runs as root. It is for the files of
-// a killed job, which belong to the job's user. It continues after ctx ends.
+// EmptyDir deletes the contents of dir, using a container that runs as root. A killed job leaves files that belong
+// to the job's user, which narwhal may not be allowed to delete. EmptyDir continues after ctx ends.
 func (d *Docker) EmptyDir(ctx context.Context, dir string) (err error) {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() { // the engine would follow a link
 		return cmp.Or(err, fmt.Errorf("empty %s: not a directory", dir))

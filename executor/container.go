@@ -57,14 +57,14 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	var name string
 	name, config.Labels = d.nameAndLabels(s.t, spec)
 	if image := s.images[spec.image]; !image.runsAsRoot() && (spec.role == roleJob || spec.role == roleWarm) {
-		// The supervisor needs root to take over the checkout. It then switches to the image's user.
+		// The supervisor starts as root to change the owner of the checkout. It then switches to the image's user.
 		config.User, config.Labels[labelUser] = "0:0", image.user
 	}
 	config.Healthcheck = s.engine.healthCheck(config.Healthcheck)
 	host := d.hostConfig(s)
 	host.Mounts = spec.mounts
 	if spec.role == roleWarm {
-		// The size cannot be changed later, so it must suit any job.
+		// The size of /dev/shm cannot be changed later, so it must be large enough for any job.
 		host.ShmSize = max(host.ShmSize, s.engine.Memory)
 	}
 	if spec.networkOf != "" {
@@ -164,7 +164,7 @@ func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 	resources := s.t.Work.Spec.Resources
 	cpu := max(min(resources.CPU, s.engine.CPU), 10) // the engine rejects more CPUs than it has
 	memory := memoryLimit(s.t)
-	noInit := false // the supervisor reaps, and not every host has docker-init
+	noInit := false // the supervisor reaps zombies, and not every host has docker-init
 	host := &container.HostConfig{
 		NetworkMode: container.NetworkMode(s.network),
 		// Step output goes to the job log. The engine's log holds only the supervisor's fatal errors and the last
@@ -196,8 +196,8 @@ func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 	return host
 }
 
-// shmSize returns the size of /dev/shm for a memory limit: all of it, and at least Docker's
-// default. The size reserves nothing; pages in use count toward the memory limit.
+// shmSize returns the size of /dev/shm, which is the memory limit or Docker's default size, whichever is larger. No
+// memory is reserved; pages in use count toward the memory limit.
 func shmSize(memory int64) int64 { return max(memory, 64<<20) }
 
 func memoryLimit(t Task) int64 { return max(t.Work.Spec.Resources.Memory, minMemory) }

@@ -21,8 +21,8 @@ func TestHealthCheckStartInterval(t *testing.T) {
 	}
 }
 
-// TestOnlySupportedLimitsAreSet exists because some engines reject a container with a limit that they do not
-// support.
+// TestOnlySupportedLimitsAreSet checks that hostConfig omits the limits that the engine does not support. Some
+// engines reject a container that has such a limit.
 func TestOnlySupportedLimitsAreSet(t *testing.T) {
 	spec := &pipeline.Job{Resources: pipeline.Resources{CPU: 1000, Memory: 1 << 30, Disk: 5 << 30}}
 	for supported, want := range map[bool]string{true: "5368709120", false: ""} {

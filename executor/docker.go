@@ -262,8 +262,8 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 	return d.create(ctx, s, d.jobSpec(s.t))
 }
 
-// begin waits for the services and starts the job's container. It then starts the step containers, and sends the
-// begin request if the supervisor needs one.
+// startJobContainer waits for the services and starts the job's container. It then starts the step containers, and
+// sends the begin request if the supervisor needs one.
 func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id string) (Run, error) {
 	t := s.t
 	failed, err := d.awaitServices(ctx, t)

@@ -101,7 +101,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		return fmt.Errorf("sweep containers: %w", err)
 	}
 	var errBridges error
-	if d.nets.nodeNetwork() != "" { // otherwise it is not yet known which one will be used
+	if d.nets.nodeNetwork() != "" { // otherwise the shared network has not been chosen yet
 		errBridges = d.sweepNodeNetworks(ctx, found)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool {

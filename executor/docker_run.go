@@ -147,8 +147,8 @@ func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
 
 // Stop asks the supervisor to stop the job, and kills the container if it is still running after grace.
 func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
-	// Record the request first. The record distinguishes this stop from one by the engine, such as at its shutdown.
-	// If the disk is full, stop the job anyway.
+	// Record the request first. The record distinguishes this stop from a stop by the engine, such as when the
+	// engine shuts down. If the disk is full, stop the job anyway.
 	r.stopped.Store(true)
 	record := supervise.Record{Kind: supervise.RecordStop}
 	if err := supervise.AppendRecord(r.t.journal(), record); err != nil && !errors.Is(err, syscall.ENOSPC) {

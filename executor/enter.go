@@ -87,9 +87,9 @@ func (c *execConn) Write(p []byte) (int, error) { return c.Conn.Write(p) }
 // Close closes the connection, which ends the session.
 func (c *execConn) Close() error { return c.Conn.Close() }
 
-// Enter is like the Docker executor's, but without isolation. The command runs as narwhal's user in the workspace,
-// with the steps' environment and in the job's cgroup. When the job ends, either of those identifies the process so
-// that it can be killed.
+// Enter is like dockerRun.Enter, but without isolation. The command runs as narwhal's user in the workspace, with
+// the steps' environment and in the job's cgroup. When the job ends, the environment or the cgroup identifies the
+// process so that it can be killed.
 func (r *processRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 	program, err := os.Executable()
 	if err != nil {

@@ -196,7 +196,7 @@ func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *harness {
 	return h
 }
 
-// task returns an attempt with one step for each command.
+// task returns a Task with one step for each command.
 func (h *harness) task(t *testing.T, commands ...string) executor.Task {
 	t.Helper()
 	n := idCounter.Add(1)

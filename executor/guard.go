@@ -22,7 +22,7 @@ type guardedAttempt struct {
 	Journal string        `json:"journal"`
 	Groups  []string      `json:"groups"` // its cgroup directories
 	Lease   string        `json:"lease"`
-	Grace   time.Duration `json:"grace"` // time for narwhal to stop the attempt itself
+	Grace   time.Duration `json:"grace"` // how long narwhal has to stop the attempt after the lease expires
 }
 
 // guardKillInterval is how often the guard kills new processes of the attempt after the lease has expired.
@@ -37,7 +37,7 @@ func Guard(ctx context.Context, in io.Reader) error {
 		return fmt.Errorf("guard: %w", err)
 	}
 	if len(attempt.Marks) < len(identityVars) {
-		return errors.New("guard: the request does not identify an attempt") // it would match every process
+		return errors.New("guard: the request does not identify an attempt") // too few marks could match unrelated processes
 	}
 	// Ignore ctx: a signal to narwhal's process group is meant for narwhal, which stops its jobs gracefully.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))

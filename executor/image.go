@@ -109,8 +109,9 @@ func (d *Docker) ensureImages(ctx context.Context, t Task, hold *imageHold) (ima
 	return images, nil, err
 }
 
-// imageUsers determines the effect of an unavailable image. allowed is true if only steps with allow_failure use it.
-// Otherwise step is the first step that requires it, or empty if the job or a service does.
+// imageUsers determines the effect of an unavailable image. allowed is true if only steps with allow_failure use the
+// image. Otherwise step is the first step that requires the image, or empty if the job itself or a service requires
+// it.
 func imageUsers(t Task, image string) (step string, allowed bool) {
 	spec := t.Work.Spec
 	if image == spec.Image || slices.ContainsFunc(spec.Services, func(s pipeline.Service) bool { return s.Image == image }) {

@@ -69,7 +69,7 @@ func openStore(dir string) (*imageStore, error) {
 	return s, nil
 }
 
-// allows reports whether a job with the credentials p may use the image.
+// allows reports whether a job with the given credentials may use the image.
 func (s *imageStore) allows(id string, creds credentialHash) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *imageStore) markUsed(id string, at time.Time) {
 	_ = s.write() // on error, the next write includes this change
 }
 
-// add records an image that was pulled with the credentials p.
+// add records an image that was pulled with the given credentials.
 func (s *imageStore) add(id string, entry imageRecord, creds credentialHash) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,8 +19,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// networks tracks this node's bridge networks. Jobs without services share one, on which they cannot reach each
-// other. Each job with services gets its own.
+// networks tracks this node's bridge networks. Jobs without services share one network, on which they cannot reach
+// each other. Each job with services gets its own network.
 type networks struct {
 	createMu sync.Mutex // held while a subnet is chosen and its network is created
 	pool     *subnetPool
@@ -195,7 +195,7 @@ func (d *Docker) IsJobAddress(addr netip.Addr) bool {
 	defer d.nets.mu.Unlock()
 	addr = addr.Unmap()
 	for _, subnet := range d.nets.known {
-		if subnet.Contains(addr) && addr != subnet.Masked().Addr().Next() { // the first address is the host's own, the gateway
+		if subnet.Contains(addr) && addr != subnet.Masked().Addr().Next() { // the first address is the gateway, which belongs to the host
 			return true
 		}
 	}
@@ -219,7 +219,7 @@ func (d *Docker) RemoveNetwork(ctx context.Context) error {
 	}
 	none := func(fsm.AttemptRef) bool { return false }
 	if err = d.ClearFirewall(ctx); d.nets.firewallBridges.Load() == nil {
-		err = nil // only an earlier process may have left a table, and nft may not be installed
+		err = nil // this process created no table, and nft may not be installed
 	}
 	d.nets.setNodeNetwork("")
 	return errors.Join(err, d.sweepNodeNetworks(ctx, nil), d.Sweep(ctx, none))

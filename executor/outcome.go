@@ -94,7 +94,8 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		if err != nil {
 			return o, fmt.Errorf("inspect step container: %w", err)
 		}
-		// Check only the container's first process. It has reported any other OOM kill itself.
+		// Check only whether the container's first process was killed. That process reports OOM kills of other
+		// processes itself.
 		killed := inspected.State.OOMKilled && inspected.State.ExitCode == 128+int(syscall.SIGKILL)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM

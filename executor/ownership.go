@@ -8,11 +8,11 @@ import (
 	"syscall"
 )
 
-// prepareOwnership puts the checkout under the control of the containers' root. It reports
-// whether the supervisor must then give it to another user.
+// prepareOwnership gives the containers' root user control of the checkout. It reports whether the supervisor must
+// then change the owner to another user.
 //
-// That happens inside the container, because only there is a user name resolved, and because
-// narwhal itself may not be root.
+// The supervisor does so inside the container, because user names can be resolved only there, and because narwhal
+// itself may not run as root.
 func prepareOwnership(s *attemptSetup) (chown bool, err error) {
 	if s.engine.UserNS || s.engine.Rootless {
 		uid, gid, known := s.engine.remappedRoot()
@@ -30,7 +30,7 @@ func (e *Engine) remappedRoot() (uid, gid int, known bool) {
 		_, err := fmt.Sscanf(filepath.Base(e.dataRoot), "%d.%d", &uid, &gid)
 		return uid, gid, err == nil
 	}
-	var stat syscall.Stat_t // a rootless engine's own user is root
+	var stat syscall.Stat_t // in a rootless engine, root maps to the user that runs the engine
 	err := syscall.Stat(e.dataRoot, &stat)
 	return int(stat.Uid), int(stat.Gid), err == nil
 }
@@ -55,8 +55,8 @@ func chownTree(workspace string, uid, gid int) error {
 	})
 }
 
-// makeWorldWritable is the fallback for a checkout that cannot be given to the containers' root.
-// No step has run in it.
+// makeWorldWritable is the fallback if the checkout's owner cannot be changed to the containers' root user. It must
+// be called before any step has run.
 func makeWorldWritable(workspace string) error {
 	return filepath.WalkDir(workspace, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.Type()&fs.ModeSymlink != 0 {

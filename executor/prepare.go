@@ -12,7 +12,7 @@ import (
 )
 
 // prepare creates the files and directories that the containers mount, and writes the spec. Files are mounted
-// individually, so the job cannot replace one that narwhal reads with a symbolic link.
+// individually, so the job cannot replace a file that narwhal reads with a symbolic link.
 func (d *Docker) prepare(s *attemptSetup) error {
 	t, images := s.t, s.images
 	if err := t.createMountSources(); err != nil {

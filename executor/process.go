@@ -31,8 +31,8 @@ type ProcessConfig struct {
 	LogLimit int64         // bytes per job; default 64 MiB
 	Pids     int64         // processes and threads per job, if it has a cgroup; default 2048
 	// Binary is the path of the narwhal binary, which runs Guard for attempts that must not run twice at the same
-	// time. Lease is the path of the node's lease file. Without them, such attempts keep running like any other if
-	// narwhal is killed or frozen.
+	// time. Lease is the path of the node's lease file. If they are empty, such attempts keep running when narwhal
+	// is killed or frozen.
 	Binary, Lease string
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// isRefusal reports whether err is an error response from the engine, as opposed to a failed
-// connection or a local error. The client has no type for it, only this prefix.
+// isEngineError reports whether err is an error response from the engine, as opposed to a failed connection or a
+// local error. The Docker client has no type for such errors, so they are recognized by their text.
 func isEngineError(err error) bool {
 	if err == nil || client.IsErrConnectionFailed(err) || errors.Is(err, context.Canceled) {
 		return false
@@ -21,11 +21,11 @@ func isEngineError(err error) bool {
 	return errorContains(err, "error response from daemon")
 }
 
-// refusalOutcome returns the outcome of an attempt that the engine refused to start.
+// engineErrorOutcome returns the outcome of an attempt that the engine refused to start.
 //
-// The cause is config if the job or its image is at fault, and engine otherwise. An engine error
-// is permanent if it comes from the engine's settings. Engines return status 500 for several
-// such errors, so the text decides.
+// The cause is CauseConfig if the job or its image is at fault, and CauseEngine otherwise. An error is permanent if
+// the engine's settings cause it. Engines return status 500 for several of these errors, so they are classified by
+// their text.
 func engineErrorOutcome(err error) fsm.Outcome {
 	o := fsm.Outcome{
 		Status: fsm.Errored, Cause: fsm.CauseEngine, Message: "the container could not be started: " + err.Error(),
@@ -55,8 +55,8 @@ func isMountError(err error) bool {
 	return errorContains(err, "invalid mount config", "bind source path does not exist", "mounts denied")
 }
 
-// isPermanentPullError reports whether the registry does not have the image, or rejects the
-// credentials. An image for another platform is not permanent, because nodes may differ.
+// isPermanentPullError reports whether the registry does not have the image, or rejects the credentials. A platform
+// mismatch is not permanent, because another node may have the right platform.
 func isPermanentPullError(err error) bool {
 	if errorContains(err, "no matching manifest", "no match for platform", "toomanyrequests") {
 		return false
@@ -66,7 +66,7 @@ func isPermanentPullError(err error) bool {
 		"unauthorized", "no basic auth credentials", "authentication required")
 }
 
-// mentions reports whether the error's text contains one of the lower-case phrases.
+// errorContains reports whether the error's text contains one of the lower-case phrases.
 func errorContains(err error, phrases ...string) bool {
 	text := strings.ToLower(err.Error())
 	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(text, phrase) })

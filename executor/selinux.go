@@ -10,11 +10,12 @@ import (
 	"github.com/docker/docker/api/types/mount"
 )
 
-// labelForSELinux lets a container that SELinux confines use its bind mounts.
+// labelForSELinux gives a container that is confined by SELinux access to its bind mounts.
 func labelForSELinux(host *container.HostConfig, t Task) {
 	relabelMounts(host)
 	if len(stepContainerNames(t)) > 0 {
-		// The supervisor can connect to a satellite's socket only if both have the same level.
+		// The supervisor can connect to a step container's socket only if both containers have the same SELinux
+		// level.
 		host.SecurityOpt = append(host.SecurityOpt, "label=level:"+selinuxLevel(t))
 	}
 }
@@ -39,8 +40,8 @@ func relabelMounts(host *container.HostConfig) {
 	host.Mounts = unlabelled
 }
 
-// systemDirs hold programs that containers may already execute. With a container's label,
-// systemd could no longer start narwhal from there.
+// systemDirs lists directories whose programs containers may execute without relabeling. If a narwhal binary in one
+// of them were relabeled, systemd could no longer start it.
 var systemDirs = []string{"/usr/", "/bin/", "/sbin/", "/opt/"}
 
 func needsLabel(m mount.Mount) bool {

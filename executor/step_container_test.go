@@ -81,8 +81,8 @@ func TestStepContainerStop(t *testing.T) {
 	}
 }
 
-// withSecrets returns a job that receives four secrets. It uses two, one has a reserved name, and one is not named
-// by the job.
+// withSecrets returns a job that receives four secrets. The steps use two of them. The third has a reserved name,
+// and the job does not request the fourth.
 func withSecrets(t *testing.T, h *harness) executor.Task {
 	task := h.task(t, `echo "$TOKEN"; echo ${TOKEN#s}; [ -z "$OTHER" ] && echo none`, `[ "${#OTHER}" = 14 ] && echo there; env`)
 	task.Work.Spec.Secrets = []string{"TOKEN", "NARWHAL_JOB"}

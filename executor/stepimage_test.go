@@ -10,8 +10,8 @@ import (
 
 const unavailableImage = "127.0.0.1:1/no/such:image"
 
-// TestUnavailableStepImage checks that an unavailable image is only the step's error if the step has allow_failure,
-// so the other steps run. Without allow_failure, the job does not start.
+// TestUnavailableStepImage checks that if a step with allow_failure has an unavailable image, only that step errors
+// and the other steps run. Without allow_failure, the job does not start.
 func TestUnavailableStepImage(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)

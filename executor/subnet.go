@@ -20,7 +20,8 @@ const (
 	jobBits = 28
 	// nodeBits is the prefix length of the node's shared network. It has room for 1,021 containers.
 	nodeBits = 22
-	// minPoolBits is the prefix length of the smallest pool, which holds the node's network and as much again.
+	// minPoolBits is the prefix length of the smallest allowed pool, which is twice the size of the node's shared
+	// network.
 	minPoolBits = 21
 )
 
@@ -49,7 +50,7 @@ func newSubnetPool(prefix netip.Prefix, name string) *subnetPool {
 	return &subnetPool{prefix: prefix.Masked(), next: toNumber(prefix.Masked().Addr()) + hash.Sum32()%size}
 }
 
-// take returns a subnet that does not overlap any prefix in used.
+// allocate returns a subnet that does not overlap any prefix in used.
 func (p *subnetPool) allocate(bits int, used []netip.Prefix) (netip.Prefix, error) {
 	var (
 		step   = uint32(1) << (32 - bits)

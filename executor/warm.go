@@ -15,22 +15,22 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// A slot holds a warm container: a running container whose supervisor is waiting for a job. Its mounts are in the
-// slot's directory, which has the same layout as an attempt's.
+// A slot holds a warm container: a running container whose supervisor is waiting for a job. The container's mount
+// sources are in the slot's directory, which has the same layout as an attempt's directory.
 //
 //	creating ──▶ free ──▶ claimed ──▶ taken
 //	    └─────────┴─────────┴──▶ discarded
 //
-// When a slot is claimed, one rename turns its directory, which contains slotFile, into the attempt's. When it is
-// taken, the container gets the job's limits, then the attempt's name, and then the begin request. Recovery after a
-// crash relies on that order:
+// When a slot is claimed, its directory, which contains slotFile, is renamed to the attempt's directory. When the
+// slot is taken, the container gets the job's limits, then the attempt's name, and then the begin request. Recovery
+// after a crash relies on that order:
 //   - A container without the attempt's name has not begun the job.
 //   - A running container with the name has begun if the journal says so.
 //   - A stopped container with the name may or may not have begun.
 type slot struct {
 	id          string
 	key         warmKey
-	dir         string // the slot's directory, or the attempt's once claimed
+	dir         string // becomes the attempt's directory when the slot is claimed
 	container   string // container ID
 	fingerprint string // the settings that cannot be changed after creation
 	limits      container.Resources

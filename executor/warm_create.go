@@ -34,7 +34,7 @@ func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]im
 	w := d.warm
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !ok || w.perKey == 0 || w.closed || len(images[key.image].volumes) > 0 { // volumes need an attempt's labels
+	if !ok || w.perKey == 0 || w.closed || len(images[key.image].volumes) > 0 { // volumes must be labeled with an attempt
 		return
 	}
 	w.uses[key] = warmUse{at: time.Now(), task: Task{
@@ -89,8 +89,8 @@ func (d *Docker) runWarmPool(ctx context.Context) {
 	}
 }
 
-// addSlot creates a slot's container. If that fails, the slot is discarded, and there is no new try until its image
-// is used again.
+// addSlot creates a slot's container. If that fails, it discards the slot, and the pool does not retry until a job
+// uses the image again.
 func (d *Docker) addSlot(ctx context.Context, s *slot, use warmUse) {
 	start := time.Now()
 	createCtx, cancel := context.WithTimeout(ctx, createSlotTimeout)
@@ -159,7 +159,8 @@ func createSlotDir(t Task) (map[string]fs.FileInfo, error) {
 	if err := os.MkdirAll(filepath.Dir(t.Dir), 0o700); err != nil {
 		return nil, err
 	}
-	// The container's user must be able to read it. The parent directory keeps other users out.
+	// The container's user must be able to read the slot's directory. Its parent has mode 0700, which keeps out the
+	// host's other users.
 	if err := errors.Join(os.Mkdir(t.Dir, 0o755), os.Mkdir(t.Workspace, 0o755), t.createMountSources()); err != nil {
 		return nil, err
 	}
@@ -205,7 +206,7 @@ func (d *Docker) fingerprint(s *attemptSetup) string {
 	t := s.t
 	t.Secrets = nil
 	spec, host := d.jobSpec(t), d.hostConfig(s)
-	host.Resources, host.ShmSize = container.Resources{}, 0 // a warm container's /dev/shm suits any job
+	host.Resources, host.ShmSize = container.Resources{}, 0 // a warm container's /dev/shm is large enough for any job
 	for _, m := range spec.mounts {
 		m.Source = strings.TrimPrefix(m.Source, t.Dir+string(filepath.Separator))
 		host.Mounts = append(host.Mounts, m)
@@ -221,7 +222,8 @@ func (d *Docker) warmName(id string) string {
 	return fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, roleWarm, id)
 }
 
-// dropSlot removes a slot's container, and its directory unless that has become an attempt's.
+// dropSlot removes a slot's container. It also removes the slot's directory, unless an attempt has claimed the slot
+// and now owns the directory.
 func (d *Docker) dropSlot(ctx context.Context, s *slot) error {
 	name := s.container
 	if name == "" {
@@ -270,7 +272,7 @@ func (d *Docker) dropUnusedSlots(ctx context.Context) {
 		}
 	}
 	w.mu.Unlock()
-	var drops sync.WaitGroup // in parallel: a busy engine needs seconds for each
+	var drops sync.WaitGroup // a busy engine takes seconds to remove each container
 	for _, s := range list {
 		drops.Go(func() {
 			if err := d.dropSlot(ctx, s); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// starting records that a call of Start is in progress. The caller must call done when it returns.
+// trackStart records that a call of Start is in progress. Start must call done before it returns.
 func (w *warmPool) trackStart() (done func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,7 +77,7 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, wait time.
 		}
 	}
 	if w.starts > 0 || w.disabled || w.full() {
-		return nil, nil, use, wait // the end of a start or job wakes up the loop
+		return nil, nil, use, wait // the loop is woken up when a Start returns or a job ends
 	}
 	key, oldest, total := w.rankKeys(free)
 	use = w.uses[key]
@@ -90,7 +90,7 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, wait time.
 		w.slots[id] = add
 		return nil, add, use, 0
 	}
-	for _, s := range w.slots { // at the limit: evict for a more recently used image
+	for _, s := range w.slots { // the pool is full: evict a slot to make room for a more recently used image
 		if s.state == slotFree && s.key == oldest && w.uses[oldest].at.Before(use.at) {
 			s.state = slotDiscarded
 			return s, nil, use, 0
@@ -113,8 +113,8 @@ func (w *warmPool) expireUses(now time.Time) time.Duration {
 	return next
 }
 
-// rankKeys returns the most recently used key that has too few free slots, the least recently used key that has any,
-// and the total number of free slots.
+// rankKeys returns the most recently used key that has too few free slots, the least recently used key that has a
+// free slot, and the total number of free slots.
 func (w *warmPool) rankKeys(free map[warmKey]int) (want, oldest warmKey, total int) {
 	for key, u := range w.uses {
 		total += free[key]

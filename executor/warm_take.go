@@ -54,7 +54,8 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) er
 		return errors.New("its settings differ from this job's")
 	}
 	if s.engine.SELinux && len(s.t.Restore) > 0 {
-		// Archives are hard links into the blob store, and the engine labels files only at the start.
+		// The archives are hard links into the blob store that were added after the container started. The engine
+		// applies SELinux labels only when it starts a container.
 		return errors.New("the archives to restore have no SELinux label for it")
 	}
 	current, err := statMountSources(s.t)
@@ -74,7 +75,8 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) er
 			return fmt.Errorf("update container limits: %w", err)
 		}
 	}
-	// The name marks the container as possibly begun. Unlike the journal, it survives a crash of the host.
+	// The attempt's name on the container records that the job may have begun. Unlike the journal, the name survives
+	// a crash of the host.
 	if err := d.api.ContainerRename(ctx, warm.container, d.containerName(s.t)); err != nil {
 		return fmt.Errorf("rename container: %w", err)
 	}

@@ -234,7 +234,8 @@ func TestTwoJobsOneWarmContainer(t *testing.T) {
 	}
 }
 
-// TestUnsuitableWarmContainer checks that such a container is removed and the job gets a new one.
+// TestUnsuitableWarmContainer checks that a warm container that does not match the job is removed, and that the job
+// gets a new container.
 func TestUnsuitableWarmContainer(t *testing.T) {
 	t.Parallel()
 	for caseName, change := range map[string]func(*testing.T, *executor.Task){
@@ -431,8 +432,8 @@ func TestAdoptWarmContainerAfterKill(t *testing.T) {
 	}
 }
 
-// TestSweepOfWarmContainers checks that Sweep removes an earlier process's warm containers, and keeps this process's
-// and those of running jobs.
+// TestSweepOfWarmContainers checks that Sweep removes the warm containers of an earlier process. It must keep warm
+// containers that belong to this process or are running a job.
 func TestSweepOfWarmContainers(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)

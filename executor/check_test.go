@@ -24,7 +24,7 @@ func TestCheckEngineFindsInvisibleMounts(t *testing.T) {
 	}
 	missing := filepath.Join(dir, "narwhal")
 	if _, err := executor.CheckEngine(t.Context(), "", missing, dir); err == nil || !strings.Contains(err.Error(), missing) {
-		t.Errorf("with a binary that the engine does not see: got %v", err)
+		t.Errorf("CheckEngine with a missing binary: error = %v, want it to name the path", err)
 	}
 }
 

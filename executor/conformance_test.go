@@ -25,25 +25,25 @@ func TestConformance(t *testing.T) {
 		"warm":    newWarm,
 	}
 	cases := map[string]func(*testing.T, *harness){
-		"steps share a workspace":    stepsShareAWorkspace,
-		"failing step ends the job":  failingStepEndsJob,
-		"environment":                stepEnvironment,
-		"timeout":                    jobAndStepTimeouts,
-		"cancel":                     cancelRunsSignalHandlers,
-		"cancel kills after grace":   cancelKillsAfterGrace,
-		"second stop shortens grace": secondStopShortensGrace,
-		"wait again":                 waitCanBeRepeated,
-		"nothing is left behind":     backgroundProcessesAreKilled,
-		"unwritable files":           unwritableFilesAndMissingDir,
-		"task without a spec":        taskWithoutSpecIsRejected,
-		"missing dependency":         dependenciesAndResourceLimits,
-		"parallel steps":             parallelSteps,
-		"steps after a failure":      stepConditions,
-		"step is retried":            stepIsRetried,
-		"no bash":                    bashShell,
-		"allowed failure":            allowedFailure,
-		"secrets":                    secretsAreMasked,
-		"artifacts":                  artifactsAndCaches,
+		"steps share a workspace":             stepsShareAWorkspace,
+		"failing step ends the job":           failingStepEndsJob,
+		"environment":                         stepEnvironment,
+		"timeout":                             jobAndStepTimeouts,
+		"cancel":                              cancelRunsSignalHandlers,
+		"cancel kills after grace":            cancelKillsAfterGrace,
+		"second stop shortens grace":          secondStopShortensGrace,
+		"wait can be repeated":                waitCanBeRepeated,
+		"background processes are killed":     backgroundProcessesAreKilled,
+		"unwritable files, missing directory": unwritableFilesAndMissingDir,
+		"task without a spec":                 taskWithoutSpecIsRejected,
+		"dependencies and resource limits":    dependenciesAndResourceLimits,
+		"parallel steps":                      parallelSteps,
+		"step conditions":                     stepConditions,
+		"step is retried":                     stepIsRetried,
+		"bash shell":                          bashShell,
+		"allowed failure":                     allowedFailure,
+		"secrets":                             secretsAreMasked,
+		"artifacts":                           artifactsAndCaches,
 	}
 	for name, newHarness := range executors {
 		t.Run(name, func(t *testing.T) {
@@ -293,7 +293,7 @@ func stepConditions(t *testing.T, h *harness) {
 	commands[0] = "echo one"
 	task = h.task(t, commands...)
 	task.Work.Spec.Steps[2].When.On, task.Work.Spec.Steps[3].When.On = pipeline.OnFailure, pipeline.Always
-	task.Work.Spec.Steps[1].Skip = "its when does not fit"
+	task.Work.Spec.Steps[1].Skip = "its when condition does not match"
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "one\nalways\n" {
 		t.Errorf("output = %q", got)

@@ -58,14 +58,14 @@ func TestDetect(t *testing.T) {
 		t.Errorf("got %+v, %v", e, err)
 	}
 	if _, err := executor.Detect(t.Context(), "unix:///no/such.sock"); err == nil || !strings.Contains(err.Error(), "/no/such.sock") {
-		t.Errorf("got %v", err)
+		t.Errorf("Detect with a missing socket: error = %v, want it to name the path", err)
 	}
 }
 
 func TestBinaryMustBeStatic(t *testing.T) {
 	cfg := executor.DockerConfig{Binary: "/bin/ls", Cluster: cluster, Node: newNode()}
 	if _, err := executor.NewDocker(cfg, logger(t)); err == nil || !strings.Contains(err.Error(), "CGO_ENABLED=0") {
-		t.Errorf("got %v", err)
+		t.Errorf("NewDocker error = %v, want advice to build with CGO_ENABLED=0", err)
 	}
 }
 

@@ -61,7 +61,7 @@ func TestEngineRefusals(t *testing.T) {
 			o := h.run(t, task)
 			expect(t, o, fsm.Errored, c.cause, c.message)
 			if o.Permanent != c.permanent {
-				t.Errorf("%q: permanent is %t", c.message, o.Permanent)
+				t.Errorf("%q: Permanent = %t", c.message, o.Permanent)
 			}
 		})
 	}

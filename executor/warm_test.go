@@ -551,7 +551,7 @@ func TestUnresponsiveWarmContainer(t *testing.T) {
 	_, err := h.ex.Start(ctx, task)
 	taken.Wait()
 	if !errors.Is(err, context.Canceled) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("Start error = %v, want context.Canceled", err)
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
 		t.Error("the container was not removed")

@@ -41,35 +41,35 @@ type Approvals struct {
 func NewApprovals() *Approvals { return &Approvals{changed: make(chan struct{})} }
 
 // Decide records a decision, unless the step already has one.
-func (d *Approvals) Decide(decision Decision) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if slices.ContainsFunc(d.decided, func(old Decision) bool { return old.Step == decision.Step }) {
+func (a *Approvals) Decide(decision Decision) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if slices.ContainsFunc(a.decided, func(old Decision) bool { return old.Step == decision.Step }) {
 		return
 	}
-	d.decided = append(d.decided, decision)
-	close(d.changed)
-	d.changed = make(chan struct{})
+	a.decided = append(a.decided, decision)
+	close(a.changed)
+	a.changed = make(chan struct{})
 }
 
 // lookup returns the decision on a step. If there is none, it returns a channel that is closed on the next decision.
-func (d *Approvals) lookup(step string) (decision Decision, ok bool, changed <-chan struct{}) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, decision := range d.decided {
+func (a *Approvals) lookup(step string) (decision Decision, ok bool, changed <-chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, decision := range a.decided {
 		if decision.Step == step {
 			return decision, true, nil
 		}
 	}
-	return Decision{}, false, d.changed
+	return Decision{}, false, a.changed
 }
 
 // names returns the names of the steps that have a decision.
-func (d *Approvals) names() []string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (a *Approvals) names() []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	var names []string
-	for _, decision := range d.decided {
+	for _, decision := range a.decided {
 		names = append(names, decision.Step)
 	}
 	return names
@@ -125,9 +125,9 @@ func (r *run) awaitApproval(ctx context.Context, i int) exitResult {
 		r.log.Printf("step %s waited %s for a decision", step.Name, time.Since(start).Round(time.Second))
 	}
 	if !decision.Approve {
-		return exitResult{status: fsm.Failed, cause: fsm.CauseRejected, message: "rejected by " + clip(decision.By)}
+		return exitResult{status: fsm.Failed, cause: fsm.CauseRejected, message: "rejected by " + truncateText(decision.By)}
 	}
-	r.log.Printf("step %s was approved by %s", step.Name, clip(decision.By))
+	r.log.Printf("step %s was approved by %s", step.Name, truncateText(decision.By))
 	return exitResult{status: fsm.Passed}
 }
 

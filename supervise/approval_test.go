@@ -54,8 +54,8 @@ func TestManualStep(t *testing.T) {
 		t.Errorf("output = %q", got)
 	}
 	records := j.records()
-	at := slices.IndexFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordDecided })
-	if got := supervise.WaitingSteps(records[:at]); !slices.Equal(got, []int{1}) {
+	decided := slices.IndexFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordDecided })
+	if got := supervise.WaitingSteps(records[:decided]); !slices.Equal(got, []int{1}) {
 		t.Errorf("waiting steps before the decision = %v, want [1]", got)
 	}
 	if got := supervise.WaitingSteps(records); len(got) > 0 {

@@ -28,23 +28,23 @@ type Saved struct {
 
 // restore unpacks the job's caches and input artifacts. It runs before the first step.
 func (r *run) restore(ctx context.Context) error {
-	for _, in := range r.task.Restore {
-		err := r.unpack(ctx, in)
+	for _, spec := range r.task.Restore {
+		err := r.unpack(ctx, spec)
 		switch {
 		case err == nil:
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case in.Optional:
-			r.log.Printf("%s could not be restored: %v", in.Name, err)
+		case spec.Optional:
+			r.log.Printf("%s could not be restored: %v", spec.Name, err)
 		default:
-			return fmt.Errorf("%s could not be restored: %w", in.Name, err)
+			return fmt.Errorf("%s could not be restored: %w", spec.Name, err)
 		}
 	}
 	return nil
 }
 
-func (r *run) unpack(ctx context.Context, in Restore) error {
-	file, err := os.Open(filepath.Join(r.dir, InDir, filepath.Base(in.Archive)))
+func (r *run) unpack(ctx context.Context, spec Restore) error {
+	file, err := os.Open(filepath.Join(r.dir, InDir, filepath.Base(spec.Archive)))
 	if err != nil {
 		return err
 	}
@@ -52,11 +52,11 @@ func (r *run) unpack(ctx context.Context, in Restore) error {
 	start := time.Now()
 	// Links that point outside are allowed: the archive comes from another job, and this job could create the same
 	// links itself.
-	sum, err := archive.Unpack(ctx, file, archive.UnpackOptions{Places: r.places(), Paths: in.Paths, OutsideLinks: true})
+	sum, err := archive.Unpack(ctx, file, archive.UnpackOptions{Places: r.places(), Paths: spec.Paths, OutsideLinks: true})
 	if err != nil {
 		return err
 	}
-	r.log.Printf("restored %s: %s in %s", in.Name, formatSummary(sum), time.Since(start).Round(time.Millisecond))
+	r.log.Printf("restored %s: %s in %s", spec.Name, formatSummary(sum), time.Since(start).Round(time.Millisecond))
 	return nil
 }
 
@@ -67,24 +67,24 @@ func (r *run) places() archive.Places {
 // save packs the job's caches and artifacts. It returns the job's result, which changes if required artifacts cannot
 // be saved.
 func (r *run) save(ctx context.Context, res exitResult) exitResult {
-	start := slices.ContainsFunc(r.results, func(s fsm.StepResult) bool { return s.Status != fsm.Skipped })
+	anyStepRan := slices.ContainsFunc(r.results, func(s fsm.StepResult) bool { return s.Status != fsm.Skipped })
 	switch {
 	case ctx.Err() != nil && passed(res) && r.mustSaveArtifacts():
 		return stoppedResult(ctx) // dependent jobs would find no artifacts
-	case ctx.Err() != nil || res.status == fsm.Canceled || !start:
+	case ctx.Err() != nil || res.status == fsm.Canceled || !anyStepRan:
 		return res // do not delay a cancellation; a job that ran no step has no output
 	}
-	saving, cancel := context.WithTimeout(ctx, saveTimeout)
+	saveCtx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
 	if passed(res) {
 		for _, c := range r.task.Caches {
 			opts := archive.PackOptions{Places: r.places(), Paths: c.Paths, HardLinks: true}
-			if err := r.pack(saving, c.Name, c.File, c.Key, r.task.CacheLimit, opts); err != nil {
+			if err := r.pack(saveCtx, c.Name, c.File, c.Key, r.task.CacheLimit, opts); err != nil {
 				r.log.Printf("%s could not be saved: %v", c.Name, err)
 			}
 		}
 	}
-	err := r.saveArtifacts(saving, passed(res))
+	err := r.saveArtifacts(saveCtx, passed(res))
 	switch {
 	case err == nil:
 		return res
@@ -184,15 +184,15 @@ type limitedWriter struct {
 	remaining, limit int64
 }
 
-func (c *limitedWriter) Write(p []byte) (int, error) {
-	if c.limit > 0 {
-		if c.remaining -= int64(len(p)); c.remaining < 0 {
+func (w *limitedWriter) Write(p []byte) (int, error) {
+	if w.limit > 0 {
+		if w.remaining -= int64(len(p)); w.remaining < 0 {
 			return 0, fmt.Errorf("%w: the archive exceeds this node's limit of %.1f MiB; "+
 				"list fewer paths or exclude files that are not needed",
-				archive.ErrTooLarge, float64(c.limit)/(1<<20))
+				archive.ErrTooLarge, float64(w.limit)/(1<<20))
 		}
 	}
-	return c.w.Write(p)
+	return w.w.Write(p)
 }
 
 func formatSummary(sum archive.Summary) string {

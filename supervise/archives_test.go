@@ -62,7 +62,7 @@ func (j *job) archivePaths(name string) (paths []string) {
 
 func TestArchives(t *testing.T) {
 	build := "mkdir -p dist cache; echo app > dist/app; echo log > dist/log; echo x > cache/x; echo '<testsuite/>' > r.xml"
-	want := &supervise.Artifacts{Paths: []string{"dist"}, Exclude: []string{"dist/log"}, File: "artifacts", JUnit: []string{"*.xml"}, JUnitFile: "junit"}
+	template := &supervise.Artifacts{Paths: []string{"dist"}, Exclude: []string{"dist/log"}, File: "artifacts", JUnit: []string{"*.xml"}, JUnitFile: "junit"}
 	for name, c := range map[string]struct {
 		last string
 		when pipeline.RunOn
@@ -77,7 +77,7 @@ func TestArchives(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			j, _ := newArchiveJob(t, build, c.last)
-			artifacts := *want
+			artifacts := *template
 			artifacts.When = c.when
 			j.task.Artifacts = &artifacts
 			j.task.Caches = []supervise.Cache{{Name: "cache c-1", Key: "c-1", Paths: []string{"cache"}, File: "cache-0"},
@@ -193,7 +193,7 @@ func TestCancelBeforeArtifactsAreSaved(t *testing.T) {
 		ended = slices.ContainsFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordStep })
 	}
 	cancel()
-	if o, kept := <-done, j.outFiles(); o.Status == fsm.Passed && len(kept) == 0 {
+	if o, files := <-done, j.outFiles(); o.Status == fsm.Passed && len(files) == 0 {
 		t.Errorf("the job passed without saving its artifacts: %+v", o)
 	}
 }

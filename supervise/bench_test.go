@@ -13,7 +13,7 @@ import (
 )
 
 // cpu returns the CPU time of this process and of the children that it has waited for.
-func cpu(b *testing.B) time.Duration {
+func cpuTime(b *testing.B) time.Duration {
 	b.Helper()
 	var total int64
 	for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
@@ -28,11 +28,11 @@ func cpu(b *testing.B) time.Duration {
 
 // measure benchmarks op and also reports its CPU time.
 func measure(b *testing.B, op func()) {
-	before := cpu(b)
+	before := cpuTime(b)
 	for b.Loop() {
 		op()
 	}
-	b.ReportMetric(float64(cpu(b)-before)/float64(b.N)/1e3, "cpu-µs/op")
+	b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N)/1e3, "cpu-µs/op")
 }
 
 // BenchmarkJob compares a one-step job with running the shell directly.

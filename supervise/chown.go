@@ -142,14 +142,14 @@ type chownClient struct {
 }
 
 // startChownHelper runs this program as ChownHelper.
-func startChownHelper(p launcher, dir string) (*chownClient, error) {
+func startChownHelper(l launcher, dir string) (*chownClient, error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("start chown helper: %w", err)
 	}
 	conn, other := os.NewFile(uintptr(fds[0]), "chown helper"), uintptr(fds[1])
 	defer func() { _ = syscall.Close(fds[1]) }()
-	_, wait, err := p.start([]string{"/proc/self/exe", "supervise", "--chown", dir},
+	_, wait, err := l.start([]string{"/proc/self/exe", "supervise", "--chown", dir},
 		&syscall.ProcAttr{Files: []uintptr{other, other, os.Stderr.Fd()}})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start chown helper: %w", err), conn.Close())

@@ -20,7 +20,7 @@ func (h *execHost) command(ctx context.Context, step int, argv, env []string, ou
 		return h.attributeOOM(tracked, internalError("%s could not be started: %v", argv[0], err))
 	}
 	lowerPriority(pid, h.task.Nice, h.task.OOMScore)
-	h.started(step, pid)
+	h.onStart(step, pid)
 	var (
 		res         processExit
 		interrupted bool // the process was signaled to stop, whatever its exit status
@@ -29,11 +29,11 @@ func (h *execHost) command(ctx context.Context, step int, argv, env []string, ou
 	)
 	watch.Go(func() {
 		exited := make(chan struct{})
-		var guard sync.WaitGroup
-		guard.Go(func() { interrupted = h.stopOnCancel(ctx, pid, exited) })
+		var stopping sync.WaitGroup
+		stopping.Go(func() { interrupted = h.stopOnCancel(ctx, pid, exited) })
 		res = wait()
 		close(exited)
-		guard.Wait()
+		stopping.Wait()
 		close(done)
 		out.interrupt()
 	})
@@ -101,7 +101,7 @@ func (h *execHost) waitGrace(ctx context.Context, pid int, exited <-chan struct{
 		return false
 	case <-stop.Now:
 		return false
-	case <-h.now:
+	case <-h.killNow:
 		return false
 	}
 	// The shell may have exited while its children are still cleaning up. They are not children of this process, so
@@ -115,7 +115,7 @@ func (h *execHost) waitGrace(ctx context.Context, pid int, exited <-chan struct{
 			return false
 		case <-stop.Now:
 			return false
-		case <-h.now:
+		case <-h.killNow:
 			return false
 		}
 	}
@@ -130,7 +130,7 @@ type Stop struct {
 	Fenced bool
 }
 
-func (h *Stop) Error() string { return "stopped with a grace period of " + h.Grace.String() }
+func (s *Stop) Error() string { return "stopped with a grace period of " + s.Grace.String() }
 
 // stopCause returns the Stop that canceled ctx, or one with the task's grace period if ctx ended for another reason.
 func (t *Task) stopCause(ctx context.Context) *Stop {

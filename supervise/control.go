@@ -59,25 +59,25 @@ func RequestStop(ctx context.Context, socket string, grace time.Duration) error 
 	return err
 }
 
-func sendControl(ctx context.Context, socket string, req controlRequest) (a StatusResponse, err error) {
+func sendControl(ctx context.Context, socket string, req controlRequest) (resp StatusResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	conn, err := dial(ctx, socket)
 	if err != nil {
-		return a, fmt.Errorf("supervisor request: %w", err)
+		return resp, fmt.Errorf("supervisor request: %w", err)
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	defer func() { _ = conn.Close() }()
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
-		return a, fmt.Errorf("supervisor request: %w", err)
+		return resp, fmt.Errorf("supervisor request: %w", err)
 	}
-	if err := json.NewDecoder(io.LimitReader(conn, maxResponseSize)).Decode(&a); err != nil {
-		return a, fmt.Errorf("supervisor request: %w", errors.Join(err, ctx.Err()))
+	if err := json.NewDecoder(io.LimitReader(conn, maxResponseSize)).Decode(&resp); err != nil {
+		return resp, fmt.Errorf("supervisor request: %w", errors.Join(err, ctx.Err()))
 	}
-	for i := range a.Running {
-		a.Running[i].Name = clip(a.Running[i].Name)
+	for i := range resp.Running {
+		resp.Running[i].Name = truncateText(resp.Running[i].Name)
 	}
-	return a, nil
+	return resp, nil
 }
 
 // serveControl serves the control socket until the returned function is called. That function waits for a request in
@@ -127,19 +127,19 @@ func (r *run) handleControl(conn net.Conn) {
 func (r *run) status() StatusResponse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a := StatusResponse{Since: r.since, Steps: len(r.task.Steps), Stopping: r.stopper.ctx.Err() != nil, Decided: r.task.Desk.names()}
+	resp := StatusResponse{Since: r.since, Steps: len(r.task.Steps), Stopping: r.stopper.ctx.Err() != nil, Decided: r.task.Desk.names()}
 	for _, s := range r.running {
-		a.Running = append(a.Running, s)
+		resp.Running = append(resp.Running, s)
 	}
-	slices.SortFunc(a.Running, func(a, b RunningStep) int { return a.Step - b.Step })
-	return a
+	slices.SortFunc(resp.Running, func(resp, b RunningStep) int { return resp.Step - b.Step })
+	return resp
 }
 
 // stopper cancels a run's context, and closes now when the grace period is over.
 type stopper struct {
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	now    chan struct{}
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	killNow chan struct{}
 
 	mu     sync.Mutex
 	once   sync.Once
@@ -147,17 +147,17 @@ type stopper struct {
 }
 
 func newStopper(ctx context.Context) (context.Context, *stopper) {
-	s := &stopper{now: make(chan struct{})}
+	s := &stopper{killNow: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	return s.ctx, s
 }
 
 // stop cancels the context. If it is called several times, the grace period that ends first applies.
-func (s *stopper) stop(grace time.Duration) { s.cancelWith(&Stop{Grace: grace, Now: s.now}) }
+func (s *stopper) stop(grace time.Duration) { s.cancelWith(&Stop{Grace: grace, Now: s.killNow}) }
 
 // fence is like stop, for a job whose node's lease has expired.
 func (s *stopper) fence(grace time.Duration) {
-	s.cancelWith(&Stop{Grace: grace, Now: s.now, Fenced: true})
+	s.cancelWith(&Stop{Grace: grace, Now: s.killNow, Fenced: true})
 }
 
 func (s *stopper) cancelWith(cause *Stop) {
@@ -165,7 +165,7 @@ func (s *stopper) cancelWith(cause *Stop) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.timers) < 100 { // limits memory use if the job floods the control socket
-		s.timers = append(s.timers, time.AfterFunc(cause.Grace, func() { s.once.Do(func() { close(s.now) }) }))
+		s.timers = append(s.timers, time.AfterFunc(cause.Grace, func() { s.once.Do(func() { close(s.killNow) }) }))
 	}
 }
 

@@ -35,20 +35,20 @@ func TestControl(t *testing.T) {
 	j.waitForLine(t.Context(), "up")
 	j.waitForLine(t.Context(), "also")
 	socket := filepath.Join(j.task.SocketDir, supervise.ControlSocket)
-	a, err := supervise.Status(t.Context(), socket)
-	if err != nil || len(a.Running) != 2 || a.Steps != 3 || a.Stopping || a.Since.IsZero() {
-		t.Fatalf("Status = %+v, %v; want 2 of 3 steps running", a, err)
+	status, err := supervise.Status(t.Context(), socket)
+	if err != nil || len(status.Running) != 2 || status.Steps != 3 || status.Stopping || status.Since.IsZero() {
+		t.Fatalf("Status = %+v, %v; want 2 of 3 steps running", status, err)
 	}
-	for i, s := range a.Running {
-		if s.Step != i || s.Pid == 0 || s.Since.Before(a.Since) || syscall.Kill(s.Pid, 0) != nil {
+	for i, s := range status.Running {
+		if s.Step != i || s.Pid == 0 || s.Since.Before(status.Since) || syscall.Kill(s.Pid, 0) != nil {
 			t.Errorf("invalid running step: %+v", s)
 		}
 	}
 	if err := supervise.RequestStop(t.Context(), socket, time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	if a, err := supervise.Status(t.Context(), socket); err != nil || !a.Stopping {
-		t.Errorf("Status = %+v, %v; want Stopping", a, err)
+	if status, err := supervise.Status(t.Context(), socket); err != nil || !status.Stopping {
+		t.Errorf("Status = %+v, %v; want Stopping", status, err)
 	}
 	if err := supervise.RequestStop(t.Context(), socket, 0); err != nil { // shorten the grace period
 		t.Fatal(err)
@@ -110,10 +110,10 @@ func TestUntrustedControlSocket(t *testing.T) {
 			_, _ = conn.Write([]byte(resp))
 			_ = conn.Close()
 		}()
-		a, err := supervise.Status(t.Context(), filepath.Join(dir, "other"))
+		status, err := supervise.Status(t.Context(), filepath.Join(dir, "other"))
 		<-served
-		if err == nil && (len(a.Running) != 1 || len(a.Running[0].Name) > 4096) {
-			t.Errorf("response %.20q was accepted as %+v", resp, a)
+		if err == nil && (len(status.Running) != 1 || len(status.Running[0].Name) > 4096) {
+			t.Errorf("response %.20q was accepted as %+v", resp, status)
 		}
 		if err != nil && len(err.Error()) > 1000 {
 			t.Errorf("response %.20q caused an error message of %d bytes", resp, len(err.Error()))

@@ -25,7 +25,7 @@ func (r *run) label(i int) string {
 }
 
 // announce logs the start of a step. An unnamed step's default name is included, because "needs" and approvals use it.
-func (r *run) announce(i int) {
+func (r *run) logStepStart(i int) {
 	name, label := r.task.Steps[i].Name, r.label(i)
 	if label == name {
 		r.log.Printf("step %s (%d of %d)", name, i+1, len(r.task.Steps))

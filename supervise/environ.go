@@ -40,7 +40,7 @@ func lookupEnv(env []string, key string) string {
 
 // mergeEnv merges lists of KEY=VALUE entries. The last value of each key wins.
 func mergeEnv(layers ...[]string) []string {
-	at := make(map[string]int)
+	index := make(map[string]int)
 	var env []string
 	for _, layer := range layers {
 		for _, entry := range layer {
@@ -48,11 +48,11 @@ func mergeEnv(layers ...[]string) []string {
 			if !ok || key == "" || strings.ContainsRune(entry, 0) {
 				continue
 			}
-			if i, seen := at[key]; seen {
+			if i, seen := index[key]; seen {
 				env[i] = entry
 				continue
 			}
-			at[key] = len(env)
+			index[key] = len(env)
 			env = append(env, entry)
 		}
 	}
@@ -63,9 +63,9 @@ func mergeEnv(layers ...[]string) []string {
 // killer. Changes that are not permitted are skipped.
 func lowerPriority(pid, nice, oomScore int) {
 	if nice != 0 {
-		if own, err := syscall.Getpriority(syscall.PRIO_PROCESS, 0); err == nil {
-			own = 20 - own // the system call returns 20 minus the nice value
-			_ = syscall.Setpriority(syscall.PRIO_PROCESS, pid, min(own+nice, 19))
+		if current, err := syscall.Getpriority(syscall.PRIO_PROCESS, 0); err == nil {
+			current = 20 - current // the system call returns 20 minus the nice value
+			_ = syscall.Setpriority(syscall.PRIO_PROCESS, pid, min(current+nice, 19))
 		}
 	}
 	if oomScore != 0 {

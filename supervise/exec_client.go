@@ -23,24 +23,24 @@ var ErrConnectionLost = errors.New("lost the connection to the job")
 // Exec runs req in the job at the other end of conn, and returns the command's exit status. A goroutine may still be
 // reading term.In when it returns. Data from the job is untrusted: Exec only copies it to term.
 func Exec(ctx context.Context, conn io.ReadWriteCloser, req ExecRequest, term Terminal) (status int, err error) {
-	to, from := &frameEncoder{to: conn}, &frameDecoder{in: bufio.NewReader(conn)}
+	enc, dec := &frameEncoder{out: conn}, &frameDecoder{in: bufio.NewReader(conn)}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if err := to.sendJSON(frameExec, req); err != nil {
+	if err := enc.sendJSON(frameExec, req); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrConnectionLost, err)
 	}
-	var typing, resizing sync.WaitGroup // typing is not waited for: a terminal read blocks until a key is pressed
-	typing.Go(func() {
-		if _, err := io.Copy(frameWriter{to, frameStdin}, term.In); err == nil {
-			_ = to.send(frameStdinEOF, nil) // the read loop detects a broken connection
+	var copyingInput, resizing sync.WaitGroup // typing is not waited for: a terminal read blocks until a key is pressed
+	copyingInput.Go(func() {
+		if _, err := io.Copy(frameWriter{enc, frameStdin}, term.In); err == nil {
+			_ = enc.send(frameStdinEOF, nil) // the read loop detects a broken connection
 		}
 	})
 	resizing.Go(func() {
 		for {
 			select {
 			case s := <-term.Sizes:
-				_ = to.sendJSON(frameSize, s)
+				_ = enc.sendJSON(frameSize, s)
 			case <-ctx.Done():
 				return
 			}
@@ -49,7 +49,7 @@ func Exec(ctx context.Context, conn io.ReadWriteCloser, req ExecRequest, term Te
 	defer resizing.Wait()
 	defer cancel()
 	for {
-		kind, payload, err := from.next()
+		kind, payload, err := dec.next()
 		if err != nil {
 			return 0, fmt.Errorf("%w: %w", ErrConnectionLost, err)
 		}

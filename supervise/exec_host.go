@@ -19,8 +19,8 @@ type execHost struct {
 	launcher launcher
 	env      []string                    // common to all steps
 	logf     func(f string, args ...any) // writes a narwhal message to the job log
-	started  func(step, pid int)
-	now      <-chan struct{} // closing it ends all grace periods; may be nil
+	onStart  func(step, pid int)
+	killNow  <-chan struct{} // closing it ends all grace periods; may be nil
 	// installLock serializes package installs, which would otherwise conflict. Receiving its only value takes the
 	// lock. The value says whether the package lists have been refreshed.
 	installLock chan bool

@@ -78,8 +78,8 @@ func ShellMain(ctx context.Context, dir string, environ []string) int {
 // serveExec reads a request from in, runs it, and returns when the command has exited. The caller must then close
 // in, because a goroutine may still be reading from it.
 func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env []string) error {
-	from, to := &frameDecoder{in: bufio.NewReader(in)}, &frameEncoder{to: out}
-	kind, payload, err := from.next()
+	dec, enc := &frameDecoder{in: bufio.NewReader(in)}, &frameEncoder{out: out}
+	kind, payload, err := dec.next()
 	if err != nil {
 		return fmt.Errorf("read exec request: %w", err)
 	}
@@ -89,27 +89,27 @@ func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env
 	}
 	cmd, err := req.command(dir, env)
 	if err != nil {
-		return to.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
+		return enc.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
 	}
-	p := &execSession{cmd: cmd, to: to}
-	if err := p.start(req); err != nil {
-		return to.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
+	session := &execSession{cmd: cmd, enc: enc}
+	if err := session.start(req); err != nil {
+		return enc.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
 	}
 	disconnected := make(chan struct{})
 	var listening sync.WaitGroup // not waited for: it ends when the caller closes in
 	listening.Go(func() {
 		defer close(disconnected)
-		p.readInput(from)
+		session.readInput(dec)
 	})
-	return to.sendJSON(frameExit, execExit{Status: p.wait(ctx, disconnected)})
+	return enc.sendJSON(frameExit, execExit{Status: session.wait(ctx, disconnected)})
 }
 
 // command builds the command to run. No part of the request is interpreted by a shell.
-func (c ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
-	if c.Terminal != "" {
-		env = mergeEnv(env, []string{"TERM=" + c.Terminal})
+func (r ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
+	if r.Terminal != "" {
+		env = mergeEnv(env, []string{"TERM=" + r.Terminal})
 	}
-	argv := c.Command
+	argv := r.Command
 	if len(argv) == 0 {
 		argv = []string{"bash"}
 		if lookPath("bash", env) == "" {
@@ -117,7 +117,7 @@ func (c ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
 		}
 	}
 	path := lookPath(argv[0], env)
-	if path == "" && executable("/bin/"+argv[0]) && len(c.Command) == 0 {
+	if path == "" && executable("/bin/"+argv[0]) && len(r.Command) == 0 {
 		path = "/bin/" + argv[0]
 	}
 	if path == "" {
@@ -130,20 +130,20 @@ func (c ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
 // execSession is a running ExecRequest.
 type execSession struct {
 	cmd      *exec.Cmd
-	to       *frameEncoder
+	enc      *frameEncoder
 	terminal *os.File       // the PTY master; nil if the client has no terminal
 	stdin    io.WriteCloser // the terminal, or a pipe if there is none
 	copying  sync.WaitGroup
 }
 
-func (p *execSession) start(req ExecRequest) error {
+func (s *execSession) start(req ExecRequest) error {
 	if req.Terminal == "" {
-		stdin, err := p.cmd.StdinPipe()
+		stdin, err := s.cmd.StdinPipe()
 		if err != nil {
 			return err
 		}
-		p.stdin, p.cmd.Stdout, p.cmd.Stderr = stdin, frameWriter{p.to, frameStdout}, frameWriter{p.to, frameStderr}
-		return p.cmd.Start()
+		s.stdin, s.cmd.Stdout, s.cmd.Stderr = stdin, frameWriter{s.enc, frameStdout}, frameWriter{s.enc, frameStderr}
+		return s.cmd.Start()
 	}
 	master, slave, err := openPTY()
 	if err != nil {
@@ -151,35 +151,35 @@ func (p *execSession) start(req ExecRequest) error {
 	}
 	defer func() { _ = slave.Close() }()
 	_ = resize(master, req.Size) // the client sends the size again on each change
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = slave, slave, slave
-	p.cmd.SysProcAttr.Setctty = true
-	if err := p.cmd.Start(); err != nil {
+	s.cmd.Stdin, s.cmd.Stdout, s.cmd.Stderr = slave, slave, slave
+	s.cmd.SysProcAttr.Setctty = true
+	if err := s.cmd.Start(); err != nil {
 		_ = master.Close()
 		return err
 	}
-	p.terminal, p.stdin = master, master
-	p.copying.Go(func() { _, _ = io.Copy(frameWriter{p.to, frameStdout}, master) }) // ends with EIO when the slave is closed
+	s.terminal, s.stdin = master, master
+	s.copying.Go(func() { _, _ = io.Copy(frameWriter{s.enc, frameStdout}, master) }) // ends with EIO when the slave is closed
 	return nil
 }
 
 // readInput forwards the client's input until it disconnects.
-func (p *execSession) readInput(from *frameDecoder) {
+func (s *execSession) readInput(dec *frameDecoder) {
 	for {
-		kind, payload, err := from.next()
+		kind, payload, err := dec.next()
 		if err != nil {
 			return
 		}
 		switch kind {
 		case frameStdin:
-			_, _ = p.stdin.Write(payload) // fails only if the command has exited
+			_, _ = s.stdin.Write(payload) // fails only if the command has exited
 		case frameStdinEOF:
-			if p.terminal == nil {
-				_ = p.stdin.Close()
+			if s.terminal == nil {
+				_ = s.stdin.Close()
 			}
 		case frameSize:
-			var s Size
-			if json.Unmarshal(payload, &s) == nil && p.terminal != nil {
-				_ = resize(p.terminal, s)
+			var size Size
+			if json.Unmarshal(payload, &size) == nil && s.terminal != nil {
+				_ = resize(s.terminal, size)
 			}
 		}
 	}
@@ -187,8 +187,8 @@ func (p *execSession) readInput(from *frameDecoder) {
 
 // wait returns the command's exit status, after killing the rest of its session. If the client disconnects first, it
 // sends SIGHUP, and SIGKILL after hangupGrace.
-func (p *execSession) wait(ctx context.Context, disconnected <-chan struct{}) int {
-	pid, exited := p.cmd.Process.Pid, make(chan struct{})
+func (s *execSession) wait(ctx context.Context, disconnected <-chan struct{}) int {
+	pid, exited := s.cmd.Process.Pid, make(chan struct{})
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		select {
@@ -207,16 +207,16 @@ func (p *execSession) wait(ctx context.Context, disconnected <-chan struct{}) in
 			_ = syscall.Kill(-pid, syscall.SIGKILL)
 		}
 	})
-	_ = p.cmd.Wait() // the status is in ProcessState
+	_ = s.cmd.Wait() // the status is in ProcessState
 	close(exited)
 	watch.Wait()
-	_, _ = KillAll(func(req Proc) bool { return req.Session == pid }) // on error, they are killed with the job
-	if p.terminal != nil {
-		_ = p.terminal.SetReadDeadline(time.Now().Add(hangupGrace)) // a process that left the session may hold the slave
-		p.copying.Wait()
-		_ = p.terminal.Close()
+	_, _ = KillAll(func(p Proc) bool { return p.Session == pid }) // on error, they are killed with the job
+	if s.terminal != nil {
+		_ = s.terminal.SetReadDeadline(time.Now().Add(hangupGrace)) // a process that left the session may hold the slave
+		s.copying.Wait()
+		_ = s.terminal.Close()
 	}
-	status := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	status := s.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	if status.Signaled() {
 		return 128 + int(status.Signal())
 	}
@@ -225,13 +225,13 @@ func (p *execSession) wait(ctx context.Context, disconnected <-chan struct{}) in
 
 // frameWriter sends each write as one frame of the given kind.
 type frameWriter struct {
-	to   *frameEncoder
+	enc  *frameEncoder
 	kind byte
 }
 
 // Write implements io.Writer.
 func (w frameWriter) Write(p []byte) (int, error) {
-	if err := w.to.send(w.kind, p); err != nil {
+	if err := w.enc.send(w.kind, p); err != nil {
 		return 0, err
 	}
 	return len(p), nil

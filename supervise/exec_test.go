@@ -13,7 +13,7 @@ import (
 )
 
 // runExec runs a request in dir with in as standard input, and returns its output and exit status.
-func runExec(t *testing.T, c ExecRequest, dir string, in io.Reader) (out, errs string, status int, err error) {
+func runExec(t *testing.T, req ExecRequest, dir string, in io.Reader) (out, errs string, status int, err error) {
 	t.Helper()
 	server, client := net.Pipe()
 	var serving sync.WaitGroup
@@ -24,7 +24,7 @@ func runExec(t *testing.T, c ExecRequest, dir string, in io.Reader) (out, errs s
 		_ = server.Close()
 	})
 	var stdout, stderr bytes.Buffer
-	status, err = Exec(t.Context(), client, c, Terminal{In: in, Out: &stdout, Err: &stderr})
+	status, err = Exec(t.Context(), client, req, Terminal{In: in, Out: &stdout, Err: &stderr})
 	_ = client.Close()
 	serving.Wait()
 	return stdout.String(), stderr.String(), status, err
@@ -48,8 +48,8 @@ func TestExec(t *testing.T) {
 
 // TestExecWithTerminal checks that the shell gets a terminal that follows the size of the client's.
 func TestExecWithTerminal(t *testing.T) {
-	typed, keys := io.Pipe()
-	defer func() { _ = keys.Close() }()
+	stdin, keyboard := io.Pipe()
+	defer func() { _ = keyboard.Close() }()
 	sizes, first := make(chan Size), make(chan struct{})
 	var stdout bytes.Buffer
 	out := writerFunc(func(p []byte) (int, error) {
@@ -68,16 +68,16 @@ func TestExecWithTerminal(t *testing.T) {
 		}
 	})
 	wg.Go(func() {
-		_, _ = io.WriteString(keys, "test -t 0 && echo size $(stty size) $TERM\n")
+		_, _ = io.WriteString(keyboard, "test -t 0 && echo size $(stty size) $TERM\n")
 		select {
 		case <-first:
 			sizes <- Size{Rows: 30, Columns: 99}
 		case <-t.Context().Done():
 		}
-		_, _ = io.WriteString(keys, "until test \"$(stty size)\" = '30 99'; do :; done; exit 3\n")
+		_, _ = io.WriteString(keyboard, "until test \"$(stty size)\" = '30 99'; do :; done; exit 3\n")
 	})
-	c := ExecRequest{Terminal: "xterm", Size: Size{Rows: 21, Columns: 77}, Command: []string{"sh"}}
-	status, err := Exec(t.Context(), client, c, Terminal{In: typed, Out: out, Err: out, Sizes: sizes})
+	req := ExecRequest{Terminal: "xterm", Size: Size{Rows: 21, Columns: 77}, Command: []string{"sh"}}
+	status, err := Exec(t.Context(), client, req, Terminal{In: stdin, Out: out, Err: out, Sizes: sizes})
 	wg.Wait()
 	if status != 3 || err != nil {
 		t.Errorf("output %q, status %d, error %v; want status 3", stdout.String(), status, err)
@@ -95,16 +95,16 @@ func TestExecDisconnect(t *testing.T) {
 		done <- serveExec(t.Context(), server, server, dir, []string{"PATH=" + os.Getenv("PATH"), "MARK=" + dir})
 	})
 	ctx, disconnect := context.WithCancel(t.Context())
-	typed, keys := io.Pipe()
-	defer func() { _ = keys.Close() }()
-	seen := writerFunc(func(p []byte) (int, error) {
+	stdin, keyboard := io.Pipe()
+	defer func() { _ = keyboard.Close() }()
+	out := writerFunc(func(p []byte) (int, error) {
 		if bytes.Contains(p, []byte("ready")) {
 			disconnect()
 		}
 		return len(p), nil
 	})
-	c := ExecRequest{Terminal: "xterm", Command: []string{"sh", "-c", "trap '' HUP; sleep 1000 & echo ready; sleep 1000"}}
-	if _, err := Exec(ctx, client, c, Terminal{In: typed, Out: seen, Err: seen}); !errors.Is(err, ErrConnectionLost) {
+	req := ExecRequest{Terminal: "xterm", Command: []string{"sh", "-c", "trap '' HUP; sleep 1000 & echo ready; sleep 1000"}}
+	if _, err := Exec(ctx, client, req, Terminal{In: stdin, Out: out, Err: out}); !errors.Is(err, ErrConnectionLost) {
 		t.Errorf("error = %v, want ErrConnectionLost", err)
 	}
 	if err := <-done; err == nil {

@@ -55,21 +55,21 @@ type stepResponse struct {
 // frameEncoder writes frames. It is safe for concurrent use.
 type frameEncoder struct {
 	mu  sync.Mutex
-	to  io.Writer
+	out io.Writer
 	buf []byte
 }
 
-func (w *frameEncoder) send(kind byte, payload []byte) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.buf = append(w.buf[:0], kind)
-	w.buf = binary.BigEndian.AppendUint32(w.buf, uint32(len(payload)))
-	w.buf = append(w.buf, payload...)
-	_, err := w.to.Write(w.buf)
+func (e *frameEncoder) send(kind byte, payload []byte) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.buf = append(e.buf[:0], kind)
+	e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(len(payload)))
+	e.buf = append(e.buf, payload...)
+	_, err := e.out.Write(e.buf)
 	return err
 }
 
-func (w *frameEncoder) sendJSON(kind byte, v any) error {
+func (e *frameEncoder) sendJSON(kind byte, v any) error {
 	payload, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func (w *frameEncoder) sendJSON(kind byte, v any) error {
 	if len(payload) > maxFrame {
 		return fmt.Errorf("frame of %d bytes exceeds the limit of %d", len(payload), maxFrame)
 	}
-	return w.send(kind, payload)
+	return e.send(kind, payload)
 }
 
 // frameDecoder reads the frames that a frameEncoder writes.
@@ -87,21 +87,21 @@ type frameDecoder struct {
 }
 
 // next returns the next frame. The payload is valid until the next call.
-func (f *frameDecoder) next() (kind byte, payload []byte, err error) {
+func (d *frameDecoder) next() (kind byte, payload []byte, err error) {
 	var head [5]byte
-	if _, err := io.ReadFull(f.in, head[:]); err != nil {
+	if _, err := io.ReadFull(d.in, head[:]); err != nil {
 		return 0, nil, err
 	}
 	n := binary.BigEndian.Uint32(head[1:])
 	if n > maxFrame {
 		return 0, nil, fmt.Errorf("frame of %d bytes is too large", n)
 	}
-	if uint32(cap(f.buf)) < n {
-		f.buf = make([]byte, n)
+	if uint32(cap(d.buf)) < n {
+		d.buf = make([]byte, n)
 	}
-	f.buf = f.buf[:n]
-	_, err = io.ReadFull(f.in, f.buf)
-	return head[0], f.buf, err
+	d.buf = d.buf[:n]
+	_, err = io.ReadFull(d.in, d.buf)
+	return head[0], d.buf, err
 }
 
 // frameSink is a sink that sends a step's output as frames.

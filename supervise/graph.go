@@ -64,17 +64,17 @@ func (g *graph) dependencyFailed(i int) bool {
 
 // allDependencies reports whether holds is true for every dependency of step i. For a sequential step it checks the
 // nearest step first, because that one ends last.
-func (g *graph) allDependencies(i int, holds func(stepState) bool) bool {
+func (g *graph) allDependencies(i int, cond func(stepState) bool) bool {
 	if !g.steps[i].Parallel {
 		for k := i - 1; k >= 0; k-- {
-			if !holds(g.states[k]) {
+			if !cond(g.states[k]) {
 				return false
 			}
 		}
 		return true
 	}
 	for _, k := range g.steps[i].Needs {
-		if k >= 0 && k < i && !holds(g.states[k]) {
+		if k >= 0 && k < i && !cond(g.states[k]) {
 			return false
 		}
 	}

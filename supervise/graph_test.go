@@ -11,13 +11,13 @@ import (
 
 // TestGraph runs random jobs, and compares each decision with a model that uses the step's transitive dependencies.
 func TestGraph(t *testing.T) {
-	ons := []pipeline.RunOn{pipeline.OnSuccess, pipeline.OnSuccess, pipeline.OnFailure, pipeline.Always}
+	conditions := []pipeline.RunOn{pipeline.OnSuccess, pipeline.OnSuccess, pipeline.OnFailure, pipeline.Always}
 	for seed := range uint64(2000) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		steps := make([]Step, 1+r.IntN(12))
 		fails := make([]bool, len(steps))
 		for i := range steps {
-			steps[i].On = ons[r.IntN(len(ons))]
+			steps[i].On = conditions[r.IntN(len(conditions))]
 			steps[i].AllowFailure = r.IntN(4) == 0
 			fails[i] = r.IntN(4) == 0
 			if r.IntN(8) == 0 {

@@ -132,7 +132,7 @@ func ReadJournal(path string) ([]Record, error) {
 // recordBuffer keeps the first maxRecords records of a journal, and at least the last maxRecords.
 type recordBuffer struct{ first, last []Record }
 
-func (s *recordBuffer) read(from io.Reader) error {
+func (b *recordBuffer) read(from io.Reader) error {
 	in := bufio.NewReader(from)
 	for {
 		line, err := in.ReadBytes('\n')
@@ -145,13 +145,13 @@ func (s *recordBuffer) read(from io.Reader) error {
 		var r Record
 		switch {
 		case json.Unmarshal(bytes.TrimSpace(line), &r) != nil || !r.sanitize():
-		case len(s.first) < maxRecords:
-			s.first = append(s.first, r)
+		case len(b.first) < maxRecords:
+			b.first = append(b.first, r)
 		default:
-			if len(s.last) == 2*maxRecords {
-				s.last = slices.Clone(s.last[maxRecords:])
+			if len(b.last) == 2*maxRecords {
+				b.last = slices.Clone(b.last[maxRecords:])
 			}
-			s.last = append(s.last, r)
+			b.last = append(b.last, r)
 		}
 	}
 }
@@ -175,8 +175,8 @@ func CompactJournal(path string) error {
 		}
 		text.Write(append(line, '\n'))
 	}
-	short := path + ".short"
-	if err := errors.Join(os.WriteFile(short, text.Bytes(), 0o666), os.Rename(short, path)); err != nil {
+	tmp := path + ".short"
+	if err := errors.Join(os.WriteFile(tmp, text.Bytes(), 0o666), os.Rename(tmp, path)); err != nil {
 		return fmt.Errorf("compact journal: %w", err)
 	}
 	return nil
@@ -235,7 +235,7 @@ func (r *Record) sanitize() bool {
 func sanitizeOutcome(o *fsm.Outcome) bool {
 	// A job that runs steps must not add jobs to the build or choose which blobs belong to it.
 	o.Plan, o.Packed, o.Artifacts, o.Tests = nil, nil, nil, nil
-	o.Message = clip(o.Message)
+	o.Message = truncateText(o.Message)
 	o.PeakMemory, o.CPUTime = max(o.PeakMemory, 0), max(o.CPUTime, 0)
 	if len(o.Steps) > maxSteps {
 		return false
@@ -265,13 +265,13 @@ var validCauses = []fsm.Cause{"", fsm.CauseFailure, fsm.CauseTimeout, fsm.CauseO
 	fsm.CauseConfig, fsm.CauseRejected, fsm.CauseNodeLost}
 
 func sanitizeStep(s *fsm.StepResult) bool {
-	s.Name, s.Title = clip(s.Name), clip(s.Title)
+	s.Name, s.Title = truncateText(s.Name), truncateText(s.Title)
 	s.PeakMemory, s.CPUTime, s.Tries = max(s.PeakMemory, 0), max(s.CPUTime, 0), max(s.Tries, 0)
 	noImage := s.Status == fsm.Errored && s.Cause == fsm.CauseImagePull // valid for a step only: a job with this cause has no journal
 	return s.Status == fsm.Skipped && s.Cause == "" || noImage || validResult(s.Status, s.Cause)
 }
 
-func clip(text string) string {
+func truncateText(text string) string {
 	if len(text) > maxMessage {
 		text = text[:maxMessage]
 	}

@@ -28,7 +28,7 @@ type ownership struct {
 const mixedOwners = -1
 
 // takeWorkspace gives the checkout to the job's user. The supervisor must still be root.
-func (r *run) takeWorkspace(job user) error {
+func (r *run) initOwnership(job user) error {
 	o := &ownership{
 		apply: newChowner(r.task.Dir).apply, printf: r.log.Printf,
 		job: job, uids: []int{job.UID}, running: make(map[int]int),
@@ -46,22 +46,22 @@ func (r *run) takeWorkspace(job user) error {
 }
 
 // lendWorkspace makes the workspace writable for the user of step i, until done is called.
-func (r *run) lendWorkspace(i int) (done func()) {
+func (r *run) acquireWorkspace(i int) (done func()) {
 	if r.ownership == nil {
 		return func() {}
 	}
 	u := r.ownership.job
-	if satellite := r.stepContainers.runners[i]; satellite != nil {
-		peer, err := peercred.Of(satellite.conn)
+	if runner := r.stepContainers.runners[i]; runner != nil {
+		peer, err := peercred.Of(runner.conn)
 		if err != nil {
 			return func() {} // the connection is closed, which fails the step
 		}
 		u = user{UID: int(peer.Uid), GID: int(peer.Gid)}
 	}
-	return r.ownership.lend(u)
+	return r.ownership.acquire(u)
 }
 
-func (o *ownership) lend(u user) (done func()) {
+func (o *ownership) acquire(u user) (done func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !slices.Contains(o.uids, u.UID) {
@@ -74,7 +74,7 @@ func (o *ownership) lend(u user) (done func()) {
 			o.printf("steps of different users are running at the same time; " +
 				"the workspace is temporarily writable for all users")
 		}
-		o.share(o.uids)
+		o.makeShared(o.uids)
 	case o.owner != u.UID:
 		o.transfer(u, o.uids)
 	}
@@ -110,12 +110,12 @@ func (o *ownership) transfer(to user, from []int) {
 	o.owner, o.shared = to.UID, false
 	if err != nil {
 		o.printf("cannot give the workspace to user %d, making it writable for all users: %v", to.UID, err)
-		o.share(nil)
+		o.makeShared(nil)
 		o.owner = to.UID // do not try again for the same user
 	}
 }
 
-func (o *ownership) share(from []int) {
+func (o *ownership) makeShared(from []int) {
 	if err := o.apply(chownRequest{From: from}); err != nil {
 		o.printf("cannot make the workspace writable for all users: %v", err)
 	}

@@ -47,9 +47,9 @@ func (h *execHost) install(ctx context.Context, i int, step *Step, env []string,
 			"so install them on the host or run the job in a container",
 			names, h.task.where()), false
 	}
-	for _, in := range installers {
-		if path := lookPath(in.name, env); path != "" {
-			res = h.installWith(ctx, i, in, path, missing, env, out)
+	for _, pm := range installers {
+		if path := lookPath(pm.name, env); path != "" {
+			res = h.installWith(ctx, i, pm, path, missing, env, out)
 			return res.usage, res, passed(res)
 		}
 	}
@@ -68,7 +68,7 @@ func missingCommands(names, env []string) (list []string) {
 	return list
 }
 
-func (h *execHost) installWith(ctx context.Context, i int, in installer, path string, names, env []string, out *output) (res exitResult) {
+func (h *execHost) installWith(ctx context.Context, i int, pm installer, path string, names, env []string, out *output) (res exitResult) {
 	var refreshed bool
 	select {
 	case refreshed = <-h.installLock:
@@ -76,11 +76,11 @@ func (h *execHost) installWith(ctx context.Context, i int, in installer, path st
 	case <-ctx.Done():
 		return stoppedResult(ctx)
 	}
-	h.logf("installing %s with %s", strings.Join(names, ", "), in.name)
+	h.logf("installing %s with %s", strings.Join(names, ", "), pm.name)
 	env = mergeEnv([]string{"DEBIAN_FRONTEND=noninteractive"}, env)
-	commands := [][]string{append(append([]string{path}, in.install...), names...)}
-	if in.refresh != nil && !refreshed {
-		commands = append([][]string{append([]string{path}, in.refresh...)}, commands...)
+	commands := [][]string{append(append([]string{path}, pm.install...), names...)}
+	if pm.refresh != nil && !refreshed {
+		commands = append([][]string{append([]string{path}, pm.refresh...)}, commands...)
 	}
 	var used usage
 	for _, argv := range commands {
@@ -88,7 +88,7 @@ func (h *execHost) installWith(ctx context.Context, i int, in installer, path st
 		used.add(res.usage)
 		if res.usage = used; !passed(res) {
 			if res.cause == fsm.CauseFailure {
-				res.message = fmt.Sprintf("%s could not install %s: %s", in.name, strings.Join(names, ", "), res.message)
+				res.message = fmt.Sprintf("%s could not install %s: %s", pm.name, strings.Join(names, ", "), res.message)
 			}
 			return res
 		}

@@ -77,7 +77,7 @@ func (p Proc) Environ() []string {
 
 // Kill sends SIGKILL to the process, unless its PID has been reused.
 func (p Proc) Kill() {
-	if now, ok := readProc(p.Pid); ok && now.Start == p.Start {
+	if current, ok := readProc(p.Pid); ok && current.Start == p.Start {
 		_ = syscall.Kill(p.Pid, syscall.SIGKILL)
 	}
 }

@@ -43,11 +43,11 @@ func withFD(f *os.File, do func(fd int) error) error {
 	if err != nil {
 		return err
 	}
-	var failed error
-	if err := conn.Control(func(fd uintptr) { failed = do(int(fd)) }); err != nil {
+	var doErr error
+	if err := conn.Control(func(fd uintptr) { doErr = do(int(fd)) }); err != nil {
 		return err
 	}
-	return failed
+	return doErr
 }
 
 func resize(f *os.File, s Size) error {

@@ -49,7 +49,7 @@ func Run(ctx context.Context, task Task, logPath, journalPath string) (fsm.Outco
 }
 
 // supervise implements Run with the given launcher. The task's environment overrides baseEnv.
-func supervise(ctx context.Context, task Task, p launcher, baseEnv []string, logPath, journalPath string) (o fsm.Outcome, err error) {
+func supervise(ctx context.Context, task Task, l launcher, baseEnv []string, logPath, journalPath string) (o fsm.Outcome, err error) {
 	journal, err := OpenJournal(journalPath)
 	if err != nil {
 		return o, err
@@ -62,13 +62,13 @@ func supervise(ctx context.Context, task Task, p launcher, baseEnv []string, log
 	if task.Desk == nil {
 		task.Desk = NewApprovals()
 	}
-	r := newRun(&task, p, log, journal)
+	r := newRun(&task, l, log, journal)
 	r.dir = filepath.Dir(journalPath)
 	r.host.env = mergeEnv(baseEnv, task.Env)
 	log.Mask(r.mask)
 	ctx, r.stopper = newStopper(ctx)
 	defer r.stopper.close()
-	r.host.now = r.stopper.now
+	r.host.killNow = r.stopper.killNow
 	stopWatching := r.watchLease(ctx)
 	res := r.runJob(r.recordInterrupt(ctx))
 	if r.host.inContainer() {
@@ -98,7 +98,7 @@ func (r *run) recordInterrupt(ctx context.Context) context.Context {
 	return ctx
 }
 
-func newRun(task *Task, p launcher, log *joblog.Writer, journal *Journal) *run {
+func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 	values := make([]string, 0, len(task.SecretValues))
 	for _, value := range task.SecretValues {
 		values = append(values, value)
@@ -108,7 +108,7 @@ func newRun(task *Task, p launcher, log *joblog.Writer, journal *Journal) *run {
 		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
 	}
 	r.hasSecrets = slices.ContainsFunc(task.Steps, func(s Step) bool { return len(s.Secrets) > 0 })
-	r.host = &execHost{task: task, launcher: p, logf: log.Printf, started: r.recordProcess,
+	r.host = &execHost{task: task, launcher: l, logf: log.Printf, onStart: r.recordProcess,
 		installLock: newInstallLock(), oom: newOOMTracker()}
 	return r
 }
@@ -167,13 +167,13 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 
 // runSteps runs the steps. The job's result is that of the first step that fails without allow_failure.
 func (r *run) runSteps(ctx context.Context) exitResult {
-	type ended struct {
+	type stepEnd struct {
 		runStep int
 		end     exitResult
 	}
 	var (
 		graph     = newGraph(r.task.Steps)
-		ends      = make(chan ended)
+		results   = make(chan stepEnd)
 		workers   sync.WaitGroup
 		running   int
 		jobResult = exitResult{status: fsm.Passed}
@@ -187,7 +187,7 @@ func (r *run) runSteps(ctx context.Context) exitResult {
 				r.skipStep(i)
 			}
 			for _, i := range start {
-				workers.Go(func() { ends <- ended{i, r.runStep(ctx, i)} })
+				workers.Go(func() { results <- stepEnd{i, r.runStep(ctx, i)} })
 			}
 			running += len(start)
 			reached += len(start) + len(skip)
@@ -195,7 +195,7 @@ func (r *run) runSteps(ctx context.Context) exitResult {
 		if running == 0 {
 			break
 		}
-		e := <-ends
+		e := <-results
 		running--
 		failed := !passed(e.end) && !e.end.allowed
 		graph.end(e.runStep, failed)

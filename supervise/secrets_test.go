@@ -22,14 +22,14 @@ func (j *job) runMain(cred *syscall.Credential) (code int, printed string) {
 	if err := supervise.WriteSpec(j.dir, j.task); err != nil {
 		j.t.Fatal(err)
 	}
-	slave := os.Args[0]
+	binary := os.Args[0]
 	if cred != nil { // other users may not be able to read the test binary
-		data, err := os.ReadFile(slave)
+		data, err := os.ReadFile(binary)
 		if err != nil {
 			j.t.Fatal(err)
 		}
-		slave = filepath.Join(j.dir, "narwhal")
-		if err := os.WriteFile(slave, data, 0o755); err != nil {
+		binary = filepath.Join(j.dir, "narwhal")
+		if err := os.WriteFile(binary, data, 0o755); err != nil {
 			j.t.Fatal(err)
 		}
 		for _, dir := range []string{j.dir, filepath.Dir(j.dir)} {
@@ -38,7 +38,7 @@ func (j *job) runMain(cred *syscall.Credential) (code int, printed string) {
 			}
 		}
 	}
-	child := exec.CommandContext(j.t.Context(), slave)
+	child := exec.CommandContext(j.t.Context(), binary)
 	child.Env = append(os.Environ(), mainEnv+"="+j.dir)
 	child.SysProcAttr = &syscall.SysProcAttr{Credential: cred}
 	out, err := child.CombinedOutput()

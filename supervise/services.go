@@ -18,15 +18,15 @@ func (r *run) awaitServices(ctx context.Context) error {
 		return nil
 	}
 	errs := make([]error, len(r.task.Services))
-	var dialling sync.WaitGroup
+	var dialing sync.WaitGroup
 	for i, s := range r.task.Services {
-		dialling.Go(func() {
+		dialing.Go(func() {
 			if errs[i] = s.await(ctx); errs[i] == nil {
 				r.log.Printf("service %s accepts connections on port %d", s.Name, s.Port)
 			}
 		})
 	}
-	dialling.Wait()
+	dialing.Wait()
 	return errors.Join(errs...)
 }
 
@@ -38,7 +38,7 @@ func (s Service) await(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var last error
+	var lastErr error
 	for {
 		dialer := net.Dialer{Timeout: 5 * time.Second}
 		conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(s.Name, strconv.Itoa(s.Port)))
@@ -46,11 +46,11 @@ func (s Service) await(ctx context.Context) error {
 			_ = conn.Close()
 			return nil
 		}
-		if slow := net.Error(nil); last == nil || !errors.As(err, &slow) || !slow.Timeout() {
-			last = err // prefer an error that is more specific than a timeout
+		if netErr := net.Error(nil); lastErr == nil || !errors.As(err, &netErr) || !netErr.Timeout() {
+			lastErr = err // prefer an error that is more specific than a timeout
 		}
 		if !backoff.Sleep(ctx, 50*time.Millisecond) {
-			return fmt.Errorf("service %s did not accept connections on port %d within %s: %w", s.Name, s.Port, timeout, last)
+			return fmt.Errorf("service %s did not accept connections on port %d within %s: %w", s.Name, s.Port, timeout, lastErr)
 		}
 	}
 }

@@ -22,8 +22,8 @@ func listen(dir, name string) (net.Listener, func(), error) {
 	}
 	path := filepath.Join(dir, name)
 	_ = os.Remove(path) // left by a supervisor that was killed
-	short := filepath.Join("/proc/self/fd", strconv.Itoa(int(dirFile.Fd())), name)
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
+	shortPath := filepath.Join("/proc/self/fd", strconv.Itoa(int(dirFile.Fd())), name)
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: shortPath, Net: "unix"})
 	if err != nil {
 		_ = dirFile.Close()
 		return nil, nil, fmt.Errorf("create socket %s: %w", name, errors.Unwrap(err))

@@ -18,18 +18,18 @@ type stepRunner interface {
 
 // localStepRunner runs a step in this container or on this host.
 type localStepRunner struct {
-	r   *run
+	run *run
 	out *output
 }
 
-func (h localStepRunner) runOnce(ctx context.Context, i int, step *Step, secrets []string) exitResult {
-	return h.r.host.runOnce(ctx, i, step, secrets, h.out)
+func (l localStepRunner) runOnce(ctx context.Context, i int, step *Step, secrets []string) exitResult {
+	return l.run.host.runOnce(ctx, i, step, secrets, l.out)
 }
 
 // close keeps reading the output of the step's background processes, if any, until the job ends.
-func (h localStepRunner) close() {
-	if !h.out.finish() {
-		h.r.copyInBackground(h.out)
+func (l localStepRunner) close() {
+	if !l.out.finish() {
+		l.run.copyInBackground(l.out)
 	}
 }
 
@@ -52,7 +52,7 @@ func (r *run) runStep(ctx context.Context, i int) exitResult {
 	result := r.newResult(i)
 	result.StartedAt = time.Now().UTC()
 	if passed(res) {
-		r.announce(i)
+		r.logStepStart(i)
 		r.markRunning(i, result.StartedAt)
 		if err := r.journal.Append(Record{Kind: RecordStart, Step: i}); err != nil {
 			res = internalError("%v", err) // without the record, the step could run twice after a crash
@@ -93,7 +93,7 @@ func (r *run) runWithRetries(ctx context.Context, i int, step *Step) (res exitRe
 		return internalError("%v", err), 0
 	}
 	defer runner.close()
-	defer r.lendWorkspace(i)()
+	defer r.acquireWorkspace(i)()
 	secrets := r.secretEnv(step)
 	var used usage
 	for {
@@ -161,17 +161,17 @@ func (r *run) markFinished(i int) {
 func (r *run) setPid(i, pid int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if at, ok := r.running[i]; ok {
-		at.Pid = pid
-		r.running[i] = at
+	if step, ok := r.running[i]; ok {
+		step.Pid = pid
+		r.running[i] = step
 	}
 }
 
 // recordProcess writes a step's session leader to the journal.
 func (r *run) recordProcess(i, pid int) {
 	r.setPid(i, pid)
-	if self, ok := readProc(pid); ok {
-		record := Record{Kind: RecordProcess, Step: i, Pid: pid, Start: self.Start}
+	if proc, ok := readProc(pid); ok {
+		record := Record{Kind: RecordProcess, Step: i, Pid: pid, Start: proc.Start}
 		if !r.host.inContainer() { // a container's PIDs are meaningless on the host
 			record.Boot = bootID()
 		}

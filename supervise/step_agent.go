@@ -109,17 +109,17 @@ type stepConn struct {
 // activeRequest is a request together with the means to cancel it.
 type activeRequest struct {
 	stepRequest
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	now    chan struct{}
-	once   *sync.Once
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	killNow chan struct{}
+	once    *sync.Once
 }
 
 // serve runs the connection's requests one at a time. When the connection ends, it kills the processes that they
 // started.
 func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
-	c := &stepConn{enc: &frameEncoder{to: conn}, requests: make(chan activeRequest, 1),
+	c := &stepConn{enc: &frameEncoder{out: conn}, requests: make(chan activeRequest, 1),
 		disconnected: make(chan struct{}), done: make(chan struct{})}
 	var listening sync.WaitGroup
 	listening.Go(func() { c.readRequests(ctx, conn) })
@@ -134,9 +134,9 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	}
 	var hosts []*execHost
 	for req := range c.requests {
-		s := a.newHost(c, &req)
-		hosts = append(hosts, s)
-		res := s.runOnce(req.ctx, req.Index, &req.Step, req.Secrets, out)
+		host := a.newHost(c, &req)
+		hosts = append(hosts, host)
+		res := host.runOnce(req.ctx, req.Index, &req.Step, req.Secrets, out)
 		req.cancel(nil)
 		resp := stepResponse{
 			Status: res.status, Cause: res.cause, Exit: res.exitCode, Message: res.message, Command: res.command,
@@ -158,8 +158,8 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	if !closed && ctx.Err() == nil {
 		out.drain(time.Now().Add(defaultOutputGrace))
 	}
-	for _, s := range hosts {
-		s.killSessions()
+	for _, host := range hosts {
+		host.killSessions()
 	}
 	if !closed {
 		out.drain(time.Now().Add(drainTimeout))
@@ -188,10 +188,10 @@ func (c *stepConn) copyUntilDisconnect(ctx context.Context, out *output) {
 
 func (a *stepAgent) newHost(c *stepConn, req *activeRequest) *execHost {
 	return &execHost{
-		task: &req.Task, launcher: a.launcher, env: mergeEnv(a.environ, req.Task.Env), now: req.now,
+		task: &req.Task, launcher: a.launcher, env: mergeEnv(a.environ, req.Task.Env), killNow: req.killNow,
 		installLock: a.installLock, oom: a.oom,
 		logf:    func(f string, args ...any) { _ = c.enc.send(frameLog, fmt.Appendf(nil, f, args...)) },
-		started: func(_, pid int) { _ = c.enc.sendJSON(framePid, pid) },
+		onStart: func(_, pid int) { _ = c.enc.sendJSON(framePid, pid) },
 	}
 }
 
@@ -219,7 +219,7 @@ func (c *stepConn) readRequests(ctx context.Context, conn net.Conn) {
 		}
 		switch {
 		case kind == frameRun && !closed:
-			req := activeRequest{now: make(chan struct{}), once: new(sync.Once)}
+			req := activeRequest{killNow: make(chan struct{}), once: new(sync.Once)}
 			if json.Unmarshal(payload, &req.stepRequest) != nil {
 				return
 			}
@@ -251,7 +251,7 @@ func (c *stepConn) stop(grace time.Duration) {
 	if req := c.current; req != nil {
 		req.cancel(&Stop{Grace: grace})
 		if grace <= 0 {
-			req.once.Do(func() { close(req.now) })
+			req.once.Do(func() { close(req.killNow) })
 		}
 	}
 }

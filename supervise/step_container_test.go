@@ -158,8 +158,8 @@ const sleepingStep = "echo $$ > shell; echo $PPID; sleep 600"
 // runAndKillContainer runs a job whose first step is sleepingStep. During that step it kills the step container and
 // its processes, as the death of a real container would.
 func (j *job) runAndKillContainer(child *exec.Cmd) fsm.Outcome {
-	var dying sync.WaitGroup
-	dying.Go(func() {
+	var killing sync.WaitGroup
+	killing.Go(func() {
 		j.waitForLine(j.t.Context(), strconv.Itoa(child.Process.Pid))
 		_ = child.Process.Kill()
 		text, err := os.ReadFile(filepath.Join(j.dir, "shell"))
@@ -176,7 +176,7 @@ func (j *job) runAndKillContainer(child *exec.Cmd) fsm.Outcome {
 		}
 	})
 	o := j.run(j.t.Context())
-	dying.Wait()
+	killing.Wait()
 	return o
 }
 

@@ -27,7 +27,7 @@ const (
 // stepContainers holds the runners of the steps that run in other containers. All connections are made before the
 // first step starts, so no step can have replaced a step container's socket.
 type stepContainers struct {
-	r       *run
+	run     *run
 	timeout time.Duration
 	runners map[int]*remoteStepRunner // by step index
 
@@ -36,7 +36,7 @@ type stepContainers struct {
 }
 
 func newStepContainers(r *run) *stepContainers {
-	return &stepContainers{r: r, timeout: stepContainerTimeout,
+	return &stepContainers{run: r, timeout: stepContainerTimeout,
 		runners: make(map[int]*remoteStepRunner), peaks: make(map[string]int64)}
 }
 
@@ -44,8 +44,8 @@ func newStepContainers(r *run) *stepContainers {
 func (s *stepContainers) connect(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	for i := range s.r.task.Steps {
-		step := &s.r.task.Steps[i]
+	for i := range s.run.task.Steps {
+		step := &s.run.task.Steps[i]
 		if step.Satellite == "" || step.Missing != nil {
 			continue
 		}
@@ -53,19 +53,19 @@ func (s *stepContainers) connect(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		d := &remoteStepRunner{s: s, i: i, name: step.Satellite, conn: conn, enc: &frameEncoder{to: conn},
-			responses: make(chan stepResponse, 1), disconnected: make(chan struct{}), stream: s.r.log.Stream(i)}
-		s.runners[i] = d
-		s.r.background.Go(d.read)
+		runner := &remoteStepRunner{containers: s, index: i, name: step.Satellite, conn: conn, enc: &frameEncoder{out: conn},
+			responses: make(chan stepResponse, 1), disconnected: make(chan struct{}), stream: s.run.log.Stream(i)}
+		s.runners[i] = runner
+		s.run.background.Go(runner.read)
 	}
 	return nil
 }
 
 func (s *stepContainers) dial(ctx context.Context, step *Step) (net.Conn, error) {
-	if s.r.task.SocketDir == "" {
+	if s.run.task.SocketDir == "" {
 		return nil, fmt.Errorf("step %s needs its own container, but this job does not run in containers", step.Name)
 	}
-	path := filepath.Join(s.r.task.SocketDir, filepath.Base(stepContainerSocket(step.Satellite)))
+	path := filepath.Join(s.run.task.SocketDir, filepath.Base(stepContainerSocket(step.Satellite)))
 	for {
 		conn, err := dial(ctx, path)
 		if err == nil {
@@ -78,8 +78,8 @@ func (s *stepContainers) dial(ctx context.Context, step *Step) (net.Conn, error)
 }
 
 func (s *stepContainers) runner(i int) (stepRunner, error) {
-	if d := s.runners[i]; d != nil {
-		return d, nil
+	if runner := s.runners[i]; runner != nil {
+		return runner, nil
 	}
 	return nil, errors.New("no connection to the step's container")
 }
@@ -87,9 +87,9 @@ func (s *stepContainers) runner(i int) (stepRunner, error) {
 // disconnect closes the write side of all connections, which makes the step containers kill their background
 // processes. They get a moment to send the remaining output.
 func (s *stepContainers) disconnect() {
-	for _, d := range s.runners {
-		_ = d.conn.SetReadDeadline(time.Now().Add(2 * drainTimeout))
-		if c, ok := d.conn.(interface{ CloseWrite() error }); ok {
+	for _, runner := range s.runners {
+		_ = runner.conn.SetReadDeadline(time.Now().Add(2 * drainTimeout))
+		if c, ok := runner.conn.(interface{ CloseWrite() error }); ok {
 			_ = c.CloseWrite()
 		}
 	}
@@ -107,8 +107,8 @@ func (s *stepContainers) peak() (sum int64) {
 
 // remoteStepRunner runs a step in a step container.
 type remoteStepRunner struct {
-	s            *stepContainers
-	i            int
+	containers   *stepContainers
+	index        int
 	name         string
 	conn         net.Conn
 	enc          *frameEncoder
@@ -117,28 +117,28 @@ type remoteStepRunner struct {
 	stream       *joblog.Stream
 }
 
-func (d *remoteStepRunner) close() { _ = d.enc.send(frameClose, nil) }
+func (r *remoteStepRunner) close() { _ = r.enc.send(frameClose, nil) }
 
-func (d *remoteStepRunner) runOnce(ctx context.Context, i int, step *Step, secrets []string) exitResult {
+func (r *remoteStepRunner) runOnce(ctx context.Context, i int, step *Step, secrets []string) exitResult {
 	ctx, cancel := withTimeout(ctx, step.Timeout, errStepTimeout)
 	defer cancel()
-	if err := d.enc.sendJSON(frameRun, d.newRequest(i, step, secrets)); err != nil {
+	if err := r.enc.sendJSON(frameRun, r.newRequest(i, step, secrets)); err != nil {
 		return internalError("cannot send the step to its container: %v", err)
 	}
 	select {
-	case resp := <-d.responses:
-		return d.result(ctx, resp)
-	case <-d.disconnected:
-		return d.lostResult()
+	case resp := <-r.responses:
+		return r.result(ctx, resp)
+	case <-r.disconnected:
+		return r.lostResult()
 	case <-ctx.Done():
 	}
-	return d.stop(ctx)
+	return r.stop(ctx)
 }
 
-func (d *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepRequest {
-	t, s := d.s.r.task, *step
-	s.Timeout = 0 // enforced by this side
-	req := stepRequest{Index: i, Step: s, Secrets: secrets, Task: Task{
+func (r *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepRequest {
+	t, stepCopy := r.containers.run.task, *step
+	stepCopy.Timeout = 0 // enforced by this side
+	req := stepRequest{Index: i, Step: stepCopy, Secrets: secrets, Task: Task{
 		Dir: t.Dir, Env: t.Env, Grace: t.Grace, Shell: t.Shell, Where: t.Where, Install: t.Install,
 		Nice: t.Nice, OOMScore: t.OOMScore, MemoryLimit: t.MemoryLimit, MemoryBytes: t.MemoryBytes,
 	}}
@@ -149,36 +149,36 @@ func (d *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepR
 }
 
 // stop asks the step container to stop the step, and waits for the response until shortly after the grace period.
-func (d *remoteStepRunner) stop(ctx context.Context) exitResult {
-	stop := d.s.r.task.stopCause(ctx)
-	_ = d.enc.sendJSON(frameStop, stop.Grace)
+func (r *remoteStepRunner) stop(ctx context.Context) exitResult {
+	stop := r.containers.run.task.stopCause(ctx)
+	_ = r.enc.sendJSON(frameStop, stop.Grace)
 	limit := time.NewTimer(stop.Grace + stopResponseSlack)
 	defer limit.Stop()
-	early, now := stop.Now, (<-chan struct{})(d.s.r.stopper.now)
+	early, killNow := stop.Now, (<-chan struct{})(r.containers.run.stopper.killNow)
 	for {
 		select {
-		case resp := <-d.responses:
-			return d.result(ctx, resp)
-		case <-d.disconnected:
-			return d.result(ctx, stepResponse{Status: fsm.Canceled})
+		case resp := <-r.responses:
+			return r.result(ctx, resp)
+		case <-r.disconnected:
+			return r.result(ctx, stepResponse{Status: fsm.Canceled})
 		case <-limit.C:
-			_ = d.conn.Close()
-			return d.result(ctx, stepResponse{Status: fsm.Canceled})
+			_ = r.conn.Close()
+			return r.result(ctx, stepResponse{Status: fsm.Canceled})
 		case <-early:
-		case <-now:
+		case <-killNow:
 		}
-		early, now = nil, nil
-		_ = d.enc.sendJSON(frameStop, time.Duration(0))
+		early, killNow = nil, nil
+		_ = r.enc.sendJSON(frameStop, time.Duration(0))
 		limit.Reset(stopResponseSlack)
 	}
 }
 
 // result converts a response. The step container does not know why it was asked to stop, so the reason comes from
 // ctx.
-func (d *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitResult {
-	d.s.mu.Lock()
-	d.s.peaks[d.name] = max(d.s.peaks[d.name], resp.Container)
-	d.s.mu.Unlock()
+func (r *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitResult {
+	r.containers.mu.Lock()
+	r.containers.peaks[r.name] = max(r.containers.peaks[r.name], resp.Container)
+	r.containers.mu.Unlock()
 	res := exitResult{status: resp.Status, cause: resp.Cause, exitCode: resp.Exit, message: resp.Message, command: resp.Command,
 		usage: usage{cpu: resp.CPU, peak: resp.Peak}}
 	if ctx.Err() != nil && resp.Status == fsm.Canceled {
@@ -186,22 +186,22 @@ func (d *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitRe
 		res.status, res.cause, res.message = stopped.status, stopped.cause, stopped.message
 	}
 	if !validResult(res.status, res.cause) {
-		return d.lostResult()
+		return r.lostResult()
 	}
 	return res
 }
 
-func (d *remoteStepRunner) lostResult() exitResult {
+func (r *remoteStepRunner) lostResult() exitResult {
 	return internalError("the step's container exited during the step, or was stopped from outside narwhal")
 }
 
 // read handles frames from the step container until the connection ends. A job could forge them, but that would
 // affect only its own log and result.
-func (d *remoteStepRunner) read() {
-	defer close(d.disconnected)
-	defer d.stream.Close()
-	defer func() { _ = d.conn.Close() }()
-	in := frameDecoder{in: bufio.NewReaderSize(d.conn, 64<<10)}
+func (r *remoteStepRunner) read() {
+	defer close(r.disconnected)
+	defer r.stream.Close()
+	defer func() { _ = r.conn.Close() }()
+	in := frameDecoder{in: bufio.NewReaderSize(r.conn, 64<<10)}
 	for {
 		kind, payload, err := in.next()
 		if err != nil {
@@ -209,19 +209,19 @@ func (d *remoteStepRunner) read() {
 		}
 		switch kind {
 		case frameOutput:
-			d.stream.Write(payload)
+			r.stream.Write(payload)
 		case frameFlush:
-			d.stream.Flush()
+			r.stream.Flush()
 		case framePartial:
-			d.stream.FlushPartial()
+			r.stream.FlushPartial()
 		case frameCommand:
-			d.stream.Command(string(payload))
+			r.stream.Command(string(payload))
 		case frameLog:
-			d.s.r.log.Printf("%s", payload)
+			r.containers.run.log.Printf("%s", payload)
 		case framePid:
 			var pid int
 			if json.Unmarshal(payload, &pid) == nil {
-				d.s.r.setPid(d.i, pid)
+				r.containers.run.setPid(r.index, pid)
 			}
 		case frameResult:
 			var resp stepResponse
@@ -229,7 +229,7 @@ func (d *remoteStepRunner) read() {
 				return
 			}
 			select {
-			case d.responses <- resp:
+			case r.responses <- resp:
 			default: // drop an unsolicited response
 			}
 		}

@@ -32,10 +32,10 @@ func statuses(o fsm.Outcome) string {
 
 func TestParallelSteps(t *testing.T) {
 	// Each step waits for the other's file, so they would deadlock if they ran sequentially.
-	meet := func(me, other string) string {
+	rendezvous := func(me, other string) string {
 		return "printf 'half of " + me + "'; touch " + me + "; while [ ! -e " + other + " ]; do sleep 0.01; done; echo ' a line'"
 	}
-	j := newJob(t, "echo first", meet("a", "b"), meet("b", "a"), "ls a b; echo last")
+	j := newJob(t, "echo first", rendezvous("a", "b"), rendezvous("b", "a"), "ls a b; echo last")
 	j.task.Steps[1].Parallel, j.task.Steps[1].Needs = true, []int{0}
 	j.task.Steps[2].Parallel, j.task.Steps[2].Needs = true, []int{0}
 	j.task.Timeout = time.Minute
@@ -231,11 +231,11 @@ func TestShells(t *testing.T) {
 }
 
 func TestUsage(t *testing.T) {
-	var own syscall.Rusage // a step's peak is reported only if it exceeds this process's
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &own); err != nil {
+	var self syscall.Rusage // a step's peak is reported only if it exceeds this process's
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &self); err != nil {
 		t.Fatal(err)
 	}
-	burn := fmt.Sprintf("i=0; while [ $i -lt 100000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=%dK count=1 2>/dev/null", own.Maxrss+200<<10)
+	burn := fmt.Sprintf("i=0; while [ $i -lt 100000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=%dK count=1 2>/dev/null", self.Maxrss+200<<10)
 	j := newJob(t, "sh -c '"+burn+"'", "true")
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")

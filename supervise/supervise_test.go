@@ -376,7 +376,7 @@ func TestRecordedSessionsAreFound(t *testing.T) {
 
 func TestDependencies(t *testing.T) {
 	// The fake package managers print their argument count and arguments.
-	fake := func(t *testing.T, names ...string) *job {
+	newFakeJob := func(t *testing.T, names ...string) *job {
 		j := newJob(t, "true", "true")
 		for _, name := range names {
 			text := "#!/bin/sh\necho " + name + ": \"$#\" \"$@\"\n[ ! -e refuse ]\n"
@@ -392,36 +392,36 @@ func TestDependencies(t *testing.T) {
 		}
 		return j
 	}
-	j := fake(t, "apt-get", "zypper")
+	j := newFakeJob(t, "apt-get", "zypper")
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	install := "apt-get: 6 -q install -y --no-install-recommends git libc++-dev\n"
 	if got, want := j.output(), "0 apt-get: 2 -q update\n0 "+install+"1 "+install; got != want {
 		t.Errorf("output = %q, want %q", got, want)
 	}
-	j = fake(t, "apk", "git")
+	j = newFakeJob(t, "apk", "git")
 	j.run(t.Context())
 	if got, want := j.output(), "0 apk: 3 add --no-cache libc++-dev\n1 apk: 3 add --no-cache libc++-dev\n"; got != want {
 		t.Errorf("output = %q, want %q", got, want)
 	}
-	j = fake(t, "dnf", "refuse")
+	j = newFakeJob(t, "dnf", "refuse")
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, "step s0: dnf could not install git, libc++-dev: exit code 1")
 	if got, want := j.output(), "0 dnf: 5 install -y --setopt=tsflags=nocaps git libc++-dev\n"; got != want {
 		t.Errorf("output = %q, want %q", got, want)
 	}
-	j = fake(t)
+	j = newFakeJob(t)
 	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "cannot install git, libc++-dev: image x has no supported package manager")
-	j = fake(t, "git", "libc++-dev")
+	j = newFakeJob(t, "git", "libc++-dev")
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	j = fake(t, "apk")
+	j = newFakeJob(t, "apk")
 	j.task.Install = false
 	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "installs packages only in containers")
-	j = fake(t, "apt-get")
+	j = newFakeJob(t, "apt-get")
 	j.task.Steps[0].Dependencies = []string{"@development-tools", "git/bookworm-backports"}
 	if j.run(t.Context()); !strings.Contains(j.output(), "-recommends @development-tools git/bookworm-backports\n") {
 		t.Errorf("output = %q", j.output())
 	}
 	for _, name := range []string{"-o=x", "@-y", "../x", "a/../x", "a/b/c", "a b", "$(id)", "", "@", "http://x", "a;b"} {
-		j = fake(t, "apk")
+		j = newFakeJob(t, "apk")
 		j.task.Steps[0].Dependencies = []string{name}
 		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "is not a valid package name")
 		if j.output() != "" {

@@ -23,7 +23,7 @@ func (r *run) becomeJobUser() exitResult {
 		}
 	}
 	if r.task.Chown {
-		if err := r.takeWorkspace(user{UID: account.Uid, GID: account.Gid}); err != nil {
+		if err := r.initOwnership(user{UID: account.Uid, GID: account.Gid}); err != nil {
 			return internalError("%v", err)
 		}
 	}

@@ -133,7 +133,7 @@ func Begin(ctx context.Context, socket string, secrets map[string]string) error 
 		return fmt.Errorf("begin job: %w", errors.Join(err, ctx.Err()))
 	}
 	if resp.Error != "" {
-		return fmt.Errorf("begin job: %s", clip(resp.Error))
+		return fmt.Errorf("begin job: %s", truncateText(resp.Error))
 	}
 	return nil
 }

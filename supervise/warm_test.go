@@ -52,9 +52,9 @@ func TestBegin(t *testing.T) {
 	if err := Begin(t.Context(), socket, map[string]string{"A": "<&>"}); err != nil {
 		t.Fatal(err)
 	}
-	h := <-got
-	if h.err != nil || h.task.Dir != "/x" || h.task.SecretValues["A"] != "<&>" {
-		t.Errorf("awaitBegin = %+v, %v", h.task, h.err)
+	res := <-got
+	if res.err != nil || res.task.Dir != "/x" || res.task.SecretValues["A"] != "<&>" {
+		t.Errorf("awaitBegin = %+v, %v", res.task, res.err)
 	}
 	records, err := ReadJournal(filepath.Join(dir, JournalFile))
 	if err != nil || len(records) != 1 || records[0].Kind != RecordBegun {
@@ -77,7 +77,7 @@ func TestBeginWithoutASpec(t *testing.T) {
 	if err := Begin(t.Context(), socket, nil); err == nil || !strings.Contains(err.Error(), "read spec") {
 		t.Errorf("Begin error = %v, want \"read spec\"", err)
 	}
-	if h := <-got; h.err == nil {
+	if res := <-got; res.err == nil {
 		t.Error("awaitBegin succeeded without a spec")
 	}
 	if records, err := ReadJournal(filepath.Join(dir, JournalFile)); err != nil || len(records) > 0 {
@@ -87,8 +87,8 @@ func TestBeginWithoutASpec(t *testing.T) {
 
 func TestAwaitTimeout(t *testing.T) {
 	dir, socket := slotDir(t)
-	if h := <-startAwait(t, dir, 20*time.Millisecond); h.task != nil || h.err != nil {
-		t.Errorf("awaitBegin = %+v, want no task and no error", h)
+	if res := <-startAwait(t, dir, 20*time.Millisecond); res.task != nil || res.err != nil {
+		t.Errorf("awaitBegin = %+v, want no task and no error", res)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()

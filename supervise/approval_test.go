@@ -111,8 +111,8 @@ func TestManualStepIsCanceledAndTimesOut(t *testing.T) {
 	}
 }
 
-// TestManualStepOverControlSocket checks that an approval needs a manual step and the right key, which the job does
-// not have.
+// TestManualStepOverControlSocket checks that an approval is accepted only for a manual step and with the right key.
+// The job does not have that key.
 func TestManualStepOverControlSocket(t *testing.T) {
 	j := manualJob(t, "echo test", "echo deploy")
 	j.task.Steps[1].Lock = supervise.HashKey("key")

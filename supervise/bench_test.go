@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// cpu returns the CPU time of this process and of the children that it has waited for.
+// cpuTime returns the CPU time of this process and of the children that it has waited for.
 func cpuTime(b *testing.B) time.Duration {
 	b.Helper()
 	var total int64

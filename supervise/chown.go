@@ -17,10 +17,10 @@ type user struct {
 	GID int `json:"gid"`
 }
 
-// chownRequest is one pass over the workspace.
+// chownRequest asks for one pass over the workspace that changes the owner or the mode of its files.
 type chownRequest struct {
-	// To is the new owner. If it is nil, the files become writable for all users instead,
-	// until the next request that has an owner.
+	// To is the new owner. If it is nil, the files become writable for all users instead, until the next request
+	// that sets To.
 	To *user `json:"to,omitempty"`
 	// From limits the pass to the files of these UIDs. If it is empty, the workspace is a fresh
 	// checkout: the pass covers every file, and also undoes the node's umask.
@@ -37,8 +37,8 @@ func newChowner(dir string) *chowner {
 	return &chowner{dir: dir, widened: make(map[uint64]fs.FileMode)}
 }
 
-// apply walks the workspace. Steps may change it meanwhile; os.Root keeps their symbolic links
-// from redirecting the walk to files outside of it.
+// apply walks the workspace. Steps may change the workspace during the walk, so it uses os.Root to keep their
+// symbolic links from redirecting it to outside files.
 func (c *chowner) apply(req chownRequest) error {
 	root, err := os.OpenRoot(c.dir)
 	if err != nil {
@@ -113,8 +113,8 @@ func (c *chowner) change(parent *os.Root, name string, info fs.FileInfo, req cho
 	return parent.Chmod(name, mode)
 }
 
-// ChownHelper stays root to change the owner of the files in dir, for a supervisor that has
-// switched to another user. It serves requests until they end, and returns the exit code.
+// ChownHelper changes the owner of the files in dir on behalf of a supervisor that has switched to another user. It
+// runs as root in a separate process. It serves requests until EOF, and returns the exit code.
 func ChownHelper(dir string, requests io.Reader, responses io.Writer) int {
 	workspace, decoder := newChowner(dir), json.NewDecoder(requests)
 	for {

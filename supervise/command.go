@@ -25,7 +25,7 @@ func (h *execHost) command(ctx context.Context, step int, argv, env []string, ou
 		res         processExit
 		interrupted bool // the process was signaled to stop, whatever its exit status
 		watch       sync.WaitGroup
-		done        = make(chan struct{}) // closed when it has exited and any stop has finished
+		done        = make(chan struct{}) // closed when the process has exited and any stop has finished
 	)
 	watch.Go(func() {
 		exited := make(chan struct{})
@@ -89,8 +89,8 @@ func (h *execHost) signal(group int, sig syscall.Signal) {
 	}
 }
 
-// waitGrace waits for the process group to exit, for at most the grace period of the stop request or, failing that,
-// of the task. It reports whether the group exited in time.
+// waitGrace waits for the process group to exit, for at most the grace period. It uses the task's grace period if
+// there is no stop request. It reports whether the group exited in time.
 func (h *execHost) waitGrace(ctx context.Context, pid int, exited <-chan struct{}) bool {
 	stop := h.task.stopCause(ctx)
 	grace := time.NewTimer(stop.Grace)

@@ -135,7 +135,7 @@ func (r *run) status() StatusResponse {
 	return resp
 }
 
-// stopper cancels a run's context, and closes now when the grace period is over.
+// stopper cancels a run's context, and closes killNow when the grace period is over.
 type stopper struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc

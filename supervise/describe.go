@@ -24,7 +24,8 @@ func (r *run) label(i int) string {
 	return r.task.Steps[i].Name
 }
 
-// announce logs the start of a step. An unnamed step's default name is included, because "needs" and approvals use it.
+// logStepStart logs the start of a step. For an unnamed step it includes the default name, because "needs" and
+// approvals refer to that name.
 func (r *run) logStepStart(i int) {
 	name, label := r.task.Steps[i].Name, r.label(i)
 	if label == name {

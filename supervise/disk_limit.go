@@ -23,7 +23,7 @@ const (
 	// measureIdleFactor is the ratio of the interval to the duration of the last measurement. It limits the cost for
 	// a large workspace, which counts toward the job's CPU time.
 	measureIdleFactor  = 20
-	maxMeasureInterval = 30 * time.Second // a busy disk slows measuring just when it matters
+	maxMeasureInterval = 30 * time.Second // caps the interval when a busy disk makes measuring slow
 	blockSize          = 512              // unit of st_blocks; see stat(2)
 )
 

@@ -30,7 +30,7 @@ func Exec(ctx context.Context, conn io.ReadWriteCloser, req ExecRequest, term Te
 	if err := enc.sendJSON(frameExec, req); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrConnectionLost, err)
 	}
-	var copyingInput, resizing sync.WaitGroup // typing is not waited for: a terminal read blocks until a key is pressed
+	var copyingInput, resizing sync.WaitGroup // copyingInput is not waited for: a terminal read blocks until a key is pressed
 	copyingInput.Go(func() {
 		if _, err := io.Copy(frameWriter{enc, frameStdin}, term.In); err == nil {
 			_ = enc.send(frameStdinEOF, nil) // the read loop detects a broken connection

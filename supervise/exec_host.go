@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// execHost runs commands, either on this host or in the container whose first process this is. It can run several at
-// a time.
+// execHost runs commands, either directly on the host or as the first process of a container. It can run several
+// commands at a time.
 type execHost struct {
 	task     *Task
 	launcher launcher

@@ -210,7 +210,7 @@ func (s *execSession) wait(ctx context.Context, disconnected <-chan struct{}) in
 	_ = s.cmd.Wait() // the status is in ProcessState
 	close(exited)
 	watch.Wait()
-	_, _ = KillAll(func(p Proc) bool { return p.Session == pid }) // on error, they are killed with the job
+	_, _ = KillAll(func(p Proc) bool { return p.Session == pid }) // on error, the processes are killed when the job ends
 	if s.terminal != nil {
 		_ = s.terminal.SetReadDeadline(time.Now().Add(hangupGrace)) // a process that left the session may hold the slave
 		s.copying.Wait()

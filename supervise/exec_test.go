@@ -46,7 +46,7 @@ func TestExec(t *testing.T) {
 	}
 }
 
-// TestExecWithTerminal checks that the shell gets a terminal that follows the size of the client's.
+// TestExecWithTerminal checks that the shell gets a terminal, and that it is resized with the client's terminal.
 func TestExecWithTerminal(t *testing.T) {
 	stdin, keyboard := io.Pipe()
 	defer func() { _ = keyboard.Close() }()

@@ -17,7 +17,7 @@ import (
 // from it.
 const (
 	frameRun   = 'r' // a stepRequest
-	frameStop  = 's' // the grace period as a time.Duration; 0 ends an earlier one
+	frameStop  = 's' // the grace period as a time.Duration; 0 kills the step at once
 	frameClose = 'l' // no more requests follow
 
 	frameOutput  = 'o' // the step's output

@@ -62,8 +62,8 @@ func (g *graph) dependencyFailed(i int) bool {
 	return !g.allDependencies(i, func(p stepState) bool { return !p.failed })
 }
 
-// allDependencies reports whether holds is true for every dependency of step i. For a sequential step it checks the
-// nearest step first, because that one ends last.
+// allDependencies reports whether cond is true for every dependency of step i. For a sequential step it checks the
+// preceding step first, because that step is the last to end.
 func (g *graph) allDependencies(i int, cond func(stepState) bool) bool {
 	if !g.steps[i].Parallel {
 		for k := i - 1; k >= 0; k-- {

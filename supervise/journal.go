@@ -30,7 +30,7 @@ const (
 	RecordStop        RecordKind = "stop"    // narwhal requested a stop
 	RecordInterrupted RecordKind = "told"    // the supervisor received a stop request, from any source
 	RecordSaved       RecordKind = "saved"   // an archive is complete
-	RecordEnd         RecordKind = "end"     // the job ended; the last such record counts
+	RecordEnd         RecordKind = "end"     // the job ended; if there are several, the last one counts
 )
 
 // Record is one line of the journal.

@@ -22,8 +22,8 @@ type processExit struct {
 // peakSlack is the tolerance, in bytes, between two kernel figures for the same memory.
 const peakSlack = 1 << 20
 
-// dropInheritedPeak clears a peak that may be this process's own. On exec, the kernel initializes a child's peak
-// memory with its parent's, which is floor.
+// dropInheritedPeak clears the child's peak memory if it may have been inherited from this process. On exec, the
+// kernel initializes a child's peak with its parent's peak, which the caller passes as floor.
 func (e processExit) dropInheritedPeak(floor int64) processExit {
 	if e.usage.peak <= floor+peakSlack {
 		e.usage.peak = 0
@@ -54,7 +54,7 @@ func (directLauncher) start(argv []string, attr *syscall.ProcAttr) (int, func() 
 // reaper is a launcher that waits for any child. A container's first process must do that, because it inherits all
 // orphans.
 type reaper struct {
-	mu       sync.Mutex // held from the fork until the PID is in waiting
+	mu       sync.Mutex // held from the fork until the PID is added to the waiting map
 	waiting  map[int]chan processExit
 	newChild chan struct{} // signaled when a child is started
 }

@@ -56,7 +56,8 @@ func Linger(ctx context.Context, dir string) (code int, ok bool) {
 // reapPollInterval is how often a process without children checks whether it has inherited orphans.
 const reapPollInterval = time.Second
 
-// reapOrphans reaps orphaned processes forever. Unlike run it polls, because no call to start signals a new child.
+// reapOrphans reaps orphaned processes forever. Unlike run, it polls, because nothing calls start to signal that
+// there is a new child.
 func (r *reaper) reapOrphans() {
 	for {
 		if _, _, err := wait4(-1); err != nil {

@@ -7,11 +7,11 @@ import (
 	"github.com/codepr/narwhal/internal/peercred"
 )
 
-// ownership keeps the workspace writable for the user of each step, without changing file modes.
+// ownership keeps the workspace writable for the user of each step, normally without changing file modes.
 //
-// The checkout first belongs to the job's user. Before a step of another user starts, the files
-// pass to that user. A step that runs as root needs no change. Only while steps of two users
-// other than root run at once are the files writable for all.
+// The checkout initially belongs to the job's user. Before a step that runs as another user starts, the files are
+// transferred to that user. A step that runs as root needs no transfer. The files are writable for all users only
+// while steps of two different non-root users run at the same time.
 type ownership struct {
 	apply  func(chownRequest) error
 	printf func(format string, args ...any)
@@ -19,15 +19,15 @@ type ownership struct {
 
 	mu      sync.Mutex
 	helper  *chownClient // nil if the supervisor stays root, or runs all steps itself
-	uids    []int        // of the job and of the steps so far; files of other users are left alone
+	uids    []int        // UIDs of the job and of all steps so far; only their files are changed
 	running map[int]int  // number of running steps, by UID
-	owner   int          // UID that owns the files of all uids, or mixedOwners
-	shared  bool         // the files are writable for all
+	owner   int          // UID that owns all of those files, or mixedOwners
+	shared  bool         // the files are writable for all users
 }
 
 const mixedOwners = -1
 
-// takeWorkspace gives the checkout to the job's user. The supervisor must still be root.
+// initOwnership makes the job's user the owner of the checkout. The supervisor must still be root.
 func (r *run) initOwnership(job user) error {
 	o := &ownership{
 		apply: newChowner(r.task.Dir).apply, printf: r.log.Printf,
@@ -45,7 +45,7 @@ func (r *run) initOwnership(job user) error {
 	return nil
 }
 
-// lendWorkspace makes the workspace writable for the user of step i, until done is called.
+// acquireWorkspace makes the workspace writable for the user of step i, until done is called.
 func (r *run) acquireWorkspace(i int) (done func()) {
 	if r.ownership == nil {
 		return func() {}
@@ -103,8 +103,8 @@ func (o *ownership) usedByOtherThan(uid int) bool {
 	return slices.ContainsFunc(o.uids, func(other int) bool { return other != 0 && other != uid && o.running[other] > 0 })
 }
 
-// transfer gives the files of the UIDs in from to a user. Some file systems do not permit that;
-// the files then become writable for all.
+// transfer changes the owner of the files that belong to the UIDs in from. If the file system does not permit that,
+// it makes the files writable for all users.
 func (o *ownership) transfer(to user, from []int) {
 	err := o.apply(chownRequest{To: &to, From: from})
 	o.owner, o.shared = to.UID, false
@@ -122,8 +122,8 @@ func (o *ownership) makeShared(from []int) {
 	o.owner, o.shared = mixedOwners, true
 }
 
-// release returns the workspace to the job's user, who packs the artifacts, and stops the helper.
-// It may be called on a nil ownership.
+// release returns the workspace to the job's user, because the artifacts are packed as that user. It also stops the
+// helper. It may be called on a nil ownership.
 func (o *ownership) release() {
 	if o == nil {
 		return

@@ -8,8 +8,8 @@ import (
 )
 
 // makeRemovable lets any user delete the contents of the workspace, if Task.Open is set. Deleting a file needs only
-// write permission on its directory, so only directories are changed. It skips directories that this process may not
-// change: they belong to the user who created the workspace.
+// write permission on its directory, so only directories are changed. Directories that this process may not change
+// are skipped; they belong to the user who created the workspace.
 func makeRemovable(t *Task) error {
 	if !t.Open {
 		return nil

@@ -165,7 +165,8 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	return r.withDiskLimit(ctx, r.runSteps)
 }
 
-// runSteps runs the steps. The job's result is that of the first step that fails without allow_failure.
+// runSteps runs the steps. It returns the result of the first step that fails without allow_failure, if there is
+// one.
 func (r *run) runSteps(ctx context.Context) exitResult {
 	type stepEnd struct {
 		runStep int

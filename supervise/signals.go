@@ -8,8 +8,8 @@ import (
 )
 
 // StopSignal makes a supervisor stop its job, like a request on the control socket. It is the container's stop
-// signal, so the engine sends it. systemd uses the same signal as a container's first process. Unlike SIGTERM,
-// ordinary scripts do not send it.
+// signal, so the engine sends it. systemd uses the same signal when it runs as a container's first process. Ordinary
+// scripts send SIGTERM, but not this signal.
 const (
 	StopSignal     = syscall.Signal(37)
 	StopSignalName = "SIGRTMIN+3"

@@ -78,7 +78,7 @@ func (r *run) runStep(ctx context.Context, i int) exitResult {
 	return res
 }
 
-// awaitStart blocks until step i may start, and returns Passed then. Any other result ends the step.
+// awaitStart blocks until step i may start, and then returns Passed. Any other result ends the step.
 func (r *run) awaitStart(ctx context.Context, i int) exitResult {
 	if m := r.task.Steps[i].Missing; m != nil { // do not ask for approval of a step that cannot run
 		return exitResult{status: fsm.Errored, cause: m.Cause, message: m.Message}

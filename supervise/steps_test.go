@@ -231,7 +231,7 @@ func TestShells(t *testing.T) {
 }
 
 func TestUsage(t *testing.T) {
-	var self syscall.Rusage // a step's peak is reported only if it exceeds this process's
+	var self syscall.Rusage // a step's peak is reported only if it exceeds the supervisor's peak
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &self); err != nil {
 		t.Fatal(err)
 	}

@@ -214,8 +214,8 @@ func TestTimeouts(t *testing.T) {
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job timed out after 3s")
 }
 
-// In the cases with a trap, the child itself prints "up". A child that its shell has only just forked could miss the
-// signal.
+// TestCancel checks how a step reacts to cancellation. In the cases with a trap, the child itself prints "up",
+// because a child that its shell has only just forked could miss the signal.
 func TestCancel(t *testing.T) {
 	for name, c := range map[string]struct {
 		command string

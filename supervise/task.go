@@ -61,14 +61,15 @@ type Task struct {
 	// DiskLimit is the workspace's size limit as text for messages. The job is stopped if Dir exceeds it.
 	DiskLimit string `json:"disk_limit,omitempty"`
 	DiskBytes int64  `json:"disk_bytes,omitempty"` // DiskLimit in bytes; 0 means no limit
-	// Open makes the directories in Dir writable for all users when the job ends. It is needed if narwhal, which
-	// deletes them, is not root and so usually differs from the container user who created them.
+	// Open makes the directories in Dir writable for all users when the job ends. It is needed if narwhal does not
+	// run as root, because narwhal could otherwise not delete files that the container's user created.
 	Open bool `json:"open,omitempty"`
 	// User is an image's USER. If it is set, the supervisor starts as root and switches to that user
 	// before it restores archives. HOME becomes the user's home, unless Env has it or KeepHome is set.
 	User     string `json:"user,omitempty"`
 	KeepHome bool   `json:"keep_home,omitempty"`
-	// Chown gives Dir to the job's user at the start, and to another user before a step of that user.
+	// Chown makes the job's user the owner of Dir at the start. Before a step that runs as a different user, the
+	// owner is changed to that user.
 	Chown bool `json:"chown,omitempty"`
 	// Marks are entries of Env whose combination is unique to this job. They identify processes that left their
 	// session. If it is empty, no such processes are searched for.

@@ -13,7 +13,7 @@ import (
 // usage is the resource usage of a set of processes.
 type usage struct {
 	cpu  time.Duration // user and system
-	peak int64         // bytes, of the largest process; 0 if not above this process's own
+	peak int64         // bytes, of the largest process; 0 if not above the supervisor's peak
 }
 
 func (u *usage) add(more usage) {

@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// becomeJobUser gives the checkout to the job's user and switches this process to that user, as
-// far as the task asks for it. It resolves Task.User by the engine's rules.
+// becomeJobUser makes the job's user the owner of the checkout if Task.Chown is set, and switches this process to
+// Task.User if that is set. It resolves Task.User by the same rules as the engine.
 func (r *run) becomeJobUser() exitResult {
 	account := &passwd.ExecUser{Uid: os.Geteuid(), Gid: os.Getegid()}
 	if r.task.User != "" {
@@ -33,13 +33,14 @@ func (r *run) becomeJobUser() exitResult {
 	if err := switchUser(account); err != nil {
 		return internalError("switch to user %s: %v", r.task.User, err)
 	}
-	if !r.task.KeepHome && lookupEnv(r.task.Env, "HOME") == "" { // the engine has set root's
+	if !r.task.KeepHome && lookupEnv(r.task.Env, "HOME") == "" { // the engine has set HOME to root's home directory
 		r.host.env = mergeEnv(r.host.env, []string{"HOME=" + account.Home})
 	}
 	return exitResult{status: fsm.Passed}
 }
 
-// switchUser changes the identity of all threads for good. Leaving root clears the capabilities.
+// switchUser permanently changes the user and groups of all threads. The kernel clears the capabilities when the
+// process stops being root.
 func switchUser(account *passwd.ExecUser) error {
 	if err := syscall.Setgroups(append([]int{account.Gid}, account.Sgids...)); err != nil {
 		return fmt.Errorf("set groups: %w", err)

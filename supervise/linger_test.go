@@ -14,7 +14,7 @@ func TestLingerOnlyAfterKeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, kept := Linger(t.Context(), dir); kept {
-		t.Errorf("Linger took over without Keep, exit code %d", code)
+		t.Errorf("Linger returned ok = true without Keep, exit code %d", code)
 	}
 	if err := os.WriteFile(filepath.Join(dir, InDir, untilFile), []byte("soon"), 0o644); err != nil {
 		t.Fatal(err)

@@ -67,7 +67,7 @@ func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id 
 func TestAdoptNotBegun(t *testing.T) {
 	t.Parallel()
 	for stage, advance := range map[string]func(*testing.T, *client.Client, executor.Task, string){
-		"made": func(*testing.T, *client.Client, executor.Task, string) {},
+		"created": func(*testing.T, *client.Client, executor.Task, string) {},
 		"started": func(t *testing.T, c *client.Client, task executor.Task, id string) {
 			startAndAwaitSocket(t, c, task, id)
 		},

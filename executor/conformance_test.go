@@ -173,6 +173,7 @@ func secondStopShortensGrace(t *testing.T, h *harness) {
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "")
 }
 
+// waitCanBeRepeated checks that an attempt survives a canceled Wait, and a Sweep that keeps it.
 func waitCanBeRepeated(t *testing.T, h *harness) {
 	task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
 	run := h.start(t, task)
@@ -224,6 +225,8 @@ func backgroundProcessesAreKilled(t *testing.T, h *harness) {
 	}
 }
 
+// unwritableFilesAndMissingDir checks that a job may leave unwritable files, and that it does not run if the
+// attempt's directory is missing.
 func unwritableFilesAndMissingDir(t *testing.T, h *harness) {
 	task := h.task(t, "mkdir -p a/b; echo x > a/b/c; chmod 000 a/b/c a/b a; umask 777; echo y > d; echo done")
 	expect(t, h.run(t, task), fsm.Passed, "", "")
@@ -249,6 +252,8 @@ func taskWithoutSpecIsRejected(t *testing.T, h *harness) {
 	}
 }
 
+// dependenciesAndResourceLimits checks that a missing dependency is a config error. A job passes if its dependencies
+// are present, even if it requests resources outside the host's range.
 func dependenciesAndResourceLimits(t *testing.T, h *harness) {
 	task := h.task(t, "echo not reached")
 	task.Work.Spec.Steps[0].Dependencies = []string{"sh", "no-such-package"}
@@ -310,6 +315,7 @@ func stepIsRetried(t *testing.T, h *harness) {
 	}
 }
 
+// bashShell checks that "shell: bash" enables pipefail, and is a config error in an image without bash.
 func bashShell(t *testing.T, h *harness) {
 	task := h.task(t, "echo not reached")
 	task.Work.Spec.Steps[0].Shell = pipeline.ShellBash

@@ -16,8 +16,8 @@ import (
 func TestEngineIsKilledAndRestarted(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		options []string
-		ends    func(fsm.Outcome) bool
+		options     []string
+		wantOutcome func(fsm.Outcome) bool
 	}{
 		"with live-restore": {[]string{"--live-restore"}, func(o fsm.Outcome) bool { return o.Status == fsm.Passed }},
 		// The restarted engine stops the containers. That counts as a lost node, not as a job failure.
@@ -69,7 +69,7 @@ func TestEngineIsKilledAndRestarted(t *testing.T) {
 			for range jobs {
 				select {
 				case o := <-outcomes:
-					if !c.ends(o) {
+					if !c.wantOutcome(o) {
 						t.Errorf("got %+v", o)
 					}
 				case <-time.After(testTimeout):

@@ -125,6 +125,13 @@ func (r finishedRun) Wait(context.Context) (fsm.Outcome, error) { return r.outco
 func (r finishedRun) Stop(context.Context, time.Duration) error { return nil }
 func (r finishedRun) Decide(context.Context, Decision) error    { return nil }
 
+// Began reports whether a supervisor has done any work on the attempt. If it has not, and none of the attempt's
+// containers or processes remain, the attempt can safely be started again.
+func (t Task) Began() (bool, error) {
+	records, err := supervise.ReadJournal(t.journal())
+	return len(records) > 0, err
+}
+
 // Waiting returns the names of the steps that are awaiting approval, according to the attempt's journal.
 func (t Task) Waiting() ([]string, error) {
 	records, err := supervise.ReadJournal(t.journal())

@@ -68,9 +68,9 @@ func TestDropStaleTables(t *testing.T) {
 	}
 	defer func() { _ = exec.Command("ip", "link", "delete", bridge).Run() }()
 	for _, c := range []struct {
-		node    fsm.NodeID
-		written time.Time
-		goes    bool
+		node        fsm.NodeID
+		written     time.Time
+		wantRemoved bool
 	}{{used, old, false}, {"0000feed00000002", time.Now(), false}, {"0000feed00000003", old, true}} {
 		table := nftTable{table: tableName(c.node), written: c.written, bridges: []string{bridgePrefix(c.node) + "*"}, tcp: addrPorts("192.0.2.1:1")}
 		if _, err := nft(t.Context(), table.String(), "-f", "-"); err != nil {
@@ -80,7 +80,7 @@ func TestDropStaleTables(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := nft(t.Context(), "delete table inet "+table.table+"\n", "-f", "-")
-		if _, gone := errors.AsType[*exec.ExitError](err); gone != c.goes {
+		if _, gone := errors.AsType[*exec.ExitError](err); gone != c.wantRemoved {
 			t.Errorf("node %s: table removed = %t (%v)", c.node, gone, err)
 		}
 	}

@@ -61,7 +61,7 @@ func TestOOMAttribution(t *testing.T) {
 				causes        [2]fsm.Cause
 				message       string // of the second step
 			}{
-				"beside":                  {allocate + " || { touch killed; exit 137; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
+				"parallel":                {allocate + " || { touch killed; exit 137; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
 				"parallel, child process": {"sh -c 'tail /dev/zero' || { touch killed; exit 2; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
 				"background process": {"(" + allocate + " || true; touch killed) > /dev/null 2>&1 &", untilKilled + "exit 3", false, [2]fsm.Cause{"", fsm.CauseFailure},
 					`step s1: "` + untilKilled + `exit 3" exited with code 3` + "; a process of the job was killed for exceeding the memory limit of 64 MiB, " +

@@ -90,7 +90,7 @@ func TestImageStoreAccess(t *testing.T) {
 		p    credentialHash
 		want bool
 	}{
-		"nobody": {s, anonymous, false}, "others": {s, wrong, false}, "right credentials": {s, right, true},
+		"no credentials": {s, anonymous, false}, "wrong credentials": {s, wrong, false}, "right credentials": {s, right, true},
 		"no credentials after a restart": {open(), anonymous, false}, "right credentials after a restart, not yet verified": {open(), right, false},
 	} {
 		if got := c.s.allows("secret", c.p); got != c.want {

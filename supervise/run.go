@@ -169,8 +169,8 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 // one.
 func (r *run) runSteps(ctx context.Context) exitResult {
 	type stepEnd struct {
-		runStep int
-		end     exitResult
+		step   int
+		result exitResult
 	}
 	var (
 		graph     = newGraph(r.task.Steps)
@@ -198,12 +198,12 @@ func (r *run) runSteps(ctx context.Context) exitResult {
 		}
 		e := <-results
 		running--
-		failed := !passed(e.end) && !e.end.allowed
-		graph.end(e.runStep, failed)
+		failed := !passed(e.result) && !e.result.allowed
+		graph.end(e.step, failed)
 		if failed && passed(jobResult) {
-			jobResult = e.end
+			jobResult = e.result
 		} else if failed && ctx.Err() == nil {
-			r.log.Printf("%s", e.end.message) // the job's result names only the first failure
+			r.log.Printf("%s", e.result.message) // the job's result names only the first failure
 		}
 	}
 	if passed(jobResult) && reached < len(r.task.Steps) {

@@ -217,7 +217,7 @@ func TestStepContainerNeverStarts(t *testing.T) {
 // TestInvalidStepContainerResponse checks that malformed or forged frames make the step end in an error.
 func TestInvalidStepContainerResponse(t *testing.T) {
 	for name, resp := range map[string]string{
-		"nothing":          "",
+		"empty":            "",
 		"not a frame":      "HTTP/1.1 400 Bad Request\r\n\r\n",
 		"oversized frame":  "o\xff\xff\xff\xff",
 		"invalid response": "e\x00\x00\x00\x02[]",

@@ -222,15 +222,15 @@ func TestCancel(t *testing.T) {
 		exit    int
 		printed string
 	}{
-		"no handler": {"echo up; sleep 600", 143, "0 up\n"},
-		"obedient":   {"trap 'echo tidy; exit 0' TERM; sh -c 'echo up; exec sleep 600' & wait", 0, "0 up\n0 tidy\n"},
-		"handler":    {"trap 'echo tidy; exit 3' TERM; sh -c 'echo up; exec sleep 600' & wait", 3, "0 up\n0 tidy\n"},
-		"child's":    {"sh -c 'trap \"sleep 0.2; echo tidy; exit 0\" TERM; sh -c \"echo up; exec sleep 600\" & wait' & wait", 143, "0 up\n0 tidy\n"},
-		"ignored":    {"trap '' TERM; echo up; sleep 600; sleep 600", 137, "0 up\n"},
+		"no handler":       {"echo up; sleep 600", 143, "0 up\n"},
+		"handler exits 0":  {"trap 'echo tidy; exit 0' TERM; sh -c 'echo up; exec sleep 600' & wait", 0, "0 up\n0 tidy\n"},
+		"handler":          {"trap 'echo tidy; exit 3' TERM; sh -c 'echo up; exec sleep 600' & wait", 3, "0 up\n0 tidy\n"},
+		"handler in child": {"sh -c 'trap \"sleep 0.2; echo tidy; exit 0\" TERM; sh -c \"echo up; exec sleep 600\" & wait' & wait", 143, "0 up\n0 tidy\n"},
+		"ignored":          {"trap '' TERM; echo up; sleep 600; sleep 600", 137, "0 up\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, c.command, "echo later")
-			if name == "obedient" { // without a later step, only this step's result shows the cancellation
+			if name == "handler exits 0" { // without a later step, only this step's result shows the cancellation
 				j = newJob(t, c.command)
 			}
 			if name == "ignored" {

@@ -195,7 +195,8 @@ func (d *Docker) IsJobAddress(addr netip.Addr) bool {
 	defer d.nets.mu.Unlock()
 	addr = addr.Unmap()
 	for _, subnet := range d.nets.known {
-		if subnet.Contains(addr) && addr != subnet.Masked().Addr().Next() { // the first address is the gateway, which belongs to the host
+		// The first address is the gateway, which belongs to the host.
+		if subnet.Contains(addr) && addr != subnet.Masked().Addr().Next() {
 			return true
 		}
 	}

@@ -108,7 +108,10 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	runCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	p.sweepMu.Lock() // a concurrent Sweep would remove this attempt's cgroup
 	defer p.sweepMu.Unlock()
-	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), killNow: make(chan struct{}), approvals: supervise.NewApprovals()}
+	r := &processRun{
+		p: p, t: t, cancel: cancel, approvals: supervise.NewApprovals(),
+		done: make(chan struct{}), killNow: make(chan struct{}),
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed || p.runs[t.Ref] != nil {

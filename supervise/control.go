@@ -127,7 +127,9 @@ func (r *run) handleControl(conn net.Conn) {
 func (r *run) status() StatusResponse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	resp := StatusResponse{Since: r.since, Steps: len(r.task.Steps), Stopping: r.stopper.ctx.Err() != nil, Decided: r.task.Desk.names()}
+	resp := StatusResponse{
+		Since: r.since, Steps: len(r.task.Steps), Stopping: r.stopper.ctx.Err() != nil, Decided: r.task.Desk.names(),
+	}
 	for _, s := range r.running {
 		resp.Running = append(resp.Running, s)
 	}

@@ -24,28 +24,28 @@ func NewAssignmentTracker(hello *link.Hello) *AssignmentTracker {
 
 // Next returns the node's assignments if they differ from the last set sent, and nil otherwise. The first call
 // always returns a set. If more is true, the set is incomplete and the caller must call Next again immediately.
-func (w *AssignmentTracker) Next(s *fsm.State) (next *link.Wanted, more bool) {
-	set := w.wanted(s)
-	if w.sentFirst && slices.EqualFunc(set, w.sent, sameAssignment) {
+func (tr *AssignmentTracker) Next(s *fsm.State) (next *link.Wanted, more bool) {
+	set := tr.wanted(s)
+	if tr.sentFirst && slices.EqualFunc(set, tr.sent, sameAssignment) {
 		return nil, false
 	}
-	set, more = w.attachWork(s, set)
-	w.sentFirst, w.sent, w.workSent = true, slices.Clone(set), make(map[fsm.AttemptRef]bool, len(set))
-	for i := range w.sent {
-		w.sent[i].Work = nil // Work can be large
-		w.workSent[w.sent[i].Ref] = true
+	set, more = tr.attachWork(s, set)
+	tr.sentFirst, tr.sent, tr.workSent = true, slices.Clone(set), make(map[fsm.AttemptRef]bool, len(set))
+	for i := range tr.sent {
+		tr.sent[i].Work = nil // Work can be large
+		tr.workSent[tr.sent[i].Ref] = true
 	}
 	return &link.Wanted{Epoch: s.Epoch(), Index: s.Index(), Attempts: set}, more
 }
 
 // wanted returns all attempts that the node should be running: those assigned to its current incarnation, and those
 // that it kept from earlier ones.
-func (w *AssignmentTracker) wanted(s *fsm.State) []link.Assignment {
+func (tr *AssignmentTracker) wanted(s *fsm.State) []link.Assignment {
 	var out []link.Assignment
-	for j := range s.Placed(w.hello.Node.ID) {
+	for j := range s.Placed(tr.hello.Node.ID) {
 		a, _ := j.Current()
 		ref := j.Ref(a)
-		if a.Incarnation != w.hello.Node.Incarnation && !w.runs[ref] {
+		if a.Incarnation != tr.hello.Node.Incarnation && !tr.runs[ref] {
 			continue
 		}
 		out = append(out, link.Assignment{Ref: ref, Cancel: j.CanceledBy != "" || a.Moved != "", Decisions: a.Decisions})
@@ -60,15 +60,15 @@ const maxWorkPerMessage = 3
 // attachWork adds Work to the attempts that are new to the node, at most maxWorkPerMessage at a time. It omits
 // further new attempts and sets more. Only attempts that the node has not started may be omitted, because the node
 // stops any attempt that is missing from the set.
-func (w *AssignmentTracker) attachWork(s *fsm.State, set []link.Assignment) (batch []link.Assignment, more bool) {
-	works := 0
+func (tr *AssignmentTracker) attachWork(s *fsm.State, set []link.Assignment) (batch []link.Assignment, more bool) {
+	attached := 0
 	for _, a := range set {
-		if !w.runs[a.Ref] && !w.workSent[a.Ref] {
-			if works == maxWorkPerMessage {
+		if !tr.runs[a.Ref] && !tr.workSent[a.Ref] {
+			if attached == maxWorkPerMessage {
 				more = true
 				continue
 			}
-			works++
+			attached++
 			a.Work = Work(s, a.Ref)
 		}
 		batch = append(batch, a)

@@ -37,14 +37,14 @@ func (l *fakeLog) mustPropose(t *testing.T, commands ...fsm.Command) {
 // If a deferred attempt ends before it is sent, Next must stop reporting more. Otherwise the session would spin.
 func TestMoreIsClearedWhenDeferredAttemptEnds(t *testing.T) {
 	l, h, _ := nodeWithAttempts(t, maxWorkPerMessage+1)
-	w := NewAssignmentTracker(&h)
-	if next, more := w.Next(l.state); next == nil || len(next.Attempts) != maxWorkPerMessage || !more {
+	tracker := NewAssignmentTracker(&h)
+	if next, more := tracker.Next(l.state); next == nil || len(next.Attempts) != maxWorkPerMessage || !more {
 		t.Fatalf("got %+v, more = %v", next, more)
 	}
 	last, _ := l.state.Job(fsm.JobID{Build: maxWorkPerMessage + 1})
 	a, _ := last.Current()
 	l.mustPropose(t, fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: last.Ref(a), NeverStarted: true}})
-	if next, more := w.Next(l.state); next != nil || more {
+	if next, more := tracker.Next(l.state); next != nil || more {
 		t.Errorf("got %+v, more = %v", next, more)
 	}
 }
@@ -53,16 +53,16 @@ func TestMoreIsClearedWhenDeferredAttemptEnds(t *testing.T) {
 // another leader. Once it does, a set must include all of them, or the node would stop those that are missing.
 func TestRunningAttemptsAreNeverOmitted(t *testing.T) {
 	const runs = maxWorkPerMessage + 2
-	l, h, behind := nodeWithAttempts(t, runs)
+	l, h, stale := nodeWithAttempts(t, runs)
 	for j := range l.state.Placed("n1") {
 		a, _ := j.Current()
 		h.Runs = append(h.Runs, j.Ref(a))
 	}
-	w := NewAssignmentTracker(&h)
-	if next, _ := w.Next(behind); next == nil || len(next.Attempts) != 0 {
+	tracker := NewAssignmentTracker(&h)
+	if next, _ := tracker.Next(stale); next == nil || len(next.Attempts) != 0 {
 		t.Fatalf("with the stale state: got %+v", next)
 	}
-	if next, more := w.Next(l.state); next == nil || len(next.Attempts) != runs || more {
+	if next, more := tracker.Next(l.state); next == nil || len(next.Attempts) != runs || more {
 		t.Errorf("the node runs %d attempts: got %+v, more = %v", runs, next, more)
 	}
 }

@@ -71,9 +71,9 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 		{Cron: "13 */2 * * *", Timezone: "Europe/Berlin", Branch: "main"},
 		{Cron: "0 9 * * 1-5", Timezone: "America/New_York", Branch: "main"},
 	}
-	began := at("2026-05-04 10:00:00")
-	n := newScheduleFixture(t, began, specs...)
-	now := began
+	start := at("2026-05-04 10:00:00")
+	n := newScheduleFixture(t, start, specs...)
+	now := start
 	old := NewCalendar() // belongs to a deposed leader that has not noticed yet
 	for range 100 {
 		calendar := NewCalendar()
@@ -93,7 +93,7 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 		t.Error("no further due time")
 	}
 	want := make(map[string]bool)
-	for minute := began.Add(time.Minute); !minute.After(now); minute = minute.Add(time.Minute) {
+	for minute := start.Add(time.Minute); !minute.After(now); minute = minute.Add(time.Minute) {
 		for _, s := range specs {
 			if isDueNaive(t, &s, minute) {
 				want[runName(s.Cron, minute)] = true
@@ -137,8 +137,8 @@ func isDueNaive(t *testing.T, s *pipeline.Schedule, minute time.Time) bool {
 // After a long outage, all due times older than an hour share one build, without iterating over every minute of a
 // year.
 func TestSchedulesAfterLongOutage(t *testing.T) {
-	began := at("2025-03-01 00:00:00")
-	n := newScheduleFixture(t, began,
+	start := at("2025-03-01 00:00:00")
+	n := newScheduleFixture(t, start,
 		pipeline.Schedule{Cron: "* * * * *", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "0 0 1 5 *", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "no cron", Timezone: "UTC", Branch: "main"},

@@ -56,13 +56,13 @@ func incomplete(s *fsm.State, b *fsm.Build) bool {
 	memo := make(map[uint32]bool, len(jobs))
 	var awaitsApproval func(seq uint32) bool
 	awaitsApproval = func(seq uint32) bool {
-		w, ok := memo[seq]
+		awaits, ok := memo[seq]
 		if !ok {
 			j := jobs[seq]
-			w = j.Spec.When.Manual && j.ApprovedBy == "" || slices.ContainsFunc(j.Needs, awaitsApproval)
-			memo[seq] = w
+			awaits = j.Spec.When.Manual && j.ApprovedBy == "" || slices.ContainsFunc(j.Needs, awaitsApproval)
+			memo[seq] = awaits
 		}
-		return w
+		return awaits
 	}
 	for seq, j := range jobs[1:] {
 		group, grouped := j.Group()

@@ -102,4 +102,4 @@ func NewWishes(hello *link.Hello) *AssignmentTracker { return NewAssignmentTrack
 // Deprecated: Use [AssignmentTracker.Next].
 //
 //go:fix inline
-func (w *AssignmentTracker) News(s *fsm.State) (*link.Wanted, bool) { return w.Next(s) }
+func (tr *AssignmentTracker) News(s *fsm.State) (*link.Wanted, bool) { return tr.Next(s) }

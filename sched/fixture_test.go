@@ -109,22 +109,22 @@ type fixture struct {
 	leading sync.WaitGroup
 }
 
-func withFixture(t *testing.T, test func(t *testing.T, s *fixture)) {
+func withFixture(t *testing.T, test func(t *testing.T, f *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog()
-		s := &fixture{t: t, log: l, d: newDispatcher(l)}
-		s.d.cfg.Now = s.clock.now
+		f := &fixture{t: t, log: l, d: newDispatcher(l)}
+		f.d.cfg.Now = f.clock.now
 		var ctx context.Context
-		ctx, s.resign = context.WithCancel(t.Context())
-		s.leading.Go(func() {
-			if err := s.d.Lead(ctx); err != nil {
+		ctx, f.resign = context.WithCancel(t.Context())
+		f.leading.Go(func() {
+			if err := f.d.Lead(ctx); err != nil {
 				t.Error(err)
 			}
 		})
-		defer s.end()
+		defer f.endLeadership()
 		synctest.Wait()
-		test(t, s)
+		test(t, f)
 	})
 }
 
@@ -133,20 +133,20 @@ func newDispatcher(l *fakeLog) *Dispatcher {
 }
 
 // end ends the leadership and checks that nothing delays it.
-func (s *fixture) end() {
-	s.t.Helper()
-	began := time.Now()
-	s.resign()
-	s.leading.Wait()
-	if took := time.Since(began); took > 0 {
-		s.t.Errorf("the leadership took %s to end", took)
+func (f *fixture) endLeadership() {
+	f.t.Helper()
+	start := time.Now()
+	f.resign()
+	f.leading.Wait()
+	if took := time.Since(start); took > 0 {
+		f.t.Errorf("the leadership took %s to end", took)
 	}
 }
 
-func (s *fixture) push(sha string) {
-	s.t.Helper()
-	if err := s.log.push(s.t.Context(), fsm.Commit{Repo: "acme/api", SHA: sha}); err != nil {
-		s.t.Fatal(err)
+func (f *fixture) push(sha string) {
+	f.t.Helper()
+	if err := f.log.push(f.t.Context(), fsm.Commit{Repo: "acme/api", SHA: sha}); err != nil {
+		f.t.Fatal(err)
 	}
 }
 
@@ -158,17 +158,17 @@ func (l *fakeLog) push(ctx context.Context, c fsm.Commit) error {
 	return results[0].Err
 }
 
-func (s *fixture) job(id string) *fsm.Job {
-	s.t.Helper()
+func (f *fixture) job(id string) *fsm.Job {
+	f.t.Helper()
 	synctest.Wait()
 	key, err := fsm.ParseJobID(id)
 	if err != nil {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
-	state, _ := s.log.Watch()
+	state, _ := f.log.Watch()
 	j, ok := state.Job(key)
 	if !ok {
-		s.t.Fatalf("no job %s", id)
+		f.t.Fatalf("no job %s", id)
 	}
 	return j
 }
@@ -188,26 +188,26 @@ type fakeNode struct {
 	reports uint64
 }
 
-func (s *fixture) dial(hello link.Hello) *fakeNode {
-	s.t.Helper()
-	n := s.open(hello.Node.ID)
+func (f *fixture) dial(hello link.Hello) *fakeNode {
+	f.t.Helper()
+	n := f.open(hello.Node.ID)
 	n.send(&link.Up{Hello: &hello})
 	return n
 }
 
 // open opens a stream without sending a hello.
-func (s *fixture) open(id fsm.NodeID) *fakeNode {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), streamTimeout)
+func (f *fixture) open(id fsm.NodeID) *fakeNode {
+	f.t.Helper()
+	ctx, cancel := context.WithTimeout(f.t.Context(), streamTimeout)
 	node, leader, err := link.Pipe(ctx)
 	if err != nil {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
-	n := &fakeNode{NodeStream: node, t: s.t, ended: make(chan error, 1), works: make(map[fsm.AttemptRef]*link.Work)}
+	n := &fakeNode{NodeStream: node, t: f.t, ended: make(chan error, 1), works: make(map[fsm.AttemptRef]*link.Work)}
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		defer cancel() // as gRPC does when a handler has returned
-		n.ended <- link.ServeChecked(ctx, s.d, id, leader)
+		n.ended <- link.ServeChecked(ctx, f.d, id, leader)
 	})
 	return n
 }
@@ -278,9 +278,9 @@ func (n *fakeNode) report(r link.Report) link.Ack {
 // waitEnd waits for the stream to end, and checks that it does so immediately.
 func (n *fakeNode) waitEnd() error {
 	n.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	err := <-n.ended
-	if took := time.Since(began); took > 0 {
+	if took := time.Since(start); took > 0 {
 		n.t.Errorf("the stream took %s to end", took)
 	}
 	return err
@@ -290,8 +290,8 @@ func finishReport(ref fsm.AttemptRef, o fsm.Outcome) link.Report {
 	return link.Report{Ref: ref, Outcome: &o}
 }
 
-func hello(id string, start uint64, runs ...fsm.AttemptRef) link.Hello {
-	return link.Hello{Runs: runs, Node: fsm.Node{ID: fsm.NodeID(id), Name: id, Incarnation: start,
+func hello(id string, incarnation uint64, runs ...fsm.AttemptRef) link.Hello {
+	return link.Hello{Runs: runs, Node: fsm.Node{ID: fsm.NodeID(id), Name: id, Incarnation: incarnation,
 		Capacity: pipeline.Resources{CPU: 2000, Memory: 4 << 30}}}
 }
 

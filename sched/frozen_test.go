@@ -38,20 +38,20 @@ type freezableConn struct {
 	closed chan struct{}
 }
 
-func (f *freezableConn) Read(p []byte) (int, error) {
-	n, err := f.fakeTLSConn.Read(p)
+func (c *freezableConn) Read(p []byte) (int, error) {
+	n, err := c.fakeTLSConn.Read(p)
 	select {
-	case <-f.frozen:
-		<-f.closed
+	case <-c.frozen:
+		<-c.closed
 		return 0, net.ErrClosed
 	default:
 		return n, err
 	}
 }
 
-func (f *freezableConn) Close() error {
-	f.once.Do(func() { close(f.closed) })
-	return f.fakeTLSConn.Close()
+func (c *freezableConn) Close() error {
+	c.once.Do(func() { close(c.closed) })
+	return c.fakeTLSConn.Close()
 }
 
 // fixedLeader is a cluster whose leader never changes.
@@ -67,8 +67,8 @@ type sendNotifier struct {
 	sends chan struct{}
 }
 
-func (c sendNotifier) Serve(ctx context.Context, id fsm.NodeID, s link.Stream) error {
-	return c.Handler.Serve(ctx, id, notifyingStream{s, c.sends})
+func (n sendNotifier) Serve(ctx context.Context, id fsm.NodeID, s link.Stream) error {
+	return n.Handler.Serve(ctx, id, notifyingStream{s, n.sends})
 }
 
 type notifyingStream struct {
@@ -86,7 +86,7 @@ func (s notifyingStream) Send(d *link.Down) error {
 func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
 	l := newFakeLog()
 	d := newDispatcher(l)
-	wire := bufconn.Listen(4 << 10)
+	listener := bufconn.Listen(4 << 10)
 	sends := make(chan struct{}, 16)
 	server, err := link.NewServer(sendNotifier{d, sends}, func(net.Conn) string { return "n1" })
 	if err != nil {
@@ -96,7 +96,7 @@ func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
 	client, err := link.NewClient(link.ClientConfig{
 		Leaders: fixedLeader{}, Log: slog.New(slog.DiscardHandler),
 		Dial: func(ctx context.Context, _ fsm.NodeID) (net.Conn, error) {
-			c, err := wire.DialContext(ctx)
+			c, err := listener.DialContext(ctx)
 			return &freezableConn{fakeTLSConn: fakeTLSConn{c}, frozen: frozen, closed: make(chan struct{})}, err
 		},
 	})
@@ -104,19 +104,19 @@ func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var all sync.WaitGroup
-	defer all.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	leaderCtx, resign := context.WithCancel(ctx)
-	led := make(chan error, 1)
-	all.Go(func() { led <- d.Lead(leaderCtx) })
-	all.Go(func() {
-		if err := server.Run(ctx, fakeTLSListener{wire}); err != nil {
+	leadErr := make(chan error, 1)
+	wg.Go(func() { leadErr <- d.Lead(leaderCtx) })
+	wg.Go(func() {
+		if err := server.Run(ctx, fakeTLSListener{listener}); err != nil {
 			t.Error(err)
 		}
 	})
-	all.Go(func() {
+	wg.Go(func() {
 		_ = client.Run(ctx, func(ctx context.Context, s link.NodeStream) error {
 			h := hello("n1", 1)
 			if err := s.Send(&link.Up{Hello: &h}); err != nil {
@@ -138,7 +138,7 @@ func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
 	}
 	resign()
 	select {
-	case err := <-led:
+	case err := <-leadErr:
 		if err != nil {
 			t.Error(err)
 		}

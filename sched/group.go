@@ -17,16 +17,16 @@ type groupSlots map[string]*fsm.Slots
 //
 // A job reserves no slot if no node can ever run it, if it is not queued yet, or if it is waiting for a retry. An
 // older commit whose earlier jobs took longer can therefore run after a newer one.
-func (q groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
+func (g groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 	c, ok := j.Group()
 	if !ok {
 		return true
 	}
-	slots := q[c.Group]
+	slots := g[c.Group]
 	if slots == nil {
 		taken := s.Slots(c.Group)
 		slots = &taken
-		q[c.Group] = slots
+		g[c.Group] = slots
 	}
 	if !slots.Admits(j) || !fitsSomeNode(s, j) {
 		return false

@@ -33,7 +33,7 @@ type lease struct {
 	hostSeen    time.Time
 	incarnation uint64
 	connected   bool
-	have        map[string]bool
+	mirrors     map[string]bool
 	images      map[string]bool
 	full        bool
 }
@@ -79,9 +79,9 @@ func (l *Leases) ToProbe(now time.Time) (out []fsm.NodeID) {
 // Inherit continues the timeouts in the previous leader's report. A node that was already silent keeps only the rest
 // of its lease, but always enough time to connect.
 func (l *Leases) Inherit(report SilenceReport, now time.Time) {
-	dial := l.lost / 4
+	connectTime := l.lost / 4
 	for id, n := range l.nodes {
-		n.lastSeen = now.Add(-min(report.silentFor(id, now, l.suspect), l.lost-dial))
+		n.lastSeen = now.Add(-min(report.silentFor(id, now, l.suspect), l.lost-connectTime))
 	}
 }
 
@@ -89,7 +89,7 @@ func (l *Leases) Inherit(report SilenceReport, now time.Time) {
 func (l *Leases) Hello(h *link.Hello, now time.Time) {
 	l.nodes[h.Node.ID] = &lease{
 		lastSeen: now, renewed: now, incarnation: h.Node.Incarnation, connected: true,
-		have: set(h.Have), images: imageSet(h.Images), full: h.DiskFull,
+		mirrors: stringSet(h.Have), images: imageSet(h.Images), full: h.DiskFull,
 	}
 }
 
@@ -102,7 +102,7 @@ func (l *Leases) Beat(id fsm.NodeID, b *link.Beat, now time.Time) {
 	n.lastSeen, n.renewed = now, now
 	n.full = b.Load.DiskFull
 	if b.Have != nil {
-		n.have = set(b.Have)
+		n.mirrors = stringSet(b.Have)
 	}
 	if b.Images != nil {
 		n.images = imageSet(b.Images)
@@ -121,7 +121,7 @@ func (l *Leases) Fleet(now time.Time) Fleet {
 	f := make(Fleet, len(l.nodes))
 	for id, n := range l.nodes {
 		f[id] = Presence{
-			Incarnation: n.incarnation, Have: n.have, Images: n.images, Full: n.full,
+			Incarnation: n.incarnation, Have: n.mirrors, Images: n.images, Full: n.full,
 			Connected: n.connected && now.Sub(n.lastSeen) < l.suspect,
 		}
 	}
@@ -209,7 +209,7 @@ func imageSet(names []string) map[string]bool {
 	return m
 }
 
-func set(names []string) map[string]bool {
+func stringSet(names []string) map[string]bool {
 	m := make(map[string]bool, len(names))
 	for _, n := range names {
 		m[n] = true

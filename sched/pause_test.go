@@ -11,10 +11,10 @@ import (
 // A leader that was paused may have been replaced. It must not respond to a queued heartbeat, because that would
 // renew the node's lease.
 func TestPausedLeaderIgnoresHeartbeat(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		n := s.dial(hello("n1", 1))
+	withFixture(t, func(t *testing.T, f *fixture) {
+		n := f.dial(hello("n1", 1))
 		n.beat()
-		s.clock.Store(int64(5 * time.Second))
+		f.clock.Store(int64(5 * time.Second))
 		n.beats++
 		n.send(&link.Up{Beat: &link.Beat{Seq: n.beats}})
 		time.Sleep(pauseHoldoff + PauseTickInterval) // virtual time
@@ -35,4 +35,4 @@ func TestPausedLeaderIgnoresHeartbeat(t *testing.T) {
 // offsetClock runs ahead of time.Now by the length of a simulated pause.
 type offsetClock struct{ atomic.Int64 }
 
-func (l *offsetClock) now() time.Time { return time.Now().Add(time.Duration(l.Load())) }
+func (c *offsetClock) now() time.Time { return time.Now().Add(time.Duration(c.Load())) }

@@ -42,9 +42,9 @@ func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due 
 		return nil, time.Time{}
 	}
 	jobs, due := placementOrder(s, now)
-	placeJobs(candidates(s, fleet), jobs, now, func(j *fsm.Job, on *candidate) {
+	placeJobs(candidates(s, fleet), jobs, now, func(j *fsm.Job, c *candidate) {
 		place = append(place, fsm.AssignJob{
-			Job: j.ID, N: len(j.Attempts) + 1, Node: on.node.ID, Incarnation: on.node.Incarnation,
+			Job: j.ID, N: len(j.Attempts) + 1, Node: c.node.ID, Incarnation: c.node.Incarnation,
 		})
 	})
 	return place, due
@@ -53,7 +53,7 @@ func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due 
 // placeJobs assigns jobs to nodes in order and calls placed for each assignment. It first reserves a node for the
 // job that has waited longest. Otherwise that job could starve: while its repository has running jobs, the jobs of
 // other repositories always come first.
-func placeJobs(nodes []*candidate, jobs []*fsm.Job, now time.Time, placed func(j *fsm.Job, on *candidate)) {
+func placeJobs(nodes []*candidate, jobs []*fsm.Job, now time.Time, placed func(j *fsm.Job, c *candidate)) {
 	if len(nodes) == 0 {
 		return
 	}
@@ -82,7 +82,7 @@ func longestWaiting(nodes []*candidate, jobs []*fsm.Job) (first *fsm.Job) {
 		case first != nil && !waitingSince(j).Before(waitingSince(first)):
 			continue
 		}
-		if slices.ContainsFunc(nodes, func(h *candidate) bool { return h.fitsWhenIdle(j) }) {
+		if slices.ContainsFunc(nodes, func(c *candidate) bool { return c.fitsWhenIdle(j) }) {
 			first = j
 		}
 	}
@@ -107,11 +107,11 @@ func candidates(s *fsm.State, fleet Fleet) []*candidate {
 		if !p.Connected || p.Incarnation != n.Incarnation || n.Drained || p.Full {
 			continue
 		}
-		h := &candidate{node: n, presence: p, sel: sel, free: n.Free(), plans: plansOn(s, n.ID)}
-		if s.Version() < 5 && !fits(pipeline.Resources{}, h.free) {
-			h.plans = plansPerNode // before state version 5, Apply rejects plans on an overcommitted node
+		c := &candidate{node: n, presence: p, sel: sel, free: n.Free(), plans: plansOn(s, n.ID)}
+		if s.Version() < 5 && !fits(pipeline.Resources{}, c.free) {
+			c.plans = plansPerNode // before state version 5, Apply rejects plans on an overcommitted node
 		}
-		out = append(out, h)
+		out = append(out, c)
 	}
 	return out
 }
@@ -166,28 +166,28 @@ func choose(nodes []*candidate, j *fsm.Job) *candidate {
 	var best *candidate
 	var bestScore float64
 	var images []string // computed only once a node has room
-	for _, h := range nodes {
-		if !h.accepts(j) {
+	for _, c := range nodes {
+		if !c.accepts(j) {
 			continue
 		}
 		if images == nil && j.Spec != nil {
-			images = imagesOf(j.Spec)
+			images = normalizedImages(j.Spec)
 		}
-		if score := h.score(j, images); best == nil || score < bestScore {
-			best, bestScore = h, score
+		if score := c.score(j, images); best == nil || score < bestScore {
+			best, bestScore = c, score
 		}
 	}
 	return best
 }
 
-func (h *candidate) accepts(j *fsm.Job) bool {
+func (c *candidate) accepts(j *fsm.Job) bool {
 	if j.Kind == fsm.KindPlan {
-		return h.plans < plansPerNode
+		return c.plans < plansPerNode
 	}
-	if h.reservedFor != nil && h.reservedFor.ID != j.ID {
+	if c.reservedFor != nil && c.reservedFor.ID != j.ID {
 		return false
 	}
-	return fits(j.Request(), h.free) && h.sel.selects(j.Spec.Labels, h.node)
+	return fits(j.Request(), c.free) && c.sel.selects(j.Spec.Labels, c.node)
 }
 
 func fits(r, free pipeline.Resources) bool {
@@ -196,24 +196,24 @@ func fits(r, free pipeline.Resources) bool {
 
 // score rates a node for a job; lower is better. It is the node's load after placement, adjusted for a local mirror,
 // local images and earlier failures of the job on that node.
-func (h *candidate) score(j *fsm.Job, images []string) float64 {
+func (c *candidate) score(j *fsm.Job, images []string) float64 {
 	var load float64
 	if j.Kind == fsm.KindPlan {
-		load = float64(h.plans) / plansPerNode
+		load = float64(c.plans) / plansPerNode
 	} else {
-		load = max(fraction(h.node.Capacity.CPU-h.free.CPU+j.Spec.Resources.CPU, h.node.Capacity.CPU),
-			fraction(h.node.Capacity.Memory-h.free.Memory+j.Spec.Resources.Memory, h.node.Capacity.Memory))
+		load = max(fraction(c.node.Capacity.CPU-c.free.CPU+j.Spec.Resources.CPU, c.node.Capacity.CPU),
+			fraction(c.node.Capacity.Memory-c.free.Memory+j.Spec.Resources.Memory, c.node.Capacity.Memory))
 	}
-	if h.presence.Have[j.Repo] {
+	if c.presence.Have[j.Repo] {
 		load -= repoBonus
 	}
 	for _, name := range images {
-		if h.presence.Images[name] {
+		if c.presence.Images[name] {
 			load -= imageBonus / float64(len(images))
 		}
 	}
 	for _, a := range j.Attempts {
-		if a.Node == h.node.ID && nodeSpecific(a.Cause) {
+		if a.Node == c.node.ID && nodeSpecific(a.Cause) {
 			load += failedHerePenalty
 		}
 	}
@@ -226,24 +226,24 @@ func nodeSpecific(c fsm.Cause) bool {
 	return c == fsm.CauseNodeLost || c == fsm.CauseCheckout || c == fsm.CauseImagePull || c == fsm.CauseEngine
 }
 
-func fraction(used, all int64) float64 {
-	if all <= 0 {
+func fraction(used, total int64) float64 {
+	if total <= 0 {
 		return 1
 	}
-	return float64(used) / float64(all)
+	return float64(used) / float64(total)
 }
 
-func (h *candidate) assign(j *fsm.Job) {
+func (c *candidate) assign(j *fsm.Job) {
 	if j.Kind == fsm.KindPlan {
-		h.plans++
+		c.plans++
 		return
 	}
 	r := j.Request()
-	h.free.CPU -= r.CPU
-	h.free.Memory -= r.Memory
-	h.free.Disk -= r.Disk
-	if h.reservedFor != nil && h.reservedFor.ID == j.ID {
-		h.reservedFor = nil
+	c.free.CPU -= r.CPU
+	c.free.Memory -= r.Memory
+	c.free.Disk -= r.Disk
+	if c.reservedFor != nil && c.reservedFor.ID == j.ID {
+		c.reservedFor = nil
 	}
 }
 
@@ -255,15 +255,15 @@ func reserveNode(nodes []*candidate, j *fsm.Job, now time.Time) {
 	}
 	var best *candidate
 	var bestShortfall float64
-	for _, h := range nodes {
-		if h.reservedFor != nil && h.reservedFor.ID == j.ID {
+	for _, c := range nodes {
+		if c.reservedFor != nil && c.reservedFor.ID == j.ID {
 			return
 		}
-		if h.reservedFor != nil || !h.fitsWhenIdle(j) {
+		if c.reservedFor != nil || !c.fitsWhenIdle(j) {
 			continue
 		}
-		if shortfall := h.shortfall(j.Request()); best == nil || shortfall < bestShortfall {
-			best, bestShortfall = h, shortfall
+		if shortfall := c.shortfall(j.Request()); best == nil || shortfall < bestShortfall {
+			best, bestShortfall = c, shortfall
 		}
 	}
 	if best != nil {
@@ -272,16 +272,16 @@ func reserveNode(nodes []*candidate, j *fsm.Job, now time.Time) {
 }
 
 // fitsWhenIdle reports whether the node could run the job if it had no other jobs.
-func (h *candidate) fitsWhenIdle(j *fsm.Job) bool {
-	return h.sel.selects(j.Spec.Labels, h.node) && fits(j.Request(), h.node.Capacity)
+func (c *candidate) fitsWhenIdle(j *fsm.Job) bool {
+	return c.sel.selects(j.Spec.Labels, c.node) && fits(j.Request(), c.node.Capacity)
 }
 
 // shortfall returns the largest fraction of any of the node's resources that must be freed before r fits.
-func (h *candidate) shortfall(r pipeline.Resources) float64 {
-	all := h.node.Capacity
-	most := max(fraction(r.CPU-h.free.CPU, all.CPU), fraction(r.Memory-h.free.Memory, all.Memory))
+func (c *candidate) shortfall(r pipeline.Resources) float64 {
+	capacity := c.node.Capacity
+	most := max(fraction(r.CPU-c.free.CPU, capacity.CPU), fraction(r.Memory-c.free.Memory, capacity.Memory))
 	if r.Disk > 0 {
-		most = max(most, fraction(r.Disk-h.free.Disk, all.Disk))
+		most = max(most, fraction(r.Disk-c.free.Disk, capacity.Disk))
 	}
 	return most
 }

@@ -81,7 +81,7 @@ func hasGroupSlot(s *fsm.State, j *fsm.Job) bool {
 				continue
 			}
 			older := o.ID.Build < j.ID.Build || o.ID.Build == j.ID.Build && o.ID.Seq < j.ID.Seq
-			if o.Status.Placed() || o.Status == fsm.Queued && older && fitsEmpty(s, o) {
+			if o.Status.Placed() || o.Status == fsm.Queued && older && fitsIdleNode(s, o) {
 				id := o.ID
 				if c.PerBuild {
 					id.Seq = 0
@@ -95,7 +95,7 @@ func hasGroupSlot(s *fsm.State, j *fsm.Job) bool {
 	return len(before) < c.Limit || shares
 }
 
-func fitsEmpty(s *fsm.State, j *fsm.Job) bool {
+func fitsIdleNode(s *fsm.State, j *fsm.Job) bool {
 	for n := range s.Nodes() {
 		empty := *n
 		empty.Reserved = pipeline.Resources{}

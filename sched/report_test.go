@@ -12,12 +12,12 @@ import (
 // A result that is too large for the Raft log still ends its attempt, and the other reports in its batch are
 // applied. Otherwise the node would resend them forever.
 func TestReportTooLargeForTheLog(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		s.log.maxCommand = 256 << 10
-		n := s.dial(hello("n1", 1))
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.log.maxCommand = 256 << 10
+		n := f.dial(hello("n1", 1))
 		n.waitAssignments(0)
-		s.push("aaaa")
-		s.push("bbbb")
+		f.push("aaaa")
+		f.push("bbbb")
 		set := n.waitAssignments(2)
 		large := fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 3, LogBytes: 70, Message: strings.Repeat("x", 300<<10)}
 		reports := []link.Report{finishReport(set[0].Ref, large), finishReport(set[1].Ref, onePlan), {Ref: set[0].Ref, Outcome: &large}}
@@ -32,12 +32,12 @@ func TestReportTooLargeForTheLog(t *testing.T) {
 				}
 			}
 		}
-		j := s.job("1.0")
+		j := f.job("1.0")
 		if a, _ := j.Current(); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig || a.ExitCode != 3 || a.LogBytes != 70 ||
 			!strings.Contains(j.Message, "failed (failure)") || !strings.Contains(j.Message, "256 KiB") || len(j.Message) > 2000 {
 			t.Errorf("the job with the oversized result is %s (%s): %.2000s", j.Status, j.Cause, j.Message)
 		}
-		if j := s.job("2.0"); j.Status != fsm.Passed {
+		if j := f.job("2.0"); j.Status != fsm.Passed {
 			t.Errorf("the other job is %s: %s", j.Status, j.Message)
 		}
 	})
@@ -45,11 +45,11 @@ func TestReportTooLargeForTheLog(t *testing.T) {
 
 // A result that an older node cannot read also ends its attempt, with a message that names the node to upgrade.
 func TestReportTooNewForOlderNode(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		s.log.rejectPlans = true
-		n := s.dial(hello("n1", 1))
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.log.rejectPlans = true
+		n := f.dial(hello("n1", 1))
 		n.waitAssignments(0)
-		s.push("aaaa")
+		f.push("aaaa")
 		set := n.waitAssignments(1)
 		report := finishReport(set[0].Ref, onePlan)
 		report.ID = 1
@@ -61,8 +61,8 @@ func TestReportTooNewForOlderNode(t *testing.T) {
 				}
 			}
 		}
-		s.log.rejectPlans, s.log.rejectCommitText = false, true
-		s.push("bbbb")
+		f.log.rejectPlans, f.log.rejectCommitText = false, true
+		f.push("bbbb")
 		for len(set) != 1 || set[0].Ref.Job.Build != 2 {
 			set = n.waitAssignments(1)
 		}
@@ -74,10 +74,10 @@ func TestReportTooNewForOlderNode(t *testing.T) {
 		for acks := 0; acks < 1; {
 			acks += len(n.receive().Acks)
 		}
-		if j := s.job("2.0"); j.Status != fsm.Passed {
+		if j := f.job("2.0"); j.Status != fsm.Passed {
 			t.Errorf("after dropping the commit text, the plan job is %s (%s): %s", j.Status, j.Cause, j.Message)
 		}
-		if j := s.job("1.0"); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig ||
+		if j := f.job("1.0"); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig ||
 			!strings.Contains(j.Message, "not all nodes support this feature yet: upgrade node n3; then retry the job. Original result: passed") {
 			t.Errorf("the plan is %s (%s): %s", j.Status, j.Cause, j.Message)
 		}
@@ -86,18 +86,18 @@ func TestReportTooNewForOlderNode(t *testing.T) {
 
 // A plan job has no timeout of its own, but must not block its build forever if its node never reports.
 func TestPlanJobTimesOut(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		n := s.dial(hello("n1", 1))
+	withFixture(t, func(t *testing.T, f *fixture) {
+		n := f.dial(hello("n1", 1))
 		n.waitAssignments(0)
-		s.push("aaaa")
+		f.push("aaaa")
 		ref := n.waitAssignments(1)[0].Ref
 		n.report(link.Report{Ref: ref, Started: true})
-		state, _ := s.log.Watch()
-		w, began := NewTimeoutTracker(), state.Now()
-		if expire, next := w.Overdue(state, began); len(expire) > 0 || !next.Equal(began.Add(2*time.Hour)) {
+		state, _ := f.log.Watch()
+		tracker, start := NewTimeoutTracker(), state.Now()
+		if expire, next := tracker.Overdue(state, start); len(expire) > 0 || !next.Equal(start.Add(2*time.Hour)) {
 			t.Errorf("at the start: got %v, next %v", expire, next)
 		}
-		expire, _ := w.Overdue(state, began.Add(2*time.Hour))
+		expire, _ := tracker.Overdue(state, start.Add(2*time.Hour))
 		if len(expire) != 1 || expire[0].ExpireAttempt.Ref != ref || !strings.Contains(expire[0].ExpireAttempt.Message, "2h") {
 			t.Errorf("after two hours: got %+v", expire)
 		}

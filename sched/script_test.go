@@ -143,7 +143,7 @@ func (env *scriptEnv) line(f []string) string {
 		// build
 		env.jobs(f[1], strings.Split(f[2], ","), opt)
 	case "finish", "lose", "start", "fail":
-		env.end(f[0], f[1])
+		env.applyAttemptCommand(f[0], f[1])
 	case "pass":
 		d, err := time.ParseDuration(f[1])
 		env.check(err)
@@ -301,12 +301,12 @@ func (env *scriptEnv) jobs(repo string, names []string, opt map[string]string) {
 	env.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: fsm.Outcome{Status: fsm.Passed, Plan: p}}})
 }
 
-func (env *scriptEnv) end(how, job string) {
+func (env *scriptEnv) applyAttemptCommand(verb, job string) {
 	id, err := fsm.ParseJobID(job)
 	env.check(err)
 	j, _ := env.state.Job(id)
 	a, _ := j.Current()
-	switch how {
+	switch verb {
 	case "lose":
 		env.apply(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: j.Ref(a)}})
 		return

@@ -13,17 +13,17 @@ import (
 
 // When leadership ends, all streams end and new ones are rejected.
 func TestStreamsEndWithLeadership(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		n := s.dial(hello("n1", 1))
+	withFixture(t, func(t *testing.T, f *fixture) {
+		n := f.dial(hello("n1", 1))
 		n.waitAssignments(0)
-		s.end()
+		f.endLeadership()
 		if err := <-n.ended; !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("the stream ended with %v", err)
 		}
-		if _, err := s.d.Why(fsm.JobID{Build: 1}); !errors.Is(err, link.ErrNotLeader) {
+		if _, err := f.d.Why(fsm.JobID{Build: 1}); !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("Why returned %v, want ErrNotLeader", err)
 		}
-		rejected := s.open("n2")
+		rejected := f.open("n2")
 		if err := <-rejected.ended; !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("a new stream ended with %v, want ErrNotLeader", err)
 		}
@@ -31,12 +31,12 @@ func TestStreamsEndWithLeadership(t *testing.T) {
 }
 
 // stuck returns a node that reads nothing, so that the leader's Send to it blocks.
-func (s *fixture) stuck(id string) *fakeNode {
-	s.t.Helper()
-	n := s.dial(hello(id, 1))
+func (f *fixture) dialStalled(id string) *fakeNode {
+	f.t.Helper()
+	n := f.dial(hello(id, 1))
 	for _, sha := range []string{"aaaa", "bbbb", "cccc"} {
 		synctest.Wait() // so that each push causes a separate message
-		s.push(sha)
+		f.push(sha)
 	}
 	synctest.Wait()
 	return n
@@ -44,9 +44,9 @@ func (s *fixture) stuck(id string) *fakeNode {
 
 // A node that does not read must not delay the end of leadership. Otherwise this node could never lead again.
 func TestLeadershipEndsWhileSending(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		n := s.stuck("n1")
-		s.end()
+	withFixture(t, func(t *testing.T, f *fixture) {
+		n := f.dialStalled("n1")
+		f.endLeadership()
 		if err := n.waitEnd(); !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("the stream ended with %v", err)
 		}
@@ -55,9 +55,9 @@ func TestLeadershipEndsWhileSending(t *testing.T) {
 
 // A node's blocked stream does not delay its next stream.
 func TestStuckStreamIsReplaced(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		old := s.stuck("n1")
-		fresh := s.dial(hello("n1", 1))
+	withFixture(t, func(t *testing.T, f *fixture) {
+		old := f.dialStalled("n1")
+		fresh := f.dial(hello("n1", 1))
 		fresh.waitAssignments(3)
 		if err := old.waitEnd(); !errors.Is(err, errReplaced) {
 			t.Errorf("the old stream ended with %v", err)
@@ -67,8 +67,8 @@ func TestStuckStreamIsReplaced(t *testing.T) {
 
 // A blocked stream ends as soon as it breaks.
 func TestStuckStreamBreaks(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		n := s.stuck("n1")
+	withFixture(t, func(t *testing.T, f *fixture) {
+		n := f.dialStalled("n1")
 		n.Close()
 		if err := n.waitEnd(); !errors.Is(err, io.EOF) {
 			t.Errorf("the stream ended with %v", err)
@@ -78,10 +78,10 @@ func TestStuckStreamBreaks(t *testing.T) {
 
 // A node that never sends a hello does not delay the end of leadership.
 func TestLeadershipEndsBeforeHello(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		n := s.open("n1")
+	withFixture(t, func(t *testing.T, f *fixture) {
+		n := f.open("n1")
 		synctest.Wait()
-		s.end()
+		f.endLeadership()
 		if err := n.waitEnd(); !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("the stream ended with %v", err)
 		}
@@ -91,10 +91,10 @@ func TestLeadershipEndsBeforeHello(t *testing.T) {
 // detachedStream stays open until the test closes it, even after its handler has returned.
 type detachedStream struct{ up chan *link.Up }
 
-func (s detachedStream) Send(*link.Down) error { return nil }
+func (f detachedStream) Send(*link.Down) error { return nil }
 
-func (s detachedStream) Recv() (*link.Up, error) {
-	up, ok := <-s.up
+func (f detachedStream) Recv() (*link.Up, error) {
+	up, ok := <-f.up
 	if !ok {
 		return nil, io.EOF
 	}
@@ -103,12 +103,12 @@ func (s detachedStream) Recv() (*link.Up, error) {
 
 // Messages that arrive after leadership has ended are ignored, because another node may be the leader by then.
 func TestNothingIsProposedAfterLeadershipEnds(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
+	withFixture(t, func(t *testing.T, f *fixture) {
 		var serving sync.WaitGroup
 		serve := func() detachedStream {
 			stream := detachedStream{up: make(chan *link.Up)}
 			serving.Go(func() {
-				if err := s.d.Serve(t.Context(), "", stream); !errors.Is(err, link.ErrNotLeader) {
+				if err := f.d.Serve(t.Context(), "", stream); !errors.Is(err, link.ErrNotLeader) {
 					t.Errorf("a stream ended with %v", err)
 				}
 			})
@@ -117,20 +117,20 @@ func TestNothingIsProposedAfterLeadershipEnds(t *testing.T) {
 		known, late := serve(), serve()
 		first, second := hello("n1", 1), hello("n2", 1)
 		known.up <- &link.Up{Hello: &first}
-		s.push("aaaa")
-		plan := s.job("1.0")
+		f.push("aaaa")
+		plan := f.job("1.0")
 		a, ok := plan.Current()
 		if !ok || a.Status != fsm.Assigned {
 			t.Fatalf("the plan was not placed: %+v", plan)
 		}
-		s.resign()
+		f.resign()
 		synctest.Wait()
 		serving.Wait() // returns although both streams are still open
-		before, _ := s.log.Watch()
+		before, _ := f.log.Watch()
 		known.up <- &link.Up{Reports: []link.Report{finishReport(plan.Ref(a), onePlan)}}
 		late.up <- &link.Up{Hello: &second}
 		synctest.Wait()
-		if after, _ := s.log.Watch(); after.Index() != before.Index() {
+		if after, _ := f.log.Watch(); after.Index() != before.Index() {
 			t.Errorf("%d entries were proposed", after.Index()-before.Index())
 		}
 		close(known.up)
@@ -141,11 +141,11 @@ func TestNothingIsProposedAfterLeadershipEnds(t *testing.T) {
 // If a report cannot be proposed, the stream ends immediately, without waiting for the node's next message. The node
 // then resends the report on a new stream.
 func TestStreamEndsWhenProposalFails(t *testing.T) {
-	withFixture(t, func(t *testing.T, s *fixture) {
-		n := s.dial(hello("n1", 1))
+	withFixture(t, func(t *testing.T, f *fixture) {
+		n := f.dial(hello("n1", 1))
 		n.waitAssignments(0)
 		noLeader := errors.New("no leader")
-		s.log.failWith(noLeader)
+		f.log.failWith(noLeader)
 		n.send(&link.Up{Reports: []link.Report{{ID: 1, Started: true}}})
 		if err := n.waitEnd(); !errors.Is(err, noLeader) {
 			t.Errorf("the stream ended with %v", err)

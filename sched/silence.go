@@ -16,9 +16,9 @@ type SilenceReport struct {
 
 // silentFor returns how long a node has been silent at now, according to the report. It ignores a report older than
 // maxAge, because the node may have reached another leader since.
-func (h SilenceReport) silentFor(id fsm.NodeID, now time.Time, maxAge time.Duration) time.Duration {
-	age := now.Sub(h.At)
-	silent, ok := h.Silent[id]
+func (r SilenceReport) silentFor(id fsm.NodeID, now time.Time, maxAge time.Duration) time.Duration {
+	age := now.Sub(r.At)
+	silent, ok := r.Silent[id]
 	if !ok || age > maxAge {
 		return 0
 	}

@@ -82,8 +82,8 @@ func NewTimeoutTracker() *TimeoutTracker { return &TimeoutTracker{} }
 
 // Overdue returns the commands that end the attempts that have exceeded their limit. next is the earliest remaining
 // deadline, or zero if there is none.
-func (w *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Command, next time.Time) {
-	since := make(map[phase]time.Time, len(w.since))
+func (tr *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Command, next time.Time) {
+	since := make(map[phase]time.Time, len(tr.since))
 	for j := range s.AllPlaced() {
 		a, _ := j.Current()
 		p := phase{ref: j.Ref(a), started: !a.StartedAt.IsZero()}
@@ -91,7 +91,7 @@ func (w *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Command
 		if limit == 0 {
 			continue
 		}
-		start, ok := w.since[p]
+		start, ok := tr.since[p]
 		if !ok {
 			start = now
 		}
@@ -103,6 +103,6 @@ func (w *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Command
 		}
 		end = append(end, p.timeoutCommand(j))
 	}
-	w.since = since
+	tr.since = since
 	return end, next
 }

@@ -22,7 +22,7 @@ func Why(s *fsm.State, fleet Fleet, now time.Time, jobs ...*fsm.Job) [][]fsm.Rea
 
 // jobReasons returns the reasons for one job. reserved returns the nodes that are reserved, and for which job.
 func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved func() map[fsm.NodeID]*fsm.Job) []fsm.Reason {
-	if r, done := ownReason(s, now, j); done {
+	if r, done := statusReason(s, now, j); done {
 		return []fsm.Reason{r}
 	}
 	if r, waiting := groupReason(s, now, j); waiting {
@@ -31,8 +31,8 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	var out []fsm.Reason
 	for n := range s.Nodes() {
 		r := nodeReason(s, fleet[n.ID], n, j)
-		if k := reserved()[n.ID]; k != nil && k.ID != j.ID && r.Code == fsm.ReasonFits {
-			r.Code, r.Message = fsm.ReasonReserved, fmt.Sprintf("reserved for job %s, which has waited longer", k.ID)
+		if holder := reserved()[n.ID]; holder != nil && holder.ID != j.ID && r.Code == fsm.ReasonFits {
+			r.Code, r.Message = fsm.ReasonReserved, fmt.Sprintf("reserved for job %s, which has waited longer", holder.ID)
 		}
 		r.Node, r.Name = n.ID, n.Name
 		out = append(out, r)
@@ -40,11 +40,11 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	if len(out) == 0 {
 		return []fsm.Reason{{Code: fsm.ReasonNoNodes, Message: "the cluster has no nodes that run jobs: start one with `narwhal node`"}}
 	}
-	return append(out, impossible(out)...)
+	return append(out, unschedulableSummary(out)...)
 }
 
 // ownReason returns the reason for a job that is not waiting for a node.
-func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
+func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	switch {
 	case j.Status.Terminal():
 		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("already ended: %s", j.Status)}, true
@@ -56,7 +56,7 @@ func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		}
 		return r, true
 	case j.Status == fsm.Blocked:
-		return fsm.Reason{Code: fsm.ReasonBlocked, Message: "waiting for " + strings.Join(openNeeds(s, j), ", ")}, true
+		return fsm.Reason{Code: fsm.ReasonBlocked, Message: "waiting for " + strings.Join(pendingNeeds(s, j), ", ")}, true
 	case j.Status == fsm.Held:
 		return fsm.Reason{Code: fsm.ReasonHeld, Message: fmt.Sprintf("awaiting approval: narwhal approve %s", j.ID)}, true
 	case inBackoff(j, now):
@@ -75,7 +75,7 @@ func placedMessage(job fsm.JobID, a fsm.Attempt) string {
 	return text
 }
 
-func openNeeds(s *fsm.State, j *fsm.Job) []string {
+func pendingNeeds(s *fsm.State, j *fsm.Job) []string {
 	var out []string
 	for _, seq := range j.Needs {
 		need, ok := s.Job(fsm.JobID{Build: j.ID.Build, Seq: seq})
@@ -88,7 +88,7 @@ func openNeeds(s *fsm.State, j *fsm.Job) []string {
 
 func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	if j.Kind == fsm.KindRun {
-		if r, ok := neverReason(s, n, j); ok {
+		if r, ok := permanentReason(s, n, j); ok {
 			return r
 		}
 	}
@@ -102,17 +102,17 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	case j.Kind == fsm.KindPlan && plansOn(s, n.ID) >= plansPerNode:
 		return fsm.Reason{Code: fsm.ReasonBusy, Message: fmt.Sprintf("already running %d plan jobs", plansPerNode)}
 	case want.CPU > free.CPU:
-		return fsm.Reason{Code: fsm.ReasonCPU, Message: notEnoughFree("CPU", want.CPU, free.CPU, cpu)}
+		return fsm.Reason{Code: fsm.ReasonCPU, Message: notEnoughFree("CPU", want.CPU, free.CPU, formatCPU)}
 	case want.Memory > free.Memory:
-		return fsm.Reason{Code: fsm.ReasonMemory, Message: notEnoughFree("memory", want.Memory, free.Memory, size)}
+		return fsm.Reason{Code: fsm.ReasonMemory, Message: notEnoughFree("memory", want.Memory, free.Memory, formatBytes)}
 	case want.Disk > free.Disk:
-		return fsm.Reason{Code: fsm.ReasonDisk, Message: notEnoughFree("disk", want.Disk, free.Disk, size)}
+		return fsm.Reason{Code: fsm.ReasonDisk, Message: notEnoughFree("disk", want.Disk, free.Disk, formatBytes)}
 	}
 	return fsm.Reason{Code: fsm.ReasonFits, Message: "fits; waiting to be scheduled"}
 }
 
 // neverReason returns a reason that waiting cannot fix: the node lacks a label, or its total capacity is too small.
-func neverReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
+func permanentReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	for _, k := range sortedKeys(j.Spec.Labels) {
 		if want := j.Spec.Labels[k]; n.Labels[k] != want {
 			has := "the node does not have this label"
@@ -127,19 +127,19 @@ func neverReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 			"runs jobs without a container, so it accepts only jobs that select it with a label that no Docker node has, "+
 				"such as node=%s", n.Name)}, true
 	}
-	switch want, all := j.Request(), n.Capacity; {
-	case want.CPU > all.CPU:
-		return fsm.Reason{Code: fsm.ReasonCPU, Never: true, Message: exceedsCapacity("CPU", want.CPU, all.CPU, cpu)}, true
-	case want.Memory > all.Memory:
-		return fsm.Reason{Code: fsm.ReasonMemory, Never: true, Message: exceedsCapacity("memory", want.Memory, all.Memory, size)}, true
-	case want.Disk > all.Disk:
-		return fsm.Reason{Code: fsm.ReasonDisk, Never: true, Message: exceedsCapacity("disk", want.Disk, all.Disk, size)}, true
+	switch want, capacity := j.Request(), n.Capacity; {
+	case want.CPU > capacity.CPU:
+		return fsm.Reason{Code: fsm.ReasonCPU, Never: true, Message: exceedsCapacity("CPU", want.CPU, capacity.CPU, formatCPU)}, true
+	case want.Memory > capacity.Memory:
+		return fsm.Reason{Code: fsm.ReasonMemory, Never: true, Message: exceedsCapacity("memory", want.Memory, capacity.Memory, formatBytes)}, true
+	case want.Disk > capacity.Disk:
+		return fsm.Reason{Code: fsm.ReasonDisk, Never: true, Message: exceedsCapacity("disk", want.Disk, capacity.Disk, formatBytes)}, true
 	}
 	return fsm.Reason{}, false
 }
 
 // impossible returns a summary reason if no node can ever run the job.
-func impossible(nodes []fsm.Reason) []fsm.Reason {
+func unschedulableSummary(nodes []fsm.Reason) []fsm.Reason {
 	for _, r := range nodes {
 		if !r.Never {
 			return nil
@@ -151,13 +151,13 @@ func impossible(nodes []fsm.Reason) []fsm.Reason {
 
 // reservedNodes replays Plan's round and returns the nodes that it reserves, and for which job.
 func reservedNodes(s *fsm.State, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm.Job {
-	hs := candidates(s, fleet)
+	nodes := candidates(s, fleet)
 	jobs, _ := placementOrder(s, now)
-	placeJobs(hs, jobs, now, func(*fsm.Job, *candidate) {})
+	placeJobs(nodes, jobs, now, func(*fsm.Job, *candidate) {})
 	out := make(map[fsm.NodeID]*fsm.Job)
-	for _, h := range hs {
-		if h.reservedFor != nil {
-			out[h.node.ID] = h.reservedFor
+	for _, c := range nodes {
+		if c.reservedFor != nil {
+			out[c.node.ID] = c.reservedFor
 		}
 	}
 	return out
@@ -167,13 +167,13 @@ func notEnoughFree(resource string, want, free int64, format func(int64) string)
 	return fmt.Sprintf("requires %s %s; only %s is free", format(want), resource, format(free))
 }
 
-func exceedsCapacity(resource string, want, all int64, format func(int64) string) string {
-	return fmt.Sprintf("requires %s %s; the node has only %s in total", format(want), resource, format(all))
+func exceedsCapacity(resource string, want, capacity int64, format func(int64) string) string {
+	return fmt.Sprintf("requires %s %s; the node has only %s in total", format(want), resource, format(capacity))
 }
 
-func cpu(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }
+func formatCPU(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }
 
-func size(bytes int64) string {
+func formatBytes(bytes int64) string {
 	switch {
 	case bytes >= 1<<30:
 		return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))

@@ -96,10 +96,10 @@ func images(spec *pipeline.Job) []string {
 }
 
 // imagesOf returns the job's distinct images, normalized by pipeline.ImageName.
-func imagesOf(spec *pipeline.Job) []string {
+func normalizedImages(spec *pipeline.Job) []string {
 	names := images(spec)
-	for i, written := range names {
-		names[i] = pipeline.ImageName(written)
+	for i, name := range names {
+		names[i] = pipeline.ImageName(name)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

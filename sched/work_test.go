@@ -60,14 +60,14 @@ func TestWork(t *testing.T) {
 		t.Errorf("unexpected work for the plan job: %+v", w)
 	}
 	w := Work(s, job)
-	for what, pair := range map[string][2]any{
+	for field, pair := range map[string][2]any{
 		"secrets":    {w.Secrets, map[string][]byte{"TOKEN": []byte("own"), "CHAT": []byte("chat")}},
 		"registries": {w.Registries, map[string][]byte{"docker.io": []byte("hub"), "r.example:5000": []byte("ours")}},
 		"artifacts":  {w.Artifacts, map[string]fsm.Artifacts{"build": {Archive: fsm.Blob{Digest: "dist"}}}},
 		"scopes":     {w.Scopes, []string{"refs/heads/main"}},
 	} {
 		if !reflect.DeepEqual(pair[0], pair[1]) {
-			t.Errorf("%s: %v, want %v", what, pair[0], pair[1])
+			t.Errorf("%s: %v, want %v", field, pair[0], pair[1])
 		}
 	}
 	if Work(s, fsm.AttemptRef{Job: fsm.JobID{Build: 9}}) != nil {

@@ -14,7 +14,7 @@ type AssignmentTracker struct {
 	runs      map[fsm.AttemptRef]bool // attempts listed in the hello; the node needs no Work for them
 	sentFirst bool
 	sent      []link.Assignment       // the set that was sent last
-	workSent  map[fsm.AttemptRef]bool // attempts in that set; the node has their Work
+	workSent  map[fsm.AttemptRef]bool // attempts in sent; the node already has their Work
 }
 
 // NewAssignmentTracker returns the tracker for a new stream that began with hello.
@@ -38,8 +38,8 @@ func (tr *AssignmentTracker) Next(s *fsm.State) (next *link.Wanted, more bool) {
 	return &link.Wanted{Epoch: s.Epoch(), Index: s.Index(), Attempts: set}, more
 }
 
-// wanted returns all attempts that the node should be running: those assigned to its current incarnation, and those
-// that it kept from earlier ones.
+// wanted returns all attempts that the node should be running: the attempts assigned to its current incarnation, and
+// the attempts of earlier incarnations that its hello lists.
 func (tr *AssignmentTracker) wanted(s *fsm.State) []link.Assignment {
 	var out []link.Assignment
 	for j := range s.Placed(tr.hello.Node.ID) {

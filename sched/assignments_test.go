@@ -50,7 +50,8 @@ func TestMoreIsClearedWhenDeferredAttemptEnds(t *testing.T) {
 }
 
 // A leader with a stale state, for example after a pause, does not know the attempts that the node started under
-// another leader. Once it does, a set must include all of them, or the node would stop those that are missing.
+// another leader. Once the leader has caught up, its next set must include all of them, because the node stops any
+// attempt that is missing.
 func TestRunningAttemptsAreNeverOmitted(t *testing.T) {
 	const runs = maxWorkPerMessage + 2
 	l, h, stale := nodeWithAttempts(t, runs)

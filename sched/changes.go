@@ -29,8 +29,8 @@ func diffBase(s *fsm.State, build *fsm.Build) string {
 	return ""
 }
 
-// beforeGap returns the SHA before b's push. If b arrived after a gap, it returns the SHA before the
-// gap, because the pushes in the gap are not built.
+// beforeGap returns the SHA that the ref had before b's push. If the webhooks of earlier pushes were missed (a gap),
+// it returns the SHA of the last push before the gap, because the missed pushes are not built.
 func beforeGap(s *fsm.State, b *fsm.Build) string {
 	if b.OutOfOrder && b.Commit.Before != "" {
 		if previous, ok := s.PreviousPush(b); ok && previous.Commit.SHA != b.Commit.SHA {
@@ -50,7 +50,7 @@ func incomplete(s *fsm.State, b *fsm.Build) bool {
 			return false
 		}
 	}
-	if jobs[0].Status != fsm.Passed { // the build's jobs are unknown and may stay so
+	if jobs[0].Status != fsm.Passed { // the plan job has not passed, so the other jobs may never exist
 		return true
 	}
 	memo := make(map[uint32]bool, len(jobs))

@@ -132,7 +132,7 @@ func newDispatcher(l *fakeLog) *Dispatcher {
 	return NewDispatcher(Config{States: l, Proposer: l, Membership: l, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 }
 
-// end ends the leadership and checks that nothing delays it.
+// endLeadership ends the leadership and checks that nothing delays it.
 func (f *fixture) endLeadership() {
 	f.t.Helper()
 	start := time.Now()

@@ -24,12 +24,13 @@ type Leases struct {
 
 type lease struct {
 	lastSeen time.Time // time of the last hello or heartbeat known to this leader
-	// renewed is the latest time at which any leader may have renewed the node's own lease, which lets it run jobs
-	// with on_node_loss: fail. The previous leader may have done so until this term began.
+	// renewed is the latest time at which any leader may have renewed the lease that the node tracks locally. The
+	// node needs that lease to run jobs with on_node_loss: fail. The previous leader may have renewed it until this
+	// term began.
 	renewed time.Time
-	// hostSeen is when the host last responded to a probe, provided that it has refused a connection since the last
-	// heartbeat. A refusal means that narwhal has stopped but the host is up. If the port accepts connections after
-	// that, narwhal is restarting.
+	// hostSeen is when the host last responded to a probe. It is set only if the host has refused a connection since
+	// the last heartbeat. A refusal means that narwhal has stopped but the host is up. If the port later accepts
+	// connections, narwhal is restarting.
 	hostSeen    time.Time
 	incarnation uint64
 	connected   bool
@@ -128,9 +129,9 @@ func (l *Leases) Fleet(now time.Time) Fleet {
 	return f
 }
 
-// Silent returns the nodes that have missed a heartbeat, and how long each has been silent. It is sent to the other
-// nodes in case one of them becomes the leader. Nodes that were lost long ago are omitted, because their jobs have
-// already been rescheduled.
+// Silent returns the nodes that have missed a heartbeat, and how long each has been silent. The leader sends the
+// result to the other nodes in case one of them becomes the next leader. Nodes that were lost long ago are omitted,
+// because their jobs have already been rescheduled.
 func (l *Leases) Silent(now time.Time) map[fsm.NodeID]time.Duration {
 	var out map[fsm.NodeID]time.Duration
 	for id, n := range l.nodes {
@@ -149,8 +150,8 @@ func (l *Leases) Silent(now time.Time) map[fsm.NodeID]time.Duration {
 	return out
 }
 
-// Lost returns the attempts whose node's lease has expired. A job that must not run twice at once is lost only after
-// its node must have stopped it, no matter which leader last renewed the node's lease.
+// Lost returns the attempts on nodes whose lease has expired. The attempt of an exclusive job is returned only once
+// its node must have stopped it, regardless of which leader last renewed the node's lease.
 func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 	var out []fsm.LoseAttempt
 	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {

@@ -12,10 +12,10 @@ import (
 // Presence is what the leader knows about a node in addition to the replicated state.
 type Presence struct {
 	Incarnation uint64
-	Connected   bool            // it has a stream and a recent heartbeat
-	Have        map[string]bool // repositories of which it has a mirror
-	Images      map[string]bool // images that it has, by pipeline.ImageName
-	Full        bool            // its disk is full, so it accepts no jobs
+	Connected   bool            // the node has a stream and a recent heartbeat
+	Have        map[string]bool // repositories that the node has a mirror of
+	Images      map[string]bool // the node's local images, by pipeline.ImageName
+	Full        bool            // the node's disk is full, so it accepts no jobs
 }
 
 // Fleet holds the presence of each node. It exists only in the leader's memory.

@@ -107,7 +107,8 @@ func (env *scriptEnv) line(f []string) string {
 	switch f[0] {
 	case "node":
 		// node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1]
-		// [executor=docker]: the node connects
+		// [executor=docker]: a node connects. start is its incarnation, have lists its mirrors, and full=1 means
+		// that its disk is full.
 		n := fsm.Node{
 			ID: fsm.NodeID(f[1]), Name: f[1], Incarnation: uint64(num(opt, "start", 1)), Executor: opt["executor"],
 			Labels: labels(opt["labels"]), Capacity: resources(opt),
@@ -117,7 +118,7 @@ func (env *scriptEnv) line(f []string) string {
 			Node: n, Have: strings.Split(opt["have"], ","), Images: strings.Split(opt["images"], ","),
 			DiskFull: opt["full"] != "",
 		}, env.now)
-	case "beat", "gone": // beat ID [images=I,…] [full=1]
+	case "beat", "gone": // beat ID [images=I,…] [full=1]: a heartbeat; gone ID: the node's stream ends
 		if f[0] == "beat" {
 			b := &link.Beat{Load: link.Load{DiskFull: opt["full"] != ""}}
 			if opt["images"] != "" {
@@ -133,14 +134,14 @@ func (env *scriptEnv) line(f []string) string {
 		d, err := time.ParseDuration(f[1])
 		env.check(err)
 		env.leases.SetRestartGrace(d)
-	case "drain": // drain NODE [for=D]
+	case "drain": // drain NODE [for=D]: drains a node, with a deadline in D
 		env.drain(fsm.NodeID(f[1]), opt["for"])
 	case "push": // push REPO [event=E]: adds an unplanned build
 		env.push(f[1], fsm.Event(opt["event"]))
 	case "jobs":
 		// jobs REPO NAME,… [cpu=MILLI] [mem=MIB] [disk=MIB] [labels=k:v] [priority=N] [event=E] [image=I]
 		// [services=I,…] [manual=1] [group=NAME/LIMIT[/build]] [timeout=D] [cron=MINUTES] [once=1]: adds a planned
-		// build
+		// build. once=1 sets on_node_loss: fail.
 		env.jobs(f[1], strings.Split(f[2], ","), opt)
 	case "finish", "lose", "start", "fail":
 		env.applyAttemptCommand(f[0], f[1])

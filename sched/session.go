@@ -178,8 +178,8 @@ func (s *session) handleReports(ctx context.Context, reports []link.Report) erro
 	return nil
 }
 
-// retryRejected proposes a reduced outcome for each one that was too large for the Raft log or too new for an older
-// node. Otherwise the node would resend the report forever.
+// retryRejected proposes a reduced outcome in place of each outcome that was too large for the Raft log or too new
+// for an older node. Otherwise the node would resend the report forever.
 func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, results []fsm.Result) error {
 	for i := range results {
 		f := commands[i].FinishAttempt

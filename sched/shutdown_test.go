@@ -30,7 +30,7 @@ func TestStreamsEndWithLeadership(t *testing.T) {
 	})
 }
 
-// stuck returns a node that reads nothing, so that the leader's Send to it blocks.
+// dialStalled connects a node that reads nothing, so that the leader's Send to it blocks.
 func (f *fixture) dialStalled(id string) *fakeNode {
 	f.t.Helper()
 	n := f.dial(hello(id, 1))

@@ -6,9 +6,9 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// SilenceReport is the leader's latest list of nodes that have missed heartbeats. Each node keeps it in memory in
-// case it becomes the next leader. It can then continue the timeout of a node that died shortly before the old
-// leader, instead of restarting it.
+// SilenceReport is the leader's latest list of nodes that have missed heartbeats. Each node keeps the report in
+// memory. If the node becomes the next leader, it continues the lease timeouts of the listed nodes instead of
+// restarting them.
 type SilenceReport struct {
 	At     time.Time // when the report arrived, on this node's clock
 	Silent map[fsm.NodeID]time.Duration

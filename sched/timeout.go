@@ -7,8 +7,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Grace periods between a job's timeout and the leader ending the attempt. They let the node stop the job itself
-// and, with uploadSlack, save its caches and artifacts.
+// Grace periods between a job's timeout and the leader ending the attempt. timeoutSlack lets the node stop the job
+// itself. uploadSlack also lets it save the job's caches and artifacts.
 const (
 	timeoutSlack = time.Minute
 	uploadSlack  = 15 * time.Minute

@@ -9,8 +9,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Why returns, for each job, the reasons why it is not starting, both for the job itself and for each node. It uses
-// the same rules as Plan, and replays Plan's round once for all jobs.
+// Why returns, for each job, the reasons why it is not starting. A reason concerns either the job itself or one
+// node. Why uses the same rules as Plan, and simulates one round of Plan for all jobs.
 func Why(s *fsm.State, fleet Fleet, now time.Time, jobs ...*fsm.Job) [][]fsm.Reason {
 	reserved := sync.OnceValue(func() map[fsm.NodeID]*fsm.Job { return reservedNodes(s, fleet, now) })
 	out := make([][]fsm.Reason, len(jobs))
@@ -43,7 +43,8 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	return append(out, unschedulableSummary(out)...)
 }
 
-// ownReason returns the reason for a job that is not waiting for a node.
+// statusReason returns the reason for a job that is not waiting for a node, such as a job that has ended or is
+// blocked. It returns false for other jobs.
 func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	switch {
 	case j.Status.Terminal():
@@ -111,7 +112,8 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	return fsm.Reason{Code: fsm.ReasonFits, Message: "fits; waiting to be scheduled"}
 }
 
-// neverReason returns a reason that waiting cannot fix: the node lacks a label, or its total capacity is too small.
+// permanentReason returns a reason that waiting cannot fix: the node lacks a label, or its total capacity is too
+// small.
 func permanentReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	for _, k := range sortedKeys(j.Spec.Labels) {
 		if want := j.Spec.Labels[k]; n.Labels[k] != want {
@@ -138,7 +140,7 @@ func permanentReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	return fsm.Reason{}, false
 }
 
-// impossible returns a summary reason if no node can ever run the job.
+// unschedulableSummary returns a summary reason if no node can ever run the job.
 func unschedulableSummary(nodes []fsm.Reason) []fsm.Reason {
 	for _, r := range nodes {
 		if !r.Never {

@@ -95,7 +95,7 @@ func images(spec *pipeline.Job) []string {
 	return slices.DeleteFunc(out, func(image string) bool { return image == "" })
 }
 
-// imagesOf returns the job's distinct images, normalized by pipeline.ImageName.
+// normalizedImages returns the job's distinct images, normalized by pipeline.ImageName.
 func normalizedImages(spec *pipeline.Job) []string {
 	names := images(spec)
 	for i, name := range names {

@@ -24,7 +24,7 @@ const (
 	maxEntry = 256 << 10
 	// inFlight limits the entries that are being committed at a time. Meanwhile, new commands accumulate for the
 	// next entry, so batches grow with the load.
-	inFlight = 2
+	maxEntriesInFlight = 2
 )
 
 // ErrStopped is returned when the node is shutting down.
@@ -78,7 +78,7 @@ func (p *Proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, erro
 // fsm.ErrTooLarge and fsm.ErrVersionTooNew. The returned error is a failure of the Raft log.
 func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	results := make([]fsm.Result, len(commands))
-	waiting := make([]proposal, len(commands)) // empty for commands that were already rejected
+	proposals := make([]proposal, len(commands)) // empty for commands that were already rejected
 	for i, c := range commands {
 		data, err := p.encode(c)
 		if errors.Is(err, fsm.ErrVersionTooNew) || errors.Is(err, fsm.ErrTooLarge) {
@@ -88,29 +88,29 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 		if err != nil {
 			return nil, err
 		}
-		waiting[i] = proposal{command: data, done: make(chan proposalResult, 1)}
+		proposals[i] = proposal{command: data, done: make(chan proposalResult, 1)}
 	}
-	for i := range waiting {
-		if waiting[i].command == nil {
+	for i := range proposals {
+		if proposals[i].command == nil {
 			continue
 		}
 		select {
-		case p.queue <- waiting[i]:
+		case p.queue <- proposals[i]:
 		case <-p.stopped:
 			return nil, ErrStopped
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
-	for i := range waiting {
-		if waiting[i].command == nil {
+	for i := range proposals {
+		if proposals[i].command == nil {
 			continue
 		}
-		a, err := p.await(ctx, waiting[i])
+		result, err := p.await(ctx, proposals[i])
 		if err != nil {
 			return nil, err
 		}
-		results[i] = a
+		results[i] = result
 	}
 	return results, nil
 }
@@ -134,14 +134,14 @@ func (p *Proposer) compatible(c fsm.Command) (fsm.Command, error) {
 	return c, nil
 }
 
-func (p *Proposer) await(ctx context.Context, w proposal) (fsm.Result, error) {
+func (p *Proposer) await(ctx context.Context, prop proposal) (fsm.Result, error) {
 	select {
-	case a := <-w.done:
-		return a.result, a.err
+	case r := <-prop.done:
+		return r.result, r.err
 	case <-p.stopped:
 		select { // Run waits for in-flight entries, so the result may be ready
-		case a := <-w.done:
-			return a.result, a.err
+		case r := <-prop.done:
+			return r.result, r.err
 		default:
 			return fsm.Result{}, ErrStopped
 		}
@@ -154,7 +154,7 @@ func (p *Proposer) await(ctx context.Context, w proposal) (fsm.Result, error) {
 func (p *Proposer) Run(ctx context.Context) error {
 	defer close(p.stopped)
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(inFlight)
+	group.SetLimit(maxEntriesInFlight)
 	var first *proposal
 	for {
 		if first == nil {

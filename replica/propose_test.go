@@ -84,7 +84,7 @@ func TestProposalsShareEntries(t *testing.T) {
 			})
 		}
 		clients.Wait()
-		if len(l.entries) > inFlight+2 {
+		if len(l.entries) > maxEntriesInFlight+2 {
 			t.Errorf("%d commands took %d entries: %v", n, len(l.entries), l.entries)
 		}
 		seen := make(map[fsm.BuildID]bool)
@@ -179,10 +179,10 @@ func TestTooNewCommandsAreRejected(t *testing.T) {
 
 // Propose fails immediately once the Proposer has stopped.
 func TestStoppedProposer(t *testing.T) {
-	ended, cancel := context.WithCancel(t.Context())
+	doneCtx, cancel := context.WithCancel(t.Context())
 	cancel()
 	p := NewProposer(&memoryLog{r: New()}, time.Now, nil)
-	if err := p.Run(ended); err != nil {
+	if err := p.Run(doneCtx); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := p.Propose(t.Context(), addBuild(1, "r")); !errors.Is(err, ErrStopped) {
@@ -212,9 +212,9 @@ func TestWaitAndOutbox(t *testing.T) {
 			t.Fatal(err)
 		}
 		waiting.Wait()
-		ended, cancel := context.WithTimeout(ctx, time.Second)
+		doneCtx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if _, err := l.r.Wait(ended, 99); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := l.r.Wait(doneCtx, 99); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("waiting for an unreachable index: got %v, want DeadlineExceeded", err)
 		}
 	})

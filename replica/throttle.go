@@ -12,7 +12,7 @@ const (
 	// then sleeps. A snapshot therefore completes even on a node that is always busy.
 	throttleSlice = time.Millisecond
 	// busyFor is how long the cluster counts as busy after an entry. A build causes several entries in a row.
-	busyFor = 250 * time.Millisecond
+	busyPeriod = 250 * time.Millisecond
 )
 
 // throttledWriter slows down snapshot writes while Raft log entries are being applied, because clients are waiting
@@ -34,15 +34,15 @@ func throttle(w io.Writer, state func() *fsm.State) *throttledWriter {
 }
 
 // Write implements io.Writer.
-func (p *throttledWriter) Write(b []byte) (int, error) {
-	if time.Since(p.sliceStart) >= throttleSlice {
-		if s := p.state(); s != p.seen {
-			p.seen, p.busyUntil = s, time.Now().Add(busyFor)
+func (t *throttledWriter) Write(b []byte) (int, error) {
+	if time.Since(t.sliceStart) >= throttleSlice {
+		if s := t.state(); s != t.seen {
+			t.seen, t.busyUntil = s, time.Now().Add(busyPeriod)
 		}
-		if time.Now().Before(p.busyUntil) {
+		if time.Now().Before(t.busyUntil) {
 			time.Sleep(throttleSlice)
 		}
-		p.sliceStart = time.Now()
+		t.sliceStart = time.Now()
 	}
-	return p.w.Write(b)
+	return t.w.Write(b)
 }

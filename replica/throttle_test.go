@@ -18,9 +18,9 @@ func (slowWriter) Write(b []byte) (int, error) {
 
 // TestThrottle does one second of writes in virtual time, while entries are applied during the first writes.
 func TestThrottle(t *testing.T) {
-	for entries, want := range map[int]time.Duration{0: time.Second, 1: time.Second + busyFor/2, 1000: 2 * time.Second} {
+	for entries, want := range map[int]time.Duration{0: time.Second, 1: time.Second + busyPeriod/2, 1000: 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			state, began := fsm.New(), time.Now()
+			state, start := fsm.New(), time.Now()
 			w := throttle(slowWriter{}, func() *fsm.State { return state })
 			for i := range 1000 {
 				if i < entries {
@@ -30,7 +30,7 @@ func TestThrottle(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if took := time.Since(began); (took - want).Abs() > throttleSlice {
+			if took := time.Since(start); (took - want).Abs() > throttleSlice {
 				t.Errorf("with %d concurrent entries, writing took %s, want %s", entries, took, want)
 			}
 		})

@@ -8,9 +8,9 @@ import (
 )
 
 // ProposeBatch writes a prefix of commands to the Raft log as one entry, and returns a result for each command of
-// that prefix. Unlike ProposeAll, it guarantees that they are applied in order. The prefix ends when the entry is
-// full, or before a command that cannot be proposed. If that is the first command, its result holds the reason. The
-// returned error is a failure of the Raft log.
+// that prefix. Unlike ProposeAll, it guarantees that the commands are applied in order. The prefix ends when the
+// entry is full, or before a command that cannot be proposed. If the first command cannot be proposed, the only
+// result holds the reason. The returned error is a failure of the Raft log.
 func (p *Proposer) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	select {
 	case <-p.stopped:

@@ -22,8 +22,8 @@ const (
 	// heartbeats, which use the same connection.
 	maxBatch = 512
 	maxEntry = 256 << 10
-	// inFlight limits the entries that are being committed at a time. Meanwhile, new commands accumulate for the
-	// next entry, so batches grow with the load.
+	// maxEntriesInFlight limits the entries that are being committed at a time. Meanwhile, new commands accumulate
+	// for the next entry, so batches grow with the load.
 	maxEntriesInFlight = 2
 )
 
@@ -50,8 +50,8 @@ type proposalResult struct {
 	err    error
 }
 
-// Limit returns the highest state version that all nodes with a copy of the Raft log support. who describes a node
-// that supports no higher version, for error messages.
+// Limit returns the highest state version that all nodes with a copy of the Raft log support. The second result
+// names a node that supports no higher version, for error messages.
 type Limit func() (version uint, who string)
 
 // NewProposer returns a Proposer for log. now provides the timestamps of commands. If limit is nil, state versions

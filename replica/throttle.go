@@ -11,7 +11,7 @@ const (
 	// throttleSlice is how long a snapshot is written at a time while the cluster is busy, and how long the writer
 	// then sleeps. A snapshot therefore completes even on a node that is always busy.
 	throttleSlice = time.Millisecond
-	// busyFor is how long the cluster counts as busy after an entry. A build causes several entries in a row.
+	// busyPeriod is how long the cluster counts as busy after an entry. A build causes several entries in a row.
 	busyPeriod = 250 * time.Millisecond
 )
 

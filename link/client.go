@@ -68,7 +68,7 @@ func (c *Client) Run(ctx context.Context, session Session) error {
 			waitChange(ctx, changed, 0)
 			continue
 		}
-		responded, err := c.withLeader(ctx, leader, session)
+		responded, err := c.runSession(ctx, leader, session)
 		if ctx.Err() != nil {
 			break
 		}
@@ -110,7 +110,7 @@ func waitChange(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 
 // withLeader runs one session and ends it when another node becomes the leader. responded is true if the leader sent
 // at least one message.
-func (c *Client) withLeader(ctx context.Context, leader fsm.NodeID, session Session) (responded bool, err error) {
+func (c *Client) runSession(ctx context.Context, leader fsm.NodeID, session Session) (responded bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()

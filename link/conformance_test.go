@@ -42,29 +42,29 @@ func overPipe(t *testing.T, node string, h Handler, session Session) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	var served error
+	var serveErr error
 	ended := make(chan struct{})
 	wg.Go(func() {
 		defer close(ended)
 		defer ns.Close()
-		served = fromStatus(toStatus(ServeChecked(ctx, h, fsm.NodeID(node), ls)))
+		serveErr = fromStatus(toStatus(ServeChecked(ctx, h, fsm.NodeID(node), ls)))
 	})
 	err = session(ctx, ns)
 	if err != nil {
 		ns.Close()
 		<-ended // gRPC delivers the handler's error to the node; a pipe does not
-		if served != nil {
-			return served
+		if serveErr != nil {
+			return serveErr
 		}
 	}
 	return err
 }
 
 func overTLS(t *testing.T, node string, h Handler, session Session) error {
-	net := newTLSNet(t, "leader", node)
-	addr := net.serve(t, "leader", h)
-	c := net.client(t, node, map[fsm.NodeID]string{"leader": addr}, newFakeLeaders("leader"))
-	_, err := c.withLeader(t.Context(), "leader", session)
+	tn := newTLSNet(t, "leader", node)
+	addr := tn.serve(t, "leader", h)
+	c := tn.client(t, node, map[fsm.NodeID]string{"leader": addr}, newFakeLeaders("leader"))
+	_, err := c.runSession(t.Context(), "leader", session)
 	return err
 }
 
@@ -128,9 +128,9 @@ func testRoundTrip(t *testing.T, open transport) {
 		if err := s.Send(up); err != nil {
 			return err
 		}
-		back, err := s.Recv()
-		if err == nil && !reflect.DeepEqual(back, down) {
-			t.Errorf("down: got %+v, want %+v", back, down)
+		received, err := s.Recv()
+		if err == nil && !reflect.DeepEqual(received, down) {
+			t.Errorf("down: got %+v, want %+v", received, down)
 		}
 		return err
 	})

@@ -31,16 +31,16 @@ type peerAuthInfo struct {
 	peer fsm.NodeID
 }
 
-func (g passthroughCreds) ClientHandshake(_ context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return g.handshake(raw)
+func (c passthroughCreds) ClientHandshake(_ context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return c.handshake(raw)
 }
 
-func (g passthroughCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return g.handshake(raw)
+func (c passthroughCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return c.handshake(raw)
 }
 
 // handshake runs under the deadline that gRPC or dialOnce has set on raw.
-func (g passthroughCreds) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (c passthroughCreds) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, ok := raw.(tlsConn)
 	if !ok {
 		return nil, nil, errNotTLS
@@ -52,8 +52,8 @@ func (g passthroughCreds) handshake(raw net.Conn) (net.Conn, credentials.AuthInf
 		State:          conn.ConnectionState(),
 		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
 	}}
-	if g.peer != nil {
-		info.peer = fsm.NodeID(g.peer(conn))
+	if c.peer != nil {
+		info.peer = fsm.NodeID(c.peer(conn))
 	}
 	return conn, info, nil
 }
@@ -62,6 +62,6 @@ func (passthroughCreds) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
-func (g passthroughCreds) Clone() credentials.TransportCredentials { return g }
+func (c passthroughCreds) Clone() credentials.TransportCredentials { return c }
 
 func (passthroughCreds) OverrideServerName(string) error { return nil }

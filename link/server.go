@@ -77,7 +77,7 @@ func serveStream(srv any, grpcStream grpc.ServerStream) error {
 		return status.Error(codes.Internal, "stream without a peer")
 	}
 	info, _ := p.AuthInfo.(peerAuthInfo)
-	return toStatus(ServeChecked(ctx, srv.(Handler), info.peer, wireStream{grpcStream}))
+	return toStatus(ServeChecked(ctx, srv.(Handler), info.peer, leaderStream{grpcStream}))
 }
 
 // ServeChecked passes a stream to h with the same checks as a Server: the peer must be identified, and the first

@@ -52,23 +52,23 @@ type checkedStream struct {
 	gotHello bool // used only by Recv
 }
 
-func (g *checkedStream) Send(d *Down) error { return g.inner.Send(d) }
+func (s *checkedStream) Send(d *Down) error { return s.inner.Send(d) }
 
-func (g *checkedStream) Recv() (*Up, error) {
-	up, err := g.inner.Recv()
+func (s *checkedStream) Recv() (*Up, error) {
+	up, err := s.inner.Recv()
 	if err != nil {
 		return nil, err
 	}
-	switch first := !g.gotHello; {
+	switch first := !s.gotHello; {
 	case first && up.Hello == nil:
-		return nil, fmt.Errorf("%w: the first message from %s is not a hello", ErrRefused, g.peer)
-	case first && up.Hello.Node.ID != g.peer:
+		return nil, fmt.Errorf("%w: the first message from %s is not a hello", ErrRefused, s.peer)
+	case first && up.Hello.Node.ID != s.peer:
 		return nil, fmt.Errorf("%w: the certificate belongs to node %s, but the hello is from node %q", ErrRefused,
-			g.peer, up.Hello.Node.ID)
+			s.peer, up.Hello.Node.ID)
 	case !first && up.Hello != nil:
-		return nil, fmt.Errorf("%w: %s sent a second hello", ErrRefused, g.peer)
+		return nil, fmt.Errorf("%w: %s sent a second hello", ErrRefused, s.peer)
 	}
-	g.gotHello = true
+	s.gotHello = true
 	return up, nil
 }
 
@@ -122,11 +122,11 @@ func (s *nodeStream) Recv() (*Down, error) {
 func (s *nodeStream) Close() { s.close() }
 
 // wireStream is the leader's end over gRPC.
-type wireStream struct{ grpc grpc.ServerStream }
+type leaderStream struct{ grpc grpc.ServerStream }
 
-func (s wireStream) Send(down *Down) error { return s.grpc.SendMsg(down) }
+func (s leaderStream) Send(down *Down) error { return s.grpc.SendMsg(down) }
 
-func (s wireStream) Recv() (*Up, error) {
+func (s leaderStream) Recv() (*Up, error) {
 	up := new(Up)
 	if err := s.grpc.RecvMsg(up); err != nil {
 		return nil, err

@@ -108,7 +108,7 @@ func waitChange(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	}
 }
 
-// withLeader runs one session and ends it when another node becomes the leader. responded is true if the leader sent
+// runSession runs one session and ends it when another node becomes the leader. responded is true if the leader sent
 // at least one message.
 func (c *Client) runSession(ctx context.Context, leader fsm.NodeID, session Session) (responded bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)

@@ -28,10 +28,10 @@ type Up struct {
 // Hello identifies the node and lists its attempts.
 type Hello struct {
 	Node fsm.Node         `json:"node"` // ID, name, incarnation, capacity, labels, executor, version
-	Runs []fsm.AttemptRef `json:"runs"` // all attempts in its ledger whose end has not been acknowledged
-	Have []string         `json:"have"` // repositories of which it has a mirror
+	Runs []fsm.AttemptRef `json:"runs"` // attempts in the node's ledger whose end has not been acknowledged
+	Have []string         `json:"have"` // repositories that the node has a mirror of
 
-	Images   []string `json:"images,omitempty"` // its local images, as its container engine names them
+	Images   []string `json:"images,omitempty"` // the node's local images, as its container engine names them
 	DiskFull bool     `json:"disk_full,omitempty"`
 }
 
@@ -40,9 +40,9 @@ type Hello struct {
 type Beat struct {
 	Seq  uint64   `json:"seq"`
 	Load Load     `json:"load"`
-	Have []string `json:"have,omitempty"` // set only if it changed since the last message
+	Have []string `json:"have,omitempty"` // as in Hello; set only if changed since the last message
 
-	Images []string `json:"images,omitempty"` // set only if it changed since the last message
+	Images []string `json:"images,omitempty"` // as in Hello; set only if changed since the last message
 }
 
 // Load is a node's measured usage, for display and metrics. Placement uses reservations instead.
@@ -113,8 +113,8 @@ type Work struct {
 	Inputs map[string]string `json:"inputs,omitempty"` // the build's inputs, for a plan job
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
-	// NewestBuild is the highest build ID at the time of the assignment. A fetch that starts later
-	// serves all builds up to it, so a backlog does not fetch once for each build.
+	// NewestBuild is the highest build ID at the time of the assignment. A git fetch that starts after the
+	// assignment covers all builds up to this ID, so the node does not need one fetch for each queued build.
 	NewestBuild fsm.BuildID `json:"newest_build,omitempty"`
 	// Secrets holds the secrets that Spec references, encrypted with the cluster key. Secrets that do not exist are
 	// omitted.

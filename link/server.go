@@ -15,9 +15,9 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Handler is the leader's side of a stream. Serve is called once per stream, and the stream ends when it returns. It
-// must return ErrNotLeader if this node is not the leader. ctx is canceled when the stream ends. The first message
-// that Serve receives is always a Hello from the node peer; anything else is rejected.
+// Handler is the leader's side of a stream. Serve is called once per stream, and the stream ends when it returns.
+// Serve must return ErrNotLeader if this node is not the leader. ctx is canceled when the stream ends. The first
+// message that Serve receives is always a Hello whose node ID equals peer; any other first message is rejected.
 type Handler interface {
 	Serve(ctx context.Context, peer fsm.NodeID, s Stream) error
 }

@@ -121,7 +121,7 @@ func (s *nodeStream) Recv() (*Down, error) {
 
 func (s *nodeStream) Close() { s.close() }
 
-// wireStream is the leader's end over gRPC.
+// leaderStream is the leader's end over gRPC.
 type leaderStream struct{ grpc grpc.ServerStream }
 
 func (s leaderStream) Send(down *Down) error { return s.grpc.SendMsg(down) }

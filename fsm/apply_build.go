@@ -21,7 +21,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 		}
 	}
 	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, Inputs: c.Inputs, By: c.By}
-	tx.classify(b, c)
+	tx.classifyRef(b, c)
 	if b.RefState == RefCurrent {
 		tx.recordHead(b, c.Missed)
 	}
@@ -111,7 +111,7 @@ func (tx *txn) enterGroups(id BuildID) {
 			continue
 		}
 		done = done || c.PerBuild && competesForGroup(j, tx.version)
-		if newer, ok := tx.newerHasRun(tx.buildOf(j), c.Group); ok {
+		if newer, ok := tx.newerPushInGroup(tx.buildOf(j), c.Group); ok {
 			tx.replace(j.ID, newer)
 			continue
 		}
@@ -164,7 +164,7 @@ func (tx *txn) endBuild(b *Build) {
 		next.Verdict = tx.finalVerdict(b)
 	}
 	tx.live.Delete(b.ID.key())
-	tx.ended++
+	tx.endedCount++
 	tx.putBuild(&next)
 	tx.emitBuild(&next)
 	tx.recordBuild(&next, TimelineEnded)
@@ -186,7 +186,7 @@ func severity(s Status) int {
 
 // prune deletes the oldest ended builds that exceed the history limit.
 func (tx *txn) prune() {
-	for tx.ended > tx.history {
+	for tx.endedCount > tx.history {
 		b, ok := tx.oldestEnded()
 		if !ok {
 			return
@@ -208,7 +208,7 @@ func (tx *txn) prune() {
 		}
 		tx.builds.Delete(b.ID.key())
 		tx.deleteTimeline(b.ID)
-		tx.ended--
+		tx.endedCount--
 	}
 }
 

@@ -32,7 +32,7 @@ func (tx *txn) saveCache(c *SaveCache) error {
 		tx.evict(nameKey(e.Repo, e.Scope, ""), maxUntrustedScopeCaches, key)
 	}
 	tx.evict(nameKey(e.Repo, ""), maxRepoCaches, key)
-	if tx.cached > maxCaches {
+	if tx.cacheCount > maxCaches {
 		tx.evict(nil, maxCaches, key)
 	}
 	return nil
@@ -40,7 +40,7 @@ func (tx *txn) saveCache(c *SaveCache) error {
 
 func (tx *txn) putCache(e *CacheEntry) {
 	tx.caches.Insert(nameKey(e.Repo, e.Scope, e.Key), e)
-	tx.cached++
+	tx.cacheCount++
 }
 
 // evict deletes the least recently used caches under prefix until limit remain. It never deletes the cache that was
@@ -52,7 +52,7 @@ func (tx *txn) evict(prefix []byte, limit int, saved []byte) {
 			return
 		}
 		tx.caches.Delete(oldest)
-		tx.cached--
+		tx.cacheCount--
 	}
 }
 
@@ -85,7 +85,7 @@ func (tx *txn) dropCache(c *DropCache) error {
 	key := nameKey(c.Repo, c.Scope, c.Key)
 	if old, ok := tx.caches.Get(key); ok && old.Blob.Digest == c.Digest {
 		tx.caches.Delete(key)
-		tx.cached--
+		tx.cacheCount--
 	}
 	return nil
 }

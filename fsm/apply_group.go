@@ -27,7 +27,7 @@ func (tx *txn) cancelInProgress(b *Build, j *Job) {
 
 // newerHasRun returns a newer push to b's ref that has already finished a job in the group with
 // cancel_in_progress. That job would have canceled b's, had b been planned in time.
-func (tx *txn) newerHasRun(b *Build, group string) (BuildID, bool) {
+func (tx *txn) newerPushInGroup(b *Build, group string) (BuildID, bool) {
 	if tx.version < sinceOrder || !isPush(b.Key, &b.Commit) {
 		return 0, false
 	}
@@ -91,37 +91,37 @@ func buildName(id BuildID) string { return fmt.Sprintf("build %d", id) }
 
 // stopBuild cancels the open jobs of a build. Waiting jobs end immediately, and placed jobs end once their node has
 // stopped them. replaced is 0 if a user requested the cancellation.
-func (tx *txn) stopBuild(b *Build, by string, replaced BuildID) {
+func (tx *txn) stopBuild(b *Build, by string, replacedBy BuildID) {
 	if b.CanceledBy != "" || b.Status.Terminal() {
 		return
 	}
 	next := *b
-	next.CanceledBy, next.ReplacedBy = by, replaced
+	next.CanceledBy, next.ReplacedBy = by, replacedBy
 	tx.putBuild(&next)
-	tx.recordCancel(b.ID, wholeBuild, replaced)
+	tx.recordCancel(b.ID, wholeBuild, replacedBy)
 	for seq := range b.Jobs {
 		if j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key()); ok {
-			tx.stopJob(j, by, replaced)
+			tx.stopJob(j, by, replacedBy)
 		}
 	}
 }
 
-func (tx *txn) stopJob(j *Job, by string, replaced BuildID) {
+func (tx *txn) stopJob(j *Job, by string, replacedBy BuildID) {
 	if j.Status.Terminal() || j.CanceledBy != "" {
 		return
 	}
-	stop := *j
-	stop.CanceledBy, stop.ReplacedBy = by, replaced
+	next := *j
+	next.CanceledBy, next.ReplacedBy = by, replacedBy
 	if j.Status.Placed() {
-		tx.putJob(&stop) // its node stops it and reports the result
+		tx.putJob(&next) // its node stops it and reports the result
 		return
 	}
-	tx.conclude(&stop, canceledOutcome(by, replaced))
+	tx.conclude(&next, canceledOutcome(by, replacedBy))
 }
 
 // canceledOutcome returns the outcome of a canceled or replaced job or build.
-func canceledOutcome(by string, replaced BuildID) Outcome {
-	if replaced != 0 {
+func canceledOutcome(by string, replacedBy BuildID) Outcome {
+	if replacedBy != 0 {
 		return Outcome{Status: Canceled, Cause: CauseReplaced, Message: "replaced by " + by}
 	}
 	return Outcome{Status: Canceled, Cause: CauseCanceled, Message: "canceled by " + by}

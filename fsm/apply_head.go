@@ -35,20 +35,20 @@ func (tx *txn) recordHead(b *Build, missed bool) {
 		tx.remoteCount++
 	}
 	tx.remotes.Insert(nameKey(p.Repo), &next)
-	known := 0
+	repoHeads := 0
 	if _, exists := tx.heads.Get(nameKey(p.Repo, p.Ref)); !exists {
-		known = tx.countHeads(p.Repo)
+		repoHeads = tx.countHeads(p.Repo)
 	}
-	tx.putHead(&Head{Repo: p.Repo, Ref: p.Ref, SHA: p.SHA}, known)
+	tx.putHead(&Head{Repo: p.Repo, Ref: p.Ref, SHA: p.SHA}, repoHeads)
 	tx.evictRemotes()
 }
 
 // putHead stores a head, unless it is new and its repository is at MaxRepoHeads. known is the repository's current
 // number of heads.
-func (tx *txn) putHead(h *Head, known int) (added bool) {
+func (tx *txn) putHead(h *Head, repoHeads int) (added bool) {
 	key := nameKey(h.Repo, h.Ref)
 	if _, exists := tx.heads.Get(key); !exists {
-		if known >= MaxRepoHeads {
+		if repoHeads >= MaxRepoHeads {
 			return false
 		}
 		tx.headCount++
@@ -103,7 +103,7 @@ func (tx *txn) updateRefs(c *UpdateRefs) error {
 	if !ok || r.CloneURL != c.CloneURL {
 		return nil
 	}
-	known := tx.countHeads(c.Repo)
+	repoHeads := tx.countHeads(c.Repo)
 	for _, update := range c.Heads {
 		current := ""
 		if h, ok := tx.heads.Get(nameKey(c.Repo, update.Ref)); ok {
@@ -113,13 +113,13 @@ func (tx *txn) updateRefs(c *UpdateRefs) error {
 			continue
 		}
 		if update.SHA != "" {
-			if tx.putHead(&Head{Repo: c.Repo, Ref: update.Ref, SHA: update.SHA}, known) {
-				known++
+			if tx.putHead(&Head{Repo: c.Repo, Ref: update.Ref, SHA: update.SHA}, repoHeads) {
+				repoHeads++
 			}
 			continue
 		}
 		tx.dropHead(c.Repo, update.Ref)
-		known--
+		repoHeads--
 		if branch, ok := strings.CutPrefix(update.Ref, "refs/heads/"); ok {
 			if err := tx.dropSchedules(&DropSchedules{Repo: c.Repo, Branch: branch, By: ByCatchUp}); err != nil {
 				return err

@@ -28,16 +28,16 @@ func (tx *txn) decideJob(c *DecideJob) error {
 		return ErrNotHeld
 	}
 	j := *old
-	d := AuditEvent{Did: AuditJobApproved, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build}
+	event := AuditEvent{Did: AuditJobApproved, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build}
 	if !c.Approve {
-		d.Did = AuditJobRejected
-		tx.audit(d)
+		event.Did = AuditJobRejected
+		tx.audit(event)
 		j.RejectedBy = c.By
 		tx.recordJob(&j, TimelineRejected)
 		tx.endJob(&j, Outcome{Status: Canceled, Cause: CauseRejected, Message: "rejected by " + c.By})
 		return nil
 	}
-	tx.audit(d)
+	tx.audit(event)
 	j.ApprovedBy = c.By
 	tx.recordJob(&j, TimelineApproved)
 	tx.queue(&j)

@@ -85,7 +85,7 @@ func (tx *txn) ackEvents(c *AckEvents) error {
 	}
 	for _, k := range done {
 		tx.outbox.Delete(k)
-		tx.waiting--
+		tx.outboxLen--
 	}
 	return nil
 }

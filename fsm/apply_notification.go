@@ -8,14 +8,14 @@ func (tx *txn) notify(b *Build) {
 		return
 	}
 	tx.notifyForge(b)
-	var to []*NotificationTarget
-	each(tx.targets.Root(), []byte(WebhookTargetName("")), func(l *NotificationTarget) {
-		if l.matches(b, tx.version) {
-			to = append(to, l)
+	var webhooks []*NotificationTarget
+	each(tx.targets.Root(), []byte(WebhookTargetName("")), func(target *NotificationTarget) {
+		if target.matches(b, tx.version) {
+			webhooks = append(webhooks, target)
 		}
 	})
-	for _, l := range to {
-		tx.notifyTarget(l, b)
+	for _, target := range webhooks {
+		tx.notifyTarget(target, b)
 	}
 }
 
@@ -26,13 +26,13 @@ func (tx *txn) notifyForge(b *Build) {
 	}
 }
 
-func (tx *txn) notifyTarget(l *NotificationTarget, b *Build) {
-	n := &Notification{Seq: tx.nextNotification, To: l.Name, At: tx.now, Build: b}
-	if l.Kind == KindGitLab && tx.version >= sinceRefStatus {
+func (tx *txn) notifyTarget(target *NotificationTarget, b *Build) {
+	n := &Notification{Seq: tx.nextNotification, To: target.Name, At: tx.now, Build: b}
+	if target.Kind == KindGitLab && tx.version >= sinceRefStatus {
 		tx.dropOutdated(n) // a notification from before the upgrade has no Ref
 		n.Ref = b.Commit.Ref
 	}
-	tx.enqueueNotification(l, n)
+	tx.enqueueNotification(target, n)
 	tx.nextNotification++
 }
 
@@ -47,26 +47,26 @@ func (tx *txn) dropOutdated(n *Notification) {
 
 // enqueueNotification adds n to a target's queue. For a forge, n replaces the pending notification for the same
 // status slot. If the queue is full, the oldest notification is dropped.
-func (tx *txn) enqueueNotification(l *NotificationTarget, n *Notification) {
-	if l.Kind != KindWebhook {
+func (tx *txn) enqueueNotification(target *NotificationTarget, n *Notification) {
+	if target.Kind != KindWebhook {
 		tx.dropOutdated(n)
 	}
 	tx.putNotification(n)
 	next, _ := tx.targets.Get([]byte(n.To)) // reload: dropOutdated may have changed Waiting
-	counted := *next
-	counted.Waiting++
-	if counted.Waiting > maxNotifications {
-		counted.Dropped++
-		tx.putTarget(&counted)
+	updated := *next
+	updated.Waiting++
+	if updated.Waiting > maxNotifications {
+		updated.Dropped++
+		tx.putTarget(&updated)
 		tx.dropNotification(tx.oldestNotification(n.To))
 		return
 	}
-	tx.putTarget(&counted)
+	tx.putTarget(&updated)
 }
 
 func (tx *txn) putNotification(n *Notification) {
 	tx.notifications.Insert(n.key(), n)
-	if l, ok := tx.targets.Get([]byte(n.To)); ok && l.Kind != KindWebhook {
+	if target, ok := tx.targets.Get([]byte(n.To)); ok && target.Kind != KindWebhook {
 		tx.statusSlots.Insert(n.slotKey(), n.Seq)
 	}
 }
@@ -77,8 +77,8 @@ func (tx *txn) dropNotification(n *Notification) {
 	if seq, ok := tx.statusSlots.Get(n.slotKey()); ok && seq == n.Seq {
 		tx.statusSlots.Delete(n.slotKey())
 	}
-	l, _ := tx.targets.Get([]byte(n.To))
-	next := *l
+	target, _ := tx.targets.Get([]byte(n.To))
+	next := *target
 	next.Waiting--
 	tx.putTarget(&next)
 }
@@ -115,7 +115,7 @@ func (tx *txn) recordDelivery(c *RecordDelivery) error {
 		next := *n
 		next.Refused = true
 		tx.notifications.Insert(n.key(), &next)
-		if _, kept := tx.builds.Get(n.Build.ID.key()); kept && n.Build.Status.Terminal() {
+		if _, exists := tx.builds.Get(n.Build.ID.key()); exists && n.Build.Status.Terminal() {
 			tx.record(n.Build.ID, wholeBuild, result.Code, TimelineNotifyRejected)
 		}
 	default:
@@ -128,17 +128,17 @@ func (tx *txn) recordDelivery(c *RecordDelivery) error {
 }
 
 // recordResult stores a target's latest delivery result. After a failure it backs off exponentially.
-func (tx *txn) recordResult(name string, a *DeliveryResult) {
-	l, _ := tx.targets.Get([]byte(name))
-	next := *l
-	next.Last = a
+func (tx *txn) recordResult(name string, result *DeliveryResult) {
+	target, _ := tx.targets.Get([]byte(name))
+	next := *target
+	next.Last = result
 	next.Fails, next.RestUntil, next.Spared = 0, time.Time{}, false
-	if a.Fate == DeliveryFailed {
-		next.Fails = l.Fails + 1
-		delay := min(firstNotifyBackoff<<min(l.Fails, 10), MaxBackoff)
-		if a.Spare > 0 {
+	if result.Fate == DeliveryFailed {
+		next.Fails = target.Fails + 1
+		delay := min(firstNotifyBackoff<<min(target.Fails, 10), MaxBackoff)
+		if result.Spare > 0 {
 			next.Spared = true
-			delay = max(delay, min(a.Spare, MaxRetryAfter))
+			delay = max(delay, min(result.Spare, MaxRetryAfter))
 		}
 		next.RestUntil = tx.now.Add(delay)
 	}
@@ -148,12 +148,12 @@ func (tx *txn) recordResult(name string, a *DeliveryResult) {
 // dropExpiredNotifications drops a webhook's notifications that are older than maxNotificationAge.
 func (tx *txn) dropExpiredNotifications(to string) {
 	for {
-		l, _ := tx.targets.Get([]byte(to))
+		target, _ := tx.targets.Get([]byte(to))
 		n := tx.oldestNotification(to)
-		if l.Kind != KindWebhook || n == nil || tx.now.Sub(n.At) < maxNotificationAge {
+		if target.Kind != KindWebhook || n == nil || tx.now.Sub(n.At) < maxNotificationAge {
 			return
 		}
-		next := *l
+		next := *target
 		next.Dropped++
 		tx.putTarget(&next)
 		tx.dropNotification(n)

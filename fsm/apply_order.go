@@ -28,8 +28,8 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 	head := history.head()
 	history = slices.DeleteFunc(history, func(b *Build) bool {
 		// A request that only claimed the ref must not keep the real push from being built.
-		claim := b.Commit.Unverified && b.RefState != RefCurrent && (!c.Missed || !b.awaitsCheck())
-		return !sameTarget(&b.Commit, p) || claim && !p.Unverified
+		unconfirmed := b.Commit.Unverified && b.RefState != RefCurrent && (!c.Missed || !b.awaitsCheck())
+		return !sameTarget(&b.Commit, p) || unconfirmed && !p.Unverified
 	})
 	for _, b := range history {
 		if p.Delivery != "" && b.Commit.Delivery == p.Delivery {
@@ -37,8 +37,8 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 		}
 	}
 	for _, b := range history {
-		if tx.repeats(c, b, head) {
-			tx.doubtHead(p)
+		if tx.isRedelivery(c, b, head) {
+			tx.markHeadDoubtful(p)
 			return b
 		}
 	}
@@ -47,7 +47,7 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 
 // repeats reports whether c is the push that created b. Both have the same target, and the delivery
 // IDs do not prove it. head is the build of the ref's head, or nil.
-func (tx *txn) repeats(c *AddBuild, b, head *Build) bool {
+func (tx *txn) isRedelivery(c *AddBuild, b, head *Build) bool {
 	p, old := &c.Commit, &b.Commit
 	newDelivery := p.Delivery != "" && old.Delivery != ""
 	switch {
@@ -56,7 +56,7 @@ func (tx *txn) repeats(c *AddBuild, b, head *Build) bool {
 	case p.Reopened && p.Delivery != "":
 		return false
 	case b == head && b.Missed:
-		return p.Tag() != "" || !b.Status.Terminal() || !tx.recreates(p)
+		return p.Tag() != "" || !b.Status.Terminal() || !tx.recreatesRef(p)
 	case p.previous() == "" && p.Event == EventPullRequest && p.Delivery != "":
 		return b == head // the ref may have returned to this commit or base
 	case p.previous() == "" || b == head && old.previous() == "":
@@ -64,7 +64,7 @@ func (tx *txn) repeats(c *AddBuild, b, head *Build) bool {
 	case p.previous() != old.previous() && (!p.createsRef() || old.Previous != ""):
 		return false
 	case b == head && newDelivery:
-		return b.RefState == RefCurrent && !tx.recreates(p) // the check of an unchecked build may predate c
+		return b.RefState == RefCurrent && !tx.recreatesRef(p) // the check of an unchecked build may predate c
 	case b == head:
 		return true
 	}
@@ -73,14 +73,14 @@ func (tx *txn) repeats(c *AddBuild, b, head *Build) bool {
 
 // recreates reports whether a new delivery creates a ref that was deleted. The deletion of a tag is not
 // recorded, so for a tag the delivery ID alone decides.
-func (tx *txn) recreates(c *Commit) bool {
+func (tx *txn) recreatesRef(c *Commit) bool {
 	_, exists := tx.heads.Get(nameKey(c.Repo, c.Ref))
 	return c.createsRef() && (c.Tag() != "" || !exists)
 }
 
 // doubtHead makes the next push to c's ref ask the remote. c was taken for a duplicate, but it may
 // have ended a series of pushes that returned to the same commit and whose webhooks are still to come.
-func (tx *txn) doubtHead(c *Commit) {
+func (tx *txn) markHeadDoubtful(c *Commit) {
 	key := nameKey(c.Repo, c.Ref)
 	if h, ok := tx.heads.Get(key); ok && c.previous() != "" && !h.Doubtful {
 		next := *h
@@ -90,7 +90,7 @@ func (tx *txn) doubtHead(c *Commit) {
 }
 
 // classify sets the RefState of a new build and decides when its forge gets the first status.
-func (tx *txn) classify(b *Build, c *AddBuild) {
+func (tx *txn) classifyRef(b *Build, c *AddBuild) {
 	if tx.version < sinceOrder {
 		return
 	}
@@ -102,7 +102,7 @@ func (tx *txn) classify(b *Build, c *AddBuild) {
 		history := tx.pushesOf(p)
 		b.Missed, b.OutOfOrder = c.Missed, tx.outOfOrder(p, history)
 		b.Unreported = p.Forge != ""
-		if p.Unverified || b.OutOfOrder || history.unreliable() && p.previous() != "" {
+		if p.Unverified || b.OutOfOrder || history.mayHaveLateWebhooks() && p.previous() != "" {
 			b.RefState = RefUnchecked
 		}
 	case p.Unverified:
@@ -131,7 +131,7 @@ func (tx *txn) outOfOrder(c *Commit, history pushHistory) bool {
 
 // unreliable reports whether webhooks of earlier pushes may still arrive. One of them could appear to
 // continue the chain.
-func (h pushHistory) unreliable() bool {
+func (h pushHistory) mayHaveLateWebhooks() bool {
 	return slices.ContainsFunc(h, func(b *Build) bool { return b.OutOfOrder || b.Missed })
 }
 

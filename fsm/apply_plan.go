@@ -8,7 +8,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	}
 	b := tx.buildOf(j)
 	if b.RefState == RefSuperseded {
-		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseReplaced, Message: tx.whySuperseded(b)})
+		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseReplaced, Message: tx.supersededMessage(b)})
 		return
 	}
 	skip := tx.version >= sinceOrder && o.SkipMarker != "" && b.Commit.Event == EventPush && b.RetryOf == 0

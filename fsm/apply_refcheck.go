@@ -28,7 +28,7 @@ func (tx *txn) applyRefCheck(b *Build, check *RefCheck) {
 	}
 	tx.setRefState(b, state)
 	if state == RefSuperseded && check.Head != "" {
-		tx.buildHead(b, check.Head)
+		tx.ensureHeadBuilt(b, check.Head)
 	}
 }
 
@@ -116,16 +116,16 @@ func (h pushHistory) hasVerdictFor(b *Build) bool {
 
 // buildHead makes sure that sha, which the remote has shown as the head of late's ref, gets a verdict.
 // Its webhook may be lost, or may have been taken for a duplicate.
-func (tx *txn) buildHead(late *Build, sha string) {
+func (tx *txn) ensureHeadBuilt(late *Build, sha string) {
 	history := tx.pushesOf(&late.Commit)
-	at := slices.IndexFunc(history, func(b *Build) bool { return b.RefState == RefCurrent || b.awaitsCheck() })
+	i := slices.IndexFunc(history, func(b *Build) bool { return b.RefState == RefCurrent || b.awaitsCheck() })
 	c := late.Commit
 	c.SHA, c.Previous, c.Delivery, c.Reopened, c.Unverified, c.ReceivedAt = sha, "", "", false, false, time.Time{}
 	if c.Event != EventPullRequest {
 		c.Before, c.Message, c.Author = "", "", "" // the plan job reads the message and the author
 	}
-	if at >= 0 {
-		switch known := history[at]; {
+	if i >= 0 {
+		switch known := history[i]; {
 		case known.ID > late.ID: // it arrived later, and the check may be older than it
 			return
 		case known.Commit.SHA == sha && known.awaitsCheck():
@@ -142,7 +142,7 @@ func (tx *txn) buildHead(late *Build, sha string) {
 	tx.insertBuild(&Build{Key: c.Key(), Commit: c, RefState: RefUnchecked, Missed: true, Unreported: c.Forge != ""}, nil)
 }
 
-func (tx *txn) whySuperseded(b *Build) string {
+func (tx *txn) supersededMessage(b *Build) string {
 	if current := tx.pushesOf(&b.Commit).current(); current != nil && current.Commit.SHA == b.Commit.SHA {
 		return fmt.Sprintf("superseded by build %d of the same commit", current.ID)
 	}

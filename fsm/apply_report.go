@@ -21,12 +21,12 @@ func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	if kept.Size() > budget {
 		return r.CountsOnly(fmt.Sprintf("what its tests say is left out: the reports of a build keep %d KiB together", MaxBuildReports>>10))
 	}
-	room := budget - MaxBuildReports/2 - kept.Size()
-	if n := sizeOf(r.Slowest); n <= room {
+	remaining := budget - MaxBuildReports/2 - kept.Size()
+	if n := sizeOf(r.Slowest); n <= remaining {
 		kept.Slowest = r.Slowest
-		room -= n
+		remaining -= n
 	}
-	if n := min(len(r.Passes), room) / 4 * 4; n > 0 {
+	if n := min(len(r.Passes), remaining) / 4 * 4; n > 0 {
 		kept.Passes = bytes.Clone(r.Passes[:n])
 	}
 	return &kept

@@ -14,7 +14,7 @@ func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 		return
 	}
 	old := tx.schedulesOf(b.Commit.Repo, branch)
-	if len(old) == 0 && len(plan.Schedules) == 0 || tx.plannedSince(b, old) {
+	if len(old) == 0 && len(plan.Schedules) == 0 || tx.newerBuildPlanned(b, old) {
 		return
 	}
 	if b.Commit.Event == EventManual && tx.hasPushes(&b.Commit, old) {
@@ -37,8 +37,8 @@ func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 		}
 		key := scheduleKey(b.Commit.Repo, branch, &spec)
 		next := &Schedule{Repo: b.Commit.Repo, Branch: branch, Spec: spec, Build: b.ID, Commit: b.Commit, Last: from}
-		if was, ok := last[string(key)]; ok {
-			next.Last = was
+		if prev, ok := last[string(key)]; ok {
+			next.Last = prev
 		}
 		tx.schedules.Insert(key, next)
 	}
@@ -121,7 +121,7 @@ func (tx *txn) schedulesOf(repo, branch string) []*Schedule {
 }
 
 // plannedSince reports whether a newer build has already defined the branch's schedules, possibly as none.
-func (tx *txn) plannedSince(b *Build, old []*Schedule) bool {
+func (tx *txn) newerBuildPlanned(b *Build, old []*Schedule) bool {
 	if len(old) > 0 {
 		return old[0].Build > b.ID // all come from the same build
 	}

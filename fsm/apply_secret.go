@@ -25,14 +25,14 @@ func (tx *txn) removeSecret(c *RemoveSecret) error {
 
 // secretAuditEvent returns the audit event for a change to a secret. It contains the name but never the value.
 func secretAuditEvent(action AuditAction, by, repo, name string) AuditEvent {
-	d := AuditEvent{Did: action, By: by, On: name, Repo: repo}
+	event := AuditEvent{Did: action, By: by, On: name, Repo: repo}
 	if host, ok := strings.CutPrefix(name, RegistrySecret("")); ok {
-		d.On, d.Did = host, AuditRegistryRemoved
+		event.On, event.Did = host, AuditRegistryRemoved
 		if action == AuditSecretSet {
-			d.Did = AuditRegistrySet
+			event.Did = AuditRegistrySet
 		}
 	}
-	return d
+	return event
 }
 
 // nameKey joins names into a tree key. Only the last name may contain a NUL byte.

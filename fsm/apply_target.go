@@ -10,8 +10,8 @@ import (
 
 func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	next := c.Listener
-	class, short, _ := strings.Cut(next.Name, "/")
-	if short == "" || next.URL == "" || len(next.Sealed) == 0 || strings.ContainsRune(next.Name, 0) ||
+	class, name, _ := strings.Cut(next.Name, "/")
+	if name == "" || next.URL == "" || len(next.Sealed) == 0 || strings.ContainsRune(next.Name, 0) ||
 		(class == "webhook") != (next.Kind == KindWebhook) {
 		return fmt.Errorf("%w: a notification target requires a name, a URL and a secret", ErrInvalid)
 	}
@@ -47,7 +47,7 @@ func (tx *txn) retryRejected(to string) {
 }
 
 func (tx *txn) removeTarget(c *RemoveNotificationTarget) error {
-	l, known := tx.targets.Get([]byte(c.Name))
+	target, known := tx.targets.Get([]byte(c.Name))
 	if !known {
 		return nil
 	}
@@ -55,29 +55,29 @@ func (tx *txn) removeTarget(c *RemoveNotificationTarget) error {
 		tx.dropNotification(n)
 	}
 	tx.targets.Delete([]byte(c.Name))
-	tx.audit(targetAuditEvent(l, c.By, AuditForgeRemoved, AuditWebhookRemoved))
+	tx.audit(targetAuditEvent(target, c.By, AuditForgeRemoved, AuditWebhookRemoved))
 	return nil
 }
 
-func (tx *txn) putTarget(l *NotificationTarget) { tx.targets.Insert([]byte(l.Name), l) }
+func (tx *txn) putTarget(target *NotificationTarget) { tx.targets.Insert([]byte(target.Name), target) }
 
 func (tx *txn) countTargets() (n int) {
 	each(tx.targets.Root(), nil, func(*NotificationTarget) { n++ })
 	return n
 }
 
-func targetAuditEvent(l *NotificationTarget, by string, forge, webhook AuditAction) AuditEvent {
-	if l.Kind == KindWebhook {
+func targetAuditEvent(target *NotificationTarget, by string, forge, webhook AuditAction) AuditEvent {
+	if target.Kind == KindWebhook {
 		forge = webhook
 	}
-	return AuditEvent{Did: forge, By: by, On: l.Short()}
+	return AuditEvent{Did: forge, By: by, On: target.Short()}
 }
 
 // forgeFor returns the forge whose address is the longest path prefix of a repository's address.
 func (tx *txn) forgeFor(address string) (*NotificationTarget, bool) {
 	for address != "" {
-		if l, ok := tx.targets.Get([]byte(ForgeTargetName(address))); ok {
-			return l, true
+		if target, ok := tx.targets.Get([]byte(ForgeTargetName(address))); ok {
+			return target, true
 		}
 		address = address[:max(strings.LastIndexByte(address, '/'), 0)]
 	}
@@ -85,13 +85,13 @@ func (tx *txn) forgeFor(address string) (*NotificationTarget, bool) {
 }
 
 // matches reports whether a webhook's filters select a build.
-func (l *NotificationTarget) matches(b *Build, version uint) bool {
-	if len(l.On) > 0 && !slices.Contains(l.On, b.Status) {
+func (target *NotificationTarget) matches(b *Build, version uint) bool {
+	if len(target.On) > 0 && !slices.Contains(target.On, b.Status) {
 		return false
 	}
 	if version >= sinceSubgroups {
-		return l.Repos == "" || MatchRepo(l.Repos, b.Commit.Repo)
+		return target.Repos == "" || MatchRepo(target.Repos, b.Commit.Repo)
 	}
-	matched, err := path.Match(l.Repos, b.Commit.Repo)
-	return l.Repos == "" || matched && err == nil
+	matched, err := path.Match(target.Repos, b.Commit.Repo)
+	return target.Repos == "" || matched && err == nil
 }

@@ -7,15 +7,15 @@ import (
 )
 
 func (tx *txn) addAPIToken(c *AddAPIToken) Result {
-	g := c.Grant
-	if problem := g.problem(); problem != "" {
+	token := c.Grant
+	if problem := token.validationMessage(); problem != "" {
 		return Result{Err: fmt.Errorf("%w: %s", ErrInvalid, problem)}
 	}
-	if tx.version < sinceSubgroups && slices.ContainsFunc(g.Repos, IsGroup) { // older nodes reject it
+	if tx.version < sinceSubgroups && slices.ContainsFunc(token.Repos, IsGroup) { // older nodes reject it
 		return Result{Err: fmt.Errorf("%w: write acme/* instead of acme/**", ErrVersionTooNew)}
 	}
-	if existing, ok := tx.apiTokens.Get(g.Digest); ok {
-		if existing.Name != g.Name {
+	if existing, ok := tx.apiTokens.Get(token.Digest); ok {
+		if existing.Name != token.Name {
 			return Result{Err: fmt.Errorf("%w: its value is in use under the name %s", ErrTokenConflict, existing.Name)}
 		}
 		return Result{Known: true}
@@ -23,16 +23,16 @@ func (tx *txn) addAPIToken(c *AddAPIToken) Result {
 	tx.deleteExpiredTokens()
 	it, count := tx.apiTokens.Root().Iterator(), 0
 	for _, existing, ok := it.Next(); ok; _, existing, ok = it.Next() {
-		if count++; existing.Name == g.Name || bytes.Equal(existing.Digest[:tokenIDLen], g.Digest[:tokenIDLen]) {
+		if count++; existing.Name == token.Name || bytes.Equal(existing.Digest[:tokenIDLen], token.Digest[:tokenIDLen]) {
 			return Result{Err: fmt.Errorf("%w: revoke %s first, or choose another name", ErrTokenConflict, existing.Name)}
 		}
 	}
 	if count >= maxAPITokens {
 		return Result{Err: fmt.Errorf("%w: the limit of %d tokens is reached; revoke some first", ErrTokenConflict, count)}
 	}
-	g.At = tx.now
-	tx.apiTokens.Insert(g.Digest, &g)
-	tx.audit(AuditEvent{Did: AuditTokenCreated, By: g.By, On: g.Name})
+	token.At = tx.now
+	tx.apiTokens.Insert(token.Digest, &token)
+	tx.audit(AuditEvent{Did: AuditTokenCreated, By: token.By, On: token.Name})
 	return Result{}
 }
 
@@ -40,8 +40,8 @@ func (tx *txn) addAPIToken(c *AddAPIToken) Result {
 func (tx *txn) deleteExpiredTokens() {
 	var expired [][]byte // modifying the tree invalidates its iterators
 	it := tx.apiTokens.Root().Iterator()
-	for digest, g, ok := it.Next(); ok; digest, g, ok = it.Next() {
-		if g.Expired(tx.now) {
+	for digest, token, ok := it.Next(); ok; digest, token, ok = it.Next() {
+		if token.Expired(tx.now) {
 			expired = append(expired, digest)
 		}
 	}
@@ -52,10 +52,10 @@ func (tx *txn) deleteExpiredTokens() {
 
 func (tx *txn) removeAPIToken(c *RemoveAPIToken) error {
 	it := tx.apiTokens.Root().Iterator()
-	for digest, g, ok := it.Next(); ok; digest, g, ok = it.Next() {
-		if g.ID() == c.ID {
+	for digest, token, ok := it.Next(); ok; digest, token, ok = it.Next() {
+		if token.ID() == c.ID {
 			tx.apiTokens.Delete(digest)
-			tx.audit(AuditEvent{Did: AuditTokenRevoked, By: c.By, On: g.Name})
+			tx.audit(AuditEvent{Did: AuditTokenRevoked, By: c.By, On: token.Name})
 			return nil
 		}
 	}

@@ -66,15 +66,15 @@ const (
 const maxAuditEvents = 10_000
 
 // audit appends an event to the audit log.
-func (tx *txn) audit(d AuditEvent) {
-	d.Seq, d.Index, d.Term, d.At = tx.nextAuditSeq, tx.index, tx.term, tx.now
-	if d.By == "" {
-		d.By = ByCluster
+func (tx *txn) audit(event AuditEvent) {
+	event.Seq, event.Index, event.Term, event.At = tx.nextAuditSeq, tx.index, tx.term, tx.now
+	if event.By == "" {
+		event.By = ByCluster
 	}
 	tx.nextAuditSeq++
-	tx.auditEvents.Insert(seqKey(d.Seq), &d)
-	if d.Seq > maxAuditEvents {
-		tx.auditEvents.Delete(seqKey(d.Seq - maxAuditEvents))
+	tx.auditEvents.Insert(seqKey(event.Seq), &event)
+	if event.Seq > maxAuditEvents {
+		tx.auditEvents.Delete(seqKey(event.Seq - maxAuditEvents))
 	}
 }
 
@@ -87,8 +87,8 @@ func (s *State) AuditEvents(before uint64) iter.Seq[*AuditEvent] {
 			it.SeekReverseLowerBound(seqKey(before - 1))
 		}
 		for {
-			_, d, ok := it.Previous()
-			if !ok || !yield(d) {
+			_, event, ok := it.Previous()
+			if !ok || !yield(event) {
 				return
 			}
 		}

@@ -56,7 +56,7 @@ func (s *State) Slots(group string) Slots {
 // placement of one of its jobs in the group until none is open or the build only awaits approval.
 func slots(groups *iradix.Node[*Job], group string, build func([]byte) (*Build, bool)) Slots {
 	var s Slots
-	var outside BuildID // the last build found to hold no slot; a build's jobs are adjacent
+	var noSlot BuildID // the last build found to hold no slot; a build's jobs are adjacent
 	for j := range inGroup(groups, group) {
 		c, _ := j.Group()
 		switch {
@@ -64,12 +64,12 @@ func slots(groups *iradix.Node[*Job], group string, build func([]byte) (*Build, 
 			if j.Status.Placed() {
 				s.Holders = append(s.Holders, j.ID)
 			}
-		case j.ID.Build == outside, slices.Contains(s.builds, j.ID.Build):
+		case j.ID.Build == noSlot, slices.Contains(s.builds, j.ID.Build):
 		default:
 			if b, ok := build(j.ID.Build.key()); ok && slices.Contains(b.Entered, group) {
 				s.Holders, s.builds = append(s.Holders, j.ID), append(s.builds, j.ID.Build)
 			} else {
-				outside = j.ID.Build
+				noSlot = j.ID.Build
 			}
 		}
 	}

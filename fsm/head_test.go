@@ -73,13 +73,13 @@ func TestHeadsAreBounded(t *testing.T) {
 }
 
 func TestRequestKeepsTheRemote(t *testing.T) {
-	w := &world{t: t, state: newCurrentState()}
-	w.block("node n1\npush acme/api aaaa forge=github\npush acme/api bbbb claim=1\n" +
+	env := &scriptEnv{t: t, state: newCurrentState()}
+	env.block("node n1\npush acme/api aaaa forge=github\npush acme/api bbbb claim=1\n" +
 		"assign 2.0 n1\nfinish 2.0 passed jobs=a head=bbbb contains=1")
-	if r, _ := w.state.Remote("acme/api"); r.Forge != "github" {
+	if r, _ := env.state.Remote("acme/api"); r.Forge != "github" {
 		t.Errorf("the remote is %+v, want the webhook's", r)
 	}
-	for h := range w.state.Heads("acme/api") {
+	for h := range env.state.Heads("acme/api") {
 		if h.SHA != "bbbb" {
 			t.Errorf("the head is %s, want the verified commit", h.SHA)
 		}

@@ -51,14 +51,14 @@ func ForgeTargetName(address string) string { return "forge/" + strings.ToLower(
 func WebhookTargetName(name string) string { return "webhook/" + name }
 
 // Short returns the name without its "forge/" or "webhook/" prefix, as users type it.
-func (l *NotificationTarget) Short() string {
-	_, name, _ := strings.Cut(l.Name, "/")
+func (t *NotificationTarget) Short() string {
+	_, name, _ := strings.Cut(t.Name, "/")
 	return name
 }
 
 // SealedFor returns the name that Sealed is bound to. It includes the URL, so that a token can never be sent to a
 // different URL.
-func (l *NotificationTarget) SealedFor() string { return l.Name + " " + l.URL }
+func (t *NotificationTarget) SealedFor() string { return t.Name + " " + t.URL }
 
 // DeliveryResult is the result of one attempt to deliver a notification.
 type DeliveryResult struct {

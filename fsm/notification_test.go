@@ -11,46 +11,46 @@ import (
 )
 
 // notificationCommand parses the script commands for notification targets.
-func (w *world) notificationCommand(f []string, arg func(int) string, opt lineOptions) (Command, bool) {
+func (env *scriptEnv) notificationCommand(f []string, arg func(int) string, opt lineOptions) (Command, bool) {
 	switch f[0] {
 	case "listen": // listen NAME KIND [repos=PATTERN] [on=STATUS/…]
-		l := NotificationTarget{
+		target := NotificationTarget{
 			Name: arg(1), Kind: TargetKind(arg(2)), URL: "https://" + arg(1), Sealed: []byte("s"), By: "somebody",
 			Repos: opt["repos"],
 		}
 		if on, ok := opt["on"]; ok {
 			for _, s := range strings.Split(on, "/") {
-				l.On = append(l.On, Status(s))
+				target.On = append(target.On, Status(s))
 			}
 		}
-		return Command{SetListener: &SetNotificationTarget{Listener: l}}, true
+		return Command{SetListener: &SetNotificationTarget{Listener: target}}, true
 	case "unlisten": // unlisten NAME
 		return Command{RemoveListener: &RemoveNotificationTarget{Name: arg(1), By: "somebody"}}, true
 	case "settle": // settle NAME SEQ STATUS [try=N] [code=HTTP] [spare=RETRY_AFTER]
 		var seq uint64
 		_, err := fmt.Sscan(arg(2), &seq)
-		w.check(err)
+		env.check(err)
 		spare, err := time.ParseDuration(opt.get("spare", "0s"))
-		w.check(err)
-		return Command{SettleNotice: &RecordDelivery{To: arg(1), Seq: seq, Try: int(opt.num(w, "try", 0)),
-			Answer: DeliveryResult{Fate: DeliveryStatus(arg(3)), Code: int(opt.num(w, "code", 0)), Spare: spare}}}, true
+		env.check(err)
+		return Command{SettleNotice: &RecordDelivery{To: arg(1), Seq: seq, Try: int(opt.num(env, "try", 0)),
+			Answer: DeliveryResult{Fate: DeliveryStatus(arg(3)), Code: int(opt.num(env, "code", 0)), Spare: spare}}}, true
 	}
 	return Command{}, false
 }
 
 // notifications prints each target and its pending notifications.
-func (w *world) notifications() string {
+func (env *scriptEnv) notifications() string {
 	var b strings.Builder
-	for l := range w.state.NotificationTargets() {
-		fmt.Fprintf(&b, "%s: waiting %d, dropped %d", l.Name, l.Waiting, l.Dropped)
-		if l.Fails > 0 {
-			fmt.Fprintf(&b, ", failed %d times, backoff %s, retry-after: %v", l.Fails, l.RestUntil.Sub(w.state.Now()), l.Spared)
+	for target := range env.state.NotificationTargets() {
+		fmt.Fprintf(&b, "%s: waiting %d, dropped %d", target.Name, target.Waiting, target.Dropped)
+		if target.Fails > 0 {
+			fmt.Fprintf(&b, ", failed %d times, backoff %s, retry-after: %v", target.Fails, target.RestUntil.Sub(env.state.Now()), target.Spared)
 		}
-		if l.Last != nil {
-			fmt.Fprintf(&b, ", last %s of build %d", l.Last.Fate, l.Last.Build)
+		if target.Last != nil {
+			fmt.Fprintf(&b, ", last %s of build %d", target.Last.Fate, target.Last.Build)
 		}
 		b.WriteString("\n")
-		for n := range w.state.Notifications(l.Name) {
+		for n := range env.state.Notifications(target.Name) {
 			fmt.Fprintf(&b, "  %d. build %d %s%s, tries %d", n.Seq, n.Build.ID, n.Build.Status, verdict(n.Build), n.Tries)
 			if n.Refused {
 				b.WriteString(", rejected")
@@ -71,21 +71,21 @@ func verdict(b *Build) string {
 
 // drawNotificationCommand draws a command that sets or removes a target, or records a delivery.
 func drawNotificationCommand(t *rapid.T, s *State) Command {
-	l := rapid.SampledFrom([]NotificationTarget{
+	target := rapid.SampledFrom([]NotificationTarget{
 		{Name: ForgeTargetName("a"), Kind: KindGitHub}, {Name: WebhookTargetName("w"), Kind: KindWebhook},
 		{Name: WebhookTargetName("v"), Kind: KindWebhook, On: []Status{Passed}},
 	}).Draw(t, "listener")
-	l.URL, l.Sealed = "http://x", []byte("s")
-	for n := range s.Notifications(l.Name) {
+	target.URL, target.Sealed = "http://x", []byte("s")
+	for n := range s.Notifications(target.Name) {
 		if rapid.Bool().Draw(t, "answers") {
 			status := rapid.SampledFrom([]DeliveryStatus{Delivered, DeliveryFailed, Rejected}).Draw(t, "fate")
 			return Command{SettleNotice: &RecordDelivery{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: DeliveryResult{Fate: status}}}
 		}
 	}
 	if rapid.IntRange(0, 4).Draw(t, "goes") == 0 {
-		return Command{RemoveListener: &RemoveNotificationTarget{Name: l.Name}}
+		return Command{RemoveListener: &RemoveNotificationTarget{Name: target.Name}}
 	}
-	return Command{SetListener: &SetNotificationTarget{Listener: l}}
+	return Command{SetListener: &SetNotificationTarget{Listener: target}}
 }
 
 // A target that accepts nothing keeps only its newest maxNotifications notifications.
@@ -113,11 +113,11 @@ func TestNotificationsAreBounded(t *testing.T) {
 	if err := s.Verify(); err != nil {
 		t.Fatal(err)
 	}
-	l, _ := s.NotificationTarget(WebhookTargetName("a"))
-	if l.Waiting != maxNotifications || l.Dropped != 10 {
-		t.Errorf("%d pending and %d dropped, want maxNotifications and 10", l.Waiting, l.Dropped)
+	target, _ := s.NotificationTarget(WebhookTargetName("a"))
+	if target.Waiting != maxNotifications || target.Dropped != 10 {
+		t.Errorf("%d pending and %d dropped, want maxNotifications and 10", target.Waiting, target.Dropped)
 	}
-	for n := range s.Notifications(l.Name) {
+	for n := range s.Notifications(target.Name) {
 		if n.Build.ID != 11 {
 			t.Errorf("the oldest notification is for build %d, want 11", n.Build.ID)
 		}

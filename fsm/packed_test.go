@@ -67,16 +67,16 @@ func TestPackedPlan(t *testing.T) {
 }
 
 // checkInterned checks that two jobs of a matrix share the memory of equal values.
-func checkInterned(t *testing.T, name string, one, two *pipeline.Job) {
+func checkInterned(t *testing.T, name string, a, b *pipeline.Job) {
 	t.Helper()
-	if unsafe.StringData(one.Steps[0].Command[0]) != unsafe.StringData(two.Steps[0].Command[0]) {
+	if unsafe.StringData(a.Steps[0].Command[0]) != unsafe.StringData(b.Steps[0].Command[0]) {
 		t.Errorf("%s: each job has its own copy of a script", name)
 	}
-	if unsafe.StringData(one.Env["LONG"]) != unsafe.StringData(two.Env["LONG"]) {
+	if unsafe.StringData(a.Env["LONG"]) != unsafe.StringData(b.Env["LONG"]) {
 		t.Errorf("%s: each job has its own copy of a variable's value", name)
 	}
-	if one.Env["MATRIX_N"] == two.Env["MATRIX_N"] || one.Steps[1].Name == two.Steps[1].Name {
-		t.Errorf("%s: distinct values were merged: %+v and %+v", name, one, two)
+	if a.Env["MATRIX_N"] == b.Env["MATRIX_N"] || a.Steps[1].Name == b.Steps[1].Name {
+		t.Errorf("%s: distinct values were merged: %+v and %+v", name, a, b)
 	}
 }
 
@@ -96,15 +96,15 @@ func TestRestoredPlanIsInterned(t *testing.T) {
 	if _, err := s.WriteTo(&buf); err != nil {
 		t.Fatal(err)
 	}
-	back, err := Restore(&buf)
+	restoredState, err := Restore(&buf)
 	if err != nil {
 		t.Fatal(err)
 	}
-	one, _ := back.Job(JobID{Build: 1, Seq: 1})
-	two, _ := back.Job(JobID{Build: 1, Seq: 256})
+	one, _ := restoredState.Job(JobID{Build: 1, Seq: 1})
+	two, _ := restoredState.Job(JobID{Build: 1, Seq: 256})
 	checkInterned(t, "restored", one.Spec, two.Spec)
 	a, err := s.Hash()
-	b, err2 := back.Hash()
+	b, err2 := restoredState.Hash()
 	if err != nil || err2 != nil || a != b {
 		t.Errorf("the restored state has a different hash: %s %v, %s %v", a, err, b, err2)
 	}

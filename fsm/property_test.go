@@ -162,7 +162,7 @@ func drawOutcome(t *rapid.T, job JobID) Outcome {
 
 // drawPlan draws a plan of three jobs with random dependencies, conditions, retries and concurrency groups.
 func drawPlan(t *rapid.T) *pipeline.Pipeline {
-	traits := []string{"", "", "", "skip=tag", "manual", "on_failure", "always", "allow", "retry=1", "retry=3/failure/1/1m",
+	jobOptions := []string{"", "", "", "skip=tag", "manual", "on_failure", "always", "allow", "retry=1", "retry=3/failure/1/1m",
 		"group=g/1/cancel", "group=g/1", "group=h/2", "group=p/1/build", "group=p/1/build/cancel"}
 	text := ""
 	for i, needs := range []string{"", "a", "a+b"} {
@@ -174,7 +174,7 @@ func drawPlan(t *rapid.T) *pipeline.Pipeline {
 			text += ":" + needs
 		}
 		for range 2 {
-			text += ";" + rapid.SampledFrom(traits).Draw(t, "trait")
+			text += ";" + rapid.SampledFrom(jobOptions).Draw(t, "trait")
 		}
 	}
 	loss := rapid.SampledFrom([]pipeline.NodeLoss{pipeline.NodeLossRerun, pipeline.NodeLossFail}).Draw(t, "loss")

@@ -52,7 +52,7 @@ func (tx *txn) indexBuild(b *Build) {
 		tx.pushes.Insert(pushKey(b), b.ID)
 	}
 	if b.Status.Terminal() {
-		tx.ended++
+		tx.endedCount++
 		return
 	}
 	tx.live.Insert(b.ID.key(), struct{}{})
@@ -88,10 +88,10 @@ func (tx *txn) emit(t Transition, b *Build) {
 	t.Build, t.Repo, t.SHA, t.Ref = b.ID, b.Commit.Repo, b.Commit.SHA, b.Commit.Ref
 	tx.nextEvent++
 	tx.putTransition(&t)
-	if tx.waiting > maxOutbox {
+	if tx.outboxLen > maxOutbox {
 		if k, _, ok := tx.outbox.Root().Minimum(); ok {
 			tx.outbox.Delete(k)
-			tx.waiting--
+			tx.outboxLen--
 			tx.dropped++
 		}
 	}
@@ -99,5 +99,5 @@ func (tx *txn) emit(t Transition, b *Build) {
 
 func (tx *txn) putTransition(t *Transition) {
 	tx.outbox.Insert(seqKey(t.Seq), *t)
-	tx.waiting++
+	tx.outboxLen++
 }

@@ -47,8 +47,8 @@ const (
 // isPush reports whether a build with this key and commit stands for a change of a remote's ref.
 // Retries, schedules and builds started by hand have keys of their own.
 func isPush(key string, c *Commit) bool {
-	moves := c.Event == EventPush || c.Event == EventTag || c.Event == EventPullRequest
-	return moves && c.CloneURL != "" && key == c.Key()
+	movesRef := c.Event == EventPush || c.Event == EventTag || c.Event == EventPullRequest
+	return movesRef && c.CloneURL != "" && key == c.Key()
 }
 
 // host returns the git server of a commit. The same path can exist on two servers.

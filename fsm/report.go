@@ -22,8 +22,8 @@ type TestReport struct {
 }
 
 // CountsOnly returns a report with only the totals of r. why is recorded in Broken.
-func (r *TestReport) CountsOnly(why string) *TestReport {
-	return &TestReport{Passed: r.Passed, Failed: r.Failed, Skipped: r.Skipped, Time: r.Time, Broken: []string{why}}
+func (r *TestReport) CountsOnly(reason string) *TestReport {
+	return &TestReport{Passed: r.Passed, Failed: r.Failed, Skipped: r.Skipped, Time: r.Time, Broken: []string{reason}}
 }
 
 // TestCase is one test in a report.

@@ -20,7 +20,7 @@ const (
 
 // retry reports whether a job whose attempt ended with o is retried under the given state version, and after what
 // delay. j.Attempts must already include that attempt.
-func retry(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
+func retry(j *Job, o *Outcome, version uint) (wait time.Duration, shouldRetry bool) {
 	hasPolicy := j.Spec != nil && policyApplies(j.Spec.Retry, o.Cause)
 	if o.Cause == CauseNodeLost {
 		survives := j.Losses() < maxNodeLosses && (j.Spec == nil || j.Spec.OnNodeLoss != pipeline.NodeLossFail)
@@ -80,7 +80,7 @@ func listsClass(r *pipeline.Retry, cause Cause) bool {
 }
 
 // retryByPolicy applies the job's own retry policy.
-func retryByPolicy(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
+func retryByPolicy(j *Job, o *Outcome, version uint) (wait time.Duration, shouldRetry bool) {
 	r := j.Spec.Retry
 	n := j.countTries(version)
 	if n > r.Max || !policyCovers(r, o.Cause, o.ExitCode) {

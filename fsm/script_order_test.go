@@ -7,7 +7,7 @@ import (
 
 // arrival reads the options of a script's push that concern order and trust:
 // [from=SHA] [id=DELIVERY] [forge=KIND] [pr=NUMBER base=BRANCH] [reopened=1] [claim=1]
-func arrival(c *Commit, opt lineOptions) {
+func parsePushOptions(c *Commit, opt lineOptions) {
 	c.Previous, c.Delivery, c.Forge = opt["from"], opt["id"], opt["forge"]
 	c.Reopened, c.Unverified = opt["reopened"] != "", opt["claim"] != ""
 	if number, ok := opt["pr"]; ok {
@@ -17,7 +17,7 @@ func arrival(c *Commit, opt lineOptions) {
 
 // planFindings reads what a plan job reports besides its jobs:
 // [head=SHA] [contains=1] [marker=TEXT] [nofile=1]. "head=" means that the ref does not exist.
-func planFindings(o *Outcome, opt lineOptions) {
+func parsePlanOptions(o *Outcome, opt lineOptions) {
 	if head, ok := opt["head"]; ok {
 		o.Ref = &RefCheck{Head: head, Contains: opt["contains"] != ""}
 	}
@@ -39,10 +39,10 @@ func TestCommitOffItsRefWritesAnotherCacheScope(t *testing.T) {
 		"head=":                "bundle/refs/heads/main refs/heads/main",
 		"":                     "bundle/refs/heads/main refs/heads/main", // the remote did not respond
 	} {
-		w := &world{t: t, state: newCurrentState()}
-		w.block("node n1\npush acme/api aaaa event=manual claim=1\nassign 1.0 n1\nfinish 1.0 passed jobs=a " + findings)
-		b, _ := w.state.Build(1)
-		if got := strings.Join(w.state.BuildCacheScopes(b), " "); got != want {
+		env := &scriptEnv{t: t, state: newCurrentState()}
+		env.block("node n1\npush acme/api aaaa event=manual claim=1\nassign 1.0 n1\nfinish 1.0 passed jobs=a " + findings)
+		b, _ := env.state.Build(1)
+		if got := strings.Join(env.state.BuildCacheScopes(b), " "); got != want {
 			t.Errorf("%q: got the scopes %q, want %q", findings, got, want)
 		}
 	}
@@ -50,19 +50,19 @@ func TestCommitOffItsRefWritesAnotherCacheScope(t *testing.T) {
 
 // A restored node indexes the keys of all builds, so pruning must do the same.
 func TestPruningKeepsTheKeyOfAnOlderLiveBuild(t *testing.T) {
-	w := &world{t: t, state: NewWithHistory(1)}
-	w.block(`raise
+	env := &scriptEnv{t: t, state: NewWithHistory(1)}
+	env.block(`raise
 push acme/api aaaa pr=1 base=main id=1
 push acme/api aaaa pr=1 base=main id=2 reopened=1
 cancel 2
 push acme/web bbbb
 cancel 3
 push acme/web cccc`)
-	if _, kept := w.state.Build(2); kept {
+	if _, kept := env.state.Build(2); kept {
 		t.Fatal("build 2 was not pruned")
 	}
-	first, _ := w.state.Build(1)
-	if b, _ := w.state.BuildByKey(first.Key); b != first {
+	first, _ := env.state.Build(1)
+	if b, _ := env.state.BuildByKey(first.Key); b != first {
 		t.Errorf("the key leads to %+v, want build 1", b)
 	}
 }

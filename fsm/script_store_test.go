@@ -13,30 +13,30 @@ import (
 )
 
 // extendedCommand parses the script commands for approvals, schedules, secrets, tokens, caches and blobs.
-func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOptions) Command {
+func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt lineOptions) Command {
 	switch f[0] {
 	case "approve", "reject": // approve JOB [step=NAME] [n=ATTEMPT]
 		if step, ok := opt["step"]; ok {
 			n, err := strconv.Atoi(cmp.Or(opt["n"], "0"))
-			w.check(err)
-			return Command{DecideStep: &DecideStep{Job: w.job(arg(1)), Step: step, N: n, Approve: f[0] == "approve", By: "somebody"}}
+			env.check(err)
+			return Command{DecideStep: &DecideStep{Job: env.job(arg(1)), Step: step, N: n, Approve: f[0] == "approve", By: "somebody"}}
 		}
-		return Command{DecideJob: &DecideJob{Job: w.job(arg(1)), Approve: f[0] == "approve", By: "somebody"}}
+		return Command{DecideJob: &DecideJob{Job: env.job(arg(1)), Approve: f[0] == "approve", By: "somebody"}}
 	case "enter", "leave": // enter JOB SESSION, leave JOB SESSION DURATION
-		c := &RecordShellSession{Job: w.job(arg(1)), ID: arg(2), N: w.ref(arg(1), opt).N, By: "somebody", Left: f[0] == "leave"}
+		c := &RecordShellSession{Job: env.job(arg(1)), ID: arg(2), N: env.ref(arg(1), opt).N, By: "somebody", Left: f[0] == "leave"}
 		if c.Left {
 			stayed, err := time.ParseDuration(arg(3))
-			w.check(err)
+			env.check(err)
 			c.Stayed = stayed
 		}
 		return Command{NoteVisit: c}
 	case "move": // move JOB [n=N] [token=I]
-		return Command{MoveAttempt: &MoveAttempt{Ref: w.ref(arg(1), opt)}}
+		return Command{MoveAttempt: &MoveAttempt{Ref: env.ref(arg(1), opt)}}
 	case "expire": // expire JOB [n=N] [token=I]
-		return Command{ExpireAttempt: &ExpireAttempt{Ref: w.ref(arg(1), opt), Message: "timed out"}}
+		return Command{ExpireAttempt: &ExpireAttempt{Ref: env.ref(arg(1), opt), Message: "timed out"}}
 	case "fire": // fire REPO BRANCH EXPR DUE; DUE is a time on 2026-01-02
 		due, err := time.Parse("2006-01-02 15:04:05", "2026-01-02 "+arg(4))
-		w.check(err)
+		env.check(err)
 		return Command{FireSchedule: &FireSchedule{Repo: arg(1), Branch: arg(2), Spec: cron(arg(3), arg(2)), Due: due}}
 	case "unschedule": // unschedule REPO BRANCH [pending]
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: "somebody"}}
@@ -55,16 +55,16 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 	case "forget": // forget REPO NAME: removes a secret
 		return Command{RemoveSecret: &RemoveSecret{Repo: repo(arg(1)), Name: arg(2), By: "somebody"}}
 	case "grant": // grant NAME ROLE [repo=R,…] [for=D] [token=OTHER]
-		g := APIToken{Digest: tokenDigest(opt.get("token", arg(1))), Name: arg(1), Role: Role(arg(2)), By: "somebody"}
+		token := APIToken{Digest: tokenDigest(opt.get("token", arg(1))), Name: arg(1), Role: Role(arg(2)), By: "somebody"}
 		if repos, ok := opt["repo"]; ok {
-			g.Repos = strings.Split(repos, ",")
+			token.Repos = strings.Split(repos, ",")
 		}
 		if text, ok := opt["for"]; ok {
 			d, err := time.ParseDuration(text)
-			w.check(err)
-			g.Expires = w.at.Add(d)
+			env.check(err)
+			token.Expires = env.at.Add(d)
 		}
-		return Command{AddGrant: &AddAPIToken{Grant: g}}
+		return Command{AddGrant: &AddAPIToken{Grant: token}}
 	case "revoke": // revoke TOKEN
 		return Command{RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: tokenDigest(arg(1))}).ID(), By: "somebody"}}
 	case "save": // save REPO SCOPE KEY DIGEST
@@ -80,21 +80,21 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 			ref.Repo, ref.Scope, ref.Key = arg(2), arg(3), arg(4)
 		} else {
 			n, err := strconv.Atoi(arg(3))
-			w.check(err)
-			ref.Job, ref.N = w.job(arg(2)), n
+			env.check(err)
+			ref.Job, ref.N = env.job(arg(2)), n
 		}
 		return Command{RehomeBlob: &SetBlobHolders{Ref: ref, Digest: rest[0], Holders: holders(rest[1])}}
 	case "seal": // seal JOB BYTES DIGEST HOLDER,… [n=N] [token=I]
 		bytes, err := strconv.ParseInt(arg(2), 10, 64)
-		w.check(err)
+		env.check(err)
 		return Command{SealLog: &SealLog{
-			Ref: w.ref(arg(1), opt), Bytes: bytes, Log: Blob{Digest: arg(3), Size: 1, Holders: holders(arg(4))},
+			Ref: env.ref(arg(1), opt), Bytes: bytes, Log: Blob{Digest: arg(3), Size: 1, Holders: holders(arg(4))},
 		}}
 	}
-	if c, ok := w.notificationCommand(f, arg, opt); ok {
+	if c, ok := env.notificationCommand(f, arg, opt); ok {
 		return c
 	}
-	w.t.Fatalf("unknown line %q", strings.Join(f, " "))
+	env.t.Fatalf("unknown line %q", strings.Join(f, " "))
 	return Command{}
 }
 
@@ -111,11 +111,11 @@ func parseRefUpdate(name, value string) RefUpdate {
 }
 
 // storeDirective parses the script lines that query stored data or change the test's settings.
-func (w *world) storeDirective(f []string) (func() string, bool) {
+func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 	switch f[0] {
 	case "secret?": // secret? REPO NAME
 		return func() string {
-			s, ok := w.state.Secret(f[1], f[2])
+			s, ok := env.state.Secret(f[1], f[2])
 			if !ok {
 				return "none\n"
 			}
@@ -127,7 +127,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 			if len(f) > 4 {
 				prefixes = strings.Split(f[4], ",")
 			}
-			e, ok := w.state.Cache(f[1], strings.Split(f[2], ","), f[3], prefixes)
+			e, ok := env.state.Cache(f[1], strings.Split(f[2], ","), f[3], prefixes)
 			if !ok {
 				return "none\n"
 			}
@@ -135,7 +135,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 		}, true
 	case "logs": // logs JOB: prints the log of each attempt
 		return func() string {
-			j, ok := w.state.Job(w.job(f[1]))
+			j, ok := env.state.Job(env.job(f[1]))
 			if !ok {
 				return "none\n"
 			}
@@ -152,7 +152,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 	case "blobs":
 		return func() string {
 			var b strings.Builder
-			for ref, blob := range w.state.Blobs() {
+			for ref, blob := range env.state.Blobs() {
 				fmt.Fprintf(&b, "%s %s#%d %s%s%s: %s at %v\n", ref.Kind, ref.Job, ref.N, ref.Repo, ref.Scope, ref.Key,
 					blob.Digest, blob.Holders)
 			}
@@ -161,9 +161,9 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 	case "heads":
 		return func() string {
 			var b strings.Builder
-			for r := range w.state.Remotes() {
+			for r := range env.state.Remotes() {
 				fmt.Fprintf(&b, "%s at %s, pushed %s, polled: %v\n", r.Repo, r.CloneURL, r.PushedAt.Format(time.TimeOnly), r.Looked)
-				for h := range w.state.Heads(r.Repo) {
+				for h := range env.state.Heads(r.Repo) {
 					fmt.Fprintf(&b, "  %s %s\n", h.Ref, h.SHA)
 				}
 			}
@@ -172,7 +172,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 	case "schedules":
 		return func() string {
 			var b strings.Builder
-			for s := range w.state.Schedules() {
+			for s := range env.state.Schedules() {
 				fmt.Fprintf(&b, "%s %s %s: %s of build %d, last %s\n", s.Repo, s.Branch, s.Spec.Cron, s.Commit.SHA,
 					s.Build, s.Last.Format(time.TimeOnly))
 			}
@@ -181,8 +181,8 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 	case "build?": // build? ID
 		return func() string {
 			id, err := strconv.ParseUint(f[1], 10, 64)
-			w.check(err)
-			b, ok := w.state.Build(BuildID(id))
+			env.check(err)
+			b, ok := env.state.Build(BuildID(id))
 			if !ok {
 				return "none\n"
 			}
@@ -195,21 +195,21 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 	case "grants":
 		return func() string {
 			var b strings.Builder
-			for g := range w.state.APITokens() {
-				fmt.Fprintf(&b, "%s: %s of %v, expired: %v\n", g.Name, g.Role, g.Repos, g.Expired(w.at))
+			for token := range env.state.APITokens() {
+				fmt.Fprintf(&b, "%s: %s of %v, expired: %v\n", token.Name, token.Role, token.Repos, token.Expired(env.at))
 			}
 			return b.String()
 		}, true
 	case "timeline": // timeline BUILD
-		return func() string { return w.timeline(f[1]) }, true
+		return func() string { return env.timeline(f[1]) }, true
 	case "audit":
 		return func() string {
 			var b strings.Builder
-			for d := range w.state.AuditEvents(0) {
-				fmt.Fprintf(&b, "%d. %d/%d %s %s by %s: %s %s", d.Seq, d.Term, d.Index, d.At.Format(time.TimeOnly),
-					d.Did, d.By, d.On, d.Repo)
-				if d.Build != 0 {
-					fmt.Fprintf(&b, " build %d", d.Build)
+			for event := range env.state.AuditEvents(0) {
+				fmt.Fprintf(&b, "%d. %d/%d %s %s by %s: %s %s", event.Seq, event.Term, event.Index, event.At.Format(time.TimeOnly),
+					event.Did, event.By, event.On, event.Repo)
+				if event.Build != 0 {
+					fmt.Fprintf(&b, " build %d", event.Build)
 				}
 				b.WriteString("\n")
 			}
@@ -218,25 +218,25 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 	case "keep": // keep N: sets the history limit
 		return func() string {
 			n, err := strconv.Atoi(f[1])
-			w.check(err)
-			next := *w.state
+			env.check(err)
+			next := *env.state
 			next.history = n
-			w.state = &next
+			env.state = &next
 			return ""
 		}, true
 	case "elect": // elect: later entries have the next term
-		return func() string { w.term++; return "" }, true
+		return func() string { env.term++; return "" }, true
 	case "overtaken": // overtaken REPO BRANCH [SHA]
 		return func() string {
-			return fmt.Sprintf("%s: %v\n", strings.Join(f, " "), w.state.Superseded(f[1], f[2], strings.Join(f[3:], "")))
+			return fmt.Sprintf("%s: %v\n", strings.Join(f, " "), env.state.Superseded(f[1], f[2], strings.Join(f[3:], "")))
 		}, true
 	case "slots": // slots GROUP
 		return func() string {
-			taken := w.state.Slots(f[1])
+			taken := env.state.Slots(f[1])
 			return fmt.Sprintf("%v hold group %s\n", taken.Holders, f[1])
 		}, true
 	case "notices":
-		return w.notifications, true
+		return env.notifications, true
 	}
 	return nil, false
 }
@@ -330,18 +330,18 @@ func inputs(text string) map[string]string {
 	return map[string]string{k: v}
 }
 
-func tests(w *world, text string) *TestReport {
+func tests(env *scriptEnv, text string) *TestReport {
 	if text == "" {
 		return nil
 	}
 	r := &TestReport{}
 	_, err := fmt.Sscanf(text, "%d/%d/%d", &r.Passed, &r.Failed, &r.Skipped)
-	w.check(err)
+	env.check(err)
 	return r
 }
 
 // parseArtifacts parses DIGEST[/RETENTION].
-func (w *world) parseArtifacts(text string) *Artifacts {
+func (env *scriptEnv) parseArtifacts(text string) *Artifacts {
 	if text == "" {
 		return nil
 	}
@@ -349,8 +349,8 @@ func (w *world) parseArtifacts(text string) *Artifacts {
 	a := &Artifacts{Archive: Blob{Digest: digest, Size: 1, Holders: []NodeID{"n1"}}}
 	if expires {
 		d, err := time.ParseDuration(duration)
-		w.check(err)
-		a.ExpireAt = w.at.Add(d)
+		env.check(err)
+		a.ExpireAt = env.at.Add(d)
 	}
 	return a
 }
@@ -368,12 +368,12 @@ func repo(text string) string {
 }
 
 // drain returns a DrainNode command. duration is empty for a drain without a deadline.
-func (w *world) drain(id NodeID, on bool, duration string) Command {
+func (env *scriptEnv) drain(id NodeID, on bool, duration string) Command {
 	c := DrainNode{Node: id, Drain: on, By: "somebody"}
 	if duration != "" {
 		d, err := time.ParseDuration(duration)
-		w.check(err)
-		c.Until = w.at.Add(d)
+		env.check(err)
+		c.Until = env.at.Add(d)
 	}
 	return Command{DrainNode: &c}
 }

@@ -44,7 +44,7 @@ func TestScripts(t *testing.T) {
 }
 
 func runScript(t *testing.T, script string) string {
-	w := &world{t: t, state: newCurrentState(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
+	env := &scriptEnv{t: t, state: newCurrentState(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
 	var out strings.Builder
 	for i, block := range strings.Split(strings.TrimSpace(script), "\n\n") {
 		input, _, _ := strings.Cut(block, "\n----")
@@ -52,13 +52,13 @@ func runScript(t *testing.T, script string) string {
 			out.WriteString("\n")
 		}
 		out.WriteString(input + "\n----\n")
-		out.WriteString(w.block(input))
+		out.WriteString(env.block(input))
 	}
 	return out.String()
 }
 
 // world holds the state under test and the clock, index and term for the next entry.
-type world struct {
+type scriptEnv struct {
 	t     *testing.T
 	state *State
 	at    time.Time
@@ -67,12 +67,12 @@ type world struct {
 	last  []Command
 }
 
-func (w *world) block(input string) string {
+func (env *scriptEnv) block(input string) string {
 	var out strings.Builder
 	var entry []Command
 	flush := func() {
 		if len(entry) > 0 {
-			out.WriteString(w.apply(entry))
+			out.WriteString(env.apply(entry))
 			entry = nil
 		}
 	}
@@ -82,7 +82,7 @@ func (w *world) block(input string) string {
 		}
 		joined := strings.HasPrefix(line, "+")
 		f := strings.Fields(strings.TrimPrefix(line, "+"))
-		if text, ok := w.directive(f); ok {
+		if text, ok := env.directive(f); ok {
 			flush()
 			out.WriteString(text())
 			continue
@@ -90,8 +90,8 @@ func (w *world) block(input string) string {
 		if !joined {
 			flush()
 		}
-		c := w.command(f)
-		c.At = w.at
+		c := env.command(f)
+		c.At = env.at
 		entry = append(entry, c)
 	}
 	flush()
@@ -99,18 +99,18 @@ func (w *world) block(input string) string {
 }
 
 // directive parses the script lines that are not commands.
-func (w *world) directive(f []string) (func() string, bool) {
+func (env *scriptEnv) directive(f []string) (func() string, bool) {
 	switch f[0] {
 	case "pass": // pass DURATION: advances the clock
 		d, err := time.ParseDuration(f[1])
-		w.check(err)
-		return func() string { w.at = w.at.Add(d); return "" }, true
+		env.check(err)
+		return func() string { env.at = env.at.Add(d); return "" }, true
 	case "show":
-		return func() string { return w.show() }, true
+		return func() string { return env.show() }, true
 	case "outbox":
 		return func() string {
 			var b strings.Builder
-			for e := range w.state.Outbox(0) {
+			for e := range env.state.Outbox(0) {
 				fmt.Fprintf(&b, "%d %s build %d %s %s", e.Seq, e.Kind, e.Build, e.Name, e.Status)
 				if e.Tests != nil {
 					fmt.Fprintf(&b, " tests %+v", *e.Tests)
@@ -120,30 +120,30 @@ func (w *world) directive(f []string) (func() string, bool) {
 			return b.String()
 		}, true
 	case "again": // applies the last entry again, which must change nothing
-		return func() string { return w.apply(w.last) }, true
+		return func() string { return env.apply(env.last) }, true
 	case "snapshot":
-		return w.snapshot, true
+		return env.snapshot, true
 	}
-	return w.storeDirective(f)
+	return env.storeDirective(f)
 }
 
-func (w *world) apply(entry []Command) string {
-	w.last = entry
+func (env *scriptEnv) apply(entry []Command) string {
+	env.last = entry
 	raw := make([][]byte, len(entry))
 	for i, c := range entry {
 		data, err := EncodeCommand(c)
-		w.check(err)
+		env.check(err)
 		raw[i] = data
 	}
 	data, err := JoinEntry(raw)
-	w.check(err)
+	env.check(err)
 	commands, err := DecodeEntry(data)
-	w.check(err)
-	w.index++
-	before := w.state
-	next, results := Apply(before, w.index, w.term, commands)
-	w.state = next
-	w.check(next.Verify())
+	env.check(err)
+	env.index++
+	before := env.state
+	next, results := Apply(before, env.index, env.term, commands)
+	env.state = next
+	env.check(next.Verify())
 	var out strings.Builder
 	for _, r := range results {
 		switch {
@@ -234,41 +234,41 @@ func quoted(s string) string {
 	return strconv.Quote(s)
 }
 
-func (w *world) show() string {
-	return diff(newCurrentState(), w.state) + fmt.Sprintf("index %d, %d queued, %d placed, %d live\n",
-		w.state.Index(), w.state.QueuedCount(), w.state.PlacedCount(), w.state.LiveBuilds())
+func (env *scriptEnv) show() string {
+	return diff(newCurrentState(), env.state) + fmt.Sprintf("index %d, %d queued, %d placed, %d live\n",
+		env.state.Index(), env.state.QueuedCount(), env.state.PlacedCount(), env.state.LiveBuilds())
 }
 
 // snapshot writes a snapshot and replaces the state with the restored copy.
-func (w *world) snapshot() string {
+func (env *scriptEnv) snapshot() string {
 	var buf bytes.Buffer
-	_, err := w.state.WriteTo(&buf)
-	w.check(err)
+	_, err := env.state.WriteTo(&buf)
+	env.check(err)
 	restored, err := Restore(bytes.NewReader(buf.Bytes()))
-	w.check(err)
-	a, err := w.state.Hash()
-	w.check(err)
+	env.check(err)
+	a, err := env.state.Hash()
+	env.check(err)
 	b, err := restored.Hash()
-	w.check(err)
+	env.check(err)
 	if a != b {
 		return "restored to a different hash\n"
 	}
-	w.state = restored
+	env.state = restored
 	return "restored to the same hash\n"
 }
 
-func (w *world) check(err error) {
-	w.t.Helper()
+func (env *scriptEnv) check(err error) {
+	env.t.Helper()
 	if err != nil {
-		w.t.Fatal(err)
+		env.t.Fatal(err)
 	}
 }
 
 // command parses a script line. The comment on each case gives its syntax.
-func (w *world) command(f []string) Command {
+func (env *scriptEnv) command(f []string) Command {
 	arg := func(i int) string {
 		if i >= len(f) {
-			w.t.Fatalf("%q: an argument is missing", strings.Join(f, " "))
+			env.t.Fatalf("%q: an argument is missing", strings.Join(f, " "))
 		}
 		return f[i]
 	}
@@ -288,26 +288,26 @@ func (w *world) command(f []string) Command {
 		if tag, ok := opt["tag"]; ok {
 			c.Ref, c.Event = "refs/tags/"+tag, EventTag
 		}
-		arrival(&c, opt)
+		parsePushOptions(&c, opt)
 		return Command{AddBuild: &AddBuild{
 			Key: c.Key() + opt["retry"] + opt["failed"] + opt["key"], Commit: c, Inputs: inputs(opt["input"]),
-			RetryOf: BuildID(opt.num(w, "retry", opt.num(w, "failed", 0))), Failed: opt["failed"] != "",
+			RetryOf: BuildID(opt.num(env, "retry", opt.num(env, "failed", 0))), Failed: opt["failed"] != "",
 			Missed: opt["missed"] != "", By: opt["hand"],
 		}}
 	case "node": // node ID [cpu=MILLI] [start=N]
-		return Command{UpsertNode: &UpsertNode{Node: Node{ID: NodeID(arg(1)), Incarnation: opt.num(w, "start", 1),
-			Capacity: pipeline.Resources{CPU: int64(opt.num(w, "cpu", 4000)), Memory: 8 << 30}}}}
+		return Command{UpsertNode: &UpsertNode{Node: Node{ID: NodeID(arg(1)), Incarnation: opt.num(env, "start", 1),
+			Capacity: pipeline.Resources{CPU: int64(opt.num(env, "cpu", 4000)), Memory: 8 << 30}}}}
 	case "assign": // assign JOB NODE [start=N] [n=N]
-		id := w.job(arg(1))
+		id := env.job(arg(1))
 		n := 1
-		if j, ok := w.state.Job(id); ok {
+		if j, ok := env.state.Job(id); ok {
 			n = len(j.Attempts) + 1
 		}
 		return Command{AssignJob: &AssignJob{
-			Job: id, Node: NodeID(arg(2)), Incarnation: opt.num(w, "start", 1), N: int(opt.num(w, "n", uint64(n))),
+			Job: id, Node: NodeID(arg(2)), Incarnation: opt.num(env, "start", 1), N: int(opt.num(env, "n", uint64(n))),
 		}}
 	case "start": // start JOB [waiting=STEP/…] [n=N] [token=I]
-		start := &StartAttempt{Ref: w.ref(arg(1), opt)}
+		start := &StartAttempt{Ref: env.ref(arg(1), opt)}
 		if steps, ok := opt["waiting"]; ok {
 			start.Waiting = strings.Split(steps, "/")
 		}
@@ -317,40 +317,40 @@ func (w *world) command(f []string) Command {
 		// [cron=EXPR[@BRANCH],…] [text=MESSAGE/AUTHOR] [left=DIGEST[/FOR]] [n=N] [token=I]
 		o := Outcome{
 			Status: Status(arg(2)), Cause: Cause(opt["cause"]), Message: opt["msg"],
-			ExitCode: int(opt.num(w, "exit", 0)), Tests: tests(w, opt["tests"]),
-			Artifacts: w.parseArtifacts(opt["left"]),
+			ExitCode: int(opt.num(env, "exit", 0)), Tests: tests(env, opt["tests"]),
+			Artifacts: env.parseArtifacts(opt["left"]),
 		}
 		if jobs, ok := opt["jobs"]; ok {
-			o.Plan = plan(jobs, int64(opt.num(w, "cpu", 1000)), pipeline.NodeLoss(opt["loss"]))
+			o.Plan = plan(jobs, int64(opt.num(env, "cpu", 1000)), pipeline.NodeLoss(opt["loss"]))
 			o.Plan.Schedules = crons(opt["cron"])
 			if message, author, ok := strings.Cut(opt["text"], "/"); ok {
 				o.Text = &CommitText{Message: message, Author: author}
 			}
 		}
-		planFindings(&o, opt)
-		return Command{FinishAttempt: &FinishAttempt{Ref: w.ref(arg(1), opt), Outcome: o}}
+		parsePlanOptions(&o, opt)
+		return Command{FinishAttempt: &FinishAttempt{Ref: env.ref(arg(1), opt), Outcome: o}}
 	case "lose": // lose JOB [never=1] [n=N] [token=I]
-		return Command{LoseAttempt: &LoseAttempt{Ref: w.ref(arg(1), opt), Message: "silent", NeverStarted: opt["never"] != ""}}
+		return Command{LoseAttempt: &LoseAttempt{Ref: env.ref(arg(1), opt), Message: "silent", NeverStarted: opt["never"] != ""}}
 	case "cancel": // cancel BUILD
 		id, err := strconv.ParseUint(arg(1), 10, 64)
-		w.check(err)
+		env.check(err)
 		return Command{CancelBuild: &CancelBuild{Build: BuildID(id), By: "somebody"}}
 	case "drain", "resume": // drain NODE [for=D], resume NODE
-		return w.drain(NodeID(arg(1)), f[0] == "drain", opt["for"])
+		return env.drain(NodeID(arg(1)), f[0] == "drain", opt["for"])
 	case "remove":
 		return Command{RemoveNode: &RemoveNode{Node: NodeID(arg(1))}}
 	case "sinks":
 		return Command{SetSinks: &SetSinks{Events: arg(1) == "on"}}
 	case "ack":
-		return Command{AckEvents: &AckEvents{Seq: opt.num(w, "seq", 0)}}
+		return Command{AckEvents: &AckEvents{Seq: opt.num(env, "seq", 0)}}
 	case "epoch":
-		return Command{RaiseEpoch: &RaiseEpoch{Epoch: opt.num(w, "to", 0)}}
+		return Command{RaiseEpoch: &RaiseEpoch{Epoch: opt.num(env, "to", 0)}}
 	case "raise": // raise to=STATEVERSION
-		return Command{RaiseVersion: &RaiseVersion{Version: uint(opt.num(w, "to", StateVersion))}}
+		return Command{RaiseVersion: &RaiseVersion{Version: uint(opt.num(env, "to", StateVersion))}}
 	case "empty":
 		return Command{}
 	}
-	return w.extendedCommand(f, arg, opt)
+	return env.extendedCommand(f, arg, opt)
 }
 
 type lineOptions map[string]string
@@ -372,33 +372,33 @@ func (o lineOptions) get(key, fallback string) string {
 	return fallback
 }
 
-func (o lineOptions) num(w *world, key string, fallback uint64) uint64 {
+func (o lineOptions) num(env *scriptEnv, key string, fallback uint64) uint64 {
 	v, ok := o[key]
 	if !ok {
 		return fallback
 	}
 	n, err := strconv.ParseUint(v, 10, 64)
-	w.check(err)
+	env.check(err)
 	return n
 }
 
-func (w *world) job(text string) JobID {
+func (env *scriptEnv) job(text string) JobID {
 	id, err := ParseJobID(text)
-	w.check(err)
+	env.check(err)
 	return id
 }
 
 // ref returns a reference to the job's current attempt. The options n and token override its fields.
-func (w *world) ref(job string, opt lineOptions) AttemptRef {
-	id := w.job(job)
+func (env *scriptEnv) ref(job string, opt lineOptions) AttemptRef {
+	id := env.job(job)
 	ref := AttemptRef{Job: id, N: 1}
-	if j, ok := w.state.Job(id); ok {
+	if j, ok := env.state.Job(id); ok {
 		if a, ok := j.Current(); ok {
 			ref = j.Ref(a)
 		}
 	}
-	ref.N = int(opt.num(w, "n", uint64(ref.N)))
-	ref.Token.Index = opt.num(w, "token", ref.Token.Index)
+	ref.N = int(opt.num(env, "n", uint64(ref.N)))
+	ref.Token.Index = opt.num(env, "token", ref.Token.Index)
 	return ref
 }
 

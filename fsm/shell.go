@@ -24,21 +24,21 @@ func (tx *txn) recordShellSession(c *RecordShellSession) error {
 	if c.ID == "" || c.N < 1 {
 		return fmt.Errorf("%w: a shell session requires an ID and an attempt", ErrInvalid)
 	}
-	d := AuditEvent{Did: AuditShellOpened, By: c.By, On: c.Job.String(), Build: c.Job.Build, Visit: c.ID, N: c.N}
+	event := AuditEvent{Did: AuditShellOpened, By: c.By, On: c.Job.String(), Build: c.Job.Build, Visit: c.ID, N: c.N}
 	if b, ok := tx.builds.Get(c.Job.Build.key()); ok {
-		d.Repo = b.Commit.Repo
+		event.Repo = b.Commit.Repo
 	}
 	if c.Left {
-		d.Did, d.Stayed = AuditShellClosed, c.Stayed
+		event.Did, event.Stayed = AuditShellClosed, c.Stayed
 	} else if err := tx.checkShellAllowed(c); err != nil {
 		return err
 	}
-	for known := range tx.shellEventsSince(tx.now.Add(-c.Stayed - shellDedupWindow)) {
-		if known.Visit == c.ID && known.Did == d.Did {
+	for existing := range tx.shellEventsSince(tx.now.Add(-c.Stayed - shellDedupWindow)) {
+		if existing.Visit == c.ID && existing.Did == event.Did {
 			return nil // a retry of a command that was already applied
 		}
 	}
-	tx.audit(d)
+	tx.audit(event)
 	return nil
 }
 
@@ -66,9 +66,9 @@ func (a Attempt) AllowsShell() bool { return a.Status == Running || a.Status == 
 // ShellSessions returns the audit events for the shells opened and closed in a build's jobs, oldest first.
 func (s *State) ShellSessions(b *Build) []*AuditEvent {
 	var list []*AuditEvent
-	for d := range s.shellEventsSince(b.CreatedAt) {
-		if d.Build == b.ID {
-			list = append(list, d)
+	for event := range s.shellEventsSince(b.CreatedAt) {
+		if event.Build == b.ID {
+			list = append(list, event)
 		}
 	}
 	slices.Reverse(list)
@@ -78,8 +78,8 @@ func (s *State) ShellSessions(b *Build) []*AuditEvent {
 // shellEventsSince yields the audit events of shell sessions since the given time, newest first.
 func (s *State) shellEventsSince(since time.Time) func(func(*AuditEvent) bool) {
 	return func(yield func(*AuditEvent) bool) {
-		for d := range s.AuditEvents(0) {
-			if d.At.Before(since) || (d.Did == AuditShellOpened || d.Did == AuditShellClosed) && !yield(d) {
+		for event := range s.AuditEvents(0) {
+			if event.At.Before(since) || (event.Did == AuditShellOpened || event.Did == AuditShellClosed) && !yield(event) {
 				return
 			}
 		}

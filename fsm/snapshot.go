@@ -186,10 +186,10 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 		})
 	}
 	if err == nil {
-		var before *pipeline.Job
+		var prev *pipeline.Job
 		err = readItems(decode, h.Jobs, func(j *Job) { // jobs are stored in plan order
-			internJob(j.Spec, before)
-			before = j.Spec
+			internJob(j.Spec, prev)
+			prev = j.Spec
 			tx.putJob(j)
 		})
 	}
@@ -211,7 +211,7 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 		err = readItems(decode, h.Timelines, func(t *timeline) { tx.timelines.Insert(t.Build.key(), t) })
 	}
 	if err == nil {
-		err = readItems(decode, h.Deeds, func(d *AuditEvent) { tx.auditEvents.Insert(seqKey(d.Seq), d) })
+		err = readItems(decode, h.Deeds, func(event *AuditEvent) { tx.auditEvents.Insert(seqKey(event.Seq), event) })
 	}
 	if err == nil {
 		err = readItems(decode, h.Remotes, func(r *Remote) {
@@ -226,7 +226,7 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 		})
 	}
 	if err == nil {
-		err = readItems(decode, h.Grants, func(g *APIToken) { tx.apiTokens.Insert(g.Digest, g) })
+		err = readItems(decode, h.Grants, func(token *APIToken) { tx.apiTokens.Insert(token.Digest, token) })
 	}
 	if err == nil {
 		err = readItems(decode, h.Listeners, tx.putTarget)

@@ -85,8 +85,8 @@ func restoreAndRun(t *testing.T, version, script string) {
 	if err := s.Verify(); err != nil {
 		t.Fatal(err)
 	}
-	w := &world{t: t, state: s, at: s.Now(), index: s.Index()}
-	got := w.show() + w.block(script)
+	env := &scriptEnv{t: t, state: s, at: s.Now(), index: s.Index()}
+	got := env.show() + env.block(script)
 	path := "testdata/" + version + ".golden"
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {

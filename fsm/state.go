@@ -13,19 +13,19 @@ const DefaultHistory = 10_000
 // State is the replicated state: everything that must survive the loss of a node. It is immutable, and Apply returns
 // a new one. All methods are safe for concurrent use. Callers must not modify the values they return.
 type State struct {
-	index   uint64    // index of the last applied Raft log entry
-	now     time.Time // the latest Command.At seen; never decreases
-	epoch   uint64    // first part of fence tokens; see RaiseEpoch
-	history int       // maximum number of ended builds
-	version uint      // see Version
-	ended   int       // current number of ended builds
+	index      uint64    // index of the last applied Raft log entry
+	now        time.Time // the latest Command.At seen; never decreases
+	epoch      uint64    // first part of fence tokens; see RaiseEpoch
+	history    int       // maximum number of ended builds
+	version    uint      // see Version
+	endedCount int       // current number of ended builds
 
 	nextBuild    BuildID
 	sinks        SetSinks
 	nextEvent    uint64 // Seq of the next transition
-	waiting      int    // transitions in the outbox
+	outboxLen    int    // transitions in the outbox
 	dropped      uint64 // transitions dropped because the outbox was full
-	cached       int    // number of caches
+	cacheCount   int    // number of caches
 	nextAuditSeq uint64 // Seq of the next audit event
 
 	remoteCount, headCount int
@@ -199,7 +199,7 @@ func (s *State) Outbox(after uint64) iter.Seq[Transition] {
 }
 
 // OutboxLen returns the number of pending transitions, and the number dropped because the outbox was full.
-func (s *State) OutboxLen() (waiting int, dropped uint64) { return s.waiting, s.dropped }
+func (s *State) OutboxLen() (waiting int, dropped uint64) { return s.outboxLen, s.dropped }
 
 // values yields the values of a tree in key order.
 func values[T any](tree *iradix.Tree[T]) iter.Seq[T] {

@@ -43,9 +43,9 @@ var timelineKindNames = [...]string{
 }
 
 // String returns the kind's name, as used in the API.
-func (t TimelineKind) String() string {
-	if int(t) < len(timelineKindNames) {
-		return timelineKindNames[t]
+func (k TimelineKind) String() string {
+	if int(k) < len(timelineKindNames) {
+		return timelineKindNames[k]
 	}
 	return ""
 }
@@ -80,13 +80,13 @@ const (
 	GapAt              = maxTimelineRecords / 2
 )
 
-func (t *timeline) add(m timelineRecord) {
+func (t *timeline) add(rec timelineRecord) {
 	if len(t.Records) == maxTimelineRecords {
 		copy(t.Records[GapAt:], t.Records[GapAt+1:])
 		t.Records = t.Records[:maxTimelineRecords-1]
 		t.Omitted++
 	}
-	t.Records = append(t.Records, m)
+	t.Records = append(t.Records, rec)
 }
 
 // record appends an event to the timeline of build b. seq is a job's Seq, or wholeBuild.
@@ -94,7 +94,7 @@ func (tx *txn) record(b BuildID, seq uint32, n int, kind TimelineKind) {
 	t, ok := tx.dirtyTimelines[b]
 	if !ok {
 		t = &timeline{Build: b}
-		if old, kept := tx.timelines.Get(b.key()); kept {
+		if old, exists := tx.timelines.Get(b.key()); exists {
 			t.Omitted = old.Omitted
 			t.Records = append(make([]timelineRecord, 0, len(old.Records)+4), old.Records...) // copy: older states share the slice
 		}
@@ -117,9 +117,9 @@ func (tx *txn) recordAttempt(j *Job, kind TimelineKind) {
 }
 
 // recordCancel records that a user or a newer build requested cancellation.
-func (tx *txn) recordCancel(b BuildID, seq uint32, replaced BuildID) {
+func (tx *txn) recordCancel(b BuildID, seq uint32, replacedBy BuildID) {
 	kind := TimelineCanceled
-	if replaced != 0 {
+	if replacedBy != 0 {
 		kind = TimelineReplaced
 	}
 	tx.record(b, seq, 0, kind)
@@ -139,8 +139,8 @@ func (s *State) LastTerm() uint64 {
 	for _, t, ok := it.Next(); ok; _, t, ok = it.Next() {
 		term = max(term, t.Records[len(t.Records)-1].Term)
 	}
-	for d := range s.AuditEvents(0) { // the first event is the newest
-		return max(term, d.Term)
+	for event := range s.AuditEvents(0) { // the first event is the newest
+		return max(term, event.Term)
 	}
 	return term
 }
@@ -202,59 +202,59 @@ func (s *State) LastEntryEvents() iter.Seq2[*Build, TimelineEvent] {
 }
 
 // timelineEvent expands a record with details from the build, its jobs and their attempts.
-func (s *State) timelineEvent(b *Build, m *timelineRecord) TimelineEvent {
-	v := TimelineEvent{Index: m.Index, Term: m.Term, At: time.Unix(0, m.At).UTC(), Turn: m.Kind, N: int(m.N)}
-	if m.Seq == wholeBuild {
-		v.fillFromBuild(b)
-	} else if j, ok := s.Job(JobID{Build: b.ID, Seq: m.Seq}); ok {
-		v.fillFromJob(j)
+func (s *State) timelineEvent(b *Build, rec *timelineRecord) TimelineEvent {
+	e := TimelineEvent{Index: rec.Index, Term: rec.Term, At: time.Unix(0, rec.At).UTC(), Turn: rec.Kind, N: int(rec.N)}
+	if rec.Seq == wholeBuild {
+		e.fillFromBuild(b)
+	} else if j, ok := s.Job(JobID{Build: b.ID, Seq: rec.Seq}); ok {
+		e.fillFromJob(j)
 	}
-	return v
+	return e
 }
 
-func (v *TimelineEvent) fillFromBuild(b *Build) {
-	switch v.Turn {
+func (e *TimelineEvent) fillFromBuild(b *Build) {
+	switch e.Turn {
 	case TimelineAccepted:
-		v.By = cmp.Or(b.By, string(b.Commit.Event))
+		e.By = cmp.Or(b.By, string(b.Commit.Event))
 		if b.RetryOf != 0 {
-			v.Message = "retry of " + buildName(b.RetryOf)
+			e.Message = "retry of " + buildName(b.RetryOf)
 		}
 	case TimelineCanceled, TimelineReplaced:
-		v.By, v.ReplacedBy = b.CanceledBy, b.ReplacedBy
+		e.By, e.ReplacedBy = b.CanceledBy, b.ReplacedBy
 	case TimelineEnded:
-		v.Status, v.Cause, v.Message = b.Status, b.Cause, b.Message
+		e.Status, e.Cause, e.Message = b.Status, b.Cause, b.Message
 	case TimelineNotifyRejected:
-		v.N, v.Message = 0, fmt.Sprintf("a forge or webhook rejected the final status (HTTP %d)", v.N)
+		e.N, e.Message = 0, fmt.Sprintf("a forge or webhook rejected the final status (HTTP %d)", e.N)
 	}
 }
 
-func (v *TimelineEvent) fillFromJob(j *Job) {
-	v.Job = j
-	if v.N > 0 && v.N <= len(j.Attempts) {
-		v.fillFromAttempt(&j.Attempts[v.N-1])
+func (e *TimelineEvent) fillFromJob(j *Job) {
+	e.Job = j
+	if e.N > 0 && e.N <= len(j.Attempts) {
+		e.fillFromAttempt(&j.Attempts[e.N-1])
 	}
-	switch v.Turn {
+	switch e.Turn {
 	case TimelineApproved:
-		v.By = j.ApprovedBy
+		e.By = j.ApprovedBy
 	case TimelineRejected:
-		v.By, v.Message = j.RejectedBy, j.Message
+		e.By, e.Message = j.RejectedBy, j.Message
 	case TimelineCanceled, TimelineReplaced:
-		v.By, v.ReplacedBy = j.CanceledBy, j.ReplacedBy
+		e.By, e.ReplacedBy = j.CanceledBy, j.ReplacedBy
 	case TimelineEnded:
-		v.Status, v.Cause, v.Message = j.Status, j.Cause, j.Message
+		e.Status, e.Cause, e.Message = j.Status, j.Cause, j.Message
 	case TimelineReused:
-		v.Status, v.Cause, v.Message = j.Status, j.Cause, "from job "+j.TakenFrom.String()
+		e.Status, e.Cause, e.Message = j.Status, j.Cause, "from job "+j.TakenFrom.String()
 	}
 }
 
-func (v *TimelineEvent) fillFromAttempt(a *Attempt) {
-	v.Node = a.Node
-	switch v.Turn {
+func (e *TimelineEvent) fillFromAttempt(a *Attempt) {
+	e.Node = a.Node
+	switch e.Turn {
 	case TimelineFinished, TimelineLost, TimelineReturned, TimelineExpired:
-		v.Status, v.Cause, v.Message = a.Status, a.Cause, a.Message
+		e.Status, e.Cause, e.Message = a.Status, a.Cause, a.Message
 	case TimelineRetried:
-		v.Cause = a.Cause
+		e.Cause = a.Cause
 	case TimelineMoved:
-		v.Message = a.Moved
+		e.Message = a.Moved
 	}
 }

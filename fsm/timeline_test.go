@@ -9,27 +9,27 @@ import (
 	"time"
 )
 
-func (w *world) timeline(build string) string {
+func (env *scriptEnv) timeline(build string) string {
 	id, err := strconv.ParseUint(build, 10, 64)
-	w.check(err)
-	b, ok := w.state.Build(BuildID(id))
+	env.check(err)
+	b, ok := env.state.Build(BuildID(id))
 	if !ok {
 		return "none\n"
 	}
 	var out strings.Builder
-	omitted, events := w.state.Timeline(b)
-	for m := range events {
+	omitted, events := env.state.Timeline(b)
+	for e := range events {
 		job := "-"
-		if m.Job != nil {
-			job = m.Job.ID.String()
+		if e.Job != nil {
+			job = e.Job.ID.String()
 		}
-		line := fmt.Sprintf("%d/%d %s %s %s", m.Term, m.Index, m.At.Format(time.TimeOnly), job, m.Turn)
-		if m.N > 0 {
-			line += fmt.Sprintf(" #%d %s", m.N, m.Node)
+		line := fmt.Sprintf("%d/%d %s %s %s", e.Term, e.Index, e.At.Format(time.TimeOnly), job, e.Turn)
+		if e.N > 0 {
+			line += fmt.Sprintf(" #%d %s", e.N, e.Node)
 		}
-		line += fmt.Sprintf(" %s %s %s", m.Status, m.Cause, quoted(m.Message))
-		if m.By != "" {
-			line += " by " + m.By
+		line += fmt.Sprintf(" %s %s %s", e.Status, e.Cause, quoted(e.Message))
+		if e.By != "" {
+			line += " by " + e.By
 		}
 		out.WriteString(strings.Join(strings.Fields(line), " ") + "\n")
 	}
@@ -41,15 +41,15 @@ func (w *world) timeline(build string) string {
 
 // A job that is requeued many times fills its timeline. The beginning and the end are kept.
 func TestTimelinesAreBounded(t *testing.T) {
-	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
-	w.block("node n1\npush r a")
+	env := &scriptEnv{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
+	env.block("node n1\npush r a")
 	const times = maxTimelineRecords
 	for range times { // adds three events each time
-		w.block("assign 1.0 n1\nlose 1.0 never=1")
+		env.block("assign 1.0 n1\nlose 1.0 never=1")
 	}
-	w.block("snapshot\ncancel 1")
-	b, _ := w.state.Build(1)
-	omitted, events := w.state.Timeline(b)
+	env.block("snapshot\ncancel 1")
+	b, _ := env.state.Build(1)
+	omitted, events := env.state.Timeline(b)
 	all := slices.Collect(events)
 	if want := 2 + 3*times + 3; len(all) != maxTimelineRecords || omitted+len(all) != want {
 		t.Fatalf("%d events and %d omitted, want %d in total", len(all), omitted, want)
@@ -65,26 +65,26 @@ func TestTimelinesAreBounded(t *testing.T) {
 
 // The audit log keeps its newest events, also across a snapshot.
 func TestAuditLogIsBounded(t *testing.T) {
-	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
+	env := &scriptEnv{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
 	const more = 7
 	var entry []Command
 	for i := range maxAuditEvents + more {
-		entry = append(entry, Command{At: w.at, RaiseEpoch: &RaiseEpoch{Epoch: uint64(i + 1)}})
+		entry = append(entry, Command{At: env.at, RaiseEpoch: &RaiseEpoch{Epoch: uint64(i + 1)}})
 	}
-	w.apply(entry)
-	w.block("snapshot\nepoch to=99999")
+	env.apply(entry)
+	env.block("snapshot\nepoch to=99999")
 	n, newest := 0, ""
-	for d := range w.state.AuditEvents(0) {
+	for event := range env.state.AuditEvents(0) {
 		if n++; n == 1 {
-			newest = d.On
+			newest = event.On
 		}
 	}
 	if n != maxAuditEvents || newest != "99999" {
 		t.Errorf("got %d events, the newest for epoch %s", n, newest)
 	}
-	for d := range w.state.AuditEvents(maxAuditEvents) {
-		if d.Seq != maxAuditEvents-1 {
-			t.Errorf("the page starts with event %d", d.Seq)
+	for event := range env.state.AuditEvents(maxAuditEvents) {
+		if event.Seq != maxAuditEvents-1 {
+			t.Errorf("the page starts with event %d", event.Seq)
 		}
 		break
 	}
@@ -92,17 +92,17 @@ func TestAuditLogIsBounded(t *testing.T) {
 
 // Applying entries to a state does not change the timelines that its readers see.
 func TestTimelinesAreImmutable(t *testing.T) {
-	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
-	w.block("node n1\npush r a")
-	before := *w
+	env := &scriptEnv{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
+	env.block("node n1\npush r a")
+	before := *env
 	want := before.timeline("1")
-	w.block("assign 1.0 n1")
+	env.block("assign 1.0 n1")
 	other := before // a second branch from the same state
 	other.block("cancel 1")
 	if got := before.timeline("1"); got != want {
 		t.Errorf("the old state's timeline changed to\n%s, was\n%s", got, want)
 	}
-	if got := w.timeline("1"); !strings.HasSuffix(got, "assigned #1 n1\n") {
+	if got := env.timeline("1"); !strings.HasSuffix(got, "assigned #1 n1\n") {
 		t.Errorf("the first branch has the timeline\n%s", got)
 	}
 }

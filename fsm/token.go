@@ -56,7 +56,7 @@ func (r Role) Allows(want Role) bool {
 }
 
 // ID returns an identifier derived from the token's digest. A later token with the same name has a different ID.
-func (g *APIToken) ID() string { return hex.EncodeToString(g.Digest[:tokenIDLen]) }
+func (t *APIToken) ID() string { return hex.EncodeToString(t.Digest[:tokenIDLen]) }
 
 const (
 	tokenIDLen     = 8 // bytes of the digest
@@ -66,7 +66,7 @@ const (
 )
 
 // Covers reports whether the token is valid for a repository.
-func (g *APIToken) Covers(repo string) bool { return Covers(g.Repos, repo) }
+func (t *APIToken) Covers(repo string) bool { return Covers(t.Repos, repo) }
 
 // Covers reports whether scope includes a repository. An empty scope includes all repositories.
 func Covers(scope []string, repo string) bool {
@@ -77,7 +77,7 @@ func Covers(scope []string, repo string) bool {
 }
 
 // Expired reports whether the token has expired at the given time.
-func (g *APIToken) Expired(now time.Time) bool { return !g.Expires.IsZero() && !now.Before(g.Expires) }
+func (t *APIToken) Expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
 
 var (
 	tokenNamePattern  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@+-]{0,62}$`)
@@ -88,20 +88,20 @@ var (
 var reservedTokenNames = []string{ByAdmin, ByCluster, ByClock, ByWebhook, ByCatchUp}
 
 // problem returns a message for the user if the token is invalid, and "" otherwise.
-func (g *APIToken) problem() string {
+func (t *APIToken) validationMessage() string {
 	switch {
-	case len(g.Digest) != tokenDigestLen:
+	case len(t.Digest) != tokenDigestLen:
 		return "a token requires a SHA-256 digest"
-	case !tokenNamePattern.MatchString(g.Name):
+	case !tokenNamePattern.MatchString(t.Name):
 		return "a token name must have 1 to 63 letters, digits or . _ @ + - and start with a letter or digit"
-	case slices.Contains(reservedTokenNames, g.Name):
-		return "the name " + g.Name + " is reserved for the audit log"
-	case !slices.Contains(Roles, g.Role):
+	case slices.Contains(reservedTokenNames, t.Name):
+		return "the name " + t.Name + " is reserved for the audit log"
+	case !slices.Contains(Roles, t.Role):
 		return "the role must be reader, developer or admin"
-	case len(g.Repos) > maxTokenRepos:
+	case len(t.Repos) > maxTokenRepos:
 		return "a token can list at most 100 repositories; use an owner pattern such as acme/*"
 	}
-	for _, repo := range g.Repos {
+	for _, repo := range t.Repos {
 		if !ValidScope(repo) {
 			return "a token's repository must be a name such as acme/api or an owner pattern such as acme/*"
 		}
@@ -120,15 +120,15 @@ func (s *State) APIToken(digest []byte) (*APIToken, bool) {
 	}
 	it := s.apiTokens.Root().Iterator()
 	it.SeekPrefix(digest)
-	_, g, ok := it.Next()
-	return g, ok
+	_, t, ok := it.Next()
+	return t, ok
 }
 
 // APITokenByName looks up a token by its name.
 func (s *State) APITokenByName(name string) (*APIToken, bool) {
-	for g := range s.APITokens() {
-		if g.Name == name {
-			return g, true
+	for t := range s.APITokens() {
+		if t.Name == name {
+			return t, true
 		}
 	}
 	return nil, false

@@ -26,11 +26,11 @@ func TestExpiredTokensAreDeletedAfterRevoke(t *testing.T) {
 		}
 	}
 	add := func(first byte, due time.Duration) Command {
-		g := APIToken{Digest: digest(first), Name: string('a' + rune(first)), Role: RoleReader}
+		token := APIToken{Digest: digest(first), Name: string('a' + rune(first)), Role: RoleReader}
 		if due > 0 {
-			g.Expires = time.Unix(0, 0).Add(due)
+			token.Expires = time.Unix(0, 0).Add(due)
 		}
-		return Command{AddGrant: &AddAPIToken{Grant: g}}
+		return Command{AddGrant: &AddAPIToken{Grant: token}}
 	}
 	apply(time.Second, add(0, 0), add(1, time.Minute), add(2, 0), add(3, 0), add(4, time.Minute))
 	apply(time.Hour, Command{RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: digest(0)}).ID()}}, add(5, 0))

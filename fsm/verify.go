@@ -50,9 +50,9 @@ func (s *State) verifyBuilds() error {
 			live++
 		}
 	}
-	if live != s.live.Len() || ended != s.ended || len(keys) != s.keys.Len() {
+	if live != s.live.Len() || ended != s.endedCount || len(keys) != s.keys.Len() {
 		return fmt.Errorf("%d live and %d ended builds, but the indexes have %d live, %d ended and %d keys", live,
-			ended, s.live.Len(), s.ended, s.keys.Len())
+			ended, s.live.Len(), s.endedCount, s.keys.Len())
 	}
 	if pushes != s.pushes.Len() {
 		return fmt.Errorf("%d builds of pushes, the index has %d", pushes, s.pushes.Len())
@@ -71,7 +71,7 @@ func (s *State) verifyJobs() error {
 		if j.Status.Placed() != (tried && a.Status.Placed()) {
 			return fmt.Errorf("job %s is %s, but its attempt is %s", j.ID, j.Status, a.Status)
 		}
-		if !ascending(j.Attempts) {
+		if !tokensAscend(j.Attempts) {
 			return fmt.Errorf("job %s: fence tokens do not increase", j.ID)
 		}
 		if err := s.verifyWaiting(j); err != nil {
@@ -119,7 +119,7 @@ func (s *State) verifyWaiting(j *Job) error {
 }
 
 // ascending reports whether the fence tokens of the attempts strictly increase. External systems rely on this.
-func ascending(attempts []Attempt) bool {
+func tokensAscend(attempts []Attempt) bool {
 	for i := 1; i < len(attempts); i++ {
 		a, b := attempts[i-1].Token, attempts[i].Token
 		if a.Epoch > b.Epoch || a.Epoch == b.Epoch && a.Index >= b.Index {

@@ -50,11 +50,11 @@ func (s *State) verifyReplaced() error {
 		if s.version >= sinceOrder {
 			key += "\x00" + b.Commit.host() + "\x00" + string(b.RefState)
 		}
-		by := newest[key]
-		if by != nil && by.ID.Build > j.ID.Build && j.CanceledBy == "" {
-			return fmt.Errorf("job %s should have been replaced by %s", j.ID, by.ID)
+		newer := newest[key]
+		if newer != nil && newer.ID.Build > j.ID.Build && j.CanceledBy == "" {
+			return fmt.Errorf("job %s should have been replaced by %s", j.ID, newer.ID)
 		}
-		if by == nil && c.CancelInProgress && competesForGroup(j, s.version) && j.CanceledBy == "" &&
+		if newer == nil && c.CancelInProgress && competesForGroup(j, s.version) && j.CanceledBy == "" &&
 			mayReplace(b, b, s.version) && !b.Commit.Fork {
 			newest[key] = j
 		}
@@ -80,8 +80,8 @@ func (s *State) verifyStores() error {
 			return fmt.Errorf("schedule %q of %s %s is stored under the wrong key or branch", v.Spec.Cron, v.Repo, v.Branch)
 		}
 		branch := string(nameKey(v.Repo, v.Branch))
-		if was, ok := builds[branch]; ok && was != v.Build {
-			return fmt.Errorf("the schedules of %s %s come from two builds, %d and %d", v.Repo, v.Branch, was, v.Build)
+		if prev, ok := builds[branch]; ok && prev != v.Build {
+			return fmt.Errorf("the schedules of %s %s come from two builds, %d and %d", v.Repo, v.Branch, prev, v.Build)
 		}
 		builds[branch] = v.Build
 	}
@@ -99,8 +99,8 @@ func (s *State) verifyCaches() error {
 			return fmt.Errorf("repository %s has more than %d caches", e.Repo, maxRepoCaches)
 		}
 	}
-	if s.cached != s.caches.Len() || s.cached > maxCaches {
-		return fmt.Errorf("%d caches, but the counter is %d", s.caches.Len(), s.cached)
+	if s.cacheCount != s.caches.Len() || s.cacheCount > maxCaches {
+		return fmt.Errorf("%d caches, but the counter is %d", s.caches.Len(), s.cacheCount)
 	}
 	return nil
 }
@@ -133,11 +133,11 @@ func (s *State) verifyHeads() error {
 func (s *State) verifyAPITokens() error {
 	names, ids := make(map[string]bool), make(map[string]bool)
 	it := s.apiTokens.Root().Iterator()
-	for k, g, ok := it.Next(); ok; k, g, ok = it.Next() {
-		if string(k) != string(g.Digest) || g.problem() != "" || names[g.Name] || ids[g.ID()] {
-			return fmt.Errorf("token %s is stored under the wrong key, duplicated or invalid: %s", g.Name, g.problem())
+	for k, token, ok := it.Next(); ok; k, token, ok = it.Next() {
+		if string(k) != string(token.Digest) || token.validationMessage() != "" || names[token.Name] || ids[token.ID()] {
+			return fmt.Errorf("token %s is stored under the wrong key, duplicated or invalid: %s", token.Name, token.validationMessage())
 		}
-		names[g.Name], ids[g.ID()] = true, true
+		names[token.Name], ids[token.ID()] = true, true
 	}
 	if len(names) > maxAPITokens {
 		return fmt.Errorf("too many tokens: %d", len(names))

@@ -69,8 +69,8 @@ func (t *timeline) last(seq uint32) TimelineKind {
 }
 
 // resultsIn reports whether a job can have status s after an event of this kind.
-func (t TimelineKind) resultsIn(s Status) bool {
-	switch t {
+func (k TimelineKind) resultsIn(s Status) bool {
+	switch k {
 	case TimelineQueued, TimelineRetried:
 		return s == Queued
 	case TimelineHeld:
@@ -91,9 +91,9 @@ func (t TimelineKind) resultsIn(s Status) bool {
 // verifyAuditLog checks that the audit log has no gaps and is within its limit.
 func (s *State) verifyAuditLog() error {
 	next := s.nextAuditSeq - min(s.nextAuditSeq-1, maxAuditEvents)
-	for d := range values(s.auditEvents) {
-		if d.Seq != next {
-			return fmt.Errorf("the audit log has event %d, want %d", d.Seq, next)
+	for event := range values(s.auditEvents) {
+		if event.Seq != next {
+			return fmt.Errorf("the audit log has event %d, want %d", event.Seq, next)
 		}
 		next++
 	}

@@ -39,33 +39,33 @@ var commandVersions = newVersionedTypes(reflect.TypeFor[Command]())
 type versionedTypes struct{ tagged map[reflect.Type]bool }
 
 func newVersionedTypes(root reflect.Type) versionedTypes {
-	n := versionedTypes{make(map[reflect.Type]bool)}
-	for before := -1; before != len(n.tagged); { // iterate to a fixed point, because types can be recursive
-		before = len(n.tagged)
-		n.mark(root, make(map[reflect.Type]bool))
+	vt := versionedTypes{make(map[reflect.Type]bool)}
+	for before := -1; before != len(vt.tagged); { // iterate to a fixed point, because types can be recursive
+		before = len(vt.tagged)
+		vt.mark(root, make(map[reflect.Type]bool))
 	}
-	return n
+	return vt
 }
 
 // mark adds t and the types it contains to the set if they have a tagged field. It reports whether t has one.
-func (n versionedTypes) mark(t reflect.Type, seen map[reflect.Type]bool) bool {
+func (vt versionedTypes) mark(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] {
-		return n.tagged[t]
+		return vt.tagged[t]
 	}
 	seen[t] = true
 	found := false
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		found = n.mark(t.Elem(), seen)
+		found = vt.mark(t.Elem(), seen)
 	case reflect.Struct:
 		for i := range t.NumField() {
 			if f := t.Field(i); f.IsExported() {
-				found = n.mark(f.Type, seen) || since(f) > 1 || found
+				found = vt.mark(f.Type, seen) || since(f) > 1 || found
 			}
 		}
 	}
 	if found {
-		n.tagged[t] = true
+		vt.tagged[t] = true
 	}
 	return found
 }
@@ -84,28 +84,28 @@ func since(f reflect.StructField) uint {
 }
 
 // minVersion returns the highest version that introduced any non-zero field in v.
-func (n versionedTypes) minVersion(v reflect.Value) uint {
+func (vt versionedTypes) minVersion(v reflect.Value) uint {
 	newest := uint(1)
-	if !v.IsValid() || !n.tagged[v.Type()] {
+	if !v.IsValid() || !vt.tagged[v.Type()] {
 		return newest
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			newest = n.minVersion(v.Elem())
+			newest = vt.minVersion(v.Elem())
 		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			newest = max(newest, n.minVersion(v.Index(i)))
+			newest = max(newest, vt.minVersion(v.Index(i)))
 		}
 	case reflect.Map:
 		for it := v.MapRange(); it.Next(); {
-			newest = max(newest, n.minVersion(it.Value()))
+			newest = max(newest, vt.minVersion(it.Value()))
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Type().Field(i); f.IsExported() && !v.Field(i).IsZero() {
-				newest = max(newest, since(f), n.minVersion(v.Field(i)))
+				newest = max(newest, since(f), vt.minVersion(v.Field(i)))
 			}
 		}
 	}

@@ -16,8 +16,8 @@ import (
 // that it is never sent to an older node.
 func TestFieldVersions(t *testing.T) {
 	const path = "testdata/fields.golden"
-	now := make(map[string]uint)
-	fields(reflect.TypeFor[Command](), 1, now, make(map[reflect.Type]uint))
+	current := make(map[string]uint)
+	fields(reflect.TypeFor[Command](), 1, current, make(map[reflect.Type]uint))
 	text, err := os.ReadFile(path)
 	if err != nil && !*rewrite {
 		t.Fatal(err)
@@ -27,29 +27,29 @@ func TestFieldVersions(t *testing.T) {
 		name, version, _ := strings.Cut(strings.TrimSpace(line), " ")
 		known[name] = version
 	}
-	for _, name := range slices.Sorted(maps.Keys(now)) {
+	for _, name := range slices.Sorted(maps.Keys(current)) {
 		version, ok := known[name]
 		switch {
-		case now[name] > StateVersion:
-			t.Errorf("%s has since:%d: raise StateVersion", name, now[name])
-		case !ok && len(known) > 0 && now[name] == 1:
+		case current[name] > StateVersion:
+			t.Errorf("%s has since:%d: raise StateVersion", name, current[name])
+		case !ok && len(known) > 0 && current[name] == 1:
 			t.Errorf("%s is new, and older nodes cannot read it: raise StateVersion if it was not raised since the last release, "+
 				"and tag the field since:\"%d\"", name, max(2, StateVersion))
 		case !ok && !*rewrite:
 			t.Errorf("%s is not in %s: -rewrite adds it", name, path)
-		case ok && version != fmt.Sprint(now[name]):
-			t.Errorf("%s changed from version %s to %d: a field's version must not change", name, version, now[name])
+		case ok && version != fmt.Sprint(current[name]):
+			t.Errorf("%s changed from version %s to %d: a field's version must not change", name, version, current[name])
 		}
 	}
 	for name := range known {
-		if _, ok := now[name]; !ok {
+		if _, ok := current[name]; !ok {
 			t.Errorf("%s was removed, but existing Raft logs may contain it", name)
 		}
 	}
 	if *rewrite && !t.Failed() {
 		var out strings.Builder
-		for _, name := range slices.Sorted(maps.Keys(now)) {
-			fmt.Fprintf(&out, "%s %d\n", name, now[name])
+		for _, name := range slices.Sorted(maps.Keys(current)) {
+			fmt.Fprintf(&out, "%s %d\n", name, current[name])
 		}
 		if err := os.WriteFile(path, []byte(out.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -60,7 +60,7 @@ func TestFieldVersions(t *testing.T) {
 // fields maps each encoded field, as PACKAGE.TYPE.FIELD=NAME, to the version that introduced it. A nested field is
 // at least as new as the field that contains it.
 func fields(t reflect.Type, version uint, out map[string]uint, seen map[reflect.Type]uint) {
-	if was, ok := seen[t]; ok && was <= version {
+	if prev, ok := seen[t]; ok && prev <= version {
 		return
 	}
 	seen[t] = version
@@ -193,7 +193,7 @@ type versionedInner struct {
 
 // TestMinStateVersion checks that only non-zero fields raise the required version, at any depth.
 func TestMinStateVersion(t *testing.T) {
-	n := newVersionedTypes(reflect.TypeFor[versionedOuter]())
+	vt := newVersionedTypes(reflect.TypeFor[versionedOuter]())
 	for want, all := range map[uint][]versionedOuter{
 		1: {{}, {Old: "x", Deep: &versionedInner{Old: "x"}, Many: []versionedInner{{}}, Self: &versionedOuter{Old: "x"}}},
 		2: {{New: 1}, {Self: &versionedOuter{Self: &versionedOuter{New: 1}}}},
@@ -202,12 +202,12 @@ func TestMinStateVersion(t *testing.T) {
 			{New: 1, Self: &versionedOuter{Many: []versionedInner{{Newer: true}}}}},
 	} {
 		for i, v := range all {
-			if got := n.minVersion(reflect.ValueOf(v)); got != want {
+			if got := vt.minVersion(reflect.ValueOf(v)); got != want {
 				t.Errorf("value %d needs %d, want %d", i, got, want)
 			}
 		}
 	}
-	if n.tagged[reflect.TypeFor[struct{ Old string }]()] {
+	if vt.tagged[reflect.TypeFor[struct{ Old string }]()] {
 		t.Error("a type without tags is marked as versioned")
 	}
 	for want, c := range map[uint]Command{1: {AddBuild: &AddBuild{}}, 2: {AddBuild: &AddBuild{Missed: true}}} {

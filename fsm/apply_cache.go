@@ -56,8 +56,8 @@ func (tx *txn) evict(prefix []byte, limit int, saved []byte) {
 	}
 }
 
-// leastRecentlyUsed counts the caches under prefix and returns the key of the least recently used one, ignoring the
-// key except.
+// leastRecentlyUsed counts the caches under prefix and returns the key of the least recently used cache. The cache
+// with the key except is counted but never returned.
 func leastRecentlyUsed(caches *iradix.Node[*CacheEntry], prefix []byte, except string) (n int, oldest []byte) {
 	it := caches.Iterator()
 	it.SeekPrefix(prefix)

@@ -25,8 +25,8 @@ func (tx *txn) cancelInProgress(b *Build, j *Job) {
 	}
 }
 
-// newerHasRun returns a newer push to b's ref that has already finished a job in the group with
-// cancel_in_progress. That job would have canceled b's, had b been planned in time.
+// newerPushInGroup returns the build of a newer push to b's ref that has already finished a job with
+// cancel_in_progress in the group. That job would have canceled b's job if b had been planned earlier.
 func (tx *txn) newerPushInGroup(b *Build, group string) (BuildID, bool) {
 	if tx.version < sinceOrder || !isPush(b.Key, &b.Commit) {
 		return 0, false
@@ -65,7 +65,7 @@ func competesForGroup(j *Job, version uint) bool {
 func mayReplace(newer, older *Build, version uint) bool {
 	if version >= sinceOrder && (newer.Commit.host() != older.Commit.host() ||
 		newer.RefState != RefCurrent && older.RefState == RefCurrent) {
-		return false // each forge needs its verdict, and so does the head of a ref
+		return false // each forge needs its own status, and the head of a ref must be built
 	}
 	return newer.Commit.Repo == older.Commit.Repo && (!newer.Commit.Fork || older.Commit.Fork) &&
 		(version < 5 || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event) // added in state version 5
@@ -90,7 +90,7 @@ func (tx *txn) replace(id JobID, by BuildID) {
 func buildName(id BuildID) string { return fmt.Sprintf("build %d", id) }
 
 // stopBuild cancels the open jobs of a build. Waiting jobs end immediately, and placed jobs end once their node has
-// stopped them. replaced is 0 if a user requested the cancellation.
+// stopped them. replacedBy is 0 if a user requested the cancellation.
 func (tx *txn) stopBuild(b *Build, by string, replacedBy BuildID) {
 	if b.CanceledBy != "" || b.Status.Terminal() {
 		return

@@ -43,8 +43,8 @@ func (tx *txn) recordHead(b *Build, missed bool) {
 	tx.evictRemotes()
 }
 
-// putHead stores a head, unless it is new and its repository is at MaxRepoHeads. known is the repository's current
-// number of heads.
+// putHead stores a head, unless it is new and its repository is at MaxRepoHeads. repoHeads is the repository's
+// current number of heads.
 func (tx *txn) putHead(h *Head, repoHeads int) (added bool) {
 	key := nameKey(h.Repo, h.Ref)
 	if _, exists := tx.heads.Get(key); !exists {

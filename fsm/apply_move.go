@@ -28,8 +28,9 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	return nil
 }
 
-// endMoved ends a moved attempt after its node has stopped it. A drain is neither a failure of the commit nor a node
-// loss, so the job is requeued without counting either. A job with on_node_loss: fail ends instead.
+// endMoved ends an attempt that its node has stopped because of a drain deadline. A drain is neither a failure of
+// the commit nor a node loss, so the job is requeued without counting either. A job with on_node_loss: fail ends
+// instead.
 //
 // The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) endMoved(j *Job, a *Attempt, o Outcome) {

@@ -15,7 +15,8 @@ const (
 	unrunnable // its condition can no longer be met
 )
 
-// advanceBlocked queues, holds or ends a blocked job, if the state of its dependencies decides that.
+// advanceBlocked queues, holds or ends a blocked job according to the statuses of its dependencies. It does nothing
+// while the outcome depends on a job that has not ended.
 func (tx *txn) advanceBlocked(j *Job) {
 	switch r, o := checkNeeds(tx.jobs.Get, j); {
 	case r == unrunnable:

@@ -1,9 +1,9 @@
 package fsm
 
-// Push order. Build numbers give the order in which pushes arrived, which is not always the order in
-// which they happened. A push that continues the recorded chain of SHAs is the ref's new head. For any
-// other push, the plan job asks the remote, and the build runs only if its commit is the head there.
-// Among RefCurrent builds, a higher number therefore means a newer push.
+// This file orders pushes. Build numbers give the order in which webhooks arrived, which is not always the order of
+// the pushes. If a push's previous SHA is the recorded head of its ref, the push becomes the new head. For any other
+// push, the plan job queries the remote, and the build runs only if its commit is the head there. Among RefCurrent
+// builds, a higher number therefore means a newer push.
 
 import "slices"
 
@@ -23,11 +23,11 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 	p := &c.Commit
 	history := tx.pushesOf(p)
 	if sameKey.Commit.host() == p.host() && !slices.Contains(history, sameKey) {
-		history = append(history, sameKey) // it is older than the recent ones
+		history = append(history, sameKey) // too old to be in the recent history
 	}
 	head := history.head()
 	history = slices.DeleteFunc(history, func(b *Build) bool {
-		// A request that only claimed the ref must not keep the real push from being built.
+		// An unverified API request must not prevent the build of the real push.
 		unconfirmed := b.Commit.Unverified && b.RefState != RefCurrent && (!c.Missed || !b.awaitsCheck())
 		return !sameTarget(&b.Commit, p) || unconfirmed && !p.Unverified
 	})
@@ -45,13 +45,13 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 	return nil
 }
 
-// repeats reports whether c is the push that created b. Both have the same target, and the delivery
-// IDs do not prove it. head is the build of the ref's head, or nil.
+// isRedelivery reports whether c reports the same push that created b. The caller has established that both have the
+// same SHA and base, and that their delivery IDs differ or are missing. head is the build of the ref's head, or nil.
 func (tx *txn) isRedelivery(c *AddBuild, b, head *Build) bool {
 	p, old := &c.Commit, &b.Commit
 	newDelivery := p.Delivery != "" && old.Delivery != ""
 	switch {
-	case c.Missed: // the remote has just shown this commit as its head
+	case c.Missed: // a poll has just found this commit at the head of the ref
 		return b == head || b.awaitsCheck()
 	case p.Reopened && p.Delivery != "":
 		return false
@@ -64,22 +64,23 @@ func (tx *txn) isRedelivery(c *AddBuild, b, head *Build) bool {
 	case p.previous() != old.previous() && (!p.createsRef() || old.Previous != ""):
 		return false
 	case b == head && newDelivery:
-		return b.RefState == RefCurrent && !tx.recreatesRef(p) // the check of an unchecked build may predate c
+		return b.RefState == RefCurrent && !tx.recreatesRef(p) // an unchecked build may have queried the remote before c
 	case b == head:
 		return true
 	}
 	return !newDelivery && (head == nil || head.Commit.SHA != p.previous())
 }
 
-// recreates reports whether a new delivery creates a ref that was deleted. The deletion of a tag is not
-// recorded, so for a tag the delivery ID alone decides.
+// recreatesRef reports whether a new delivery creates a ref that was deleted. Tag deletions are not recorded, so
+// every new delivery that creates a tag counts.
 func (tx *txn) recreatesRef(c *Commit) bool {
 	_, exists := tx.heads.Get(nameKey(c.Repo, c.Ref))
 	return c.createsRef() && (c.Tag() != "" || !exists)
 }
 
-// doubtHead makes the next push to c's ref ask the remote. c was taken for a duplicate, but it may
-// have ended a series of pushes that returned to the same commit and whose webhooks are still to come.
+// markHeadDoubtful makes the plan job of the next push to c's ref query the remote. c was treated as a duplicate,
+// but it may be the last of several pushes that returned the ref to the same commit. The webhooks of the other
+// pushes may still arrive.
 func (tx *txn) markHeadDoubtful(c *Commit) {
 	key := nameKey(c.Repo, c.Ref)
 	if h, ok := tx.heads.Get(key); ok && c.previous() != "" && !h.Doubtful {
@@ -89,7 +90,7 @@ func (tx *txn) markHeadDoubtful(c *Commit) {
 	}
 }
 
-// classify sets the RefState of a new build and decides when its forge gets the first status.
+// classifyRef sets the RefState of a new build and decides when its forge gets the first status.
 func (tx *txn) classifyRef(b *Build, c *AddBuild) {
 	if tx.version < sinceOrder {
 		return
@@ -110,7 +111,7 @@ func (tx *txn) classifyRef(b *Build, c *AddBuild) {
 	}
 }
 
-// outOfOrder reports whether the chain of SHAs fails to show that c is the newest push.
+// outOfOrder reports whether c may not be the newest push, judging by its previous SHA and the ref's history.
 func (tx *txn) outOfOrder(c *Commit, history pushHistory) bool {
 	head := history.head()
 	switch {
@@ -129,13 +130,13 @@ func (tx *txn) outOfOrder(c *Commit, history pushHistory) bool {
 	})
 }
 
-// unreliable reports whether webhooks of earlier pushes may still arrive. One of them could appear to
-// continue the chain.
+// mayHaveLateWebhooks reports whether webhooks of earlier pushes may still arrive. The previous SHA of such a
+// webhook could match the recorded head, so that it looks like a new push.
 func (h pushHistory) mayHaveLateWebhooks() bool {
 	return slices.ContainsFunc(h, func(b *Build) bool { return b.OutOfOrder || b.Missed })
 }
 
-// retryState returns the RefState of a retry. It runs even if its commit is no longer the head.
+// retryState returns the RefState of a retried build. A retry runs even if its commit is no longer the head.
 func (tx *txn) retryState(c *AddBuild) RefState {
 	old, known := tx.builds.Get(c.RetryOf.key())
 	unchecked := known && old.RefState == RefUnchecked

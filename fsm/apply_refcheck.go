@@ -62,19 +62,20 @@ func (tx *txn) checkedState(b *Build, check *RefCheck) RefState {
 	return RefBehind
 }
 
-// pullRefLags reports whether a pull request's ref, which points to head, has yet to show the push c.
-// A forge may update that ref after it has sent the webhook, or may not publish it at all.
+// pullRefLags reports whether a pull request's ref, which points to head, has not been updated for the push c yet. A
+// forge may update the ref after it has sent the webhook, or may not publish the ref at all.
 func (tx *txn) pullRefLags(c *Commit, head string) bool {
 	return head == "" || head == c.Previous && !slices.ContainsFunc(tx.pushesOf(c), func(b *Build) bool {
-		return b.Commit.Previous == c.SHA // the ref has moved on from c
+		return b.Commit.Previous == c.SHA // a later push started from c
 	})
 }
 
-// awaitsCheck reports whether a build's plan job has yet to report the remote's response.
+// awaitsCheck reports whether the build's plan job has not reported the result of its ref check yet.
 func (b *Build) awaitsCheck() bool { return b.RefState == RefUnchecked && !b.Status.Terminal() }
 
-// supersedeEarlier ends the wait of the pushes that arrived before b and are not head. The remote showed
-// head after they had arrived, so their own checks, which may be older, must not count.
+// supersedeEarlier marks as superseded the unchecked pushes that arrived before b and whose commit is not head. The
+// remote returned head after those pushes had arrived, so the results of their own checks may be outdated and must
+// be ignored.
 func (tx *txn) supersedeEarlier(b *Build, head string) {
 	for _, earlier := range tx.pushesOf(&b.Commit) {
 		if earlier.ID < b.ID && earlier.awaitsCheck() && !earlier.Commit.Unverified && earlier.Commit.SHA != head {
@@ -83,7 +84,8 @@ func (tx *txn) supersedeEarlier(b *Build, head string) {
 	}
 }
 
-// confirmHead makes an unchecked push current, unless that would only repeat the head's build.
+// confirmHead marks an unchecked push as RefCurrent. If the push duplicates the current build, it is marked as
+// RefSuperseded instead.
 func (tx *txn) confirmHead(b *Build) {
 	if history := tx.pushesOf(&b.Commit); history.hasVerdictFor(b) {
 		tx.setRefState(b, RefSuperseded)
@@ -108,14 +110,14 @@ func (h pushHistory) hasVerdictFor(b *Build) bool {
 	if c.createsRef() {
 		return current.Missed && !current.Status.Terminal()
 	}
-	// A build that the remote has confirmed may already stand for this push.
+	// A build whose commit the remote has confirmed may already cover this push.
 	return current.Missed || current.OutOfOrder || slices.ContainsFunc(h, func(other *Build) bool {
 		return other.RefState == RefCurrent && sameTarget(c, &other.Commit) && other.Commit.previous() == c.previous()
 	})
 }
 
-// buildHead makes sure that sha, which the remote has shown as the head of late's ref, gets a verdict.
-// Its webhook may be lost, or may have been taken for a duplicate.
+// ensureHeadBuilt ensures that the commit sha has a build. The ref check of the build late found sha at the head of
+// the ref. The webhook for sha may have been lost or treated as a duplicate.
 func (tx *txn) ensureHeadBuilt(late *Build, sha string) {
 	history := tx.pushesOf(&late.Commit)
 	i := slices.IndexFunc(history, func(b *Build) bool { return b.RefState == RefCurrent || b.awaitsCheck() })
@@ -126,7 +128,7 @@ func (tx *txn) ensureHeadBuilt(late *Build, sha string) {
 	}
 	if i >= 0 {
 		switch known := history[i]; {
-		case known.ID > late.ID: // it arrived later, and the check may be older than it
+		case known.ID > late.ID: // known arrived after late, so the check may predate it
 			return
 		case known.Commit.SHA == sha && known.awaitsCheck():
 			tx.confirmHead(known)

@@ -120,7 +120,8 @@ func (tx *txn) schedulesOf(repo, branch string) []*Schedule {
 	return found
 }
 
-// plannedSince reports whether a newer build has already defined the branch's schedules, possibly as none.
+// newerBuildPlanned reports whether a newer build has already defined the branch's schedules. Its plan may have had
+// no schedules.
 func (tx *txn) newerBuildPlanned(b *Build, old []*Schedule) bool {
 	if len(old) > 0 {
 		return old[0].Build > b.ID // all come from the same build

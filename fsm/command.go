@@ -109,7 +109,8 @@ type Outcome struct {
 	// Packed replaces Plan in the Raft log if the plan is large; see pipeline.Pack. DecodeEntry unpacks it into
 	// Plan.
 	Packed []byte `json:"packed,omitempty"`
-	// Warnings are those of a packed plan. They travel beside it, so that the leader can drop them for older nodes.
+	// Warnings are the lint warnings of a packed plan. They are stored outside Packed, so that the leader can drop
+	// them for older nodes.
 	Warnings pipeline.Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 	// Text is the commit's message and author. A plan job sets it if the push did not include them.
 	Text *CommitText `json:"text,omitempty" since:"2"`

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// worldWithHeldJobs returns a world with n builds, each with one job that awaits approval.
+// envWithHeldJobs returns a scriptEnv with n builds, each with one job that awaits approval.
 func envWithHeldJobs(t *testing.T, n int, ref func(i int) string) *scriptEnv {
 	env := &scriptEnv{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
 	env.apply([]Command{{At: env.at, UpsertNode: &UpsertNode{Node: Node{ID: "n1", Incarnation: 1, Capacity: pipeline.Resources{CPU: 4000}}}}})

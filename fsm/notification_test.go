@@ -13,7 +13,7 @@ import (
 // notificationCommand parses the script commands for notification targets.
 func (env *scriptEnv) notificationCommand(f []string, arg func(int) string, opt lineOptions) (Command, bool) {
 	switch f[0] {
-	case "listen": // listen NAME KIND [repos=PATTERN] [on=STATUS/…]
+	case "listen": // listen NAME KIND [repos=PATTERN] [on=STATUS/…]: sets a notification target
 		target := NotificationTarget{
 			Name: arg(1), Kind: TargetKind(arg(2)), URL: "https://" + arg(1), Sealed: []byte("s"), By: "somebody",
 			Repos: opt["repos"],
@@ -24,9 +24,9 @@ func (env *scriptEnv) notificationCommand(f []string, arg func(int) string, opt 
 			}
 		}
 		return Command{SetListener: &SetNotificationTarget{Listener: target}}, true
-	case "unlisten": // unlisten NAME
+	case "unlisten": // unlisten NAME: removes a notification target
 		return Command{RemoveListener: &RemoveNotificationTarget{Name: arg(1), By: "somebody"}}, true
-	case "settle": // settle NAME SEQ STATUS [try=N] [code=HTTP] [spare=RETRY_AFTER]
+	case "settle": // settle NAME SEQ STATUS [try=N] [code=HTTP] [spare=RETRY_AFTER]: records a delivery result
 		var seq uint64
 		_, err := fmt.Sscan(arg(2), &seq)
 		env.check(err)

@@ -13,16 +13,17 @@ const sinceOrder = 6
 // RefState says how a build's commit relates to the ref that it names.
 type RefState string
 
-// The states. Only a RefCurrent build sets the ref's badge and schedules, and cancels other
-// RefCurrent builds.
+// The ref states. Only a RefCurrent build sets the ref's badge and schedules, and cancels other RefCurrent builds.
 const (
 	// RefCurrent means that the commit was the newest known head of the ref when it was accepted.
 	RefCurrent RefState = ""
-	// RefUnchecked means that the plan job must ask the remote. It is final if the plan never did.
+	// RefUnchecked means that the plan job must query the remote. A build keeps this state if its plan job ends
+	// without a result for the check.
 	RefUnchecked RefState = "unchecked"
 	// RefBehind means that the commit is on the ref but is not its head.
 	RefBehind RefState = "behind"
-	// RefOff means that the commit could not be found on the ref. It gets none of the ref's trust.
+	// RefOff means that the commit could not be found on the ref. The build is not trusted as a build of that ref;
+	// for example, it cannot write to the ref's cache scope.
 	RefOff RefState = "off_ref"
 	// RefSuperseded means that the push arrived after a newer one. No job runs.
 	RefSuperseded RefState = "superseded"
@@ -37,15 +38,15 @@ type RefCheck struct {
 	Contains bool `json:"contains,omitempty"`
 }
 
-// A new push is compared with the recentPushes newest builds of its ref. If none of them is current,
-// the search continues, up to maxPushes.
+// A new push is compared with the recentPushes newest builds of its ref. If none of them is RefCurrent, the search
+// continues through at most maxPushes builds.
 const (
 	recentPushes = 20
 	maxPushes    = 200
 )
 
-// isPush reports whether a build with this key and commit stands for a change of a remote's ref.
-// Retries, schedules and builds started by hand have keys of their own.
+// isPush reports whether a build with this key and commit represents a change of a ref on a remote. Retries,
+// scheduled builds and manual builds have other keys.
 func isPush(key string, c *Commit) bool {
 	movesRef := c.Event == EventPush || c.Event == EventTag || c.Event == EventPullRequest
 	return movesRef && c.CloneURL != "" && key == c.Key()
@@ -126,7 +127,7 @@ func (h pushHistory) newest() *Build {
 	return nil
 }
 
-// PreviousPush returns the build of the head that b's ref had before b, as far as the state knows.
+// PreviousPush returns the newest RefCurrent build of b's ref that is older than b.
 func (s *State) PreviousPush(b *Build) (*Build, bool) {
 	previous := pushesOf(s.pushes.Root(), s.builds.Get, &b.Commit, b.ID-1).current()
 	return previous, previous != nil

@@ -21,7 +21,7 @@ type TestReport struct {
 	Broken []string `json:"broken,omitempty"`
 }
 
-// CountsOnly returns a report with only the totals of r. why is recorded in Broken.
+// CountsOnly returns a report with only the totals of r. reason is recorded in Broken.
 func (r *TestReport) CountsOnly(reason string) *TestReport {
 	return &TestReport{Passed: r.Passed, Failed: r.Failed, Skipped: r.Skipped, Time: r.Time, Broken: []string{reason}}
 }

@@ -31,7 +31,7 @@ func retry(j *Job, o *Outcome, version uint) (wait time.Duration, shouldRetry bo
 	switch {
 	case o.Cause == CauseRejected: // a retry would only ask for approval again
 		return 0, false
-	case hasPolicy && o.Cause != CauseEngine: // a file has no retry class for engine errors
+	case hasPolicy && o.Cause != CauseEngine: // the pipeline format has no retry class for engine errors
 		return retryByPolicy(j, o, version)
 	case o.Permanent:
 		return 0, false
@@ -43,7 +43,7 @@ func retry(j *Job, o *Outcome, version uint) (wait time.Duration, shouldRetry bo
 	}
 }
 
-// hasUntriedNode reports whether a Docker node on which the job had no attempt could run it.
+// hasUntriedNode reports whether the job could run on a Docker node on which it has had no attempt.
 func hasUntriedNode(j *Job, nodes iter.Seq[*Node]) bool {
 	for n := range nodes {
 		tried := slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.Node == n.ID })
@@ -54,9 +54,9 @@ func hasUntriedNode(j *Job, nodes iter.Seq[*Node]) bool {
 	return false
 }
 
-// policyApplies reports whether a job's retry policy decides on failures with this cause. For infrastructure
-// failures it does so only if it covers them, so that a policy about failing tests does not turn off the retry after
-// a node loss.
+// policyApplies reports whether a job's retry policy governs failures with this cause. It governs an infrastructure
+// failure only if it covers that cause, so that a policy for failing tests does not disable the retry after a node
+// loss.
 func policyApplies(r *pipeline.Retry, cause Cause) bool {
 	switch {
 	case r == nil:

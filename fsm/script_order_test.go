@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// arrival reads the options of a script's push that concern order and trust:
-// [from=SHA] [id=DELIVERY] [forge=KIND] [pr=NUMBER base=BRANCH] [reopened=1] [claim=1]
+// parsePushOptions parses the options of the push command that concern order and trust: [from=PREVIOUS_SHA]
+// [id=DELIVERY] [forge=KIND] [pr=NUMBER base=BRANCH] [reopened=1] [claim=1]. claim=1 marks the commit as Unverified.
 func parsePushOptions(c *Commit, opt lineOptions) {
 	c.Previous, c.Delivery, c.Forge = opt["from"], opt["id"], opt["forge"]
 	c.Reopened, c.Unverified = opt["reopened"] != "", opt["claim"] != ""
@@ -15,8 +15,8 @@ func parsePushOptions(c *Commit, opt lineOptions) {
 	}
 }
 
-// planFindings reads what a plan job reports besides its jobs:
-// [head=SHA] [contains=1] [marker=TEXT] [nofile=1]. "head=" means that the ref does not exist.
+// parsePlanOptions parses the options of the finish command that a plan job reports besides its jobs: [head=SHA]
+// [contains=1] [marker=TEXT] [nofile=1]. An empty "head=" means that the ref does not exist.
 func parsePlanOptions(o *Outcome, opt lineOptions) {
 	if head, ok := opt["head"]; ok {
 		o.Ref = &RefCheck{Head: head, Contains: opt["contains"] != ""}

@@ -15,14 +15,14 @@ import (
 // extendedCommand parses the script commands for approvals, schedules, secrets, tokens, caches and blobs.
 func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt lineOptions) Command {
 	switch f[0] {
-	case "approve", "reject": // approve JOB [step=NAME] [n=ATTEMPT]
+	case "approve", "reject": // approve|reject JOB [step=NAME] [n=ATTEMPT]: decides on a manual job or step
 		if step, ok := opt["step"]; ok {
 			n, err := strconv.Atoi(cmp.Or(opt["n"], "0"))
 			env.check(err)
 			return Command{DecideStep: &DecideStep{Job: env.job(arg(1)), Step: step, N: n, Approve: f[0] == "approve", By: "somebody"}}
 		}
 		return Command{DecideJob: &DecideJob{Job: env.job(arg(1)), Approve: f[0] == "approve", By: "somebody"}}
-	case "enter", "leave": // enter JOB SESSION, leave JOB SESSION DURATION
+	case "enter", "leave": // enter JOB SESSION: opens a shell; leave JOB SESSION DURATION: closes it
 		c := &RecordShellSession{Job: env.job(arg(1)), ID: arg(2), N: env.ref(arg(1), opt).N, By: "somebody", Left: f[0] == "leave"}
 		if c.Left {
 			stayed, err := time.ParseDuration(arg(3))
@@ -30,15 +30,15 @@ func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt line
 			c.Stayed = stayed
 		}
 		return Command{NoteVisit: c}
-	case "move": // move JOB [n=N] [token=I]
+	case "move": // move JOB [n=N] [token=I]: stops an attempt at its node's drain deadline
 		return Command{MoveAttempt: &MoveAttempt{Ref: env.ref(arg(1), opt)}}
-	case "expire": // expire JOB [n=N] [token=I]
+	case "expire": // expire JOB [n=N] [token=I]: the leader times out an attempt
 		return Command{ExpireAttempt: &ExpireAttempt{Ref: env.ref(arg(1), opt), Message: "timed out"}}
-	case "fire": // fire REPO BRANCH EXPR DUE; DUE is a time on 2026-01-02
+	case "fire": // fire REPO BRANCH EXPR DUE: fires a schedule; DUE is a time on 2026-01-02
 		due, err := time.Parse("2006-01-02 15:04:05", "2026-01-02 "+arg(4))
 		env.check(err)
 		return Command{FireSchedule: &FireSchedule{Repo: arg(1), Branch: arg(2), Spec: cron(arg(3), arg(2)), Due: due}}
-	case "unschedule": // unschedule REPO BRANCH [pending]
+	case "unschedule": // unschedule REPO BRANCH: a user deletes a branch's schedules
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: "somebody"}}
 	case "delete": // delete REPO BRANCH: a webhook reports the deletion of a branch
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: ByWebhook}}
@@ -50,11 +50,11 @@ func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt line
 			}
 		}
 		return Command{SeeHeads: c}
-	case "secret": // secret REPO NAME VALUE; "-" is for all repositories
+	case "secret": // secret REPO NAME VALUE: sets a secret; the REPO "-" means all repositories
 		return Command{SetSecret: &SetSecret{Secret: Secret{Repo: repo(arg(1)), Name: arg(2), Sealed: []byte(arg(3)), By: "somebody"}}}
 	case "forget": // forget REPO NAME: removes a secret
 		return Command{RemoveSecret: &RemoveSecret{Repo: repo(arg(1)), Name: arg(2), By: "somebody"}}
-	case "grant": // grant NAME ROLE [repo=R,…] [for=D] [token=OTHER]
+	case "grant": // grant NAME ROLE [repo=R,…] [for=D] [token=OTHER]: creates an API token
 		token := APIToken{Digest: tokenDigest(opt.get("token", arg(1))), Name: arg(1), Role: Role(arg(2)), By: "somebody"}
 		if repos, ok := opt["repo"]; ok {
 			token.Repos = strings.Split(repos, ",")
@@ -65,14 +65,14 @@ func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt line
 			token.Expires = env.at.Add(d)
 		}
 		return Command{AddGrant: &AddAPIToken{Grant: token}}
-	case "revoke": // revoke TOKEN
+	case "revoke": // revoke TOKEN: revokes an API token
 		return Command{RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: tokenDigest(arg(1))}).ID(), By: "somebody"}}
-	case "save": // save REPO SCOPE KEY DIGEST
+	case "save": // save REPO SCOPE KEY DIGEST: saves a cache
 		return Command{SaveCache: &SaveCache{Entry: CacheEntry{Repo: arg(1), Scope: arg(2), Key: arg(3),
 			Blob: Blob{Digest: arg(4), Size: 1}}}}
-	case "use": // use REPO SCOPE KEY
+	case "use": // use REPO SCOPE KEY: records that a cache was restored
 		return Command{UseCache: &UseCache{Repo: arg(1), Scope: arg(2), Key: arg(3)}}
-	case "drop": // drop REPO SCOPE KEY DIGEST
+	case "drop": // drop REPO SCOPE KEY DIGEST: deletes a cache
 		return Command{DropCache: &DropCache{Repo: arg(1), Scope: arg(2), Key: arg(3), Digest: arg(4)}}
 	case "rehome": // rehome log JOB N DIGEST HOLDER,… | rehome cache REPO SCOPE KEY DIGEST HOLDER,…
 		ref, rest := BlobRef{Kind: BlobKind(arg(1))}, f[len(f)-2:]
@@ -84,7 +84,7 @@ func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt line
 			ref.Job, ref.N = env.job(arg(2)), n
 		}
 		return Command{RehomeBlob: &SetBlobHolders{Ref: ref, Digest: rest[0], Holders: holders(rest[1])}}
-	case "seal": // seal JOB BYTES DIGEST HOLDER,… [n=N] [token=I]
+	case "seal": // seal JOB BYTES DIGEST HOLDER,… [n=N] [token=I]: seals an attempt's log
 		bytes, err := strconv.ParseInt(arg(2), 10, 64)
 		env.check(err)
 		return Command{SealLog: &SealLog{
@@ -113,7 +113,7 @@ func parseRefUpdate(name, value string) RefUpdate {
 // storeDirective parses the script lines that query stored data or change the test's settings.
 func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 	switch f[0] {
-	case "secret?": // secret? REPO NAME
+	case "secret?": // secret? REPO NAME: prints the secret that the repository's jobs get
 		return func() string {
 			s, ok := env.state.Secret(f[1], f[2])
 			if !ok {
@@ -121,7 +121,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			}
 			return fmt.Sprintf("%s of %q: %s\n", s.Name, s.Repo, s.Sealed)
 		}, true
-	case "cache?": // cache? REPO SCOPE,… KEY [PREFIX,…]
+	case "cache?": // cache? REPO SCOPE,… KEY [PREFIX,…]: prints the cache that a job would restore
 		return func() string {
 			var prefixes []string
 			if len(f) > 4 {
@@ -178,7 +178,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			}
 			return b.String()
 		}, true
-	case "build?": // build? ID
+	case "build?": // build? ID: prints a build's commit and inputs
 		return func() string {
 			id, err := strconv.ParseUint(f[1], 10, 64)
 			env.check(err)
@@ -200,7 +200,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			}
 			return b.String()
 		}, true
-	case "timeline": // timeline BUILD
+	case "timeline": // timeline BUILD: prints a build's timeline
 		return func() string { return env.timeline(f[1]) }, true
 	case "audit":
 		return func() string {
@@ -226,11 +226,11 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 		}, true
 	case "elect": // elect: later entries have the next term
 		return func() string { env.term++; return "" }, true
-	case "overtaken": // overtaken REPO BRANCH [SHA]
+	case "overtaken": // overtaken REPO BRANCH [SHA]: prints the result of State.Superseded
 		return func() string {
 			return fmt.Sprintf("%s: %v\n", strings.Join(f, " "), env.state.Superseded(f[1], f[2], strings.Join(f[3:], "")))
 		}, true
-	case "slots": // slots GROUP
+	case "slots": // slots GROUP: prints the holders of a concurrency group's slots
 		return func() string {
 			taken := env.state.Slots(f[1])
 			return fmt.Sprintf("%v hold group %s\n", taken.Holders, f[1])

@@ -57,7 +57,7 @@ func runScript(t *testing.T, script string) string {
 	return out.String()
 }
 
-// world holds the state under test and the clock, index and term for the next entry.
+// scriptEnv holds the state under test and the clock, index and term for the next entry.
 type scriptEnv struct {
 	t     *testing.T
 	state *State
@@ -276,7 +276,8 @@ func (env *scriptEnv) command(f []string) Command {
 	switch f[0] {
 	case "push":
 		// push REPO SHA [branch=B] [tag=T] [event=E] [url=U] [fork=1] [by=AUTHOR] [missed=1] [bundle=DIGEST]
-		// [input=K:V] [retry=BUILD] [failed=N] [hand=WHO]
+		// [input=K:V] [retry=BUILD] [failed=BUILD] [hand=USER] [key=SUFFIX]: adds a build. failed re-runs only the
+		// failed jobs of a build, and hand names the user who started it. See also parsePushOptions.
 		c := Commit{
 			Repo: arg(1), Author: opt["by"], CloneURL: opt.get("url", "git://"+arg(1)), SHA: arg(2),
 			Ref: "refs/heads/" + opt.get("branch", "main"), Event: Event(opt.get("event", "push")),
@@ -294,10 +295,10 @@ func (env *scriptEnv) command(f []string) Command {
 			RetryOf: BuildID(opt.num(env, "retry", opt.num(env, "failed", 0))), Failed: opt["failed"] != "",
 			Missed: opt["missed"] != "", By: opt["hand"],
 		}}
-	case "node": // node ID [cpu=MILLI] [start=N]
+	case "node": // node ID [cpu=MILLI] [start=INCARNATION]: registers a node
 		return Command{UpsertNode: &UpsertNode{Node: Node{ID: NodeID(arg(1)), Incarnation: opt.num(env, "start", 1),
 			Capacity: pipeline.Resources{CPU: int64(opt.num(env, "cpu", 4000)), Memory: 8 << 30}}}}
-	case "assign": // assign JOB NODE [start=N] [n=N]
+	case "assign": // assign JOB NODE [start=INCARNATION] [n=ATTEMPT]: places a job
 		id := env.job(arg(1))
 		n := 1
 		if j, ok := env.state.Job(id); ok {
@@ -306,15 +307,17 @@ func (env *scriptEnv) command(f []string) Command {
 		return Command{AssignJob: &AssignJob{
 			Job: id, Node: NodeID(arg(2)), Incarnation: opt.num(env, "start", 1), N: int(opt.num(env, "n", uint64(n))),
 		}}
-	case "start": // start JOB [waiting=STEP/…] [n=N] [token=I]
+	case "start": // start JOB [waiting=STEP/…] [n=N] [token=I]: the node reports that the attempt runs
 		start := &StartAttempt{Ref: env.ref(arg(1), opt)}
 		if steps, ok := opt["waiting"]; ok {
 			start.Waiting = strings.Split(steps, "/")
 		}
 		return Command{StartAttempt: start}
 	case "finish":
-		// finish JOB STATUS [cause=C] [exit=N] [tests=P/F/S] [jobs=a,b:a] [cpu=MILLI] [loss=fail]
-		// [cron=EXPR[@BRANCH],…] [text=MESSAGE/AUTHOR] [left=DIGEST[/FOR]] [n=N] [token=I]
+		// finish JOB STATUS [cause=C] [msg=TEXT] [exit=N] [tests=P/F/S] [jobs=a,b:a] [cpu=MILLI] [loss=fail]
+		// [cron=EXPR[@BRANCH],…] [text=MESSAGE/AUTHOR] [left=DIGEST[/RETENTION]] [n=N] [token=I]: the node reports
+		// the attempt's outcome. jobs is the result of a plan job, and left describes the artifacts. See also
+		// parsePlanOptions.
 		o := Outcome{
 			Status: Status(arg(2)), Cause: Cause(opt["cause"]), Message: opt["msg"],
 			ExitCode: int(opt.num(env, "exit", 0)), Tests: tests(env, opt["tests"]),
@@ -329,13 +332,13 @@ func (env *scriptEnv) command(f []string) Command {
 		}
 		parsePlanOptions(&o, opt)
 		return Command{FinishAttempt: &FinishAttempt{Ref: env.ref(arg(1), opt), Outcome: o}}
-	case "lose": // lose JOB [never=1] [n=N] [token=I]
+	case "lose": // lose JOB [never=1] [n=N] [token=I]: declares an attempt lost or never started
 		return Command{LoseAttempt: &LoseAttempt{Ref: env.ref(arg(1), opt), Message: "silent", NeverStarted: opt["never"] != ""}}
-	case "cancel": // cancel BUILD
+	case "cancel": // cancel BUILD: cancels a build
 		id, err := strconv.ParseUint(arg(1), 10, 64)
 		env.check(err)
 		return Command{CancelBuild: &CancelBuild{Build: BuildID(id), By: "somebody"}}
-	case "drain", "resume": // drain NODE [for=D], resume NODE
+	case "drain", "resume": // drain NODE [for=D]: drains a node, with a deadline in D; resume NODE: ends the drain
 		return env.drain(NodeID(arg(1)), f[0] == "drain", opt["for"])
 	case "remove":
 		return Command{RemoveNode: &RemoveNode{Node: NodeID(arg(1))}}
@@ -345,7 +348,7 @@ func (env *scriptEnv) command(f []string) Command {
 		return Command{AckEvents: &AckEvents{Seq: opt.num(env, "seq", 0)}}
 	case "epoch":
 		return Command{RaiseEpoch: &RaiseEpoch{Epoch: opt.num(env, "to", 0)}}
-	case "raise": // raise to=STATEVERSION
+	case "raise": // raise [to=VERSION]: raises the state version, by default to the current one
 		return Command{RaiseVersion: &RaiseVersion{Version: uint(opt.num(env, "to", StateVersion))}}
 	case "empty":
 		return Command{}

@@ -18,7 +18,8 @@ import (
 const snapshotVersion = 7
 
 // snapshotHeader is the first item of a snapshot. Its counts give the number of items of each kind that follow, in
-// field order.
+// field order. Some fields keep older names because of the file format: Deeds counts audit events, Grants API
+// tokens, Listeners notification targets, and Notices notifications.
 type snapshotHeader struct {
 	Version   uint      `json:"version"`
 	Index     uint64    `json:"index"`

@@ -145,8 +145,8 @@ func (s *State) LastTerm() uint64 {
 	return term
 }
 
-// TimelineEvent is an event in a build's timeline: a transition of the build or of one of its jobs. Turn is its
-// kind.
+// TimelineEvent is an event in a build's timeline: a transition of the build or of one of its jobs. The field Turn
+// holds the kind of the event.
 type TimelineEvent struct {
 	Index      uint64    // index of the Raft log entry
 	Term       uint64    // term of that entry; a new term means a new leader

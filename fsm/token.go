@@ -87,7 +87,7 @@ var (
 // reservedTokenNames are the names that the audit log uses for actors other than API tokens.
 var reservedTokenNames = []string{ByAdmin, ByCluster, ByClock, ByWebhook, ByCatchUp}
 
-// problem returns a message for the user if the token is invalid, and "" otherwise.
+// validationMessage returns a message for the user if the token is invalid, and "" otherwise.
 func (t *APIToken) validationMessage() string {
 	switch {
 	case len(t.Digest) != tokenDigestLen:

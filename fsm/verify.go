@@ -118,7 +118,7 @@ func (s *State) verifyWaiting(j *Job) error {
 	return nil
 }
 
-// ascending reports whether the fence tokens of the attempts strictly increase. External systems rely on this.
+// tokensAscend reports whether the fence tokens of the attempts strictly increase. External systems rely on this.
 func tokensAscend(attempts []Attempt) bool {
 	for i := 1; i < len(attempts); i++ {
 		a, b := attempts[i-1].Token, attempts[i].Token

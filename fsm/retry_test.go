@@ -36,7 +36,7 @@ func TestRetryOfEngineAndPermanentErrors(t *testing.T) {
 		"engine, with older nodes":   {Outcome{Cause: CauseEngine}, nil, 1, 5, false},
 		"engine, permanent":          {Outcome{Cause: CauseEngine, Permanent: true}, nil, 1, 6, false},
 		"pull, permanent":            {Outcome{Cause: CauseImagePull, Permanent: true}, nil, 1, 6, false},
-		"pull, permanent but asked":  {Outcome{Cause: CauseImagePull, Permanent: true}, onPull, 1, 6, true},
+		"pull, permanent, in policy": {Outcome{Cause: CauseImagePull, Permanent: true}, onPull, 1, 6, true},
 	} {
 		j := &Job{Spec: &pipeline.Job{Retry: c.retry}}
 		for range c.attempts {

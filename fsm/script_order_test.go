@@ -63,6 +63,6 @@ push acme/web cccc`)
 	}
 	first, _ := env.state.Build(1)
 	if b, _ := env.state.BuildByKey(first.Key); b != first {
-		t.Errorf("the key leads to %+v, want build 1", b)
+		t.Errorf("BuildByKey returned %+v, want build 1", b)
 	}
 }

@@ -56,7 +56,7 @@ func (r *nodeRunner) launch(a *nodeAttempt) {
 		first, then = then, first
 	}
 	first()
-	if r.m.point("between a start and its ledger record") {
+	if r.m.maybeKillAt("between a start and its ledger record") {
 		return
 	}
 	r.m.after(r.m.w.between(50*time.Microsecond, 2*time.Millisecond), func() {
@@ -67,7 +67,7 @@ func (r *nodeRunner) launch(a *nodeAttempt) {
 			return
 		}
 		r.report(link.Report{Ref: a.ref, Started: true})
-		r.m.point("a container has started")
+		r.m.maybeKillAt("a container has started")
 	})
 }
 
@@ -127,7 +127,7 @@ func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 		a.state = runner.Ended
 		return
 	}
-	if r.m.point("an attempt has ended, before it is persisted") {
+	if r.m.maybeKillAt("an attempt has ended, before it is persisted") {
 		return
 	}
 	r.m.write(5*time.Millisecond, func() {
@@ -145,7 +145,7 @@ func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 			r.m.disk.remove(r.m.disk.container(a.ref))
 		}
 		a.state = runner.Ended
-		if r.m.point("an outcome is persisted, before it is reported") {
+		if r.m.maybeKillAt("an outcome is persisted, before it is reported") {
 			return
 		}
 		r.report(link.Report{Ref: a.ref, Outcome: &result})
@@ -155,7 +155,7 @@ func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 
 // drop ends an attempt that has been superseded.
 func (r *nodeRunner) drop(a *nodeAttempt) {
-	r.out = slices.DeleteFunc(r.out, func(p link.Report) bool { return p.Ref == a.ref })
+	r.unacked = slices.DeleteFunc(r.unacked, func(report link.Report) bool { return report.Ref == a.ref })
 	r.m.disk.remove(r.m.disk.container(a.ref))
 	a.state = runner.Dropped
 	r.addTombstone(a, runner.Dropped)
@@ -179,17 +179,17 @@ func (r *nodeRunner) resume(a *nodeAttempt) {
 
 func (r *nodeRunner) adopt(a *nodeAttempt) {
 	c := r.m.disk.container(a.ref)
-	gone := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "it could not be adopted"}
+	lostOutcome := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "it could not be adopted"}
 	bugs := &r.m.w.opt.Bugs
 	switch {
 	case bugs.NothingAdopted:
-		r.finish(a, gone)
+		r.finish(a, lostOutcome)
 	case !r.m.disk.find(a.ref).started:
 		r.run(a)
 	case bugs.StartedAgainAfterRestart && (c == nil || c.exited):
 		r.run(a)
 	case c == nil:
-		r.finish(a, gone)
+		r.finish(a, lostOutcome)
 	case c.exited:
 		a.container = c
 		r.finish(a, c.outcome)

@@ -37,15 +37,15 @@ func (b *broker) serve() {
 	if len(b.queue) == 0 {
 		return
 	}
-	if b.active != nil && !b.active.consumes() {
+	if b.active != nil && !b.active.isCurrent() {
 		for _, m := range b.queue {
 			m.consumer = nil
 		}
 		b.active = nil
 	}
 	for _, m := range b.w.members {
-		if b.active == nil && m.lead != nil {
-			b.active = m.lead
+		if b.active == nil && m.leaderTerm != nil {
+			b.active = m.leaderTerm
 		}
 	}
 	for _, m := range b.queue {
@@ -57,11 +57,11 @@ func (b *broker) serve() {
 	b.w.after(b.w.between(50*time.Millisecond, 500*time.Millisecond), b.serve)
 }
 
-func (t *term) consumes() bool { return !t.closed && t.m.lead == t }
+func (t *term) isCurrent() bool { return !t.closed && t.m.leaderTerm == t }
 
 // consume is the leader's consumer. It acknowledges a message once its command is committed.
 func (b *broker) consume(t *term, m *message) {
-	if !t.consumes() {
+	if !t.isCurrent() {
 		return
 	}
 	if b.w.opt.Bugs.AckToBrokerEarly {
@@ -69,10 +69,10 @@ func (b *broker) consume(t *term, m *message) {
 	}
 	t.m.propose([]fsm.Command{{AddBuild: &fsm.AddBuild{Key: m.d.key, Commit: m.d.commit}}}, func(results []fsm.Result, err error) {
 		switch {
-		case !t.consumes() || m.consumer != t:
+		case !t.isCurrent() || m.consumer != t:
 		case err != nil:
 			m.consumer = nil
-		case t.m.point("a commit is applied, before the broker acknowledgement"):
+		case t.m.maybeKillAt("a commit is applied, before the broker acknowledgement"):
 		default:
 			b.w.clients.accepted(m.d, results[0])
 			b.acknowledged(m)

@@ -119,9 +119,9 @@ func (b *Bugs) rewriteFinish(v *voter, f *fsm.FinishAttempt, out []fsm.Command) 
 	}
 	if b.CapacityLeaks && a.Status.Placed() {
 		if n, ok := v.state.Node(a.Node); ok {
-			less := *n
-			less.Capacity.CPU -= j.Request().CPU / 4
-			out = append(out, fsm.Command{At: v.state.Now(), UpsertNode: &fsm.UpsertNode{Node: less}})
+			shrunk := *n
+			shrunk.Capacity.CPU -= j.Request().CPU / 4
+			out = append(out, fsm.Command{At: v.state.Now(), UpsertNode: &fsm.UpsertNode{Node: shrunk}})
 		}
 	}
 	if p := f.Outcome.Plan; p != nil {

@@ -74,35 +74,35 @@ func (c *check) applied(m *member, index uint64, before, next *fsm.State, comman
 			c.lost(before, l)
 		}
 		if f := commands[i].FinishAttempt; f != nil && results[i].Err == nil {
-			c.disowned(before, f)
+			c.reportedLost(before, f)
 		}
 		if e := commands[i].ExpireAttempt; e != nil && results[i].Err == nil {
-			c.expires(before, e)
+			c.attemptExpired(before, e)
 		}
 		if results[i].Err == nil {
-			c.drains(before, &commands[i])
+			c.checkDrainDeadline(before, &commands[i])
 		}
 		if f := commands[i].FireSchedule; f != nil {
-			c.fires(index, commands[i].At, f, results[i])
+			c.scheduleFired(index, commands[i].At, f, results[i])
 		}
 	}
-	c.groups(index, next)
-	c.schedules(next, commands)
-	c.pushes(index, before.Version(), next, commands, results)
+	c.checkGroups(index, next)
+	c.trackSchedules(next, commands)
+	c.checkHeads(index, before.Version(), next, commands, results)
 	for n := range next.Nodes() {
-		if r, has := n.Reserved, n.Capacity; r.CPU > has.CPU || r.Memory > has.Memory || r.Disk > has.Disk {
-			if old, ok := before.Node(n.ID); ok && old.Capacity == has {
-				c.w.fail("index %d: node %s has capacity %+v, but %+v is reserved", index, n.ID, has, r)
+		if r, capacity := n.Reserved, n.Capacity; r.CPU > capacity.CPU || r.Memory > capacity.Memory || r.Disk > capacity.Disk {
+			if old, ok := before.Node(n.ID); ok && old.Capacity == capacity {
+				c.w.fail("index %d: node %s has capacity %+v, but %+v is reserved", index, n.ID, capacity, r)
 			}
 		}
 	}
 	for b := range next.Builds(0) {
 		if old, ok := before.Build(b.ID); !ok || old != b {
-			c.build(index, old, b)
+			c.checkBuild(index, old, b)
 		}
 		for j := range next.Jobs(b.ID) {
 			if old, ok := before.Job(j.ID); !ok || old != j {
-				c.job(index, old, j)
+				c.checkJob(index, old, j)
 			}
 		}
 	}
@@ -127,18 +127,18 @@ func (c *check) compare(m *member, s *fsm.State, force bool) {
 	}
 }
 
-func (c *check) build(index uint64, old, b *fsm.Build) {
+func (c *check) checkBuild(index uint64, old, b *fsm.Build) {
 	switch {
 	case old == nil && b.Commit.Event == fsm.EventSchedule:
-		if c.scheduledBuilds[b.Commit.Repo]++; c.scheduledBuilds[b.Commit.Repo] > len(dues()) {
+		if c.scheduledBuilds[b.Commit.Repo]++; c.scheduledBuilds[b.Commit.Repo] > len(dueTimes()) {
 			c.w.fail("index %d: %d scheduled builds of %s, but the schedule was due only %d times", index,
-				c.scheduledBuilds[b.Commit.Repo], b.Commit.Repo, len(dues()))
+				c.scheduledBuilds[b.Commit.Repo], b.Commit.Repo, len(dueTimes()))
 		}
 	case b.Commit.Repo == remoteRepo && (old == nil || old.Jobs != b.Jobs):
 		c.w.remote.checkOrder()
 	case old == nil && b.RetryOf == 0:
-		if was, ok := c.bySHA[b.Commit.SHA]; ok {
-			c.w.fail("index %d: commit %s is built twice, as %d and %d", index, b.Commit.SHA, was, b.ID)
+		if prev, ok := c.bySHA[b.Commit.SHA]; ok {
+			c.w.fail("index %d: commit %s is built twice, as %d and %d", index, b.Commit.SHA, prev, b.ID)
 		}
 		c.bySHA[b.Commit.SHA] = b.ID
 	case old != nil && old.Status.Terminal() && !reflect.DeepEqual(old, b):
@@ -154,8 +154,8 @@ func (c *check) build(index uint64, old, b *fsm.Build) {
 	}
 }
 
-func (c *check) job(index uint64, old, j *fsm.Job) {
-	c.held(index, old, j)
+func (c *check) checkJob(index uint64, old, j *fsm.Job) {
+	c.checkApprovalAndSkip(index, old, j)
 	if old == nil {
 		return
 	}
@@ -163,14 +163,14 @@ func (c *check) job(index uint64, old, j *fsm.Job) {
 		c.w.fail("index %d: job %s changed after it ended: %+v, was %+v", index, j.ID, j, old)
 		return
 	}
-	for i, was := range old.Attempts {
+	for i, prev := range old.Attempts {
 		a := j.Attempts[i]
 		switch {
-		case was.Status.Terminal() && !reflect.DeepEqual(was, a):
+		case prev.Status.Terminal() && !reflect.DeepEqual(prev, a):
 			c.w.fail("index %d: attempt %s has a second result: %s %s, was %s %s", index, j.Ref(a), a.Status, a.Cause,
-				was.Status, was.Cause)
-		case !was.Status.Terminal() && a.Status.Terminal():
-			c.result(index, j, a)
+				prev.Status, prev.Cause)
+		case !prev.Status.Terminal() && a.Status.Terminal():
+			c.checkResult(index, j, a)
 		}
 	}
 	if len(j.Attempts) > len(old.Attempts) {
@@ -191,7 +191,7 @@ func (c *check) job(index uint64, old, j *fsm.Job) {
 }
 
 // result checks an attempt's recorded result against the outcome that its node observed.
-func (c *check) result(index uint64, j *fsm.Job, a fsm.Attempt) {
+func (c *check) checkResult(index uint64, j *fsm.Job, a fsm.Attempt) {
 	if a.Status == fsm.Canceled && a.Cause == "" {
 		c.w.result.Requeued++
 		return
@@ -217,22 +217,22 @@ func (c *check) lost(before *fsm.State, l *fsm.LoseAttempt) {
 		return
 	}
 	if l.NeverStarted && a.Status == fsm.Assigned && j.CanceledBy == "" {
-		if on, ok := c.startedOn[l.Ref]; ok {
-			c.w.fail("attempt %s was requeued as never started, but it started on %s", l.Ref, on)
+		if node, ok := c.startedOn[l.Ref]; ok {
+			c.w.fail("attempt %s was requeued as never started, but it started on %s", l.Ref, node)
 		}
 		return
 	}
 	c.w.result.Losses++
-	at := slices.IndexFunc(c.running, func(r *container) bool { return r.ref == l.Ref })
-	if at < 0 || !c.exclusive(l.Ref.Job) {
+	i := slices.IndexFunc(c.running, func(r *container) bool { return r.ref == l.Ref })
+	if i < 0 || !c.exclusive(l.Ref.Job) {
 		return
 	}
-	c.w.fail("attempt %s has on_node_loss: fail and was declared lost, but still runs on %s", l.Ref, c.running[at].m.id)
+	c.w.fail("attempt %s has on_node_loss: fail and was declared lost, but still runs on %s", l.Ref, c.running[i].m.id)
 }
 
 // disowned is called for each accepted FinishAttempt. A node may report an attempt as lost only after a restart or
 // after its lease has expired.
-func (c *check) disowned(before *fsm.State, f *fsm.FinishAttempt) {
+func (c *check) reportedLost(before *fsm.State, f *fsm.FinishAttempt) {
 	j, ok := before.Job(f.Ref.Job)
 	if !ok || f.Outcome.Cause != fsm.CauseNodeLost {
 		return
@@ -254,7 +254,7 @@ func (c *check) decided(m *member, s *fsm.State, commands []fsm.Command) {
 	for _, cmd := range commands {
 		if a := cmd.AssignJob; a != nil && m.raftLeader() {
 			c.assigned(a)
-			if m.lead.full[a.Node] {
+			if m.leaderTerm.diskFull[a.Node] {
 				c.w.fail("job %s is placed on %s, whose disk is full", a.Job, a.Node)
 			}
 		}
@@ -266,7 +266,7 @@ func (c *check) decided(m *member, s *fsm.State, commands []fsm.Command) {
 	_, results := fsm.Apply(s, s.Index()+1, 1, trial)
 	for i, r := range results {
 		if r.Err != nil {
-			c.w.fail("%s proposed %+v, which the state at index %d rejects: %v", m.id, deref(trial[i]), s.Index(), r.Err)
+			c.w.fail("%s proposed %+v, which the state at index %d rejects: %v", m.id, commandForLog(trial[i]), s.Index(), r.Err)
 		}
 	}
 }
@@ -280,7 +280,7 @@ func (c *check) assigned(a *fsm.AssignJob) {
 	}
 }
 
-func deref(c fsm.Command) any {
+func commandForLog(c fsm.Command) any {
 	switch {
 	case c.AssignJob != nil:
 		return *c.AssignJob

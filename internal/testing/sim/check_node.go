@@ -10,20 +10,20 @@ import (
 )
 
 // reports is called for each report that a node creates. A node must never contradict an earlier report.
-func (c *check) reports(m *member, p link.Report) {
-	if p.Outcome == nil {
+func (c *check) reportCreated(m *member, report link.Report) {
+	if report.Outcome == nil {
 		return
 	}
-	if slices.ContainsFunc(c.running, func(r *container) bool { return r.ref == p.Ref }) {
-		c.w.fail("%s reported %s as %s %s, but it is still running there", m.id, p.Ref, p.Outcome.Status, p.Outcome.Cause)
+	if slices.ContainsFunc(c.running, func(r *container) bool { return r.ref == report.Ref }) {
+		c.w.fail("%s reported %s as %s %s, but it is still running there", m.id, report.Ref, report.Outcome.Status, report.Outcome.Cause)
 	}
-	if c.rejected[p.Ref] {
+	if c.rejected[report.Ref] {
 		return // the attempt is stale, so its reports are ignored
 	}
-	if was, ok := c.reported[p.Ref]; ok && (was.Status != p.Outcome.Status || was.Cause != p.Outcome.Cause) {
-		c.w.fail("%s reported %s as %s %s, but earlier as %s %s", m.id, p.Ref, p.Outcome.Status, p.Outcome.Cause, was.Status, was.Cause)
+	if prev, ok := c.reported[report.Ref]; ok && (prev.Status != report.Outcome.Status || prev.Cause != report.Outcome.Cause) {
+		c.w.fail("%s reported %s as %s %s, but earlier as %s %s", m.id, report.Ref, report.Outcome.Status, report.Outcome.Cause, prev.Status, prev.Cause)
 	}
-	c.reported[p.Ref] = *p.Outcome
+	c.reported[report.Ref] = *report.Outcome
 }
 
 // renewed is called for each lease renewal, with the time at which the node sent the heartbeat. The next leader
@@ -59,7 +59,7 @@ func (c *check) tick() {
 // healthyStream reports whether a node has a working stream to an up-to-date leader.
 func (c *check) healthyStream(m *member) bool {
 	l := c.w.raft.leader
-	if m.frozen || m.node == nil || m.node.stream == nil || l == nil || l.lead == nil {
+	if m.frozen || m.node == nil || m.node.stream == nil || l == nil || l.leaderTerm == nil {
 		return false
 	}
 	s := m.node.stream
@@ -84,8 +84,8 @@ func (c *check) exclusive(id fsm.JobID) bool {
 // started is called for each container that starts.
 func (c *check) started(ct *container) {
 	c.w.logf("%s starts a container for %s", ct.m.id, ct.ref)
-	if on, ok := c.startedOn[ct.ref]; ok {
-		c.w.fail("attempt %s started a second time on %s, after running on %s", ct.ref, ct.m.id, on)
+	if node, ok := c.startedOn[ct.ref]; ok {
+		c.w.fail("attempt %s started a second time on %s, after running on %s", ct.ref, ct.m.id, node)
 	}
 	c.startedOn[ct.ref], c.startedAt[ct.ref] = ct.m.id, c.w.now
 	used := c.planned(ct.ref.Job).Resources.CPU
@@ -131,7 +131,7 @@ const maxProposalDelay = 4 * time.Second
 
 // drains is called for each accepted command. Under a single leader, a node gets the full time until its drain
 // deadline, regardless of clock steps.
-func (c *check) drains(before *fsm.State, cmd *fsm.Command) {
+func (c *check) checkDrainDeadline(before *fsm.State, cmd *fsm.Command) {
 	l := c.w.raft.leader
 	switch {
 	case cmd.DrainNode != nil:
@@ -143,8 +143,8 @@ func (c *check) drains(before *fsm.State, cmd *fsm.Command) {
 	case cmd.MoveAttempt != nil:
 		j, _ := before.Job(cmd.MoveAttempt.Ref.Job)
 		a, _ := j.Current()
-		n, ok := c.drainDeadlines[a.Node]
-		if early := n.until - c.w.now; ok && n.term == c.w.raft.term && c.w.now-n.acceptedAt > maxProposalDelay && early > moveAfter/100 {
+		deadline, ok := c.drainDeadlines[a.Node]
+		if early := deadline.until - c.w.now; ok && deadline.term == c.w.raft.term && c.w.now-deadline.acceptedAt > maxProposalDelay && early > moveAfter/100 {
 			c.w.fail("%s was moved from %s with %s left until the deadline", cmd.MoveAttempt.Ref, a.Node, early)
 		}
 	}

@@ -20,7 +20,7 @@ const (
 )
 
 // groups checks the limits of the concurrency groups.
-func (c *check) groups(index uint64, s *fsm.State) {
+func (c *check) checkGroups(index uint64, s *fsm.State) {
 	holders := make(map[string][]string)
 	newest := make(map[string]fsm.JobID) // the newest job with cancel_in_progress, by repository
 	for b := range s.Builds(0) {
@@ -66,9 +66,9 @@ func (c *check) checkReplaced(index uint64, version uint, b *fsm.Build, j *fsm.J
 		key += " by " + string(b.Commit.Event)
 		mayRun, mayReplace = spec.Concurrency.PerBuild || j.Status != fsm.Blocked, b.RetryOf == 0
 	}
-	by, ok := newest[key]
-	if ok && by.Build > j.ID.Build {
-		c.w.fail("index %d: job %s was not canceled by the newer job %s in group %s", index, j.ID, by, key)
+	newer, ok := newest[key]
+	if ok && newer.Build > j.ID.Build {
+		c.w.fail("index %d: job %s was not canceled by the newer job %s in group %s", index, j.ID, newer, key)
 	}
 	if !ok && mayRun && mayReplace && spec.Concurrency.CancelInProgress && (!spec.When.Manual || j.ApprovedBy != "") {
 		newest[key] = j.ID
@@ -76,7 +76,7 @@ func (c *check) checkReplaced(index uint64, version uint, b *fsm.Build, j *fsm.J
 }
 
 // held is called for each job that changes. It checks approvals and skips.
-func (c *check) held(index uint64, old, j *fsm.Job) {
+func (c *check) checkApprovalAndSkip(index uint64, old, j *fsm.Job) {
 	spec := c.planned(j.ID)
 	switch {
 	case spec == nil:
@@ -86,22 +86,22 @@ func (c *check) held(index uint64, old, j *fsm.Job) {
 	case spec.Skip != "" && j.Status != fsm.Skipped:
 		c.w.fail("index %d: job %s should be skipped, but is %s", index, j.ID, j.Status)
 	}
-	was := fsm.Status("")
+	prev := fsm.Status("")
 	if old != nil {
-		was = old.Status
+		prev = old.Status
 	}
 	switch {
-	case j.Status == fsm.Held && was != fsm.Held:
+	case j.Status == fsm.Held && prev != fsm.Held:
 		c.w.result.Held++
-	case j.Status == fsm.Skipped && was != fsm.Skipped:
+	case j.Status == fsm.Skipped && prev != fsm.Skipped:
 		c.w.result.Skipped++
-	case j.Cause == fsm.CauseReplaced && !was.Terminal():
+	case j.Cause == fsm.CauseReplaced && !prev.Terminal():
 		c.w.result.Replaced++
 	}
 }
 
 // expires is called for each accepted ExpireAttempt.
-func (c *check) expires(before *fsm.State, e *fsm.ExpireAttempt) {
+func (c *check) attemptExpired(before *fsm.State, e *fsm.ExpireAttempt) {
 	j, ok := before.Job(e.Ref.Job)
 	if !ok {
 		return
@@ -119,17 +119,17 @@ func (c *check) expires(before *fsm.State, e *fsm.ExpireAttempt) {
 }
 
 // fires is called for each FireSchedule, with its proposal time and its result.
-func (c *check) fires(index uint64, at time.Time, f *fsm.FireSchedule, r fsm.Result) {
+func (c *check) scheduleFired(index uint64, at time.Time, f *fsm.FireSchedule, r fsm.Result) {
 	if r.Err != nil || r.Build == 0 || r.Known {
 		return
 	}
 	due := f.Due.Truncate(time.Minute)
-	if !slices.Contains(dues(), due) {
+	if !slices.Contains(dueTimes(), due) {
 		c.w.fail("index %d: a schedule of %s fired for %s, which is not a due time", index, f.Repo, f.Due)
 	}
 	run := firing{f.Repo, due}
-	if was, ok := c.fired[run]; ok {
-		c.w.fail("index %d: the schedule of %s at %s has started builds %d and %d", index, f.Repo, due, was, r.Build)
+	if prev, ok := c.fired[run]; ok {
+		c.w.fail("index %d: the schedule of %s at %s has started builds %d and %d", index, f.Repo, due, prev, r.Build)
 	}
 	c.fired[run] = r.Build
 	if f.Due.Before(at.Add(-time.Hour)) && due.After(c.skipped[f.Repo]) { // a clock was far ahead: see sched.Calendar
@@ -144,7 +144,7 @@ type firing struct {
 	due  time.Time
 }
 
-func dues() []time.Time {
+func dueTimes() []time.Time {
 	var out []time.Time
 	for _, h := range dueHours {
 		out = append(out, time.Date(2026, 1, 1, h, 1, 0, 0, time.UTC))
@@ -153,7 +153,7 @@ func dues() []time.Time {
 }
 
 // schedules tracks since when each repository has had its schedule.
-func (c *check) schedules(s *fsm.State, commands []fsm.Command) {
+func (c *check) trackSchedules(s *fsm.State, commands []fsm.Command) {
 	now := s.Now()
 	if s.Version() >= schedulesSince && len(commands) > 0 {
 		now = commands[len(commands)-1].At
@@ -174,7 +174,7 @@ func (c *check) schedules(s *fsm.State, commands []fsm.Command) {
 
 // pushes tracks each repository's newest push and checks the state's heads against it. version is the state version
 // before the commands.
-func (c *check) pushes(index uint64, version uint, s *fsm.State, commands []fsm.Command, results []fsm.Result) {
+func (c *check) checkHeads(index uint64, version uint, s *fsm.State, commands []fsm.Command, results []fsm.Result) {
 	for i := range commands {
 		if r := commands[i].RaiseVersion; r != nil {
 			version = max(version, r.Version)
@@ -185,20 +185,20 @@ func (c *check) pushes(index uint64, version uint, s *fsm.State, commands []fsm.
 		}
 	}
 	for repo, sha := range c.heads {
-		at := ""
+		head := ""
 		for h := range s.Heads(repo) {
-			at = h.SHA
+			head = h.SHA
 		}
-		if at != sha {
-			c.w.fail("index %d: the head of %s is %q in the state, but the newest push was %s", index, repo, at, sha)
+		if head != sha {
+			c.w.fail("index %d: the head of %s is %q in the state, but the newest push was %s", index, repo, head, sha)
 		}
 	}
 }
 
 // unfired describes a due run that was not started, or returns "".
-func (c *check) unfired() string {
+func (c *check) missedScheduleRun() string {
 	for sc := range c.newest.Schedules() {
-		for _, due := range dues() {
+		for _, due := range dueTimes() {
 			_, ok := c.fired[firing{sc.Repo, due}]
 			if since := c.scheduledSince[sc.Repo]; !ok && due.After(since) && !due.Before(c.skipped[sc.Repo]) &&
 				!due.After(c.newest.Now()) {
@@ -210,7 +210,7 @@ func (c *check) unfired() string {
 }
 
 // verdict checks a build's status against the statuses of its jobs.
-func (c *check) verdict(b *fsm.Build) {
+func (c *check) checkBuildStatus(b *fsm.Build) {
 	if b.Status != fsm.Failed && b.Status != fsm.Errored {
 		return
 	}

@@ -146,8 +146,8 @@ func (c *clients) accepted(d *delivery, r fsm.Result) {
 		w.after(w.between(0, 10*time.Second), func() { c.cancel(r.Build) })
 	}
 	if w.chance(0.1) {
-		again := &delivery{commit: d.commit, key: d.key + "-retry", retryOf: r.Build}
-		w.after(w.between(0, 10*time.Second), func() { c.deliver(again) })
+		retry := &delivery{commit: d.commit, key: d.key + "-retry", retryOf: r.Build}
+		w.after(w.between(0, 10*time.Second), func() { c.deliver(retry) })
 	}
 	if w.chance(0.6) {
 		w.after(w.between(0, 2*time.Second), func() { c.readBack(d) })
@@ -171,7 +171,7 @@ func (c *clients) readBack(d *delivery) {
 	if l == nil || !c.w.quorum(l) {
 		return
 	}
-	if l.lead == nil && !c.w.opt.Bugs.ReadBeforeBarrier {
+	if l.leaderTerm == nil && !c.w.opt.Bugs.ReadBeforeBarrier {
 		c.w.after(c.w.between(time.Millisecond, 10*time.Millisecond), func() { c.readBack(d) })
 		return
 	}
@@ -191,18 +191,18 @@ func (c *clients) readBackAll() {
 // moveAfter is the deadline of a drain.
 const moveAfter = 10 * time.Second
 
-func (c *clients) drain(id fsm.NodeID, on bool) {
+func (c *clients) drain(id fsm.NodeID, drain bool) {
 	c.request(func() fsm.Command {
-		d := &fsm.DrainNode{Node: id, Drain: on && !c.w.healed, By: "somebody"}
+		d := &fsm.DrainNode{Node: id, Drain: drain && !c.w.healed, By: "somebody"}
 		if d.Drain && c.w.opt.Seed%2 == 0 { // on every second seed, to cover drains with and without a deadline
-			d.Until = epoch().Add(c.w.now + moveAfter)
+			d.Until = startTime().Add(c.w.now + moveAfter)
 			if l := c.w.raft.leader; l != nil {
 				d.Until = l.wall().Add(moveAfter)
 			}
 		}
 		return fsm.Command{DrainNode: d}
 	},
-		func(r fsm.Result) { c.w.logf("%s is drained: %v %v", id, on, r.Err) })
+		func(r fsm.Result) { c.w.logf("%s is drained: %v %v", id, drain, r.Err) })
 }
 
 // planOf returns the pipeline of a commit. It is the same for every caller.

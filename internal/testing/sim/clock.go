@@ -16,23 +16,23 @@ type event struct {
 // eventQueue is a heap of pending events.
 type eventQueue []event
 
-func (a eventQueue) Len() int { return len(a) }
+func (q eventQueue) Len() int { return len(q) }
 
-func (a eventQueue) Less(i, j int) bool {
-	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].seq < a[j].seq
+func (q eventQueue) Less(i, j int) bool {
+	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].seq < q[j].seq
 }
 
-func (a eventQueue) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
+func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 
 // Push implements heap.Interface.
-func (a *eventQueue) Push(x any) { *a = append(*a, x.(event)) }
+func (q *eventQueue) Push(x any) { *q = append(*q, x.(event)) }
 
 // Pop implements heap.Interface.
-func (a *eventQueue) Pop() any {
-	old := *a
+func (q *eventQueue) Pop() any {
+	old := *q
 	last := old[len(old)-1]
 	old[len(old)-1] = event{}
-	*a = old[:len(old)-1]
+	*q = old[:len(old)-1]
 	return last
 }
 
@@ -51,13 +51,13 @@ func (w *world) chance(p float64) bool { return w.rng.Float64() < p }
 
 // epoch returns the true time at the start of a run. It is chosen so that schedules become due while faults are
 // being injected.
-func epoch() time.Time { return time.Date(2026, 1, 1, 0, 0, 40, 0, time.UTC) }
+func startTime() time.Time { return time.Date(2026, 1, 1, 0, 0, 40, 0, time.UTC) }
 
 // after schedules run on the member's own clock. run is skipped if the process has ended by then, and delayed while
 // it is frozen.
 func (m *member) after(d time.Duration, run func()) {
 	gen := m.gen
-	m.w.after(time.Duration(float64(d)/m.rate), func() {
+	m.w.after(time.Duration(float64(d)/m.clockRate), func() {
 		m.whenRunning(func() {
 			if m.up && m.gen == gen {
 				run()
@@ -68,8 +68,8 @@ func (m *member) after(d time.Duration, run func()) {
 
 // mono returns the member's monotonic time, which runs at its own rate and never steps.
 func (m *member) mono() time.Time {
-	return epoch().Add(time.Duration(float64(m.w.now) * m.rate))
+	return startTime().Add(time.Duration(float64(m.w.now) * m.clockRate))
 }
 
 // wall returns the member's wall-clock time, which faults can step.
-func (m *member) wall() time.Time { return epoch().Add(m.w.now + m.wallOff) }
+func (m *member) wall() time.Time { return startTime().Add(m.w.now + m.wallOffset) }

@@ -79,7 +79,7 @@ func (d *disk) synced() { d.unsynced = nil }
 func (d *disk) loseUnsynced() {
 	for _, e := range d.unsynced {
 		d.entries = append(d.entries, e)
-		d.closed = slices.DeleteFunc(d.closed, func(g tombstone) bool { return g.ref == e.ref })
+		d.closed = slices.DeleteFunc(d.closed, func(t tombstone) bool { return t.ref == e.ref })
 	}
 	d.unsynced = nil
 }
@@ -122,14 +122,14 @@ func (c *container) watchLease() {
 		return
 	}
 	if left := m.disk.lease.Sub(m.fenceClock()); left > 0 {
-		m.w.after(time.Duration(float64(min(left, lease))/m.rate)+time.Microsecond, c.watchLease)
+		m.w.after(time.Duration(float64(min(left, lease))/m.clockRate)+time.Microsecond, c.watchLease)
 		return
 	}
 	m.w.result.Fenced++
 	m.w.check.fenced[c.ref] = true
 	m.w.logf("the supervisor of %s on %s fences it", c.ref, m.id)
-	gone := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "fenced"}
-	m.w.after(m.w.between(0, fenceGrace), func() { c.exit(gone) })
+	lostOutcome := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "fenced"}
+	m.w.after(m.w.between(0, fenceGrace), func() { c.exit(lostOutcome) })
 }
 
 // exit ends the container. Its outcome is kept until the node's process reads it.

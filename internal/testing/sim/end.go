@@ -19,11 +19,11 @@ func (w *world) quiescent() bool {
 		if m.dead {
 			continue
 		}
-		if m.node == nil || len(m.disk.entries) > 0 || len(m.node.out) > 0 || m.voter != nil && m.voter.applied < len(w.raft.log) {
+		if m.node == nil || len(m.disk.entries) > 0 || len(m.node.unacked) > 0 || m.voter != nil && m.voter.applied < len(w.raft.log) {
 			return false
 		}
 	}
-	return w.now > w.opt.Faults+5*time.Second && w.check.unfired() == ""
+	return w.now > w.opt.Faults+5*time.Second && w.check.missedScheduleRun() == ""
 }
 
 // end checks the final state, or explains why the run never became quiescent.
@@ -37,7 +37,7 @@ func (c *check) end() {
 	if v := c.newest.Version(); v != c.w.version {
 		c.w.fail("at the end, the state version is %d, but all nodes support %d", v, c.w.version)
 	}
-	if missed := c.unfired(); missed != "" {
+	if missed := c.missedScheduleRun(); missed != "" {
 		c.w.fail("at the end, %s", missed)
 	}
 	for b := range c.newest.Builds(0) {
@@ -45,7 +45,7 @@ func (c *check) end() {
 			c.w.fail("at the end, %s", c.describeBuild(b))
 			return
 		}
-		c.verdict(b)
+		c.checkBuildStatus(b)
 		if b.CanceledBy != "" && b.Status != fsm.Canceled && b.Status != fsm.Passed {
 			c.w.fail("build %d was canceled, but is %s", b.ID, b.Status)
 		}

@@ -56,7 +56,7 @@ func parseAction(action string) (func(*world), error) {
 		return func(w *world) { w.faultDepose(nil) }, nil
 	}
 	if target, point, ok := strings.Cut(strings.TrimPrefix(action, "kill "), " when "); ok {
-		if !slices.Contains(points, point) {
+		if !slices.Contains(killPoints, point) {
 			return nil, fmt.Errorf("unknown kill point %q", point)
 		}
 		return func(w *world) { w.each(target, func(m *member) { m.killPoint = point }) }, nil

@@ -182,21 +182,21 @@ func (w *world) faultLateResponse(m *member) {
 	if l == nil || l == m || m.node == nil || m.node.stream == nil {
 		return
 	}
-	heal := m.node.beatAt + 2*beatInterval + w.between(1100*time.Millisecond, 1500*time.Millisecond) - w.now
-	away := w.between(17*time.Second, 28*time.Second)
-	if heal <= 0 {
+	delay := m.node.beatAt + 2*beatInterval + w.between(1100*time.Millisecond, 1500*time.Millisecond) - w.now
+	partitionFor := w.between(17*time.Second, 28*time.Second)
+	if delay <= 0 {
 		return // its heartbeats are already failing
 	}
-	w.logf("messages from %s to %s are blocked for %s, then in the other direction", l.id, m.id, heal)
-	w.cutOff(l, m, heal)
-	w.after(heal, func() {
+	w.logf("messages from %s to %s are blocked for %s, then in the other direction", l.id, m.id, delay)
+	w.cutOff(l, m, delay)
+	w.after(delay, func() {
 		if !w.healed {
-			w.cutOff(m, l, away)
+			w.cutOff(m, l, partitionFor)
 		}
 	})
-	w.after(heal+800*time.Millisecond, func() {
+	w.after(delay+800*time.Millisecond, func() {
 		if !w.healed {
-			w.cutFromLeaderFor(m, away)
+			w.cutFromLeaderFor(m, partitionFor)
 		}
 	})
 }
@@ -222,9 +222,9 @@ func (w *world) faultLag(m *member) { w.lag(m, w.faultDuration()) }
 
 func (w *world) lag(m *member, d time.Duration) {
 	if v := m.voter; v != nil {
-		v.slow = w.between(200*time.Millisecond, 3*time.Second)
-		w.logf("%s applies entries %s late", m.id, v.slow)
-		w.after(d, func() { v.slow = 0 })
+		v.lag = w.between(200*time.Millisecond, 3*time.Second)
+		w.logf("%s applies entries %s late", m.id, v.lag)
+		w.after(d, func() { v.lag = 0 })
 	}
 }
 
@@ -240,15 +240,15 @@ func (w *world) faultFullDisk(m *member) { w.fillDisk(m, w.faultDuration()) }
 
 func (w *world) fillDisk(m *member, d time.Duration) {
 	w.logf("the disk of %s is full for %s", m.id, d)
-	m.full = true
-	w.after(d, func() { m.full = false })
+	m.diskFull = true
+	w.after(d, func() { m.diskFull = false })
 }
 
 // faultPacketLoss makes a host lose some of its packets.
 func (w *world) faultPacketLoss(m *member) {
-	m.lossy = 0.1 + 0.2*w.rng.Float64()
-	w.logf("%s loses %.0f %% of its packets", m.id, 100*m.lossy)
-	w.after(w.faultDuration(), func() { m.lossy = 0 })
+	m.lossRate = 0.1 + 0.2*w.rng.Float64()
+	w.logf("%s loses %.0f %% of its packets", m.id, 100*m.lossRate)
+	w.after(w.faultDuration(), func() { m.lossRate = 0 })
 }
 
 func (w *world) faultClockStep(m *member) {
@@ -265,10 +265,10 @@ func (w *world) stepClock(m *member, step, d time.Duration) {
 		return
 	}
 	w.logf("the wall clock of %s steps by %s", m.id, step)
-	m.wallOff += step
+	m.wallOffset += step
 	w.after(d, func() {
 		if !w.healed {
-			m.wallOff -= step
+			m.wallOffset -= step
 		}
 	})
 }
@@ -282,7 +282,7 @@ func (w *world) faultDrain(m *member) {
 }
 
 // points lists the places in the code at which a member can be killed. Each is marked by a call of member.point.
-var points = []string{
+var killPoints = []string{
 	"attempts are persisted, before they start",
 	"between a start and its ledger record",
 	"a container has started",
@@ -296,4 +296,4 @@ var points = []string{
 	"a commit is applied, before the broker acknowledgement",
 }
 
-func (w *world) faultKillAtPoint(m *member) { m.killPoint = points[w.rng.IntN(len(points))] }
+func (w *world) faultKillAtPoint(m *member) { m.killPoint = killPoints[w.rng.IntN(len(killPoints))] }

@@ -8,10 +8,10 @@ func (w *world) heal() {
 	w.healed = true
 	w.cut = make(cuts)
 	for _, m := range w.members {
-		m.killPoint, m.wallOff, m.disk.lag, m.lossy, m.full = "", 0, 0, 0, false
+		m.killPoint, m.wallOffset, m.disk.lag, m.lossRate, m.diskFull = "", 0, 0, 0, false
 		m.thaw()
 		if m.voter != nil {
-			m.voter.slow = 0
+			m.voter.lag = 0
 		}
 		m.start()
 	}
@@ -31,8 +31,8 @@ func (w *world) undrain() {
 // setClocks corrects all wall clocks. If one was an hour ahead, it moves them all forward, because the state's time
 // never goes back and a retry may be waiting for it.
 func (w *world) setClocks() {
-	ahead := max(0, w.check.newest.Now().Sub(epoch().Add(w.now)))
+	ahead := max(0, w.check.newest.Now().Sub(startTime().Add(w.now)))
 	for _, m := range w.members {
-		m.wallOff = max(m.wallOff, ahead)
+		m.wallOffset = max(m.wallOffset, ahead)
 	}
 }

@@ -10,17 +10,17 @@ import (
 
 // term is a leader's in-memory state. It models sched.Dispatcher around the real leases and decisions.
 type term struct {
-	m         *member
-	began     time.Time // on the lease clock
-	leases    *sched.Leases
-	pause     *sched.PauseDetector
-	calendar  *sched.Calendar
-	timeouts  *sched.TimeoutTracker
-	evictions *sched.Evictions
-	full      map[fsm.NodeID]bool // nodes that last reported a full disk
-	sessions  []*session          // the newest registered session of each node
-	all       []*session          // all open sessions
-	closed    bool
+	m            *member
+	began        time.Time // on the lease clock
+	leases       *sched.Leases
+	pause        *sched.PauseDetector
+	calendar     *sched.Calendar
+	timeouts     *sched.TimeoutTracker
+	evictions    *sched.Evictions
+	diskFull     map[fsm.NodeID]bool // nodes that last reported a full disk
+	sessions     []*session          // the newest registered session of each node
+	openSessions []*session          // all open sessions
+	closed       bool
 
 	deciding bool // a round is scheduled
 	inFlight bool // a round's commands are being committed
@@ -28,7 +28,7 @@ type term struct {
 }
 
 func (m *member) openTerm() {
-	if m.lead != nil {
+	if m.leaderTerm != nil {
 		return
 	}
 	known := m.voter.state
@@ -37,12 +37,12 @@ func (m *member) openTerm() {
 	}
 	t := &term{
 		m: m, began: m.leaseClock(), pause: sched.NewPauseDetector(m.mono()), calendar: sched.NewCalendar(),
-		timeouts: sched.NewTimeoutTracker(), evictions: sched.NewEvictions(), full: make(map[fsm.NodeID]bool),
+		timeouts: sched.NewTimeoutTracker(), evictions: sched.NewEvictions(), diskFull: make(map[fsm.NodeID]bool),
 	}
 	t.leases = sched.NewLeases(known, suspect, lost, t.began)
 	t.leases.SetRestartGrace(restart)
 	t.leases.Inherit(m.lastSilence, t.began)
-	m.lead = t
+	m.leaderTerm = t
 	m.w.logf("%s dispatches from index %d", m.id, m.voter.state.Index())
 	t.raiseVersion()
 	t.tickPauseDetector()
@@ -88,7 +88,7 @@ func (m *member) leaseClock() time.Time {
 // changed is called for each new state on the leader.
 func (t *term) changed() {
 	t.wake()
-	for _, s := range t.all {
+	for _, s := range t.openSessions {
 		s.pump()
 	}
 }
@@ -109,10 +109,10 @@ func (t *term) decide() {
 	}
 	m, w := t.m, t.m.w
 	state := m.voter.state
-	gone := t.lostAttempts(state)
+	lostAttempts := t.lostAttempts(state)
 	overdue, nextTimeout := t.overdue(state)
 	move, nextDrain := t.evictions.Due(state, m.wall(), t.drainClock())
-	obs := sched.Observations{Fleet: t.fleet(state), Lost: gone, Overdue: overdue, Move: move, Departed: w.departed}
+	obs := sched.Observations{Fleet: t.fleet(state), Lost: lostAttempts, Overdue: overdue, Move: move, Departed: w.departed}
 	commands, due := sched.Decide(state, obs, t.calendar, m.wall())
 	if len(commands) == 0 {
 		t.sleep(due, nextTimeout, nextDrain)
@@ -124,23 +124,23 @@ func (t *term) decide() {
 		t.inFlight = false
 		t.wake()
 	})
-	if m.raftLeader() && m.point("a round is submitted") {
+	if m.raftLeader() && m.maybeKillAt("a round is submitted") {
 		return
 	}
 }
 
 func (t *term) lostAttempts(state *fsm.State) []fsm.LoseAttempt {
 	now := t.m.leaseClock()
-	gone := t.leases.Lost(state, now)
+	attempts := t.leases.Lost(state, now)
 	if now.Sub(t.began) < lost {
-		t.m.w.result.InheritedLosses += len(gone)
+		t.m.w.result.InheritedLosses += len(attempts)
 	}
 	if t.m.w.opt.Bugs.LostAsNeverStarted {
-		for i := range gone {
-			gone[i].NeverStarted = true
+		for i := range attempts {
+			attempts[i].NeverStarted = true
 		}
 	}
-	return gone
+	return attempts
 }
 
 func (t *term) overdue(state *fsm.State) ([]fsm.Command, time.Time) {
@@ -149,11 +149,11 @@ func (t *term) overdue(state *fsm.State) ([]fsm.Command, time.Time) {
 	if bugs.TimeoutsByWallClock {
 		clock = t.m.wall()
 	}
-	overdue, over := t.timeouts.Overdue(state, clock)
+	overdue, next := t.timeouts.Overdue(state, clock)
 	if bugs.NoTimeouts {
 		return nil, time.Time{}
 	}
-	return overdue, over
+	return overdue, next
 }
 
 // drainClock returns the time on the clock that drain deadlines use.
@@ -207,7 +207,7 @@ func (t *term) sleep(due time.Time, deadlines ...time.Time) {
 // close ends the term and its sessions.
 func (t *term) close() {
 	t.closed = true
-	for _, s := range slices.Clone(t.all) {
+	for _, s := range slices.Clone(t.openSessions) {
 		s.stream.closeLeader()
 	}
 }
@@ -222,12 +222,12 @@ func (t *term) addSession(s *session) {
 	}
 	t.sessions = append(t.sessions, s)
 	t.leases.Hello(s.hello, t.m.leaseClock())
-	t.full[s.id] = s.hello.DiskFull
+	t.diskFull[s.id] = s.hello.DiskFull
 	t.wake()
 }
 
 func (t *term) removeSession(s *session) {
-	t.all = slices.DeleteFunc(t.all, func(o *session) bool { return o == s })
+	t.openSessions = slices.DeleteFunc(t.openSessions, func(o *session) bool { return o == s })
 	if !slices.Contains(t.sessions, s) {
 		return
 	}

@@ -49,20 +49,20 @@ func (s *stream) leaderAlive() bool {
 	return s.leader.up && s.leader.gen == s.leaderGen && !s.leaderClosed
 }
 
-func (s *stream) sendUp(m any) {
+func (s *stream) sendUp(msg any) {
 	if !s.nodeClosed {
-		s.push(&s.up, m, s.node, s.leader, s.deliverUp)
+		s.push(&s.up, msg, s.node, s.leader, s.deliverUp)
 	}
 }
 
-func (s *stream) sendDown(m any) {
+func (s *stream) sendDown(msg any) {
 	if !s.leaderClosed {
-		s.push(&s.down, m, s.leader, s.node, s.deliverDown)
+		s.push(&s.down, msg, s.leader, s.node, s.deliverDown)
 	}
 }
 
-func (s *stream) push(p *pipe, m any, from, to *member, handle func(any)) {
-	p.queue = append(p.queue, m)
+func (s *stream) push(p *pipe, msg any, from, to *member, handle func(any)) {
+	p.queue = append(p.queue, msg)
 	if !p.busy {
 		p.busy = true
 		s.w.after(s.delay(), func() { s.deliver(p, from, to, handle) })
@@ -76,7 +76,7 @@ func (s *stream) delay() time.Duration {
 	if s.node == s.leader {
 		return 10 * time.Microsecond
 	}
-	if lossy := max(s.node.lossy, s.leader.lossy); lossy > 0 && s.w.chance(lossy) { // one or more retransmissions
+	if lossy := max(s.node.lossRate, s.leader.lossRate); lossy > 0 && s.w.chance(lossy) { // one or more retransmissions
 		return s.w.between(200*time.Millisecond, 1600*time.Millisecond)
 	}
 	if s.w.chance(0.02) {
@@ -105,9 +105,9 @@ func (s *stream) deliver(p *pipe, from, to *member, handle func(any)) {
 		return
 	}
 	p.blocked = 0
-	m := p.queue[0]
+	msg := p.queue[0]
 	p.queue = p.queue[1:]
-	handle(m)
+	handle(msg)
 	if len(p.queue) > 0 {
 		s.w.after(s.delay()/4, func() { s.deliver(p, from, to, handle) })
 		return
@@ -115,11 +115,11 @@ func (s *stream) deliver(p *pipe, from, to *member, handle func(any)) {
 	p.busy = false
 }
 
-func (s *stream) deliverUp(m any) {
+func (s *stream) deliverUp(msg any) {
 	if !s.leaderAlive() {
 		return
 	}
-	up, ok := m.(*link.Up)
+	up, ok := msg.(*link.Up)
 	if !ok {
 		s.closeLeader()
 		return
@@ -127,11 +127,11 @@ func (s *stream) deliverUp(m any) {
 	s.leader.handleUp(s, up)
 }
 
-func (s *stream) deliverDown(m any) {
+func (s *stream) deliverDown(msg any) {
 	if !s.nodeAlive() {
 		return
 	}
-	down, ok := m.(*link.Down)
+	down, ok := msg.(*link.Down)
 	if !ok {
 		s.closeNode()
 		return

@@ -47,15 +47,15 @@ type nodeRunner struct {
 
 	stream     *stream
 	backoff    time.Duration
-	out        []link.Report
+	unacked    []link.Report
 	lastID     uint64
 	seq        uint64
 	sent       map[uint64]sentBeat
 	beatAt     time.Duration // when the last heartbeat was sent
 	leaseUntil time.Time
 	adoptUntil time.Time // adopted attempts may run without a lease until then
-	stepped    bool      // a step is waiting for a disk write
-	again      bool
+	writing    bool      // a step is waiting for a disk write
+	stepAgain  bool
 }
 
 // newRunner restores a runner from the ledger.
@@ -110,8 +110,8 @@ func (r *nodeRunner) step() {
 	if r.wanted == nil {
 		return
 	}
-	if r.stepped {
-		r.again = true
+	if r.writing {
+		r.stepAgain = true
 		return
 	}
 	var starts, refused []*nodeAttempt
@@ -120,7 +120,7 @@ func (r *nodeRunner) step() {
 	if r.m.w.opt.Bugs.StaleAssignmentsTrusted {
 		want.Index = 1 << 60
 	}
-	for _, act := range runner.Reconcile(r.have(), want) {
+	for _, act := range runner.Reconcile(r.attemptStates(), want) {
 		switch a := r.find(act.Ref); act.Verb {
 		case "start":
 			a = &nodeAttempt{ref: act.Ref, work: *r.workOf(act.Ref), state: runner.Alive, preparing: true}
@@ -168,19 +168,19 @@ func (r *nodeRunner) workOf(ref fsm.AttemptRef) *link.Work {
 // persistAndStart writes new attempts to the ledger, and starts them only after that.
 func (r *nodeRunner) persistAndStart(starts, refused []*nodeAttempt, disowned []fsm.AttemptRef) {
 	canceled := fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled, Message: "canceled before it was started"}
-	gone := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "its result was discarded"}
+	lostOutcome := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "its result was discarded"}
 	for _, ref := range disowned {
 		for i := range r.tombstones {
 			if r.tombstones[i].ref == ref {
 				r.tombstones[i].state = runner.Closed
 			}
 		}
-		r.report(link.Report{Ref: ref, Outcome: &gone})
+		r.report(link.Report{Ref: ref, Outcome: &lostOutcome})
 	}
 	if len(starts)+len(refused) == 0 {
 		return
 	}
-	r.stepped = true
+	r.writing = true
 	if r.m.w.opt.Bugs.StartBeforeLedger {
 		for _, a := range starts {
 			r.run(a)
@@ -200,7 +200,7 @@ func (r *nodeRunner) persistAndStart(starts, refused []*nodeAttempt, disowned []
 			r.m.w.check.nodeOutcomes[a.ref] = canceled
 			r.report(link.Report{Ref: a.ref, Outcome: &canceled})
 		}
-		if len(starts) > 0 && r.m.point("attempts are persisted, before they start") {
+		if len(starts) > 0 && r.m.maybeKillAt("attempts are persisted, before they start") {
 			return
 		}
 		if !r.m.w.opt.Bugs.StartBeforeLedger {
@@ -208,19 +208,19 @@ func (r *nodeRunner) persistAndStart(starts, refused []*nodeAttempt, disowned []
 				r.run(a)
 			}
 		}
-		r.stepped = false
-		if r.again {
-			r.again = false
+		r.writing = false
+		if r.stepAgain {
+			r.stepAgain = false
 			r.step()
 		}
 	})
 }
 
-func (r *nodeRunner) have() map[fsm.AttemptRef]runner.State {
+func (r *nodeRunner) attemptStates() map[fsm.AttemptRef]runner.State {
 	have := make(map[fsm.AttemptRef]runner.State)
 	if !r.m.w.opt.Bugs.NoTombstones {
-		for _, g := range r.tombstones {
-			have[g.ref] = g.state
+		for _, t := range r.tombstones {
+			have[t.ref] = t.state
 		}
 	}
 	for _, a := range r.attempts {

@@ -25,7 +25,7 @@ func (r *nodeRunner) dial() {
 	w.streams = append(w.openStreams(), s)
 	r.stream, r.wanted, r.works = s, nil, make(map[fsm.AttemptRef]*link.Work)
 	clear(r.sent)
-	hello := &link.Hello{DiskFull: m.full, Node: fsm.Node{ID: m.id, Name: string(m.id), Incarnation: uint64(m.gen),
+	hello := &link.Hello{DiskFull: m.diskFull, Node: fsm.Node{ID: m.id, Name: string(m.id), Incarnation: uint64(m.gen),
 		Capacity: m.capacity, Executor: "docker", Version: "sim"}}
 	for _, a := range r.attempts {
 		hello.Runs = append(hello.Runs, a.ref)
@@ -33,10 +33,10 @@ func (r *nodeRunner) dial() {
 	s.sendUp(&link.Up{Hello: hello}) // in its own message, because the leader handles it first
 	s.sendUp(&link.Up{Beat: r.beat()})
 	if !w.opt.Bugs.NotResentOnNewStream {
-		r.sendReports(r.out)
+		r.sendReports(r.unacked)
 	}
-	m.after(beatInterval, func() { r.keepBeating(s) })
-	m.point("a hello is sent")
+	m.after(beatInterval, func() { r.sendHeartbeats(s) })
+	m.maybeKillAt("a hello is sent")
 }
 
 // presumedLeader returns the leader as far as the member knows. That is sometimes a deposed leader.
@@ -81,11 +81,11 @@ func (w *world) announceLeader(l *member) {
 func (r *nodeRunner) beat() *link.Beat {
 	r.seq++
 	r.sent[r.seq], r.beatAt = sentBeat{r.clock(), r.m.w.now}, r.m.w.now
-	return &link.Beat{Seq: r.seq, Load: link.Load{DiskFull: r.m.full}}
+	return &link.Beat{Seq: r.seq, Load: link.Load{DiskFull: r.m.diskFull}}
 }
 
 // keepBeating sends heartbeats on a stream, and closes it if the leader stops responding.
-func (r *nodeRunner) keepBeating(s *stream) {
+func (r *nodeRunner) sendHeartbeats(s *stream) {
 	if r.stream != s {
 		return
 	}
@@ -94,15 +94,15 @@ func (r *nodeRunner) keepBeating(s *stream) {
 		return
 	}
 	s.sendUp(&link.Up{Beat: r.beat()})
-	r.m.after(beatInterval, func() { r.keepBeating(s) })
+	r.m.after(beatInterval, func() { r.sendHeartbeats(s) })
 }
 
-func (r *nodeRunner) report(p link.Report) {
-	r.m.w.check.reports(r.m, p)
+func (r *nodeRunner) report(report link.Report) {
+	r.m.w.check.reportCreated(r.m, report)
 	r.lastID++
-	p.ID = r.lastID
-	r.out = append(r.out, p)
-	r.sendReports([]link.Report{p})
+	report.ID = r.lastID
+	r.unacked = append(r.unacked, report)
+	r.sendReports([]link.Report{report})
 }
 
 func (r *nodeRunner) sendReports(reports []link.Report) {
@@ -111,8 +111,8 @@ func (r *nodeRunner) sendReports(reports []link.Report) {
 	}
 	r.stream.sendUp(&link.Up{Reports: slices.Clone(reports)})
 	if r.m.w.opt.Bugs.ClosedWhenSent {
-		for _, p := range slices.Clone(reports) {
-			r.acknowledged(link.Ack{ID: p.ID})
+		for _, report := range slices.Clone(reports) {
+			r.acknowledged(link.Ack{ID: report.ID})
 		}
 	}
 }
@@ -169,19 +169,19 @@ func (r *nodeRunner) setWanted(w link.Wanted) {
 }
 
 func (r *nodeRunner) acknowledged(ack link.Ack) {
-	at := slices.IndexFunc(r.out, func(p link.Report) bool { return p.ID == ack.ID })
+	at := slices.IndexFunc(r.unacked, func(report link.Report) bool { return report.ID == ack.ID })
 	if at < 0 {
 		return
 	}
-	p := r.out[at]
-	r.out = slices.Delete(r.out, at, at+1)
-	a := r.find(p.Ref)
+	report := r.unacked[at]
+	r.unacked = slices.Delete(r.unacked, at, at+1)
+	a := r.find(report.Ref)
 	switch {
 	case a == nil:
 	case a.state == runner.Ended && ack.Stale:
-		r.out = slices.DeleteFunc(r.out, func(o link.Report) bool { return o.Ref == a.ref })
+		r.unacked = slices.DeleteFunc(r.unacked, func(o link.Report) bool { return o.Ref == a.ref })
 		r.addTombstone(a, runner.Dropped)
-	case a.state == runner.Ended && p.Outcome != nil:
+	case a.state == runner.Ended && report.Outcome != nil:
 		r.addTombstone(a, runner.Closed)
 	case ack.Stale && a.alive():
 		r.halt(a, runner.Aborting)

@@ -16,20 +16,20 @@ var (
 // raft is the ground truth of the Raft log: the committed entries, the leader and its uncommitted entries. A deposed
 // leader may not know about it yet.
 type raft struct {
-	term    uint64
-	leader  *member       // nil while there is none
-	elected time.Duration // when the leader was elected
-	log     [][]byte      // nil for the no-op entry that starts a term
-	pending []*proposal   // uncommitted, in order; a dead leader's stay until the next election
-	voting  bool          // an election is scheduled
+	term            uint64
+	leader          *member       // nil while there is none
+	elected         time.Duration // when the leader was elected
+	log             [][]byte      // nil for the no-op entry that starts a term
+	pending         []*proposal   // uncommitted, in order; a dead leader's stay until the next election
+	electionPending bool          // an election is scheduled
 }
 
 type proposal struct {
-	by    *member
-	gen   int
-	data  []byte
-	ready time.Duration
-	done  func([]fsm.Result, error)
+	proposer *member
+	gen      int
+	data     []byte
+	ready    time.Duration
+	done     func([]fsm.Result, error)
 }
 
 // call is a ProposeAll that is waiting to be batched.
@@ -85,7 +85,7 @@ func (w *world) submit(m *member, data []byte, done func([]fsm.Result, error)) {
 		done(nil, errNotLeader)
 		return
 	}
-	p := &proposal{by: m, gen: m.gen, data: data, done: done}
+	p := &proposal{proposer: m, gen: m.gen, data: data, done: done}
 	if w.raft.leader != m { // deposed but unaware, so the entry is never committed
 		m.after(w.between(10*time.Millisecond, staleMax), func() { done(nil, errLeadershipLost) })
 		return
@@ -104,22 +104,22 @@ func (w *world) commitReady() {
 	r := &w.raft
 	for r.leader != nil && len(r.pending) > 0 && r.pending[0].ready <= w.now {
 		p := r.pending[0]
-		if p.by != r.leader || !w.quorum(r.leader) {
+		if p.proposer != r.leader || !w.quorum(r.leader) {
 			w.after(w.between(50*time.Millisecond, 200*time.Millisecond), w.commitReady)
 			return
 		}
 		r.pending = r.pending[1:]
 		w.append(p)
-		results := p.by.voter.advance(len(r.log))
+		results := p.proposer.voter.advance(len(r.log))
 		if w.failure != nil {
 			return
 		}
-		if p.by.up && p.by.gen == p.gen {
+		if p.proposer.up && p.proposer.gen == p.gen {
 			p.done(results, nil)
 		}
 		w.notifyFollowers()
-		if p.by.lead != nil {
-			p.by.lead.changed()
+		if p.proposer.leaderTerm != nil {
+			p.proposer.leaderTerm.changed()
 		}
 	}
 }
@@ -141,17 +141,17 @@ func (w *world) quorum(m *member) bool {
 	if !m.responsive() {
 		return false
 	}
-	n, all := 0, 0
+	n, voters := 0, 0
 	for _, o := range w.members {
 		if o.voter == nil {
 			continue
 		}
-		all++
+		voters++
 		if o.responsive() && w.connected(m, o) {
 			n++
 		}
 	}
-	return n > all/2
+	return n > voters/2
 }
 
 func (r *raft) memberDown(m *member) {
@@ -162,14 +162,14 @@ func (r *raft) memberDown(m *member) {
 }
 
 func (w *world) electSoon() {
-	if !w.raft.voting {
-		w.raft.voting = true
+	if !w.raft.electionPending {
+		w.raft.electionPending = true
 		w.after(w.between(500*time.Millisecond, 1500*time.Millisecond), w.elect)
 	}
 }
 
 func (w *world) elect() {
-	w.raft.voting = false
+	w.raft.electionPending = false
 	if l := w.raft.leader; l != nil && w.quorum(l) {
 		return
 	}
@@ -198,7 +198,7 @@ func (w *world) changeLeader() {
 	}
 	next := candidates[w.rng.IntN(len(candidates))]
 	for _, p := range w.raft.pending[:w.rng.IntN(len(w.raft.pending)+1)] {
-		w.logf("entry %d of %s survives its term", len(w.raft.log)+1, p.by.id)
+		w.logf("entry %d of %s survives its term", len(w.raft.log)+1, p.proposer.id)
 		w.append(p)
 	}
 	w.notifyDeposed(old)
@@ -235,7 +235,7 @@ func (w *world) notifyDeposed(old *member) {
 			old.stepDown()
 		}
 		for _, p := range waiting {
-			if p.by == old && p.gen == old.gen {
+			if p.proposer == old && p.gen == old.gen {
 				p.done(nil, errLeadershipLost)
 			}
 		}
@@ -261,7 +261,7 @@ func (w *world) barrier(m *member, term uint64) {
 			w.barrier(m, term)
 		default:
 			m.voter.advance(len(w.raft.log))
-			if !m.point("elected, before the first round") {
+			if !m.maybeKillAt("elected, before the first round") {
 				m.openTerm()
 			}
 		}
@@ -271,8 +271,8 @@ func (w *world) barrier(m *member, term uint64) {
 func (m *member) stepDown() {
 	m.w.logf("%s steps down", m.id)
 	m.claimsLeader = false
-	if t := m.lead; t != nil {
-		m.lead = nil
+	if t := m.leaderTerm; t != nil {
+		m.leaderTerm = nil
 		t.close()
 	}
 }

@@ -20,30 +20,30 @@ type session struct {
 	registered bool
 	closed     bool
 
-	waiting []*link.Up   // messages received before registration completed
-	out     []*link.Down // heartbeat responses and acks to send
-	sentSet bool         // a set of assignments has been sent
-	pumping bool
-	again   bool
+	waiting   []*link.Up   // messages received before registration completed
+	out       []*link.Down // heartbeat responses and acks to send
+	sentSet   bool         // a set of assignments has been sent
+	pumping   bool
+	pumpAgain bool
 }
 
 func (m *member) handleUp(s *stream, up *link.Up) {
-	switch ses := s.session; {
-	case up.Hello != nil && m.lead != nil && ses == nil:
+	switch sess := s.session; {
+	case up.Hello != nil && m.leaderTerm != nil && sess == nil:
 		kept := *up.Hello
 		if m.w.opt.Bugs.KeptAttemptsUnknown {
 			kept.Runs = nil
 		}
-		ses = &session{t: m.lead, id: up.Hello.Node.ID, stream: s, hello: up.Hello, tracker: sched.NewAssignmentTracker(&kept)}
-		s.session = ses
-		m.lead.all = append(m.lead.all, ses)
-		ses.register()
-	case ses == nil:
+		sess = &session{t: m.leaderTerm, id: up.Hello.Node.ID, stream: s, hello: up.Hello, tracker: sched.NewAssignmentTracker(&kept)}
+		s.session = sess
+		m.leaderTerm.openSessions = append(m.leaderTerm.openSessions, sess)
+		sess.register()
+	case sess == nil:
 		s.closeLeader() // this member is not the leader
-	case !ses.registered:
-		ses.waiting = append(ses.waiting, up)
+	case !sess.registered:
+		sess.waiting = append(sess.waiting, up)
 	default:
-		ses.handle(up)
+		sess.handle(up)
 	}
 }
 
@@ -73,7 +73,7 @@ func (s *session) propose(commands []fsm.Command, then func()) {
 
 func (s *session) register() {
 	s.propose(sched.RegisterNode(s.state(), s.hello), func() {
-		if s.t.m.point("a node is registered, before its unstarted attempts are requeued") {
+		if s.t.m.maybeKillAt("a node is registered, before its unstarted attempts are requeued") {
 			return
 		}
 		var unstarted []fsm.Command
@@ -99,7 +99,7 @@ func (s *session) handle(up *link.Up) {
 	m := s.t.m
 	if up.Beat != nil {
 		s.t.leases.Beat(s.id, up.Beat, m.leaseClock())
-		s.t.full[s.id] = up.Beat.Load.DiskFull
+		s.t.diskFull[s.id] = up.Beat.Load.DiskFull
 		s.t.wake()
 		if s.t.pause.Tick(m.mono()) || m.w.opt.Bugs.FrozenLeaderResponds {
 			s.queue(&link.Down{Beat: up.Beat.Seq, Silent: s.t.leases.Silent(m.leaseClock())})
@@ -121,7 +121,7 @@ func (s *session) handle(up *link.Up) {
 	}
 	s.proposeReports(commands, func(results []fsm.Result, err error) {
 		switch {
-		case s.closed || m.point("reports are applied, before the acknowledgement"):
+		case s.closed || m.maybeKillAt("reports are applied, before the acknowledgement"):
 		case err != nil:
 			s.stream.closeLeader()
 		case !m.w.opt.Bugs.AckReportEarly:
@@ -166,12 +166,12 @@ func (s *session) pump() {
 		return
 	}
 	if s.pumping {
-		s.again = true
+		s.pumpAgain = true
 		return
 	}
 	s.pumping = true
 	d := &link.Down{}
-	d.Desired, s.again = s.nextAssignments()
+	d.Desired, s.pumpAgain = s.nextAssignments()
 	if w := s.t.m.w; w.chance(0.1) {
 		s.t.m.after(w.between(0, 20*time.Millisecond), func() { s.send(d) })
 		return
@@ -194,7 +194,7 @@ func (s *session) send(d *link.Down) {
 	if d.Desired != nil || d.Beat != 0 || len(d.Acks) > 0 {
 		s.stream.sendDown(d)
 	}
-	if s.again {
+	if s.pumpAgain {
 		s.pump()
 	}
 }

@@ -17,8 +17,8 @@ func (w *world) chooseVersion() {
 	w.after(w.between(0, w.opt.Faults), func() {
 		w.logf("the last node is upgraded")
 		w.version = fsm.StateVersion
-		if l := w.raft.leader; l != nil && l.lead != nil {
-			l.lead.raiseVersion()
+		if l := w.raft.leader; l != nil && l.leaderTerm != nil {
+			l.leaderTerm.raiseVersion()
 		}
 	})
 }

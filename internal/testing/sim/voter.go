@@ -13,10 +13,10 @@ type voter struct {
 	state   *fsm.State
 	applied int // number of entries applied to state
 
-	snapshot []byte // on disk
-	upTo     int    // number of entries in the snapshot
+	snapshot    []byte // on disk
+	snapshotLen int    // number of entries in the snapshot
 
-	slow      time.Duration // minimum replication lag
+	lag       time.Duration // minimum replication lag
 	following bool
 }
 
@@ -25,7 +25,7 @@ func (v *voter) restart() {
 	w := v.m.w
 	v.state, v.applied, v.following = fsm.New(), 0, false
 	if v.snapshot != nil {
-		v.restore(v.snapshot, v.upTo)
+		v.restore(v.snapshot, v.snapshotLen)
 	}
 	if n := len(w.raft.log) - v.applied; n > 0 {
 		v.advance(v.applied + w.rng.IntN(n+1))
@@ -53,17 +53,17 @@ func (v *voter) followSoon() {
 	}
 	v.following = true
 	w := v.m.w
-	v.m.after(v.slow+w.between(time.Millisecond, 60*time.Millisecond), func() {
+	v.m.after(v.lag+w.between(time.Millisecond, 60*time.Millisecond), func() {
 		v.following = false
 		l := w.raft.leader
 		if l == nil || !w.connected(l, v.m) {
 			v.followRetry()
 			return
 		}
-		if l.voter.snapshot != nil && v.applied < l.voter.upTo && w.chance(0.5) {
-			w.logf("%s is sent a snapshot of %d entries", v.m.id, l.voter.upTo)
-			v.snapshot, v.upTo = l.voter.snapshot, l.voter.upTo
-			v.restore(v.snapshot, v.upTo)
+		if l.voter.snapshot != nil && v.applied < l.voter.snapshotLen && w.chance(0.5) {
+			w.logf("%s is sent a snapshot of %d entries", v.m.id, l.voter.snapshotLen)
+			v.snapshot, v.snapshotLen = l.voter.snapshot, l.voter.snapshotLen
+			v.restore(v.snapshot, v.snapshotLen)
 		}
 		v.advance(len(w.raft.log))
 	})
@@ -93,8 +93,8 @@ func (v *voter) advance(to int) []fsm.Result {
 			v.takeSnapshot()
 		}
 	}
-	if v.m.lead != nil {
-		v.m.lead.changed()
+	if v.m.leaderTerm != nil {
+		v.m.leaderTerm.changed()
 	}
 	return results
 }
@@ -120,5 +120,5 @@ func (v *voter) takeSnapshot() {
 		v.m.w.fail("%s: snapshot: %v", v.m.id, err)
 		return
 	}
-	v.snapshot, v.upTo = buf.Bytes(), v.applied
+	v.snapshot, v.snapshotLen = buf.Bytes(), v.applied
 }

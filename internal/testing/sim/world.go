@@ -104,16 +104,16 @@ type member struct {
 	poweredOff bool // the host has no power
 	frozen     bool
 	deferred   []func() // callbacks to run when it resumes
-	rate       float64
-	wallOff    time.Duration
+	clockRate  float64
+	wallOffset time.Duration
 	killPoint  string  // the point at which it is killed next
-	lossy      float64 // fraction of its packets that are lost
-	full       bool    // its disk is full
+	lossRate   float64 // fraction of its packets that are lost
+	diskFull   bool    // its disk is full
 	capacity   pipeline.Resources
 
 	voter        *voter // nil for a non-voter
 	claimsLeader bool   // it believes that it is the leader
-	lead         *term  // set while it dispatches
+	leaderTerm   *term  // set while it dispatches
 	queue        []call // proposals waiting to be batched
 	disk         disk
 	lastSilence  sched.SilenceReport
@@ -196,8 +196,8 @@ func (w *world) bootstrap() {
 	for i := range n {
 		m := &member{
 			w: w, id: fsm.NodeID(fmt.Sprintf("n%d", i+1)), disk: newDisk(),
-			rate:     1 + (w.rng.Float64()-0.5)/500, // at most 0.1 % fast or slow
-			capacity: pipeline.Resources{CPU: 2000 + 1000*w.rng.Int64N(3), Memory: 4 << 30},
+			clockRate: 1 + (w.rng.Float64()-0.5)/500, // at most 0.1 % fast or slow
+			capacity:  pipeline.Resources{CPU: 2000 + 1000*w.rng.Int64N(3), Memory: 4 << 30},
 		}
 		if i < 3 {
 			m.voter = &voter{m: m, state: fsm.New()}
@@ -228,17 +228,17 @@ func (m *member) start() {
 }
 
 // kill ends the process immediately. Its memory is lost, and its containers keep running.
-func (m *member) kill(why string) {
+func (m *member) kill(reason string) {
 	if !m.up {
 		return
 	}
-	m.w.logf("%s is killed (%s)", m.id, why)
+	m.w.logf("%s is killed (%s)", m.id, reason)
 	m.thaw()
 	m.up, m.killPoint, m.downSince = false, "", m.w.now
 	if m.w.chance(0.5) {
 		m.disk.loseUnsynced()
 	}
-	m.claimsLeader, m.lead, m.queue, m.lastSilence = false, nil, nil, sched.SilenceReport{}
+	m.claimsLeader, m.leaderTerm, m.queue, m.lastSilence = false, nil, nil, sched.SilenceReport{}
 	m.node = nil
 	m.w.raft.memberDown(m)
 	m.w.dropStreams(m, m.w.between(time.Millisecond, 50*time.Millisecond))
@@ -253,7 +253,7 @@ func (m *member) crash() {
 	if m.up {
 		m.up, m.killPoint, m.downSince = false, "", m.w.now
 		m.disk.loseUnsynced()
-		m.claimsLeader, m.lead, m.queue, m.lastSilence = false, nil, nil, sched.SilenceReport{}
+		m.claimsLeader, m.leaderTerm, m.queue, m.lastSilence = false, nil, nil, sched.SilenceReport{}
 		m.node = nil
 		m.w.raft.memberDown(m)
 		m.w.breakStreams(m)
@@ -263,7 +263,7 @@ func (m *member) crash() {
 
 // point marks a place at which a member can be killed. Unless the run is calm, the member is sometimes partitioned
 // from the leader instead. point reports whether the member was killed.
-func (m *member) point(name string) bool {
+func (m *member) maybeKillAt(name string) bool {
 	if m.killPoint != name {
 		return false
 	}

@@ -30,7 +30,7 @@ type check struct {
 	drainDeadlines  map[fsm.NodeID]drainDeadline
 	expired         map[fsm.AttemptRef]bool
 	fired           map[firing]fsm.BuildID
-	skipped         map[string]time.Time // by repository: earlier runs were missed and need not start
+	skipped         map[string]time.Time // by repository: runs due before this time were missed and need not start
 	scheduledBuilds map[string]int       // number of scheduled builds, by repository
 	scheduledSince  map[string]time.Time // since when each repository has had its schedule
 	holdsSlot       map[fsm.BuildID]bool // builds that hold a slot in the build-level group
@@ -190,14 +190,14 @@ func (c *check) checkJob(index uint64, old, j *fsm.Job) {
 	}
 }
 
-// result checks an attempt's recorded result against the outcome that its node observed.
+// checkResult checks an attempt's recorded result against the outcome that its node observed.
 func (c *check) checkResult(index uint64, j *fsm.Job, a fsm.Attempt) {
 	if a.Status == fsm.Canceled && a.Cause == "" {
 		c.w.result.Requeued++
 		return
 	}
 	if a.Cause == fsm.CauseNodeLost || c.expired[j.Ref(a)] {
-		return // checked by lost and expires
+		return // checked by lost and attemptExpired
 	}
 	o, ok := c.nodeOutcomes[j.Ref(a)]
 	if !ok || o.Status != a.Status || o.Cause != a.Cause {
@@ -230,8 +230,8 @@ func (c *check) lost(before *fsm.State, l *fsm.LoseAttempt) {
 	c.w.fail("attempt %s has on_node_loss: fail and was declared lost, but still runs on %s", l.Ref, c.running[i].m.id)
 }
 
-// disowned is called for each accepted FinishAttempt. A node may report an attempt as lost only after a restart or
-// after its lease has expired.
+// reportedLost is called for each accepted FinishAttempt. A node may report an attempt as lost only after a restart
+// or after its lease has expired.
 func (c *check) reportedLost(before *fsm.State, f *fsm.FinishAttempt) {
 	j, ok := before.Job(f.Ref.Job)
 	if !ok || f.Outcome.Cause != fsm.CauseNodeLost {

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// reports is called for each report that a node creates. A node must never contradict an earlier report.
+// reportCreated is called for each report that a node creates. A node must never contradict an earlier report.
 func (c *check) reportCreated(m *member, report link.Report) {
 	if report.Outcome == nil {
 		return
@@ -27,8 +27,8 @@ func (c *check) reportCreated(m *member, report link.Report) {
 }
 
 // renewed is called for each lease renewal, with the time at which the node sent the heartbeat. The next leader
-// counts from its election, so a deposed leader must not renew leases. It may do so only while it cannot yet know
-// that it was deposed, or after a pause too short to detect.
+// measures leases from its election, so a deposed leader must not renew them. The exceptions are a leader that
+// cannot know yet that it was deposed, and a pause too short to detect.
 func (c *check) renewed(s *stream, sentAt time.Duration) {
 	l := c.w.raft.leader
 	if late := sentAt - c.w.raft.elected; l != nil && l != s.leader && late > staleMax+time.Second {
@@ -129,8 +129,8 @@ type drainDeadline struct {
 // drain is renewed.
 const maxProposalDelay = 4 * time.Second
 
-// drains is called for each accepted command. Under a single leader, a node gets the full time until its drain
-// deadline, regardless of clock steps.
+// checkDrainDeadline is called for each accepted command. Under a single leader, no attempt may be moved before its
+// node's drain deadline, regardless of clock steps.
 func (c *check) checkDrainDeadline(before *fsm.State, cmd *fsm.Command) {
 	l := c.w.raft.leader
 	switch {

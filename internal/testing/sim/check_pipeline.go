@@ -19,7 +19,7 @@ const (
 	orderSince     = 6 // pushes are ordered by their SHAs
 )
 
-// groups checks the limits of the concurrency groups.
+// checkGroups checks the limits of the concurrency groups.
 func (c *check) checkGroups(index uint64, s *fsm.State) {
 	holders := make(map[string][]string)
 	newest := make(map[string]fsm.JobID) // the newest job with cancel_in_progress, by repository
@@ -75,7 +75,8 @@ func (c *check) checkReplaced(index uint64, version uint, b *fsm.Build, j *fsm.J
 	}
 }
 
-// held is called for each job that changes. It checks approvals and skips.
+// checkApprovalAndSkip is called for each job that changes. A manual job must not run without approval, and a
+// skipped job must not run at all.
 func (c *check) checkApprovalAndSkip(index uint64, old, j *fsm.Job) {
 	spec := c.planned(j.ID)
 	switch {
@@ -100,7 +101,7 @@ func (c *check) checkApprovalAndSkip(index uint64, old, j *fsm.Job) {
 	}
 }
 
-// expires is called for each accepted ExpireAttempt.
+// attemptExpired is called for each accepted ExpireAttempt.
 func (c *check) attemptExpired(before *fsm.State, e *fsm.ExpireAttempt) {
 	j, ok := before.Job(e.Ref.Job)
 	if !ok {
@@ -118,7 +119,7 @@ func (c *check) attemptExpired(before *fsm.State, e *fsm.ExpireAttempt) {
 	}
 }
 
-// fires is called for each FireSchedule, with its proposal time and its result.
+// scheduleFired is called for each FireSchedule, with its proposal time and its result.
 func (c *check) scheduleFired(index uint64, at time.Time, f *fsm.FireSchedule, r fsm.Result) {
 	if r.Err != nil || r.Build == 0 || r.Known {
 		return
@@ -152,7 +153,7 @@ func dueTimes() []time.Time {
 	return out
 }
 
-// schedules tracks since when each repository has had its schedule.
+// trackSchedules records when each repository got its schedule.
 func (c *check) trackSchedules(s *fsm.State, commands []fsm.Command) {
 	now := s.Now()
 	if s.Version() >= schedulesSince && len(commands) > 0 {
@@ -172,8 +173,8 @@ func (c *check) trackSchedules(s *fsm.State, commands []fsm.Command) {
 	}
 }
 
-// pushes tracks each repository's newest push and checks the state's heads against it. version is the state version
-// before the commands.
+// checkHeads tracks each repository's newest push and checks the state's heads against it. version is the state
+// version before the commands.
 func (c *check) checkHeads(index uint64, version uint, s *fsm.State, commands []fsm.Command, results []fsm.Result) {
 	for i := range commands {
 		if r := commands[i].RaiseVersion; r != nil {
@@ -195,7 +196,7 @@ func (c *check) checkHeads(index uint64, version uint, s *fsm.State, commands []
 	}
 }
 
-// unfired describes a due run that was not started, or returns "".
+// missedScheduleRun describes a due run that was not started, or returns "".
 func (c *check) missedScheduleRun() string {
 	for sc := range c.newest.Schedules() {
 		for _, due := range dueTimes() {
@@ -209,7 +210,7 @@ func (c *check) missedScheduleRun() string {
 	return ""
 }
 
-// verdict checks a build's status against the statuses of its jobs.
+// checkBuildStatus checks a build's status against the statuses of its jobs.
 func (c *check) checkBuildStatus(b *fsm.Build) {
 	if b.Status != fsm.Failed && b.Status != fsm.Errored {
 		return

@@ -49,7 +49,7 @@ func (w *world) between(lo, hi time.Duration) time.Duration {
 
 func (w *world) chance(p float64) bool { return w.rng.Float64() < p }
 
-// epoch returns the true time at the start of a run. It is chosen so that schedules become due while faults are
+// startTime returns the true time at the start of a run. It is chosen so that schedules become due while faults are
 // being injected.
 func startTime() time.Time { return time.Date(2026, 1, 1, 0, 0, 40, 0, time.UTC) }
 

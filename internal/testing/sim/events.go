@@ -33,8 +33,8 @@ var actions = map[string]func(*world, *member, time.Duration){
 //	at 5s freeze n1 4s
 //	at 2s kill all when a container has started
 //
-// "push" creates a commit, and "depose" elects another leader. The timed faults are listed in actions, and the
-// points at which a node can be killed in points. The target is a node ID, "leader" or "all".
+// "push" creates a commit, and "depose" elects another leader. actions lists the timed faults, and killPoints lists
+// the points at which a node can be killed. The target is a node ID, "leader" or "all".
 func ParseEvent(line string) (Event, error) {
 	when, action, _ := strings.Cut(strings.TrimPrefix(line, "at "), " ")
 	at, err := time.ParseDuration(when)

@@ -281,7 +281,8 @@ func (w *world) faultDrain(m *member) {
 	}
 }
 
-// points lists the places in the code at which a member can be killed. Each is marked by a call of member.point.
+// killPoints lists the places in the code at which a member can be killed. Each is marked by a call of
+// member.maybeKillAt.
 var killPoints = []string{
 	"attempts are persisted, before they start",
 	"between a start and its ledger record",

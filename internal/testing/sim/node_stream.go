@@ -84,7 +84,7 @@ func (r *nodeRunner) beat() *link.Beat {
 	return &link.Beat{Seq: r.seq, Load: link.Load{DiskFull: r.m.diskFull}}
 }
 
-// keepBeating sends heartbeats on a stream, and closes it if the leader stops responding.
+// sendHeartbeats sends heartbeats on a stream, and closes it if the leader stops responding.
 func (r *nodeRunner) sendHeartbeats(s *stream) {
 	if r.stream != s {
 		return

@@ -2,11 +2,11 @@ package sim
 
 import "reflect"
 
-// maxSeedsToFind is the number of seeds within which a planted bug must be found. The rarest take about a hundred,
-// and which those are changes with any change to the random draws.
+// maxSeedsToFind is the number of seeds within which a planted bug must be found. The rarest bugs take about a
+// hundred seeds. Any change to the random draws changes which bugs are rare.
 const maxSeedsToFind = 2000
 
-// combined lists the bugs that are harmless alone, because a second safeguard covers them. Both bugs are planted.
+// combined maps a bug that a second safeguard hides to the bug that disables that safeguard. plant enables both.
 var combined = map[string]string{
 	"NoResync": "WorkOncePerLeader",
 }

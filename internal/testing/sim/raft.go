@@ -14,13 +14,13 @@ var (
 )
 
 // raft is the ground truth of the Raft log: the committed entries, the leader and its uncommitted entries. A deposed
-// leader may not know about it yet.
+// leader may not know yet that it was replaced.
 type raft struct {
 	term            uint64
 	leader          *member       // nil while there is none
 	elected         time.Duration // when the leader was elected
 	log             [][]byte      // nil for the no-op entry that starts a term
-	pending         []*proposal   // uncommitted, in order; a dead leader's stay until the next election
+	pending         []*proposal   // uncommitted, in order; kept until the next election if the leader dies
 	electionPending bool          // an election is scheduled
 }
 

@@ -23,7 +23,7 @@ type remote struct {
 	sent    int      // delivery IDs used so far
 }
 
-// begin starts a series of pushes as soon as the state orders them.
+// begin starts a series of pushes as soon as the state version supports push ordering.
 func (r *remote) begin() {
 	w := r.w
 	if w.healed {
@@ -43,7 +43,7 @@ func (r *remote) head() string { return r.history[len(r.history)-1] }
 
 func (r *remote) push() {
 	w := r.w
-	// A chain can only be judged from its first known link, so later pushes wait for the first build.
+	// The state can order pushes only relative to a known one, so later pushes wait for the first build.
 	if len(r.history) > 0 && len(r.builds()) == 0 {
 		w.after(w.between(0, 5*time.Second), r.push)
 		return
@@ -77,7 +77,7 @@ func (r *remote) nextID() string {
 	return fmt.Sprint("delivery-", r.sent)
 }
 
-// send delivers a webhook, at once or after later pushes.
+// send delivers a webhook, either immediately or after later pushes.
 func (r *remote) send(c fsm.Commit) {
 	w := r.w
 	delay := w.between(0, 200*time.Millisecond)
@@ -97,7 +97,7 @@ func (r *remote) send(c fsm.Commit) {
 	})
 }
 
-// checkRef returns what a plan job learns from the remote now.
+// checkRef returns the result of a plan job's ref check at the current time.
 func (r *remote) checkRef(work *link.Work) *fsm.RefCheck {
 	if !work.CheckRef {
 		return nil
@@ -117,15 +117,15 @@ func (r *remote) builds() []*fsm.Build {
 	return builds
 }
 
-// checkOrder fails unless the builds that got jobs follow the branch's history. Otherwise an older
-// commit outranks a newer one, or a redelivery was built.
+// checkOrder fails the run unless the builds that got jobs are in the order of the branch's history. A violation
+// means that an older commit was built after a newer one, or that a redelivery was built.
 func (r *remote) checkOrder() {
 	rest := r.history
 	allowed := make(map[string]int) // each push may be built once
 	for _, sha := range r.history {
 		allowed[sha]++
 	}
-	for _, sha := range r.newIDs { // after a rollback to its commit, such a redelivery looks like the rollback
+	for _, sha := range r.newIDs { // if the branch was rolled back to its commit, this redelivery looks like the rollback
 		if allowed[sha] > 1 {
 			allowed[sha]++
 		}
@@ -148,7 +148,7 @@ func (r *remote) checkOrder() {
 	}
 }
 
-// checkHead fails unless the branch's head has the last verdict.
+// checkHead fails the run unless the last build that was not superseded is of the branch's head.
 func (r *remote) checkHead() {
 	if len(r.history) == 0 {
 		return

@@ -6,8 +6,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// chooseVersion draws the state version that all nodes support, usually the current one. In the other runs, some
-// nodes start on an older release, and the last of them is upgraded during the run.
+// chooseVersion sets the highest state version that all nodes support. Most runs use the current version. The other
+// runs model a rolling upgrade: they start with an older version and switch to the current one at a random time.
 func (w *world) chooseVersion() {
 	w.version = fsm.StateVersion
 	if w.chance(0.7) {
@@ -23,7 +23,7 @@ func (w *world) chooseVersion() {
 	})
 }
 
-// raiseVersion raises the state version to the one that all nodes support.
+// raiseVersion proposes the highest state version that all nodes support, and retries until it is applied.
 func (t *term) raiseVersion() {
 	if t.closed || t.m.voter.state.Version() >= t.m.w.version {
 		return

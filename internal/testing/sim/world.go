@@ -261,8 +261,8 @@ func (m *member) crash() {
 	}
 }
 
-// point marks a place at which a member can be killed. Unless the run is calm, the member is sometimes partitioned
-// from the leader instead. point reports whether the member was killed.
+// maybeKillAt marks a kill point. If name is the member's pending kill point, it kills the member and returns true.
+// Unless the run is calm, it sometimes partitions the member from the leader instead.
 func (m *member) maybeKillAt(name string) bool {
 	if m.killPoint != name {
 		return false

@@ -43,8 +43,8 @@ func (n *scheduleFixture) apply(at time.Time, commands ...fsm.Command) {
 		if r.Err != nil {
 			n.t.Fatalf("%+v rejected: %v", commands[i], r.Err)
 		}
-		if f := commands[i].FireSchedule; f != nil && r.Build != 0 {
-			n.fired[runName(f.Spec.Cron, f.Due)]++
+		if fire := commands[i].FireSchedule; fire != nil && r.Build != 0 {
+			n.fired[runName(fire.Spec.Cron, fire.Due)]++
 		}
 	}
 	n.state = next

@@ -21,34 +21,34 @@ type scheduleFixture struct {
 
 // newScheduleFixture plans a commit with the given schedules at the time at.
 func newScheduleFixture(t *testing.T, at time.Time, schedules ...pipeline.Schedule) *scheduleFixture {
-	n := &scheduleFixture{t: t, state: fsm.New(), fired: make(map[string]int)}
+	f := &scheduleFixture{t: t, state: fsm.New(), fired: make(map[string]int)}
 	c := fsm.Commit{Repo: "acme/api", SHA: "aaaa", Ref: "refs/heads/main", Event: fsm.EventPush}
-	n.apply(at, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1"}}})
-	n.apply(at, fsm.Command{AddBuild: &fsm.AddBuild{Key: "k", Commit: c}})
+	f.apply(at, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1"}}})
+	f.apply(at, fsm.Command{AddBuild: &fsm.AddBuild{Key: "k", Commit: c}})
 	id := fsm.JobID{Build: 1}
-	n.apply(at, fsm.Command{AssignJob: &fsm.AssignJob{Job: id, N: 1, Node: "n1"}})
+	f.apply(at, fsm.Command{AssignJob: &fsm.AssignJob{Job: id, N: 1, Node: "n1"}})
 	p := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "a"}}, Schedules: schedules}
-	ref := fsm.AttemptRef{Job: id, N: 1, Token: fsm.Token{Index: n.index}}
-	n.apply(at, fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: fsm.Outcome{Status: fsm.Passed, Plan: p}}})
-	return n
+	ref := fsm.AttemptRef{Job: id, N: 1, Token: fsm.Token{Index: f.index}}
+	f.apply(at, fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: fsm.Outcome{Status: fsm.Passed, Plan: p}}})
+	return f
 }
 
-func (n *scheduleFixture) apply(at time.Time, commands ...fsm.Command) {
-	n.index++
+func (f *scheduleFixture) apply(at time.Time, commands ...fsm.Command) {
+	f.index++
 	for i := range commands {
 		commands[i].At = at
 	}
-	next, results := fsm.Apply(n.state, n.index, 1, commands)
+	next, results := fsm.Apply(f.state, f.index, 1, commands)
 	for i, r := range results {
 		if r.Err != nil {
-			n.t.Fatalf("%+v rejected: %v", commands[i], r.Err)
+			f.t.Fatalf("%+v rejected: %v", commands[i], r.Err)
 		}
 		if fire := commands[i].FireSchedule; fire != nil && r.Build != 0 {
-			n.fired[runName(fire.Spec.Cron, fire.Due)]++
+			f.fired[runName(fire.Spec.Cron, fire.Due)]++
 		}
 	}
-	n.state = next
-	n.past = append(n.past, next)
+	f.state = next
+	f.past = append(f.past, next)
 }
 
 func runName(cron string, at time.Time) string {
@@ -72,7 +72,7 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 		{Cron: "0 9 * * 1-5", Timezone: "America/New_York", Branch: "main"},
 	}
 	start := at("2026-05-04 10:00:00")
-	n := newScheduleFixture(t, start, specs...)
+	f := newScheduleFixture(t, start, specs...)
 	now := start
 	old := NewCalendar() // belongs to a deposed leader that has not noticed yet
 	for range 100 {
@@ -80,15 +80,15 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 		for range 1 + rng.IntN(6) {
 			now = now.Add(time.Duration(rng.IntN(20*60)) * time.Second)
 			for _, c := range []*Calendar{old, calendar} {
-				seen := n.past[len(n.past)-1-rng.IntN(min(len(n.past), 5))]
+				seen := f.past[len(f.past)-1-rng.IntN(min(len(f.past), 5))]
 				commands, _ := Decide(seen, Observations{}, c, now.Add(-time.Duration(rng.IntN(3))*time.Second))
-				n.apply(now, commands...)
+				f.apply(now, commands...)
 			}
 		}
 		old = calendar
 	}
-	commands, next := Decide(n.state, Observations{}, old, now)
-	n.apply(now, commands...)
+	commands, next := Decide(f.state, Observations{}, old, now)
+	f.apply(now, commands...)
 	if next.IsZero() && len(commands) == 0 {
 		t.Error("no further due time")
 	}
@@ -104,16 +104,16 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 		t.Fatalf("only %d runs were due", len(want))
 	}
 	for run := range want {
-		if n.fired[run] != 1 {
-			t.Errorf("%s was started %d times", run, n.fired[run])
+		if f.fired[run] != 1 {
+			t.Errorf("%s was started %d times", run, f.fired[run])
 		}
 	}
-	for run := range n.fired {
+	for run := range f.fired {
 		if !want[run] {
 			t.Errorf("%s was started but was not due", run)
 		}
 	}
-	if builds := n.state.BuildCount() - 1; builds != len(want) {
+	if builds := f.state.BuildCount() - 1; builds != len(want) {
 		t.Errorf("got %d builds for %d runs", builds, len(want))
 	}
 }
@@ -138,24 +138,24 @@ func isDueNaive(t *testing.T, s *pipeline.Schedule, minute time.Time) bool {
 // year.
 func TestSchedulesAfterLongOutage(t *testing.T) {
 	start := at("2025-03-01 00:00:00")
-	n := newScheduleFixture(t, start,
+	f := newScheduleFixture(t, start,
 		pipeline.Schedule{Cron: "* * * * *", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "0 0 1 5 *", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "no cron", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "1 * * * *", Timezone: "Nowhere/Atall", Branch: "main"})
 	now := at("2026-06-01 12:00:30")
-	commands, _ := Decide(n.state, Observations{}, NewCalendar(), now)
-	n.apply(now, commands...)
-	if n.fired[runName("0 0 1 5 *", at("2026-05-01 00:00:00"))] != 1 {
+	commands, _ := Decide(f.state, Observations{}, NewCalendar(), now)
+	f.apply(now, commands...)
+	if f.fired[runName("0 0 1 5 *", at("2026-05-01 00:00:00"))] != 1 {
 		t.Error("the newer of two missed yearly runs was not started")
 	}
-	if n.fired[runName("* * * * *", at("2026-06-01 11:00:00"))] != 1 || n.fired[runName("* * * * *", at("2026-06-01 12:00:00"))] != 1 {
+	if f.fired[runName("* * * * *", at("2026-06-01 11:00:00"))] != 1 || f.fired[runName("* * * * *", at("2026-06-01 12:00:00"))] != 1 {
 		t.Error("the runs at both ends of the last hour were not started")
 	}
-	if len(n.fired) != 62 {
-		t.Errorf("%d builds were started, want 62", len(n.fired))
+	if len(f.fired) != 62 {
+		t.Errorf("%d builds were started, want 62", len(f.fired))
 	}
-	if commands, next := Decide(n.state, Observations{}, NewCalendar(), now); len(commands) > 0 || !next.Equal(at("2026-06-01 12:01:00")) {
+	if commands, next := Decide(f.state, Observations{}, NewCalendar(), now); len(commands) > 0 || !next.Equal(at("2026-06-01 12:01:00")) {
 		t.Errorf("a second round returned %d commands and the next due time %s", len(commands), next)
 	}
 }

@@ -47,7 +47,7 @@
 // # Invariants
 //
 //   - A request is built once: AddBuild with a known key returns the existing build. The
-//     exception is a push that returns a ref to an earlier commit (apply_order.go).
+//     exception is a push that returns a ref to an earlier commit (apply_push_order.go).
 //   - A push that arrives after a newer one runs no job, and the head of a ref gets a verdict.
 //   - Only reports with the current attempt's token are applied. A duplicate changes
 //     nothing, and any other report is rejected with ErrStale.

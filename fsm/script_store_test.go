@@ -42,7 +42,9 @@ func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt line
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: "somebody"}}
 	case "delete": // delete REPO BRANCH: a webhook reports the deletion of a branch
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: ByWebhook}}
-	case "see": // see REPO [url=U] [done=1] [pending=1] +REF=SHA (new), REF=OLD/SHA (moved), -REF=OLD (deleted); REF is a branch or tags/T
+	case "see":
+		// see REPO [url=U] [done=1] UPDATE…: records a poll of the remote. An update is +REF=SHA (new), REF=OLD/SHA
+		// (moved) or -REF=OLD (deleted). REF is a branch or tags/T.
 		c := &UpdateRefs{Repo: arg(1), CloneURL: opt.get("url", "git://"+arg(1)), Done: opt["done"] != ""}
 		for _, field := range f[2:] {
 			if name, value, ok := strings.Cut(field, "="); ok && !slices.Contains([]string{"url", "done", "pending"}, name) {
@@ -74,7 +76,8 @@ func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt line
 		return Command{UseCache: &UseCache{Repo: arg(1), Scope: arg(2), Key: arg(3)}}
 	case "drop": // drop REPO SCOPE KEY DIGEST: deletes a cache
 		return Command{DropCache: &DropCache{Repo: arg(1), Scope: arg(2), Key: arg(3), Digest: arg(4)}}
-	case "rehome": // rehome log JOB N DIGEST HOLDER,… | rehome cache REPO SCOPE KEY DIGEST HOLDER,…
+	case "rehome":
+		// rehome KIND JOB N DIGEST HOLDER,… or rehome cache REPO SCOPE KEY DIGEST HOLDER,…: sets a blob's holders
 		ref, rest := BlobRef{Kind: BlobKind(arg(1))}, f[len(f)-2:]
 		if ref.Kind == BlobCache {
 			ref.Repo, ref.Scope, ref.Key = arg(2), arg(3), arg(4)
@@ -149,7 +152,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			}
 			return b.String()
 		}, true
-	case "blobs":
+	case "blobs": // prints all referenced blobs and their holders
 		return func() string {
 			var b strings.Builder
 			for ref, blob := range env.state.Blobs() {
@@ -158,7 +161,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			}
 			return b.String()
 		}, true
-	case "heads":
+	case "heads": // prints the remotes and their heads
 		return func() string {
 			var b strings.Builder
 			for r := range env.state.Remotes() {
@@ -169,7 +172,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			}
 			return b.String()
 		}, true
-	case "schedules":
+	case "schedules": // prints the schedules
 		return func() string {
 			var b strings.Builder
 			for s := range env.state.Schedules() {
@@ -192,7 +195,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			}
 			return fmt.Sprintf("build %d: %s %s %s inputs %v%s\n", b.ID, b.Commit.Event, b.Commit.SHA, b.Commit.Ref, b.Inputs, text)
 		}, true
-	case "grants":
+	case "grants": // prints the API tokens
 		return func() string {
 			var b strings.Builder
 			for token := range env.state.APITokens() {
@@ -202,7 +205,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 		}, true
 	case "timeline": // timeline BUILD: prints a build's timeline
 		return func() string { return env.timeline(f[1]) }, true
-	case "audit":
+	case "audit": // prints the audit log, newest first
 		return func() string {
 			var b strings.Builder
 			for event := range env.state.AuditEvents(0) {
@@ -235,7 +238,7 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			taken := env.state.Slots(f[1])
 			return fmt.Sprintf("%v hold group %s\n", taken.Holders, f[1])
 		}, true
-	case "notices":
+	case "notices": // prints the notification targets and their pending notifications
 		return env.notifications, true
 	}
 	return nil, false

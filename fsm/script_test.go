@@ -105,9 +105,9 @@ func (env *scriptEnv) directive(f []string) (func() string, bool) {
 		d, err := time.ParseDuration(f[1])
 		env.check(err)
 		return func() string { env.at = env.at.Add(d); return "" }, true
-	case "show":
+	case "show": // prints all builds, jobs and nodes
 		return func() string { return env.show() }, true
-	case "outbox":
+	case "outbox": // prints the pending transitions
 		return func() string {
 			var b strings.Builder
 			for e := range env.state.Outbox(0) {
@@ -121,7 +121,7 @@ func (env *scriptEnv) directive(f []string) (func() string, bool) {
 		}, true
 	case "again": // applies the last entry again, which must change nothing
 		return func() string { return env.apply(env.last) }, true
-	case "snapshot":
+	case "snapshot": // writes a snapshot and continues with the restored state
 		return env.snapshot, true
 	}
 	return env.storeDirective(f)
@@ -340,17 +340,17 @@ func (env *scriptEnv) command(f []string) Command {
 		return Command{CancelBuild: &CancelBuild{Build: BuildID(id), By: "somebody"}}
 	case "drain", "resume": // drain NODE [for=D]: drains a node, with a deadline in D; resume NODE: ends the drain
 		return env.drain(NodeID(arg(1)), f[0] == "drain", opt["for"])
-	case "remove":
+	case "remove": // remove NODE: deletes a node
 		return Command{RemoveNode: &RemoveNode{Node: NodeID(arg(1))}}
-	case "sinks":
+	case "sinks": // sinks on|off: enables or disables the outbox
 		return Command{SetSinks: &SetSinks{Events: arg(1) == "on"}}
-	case "ack":
+	case "ack": // ack seq=N: acknowledges the transitions up to N
 		return Command{AckEvents: &AckEvents{Seq: opt.num(env, "seq", 0)}}
-	case "epoch":
+	case "epoch": // epoch to=N: raises the epoch
 		return Command{RaiseEpoch: &RaiseEpoch{Epoch: opt.num(env, "to", 0)}}
 	case "raise": // raise [to=VERSION]: raises the state version, by default to the current one
 		return Command{RaiseVersion: &RaiseVersion{Version: uint(opt.num(env, "to", StateVersion))}}
-	case "empty":
+	case "empty": // a command with no operation set
 		return Command{}
 	}
 	return env.extendedCommand(f, arg, opt)

@@ -13,5 +13,5 @@
 //
 // Invariant: Apply accepts every command that Plan proposes, if it is applied to the state that Plan was given.
 //
-// Start reading at Plan (plan.go), then Decide and Dispatcher (dispatch.go), and Leases (lease.go).
+// Start reading at Plan (placement.go), then Decide and Dispatcher (dispatch.go), and Leases (lease.go).
 package sched

@@ -144,8 +144,10 @@ func (env *scriptEnv) line(f []string) string {
 		// build. once=1 sets on_node_loss: fail.
 		env.jobs(f[1], strings.Split(f[2], ","), opt)
 	case "finish", "lose", "start", "fail":
+		// finish JOB: the current attempt passes; lose JOB: it is lost; start JOB: it starts; fail JOB: its image
+		// pull fails
 		env.applyAttemptCommand(f[0], f[1])
-	case "pass":
+	case "pass": // pass D: advances the time
 		d, err := time.ParseDuration(f[1])
 		env.check(err)
 		env.now = env.now.Add(d)
@@ -157,14 +159,14 @@ func (env *scriptEnv) line(f []string) string {
 		return env.decide()
 	case "plan": // runs one round of Plan and applies its placements
 		return env.plan()
-	case "lost":
+	case "lost": // prints the attempts whose lease has expired and declares them lost
 		var out strings.Builder
 		for _, l := range env.leases.Lost(env.state, env.now) {
 			fmt.Fprintf(&out, "%s lost: %s\n", l.Ref, l.Message)
 			env.apply(fsm.Command{LoseAttempt: &l})
 		}
 		return out.String()
-	case "next":
+	case "next": // prints the time until the next lease deadline
 		return fmt.Sprintf("next in %s\n", env.leases.Next(env.now).Sub(env.now))
 	case "leader": // leader [told=D]: elects a new leader, whose last SilenceReport is D old
 		var report SilenceReport
@@ -176,7 +178,7 @@ func (env *scriptEnv) line(f []string) string {
 		env.leases = NewLeases(env.state, 6*time.Second, 15*time.Second, env.now)
 		env.leases.Inherit(report, env.now)
 		env.calendar, env.timeouts, env.evictions = NewCalendar(), NewTimeoutTracker(), NewEvictions()
-	case "why":
+	case "why": // why JOB: prints the reasons why the job is not starting
 		return env.why(f[1])
 	default:
 		env.t.Fatalf("unknown line %q", f)

@@ -16,6 +16,6 @@
 // Invariant: a Run depends only on its Options. No code iterates over a map where order matters, and none reads a
 // real clock.
 //
-// Start reading at Run (world.go). The invariants are in check.go and end.go, the planted bugs in bugs.go, and the
+// Start reading at Run (world.go). The invariants are in check*.go, the planted bugs in bugs.go, and the
 // events that scripts can use in events.go.
 package sim

@@ -23,7 +23,7 @@ func (w *world) chooseVersion() {
 	})
 }
 
-// raiseVersion proposes the highest state version that all nodes support, and retries until it is applied.
+// raiseVersion proposes the highest state version that all nodes support. It retries on failure.
 func (t *term) raiseVersion() {
 	if t.closed || t.m.voter.state.Version() >= t.m.w.version {
 		return

@@ -73,20 +73,20 @@ func TestRoles(t *testing.T) {
 				continue // streams never end, and the other two stop the node
 			}
 			for role, auth := range roles {
-				a := n.CallWithoutToken(strings.ToUpper(method), fillPath(path), "", auth...)
+				resp := n.CallWithoutToken(strings.ToUpper(method), fillPath(path), "", auth...)
 				allowed := strings.Contains(op.Role, string(role)) || op.Role == "no token"
-				if denied := a.Status == 403 || a.Status == 401; denied == allowed {
-					t.Errorf("%s %s as %s: status %d, but x-role is %s", method, path, role, a.Status, op.Role)
-				} else if denied && !strings.Contains(a.Body, "this requires the role") {
-					t.Errorf("%s %s as %s: %s", method, path, role, a.Body)
+				if denied := resp.Status == 403 || resp.Status == 401; denied == allowed {
+					t.Errorf("%s %s as %s: status %d, but x-role is %s", method, path, role, resp.Status, op.Role)
+				} else if denied && !strings.Contains(resp.Body, "this requires the role") {
+					t.Errorf("%s %s as %s: %s", method, path, role, resp.Body)
 				}
 				requests++
 			}
 		}
 	}
 	for role, auth := range roles {
-		if a := n.CallWithoutToken("GET", "/debug/pprof/heap", "", auth...); a.Status == 200 != (role == fsm.RoleAdmin) {
-			t.Errorf("heap profile as %s: status %d", role, a.Status)
+		if resp := n.CallWithoutToken("GET", "/debug/pprof/heap", "", auth...); resp.Status == 200 != (role == fsm.RoleAdmin) {
+			t.Errorf("heap profile as %s: status %d", role, resp.Status)
 		}
 	}
 	if requests < 100 {
@@ -98,7 +98,7 @@ func TestRoles(t *testing.T) {
 // job ID, and writes to them must fail.
 func TestScope(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
-	mine, theirs := addPlannedBuild(w, "acme/api"), addPlannedBuild(w, "other/secret")
+	inScope, outOfScope := addPlannedBuild(w, "acme/api"), addPlannedBuild(w, "other/secret")
 	w.Must(fsm.Command{
 		SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "other/secret", Name: "HIDDEN_NAME", Sealed: []byte("x")}},
 	})
@@ -107,24 +107,24 @@ func TestScope(t *testing.T) {
 		for _, path := range []string{
 			"/api/v1/builds", "/api/v1/jobs", "/api/v1/secrets", "/api/v1/schedules", "/", "/cc.xml",
 		} {
-			if a := n.CallWithoutToken("GET", path, "", auth...).Want(200); strings.Contains(a.Body, "other") ||
-				strings.Contains(a.Body, "HIDDEN") {
-				t.Errorf("%s leaks another repository: %s", path, a.Body)
+			if resp := n.CallWithoutToken("GET", path, "", auth...).Want(200); strings.Contains(resp.Body, "other") ||
+				strings.Contains(resp.Body, "HIDDEN") {
+				t.Errorf("%s leaks another repository: %s", path, resp.Body)
 			}
 		}
 		for _, path := range []string{
 			"/api/v1/builds/@", "/api/v1/builds/@/timeline", "/api/v1/builds/@/tests", "/api/v1/builds/@/events",
 			"/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/api/v1/jobs/@.1/why", "/builds/@", "/jobs/@.1/log",
 		} {
-			n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(theirs), 1), "", auth...).Want(404)
+			n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(outOfScope), 1), "", auth...).Want(404)
 			if strings.Contains(path, "/builds/@") && !strings.HasSuffix(path, "events") {
-				n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(mine), 1), "", auth...).Want(200)
+				n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(inScope), 1), "", auth...).Want(200)
 			}
 		}
 	}
 	n := w.Nodes["a"]
-	n.CallWithoutToken("POST", "/api/v1/builds/"+itoa(theirs)+"/cancel", "", auth...).Want(404)
-	n.CallWithoutToken("POST", "/api/v1/builds/"+itoa(theirs)+"/retry", "", auth...).Want(404)
+	n.CallWithoutToken("POST", "/api/v1/builds/"+itoa(outOfScope)+"/cancel", "", auth...).Want(404)
+	n.CallWithoutToken("POST", "/api/v1/builds/"+itoa(outOfScope)+"/retry", "", auth...).Want(404)
 	body := `{"repo": "other/secret", "clone_url": "https://example.org/x", "sha": "` + sha + `"}`
 	n.CallWithoutToken("POST", "/api/v1/builds", body, auth...).WantProblem(403, api.CodeForbidden)
 	for url, status := range map[string]int{
@@ -158,10 +158,10 @@ func TestPublicRead(t *testing.T) {
 		"/", "/builds/@", "/jobs/@.1/log", "/api/v1/builds", "/api/v1/builds/@", "/api/v1/builds/@/timeline",
 		"/api/v1/jobs", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/badges/oss/tool.svg", "/cc.xml",
 	} {
-		a := n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(public), 1), "", "Accept", "text/html").Want(200)
+		resp := n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(public), 1), "", "Accept", "text/html").Want(200)
 		for _, secret := range []string{"acme", "127.0.0.1", "api_addr"} {
-			if strings.Contains(a.Body, secret) {
-				t.Errorf("%s leaks %s to anonymous callers: %s", path, secret, a.Body)
+			if strings.Contains(resp.Body, secret) {
+				t.Errorf("%s leaks %s to anonymous callers: %s", path, secret, resp.Body)
 			}
 		}
 	}
@@ -204,8 +204,8 @@ func TestPublicReadWithARevokedSession(t *testing.T) {
 	n := w.Nodes["a"]
 	public, hidden := addPlannedBuild(w, "oss/tool"), addPlannedBuild(w, "acme/api")
 	_, secret, _ := strings.Cut(token(w, "ci", fsm.RoleReader)[1], " ")
-	in := n.PostForm("", "/login", url.Values{"token": {secret}}, "Sec-Fetch-Site", "same-origin").Want(303)
-	cookie, _, _ := strings.Cut(in.Header.Get("Set-Cookie"), ";")
+	resp := n.PostForm("", "/login", url.Values{"token": {secret}}, "Sec-Fetch-Site", "same-origin").Want(303)
+	cookie, _, _ := strings.Cut(resp.Header.Get("Set-Cookie"), ";")
 	n.CallWithoutToken("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(200)
 	n.Call("DELETE", "/api/v1/tokens/ci", "").Want(204)
 	n.CallWithoutToken("GET", "/builds/"+itoa(public), "", "Cookie", cookie).Want(200)
@@ -236,9 +236,9 @@ func TestTokenLifecycle(t *testing.T) {
 	} {
 		n.Call("POST", "/api/v1/tokens", wrong).WantProblem(422, api.CodeInvalid)
 	}
-	if a := n.Call("GET", "/api/v1/tokens", "").Want(200); strings.Contains(a.Body, created.Secret) ||
-		!strings.Contains(a.Body, created.ID) {
-		t.Errorf("token list must have the ID but not the secret: %s", a.Body)
+	if resp := n.Call("GET", "/api/v1/tokens", "").Want(200); strings.Contains(resp.Body, created.Secret) ||
+		!strings.Contains(resp.Body, created.ID) {
+		t.Errorf("token list must have the ID but not the secret: %s", resp.Body)
 	}
 	auth := []string{"Authorization", "Bearer " + created.Secret}
 	for _, id := range []fsm.NodeID{"a", "b", "c"} {
@@ -267,8 +267,8 @@ func TestSignInIsRateLimited(t *testing.T) {
 	for range 10 {
 		guess("nwa_guess").Want(403)
 	}
-	if a := guess(n.Auth.Token()); a.Status != 429 || a.Header.Get("Retry-After") == "" {
-		t.Errorf("after ten failures: status %d, header %v; want 429 with Retry-After", a.Status, a.Header)
+	if resp := guess(n.Auth.Token()); resp.Status != 429 || resp.Header.Get("Retry-After") == "" {
+		t.Errorf("after ten failures: status %d, header %v; want 429 with Retry-After", resp.Status, resp.Header)
 	}
 	n.CallWithoutToken("GET", "/", "", "Cookie", cookie).Want(200)
 }
@@ -280,11 +280,11 @@ func TestRateLimit(t *testing.T) {
 	one, other := token(w, "one", fsm.RoleReader), token(w, "other", fsm.RoleReader)
 	denied := 0
 	for range 50 {
-		if a := n.CallWithoutToken("GET", "/api/v1/leader", "", one...); a.Status == 429 {
+		if resp := n.CallWithoutToken("GET", "/api/v1/leader", "", one...); resp.Status == 429 {
 			denied++
-			a.WantProblem(429, api.CodeTooMany)
-			if a.Header.Get("Retry-After") != "1" {
-				t.Errorf("Retry-After: %s", a.Header.Get("Retry-After"))
+			resp.WantProblem(429, api.CodeTooMany)
+			if resp.Header.Get("Retry-After") != "1" {
+				t.Errorf("Retry-After: %s", resp.Header.Get("Retry-After"))
 			}
 		}
 	}

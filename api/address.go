@@ -49,9 +49,9 @@ func isLoopback(address string) bool {
 type OriginInput struct{ origin string }
 
 // Resolve implements huma.Resolver.
-func (a *OriginInput) Resolve(ctx huma.Context) []error {
+func (in *OriginInput) Resolve(ctx huma.Context) []error {
 	r, _ := humago.Unwrap(ctx)
-	a.origin = Origin(r)
+	in.origin = Origin(r)
 	return nil
 }
 

@@ -101,11 +101,11 @@ func (a *authenticator) authorize(r *http.Request, need access.Requirement) (acc
 	if caller.Open = nil; need.Role == "" { // a token never hides public repositories
 		caller.Open = a.publicRead
 	}
-	if why := need.DenialReason(caller); why != "" {
+	if reason := need.DenialReason(caller); reason != "" {
 		if !caller.Authenticated() {
-			return caller, problem(http.StatusUnauthorized, CodeUnauthorized, "%s", why)
+			return caller, problem(http.StatusUnauthorized, CodeUnauthorized, "%s", reason)
 		}
-		return caller, problem(http.StatusForbidden, CodeForbidden, "%s", why)
+		return caller, problem(http.StatusForbidden, CodeForbidden, "%s", reason)
 	}
 	if r.Context().Value(fromPageKey) != nil || r.Context().Value(fromNodeKey) != nil {
 		return caller, nil // the original request was already counted

@@ -44,10 +44,10 @@ func (o operation) has(param, in string) bool {
 
 func readDocument(t *testing.T, n *apitest.Node) document {
 	t.Helper()
-	a := n.Call("GET", "/api/v1/openapi.json", "").Want(200)
+	resp := n.Call("GET", "/api/v1/openapi.json", "").Want(200)
 	var d document
-	a.Decode(&d)
-	a.Decode(&d.raw)
+	resp.Decode(&d)
+	resp.Decode(&d.raw)
 	return d
 }
 
@@ -144,11 +144,11 @@ func TestSignInByToken(t *testing.T) {
 			append([]string{"Content-Type", "application/x-www-form-urlencoded"}, headers...)...)
 	}
 	for _, wrong := range []string{"", "nwa_", n.Auth.Token() + "x", strings.Repeat("x", 8<<10)} {
-		if a := form(wrong).Want(403); a.Header.Get("Set-Cookie") != "" {
+		if resp := form(wrong).Want(403); resp.Header.Get("Set-Cookie") != "" {
 			t.Errorf("token of %d bytes signed in", len(wrong))
 		}
 	}
-	if a := form(n.Auth.Token(), "Sec-Fetch-Site", "cross-site").Want(403); a.Header.Get("Set-Cookie") != "" {
+	if resp := form(n.Auth.Token(), "Sec-Fetch-Site", "cross-site").Want(403); resp.Header.Get("Set-Cookie") != "" {
 		t.Error("a cross-site form signed in")
 	}
 	cookie, _, _ := strings.Cut(form(n.Auth.Token(), "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Set-Cookie"), ";")
@@ -165,8 +165,8 @@ func TestSignInRedirectsBack(t *testing.T) {
 		"https:evil.example": "/", "/" + strings.Repeat("x", 4<<10): "/",
 	} {
 		form := url.Values{"token": {n.Auth.Token()}, "back": {back}}.Encode()
-		a := n.CallWithoutToken("POST", "/login", form, "Content-Type", "application/x-www-form-urlencoded").Want(303)
-		if got := a.Header.Get("Location"); got != want {
+		resp := n.CallWithoutToken("POST", "/login", form, "Content-Type", "application/x-www-form-urlencoded").Want(303)
+		if got := resp.Header.Get("Location"); got != want {
 			t.Errorf("back=%q redirects to %q, want %q", back, got, want)
 		}
 	}
@@ -181,15 +181,15 @@ func TestSignInBehindAProxy(t *testing.T) {
 			}
 		}, "a")
 		n := w.Nodes["a"]
-		from := func(hops, token string) *apitest.Response {
+		signIn := func(hops, token string) *apitest.Response {
 			return n.CallWithoutToken("POST", "/login", url.Values{"token": {token}}.Encode(),
 				"Content-Type", "application/x-www-form-urlencoded", "X-Forwarded-For", hops, "X-Forwarded-Proto", "https")
 		}
 		for i := range 10 { // the client can forge only the entries before those of the proxies
-			from("198.51.100."+strconv.Itoa(i)+", 203.0.113.7, 10.0.0.1", "nwa_wrong").Want(403)
+			signIn("198.51.100."+strconv.Itoa(i)+", 203.0.113.7, 10.0.0.1", "nwa_wrong").Want(403)
 		}
-		from("203.0.113.7, 10.0.0.1", n.Auth.Token()).Want(429)
-		other := from("203.0.113.8, 10.0.0.1", n.Auth.Token())
+		signIn("203.0.113.7, 10.0.0.1", n.Auth.Token()).Want(429)
+		other := signIn("203.0.113.8, 10.0.0.1", n.Auth.Token())
 		if got := other.Status == 303; got != trusted {
 			t.Errorf("%s proxy: another client got status %d", name, other.Status)
 		}
@@ -230,7 +230,7 @@ func TestSignIn(t *testing.T) {
 			c = 'Q'
 		}
 		forged := cookie[:at] + string(c) + cookie[at+1:]
-		if a := n.CallWithoutToken("GET", "/", "", "Cookie", forged); a.Status == 200 {
+		if resp := n.CallWithoutToken("GET", "/", "", "Cookie", forged); resp.Status == 200 {
 			// The last base64 character has unused bits.
 			if at != len(cookie)-1 {
 				t.Fatalf("cookie with byte %d changed was accepted", i)
@@ -324,15 +324,15 @@ func TestSecurityHeaders(t *testing.T) {
 	for _, path := range []string{
 		"/healthz", "/login", "/assets/x/style.css", "/nothing", "/api/v1/leader", "/api/v1/jobs/1.1/why",
 	} {
-		a := w.Nodes["a"].Call("GET", path, "")
+		resp := w.Nodes["a"].Call("GET", path, "")
 		for _, name := range []string{
 			"X-Content-Type-Options", "Content-Security-Policy", "X-Frame-Options", "Referrer-Policy",
 		} {
-			if len(a.Header[name]) != 1 {
-				t.Errorf("%s: %s is %q", path, name, a.Header[name])
+			if len(resp.Header[name]) != 1 {
+				t.Errorf("%s: %s is %q", path, name, resp.Header[name])
 			}
 		}
-		if csp := a.Header.Get("Content-Security-Policy"); !strings.HasPrefix(csp,
+		if csp := resp.Header.Get("Content-Security-Policy"); !strings.HasPrefix(csp,
 			"default-src 'none'; script-src 'self'; style-src 'self';") || strings.Contains(csp, "unsafe") {
 			t.Errorf("%s: %s", path, csp)
 		}

@@ -74,8 +74,8 @@ func countsForBadge(b *fsm.Build) bool {
 // branchStatuses returns the state of the given branch, or the main branch, of each repository. Builds
 // from "narwhal push" and builds of older commits count only if there are no others.
 func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) map[string]branchStatus {
-	type found struct{ at [2 * numRanks]branchStatus } // by rank; the lower half is for pushed bundles and older commits
-	all := make(map[string]*found)
+	type ranked struct{ at [2 * numRanks]branchStatus } // by rank; the lower half is for pushed bundles and older commits
+	all := make(map[string]*ranked)
 	for b := range s.Builds(0) {
 		c := &b.Commit
 		if !countsForBadge(b) || !wanted(c.Repo) {
@@ -83,14 +83,14 @@ func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) 
 		}
 		f, ok := all[c.Repo]
 		if !ok {
-			f = &found{}
+			f = &ranked{}
 			all[c.Repo] = f
 		}
-		for _, weight := range branchRank(c.Branch(), branch) {
+		for _, rank := range branchRank(c.Branch(), branch) {
 			if c.Bundle == "" && b.RefState != fsm.RefBehind {
-				weight += numRanks
+				rank += numRanks
 			}
-			st := &f.at[weight]
+			st := &f.at[rank]
 			switch {
 			case st.ended != nil:
 			case b.Status.Terminal():
@@ -155,7 +155,7 @@ func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	caller := callerOf(r.Context())
-	found := branchStatuses(stateOf(r.Context()), func(of string) bool { return of == repo && caller.CanSee(of) },
+	found := branchStatuses(stateOf(r.Context()), func(name string) bool { return name == repo && caller.CanSee(name) },
 		r.URL.Query().Get("branch"))
 	text, color := found[repo].badgeText()
 	w.Header().Set("Content-Type", "image/svg+xml")

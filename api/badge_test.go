@@ -56,8 +56,8 @@ func TestFeedsOfPushedBuilds(t *testing.T) {
 		"r/main.svg": "passed", "r/main.svg?branch=main": "passed", "r/trunk.svg": "passed",
 		"r/trunk.svg?branch=main": "failed", "r/local.svg": "failed", "r/local.svg?branch=next": "errored",
 	} {
-		if a := n.Call("GET", "/badges/"+path, "").Want(200); !strings.Contains(a.Body, ">narwhal: "+status+"<") {
-			t.Errorf("%s: want %s, got %s", path, status, a.Body)
+		if resp := n.Call("GET", "/badges/"+path, "").Want(200); !strings.Contains(resp.Body, ">narwhal: "+status+"<") {
+			t.Errorf("%s: want %s, got %s", path, status, resp.Body)
 		}
 	}
 	feed := n.Call("GET", "/cc.xml", "").Want(200).Body
@@ -85,10 +85,10 @@ func TestFeeds(t *testing.T) {
 		"r/master.svg": "errored", "r/other.svg": "canceled", "r/new.svg": "running", "r/none.svg": "unknown",
 		"<x>.svg": "unknown",
 	} {
-		a := n.Call("GET", "/badges/"+strings.NewReplacer("<", "%3C", ">", "%3E").Replace(path), "").Want(200)
-		if xml.Unmarshal([]byte(a.Body), new(struct{ XMLName xml.Name })) != nil ||
-			!strings.Contains(a.Body, ">narwhal: "+status+"<") || a.Header.Get("Content-Type") != "image/svg+xml" {
-			t.Errorf("%s: want %s, got %s", path, status, a.Body)
+		resp := n.Call("GET", "/badges/"+strings.NewReplacer("<", "%3C", ">", "%3E").Replace(path), "").Want(200)
+		if xml.Unmarshal([]byte(resp.Body), new(struct{ XMLName xml.Name })) != nil ||
+			!strings.Contains(resp.Body, ">narwhal: "+status+"<") || resp.Header.Get("Content-Type") != "image/svg+xml" {
+			t.Errorf("%s: want %s, got %s", path, status, resp.Body)
 		}
 	}
 	n.Call("GET", "/badges/r/main", "").Want(404)
@@ -107,8 +107,8 @@ func TestFeeds(t *testing.T) {
 	if got := fmt.Sprint(feed.Project); got != want {
 		t.Errorf("feed %s, want %s", got, want)
 	}
-	if a := n.CallWithoutToken("GET", "/cc.xml", "").Want(401); !strings.HasPrefix(a.Header.Get("WWW-Authenticate"), "Basic ") {
-		t.Errorf("no Basic challenge in the response: %v", a.Header)
+	if resp := n.CallWithoutToken("GET", "/cc.xml", "").Want(401); !strings.HasPrefix(resp.Header.Get("WWW-Authenticate"), "Basic ") {
+		t.Errorf("no Basic challenge in the response: %v", resp.Header)
 	}
 }
 
@@ -147,9 +147,9 @@ func TestBadgeShowsTheHeadOfTheBranch(t *testing.T) {
 			second := push(c.commit, other)
 			w.Assign(job(second, 0), "a")
 			w.Finish(job(second, 0), c.plan)
-			if a := w.Nodes["a"].Call("GET", "/badges/r/a.svg", "").Want(200); !strings.Contains(a.Body,
+			if resp := w.Nodes["a"].Call("GET", "/badges/r/a.svg", "").Want(200); !strings.Contains(resp.Body,
 				">narwhal: "+c.want+"<") {
-				t.Errorf("want %s, got %s", c.want, a.Body)
+				t.Errorf("want %s, got %s", c.want, resp.Body)
 			}
 		})
 	}

@@ -55,7 +55,7 @@ func newReadBarrier(config Config, deps Deps) *readBarrier {
 		backlogApplied: deps.BacklogApplied, voters: deps.Voters, announceCommit: deps.AnnounceCommit,
 		indexTimeout: config.HoldForIndex, peerTimeout: config.AskWithin,
 	}
-	b.prober = &prober{cluster: deps.Cluster, state: deps.State, config: config, ask: b.requestLeaderIndex}
+	b.prober = &prober{cluster: deps.Cluster, state: deps.State, config: config, requestIndex: b.requestLeaderIndex}
 	return b
 }
 

@@ -40,14 +40,14 @@ func bucketMismatch(members []Member) string {
 	if len(byBucket) < 2 {
 		return ""
 	}
-	var paged []string
+	var parts []string
 	for _, id := range slices.Sorted(maps.Keys(byBucket)) {
 		names := strings.Join(slices.Sorted(slices.Values(byBucket[id])), ", ")
 		if id == "" {
-			paged = append(paged, names+" without a bucket")
+			parts = append(parts, names+" without a bucket")
 			continue
 		}
-		paged = append(paged, fmt.Sprintf("%s with %s", names, id))
+		parts = append(parts, fmt.Sprintf("%s with %s", names, id))
 	}
-	return "nodes use different buckets: " + strings.Join(paged, "; ") + "; start all nodes with the same --blob-bucket"
+	return "nodes use different buckets: " + strings.Join(parts, "; ") + "; start all nodes with the same --blob-bucket"
 }

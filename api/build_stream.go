@@ -33,9 +33,9 @@ func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 		if !ok {
 			return // the build was pruned
 		}
-		now := slices.Collect(state.Jobs(id))
-		if b != build || !slices.Equal(now, jobs) { // jobs are immutable, so comparing pointers is enough
-			build, jobs = b, now
+		current := slices.Collect(state.Jobs(id))
+		if b != build || !slices.Equal(current, jobs) { // jobs are immutable, so comparing pointers is enough
+			build, jobs = b, current
 			name := "build"
 			if b.Status.Terminal() {
 				name = "end"
@@ -75,7 +75,7 @@ func newestBuilds(s *fsm.State) map[fsm.BuildID]*fsm.Build {
 // followBuilds sends an event each time one of the newest builds is created or changes. Like followBuild, it can
 // skip intermediate states.
 func (h *streamHandler) followBuilds(w http.ResponseWriter, r *http.Request) {
-	sees := callerOf(r.Context()).CanSee
+	canSee := callerOf(r.Context()).CanSee
 	last := newestBuilds(stateOf(r.Context()))
 	out, ctx := h.startEvents(w, r)
 	defer out.close()
@@ -83,16 +83,16 @@ func (h *streamHandler) followBuilds(w http.ResponseWriter, r *http.Request) {
 	defer pause.Stop()
 	for {
 		state, changed := h.state.Watch()
-		now := newestBuilds(state)
-		for _, id := range slices.Sorted(maps.Keys(now)) {
-			if now[id] == last[id] || !sees(now[id].Commit.Repo) { // builds are immutable
+		current := newestBuilds(state)
+		for _, id := range slices.Sorted(maps.Keys(current)) {
+			if current[id] == last[id] || !canSee(current[id].Commit.Repo) { // builds are immutable
 				continue
 			}
-			if out.event("build", strconv.FormatUint(state.Index(), 10), buildView(now[id])) != nil {
+			if out.event("build", strconv.FormatUint(state.Index(), 10), buildView(current[id])) != nil {
 				return
 			}
 		}
-		last = now
+		last = current
 		select {
 		case <-changed:
 		case <-ctx.Done():

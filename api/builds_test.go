@@ -133,14 +133,14 @@ func TestShowBuildAndJobs(t *testing.T) {
 func TestCreateBuild(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
-	a := n.Call("POST", "/api/v1/builds", newBuild).Want(201)
+	resp := n.Call("POST", "/api/v1/builds", newBuild).Want(201)
 	var b api.Build
-	a.Decode(&b)
+	resp.Decode(&b)
 	if b.ID != 1 || b.Status != fsm.Queued || b.Event != fsm.EventManual || b.Ref != "refs/heads/main" ||
 		b.Message != "by hand" || len(b.Jobs) != 1 {
 		t.Errorf("build %+v", b)
 	}
-	if got, want := a.Header.Get(api.HeaderIndex), fmt.Sprint(w.Index); got != want {
+	if got, want := resp.Header.Get(api.HeaderIndex), fmt.Sprint(w.Index); got != want {
 		t.Errorf("index %q, want %q, the index of the write", got, want)
 	}
 	n.Call("POST", "/api/v1/builds", newBuild).Want(201).Decode(&b)
@@ -158,9 +158,9 @@ func TestCreateBuild(t *testing.T) {
 		"missing field":   `{"repo":"acme/api"}`,
 		"array body":      `[]`,
 	} {
-		if a := n.Call("POST", "/api/v1/builds", body).WantProblem(422, api.CodeInvalid); strings.Contains(a.Body,
+		if resp := n.Call("POST", "/api/v1/builds", body).WantProblem(422, api.CodeInvalid); strings.Contains(resp.Body,
 			"hunter2") {
-			t.Errorf("%s: %s", name, a.Body)
+			t.Errorf("%s: %s", name, resp.Body)
 		}
 	}
 	n.Call("POST", "/api/v1/builds", `{`).WantProblem(400, api.CodeInvalid)
@@ -173,10 +173,10 @@ func TestCreateBuild(t *testing.T) {
 func TestIdempotency(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
-	id := func(a *apitest.Response) fsm.BuildID {
+	id := func(resp *apitest.Response) fsm.BuildID {
 		t.Helper()
 		var b api.Build
-		a.Want(201).Decode(&b)
+		resp.Want(201).Decode(&b)
 		return b.ID
 	}
 	const key = "Idempotency-Key"
@@ -237,8 +237,8 @@ func TestCancelAndRetry(t *testing.T) {
 	w.Assign(job(id, 1), "a")
 	w.Start(job(id, 1))
 	var b api.Build
-	a := n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200)
-	a.Decode(&b)
+	resp := n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200)
+	resp.Decode(&b)
 	if b.CanceledBy == "" || b.Status.Terminal() || b.Jobs[1].CanceledBy == "" {
 		t.Errorf("canceled running build is %+v; it must stay unfinished until its node stops it", b)
 	}

@@ -84,8 +84,8 @@ func (s *Server) MayPush(r *http.Request) bool {
 // Pusher is like MayPush, and also returns the token's name.
 func (s *Server) Pusher(r *http.Request) (name string, ok bool) {
 	need := access.Requirement{Role: fsm.RoleDeveloper}
-	caller, refused := s.authn.identify(r, need)
-	if refused != nil || caller.Session || need.DenialReason(caller) != "" {
+	caller, denied := s.authn.identify(r, need)
+	if denied != nil || caller.Session || need.DenialReason(caller) != "" {
 		return "", false
 	}
 	return caller.Name, true

@@ -50,10 +50,10 @@ func TestClient(t *testing.T) {
 	n := w.Nodes["b"]
 	c := newRecordingClient(t, n.Auth.Token(), n)
 	ctx := t.Context()
-	ok := func(what string, good bool, err error) {
+	ok := func(name string, good bool, err error) {
 		t.Helper()
 		if err != nil || !good {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	key := client.NewKey()

@@ -23,8 +23,8 @@ func hooksPath(f inbox.Filter) string {
 
 func hookPath(id string) string { return nodePrefix + "/hooks/" + id }
 
-func replayPath(id, again string) string {
-	return hookPath(id) + "/replay?" + url.Values{"again": {again}}.Encode()
+func replayPath(id, forceKey string) string {
+	return hookPath(id) + "/replay?" + url.Values{"again": {forceKey}}.Encode()
 }
 
 // storedDelivery is the response when a node requests a delivery from another node.

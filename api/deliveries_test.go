@@ -75,9 +75,9 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 	if len(ids) != 1 || len(l.Missing) != 1 || l.Missing[0].Node != "b" || !strings.Contains(l.Missing[0].Reason, "refused") {
 		t.Errorf("without b: %+v", l)
 	}
-	p := a.Call("GET", "/api/v1/hooks/"+second, "").WantProblem(503, api.CodeNodeUnreachable)
-	if !strings.Contains(p.Body, "host-b") {
-		t.Errorf("the error does not name the node: %s", p.Body)
+	resp := a.Call("GET", "/api/v1/hooks/"+second, "").WantProblem(503, api.CodeNodeUnreachable)
+	if !strings.Contains(resp.Body, "host-b") {
+		t.Errorf("the error does not name the node: %s", resp.Body)
 	}
 }
 

@@ -197,7 +197,7 @@ type Deps struct {
 	Sealer Sealer
 	Auth   *access.Auth
 	// TestWebhook sends one test event to an outgoing webhook, without retries.
-	TestWebhook func(ctx context.Context, l *fsm.NotificationTarget) fsm.DeliveryResult
+	TestWebhook func(ctx context.Context, target *fsm.NotificationTarget) fsm.DeliveryResult
 	// Hooks receives incoming webhooks at /hooks/{forge} and /commit, on every node. It verifies their signatures
 	// itself.
 	Hooks http.Handler

@@ -150,6 +150,6 @@ func (f *forecast) computeEnd(j *fsm.Job) (in time.Duration, ok bool) {
 	if j.Status == fsm.Running {
 		return max(0, duration-f.now.Sub(j.StartedAt)), true
 	}
-	begins, known := f.startsIn(j)
-	return begins + duration, known
+	start, known := f.startsIn(j)
+	return start + duration, known
 }

@@ -19,9 +19,9 @@ func TestEstimates(t *testing.T) {
 		now = now.Add(d)
 		w.Finish(id, fsm.Outcome{Status: fsm.Passed})
 	}
-	before := w.Build("test", "ship:test")
-	run(job(before, 1), 4*time.Minute)
-	run(job(before, 2), time.Minute)
+	earlier := w.Build("test", "ship:test")
+	run(job(earlier, 1), 4*time.Minute)
+	run(job(earlier, 2), time.Minute)
 	id := w.Build("test", "ship:test")
 	want := func(seq uint32, want api.Estimate) {
 		t.Helper()
@@ -52,9 +52,9 @@ func TestEstimatesOfADeepGraph(t *testing.T) {
 		left, right := fmt.Sprintf("l%d", layer), fmt.Sprintf("r%d", layer)
 		jobs, needs = append(jobs, left+needs, right+needs), ":"+left+" "+right
 	}
-	before := w.Build(jobs...)
+	earlier := w.Build(jobs...)
 	for i := range jobs {
-		id := job(before, uint32(i+1))
+		id := job(earlier, uint32(i+1))
 		w.Assign(id, "a")
 		w.Start(id)
 		now = now.Add(time.Minute)

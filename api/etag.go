@@ -76,7 +76,7 @@ type cacheKey struct {
 	request [sha256.Size]byte
 }
 
-func (q cacheKey) short() string { return hex.EncodeToString(q.request[:8]) }
+func (k cacheKey) short() string { return hex.EncodeToString(k.request[:8]) }
 
 func (reg *registrar) cacheKey(r *http.Request) cacheKey {
 	params := r.URL.Query()
@@ -84,9 +84,9 @@ func (reg *registrar) cacheKey(r *http.Request) cacheKey {
 	params.Del("consistent")
 	params.Del("stale")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
-	paged := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version,
+	parts := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version,
 		strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
-	return cacheKey{state.Index(), sha256.Sum256([]byte(strings.Join(paged, "\x00")))}
+	return cacheKey{state.Index(), sha256.Sum256([]byte(strings.Join(parts, "\x00")))}
 }
 
 func shortDigest(body []byte) string {
@@ -142,22 +142,22 @@ type bufferedResponse struct {
 	digest      string // of the body
 }
 
-func (m *bufferedResponse) Header() http.Header         { return m.header }
-func (m *bufferedResponse) WriteHeader(status int)      { m.status = status }
-func (m *bufferedResponse) Write(p []byte) (int, error) { return m.body.Write(p) }
+func (b *bufferedResponse) Header() http.Header         { return b.header }
+func (b *bufferedResponse) WriteHeader(status int)      { b.status = status }
+func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p) }
 
 // send writes the response to w. Only successful responses get the ETag.
-func (m *bufferedResponse) send(w http.ResponseWriter, tag string) {
+func (b *bufferedResponse) send(w http.ResponseWriter, tag string) {
 	h := w.Header()
-	if m.status == http.StatusOK {
+	if b.status == http.StatusOK {
 		h.Set("ETag", tag)
 	} else {
 		h.Set("Cache-Control", "no-store")
 	}
-	h.Set("Content-Type", m.contentType)
-	h.Set("Content-Length", strconv.Itoa(m.body.Len()))
-	w.WriteHeader(m.status)
-	_, _ = w.Write(m.body.Bytes()) // an error means that the client has disconnected
+	h.Set("Content-Type", b.contentType)
+	h.Set("Content-Length", strconv.Itoa(b.body.Len()))
+	w.WriteHeader(b.status)
+	_, _ = w.Write(b.body.Bytes()) // an error means that the client has disconnected
 }
 
 // responseCache holds recent responses, so that many clients that send the same request share one response until the
@@ -173,21 +173,21 @@ const (
 	maxCachedBody      = 128 << 10
 )
 
-func (a *responseCache) get(q cacheKey) (*bufferedResponse, bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	m, ok := a.entries[q]
-	return m, ok
+func (c *responseCache) get(key cacheKey) (*bufferedResponse, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	resp, ok := c.entries[key]
+	return resp, ok
 }
 
-func (a *responseCache) put(q cacheKey, m *bufferedResponse) {
-	if m.status != http.StatusOK || m.body.Len() > maxCachedBody {
+func (c *responseCache) put(key cacheKey, resp *bufferedResponse) {
+	if resp.status != http.StatusOK || resp.body.Len() > maxCachedBody {
 		return
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.entries == nil || len(a.entries) >= maxCachedResponses {
-		a.entries = make(map[cacheKey]*bufferedResponse, maxCachedResponses)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries == nil || len(c.entries) >= maxCachedResponses {
+		c.entries = make(map[cacheKey]*bufferedResponse, maxCachedResponses)
 	}
-	a.entries[q] = m
+	c.entries[key] = resp
 }

@@ -21,9 +21,9 @@ func TestETags(t *testing.T) {
 		if auth == nil {
 			auth = []string{"Authorization", "Bearer " + n.Auth.Token()}
 		}
-		a := w.Nodes[at].CallWithoutToken("GET", path, "", append(auth, "If-None-Match", tag)...).Want(want)
-		if want == 304 && (a.Body != "" || !strings.HasSuffix(tag, a.Header.Get("ETag"))) {
-			t.Errorf("%s: ETag %s, sent %s, body %q", path, a.Header.Get("ETag"), tag, a.Body)
+		resp := w.Nodes[at].CallWithoutToken("GET", path, "", append(auth, "If-None-Match", tag)...).Want(want)
+		if want == 304 && (resp.Body != "" || !strings.HasSuffix(tag, resp.Header.Get("ETag"))) {
+			t.Errorf("%s: ETag %s, sent %s, body %q", path, resp.Header.Get("ETag"), tag, resp.Body)
 		}
 	}
 	check("a", path, tag, 304)
@@ -41,7 +41,7 @@ func TestETags(t *testing.T) {
 	list := n.Call("GET", "/api/v1/builds", "").Want(200).Header.Get("ETag")
 	check("a", "/api/v1/builds", list, 200, token(w, "narrow", fsm.RoleReader, "other/*")...)
 	check("a", "/api/v1/builds?limit=1", list, 200)
-	if a := n.Call("GET", "/api/v1/builds/99", "").Want(404); a.Header.Get("ETag") != "" {
+	if resp := n.Call("GET", "/api/v1/builds/99", "").Want(404); resp.Header.Get("ETag") != "" {
 		t.Error("an error response has an ETag")
 	}
 	addNotificationTargets(w)

@@ -25,12 +25,12 @@ type DeliveryStats struct {
 	Last      *fsm.DeliveryResult `json:"last,omitempty" doc:"Result of the last delivery"`
 }
 
-func deliveryStatsOf(l *fsm.NotificationTarget) DeliveryStats {
-	t := DeliveryStats{By: l.By, At: l.At, Waiting: l.Waiting, Dropped: l.Dropped, Fails: l.Fails, Last: l.Last}
-	if !l.RestUntil.IsZero() {
-		t.RestUntil = &l.RestUntil
+func deliveryStatsOf(target *fsm.NotificationTarget) DeliveryStats {
+	stats := DeliveryStats{By: target.By, At: target.At, Waiting: target.Waiting, Dropped: target.Dropped, Fails: target.Fails, Last: target.Last}
+	if !target.RestUntil.IsZero() {
+		stats.RestUntil = &target.RestUntil
 	}
-	return t
+	return stats
 }
 
 // Forge is a git host that receives commit statuses.
@@ -52,7 +52,7 @@ type NewForge struct {
 type notificationHandler struct {
 	sealer   Sealer
 	proposer *proposer
-	sendTest func(ctx context.Context, l *fsm.NotificationTarget) fsm.DeliveryResult
+	sendTest func(ctx context.Context, target *fsm.NotificationTarget) fsm.DeliveryResult
 	now      func() time.Time
 }
 
@@ -89,9 +89,9 @@ func (h *notificationHandler) listForges(ctx context.Context, in *struct {
 },
 ) (out *forgeList, err error) {
 	var all []Forge
-	for l := range stateOf(ctx).NotificationTargets() {
-		if l.Kind != fsm.KindWebhook {
-			all = append(all, Forge{Address: l.Short(), Kind: l.Kind, URL: l.URL, Told: deliveryStatsOf(l)})
+	for target := range stateOf(ctx).NotificationTargets() {
+		if target.Kind != fsm.KindWebhook {
+			all = append(all, Forge{Address: target.Short(), Kind: target.Kind, URL: target.URL, Told: deliveryStatsOf(target)})
 		}
 	}
 	out = &forgeList{}
@@ -122,31 +122,31 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 				"git.example.com/acme", in.Address)
 	}
 	host, _, _ := strings.Cut(address, "/")
-	l := fsm.NotificationTarget{Name: fsm.ForgeTargetName(address), Kind: cmp.Or(in.Body.Kind, knownForges[host]), By: callerOf(ctx).Name}
-	if l.Kind == "" {
+	target := fsm.NotificationTarget{Name: fsm.ForgeTargetName(address), Kind: cmp.Or(in.Body.Kind, knownForges[host]), By: callerOf(ctx).Name}
+	if target.Kind == "" {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"kind: required for %s: use github, gitlab or gitea", host)
 	}
-	l.URL = "https://" + host + forgePaths[l.Kind]
+	target.URL = "https://" + host + forgePaths[target.Kind]
 	if host == "github.com" {
-		l.URL = "https://api.github.com"
+		target.URL = "https://api.github.com"
 	}
 	if in.Body.URL != "" {
-		l.URL = strings.TrimRight(in.Body.URL, "/")
+		target.URL = strings.TrimRight(in.Body.URL, "/")
 	}
-	return h.setTarget(ctx, l, in.Body.Token)
+	return h.setTarget(ctx, target, in.Body.Token)
 }
 
 // setTarget stores a notification target with its secret. The encrypted secret is bound to the target's URL.
-func (h *notificationHandler) setTarget(ctx context.Context, l fsm.NotificationTarget, secret string) (*indexOutput, error) {
-	if err := checkTargetURL(l.URL); err != nil {
+func (h *notificationHandler) setTarget(ctx context.Context, target fsm.NotificationTarget, secret string) (*indexOutput, error) {
+	if err := checkTargetURL(target.URL); err != nil {
 		return nil, err
 	}
 	var err error
-	if l.Sealed, err = h.sealer.Seal("", l.SealedFor(), secret); err != nil {
+	if target.Sealed, err = h.sealer.Seal("", target.SealedFor(), secret); err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	return h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: l}})
+	return h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: target}})
 }
 
 func checkTargetURL(text string) error {

@@ -32,15 +32,15 @@ func repoHistories(builds iter.Seq[*fsm.Build], keep int) []*repoHistory {
 		if scanned++; scanned > maxHistory {
 			break
 		}
-		p := byRepo[b.Commit.Repo]
-		if p == nil {
-			p = &repoHistory{newest: b}
-			byRepo[b.Commit.Repo] = p
-			all = append(all, p)
+		history := byRepo[b.Commit.Repo]
+		if history == nil {
+			history = &repoHistory{newest: b}
+			byRepo[b.Commit.Repo] = history
+			all = append(all, history)
 		}
-		p.builds++
-		if len(p.ended) < keep && hasVerdict(b) {
-			p.ended = append(p.ended, b)
+		history.builds++
+		if len(history.ended) < keep && hasVerdict(b) {
+			history.ended = append(history.ended, b)
 		}
 	}
 	return all
@@ -77,7 +77,7 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 		in[k].Time, in[k].Times = max(in[k].Time, c.Time), in[k].Times+1
 	}
 	type run struct{ sha, job string }
-	before := make(map[run]fsm.TestReport)
+	previous := make(map[run]fsm.TestReport)
 	for _, b := range builds {
 		for j := range s.Jobs(b.ID) {
 			for i := range j.Attempts {
@@ -91,10 +91,10 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 				r := run{b.Commit.SHA, j.Name}
 				plain := *report
 				plain.Flaky = nil // otherwise the next run would count them again
-				for _, c := range slices.Concat(report.Flaky, junit.Flaky(plain, before[r])) {
+				for _, c := range slices.Concat(report.Flaky, junit.Flaky(plain, previous[r])) {
 					record(flakiest, &c, b.ID)
 				}
-				before[r] = plain
+				previous[r] = plain
 			}
 		}
 	}

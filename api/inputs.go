@@ -123,10 +123,10 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 	}
 	now := h.now()
 	h.cache.mu.Lock()
-	d, ok := h.cache.entries[b.ID]
+	entry, ok := h.cache.entries[b.ID]
 	h.cache.mu.Unlock()
-	if ok && (d.expires.IsZero() || now.Before(d.expires)) {
-		return d.inputs, d.err
+	if ok && (entry.expires.IsZero() || now.Before(entry.expires)) {
+		return entry.inputs, entry.err
 	}
 	ctx, cancel := context.WithTimeout(ctx, inputsTimeout)
 	defer cancel()
@@ -135,12 +135,12 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 		return nil, fmt.Errorf("node %s, which planned the build, is offline", h.peers.nodeName(a.Node))
 	}
 	if a.Node == h.cluster.Self() {
-		d.inputs, d.err = h.readInputs(ctx, b.Commit)
+		entry.inputs, entry.err = h.readInputs(ctx, b.Commit)
 	} else {
-		d.inputs, d.err = h.requestInputs(ctx, a.Node, b.Commit)
+		entry.inputs, entry.err = h.requestInputs(ctx, a.Node, b.Commit)
 	}
-	if d.expires = (time.Time{}); d.err != nil {
-		d.expires, d.err = now.Add(inputsErrorTTL), cachedError{d.err}
+	if entry.expires = (time.Time{}); entry.err != nil {
+		entry.expires, entry.err = now.Add(inputsErrorTTL), cachedError{entry.err}
 	}
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("timed out reading the pipeline file: %w", ctx.Err()) // not cached: another caller may have more time
@@ -150,8 +150,8 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 	if h.cache.entries == nil || len(h.cache.entries) >= maxCachedInputs {
 		h.cache.entries = make(map[fsm.BuildID]cachedInputs)
 	}
-	h.cache.entries[b.ID] = d
-	return d.inputs, d.err
+	h.cache.entries[b.ID] = entry
+	return entry.inputs, entry.err
 }
 
 func (h *inputHandler) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {

@@ -133,9 +133,9 @@ func TestWhy(t *testing.T) {
 		t.Errorf("explanations of one known and one unknown job: %+v", all.Jobs)
 	}
 	scoped := token(w, "narrow", fsm.RoleReader, "other/*")
-	if a := w.Nodes["a"].CallWithoutToken("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body,
+	if resp := w.Nodes["a"].CallWithoutToken("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(resp.Body,
 		"not enough CPU") {
-		t.Errorf("a token without access to the repository got %s", a.Body)
+		t.Errorf("a token without access to the repository got %s", resp.Body)
 	}
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=one", "").WantProblem(422, api.CodeInvalid)
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=1.1"+strings.Repeat(",1.1", api.MaxExplained), "").

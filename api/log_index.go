@@ -48,21 +48,21 @@ type cachedIndex struct {
 func (c *logIndexCache) entry(key logKey) *cachedIndex {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := &cachedIndex{key: key, lock: make(chan struct{}, 1)}
-	if i := slices.IndexFunc(c.entries, func(r *cachedIndex) bool { return r.key == key }); i >= 0 {
-		r = c.entries[i]
+	entry := &cachedIndex{key: key, lock: make(chan struct{}, 1)}
+	if i := slices.IndexFunc(c.entries, func(entry *cachedIndex) bool { return entry.key == key }); i >= 0 {
+		entry = c.entries[i]
 		c.entries = slices.Delete(c.entries, i, i+1)
 	}
-	c.entries = append(c.entries, r)
-	return r
+	c.entries = append(c.entries, entry)
+	return entry
 }
 
 // setSize records the size of r and evicts the least recently used entries that exceed the limit. It always keeps
 // the newest entry.
-func (c *logIndexCache) setSize(r *cachedIndex, size int) {
+func (c *logIndexCache) setSize(entry *cachedIndex, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r.size = size
+	entry.size = size
 	remaining := maxIndexCacheBytes
 	for i := len(c.entries) - 1; i >= 0; i-- {
 		if remaining -= c.entries[i].size; remaining < 0 {
@@ -85,36 +85,36 @@ func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt,
 	if a.Log != nil {
 		key.sealed = a.Log.Digest
 	}
-	r, start := c.entry(key), time.Now()
+	entry, start := c.entry(key), time.Now()
 	select {
-	case r.lock <- struct{}{}:
-		defer func() { <-r.lock }()
+	case entry.lock <- struct{}{}:
+		defer func() { <-entry.lock }()
 	case <-ctx.Done():
 		return &book.Index{}, ctx.Err()
 	}
-	if r.err != nil && r.errAt.After(start) { // a read failed while this caller waited; do not repeat it
-		return r.index.Snapshot(), r.err
+	if entry.err != nil && entry.errAt.After(start) { // a read failed while this caller waited; do not repeat it
+		return entry.index.Snapshot(), entry.err
 	}
-	if r.complete || upTo > 0 && r.index.Lines() >= upTo {
-		return r.index.Snapshot(), nil
+	if entry.complete || upTo > 0 && entry.index.Lines() >= upTo {
+		return entry.index.Snapshot(), nil
 	}
-	var failed error
-	for line, err := range c.reader.lines(ctx, job, a, r.index.Offset(), false) {
+	var readErr error
+	for line, err := range c.reader.lines(ctx, job, a, entry.index.Offset(), false) {
 		if err != nil {
-			failed = err
+			readErr = err
 			break
 		}
-		r.index.Add(line)
+		entry.index.Add(line)
 	}
-	c.setSize(r, r.index.Size())
-	if errors.Is(failed, errNoLog) {
+	c.setSize(entry, entry.index.Size())
+	if errors.Is(readErr, errNoLog) {
 		if a.LogBytes == 0 {
-			return r.index.Snapshot(), nil // the attempt wrote nothing
+			return entry.index.Snapshot(), nil // the attempt wrote nothing
 		}
-		failed = fmt.Errorf("%w%s", failed, c.retention)
+		readErr = fmt.Errorf("%w%s", readErr, c.retention)
 	}
-	r.err, r.errAt = failed, time.Now()
+	entry.err, entry.errAt = readErr, time.Now()
 	// The length of the log is unknown if the attempt's node was lost, so the log may grow until it is sealed.
-	r.complete = failed == nil && a.Status.Terminal() && (a.Log != nil || a.LogBytes > 0 && r.index.Offset() >= a.LogBytes)
-	return r.index.Snapshot(), failed
+	entry.complete = readErr == nil && a.Status.Terminal() && (a.Log != nil || a.LogBytes > 0 && entry.index.Offset() >= a.LogBytes)
+	return entry.index.Snapshot(), readErr
 }

@@ -41,9 +41,9 @@ type logReader struct {
 func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
 	job, a = logOrigin(lr.state.State(), job, a)
 	return func(yield func(joblog.Line, error) bool) {
-		var failed error
+		var finalErr error
 		for _, from := range lr.sources(job, a) {
-			if !follow && from.node == a.Node && errors.Is(failed, errOnlyCopy) {
+			if !follow && from.node == a.Node && errors.Is(finalErr, errOnlyCopy) {
 				break // the attempt's node comes last only if it is offline; do not wait for it
 			}
 			ref := logRef{job, a.N, offset, follow && from.node == a.Node}
@@ -57,22 +57,22 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 					return
 				}
 			}
-			onePage := from.sealed != nil || from.node == a.Node || !follow && a.LogBytes > 0 && offset >= a.LogBytes
-			if err == nil && onePage {
+			complete := from.sealed != nil || from.node == a.Node || !follow && a.LogBytes > 0 && offset >= a.LogBytes
+			if err == nil && complete {
 				return
 			}
 			if err == nil {
 				err = errOnlyCopy
 			}
-			failed = preferredError(failed, err)
+			finalErr = preferredError(finalErr, err)
 			if ctx.Err() != nil {
 				break
 			}
 		}
-		if errors.Is(failed, errOnlyCopy) && !follow && offset >= a.LogBytes {
+		if errors.Is(finalErr, errOnlyCopy) && !follow && offset >= a.LogBytes {
 			return
 		}
-		yield(joblog.Line{}, failed)
+		yield(joblog.Line{}, finalErr)
 	}
 }
 

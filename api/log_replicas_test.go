@@ -53,20 +53,20 @@ func TestLogOfADeadNode(t *testing.T) {
 			down(w.Nodes["b"])
 			const path = "/api/v1/jobs/1.1/logs"
 			for _, at := range []string{"a", "c", "d"} {
-				if a := w.Nodes[fsm.NodeID(at)].Call("GET", path, "").Want(200); a.Body != "one\ntwo\n" {
-					t.Errorf("at %s, from the replica: %q", at, a.Body)
+				if resp := w.Nodes[fsm.NodeID(at)].Call("GET", path, "").Want(200); resp.Body != "one\ntwo\n" {
+					t.Errorf("at %s, from the replica: %q", at, resp.Body)
 				}
 			}
 			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 100})
 			seal(w, id, 1, w.Nodes["b"], w.Nodes["c"])
 			for _, at := range []string{"a", "c", "d"} {
-				if a := w.Nodes[fsm.NodeID(at)].Call("GET", path, "").Want(200); a.Body != "one\ntwo\nthree\n" {
-					t.Errorf("at %s, sealed: %q", at, a.Body)
+				if resp := w.Nodes[fsm.NodeID(at)].Call("GET", path, "").Want(200); resp.Body != "one\ntwo\nthree\n" {
+					t.Errorf("at %s, sealed: %q", at, resp.Body)
 				}
 			}
 			w.Nodes["c"].Down = true // the sealed blob is unavailable, so fall back to the replica
-			if a := w.Nodes["a"].Call("GET", path, "").Want(200); a.Body != "one\ntwo\n" {
-				t.Errorf("without the holder of the sealed log: %q", a.Body)
+			if resp := w.Nodes["a"].Call("GET", path, "").Want(200); resp.Body != "one\ntwo\n" {
+				t.Errorf("without the holder of the sealed log: %q", resp.Body)
 			}
 		})
 	}
@@ -87,8 +87,8 @@ func TestNewestReplicaIsRead(t *testing.T) {
 			}
 		}
 		w.Nodes[newest].Logs.Write(t, id, 1, "one", "two")
-		if a := w.Nodes["a"].Call("GET", fmt.Sprintf("/api/v1/jobs/%d.1/logs", i+1), "").Want(200); a.Body != "one\ntwo\n" {
-			t.Errorf("with the newest replica on %s: %q", newest, a.Body)
+		if resp := w.Nodes["a"].Call("GET", fmt.Sprintf("/api/v1/jobs/%d.1/logs", i+1), "").Want(200); resp.Body != "one\ntwo\n" {
+			t.Errorf("with the newest replica on %s: %q", newest, resp.Body)
 		}
 	}
 }
@@ -99,9 +99,9 @@ func TestMissingLogErrorStatesRetention(t *testing.T) {
 	w.Assign(id, "b")
 	w.Start(id)
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
-	if a := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404,
-		api.CodeNotFound); !strings.Contains(a.Body, "30 days") {
-		t.Errorf("the error does not state the retention: %s", a.Body)
+	if resp := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404,
+		api.CodeNotFound); !strings.Contains(resp.Body, "30 days") {
+		t.Errorf("the error does not state the retention: %s", resp.Body)
 	}
 	if page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200); !strings.Contains(page.Body,
 		"nodes keep logs for 30 days") {
@@ -146,10 +146,10 @@ func TestFollowFailsOverToAReplica(t *testing.T) {
 // A replica can lack the last second of a log. A stream waits for the rest and reports a problem if it does not
 // arrive. A plain read reports the missing part immediately.
 func TestEndOfALogOnADeadNode(t *testing.T) {
-	for name, back := range map[string]bool{"rest arrives": true, "rest never arrives": false} {
+	for name, arrives := range map[string]bool{"rest arrives": true, "rest never arrives": false} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, func(c *api.Config) {
-				if c.HoldForLog = time.Minute; !back {
+				if c.HoldForLog = time.Minute; !arrives {
 					c.HoldForLog = time.Millisecond
 				}
 			}, "a", "b", "c")
@@ -164,15 +164,15 @@ func TestEndOfALogOnADeadNode(t *testing.T) {
 			}
 			w.Nodes["b"].Down = true
 			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: info.Size()})
-			a := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").Want(200)
-			if missing := a.Header.Get(api.HeaderMissing); a.Body != "one\n" ||
+			resp := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").Want(200)
+			if missing := resp.Header.Get(api.HeaderMissing); resp.Body != "one\n" ||
 				!strings.Contains(missing, fmt.Sprintf("the last %d bytes", info.Size()/2)) {
-				t.Errorf("body %q, missing header %q", a.Body, missing)
+				t.Errorf("body %q, missing header %q", resp.Body, missing)
 			}
 			s := w.Nodes["a"].Stream("/api/v1/jobs/1.1/logs/stream")
 			s.WantNext("status 1 passed")
 			s.WantNext("line 1 one")
-			if back {
+			if arrives {
 				w.Nodes["c"].Logs.Write(t, id, 1, "two")
 				s.WantNext("line 1 two")
 			} else {

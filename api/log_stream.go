@@ -46,22 +46,22 @@ type LogLine struct {
 
 // logStream streams the log of a job to one client.
 type logStream struct {
-	h          *streamHandler
+	handler    *streamHandler
 	out        *streamWriter
 	job        fsm.JobID
 	pinned     bool // stream only attempt n
-	n          int  // the attempt being streamed or awaited
+	attempt    int  // the attempt being streamed or awaited
 	offset     int64
 	lastStatus LogStatus // the last status sent
 	encoder    lineEncoder
 }
 
 // resume continues after the last event that the client received. id is ATTEMPT/OFFSET or OFFSET.
-func (f *logStream) resume(id string) error {
+func (s *logStream) resume(id string) error {
 	if id == "" {
 		return nil
 	}
-	n, offset := f.n, id
+	n, offset := s.attempt, id
 	if first, second, ok := strings.Cut(id, "/"); ok {
 		var err error
 		if n, err = strconv.Atoi(first); err != nil || n < 1 {
@@ -73,71 +73,71 @@ func (f *logStream) resume(id string) error {
 	if err != nil || at < 0 {
 		return fmt.Errorf("%q: expected ATTEMPT/OFFSET", id)
 	}
-	if !f.pinned || n == f.n {
-		f.n, f.offset = n, at
+	if !s.pinned || n == s.attempt {
+		s.attempt, s.offset = n, at
 	}
 	return nil
 }
 
 // streamAttempt streams attempt n to its end. It reports whether the stream should continue with the next attempt.
-func (f *logStream) streamAttempt(ctx context.Context) (more bool) {
-	j, ok := f.await(ctx, func(j *fsm.Job) bool {
-		return j.Status.Terminal() || len(j.Attempts) >= f.n && f.current(j).Status != fsm.Assigned
+func (s *logStream) streamAttempt(ctx context.Context) (more bool) {
+	j, ok := s.await(ctx, func(j *fsm.Job) bool {
+		return j.Status.Terminal() || len(j.Attempts) >= s.attempt && s.current(j).Status != fsm.Assigned
 	})
 	if !ok {
 		return false
 	}
-	if len(j.Attempts) < f.n {
-		return f.end(j)
+	if len(j.Attempts) < s.attempt {
+		return s.end(j)
 	}
-	if f.follow(ctx) != nil || ctx.Err() != nil {
+	if s.follow(ctx) != nil || ctx.Err() != nil {
 		return false
 	}
-	j, ok = f.await(ctx, func(j *fsm.Job) bool { return f.current(j).Status.Terminal() })
+	j, ok = s.await(ctx, func(j *fsm.Job) bool { return s.current(j).Status.Terminal() })
 	if !ok {
 		return false
 	}
-	if err := f.sendRemaining(ctx, f.current(j)); err != nil {
+	if err := s.sendRemaining(ctx, s.current(j)); err != nil {
 		return false
 	}
-	if f.pinned || j.Status.Terminal() && len(j.Attempts) == f.n {
-		return f.end(j)
+	if s.pinned || j.Status.Terminal() && len(j.Attempts) == s.attempt {
+		return s.end(j)
 	}
 	return true
 }
 
 // current returns attempt n of j, or the zero Attempt if it does not exist yet.
-func (f *logStream) current(j *fsm.Job) fsm.Attempt {
-	if len(j.Attempts) < f.n {
+func (s *logStream) current(j *fsm.Job) fsm.Attempt {
+	if len(j.Attempts) < s.attempt {
 		return fsm.Attempt{}
 	}
-	return j.Attempts[f.n-1]
+	return j.Attempts[s.attempt-1]
 }
 
 // follow sends new lines until the attempt ends.
-func (f *logStream) follow(ctx context.Context) error {
+func (s *logStream) follow(ctx context.Context) error {
 	running, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer cancel()
 	watch.Go(func() {
 		defer cancel()
-		f.h.awaitJob(running, f.job, func(j *fsm.Job) bool { return f.current(j).Status.Terminal() })
+		s.handler.awaitJob(running, s.job, func(j *fsm.Job) bool { return s.current(j).Status.Terminal() })
 	})
-	j, ok := f.h.state.State().Job(f.job)
+	j, ok := s.handler.state.State().Job(s.job)
 	if !ok {
 		return nil
 	}
 	reported := false
 	for running.Err() == nil {
-		err := f.sendAndTail(running, f.current(j))
+		err := s.sendAndTail(running, s.current(j))
 		var p *Problem
 		switch {
 		case err == nil || running.Err() != nil:
 			return nil // the attempt ended on its node; the state will show that soon
 		case errors.As(err, &p) && !reported:
 			reported = true
-			if err := f.out.event("problem", "", p); err != nil {
+			if err := s.out.event("problem", "", p); err != nil {
 				return err
 			}
 		case errors.As(err, &p), errors.Is(err, errNoLog), errors.Is(err, errOnlyCopy):
@@ -151,13 +151,13 @@ func (f *logStream) follow(ctx context.Context) error {
 
 // sendAndTail sends the existing lines, and then new lines from the tail that all local clients of the attempt
 // share. It returns the error of the tail, or nil if the attempt has ended.
-func (f *logStream) sendAndTail(ctx context.Context, a fsm.Attempt) error {
+func (s *logStream) sendAndTail(ctx context.Context, a fsm.Attempt) error {
 	for {
-		if err := f.sendStored(ctx, a); err != nil {
+		if err := s.sendStored(ctx, a); err != nil {
 			return err
 		}
-		from, leave := f.h.tails.join(ctx, a, f.offset, tailKey{f.job, f.n, f.encoder.html}, f.encoder.colours)
-		err := f.sendFromTail(ctx, from)
+		t, leave := s.handler.tails.join(ctx, a, s.offset, tailKey{s.job, s.attempt, s.encoder.html}, s.encoder.colours)
+		err := s.sendFromTail(ctx, t)
 		leave()
 		switch {
 		case errors.Is(err, io.EOF):
@@ -169,9 +169,9 @@ func (f *logStream) sendAndTail(ctx context.Context, a fsm.Attempt) error {
 }
 
 // sendFromTail sends events from a tail until the tail ends or the stream falls behind it.
-func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
+func (s *logStream) sendFromTail(ctx context.Context, t *tail) error {
 	for {
-		events, next, changed, err := from.after(f.offset)
+		events, next, changed, err := t.after(s.offset)
 		if err != nil {
 			return err
 		}
@@ -183,10 +183,10 @@ func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
 				return ctx.Err()
 			}
 		}
-		if err := f.out.send(events); err != nil {
+		if err := s.out.send(events); err != nil {
 			return err
 		}
-		f.offset = next
+		s.offset = next
 		if !backoff.Sleep(ctx, batchDelay) {
 			return ctx.Err()
 		}
@@ -194,61 +194,61 @@ func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
 }
 
 // sendStored sends the existing lines after the stream's offset.
-func (f *logStream) sendStored(ctx context.Context, a fsm.Attempt) error {
-	for line, err := range f.h.reader.lines(ctx, f.job, a, f.offset, false) {
+func (s *logStream) sendStored(ctx context.Context, a fsm.Attempt) error {
+	for line, err := range s.handler.reader.lines(ctx, s.job, a, s.offset, false) {
 		if err != nil {
 			return err
 		}
-		event, err := f.encoder.event(f.n, line)
+		event, err := s.encoder.event(s.attempt, line)
 		if err != nil {
 			return err
 		}
-		if err := f.out.send(event); err != nil {
+		if err := s.out.send(event); err != nil {
 			return err
 		}
-		f.offset = line.Offset
+		s.offset = line.Offset
 	}
 	return nil
 }
 
 // position returns the position of the stream as an event ID.
-func (f *logStream) position() string { return eventID(f.n, f.offset) }
+func (s *logStream) position() string { return eventID(s.attempt, s.offset) }
 
 // sendRemaining sends the unsent lines of a finished attempt. If only an incomplete replica is available, it waits
 // up to logTimeout for the rest.
-func (f *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
-	waiting, cancel := context.WithTimeout(ctx, f.h.logTimeout)
+func (s *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
+	waiting, cancel := context.WithTimeout(ctx, s.handler.logTimeout)
 	defer cancel()
-	err := f.sendStored(ctx, a)
+	err := s.sendStored(ctx, a)
 	for errors.Is(err, errOnlyCopy) && waiting.Err() == nil {
 		backoff.Sleep(waiting, logRetryInterval)
-		if j, ok := f.h.state.State().Job(f.job); ok {
-			a = f.current(j) // the log may be sealed by now
+		if j, ok := s.handler.state.State().Job(s.job); ok {
+			a = s.current(j) // the log may be sealed by now
 		}
-		err = f.sendStored(ctx, a)
+		err = s.sendStored(ctx, a)
 	}
 	var p *Problem
 	switch {
 	case errors.Is(err, errOnlyCopy):
-		return f.out.event("problem", "", f.h.reader.logIncomplete(f.job, a, f.offset))
+		return s.out.event("problem", "", s.handler.reader.logIncomplete(s.job, a, s.offset))
 	case errors.As(err, &p):
-		return f.out.event("problem", "", p)
+		return s.out.event("problem", "", p)
 	case errors.Is(err, errNoLog):
 		if a.LogBytes == 0 {
 			return nil
 		}
-		return f.out.event("problem", "", f.h.reader.logNotFound(f.job, a))
+		return s.out.event("problem", "", s.handler.reader.logNotFound(s.job, a))
 	}
 	return err
 }
 
 // await waits until ready returns true for the job, and sends each status change to the client. It returns false if
 // the client has disconnected or the build was pruned.
-func (f *logStream) await(ctx context.Context, ready func(*fsm.Job) bool) (*fsm.Job, bool) {
-	return f.h.awaitJob(ctx, f.job, func(j *fsm.Job) bool {
-		if now := f.status(j); now != f.lastStatus {
-			f.lastStatus = now
-			if f.out.event("status", f.position(), now) != nil {
+func (s *logStream) await(ctx context.Context, ready func(*fsm.Job) bool) (*fsm.Job, bool) {
+	return s.handler.awaitJob(ctx, s.job, func(j *fsm.Job) bool {
+		if status := s.status(j); status != s.lastStatus {
+			s.lastStatus = status
+			if s.out.event("status", s.position(), status) != nil {
 				return true // the next write also fails and ends the stream
 			}
 		}
@@ -256,18 +256,18 @@ func (f *logStream) await(ctx context.Context, ready func(*fsm.Job) bool) (*fsm.
 	})
 }
 
-func (f *logStream) status(j *fsm.Job) LogStatus {
-	if a := f.current(j); a.N > 0 {
+func (s *logStream) status(j *fsm.Job) LogStatus {
+	if a := s.current(j); a.N > 0 {
 		return LogStatus{Status: a.Status, Cause: a.Cause, Reason: a.Message, Attempt: a.N, Node: a.Node}
 	}
 	return LogStatus{Status: j.Status, Cause: j.Cause, Reason: j.Message}
 }
 
-func (f *logStream) end(j *fsm.Job) (more bool) {
+func (s *logStream) end(j *fsm.Job) (more bool) {
 	v := LogStatus{Status: j.Status, Cause: j.Cause, Reason: j.Message, Attempt: len(j.Attempts)}
-	if f.pinned {
-		v = f.status(j)
+	if s.pinned {
+		v = s.status(j)
 	}
-	_ = f.out.event("end", f.position(), v) // the stream ends either way
+	_ = s.out.event("end", s.position(), v) // the stream ends either way
 	return false
 }

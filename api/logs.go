@@ -181,70 +181,70 @@ type logWriter struct {
 	missing string
 }
 
-func (o *logWriter) line(l joblog.Line) error {
-	o.next = l.Offset
-	if o.ndjson {
-		if err := json.NewEncoder(&o.buf).Encode(l); err != nil {
+func (lw *logWriter) line(l joblog.Line) error {
+	lw.next = l.Offset
+	if lw.ndjson {
+		if err := json.NewEncoder(&lw.buf).Encode(l); err != nil {
 			return err
 		}
 	} else {
-		if o.unfinished {
-			o.buf.WriteByte('\n')
+		if lw.unfinished {
+			lw.buf.WriteByte('\n')
 		}
-		o.buf.WriteString(l.Text)
+		lw.buf.WriteString(l.Text)
 		// The response for the next offset continues a partial line, unless the attempt has ended.
-		if o.unfinished = l.Partial && o.running; !o.unfinished {
-			o.buf.WriteByte('\n')
+		if lw.unfinished = l.Partial && lw.running; !lw.unfinished {
+			lw.buf.WriteByte('\n')
 		}
 	}
-	if o.buf.Len() < maxBufferedLog {
+	if lw.buf.Len() < maxBufferedLog {
 		return nil
 	}
-	if !o.headerSent {
-		o.w.Header().Set("Trailer", HeaderNextOffset+", "+HeaderMissing)
-		o.begin()
+	if !lw.headerSent {
+		lw.w.Header().Set("Trailer", HeaderNextOffset+", "+HeaderMissing)
+		lw.begin()
 	}
-	return o.flush()
+	return lw.flush()
 }
 
-func (o *logWriter) begin() {
+func (lw *logWriter) begin() {
 	contentType := "text/plain; charset=utf-8"
-	if o.ndjson {
+	if lw.ndjson {
 		contentType = "application/x-ndjson"
 	}
-	o.w.Header().Set("Content-Type", contentType)
-	o.w.WriteHeader(http.StatusOK)
-	o.headerSent = true
+	lw.w.Header().Set("Content-Type", contentType)
+	lw.w.WriteHeader(http.StatusOK)
+	lw.headerSent = true
 }
 
-func (o *logWriter) flush() error {
-	_, err := o.w.Write(o.buf.Bytes())
-	o.buf.Reset()
+func (lw *logWriter) flush() error {
+	_, err := lw.w.Write(lw.buf.Bytes())
+	lw.buf.Reset()
 	return err
 }
 
-func (o *logWriter) end() {
-	o.w.Header().Set(HeaderNextOffset, strconv.FormatInt(o.next, 10)) // becomes a trailer if the header was sent
-	if o.missing != "" {
-		o.w.Header().Set(HeaderMissing, o.missing)
+func (lw *logWriter) end() {
+	lw.w.Header().Set(HeaderNextOffset, strconv.FormatInt(lw.next, 10)) // becomes a trailer if the header was sent
+	if lw.missing != "" {
+		lw.w.Header().Set(HeaderMissing, lw.missing)
 	}
-	if !o.headerSent {
-		o.begin()
+	if !lw.headerSent {
+		lw.begin()
 	}
-	_ = o.flush() // an error means that the client has disconnected
+	_ = lw.flush() // an error means that the client has disconnected
 }
 
 // fail responds with a Problem. If part of the log was already sent, it aborts the connection instead, so that the
 // client does not take the truncated log as complete.
-func (o *logWriter) fail(h *logHandler, q logRequest, a fsm.Attempt, err error) {
-	if o.headerSent {
+func (lw *logWriter) fail(h *logHandler, q logRequest, a fsm.Attempt, err error) {
+	if lw.headerSent {
 		panic(http.ErrAbortHandler)
 	}
 	if errors.Is(err, errNoLog) {
-		h.reader.logNotFound(q.job, a).write(o.w)
+		h.reader.logNotFound(q.job, a).write(lw.w)
 		return
 	}
-	h.writeError(o.w, err)
+	h.writeError(lw.w, err)
 }
 
 // sendLog serves this node's copy of a log to another node.

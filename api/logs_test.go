@@ -19,24 +19,24 @@ func TestReadLog(t *testing.T) {
 	id := job(w.Build("test"), 1)
 	const path = "/api/v1/jobs/1.1/logs"
 	for _, n := range w.Nodes { // a job without a log yet has an empty log, not an error
-		if a := n.Call("GET", path, "").Want(200); a.Body != "" || a.Header.Get(api.HeaderNextOffset) != "0" {
-			t.Errorf("before placement: %q %v", a.Body, a.Header)
+		if resp := n.Call("GET", path, "").Want(200); resp.Body != "" || resp.Header.Get(api.HeaderNextOffset) != "0" {
+			t.Errorf("before placement: %q %v", resp.Body, resp.Header)
 		}
 	}
 	w.Assign(id, "b")
 	w.Start(id)
 	for _, n := range w.Nodes {
-		if a := n.Call("GET", path, "").Want(200); a.Body != "" {
-			t.Errorf("before the log file exists: %q", a.Body)
+		if resp := n.Call("GET", path, "").Want(200); resp.Body != "" {
+			t.Errorf("before the log file exists: %q", resp.Body)
 		}
 	}
 	w.Nodes["b"].Logs.Write(t, id, 1, "one", "ünïcode \x1b[31mred", "three")
 	for _, n := range w.Nodes { // the job's node and the others
-		a := n.Call("GET", path, "").Want(200)
-		if a.Body != "one\nünïcode \x1b[31mred\nthree\n" || !strings.HasPrefix(a.Header.Get("Content-Type"), "text/plain") {
-			t.Errorf("at %s: %s %q", n.ID, a.Header.Get("Content-Type"), a.Body)
+		resp := n.Call("GET", path, "").Want(200)
+		if resp.Body != "one\nünïcode \x1b[31mred\nthree\n" || !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/plain") {
+			t.Errorf("at %s: %s %q", n.ID, resp.Header.Get("Content-Type"), resp.Body)
 		}
-		next := a.Header.Get(api.HeaderNextOffset)
+		next := resp.Header.Get(api.HeaderNextOffset)
 		if again := n.Call("GET", path+"?offset="+next, "").Want(200); again.Body != "" ||
 			again.Header.Get(api.HeaderNextOffset) != next {
 			t.Errorf("at %s, from the end: %q", n.ID, again.Body)
@@ -73,20 +73,20 @@ func TestUnavailableLog(t *testing.T) {
 	w.Assign(job(1, 1), "b")
 	w.Start(job(1, 1))
 	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
-	if a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404, api.CodeNotFound); !strings.Contains(a.Body,
+	if resp := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404, api.CodeNotFound); !strings.Contains(resp.Body,
 		"host-b") {
-		t.Errorf("the error does not name the node: %s", a.Body)
+		t.Errorf("the error does not name the node: %s", resp.Body)
 	}
 	w.Assign(job(1, 2), "b")
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 1, By: "t"}})
 	w.Finish(job(1, 2), fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled})
-	if a := n.Call("GET", "/api/v1/jobs/1.2/logs", "").Want(200); a.Body != "" {
-		t.Errorf("attempt without output: got %q", a.Body)
+	if resp := n.Call("GET", "/api/v1/jobs/1.2/logs", "").Want(200); resp.Body != "" {
+		t.Errorf("attempt without output: got %q", resp.Body)
 	}
 	w.Nodes["b"].Down = true
-	if a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(503,
-		api.CodeNodeUnreachable); !strings.Contains(a.Body, "host-b") {
-		t.Errorf("the error does not name the node: %s", a.Body)
+	if resp := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(503,
+		api.CodeNodeUnreachable); !strings.Contains(resp.Body, "host-b") {
+		t.Errorf("the error does not name the node: %s", resp.Body)
 	}
 }
 
@@ -103,13 +103,13 @@ func TestLongLog(t *testing.T) {
 	w.Nodes["b"].Logs.Write(t, id, 1, text...)
 	want := strings.Join(text, "\n") + "\n"
 	for _, n := range w.Nodes {
-		a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").Want(200)
-		if a.Body != want {
-			t.Errorf("at %s: %d bytes, want %d", n.ID, len(a.Body), len(want))
+		resp := n.Call("GET", "/api/v1/jobs/1.1/logs", "").Want(200)
+		if resp.Body != want {
+			t.Errorf("at %s: %d bytes, want %d", n.ID, len(resp.Body), len(want))
 		}
-		next := a.Trailer.Get(api.HeaderNextOffset)
-		if next == "" || a.Header.Get(api.HeaderNextOffset) != "" {
-			t.Errorf("at %s: trailer %v, header %v", n.ID, a.Trailer, a.Header)
+		next := resp.Trailer.Get(api.HeaderNextOffset)
+		if next == "" || resp.Header.Get(api.HeaderNextOffset) != "" {
+			t.Errorf("at %s: trailer %v, header %v", n.ID, resp.Trailer, resp.Header)
 		}
 		if again := n.Call("GET", "/api/v1/jobs/1.1/logs?offset="+next, ""); again.Body != "" {
 			t.Errorf("at %s, from the end: %q", n.ID, again.Body)

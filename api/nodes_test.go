@@ -16,20 +16,20 @@ func TestNodes(t *testing.T) {
 	if len(list.Nodes) != 2 || !list.Nodes[0].Leader || list.Nodes[1].Alive || list.Nodes[1].Capacity.CPU != 8000 {
 		t.Errorf("nodes %+v", list.Nodes)
 	}
-	var one api.Node
+	var node api.Node
 	for _, text := range []string{"b", "host-b"} {
-		n.Call("POST", "/api/v1/nodes/"+text+"/drain", "").Want(200).Decode(&one)
-		if one.ID != "b" || !one.Drained {
-			t.Errorf("drained %+v", one)
+		n.Call("POST", "/api/v1/nodes/"+text+"/drain", "").Want(200).Decode(&node)
+		if node.ID != "b" || !node.Drained {
+			t.Errorf("drained %+v", node)
 		}
-		n.Call("POST", "/api/v1/nodes/"+text+"/resume", "").Want(200).Decode(&one)
-		if one.ID != "b" || one.Drained {
-			t.Errorf("resumed %+v", one)
+		n.Call("POST", "/api/v1/nodes/"+text+"/resume", "").Want(200).Decode(&node)
+		if node.ID != "b" || node.Drained {
+			t.Errorf("resumed %+v", node)
 		}
 	}
-	n.Call("GET", "/api/v1/nodes/host-a", "").Want(200).Decode(&one)
-	if one.ID != "a" {
-		t.Errorf("node %+v", one)
+	n.Call("GET", "/api/v1/nodes/host-a", "").Want(200).Decode(&node)
+	if node.ID != "a" {
+		t.Errorf("node %+v", node)
 	}
 	n.Call("GET", "/api/v1/nodes/"+url.PathEscape("../x"), "").WantProblem(404, api.CodeNotFound)
 	n.Call("POST", "/api/v1/nodes/c/drain", "").WantProblem(404, api.CodeNotFound)

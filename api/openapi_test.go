@@ -56,9 +56,9 @@ func TestDocument(t *testing.T) {
 					op.Summary)
 			}
 			ids[op.OperationID] = name
-			for _, in := range strings.Split(path, "/") {
-				if name, ok := strings.CutPrefix(in, "{"); ok && !op.has(strings.TrimSuffix(name, "}"), "path") {
-					t.Errorf("%s does not document the parameter %s", op.OperationID, in)
+			for _, segment := range strings.Split(path, "/") {
+				if name, ok := strings.CutPrefix(segment, "{"); ok && !op.has(strings.TrimSuffix(name, "}"), "path") {
+					t.Errorf("%s does not document the parameter %s", op.OperationID, segment)
 				}
 			}
 		}
@@ -98,8 +98,8 @@ func TestDocumentedRoutesAreServed(t *testing.T) {
 		method, path, _ := strings.Cut(op, " ")
 		if strings.HasSuffix(path, "/stream") || strings.HasSuffix(path, "/events") {
 			n.Stream(fillPath(path))
-		} else if a := n.Call(method, fillPath(path), ""); strings.Contains(a.Body, "no route for") {
-			t.Errorf("%s: %s", op, a.Body)
+		} else if resp := n.Call(method, fillPath(path), ""); strings.Contains(resp.Body, "no route for") {
+			t.Errorf("%s: %s", op, resp.Body)
 		}
 	}
 }
@@ -155,8 +155,8 @@ func TestDocumentAsYAML(t *testing.T) {
 // The pipeline schema needs no token, because editors do not send one.
 func TestSchemaIsServed(t *testing.T) {
 	w := newWorld(t, nil, "a")
-	a := w.Nodes["a"].CallWithoutToken(http.MethodGet, api.SchemaPath, "").Want(http.StatusOK)
-	if a.Body != string(pipeline.Schema()) || a.Header.Get("Content-Type") != "application/schema+json" {
-		t.Errorf("%s: %.100s", a.Header.Get("Content-Type"), a.Body)
+	resp := w.Nodes["a"].CallWithoutToken(http.MethodGet, api.SchemaPath, "").Want(http.StatusOK)
+	if resp.Body != string(pipeline.Schema()) || resp.Header.Get("Content-Type") != "application/schema+json" {
+		t.Errorf("%s: %.100s", resp.Header.Get("Content-Type"), resp.Body)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // has the rest of the API that package web uses, apart from the response types.
 type Pages interface {
 	// SignIn renders the sign-in form.
-	SignIn(w http.ResponseWriter, status int, ask SignIn)
+	SignIn(w http.ResponseWriter, status int, form SignIn)
 	Problem(w http.ResponseWriter, r *http.Request, p *Problem)
 }
 
@@ -183,15 +183,15 @@ type responseRecorder struct {
 	body   bytes.Buffer
 }
 
-func (a *responseRecorder) Header() http.Header { return a.header }
+func (rec *responseRecorder) Header() http.Header { return rec.header }
 
-func (a *responseRecorder) WriteHeader(status int) {
-	if a.status == 0 && status >= http.StatusOK {
-		a.status = status
+func (rec *responseRecorder) WriteHeader(status int) {
+	if rec.status == 0 && status >= http.StatusOK {
+		rec.status = status
 	}
 }
 
-func (a *responseRecorder) Write(data []byte) (int, error) {
-	a.WriteHeader(http.StatusOK)
-	return a.body.Write(data)
+func (rec *responseRecorder) Write(data []byte) (int, error) {
+	rec.WriteHeader(http.StatusOK)
+	return rec.body.Write(data)
 }

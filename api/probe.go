@@ -37,10 +37,10 @@ var (
 // during it share the next one, because the current one may have read its index before
 // their writes.
 type prober struct {
-	cluster Cluster
-	state   State
-	config  Config
-	ask     func(ctx context.Context, leader fsm.NodeID) (uint64, error)
+	cluster      Cluster
+	state        State
+	config       Config
+	requestIndex func(ctx context.Context, leader fsm.NodeID) (uint64, error)
 
 	loop sync.WaitGroup
 
@@ -127,7 +127,7 @@ func (p *prober) stop() {
 }
 
 // take returns the scheduled probe and how long it may retry. If there is none, run must end.
-func (p *prober) take() (*probe, time.Duration) {
+func (p *prober) takeNext() (*probe, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	next := p.next
@@ -143,7 +143,7 @@ func (p *prober) take() (*probe, time.Duration) {
 
 // run sends probes until none is scheduled.
 func (p *prober) run(ctx context.Context) {
-	for current, timeout := p.take(); current != nil; current, timeout = p.take() {
+	for current, timeout := p.takeNext(); current != nil; current, timeout = p.takeNext() {
 		var leader fsm.NodeID
 		for range probeLeaders {
 			if leader, current.index, current.err = p.try(ctx, timeout); !errors.Is(current.err, errLeaderChanged) {
@@ -193,8 +193,8 @@ func (p *prober) try(ctx context.Context, timeout time.Duration) (fsm.NodeID, ui
 			return leader.ID, result.index, result.err
 		case <-changed:
 		}
-		var now Leader
-		if now, changed = p.cluster.Leader(); now.ID != leader.ID {
+		var current Leader
+		if current, changed = p.cluster.Leader(); current.ID != leader.ID {
 			return leader.ID, 0, errLeaderChanged
 		}
 	}
@@ -207,7 +207,7 @@ func (p *prober) retry(ctx context.Context, leader fsm.NodeID, timeout time.Dura
 	for {
 		index, err := uint64(0), errNoLeader
 		if leader != "" {
-			index, err = p.ask(ctx, leader)
+			index, err = p.requestIndex(ctx, leader)
 		}
 		if err == nil || !time.Now().Before(deadline) {
 			return index, err

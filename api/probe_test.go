@@ -31,7 +31,7 @@ const roundTrip = 10 * time.Millisecond
 func probeTest(t *testing.T, test func(*testing.T, *fakeCluster, *prober)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &fakeCluster{leader: "a", changed: make(chan struct{}), index: 1}
-		p := &prober{cluster: c, state: replica.New(), config: Config{}.withDefaults(), ask: c.ask}
+		p := &prober{cluster: c, state: replica.New(), config: Config{}.withDefaults(), requestIndex: c.requestIndex}
 		wantProbe(t, p, 1, nil, roundTrip)
 		test(t, c, p)
 		p.stop()
@@ -52,7 +52,7 @@ func (c *fakeCluster) update(change func()) {
 	c.changed = make(chan struct{})
 }
 
-func (c *fakeCluster) ask(ctx context.Context, leader fsm.NodeID) (uint64, error) {
+func (c *fakeCluster) requestIndex(ctx context.Context, leader fsm.NodeID) (uint64, error) {
 	c.mu.Lock()
 	index, frozen := c.index, c.frozen == leader
 	c.requests++

@@ -30,27 +30,27 @@ func TestProblems(t *testing.T) {
 		{"GET", "/api/v1/builds/x/events", "", 422, api.CodeInvalid, "number"},
 		{"GET", "/api/v1/builds/9/events", "", 404, api.CodeNotFound, "build 9 not found"},
 	} {
-		a := n.Call(tt.method, tt.path, tt.body).WantProblem(tt.status, tt.code)
+		resp := n.Call(tt.method, tt.path, tt.body).WantProblem(tt.status, tt.code)
 		var fields map[string]any
-		if err := json.Unmarshal([]byte(a.Body), &fields); err != nil {
+		if err := json.Unmarshal([]byte(resp.Body), &fields); err != nil {
 			t.Fatal(err)
 		}
 		if fields["title"] == "" || !strings.Contains(fields["detail"].(string), tt.detail) {
-			t.Errorf("%s %s: %s", tt.method, tt.path, a.Body)
+			t.Errorf("%s %s: %s", tt.method, tt.path, resp.Body)
 		}
-		if retryable := a.Header.Get("Retry-After") != ""; retryable != (tt.status == 503) {
-			t.Errorf("%s %s: Retry-After %q with status %d", tt.method, tt.path, a.Header.Get("Retry-After"), tt.status)
+		if retryable := resp.Header.Get("Retry-After") != ""; retryable != (tt.status == 503) {
+			t.Errorf("%s %s: Retry-After %q with status %d", tt.method, tt.path, resp.Header.Get("Retry-After"), tt.status)
 		}
 	}
-	a := n.Call("POST", "/api/v1/builds", `{"repo":7}`).Want(422)
+	resp := n.Call("POST", "/api/v1/builds", `{"repo":7}`).Want(422)
 	var p api.Problem
-	a.Decode(&p)
+	resp.Decode(&p)
 	locations := map[string]bool{}
 	for _, e := range p.Errors {
 		locations[e.Location] = true
 	}
 	if !locations["body.repo"] || !locations["body"] && !locations["body.sha"] {
-		t.Errorf("the error does not name the invalid fields: %s", a.Body)
+		t.Errorf("the error does not name the invalid fields: %s", resp.Body)
 	}
 	if got := n.CallWithoutToken("GET", "/api/v1/builds", "").WantProblem(401,
 		api.CodeUnauthorized).Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {

@@ -18,18 +18,18 @@ func (t trustedProxies) contains(addr netip.Addr) bool {
 // what one customer usually gets. Each proxy appends its own client to X-Forwarded-For, so clientAddr walks the
 // header backwards for as long as the hop is a trusted proxy.
 func (t trustedProxies) clientAddr(r *http.Request) string {
-	at, err := netip.ParseAddrPort(r.RemoteAddr)
+	peer, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
 		return r.RemoteAddr
 	}
-	addr := at.Addr().Unmap()
+	addr := peer.Addr().Unmap()
 	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
 	for i := len(hops) - 1; i >= 0 && t.contains(addr); i-- {
-		before, err := netip.ParseAddr(strings.TrimSpace(hops[i]))
+		hop, err := netip.ParseAddr(strings.TrimSpace(hops[i]))
 		if err != nil {
 			break
 		}
-		addr = before.Unmap()
+		addr = hop.Unmap()
 	}
 	if addr.Is6() {
 		if network, err := addr.Prefix(64); err == nil {

@@ -31,9 +31,9 @@ func TestPush(t *testing.T) {
 	for _, node := range []string{"a", "b"} { // the leader and another node
 		t.Run(node, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c")
-			a := push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201)
+			resp := push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201)
 			var p api.PushResult
-			a.Decode(&p)
+			resp.Decode(&p)
 			if p.Bundle != digest || p.Size != int64(len(bundle)) || p.Copies != 2 || len(p.Nodes) != 2 ||
 				p.Nodes[0] != "a" || p.Nodes[1] == "a" {
 				t.Fatalf("pushed %+v", p)
@@ -48,7 +48,7 @@ func TestPush(t *testing.T) {
 				b.Commit.Ref != "refs/heads/main" || b.Commit.Event != fsm.EventManual || b.Commit.Message != "try it" {
 				t.Errorf("build %+v", b)
 			}
-			if a.Header.Get(api.HeaderIndex) == "" {
+			if resp.Header.Get(api.HeaderIndex) == "" {
 				t.Error("the response has no index header")
 			}
 			var again api.PushResult
@@ -101,9 +101,9 @@ func TestPushReplicatesTheBundle(t *testing.T) {
 	t.Run("fails if no other node is reachable", func(t *testing.T) {
 		w := newWorld(t, nil, "a", "b")
 		w.Nodes["b"].Unreachable = true
-		a := push(w.Nodes["a"], pushQuery(), bundle).WantProblem(503, api.CodeNoCopy)
-		if a.Header.Get("Retry-After") == "" || w.Nodes["a"].State().BuildCount() != 0 {
-			t.Errorf("the push created a build, or the error has no Retry-After: %s", a.Body)
+		resp := push(w.Nodes["a"], pushQuery(), bundle).WantProblem(503, api.CodeNoCopy)
+		if resp.Header.Get("Retry-After") == "" || w.Nodes["a"].State().BuildCount() != 0 {
+			t.Errorf("the push created a build, or the error has no Retry-After: %s", resp.Body)
 		}
 	})
 	t.Run("single-node cluster keeps one copy", func(t *testing.T) {
@@ -153,11 +153,11 @@ func TestRequestsAcceptAnyCommitMessage(t *testing.T) {
 	q.Set("message", "fix:\t"+strings.Repeat("x", 500)+"\n\nbody")
 	var pushed api.PushResult
 	push(n, q, bundle).Want(201).Decode(&pushed)
-	var built api.Build
+	var created api.Build
 	n.Call("POST", "/api/v1/builds", `{"repo":"acme/api","clone_url":"https://example.org/acme/api.git","sha":"`+sha+
-		`","message":"subject\n\nbody"}`).Want(201).Decode(&built)
+		`","message":"subject\n\nbody"}`).Want(201).Decode(&created)
 	for id, want := range map[fsm.BuildID]string{
-		pushed.Build.ID: "fix: " + strings.Repeat("x", 192) + "…", built.ID: "subject",
+		pushed.Build.ID: "fix: " + strings.Repeat("x", 192) + "…", created.ID: "subject",
 	} {
 		if b, _ := n.State().Build(id); b.Commit.Message != want {
 			t.Errorf("build %d has the message %q, want %q", id, b.Commit.Message, want)

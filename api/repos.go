@@ -75,9 +75,9 @@ func (t Trend) medianDuration() time.Duration {
 	return median(all)
 }
 
-func repoView(p *repoHistory) Repo {
-	v := Repo{Name: p.newest.Commit.Repo, Newest: buildView(p.newest), Builds: p.builds, Trend: Trend{}}
-	for _, b := range p.ended {
+func repoView(history *repoHistory) Repo {
+	v := Repo{Name: history.newest.Commit.Repo, Newest: buildView(history.newest), Builds: history.builds, Trend: Trend{}}
+	for _, b := range history.ended {
 		v.Trend = append(v.Trend, TrendBuild{Build: b.ID, Status: b.Status, Took: buildDuration(b), EndedAt: b.EndedAt})
 	}
 	v.Passed, v.Usual = v.Trend.Passed(), v.Trend.medianDuration()
@@ -87,8 +87,8 @@ func repoView(p *repoHistory) Repo {
 // ReposOf returns the repositories that the caller may see, most recently built first.
 func ReposOf(ctx context.Context) []Repo {
 	var all []Repo
-	for _, p := range repoHistories(BuildsOf(ctx, 0), listTrendLen) {
-		all = append(all, repoView(p))
+	for _, history := range repoHistories(BuildsOf(ctx, 0), listTrendLen) {
+		all = append(all, repoView(history))
 	}
 	return all
 }

@@ -35,8 +35,8 @@ func TestRepos(t *testing.T) {
 	}
 
 	var repo api.Repo
-	a := n.Call("GET", "/api/v1/repos/oss/a", "").Want(200)
-	a.Decode(&repo)
+	resp := n.Call("GET", "/api/v1/repos/oss/a", "").Want(200)
+	resp.Decode(&repo)
 	if repo.Name != "oss/a" || repo.Newest.ID != 7 || repo.Builds != 4 || len(repo.Trend) != 3 ||
 		repo.Trend[2].Status != fsm.Failed || repo.Passed != 66 || repo.Usual != 3*time.Minute {
 		t.Errorf("repository %+v", repo)
@@ -45,10 +45,10 @@ func TestRepos(t *testing.T) {
 		repo.Flaky[0].Build != 5 {
 		t.Errorf("slow: %+v, flaky: %+v", repo.Slow, repo.Flaky)
 	}
-	if escaped := n.Call("GET", "/api/v1/repos/oss%2Fa", "").Want(200); escaped.Body != a.Body {
+	if escaped := n.Call("GET", "/api/v1/repos/oss%2Fa", "").Want(200); escaped.Body != resp.Body {
 		t.Errorf("with an escaped slash: %s", escaped.Body)
 	}
-	n.Call("GET", "/api/v1/repos/oss/a", "", "If-None-Match", a.Header.Get("ETag")).Want(304)
+	n.Call("GET", "/api/v1/repos/oss/a", "", "If-None-Match", resp.Header.Get("ETag")).Want(304)
 	n.Call("GET", "/api/v1/repos/oss/none", "").WantProblem(404, api.CodeNotFound)
 
 	n.CallWithoutToken("GET", "/api/v1/repos/oss/a", "").Want(200)

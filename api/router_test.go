@@ -28,10 +28,10 @@ func TestWritesAtAFollowerAreSentToTheLeader(t *testing.T) {
 	for _, write := range writes {
 		path := write[0] + "?x=%2F1"
 		before := w.Index
-		a := w.Nodes["b"].Call("POST", path, write[1]).Want(307)
-		if got, want := a.Header.Get("Location"), "http://"+leader+path; got != want ||
-			a.Header.Get(api.HeaderLeader) != leader {
-			t.Errorf("Location %q, %s %q; want %q", got, api.HeaderLeader, a.Header.Get(api.HeaderLeader), want)
+		resp := w.Nodes["b"].Call("POST", path, write[1]).Want(307)
+		if got, want := resp.Header.Get("Location"), "http://"+leader+path; got != want ||
+			resp.Header.Get(api.HeaderLeader) != leader {
+			t.Errorf("Location %q, %s %q; want %q", got, api.HeaderLeader, resp.Header.Get(api.HeaderLeader), want)
 		}
 		if w.Index != before {
 			t.Errorf("POST %s changed the state at the follower", path)
@@ -46,9 +46,9 @@ func TestForwardProxiesWrites(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.Forward = true }, "a", "b")
 	w.Build()
 	for _, write := range writes {
-		a := w.Nodes["b"].Call("POST", write[0], write[1], "Idempotency-Key", write[0])
-		if a.Status/100 != 2 || a.Header.Get("Location") != "" || len(a.Header[api.HeaderIndex]) != 1 {
-			t.Errorf("POST %s: %d %v %s", write[0], a.Status, a.Header, a.Body)
+		resp := w.Nodes["b"].Call("POST", write[0], write[1], "Idempotency-Key", write[0])
+		if resp.Status/100 != 2 || resp.Header.Get("Location") != "" || len(resp.Header[api.HeaderIndex]) != 1 {
+			t.Errorf("POST %s: %d %v %s", write[0], resp.Status, resp.Header, resp.Body)
 		}
 	}
 	if got := w.Nodes["b"].State().BuildCount(); got != 3 {
@@ -88,8 +88,8 @@ func TestRequestsAreForwardedOnlyOnce(t *testing.T) {
 				headers = []string{"X-Narwhal-Passed", forged}
 			}
 			before := w.Requests.Load()
-			a := w.Nodes["a"].Call("POST", path, "", headers...).WantProblem(503, api.CodeLoop)
-			if a.Header.Get("Retry-After") == "" {
+			resp := w.Nodes["a"].Call("POST", path, "", headers...).WantProblem(503, api.CodeLoop)
+			if resp.Header.Get("Retry-After") == "" {
 				t.Error("the response has no Retry-After")
 			}
 			if got := w.Requests.Load() - before; got > 1 {
@@ -109,16 +109,16 @@ func TestIndexAndConsistentReads(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Build()
 	n := w.Nodes["b"]
-	at := fmt.Sprint(w.Index)
+	index := fmt.Sprint(w.Index)
 	for _, path := range []string{
 		"/api/v1/builds", "/api/v1/builds/1", "/api/v1/jobs", "/api/v1/jobs/1.0", "/api/v1/nodes", "/api/v1/status",
 		"/api/v1/jobs/1.0/logs", "/",
 	} {
-		if got := n.Call("GET", path, "").Want(200).Header[api.HeaderIndex]; len(got) != 1 || got[0] != at {
-			t.Errorf("GET %s: index %q, want %s", path, got, at)
+		if got := n.Call("GET", path, "").Want(200).Header[api.HeaderIndex]; len(got) != 1 || got[0] != index {
+			t.Errorf("GET %s: index %q, want %s", path, got, index)
 		}
 	}
-	n.Call("GET", "/api/v1/builds/1?index="+at, "").Want(200)
+	n.Call("GET", "/api/v1/builds/1?index="+index, "").Want(200)
 	n.Call("GET", fmt.Sprintf("/api/v1/builds/1?index=%d", w.Index+1), "").WantProblem(503, api.CodeIndexTimeout)
 
 	// The leader serves a consistent read after confirming its leadership with a quorum.
@@ -180,9 +180,9 @@ func TestWaitForLeaderTimesOut(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	synctest.Test(t, func(t *testing.T) {
-		none := leaderless{n, make(chan struct{})}
+		cluster := leaderless{n, make(chan struct{})}
 		deps := n.Deps()
-		deps.Cluster = none
+		deps.Cluster = cluster
 		server, err := api.New(api.Config{URL: "http://x", Check: func(fsm.Commit) error { return nil }}, deps, discard())
 		if err != nil {
 			t.Fatal(err)
@@ -212,10 +212,10 @@ func TestNodeWithoutLog(t *testing.T) {
 	n.AppliesLog = false
 	w.Build("test")
 	var b api.Build
-	a := n.Call("GET", "/api/v1/builds/1", "").Want(200)
-	a.Decode(&b)
-	if b.ID != 1 || a.Header.Get(api.HeaderIndex) != fmt.Sprint(w.Index) {
-		t.Errorf("build %+v at index %s", b, a.Header.Get(api.HeaderIndex))
+	resp := n.Call("GET", "/api/v1/builds/1", "").Want(200)
+	resp.Decode(&b)
+	if b.ID != 1 || resp.Header.Get(api.HeaderIndex) != fmt.Sprint(w.Index) {
+		t.Errorf("build %+v at index %s", b, resp.Header.Get(api.HeaderIndex))
 	}
 	s := n.Stream("/api/v1/builds/1/events")
 	if e := s.Next(); e.Name != "build" {

@@ -67,8 +67,8 @@ func TestInvalidSecretsAreRejected(t *testing.T) {
 		"/registries/r.example.org":                        `{"username":"a"}`,
 		"/secrets/TOKEN?repo=" + strings.Repeat("x", 1025): `{"value":"x"}`,
 	} {
-		if a := n.Call("PUT", "/api/v1"+path, body); a.Status/100 != 4 {
-			t.Errorf("%s %.40s: status %d", path, body, a.Status)
+		if resp := n.Call("PUT", "/api/v1"+path, body); resp.Status/100 != 4 {
+			t.Errorf("%s %.40s: status %d", path, body, resp.Status)
 		}
 	}
 	if n.CallWithoutToken("PUT", "/api/v1/secrets/TOKEN", `{"value":"x"}`).Status != 401 {
@@ -87,9 +87,9 @@ func TestErrorsDoNotEchoSecrets(t *testing.T) {
 		"numeric value": `{"value":"x","password":22222222}`, "broken": `{"value":"hunter22`,
 	} {
 		for _, path := range []string{"/api/v1/secrets/FOO", "/api/v1/registries/r.example"} {
-			if a := w.Nodes["a"].Call("PUT", path, body); a.Status < 400 || strings.Contains(a.Body, "hunter22") ||
-				strings.Contains(a.Body, "22222222") {
-				t.Errorf("%s to %s: %d %s", name, path, a.Status, a.Body)
+			if resp := w.Nodes["a"].Call("PUT", path, body); resp.Status < 400 || strings.Contains(resp.Body, "hunter22") ||
+				strings.Contains(resp.Body, "22222222") {
+				t.Errorf("%s to %s: %d %s", name, path, resp.Status, resp.Body)
 			}
 		}
 	}

@@ -42,15 +42,15 @@ const maxSignInBody = 16 << 10 // bytes
 // are rate limited by client address.
 func (h *sessionHandler) signIn(w http.ResponseWriter, r *http.Request, method loginMethod) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxSignInBody)
-	from, back := h.proxies.clientAddr(r), safeReturnPath(r.FormValue("back"))
-	if p := tooManyRequests(h.signInLimiter.Wait(from)); p != nil {
+	addr, back := h.proxies.clientAddr(r), safeReturnPath(r.FormValue("back"))
+	if p := tooManyRequests(h.signInLimiter.Wait(addr)); p != nil {
 		w.Header().Set("Retry-After", p.retryAfter)
 		h.pages.SignIn(w, p.Status, SignIn{Wrong: "Too many failed attempts. Try again in a minute.", Back: back})
 		return
 	}
 	caller, failure := method(r)
 	if failure != "" {
-		h.signInLimiter.Take(from)
+		h.signInLimiter.Take(addr)
 		h.pages.SignIn(w, http.StatusForbidden, SignIn{Wrong: failure, Back: back})
 		return
 	}

@@ -23,7 +23,7 @@ const ShellSessionsPath = nodePrefix + "/visits"
 const recordTimeout = 15 * time.Second
 
 // recordSession records the start or end of a shell session through the leader, and retries if the leader changes.
-func (h *shellHandler) recordSession(ctx context.Context, v fsm.RecordShellSession) error {
+func (h *shellHandler) recordSession(ctx context.Context, session fsm.RecordShellSession) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	for {
@@ -33,9 +33,9 @@ func (h *shellHandler) recordSession(ctx context.Context, v fsm.RecordShellSessi
 		}
 		var err error
 		if leader.ID == h.cluster.Self() {
-			_, err = h.proposer.Propose(ctx, fsm.Command{NoteVisit: &v})
+			_, err = h.proposer.Propose(ctx, fsm.Command{NoteVisit: &session})
 		} else {
-			err = h.sendSession(ctx, leader.ID, v)
+			err = h.sendSession(ctx, leader.ID, session)
 		}
 		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
 			return err
@@ -46,8 +46,8 @@ func (h *shellHandler) recordSession(ctx context.Context, v fsm.RecordShellSessi
 	}
 }
 
-func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm.RecordShellSession) error {
-	data, err := json.Marshal(v)
+func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, session fsm.RecordShellSession) error {
+	data, err := json.Marshal(session)
 	if err != nil {
 		return err
 	}
@@ -73,12 +73,12 @@ func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm
 
 // serveRecordSession serves ShellSessionsPath.
 func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request) {
-	var v fsm.RecordShellSession
-	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&v); err != nil {
+	var session fsm.RecordShellSession
+	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&session); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	_, err := h.proposer.Propose(r.Context(), fsm.Command{NoteVisit: &v})
+	_, err := h.proposer.Propose(r.Context(), fsm.Command{NoteVisit: &session})
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
@@ -91,12 +91,12 @@ func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request
 
 // withShellSessions merges the shell sessions of a build into its timeline.
 func withShellSessions(s *fsm.State, b *fsm.Build, events []TimelineEvent) []TimelineEvent {
-	for _, d := range s.ShellSessions(b) {
-		v := TimelineEvent{Index: d.Index, Term: d.Term, At: d.At, What: "entered", Attempt: d.N, By: d.By}
-		if d.Did == fsm.AuditShellClosed {
-			v.What, v.Reason = "left", "after "+d.Stayed.String()
+	for _, e := range s.ShellSessions(b) {
+		v := TimelineEvent{Index: e.Index, Term: e.Term, At: e.At, What: "entered", Attempt: e.N, By: e.By}
+		if e.Did == fsm.AuditShellClosed {
+			v.What, v.Reason = "left", "after "+e.Stayed.String()
 		}
-		if id, err := fsm.ParseJobID(d.On); err == nil {
+		if id, err := fsm.ParseJobID(e.On); err == nil {
 			v.Job = &id
 			if j, ok := s.Job(id); ok {
 				v.Name = j.Name

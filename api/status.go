@@ -181,10 +181,10 @@ func versionMismatch(members []Member) string {
 	if len(byVersion) < 2 {
 		return ""
 	}
-	var paged []string
+	var parts []string
 	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
-		paged = append(paged,
+		parts = append(parts,
 			fmt.Sprintf("%s on %s", version, strings.Join(slices.Sorted(slices.Values(byVersion[version])), ", ")))
 	}
-	return strings.Join(paged, "; ") + ": finish the upgrade; new features stay disabled until all nodes support them"
+	return strings.Join(parts, "; ") + ": finish the upgrade; new features stay disabled until all nodes support them"
 }

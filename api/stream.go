@@ -89,22 +89,22 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	j, _ := state.Job(q.job)
-	f := &logStream{
-		h: h, job: q.job, pinned: q.attempt > 0, n: max(q.attempt, 1), offset: q.offset,
+	stream := &logStream{
+		handler: h, job: q.job, pinned: q.attempt > 0, attempt: max(q.attempt, 1), offset: q.offset,
 		encoder: lineEncoder{html: q.html},
 	}
-	if !f.pinned {
-		f.n = max(len(j.Attempts), 1)
+	if !stream.pinned {
+		stream.attempt = max(len(j.Attempts), 1)
 	}
-	if err := f.resume(cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("last"))); err != nil {
+	if err := stream.resume(cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("last"))); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "Last-Event-ID or last: %s", err).write(w)
 		return
 	}
 	var ctx context.Context
-	f.out, ctx = h.startEvents(w, r)
-	defer f.out.close()
-	for f.streamAttempt(ctx) {
-		f.n, f.offset, f.encoder.colours = f.n+1, 0, ansi.Colours{}
+	stream.out, ctx = h.startEvents(w, r)
+	defer stream.out.close()
+	for stream.streamAttempt(ctx) {
+		stream.attempt, stream.offset, stream.encoder.colours = stream.attempt+1, 0, ansi.Colours{}
 	}
 }
 

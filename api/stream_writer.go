@@ -28,81 +28,81 @@ type streamWriter struct {
 // newStreamWriter sends the response header. While the stream is idle, it writes the result of ping at each
 // interval. The handler must call close before it returns.
 func newStreamWriter(w http.ResponseWriter, ping func() string, interval time.Duration) *streamWriter {
-	l := &streamWriter{control: http.NewResponseController(w), w: w, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	sw := &streamWriter{control: http.NewResponseController(w), w: w, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	w.WriteHeader(http.StatusOK)
-	l.loop.Go(func() { l.run(ping, interval) })
-	l.requestFlush()
-	return l
+	sw.loop.Go(func() { sw.run(ping, interval) })
+	sw.requestFlush()
+	return sw
 }
 
-func (l *streamWriter) run(ping func() string, interval time.Duration) {
+func (sw *streamWriter) run(ping func() string, interval time.Duration) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-l.wake:
+		case <-sw.wake:
 			ticker.Reset(interval)
 		case <-ticker.C:
-			_ = l.write([]byte(ping())) // l.err keeps the error for the next write
-		case <-l.done:
-			l.flush()
+			_ = sw.write([]byte(ping())) // l.err keeps the error for the next write
+		case <-sw.done:
+			sw.flush()
 			return
 		}
-		l.flush()
+		sw.flush()
 	}
 }
 
-func (l *streamWriter) flush() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.err != nil {
+func (sw *streamWriter) flush() {
+	sw.mu.Lock()
+	defer sw.mu.Unlock()
+	if sw.err != nil {
 		return
 	}
-	_ = l.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // some writers, as in tests, have no deadlines
-	l.err = l.control.Flush()
+	_ = sw.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // some writers, as in tests, have no deadlines
+	sw.err = sw.control.Flush()
 }
 
-func (l *streamWriter) requestFlush() {
+func (sw *streamWriter) requestFlush() {
 	select {
-	case l.wake <- struct{}{}:
+	case sw.wake <- struct{}{}:
 	default: // a flush is already pending
 	}
 }
 
-func (l *streamWriter) write(data []byte) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.err != nil {
-		return l.err
+func (sw *streamWriter) write(data []byte) error {
+	sw.mu.Lock()
+	defer sw.mu.Unlock()
+	if sw.err != nil {
+		return sw.err
 	}
-	_ = l.control.SetWriteDeadline(time.Now().Add(writeTimeout))
-	_, l.err = l.w.Write(data)
-	return l.err
+	_ = sw.control.SetWriteDeadline(time.Now().Add(writeTimeout))
+	_, sw.err = sw.w.Write(data)
+	return sw.err
 }
 
 // json writes v as one line of JSON.
-func (l *streamWriter) json(v any) error {
+func (sw *streamWriter) json(v any) error {
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(v); err != nil {
 		return err
 	}
-	defer l.requestFlush()
-	return l.write(buf.Bytes())
+	defer sw.requestFlush()
+	return sw.write(buf.Bytes())
 }
 
 // event writes a server-sent event; the ID may be empty.
-func (l *streamWriter) event(name, id string, v any) error {
+func (sw *streamWriter) event(name, id string, v any) error {
 	event, err := encodeEvent(name, id, v)
 	if err != nil {
 		return err
 	}
-	return l.send(event)
+	return sw.send(event)
 }
 
 // send writes events that are already encoded.
-func (l *streamWriter) send(events []byte) error {
-	defer l.requestFlush()
-	return l.write(events)
+func (sw *streamWriter) send(events []byte) error {
+	defer sw.requestFlush()
+	return sw.write(events)
 }
 
 // encodeEvent returns a server-sent event in wire format.
@@ -121,9 +121,9 @@ func encodeEvent(name, id string, v any) ([]byte, error) {
 	return buf.Bytes(), nil
 }
 
-func (l *streamWriter) close() {
-	close(l.done)
-	l.loop.Wait()
+func (sw *streamWriter) close() {
+	close(sw.done)
+	sw.loop.Wait()
 }
 
 // startEvents starts a stream of server-sent events. The handler must end the stream when the returned context is
@@ -139,8 +139,8 @@ func (h *streamHandler) startEvents(w http.ResponseWriter, r *http.Request) (*st
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // disable buffering in reverse proxies
-	l := newStreamWriter(w, ping, h.pingInterval)
-	l.loop.Go(func() {
+	sw := newStreamWriter(w, ping, h.pingInterval)
+	sw.loop.Go(func() {
 		ticker := time.NewTicker(min(reauthInterval, h.pingInterval))
 		defer ticker.Stop()
 		for {
@@ -149,11 +149,11 @@ func (h *streamHandler) startEvents(w http.ResponseWriter, r *http.Request) (*st
 				if !h.authn.stillAuthorized(r) {
 					cancel()
 				}
-			case <-l.done:
+			case <-sw.done:
 				return
 			}
 		}
 	})
-	_ = l.write([]byte("retry: 500\n\n")) // the browser default is seconds; the next write reports errors
-	return l, ctx
+	_ = sw.write([]byte("retry: 500\n\n")) // the browser default is seconds; the next write reports errors
+	return sw, ctx
 }

@@ -37,8 +37,8 @@ func TestSecretsOfGroups(t *testing.T) {
 func TestTokensForgesAndWebhooksOfGroups(t *testing.T) {
 	w, n := newNotificationWorld(t)
 	n.Call("POST", "/api/v1/tokens", `{"name":"ci","role":"reader","repos":["acme/**"]}`).Want(201)
-	if g, _ := n.State().APITokenByName("ci"); !g.Covers("acme/backend/api") || g.Covers("acme-labs/api") {
-		t.Errorf("the token is for the wrong repositories: %+v", g)
+	if token, _ := n.State().APITokenByName("ci"); !token.Covers("acme/backend/api") || token.Covers("acme-labs/api") {
+		t.Errorf("the token is for the wrong repositories: %+v", token)
 	}
 
 	deep := "acme" + strings.Repeat("/sub", 19)
@@ -52,9 +52,9 @@ func TestTokensForgesAndWebhooksOfGroups(t *testing.T) {
 	}
 	w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 	var notified []string
-	for l := range n.State().NotificationTargets() {
-		if l.Waiting > 0 {
-			notified = append(notified, l.Short())
+	for target := range n.State().NotificationTargets() {
+		if target.Waiting > 0 {
+			notified = append(notified, target.Short())
 		}
 	}
 	if want := []string{"gitlab.com/" + deep, "group"}; !slices.Equal(notified, want) {

@@ -44,16 +44,16 @@ type tailKey struct {
 // tail buffers the newest lines of a running attempt as encoded events. One goroutine reads and encodes the log for
 // all streams.
 type tail struct {
-	stop  context.CancelFunc
-	loop  sync.WaitGroup
-	users int // guarded by tailSet.mu
+	stop    context.CancelFunc
+	loop    sync.WaitGroup
+	readers int // guarded by tailSet.mu
 
-	mu      sync.Mutex
-	begin   int64      // log offset at which events starts
-	events  []byte     // append-only, because readers use it without the lock
-	ends    []eventEnd // one per event
-	changed chan struct{}
-	err     error // why the tail ended; io.EOF if the attempt ended
+	mu          sync.Mutex
+	startOffset int64      // log offset at which events starts
+	events      []byte     // append-only, because readers use it without the lock
+	ends        []eventEnd // one per event
+	changed     chan struct{}
+	err         error // why the tail ended; io.EOF if the attempt ended
 }
 
 // eventEnd is the end of an event, as a log offset and as an index into tail.events.
@@ -64,15 +64,15 @@ type eventEnd struct {
 
 // join returns the tail of an attempt's log, and starts it at offset if it does not exist. The caller must call
 // leave. The tail stops when its last reader leaves.
-func (ts *tailSet) join(ctx context.Context, a fsm.Attempt, offset int64, key tailKey, color ansi.Colours) (t *tail, leave func()) {
+func (ts *tailSet) join(ctx context.Context, a fsm.Attempt, offset int64, key tailKey, colours ansi.Colours) (t *tail, leave func()) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	t = ts.open[key]
 	if t == nil || t.ended() {
 		ctx, stop := context.WithCancel(context.WithoutCancel(ctx)) // the tail outlives its first reader
-		t = &tail{stop: stop, begin: offset, changed: make(chan struct{})}
+		t = &tail{stop: stop, startOffset: offset, changed: make(chan struct{})}
 		t.loop.Go(func() {
-			encoder := lineEncoder{html: key.html, colours: color}
+			encoder := lineEncoder{html: key.html, colours: colours}
 			t.run(ts.reader.lines(ctx, key.job, a, offset, true),
 				func(l joblog.Line) ([]byte, error) { return encoder.event(key.attempt, l) })
 		})
@@ -81,14 +81,14 @@ func (ts *tailSet) join(ctx context.Context, a fsm.Attempt, offset int64, key ta
 		}
 		ts.open[key] = t
 	}
-	t.users++
+	t.readers++
 	return t, func() { ts.leave(key, t) }
 }
 
 func (ts *tailSet) leave(key tailKey, t *tail) {
 	ts.mu.Lock()
-	t.users--
-	last := t.users == 0
+	t.readers--
+	last := t.readers == 0
 	if last && ts.open[key] == t {
 		delete(ts.open, key)
 	}
@@ -107,21 +107,21 @@ func (t *tail) ended() bool {
 
 // run encodes lines and appends them until the sequence ends.
 func (t *tail) run(lines func(func(joblog.Line, error) bool), event func(joblog.Line) ([]byte, error)) {
-	failed := io.EOF
+	finalErr := io.EOF
 	for line, err := range lines {
 		var e []byte
 		if err == nil {
 			e, err = event(line)
 		}
 		if err != nil {
-			failed = err
+			finalErr = err
 			break
 		}
 		t.add(e, line.Offset)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.err = failed
+	t.err = finalErr
 	close(t.changed)
 }
 
@@ -142,7 +142,7 @@ func (t *tail) add(event []byte, offset int64) {
 func (t *tail) dropOlderHalf() {
 	n := len(t.ends) / 2
 	lastDropped := t.ends[n]
-	t.begin = lastDropped.offset
+	t.startOffset = lastDropped.offset
 	t.events = append(make([]byte, 0, maxTail+maxTail/4), t.events[lastDropped.at:]...)
 	t.ends = slices.Clone(t.ends[n+1:])
 	for i := range t.ends {
@@ -155,7 +155,7 @@ func (t *tail) dropOlderHalf() {
 func (t *tail) after(offset int64) (events []byte, next int64, changed <-chan struct{}, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if offset < t.begin {
+	if offset < t.startOffset {
 		return nil, 0, nil, errBehind
 	}
 	i, _ := slices.BinarySearchFunc(t.ends, offset+1, func(e eventEnd, want int64) int { return int(e.offset - want) })
@@ -176,15 +176,15 @@ type lineEncoder struct {
 	colours ansi.Colours
 }
 
-func (w *lineEncoder) event(attempt int, l joblog.Line) ([]byte, error) {
+func (e *lineEncoder) event(attempt int, l joblog.Line) ([]byte, error) {
 	out := LogLine{
 		Attempt: attempt, Time: l.Time, Step: l.Step, Text: l.Text, Offset: l.Offset,
 		Partial: l.Partial, Command: l.Command, CommandStep: l.CommandStep,
 	}
-	if w.html {
-		render := w.colours.Line
+	if e.html {
+		render := e.colours.Line
 		if l.Partial {
-			render = w.colours.Partial
+			render = e.colours.Partial
 		}
 		out.Text, out.HTML, out.Overwrite = "", render(l.Text), strings.Contains(l.Text, "\r")
 	}

@@ -58,15 +58,15 @@ func buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline 
 	}
 	omitted, events := state.Timeline(b)
 	out := Timeline{Build: b.ID, LeftOut: omitted, Moments: []TimelineEvent{}}
-	for m := range events {
+	for e := range events {
 		v := TimelineEvent{
-			Index: m.Index, Term: m.Term, At: m.At, What: m.Turn.String(), Attempt: m.N, Node: m.Node,
-			Status: m.Status, Cause: m.Cause, Reason: m.Message, By: m.By, ReplacedBy: m.ReplacedBy,
+			Index: e.Index, Term: e.Term, At: e.At, What: e.Turn.String(), Attempt: e.N, Node: e.Node,
+			Status: e.Status, Cause: e.Cause, Reason: e.Message, By: e.By, ReplacedBy: e.ReplacedBy,
 		}
-		if m.Job != nil {
-			v.Job, v.Name = &m.Job.ID, m.Job.Name
+		if e.Job != nil {
+			v.Job, v.Name = &e.Job.ID, e.Job.Name
 		}
-		if n, ok := state.Node(m.Node); ok {
+		if n, ok := state.Node(e.Node); ok {
 			v.NodeName = n.Name
 		}
 		out.Moments = append(out.Moments, v)
@@ -91,12 +91,12 @@ func listAudit(ctx context.Context, in *struct {
 		return nil, err
 	}
 	out := AuditLog{Deeds: []fsm.AuditEvent{}}
-	for d := range stateOf(ctx).AuditEvents(before) {
+	for e := range stateOf(ctx).AuditEvents(before) {
 		if n := len(out.Deeds); n == in.Limit {
 			out.Next = out.Deeds[n-1].Seq
 			break
 		}
-		out.Deeds = append(out.Deeds, *d)
+		out.Deeds = append(out.Deeds, *e)
 	}
 	return &struct{ Body AuditLog }{out}, nil
 }

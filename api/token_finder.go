@@ -31,25 +31,25 @@ type tokenFinder struct {
 // lookupFor returns the function that looks up the token of r. Lookups of unknown tokens are rate limited by
 // address, because each can cost a request to the leader.
 func (f *tokenFinder) lookupFor(r *http.Request) access.TokenLookup {
-	from := f.proxies.clientAddr(r)
+	addr := f.proxies.clientAddr(r)
 	return func(ctx context.Context, digest []byte) (*fsm.APIToken, error) {
-		g, err := f.find(ctx, digest, func() *Problem { return tooManyRequests(f.badTokenLimiter.Wait(from)) })
+		token, err := f.find(ctx, digest, func() *Problem { return tooManyRequests(f.badTokenLimiter.Wait(addr)) })
 		var p *Problem // 503 from a peer: it does not know the token either, and has no leader
-		if g == nil && err == nil || errors.As(err, &p) && p.Status == http.StatusServiceUnavailable {
-			f.badTokenLimiter.Take(from)
+		if token == nil && err == nil || errors.As(err, &p) && p.Status == http.StatusServiceUnavailable {
+			f.badTokenLimiter.Take(addr)
 		}
-		return g, err
+		return token, err
 	}
 }
 
 // find reads a token like any other state: behind the read barrier, or from another node. It returns nil if the
 // token does not exist.
 func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func() *Problem) (*fsm.APIToken, error) {
-	g, known := f.state.State().APIToken(digest)
+	token, known := f.state.State().APIToken(digest)
 	known = known && f.cluster.HasLog()
 	isRead := sharedBarrier(ctx) != nil
 	if known && !isRead {
-		return g, nil
+		return token, nil
 	}
 	leader, _ := f.cluster.Leader()
 	isLeader := leader.ID == f.cluster.Self()
@@ -69,8 +69,8 @@ func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func()
 
 // findLocal reads the local state. Only an up-to-date state proves that a token does not exist.
 func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.APIToken, error) {
-	if g, ok := f.state.State().APIToken(digest); ok {
-		return g, nil
+	if token, ok := f.state.State().APIToken(digest); ok {
+		return token, nil
 	}
 	if fresh != upToDate {
 		return nil, errors.New("no leader is responding")
@@ -94,30 +94,30 @@ func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.peerTimeout)
 	defer cancel()
-	g := &fsm.APIToken{}
-	err := f.peers.call(ctx, from, http.MethodGet, tokenPath(lookup.digest), g)
+	token := &fsm.APIToken{}
+	err := f.peers.call(ctx, from, http.MethodGet, tokenPath(lookup.digest), token)
 	var p *Problem
 	if errors.As(err, &p) && p.Status == http.StatusNotFound {
 		return nil, nil
 	}
-	return g, err
+	return token, err
 }
 
 // serveLookup serves tokenPath.
 func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
-	var g *fsm.APIToken
+	var token *fsm.APIToken
 	if digest, err := hex.DecodeString(r.PathValue("digest")); err == nil {
-		if g, err = f.findLocal(digest, f.barrier.wait(r.Context())); err != nil {
+		if token, err = f.findLocal(digest, f.barrier.wait(r.Context())); err != nil {
 			problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot verify the token (%s): try again", err).write(w)
 			return
 		}
 	}
-	if g == nil {
+	if token == nil {
 		problem(http.StatusNotFound, CodeNotFound, "token not found").write(w)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(g) // on a write error, the peer retries
+	_ = json.NewEncoder(w).Encode(token) // on a write error, the peer retries
 }
 
 // tokenPath returns the peer route that looks up a token by its digest.
@@ -155,7 +155,7 @@ func (c *tokenCache) get(key tokenLookup, now time.Time, fetch func() (*fsm.APIT
 	if ok && now.Before(cached.expires) {
 		return cached.token, nil
 	}
-	g, err := fetch()
+	token, err := fetch()
 	if err != nil {
 		return nil, err
 	}
@@ -164,6 +164,6 @@ func (c *tokenCache) get(key tokenLookup, now time.Time, fetch func() (*fsm.APIT
 	if c.entries == nil || len(c.entries) >= maxCachedTokens {
 		c.entries = make(map[tokenLookup]cachedToken)
 	}
-	c.entries[key] = cachedToken{g, now.Add(tokenCacheTTL)}
-	return g, nil
+	c.entries[key] = cachedToken{token, now.Add(tokenCacheTTL)}
+	return token, nil
 }

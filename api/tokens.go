@@ -25,8 +25,8 @@ type Token struct {
 	Expires time.Time `json:"expires,omitzero" doc:"Expiry time; absent if the token never expires"`
 }
 
-func tokenView(g *fsm.APIToken) Token {
-	return Token{ID: g.ID(), Name: g.Name, Role: g.Role, Repos: g.Repos, By: g.By, At: g.At, Expires: g.Expires}
+func tokenView(t *fsm.APIToken) Token {
+	return Token{ID: t.ID(), Name: t.Name, Role: t.Role, Repos: t.Repos, By: t.By, At: t.At, Expires: t.Expires}
 }
 
 // tokenHandler manages API tokens.
@@ -74,8 +74,8 @@ func (h *tokenHandler) listTokens(ctx context.Context, in *struct {
 },
 ) (out *tokenList, err error) {
 	var all []Token
-	for g := range stateOf(ctx).APITokens() {
-		all = append(all, tokenView(g))
+	for t := range stateOf(ctx).APITokens() {
+		all = append(all, tokenView(t))
 	}
 	out = &tokenList{}
 	out.Body.Tokens, out.Body.Next, err = pageOf(all, in.PageInput, func(t Token) string { return t.Name })
@@ -107,44 +107,44 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 },
 ) (*createdTokenOutput, error) {
 	caller := callerOf(ctx)
-	text, digest := h.auth.NewToken(caller, in.Key)
-	grant := fsm.APIToken{Digest: digest, Name: in.Body.Name, Role: in.Body.Role, Repos: in.Body.Repos, By: caller.Name}
+	secret, digest := h.auth.NewToken(caller, in.Key)
+	token := fsm.APIToken{Digest: digest, Name: in.Body.Name, Role: in.Body.Role, Repos: in.Body.Repos, By: caller.Name}
 	if in.Body.ExpiresIn != "" {
 		d, err := time.ParseDuration(in.Body.ExpiresIn)
 		if err != nil || d <= 0 {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 				"expires_in %.40q: must be a positive duration such as 720h", in.Body.ExpiresIn)
 		}
-		grant.Expires = h.now().Add(d).UTC()
+		token.Expires = h.now().Add(d).UTC()
 	}
-	result, err := h.proposer.Propose(ctx, fsm.Command{AddGrant: &fsm.AddAPIToken{Grant: grant}})
+	result, err := h.proposer.Propose(ctx, fsm.Command{AddGrant: &fsm.AddAPIToken{Grant: token}})
 	switch {
 	case errors.Is(err, fsm.ErrTokenConflict):
 		return nil, problem(http.StatusConflict, CodeConflict, "%s", err)
 	case err != nil:
 		return nil, h.asProblem(err)
 	}
-	g, ok := h.state.State().APIToken(digest)
+	stored, ok := h.state.State().APIToken(digest)
 	if !ok {
-		return nil, problem(http.StatusConflict, CodeConflict, "token %.63q was revoked after it was created", grant.Name)
+		return nil, problem(http.StatusConflict, CodeConflict, "token %.63q was revoked after it was created", token.Name)
 	}
-	if g.Role != grant.Role || !slices.Equal(g.Repos, grant.Repos) {
+	if stored.Role != token.Role || !slices.Equal(stored.Repos, token.Repos) {
 		return nil, problem(http.StatusConflict, CodeConflict,
-			"the Idempotency-Key was already used for token %s, which has a different role or scope: use a new key", g.Name)
+			"the Idempotency-Key was already used for token %s, which has a different role or scope: use a new key", stored.Name)
 	}
-	return &createdTokenOutput{Index: result.Index, Body: CreatedToken{tokenView(g), text}}, nil
+	return &createdTokenOutput{Index: result.Index, Body: CreatedToken{tokenView(stored), secret}}, nil
 }
 
 func (h *tokenHandler) revokeToken(ctx context.Context, in *struct {
 	Name string `path:"name" maxLength:"63" doc:"Token name or ID"`
 },
 ) (*indexOutput, error) {
-	g, ok := stateOf(ctx).APITokenByName(in.Name)
+	token, ok := stateOf(ctx).APITokenByName(in.Name)
 	if id, err := hex.DecodeString(in.Name); !ok && err == nil {
-		g, ok = stateOf(ctx).APIToken(id)
+		token, ok = stateOf(ctx).APIToken(id)
 	}
 	if ok {
-		return h.proposer.change(ctx, fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: g.ID(), By: callerOf(ctx).Name}})
+		return h.proposer.change(ctx, fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: token.ID(), By: callerOf(ctx).Name}})
 	}
 	return nil, problem(http.StatusNotFound, CodeNotFound, "token %.63q not found: see `narwhal token list`", in.Name)
 }

@@ -178,17 +178,17 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		v.StepTitles = stepTitles(j)
 	}
 	for _, a := range j.Attempts {
-		x := Attempt{
+		attempt := Attempt{
 			N: a.N, Node: a.Node, Status: a.Status, Cause: a.Cause, ExitCode: a.ExitCode, Reason: a.Message,
 			Steps: a.Steps, LogBytes: a.LogBytes, PeakMemory: a.PeakMemory, CPUTime: a.CPUTime, Tests: a.Tests,
 			Artifacts: a.Artifacts, Decisions: a.Decisions, AssignedAt: a.AssignedAt, StartedAt: a.StartedAt,
 			EndedAt: a.EndedAt,
 		}
 		if n, ok := s.Node(a.Node); ok {
-			x.NodeName = n.Name
+			attempt.NodeName = n.Name
 		}
 		v.Node, v.Waiting = a.Node, a.PendingApprovals()
-		v.Attempts = append(v.Attempts, x)
+		v.Attempts = append(v.Attempts, attempt)
 	}
 	return v
 }

@@ -71,9 +71,9 @@ func (h *notificationHandler) listWebhooks(ctx context.Context, in *struct {
 },
 ) (out *webhookList, err error) {
 	var all []Webhook
-	for l := range stateOf(ctx).NotificationTargets() {
-		if l.Kind == fsm.KindWebhook {
-			all = append(all, Webhook{Name: l.Short(), URL: l.URL, Repos: l.Repos, On: l.On, Told: deliveryStatsOf(l)})
+	for target := range stateOf(ctx).NotificationTargets() {
+		if target.Kind == fsm.KindWebhook {
+			all = append(all, Webhook{Name: target.Short(), URL: target.URL, Repos: target.Repos, On: target.On, Told: deliveryStatsOf(target)})
 		}
 	}
 	out = &webhookList{}
@@ -106,28 +106,28 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"repos %.80q: want a name or a pattern such as acme/*", in.Body.Repos)
 	}
-	l := fsm.NotificationTarget{Name: fsm.WebhookTargetName(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL, Repos: in.Body.Repos,
+	target := fsm.NotificationTarget{Name: fsm.WebhookTargetName(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL, Repos: in.Body.Repos,
 		On: in.Body.On, By: callerOf(ctx).Name}
-	existing, known := stateOf(ctx).NotificationTarget(l.Name)
+	existing, known := stateOf(ctx).NotificationTarget(target.Name)
 	secret, generated := in.Body.Secret, ""
 	if secret != "" && in.Body.Anew {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "secret and new_secret cannot be used together")
 	}
-	var done *indexOutput
+	var changed *indexOutput
 	var err error
-	if secret == "" && known && existing.URL == l.URL && !in.Body.Anew {
-		l.Sealed = existing.Sealed
-		done, err = h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: l}})
+	if secret == "" && known && existing.URL == target.URL && !in.Body.Anew {
+		target.Sealed = existing.Sealed
+		changed, err = h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: target}})
 	} else {
 		if secret == "" {
 			generated = newWebhookSecret()
 		}
-		done, err = h.setTarget(ctx, l, cmp.Or(secret, generated))
+		changed, err = h.setTarget(ctx, target, cmp.Or(secret, generated))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &webhookOutput{done.Index, WebhookSecret{generated}}, nil
+	return &webhookOutput{changed.Index, WebhookSecret{generated}}, nil
 }
 
 // newWebhookSecret generates a secret in the format that Standard Webhooks libraries expect.
@@ -146,11 +146,11 @@ func webhookNotFound(name string) string {
 }
 
 func (h *notificationHandler) testWebhook(ctx context.Context, in *WebhookInput) (*struct{ Body fsm.DeliveryResult }, error) {
-	l, ok := stateOf(ctx).NotificationTarget(fsm.WebhookTargetName(in.Name))
+	target, ok := stateOf(ctx).NotificationTarget(fsm.WebhookTargetName(in.Name))
 	if !ok {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", webhookNotFound(in.Name))
 	}
-	result := h.sendTest(ctx, l)
+	result := h.sendTest(ctx, target)
 	result.At = h.now()
 	return &struct{ Body fsm.DeliveryResult }{result}, nil
 }

@@ -36,13 +36,13 @@ func TestForges(t *testing.T) {
 			t.Errorf("listed %+v, want %s", f, want)
 		}
 	}
-	l, _ := n.State().NotificationTarget(fsm.ForgeTargetName("github.com"))
-	if got, err := apitest.Box(t).Open("", l.SealedFor(), l.Sealed); err != nil || got != token {
+	target, _ := n.State().NotificationTarget(fsm.ForgeTargetName("github.com"))
+	if got, err := apitest.Box(t).Open("", target.SealedFor(), target.Sealed); err != nil || got != token {
 		t.Errorf("decrypted token = %q, %v", got, err)
 	}
-	l2 := *l
-	l2.URL = "https://evil.example.com"
-	if got, err := apitest.Box(t).Open("", l2.SealedFor(), l.Sealed); err == nil {
+	moved := *target
+	moved.URL = "https://evil.example.com"
+	if got, err := apitest.Box(t).Open("", moved.SealedFor(), target.Sealed); err == nil {
 		t.Errorf("the token decrypts for another URL: %q", got)
 	}
 	n.Call("DELETE", "/api/v1/forges/git.example.com:3000%2Facme", "").Want(204)
@@ -56,8 +56,8 @@ func TestForges(t *testing.T) {
 		"codeberg.org":            `{"token":"x","url":"file:///etc/passwd"}`,
 		"codeberg.org%2Fa":        `{"token":"x","kind":"webhook"}`,
 	} {
-		if a := n.Call("PUT", "/api/v1/forges/"+path, body); a.Status != 422 {
-			t.Errorf("%s %s: response %d %s", path, body, a.Status, a.Body)
+		if resp := n.Call("PUT", "/api/v1/forges/"+path, body); resp.Status != 422 {
+			t.Errorf("%s %s: response %d %s", path, body, resp.Status, resp.Body)
 		}
 	}
 	if n.CallWithoutToken("PUT", "/api/v1/forges/github.com", `{"token":"x"}`).Status != 401 {
@@ -79,8 +79,8 @@ func TestWebhooks(t *testing.T) {
 		t.Errorf("new_secret returned %q, want a new secret", created.Secret)
 	}
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/x","new_secret":true,"secret":"own"}`).WantProblem(422, api.CodeInvalid)
-	l, _ := n.State().NotificationTarget(fsm.WebhookTargetName("chat"))
-	if got, err := apitest.Box(t).Open("", l.SealedFor(), l.Sealed); err != nil || got != created.Secret {
+	target, _ := n.State().NotificationTarget(fsm.WebhookTargetName("chat"))
+	if got, err := apitest.Box(t).Open("", target.SealedFor(), target.Sealed); err != nil || got != created.Secret {
 		t.Errorf("decrypted secret = %q, %v", got, err)
 	}
 	n.Call("PUT", "/api/v1/webhooks/chat", `{"url":"https://chat.example.com/y"}`).Want(200).Decode(&updated)
@@ -92,9 +92,9 @@ func TestWebhooks(t *testing.T) {
 		t.Errorf("index header = %s, want %d", got, w.Index)
 	}
 	for name, want := range map[string]fsm.DeliveryStatus{"own": fsm.Delivered, "chat": fsm.DeliveryFailed} {
-		var a fsm.DeliveryResult
-		if n.Call("POST", "/api/v1/webhooks/"+name+"/test", "").Want(200).Decode(&a); a.Fate != want || a.At.IsZero() {
-			t.Errorf("test of %s: result %+v", name, a)
+		var resp fsm.DeliveryResult
+		if n.Call("POST", "/api/v1/webhooks/"+name+"/test", "").Want(200).Decode(&resp); resp.Fate != want || resp.At.IsZero() {
+			t.Errorf("test of %s: result %+v", name, resp)
 		}
 	}
 	var page struct{ Webhooks []api.Webhook }
@@ -106,8 +106,8 @@ func TestWebhooks(t *testing.T) {
 	n.Call("DELETE", "/api/v1/webhooks/own", "").Want(204)
 	n.Call("POST", "/api/v1/webhooks/own/test", "").WantProblem(404, api.CodeNotFound)
 	for _, body := range []string{`{"url":"x"}`, `{"url":"https://x.example.com","on":["done"]}`, `{"url":"https://x.example.com","repos":"["}`, `{"url":"https://u:p@x.example.com"}`} {
-		if a := n.Call("PUT", "/api/v1/webhooks/bad", body); a.Status != 422 {
-			t.Errorf("%s: response %d %s", body, a.Status, a.Body)
+		if resp := n.Call("PUT", "/api/v1/webhooks/bad", body); resp.Status != 422 {
+			t.Errorf("%s: response %d %s", body, resp.Status, resp.Body)
 		}
 	}
 }

@@ -31,7 +31,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/health": noAuth,
 	"GET /login":                noAuth,
 	"POST /login":               noAuth,
-	"POST /ticket":              noAuth, // authenticated by the page's pass
+	"POST /ticket":              noAuth, // authenticated by the page's renewal credential (PageFailover.Pass)
 	"GET " + AssetPrefix:        noAuth, // static files from the public source
 	"GET " + SchemaPath:         noAuth,
 	"POST /hooks/github":        noAuth,

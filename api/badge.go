@@ -71,8 +71,8 @@ func countsForBadge(b *fsm.Build) bool {
 	}
 }
 
-// branchStatuses returns the state of the given branch, or the main branch, of each repository. Builds
-// from "narwhal push" and builds of older commits count only if there are no others.
+// branchStatuses returns the status of the given branch, or the main branch, of each repository. Builds from
+// "narwhal push" and builds of older commits count only if there are no other builds.
 func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) map[string]branchStatus {
 	type ranked struct{ at [2 * numRanks]branchStatus } // by rank; the lower half is for pushed bundles and older commits
 	all := make(map[string]*ranked)

@@ -59,8 +59,8 @@ func newReadBarrier(config Config, deps Deps) *readBarrier {
 	return b
 }
 
-// attach lets authentication, routing and a page's internal calls share one barrier.
-// Writes and stale reads have none.
+// attach adds a read barrier to the context of r, so that authentication, routing and a page's internal calls share
+// one result. Writes and stale reads get no barrier.
 func (b *readBarrier) attach(r *http.Request) *http.Request {
 	ctx := r.Context()
 	stale, _ := boolOption(r.URL.Query(), "stale") // route rejects an invalid value
@@ -71,7 +71,8 @@ func (b *readBarrier) attach(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(ctx, barrierKey, once))
 }
 
-// withoutBarrier is for checks during a long request, when its barrier is out of date.
+// withoutBarrier removes the read barrier from r. Checks during a long request use it, because the barrier's result
+// is out of date by then.
 func withoutBarrier(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), barrierKey, nil))
 }
@@ -161,8 +162,8 @@ func (b *readBarrier) serveIndex(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// announce sends the commit index to the followers if the caller lacks it, once per index.
-// Otherwise the caller's read would wait for Raft's commit timeout.
+// announce sends the commit index to the followers if the calling node is behind it, once per index. Otherwise that
+// node's read would wait for Raft's commit timeout.
 func (b *readBarrier) announce(index uint64, callerIndex string) {
 	have, err := strconv.ParseUint(callerIndex, 10, 64)
 	if err == nil && have < index && b.announceCommit != nil && b.announcedIndex.Swap(index) != index {
@@ -170,7 +171,7 @@ func (b *readBarrier) announce(index uint64, callerIndex string) {
 	}
 }
 
-// requestLeaderIndex sends one request for a probe.
+// requestLeaderIndex requests the index from the leader once. The prober calls it.
 func (b *readBarrier) requestLeaderIndex(ctx context.Context, leader fsm.NodeID) (uint64, error) {
 	if leader == b.cluster.Self() {
 		return b.ownLeaderIndex()

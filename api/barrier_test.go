@@ -199,7 +199,7 @@ func TestTokensAreReadBehindTheBarrier(t *testing.T) {
 	b.Pause()
 	a.Call("DELETE", "/api/v1/tokens/revoked", "").Want(204)
 	created := token(w, "created", fsm.RoleDeveloper)
-	for _, path := range []string{"/api/v1/builds", "/api/v1/leader"} { // b serves the second itself
+	for _, path := range []string{"/api/v1/builds", "/api/v1/leader"} { // b serves /api/v1/leader itself
 		b.CallWithoutToken("GET", path, "", created...).Want(200)
 		b.CallWithoutToken("GET", path, "", revoked...).WantProblem(401, api.CodeUnauthorized)
 	}

@@ -17,8 +17,8 @@ type Idempotency struct {
 	Key string `header:"Idempotency-Key" maxLength:"255" doc:"Requests with the same token and key take effect once"`
 }
 
-// buildKey returns the key of the build that a request creates. It is random if the request has
-// no Idempotency-Key. Each token has its own keys, so no caller can take or probe another's.
+// buildKey returns the key of the build that a request creates. It is random if the request has no Idempotency-Key.
+// Each token has its own key namespace, so a caller cannot claim or discover the keys of other callers.
 func buildKey(ctx context.Context, state State, i Idempotency) string {
 	if i.Key == "" {
 		return keyNamespace + rand.Text()

@@ -57,8 +57,8 @@ func (c *logIndexCache) entry(key logKey) *cachedIndex {
 	return entry
 }
 
-// setSize records the size of r and evicts the least recently used entries that exceed the limit. It always keeps
-// the newest entry.
+// setSize records the size of entry and evicts the least recently used entries that exceed the limit. It always
+// keeps the newest entry.
 func (c *logIndexCache) setSize(entry *cachedIndex, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

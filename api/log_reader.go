@@ -89,8 +89,9 @@ func logOrigin(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attem
 	return *j.TakenFrom, a
 }
 
-// preferredError returns the more informative of an earlier error a and a later error b. errNoLog is conclusive only
-// if every source responded, and errOnlyCopy stands unless another source has the whole log.
+// preferredError returns the more informative of an earlier error a and a later error b. A later errNoLog never
+// replaces an earlier error, because it is conclusive only if every source responded. An earlier errOnlyCopy is
+// always kept.
 func preferredError(a, b error) error {
 	if a != nil && errors.Is(b, errNoLog) || errors.Is(a, errOnlyCopy) {
 		return a

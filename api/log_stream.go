@@ -49,8 +49,8 @@ type logStream struct {
 	handler    *streamHandler
 	out        *streamWriter
 	job        fsm.JobID
-	pinned     bool // stream only attempt n
-	attempt    int  // the attempt being streamed or awaited
+	pinned     bool // do not continue with later attempts
+	attempt    int  // number of the attempt being streamed or awaited
 	offset     int64
 	lastStatus LogStatus // the last status sent
 	encoder    lineEncoder
@@ -79,7 +79,8 @@ func (s *logStream) resume(id string) error {
 	return nil
 }
 
-// streamAttempt streams attempt n to its end. It reports whether the stream should continue with the next attempt.
+// streamAttempt streams the current attempt to its end. It reports whether the stream should continue with the next
+// attempt.
 func (s *logStream) streamAttempt(ctx context.Context) (more bool) {
 	j, ok := s.await(ctx, func(j *fsm.Job) bool {
 		return j.Status.Terminal() || len(j.Attempts) >= s.attempt && s.current(j).Status != fsm.Assigned
@@ -106,7 +107,7 @@ func (s *logStream) streamAttempt(ctx context.Context) (more bool) {
 	return true
 }
 
-// current returns attempt n of j, or the zero Attempt if it does not exist yet.
+// current returns the attempt of j that is being streamed, or the zero Attempt if it does not exist yet.
 func (s *logStream) current(j *fsm.Job) fsm.Attempt {
 	if len(j.Attempts) < s.attempt {
 		return fsm.Attempt{}

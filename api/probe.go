@@ -33,9 +33,8 @@ var (
 	errLeaderChanged = errors.New("the leader has changed")
 )
 
-// prober gets the leader's index. At most one probe is in flight. Callers that arrive
-// during it share the next one, because the current one may have read its index before
-// their writes.
+// prober fetches the leader's index for the read barrier. At most one probe is in flight. Callers that arrive during
+// a probe share the next probe, because the current probe may have read the index before their writes were applied.
 type prober struct {
 	cluster      Cluster
 	state        State
@@ -62,7 +61,7 @@ type probe struct {
 // outage describes a failed probe.
 type outage struct {
 	leader fsm.NodeID // empty if there was none
-	index  uint64     // of the local state
+	index  uint64     // the local state index at the time of the failure
 	at     time.Time
 }
 
@@ -126,7 +125,8 @@ func (p *prober) stop() {
 	p.loop.Wait()
 }
 
-// take returns the scheduled probe and how long it may retry. If there is none, run must end.
+// takeNext returns the scheduled probe and how long it may retry. If no probe is scheduled, it returns nil and run
+// must end.
 func (p *prober) takeNext() (*probe, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -80,7 +80,7 @@ func TestProbeStartsAfterItsCallersAndIsShared(t *testing.T) {
 	probeTest(t, func(t *testing.T, c *fakeCluster, p *prober) {
 		var readers sync.WaitGroup
 		readers.Go(func() { wantProbe(t, p, 1, nil, roundTrip) })
-		synctest.Wait() // that probe has read index 1
+		synctest.Wait() // the first probe has read index 1
 		c.update(func() { c.index, c.requests = 2, 0 })
 		for range 100 {
 			readers.Go(func() { wantProbe(t, p, 2, nil, 2*roundTrip) })

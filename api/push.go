@@ -132,8 +132,8 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	return &PushResult{Build: built.Body, Bundle: digest, Size: size, Copies: len(holders), Nodes: holders}, built.Index, nil
 }
 
-// withShortText shortens a commit's message and author as for a webhook, so that a request can pass
-// any text that git accepts.
+// withShortText shortens a commit's message and author in the same way as for a webhook, so that a request can
+// contain any text that git accepts.
 func withShortText(c fsm.Commit) fsm.Commit {
 	c.Message, c.Author = oneline.Of(c.Message, oneline.MaxSubject), oneline.Of(c.Author, oneline.MaxAuthor)
 	return c

@@ -132,7 +132,7 @@ func parseReadOptions(r *http.Request) (opts ReadInput, p *Problem) {
 	return opts, nil
 }
 
-// boolOption reads a query option. One without a value is true.
+// boolOption parses a boolean query option. An option without a value is true.
 func boolOption(q url.Values, name string) (bool, *Problem) {
 	text := q.Get(name)
 	if text == "" {

@@ -105,8 +105,8 @@ type Status struct {
 	// Disagreement is empty if all live nodes use the same bucket.
 	Disagreement string `json:"disagreement,omitempty" doc:"Which nodes use which bucket, if the buckets differ"`
 
-	// Tags are part of an anonymous struct's type, so changing the ones below would break the Go API.
-	// describeStatusCounts replaces them in the OpenAPI document.
+	// Struct tags are part of an anonymous struct's type, so changing the tags below would break the Go API.
+	// describeStatusCounts replaces their descriptions in the OpenAPI document.
 	Builds struct {
 		Kept int `json:"kept"`
 		Live int `json:"live" doc:"Have not ended"`

@@ -43,7 +43,7 @@ func (sw *streamWriter) run(ping func() string, interval time.Duration) {
 		case <-sw.wake:
 			ticker.Reset(interval)
 		case <-ticker.C:
-			_ = sw.write([]byte(ping())) // l.err keeps the error for the next write
+			_ = sw.write([]byte(ping())) // sw.err keeps the error for the next write
 		case <-sw.done:
 			sw.flush()
 			return

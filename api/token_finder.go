@@ -126,8 +126,8 @@ func tokenPath(digest string) string { return nodePrefix + "/grants/" + digest }
 // tokenLookup is a token lookup on another node.
 type tokenLookup struct {
 	digest string // hexadecimal
-	// anyVoter allows asking a voter if no leader responds. Only reads do, because that voter
-	// may have missed the token's revocation.
+	// anyVoter allows asking a voter if no leader responds. It is set only for reads, because the voter may have
+	// missed the token's revocation.
 	anyVoter bool
 }
 

@@ -150,7 +150,7 @@ func (c *Client) call(ctx context.Context, r *request, out any) error {
 // send tries the addresses in turn. Each try starts at a different address, because a node that is cut off from the
 // majority responds but cannot serve the request. A response that is not 2xx is closed and returned as an error.
 func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response, error) {
-	var failed []error
+	var errs []error
 	addrs := c.addrs
 	if more := c.discovered.Load(); more != nil {
 		addrs = slices.Concat(addrs, *more)
@@ -168,13 +168,13 @@ func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response,
 		if errors.Is(err, errInsecureRedirect) {
 			return nil, err
 		}
-		failed = append(failed, err)
+		errs = append(errs, err)
 		if !r.idempotent() && !dialFailed(err) {
 			break // the node may have received the request
 		}
 	}
-	err := fmt.Errorf("%w: %w", ErrUnreachable, errors.Join(failed...))
-	if !slices.ContainsFunc(failed, transient) {
+	err := fmt.Errorf("%w: %w", ErrUnreachable, errors.Join(errs...))
+	if !slices.ContainsFunc(errs, transient) {
 		err = permanentError{err}
 	}
 	return nil, err

@@ -25,9 +25,9 @@ func permanent(err error) bool {
 // transient reports whether a request that got no final response may succeed later. That is true for network errors
 // and during an election, but not for a rejected certificate, the wrong protocol or a refused redirect.
 func transient(err error) bool {
-	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
+	_, badCertificate := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
-	if certificate || notTLS || errors.Is(err, http.ErrSchemeMismatch) {
+	if badCertificate || notTLS || errors.Is(err, http.ErrSchemeMismatch) {
 		return false
 	}
 	_, network := errors.AsType[*url.Error](err)

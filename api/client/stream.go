@@ -168,24 +168,24 @@ func (c *Client) FollowLog(ctx context.Context, job fsm.JobID, attempt int, hand
 	}
 	return c.follow(ctx, prefix+"/jobs/"+job.String()+"/logs/stream", q, func(e event) error {
 		var out LogEvent
-		var into any
+		var target any
 		switch e.name {
 		case "line":
 			out.Line = &api.LogLine{}
-			into = out.Line
+			target = out.Line
 		case "status":
 			out.Status = &api.LogStatus{}
-			into = out.Status
+			target = out.Status
 		case "problem":
 			out.Problem = &api.Problem{}
-			into = out.Problem
+			target = out.Problem
 		case "end":
 			out.End = &api.LogStatus{}
-			into = out.End
+			target = out.End
 		default:
 			return nil // an event from a newer version
 		}
-		if err := json.Unmarshal(e.data, into); err != nil {
+		if err := json.Unmarshal(e.data, target); err != nil {
 			return fmt.Errorf("read event %s: %w", e.name, err)
 		}
 		return handle(out)

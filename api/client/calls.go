@@ -23,13 +23,13 @@ type Filter struct {
 	Before fsm.BuildID
 	Limit  int // 1 to 200, 50 by default
 	Status fsm.Status
-	Repo   string      // builds
-	Branch string      // builds
-	Event  fsm.Event   // builds
-	Author string      // builds: part of the author's name
-	Text   string      // builds: part of the commit message or author, or a SHA prefix
-	Node   string      // jobs: ID or name
-	Build  fsm.BuildID // jobs
+	Repo   string      // builds only
+	Branch string      // builds only
+	Event  fsm.Event   // builds only
+	Author string      // builds only: part of the author's name
+	Text   string      // builds only: part of the commit message or author, or a SHA prefix
+	Node   string      // jobs only: node ID or name
+	Build  fsm.BuildID // jobs only
 }
 
 func (f Filter) query() url.Values {
@@ -82,7 +82,7 @@ func postJSON[T any](ctx context.Context, c *Client, path, key string, payload a
 // BuildList is a page of builds.
 type BuildList struct {
 	Builds []api.Build `json:"builds"`
-	Next   fsm.BuildID `json:"next,omitempty,string"` // Before of the next page, 0 on the last
+	Next   fsm.BuildID `json:"next,omitempty,string"` // Filter.Before for the next page; 0 on the last page
 }
 
 // Builds lists builds, newest first.
@@ -138,7 +138,7 @@ func (c *Client) RetryBuildWith(ctx context.Context, id fsm.BuildID, opts api.Re
 // JobList is a page of jobs.
 type JobList struct {
 	Jobs []api.Job   `json:"jobs"`
-	Next fsm.BuildID `json:"next,omitempty,string"` // Before of the next page, 0 on the last
+	Next fsm.BuildID `json:"next,omitempty,string"` // Filter.Before for the next page; 0 on the last page
 }
 
 // Jobs lists jobs, newest build first.
@@ -291,8 +291,8 @@ func (c *Client) Leave(ctx context.Context) (Left, error) {
 	return post[Left](ctx, c, "/leave", "")
 }
 
-// ReadLog copies a job's log so far to w as text. Attempt 0 selects the current attempt. If the end of the log is
-// unavailable, it copies the rest and then returns an error.
+// ReadLog copies the current contents of a job's log to w as text. Attempt 0 selects the current attempt. If the end
+// of the log is unavailable, it copies the available part and then returns an error.
 func (c *Client) ReadLog(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error {
 	return c.readLog(ctx, job, attempt, "text", w)
 }

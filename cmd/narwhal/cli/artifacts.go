@@ -98,11 +98,11 @@ narwhal artifacts get 42.1 report.xml -o -`,
 }
 
 func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, dir string) (err error) {
-	all, err := r.client.Archive(ctx, id, attempt)
+	download, err := r.client.Archive(ctx, id, attempt)
 	if err != nil {
 		return err
 	}
-	body := &progress{ReadCloser: all, live: r.live, verb: "received", size: all.Size}
+	body := &progress{ReadCloser: download, live: r.live, verb: "received", size: download.Size}
 	defer func() { err = errors.Join(err, body.Close()) }()
 	switch dir {
 	case "-":

@@ -35,12 +35,12 @@ func auditCommand() *cobra.Command {
 		}
 		return r.print(log, func(w io.Writer) {
 			terminal.Row(w, "SEQ", "INDEX", "TERM", "TIME", "BY", "ACTION", "TARGET", "REPO", "BUILD")
-			for _, d := range log.Deeds {
+			for _, e := range log.Deeds {
 				build := any("")
-				if d.Build != 0 {
-					build = d.Build
+				if e.Build != 0 {
+					build = e.Build
 				}
-				terminal.Row(w, d.Seq, d.Index, d.Term, d.At.Local().Format(time.DateTime), d.By, d.Did, d.On, d.Repo,
+				terminal.Row(w, e.Seq, e.Index, e.Term, e.At.Local().Format(time.DateTime), e.By, e.Did, e.On, e.Repo,
 					build)
 			}
 		})

@@ -148,14 +148,14 @@ func showInputs(w io.Writer, declared api.DeclaredInputs) {
 	fmt.Fprintln(w)
 	terminal.Row(w, "INPUT", "TYPE", "DEFAULT", "DESCRIPTION")
 	for _, in := range declared.Inputs {
-		kind, fallback := in.Type, in.Default
+		kind, defaultValue := in.Type, in.Default
 		if len(in.Options) > 0 {
 			kind = strings.Join(in.Options, "|")
 		}
 		if in.Required {
-			fallback = "required"
+			defaultValue = "required"
 		}
-		terminal.Row(w, in.Name, kind, fallback, in.Description)
+		terminal.Row(w, in.Name, kind, defaultValue, in.Description)
 	}
 }
 

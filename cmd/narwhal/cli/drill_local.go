@@ -95,13 +95,13 @@ func (r *remote) saveNodeLogs(c *localcluster.Cluster) error {
 // localNetwork implements drill.Network for a local cluster.
 type localNetwork struct{ cluster *localcluster.Cluster }
 
-func (r localNetwork) Isolate(ctx context.Context, id fsm.NodeID) error {
-	for _, n := range r.cluster.Nodes {
+func (ln localNetwork) Isolate(ctx context.Context, id fsm.NodeID) error {
+	for _, n := range ln.cluster.Nodes {
 		if n.ID == id {
-			return r.cluster.Isolate(ctx, n)
+			return ln.cluster.Isolate(ctx, n)
 		}
 	}
 	return fmt.Errorf("isolate node %s: not a node of the local cluster", id)
 }
 
-func (r localNetwork) Heal(ctx context.Context) error { return r.cluster.Heal(ctx) }
+func (ln localNetwork) Heal(ctx context.Context) error { return ln.cluster.Heal(ctx) }

@@ -98,18 +98,18 @@ func deliveryCells(stats api.DeliveryStats) []any {
 }
 
 // deliveryOutcome formats the result of a delivery, with the HTTP status code if there was a response.
-func deliveryOutcome(a *fsm.DeliveryResult) string {
-	outcome := string(a.Fate)
-	switch a.Fate {
+func deliveryOutcome(result *fsm.DeliveryResult) string {
+	outcome := string(result.Fate)
+	switch result.Fate {
 	case fsm.Delivered:
 		outcome = "delivered"
 	case fsm.Rejected:
 		outcome = "rejected"
 	}
-	if a.Code == 0 {
+	if result.Code == 0 {
 		return outcome
 	}
-	return fmt.Sprintf("%s (%d)", outcome, a.Code)
+	return fmt.Sprintf("%s (%d)", outcome, result.Code)
 }
 
 func forgeRemove() *cobra.Command {

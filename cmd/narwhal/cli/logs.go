@@ -125,7 +125,7 @@ func (r *remote) readLog(ctx context.Context, id fsm.JobID, attempt int) error {
 			return r.printLogLine(id, &l)
 		}})
 	}
-	out := &lastLine{to: r.out}
+	out := &lineEndTracker{to: r.out}
 	if r.out.Width > 0 {
 		out.to = &lineSplitter{handle: func(line []byte) error {
 			_, err := fmt.Fprintln(r.out, r.out.Text(string(line)))
@@ -140,13 +140,13 @@ func (r *remote) readLog(ctx context.Context, id fsm.JobID, attempt int) error {
 }
 
 // lastLine records whether the text written through it ends in the middle of a line.
-type lastLine struct {
+type lineEndTracker struct {
 	to         io.Writer
 	unfinished bool
 }
 
 // Write implements io.Writer.
-func (l *lastLine) Write(p []byte) (int, error) {
+func (l *lineEndTracker) Write(p []byte) (int, error) {
 	if len(p) > 0 {
 		l.unfinished = p[len(p)-1] != '\n'
 	}

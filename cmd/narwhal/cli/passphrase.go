@@ -36,7 +36,7 @@ type phrase struct {
 }
 
 // choose reads a new passphrase. A typed one is asked for twice and used exactly as typed.
-func (p *passphrase) choose(cmd *cobra.Command) (string, error) {
+func (p *passphrase) readNew(cmd *cobra.Command) (string, error) {
 	first, err := p.read(cmd, "new passphrase: ")
 	if err != nil {
 		return "", err

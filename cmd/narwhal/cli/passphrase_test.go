@@ -30,7 +30,7 @@ func TestNewPassphraseIsTrimmed(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, p := range []passphrase{{file: file}, {}} {
-			if got, err := p.choose(withStdin(text, io.Discard)); err != nil || got != want {
+			if got, err := p.readNew(withStdin(text, io.Discard)); err != nil || got != want {
 				t.Errorf("%q from %+v: got %q, %v", text, p, got, err)
 			}
 		}

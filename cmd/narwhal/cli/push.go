@@ -64,22 +64,22 @@ type pushOptions struct {
 	detach              bool
 }
 
-func (r *remote) push(ctx context.Context, p pushOptions) (err error) {
+func (r *remote) push(ctx context.Context, opts pushOptions) (err error) {
 	tmp, err := os.MkdirTemp("", "narwhal-push-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
-	packed, err := bundle.Create(ctx, p.dir, p.revision, tmp)
+	packed, err := bundle.Create(ctx, opts.dir, opts.revision, tmp)
 	if err != nil {
 		return err
 	}
-	if p.repo != "" {
-		packed.Repo = p.repo
+	if opts.repo != "" {
+		packed.Repo = opts.repo
 	}
 	accepted, err := r.client.Push(ctx, client.Push{
 		Repo: packed.Repo, SHA: packed.SHA, Ref: packed.Ref, Message: packed.Message, Author: packed.Author,
-		Inputs: p.inputs, Key: client.NewKey(), Size: packed.Size,
+		Inputs: opts.inputs, Key: client.NewKey(), Size: packed.Size,
 		Open: func() (io.ReadCloser, error) {
 			file, err := os.Open(packed.Path)
 			return &progress{ReadCloser: file, live: r.live, verb: "sent", size: packed.Size}, err
@@ -94,7 +94,7 @@ func (r *remote) push(ctx context.Context, p pushOptions) (err error) {
 	}
 	r.infof("build %d: %s of %s (%d KiB, on %s)",
 		accepted.Build.ID, source, packed.Repo, (packed.Size+1023)>>10, plural(accepted.Copies, "node"))
-	if p.detach {
+	if opts.detach {
 		if r.machineReadable() {
 			return r.print(accepted, nil)
 		}

@@ -12,7 +12,7 @@ import (
 // TestRetryInputs checks that a retry can keep, override or drop inputs, including values with several lines.
 func TestRetryInputs(t *testing.T) {
 	w := apitest.New(t, nil, "a")
-	n := w.Nodes["a"]
+	node := w.Nodes["a"]
 	w.Must(fsm.Command{
 		AddBuild: &fsm.AddBuild{
 			Key: "k", Commit: fsm.Commit{Repo: "acme/api", SHA: apitest.SHA},
@@ -29,11 +29,11 @@ func TestRetryInputs(t *testing.T) {
 		{[]string{"--no-inputs", "--input", "target=test"}, map[string]string{"target": "test"}},
 	} {
 		cmd := retryCommand()
-		cmd.SetArgs(append([]string{"1", "--addr", n.Public.URL, "--token", n.Auth.Token()}, tt.flags...))
+		cmd.SetArgs(append([]string{"1", "--addr", node.Public.URL, "--token", node.Auth.Token()}, tt.flags...))
 		cmd.SetOut(io.Discard)
 		cmd.SetErr(io.Discard)
 		err := cmd.ExecuteContext(t.Context())
-		b, ok := n.State().Build(fsm.BuildID(i + 2))
+		b, ok := node.State().Build(fsm.BuildID(i + 2))
 		if err != nil || !ok || !maps.Equal(b.Inputs, tt.want) {
 			t.Errorf("flags %q: error %v, build %+v", tt.flags, err, b)
 		}

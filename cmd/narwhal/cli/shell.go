@@ -70,10 +70,10 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 func (r *remote) runShell(
 	ctx context.Context, conn io.ReadWriteCloser, req supervise.ExecRequest, in io.Reader,
 ) (int, error) {
-	p := supervise.Terminal{In: in, Out: r.out.Writer, Err: r.err.Writer}
+	streams := supervise.Terminal{In: in, Out: r.out.Writer, Err: r.err.Writer}
 	file, ok := in.(*os.File)
 	if !ok || r.out.Width == 0 || !term.IsTerminal(int(file.Fd())) {
-		return supervise.Exec(ctx, conn, req, p)
+		return supervise.Exec(ctx, conn, req, streams)
 	}
 	fd := int(file.Fd())
 	saved, err := term.MakeRaw(fd)
@@ -90,9 +90,9 @@ func (r *remote) runShell(
 	defer watching.Wait()
 	defer cancel()
 	sizes := make(chan supervise.Size)
-	p.Sizes = sizes
+	streams.Sizes = sizes
 	watching.Go(func() { watchSize(ctx, fd, sizes) })
-	return supervise.Exec(ctx, conn, req, p)
+	return supervise.Exec(ctx, conn, req, streams)
 }
 
 func terminalSize(fd int) supervise.Size {

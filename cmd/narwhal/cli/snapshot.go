@@ -54,7 +54,7 @@ directory. An existing FILE is replaced only after the new snapshot is complete.
 			return err
 		}
 		header.SavedBy = version
-		phrase, err := p.choose(cmd)
+		phrase, err := p.readNew(cmd)
 		if err != nil {
 			return err
 		}

@@ -42,19 +42,19 @@ change. The term changes with each new leader.`,
 
 func showTimeline(w io.Writer, t api.Timeline) {
 	terminal.Row(w, "INDEX", "TERM", "TIME", "JOB", "NAME", "EVENT", "ATTEMPT", "NODE", "STATUS", "CAUSE", "BY", "REASON")
-	for _, m := range t.Moments {
-		job, attempt, node := "", "", m.NodeName
-		if m.Job != nil {
-			job = m.Job.String()
+	for _, e := range t.Moments {
+		job, attempt, node := "", "", e.NodeName
+		if e.Job != nil {
+			job = e.Job.String()
 		}
-		if m.Attempt > 0 {
-			attempt = strconv.Itoa(m.Attempt)
+		if e.Attempt > 0 {
+			attempt = strconv.Itoa(e.Attempt)
 		}
 		if node == "" {
-			node = string(m.Node)
+			node = string(e.Node)
 		}
-		terminal.Row(w, m.Index, m.Term, m.At.Local().Format(millisLayout), job, m.Name, m.What, attempt, node,
-			m.Status, m.Cause, m.By, m.Reason)
+		terminal.Row(w, e.Index, e.Term, e.At.Local().Format(millisLayout), job, e.Name, e.What, attempt, node,
+			e.Status, e.Cause, e.By, e.Reason)
 	}
 }
 

@@ -116,12 +116,12 @@ func webhookTest() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 	}
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
-		a, err := r.client.TestWebhook(ctx, args[0])
+		result, err := r.client.TestWebhook(ctx, args[0])
 		if err != nil {
 			return err
 		}
-		err = r.print(a, func(w io.Writer) { terminal.Row(w, deliveryOutcome(&a), a.Text) })
-		if err != nil || a.Fate == fsm.Delivered {
+		err = r.print(result, func(w io.Writer) { terminal.Row(w, deliveryOutcome(&result), result.Text) })
+		if err != nil || result.Fate == fsm.Delivered {
 			return err
 		}
 		return fmt.Errorf("webhook %s did not accept the test event", args[0])

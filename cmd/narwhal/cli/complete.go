@@ -58,7 +58,8 @@ func (r *remote) addCompletion(cmd *cobra.Command) {
 		if cmd.Flags().Lookup(flag) == nil {
 			continue
 		}
-		// Registration fails only if the flag already has a function. Each command has one remote, so it does not.
+		// Registration fails only if the flag already has a completion function. That cannot happen, because
+		// addCompletion runs once per command.
 		_ = cmd.RegisterFlagCompletionFunc(flag,
 			func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 				return r.candidates(cmd, complete, prefix), cobra.ShellCompDirectiveNoFileComp

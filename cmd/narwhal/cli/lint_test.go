@@ -17,7 +17,7 @@ func TestLintConfirmsValidFile(t *testing.T) {
 	for _, tt := range []struct {
 		name, file string
 		flags      []string
-		stdout     string // a part of it; empty if nothing may be printed
+		stdout     string // expected substring; empty if stdout must be empty
 		stderr     string
 		code       int
 	}{

@@ -139,7 +139,7 @@ func (r *remote) readLog(ctx context.Context, id fsm.JobID, attempt int) error {
 	return err
 }
 
-// lastLine records whether the text written through it ends in the middle of a line.
+// lineEndTracker is a writer that records whether the text written through it ends in the middle of a line.
 type lineEndTracker struct {
 	to         io.Writer
 	unfinished bool

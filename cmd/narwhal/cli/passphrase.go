@@ -35,7 +35,7 @@ type phrase struct {
 	verbatim string // as typed, or as stored in the file
 }
 
-// choose reads a new passphrase. A typed one is asked for twice and used exactly as typed.
+// readNew reads a new passphrase. On a terminal, it prompts twice and returns the passphrase exactly as typed.
 func (p *passphrase) readNew(cmd *cobra.Command) (string, error) {
 	first, err := p.read(cmd, "new passphrase: ")
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// explainAfter is how long a job may wait for its turn before the reason is printed. It is also the polling
-	// interval, because the reason can change without a build event.
+	// explainAfter is how long a job may stay queued before the reason is printed. It is also the polling interval,
+	// because the reason can change without a build event.
 	explainAfter = 2 * time.Second
 	// maxNodeReasons limits the nodes that are listed for one job.
 	maxNodeReasons = 5

@@ -37,7 +37,7 @@ type remote struct {
 	tmpl   *template.Template
 	live   *terminal.Live // the progress line on err
 
-	emptyTokenFile bool // explains a 401 response
+	emptyTokenFile bool // --token-file was empty; used to explain a 401 response
 }
 
 // connectionFlags are the only flags that client commands read from the environment. Others would collide with the

@@ -14,7 +14,7 @@ import (
 
 const (
 	maxTrendRows   = 20 // builds in the history table; --json has all of them
-	passRateWindow = 10 // builds in a row's pass rate: its own and the preceding ones
+	passRateWindow = 10 // builds in a row's pass rate: that row's build and earlier builds
 )
 
 func reposCommand() *cobra.Command {

@@ -37,8 +37,8 @@ func (v *valueFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&v.file, "file", "", "read the value from this `file` (default: standard input)")
 }
 
-// read returns a secret or a password without a byte order mark and the final line end. Other whitespace may be part
-// of the value, so it is kept; around a single line it is probably a mistake, and the user is warned.
+// read returns a secret or a password, without a byte order mark or final newline. Other whitespace is kept, because
+// it may be part of the value. If a single-line value starts or ends with whitespace, read prints a warning.
 func (v *valueFlags) read(cmd *cobra.Command) (string, error) {
 	value, err := v.decode(cmd)
 	if err != nil {
@@ -51,7 +51,7 @@ func (v *valueFlags) read(cmd *cobra.Command) (string, error) {
 	return value, nil
 }
 
-// readToken returns a value of which whitespace is never a part.
+// readToken reads a token, and removes surrounding whitespace.
 func (v *valueFlags) readToken(cmd *cobra.Command) (string, error) {
 	value, err := v.decode(cmd)
 	return textfile.Token([]byte(value)), err

@@ -26,7 +26,10 @@ type DeliveryStats struct {
 }
 
 func deliveryStatsOf(target *fsm.NotificationTarget) DeliveryStats {
-	stats := DeliveryStats{By: target.By, At: target.At, Waiting: target.Waiting, Dropped: target.Dropped, Fails: target.Fails, Last: target.Last}
+	stats := DeliveryStats{
+		By: target.By, At: target.At, Waiting: target.Waiting, Dropped: target.Dropped,
+		Fails: target.Fails, Last: target.Last,
+	}
 	if !target.RestUntil.IsZero() {
 		stats.RestUntil = &target.RestUntil
 	}
@@ -122,7 +125,10 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 				"git.example.com/acme", in.Address)
 	}
 	host, _, _ := strings.Cut(address, "/")
-	target := fsm.NotificationTarget{Name: fsm.ForgeTargetName(address), Kind: cmp.Or(in.Body.Kind, knownForges[host]), By: callerOf(ctx).Name}
+	target := fsm.NotificationTarget{
+		Name: fsm.ForgeTargetName(address), Kind: cmp.Or(in.Body.Kind, knownForges[host]),
+		By: callerOf(ctx).Name,
+	}
 	if target.Kind == "" {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"kind: required for %s: use github, gitlab or gitea", host)

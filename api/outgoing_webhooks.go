@@ -73,7 +73,10 @@ func (h *notificationHandler) listWebhooks(ctx context.Context, in *struct {
 	var all []Webhook
 	for target := range stateOf(ctx).NotificationTargets() {
 		if target.Kind == fsm.KindWebhook {
-			all = append(all, Webhook{Name: target.Short(), URL: target.URL, Repos: target.Repos, On: target.On, Told: deliveryStatsOf(target)})
+			all = append(all, Webhook{
+				Name: target.Short(), URL: target.URL, Repos: target.Repos, On: target.On,
+				Told: deliveryStatsOf(target),
+			})
 		}
 	}
 	out = &webhookList{}
@@ -106,8 +109,11 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"repos %.80q: want a name or a pattern such as acme/*", in.Body.Repos)
 	}
-	target := fsm.NotificationTarget{Name: fsm.WebhookTargetName(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL, Repos: in.Body.Repos,
-		On: in.Body.On, By: callerOf(ctx).Name}
+	target := fsm.NotificationTarget{
+		Name: fsm.WebhookTargetName(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL,
+		Repos: in.Body.Repos,
+		On:    in.Body.On, By: callerOf(ctx).Name,
+	}
 	existing, known := stateOf(ctx).NotificationTarget(target.Name)
 	secret, generated := in.Body.Secret, ""
 	if secret != "" && in.Body.Anew {

@@ -63,7 +63,7 @@ func TestSnapshotRestore(t *testing.T) {
 			t.Errorf("the term or index decreased in the audit log: %+v after %+v", newer, older)
 		}
 	}
-	if now, err := os.ReadFile(restored.JoinToken()); err != nil || string(now) != string(token) {
+	if newToken, err := os.ReadFile(restored.JoinToken()); err != nil || string(newToken) != string(token) {
 		t.Errorf("the join token has changed, %v", err)
 	}
 	old := l.Nodes[0]
@@ -93,8 +93,8 @@ func TestRestoreDiscardsOldLogs(t *testing.T) {
 	l := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
 	n, r := l.Nodes[0], repository(t)
 	saved, passphraseFile := saveSnapshot(t, n)
-	forgotten := trigger(t, nodeClient(t, n), r, commit(t, r, smallJob+"steps: [{command: sleep 60}]\n"))
-	awaitRunning(t, nodeClient(t, n), forgotten.ID, "build")
+	discarded := trigger(t, nodeClient(t, n), r, commit(t, r, smallJob+"steps: [{command: sleep 60}]\n"))
+	awaitRunning(t, nodeClient(t, n), discarded.ID, "build")
 	must(t, n.Kill())
 	if _, stderr, code := cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", passphraseFile,
 		"--data-dir", n.Dir, "--yes"); code != 0 {
@@ -105,8 +105,8 @@ func TestRestoreDiscardsOldLogs(t *testing.T) {
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo two}]\n")).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := b.Jobs[len(b.Jobs)-1].ID
-	if text := logText(t, c, id); b.ID != forgotten.ID || strings.Count(text, "checked out") != 1 || !strings.Contains(text, "two") {
-		t.Errorf("build %d (the discarded build was %d) has the log:\n%s", b.ID, forgotten.ID, text)
+	if text := logText(t, c, id); b.ID != discarded.ID || strings.Count(text, "checked out") != 1 || !strings.Contains(text, "two") {
+		t.Errorf("build %d (the discarded build was %d) has the log:\n%s", b.ID, discarded.ID, text)
 	}
 }
 

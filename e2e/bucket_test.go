@@ -24,16 +24,16 @@ type dirBucket string
 
 func newDirBucket(t *testing.T) dirBucket {
 	t.Helper()
-	f := dirBucket(filepath.Join(t.TempDir(), "bucket"))
-	must(t, os.Mkdir(string(f), 0o700))
-	return f
+	b := dirBucket(filepath.Join(t.TempDir(), "bucket"))
+	must(t, os.Mkdir(string(b), 0o700))
+	return b
 }
 
-func (f dirBucket) flags() []string { return []string{"--blob-bucket", "file://" + string(f)} }
+func (b dirBucket) flags() []string { return []string{"--blob-bucket", "file://" + string(b)} }
 
 // blobs returns the paths of all blobs of one kind.
-func (f dirBucket) blobs(kind fsm.BlobKind) (paths []string, err error) {
-	err = filepath.WalkDir(filepath.Join(string(f), "narwhal", "blobs", string(kind)),
+func (b dirBucket) blobs(kind fsm.BlobKind) (paths []string, err error) {
+	err = filepath.WalkDir(filepath.Join(string(b), "narwhal", "blobs", string(kind)),
 		func(path string, d fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil
@@ -47,26 +47,26 @@ func (f dirBucket) blobs(kind fsm.BlobKind) (paths []string, err error) {
 }
 
 // awaitBlobs waits until the bucket has exactly the given numbers of logs and archives.
-func (f dirBucket) awaitBlobs(t *testing.T, logs, archives int) {
+func (b dirBucket) awaitBlobs(t *testing.T, logs, archives int) {
 	t.Helper()
 	await(t, "blobs in the bucket", func(context.Context) (bool, error) {
-		l, errL := f.blobs(fsm.BlobLog)
-		a, errA := f.blobs(fsm.BlobArchive)
-		return len(l) == logs && len(a) == archives,
-			errors.Join(fmt.Errorf("found %d logs and %d archives", len(l), len(a)), errL, errA)
+		logPaths, logErr := b.blobs(fsm.BlobLog)
+		archivePaths, archiveErr := b.blobs(fsm.BlobArchive)
+		return len(logPaths) == logs && len(archivePaths) == archives,
+			errors.Join(fmt.Errorf("found %d logs and %d archives", len(logPaths), len(archivePaths)), logErr, archiveErr)
 	})
 }
 
 // unmount replaces the bucket with an empty directory, as if its file system were not mounted, until remount is
 // called.
-func (f dirBucket) unmount(t *testing.T) (remount func()) {
+func (b dirBucket) unmount(t *testing.T) (remount func()) {
 	t.Helper()
-	must(t, os.Rename(string(f), string(f)+".away"))
-	must(t, os.Mkdir(string(f), 0o700))
+	must(t, os.Rename(string(b), string(b)+".away"))
+	must(t, os.Mkdir(string(b), 0o700))
 	return func() {
 		t.Helper()
-		must(t, os.RemoveAll(string(f)))
-		must(t, os.Rename(string(f)+".away", string(f)))
+		must(t, os.RemoveAll(string(b)))
+		must(t, os.Rename(string(b)+".away", string(b)))
 	}
 }
 
@@ -141,14 +141,14 @@ func hasCode(err error, code string) bool {
 // expired one is deleted.
 func TestBucketOutlivesNodes(t *testing.T) {
 	t.Parallel()
-	f := newDirBucket(t)
-	l := cluster(t, testcluster.Options{Args: append(append(f.flags(), "--sweep-every", "200ms"), fastFlags...)})
+	bucket := newDirBucket(t)
+	l := cluster(t, testcluster.Options{Args: append(append(bucket.flags(), "--sweep-every", "200ms"), fastFlags...)})
 	c, r := anyNode(t, l), repository(t)
 	runner := follower(t, l)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(runner))).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
-	f.awaitBlobs(t, 2, 1) // the plan job also has a log
+	bucket.awaitBlobs(t, 2, 1) // the plan job also has a log
 	awaitSealed(t, l, id)
 	busy := map[fsm.NodeID]bool{}
 	for _, j := range b.Jobs { // including the plan job
@@ -178,7 +178,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 		}
 	}
 
-	archives, err := f.blobs(fsm.BlobArchive)
+	archives, err := bucket.blobs(fsm.BlobArchive)
 	must(t, err)
 	data, err := os.ReadFile(archives[0])
 	must(t, err)
@@ -198,34 +198,34 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	short := strings.Replace(artifactJobOn(reader), "[left]", "[left], expire_in: 1s", 1)
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(short, "left behind", "not for long", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
-	f.awaitBlobs(t, 4, 2)
-	archivePaths, err := f.blobs(fsm.BlobArchive)
+	bucket.awaitBlobs(t, 4, 2)
+	archivePaths, err := bucket.blobs(fsm.BlobArchive)
 	must(t, err)
 	for _, path := range archivePaths { // recent blobs are kept: another job may be about to use them
 		must(t, os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour)))
 	}
 	await(t, "the expired archive to be deleted", func(ctx context.Context) (bool, error) {
 		_, err := c.Artifacts(ctx, job(t, b, "build").ID, 0)
-		have, errHas := f.blobs(fsm.BlobArchive)
-		return hasCode(err, api.CodeGone) && len(have) == 1 && have[0] == archives[0],
-			errors.Join(fmt.Errorf("the bucket has %v; list artifacts: %w", have, err), errHas)
+		remaining, blobsErr := bucket.blobs(fsm.BlobArchive)
+		return hasCode(err, api.CodeGone) && len(remaining) == 1 && remaining[0] == archives[0],
+			errors.Join(fmt.Errorf("the bucket has %v; list artifacts: %w", remaining, err), blobsErr)
 	})
-	f.awaitBlobs(t, 4, 1)
+	bucket.awaitBlobs(t, 4, 1)
 }
 
 // TestBucketOutage checks that jobs keep running while the bucket is unavailable, that the status reports the
 // outage, and that logs and artifacts are uploaded afterwards.
 func TestBucketOutage(t *testing.T) {
 	t.Parallel()
-	f := newDirBucket(t)
-	l := cluster(t, testcluster.Options{Args: append(f.flags(), fastFlags...)})
+	bucket := newDirBucket(t)
+	l := cluster(t, testcluster.Options{Args: append(bucket.flags(), fastFlags...)})
 	c, r := anyNode(t, l), repository(t)
 	runner, leaderNode := follower(t, l), leader(t, l)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(runner))).ID)
 	before := job(t, b, "build").ID
-	f.awaitBlobs(t, 2, 1)
+	bucket.awaitBlobs(t, 2, 1)
 
-	remount := f.unmount(t)
+	remount := bucket.unmount(t)
 	file := strings.Replace(artifactJobOn(runner), "left behind", "left in an outage", 1)
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, file)).ID)
 	wantStatus(t, b, fsm.Passed)
@@ -266,7 +266,7 @@ func TestBucketOutage(t *testing.T) {
 	must(t, runner.Start(deadline(t, waitTimeout))) // the bucket is still down
 
 	remount()
-	f.awaitBlobs(t, 4, 2)
+	bucket.awaitBlobs(t, 4, 2)
 	awaitSealed(t, l, during)
 	await(t, "all pending uploads to finish", func(ctx context.Context) (bool, error) {
 		s, err := nodeClient(t, third).Status(ctx)
@@ -285,8 +285,8 @@ func TestBucketOutage(t *testing.T) {
 		if err != nil {
 			return false, err
 		}
-		h := list.Artifacts.Archive.Holders
-		return h[len(h)-1].IsBucket(), fmt.Errorf("holders = %v", h)
+		holders := list.Artifacts.Archive.Holders
+		return holders[len(holders)-1].IsBucket(), fmt.Errorf("holders = %v", holders)
 	})
 	must(t, runner.Crash())
 	must(t, os.RemoveAll(runner.Dir))
@@ -298,7 +298,7 @@ func TestBucketOutage(t *testing.T) {
 // only some nodes have the bucket, the status must report the mismatch.
 func TestBucketAddedLater(t *testing.T) {
 	t.Parallel()
-	f := newDirBucket(t)
+	bucket := newDirBucket(t)
 	l := cluster(t, testcluster.Options{Args: fastFlags})
 	c, r := anyNode(t, l), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(l.Nodes[1]))).ID)
@@ -306,7 +306,7 @@ func TestBucketAddedLater(t *testing.T) {
 	id := job(t, b, "build").ID
 	for i, n := range l.Nodes {
 		must(t, n.Stop())
-		n.Args = f.flags()
+		n.Args = bucket.flags()
 		must(t, n.Start(deadline(t, waitTimeout)))
 		settle(t, l)
 		wantLogAndArtifacts(t, n, id)
@@ -320,13 +320,13 @@ func TestBucketAddedLater(t *testing.T) {
 			t.Errorf("narwhal nodes printed:\n%s", out)
 		}
 	}
-	f.awaitBlobs(t, 2, 1)
+	bucket.awaitBlobs(t, 2, 1)
 	for _, n := range l.Nodes {
 		wantLogAndArtifacts(t, n, id)
 	}
 	// Another cluster must not use the same bucket.
 	other := cluster(t, testcluster.Options{Nodes: 1})
-	spare := other.NewNode(f.flags()...)
+	spare := other.NewNode(bucket.flags()...)
 	must(t, spare.Launch())
 	if err := spare.WaitExit(deadline(t, waitTimeout)); err == nil || !strings.Contains(spare.Log(), "give each cluster its own bucket") {
 		t.Errorf("a node with another cluster's bucket exited with %v; log: %s", err, spare.Log())
@@ -370,8 +370,8 @@ func TestS3Bucket(t *testing.T) {
 		if err != nil {
 			return false, err
 		}
-		h := list.Artifacts.Archive.Holders
-		return h[len(h)-1].IsBucket(), fmt.Errorf("holders = %v", h)
+		holders := list.Artifacts.Archive.Holders
+		return holders[len(holders)-1].IsBucket(), fmt.Errorf("holders = %v", holders)
 	})
 
 	output := logText(t, c, id)

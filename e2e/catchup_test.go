@@ -52,12 +52,12 @@ func TestCatchUpAfterOutage(t *testing.T) {
 	buildByWebhook := func(r *testcluster.Repository, branch, sha, id string) webhookResponse {
 		t.Helper()
 		body := pushPayload(t, r.Name, f.url+"/"+r.Name+".git", branch, sha)
-		a, err := sendWebhook(deadline(t, waitTimeout), otherNode(l, nil), "/hooks/github", body, signedHeaders(id, webhookSecret, body))
-		if err != nil || a.code != http.StatusAccepted {
-			t.Fatalf("webhook response = %+v, %v; want 202", a, err)
+		resp, err := sendWebhook(deadline(t, waitTimeout), otherNode(l, nil), "/hooks/github", body, signedHeaders(id, webhookSecret, body))
+		if err != nil || resp.code != http.StatusAccepted {
+			t.Fatalf("webhook response = %+v, %v; want 202", resp, err)
 		}
-		wantStatus(t, awaitEnd(t, anyNode(t, l), a.Build), fsm.Passed)
-		return a
+		wantStatus(t, awaitEnd(t, anyNode(t, l), resp.Build), fsm.Passed)
+		return resp
 	}
 	first := commit(t, r, file)
 	git("branch", "untouched")
@@ -110,8 +110,8 @@ func TestCatchUpAfterOutage(t *testing.T) {
 	})
 
 	// Neither a redelivered webhook nor a new leader may build a missed push again.
-	if a := buildByWebhook(r, "main", last, "d4"); !a.Known {
-		t.Errorf("late webhook response = %+v, want a known build", a)
+	if resp := buildByWebhook(r, "main", last, "d4"); !resp.Known {
+		t.Errorf("late webhook response = %+v, want a known build", resp)
 	}
 	checks := 0
 	for _, n := range l.Nodes {
@@ -140,9 +140,9 @@ func TestCatchUpAfterNodeReturns(t *testing.T) {
 	original := leader(t, l)
 	receiver, c := otherNode(l, original), nodeClient(t, original)
 	body := pushPayload(t, r.Name, f.url+"/"+r.Name+".git", "main", commit(t, r, file))
-	a, err := sendWebhook(deadline(t, waitTimeout), receiver, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
+	resp, err := sendWebhook(deadline(t, waitTimeout), receiver, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	must(t, err)
-	wantStatus(t, awaitEnd(t, c, a.Build), fsm.Passed)
+	wantStatus(t, awaitEnd(t, c, resp.Build), fsm.Passed)
 	logged(t, l, refsRecorded, 1)
 
 	must(t, receiver.Kill())

@@ -93,18 +93,18 @@ type tailBuffer struct {
 	text []byte
 }
 
-func (w *tailBuffer) Write(data []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.text = append(w.text, data...)
-	w.text = w.text[max(0, len(w.text)-(16<<10)):]
+func (b *tailBuffer) Write(data []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.text = append(b.text, data...)
+	b.text = b.text[max(0, len(b.text)-(16<<10)):]
 	return len(data), nil
 }
 
-func (w *tailBuffer) String() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	lines := slices.DeleteFunc(strings.Split(string(w.text), "\n"), func(l string) bool { return strings.Contains(l, "dbus") })
+func (b *tailBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	lines := slices.DeleteFunc(strings.Split(string(b.text), "\n"), func(line string) bool { return strings.Contains(line, "dbus") })
 	return strings.Join(lines, "\n")
 }
 
@@ -141,13 +141,13 @@ func (b *tab) subtest(run func(*testing.T)) func(*testing.T) {
 
 // logPage logs the URL and the text of the current page, to help diagnose a failure.
 func (b *tab) logPage() {
-	var at, text string
+	var location, text string
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
-	if err := chromedp.Run(ctx, chromedp.Location(&at), chromedp.Evaluate(`document.body.innerText`, &text)); err != nil {
+	if err := chromedp.Run(ctx, chromedp.Location(&location), chromedp.Evaluate(`document.body.innerText`, &text)); err != nil {
 		b.t.Logf("read the page: %v", err)
 	}
-	b.t.Logf("the browser is at %s:\n%s", at, text[:min(len(text), 4000)])
+	b.t.Logf("the browser is at %s:\n%s", location, text[:min(len(text), 4000)])
 }
 
 func (b *tab) do(actions ...chromedp.Action) {
@@ -183,7 +183,7 @@ func (b *tab) click(selector string) {
 }
 
 // await waits until the page has loaded and a JavaScript expression is true. It keeps waiting across navigations.
-func (b *tab) await(what, expression string) {
+func (b *tab) await(description, expression string) {
 	b.t.Helper()
 	expression = `document.readyState === "complete" && (` + expression + `)`
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
@@ -195,7 +195,7 @@ func (b *tab) await(what, expression string) {
 		case err == nil:
 			return
 		case ctx.Err() != nil || !errors.As(err, &protocolErr):
-			b.t.Fatalf("wait for %s: %v", what, err)
+			b.t.Fatalf("wait for %s: %v", description, err)
 		}
 	}
 }
@@ -208,14 +208,14 @@ func eval[T any](b *tab, expression string) (v T) {
 }
 
 // signIn opens the web UI at the given URL and signs in with the node's token.
-func (b *tab) signIn(at string, n *testcluster.Node) {
+func (b *tab) signIn(baseURL string, n *testcluster.Node) {
 	b.t.Helper()
-	b.signInWithToken(at, n.Token)
+	b.signInWithToken(baseURL, n.Token)
 }
 
-func (b *tab) signInWithToken(at, token string) {
+func (b *tab) signInWithToken(baseURL, token string) {
 	b.t.Helper()
-	b.do(chromedp.Navigate(at), chromedp.SendKeys("#token", token+"\r"), chromedp.WaitVisible(`.top nav`))
+	b.do(chromedp.Navigate(baseURL), chromedp.SendKeys("#token", token+"\r"), chromedp.WaitVisible(`.top nav`))
 }
 
 // tcpProxy forwards connections to a node. A test can cut them.
@@ -236,66 +236,66 @@ func newProxy(t *testing.T, n *testcluster.Node) (*tcpProxy, string) {
 	must(t, err)
 	u, err := url.Parse(n.API)
 	must(t, err)
-	r := &tcpProxy{ln: ln, target: u.Host, conns: map[net.Conn]bool{}}
-	r.wg.Go(func() {
+	p := &tcpProxy{ln: ln, target: u.Host, conns: map[net.Conn]bool{}}
+	p.wg.Go(func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return // the listener is closed
 			}
-			r.wg.Go(func() { r.forward(c) })
+			p.wg.Go(func() { p.forward(c) })
 		}
 	})
 	t.Cleanup(func() {
 		_ = ln.Close()
-		r.cut(true)
-		r.wg.Wait()
+		p.cut(true)
+		p.wg.Wait()
 	})
 	_, port, err := net.SplitHostPort(ln.Addr().String())
 	must(t, err)
-	return r, "http://narwhal.test:" + port
+	return p, "http://narwhal.test:" + port
 }
 
-func (r *tcpProxy) forward(c net.Conn) {
+func (p *tcpProxy) forward(c net.Conn) {
 	defer c.Close()
-	upstream, err := (&net.Dialer{}).Dial("tcp", r.target)
+	upstream, err := (&net.Dialer{}).Dial("tcp", p.target)
 	if err != nil {
 		return // the node is down; the browser sees a closed connection
 	}
 	defer upstream.Close()
-	r.mu.Lock()
-	r.conns[c], r.conns[upstream] = true, true
-	closed := r.closed
-	r.mu.Unlock()
+	p.mu.Lock()
+	p.conns[c], p.conns[upstream] = true, true
+	closed := p.closed
+	p.mu.Unlock()
 	defer func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.conns, c)
-		delete(r.conns, upstream)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.conns, c)
+		delete(p.conns, upstream)
 	}()
 	if closed {
 		return
 	}
-	var back sync.WaitGroup
-	back.Go(func() {
+	var copier sync.WaitGroup
+	copier.Go(func() {
 		_, _ = io.Copy(c, upstream) // returns when the connection closes
 		_ = c.Close()
 	})
 	_, _ = io.Copy(upstream, c)
 	_ = upstream.Close()
-	back.Wait()
+	copier.Wait()
 }
 
 // cut closes the open connections and returns their number. If permanent is true, it also rejects future
 // connections.
-func (r *tcpProxy) cut(permanent bool) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.closed = permanent
-	for c := range r.conns {
+func (p *tcpProxy) cut(permanent bool) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = permanent
+	for c := range p.conns {
 		_ = c.Close()
 	}
-	return len(r.conns)
+	return len(p.conns)
 }
 
 // press sends a key press as a user would, so the page's handler can prevent the character from being typed.

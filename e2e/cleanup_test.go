@@ -64,9 +64,9 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 
 	must(t, n.Start(deadline(t, waitTimeout)))
 	limit := deadline(t, cleanupTimeout)
-	awaitClean := func(what string, check func(context.Context) error) {
+	awaitClean := func(description string, check func(context.Context) error) {
 		t.Helper()
-		must(t, testcluster.Await(limit, what, func(ctx context.Context) (bool, error) {
+		must(t, testcluster.Await(limit, description, func(ctx context.Context) (bool, error) {
 			err := check(ctx)
 			return err == nil, err
 		}))
@@ -76,8 +76,8 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 	awaitClean("the dead attempt to be cleaned up", func(ctx context.Context) error {
 		return e.checkAttemptCleaned(ctx, n, fsm.AttemptRef{Job: deadJob.ID, N: 1})
 	})
-	for _, p := range kept {
-		if err := p.checkIntact(deadline(t, waitTimeout), e); err != nil {
+	for _, set := range kept {
+		if err := set.checkIntact(deadline(t, waitTimeout), e); err != nil {
 			t.Errorf("a foreign resource was removed: %v", err)
 		}
 	}
@@ -140,16 +140,16 @@ func (e engine) createResources(t *testing.T, labels map[string]string) resource
 }
 
 // inspect returns the error from inspecting each resource, in field order.
-func (p resourceSet) inspect(ctx context.Context, e engine) (results [3]error) {
-	_, results[0] = e.api.ContainerInspect(ctx, p.container)
-	_, results[1] = e.api.NetworkInspect(ctx, p.network, network.InspectOptions{})
-	_, results[2] = e.api.VolumeInspect(ctx, p.volume)
+func (s resourceSet) inspect(ctx context.Context, e engine) (results [3]error) {
+	_, results[0] = e.api.ContainerInspect(ctx, s.container)
+	_, results[1] = e.api.NetworkInspect(ctx, s.network, network.InspectOptions{})
+	_, results[2] = e.api.VolumeInspect(ctx, s.volume)
 	return results
 }
 
 // checkRemoved returns an error if any of the resources still exists.
-func (p resourceSet) checkRemoved(ctx context.Context, e engine) error {
-	for i, err := range p.inspect(ctx, e) {
+func (s resourceSet) checkRemoved(ctx context.Context, e engine) error {
+	for i, err := range s.inspect(ctx, e) {
 		if !errdefs.IsNotFound(err) {
 			return fmt.Errorf("the %s still exists", []string{"container", "network", "volume"}[i])
 		}
@@ -158,8 +158,8 @@ func (p resourceSet) checkRemoved(ctx context.Context, e engine) error {
 }
 
 // checkIntact returns an error if any of the resources is missing.
-func (p resourceSet) checkIntact(ctx context.Context, e engine) error {
-	results := p.inspect(ctx, e)
+func (s resourceSet) checkIntact(ctx context.Context, e engine) error {
+	results := s.inspect(ctx, e)
 	return errors.Join(results[:]...)
 }
 

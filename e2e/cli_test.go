@@ -52,9 +52,9 @@ func TestCLI(t *testing.T) {
 			set("TOKEN", l.Nodes[0].Token)
 			set("N2", l.Nodes[1].API)
 			set("N4", n4.API)
-			for _, who := range []string{"AUTHOR", "COMMITTER"} {
-				set("GIT_"+who+"_NAME", "lab")
-				set("GIT_"+who+"_EMAIL", "lab@example.org")
+			for _, role := range []string{"AUTHOR", "COMMITTER"} {
+				set("GIT_"+role+"_NAME", "lab")
+				set("GIT_"+role+"_EMAIL", "lab@example.org")
 			}
 			set("GIT_CONFIG_NOSYSTEM", "1")
 			return nil

@@ -119,7 +119,7 @@ func TestClone(t *testing.T) {
 		t.Errorf("the other host received %s %s", req.Method, req.URL)
 	}))
 	defer other.Close()
-	for url, why := range map[string]string{
+	for url, wantReason := range map[string]string{
 		"file://" + r.Dir:  "differs from the repository's host",
 		other.URL + "/lfs": other.Listener.Addr().String(),
 	} {
@@ -127,7 +127,7 @@ func TestClone(t *testing.T) {
 			"narwhal.yml": smallJob + "jobs:\n  all: {clone: {lfs: true}, steps: [{command: echo never}]}\n",
 			".lfsconfig":  "[lfs]\n\turl = " + url + "\n",
 		})
-		if !strings.Contains(summary, why) || strings.Contains(summary, "all passed") {
+		if !strings.Contains(summary, wantReason) || strings.Contains(summary, "all passed") {
 			t.Errorf("LFS URL %s: %s", url, summary)
 		}
 	}

@@ -241,39 +241,39 @@ steps:
 }
 
 // awaitAttempt waits until the step of the given attempt is running, and returns its PID.
-func (h gatedBuild) awaitAttempt(t *testing.T, attempt int) (pid int) {
+func (g gatedBuild) awaitAttempt(t *testing.T, attempt int) (pid int) {
 	t.Helper()
 	begins := strconv.Itoa(attempt) + " begins "
 	await(t, fmt.Sprintf("attempt %d to start", attempt), func(context.Context) (bool, error) {
-		for _, line := range h.ran.lines(t) {
+		for _, line := range g.ran.lines(t) {
 			if number, ok := strings.CutPrefix(line, begins); ok {
 				var err error
 				pid, err = strconv.Atoi(number)
 				return err == nil, err
 			}
 		}
-		return false, fmt.Errorf("steps wrote %q", h.ran.lines(t))
+		return false, fmt.Errorf("steps wrote %q", g.ran.lines(t))
 	})
 	return pid
 }
 
 // release lets the step finish.
-func (h gatedBuild) release(t *testing.T) {
+func (g gatedBuild) release(t *testing.T) {
 	t.Helper()
-	must(t, os.WriteFile(h.gate, nil, 0o600))
+	must(t, os.WriteFile(g.gate, nil, 0o600))
 }
 
 // wantSecondAttempt checks that the first attempt was lost on the given node and that the second passed.
-func (h gatedBuild) wantSecondAttempt(t *testing.T, first *testcluster.Node) api.Build {
+func (g gatedBuild) wantSecondAttempt(t *testing.T, first *testcluster.Node) api.Build {
 	t.Helper()
-	b := awaitEnd(t, h.client, h.build)
+	b := awaitEnd(t, g.client, g.build)
 	wantStatus(t, b, fsm.Passed)
 	a := job(t, b, "build").Attempts
 	if len(a) != 2 || a[0].Node != first.ID || a[0].Cause != fsm.CauseNodeLost || a[1].Status != fsm.Passed {
 		t.Errorf("want two attempts, the first one lost on %s: %s", first.ID, summarize(b))
 	}
-	if h.ran.count(t, "1 ends") != 0 || h.ran.count(t, "2 ends") != 1 {
-		t.Errorf("steps wrote %q, want only attempt 2 to finish", h.ran.lines(t))
+	if g.ran.count(t, "1 ends") != 0 || g.ran.count(t, "2 ends") != 1 {
+		t.Errorf("steps wrote %q, want only attempt 2 to finish", g.ran.lines(t))
 	}
 	return b
 }

@@ -39,19 +39,19 @@ func TestDiskFull(t *testing.T) {
 	first := trigger(t, anyNode(t, l), r, sha)
 	wantStatus(t, awaitEnd(t, anyNode(t, l), first.ID), fsm.Passed)
 	must(t, n.Stop())
-	labels, err := filepath.Glob(filepath.Join(n.Dir, "mirrors", "*", "narwhal.json"))
+	metadataFiles, err := filepath.Glob(filepath.Join(n.Dir, "mirrors", "*", "narwhal.json"))
 	must(t, err)
-	if len(labels) != 1 {
-		t.Fatalf("mirrors = %v, want one", labels)
+	if len(metadataFiles) != 1 {
+		t.Fatalf("mirrors = %v, want one", metadataFiles)
 	}
 	old := time.Now().Add(-3 * time.Hour)
-	must(t, os.Chtimes(labels[0], old, old))
+	must(t, os.Chtimes(metadataFiles[0], old, old))
 	filler := filepath.Join(dir, "others")
 	must(t, os.WriteFile(filler, make([]byte, 190<<20), 0o600)) // 87% of 256 MiB, with the node's reserve
 
 	must(t, n.Start(deadline(t, waitTimeout)))
 	await(t, "the mirror to be evicted", func(context.Context) (bool, error) {
-		_, err := os.Stat(labels[0])
+		_, err := os.Stat(metadataFiles[0])
 		return os.IsNotExist(err), err
 	})
 	const full = "disk is full; not accepting jobs until the low watermark is reached (160.0 MiB free)"
@@ -80,12 +80,12 @@ func TestDiskFull(t *testing.T) {
 func awaitDiskFullReason(t *testing.T, c *client.Client, job fsm.JobID) {
 	t.Helper()
 	await(t, "the leader to report why the job is waiting", func(ctx context.Context) (bool, error) {
-		x, err := c.Why(ctx, job)
+		explanation, err := c.Why(ctx, job)
 		if err != nil {
 			return false, err
 		}
-		found := slices.ContainsFunc(x.Reasons,
+		found := slices.ContainsFunc(explanation.Reasons,
 			func(r fsm.Reason) bool { return r.Code == fsm.ReasonDisk && r.Message == "its disk is full" })
-		return found, fmt.Errorf("%s: %+v", x.Status, x.Reasons)
+		return found, fmt.Errorf("%s: %+v", explanation.Status, explanation.Reasons)
 	})
 }

@@ -389,10 +389,10 @@ func rescheduleAfterKill(t *testing.T, l *testcluster.Cluster, e engine) {
 	})
 	// Use the client that saw the build end. A node that has just started may lag, and waits for the index that this
 	// client has seen.
-	now, err := c.Build(deadline(t, waitTimeout), created.ID)
+	latest, err := c.Build(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	if now.Status != fsm.Passed || now.EndedAt != b.EndedAt || len(job(t, now, "build").Attempts) != 2 {
-		t.Errorf("the build changed after it ended: %s", summarize(now))
+	if latest.Status != fsm.Passed || latest.EndedAt != b.EndedAt || len(job(t, latest, "build").Attempts) != 2 {
+		t.Errorf("the build changed after it ended: %s", summarize(latest))
 	}
 	if created := e.createdCount(t, j.ID); created != 2 {
 		t.Errorf("the engine created %d containers for two attempts", created)

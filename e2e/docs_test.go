@@ -49,7 +49,7 @@ func checkCall(t *testing.T, call string, known []string) string {
 	if len(words) > 1 && slices.Contains(known, words[0]+" "+words[1]) {
 		command = words[:2]
 	}
-	have := options(t, command...)
+	flags := options(t, command...)
 	for _, word := range words[len(command):] {
 		if word == "--" || word == "[--" { // the remaining arguments belong to another program
 			break
@@ -61,7 +61,7 @@ func checkCall(t *testing.T, call string, known []string) string {
 			continue
 		}
 		ok := false
-		for full, o := range have {
+		for full, o := range flags {
 			ok = ok || long && full == name || !long && o.short == short
 		}
 		if !ok {
@@ -103,19 +103,19 @@ func TestDocsPipelines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := make(map[string]int)
+	counts := make(map[string]int)
 	for _, path := range append(docs, "../README.md") {
 		path = strings.TrimPrefix(path, "../")
 		for i, m := range fence.FindAllStringSubmatch(document(t, path), -1) {
 			if m[1] == "yaml" {
-				in[path]++
+				counts[path]++
 				files[fmt.Sprintf("%s, block %d", path, i+1)] = m[2]
 			}
 		}
 	}
-	for path, least := range map[string]int{"README.md": 1, "docs/pipeline.md": 25, "docs/migrating.md": 4} {
-		if in[path] < least {
-			t.Errorf("found %d examples in %s, want at least %d", in[path], path, least)
+	for path, minCount := range map[string]int{"README.md": 1, "docs/pipeline.md": 25, "docs/migrating.md": 4} {
+		if counts[path] < minCount {
+			t.Errorf("found %d examples in %s, want at least %d", counts[path], path, minCount)
 		}
 	}
 	for name, text := range files {

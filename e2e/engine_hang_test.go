@@ -23,8 +23,8 @@ type engineProxy struct {
 
 func newEngineProxy(t *testing.T) *engineProxy {
 	t.Helper()
-	s := &engineProxy{socket: filepath.Join(t.TempDir(), "sock")}
-	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "unix", s.socket)
+	p := &engineProxy{socket: filepath.Join(t.TempDir(), "sock")}
+	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "unix", p.socket)
 	must(t, err)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -33,42 +33,42 @@ func newEngineProxy(t *testing.T) *engineProxy {
 			if err != nil {
 				return // the listener is closed
 			}
-			wg.Go(func() { s.forward(downstream) })
+			wg.Go(func() { p.forward(downstream) })
 		}
 	})
 	t.Cleanup(func() {
 		_ = ln.Close()
 		wg.Wait()
 	})
-	return s
+	return p
 }
 
-func (s *engineProxy) forward(downstream net.Conn) {
+func (p *engineProxy) forward(downstream net.Conn) {
 	defer func() { _ = downstream.Close() }()
 	upstream, err := net.Dial("unix", "/var/run/docker.sock")
 	if err != nil {
 		return
 	}
 	defer func() { _ = upstream.Close() }()
-	var back sync.WaitGroup
-	back.Go(func() {
-		s.pipe(downstream, upstream)
+	var copier sync.WaitGroup
+	copier.Go(func() {
+		p.pipe(downstream, upstream)
 		_ = downstream.Close()
 	})
-	s.pipe(upstream, downstream)
+	p.pipe(upstream, downstream)
 	_ = upstream.Close()
-	back.Wait()
+	copier.Wait()
 }
 
-func (s *engineProxy) pipe(to, from net.Conn) {
+func (p *engineProxy) pipe(to, from net.Conn) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
-		s.hang.RLock()
+		p.hang.RLock()
 		if n > 0 && err == nil {
 			_, err = to.Write(buf[:n])
 		}
-		s.hang.RUnlock()
+		p.hang.RUnlock()
 		if err != nil {
 			return // the caller closes the other side
 		}
@@ -98,9 +98,9 @@ func TestStopWhileEngineHangs(t *testing.T) {
 	})
 
 	proxy.hang.Lock()
-	began, logStart := time.Now(), len(n.Log())
+	start, logStart := time.Now(), len(n.Log())
 	err := n.Stop()
-	took := time.Since(began)
+	took := time.Since(start)
 	proxy.hang.Unlock()
 	must(t, err)
 	if took > 25*time.Second { // 5 s for the engine, and slack for a busy machine

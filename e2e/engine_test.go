@@ -54,7 +54,7 @@ type createCounter struct {
 // countCreations starts counting container creations, until the test ends.
 func countCreations(t *testing.T, api *docker.Client) *createCounter {
 	t.Helper()
-	m := &createCounter{counts: make(map[[2]string]int)}
+	counter := &createCounter{counts: make(map[[2]string]int)}
 	ctx, cancel := context.WithCancel(context.Background())
 	messages, errc := api.Events(ctx, events.ListOptions{Since: eventTime(time.Now()), Filters: filters.NewArgs(
 		filters.Arg("type", string(events.ContainerEventType)), filters.Arg("event", string(events.ActionCreate)))})
@@ -63,13 +63,13 @@ func countCreations(t *testing.T, api *docker.Client) *createCounter {
 		for {
 			select {
 			case e := <-messages:
-				m.mu.Lock()
-				m.counts[[2]string{e.Actor.Attributes["narwhal.cluster"], e.Actor.Attributes["narwhal.job"]}]++
-				m.mu.Unlock()
+				counter.mu.Lock()
+				counter.counts[[2]string{e.Actor.Attributes["narwhal.cluster"], e.Actor.Attributes["narwhal.job"]}]++
+				counter.mu.Unlock()
 			case err := <-errc:
-				m.mu.Lock()
-				m.err = err
-				m.mu.Unlock()
+				counter.mu.Lock()
+				counter.err = err
+				counter.mu.Unlock()
 				return
 			}
 		}
@@ -78,7 +78,7 @@ func countCreations(t *testing.T, api *docker.Client) *createCounter {
 		cancel()
 		counting.Wait()
 	})
-	return m
+	return counter
 }
 
 // dockerCluster starts nodes that run jobs in containers. When the test ends it stops them gracefully, and fails the
@@ -199,10 +199,10 @@ func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Cluster) err
 }
 
 // labelFilter matches the cluster's resources that also have the given labels.
-func (e engine) labelFilter(more ...string) filters.Args {
+func (e engine) labelFilter(labels ...string) filters.Args {
 	args := filters.NewArgs(filters.Arg("label", "narwhal.cluster="+e.cluster))
-	for _, l := range more {
-		args.Add("label", l)
+	for _, label := range labels {
+		args.Add("label", label)
 	}
 	return args
 }

@@ -146,7 +146,7 @@ func (x *example) inputs(t *testing.T) (file *pipeline.File, values map[string]s
 }
 
 // tagStubImages tags the stub image with every image name that the examples use.
-func (e engine) tagStubImages(t *testing.T, created string, all []*example) {
+func (e engine) tagStubImages(t *testing.T, stubImage string, all []*example) {
 	t.Helper()
 	names := make(map[string]bool)
 	for _, x := range all {
@@ -167,7 +167,7 @@ func (e engine) tagStubImages(t *testing.T, created string, all []*example) {
 	}
 	delete(names, "")
 	for name := range names {
-		must(t, e.api.ImageTag(deadline(t, waitTimeout), created, name))
+		must(t, e.api.ImageTag(deadline(t, waitTimeout), stubImage, name))
 		t.Cleanup(func() {
 			if _, err := e.api.ImageRemove(context.Background(), name, image.RemoveOptions{}); err != nil {
 				t.Error(err)

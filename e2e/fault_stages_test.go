@@ -44,7 +44,7 @@ func TestFaultAtEveryStage(t *testing.T) {
 
 // injectFault brings one build to each stage on one node, the runner. It then sends s to the leader (target 0), a
 // follower (1) or the runner (2).
-func injectFault(t *testing.T, l *testcluster.Cluster, s syscall.Signal, target int) {
+func injectFault(t *testing.T, l *testcluster.Cluster, sig syscall.Signal, target int) {
 	leaderNode := leader(t, l)
 	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
 	runner, victim := others[1], []*testcluster.Node{leaderNode, others[0], others[1]}[target]
@@ -53,14 +53,14 @@ func injectFault(t *testing.T, l *testcluster.Cluster, s syscall.Signal, target 
 		healthy = leaderNode
 	}
 	before := buildsAtLeader(t, l)
-	p := &stagedBuilds{client: nodeClient(t, healthy), repo: repository(t), ran: newLedger(t), gateDir: t.TempDir()}
+	sb := &stagedBuilds{client: nodeClient(t, healthy), repo: repository(t), ran: newLedger(t), gateDir: t.TempDir()}
 	longestPause := measurePauses(t, runner)
-	p.arrange(t, runner, leaderNode, others[0])
+	sb.arrange(t, runner, leaderNode, others[0])
 
-	if s == syscall.SIGKILL {
+	if sig == syscall.SIGKILL {
 		must(t, victim.Kill())
 	} else {
-		must(t, victim.Signal(s))
+		must(t, victim.Signal(sig))
 	}
 	if victim != runner {
 		must(t, runner.Signal(syscall.SIGCONT))
@@ -69,16 +69,16 @@ func injectFault(t *testing.T, l *testcluster.Cluster, s syscall.Signal, target 
 		awaitNewLeader(t, l, leaderNode)
 	}
 	for _, n := range l.Nodes {
-		_, err := p.client.Resume(deadline(t, waitTimeout), string(n.ID))
+		_, err := sb.client.Resume(deadline(t, waitTimeout), string(n.ID))
 		must(t, err)
 	}
-	for _, stage := range p.builds {
-		p.release(t, stage.name)
+	for _, stage := range sb.builds {
+		sb.release(t, stage.name)
 	}
-	for _, stage := range p.builds {
-		p.finish(t, stage)
+	for _, stage := range sb.builds {
+		sb.finish(t, stage)
 	}
-	if s == syscall.SIGKILL {
+	if sig == syscall.SIGKILL {
 		must(t, victim.Start(deadline(t, waitTimeout)))
 	} else {
 		must(t, victim.Signal(syscall.SIGCONT))
@@ -90,9 +90,9 @@ func injectFault(t *testing.T, l *testcluster.Cluster, s syscall.Signal, target 
 		t.Logf("%s was paused for %s, so its lease may have expired", runner.Name, pause)
 		lost = append(lost, runner)
 	}
-	for _, stage := range p.builds {
+	for _, stage := range sb.builds {
 		before = append(before, stage.build)
-		p.check(t, stage, lost)
+		sb.check(t, stage, lost)
 	}
 	wantBuilds(t, l, before)
 }
@@ -113,45 +113,45 @@ type stage struct {
 
 // arrange brings one build to each stage on runner, and returns with that node frozen. It has not yet confirmed one
 // assigned job, nor reported the results of two others.
-func (p *stagedBuilds) arrange(t *testing.T, runner *testcluster.Node, others ...*testcluster.Node) {
+func (sb *stagedBuilds) arrange(t *testing.T, runner *testcluster.Node, others ...*testcluster.Node) {
 	t.Helper()
 	for _, n := range others {
-		p.drain(t, n)
+		sb.drain(t, n)
 	}
 	const group = "concurrency: {group: parade}\n"
-	inStep := p.start(t, "in a step", group, "")
-	p.awaitStep(t, inStep)
-	planned := p.start(t, "planned", group, "")
-	between := p.start(t, "between steps", "", "  - {name: deploy, when: manual, command: 'true'}\n")
-	assigned := p.start(t, "assigned", "when: manual\n", "")
-	uploads := p.start(t, "uploading", "artifacts: {paths: [big]}\n", "  - command: head -c 5000000 /dev/urandom > big\n")
-	finishes := p.start(t, "finishing", "", "")
-	ends := p.start(t, "sealing the log", "", "")
-	p.awaitJob(t, planned, func(j api.Job) bool { return j.Status == fsm.Queued })
-	p.awaitJob(t, assigned, func(j api.Job) bool { return j.Status == fsm.Held })
-	p.release(t, "between steps")
-	p.awaitJob(t, between, func(j api.Job) bool { return len(j.Waiting) == 1 })
-	p.awaitStep(t, uploads)
-	p.awaitStep(t, finishes)
-	p.release(t, "sealing the log")
-	wantStatus(t, awaitEnd(t, p.client, ends), fsm.Passed)
-	p.startFetching(t, "fetching")
+	inStep := sb.start(t, "in a step", group, "")
+	sb.awaitStep(t, inStep)
+	planned := sb.start(t, "planned", group, "")
+	between := sb.start(t, "between steps", "", "  - {name: deploy, when: manual, command: 'true'}\n")
+	assigned := sb.start(t, "assigned", "when: manual\n", "")
+	uploads := sb.start(t, "uploading", "artifacts: {paths: [big]}\n", "  - command: head -c 5000000 /dev/urandom > big\n")
+	finishes := sb.start(t, "finishing", "", "")
+	ends := sb.start(t, "sealing the log", "", "")
+	sb.awaitJob(t, planned, func(j api.Job) bool { return j.Status == fsm.Queued })
+	sb.awaitJob(t, assigned, func(j api.Job) bool { return j.Status == fsm.Held })
+	sb.release(t, "between steps")
+	sb.awaitJob(t, between, func(j api.Job) bool { return len(j.Waiting) == 1 })
+	sb.awaitStep(t, uploads)
+	sb.awaitStep(t, finishes)
+	sb.release(t, "sealing the log")
+	wantStatus(t, awaitEnd(t, sb.client, ends), fsm.Passed)
+	sb.startFetching(t, "fetching")
 
 	must(t, runner.Signal(syscall.SIGSTOP))
-	_, err := p.client.Approve(deadline(t, waitTimeout), fsm.JobID{Build: assigned, Seq: 1})
+	_, err := sb.client.Approve(deadline(t, waitTimeout), fsm.JobID{Build: assigned, Seq: 1})
 	must(t, err)
-	p.awaitJob(t, assigned, func(j api.Job) bool { return j.Status == fsm.Assigned })
+	sb.awaitJob(t, assigned, func(j api.Job) bool { return j.Status == fsm.Assigned })
 	for _, name := range []string{"uploading", "finishing"} {
-		p.release(t, name)
-		await(t, name, func(context.Context) (bool, error) { return p.ran.count(t, name+" over") == 1, nil })
+		sb.release(t, name)
+		await(t, name, func(context.Context) (bool, error) { return sb.ran.count(t, name+" over") == 1, nil })
 	}
-	p.drain(t, runner)
-	p.start(t, "accepted", "", "")
+	sb.drain(t, runner)
+	sb.start(t, "accepted", "", "")
 }
 
 // startFetching starts a build whose git server does not respond until the stage is released. It returns once a node
 // has requested the repository.
-func (p *stagedBuilds) startFetching(t *testing.T, name string) {
+func (sb *stagedBuilds) startFetching(t *testing.T, name string) {
 	t.Helper()
 	requested := make(chan struct{})
 	once := sync.OnceFunc(func() { close(requested) })
@@ -159,19 +159,19 @@ func (p *stagedBuilds) startFetching(t *testing.T, name string) {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			once()
 			if testcluster.Await(t.Context(), "the stage to be released", func(context.Context) (bool, error) {
-				_, err := os.Stat(filepath.Join(p.gateDir, name))
+				_, err := os.Stat(filepath.Join(sb.gateDir, name))
 				return err == nil, nil
 			}) == nil {
 				next.ServeHTTP(w, r)
 			}
 		})
 	})
-	r := server.repository(t, p.repo.Name+"-slow") // each server needs its own name
-	b, err := p.client.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
-		Repo: r.Name, CloneURL: server.url + "/" + r.Name + ".git", SHA: commit(t, r, p.file(name, "", "")), Ref: "refs/heads/main",
+	r := server.repository(t, sb.repo.Name+"-slow") // each server needs its own name
+	b, err := sb.client.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
+		Repo: r.Name, CloneURL: server.url + "/" + r.Name + ".git", SHA: commit(t, r, sb.file(name, "", "")), Ref: "refs/heads/main",
 	}, client.NewKey())
 	must(t, err)
-	p.builds = append(p.builds, stage{name, b.ID})
+	sb.builds = append(sb.builds, stage{name, b.ID})
 	select {
 	case <-requested:
 	case <-deadline(t, waitTimeout).Done():
@@ -179,22 +179,22 @@ func (p *stagedBuilds) startFetching(t *testing.T, name string) {
 	}
 }
 
-func (p *stagedBuilds) drain(t *testing.T, n *testcluster.Node) {
+func (sb *stagedBuilds) drain(t *testing.T, n *testcluster.Node) {
 	t.Helper()
-	_, err := p.client.Drain(deadline(t, waitTimeout), string(n.ID))
+	_, err := sb.client.Drain(deadline(t, waitTimeout), string(n.ID))
 	must(t, err)
 }
 
 // start creates a build whose step prints some lines, waits until the stage is released, and prints some more.
-func (p *stagedBuilds) start(t *testing.T, name, head, more string) fsm.BuildID {
+func (sb *stagedBuilds) start(t *testing.T, name, jobFields, extraSteps string) fsm.BuildID {
 	t.Helper()
-	b := trigger(t, p.client, p.repo, commit(t, p.repo, p.file(name, head, more)))
-	p.builds = append(p.builds, stage{name, b.ID})
+	b := trigger(t, sb.client, sb.repo, commit(t, sb.repo, sb.file(name, jobFields, extraSteps)))
+	sb.builds = append(sb.builds, stage{name, b.ID})
 	return b.ID
 }
 
-func (p *stagedBuilds) file(name, head, more string) string {
-	return strings.NewReplacer("SIGN", filepath.Join(p.gateDir, name), "STAGE", name).Replace(p.ran.file(smallJob + head + `
+func (sb *stagedBuilds) file(name, jobFields, extraSteps string) string {
+	return strings.NewReplacer("SIGN", filepath.Join(sb.gateDir, name), "STAGE", name).Replace(sb.ran.file(smallJob + jobFields + `
 steps:
   - command: |
       echo "$NARWHAL_BUILD $NARWHAL_ATTEMPT" >> LEDGER
@@ -202,40 +202,40 @@ steps:
       while [ ! -e "SIGN" ]; do sleep 0.05; done
       for i in 6 7 8 9; do echo "line $i"; done
       echo "STAGE over" >> LEDGER
-` + more))
+` + extraSteps))
 }
 
-func (p *stagedBuilds) release(t *testing.T, name string) {
+func (sb *stagedBuilds) release(t *testing.T, name string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(p.gateDir, name), nil, 0o600))
+	must(t, os.WriteFile(filepath.Join(sb.gateDir, name), nil, 0o600))
 }
 
 // awaitStep waits until a build's step is running.
-func (p *stagedBuilds) awaitStep(t *testing.T, id fsm.BuildID) {
+func (sb *stagedBuilds) awaitStep(t *testing.T, id fsm.BuildID) {
 	t.Helper()
-	await(t, "a step to start", func(context.Context) (bool, error) { return p.ran.count(t, fmt.Sprintf("%d 1", id)) == 1, nil })
+	await(t, "a step to start", func(context.Context) (bool, error) { return sb.ran.count(t, fmt.Sprintf("%d 1", id)) == 1, nil })
 }
 
 // awaitJob waits until done returns true for the build's job.
-func (p *stagedBuilds) awaitJob(t *testing.T, id fsm.BuildID, done func(api.Job) bool) {
+func (sb *stagedBuilds) awaitJob(t *testing.T, id fsm.BuildID, done func(api.Job) bool) {
 	t.Helper()
-	awaitBuild(t, p.client, id, "it reaches its stage", func(b api.Build) bool {
+	awaitBuild(t, sb.client, id, "it reaches its stage", func(b api.Build) bool {
 		j, ok := findJob(b, "build")
 		return ok && done(j)
 	})
 }
 
 // finish follows a build to its end, and approves its manual step.
-func (p *stagedBuilds) finish(t *testing.T, s stage) {
+func (sb *stagedBuilds) finish(t *testing.T, s stage) {
 	t.Helper()
 	var last api.Build
-	err := p.client.FollowBuild(deadline(t, waitTimeout), s.build, func(b api.Build) error {
+	err := sb.client.FollowBuild(deadline(t, waitTimeout), s.build, func(b api.Build) error {
 		last = b
 		j, ok := findJob(b, "build")
 		if !ok || len(j.Waiting) == 0 {
 			return nil
 		}
-		_, err := p.client.DecideStep(deadline(t, waitTimeout), j.ID, len(j.Attempts), "deploy", true)
+		_, err := sb.client.DecideStep(deadline(t, waitTimeout), j.ID, len(j.Attempts), "deploy", true)
 		var problem *api.Problem
 		if errors.As(err, &problem) && problem.Status < 500 { // the attempt was lost, or is already approved
 			return nil
@@ -248,17 +248,17 @@ func (p *stagedBuilds) finish(t *testing.T, s stage) {
 }
 
 // check verifies that a build passed exactly once and has a complete log.
-func (p *stagedBuilds) check(t *testing.T, s stage, lost []*testcluster.Node) {
+func (sb *stagedBuilds) check(t *testing.T, s stage, lost []*testcluster.Node) {
 	t.Helper()
-	b, err := p.client.Build(deadline(t, waitTimeout), s.build)
+	b, err := sb.client.Build(deadline(t, waitTimeout), s.build)
 	must(t, err)
 	if b.Status != fsm.Passed {
 		t.Errorf("%s: %s", s.name, summarize(b))
 		return
 	}
-	checkAttempts(t, b, lost, p.ran)
+	checkAttempts(t, b, lost, sb.ran)
 	const wantLog = "line 1\nline 2\nline 3\nline 4\nline 5\nline 6\nline 7\nline 8\nline 9\n"
-	if text := logText(t, p.client, job(t, b, "build").ID); !strings.Contains(text, wantLog) || strings.Count(text, "line ") != 9 {
+	if text := logText(t, sb.client, job(t, b, "build").ID); !strings.Contains(text, wantLog) || strings.Count(text, "line ") != 9 {
 		t.Errorf("%s: the log of build %d is\n%s", s.name, s.build, text)
 	}
 }

@@ -20,26 +20,26 @@ func TestDocumentedFirewallRules(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../docs/security.md")
 	must(t, err)
-	var lines string
+	var rules string
 	for _, m := range fence.FindAllStringSubmatch(strings.ReplaceAll(string(page), "\n  ", "\n"), -1) {
 		if strings.Contains(m[2], "DOCKER-USER") {
-			lines = m[2]
+			rules = m[2]
 		}
 	}
-	if lines == "" {
+	if rules == "" {
 		t.Fatal("docs/security.md has no iptables rules")
 	}
-	own, _, l := startPrivateEngine(t, "--iptables=true", "--ip-forward=true")
+	daemon, _, l := startPrivateEngine(t, "--iptables=true", "--ip-forward=true")
 	const other = "198.51.100.2"
-	space := own.Namespace() + "-o"
+	namespace := daemon.Namespace() + "-o"
 	shell(t, fmt.Sprintf(`set -e
 		ip netns add %[1]s
 		ip -n %[2]s link add other type veth peer name here netns %[1]s
 		ip -n %[2]s addr add 198.51.100.1/30 dev other; ip -n %[2]s link set other up
-		ip -n %[1]s addr add %[3]s/30 dev here; ip -n %[1]s link set here up`, space, own.Namespace(), other))
-	t.Cleanup(func() { shell(t, "ip netns delete "+space) })
+		ip -n %[1]s addr add %[3]s/30 dev here; ip -n %[1]s link set here up`, namespace, daemon.Namespace(), other))
+	t.Cleanup(func() { shell(t, "ip netns delete "+namespace) })
 	for _, port := range []string{"9797", "9898", "8080"} {
-		serveHello(t, space, net.JoinHostPort(other, port))
+		serveHello(t, namespace, net.JoinHostPort(other, port))
 	}
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+`steps: [{command: 'for p in 9797 9898 8080; do nc -w 10 `+other+` $p </dev/null | grep -q hello && echo "reached $p"; done; echo done'}]`+"\n")
@@ -58,7 +58,7 @@ func TestDocumentedFirewallRules(t *testing.T) {
 		}
 	}
 	wantReachable("9797", "9898", "8080")
-	shell(t, "set -e; exec nsenter --net=/run/netns/"+own.Namespace()+" sh -ec '"+lines+"'")
+	shell(t, "set -e; exec nsenter --net=/run/netns/"+daemon.Namespace()+" sh -ec '"+rules+"'")
 	wantReachable("8080")
 }
 
@@ -70,12 +70,12 @@ func shell(t *testing.T, script string) {
 }
 
 // serveHello listens on addr in a network namespace and writes "hello" to each connection.
-func serveHello(t *testing.T, space, addr string) {
+func serveHello(t *testing.T, namespace, addr string) {
 	t.Helper()
-	target, err := os.Open("/run/netns/" + space)
+	target, err := os.Open("/run/netns/" + namespace)
 	must(t, err)
 	defer func() { _ = target.Close() }()
-	created := make(chan error)
+	listenErr := make(chan error)
 	var listener net.Listener
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that the thread exits instead of being reused in this namespace
@@ -83,9 +83,9 @@ func serveHello(t *testing.T, space, addr string) {
 		if err == nil {
 			listener, err = net.Listen("tcp", addr)
 		}
-		created <- err
+		listenErr <- err
 	}()
-	must(t, <-created)
+	must(t, <-listenErr)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() {
 		for {

@@ -31,9 +31,9 @@ func deadline(t *testing.T, d time.Duration) context.Context {
 }
 
 // await polls check until it returns true. what describes the condition in the failure message.
-func await(t *testing.T, what string, check func(context.Context) (bool, error)) {
+func await(t *testing.T, description string, check func(context.Context) (bool, error)) {
 	t.Helper()
-	if err := testcluster.Await(deadline(t, waitTimeout), what, check); err != nil {
+	if err := testcluster.Await(deadline(t, waitTimeout), description, check); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -162,7 +162,7 @@ func awaitEnd(t *testing.T, c *client.Client, id fsm.BuildID) api.Build {
 var errStopFollowing = errors.New("seen")
 
 // awaitBuild follows a build until done returns true. It fails the test if the build ends first.
-func awaitBuild(t *testing.T, c *client.Client, id fsm.BuildID, what string, done func(api.Build) bool) api.Build {
+func awaitBuild(t *testing.T, c *client.Client, id fsm.BuildID, description string, done func(api.Build) bool) api.Build {
 	t.Helper()
 	var last api.Build
 	err := c.FollowBuild(deadline(t, waitTimeout), id, func(b api.Build) error {
@@ -173,7 +173,7 @@ func awaitBuild(t *testing.T, c *client.Client, id fsm.BuildID, what string, don
 		return nil
 	})
 	if !errors.Is(err, errStopFollowing) {
-		t.Fatalf("build %d: waiting until %s: %v; status %s (%s)", id, what, err, last.Status, last.Reason)
+		t.Fatalf("build %d: waiting until %s: %v; status %s (%s)", id, description, err, last.Status, last.Reason)
 	}
 	return last
 }
@@ -279,8 +279,8 @@ func (l ledger) lines(t *testing.T) []string {
 func (l ledger) count(t *testing.T, line string) int {
 	t.Helper()
 	n := 0
-	for _, have := range l.lines(t) {
-		if have == line {
+	for _, got := range l.lines(t) {
+		if got == line {
 			n++
 		}
 	}

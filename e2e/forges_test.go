@@ -95,11 +95,11 @@ func (f *forgeCluster) sendPush(t *testing.T, n *testcluster.Node, kind string, 
 	case "gitea":
 		header["X-Gitea-Event"], header["X-Gitea-Signature"] = "push", strings.TrimPrefix(header["X-Hub-Signature-256"], "sha256=")
 	}
-	a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/"+kind, body, header)
-	if err != nil || a.code != http.StatusAccepted || a.Build == 0 {
-		t.Fatalf("%s push: response %+v, %v", kind, a, err)
+	resp, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/"+kind, body, header)
+	if err != nil || resp.code != http.StatusAccepted || resp.Build == 0 {
+		t.Fatalf("%s push: response %+v, %v", kind, resp, err)
 	}
-	return a.Build
+	return resp.Build
 }
 
 // awaitStatuses waits until no status is pending for a forge, and returns the statuses that it received for a
@@ -125,21 +125,21 @@ func TestForgeStatuses(t *testing.T) {
 	t.Parallel()
 	f := newForgeCluster(t)
 	repos := make(map[string]*testcluster.Repository)
-	for kind, a := range f.apis {
+	for kind, fake := range f.apis {
 		repos[kind] = f.repository(t, kind+"/api")
 		_, err := runNarwhal(t, follower(t, f.Cluster), statusToken+"\n", "forge", "set", f.host+"/"+kind, "--kind", kind,
-			"--url", f.url+a.Path())
+			"--url", f.url+fake.Path())
 		must(t, err)
 	}
 	f.receiver.subscribe(t, follower(t, f.Cluster), f.url+"/ear", "gitea/*")
-	ends := make(map[fsm.BuildID]fsm.Status)
+	wantResults := make(map[fsm.BuildID]fsm.Status)
 	failed := map[string]string{"github": "failure", "gitlab": "failed", "gitea": "failure"}
 	for kind, r := range repos {
 		sha := commit(t, r, smallJob+"steps: [{name: unit, command: 'exit 3'}]\n")
 		id := f.sendPush(t, follower(t, f.Cluster), kind, r, sha)
 		wantStatus(t, awaitEnd(t, anyNode(t, f.Cluster), id), fsm.Failed)
 		if kind == "gitea" {
-			ends[id] = fsm.Failed
+			wantResults[id] = fsm.Failed
 		}
 		got := f.awaitStatuses(t, kind, sha)
 		last := got[len(got)-1]
@@ -152,15 +152,15 @@ func TestForgeStatuses(t *testing.T) {
 
 	f.spans.await(t, "webhook", "status", "notice")
 
-	dead := f.checkOutage(t, repos, ends)
-	f.receiver.wantResults(t, f.Cluster, ends)
+	dead := f.checkOutage(t, repos, wantResults)
+	f.receiver.wantResults(t, f.Cluster, wantResults)
 	must(t, dead.Start(deadline(t, waitTimeout)))
 	f.checkRevokedToken(t, repos["github"])
 }
 
 // checkOutage makes the forges unavailable while one build for each passes and the leader is killed, and then checks
 // the statuses that they receive. It returns the old leader, which it does not restart.
-func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.Repository, ends map[fsm.BuildID]fsm.Status) (dead *testcluster.Node) {
+func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.Repository, wantResults map[fsm.BuildID]fsm.Status) (dead *testcluster.Node) {
 	t.Helper()
 	unavailable := func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) }
 	shas := make(map[string]string)
@@ -170,7 +170,7 @@ func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.R
 		shas[kind] = commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
 		builds = append(builds, f.sendPush(t, follower(t, f.Cluster), kind, r, shas[kind]))
 		if kind == "gitea" {
-			ends[builds[len(builds)-1]] = fsm.Passed
+			wantResults[builds[len(builds)-1]] = fsm.Passed
 		}
 	}
 	for _, id := range builds {
@@ -179,8 +179,8 @@ func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.R
 	dead = leader(t, f.Cluster)
 	must(t, dead.Kill())
 	leader(t, f.Cluster)
-	for _, a := range f.apis {
-		a.Override(nil)
+	for _, fake := range f.apis {
+		fake.Override(nil)
 	}
 	for kind, sha := range shas {
 		got := f.awaitStatuses(t, kind, sha)

@@ -50,13 +50,13 @@ func runHooks(t *testing.T, n *testcluster.Node, out any, args ...string) (stder
 
 func deliveriesAt(t *testing.T, n *testcluster.Node, args ...string) []api.Delivery {
 	t.Helper()
-	var l api.DeliveryList
+	var list api.DeliveryList
 	await(t, "all nodes to report their deliveries", func(context.Context) (bool, error) {
-		l = api.DeliveryList{}
-		stderr, err := runHooks(t, n, &l, append([]string{"list"}, args...)...)
-		return err == nil && len(l.Missing) == 0, fmt.Errorf("%w %s; missing nodes: %v", err, stderr, l.Missing)
+		list = api.DeliveryList{}
+		stderr, err := runHooks(t, n, &list, append([]string{"list"}, args...)...)
+		return err == nil && len(list.Missing) == 0, fmt.Errorf("%w %s; missing nodes: %v", err, stderr, list.Missing)
 	})
-	return l.Deliveries
+	return list.Deliveries
 }
 
 // TestDeliveries sends webhooks to one node, and lists, shows and replays them through other nodes.
@@ -176,9 +176,9 @@ func TestWebhookSurvivesKill(t *testing.T) {
 	resume := freezeOthers(t, l, n)
 	var sender errgroup.Group
 	sender.Go(func() error { // the sender never learns whether the webhook arrived
-		a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
-		if err == nil && a.code == http.StatusAccepted {
-			return fmt.Errorf("without a leader: response %+v", a)
+		resp, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
+		if err == nil && resp.code == http.StatusAccepted {
+			return fmt.Errorf("without a leader: response %+v", resp)
 		}
 		return nil
 	})
@@ -221,14 +221,14 @@ func freezeOthers(t *testing.T, l *testcluster.Cluster, except *testcluster.Node
 // awaitWebhookBuild waits until the only webhook that n received is enqueued and its build has ended.
 func awaitWebhookBuild(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) api.Build {
 	t.Helper()
-	var settled api.Delivery
+	var delivery api.Delivery
 	await(t, "the webhook to be enqueued", func(context.Context) (bool, error) {
 		all := deliveriesAt(t, n)
-		settled = all[0]
+		delivery = all[0]
 		// The status is Known if the frozen leader later read the request that the killed node had sent.
-		return len(all) == 1 && (settled.Status == inbox.Accepted || settled.Status == inbox.Known), fmt.Errorf("deliveries = %+v", all)
+		return len(all) == 1 && (delivery.Status == inbox.Accepted || delivery.Status == inbox.Known), fmt.Errorf("deliveries = %+v", all)
 	})
-	return awaitEnd(t, anyNode(t, l), settled.Build)
+	return awaitEnd(t, anyNode(t, l), delivery.Build)
 }
 
 // TestWebhookWithoutLeader sends a webhook while there is no leader. The response asks the forge to retry, but the
@@ -242,9 +242,9 @@ func TestWebhookWithoutLeader(t *testing.T) {
 	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
 	body := f.pushBody(t, r, sha)
 	resume := freezeOthers(t, l, n)
-	a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
-	if err != nil || a.code != http.StatusServiceUnavailable {
-		t.Errorf("without a leader: response %+v, %v", a, err)
+	resp, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
+	if err != nil || resp.code != http.StatusServiceUnavailable {
+		t.Errorf("without a leader: response %+v, %v", resp, err)
 	}
 	resume()
 	b := awaitWebhookBuild(t, l, n)
@@ -252,9 +252,9 @@ func TestWebhookWithoutLeader(t *testing.T) {
 	if builds := buildsAtLeader(t, l); b.SHA != sha || len(builds) != 1 {
 		t.Errorf("built commit %s; builds = %v", b.SHA, builds)
 	}
-	if a, err = sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body,
-		signedHeaders("d1", webhookSecret, body)); err != nil || !a.Known || a.Build != b.ID {
-		t.Errorf("redelivery: response %+v, %v", a, err)
+	if resp, err = sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body,
+		signedHeaders("d1", webhookSecret, body)); err != nil || !resp.Known || resp.Build != b.ID {
+		t.Errorf("redelivery: response %+v, %v", resp, err)
 	}
 }
 
@@ -270,20 +270,20 @@ func TestLateWebhook(t *testing.T) {
 	push := func(n *testcluster.Node, sha, id string) webhookResponse {
 		t.Helper()
 		body := f.pushBody(t, r, sha)
-		a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders(id, webhookSecret, body))
+		resp, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders(id, webhookSecret, body))
 		must(t, err)
-		return a
+		return resp
 	}
-	if a := push(otherNode(l, n), first, "d1"); a.code != http.StatusAccepted {
-		t.Fatalf("response %+v", a)
+	if resp := push(otherNode(l, n), first, "d1"); resp.code != http.StatusAccepted {
+		t.Fatalf("response %+v", resp)
 	}
 	for _, other := range l.Nodes { // kill them: a frozen leader would read the request later
 		if other != n {
 			must(t, other.Kill())
 		}
 	}
-	if a := push(n, commit(t, r, smallJob+"steps: [{command: 'true # old'}]\n"), "d2"); a.code != http.StatusServiceUnavailable {
-		t.Errorf("without a leader: response %+v", a)
+	if resp := push(n, commit(t, r, smallJob+"steps: [{command: 'true # old'}]\n"), "d2"); resp.code != http.StatusServiceUnavailable {
+		t.Errorf("without a leader: response %+v", resp)
 	}
 	must(t, n.Signal(syscall.SIGSTOP))
 	newest := commit(t, r, smallJob+"steps: [{command: 'true # new'}]\n") // before a leader can poll the remote
@@ -294,9 +294,9 @@ func TestLateWebhook(t *testing.T) {
 	}
 	var created fsm.BuildID
 	await(t, "the newest push to be accepted", func(context.Context) (bool, error) {
-		a := push(otherNode(l, n), newest, "d3")
-		created = a.Build
-		return a.code == http.StatusAccepted, fmt.Errorf("response %+v", a)
+		resp := push(otherNode(l, n), newest, "d3")
+		created = resp.Build
+		return resp.code == http.StatusAccepted, fmt.Errorf("response %+v", resp)
 	})
 	wantStatus(t, awaitEnd(t, nodeClient(t, otherNode(l, n)), created), fsm.Passed)
 	sleep(t, 10*time.Second) // a webhook that has waited less is not treated as late

@@ -43,11 +43,11 @@ func wantHealthyAlone(t *testing.T, l *testcluster.Cluster) {
 
 // wantJoinRejected starts a node that must exit with the given status and message. It must leave no file that a
 // later start would treat as a membership.
-func wantJoinRejected(t *testing.T, l *testcluster.Cluster, status int, why string, args ...string) {
+func wantJoinRejected(t *testing.T, l *testcluster.Cluster, status int, message string, args ...string) {
 	t.Helper()
 	n := l.NewNode(args...)
 	must(t, n.Launch())
-	wantExit(t, n, status, why)
+	wantExit(t, n, status, message)
 	if _, err := os.Stat(filepath.Join(n.Dir, "node.json")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a rejected node left node.json behind: %v", err)
 	}

@@ -39,12 +39,14 @@ func TestLeaseSurvivesLeaderChange(t *testing.T) {
 
 	timeline, err := anyNode(t, l).Timeline(deadline(t, waitTimeout), h.build)
 	must(t, err)
-	event := func(what string, attempt int) api.TimelineEvent {
+	event := func(description string, attempt int) api.TimelineEvent {
 		t.Helper()
 		i := slices.IndexFunc(timeline.Moments,
-			func(m api.TimelineEvent) bool { return m.Name == "build" && m.What == what && m.Attempt == attempt })
+			func(m api.TimelineEvent) bool {
+				return m.Name == "build" && m.What == description && m.Attempt == attempt
+			})
 		if i < 0 {
-			t.Fatalf("the timeline does not show attempt %d %s: %+v", attempt, what, timeline.Moments)
+			t.Fatalf("the timeline does not show attempt %d %s: %+v", attempt, description, timeline.Moments)
 		}
 		return timeline.Moments[i]
 	}

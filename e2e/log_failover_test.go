@@ -65,10 +65,10 @@ steps:
 	lines := make(chan api.LogLine, 1<<16)
 	followed := make(chan error, 1)
 	var end *api.LogStatus
-	follower := nodeClient(t, leaderNode)
+	reader := nodeClient(t, leaderNode)
 	go func() {
 		defer close(lines)
-		followed <- follower.FollowLog(deadline(t, waitTimeout), id, 0, func(e client.LogEvent) error {
+		followed <- reader.FollowLog(deadline(t, waitTimeout), id, 0, func(e client.LogEvent) error {
 			if e.Line != nil && e.Line.Step >= 0 {
 				lines <- *e.Line
 			}

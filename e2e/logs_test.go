@@ -104,26 +104,26 @@ jobs:
 	} {
 		for _, n := range l.Nodes {
 			await(t, fmt.Sprintf("%s to explain why job %s is waiting", n.Name, tt.job), func(ctx context.Context) (bool, error) {
-				x, err := nodeClient(t, n).Why(ctx, job(t, b, tt.job).ID)
+				explanation, err := nodeClient(t, n).Why(ctx, job(t, b, tt.job).ID)
 				if err != nil {
 					return false, err
 				}
-				mismatch := fmt.Errorf("want one reason for each node, and one that no node can ever run the job: %+v", x)
-				if x.Status != fsm.Queued || len(x.Reasons) != len(l.Nodes)+1 || !x.Reasons[len(l.Nodes)].Never {
+				mismatch := fmt.Errorf("want one reason for each node, and one that no node can ever run the job: %+v", explanation)
+				if explanation.Status != fsm.Queued || len(explanation.Reasons) != len(l.Nodes)+1 || !explanation.Reasons[len(l.Nodes)].Never {
 					return false, mismatch
 				}
 				// a briefly silent node has a different reason
-				return !slices.ContainsFunc(x.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool {
+				return !slices.ContainsFunc(explanation.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool {
 					return r.Code != tt.code || !r.Never || !strings.Contains(r.Message, tt.message)
 				}), mismatch
 			})
 		}
 	}
-	x, err := c.Why(deadline(t, waitTimeout), job(t, b, "needs").ID)
+	explanation, err := c.Why(deadline(t, waitTimeout), job(t, b, "needs").ID)
 	must(t, err)
-	if x.Status != fsm.Blocked || len(x.Reasons) != 1 || x.Reasons[0].Code != fsm.ReasonBlocked ||
-		!strings.Contains(x.Reasons[0].Message, "size") {
-		t.Errorf("reasons for a blocked job: %+v", x)
+	if explanation.Status != fsm.Blocked || len(explanation.Reasons) != 1 || explanation.Reasons[0].Code != fsm.ReasonBlocked ||
+		!strings.Contains(explanation.Reasons[0].Message, "size") {
+		t.Errorf("reasons for a blocked job: %+v", explanation)
 	}
 	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)

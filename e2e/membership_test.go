@@ -110,10 +110,10 @@ func drainWithDeadline(t *testing.T, l *testcluster.Cluster) {
 func leave(t *testing.T, l *testcluster.Cluster) {
 	for _, pick := range []func(*testing.T, *testcluster.Cluster) *testcluster.Node{follower, leader} {
 		n := pick(t, l)
-		began := time.Now()
+		start := time.Now()
 		left, err := nodeClient(t, n).Leave(deadline(t, waitTimeout))
 		must(t, err)
-		t.Logf("%s left in %s", n.Name, time.Since(began).Round(time.Millisecond))
+		t.Logf("%s left in %s", n.Name, time.Since(start).Round(time.Millisecond))
 		if !left.Left || left.Node != n.ID {
 			t.Errorf("leave response = %+v", left)
 		}

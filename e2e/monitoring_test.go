@@ -60,10 +60,10 @@ func TestMonitoring(t *testing.T) {
 	settle(t, l)
 	p := startPrometheus(t, l, rules)
 	var fired []string
-	wantAlert := func(alert string, about ...*testcluster.Node) {
+	wantAlert := func(alert string, nodes ...*testcluster.Node) {
 		t.Helper()
 		fired = append(fired, alert)
-		p.awaitAlert(t, alert, about...)
+		p.awaitAlert(t, alert, nodes...)
 	}
 
 	c, r := anyNode(t, l), repository(t)
@@ -181,8 +181,8 @@ func checkLoops(t *testing.T, n *testcluster.Node) {
 			}
 		}
 		must(t, json.Unmarshal([]byte(httpGet(t, n.API+"/debug/status", n.Token)), &status))
-		for _, l := range status.Loops {
-			if l.Stage == "leader" && l.Loop == "dispatcher" && len(l.At) > 0 && strings.HasPrefix(l.At[0].In, "sched.") {
+		for _, loop := range status.Loops {
+			if loop.Stage == "leader" && loop.Loop == "dispatcher" && len(loop.At) > 0 && strings.HasPrefix(loop.At[0].In, "sched.") {
 				return true, nil
 			}
 		}

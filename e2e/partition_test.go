@@ -49,14 +49,14 @@ type networkFault struct {
 // runNetworkFaults runs the faults in order on three nodes that each have a network namespace.
 // It stops at the first failure, which may leave the network cut.
 func runNetworkFaults(t *testing.T, faults []networkFault) {
-	w, err := testcluster.NewNetwork(deadline(t, waitTimeout), 3)
+	network, err := testcluster.NewNetwork(deadline(t, waitTimeout), 3)
 	must(t, err)
 	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
+		if err := network.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	l := cluster(t, testcluster.Options{Args: fastFlags, Network: w})
+	l := cluster(t, testcluster.Options{Args: fastFlags, Network: network})
 	for _, fault := range faults {
 		if !t.Run(fault.name, func(t *testing.T) {
 			fault.run(t, l)
@@ -185,10 +185,10 @@ func isolatedExclusiveJob(t *testing.T, l *testcluster.Cluster) {
 func deafFollower(t *testing.T, l *testcluster.Cluster) {
 	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
-		deaf := follower(t, l)
+		victim := follower(t, l)
 		for _, n := range l.Nodes {
-			if n != deaf {
-				must(t, l.Drop(deadline(t, waitTimeout), n, deaf))
+			if n != victim {
+				must(t, l.Drop(deadline(t, waitTimeout), n, victim))
 			}
 		}
 		return keepBuilding(t, leaderNode)
@@ -258,11 +258,11 @@ func flappingLink(t *testing.T, l *testcluster.Cluster) {
 
 // packetLoss creates builds while packets are dropped at random, and checks that each ends once. Nodes may be
 // declared lost, so a job may have a second attempt, but no attempt may run twice.
-func packetLoss(t *testing.T, l *testcluster.Cluster, share float64) {
+func packetLoss(t *testing.T, l *testcluster.Cluster, fraction float64) {
 	r, ran := repository(t), newLedger(t)
 	sha := commit(t, r, smallJob+ran.file("steps: [{command: 'echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER'}]\n"))
 	c := anyNode(t, l)
-	must(t, l.DropRandom(deadline(t, waitTimeout), share))
+	must(t, l.DropRandom(deadline(t, waitTimeout), fraction))
 	ids := make([]fsm.BuildID, 20)
 	must(t, createAll(deadline(t, waitTimeout), c, r, sha, ids))
 	if unique := slices.Compact(slices.Sorted(slices.Values(ids))); len(unique) != len(ids) {
@@ -287,11 +287,11 @@ func networkDelay(t *testing.T, l *testcluster.Cluster, delay, jitter time.Durat
 		defer heal(t, l)
 		other := follower(t, l)
 		must(t, l.Delay(deadline(t, waitTimeout), delay, jitter))
-		began := time.Now()
+		start := time.Now()
 		for range 3 {
 			term = runPassingBuild(t, other)
 		}
-		if took := time.Since(began); took < 3*2*(delay-jitter) {
+		if took := time.Since(start); took < 3*2*(delay-jitter) {
 			t.Errorf("three builds took only %s: the delay had no effect", took)
 		}
 		return term

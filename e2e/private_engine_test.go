@@ -125,7 +125,7 @@ func TestFrozenJobs(t *testing.T) {
 		must(t, freeze(found.ID, found.State.Pid))
 	}
 	var b api.Build // the leader acts a minute after the timeout
-	must(t, c.FollowBuild(deadline(t, time.Minute+waitTimeout), created.ID, func(now api.Build) error { b = now; return nil }))
+	must(t, c.FollowBuild(deadline(t, time.Minute+waitTimeout), created.ID, func(latest api.Build) error { b = latest; return nil }))
 	for _, name := range []string{"paused", "stopped"} {
 		if j := job(t, b, name); j.Status != fsm.Failed || j.Cause != fsm.CauseTimeout || len(j.Attempts) != 1 {
 			t.Errorf("%s: want a timeout: %s", name, summarize(b))

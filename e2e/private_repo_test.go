@@ -45,9 +45,9 @@ func TestPrivateRepository(t *testing.T) {
 	build := func(text string) fsm.BuildID {
 		t.Helper()
 		body := f.pushBody(t, r, commit(t, r, file+text))
-		a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d", webhookSecret, body))
+		resp, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d", webhookSecret, body))
 		must(t, err)
-		return a.Build
+		return resp.Build
 	}
 	b := awaitEnd(t, anyNode(t, l), build(""))
 	wantStatus(t, b, fsm.Passed)

@@ -95,10 +95,10 @@ func (p prometheus) query(ctx context.Context, expr string) ([]sample, error) {
 }
 
 // awaitAlert waits until an alert is firing. If a node is given, the alert must be for that node.
-func (p prometheus) awaitAlert(t *testing.T, alert string, about ...*testcluster.Node) {
+func (p prometheus) awaitAlert(t *testing.T, alert string, nodes ...*testcluster.Node) {
 	t.Helper()
 	expr := fmt.Sprintf("ALERTS{alertname=%q,alertstate=%q", alert, "firing")
-	for _, n := range about {
+	for _, n := range nodes {
 		expr += fmt.Sprintf(",instance=%q", strings.TrimPrefix(n.API, "http://"))
 	}
 	await(t, alert+" to fire", func(ctx context.Context) (bool, error) {

@@ -52,7 +52,7 @@ type brokerEvent struct {
 	Running *int       `json:"running"`
 }
 
-func (h brokerEvent) isMetrics() bool { return h.CPU != nil }
+func (e brokerEvent) isMetrics() bool { return e.CPU != nil }
 
 // channel opens a channel on a new connection, which is closed when the test ends.
 func (b *brokerCluster) channel(t *testing.T) *amqp.Channel {
@@ -78,10 +78,10 @@ func (b *brokerCluster) bindEventQueue(t *testing.T) {
 }
 
 // consumeUntil appends events from the queue to b.events until done returns true.
-func (b *brokerCluster) consumeUntil(t *testing.T, what string, done func() bool) {
+func (b *brokerCluster) consumeUntil(t *testing.T, description string, done func() bool) {
 	t.Helper()
 	ch := b.channel(t)
-	await(t, what, func(context.Context) (bool, error) {
+	await(t, description, func(context.Context) (bool, error) {
 		for {
 			d, ok, err := ch.Get(eventQueue, true)
 			if err != nil {
@@ -90,11 +90,11 @@ func (b *brokerCluster) consumeUntil(t *testing.T, what string, done func() bool
 			if !ok {
 				return done(), fmt.Errorf("received %d events", len(b.events))
 			}
-			h := brokerEvent{key: d.RoutingKey, id: d.MessageId}
-			if err := json.Unmarshal(d.Body, &h); err != nil {
+			e := brokerEvent{key: d.RoutingKey, id: d.MessageId}
+			if err := json.Unmarshal(d.Body, &e); err != nil {
 				t.Fatalf("event %q: %v", d.Body, err)
 			}
-			b.events = append(b.events, h)
+			b.events = append(b.events, e)
 		}
 	})
 }
@@ -102,9 +102,9 @@ func (b *brokerCluster) consumeUntil(t *testing.T, what string, done func() bool
 // allEnded returns a function that reports whether a terminal event was received for each of the builds.
 func (b *brokerCluster) allEnded(builds []api.Build) func() bool {
 	return func() bool {
-		return !slices.ContainsFunc(builds, func(x api.Build) bool {
+		return !slices.ContainsFunc(builds, func(build api.Build) bool {
 			return !slices.ContainsFunc(b.events,
-				func(h brokerEvent) bool { return h.Kind == "build" && h.Build == x.ID && h.Status.Terminal() })
+				func(e brokerEvent) bool { return e.Kind == "build" && e.Build == build.ID && e.Status.Terminal() })
 		})
 	}
 }
@@ -112,10 +112,10 @@ func (b *brokerCluster) allEnded(builds []api.Build) func() bool {
 // transitions returns the statuses and routing keys received for one build or job, without duplicates.
 func (b *brokerCluster) transitions(build fsm.BuildID, job string) (statuses []fsm.Status, keys []string) {
 	var last uint64
-	for _, h := range b.events {
-		if !h.isMetrics() && h.Build == build && h.Job == job && h.Seq > last {
-			last = h.Seq
-			statuses, keys = append(statuses, h.Status), append(keys, h.key)
+	for _, e := range b.events {
+		if !e.isMetrics() && e.Build == build && e.Job == job && e.Seq > last {
+			last = e.Seq
+			statuses, keys = append(statuses, e.Status), append(keys, e.key)
 		}
 	}
 	return statuses, keys
@@ -147,17 +147,17 @@ func (b *brokerCluster) buildEvents(t *testing.T) {
 			}
 		}
 	}
-	for _, h := range b.events {
-		if h.Build != id {
+	for _, e := range b.events {
+		if e.Build != id {
 			continue
 		}
-		if h.Version != 1 || h.Cluster == "" || h.id != h.Cluster+"-"+strconv.FormatUint(h.Seq, 10) ||
-			h.SHA != shas[0] || h.Repo != forgeRepo || h.At.IsZero() {
-			t.Errorf("event %+v", h)
+		if e.Version != 1 || e.Cluster == "" || e.id != e.Cluster+"-"+strconv.FormatUint(e.Seq, 10) ||
+			e.SHA != shas[0] || e.Repo != forgeRepo || e.At.IsZero() {
+			t.Errorf("event %+v", e)
 		}
-		if h.Job != "" && h.Status != fsm.Queued &&
-			(h.Attempt != 1 || !slices.ContainsFunc(b.Nodes, func(n *testcluster.Node) bool { return n.ID == h.Node })) {
-			t.Errorf("event of job %s, attempt %d on node %q", h.Job, h.Attempt, h.Node)
+		if e.Job != "" && e.Status != fsm.Queued &&
+			(e.Attempt != 1 || !slices.ContainsFunc(b.Nodes, func(n *testcluster.Node) bool { return n.ID == e.Node })) {
+			t.Errorf("event of job %s, attempt %d on node %q", e.Job, e.Attempt, e.Node)
 		}
 	}
 }
@@ -180,7 +180,7 @@ artifacts: {when: always, reports: {junit: [report.xml]}}
 		t.Helper()
 		awaitEnd(t, c, created.ID)
 		b.consumeUntil(t, "the build's terminal event", b.allEnded([]api.Build{created}))
-		at := slices.IndexFunc(b.events, func(h brokerEvent) bool { return h.Build == created.ID && h.Report != nil })
+		at := slices.IndexFunc(b.events, func(e brokerEvent) bool { return e.Build == created.ID && e.Report != nil })
 		if at < 0 {
 			t.Fatalf("no event of build %d has a test report", created.ID)
 		}
@@ -205,8 +205,8 @@ artifacts: {when: always, reports: {junit: [report.xml]}}
 func (b *brokerCluster) nodeMetrics(t *testing.T) {
 	metricsOf := func(name string) *brokerEvent {
 		for i := range b.events {
-			if h := &b.events[i]; h.isMetrics() && h.key == "node."+name+".metrics" {
-				return h
+			if e := &b.events[i]; e.isMetrics() && e.key == "node."+name+".metrics" {
+				return e
 			}
 		}
 		return nil
@@ -214,10 +214,10 @@ func (b *brokerCluster) nodeMetrics(t *testing.T) {
 	b.consumeUntil(t, "metrics from every node",
 		func() bool { return metricsOf("n1") != nil && metricsOf("n2") != nil && metricsOf("n3") != nil })
 	for _, n := range b.Nodes {
-		h := metricsOf(n.Name)
-		if h.Node != n.ID || h.Name != n.Name || *h.CPU < 0 || *h.CPU > 1 || h.Memory == nil || *h.Memory <= 0 ||
-			h.Running == nil || *h.Running < 0 || h.At.IsZero() {
-			t.Errorf("metrics of %s: %+v", n.Name, h)
+		e := metricsOf(n.Name)
+		if e.Node != n.ID || e.Name != n.Name || *e.CPU < 0 || *e.CPU > 1 || e.Memory == nil || *e.Memory <= 0 ||
+			e.Running == nil || *e.Running < 0 || e.At.IsZero() {
+			t.Errorf("metrics of %s: %+v", n.Name, e)
 		}
 	}
 }
@@ -231,30 +231,30 @@ func (b *brokerCluster) eventOrder(t *testing.T) {
 	var last uint64
 	repeats := 0
 	terminal := map[string]fsm.Status{}
-	for _, h := range b.events {
+	for _, e := range b.events {
 		switch {
-		case h.isMetrics():
+		case e.isMetrics():
 			continue
-		case h.Seq <= last:
+		case e.Seq <= last:
 			repeats++
 			continue
-		case h.Seq != last+1:
-			t.Fatalf("event %d followed event %d", h.Seq, last)
+		case e.Seq != last+1:
+			t.Fatalf("event %d followed event %d", e.Seq, last)
 		}
-		last = h.Seq
-		key := fmt.Sprintf("%s %d %s", h.Kind, h.Build, h.Job)
+		last = e.Seq
+		key := fmt.Sprintf("%s %d %s", e.Kind, e.Build, e.Job)
 		if end, ok := terminal[key]; ok {
-			t.Errorf("%s ended as %s, but a later event reports %s", key, end, h.Status)
+			t.Errorf("%s ended as %s, but a later event reports %s", key, end, e.Status)
 		}
-		if h.Status.Terminal() {
-			terminal[key] = h.Status
+		if e.Status.Terminal() {
+			terminal[key] = e.Status
 		}
 	}
 	all, err := anyNode(t, b.Cluster).Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
 	must(t, err)
-	for _, x := range all.Builds {
-		if got := terminal[fmt.Sprintf("build %d ", x.ID)]; got != x.Status {
-			t.Errorf("build %d is %s, but its terminal event reports %q", x.ID, x.Status, got)
+	for _, build := range all.Builds {
+		if got := terminal[fmt.Sprintf("build %d ", build.ID)]; got != build.Status {
+			t.Errorf("build %d is %s, but its terminal event reports %q", build.ID, build.Status, got)
 		}
 	}
 	t.Logf("%d events for %d builds, %d duplicates", last, len(all.Builds), repeats)

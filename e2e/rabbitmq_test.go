@@ -187,8 +187,8 @@ func (b *brokerCluster) awaitBuilt(t *testing.T, shas []string) []api.Build {
 			return false, fmt.Errorf("list builds: %w, the next page is %d", err, list.Next)
 		}
 		clear(bySHA)
-		for _, x := range list.Builds {
-			bySHA[x.SHA] = append(bySHA[x.SHA], x)
+		for _, build := range list.Builds {
+			bySHA[build.SHA] = append(bySHA[build.SHA], build)
 		}
 		missing := slices.DeleteFunc(slices.Clone(shas), func(sha string) bool { return len(bySHA[sha]) > 0 })
 		return len(missing) == 0, fmt.Errorf("%d commits have no build: %s", len(missing), missing)
@@ -198,11 +198,11 @@ func (b *brokerCluster) awaitBuilt(t *testing.T, shas []string) []api.Build {
 		if n := len(bySHA[sha]); n != 1 {
 			t.Errorf("commit %s has %d builds", sha, n)
 		}
-		x := awaitEnd(t, c, bySHA[sha][0].ID)
-		if x.Status != fsm.Passed {
-			t.Error(summarize(x))
+		build := awaitEnd(t, c, bySHA[sha][0].ID)
+		if build.Status != fsm.Passed {
+			t.Error(summarize(build))
 		}
-		out = append(out, x)
+		out = append(out, build)
 	}
 	return out
 }
@@ -225,12 +225,12 @@ func (b *brokerCluster) webhookAtAnyNode(t *testing.T) {
 	b.mustPush(t, b.Nodes[2].API, shas[0])
 	b.mustPush(t, b.Nodes[0].API, shas[3])
 	b.awaitBuilt(t, shas[3:])
-	for _, x := range b.awaitBuilt(t, shas) {
-		if x.Event != fsm.EventPush || x.Branch != "main" || x.Message != "a change" || x.Repo != forgeRepo {
-			t.Errorf("build %d has event %s, branch %s, message %q, repo %s", x.ID, x.Event, x.Branch, x.Message, x.Repo)
+	for _, build := range b.awaitBuilt(t, shas) {
+		if build.Event != fsm.EventPush || build.Branch != "main" || build.Message != "a change" || build.Repo != forgeRepo {
+			t.Errorf("build %d has event %s, branch %s, message %q, repo %s", build.ID, build.Event, build.Branch, build.Message, build.Repo)
 		}
-		if b.ran.count(t, x.SHA) != 1 {
-			t.Errorf("the step of %s ran %d times", x.SHA, b.ran.count(t, x.SHA))
+		if b.ran.count(t, build.SHA) != 1 {
+			t.Errorf("the step of %s ran %d times", build.SHA, b.ran.count(t, build.SHA))
 		}
 	}
 	for _, n := range b.Nodes {
@@ -247,19 +247,19 @@ func (b *brokerCluster) deletedBranch(t *testing.T) {
 	sha := commit(t, b.repo, smallJob+"schedule: [{cron: 0 3 1 1 *, branch: nightly}]\n"+b.ran.file("steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n"))
 	_, err := b.repo.Git("branch", "nightly")
 	must(t, err)
-	post := func(body []byte) {
+	send := func(body []byte) {
 		t.Helper()
-		a, err := sendWebhook(ctx, follower(t, b.Cluster), "/hooks/github", body, signedHeaders("nightly", brokerHookSecret, body))
-		if err != nil || a.code != http.StatusAccepted {
-			t.Fatalf("webhook: response %+v, %v", a, err)
+		resp, err := sendWebhook(ctx, follower(t, b.Cluster), "/hooks/github", body, signedHeaders("nightly", brokerHookSecret, body))
+		if err != nil || resp.code != http.StatusAccepted {
+			t.Fatalf("webhook: response %+v, %v", resp, err)
 		}
 	}
-	post(pushPayload(t, forgeRepo, b.clone, "nightly", sha))
+	send(pushPayload(t, forgeRepo, b.clone, "nightly", sha))
 	b.awaitBuilt(t, []string{sha})
 	if got := scheduledBranches(t, leader(t, b.Cluster), forgeRepo); got != "nightly" {
 		t.Fatalf("scheduled branches = %q", got)
 	}
-	post(deletionPayload(t, forgeRepo, b.clone, "nightly", sha))
+	send(deletionPayload(t, forgeRepo, b.clone, "nightly", sha))
 	await(t, "the branch's schedules to be removed", func(context.Context) (bool, error) {
 		got := scheduledBranches(t, leader(t, b.Cluster), forgeRepo)
 		return got == "", fmt.Errorf("scheduled branches = %q", got)
@@ -346,9 +346,9 @@ func (b *brokerCluster) commitRequest(t *testing.T) {
 		b.clone: http.StatusAccepted, strings.Replace(b.clone, forgeRepo, "other/private", 1): http.StatusUnprocessableEntity,
 	} {
 		body := fmt.Appendf(nil, `{"repo":%q,"clone_url":%q,"commit":%q,"ref":"main"}`, forgeRepo, cloneURL, shas[0])
-		a, err := sendWebhook(ctx, n, "/commit", body, map[string]string{"Authorization": "Bearer " + n.Token})
-		if err != nil || a.code != want {
-			t.Fatalf("%s: response %+v, %v; want %d", cloneURL, a, err, want)
+		resp, err := sendWebhook(ctx, n, "/commit", body, map[string]string{"Authorization": "Bearer " + n.Token})
+		if err != nil || resp.code != want {
+			t.Fatalf("%s: response %+v, %v; want %d", cloneURL, resp, err, want)
 		}
 	}
 	timeline, err := anyNode(t, b.Cluster).Timeline(ctx, b.awaitBuilt(t, shas)[0].ID)
@@ -376,10 +376,10 @@ func (b *brokerCluster) brokerRestarts(t *testing.T) {
 		b.mustPush(t, b.Nodes[i%len(b.Nodes)].API, sha)
 	}
 	body := deletionPayload(t, forgeRepo, b.clone, "gone", shas[0])
-	a, err := sendWebhook(deadline(t, waitTimeout), follower(t, b.Cluster), "/hooks/github", body,
+	resp, err := sendWebhook(deadline(t, waitTimeout), follower(t, b.Cluster), "/hooks/github", body,
 		signedHeaders("gone", brokerHookSecret, body))
-	if err != nil || a.code != http.StatusAccepted {
-		t.Errorf("a deletion without the broker: %+v, %v", a, err)
+	if err != nil || resp.code != http.StatusAccepted {
+		t.Errorf("a deletion without the broker: %+v, %v", resp, err)
 	}
 	b.awaitBuilt(t, shas[half:])
 	b.broker.Restart(t)
@@ -394,8 +394,8 @@ func (b *brokerCluster) awaitPublishers(t *testing.T) {
 	body := pushPayload(t, forgeRepo, b.clone, "main", b.commits(t, 1)[0])
 	for _, n := range b.Nodes {
 		await(t, n.Name+" to publish again", func(ctx context.Context) (bool, error) {
-			a, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("reconnected", brokerHookSecret, body))
-			return err == nil && a.code == http.StatusAccepted && a.Build == 0, err
+			resp, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("reconnected", brokerHookSecret, body))
+			return err == nil && resp.code == http.StatusAccepted && resp.Build == 0, err
 		})
 	}
 	ch := b.channel(t)
@@ -408,10 +408,10 @@ func (b *brokerCluster) awaitPublishers(t *testing.T) {
 // wantBuiltOnce checks that each commit has one build, and that its step ran at most once in each attempt.
 func (b *brokerCluster) wantBuiltOnce(t *testing.T, shas []string) {
 	t.Helper()
-	for _, x := range b.awaitBuilt(t, shas) {
-		attempts := len(job(t, x, "build").Attempts)
-		if n := b.ran.count(t, x.SHA); n < 1 || n > attempts {
-			t.Errorf("the step of %s ran %d times in %d attempts", x.SHA, n, attempts)
+	for _, build := range b.awaitBuilt(t, shas) {
+		attempts := len(job(t, build, "build").Attempts)
+		if n := b.ran.count(t, build.SHA); n < 1 || n > attempts {
+			t.Errorf("the step of %s ran %d times in %d attempts", build.SHA, n, attempts)
 		}
 	}
 }
@@ -434,7 +434,7 @@ func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 		})
 		list, err := nodeClient(t, other).Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
 		must(t, err)
-		unread := !slices.ContainsFunc(list.Builds, func(x api.Build) bool { return slices.Contains(shas, x.SHA) })
+		unread := !slices.ContainsFunc(list.Builds, func(build api.Build) bool { return slices.Contains(shas, build.SHA) })
 		pause := time.Since(stopped)
 		must(t, leaderNode.Kill())
 		b.wantBuiltOnce(t, shas)
@@ -463,5 +463,5 @@ func (b *brokerCluster) leaderDiesWhileConsuming(t *testing.T) {
 }
 
 func (b *brokerCluster) urlsExcept(n *testcluster.Node) []string {
-	return apiURLs(slices.DeleteFunc(slices.Clone(b.Nodes), func(x *testcluster.Node) bool { return x == n })...)
+	return apiURLs(slices.DeleteFunc(slices.Clone(b.Nodes), func(build *testcluster.Node) bool { return build == n })...)
 }

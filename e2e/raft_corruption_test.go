@@ -41,7 +41,7 @@ func TestCorruptRaftLog(t *testing.T) {
 			must(t, os.WriteFile(path, data, 0o600))
 			must(t, n.Launch())
 			wantExit(t, n, 78, "damaged")
-			if now, err := os.ReadFile(path); err != nil || string(now) != string(data) {
+			if got, err := os.ReadFile(path); err != nil || string(got) != string(data) {
 				t.Errorf("the file was changed, %v", err)
 			}
 		})

@@ -68,11 +68,11 @@ func (c *lateCluster) open(t *testing.T, n *testcluster.Node, token, method, pat
 	must(t, err)
 	req.Header.Set("Authorization", "Bearer "+token)
 	req.Header.Set("Content-Type", "application/json")
-	trusting := http.Client{CheckRedirect: func(next *http.Request, _ []*http.Request) error {
+	httpClient := http.Client{CheckRedirect: func(next *http.Request, _ []*http.Request) error {
 		next.Header.Set("Authorization", "Bearer "+token)
 		return nil
 	}}
-	resp, err := trusting.Do(req)
+	resp, err := httpClient.Do(req)
 	must(t, err)
 	return resp
 }

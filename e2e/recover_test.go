@@ -30,8 +30,8 @@ func awaitRole(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, role s
 		if err != nil {
 			return false, err
 		}
-		now := roleOf(nodes, n.ID)
-		return now == role, fmt.Errorf("role = %s", now)
+		got := roleOf(nodes, n.ID)
+		return got == role, fmt.Errorf("role = %s", got)
 	})
 }
 
@@ -48,15 +48,15 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	nodes, err := c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	var voters []*testcluster.Node
-	var follower *testcluster.Node
+	var nonVoter *testcluster.Node
 	for _, n := range l.Nodes {
 		if roleOf(nodes, n.ID) == "voter" {
 			voters = append(voters, n)
 		} else {
-			follower = n
+			nonVoter = n
 		}
 	}
-	if len(voters) != 3 || follower == nil {
+	if len(voters) != 3 || nonVoter == nil {
 		t.Fatalf("%d of 4 nodes are voters, want 3", len(voters))
 	}
 	for _, n := range l.Nodes {
@@ -66,7 +66,7 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	if _, stderr, code := cli(t, nil, "recover", "--data-dir", survivor.Dir); code != 2 || !strings.Contains(stderr, "--yes") {
 		t.Errorf("without --yes: exit status %d, %s", code, stderr)
 	}
-	if _, stderr, code := cli(t, nil, "recover", "--data-dir", follower.Dir, "--yes"); code != 1 ||
+	if _, stderr, code := cli(t, nil, "recover", "--data-dir", nonVoter.Dir, "--yes"); code != 1 ||
 		!strings.Contains(stderr, "has no Raft log") {
 		t.Errorf("on a node without a Raft log: exit status %d, %s", code, stderr)
 	}
@@ -75,13 +75,13 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 		t.Fatalf("recover: exit status %d, %s%s", code, stdout, stderr)
 	}
 	must(t, survivor.Start(deadline(t, waitTimeout)))
-	must(t, follower.Start(deadline(t, waitTimeout)))
+	must(t, nonVoter.Start(deadline(t, waitTimeout)))
 	settle(t, l)
-	c = nodeClient(t, follower)
+	c = nodeClient(t, nonVoter)
 	b, err := c.Build(deadline(t, waitTimeout), before.ID)
 	must(t, err)
 	wantStatus(t, b, fsm.Passed)
-	withOnlyNode(t, l, follower, func() { runBuilds(t, c, 1) })
+	withOnlyNode(t, l, nonVoter, func() { runBuilds(t, c, 1) })
 	must(t, lost.Launch())
 	wantExit(t, lost, 78, "recovered without this node")
 }

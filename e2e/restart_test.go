@@ -125,19 +125,19 @@ func startCountingJobs(t *testing.T, l *testcluster.Cluster) api.Build {
 	var file strings.Builder
 	file.WriteString("image: " + busyboxImage + "\nresources: {cpu: 100m, memory: 32Mi}\njobs:\n")
 	for i := range countingJobs {
-		end := 0
+		exitCode := 0
 		if i%5 == 4 {
-			end = 7
+			exitCode = 7
 		}
-		fmt.Fprintf(&file, "  j%d:\n    steps:\n      - command: 'i=0; while [ $i -lt 40 ] || [ -e hold$NARWHAL_ATTEMPT ]; do echo line $i; i=$((i+1)); sleep 0.5; done; echo $i lines; exit %d'\n      - command: echo second\n", i, end)
+		fmt.Fprintf(&file, "  j%d:\n    steps:\n      - command: 'i=0; while [ $i -lt 40 ] || [ -e hold$NARWHAL_ATTEMPT ]; do echo line $i; i=$((i+1)); sleep 0.5; done; echo $i lines; exit %d'\n      - command: echo second\n", i, exitCode)
 	}
 	sha, err := r.Commit("twenty", map[string]string{"narwhal.yml": file.String(), "hold1": ""})
 	must(t, err)
 	var b api.Build
 	n := 0
 	// the engine starts them one at a time
-	err = c.FollowBuild(deadline(t, 3*waitTimeout), trigger(t, c, r, sha).ID, func(now api.Build) error {
-		b, n = now, 0
+	err = c.FollowBuild(deadline(t, 3*waitTimeout), trigger(t, c, r, sha).ID, func(latest api.Build) error {
+		b, n = latest, 0
 		for _, j := range b.Jobs {
 			if j.Kind == fsm.KindRun && j.Status == fsm.Running {
 				n++

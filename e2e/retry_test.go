@@ -73,8 +73,8 @@ jobs:
 	if list, err := c.Artifacts(deadline(t, waitTimeout), reused.ID, 0); err != nil || len(list.Files) != 1 {
 		t.Errorf("artifacts of compile = %+v, %v", list.Files, err)
 	}
-	if now := awaitEnd(t, c, first.ID); now.Status != fsm.Failed || job(t, now, "publish").Status != fsm.Canceled {
-		t.Errorf("the first build changed: %s", summarize(now))
+	if latest := awaitEnd(t, c, first.ID); latest.Status != fsm.Failed || job(t, latest, "publish").Status != fsm.Canceled {
+		t.Errorf("the first build changed: %s", summarize(latest))
 	}
 	_, errs, code = cli(t, nil, "retry", strings.TrimSpace(out), "--failed", "--addr", n.API, "--data-dir", n.Dir)
 	if code == 0 || !strings.Contains(errs, "has no failed jobs") {

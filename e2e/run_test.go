@@ -37,37 +37,37 @@ func newLocalCheckout(t *testing.T, file string) localCheckout {
 	t.Cleanup(func() { _ = api.Close() })
 	dir, err := os.MkdirTemp(t.TempDir(), "checkout-")
 	must(t, err)
-	h := localCheckout{dir: dir, home: t.TempDir(), api: api}
+	co := localCheckout{dir: dir, home: t.TempDir(), api: api}
 	must(t, exec.Command("git", "init", "-q", "-b", "main", dir).Run())
 	must(t, os.WriteFile(filepath.Join(dir, "narwhal.yml"), []byte(file), 0o644))
 	t.Cleanup(func() {
-		for _, what := range h.resources(t) {
-			t.Errorf("%s was left behind", what)
+		for _, description := range co.resources(t) {
+			t.Errorf("%s was left behind", description)
 		}
 	})
-	return h
+	return co
 }
 
 // nodeIDPrefix returns the prefix of the node ID of every run in this checkout.
-func (h localCheckout) nodeIDPrefix() string { return "run-" + filepath.Base(h.dir) + "-" }
+func (co localCheckout) nodeIDPrefix() string { return "run-" + filepath.Base(co.dir) + "-" }
 
 // resources lists the containers and networks of the checkout's runs.
-func (h localCheckout) resources(t *testing.T) (all []string) {
+func (co localCheckout) resources(t *testing.T) (all []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test may have ended
 	defer cancel()
 	localRuns := filters.NewArgs(filters.Arg("label", "narwhal.cluster=laptop"))
-	containers, err := h.api.ContainerList(ctx, container.ListOptions{All: true, Filters: localRuns})
+	containers, err := co.api.ContainerList(ctx, container.ListOptions{All: true, Filters: localRuns})
 	must(t, err)
 	for _, c := range containers {
-		if strings.HasPrefix(c.Labels["narwhal.node"], h.nodeIDPrefix()) {
+		if strings.HasPrefix(c.Labels["narwhal.node"], co.nodeIDPrefix()) {
 			all = append(all, "container "+strings.Join(c.Names, " "))
 		}
 	}
-	networks, err := h.api.NetworkList(ctx, network.ListOptions{Filters: localRuns})
+	networks, err := co.api.NetworkList(ctx, network.ListOptions{Filters: localRuns})
 	must(t, err)
 	for _, n := range networks {
-		if strings.HasPrefix(n.Labels["narwhal.node"], h.nodeIDPrefix()) {
+		if strings.HasPrefix(n.Labels["narwhal.node"], co.nodeIDPrefix()) {
 			all = append(all, "network "+n.Name)
 		}
 	}
@@ -81,14 +81,14 @@ type localRun struct {
 	stderr strings.Builder
 }
 
-func (h localCheckout) run(t *testing.T, args ...string) *localRun {
+func (co localCheckout) run(t *testing.T, args ...string) *localRun {
 	t.Helper()
-	r := &localRun{cmd: exec.CommandContext(deadline(t, waitTimeout), binary, append([]string{"run", "-C", h.dir}, args...)...)}
-	r.cmd.Env = append(os.Environ(), "HOME="+h.home, "XDG_CACHE_HOME=")
-	if h.path != "" {
-		r.cmd.Env = append(r.cmd.Env, "PATH="+h.path)
+	r := &localRun{cmd: exec.CommandContext(deadline(t, waitTimeout), binary, append([]string{"run", "-C", co.dir}, args...)...)}
+	r.cmd.Env = append(os.Environ(), "HOME="+co.home, "XDG_CACHE_HOME=")
+	if co.path != "" {
+		r.cmd.Env = append(r.cmd.Env, "PATH="+co.path)
 	}
-	r.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: h.user}
+	r.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: co.user}
 	r.cmd.Stderr = &r.stderr
 	out, err := r.cmd.StdoutPipe()
 	must(t, err)
@@ -100,15 +100,15 @@ func (h localCheckout) run(t *testing.T, args ...string) *localRun {
 // awaitLine reads standard output up to a line that ends with suffix.
 func (r *localRun) awaitLine(t *testing.T, suffix string) {
 	t.Helper()
-	var done strings.Builder
+	var output strings.Builder
 	for {
 		line, err := r.out.ReadString('\n')
-		done.WriteString(line)
+		output.WriteString(line)
 		if strings.HasSuffix(strings.TrimSuffix(line, "\n"), suffix) {
 			return
 		}
 		if err != nil {
-			t.Fatalf("no line ends with %q: %v\n%s%s", suffix, err, done.String(), r.stderr.String())
+			t.Fatalf("no line ends with %q: %v\n%s%s", suffix, err, output.String(), r.stderr.String())
 		}
 	}
 }
@@ -175,17 +175,17 @@ func TestSecondRunKilled(t *testing.T) {
 }
 
 // killAndRerun kills one run, and then checks that another passes.
-func (h localCheckout) killAndRerun(t *testing.T) {
+func (co localCheckout) killAndRerun(t *testing.T) {
 	t.Helper()
-	r := h.run(t)
+	r := co.run(t)
 	r.awaitLine(t, "| begun")
 	must(t, r.cmd.Process.Kill())
 	_, _ = r.wait(t)
-	if len(h.resources(t)) == 0 {
+	if len(co.resources(t)) == 0 {
 		t.Fatal("the killed run left nothing behind, so there is no cleanup to test")
 	}
-	must(t, os.WriteFile(filepath.Join(h.dir, "narwhal.yml"), []byte(inBusybox+"steps: [{command: echo again}]\n"), 0o644))
-	next := h.run(t)
+	must(t, os.WriteFile(filepath.Join(co.dir, "narwhal.yml"), []byte(inBusybox+"steps: [{command: echo again}]\n"), 0o644))
+	next := co.run(t)
 	rest, code := next.wait(t)
 	if code != 0 || !strings.Contains(rest, "| again\n") {
 		t.Errorf("exit status %d, output:\n%s%s", code, rest, next.stderr.String())

@@ -91,15 +91,15 @@ func reducePalette(t *testing.T, shot []byte) []byte {
 	from, err := png.Decode(bytes.NewReader(shot))
 	must(t, err)
 	count := make(map[color.Color]int)
-	box := from.Bounds()
-	for y := box.Min.Y; y < box.Max.Y; y++ {
-		for x := box.Min.X; x < box.Max.X; x++ {
+	bounds := from.Bounds()
+	for y := bounds.Min.Y; y < bounds.Max.Y; y++ {
+		for x := bounds.Min.X; x < bounds.Max.X; x++ {
 			count[from.At(x, y)]++
 		}
 	}
-	most := slices.SortedFunc(maps.Keys(count), func(a, b color.Color) int { return cmp.Compare(count[b], count[a]) })
-	to := image.NewPaletted(box, most[:min(len(most), 256)])
-	draw.Draw(to, box, from, box.Min, draw.Src)
+	byFrequency := slices.SortedFunc(maps.Keys(count), func(a, b color.Color) int { return cmp.Compare(count[b], count[a]) })
+	to := image.NewPaletted(bounds, byFrequency[:min(len(byFrequency), 256)])
+	draw.Draw(to, bounds, from, bounds.Min, draw.Src)
 	var out bytes.Buffer
 	must(t, (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&out, to))
 	return out.Bytes()

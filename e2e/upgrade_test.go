@@ -50,23 +50,23 @@ func TestRollingUpgrade(t *testing.T) {
 	l, e := dockerCluster(t, testcluster.Options{Binary: old, Args: []string{"--cpu", "2", "--memory", "1Gi"}})
 	c, r := anyNode(t, l), repository(t)
 	oldStateVersion := supportedStateVersion(t, l.Nodes[0])
-	shortSHA := commit(t, r, inBusybox+"steps: [{command: echo quickly}]\n")
-	var long []api.Build
+	quickJobSHA := commit(t, r, inBusybox+"steps: [{command: echo quickly}]\n")
+	var longBuilds []api.Build
 	for _, n := range l.Nodes {
 		b := trigger(t, c, r, commit(t, r, tickerJobOn(n)))
 		awaitRunning(t, c, b.ID, "build")
-		long = append(long, b)
+		longBuilds = append(longBuilds, b)
 	}
 	// Upgrade the leader second, so that an upgraded node may lead an old one.
 	leaderNode := leader(t, l)
 	order := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
 	order = slices.Insert(order, 1, leaderNode)
-	var between []api.Build
+	var quickBuilds []api.Build
 	for i, n := range order {
 		must(t, n.Stop())
 		n.Binary = binary
 		// Create a build while the node is down.
-		between = append(between, trigger(t, anyNode(t, l), r, shortSHA))
+		quickBuilds = append(quickBuilds, trigger(t, anyNode(t, l), r, quickJobSHA))
 		must(t, n.Start(deadline(t, waitTimeout)))
 		settle(t, l)
 		awaitVersions(t, l, version, len(order)-1-i)
@@ -83,22 +83,22 @@ func TestRollingUpgrade(t *testing.T) {
 			settle(t, l)
 		}
 		upgraded := nodeClient(t, n)
-		b := trigger(t, upgraded, r, shortSHA)
+		b := trigger(t, upgraded, r, quickJobSHA)
 		wantStatus(t, awaitEnd(t, upgraded, b.ID), fsm.Passed)
 		if i < len(order)-1 {
 			if v := stateVersion(t, n); v > oldStateVersion {
 				t.Fatalf("the state has version %d, but the old nodes support only %d", v, oldStateVersion)
 			}
 		}
-		between = append(between, b)
+		quickBuilds = append(quickBuilds, b)
 	}
 	awaitStateVersion(t, l, fsm.StateVersion)
 	c = anyNode(t, l)
-	for _, b := range long {
+	for _, b := range longBuilds {
 		j := awaitRunning(t, c, b.ID, "build")
 		touchInWorkspace(t, e.container(t, j.ID), "go")
 	}
-	for _, b := range slices.Concat(long, between) {
+	for _, b := range slices.Concat(longBuilds, quickBuilds) {
 		b = awaitEnd(t, c, b.ID)
 		wantStatus(t, b, fsm.Passed)
 		for _, j := range b.Jobs { // including the plan job
@@ -107,7 +107,7 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 		}
 	}
-	for _, b := range long {
+	for _, b := range longBuilds {
 		id := fsm.JobID{Build: b.ID, Seq: 1}
 		if created := e.createdCount(t, id); created != 1 {
 			t.Errorf("the engine created %d containers for job %s", created, id)
@@ -186,11 +186,11 @@ func upgrade(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) {
 // push in its concurrency group. It does below state version 5, and waits for the push since then.
 func retryReplacesPush(t *testing.T, n *testcluster.Node) bool {
 	t.Helper()
-	const head = smallJob + "concurrency: {group: upgrade, cancel_in_progress: true}\n"
+	const common = smallJob + "concurrency: {group: upgrade, cancel_in_progress: true}\n"
 	c, r := nodeClient(t, n), repository(t)
-	first := trigger(t, c, r, commit(t, r, head+"steps: [{command: 'true'}]\n"))
+	first := trigger(t, c, r, commit(t, r, common+"steps: [{command: 'true'}]\n"))
 	wantStatus(t, awaitEnd(t, c, first.ID), fsm.Passed)
-	push := trigger(t, c, r, commit(t, r, head+"steps: [{command: sleep 600}]\n"))
+	push := trigger(t, c, r, commit(t, r, common+"steps: [{command: sleep 600}]\n"))
 	awaitRunning(t, c, push.ID, "build")
 	retry, err := c.RetryBuild(deadline(t, waitTimeout), first.ID, client.NewKey())
 	must(t, err)
@@ -233,7 +233,7 @@ func awaitStateVersion(t *testing.T, l *testcluster.Cluster, want uint) {
 }
 
 // awaitVersions waits until `narwhal nodes` shows the given version for exactly old nodes.
-func awaitVersions(t *testing.T, l *testcluster.Cluster, version string, old int) {
+func awaitVersions(t *testing.T, l *testcluster.Cluster, version string, count int) {
 	t.Helper()
 	n := l.Nodes[0]
 	await(t, "the nodes' versions", func(ctx context.Context) (bool, error) {
@@ -241,7 +241,7 @@ func awaitVersions(t *testing.T, l *testcluster.Cluster, version string, old int
 		if code != 0 {
 			return false, errors.New(stderr)
 		}
-		return strings.Count(out, version) == old, fmt.Errorf("want %d nodes with version %s:\n%s", old, version, out)
+		return strings.Count(out, version) == count, fmt.Errorf("want %d nodes with version %s:\n%s", count, version, out)
 	})
 }
 

@@ -158,8 +158,8 @@ func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
 			b.signIn(base, n)
 		}
 		b.do(chromedp.Navigate(base+"/repos"), chromedp.WaitVisible("button[data-copy=hook-GitLab]"))
-		if script := eval[bool](b, `navigator.clipboard !== undefined`); script != (base == n.API) {
-			t.Errorf("at %s, Clipboard API available = %v", base, script)
+		if hasClipboard := eval[bool](b, `navigator.clipboard !== undefined`); hasClipboard != (base == n.API) {
+			t.Errorf("at %s, Clipboard API available = %v", base, hasClipboard)
 		}
 		want := eval[string](b, `document.getElementById("hook-GitLab").value`)
 		// The confirmation is shown only briefly, so polling could miss it.

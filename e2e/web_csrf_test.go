@@ -87,12 +87,12 @@ const crossSiteRequests = `(async (node, build, id) => {
 
 // crossSite checks that a page on another origin cannot read or change anything while the browser is signed in. If
 // that page is on the same host, each of its requests carries the session cookie, because cookies ignore ports.
-func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
+func crossSite(t *testing.T, b *tab, n *testcluster.Node, tainted taintedBuilds) {
 	s := newForeignSite(t)
 	for _, origin := range []string{s.url, strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)} {
 		b.do(chromedp.Navigate(origin))
 		var read []string
-		b.do(chromedp.Evaluate(fmt.Sprintf("%s(%q, %d, %q)", crossSiteRequests, n.API, w.runningBuild, n.ID), &read,
+		b.do(chromedp.Evaluate(fmt.Sprintf("%s(%q, %d, %q)", crossSiteRequests, n.API, tainted.runningBuild, n.ID), &read,
 			func(p *runtime.EvaluateParams) *runtime.EvaluateParams {
 				return p.WithAwaitPromise(true)
 			}))
@@ -105,17 +105,17 @@ func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
   form.action = "%s/builds/%d/cancel";
   document.body.append(form);
   form.submit();
-})()`, n.API, w.runningBuild), nil))
+})()`, n.API, tainted.runningBuild), nil))
 		if origin == s.url {
 			b.awaitText("session cookies are valid only on narwhal's own pages") // the cookie was sent but rejected
 		} else {
 			b.awaitText("API token")
 		}
 	}
-	build, err := w.c.BuildConsistent(deadline(t, waitTimeout), w.runningBuild)
+	build, err := tainted.c.BuildConsistent(deadline(t, waitTimeout), tainted.runningBuild)
 	must(t, err)
 	wantStatus(t, build, fsm.Running)
-	nodes, err := w.c.Nodes(deadline(t, waitTimeout))
+	nodes, err := tainted.c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	for _, node := range nodes {
 		if node.Drained {
@@ -124,7 +124,7 @@ func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	}
 	// A link from another site, such as a forge's link to a build, keeps the user signed in.
 	b.do(chromedp.Navigate(strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)))
-	b.do(chromedp.Evaluate(fmt.Sprintf(`location.href = "%s/builds/%d"`, n.API, w.runningBuild), nil))
+	b.do(chromedp.Evaluate(fmt.Sprintf(`location.href = "%s/builds/%d"`, n.API, tainted.runningBuild), nil))
 	b.awaitText("Timeline")
 	b.click("#actions button")
 	b.awaitText("canceled by admin") // allowed from narwhal's own page

@@ -200,9 +200,9 @@ steps:
 func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	r := repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{name: count, command: seq -f 'this is line number %.0f of the log' 99900}, {name: last, command: echo the end; exit 1}]\n"))
-	b1 := awaitEnd(t, c, created.ID)
-	wantStatus(t, b1, fsm.Failed)
-	id := job(t, b1, "build").ID
+	finished := awaitEnd(t, c, created.ID)
+	wantStatus(t, finished, fsm.Failed)
+	id := job(t, finished, "build").ID
 	all := strings.Split(rawLog(t, c, id), "\n")
 	path := base + "/jobs/" + id.String() + "/log"
 	b.do(chromedp.Navigate(path), chromedp.WaitVisible("#lines"))
@@ -215,9 +215,9 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	}
 	// inView is the first line of the long step that is fully visible below the sticky header.
 	const inView = `(() => { for (const p of document.querySelectorAll("#step-0[open] .chunk > p")) { const r = p.getBoundingClientRect(); if (r.top > 120 && r.bottom < innerHeight) return [Number(p.id.slice(1)), Math.round(r.top), p.lastChild.textContent] } return null })()`
-	awaitLoaded := func(what string) {
+	awaitLoaded := func(description string) {
 		t.Helper()
-		b.await(what, `(() => {
+		b.await(description, `(() => {
   const close = [...document.querySelectorAll(".later")].some((d) => { const r = d.getBoundingClientRect(); return r.height > 0 && r.bottom > -1000 && r.top < innerHeight + 1000 });
   return !close && `+inView+` !== null;
 })()`)
@@ -226,8 +226,8 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	// The step that passed is collapsed. Expand it and scroll to several positions in it.
 	b.click("#step-0 summary")
 	awaitLoaded("the top of the expanded step")
-	for _, share := range []string{"0.5", "0.2", "0.9"} {
-		b.do(chromedp.Evaluate(`(() => { const r = document.querySelector("#step-0").getBoundingClientRect(); scrollBy(0, r.top + r.height * `+share+`) })()`, nil))
+	for _, fraction := range []string{"0.5", "0.2", "0.9"} {
+		b.do(chromedp.Evaluate(`(() => { const r = document.querySelector("#step-0").getBoundingClientRect(); scrollBy(0, r.top + r.height * `+fraction+`) })()`, nil))
 		b.await("the lines at the scroll position", inView+` !== null`)
 		before := eval[[]any](b, inView)
 		n := int(before[0].(float64))

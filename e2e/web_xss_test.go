@@ -30,11 +30,11 @@ func TestUntrustedContent(t *testing.T) {
 	n := follower(t, l)
 	b := newTab(t)
 	t.Run("sign-in code", b.subtest(func(t *testing.T) { signInCodeIsPrivate(t, b, n) }))
-	w := createTaintedBuilds(t, n)
-	t.Run("markup", b.subtest(func(t *testing.T) { htmlIsEscaped(t, b, n, w) }))
-	t.Run("without JavaScript", b.subtest(func(t *testing.T) { withoutScripts(t, b, n, w) }))
+	tainted := createTaintedBuilds(t, n)
+	t.Run("markup", b.subtest(func(t *testing.T) { htmlIsEscaped(t, b, n, tainted) }))
+	t.Run("without JavaScript", b.subtest(func(t *testing.T) { withoutScripts(t, b, n, tainted) }))
 	b.wantNoProblems()
-	t.Run("cross-site requests", b.subtest(func(t *testing.T) { crossSite(t, b, n, w) }))
+	t.Run("cross-site requests", b.subtest(func(t *testing.T) { crossSite(t, b, n, tainted) }))
 }
 
 // taintedBuilds are builds that have HTML in every field that a commit's author controls.
@@ -56,23 +56,23 @@ const payloadBranch = `"'><svg/id="branch"/onload=pwned=1>`
 // createTaintedBuilds builds commits that have a payload in every field that their author controls.
 func createTaintedBuilds(t *testing.T, n *testcluster.Node) taintedBuilds {
 	t.Helper()
-	w := taintedBuilds{c: nodeClient(t, n), repo: "walls/painted", gate: filepath.Join(t.TempDir(), "sign")}
-	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), w.repo)
+	tainted := taintedBuilds{c: nodeClient(t, n), repo: "walls/painted", gate: filepath.Join(t.TempDir(), "sign")}
+	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), tainted.repo)
 	must(t, err)
 	_, err = r.Git("checkout", "--quiet", "-b", payloadBranch) // only a commit on the branch sets its schedules
 	must(t, err)
 	build := func(files map[string]string) fsm.BuildID {
 		sha, err := r.Commit("paint", files)
 		must(t, err)
-		created, err := w.c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
-			Repo: w.repo, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/" + payloadBranch, Message: payload("message"),
+		created, err := tainted.c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
+			Repo: tainted.repo, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/" + payloadBranch, Message: payload("message"),
 			Author: payload("author"),
 			Inputs: map[string]string{"note": payload("input")},
 		}, client.NewKey())
 		must(t, err)
 		return created.ID
 	}
-	w.runningBuild = build(map[string]string{
+	tainted.runningBuild = build(map[string]string{
 		"narwhal.yml": smallJob + fmt.Sprintf(`
 inputs: {note: {type: string, default: ""}}
 schedule: [{cron: "@yearly", branch: %q}]
@@ -84,7 +84,7 @@ jobs:
     artifacts: {paths: ["out/*"], reports: {junit: [report.xml]}}
   runs: {steps: [{name: %q, command: "while [ ! -e %s ]; do sleep 0.02; done; cat print; sleep 600"}]}
   waits: {labels: {planet: %q}, steps: [{command: "true"}]}
-`, payloadBranch, payload("matrix"), payload("group"), payload("step"), payload("live-step"), w.gate, payload("label")),
+`, payloadBranch, payload("matrix"), payload("group"), payload("step"), payload("live-step"), tainted.gate, payload("label")),
 		"print": payload("log") + "\n\x1b[31m" + payload("colour") + "\x1b[0m\n" +
 			"\x1b]8;;javascript:pwned=1\x1b\\a link\x1b]8;;\x1b\\ and \x1b]8;;javascript:pwned=1\x07another\x1b]8;;\x07\n" +
 			"\x1b]1337;File=name=eA==;inline=1:PHN2Zy8+\x07\x1b]1338;url=javascript:pwned=1\x07\x1b[<img src=x onerror=pwned=1>\nthe end\n",
@@ -92,25 +92,25 @@ jobs:
 		"report.xml": fmt.Sprintf(`<testsuite name="%s"><testcase name="%s" time="3"><failure message="no">%s</failure></testcase></testsuite>`,
 			html.EscapeString(payload("suite")), html.EscapeString(payload("test")), html.EscapeString(payload("failure"))),
 	})
-	w.runningJob = awaitRunning(t, w.c, w.runningBuild, "runs").ID
-	w.finishedJob = awaitBuild(t, w.c, w.runningBuild, "the other job has ended", func(b api.Build) bool {
+	tainted.runningJob = awaitRunning(t, tainted.c, tainted.runningBuild, "runs").ID
+	tainted.finishedJob = awaitBuild(t, tainted.c, tainted.runningBuild, "the other job has ended", func(b api.Build) bool {
 		for _, j := range b.Jobs {
 			if strings.HasPrefix(j.Name, "over") && j.Status == fsm.Passed {
-				w.finishedJob = j.ID
+				tainted.finishedJob = j.ID
 			}
 		}
-		return w.finishedJob != fsm.JobID{}
+		return tainted.finishedJob != fsm.JobID{}
 	}).Jobs[1].ID
-	w.invalidBuild = build(map[string]string{"narwhal.yml": fmt.Sprintf("%q: lots\n", payload("key"))})
-	wantStatus(t, awaitEnd(t, w.c, w.invalidBuild), fsm.Errored)
+	tainted.invalidBuild = build(map[string]string{"narwhal.yml": fmt.Sprintf("%q: lots\n", payload("key"))})
+	wantStatus(t, awaitEnd(t, tainted.c, tainted.invalidBuild), fsm.Errored)
 
-	body, err := json.Marshal(map[string]any{"repository": map[string]string{"full_name": w.repo}})
+	body, err := json.Marshal(map[string]any{"repository": map[string]string{"full_name": tainted.repo}})
 	must(t, err)
 	header := signedHeaders("d1", webhookSecret, body)
 	header["X-GitHub-Event"] = payload("event")
 	_, err = sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, header)
 	must(t, err)
-	return w
+	return tainted
 }
 
 // findInjected is a script that lists what narwhal did not write in a page: elements, event handlers and URLs that
@@ -132,7 +132,7 @@ const pageText = `document.querySelector("main").textContent + [...document.quer
 
 // htmlIsEscaped checks every page that shows untrusted text. It turns off the Content-Security-Policy, so that it
 // tests the escaping itself.
-func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
+func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, tainted taintedBuilds) {
 	b.do(page.SetBypassCSP(true))
 	defer func() { b.do(page.SetBypassCSP(false)) }()
 	b.do(chromedp.Navigate(n.API+"/login"), chromedp.WaitReady("#main"))
@@ -142,7 +142,7 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 		t.Fatal("findInjected did not find the unescaped payload")
 	}
 
-	log := "/jobs/" + w.runningJob.String() + "/log"
+	log := "/jobs/" + tainted.runningJob.String() + "/log"
 	check := func(path string, want ...string) {
 		t.Helper()
 		if path != "" {
@@ -157,20 +157,20 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 				t.Errorf("%s does not show %s verbatim", path, field)
 			}
 		}
-		for _, what := range eval[[]string](b, findInjected) {
-			t.Errorf("%s contains injected HTML: %s", path, what)
+		for _, description := range eval[[]string](b, findInjected) {
+			t.Errorf("%s contains injected HTML: %s", path, description)
 		}
 	}
 	check("/", "message", "author", payloadBranch)
-	check("/?"+url.Values{"q": {payload("message")}, "branch": {payloadBranch}, "repo": {w.repo}}.Encode(), "message", payloadBranch)
+	check("/?"+url.Values{"q": {payload("message")}, "branch": {payloadBranch}, "repo": {tainted.repo}}.Encode(), "message", payloadBranch)
 	check("/?status="+url.QueryEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
-	check(fmt.Sprintf("/builds/%d", w.runningBuild), "message", "author", "input", "matrix", "group", "step",
+	check(fmt.Sprintf("/builds/%d", tainted.runningBuild), "message", "author", "input", "matrix", "group", "step",
 		"live-step", "test", "suite", "failure", payloadBranch)
-	check(fmt.Sprintf("/builds/%d", w.invalidBuild), "<img src=x onerror=pwned=1 alt=key>")
-	check("/jobs/"+w.finishedJob.String()+"/log", "log", "colour", "step", "message", "matrix")
-	check("/jobs/"+w.finishedJob.String()+"/artifacts", "artifact")
+	check(fmt.Sprintf("/builds/%d", tainted.invalidBuild), "<img src=x onerror=pwned=1 alt=key>")
+	check("/jobs/"+tainted.finishedJob.String()+"/log", "log", "colour", "step", "message", "matrix")
+	check("/jobs/"+tainted.finishedJob.String()+"/artifacts", "artifact")
 	check("/repos")
-	check("/repos/"+w.repo, payloadBranch, "event")
+	check("/repos/"+tainted.repo, payloadBranch, "event")
 	check("/repos/"+url.PathEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
 	b.do(chromedp.Navigate(n.API+"/nodes"), chromedp.WaitReady("#main"))
 	// the leader may take a second; the page asks again
@@ -179,11 +179,11 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 
 	check(log, "live-step")
 	b.await("a live connection", `document.querySelector("#link").textContent === "live"`)
-	must(t, os.WriteFile(w.gate, nil, 0o600))
+	must(t, os.WriteFile(tainted.gate, nil, 0o600))
 	b.await("new lines", `document.querySelector("#lines").textContent.includes("the end")`)
 	check("", "log", "colour", "live-step")
 
-	must(t, w.c.RemoveSchedules(deadline(t, waitTimeout), w.repo, payloadBranch))
+	must(t, tainted.c.RemoveSchedules(deadline(t, waitTimeout), tainted.repo, payloadBranch))
 	b.do(chromedp.Navigate(n.API+"/events"), chromedp.WaitReady("#main"))
 	b.await("the audit event for the branch", `document.querySelector("#events").textContent.includes("removed the schedules")`)
 	check("", payloadBranch)
@@ -221,13 +221,13 @@ func signInCodeIsPrivate(t *testing.T, b *tab, n *testcluster.Node) {
 
 // withoutScripts follows links through the pages with JavaScript turned off. No page may show a button that needs
 // it.
-func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
+func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, tainted taintedBuilds) {
 	b.enableScripts(false)
 	defer b.enableScripts(true)
 	b.do(chromedp.Navigate(n.API + "/"))
 	for _, s := range []struct{ click, shows string }{
 		{`ol.builds li:last-child a.to`, "Timeline"},
-		{fmt.Sprintf(`#job-%s h3 a`, strings.ReplaceAll(w.runningJob.String(), ".", `\.`)), "the end"},
+		{fmt.Sprintf(`#job-%s h3 a`, strings.ReplaceAll(tainted.runningJob.String(), ".", `\.`)), "the end"},
 		{`.crumbs a:last-of-type`, "waits"},
 		{`.top nav a[href="/repos"]`, "median duration"},
 		{`.repos a.to`, "Slowest tests"},
@@ -238,8 +238,8 @@ func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) 
 	} {
 		b.click(s.click)
 		b.awaitText(s.shows)
-		if idle := eval[int](b, `[...document.querySelectorAll("button")].filter((b) => b.checkVisibility() && !b.form).length`); idle > 0 {
-			t.Errorf("the page that shows %q has %d buttons that do nothing", s.shows, idle)
+		if inertButtons := eval[int](b, `[...document.querySelectorAll("button")].filter((b) => b.checkVisibility() && !b.form).length`); inertButtons > 0 {
+			t.Errorf("the page that shows %q has %d buttons that do nothing", s.shows, inertButtons)
 		}
 	}
 }

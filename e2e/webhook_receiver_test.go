@@ -30,8 +30,8 @@ func (r *webhookReceiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	body, err := io.ReadAll(req.Body)
-	id, at := req.Header.Get(notice.HeaderID), req.Header.Get(notice.HeaderTimestamp)
-	if err != nil || req.Header.Get(notice.HeaderSignature) != notice.Sign(r.secret, id, at, body) {
+	id, timestamp := req.Header.Get(notice.HeaderID), req.Header.Get(notice.HeaderTimestamp)
+	if err != nil || req.Header.Get(notice.HeaderSignature) != notice.Sign(r.secret, id, timestamp, body) {
 		w.WriteHeader(http.StatusForbidden)
 		return
 	}

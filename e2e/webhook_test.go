@@ -117,10 +117,10 @@ type webhookResponse struct {
 
 // sendWebhook posts a webhook with the given headers to a node.
 func sendWebhook(ctx context.Context, n *testcluster.Node, path string, body []byte, header map[string]string) (webhookResponse, error) {
-	var a webhookResponse
+	var result webhookResponse
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.API+path, bytes.NewReader(body))
 	if err != nil {
-		return a, err
+		return result, err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	for key, value := range header {
@@ -128,11 +128,11 @@ func sendWebhook(ctx context.Context, n *testcluster.Node, path string, body []b
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return a, err
+		return result, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	a.code = resp.StatusCode
-	return a, json.NewDecoder(resp.Body).Decode(&a)
+	result.code = resp.StatusCode
+	return result, json.NewDecoder(resp.Body).Decode(&result)
 }
 
 // signedHeaders returns the headers of a GitHub push webhook, signed with key.
@@ -180,8 +180,8 @@ func gitHubPush(t *testing.T, l *testcluster.Cluster, f *forge) {
 			http.StatusUnauthorized,
 		},
 	} {
-		if a, err := sendWebhook(ctx, n, "/hooks/github", body, tt.header); err != nil || a.code != tt.code {
-			t.Errorf("webhook with %s: response %+v, %v; want %d", tt.name, a, err, tt.code)
+		if resp, err := sendWebhook(ctx, n, "/hooks/github", body, tt.header); err != nil || resp.code != tt.code {
+			t.Errorf("webhook with %s: response %+v, %v; want %d", tt.name, resp, err, tt.code)
 		}
 	}
 	if builds := buildsAtLeader(t, l); len(builds) != 0 {
@@ -197,10 +197,10 @@ func gitHubPush(t *testing.T, l *testcluster.Cluster, f *forge) {
 	var replays errgroup.Group
 	for i := range 9 {
 		replays.Go(func() error {
-			a, err := sendWebhook(ctx, l.Nodes[i%3], "/hooks/github", body,
+			resp, err := sendWebhook(ctx, l.Nodes[i%3], "/hooks/github", body,
 				signedHeaders(fmt.Sprintf("d%d", i/3+1), webhookSecret, body))
-			if err == nil && (a.code != http.StatusAccepted || a.Build != first.Build || !a.Known) {
-				err = fmt.Errorf("redelivery: response %+v, the first was %+v", a, first)
+			if err == nil && (resp.code != http.StatusAccepted || resp.Build != first.Build || !resp.Known) {
+				err = fmt.Errorf("redelivery: response %+v, the first was %+v", resp, first)
 			}
 			return err
 		})
@@ -234,11 +234,11 @@ func deletedBranch(t *testing.T, l *testcluster.Cluster, f *forge) {
 		_, err := r.Git("branch", "-f", "nightly")
 		must(t, err)
 		body := pushPayload(t, r.Name, clone, branch, sha)
-		a, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("push-"+sha, webhookSecret, body))
-		if err != nil || a.code != http.StatusAccepted {
-			t.Fatalf("push to %s: response %+v, %v", branch, a, err)
+		resp, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("push-"+sha, webhookSecret, body))
+		if err != nil || resp.code != http.StatusAccepted {
+			t.Fatalf("push to %s: response %+v, %v", branch, resp, err)
 		}
-		wantStatus(t, awaitEnd(t, anyNode(t, l), a.Build), fsm.Passed)
+		wantStatus(t, awaitEnd(t, anyNode(t, l), resp.Build), fsm.Passed)
 		return sha
 	}
 	push("main", "main")
@@ -248,8 +248,8 @@ func deletedBranch(t *testing.T, l *testcluster.Cluster, f *forge) {
 	}
 	body := deletionPayload(t, r.Name, clone, "nightly", head)
 	for _, header := range []map[string]string{signedHeaders("gone", "a guess", body), {"X-GitHub-Event": "push"}} {
-		if a, err := sendWebhook(ctx, n, "/hooks/github", body, header); err != nil || a.code/100 != 4 {
-			t.Errorf("forged deletion: response %+v, %v", a, err)
+		if resp, err := sendWebhook(ctx, n, "/hooks/github", body, header); err != nil || resp.code/100 != 4 {
+			t.Errorf("forged deletion: response %+v, %v", resp, err)
 		}
 	}
 	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main nightly" {
@@ -257,9 +257,9 @@ func deletedBranch(t *testing.T, l *testcluster.Cluster, f *forge) {
 	}
 	sendDeletion := func() {
 		t.Helper()
-		a, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("gone", webhookSecret, body))
-		if err != nil || a.code != http.StatusAccepted {
-			t.Fatalf("deletion: response %+v, %v", a, err)
+		resp, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("gone", webhookSecret, body))
+		if err != nil || resp.code != http.StatusAccepted {
+			t.Fatalf("deletion: response %+v, %v", resp, err)
 		}
 	}
 	sendDeletion()
@@ -297,8 +297,8 @@ func commitHook(t *testing.T, l *testcluster.Cluster) {
 	body, err := json.Marshal(map[string]string{"repo": r.Name, "clone_url": r.URL(), "commit": sha, "ref": "main"})
 	must(t, err)
 	for name, header := range map[string]map[string]string{"nothing": {}, "a wrong token": {"Authorization": "Bearer nwa_wrong"}} {
-		if a, err := sendWebhook(ctx, n, "/commit", body, header); err != nil || a.code != http.StatusUnauthorized {
-			t.Errorf("commit with %s: response %+v, %v", name, a, err)
+		if resp, err := sendWebhook(ctx, n, "/commit", body, header); err != nil || resp.code != http.StatusUnauthorized {
+			t.Errorf("commit with %s: response %+v, %v", name, resp, err)
 		}
 	}
 	first, err := sendWebhook(ctx, n, "/commit", body, map[string]string{"Authorization": "Bearer " + n.Token})

@@ -69,8 +69,8 @@ func TestManualStep(t *testing.T) {
 // TestManualStepSurvivesRestart restarts the node while a step in its container is awaiting approval.
 func TestManualStepSurvivesRestart(t *testing.T) {
 	t.Parallel()
-	// No pre-warmed containers: one that the engine creates after narwhal is killed is removed only half a minute
-	// later. cleanup_test.go covers that.
+	// Disable pre-warmed containers. If the engine creates one after narwhal is killed, it is removed only half a
+	// minute later. cleanup_test.go covers that case.
 	l, _ := dockerCluster(t, testcluster.Options{Args: []string{"--warm", "0"}})
 	c, r := anyNode(t, l), repository(t)
 	j := awaitStepApproval(t, c, trigger(t, c, r, commit(t, r, manualFile)).ID)

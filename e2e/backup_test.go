@@ -132,7 +132,7 @@ func corruptRaftSnapshot(t *testing.T, n *testcluster.Node) {
 	must(t, n.Start(deadline(t, waitTimeout)))
 }
 
-// rejectedRestores checks that each invalid restore explains the problem and writes nothing.
+// checkRejectedRestores checks that each invalid restore explains the problem and writes nothing.
 func rejectedRestores(t *testing.T, saved, passphraseFile string) {
 	dir := t.TempDir()
 	wrong := filepath.Join(t.TempDir(), "wrong")

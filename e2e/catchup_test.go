@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// logged waits until the nodes' logs together contain text at least the given number of times.
+// awaitLogged waits until the nodes' logs together contain text at least the given number of times.
 func logged(t *testing.T, l *testcluster.Cluster, text string, times int) {
 	t.Helper()
 	await(t, "a node to log "+text, func(context.Context) (bool, error) {

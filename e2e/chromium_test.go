@@ -23,7 +23,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// tab is a browser with one page open.
+// browserTab is a browser with one page open.
 type tab struct {
 	t   *testing.T
 	ctx context.Context
@@ -32,8 +32,8 @@ type tab struct {
 	problems []string // script exceptions and Content-Security-Policy violations
 }
 
-// newTab starts Chromium, with narwhal.test resolving to this host. Browsers treat loopback as a secure context,
-// like TLS; the extra name lets a test reach a node as users do, without that trust.
+// newBrowserTab starts Chromium, with narwhal.test resolving to this host. Browsers treat loopback as a secure
+// context, as they do TLS. The extra name lets a test reach a node outside a secure context, as users do.
 func newTab(t *testing.T) *tab {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
@@ -76,7 +76,7 @@ func newTab(t *testing.T) *tab {
 		case *runtime.EventExceptionThrown:
 			b.addProblem("uncaught exception: " + e.ExceptionDetails.Error())
 		case *log.EventEntryAdded:
-			// not network errors: tests cut connections
+			// Ignore network errors, because tests cut connections on purpose.
 			if e.Entry.Source == log.SourceSecurity || e.Entry.Source == log.SourceJavascript {
 				b.addProblem(fmt.Sprintf("%s: %s", e.Entry.Source, e.Entry.Text))
 			}

@@ -11,8 +11,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// testHeartbeat is the election timeout of test clusters. With a shorter one, a busy machine would cause elections
-// that look like those a test causes.
+// testHeartbeat is the election timeout of test clusters. With a shorter timeout, a busy machine would cause
+// elections that a test cannot tell from the elections it causes on purpose.
 const testHeartbeat = 2 * time.Second
 
 // stableFlags are the default flags of test clusters. With them, a node that is only waiting for a CPU is neither

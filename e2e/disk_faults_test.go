@@ -109,7 +109,7 @@ func TestPowerLossDuringJob(t *testing.T) {
 		left, err := filepath.Glob(filepath.Join(l.Nodes[0].Dir, "..", "*", "copies", id.String()+"-1-*"))
 		return len(left) == 0, errors.Join(err, fmt.Errorf("remaining replicas: %v", left))
 	})
-	// the node would delete it a minute later
+	// Delete the unsealed log now. The node would delete it a minute later.
 	if err := os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log")); !errors.Is(err, os.ErrNotExist) {
 		must(t, err)
 	}

@@ -86,7 +86,8 @@ func outOfSpace(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, disk 
 		at := slices.IndexFunc(nodes, func(m api.Node) bool { return m.ID == n.ID })
 		return err == nil && at >= 0 && nodes[at].DiskFull, err
 	})
-	// The node list gets this from gossip. A job pinned to the node shows that the scheduler also knows.
+	// The node list learns of the full disk from gossip. A job pinned to the node shows that the scheduler also
+	// knows of it.
 	r := repository(t)
 	pinned := trigger(t, c, r, commit(t, r, smallJob+"labels: {node: "+n.Name+"}\nsteps: [{command: 'true'}]\n"))
 	b := awaitBuild(t, c, pinned.ID, "the job exists", func(b api.Build) bool { return len(b.Jobs) == 2 })

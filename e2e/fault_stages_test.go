@@ -42,7 +42,7 @@ func TestFaultAtEveryStage(t *testing.T) {
 	wantAgreement(t, l)
 }
 
-// injectFault brings one build to each stage on one node, the runner. It then sends s to the leader (target 0), a
+// injectFault brings one build to each stage on one node, the runner. It then sends sig to the leader (target 0), a
 // follower (1) or the runner (2).
 func injectFault(t *testing.T, l *testcluster.Cluster, sig syscall.Signal, target int) {
 	leaderNode := leader(t, l)
@@ -84,7 +84,7 @@ func injectFault(t *testing.T, l *testcluster.Cluster, sig syscall.Signal, targe
 		must(t, victim.Signal(syscall.SIGCONT))
 	}
 	settle(t, l)
-	// arrange freezes the runner for a moment. Its lease counts from the last heartbeat before that.
+	// arrange freezes the runner briefly. The runner's lease counts from its last heartbeat before the freeze.
 	lost := []*testcluster.Node{victim}
 	if pause := longestPause(); victim != runner && link.DefaultBeat+pause > stagesLease {
 		t.Logf("%s was paused for %s, so its lease may have expired", runner.Name, pause)
@@ -111,8 +111,8 @@ type stage struct {
 	build fsm.BuildID
 }
 
-// arrange brings one build to each stage on runner, and returns with that node frozen. It has not yet confirmed one
-// assigned job, nor reported the results of two others.
+// arrange brings one build to each stage on runner, and returns with the runner frozen. The runner has then not
+// confirmed one assigned job, and has not reported the results of two other jobs.
 func (sb *stagedBuilds) arrange(t *testing.T, runner *testcluster.Node, others ...*testcluster.Node) {
 	t.Helper()
 	for _, n := range others {

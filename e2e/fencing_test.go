@@ -88,8 +88,8 @@ func checkFencing(t *testing.T, l *testcluster.Cluster, file string, stop, resum
 	})
 }
 
-// TestExclusiveJobSurvivesRestart kills narwhal on the node of such a job and restarts it within the lease. The job
-// must keep running under the new process's lease.
+// TestExclusiveJobSurvivesRestart kills narwhal on the node of a job with on_node_loss: fail, and restarts it before
+// the lease expires. The job must keep running under the new process's lease.
 func TestExclusiveJobSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	const lease = 40 * time.Second

@@ -30,7 +30,7 @@ func deadline(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// await polls check until it returns true. what describes the condition in the failure message.
+// await polls check until it returns true. The failure message includes description.
 func await(t *testing.T, description string, check func(context.Context) (bool, error)) {
 	t.Helper()
 	if err := testcluster.Await(deadline(t, waitTimeout), description, check); err != nil {
@@ -38,7 +38,7 @@ func await(t *testing.T, description string, check func(context.Context) (bool, 
 	}
 }
 
-// webhookAtAnyNode returns a client that can use any running node.
+// anyNode returns a client that can use any running node.
 func anyNode(t *testing.T, l *testcluster.Cluster) *client.Client {
 	t.Helper()
 	c, err := l.Client()

@@ -299,7 +299,7 @@ func TestLateWebhook(t *testing.T) {
 		return resp.code == http.StatusAccepted, fmt.Errorf("response %+v", resp)
 	})
 	wantStatus(t, awaitEnd(t, nodeClient(t, otherNode(l, n)), created), fsm.Passed)
-	sleep(t, 10*time.Second) // a webhook that has waited less is not treated as late
+	sleep(t, 10*time.Second) // a webhook is treated as late only after this long
 	must(t, n.Signal(syscall.SIGCONT))
 	var delayed api.Delivery
 	await(t, "the old webhook to be processed", func(context.Context) (bool, error) {

@@ -77,8 +77,8 @@ func foreignToken(t *testing.T, ours, theirs *testcluster.Cluster) {
 }
 
 // wantForeignHostRejected starts a node with --join set to a host of another cluster, and expects a rejection. The
-// node ignores a host that does not complete the handshake in time. It is started again only if the host was
-// measured to be paused.
+// node ignores a host that does not complete the handshake in time. In that case the node is restarted, but only if
+// a measured pause of the host explains the timeout.
 func wantForeignHostRejected(t *testing.T, n, host *testcluster.Node) {
 	t.Helper()
 	const hostBudget = time.Second // of the two seconds that the handshake may take

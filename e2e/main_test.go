@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	binary  string // the narwhal under test
+	binary  string // path of the narwhal binary under test
 	scratch string // a directory that lasts until all tests have ended
 )
 

@@ -181,7 +181,8 @@ func isolatedExclusiveJob(t *testing.T, l *testcluster.Cluster) {
 	}
 }
 
-// deafFollower drops all packets to a follower, but none from it. It must not cause an election.
+// followerReceivesNothing drops all packets to a follower, but none from it. The follower must not cause an
+// election.
 func deafFollower(t *testing.T, l *testcluster.Cluster) {
 	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
@@ -195,7 +196,8 @@ func deafFollower(t *testing.T, l *testcluster.Cluster) {
 	})
 }
 
-// halfDeafLeader drops the packets from one of the two followers to the leader, which must stay leader.
+// leaderReceivesFromOneFollower drops the packets from one of the two followers to the leader, which must stay
+// leader.
 func halfDeafLeader(t *testing.T, l *testcluster.Cluster) {
 	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
@@ -204,9 +206,9 @@ func halfDeafLeader(t *testing.T, l *testcluster.Cluster) {
 	})
 }
 
-// wantNoElection checks that a fault causes no election. The fault returns the term of a build that passed under it.
-// An election proves nothing if a node was measured to be paused for long enough to cost the leader its lease; only
-// then is the fault repeated.
+// wantNoElection checks that a fault causes no election. The fault function returns the term of a build that passed
+// during the fault. If there is an election and a measured pause was long enough for the leader's lease to expire,
+// the result is inconclusive and the fault is repeated.
 func wantNoElection(t *testing.T, l *testcluster.Cluster, fault func(leaderNode *testcluster.Node) (term uint64)) {
 	t.Helper()
 	const (

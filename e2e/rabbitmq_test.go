@@ -220,8 +220,8 @@ func (b *brokerCluster) webhookAtAnyNode(t *testing.T) {
 	for i, n := range b.Nodes {
 		b.mustPush(t, n.API, shas[i])
 	}
-	// A redelivery must not create another build. Messages are consumed in order, so the redelivery has been
-	// processed once the message after it has.
+	// A redelivery must not create another build. Messages are consumed in order, so once the next message has been
+	// processed, the redelivery has been processed too.
 	b.mustPush(t, b.Nodes[2].API, shas[0])
 	b.mustPush(t, b.Nodes[0].API, shas[3])
 	b.awaitBuilt(t, shas[3:])
@@ -387,8 +387,8 @@ func (b *brokerCluster) brokerRestarts(t *testing.T) {
 	b.wantBuiltOnce(t, shas)
 }
 
-// awaitPublishers waits until the leader consumes again and every node publishes to the broker.
-// The response to such a webhook has no build number.
+// awaitPublishers waits until the leader consumes again and every node publishes to the broker. A node that
+// publishes a webhook to the broker responds without a build number.
 func (b *brokerCluster) awaitPublishers(t *testing.T) {
 	t.Helper()
 	body := pushPayload(t, forgeRepo, b.clone, "main", b.commits(t, 1)[0])

@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// BenchmarkReadBarrier compares reads at a follower with reads at the leader, which has no
-// barrier to pass. The two alternate, so that the machine's load affects both alike.
+// BenchmarkReadBarrier compares reads at a follower with reads at the leader, which needs no read barrier. The reads
+// alternate, so that the machine's load affects both equally.
 func BenchmarkReadBarrier(b *testing.B) {
 	check := func(b *testing.B, err error) {
 		b.Helper()

@@ -20,13 +20,13 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// followerDelay is an ApplyDelay that is far longer than a request takes. Twice this plus Raft's own lag is below
-// the second after which a follower forwards its reads.
+// followerDelay is an ApplyDelay that is far longer than a request takes. A follower forwards its reads once it lags
+// by one second, so twice this delay plus Raft's own lag must stay below one second.
 const followerDelay = 300 * time.Millisecond
 
-// TestReadAfterWrite checks the rule for reads on a cluster whose followers apply the log
-// late: a client sees its own writes, and a stream's reader never reads an older state
-// than the event. The readers send no index unless the subtest uses the Go client.
+// TestReadAfterWrite checks read consistency on a cluster whose followers apply the log late. A client must see its
+// own writes. A client that received a stream event must never read a state older than that event. Requests carry no
+// index unless the subtest uses the Go client.
 func TestReadAfterWrite(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
@@ -39,7 +39,7 @@ func TestReadAfterWrite(t *testing.T) {
 			c.followers = append(c.followers, n)
 		}
 	}
-	// The job matches no node, so that the build stays open and then changes no more.
+	// The job matches no node, so the build stays unfinished and does not change after it is planned.
 	c.sha = commit(t, c.repo, smallJob+"labels: {node: none}\nsteps: [{command: 'true'}]\n")
 
 	t.Run("followers are late", c.followersAreLate)
@@ -95,8 +95,8 @@ func (c *lateCluster) write(t *testing.T, method, path, body string, want int) s
 	return c.call(t, c.followers[0], c.leader.Token, method, "/api/v1"+path, body, want)
 }
 
-// readers are all nodes but the leader. A follower comes first: only the first read after
-// a write is sure to arrive before the follower has applied it.
+// readers returns all nodes except the leader. A follower comes first, because only the first read after a write is
+// sure to arrive before the follower has applied the write.
 func (c *lateCluster) readers() []*testcluster.Node {
 	return append(slices.Clone(c.followers), c.nonVoter)
 }
@@ -124,8 +124,8 @@ func (c *lateCluster) cancel(t *testing.T, id fsm.BuildID) {
 	c.write(t, http.MethodPost, fmt.Sprintf("/builds/%d/cancel", id), "", http.StatusOK)
 }
 
-// followersAreLate checks a lower bound, which a slow machine cannot break. Without the
-// delay, a follower applies an entry as soon as the next one is replicated.
+// followersLag checks that followerDelay takes effect. It checks a lower bound, so a slow machine cannot make it
+// fail. Without the delay, a follower applies an entry as soon as the next entry is replicated.
 func (c *lateCluster) followersAreLate(t *testing.T) {
 	ctx := deadline(t, waitTimeout)
 	for _, n := range c.followers {
@@ -245,8 +245,8 @@ func (c *lateCluster) pages(t *testing.T) {
 	c.wantRead(t, page, page+"/cancel", false)
 }
 
-// noLeader leaves one voter of three. The non-voter's reads go to it: first while the frozen
-// leader is still known as the leader, then without any.
+// noLeader checks reads when only one of three voters is left. The non-voter forwards its reads to that voter. The
+// test reads first while the nodes still consider the frozen node the leader, and then when they know of no leader.
 func (c *lateCluster) noLeader(t *testing.T) {
 	token, path := c.newToken(t, "outage"), fmt.Sprintf("/api/v1/builds/%d", c.newBuild(t))
 	c.wantRead(t, path, c.sha, true)

@@ -152,7 +152,7 @@ func TestRunInterrupted(t *testing.T) {
 	}
 }
 
-// TestRunKilled checks that the next run in a checkout removes what a killed run left behind.
+// TestRunKilled checks that the next run in a checkout removes the containers and networks of a killed run.
 func TestRunKilled(t *testing.T) {
 	t.Parallel()
 	h := newLocalCheckout(t, untilStopped)

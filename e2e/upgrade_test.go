@@ -182,8 +182,9 @@ func upgrade(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) {
 	settle(t, l)
 }
 
-// retryReplacesPush reports whether, in the state of node n, a retried build cancels a running
-// push in its concurrency group. It does below state version 5, and waits for the push since then.
+// retryReplacesPush reports whether node n shows that a retried build cancels a running push build in the same
+// concurrency group. Below state version 5 the retry cancels the push build. From version 5 on, the retry waits for
+// it.
 func retryReplacesPush(t *testing.T, n *testcluster.Node) bool {
 	t.Helper()
 	const common = smallJob + "concurrency: {group: upgrade, cancel_in_progress: true}\n"
@@ -232,7 +233,7 @@ func awaitStateVersion(t *testing.T, l *testcluster.Cluster, want uint) {
 	}
 }
 
-// awaitVersions waits until `narwhal nodes` shows the given version for exactly old nodes.
+// awaitVersions waits until `narwhal nodes` lists exactly count nodes with the given version.
 func awaitVersions(t *testing.T, l *testcluster.Cluster, version string, count int) {
 	t.Helper()
 	n := l.Nodes[0]

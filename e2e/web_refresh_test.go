@@ -104,8 +104,9 @@ func lastRefreshFails(t *testing.T, b *tab, c *client.Client, base string) {
 	}
 }
 
-// nodeLags simulates a node that has not yet applied the cancellation that the stream reports. Unless a request
-// names an index to wait for, it gets the old response, more often than there are events.
+// nodeLags simulates a node that has not yet applied the cancellation that the stream reports. A request that names
+// no index to wait for gets the stale response. This happens five times, which is more than the number of events, so
+// refreshing once per event is not enough.
 func nodeLags(t *testing.T, b *tab, c *client.Client, base string) {
 	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
 		created := triggerCommand(t, c, "sleep 600")

@@ -173,7 +173,7 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, tainted taintedBui
 	check("/repos/"+tainted.repo, payloadBranch, "event")
 	check("/repos/"+url.PathEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
 	b.do(chromedp.Navigate(n.API+"/nodes"), chromedp.WaitReady("#main"))
-	// the leader may take a second; the page asks again
+	// The leader may take a second to report the reason. The page polls for it.
 	b.await("the reason why a job is waiting", `document.querySelector("#queue").textContent.includes("planet=")`)
 	check("", "label")
 

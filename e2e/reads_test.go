@@ -42,7 +42,7 @@ func TestReadAfterWrite(t *testing.T) {
 	// The job matches no node, so the build stays unfinished and does not change after it is planned.
 	c.sha = commit(t, c.repo, smallJob+"labels: {node: none}\nsteps: [{command: 'true'}]\n")
 
-	t.Run("followers are late", c.followersAreLate)
+	t.Run("followers lag", c.followersAreLate)
 	t.Run("builds over plain HTTP", c.builds)
 	t.Run("secrets and drain over plain HTTP", c.secretsAndDrain)
 	t.Run("tokens", c.tokens)

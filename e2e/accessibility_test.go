@@ -17,14 +17,14 @@ import (
 var accessibilityScript string
 
 // accessibilityViolations audits the current page as it is rendered now.
-func (b *tab) accessibilityViolations() []string {
+func (b *browserTab) accessibilityViolations() []string {
 	b.t.Helper()
 	b.do(emulation.SetFocusEmulationEnabled(true)) // a headless window has no focus otherwise
 	return eval[[]string](b, accessibilityScript)
 }
 
 // wantAccessible reports each accessibility violation of the current page as an error.
-func (b *tab) wantAccessible(name string) {
+func (b *browserTab) wantAccessible(name string) {
 	b.t.Helper()
 	for _, f := range b.accessibilityViolations() {
 		b.t.Errorf("%s: %s", name, f)
@@ -37,7 +37,7 @@ func TestAccessibilityAudit(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.FileServer(http.Dir("testdata")))
 	t.Cleanup(server.Close)
-	b := newTab(t)
+	b := newBrowserTab(t)
 	b.do(chromedp.Navigate(server.URL + "/faults.html"))
 	found := b.accessibilityViolations()
 	expected := []string{

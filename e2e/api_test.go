@@ -17,10 +17,10 @@ import (
 
 // TestAPIExamples runs the examples in docs/api.md in order, in one shell.
 func TestAPIExamples(t *testing.T) {
-	l := sharedCluster(t)
+	tc := sharedCluster(t)
 	r := repository(t)
 	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
-	_, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout),
+	_, err := anyNode(t, tc).CreateBuild(deadline(t, waitTimeout),
 		api.NewBuild{Repo: "acme/api", CloneURL: r.URL(), SHA: sha}, client.NewKey())
 	must(t, err) // registers the repository's clone URL
 	script, blocks := "set -euo pipefail\n", 0
@@ -36,8 +36,8 @@ func TestAPIExamples(t *testing.T) {
 	cmd := exec.CommandContext(deadline(t, waitTimeout), "bash", "-c", script)
 	cmd.Dir = t.TempDir()
 	cmd.Env = []string{
-		"PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH"), "NARWHAL=" + l.Nodes[1].API,
-		"TOKEN=" + l.Nodes[1].Token, "REPO_URL=" + r.URL(), "SHA=" + sha,
+		"PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH"), "NARWHAL=" + tc.Nodes[1].API,
+		"TOKEN=" + tc.Nodes[1].Token, "REPO_URL=" + r.URL(), "SHA=" + sha,
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("script failed: %v\n%s\n%s", err, strings.TrimSpace(script), out)
@@ -49,8 +49,8 @@ const generator = "github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9
 
 // TestGeneratedClient generates a client from the OpenAPI document that a node serves, and builds a commit with it.
 func TestGeneratedClient(t *testing.T) {
-	l := sharedCluster(t)
-	n, r, dir := l.Nodes[0], repository(t), t.TempDir()
+	tc := sharedCluster(t)
+	n, r, dir := tc.Nodes[0], repository(t), t.TempDir()
 	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
 	program, err := os.ReadFile("testdata/generated/main.go")
 	must(t, err)

@@ -23,14 +23,14 @@ steps:
 // TestManualStep approves, rejects and cancels a manual step of a job that runs as plain processes. The decisions go
 // through a follower.
 func TestManualStep(t *testing.T) {
-	l := sharedCluster(t)
-	c, r := anyNode(t, l), repository(t)
+	tc := sharedCluster(t)
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, manualFile)
 
 	j := awaitStepApproval(t, c, trigger(t, c, r, sha).ID)
 	awaitLog(t, c, j.ID, "went on\n")
 	awaitLog(t, c, j.ID, "step deploy is awaiting approval: narwhal approve "+j.ID.String()+" --step deploy, or reject")
-	other := nodeClient(t, follower(t, l))
+	other := nodeClient(t, follower(t, tc))
 	if _, err := other.Approve(deadline(t, waitTimeout), j.ID); err == nil || !strings.Contains(err.Error(), "step deploy") {
 		t.Errorf("approving the job instead of its step: error = %v", err)
 	}
@@ -71,20 +71,20 @@ func TestManualStepSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	// Disable pre-warmed containers. If the engine creates one after narwhal is killed, it is removed only half a
 	// minute later. cleanup_test.go covers that case.
-	l, _ := dockerCluster(t, testcluster.Options{Args: []string{"--warm", "0"}})
-	c, r := anyNode(t, l), repository(t)
+	tc, _ := dockerCluster(t, testcluster.Options{Args: []string{"--warm", "0"}})
+	c, r := anyNode(t, tc), repository(t)
 	j := awaitStepApproval(t, c, trigger(t, c, r, commit(t, r, manualFile)).ID)
-	at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.Name == j.Attempts[0].NodeName })
-	n := l.Nodes[at]
+	at := slices.IndexFunc(tc.Nodes, func(n *testcluster.Node) bool { return n.Name == j.Attempts[0].NodeName })
+	n := tc.Nodes[at]
 	must(t, n.Kill())
 	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 	awaitLog(t, c, j.ID, "resuming the job")
 	j = awaitStepApproval(t, c, j.Build)
-	if _, err := nodeClient(t, l.Nodes[(at+1)%len(l.Nodes)]).DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", true); err != nil {
+	if _, err := nodeClient(t, tc.Nodes[(at+1)%len(tc.Nodes)]).DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", true); err != nil {
 		t.Fatal(err)
 	}
-	b := awaitEnd(t, anyNode(t, l), j.Build)
+	b := awaitEnd(t, anyNode(t, tc), j.Build)
 	wantStatus(t, b, fsm.Passed)
 	if n := len(job(t, b, "build").Attempts); n != 1 {
 		t.Errorf("%d attempts: %s", n, summarize(b))
@@ -106,8 +106,8 @@ func awaitStepApproval(t *testing.T, c *client.Client, id fsm.BuildID) api.Job {
 // names the step. Naming the job does not approve its steps.
 func TestRunManualStep(t *testing.T) {
 	t.Parallel()
-	h := newLocalCheckout(t, manualFile)
-	r := h.run(t, "--executor", "process")
+	co := newLocalCheckout(t, manualFile)
+	r := co.run(t, "--executor", "process")
 	out, code := r.wait(t)
 	if code != 0 || strings.Contains(out, "| deployed\n") || strings.Contains(out, "| followed\n") ||
 		strings.Contains(out, "| told\n") || !strings.Contains(out, "| went on\n") ||
@@ -117,19 +117,19 @@ func TestRunManualStep(t *testing.T) {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	for _, args := range [][]string{{"--approve", "deploy"}, {"build", "--approve", "deploy"}} {
-		r := h.run(t, append([]string{"--executor", "process"}, args...)...)
+		r := co.run(t, append([]string{"--executor", "process"}, args...)...)
 		out, code := r.wait(t)
 		if code != 0 || !strings.Contains(out, "| deployed\n") || !strings.Contains(out, "| followed\n") ||
 			strings.Contains(r.stderr.String(), "skipping") {
 			t.Errorf("with %q: exit status %d, output:\n%s%s", args, code, out, r.stderr.String())
 		}
 	}
-	r = h.run(t, "--executor", "process", "build")
+	r = co.run(t, "--executor", "process", "build")
 	if out, code := r.wait(t); code != 0 || strings.Contains(out, "| deployed\n") ||
 		!strings.Contains(r.stderr.String(), "narwhal: skipping step deploy, which requires approval: run it with `narwhal run build --approve deploy`\n") {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
-	r = h.run(t, "--executor", "process", "--approve", "nosuch")
+	r = co.run(t, "--executor", "process", "--approve", "nosuch")
 	if out, code := r.wait(t); code != 2 || !strings.Contains(r.stderr.String(),
 		"narwhal: --approve nosuch: not a manual job or step; valid names: deploy") {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
@@ -139,18 +139,18 @@ func TestRunManualStep(t *testing.T) {
 // TestRunManualJob checks that naming a manual job approves that job, but not the manual jobs that it needs.
 func TestRunManualJob(t *testing.T) {
 	t.Parallel()
-	h := newLocalCheckout(t, inBusybox+`
+	co := newLocalCheckout(t, inBusybox+`
 jobs:
   gate: {when: manual, steps: [{command: echo opened}]}
   ship: {needs: [gate], when: manual, steps: [{command: echo shipped}]}
 `)
-	r := h.run(t, "--executor", "process", "ship")
+	r := co.run(t, "--executor", "process", "ship")
 	if out, code := r.wait(t); code != 2 || strings.Contains(out, "| ") ||
 		!strings.Contains(r.stderr.String(), "cannot run job ship: it needs gate: it requires approval: run it with `narwhal run ship --approve gate`") {
 		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	for _, args := range [][]string{{"ship", "--approve", "gate"}, {"--approve", "gate", "--approve", "ship"}} {
-		r = h.run(t, append([]string{"--executor", "process"}, args...)...)
+		r = co.run(t, append([]string{"--executor", "process"}, args...)...)
 		if out, code := r.wait(t); code != 0 || !strings.Contains(out, "| opened\n") || !strings.Contains(out, "| shipped\n") {
 			t.Errorf("with %q: exit status %d, output:\n%s%s", args, code, out, r.stderr.String())
 		}

@@ -15,8 +15,8 @@ import (
 // builds must remain, secrets must decrypt, and the join token must be unchanged.
 func TestSnapshotRestore(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
-	n, c := follower(t, l), anyNode(t, l)
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	n, c := follower(t, tc), anyNode(t, tc)
 	r := repository(t)
 	file := smallJob + "secrets: [TOKEN]\nsteps: [{command: 'test \"$TOKEN\" = swordfish'}]\n"
 	must(t, c.SetSecret(deadline(t, waitTimeout), "", "TOKEN", "swordfish"))
@@ -40,11 +40,11 @@ func TestSnapshotRestore(t *testing.T) {
 
 	token, err := os.ReadFile(n.JoinToken())
 	must(t, err)
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		must(t, n.Kill())
 	}
-	rejectedRestores(t, saved, passphraseFile)
-	restored := l.NewNode(fastFlags...)
+	checkRejectedRestores(t, saved, passphraseFile)
+	restored := tc.NewNode(fastFlags...)
 	stdout, stderr, code = cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", passphraseFile,
 		"--data-dir", restored.Dir, "--yes")
 	if code != 0 || !strings.Contains(stdout, inspected.ClusterID) {
@@ -66,7 +66,7 @@ func TestSnapshotRestore(t *testing.T) {
 	if newToken, err := os.ReadFile(restored.JoinToken()); err != nil || string(newToken) != string(token) {
 		t.Errorf("the join token has changed, %v", err)
 	}
-	old := l.Nodes[0]
+	old := tc.Nodes[0]
 	old.Args = append(old.Args, "--join", restored.ClusterAddr())
 	must(t, old.Launch())
 	wantExit(t, old, 78, "recovered without this node")
@@ -90,8 +90,8 @@ func saveSnapshot(t *testing.T, n *testcluster.Node) (file, passphraseFile strin
 // snapshot left a log there, and the next build reuses its number. The two logs must not be mixed.
 func TestRestoreDiscardsOldLogs(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
-	n, r := l.Nodes[0], repository(t)
+	tc := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
+	n, r := tc.Nodes[0], repository(t)
 	saved, passphraseFile := saveSnapshot(t, n)
 	discarded := trigger(t, nodeClient(t, n), r, commit(t, r, smallJob+"steps: [{command: sleep 60}]\n"))
 	awaitRunning(t, nodeClient(t, n), discarded.ID, "build")
@@ -133,7 +133,7 @@ func corruptRaftSnapshot(t *testing.T, n *testcluster.Node) {
 }
 
 // checkRejectedRestores checks that each invalid restore explains the problem and writes nothing.
-func rejectedRestores(t *testing.T, saved, passphraseFile string) {
+func checkRejectedRestores(t *testing.T, saved, passphraseFile string) {
 	dir := t.TempDir()
 	wrong := filepath.Join(t.TempDir(), "wrong")
 	must(t, os.WriteFile(wrong, []byte("another passphrase\n"), 0o600))

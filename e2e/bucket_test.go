@@ -108,9 +108,9 @@ func localBlobs(t *testing.T, n *testcluster.Node) (paths []string) {
 }
 
 // awaitSealed waits until the state of every running node records that the bucket has the job's log.
-func awaitSealed(t *testing.T, l *testcluster.Cluster, id fsm.JobID) {
+func awaitSealed(t *testing.T, tc *testcluster.Cluster, id fsm.JobID) {
 	t.Helper()
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if !n.Running() {
 			continue
 		}
@@ -142,21 +142,21 @@ func hasCode(err error, code string) bool {
 func TestBucketOutlivesNodes(t *testing.T) {
 	t.Parallel()
 	bucket := newDirBucket(t)
-	l := cluster(t, testcluster.Options{Args: append(append(bucket.flags(), "--sweep-every", "200ms"), fastFlags...)})
-	c, r := anyNode(t, l), repository(t)
-	runner := follower(t, l)
+	tc := cluster(t, testcluster.Options{Args: append(append(bucket.flags(), "--sweep-every", "200ms"), fastFlags...)})
+	c, r := anyNode(t, tc), repository(t)
+	runner := follower(t, tc)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(runner))).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
 	bucket.awaitBlobs(t, 2, 1) // the plan job also has a log
-	awaitSealed(t, l, id)
+	awaitSealed(t, tc, id)
 	busy := map[fsm.NodeID]bool{}
 	for _, j := range b.Jobs { // including the plan job
 		for _, a := range j.Attempts {
 			busy[a.Node] = true
 		}
 	}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if kept := localBlobs(t, n); !busy[n.ID] && len(kept) > 0 {
 			t.Errorf("%s ran no job but has the blobs %v", n.Name, kept)
 		}
@@ -172,7 +172,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 
 	must(t, runner.Crash())
 	must(t, os.RemoveAll(runner.Dir))
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if n.Running() {
 			wantLogAndArtifacts(t, n, id)
 		}
@@ -184,7 +184,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	must(t, err)
 	data[len(data)/2] ^= 0xff
 	must(t, os.WriteFile(archives[0], data, 0o600))
-	reader := leader(t, l)
+	reader := leader(t, tc)
 	for _, path := range localBlobs(t, reader) {
 		must(t, os.Remove(path))
 	}
@@ -194,7 +194,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	}
 
 	// An expired archive is deleted from the bucket.
-	c = anyNode(t, l)
+	c = anyNode(t, tc)
 	short := strings.Replace(artifactJobOn(reader), "[left]", "[left], expire_in: 1s", 1)
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(short, "left behind", "not for long", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
@@ -218,9 +218,9 @@ func TestBucketOutlivesNodes(t *testing.T) {
 func TestBucketOutage(t *testing.T) {
 	t.Parallel()
 	bucket := newDirBucket(t)
-	l := cluster(t, testcluster.Options{Args: append(bucket.flags(), fastFlags...)})
-	c, r := anyNode(t, l), repository(t)
-	runner, leaderNode := follower(t, l), leader(t, l)
+	tc := cluster(t, testcluster.Options{Args: append(bucket.flags(), fastFlags...)})
+	c, r := anyNode(t, tc), repository(t)
+	runner, leaderNode := follower(t, tc), leader(t, tc)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(runner))).ID)
 	before := job(t, b, "build").ID
 	bucket.awaitBlobs(t, 2, 1)
@@ -230,7 +230,7 @@ func TestBucketOutage(t *testing.T) {
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, file)).ID)
 	wantStatus(t, b, fsm.Passed)
 	during := job(t, b, "build").ID
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		wantLogAndArtifacts(t, n, during)
 	}
 	await(t, "the status to report the outage", func(ctx context.Context) (bool, error) {
@@ -250,8 +250,8 @@ func TestBucketOutage(t *testing.T) {
 		t.Errorf("narwhal status: exit status %d:\n%s", code, out)
 	}
 	// A blob that exists only in the bucket cannot be read, and the error says why.
-	third := l.Nodes[0]
-	for _, n := range l.Nodes {
+	third := tc.Nodes[0]
+	for _, n := range tc.Nodes {
 		if n != runner && n != leaderNode {
 			third = n
 		}
@@ -267,7 +267,7 @@ func TestBucketOutage(t *testing.T) {
 
 	remount()
 	bucket.awaitBlobs(t, 4, 2)
-	awaitSealed(t, l, during)
+	awaitSealed(t, tc, during)
 	await(t, "all pending uploads to finish", func(ctx context.Context) (bool, error) {
 		s, err := nodeClient(t, third).Status(ctx)
 		if err != nil {
@@ -299,29 +299,29 @@ func TestBucketOutage(t *testing.T) {
 func TestBucketAddedLater(t *testing.T) {
 	t.Parallel()
 	bucket := newDirBucket(t)
-	l := cluster(t, testcluster.Options{Args: fastFlags})
-	c, r := anyNode(t, l), repository(t)
-	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(l.Nodes[1]))).ID)
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	c, r := anyNode(t, tc), repository(t)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(tc.Nodes[1]))).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
-	for i, n := range l.Nodes {
+	for i, n := range tc.Nodes {
 		must(t, n.Stop())
 		n.Args = bucket.flags()
 		must(t, n.Start(deadline(t, waitTimeout)))
-		settle(t, l)
+		settle(t, tc)
 		wantLogAndArtifacts(t, n, id)
 		await(t, "the status to show which nodes have the bucket", func(ctx context.Context) (bool, error) {
 			s, err := nodeClient(t, n).Status(ctx)
-			return err == nil && (s.Disagreement == "") == (i == len(l.Nodes)-1),
+			return err == nil && (s.Disagreement == "") == (i == len(tc.Nodes)-1),
 				errors.Join(fmt.Errorf("disagreement = %q", s.Disagreement), err)
 		})
 		if out, _, code := cli(t, nil, "nodes", "--addr", n.API, "--data-dir", n.Dir); code != 0 ||
-			!strings.Contains(out, "BUCKET") || strings.Contains(out, "none") && i == len(l.Nodes)-1 {
+			!strings.Contains(out, "BUCKET") || strings.Contains(out, "none") && i == len(tc.Nodes)-1 {
 			t.Errorf("narwhal nodes printed:\n%s", out)
 		}
 	}
 	bucket.awaitBlobs(t, 2, 1)
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		wantLogAndArtifacts(t, n, id)
 	}
 	// Another cluster must not use the same bucket.
@@ -338,23 +338,23 @@ func TestBucketAddedLater(t *testing.T) {
 func TestS3Bucket(t *testing.T) {
 	t.Parallel()
 	store := s3test.New(t, "builds")
-	l := cluster(t, testcluster.Options{Args: append([]string{"--blob-bucket", store.URL}, fastFlags...), Env: s3test.Environment()})
-	c, r := anyNode(t, l), repository(t)
-	runner := follower(t, l)
+	tc := cluster(t, testcluster.Options{Args: append([]string{"--blob-bucket", store.URL}, fastFlags...), Env: s3test.Environment()})
+	c, r := anyNode(t, tc), repository(t)
+	runner := follower(t, tc)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(artifactJobOn(runner), "echo spoken", "env; echo spoken", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
-	awaitSealed(t, l, id)
+	awaitSealed(t, tc, id)
 	must(t, runner.Crash())
 	must(t, os.RemoveAll(runner.Dir))
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if n.Running() {
 			wantLogAndArtifacts(t, n, id)
 		}
 	}
 
 	// The bucket becomes unavailable for a while.
-	c, reader := anyNode(t, l), leader(t, l)
+	c, reader := anyNode(t, tc), leader(t, tc)
 	store.Set(func(s *s3test.State) { s.Unavailable = true })
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(artifactJobOn(reader), "left behind", "left in an outage", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
@@ -375,7 +375,7 @@ func TestS3Bucket(t *testing.T) {
 	})
 
 	output := logText(t, c, id)
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		output += n.Log()
 	}
 	for _, hidden := range []string{s3test.Secret, "use_path_style"} {

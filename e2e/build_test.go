@@ -21,7 +21,7 @@ import (
 
 // TestBuild builds many kinds of pipeline on one cluster.
 func TestBuild(t *testing.T) {
-	l := sharedCluster(t)
+	tc := sharedCluster(t)
 	for name, test := range map[string]func(*testing.T, *testcluster.Cluster){
 		"several jobs":    severalJobs,
 		"environment":     stepEnvironment,
@@ -42,13 +42,13 @@ func TestBuild(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, l)
+			test(t, tc)
 		})
 	}
 }
 
-func severalJobs(t *testing.T, l *testcluster.Cluster) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func severalJobs(t *testing.T, tc *testcluster.Cluster) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 name: several
 jobs:
@@ -86,8 +86,8 @@ jobs:
 
 // largeFiles builds a matrix of 240 jobs, all skipped to save time, together with 250 KB of scripts. It then checks
 // the error for a pipeline that is too large for the Raft log.
-func largeFiles(t *testing.T, l *testcluster.Cluster) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func largeFiles(t *testing.T, tc *testcluster.Cluster) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	var script strings.Builder
 	for i := range 8000 {
 		if i%2000 == 0 {
@@ -125,8 +125,8 @@ jobs:
 	}
 }
 
-func stepEnvironment(t *testing.T, l *testcluster.Cluster) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func stepEnvironment(t *testing.T, tc *testcluster.Cluster) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+`
 env: {A: top, B: top, C: top}
 jobs:
@@ -155,8 +155,8 @@ jobs:
 	}
 }
 
-func stepFails(t *testing.T, l *testcluster.Cluster) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func stepFails(t *testing.T, tc *testcluster.Cluster) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
   breaks:
@@ -182,8 +182,8 @@ jobs:
 	}
 }
 
-func jobTimeout(t *testing.T, l *testcluster.Cluster) {
-	c, r := anyNode(t, l), repository(t)
+func jobTimeout(t *testing.T, tc *testcluster.Cluster) {
+	c, r := anyNode(t, tc), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+`
 jobs:
   job: {timeout: 1s, steps: [{command: sleep 600}]}
@@ -202,8 +202,8 @@ jobs:
 	}
 }
 
-func invalidFile(t *testing.T, l *testcluster.Cluster) {
-	c, r := anyNode(t, l), repository(t)
+func invalidFile(t *testing.T, tc *testcluster.Cluster) {
+	c, r := anyNode(t, tc), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, `name: broken
 imagee: alpine
 jobs:
@@ -236,8 +236,8 @@ jobs:
 	}
 }
 
-func noFile(t *testing.T, l *testcluster.Cluster) {
-	c, r := anyNode(t, l), repository(t)
+func noFile(t *testing.T, tc *testcluster.Cluster) {
+	c, r := anyNode(t, tc), repository(t)
 	sha, err := r.Commit("nothing to build", map[string]string{"README": "Nothing.\n"})
 	must(t, err)
 	b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
@@ -249,9 +249,9 @@ func noFile(t *testing.T, l *testcluster.Cluster) {
 
 // yamlBomb checks that files are rejected if their aliases expand to a million times their size, or if they are too
 // large even without expansion. No node may crash.
-func yamlBomb(t *testing.T, l *testcluster.Cluster) {
-	c, r := anyNode(t, l), repository(t)
-	before := pids(l)
+func yamlBomb(t *testing.T, tc *testcluster.Cluster) {
+	c, r := anyNode(t, tc), repository(t)
+	before := pids(tc)
 	var bomb strings.Builder
 	bomb.WriteString("x-0: &x0 [" + strings.Repeat("lol, ", 9) + "lol]\n")
 	for i := range 9 {
@@ -276,23 +276,23 @@ func yamlBomb(t *testing.T, l *testcluster.Cluster) {
 			t.Errorf("%s: the reason has %d bytes", tt.name, len(b.Reason))
 		}
 	}
-	if after := pids(l); !slices.Equal(before, after) {
+	if after := pids(tc); !slices.Equal(before, after) {
 		t.Errorf("node PIDs changed from %v to %v", before, after)
 	}
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")).ID)
 	wantStatus(t, b, fsm.Passed)
 }
 
-func pids(l *testcluster.Cluster) []int {
+func pids(tc *testcluster.Cluster) []int {
 	var out []int
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		out = append(out, n.PID())
 	}
 	return out
 }
 
-func cloneSkip(t *testing.T, l *testcluster.Cluster) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func cloneSkip(t *testing.T, tc *testcluster.Cluster) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 clone: {skip: true}
 steps: [{command: "echo files: $(ls -A) >> LEDGER"}]
@@ -304,8 +304,8 @@ steps: [{command: "echo files: $(ls -A) >> LEDGER"}]
 }
 
 // cancelRunning cancels two running jobs. One exits on SIGTERM; the other ignores it and must be killed.
-func cancelRunning(t *testing.T, l *testcluster.Cluster) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func cancelRunning(t *testing.T, tc *testcluster.Cluster) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	created := trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
   polite:
@@ -351,8 +351,8 @@ jobs:
 	}
 }
 
-func cancelQueued(t *testing.T, l *testcluster.Cluster) {
-	c, r := anyNode(t, l), repository(t)
+func cancelQueued(t *testing.T, tc *testcluster.Cluster) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+"labels: {planet: mars}\nsteps: [{command: \"true\"}]\n"))
 	awaitBuild(t, c, created.ID, "its job is queued", func(b api.Build) bool { return len(b.Jobs) == 2 })
 	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
@@ -365,14 +365,14 @@ func cancelQueued(t *testing.T, l *testcluster.Cluster) {
 }
 
 // idempotencyKey sends the same request concurrently to all nodes, and expects one build.
-func idempotencyKey(t *testing.T, l *testcluster.Cluster) {
+func idempotencyKey(t *testing.T, tc *testcluster.Cluster) {
 	r, ran := repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo run >> LEDGER}]\n"))
 	key, ids := client.NewKey(), make([]fsm.BuildID, 12)
 	senders, ctx := errgroup.WithContext(deadline(t, waitTimeout))
 	clients := make([]*client.Client, len(ids)) // each client sees its own write
 	for i := range ids {
-		c := nodeClient(t, l.Nodes[i%len(l.Nodes)])
+		c := nodeClient(t, tc.Nodes[i%len(tc.Nodes)])
 		clients[i] = c
 		senders.Go(func() error {
 			b, err := createBuild(ctx, c, r, sha, key)

@@ -16,11 +16,11 @@ import (
 )
 
 // awaitLogged waits until the nodes' logs together contain text at least the given number of times.
-func logged(t *testing.T, l *testcluster.Cluster, text string, times int) {
+func awaitLogged(t *testing.T, tc *testcluster.Cluster, text string, times int) {
 	t.Helper()
 	await(t, "a node to log "+text, func(context.Context) (bool, error) {
 		n := 0
-		for _, node := range l.Nodes {
+		for _, node := range tc.Nodes {
 			n += strings.Count(node.Log(), text)
 		}
 		return n >= times, fmt.Errorf("logged %d times", n)
@@ -29,8 +29,8 @@ func logged(t *testing.T, l *testcluster.Cluster, text string, times int) {
 
 // These strings identify log records of catch-up by their attributes.
 const (
-	refsRecorded = " heads="             // the first listing of a remote's refs
-	remotesAsked = "part=heads remotes=" // the end of a check of all remotes
+	refsRecorded   = " heads="             // the first listing of a remote's refs
+	remotesChecked = "part=heads remotes=" // the end of a check of all remotes
 )
 
 // TestCatchUpAfterOutage kills all nodes, pushes, and restarts them. Each missed push must be built exactly once, even if
@@ -38,7 +38,7 @@ const (
 func TestCatchUpAfterOutage(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhookCluster(t, f)
+	tc := webhookCluster(t, f)
 	ran := newLedger(t)
 	file := ran.file(smallJob + "schedule: [{cron: 0 3 1 1 *, branch: gone}]\n" +
 		"steps: [{command: echo $NARWHAL_REPO $NARWHAL_REF $NARWHAL_COMMIT >> LEDGER}]\n")
@@ -52,11 +52,11 @@ func TestCatchUpAfterOutage(t *testing.T) {
 	buildByWebhook := func(r *testcluster.Repository, branch, sha, id string) webhookResponse {
 		t.Helper()
 		body := pushPayload(t, r.Name, f.url+"/"+r.Name+".git", branch, sha)
-		resp, err := sendWebhook(deadline(t, waitTimeout), otherNode(l, nil), "/hooks/github", body, signedHeaders(id, webhookSecret, body))
+		resp, err := sendWebhook(deadline(t, waitTimeout), otherNode(tc, nil), "/hooks/github", body, signedHeaders(id, webhookSecret, body))
 		if err != nil || resp.code != http.StatusAccepted {
 			t.Fatalf("webhook response = %+v, %v; want 202", resp, err)
 		}
-		wantStatus(t, awaitEnd(t, anyNode(t, l), resp.Build), fsm.Passed)
+		wantStatus(t, awaitEnd(t, anyNode(t, tc), resp.Build), fsm.Passed)
 		return resp
 	}
 	first := commit(t, r, file)
@@ -65,12 +65,12 @@ func TestCatchUpAfterOutage(t *testing.T) {
 	buildByWebhook(r, "main", first, "d1")
 	buildByWebhook(r, "gone", first, "d2")
 	buildByWebhook(idle, "main", commit(t, idle, file), "d3")
-	logged(t, l, refsRecorded, 2)
-	if got := scheduledBranches(t, leader(t, l), r.Name); got != "gone" {
+	awaitLogged(t, tc, refsRecorded, 2)
+	if got := scheduledBranches(t, leader(t, tc), r.Name); got != "gone" {
 		t.Fatalf("branches with schedules = %q, want gone", got)
 	}
 
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		must(t, n.Kill())
 	}
 	commit(t, r, file+"# one\n")
@@ -80,15 +80,15 @@ func TestCatchUpAfterOutage(t *testing.T) {
 	git("tag", "-a", "-m", "a tag", "v1", last)
 	git("branch", "-D", "gone")
 	before := 3
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		must(t, n.Launch())
 	}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		must(t, n.WaitReady(deadline(t, waitTimeout)))
 	}
-	settle(t, l)
+	settle(t, tc)
 
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	await(t, "the missed pushes to be built", func(ctx context.Context) (bool, error) {
 		builds := allBuilds(t, c)
 		return len(builds) >= before+3, fmt.Errorf("builds = %v, want %d", builds, before+3)
@@ -105,7 +105,7 @@ func TestCatchUpAfterOutage(t *testing.T) {
 		t.Errorf("built refs = %v, want %v", got, want)
 	}
 	await(t, "the deleted branch's schedules to be removed", func(context.Context) (bool, error) {
-		remaining := scheduledBranches(t, leader(t, l), r.Name)
+		remaining := scheduledBranches(t, leader(t, tc), r.Name)
 		return remaining == "", errors.New(remaining)
 	})
 
@@ -114,12 +114,12 @@ func TestCatchUpAfterOutage(t *testing.T) {
 		t.Errorf("late webhook response = %+v, want a known build", resp)
 	}
 	checks := 0
-	for _, n := range l.Nodes {
-		checks += strings.Count(n.Log(), remotesAsked)
+	for _, n := range tc.Nodes {
+		checks += strings.Count(n.Log(), remotesChecked)
 	}
-	must(t, leader(t, l).Kill())
-	logged(t, l, remotesAsked, checks+1)
-	if builds := buildsAtLeader(t, l); len(builds) != before+3 {
+	must(t, leader(t, tc).Kill())
+	awaitLogged(t, tc, remotesChecked, checks+1)
+	if builds := buildsAtLeader(t, tc); len(builds) != before+3 {
 		t.Errorf("builds = %v, want %d", builds, before+3)
 	}
 	lines := ran.lines(t)
@@ -134,16 +134,16 @@ func TestCatchUpAfterOutage(t *testing.T) {
 func TestCatchUpAfterNodeReturns(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhookCluster(t, f)
+	tc := webhookCluster(t, f)
 	r := f.repository(t, "acme/api")
 	file := smallJob + "steps: [{command: 'true'}]\n"
-	original := leader(t, l)
-	receiver, c := otherNode(l, original), nodeClient(t, original)
+	original := leader(t, tc)
+	receiver, c := otherNode(tc, original), nodeClient(t, original)
 	body := pushPayload(t, r.Name, f.url+"/"+r.Name+".git", "main", commit(t, r, file))
 	resp, err := sendWebhook(deadline(t, waitTimeout), receiver, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	must(t, err)
 	wantStatus(t, awaitEnd(t, c, resp.Build), fsm.Passed)
-	logged(t, l, refsRecorded, 1)
+	awaitLogged(t, tc, refsRecorded, 1)
 
 	must(t, receiver.Kill())
 	missed := commit(t, r, file+"# missed\n")
@@ -155,7 +155,7 @@ func TestCatchUpAfterNodeReturns(t *testing.T) {
 	if b := awaitEnd(t, c, allBuilds(t, c)[1]); b.SHA != missed || b.Status != fsm.Passed {
 		t.Errorf("second build = %+v, want commit %s to pass", b, missed)
 	}
-	if leader(t, l) != original {
+	if leader(t, tc) != original {
 		t.Error("leadership changed, which triggers catch-up by itself")
 	}
 }

@@ -24,7 +24,7 @@ import (
 )
 
 // browserTab is a browser with one page open.
-type tab struct {
+type browserTab struct {
 	t   *testing.T
 	ctx context.Context
 
@@ -34,7 +34,7 @@ type tab struct {
 
 // newBrowserTab starts Chromium, with narwhal.test resolving to this host. Browsers treat loopback as a secure
 // context, as they do TLS. The extra name lets a test reach a node outside a secure context, as users do.
-func newTab(t *testing.T) *tab {
+func newBrowserTab(t *testing.T) *browserTab {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
@@ -51,7 +51,7 @@ func newTab(t *testing.T) *tab {
 	)
 	allocator, stop := chromedp.NewExecAllocator(t.Context(), options...)
 	ctx, closeTab := chromedp.NewContext(allocator)
-	b := &tab{t: t, ctx: ctx}
+	b := &browserTab{t: t, ctx: ctx}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the browser's last output:\n%s", output)
@@ -108,14 +108,14 @@ func (b *tailBuffer) String() string {
 	return strings.Join(lines, "\n")
 }
 
-func (b *tab) addProblem(text string) {
+func (b *browserTab) addProblem(text string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.problems = append(b.problems, text)
 }
 
 // wantNoProblems reports each script exception and policy violation as an error.
-func (b *tab) wantNoProblems() {
+func (b *browserTab) wantNoProblems() {
 	b.t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -125,7 +125,7 @@ func (b *tab) wantNoProblems() {
 }
 
 // subtest wraps run so that the tab reports its failures to the subtest.
-func (b *tab) subtest(run func(*testing.T)) func(*testing.T) {
+func (b *browserTab) subtest(run func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) {
 		parent := b.t
 		b.t = t
@@ -140,7 +140,7 @@ func (b *tab) subtest(run func(*testing.T)) func(*testing.T) {
 }
 
 // logPage logs the URL and the text of the current page, to help diagnose a failure.
-func (b *tab) logPage() {
+func (b *browserTab) logPage() {
 	var location, text string
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
@@ -150,7 +150,7 @@ func (b *tab) logPage() {
 	b.t.Logf("the browser is at %s:\n%s", location, text[:min(len(text), 4000)])
 }
 
-func (b *tab) do(actions ...chromedp.Action) {
+func (b *browserTab) do(actions ...chromedp.Action) {
 	b.t.Helper()
 	// The first Run starts the browser, which lives as long as the context passed to it.
 	if chromedp.FromContext(b.ctx).Browser == nil {
@@ -166,7 +166,7 @@ func (b *tab) do(actions ...chromedp.Action) {
 }
 
 // click clicks an element. It retries if a live update replaces the element after it was found.
-func (b *tab) click(selector string) {
+func (b *browserTab) click(selector string) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
@@ -183,7 +183,7 @@ func (b *tab) click(selector string) {
 }
 
 // await waits until the page has loaded and a JavaScript expression is true. It keeps waiting across navigations.
-func (b *tab) await(description, expression string) {
+func (b *browserTab) await(description, expression string) {
 	b.t.Helper()
 	expression = `document.readyState === "complete" && (` + expression + `)`
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
@@ -201,19 +201,19 @@ func (b *tab) await(description, expression string) {
 }
 
 // eval returns the value of a JavaScript expression.
-func eval[T any](b *tab, expression string) (v T) {
+func eval[T any](b *browserTab, expression string) (v T) {
 	b.t.Helper()
 	b.do(chromedp.Evaluate(expression, &v))
 	return v
 }
 
 // signIn opens the web UI at the given URL and signs in with the node's token.
-func (b *tab) signIn(baseURL string, n *testcluster.Node) {
+func (b *browserTab) signIn(baseURL string, n *testcluster.Node) {
 	b.t.Helper()
 	b.signInWithToken(baseURL, n.Token)
 }
 
-func (b *tab) signInWithToken(baseURL, token string) {
+func (b *browserTab) signInWithToken(baseURL, token string) {
 	b.t.Helper()
 	b.do(chromedp.Navigate(baseURL), chromedp.SendKeys("#token", token+"\r"), chromedp.WaitVisible(`.top nav`))
 }
@@ -299,13 +299,13 @@ func (p *tcpProxy) cut(permanent bool) int {
 }
 
 // press sends a key press as a user would, so the page's handler can prevent the character from being typed.
-func (b *tab) press(key string) {
+func (b *browserTab) press(key string) {
 	b.t.Helper()
 	b.do(input.DispatchKeyEvent(input.KeyDown).WithKey(key).WithText(key), input.DispatchKeyEvent(input.KeyUp).WithKey(key))
 }
 
 // text returns the trimmed text of each element that matches selector.
-func (b *tab) text(selector string) (out []string) {
+func (b *browserTab) text(selector string) (out []string) {
 	b.t.Helper()
 	for _, s := range eval[[]string](b, fmt.Sprintf(`[...document.querySelectorAll(%q)].map((e) => e.textContent)`, selector)) {
 		out = append(out, strings.TrimSpace(s))

@@ -31,8 +31,8 @@ const cleanupTimeout = time.Minute
 // resources that belong to another cluster or to no cluster, must be untouched.
 func TestCleanupAfterCrash(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--stop-grace", "1s"}})
-	n, c, r := l.Nodes[0], anyNode(t, l), repository(t)
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--stop-grace", "1s"}})
+	n, c, r := tc.Nodes[0], anyNode(t, tc), repository(t)
 	const file = `
 services: [{name: web, image: ` + busyboxImage + `, command: [httpd, -f, -p, "8080"], ready: {port: 8080, timeout: 5m}}]
 steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
@@ -81,8 +81,8 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 			t.Errorf("a foreign resource was removed: %v", err)
 		}
 	}
-	settle(t, l)
-	c = anyNode(t, l)
+	settle(t, tc)
+	c = anyNode(t, tc)
 	_, _ = c.CancelBuild(deadline(t, waitTimeout), deadBuild.ID) // cancels the second attempt, unless the build has ended
 	if after := idsOf(e.containers(t, liveJob.ID)); !slices.Equal(after, before) {
 		t.Fatalf("the live job's containers changed from %v to %v", before, after)

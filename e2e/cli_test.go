@@ -37,20 +37,20 @@ import (
 //	                       set $HELD to the job's ID and $HELDBUILD to its build's
 func TestCLI(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
-	n4, err := l.Add(deadline(t, waitTimeout))
+	tc := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
+	n4, err := tc.Add(deadline(t, waitTimeout))
 	must(t, err)
-	settle(t, l)
+	settle(t, tc)
 	testscript.Run(t, testscript.Params{
 		Dir: filepath.Join("testdata", "cli"),
 		Setup: func(env *testscript.Env) error {
 			set := func(name, value string) { env.Setenv(name, value) }
 			set("PATH", filepath.Dir(binary)+string(filepath.ListSeparator)+env.Getenv("PATH"))
 			set("HOME", env.WorkDir)
-			set("NARWHAL_ADDR", l.Nodes[0].API)
-			set("NARWHAL_DATA_DIR", l.Nodes[0].Dir)
-			set("TOKEN", l.Nodes[0].Token)
-			set("N2", l.Nodes[1].API)
+			set("NARWHAL_ADDR", tc.Nodes[0].API)
+			set("NARWHAL_DATA_DIR", tc.Nodes[0].Dir)
+			set("TOKEN", tc.Nodes[0].Token)
+			set("N2", tc.Nodes[1].API)
 			set("N4", n4.API)
 			for _, role := range []string{"AUTHOR", "COMMITTER"} {
 				set("GIT_"+role+"_NAME", "lab")
@@ -61,7 +61,7 @@ func TestCLI(t *testing.T) {
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"exits": exits, "json": isJSON, "keep": keepStdout, "fill": fillWorkDir, "await": awaitFile,
-			"held": heldJob(nodeClient(t, l.Nodes[0])), "runs": runningJob(nodeClient(t, l.Nodes[0])),
+			"held": heldJob(nodeClient(t, tc.Nodes[0])), "runs": runningJob(nodeClient(t, tc.Nodes[0])),
 		},
 		RequireExplicitExec: true,
 	})

@@ -20,14 +20,14 @@ func TestClockSkew(t *testing.T) {
 	t.Parallel()
 	clockBinary := filepath.Join(t.TempDir(), "narwhal")
 	must(t, testcluster.BuildWithClock(t.Context(), "..", clockBinary))
-	l := cluster(t, testcluster.Options{Binary: clockBinary, Args: fastFlags, Clocks: []time.Duration{0, time.Hour, -time.Hour}})
+	tc := cluster(t, testcluster.Options{Binary: clockBinary, Args: fastFlags, Clocks: []time.Duration{0, time.Hour, -time.Hour}})
 	for i, want := range []time.Duration{0, time.Hour, -time.Hour} {
-		wantClock(t, l.Nodes[i], want)
+		wantClock(t, tc.Nodes[i], want)
 	}
-	t.Run("clocks jump during jobs", func(t *testing.T) { clocksJumpDuringJobs(t, l) })
-	t.Run("schedule after a clock jump", func(t *testing.T) { scheduleAfterClockJump(t, l) })
-	wantMonotonicTimelines(t, l)
-	wantAgreement(t, l)
+	t.Run("clocks jump during jobs", func(t *testing.T) { clocksJumpDuringJobs(t, tc) })
+	t.Run("schedule after a clock jump", func(t *testing.T) { scheduleAfterClockJump(t, tc) })
+	wantMonotonicTimelines(t, tc)
+	wantAgreement(t, tc)
 }
 
 // setClock sets a node's clock offset and checks that it took effect.
@@ -52,16 +52,16 @@ func wantClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 }
 
 // clocksJumpDuringJobs moves all clocks back and forth and kills the leader, while each other node runs a job.
-func clocksJumpDuringJobs(t *testing.T, l *testcluster.Cluster) {
-	leaderNode := leader(t, l)
+func clocksJumpDuringJobs(t *testing.T, tc *testcluster.Cluster) {
+	leaderNode := leader(t, tc)
 	var jobs []gatedBuild
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if n != leaderNode {
-			jobs = append(jobs, startGatedBuild(t, l, n))
+			jobs = append(jobs, startGatedBuild(t, tc, n))
 		}
 	}
 	for _, ahead := range []time.Duration{time.Hour, -time.Hour, time.Hour} {
-		for i, n := range l.Nodes {
+		for i, n := range tc.Nodes {
 			setClock(t, n, ahead*time.Duration(1-2*(i%2)))
 		}
 		runPassingBuild(t, leaderNode)
@@ -69,29 +69,29 @@ func clocksJumpDuringJobs(t *testing.T, l *testcluster.Cluster) {
 	setClock(t, leaderNode, time.Hour) // the state's time stays an hour ahead from now on
 	runPassingBuild(t, leaderNode)
 	must(t, leaderNode.Kill())
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if n != leaderNode {
 			setClock(t, n, 0)
 		}
 	}
-	runPassingBuild(t, awaitNewLeader(t, l, leaderNode))
-	for _, h := range jobs {
-		h.release(t)
-		b := awaitEnd(t, h.client, h.build)
+	runPassingBuild(t, awaitNewLeader(t, tc, leaderNode))
+	for _, g := range jobs {
+		g.release(t)
+		b := awaitEnd(t, g.client, g.build)
 		wantStatus(t, b, fsm.Passed)
-		if n := len(job(t, b, "build").Attempts); n != 1 || h.ran.count(t, "1 ends") != 1 {
+		if n := len(job(t, b, "build").Attempts); n != 1 || g.ran.count(t, "1 ends") != 1 {
 			t.Errorf("the job took %d attempts: %s", n, summarize(b))
 		}
 	}
 	must(t, leaderNode.SetClock(0))
 	must(t, leaderNode.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 }
 
 // scheduleAfterClockJump moves the clocks past a scheduled time twice, under a leader whose clock is an hour behind
 // the previous leader's. The scheduled time must create exactly one build.
-func scheduleAfterClockJump(t *testing.T, l *testcluster.Cluster) {
-	c, r := anyNode(t, l), repository(t)
+func scheduleAfterClockJump(t *testing.T, tc *testcluster.Cluster) {
+	c, r := anyNode(t, tc), repository(t)
 	due := time.Now().UTC().Add(30 * time.Minute)
 	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, commit(t, r, fmt.Sprintf(smallJob+`
 schedule: [{cron: "%d * * * *", branch: main}]
@@ -107,10 +107,10 @@ steps: [{command: 'true'}]
 		return scheduledBuilds, err
 	}
 	for _, ahead := range []time.Duration{40 * time.Minute, 0, 40 * time.Minute} {
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			setClock(t, n, ahead)
 		}
-		runPassingBuild(t, leader(t, l)) // makes the leader read its clock
+		runPassingBuild(t, leader(t, tc)) // makes the leader read its clock
 		await(t, "the scheduled build", func(ctx context.Context) (bool, error) {
 			found, err := builds(ctx)
 			return len(found) > 0, err
@@ -121,16 +121,16 @@ steps: [{command: 'true'}]
 	if len(found) != 1 {
 		t.Errorf("one scheduled time created %d builds", len(found))
 	}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		setClock(t, n, 0)
 	}
 }
 
 // wantMonotonicTimelines checks that time never decreases within a build's timeline, or from the start of one build
 // to the start of the next.
-func wantMonotonicTimelines(t *testing.T, l *testcluster.Cluster) {
+func wantMonotonicTimelines(t *testing.T, tc *testcluster.Cluster) {
 	t.Helper()
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	var accepted time.Time
 	for _, id := range allBuilds(t, c) {
 		timeline, err := c.Timeline(deadline(t, waitTimeout), id)

@@ -80,8 +80,8 @@ func TestClone(t *testing.T) {
 	})
 	credentials := filepath.Join(t.TempDir(), "git")
 	must(t, os.WriteFile(credentials, []byte("http://narwhal:hunter2@"+f.host+"\n"), 0o600))
-	l := cluster(t, testcluster.Options{Nodes: 1, Protocol: "file,http", Args: []string{"--git-credentials-file", credentials}})
-	c := anyNode(t, l)
+	tc := cluster(t, testcluster.Options{Nodes: 1, Protocol: "file,http", Args: []string{"--git-credentials-file", credentials}})
+	c := anyNode(t, tc)
 
 	library := f.repository(t, "acme/library")
 	head, err := library.Commit("first", map[string]string{"sum.c": "int sum;\n"})
@@ -91,7 +91,7 @@ func TestClone(t *testing.T) {
 		t.Helper()
 		sha, err := r.Commit("next", files)
 		must(t, err)
-		b := awaitEnd(t, c, postCommit(t, l, r,
+		b := awaitEnd(t, c, postCommit(t, tc, r,
 			fmt.Sprintf(`{"repo":%q,"clone_url":"%s/acme/api.git","commit":%q,"ref":"refs/heads/main"}`, r.Name, f.url,
 				sha)))
 		return job(t, b, "all").ID, summarize(b)

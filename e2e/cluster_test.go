@@ -36,15 +36,15 @@ func clusterWithDefaultTimeouts(t *testing.T, opts testcluster.Options) *testclu
 	if opts.Dir == "" {
 		opts.Dir = filepath.Join(t.TempDir(), "nodes")
 	}
-	l, err := testcluster.Start(deadline(t, waitTimeout), opts)
+	tc, err := testcluster.Start(deadline(t, waitTimeout), opts)
 	must(t, err)
 	t.Cleanup(func() {
-		logNodesOnFailure(t, l)
-		if err := l.Close(); err != nil {
+		logNodesOnFailure(t, tc)
+		if err := tc.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	return l
+	return tc
 }
 
 // shared is the cluster that sharedCluster returns; nil until it is first needed.
@@ -59,14 +59,14 @@ func sharedCluster(t *testing.T) *testcluster.Cluster {
 	t.Helper()
 	if shared == nil {
 		ctx := deadline(t, waitTimeout)
-		l, err := testcluster.Start(ctx, testcluster.Options{
+		tc, err := testcluster.Start(ctx, testcluster.Options{
 			Binary: binary, Dir: filepath.Join(scratch, "shared"), Args: stableFlags, ApplyDelay: followerDelay,
 		})
 		must(t, err)
-		shared = l
-		_, err = l.Add(ctx, "--no-voter")
+		shared = tc
+		_, err = tc.Add(ctx, "--no-voter")
 		must(t, err)
-		settle(t, l)
+		settle(t, tc)
 	}
 	t.Cleanup(func() {
 		logNodesOnFailure(t, shared)
@@ -81,10 +81,10 @@ func sharedCluster(t *testing.T) *testcluster.Cluster {
 }
 
 // revokeTokens frees the names of all tokens for the next test.
-func revokeTokens(t *testing.T, l *testcluster.Cluster) {
+func revokeTokens(t *testing.T, tc *testcluster.Cluster) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's context has ended
 	defer cancel()
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	tokens, err := c.Tokens(ctx)
 	must(t, err)
 	for _, token := range tokens {
@@ -99,10 +99,10 @@ func closeSharedCluster() error {
 	return shared.Close()
 }
 
-func logNodesOnFailure(t *testing.T, l *testcluster.Cluster) {
+func logNodesOnFailure(t *testing.T, tc *testcluster.Cluster) {
 	if t.Failed() {
 		var logs strings.Builder
-		l.WriteLogs(&logs)
+		tc.WriteLogs(&logs)
 		t.Log(logs.String())
 	}
 }

@@ -26,20 +26,20 @@ var fastFlags = []string{"--suspect-after", "2s", "--lost-after", "15s", "--cpu"
 // TestCrashUnderLoad crashes the leader, and then all nodes, while builds are queued and running and more arrive.
 func TestCrashUnderLoad(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
 	for _, tt := range []struct {
 		name  string
 		crash func(t *testing.T) []*testcluster.Node
 	}{
-		{"leader", func(t *testing.T) []*testcluster.Node { return []*testcluster.Node{awaitBusyLeader(t, l)} }},
-		{"all", func(t *testing.T) []*testcluster.Node { awaitBusyLeader(t, l); return l.Nodes }},
+		{"leader", func(t *testing.T) []*testcluster.Node { return []*testcluster.Node{awaitBusyLeader(t, tc)} }},
+		{"all", func(t *testing.T) []*testcluster.Node { awaitBusyLeader(t, tc); return tc.Nodes }},
 	} {
-		t.Run(tt.name, func(t *testing.T) { crashUnderLoad(t, l, tt.crash) })
+		t.Run(tt.name, func(t *testing.T) { crashUnderLoad(t, tc, tt.crash) })
 	}
 }
 
-func crashUnderLoad(t *testing.T, l *testcluster.Cluster, crash func(*testing.T) []*testcluster.Node) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func crashUnderLoad(t *testing.T, tc *testcluster.Cluster, crash func(*testing.T) []*testcluster.Node) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	gate := filepath.Join(t.TempDir(), "died") // the jobs run until this file exists
 	sha := commit(t, r, strings.ReplaceAll(ran.file(`
 resources: {cpu: 500m, memory: 16Mi}
@@ -55,7 +55,7 @@ steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD
 		must(t, n.Crash())
 	}
 	must(t, os.WriteFile(gate, nil, 0o600))
-	if len(dead) == len(l.Nodes) {
+	if len(dead) == len(tc.Nodes) {
 		for _, n := range dead {
 			must(t, n.Launch())
 		}
@@ -75,15 +75,15 @@ steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD
 			must(t, n.Start(deadline(t, waitTimeout)))
 		}
 	}
-	settle(t, l)
+	settle(t, tc)
 	want := slices.Concat(before, slices.Sorted(slices.Values(ids)))
-	wantBuilds(t, l, want)
+	wantBuilds(t, tc, want)
 }
 
 // wantBuilds waits until every node lists exactly these builds. A follower may lag briefly.
-func wantBuilds(t *testing.T, l *testcluster.Cluster, want []fsm.BuildID) {
+func wantBuilds(t *testing.T, tc *testcluster.Cluster, want []fsm.BuildID) {
 	t.Helper()
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		c := nodeClient(t, n)
 		await(t, "the builds at "+n.Name, func(context.Context) (bool, error) {
 			got := allBuilds(t, c)
@@ -108,9 +108,9 @@ func createAll(ctx context.Context, c *client.Client, r *testcluster.Repository,
 }
 
 // awaitBusyLeader waits until the leader runs jobs and more are queued, and returns it.
-func awaitBusyLeader(t *testing.T, l *testcluster.Cluster) *testcluster.Node {
+func awaitBusyLeader(t *testing.T, tc *testcluster.Cluster) *testcluster.Node {
 	t.Helper()
-	leaderNode, c := leader(t, l), anyNode(t, l)
+	leaderNode, c := leader(t, tc), anyNode(t, tc)
 	await(t, "jobs on the leader and in the queue", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
 		if err != nil {
@@ -140,9 +140,9 @@ func allBuilds(t *testing.T, c *client.Client) []fsm.BuildID {
 }
 
 // buildsAtLeader is allBuilds read from the leader, because another node may lag.
-func buildsAtLeader(t *testing.T, l *testcluster.Cluster) []fsm.BuildID {
+func buildsAtLeader(t *testing.T, tc *testcluster.Cluster) []fsm.BuildID {
 	t.Helper()
-	return allBuilds(t, nodeClient(t, leader(t, l)))
+	return allBuilds(t, nodeClient(t, leader(t, tc)))
 }
 
 // checkAttempts checks the attempts of a build that passed. Each job has one result, only attempts on dead nodes
@@ -172,43 +172,43 @@ func checkAttempts(t *testing.T, b api.Build, dead []*testcluster.Node, ran ledg
 // TestNodeFailure stops a node that runs a job, in each of the ways in which a host or a process can end.
 func TestNodeFailure(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
-	t.Run("host crashes", func(t *testing.T) { hostCrashes(t, l) })
-	t.Run("process killed and restarted", func(t *testing.T) { processRestarts(t, l, (*testcluster.Node).Kill) })
-	t.Run("process stopped and restarted", func(t *testing.T) { processRestarts(t, l, (*testcluster.Node).Stop) })
-	t.Run("two nodes crash in turn", func(t *testing.T) { twoNodesCrash(t, l) })
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	t.Run("host crashes", func(t *testing.T) { hostCrashes(t, tc) })
+	t.Run("process killed and restarted", func(t *testing.T) { processRestarts(t, tc, (*testcluster.Node).Kill) })
+	t.Run("process stopped and restarted", func(t *testing.T) { processRestarts(t, tc, (*testcluster.Node).Stop) })
+	t.Run("two nodes crash in turn", func(t *testing.T) { twoNodesCrash(t, tc) })
 }
 
 // twoNodesCrash crashes the node of two successive attempts. The job must be quarantined instead of retried a third
 // time.
-func twoNodesCrash(t *testing.T, l *testcluster.Cluster) {
-	h := startGatedBuild(t, l, follower(t, l))
+func twoNodesCrash(t *testing.T, tc *testcluster.Cluster) {
+	g := startGatedBuild(t, tc, follower(t, tc))
 	for attempt := 1; attempt <= 2; attempt++ {
-		h.awaitAttempt(t, attempt)
-		b, err := h.client.BuildConsistent(deadline(t, waitTimeout), h.build)
+		g.awaitAttempt(t, attempt)
+		b, err := g.client.BuildConsistent(deadline(t, waitTimeout), g.build)
 		must(t, err)
-		a := job(t, b, "build").Attempts
-		at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID == a[attempt-1].Node })
-		must(t, l.Nodes[at].Crash())
+		attempts := job(t, b, "build").Attempts
+		at := slices.IndexFunc(tc.Nodes, func(n *testcluster.Node) bool { return n.ID == attempts[attempt-1].Node })
+		must(t, tc.Nodes[at].Crash())
 		await(t, "the job to be lost", func(ctx context.Context) (bool, error) {
-			b, err := h.client.Build(ctx, h.build)
+			b, err := g.client.Build(ctx, g.build)
 			if err != nil {
 				return false, err
 			}
-			a := job(t, b, "build").Attempts
-			return a[attempt-1].Cause == fsm.CauseNodeLost, fmt.Errorf("%s", summarize(b))
+			attempts := job(t, b, "build").Attempts
+			return attempts[attempt-1].Cause == fsm.CauseNodeLost, fmt.Errorf("%s", summarize(b))
 		})
-		must(t, l.Nodes[at].Start(deadline(t, waitTimeout)))
-		settle(t, l)
+		must(t, tc.Nodes[at].Start(deadline(t, waitTimeout)))
+		settle(t, tc)
 	}
-	h.release(t)
-	b := awaitEnd(t, h.client, h.build)
+	g.release(t)
+	b := awaitEnd(t, g.client, g.build)
 	wantStatus(t, b, fsm.Errored)
 	j := job(t, b, "build")
 	if j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 2 || !strings.Contains(j.Reason, "quarantined: it has lost 2 nodes") {
 		t.Errorf("want the job quarantined after two attempts: %s: %s", summarize(b), j.Reason)
 	}
-	if n := h.ran.count(t, "3 ends"); n != 0 {
+	if n := g.ran.count(t, "3 ends"); n != 0 {
 		t.Error("a third attempt ran")
 	}
 }
@@ -222,22 +222,22 @@ type gatedBuild struct {
 }
 
 // startGatedBuild starts a gatedBuild on n, and returns once its step is running.
-func startGatedBuild(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) gatedBuild {
+func startGatedBuild(t *testing.T, tc *testcluster.Cluster, n *testcluster.Node) gatedBuild {
 	t.Helper()
-	c, r := anyNode(t, l), repository(t)
-	h := gatedBuild{client: c, ran: newLedger(t), gate: filepath.Join(t.TempDir(), "sign")}
-	sha := commit(t, r, strings.ReplaceAll(h.ran.file(smallJob+`
+	c, r := anyNode(t, tc), repository(t)
+	g := gatedBuild{client: c, ran: newLedger(t), gate: filepath.Join(t.TempDir(), "sign")}
+	sha := commit(t, r, strings.ReplaceAll(g.ran.file(smallJob+`
 steps:
   - command: |
       echo "$NARWHAL_ATTEMPT begins $$" | tee -a LEDGER
       while [ ! -e SIGN ]; do sleep 0.05; done
       echo "$NARWHAL_ATTEMPT ends" | tee -a LEDGER
-`), "SIGN", h.gate))
-	withOnlyNode(t, l, n, func() {
-		h.build = trigger(t, c, r, sha).ID
-		h.awaitAttempt(t, 1)
+`), "SIGN", g.gate))
+	withOnlyNode(t, tc, n, func() {
+		g.build = trigger(t, c, r, sha).ID
+		g.awaitAttempt(t, 1)
 	})
-	return h
+	return g
 }
 
 // awaitAttempt waits until the step of the given attempt is running, and returns its PID.
@@ -268,8 +268,8 @@ func (g gatedBuild) wantSecondAttempt(t *testing.T, first *testcluster.Node) api
 	t.Helper()
 	b := awaitEnd(t, g.client, g.build)
 	wantStatus(t, b, fsm.Passed)
-	a := job(t, b, "build").Attempts
-	if len(a) != 2 || a[0].Node != first.ID || a[0].Cause != fsm.CauseNodeLost || a[1].Status != fsm.Passed {
+	attempts := job(t, b, "build").Attempts
+	if len(attempts) != 2 || attempts[0].Node != first.ID || attempts[0].Cause != fsm.CauseNodeLost || attempts[1].Status != fsm.Passed {
 		t.Errorf("want two attempts, the first one lost on %s: %s", first.ID, summarize(b))
 	}
 	if g.ran.count(t, "1 ends") != 0 || g.ran.count(t, "2 ends") != 1 {
@@ -286,24 +286,24 @@ func processExited(t *testing.T, pid int) bool {
 	return !slices.ContainsFunc(all, func(p supervise.Proc) bool { return p.Pid == pid })
 }
 
-func hostCrashes(t *testing.T, l *testcluster.Cluster) {
-	victim := follower(t, l)
-	h := startGatedBuild(t, l, victim)
-	awaitLogReplica(t, l, fsm.JobID{Build: h.build, Seq: 1}, "1 begins")
+func hostCrashes(t *testing.T, tc *testcluster.Cluster) {
+	victim := follower(t, tc)
+	g := startGatedBuild(t, tc, victim)
+	awaitLogReplica(t, tc, fsm.JobID{Build: g.build, Seq: 1}, "1 begins")
 	must(t, victim.Crash())
-	h.awaitAttempt(t, 2)
-	h.release(t)
-	b := h.wantSecondAttempt(t, victim)
+	g.awaitAttempt(t, 2)
+	g.release(t)
+	b := g.wantSecondAttempt(t, victim)
 	j := job(t, b, "build")
 	if j.Attempts[1].Node == victim.ID {
 		t.Errorf("the second attempt ran on the crashed node: %s", summarize(b))
 	}
-	if text := logText(t, h.client, j.ID); !strings.Contains(text, "2 ends") {
+	if text := logText(t, g.client, j.ID); !strings.Contains(text, "2 ends") {
 		t.Errorf("log of the second attempt:\n%s", text)
 	}
 	firstLog := func() string {
 		var text strings.Builder
-		must(t, h.client.ReadLog(deadline(t, waitTimeout), j.ID, 1, &text))
+		must(t, g.client.ReadLog(deadline(t, waitTimeout), j.ID, 1, &text))
 		if !strings.Contains(text.String(), "1 begins") {
 			t.Errorf("log of the first attempt:\n%s", text.String())
 		}
@@ -311,26 +311,26 @@ func hostCrashes(t *testing.T, l *testcluster.Cluster) {
 	}
 	copied := firstLog()
 	must(t, victim.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 	if full := firstLog(); !strings.HasPrefix(full, copied) {
 		t.Errorf("after its node returned, the log of the first attempt is\n%swant it to start with\n%s", full, copied)
 	}
-	h.wantSecondAttempt(t, victim) // the node's return changes nothing
+	g.wantSecondAttempt(t, victim) // the node's return changes nothing
 }
 
 // processRestarts stops only the narwhal process and restarts it at once. The first attempt's processes must be gone
 // before the second attempt runs.
-func processRestarts(t *testing.T, l *testcluster.Cluster, stop func(*testcluster.Node) error) {
-	n := follower(t, l)
-	h := startGatedBuild(t, l, n)
-	step := h.awaitAttempt(t, 1)
+func processRestarts(t *testing.T, tc *testcluster.Cluster, stop func(*testcluster.Node) error) {
+	n := follower(t, tc)
+	g := startGatedBuild(t, tc, n)
+	step := g.awaitAttempt(t, 1)
 	must(t, stop(n))
 	must(t, n.Start(deadline(t, waitTimeout)))
-	h.awaitAttempt(t, 2)
+	g.awaitAttempt(t, 2)
 	if !processExited(t, step) {
 		t.Errorf("process %d of attempt 1 is still running during attempt 2", step)
 	}
-	h.release(t)
-	h.wantSecondAttempt(t, n)
-	settle(t, l)
+	g.release(t)
+	g.wantSecondAttempt(t, n)
+	settle(t, tc)
 }

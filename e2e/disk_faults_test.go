@@ -23,8 +23,8 @@ import (
 // build must still run.
 func TestPowerLoss(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
-	c, r := anyNode(t, l), repository(t)
+	tc := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: sleep 0.3}]\n")
 	random := seeded(t)
 	var all []fsm.BuildID
@@ -45,18 +45,18 @@ func TestPowerLoss(t *testing.T) {
 			s, err := c.Status(ctx)
 			return err == nil && s.Builds.Kept >= len(all)+6+2*round, err
 		})
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			must(t, n.Crash())
 		}
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			lost, err := n.Disk.CutPower(random)
 			must(t, err)
 			t.Logf("round %d: %s lost %d writes", round+1, n.Name, lost)
 		}
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			must(t, n.Launch())
 		}
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			must(t, n.WaitReady(deadline(t, waitTimeout)))
 		}
 		must(t, sender.Wait())
@@ -64,29 +64,29 @@ func TestPowerLoss(t *testing.T) {
 			wantStatus(t, awaitEnd(t, c, id), fsm.Passed)
 		}
 		all = append(all, slices.Sorted(slices.Values(ids))...)
-		settle(t, l)
+		settle(t, tc)
 	}
-	wantBuilds(t, l, all)
-	wantAgreement(t, l)
+	wantBuilds(t, tc, all)
+	wantAgreement(t, tc)
 }
 
 // TestPowerLossDuringJob cuts the power to a node that runs a job, and restarts it at once. Every log line that was
 // readable before must still be readable after the node has sealed the log.
 func TestPowerLossDuringJob(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
-	n := follower(t, l)
-	h := startGatedBuild(t, l, n)
-	id := fsm.JobID{Build: h.build, Seq: 1}
+	tc := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
+	n := follower(t, tc)
+	g := startGatedBuild(t, tc, n)
+	id := fsm.JobID{Build: g.build, Seq: 1}
 	firstLog := func() string {
 		var text strings.Builder
-		must(t, h.client.ReadLog(deadline(t, waitTimeout), id, 1, &text))
+		must(t, g.client.ReadLog(deadline(t, waitTimeout), id, 1, &text))
 		return text.String()
 	}
 	var before string
 	copied := func(context.Context) (bool, error) {
 		before = firstLog()
-		for _, other := range l.Nodes {
+		for _, other := range tc.Nodes {
 			files, err := filepath.Glob(filepath.Join(other.Dir, "copies", id.String()+"-1-*"))
 			must(t, err)
 			for _, path := range files {
@@ -103,10 +103,10 @@ func TestPowerLossDuringJob(t *testing.T) {
 	must(t, err)
 	t.Logf("%s lost %d writes", n.Name, lost)
 	must(t, n.Start(deadline(t, waitTimeout)))
-	h.release(t)
-	wantStatus(t, awaitEnd(t, h.client, h.build), fsm.Passed)
+	g.release(t)
+	wantStatus(t, awaitEnd(t, g.client, g.build), fsm.Passed)
 	await(t, "the first attempt's log to be sealed", func(context.Context) (bool, error) {
-		left, err := filepath.Glob(filepath.Join(l.Nodes[0].Dir, "..", "*", "copies", id.String()+"-1-*"))
+		left, err := filepath.Glob(filepath.Join(tc.Nodes[0].Dir, "..", "*", "copies", id.String()+"-1-*"))
 		return len(left) == 0, errors.Join(err, fmt.Errorf("remaining replicas: %v", left))
 	})
 	// Delete the unsealed log now. The node would delete it a minute later.
@@ -122,14 +122,14 @@ func TestPowerLossDuringJob(t *testing.T) {
 // may change.
 func TestSlowDisk(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
+	tc := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
 	for _, tt := range []struct {
 		name string
 		node func(*testing.T, *testcluster.Cluster) *testcluster.Node
 	}{{"leader", leader}, {"follower", follower}} {
 		t.Run(tt.name, func(t *testing.T) {
-			wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
-				n := tt.node(t, l)
+			wantNoElection(t, tc, func(leaderNode *testcluster.Node) (term uint64) {
+				n := tt.node(t, tc)
 				n.Disk.Slow(400 * time.Millisecond)
 				for range 3 {
 					runPassingBuild(t, leaderNode)
@@ -137,8 +137,8 @@ func TestSlowDisk(t *testing.T) {
 				n.Disk.Slow(0)
 				return runPassingBuild(t, leaderNode)
 			})
-			settle(t, l)
-			wantAgreement(t, l)
+			settle(t, tc)
+			wantAgreement(t, tc)
 		})
 	}
 }
@@ -148,15 +148,15 @@ func TestSlowDisk(t *testing.T) {
 // jobs, so other nodes must run them.
 func TestHangingDisk(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
-	old := leader(t, l)
+	tc := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
+	old := leader(t, tc)
 	before := runPassingBuild(t, old)
-	c, r := nodeClient(t, otherNode(l, old)), repository(t)
+	c, r := nodeClient(t, otherNode(tc, old)), repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
-	h := startGatedBuild(t, l, old)
+	g := startGatedBuild(t, tc, old)
 	resume := old.Disk.Hang()
 	defer resume()
-	h.release(t)
+	g.release(t)
 	var created api.Build
 	key := client.NewKey()
 	await(t, "a build to be accepted", func(ctx context.Context) (bool, error) { // requests to the old leader hang
@@ -165,7 +165,7 @@ func TestHangingDisk(t *testing.T) {
 		return err == nil, err
 	})
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
-	b := awaitEnd(t, c, h.build)
+	b := awaitEnd(t, c, g.build)
 	wantStatus(t, b, fsm.Passed)
 	if a := job(t, b, "build").Attempts; len(a) != 2 || a[0].Cause != fsm.CauseNodeLost || a[1].Node == old.ID {
 		t.Errorf("want one attempt lost on the hung node and one on another node: %s", summarize(b))
@@ -174,7 +174,7 @@ func TestHangingDisk(t *testing.T) {
 		s, err := c.Status(ctx)
 		return err == nil && slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == old.ID && m.Hangs }), err
 	})
-	if out, err := runNarwhal(t, otherNode(l, old), "", "status"); err != nil ||
+	if out, err := runNarwhal(t, otherNode(tc, old), "", "status"); err != nil ||
 		!strings.Contains(out, "on "+old.Name+": no jobs run there until the disk recovers") {
 		t.Errorf("narwhal status: %v\n%s", err, out)
 	}
@@ -182,11 +182,11 @@ func TestHangingDisk(t *testing.T) {
 	await(t, "the old leader to recover", func(context.Context) (bool, error) {
 		return strings.Contains(old.Log(), "disk is responding again"), nil
 	})
-	settle(t, l)
-	withOnlyNode(t, l, old, func() {
+	settle(t, tc)
+	withOnlyNode(t, tc, old, func() {
 		if after := runPassingBuild(t, old); after == before {
 			t.Errorf("no election happened: the term is still %d", after)
 		}
 	})
-	wantAgreement(t, l)
+	wantAgreement(t, tc)
 }

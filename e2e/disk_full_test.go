@@ -31,13 +31,13 @@ func TestDiskFull(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	l := cluster(t, testcluster.Options{
+	tc := cluster(t, testcluster.Options{
 		Nodes: 1, Dir: filepath.Join(dir, "nodes"), Args: []string{"--disk-high", "80%", "--disk-low", "160Mi"},
 	})
-	n, r := l.Nodes[0], repository(t)
+	n, r := tc.Nodes[0], repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
-	first := trigger(t, anyNode(t, l), r, sha)
-	wantStatus(t, awaitEnd(t, anyNode(t, l), first.ID), fsm.Passed)
+	first := trigger(t, anyNode(t, tc), r, sha)
+	wantStatus(t, awaitEnd(t, anyNode(t, tc), first.ID), fsm.Passed)
 	must(t, n.Stop())
 	metadataFiles, err := filepath.Glob(filepath.Join(n.Dir, "mirrors", "*", "narwhal.json"))
 	must(t, err)
@@ -58,8 +58,8 @@ func TestDiskFull(t *testing.T) {
 	await(t, "the node to log that its disk is full", func(context.Context) (bool, error) {
 		return strings.Contains(n.Log(), full), fmt.Errorf("not logged yet")
 	})
-	settle(t, l)
-	c := anyNode(t, l)
+	settle(t, tc)
+	c := anyNode(t, tc)
 	created := trigger(t, c, r, sha)
 	b := awaitBuild(t, c, created.ID, "the plan job exists", func(b api.Build) bool { return len(b.Jobs) == 1 })
 	awaitDiskFullReason(t, c, b.Jobs[0].ID)

@@ -40,8 +40,8 @@ func fillDisk(t *testing.T, dir string) (free func()) {
 // is freed.
 func TestVoterOutOfSpace(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
-	n := l.Nodes[0]
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	n := tc.Nodes[0]
 	disk := t.TempDir()
 	if err := syscall.Mount("narwhal-test", disk, "tmpfs", 0, "size=128m"); err != nil {
 		t.Fatalf("mount a tmpfs (requires root): %v", err)
@@ -55,32 +55,32 @@ func TestVoterOutOfSpace(t *testing.T) {
 	must(t, os.RemoveAll(n.Dir))
 	must(t, os.Symlink(filepath.Join(disk, "node"), n.Dir))
 	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 	t.Run("follower", func(t *testing.T) {
-		for leader(t, l) == n { // a busy machine may have caused an election
+		for leader(t, tc) == n { // a busy machine may have caused an election
 			must(t, n.Stop())
 			must(t, n.Start(deadline(t, waitTimeout)))
-			settle(t, l)
+			settle(t, tc)
 		}
-		outOfSpace(t, l, n, disk)
+		outOfSpace(t, tc, n, disk)
 	})
 	t.Run("leader", func(t *testing.T) {
-		for leaderNode := leader(t, l); leaderNode != n; leaderNode = leader(t, l) {
+		for leaderNode := leader(t, tc); leaderNode != n; leaderNode = leader(t, tc) {
 			must(t, leaderNode.Stop())
 			must(t, leaderNode.Start(deadline(t, waitTimeout)))
-			settle(t, l)
+			settle(t, tc)
 		}
-		outOfSpace(t, l, n, disk)
+		outOfSpace(t, tc, n, disk)
 	})
 }
 
-func outOfSpace(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, disk string) {
+func outOfSpace(t *testing.T, tc *testcluster.Cluster, n *testcluster.Node, disk string) {
 	await(t, "the node to reserve space for its next start", func(context.Context) (bool, error) {
 		info, err := os.Stat(filepath.Join(n.Dir, "ballast"))
 		return err == nil && info.Size() == 8<<20, err
 	})
 	free := fillDisk(t, disk)
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	await(t, "the node to report its full disk", func(ctx context.Context) (bool, error) {
 		nodes, err := c.Nodes(ctx)
 		at := slices.IndexFunc(nodes, func(m api.Node) bool { return m.ID == n.ID })
@@ -95,7 +95,7 @@ func outOfSpace(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, disk 
 	for range 10 {
 		passesElsewhere(t, c, n)
 	}
-	wantAgreement(t, l) // the space reserved for the Raft log is enough
+	wantAgreement(t, tc) // the space reserved for the Raft log is enough
 	if !n.Running() {
 		t.Fatalf("the node exited: %v", n.Exit())
 	}
@@ -103,12 +103,12 @@ func outOfSpace(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, disk 
 		must(t, n.Crash())
 		free = fillDisk(t, disk) // also the space that the last start freed
 		must(t, n.Start(deadline(t, waitTimeout)))
-		wantAgreement(t, l)
+		wantAgreement(t, tc)
 	}
 	free()
 	wantStatus(t, awaitEnd(t, c, pinned.ID), fsm.Passed) // the node accepts jobs again
-	settle(t, l)
-	wantAgreement(t, l)
+	settle(t, tc)
+	wantAgreement(t, tc)
 }
 
 // passesElsewhere checks that a new build passes without using n.
@@ -127,9 +127,9 @@ func passesElsewhere(t *testing.T, c *client.Client, n *testcluster.Node) {
 }
 
 // wantAgreement waits until all voters have the same state.
-func wantAgreement(t *testing.T, l *testcluster.Cluster) {
+func wantAgreement(t *testing.T, tc *testcluster.Cluster) {
 	t.Helper()
-	different, err := l.Diverged(deadline(t, waitTimeout))
+	different, err := tc.Diverged(deadline(t, waitTimeout))
 	must(t, err)
 	if different > 0 {
 		t.Errorf("%d voters have a different state from the leader", different)

@@ -27,7 +27,7 @@ const inBusybox = "image: " + busyboxImage + "\nresources: {cpu: 250m, memory: 3
 // this test checks that the settings in a pipeline file reach them.
 func TestDocker(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}}) // treat a killed node as a lost host
+	tc, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}}) // treat a killed node as a lost host
 	t.Run("while all nodes run", func(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *testcluster.Cluster, engine){
 			"step environment":   containerEnvironment,
@@ -43,17 +43,17 @@ func TestDocker(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				test(t, l, e)
+				test(t, tc, e)
 			})
 		}
 	})
-	t.Run("adopted after a kill", func(t *testing.T) { adoptAfterRestart(t, l, e, (*testcluster.Node).Kill) })
-	t.Run("adopted after a stop", func(t *testing.T) { adoptAfterRestart(t, l, e, (*testcluster.Node).Stop) })
-	t.Run("rescheduled after a kill", func(t *testing.T) { rescheduleAfterKill(t, l, e) })
+	t.Run("adopted after a kill", func(t *testing.T) { adoptAfterRestart(t, tc, e, (*testcluster.Node).Kill) })
+	t.Run("adopted after a stop", func(t *testing.T) { adoptAfterRestart(t, tc, e, (*testcluster.Node).Stop) })
+	t.Run("rescheduled after a kill", func(t *testing.T) { rescheduleAfterKill(t, tc, e) })
 }
 
-func containerEnvironment(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func containerEnvironment(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, `
 image: `+busyboxImage+`
 env: {GREETING: "hello there", LEVEL: low}
@@ -91,8 +91,8 @@ steps:
 	}
 }
 
-func dependencies(t *testing.T, l *testcluster.Cluster, e engine) {
-	c, r := anyNode(t, l), repository(t)
+func dependencies(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c, r := anyNode(t, tc), repository(t)
 	withAPK := e.deriveImage(t, busyboxImage, map[string]string{
 		"sbin/apk": "#!/bin/sh\necho apk \"$@\"\nprintf '#!/bin/sh\\necho I am figlet\\n' >/bin/figlet\nchmod +x /bin/figlet\n",
 	}, "")
@@ -132,8 +132,8 @@ jobs:
 	}
 }
 
-func labelsAndLimits(t *testing.T, l *testcluster.Cluster, e engine) {
-	c, r := anyNode(t, l), repository(t)
+func labelsAndLimits(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))
 	j := awaitRunning(t, c, created.ID, "build")
 	info := e.container(t, j.ID)
@@ -166,8 +166,8 @@ func labelsAndLimits(t *testing.T, l *testcluster.Cluster, e engine) {
 	}
 }
 
-func outOfMemory(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func outOfMemory(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, `
 image: `+busyboxImage+`
 resources: {cpu: 500m, memory: 64Mi}
@@ -191,8 +191,8 @@ steps:
 	}
 }
 
-func containerTimeout(t *testing.T, l *testcluster.Cluster, e engine) {
-	c, r := anyNode(t, l), repository(t)
+func containerTimeout(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c, r := anyNode(t, tc), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r,
 		inBusybox+"timeout: 1s\nsteps: [{command: sleep 600}, {command: echo later}]\n")).ID)
 	wantStatus(t, b, fsm.Failed)
@@ -202,8 +202,8 @@ func containerTimeout(t *testing.T, l *testcluster.Cluster, e engine) {
 }
 
 // cancelContainers cancels two jobs. One exits on SIGTERM; the other ignores it and must be killed.
-func cancelContainers(t *testing.T, l *testcluster.Cluster, e engine) {
-	c, r := anyNode(t, l), repository(t)
+func cancelContainers(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
   polite:
@@ -243,8 +243,8 @@ jobs:
 
 // volumeIsRemoved builds in an image that declares a volume, for which the engine creates an anonymous volume in
 // each container.
-func volumeIsRemoved(t *testing.T, l *testcluster.Cluster, e engine) {
-	c, r := anyNode(t, l), repository(t)
+func volumeIsRemoved(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, "image: "+e.deriveImage(t, busyboxImage, nil, "VOLUME /data")+`
 resources: {cpu: 250m, memory: 32Mi}
 steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
@@ -262,8 +262,8 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 }
 
 // missingImage is slow: the pull is retried twice, after 5 s and 20 s.
-func missingImage(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func missingImage(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	const name = "127.0.0.1:1/no/such:image"
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: "+name+"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
@@ -278,8 +278,8 @@ func missingImage(t *testing.T, l *testcluster.Cluster, _ engine) {
 
 // defaultImage builds a file that names no image. The test host has neither the ubuntu image nor a registry, so the
 // test checks only which image the job requests.
-func defaultImage(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func defaultImage(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, "labels: {nowhere: \"yes\"}\nsteps: [{command: echo never}]\n"))
 	b := awaitBuild(t, c, created.ID, "it is planned", func(b api.Build) bool { _, ok := findJob(b, "build"); return ok })
 	if j := job(t, b, "build"); j.Image != "ubuntu" {
@@ -289,8 +289,8 @@ func defaultImage(t *testing.T, l *testcluster.Cluster, _ engine) {
 	must(t, err)
 }
 
-func invalidImageName(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func invalidImageName(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: \"Not/A/Name:\"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
 	if b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "Not/A/Name:") {
@@ -313,12 +313,12 @@ steps:
 
 // adoptAfterRestart stops the job's node and starts it again. The job's first step ends, and its second starts,
 // while narwhal is not running.
-func adoptAfterRestart(t *testing.T, l *testcluster.Cluster, e engine, stop func(*testcluster.Node) error) {
-	c, r := anyNode(t, l), repository(t)
+func adoptAfterRestart(t *testing.T, tc *testcluster.Cluster, e engine, stop func(*testcluster.Node) error) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, twoGatedSteps))
 	j := awaitRunning(t, c, created.ID, "build")
 	awaitLog(t, c, j.ID, "first begun\n")
-	before, n := e.container(t, j.ID), nodeByID(t, l, j.Node)
+	before, n := e.container(t, j.ID), nodeByID(t, tc, j.Node)
 	must(t, stop(n))
 
 	touchInWorkspace(t, before, "go-1")
@@ -328,8 +328,8 @@ func adoptAfterRestart(t *testing.T, l *testcluster.Cluster, e engine, stop func
 		return bytes.Contains(data, []byte("second begun")), err
 	})
 	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, l)
-	c = anyNode(t, l)
+	settle(t, tc)
+	c = anyNode(t, tc)
 	awaitLog(t, c, j.ID, "second begun\n")
 	if after := e.container(t, j.ID); after.ID != before.ID || after.State.StartedAt != before.State.StartedAt || !after.State.Running {
 		t.Fatalf("container %.12s was replaced by %.12s or restarted: %+v", before.ID, after.ID, after.State)
@@ -350,14 +350,14 @@ func adoptAfterRestart(t *testing.T, l *testcluster.Cluster, e engine, stop func
 
 // rescheduleAfterKill kills the job's node. The container keeps running while the job is retried on another node,
 // and is removed when its node returns.
-func rescheduleAfterKill(t *testing.T, l *testcluster.Cluster, e engine) {
-	c, r := anyNode(t, l), repository(t)
+func rescheduleAfterKill(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, twoGatedSteps))
 	j := awaitRunning(t, c, created.ID, "build")
 	awaitLog(t, c, j.ID, "first begun\n")
-	old, n := e.container(t, j.ID), nodeByID(t, l, j.Node)
+	old, n := e.container(t, j.ID), nodeByID(t, tc, j.Node)
 	must(t, n.Kill())
-	c = anyNode(t, l)
+	c = anyNode(t, tc)
 	b := awaitBuild(t, c, created.ID, "the second attempt runs", func(b api.Build) bool {
 		j, ok := findJob(b, "build")
 		return ok && len(j.Attempts) == 2 && j.Status == fsm.Running
@@ -420,9 +420,9 @@ func progressLines(text string) string {
 	return strings.Join(lines, ", ")
 }
 
-func nodeByID(t *testing.T, l *testcluster.Cluster, id fsm.NodeID) *testcluster.Node {
+func nodeByID(t *testing.T, tc *testcluster.Cluster, id fsm.NodeID) *testcluster.Node {
 	t.Helper()
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if n.ID == id {
 			return n
 		}

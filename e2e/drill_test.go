@@ -63,14 +63,14 @@ func TestLocalDrill(t *testing.T) {
 // TestDrill runs a drill on an existing cluster. It must be refused until every node allows drills.
 func TestDrill(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
-	env := []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token}
-	for _, n := range l.Nodes[1:] {
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	env := []string{"NARWHAL_ADDR=" + tc.Nodes[0].API, "NARWHAL_TOKEN=" + tc.Nodes[0].Token}
+	for _, n := range tc.Nodes[1:] {
 		n.Args = []string{"--allow-drill"}
 		must(t, n.Stop())
 		must(t, n.Start(deadline(t, waitTimeout)))
 	}
-	settle(t, l)
+	settle(t, tc)
 	for _, tt := range []struct {
 		args []string
 		code int
@@ -79,20 +79,20 @@ func TestDrill(t *testing.T) {
 		{[]string{"drill"}, 2, "--yes"},
 		{[]string{"drill", "--yes", "--partition"}, 2, "--local"},
 		{[]string{"drill", "--local", "2"}, 2, "--local 2"},
-		{[]string{"drill", "--yes"}, 1, "drills are not enabled on " + l.Nodes[0].Name + ": start every node with --allow-drill"},
+		{[]string{"drill", "--yes"}, 1, "drills are not enabled on " + tc.Nodes[0].Name + ": start every node with --allow-drill"},
 	} {
 		if out, errs, code := cli(t, env, tt.args...); code != tt.code || !strings.Contains(errs, tt.want) {
 			t.Errorf("%q: exit status %d, %s%s", tt.args, code, out, errs)
 		}
 	}
-	n := l.Nodes[0]
+	n := tc.Nodes[0]
 	n.Args = []string{"--allow-drill"}
 	must(t, n.Stop())
 	must(t, n.Start(deadline(t, waitTimeout)))
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var supervisor errgroup.Group
-	supervisor.Go(func() error { return l.Supervise(ctx) })
+	supervisor.Go(func() error { return tc.Supervise(ctx) })
 	t.Cleanup(func() {
 		cancel()
 		must(t, supervisor.Wait())
@@ -102,7 +102,7 @@ func TestDrill(t *testing.T) {
 	if d.Leader.Dispatch.N != 1 || d.Runner.Rerun.N < 1 || d.Runner.Rerun.Max <= d.Leader.Dispatch.Max {
 		t.Errorf("%+v", d)
 	}
-	if crashes := strings.Count(l.Nodes[0].Log()+l.Nodes[1].Log()+l.Nodes[2].Log(), "crashing this process for a drill"); crashes != 2 {
+	if crashes := strings.Count(tc.Nodes[0].Log()+tc.Nodes[1].Log()+tc.Nodes[2].Log(), "crashing this process for a drill"); crashes != 2 {
 		t.Errorf("the node logs record %d crashes, want 2", crashes)
 	}
 }

@@ -80,8 +80,8 @@ func (p *engineProxy) pipe(to, from net.Conn) {
 func TestStopWhileEngineHangs(t *testing.T) {
 	t.Parallel()
 	proxy := newEngineProxy(t)
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--docker-socket", proxy.socket, "--lost-after", "2m"}})
-	n := l.Nodes[0]
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--docker-socket", proxy.socket, "--lost-after", "2m"}})
+	n := tc.Nodes[0]
 	c, r := nodeClient(t, n), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))
 	jobContainer := e.container(t, awaitRunning(t, c, created.ID, "build").ID)

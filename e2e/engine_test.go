@@ -95,28 +95,28 @@ func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Cluster
 		}
 	}
 	opts.Executor = "docker"
-	l := cluster(t, opts)
-	status, err := anyNode(t, l).Status(deadline(t, waitTimeout))
+	tc := cluster(t, opts)
+	status, err := anyNode(t, tc).Status(deadline(t, waitTimeout))
 	must(t, err)
 	e.cluster = status.ClusterID
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*waitTimeout)
 		defer cancel()
 		killed := make(map[*testcluster.Node]bool)
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			killed[n] = !n.Running()
 		}
-		err := e.stopNodes(ctx, l)
-		for _, n := range l.Nodes {
+		err := e.stopNodes(ctx, tc)
+		for _, n := range tc.Nodes {
 			if dropTable(ctx, n) && !killed[n] {
 				t.Errorf("%s did not delete its nftables table", n.Name)
 			}
 		}
-		if err = errors.Join(err, e.removeLeftovers(ctx, l)); err != nil {
+		if err = errors.Join(err, e.removeLeftovers(ctx, tc)); err != nil {
 			t.Error(err)
 		}
 	})
-	return l, e
+	return tc, e
 }
 
 // deferredCleanup matches the messages that a stopping node logs when it leaves resources in the engine.
@@ -124,8 +124,8 @@ var deferredCleanup = regexp.MustCompile(`leaving .* (to|for) the next start`)
 
 // stopNodes stops all nodes. A stopping node waits only a few seconds for the engine, and logs a message if it
 // defers cleanup to its next start. In that case stopNodes restarts the nodes and waits for that cleanup.
-func (e engine) stopNodes(ctx context.Context, l *testcluster.Cluster) error {
-	nodes := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return !n.Running() })
+func (e engine) stopNodes(ctx context.Context, tc *testcluster.Cluster) error {
+	nodes := slices.DeleteFunc(slices.Clone(tc.Nodes), func(n *testcluster.Node) bool { return !n.Running() })
 	for range 3 {
 		var again atomic.Bool
 		if err := forEachNode(nodes, func(n *testcluster.Node) error {
@@ -175,7 +175,7 @@ func forEachNode(nodes []*testcluster.Node, do func(*testcluster.Node) error) er
 
 // removeLeftovers returns an error for each container and network that the cluster left behind. It also removes
 // them, so that they do not make other tests fail.
-func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Cluster) error {
+func (e engine) removeLeftovers(ctx context.Context, tc *testcluster.Cluster) error {
 	var problems []error
 	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
 	problems = append(problems, err)
@@ -188,7 +188,7 @@ func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Cluster) err
 	problems = append(problems, err)
 	for _, n := range networks {
 		err := e.api.NetworkRemove(ctx, n.ID)
-		if err != nil && slices.ContainsFunc(l.Nodes, func(node *testcluster.Node) bool {
+		if err != nil && slices.ContainsFunc(tc.Nodes, func(node *testcluster.Node) bool {
 			return strings.Contains(node.Log(), n.ID+" has active endpoints, but no container is on it")
 		}) {
 			continue // the network cannot be removed: moby/moby#42119

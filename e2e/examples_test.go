@@ -35,10 +35,10 @@ const (
 // output with examplesGolden. The images are replaced by stubs, whose programs print how they were called.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{
 		"--label", "zone=dmz", "--cpu", "8", "--memory", "16Gi", "--warm", "0", "--default-image", stubImagePrefix + "ubuntu",
 	}})
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	for _, name := range []string{"NPM_TOKEN", "DEPLOY_KEY", "DEPLOY_TOKEN", "CHAT_URL"} {
 		must(t, c.SetSecret(deadline(t, waitTimeout), "", name, "the "+name))
 	}
@@ -46,7 +46,7 @@ func TestExamples(t *testing.T) {
 	all := append(examples(t), initExamples(t)...)
 	e.tagStubImages(t, e.deriveImage(t, debianImage, image, `CMD ["listen"]`), all)
 	for _, x := range all {
-		x.start(t, l, repoFiles)
+		x.start(t, tc, repoFiles)
 	}
 	var transcript strings.Builder
 	for _, x := range all {
@@ -194,7 +194,7 @@ func stubFiles(t *testing.T) (image, repoFiles map[string]string) {
 
 // start creates a repository for the example and starts a build. The examples of inputs and schedules get a manual
 // build; the others get a push.
-func (x *example) start(t *testing.T, l *testcluster.Cluster, repoFiles map[string]string) {
+func (x *example) start(t *testing.T, tc *testcluster.Cluster, repoFiles map[string]string) {
 	t.Helper()
 	r := repository(t)
 	r.Name = "acme/" + strings.Trim(nonSlugChars.ReplaceAllString(strings.ToLower(x.title), "-"), "-")
@@ -212,12 +212,12 @@ func (x *example) start(t *testing.T, l *testcluster.Cluster, repoFiles map[stri
 	if strings.Contains(x.title, ", inputs,") || strings.Contains(x.title, ", schedule,") {
 		_, values := x.inputs(t)
 		request := api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: values}
-		b, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout), request, client.NewKey())
+		b, err := anyNode(t, tc).CreateBuild(deadline(t, waitTimeout), request, client.NewKey())
 		must(t, err)
 		x.build = b.ID
 		return
 	}
-	x.build = postCommit(t, l, r, fmt.Sprintf(
+	x.build = postCommit(t, tc, r, fmt.Sprintf(
 		`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/main","event":"push"}`, r.Name, r.URL(), sha))
 }
 

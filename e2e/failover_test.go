@@ -11,37 +11,37 @@ import (
 // tests lengthen the timeouts; this one sets none.
 func TestFailoverWithDefaultTimeouts(t *testing.T) {
 	t.Parallel()
-	l := clusterWithDefaultTimeouts(t, testcluster.Options{})
-	t.Run("leader", func(t *testing.T) { leaderCrashesDuringJobs(t, l) })
-	t.Run("node", func(t *testing.T) { hostCrashes(t, l) })
+	tc := clusterWithDefaultTimeouts(t, testcluster.Options{})
+	t.Run("leader", func(t *testing.T) { leaderCrashesDuringJobs(t, tc) })
+	t.Run("node", func(t *testing.T) { hostCrashes(t, tc) })
 }
 
 // leaderCrashesDuringJobs runs a job on every node and crashes the leader. A new leader must dispatch builds, and
 // only the old leader's job may run again.
-func leaderCrashesDuringJobs(t *testing.T, l *testcluster.Cluster) {
+func leaderCrashesDuringJobs(t *testing.T, tc *testcluster.Cluster) {
 	jobs := make(map[*testcluster.Node]gatedBuild)
-	for _, n := range l.Nodes {
-		jobs[n] = startGatedBuild(t, l, n)
+	for _, n := range tc.Nodes {
+		jobs[n] = startGatedBuild(t, tc, n)
 	}
-	old := leader(t, l)
+	old := leader(t, tc)
 	must(t, old.Crash())
 
-	c, r := anyNode(t, l), repository(t)
+	c, r := anyNode(t, tc), repository(t)
 	next := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo after the election}]\n"))
 	wantStatus(t, awaitEnd(t, c, next.ID), fsm.Passed)
 
 	must(t, old.Start(deadline(t, waitTimeout)))
-	for n, h := range jobs {
-		h.release(t)
+	for n, g := range jobs {
+		g.release(t)
 		if n == old {
-			h.wantSecondAttempt(t, old)
+			g.wantSecondAttempt(t, old)
 			continue
 		}
-		b := awaitEnd(t, c, h.build)
+		b := awaitEnd(t, c, g.build)
 		wantStatus(t, b, fsm.Passed)
-		if len(job(t, b, "build").Attempts) != 1 || h.ran.count(t, "1 ends") != 1 {
-			t.Errorf("want one attempt on %s; the step wrote %q: %s", n.Name, h.ran.lines(t), summarize(b))
+		if len(job(t, b, "build").Attempts) != 1 || g.ran.count(t, "1 ends") != 1 {
+			t.Errorf("want one attempt on %s; the step wrote %q: %s", n.Name, g.ran.lines(t), summarize(b))
 		}
 	}
-	settle(t, l)
+	settle(t, tc)
 }

@@ -28,7 +28,7 @@ const stagesLease = 30 * time.Second
 // build at every stage of its life cycle. Every build must pass exactly once.
 func TestFaultAtEveryStage(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{
+	tc := cluster(t, testcluster.Options{
 		Protocol: "file,http",
 		Args: []string{
 			"--suspect-after", "25s", "--lost-after", stagesLease.String(), "--cpu", "2", "--memory", "2Gi",
@@ -36,23 +36,23 @@ func TestFaultAtEveryStage(t *testing.T) {
 		},
 	})
 	for target, role := range []string{"leader", "follower", "runner"} {
-		t.Run(role+" is killed", func(t *testing.T) { injectFault(t, l, syscall.SIGKILL, target) })
-		t.Run(role+" is frozen", func(t *testing.T) { injectFault(t, l, syscall.SIGSTOP, target) })
+		t.Run(role+" is killed", func(t *testing.T) { injectFault(t, tc, syscall.SIGKILL, target) })
+		t.Run(role+" is frozen", func(t *testing.T) { injectFault(t, tc, syscall.SIGSTOP, target) })
 	}
-	wantAgreement(t, l)
+	wantAgreement(t, tc)
 }
 
 // injectFault brings one build to each stage on one node, the runner. It then sends sig to the leader (target 0), a
 // follower (1) or the runner (2).
-func injectFault(t *testing.T, l *testcluster.Cluster, sig syscall.Signal, target int) {
-	leaderNode := leader(t, l)
-	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
+func injectFault(t *testing.T, tc *testcluster.Cluster, sig syscall.Signal, target int) {
+	leaderNode := leader(t, tc)
+	others := slices.DeleteFunc(slices.Clone(tc.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
 	runner, victim := others[1], []*testcluster.Node{leaderNode, others[0], others[1]}[target]
 	healthy := others[0] // serves the test's requests
 	if victim == healthy {
 		healthy = leaderNode
 	}
-	before := buildsAtLeader(t, l)
+	before := buildsAtLeader(t, tc)
 	sb := &stagedBuilds{client: nodeClient(t, healthy), repo: repository(t), ran: newLedger(t), gateDir: t.TempDir()}
 	longestPause := measurePauses(t, runner)
 	sb.arrange(t, runner, leaderNode, others[0])
@@ -66,9 +66,9 @@ func injectFault(t *testing.T, l *testcluster.Cluster, sig syscall.Signal, targe
 		must(t, runner.Signal(syscall.SIGCONT))
 	}
 	if victim == leaderNode {
-		awaitNewLeader(t, l, leaderNode)
+		awaitNewLeader(t, tc, leaderNode)
 	}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		_, err := sb.client.Resume(deadline(t, waitTimeout), string(n.ID))
 		must(t, err)
 	}
@@ -83,7 +83,7 @@ func injectFault(t *testing.T, l *testcluster.Cluster, sig syscall.Signal, targe
 	} else {
 		must(t, victim.Signal(syscall.SIGCONT))
 	}
-	settle(t, l)
+	settle(t, tc)
 	// arrange freezes the runner briefly. The runner's lease counts from its last heartbeat before the freeze.
 	lost := []*testcluster.Node{victim}
 	if pause := longestPause(); victim != runner && link.DefaultBeat+pause > stagesLease {
@@ -94,7 +94,7 @@ func injectFault(t *testing.T, l *testcluster.Cluster, sig syscall.Signal, targe
 		before = append(before, stage.build)
 		sb.check(t, stage, lost)
 	}
-	wantBuilds(t, l, before)
+	wantBuilds(t, tc, before)
 }
 
 // stagedBuilds is a set of builds that each wait at a different stage.

@@ -35,31 +35,31 @@ func TestExclusiveJobIsFenced(t *testing.T) {
 			start := cluster
 			if executor == "docker" {
 				start = func(t *testing.T, opts testcluster.Options) *testcluster.Cluster {
-					l, _ := dockerCluster(t, opts)
-					return l
+					tc, _ := dockerCluster(t, opts)
+					return tc
 				}
 			}
 			// a killed node removes its pre-warmed containers only some time after its restart
-			l := start(t, testcluster.Options{Args: []string{"--warm", "0"}})
+			tc := start(t, testcluster.Options{Args: []string{"--warm", "0"}})
 			t.Run("narwhal is killed", func(t *testing.T) {
-				checkFencing(t, l, file, (*testcluster.Node).Kill,
+				checkFencing(t, tc, file, (*testcluster.Node).Kill,
 					func(n *testcluster.Node) error { return n.Start(deadline(t, waitTimeout)) })
 			})
 			t.Run("narwhal is frozen", func(t *testing.T) {
-				checkFencing(t, l, file, func(n *testcluster.Node) error { return n.Signal(syscall.SIGSTOP) },
+				checkFencing(t, tc, file, func(n *testcluster.Node) error { return n.Signal(syscall.SIGSTOP) },
 					func(n *testcluster.Node) error { return n.Signal(syscall.SIGCONT) })
 			})
 		})
 	}
 }
 
-func checkFencing(t *testing.T, l *testcluster.Cluster, file string, stop, resume func(*testcluster.Node) error) {
-	n, r := follower(t, l), repository(t)
-	c := nodeClient(t, leader(t, l))
+func checkFencing(t *testing.T, tc *testcluster.Cluster, file string, stop, resume func(*testcluster.Node) error) {
+	n, r := follower(t, tc), repository(t)
+	c := nodeClient(t, leader(t, tc))
 	var created api.Build
-	withOnlyNode(t, l, n, func() {
+	withOnlyNode(t, tc, n, func() {
 		created = trigger(t, c, r, commit(t, r, file))
-		awaitWriting(t, l, awaitRunning(t, c, created.ID, "build"))
+		awaitWriting(t, tc, awaitRunning(t, c, created.ID, "build"))
 	})
 	must(t, stop(n))
 	b := awaitEnd(t, c, created.ID)
@@ -73,14 +73,14 @@ func checkFencing(t *testing.T, l *testcluster.Cluster, file string, stop, resum
 	if second.Node == n.ID {
 		t.Errorf("the retry runs on the lost node: %s", summarize(again))
 	}
-	awaitWriting(t, l, second)
+	awaitWriting(t, tc, second)
 	if last, lost := lastWrite(t, n, j), j.Attempts[0].EndedAt; !last.Before(lost) {
 		t.Errorf("the job was declared lost at %s, but still wrote at %s", lost, last)
 	}
 	_, err = c.CancelBuild(deadline(t, waitTimeout), again.ID)
 	must(t, err)
 	must(t, resume(n))
-	settle(t, l)
+	settle(t, tc)
 	awaitEnd(t, c, again.ID)
 	await(t, "the workspace to be removed", func(context.Context) (bool, error) {
 		_, err := os.Stat(workspace(n, j))
@@ -93,16 +93,16 @@ func checkFencing(t *testing.T, l *testcluster.Cluster, file string, stop, resum
 func TestExclusiveJobSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	const lease = 40 * time.Second
-	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--lost-after", lease.String()}})
-	c, r, n := anyNode(t, l), repository(t), l.Nodes[0]
+	tc, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--lost-after", lease.String()}})
+	c, r, n := anyNode(t, tc), repository(t), tc.Nodes[0]
 	created := trigger(t, c, r, commit(t, r, inBusybox+deployJob))
 	j := awaitRunning(t, c, created.ID, "build")
-	awaitWriting(t, l, j)
+	awaitWriting(t, tc, j)
 	must(t, n.Kill())
 	leaseEnd := time.Now().Add(lease) // the old lease has expired by then
 	must(t, n.Start(deadline(t, waitTimeout)))
 	await(t, "the job to outlive the old lease", func(context.Context) (bool, error) { return lastWrite(t, n, j).After(leaseEnd), nil })
-	c = anyNode(t, l)
+	c = anyNode(t, tc)
 	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 	if b := awaitEnd(t, c, created.ID); b.Status != fsm.Canceled || len(job(t, b, "build").Attempts) != 1 {
@@ -111,10 +111,10 @@ func TestExclusiveJobSurvivesRestart(t *testing.T) {
 }
 
 // awaitWriting waits until a deployJob has started to write.
-func awaitWriting(t *testing.T, l *testcluster.Cluster, j api.Job) {
+func awaitWriting(t *testing.T, tc *testcluster.Cluster, j api.Job) {
 	t.Helper()
 	await(t, "the job to write", func(context.Context) (bool, error) {
-		return !lastWrite(t, nodeByID(t, l, j.Node), j).IsZero(), nil
+		return !lastWrite(t, nodeByID(t, tc, j.Node), j).IsZero(), nil
 	})
 }
 

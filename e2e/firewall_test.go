@@ -29,7 +29,7 @@ func TestDocumentedFirewallRules(t *testing.T) {
 	if rules == "" {
 		t.Fatal("docs/security.md has no iptables rules")
 	}
-	daemon, _, l := startPrivateEngine(t, "--iptables=true", "--ip-forward=true")
+	daemon, _, tc := startPrivateEngine(t, "--iptables=true", "--ip-forward=true")
 	const other = "198.51.100.2"
 	namespace := daemon.Namespace() + "-o"
 	shell(t, fmt.Sprintf(`set -e
@@ -41,7 +41,7 @@ func TestDocumentedFirewallRules(t *testing.T) {
 	for _, port := range []string{"9797", "9898", "8080"} {
 		serveHello(t, namespace, net.JoinHostPort(other, port))
 	}
-	c, r := anyNode(t, l), repository(t)
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, inBusybox+`steps: [{command: 'for p in 9797 9898 8080; do nc -w 10 `+other+` $p </dev/null | grep -q hello && echo "reached $p"; done; echo done'}]`+"\n")
 	wantReachable := func(want ...string) {
 		t.Helper()

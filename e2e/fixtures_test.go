@@ -39,9 +39,9 @@ func await(t *testing.T, description string, check func(context.Context) (bool, 
 }
 
 // anyNode returns a client that can use any running node.
-func anyNode(t *testing.T, l *testcluster.Cluster) *client.Client {
+func anyNode(t *testing.T, tc *testcluster.Cluster) *client.Client {
 	t.Helper()
-	c, err := l.Client()
+	c, err := tc.Client()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,22 +68,22 @@ func caughtUpClient(t *testing.T, n *testcluster.Node, id fsm.BuildID) *client.C
 }
 
 // leader waits for a running leader and returns it.
-func leader(t *testing.T, l *testcluster.Cluster) *testcluster.Node {
+func leader(t *testing.T, tc *testcluster.Cluster) *testcluster.Node {
 	t.Helper()
 	var found *testcluster.Node
 	await(t, "a leader", func(ctx context.Context) (bool, error) {
 		var err error
-		found, err = l.Leader(ctx)
+		found, err = tc.Leader(ctx)
 		return err == nil, err
 	})
 	return found
 }
 
 // follower returns a running node that is not the leader.
-func follower(t *testing.T, l *testcluster.Cluster) *testcluster.Node {
+func follower(t *testing.T, tc *testcluster.Cluster) *testcluster.Node {
 	t.Helper()
-	leaderNode := leader(t, l)
-	for _, n := range l.Nodes {
+	leaderNode := leader(t, tc)
+	for _, n := range tc.Nodes {
 		if n != leaderNode && n.Running() {
 			return n
 		}
@@ -93,9 +93,9 @@ func follower(t *testing.T, l *testcluster.Cluster) *testcluster.Node {
 }
 
 // settle waits until the cluster has all of its expected voters and nodes.
-func settle(t *testing.T, l *testcluster.Cluster) {
+func settle(t *testing.T, tc *testcluster.Cluster) {
 	t.Helper()
-	if err := l.WaitReady(deadline(t, waitTimeout)); err != nil {
+	if err := tc.WaitReady(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -258,7 +258,7 @@ func rawLog(t *testing.T, c *client.Client, id fsm.JobID) string {
 type ledger string
 
 // file replaces the word LEDGER in a pipeline with the ledger's path.
-func (l ledger) file(text string) string { return strings.ReplaceAll(text, "LEDGER", string(l)) }
+func (tc ledger) file(text string) string { return strings.ReplaceAll(text, "LEDGER", string(tc)) }
 
 func newLedger(t *testing.T) ledger {
 	t.Helper()
@@ -266,9 +266,9 @@ func newLedger(t *testing.T) ledger {
 }
 
 // lines returns the lines written so far.
-func (l ledger) lines(t *testing.T) []string {
+func (tc ledger) lines(t *testing.T) []string {
 	t.Helper()
-	data, err := os.ReadFile(string(l))
+	data, err := os.ReadFile(string(tc))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
@@ -276,10 +276,10 @@ func (l ledger) lines(t *testing.T) []string {
 }
 
 // count returns how often a line occurs.
-func (l ledger) count(t *testing.T, line string) int {
+func (tc ledger) count(t *testing.T, line string) int {
 	t.Helper()
 	n := 0
-	for _, got := range l.lines(t) {
+	for _, got := range tc.lines(t) {
 		if got == line {
 			n++
 		}
@@ -288,11 +288,11 @@ func (l ledger) count(t *testing.T, line string) int {
 }
 
 // withOnlyNode calls do while all running nodes except n are drained.
-func withOnlyNode(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, do func()) {
+func withOnlyNode(t *testing.T, tc *testcluster.Cluster, n *testcluster.Node, do func()) {
 	t.Helper()
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	var drained []fsm.NodeID
-	for _, other := range l.Nodes {
+	for _, other := range tc.Nodes {
 		if other != n && other.Running() {
 			_, err := c.Drain(deadline(t, waitTimeout), string(other.ID))
 			must(t, err)

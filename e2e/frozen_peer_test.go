@@ -15,8 +15,8 @@ import (
 // just before they are sent. The connections from earlier jobs are still open. The job must finish anyway.
 func TestFrozenPeerDoesNotBlockJobs(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 2, Args: fastFlags})
-	n, other := l.Nodes[0], l.Nodes[1]
+	tc := cluster(t, testcluster.Options{Nodes: 2, Args: fastFlags})
+	n, other := tc.Nodes[0], tc.Nodes[1]
 	c, r, gate := nodeClient(t, n), repository(t), filepath.Join(t.TempDir(), "sign")
 	sha := commit(t, r, smallJob+"labels: {node: "+n.Name+`}
 artifacts: {paths: [big]}

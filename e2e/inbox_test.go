@@ -63,9 +63,9 @@ func deliveriesAt(t *testing.T, n *testcluster.Node, args ...string) []api.Deliv
 func TestDeliveries(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhookCluster(t, f)
+	tc := webhookCluster(t, f)
 	ctx := deadline(t, waitTimeout)
-	recipient := follower(t, l)
+	recipient := follower(t, tc)
 	r, ran := f.repository(t, "acme/api"), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo $NARWHAL_BUILD >> LEDGER}]\n"))
 	body := f.pushBody(t, r, sha)
@@ -75,7 +75,7 @@ func TestDeliveries(t *testing.T) {
 	if first.code != http.StatusAccepted || first.Build == 0 {
 		t.Fatalf("response %+v", first)
 	}
-	wantStatus(t, awaitEnd(t, anyNode(t, l), first.Build), fsm.Passed)
+	wantStatus(t, awaitEnd(t, anyNode(t, tc), first.Build), fsm.Passed)
 	_, err = sendWebhook(ctx, recipient, "/hooks/github", body, signedHeaders("d2", webhookSecret, body))
 	must(t, err)
 	_, err = sendWebhook(ctx, recipient, "/hooks/github", body, signedHeaders("d3", "a guess", body))
@@ -90,7 +90,7 @@ func TestDeliveries(t *testing.T) {
 		status  inbox.Status
 		build   fsm.BuildID
 	}{{"d4", inbox.Ignored, 0}, {"d3", inbox.Refused, 0}, {"d2", inbox.Known, first.Build}, {"d1", inbox.Accepted, first.Build}}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		all := deliveriesAt(t, n)
 		if len(all) != len(want) {
 			t.Fatalf("%s lists %+v", n.Name, all)
@@ -110,12 +110,12 @@ func TestDeliveries(t *testing.T) {
 	original, forged := all[3].ID, all[1].ID
 
 	var shown api.DeliveryBody
-	other := otherNode(l, recipient)
+	other := otherNode(tc, recipient)
 	if stderr, err := runHooks(t, other, &shown, "show", original); err != nil || shown.Body != string(body) {
 		t.Errorf("%s shows %+v, %v %s", other.Name, shown, err, stderr)
 	}
 	var again api.Delivery
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if stderr, err := runHooks(t, n, &again, "replay", original); err != nil || again.Build != first.Build ||
 			again.Status != inbox.Known {
 			t.Errorf("replay at %s: %+v, %v %s", n.Name, again, err, stderr)
@@ -125,14 +125,14 @@ func TestDeliveries(t *testing.T) {
 			t.Errorf("replay of a forged webhook at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
 	}
-	if builds := buildsAtLeader(t, l); len(builds) != 1 {
+	if builds := buildsAtLeader(t, tc); len(builds) != 1 {
 		t.Fatalf("replays created the builds %v", builds)
 	}
 	if stderr, err := runHooks(t, other, &again, "replay", original, "--force"); err != nil ||
 		again.Build == first.Build || again.Status != inbox.Accepted {
 		t.Fatalf("forced replay: %+v, %v %s", again, err, stderr)
 	}
-	created := awaitEnd(t, anyNode(t, l), again.Build)
+	created := awaitEnd(t, anyNode(t, tc), again.Build)
 	wantStatus(t, created, fsm.Passed)
 	if created.RetryOf != first.Build || created.Author != "Otter" || created.SHA != sha {
 		t.Errorf("build of the forced replay: %+v", created)
@@ -154,8 +154,8 @@ func TestDeliveries(t *testing.T) {
 	}
 }
 
-func otherNode(l *testcluster.Cluster, except *testcluster.Node) *testcluster.Node {
-	for _, n := range l.Nodes {
+func otherNode(tc *testcluster.Cluster, except *testcluster.Node) *testcluster.Node {
+	for _, n := range tc.Nodes {
 		if n != except {
 			return n
 		}
@@ -168,12 +168,12 @@ func otherNode(l *testcluster.Cluster, except *testcluster.Node) *testcluster.No
 func TestWebhookSurvivesKill(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhookCluster(t, f)
-	n := follower(t, l)
+	tc := webhookCluster(t, f)
+	n := follower(t, tc)
 	r, ran := f.repository(t, "acme/api"), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n"))
 	body := f.pushBody(t, r, sha)
-	resume := freezeOthers(t, l, n)
+	resume := freezeOthers(t, tc, n)
 	var sender errgroup.Group
 	sender.Go(func() error { // the sender never learns whether the webhook arrived
 		resp, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
@@ -193,22 +193,22 @@ func TestWebhookSurvivesKill(t *testing.T) {
 	must(t, sender.Wait())
 	resume()
 	must(t, n.Start(deadline(t, waitTimeout)))
-	b := awaitWebhookBuild(t, l, n)
+	b := awaitWebhookBuild(t, tc, n)
 	wantStatus(t, b, fsm.Passed)
 	if b.SHA != sha || b.Author != "Otter" {
 		t.Errorf("build = %+v", b)
 	}
-	if n, builds := ran.count(t, sha), buildsAtLeader(t, l); n != 1 || len(builds) != 1 {
+	if n, builds := ran.count(t, sha), buildsAtLeader(t, tc); n != 1 || len(builds) != 1 {
 		t.Errorf("the step ran %d times; builds = %v", n, builds)
 	}
 }
 
 // freezeOthers sends SIGSTOP to all nodes but one, as if their hosts hung, until resume is called.
-func freezeOthers(t *testing.T, l *testcluster.Cluster, except *testcluster.Node) (resume func()) {
+func freezeOthers(t *testing.T, tc *testcluster.Cluster, except *testcluster.Node) (resume func()) {
 	t.Helper()
 	signal := func(s syscall.Signal) {
 		t.Helper()
-		for _, other := range l.Nodes {
+		for _, other := range tc.Nodes {
 			if other != except {
 				must(t, other.Signal(s))
 			}
@@ -219,7 +219,7 @@ func freezeOthers(t *testing.T, l *testcluster.Cluster, except *testcluster.Node
 }
 
 // awaitWebhookBuild waits until the only webhook that n received is enqueued and its build has ended.
-func awaitWebhookBuild(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) api.Build {
+func awaitWebhookBuild(t *testing.T, tc *testcluster.Cluster, n *testcluster.Node) api.Build {
 	t.Helper()
 	var delivery api.Delivery
 	await(t, "the webhook to be enqueued", func(context.Context) (bool, error) {
@@ -228,7 +228,7 @@ func awaitWebhookBuild(t *testing.T, l *testcluster.Cluster, n *testcluster.Node
 		// The status is Known if the frozen leader later read the request that the killed node had sent.
 		return len(all) == 1 && (delivery.Status == inbox.Accepted || delivery.Status == inbox.Known), fmt.Errorf("deliveries = %+v", all)
 	})
-	return awaitEnd(t, anyNode(t, l), delivery.Build)
+	return awaitEnd(t, anyNode(t, tc), delivery.Build)
 }
 
 // TestWebhookWithoutLeader sends a webhook while there is no leader. The response asks the forge to retry, but the
@@ -236,20 +236,20 @@ func awaitWebhookBuild(t *testing.T, l *testcluster.Cluster, n *testcluster.Node
 func TestWebhookWithoutLeader(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhookCluster(t, f)
-	n := follower(t, l)
+	tc := webhookCluster(t, f)
+	n := follower(t, tc)
 	r := f.repository(t, "acme/api")
 	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
 	body := f.pushBody(t, r, sha)
-	resume := freezeOthers(t, l, n)
+	resume := freezeOthers(t, tc, n)
 	resp, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	if err != nil || resp.code != http.StatusServiceUnavailable {
 		t.Errorf("without a leader: response %+v, %v", resp, err)
 	}
 	resume()
-	b := awaitWebhookBuild(t, l, n)
+	b := awaitWebhookBuild(t, tc, n)
 	wantStatus(t, b, fsm.Passed)
-	if builds := buildsAtLeader(t, l); b.SHA != sha || len(builds) != 1 {
+	if builds := buildsAtLeader(t, tc); b.SHA != sha || len(builds) != 1 {
 		t.Errorf("built commit %s; builds = %v", b.SHA, builds)
 	}
 	if resp, err = sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body,
@@ -263,8 +263,8 @@ func TestWebhookWithoutLeader(t *testing.T) {
 func TestLateWebhook(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhookCluster(t, f)
-	n := follower(t, l)
+	tc := webhookCluster(t, f)
+	n := follower(t, tc)
 	r := f.repository(t, "acme/api")
 	first := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
 	push := func(n *testcluster.Node, sha, id string) webhookResponse {
@@ -274,10 +274,10 @@ func TestLateWebhook(t *testing.T) {
 		must(t, err)
 		return resp
 	}
-	if resp := push(otherNode(l, n), first, "d1"); resp.code != http.StatusAccepted {
+	if resp := push(otherNode(tc, n), first, "d1"); resp.code != http.StatusAccepted {
 		t.Fatalf("response %+v", resp)
 	}
-	for _, other := range l.Nodes { // kill them: a frozen leader would read the request later
+	for _, other := range tc.Nodes { // kill them: a frozen leader would read the request later
 		if other != n {
 			must(t, other.Kill())
 		}
@@ -287,18 +287,18 @@ func TestLateWebhook(t *testing.T) {
 	}
 	must(t, n.Signal(syscall.SIGSTOP))
 	newest := commit(t, r, smallJob+"steps: [{command: 'true # new'}]\n") // before a leader can poll the remote
-	for _, other := range l.Nodes {
+	for _, other := range tc.Nodes {
 		if other != n {
 			must(t, other.Start(deadline(t, waitTimeout)))
 		}
 	}
 	var created fsm.BuildID
 	await(t, "the newest push to be accepted", func(context.Context) (bool, error) {
-		resp := push(otherNode(l, n), newest, "d3")
+		resp := push(otherNode(tc, n), newest, "d3")
 		created = resp.Build
 		return resp.code == http.StatusAccepted, fmt.Errorf("response %+v", resp)
 	})
-	wantStatus(t, awaitEnd(t, nodeClient(t, otherNode(l, n)), created), fsm.Passed)
+	wantStatus(t, awaitEnd(t, nodeClient(t, otherNode(tc, n)), created), fsm.Passed)
 	sleep(t, 10*time.Second) // a webhook is treated as late only after this long
 	must(t, n.Signal(syscall.SIGCONT))
 	var delayed api.Delivery
@@ -313,7 +313,7 @@ func TestLateWebhook(t *testing.T) {
 	if delayed.Status != inbox.Ignored || !strings.Contains(delayed.Reason, "a later push to its branch has been built") {
 		t.Errorf("delivery = %+v, want it ignored as superseded", delayed)
 	}
-	if builds := buildsAtLeader(t, l); len(builds) != 2 {
+	if builds := buildsAtLeader(t, tc); len(builds) != 2 {
 		t.Errorf("builds = %v, want two", builds)
 	}
 }

@@ -26,13 +26,13 @@ import (
 // on a network that the killed process created. The test runs without the job firewall.
 func TestJobsCannotReachOwnNode(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0", "--job-firewall=false"}})
-	n := l.Nodes[0]
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0", "--job-firewall=false"}})
+	n := tc.Nodes[0]
 	host := bridgeAddress(t, e) // test nodes listen only on loopback, which jobs cannot reach anyway
 	must(t, n.Kill())
 	must(t, n.Move(host))
 	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 
 	control, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 	must(t, err)
@@ -69,7 +69,7 @@ jobs:
   plain:` + steps + `
   beside:
     services: [{name: db, image: ` + busyboxImage + `, command: [sleep, "600"]}]` + steps
-	c, r := anyNode(t, l), repository(t)
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, file)
 	for _, disrupt := range []func() error{func() error { return nil }, n.Kill, n.Kill} {
 		created := trigger(t, c, r, sha)
@@ -82,7 +82,7 @@ jobs:
 		must(t, disrupt())
 		if !n.Running() {
 			must(t, n.Start(deadline(t, waitTimeout)))
-			settle(t, l)
+			settle(t, tc)
 		}
 		for _, id := range []fsm.JobID{b.ID, beside.ID} {
 			for _, found := range e.containers(t, id) {
@@ -106,16 +106,16 @@ jobs:
 // not block them, and the status must show that.
 func TestJobsCannotReachOtherNodes(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--warm", "0"}})
-	firewalled, open := l.Nodes[0], l.Nodes[1]
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--warm", "0"}})
+	firewalled, open := tc.Nodes[0], tc.Nodes[1]
 	host := bridgeAddress(t, e)
 	open.Args = []string{"--job-firewall=false"}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		must(t, n.Kill())
 		must(t, n.Move(host))
 	}
 	var ports []string
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		must(t, n.Start(deadline(t, waitTimeout)))
 		for _, addr := range []string{strings.TrimPrefix(n.API, "http://"), n.ClusterAddr()} {
 			_, port, err := net.SplitHostPort(addr)
@@ -123,7 +123,7 @@ func TestJobsCannotReachOtherNodes(t *testing.T) {
 			ports = append(ports, port)
 		}
 	}
-	settle(t, l)
+	settle(t, tc)
 	other, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 	must(t, err)
 	plain := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: waitTimeout}
@@ -142,7 +142,7 @@ func TestJobsCannotReachOtherNodes(t *testing.T) {
           ` + probe + `
           echo knocked
 `
-	c, r := anyNode(t, l), repository(t)
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
   walled:
@@ -158,7 +158,7 @@ jobs:
 	}
 	must(t, firewalled.Kill())
 	must(t, firewalled.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 	await(t, "the status to show only the node without a firewall as open", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
 		isOpen := make(map[fsm.NodeID]bool)
@@ -200,8 +200,8 @@ func TestMissingNft(t *testing.T) {
 	if code != 1 || !strings.Contains(stderr, "--job-firewall: ") || !strings.Contains(stderr, `"nft": executable file not found`) {
 		t.Errorf("exit status %d: %s", code, stderr)
 	}
-	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Env: env})
-	n := l.Nodes[0]
+	tc, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Env: env})
+	n := tc.Nodes[0]
 	await(t, "the status to report the missing firewall", func(ctx context.Context) (bool, error) {
 		s, err := nodeClient(t, n).Status(ctx)
 		return err == nil && s.Members[0].Open, err
@@ -221,10 +221,10 @@ func dropTable(ctx context.Context, n *testcluster.Node) bool {
 // TestContainerFlags checks that --job-networks, --job-processes and --pull apply to containers.
 func TestContainerFlags(t *testing.T) {
 	t.Parallel()
-	l, _ := dockerCluster(t, testcluster.Options{
+	tc, _ := dockerCluster(t, testcluster.Options{
 		Nodes: 1, Args: []string{"--pull", "never", "--job-networks", "10.177.0.0/20", "--job-processes", "99"},
 	})
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	const script = "hostname -i | grep -o '^10[.]177[.]'; cat /sys/fs/cgroup/pids.max 2>/dev/null || cat /sys/fs/cgroup/pids/pids.max"
 	b := buildFile(t, c, inBusybox+`
 jobs:

@@ -28,10 +28,10 @@ func TestJoin(t *testing.T) {
 }
 
 // wantHealthyAlone checks that a one-node cluster can run builds and lists no other node.
-func wantHealthyAlone(t *testing.T, l *testcluster.Cluster) {
+func wantHealthyAlone(t *testing.T, tc *testcluster.Cluster) {
 	t.Helper()
-	settle(t, l) // it may have just restarted
-	n := l.Nodes[0]
+	settle(t, tc) // it may have just restarted
+	n := tc.Nodes[0]
 	c := nodeClient(t, n)
 	nodes, err := c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
@@ -43,9 +43,9 @@ func wantHealthyAlone(t *testing.T, l *testcluster.Cluster) {
 
 // wantJoinRejected starts a node that must exit with the given status and message. It must leave no file that a
 // later start would treat as a membership.
-func wantJoinRejected(t *testing.T, l *testcluster.Cluster, status int, message string, args ...string) {
+func wantJoinRejected(t *testing.T, tc *testcluster.Cluster, status int, message string, args ...string) {
 	t.Helper()
-	n := l.NewNode(args...)
+	n := tc.NewNode(args...)
 	must(t, n.Launch())
 	wantExit(t, n, status, message)
 	if _, err := os.Stat(filepath.Join(n.Dir, "node.json")); !errors.Is(err, os.ErrNotExist) {
@@ -53,21 +53,21 @@ func wantJoinRejected(t *testing.T, l *testcluster.Cluster, status int, message 
 	}
 }
 
-func wrongToken(t *testing.T, l *testcluster.Cluster) {
-	n := l.Nodes[0]
+func wrongToken(t *testing.T, tc *testcluster.Cluster) {
+	n := tc.Nodes[0]
 	data, err := os.ReadFile(n.JoinToken())
 	must(t, err)
 	good := strings.TrimSpace(string(data))
-	wantJoinRejected(t, l, 1, "token", "--join", n.ClusterAddr(), "--token", "NWL1-nonsense")
-	wantJoinRejected(t, l, 1, "token", "--join", n.ClusterAddr())
+	wantJoinRejected(t, tc, 1, "token", "--join", n.ClusterAddr(), "--token", "NWL1-nonsense")
+	wantJoinRejected(t, tc, 1, "token", "--join", n.ClusterAddr())
 	// The cluster's own token, with one letter of the secret changed.
 	last := good[len(good)-2]
 	other := byte('a')
 	if last == other {
 		other = 'b'
 	}
-	wantJoinRejected(t, l, 1, "token", "--join", n.ClusterAddr(), "--token", good[:len(good)-2]+string(other)+good[len(good)-1:])
-	wantHealthyAlone(t, l)
+	wantJoinRejected(t, tc, 1, "token", "--join", n.ClusterAddr(), "--token", good[:len(good)-2]+string(other)+good[len(good)-1:])
+	wantHealthyAlone(t, tc)
 }
 
 func foreignToken(t *testing.T, ours, theirs *testcluster.Cluster) {
@@ -150,40 +150,40 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Cluster) {
 // to join and run jobs.
 func TestAddressChange(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
 	t.Run("one node", func(t *testing.T) {
-		n := follower(t, l)
+		n := follower(t, tc)
 		must(t, n.Stop())
 		must(t, n.Move(testcluster.Loopback()))
 		must(t, n.Start(deadline(t, waitTimeout)))
-		wantMoved(t, l, n)
+		wantMoved(t, tc, n)
 	})
 	t.Run("all nodes", func(t *testing.T) {
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			must(t, n.Stop())
 		}
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			must(t, n.Move(testcluster.Loopback()))
 		}
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			must(t, n.Launch())
 		}
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			must(t, n.WaitReady(deadline(t, waitTimeout)))
 		}
-		wantMoved(t, l, l.Nodes...)
+		wantMoved(t, tc, tc.Nodes...)
 	})
 	t.Run("fourth node", func(t *testing.T) {
-		n, err := l.Add(deadline(t, waitTimeout), "--label", "planet=mars")
+		n, err := tc.Add(deadline(t, waitTimeout), "--label", "planet=mars")
 		must(t, err)
-		settle(t, l)
+		settle(t, tc)
 		c, r := nodeClient(t, n), repository(t)
 		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"labels: {planet: mars}\nsteps: [{command: \"true\"}]\n")).ID)
 		wantStatus(t, b, fsm.Passed)
 		if j := job(t, b, "build"); j.Node != n.ID {
 			t.Errorf("a job that only %s can run ran on %s", n.ID, j.Node)
 		}
-		withOnlyNode(t, l, n, func() {
+		withOnlyNode(t, tc, n, func() {
 			if ran := runBuilds(t, c, 2); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
 				t.Errorf("jobs ran on %v, want only %s", ran, n.ID)
 			}
@@ -193,11 +193,11 @@ func TestAddressChange(t *testing.T) {
 
 // wantMoved checks that every node lists the new addresses of the moved nodes, and that each moved node can run a
 // job.
-func wantMoved(t *testing.T, l *testcluster.Cluster, moved ...*testcluster.Node) {
+func wantMoved(t *testing.T, tc *testcluster.Cluster, moved ...*testcluster.Node) {
 	t.Helper()
-	settle(t, l)
+	settle(t, tc)
 	for _, n := range moved {
-		for _, observer := range l.Nodes {
+		for _, observer := range tc.Nodes {
 			c := nodeClient(t, observer)
 			await(t, observer.Name+" to know the address of "+n.Name, func(ctx context.Context) (bool, error) {
 				nodes, err := c.Nodes(ctx)
@@ -207,13 +207,13 @@ func wantMoved(t *testing.T, l *testcluster.Cluster, moved ...*testcluster.Node)
 				return ok, errors.Join(err, fmt.Errorf("nodes %+v, want %s at %s", nodes, n.ID, n.ClusterAddr()))
 			})
 		}
-		withOnlyNode(t, l, n, func() {
-			if ran := runBuilds(t, anyNode(t, l), 1); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
+		withOnlyNode(t, tc, n, func() {
+			if ran := runBuilds(t, anyNode(t, tc), 1); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
 				t.Errorf("jobs ran on %v, want only %s", ran, n.ID)
 			}
 		})
 	}
-	if nodes, err := anyNode(t, l).Nodes(deadline(t, waitTimeout)); err != nil || len(nodes) != len(l.Nodes) {
-		t.Errorf("the cluster has %d nodes (%v), want %d", len(nodes), err, len(l.Nodes))
+	if nodes, err := anyNode(t, tc).Nodes(deadline(t, waitTimeout)); err != nil || len(nodes) != len(tc.Nodes) {
+		t.Errorf("the cluster has %d nodes (%v), want %d", len(nodes), err, len(tc.Nodes))
 	}
 }

@@ -15,29 +15,29 @@ import (
 func TestLeaseSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
 	const lease = 45 * time.Second
-	l := cluster(t, testcluster.Options{Nodes: 4, Args: []string{"--lost-after", lease.String()}}) // three of them are voters
-	nodes, err := anyNode(t, l).Nodes(deadline(t, waitTimeout))
+	tc := cluster(t, testcluster.Options{Nodes: 4, Args: []string{"--lost-after", lease.String()}}) // three of them are voters
+	nodes, err := anyNode(t, tc).Nodes(deadline(t, waitTimeout))
 	must(t, err)
-	at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool {
+	at := slices.IndexFunc(tc.Nodes, func(n *testcluster.Node) bool {
 		return slices.ContainsFunc(nodes, func(m api.Node) bool { return m.ID == n.ID && m.Role != "voter" })
 	})
 	if at < 0 {
 		t.Fatalf("all nodes are voters: %+v", nodes)
 	}
-	victim, leaderNode := l.Nodes[at], leader(t, l)
-	h := startGatedBuild(t, l, victim)
+	victim, leaderNode := tc.Nodes[at], leader(t, tc)
+	g := startGatedBuild(t, tc, victim)
 
 	must(t, victim.Crash())
 	died := time.Now()
 	time.Sleep(lease / 2)
 	must(t, leaderNode.Crash())
 	leaderless := time.Now()
-	next := leader(t, l)
-	h.awaitAttempt(t, 2)
-	h.release(t)
-	h.wantSecondAttempt(t, victim)
+	next := leader(t, tc)
+	g.awaitAttempt(t, 2)
+	g.release(t)
+	g.wantSecondAttempt(t, victim)
 
-	timeline, err := anyNode(t, l).Timeline(deadline(t, waitTimeout), h.build)
+	timeline, err := anyNode(t, tc).Timeline(deadline(t, waitTimeout), g.build)
 	must(t, err)
 	event := func(description string, attempt int) api.TimelineEvent {
 		t.Helper()

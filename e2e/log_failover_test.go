@@ -22,7 +22,7 @@ import (
 // then with the second attempt, with no line missing or repeated.
 func TestLogStreamSurvivesFailures(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 5, Args: fastFlags})
+	tc := cluster(t, testcluster.Options{Nodes: 5, Args: fastFlags})
 	r, dir := repository(t), t.TempDir()
 	gate, countFile := filepath.Join(dir, "sign"), filepath.Join(dir, "count")
 	sha := commit(t, r, strings.NewReplacer("SIGN", gate, "COUNT", countFile).Replace(smallJob+`
@@ -31,12 +31,12 @@ steps:
       i=0
       while [ ! -e SIGN ]; do i=$((i+1)); echo "line $i of attempt $NARWHAL_ATTEMPT"; echo $i > COUNT.$NARWHAL_ATTEMPT; sleep 0.02; done
 `))
-	leaderNode := leader(t, l)
-	c := anyNode(t, l)
+	leaderNode := leader(t, tc)
+	c := anyNode(t, tc)
 	known, err := c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	var runner *testcluster.Node // a non-voter, so that two crashes leave a quorum
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if slices.ContainsFunc(known, func(v api.Node) bool { return v.ID == n.ID && v.Role != "voter" }) {
 			runner = n
 		}
@@ -56,7 +56,7 @@ steps:
 			return count(attempt) >= lines, fmt.Errorf("it printed %d lines", count(attempt))
 		})
 	}
-	withOnlyNode(t, l, runner, func() {
+	withOnlyNode(t, tc, runner, func() {
 		build = trigger(t, c, r, sha).ID
 		awaitLines(1, 10)
 	})
@@ -82,7 +82,7 @@ steps:
 	must(t, leaderNode.Crash())
 	awaitLines(1, count(1)+50)
 	printed := count(1)
-	awaitLogReplica(t, l, id, fmt.Sprintf("line %d of attempt 1\n", printed))
+	awaitLogReplica(t, tc, id, fmt.Sprintf("line %d of attempt 1\n", printed))
 	must(t, runner.Crash())
 	awaitLines(2, 10)
 	must(t, os.WriteFile(gate, nil, 0o600))
@@ -107,7 +107,7 @@ steps:
 	}
 
 	// A later reader gets at least the same lines.
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if !n.Running() {
 			continue
 		}
@@ -120,10 +120,10 @@ steps:
 }
 
 // awaitLogReplica waits until a running node has a replica of the log of the job's first attempt that contains text.
-func awaitLogReplica(t *testing.T, l *testcluster.Cluster, id fsm.JobID, text string) {
+func awaitLogReplica(t *testing.T, tc *testcluster.Cluster, id fsm.JobID, text string) {
 	t.Helper()
 	await(t, fmt.Sprintf("a log replica that contains %q", text), func(context.Context) (bool, error) {
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			copies, err := filepath.Glob(filepath.Join(n.Dir, "copies", id.String()+"-1-*"))
 			must(t, err)
 			for _, path := range copies {

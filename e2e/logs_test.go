@@ -19,8 +19,8 @@ import (
 
 // followLogs follows a running job's log through a node that does not run the job. It then reads the finished log
 // from every node.
-func followLogs(t *testing.T, l *testcluster.Cluster) {
-	c, r := anyNode(t, l), repository(t)
+func followLogs(t *testing.T, tc *testcluster.Cluster) {
+	c, r := anyNode(t, tc), repository(t)
 	gate := filepath.Join(t.TempDir(), "sign")
 	created := trigger(t, c, r, commit(t, r, strings.ReplaceAll(smallJob+`
 steps:
@@ -35,7 +35,7 @@ steps:
     command: echo the last step
 `, "SIGN", gate)))
 	j := awaitRunning(t, c, created.ID, "build")
-	other := l.Nodes[slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID != j.Node })]
+	other := tc.Nodes[slices.IndexFunc(tc.Nodes, func(n *testcluster.Node) bool { return n.ID != j.Node })]
 	var text []string
 	var partial string
 	var end *api.LogStatus
@@ -70,7 +70,7 @@ steps:
 		t.Errorf("%q is missing or out of order in the stream:\n%s", want[at], strings.Join(text, "\n"))
 	}
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if got := strings.Split(strings.TrimSuffix(rawLog(t, caughtUpClient(t, n, created.ID), j.ID), "\n"),
 			"\n"); !slices.Equal(got, text) {
 			t.Errorf("%s returned\n%s, but the stream had\n%s", n.Name, strings.Join(got, "\n"), strings.Join(text, "\n"))
@@ -86,8 +86,8 @@ steps:
 
 // whyWaiting asks every node why jobs are waiting: two that no node can ever run, and one that is blocked by a
 // dependency.
-func whyWaiting(t *testing.T, l *testcluster.Cluster) {
-	c, r := anyNode(t, l), repository(t)
+func whyWaiting(t *testing.T, tc *testcluster.Cluster) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+`
 jobs:
   labels: {labels: {planet: mars}, steps: [{command: "true"}]}
@@ -102,18 +102,18 @@ jobs:
 		{"labels", "planet=mars", fsm.ReasonLabels},
 		{"size", "1000 CPU", fsm.ReasonCPU},
 	} {
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			await(t, fmt.Sprintf("%s to explain why job %s is waiting", n.Name, tt.job), func(ctx context.Context) (bool, error) {
 				explanation, err := nodeClient(t, n).Why(ctx, job(t, b, tt.job).ID)
 				if err != nil {
 					return false, err
 				}
 				mismatch := fmt.Errorf("want one reason for each node, and one that no node can ever run the job: %+v", explanation)
-				if explanation.Status != fsm.Queued || len(explanation.Reasons) != len(l.Nodes)+1 || !explanation.Reasons[len(l.Nodes)].Never {
+				if explanation.Status != fsm.Queued || len(explanation.Reasons) != len(tc.Nodes)+1 || !explanation.Reasons[len(tc.Nodes)].Never {
 					return false, mismatch
 				}
 				// a briefly silent node has a different reason
-				return !slices.ContainsFunc(explanation.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool {
+				return !slices.ContainsFunc(explanation.Reasons[:len(tc.Nodes)], func(r fsm.Reason) bool {
 					return r.Code != tt.code || !r.Never || !strings.Contains(r.Message, tt.message)
 				}), mismatch
 			})

@@ -24,8 +24,8 @@ import (
 func TestManyClients(t *testing.T) {
 	t.Parallel()
 	const browsers, clients, lines = 200, 1000, 4000
-	l := cluster(t, testcluster.Options{Args: []string{"--rate-limit", "1000000"}})
-	c, r := anyNode(t, l), repository(t)
+	tc := cluster(t, testcluster.Options{Args: []string{"--rate-limit", "1000000"}})
+	c, r := anyNode(t, tc), repository(t)
 	gate := filepath.Join(t.TempDir(), "sign")
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: "+strconv.Quote(testcluster.NumberedLinesScript(gate,
 		lines, 1000))+"}]\n"))
@@ -35,7 +35,7 @@ func TestManyClients(t *testing.T) {
 	ready := make(chan struct{}, browsers)
 	for i := range browsers {
 		f := &testcluster.LogFollower{
-			Node: l.Nodes[i%len(l.Nodes)], Job: id, OnReady: func() { ready <- struct{}{} }, OnLine: func(float64) {},
+			Node: tc.Nodes[i%len(tc.Nodes)], Job: id, OnReady: func() { ready <- struct{}{} }, OnLine: func(float64) {},
 		}
 		if i%10 == 0 {
 			f.DisconnectAfter = lines / 2
@@ -55,7 +55,7 @@ func TestManyClients(t *testing.T) {
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-			return pollBuild(ctx, l.Nodes[i%len(l.Nodes)], created.ID)
+			return pollBuild(ctx, tc.Nodes[i%len(tc.Nodes)], created.ID)
 		})
 	}
 	all.Go(func() error {

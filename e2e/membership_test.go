@@ -19,10 +19,10 @@ import (
 // TestDrainAndLeave drains and resumes a node, and then makes nodes leave until one remains.
 func TestDrainAndLeave(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
-	t.Run("drain", func(t *testing.T) { drain(t, l) })
-	t.Run("deadline", func(t *testing.T) { drainWithDeadline(t, l) })
-	t.Run("leave", func(t *testing.T) { leave(t, l) })
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	t.Run("drain", func(t *testing.T) { drain(t, tc) })
+	t.Run("deadline", func(t *testing.T) { drainWithDeadline(t, tc) })
+	t.Run("leave", func(t *testing.T) { leave(t, tc) })
 }
 
 // runBuilds runs n builds that must pass, and returns the nodes that ran their jobs.
@@ -43,9 +43,9 @@ func runBuilds(t *testing.T, c *client.Client, n int) []fsm.NodeID {
 	return slices.Compact(slices.Sorted(slices.Values(nodes)))
 }
 
-func drain(t *testing.T, l *testcluster.Cluster) {
-	n, c := follower(t, l), anyNode(t, l)
-	h := startGatedBuild(t, l, n)
+func drain(t *testing.T, tc *testcluster.Cluster) {
+	n, c := follower(t, tc), anyNode(t, tc)
+	g := startGatedBuild(t, tc, n)
 	node, err := c.Drain(deadline(t, waitTimeout), n.Name)
 	must(t, err)
 	if !node.Drained || node.Jobs != 1 {
@@ -54,8 +54,8 @@ func drain(t *testing.T, l *testcluster.Cluster) {
 	if ran := runBuilds(t, c, 9); slices.Contains(ran, n.ID) {
 		t.Errorf("drained node %s got new jobs", n.ID)
 	}
-	h.release(t)
-	b := awaitEnd(t, c, h.build)
+	g.release(t)
+	b := awaitEnd(t, c, g.build)
 	wantStatus(t, b, fsm.Passed)
 	if a := job(t, b, "build").Attempts; len(a) != 1 || a[0].Node != n.ID {
 		t.Errorf("the running job did not finish on the drained node: %s", summarize(b))
@@ -65,7 +65,7 @@ func drain(t *testing.T, l *testcluster.Cluster) {
 	if node.Drained {
 		t.Errorf("resumed node = %+v", node)
 	}
-	withOnlyNode(t, l, n, func() {
+	withOnlyNode(t, tc, n, func() {
 		if ran := runBuilds(t, c, 1); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
 			t.Errorf("jobs ran on %v, want the resumed node %s", ran, n.ID)
 		}
@@ -74,13 +74,13 @@ func drain(t *testing.T, l *testcluster.Cluster) {
 
 // drainWithDeadline drains a node with a deadline, and kills the leader before it expires. The next leader must stop
 // the node's job and run it on another node, where it passes.
-func drainWithDeadline(t *testing.T, l *testcluster.Cluster) {
-	n, leaderNode := follower(t, l), leader(t, l)
+func drainWithDeadline(t *testing.T, tc *testcluster.Cluster) {
+	n, leaderNode := follower(t, tc), leader(t, tc)
 	r, c := repository(t), nodeClient(t, n)
 	ran := newLedger(t)
 	sha := commit(t, r, smallJob+ran.file("steps: [{command: 'echo ran >> LEDGER; [ $(wc -l < LEDGER) -gt 1 ] || sleep 600'}]\n"))
 	var b api.Build
-	withOnlyNode(t, l, n, func() {
+	withOnlyNode(t, tc, n, func() {
 		b = trigger(t, c, r, sha)
 		await(t, "the job to run", func(context.Context) (bool, error) { return ran.count(t, "ran") == 1, nil })
 	})
@@ -92,9 +92,9 @@ func drainWithDeadline(t *testing.T, l *testcluster.Cluster) {
 	must(t, leaderNode.Kill())
 	b = awaitEnd(t, c, b.ID)
 	wantStatus(t, b, fsm.Passed)
-	a := job(t, b, "build").Attempts
-	if len(a) != 2 || a[0].Node != n.ID || a[0].Status != fsm.Canceled ||
-		!strings.Contains(a[0].Reason, "was to be empty by") || a[1].Node == n.ID {
+	attempts := job(t, b, "build").Attempts
+	if len(attempts) != 2 || attempts[0].Node != n.ID || attempts[0].Status != fsm.Canceled ||
+		!strings.Contains(attempts[0].Reason, "was to be empty by") || attempts[1].Node == n.ID {
 		t.Errorf("want one attempt canceled by the drain and one on another node: %s", summarize(b))
 	}
 	if got := ran.count(t, "ran"); got != 2 {
@@ -103,13 +103,13 @@ func drainWithDeadline(t *testing.T, l *testcluster.Cluster) {
 	_, err = c.Resume(deadline(t, waitTimeout), n.Name)
 	must(t, err)
 	must(t, leaderNode.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 }
 
 // leave removes a follower and then the leader from the cluster.
-func leave(t *testing.T, l *testcluster.Cluster) {
+func leave(t *testing.T, tc *testcluster.Cluster) {
 	for _, pick := range []func(*testing.T, *testcluster.Cluster) *testcluster.Node{follower, leader} {
-		n := pick(t, l)
+		n := pick(t, tc)
 		start := time.Now()
 		left, err := nodeClient(t, n).Leave(deadline(t, waitTimeout))
 		must(t, err)
@@ -120,8 +120,8 @@ func leave(t *testing.T, l *testcluster.Cluster) {
 		if err := n.WaitExit(deadline(t, waitTimeout)); err != nil {
 			t.Errorf("the node that left exited with %v", err)
 		}
-		settle(t, l)
-		c := anyNode(t, l)
+		settle(t, tc)
+		c := anyNode(t, tc)
 		await(t, "the node to be removed", func(ctx context.Context) (bool, error) {
 			nodes, err := c.Nodes(ctx)
 			known := slices.ContainsFunc(nodes, func(m api.Node) bool { return m.ID == n.ID && (m.Alive || m.Role != "none") })
@@ -133,7 +133,7 @@ func leave(t *testing.T, l *testcluster.Cluster) {
 		must(t, n.Launch())
 		wantExit(t, n, 78, "left its cluster")
 	}
-	last := l.Nodes[slices.IndexFunc(l.Nodes, (*testcluster.Node).Running)]
+	last := tc.Nodes[slices.IndexFunc(tc.Nodes, (*testcluster.Node).Running)]
 	var p *api.Problem
 	if _, err := nodeClient(t, last).Leave(deadline(t, waitTimeout)); !errors.As(err, &p) || p.Status != 409 {
 		t.Errorf("leave on the last node: error = %v, want 409", err)
@@ -160,19 +160,19 @@ func wantExit(t *testing.T, n *testcluster.Node, status int, message string) {
 // TestWitness checks that two nodes and a witness keep working when one of the two nodes crashes.
 func TestWitness(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 2, Args: fastFlags})
-	witness, err := l.Add(deadline(t, waitTimeout), "--voter-only")
+	tc := cluster(t, testcluster.Options{Nodes: 2, Args: fastFlags})
+	witness, err := tc.Add(deadline(t, waitTimeout), "--voter-only")
 	must(t, err)
-	settle(t, l) // with three voters
+	settle(t, tc) // with three voters
 	for round := range 2 {
-		c := anyNode(t, l)
+		c := anyNode(t, tc)
 		if ran := runBuilds(t, c, 6); slices.Contains(ran, witness.ID) {
 			t.Errorf("round %d: the witness ran jobs", round)
 		}
 		if round == 0 {
-			victim := l.Nodes[0]
+			victim := tc.Nodes[0]
 			must(t, victim.Crash())
-			leader(t, l)
+			leader(t, tc)
 		}
 	}
 	// The witness serves the API like any other node, including logs from other nodes.
@@ -182,6 +182,6 @@ func TestWitness(t *testing.T) {
 	if text := logText(t, c, fsm.JobID{Build: page.Builds[0].ID, Seq: 1}); !strings.Contains(text, "attempt") {
 		t.Errorf("the witness returned the log %q", text)
 	}
-	must(t, l.Nodes[0].Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	must(t, tc.Nodes[0].Start(deadline(t, waitTimeout)))
+	settle(t, tc)
 }

@@ -52,13 +52,13 @@ func TestMonitoring(t *testing.T) {
 	alerts, rules := fastRules(t)
 	deadBroker := testcluster.Loopback() + ":5672" // nothing listens there
 	spans := newSpanCollector(t)
-	l := cluster(t, testcluster.Options{Args: []string{
+	tc := cluster(t, testcluster.Options{Args: []string{
 		"--suspect-after", "2s", "--lost-after", "8s", "--amqp", "amqp://u:p@" + deadBroker + "/", "--otlp", spans.url,
 	}})
-	full, err := l.Add(deadline(t, waitTimeout), "--disk-high", "900Ti", "--disk-low", "1000Ti", "--no-voter")
+	full, err := tc.Add(deadline(t, waitTimeout), "--disk-high", "900Ti", "--disk-low", "1000Ti", "--no-voter")
 	must(t, err)
-	settle(t, l)
-	p := startPrometheus(t, l, rules)
+	settle(t, tc)
+	p := startPrometheus(t, tc, rules)
 	var fired []string
 	wantAlert := func(alert string, nodes ...*testcluster.Node) {
 		t.Helper()
@@ -66,14 +66,14 @@ func TestMonitoring(t *testing.T) {
 		p.awaitAlert(t, alert, nodes...)
 	}
 
-	c, r := anyNode(t, l), repository(t)
+	c, r := anyNode(t, tc), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "steps: [{command: 'echo parent=$TRACEPARENT'}]\n")).ID)
 	t.Run("trace", func(t *testing.T) {
 		_, parent, _ := strings.Cut(logText(t, c, fsm.JobID{Build: b.ID, Seq: 1}), "parent=")
 		parent, _, _ = strings.Cut(parent, "\n")
 		spans.await(t, parent)
 	})
-	t.Run("loops", func(t *testing.T) { checkLoops(t, leader(t, l)) })
+	t.Run("loops", func(t *testing.T) { checkLoops(t, leader(t, tc)) })
 
 	trigger(t, c, r, commit(t, r, "labels: {zone: nowhere}\nsteps: [{command: 'true'}]\n"))
 	wantAlert("NarwhalQueueStuck")
@@ -82,17 +82,17 @@ func TestMonitoring(t *testing.T) {
 	t.Run("dashboard", func(t *testing.T) { checkDashboard(t, p) })
 
 	long := trigger(t, c, r, commit(t, r, "steps: [{command: sleep 600}]\n"))
-	victim := nodeByID(t, l, awaitRunning(t, c, long.ID, "build").Node)
+	victim := nodeByID(t, tc, awaitRunning(t, c, long.ID, "build").Node)
 	must(t, victim.Crash())
 	wantAlert("NarwhalNodeDown", victim)
 	wantAlert("NarwhalVoterMissing")
 	wantAlert("NarwhalJobsLostTheirNodes")
-	if victim == leader(t, l) {
+	if victim == leader(t, tc) {
 		t.Fatal("the crashed node is the leader")
 	}
-	must(t, leader(t, l).Crash()) // one voter of three is left
+	must(t, leader(t, tc).Crash()) // one voter of three is left
 	wantAlert("NarwhalNoLeader")
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if !n.Running() && n != victim {
 			must(t, n.Start(deadline(t, waitTimeout)))
 		}

@@ -16,8 +16,8 @@ import (
 
 // artifactsAndReports checks that a job's artifacts reach the next job, and that every node serves them through the
 // API.
-func artifactsAndReports(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func artifactsAndReports(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, inBusybox+`
 jobs:
   test:
@@ -36,7 +36,7 @@ jobs:
 	wantStatus(t, b, fsm.Passed)
 	wantLogLines(t, c, job(t, b, "use").ID, "program", "deep")
 	test := job(t, b, "test").ID
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		reader := caughtUpClient(t, n, b.ID)
 		list, err := reader.Artifacts(deadline(t, waitTimeout), test, 0)
 		must(t, err)
@@ -66,8 +66,8 @@ jobs:
 }
 
 // cacheAcrossNodes saves a cache on one node and restores it on another.
-func cacheAcrossNodes(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func cacheAcrossNodes(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	pipelineOn := func(n *testcluster.Node) string {
 		return inBusybox + "labels: {node: " + n.Name + `}
 cache:
@@ -82,16 +82,16 @@ steps: [{command: 'cat /cache/deps/file || echo nothing; mkdir -p /cache/deps; e
 		wantStatus(t, b, fsm.Passed)
 		return job(t, b, "build").ID
 	}
-	wantLogLines(t, c, run(l.Nodes[0], "one"), "nothing")
-	wantLogLines(t, c, run(l.Nodes[1], "one"), "of one") // exact key, saved on another node
-	wantLogLines(t, c, run(l.Nodes[2], "two"), "of one") // new key, matched by the restore key
-	wantLogLines(t, c, run(l.Nodes[0], "two"), "of two") // the previous job saved the new key
+	wantLogLines(t, c, run(tc.Nodes[0], "one"), "nothing")
+	wantLogLines(t, c, run(tc.Nodes[1], "one"), "of one") // exact key, saved on another node
+	wantLogLines(t, c, run(tc.Nodes[2], "two"), "of one") // new key, matched by the restore key
+	wantLogLines(t, c, run(tc.Nodes[0], "two"), "of two") // the previous job saved the new key
 }
 
 // cacheScopes checks that a pull request can read its base branch's cache and a branch can read main's, but neither
 // can overwrite another scope's cache.
-func cacheScopes(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func cacheScopes(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	const file = inBusybox + `
 cache: [{key: "k-${checksum:lock}", paths: [/cache/k], restore_keys: [k-]}]
 steps: [{command: 'cat /cache/k/file || echo nothing; mkdir -p /cache/k; echo "by $NARWHAL_EVENT" > /cache/k/file'}]
@@ -102,27 +102,27 @@ steps: [{command: 'cat /cache/k/file || echo nothing; mkdir -p /cache/k; echo "b
 	wantLogLines(t, c, job(t, b, "build").ID, "nothing")
 	sha, err = r.Commit("two", map[string]string{"lock": "2"})
 	must(t, err)
-	b = buildPullRequest(t, l, r, sha, 3, false)
+	b = buildPullRequest(t, tc, r, sha, 3, false)
 	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // the base branch's cache
 	sha, err = r.Commit("three", map[string]string{"lock": "3"})
 	must(t, err)
-	b = buildPullRequest(t, l, r, sha, 3, false)
+	b = buildPullRequest(t, tc, r, sha, 3, false)
 	wantLogLines(t, c, job(t, b, "build").ID, "by pull_request") // its own earlier cache
-	b = buildPullRequest(t, l, r, sha, 4, false)
+	b = buildPullRequest(t, tc, r, sha, 4, false)
 	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // not another pull request's cache
 	b = awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // the base ignores it too, despite the same key
 	sha, err = r.Commit("four", map[string]string{"lock": "4"})
 	must(t, err)
-	b = awaitEnd(t, c, postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/dev","event":"push"}`, r.Name, r.URL(), sha)))
+	b = awaitEnd(t, c, postCommit(t, tc, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/dev","event":"push"}`, r.Name, r.URL(), sha)))
 	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // another branch reads main's cache
 	b = awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // main does not read that branch's cache
 }
 
 // cronSchedule sets a schedule for every minute and waits for its first build.
-func cronSchedule(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func cronSchedule(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+`
 schedule: [{cron: "* * * * *", branch: main, inputs: {who: clock}}]
 inputs: {who: {default: nobody}}

@@ -18,7 +18,7 @@ import (
 // TestPipelineFields checks each field of narwhal.yml on a cluster, from the file to the container and back.
 func TestPipelineFields(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--stop-grace", "1s", "--cpu", "4"}})
+	tc, e := dockerCluster(t, testcluster.Options{Args: []string{"--stop-grace", "1s", "--cpu", "4"}})
 	for name, test := range map[string]func(*testing.T, *testcluster.Cluster, engine){
 		"matrix and inputs":     matrixAndInputs,
 		"services":              services,
@@ -43,7 +43,7 @@ func TestPipelineFields(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, l, e)
+			test(t, tc, e)
 		})
 	}
 }
@@ -69,8 +69,8 @@ func wantLogLines(t *testing.T, c *client.Client, id fsm.JobID, want ...string) 
 	}
 }
 
-func matrixAndInputs(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func matrixAndInputs(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, inBusybox+`
 inputs:
   level: {type: choice, options: [info, debug], default: info}
@@ -115,8 +115,8 @@ jobs:
 	}
 }
 
-func services(t *testing.T, l *testcluster.Cluster, e engine) {
-	c := anyNode(t, l)
+func services(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c := anyNode(t, tc)
 	b := buildFile(t, c, inBusybox+`
 services:
   - name: web
@@ -145,8 +145,8 @@ steps:
 	}
 }
 
-func parallelSteps(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c := anyNode(t, l)
+func parallelSteps(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c := anyNode(t, tc)
 	b := buildFile(t, c, inBusybox+`
 steps:
   - {name: first, command: mkfifo a b}
@@ -160,8 +160,8 @@ steps:
 	wantLogLines(t, c, j.ID, "right", "last")
 }
 
-func stepImage(t *testing.T, l *testcluster.Cluster, e engine) {
-	c := anyNode(t, l)
+func stepImage(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c := anyNode(t, tc)
 	b := buildFile(t, c, "image: "+busyboxImage+`
 resources: {cpu: 500m, memory: 128Mi}
 steps:
@@ -177,8 +177,8 @@ steps:
 	}
 }
 
-func conditions(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c := anyNode(t, l)
+func conditions(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c := anyNode(t, tc)
 	b := buildFile(t, c, inBusybox+`
 jobs:
   main: {when: {branch: main}, steps: [{command: echo main}]}
@@ -215,8 +215,8 @@ jobs:
 	}
 }
 
-func changedPaths(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func changedPaths(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	const file = inBusybox + `
 jobs:
   web: {when: {path: "web/**"}, steps: [{command: echo web}]}
@@ -239,8 +239,8 @@ jobs:
 	}
 }
 
-func retries(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c := anyNode(t, l)
+func retries(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c := anyNode(t, tc)
 	b := buildFile(t, c, inBusybox+`
 jobs:
   again:
@@ -265,8 +265,8 @@ jobs:
 	}
 }
 
-func stepTimeout(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c := anyNode(t, l)
+func stepTimeout(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c := anyNode(t, tc)
 	b := buildFile(t, c, inBusybox+`
 steps:
   - {name: slow, timeout: 1s, command: sleep 600}
@@ -280,8 +280,8 @@ steps:
 	wantLogLines(t, c, j.ID, "told")
 }
 
-func diskLimit(t *testing.T, l *testcluster.Cluster, _ engine) {
-	b := buildFile(t, anyNode(t, l), inBusybox+`
+func diskLimit(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	b := buildFile(t, anyNode(t, tc), inBusybox+`
 jobs:
   fill:
     resources: {cpu: 100m, memory: 64Mi, disk: 16Mi}
@@ -293,8 +293,8 @@ jobs:
 	}
 }
 
-func allowFailure(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c := anyNode(t, l)
+func allowFailure(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c := anyNode(t, tc)
 	b := buildFile(t, c, inBusybox+`
 jobs:
   may: {allow_failure: true, steps: [{command: exit 4}]}
@@ -323,8 +323,8 @@ jobs:
 	wantLogLines(t, c, scan.ID, "went on")
 }
 
-func manualJobs(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func manualJobs(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
   test: {steps: [{command: echo test}]}
@@ -354,8 +354,8 @@ jobs:
 
 // concurrency starts five builds in a group with a limit of two, and uses the start and end times of their steps to
 // check the limit.
-func concurrency(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func concurrency(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, inBusybox+"concurrency: {group: \"${NARWHAL_REPO}\", limit: 2}\nsteps: [{command: sleep 1}]\n")
 	var all []api.Build
 	for range 5 {
@@ -382,8 +382,8 @@ func concurrency(t *testing.T, l *testcluster.Cluster, _ engine) {
 	}
 }
 
-func cancelInProgress(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func cancelInProgress(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, inBusybox+"concurrency: {group: \"${NARWHAL_REPO}/${NARWHAL_BRANCH}\", cancel_in_progress: true}\nsteps: [{command: 'test -e fast || sleep 600'}]\n")
 	old := trigger(t, c, r, sha)
 	awaitRunning(t, c, old.ID, "build")
@@ -398,8 +398,8 @@ func cancelInProgress(t *testing.T, l *testcluster.Cluster, _ engine) {
 	}
 }
 
-func secrets(t *testing.T, l *testcluster.Cluster, e engine) {
-	c, r := anyNode(t, l), repository(t)
+func secrets(t *testing.T, tc *testcluster.Cluster, e engine) {
+	c, r := anyNode(t, tc), repository(t)
 	const token = "swordfish-is-the-word\nand a second line"
 	must(t, c.SetSecret(deadline(t, waitTimeout), r.Name, "TOKEN", token))
 	created := trigger(t, c, r, commit(t, r, inBusybox+`
@@ -422,7 +422,7 @@ steps:
 	if strings.Contains(fmt.Sprintf("%+v %+v", info.Config, info.HostConfig), "swordfish") {
 		t.Error("the container's configuration contains the secret")
 	}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		wantNotOnDisk(t, n.Dir, "swordfish")
 	}
 	missing := buildFile(t, c, inBusybox+"secrets: [NOBODY_HAS_SET]\nsteps: [{command: echo never}]\n")
@@ -447,17 +447,17 @@ func wantNotOnDisk(t *testing.T, dir, text string) {
 }
 
 // buildPullRequest builds a commit as a pull request, and returns the finished build.
-func buildPullRequest(t *testing.T, l *testcluster.Cluster, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
+func buildPullRequest(t *testing.T, tc *testcluster.Cluster, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
 	t.Helper()
-	return awaitEnd(t, anyNode(t, l), postCommit(t, l, r,
+	return awaitEnd(t, anyNode(t, tc), postCommit(t, tc, r,
 		fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/pull/%d/head","event":"pull_request","pull_request":%d,"base":"main","fork":%v}`,
 			r.Name, r.URL(), sha, number, number, fork)))
 }
 
 // postCommit posts body to /commit, as a generic forge does, and returns the ID of the repository's newest build.
-func postCommit(t *testing.T, l *testcluster.Cluster, r *testcluster.Repository, body string) fsm.BuildID {
+func postCommit(t *testing.T, tc *testcluster.Cluster, r *testcluster.Repository, body string) fsm.BuildID {
 	t.Helper()
-	n := leader(t, l)
+	n := leader(t, tc)
 	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), http.MethodPost, n.API+"/commit", strings.NewReader(body))
 	must(t, err)
 	req.Header.Set("Authorization", "Bearer "+n.Token)
@@ -479,8 +479,8 @@ func postCommit(t *testing.T, l *testcluster.Cluster, r *testcluster.Repository,
 	return page.Builds[0].ID
 }
 
-func forkSecrets(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c, r := anyNode(t, l), repository(t)
+func forkSecrets(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c, r := anyNode(t, tc), repository(t)
 	must(t, c.SetSecret(deadline(t, waitTimeout), r.Name, "TOKEN", "swordfish"))
 	sha := commit(t, r, inBusybox+"steps: [{secrets: [TOKEN], command: 'echo \"length ${#TOKEN}\"'}]\n")
 	for number, fork := range []bool{true, false} {
@@ -488,14 +488,14 @@ func forkSecrets(t *testing.T, l *testcluster.Cluster, _ engine) {
 		if fork {
 			want = "length 0"
 		}
-		b := buildPullRequest(t, l, r, sha, number+1, fork)
+		b := buildPullRequest(t, tc, r, sha, number+1, fork)
 		wantStatus(t, b, fsm.Passed)
 		wantLogLines(t, c, job(t, b, "build").ID, want)
 	}
 }
 
-func missingInput(t *testing.T, l *testcluster.Cluster, _ engine) {
-	c := anyNode(t, l)
+func missingInput(t *testing.T, tc *testcluster.Cluster, _ engine) {
+	c := anyNode(t, tc)
 	b := buildFile(t, c, inBusybox+"inputs: {who: {required: true}}\nsteps: [{command: echo never}]\n")
 	if b.Status != fsm.Errored || b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "who") {
 		t.Errorf("want a config error for the missing input: %s", summarize(b))

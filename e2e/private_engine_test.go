@@ -39,8 +39,8 @@ func startPrivateEngine(t *testing.T, options ...string) (*testcluster.Engine, *
 // logs must be complete.
 func TestEngineRestarts(t *testing.T) {
 	t.Parallel()
-	daemon, _, l := startPrivateEngine(t, "--live-restore")
-	c, r := anyNode(t, l), repository(t)
+	daemon, _, tc := startPrivateEngine(t, "--live-restore")
+	c, r := anyNode(t, tc), repository(t)
 	var file strings.Builder
 	file.WriteString(inBusybox + "jobs:\n")
 	for i := range 3 {
@@ -51,7 +51,7 @@ func TestEngineRestarts(t *testing.T) {
 	for i := range 3 {
 		j := awaitRunning(t, c, created.ID, fmt.Sprintf("j%d", i))
 		awaitLog(t, c, j.ID, "line 3\n")
-		workspaces = append(workspaces, workspace(l.Nodes[0], j))
+		workspaces = append(workspaces, workspace(tc.Nodes[0], j))
 	}
 	daemon.Kill()
 	must(t, os.WriteFile(filepath.Join(workspaces[0], "go"), nil, 0o644)) // one job ends while the engine is down
@@ -78,8 +78,8 @@ func TestEngineRestarts(t *testing.T) {
 // artifacts must work as usual.
 func TestUserNamespaces(t *testing.T) {
 	t.Parallel()
-	_, _, l := startPrivateEngine(t, testcluster.RemapUsers)
-	c, r := anyNode(t, l), repository(t)
+	_, _, tc := startPrivateEngine(t, testcluster.RemapUsers)
+	c, r := anyNode(t, tc), repository(t)
 	sha, err := r.Commit("files", map[string]string{"given/file": "checked out\n", "narwhal.yml": inBusybox + `
 jobs:
   make:
@@ -113,8 +113,8 @@ jobs:
 // container may remain.
 func TestFrozenJobs(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 1})
-	c, r := anyNode(t, l), repository(t)
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1})
+	c, r := anyNode(t, tc), repository(t)
 	const hangs = "{timeout: 30s, steps: [{command: 'echo up; sleep 600'}]}\n"
 	created := trigger(t, c, r, commit(t, r, inBusybox+"jobs:\n  paused: "+hangs+"  stopped: "+hangs))
 	for name, freeze := range map[string]func(id string, pid int) error{

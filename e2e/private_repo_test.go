@@ -37,10 +37,10 @@ func TestPrivateRepository(t *testing.T) {
 		must(t, os.WriteFile(credentials, []byte("# of the forge\nhttp://narwhal:"+token+"@"+f.host+"\n"), 0o600))
 	}
 	write(*token.Load())
-	l := cluster(t, testcluster.Options{Nodes: 1, Protocol: "file,http", Args: []string{
+	tc := cluster(t, testcluster.Options{Nodes: 1, Protocol: "file,http", Args: []string{
 		"--webhook-secret-file", secretFile, "--github-host", f.host, "--git-credentials-file", credentials,
 	}})
-	n, r := l.Nodes[0], f.repository(t, "acme/api")
+	n, r := tc.Nodes[0], f.repository(t, "acme/api")
 	file := smallJob + "steps: [{command: env}]\n"
 	build := func(text string) fsm.BuildID {
 		t.Helper()
@@ -49,28 +49,28 @@ func TestPrivateRepository(t *testing.T) {
 		must(t, err)
 		return resp.Build
 	}
-	b := awaitEnd(t, anyNode(t, l), build(""))
+	b := awaitEnd(t, anyNode(t, tc), build(""))
 	wantStatus(t, b, fsm.Passed)
-	if text := logText(t, anyNode(t, l), b.Jobs[1].ID); strings.Contains(text, "hunter2") || !strings.Contains(text, "NARWHAL_COMMIT") {
+	if text := logText(t, anyNode(t, tc), b.Jobs[1].ID); strings.Contains(text, "hunter2") || !strings.Contains(text, "NARWHAL_COMMIT") {
 		t.Errorf("want the step's environment without the token, got:\n%s", text)
 	}
 
 	rotate("second-hunter2")
-	refused := awaitEnd(t, anyNode(t, l), build("# refused\n"))
+	refused := awaitEnd(t, anyNode(t, tc), build("# refused\n"))
 	wantStatus(t, refused, fsm.Errored)
 	if strings.Contains(summarize(refused), "hunter2") || !strings.Contains(summarize(refused), "access denied") {
 		t.Errorf("build with the old token: %s", summarize(refused))
 	}
 	write(*token.Load())
-	wantStatus(t, awaitEnd(t, anyNode(t, l), build("# with the new one\n")), fsm.Passed)
+	wantStatus(t, awaitEnd(t, anyNode(t, tc), build("# with the new one\n")), fsm.Passed)
 
 	must(t, n.Kill())
 	missed := commit(t, r, file+"# missed\n")
-	before := strings.Count(n.Log(), remotesAsked)
+	before := strings.Count(n.Log(), remotesChecked)
 	must(t, n.Start(deadline(t, waitTimeout)))
-	logged(t, l, remotesAsked, before+1)
-	ids := buildsAtLeader(t, l)
-	last := awaitEnd(t, anyNode(t, l), ids[len(ids)-1])
+	awaitLogged(t, tc, remotesChecked, before+1)
+	ids := buildsAtLeader(t, tc)
+	last := awaitEnd(t, anyNode(t, tc), ids[len(ids)-1])
 	wantStatus(t, last, fsm.Passed)
 	if last.SHA != missed || len(ids) != 4 {
 		t.Errorf("builds = %v; the last is for commit %s", ids, last.SHA)

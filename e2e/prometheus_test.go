@@ -29,15 +29,15 @@ type sample struct {
 }
 
 // startPrometheus starts a Prometheus that scrapes every node once a second and evaluates the given rules file.
-func startPrometheus(t *testing.T, l *testcluster.Cluster, rules string) prometheus {
+func startPrometheus(t *testing.T, tc *testcluster.Cluster, rules string) prometheus {
 	t.Helper()
 	dir := t.TempDir()
 	var targets []string
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		targets = append(targets, strings.TrimPrefix(n.API, "http://"))
 	}
 	token := filepath.Join(dir, "token")
-	must(t, os.WriteFile(token, []byte(l.Nodes[0].Token), 0o600))
+	must(t, os.WriteFile(token, []byte(tc.Nodes[0].Token), 0o600))
 	config, err := yaml.Marshal(map[string]any{
 		"global":     map[string]any{"scrape_interval": "1s", "scrape_timeout": "1s", "evaluation_interval": "1s"},
 		"rule_files": []string{rules},
@@ -65,7 +65,7 @@ func startPrometheus(t *testing.T, l *testcluster.Cluster, rules string) prometh
 	p := prometheus{"http://" + addr}
 	await(t, "Prometheus to scrape every node", func(ctx context.Context) (bool, error) {
 		got, err := p.query(ctx, "up == 1")
-		return len(got) == len(l.Nodes), err
+		return len(got) == len(tc.Nodes), err
 	})
 	return p
 }

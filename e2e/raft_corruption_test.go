@@ -17,8 +17,8 @@ import (
 // damage and what to do, leave the file unchanged, and exit with a status after which systemd does not restart it.
 func TestCorruptRaftLog(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
-	n := follower(t, l)
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	n := follower(t, tc)
 	must(t, n.Kill())
 	path := filepath.Join(n.Dir, "raft", "raft.db")
 	original, err := os.ReadFile(path)
@@ -60,15 +60,15 @@ func TestCorruptRaftLog(t *testing.T) {
 	})
 	must(t, os.WriteFile(path, original, 0o600))
 	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 }
 
 // TestUndecodableRaftEntry appends an entry that no version can decode to the Raft log. The node must say what to
 // do, and exit with a status after which systemd does not restart it.
 func TestUndecodableRaftEntry(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 1})
-	n := l.Nodes[0]
+	tc := cluster(t, testcluster.Options{Nodes: 1})
+	n := tc.Nodes[0]
 	must(t, n.Kill())
 	store, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(n.Dir, "raft", "raft.db"), MsgpackUseNewTimeFormat: true})
 	must(t, err)

@@ -21,15 +21,15 @@ func BenchmarkReadBarrier(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	l, err := testcluster.Start(b.Context(), testcluster.Options{Binary: binary,
+	tc, err := testcluster.Start(b.Context(), testcluster.Options{Binary: binary,
 		Dir: filepath.Join(b.TempDir(), "nodes"), Args: stableFlags})
 	check(b, err)
-	b.Cleanup(func() { check(b, l.Close()) })
-	leaderNode, err := l.Leader(b.Context())
+	b.Cleanup(func() { check(b, tc.Close()) })
+	leaderNode, err := tc.Leader(b.Context())
 	check(b, err)
-	followerNode := l.Nodes[0]
+	followerNode := tc.Nodes[0]
 	if followerNode == leaderNode {
-		followerNode = l.Nodes[1]
+		followerNode = tc.Nodes[1]
 	}
 	writer, err := leaderNode.Client()
 	check(b, err)

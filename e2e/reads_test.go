@@ -29,12 +29,12 @@ const followerDelay = 300 * time.Millisecond
 // index unless the subtest uses the Go client.
 func TestReadAfterWrite(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
-	nonVoter, err := l.Add(deadline(t, waitTimeout), "--no-voter")
+	tc := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
+	nonVoter, err := tc.Add(deadline(t, waitTimeout), "--no-voter")
 	must(t, err)
-	settle(t, l)
-	c := &lateCluster{leader: leader(t, l), nonVoter: nonVoter, repo: repository(t)}
-	for _, n := range l.Nodes {
+	settle(t, tc)
+	c := &laggingCluster{leader: leader(t, tc), nonVoter: nonVoter, repo: repository(t)}
+	for _, n := range tc.Nodes {
 		if n != c.leader && n != nonVoter {
 			c.followers = append(c.followers, n)
 		}
@@ -42,7 +42,7 @@ func TestReadAfterWrite(t *testing.T) {
 	// The job matches no node, so the build stays unfinished and does not change after it is planned.
 	c.sha = commit(t, c.repo, smallJob+"labels: {node: none}\nsteps: [{command: 'true'}]\n")
 
-	t.Run("followers lag", c.followersAreLate)
+	t.Run("followers lag", c.followersLag)
 	t.Run("builds over plain HTTP", c.builds)
 	t.Run("secrets and drain over plain HTTP", c.secretsAndDrain)
 	t.Run("tokens", c.tokens)
@@ -53,7 +53,7 @@ func TestReadAfterWrite(t *testing.T) {
 	t.Run("no leader", c.noLeader) // last: it kills nodes
 }
 
-type lateCluster struct {
+type laggingCluster struct {
 	leader    *testcluster.Node
 	followers []*testcluster.Node
 	nonVoter  *testcluster.Node
@@ -62,7 +62,7 @@ type lateCluster struct {
 }
 
 // open sends a request as curl would: with a token and no index, following redirects.
-func (c *lateCluster) open(t *testing.T, n *testcluster.Node, token, method, path, body string) *http.Response {
+func (c *laggingCluster) open(t *testing.T, n *testcluster.Node, token, method, path, body string) *http.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), method, n.API+path, strings.NewReader(body))
 	must(t, err)
@@ -78,7 +78,7 @@ func (c *lateCluster) open(t *testing.T, n *testcluster.Node, token, method, pat
 }
 
 // call returns the body of a response, which must have the status want.
-func (c *lateCluster) call(t *testing.T, n *testcluster.Node, token, method, path, body string, want int) string {
+func (c *laggingCluster) call(t *testing.T, n *testcluster.Node, token, method, path, body string, want int) string {
 	t.Helper()
 	resp := c.open(t, n, token, method, path, body)
 	text, err := io.ReadAll(resp.Body)
@@ -90,19 +90,19 @@ func (c *lateCluster) call(t *testing.T, n *testcluster.Node, token, method, pat
 }
 
 // write sends a write to the first follower, which redirects it to the leader.
-func (c *lateCluster) write(t *testing.T, method, path, body string, want int) string {
+func (c *laggingCluster) write(t *testing.T, method, path, body string, want int) string {
 	t.Helper()
 	return c.call(t, c.followers[0], c.leader.Token, method, "/api/v1"+path, body, want)
 }
 
 // readers returns all nodes except the leader. A follower comes first, because only the first read after a write is
 // sure to arrive before the follower has applied the write.
-func (c *lateCluster) readers() []*testcluster.Node {
+func (c *laggingCluster) readers() []*testcluster.Node {
 	return append(slices.Clone(c.followers), c.nonVoter)
 }
 
 // wantRead checks at each reader whether the response for path contains text.
-func (c *lateCluster) wantRead(t *testing.T, path, text string, want bool) {
+func (c *laggingCluster) wantRead(t *testing.T, path, text string, want bool) {
 	t.Helper()
 	for _, n := range c.readers() {
 		if body := c.call(t, n, n.Token, http.MethodGet, path, "", http.StatusOK); strings.Contains(body, text) != want {
@@ -111,7 +111,7 @@ func (c *lateCluster) wantRead(t *testing.T, path, text string, want bool) {
 	}
 }
 
-func (c *lateCluster) newBuild(t *testing.T) fsm.BuildID {
+func (c *laggingCluster) newBuild(t *testing.T) fsm.BuildID {
 	t.Helper()
 	body := fmt.Sprintf(`{"repo": %q, "clone_url": %q, "sha": %q}`, c.repo.Name, c.repo.URL(), c.sha)
 	var b api.Build
@@ -119,14 +119,14 @@ func (c *lateCluster) newBuild(t *testing.T) fsm.BuildID {
 	return b.ID
 }
 
-func (c *lateCluster) cancel(t *testing.T, id fsm.BuildID) {
+func (c *laggingCluster) cancel(t *testing.T, id fsm.BuildID) {
 	t.Helper()
 	c.write(t, http.MethodPost, fmt.Sprintf("/builds/%d/cancel", id), "", http.StatusOK)
 }
 
 // followersLag checks that followerDelay takes effect. It checks a lower bound, so a slow machine cannot make it
 // fail. Without the delay, a follower applies an entry as soon as the next entry is replicated.
-func (c *lateCluster) followersAreLate(t *testing.T) {
+func (c *laggingCluster) followersLag(t *testing.T) {
 	ctx := deadline(t, waitTimeout)
 	for _, n := range c.followers {
 		start := time.Now()
@@ -140,7 +140,7 @@ func (c *lateCluster) followersAreLate(t *testing.T) {
 	}
 }
 
-func (c *lateCluster) builds(t *testing.T) {
+func (c *laggingCluster) builds(t *testing.T) {
 	id := c.newBuild(t)
 	c.wantRead(t, fmt.Sprintf("/api/v1/builds/%d", id), c.sha, true)
 	id = c.newBuild(t)
@@ -149,7 +149,7 @@ func (c *lateCluster) builds(t *testing.T) {
 	c.wantRead(t, fmt.Sprintf("/api/v1/builds/%d", id), `"canceled_by"`, true)
 }
 
-func (c *lateCluster) secretsAndDrain(t *testing.T) {
+func (c *laggingCluster) secretsAndDrain(t *testing.T) {
 	c.write(t, http.MethodPut, "/secrets/PLAIN", `{"value": "long enough"}`, http.StatusNoContent)
 	c.wantRead(t, "/api/v1/secrets", "PLAIN", true)
 	c.write(t, http.MethodDelete, "/secrets/PLAIN", "", http.StatusNoContent)
@@ -161,7 +161,7 @@ func (c *lateCluster) secretsAndDrain(t *testing.T) {
 	c.wantRead(t, "/api/v1/nodes", `"drained":true`, false)
 }
 
-func (c *lateCluster) newToken(t *testing.T, name string) string {
+func (c *laggingCluster) newToken(t *testing.T, name string) string {
 	t.Helper()
 	var created api.CreatedToken
 	body := c.write(t, http.MethodPost, "/tokens", fmt.Sprintf(`{"name": %q, "role": "reader"}`, name), http.StatusCreated)
@@ -169,7 +169,7 @@ func (c *lateCluster) newToken(t *testing.T, name string) string {
 	return created.Secret
 }
 
-func (c *lateCluster) tokens(t *testing.T) {
+func (c *laggingCluster) tokens(t *testing.T) {
 	token := c.newToken(t, "brief")
 	for _, n := range c.readers() {
 		c.call(t, n, token, http.MethodGet, "/api/v1/builds", "", http.StatusOK)
@@ -183,7 +183,7 @@ func (c *lateCluster) tokens(t *testing.T) {
 
 // afterEvents follows builds at the non-voter, whose streams come from the leader and so
 // are ahead of the followers.
-func (c *lateCluster) afterEvents(t *testing.T) {
+func (c *laggingCluster) afterEvents(t *testing.T) {
 	for _, path := range []string{"/api/v1/jobs/%d.1", "/api/v1/jobs?build=%d"} {
 		id := c.newBuild(t)
 		resp := c.open(t, c.nonVoter, c.leader.Token, http.MethodGet, fmt.Sprintf("/api/v1/builds/%d/events", id), "")
@@ -206,7 +206,7 @@ func (c *lateCluster) afterEvents(t *testing.T) {
 	}
 }
 
-func (c *lateCluster) goClient(t *testing.T) {
+func (c *laggingCluster) goClient(t *testing.T) {
 	ctx, writer := deadline(t, waitTimeout), nodeClient(t, c.followers[0])
 	for _, reader := range []*client.Client{writer, nodeClient(t, c.followers[1])} { // with and without the write's index
 		created := trigger(t, writer, c.repo, c.sha)
@@ -219,7 +219,7 @@ func (c *lateCluster) goClient(t *testing.T) {
 }
 
 // commandLine runs each command in its own process, so that no index carries over.
-func (c *lateCluster) commandLine(t *testing.T) {
+func (c *laggingCluster) commandLine(t *testing.T) {
 	run := func(n *testcluster.Node, args ...string) string {
 		stdout, stderr, code := cli(t, []string{"NARWHAL_ADDR=" + n.API, "NARWHAL_TOKEN=" + n.Token}, args...)
 		if code != 0 {
@@ -236,7 +236,7 @@ func (c *lateCluster) commandLine(t *testing.T) {
 	}
 }
 
-func (c *lateCluster) pages(t *testing.T) {
+func (c *laggingCluster) pages(t *testing.T) {
 	id := c.newBuild(t)
 	c.wantRead(t, "/", fmt.Sprintf(`href="/builds/%d"`, id), true)
 	page := fmt.Sprintf("/builds/%d", id)
@@ -247,7 +247,7 @@ func (c *lateCluster) pages(t *testing.T) {
 
 // noLeader checks reads when only one of three voters is left. The non-voter forwards its reads to that voter. The
 // test reads first while the nodes still consider the frozen node the leader, and then when they know of no leader.
-func (c *lateCluster) noLeader(t *testing.T) {
+func (c *laggingCluster) noLeader(t *testing.T) {
 	token, path := c.newToken(t, "outage"), fmt.Sprintf("/api/v1/builds/%d", c.newBuild(t))
 	c.wantRead(t, path, c.sha, true)
 	survivor := c.followers[0]

@@ -22,9 +22,9 @@ func roleOf(nodes []api.Node, id fsm.NodeID) string {
 }
 
 // awaitRole waits until the cluster lists n with the given role.
-func awaitRole(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, role string) {
+func awaitRole(t *testing.T, tc *testcluster.Cluster, n *testcluster.Node, role string) {
 	t.Helper()
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	await(t, n.Name+" to be "+role, func(ctx context.Context) (bool, error) {
 		nodes, err := c.Nodes(ctx)
 		if err != nil {
@@ -40,8 +40,8 @@ func awaitRole(t *testing.T, l *testcluster.Cluster, n *testcluster.Node, role s
 // directory must be rejected.
 func TestRecoverFromQuorumLoss(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
-	r, c := repository(t), anyNode(t, l)
+	tc := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
+	r, c := repository(t), anyNode(t, tc)
 	sha := commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")
 	before := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, before, fsm.Passed)
@@ -49,7 +49,7 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	must(t, err)
 	var voters []*testcluster.Node
 	var nonVoter *testcluster.Node
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		if roleOf(nodes, n.ID) == "voter" {
 			voters = append(voters, n)
 		} else {
@@ -59,7 +59,7 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	if len(voters) != 3 || nonVoter == nil {
 		t.Fatalf("%d of 4 nodes are voters, want 3", len(voters))
 	}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		must(t, n.Kill())
 	}
 	survivor, lost := voters[0], voters[1]
@@ -76,12 +76,12 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	}
 	must(t, survivor.Start(deadline(t, waitTimeout)))
 	must(t, nonVoter.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 	c = nodeClient(t, nonVoter)
 	b, err := c.Build(deadline(t, waitTimeout), before.ID)
 	must(t, err)
 	wantStatus(t, b, fsm.Passed)
-	withOnlyNode(t, l, nonVoter, func() { runBuilds(t, c, 1) })
+	withOnlyNode(t, tc, nonVoter, func() { runBuilds(t, c, 1) })
 	must(t, lost.Launch())
 	wantExit(t, lost, 78, "recovered without this node")
 }
@@ -90,12 +90,12 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 // rejoin with its old data directory.
 func TestVoterIsReplaced(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
-	nodes, err := anyNode(t, l).Nodes(deadline(t, waitTimeout))
+	tc := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
+	nodes, err := anyNode(t, tc).Nodes(deadline(t, waitTimeout))
 	must(t, err)
-	leaderNode := leader(t, l)
+	leaderNode := leader(t, tc)
 	var dead, next *testcluster.Node
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		switch {
 		case roleOf(nodes, n.ID) != "voter":
 			next = n
@@ -107,10 +107,10 @@ func TestVoterIsReplaced(t *testing.T) {
 		t.Fatalf("nodes = %+v", nodes)
 	}
 	must(t, dead.Kill())
-	awaitRole(t, l, next, "voter")
+	awaitRole(t, tc, next, "voter")
 	must(t, dead.Start(deadline(t, waitTimeout)))
-	settle(t, l)
-	withOnlyNode(t, l, dead, func() { runBuilds(t, anyNode(t, l), 1) })
-	must(t, leader(t, l).Kill()) // the quorum now depends on the new voter
-	runBuilds(t, anyNode(t, l), 1)
+	settle(t, tc)
+	withOnlyNode(t, tc, dead, func() { runBuilds(t, anyNode(t, tc), 1) })
+	must(t, leader(t, tc).Kill()) // the quorum now depends on the new voter
+	runBuilds(t, anyNode(t, tc), 1)
 }

@@ -27,8 +27,8 @@ func TestRegistry(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New(t, "hunter2")
 	r.Release()
-	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0"}})
-	n, c := l.Nodes[0], anyNode(t, l)
+	tc, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0"}})
+	n, c := tc.Nodes[0], anyNode(t, tc)
 	narwhal := func(args ...string) {
 		t.Helper()
 		if _, stderr, code := cli(t, []string{"NARWHAL_ADDR=" + n.API, "NARWHAL_DATA_DIR=" + n.Dir}, args...); code != 0 {
@@ -63,12 +63,12 @@ func TestRunUsesDockerLogin(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New(t, "hunter2")
 	r.Release()
-	h := newLocalCheckout(t, privateImageJob(r))
+	co := newLocalCheckout(t, privateImageJob(r))
 	run := func(config string, want int, message string) {
 		t.Helper()
-		must(t, os.MkdirAll(filepath.Join(h.home, ".docker"), 0o700))
-		must(t, os.WriteFile(filepath.Join(h.home, ".docker", "config.json"), []byte(config), 0o600))
-		next := h.run(t)
+		must(t, os.MkdirAll(filepath.Join(co.home, ".docker"), 0o700))
+		must(t, os.WriteFile(filepath.Join(co.home, ".docker", "config.json"), []byte(config), 0o600))
+		next := co.run(t)
 		rest, code := next.wait(t)
 		if text := rest + next.stderr.String(); code != want || !strings.Contains(text, message) || strings.Contains(text, "hunter2") {
 			t.Errorf("%s: exit status %d, output:\n%s", config, code, text)
@@ -82,7 +82,7 @@ func TestRunUsesDockerLogin(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(programs, "docker-credential-drawer"), []byte(`#!/bin/sh
 test "$1" = get && test "$(cat)" = "`+r.Host+`" && echo '{"Username": "cd", "Secret": "hunter2"}'
 `), 0o755))
-	h.path = programs + string(filepath.ListSeparator) + os.Getenv("PATH")
+	co.path = programs + string(filepath.ListSeparator) + os.Getenv("PATH")
 	run(`{"auths": {"`+r.Host+`": {}}, "credsStore": "drawer"}`, 0, "| ran\n")
 	run(`{"credHelpers": {"`+r.Host+`": "nobody"}}`, 1, "docker-credential-nobody")
 }

@@ -25,18 +25,18 @@ func TestJobsSurviveRestart(t *testing.T) {
 	t.Parallel()
 	nodeBinary := filepath.Join(t.TempDir(), "narwhal")
 	copyFile(t, nodeBinary, binary)
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Binary: nodeBinary, Args: []string{"--cpu", "8", "--memory", "8Gi"}})
-	n := l.Nodes[0]
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Binary: nodeBinary, Args: []string{"--cpu", "8", "--memory", "8Gi"}})
+	n := tc.Nodes[0]
 	for _, downtime := range []time.Duration{0, 5 * time.Second, 30 * time.Second} {
 		t.Run("down for "+downtime.String(), func(t *testing.T) {
-			created := startCountingJobs(t, l)
+			created := startCountingJobs(t, tc)
 			must(t, n.Kill())
-			releaseCountingJobs(t, l, created)
+			releaseCountingJobs(t, tc, created)
 			copyFile(t, nodeBinary, binary) // like an upgrade: a new file at the same path
 			sleep(t, downtime)
 			must(t, n.Start(deadline(t, waitTimeout)))
-			settle(t, l)
-			c := anyNode(t, l)
+			settle(t, tc)
+			c := anyNode(t, tc)
 			b := awaitEnd(t, c, created.ID)
 			for i := range countingJobs {
 				wantUndisturbed(t, c, e, b, i, 1)
@@ -52,21 +52,21 @@ func TestRestartWithin(t *testing.T) {
 	t.Parallel()
 	for when, within := range map[string]string{"in time": "10m", "too late": "0s"} {
 		t.Run(when, func(t *testing.T) {
-			l, e := dockerCluster(t, testcluster.Options{Args: []string{ // two nodes can hold all the jobs
+			tc, e := dockerCluster(t, testcluster.Options{Args: []string{ // two nodes can hold all the jobs
 				"--cpu", "1100m", "--memory", "8Gi", "--warm", "0", "--lost-after", "30s", "--restart-within", within,
 			}})
-			restartOneOfThree(t, l, e, when == "too late")
+			restartOneOfThree(t, tc, e, when == "too late")
 		})
 	}
 }
 
-func restartOneOfThree(t *testing.T, l *testcluster.Cluster, e engine, late bool) {
-	created := startCountingJobs(t, l)
-	n := busyFollower(t, l, created)
+func restartOneOfThree(t *testing.T, tc *testcluster.Cluster, e engine, late bool) {
+	created := startCountingJobs(t, tc)
+	n := busyFollower(t, tc, created)
 	must(t, n.Kill())
-	releaseCountingJobs(t, l, created)
+	releaseCountingJobs(t, tc, created)
 	if late {
-		awaitBuild(t, anyNode(t, l), created.ID, "the jobs on the killed node are lost", func(b api.Build) bool {
+		awaitBuild(t, anyNode(t, tc), created.ID, "the jobs on the killed node are lost", func(b api.Build) bool {
 			return !slices.ContainsFunc(b.Jobs, func(j api.Job) bool {
 				return j.Kind == fsm.KindRun && j.Attempts[0].Node == n.ID && j.Attempts[0].Cause != fsm.CauseNodeLost
 			})
@@ -75,8 +75,8 @@ func restartOneOfThree(t *testing.T, l *testcluster.Cluster, e engine, late bool
 		sleep(t, 40*time.Second)
 	}
 	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, l)
-	c := anyNode(t, l)
+	settle(t, tc)
+	c := anyNode(t, tc)
 	b := awaitEnd(t, c, created.ID)
 	moved := 0
 	for i := range countingJobs {
@@ -102,11 +102,11 @@ func restartOneOfThree(t *testing.T, l *testcluster.Cluster, e engine, late bool
 }
 
 // busyFollower returns a follower that runs some of the build's jobs.
-func busyFollower(t *testing.T, l *testcluster.Cluster, b api.Build) *testcluster.Node {
+func busyFollower(t *testing.T, tc *testcluster.Cluster, b api.Build) *testcluster.Node {
 	t.Helper()
-	leaderNode := leader(t, l)
+	leaderNode := leader(t, tc)
 	for _, j := range b.Jobs {
-		if n := nodeByID(t, l, j.Node); j.Kind == fsm.KindRun && n != leaderNode {
+		if n := nodeByID(t, tc, j.Node); j.Kind == fsm.KindRun && n != leaderNode {
 			return n
 		}
 	}
@@ -119,9 +119,9 @@ func busyFollower(t *testing.T, l *testcluster.Cluster, b api.Build) *testcluste
 const countingJobs = 20
 
 // startCountingJobs starts the jobs and returns once all are running. They run until releaseCountingJobs is called.
-func startCountingJobs(t *testing.T, l *testcluster.Cluster) api.Build {
+func startCountingJobs(t *testing.T, tc *testcluster.Cluster) api.Build {
 	t.Helper()
-	c, r := anyNode(t, l), repository(t)
+	c, r := anyNode(t, tc), repository(t)
 	var file strings.Builder
 	file.WriteString("image: " + busyboxImage + "\nresources: {cpu: 100m, memory: 32Mi}\njobs:\n")
 	for i := range countingJobs {
@@ -155,11 +155,11 @@ func startCountingJobs(t *testing.T, l *testcluster.Cluster) api.Build {
 }
 
 // releaseCountingJobs lets the jobs from startCountingJobs finish.
-func releaseCountingJobs(t *testing.T, l *testcluster.Cluster, b api.Build) {
+func releaseCountingJobs(t *testing.T, tc *testcluster.Cluster, b api.Build) {
 	t.Helper()
 	for _, j := range b.Jobs {
 		if j.Kind == fsm.KindRun {
-			must(t, os.Remove(filepath.Join(workspace(nodeByID(t, l, j.Node), j), "hold1")))
+			must(t, os.Remove(filepath.Join(workspace(nodeByID(t, tc, j.Node), j), "hold1")))
 		}
 	}
 }
@@ -232,13 +232,13 @@ func copyFile(t *testing.T, to, from string) {
 // was down.
 func TestRestartedNodeIsNotStale(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
+	tc := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
 	r := repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
-	n := follower(t, l)
+	n := follower(t, tc)
 	for range 3 {
 		must(t, n.Kill())
-		c := anyNode(t, l)
+		c := anyNode(t, tc)
 		created := trigger(t, c, r, sha)
 		wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 		must(t, n.Start(deadline(t, waitTimeout)))
@@ -247,6 +247,6 @@ func TestRestartedNodeIsNotStale(t *testing.T) {
 		if err != nil || b.Status != fsm.Passed {
 			t.Fatalf("the restarted node returned build %d as %s, %v", created.ID, b.Status, err)
 		}
-		settle(t, l)
+		settle(t, tc)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-func retryBuild(t *testing.T, l *testcluster.Cluster) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func retryBuild(t *testing.T, tc *testcluster.Cluster) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	first := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
 `))).ID)
@@ -34,8 +34,8 @@ steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
 
 // retryFailed makes one of four jobs fail once, and re-runs only that job and the one that needs it. The jobs that
 // passed are reused, with their logs and artifacts.
-func retryFailed(t *testing.T, l *testcluster.Cluster) {
-	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
+func retryFailed(t *testing.T, tc *testcluster.Cluster) {
+	c, r, ran := anyNode(t, tc), repository(t), newLedger(t)
 	first := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
   compile:
@@ -51,7 +51,7 @@ jobs:
     steps: [{command: 'echo publish >> LEDGER; cat app'}]
 `))).ID)
 	wantStatus(t, first, fsm.Failed)
-	n := l.Nodes[len(l.Nodes)-1]
+	n := tc.Nodes[len(tc.Nodes)-1]
 	out, errs, code := cli(t, nil, "retry", strconv.FormatUint(uint64(first.ID), 10), "--failed", "--addr", n.API, "--data-dir", n.Dir)
 	id, err := parseID(out)
 	if code != 0 || err != nil || !strings.Contains(errs, "retries the failed jobs of build") {

@@ -135,8 +135,8 @@ const untilStopped = inBusybox + `steps:
 
 func TestRunInterrupted(t *testing.T) {
 	t.Parallel()
-	h := newLocalCheckout(t, untilStopped)
-	r := h.run(t)
+	co := newLocalCheckout(t, untilStopped)
+	r := co.run(t)
 	r.awaitLine(t, "| begun")
 	must(t, r.cmd.Process.Signal(syscall.SIGINT))
 	rest, code := r.wait(t)
@@ -147,7 +147,7 @@ func TestRunInterrupted(t *testing.T) {
 		!strings.Contains(errs, "narwhal: the build canceled") {
 		t.Errorf("stderr:\n%s", errs)
 	}
-	if left := h.resources(t); len(left) > 0 {
+	if left := co.resources(t); len(left) > 0 {
 		t.Errorf("left behind: %q", left)
 	}
 }
@@ -155,19 +155,19 @@ func TestRunInterrupted(t *testing.T) {
 // TestRunKilled checks that the next run in a checkout removes the containers and networks of a killed run.
 func TestRunKilled(t *testing.T) {
 	t.Parallel()
-	h := newLocalCheckout(t, untilStopped)
-	h.killAndRerun(t)
+	co := newLocalCheckout(t, untilStopped)
+	co.killAndRerun(t)
 }
 
 // TestSecondRunKilled is like TestRunKilled, while an earlier run is still using the checkout's state directory.
 func TestSecondRunKilled(t *testing.T) {
 	t.Parallel()
-	h := newLocalCheckout(t, untilStopped)
-	first := h.run(t)
+	co := newLocalCheckout(t, untilStopped)
+	first := co.run(t)
 	first.awaitLine(t, "| begun")
-	before := len(h.resources(t))
-	h.killAndRerun(t)
-	if left := h.resources(t); len(left) != before {
+	before := len(co.resources(t))
+	co.killAndRerun(t)
+	if left := co.resources(t); len(left) != before {
 		t.Errorf("remaining resources = %q, want only the first run's %d", left, before)
 	}
 	must(t, first.cmd.Process.Signal(os.Interrupt))
@@ -196,28 +196,28 @@ func (co localCheckout) killAndRerun(t *testing.T) {
 // container.
 func TestRunAsNonRoot(t *testing.T) {
 	t.Parallel()
-	h := newLocalCheckout(t, inBusybox+`steps: [{command: "mkdir -p made/by && touch made/by/root && chmod 555 made/by && echo made"}]`+"\n")
+	co := newLocalCheckout(t, inBusybox+`steps: [{command: "mkdir -p made/by && touch made/by/root && chmod 555 made/by && echo made"}]`+"\n")
 	socket, err := os.Stat("/var/run/docker.sock")
 	must(t, err)
-	h.user = &syscall.Credential{Uid: 1234, Gid: socket.Sys().(*syscall.Stat_t).Gid}
-	for _, dir := range []string{h.dir, h.home} {
+	co.user = &syscall.Credential{Uid: 1234, Gid: socket.Sys().(*syscall.Stat_t).Gid}
+	for _, dir := range []string{co.dir, co.home} {
 		must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			return errors.Join(err, os.Chown(path, int(h.user.Uid), int(h.user.Gid)))
+			return errors.Join(err, os.Chown(path, int(co.user.Uid), int(co.user.Gid)))
 		}))
 	}
-	for _, path := range []string{h.dir, h.home, binary} {
+	for _, path := range []string{co.dir, co.home, binary} {
 		for up := filepath.Dir(path); up != filepath.Clean(os.TempDir()); up = filepath.Dir(up) {
 			must(t, os.Chmod(up, 0o755))
 		}
 	}
 	for range 2 {
-		r := h.run(t)
+		r := co.run(t)
 		rest, code := r.wait(t)
 		if code != 0 || !strings.Contains(rest, "| made\n") {
 			t.Fatalf("exit status %d, output:\n%s%s", code, rest, r.stderr.String())
 		}
 	}
-	left, err := filepath.Glob(filepath.Join(h.home, ".cache/narwhal/run/*/attempts/*/*/made"))
+	left, err := filepath.Glob(filepath.Join(co.home, ".cache/narwhal/run/*/attempts/*/*/made"))
 	if err != nil || len(left) > 0 {
 		t.Errorf("left behind: %q, %v", left, err)
 	}

@@ -28,13 +28,13 @@ import (
 func TestScreenshots(t *testing.T) {
 	t.Parallel()
 	dir := os.Getenv("NARWHAL_SCREENSHOTS")
-	l := cluster(t, testcluster.Options{})
-	b := newTab(t)
-	_, base := newProxy(t, l.Nodes[0])
+	tc := cluster(t, testcluster.Options{})
+	b := newBrowserTab(t)
+	_, base := newProxy(t, tc.Nodes[0])
 	b.do(chromedp.Navigate(base+"/"), chromedp.WaitVisible("#token"))
 	b.screenshots(dir, "sign-in")
-	b.signIn(base, l.Nodes[0])
-	shown, failed := createDemoBuilds(t, l)
+	b.signIn(base, tc.Nodes[0])
+	shown, failed := createDemoBuilds(t, tc)
 	for name, path := range map[string]string{
 		"builds": "/", "build": fmt.Sprintf("/builds/%d", shown), "failed": fmt.Sprintf("/builds/%d", failed.Build),
 		"log": fmt.Sprintf("/jobs/%s/log", failed), "artifacts": "/jobs/1.1/artifacts",
@@ -51,7 +51,7 @@ func TestScreenshots(t *testing.T) {
 }
 
 // screenshots captures the current page in each color scheme and width.
-func (b *tab) screenshots(dir, name string) {
+func (b *browserTab) screenshots(dir, name string) {
 	b.t.Helper()
 	for _, phone := range []bool{false, true} {
 		for _, dark := range []bool{false, true} {
@@ -62,7 +62,7 @@ func (b *tab) screenshots(dir, name string) {
 
 // screenshot captures and audits the current page in one color scheme and width. It saves the image if dir is not
 // empty.
-func (b *tab) screenshot(dir, name string, dark, phone bool) {
+func (b *browserTab) screenshot(dir, name string, dark, phone bool) {
 	b.t.Helper()
 	scheme, width, height := "light", int64(1280), int64(800)
 	if dark {
@@ -107,9 +107,9 @@ func reducePalette(t *testing.T, shot []byte) []byte {
 
 // createDemoBuilds fills a cluster with realistic builds. It returns a build that has jobs in many different
 // statuses, and the failed job of another build.
-func createDemoBuilds(t *testing.T, l *testcluster.Cluster) (shown fsm.BuildID, failed fsm.JobID) {
+func createDemoBuilds(t *testing.T, tc *testcluster.Cluster) (shown fsm.BuildID, failed fsm.JobID) {
 	t.Helper()
-	c := anyNode(t, l)
+	c := anyNode(t, tc)
 	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), "acme/lighthouse")
 	must(t, err)
 	build := func(branch, author, message, file string) fsm.BuildID {

@@ -20,9 +20,9 @@ import (
 // failed job, even while a shell is open in it.
 func TestShellInFailedJob(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--keep-failed", "10m", "--memory", "300Mi", "--cpu", "2"}})
-	c, r := anyNode(t, l), repository(t)
-	runner, other := l.Nodes[0], l.Nodes[1]
+	tc, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--keep-failed", "10m", "--memory", "300Mi", "--cpu", "2"}})
+	c, r := anyNode(t, tc), repository(t)
+	runner, other := tc.Nodes[0], tc.Nodes[1]
 	must(t, c.SetSecret(deadline(t, waitTimeout), r.Name, "PASSWORD", "hunter2"))
 	file := func(step string) string {
 		return "image: " + busyboxImage + "\nresources: {cpu: 250m, memory: 200Mi}\nlabels: {node: " + runner.Name + "}\nsteps:\n  - " + step + "\n"
@@ -60,7 +60,7 @@ func TestShellInFailedJob(t *testing.T) {
 	inspect(warm)
 	must(t, runner.Stop())
 	must(t, runner.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 	inspect(cold)
 	inspect(warm)
 	timeline, err := c.Timeline(deadline(t, waitTimeout), cold.Build)

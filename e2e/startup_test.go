@@ -18,8 +18,8 @@ import (
 // after which systemd does not restart it.
 func TestUnreadableRaftLog(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 1})
-	n := l.Nodes[0]
+	tc := cluster(t, testcluster.Options{Nodes: 1})
+	n := tc.Nodes[0]
 	must(t, n.Stop())
 	f, err := os.OpenFile(filepath.Join(n.Dir, "raft", "raft.db"), os.O_WRONLY, 0)
 	must(t, err)
@@ -40,15 +40,15 @@ func TestUnreadableRaftLog(t *testing.T) {
 // The node must remain a working member.
 func TestLeaveCanceled(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 2})
-	n := leader(t, l)
+	tc := cluster(t, testcluster.Options{Nodes: 2})
+	n := leader(t, tc)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if _, err := nodeClient(t, n).Leave(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("leave returned %v before it was canceled", err)
 	}
-	c := anyNode(t, l)
-	withOnlyNode(t, l, n, func() {
+	c := anyNode(t, tc)
+	withOnlyNode(t, tc, n, func() {
 		r := repository(t)
 		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")).ID)
 		wantStatus(t, b, fsm.Passed)

@@ -20,12 +20,12 @@ import (
 // and its name must be recorded with its actions. Revoking a token must end its sessions on every node, including
 // one that has no copy of the state.
 func TestTokens(t *testing.T) {
-	l := sharedCluster(t)
-	stateless := l.Nodes[3]
+	tc := sharedCluster(t)
+	stateless := tc.Nodes[3]
 	r := repository(t)
 	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
 	createToken := func(args ...string) string {
-		out, errs, code := cli(t, []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token},
+		out, errs, code := cli(t, []string{"NARWHAL_ADDR=" + tc.Nodes[0].API, "NARWHAL_TOKEN=" + tc.Nodes[0].Token},
 			append([]string{"token", "create"}, args...)...)
 		if code != 0 || strings.Contains(errs, strings.TrimSpace(out)) {
 			t.Fatalf("narwhal token create %q: exit status %d: %s", args, code, errs)
@@ -48,32 +48,32 @@ func TestTokens(t *testing.T) {
 	ctx := deadline(t, waitTimeout)
 
 	ci, watcher := createToken("ci", "--role", "developer", "--repo", r.Name), createToken("watcher")
-	_, err := createBuild(ctx, clientWith(l.Nodes[1], ci), r, sha, client.NewKey())
+	_, err := createBuild(ctx, clientWith(tc.Nodes[1], ci), r, sha, client.NewKey())
 	wantForbidden(err, "clone_url") // only an unrestricted token may register a clone URL
-	awaitEnd(t, anyNode(t, l), trigger(t, anyNode(t, l), r, sha).ID)
-	b := trigger(t, clientWith(l.Nodes[1], ci), r, sha)
+	awaitEnd(t, anyNode(t, tc), trigger(t, anyNode(t, tc), r, sha).ID)
+	b := trigger(t, clientWith(tc.Nodes[1], ci), r, sha)
 	wantStatus(t, awaitEnd(t, clientWith(stateless, watcher), b.ID), fsm.Passed)
 	await(t, "a lagging node to show who started the build", func(ctx context.Context) (bool, error) {
-		timeline, err := clientWith(l.Nodes[2], watcher).Timeline(ctx, b.ID)
+		timeline, err := clientWith(tc.Nodes[2], watcher).Timeline(ctx, b.ID)
 		return err == nil && timeline.Moments[0].By == "ci", errors.Join(fmt.Errorf("timeline = %+v", timeline.Moments), err)
 	})
 	_, err = clientWith(stateless, watcher).CancelBuild(ctx, b.ID)
 	wantForbidden(err, "role developer")
-	_, err = clientWith(l.Nodes[1], ci).CreateBuild(ctx,
+	_, err = clientWith(tc.Nodes[1], ci).CreateBuild(ctx,
 		api.NewBuild{Repo: "other/one", CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
 	wantForbidden(err, r.Name)
-	_, err = clientWith(l.Nodes[1], ci).Nodes(ctx)
+	_, err = clientWith(tc.Nodes[1], ci).Nodes(ctx)
 	wantForbidden(err, "whole cluster")
 
-	session := signIn(t, l.Nodes[1], watcher)
-	for _, n := range l.Nodes {
+	session := signIn(t, tc.Nodes[1], watcher)
+	for _, n := range tc.Nodes {
 		await(t, "the session to be valid at "+n.Name, func(context.Context) (bool, error) {
 			status := buildsPageStatus(t, n, session)
 			return status == http.StatusOK, fmt.Errorf("status %d", status)
 		})
 	}
 	var streams []io.ReadCloser
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.API+"/api/v1/builds/events", nil)
 		must(t, err)
 		req.Header.Set("Authorization", "Bearer "+watcher)
@@ -82,18 +82,18 @@ func TestTokens(t *testing.T) {
 		defer resp.Body.Close()
 		streams = append(streams, resp.Body)
 	}
-	must(t, clientWith(l.Nodes[2], l.Nodes[2].Token).RevokeToken(ctx, "watcher"))
+	must(t, clientWith(tc.Nodes[2], tc.Nodes[2].Token).RevokeToken(ctx, "watcher"))
 	for i, s := range streams {
 		if _, err := io.Copy(io.Discard, s); err != nil {
-			t.Errorf("%s did not close the stream of a revoked token: %v", l.Nodes[i].Name, err)
+			t.Errorf("%s did not close the stream of a revoked token: %v", tc.Nodes[i].Name, err)
 		}
 	}
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		await(t, "the session to end at "+n.Name, func(context.Context) (bool, error) {
 			return buildsPageStatus(t, n, session) == http.StatusUnauthorized, nil
 		})
 	}
-	out, _, _ := cli(t, []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token}, "audit")
+	out, _, _ := cli(t, []string{"NARWHAL_ADDR=" + tc.Nodes[0].API, "NARWHAL_TOKEN=" + tc.Nodes[0].Token}, "audit")
 	if !strings.Contains(out, "token_revoked") || strings.Contains(out, watcher) {
 		t.Errorf("audit log: %s", out)
 	}

@@ -47,29 +47,29 @@ var totalPattern = regexp.MustCompile(`(?m)^total (\d+)$`)
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	old, version := binaryOf(t, release.First), release.First.Version()
-	l, e := dockerCluster(t, testcluster.Options{Binary: old, Args: []string{"--cpu", "2", "--memory", "1Gi"}})
-	c, r := anyNode(t, l), repository(t)
-	oldStateVersion := supportedStateVersion(t, l.Nodes[0])
+	tc, e := dockerCluster(t, testcluster.Options{Binary: old, Args: []string{"--cpu", "2", "--memory", "1Gi"}})
+	c, r := anyNode(t, tc), repository(t)
+	oldStateVersion := supportedStateVersion(t, tc.Nodes[0])
 	quickJobSHA := commit(t, r, inBusybox+"steps: [{command: echo quickly}]\n")
 	var longBuilds []api.Build
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		b := trigger(t, c, r, commit(t, r, tickerJobOn(n)))
 		awaitRunning(t, c, b.ID, "build")
 		longBuilds = append(longBuilds, b)
 	}
 	// Upgrade the leader second, so that an upgraded node may lead an old one.
-	leaderNode := leader(t, l)
-	order := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
+	leaderNode := leader(t, tc)
+	order := slices.DeleteFunc(slices.Clone(tc.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
 	order = slices.Insert(order, 1, leaderNode)
 	var quickBuilds []api.Build
 	for i, n := range order {
 		must(t, n.Stop())
 		n.Binary = binary
 		// Create a build while the node is down.
-		quickBuilds = append(quickBuilds, trigger(t, anyNode(t, l), r, quickJobSHA))
+		quickBuilds = append(quickBuilds, trigger(t, anyNode(t, tc), r, quickJobSHA))
 		must(t, n.Start(deadline(t, waitTimeout)))
-		settle(t, l)
-		awaitVersions(t, l, version, len(order)-1-i)
+		settle(t, tc)
+		awaitVersions(t, tc, version, len(order)-1-i)
 		// A node that has just started may forward the request to an old leader.
 		await(t, "the status to show whether versions are mixed", func(context.Context) (bool, error) {
 			out, stderr, code := cli(t, nil, "status", "--addr", n.API, "--data-dir", n.Dir)
@@ -77,10 +77,10 @@ func TestRollingUpgrade(t *testing.T) {
 			return code == 0 && mixed == (i < len(order)-1),
 				fmt.Errorf("after %d of %d nodes: exit status %d: %s\n%s", i+1, len(order), code, stderr, out)
 		})
-		if last := order[len(order)-1]; i == len(order)-2 && leader(t, l) == last {
+		if last := order[len(order)-1]; i == len(order)-2 && leader(t, tc) == last {
 			must(t, last.Stop()) // so that an upgraded node becomes the leader
 			must(t, last.Start(deadline(t, waitTimeout)))
-			settle(t, l)
+			settle(t, tc)
 		}
 		upgraded := nodeClient(t, n)
 		b := trigger(t, upgraded, r, quickJobSHA)
@@ -92,8 +92,8 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 		quickBuilds = append(quickBuilds, b)
 	}
-	awaitStateVersion(t, l, fsm.StateVersion)
-	c = anyNode(t, l)
+	awaitStateVersion(t, tc, fsm.StateVersion)
+	c = anyNode(t, tc)
 	for _, b := range longBuilds {
 		j := awaitRunning(t, c, b.ID, "build")
 		touchInWorkspace(t, e.container(t, j.ID), "go")
@@ -112,7 +112,7 @@ func TestRollingUpgrade(t *testing.T) {
 		if created := e.createdCount(t, id); created != 1 {
 			t.Errorf("the engine created %d containers for job %s", created, id)
 		}
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			text := logText(t, nodeClient(t, n), id)
 			total := totalPattern.FindStringSubmatch(text)
 			if total == nil {
@@ -124,7 +124,7 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 		}
 	}
-	wantSameState(t, l)
+	wantSameState(t, tc)
 }
 
 // TestUpgradeHoldsBackNewCommands upgrades a cluster whose nodes have a lower state version. While
@@ -132,16 +132,16 @@ func TestRollingUpgrade(t *testing.T) {
 // the old node would stop at that entry. The new rules take effect after the last upgrade.
 func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Binary: binaryOf(t, release.BeforeStateVersion5)})
-	old := l.Nodes[2]
+	tc := cluster(t, testcluster.Options{Binary: binaryOf(t, release.BeforeStateVersion5)})
+	old := tc.Nodes[2]
 	oldVersion := supportedStateVersion(t, old)
 	if oldVersion >= fsm.StateVersion {
 		t.Fatalf("the old binary has state version %d, want less than %d", oldVersion, fsm.StateVersion)
 	}
-	awaitStateVersion(t, l, oldVersion)
+	awaitStateVersion(t, tc, oldVersion)
 	wantHeldBack := func(when string, reader *testcluster.Node) {
 		t.Helper()
-		leaderNode := leader(t, l)
+		leaderNode := leader(t, tc)
 		if leaderNode == old {
 			t.Fatalf("%s: the old node is the leader", when)
 		}
@@ -154,32 +154,32 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 		}
 	}
 
-	upgrade(t, l, l.Nodes[0])
-	upgrade(t, l, l.Nodes[1])
+	upgrade(t, tc, tc.Nodes[0])
+	upgrade(t, tc, tc.Nodes[1])
 	must(t, old.Stop())
-	wantHeldBack("with the old node stopped", awaitNewLeader(t, l, old))
+	wantHeldBack("with the old node stopped", awaitNewLeader(t, tc, old))
 	must(t, old.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 	wantHeldBack("with the old node running", old)
 	if !old.Running() || len(old.UnexpectedExits()) > 0 {
 		t.Fatalf("the old node has exited: %v", old.UnexpectedExits())
 	}
 
-	upgrade(t, l, old)
-	awaitStateVersion(t, l, fsm.StateVersion)
+	upgrade(t, tc, old)
+	awaitStateVersion(t, tc, fsm.StateVersion)
 	if retryReplacesPush(t, old) {
 		t.Error("the rules of the old state version still apply after the last upgrade")
 	}
-	wantSameState(t, l)
+	wantSameState(t, tc)
 }
 
 // upgrade restarts a node with the binary under test.
-func upgrade(t *testing.T, l *testcluster.Cluster, n *testcluster.Node) {
+func upgrade(t *testing.T, tc *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	must(t, n.Stop())
 	n.Binary = binary
 	must(t, n.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 }
 
 // retryReplacesPush reports whether node n shows that a retried build cancels a running push build in the same
@@ -223,9 +223,9 @@ func supportedStateVersion(t *testing.T, n *testcluster.Node) uint {
 }
 
 // awaitStateVersion waits until the state of every node has the given version.
-func awaitStateVersion(t *testing.T, l *testcluster.Cluster, want uint) {
+func awaitStateVersion(t *testing.T, tc *testcluster.Cluster, want uint) {
 	t.Helper()
-	for _, n := range l.Nodes {
+	for _, n := range tc.Nodes {
 		await(t, fmt.Sprintf("state version %d on %s", want, n.Name), func(context.Context) (bool, error) {
 			v := stateVersion(t, n)
 			return v == want, fmt.Errorf("the state has version %d", v)
@@ -234,9 +234,9 @@ func awaitStateVersion(t *testing.T, l *testcluster.Cluster, want uint) {
 }
 
 // awaitVersions waits until `narwhal nodes` lists exactly count nodes with the given version.
-func awaitVersions(t *testing.T, l *testcluster.Cluster, version string, count int) {
+func awaitVersions(t *testing.T, tc *testcluster.Cluster, version string, count int) {
 	t.Helper()
-	n := l.Nodes[0]
+	n := tc.Nodes[0]
 	await(t, "the nodes' versions", func(ctx context.Context) (bool, error) {
 		out, stderr, code := cli(t, nil, "nodes", "--addr", n.API, "--data-dir", n.Dir)
 		if code != 0 {
@@ -257,11 +257,11 @@ func stateVersion(t *testing.T, n *testcluster.Node) uint {
 }
 
 // wantSameState waits until all nodes have applied the same index, and checks that their states are identical.
-func wantSameState(t *testing.T, l *testcluster.Cluster) {
+func wantSameState(t *testing.T, tc *testcluster.Cluster) {
 	t.Helper()
 	await(t, "all nodes to apply the same index", func(ctx context.Context) (bool, error) {
 		hashes := make(map[string][]string) // by index
-		for _, n := range l.Nodes {
+		for _, n := range tc.Nodes {
 			index, state, err := stateOf(ctx, n)
 			if err != nil {
 				return false, err

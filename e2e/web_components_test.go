@@ -19,13 +19,13 @@ import (
 // TestWebComponents tests the parts of the web UI other than builds and logs, in a browser.
 func TestWebComponents(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{})
-	n := follower(t, l)
-	b := newTab(t)
+	tc := cluster(t, testcluster.Options{})
+	n := follower(t, tc)
+	b := newBrowserTab(t)
 	b.signIn(n.API, n)
-	t.Run("first use", b.subtest(func(t *testing.T) { firstUse(t, l, b, n) }))
-	t.Run("filtered", b.subtest(func(t *testing.T) { filteredList(t, l, b, n.API) }))
-	t.Run("bars", b.subtest(func(t *testing.T) { capacityBars(t, l, b, n.API) }))
+	t.Run("first use", b.subtest(func(t *testing.T) { firstUse(t, tc, b, n) }))
+	t.Run("filtered", b.subtest(func(t *testing.T) { filteredList(t, tc, b, n.API) }))
+	t.Run("bars", b.subtest(func(t *testing.T) { capacityBars(t, tc, b, n.API) }))
 	t.Run("api", b.subtest(func(t *testing.T) { tryAPI(t, nodeClient(t, n), b, n.API) }))
 	t.Run("copy", b.subtest(func(t *testing.T) { copyButtons(t, b, n) }))
 	b.wantNoProblems()
@@ -35,7 +35,7 @@ func TestWebComponents(t *testing.T) {
 
 // tokenRevoked revokes the token of an open page. The page must show the sign-in form, and must not report that the
 // node is unreachable.
-func tokenRevoked(t *testing.T, b *tab, n *testcluster.Node) {
+func tokenRevoked(t *testing.T, b *browserTab, n *testcluster.Node) {
 	c := nodeClient(t, n)
 	created, err := c.CreateToken(deadline(t, waitTimeout), api.NewToken{Name: "guest", Role: fsm.RoleReader}, client.NewKey())
 	must(t, err)
@@ -47,9 +47,9 @@ func tokenRevoked(t *testing.T, b *tab, n *testcluster.Node) {
 }
 
 // firstUse opens the pages of a new cluster. The first webhook and the first build must appear without a reload.
-func firstUse(t *testing.T, l *testcluster.Cluster, b *tab, n *testcluster.Node) {
+func firstUse(t *testing.T, tc *testcluster.Cluster, b *browserTab, n *testcluster.Node) {
 	b.do(chromedp.Navigate(n.API+"/repos"), chromedp.WaitVisible("#deliveries"))
-	_, err := sendWebhook(deadline(t, waitTimeout), otherNode(l, n), "/hooks/github", []byte("{}"), nil)
+	_, err := sendWebhook(deadline(t, waitTimeout), otherNode(tc, n), "/hooks/github", []byte("{}"), nil)
 	must(t, err)
 	b.await("the rejected webhook", `document.querySelector("#deliveries li")?.textContent.includes("refused")`)
 
@@ -58,14 +58,14 @@ func firstUse(t *testing.T, l *testcluster.Cluster, b *tab, n *testcluster.Node)
 	if eval[bool](b, shown) {
 		t.Error("the filter is shown although there are no builds")
 	}
-	c, r := anyNode(t, l), repository(t)
+	c, r := anyNode(t, tc), repository(t)
 	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: 'true'}]\n")).ID)
 	b.await("the first build and the filter", `document.querySelector("ol.builds") && `+shown)
 }
 
 // filteredList creates and cancels builds while a filtered list is open.
-func filteredList(t *testing.T, l *testcluster.Cluster, b *tab, base string) {
-	c, r := anyNode(t, l), repository(t)
+func filteredList(t *testing.T, tc *testcluster.Cluster, b *browserTab, base string) {
+	c, r := anyNode(t, tc), repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: sleep 600}]\n")
 	build := func(repo string) api.Build {
 		created, err := c.CreateBuild(deadline(t, waitTimeout),
@@ -106,8 +106,8 @@ func filteredList(t *testing.T, l *testcluster.Cluster, b *tab, base string) {
 }
 
 // capacityBars checks a node's memory bar while a job reserves and releases memory.
-func capacityBars(t *testing.T, l *testcluster.Cluster, b *tab, base string) {
-	c, r, node := anyNode(t, l), repository(t), l.Nodes[0]
+func capacityBars(t *testing.T, tc *testcluster.Cluster, b *browserTab, base string) {
+	c, r, node := anyNode(t, tc), repository(t), tc.Nodes[0]
 	b.do(chromedp.Navigate(base+"/nodes"), chromedp.WaitVisible("#nodes"))
 	memory := fmt.Sprintf(`document.querySelector("#node-%s .bars > div:nth-child(2)")`, node.ID)
 	const width = `.querySelector("dd:not(.busy) .part").getAttribute("width")`
@@ -122,7 +122,7 @@ func capacityBars(t *testing.T, l *testcluster.Cluster, b *tab, base string) {
 }
 
 // tryAPI sends a read and a write from the API page.
-func tryAPI(t *testing.T, c *client.Client, b *tab, base string) {
+func tryAPI(t *testing.T, c *client.Client, b *browserTab, base string) {
 	r := repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: sleep 600}]\n"))
 	awaitRunning(t, c, created.ID, "build")
@@ -143,7 +143,7 @@ func tryAPI(t *testing.T, c *client.Client, b *tab, base string) {
 }
 
 // copyButtons tests a copy button both with the Clipboard API and without it, as on an address without TLS.
-func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
+func copyButtons(t *testing.T, b *browserTab, n *testcluster.Node) {
 	b.do(browser.GrantPermissions([]browser.PermissionType{
 		browser.PermissionTypeClipboardReadWrite, browser.PermissionTypeClipboardSanitizedWrite,
 	}))

@@ -52,11 +52,11 @@ func (s *foreignSite) seenReferers() []string {
 }
 
 // enableScripts turns the page's scripts on or off. The test's own scripts run either way.
-func (b *tab) enableScripts(on bool) { b.do(emulation.SetScriptExecutionDisabled(!on)) }
+func (b *browserTab) enableScripts(on bool) { b.do(emulation.SetScriptExecutionDisabled(!on)) }
 
 // awaitText waits until the page shows text. It keeps waiting across navigations, and works with the page's scripts
 // turned off.
-func (b *tab) awaitText(text string) {
+func (b *browserTab) awaitText(text string) {
 	b.t.Helper()
 	await(b.t, fmt.Sprintf("a page that shows %q", text), func(ctx context.Context) (bool, error) {
 		var shown string
@@ -87,7 +87,7 @@ const crossSiteRequests = `(async (node, build, id) => {
 
 // crossSite checks that a page on another origin cannot read or change anything while the browser is signed in. If
 // that page is on the same host, each of its requests carries the session cookie, because cookies ignore ports.
-func crossSite(t *testing.T, b *tab, n *testcluster.Node, tainted taintedBuilds) {
+func crossSite(t *testing.T, b *browserTab, n *testcluster.Node, tainted taintedBuilds) {
 	s := newForeignSite(t)
 	for _, origin := range []string{s.url, strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)} {
 		b.do(chromedp.Navigate(origin))

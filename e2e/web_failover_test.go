@@ -18,9 +18,9 @@ import (
 // line missing or repeated. The builds page must fail over in the same way when its node is frozen.
 func TestPageFailover(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{})
-	server, leaderNode := follower(t, l), leader(t, l)
-	b := newTab(t)
+	tc := cluster(t, testcluster.Options{})
+	server, leaderNode := follower(t, tc), leader(t, tc)
+	b := newBrowserTab(t)
 	b.signIn(server.API, server)
 	c, err := leaderNode.Client()
 	must(t, err)
@@ -73,8 +73,8 @@ steps:
 // must show new lines and the next attempt without a reload.
 func TestLogPageFollowsRetries(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: fastFlags})
-	leaderNode, server := leader(t, l), follower(t, l)
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	leaderNode, server := leader(t, tc), follower(t, tc)
 	c, r, dir := nodeClient(t, server), repository(t), t.TempDir()
 	for _, n := range []*testcluster.Node{leaderNode, server} {
 		_, err := c.Drain(deadline(t, waitTimeout), string(n.ID))
@@ -93,19 +93,19 @@ steps:
 		_, err := c.Resume(deadline(t, waitTimeout), string(n.ID))
 		must(t, err)
 	}
-	b := newTab(t)
+	b := newBrowserTab(t)
 	b.signIn(server.API, server)
 	b.do(chromedp.Navigate(server.API+"/jobs/"+job.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
 	b.await("the first attempt", `document.querySelector("#lines").textContent.includes("this is attempt 1")`)
 
 	must(t, leaderNode.Kill())
-	awaitNewLeader(t, l, leaderNode)
+	awaitNewLeader(t, tc, leaderNode)
 	must(t, os.WriteFile(filepath.Join(dir, "led"), nil, 0o600))
 	b.await("new lines under the new leader", `document.querySelector("#lines").textContent.includes("another leads")`)
 	must(t, leaderNode.Start(deadline(t, waitTimeout)))
-	settle(t, l)
+	settle(t, tc)
 
-	must(t, nodeByID(t, l, job.Node).Kill())
+	must(t, nodeByID(t, tc, job.Node).Kill())
 	b.await("the second attempt", `document.querySelector("#lines").textContent.includes("this is attempt 2")`)
 	must(t, os.WriteFile(filepath.Join(dir, "go"), nil, 0o600))
 	b.await("the job to pass", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)

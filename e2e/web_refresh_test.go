@@ -18,7 +18,7 @@ import (
 func TestPageRefresh(t *testing.T) {
 	t.Parallel()
 	n := cluster(t, testcluster.Options{Nodes: 1}).Nodes[0]
-	c, b := nodeClient(t, n), newTab(t)
+	c, b := nodeClient(t, n), newBrowserTab(t)
 	b.signIn(n.API, n)
 	t.Run("while typing", b.subtest(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))
 	t.Run("while clicking", b.subtest(func(t *testing.T) { refreshWhileClicking(t, b, c, n.API) }))
@@ -53,7 +53,7 @@ func triggerCommand(t *testing.T, c *client.Client, command string) api.Build {
 
 // openFinishedBuild opens the page of a finished build. That page has no event stream, so only refreshNow refreshes
 // it.
-func openFinishedBuild(t *testing.T, b *tab, c *client.Client, base string) api.Build {
+func openFinishedBuild(t *testing.T, b *browserTab, c *client.Client, base string) api.Build {
 	t.Helper()
 	created := awaitEnd(t, c, triggerCommand(t, c, "true").ID)
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", base, created.ID)))
@@ -62,7 +62,7 @@ func openFinishedBuild(t *testing.T, b *tab, c *client.Client, base string) api.
 	return created
 }
 
-func refreshWhileTyping(t *testing.T, b *tab, c *client.Client, base string) {
+func refreshWhileTyping(t *testing.T, b *browserTab, c *client.Client, base string) {
 	openFinishedBuild(t, b, c, base)
 	b.click("#actions summary")
 	b.do(chromedp.SendKeys("#actions textarea", "target=staging", chromedp.ByQuery), chromedp.Evaluate(refreshNow, nil))
@@ -72,7 +72,7 @@ func refreshWhileTyping(t *testing.T, b *tab, c *client.Client, base string) {
 	}
 }
 
-func refreshWhileClicking(t *testing.T, b *tab, c *client.Client, base string) {
+func refreshWhileClicking(t *testing.T, b *browserTab, c *client.Client, base string) {
 	created := openFinishedBuild(t, b, c, base)
 	xy := eval[[2]float64](b, `{ const r = document.querySelector("#actions button").getBoundingClientRect(); [r.x + r.width / 2, r.y + r.height / 2] }`)
 	mouse := func(kind input.MouseType) chromedp.Action {
@@ -90,7 +90,7 @@ func refreshWhileClicking(t *testing.T, b *tab, c *client.Client, base string) {
 
 // lastRefreshFails makes the refresh after a build's last event fail. No later event triggers another one, so the
 // page must retry by itself.
-func lastRefreshFails(t *testing.T, b *tab, c *client.Client, base string) {
+func lastRefreshFails(t *testing.T, b *browserTab, c *client.Client, base string) {
 	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
 		created := triggerCommand(t, c, "sleep 600")
 		awaitRunning(t, c, created.ID, "build")
@@ -107,7 +107,7 @@ func lastRefreshFails(t *testing.T, b *tab, c *client.Client, base string) {
 // nodeLags simulates a node that has not yet applied the cancellation that the stream reports. A request that names
 // no index to wait for gets the stale response. This happens five times, which is more than the number of events, so
 // refreshing once per event is not enough.
-func nodeLags(t *testing.T, b *tab, c *client.Client, base string) {
+func nodeLags(t *testing.T, b *browserTab, c *client.Client, base string) {
 	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
 		created := triggerCommand(t, c, "sleep 600")
 		awaitRunning(t, c, created.ID, "build")
@@ -126,7 +126,7 @@ func nodeLags(t *testing.T, b *tab, c *client.Client, base string) {
 	}
 }
 
-func lineFetchFails(t *testing.T, b *tab, c *client.Client, base string) {
+func lineFetchFails(t *testing.T, b *browserTab, c *client.Client, base string) {
 	created := awaitEnd(t, c, triggerCommand(t, c, "seq 9000").ID)
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%d.1/log", base, created.ID)), chromedp.Evaluate(truncateResponses, nil))
 	b.do(chromedp.SendKeys("#find", "7"))
@@ -138,7 +138,7 @@ func lineFetchFails(t *testing.T, b *tab, c *client.Client, base string) {
 }
 
 // searchIsAhead makes the server find a line that the page has not rendered yet. The match must be counted once.
-func searchIsAhead(t *testing.T, b *tab, c *client.Client, base string) {
+func searchIsAhead(t *testing.T, b *browserTab, c *client.Client, base string) {
 	dir := t.TempDir()
 	created := triggerCommand(t, c, "cd "+dir+"; until [ -s line ]; do sleep 0.02; done; cat line; sleep 600")
 	id := awaitRunning(t, c, created.ID, "build").ID

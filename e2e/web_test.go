@@ -22,11 +22,11 @@ import (
 // TestWebUI uses the web UI in a browser, through a proxy to one node.
 func TestWebUI(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{})
-	n := follower(t, l)
+	tc := cluster(t, testcluster.Options{})
+	n := follower(t, tc)
 	c := nodeClient(t, n) // use the page's node, which may lag behind the others
 	proxy, base := newProxy(t, n)
-	b := newTab(t)
+	b := newBrowserTab(t)
 
 	b.do(chromedp.Navigate(base+"/nodes"), chromedp.WaitVisible("#token"))
 	b.do(chromedp.SendKeys("#token", "nwa_wrong\r"), chromedp.WaitVisible(".note.bad"))
@@ -48,7 +48,7 @@ func TestWebUI(t *testing.T) {
 
 // staleClusterPage kills the node that serves the cluster page. The page must show that it is stale until the node
 // is back.
-func staleClusterPage(t *testing.T, b *tab, n *testcluster.Node) {
+func staleClusterPage(t *testing.T, b *browserTab, n *testcluster.Node) {
 	must(t, n.Kill())
 	b.await("the page to show that it is stale", `document.querySelector("#stale")?.textContent.includes("is not responding")`)
 	must(t, n.Start(deadline(t, waitTimeout)))
@@ -57,7 +57,7 @@ func staleClusterPage(t *testing.T, b *tab, n *testcluster.Node) {
 
 // liveBuilds creates a build while the builds page is open, navigates to it with the keyboard, and clicks its
 // buttons.
-func liveBuilds(t *testing.T, c *client.Client, b *tab, base string) {
+func liveBuilds(t *testing.T, c *client.Client, b *browserTab, base string) {
 	r := repository(t)
 	const loaded = `window.loaded`
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
@@ -116,7 +116,7 @@ jobs:
 }
 
 // liveLog watches a job's output while the page's connection is cut repeatedly.
-func liveLog(t *testing.T, c *client.Client, b *tab, proxy *tcpProxy, base string) {
+func liveLog(t *testing.T, c *client.Client, b *browserTab, proxy *tcpProxy, base string) {
 	r := repository(t)
 	dir := t.TempDir()
 	created := trigger(t, c, r, commit(t, r, strings.ReplaceAll(smallJob+`
@@ -197,7 +197,7 @@ steps:
 
 // longLog opens a log of 100,000 lines, of which the page loads only some. Others must load when the user scrolls to
 // them, follows a link to them or finds them.
-func longLog(t *testing.T, c *client.Client, b *tab, base string) {
+func longLog(t *testing.T, c *client.Client, b *browserTab, base string) {
 	r := repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{name: count, command: seq -f 'this is line number %.0f of the log' 99900}, {name: last, command: echo the end; exit 1}]\n"))
 	finished := awaitEnd(t, c, created.ID)
@@ -275,7 +275,7 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 
 // endlessLog watches a job print more lines than the page keeps. The page must show the end of the log, and reload
 // the lines that it dropped when they are needed.
-func endlessLog(t *testing.T, c *client.Client, b *tab, base string) {
+func endlessLog(t *testing.T, c *client.Client, b *browserTab, base string) {
 	r, gate := repository(t), filepath.Join(t.TempDir(), "sign")
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"seq -f 'early %.0f' 100700; while [ ! -e "+gate+" ]; do sleep 0.02; done; seq -f 'late %.0f' 120000\"}]\n"))
 	id := awaitRunning(t, c, created.ID, "build").ID

@@ -26,9 +26,9 @@ func TestUntrustedContent(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
 	// Use the same host as the foreign site, so that the browser sends both the same cookies.
-	l := cluster(t, testcluster.Options{Host: "127.0.0.1", Args: []string{"--webhook-secret-file", file}})
-	n := follower(t, l)
-	b := newTab(t)
+	tc := cluster(t, testcluster.Options{Host: "127.0.0.1", Args: []string{"--webhook-secret-file", file}})
+	n := follower(t, tc)
+	b := newBrowserTab(t)
 	t.Run("sign-in code", b.subtest(func(t *testing.T) { signInCodeIsPrivate(t, b, n) }))
 	tainted := createTaintedBuilds(t, n)
 	t.Run("markup", b.subtest(func(t *testing.T) { htmlIsEscaped(t, b, n, tainted) }))
@@ -132,7 +132,7 @@ const pageText = `document.querySelector("main").textContent + [...document.quer
 
 // htmlIsEscaped checks every page that shows untrusted text. It turns off the Content-Security-Policy, so that it
 // tests the escaping itself.
-func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, tainted taintedBuilds) {
+func htmlIsEscaped(t *testing.T, b *browserTab, n *testcluster.Node, tainted taintedBuilds) {
 	b.do(page.SetBypassCSP(true))
 	defer func() { b.do(page.SetBypassCSP(false)) }()
 	b.do(chromedp.Navigate(n.API+"/login"), chromedp.WaitReady("#main"))
@@ -191,7 +191,7 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, tainted taintedBui
 
 // signInCodeIsPrivate signs in with the link that a node prints, and then visits another site. The code must appear
 // neither in the browser's history nor in a Referer header.
-func signInCodeIsPrivate(t *testing.T, b *tab, n *testcluster.Node) {
+func signInCodeIsPrivate(t *testing.T, b *browserTab, n *testcluster.Node) {
 	_, link, ok := strings.Cut(n.Log(), "open (once):")
 	link = strings.TrimSpace(strings.SplitN(link, "\n", 2)[0])
 	_, code, has := strings.Cut(link, "code=")
@@ -221,7 +221,7 @@ func signInCodeIsPrivate(t *testing.T, b *tab, n *testcluster.Node) {
 
 // withoutScripts follows links through the pages with JavaScript turned off. No page may show a button that needs
 // it.
-func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, tainted taintedBuilds) {
+func withoutScripts(t *testing.T, b *browserTab, n *testcluster.Node, tainted taintedBuilds) {
 	b.enableScripts(false)
 	defer b.enableScripts(true)
 	b.do(chromedp.Navigate(n.API + "/"))

@@ -58,10 +58,10 @@ func (r *webhookReceiver) subscribe(t *testing.T, n *testcluster.Node, url, repo
 }
 
 // wantResults waits until no message is pending, and compares the build results that were received with want.
-func (r *webhookReceiver) wantResults(t *testing.T, l *testcluster.Cluster, want map[fsm.BuildID]fsm.Status) {
+func (r *webhookReceiver) wantResults(t *testing.T, tc *testcluster.Cluster, want map[fsm.BuildID]fsm.Status) {
 	t.Helper()
 	await(t, "the webhook to receive all messages", func(ctx context.Context) (bool, error) {
-		all, err := anyNode(t, l).Webhooks(ctx)
+		all, err := anyNode(t, tc).Webhooks(ctx)
 		if err != nil || len(all) != 1 {
 			return false, errors.Join(err, fmt.Errorf("webhooks = %+v", all))
 		}

@@ -149,18 +149,18 @@ func TestWebhooks(t *testing.T) {
 	f := newForge(t)
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
-	l := cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
-	t.Run("GitHub", func(t *testing.T) { gitHubPush(t, l, f) })
-	t.Run("deleted branch", func(t *testing.T) { deletedBranch(t, l, f) })
-	t.Run("commit", func(t *testing.T) { commitHook(t, l) })
-	t.Run("no token", func(t *testing.T) { noToken(t, l) })
+	tc := cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
+	t.Run("GitHub", func(t *testing.T) { gitHubPush(t, tc, f) })
+	t.Run("deleted branch", func(t *testing.T) { deletedBranch(t, tc, f) })
+	t.Run("commit", func(t *testing.T) { commitHook(t, tc) })
+	t.Run("no token", func(t *testing.T) { noToken(t, tc) })
 }
 
 // gitHubPush sends a push to a follower, first with invalid signatures and then with a valid one. It then redelivers
 // the push in each way that forges do.
-func gitHubPush(t *testing.T, l *testcluster.Cluster, f *forge) {
+func gitHubPush(t *testing.T, tc *testcluster.Cluster, f *forge) {
 	ctx := deadline(t, waitTimeout)
-	n, ran := follower(t, l), newLedger(t)
+	n, ran := follower(t, tc), newLedger(t)
 	r := f.repository(t, "acme/api")
 	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo $NARWHAL_EVENT $NARWHAL_BRANCH >> LEDGER}]\n"))
 	body := f.pushBody(t, r, sha)
@@ -184,7 +184,7 @@ func gitHubPush(t *testing.T, l *testcluster.Cluster, f *forge) {
 			t.Errorf("webhook with %s: response %+v, %v; want %d", tt.name, resp, err, tt.code)
 		}
 	}
-	if builds := buildsAtLeader(t, l); len(builds) != 0 {
+	if builds := buildsAtLeader(t, tc); len(builds) != 0 {
 		t.Fatalf("forged webhooks created the builds %v", builds)
 	}
 
@@ -197,7 +197,7 @@ func gitHubPush(t *testing.T, l *testcluster.Cluster, f *forge) {
 	var replays errgroup.Group
 	for i := range 9 {
 		replays.Go(func() error {
-			resp, err := sendWebhook(ctx, l.Nodes[i%3], "/hooks/github", body,
+			resp, err := sendWebhook(ctx, tc.Nodes[i%3], "/hooks/github", body,
 				signedHeaders(fmt.Sprintf("d%d", i/3+1), webhookSecret, body))
 			if err == nil && (resp.code != http.StatusAccepted || resp.Build != first.Build || !resp.Known) {
 				err = fmt.Errorf("redelivery: response %+v, the first was %+v", resp, first)
@@ -206,14 +206,14 @@ func gitHubPush(t *testing.T, l *testcluster.Cluster, f *forge) {
 		})
 	}
 	must(t, replays.Wait())
-	b := awaitEnd(t, anyNode(t, l), first.Build)
+	b := awaitEnd(t, anyNode(t, tc), first.Build)
 	wantStatus(t, b, fsm.Passed)
 	if b.Repo != r.Name || b.SHA != sha || b.Event != fsm.EventPush || b.Author != "Otter" {
 		t.Errorf("the build has repo %s, commit %s, author %s, event %s", b.Repo, b.SHA, b.Author, b.Event)
 	}
 	late, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("d99", webhookSecret, body)) // after the build has ended
 	must(t, err)
-	if builds := buildsAtLeader(t, l); late.Build != first.Build || len(builds) != 1 {
+	if builds := buildsAtLeader(t, tc); late.Build != first.Build || len(builds) != 1 {
 		t.Errorf("late redelivery: response %+v; builds = %v", late, builds)
 	}
 	if got := ran.lines(t); len(got) != 1 || got[0] != "push main" {
@@ -223,9 +223,9 @@ func gitHubPush(t *testing.T, l *testcluster.Cluster, f *forge) {
 
 // deletedBranch deletes a branch that has a schedule. It then pushes the branch again and redelivers the deletion,
 // which must have no effect.
-func deletedBranch(t *testing.T, l *testcluster.Cluster, f *forge) {
+func deletedBranch(t *testing.T, tc *testcluster.Cluster, f *forge) {
 	ctx := deadline(t, waitTimeout)
-	n, r := follower(t, l), f.repository(t, "acme/nightly")
+	n, r := follower(t, tc), f.repository(t, "acme/nightly")
 	clone := f.url + "/" + r.Name + ".git"
 	const file = smallJob + "schedule: [{cron: 0 3 1 1 *, branch: nightly}, {cron: 0 4 1 1 *, branch: main}]\nsteps: [{command: echo %s}]\n"
 	push := func(branch, text string) (sha string) {
@@ -238,12 +238,12 @@ func deletedBranch(t *testing.T, l *testcluster.Cluster, f *forge) {
 		if err != nil || resp.code != http.StatusAccepted {
 			t.Fatalf("push to %s: response %+v, %v", branch, resp, err)
 		}
-		wantStatus(t, awaitEnd(t, anyNode(t, l), resp.Build), fsm.Passed)
+		wantStatus(t, awaitEnd(t, anyNode(t, tc), resp.Build), fsm.Passed)
 		return sha
 	}
 	push("main", "main")
 	head := push("nightly", "one")
-	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main nightly" {
+	if got := scheduledBranches(t, leader(t, tc), r.Name); got != "main nightly" {
 		t.Fatalf("scheduled branches = %q", got)
 	}
 	body := deletionPayload(t, r.Name, clone, "nightly", head)
@@ -252,7 +252,7 @@ func deletedBranch(t *testing.T, l *testcluster.Cluster, f *forge) {
 			t.Errorf("forged deletion: response %+v, %v", resp, err)
 		}
 	}
-	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main nightly" {
+	if got := scheduledBranches(t, leader(t, tc), r.Name); got != "main nightly" {
 		t.Fatalf("scheduled branches after a forged deletion = %q", got)
 	}
 	sendDeletion := func() {
@@ -263,22 +263,22 @@ func deletedBranch(t *testing.T, l *testcluster.Cluster, f *forge) {
 		}
 	}
 	sendDeletion()
-	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main" {
+	if got := scheduledBranches(t, leader(t, tc), r.Name); got != "main" {
 		t.Errorf("scheduled branches after the deletion = %q", got)
 	}
-	awaitSchedulesDropped(t, l, r.Name, "nightly")
+	awaitSchedulesDropped(t, tc, r.Name, "nightly")
 	push("nightly", "two")
 	sendDeletion()
-	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main nightly" {
+	if got := scheduledBranches(t, leader(t, tc), r.Name); got != "main nightly" {
 		t.Errorf("scheduled branches after an outdated deletion = %q", got)
 	}
 }
 
 // awaitSchedulesDropped waits until the audit log records that a webhook dropped the branch's schedules.
-func awaitSchedulesDropped(t *testing.T, l *testcluster.Cluster, repo, branch string) {
+func awaitSchedulesDropped(t *testing.T, tc *testcluster.Cluster, repo, branch string) {
 	t.Helper()
 	await(t, "the webhook in the audit log", func(ctx context.Context) (bool, error) {
-		audit, err := anyNode(t, l).Audit(ctx, 0, 100)
+		audit, err := anyNode(t, tc).Audit(ctx, 0, 100)
 		for _, d := range audit.Deeds {
 			if d.Did == fsm.AuditSchedulesDropped && d.Repo == repo && d.On == branch && d.By == fsm.ByWebhook {
 				return true, nil
@@ -290,9 +290,9 @@ func awaitSchedulesDropped(t *testing.T, l *testcluster.Cluster, repo, branch st
 
 // commitHook posts a commit to /commit, the route of the original narwhal agent, once with a token and once with a
 // signature.
-func commitHook(t *testing.T, l *testcluster.Cluster) {
+func commitHook(t *testing.T, tc *testcluster.Cluster) {
 	ctx := deadline(t, waitTimeout)
-	n, r, ran := follower(t, l), repository(t), newLedger(t)
+	n, r, ran := follower(t, tc), repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo run >> LEDGER}]\n"))
 	body, err := json.Marshal(map[string]string{"repo": r.Name, "clone_url": r.URL(), "commit": sha, "ref": "main"})
 	must(t, err)
@@ -308,19 +308,19 @@ func commitHook(t *testing.T, l *testcluster.Cluster) {
 	}
 	signed := signedHeaders("", webhookSecret, body)
 	delete(signed, "X-GitHub-Event")
-	again, err := sendWebhook(ctx, leader(t, l), "/commit", body, signed)
+	again, err := sendWebhook(ctx, leader(t, tc), "/commit", body, signed)
 	must(t, err)
 	if again.code != http.StatusAccepted || again.Build != first.Build || !again.Known {
 		t.Errorf("the same commit with a signature: response %+v, the first was %+v", again, first)
 	}
-	wantStatus(t, awaitEnd(t, anyNode(t, l), first.Build), fsm.Passed)
+	wantStatus(t, awaitEnd(t, anyNode(t, tc), first.Build), fsm.Passed)
 	if n := ran.count(t, "run"); n != 1 {
 		t.Errorf("the step ran %d times", n)
 	}
 }
 
 // noToken checks that every node rejects requests without a valid token, even on loopback.
-func noToken(t *testing.T, l *testcluster.Cluster) {
+func noToken(t *testing.T, tc *testcluster.Cluster) {
 	status := func(n *testcluster.Node, method, path, token string) int {
 		t.Helper()
 		req, err := http.NewRequestWithContext(deadline(t, waitTimeout), method, n.API+path, nil)
@@ -335,8 +335,8 @@ func noToken(t *testing.T, l *testcluster.Cluster) {
 		must(t, resp.Body.Close())
 		return resp.StatusCode
 	}
-	leaderNode := leader(t, l)
-	for _, n := range l.Nodes {
+	leaderNode := leader(t, tc)
+	for _, n := range tc.Nodes {
 		for _, path := range []string{
 			"GET /", "GET /builds/1", "GET /metrics", "GET /api/v1/builds", "GET /api/v1/builds/1", "GET /api/v1/builds/1/events",
 			"GET /api/v1/jobs", "GET /api/v1/jobs/1.1/logs", "GET /api/v1/jobs/1.1/logs/stream", "GET /api/v1/nodes",
@@ -359,5 +359,5 @@ func noToken(t *testing.T, l *testcluster.Cluster) {
 			t.Errorf("%s: GET /api/v1/nodes with a valid token: status %d", n.Name, code)
 		}
 	}
-	settle(t, l)
+	settle(t, tc)
 }

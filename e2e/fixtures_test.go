@@ -258,7 +258,7 @@ func rawLog(t *testing.T, c *client.Client, id fsm.JobID) string {
 type ledger string
 
 // file replaces the word LEDGER in a pipeline with the ledger's path.
-func (tc ledger) file(text string) string { return strings.ReplaceAll(text, "LEDGER", string(tc)) }
+func (l ledger) file(text string) string { return strings.ReplaceAll(text, "LEDGER", string(l)) }
 
 func newLedger(t *testing.T) ledger {
 	t.Helper()
@@ -266,9 +266,9 @@ func newLedger(t *testing.T) ledger {
 }
 
 // lines returns the lines written so far.
-func (tc ledger) lines(t *testing.T) []string {
+func (l ledger) lines(t *testing.T) []string {
 	t.Helper()
-	data, err := os.ReadFile(string(tc))
+	data, err := os.ReadFile(string(l))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
@@ -276,10 +276,10 @@ func (tc ledger) lines(t *testing.T) []string {
 }
 
 // count returns how often a line occurs.
-func (tc ledger) count(t *testing.T, line string) int {
+func (l ledger) count(t *testing.T, line string) int {
 	t.Helper()
 	n := 0
-	for _, got := range tc.lines(t) {
+	for _, got := range l.lines(t) {
 		if got == line {
 			n++
 		}

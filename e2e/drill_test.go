@@ -36,9 +36,9 @@ func (d drillReport) check(t *testing.T, builds int) {
 
 func runDrill(t *testing.T, env []string, args ...string) (d drillReport) {
 	t.Helper()
-	out, errs, code := cli(t, env, append([]string{"drill", "--json", "--running", "5", "--queued", "40"}, args...)...)
+	out, stderr, code := cli(t, env, append([]string{"drill", "--json", "--running", "5", "--queued", "40"}, args...)...)
 	if code != 0 {
-		t.Fatalf("exit status %d: %s%s", code, out, errs)
+		t.Fatalf("exit status %d: %s%s", code, out, stderr)
 	}
 	if err := json.Unmarshal([]byte(out), &d); err != nil {
 		t.Fatalf("%s: %v", out, err)
@@ -81,8 +81,8 @@ func TestDrill(t *testing.T) {
 		{[]string{"drill", "--local", "2"}, 2, "--local 2"},
 		{[]string{"drill", "--yes"}, 1, "drills are not enabled on " + tc.Nodes[0].Name + ": start every node with --allow-drill"},
 	} {
-		if out, errs, code := cli(t, env, tt.args...); code != tt.code || !strings.Contains(errs, tt.want) {
-			t.Errorf("%q: exit status %d, %s%s", tt.args, code, out, errs)
+		if out, stderr, code := cli(t, env, tt.args...); code != tt.code || !strings.Contains(stderr, tt.want) {
+			t.Errorf("%q: exit status %d, %s%s", tt.args, code, out, stderr)
 		}
 	}
 	n := tc.Nodes[0]

@@ -17,14 +17,14 @@ func cli(t *testing.T, env []string, args ...string) (stdout, stderr string, cod
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, waitTimeout), binary, args...)
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}, env...)
-	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	var outBuf, errBuf bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &outBuf, &errBuf
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
 		t.Fatalf("narwhal %s: %v", strings.Join(args, " "), err)
 	}
-	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
+	return outBuf.String(), errBuf.String(), cmd.ProcessState.ExitCode()
 }
 
 // option is a flag as --help shows it.

@@ -52,10 +52,10 @@ jobs:
 `))).ID)
 	wantStatus(t, first, fsm.Failed)
 	n := tc.Nodes[len(tc.Nodes)-1]
-	out, errs, code := cli(t, nil, "retry", strconv.FormatUint(uint64(first.ID), 10), "--failed", "--addr", n.API, "--data-dir", n.Dir)
+	out, stderr, code := cli(t, nil, "retry", strconv.FormatUint(uint64(first.ID), 10), "--failed", "--addr", n.API, "--data-dir", n.Dir)
 	id, err := parseID(out)
-	if code != 0 || err != nil || !strings.Contains(errs, "retries the failed jobs of build") {
-		t.Fatalf("retry --failed: exit status %d, stdout %q: %s", code, out, errs)
+	if code != 0 || err != nil || !strings.Contains(stderr, "retries the failed jobs of build") {
+		t.Fatalf("retry --failed: exit status %d, stdout %q: %s", code, out, stderr)
 	}
 	b := awaitEnd(t, c, id)
 	wantStatus(t, b, fsm.Passed)
@@ -76,9 +76,9 @@ jobs:
 	if latest := awaitEnd(t, c, first.ID); latest.Status != fsm.Failed || job(t, latest, "publish").Status != fsm.Canceled {
 		t.Errorf("the first build changed: %s", summarize(latest))
 	}
-	_, errs, code = cli(t, nil, "retry", strings.TrimSpace(out), "--failed", "--addr", n.API, "--data-dir", n.Dir)
-	if code == 0 || !strings.Contains(errs, "has no failed jobs") {
-		t.Errorf("retry --failed on a passed build: exit status %d: %s", code, errs)
+	_, stderr, code = cli(t, nil, "retry", strings.TrimSpace(out), "--failed", "--addr", n.API, "--data-dir", n.Dir)
+	if code == 0 || !strings.Contains(stderr, "has no failed jobs") {
+		t.Errorf("retry --failed on a passed build: exit status %d: %s", code, stderr)
 	}
 }
 

@@ -143,9 +143,9 @@ func TestRunInterrupted(t *testing.T) {
 	if code != 130 || !strings.Contains(rest, "| told to stop\n") || strings.Contains(rest, "| after\n") {
 		t.Errorf("exit status %d, output:\n%s", code, rest)
 	}
-	if errs := r.stderr.String(); !strings.Contains(errs, "narwhal: stopping") ||
-		!strings.Contains(errs, "narwhal: the build canceled") {
-		t.Errorf("stderr:\n%s", errs)
+	if stderr := r.stderr.String(); !strings.Contains(stderr, "narwhal: stopping") ||
+		!strings.Contains(stderr, "narwhal: the build canceled") {
+		t.Errorf("stderr:\n%s", stderr)
 	}
 	if left := co.resources(t); len(left) > 0 {
 		t.Errorf("left behind: %q", left)

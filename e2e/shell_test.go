@@ -36,14 +36,14 @@ func TestShellInFailedJob(t *testing.T) {
 		wantStatus(t, b, fsm.Failed)
 		return job(t, b, "build").ID
 	}
-	runShell := func(id fsm.JobID, command ...string) (out, errs string, code int) {
+	runShell := func(id fsm.JobID, command ...string) (out, stderr string, code int) {
 		return cli(t, nil, append([]string{"shell", "--addr", other.API, "--data-dir", other.Dir, id.String(), "--"}, command...)...)
 	}
 	inspect := func(id fsm.JobID) {
 		t.Helper()
 		const script = `cat trace /tmp/trace; ps | grep -c "sleep 100[0]"; cat /proc/*/environ 2>/dev/null | grep -c hunter; exit 7`
-		if out, errs, code := runShell(id, "sh", "-c", script); out != "here\nthere\n0\n0\n" || code != 7 {
-			t.Fatalf("shell in job %s printed %q and exited with %d: %s", id, out, code, errs)
+		if out, stderr, code := runShell(id, "sh", "-c", script); out != "here\nthere\n0\n0\n" || code != 7 {
+			t.Fatalf("shell in job %s printed %q and exited with %d: %s", id, out, code, stderr)
 		}
 	}
 	cold := runFailing("services: [{name: db, image: " + busyboxImage + ", command: [sleep, \"600\"]}]\n")
@@ -80,8 +80,8 @@ func TestShellInFailedJob(t *testing.T) {
 			t.Fatalf("the shell in job %s did not start: %v", id, err)
 		}
 		if id == warm {
-			if _, errs, code := runShell(cold, "true"); code == 0 || !strings.Contains(errs, "have reserved the node's memory") {
-				t.Errorf("want a second shell rejected for lack of memory; exit status %d: %s", code, errs)
+			if _, stderr, code := runShell(cold, "true"); code == 0 || !strings.Contains(stderr, "have reserved the node's memory") {
+				t.Errorf("want a second shell rejected for lack of memory; exit status %d: %s", code, stderr)
 			}
 		}
 		runPassing()
@@ -89,8 +89,8 @@ func TestShellInFailedJob(t *testing.T) {
 		if err := session.Wait(); !errors.As(err, &exit) {
 			t.Errorf("the evicted shell exited with %v, want a non-zero status", err)
 		}
-		if _, errs, code := runShell(id, "true"); code == 0 || !strings.Contains(errs, "is not running on this node") {
-			t.Errorf("want a shell in the evicted job rejected; exit status %d: %s", code, errs)
+		if _, stderr, code := runShell(id, "true"); code == 0 || !strings.Contains(stderr, "is not running on this node") {
+			t.Errorf("want a shell in the evicted job rejected; exit status %d: %s", code, stderr)
 		}
 	}
 }

@@ -25,10 +25,10 @@ func TestTokens(t *testing.T) {
 	r := repository(t)
 	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
 	createToken := func(args ...string) string {
-		out, errs, code := cli(t, []string{"NARWHAL_ADDR=" + tc.Nodes[0].API, "NARWHAL_TOKEN=" + tc.Nodes[0].Token},
+		out, stderr, code := cli(t, []string{"NARWHAL_ADDR=" + tc.Nodes[0].API, "NARWHAL_TOKEN=" + tc.Nodes[0].Token},
 			append([]string{"token", "create"}, args...)...)
-		if code != 0 || strings.Contains(errs, strings.TrimSpace(out)) {
-			t.Fatalf("narwhal token create %q: exit status %d: %s", args, code, errs)
+		if code != 0 || strings.Contains(stderr, strings.TrimSpace(out)) {
+			t.Fatalf("narwhal token create %q: exit status %d: %s", args, code, stderr)
 		}
 		return strings.TrimSpace(out)
 	}

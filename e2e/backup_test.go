@@ -140,7 +140,7 @@ func checkRejectedRestores(t *testing.T, saved, passphraseFile string) {
 	for name, c := range map[string]struct {
 		args []string
 		code int
-		says string
+		want string
 	}{
 		"without --yes":    {[]string{saved, "--passphrase-file", passphraseFile}, 2, "--yes"},
 		"wrong passphrase": {[]string{saved, "--passphrase-file", wrong, "--yes"}, 1, "wrong passphrase"},
@@ -148,7 +148,7 @@ func checkRejectedRestores(t *testing.T, saved, passphraseFile string) {
 		"missing file":     {[]string{filepath.Join(dir, "none"), "--passphrase-file", passphraseFile, "--yes"}, 1, "no such file"},
 	} {
 		_, stderr, code := cli(t, nil, append([]string{"snapshot", "restore", "--data-dir", dir}, c.args...)...)
-		if code != c.code || !strings.Contains(stderr, c.says) {
+		if code != c.code || !strings.Contains(stderr, c.want) {
 			t.Errorf("%s: exit status %d, %s", name, code, stderr)
 		}
 	}

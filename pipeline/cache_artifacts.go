@@ -22,11 +22,11 @@ func (r *reader) caches(n *yaml.Node) []Cache {
 
 func (r *reader) cache(n *yaml.Node) Cache {
 	var c Cache
-	all, ok := r.fields(n, "cache", inCache)
+	all, ok := r.fields(n, "cache", cacheSection)
 	if !ok {
 		return c
 	}
-	r.requireKeys(n, "cache", all, inCache)
+	r.requireKeys(n, "cache", all, cacheSection)
 	for _, e := range all {
 		switch e.key {
 		case "key":
@@ -51,9 +51,9 @@ func (r *reader) cache(n *yaml.Node) Cache {
 }
 
 func withChecksums(sc *scope) *scope {
-	with := *sc
-	with.checksums = true
-	return &with
+	inner := *sc
+	inner.checksums = true
+	return &inner
 }
 
 // isCachePath reports whether path can be cached. It may be outside the workspace, in the job's container.
@@ -63,10 +63,10 @@ func isCachePath(path string) bool {
 }
 
 // pathList reads a path or a list of paths.
-func (r *reader) pathList(keyPath string, n *yaml.Node, matched func(string) bool, expected string) []posString {
+func (r *reader) pathList(keyPath string, n *yaml.Node, valid func(string) bool, expected string) []posString {
 	var all []posString
 	for _, p := range r.oneOrMore(n, keyPath, maxPathLen, maxPaths) {
-		if !matched(p.text) {
+		if !valid(p.text) {
 			r.errorf(p.at, "%s: %s: expected %s", keyPath, quote(p.text), expected)
 			continue
 		}
@@ -79,8 +79,8 @@ func (r *reader) pathList(keyPath string, n *yaml.Node, matched func(string) boo
 // artifacts reads the "artifacts" map.
 func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 	const inside = `a path or glob relative to the workspace, without ".." or a leading /`
-	to := &Artifacts{}
-	all, ok := r.fields(n, "artifacts", inArtifacts)
+	a := &Artifacts{}
+	all, ok := r.fields(n, "artifacts", artifactsSection)
 	if ok && !hasEntry(all, "paths") && !hasEntry(all, "reports") {
 		r.errorf(n, `artifacts: missing required key "paths"; list the files to save`)
 	}
@@ -96,27 +96,27 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 		case "when":
 			choices := []string{statusSuccess, string(OnFailure), string(Always)}
 			if s, ok := r.keyword(e.value, "artifacts.when", choices); ok && s != statusSuccess {
-				to.When = RunOn(s)
+				a.When = RunOn(s)
 			}
 		case "expire_in":
-			setParsed(r, &to.ExpireIn, e, "artifacts.expire_in", "a duration", durationUpTo(maxExpire))
+			setParsed(r, &a.ExpireIn, e, "artifacts.expire_in", "a duration", durationUpTo(maxExpire))
 		case "reports":
-			reports, _ := r.fields(e.value, "artifacts.reports", inReports)
+			reports, _ := r.fields(e.value, "artifacts.reports", reportsSection)
 			for _, e := range reports {
-				to.JUnit = textsOf(r.pathList("artifacts.reports.junit", e.value, isInside, inside))
+				a.JUnit = textsOf(r.pathList("artifacts.reports.junit", e.value, isInside, inside))
 			}
 		}
 	}
 	if known {
 		r.warnExcludes(excludes, paths)
 	}
-	to.Paths, to.Exclude = textsOf(paths), textsOf(excludes)
-	return to
+	a.Paths, a.Exclude = textsOf(paths), textsOf(excludes)
+	return a
 }
 
 // requireKeys reports an error for each required key of a section that is missing from all.
-func (r *reader) requireKeys(n *yaml.Node, keyPath string, all []entry, in *section) {
-	for _, key := range in.required {
+func (r *reader) requireKeys(n *yaml.Node, keyPath string, all []entry, sec *section) {
+	for _, key := range sec.required {
 		if !hasEntry(all, key) {
 			r.errorf(n, "%s: missing required key %q", keyPath, key)
 		}

@@ -202,52 +202,52 @@ type sizer struct {
 }
 
 func measureAnchors(root *yaml.Node) (map[*yaml.Node]treeSize, *Error) {
-	m := sizer{done: map[*yaml.Node]treeSize{}, open: map[*yaml.Node]bool{}}
-	m.measure(root, 1)
-	return m.done, m.err
+	s := sizer{done: map[*yaml.Node]treeSize{}, open: map[*yaml.Node]bool{}}
+	s.measure(root, 1)
+	return s.done, s.err
 }
 
-func (m *sizer) measure(n *yaml.Node, level int) treeSize {
+func (s *sizer) measure(n *yaml.Node, level int) treeSize {
 	if n.Kind == yaml.AliasNode {
-		if m.open[n.Alias] {
-			m.fail(n, fmt.Sprintf("alias *%s is used inside its own anchor &%s", n.Value, n.Value))
+		if s.open[n.Alias] {
+			s.fail(n, fmt.Sprintf("alias *%s is used inside its own anchor &%s", n.Value, n.Value))
 		}
-		return m.done[n.Alias] // an anchor always precedes its aliases
+		return s.done[n.Alias] // an anchor always precedes its aliases
 	}
 	if level > maxDepth {
-		m.fail(n, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
+		s.fail(n, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
 		return treeSize{}
 	}
 	if n.Anchor != "" {
-		m.open[n] = true
+		s.open[n] = true
 	}
 	sum := treeSize{nodes: 1, bytes: len(n.Value), depth: 1}
 	for _, child := range n.Content {
-		c := m.measure(child, level+1)
+		c := s.measure(child, level+1)
 		sum.nodes += c.nodes
 		sum.bytes += c.bytes
 		sum.depth = max(sum.depth, c.depth+1)
 		switch {
 		case sum.nodes > maxNodes:
-			m.fail(child, fmt.Sprintf("the file has more than %d values after expanding aliases", maxNodes))
+			s.fail(child, fmt.Sprintf("the file has more than %d values after expanding aliases", maxNodes))
 		case sum.bytes > maxExpanded:
-			m.fail(child, fmt.Sprintf("the file is larger than %d MiB after expanding aliases", maxExpanded>>20))
+			s.fail(child, fmt.Sprintf("the file is larger than %d MiB after expanding aliases", maxExpanded>>20))
 		case sum.depth > maxDepth:
-			m.fail(child, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
+			s.fail(child, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
 		}
-		if m.err != nil {
+		if s.err != nil {
 			return sum
 		}
 	}
 	if n.Anchor != "" {
-		delete(m.open, n)
-		m.done[n] = sum
+		delete(s.open, n)
+		s.done[n] = sum
 	}
 	return sum
 }
 
-func (m *sizer) fail(n *yaml.Node, message string) {
-	if m.err == nil {
-		m.err = &Error{Line: n.Line, Column: n.Column, Message: message}
+func (s *sizer) fail(n *yaml.Node, message string) {
+	if s.err == nil {
+		s.err = &Error{Line: n.Line, Column: n.Column, Message: message}
 	}
 }

@@ -63,9 +63,9 @@ func (r *reader) warnVariable(sc *scope, l *layer, v *variable) {
 	if !sc.static {
 		return
 	}
-	own := *sc
-	own.env = l
-	r.warnUnexpanded(&own, v, v.at, "env."+v.name)
+	layerScope := *sc
+	layerScope.env = l
+	r.warnUnexpanded(&layerScope, v, v.at, "env."+v.name)
 	if strings.HasPrefix(v.text, "~/") {
 		r.warnf(v.at, `env.%s: ~ is not expanded here; write an absolute path, or export the variable in a command`,
 			v.name)

@@ -88,10 +88,10 @@ func (r *reader) secrets(n *yaml.Node) []string {
 }
 
 // union concatenates two lists and removes duplicates, keeping the first occurrence.
-func union(first, earlier []string) []string {
+func union(first, second []string) []string {
 	var all []string
-	seen := make(map[string]bool, len(first)+len(earlier))
-	for _, list := range [][]string{first, earlier} {
+	seen := make(map[string]bool, len(first)+len(second))
+	for _, list := range [][]string{first, second} {
 		for _, s := range list {
 			if !seen[s] {
 				seen[s] = true

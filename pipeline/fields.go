@@ -53,7 +53,7 @@ func (r *reader) labels(n *yaml.Node) map[string]string {
 }
 
 func (r *reader) resources(to *Resources, n *yaml.Node) {
-	all, _ := r.fields(n, "resources", inResources)
+	all, _ := r.fields(n, "resources", resourcesSection)
 	for _, e := range all {
 		switch e.key {
 		case "cpu":
@@ -67,7 +67,7 @@ func (r *reader) resources(to *Resources, n *yaml.Node) {
 }
 
 func (r *reader) clone(to *Clone, n *yaml.Node) {
-	all, _ := r.fields(n, "clone", inClone)
+	all, _ := r.fields(n, "clone", cloneSection)
 	for _, e := range all {
 		switch e.key {
 		case "depth":

@@ -4,10 +4,10 @@ import docker "github.com/distribution/reference"
 
 // ImageName returns the canonical form of an image reference: "python" becomes "docker.io/library/python:latest". If
 // there is a digest, the tag is dropped. An invalid reference is returned unchanged.
-func ImageName(encoded string) string {
-	name, err := docker.ParseDockerRef(encoded)
+func ImageName(ref string) string {
+	name, err := docker.ParseDockerRef(ref)
 	if err != nil {
-		return encoded
+		return ref
 	}
 	return name.String()
 }

@@ -45,7 +45,7 @@ func (r *reader) input(e entry) Input {
 	if isNull(e.value) {
 		return in
 	}
-	all, _ := r.fields(e.value, keyPath, inInput)
+	all, _ := r.fields(e.value, keyPath, inputSection)
 	var def *entry
 	for _, f := range all {
 		switch f.key {
@@ -134,12 +134,12 @@ func (in Input) Check(value string) error {
 
 func isDecimal(s string) bool {
 	whole, fraction, dot := strings.Cut(strings.TrimPrefix(s, "-"), ".")
-	return digits(whole) && (!dot || digits(fraction))
+	return isDigits(whole) && (!dot || isDigits(fraction))
 }
 
 // checkInputs calls report for each value that is invalid or undeclared. If enforceRequired is set, it also reports
 // missing required inputs.
-func checkInputs(inputs []Input, values map[string]string, mustReject bool, report func(in *Input, message string)) {
+func checkInputs(inputs []Input, values map[string]string, enforceRequired bool, report func(in *Input, message string)) {
 	known := make(map[string]bool, len(inputs))
 	var names []string
 	for i := range inputs {
@@ -151,7 +151,7 @@ func checkInputs(inputs []Input, values map[string]string, mustReject bool, repo
 			if err := in.Check(value); err != nil {
 				report(in, fmt.Sprintf("input %s: %v", quote(in.Name), err))
 			}
-		} else if mustReject && in.Required && !in.HasDefault {
+		} else if enforceRequired && in.Required && !in.HasDefault {
 			report(in, fmt.Sprintf("missing required input %s", quote(in.Name)))
 		}
 	}

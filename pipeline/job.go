@@ -56,11 +56,11 @@ func (r *reader) shell(to *Shell, e entry) {
 }
 
 // overlay returns base with overrides applied. It modifies neither map.
-func overlay(base, earlier map[string]string) map[string]string {
+func overlay(base, overrides map[string]string) map[string]string {
 	if len(base) == 0 {
-		return earlier
+		return overrides
 	}
 	merged := maps.Clone(base)
-	maps.Copy(merged, earlier)
+	maps.Copy(merged, overrides)
 	return merged
 }

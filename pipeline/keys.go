@@ -37,21 +37,21 @@ var unsupportedKeys = map[string]string{
 }
 
 // unknownKey reports a key that is not valid in the section, with the most specific advice available.
-func (r *reader) unknownKey(e entry, in *section) {
-	if r.full() {
+func (r *reader) unknownKey(e entry, sec *section) {
+	if r.tooManyErrors() {
 		return
 	}
 	switch {
 	case e.key == "on":
 		r.errorf(e.at, `unknown key "on": use "when" (YAML 1.1 reads "on" as a boolean)`)
-	case in == inJob && e.key == "name":
+	case sec == jobSection && e.key == "name":
 		r.errorf(e.at, `"name" is not allowed in a job; a job is named by its key under "jobs"`)
 	case unsupportedKeys[e.key] != "":
 		r.errorf(e.at, "unknown key %s: %s", quote(e.key), unsupportedKeys[e.key])
-	case in == inTop && looksLikeJob(e.value):
+	case sec == topSection && looksLikeJob(e.value):
 		r.errorf(e.at, `unknown key %s: if this is a job, move it under "jobs"`, quote(e.key))
 	default:
-		r.errorf(e.at, "%s", unknownKeyMessage(e.key, in))
+		r.errorf(e.at, "%s", unknownKeyMessage(e.key, sec))
 	}
 }
 
@@ -72,22 +72,22 @@ func hasKey(n *yaml.Node, keys ...string) bool {
 	return false
 }
 
-func unknownKeyMessage(key string, in *section) string {
-	known := in.keys()
+func unknownKeyMessage(key string, sec *section) string {
+	known := sec.keys()
 	if s := suggest(key, known); s != "" {
 		return fmt.Sprintf("unknown key %s: did you mean %q?", quote(key), s)
 	}
-	var at []string
-	for _, p := range sections {
-		if p.has(key) {
-			at = append(at, p.where)
+	var places []string
+	for _, sec := range sections {
+		if sec.has(key) {
+			places = append(places, sec.where)
 		}
 	}
-	if len(at) > 0 {
+	if len(places) > 0 {
 		return fmt.Sprintf("unknown key %q %s (it is valid %s); valid keys here: %s",
-			key, in.where, strings.Join(at, " and "), strings.Join(known, ", "))
+			key, sec.where, strings.Join(places, " and "), strings.Join(known, ", "))
 	}
-	return fmt.Sprintf("unknown key %s; valid keys %s: %s", quote(key), in.where, strings.Join(known, ", "))
+	return fmt.Sprintf("unknown key %s; valid keys %s: %s", quote(key), sec.where, strings.Join(known, ", "))
 }
 
 // suggest returns the entry of known that word is probably a misspelling or a synonym of, or "".

@@ -173,9 +173,9 @@ func expandMatrix(axes []axis, include, exclude []combination) []combination {
 		var longer []combination
 		for _, c := range all {
 			for _, v := range a.values {
-				inst := maps.Clone(c)
-				inst[a.key] = v
-				longer = append(longer, inst)
+				extended := maps.Clone(c)
+				extended[a.key] = v
+				longer = append(longer, extended)
 			}
 		}
 		all = longer
@@ -234,7 +234,7 @@ func (r *reader) instances(job string, n *yaml.Node, keys []string, all []combin
 }
 
 func instanceName(job string, keys []string, c combination, withKeys bool) string {
-	var assignments []string
+	var parts []string
 	for _, k := range keys {
 		v, ok := c[k]
 		switch {
@@ -246,7 +246,7 @@ func instanceName(job string, keys []string, c combination, withKeys bool) strin
 		if withKeys {
 			v = k + " " + v
 		}
-		assignments = append(assignments, v)
+		parts = append(parts, v)
 	}
-	return fmt.Sprintf("%s (%s)", job, strings.Join(assignments, ", "))
+	return fmt.Sprintf("%s (%s)", job, strings.Join(parts, ", "))
 }

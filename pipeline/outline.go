@@ -12,7 +12,7 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 	if f.image == "" {
 		f.image = "ubuntu"
 	}
-	all, ok := r.fields(root, "top level", inTop)
+	all, ok := r.fields(root, "top level", topSection)
 	if !ok {
 		return f
 	}
@@ -56,8 +56,8 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 // slug derives a valid job name from a pipeline name, which may contain any character.
 func slug(name string) string {
 	valid := func(c rune) bool { return c < 0x80 && inSet(byte(c), "a0_.-") }
-	assignments := strings.FieldsFunc(name, func(c rune) bool { return !valid(c) })
-	name = strings.TrimLeft(strings.Join(assignments, "-"), "_.-")
+	words := strings.FieldsFunc(name, func(c rune) bool { return !valid(c) })
+	name = strings.TrimLeft(strings.Join(words, "-"), "_.-")
 	name = name[:min(len(name), maxJobName)]
 	if name == "" {
 		return "build"
@@ -81,9 +81,9 @@ func (r *reader) jobDecls(jobs entry) []*jobDecl {
 	decls := make([]*jobDecl, 0, len(all))
 	count := 0
 	for _, e := range all {
-		b := r.jobDecl(e)
-		decls = append(decls, b)
-		if count += len(b.instances); count > maxJobs {
+		decl := r.jobDecl(e)
+		decls = append(decls, decl)
+		if count += len(decl.instances); count > maxJobs {
 			r.errorf(e.at, "jobs: too many jobs after expanding matrices; the limit is %d", maxJobs)
 			break
 		}
@@ -93,67 +93,67 @@ func (r *reader) jobDecls(jobs entry) []*jobDecl {
 }
 
 func (r *reader) jobDecl(e entry) *jobDecl {
-	b := &jobDecl{name: e.key, entry: e, instances: []instance{{name: e.key}}}
+	decl := &jobDecl{name: e.key, entry: e, instances: []instance{{name: e.key}}}
 	if !isJobName(e.key) {
 		r.errorf(e.at, "jobs: invalid name %s; use up to %d letters, digits and _ . -, starting with a letter or digit",
 			quote(e.key), maxJobName)
 	}
-	all, ok := r.fields(e.value, "job "+quote(e.key), inJob)
+	all, ok := r.fields(e.value, "job "+quote(e.key), jobSection)
 	if !ok {
-		return b
+		return decl
 	}
 	for _, s := range all {
 		switch s.key {
 		case "needs":
-			b.needs = r.names(s.value, "needs")
+			decl.needs = r.names(s.value, "needs")
 		case "steps":
-			b.steps = s
+			decl.steps = s
 		case "allow_failure":
-			b.allowFailure = &s
+			decl.allowFailure = &s
 		case "matrix":
-			b.instances = r.matrix(e.key, s.value)
+			decl.instances = r.matrix(e.key, s.value)
 		default:
-			b.settings = append(b.settings, s)
+			decl.settings = append(decl.settings, s)
 		}
 	}
-	if b.steps.value == nil {
+	if decl.steps.value == nil {
 		r.errorf(e.at, `job %s: missing required key "steps"`, quote(e.key))
 	}
-	return b
+	return decl
 }
 
 // checkExpandedSize checks that the file stays within its limits after defaults and matrices are expanded. This
 // bounds the time and memory that Plan uses.
 func (r *reader) checkExpandedSize(f *File) bool {
-	m := sizer{done: r.anchors, open: map[*yaml.Node]bool{}}
-	sizeOf := func(all []entry) (sum treeSize) {
-		for _, e := range all {
-			inst := m.measure(e.value, 1)
-			sum.nodes += inst.nodes + 1
-			sum.bytes += inst.bytes + len(e.key)
+	measurer := sizer{done: r.anchors, open: map[*yaml.Node]bool{}}
+	sizeOf := func(stepsSize []entry) (sum treeSize) {
+		for _, e := range stepsSize {
+			size := measurer.measure(e.value, 1)
+			sum.nodes += size.nodes + 1
+			sum.bytes += size.bytes + len(e.key)
 		}
 		return sum
 	}
 	top := sizeOf(f.top.settings)
 	steps, nodes, bytes := 0, 0, 0
-	for _, b := range f.jobs {
-		own := sizeOf(b.settings)
-		if b.steps.value != nil {
-			all := m.measure(b.steps.value, 1)
-			own.nodes += all.nodes
-			own.bytes += all.bytes
-			steps += len(b.steps.value.Content)
+	for _, decl := range f.jobs {
+		jobSize := sizeOf(decl.settings)
+		if decl.steps.value != nil {
+			stepsSize := measurer.measure(decl.steps.value, 1)
+			jobSize.nodes += stepsSize.nodes
+			jobSize.bytes += stepsSize.bytes
+			steps += len(decl.steps.value.Content)
 		}
-		nodes += (top.nodes + own.nodes) * len(b.instances)
-		bytes += (top.bytes + own.bytes) * len(b.instances)
+		nodes += (top.nodes + jobSize.nodes) * len(decl.instances)
+		bytes += (top.bytes + jobSize.bytes) * len(decl.instances)
 		switch {
 		case steps > maxSteps:
-			r.errorf(b.steps.at, "steps: too many steps in the file; the limit is %d", maxSteps)
+			r.errorf(decl.steps.at, "steps: too many steps in the file; the limit is %d", maxSteps)
 		case nodes > maxPlanNodes:
-			r.errorf(b.entry.at,
+			r.errorf(decl.entry.at,
 				"the jobs up to this one have more than %d values after expanding defaults and matrices", maxPlanNodes)
 		case bytes > maxExpanded:
-			r.errorf(b.entry.at,
+			r.errorf(decl.entry.at,
 				"the jobs up to this one are larger than %d MiB after expanding defaults and matrices", maxExpanded>>20)
 		default:
 			continue

@@ -71,18 +71,18 @@ func (r *reader) checkPlanSize(f *File, p Pipeline, adjust func(int) int) {
 
 // largestJob returns the job with the largest encoding. It adds up the combinations of a matrix, unless
 // singleInstance is set.
-func (f *File) largestJob(p Pipeline, inst bool) *jobDecl {
+func (f *File) largestJob(p Pipeline, singleInstance bool) *jobDecl {
 	largest, largestSize, at := f.jobs[0], 0, 0
-	for _, b := range f.jobs {
+	for _, decl := range f.jobs {
 		sum := 0
-		for i := range b.instances {
+		for i := range decl.instances {
 			encoded, _ := Pipeline{Jobs: p.Jobs[at+i : at+i+1]}.Encode() // cannot fail: p has been encoded
-			if sum += len(encoded); inst {
+			if sum += len(encoded); singleInstance {
 				sum = len(encoded)
 			}
 		}
-		if at += len(b.instances); sum > largestSize {
-			largest, largestSize = b, sum
+		if at += len(decl.instances); sum > largestSize {
+			largest, largestSize = decl, sum
 		}
 	}
 	return largest

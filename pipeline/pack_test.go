@@ -41,14 +41,14 @@ func TestPlanSizeLimits(t *testing.T) {
 		}
 		return b.String()
 	}
-	six := "    steps:\n" + strings.Repeat("      - {name: an ordinary step, command: 'go test -race -count=1 ./...', env: {LEVEL: debug, HOME: /root}}\n", 6)
+	sixSteps := "    steps:\n" + strings.Repeat("      - {name: an ordinary step, command: 'go test -race -count=1 ./...', env: {LEVEL: debug, HOME: /root}}\n", 6)
 	wide := "    env: {B: \"${A}\", C: \"${A}\"}\n    steps: [" + strings.Repeat("{command: "+strings.Repeat("x", 34)+"}, ", 250) + "]\n"
 	long := onMain
 	long.Repo = strings.Repeat("long/", 40) + "name"
 	long.Ref, long.Branch = "refs/heads/"+strings.Repeat("b", 200), strings.Repeat("b", 200)
 	for _, c := range []struct{ name, file, want string }{
-		{"256 jobs of six steps", fullMatrix("", six), ""},
-		{"256 jobs that use commit variables", fullMatrix("env: {X: \"${NARWHAL_REPO} ${NARWHAL_REF} ${NARWHAL_COMMIT}\"}\n", six), ""},
+		{"256 jobs of six steps", fullMatrix("", sixSteps), ""},
+		{"256 jobs that use commit variables", fullMatrix("env: {X: \"${NARWHAL_REPO} ${NARWHAL_REF} ${NARWHAL_COMMIT}\"}\n", sixSteps), ""},
 		{"250 KB of script", "jobs:\n  one:\n    steps:\n" + script(5000), ""},
 		{"incompressible scripts", "jobs:\n  one: {steps: [{command: make}]}\n  two: {steps: [{command: " + noise(120<<10) + "}, {command: " + noise(120<<10) + "}, {command: " + noise(60<<10) + "}]}\n",
 			"narwhal.yml:3:3: the compressed plan is "},
@@ -80,8 +80,8 @@ func TestPlanSizeLimits(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Logf("file: %d bytes, encoded: %d, packed: %d", len(c.file), len(encoded), len(packed))
-			back, err := Unpack(packed)
-			if err != nil || !reflect.DeepEqual(*back, p) {
+			unpacked, err := Unpack(packed)
+			if err != nil || !reflect.DeepEqual(*unpacked, p) {
 				t.Errorf("the unpacked plan differs from the original; error %v", err)
 			}
 		})

@@ -104,8 +104,8 @@ func (r *reader) warnGlobs(keyPath string, globs []posString, complete bool) {
 	}
 	for _, g := range globs {
 		text := strings.TrimPrefix(g.text, "!")
-		if why := mistake(text); why != "" {
-			r.warnf(g.at, "%s: %s: %s", keyPath, quote(g.text), why)
+		if problem := mistake(text); problem != "" {
+			r.warnf(g.at, "%s: %s: %s", keyPath, quote(g.text), problem)
 		}
 	}
 	if complete && len(globs) > 1 && r.mayCompare(globs) {
@@ -161,9 +161,9 @@ func mayOverlap(a, b string) bool {
 	if a == "." || b == "." {
 		return true
 	}
-	excludeKeys, right := strings.Split(a, "/"), strings.Split(b, "/")
-	for i := range min(len(excludeKeys), len(right)) {
-		x, y := excludeKeys[i], right[i]
+	left, right := strings.Split(a, "/"), strings.Split(b, "/")
+	for i := range min(len(left), len(right)) {
+		x, y := left[i], right[i]
 		wildX, wildY := strings.ContainsAny(x, "*?"), strings.ContainsAny(y, "*?")
 		switch {
 		case strings.Contains(x, "**"), strings.Contains(y, "**"), strings.ContainsAny(x+y, `[{\`):
@@ -177,8 +177,8 @@ func mayOverlap(a, b string) bool {
 
 // fileMistake describes a mistake in a doublestar pattern, or returns "".
 func fileMistake(pattern string) string {
-	if why := pathMistake(pattern); why != "" {
-		return why
+	if problem := pathMistake(pattern); problem != "" {
+		return problem
 	}
 	if !doublestar.ValidatePattern(pattern) {
 		return `a bracket or brace is not closed; write \[ or \{ for the character itself`
@@ -199,9 +199,9 @@ func (r *reader) warnPaths(keyPath string, paths []posString, complete bool) {
 	compare := complete && slices.ContainsFunc(textsOf(paths), isExclusion) && r.mayCompare(paths)
 	for i, p := range paths {
 		text, exclusion := strings.CutPrefix(p.text, "!")
-		switch why := fileMistake(text); {
-		case why != "":
-			r.warnf(p.at, "%s: %s: %s", keyPath, quote(p.text), why)
+		switch problem := fileMistake(text); {
+		case problem != "":
+			r.warnf(p.at, "%s: %s: %s", keyPath, quote(p.text), problem)
 		case exclusion && keyPath == "artifacts.exclude":
 			r.warnf(p.at, `%s: %s: "!" is part of the file name here; remove it, or list the file last in "paths" `+
 				`after a "!" pattern to keep it`, keyPath, quote(p.text))
@@ -243,8 +243,8 @@ func (r *reader) warnChecksums(keyPath string, n *yaml.Node) {
 	const limit = 10
 	for _, value := range values {
 		for _, match := range checksumRef.FindAllStringSubmatch(resolve(value).Value, limit) {
-			if why := checksumMistake(match[1]); why != "" {
-				r.warnf(resolve(value), "%s: ${checksum:%s}: %s", keyPath, short(match[1]), why)
+			if problem := checksumMistake(match[1]); problem != "" {
+				r.warnf(resolve(value), "%s: ${checksum:%s}: %s", keyPath, short(match[1]), problem)
 			}
 		}
 	}

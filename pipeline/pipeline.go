@@ -40,7 +40,7 @@ func Read(name string, data []byte, opts Options) (*File, error) {
 	r := reader{file: name, source: data, anchors: anchors, budget: maxExpanded}
 	bangs := markBangs(data, root)
 	f := r.outline(root, opts)
-	if !r.full() {
+	if !r.tooManyErrors() {
 		r.check(f)
 	}
 	if len(r.errs) == 0 {

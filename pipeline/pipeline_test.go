@@ -147,11 +147,11 @@ func checkPlan(t *testing.T, p Pipeline) {
 	t.Helper()
 	names := map[string]bool{}
 	for _, j := range p.Jobs {
-		of, isMatrix := j.Name, j.Of != ""
+		declared, isMatrix := j.Name, j.Of != ""
 		if isMatrix {
-			of = j.Of
+			declared = j.Of
 		}
-		if names[j.Name] || !isJobName(of) || isMatrix != (j.Matrix != nil) || !strings.HasPrefix(j.Name, of) {
+		if names[j.Name] || !isJobName(declared) || isMatrix != (j.Matrix != nil) || !strings.HasPrefix(j.Name, declared) {
 			t.Errorf("job name %q is invalid or not unique", j.Name)
 		}
 		names[j.Name] = true
@@ -267,12 +267,12 @@ jobs:
 	if err != nil {
 		t.Fatal(err)
 	}
-	var back Pipeline
-	if err := json.Unmarshal(wire, &back); err != nil {
+	var decoded Pipeline
+	if err := json.Unmarshal(wire, &decoded); err != nil {
 		t.Fatal(err)
 	}
-	if !reflect.DeepEqual(p, back) {
-		t.Errorf("got %+v, want %+v", back, p)
+	if !reflect.DeepEqual(p, decoded) {
+		t.Errorf("got %+v, want %+v", decoded, p)
 	}
 	for _, key := range []string{`"on_node_loss":"fail"`, `"cpu":2000`, `"memory":2147483648`, `"disk":10000000000`} {
 		if !bytes.Contains(wire, []byte(key)) {
@@ -319,7 +319,7 @@ func TestSuggest(t *testing.T) {
 		"environment": "env", "prority": "priority", "zzz": "", "job": "jobs", "": "", "e": "",
 		strings.Repeat("image", 1000): "",
 	} {
-		if got := suggest(word, inTop.keys()); got != want {
+		if got := suggest(word, topSection.keys()); got != want {
 			t.Errorf("suggest(%q) = %q, want %q", word, got, want)
 		}
 	}

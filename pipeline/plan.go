@@ -23,17 +23,17 @@ func (r *reader) check(f *File) {
 	if len(jobs) == 0 { // already an error, but still check the top-level settings
 		jobs = []*jobDecl{{entry: entry{at: &yaml.Node{Line: 1, Column: 1}}, instances: []instance{{}}}}
 	}
-	for _, b := range jobs {
+	for _, decl := range jobs {
 		if len(r.errs) >= maxErrors {
 			break // further errors are not shown, and each job rereads the top-level settings
 		}
 		r.anyEventWhen = nil
-		job := r.job(f, b, b.instances[0], base, nil)
+		job := r.job(f, decl, decl.instances[0], base, nil)
 		if r.anyEventWhen != nil && len(job.SecretNames()) > 0 {
 			r.warnf(r.anyEventWhen, "when: job %s has secrets, and its branch filter also matches pull requests and `narwhal push`; "+
-				`add "event: push", or list the intended events`, quote(b.name))
+				`add "event: push", or list the intended events`, quote(decl.name))
 		}
-		r.warnStepDependencies(b)
+		r.warnStepDependencies(decl)
 	}
 	f.WantsPaths = r.usesPaths
 }
@@ -72,10 +72,10 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 	base := &scope{facts: facts.variables(), inputs: inputs}
 	p := Pipeline{Name: r.pipelineName(f, base)}
-	for _, b := range f.jobs {
-		for _, inst := range b.instances {
-			p.Jobs = append(p.Jobs, r.job(f, b, inst, base, &facts))
-			if r.full() || r.exhaustedAt != nil {
+	for _, decl := range f.jobs {
+		for _, inst := range decl.instances {
+			p.Jobs = append(p.Jobs, r.job(f, decl, inst, base, &facts))
+			if r.tooManyErrors() || r.exhaustedAt != nil {
 				return p
 			}
 		}
@@ -103,36 +103,36 @@ func (r *reader) checkSamplePlan(f *File) {
 	switch {
 	case trial.exhaustedAt != nil:
 		r.errorf(trial.exhaustedAt, "%s", expandedTooLarge)
-	case !trial.full():
+	case !trial.tooManyErrors():
 		r.checkPlanSize(f, p, withHeadroom)
 	}
 }
 
 // pipelineName returns the pipeline's name with references expanded.
-func (r *reader) pipelineName(f *File, base *scope) (title string) {
+func (r *reader) pipelineName(f *File, base *scope) (name string) {
 	if f.top.name == nil {
 		return ""
 	}
 	sc := base.withEnv(r.variables(f.top.settings))
-	r.withScope(sc, func() { title, _ = r.line(f.top.name.value, "name", maxNameLen) })
-	return strings.TrimSpace(title)
+	r.withScope(sc, func() { name, _ = r.line(f.top.name.value, "name", maxNameLen) })
+	return strings.TrimSpace(name)
 }
 
 // expandNeeds fills in Job.Needs, replacing each matrix job's name with the names of its combinations.
 func (f *File) expandNeeds(p *Pipeline) {
 	instanceNames := make(map[string][]string, len(f.jobs))
-	for _, b := range f.jobs {
-		for _, inst := range b.instances {
-			instanceNames[b.name] = append(instanceNames[b.name], inst.name)
+	for _, decl := range f.jobs {
+		for _, inst := range decl.instances {
+			instanceNames[decl.name] = append(instanceNames[decl.name], inst.name)
 		}
 	}
 	i := 0
-	for _, b := range f.jobs {
+	for _, decl := range f.jobs {
 		var needs []string
-		for _, need := range b.needs {
+		for _, need := range decl.needs {
 			needs = append(needs, instanceNames[need.text]...)
 		}
-		for range b.instances {
+		for range decl.instances {
 			p.Jobs[i].Needs = append([]string(nil), needs...)
 			i++
 		}
@@ -140,26 +140,26 @@ func (f *File) expandNeeds(p *Pipeline) {
 }
 
 // job reads one job. facts is nil during Read.
-func (r *reader) job(f *File, b *jobDecl, inst instance, base *scope, facts *Facts) Job {
+func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *Facts) Job {
 	job := Job{
 		Name: inst.name, Image: f.image, Resources: Resources{CPU: defaultCPU, Memory: defaultMemory},
 		Timeout: defaultTimeout, OnNodeLoss: NodeLossRerun,
 	}
 	if inst.values != nil {
-		job.Of, job.Matrix = b.name, maps.Clone(inst.combination)
+		job.Of, job.Matrix = decl.name, maps.Clone(inst.combination)
 	}
 	sc := *base
-	sc.job, sc.matrix = b.name, inst.values
-	inner := sc.withEnv(r.variables(f.top.settings)).withEnv(r.variables(b.settings))
-	r.withScope(inner, func() { r.jobInScope(&job, f, b, facts) })
+	sc.job, sc.matrix = decl.name, inst.values
+	inner := sc.withEnv(r.variables(f.top.settings)).withEnv(r.variables(decl.settings))
+	r.withScope(inner, func() { r.jobInScope(&job, f, decl, facts) })
 	return job
 }
 
 // jobInScope reads a job once its scope is set.
-func (r *reader) jobInScope(job *Job, f *File, b *jobDecl, facts *Facts) {
-	v := r.jobWhen(facts, b, b.settings, f.top.settings)
-	job.When, job.Skip = v.When, v.skip
-	read := func() { r.fillJob(job, f, b, facts) }
+func (r *reader) jobInScope(job *Job, f *File, decl *jobDecl, facts *Facts) {
+	result := r.jobWhen(facts, decl, decl.settings, f.top.settings)
+	job.When, job.Skip = result.When, result.skip
+	read := func() { r.fillJob(job, f, decl, facts) }
 	if job.Skip != "" {
 		r.ignoreErrors(read) // errors in a skipped job do not fail the plan
 		return
@@ -168,29 +168,29 @@ func (r *reader) jobInScope(job *Job, f *File, b *jobDecl, facts *Facts) {
 }
 
 // fillJob reads everything in a job except its "when".
-func (r *reader) fillJob(job *Job, f *File, b *jobDecl, facts *Facts) {
+func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	var defaults stepDefaults
 	for _, e := range f.top.settings {
-		if mergedSettings[e.key] || !hasEntry(b.settings, e.key) {
+		if mergedSettings[e.key] || !hasEntry(decl.settings, e.key) {
 			r.setting(job, &defaults, e)
 		}
 	}
 	if job.Concurrency != nil {
 		job.Concurrency.PerBuild = true
 	}
-	for _, e := range b.settings {
+	for _, e := range decl.settings {
 		r.setting(job, &defaults, e)
 	}
 	if facts != nil && facts.Fork && job.Concurrency != nil { // a fork can name any group, so it gets separate ones
 		job.Concurrency.Group += " (forks of " + facts.Repo + ")"
 	}
-	if b.allowFailure != nil {
-		r.boolean(&job.AllowFailure, b.allowFailure.value, "allow_failure")
+	if decl.allowFailure != nil {
+		r.boolean(&job.AllowFailure, decl.allowFailure.value, "allow_failure")
 		job.AllowErrors = job.AllowFailure
 	}
-	job.Env = r.jobEnv(r.scope, b.entry.at)
-	if b.steps.value != nil {
-		job.Steps = r.steps(b.steps.value, defaults, facts)
+	job.Env = r.jobEnv(r.scope, decl.entry.at)
+	if decl.steps.value != nil {
+		job.Steps = r.steps(decl.steps.value, defaults, facts)
 	}
 }
 
@@ -250,13 +250,13 @@ func (r *reader) resolveLayer(sc *scope, l *layer, env map[string]string) {
 }
 
 // warnStepDependencies reports "dependencies" entries that name a step and were probably meant as "needs".
-func (r *reader) warnStepDependencies(b *jobDecl) {
-	if b.steps.value == nil || b.steps.value.Kind != yaml.SequenceNode {
+func (r *reader) warnStepDependencies(decl *jobDecl) {
+	if decl.steps.value == nil || decl.steps.value.Kind != yaml.SequenceNode {
 		return
 	}
 	stepNames := map[string]bool{}
 	var packages []posString
-	for _, item := range b.steps.value.Content {
+	for _, item := range decl.steps.value.Content {
 		item = resolve(item)
 		if item.Kind != yaml.MappingNode {
 			continue

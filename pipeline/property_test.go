@@ -34,28 +34,28 @@ func drawCombinations(t *rapid.T, label string, keys []string) []combination {
 }
 
 func drawMatrix(t *rapid.T) randomMatrix {
-	var d randomMatrix
+	var m randomMatrix
 	var keys []string
 	for i := range rapid.IntRange(0, 3).Draw(t, "axes") {
 		a := axis{key: string(rune('a' + i))}
 		for v := range rapid.IntRange(1, 3).Draw(t, "values") {
 			a.values = append(a.values, fmt.Sprint(v))
 		}
-		d.axes = append(d.axes, a)
+		m.axes = append(m.axes, a)
 		keys = append(keys, a.key)
 	}
-	d.exclude = drawCombinations(t, "exclude", keys)
-	d.include = drawCombinations(t, "include", append(keys, "y", "z"))
-	return d
+	m.exclude = drawCombinations(t, "exclude", keys)
+	m.include = drawCombinations(t, "include", append(keys, "y", "z"))
+	return m
 }
 
-func (d randomMatrix) yaml() string {
+func (m randomMatrix) yaml() string {
 	var b strings.Builder
 	b.WriteString("jobs:\n  j:\n    steps: [{command: x}]\n    matrix:\n      x-none:\n")
-	for _, a := range d.axes {
+	for _, a := range m.axes {
 		fmt.Fprintf(&b, "      %s: [%s]\n", a.key, strings.Join(a.values, ", "))
 	}
-	for name, all := range map[string][]combination{"include": d.include, "exclude": d.exclude} {
+	for name, all := range map[string][]combination{"include": m.include, "exclude": m.exclude} {
 		if all == nil {
 			continue
 		}
@@ -73,12 +73,12 @@ func (d randomMatrix) yaml() string {
 
 // naiveExpand is an independent implementation of expandMatrix. It enumerates the combinations by index and applies
 // the matching includes to each.
-func (d randomMatrix) naiveExpand() []map[string]string {
+func (m randomMatrix) naiveExpand() []map[string]string {
 	total := 1
-	for _, a := range d.axes {
+	for _, a := range m.axes {
 		total *= len(a.values)
 	}
-	if len(d.axes) == 0 {
+	if len(m.axes) == 0 {
 		total = 0
 	}
 	matched := func(inst map[string]string, c combination, only func(k string) bool) bool {
@@ -90,26 +90,26 @@ func (d randomMatrix) naiveExpand() []map[string]string {
 		return true
 	}
 	isAxis := func(k string) bool {
-		return slices.ContainsFunc(d.axes, func(a axis) bool { return a.key == k })
+		return slices.ContainsFunc(m.axes, func(a axis) bool { return a.key == k })
 	}
 	var all []map[string]string
 	used := map[int]bool{}
 	for n := range total {
 		inst, rest := map[string]string{}, n
-		for i := len(d.axes) - 1; i >= 0; i-- {
-			values := d.axes[i].values
-			inst[d.axes[i].key] = values[rest%len(values)]
+		for i := len(m.axes) - 1; i >= 0; i-- {
+			values := m.axes[i].values
+			inst[m.axes[i].key] = values[rest%len(values)]
 			rest /= len(values)
 		}
-		out := false
-		for _, ex := range d.exclude {
-			out = out || matched(inst, ex, func(string) bool { return true })
+		excluded := false
+		for _, ex := range m.exclude {
+			excluded = excluded || matched(inst, ex, func(string) bool { return true })
 		}
-		if out {
+		if excluded {
 			continue
 		}
 		full := maps.Clone(inst)
-		for i, in := range d.include {
+		for i, in := range m.include {
 			if matched(inst, in, isAxis) {
 				used[i] = true
 				for k, v := range in {
@@ -119,7 +119,7 @@ func (d randomMatrix) naiveExpand() []map[string]string {
 		}
 		all = append(all, full)
 	}
-	for i, in := range d.include {
+	for i, in := range m.include {
 		if !used[i] {
 			all = append(all, map[string]string(maps.Clone(in)))
 		}
@@ -129,17 +129,17 @@ func (d randomMatrix) naiveExpand() []map[string]string {
 
 func TestMatrixProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		d := drawMatrix(t)
-		want := d.naiveExpand()
+		m := drawMatrix(t)
+		want := m.naiveExpand()
 		duplicate := false
 		for i := range want {
 			for j := range i {
 				duplicate = duplicate || maps.Equal(want[i], want[j])
 			}
 		}
-		p, err := plan("", []byte(d.yaml()), Options{})
+		p, err := plan("", []byte(m.yaml()), Options{})
 		if wantErr := duplicate || len(want) == 0; wantErr != (err != nil) {
-			t.Fatalf("got error %v, want an error: %v\n%s", err, wantErr, d.yaml())
+			t.Fatalf("got error %v, want an error: %v\n%s", err, wantErr, m.yaml())
 		}
 		if err != nil {
 			return
@@ -156,7 +156,7 @@ func TestMatrixProperty(t *testing.T) {
 			}
 		}
 		if !reflect.DeepEqual(got, want) || len(names) != len(want) {
-			t.Fatalf("got %v\nwant %v\nof %s", got, want, d.yaml())
+			t.Fatalf("got %v\nwant %v\nof %s", got, want, m.yaml())
 		}
 	})
 }

@@ -56,7 +56,7 @@ func (r *reader) withScope(sc *scope, read func()) {
 }
 
 func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
-	if r.full() {
+	if r.tooManyErrors() {
 		return
 	}
 	e := Error{File: r.file, Line: n.Line, Column: n.Column, Message: fmt.Sprintf(format, args...)}
@@ -89,7 +89,7 @@ func (r *reader) warnf(n *yaml.Node, format string, args ...any) {
 	}
 }
 
-func (r *reader) full() bool { return len(r.errs) >= maxFound }
+func (r *reader) tooManyErrors() bool { return len(r.errs) >= maxFound }
 
 func (r *reader) report() Errors { return sorted(r.errs) }
 
@@ -154,14 +154,14 @@ func (r *reader) entries(n *yaml.Node, keyPath string) ([]entry, bool) {
 }
 
 // fields returns the entries of a map whose keys are valid in the section, and reports the others as errors.
-func (r *reader) fields(n *yaml.Node, keyPath string, in *section) ([]entry, bool) {
+func (r *reader) fields(n *yaml.Node, keyPath string, sec *section) ([]entry, bool) {
 	all, ok := r.entries(n, keyPath)
 	known := all[:0]
 	for _, e := range all {
-		if in.has(e.key) {
+		if sec.has(e.key) {
 			known = append(known, e)
 		} else {
-			r.unknownKey(e, in)
+			r.unknownKey(e, sec)
 		}
 	}
 	return known, ok
@@ -170,21 +170,21 @@ func (r *reader) fields(n *yaml.Node, keyPath string, in *section) ([]entry, boo
 // merged returns a map's entries with merge keys expanded. The map's own keys take precedence over merged ones, and
 // earlier merged maps over later ones.
 func (r *reader) merged(n *yaml.Node, keyPath string) []entry {
-	own := make(map[string]int, len(n.Content)/2)
+	keyLines := make(map[string]int, len(n.Content)/2)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := resolve(n.Content[i])
 		if key.Kind != yaml.ScalarNode || key.Tag == nullTag {
 			r.errorf(n.Content[i], "%s: a key must be a string, found %s", keyPath, describeKind(key))
 			continue
 		}
-		if line, duplicate := own[key.Value]; duplicate {
+		if line, duplicate := keyLines[key.Value]; duplicate {
 			r.errorf(n.Content[i], "%s: duplicate key %s, first defined on line %d", keyPath, quote(key.Value), line)
 			continue
 		}
-		own[key.Value] = n.Content[i].Line
+		keyLines[key.Value] = n.Content[i].Line
 	}
 	var all []entry
-	seen := make(map[string]bool, len(own))
+	seen := make(map[string]bool, len(keyLines))
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		at, value := n.Content[i], resolve(n.Content[i+1])
 		key := resolve(at)
@@ -193,7 +193,7 @@ func (r *reader) merged(n *yaml.Node, keyPath string) []entry {
 		}
 		if key.Tag == mergeTag {
 			for _, e := range r.mergeValue(value, keyPath) {
-				if _, overridden := own[e.key]; !overridden && !seen[e.key] {
+				if _, overridden := keyLines[e.key]; !overridden && !seen[e.key] {
 					seen[e.key] = true
 					all = append(all, e)
 				}

@@ -116,7 +116,7 @@ func cutParamRef(s string) (ref, rest string, ok bool) {
 
 // findExpression finds the first use of another CI system's syntax, such as ${{ matrix.go }} or ${ matrix.go }. It
 // returns that text and a suggested replacement.
-func findExpression(s string) (wrong, right string) {
+func findExpression(s string) (found, replacement string) {
 	for i := strings.Index(s, "${"); i >= 0; i = strings.Index(s, "${") {
 		escaped := i > 0 && s[i-1] == '$'
 		s = s[i:]
@@ -129,15 +129,15 @@ func findExpression(s string) (wrong, right string) {
 			continue
 		}
 		name, _, _ = strings.Cut(name, "}")
-		wrong, _, _ = strings.Cut(s, "\n")
-		if end := strings.IndexByte(wrong, '}'); end >= 0 {
-			closed := end + 1 + len(wrong[end+1:]) - len(strings.TrimLeft(wrong[end+1:], "}"))
-			wrong = wrong[:closed]
+		found, _, _ = strings.Cut(s, "\n")
+		if end := strings.IndexByte(found, '}'); end >= 0 {
+			closed := end + 1 + len(found[end+1:]) - len(strings.TrimLeft(found[end+1:], "}"))
+			found = found[:closed]
 		}
 		if name = strings.TrimSpace(name); isParam && !strings.ContainsAny(name, " \t\n") {
-			return wrong, "${" + short(name) + "}"
+			return found, "${" + short(name) + "}"
 		}
-		return wrong, "${matrix.x}, ${inputs.x} or a variable such as $NARWHAL_COMMIT"
+		return found, "${matrix.x}, ${inputs.x} or a variable such as $NARWHAL_COMMIT"
 	}
 	return "", ""
 }

@@ -8,47 +8,47 @@ import (
 
 // retry reads a retry count or a retry policy. job is false for a step. A step is retried within its attempt, so it
 // cannot be retried after node_lost or image_pull.
-func (r *reader) retry(n *yaml.Node, job bool) *Retry {
-	to := &Retry{}
+func (r *reader) retry(n *yaml.Node, forJob bool) *Retry {
+	policy := &Retry{}
 	if n.Kind != yaml.MappingNode {
-		r.number(&to.Max, n, "retry", 0, maxRetries)
-		return to
+		r.number(&policy.Max, n, "retry", 0, maxRetries)
+		return policy
 	}
-	all, _ := r.fields(n, "retry", inRetry)
+	all, _ := r.fields(n, "retry", retrySection)
 	if !hasEntry(all, "max") {
 		r.errorf(n, `retry: missing required key "max"; set it to the number of retries`)
 	}
 	for _, e := range all {
 		switch e.key {
 		case "max":
-			r.number(&to.Max, e.value, "retry.max", 0, maxRetries)
+			r.number(&policy.Max, e.value, "retry.max", 0, maxRetries)
 		case "when":
-			to.When = r.classes(e.value, job)
+			policy.When = r.classes(e.value, forJob)
 		case "exit_codes":
-			to.ExitCodes = r.exitCodes(e.value)
+			policy.ExitCodes = r.exitCodes(e.value)
 		case "backoff":
-			setParsed(r, &to.Backoff, e, "retry.backoff", "a duration", durationUpTo(maxBackoff))
+			setParsed(r, &policy.Backoff, e, "retry.backoff", "a duration", durationUpTo(maxBackoff))
 		}
 	}
-	if len(to.ExitCodes) > 0 && len(to.When) > 0 &&
-		!slices.Contains(to.When, ClassFailure) && !slices.Contains(to.When, ClassAlways) {
+	if len(policy.ExitCodes) > 0 && len(policy.When) > 0 &&
+		!slices.Contains(policy.When, ClassFailure) && !slices.Contains(policy.When, ClassAlways) {
 		r.errorf(n, `retry: "exit_codes" applies only to the class "failure"; add it to "when"`)
 	}
-	if to.Max > 1 && len(to.When) == 1 && to.When[0] == ClassNodeLost {
+	if policy.Max > 1 && len(policy.When) == 1 && policy.When[0] == ClassNodeLost {
 		r.warnf(n, `retry: a job is retried only once after node_lost, regardless of "max"; `+
 			"a job that has lost two nodes is quarantined")
 	}
-	return to
+	return policy
 }
 
-func (r *reader) classes(n *yaml.Node, job bool) []Class {
+func (r *reader) classes(n *yaml.Node, forJob bool) []Class {
 	var all []Class
 	for _, s := range r.oneOrMore(n, "retry.when", maxNameLen, maxPaths) {
 		c := Class(s.text)
 		switch {
 		case !slices.Contains(classes(), s.text):
 			r.errorf(s.at, "retry.when: %s", invalidChoice(s.text, classes()))
-		case !job && (c == ClassNodeLost || c == ClassImagePull):
+		case !forJob && (c == ClassNodeLost || c == ClassImagePull):
 			r.errorf(s.at,
 				"retry.when: a step cannot be retried after %s, which ends the whole attempt; move this retry to the job", c)
 		case !slices.Contains(all, c):
@@ -79,24 +79,24 @@ func (r *reader) exitCodes(n *yaml.Node) []int {
 
 // concurrency reads a group name, or a map with a group and its options.
 func (r *reader) concurrency(n *yaml.Node) *Concurrency {
-	to := &Concurrency{Limit: 1}
+	c := &Concurrency{Limit: 1}
 	if n.Kind != yaml.MappingNode {
-		to.Group, _ = r.line(n, "concurrency", maxGroupName)
-		return to
+		c.Group, _ = r.line(n, "concurrency", maxGroupName)
+		return c
 	}
-	all, _ := r.fields(n, "concurrency", inConcurrency)
+	all, _ := r.fields(n, "concurrency", concurrencySection)
 	if !hasEntry(all, "group") {
 		r.errorf(n, `concurrency: missing required key "group"`)
 	}
 	for _, e := range all {
 		switch e.key {
 		case "group":
-			to.Group, _ = r.line(e.value, "concurrency.group", maxGroupName)
+			c.Group, _ = r.line(e.value, "concurrency.group", maxGroupName)
 		case "limit":
-			r.number(&to.Limit, e.value, "concurrency.limit", 1, maxGroupLimit)
+			r.number(&c.Limit, e.value, "concurrency.limit", 1, maxGroupLimit)
 		case "cancel_in_progress":
-			r.boolean(&to.CancelInProgress, e.value, "concurrency.cancel_in_progress")
+			r.boolean(&c.CancelInProgress, e.value, "concurrency.cancel_in_progress")
 		}
 	}
-	return to
+	return c
 }

@@ -28,11 +28,11 @@ func (r *reader) readSchedules(n *yaml.Node, inputs []Input) []Schedule {
 
 func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
 	s := Schedule{Timezone: "UTC", Branch: "main"}
-	all, ok := r.fields(n, "schedule", inSchedule)
+	all, ok := r.fields(n, "schedule", scheduleSection)
 	if !ok {
 		return s
 	}
-	r.requireKeys(n, "schedule", all, inSchedule)
+	r.requireKeys(n, "schedule", all, scheduleSection)
 	for _, e := range all {
 		switch e.key {
 		case "cron":

@@ -9,8 +9,8 @@ import (
 // schema rejects, and applies further checks.
 func Schema() []byte {
 	defs := make(map[string]any, len(sections))
-	for _, p := range sections {
-		defs[p.id] = p.schema()
+	for _, sec := range sections {
+		defs[sec.id] = sec.schema()
 	}
 	// An editor resolves aliases before it validates, so it sees a list alias as a nested list.
 	defs["commands"] = anyOf(text.schema(), map[string]any{"type": "array", "items": commandsRef()})
@@ -23,7 +23,7 @@ func Schema() []byte {
 		"$schema":     "https://json-schema.org/draft/2020-12/schema",
 		"title":       "narwhal.yml",
 		"description": "A narwhal pipeline: the jobs to run for a commit.",
-		"$ref":        "#/$defs/" + inTop.id,
+		"$ref":        "#/$defs/" + topSection.id,
 		"$defs":       defs,
 	})
 	return b.Bytes()
@@ -32,27 +32,27 @@ func Schema() []byte {
 // extensionKeyPattern matches the ignored keys under which files define YAML anchors.
 const extensionKeyPattern = "^x-"
 
-func (p *section) schema() map[string]any {
-	properties := make(map[string]any, len(p.fields))
-	for _, f := range p.fields {
-		s := f.shape.schema()
-		s["description"] = f.doc
-		properties[f.key] = s
+func (s *section) schema() map[string]any {
+	properties := make(map[string]any, len(s.fields))
+	for _, f := range s.fields {
+		schema := f.shape.schema()
+		schema["description"] = f.doc
+		properties[f.key] = schema
 	}
-	s := map[string]any{
+	schema := map[string]any{
 		"type":                 "object",
 		"properties":           properties,
 		"patternProperties":    map[string]any{extensionKeyPattern: true},
 		"additionalProperties": false,
 	}
-	if p.rest != nil {
-		s["additionalProperties"] = p.rest.schema()
+	if s.rest != nil {
+		schema["additionalProperties"] = s.rest.schema()
 	}
-	if len(p.required) > 0 {
-		s["required"] = p.required
+	if len(s.required) > 0 {
+		schema["required"] = s.required
 	}
 	var groups []any
-	for _, keys := range p.exactlyOne {
+	for _, keys := range s.exactlyOne {
 		var either []any
 		for _, k := range keys {
 			either = append(either, map[string]any{"required": []string{k}})
@@ -60,16 +60,16 @@ func (p *section) schema() map[string]any {
 		groups = append(groups, map[string]any{"oneOf": either})
 	}
 	if groups != nil {
-		s["allOf"] = groups
+		schema["allOf"] = groups
 	}
-	return s
+	return schema
 }
 
 // referencePattern matches a string with a ${…} reference, whose value the schema cannot check.
 const referencePattern = `\$\{`
 
 func (s *shape) schema() map[string]any {
-	var to map[string]any
+	var schema map[string]any
 	switch s.kind {
 	case isText:
 		types := []string{"string", "number", "boolean"}
@@ -78,35 +78,35 @@ func (s *shape) schema() map[string]any {
 		}
 		return map[string]any{"type": types}
 	case isNumber:
-		to = anyOf(map[string]any{"type": "integer", "minimum": s.min, "maximum": s.max},
+		schema = anyOf(map[string]any{"type": "integer", "minimum": s.min, "maximum": s.max},
 			map[string]any{"type": "string", "pattern": `^[+-]?[0-9]+$|` + referencePattern})
 	case isBool:
-		to = anyOf(map[string]any{"type": "boolean"},
+		schema = anyOf(map[string]any{"type": "boolean"},
 			map[string]any{"type": "string", "pattern": "^(true|True|TRUE|false|False|FALSE)$|" + referencePattern})
 	case isChoice:
-		to = anyOf(map[string]any{"enum": s.choices}, map[string]any{"type": "string", "pattern": referencePattern})
+		schema = anyOf(map[string]any{"enum": s.choices}, map[string]any{"type": "string", "pattern": referencePattern})
 	case isList:
-		to = map[string]any{"type": "array", "items": s.elem.schema()}
+		schema = map[string]any{"type": "array", "items": s.elem.schema()}
 		if s.nonEmpty {
-			to["minItems"] = 1
+			schema["minItems"] = 1
 		}
 	case isMap:
-		to = s.mapSchema()
+		schema = s.mapSchema()
 	case isObject:
-		to = map[string]any{"$ref": "#/$defs/" + s.section.id}
+		schema = map[string]any{"$ref": "#/$defs/" + s.section.id}
 	case isCommands:
-		to = anyOf(text.schema(), map[string]any{"type": "array", "items": commandsRef(), "minItems": 1})
+		schema = anyOf(text.schema(), map[string]any{"type": "array", "items": commandsRef(), "minItems": 1})
 	case isEither:
 		var all []map[string]any
-		for _, inst := range s.alternatives {
-			all = append(all, inst.schema())
+		for _, alternative := range s.alternatives {
+			all = append(all, alternative.schema())
 		}
-		to = anyOf(all...)
+		schema = anyOf(all...)
 	}
 	if s.nullable {
-		return anyOf(to, map[string]any{"type": "null"})
+		return anyOf(schema, map[string]any{"type": "null"})
 	}
-	return to
+	return schema
 }
 
 func commandsRef() map[string]any { return map[string]any{"$ref": "#/$defs/commands"} }
@@ -114,13 +114,13 @@ func commandsRef() map[string]any { return map[string]any{"$ref": "#/$defs/comma
 func anyOf(all ...map[string]any) map[string]any { return map[string]any{"anyOf": all} }
 
 func (s *shape) mapSchema() map[string]any {
-	to := map[string]any{
+	schema := map[string]any{
 		"type":                 "object",
 		"patternProperties":    map[string]any{extensionKeyPattern: true, s.names.pattern: s.elem.schema()},
 		"additionalProperties": false,
 	}
 	if s.nonEmpty {
-		to["minProperties"] = 1
+		schema["minProperties"] = 1
 	}
-	return to
+	return schema
 }

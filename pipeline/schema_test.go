@@ -105,11 +105,11 @@ func asJSON(t *testing.T, data []byte) any {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, data)
 	}
-	back, err := jsonschema.UnmarshalJSON(bytes.NewReader(encoded))
+	decoded, err := jsonschema.UnmarshalJSON(bytes.NewReader(encoded))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return back
+	return decoded
 }
 
 // stringifyKeys converts all map keys to strings, as JSON requires.
@@ -157,9 +157,9 @@ func usedKeys(t *testing.T, prefix string) map[string]bool {
 		if !strings.HasPrefix(s.name, prefix) {
 			continue
 		}
-		walkSections(asJSON(t, s.data), object(inTop), func(v map[string]any, p *section) {
+		walkSections(asJSON(t, s.data), object(topSection), func(v map[string]any, sec *section) {
 			for k := range v {
-				used[p.id+"."+k] = true
+				used[sec.id+"."+k] = true
 			}
 		})
 	}
@@ -169,10 +169,10 @@ func usedKeys(t *testing.T, prefix string) map[string]bool {
 // TestEveryKey ensures that TestSchemaAgainstRead mutates every key.
 func TestEveryKey(t *testing.T) {
 	used := usedKeys(t, everyKey)
-	for _, p := range sections {
-		for _, f := range p.fields {
-			if !used[p.id+"."+f.key] {
-				t.Errorf("%s has no %q %s", everyKey, f.key, p.where)
+	for _, sec := range sections {
+		for _, f := range sec.fields {
+			if !used[sec.id+"."+f.key] {
+				t.Errorf("%s has no %q %s", everyKey, f.key, sec.where)
 			}
 		}
 	}
@@ -184,13 +184,13 @@ func TestExampleOfEveryKey(t *testing.T) {
 	const reference = "docs/pipeline.md"
 	used := usedKeys(t, reference)
 	for _, f := range settings {
-		either := used[inTop.id+"."+f.key] || used[inJob.id+"."+f.key]
-		used[inTop.id+"."+f.key], used[inJob.id+"."+f.key] = either, either
+		either := used[topSection.id+"."+f.key] || used[jobSection.id+"."+f.key]
+		used[topSection.id+"."+f.key], used[jobSection.id+"."+f.key] = either, either
 	}
-	for _, p := range sections {
-		for _, f := range p.fields {
-			if !used[p.id+"."+f.key] {
-				t.Errorf("%s has no example of %q %s", reference, f.key, p.where)
+	for _, sec := range sections {
+		for _, f := range sec.fields {
+			if !used[sec.id+"."+f.key] {
+				t.Errorf("%s has no example of %q %s", reference, f.key, sec.where)
 			}
 		}
 	}
@@ -214,8 +214,8 @@ func walkSections(v any, s *shape, visit func(map[string]any, *section)) {
 			}
 		}
 	case isEither:
-		for _, inst := range s.alternatives {
-			walkSections(v, inst, visit)
+		for _, alternative := range s.alternatives {
+			walkSections(v, alternative, visit)
 		}
 	case isObject:
 		if m, ok := v.(map[string]any); ok {
@@ -232,10 +232,10 @@ func walkSections(v any, s *shape, visit func(map[string]any, *section)) {
 // forEachMutation changes one value in root at a time and calls try after each change. mustReject is true if the
 // schema has to reject the change.
 func forEachMutation(root any, s *shape, try func(change string, mustReject bool)) {
-	walkSections(root, s, func(m map[string]any, p *section) {
-		if p.rest == nil {
+	walkSections(root, s, func(m map[string]any, sec *section) {
+		if sec.rest == nil {
 			m["zzz"] = "a"
-			try("an unknown key "+p.where, true)
+			try("an unknown key "+sec.where, true)
 			delete(m, "zzz")
 		}
 		for _, key := range slices.Sorted(maps.Keys(m)) {
@@ -244,19 +244,19 @@ func forEachMutation(root any, s *shape, try func(change string, mustReject bool
 			}
 			original := m[key]
 			nested := []any{[]any{1}}
-			if p == inStep && strings.HasPrefix(key, "command") { // the schema cannot tell a list alias from a list
+			if sec == stepSection && strings.HasPrefix(key, "command") { // the schema cannot tell a list alias from a list
 				nested = []any{[]any{map[string]any{}}}
 			}
 			for _, wrong := range []any{nested, map[string]any{"zzz": map[string]any{"zzz": map[string]any{}}}} {
 				m[key] = wrong
-				try(fmt.Sprintf("%s %s: %v", key, p.where, wrong), true)
+				try(fmt.Sprintf("%s %s: %v", key, sec.where, wrong), true)
 			}
 			for _, odd := range []any{"no such thing", 7777777, -7777777, true, 1.5, "", nil} {
 				m[key] = odd
-				try(fmt.Sprintf("%s %s: %v", key, p.where, odd), false)
+				try(fmt.Sprintf("%s %s: %v", key, sec.where, odd), false)
 			}
 			delete(m, key)
-			try(fmt.Sprintf("no %s %s", key, p.where), false)
+			try(fmt.Sprintf("no %s %s", key, sec.where), false)
 			m[key] = original
 		}
 	})
@@ -272,7 +272,7 @@ func TestSchemaAgainstRead(t *testing.T) {
 			continue
 		}
 		root := asJSON(t, s.data)
-		forEachMutation(root, object(inTop), func(change string, mustReject bool) {
+		forEachMutation(root, object(topSection), func(change string, mustReject bool) {
 			count++
 			data, err := json.Marshal(root) // JSON is valid YAML
 			if err != nil {
@@ -298,12 +298,12 @@ func TestSchemaAgainstRead(t *testing.T) {
 
 // TestKeyNames checks that the pattern and the character sets of each keyNames agree.
 func TestKeyNames(t *testing.T) {
-	assignments := []string{"", "a", "x", "xa", "x-", "x-a", "X-a", "x_", "x.", "x/", "_", "_a", "9", "9a", "a9", "a-b", "a.b", "a/b", "-a", ".a", "/a", "a b", "ä", "a_", "x9", "xx-"}
+	names := []string{"", "a", "x", "xa", "x-", "x-a", "X-a", "x_", "x.", "x/", "_", "_a", "9", "9a", "a9", "a-b", "a.b", "a/b", "-a", ".a", "/a", "a b", "ä", "a_", "x9", "xx-"}
 	for _, k := range []keyNames{variableNames, inputNames, matrixNames, jobNames, labelNames} {
 		re := regexp.MustCompile(k.pattern)
-		for _, w := range assignments {
-			if got, want := re.MatchString(w), k.valid(w, 63) && !strings.HasPrefix(w, "x-"); got != want {
-				t.Errorf("%s: match of %q = %v, want %v", k.pattern, w, got, want)
+		for _, name := range names {
+			if got, want := re.MatchString(name), k.valid(name, 63) && !strings.HasPrefix(name, "x-"); got != want {
+				t.Errorf("%s: match of %q = %v, want %v", k.pattern, name, got, want)
 			}
 		}
 	}

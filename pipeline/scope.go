@@ -95,13 +95,13 @@ func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, keyPath, s st
 	}
 	var b strings.Builder
 	known := true
-	for _, p := range all {
-		if r.full() {
+	for _, seg := range all {
+		if r.tooManyErrors() {
 			return "", false
 		}
-		text, ok := p.text, true
-		if p.ref {
-			text, ok, err = r.lookup(sc, self, p.text)
+		text, ok := seg.text, true
+		if seg.ref {
+			text, ok, err = r.lookup(sc, self, seg.text)
 			if err != nil {
 				r.errorf(n, "%s: %v", keyPath, err)
 			}
@@ -147,11 +147,11 @@ func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, er
 		if err := sc.checkParamRef(ref); err != nil {
 			return "", false, err
 		}
-		from := sc.inputs
+		values := sc.inputs
 		if strings.HasPrefix(ref, "matrix.") {
-			from = sc.matrix
+			values = sc.matrix
 		}
-		return r.checkedValue(sc, ref, from[ref[len("matrix."):]])
+		return r.checkedValue(sc, ref, values[ref[len("matrix."):]])
 	}
 	if v, builtIn := sc.facts[ref]; builtIn {
 		return r.checkedValue(sc, ref, v)
@@ -159,14 +159,14 @@ func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, er
 	if !isEnvName(ref) {
 		return "", false, invalidRef(ref)
 	}
-	v, at := sc.env.find(ref, self)
+	v, definedIn := sc.env.find(ref, self)
 	switch {
 	case v == nil && self != nil && self.name == ref:
 		return "", false, fmt.Errorf("${%s} refers to itself, and no enclosing env defines it", short(ref))
 	case v == nil:
 		return "", false, sc.unknownVariable(ref, len(r.errs) < 2*maxErrors)
 	}
-	return r.resolve(sc, v, at, ref)
+	return r.resolve(sc, v, definedIn, ref)
 }
 
 // checkedValue returns value if it is known. In a cache key it rejects a value that contains "${", which could
@@ -182,7 +182,7 @@ func (r *reader) checkedValue(sc *scope, ref, value string) (string, bool, error
 }
 
 // resolve returns a variable's value. The value is computed once.
-func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string, bool, error) {
+func (r *reader) resolve(sc *scope, v *variable, definedIn *layer, ref string) (string, bool, error) {
 	switch v.state {
 	case onPath:
 		return "", false, fmt.Errorf("${%s}: circular reference between variables", short(ref))
@@ -193,9 +193,9 @@ func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string,
 			return "", false, fmt.Errorf("${%s}: variable references are nested more than %d levels deep", short(ref), maxRefDepth)
 		}
 		v.state = onPath
-		own := *sc
-		own.env, own.checksums = at, false
-		v.value, v.ok = r.expandIn(&own, v, v.at, "env."+v.name, v.text)
+		layerScope := *sc
+		layerScope.env, layerScope.checksums = definedIn, false
+		v.value, v.ok = r.expandIn(&layerScope, v, v.at, "env."+v.name, v.text)
 		if v.ok && len(v.value) > maxEnvValue {
 			r.errorf(v.at, "env: the value of %s is longer than %d bytes", v.name, maxEnvValue)
 			v.ok = false
@@ -215,18 +215,18 @@ func (r *reader) resolve(sc *scope, v *variable, at *layer, ref string) (string,
 // checkParamRef returns an error if a matrix.x or inputs.x reference is not defined.
 func (sc *scope) checkParamRef(ref string) error {
 	kind, name, _ := strings.Cut(ref, ".")
-	known, none := sc.inputs, `the file has no "inputs"`
+	known, emptyMessage := sc.inputs, `the file has no "inputs"`
 	if kind == "matrix" {
-		known, none = sc.matrix, `"matrix" values are available only in a job`
+		known, emptyMessage = sc.matrix, `"matrix" values are available only in a job`
 		if sc.job != "" {
-			none = fmt.Sprintf(`job %s has no "matrix"`, quote(sc.job))
+			emptyMessage = fmt.Sprintf(`job %s has no "matrix"`, quote(sc.job))
 		}
 	}
 	if _, ok := known[name]; ok {
 		return nil
 	}
 	if len(known) == 0 {
-		return fmt.Errorf("${%s}: %s", short(ref), none)
+		return fmt.Errorf("${%s}: %s", short(ref), emptyMessage)
 	}
 	names := slices.Sorted(maps.Keys(known))
 	if s := suggest(name, names); s != "" {

@@ -28,20 +28,20 @@ func (r *reader) services(n *yaml.Node) []Service {
 }
 
 func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
-	all, ok := r.fields(n, "service", inService)
+	all, ok := r.fields(n, "service", serviceSection)
 	if !ok {
 		return s, n
 	}
-	r.requireKeys(n, "service", all, inService)
+	r.requireKeys(n, "service", all, serviceSection)
 	at = n
 	// A service receives only its own env, but the values can refer to the job's variables.
 	vs := r.variables(all)
-	own := r.scope.withEnv(vs)
+	serviceScope := r.scope.withEnv(vs)
 	if len(vs) > 0 {
 		s.Env = make(map[string]string)
-		r.resolveLayer(own, own.env, s.Env)
+		r.resolveLayer(serviceScope, serviceScope.env, s.Env)
 	}
-	r.withScope(own, func() {
+	r.withScope(serviceScope, func() {
 		for _, e := range all {
 			switch e.key {
 			case "name":
@@ -108,20 +108,20 @@ func (r *reader) arguments(s *Service, e entry, keyPath string) []string {
 }
 
 func (r *reader) ready(s *Service, n *yaml.Node) *Ready {
-	to := &Ready{Timeout: defaultReady}
-	all, ok := r.fields(n, "ready", inReady)
+	ready := &Ready{Timeout: defaultReady}
+	all, ok := r.fields(n, "ready", readySection)
 	if ok && hasEntry(all, "port") == hasEntry(all, "command") {
 		r.errorf(n, `ready: set exactly one of "port" and "command"`)
 	}
 	for _, e := range all {
 		switch e.key {
 		case "port":
-			r.number(&to.Port, e.value, "ready.port", 1, 65535)
+			r.number(&ready.Port, e.value, "ready.port", 1, 65535)
 		case "command":
-			to.Command = r.arguments(s, e, "ready.command")
+			ready.Command = r.arguments(s, e, "ready.command")
 		case "timeout":
-			setParsed(r, &to.Timeout, e, "ready.timeout", "a duration", durationUpTo(maxReady))
+			setParsed(r, &ready.Timeout, e, "ready.timeout", "a duration", durationUpTo(maxReady))
 		}
 	}
-	return to
+	return ready
 }

@@ -39,13 +39,13 @@ var (
 
 func number(lowest, highest int) *shape { return &shape{kind: isNumber, min: lowest, max: highest} }
 
-func choice(assignments ...string) *shape { return &shape{kind: isChoice, choices: assignments} }
+func choice(choices ...string) *shape { return &shape{kind: isChoice, choices: choices} }
 
 func either(shapes ...*shape) *shape { return &shape{kind: isEither, alternatives: shapes} }
 
 func listOf(s *shape) *shape { return &shape{kind: isList, elem: s} }
 
-func object(p *section) *shape { return &shape{kind: isObject, section: p} }
+func object(s *section) *shape { return &shape{kind: isObject, section: s} }
 
 // keyNames describes the valid keys of a map. first and rest are the character sets, in inSet's notation, for a
 // key's first and remaining characters. pattern is the equivalent regular expression, except that it excludes keys
@@ -80,16 +80,16 @@ type section struct {
 	rest       *shape     // shape of all other keys; nil if none are allowed
 }
 
-func (p *section) keys() []string {
-	all := make([]string, len(p.fields))
-	for i, f := range p.fields {
+func (s *section) keys() []string {
+	all := make([]string, len(s.fields))
+	for i, f := range s.fields {
 		all[i] = f.key
 	}
 	return all
 }
 
-func (p *section) has(key string) bool {
-	for _, f := range p.fields {
+func (s *section) has(key string) bool {
+	for _, f := range s.fields {
 		if f.key == key {
 			return true
 		}

@@ -19,7 +19,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 	indexes := make(map[string][]int) // step indexes by unexpanded name
 	var steps []Step
 	for i, item := range items {
-		all, ok := r.fields(item, "step", inStep)
+		all, ok := r.fields(item, "step", stepSection)
 		step := Step{Name: fmt.Sprintf("step-%d", i+1), Shell: defaults.shell}
 		if ok {
 			vs := r.variables(all)
@@ -80,8 +80,8 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 func (r *reader) stepSetting(step *Step, e entry, facts *Facts) {
 	switch e.key {
 	case "when":
-		v := r.when(e.value, facts)
-		step.When, step.Skip = v.When, v.skip
+		result := r.when(e.value, facts)
+		step.When, step.Skip = result.When, result.skip
 	case "image":
 		step.Image, _ = r.image(e.value)
 	case "dependencies":
@@ -112,14 +112,14 @@ func (r *reader) stepNeeds(step *Step, all []entry, earlier map[string][]int, i 
 			if !ok {
 				continue
 			}
-			at := earlier[need]
+			indexes := earlier[need]
 			switch {
-			case len(at) == 1 && slices.Contains(step.Needs, at[0]):
+			case len(indexes) == 1 && slices.Contains(step.Needs, indexes[0]):
 				r.errorf(item, "needs: duplicate entry %s", quote(need))
-			case len(at) == 1:
-				step.Needs = append(step.Needs, at[0])
-			case len(at) > 1:
-				r.errorf(item, "needs: %d steps are named %s; give each a unique name", len(at), quote(need))
+			case len(indexes) == 1:
+				step.Needs = append(step.Needs, indexes[0])
+			case len(indexes) > 1:
+				r.errorf(item, "needs: %d steps are named %s; give each a unique name", len(indexes), quote(need))
 			default:
 				r.errorf(item, "needs: %s", unknownStepMessage(need, earlier, items[i:]))
 			}
@@ -129,8 +129,8 @@ func (r *reader) stepNeeds(step *Step, all []entry, earlier map[string][]int, i 
 
 // unknownStepMessage explains why need is not the name of an earlier step. from holds the current step and the later
 // ones.
-func unknownStepMessage(need string, earlier map[string][]int, from []*yaml.Node) string {
-	for i, item := range from {
+func unknownStepMessage(need string, earlier map[string][]int, remaining []*yaml.Node) string {
+	for i, item := range remaining {
 		if stepName(item) != need {
 			continue
 		}
@@ -210,8 +210,8 @@ func (r *reader) shellText(n *yaml.Node, keyPath, expected string) (string, bool
 		r.errorf(n, "%s: must not be empty", keyPath)
 		return "", false
 	}
-	if wrong, right := findExpression(s); wrong != "" {
-		r.warnf(n, "%s: %s: expressions are not supported, and the shell cannot expand this; write %s", keyPath, quote(wrong), right)
+	if found, replacement := findExpression(s); found != "" {
+		r.warnf(n, "%s: %s: expressions are not supported, and the shell cannot expand this; write %s", keyPath, quote(found), replacement)
 	}
 	r.warnIgnoredNegation(n, keyPath, s)
 	r.warnIgnoredAndList(n, keyPath, s)

@@ -56,40 +56,40 @@ func (r *reader) lines(items []*yaml.Node, keyPath string, length int) []posStri
 
 // textsOf returns the strings without their positions.
 func textsOf(all []posString) []string {
-	var assignments []string
-	for _, n := range all {
-		assignments = append(assignments, n.text)
+	var result []string
+	for _, s := range all {
+		result = append(result, s.text)
 	}
-	return assignments
+	return result
 }
 
 // keyword reads one of choices. more describes other valid forms, for the error message.
-func (r *reader) keyword(n *yaml.Node, keyPath string, assignments []string, more ...string) (string, bool) {
-	expected := oneOf(append(slices.Clone(assignments), more...))
+func (r *reader) keyword(n *yaml.Node, keyPath string, choices []string, more ...string) (string, bool) {
+	expected := oneOf(append(slices.Clone(choices), more...))
 	s, ok := r.scalar(n, keyPath, expected)
 	if !ok {
 		return "", false
 	}
-	if !slices.Contains(assignments, s) {
-		r.errorf(n, "%s: %s", keyPath, invalidChoice(s, assignments, more...))
+	if !slices.Contains(choices, s) {
+		r.errorf(n, "%s: %s", keyPath, invalidChoice(s, choices, more...))
 		return "", false
 	}
 	return s, true
 }
 
 // invalidChoice returns a message that lists the valid choices and suggests the closest one.
-func invalidChoice(s string, assignments []string, more ...string) string {
-	message := fmt.Sprintf("expected %s, found %s", oneOf(append(slices.Clone(assignments), more...)), quote(s))
-	if suggestion := suggest(s, assignments); suggestion != "" {
+func invalidChoice(s string, choices []string, more ...string) string {
+	message := fmt.Sprintf("expected %s, found %s", oneOf(append(slices.Clone(choices), more...)), quote(s))
+	if suggestion := suggest(s, choices); suggestion != "" {
 		message += fmt.Sprintf(": did you mean %q?", suggestion)
 	}
 	return message
 }
 
-func oneOf(assignments []string) string {
-	last := len(assignments) - 1
+func oneOf(choices []string) string {
+	last := len(choices) - 1
 	if last == 0 {
-		return assignments[0]
+		return choices[0]
 	}
-	return strings.Join(assignments[:last], ", ") + " or " + assignments[last]
+	return strings.Join(choices[:last], ", ") + " or " + choices[last]
 }

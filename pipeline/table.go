@@ -9,42 +9,42 @@ var settings = []field{
 	{"env", envMap, "Environment variables."},
 	{"secrets", texts, "Names of secrets to pass as environment variables."},
 	{"labels", &shape{kind: isMap, elem: text, names: labelNames, nullable: true}, "Labels that the node must have; os, arch and node are built in."},
-	{"resources", object(inResources), "Resources to reserve on the node, which are also the hard limits."},
+	{"resources", object(resourcesSection), "Resources to reserve on the node, which are also the hard limits."},
 	{"timeout", text, "Maximum duration of the job, such as 20m."},
 	{"retry", retry, "How many times to retry the job, and after which failures."},
-	{"clone", object(inClone), "How the repository is checked out."},
+	{"clone", object(cloneSection), "How the repository is checked out."},
 	{"on_node_loss", choice(string(NodeLossRerun), string(NodeLossFail)), "Whether to rerun or fail the job if its node is lost."},
-	{"concurrency", either(text, object(inConcurrency)), "A group that limits how many jobs or builds run at once in the cluster."},
+	{"concurrency", either(text, object(concurrencySection)), "A group that limits how many jobs or builds run at once in the cluster."},
 	{"priority", number(-maxPriority, maxPriority), "Queued jobs with a higher priority start first."},
-	{"services", listOf(object(inService)), "Containers that run beside the job, reachable by name."},
-	{"cache", listOf(object(inCache)), "Files to save for later builds."},
-	{"artifacts", object(inArtifacts), "Files to save for later jobs and for download."},
+	{"services", listOf(object(serviceSection)), "Containers that run beside the job, reachable by name."},
+	{"cache", listOf(object(cacheSection)), "Files to save for later builds."},
+	{"artifacts", object(artifactsSection), "Files to save for later jobs and for download."},
 	{"shell", choice("sh", string(ShellBash)), "The shell that runs the commands."},
 }
 
 var (
 	// whenOne is a single alternative in a "when".
-	whenOne = either(choice(statusSuccess, string(OnFailure), string(Always), onManual), object(inWhen))
-	when    = either(whenOne, &shape{kind: isList, elem: whenOne, nonEmpty: true})
-	retry   = either(number(0, maxRetries), object(inRetry))
-	command = either(text, &shape{kind: isList, elem: text, nonEmpty: true})
+	whenAlternative = either(choice(statusSuccess, string(OnFailure), string(Always), onManual), object(whenSection))
+	when            = either(whenAlternative, &shape{kind: isList, elem: whenAlternative, nonEmpty: true})
+	retry           = either(number(0, maxRetries), object(retrySection))
+	command         = either(text, &shape{kind: isList, elem: text, nonEmpty: true})
 )
 
 var (
-	inTop = &section{id: "top", where: "at the top level", exactlyOne: [][]string{{"steps", "jobs"}}, fields: slices.Concat([]field{
+	topSection = &section{id: "top", where: "at the top level", exactlyOne: [][]string{{"steps", "jobs"}}, fields: slices.Concat([]field{
 		{"name", text, "Display name of the pipeline."},
-		{"steps", &shape{kind: isList, elem: object(inStep), nonEmpty: true}, "The steps of a pipeline that has a single job."},
-		{"jobs", &shape{kind: isMap, elem: object(inJob), names: jobNames, nonEmpty: true}, "The jobs, by name."},
-		{"inputs", &shape{kind: isMap, elem: &shape{kind: isObject, section: inInput, nullable: true}, names: inputNames, nullable: true}, "Parameters of manual and scheduled builds."},
-		{"schedule", listOf(object(inSchedule)), "Schedules that start builds periodically."},
+		{"steps", &shape{kind: isList, elem: object(stepSection), nonEmpty: true}, "The steps of a pipeline that has a single job."},
+		{"jobs", &shape{kind: isMap, elem: object(jobSection), names: jobNames, nonEmpty: true}, "The jobs, by name."},
+		{"inputs", &shape{kind: isMap, elem: &shape{kind: isObject, section: inputSection, nullable: true}, names: inputNames, nullable: true}, "Parameters of manual and scheduled builds."},
+		{"schedule", listOf(object(scheduleSection)), "Schedules that start builds periodically."},
 	}, settings)}
-	inJob = &section{id: "job", where: "in a job", required: []string{"steps"}, fields: slices.Concat([]field{
+	jobSection = &section{id: "job", where: "in a job", required: []string{"steps"}, fields: slices.Concat([]field{
 		{"needs", texts, "Jobs that must pass before this one starts."},
-		{"steps", &shape{kind: isList, elem: object(inStep), nonEmpty: true}, "The steps, which run in order."},
-		{"matrix", object(inMatrix), "Lists of values; one job runs for each combination."},
+		{"steps", &shape{kind: isList, elem: object(stepSection), nonEmpty: true}, "The steps, which run in order."},
+		{"matrix", object(matrixSection), "Lists of values; one job runs for each combination."},
 		{"allow_failure", boolean, "If true, the build can pass even if this job fails or cannot run."},
 	}, settings)}
-	inStep = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands"}}, fields: []field{
+	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands"}}, fields: []field{
 		{"name", text, "Display name of the step."},
 		{"command", &shape{kind: isCommands}, "A shell script, or a list of scripts."},
 		{"commands", &shape{kind: isCommands}, "Alias of command."},
@@ -62,18 +62,18 @@ var (
 )
 
 var (
-	inResources = &section{id: "resources", where: `in "resources"`, fields: []field{
+	resourcesSection = &section{id: "resources", where: `in "resources"`, fields: []field{
 		{"cpu", text, "CPUs, such as 2, 0.5 or 500m."},
 		{"memory", text, "Memory, such as 512Mi or 2Gi."},
 		{"disk", text, "Disk space, such as 10Gi."},
 	}}
-	inClone = &section{id: "clone", where: `in "clone"`, fields: []field{
+	cloneSection = &section{id: "clone", where: `in "clone"`, fields: []field{
 		{"depth", number(0, maxCloneDepth), "Number of commits to fetch; 0 is the full history."},
 		{"submodules", boolean, "Check out submodules."},
 		{"lfs", boolean, "Download Git LFS files."},
 		{"skip", boolean, "Skip the checkout and leave the workspace empty."},
 	}}
-	inWhen = &section{id: "when", where: `in "when"`, fields: []field{
+	whenSection = &section{id: "when", where: `in "when"`, fields: []field{
 		{"event", textOrTexts, "push, tag, pull_request, manual or schedule; a leading ! excludes the event."},
 		{"branch", textOrTexts, "Branch globs; for a pull request, matched against the target branch."},
 		{"tag", textOrTexts, "Tag globs."},
@@ -82,67 +82,67 @@ var (
 		{"env", &shape{kind: isMap, elem: textOrTexts, names: variableNames}, "Globs that the values of variables must match, by variable name."},
 		{"manual", boolean, "Wait for approval."},
 	}}
-	inRetry = &section{id: "retry", where: `in "retry"`, required: []string{"max"}, fields: []field{
+	retrySection = &section{id: "retry", where: `in "retry"`, required: []string{"max"}, fields: []field{
 		{"max", number(0, maxRetries), "Maximum number of retries."},
 		{"when", either(choice(classes()...), listOf(choice(classes()...))), "Failure classes to retry."},
 		{"exit_codes", either(number(1, 255), listOf(number(1, 255))), "Retry a failed command only for these exit codes."},
 		{"backoff", text, "Delay before the first retry; it doubles with each further retry."},
 	}}
-	inConcurrency = &section{id: "concurrency", where: `in "concurrency"`, required: []string{"group"}, fields: []field{
+	concurrencySection = &section{id: "concurrency", where: `in "concurrency"`, required: []string{"group"}, fields: []field{
 		{"group", text, "Name of the concurrency group."},
 		{"limit", number(1, maxGroupLimit), "How many jobs or builds of the group can run at once."},
 		{"cancel_in_progress", boolean, "Cancel older builds' work in the group."},
 	}}
-	inService = &section{id: "service", where: "in a service", required: []string{"name", "image"}, fields: []field{
+	serviceSection = &section{id: "service", where: "in a service", required: []string{"name", "image"}, fields: []field{
 		{"name", text, "The service's host name."},
 		{"image", text, "The service's container image."},
 		{"env", envMap, "The service's environment variables."},
 		{"command", command, "Overrides the image's command: a script for sh, or a list of arguments."},
-		{"ready", object(inReady), "The service's readiness check."},
+		{"ready", object(readySection), "The service's readiness check."},
 	}}
-	inReady = &section{id: "ready", where: `in "ready"`, exactlyOne: [][]string{{"port", "command"}}, fields: []field{
+	readySection = &section{id: "ready", where: `in "ready"`, exactlyOne: [][]string{{"port", "command"}}, fields: []field{
 		{"port", number(1, 65535), "A TCP port that must accept connections."},
 		{"command", command, "A command that must exit with 0 in the service's container."},
 		{"timeout", text, "How long to wait for the service; default 30s."},
 	}}
-	inCache = &section{id: "cache", where: "in a cache", required: []string{"key", "paths"}, fields: []field{
+	cacheSection = &section{id: "cache", where: "in a cache", required: []string{"key", "paths"}, fields: []field{
 		{"key", text, "The cache key; may contain ${checksum:path}."},
 		{"paths", textOrTexts, "Directories and files to cache."},
 		{"restore_keys", textOrTexts, "Key prefixes to try, in order, if the key is not found."},
 		{"policy", choice(policyPullPush, string(CachePull), string(CachePush)), "Whether to restore the cache (pull), save it (push), or both."},
 	}}
-	inArtifacts = &section{id: "artifacts", where: `in "artifacts"`, fields: []field{
+	artifactsSection = &section{id: "artifacts", where: `in "artifacts"`, fields: []field{
 		{"paths", textOrTexts, "Globs of files to save, relative to the workspace."},
 		{"exclude", textOrTexts, "Globs of files to exclude."},
 		{"when", choice(statusSuccess, string(OnFailure), string(Always)), "The job results after which the files are saved."},
 		{"expire_in", text, "How long to keep the files, such as 7d."},
-		{"reports", object(inReports), "Test reports for narwhal to parse."},
+		{"reports", object(reportsSection), "Test reports for narwhal to parse."},
 	}}
-	inReports = &section{id: "reports", where: `in "reports"`, fields: []field{
+	reportsSection = &section{id: "reports", where: `in "reports"`, fields: []field{
 		{"junit", textOrTexts, "Globs of JUnit reports."},
 	}}
-	inInput = &section{id: "input", where: "in an input", fields: []field{
+	inputSection = &section{id: "input", where: "in an input", fields: []field{
 		{"type", choice(inputTypes...), "Type of the value; default string."},
 		{"default", text, "The value to use if none is supplied."},
 		{"required", boolean, "If true, manual and scheduled builds need a non-empty value."},
 		{"options", &shape{kind: isList, elem: text, nonEmpty: true}, "The valid values of a choice."},
 		{"description", text, "Help text shown when starting a build."},
 	}}
-	inSchedule = &section{id: "schedule", where: "in a schedule", required: []string{"cron"}, fields: []field{
+	scheduleSection = &section{id: "schedule", where: "in a schedule", required: []string{"cron"}, fields: []field{
 		{"cron", text, "Minute, hour, day of month, month and day of week, or a shortcut such as @daily."},
 		{"timezone", text, "An IANA time zone; default UTC."},
 		{"branch", text, "The branch to build; default main."},
 		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values for the pipeline's inputs."},
 	}}
 	// inMatrix also accepts any other key, as an axis with a list of values.
-	inMatrix = &section{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, elem: text, nonEmpty: true}, fields: []field{
+	matrixSection = &section{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, elem: text, nonEmpty: true}, fields: []field{
 		{"include", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Extra values for existing combinations, or extra combinations."},
 		{"exclude", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Combinations to remove."},
 	}}
 
 	sections = []*section{
-		inTop, inJob, inStep, inResources, inClone, inWhen, inRetry, inConcurrency, inService, inReady,
-		inCache, inArtifacts, inReports, inInput, inSchedule, inMatrix,
+		topSection, jobSection, stepSection, resourcesSection, cloneSection, whenSection, retrySection, concurrencySection, serviceSection, readySection,
+		cacheSection, artifactsSection, reportsSection, inputSection, scheduleSection, matrixSection,
 	}
 )
 

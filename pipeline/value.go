@@ -75,7 +75,7 @@ func parseMemory(s string) (int64, error) {
 // scaled returns the decimal number s multiplied by unit, rounded down.
 func scaled(s string, unit int64) (int64, error) {
 	whole, frac, dot := strings.Cut(s, ".")
-	if len(s) > 32 || !digits(whole) || dot && (!digits(frac) || unit == 1) {
+	if len(s) > 32 || !isDigits(whole) || dot && (!isDigits(frac) || unit == 1) {
 		return 0, strconv.ErrSyntax
 	}
 	n, ok := new(big.Rat).SetString(s)
@@ -90,7 +90,7 @@ func scaled(s string, unit int64) (int64, error) {
 	return product.Int64(), nil
 }
 
-func digits(s string) bool {
+func isDigits(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
@@ -116,7 +116,7 @@ func parseDuration(s string, limit time.Duration) (time.Duration, error) {
 	if rest != "" || s == "" {
 		d, err := time.ParseDuration(rest)
 		switch {
-		case err != nil && digits(s):
+		case err != nil && isDigits(s):
 			return 0, fmt.Errorf("%w; add a unit after %s", errDuration, s[:min(len(s), 20)])
 		case err != nil, total > 0 && (rest[0] == '-' || rest[0] == '+'):
 			return 0, errDuration

@@ -31,15 +31,15 @@ type whenResult struct {
 
 // jobWhen reads and evaluates the first "when" in levels, which are the job's settings and then the top-level ones.
 // facts is nil during Read.
-func (r *reader) jobWhen(facts *Facts, b *jobDecl, levels ...[]entry) whenResult {
+func (r *reader) jobWhen(facts *Facts, decl *jobDecl, levels ...[]entry) whenResult {
 	for _, all := range levels {
 		for _, e := range all {
 			if e.key != "when" {
 				continue
 			}
 			conditions, ok := r.conditions(e.value)
-			if ok && len(b.needs) == 0 && !slices.ContainsFunc(conditions, func(c condition) bool { return c.success }) {
-				r.warnf(e.at, `when: job %s never runs, because it runs only after a failure and has no "needs"`, quote(b.name))
+			if ok && len(decl.needs) == 0 && !slices.ContainsFunc(conditions, func(c condition) bool { return c.success }) {
+				r.warnf(e.at, `when: job %s never runs, because it runs only after a failure and has no "needs"`, quote(decl.name))
 			}
 			if slices.ContainsFunc(conditions, func(c condition) bool { return c.branches != nil && c.events == nil && !c.manual }) {
 				r.anyEventWhen = e.at
@@ -112,8 +112,8 @@ func mixesApproval(all []condition) bool {
 // overlaps reports whether two conditions certainly match the same commit: their commit filters are equal, or one of
 // them has none.
 func (c condition) overlaps(other condition) bool {
-	for _, inst := range []*condition{&c, &other} {
-		inst.success, inst.failure, inst.manual = false, false, false
+	for _, cond := range []*condition{&c, &other} {
+		cond.success, cond.failure, cond.manual = false, false, false
 	}
 	return reflect.DeepEqual(c, other) || reflect.DeepEqual(c, condition{}) || reflect.DeepEqual(other, condition{})
 }
@@ -152,15 +152,15 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 		return whenResult{skip: fmt.Sprintf("none of %d conditions matches: %s",
 			len(all), strings.Join(reasons[:min(limit, len(reasons))], " · "))}
 	}
-	v := whenResult{When: When{Manual: manual.hasOutcomeOutside(automatic)}}
+	result := whenResult{When: When{Manual: manual.hasOutcomeOutside(automatic)}}
 	automatic.addOutcomes(manual)
 	switch {
 	case automatic.success && automatic.failure:
-		v.On = Always
+		result.On = Always
 	case automatic.failure:
-		v.On = OnFailure
+		result.On = OnFailure
 	}
-	return v
+	return result
 }
 
 // mismatch returns the reason why c does not match the commit, or "" if it matches.
@@ -179,9 +179,9 @@ func (r *reader) mismatch(c condition, f Facts) string {
 	case c.paths != nil && f.ChangedKnown && !r.anyPathMatches(pathGlobs(c.paths), f.Changed):
 		return "no changed path matches " + describeGlobs(c.paths)
 	}
-	for _, w := range c.env {
-		if !matchGlobs(w.globs, w.value) {
-			return fmt.Sprintf("%s is %s; requires %s", w.name, quote(w.value), describeGlobs(w.globs))
+	for _, envCond := range c.env {
+		if !matchGlobs(envCond.globs, envCond.value) {
+			return fmt.Sprintf("%s is %s; requires %s", envCond.name, quote(envCond.value), describeGlobs(envCond.globs))
 		}
 	}
 	return ""
@@ -204,18 +204,18 @@ func (r *reader) anyPathMatches(globs, paths []string) bool {
 // describeGlobs formats the first few globs for a skip reason.
 func describeGlobs(globs []string) string {
 	const limit = 5
-	var assignments []string
+	var parts []string
 	for _, g := range globs[:min(limit, len(globs))] {
 		part, negated := strings.CutPrefix(g, "!")
 		if part = quoteIfNeeded(part); negated {
 			part = "not " + part
 		}
-		assignments = append(assignments, part)
+		parts = append(parts, part)
 	}
 	if len(globs) > limit {
-		assignments = append(assignments, "…")
+		parts = append(parts, "…")
 	}
-	return strings.Join(assignments, " or ")
+	return strings.Join(parts, " or ")
 }
 
 // quoteIfNeeded quotes s if it is empty, too long, or not a single plain word.
@@ -232,7 +232,7 @@ func (r *reader) condition(n *yaml.Node) condition {
 		return r.conditionKeyword(n)
 	}
 	c := condition{success: true}
-	all, _ := r.fields(n, "when", inWhen)
+	all, _ := r.fields(n, "when", whenSection)
 	for _, e := range all {
 		switch e.key {
 		case "event":
@@ -261,8 +261,8 @@ func (r *reader) condition(n *yaml.Node) condition {
 
 // conditionKeyword reads on_success, on_failure, always or manual.
 func (r *reader) conditionKeyword(n *yaml.Node) condition {
-	assignments := []string{statusSuccess, string(OnFailure), string(Always), onManual}
-	s, ok := r.keyword(n, "when", assignments, "a map, or a list of these")
+	choices := []string{statusSuccess, string(OnFailure), string(Always), onManual}
+	s, ok := r.keyword(n, "when", choices, "a map, or a list of these")
 	if !ok {
 		return condition{}
 	}
@@ -309,7 +309,7 @@ func (r *reader) globs(n *yaml.Node, keyPath string) []string {
 
 func (r *reader) status(c *condition, n *yaml.Node) {
 	c.success = false
-	assignments := []string{"success", "failure"}
+	choices := []string{"success", "failure"}
 	for _, s := range r.oneOrMore(n, "when.status", maxNameLen, maxPaths) {
 		switch s.text {
 		case "success":
@@ -317,7 +317,7 @@ func (r *reader) status(c *condition, n *yaml.Node) {
 		case "failure":
 			c.failure = true
 		default:
-			r.errorf(s.at, "when.status: %s", invalidChoice(s.text, assignments))
+			r.errorf(s.at, "when.status: %s", invalidChoice(s.text, choices))
 		}
 	}
 }
@@ -327,13 +327,13 @@ func (r *reader) envConditions(n *yaml.Node) []envCondition {
 	all, _ := r.entries(n, "when.env")
 	var conditions []envCondition
 	for _, e := range all {
-		w := envCondition{name: e.key, globs: r.globs(e.value, "when.env."+short(e.key))}
+		envCond := envCondition{name: e.key, globs: r.globs(e.value, "when.env."+short(e.key))}
 		value, ok, err := r.lookup(r.scope, nil, e.key)
 		if err != nil {
 			r.errorf(e.at, "when.env: %v", err)
 		}
-		if w.value = value; ok && w.globs != nil {
-			conditions = append(conditions, w)
+		if envCond.value = value; ok && envCond.globs != nil {
+			conditions = append(conditions, envCond)
 		}
 	}
 	return conditions

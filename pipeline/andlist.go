@@ -10,7 +10,8 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// Limits on the shell text that is parsed for warnings, in bytes. The first also bounds the parser's recursion.
+// Limits on the shell text that is parsed for warnings, in bytes. maxLintedScript also bounds the parser's
+// recursion.
 const (
 	maxLintedScript = 16 << 10
 	maxLintedTotal  = 256 << 10

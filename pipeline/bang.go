@@ -78,7 +78,7 @@ func (r *reader) restoreBang(n *yaml.Node, s string) string {
 	return "! " + s
 }
 
-// warnBangs must run after the commands have been read.
+// warnBangs reports each "!" that YAML read as a tag. It must run after the commands have been read.
 func (r *reader) warnBangs(nodes []*yaml.Node) {
 	for _, n := range nodes {
 		if r.restored[n] {

@@ -142,8 +142,8 @@ func syntaxError(data []byte, err error) *Error {
 // pasted matches a Markdown fence, or a no-break space where YAML needs a space.
 var pasted = regexp.MustCompile("^```|^[ ]*(?:-|[\\w-]+:)?\u00a0")
 
-// pasteError explains a syntax error that comes from copying a web page or a chat message. The parser reports it at
-// the given line or the one after the cause.
+// pasteError explains a syntax error that comes from copying a web page or a chat message. line is the line that the
+// parser reported; the cause is on that line or on the previous line.
 func pasteError(data []byte, line int) *Error {
 	n := 0
 	for text := range bytes.Lines(data) {

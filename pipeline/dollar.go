@@ -12,7 +12,7 @@ import (
 var (
 	// shellSyntax matches $NAME and $(command), unless a $ or a backslash escapes it.
 	shellSyntax = regexp.MustCompile(`(?:^|[^$\\])\$([A-Za-z_]\w*|\([a-z][^)]*\))`)
-	// upperName separates variable names from the text after a $ in a password or a hash.
+	// upperName matches a conventional variable name, as opposed to the text after a $ in a password or a hash.
 	upperName = regexp.MustCompile(`^[A-Z][A-Z0-9_]+$`)
 	// shellFlag matches the argument before a script, as in [sh, -c, script].
 	shellFlag = regexp.MustCompile(`^-[a-z]*c$`)

@@ -7,7 +7,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// setParsed parses a scalar with parse and stores the result in to.
+// setParsed parses a scalar with parse and stores the result in *to.
 func setParsed[T any](r *reader, to *T, e entry, keyPath, expected string, parse func(string) (T, error)) {
 	s, ok := r.scalar(e.value, keyPath, expected)
 	if !ok {
@@ -82,7 +82,7 @@ func (r *reader) clone(to *Clone, n *yaml.Node) {
 	}
 }
 
-// number reads an integer into to. It returns false if it left to unchanged.
+// number reads an integer and stores it in *to. It reports whether it stored a value.
 func (r *reader) number(to *int, n *yaml.Node, keyPath string, lowest, highest int) bool {
 	s, ok := r.scalar(n, keyPath, "an integer")
 	if !ok {

@@ -32,7 +32,7 @@ type topLevel struct {
 type jobDecl struct {
 	name         string
 	entry        entry   // for error positions
-	settings     []entry // the job's own, without top-level defaults
+	settings     []entry // the job's own settings, without top-level defaults
 	needs        []posString
 	steps        entry
 	allowFailure *entry

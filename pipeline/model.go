@@ -34,8 +34,8 @@ type Job struct {
 	Resources Resources         `json:"resources,omitempty"`
 	// Timeout limits the whole job. It is never zero.
 	Timeout time.Duration `json:"timeout,omitempty"`
-	// Retry is nil if the file does not set it. The default is two retries after image_pull and one after node_lost.
-	// A job is never retried more than once after node_lost.
+	// Retry is nil if the file does not set it. The default is two retries after an image_pull, checkout or engine
+	// error, and one retry after node_lost. A job is never retried more than once after node_lost.
 	Retry *Retry `json:"retry,omitempty"`
 	Clone Clone  `json:"clone,omitempty"`
 	// Priority ranges from -100 to 100. Higher priorities are placed first.
@@ -102,7 +102,7 @@ const (
 // Retry selects the failures that are retried.
 type Retry struct {
 	Max int `json:"max,omitempty"` // attempts after the first; 0 means no retries
-	// When lists failure classes. Empty means every cause except canceled and config.
+	// When lists failure classes. Empty means every cause except canceled, config, rejected and engine.
 	When []Class `json:"when,omitempty"`
 	// ExitCodes restricts ClassFailure to these exit codes. Empty means any.
 	ExitCodes []int `json:"exit_codes,omitempty"`
@@ -173,7 +173,7 @@ const (
 type Artifacts struct {
 	Paths    []string      `json:"paths,omitempty"`     // globs, relative to the workspace
 	Exclude  []string      `json:"exclude,omitempty"`   // globs
-	When     RunOn         `json:"when,omitempty"`      // depends on the result of the job's steps
+	When     RunOn         `json:"when,omitempty"`      // applies to Paths; JUnit reports are always saved
 	ExpireIn time.Duration `json:"expire_in,omitempty"` // zero means the cluster's default
 	JUnit    []string      `json:"junit,omitempty"`     // globs of JUnit reports
 }

@@ -12,8 +12,8 @@
 // walks it once per matrix combination, with all values known. Read also plans a sample commit, only to check the
 // size of the result.
 //
-// Start reading at Read, then plan.go. table.go lists every key, job.go and step.go read them, scope.go expands
-// references, reader.go walks the YAML tree, and document.go guards against malicious input.
+// Start reading at Read, then plan.go. schema_keys.go lists every key, job.go and step.go read the keys, scope.go
+// expands references, reader.go walks the YAML tree, and document.go guards against malicious input.
 package pipeline
 
 import "github.com/codepr/narwhal/internal/textfile"

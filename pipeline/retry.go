@@ -6,8 +6,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// retry reads a retry count or a retry policy. job is false for a step. A step is retried within its attempt, so it
-// cannot be retried after node_lost or image_pull.
+// retry reads a retry count or a retry policy. forJob is false for a step. A step is retried within its attempt, so
+// it cannot be retried after node_lost or image_pull.
 func (r *reader) retry(n *yaml.Node, forJob bool) *Retry {
 	policy := &Retry{}
 	if n.Kind != yaml.MappingNode {

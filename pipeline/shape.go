@@ -27,7 +27,7 @@ const (
 	isCommands // a string, or a list of strings and of such lists
 )
 
-// Shapes that table.go uses for several keys.
+// Shapes that schema_keys.go uses for several keys.
 var (
 	text    = &shape{kind: isText}
 	boolean = &shape{kind: isBool}

@@ -127,8 +127,8 @@ func (r *reader) stepNeeds(step *Step, all []entry, earlier map[string][]int, i 
 	}
 }
 
-// unknownStepMessage explains why need is not the name of an earlier step. from holds the current step and the later
-// ones.
+// unknownStepMessage explains why need is not the name of an earlier step. remaining holds the current step and all
+// later steps.
 func unknownStepMessage(need string, earlier map[string][]int, remaining []*yaml.Node) string {
 	for i, item := range remaining {
 		if stepName(item) != need {

@@ -23,7 +23,7 @@ var settings = []field{
 }
 
 var (
-	// whenOne is a single alternative in a "when".
+	// whenAlternative is a single alternative in a "when".
 	whenAlternative = either(choice(statusSuccess, string(OnFailure), string(Always), onManual), object(whenSection))
 	when            = either(whenAlternative, &shape{kind: isList, elem: whenAlternative, nonEmpty: true})
 	retry           = either(number(0, maxRetries), object(retrySection))
@@ -134,7 +134,7 @@ var (
 		{"branch", text, "The branch to build; default main."},
 		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values for the pipeline's inputs."},
 	}}
-	// inMatrix also accepts any other key, as an axis with a list of values.
+	// matrixSection also accepts any other key, as an axis with a list of values.
 	matrixSection = &section{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, elem: text, nonEmpty: true}, fields: []field{
 		{"include", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Extra values for existing combinations, or extra combinations."},
 		{"exclude", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Combinations to remove."},

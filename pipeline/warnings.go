@@ -13,7 +13,7 @@ func (e Error) Warning() string {
 	return fmt.Sprintf("%s:%d:%d: warning: %s", e.File, e.Line, e.Column, e.Message)
 }
 
-// firstWarnings returns as many warnings as fit in a plan, followed by one that counts the rest.
+// firstWarnings returns as many warnings as fit in a plan, followed by a warning that counts the omitted ones.
 func firstWarnings(all Errors) Errors {
 	size := 0
 	for i, w := range all {

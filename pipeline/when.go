@@ -29,8 +29,8 @@ type whenResult struct {
 	skip string // why the job or step is skipped, or empty
 }
 
-// jobWhen reads and evaluates the first "when" in levels, which are the job's settings and then the top-level ones.
-// facts is nil during Read.
+// jobWhen reads and evaluates the first "when" in levels. levels holds the job's settings, followed by the top-level
+// settings. facts is nil during Read.
 func (r *reader) jobWhen(facts *Facts, decl *jobDecl, levels ...[]entry) whenResult {
 	for _, all := range levels {
 		for _, e := range all {

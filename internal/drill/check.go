@@ -17,7 +17,7 @@ type fault struct {
 
 // acceptedTerm returns the latest Raft term in which one of the builds was accepted. All builds are accepted before
 // the fault.
-func acceptedTerm(builds []history) uint64 {
+func acceptedTerm(builds []buildHistory) uint64 {
 	newest := uint64(0)
 	for _, b := range builds {
 		for _, event := range b.events {
@@ -31,10 +31,10 @@ func acceptedTerm(builds []history) uint64 {
 
 // firstDispatch returns the time at which a leader of a term later than after first assigned a job. The time is on
 // that leader's clock.
-func firstDispatch(builds []history, after uint64) (first time.Time, ok bool) {
+func firstDispatch(builds []buildHistory, afterTerm uint64) (first time.Time, ok bool) {
 	for _, b := range builds {
 		for _, event := range b.events {
-			if event.What == fsm.TimelineAssigned.String() && event.Term > after && (!ok || event.At.Before(first)) {
+			if event.What == fsm.TimelineAssigned.String() && event.Term > afterTerm && (!ok || event.At.Before(first)) {
 				first, ok = event.At, true
 			}
 		}
@@ -43,7 +43,7 @@ func firstDispatch(builds []history, after uint64) (first time.Time, ok bool) {
 }
 
 // check adds a finished build to the round's counts.
-func (r *Round) check(b history, f fault) {
+func (r *Round) check(b buildHistory, f fault) {
 	r.Builds++
 	if b.Status != fsm.Passed {
 		r.Lost++
@@ -54,8 +54,8 @@ func (r *Round) check(b history, f fault) {
 			if a.Status == fsm.Passed {
 				passed++
 			}
-			elsewhere := a.Node != f.victim || !f.losesJobs
-			if a.Status != fsm.Passed && elsewhere && f.interrupted(b, j.ID, a.N) {
+			mustSurvive := a.Node != f.victim || !f.losesJobs
+			if a.Status != fsm.Passed && mustSurvive && f.interrupted(b, j.ID, a.N) {
 				r.Disturbed++
 			}
 		}
@@ -64,7 +64,7 @@ func (r *Round) check(b history, f fault) {
 }
 
 // interrupted reports whether attempt n of a job started before the fault and had not ended by then.
-func (f fault) interrupted(b history, job fsm.JobID, n int) bool {
+func (f fault) interrupted(b buildHistory, job fsm.JobID, n int) bool {
 	started, ended := false, false
 	for _, event := range b.events {
 		if event.Job == nil || *event.Job != job || event.Attempt != n {
@@ -93,7 +93,7 @@ func (f fault) isAfter(event api.TimelineEvent) bool {
 type rerun struct{ lost, started time.Time }
 
 // reruns returns the jobs of a build that were lost with the node and then started again.
-func reruns(b history, node fsm.NodeID) (all []rerun) {
+func reruns(b buildHistory, node fsm.NodeID) (all []rerun) {
 	for _, j := range b.Jobs {
 		for i, a := range j.Attempts {
 			if a.Node == node && a.Cause == fsm.CauseNodeLost && i+1 < len(j.Attempts) && !j.Attempts[i+1].StartedAt.IsZero() {

@@ -20,8 +20,8 @@ func eventAt(kind fsm.TimelineKind, term uint64, seconds float64) api.TimelineEv
 }
 
 // buildWith returns a build with one job that has the given attempts.
-func buildWith(status fsm.Status, events []api.TimelineEvent, attempts ...api.Attempt) history {
-	return history{api.Build{ID: 7, Status: status, Jobs: []api.Job{{ID: job, Attempts: attempts}}}, events}
+func buildWith(status fsm.Status, events []api.TimelineEvent, attempts ...api.Attempt) buildHistory {
+	return buildHistory{api.Build{ID: 7, Status: status, Jobs: []api.Job{{ID: job, Attempts: attempts}}}, events}
 }
 
 func TestRoundCheck(t *testing.T) {
@@ -33,7 +33,7 @@ func TestRoundCheck(t *testing.T) {
 	lostAfterFault := []api.TimelineEvent{eventAt(fsm.TimelineStarted, 3, -1), eventAt(fsm.TimelineLost, 4, 1)}
 	for _, tt := range []struct {
 		name      string
-		build     history
+		build     buildHistory
 		losesJobs bool
 
 		lost, doubled, disturbed int
@@ -67,17 +67,17 @@ func TestRoundCheck(t *testing.T) {
 }
 
 func TestFirstDispatch(t *testing.T) {
-	b := history{events: []api.TimelineEvent{
+	b := buildHistory{events: []api.TimelineEvent{
 		{What: "accepted", Term: 3, At: noon}, eventAt(fsm.TimelineAssigned, 3, 1), eventAt(fsm.TimelineStarted, 4, 2),
 		eventAt(fsm.TimelineAssigned, 4, 4), eventAt(fsm.TimelineAssigned, 4, 3),
 	}}
-	if got := acceptedTerm([]history{b}); got != 3 {
+	if got := acceptedTerm([]buildHistory{b}); got != 3 {
 		t.Errorf("acceptedTerm = %d, want 3", got)
 	}
-	if at, ok := firstDispatch([]history{b}, 3); !ok || at.Sub(noon) != 3*time.Second {
+	if at, ok := firstDispatch([]buildHistory{b}, 3); !ok || at.Sub(noon) != 3*time.Second {
 		t.Errorf("firstDispatch after term 3 = %s, %v; want 3s after noon", at, ok)
 	}
-	if at, ok := firstDispatch([]history{b}, 4); ok {
+	if at, ok := firstDispatch([]buildHistory{b}, 4); ok {
 		t.Errorf("firstDispatch after term 4 = %s, want none", at)
 	}
 }

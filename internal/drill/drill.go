@@ -109,7 +109,7 @@ func (d *drill) run(ctx context.Context) error {
 	}
 	for _, phase := range []struct {
 		times int
-		what  string
+		kind  string
 		round func(context.Context, *clusterView, []fsm.BuildID) (Round, error)
 	}{
 		{d.LeaderKills, "leader", d.killLeader},
@@ -117,12 +117,12 @@ func (d *drill) run(ctx context.Context) error {
 		{d.Partitions, "partition", d.partitionLeader},
 	} {
 		for n := range phase.times {
-			d.Logf("%s, round %d of %d: %d jobs running, %d builds queued", phase.what, n+1, phase.times, d.Running, d.Queued)
+			d.Logf("%s, round %d of %d: %d jobs running, %d builds queued", phase.kind, n+1, phase.times, d.Running, d.Queued)
 			r, err := d.round(ctx, phase.round)
 			if err != nil {
-				return fmt.Errorf("%s, round %d: %w", phase.what, n+1, err)
+				return fmt.Errorf("%s, round %d: %w", phase.kind, n+1, err)
 			}
-			r.Kind = phase.what
+			r.Kind = phase.kind
 			d.Logf("%s", r)
 			d.report.add(r)
 		}

@@ -116,8 +116,8 @@ func (l *load) start(ctx context.Context, n int) ([]fsm.BuildID, error) {
 func (l *load) waitRunning(ctx context.Context, running int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	what := fmt.Sprintf("%d jobs to run concurrently (the nodes may lack the capacity)", running)
-	return localcluster.Await(ctx, what, func(ctx context.Context) (bool, error) {
+	description := fmt.Sprintf("%d jobs to run concurrently (the nodes may lack the capacity)", running)
+	return localcluster.Await(ctx, description, func(ctx context.Context) (bool, error) {
 		live := 0
 		for _, status := range []fsm.Status{fsm.Queued, fsm.Assigned, fsm.Running} {
 			page, err := l.client.Jobs(ctx, client.Filter{Status: status, Limit: 200})

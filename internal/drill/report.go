@@ -77,20 +77,20 @@ type Totals struct {
 
 // Totals sums the counts of all rounds.
 func (r *Report) Totals() Totals {
-	s := Totals{Doubled: r.Doubled, Diverged: r.Diverged}
+	totals := Totals{Doubled: r.Doubled, Diverged: r.Diverged}
 	for _, round := range r.Rounds {
-		s.Builds += round.Builds
-		s.Lost += round.Lost
-		s.Doubled += round.Doubled
-		s.Disturbed += round.Disturbed
+		totals.Builds += round.Builds
+		totals.Lost += round.Lost
+		totals.Doubled += round.Doubled
+		totals.Disturbed += round.Disturbed
 	}
-	return s
+	return totals
 }
 
 // Passed reports whether all checks passed.
 func (r *Report) Passed() bool {
-	s := r.Totals()
-	return s.Lost == 0 && s.Doubled == 0 && s.Disturbed == 0 && s.Diverged == 0
+	totals := r.Totals()
+	return totals.Lost == 0 && totals.Doubled == 0 && totals.Disturbed == 0 && totals.Diverged == 0
 }
 
 // percentiles summarizes a set of durations, in seconds.
@@ -160,25 +160,25 @@ func (r *Report) Write(w io.Writer) error {
 		{"runner", "runner killed: declared lost"},
 		{"partition", "leader partitioned: new leader elected"},
 	} {
-		p := r.summarize(kind.name)
-		if p == nil {
+		s := r.summarize(kind.name)
+		if s == nil {
 			continue
 		}
-		writeRow(t, kind.detected, p.Detected)
-		writeRow(t, "  scheduling resumed", p.Dispatch)
-		writeRow(t, "  jobs restarted on other nodes", p.Rerun)
+		writeRow(t, kind.detected, s.Detected)
+		writeRow(t, "  scheduling resumed", s.Dispatch)
+		writeRow(t, "  jobs restarted on other nodes", s.Rerun)
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	s := r.Totals()
+	totals := r.Totals()
 	_, err := fmt.Fprintf(w, "builds %d, lost %d, duplicated %d, interrupted %d, diverged voters %d\n",
-		s.Builds, s.Lost, s.Doubled, s.Disturbed, s.Diverged)
+		totals.Builds, totals.Lost, totals.Doubled, totals.Disturbed, totals.Diverged)
 	return err
 }
 
-func writeRow(w io.Writer, label string, s *percentiles) {
-	if s != nil {
-		fmt.Fprintf(w, "%s\t%d\t%.2fs\t%.2fs\t%.2fs\n", label, s.N, s.P50, s.P95, s.Max)
+func writeRow(w io.Writer, label string, p *percentiles) {
+	if p != nil {
+		fmt.Fprintf(w, "%s\t%d\t%.2fs\t%.2fs\t%.2fs\n", label, p.N, p.P50, p.P95, p.Max)
 	}
 }

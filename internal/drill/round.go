@@ -95,14 +95,14 @@ func (d *drill) killRunner(ctx context.Context, view *clusterView, builds []fsm.
 }
 
 // history is a finished build with its timeline.
-type history struct {
+type buildHistory struct {
 	api.Build
 	events []api.TimelineEvent
 }
 
 // collect waits until all builds have finished and reads their timelines.
-func (d *drill) collect(ctx context.Context, builds []fsm.BuildID) ([]history, error) {
-	var all []history
+func (d *drill) collect(ctx context.Context, builds []fsm.BuildID) ([]buildHistory, error) {
+	var all []buildHistory
 	for _, id := range builds {
 		b, err := waitBuild(ctx, d.Client, id)
 		if err != nil {
@@ -112,7 +112,7 @@ func (d *drill) collect(ctx context.Context, builds []fsm.BuildID) ([]history, e
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, history{b, timeline.Moments})
+		all = append(all, buildHistory{b, timeline.Moments})
 	}
 	return all, nil
 }

@@ -29,8 +29,8 @@ func acceptedTerm(builds []buildHistory) uint64 {
 	return newest
 }
 
-// firstDispatch returns the time at which a leader of a term later than after first assigned a job. The time is on
-// that leader's clock.
+// firstDispatch returns the time of the first job assignment in a Raft term later than afterTerm. The time is on the
+// clock of that term's leader.
 func firstDispatch(builds []buildHistory, afterTerm uint64) (first time.Time, ok bool) {
 	for _, b := range builds {
 		for _, event := range b.events {

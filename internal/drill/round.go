@@ -15,7 +15,7 @@ func (d *drill) killLeader(ctx context.Context, view *clusterView, builds []fsm.
 	if err := victim.client.Crash(ctx, string(victim.ID), d.LeaderDown); err != nil {
 		return Round{}, err
 	}
-	// With the process executor, the steps do not survive their node. Containers do.
+	// Steps of the process executor do not survive their node, but steps in containers do.
 	return d.failover(ctx, view, fault{victim: victim.ID, losesJobs: victim.Executor != "docker", at: time.Now()}, builds)
 }
 
@@ -94,7 +94,7 @@ func (d *drill) killRunner(ctx context.Context, view *clusterView, builds []fsm.
 	return r, nil
 }
 
-// history is a finished build with its timeline.
+// buildHistory is a finished build with its timeline.
 type buildHistory struct {
 	api.Build
 	events []api.TimelineEvent

@@ -14,7 +14,7 @@ const pollInterval = 20 * time.Millisecond
 
 // Await calls check until it returns true. If ctx is done first, the returned error reads "wait for <what>" and
 // includes the last error from check.
-func Await(ctx context.Context, what string, check func(context.Context) (bool, error)) error {
+func Await(ctx context.Context, description string, check func(context.Context) (bool, error)) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	var last error
@@ -29,7 +29,7 @@ func Await(ctx context.Context, what string, check func(context.Context) (bool, 
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("wait for %s: %w", what, ctx.Err()), last)
+			return errors.Join(fmt.Errorf("wait for %s: %w", description, ctx.Err()), last)
 		}
 	}
 }

@@ -34,14 +34,14 @@ func NewNetwork(ctx context.Context, n int) (*Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Network{prefix: fmt.Sprintf("nw%d", pid), hostAddr: subnet + "254"}
+	network := &Network{prefix: fmt.Sprintf("nw%d", pid), hostAddr: subnet + "254"}
 	for i := 1; i <= n; i++ {
-		ns := Namespace{Name: fmt.Sprintf("%sn%d", w.prefix, i), Addr: fmt.Sprintf("%s%d", subnet, i)}
-		if err := w.add(ctx, ns); err != nil {
-			return nil, errors.Join(err, w.Close())
+		ns := Namespace{Name: fmt.Sprintf("%sn%d", network.prefix, i), Addr: fmt.Sprintf("%s%d", subnet, i)}
+		if err := network.add(ctx, ns); err != nil {
+			return nil, errors.Join(err, network.Close())
 		}
 	}
-	return w, nil
+	return network, nil
 }
 
 // freeSubnet returns the prefix of a /24 in which this host has no address. The range lies outside
@@ -61,7 +61,7 @@ func freeSubnet(pid int) (string, error) {
 }
 
 // add creates a namespace and links it to the host and to all existing namespaces.
-func (w *Network) add(ctx context.Context, ns Namespace) error {
+func (n *Network) add(ctx context.Context, ns Namespace) error {
 	if err := ip(ctx, "netns", "add", ns.Name); err != nil {
 		return err
 	}
@@ -69,15 +69,15 @@ func (w *Network) add(ctx context.Context, ns Namespace) error {
 		"-n " + ns.Name + " link set lo up",
 		"-n " + ns.Name + " addr add " + ns.Addr + "/32 dev lo",
 		"link add " + ns.Name + " type veth peer name here netns " + ns.Name,
-		"addr add " + w.hostAddr + "/32 dev " + ns.Name,
+		"addr add " + n.hostAddr + "/32 dev " + ns.Name,
 		"link set " + ns.Name + " up",
 		"-n " + ns.Name + " link set here up",
-		"route add " + ns.Addr + " dev " + ns.Name + " src " + w.hostAddr,
-		"-n " + ns.Name + " route add " + w.hostAddr + " dev here src " + ns.Addr,
+		"route add " + ns.Addr + " dev " + ns.Name + " src " + n.hostAddr,
+		"-n " + ns.Name + " route add " + n.hostAddr + " dev here src " + ns.Addr,
 	}
-	for _, peer := range w.namespaces {
+	for _, peer := range n.namespaces {
 		// Each interface is named after the node at its other end.
-		local, remote := strings.TrimPrefix(peer.Name, w.prefix), strings.TrimPrefix(ns.Name, w.prefix)
+		local, remote := strings.TrimPrefix(peer.Name, n.prefix), strings.TrimPrefix(ns.Name, n.prefix)
 		lines = append(lines,
 			"-n "+ns.Name+" link add "+local+" type veth peer name "+remote+" netns "+peer.Name,
 			"-n "+ns.Name+" link set "+local+" up",
@@ -86,7 +86,7 @@ func (w *Network) add(ctx context.Context, ns Namespace) error {
 			"-n "+peer.Name+" route add "+ns.Addr+" dev "+remote+" src "+peer.Addr,
 		)
 	}
-	w.namespaces = append(w.namespaces, ns)
+	n.namespaces = append(n.namespaces, ns)
 	for _, line := range lines {
 		if err := ip(ctx, strings.Fields(line)...); err != nil {
 			return err
@@ -97,10 +97,10 @@ func (w *Network) add(ctx context.Context, ns Namespace) error {
 
 // Close removes the network. Call it after the nodes have exited. The links between nodes are deleted together with
 // their namespaces.
-func (w *Network) Close() error {
+func (n *Network) Close() error {
 	ctx := context.Background() // clean up even if the caller was canceled
 	var errs []error
-	for _, ns := range w.namespaces {
+	for _, ns := range n.namespaces {
 		errs = append(errs, ip(ctx, "link", "del", ns.Name), ip(ctx, "netns", "del", ns.Name))
 	}
 	return errors.Join(errs...)

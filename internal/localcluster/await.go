@@ -12,8 +12,8 @@ import (
 // pollInterval is the interval of Await. The state of another process can only be polled.
 const pollInterval = 20 * time.Millisecond
 
-// Await calls check until it returns true. If ctx is done first, the returned error reads "wait for <what>" and
-// includes the last error from check.
+// Await calls check until it returns true. If ctx is done first, the returned error reads "wait for <description>"
+// and includes the last error from check.
 func Await(ctx context.Context, description string, check func(context.Context) (bool, error)) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()

@@ -15,7 +15,7 @@ import (
 // other namespace and one to the host. It uses no bridge, because Docker's firewall rules would apply to one. It
 // requires root.
 type Network struct {
-	prefix     string // of the names of all namespaces and host interfaces
+	prefix     string // name prefix of all namespaces and host interfaces
 	hostAddr   string // the host's address in the network
 	namespaces []Namespace
 }

@@ -71,17 +71,17 @@ func detectNode(d dir) (job, bool) {
 
 // detectPython returns a job if the root has a Python project or a requirements file.
 func detectPython(d dir) (job, bool) {
-	from := d.first("uv.lock", "poetry.lock", "requirements.txt", "pyproject.toml", "setup.py")
-	if from == "" {
+	manifest := d.first("uv.lock", "poetry.lock", "requirements.txt", "pyproject.toml", "setup.py")
+	if manifest == "" {
 		return job{}, false
 	}
 	j := job{
 		name: "python", comment: "Python: install and test.", image: "python:" + d.find(".python-version", `^(3\.\d{1,2})`, "3.13"),
-		cache: []string{"/root/.cache/pip"}, key: "python-", lock: from,
+		cache: []string{"/root/.cache/pip"}, key: "python-", lock: manifest,
 	}
 	prefix := ""
 	install := []string{"pip install -e ."}
-	switch from {
+	switch manifest {
 	case "uv.lock":
 		prefix, j.cache = "uv run ", []string{"/root/.cache/uv"}
 		install = []string{"pip install uv", "uv sync --locked"}

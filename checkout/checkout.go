@@ -222,7 +222,8 @@ func (s *Mirrors) ObjectsDir(c fsm.Commit) string {
 	return m.objects()
 }
 
-// Have lists the repositories, by Commit.Repo, that have a mirror on this node.
+// Have returns the names (Commit.Repo) of the repositories that are mirrored on this node. The runner reports them
+// to the scheduler. The method's name is fixed by the runner.Checkout interface.
 func (s *Mirrors) Have() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

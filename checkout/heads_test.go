@@ -59,7 +59,7 @@ func TestHeadsWithHostileInput(t *testing.T) {
 	if exists(ran) {
 		t.Error("a URL caused a command to run")
 	}
-	// The old protocol, with an oversized ref list.
+	// A server that speaks Git protocol v0 and advertises too many refs.
 	many := serve(t, t.TempDir(), func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		if r.URL.Query().Get("service") == "" {
 			http.NotFound(w, r)

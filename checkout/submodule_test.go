@@ -120,8 +120,8 @@ func TestInvalidSubmodulesAreRejected(t *testing.T) {
 }
 
 // .gitmodules names a path at which the commit has a symbolic link instead of a submodule. Git must never run in the
-// link's target, which could be another job's workspace. Git does not register such a submodule today; this test
-// covers the case that it does.
+// link's target, which could be another job's workspace. Git currently does not register such a submodule, so the
+// test registers it with "git config" to check that Mirrors does not rely on that behaviour.
 func TestSubmoduleBehindALink(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

@@ -58,7 +58,7 @@ func (d *diskMonitor) Full() bool {
 	return len(d.full) > 0
 }
 
-// checkAll measures all disks and evicts data from those above the high watermark.
+// check measures all disks and evicts data from those above the high watermark.
 func (d *diskMonitor) check(ctx context.Context) {
 	if !d.marks.enabled() {
 		return

@@ -37,7 +37,7 @@ func (b *monitor) update(fn func()) {
 	b.changed = make(chan struct{})
 }
 
-// withLock calls fn with the lock held.
+// check calls fn with the lock held.
 func (b *monitor) check(fn func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -55,8 +55,9 @@ type Watermarks struct {
 	Low  Watermark // eviction stops here
 }
 
-// Validate returns an error if the low watermark is above the high one. A percentage and a size cannot be compared
-// without the disk size, so such a pair is always accepted.
+// Validate returns an error if the watermarks are out of order. With two percentages, Low must be less than High.
+// With two amounts of free space, Low must be at least High. A percentage and an amount cannot be compared without
+// the disk size, so such a pair is always accepted.
 func (m Watermarks) Validate() error {
 	if m.High.Percent > 0 && m.Low.Percent > 0 && m.Low.Percent >= m.High.Percent ||
 		m.High.Percent == 0 && m.Low.Percent == 0 && m.Low.Free < m.High.Free {
@@ -81,7 +82,7 @@ type diskPressure struct {
 	evicted bool // everything evictable has been evicted
 }
 
-// assessDisk returns how many bytes to free, and whether the disk is full, in which case the node accepts no jobs.
+// assessDisk returns how many bytes to evict, and whether the disk is full, in which case the node accepts no jobs.
 //
 // A disk becomes full if it is above the high watermark after eviction. It becomes full immediately if two thirds of
 // the space above that watermark is also in use. It stays full until usage drops to the low watermark, so that a
@@ -113,7 +114,7 @@ type Evictable struct {
 	Used  time.Time
 }
 
-// splitEviction divides the bytes to free among the sources, so that the least recently used items across all
+// splitEviction divides the bytes to evict among the sources, so that the least recently used items across all
 // sources are evicted first. An item of unknown size is evicted on its own, with a quota of one byte; the caller
 // then measures the disk again.
 func splitEviction(sources [][]Evictable, free int64) []int64 {

@@ -13,25 +13,25 @@ import (
 // The probe timeout is 15 s, and each probe starts 5 s after the previous one returned.
 func TestHangDetector(t *testing.T) {
 	for name, c := range map[string]struct {
-		idle     bool
-		takes    []time.Duration // duration of each probe in seconds; later probes are instant
-		err      error
-		from, to int // interval, in seconds, in which the disk counts as hung
+		idle      bool
+		durations []time.Duration // duration of each probe in seconds; later probes are instant
+		err       error
+		from, to  int // interval, in seconds, in which the disk counts as hung
 	}{
-		"slow":            {takes: []time.Duration{14, 14, 14}},
+		"slow":            {durations: []time.Duration{14, 14, 14}},
 		"full":            {err: syscall.ENOSPC},
-		"idle":            {idle: true, takes: []time.Duration{60}},
-		"hanging":         {takes: []time.Duration{60}, from: 20, to: 65},
-		"repeatedly late": {takes: []time.Duration{20, 20, 20, 3}, from: 20, to: 68},
+		"idle":            {idle: true, durations: []time.Duration{60}},
+		"hanging":         {durations: []time.Duration{60}, from: 20, to: 65},
+		"repeatedly late": {durations: []time.Duration{20, 20, 20, 3}, from: 20, to: 68},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := &hangDetector{timeout: 15 * time.Second, notify: func(bool) {},
 					enabled: func() bool { return !c.idle }, log: slog.New(slog.DiscardHandler)}
 				h.probe = func() error {
-					if len(c.takes) > 0 {
-						time.Sleep(c.takes[0] * time.Second)
-						c.takes = c.takes[1:]
+					if len(c.durations) > 0 {
+						time.Sleep(c.durations[0] * time.Second)
+						c.durations = c.durations[1:]
 					}
 					return c.err
 				}

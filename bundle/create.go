@@ -61,39 +61,39 @@ type builder struct {
 }
 
 // newObjects is the directory for the objects of uncommitted changes.
-func (c *builder) newObjects() string { return filepath.Join(c.scratch, "objects") }
+func (b *builder) newObjects() string { return filepath.Join(b.scratch, "objects") }
 
 // readEnv lets git read the objects of uncommitted changes, and the real history.
-func (c *builder) readEnv() []string {
-	return []string{alternatesEnv(c.newObjects()), "GIT_NO_REPLACE_OBJECTS=1"}
+func (b *builder) readEnv() []string {
+	return []string{alternatesEnv(b.newObjects()), "GIT_NO_REPLACE_OBJECTS=1"}
 }
 
-func (c *builder) create(ctx context.Context, rev string) (out Created, err error) {
-	if err := c.locate(ctx); err != nil {
+func (b *builder) create(ctx context.Context, rev string) (out Created, err error) {
+	if err := b.locate(ctx); err != nil {
 		return out, err
 	}
-	head, err := c.resolve(ctx, rev)
+	head, err := b.resolve(ctx, rev)
 	if err != nil {
 		return out, err
 	}
-	if err := os.Mkdir(c.newObjects(), 0o700); err != nil {
+	if err := os.Mkdir(b.newObjects(), 0o700); err != nil {
 		return out, err
 	}
-	out.Root, out.SHA = c.dir, head
+	out.Root, out.SHA = b.dir, head
 	if rev != "" {
-		c.submodules = c.mentionsSubmodules(ctx, head)
+		b.submodules = b.mentionsSubmodules(ctx, head)
 	} else {
-		c.submodules = c.mentionsSubmodules(ctx, "")
-		if out.SHA, err = c.snapshot(ctx, head); err != nil {
+		b.submodules = b.mentionsSubmodules(ctx, "")
+		if out.SHA, err = b.snapshot(ctx, head); err != nil {
 			return out, err
 		}
 	}
 	out.Dirty = out.SHA != head
-	if err := c.describe(ctx, &out); err != nil {
+	if err := b.describe(ctx, &out); err != nil {
 		return out, err
 	}
-	out.Path = filepath.Join(c.scratch, "push.bundle")
-	if err := c.pack(ctx, out.SHA, out.Path); err != nil {
+	out.Path = filepath.Join(b.scratch, "push.bundle")
+	if err := b.pack(ctx, out.SHA, out.Path); err != nil {
 		return out, err
 	}
 	info, err := os.Stat(out.Path)
@@ -105,18 +105,18 @@ func (c *builder) create(ctx context.Context, rev string) (out Created, err erro
 }
 
 // locate finds the checkout's top directory and git's files.
-func (c *builder) locate(ctx context.Context) error {
-	text, err := c.git(ctx, nil, "rev-parse", "--show-toplevel", "--git-path", "objects", "--git-path", "index",
+func (b *builder) locate(ctx context.Context) error {
+	text, err := b.git(ctx, nil, "rev-parse", "--show-toplevel", "--git-path", "objects", "--git-path", "index",
 		"--git-path", "shallow")
 	if err != nil {
-		return fmt.Errorf("%s is not a git checkout: %w", c.dir, err)
+		return fmt.Errorf("%s is not a git checkout: %w", b.dir, err)
 	}
 	lines := strings.Split(text, "\n")
 	if len(lines) != 4 {
 		return fmt.Errorf("unexpected output from git rev-parse: %q", text)
 	}
 	// Relative paths start at the physical directory in which git ran.
-	ranIn, err := filepath.Abs(c.dir)
+	ranIn, err := filepath.Abs(b.dir)
 	if err == nil {
 		ranIn, err = filepath.EvalSymlinks(ranIn)
 	}
@@ -128,22 +128,22 @@ func (c *builder) locate(ctx context.Context) error {
 			lines[i] = filepath.Join(ranIn, path)
 		}
 	}
-	c.dir, c.objects, c.index, c.shallow = lines[0], lines[1], lines[2], lines[3]
+	b.dir, b.objects, b.index, b.shallow = lines[0], lines[1], lines[2], lines[3]
 	return nil
 }
 
 // resolve returns the commit that rev names, or HEAD if rev is empty. It returns "" for a repository without
 // commits.
-func (c *builder) resolve(ctx context.Context, rev string) (string, error) {
+func (b *builder) resolve(ctx context.Context, rev string) (string, error) {
 	if rev == "" {
-		sha, err := c.git(ctx, nil, "rev-parse", "--verify", "--quiet", "HEAD^{commit}")
+		sha, err := b.git(ctx, nil, "rev-parse", "--verify", "--quiet", "HEAD^{commit}")
 		var exit *exec.ExitError
 		if errors.As(err, &exit) && sha == "" {
 			return "", nil
 		}
 		return sha, err
 	}
-	sha, err := c.git(ctx, nil, "rev-parse", "--verify", "--quiet", "--end-of-options", rev+"^{commit}")
+	sha, err := b.git(ctx, nil, "rev-parse", "--verify", "--quiet", "--end-of-options", rev+"^{commit}")
 	if err != nil {
 		return "", fmt.Errorf("%q is not a commit in this repository", rev)
 	}
@@ -152,18 +152,18 @@ func (c *builder) resolve(ctx context.Context, rev string) (string, error) {
 
 // snapshot returns head if the working tree equals it, else a new commit. The new objects and a
 // temporary index are written to scratch.
-func (c *builder) snapshot(ctx context.Context, head string) (string, error) {
-	env, err := c.tempIndex()
+func (b *builder) snapshot(ctx context.Context, head string) (string, error) {
+	env, err := b.tempIndex()
 	if err != nil {
 		return "", err
 	}
-	tree, err := c.writeTree(ctx, env)
+	tree, err := b.writeTree(ctx, env)
 	if err != nil {
 		return "", err
 	}
 	args := []string{"commit-tree", tree, "-m", "uncommitted changes"}
 	if head != "" {
-		headTree, err := c.git(ctx, nil, "rev-parse", "--verify", head+"^{tree}")
+		headTree, err := b.git(ctx, nil, "rev-parse", "--verify", head+"^{tree}")
 		if err != nil {
 			return "", err
 		}
@@ -172,47 +172,47 @@ func (c *builder) snapshot(ctx context.Context, head string) (string, error) {
 		}
 		args = append(args, "-p", head)
 	}
-	return c.git(ctx, append(env, c.fallbackIdentity(ctx)...), args...)
+	return b.git(ctx, append(env, b.fallbackIdentity(ctx)...), args...)
 }
 
 // writeTree stores the working tree, including uncommitted changes in submodules.
-func (c *builder) writeTree(ctx context.Context, env []string) (string, error) {
-	if _, err := c.git(ctx, env, "add", "--all", "--", ":/"); err != nil {
+func (b *builder) writeTree(ctx context.Context, env []string) (string, error) {
+	if _, err := b.git(ctx, env, "add", "--all", "--", ":/"); err != nil {
 		return "", err
 	}
-	tree, err := c.git(ctx, env, "write-tree")
-	if err != nil || !c.submodules {
+	tree, err := b.git(ctx, env, "write-tree")
+	if err != nil || !b.submodules {
 		return tree, err
 	}
-	err = c.eachSubmodule(ctx, tree, func(sub *builder, path, pinned string) error {
+	err = b.eachSubmodule(ctx, tree, func(sub *builder, path, pinned string) error {
 		sha, err := sub.resolve(ctx, "")
 		if err == nil {
 			sha, err = sub.snapshot(ctx, sha)
 		}
 		if err == nil && sha != pinned {
-			_, err = c.git(ctx, env, "update-index", "--cacheinfo", "160000,"+sha+","+path)
+			_, err = b.git(ctx, env, "update-index", "--cacheinfo", "160000,"+sha+","+path)
 		}
 		return err
 	})
 	if err != nil {
 		return "", err
 	}
-	return c.git(ctx, env, "write-tree")
+	return b.git(ctx, env, "write-tree")
 }
 
 // tempIndex copies the checkout's index, so that git reads only the changed files. It returns the environment that
 // selects the copy.
-func (c *builder) tempIndex() (env []string, err error) {
-	dir, err := os.MkdirTemp(c.scratch, "index-")
+func (b *builder) tempIndex() (env []string, err error) {
+	dir, err := os.MkdirTemp(b.scratch, "index-")
 	if err != nil {
 		return nil, err
 	}
 	index := filepath.Join(dir, "index")
-	err = copyFile(index, c.index)
+	err = copyFile(index, b.index)
 	if err != nil && !errors.Is(err, os.ErrNotExist) { // a new repository has no index
 		return nil, err
 	}
-	return []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + c.newObjects(), alternatesEnv(c.objects)}, nil
+	return []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + b.newObjects(), alternatesEnv(b.objects)}, nil
 }
 
 // copyFile also copies the modification time. Git rereads any file that is as new as the index, because the file may
@@ -239,8 +239,8 @@ func alternatesEnv(objects string) string {
 }
 
 // fallbackIdentity returns an author and committer if the user has not configured any.
-func (c *builder) fallbackIdentity(ctx context.Context) (env []string) {
-	if _, err := c.git(ctx, nil, "var", "GIT_COMMITTER_IDENT"); err == nil {
+func (b *builder) fallbackIdentity(ctx context.Context) (env []string) {
+	if _, err := b.git(ctx, nil, "var", "GIT_COMMITTER_IDENT"); err == nil {
 		return nil
 	}
 	return []string{
@@ -249,8 +249,8 @@ func (c *builder) fallbackIdentity(ctx context.Context) (env []string) {
 	}
 }
 
-func (c *builder) describe(ctx context.Context, out *Created) error {
-	text, err := c.git(ctx, c.readEnv(), "show", "--no-patch", "--no-show-signature", "--encoding=UTF-8",
+func (b *builder) describe(ctx context.Context, out *Created) error {
+	text, err := b.git(ctx, b.readEnv(), "show", "--no-patch", "--no-show-signature", "--encoding=UTF-8",
 		"--format=%s%n%an", out.SHA, "--")
 	if err != nil {
 		return err
@@ -258,21 +258,21 @@ func (c *builder) describe(ctx context.Context, out *Created) error {
 	subject, author, _ := strings.Cut(text, "\n")
 	out.Message, out.Author = oneline.Of(subject, oneline.MaxSubject), oneline.Of(author, oneline.MaxAuthor)
 	out.Ref = Detached
-	if branch, err := c.git(ctx, nil, "symbolic-ref", "--quiet", "HEAD"); err == nil {
+	if branch, err := b.git(ctx, nil, "symbolic-ref", "--quiet", "HEAD"); err == nil {
 		out.Ref = strings.ToValidUTF8(branch, "\ufffd")
 	}
-	origin, err := c.git(ctx, nil, "config", "--get", "remote.origin.url")
+	origin, err := b.git(ctx, nil, "config", "--get", "remote.origin.url")
 	if err != nil {
 		origin = "" // there is no origin
 	}
-	out.Repo = repoName(origin, c.dir)
+	out.Repo = repoName(origin, b.dir)
 	return nil
 }
 
 // git runs git with the user's own configuration and returns its output.
-func (c *builder) git(ctx context.Context, env []string, args ...string) (string, error) {
+func (b *builder) git(ctx context.Context, env []string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", args...)
-	cmd.Dir = c.dir
+	cmd.Dir = b.dir
 	cmd.Env = append(append(slices.DeleteFunc(cmd.Environ(), isRepoVariable), "LC_ALL=C", "GIT_OPTIONAL_LOCKS=0"), env...)
 	cmd.WaitDelay = 5 * time.Second // for child processes that outlive git
 	var out, stderr bytes.Buffer

@@ -23,16 +23,16 @@ type packContents struct {
 
 // pack writes the bundle from a temporary repository that uses the checkout's objects as alternates. Git creates a
 // bundle from refs, and no ref may be added to the checkout itself.
-func (c *builder) pack(ctx context.Context, sha, file string) error {
-	p := packContents{refs: map[string]string{}, stores: []string{c.newObjects()}}
-	if err := p.add(ctx, c, sha, ""); err != nil {
+func (b *builder) pack(ctx context.Context, sha, file string) error {
+	p := packContents{refs: map[string]string{}, stores: []string{b.newObjects()}}
+	if err := p.add(ctx, b, sha, ""); err != nil {
 		return err
 	}
-	format, err := c.git(ctx, nil, "rev-parse", "--show-object-format")
+	format, err := b.git(ctx, nil, "rev-parse", "--show-object-format")
 	if err != nil {
 		return err
 	}
-	gitDir, bare := filepath.Join(c.scratch, "git"), builder{dir: c.scratch}
+	gitDir, bare := filepath.Join(b.scratch, "git"), builder{dir: b.scratch}
 	env := []string{"GIT_DEFAULT_REF_FORMAT=files"} // for packed-refs
 	if _, err := bare.git(ctx, env, "init", "--quiet", "--bare", "--template=", "--object-format="+format, gitDir); err != nil {
 		return err
@@ -50,15 +50,15 @@ func (c *builder) pack(ctx context.Context, sha, file string) error {
 		}
 	}
 	_, err = bare.git(ctx, nil, "--git-dir="+gitDir, "bundle", "create", "--quiet", file, "--glob=refs/*")
-	if err != nil && c.isPartial(ctx) {
+	if err != nil && b.isPartial(ctx) {
 		return fmt.Errorf("this is a partial clone that lacks part of its history; use a full or a shallow clone: %w", err)
 	}
 	return err
 }
 
 // isPartial reports whether the checkout was cloned with --filter.
-func (c *builder) isPartial(ctx context.Context) bool {
-	_, err := c.git(ctx, nil, "config", "--get-regexp", `^remote\..*\.promisor$`, "true")
+func (b *builder) isPartial(ctx context.Context) bool {
+	_, err := b.git(ctx, nil, "config", "--get-regexp", `^remote\..*\.promisor$`, "true")
 	return err == nil
 }
 
@@ -93,15 +93,15 @@ func (p *packContents) add(ctx context.Context, c *builder, sha, prefix string) 
 }
 
 // shallowBoundary returns the ancestors of sha whose parents a shallow clone lacks.
-func (c *builder) shallowBoundary(ctx context.Context, sha string) ([]string, error) {
-	data, err := os.ReadFile(c.shallow)
+func (b *builder) shallowBoundary(ctx context.Context, sha string) ([]string, error) {
+	data, err := os.ReadFile(b.shallow)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	roots, err := c.git(ctx, c.readEnv(), "rev-list", "--max-parents=0", sha, "--")
+	roots, err := b.git(ctx, b.readEnv(), "rev-list", "--max-parents=0", sha, "--")
 	if err != nil {
 		return nil, err
 	}
@@ -110,21 +110,21 @@ func (c *builder) shallowBoundary(ctx context.Context, sha string) ([]string, er
 
 // mentionsSubmodules reports whether the pipeline file may ask for submodules. They can be large,
 // so they are not bundled otherwise. An empty sha stands for the working tree.
-func (c *builder) mentionsSubmodules(ctx context.Context, sha string) bool {
+func (b *builder) mentionsSubmodules(ctx context.Context, sha string) bool {
 	args := []string{"grep", "--quiet", "-e", "submodules", sha}
 	if sha == "" {
 		args = []string{"grep", "--quiet", "--untracked", "-e", "submodules"}
 	}
-	_, err := c.git(ctx, nil, append(args, "--", ":(top,glob)*narwhal.y*ml")...)
+	_, err := b.git(ctx, nil, append(args, "--", ":(top,glob)*narwhal.y*ml")...)
 	return err == nil
 }
 
 // eachSubmodule calls visit for each submodule of a tree or commit that is checked out.
-func (c *builder) eachSubmodule(ctx context.Context, tree string, visit func(sub *builder, path, pinned string) error) error {
-	if !c.submodules {
+func (b *builder) eachSubmodule(ctx context.Context, tree string, visit func(sub *builder, path, pinned string) error) error {
+	if !b.submodules {
 		return nil
 	}
-	entries, err := c.git(ctx, c.readEnv(), "ls-tree", "-r", "-z", tree)
+	entries, err := b.git(ctx, b.readEnv(), "ls-tree", "-r", "-z", tree)
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (c *builder) eachSubmodule(ctx context.Context, tree string, visit func(sub
 			continue
 		}
 		pinned, path, _ := strings.Cut(rest, "\t")
-		sub := &builder{dir: filepath.Join(c.dir, path), scratch: c.scratch, submodules: true}
+		sub := &builder{dir: filepath.Join(b.dir, path), scratch: b.scratch, submodules: true}
 		if _, err := os.Lstat(filepath.Join(sub.dir, ".git")); err != nil {
 			continue
 		}

@@ -107,8 +107,8 @@ func TestPutOpenPath(t *testing.T) {
 // failingReader returns an error instead of io.EOF.
 type failingReader struct{ io.Reader }
 
-func (b failingReader) Read(p []byte) (int, error) {
-	n, err := b.Reader.Read(p)
+func (r failingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
 	if errors.Is(err, io.EOF) {
 		err = errors.New("connection reset")
 	}

@@ -15,10 +15,10 @@ type gitError struct {
 	remote     *remote // nil if the process did not contact a server
 }
 
-func (f *gitError) Error() string {
-	return fmt.Sprintf("git %s: %s: %s", f.subcommand, f.kind, f.stderr)
+func (e *gitError) Error() string {
+	return fmt.Sprintf("git %s: %s: %s", e.subcommand, e.kind, e.stderr)
 }
-func (f *gitError) Unwrap() error { return f.kind }
+func (e *gitError) Unwrap() error { return e.kind }
 
 // foundNothing reports whether git exited with status 1 and no message, as queries do that have
 // no result.
@@ -65,17 +65,17 @@ func containsAny(text string, words ...string) bool {
 }
 
 // fix tells the user how to correct the failure. It is empty if a retry can succeed.
-func (f *gitError) fix() string {
+func (e *gitError) fix() string {
 	switch {
-	case containsAny(f.stderr, "fsck error"):
+	case containsAny(e.stderr, "fsck error"):
 		return "the history contains an object that is unsafe to check out; find it with \"git fsck\" and remove it"
-	case f.remote == nil:
+	case e.remote == nil:
 		return ""
-	case errors.Is(f.kind, ErrForbidden):
+	case errors.Is(e.kind, ErrForbidden):
 		return "add the protocol to --allow-protocol"
-	case errors.Is(f.kind, ErrAuth), errors.Is(f.kind, ErrNotFound):
-		return "check the URL " + f.remote.url + "; " + f.remote.accessHint()
-	case containsAny(f.stderr, "certificate verification failed", "ssl certificate problem", "problem with the ssl ca cert"):
+	case errors.Is(e.kind, ErrAuth), errors.Is(e.kind, ErrNotFound):
+		return "check the URL " + e.remote.url + "; " + e.remote.accessHint()
+	case containsAny(e.stderr, "certificate verification failed", "ssl certificate problem", "problem with the ssl ca cert"):
 		return "set SSL_CERT_FILE in the node's environment to a file with the server's CA certificate"
 	}
 	return ""

@@ -206,9 +206,9 @@ type truncatingBuffer struct {
 	limit int
 }
 
-func (e *truncatingBuffer) Write(p []byte) (int, error) {
-	e.buf.Write(p[:max(0, min(len(p), e.limit-e.buf.Len()))])
+func (b *truncatingBuffer) Write(p []byte) (int, error) {
+	b.buf.Write(p[:max(0, min(len(p), b.limit-b.buf.Len()))])
 	return len(p), nil
 }
 
-func (e *truncatingBuffer) String() string { return e.buf.String() }
+func (b *truncatingBuffer) String() string { return b.buf.String() }

@@ -41,8 +41,8 @@ func (w *workspace) copyLFS(ctx context.Context) (err error) {
 }
 
 // copy copies one file or symbolic link. If the source no longer exists, the workspace keeps the committed version.
-func (h localCheckout) copy(name string) error {
-	from := filepath.Join(h.dir, name)
+func (c localCheckout) copy(name string) error {
+	from := filepath.Join(c.dir, name)
 	info, err := os.Lstat(from)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -50,10 +50,10 @@ func (h localCheckout) copy(name string) error {
 	if err != nil {
 		return err
 	}
-	if err := h.to.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+	if err := c.to.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}
-	if err := h.to.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := c.to.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if info.Mode().Type() == fs.ModeSymlink {
@@ -61,14 +61,14 @@ func (h localCheckout) copy(name string) error {
 		if err != nil {
 			return err
 		}
-		return h.to.Symlink(target, name)
+		return c.to.Symlink(target, name)
 	}
 	in, err := os.Open(from)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = in.Close() }() // opened read-only
-	out, err := h.to.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644|info.Mode().Perm()&0o111)
+	out, err := c.to.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644|info.Mode().Perm()&0o111)
 	if err != nil {
 		return err
 	}

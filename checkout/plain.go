@@ -239,28 +239,28 @@ func newIndex(entries int) *index {
 	return &index{binary.BigEndian.AppendUint32(b, uint32(entries))}
 }
 
-func (x *index) add(f plainFile, s fileStat) {
-	begin := len(x.b)
+func (i *index) add(f plainFile, s fileStat) {
+	begin := len(i.b)
 	mode := uint32(0o100644)
 	if f.exec {
 		mode = 0o100755
 	}
 	for _, v := range []uint32{s.ctimeSec, s.ctimeNsec, s.mtimeSec, s.mtimeNsec, s.dev, s.ino, mode, s.uid, s.gid, s.size} {
-		x.b = binary.BigEndian.AppendUint32(x.b, v)
+		i.b = binary.BigEndian.AppendUint32(i.b, v)
 	}
 	oid, err := hex.DecodeString(f.oid)
 	if err != nil {
 		panic("checkout: invalid object ID: " + f.oid)
 	}
-	x.b = append(x.b, oid...)
-	x.b = binary.BigEndian.AppendUint16(x.b, uint16(min(len(f.path), 0xfff)))
-	x.b = append(x.b, f.path...)
-	for pad := 8 - (len(x.b)-begin)%8; pad > 0; pad-- { // at least one NUL
-		x.b = append(x.b, 0)
+	i.b = append(i.b, oid...)
+	i.b = binary.BigEndian.AppendUint16(i.b, uint16(min(len(f.path), 0xfff)))
+	i.b = append(i.b, f.path...)
+	for pad := 8 - (len(i.b)-begin)%8; pad > 0; pad-- { // at least one NUL
+		i.b = append(i.b, 0)
 	}
 }
 
-func (x *index) bytes() []byte {
-	sum := sha1.Sum(x.b) //nolint:gosec // git's index format requires SHA-1
-	return append(x.b, sum[:]...)
+func (i *index) bytes() []byte {
+	sum := sha1.Sum(i.b) //nolint:gosec // git's index format requires SHA-1
+	return append(i.b, sum[:]...)
 }

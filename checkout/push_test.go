@@ -17,21 +17,21 @@ import (
 // fakeBundles maps digests to bundle files.
 type fakeBundles map[string]string
 
-func (s fakeBundles) Path(_ context.Context, digest string, _ []fsm.NodeID) (string, error) {
-	path, ok := s[digest]
+func (b fakeBundles) Path(_ context.Context, digest string, _ []fsm.NodeID) (string, error) {
+	path, ok := b[digest]
 	if !ok {
 		return "", errors.New("no such bundle")
 	}
 	return path, nil
 }
 
-func (s fakeBundles) put(t *testing.T, data string) (digest string) {
+func (b fakeBundles) put(t *testing.T, data string) (digest string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "bundle")
 	write(t, path, data, 0o600)
 	sum := sha256.Sum256([]byte(data))
 	digest = hex.EncodeToString(sum[:])
-	s[digest] = path
+	b[digest] = path
 	return digest
 }
 

@@ -23,23 +23,23 @@ type maskedText struct {
 	full    bool
 }
 
-func (h *maskedText) add(piece []byte) {
-	if !h.started {
+func (mt *maskedText) add(piece []byte) {
+	if !mt.started {
 		piece = bytes.TrimLeft(piece, "\r\n")
-		h.started = len(piece) > 0
+		mt.started = len(piece) > 0
 	}
-	for len(piece) > 0 && !h.full {
-		n := min(len(piece), h.limit)
-		h.out = h.stream.Append(h.out, piece[:n])
+	for len(piece) > 0 && !mt.full {
+		n := min(len(piece), mt.limit)
+		mt.out = mt.stream.Append(mt.out, piece[:n])
 		piece = piece[n:]
-		h.full = len(h.out) >= h.limit
+		mt.full = len(mt.out) >= mt.limit
 	}
 }
 
 // text finishes masking and returns the result.
-func (h *maskedText) text() string {
-	if !h.full {
-		h.out = h.stream.Close(h.out)
+func (mt *maskedText) text() string {
+	if !mt.full {
+		mt.out = mt.stream.Close(mt.out)
 	}
-	return strings.ToValidUTF8(strings.TrimRight(string(h.out), " \t\r\n"), "")
+	return strings.ToValidUTF8(strings.TrimRight(string(mt.out), " \t\r\n"), "")
 }

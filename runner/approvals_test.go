@@ -61,12 +61,12 @@ type flakyRun struct {
 	received []executor.Decision
 }
 
-func (d *flakyRun) Decide(_ context.Context, decision executor.Decision) error {
-	if d.failures > 0 {
-		d.failures--
+func (r *flakyRun) Decide(_ context.Context, decision executor.Decision) error {
+	if r.failures > 0 {
+		r.failures--
 		return errors.New("no response")
 	}
-	d.received = append(d.received, decision)
+	r.received = append(r.received, decision)
 	return nil
 }
 

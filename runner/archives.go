@@ -77,7 +77,7 @@ type logFunc func(format string, args ...any)
 
 // fetchInputs fetches the job's caches and artifacts, and records in the task which archives to unpack and to pack.
 // It is called after the checkout and before the first step.
-func (k *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, logf logFunc) error {
+func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, logf logFunc) error {
 	if len(t.Work.Spec.Cache) == 0 && len(t.Work.Artifacts) == 0 {
 		return nil
 	}
@@ -85,32 +85,32 @@ func (k *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, log
 	if err := os.MkdirAll(filepath.Join(t.Dir, executor.InDir), 0o755); err != nil {
 		return fmt.Errorf("create archive directory: %w", err)
 	}
-	if err := k.fetchCaches(ctx, t, logf); err != nil {
+	if err := at.fetchCaches(ctx, t, logf); err != nil {
 		return err
 	}
-	return k.fetchArtifacts(ctx, t, logf)
+	return at.fetchArtifacts(ctx, t, logf)
 }
 
 // collect saves the job's test reports, artifacts and caches, and returns the updated outcome. It fails only if ctx
 // is done, and can then be called again.
-func (k *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) (fsm.Outcome, error) {
+func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) (fsm.Outcome, error) {
 	if want := t.Work.Spec.Artifacts; want != nil {
 		if len(want.JUnit) > 0 {
-			o.Tests = k.summarizeTests(ctx, t)
+			o.Tests = at.summarizeTests(ctx, t)
 		}
 		if len(want.Paths) > 0 && shouldSaveArtifacts(want.When, o.Status) {
-			o = k.collectArtifacts(ctx, t, o, logf)
+			o = at.collectArtifacts(ctx, t, o, logf)
 		}
 	}
 	if o.Status == fsm.Passed {
-		k.collectCaches(ctx, t, logf)
+		at.collectCaches(ctx, t, logf)
 	}
 	return o, ctx.Err()
 }
 
 // stageBlob places a blob in the job's input directory.
-func (k *archiveTransfer) stageBlob(ctx context.Context, t *executor.Task, b fsm.Blob, name string) error {
-	from, err := k.blobs.Path(ctx, b)
+func (at *archiveTransfer) stageBlob(ctx context.Context, t *executor.Task, b fsm.Blob, name string) error {
+	from, err := at.blobs.Path(ctx, b)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (k *archiveTransfer) stageBlob(ctx context.Context, t *executor.Task, b fsm
 	if err := os.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if k.hardLink {
+	if at.hardLink {
 		if err := os.Link(from, to); err == nil {
 			return nil
 		} // fall back to copying: they may be on different file systems
@@ -146,11 +146,11 @@ type contextReader struct {
 	r   io.Reader
 }
 
-func (u contextReader) Read(p []byte) (int, error) {
-	if err := u.ctx.Err(); err != nil {
+func (r contextReader) Read(p []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
-	return u.r.Read(p)
+	return r.r.Read(p)
 }
 
 // errNotRegular is returned when a job has replaced an archive with something other than a regular file.
@@ -195,13 +195,13 @@ func openOutput(t executor.Task, name string, limit int64) (*os.File, error) {
 }
 
 // store saves an archive as a blob on this node and replicates it to a second node.
-func (k *archiveTransfer) store(ctx context.Context, f *os.File, limit int64, logf logFunc) (fsm.Blob, error) {
-	digest, size, err := k.blobs.Put(ctx, f, limit)
+func (at *archiveTransfer) store(ctx context.Context, f *os.File, limit int64, logf logFunc) (fsm.Blob, error) {
+	digest, size, err := at.blobs.Put(ctx, f, limit)
 	if err != nil {
 		return fsm.Blob{}, err
 	}
-	b := fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{k.node}}
-	second, err := k.blobs.Copy(ctx, b)
+	b := fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{at.node}}
+	second, err := at.blobs.Copy(ctx, b)
 	if err != nil {
 		logf("warning: the archive is stored on this node only: %v", err)
 		return b, nil

@@ -68,31 +68,31 @@ type fakeCaches struct {
 	err     error
 }
 
-func (x *fakeCaches) Find(_ context.Context, repo string, scopes []string, key string, restore []string) (fsm.CacheEntry, bool, error) {
+func (c *fakeCaches) Find(_ context.Context, repo string, scopes []string, key string, restore []string) (fsm.CacheEntry, bool, error) {
 	for i, prefix := range append([]string{key}, restore...) {
 		for _, scope := range scopes {
-			for _, e := range slices.Backward(x.entries) {
+			for _, e := range slices.Backward(c.entries) {
 				if e.Repo == repo && e.Scope == scope && (e.Key == prefix || i > 0 && strings.HasPrefix(e.Key, prefix)) {
-					return e, true, x.err
+					return e, true, c.err
 				}
 			}
 		}
 	}
-	return fsm.CacheEntry{}, false, x.err
+	return fsm.CacheEntry{}, false, c.err
 }
 
-func (x *fakeCaches) Save(_ context.Context, e fsm.CacheEntry) error {
-	if slices.ContainsFunc(x.entries, func(o fsm.CacheEntry) bool { return o.Repo == e.Repo && o.Scope == e.Scope && o.Key == e.Key }) {
+func (c *fakeCaches) Save(_ context.Context, e fsm.CacheEntry) error {
+	if slices.ContainsFunc(c.entries, func(o fsm.CacheEntry) bool { return o.Repo == e.Repo && o.Scope == e.Scope && o.Key == e.Key }) {
 		return nil
 	}
-	x.entries = append(x.entries, e)
+	c.entries = append(c.entries, e)
 	return nil
 }
 
-func (x *fakeCaches) Used(context.Context, fsm.CacheEntry) error { x.used++; return nil }
+func (c *fakeCaches) Used(context.Context, fsm.CacheEntry) error { c.used++; return nil }
 
-func (x *fakeCaches) Drop(_ context.Context, e fsm.CacheEntry) error {
-	x.entries = slices.DeleteFunc(x.entries, func(o fsm.CacheEntry) bool { return o.Key == e.Key && o.Scope == e.Scope })
+func (c *fakeCaches) Drop(_ context.Context, e fsm.CacheEntry) error {
+	c.entries = slices.DeleteFunc(c.entries, func(o fsm.CacheEntry) bool { return o.Key == e.Key && o.Scope == e.Scope })
 	return nil
 }
 

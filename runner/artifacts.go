@@ -23,37 +23,37 @@ type artifactsError struct {
 	expired time.Time // zero unless the artifacts have expired
 }
 
-func (l artifactsError) Error() string {
-	if !l.expired.IsZero() {
+func (e artifactsError) Error() string {
+	if !e.expired.IsZero() {
 		return fmt.Sprintf("the artifacts of job %s expired at %s; rebuild the commit, or increase expire_in",
-			l.job, l.expired.UTC().Format("2006-01-02 15:04:05 MST"))
+			e.job, e.expired.UTC().Format("2006-01-02 15:04:05 MST"))
 	}
-	return fmt.Sprintf("cannot fetch the artifacts of job %s: %v", l.job, l.err)
+	return fmt.Sprintf("cannot fetch the artifacts of job %s: %v", e.job, e.err)
 }
 
-func (l artifactsError) Unwrap() error { return l.err }
+func (e artifactsError) Unwrap() error { return e.err }
 
 // Cause returns CauseNodeLost, because the node that has the artifacts may return and a retry may then succeed. If
 // the artifacts have expired, a retry cannot help and it returns CauseConfig.
-func (l artifactsError) Cause() fsm.Cause {
-	if !l.expired.IsZero() {
+func (e artifactsError) Cause() fsm.Cause {
+	if !e.expired.IsZero() {
 		return fsm.CauseConfig
 	}
 	return fsm.CauseNodeLost
 }
 
 // fetchArtifacts fetches the artifacts of the jobs that this job needs.
-func (k *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task, logf logFunc) error {
+func (at *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task, logf logFunc) error {
 	for i, job := range slices.Sorted(maps.Keys(t.Work.Artifacts)) {
 		a := t.Work.Artifacts[job]
 		file := fmt.Sprintf("artifacts-%d.tar.zst", i)
-		err := k.stageBlob(ctx, t, a.Archive, file)
+		err := at.stageBlob(ctx, t, a.Archive, file)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if err != nil {
 			lost := artifactsError{job: job, err: err}
-			if errors.Is(err, ErrNoBlob) && a.ExpireAt.Before(k.now()) {
+			if errors.Is(err, ErrNoBlob) && a.ExpireAt.Before(at.now()) {
 				lost.expired = a.ExpireAt
 			}
 			return lost
@@ -91,8 +91,8 @@ func saveFailureCause(err error) fsm.Cause {
 
 // collectArtifacts saves the job's artifacts. If the job passed but they cannot be saved, the outcome becomes
 // Errored, because dependent jobs would lack their input.
-func (k *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) fsm.Outcome {
-	a, err := k.storeArtifacts(ctx, t, logf)
+func (at *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) fsm.Outcome {
+	a, err := at.storeArtifacts(ctx, t, logf)
 	switch {
 	case err == nil:
 		o.Artifacts = &a
@@ -113,8 +113,8 @@ func (k *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task,
 // unpackedRatio limits the unpacked size of artifacts, as a multiple of the archive size limit.
 const unpackedRatio = 16
 
-func (k *archiveTransfer) storeArtifacts(ctx context.Context, t executor.Task, logf logFunc) (a fsm.Artifacts, err error) {
-	limit := k.limits.withDefaults().Artifacts
+func (at *archiveTransfer) storeArtifacts(ctx context.Context, t executor.Task, logf logFunc) (a fsm.Artifacts, err error) {
+	limit := at.limits.withDefaults().Artifacts
 	f, err := openOutput(t, executor.ArtifactsFile, limit)
 	if errors.Is(err, fs.ErrNotExist) {
 		return a, errNoArtifacts
@@ -133,8 +133,8 @@ func (k *archiveTransfer) storeArtifacts(ctx context.Context, t executor.Task, l
 	}
 	a = fsm.Artifacts{Files: files, Bytes: bytes}
 	if expire := t.Work.Spec.Artifacts.ExpireIn; expire > 0 {
-		a.ExpireAt = k.now().Add(expire)
+		a.ExpireAt = at.now().Add(expire)
 	}
-	a.Archive, err = k.store(ctx, f, limit, logf)
+	a.Archive, err = at.store(ctx, f, limit, logf)
 	return a, err
 }

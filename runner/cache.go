@@ -29,7 +29,7 @@ type pendingCache struct {
 
 // fetchCaches looks up and fetches the job's caches. An unavailable cache never fails the job; it is only mentioned
 // in the job log.
-func (k *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, logf logFunc) error {
+func (at *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, logf logFunc) error {
 	if len(t.Work.Scopes) == 0 {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (k *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, log
 			Replace: c.Policy == pipeline.CachePush}
 		exact := false
 		if c.Policy != pipeline.CachePush {
-			if exact, err = k.fetchCache(ctx, t, c, want, restore, logf); err != nil {
+			if exact, err = at.fetchCache(ctx, t, c, want, restore, logf); err != nil {
 				return err
 			}
 		}
@@ -85,29 +85,29 @@ func indexKey(c pipeline.Cache, key string) string {
 
 // fetchCache fetches one cache. exact reports whether the primary key matched, in which case the cache need not be
 // saved again.
-func (k *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pipeline.Cache, want pendingCache,
+func (at *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pipeline.Cache, want pendingCache,
 	restore []string, logf logFunc) (exact bool, err error) {
-	e, found, err := k.caches.Find(ctx, t.Work.Commit.Repo, t.Work.Scopes, want.Key, restore)
+	e, found, err := at.caches.Find(ctx, t.Work.Commit.Repo, t.Work.Scopes, want.Key, restore)
 	if err == nil && !found {
 		logf("%s: not found", want.Name)
 		return false, nil
 	}
 	if err == nil {
-		err = k.stageBlob(ctx, t, e.Blob, want.File)
+		err = at.stageBlob(ctx, t, e.Blob, want.File)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return false, ctx.Err()
 	case errors.Is(err, ErrNoBlob):
 		logf("%s: the archive is lost and will be rebuilt: %v", want.Name, err)
-		k.warnOnError("cannot delete the entry of a lost cache", e, k.caches.Drop(ctx, e))
+		at.warnOnError("cannot delete the entry of a lost cache", e, at.caches.Drop(ctx, e))
 		return false, nil
 	case err != nil:
 		logf("%s: cannot fetch: %v", want.Name, err)
 		return false, nil
 	}
-	if k.now().Sub(e.UsedAt) > time.Hour {
-		k.warnOnError("cannot record cache use", e, k.caches.Used(ctx, e))
+	if at.now().Sub(e.UsedAt) > time.Hour {
+		at.warnOnError("cannot record cache use", e, at.caches.Used(ctx, e))
 	}
 	name := want.Name
 	if exact = e.Key == want.Key; !exact {
@@ -119,21 +119,21 @@ func (k *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pi
 }
 
 // warnOnError logs a cache index error that does not affect the job.
-func (k *archiveTransfer) warnOnError(msg string, e fsm.CacheEntry, err error) {
+func (at *archiveTransfer) warnOnError(msg string, e fsm.CacheEntry, err error) {
 	if err != nil {
-		k.log.Warn(msg, "repo", e.Repo, "key", e.Key, "error", err)
+		at.log.Warn(msg, "repo", e.Repo, "key", e.Key, "error", err)
 	}
 }
 
 // collectCaches saves the caches of a job that passed.
-func (k *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, logf logFunc) {
+func (at *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, logf logFunc) {
 	save, err := readPendingCaches(t)
 	if err != nil {
 		logf("cannot save caches: %v", err)
 		return
 	}
 	for _, c := range save {
-		err := k.collectCache(ctx, t, c, logf)
+		err := at.collectCache(ctx, t, c, logf)
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -143,26 +143,26 @@ func (k *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, lo
 	}
 }
 
-func (k *archiveTransfer) collectCache(ctx context.Context, t executor.Task, c pendingCache, logf logFunc) error {
-	limit := k.limits.withDefaults().Cache
+func (at *archiveTransfer) collectCache(ctx context.Context, t executor.Task, c pendingCache, logf logFunc) error {
+	limit := at.limits.withDefaults().Cache
 	f, err := openOutput(t, c.File, limit)
 	if err != nil {
 		return err
 	}
-	b, err := k.store(ctx, f, limit, logf)
+	b, err := at.store(ctx, f, limit, logf)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	if c.Replace { // Save never overwrites, so delete the old entry first
-		old, found, err := k.caches.Find(ctx, t.Work.Commit.Repo, []string{c.Scope}, c.Key, nil)
+		old, found, err := at.caches.Find(ctx, t.Work.Commit.Repo, []string{c.Scope}, c.Key, nil)
 		if err == nil && found && old.Blob.Digest != b.Digest {
-			err = k.caches.Drop(ctx, old)
+			err = at.caches.Drop(ctx, old)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	now := k.now()
-	return k.caches.Save(ctx, fsm.CacheEntry{Repo: t.Work.Commit.Repo, Scope: c.Scope, Key: c.Key, Blob: b,
+	now := at.now()
+	return at.caches.Save(ctx, fsm.CacheEntry{Repo: t.Work.Commit.Repo, Scope: c.Scope, Key: c.Key, Blob: b,
 		SavedAt: now, UsedAt: now})
 }

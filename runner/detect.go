@@ -26,7 +26,7 @@ func Detect(dataDir string) (pipeline.Resources, error) {
 	if err != nil {
 		return pipeline.Resources{}, fmt.Errorf("measure memory: %w", err)
 	}
-	free, err := disk.Usage(dataDir)
+	usage, err := disk.Usage(dataDir)
 	if err != nil {
 		return pipeline.Resources{}, fmt.Errorf("measure disk space of %s: %w", dataDir, err)
 	}
@@ -37,13 +37,13 @@ func Detect(dataDir string) (pipeline.Resources, error) {
 	return pipeline.Resources{
 		CPU:    int64(cpus) * 1000,
 		Memory: subtractReserve(memory.Total, reserveMemory),
-		Disk:   subtractReserve(free.Free, 0),
+		Disk:   subtractReserve(usage.Free, 0),
 	}, nil
 }
 
 func subtractReserve(total uint64, minReserve int64) int64 {
-	have := int64(total) // cannot overflow below 8 EiB
-	return max(0, have-max(minReserve, have/reserveDivisor))
+	size := int64(total) // cannot overflow below 8 EiB
+	return max(0, size-max(minReserve, size/reserveDivisor))
 }
 
 // Labels merges the operator's labels with the built-in labels. The built-in labels take precedence.

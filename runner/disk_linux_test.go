@@ -201,21 +201,21 @@ type imageExecutor struct {
 	listErr error
 }
 
-func (m *imageExecutor) Root(context.Context) (string, error) { return m.root, nil }
+func (e *imageExecutor) Root(context.Context) (string, error) { return e.root, nil }
 
-func (m *imageExecutor) Images(context.Context) ([]string, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.Clone(m.names), m.listErr
+func (e *imageExecutor) Images(context.Context) ([]string, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.names), e.listErr
 }
 
 // Tidy removes images from the end of the list. Each image is an 8 MiB file.
-func (m *imageExecutor) Tidy(_ context.Context, want int64) (freed int64, err error) {
-	m.update(func() {
-		for last := len(m.names) - 1; freed < want && last >= 0; last-- {
-			err = errors.Join(err, os.Remove(filepath.Join(m.root, m.names[last])))
+func (e *imageExecutor) Tidy(_ context.Context, want int64) (freed int64, err error) {
+	e.update(func() {
+		for last := len(e.names) - 1; freed < want && last >= 0; last-- {
+			err = errors.Join(err, os.Remove(filepath.Join(e.root, e.names[last])))
 			freed += 8 * mib
-			m.names = m.names[:last]
+			e.names = e.names[:last]
 		}
 	})
 	return freed, err
@@ -260,8 +260,8 @@ type lruImageExecutor struct {
 	none bool
 }
 
-func (d lruImageExecutor) NextImage(context.Context) (time.Time, bool, error) {
-	return d.next, !d.none, nil
+func (e lruImageExecutor) NextImage(context.Context) (time.Time, bool, error) {
+	return e.next, !e.none, nil
 }
 
 func TestImageEvictionSource(t *testing.T) {

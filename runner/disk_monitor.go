@@ -76,9 +76,9 @@ func (d *diskMonitor) checkFilesystem(ctx context.Context, p filesystem) error {
 		return err
 	}
 	s := diskPressure{full: d.isFull(p.path), idle: d.running() == 0}
-	free, full := assessDisk(l, d.marks, s)
+	toEvict, full := assessDisk(l, d.marks, s)
 	d.setFull(p.path, l, full)
-	if free == 0 {
+	if toEvict == 0 {
 		return nil
 	}
 	var evictErr error

@@ -153,53 +153,53 @@ func newImageInventory(e Executor, warn func(msg string, args ...any)) *imageInv
 }
 
 // list returns the image names.
-func (h *imageInventory) list() []string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.names
+func (i *imageInventory) list() []string {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.names
 }
 
 // rootDir returns the directory that holds the images. It returns "" if the directory is unknown or not on this
 // host.
-func (h *imageInventory) rootDir(ctx context.Context) string {
-	store, ok := h.store.(imageRooter)
-	if !ok || h.root != "" {
-		return h.root
+func (i *imageInventory) rootDir(ctx context.Context) string {
+	store, ok := i.store.(imageRooter)
+	if !ok || i.root != "" {
+		return i.root
 	}
 	ctx, cancel := context.WithTimeout(ctx, imageQueryTimeout)
 	defer cancel()
 	if root, err := store.Root(ctx); err == nil { // on error, the next call retries
 		if _, err := os.Stat(root); err == nil {
-			h.root = root
+			i.root = root
 		}
 	}
-	return h.root
+	return i.root
 }
 
 // refresh reloads the image list. If that fails, the previous list is kept.
-func (h *imageInventory) refresh(ctx context.Context) {
-	if h.store == nil {
+func (i *imageInventory) refresh(ctx context.Context) {
+	if i.store == nil {
 		return
 	}
 	queryCtx, cancel := context.WithTimeout(ctx, imageQueryTimeout)
 	defer cancel()
-	names, err := h.store.Images(queryCtx)
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	names, err := i.store.Images(queryCtx)
+	i.mu.Lock()
+	defer i.mu.Unlock()
 	if err != nil {
-		if !h.failed && ctx.Err() == nil {
-			h.warn("cannot list images", "error", err)
+		if !i.failed && ctx.Err() == nil {
+			i.warn("cannot list images", "error", err)
 		}
-		h.failed = true
+		i.failed = true
 		return
 	}
-	h.failed, h.names = false, names
+	i.failed, i.names = false, names
 }
 
 // evictionSource evicts images one at a time, because their sizes are not known in advance.
-func (h *imageInventory) evictionSource() EvictionSource {
-	return EvictionSource{Name: "images", Free: h.store.Tidy, List: func(ctx context.Context) ([]Evictable, error) {
-		dated, ok := h.store.(imageLRU)
+func (i *imageInventory) evictionSource() EvictionSource {
+	return EvictionSource{Name: "images", Free: i.store.Tidy, List: func(ctx context.Context) ([]Evictable, error) {
+		dated, ok := i.store.(imageLRU)
 		if !ok {
 			return []Evictable{{Used: time.Now().Add(-defaultImageAge)}}, nil
 		}

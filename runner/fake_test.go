@@ -27,20 +27,20 @@ type monitor struct {
 	changed chan struct{}
 }
 
-func (b *monitor) update(fn func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (m *monitor) update(fn func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	fn()
-	if b.changed != nil {
-		close(b.changed)
+	if m.changed != nil {
+		close(m.changed)
 	}
-	b.changed = make(chan struct{})
+	m.changed = make(chan struct{})
 }
 
 // check calls fn with the lock held.
-func (b *monitor) check(fn func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (m *monitor) check(fn func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	fn()
 }
 
@@ -48,20 +48,20 @@ func (b *monitor) check(fn func()) {
 const testTimeout = 2 * time.Minute
 
 // await waits until ok returns true. It calls ok with the lock held.
-func (b *monitor) await(t *testing.T, what string, ok func() bool) {
+func (m *monitor) await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	limit := time.After(testTimeout)
 	for {
-		b.mu.Lock()
+		m.mu.Lock()
 		if ok() {
-			b.mu.Unlock()
+			m.mu.Unlock()
 			return
 		}
-		if b.changed == nil {
-			b.changed = make(chan struct{})
+		if m.changed == nil {
+			m.changed = make(chan struct{})
 		}
-		changed := b.changed
-		b.mu.Unlock()
+		changed := m.changed
+		m.mu.Unlock()
 		select {
 		case <-changed:
 		case <-time.After(5 * time.Millisecond): // ok may also read state that this monitor does not guard
@@ -246,71 +246,71 @@ func newFakeExecutor() *fakeExecutor {
 	return &fakeExecutor{runs: map[fsm.AttemptRef]*fakeRun{}, started: map[fsm.AttemptRef]int{}}
 }
 
-func (m *fakeExecutor) Start(ctx context.Context, t executor.Task) (executor.Run, error) {
+func (e *fakeExecutor) Start(ctx context.Context, t executor.Task) (executor.Run, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	run := &fakeRun{m: m, task: t, ended: make(chan struct{})}
-	m.update(func() {
-		for ref, other := range m.runs {
+	run := &fakeRun{m: e, task: t, ended: make(chan struct{})}
+	e.update(func() {
+		for ref, other := range e.runs {
 			if ref.Job == t.Ref.Job && !other.finished {
-				m.violations = append(m.violations, fmt.Sprintf("%s was started while %s was running", t.Ref, ref))
+				e.violations = append(e.violations, fmt.Sprintf("%s was started while %s was running", t.Ref, ref))
 			}
 		}
-		if m.started[t.Ref]++; m.started[t.Ref] > 1 {
-			m.violations = append(m.violations, fmt.Sprintf("%s was started twice", t.Ref))
+		if e.started[t.Ref]++; e.started[t.Ref] > 1 {
+			e.violations = append(e.violations, fmt.Sprintf("%s was started twice", t.Ref))
 		}
-		m.runs[t.Ref] = run
+		e.runs[t.Ref] = run
 	})
 	return run, nil
 }
 
-func (m *fakeExecutor) Stock(room bool) { m.update(func() { m.prewarmDisabled = !room }) }
+func (e *fakeExecutor) Stock(room bool) { e.update(func() { e.prewarmDisabled = !room }) }
 
-func (m *fakeExecutor) Adopt(_ context.Context, t executor.Task) (executor.Run, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if run := m.runs[t.Ref]; run != nil {
+func (e *fakeExecutor) Adopt(_ context.Context, t executor.Task) (executor.Run, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if run := e.runs[t.Ref]; run != nil {
 		return run, nil
 	}
 	return nil, executor.ErrGone
 }
 
-func (m *fakeExecutor) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
-	m.mu.Lock()
+func (e *fakeExecutor) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
+	e.mu.Lock()
 	var gone []fsm.AttemptRef
-	for ref, run := range m.runs {
+	for ref, run := range e.runs {
 		if !run.finished {
 			gone = append(gone, ref)
 		}
 	}
-	m.mu.Unlock()
+	e.mu.Unlock()
 	gone = slices.DeleteFunc(gone, keep)
-	m.update(func() {
+	e.update(func() {
 		for _, ref := range gone {
-			delete(m.runs, ref)
+			delete(e.runs, ref)
 		}
-		m.swept = append(m.swept, gone...)
+		e.swept = append(e.swept, gone...)
 	})
 	return nil
 }
 
 // exit ends a run with the given outcome.
-func (m *fakeExecutor) exit(ref fsm.AttemptRef, o fsm.Outcome) {
-	m.update(func() {
-		if run := m.runs[ref]; run != nil && !run.finished {
+func (e *fakeExecutor) exit(ref fsm.AttemptRef, o fsm.Outcome) {
+	e.update(func() {
+		if run := e.runs[ref]; run != nil && !run.finished {
 			run.finished, run.out = true, o
 			close(run.ended)
 		}
 	})
 }
 
-func (m *fakeExecutor) awaitRun(t *testing.T, ref fsm.AttemptRef) *fakeRun {
+func (e *fakeExecutor) awaitRun(t *testing.T, ref fsm.AttemptRef) *fakeRun {
 	t.Helper()
-	m.await(t, "run of "+ref.String(), func() bool { return m.runs[ref] != nil })
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.runs[ref]
+	e.await(t, "run of "+ref.String(), func() bool { return e.runs[ref] != nil })
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.runs[ref]
 }
 
 func (f *fakeRun) Wait(ctx context.Context) (fsm.Outcome, error) {

@@ -22,12 +22,12 @@ type refreshingCheckout struct {
 	refreshed chan fsm.BuildID
 }
 
-func (f refreshingCheckout) EnsureFor(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
-	return f.errs[build]
+func (c refreshingCheckout) EnsureFor(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
+	return c.errs[build]
 }
 
-func (f refreshingCheckout) Refresh(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
-	f.refreshed <- build
+func (c refreshingCheckout) Refresh(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
+	c.refreshed <- build
 	return errors.New("the server is down")
 }
 

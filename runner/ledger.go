@@ -64,35 +64,35 @@ type ledgerState struct {
 func newLedgerState() *ledgerState { return &ledgerState{open: map[fsm.AttemptRef]*ledgerEntry{}} }
 
 // apply is idempotent, so replaying a record that a compaction already included has no effect.
-func (b *ledgerState) apply(r record) {
+func (s *ledgerState) apply(r record) {
 	switch {
 	case r.Accepted != nil:
-		if b.open[r.Accepted.Ref] == nil {
-			b.open[r.Accepted.Ref] = &ledgerEntry{Ref: r.Accepted.Ref, Work: r.Accepted.Work, Boot: r.Accepted.Boot}
-			b.order = append(b.order, r.Accepted.Ref)
+		if s.open[r.Accepted.Ref] == nil {
+			s.open[r.Accepted.Ref] = &ledgerEntry{Ref: r.Accepted.Ref, Work: r.Accepted.Work, Boot: r.Accepted.Boot}
+			s.order = append(s.order, r.Accepted.Ref)
 		}
 	case r.Started != nil:
-		if e := b.open[*r.Started]; e != nil {
+		if e := s.open[*r.Started]; e != nil {
 			e.Started = true
 		}
 	case r.Ended != nil:
-		if e := b.open[r.Ended.Ref]; e != nil && e.Outcome == nil {
+		if e := s.open[r.Ended.Ref]; e != nil && e.Outcome == nil {
 			e.Outcome = &r.Ended.Outcome
 		}
 	case r.Closed != nil:
-		delete(b.open, r.Closed.Ref)
-		b.closed = append(b.closed, *r.Closed)
-		if len(b.closed) >= 2*maxClosed {
-			b.closed = slices.Clone(b.closed[len(b.closed)-maxClosed:])
+		delete(s.open, r.Closed.Ref)
+		s.closed = append(s.closed, *r.Closed)
+		if len(s.closed) >= 2*maxClosed {
+			s.closed = slices.Clone(s.closed[len(s.closed)-maxClosed:])
 		}
 	}
 }
 
 // entries lists the open attempts, oldest first.
-func (b *ledgerState) entries() []ledgerEntry {
-	out := make([]ledgerEntry, 0, len(b.open))
-	b.order = slices.DeleteFunc(b.order, func(ref fsm.AttemptRef) bool {
-		e := b.open[ref]
+func (s *ledgerState) entries() []ledgerEntry {
+	out := make([]ledgerEntry, 0, len(s.open))
+	s.order = slices.DeleteFunc(s.order, func(ref fsm.AttemptRef) bool {
+		e := s.open[ref]
 		if e != nil {
 			out = append(out, *e)
 		}
@@ -102,12 +102,12 @@ func (b *ledgerState) entries() []ledgerEntry {
 }
 
 // records returns the shortest list of records that reproduces the state.
-func (b *ledgerState) records() []record {
+func (s *ledgerState) records() []record {
 	var out []record
-	for _, c := range b.closed[max(0, len(b.closed)-maxClosed):] {
+	for _, c := range s.closed[max(0, len(s.closed)-maxClosed):] {
 		out = append(out, record{Closed: &c})
 	}
-	for _, e := range b.entries() {
+	for _, e := range s.entries() {
 		out = append(out, record{Accepted: &acceptedRecord{Ref: e.Ref, Work: e.Work, Boot: e.Boot}})
 		if e.Started {
 			out = append(out, record{Started: &e.Ref})

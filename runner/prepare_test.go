@@ -19,15 +19,15 @@ type preparingExecutor struct {
 	prepared, released atomic.Int32
 }
 
-func (r *preparingExecutor) Prepare(t executor.Task) func() {
-	r.prepared.Add(1)
+func (e *preparingExecutor) Prepare(t executor.Task) func() {
+	e.prepared.Add(1)
 	if err := os.Mkdir(t.Dir, 0o755); err != nil {
-		r.t.Errorf("Prepare cannot create the attempt directory: %v", err)
+		e.t.Errorf("Prepare cannot create the attempt directory: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(t.Dir, "brought"), nil, 0o600); err != nil {
-		r.t.Error(err)
+		e.t.Error(err)
 	}
-	return func() { r.released.Add(1) }
+	return func() { e.released.Add(1) }
 }
 
 func TestPrepareRunsBeforeDirIsCreated(t *testing.T) {

@@ -71,9 +71,9 @@ type shellConn struct {
 }
 
 // Close implements io.Closer.
-func (g *shellConn) Close() error {
-	defer g.once.Do(g.release)
-	return g.ReadWriteCloser.Close()
+func (c *shellConn) Close() error {
+	defer c.once.Do(c.release)
+	return c.ReadWriteCloser.Close()
 }
 
 // memoryInUse returns the memory reserved by running jobs.

@@ -23,22 +23,22 @@ type retainingExecutor struct {
 	kept []fsm.AttemptRef
 }
 
-func (k *retainingExecutor) Revive(_ context.Context, t executor.Task, _ time.Time) error {
-	k.update(func() { k.kept = append(k.kept, t.Ref) })
+func (e *retainingExecutor) Revive(_ context.Context, t executor.Task, _ time.Time) error {
+	e.update(func() { e.kept = append(e.kept, t.Ref) })
 	return nil
 }
 
-func (k *retainingExecutor) EnterKept(context.Context, executor.Task) (io.ReadWriteCloser, error) {
+func (e *retainingExecutor) EnterKept(context.Context, executor.Task) (io.ReadWriteCloser, error) {
 	conn, _ := net.Pipe()
 	return conn, nil
 }
 
-func (k *retainingExecutor) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
-	k.mu.Lock()
-	kept := slices.Clone(k.kept)
-	k.mu.Unlock()
+func (e *retainingExecutor) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
+	e.mu.Lock()
+	kept := slices.Clone(e.kept)
+	e.mu.Unlock()
 	kept = slices.DeleteFunc(kept, func(ref fsm.AttemptRef) bool { return !keep(ref) })
-	k.update(func() { k.kept = kept })
+	e.update(func() { e.kept = kept })
 	return nil
 }
 

@@ -227,13 +227,13 @@ func TestRestartAdopts(t *testing.T) {
 	n := newTestNode(t)
 	n.adjust = func(c *Config) { c.LeaveRunning = true }
 	n.start()
-	retained, lost, orphan := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9)
-	n.leader.assign(job(retained), job(lost))
-	n.exec.awaitRun(t, retained)
+	adopted, lost, orphan := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9)
+	n.leader.assign(job(adopted), job(lost))
+	n.exec.awaitRun(t, adopted)
 	n.exec.awaitRun(t, lost)
 	n.leader.await(t, "both to be reported", func() bool { return len(n.leader.reports) == 2 })
 	n.shutdown()
-	if o := n.leader.outcome(retained); o != nil {
+	if o := n.leader.outcome(adopted); o != nil {
 		t.Fatalf("a job that was left running reported %+v", o)
 	}
 	n.exec.update(func() {
@@ -244,15 +244,15 @@ func TestRestartAdopts(t *testing.T) {
 	n.leader.await(t, "a second hello", func() bool { return len(n.leader.hellos) == 2 })
 	var h link.Hello
 	n.leader.check(func() { h = n.leader.hellos[1] })
-	if h.Node.Incarnation != 2 || !slices.Equal(h.Runs, []fsm.AttemptRef{retained, lost}) {
+	if h.Node.Incarnation != 2 || !slices.Equal(h.Runs, []fsm.AttemptRef{adopted, lost}) {
 		t.Errorf("hello is %+v", h)
 	}
 	if o := n.leader.awaitOutcome(t, lost); o.Cause != fsm.CauseNodeLost || !strings.Contains(o.Message, "restarted") {
 		t.Errorf("outcome is %+v", o)
 	}
 	n.exec.await(t, "the orphan to be swept", func() bool { return slices.Equal(n.exec.swept, []fsm.AttemptRef{orphan}) })
-	n.exec.exit(retained, passed())
-	if o := n.leader.awaitOutcome(t, retained); o.Status != fsm.Passed {
+	n.exec.exit(adopted, passed())
+	if o := n.leader.awaitOutcome(t, adopted); o.Status != fsm.Passed {
 		t.Errorf("outcome is %+v", o)
 	}
 	n.awaitAllClosed()

@@ -17,8 +17,8 @@ var reportLimits = archive.Limits{Bytes: 256 << 20, Entries: 10_000}
 
 // summarizeTests summarizes the job's JUnit reports, with its secrets masked. It returns nil if there are none.
 // Unreadable reports are listed in the summary.
-func (k *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) *fsm.TestReport {
-	f, err := openOutput(t, executor.JUnitFile, k.limits.withDefaults().Reports)
+func (at *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) *fsm.TestReport {
+	f, err := openOutput(t, executor.JUnitFile, at.limits.withDefaults().Reports)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

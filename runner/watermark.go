@@ -34,19 +34,19 @@ func ParseWatermark(text string) (Watermark, error) {
 }
 
 // String formats the watermark for messages, such as "85% in use".
-func (m Watermark) String() string {
-	if m.Percent > 0 {
-		return fmt.Sprintf("%d%% in use", m.Percent)
+func (w Watermark) String() string {
+	if w.Percent > 0 {
+		return fmt.Sprintf("%d%% in use", w.Percent)
 	}
-	return fmt.Sprintf("%s free", formatBytes(m.Free))
+	return fmt.Sprintf("%s free", formatBytes(w.Free))
 }
 
 // used returns the bytes in use when a file system of the given size is at the watermark.
-func (m Watermark) used(size int64) int64 {
-	if m.Percent > 0 {
-		return size / 100 * int64(m.Percent)
+func (w Watermark) used(size int64) int64 {
+	if w.Percent > 0 {
+		return size / 100 * int64(w.Percent)
 	}
-	return max(0, size-m.Free)
+	return max(0, size-w.Free)
 }
 
 // Watermarks control eviction from a disk. The zero value disables eviction.
@@ -58,21 +58,21 @@ type Watermarks struct {
 // Validate returns an error if the watermarks are out of order. With two percentages, Low must be less than High.
 // With two amounts of free space, Low must be at least High. A percentage and an amount cannot be compared without
 // the disk size, so such a pair is always accepted.
-func (m Watermarks) Validate() error {
-	if m.High.Percent > 0 && m.Low.Percent > 0 && m.Low.Percent >= m.High.Percent ||
-		m.High.Percent == 0 && m.Low.Percent == 0 && m.Low.Free < m.High.Free {
-		return fmt.Errorf("the low disk watermark (%s) must leave more free space than the high watermark (%s)", m.Low, m.High)
+func (w Watermarks) Validate() error {
+	if w.High.Percent > 0 && w.Low.Percent > 0 && w.Low.Percent >= w.High.Percent ||
+		w.High.Percent == 0 && w.Low.Percent == 0 && w.Low.Free < w.High.Free {
+		return fmt.Errorf("the low disk watermark (%s) must leave more free space than the high watermark (%s)", w.Low, w.High)
 	}
 	return nil
 }
 
-func (m Watermarks) enabled() bool { return m != Watermarks{} }
+func (w Watermarks) enabled() bool { return w != Watermarks{} }
 
 // diskUsage is the size and usage of a file system, in bytes.
 type diskUsage struct{ size, used int64 }
 
-func (l diskUsage) String() string {
-	return fmt.Sprintf("%d%% of %s", l.used*100/max(1, l.size), formatBytes(l.size))
+func (u diskUsage) String() string {
+	return fmt.Sprintf("%d%% of %s", u.used*100/max(1, u.size), formatBytes(u.size))
 }
 
 // diskPressure is the input to assessDisk other than the disk usage.
@@ -88,24 +88,24 @@ type diskPressure struct {
 // the space above that watermark is also in use. It stays full until usage drops to the low watermark, so that a
 // single job does not fill it again. Between the watermarks it also stops being full when the last job ends, because
 // nothing else would lower the usage.
-func assessDisk(l diskUsage, m Watermarks, s diskPressure) (free int64, full bool) {
-	high := m.High.used(l.size)
-	low := min(high, m.Low.used(l.size))
+func assessDisk(usage diskUsage, m Watermarks, pressure diskPressure) (toEvict int64, full bool) {
+	high := m.High.used(usage.size)
+	low := min(high, m.Low.used(usage.size))
 	switch {
-	case !m.enabled() || l.used <= low:
+	case !m.enabled() || usage.used <= low:
 		return 0, false
-	case l.used > high:
-		full = s.full || s.evicted || l.used > high+(l.size-high)*2/3
+	case usage.used > high:
+		full = pressure.full || pressure.evicted || usage.used > high+(usage.size-high)*2/3
 	default:
-		full = s.full && !(s.evicted && s.idle)
+		full = pressure.full && !(pressure.evicted && pressure.idle)
 	}
-	if l.used > high || s.full {
-		free = l.used - low
+	if usage.used > high || pressure.full {
+		toEvict = usage.used - low
 	}
-	if s.evicted {
-		free = 0
+	if pressure.evicted {
+		toEvict = 0
 	}
-	return free, full
+	return toEvict, full
 }
 
 // Evictable is one item that an EvictionSource can delete.
@@ -117,26 +117,26 @@ type Evictable struct {
 // splitEviction divides the bytes to evict among the sources, so that the least recently used items across all
 // sources are evicted first. An item of unknown size is evicted on its own, with a quota of one byte; the caller
 // then measures the disk again.
-func splitEviction(sources [][]Evictable, free int64) []int64 {
+func splitEviction(sources [][]Evictable, toEvict int64) []int64 {
 	type item struct {
 		Evictable
 		source int
 	}
 	var all []item
 	for i, list := range sources {
-		for _, k := range list {
-			all = append(all, item{k, i})
+		for _, it := range list {
+			all = append(all, item{it, i})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b item) int { return cmp.Or(a.Used.Compare(b.Used), a.source-b.source) })
 	quotas := make([]int64, len(sources))
-	for i, k := range all {
-		if free <= 0 || k.Bytes == 0 && i > 0 {
+	for i, it := range all {
+		if toEvict <= 0 || it.Bytes == 0 && i > 0 {
 			break
 		}
-		quotas[k.source] += max(1, k.Bytes)
-		free -= k.Bytes
-		if k.Bytes == 0 {
+		quotas[it.source] += max(1, it.Bytes)
+		toEvict -= it.Bytes
+		if it.Bytes == 0 {
 			break
 		}
 	}

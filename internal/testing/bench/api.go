@@ -149,19 +149,19 @@ func (a *apiBench) measurePolling(ctx context.Context, clients int) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.duration)
 	defer cancel()
-	group, polling := errgroup.WithContext(ctx)
+	group, pollCtx := errgroup.WithContext(ctx)
 	for i := range clients {
 		group.Go(func() error {
 			c := &http.Client{Transport: &http.Transport{}}
 			defer c.CloseIdleConnections()
-			if !backoff.Sleep(polling, time.Second*time.Duration(i)/time.Duration(clients)) {
+			if !backoff.Sleep(pollCtx, time.Second*time.Duration(i)/time.Duration(clients)) {
 				return nil
 			}
 			etag, want := "", http.StatusOK
 			for {
 				start := time.Now()
-				next, err := a.send(polling, c, http.MethodGet, "/api/v1/builds", "", etag, want)
-				if polling.Err() != nil {
+				next, err := a.send(pollCtx, c, http.MethodGet, "/api/v1/builds", "", etag, want)
+				if pollCtx.Err() != nil {
 					return nil
 				}
 				if err != nil {
@@ -171,7 +171,7 @@ func (a *apiBench) measurePolling(ctx context.Context, clients int) error {
 				latencies = append(latencies, milliseconds(time.Since(start)))
 				mu.Unlock()
 				etag, want = next, http.StatusNotModified
-				if !backoff.Sleep(polling, time.Second) {
+				if !backoff.Sleep(pollCtx, time.Second) {
 					return nil
 				}
 			}

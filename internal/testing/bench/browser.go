@@ -66,12 +66,12 @@ func measurePaint(tab context.Context, n *testcluster.Node, all []*page) error {
 	logf("loading each page %d times in a browser", rounds)
 	for range rounds {
 		for _, p := range all {
-			var seen struct{ Paint, Bytes float64 }
+			var result struct{ Paint, Bytes float64 }
 			if err := chromedp.Run(tab, network.ClearBrowserCache(), chromedp.Navigate(n.API+p.path),
-				chromedp.Evaluate(pageLoadScript, &seen, awaitPromise)); err != nil {
+				chromedp.Evaluate(pageLoadScript, &result, awaitPromise)); err != nil {
 				return fmt.Errorf("load %s: %w", p.path, err)
 			}
-			p.painted, p.wireKB = append(p.painted, seen.Paint), append(p.wireKB, seen.Bytes/1e3)
+			p.paintTimes, p.wireKB = append(p.paintTimes, result.Paint), append(p.wireKB, result.Bytes/1e3)
 		}
 	}
 	return nil
@@ -118,12 +118,12 @@ func (b *bench) measureLiveLog(tab context.Context, n *testcluster.Node) (latenc
 	if err := os.WriteFile(startFile, nil, 0o600); err != nil {
 		return nil, err
 	}
-	var seen [][2]float64
-	if err := chromedp.Run(tab, chromedp.Evaluate("written", &seen, awaitPromise)); err != nil {
+	var arrivals [][2]float64
+	if err := chromedp.Run(tab, chromedp.Evaluate("written", &arrivals, awaitPromise)); err != nil {
 		return nil, err
 	}
 	bootTime := float64(time.Now().UnixMicro())/1e3 - testcluster.UptimeMillis()
-	for _, line := range seen {
+	for _, line := range arrivals {
 		latencies = append(latencies, line[1]-bootTime-line[0]*1e3)
 	}
 	return latencies, nil

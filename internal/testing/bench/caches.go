@@ -18,30 +18,30 @@ import (
 // start of its step, on the node that has the cache.
 func caches(ctx context.Context, b *bench) error {
 	n, files, megabytes := envInt("N", 3), envInt("FILES", 10_000), envInt("MB", 500)
-	from, packed := filepath.Join(b.dir, "from"), filepath.Join(b.dir, "packed.tar.zst")
-	if err := writeSourceTree(from, files, megabytes<<20/files); err != nil {
+	source, packed := filepath.Join(b.dir, "from"), filepath.Join(b.dir, "packed.tar.zst")
+	if err := writeSourceTree(source, files, megabytes<<20/files); err != nil {
 		return err
 	}
 	var save, tarSave, restore, tarRestore []float64
 	for i := range n {
 		logf("round %d of %d", i+1, n)
-		took, err := timed(func() error { return shell(ctx, `tar -C "$1" -cf - . | zstd -q -T0 -f -o "$2"`, from, packed) })
+		took, err := timed(func() error { return shell(ctx, `tar -C "$1" -cf - . | zstd -q -T0 -f -o "$2"`, source, packed) })
 		if err != nil {
 			return err
 		}
 		tarSave = append(tarSave, took)
-		j, err := b.runCacheJob(ctx, fmt.Sprint("push-", i), "cp -a "+from+" files")
+		j, err := b.runCacheJob(ctx, fmt.Sprint("push-", i), "cp -a "+source+" files")
 		if err != nil {
 			return err
 		}
 		save = append(save, j.EndedAt.Sub(j.Attempts[0].Steps[0].EndedAt).Seconds())
 
-		to := filepath.Join(b.dir, "to")
-		if err := os.Mkdir(to, 0o755); err != nil {
+		extracted := filepath.Join(b.dir, "to")
+		if err := os.Mkdir(extracted, 0o755); err != nil {
 			return err
 		}
-		took, err = timed(func() error { return shell(ctx, `zstd -q -d -c "$1" | tar -C "$2" -xf -`, packed, to) })
-		if err := errors.Join(err, os.RemoveAll(to)); err != nil {
+		took, err = timed(func() error { return shell(ctx, `zstd -q -d -c "$1" | tar -C "$2" -xf -`, packed, extracted) })
+		if err := errors.Join(err, os.RemoveAll(extracted)); err != nil {
 			return err
 		}
 		tarRestore = append(tarRestore, took)

@@ -142,9 +142,9 @@ func (b *bench) timeOneStep(ctx context.Context, key string) (time.Duration, err
 
 // waitIdle waits until the first node has exactly the given number of pre-warmed containers, and no others.
 func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) error {
-	ofNode := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(b.cluster.Nodes[0].ID)))
+	nodeFilter := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(b.cluster.Nodes[0].ID)))
 	return testcluster.Await(ctx, "narwhal to be idle", func(ctx context.Context) (bool, error) {
-		found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: ofNode})
+		found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: nodeFilter})
 		for _, c := range found {
 			if c.State != container.StateRunning {
 				return false, fmt.Errorf("container %.12s is %s", c.ID, c.State)
@@ -180,19 +180,19 @@ func bareContainer(ctx context.Context, docker *client.Client) (time.Duration, e
 func cancel(ctx context.Context, b *bench) error {
 	n := envInt("N", 20)
 	logf("canceling %d jobs that exit on SIGTERM", n)
-	handles, err := b.timeCancels(ctx, n, "handles", "sleep 600 & trap 'kill $!; exit 1' TERM; echo ready; wait")
+	exitTimes, err := b.timeCancels(ctx, n, "handles", "sleep 600 & trap 'kill $!; exit 1' TERM; echo ready; wait")
 	if err != nil {
 		return err
 	}
-	printMetric("gone_p50_s", percentile(handles, 50))
-	printMetric("gone_p95_s", percentile(handles, 95))
+	printMetric("gone_p50_s", percentile(exitTimes, 50))
+	printMetric("gone_p95_s", percentile(exitTimes, 95))
 	n = envInt("IGNORING", 3)
 	logf("canceling %d jobs that ignore SIGTERM", n)
-	ignores, err := b.timeCancels(ctx, n, "ignores", "trap '' TERM; echo ready; while true; do sleep 1; done")
+	killTimes, err := b.timeCancels(ctx, n, "ignores", "trap '' TERM; echo ready; while true; do sleep 1; done")
 	if err != nil {
 		return err
 	}
-	printMetric("ignored_gone_p95_s", percentile(ignores, 95))
+	printMetric("ignored_gone_p95_s", percentile(killTimes, 95))
 	return nil
 }
 

@@ -29,19 +29,19 @@ func failover(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	if err := b.warm(ctx, sha); err != nil {
+	if err := b.warmUp(ctx, sha); err != nil {
 		return err
 	}
 	var dispatch []float64
 	lost, duplicated := 0, 0
 	for round := range rounds {
-		after, l, d, err := b.killLeader(ctx, sha, round, jobs)
+		pause, roundLost, roundDuplicated, err := b.killLeader(ctx, sha, round, jobs)
 		if err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
-		logf("round %d: scheduling resumed after %s, lost %d, duplicated %d", round+1, after.Round(time.Millisecond), l, d)
-		dispatch = append(dispatch, after.Seconds())
-		lost, duplicated = lost+l, duplicated+d
+		logf("round %d: scheduling resumed after %s, lost %d, duplicated %d", round+1, pause.Round(time.Millisecond), roundLost, roundDuplicated)
+		dispatch = append(dispatch, pause.Seconds())
+		lost, duplicated = lost+roundLost, duplicated+roundDuplicated
 	}
 	printMetric("dispatch_p50_s", percentile(dispatch, 50))
 	printMetric("dispatch_p95_s", percentile(dispatch, 95))
@@ -51,7 +51,7 @@ func failover(ctx context.Context, b *bench) error {
 	return nil
 }
 
-func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (after time.Duration, lost, duplicated int, err error) {
+func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (pause time.Duration, lost, duplicated int, err error) {
 	clients, groupCtx := errgroup.WithContext(ctx)
 	clients.SetLimit(16)
 	ids := make([]fsm.BuildID, jobs)
@@ -96,11 +96,11 @@ func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (af
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	v := testcluster.CheckFailover(builds, killed)
-	for _, l := range v.Lost {
+	result := testcluster.CheckFailover(builds, killed)
+	for _, l := range result.Lost {
 		logf("build %d %s: %s", l.ID, l.Status, l.Reason)
 	}
-	return v.NextDispatch, len(v.Lost), v.Duplicated + repeated, nil
+	return result.NextDispatch, len(result.Lost), result.Duplicated + repeated, nil
 }
 
 // waitAssignedAfter waits until a job has been assigned after the kill.
@@ -123,11 +123,11 @@ func (b *bench) waitAssignedAfter(ctx context.Context, killed time.Time) error {
 func (b *bench) readBuilds(ctx context.Context, ids []fsm.BuildID) ([]api.Build, error) {
 	out := make([]api.Build, 0, len(ids))
 	for _, id := range ids {
-		v, err := b.client.Build(ctx, id)
+		build, err := b.client.Build(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, v)
+		out = append(out, build)
 	}
 	return out, nil
 }

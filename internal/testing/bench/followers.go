@@ -70,17 +70,17 @@ func (b *bench) followAll(ctx context.Context, job fsm.JobID, startFile string, 
 			f.DisconnectAfter = lines / 3
 		}
 		group.Go(func() error {
-			var own []float64
+			var samples []float64
 			f.OnLine = func(ms float64) {
 				if f.Lines%10 == i%10 {
-					own = append(own, ms)
+					samples = append(samples, ms)
 				}
 			}
 			err := f.Follow(ctx)
 			mu.Lock()
 			defer mu.Unlock()
 			missing += lines - f.Lines
-			latencies = append(latencies, own...)
+			latencies = append(latencies, samples...)
 			return err
 		})
 	}

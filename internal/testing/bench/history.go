@@ -39,11 +39,11 @@ func generateState(builds int) (*fsm.State, error) {
 }
 
 func planPipeline(text string) (pipeline.Pipeline, error) {
-	read, err := pipeline.Read("narwhal.yml", []byte(text), pipeline.Options{})
+	file, err := pipeline.Read("narwhal.yml", []byte(text), pipeline.Options{})
 	if err != nil {
 		return pipeline.Pipeline{}, err
 	}
-	return read.Plan(pipeline.Facts{Event: string(fsm.EventPush), Branch: "main", Ref: "refs/heads/main"})
+	return file.Plan(pipeline.Facts{Event: string(fsm.EventPush), Branch: "main", Ref: "refs/heads/main"})
 }
 
 func nodeID(i int) fsm.NodeID { return fsm.NodeID(digest("node", i)[:16]) }

@@ -23,7 +23,7 @@ func latency(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	if err := b.warm(ctx, shas[0]); err != nil {
+	if err := b.warmUp(ctx, shas[0]); err != nil {
 		return err
 	}
 	logf("building %d commits sequentially", n)
@@ -72,7 +72,7 @@ func throughput(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	if err := b.warm(ctx, shas[0]); err != nil {
+	if err := b.warmUp(ctx, shas[0]); err != nil {
 		return err
 	}
 	logf("building %d distinct commits from 16 clients", n)
@@ -86,7 +86,7 @@ func throughput(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	if err := b.warm(ctx, noClone); err != nil {
+	if err := b.warmUp(ctx, noClone); err != nil {
 		return err
 	}
 	same := make([]string, n)
@@ -128,9 +128,9 @@ func (b *bench) measureThroughput(ctx context.Context, shas []string, name strin
 	if err != nil {
 		return 0, err
 	}
-	for _, v := range builds {
-		if v.Status != fsm.Passed {
-			return 0, fmt.Errorf("build %d %s: %s", v.ID, v.Status, v.Reason)
+	for _, build := range builds {
+		if build.Status != fsm.Passed {
+			return 0, fmt.Errorf("build %d %s: %s", build.ID, build.Status, build.Reason)
 		}
 	}
 	if len(builds) != len(shas) {

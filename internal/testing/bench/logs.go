@@ -40,8 +40,8 @@ func (b *bench) waitLine(ctx context.Context, build fsm.BuildID, job fsm.JobID, 
 
 // waitRunning waits until the build's first job is running.
 func (b *bench) waitRunning(ctx context.Context, build fsm.BuildID) error {
-	err := b.client.FollowBuild(ctx, build, func(v api.Build) error {
-		for _, j := range v.Jobs {
+	err := b.client.FollowBuild(ctx, build, func(current api.Build) error {
+		for _, j := range current.Jobs {
 			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.Status == fsm.Running {
 				return errFound
 			}

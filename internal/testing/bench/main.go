@@ -31,7 +31,7 @@ type benchmark struct {
 	args     []string // extra flags for the nodes
 }
 
-var benches = map[string]benchmark{
+var benchmarks = map[string]benchmark{
 	"latency":    {executor: "process", run: latency},
 	"throughput": {executor: "process", run: throughput},
 	"failover":   {executor: "process", run: failover},
@@ -53,8 +53,8 @@ var benches = map[string]benchmark{
 }
 
 func main() {
-	if len(os.Args) != 2 || benches[os.Args[1]].run == nil {
-		fmt.Fprintln(os.Stderr, "bench: want one of", strings.Join(slices.Sorted(maps.Keys(benches)), ", "))
+	if len(os.Args) != 2 || benchmarks[os.Args[1]].run == nil {
+		fmt.Fprintln(os.Stderr, "bench: want one of", strings.Join(slices.Sorted(maps.Keys(benchmarks)), ", "))
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -84,19 +84,19 @@ func run(ctx context.Context, name string) (err error) {
 	if b.repo, err = testcluster.NewRepository(filepath.Join(dir, "repository"), "bench/small"); err != nil {
 		return err
 	}
-	if benches[name].executor == "" {
-		return benches[name].run(ctx, b)
+	if benchmarks[name].executor == "" {
+		return benchmarks[name].run(ctx, b)
 	}
 	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
 		return err
 	}
-	stop, err := b.start(ctx, "nodes", benches[name].executor, benches[name].args)
+	stop, err := b.start(ctx, "nodes", benchmarks[name].executor, benchmarks[name].args)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	return benches[name].run(ctx, b)
+	return benchmarks[name].run(ctx, b)
 }
 
 func (b *bench) binary() string { return filepath.Join(b.dir, "narwhal") }
@@ -133,7 +133,7 @@ func (b *bench) trigger(ctx context.Context, sha, key string) (api.Build, error)
 }
 
 // warm builds a commit several times, so that the nodes have their mirrors and connections.
-func (b *bench) warm(ctx context.Context, sha string) error {
+func (b *bench) warmUp(ctx context.Context, sha string) error {
 	for i := range 2 * len(b.cluster.Nodes) {
 		build, err := b.trigger(ctx, sha, fmt.Sprintf("warm-%s-%d", sha, i))
 		if err != nil {
@@ -148,7 +148,7 @@ func (b *bench) warm(ctx context.Context, sha string) error {
 
 // waitPassed waits until a build has finished. It returns an error if the build did not pass.
 func (b *bench) waitPassed(ctx context.Context, id fsm.BuildID) (last api.Build, err error) {
-	err = b.client.FollowBuild(ctx, id, func(v api.Build) error { last = v; return nil })
+	err = b.client.FollowBuild(ctx, id, func(build api.Build) error { last = build; return nil })
 	if err == nil && last.Status != fsm.Passed {
 		err = fmt.Errorf("build %d %s: %s", last.ID, last.Status, last.Reason)
 	}
@@ -176,11 +176,11 @@ func (b *bench) listBuilds(ctx context.Context, oldest fsm.BuildID) ([]api.Build
 		if err != nil {
 			return nil, err
 		}
-		for _, v := range page.Builds {
-			if v.ID < oldest {
+		for _, build := range page.Builds {
+			if build.ID < oldest {
 				return out, nil
 			}
-			out = append(out, v)
+			out = append(out, build)
 		}
 		if page.Next == 0 {
 			return out, nil

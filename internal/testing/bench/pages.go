@@ -50,9 +50,9 @@ func pages(ctx context.Context, b *bench) error {
 // page is a page of the web UI with its measurements.
 type page struct {
 	name, path string
-	served     []float64 // ms from the request to the end of the response
+	serveTimes []float64 // ms from the request to the end of the response
 	wireKB     []float64 // including all resources, with an empty cache
-	painted    []float64 // ms from navigation to first contentful paint
+	paintTimes []float64 // ms from navigation to first contentful paint
 }
 
 // measurePages measures every kind of page on a follower, which must query the leader for some of the content.
@@ -83,16 +83,16 @@ func (b *bench) measurePages(ctx context.Context) (err error) {
 	}
 	for _, p := range all {
 		logf("%-22s %6.1f ms served (p95), %6.1f KB, painted after %4.0f ms  %s",
-			p.name, percentile(p.served, 95), percentile(p.wireKB, 50), percentile(p.painted, 50), p.path)
+			p.name, percentile(p.serveTimes, 95), percentile(p.wireKB, 50), percentile(p.paintTimes, 50), p.path)
 	}
-	worst := func(key string, figure func(*page) float64) {
-		p := slices.MaxFunc(all, func(a, b *page) int { return cmp.Compare(figure(a), figure(b)) })
+	worst := func(key string, metric func(*page) float64) {
+		p := slices.MaxFunc(all, func(a, b *page) int { return cmp.Compare(metric(a), metric(b)) })
 		logf("worst page by %s: %s", key, p.name)
-		printMetric(key, figure(p))
+		printMetric(key, metric(p))
 	}
-	worst("server_p95_ms", func(p *page) float64 { return percentile(p.served, 95) })
+	worst("server_p95_ms", func(p *page) float64 { return percentile(p.serveTimes, 95) })
 	worst("wire_kb", func(p *page) float64 { return percentile(p.wireKB, 50) })
-	worst("first_paint_ms", func(p *page) float64 { return percentile(p.painted, 50) })
+	worst("first_paint_ms", func(p *page) float64 { return percentile(p.paintTimes, 50) })
 	printMetric("live_p50_ms", percentile(latencies, 50))
 	printMetric("live_p95_ms", percentile(latencies, 95))
 	return nil
@@ -164,7 +164,7 @@ func measureServing(ctx context.Context, n *testcluster.Node, all []*page) error
 			if err != nil {
 				return err
 			}
-			p.served = append(p.served, took)
+			p.serveTimes = append(p.serveTimes, took)
 		}
 	}
 	return nil

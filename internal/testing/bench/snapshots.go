@@ -95,12 +95,12 @@ func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 		save = append(save, time.Since(start).Seconds())
 
 		start = time.Now()
-		meta, from, err := store.Open(sink.ID())
+		meta, reader, err := store.Open(sink.ID())
 		if err != nil {
 			return err
 		}
 		restored := replica.New()
-		if err = errors.Join(restored.Restore(from), from.Close()); err != nil {
+		if err = errors.Join(restored.Restore(reader), reader.Close()); err != nil {
 			return err
 		}
 		restore = append(restore, time.Since(start).Seconds())
@@ -190,13 +190,13 @@ func (b *bench) measureDispatch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := b.warm(ctx, shas[0]); err != nil {
+	if err := b.warmUp(ctx, shas[0]); err != nil {
 		return err
 	}
 	snapshots := &snapshotWatcher{open: make(map[string]time.Time)}
-	watch, cancel := context.WithCancel(ctx)
+	watchCtx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
-	watcher.Go(func() { snapshots.watch(watch, b.cluster) })
+	watcher.Go(func() { snapshots.watch(watchCtx, b.cluster) })
 	defer watcher.Wait()
 	defer cancel()
 	logf("running small builds until %d have overlapped with a snapshot and as many have not", n)

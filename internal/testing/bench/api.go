@@ -20,9 +20,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// apiLoad measures the API of one node that is pinned to one core and runs no jobs. First, 64 clients create N
-// builds. Then 16 clients list pages of 50 builds for SECONDS. Finally it measures the latency for CLIENTS clients
-// that each poll once a second.
+// apiLoad measures the API of one node that is pinned to one core and runs no jobs. The environment variables N,
+// SECONDS and CLIENTS set the load. First, 64 clients create N builds. Then 16 clients list pages of 50 builds for
+// SECONDS seconds. Finally, apiLoad measures the latency for CLIENTS clients that each poll once a second.
 func apiLoad(ctx context.Context, b *bench) error {
 	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {

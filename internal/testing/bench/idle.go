@@ -60,8 +60,7 @@ func (b *bench) cpuSeconds() ([]float64, error) {
 		if err != nil {
 			return nil, err
 		}
-		// The name in parentheses may hold spaces; utime and stime are the 14th and
-		// 15th field (proc(5)).
+		// The process name in parentheses may contain spaces. utime and stime are fields 14 and 15; see proc(5).
 		_, rest, _ := strings.Cut(string(data), ") ")
 		fields := strings.Fields(rest)
 		user, errU := strconv.ParseFloat(fields[11], 64)

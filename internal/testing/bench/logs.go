@@ -189,8 +189,8 @@ func (b *bench) floodMemory(ctx context.Context) error {
 	return nil
 }
 
-// memory returns a field of /proc/PID/status for each node, in KiB. "VmRSS" is the current memory. "VmHWM" is the
-// peak since "VmRSS" was last requested.
+// memory returns a field of /proc/PID/status for each node, in KiB. "VmRSS" is the current memory, and reading it
+// resets the peak. "VmHWM" is the peak since the last reset.
 func (b *bench) memory(field string) (all []int, err error) {
 	for _, n := range b.cluster.Nodes {
 		dir := filepath.Join("/proc", strconv.Itoa(n.PID()))

@@ -1,6 +1,9 @@
 // Command bench runs one benchmark. It prints the results as key=value on standard output, and its progress on
 // standard error. Most benchmarks use a cluster of three real nodes on this host, with fsync enabled. The results
 // depend on the hardware, so they are not checked against thresholds.
+//
+// Upper-case names in the comments, such as N, ROUNDS and SECONDS, are environment variables that configure a
+// benchmark.
 package main
 
 import (
@@ -132,7 +135,7 @@ func (b *bench) trigger(ctx context.Context, sha, key string) (api.Build, error)
 	return b.client.CreateBuild(ctx, api.NewBuild{Repo: b.repo.Name, CloneURL: b.repo.URL(), SHA: sha, Ref: "refs/heads/main"}, key)
 }
 
-// warm builds a commit several times, so that the nodes have their mirrors and connections.
+// warmUp builds a commit several times, so that the nodes have their mirrors and connections.
 func (b *bench) warmUp(ctx context.Context, sha string) error {
 	for i := range 2 * len(b.cluster.Nodes) {
 		build, err := b.trigger(ctx, sha, fmt.Sprintf("warm-%s-%d", sha, i))

@@ -130,7 +130,7 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 	r := c.report
 	passed, started := 0, 0
 	for _, a := range job.Attempts {
-		runs := c.executions.of(job.ID, a.N).runs
+		runs := c.executions.get(job.ID, a.N).runs
 		started += min(runs, 1)
 		if runs > 1 {
 			r.addFinding(&r.Duplicated, "attempt %d of job %s ran its step %d times", a.N, job.ID, runs)
@@ -215,18 +215,18 @@ func (c *checker) checkUnrequested(ctx context.Context, requested map[fsm.BuildI
 
 // checkLeftovers waits until the processes and files of finished attempts are gone, and reports those that remain.
 func (c *checker) checkLeftovers(ctx context.Context) error {
-	var left []string
-	waiting, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	var leftovers []string
+	waitCtx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	err := testcluster.Await(waiting, "finished attempts to be cleaned up", func(context.Context) (bool, error) {
+	err := testcluster.Await(waitCtx, "finished attempts to be cleaned up", func(context.Context) (bool, error) {
 		var err error
-		left, err = c.config.Cluster.Leftovers()
-		return err == nil && len(left) == 0, err
+		leftovers, err = c.config.Cluster.Leftovers()
+		return err == nil && len(leftovers) == 0, err
 	})
-	if len(left) == 0 {
+	if len(leftovers) == 0 {
 		return err
 	}
-	for _, item := range left {
+	for _, item := range leftovers {
 		c.report.addFinding(&c.report.Leftovers, "not cleaned up: %s", item)
 	}
 	return nil

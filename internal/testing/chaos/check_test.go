@@ -23,22 +23,22 @@ func TestCheckBuild(t *testing.T) {
 	}
 	const retryable, noRetry = 0, 3 // indexes in pipelines
 	for _, tt := range []struct {
-		name    string
-		request buildRequest
-		build   api.Build
-		ran     ledger
+		name       string
+		request    buildRequest
+		build      api.Build
+		executions ledger
 
 		lost, duplicated, canceled, givenUp int
 	}{
 		{name: "quarantined", build: build(fsm.Errored, lostNode, second),
-			ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
+			executions: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
 		{name: "given up after one loss", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
 		{name: "exclusive job ran once", request: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode),
-			ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
+			executions: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
 		{name: "exclusive job ran twice", request: buildRequest{pipeline: noRetry},
-			build: build(fsm.Errored, lostNode, second),
-			ran:   ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, duplicated: 1},
-		{name: "attempt ran twice", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 2}},
+			build:      build(fsm.Errored, lostNode, second),
+			executions: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, duplicated: 1},
+		{name: "attempt ran twice", build: build(fsm.Errored, lostNode, second), executions: ledger{{"5.1", 1}: {runs: 2}},
 			givenUp: 1, duplicated: 1},
 		{name: "unexpected failure", build: build(fsm.Failed), lost: 1},
 		{name: "still running", build: build(fsm.Running), lost: 1},
@@ -48,8 +48,8 @@ func TestCheckBuild(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Report{}
-			tt.request.life = between(100, 110)
-			c := &checker{report: r, executions: tt.ran, faults: timeline{injected(exited, 101, 102, "a")},
+			tt.request.lifetime = between(100, 110)
+			c := &checker{report: r, executions: tt.executions, faults: timeline{injected(exited, 101, 102, "a")},
 				readLog: returning("", nil)}
 			if err := c.checkBuild(t.Context(), &tt.request, tt.build); err != nil {
 				t.Fatal(err)

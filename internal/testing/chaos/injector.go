@@ -65,15 +65,15 @@ func (inj *injector) loop(ctx context.Context, kinds []fault, random *rand.Rand)
 	for {
 		// Make all random choices here, so that the sequence depends only on the seed.
 		f := pick(kinds, random)
-		who := f.roles[random.IntN(len(f.roles))]
+		targetRole := f.roles[random.IntN(len(f.roles))]
 		duration := f.maxDuration/10 + time.Duration(random.Int64N(int64(f.maxDuration)*9/10))
 		pause := time.Second + time.Duration(random.Int64N(int64(4*time.Second)))
 		choice := random.IntN(1 << 16)
 		if !backoff.Sleep(ctx, pause) {
 			return nil
 		}
-		if err := inj.inject(ctx, f, who, choice, duration); err != nil {
-			return fmt.Errorf("%s %s: %w", f.kind, who, err)
+		if err := inj.inject(ctx, f, targetRole, choice, duration); err != nil {
+			return fmt.Errorf("%s %s: %w", f.kind, targetRole, err)
 		}
 	}
 }
@@ -92,17 +92,17 @@ func pick(kinds []fault, random *rand.Rand) fault {
 	panic("fault weights are inconsistent")
 }
 
-func (inj *injector) inject(ctx context.Context, f fault, who role, choice int, duration time.Duration) error {
-	targets := inj.claim(ctx, f.category, who, choice)
+func (inj *injector) inject(ctx context.Context, f fault, targetRole role, choice int, duration time.Duration) error {
+	targets := inj.claim(ctx, f.category, targetRole, choice)
 	if targets == nil {
 		return nil // another fault has claimed the nodes
 	}
 	defer inj.release(f.category, targets)
 	name := targets[0].Name
-	if who == allNodes {
+	if targetRole == allNodes {
 		name = "all"
 	}
-	inj.config.Logf("%s %s (%s) for %s", f.kind, who, name, duration.Round(100*time.Millisecond))
+	inj.config.Logf("%s %s (%s) for %s", f.kind, targetRole, name, duration.Round(100*time.Millisecond))
 	random := rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded for repeatability
 	defer inj.record(f, targets, time.Now())
 	heal, err := f.inject(ctx, target{inj.config.Cluster, targets[0], random})
@@ -129,15 +129,15 @@ func (inj *injector) record(f fault, nodes []*testcluster.Node, from time.Time) 
 
 // claim reserves one node that has the role and no conflicting fault. For allNodes it reserves every node, and only
 // if all of them are free. It returns nil if it cannot reserve any.
-func (inj *injector) claim(ctx context.Context, cat category, who role, choice int) []*testcluster.Node {
-	candidates := inj.nodesWithRole(ctx, who)
+func (inj *injector) claim(ctx context.Context, cat category, targetRole role, choice int) []*testcluster.Node {
+	candidates := inj.nodesWithRole(ctx, targetRole)
 	inj.mu.Lock()
 	defer inj.mu.Unlock()
 	free := slices.DeleteFunc(candidates, func(n *testcluster.Node) bool { return inj.busy[resource{n, cat == hostFaults}] })
-	if len(free) == 0 || who == allNodes && len(free) < len(inj.config.Cluster.Nodes) {
+	if len(free) == 0 || targetRole == allNodes && len(free) < len(inj.config.Cluster.Nodes) {
 		return nil
 	}
-	if who != allNodes {
+	if targetRole != allNodes {
 		free = free[choice%len(free):][:1]
 	}
 	for _, n := range free {
@@ -156,12 +156,12 @@ func (inj *injector) release(cat category, nodes []*testcluster.Node) {
 
 // nodesWithRole returns the nodes that currently have the role. If the cluster does not respond, it returns all
 // nodes.
-func (inj *injector) nodesWithRole(ctx context.Context, who role) []*testcluster.Node {
+func (inj *injector) nodesWithRole(ctx context.Context, targetRole role) []*testcluster.Node {
 	cluster := inj.config.Cluster
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	c, err := cluster.Client()
-	if who == allNodes || err != nil {
+	if targetRole == allNodes || err != nil {
 		return slices.Clone(cluster.Nodes)
 	}
 	members, err := c.Nodes(ctx)
@@ -178,7 +178,7 @@ func (inj *injector) nodesWithRole(ctx context.Context, who role) []*testcluster
 			actual = voter
 		}
 		at := slices.IndexFunc(cluster.Nodes, func(n *testcluster.Node) bool { return n.ID == m.ID })
-		if actual == who && at >= 0 {
+		if actual == targetRole && at >= 0 {
 			out = append(out, cluster.Nodes[at])
 		}
 	}

@@ -27,7 +27,7 @@ type execution struct {
 // ledger holds the executions of all attempts whose step started.
 type ledger map[attemptID]execution
 
-func (l ledger) of(job fsm.JobID, attempt int) execution { return l[attemptID{job.String(), attempt}] }
+func (l ledger) get(job fsm.JobID, attempt int) execution { return l[attemptID{job.String(), attempt}] }
 
 // ledgerPath is the file to which steps append "JOB ATTEMPT started|printed NANOSECONDS".
 func (c Config) ledgerPath() string { return filepath.Join(c.Dir, "ran") }

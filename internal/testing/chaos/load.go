@@ -69,7 +69,7 @@ type buildRequest struct {
 	pipeline int
 	build    fsm.BuildID  // 0 until it is accepted
 	canceled bool         // the client tried to cancel the build
-	life     span         // from the first request until a client saw it finished
+	lifetime span         // from the first request until a client saw it finished
 	follower *logFollower // follows the first job's log; may be nil
 }
 
@@ -99,7 +99,7 @@ func (l *load) run(loadCtx, sendCtx context.Context) error {
 	var clients errgroup.Group
 	clients.SetLimit(maxActiveBuilds)
 	for limit.Wait(loadCtx) == nil {
-		req := &buildRequest{key: client.NewKey(), pipeline: l.random.IntN(len(pipelines)), life: span{from: time.Now()}}
+		req := &buildRequest{key: client.NewKey(), pipeline: l.random.IntN(len(pipelines)), lifetime: span{from: time.Now()}}
 		cancels, follows := l.random.IntN(20) == 0, l.random.IntN(5) == 0
 		l.mu.Lock()
 		req.index = len(l.requests)
@@ -215,8 +215,8 @@ func (l *load) record(req *buildRequest, op operation, b api.Build) {
 	if req.build == 0 {
 		req.build = b.ID
 	}
-	if req.life.to.IsZero() && b.Status.Terminal() {
-		req.life.to = time.Now()
+	if req.lifetime.to.IsZero() && b.Status.Terminal() {
+		req.lifetime.to = time.Now()
 	}
 	l.history = append(l.history, op)
 }

@@ -19,7 +19,7 @@ const gapNotice = " bytes are missing here: "
 
 // checkLosses checks that a fault explains each loss of a job that was given up.
 func (c *checker) checkLosses(req *buildRequest, job api.Job) {
-	affected := c.faults.during(req.life).affected()
+	affected := c.faults.during(req.lifetime).affected()
 	for _, a := range job.Attempts {
 		switch {
 		case a.Cause != fsm.CauseNodeLost:
@@ -56,15 +56,15 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		r.addFinding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
 		return ctx.Err()
 	}
-	log, ran := scanLog(text.String()), c.executions.of(job, a.N)
-	if ran.runs == 0 {
-		ran.started = req.life.from
+	log, exec := scanLog(text.String()), c.executions.get(job, a.N)
+	if exec.runs == 0 {
+		exec.started = req.lifetime.from
 	}
 	// A log is synced when its attempt ends. A node that is cut off learns of that end only when
 	// it is back, which can be after the build has finished elsewhere.
-	unsynced := span{ran.started, req.life.to}.extended(2 * recovery)
-	writesLost := c.faults.hit(a.Node, unsynced, powerLost, diskFull)
-	short := !ran.printed.IsZero() && log.next < linesPerJob
+	unsynced := span{exec.started, req.lifetime.to}.extended(2 * recoveryTime)
+	writesLost := c.faults.hadFault(a.Node, unsynced, powerLost, diskFull)
+	truncated := !exec.printed.IsZero() && log.next < linesPerJob
 
 	var problem string
 	switch {
@@ -74,9 +74,9 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		problem = "has a gap that it does not report"
 	case (log.gap || log.notice) && !writesLost:
 		problem = "has a gap, but its node had neither a power loss nor a full disk"
-	case short && !writesLost && !c.exitedBeforeCopy(a.Node, ran):
+	case truncated && !writesLost && !c.exitedBeforeCopy(a.Node, exec):
 		problem = "lacks its end, and no fault explains that"
-	case short || log.gap || log.notice:
+	case truncated || log.gap || log.notice:
 		r.Incomplete++
 	}
 	if problem != "" {
@@ -86,14 +86,14 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 }
 
 // exitedBeforeCopy reports whether narwhal exited on a node before a step's last line had to be safe.
-func (c *checker) exitedBeforeCopy(node fsm.NodeID, ran execution) bool {
-	atRisk := span{ran.started, ran.printed}.extended(copyDelay)
+func (c *checker) exitedBeforeCopy(node fsm.NodeID, exec execution) bool {
+	atRisk := span{exec.started, exec.printed}.extended(copyDelay)
 	for _, i := range c.faults { // a paused node reads the output only when it resumes
 		if i.effect == paused && slices.Contains(i.nodes, node) && i.overlaps(atRisk) && i.to.Add(copyDelay).After(atRisk.to) {
 			atRisk.to = i.to.Add(copyDelay)
 		}
 	}
-	return c.faults.hit(node, atRisk, exited)
+	return c.faults.hadFault(node, atRisk, exited)
 }
 
 // scannedLog describes a log in terms of the numbered lines that a step prints.

@@ -102,7 +102,7 @@ func TestLogOfLostAttempt(t *testing.T) {
 			}
 			r := &Report{}
 			c := &checker{report: r, executions: ran, faults: tt.faults, readLog: returning(tt.log, tt.err)}
-			if err := c.checkJob(t.Context(), &buildRequest{pipeline: exclusivePipeline, life: between(100, 110)},
+			if err := c.checkJob(t.Context(), &buildRequest{pipeline: exclusivePipeline, lifetime: between(100, 110)},
 				lostJob("a")); err != nil {
 				t.Fatal(err)
 			}
@@ -144,7 +144,7 @@ func TestGivenUpBuildNeedsFault(t *testing.T) {
 			r := &Report{}
 			c := &checker{report: r, faults: tt.faults, readLog: returning("", nil)}
 			b := api.Build{ID: 5, Status: fsm.Errored, Jobs: []api.Job{tt.job}}
-			if err := c.checkBuild(t.Context(), &buildRequest{pipeline: tt.kind, life: between(100, 110)}, b); err != nil {
+			if err := c.checkBuild(t.Context(), &buildRequest{pipeline: tt.kind, lifetime: between(100, 110)}, b); err != nil {
 				t.Fatal(err)
 			}
 			if r.GivenUp != 1 || r.Lost != tt.unexplained {

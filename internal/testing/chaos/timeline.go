@@ -40,17 +40,17 @@ type timeline []incident
 
 // recovery is the time allowed for a node to restart or reconnect after a fault has been undone.
 // It includes TCP's retransmission backoff after the longest network fault.
-const recovery = 15 * time.Second
+const recoveryTime = 15 * time.Second
 
 // during returns the harmful faults from which the cluster may not have recovered during s.
 func (t timeline) during(s span) timeline {
 	return slices.DeleteFunc(slices.Clone(t), func(i incident) bool {
-		return i.effect == harmless || !i.extended(recovery).overlaps(s)
+		return i.effect == harmless || !i.extended(recoveryTime).overlaps(s)
 	})
 }
 
 // hit reports whether a node had a fault with one of the effects during s.
-func (t timeline) hit(node fsm.NodeID, s span, effects ...effect) bool {
+func (t timeline) hadFault(node fsm.NodeID, s span, effects ...effect) bool {
 	return slices.ContainsFunc(t, func(i incident) bool {
 		return slices.Contains(effects, i.effect) && slices.Contains(i.nodes, node) && i.overlaps(s)
 	})

@@ -58,8 +58,8 @@ const (
 type Report struct {
 	Builds       int            // accepted builds
 	Canceled     int            // builds canceled on request
-	GivenUp      int            // builds ended by node loss: quarantined, or on_node_loss: fail
-	GivenUpLimit int            // the highest GivenUp that the faults explain; more counts as Lost
+	GivenUp      int            // builds that errored after node loss: quarantined, or on_node_loss: fail
+	GivenUpLimit int            // the highest GivenUp that the faults explain; exceeding it counts as Lost
 	LostAttempts int            // attempts lost with their node, whose logs were checked
 	Incomplete   int            // logs of lost attempts that lack output, each explained by a fault
 	Faults       map[string]int // by kind

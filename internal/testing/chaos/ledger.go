@@ -20,8 +20,8 @@ type attemptID struct {
 // execution is the record that an attempt's step wrote outside the cluster.
 type execution struct {
 	runs    int       // how often the step started
-	started time.Time // before its first line
-	printed time.Time // after its last line; zero if it did not get that far
+	started time.Time // written before the step's first line of output
+	printed time.Time // written after the step's last line; zero if the step did not get that far
 }
 
 // ledger holds the executions of all attempts whose step started.

@@ -69,7 +69,7 @@ type buildRequest struct {
 	pipeline int
 	build    fsm.BuildID  // 0 until it is accepted
 	canceled bool         // the client tried to cancel the build
-	lifetime span         // from the first request until a client saw it finished
+	lifetime span         // from the first request until a client saw the build finished
 	follower *logFollower // follows the first job's log; may be nil
 }
 

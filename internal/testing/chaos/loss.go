@@ -17,7 +17,7 @@ const copyDelay = 2 * time.Second
 // gapNotice is part of the line that narwhal writes to a log that has lost bytes.
 const gapNotice = " bytes are missing here: "
 
-// checkLosses checks that a fault explains each loss of a job that was given up.
+// checkLosses checks a job that errored after node loss. An injected fault must explain each of its lost attempts.
 func (c *checker) checkLosses(req *buildRequest, job api.Job) {
 	affected := c.faults.during(req.lifetime).affected()
 	for _, a := range job.Attempts {
@@ -33,7 +33,8 @@ func (c *checker) checkLosses(req *buildRequest, job api.Job) {
 	}
 }
 
-// checkGivenUpLimit checks the number of builds that were given up, after all have been counted.
+// checkGivenUpLimit checks the number of builds that errored after node loss. Call it after all builds have been
+// counted.
 func (c *checker) checkGivenUpLimit() {
 	r := c.report
 	r.GivenUpLimit = c.faults.givenUpLimit()
@@ -42,12 +43,13 @@ func (c *checker) checkGivenUpLimit() {
 	}
 }
 
-// checkLostLog checks the log of an attempt that was lost with its node.
+// checkLostLog checks the log of an attempt that was lost with its node:
 //
-// The log must be readable. The API returns an error only if the nodes that hold a log are away
-// or have lost their disks, and by now every node is back with its disk. The log must be a
-// prefix of the step's output, except for a gap that it reports and that a fault explains.
-// It must be complete if the step printed everything and no fault explains a missing end.
+//   - The log must be readable. The API returns an error only if the nodes that hold a log are down or have lost
+//     their disks, and by now every node is running with its disk.
+//   - The log must be a prefix of the step's output. A gap is allowed only if the log reports the gap and a fault
+//     explains it.
+//   - If the step printed all its lines, the log must be complete, unless a fault explains the missing end.
 func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.JobID, a api.Attempt) error {
 	r := c.report
 	r.LostAttempts++
@@ -60,8 +62,8 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 	if exec.runs == 0 {
 		exec.started = req.lifetime.from
 	}
-	// A log is synced when its attempt ends. A node that is cut off learns of that end only when
-	// it is back, which can be after the build has finished elsewhere.
+	// A log is synced when its attempt ends. A partitioned node learns that the attempt has ended only when it
+	// reconnects, which can be after the build has finished on another node.
 	unsynced := span{exec.started, req.lifetime.to}.extended(2 * recoveryTime)
 	writesLost := c.faults.hadFault(a.Node, unsynced, powerLost, diskFull)
 	truncated := !exec.printed.IsZero() && log.next < linesPerJob
@@ -85,7 +87,8 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 	return nil
 }
 
-// exitedBeforeCopy reports whether narwhal exited on a node before a step's last line had to be safe.
+// exitedBeforeCopy reports whether narwhal exited on a node before the step's last line was guaranteed to be
+// replicated.
 func (c *checker) exitedBeforeCopy(node fsm.NodeID, exec execution) bool {
 	atRisk := span{exec.started, exec.printed}.extended(copyDelay)
 	for _, i := range c.faults { // a paused node reads the output only when it resumes
@@ -98,7 +101,7 @@ func (c *checker) exitedBeforeCopy(node fsm.NodeID, exec execution) bool {
 
 // scannedLog describes a log in terms of the numbered lines that a step prints.
 type scannedLog struct {
-	next    int  // the number after that of the last line
+	next    int  // the last line's number plus one
 	gap     bool // a line is missing before the last one
 	notice  bool // the log says that bytes are missing
 	corrupt bool
@@ -109,7 +112,7 @@ func scanLog(text string) scannedLog {
 	for line := range strings.Lines(text) {
 		var n int
 		if _, err := fmt.Sscanf(line, "line %d\n", &n); err != nil {
-			continue // a message of narwhal, or a line that was cut off
+			continue // a message from narwhal, or a truncated line
 		}
 		log.corrupt = log.corrupt || n < log.next || n >= linesPerJob
 		log.gap = log.gap || n > log.next

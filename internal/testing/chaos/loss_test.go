@@ -20,7 +20,7 @@ func injected(e effect, from, to int64, nodes ...fsm.NodeID) incident {
 	return incident{span: between(from, to), effect: e, nodes: nodes}
 }
 
-// returning is a readLog that returns the same log and error for every attempt.
+// returning returns a readLog function that gives the same log and error for every attempt.
 func returning(log string, failure error) func(context.Context, fsm.JobID, int, io.Writer) error {
 	return func(_ context.Context, _ fsm.JobID, _ int, w io.Writer) error {
 		_, err := io.WriteString(w, log)

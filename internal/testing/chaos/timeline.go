@@ -28,7 +28,7 @@ func (s span) overlaps(other span) bool { return !s.from.After(other.to) && !oth
 // extended returns s with d added to its end.
 func (s span) extended(d time.Duration) span { return span{s.from, s.to.Add(d)} }
 
-// incident is one fault as it was injected.
+// incident records one injected fault: its time span, its effect and the affected nodes.
 type incident struct {
 	span
 	effect effect
@@ -38,18 +38,18 @@ type incident struct {
 // timeline lists the faults of a run. The checker accepts damage only if the timeline explains it.
 type timeline []incident
 
-// recovery is the time allowed for a node to restart or reconnect after a fault has been undone.
-// It includes TCP's retransmission backoff after the longest network fault.
+// recoveryTime is the time allowed for a node to restart or reconnect after a fault has been undone. It includes
+// TCP's retransmission backoff after the longest network fault.
 const recoveryTime = 15 * time.Second
 
-// during returns the harmful faults from which the cluster may not have recovered during s.
+// during returns the harmful faults that were active during s, or ended less than recoveryTime before s.
 func (t timeline) during(s span) timeline {
 	return slices.DeleteFunc(slices.Clone(t), func(i incident) bool {
 		return i.effect == harmless || !i.extended(recoveryTime).overlaps(s)
 	})
 }
 
-// hit reports whether a node had a fault with one of the effects during s.
+// hadFault reports whether a node had a fault with one of the effects during s.
 func (t timeline) hadFault(node fsm.NodeID, s span, effects ...effect) bool {
 	return slices.ContainsFunc(t, func(i incident) bool {
 		return slices.Contains(effects, i.effect) && slices.Contains(i.nodes, node) && i.overlaps(s)
@@ -66,12 +66,12 @@ func (t timeline) affected() []fsm.NodeID {
 	return slices.Compact(nodes)
 }
 
-// givenUpLimit is the number of builds that may end because of node loss.
+// givenUpLimit returns the number of builds that may end because of node loss.
 //
-// The load keeps about four builds running, and one in four has on_node_loss: fail. So a fault
-// that hits every running job costs about one build, and most faults hit one node in five. The
-// limit is therefore one build for each harmful fault. A blackout counts once for each node:
-// it also ends the backlog of the previous fault, and can be a job's second loss.
+// The load keeps about four builds running, and one in four has on_node_loss: fail. A fault that affects every
+// running job therefore ends about one build, and most faults affect only one node in five. The limit is one build
+// for each harmful fault. A blackout counts once for each node, because it also ends the jobs that piled up during
+// the previous fault, and can be a job's second node loss.
 func (t timeline) givenUpLimit() (limit int) {
 	for _, i := range t {
 		switch i.effect {

@@ -124,10 +124,10 @@ func (d *demo) run(ctx context.Context) error {
 	if err := d.pushProject(ctx); err != nil {
 		return err
 	}
-	if err := d.pushSmall(ctx); err != nil {
+	if err := d.startSmallBuilds(ctx); err != nil {
 		return err
 	}
-	if err := d.waitRunning(ctx); err != nil {
+	if err := d.waitAssigned(ctx); err != nil {
 		return err
 	}
 	leader, err := d.cluster.Leader(ctx)
@@ -149,14 +149,14 @@ func (d *demo) run(ctx context.Context) error {
 	if err := leader.Start(ctx); err != nil {
 		return err
 	}
-	builds, err := d.wait(ctx)
+	builds, err := d.waitBuilds(ctx)
 	if err != nil {
 		return err
 	}
 	return d.printResults(builds, killed, start)
 }
 
-func (d *demo) pushSmall(ctx context.Context) error {
+func (d *demo) startSmallBuilds(ctx context.Context) error {
 	repo, err := testcluster.NewRepository(filepath.Join(d.dir, "small"), "demo/small")
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func (d *demo) pushSmall(ctx context.Context) error {
 
 // waitRunning waits until three jobs are assigned. It does not wait for them to run, because a slow Docker daemon
 // may never run that many at once.
-func (d *demo) waitRunning(ctx context.Context) error {
+func (d *demo) waitAssigned(ctx context.Context) error {
 	return testcluster.Await(ctx, "jobs to be assigned", func(ctx context.Context) (bool, error) {
 		s, err := d.client.Status(ctx)
 		return s.Jobs.Placed >= 3, err
@@ -204,7 +204,7 @@ func (d *demo) waitAssignedAfter(ctx context.Context, killed time.Time) error {
 	})
 }
 
-func (d *demo) wait(ctx context.Context) ([]api.Build, error) {
+func (d *demo) waitBuilds(ctx context.Context) ([]api.Build, error) {
 	var out []api.Build
 	for _, id := range d.ids {
 		var last api.Build

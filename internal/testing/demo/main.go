@@ -183,7 +183,7 @@ func (d *demo) startSmallBuilds(ctx context.Context) error {
 	return nil
 }
 
-// waitRunning waits until three jobs are assigned. It does not wait for them to run, because a slow Docker daemon
+// waitAssigned waits until three jobs are assigned. It does not wait for them to run, because a slow Docker daemon
 // may never run that many at once.
 func (d *demo) waitAssigned(ctx context.Context) error {
 	return testcluster.Await(ctx, "jobs to be assigned", func(ctx context.Context) (bool, error) {

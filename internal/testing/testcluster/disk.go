@@ -160,7 +160,7 @@ func (d *Disk) CutPower(random *rand.Rand) (lost int, err error) {
 	defer d.mu.Unlock()
 	var errs []error
 	for ino, u := range d.files {
-		n, err := u.lose(random)
+		n, err := u.dropRandomWrites(random)
 		lost += n
 		errs = append(errs, err, u.file.Close())
 		delete(d.files, ino)
@@ -199,7 +199,7 @@ func (u *unsynced) undo() ([]write, error) {
 }
 
 // lose reverts the unsynced writes and repeats some of them.
-func (u *unsynced) lose(random *rand.Rand) (lost int, err error) {
+func (u *unsynced) dropRandomWrites(random *rand.Rand) (lost int, err error) {
 	undone, err := u.undo()
 	if err != nil {
 		return 0, err

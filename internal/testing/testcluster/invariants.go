@@ -11,7 +11,7 @@ import (
 
 // Leftovers lists the step processes that are still running, and the files in attempt directories other than the log
 // and the journal. It is meant for an idle cluster with the process executor, where the list should be empty.
-func (c *Cluster) Leftovers() (left []string, err error) {
+func (c *Cluster) Leftovers() (leftovers []string, err error) {
 	procs, err := supervise.Processes()
 	if err != nil {
 		return nil, err
@@ -19,7 +19,7 @@ func (c *Cluster) Leftovers() (left []string, err error) {
 	for _, n := range c.Nodes {
 		for _, p := range procs {
 			if n.Owns(p) {
-				left = append(left, fmt.Sprintf("process %d of %s", p.Pid, n.Name))
+				leftovers = append(leftovers, fmt.Sprintf("process %d of %s", p.Pid, n.Name))
 			}
 		}
 		files, err := filepath.Glob(filepath.Join(n.Dir, "attempts", "*", "*"))
@@ -28,11 +28,11 @@ func (c *Cluster) Leftovers() (left []string, err error) {
 		}
 		for _, file := range files {
 			if base := filepath.Base(file); base != "log" && base != "journal" {
-				left = append(left, file)
+				leftovers = append(leftovers, file)
 			}
 		}
 	}
-	return left, nil
+	return leftovers, nil
 }
 
 // Diverged returns the number of voters whose state differs from the leader's.

@@ -31,8 +31,8 @@ func Loopback() string { return localcluster.Loopback() }
 func Voters(n int) int { return localcluster.Voters(n) }
 
 // Await calls check until it returns true or ctx is done. See [localcluster.Await].
-func Await(ctx context.Context, what string, check func(context.Context) (bool, error)) error {
-	return localcluster.Await(ctx, what, check)
+func Await(ctx context.Context, description string, check func(context.Context) (bool, error)) error {
+	return localcluster.Await(ctx, description, check)
 }
 
 // Diverged returns the number of voters whose state differs from the leader's. See [localcluster.Diverged].

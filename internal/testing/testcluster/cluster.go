@@ -34,9 +34,9 @@ type Options struct {
 	Network  *Network // if nil, the nodes listen on loopback
 	Host     string   // address shared by all nodes; if empty, each node gets one from Loopback
 
-	// ApplyDelay makes followers apply each committed entry between one and two times this
-	// much later. Leaders are not delayed. If it is 0, Start reads it from the environment
-	// variable NARWHAL_TEST_APPLY_DELAY, such as "300ms".
+	// ApplyDelay delays each committed entry on followers, by a time between ApplyDelay and twice ApplyDelay.
+	// Leaders are not delayed. If ApplyDelay is 0, Start reads it from the environment variable
+	// NARWHAL_TEST_APPLY_DELAY, such as "300ms".
 	ApplyDelay time.Duration
 
 	// Clocks holds the initial clock offset of each node. Binary must come from BuildWithClock.
@@ -46,7 +46,8 @@ type Options struct {
 	Disks bool
 }
 
-// applyDelayVariable sets Options.ApplyDelay in a test process, and carries it to the nodes.
+// applyDelayVariable names the environment variable that sets Options.ApplyDelay in a test process. Start also uses
+// it to pass the delay to the nodes.
 const applyDelayVariable = "NARWHAL_TEST_APPLY_DELAY"
 
 // Cluster is a set of narwhal processes with fault injection.

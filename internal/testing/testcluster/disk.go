@@ -116,7 +116,7 @@ func (d *Disk) Slow(delay time.Duration) {
 }
 
 // Hang blocks all fsyncs until resume is called. A process that is blocked in fsync cannot be killed, so call resume
-// first. It may be called more than once.
+// before killing it. resume may be called more than once.
 func (d *Disk) Hang() (resume func()) {
 	d.syncBlock.Lock()
 	return sync.OnceFunc(d.syncBlock.Unlock)
@@ -179,8 +179,8 @@ func (d *Disk) Close() error {
 	return errors.Join(err, syscall.Unmount(d.dir, syscall.MNT_DETACH)) // the FUSE server may still have open files
 }
 
-// undo reverts the unsynced writes, last first, and returns those that it reverted. It stops at a
-// truncation whose space has been reused: a file system reuses space only once that is durable.
+// undo reverts the unsynced writes, newest first, and returns the reverted writes. It stops at a truncation whose
+// freed space has been reused, because a file system reuses space only after the truncation is durable.
 func (u *unsynced) undo() ([]write, error) {
 	for i := len(u.writes) - 1; i >= 0; i-- {
 		w := u.writes[i]
@@ -198,7 +198,8 @@ func (u *unsynced) undo() ([]write, error) {
 	return u.writes, nil
 }
 
-// lose reverts the unsynced writes and repeats some of them.
+// dropRandomWrites reverts the unsynced writes and reapplies a random subset of them. It returns the number of
+// writes that were lost.
 func (u *unsynced) dropRandomWrites(random *rand.Rand) (lost int, err error) {
 	undone, err := u.undo()
 	if err != nil {
@@ -214,7 +215,7 @@ func (u *unsynced) dropRandomWrites(random *rand.Rand) (lost int, err error) {
 		} else {
 			_, err = u.file.WriteAt(w.data, w.offset)
 		}
-		if errors.Is(err, syscall.ENOSPC) { // its space was taken after the undo
+		if errors.Is(err, syscall.ENOSPC) { // the space was reused after the undo
 			lost++
 		} else if err != nil {
 			return lost, err

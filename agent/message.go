@@ -26,8 +26,8 @@ type message struct {
 	Delivery string     `json:"delivery,omitempty"` // the forge's delivery ID, for logging
 	// By is the name of the API token that the request used.
 	By string `json:"by,omitempty"`
-	// KnownOnly is true if the request may not create a repository with this clone URL.
-	KnownOnly bool `json:"known_only,omitempty"`
+	// ExistingRepoOnly is true if the request may not create a repository with this clone URL.
+	ExistingRepoOnly bool `json:"known_only,omitempty"`
 }
 
 // command returns the command that builds the message's commit.

@@ -24,12 +24,12 @@ func (h *Hooks) enqueue(ctx context.Context, d *inbox.Delivery, c fsm.Commit, fo
 	if forceKey == "" {
 		m.Commit.ReceivedAt, m.By = d.At, d.By
 	}
-	m.KnownOnly = c.Unverified && d.By == "" && !h.config.signerMayCreate(c)
+	m.ExistingRepoOnly = c.Unverified && d.By == "" && !h.config.signerMayCreate(c)
 	q, checksURL := h.queue.(requestQueue)
 	switch {
 	case c.Unverified && checksURL:
 		return q.submit(ctx, LeaderRequest{message: m, Again: forceKey})
-	case m.KnownOnly:
+	case m.ExistingRepoOnly:
 		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, origin.NameMismatchError(c))
 	case forceKey != "":
 		return h.record.Again(ctx, c, forceKey)
@@ -56,7 +56,7 @@ func (c Config) signerMayCreate(commit fsm.Commit) bool {
 		}
 		onForge = true
 	}
-	return origin.Named(commit) || !onForge && c.secretFor(commit.Repo) == c.Secret
+	return origin.PathMatchesRepo(commit) || !onForge && c.secretFor(commit.Repo) == c.Secret
 }
 
 // checkOrigin returns an error that wraps ErrBadCommit if m comes from a request that may not
@@ -68,7 +68,7 @@ func (m *message) checkOrigin(state func() *fsm.State) error {
 	if state == nil {
 		state = fsm.New
 	}
-	if err := origin.Check(state(), m.Commit, origin.Sender{Token: m.By, KnownOnly: m.KnownOnly}); err != nil {
+	if err := origin.Check(state(), m.Commit, origin.Sender{Token: m.By, ExistingRepoOnly: m.ExistingRepoOnly}); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadCommit, err)
 	}
 	return nil

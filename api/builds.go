@@ -247,7 +247,7 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 		return nil
 	}
 	scoped := !callerOf(ctx).ClusterWide()
-	from := origin.Sender{Token: callerOf(ctx).Name, KnownOnly: scoped && !origin.Named(c)}
+	from := origin.Sender{Token: callerOf(ctx).Name, ExistingRepoOnly: scoped && !origin.PathMatchesRepo(c)}
 	err := origin.Check(h.state.State(), c, from)
 	switch {
 	case err == nil:

@@ -23,9 +23,9 @@ var ErrMismatch = errors.New("clone_url does not belong to the repository")
 type Sender struct {
 	// Token is the name of the API token. It is empty for a signed request.
 	Token string
-	// KnownOnly is true if the sender may build only repositories that the cluster already knows, and may not create
+	// ExistingRepoOnly is true if the sender may build only repositories that the cluster already knows, and may not create
 	// one with this clone URL.
-	KnownOnly bool
+	ExistingRepoOnly bool
 }
 
 // Check returns an error that wraps ErrMismatch if a request may not build c from c.CloneURL.
@@ -49,7 +49,7 @@ func Check(s *fsm.State, c fsm.Commit, sender Sender) error {
 	case len(urls) > 0:
 		return fmt.Errorf("%w: %s is at %s, not at %.200q; use that host and path",
 			ErrMismatch, c.Repo, strings.Join(urls, " and "), c.CloneURL)
-	case sender.KnownOnly:
+	case sender.ExistingRepoOnly:
 		return NameMismatchError(c)
 	}
 	for r := range s.Remotes() {
@@ -67,8 +67,8 @@ func NameMismatchError(c fsm.Commit) error {
 		"for all repositories", ErrMismatch, c.CloneURL, c.Repo)
 }
 
-// Named reports whether the path of c.CloneURL equals the repository's name, ignoring case and a ".git" suffix.
-func Named(c fsm.Commit) bool {
+// PathMatchesRepo reports whether the path of c.CloneURL equals the repository's name, ignoring case and a ".git" suffix.
+func PathMatchesRepo(c fsm.Commit) bool {
 	return strings.EqualFold(strings.TrimSuffix(parse(c.CloneURL).path, ".git"), c.Repo)
 }
 

@@ -45,7 +45,7 @@ func TestCheck(t *testing.T) {
 			accepted: []string{github, other, "file:///srv/x.git"},
 			rejected: []string{"https://github.com/other/private", "ssh://git@github.com/other/private.git"},
 		},
-		"new repository, known URLs only": {sender: Sender{KnownOnly: true}, rejected: []string{github}},
+		"new repository, known URLs only": {sender: Sender{ExistingRepoOnly: true}, rejected: []string{github}},
 		"known from a webhook": {
 			history: []fsm.Commit{webhook("acme/api", github)},
 			accepted: []string{
@@ -68,7 +68,7 @@ func TestCheck(t *testing.T) {
 			accepted: []string{"ssh://git@git.lan/acme/api.git"}, rejected: []string{"https://git.lan/acme/api.git"},
 		},
 		"known from a request": {
-			history: []fsm.Commit{request("acme/api", "file:///srv/x.git")}, sender: Sender{KnownOnly: true},
+			history: []fsm.Commit{request("acme/api", "file:///srv/x.git")}, sender: Sender{ExistingRepoOnly: true},
 			accepted: []string{"file:///srv/x.git"}, rejected: []string{github, "file:///srv/x", "file:///srv/X.git"},
 		},
 		"admin token may change a local directory": {

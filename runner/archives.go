@@ -94,11 +94,11 @@ func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, lo
 // collect saves the job's test reports, artifacts and caches, and returns the updated outcome. It fails only if ctx
 // is done, and can then be called again.
 func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) (fsm.Outcome, error) {
-	if want := t.Work.Spec.Artifacts; want != nil {
-		if len(want.JUnit) > 0 {
+	if spec := t.Work.Spec.Artifacts; spec != nil {
+		if len(spec.JUnit) > 0 {
 			o.Tests = at.summarizeTests(ctx, t)
 		}
-		if len(want.Paths) > 0 && shouldSaveArtifacts(want.When, o.Status) {
+		if len(spec.Paths) > 0 && shouldSaveArtifacts(spec.When, o.Status) {
 			o = at.collectArtifacts(ctx, t, o, logf)
 		}
 	}

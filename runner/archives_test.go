@@ -26,26 +26,26 @@ import (
 
 // fakeBlobs stores blobs as files and pretends to replicate them to the node "second".
 type fakeBlobs struct {
-	dir    string
-	copied []string
-	alone  bool  // Copy fails
-	err    error // returned by Path
+	dir       string
+	copied    []string
+	copyFails bool  // Copy fails
+	err       error // returned by Path
 }
 
-func (s *fakeBlobs) Put(_ context.Context, r io.Reader, limit int64) (string, int64, error) {
+func (fb *fakeBlobs) Put(_ context.Context, r io.Reader, limit int64) (string, int64, error) {
 	data, err := io.ReadAll(r)
 	if err != nil || int64(len(data)) > limit {
 		return "", 0, fmt.Errorf("%d bytes: %w", len(data), errors.Join(err, errors.New("too large")))
 	}
 	sum := sha256.Sum256(data)
 	digest := hex.EncodeToString(sum[:])
-	return digest, int64(len(data)), os.WriteFile(filepath.Join(s.dir, digest), data, 0o444)
+	return digest, int64(len(data)), os.WriteFile(filepath.Join(fb.dir, digest), data, 0o444)
 }
 
-func (s *fakeBlobs) Path(_ context.Context, b fsm.Blob) (string, error) {
-	path := filepath.Join(s.dir, b.Digest)
-	if s.err != nil {
-		return "", s.err
+func (fb *fakeBlobs) Path(_ context.Context, b fsm.Blob) (string, error) {
+	path := filepath.Join(fb.dir, b.Digest)
+	if fb.err != nil {
+		return "", fb.err
 	}
 	if _, err := os.Stat(path); err != nil {
 		return "", fmt.Errorf("blob %.8s: %w", b.Digest, ErrNoBlob)
@@ -53,11 +53,11 @@ func (s *fakeBlobs) Path(_ context.Context, b fsm.Blob) (string, error) {
 	return path, nil
 }
 
-func (s *fakeBlobs) Copy(_ context.Context, b fsm.Blob) (fsm.NodeID, error) {
-	if s.alone {
+func (fb *fakeBlobs) Copy(_ context.Context, b fsm.Blob) (fsm.NodeID, error) {
+	if fb.copyFails {
 		return "", errors.New("there is no other node")
 	}
-	s.copied = append(s.copied, b.Digest)
+	fb.copied = append(fb.copied, b.Digest)
 	return "second", nil
 }
 
@@ -103,77 +103,77 @@ type archiveFixture struct {
 	blobStore *fakeBlobs
 	index     *fakeCaches
 	now       time.Time
-	wantText  []string
+	logLines  []string
 }
 
 func newArchiveFixture(t *testing.T) *archiveFixture {
-	w := &archiveFixture{t: t, blobStore: &fakeBlobs{dir: t.TempDir()}, index: &fakeCaches{},
+	fx := &archiveFixture{t: t, blobStore: &fakeBlobs{dir: t.TempDir()}, index: &fakeCaches{},
 		now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
-	w.archiveTransfer = &archiveTransfer{node: "here", blobs: w.blobStore, caches: w.index,
-		log: slog.New(slog.DiscardHandler), now: func() time.Time { return w.now }, hardLink: true}
-	return w
+	fx.archiveTransfer = &archiveTransfer{node: "here", blobs: fx.blobStore, caches: fx.index,
+		log: slog.New(slog.DiscardHandler), now: func() time.Time { return fx.now }, hardLink: true}
+	return fx
 }
 
-func (w *archiveFixture) logf(format string, args ...any) {
-	w.wantText = append(w.wantText, fmt.Sprintf(format, args...))
+func (fx *archiveFixture) logf(format string, args ...any) {
+	fx.logLines = append(fx.logLines, fmt.Sprintf(format, args...))
 }
 
-func (w *archiveFixture) logContains(text string) bool {
-	return slices.ContainsFunc(w.wantText, func(line string) bool { return strings.Contains(line, text) })
+func (fx *archiveFixture) logContains(text string) bool {
+	return slices.ContainsFunc(fx.logLines, func(line string) bool { return strings.Contains(line, text) })
 }
 
 // task returns a task whose workspace contains the given files.
-func (w *archiveFixture) task(spec pipeline.Job, files map[string]string) executor.Task {
-	w.t.Helper()
-	dir := w.t.TempDir()
+func (fx *archiveFixture) task(spec pipeline.Job, files map[string]string) executor.Task {
+	fx.t.Helper()
+	dir := fx.t.TempDir()
 	t := executor.Task{Dir: dir, Workspace: filepath.Join(dir, "src"), Work: link.Work{
 		Spec: &spec, Commit: fsm.Commit{Repo: "acme/api"}, Scopes: []string{"pull/1", "repo"},
 	}}
 	for name, text := range files {
-		w.write(filepath.Join(t.Workspace, name), text)
+		fx.write(filepath.Join(t.Workspace, name), text)
 	}
 	for _, d := range []string{t.Workspace, filepath.Join(dir, "out")} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
-			w.t.Fatal(err)
+			fx.t.Fatal(err)
 		}
 	}
 	return t
 }
 
-func (w *archiveFixture) write(path, text string) {
-	w.t.Helper()
+func (fx *archiveFixture) write(path, text string) {
+	fx.t.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
-		w.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 }
 
 // writeOutput packs files into an archive in the attempt's output directory.
-func (w *archiveFixture) writeOutput(t executor.Task, name string, files map[string]string) {
-	w.t.Helper()
-	dir := w.t.TempDir()
+func (fx *archiveFixture) writeOutput(t executor.Task, name string, files map[string]string) {
+	fx.t.Helper()
+	dir := fx.t.TempDir()
 	for path, text := range files {
-		w.write(filepath.Join(dir, path), text)
+		fx.write(filepath.Join(dir, path), text)
 	}
 	var buf bytes.Buffer
 	if _, err := archive.Pack(context.Background(), &buf,
 		archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}}); err != nil {
-		w.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
-	w.write(filepath.Join(t.Dir, "out", name), buf.String())
+	fx.write(filepath.Join(t.Dir, "out", name), buf.String())
 }
 
-func (w *archiveFixture) mustFetchInputs(t *executor.Task) {
-	w.t.Helper()
-	if err := w.fetchInputs(context.Background(), t, w.logf); err != nil {
-		w.t.Fatal(err)
+func (fx *archiveFixture) mustFetchInputs(t *executor.Task) {
+	fx.t.Helper()
+	if err := fx.fetchInputs(context.Background(), t, fx.logf); err != nil {
+		fx.t.Fatal(err)
 	}
 }
 
-func (w *archiveFixture) mustCollect(t executor.Task, o fsm.Outcome) fsm.Outcome {
-	w.t.Helper()
-	o, err := w.collect(context.Background(), t, o, w.logf)
+func (fx *archiveFixture) mustCollect(t executor.Task, o fsm.Outcome) fsm.Outcome {
+	fx.t.Helper()
+	o, err := fx.collect(context.Background(), t, o, fx.logf)
 	if err != nil {
-		w.t.Error(err)
+		fx.t.Error(err)
 	}
 	return o
 }
@@ -186,37 +186,37 @@ func gomod(policy pipeline.CachePolicy) pipeline.Job {
 var passedOutcome = fsm.Outcome{Status: fsm.Passed}
 
 // run simulates a whole job, which writes each cache archive that its task lists.
-func (w *archiveFixture) run(spec pipeline.Job, sum string, o fsm.Outcome) executor.Task {
-	t := w.task(spec, map[string]string{"go.sum": sum})
-	w.mustFetchInputs(&t)
+func (fx *archiveFixture) run(spec pipeline.Job, sum string, o fsm.Outcome) executor.Task {
+	t := fx.task(spec, map[string]string{"go.sum": sum})
+	fx.mustFetchInputs(&t)
 	for _, c := range t.Caches {
-		w.writeOutput(t, c.File, map[string]string{"x": sum})
+		fx.writeOutput(t, c.File, map[string]string{"x": sum})
 	}
-	w.mustCollect(t, o)
+	fx.mustCollect(t, o)
 	return t
 }
 
 func TestCacheSaveAndRestore(t *testing.T) {
-	w := newArchiveFixture(t)
-	first := w.run(gomod(""), "one", passedOutcome)
-	if len(first.Restore) > 0 || len(first.Caches) != 1 || !w.logContains(": not found") {
-		t.Errorf("first run: restores %+v, caches %+v, log %q", first.Restore, first.Caches, w.wantText)
+	fx := newArchiveFixture(t)
+	first := fx.run(gomod(""), "one", passedOutcome)
+	if len(first.Restore) > 0 || len(first.Caches) != 1 || !fx.logContains(": not found") {
+		t.Errorf("first run: restores %+v, caches %+v, log %q", first.Restore, first.Caches, fx.logLines)
 	}
-	if len(w.index.entries) != 1 {
-		t.Fatalf("cache index = %+v, want one entry", w.index.entries)
+	if len(fx.index.entries) != 1 {
+		t.Fatalf("cache index = %+v, want one entry", fx.index.entries)
 	}
-	e := w.index.entries[0]
+	e := fx.index.entries[0]
 	if e.Scope != "pull/1" || e.Repo != "acme/api" || !slices.Equal(e.Blob.Holders, []fsm.NodeID{"here", "second"}) ||
-		e.Blob.Size == 0 || !e.SavedAt.Equal(w.now) {
+		e.Blob.Size == 0 || !e.SavedAt.Equal(fx.now) {
 		t.Errorf("saved %+v", e)
 	}
 	if strings.Contains(e.Key, "$") || !strings.Contains(e.Key, "/gomod-") || len(e.Key) != len("12345678/gomod-")+32 {
 		t.Errorf("key %s", e.Key)
 	}
-	w.now = w.now.Add(2 * time.Hour)
-	same := w.run(gomod(""), "one", passedOutcome)
-	if len(same.Restore) != 1 || len(same.Caches) > 0 || len(w.index.entries) != 1 || w.index.used != 1 {
-		t.Errorf("same key: restores %+v, caches %+v, %d uses recorded", same.Restore, same.Caches, w.index.used)
+	fx.now = fx.now.Add(2 * time.Hour)
+	same := fx.run(gomod(""), "one", passedOutcome)
+	if len(same.Restore) != 1 || len(same.Caches) > 0 || len(fx.index.entries) != 1 || fx.index.used != 1 {
+		t.Errorf("same key: restores %+v, caches %+v, %d uses recorded", same.Restore, same.Caches, fx.index.used)
 	}
 	r := same.Restore[0]
 	if !r.Optional || !slices.Equal(r.Paths, []string{"/go/pkg/mod"}) || r.Archive != "cache-0.tar.zst" {
@@ -226,14 +226,14 @@ func TestCacheSaveAndRestore(t *testing.T) {
 		info.Size() != e.Blob.Size {
 		t.Errorf("staged archive is missing, writable or has the wrong size: %v", err)
 	}
-	other := w.run(gomod(""), "two", passedOutcome)
+	other := fx.run(gomod(""), "two", passedOutcome)
 	if len(other.Restore) != 1 || !strings.Contains(other.Restore[0].Name, "(from gomod-") ||
-		len(other.Caches) != 1 || len(w.index.entries) != 2 {
+		len(other.Caches) != 1 || len(fx.index.entries) != 2 {
 		t.Errorf("different key: restores %+v, caches %+v", other.Restore, other.Caches)
 	}
 	elsewhere := gomod("")
 	elsewhere.Cache[0].Paths = []string{"vendor"}
-	if moved := w.run(elsewhere, "one", passedOutcome); len(moved.Restore) > 0 || len(w.index.entries) != 3 {
+	if moved := fx.run(elsewhere, "one", passedOutcome); len(moved.Restore) > 0 || len(fx.index.entries) != 3 {
 		t.Errorf("different paths: restores %+v", moved.Restore)
 	}
 }
@@ -247,57 +247,57 @@ func TestCachePolicies(t *testing.T) {
 		{"", fsm.Passed, 1, 1}, {pipeline.CachePull, fsm.Passed, 1, 0}, {pipeline.CachePush, fsm.Passed, 0, 1},
 		{"", fsm.Failed, 1, 0}, {"", fsm.Errored, 1, 0}, {"", fsm.Canceled, 1, 0}, {pipeline.CachePush, fsm.Failed, 0, 0},
 	} {
-		w := newArchiveFixture(t)
-		w.run(gomod(""), "one", passedOutcome)
-		got := w.run(gomod(c.policy), "two", fsm.Outcome{Status: c.outcome})
-		if len(got.Restore) != c.restores || len(w.index.entries)-1 != c.saves {
-			t.Errorf("%q, %s: %d restored, %d saved", c.policy, c.outcome, len(got.Restore), len(w.index.entries)-1)
+		fx := newArchiveFixture(t)
+		fx.run(gomod(""), "one", passedOutcome)
+		got := fx.run(gomod(c.policy), "two", fsm.Outcome{Status: c.outcome})
+		if len(got.Restore) != c.restores || len(fx.index.entries)-1 != c.saves {
+			t.Errorf("%q, %s: %d restored, %d saved", c.policy, c.outcome, len(got.Restore), len(fx.index.entries)-1)
 		}
 	}
 }
 
 // A job with the push policy replaces the entry for its key, so other jobs restore the latest archive.
 func TestCacheIsReplaced(t *testing.T) {
-	w := newArchiveFixture(t)
+	fx := newArchiveFixture(t)
 	nightly := pipeline.Job{Cache: []pipeline.Cache{{Key: "deps", Paths: []string{"vendor"}, Policy: pipeline.CachePush}}}
-	w.run(nightly, "one", passedOutcome)
-	first := w.index.entries[0]
-	w.run(nightly, "two", passedOutcome)
-	if len(w.index.entries) != 1 || w.index.entries[0].Key != first.Key || w.index.entries[0].Blob.Digest == first.Blob.Digest {
-		t.Errorf("entry %+v was not replaced; index = %+v", first, w.index.entries)
+	fx.run(nightly, "one", passedOutcome)
+	first := fx.index.entries[0]
+	fx.run(nightly, "two", passedOutcome)
+	if len(fx.index.entries) != 1 || fx.index.entries[0].Key != first.Key || fx.index.entries[0].Blob.Digest == first.Blob.Digest {
+		t.Errorf("entry %+v was not replaced; index = %+v", first, fx.index.entries)
 	}
 }
 
 func TestCacheErrorsDoNotFailTheJob(t *testing.T) {
-	w := newArchiveFixture(t)
-	w.run(gomod(""), "one", passedOutcome)
-	w.index.err = errors.New("no leader")
-	if got := w.run(gomod(""), "one", passedOutcome); len(got.Restore) > 0 || !w.logContains("no leader") {
-		t.Errorf("index unavailable: log = %q", w.wantText)
+	fx := newArchiveFixture(t)
+	fx.run(gomod(""), "one", passedOutcome)
+	fx.index.err = errors.New("no leader")
+	if got := fx.run(gomod(""), "one", passedOutcome); len(got.Restore) > 0 || !fx.logContains("no leader") {
+		t.Errorf("index unavailable: log = %q", fx.logLines)
 	}
-	w = newArchiveFixture(t)
-	w.run(gomod(""), "one", passedOutcome)
-	w.blobStore.err = errors.New("connection reset")
-	if got := w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(got.Restore) > 0 ||
-		len(w.index.entries) != 1 || !w.logContains("connection reset") {
-		t.Errorf("unreachable holder must keep the entry: index = %+v, log = %q", w.index.entries, w.wantText)
+	fx = newArchiveFixture(t)
+	fx.run(gomod(""), "one", passedOutcome)
+	fx.blobStore.err = errors.New("connection reset")
+	if got := fx.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(got.Restore) > 0 ||
+		len(fx.index.entries) != 1 || !fx.logContains("connection reset") {
+		t.Errorf("unreachable holder must keep the entry: index = %+v, log = %q", fx.index.entries, fx.logLines)
 	}
-	w.blobStore.err = fmt.Errorf("all holders: %w", ErrNoBlob)
-	if w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(w.index.entries) > 0 || !w.logContains("the archive is lost") {
-		t.Errorf("lost blob: index = %+v, log = %q", w.index.entries, w.wantText)
+	fx.blobStore.err = fmt.Errorf("all holders: %w", ErrNoBlob)
+	if fx.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(fx.index.entries) > 0 || !fx.logContains("the archive is lost") {
+		t.Errorf("lost blob: index = %+v, log = %q", fx.index.entries, fx.logLines)
 	}
-	w.blobStore.err, w.blobStore.alone = nil, true
-	w.run(gomod(""), "one", passedOutcome)
-	if len(w.index.entries) != 1 || len(w.index.entries[0].Blob.Holders) != 1 || !w.logContains("on this node only") {
-		t.Errorf("without a second node: %+v", w.index.entries)
+	fx.blobStore.err, fx.blobStore.copyFails = nil, true
+	fx.run(gomod(""), "one", passedOutcome)
+	if len(fx.index.entries) != 1 || len(fx.index.entries[0].Blob.Holders) != 1 || !fx.logContains("on this node only") {
+		t.Errorf("without a second node: %+v", fx.index.entries)
 	}
-	w.limits.Cache = 10
-	if w.run(gomod(""), "large", passedOutcome); len(w.index.entries) != 1 || !w.logContains("the limit is 10") {
-		t.Errorf("over the limit: %+v, %q", w.index.entries, w.wantText)
+	fx.limits.Cache = 10
+	if fx.run(gomod(""), "large", passedOutcome); len(fx.index.entries) != 1 || !fx.logContains("the limit is 10") {
+		t.Errorf("over the limit: %+v, %q", fx.index.entries, fx.logLines)
 	}
-	task := w.task(gomod(""), nil)
+	task := fx.task(gomod(""), nil)
 	task.Work.Scopes = nil
-	if w.mustFetchInputs(&task); len(task.Caches) > 0 {
+	if fx.mustFetchInputs(&task); len(task.Caches) > 0 {
 		t.Errorf("without a scope: %+v", task.Caches)
 	}
 }
@@ -305,21 +305,21 @@ func TestCacheErrorsDoNotFailTheJob(t *testing.T) {
 // The cache key is computed before the job runs. Changes that the job makes to the checksummed files do not affect
 // it, even after a restart.
 func TestCacheKeySurvivesRestart(t *testing.T) {
-	w := newArchiveFixture(t)
-	task := w.task(gomod(""), map[string]string{"go.sum": "one"})
-	w.mustFetchInputs(&task)
-	w.write(filepath.Join(task.Workspace, "go.sum"), "changed by the job")
-	w.writeOutput(task, "cache-0.tar.zst", map[string]string{"x": "y"})
-	w.mustCollect(executor.Task{Dir: task.Dir, Workspace: task.Workspace, Work: task.Work}, passedOutcome)
-	w.run(gomod(""), "one", passedOutcome)
-	if len(w.index.entries) != 1 {
-		t.Errorf("cache index = %+v, want one entry", w.index.entries)
+	fx := newArchiveFixture(t)
+	task := fx.task(gomod(""), map[string]string{"go.sum": "one"})
+	fx.mustFetchInputs(&task)
+	fx.write(filepath.Join(task.Workspace, "go.sum"), "changed by the job")
+	fx.writeOutput(task, "cache-0.tar.zst", map[string]string{"x": "y"})
+	fx.mustCollect(executor.Task{Dir: task.Dir, Workspace: task.Workspace, Work: task.Work}, passedOutcome)
+	fx.run(gomod(""), "one", passedOutcome)
+	if len(fx.index.entries) != 1 {
+		t.Errorf("cache index = %+v, want one entry", fx.index.entries)
 	}
 }
 
 func TestChecksums(t *testing.T) {
-	w := newArchiveFixture(t)
-	task := w.task(pipeline.Job{}, map[string]string{"go.sum": "s", "a/package-lock.json": "1", "b/package-lock.json": "2", "d/f": ""})
+	fx := newArchiveFixture(t)
+	task := fx.task(pipeline.Job{}, map[string]string{"go.sum": "s", "a/package-lock.json": "1", "b/package-lock.json": "2", "d/f": ""})
 	for name, target := range map[string]string{"in": "go.sum", "out": "/etc/passwd", "loop": "loop"} {
 		if err := os.Symlink(target, filepath.Join(task.Workspace, name)); err != nil {
 			t.Fatal(err)
@@ -327,7 +327,7 @@ func TestChecksums(t *testing.T) {
 	}
 	sum := func(text string) string {
 		t.Helper()
-		got, err := (&checksums{dir: task.Workspace, logf: w.logf}).replace(context.Background(), text)
+		got, err := (&checksums{dir: task.Workspace, logf: fx.logf}).replace(context.Background(), text)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -343,38 +343,38 @@ func TestChecksums(t *testing.T) {
 		}
 	}
 	for _, none := range []string{"missing", "*.missing", "out", "loop", "../src/go.sum", "/etc/passwd", "d", "[", ""} {
-		w.wantText = nil
-		if got := sum("k-${checksum:" + none + "}"); got != "k-none" || len(w.wantText) != 1 {
-			t.Errorf("%q became %q with log %q, want k-none and one line", none, got, w.wantText)
+		fx.logLines = nil
+		if got := sum("k-${checksum:" + none + "}"); got != "k-none" || len(fx.logLines) != 1 {
+			t.Errorf("%q became %q with log %q, want k-none and one line", none, got, fx.logLines)
 		}
 	}
 	if got := sum("${checksum:in}"); got == "none" {
 		t.Error("no checksum for a symbolic link within the workspace")
 	}
-	w.write(filepath.Join(task.Workspace, "b/package-lock.json"), "3")
+	fx.write(filepath.Join(task.Workspace, "b/package-lock.json"), "3")
 	if sum("${checksum:**/package-lock.json}") == both {
 		t.Error("checksum did not change with the file's contents")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if _, err := (&checksums{dir: task.Workspace, logf: w.logf}).replace(ctx, "${checksum:go.sum}"); !errors.Is(err, context.Canceled) {
+	if _, err := (&checksums{dir: task.Workspace, logf: fx.logf}).replace(ctx, "${checksum:go.sum}"); !errors.Is(err, context.Canceled) {
 		t.Errorf("want canceled, got %v", err)
 	}
 }
 
 func TestArtifactsPassBetweenJobs(t *testing.T) {
-	w := newArchiveFixture(t)
-	w.hardLink = false
-	build := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"dist"}, ExpireIn: time.Hour}}, nil)
-	w.writeOutput(build, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
-	o := w.mustCollect(build, passedOutcome)
+	fx := newArchiveFixture(t)
+	fx.hardLink = false
+	build := fx.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"dist"}, ExpireIn: time.Hour}}, nil)
+	fx.writeOutput(build, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
+	o := fx.mustCollect(build, passedOutcome)
 	a := o.Artifacts
-	if a == nil || a.Files != 1 || a.Bytes != 6 || !a.ExpireAt.Equal(w.now.Add(time.Hour)) || len(a.Archive.Holders) != 2 {
+	if a == nil || a.Files != 1 || a.Bytes != 6 || !a.ExpireAt.Equal(fx.now.Add(time.Hour)) || len(a.Archive.Holders) != 2 {
 		t.Fatalf("outcome = %+v, artifacts = %+v", o, a)
 	}
-	test := w.task(pipeline.Job{}, nil)
+	test := fx.task(pipeline.Job{}, nil)
 	test.Work.Artifacts = map[string]fsm.Artifacts{"build": *a, "also": *a}
-	w.mustFetchInputs(&test)
+	fx.mustFetchInputs(&test)
 	if len(test.Restore) != 2 || test.Restore[0].Name != "artifacts of job also" ||
 		test.Restore[1].Archive != "artifacts-1.tar.zst" || test.Restore[1].Optional {
 		t.Errorf("restores = %+v", test.Restore)
@@ -391,14 +391,14 @@ func TestArtifactsPassBetweenJobs(t *testing.T) {
 	if data, err := os.ReadFile(filepath.Join(to, "dist/app")); err != nil || string(data) != "binary" {
 		t.Errorf("unpacked file = %q, %v", data, err)
 	}
-	w.blobStore.err = ErrNoBlob
-	err = w.fetchInputs(context.Background(), &test, w.logf)
+	fx.blobStore.err = ErrNoBlob
+	err = fx.fetchInputs(context.Background(), &test, fx.logf)
 	if o := erroredOutcome(err, fsm.CauseConfig); err == nil || o.Cause != fsm.CauseNodeLost ||
 		!strings.Contains(o.Message, "cannot fetch the artifacts of job also: no node has a copy") {
 		t.Errorf("lost artifacts: outcome = %+v", o)
 	}
-	w.now = w.now.Add(2 * time.Hour)
-	err = w.fetchInputs(context.Background(), &test, w.logf)
+	fx.now = fx.now.Add(2 * time.Hour)
+	err = fx.fetchInputs(context.Background(), &test, fx.logf)
 	if o := erroredOutcome(err, fsm.CauseNodeLost); err == nil || o.Cause != fsm.CauseConfig ||
 		!strings.Contains(o.Message, "the artifacts of job also expired at 2026-03-01 01:00:00 UTC") {
 		t.Errorf("expired artifacts: outcome = %+v", o)
@@ -416,10 +416,10 @@ func TestArtifactsWhen(t *testing.T) {
 		{pipeline.Always, fsm.Passed, true}, {pipeline.Always, fsm.Failed, true},
 		{pipeline.Always, fsm.Errored, false}, {pipeline.Always, fsm.Canceled, false},
 	} {
-		w := newArchiveFixture(t)
-		task := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: c.on}}, nil)
-		w.writeOutput(task, executor.ArtifactsFile, map[string]string{"x": "x"})
-		if o := w.mustCollect(task, fsm.Outcome{Status: c.s}); (o.Artifacts != nil) != c.want || o.Status != c.s {
+		fx := newArchiveFixture(t)
+		task := fx.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: c.on}}, nil)
+		fx.writeOutput(task, executor.ArtifactsFile, map[string]string{"x": "x"})
+		if o := fx.mustCollect(task, fsm.Outcome{Status: c.s}); (o.Artifacts != nil) != c.want || o.Status != c.s {
 			t.Errorf("%q, %s: %+v", c.on, c.s, o)
 		}
 	}
@@ -446,9 +446,9 @@ func TestUntrustedOutputDirectory(t *testing.T) {
 			return errors.Join(os.Remove(filepath.Join(dir, "out")), os.WriteFile(filepath.Join(dir, "out"), nil, 0o666))
 		}, "not a regular file"},
 	} {
-		w := newArchiveFixture(t)
-		w.limits = ArchiveLimits{Artifacts: 2000, Reports: 2000}
-		task := w.task(spec, nil)
+		fx := newArchiveFixture(t)
+		fx.limits = ArchiveLimits{Artifacts: 2000, Reports: 2000}
+		task := fx.task(spec, nil)
 		if err := c.put(task.Dir, filepath.Join(task.Dir, "out", executor.ArtifactsFile)); err != nil {
 			t.Fatal(err)
 		}
@@ -457,17 +457,17 @@ func TestUntrustedOutputDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		o := w.mustCollect(task, passedOutcome)
+		o := fx.mustCollect(task, passedOutcome)
 		if o.Status != fsm.Errored || o.Artifacts != nil || !strings.Contains(o.Message, c.want) {
 			t.Errorf("%s: %+v", name, o)
 		}
 		if o.Tests == nil || len(o.Tests.Broken) != 1 || !strings.Contains(o.Tests.Broken[0], c.want) {
 			t.Errorf("%s: reports are %+v", name, o.Tests)
 		}
-		if o := w.mustCollect(task, fsm.Outcome{Status: fsm.Failed}); o.Status != fsm.Failed || !w.logContains(c.want) {
-			t.Errorf("%s: failed job: outcome = %+v, log = %q", name, o, w.wantText)
+		if o := fx.mustCollect(task, fsm.Outcome{Status: fsm.Failed}); o.Status != fsm.Failed || !fx.logContains(c.want) {
+			t.Errorf("%s: failed job: outcome = %+v, log = %q", name, o, fx.logLines)
 		}
-		if names, err := os.ReadDir(w.blobStore.dir); err != nil || len(names) > 0 {
+		if names, err := os.ReadDir(fx.blobStore.dir); err != nil || len(names) > 0 {
 			t.Errorf("%s: stored %v, %v", name, names, err)
 		}
 	}
@@ -475,34 +475,34 @@ func TestUntrustedOutputDirectory(t *testing.T) {
 
 // If a shutdown interrupts collection, the node collects everything again after its restart.
 func TestCollectCanBeRetried(t *testing.T) {
-	w := newArchiveFixture(t)
-	task := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: pipeline.Always}}, nil)
-	w.writeOutput(task, executor.ArtifactsFile, map[string]string{"x": "x"})
+	fx := newArchiveFixture(t)
+	task := fx.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: pipeline.Always}}, nil)
+	fx.writeOutput(task, executor.ArtifactsFile, map[string]string{"x": "x"})
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	for _, s := range []fsm.Status{fsm.Passed, fsm.Failed} {
-		if _, err := w.collect(ctx, task, fsm.Outcome{Status: s}, w.logf); !errors.Is(err, context.Canceled) {
+		if _, err := fx.collect(ctx, task, fsm.Outcome{Status: s}, fx.logf); !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: want canceled, got %v", s, err)
 		}
-		if o := w.mustCollect(task, fsm.Outcome{Status: s}); o.Artifacts == nil || o.Status != s {
+		if o := fx.mustCollect(task, fsm.Outcome{Status: s}); o.Artifacts == nil || o.Status != s {
 			t.Errorf("%s, again: %+v", s, o)
 		}
 	}
 }
 
 func TestJUnitSummary(t *testing.T) {
-	w := newArchiveFixture(t)
-	task := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{JUnit: []string{"r/*.xml"}}}, nil)
-	if o := w.mustCollect(task, passedOutcome); o.Tests != nil || o.Status != fsm.Passed {
+	fx := newArchiveFixture(t)
+	task := fx.task(pipeline.Job{Artifacts: &pipeline.Artifacts{JUnit: []string{"r/*.xml"}}}, nil)
+	if o := fx.mustCollect(task, passedOutcome); o.Tests != nil || o.Status != fsm.Passed {
 		t.Errorf("without reports: %+v", o)
 	}
-	w.writeOutput(task, executor.JUnitFile, map[string]string{
+	fx.writeOutput(task, executor.JUnitFile, map[string]string{
 		"r/a.xml": `<testsuite name="s"><testcase name="one"/><testcase name="two"><failure>no</failure></testcase></testsuite>`,
 		"r/b.xml": `<testsuites><testsuite><testcase name="three"><skipped/></testcase></testsuite></testsuites>`,
 		"r/c.xml": `no report`,
 	})
 	for _, s := range []fsm.Status{fsm.Passed, fsm.Failed, fsm.Errored} {
-		o := w.mustCollect(task, fsm.Outcome{Status: s})
+		o := fx.mustCollect(task, fsm.Outcome{Status: s})
 		r := o.Tests
 		if r == nil || r.Passed != 1 || r.Failed != 1 || r.Skipped != 1 || r.Failures[0].Text != "no" ||
 			len(r.Broken) != 1 || o.Status != s {
@@ -516,36 +516,36 @@ func TestJUnitSummary(t *testing.T) {
 func TestArtifactSaveFailureCause(t *testing.T) {
 	spec := pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"dist"}}}
 	for name, c := range map[string]struct {
-		leave   func(w *archiveFixture, task executor.Task)
+		leave   func(fx *archiveFixture, task executor.Task)
 		cause   fsm.Cause
 		wantErr string
 	}{
-		"too large": {func(w *archiveFixture, task executor.Task) {
-			w.limits.Artifacts = 10
-			w.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
+		"too large": {func(fx *archiveFixture, task executor.Task) {
+			fx.limits.Artifacts = 10
+			fx.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
 		}, fsm.CauseConfig, "too large: "},
-		"too large unpacked": {func(w *archiveFixture, task executor.Task) {
-			w.limits.Artifacts = 1000
-			w.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": strings.Repeat("0", 17_000)})
+		"too large unpacked": {func(fx *archiveFixture, task executor.Task) {
+			fx.limits.Artifacts = 1000
+			fx.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": strings.Repeat("0", 17_000)})
 		}, fsm.CauseConfig, "too large: "},
-		"not an archive": {func(w *archiveFixture, task executor.Task) {
-			w.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile), "arbitrary text")
+		"not an archive": {func(fx *archiveFixture, task executor.Task) {
+			fx.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile), "arbitrary text")
 		}, fsm.CauseConfig, "corrupt archive"},
-		"not a file": {func(w *archiveFixture, task executor.Task) {
-			w.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile, "x"), "")
+		"not a file": {func(fx *archiveFixture, task executor.Task) {
+			fx.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile, "x"), "")
 		}, fsm.CauseConfig, "not a regular file"},
-		"blob store failure": {func(w *archiveFixture, task executor.Task) {
-			w.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
-			if err := os.RemoveAll(w.blobStore.dir); err != nil {
+		"blob store failure": {func(fx *archiveFixture, task executor.Task) {
+			fx.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
+			if err := os.RemoveAll(fx.blobStore.dir); err != nil {
 				t.Fatal(err)
 			}
 		}, fsm.CauseNodeLost, "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newArchiveFixture(t)
-			task := w.task(spec, nil)
-			c.leave(w, task)
-			o := w.mustCollect(task, passedOutcome)
+			fx := newArchiveFixture(t)
+			task := fx.task(spec, nil)
+			c.leave(fx, task)
+			o := fx.mustCollect(task, passedOutcome)
 			if o.Status != fsm.Errored || o.Cause != c.cause || o.Artifacts != nil || !strings.Contains(o.Message, c.wantErr) {
 				t.Errorf("outcome = %s (%s): %s", o.Status, o.Cause, o.Message)
 			}

@@ -89,7 +89,7 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 	if !adopted {
 		defer r.prepare(a)()
 	}
-	sysLog := r.wantText(a)
+	sysLog := r.openSystemLog(a)
 	o, detached := r.perform(a, sysLog, adopted)
 	if detached != nil {
 		sysLog.close()
@@ -159,12 +159,12 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		return erroredOutcome(err, fsm.CauseConfig), nil
 	}
 	sysLog.maskSecrets(t)
-	began := time.Now()
+	startTime := time.Now()
 	if err := r.checkout(a, t, sysLog); err != nil {
 		return erroredOutcome(err, fsm.CauseCheckout), nil
 	}
 	if !a.work.Spec.Clone.Skip {
-		sysLog.logf("checked out %s in %d ms", a.work.Commit.SHA, time.Since(began).Milliseconds())
+		sysLog.logf("checked out %s in %d ms", a.work.Commit.SHA, time.Since(startTime).Milliseconds())
 	}
 	if err := r.archives.fetchInputs(a.prepCtx, &t, sysLog.logf); err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil

@@ -41,17 +41,17 @@ func (at *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, lo
 			return err
 		}
 		file := fmt.Sprintf("cache-%d.tar.zst", i)
-		want := pendingCache{Name: "cache " + key, Key: indexKey(c, key), Scope: t.Work.Scopes[0], File: file,
+		pending := pendingCache{Name: "cache " + key, Key: indexKey(c, key), Scope: t.Work.Scopes[0], File: file,
 			Replace: c.Policy == pipeline.CachePush}
 		exact := false
 		if c.Policy != pipeline.CachePush {
-			if exact, err = at.fetchCache(ctx, t, c, want, restore, logf); err != nil {
+			if exact, err = at.fetchCache(ctx, t, c, pending, restore, logf); err != nil {
 				return err
 			}
 		}
 		if c.Policy != pipeline.CachePull && !exact {
-			save = append(save, want)
-			t.Caches = append(t.Caches, executor.Cache{Name: want.Name, Key: key, Paths: c.Paths, File: file})
+			save = append(save, pending)
+			t.Caches = append(t.Caches, executor.Cache{Name: pending.Name, Key: key, Paths: c.Paths, File: file})
 		}
 	}
 	if err := writePendingCaches(*t, save); err != nil {
@@ -85,36 +85,36 @@ func indexKey(c pipeline.Cache, key string) string {
 
 // fetchCache fetches one cache. exact reports whether the primary key matched, in which case the cache need not be
 // saved again.
-func (at *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pipeline.Cache, want pendingCache,
+func (at *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pipeline.Cache, pending pendingCache,
 	restore []string, logf logFunc) (exact bool, err error) {
-	e, found, err := at.caches.Find(ctx, t.Work.Commit.Repo, t.Work.Scopes, want.Key, restore)
+	e, found, err := at.caches.Find(ctx, t.Work.Commit.Repo, t.Work.Scopes, pending.Key, restore)
 	if err == nil && !found {
-		logf("%s: not found", want.Name)
+		logf("%s: not found", pending.Name)
 		return false, nil
 	}
 	if err == nil {
-		err = at.stageBlob(ctx, t, e.Blob, want.File)
+		err = at.stageBlob(ctx, t, e.Blob, pending.File)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return false, ctx.Err()
 	case errors.Is(err, ErrNoBlob):
-		logf("%s: the archive is lost and will be rebuilt: %v", want.Name, err)
+		logf("%s: the archive is lost and will be rebuilt: %v", pending.Name, err)
 		at.warnOnError("cannot delete the entry of a lost cache", e, at.caches.Drop(ctx, e))
 		return false, nil
 	case err != nil:
-		logf("%s: cannot fetch: %v", want.Name, err)
+		logf("%s: cannot fetch: %v", pending.Name, err)
 		return false, nil
 	}
 	if at.now().Sub(e.UsedAt) > time.Hour {
 		at.warnOnError("cannot record cache use", e, at.caches.Used(ctx, e))
 	}
-	name := want.Name
-	if exact = e.Key == want.Key; !exact {
-		_, plain, _ := strings.Cut(e.Key, "/")
-		name = fmt.Sprintf("%s (from %s)", name, plain)
+	name := pending.Name
+	if exact = e.Key == pending.Key; !exact {
+		_, userKey, _ := strings.Cut(e.Key, "/")
+		name = fmt.Sprintf("%s (from %s)", name, userKey)
 	}
-	t.Restore = append(t.Restore, executor.Restore{Name: name, Archive: want.File, Paths: c.Paths, Optional: true})
+	t.Restore = append(t.Restore, executor.Restore{Name: name, Archive: pending.File, Paths: c.Paths, Optional: true})
 	return exact, nil
 }
 

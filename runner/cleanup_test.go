@@ -77,7 +77,7 @@ func TestSweepNeedsNoLeader(t *testing.T) {
 	n := newTestNode(t)
 	n.leader.unreachable = true
 	orphan := ref(9, 1, 3)
-	n.exec.runs[orphan] = &fakeRun{m: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
+	n.exec.runs[orphan] = &fakeRun{exec: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
 	n.start()
 	n.exec.await(t, "the orphan to be swept", func() bool { return slices.Equal(n.exec.swept, []fsm.AttemptRef{orphan}) })
 	n.shutdown()
@@ -92,7 +92,7 @@ func TestSweepRemovesLateOrphans(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		orphan := ref(9, 1, 3)
 		n.exec.update(func() {
-			n.exec.runs[orphan] = &fakeRun{m: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
+			n.exec.runs[orphan] = &fakeRun{exec: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
 		})
 		time.Sleep(40 * time.Second)
 		synctest.Wait()
@@ -113,7 +113,7 @@ func TestSweepAfterExecutorFailure(t *testing.T) {
 	n.leader.assign(job(a))
 	n.exec.awaitRun(t, a)
 	n.exec.update(func() {
-		n.exec.runs[orphan] = &fakeRun{m: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
+		n.exec.runs[orphan] = &fakeRun{exec: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
 	})
 	n.exec.exit(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "lost contact with the job"})
 	n.exec.await(t, "the orphan to be swept", func() bool { return slices.Equal(n.exec.swept, []fsm.AttemptRef{orphan}) })

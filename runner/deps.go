@@ -47,7 +47,7 @@ type preparer interface {
 // prewarmer is an Executor that pre-warms containers, which use disk space.
 type prewarmer interface {
 	// Stock enables pre-warming if room is true. Otherwise it disables it and removes the pre-warmed containers.
-	Stock(room bool)
+	Stock(enabled bool)
 }
 
 // Leader maintains a stream to the current leader. It is implemented by link.Client.

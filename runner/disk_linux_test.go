@@ -223,31 +223,31 @@ func (e *imageExecutor) Tidy(_ context.Context, want int64) (freed int64, err er
 
 func TestImagesAreReportedAndEvicted(t *testing.T) {
 	n := newTestNode(t)
-	m := &imageExecutor{fakeExecutor: n.exec, root: smallDisk(t), names: []string{"alpine:3", "debian:latest"}}
-	for _, name := range append(m.names, "busybox:1", "go:1") {
-		fill(t, filepath.Join(m.root, name), 8*mib)
+	exec := &imageExecutor{fakeExecutor: n.exec, root: smallDisk(t), names: []string{"alpine:3", "debian:latest"}}
+	for _, name := range append(exec.names, "busybox:1", "go:1") {
+		fill(t, filepath.Join(exec.root, name), 8*mib)
 	}
 	n.adjust = func(c *Config) {
-		c.Executor, c.Beat, c.DiskEvery = m, 20*time.Millisecond, 10*time.Millisecond
+		c.Executor, c.Beat, c.DiskEvery = exec, 20*time.Millisecond, 10*time.Millisecond
 		c.Marks = Watermarks{High: Watermark{Percent: 85}, Low: Watermark{Free: 20 * mib}}
 	}
 	n.start()
 	n.leader.await(t, "the images to be reported", func() bool {
 		return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"})
 	})
-	m.update(func() { m.names = append(m.names, "busybox:1", "go:1") })
+	exec.update(func() { exec.names = append(exec.names, "busybox:1", "go:1") })
 	n.leader.await(t, "the new images to be reported", func() bool {
 		return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest", "busybox:1", "go:1"})
 	})
-	m.update(func() { m.listErr = errors.New("engine unavailable") })
+	exec.update(func() { exec.listErr = errors.New("engine unavailable") })
 	n.leader.check(func() { n.leader.disconnect() })
 	n.leader.await(t, "a hello with the cached image list", func() bool {
 		return len(n.leader.hellos) > 1 && len(n.leader.hellos[len(n.leader.hellos)-1].Images) == 4
 	})
-	m.update(func() { m.listErr = nil })
+	exec.update(func() { exec.listErr = nil })
 
 	// 32 MiB of images and 25 MiB of other files fill 89% of the disk, so two images are evicted.
-	fill(t, filepath.Join(m.root, "foreign"), 25*mib)
+	fill(t, filepath.Join(exec.root, "foreign"), 25*mib)
 	n.leader.await(t, "two images to be evicted",
 		func() bool { return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"}) })
 	n.shutdown()

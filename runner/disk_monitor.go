@@ -40,7 +40,7 @@ type diskMonitor struct {
 	filesystems func(ctx context.Context) []filesystem
 	measure     func(path string) (diskUsage, error)
 	running     func() int
-	setPrewarm  func(room bool) // nil if the executor does not pre-warm
+	setPrewarm  func(enabled bool) // nil if the executor does not pre-warm
 	log         *slog.Logger
 
 	cooldownUntil map[string]time.Time // by path; used only by checkAll
@@ -63,60 +63,60 @@ func (d *diskMonitor) check(ctx context.Context) {
 	if !d.marks.enabled() {
 		return
 	}
-	for _, p := range d.filesystems(ctx) {
-		if err := d.checkFilesystem(ctx, p); err != nil && ctx.Err() == nil {
-			d.log.Warn("disk space check failed", "path", p.path, "error", err)
+	for _, fsys := range d.filesystems(ctx) {
+		if err := d.checkFilesystem(ctx, fsys); err != nil && ctx.Err() == nil {
+			d.log.Warn("disk space check failed", "path", fsys.path, "error", err)
 		}
 	}
 }
 
-func (d *diskMonitor) checkFilesystem(ctx context.Context, p filesystem) error {
-	l, err := d.measure(p.path)
+func (d *diskMonitor) checkFilesystem(ctx context.Context, fsys filesystem) error {
+	usage, err := d.measure(fsys.path)
 	if err != nil {
 		return err
 	}
-	s := diskPressure{full: d.isFull(p.path), idle: d.running() == 0}
-	toEvict, full := assessDisk(l, d.marks, s)
-	d.setFull(p.path, l, full)
+	pressure := diskPressure{full: d.isFull(fsys.path), idle: d.running() == 0}
+	toEvict, full := assessDisk(usage, d.marks, pressure)
+	d.setFull(fsys.path, usage, full)
 	if toEvict == 0 {
 		return nil
 	}
 	var evictErr error
-	if time.Now().After(d.cooldownUntil[p.path]) {
-		evictErr = d.evict(ctx, p, s)
-		if l, err = d.measure(p.path); err != nil {
+	if time.Now().After(d.cooldownUntil[fsys.path]) {
+		evictErr = d.evict(ctx, fsys, pressure)
+		if usage, err = d.measure(fsys.path); err != nil {
 			return err
 		}
 	}
-	s.evicted, s.full = true, full
-	_, full = assessDisk(l, d.marks, s)
-	d.setFull(p.path, l, full)
+	pressure.evicted, pressure.full = true, full
+	_, full = assessDisk(usage, d.marks, pressure)
+	d.setFull(fsys.path, usage, full)
 	return evictErr
 }
 
 // evict deletes data until usage reaches the low watermark or nothing evictable is left.
-func (d *diskMonitor) evict(ctx context.Context, p filesystem, s diskPressure) error {
-	sources := slices.Clone(p.sources)
-	s.full = true // once started, continue to the low watermark
+func (d *diskMonitor) evict(ctx context.Context, fsys filesystem, pressure diskPressure) error {
+	sources := slices.Clone(fsys.sources)
+	pressure.full = true // once started, continue to the low watermark
 	var total int64
 	for ctx.Err() == nil {
-		l, err := d.measure(p.path)
+		usage, err := d.measure(fsys.path)
 		if err != nil {
 			return err
 		}
-		free, _ := assessDisk(l, d.marks, s)
-		if free == 0 {
+		toEvict, _ := assessDisk(usage, d.marks, pressure)
+		if toEvict == 0 {
 			break
 		}
 		var freed int64
-		if freed, sources = d.evictRound(ctx, sources, free); freed == 0 && len(sources) == 0 {
-			d.cooldownUntil[p.path] = time.Now().Add(evictionCooldown)
+		if freed, sources = d.evictRound(ctx, sources, toEvict); freed == 0 && len(sources) == 0 {
+			d.cooldownUntil[fsys.path] = time.Now().Add(evictionCooldown)
 			break
 		}
 		total += freed
 	}
 	if total > 0 {
-		d.log.Info("freed disk space", "path", p.path, "freed", formatBytes(total))
+		d.log.Info("freed disk space", "path", fsys.path, "freed", formatBytes(total))
 	}
 	return ctx.Err()
 }
@@ -124,7 +124,7 @@ func (d *diskMonitor) evict(ctx context.Context, p filesystem, s diskPressure) e
 // evictRound has each source free its quota, and returns the sources that may have more to evict. Errors are logged
 // and otherwise ignored.
 func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource,
-	free int64) (freed int64, remaining []EvictionSource) {
+	toEvict int64) (freed int64, remaining []EvictionSource) {
 	lists := make([][]Evictable, len(sources))
 	for i, source := range sources {
 		var err error
@@ -132,7 +132,7 @@ func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource,
 			d.log.Warn("cannot list evictable data", "kind", source.Name, "error", err)
 		}
 	}
-	for i, bytes := range splitEviction(lists, free) {
+	for i, bytes := range splitEviction(lists, toEvict) {
 		if ctx.Err() != nil { // do not delay shutdown
 			return freed, nil
 		}
@@ -175,8 +175,8 @@ func (d *diskMonitor) updatePrewarm(path string, low bool) {
 }
 
 // setFull records whether a disk is full, and logs changes.
-func (d *diskMonitor) setFull(path string, l diskUsage, full bool) {
-	d.updatePrewarm(path, full || l.used > d.marks.High.used(l.size))
+func (d *diskMonitor) setFull(path string, usage diskUsage, full bool) {
+	d.updatePrewarm(path, full || usage.used > d.marks.High.used(usage.size))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if full == d.full[path] {
@@ -184,12 +184,12 @@ func (d *diskMonitor) setFull(path string, l diskUsage, full bool) {
 	}
 	if !full {
 		delete(d.full, path)
-		d.log.Info("disk has free space again; accepting jobs", "path", path, "used", l.String())
+		d.log.Info("disk has free space again; accepting jobs", "path", path, "used", usage.String())
 		return
 	}
 	d.full[path] = true
 	d.log.Warn(fmt.Sprintf("disk is full; not accepting jobs until the low watermark is reached (%s)", d.marks.Low),
-		"path", path, "used", l.String())
+		"path", path, "used", usage.String())
 }
 
 // measureDisk returns the usage of the file system that holds path. Space reserved for root counts as neither used

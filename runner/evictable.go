@@ -92,9 +92,9 @@ func (r *Runner) ObjectDirsInUse() []string {
 	}
 	r.mu.Unlock()
 	var dirs []string
-	for _, k := range r.retained.all() {
-		if k.Objects != "" {
-			dirs = append(dirs, k.Objects)
+	for _, retained := range r.retained.all() {
+		if retained.Objects != "" {
+			dirs = append(dirs, retained.Objects)
 		}
 	}
 	for _, c := range commits {
@@ -199,11 +199,11 @@ func (i *imageInventory) refresh(ctx context.Context) {
 // evictionSource evicts images one at a time, because their sizes are not known in advance.
 func (i *imageInventory) evictionSource() EvictionSource {
 	return EvictionSource{Name: "images", Free: i.store.Tidy, List: func(ctx context.Context) ([]Evictable, error) {
-		dated, ok := i.store.(imageLRU)
+		lru, ok := i.store.(imageLRU)
 		if !ok {
 			return []Evictable{{Used: time.Now().Add(-defaultImageAge)}}, nil
 		}
-		used, ok, err := dated.NextImage(ctx)
+		used, ok, err := lru.NextImage(ctx)
 		if err != nil || !ok {
 			return nil, err
 		}

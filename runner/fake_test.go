@@ -48,7 +48,7 @@ func (m *monitor) check(fn func()) {
 const testTimeout = 2 * time.Minute
 
 // await waits until ok returns true. It calls ok with the lock held.
-func (m *monitor) await(t *testing.T, what string, ok func() bool) {
+func (m *monitor) await(t *testing.T, description string, ok func() bool) {
 	t.Helper()
 	limit := time.After(testTimeout)
 	for {
@@ -66,7 +66,7 @@ func (m *monitor) await(t *testing.T, what string, ok func() bool) {
 		case <-changed:
 		case <-time.After(5 * time.Millisecond): // ok may also read state that this monitor does not guard
 		case <-limit:
-			t.Fatalf("timed out waiting for %s", what)
+			t.Fatalf("timed out waiting for %s", description)
 		}
 	}
 }
@@ -232,7 +232,7 @@ type fakeExecutor struct {
 }
 
 type fakeRun struct {
-	m        *fakeExecutor
+	exec     *fakeExecutor
 	task     executor.Task
 	finished bool
 	out      fsm.Outcome
@@ -250,7 +250,7 @@ func (e *fakeExecutor) Start(ctx context.Context, t executor.Task) (executor.Run
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	run := &fakeRun{m: e, task: t, ended: make(chan struct{})}
+	run := &fakeRun{exec: e, task: t, ended: make(chan struct{})}
 	e.update(func() {
 		for ref, other := range e.runs {
 			if ref.Job == t.Ref.Job && !other.finished {
@@ -265,7 +265,7 @@ func (e *fakeExecutor) Start(ctx context.Context, t executor.Task) (executor.Run
 	return run, nil
 }
 
-func (e *fakeExecutor) Stock(room bool) { e.update(func() { e.prewarmDisabled = !room }) }
+func (e *fakeExecutor) Stock(enabled bool) { e.update(func() { e.prewarmDisabled = !enabled }) }
 
 func (e *fakeExecutor) Adopt(_ context.Context, t executor.Task) (executor.Run, error) {
 	e.mu.Lock()
@@ -324,15 +324,15 @@ func (f *fakeRun) Wait(ctx context.Context) (fsm.Outcome, error) {
 
 func (f *fakeRun) Stop(_ context.Context, grace time.Duration) error {
 	ignore := false
-	f.m.update(func() { f.stops = append(f.stops, grace); ignore = f.m.ignoreStop })
+	f.exec.update(func() { f.stops = append(f.stops, grace); ignore = f.exec.ignoreStop })
 	if !ignore {
-		f.m.exit(f.task.Ref, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 143})
+		f.exec.exit(f.task.Ref, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 143})
 	}
 	return nil
 }
 
 func (f *fakeRun) Decide(_ context.Context, d executor.Decision) error {
-	f.m.update(func() { f.decided = append(f.decided, d) })
+	f.exec.update(func() { f.decided = append(f.decided, d) })
 	return nil
 }
 

@@ -18,17 +18,17 @@ type Refresher interface {
 // them.
 func (r *Runner) fetch(a *attempt, sysLog *systemLog) error {
 	c, build := a.work.Commit, a.ref.Job.Build
-	mirrors, ok := r.cfg.Checkout.(Refresher)
+	refresher, ok := r.cfg.Checkout.(Refresher)
 	if !ok {
 		return r.cfg.Checkout.Ensure(a.prepCtx, c)
 	}
-	if err := mirrors.EnsureFor(a.prepCtx, c, max(build, a.work.NewestBuild)); err != nil {
+	if err := refresher.EnsureFor(a.prepCtx, c, max(build, a.work.NewestBuild)); err != nil {
 		return err
 	}
 	if a.work.Kind == fsm.KindPlan && c.Event != fsm.EventPullRequest { // a plan reads only the base branch
 		return nil
 	}
-	if err := mirrors.Refresh(a.prepCtx, c, build); err != nil && a.prepCtx.Err() == nil {
+	if err := refresher.Refresh(a.prepCtx, c, build); err != nil && a.prepCtx.Err() == nil {
 		sysLog.logf("warning: branches and tags may be out of date: %v", err)
 	}
 	return a.prepCtx.Err()

@@ -116,7 +116,7 @@ func (r *Runner) renewLease(seq uint64) {
 	}
 	wasValid := r.lease.remaining(time.Now()) > 0
 	// Update the executor first: a job that starts under the new lease reads the expiry from there.
-	if e, is := r.cfg.Executor.(renewer); is {
+	if e, isRenewer := r.cfg.Executor.(renewer); isRenewer {
 		if err := e.Renew(until); err != nil {
 			r.log.Warn("cannot renew the executor's lease; jobs with on_node_loss: fail will be stopped", "error", err)
 		}

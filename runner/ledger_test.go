@@ -33,11 +33,11 @@ func sampleRecords() []record {
 
 // stateOf returns the expected state of a ledger with these records.
 func stateOf(records []record) *ledgerState {
-	b := newLedgerState()
+	s := newLedgerState()
 	for _, r := range records {
-		b.apply(r)
+		s.apply(r)
 	}
-	return b
+	return s
 }
 
 func checkState(t *testing.T, name string, got, want *ledgerState) {

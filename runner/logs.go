@@ -28,11 +28,11 @@ func (r *Runner) Logs() Logs { return Logs{r} }
 // Path returns the path of a log file, or ErrNoLog if this node does not have it.
 func (l Logs) Path(job fsm.JobID, n int) (string, error) {
 	ref := fsm.AttemptRef{Job: job, N: n}
-	later, err := filepath.Glob(l.r.dir(ref) + ".*")
+	epochDirs, err := filepath.Glob(l.r.dir(ref) + ".*")
 	if err != nil {
 		return "", err
 	}
-	for _, dir := range later {
+	for _, dir := range epochDirs {
 		if epoch, err := strconv.ParseUint(dir[strings.LastIndexByte(dir, '.')+1:], 10, 64); err == nil {
 			ref.Token.Epoch = max(ref.Token.Epoch, epoch)
 		}
@@ -166,7 +166,7 @@ func (r *Runner) remove(ctx context.Context, path string) {
 // dirInUse reports whether the named directory belongs to a retained job, or to an open attempt whose state
 // satisfies match.
 func (r *Runner) dirInUse(name string, match func(state) bool) bool {
-	if r.retained.find(func(k *retainedJob) bool { return filepath.Base(r.dir(k.Ref)) == name }) != nil {
+	if r.retained.find(func(j *retainedJob) bool { return filepath.Base(r.dir(j.Ref)) == name }) != nil {
 		return true
 	}
 	r.mu.Lock()
@@ -193,10 +193,10 @@ func expiredLogs(logs []storedLog, oldest time.Time, bytes int64, count int) []s
 	})
 	var out []string
 	var sum int64
-	for i, k := range logs {
-		sum += k.bytes
-		if i >= count || sum > bytes || k.modified.Before(oldest) {
-			out = append(out, k.name)
+	for i, l := range logs {
+		sum += l.bytes
+		if i >= count || sum > bytes || l.modified.Before(oldest) {
+			out = append(out, l.name)
 		}
 	}
 	return out

@@ -94,7 +94,7 @@ func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, a
 		effects.records = append(effects.records, record{Accepted: &acceptedRecord{Ref: a.ref, Work: a.work}},
 			record{Ended: &endedRecord{Ref: a.ref, Outcome: o}})
 		effects.reports = append(effects.reports, link.Report{Ref: a.ref, Outcome: &o})
-	case disown:
+	case reportLost:
 		r.markReported(act.ref)
 		effects.reports = append(effects.reports, link.Report{Ref: act.ref, Outcome: &fsm.Outcome{Status: fsm.Errored,
 			Cause: fsm.CauseNodeLost, Message: "the node stopped the attempt as superseded and discarded its result"}})
@@ -110,16 +110,16 @@ func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, a
 // localStates returns the input of reconcile: the states of all open attempts, and the tombstones of the assigned
 // jobs.
 func (r *Runner) localStates() map[fsm.AttemptRef]state {
-	have := make(map[fsm.AttemptRef]state, len(r.attempts))
+	states := make(map[fsm.AttemptRef]state, len(r.attempts))
 	for _, a := range r.wanted.Attempts {
-		for _, g := range r.tombstones[a.Ref.Job] {
-			have[g.ref] = g.state
+		for _, t := range r.tombstones[a.Ref.Job] {
+			states[t.ref] = t.state
 		}
 	}
 	for ref, a := range r.attempts {
-		have[ref] = a.state
+		states[ref] = a.state
 	}
-	return have
+	return states
 }
 
 // addTombstone replaces an open attempt with a tombstone.
@@ -139,15 +139,15 @@ func (r *Runner) addTombstone(ref fsm.AttemptRef, s state) {
 // markReported changes the tombstone of a dropped attempt to closed, so that its loss is reported only once.
 func (r *Runner) markReported(ref fsm.AttemptRef) {
 	tombstones := r.tombstones[ref.Job]
-	if i := slices.IndexFunc(tombstones, func(g tombstone) bool { return g.ref == ref }); i >= 0 {
+	if i := slices.IndexFunc(tombstones, func(t tombstone) bool { return t.ref == ref }); i >= 0 {
 		tombstones[i].state = closed
 	}
 }
 
 func sortedRefs(attempts map[fsm.AttemptRef]*attempt) []fsm.AttemptRef {
-	have := make(map[fsm.AttemptRef]state, len(attempts))
+	states := make(map[fsm.AttemptRef]state, len(attempts))
 	for ref, a := range attempts {
-		have[ref] = a.state
+		states[ref] = a.state
 	}
-	return sortedByJob(have)
+	return sortedByJob(states)
 }

@@ -53,9 +53,9 @@ func truncateSteps(o fsm.Outcome) fsm.Outcome {
 	excess += 256 // space for the added message
 	emptySize := outcomeSize(fsm.Outcome{})
 	omitted := make(map[int]bool)
-	for _, unremarkable := range []bool{true, false} {
+	for _, passedOrSkipped := range []bool{true, false} {
 		for i := len(all) - 1; i >= 0 && excess > 0; i-- {
-			if (all[i].Status == fsm.Passed || all[i].Status == fsm.Skipped) == unremarkable {
+			if (all[i].Status == fsm.Passed || all[i].Status == fsm.Skipped) == passedOrSkipped {
 				omitted[i] = true
 				excess -= outcomeSize(fsm.Outcome{Steps: all[i : i+1]}) - emptySize
 			}

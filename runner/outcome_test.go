@@ -86,9 +86,9 @@ func TestLargeOutcomes(t *testing.T) {
 			if size := encodedSize(t, o); size > maxRaftEntry*7/8 || o.Status != c.o.Status || !c.check(o) || !utf8.ValidString(o.Message) {
 				t.Errorf("%d bytes: %s, %d steps, %.300s…", size, o.Status, len(o.Steps), o.Message)
 			}
-			for _, logs := range c.wantText {
-				if !strings.Contains(o.Message, logs) {
-					t.Errorf("message lacks %q: %.300s…", logs, o.Message)
+			for _, text := range c.wantText {
+				if !strings.Contains(o.Message, text) {
+					t.Errorf("message lacks %q: %.300s…", text, o.Message)
 				}
 			}
 			n.shutdown()

@@ -36,7 +36,7 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	}
 	r.mu.Unlock()
 	sysLog.logf("node %s (%s), attempt %s, planning %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, a.work.Commit.SHA)
-	began := time.Now()
+	startTime := time.Now()
 	fetchErr := r.fetch(a, sysLog)
 	// A late push is checked even if the remote has deleted its commit.
 	check, err := r.checkRef(a, sysLog, fetchErr == nil)
@@ -45,7 +45,7 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		o.Ref = check
 		return o, nil
 	}
-	sysLog.logf("fetched the commit in %d ms", time.Since(began).Milliseconds())
+	sysLog.logf("fetched the commit in %d ms", time.Since(startTime).Milliseconds())
 	o := r.planFile(a, sysLog)
 	o.Ref, o.SkipMarker = check, r.skipMarker(a)
 	return o, nil
@@ -86,20 +86,20 @@ func (r *Runner) planFile(a *attempt, sysLog *systemLog) fsm.Outcome {
 
 // planOutcome returns a passed outcome that carries the plan, compressed if necessary.
 func planOutcome(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
-	written, err := p.Encode()
+	encoded, err := p.Encode()
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
-	if len(written) <= maxUnpackedPlan {
+	if len(encoded) <= maxUnpackedPlan {
 		return fsm.Outcome{Status: fsm.Passed, Plan: &p}, nil
 	}
 	packed, err := p.Pack()
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
-	if len(written) > pipeline.MaxEncoded || len(packed) > maxPlan { // possible after Config.Adjust
+	if len(encoded) > pipeline.MaxEncoded || len(packed) > maxPlan { // possible after Config.Adjust
 		return fsm.Outcome{}, fmt.Errorf("%s: the expanded jobs are too large: %d bytes, or %d compressed; the limits are %d and %d",
-			name, len(written), len(packed), pipeline.MaxEncoded, maxPlan)
+			name, len(encoded), len(packed), pipeline.MaxEncoded, maxPlan)
 	}
 	return fsm.Outcome{Status: fsm.Passed, Packed: packed, Warnings: p.Warnings}, nil
 }

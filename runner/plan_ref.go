@@ -9,7 +9,7 @@ import (
 
 // history is a Checkout that can answer questions about refs and commit messages. Without it, no ref
 // is verified and no push is skipped.
-type history interface {
+type refInspector interface {
 	// RefHead returns the commit that c.Ref points to on the remote, or "" if there is no such ref.
 	RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) (string, error)
 	// IsAncestor reports whether c is head or one of its ancestors.
@@ -23,7 +23,7 @@ type history interface {
 // without the ref's trust, but a push returns an error: it may be older than one that has run.
 func (r *Runner) checkRef(a *attempt, sysLog *systemLog, fetched bool) (*fsm.RefCheck, error) {
 	c := a.work.Commit
-	git, ok := r.cfg.Checkout.(history)
+	git, ok := r.cfg.Checkout.(refInspector)
 	if !ok || !a.work.CheckRef || c.Unverified && !fetched {
 		return nil, nil //nolint:nilnil // there is nothing to check
 	}
@@ -53,7 +53,7 @@ var skipMarkers = regexp.MustCompile(
 // skipMarker returns the skip marker in the message of a push to a branch, or "".
 func (r *Runner) skipMarker(a *attempt) string {
 	c := a.work.Commit
-	git, ok := r.cfg.Checkout.(history)
+	git, ok := r.cfg.Checkout.(refInspector)
 	if !ok || c.Event != fsm.EventPush || c.Bundle != "" {
 		return ""
 	}

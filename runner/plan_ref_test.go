@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-var _ history = (*checkout.Mirrors)(nil)
+var _ refInspector = (*checkout.Mirrors)(nil)
 
 // fakeRemote is a repository whose ref points to head.
 type fakeRemote struct {
@@ -50,9 +50,9 @@ func planWith(t *testing.T, remote fakeRemote, work link.Work) fsm.Outcome {
 func TestPlanChecksTheRef(t *testing.T) {
 	down := errors.New("connection refused")
 	gone := &fakeCheckout{ensure: func(context.Context) error { return errors.New("no such commit") }}
-	claim := commit()
-	claim.Unverified = true
-	push, request := link.Work{Commit: commit(), CheckRef: true}, link.Work{Commit: claim, CheckRef: true}
+	unverified := commit()
+	unverified.Unverified = true
+	push, request := link.Work{Commit: commit(), CheckRef: true}, link.Work{Commit: unverified, CheckRef: true}
 	for name, c := range map[string]struct {
 		remote fakeRemote
 		work   link.Work

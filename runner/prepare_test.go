@@ -32,8 +32,8 @@ func (e *preparingExecutor) Prepare(t executor.Task) func() {
 
 func TestPrepareRunsBeforeDirIsCreated(t *testing.T) {
 	n := newTestNode(t)
-	r := &preparingExecutor{fakeExecutor: n.exec, t: t}
-	n.adjust = func(c *Config) { c.Executor = r }
+	e := &preparingExecutor{fakeExecutor: n.exec, t: t}
+	n.adjust = func(c *Config) { c.Executor = e }
 	n.start()
 	a := ref(1, 1, 7)
 	n.leader.assign(job(a))
@@ -45,15 +45,15 @@ func TestPrepareRunsBeforeDirIsCreated(t *testing.T) {
 	n.leader.awaitOutcome(t, a)
 	n.awaitAllClosed()
 	n.shutdown()
-	if p, q := r.prepared.Load(), r.released.Load(); p != 1 || q != 1 {
+	if p, q := e.prepared.Load(), e.released.Load(); p != 1 || q != 1 {
 		t.Errorf("prepared %d times, released %d times", p, q)
 	}
 }
 
 func TestPrepareIsReleasedIfJobDoesNotStart(t *testing.T) {
 	n := newTestNode(t)
-	r := &preparingExecutor{fakeExecutor: n.exec, t: t}
-	n.adjust = func(c *Config) { c.Executor = r }
+	e := &preparingExecutor{fakeExecutor: n.exec, t: t}
+	n.adjust = func(c *Config) { c.Executor = e }
 	n.checkout.ensure = func(context.Context) error { return errors.New("no such repository") }
 	n.start()
 	a := ref(1, 1, 7)
@@ -63,7 +63,7 @@ func TestPrepareIsReleasedIfJobDoesNotStart(t *testing.T) {
 	}
 	n.awaitAllClosed()
 	n.shutdown()
-	if p, q := r.prepared.Load(), r.released.Load(); p != 1 || q != 1 {
+	if p, q := e.prepared.Load(), e.released.Load(); p != 1 || q != 1 {
 		t.Errorf("prepared %d times, released %d times", p, q)
 	}
 }

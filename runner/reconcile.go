@@ -43,12 +43,12 @@ func (s state) alive() bool { return s >= running && s <= aborting }
 type verb string
 
 const (
-	start  verb = "start"  // add it to the ledger and run it
-	cancel verb = "cancel" // stop it and report the outcome
-	abort  verb = "abort"  // superseded: stop it, discard its result, keep its log
-	refuse verb = "refuse" // report it as canceled without starting it
-	disown verb = "disown" // report node_lost: it was dropped but is still assigned
-	resync verb = "resync" // its job description is missing: reconnect to get all assignments again
+	start      verb = "start"  // add it to the ledger and run it
+	cancel     verb = "cancel" // stop it and report the outcome
+	abort      verb = "abort"  // superseded: stop it, discard its result, keep its log
+	refuse     verb = "refuse" // report it as canceled without starting it
+	reportLost verb = "disown" // report node_lost: it was dropped but is still assigned
+	resync     verb = "resync" // its job description is missing: reconnect to get all assignments again
 )
 
 type action struct {
@@ -96,7 +96,7 @@ func decideAction(s state, a link.Assignment, newest fsm.Token, busy bool) verb 
 	case s == running && a.Cancel:
 		return cancel
 	case s == dropped:
-		return disown
+		return reportLost
 	case s != 0:
 		return ""
 	case tokenLess(a.Ref.Token, newest):
@@ -113,9 +113,9 @@ func decideAction(s state, a link.Assignment, newest fsm.Token, busy bool) verb 
 }
 
 // summarizeJobs returns, for each job, the newest token known on this node and whether an attempt is alive.
-func summarizeJobs(have map[fsm.AttemptRef]state) (newest map[fsm.JobID]fsm.Token, busy map[fsm.JobID]bool) {
+func summarizeJobs(states map[fsm.AttemptRef]state) (newest map[fsm.JobID]fsm.Token, busy map[fsm.JobID]bool) {
 	newest, busy = map[fsm.JobID]fsm.Token{}, map[fsm.JobID]bool{}
-	for ref, s := range have {
+	for ref, s := range states {
 		if tokenLess(newest[ref.Job], ref.Token) {
 			newest[ref.Job] = ref.Token
 		}
@@ -130,9 +130,9 @@ func tokenLess(a, b fsm.Token) bool {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Index, b.Index)) < 0
 }
 
-func sortedByJob(have map[fsm.AttemptRef]state) []fsm.AttemptRef {
-	refs := make([]fsm.AttemptRef, 0, len(have))
-	for ref := range have {
+func sortedByJob(states map[fsm.AttemptRef]state) []fsm.AttemptRef {
+	refs := make([]fsm.AttemptRef, 0, len(states))
+	for ref := range states {
 		refs = append(refs, ref)
 	}
 	slices.SortFunc(refs, func(a, b fsm.AttemptRef) int {

@@ -135,157 +135,157 @@ type model struct {
 
 func TestReconcileNeverRunsTwice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &model{have: map[fsm.AttemptRef]state{}, started: map[fsm.AttemptRef]bool{}, aborted: map[fsm.AttemptRef]bool{},
+		m := &model{have: map[fsm.AttemptRef]state{}, started: map[fsm.AttemptRef]bool{}, aborted: map[fsm.AttemptRef]bool{},
 			fenced: map[fsm.AttemptRef]bool{}, results: map[fsm.AttemptRef]fsm.Outcome{},
 			current: map[fsm.JobID]link.Assignment{}, n: map[fsm.JobID]int{}}
-		w.commit()
+		m.commit()
 		job := rapid.Custom(func(t *rapid.T) fsm.JobID {
 			return fsm.JobID{Build: 1, Seq: rapid.Uint32Range(1, 3).Draw(t, "seq")}
 		})
 		t.Repeat(map[string]func(*rapid.T){
-			"assign":    func(t *rapid.T) { w.assign(job.Draw(t, "job")) },
-			"elsewhere": func(t *rapid.T) { delete(w.current, job.Draw(t, "job")); w.commit() },
-			"cancel":    func(t *rapid.T) { w.cancel(job.Draw(t, "job")) },
-			"newest":    func(t *rapid.T) { w.deliver(t, w.history[len(w.history)-1]) },
-			"deposed":   func(t *rapid.T) { w.deliver(t, rapid.SampledFrom(w.history).Draw(t, "wish")) },
-			"end":       func(t *rapid.T) { w.end(t, w.pick(t), fsm.Outcome{Status: fsm.Passed}) },
-			"killed":    func(t *rapid.T) { w.end(t, w.pick(t), fsm.Outcome{Status: fsm.Failed}) },
-			"ack":       func(t *rapid.T) { w.ack(w.pick(t)) },
-			"refused":   func(t *rapid.T) { w.reject(w.pick(t)) },
-			"fence":     func(*rapid.T) { w.fence() },
-			"crash":     func(t *rapid.T) { w.crash(t) },
-			"":          func(t *rapid.T) { w.check(t) },
+			"assign":    func(t *rapid.T) { m.assign(job.Draw(t, "job")) },
+			"elsewhere": func(t *rapid.T) { delete(m.current, job.Draw(t, "job")); m.commit() },
+			"cancel":    func(t *rapid.T) { m.cancel(job.Draw(t, "job")) },
+			"newest":    func(t *rapid.T) { m.deliver(t, m.history[len(m.history)-1]) },
+			"deposed":   func(t *rapid.T) { m.deliver(t, rapid.SampledFrom(m.history).Draw(t, "wish")) },
+			"end":       func(t *rapid.T) { m.end(t, m.pick(t), fsm.Outcome{Status: fsm.Passed}) },
+			"killed":    func(t *rapid.T) { m.end(t, m.pick(t), fsm.Outcome{Status: fsm.Failed}) },
+			"ack":       func(t *rapid.T) { m.ack(m.pick(t)) },
+			"refused":   func(t *rapid.T) { m.reject(m.pick(t)) },
+			"fence":     func(*rapid.T) { m.fence() },
+			"crash":     func(t *rapid.T) { m.crash(t) },
+			"":          func(t *rapid.T) { m.check(t) },
 		})
-		w.checkConverges(t)
+		m.checkConverges(t)
 	})
 }
 
 // commit simulates committing one Raft log entry.
-func (w *model) commit() {
-	w.index++
-	want := link.Wanted{Index: w.index}
+func (m *model) commit() {
+	m.index++
+	want := link.Wanted{Index: m.index}
 	for seq := uint32(1); seq <= 3; seq++ {
-		if a, ok := w.current[fsm.JobID{Build: 1, Seq: seq}]; ok {
+		if a, ok := m.current[fsm.JobID{Build: 1, Seq: seq}]; ok {
 			want.Attempts = append(want.Attempts, a)
 		}
 	}
-	w.history = append(w.history, want)
+	m.history = append(m.history, want)
 }
 
-func (w *model) assign(job fsm.JobID) {
-	w.n[job]++
-	w.current[job] = link.Assignment{Ref: fsm.AttemptRef{Job: job, N: w.n[job], Token: fsm.Token{Index: w.index + 1}}, Work: &link.Work{}}
-	w.commit()
+func (m *model) assign(job fsm.JobID) {
+	m.n[job]++
+	m.current[job] = link.Assignment{Ref: fsm.AttemptRef{Job: job, N: m.n[job], Token: fsm.Token{Index: m.index + 1}}, Work: &link.Work{}}
+	m.commit()
 }
 
-func (w *model) cancel(job fsm.JobID) {
-	if a, ok := w.current[job]; ok {
+func (m *model) cancel(job fsm.JobID) {
+	if a, ok := m.current[job]; ok {
 		a.Cancel = true
-		w.current[job] = a
-		w.commit()
+		m.current[job] = a
+		m.commit()
 	}
 }
 
-func (w *model) deliver(t *rapid.T, want link.Wanted) {
-	for _, a := range reconcile(maps.Clone(w.have), want) {
+func (m *model) deliver(t *rapid.T, want link.Wanted) {
+	for _, a := range reconcile(maps.Clone(m.have), want) {
 		switch a.verb {
 		case start:
-			if w.started[a.ref] {
+			if m.started[a.ref] {
 				t.Fatalf("%s was started twice", a.ref)
 			}
-			for ref := range w.have {
+			for ref := range m.have {
 				if ref.Job == a.ref.Job && ref.N > a.ref.N {
 					t.Fatalf("%s was started after the newer %s", a.ref, ref)
 				}
 			}
-			w.started[a.ref], w.have[a.ref] = true, running
+			m.started[a.ref], m.have[a.ref] = true, running
 		case cancel:
-			w.have[a.ref] = canceling
+			m.have[a.ref] = canceling
 		case abort:
 			if a.ref.Token.Index > want.Index {
 				t.Fatalf("%s was aborted by an assignment list older than the attempt", a.ref)
 			}
-			w.have[a.ref], w.aborted[a.ref] = aborting, true
-		case refuse, disown:
-			w.have[a.ref] = ended
-			w.results[a.ref] = fsm.Outcome{Status: fsm.Errored}
+			m.have[a.ref], m.aborted[a.ref] = aborting, true
+		case refuse, reportLost:
+			m.have[a.ref] = ended
+			m.results[a.ref] = fsm.Outcome{Status: fsm.Errored}
 		case resync:
 			t.Fatalf("resync requested for %s, which has a job description", a.ref)
 		}
 	}
 }
 
-func (w *model) pick(t *rapid.T) fsm.AttemptRef {
-	if len(w.have) == 0 {
+func (m *model) pick(t *rapid.T) fsm.AttemptRef {
+	if len(m.have) == 0 {
 		t.Skip("no attempts") // skips the action, not the test: rapid draws another
 	}
-	return rapid.SampledFrom(sortedByJob(w.have)).Draw(t, "attempt")
+	return rapid.SampledFrom(sortedByJob(m.have)).Draw(t, "attempt")
 }
 
 // end simulates the runner's handling of a finished job.
-func (w *model) end(t *rapid.T, ref fsm.AttemptRef, o fsm.Outcome) {
-	s := w.have[ref]
+func (m *model) end(t *rapid.T, ref fsm.AttemptRef, o fsm.Outcome) {
+	s := m.have[ref]
 	if !s.alive() {
 		return
 	}
 	result, report := finalOutcome(s, o)
 	if !report {
-		w.have[ref] = dropped
+		m.have[ref] = dropped
 		return
 	}
-	if w.aborted[ref] {
+	if m.aborted[ref] {
 		t.Fatalf("%s was superseded and reports %v", ref, result.Status)
 	}
-	if w.fenced[ref] && result.Cause != fsm.CauseNodeLost {
+	if m.fenced[ref] && result.Cause != fsm.CauseNodeLost {
 		t.Fatalf("%s was fenced and reports %v", ref, result.Status)
 	}
-	w.have[ref], w.results[ref] = ended, result
+	m.have[ref], m.results[ref] = ended, result
 }
 
-func (w *model) ack(ref fsm.AttemptRef) {
-	if w.have[ref] != ended {
+func (m *model) ack(ref fsm.AttemptRef) {
+	if m.have[ref] != ended {
 		return
 	}
-	w.have[ref] = closed
-	if w.current[ref.Job].Ref == ref {
-		delete(w.current, ref.Job)
-		w.commit()
+	m.have[ref] = closed
+	if m.current[ref.Job].Ref == ref {
+		delete(m.current, ref.Job)
+		m.commit()
 	}
 }
 
 // reject simulates a leader that rejects an outcome as stale without changing its assignments.
-func (w *model) reject(ref fsm.AttemptRef) {
-	if w.have[ref] == ended {
-		w.have[ref] = dropped
+func (m *model) reject(ref fsm.AttemptRef) {
+	if m.have[ref] == ended {
+		m.have[ref] = dropped
 	}
 }
 
-func (w *model) fence() {
-	for ref, s := range w.have {
+func (m *model) fence() {
+	for ref, s := range m.have {
 		if s.alive() && s < fencing {
-			w.have[ref], w.fenced[ref] = fencing, true
+			m.have[ref], m.fenced[ref] = fencing, true
 		}
 	}
 }
 
 // crash simulates a restart: pending stops are forgotten, and each running job is either adopted or lost.
-func (w *model) crash(t *rapid.T) {
-	for _, ref := range sortedByJob(w.have) {
-		if !w.have[ref].alive() {
+func (m *model) crash(t *rapid.T) {
+	for _, ref := range sortedByJob(m.have) {
+		if !m.have[ref].alive() {
 			continue
 		}
-		w.have[ref] = running
-		delete(w.aborted, ref)
-		delete(w.fenced, ref)
+		m.have[ref] = running
+		delete(m.aborted, ref)
+		delete(m.fenced, ref)
 		if rapid.Bool().Draw(t, "gone") {
-			w.end(t, ref, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost})
+			m.end(t, ref, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost})
 		}
 	}
 }
 
-func (w *model) check(t *rapid.T) {
+func (m *model) check(t *rapid.T) {
 	alive := map[fsm.JobID]fsm.AttemptRef{}
-	for ref, s := range w.have {
+	for ref, s := range m.have {
 		if other, twice := alive[ref.Job]; s.alive() && twice {
 			t.Fatalf("%s and %s are running concurrently", ref, other)
 		}
@@ -297,16 +297,16 @@ func (w *model) check(t *rapid.T) {
 
 // checkConverges checks liveness: if the latest assignments are delivered and all running jobs end, every assignment
 // completes.
-func (w *model) checkConverges(t *rapid.T) {
+func (m *model) checkConverges(t *rapid.T) {
 	for range 5 {
-		w.deliver(t, w.history[len(w.history)-1])
-		for _, ref := range sortedByJob(w.have) {
-			w.end(t, ref, fsm.Outcome{Status: fsm.Passed})
-			w.ack(ref)
+		m.deliver(t, m.history[len(m.history)-1])
+		for _, ref := range sortedByJob(m.have) {
+			m.end(t, ref, fsm.Outcome{Status: fsm.Passed})
+			m.ack(ref)
 		}
-		w.check(t)
+		m.check(t)
 	}
-	if len(w.current) > 0 {
-		t.Fatalf("still assigned: %v; local states: %v", w.current, w.have)
+	if len(m.current) > 0 {
+		t.Fatalf("still assigned: %v; local states: %v", m.current, m.have)
 	}
 }

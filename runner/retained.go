@@ -16,51 +16,51 @@ const reviveTimeout = time.Minute
 
 // shouldRetain reports whether an attempt with outcome o is retained for debugging.
 func (r *Runner) shouldRetain(a *attempt, o fsm.Outcome) bool {
-	_, can := r.cfg.Executor.(reviver)
-	return can && r.cfg.KeepFailed > 0 && a.work.Kind == fsm.KindRun && a.work.Spec != nil && o.Status == fsm.Failed
+	_, supported := r.cfg.Executor.(reviver)
+	return supported && r.cfg.KeepFailed > 0 && a.work.Kind == fsm.KindRun && a.work.Spec != nil && o.Status == fsm.Failed
 }
 
 // retain adds an attempt to the retained jobs. It must be called before the attempt is recorded as ended, so that
 // the sweep never sees its container as an orphan.
 func (r *Runner) retain(a *attempt) *retainedJob {
-	k := &retainedJob{
+	retained := &retainedJob{
 		Ref: a.ref, Until: time.Now().Add(r.cfg.KeepFailed), Memory: a.work.Spec.Resources.Memory,
 		Objects: r.cfg.Checkout.ObjectsDir(a.work.Commit), ready: make(chan struct{}),
 	}
-	if err := r.retained.add(k); err != nil {
+	if err := r.retained.add(retained); err != nil {
 		r.log.Warn("cannot record a retained failed job", "attempt", a.ref.String(), "error", err)
 	}
-	return k
+	return retained
 }
 
 // revive restarts the container of a retained job so that shells can be opened in it. The outcome is already in the
 // outbox, so this does not delay it.
-func (r *Runner) revive(a *attempt, k *retainedJob) {
-	defer close(k.ready)
+func (r *Runner) revive(a *attempt, retained *retainedJob) {
+	defer close(retained.ready)
 	ctx, cancel := context.WithTimeout(a.ctx, reviveTimeout)
 	defer cancel()
-	if err := r.cfg.Executor.(reviver).Revive(ctx, r.task(a), k.Until); err != nil {
+	if err := r.cfg.Executor.(reviver).Revive(ctx, r.task(a), retained.Until); err != nil {
 		r.log.Warn("cannot restart the container of a failed job for shell access", "attempt", a.ref.String(), "error", err)
-		r.retained.evict(k)
+		r.retained.evict(retained)
 	}
 }
 
 // enterRetained implements Enter for a retained job.
-func (r *Runner) enterRetained(ctx context.Context, k *retainedJob) (io.ReadWriteCloser, error) {
+func (r *Runner) enterRetained(ctx context.Context, retained *retainedJob) (io.ReadWriteCloser, error) {
 	select {
-	case <-k.ready:
+	case <-retained.ready:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if err := r.retained.acquireShell(k, r.memoryInUse(), r.cfg.Node.Capacity.Memory); err != nil {
+	if err := r.retained.acquireShell(retained, r.memoryInUse(), r.cfg.Node.Capacity.Memory); err != nil {
 		return nil, err
 	}
-	conn, err := r.cfg.Executor.(reviver).EnterKept(ctx, executor.Task{Ref: k.Ref, Node: r.cfg.Node.ID})
+	conn, err := r.cfg.Executor.(reviver).EnterKept(ctx, executor.Task{Ref: retained.Ref, Node: r.cfg.Node.ID})
 	if err != nil {
-		r.retained.releaseShell(k)
+		r.retained.releaseShell(retained)
 		return nil, err
 	}
-	return &shellConn{ReadWriteCloser: conn, release: func() { r.retained.releaseShell(k) }}, nil
+	return &shellConn{ReadWriteCloser: conn, release: func() { r.retained.releaseShell(retained) }}, nil
 }
 
 // shellConn is a shell connection to a retained job. Closing it releases the job's memory.
@@ -111,9 +111,9 @@ func (r *Runner) expireRetained(ctx context.Context) (next time.Duration) {
 	if len(removed) == 0 {
 		return next
 	}
-	for _, k := range removed {
+	for _, retained := range removed {
 		select {
-		case <-k.ready: // otherwise its container could start after the sweep
+		case <-retained.ready: // otherwise its container could start after the sweep
 		case <-ctx.Done():
 		}
 	}
@@ -121,8 +121,8 @@ func (r *Runner) expireRetained(ctx context.Context) (next time.Duration) {
 		r.log.Warn("cannot remove retained failed jobs; retrying", "error", err)
 		signal(r.sweepNeeded)
 	}
-	for _, k := range removed {
-		r.cleanAttempt(ctx, k.Ref)
+	for _, retained := range removed {
+		r.cleanAttempt(ctx, retained.Ref)
 	}
 	return next
 }
@@ -131,18 +131,18 @@ func (r *Runner) expireRetained(ctx context.Context) (next time.Duration) {
 // else.
 func (r *Runner) retainedEvictionSource() EvictionSource {
 	list := func(context.Context) (all []Evictable, err error) {
-		for _, k := range r.retained.all() {
-			all = append(all, Evictable{Bytes: dirSize(r.dir(k.Ref))})
+		for _, retained := range r.retained.all() {
+			all = append(all, Evictable{Bytes: dirSize(r.dir(retained.Ref))})
 		}
 		return all, nil
 	}
 	return EvictionSource{Name: "failed jobs", List: list, Free: func(ctx context.Context, bytes int64) (freed int64, err error) {
-		for _, k := range r.retained.all() {
+		for _, retained := range r.retained.all() {
 			if freed >= bytes {
 				break
 			}
-			freed += dirSize(r.dir(k.Ref))
-			r.retained.evict(k)
+			freed += dirSize(r.dir(retained.Ref))
+			r.retained.evict(retained)
 		}
 		r.expireRetained(ctx)
 		return freed, nil

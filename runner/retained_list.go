@@ -55,30 +55,30 @@ type retainedJobs struct {
 
 // loadRetained reads the list. An unreadable file counts as empty; the sweep then removes its containers as orphans.
 func loadRetained(path string, log *slog.Logger) *retainedJobs {
-	k := &retainedJobs{path: path, check: make(chan struct{}, 1)}
+	rj := &retainedJobs{path: path, check: make(chan struct{}, 1)}
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return k
+		return rj
 	}
 	if err == nil {
-		err = json.Unmarshal(data, &k.list)
+		err = json.Unmarshal(data, &rj.list)
 	}
 	if err != nil {
 		log.Warn("cannot read the list of retained failed jobs; discarding it", "file", path, "error", err)
-		k.list = nil
+		rj.list = nil
 	}
-	for _, j := range k.list {
+	for _, j := range rj.list {
 		j.ready = make(chan struct{})
 		close(j.ready)
 	}
-	return k
+	return rj
 }
 
 // write persists the list. The caller holds mu.
-func (k *retainedJobs) write() error {
-	data, err := json.Marshal(k.list)
+func (rj *retainedJobs) write() error {
+	data, err := json.Marshal(rj.list)
 	if err == nil {
-		err = atomicfile.Write(k.path, data)
+		err = atomicfile.Write(rj.path, data)
 	}
 	if err != nil {
 		return fmt.Errorf("write the list of retained failed jobs: %w", err)
@@ -86,57 +86,57 @@ func (k *retainedJobs) write() error {
 	return nil
 }
 
-func (k *retainedJobs) add(j *retainedJob) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.list = slices.DeleteFunc(k.list, func(old *retainedJob) bool { return old.Ref == j.Ref }) // added before a crash
-	k.list = append(k.list, j)
-	for _, old := range k.list[:max(0, len(k.list)-maxRetained)] {
-		k.evictLocked(old)
+func (rj *retainedJobs) add(j *retainedJob) error {
+	rj.mu.Lock()
+	defer rj.mu.Unlock()
+	rj.list = slices.DeleteFunc(rj.list, func(old *retainedJob) bool { return old.Ref == j.Ref }) // added before a crash
+	rj.list = append(rj.list, j)
+	for _, old := range rj.list[:max(0, len(rj.list)-maxRetained)] {
+		rj.evictLocked(old)
 	}
-	signal(k.check)
-	return k.write()
+	signal(rj.check)
+	return rj.write()
 }
 
 // evictLocked marks a job for immediate removal. The caller holds mu.
-func (k *retainedJobs) evictLocked(j *retainedJob) {
+func (rj *retainedJobs) evictLocked(j *retainedJob) {
 	j.evicted = true
-	signal(k.check)
+	signal(rj.check)
 }
 
 // evict marks a job for immediate removal.
-func (k *retainedJobs) evict(j *retainedJob) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.evictLocked(j)
+func (rj *retainedJobs) evict(j *retainedJob) {
+	rj.mu.Lock()
+	defer rj.mu.Unlock()
+	rj.evictLocked(j)
 }
 
-func (k *retainedJobs) all() []*retainedJob {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return slices.Clone(k.list)
+func (rj *retainedJobs) all() []*retainedJob {
+	rj.mu.Lock()
+	defer rj.mu.Unlock()
+	return slices.Clone(rj.list)
 }
 
-func (k *retainedJobs) find(match func(*retainedJob) bool) *retainedJob {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if i := slices.IndexFunc(k.list, match); i >= 0 {
-		return k.list[i]
+func (rj *retainedJobs) find(match func(*retainedJob) bool) *retainedJob {
+	rj.mu.Lock()
+	defer rj.mu.Unlock()
+	if i := slices.IndexFunc(rj.list, match); i >= 0 {
+		return rj.list[i]
 	}
 	return nil
 }
 
-func (k *retainedJobs) has(ref fsm.AttemptRef) bool {
-	return k.find(func(j *retainedJob) bool { return j.Ref == ref }) != nil
+func (rj *retainedJobs) has(ref fsm.AttemptRef) bool {
+	return rj.find(func(j *retainedJob) bool { return j.Ref == ref }) != nil
 }
 
 // removeExpired removes the expired and evicted jobs from the list. It returns them and the time until the next
 // expiry.
-func (k *retainedJobs) removeExpired(now time.Time) (removed []*retainedJob, next time.Duration, err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (rj *retainedJobs) removeExpired(now time.Time) (removed []*retainedJob, next time.Duration, err error) {
+	rj.mu.Lock()
+	defer rj.mu.Unlock()
 	next = time.Hour
-	k.list = slices.DeleteFunc(k.list, func(j *retainedJob) bool {
+	rj.list = slices.DeleteFunc(rj.list, func(j *retainedJob) bool {
 		left := j.Until.Sub(now)
 		if left <= 0 || j.evicted {
 			removed = append(removed, j)
@@ -146,17 +146,17 @@ func (k *retainedJobs) removeExpired(now time.Time) (removed []*retainedJob, nex
 		return false
 	})
 	if len(removed) > 0 {
-		err = k.write()
+		err = rj.write()
 	}
 	return removed, next, err
 }
 
 // acquireShell registers a shell in j. It returns ErrNoMemory unless j fits in capacity next to the memory used by
 // running jobs and by other retained jobs with shells.
-func (k *retainedJobs) acquireShell(j *retainedJob, used, capacity int64) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, other := range k.list {
+func (rj *retainedJobs) acquireShell(j *retainedJob, used, capacity int64) error {
+	rj.mu.Lock()
+	defer rj.mu.Unlock()
+	for _, other := range rj.list {
 		if other.shells > 0 && other != j {
 			used += other.Memory
 		}
@@ -168,25 +168,25 @@ func (k *retainedJobs) acquireShell(j *retainedJob, used, capacity int64) error 
 	return nil
 }
 
-func (k *retainedJobs) releaseShell(j *retainedJob) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (rj *retainedJobs) releaseShell(j *retainedJob) {
+	rj.mu.Lock()
+	defer rj.mu.Unlock()
 	j.shells--
 }
 
 // reclaimMemory evicts retained jobs with open shells, oldest first, until the running jobs fit in capacity.
-func (k *retainedJobs) reclaimMemory(used, capacity int64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, j := range k.list {
+func (rj *retainedJobs) reclaimMemory(used, capacity int64) {
+	rj.mu.Lock()
+	defer rj.mu.Unlock()
+	for _, j := range rj.list {
 		if j.shells > 0 {
 			used += j.Memory
 		}
 	}
-	for _, j := range k.list {
+	for _, j := range rj.list {
 		if used > capacity && j.shells > 0 {
 			used -= j.Memory
-			k.evictLocked(j)
+			rj.evictLocked(j)
 		}
 	}
 }

@@ -20,11 +20,11 @@ import (
 // retainingExecutor is a fakeExecutor that can retain failed jobs.
 type retainingExecutor struct {
 	*fakeExecutor
-	kept []fsm.AttemptRef
+	retained []fsm.AttemptRef
 }
 
 func (e *retainingExecutor) Revive(_ context.Context, t executor.Task, _ time.Time) error {
-	e.update(func() { e.kept = append(e.kept, t.Ref) })
+	e.update(func() { e.retained = append(e.retained, t.Ref) })
 	return nil
 }
 
@@ -35,10 +35,10 @@ func (e *retainingExecutor) EnterKept(context.Context, executor.Task) (io.ReadWr
 
 func (e *retainingExecutor) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
 	e.mu.Lock()
-	kept := slices.Clone(e.kept)
+	kept := slices.Clone(e.retained)
 	e.mu.Unlock()
 	kept = slices.DeleteFunc(kept, func(ref fsm.AttemptRef) bool { return !keep(ref) })
-	e.update(func() { e.kept = kept })
+	e.update(func() { e.retained = kept })
 	return nil
 }
 
@@ -49,9 +49,9 @@ func memory(bytes int64) func(*pipeline.Job) {
 // Shells can be opened in failed jobs, also after a restart, until another job needs the memory.
 func TestFailedJobsAreRetained(t *testing.T) {
 	n := newTestNode(t)
-	m := &retainingExecutor{fakeExecutor: n.exec}
+	exec := &retainingExecutor{fakeExecutor: n.exec}
 	n.adjust = func(c *Config) {
-		c.Executor, c.KeepFailed, c.LeaveRunning, c.Node.Capacity.Memory = m, time.Hour, true, 100
+		c.Executor, c.KeepFailed, c.LeaveRunning, c.Node.Capacity.Memory = exec, time.Hour, true, 100
 	}
 	n.start()
 	failed, alsoFailed, passes, next := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9), ref(4, 1, 10)
@@ -65,7 +65,7 @@ func TestFailedJobsAreRetained(t *testing.T) {
 		if o := n.leader.awaitOutcome(t, r); o.Status != fsm.Failed {
 			t.Errorf("outcome is %+v", o)
 		}
-		n.exec.await(t, r.String()+" to be retained", func() bool { return slices.Contains(m.kept, r) })
+		n.exec.await(t, r.String()+" to be retained", func() bool { return slices.Contains(exec.retained, r) })
 	}
 	n.awaitAllClosed()
 	n.shutdown()
@@ -90,7 +90,7 @@ func TestFailedJobsAreRetained(t *testing.T) {
 		t.Errorf("cleanup removed the workspace of a retained job: %v", err)
 	}
 	n.leader.assign(job(next, memory(60)))
-	n.exec.await(t, "the job with an open shell to be evicted", func() bool { return slices.Equal(m.kept, []fsm.AttemptRef{failed}) })
+	n.exec.await(t, "the job with an open shell to be evicted", func() bool { return slices.Equal(exec.retained, []fsm.AttemptRef{failed}) })
 	_ = in.Close()
 	n.exec.awaitRun(t, next)
 	n.exec.exit(next, passed())
@@ -103,8 +103,8 @@ func TestFailedJobsAreRetained(t *testing.T) {
 
 func TestRetainedJobExpires(t *testing.T) {
 	n := newTestNode(t)
-	m := &retainingExecutor{fakeExecutor: n.exec}
-	n.adjust = func(c *Config) { c.Executor, c.KeepFailed = m, 10*time.Millisecond }
+	exec := &retainingExecutor{fakeExecutor: n.exec}
+	n.adjust = func(c *Config) { c.Executor, c.KeepFailed = exec, 10*time.Millisecond }
 	n.start()
 	r := ref(1, 1, 7)
 	n.leader.assign(job(r))
@@ -112,24 +112,24 @@ func TestRetainedJobExpires(t *testing.T) {
 	n.exec.exit(r, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
 	n.leader.awaitOutcome(t, r)
 	n.awaitAllClosed()
-	n.exec.await(t, "the retained job to expire", func() bool { return len(n.r.retained.all()) == 0 && len(m.kept) == 0 })
+	n.exec.await(t, "the retained job to expire", func() bool { return len(n.r.retained.all()) == 0 && len(exec.retained) == 0 })
 	n.shutdown()
 }
 
 func TestOldestRetainedJobIsEvicted(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
-	k := loadRetained(t.TempDir()+"/kept", quiet)
+	jobs := loadRetained(t.TempDir()+"/kept", quiet)
 	now := time.Now()
 	for i := range maxRetained + 2 {
-		if err := k.add(&retainedJob{Ref: ref(i+1, 1, 7), Until: now.Add(time.Minute)}); err != nil {
+		if err := jobs.add(&retainedJob{Ref: ref(i+1, 1, 7), Until: now.Add(time.Minute)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	gone, next, err := k.removeExpired(now)
-	if err != nil || len(gone) != 2 || gone[0].Ref.Job.Build != 1 || next != time.Minute {
-		t.Errorf("removed %d jobs, next expiry in %s, error %v; want 2 and 1m", len(gone), next, err)
+	removed, next, err := jobs.removeExpired(now)
+	if err != nil || len(removed) != 2 || removed[0].Ref.Job.Build != 1 || next != time.Minute {
+		t.Errorf("removed %d jobs, next expiry in %s, error %v; want 2 and 1m", len(removed), next, err)
 	}
-	again := loadRetained(k.path, quiet)
+	again := loadRetained(jobs.path, quiet)
 	if len(again.all()) != maxRetained || again.all()[0].Ref != ref(3, 1, 7) {
 		t.Errorf("unexpected list of %d jobs on disk", len(again.all()))
 	}

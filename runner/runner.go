@@ -128,8 +128,8 @@ func New(cfg Config) (*Runner, error) {
 }
 
 // restore loads the attempts that earlier runs of narwhal recorded in the ledger.
-func (r *Runner) restore(b *ledgerState) error {
-	for _, c := range b.closed {
+func (r *Runner) restore(saved *ledgerState) error {
+	for _, c := range saved.closed {
 		s := closed
 		if c.Dropped {
 			s = dropped
@@ -139,7 +139,7 @@ func (r *Runner) restore(b *ledgerState) error {
 			return err
 		}
 	}
-	for _, e := range b.entries() {
+	for _, e := range saved.entries() {
 		if err := r.migrateDir(e.Ref); err != nil {
 			return err
 		}
@@ -218,8 +218,8 @@ func (r *Runner) sealFinishedLogs() {
 		}
 	}
 	for _, tombstones := range r.tombstones {
-		for _, g := range tombstones {
-			seal(g.ref)
+		for _, t := range tombstones {
+			seal(t.ref)
 		}
 	}
 }

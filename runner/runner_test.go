@@ -238,7 +238,7 @@ func TestRestartAdopts(t *testing.T) {
 	}
 	n.exec.update(func() {
 		delete(n.exec.runs, lost)
-		n.exec.runs[orphan] = &fakeRun{m: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
+		n.exec.runs[orphan] = &fakeRun{exec: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
 	})
 	n.start()
 	n.leader.await(t, "a second hello", func() bool { return len(n.leader.hellos) == 2 })

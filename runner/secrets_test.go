@@ -114,8 +114,8 @@ func TestSecretsInReports(t *testing.T) {
 			wanted.Work.Commit.Fork = c.fork
 			n.leader.assign(wanted)
 			run := n.exec.awaitRun(t, a)
-			w := newArchiveFixture(t)
-			w.writeOutput(run.task, executor.JUnitFile, map[string]string{
+			fx := newArchiveFixture(t)
+			fx.writeOutput(run.task, executor.JUnitFile, map[string]string{
 				"r.xml":        `<testsuite name="of hunter22"><testcase name="a hunter22"><failure>hunter22 is wrong</failure></testcase></testsuite>`,
 				"hunter22.xml": `none`,
 			})

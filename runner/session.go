@@ -68,7 +68,7 @@ func (r *Runner) hello() *link.Hello {
 func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello) error {
 	ticker := time.NewTicker(r.cfg.Beat)
 	defer ticker.Stop()
-	have, images := hello.Have, hello.Images
+	mirrors, images := hello.Have, hello.Images
 	if err := s.Send(&link.Up{Hello: hello}); err != nil { // sent alone: the leader handles it first
 		return fmt.Errorf("send hello to leader: %w", err)
 	}
@@ -102,13 +102,13 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 			if r.lease.oldestPending(time.Now()) >= maxMissedHeartbeats*r.cfg.Beat {
 				return errHeartbeatTimeout
 			}
-			now := r.cfg.Checkout.Have()
+			current := r.cfg.Checkout.Have()
 			up.Beat = r.heartbeat()
-			if !slices.Equal(now, have) {
-				have, up.Beat.Have = now, now
+			if !slices.Equal(current, mirrors) {
+				mirrors, up.Beat.Have = current, current
 			}
-			if now := r.images.list(); !slices.Equal(now, images) {
-				images, up.Beat.Images = now, now
+			if current := r.images.list(); !slices.Equal(current, images) {
+				images, up.Beat.Images = current, current
 			}
 		}
 	}

@@ -30,11 +30,11 @@ func (r *Runner) Enter(ctx context.Context, job fsm.JobID, n int) (io.ReadWriteC
 		}
 	}
 	r.mu.Unlock()
-	if in, ok := run.(executor.Enterer); ok {
-		return in.Enter(ctx)
+	if enterer, ok := run.(executor.Enterer); ok {
+		return enterer.Enter(ctx)
 	}
-	if k := r.retained.find(func(k *retainedJob) bool { return k.Ref.Job == job && k.Ref.N == n }); k != nil {
-		return r.enterRetained(ctx, k)
+	if retained := r.retained.find(func(retained *retainedJob) bool { return retained.Ref.Job == job && retained.Ref.N == n }); retained != nil {
+		return r.enterRetained(ctx, retained)
 	}
 	return nil, fmt.Errorf("open shell in job %s, attempt %d: %w", job, n, ErrNotRunning)
 }

@@ -85,44 +85,44 @@ type systemLog struct {
 	ref  fsm.AttemptRef
 }
 
-func (r *Runner) wantText(a *attempt) *systemLog {
+func (r *Runner) openSystemLog(a *attempt) *systemLog {
 	dir := r.dir(a.ref)
-	w := &systemLog{path: filepath.Join(dir, logFile), warn: r.log.Warn, ref: a.ref}
+	l := &systemLog{path: filepath.Join(dir, logFile), warn: r.log.Warn, ref: a.ref}
 	err := os.MkdirAll(dir, 0o755) // readable by the container user; the parent is private
 	if err == nil {
-		w.w, err = joblog.Create(w.path, 0)
+		l.w, err = joblog.Create(l.path, 0)
 	}
 	if err != nil {
-		w.warn("cannot open job log", "attempt", a.ref.String(), "error", err)
+		l.warn("cannot open job log", "attempt", a.ref.String(), "error", err)
 	}
-	r.cfg.Copies.Watch(a.ref, w.path)
-	return w
+	r.cfg.Copies.Watch(a.ref, l.path)
+	return l
 }
 
-func (w *systemLog) logf(format string, args ...any) {
-	if w.w != nil {
-		w.w.Printf(format, args...)
+func (l *systemLog) logf(format string, args ...any) {
+	if l.w != nil {
+		l.w.Printf(format, args...)
 	}
 }
 
 // maskSecrets masks the job's secrets in all later lines.
-func (w *systemLog) maskSecrets(t executor.Task) {
-	if w.w != nil {
-		w.w.Mask(t.Mask())
+func (l *systemLog) maskSecrets(t executor.Task) {
+	if l.w != nil {
+		l.w.Mask(t.Mask())
 	}
 }
 
 // close closes the writer and returns the size of the log file, including the job's own output.
-func (w *systemLog) close() int64 {
-	if w.w == nil {
+func (l *systemLog) close() int64 {
+	if l.w == nil {
 		return 0
 	}
-	if err := w.w.Close(); err != nil {
-		w.warn("cannot close job log", "attempt", w.ref.String(), "error", err)
+	if err := l.w.Close(); err != nil {
+		l.warn("cannot close job log", "attempt", l.ref.String(), "error", err)
 	}
-	info, err := os.Stat(w.path)
+	info, err := os.Stat(l.path)
 	if err != nil {
-		w.warn("cannot stat job log", "attempt", w.ref.String(), "error", err)
+		l.warn("cannot stat job log", "attempt", l.ref.String(), "error", err)
 		return 0
 	}
 	return info.Size()

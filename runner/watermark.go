@@ -88,11 +88,11 @@ type diskPressure struct {
 // the space above that watermark is also in use. It stays full until usage drops to the low watermark, so that a
 // single job does not fill it again. Between the watermarks it also stops being full when the last job ends, because
 // nothing else would lower the usage.
-func assessDisk(usage diskUsage, m Watermarks, pressure diskPressure) (toEvict int64, full bool) {
-	high := m.High.used(usage.size)
-	low := min(high, m.Low.used(usage.size))
+func assessDisk(usage diskUsage, marks Watermarks, pressure diskPressure) (toEvict int64, full bool) {
+	high := marks.High.used(usage.size)
+	low := min(high, marks.Low.used(usage.size))
 	switch {
-	case !m.enabled() || usage.used <= low:
+	case !marks.enabled() || usage.used <= low:
 		return 0, false
 	case usage.used > high:
 		full = pressure.full || pressure.evicted || usage.used > high+(usage.size-high)*2/3

@@ -131,7 +131,7 @@ func TestPrewarmingStopsOnLowDiskSpace(t *testing.T) {
 			return []filesystem{{path: "/a"}, {path: "/b", sources: []EvictionSource{source}}}
 		},
 		measure:    func(path string) (diskUsage, error) { return diskUsage{1000, used[path]}, nil },
-		setPrewarm: func(room bool) { events = append(events, map[bool]string{true: "room", false: "none"}[room]) },
+		setPrewarm: func(enabled bool) { events = append(events, map[bool]string{true: "room", false: "none"}[enabled]) },
 	}
 	for _, step := range []struct {
 		name        string

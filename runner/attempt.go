@@ -104,14 +104,14 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 	}
 	if retained != nil {
 		r.revive(a, retained)
-		r.cfg.Copies.Over(a.ref, sysLog.path) // last: it may delete the log, which Revive mounts
+		r.cfg.Copies.Over(a.ref, sysLog.path) // called last: it may delete the log, which Revive mounts
 		signal(r.attemptEnded)
 		return
 	}
 	r.cleanAttempt(a.ctx, a.ref)
 	signal(r.attemptEnded)
 	mayBeRetained := r.cfg.KeepFailed > 0 && o.Status != fsm.Passed // the executor may have left its container
-	if o.Cause == fsm.CauseNodeLost || mayBeRetained {              // or lost track of it
+	if o.Cause == fsm.CauseNodeLost || mayBeRetained {              // after node_lost, the executor may have lost track of the job
 		signal(r.sweepNeeded)
 	}
 }
@@ -125,7 +125,8 @@ func (r *Runner) prepare(a *attempt) (release func()) {
 	return p.Prepare(r.task(a))
 }
 
-// perform runs the plan or the job. It returns errDetached if there is no outcome yet.
+// perform runs the plan or the job. It returns errDetached if narwhal is shutting down and leaves the attempt for
+// the next start.
 func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outcome, error) {
 	var o fsm.Outcome
 	var err error
@@ -201,8 +202,8 @@ func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error 
 	return r.cfg.Checkout.Checkout(a.prepCtx, a.work.Commit, a.work.Spec.Clone, t.Workspace)
 }
 
-// resume adopts a job from an earlier run of narwhal. If the executor has no such job, resume starts it if it had
-// never started, and otherwise reports it as lost.
+// resume adopts a job from an earlier run of narwhal. If the executor does not have the job, resume starts the job
+// if no step has run yet, and otherwise reports it as lost.
 func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
 	if err := r.decryptCredentials(&t); err != nil { // needed only to start the job and to mask test reports

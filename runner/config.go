@@ -79,8 +79,8 @@ type Config struct {
 	Hangs func(bool)
 
 	Full      func(bool)       // if not nil, called when a disk becomes full or stops being full
-	Marks     Watermarks       // for the disks that hold the data directory and the images
-	Shelves   []EvictionSource // evictable data in the data directory, other than logs and images
+	Marks     Watermarks       // eviction watermarks for the disks that hold the data directory and the images
+	Shelves   []EvictionSource // sources of evictable data in the data directory, other than logs and images
 	DiskEvery time.Duration    // interval between disk usage checks; default 10 s
 }
 

@@ -23,7 +23,7 @@ type Checkout interface {
 	Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clone, dir string) error
 	// ObjectsDir returns the mirror's object directory, which workspaces use as a git alternate.
 	ObjectsDir(c fsm.Commit) string
-	// Have lists the repositories that have a mirror on this node.
+	// Have returns the names of the repositories that are mirrored on this node.
 	Have() []string
 }
 
@@ -46,7 +46,7 @@ type preparer interface {
 
 // prewarmer is an Executor that pre-warms containers, which use disk space.
 type prewarmer interface {
-	// Stock enables pre-warming if room is true. Otherwise it disables it and removes the pre-warmed containers.
+	// Stock enables or disables pre-warming. Disabling it also removes the pre-warmed containers.
 	Stock(enabled bool)
 }
 
@@ -57,8 +57,8 @@ type Leader interface {
 
 // LogReplicator replicates and seals the job logs written on this node. Package copies implements it.
 type LogReplicator interface {
-	// Torn records that the host crashed while the log was being written, in a marker file whose name is path plus a
-	// suffix. It is called before Watch and Over, possibly at several starts.
+	// Torn records that the host crashed while the log at path was being written. It creates a marker file whose
+	// name is path plus a suffix. It is called before Watch and Over, and may be called again after a restart.
 	Torn(path string)
 	// Watch starts replicating the log of an attempt.
 	Watch(ref fsm.AttemptRef, path string)

@@ -19,8 +19,8 @@ type EvictionSource struct {
 	Name string
 	// List returns the evictable items, in any order.
 	List func(ctx context.Context) ([]Evictable, error)
-	// Free deletes the least recently used items until it has freed that many bytes or nothing evictable is left. It
-	// returns the number of bytes freed.
+	// Free deletes the least recently used items until it has freed the given number of bytes or nothing evictable
+	// is left. It returns the number of bytes freed.
 	Free func(ctx context.Context, bytes int64) (int64, error)
 }
 
@@ -43,9 +43,9 @@ type diskMonitor struct {
 	setPrewarm  func(enabled bool) // nil if the executor does not pre-warm
 	log         *slog.Logger
 
-	cooldownUntil map[string]time.Time // by path; used only by checkAll
+	cooldownUntil map[string]time.Time // by path; used only by check
 
-	lowSpace map[string]bool // paths that are full or above the high watermark; used only by checkAll
+	lowSpace map[string]bool // paths that are full or above the high watermark; used only by check
 
 	mu   sync.Mutex
 	full map[string]bool // by path

@@ -8,9 +8,9 @@ import (
 
 // Refresher is a Checkout that can also update the mirror's branches and tags for a build.
 type Refresher interface {
-	// EnsureFor is like Ensure. If it fetches, that also counts as the build's Refresh.
+	// EnsureFor is like Ensure. If it fetches, a later Refresh for the same build does not fetch again.
 	EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID) error
-	// Refresh fetches at most once for each build.
+	// Refresh updates the mirror's branches and tags. It fetches at most once for each build.
 	Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) error
 }
 

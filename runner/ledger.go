@@ -24,7 +24,7 @@ type record struct {
 type acceptedRecord struct {
 	Ref  fsm.AttemptRef `cbor:"1,keyasint"`
 	Work link.Work      `cbor:"2,keyasint"`
-	Boot string         `cbor:"3,keyasint,omitempty"` // Config.Boot when it was accepted
+	Boot string         `cbor:"3,keyasint,omitempty"` // Config.Boot when the attempt was accepted
 }
 
 type endedRecord struct {

@@ -185,8 +185,8 @@ type storedLog struct {
 	modified time.Time // modification time of the directory
 }
 
-// expiredLogs returns the directories to remove: all that are older than oldest, and then the oldest remaining ones
-// until the size and count limits are met.
+// expiredLogs returns the directories to remove: those modified before the time oldest, and then the least recently
+// modified of the rest until the size and count limits are met.
 func expiredLogs(logs []storedLog, oldest time.Time, bytes int64, count int) []string {
 	slices.SortFunc(logs, func(a, b storedLog) int { // newest first
 		return cmp.Or(b.modified.Compare(a.modified), strings.Compare(b.name, a.name))

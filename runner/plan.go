@@ -38,7 +38,7 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	sysLog.logf("node %s (%s), attempt %s, planning %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, a.work.Commit.SHA)
 	startTime := time.Now()
 	fetchErr := r.fetch(a, sysLog)
-	// A late push is checked even if the remote has deleted its commit.
+	// Check the ref even if the fetch failed: the remote may have deleted the commit of an outdated push.
 	check, err := r.checkRef(a, sysLog, fetchErr == nil)
 	if err = cmp.Or(fetchErr, err); err != nil {
 		o := erroredOutcome(err, fsm.CauseCheckout)

@@ -7,8 +7,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// history is a Checkout that can answer questions about refs and commit messages. Without it, no ref
-// is verified and no push is skipped.
+// refInspector is a Checkout that can look up refs and commit messages. If the Checkout does not implement it, no
+// ref is verified and no push is skipped.
 type refInspector interface {
 	// RefHead returns the commit that c.Ref points to on the remote, or "" if there is no such ref.
 	RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) (string, error)
@@ -18,9 +18,11 @@ type refInspector interface {
 	Message(ctx context.Context, c fsm.Commit) (string, error)
 }
 
-// checkRef asks the remote about the build's ref, if the leader has requested that. fetched says
-// whether the commit is in the mirror. If the remote does not respond, an unverified commit is built
-// without the ref's trust, but a push returns an error: it may be older than one that has run.
+// checkRef looks up the build's ref on the remote, if the leader has requested that. fetched reports whether the
+// commit is in the mirror.
+//
+// If the remote does not respond, an unverified commit is built as if it were not on the ref. For a push, checkRef
+// returns an error instead, because a newer push may already have been built.
 func (r *Runner) checkRef(a *attempt, sysLog *systemLog, fetched bool) (*fsm.RefCheck, error) {
 	c := a.work.Commit
 	git, ok := r.cfg.Checkout.(refInspector)

@@ -43,12 +43,12 @@ func (s state) alive() bool { return s >= running && s <= aborting }
 type verb string
 
 const (
-	start      verb = "start"  // add it to the ledger and run it
-	cancel     verb = "cancel" // stop it and report the outcome
-	abort      verb = "abort"  // superseded: stop it, discard its result, keep its log
-	refuse     verb = "refuse" // report it as canceled without starting it
-	reportLost verb = "disown" // report node_lost: it was dropped but is still assigned
-	resync     verb = "resync" // its job description is missing: reconnect to get all assignments again
+	start      verb = "start"  // add the attempt to the ledger and run it
+	cancel     verb = "cancel" // stop the attempt and report the outcome
+	abort      verb = "abort"  // stop the superseded attempt, discard its result, keep its log
+	refuse     verb = "refuse" // report the attempt as canceled without starting it
+	reportLost verb = "disown" // report node_lost: the attempt was dropped but is still assigned
+	resync     verb = "resync" // the job description is missing: reconnect to get all assignments again
 )
 
 type action struct {

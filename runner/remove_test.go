@@ -50,7 +50,7 @@ func TestRemoveDeepTree(t *testing.T) {
 	}()
 	root := t.TempDir()
 	tree, trash, outside := filepath.Join(root, "tree"), filepath.Join(root, "trash"), filepath.Join(root, "outside")
-	// Trash/0 belongs to another removal.
+	// The directory trash/0 belongs to another removal.
 	for _, dir := range []string{tree, filepath.Join(trash, "0"), outside, filepath.Join(tree, "side")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)

@@ -66,7 +66,7 @@ func (r *Runner) cleanDir(ctx context.Context, dir string) {
 	}
 	for _, e := range entries {
 		switch name := e.Name(); {
-		// The prefix also matches the log's marker file; the sweep reads the journal.
+		// The prefix also matches the log's marker file. The journal is kept because the sweep reads it.
 		case strings.HasPrefix(name, logFile), name == journalFile:
 			continue
 		case name == workspaceDir && r.cfg.KeepWorkspace:

@@ -59,14 +59,14 @@ func TestPlanChecksTheRef(t *testing.T) {
 		status fsm.Status
 		check  *fsm.RefCheck
 	}{
-		"push in order":            {fakeRemote{err: down}, link.Work{Commit: commit()}, fsm.Passed, nil},
-		"push after a gap":         {fakeRemote{head: "b"}, push, fsm.Passed, &fsm.RefCheck{Head: "b"}},
-		"push, remote is down":     {fakeRemote{err: down}, push, fsm.Errored, nil},
-		"push of a deleted commit": {fakeRemote{fakeCheckout: gone, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
-		"push without a file":      {fakeRemote{fakeCheckout: &fakeCheckout{}, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
-		"request on the ref":       {fakeRemote{head: "b", contains: true}, request, fsm.Passed, &fsm.RefCheck{Head: "b", Contains: true}},
-		"request off the ref":      {fakeRemote{head: "b"}, request, fsm.Passed, &fsm.RefCheck{Head: "b"}},
-		"request, remote is down":  {fakeRemote{err: down}, request, fsm.Passed, nil},
+		"push in order":                     {fakeRemote{err: down}, link.Work{Commit: commit()}, fsm.Passed, nil},
+		"push after a gap":                  {fakeRemote{head: "b"}, push, fsm.Passed, &fsm.RefCheck{Head: "b"}},
+		"push, remote is down":              {fakeRemote{err: down}, push, fsm.Errored, nil},
+		"push of a deleted commit":          {fakeRemote{fakeCheckout: gone, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
+		"push without a file":               {fakeRemote{fakeCheckout: &fakeCheckout{}, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
+		"unverified commit on the ref":      {fakeRemote{head: "b", contains: true}, request, fsm.Passed, &fsm.RefCheck{Head: "b", Contains: true}},
+		"unverified commit not on the ref":  {fakeRemote{head: "b"}, request, fsm.Passed, &fsm.RefCheck{Head: "b"}},
+		"unverified commit, remote is down": {fakeRemote{err: down}, request, fsm.Passed, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := planWith(t, c.remote, c.work)

@@ -40,7 +40,7 @@ func TestRunsAJob(t *testing.T) {
 	n.awaitAllClosed()
 	n.shutdown()
 	if _, err := os.Stat(run.task.Workspace); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the workspace is still there: %v", err)
+		t.Errorf("workspace was not removed: %v", err)
 	}
 	path, err := n.r.Logs().Path(a.Job, 1)
 	if err != nil {
@@ -508,7 +508,7 @@ func TestCleanupSkipsRunningAttempts(t *testing.T) {
 		t.Errorf("expired log was not removed: %v", err)
 	}
 	if _, err := os.Stat(n.r.workspace(a)); err != nil {
-		t.Errorf("a running attempt's workspace: %v", err)
+		t.Errorf("cleanup removed the workspace of a running attempt: %v", err)
 	}
 	n.exec.exit(a, passed())
 	n.awaitAllClosed()

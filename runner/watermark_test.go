@@ -79,7 +79,7 @@ func TestAssessDisk(t *testing.T) {
 		{"watermarks larger than the disk", Watermarks{High: Watermark{Free: 2000}, Low: Watermark{Free: 3000}}, 10, normal, 10, false},
 	} {
 		if free, isFull := assessDisk(diskUsage{1000, c.used}, c.marks, c.s); free != c.free || isFull != c.full {
-			t.Errorf("%s: free %d, full %v; want %d, %v", c.name, free, isFull, c.free, c.full)
+			t.Errorf("%s: evict %d bytes, full %v; want %d, %v", c.name, free, isFull, c.free, c.full)
 		}
 	}
 }

@@ -227,7 +227,7 @@ func (s *Mirrors) ObjectsDir(c fsm.Commit) string {
 func (s *Mirrors) Have() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.have()
+	return s.mirroredRepos()
 }
 
 // Close stops the mirrors' git processes and unlocks the directory. No other method may be called during or after

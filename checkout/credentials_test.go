@@ -25,11 +25,11 @@ type authFilter struct {
 	seen []string // Authorization headers
 }
 
-func (p *authFilter) filter(w http.ResponseWriter, r *http.Request, next http.Handler) {
+func (auth *authFilter) filter(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	header := r.Header.Get("Authorization")
-	p.mu.Lock()
-	p.seen = append(p.seen, header)
-	p.mu.Unlock()
+	auth.mu.Lock()
+	auth.seen = append(auth.seen, header)
+	auth.mu.Unlock()
 	if header != "Basic "+basic {
 		w.Header().Set("WWW-Authenticate", `Basic realm="x"`)
 		http.Error(w, "no entry for "+header, http.StatusUnauthorized)
@@ -59,14 +59,14 @@ func TestCredentials(t *testing.T) {
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
 	sha := o.commit("refs/heads/main", files{"a": "1"})
-	p := &authFilter{}
+	auth := &authFilter{}
 	var lines []string
 	var url string
 	server := serve(t, root, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
-		p.mu.Lock()
+		auth.mu.Lock()
 		lines = append(lines, commandLines(t, url)...)
-		p.mu.Unlock()
-		p.filter(w, r, next)
+		auth.mu.Unlock()
+		auth.filter(w, r, next)
 	})
 	url = server.URL
 	c := o.commitAt(sha, "refs/heads/main")
@@ -145,9 +145,9 @@ func TestRedirectToAnotherHost(t *testing.T) {
 // The Authorization header is scoped to one scheme, host and port, even if a git process contacts several.
 func TestCredentialsAreScopedToOneHost(t *testing.T) {
 	t.Parallel()
-	p := &authFilter{}
+	auth := &authFilter{}
 	root := t.TempDir()
-	elsewhere := serve(t, root, p.filter)
+	elsewhere := serve(t, root, auth.filter)
 	s := open(t, func(cfg *Config) {
 		cfg.Credentials = func(string) (string, string, bool) { return user, secret, true }
 	})
@@ -156,16 +156,16 @@ func TestCredentialsAreScopedToOneHost(t *testing.T) {
 	if err := m.initialize(); err != nil {
 		t.Fatal(err)
 	}
-	home := remote{url: "http://127.0.0.1:1/api.git", scheme: "http", host: "127.0.0.1:1", path: "/api.git"}
-	err := s.git.run(context.Background(), invocation{gitDir: m.dir, remote: &home}, "ls-remote", "--end-of-options",
+	credentialed := remote{url: "http://127.0.0.1:1/api.git", scheme: "http", host: "127.0.0.1:1", path: "/api.git"}
+	err := s.git.run(context.Background(), invocation{gitDir: m.dir, remote: &credentialed}, "ls-remote", "--end-of-options",
 		elsewhere.URL+"/api.git")
 	if !errors.Is(err, ErrAuth) {
 		t.Errorf("want ErrAuth, got %v", err)
 	}
-	if len(p.seen) == 0 {
+	if len(auth.seen) == 0 {
 		t.Error("the other server received no request, so the test proves nothing")
 	}
-	for _, header := range p.seen {
+	for _, header := range auth.seen {
 		if header != "" {
 			t.Errorf("another host received the header %q", header)
 		}

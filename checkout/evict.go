@@ -29,8 +29,8 @@ type IdleMirror struct {
 // hour, no fetch is running, and its ObjectsDir is not in inUse.
 func (s *Mirrors) Idle(inUse []string) []IdleMirror {
 	var list []IdleMirror
-	for _, i := range s.evictionCandidates(inUse) {
-		list = append(list, i.IdleMirror)
+	for _, candidate := range s.evictionCandidates(inUse) {
+		list = append(list, candidate.IdleMirror)
 	}
 	return list
 }
@@ -38,21 +38,21 @@ func (s *Mirrors) Idle(inUse []string) []IdleMirror {
 // Evict removes evictable mirrors, least recently used first, until it has freed the given bytes or none is left.
 // Ensure recreates a mirror on demand.
 func (s *Mirrors) Evict(bytes int64, inUse []string) (freed int64, err error) {
-	for _, i := range s.evictionCandidates(inUse) {
+	for _, candidate := range s.evictionCandidates(inUse) {
 		if freed >= bytes {
 			break
 		}
-		trash, moveErr := s.detach(i.mirror, inUse)
+		trash, moveErr := s.detach(candidate.mirror, inUse)
 		if trash == "" {
 			err = errors.Join(err, moveErr)
 			continue
 		}
-		s.log.Info("evicting unused mirror", "repo", i.Repo, "used", i.Used, "bytes", i.Bytes)
+		s.log.Info("evicting unused mirror", "repo", candidate.Repo, "used", candidate.Used, "bytes", candidate.Bytes)
 		if rmErr := os.RemoveAll(trash); rmErr != nil {
-			err = errors.Join(err, fmt.Errorf("remove mirror of %s: %w", i.Repo, rmErr))
+			err = errors.Join(err, fmt.Errorf("remove mirror of %s: %w", candidate.Repo, rmErr))
 			continue
 		}
-		freed += i.Bytes
+		freed += candidate.Bytes
 	}
 	return freed, err
 }
@@ -71,8 +71,8 @@ func (s *Mirrors) evictionCandidates(inUse []string) []evictionCandidate {
 		}
 	}
 	s.mu.Unlock()
-	for i := range list {
-		list[i].Bytes = treeSize(list[i].dir)
+	for candidate := range list {
+		list[candidate].Bytes = treeSize(list[candidate].dir)
 	}
 	slices.SortFunc(list, func(a, b evictionCandidate) int { return a.Used.Compare(b.Used) })
 	return list

@@ -104,9 +104,9 @@ func TestEvictSkipsMirrorsInUse(t *testing.T) {
 	for _, o := range []*origin{a, b} { // use both before they are evicted
 		ensure(t, s, o.commitAt(o.git("rev-parse", "refs/heads/main"), "refs/heads/main"))
 	}
-	for _, i := range found {
-		if gone, err := s.detach(i.mirror, nil); gone != "" || err != nil {
-			t.Errorf("%s was moved to %q, %v", i.Repo, gone, err)
+	for _, candidate := range found {
+		if trash, err := s.detach(candidate.mirror, nil); trash != "" || err != nil {
+			t.Errorf("%s was moved to %q, %v", candidate.Repo, trash, err)
 		}
 	}
 }

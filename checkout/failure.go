@@ -23,8 +23,8 @@ func (e *gitError) Unwrap() error { return e.kind }
 // foundNothing reports whether git exited with status 1 and no message, as queries do that have
 // no result.
 func foundNothing(err error) bool {
-	f, ok := errors.AsType[*gitError](err)
-	return ok && f.stderr == "exit status 1"
+	gitErr, ok := errors.AsType[*gitError](err)
+	return ok && gitErr.stderr == "exit status 1"
 }
 
 // classify finds the kind of failure in git's output, which LC_ALL=C keeps in English.
@@ -59,13 +59,13 @@ func classify(stderr string) error {
 }
 
 // containsAny reports whether text contains one of the lower-case words, in any letter case.
-func containsAny(text string, words ...string) bool {
+func containsAny(text string, phrases ...string) bool {
 	lower := strings.ToLower(text)
-	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(lower, w) })
+	return slices.ContainsFunc(phrases, func(w string) bool { return strings.Contains(lower, w) })
 }
 
 // fix tells the user how to correct the failure. It is empty if a retry can succeed.
-func (e *gitError) fix() string {
+func (e *gitError) hint() string {
 	switch {
 	case containsAny(e.stderr, "fsck error"):
 		return "the history contains an object that is unsafe to check out; find it with \"git fsck\" and remove it"
@@ -116,9 +116,9 @@ func markPermanent(err error) error {
 		errors.Is(err, errNotYetPublished) || errors.Is(err, errNoPrerequisite) {
 		return err
 	}
-	if f, ok := errors.AsType[*gitError](err); ok {
-		if fix := f.fix(); fix != "" {
-			return permanentError{fmt.Errorf("%w (%s)", err, fix)}
+	if gitErr, ok := errors.AsType[*gitError](err); ok {
+		if hint := gitErr.hint(); hint != "" {
+			return permanentError{fmt.Errorf("%w (%s)", err, hint)}
 		}
 		return err
 	}

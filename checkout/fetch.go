@@ -18,14 +18,14 @@ type fetchRequest struct {
 	err    error
 }
 
-func (w *fetchRequest) finish(err error) {
-	w.err = err
-	close(w.done)
+func (req *fetchRequest) finish(err error) {
+	req.err = err
+	close(req.done)
 }
 
-func (w *fetchRequest) finished() bool {
+func (req *fetchRequest) finished() bool {
 	select {
-	case <-w.done:
+	case <-req.done:
 		return true
 	default:
 		return false
@@ -38,21 +38,21 @@ func (m *mirror) ensure(ctx context.Context, c fsm.Commit) error {
 	if ok, err := m.hasCommitAndTags(ctx, c); ok || err != nil {
 		return err
 	}
-	w := &fetchRequest{commit: c, done: make(chan struct{})}
+	req := &fetchRequest{commit: c, done: make(chan struct{})}
 	m.waitMu.Lock()
-	m.waiting = append(m.waiting, w)
+	m.waiting = append(m.waiting, req)
 	m.waitMu.Unlock()
 	select {
-	case <-w.done:
-		return w.err
+	case <-req.done:
+		return req.err
 	case <-ctx.Done():
-		m.removeWaiter(w)
+		m.removeWaiter(req)
 		return ctx.Err()
 	case m.writeLock <- struct{}{}:
 	}
 	defer func() { <-m.writeLock }()
-	if w.finished() {
-		return w.err
+	if req.finished() {
+		return req.err
 	}
 	m.waitMu.Lock()
 	batch := m.waiting
@@ -60,17 +60,17 @@ func (m *mirror) ensure(ctx context.Context, c fsm.Commit) error {
 	m.waitMu.Unlock()
 	m.fetchBatch(ctx, batch)
 	if err := ctx.Err(); err != nil {
-		m.requeue(batch, w)
+		m.requeue(batch, req)
 		return err
 	}
-	return w.err
+	return req.err
 }
 
-func (m *mirror) removeWaiter(w *fetchRequest) {
+func (m *mirror) removeWaiter(req *fetchRequest) {
 	m.waitMu.Lock()
 	defer m.waitMu.Unlock()
 	for i, other := range m.waiting {
-		if other == w {
+		if other == req {
 			m.waiting = append(m.waiting[:i:i], m.waiting[i+1:]...)
 			return
 		}
@@ -82,9 +82,9 @@ func (m *mirror) removeWaiter(w *fetchRequest) {
 func (m *mirror) requeue(batch []*fetchRequest, except *fetchRequest) {
 	m.waitMu.Lock()
 	defer m.waitMu.Unlock()
-	for _, w := range batch {
-		if w != except && !w.finished() {
-			m.waiting = append(m.waiting, w)
+	for _, req := range batch {
+		if req != except && !req.finished() {
+			m.waiting = append(m.waiting, req)
 		}
 	}
 }
@@ -106,9 +106,9 @@ func (m *mirror) fetchBatch(ctx context.Context, batch []*fetchRequest) {
 	if ctx.Err() != nil {
 		return
 	}
-	for _, w := range batch {
-		if !w.finished() {
-			w.finish(err)
+	for _, req := range batch {
+		if !req.finished() {
+			req.finish(err)
 		}
 	}
 }
@@ -135,20 +135,20 @@ func (m *mirror) hasCommitOnly(ctx context.Context, c fsm.Commit) (bool, error) 
 // finishPresent finishes the requests that the mirror can already satisfy, and returns the others.
 func (m *mirror) finishPresent(ctx context.Context, batch []*fetchRequest,
 	present presenceCheck) (rest []*fetchRequest, err error) {
-	for _, w := range batch {
-		if w.finished() {
+	for _, req := range batch {
+		if req.finished() {
 			continue
 		}
-		ok, err := present(ctx, w.commit)
+		ok, err := present(ctx, req.commit)
 		switch {
 		case errors.Is(err, ErrInvalid):
-			w.finish(err)
+			req.finish(err)
 		case err != nil:
 			return batch, err
 		case ok:
-			w.finish(nil)
+			req.finish(nil)
 		default:
-			rest = append(rest, w)
+			rest = append(rest, req)
 		}
 	}
 	return rest, nil
@@ -180,8 +180,8 @@ func (m *mirror) fetchAll(ctx context.Context, batch []*fetchRequest) {
 		}
 		// One unavailable commit makes the server reject the whole fetch. Try that commit by its ref, which finishes
 		// its request, and repeat for the others.
-		if w := requestNamedIn(batch, shaErr); w != nil {
-			m.fetchRef(ctx, w, shaErr)
+		if req := requestNamedIn(batch, shaErr); req != nil {
+			m.fetchRef(ctx, req, shaErr)
 		} else if len(batch) == 1 || errors.Is(shaErr, ErrTransport) || errors.Is(shaErr, ErrAuth) {
 			m.fetchRef(ctx, batch[0], shaErr)
 		} else {
@@ -196,24 +196,24 @@ func (m *mirror) fetchAll(ctx context.Context, batch []*fetchRequest) {
 
 // fetchEach fetches the commits one by one. It is used when the error does not identify the commit that failed.
 func (m *mirror) fetchEach(ctx context.Context, batch []*fetchRequest) {
-	for _, w := range batch {
-		err := m.fetch(ctx, shaRefspecs([]*fetchRequest{w})...)
-		m.fetchRef(ctx, w, err)
+	for _, req := range batch {
+		err := m.fetch(ctx, shaRefspecs([]*fetchRequest{req})...)
+		m.fetchRef(ctx, req, err)
 	}
 }
 
 // isRefError reports whether a fetch reached the server and failed only for a particular ref or its objects. The
 // commits of other refs can then still be fetched.
 func isRefError(err error) bool {
-	var f *gitError
-	return errors.As(err, &f) && (errors.Is(f.kind, ErrCorrupt) || strings.Contains(f.stderr, "cannot lock ref") ||
-		strings.Contains(f.stderr, "unable to update local ref") || strings.Contains(f.stderr, "-> refs/"))
+	var gitErr *gitError
+	return errors.As(err, &gitErr) && (errors.Is(gitErr.kind, ErrCorrupt) || strings.Contains(gitErr.stderr, "cannot lock ref") ||
+		strings.Contains(gitErr.stderr, "unable to update local ref") || strings.Contains(gitErr.stderr, "-> refs/"))
 }
 
 func shaRefspecs(batch []*fetchRequest) (specs []string) {
 	seen := map[string]bool{}
-	for _, w := range batch {
-		if sha := w.commit.SHA; !seen[sha] {
+	for _, req := range batch {
+		if sha := req.commit.SHA; !seen[sha] {
 			seen[sha] = true
 			specs = append(specs, "+"+sha+":refs/narwhal/"+sha)
 		}
@@ -224,9 +224,9 @@ func shaRefspecs(batch []*fetchRequest) (specs []string) {
 // requestNamedIn returns the request whose SHA appears in err, or nil.
 func requestNamedIn(batch []*fetchRequest, err error) *fetchRequest {
 	if err != nil {
-		for _, w := range batch {
-			if strings.Contains(err.Error(), w.commit.SHA) {
-				return w
+		for _, req := range batch {
+			if strings.Contains(err.Error(), req.commit.SHA) {
+				return req
 			}
 		}
 	}
@@ -235,8 +235,8 @@ func requestNamedIn(batch []*fetchRequest, err error) *fetchRequest {
 
 // fetchRef fetches one commit by its ref if it is still missing, and finishes the request. shaErr is the result of
 // fetching it by SHA.
-func (m *mirror) fetchRef(ctx context.Context, w *fetchRequest, shaErr error) {
-	c := w.commit
+func (m *mirror) fetchRef(ctx context.Context, req *fetchRequest, shaErr error) {
+	c := req.commit
 	err := shaErr
 	if err != nil && !errors.Is(err, ErrCorrupt) && c.Ref != "" && c.Branch() == "" && c.Tag() == "" {
 		err = m.fetch(ctx, "+"+c.Ref+":refs/narwhal/"+c.SHA)
@@ -247,13 +247,13 @@ func (m *mirror) fetchRef(ctx context.Context, w *fetchRequest, shaErr error) {
 	ok, lookupErr := m.has(ctx, c.SHA)
 	switch {
 	case lookupErr != nil:
-		w.finish(lookupErr)
+		req.finish(lookupErr)
 	case ok:
-		w.finish(nil)
+		req.finish(nil)
 	case err == nil || errors.Is(err, ErrNotFound):
-		w.finish(commitNotFound(c))
+		req.finish(commitNotFound(c))
 	default:
-		w.finish(fmt.Errorf("fetch %s of %s: %w", shortSHA(c.SHA), m.Repo, err))
+		req.finish(fmt.Errorf("fetch %s of %s: %w", shortSHA(c.SHA), m.Repo, err))
 	}
 }
 
@@ -269,9 +269,9 @@ func (m *mirror) finishAll(ctx context.Context, batch []*fetchRequest, err error
 	if ctx.Err() != nil {
 		return
 	}
-	for _, w := range batch {
-		if !w.finished() {
-			w.finish(err)
+	for _, req := range batch {
+		if !req.finished() {
+			req.finish(err)
 		}
 	}
 }
@@ -303,14 +303,14 @@ func (m *mirror) repackIfNeeded(ctx context.Context) {
 		return
 	}
 	m.stopReader() // it would hold the old packs open
-	c := invocation{gitDir: m.dir}
+	inv := invocation{gitDir: m.dir}
 	repack := []string{"repack", "-d", "-q", "--no-write-bitmap-index", "--geometric=2"}
 	if !m.git.program.AtLeast(2, 32) { // no --geometric: write one pack with all objects
 		repack = []string{"repack", "-d", "-q", "--no-write-bitmap-index", "-a", "--keep-unreachable"}
 	}
-	err = m.git.run(ctx, c, repack...)
+	err = m.git.run(ctx, inv, repack...)
 	if err == nil {
-		err = m.git.run(ctx, c, "pack-refs", "--all", "--prune")
+		err = m.git.run(ctx, inv, "pack-refs", "--all", "--prune")
 	}
 	if err != nil {
 		m.log.Warn("cannot repack mirror", "repo", m.Repo, "error", errors.Join(err, m.clearLeftovers()))

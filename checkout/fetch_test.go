@@ -115,7 +115,7 @@ func TestTagCreatedAfterFetch(t *testing.T) {
 }
 
 // oldServer forces the old git protocol, which serves only commits that a ref points to.
-func oldServer(w http.ResponseWriter, r *http.Request, next http.Handler) {
+func forceProtocolV0(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	r.Header.Del("Git-Protocol")
 	next.ServeHTTP(w, r)
 }
@@ -124,7 +124,7 @@ func TestServerThatRefusesSHAs(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
-	server := serve(t, root, oldServer)
+	server := serve(t, root, forceProtocolV0)
 	at := func(sha, ref string) fsm.Commit {
 		c := o.commitAt(sha, ref)
 		c.CloneURL = server.URL + "/api.git"

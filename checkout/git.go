@@ -59,7 +59,7 @@ var hardening = [][2]string{
 // histories, and that cannot affect a checkout. The checks of paths, of the order and uniqueness
 // of tree entries, and of .gitmodules and .gitattributes stay on: they protect the host. git
 // exits if it does not know a name, so each must exist in git 2.30.
-var tolerated = [...]string{
+var toleratedDefects = [...]string{
 	"badDate", "badDateOverflow", "badEmail", "badName", "badTimezone", "zeroPaddedDate",
 	"missingAuthor", "multipleAuthors", "missingCommitter", "missingEmail", "missingNameBeforeEmail",
 	"missingSpaceBeforeDate", "missingSpaceBeforeEmail", "nulInCommit",
@@ -67,7 +67,7 @@ var tolerated = [...]string{
 }
 
 // toleratedArg formats tolerated for the --strict option of git index-pack.
-func toleratedArg() string { return strings.Join(tolerated[:], "=ignore,") + "=ignore" }
+func toleratedArg() string { return strings.Join(toleratedDefects[:], "=ignore,") + "=ignore" }
 
 // configParameters encodes hardening, tolerated and extra for GIT_CONFIG_PARAMETERS, the variable
 // behind "git -c". GIT_CONFIG_COUNT needs git 2.31, and arguments would expose credentials.
@@ -76,7 +76,7 @@ func configParameters(extra [][2]string) string {
 	for _, kv := range slices.Concat(hardening, extra) {
 		params = append(params, "'"+strings.ReplaceAll(kv[0]+"="+kv[1], "'", `'\''`)+"'")
 	}
-	for _, id := range tolerated {
+	for _, id := range toleratedDefects {
 		params = append(params, "'fetch.fsck."+id+"=ignore'")
 	}
 	return strings.Join(params, " ")
@@ -123,26 +123,26 @@ type invocation struct {
 }
 
 // command prepares a git process without starting it.
-func (g git) command(c invocation, args []string) (cmd *exec.Cmd, secrets []string) {
-	config := slices.Clone(c.config)
-	if c.remote != nil && g.creds != nil && c.remote.isHTTP() && !c.remote.anonymous {
-		if user, secret, ok := g.creds(cmp.Or(c.remote.superproject, c.remote.url)); ok {
+func (g git) command(inv invocation, args []string) (cmd *exec.Cmd, secrets []string) {
+	config := slices.Clone(inv.config)
+	if inv.remote != nil && g.creds != nil && inv.remote.isHTTP() && !inv.remote.anonymous {
+		if user, secret, ok := g.creds(cmp.Or(inv.remote.superproject, inv.remote.url)); ok {
 			basic := base64.StdEncoding.EncodeToString([]byte(user + ":" + secret))
 			// The header is scoped to the scheme and host, so submodules on other hosts do not receive it.
-			config = append(config, [2]string{"http." + c.remote.origin() + ".extraHeader", "Authorization: Basic " + basic})
+			config = append(config, [2]string{"http." + inv.remote.origin() + ".extraHeader", "Authorization: Basic " + basic})
 			secrets = []string{secret, basic}
 		}
 	}
 	allowed := g.allowed
-	if c.protocol != "" {
-		allowed = c.protocol
+	if inv.protocol != "" {
+		allowed = inv.protocol
 	}
-	env := append(slices.Concat(g.env, c.env), "GIT_ALLOW_PROTOCOL="+allowed, "GIT_CONFIG_PARAMETERS="+configParameters(config))
-	full := []string{"--git-dir=" + c.gitDir}
-	dir := c.gitDir
-	if c.workTree != "" {
-		full = append(full, "--work-tree="+c.workTree)
-		dir = c.workTree
+	env := append(slices.Concat(g.env, inv.env), "GIT_ALLOW_PROTOCOL="+allowed, "GIT_CONFIG_PARAMETERS="+configParameters(config))
+	full := []string{"--git-dir=" + inv.gitDir}
+	dir := inv.gitDir
+	if inv.workTree != "" {
+		full = append(full, "--work-tree="+inv.workTree)
+		dir = inv.workTree
 	}
 	cmd = &exec.Cmd{Path: g.program.Path, Args: append(append([]string{"git"}, full...), args...), Dir: dir, Env: env}
 	cmd.SysProcAttr = newProcessGroup()
@@ -150,12 +150,12 @@ func (g git) command(c invocation, args []string) (cmd *exec.Cmd, secrets []stri
 }
 
 // runOnce is like run, but does not follow redirects. The error is a *gitError or the context's error.
-func (g git) runOnce(ctx context.Context, c invocation, args []string) error {
+func (g git) runOnce(ctx context.Context, inv invocation, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
-	cmd, secrets := g.command(c, args)
-	stderr := cmp.Or(c.stderr, &truncatingBuffer{limit: 8 << 10})
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.stdin, c.stdout, stderr
+	cmd, secrets := g.command(inv, args)
+	stderr := cmp.Or(inv.stderr, &truncatingBuffer{limit: 8 << 10})
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = inv.stdin, inv.stdout, stderr
 	cmd.WaitDelay = 5 * time.Second
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start git: %w", err)
@@ -173,7 +173,7 @@ func (g git) runOnce(ctx context.Context, c invocation, args []string) error {
 	}
 	if err != nil {
 		stderr := redact(strings.TrimSpace(stderr.String()), secrets...)
-		return &gitError{subcommand: args[0], stderr: firstLines(stderr, err), kind: classify(stderr), remote: c.remote}
+		return &gitError{subcommand: args[0], stderr: firstLines(stderr, err), kind: classify(stderr), remote: inv.remote}
 	}
 	return nil
 }

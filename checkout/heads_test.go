@@ -32,8 +32,8 @@ func TestHeads(t *testing.T) {
 				t.Errorf("%s of %s: %v, %v; want %v", hash, url, got, err, want)
 			}
 		}
-		if have := s.Have(); len(have) != 0 {
-			t.Errorf("Heads created the mirrors %v", have)
+		if repos := s.Have(); len(repos) != 0 {
+			t.Errorf("Heads created the mirrors %v", repos)
 		}
 	}
 }

@@ -15,21 +15,21 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 	if w.commit.CloneURL == "" {
 		return fmt.Errorf("clone.lfs: a commit from \"narwhal push\" has no server to fetch LFS files from: %w", ErrForbidden)
 	}
-	c := invocation{gitDir: w.gitDir(), workTree: w.dir, remote: &w.mirror.remote, config: [][2]string{
+	inv := invocation{gitDir: w.gitDir(), workTree: w.dir, remote: &w.mirror.remote, config: [][2]string{
 		{"filter.lfs.clean", "git-lfs clean -- %f"},
 		{"filter.lfs.smudge", "git-lfs smudge -- %f"},
 		{"filter.lfs.process", "git-lfs filter-process"},
 		{"filter.lfs.required", "true"},
 	}}
-	if err := w.checkLFSConfig(ctx, c); err != nil {
+	if err := w.checkLFSConfig(ctx, inv); err != nil {
 		return err
 	}
-	return w.mirror.git.run(ctx, c, "lfs", "pull", "origin")
+	return w.mirror.git.run(ctx, inv, "lfs", "pull", "origin")
 }
 
 // checkLFSConfig rejects a .lfsconfig that names another host or a disallowed protocol. git-lfs contacts any URL
 // that the repository configures, and copies files from this host for a file URL.
-func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
+func (w *workspace) checkLFSConfig(ctx context.Context, inv invocation) error {
 	file := filepath.Join(w.dir, ".lfsconfig")
 	info, err := os.Lstat(file)
 	if errors.Is(err, os.ErrNotExist) {
@@ -42,8 +42,8 @@ func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
 		return fmt.Errorf("clone.lfs: .lfsconfig is not a regular file: %w", ErrForbidden)
 	}
 	var out bytes.Buffer
-	c.stdout = &out
-	if err := w.mirror.git.run(ctx, c, "config", "--file="+file, "--no-includes", "--list"); err != nil {
+	inv.stdout = &out
+	if err := w.mirror.git.run(ctx, inv, "config", "--file="+file, "--no-includes", "--list"); err != nil {
 		return fmt.Errorf("clone.lfs: read .lfsconfig: %w", localError(err))
 	}
 	// Parse line by line, as git-lfs does: it treats the second line of a value as a separate setting.

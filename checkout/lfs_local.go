@@ -22,8 +22,8 @@ type localCheckout struct {
 // copyLFS replaces the LFS pointers in the workspace with the files from the local checkout.
 func (w *workspace) copyLFS(ctx context.Context) (err error) {
 	var out bytes.Buffer
-	c := invocation{gitDir: w.gitDir(), workTree: w.dir, stdout: &out}
-	if err := w.mirror.git.run(ctx, c, "ls-files", "-z", "--cached", ":(attr:filter=lfs)"); err != nil {
+	inv := invocation{gitDir: w.gitDir(), workTree: w.dir, stdout: &out}
+	if err := w.mirror.git.run(ctx, inv, "ls-files", "-z", "--cached", ":(attr:filter=lfs)"); err != nil {
 		return fmt.Errorf("clone.lfs: %w", localError(err))
 	}
 	to, err := os.OpenRoot(w.dir)
@@ -31,9 +31,9 @@ func (w *workspace) copyLFS(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
-	h := localCheckout{dir: w.home, to: to}
+	local := localCheckout{dir: w.localDir, to: to}
 	for name := range strings.FieldsFuncSeq(out.String(), func(r rune) bool { return r == 0 }) {
-		if err := h.copy(name); err != nil {
+		if err := local.copy(name); err != nil {
 			return fmt.Errorf("clone.lfs: %w", err)
 		}
 	}

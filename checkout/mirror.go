@@ -136,7 +136,7 @@ func (s *Mirrors) scan() error {
 	return nil
 }
 
-func (s *Mirrors) have() []string {
+func (s *Mirrors) mirroredRepos() []string {
 	var repos []string
 	for _, m := range s.mirrors {
 		if _, err := os.Stat(filepath.Join(m.dir, labelFile)); err == nil {

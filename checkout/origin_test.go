@@ -237,7 +237,7 @@ func serve(t testing.TB, root string, filter func(w http.ResponseWriter, r *http
 }
 
 // waitFor polls until done returns true.
-func waitFor(t testing.TB, what string, done func() bool) {
+func waitFor(t testing.TB, description string, done func() bool) {
 	t.Helper()
 	end := time.After(2 * time.Minute)
 	tick := time.NewTicker(time.Millisecond)
@@ -245,7 +245,7 @@ func waitFor(t testing.TB, what string, done func() bool) {
 	for !done() {
 		select {
 		case <-end:
-			t.Fatalf("timed out waiting for %s", what)
+			t.Fatalf("timed out waiting for %s", description)
 		case <-tick.C:
 		}
 	}

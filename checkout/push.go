@@ -69,18 +69,18 @@ func (i *imports) clear() {
 
 // importAll imports commits from the bundles uploaded by `narwhal push`.
 func (m *mirror) importAll(ctx context.Context, batch []*fetchRequest) {
-	for _, w := range batch {
-		done, err := m.hasCommitAndTags(ctx, w.commit) // several jobs of a build may be in the batch
+	for _, req := range batch {
+		done, err := m.hasCommitAndTags(ctx, req.commit) // several jobs of a build may be in the batch
 		if !done && err == nil {
-			err = m.importOne(ctx, w.commit)
+			err = m.importOne(ctx, req.commit)
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		if err != nil {
-			err = fmt.Errorf("import bundle %s of %s: %w", shortSHA(w.commit.Bundle), m.Repo, err)
+			err = fmt.Errorf("import bundle %s of %s: %w", shortSHA(req.commit.Bundle), m.Repo, err)
 		}
-		w.finish(err)
+		req.finish(err)
 	}
 }
 
@@ -178,17 +178,17 @@ func (m *mirror) importPack(ctx context.Context, c fsm.Commit, header bundle.Hea
 // indexPack runs git index-pack, which checks every object and every link as a fetch does. Git's
 // own import of a bundle checks nothing and needs the file protocol.
 func (m *mirror) indexPack(ctx context.Context, pack io.Reader, shallow []string) error {
-	c := invocation{gitDir: m.dir, stdin: pack}
+	inv := invocation{gitDir: m.dir, stdin: pack}
 	if len(shallow) > 0 {
 		file := filepath.Join(m.dir, "import-shallow.lock") // clearLeftovers removes it after a crash
 		if err := os.WriteFile(file, []byte(strings.Join(shallow, "\n")+"\n"), 0o644); err != nil {
 			return err
 		}
 		defer os.Remove(file)
-		c.env = []string{"GIT_SHALLOW_FILE=" + file}
+		inv.env = []string{"GIT_SHALLOW_FILE=" + file}
 	}
-	err := m.git.run(ctx, c, "index-pack", "--stdin", "--fix-thin", "--strict="+toleratedArg(), "--threads=1")
-	if f, ok := errors.AsType[*gitError](err); ok && errors.Is(f.kind, ErrTransport) {
+	err := m.git.run(ctx, inv, "index-pack", "--stdin", "--fix-thin", "--strict="+toleratedArg(), "--threads=1")
+	if gitErr, ok := errors.AsType[*gitError](err); ok && errors.Is(gitErr.kind, ErrTransport) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return err

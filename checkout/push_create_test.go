@@ -53,7 +53,7 @@ func TestEachPushHasItsOwnTags(t *testing.T) {
 	}
 
 	first.Bundle = strings.Repeat("ab", 32)
-	if _, warning := job(t, s, first, 1, defaultClone); warning == nil {
+	if _, warning := checkoutForBuild(t, s, first, 1, defaultClone); warning == nil {
 		t.Error("the bundle is missing, but there is no warning about the tags")
 	}
 }

@@ -43,7 +43,7 @@ func (o *origin) bundle(revs ...string) string {
 	return read(o.t, path)
 }
 
-func pushed(t *testing.T, all files) (*Mirrors, fsm.Commit) {
+func openWithBundle(t *testing.T, all files) (*Mirrors, fsm.Commit) {
 	t.Helper()
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", all)
@@ -55,7 +55,7 @@ func pushed(t *testing.T, all files) (*Mirrors, fsm.Commit) {
 
 func TestPushedBundle(t *testing.T) {
 	t.Parallel()
-	s, c := pushed(t, files{"a": "1", "b": "-> a"})
+	s, c := openWithBundle(t, files{"a": "1", "b": "-> a"})
 	dir := newWorkspace(t, s, c, defaultClone)
 	if got := read(t, dir+"/a"); got != "1" {
 		t.Errorf("a is %q", got)

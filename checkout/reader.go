@@ -75,9 +75,9 @@ func (g git) startCatFile(gitDir, mode string, group int) (*catFile, error) {
 	return &catFile{cmd: cmd, in: in, out: bufio.NewReaderSize(out, 64<<10)}, nil
 }
 
-func (p *catFile) wait() {
-	_ = p.in.Close()
-	_ = p.cmd.Wait() // it was killed, so its status has no meaning
+func (c *catFile) wait() {
+	_ = c.in.Close()
+	_ = c.cmd.Wait() // it was killed, so its status has no meaning
 }
 
 // stop kills the processes and waits for them. It is called once.

@@ -22,41 +22,41 @@ var (
 
 // run runs git until it exits. If ctx ends or the timeout expires, it kills git and its child
 // processes. If an argument is the URL of c.remote, run follows redirects on the same host.
-func (g git) run(ctx context.Context, c invocation, args ...string) error {
+func (g git) run(ctx context.Context, inv invocation, args ...string) error {
 	for redirects := 0; ; redirects++ {
-		err := g.runOnce(ctx, c, args)
-		f, failed := errors.AsType[*gitError](err)
-		if !failed || c.remote == nil || !redirectStatus.MatchString(f.stderr) {
+		err := g.runOnce(ctx, inv, args)
+		gitErr, failed := errors.AsType[*gitError](err)
+		if !failed || inv.remote == nil || !redirectStatus.MatchString(gitErr.stderr) {
 			return err
 		}
-		i := slices.Index(args, c.remote.url)
+		i := slices.Index(args, inv.remote.url)
 		if i < 0 {
 			return err
 		}
 		if redirects == maxRedirects {
-			return fmt.Errorf("%s redirects more than %d times; use the final URL: %w", c.remote.url, maxRedirects, ErrInvalid)
+			return fmt.Errorf("%s redirects more than %d times; use the final URL: %w", inv.remote.url, maxRedirects, ErrInvalid)
 		}
-		location := g.location(ctx, *c.remote)
+		location := g.location(ctx, *inv.remote)
 		if location == "" {
 			return err
 		}
-		target, err := c.remote.redirect(location, strings.Split(g.allowed, ":"))
+		target, err := inv.remote.redirect(location, strings.Split(g.allowed, ":"))
 		if err != nil {
 			return err
 		}
 		args = slices.Clone(args)
-		c.remote, args[i] = &target, target.url
+		inv.remote, args[i] = &target, target.url
 	}
 }
 
 // location returns the Location header of the remote's response, or "" if there is none.
 func (g git) location(ctx context.Context, r remote) string {
 	trace := &truncatingBuffer{limit: 256 << 10} // never shown: it contains the request headers
-	c := invocation{
+	inv := invocation{
 		gitDir: g.home, remote: &r, stderr: trace,
 		env: []string{"GIT_TRACE_CURL=2", "GIT_TRACE_CURL_NO_DATA=1", "GIT_TRACE_BARE=1"},
 	}
-	_ = g.runOnce(ctx, c, []string{"ls-remote", "--end-of-options", r.url, "HEAD"}) // fails because of the redirect
+	_ = g.runOnce(ctx, inv, []string{"ls-remote", "--end-of-options", r.url, "HEAD"}) // fails because of the redirect
 	if found := locationHeader.FindStringSubmatch(trace.String()); found != nil {
 		return found[1]
 	}

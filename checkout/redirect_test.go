@@ -16,13 +16,13 @@ func TestRedirectOnTheSameHost(t *testing.T) {
 	c := o.commitAt(o.commit("refs/heads/main",
 		files{".gitmodules": gitmodules("lib", "../lib"), "lib": "=> " + libSHA}), "refs/heads/main")
 	moved := map[string]string{"/oldest": "/old", "/old": "/api.git", "/lib": "/lib.git", "/loop": "/loop"}
-	p := &authFilter{}
+	auth := &authFilter{}
 	server := serve(t, root, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if to := moved[strings.TrimSuffix(r.URL.Path, "/info/refs")]; to != "" {
 			http.Redirect(w, r, to+"/info/refs?"+r.URL.RawQuery, http.StatusMovedPermanently)
 			return
 		}
-		p.filter(w, r, next)
+		auth.filter(w, r, next)
 	})
 	s := open(t, func(cfg *Config) {
 		cfg.Credentials = func(string) (string, string, bool) { return user, secret, true }

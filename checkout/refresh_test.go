@@ -11,7 +11,7 @@ import (
 )
 
 // job checks the commit out as a job of the build does.
-func job(t *testing.T, s *Mirrors, c fsm.Commit, build fsm.BuildID, clone pipeline.Clone) (dir string, warning error) {
+func checkoutForBuild(t *testing.T, s *Mirrors, c fsm.Commit, build fsm.BuildID, clone pipeline.Clone) (dir string, warning error) {
 	t.Helper()
 	if err := s.EnsureFor(t.Context(), c, build); err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestEachBuildFetchesTagsOnce(t *testing.T) {
 	s := open(t)
 	check := func(build fsm.BuildID, wantTags string, wantFetches int64, wantWarning bool) {
 		t.Helper()
-		dir, warning := job(t, s, c, build, defaultClone)
+		dir, warning := checkoutForBuild(t, s, c, build, defaultClone)
 		if tags := stepGit(t, dir, "tag"); tags != wantTags || fetches.Load() != wantFetches || (warning != nil) != wantWarning {
 			t.Errorf("build %d: tags %q after %d fetches, warning %v; want %q after %d",
 				build, tags, fetches.Load(), warning, wantTags, wantFetches)

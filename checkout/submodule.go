@@ -27,12 +27,12 @@ func (w *workspace) addSubmodules(ctx context.Context) error {
 	if _, nesting := w.root(); nesting == maxNesting {
 		return fmt.Errorf("clone.submodules: more than %d levels: %w", maxNesting, ErrForbidden)
 	}
-	c := invocation{gitDir: w.gitDir(), workTree: w.dir}
+	inv := invocation{gitDir: w.gitDir(), workTree: w.dir}
 	// This resolves relative URLs and refuses names that leave .git/modules.
-	if err := w.mirror.git.run(ctx, c, "submodule", "--quiet", "init"); err != nil {
+	if err := w.mirror.git.run(ctx, inv, "submodule", "--quiet", "init"); err != nil {
 		return localError(err)
 	}
-	subs, err := w.submodules(ctx, c)
+	subs, err := w.submodules(ctx, inv)
 	if err != nil {
 		return err
 	}
@@ -86,8 +86,8 @@ func (w *workspace) addSubmodule(ctx context.Context, sub submodule) (err error)
 		mirrors: w.mirrors, mirror: w.mirror, clone: w.clone, parent: w,
 		dir: filepath.Join(w.dir, sub.path), moduleDir: filepath.Join(w.gitDir(), "modules", sub.name),
 	}
-	if w.home != "" {
-		child.home = filepath.Join(w.home, sub.path)
+	if w.localDir != "" {
+		child.localDir = filepath.Join(w.localDir, sub.path)
 	}
 	if w.commit.Bundle != "" {
 		err = child.createFromBundle(ctx, sub)
@@ -131,16 +131,16 @@ func (w *workspace) linkGitDir() error {
 // submodules joins the paths in .gitmodules with the URLs that git has resolved into the configuration. It returns
 // only the paths at which the commit has a submodule, because any other path could lead through a symbolic link to
 // another job's .git.
-func (w *workspace) submodules(ctx context.Context, c invocation) ([]submodule, error) {
-	local, err := w.readConfig(ctx, c, "--local", `^submodule\..*\.(url|update)$`)
+func (w *workspace) submodules(ctx context.Context, inv invocation) ([]submodule, error) {
+	local, err := w.readConfig(ctx, inv, "--local", `^submodule\..*\.(url|update)$`)
 	if err != nil {
 		return nil, err
 	}
-	paths, err := w.readConfig(ctx, c, "--file="+filepath.Join(c.workTree, ".gitmodules"), `^submodule\..*\.path$`)
+	paths, err := w.readConfig(ctx, inv, "--file="+filepath.Join(inv.workTree, ".gitmodules"), `^submodule\..*\.path$`)
 	if err != nil {
 		return nil, err
 	}
-	links, err := w.gitlinks(ctx, c)
+	links, err := w.gitlinks(ctx, inv)
 	if err != nil {
 		return nil, err
 	}
@@ -156,10 +156,10 @@ func (w *workspace) submodules(ctx context.Context, c invocation) ([]submodule, 
 }
 
 // gitlinks returns the commit of each submodule in the index, by path.
-func (w *workspace) gitlinks(ctx context.Context, c invocation) (map[string]string, error) {
+func (w *workspace) gitlinks(ctx context.Context, inv invocation) (map[string]string, error) {
 	var out bytes.Buffer
-	c.stdout = &out
-	if err := w.mirror.git.run(ctx, c, "ls-files", "--stage", "-z"); err != nil {
+	inv.stdout = &out
+	if err := w.mirror.git.run(ctx, inv, "ls-files", "--stage", "-z"); err != nil {
 		return nil, localError(err)
 	}
 	links := map[string]string{}
@@ -171,10 +171,10 @@ func (w *workspace) gitlinks(ctx context.Context, c invocation) (map[string]stri
 	return links, nil
 }
 
-func (w *workspace) readConfig(ctx context.Context, c invocation, source, pattern string) (map[string]string, error) {
+func (w *workspace) readConfig(ctx context.Context, inv invocation, source, pattern string) (map[string]string, error) {
 	var out bytes.Buffer
-	c.stdout = &out
-	err := w.mirror.git.run(ctx, c, "config", source, "--null", "--get-regexp", pattern)
+	inv.stdout = &out
+	err := w.mirror.git.run(ctx, inv, "config", source, "--null", "--get-regexp", pattern)
 	if foundNothing(err) {
 		return nil, nil
 	}

@@ -18,8 +18,8 @@ func (w *workspace) createFromRemote(ctx context.Context, sub submodule) error {
 	if err := w.fetchSubmodule(ctx, sub); err != nil {
 		return err
 	}
-	c := invocation{gitDir: w.gitDir(), workTree: w.dir}
-	if err := w.mirror.git.run(ctx, c, "read-tree", "-u", "--reset", "--end-of-options", sub.sha+"^{commit}"); err != nil {
+	inv := invocation{gitDir: w.gitDir(), workTree: w.dir}
+	if err := w.mirror.git.run(ctx, inv, "read-tree", "-u", "--reset", "--end-of-options", sub.sha+"^{commit}"); err != nil {
 		return localError(err)
 	}
 	return w.addSubmodules(ctx)

@@ -158,7 +158,7 @@ func TestSubmodulesNestTooDeep(t *testing.T) {
 
 func TestSubmoduleMissingFromBundle(t *testing.T) {
 	t.Parallel()
-	s, c := pushed(t, files{".gitmodules": gitmodules("lib", "../lib.git"), "lib": "=> " + strings.Repeat("ab", 20)})
+	s, c := openWithBundle(t, files{".gitmodules": gitmodules("lib", "../lib.git"), "lib": "=> " + strings.Repeat("ab", 20)})
 	ensure(t, s, c)
 	if err := s.Checkout(context.Background(), c, withSubmodules, t.TempDir()); !errors.Is(err, ErrNotFound) {
 		t.Errorf("the bundle lacks the submodule: want ErrNotFound, got %v", err)

@@ -41,10 +41,10 @@ func (p submodulePolicy) remotes(raw string) ([]remote, error) {
 	case sameHost && sub.scheme == p.origin.scheme:
 		return []remote{sub}, nil
 	case !sameHost && !sameForge:
-		r, err := p.onOtherHost(sub)
+		r, err := p.anonymousRemote(sub)
 		return []remote{r}, err
 	}
-	rewritten, err := parseRemote(p.throughOrigin(sub), p.protocols)
+	rewritten, err := parseRemote(p.rewriteToOrigin(sub), p.protocols)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (p submodulePolicy) remotes(raw string) ([]remote, error) {
 }
 
 // throughOrigin returns the URL of sub's path with the protocol, user and port of the origin.
-func (p submodulePolicy) throughOrigin(sub remote) string {
+func (p submodulePolicy) rewriteToOrigin(sub remote) string {
 	path := strings.TrimPrefix(sub.path, "/")
 	u, err := url.Parse(p.origin.url)
 	if err != nil || u.Host == "" { // user@host:path
@@ -73,7 +73,7 @@ func (p submodulePolicy) throughOrigin(sub remote) string {
 
 // onOtherHost returns an anonymous remote. An ssh URL becomes https, because ssh would offer the
 // node's keys.
-func (p submodulePolicy) onOtherHost(sub remote) (remote, error) {
+func (p submodulePolicy) anonymousRemote(sub remote) (remote, error) {
 	if sub.scheme == "file" {
 		return remote{}, fmt.Errorf("a path on the node is %w; use a relative URL or one on %s", ErrForbidden, p.origin.host)
 	}

@@ -67,7 +67,7 @@ func TestSubmodulesFollowDepth(t *testing.T) {
 	c.CloneURL = server.URL + "/acme/api.git"
 	s := open(t)
 	for depth, want := range map[int]string{0: "4", 2: "2"} {
-		dir, _ := job(t, s, c, 1, pipeline.Clone{Submodules: true, Depth: depth})
+		dir, _ := checkoutForBuild(t, s, c, 1, pipeline.Clone{Submodules: true, Depth: depth})
 		moved := filepath.Join(t.TempDir(), "workspace") // as in a container
 		if err := os.Rename(dir, moved); err != nil {
 			t.Fatal(err)

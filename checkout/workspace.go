@@ -30,9 +30,9 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 	}
 	w := workspace{mirrors: s, mirror: m, commit: c, clone: clone, dir: dir}
 	if c.Bundle != "" {
-		w.home, w.pushed = s.cfg.Home, m.imports.get(c.Bundle)[""]
+		w.localDir, w.pushed = s.cfg.Home, m.imports.get(c.Bundle)[""]
 	}
-	if clone.LFS && w.home == "" {
+	if clone.LFS && w.localDir == "" {
 		if _, err := exec.LookPath("git-lfs"); err != nil {
 			return markPermanent(ErrNoLFS)
 		}
@@ -54,13 +54,13 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 
 // workspace is a workspace under construction. No step has run in it yet, so it is safe to run git there.
 type workspace struct {
-	mirrors *Mirrors
-	mirror  *mirror // of the repository that is built, also in a submodule
-	commit  fsm.Commit
-	clone   pipeline.Clone
-	dir     string
-	home    string  // the checkout that the commit was pushed from, if it is here
-	pushed  history // of a commit from a bundle
+	mirrors  *Mirrors
+	mirror   *mirror // of the repository that is built, also in a submodule
+	commit   fsm.Commit
+	clone    pipeline.Clone
+	dir      string
+	localDir string  // the checkout that the commit was pushed from, if it is here
+	pushed   history // of a commit from a bundle
 
 	// Set for a submodule.
 	parent    *workspace
@@ -89,13 +89,13 @@ func (w *workspace) create(ctx context.Context) error {
 		return err
 	}
 	if !plain {
-		c := invocation{gitDir: w.gitDir(), workTree: w.dir}
-		if err := w.mirror.git.run(ctx, c, "read-tree", "-u", "--reset", "--end-of-options", w.commit.SHA); err != nil {
+		inv := invocation{gitDir: w.gitDir(), workTree: w.dir}
+		if err := w.mirror.git.run(ctx, inv, "read-tree", "-u", "--reset", "--end-of-options", w.commit.SHA); err != nil {
 			return localError(err)
 		}
 	}
 	switch {
-	case w.clone.LFS && w.home != "":
+	case w.clone.LFS && w.localDir != "":
 		err = w.copyLFS(ctx)
 	case w.clone.LFS && w.parent == nil:
 		err = w.pullLFS(ctx)
@@ -109,9 +109,9 @@ func (w *workspace) create(ctx context.Context) error {
 // localError removes ErrTransport, the default classification, from the error of a git command that did not use the
 // network.
 func localError(err error) error {
-	var f *gitError
-	if errors.As(err, &f) && errors.Is(f.kind, ErrTransport) {
-		return fmt.Errorf("git %s: %s", f.subcommand, f.stderr)
+	var gitErr *gitError
+	if errors.As(err, &gitErr) && errors.Is(gitErr.kind, ErrTransport) {
+		return fmt.Errorf("git %s: %s", gitErr.subcommand, gitErr.stderr)
 	}
 	return err
 }

@@ -77,8 +77,9 @@ func (m *mirror) comparisonBase(ctx context.Context, c fsm.Commit) (string, erro
 	return c.Before, nil
 }
 
-// mergeBase returns "" if target does not exist or shares no history with sha. It also does if
-// target contains sha, as after a merge: the empty difference would skip all filtered jobs.
+// mergeBase returns the merge base of target and sha. It returns "" if target does not exist or shares no history
+// with sha. It also returns "" if target contains sha, as after a merge, because an empty list of changes would skip
+// all jobs with path filters.
 func (m *mirror) mergeBase(ctx context.Context, target, sha string) (string, error) {
 	tip, err := m.info(ctx, target)
 	if errors.Is(err, fs.ErrNotExist) {

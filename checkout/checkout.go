@@ -74,8 +74,8 @@ type Config struct {
 	Timeout time.Duration
 	// Bundles supplies the commits that come from a bundle instead of a URL.
 	Bundles BundleSource
-	// Home is the checkout on this machine that all pushed commits come from, or empty. Their
-	// LFS files are copied from it.
+	// Home is the path of a local git checkout that is the source of all pushed commits, or empty if there is none.
+	// The LFS files of pushed commits are copied from it.
 	Home string
 	// Credentials returns the credentials for a URL, or ok == false if there are none. They are passed in the
 	// environment of a single git process, and are sent only to the URL's host.

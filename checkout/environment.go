@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Environment returns the value for Config.Env: PATH, the ssh agent, and the proxy and CA
-// variables. It reads those in either letter case and passes them under the names that git reads.
-// getenv is usually os.Getenv.
+// Environment returns the value for Config.Env: PATH, the ssh agent, and the proxy and CA variables. It accepts the
+// proxy and CA variables in upper or lower case, and passes them under the names that git reads. getenv is usually
+// os.Getenv.
 func Environment(getenv func(name string) string) []string {
 	var env []string
 	set := func(name, value string) {

@@ -91,9 +91,9 @@ func (m *mirror) idleSince(inUse []string) (time.Time, bool) {
 	return used, time.Since(used) > minIdleTime
 }
 
-// detach moves a mirror into a temporary directory and returns that directory, which the next Open would also
-// delete. It returns "" if the mirror is in use again. The move is atomic for other callers: either they use the
-// mirror first and it stays, or they find no mirror.
+// detach moves a mirror into a temporary directory and returns that directory for the caller to delete. After a
+// crash, Open deletes it. detach returns "" if the mirror is in use again. The move is atomic for other callers:
+// either they use the mirror first and it stays, or they find no mirror.
 func (s *Mirrors) detach(m *mirror, inUse []string) (trash string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

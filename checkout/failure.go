@@ -20,14 +20,15 @@ func (e *gitError) Error() string {
 }
 func (e *gitError) Unwrap() error { return e.kind }
 
-// foundNothing reports whether git exited with status 1 and no message, as queries do that have
-// no result.
+// foundNothing reports whether git exited with status 1 and no message, which is how git reports a query without a
+// result.
 func foundNothing(err error) bool {
 	gitErr, ok := errors.AsType[*gitError](err)
 	return ok && gitErr.stderr == "exit status 1"
 }
 
-// classify finds the kind of failure in git's output, which LC_ALL=C keeps in English.
+// classify returns the sentinel error that matches git's error output. The output is in English because git runs
+// with LC_ALL=C.
 func classify(stderr string) error {
 	kinds := []struct {
 		kind  error
@@ -58,13 +59,13 @@ func classify(stderr string) error {
 	return ErrTransport
 }
 
-// containsAny reports whether text contains one of the lower-case words, in any letter case.
+// containsAny reports whether text contains any of the phrases, ignoring case. The phrases must be in lower case.
 func containsAny(text string, phrases ...string) bool {
 	lower := strings.ToLower(text)
 	return slices.ContainsFunc(phrases, func(w string) bool { return strings.Contains(lower, w) })
 }
 
-// fix tells the user how to correct the failure. It is empty if a retry can succeed.
+// hint tells the user how to correct the failure. It returns "" if a retry can succeed.
 func (e *gitError) hint() string {
 	switch {
 	case containsAny(e.stderr, "fsck error"):
@@ -104,13 +105,14 @@ func (e permanentError) Unwrap() error { return e.error }
 // Permanent implements the runner's check for errors that are not retried.
 func (permanentError) Permanent() bool { return true }
 
-// Missing commits that a retry may find.
+// These errors report a missing commit that a retry may find, so they are never permanent.
 var (
 	errNotYetPublished = errors.New("the forge may not have published the pull request's ref yet")
 	errNoPrerequisite  = fmt.Errorf("%w on this node", ErrNotFound)
 )
 
-// markPermanent wraps err in a permanentError, and adds the fix, if a retry cannot succeed.
+// markPermanent wraps err in a permanentError if a retry cannot succeed. For a git error, it also appends a hint on
+// how to correct the failure.
 func markPermanent(err error) error {
 	if _, marked := errors.AsType[permanentError](err); marked ||
 		errors.Is(err, errNotYetPublished) || errors.Is(err, errNoPrerequisite) {

@@ -114,7 +114,8 @@ func TestTagCreatedAfterFetch(t *testing.T) {
 	}
 }
 
-// oldServer forces the old git protocol, which serves only commits that a ref points to.
+// forceProtocolV0 is a server filter that forces Git protocol v0, in which the server sends only commits that a ref
+// points to.
 func forceProtocolV0(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	r.Header.Del("Git-Protocol")
 	next.ServeHTTP(w, r)

@@ -46,7 +46,7 @@ var hardening = [][2]string{
 	{"fetch.unpackLimit", "1"},
 	{"transfer.unpackLimit", "1"},
 	{"core.fsync", "committed,-loose-object"},
-	// Fetched objects are checked, except for the tolerated defects.
+	// Fetched objects are checked, except for toleratedDefects.
 	{"fetch.fsckObjects", "true"},
 	{"transfer.fsckObjects", "true"},
 	// No background maintenance and no pruning, because workspaces share the mirror's objects.
@@ -55,10 +55,10 @@ var hardening = [][2]string{
 	{"maintenance.auto", "false"},
 }
 
-// tolerated lists the fsck messages for defects that old importers and tools left in real
-// histories, and that cannot affect a checkout. The checks of paths, of the order and uniqueness
-// of tree entries, and of .gitmodules and .gitattributes stay on: they protect the host. git
-// exits if it does not know a name, so each must exist in git 2.30.
+// toleratedDefects lists the fsck messages for defects that old importers and tools left in real histories, and that
+// cannot affect a checkout. The checks of paths, of the order and uniqueness of tree entries, and of .gitmodules and
+// .gitattributes stay on: they protect the host. git exits if it does not know a name, so each must exist in git
+// 2.30.
 var toleratedDefects = [...]string{
 	"badDate", "badDateOverflow", "badEmail", "badName", "badTimezone", "zeroPaddedDate",
 	"missingAuthor", "multipleAuthors", "missingCommitter", "missingEmail", "missingNameBeforeEmail",
@@ -66,11 +66,11 @@ var toleratedDefects = [...]string{
 	"badTagName", "missingTaggerEntry", "badFilemode", "zeroPaddedFilemode", "nullSha1",
 }
 
-// toleratedArg formats tolerated for the --strict option of git index-pack.
+// toleratedArg formats toleratedDefects for the --strict option of git index-pack.
 func toleratedArg() string { return strings.Join(toleratedDefects[:], "=ignore,") + "=ignore" }
 
-// configParameters encodes hardening, tolerated and extra for GIT_CONFIG_PARAMETERS, the variable
-// behind "git -c". GIT_CONFIG_COUNT needs git 2.31, and arguments would expose credentials.
+// configParameters encodes hardening, toleratedDefects and extra for GIT_CONFIG_PARAMETERS, the variable behind "git
+// -c". The alternatives do not work: GIT_CONFIG_COUNT needs git 2.31, and arguments would expose credentials.
 func configParameters(extra [][2]string) string {
 	var params []string
 	for _, kv := range slices.Concat(hardening, extra) {

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	maxHeadsBytes   = 4 << 20 // of ls-remote output
+	maxHeadsBytes   = 4 << 20 // maximum size of the ls-remote output
 	listRefsTimeout = 30 * time.Second
 )
 

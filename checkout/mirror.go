@@ -42,8 +42,8 @@ type mirror struct {
 	refsMu sync.Mutex
 	refs   []ref // cached for workspaces; nil after a change
 
-	fresh   freshness // of a remote's refs
-	imports imports   // of pushed bundles
+	fresh   freshness // which builds the fetched refs are current for
+	imports imports   // tags and shallow commits of pushed bundles
 
 	used, usedOnDisk time.Time // last use, and its persisted value; guarded by Mirrors.mu
 }

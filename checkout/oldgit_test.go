@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/gitversion"
 )
 
-// useOldGit puts a git in PATH that reports the version and lacks the features added after 2.30.
+// useOldGit puts a git wrapper in PATH that reports the given version and lacks the features added after 2.30.
 func useOldGit(t *testing.T, version string) {
 	t.Helper()
 	real, err := exec.LookPath("git")

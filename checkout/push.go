@@ -28,7 +28,8 @@ type history struct {
 	shallow []string
 }
 
-// imports holds the histories of recently used bundles, with the keys of bundle.Header.Histories.
+// imports caches the histories of recently used bundles. Each bundle's map has the same keys as the result of
+// bundle.Header.Histories.
 type imports struct {
 	mu       sync.Mutex
 	byDigest map[string]*imported
@@ -39,7 +40,7 @@ type imported struct {
 	used      time.Time
 }
 
-// get returns nil if the bundle was not imported.
+// get returns the histories of a bundle, or nil if the bundle was not imported.
 func (i *imports) get(digest string) map[string]history {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -122,8 +123,8 @@ func (m *mirror) importOne(ctx context.Context, c fsm.Commit) (err error) {
 	return err
 }
 
-// resolveHistories looks up the header's tags. It omits invalid names, and tags whose objects the
-// mirror lacks; all is false if there are any of the latter.
+// resolveHistories looks up the header's tags in the mirror. It omits tags with invalid names and tags whose objects
+// are missing. all is false if any object is missing.
 func (m *mirror) resolveHistories(ctx context.Context, header bundle.Header) (histories map[string]history, all bool, err error) {
 	histories, all = map[string]history{}, true
 	for key, h := range header.Histories() {

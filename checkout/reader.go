@@ -29,7 +29,7 @@ var errTooBig = fmt.Errorf("larger than %d MiB", maxObject>>20)
 type reader struct {
 	cmd            *exec.Cmd     // the leader of the process group
 	info, contents *catFile      // the same process with --batch-command
-	out            *bufio.Reader // of the process that got the last request
+	out            *bufio.Reader // output of the process that received the last request
 }
 
 // catFile is one `git cat-file` process.

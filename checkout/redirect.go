@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// git follows either no redirect or one to any host. narwhal therefore turns redirects off, reads
-// the target from git's HTTP trace, and runs git again if the target is on the same host.
+// Git can follow all redirects or none; it cannot restrict them to one host. narwhal therefore turns redirects off,
+// reads the target from git's HTTP trace, and runs git again if the target is on the same host.
 
 const maxRedirects = 5
 

@@ -11,9 +11,9 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// RefHead returns the commit that c.Ref pointed to on the remote at some time after the build was
-// created, or "" if there was no such ref. The caller has called EnsureFor. A branch or tag is read
-// from the fetch that the build's jobs need anyway.
+// RefHead returns the commit that c.Ref pointed to on the remote at some time after the build was created, or "" if
+// there was no such ref. The caller must call EnsureFor first. For a branch or tag, RefHead reuses the fetch that
+// the build's jobs need anyway.
 func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) (string, error) {
 	m, err := s.mirrorFor(c)
 	if err != nil {
@@ -46,7 +46,7 @@ func (m *mirror) fetchedHead(ctx context.Context, c fsm.Commit) (string, error) 
 	return commit.oid, nil
 }
 
-// listHead is RefHead without a fetch.
+// listHead is like RefHead, but uses git ls-remote instead of a fetch.
 func (s *Mirrors) listHead(ctx context.Context, c fsm.Commit) (string, error) {
 	r, err := parseRemote(c.CloneURL, s.cfg.Protocols)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// maxRefsAge is how long one fetch serves the jobs of a build, which may wait for an approval.
+	// maxRefsAge is how long the fetched refs count as current for a build. It matters for jobs that start late,
+	// such as after an approval.
 	maxRefsAge = 5 * time.Minute
 	// refreshTimeout bounds a fetch that only updates refs: the job can run without it.
 	refreshTimeout = 30 * time.Second
@@ -21,13 +22,13 @@ const (
 // different machines are compared.
 type freshness struct {
 	mu        sync.Mutex
-	requested fsm.BuildID // the highest ID so far
+	requested fsm.BuildID // the highest build ID requested so far
 	covered   fsm.BuildID // the value of requested when the last fetch started
 	fetchedAt time.Time
-	err       error // of the last fetch
+	err       error // result of the last fetch
 }
 
-// request notes a build and returns the highest ID so far.
+// request records that the build exists and returns the highest build ID so far.
 func (f *freshness) request(build fsm.BuildID) fsm.BuildID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -48,8 +49,8 @@ func (f *freshness) covers(build fsm.BuildID) (bool, error) {
 	return build <= f.covered && time.Since(f.fetchedAt) < maxRefsAge, f.err
 }
 
-// EnsureFor is Ensure for a caller that knows that the given build exists. After the next fetch, Refresh
-// does not fetch again for that build or an earlier one.
+// EnsureFor is like Ensure, and also records that the given build exists. After the next fetch, Refresh does not
+// fetch again for that build or an earlier one.
 func (s *Mirrors) EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
 	m, err := s.mirrorFor(c)
 	if err != nil {
@@ -59,8 +60,8 @@ func (s *Mirrors) EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID
 	return markPermanent(m.ensureOrRepair(ctx, c))
 }
 
-// Refresh updates the branches and tags of the mirror that EnsureFor has filled, with one fetch
-// for each build. After an error the commit can still be checked out.
+// Refresh updates the mirror's branches and tags, with one fetch for each build. The caller must call EnsureFor
+// first. After an error the commit can still be checked out.
 func (s *Mirrors) Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
 	m, err := s.mirrorFor(c)
 	switch {

@@ -10,7 +10,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// job checks the commit out as a job of the build does.
+// checkoutForBuild fetches and checks out the commit as the runner does for a job of the build. warning is the error
+// from Refresh.
 func checkoutForBuild(t *testing.T, s *Mirrors, c fsm.Commit, build fsm.BuildID, clone pipeline.Clone) (dir string, warning error) {
 	t.Helper()
 	if err := s.EnsureFor(t.Context(), c, build); err != nil {

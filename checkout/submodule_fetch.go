@@ -25,8 +25,7 @@ func (w *workspace) createFromRemote(ctx context.Context, sub submodule) error {
 	return w.addSubmodules(ctx)
 }
 
-// fetchSubmodule tries the remotes that the policy allows, with the credentials of the repository
-// that is built.
+// fetchSubmodule tries each remote that the policy allows. It uses the credentials of the top-level repository.
 func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
 	root, _ := w.root()
 	cfg := w.mirrors.cfg

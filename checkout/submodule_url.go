@@ -22,8 +22,8 @@ func CheckSubmoduleHosts(hosts []string) error {
 // submodulePolicy decides where submodules are fetched from. Without it, a .gitmodules file could
 // make the node contact any host that it can reach.
 type submodulePolicy struct {
-	origin    remote // of the repository that is built
-	repo      string // its name
+	origin    remote // the remote of the top-level repository
+	repo      string // the name of the top-level repository
 	protocols []string
 	hosts     []string // other hosts that the operator allows
 }
@@ -55,7 +55,7 @@ func (p submodulePolicy) remotes(raw string) ([]remote, error) {
 	return []remote{rewritten}, nil
 }
 
-// throughOrigin returns the URL of sub's path with the protocol, user and port of the origin.
+// rewriteToOrigin returns the URL of sub's path with the protocol, user and port of the origin.
 func (p submodulePolicy) rewriteToOrigin(sub remote) string {
 	path := strings.TrimPrefix(sub.path, "/")
 	u, err := url.Parse(p.origin.url)
@@ -71,8 +71,8 @@ func (p submodulePolicy) rewriteToOrigin(sub remote) string {
 	return u.String()
 }
 
-// onOtherHost returns an anonymous remote. An ssh URL becomes https, because ssh would offer the
-// node's keys.
+// anonymousRemote returns the remote for a submodule on another host, which gets no credentials. An ssh URL becomes
+// https, because ssh would offer the node's keys.
 func (p submodulePolicy) anonymousRemote(sub remote) (remote, error) {
 	if sub.scheme == "file" {
 		return remote{}, fmt.Errorf("a path on the node is %w; use a relative URL or one on %s", ErrForbidden, p.origin.host)

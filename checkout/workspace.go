@@ -55,12 +55,12 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 // workspace is a workspace under construction. No step has run in it yet, so it is safe to run git there.
 type workspace struct {
 	mirrors  *Mirrors
-	mirror   *mirror // of the repository that is built, also in a submodule
+	mirror   *mirror // the top-level repository's mirror, also in a submodule
 	commit   fsm.Commit
 	clone    pipeline.Clone
 	dir      string
-	localDir string  // the checkout that the commit was pushed from, if it is here
-	pushed   history // of a commit from a bundle
+	localDir string  // the local checkout that the commit was pushed from, or empty
+	pushed   history // tags and shallow commits, if the commit comes from a bundle
 
 	// Set for a submodule.
 	parent    *workspace

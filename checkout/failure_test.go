@@ -36,7 +36,7 @@ func TestPermanentErrors(t *testing.T) {
 	} {
 		c.CloneURL = url
 		if err := s.Ensure(t.Context(), c); err == nil || isPermanent(err) != (fix != "") || !strings.Contains(err.Error(), fix) {
-			t.Errorf("%s: permanent is %v for %v; want the fix %q", url, isPermanent(err), err, fix)
+			t.Errorf("%s: permanent is %v for %v; want the hint %q", url, isPermanent(err), err, fix)
 		}
 	}
 	c.CloneURL, c.Fork, c.Forge = server.URL+"/api.git", true, "gitlab"

@@ -136,7 +136,7 @@ func TestSubmoduleBehindALink(t *testing.T) {
 	w := workspace{mirror: mirrorOf(t, s, c), commit: c, dir: dir}
 	subs, err := w.submodules(context.Background(), invocation{gitDir: w.gitDir(), workTree: dir})
 	if err != nil || len(subs) != 1 || subs[0] != (submodule{"real", "real", "file:///lib.git", strings.Repeat("ab", 20)}) {
-		t.Errorf("got %v, %v; want only the real one", subs, err)
+		t.Errorf("got %v, %v; want only the submodule named real", subs, err)
 	}
 }
 

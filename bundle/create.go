@@ -42,8 +42,8 @@ func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
 	if _, err := gitversion.Find(); err != nil {
 		return Created{}, err
 	}
-	c := builder{dir: dir, scratch: scratch}
-	out, err := c.create(ctx, rev)
+	b := builder{dir: dir, scratch: scratch}
+	out, err := b.create(ctx, rev)
 	if err != nil {
 		return Created{}, fmt.Errorf("create bundle: %w", err)
 	}

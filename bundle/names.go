@@ -15,13 +15,13 @@ var invalidNameChars = regexp.MustCompile(`[^\pL\pM\pN_.+~@-]+`)
 
 // repoName is the origin's path, such as acme/api, or else the name of the directory.
 func repoName(origin, dir string) string {
-	path, whole := originPath(origin)
+	path, isFullName := originPath(origin)
 	path = strings.TrimSuffix(strings.TrimRight(path, "/"), ".git")
 	parts := strings.FieldsFunc(path, func(r rune) bool { return r == '/' })
 	if strings.HasPrefix(origin, "/") || strings.HasPrefix(origin, ".") || !slices.ContainsFunc(parts, isName) {
 		parts = []string{filepath.Base(dir)}
 	}
-	if !whole {
+	if !isFullName {
 		parts = parts[max(0, len(parts)-2):]
 	}
 	for i, part := range parts {
@@ -38,7 +38,7 @@ func repoName(origin, dir string) string {
 
 // originPath returns the path of a clone URL. whole is true if all of it names the repository, as with GitLab's
 // subgroups. Otherwise it may begin with the server's base path.
-func originPath(origin string) (path string, whole bool) {
+func originPath(origin string) (path string, isFullName bool) {
 	if u, err := url.Parse(origin); err == nil && u.Host != "" {
 		return u.Path, strings.Contains(u.Host, "gitlab") || u.Scheme == "ssh" && u.User.Username() == "git"
 	}

@@ -16,15 +16,15 @@ const maxRefs = 8_000
 
 // packContents collects the contents of a bundle from a checkout and its submodules.
 type packContents struct {
-	refs    map[string]string // object IDs by name, without "refs/"
-	shallow []string
-	stores  []string // object directories
+	refs       map[string]string // object IDs by name, without "refs/"
+	shallow    []string
+	objectDirs []string // object directories
 }
 
 // pack writes the bundle from a temporary repository that uses the checkout's objects as alternates. Git creates a
 // bundle from refs, and no ref may be added to the checkout itself.
 func (b *builder) pack(ctx context.Context, sha, file string) error {
-	p := packContents{refs: map[string]string{}, stores: []string{b.newObjects()}}
+	p := packContents{refs: map[string]string{}, objectDirs: []string{b.newObjects()}}
 	if err := p.add(ctx, b, sha, ""); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (b *builder) pack(ctx context.Context, sha, file string) error {
 	for _, name := range slices.Sorted(maps.Keys(p.refs)) {
 		refs = append(refs, p.refs[name]+" refs/"+name)
 	}
-	for name, lines := range map[string][]string{"objects/info/alternates": p.stores, "packed-refs": refs, "shallow": p.shallow} {
+	for name, lines := range map[string][]string{"objects/info/alternates": p.objectDirs, "packed-refs": refs, "shallow": p.shallow} {
 		if len(lines) == 0 {
 			continue
 		}
@@ -63,10 +63,10 @@ func (b *builder) isPartial(ctx context.Context) bool {
 }
 
 // add adds a commit of c with its tags and submodules. Its refs get the prefix.
-func (p *packContents) add(ctx context.Context, c *builder, sha, prefix string) error {
+func (p *packContents) add(ctx context.Context, b *builder, sha, prefix string) error {
 	p.refs[prefix+headRef] = sha
-	p.stores = append(p.stores, c.objects)
-	boundary, err := c.shallowBoundary(ctx, sha)
+	p.objectDirs = append(p.objectDirs, b.objects)
+	boundary, err := b.shallowBoundary(ctx, sha)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (p *packContents) add(ctx context.Context, c *builder, sha, prefix string) 
 	for _, oid := range boundary {
 		p.refs[prefix+shallowRefs+oid] = oid
 	}
-	tags, err := c.git(ctx, c.readEnv(), "for-each-ref", "--merged="+sha, "--sort=-creatordate",
+	tags, err := b.git(ctx, b.readEnv(), "for-each-ref", "--merged="+sha, "--sort=-creatordate",
 		"--format=%(objectname) %(refname:lstrip=2)", "refs/tags/")
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (p *packContents) add(ctx context.Context, c *builder, sha, prefix string) 
 			p.refs[prefix+tagRefs+name] = oid
 		}
 	}
-	return c.eachSubmodule(ctx, sha, func(sub *builder, _, pinned string) error {
+	return b.eachSubmodule(ctx, sha, func(sub *builder, _, pinned string) error {
 		if _, err := sub.git(ctx, sub.readEnv(), "cat-file", "-e", pinned); err != nil {
 			return nil //nolint:nilerr // a job that needs the submodule reports that it is missing
 		}

@@ -63,7 +63,7 @@ type builder struct {
 // newObjects is the directory for the objects of uncommitted changes.
 func (b *builder) newObjects() string { return filepath.Join(b.scratch, "objects") }
 
-// readEnv lets git read the objects of uncommitted changes, and the real history.
+// readEnv returns the environment that lets git read the objects of uncommitted changes and ignore replace refs.
 func (b *builder) readEnv() []string {
 	return []string{alternatesEnv(b.newObjects()), "GIT_NO_REPLACE_OBJECTS=1"}
 }

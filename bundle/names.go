@@ -26,7 +26,7 @@ func repoName(origin, dir string) string {
 	}
 	for i, part := range parts {
 		parts[i] = invalidNameChars.ReplaceAllString(part, "_")
-		if i > 0 { // only the whole name must not begin with a dash
+		if i > 0 { // a leading dash is invalid only in the first part
 			part = strings.TrimLeft(part, "-")
 		}
 		if !isName(part) {
@@ -36,8 +36,8 @@ func repoName(origin, dir string) string {
 	return strings.Join(parts, "/")
 }
 
-// originPath returns the path of a clone URL. whole is true if all of it names the repository, as with GitLab's
-// subgroups. Otherwise it may begin with the server's base path.
+// originPath returns the path of a clone URL. isFullName is true if the entire path is the repository's name, as
+// with GitLab's subgroups. Otherwise the path may begin with the server's base path.
 func originPath(origin string) (path string, isFullName bool) {
 	if u, err := url.Parse(origin); err == nil && u.Host != "" {
 		return u.Path, strings.Contains(u.Host, "gitlab") || u.Scheme == "ssh" && u.User.Username() == "git"
@@ -48,7 +48,7 @@ func originPath(origin string) (path string, isFullName bool) {
 	return origin, false
 }
 
-// isName rejects text that a path, a command line or a terminal would interpret.
+// isName reports whether s is safe to use in a path, on a command line and in a terminal.
 func isName(s string) bool {
 	return s != "" && s != "." && s != ".." && s != "/" && s[0] != '-' && utf8.ValidString(s) &&
 		!strings.ContainsFunc(s, unicode.IsControl)

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// maxRefs keeps a bundle's header below maxHeaderLines. The oldest tags are omitted beyond it.
+// maxRefs keeps a bundle's header below maxHeaderLines. If there are more refs, the oldest tags are omitted.
 const maxRefs = 8_000
 
 // packContents collects the contents of a bundle from a checkout and its submodules.
@@ -62,7 +62,7 @@ func (b *builder) isPartial(ctx context.Context) bool {
 	return err == nil
 }
 
-// add adds a commit of c with its tags and submodules. Its refs get the prefix.
+// add adds a commit from b's checkout, with its tags and submodules. prefix is prepended to the names of its refs.
 func (p *packContents) add(ctx context.Context, b *builder, sha, prefix string) error {
 	p.refs[prefix+headRef] = sha
 	p.objectDirs = append(p.objectDirs, b.objects)
@@ -108,8 +108,8 @@ func (b *builder) shallowBoundary(ctx context.Context, sha string) ([]string, er
 	return slices.DeleteFunc(strings.Fields(roots), func(oid string) bool { return !strings.Contains(string(data), oid) }), nil
 }
 
-// mentionsSubmodules reports whether the pipeline file may ask for submodules. They can be large,
-// so they are not bundled otherwise. An empty sha stands for the working tree.
+// mentionsSubmodules reports whether the pipeline file contains the word "submodules". Submodules can be large, so
+// they are bundled only in that case. An empty sha means the working tree.
 func (b *builder) mentionsSubmodules(ctx context.Context, sha string) bool {
 	args := []string{"grep", "--quiet", "-e", "submodules", sha}
 	if sha == "" {

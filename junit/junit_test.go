@@ -171,7 +171,7 @@ func TestHostileReports(t *testing.T) {
 	if r.Failures[0].Name != "&c;" || r.Failures[0].Text != "&f;\n&c;&c;" {
 		t.Errorf("entities were expanded: %+v", r.Failures)
 	}
-	for what, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		in   io.Reader
 		want string
 	}{
@@ -191,7 +191,7 @@ func TestHostileReports(t *testing.T) {
 		"truncated in a tag":         {strings.NewReader(`<testsuite><testcase name="a"/><testca`), "unexpected EOF"},
 	} {
 		if _, err := junit.Parse(c.in); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: want an error with %q, got %v", what, c.want, err)
+			t.Errorf("%s: want an error with %q, got %v", name, c.want, err)
 		}
 	}
 }
@@ -286,7 +286,7 @@ func TestFlaky(t *testing.T) {
 	for i := range fsm.MaxFailures {
 		many += fmt.Sprint(" m", i)
 	}
-	for what, c := range map[string]struct{ a, b, want string }{
+	for name, c := range map[string]struct{ a, b, want string }{
 		"failed, then passed":           {fail("x") + pass("y"), pass("x y"), "x"},
 		"passed, then failed":           {pass("x y"), fail("x") + pass("y"), "x"},
 		"different failures":            {fail("x") + pass("y"), fail("y") + pass("x"), "x y"},
@@ -309,7 +309,7 @@ func TestFlaky(t *testing.T) {
 			got += " " + f.Name
 		}
 		if strings.TrimSpace(got) != c.want {
-			t.Errorf("%s: got %q, want %q", what, got, c.want)
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

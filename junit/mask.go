@@ -23,15 +23,15 @@ type maskedText struct {
 	full    bool
 }
 
-func (mt *maskedText) add(piece []byte) {
+func (mt *maskedText) add(chunk []byte) {
 	if !mt.started {
-		piece = bytes.TrimLeft(piece, "\r\n")
-		mt.started = len(piece) > 0
+		chunk = bytes.TrimLeft(chunk, "\r\n")
+		mt.started = len(chunk) > 0
 	}
-	for len(piece) > 0 && !mt.full {
-		n := min(len(piece), mt.limit)
-		mt.out = mt.stream.Append(mt.out, piece[:n])
-		piece = piece[n:]
+	for len(chunk) > 0 && !mt.full {
+		n := min(len(chunk), mt.limit)
+		mt.out = mt.stream.Append(mt.out, chunk[:n])
+		chunk = chunk[n:]
 		mt.full = len(mt.out) >= mt.limit
 	}
 }

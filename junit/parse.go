@@ -78,7 +78,7 @@ func parse(r io.Reader, secrets *mask.Set, emit func(testCase) error) error {
 	if err != nil {
 		return err
 	}
-	return p.element(root)
+	return p.readSuite(root)
 }
 
 // root finds the outermost element.
@@ -101,7 +101,7 @@ func (p *parser) root() (xml.StartElement, error) {
 }
 
 // element reads a testsuite or testsuites element to its end.
-func (p *parser) element(start xml.StartElement) error {
+func (p *parser) readSuite(start xml.StartElement) error {
 	if p.depth++; p.depth > MaxDepth {
 		return fmt.Errorf("elements are nested more than %d levels deep", MaxDepth)
 	}
@@ -130,9 +130,9 @@ func (p *parser) element(start xml.StartElement) error {
 func (p *parser) child(start xml.StartElement) error {
 	switch start.Name.Local {
 	case "testcase":
-		return p.test(start)
+		return p.readTestCase(start)
 	case "testsuite", "testsuites":
-		return p.element(start)
+		return p.readSuite(start)
 	case "failure", "error": // the suite itself failed, for example during setup
 		text, err := p.failureText(start)
 		if err != nil {
@@ -182,7 +182,7 @@ func (p *parser) suite() string {
 }
 
 // test reads a testcase element to its end.
-func (p *parser) test(start xml.StartElement) error {
+func (p *parser) readTestCase(start xml.StartElement) error {
 	c := testCase{TestCase: fsm.TestCase{Suite: p.attr(start, "classname"), Name: p.attr(start, "name")}}
 	c.Time = parseSeconds(attr(start, "time"))
 	if c.Suite == "" {

@@ -26,47 +26,47 @@ var encodingPattern = regexp.MustCompile(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([
 
 // newSanitizer detects the report's encoding from its first bytes.
 func newSanitizer(r io.Reader) (*sanitizer, error) {
-	c := &sanitizer{in: bufio.NewReaderSize(r, 32<<10)}
-	head, err := c.in.Peek(1 << 10)
+	s := &sanitizer{in: bufio.NewReaderSize(r, 32<<10)}
+	head, err := s.in.Peek(1 << 10)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	switch {
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
-		_, err = c.in.Discard(3)
-		return c, err
+		_, err = s.in.Discard(3)
+		return s, err
 	case textfile.IsUTF16(head): // the BOM wins over the declaration, which a PowerShell redirect leaves at UTF-8
-		c.in = bufio.NewReaderSize(textfile.NewUTF16Reader(c.in), c.in.Size())
-		return c, nil
+		s.in = bufio.NewReaderSize(textfile.NewUTF16Reader(s.in), s.in.Size())
+		return s, nil
 	case bytes.HasPrefix(head, []byte("<\x00")) || bytes.HasPrefix(head, []byte("\x00<")):
 		return nil, errors.New("the report is UTF-16 without a byte order mark; write it as UTF-8")
 	}
 	declared := encodingPattern.FindSubmatch(head)
 	if declared == nil {
-		return c, nil
+		return s, nil
 	}
 	switch strings.ToLower(string(declared[1])) {
 	case "utf-8", "utf8", "us-ascii", "ascii":
 	case "iso-8859-1", "latin1", "latin-1", "windows-1252": // windows-1252 differs only in some quotes and dashes
-		c.latin1 = true
+		s.latin1 = true
 	default:
 		return nil, fmt.Errorf("unsupported encoding %q; use UTF-8 or ISO-8859-1", declared[1])
 	}
-	return c, nil
+	return s, nil
 }
 
-func (c *sanitizer) Read(p []byte) (n int, err error) {
+func (s *sanitizer) Read(p []byte) (n int, err error) {
 	for n < len(p) {
-		if len(c.pending) == 0 {
-			if n > 0 && c.in.Buffered() == 0 {
+		if len(s.pending) == 0 {
+			if n > 0 && s.in.Buffered() == 0 {
 				return n, nil
 			}
-			if c.pending, err = c.next(); err != nil {
+			if s.pending, err = s.next(); err != nil {
 				return n, err
 			}
 		}
-		k := copy(p[n:], c.pending)
-		c.pending = c.pending[k:]
+		k := copy(p[n:], s.pending)
+		s.pending = s.pending[k:]
 		n += k
 	}
 	return n, nil
@@ -78,35 +78,35 @@ func isPlain(b byte) bool {
 }
 
 // next returns a run of plain bytes or one sanitized character. The result is valid until the next call.
-func (c *sanitizer) next() ([]byte, error) {
-	if _, err := c.in.Peek(1); err != nil {
+func (s *sanitizer) next() ([]byte, error) {
+	if _, err := s.in.Peek(1); err != nil {
 		return nil, err
 	}
-	buf, _ := c.in.Peek(c.in.Buffered())
+	buf, _ := s.in.Peek(s.in.Buffered())
 	n := 0
 	for n < len(buf) && isPlain(buf[n]) {
 		n++
 	}
 	if n > 0 {
-		_, err := c.in.Discard(n)
+		_, err := s.in.Discard(n)
 		return buf[:n], err
 	}
 	if buf[0] == '&' {
-		return c.reference()
+		return s.reference()
 	}
-	if c.latin1 {
-		b, err := c.in.ReadByte()
+	if s.latin1 {
+		b, err := s.in.ReadByte()
 		return encodeRune(rune(b)), err
 	}
-	r, _, err := c.in.ReadRune() // U+FFFD for invalid UTF-8
+	r, _, err := s.in.ReadRune() // U+FFFD for invalid UTF-8
 	return encodeRune(r), err
 }
 
 // reference handles an "&". It replaces a numeric reference to a forbidden character with U+FFFD, and otherwise
 // passes the "&" through.
-func (c *sanitizer) reference() ([]byte, error) {
+func (s *sanitizer) reference() ([]byte, error) {
 	const longest = len("&#x0010ffff;")
-	buf, _ := c.in.Peek(longest)
+	buf, _ := s.in.Peek(longest)
 	end := bytes.IndexByte(buf, ';')
 	if end > 2 && buf[1] == '#' {
 		digits, base := string(buf[2:end]), 10
@@ -114,11 +114,11 @@ func (c *sanitizer) reference() ([]byte, error) {
 			digits, base = hex, 16
 		}
 		if n, err := strconv.ParseUint(digits, base, 32); err == nil && (n > utf8.MaxRune || !isXMLChar(rune(n))) {
-			_, err := c.in.Discard(end + 1)
+			_, err := s.in.Discard(end + 1)
 			return []byte("\ufffd"), err
 		}
 	}
-	_, err := c.in.Discard(1)
+	_, err := s.in.Discard(1)
 	return []byte("&"), err
 }
 

@@ -100,7 +100,7 @@ func (p *parser) root() (xml.StartElement, error) {
 	}
 }
 
-// element reads a testsuite or testsuites element to its end.
+// readSuite reads a testsuite or testsuites element to its end.
 func (p *parser) readSuite(start xml.StartElement) error {
 	if p.depth++; p.depth > MaxDepth {
 		return fmt.Errorf("elements are nested more than %d levels deep", MaxDepth)
@@ -181,7 +181,7 @@ func (p *parser) suite() string {
 	return ""
 }
 
-// test reads a testcase element to its end.
+// readTestCase reads a testcase element to its end.
 func (p *parser) readTestCase(start xml.StartElement) error {
 	c := testCase{TestCase: fsm.TestCase{Suite: p.attr(start, "classname"), Name: p.attr(start, "name")}}
 	c.Time = parseSeconds(attr(start, "time"))

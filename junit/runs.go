@@ -8,7 +8,8 @@ const maxBuildsSearched = 500
 // Runs holds the test reports of all runs of a commit, by job name.
 type Runs map[string][]fsm.TestReport
 
-// RunsOf returns the reports of b's attempts and of nearby builds of the same commit.
+// RunsOf returns the test reports of b's attempts, and of other builds of the same commit whose IDs are close to
+// b's.
 func RunsOf(s *fsm.State, b *fsm.Build) Runs {
 	runs := make(Runs)
 	searched := 0

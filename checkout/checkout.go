@@ -14,7 +14,7 @@
 //   - Only one process uses the directory at a time.
 //
 // Start reading at Mirrors, then mirror (mirror.go), fetch.go and refresh.go. git.go hardens git, remote.go
-// validates input, and failure.go decides which errors are retried. Every git option that is used must exist in git
+// validates input, and errors.go decides which errors are retried. Every git option that is used must exist in git
 // 2.30 or have a fallback.
 package checkout
 

@@ -31,8 +31,8 @@ func foundNothing(err error) bool {
 // with LC_ALL=C.
 func classify(stderr string) error {
 	kinds := []struct {
-		kind  error
-		words []string
+		kind    error
+		phrases []string
 	}{
 		{ErrTransport, []string{"rate limit", "too many requests", "returned error: 5"}},
 		{ErrForbidden, []string{"' not allowed"}},
@@ -52,7 +52,7 @@ func classify(stderr string) error {
 		}},
 	}
 	for _, k := range kinds {
-		if containsAny(stderr, k.words...) {
+		if containsAny(stderr, k.phrases...) {
 			return k.kind
 		}
 	}

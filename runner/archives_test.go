@@ -516,7 +516,7 @@ func TestJUnitSummary(t *testing.T) {
 func TestArtifactSaveFailureCause(t *testing.T) {
 	spec := pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"dist"}}}
 	for name, c := range map[string]struct {
-		leave   func(fx *archiveFixture, task executor.Task)
+		setup   func(fx *archiveFixture, task executor.Task)
 		cause   fsm.Cause
 		wantErr string
 	}{
@@ -544,7 +544,7 @@ func TestArtifactSaveFailureCause(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			fx := newArchiveFixture(t)
 			task := fx.task(spec, nil)
-			c.leave(fx, task)
+			c.setup(fx, task)
 			o := fx.mustCollect(task, passedOutcome)
 			if o.Status != fsm.Errored || o.Cause != c.cause || o.Artifacts != nil || !strings.Contains(o.Message, c.wantErr) {
 				t.Errorf("outcome = %s (%s): %s", o.Status, o.Cause, o.Message)

@@ -93,7 +93,7 @@ func TestSplitEviction(t *testing.T) {
 	image := func(hour int) []Evictable { return []Evictable{at(hour, 0)} }
 	for _, c := range []struct {
 		name    string
-		shelves [][]Evictable
+		sources [][]Evictable
 		free    int64
 		want    []int64
 	}{
@@ -106,7 +106,7 @@ func TestSplitEviction(t *testing.T) {
 		{"oldest item has unknown size", [][]Evictable{mirrors, files, image(0)}, 1000, []int64{0, 0, 1}},
 		{"stops before an item of unknown size", [][]Evictable{mirrors, files, image(3)}, 1000, []int64{20, 10, 0}},
 	} {
-		if got := splitEviction(c.shelves, c.free); !slices.Equal(got, c.want) {
+		if got := splitEviction(c.sources, c.free); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}

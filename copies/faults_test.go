@@ -27,9 +27,9 @@ func TestRandomFaults(t *testing.T) {
 		first, last = *seed, *seed
 	}
 	for s := first; s <= last && !t.Failed(); s++ {
-		withCluster(t, func(l *testCluster) {
-			w := &simulation{testCluster: l, rng: rand.New(rand.NewPCG(s, 0x6c6f6773))}
-			w.run()
+		withCluster(t, func(cluster *testCluster) {
+			sim := &simulation{testCluster: cluster, rng: rand.New(rand.NewPCG(s, 0x6c6f6773))}
+			sim.run()
 			if t.Failed() {
 				t.Logf("to reproduce: go test ./copies -run TestRandomFaults -seed %d", s)
 			}
@@ -51,86 +51,86 @@ type numberedLog struct {
 	*attempt
 	node         *testNode
 	ended        bool // the job has ended
-	at           []time.Time
+	printedAt    []time.Time
 	safeLines    int // lines before this one must survive a power loss
 	linesAtCrash int // number of lines at the last power loss
 }
 
-func (w *simulation) run() {
-	for i := range 3 + w.rng.IntN(5) {
+func (sim *simulation) run() {
+	for i := range 3 + sim.rng.IntN(5) {
 		id := fsm.NodeID(fmt.Sprintf("n%d", i+1))
-		w.ids = append(w.ids, id)
-		w.add(id)
+		sim.ids = append(sim.ids, id)
+		sim.add(id)
 	}
 	advance(gossipWarmUp)
 	for i := range 6 {
-		n := w.randomNode()
-		w.logs = append(w.logs, &numberedLog{attempt: n.begin(fsm.BuildID(i + 1)), node: n})
+		n := sim.randomNode()
+		sim.logs = append(sim.logs, &numberedLog{attempt: n.startAttempt(fsm.BuildID(i + 1)), node: n})
 	}
 	for range 120 {
-		w.write()
-		if w.rng.IntN(8) == 0 {
-			w.fault()
+		sim.write()
+		if sim.rng.IntN(8) == 0 {
+			sim.fault()
 		}
-		advance(time.Duration(w.rng.IntN(1000)) * time.Millisecond)
+		advance(time.Duration(sim.rng.IntN(1000)) * time.Millisecond)
 	}
-	w.healAll()
-	for _, a := range w.logs {
-		w.finish(a)
+	sim.healAll()
+	for _, a := range sim.logs {
+		sim.finish(a)
 	}
 	advance(5 * time.Minute)
-	for _, a := range w.logs {
-		w.check(a)
+	for _, a := range sim.logs {
+		sim.check(a)
 	}
 }
 
-func (w *simulation) randomNode() *testNode { return w.nodes[w.ids[w.rng.IntN(len(w.ids))]] }
+func (sim *simulation) randomNode() *testNode { return sim.nodes[sim.ids[sim.rng.IntN(len(sim.ids))]] }
 
 // write makes the jobs print. Jobs keep printing while their node's narwhal process is down.
-func (w *simulation) write() {
-	for _, a := range w.logs {
-		if !a.ended && w.rng.IntN(2) == 0 {
-			a.w.Printf("line %04d.", len(a.at))
-			a.at = append(a.at, time.Now())
+func (sim *simulation) write() {
+	for _, a := range sim.logs {
+		if !a.ended && sim.rng.IntN(2) == 0 {
+			a.w.Printf("line %04d.", len(a.printedAt))
+			a.printedAt = append(a.printedAt, time.Now())
 		}
 	}
 }
 
-func (w *simulation) fault() {
-	n, calm := w.randomNode(), time.Now().After(w.faultUntil)
-	duration := time.Duration(w.rng.IntN(90_000)) * time.Millisecond
-	w.faultUntil = time.Now().Add(duration + 15*time.Second)
-	for _, a := range w.logs {
-		if _, sealed := w.registered(a.ref); !sealed && a.linesAtCrash > 0 { // two overlapping host failures may lose anything
+func (sim *simulation) fault() {
+	n, noOtherFault := sim.randomNode(), time.Now().After(sim.faultUntil)
+	duration := time.Duration(sim.rng.IntN(90_000)) * time.Millisecond
+	sim.faultUntil = time.Now().Add(duration + 15*time.Second)
+	for _, a := range sim.logs {
+		if _, sealed := sim.registered(a.ref); !sealed && a.linesAtCrash > 0 { // two overlapping host failures may lose anything
 			a.safeLines = 0
 		}
 	}
-	switch w.rng.IntN(5) {
+	switch sim.rng.IntN(5) {
 	case 0:
-		w.kill(n)
+		sim.kill(n)
 	case 1:
-		w.powerOff(n, calm)
+		sim.powerOff(n, noOtherFault)
 	case 2:
 		n.setResponding(false)
 		time.AfterFunc(duration, func() { n.setResponding(true) })
 	case 3:
-		w.setLeaderless(true)
-		time.AfterFunc(duration, func() { w.setLeaderless(false) })
+		sim.setLeaderless(true)
+		time.AfterFunc(duration, func() { sim.setLeaderless(false) })
 	case 4:
 		if !n.down {
 			return
 		}
-		w.restart(n)
+		sim.restart(n)
 	}
 }
 
-func (w *simulation) setLeaderless(noLeader bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.noLeader = noLeader
+func (sim *simulation) setLeaderless(noLeader bool) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.noLeader = noLeader
 }
 
-func (w *simulation) kill(n *testNode) {
+func (sim *simulation) kill(n *testNode) {
 	if !n.down {
 		n.kill()
 	}
@@ -138,68 +138,68 @@ func (w *simulation) kill(n *testNode) {
 
 // powerOff ends the node's jobs and destroys unsynced log data: either the end or a range in the middle. If calm is
 // set, no other fault is active, so a replica must have all but the last second.
-func (w *simulation) powerOff(n *testNode, calm bool) {
+func (sim *simulation) powerOff(n *testNode, noOtherFault bool) {
 	if n.down {
 		return
 	}
 	n.kill()
-	for _, a := range w.logs {
+	for _, a := range sim.logs {
 		if a.node != n || a.ended {
 			continue
 		}
-		data := []byte(read(w.t, a.path))
-		from := w.rng.IntN(len(data) + 1)
-		if w.rng.IntN(2) == 0 {
+		data := []byte(read(sim.t, a.path))
+		from := sim.rng.IntN(len(data) + 1)
+		if sim.rng.IntN(2) == 0 {
 			data = data[:from]
 		} else {
-			clear(data[from : from+w.rng.IntN(len(data)-from+1)])
+			clear(data[from : from+sim.rng.IntN(len(data)-from+1)])
 		}
 		if err := errors.Join(a.w.Close(), os.WriteFile(a.path, data, 0o600)); err != nil {
-			w.t.Fatal(err)
+			sim.t.Fatal(err)
 		}
-		a.ended, a.linesAtCrash = true, len(a.at)
-		if !calm || len(n.Alive()) == 0 {
+		a.ended, a.linesAtCrash = true, len(a.printedAt)
+		if !noOtherFault || len(n.Alive()) == 0 {
 			continue
 		}
-		for a.safeLines = a.linesAtCrash; a.safeLines > 0 && time.Since(a.at[a.safeLines-1]) < 2*time.Second; a.safeLines-- {
+		for a.safeLines = a.linesAtCrash; a.safeLines > 0 && time.Since(a.printedAt[a.safeLines-1]) < 2*time.Second; a.safeLines-- {
 		}
 	}
 }
 
 // restart starts a node and reports its running and ended attempts to the Replicator, as the runner would.
-func (w *simulation) restart(n *testNode) {
+func (sim *simulation) restart(n *testNode) {
 	n.start()
-	for _, a := range w.logs {
+	for _, a := range sim.logs {
 		switch {
 		case a.node != n:
 		case !a.ended:
 			n.replicator.Watch(a.ref, a.path)
 		default:
 			if _, err := os.Stat(a.path); err == nil { // the runner needs a moment to notice that the job is gone
-				copier := n.replicator
+				replicator := n.replicator
 				if a.linesAtCrash > 0 {
-					copier.Torn(a.path)
+					replicator.Torn(a.path)
 				}
-				copier.Watch(a.ref, a.path)
-				time.AfterFunc(time.Duration(w.rng.IntN(5000))*time.Millisecond, func() { copier.Over(a.ref, a.path) })
+				replicator.Watch(a.ref, a.path)
+				time.AfterFunc(time.Duration(sim.rng.IntN(5000))*time.Millisecond, func() { replicator.Over(a.ref, a.path) })
 			}
 		}
 	}
 }
 
-func (w *simulation) healAll() {
-	w.setLeaderless(false)
-	for _, id := range w.ids {
-		n := w.nodes[id]
+func (sim *simulation) healAll() {
+	sim.setLeaderless(false)
+	for _, id := range sim.ids {
+		n := sim.nodes[id]
 		n.setResponding(true)
 		if n.down {
-			w.restart(n)
+			sim.restart(n)
 		}
 	}
 }
 
-func (w *simulation) finish(a *numberedLog) {
-	w.end(a.ref)
+func (sim *simulation) finish(a *numberedLog) {
+	sim.end(a.ref)
 	if !a.ended {
 		a.ended = true
 		a.node.finish(a.attempt)
@@ -207,31 +207,31 @@ func (w *simulation) finish(a *numberedLog) {
 }
 
 // check compares a sealed log with the lines that its job printed.
-func (w *simulation) check(a *numberedLog) {
-	s, ok := w.registered(a.ref)
+func (sim *simulation) check(a *numberedLog) {
+	s, ok := sim.registered(a.ref)
 	if !ok { // one holder is enough; package mend adds the second
-		w.t.Errorf("the log of %s on %s is not sealed", a.ref, a.node.id)
+		sim.t.Errorf("the log of %s on %s is not sealed", a.ref, a.node.id)
 		return
 	}
 	for _, id := range s.Log.Holders {
 		var numbers []int
-		for _, line := range w.sealedLines(id, s.Log) {
+		for _, line := range sim.sealedLines(id, s.Log) {
 			var n int
 			if _, err := fmt.Sscanf(line, "line %04d.", &n); err == nil && len(line) == len("line 0000.") {
 				numbers = append(numbers, n)
 			} else if a.linesAtCrash == 0 || strings.ContainsRune(line, 0) { // a power loss can leave partial lines
-				w.t.Errorf("the log of %s on %s has the unexpected line %q", a.ref, id, line)
+				sim.t.Errorf("the log of %s on %s has the unexpected line %q", a.ref, id, line)
 			}
 		}
-		for n := range a.at {
+		for n := range a.printedAt {
 			mayBeLost := a.linesAtCrash > 0 && n >= a.safeLines && n < a.linesAtCrash
 			if !mayBeLost && !slices.Contains(numbers, n) {
-				w.t.Errorf("the log of %s on %s lacks line %d of %d; power loss at line %d excuses only lines from %d",
-					a.ref, id, n, len(a.at), a.linesAtCrash, a.safeLines)
+				sim.t.Errorf("the log of %s on %s lacks line %d of %d; power loss at line %d excuses only lines from %d",
+					a.ref, id, n, len(a.printedAt), a.linesAtCrash, a.safeLines)
 			}
 		}
 		if !slices.IsSorted(numbers) || len(slices.Compact(slices.Clone(numbers))) != len(numbers) {
-			w.t.Errorf("the log of %s on %s has reordered or duplicate lines: %v", a.ref, id, numbers)
+			sim.t.Errorf("the log of %s on %s has reordered or duplicate lines: %v", a.ref, id, numbers)
 		}
 	}
 }

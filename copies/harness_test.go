@@ -46,25 +46,25 @@ type testNode struct {
 	stop         func()
 }
 
-func withCluster(t *testing.T, test func(l *testCluster)) {
+func withCluster(t *testing.T, test func(cluster *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &testCluster{t: t, nodes: map[fsm.NodeID]*testNode{}, ended: map[fsm.AttemptRef]bool{},
+		cluster := &testCluster{t: t, nodes: map[fsm.NodeID]*testNode{}, ended: map[fsm.AttemptRef]bool{},
 			state: map[fsm.AttemptRef]fsm.SealLog{}}
 		defer func() {
-			for _, n := range l.nodes {
+			for _, n := range cluster.nodes {
 				n.stop()
 			}
 		}()
-		test(l)
+		test(cluster)
 	})
 }
 
-func (l *testCluster) add(ids ...fsm.NodeID) {
-	l.t.Helper()
+func (cluster *testCluster) add(ids ...fsm.NodeID) {
+	cluster.t.Helper()
 	for _, id := range ids {
-		n := &testNode{cluster: l, id: id, dir: l.t.TempDir()}
-		l.nodes[id] = n
+		n := &testNode{cluster: cluster, id: id, dir: cluster.t.TempDir()}
+		cluster.nodes[id] = n
 		n.start()
 	}
 }
@@ -151,12 +151,12 @@ func (n *testNode) Tell(ctx context.Context, id fsm.NodeID, chunks []Chunk) (Res
 }
 
 // Fetch implements Peers.
-func (n *testNode) Fetch(_ context.Context, id fsm.NodeID, want FetchRequest) (io.ReadCloser, error) {
+func (n *testNode) Fetch(_ context.Context, id fsm.NodeID, req FetchRequest) (io.ReadCloser, error) {
 	other, err := n.reach(id)
 	if err != nil {
 		return nil, err
 	}
-	return other.replicas.Open(n.id, want)
+	return other.replicas.Open(n.id, req)
 }
 
 // Give implements Peers.
@@ -174,37 +174,37 @@ func (n *testNode) Give(ctx context.Context, id fsm.NodeID, b fsm.Blob) error {
 	return err
 }
 
-func (l *testCluster) register(_ context.Context, seals []fsm.SealLog) ([]error, error) {
-	time.Sleep(l.leaderDelay)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.noLeader {
+func (cluster *testCluster) register(_ context.Context, seals []fsm.SealLog) ([]error, error) {
+	time.Sleep(cluster.leaderDelay)
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	if cluster.noLeader {
 		return nil, errDown
 	}
 	results := make([]error, len(seals))
 	for i, s := range seals {
-		old, ok := l.state[s.Ref]
+		old, ok := cluster.state[s.Ref]
 		switch {
-		case !l.ended[s.Ref]:
+		case !cluster.ended[s.Ref]:
 			results[i] = fsm.ErrNotEnded
 		case !ok || s.Bytes >= old.Bytes:
-			l.state[s.Ref] = s
+			cluster.state[s.Ref] = s
 		}
 	}
 	return results, nil
 }
 
-func (l *testCluster) end(ref fsm.AttemptRef) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ended[ref] = true
+func (cluster *testCluster) end(ref fsm.AttemptRef) {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	cluster.ended[ref] = true
 }
 
 // registered returns the registered seal of a log.
-func (l *testCluster) registered(ref fsm.AttemptRef) (fsm.SealLog, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s, ok := l.state[ref]
+func (cluster *testCluster) registered(ref fsm.AttemptRef) (fsm.SealLog, bool) {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	s, ok := cluster.state[ref]
 	return s, ok
 }
 
@@ -215,7 +215,7 @@ type attempt struct {
 	w    *joblog.Writer
 }
 
-func (n *testNode) begin(build fsm.BuildID) *attempt {
+func (n *testNode) startAttempt(build fsm.BuildID) *attempt {
 	n.cluster.t.Helper()
 	a := &attempt{ref: fsm.AttemptRef{Job: fsm.JobID{Build: build, Seq: 1}, N: 1, Token: fsm.Token{Index: uint64(build)}}}
 	a.path = filepath.Join(n.dir, fmt.Sprintf("log-%d", build))
@@ -236,13 +236,13 @@ func (n *testNode) finish(a *attempt) {
 }
 
 // replicaOf returns the longest replica of a log on a live node other than except.
-func (l *testCluster) replicaOf(a *attempt, except fsm.NodeID) (text string, at fsm.NodeID) {
-	l.t.Helper()
-	for id, n := range l.nodes {
-		if c, ok := n.replicas.Find(a.ref.Job, a.ref.N); ok && id != except && !n.down {
-			data, err := os.ReadFile(c.Path)
+func (cluster *testCluster) replicaOf(a *attempt, except fsm.NodeID) (text string, at fsm.NodeID) {
+	cluster.t.Helper()
+	for id, n := range cluster.nodes {
+		if replica, ok := n.replicas.Find(a.ref.Job, a.ref.N); ok && id != except && !n.down {
+			data, err := os.ReadFile(replica.Path)
 			if err != nil {
-				l.t.Fatal(err)
+				cluster.t.Fatal(err)
 			}
 			if len(data) > len(text) || at == "" {
 				text, at = string(data), id
@@ -262,32 +262,32 @@ func read(t *testing.T, path string) string {
 }
 
 // wantSealed checks that the seal is registered with exactly the given holders, and that each has the whole log.
-func (l *testCluster) wantSealed(ref fsm.AttemptRef, lines int, holders ...fsm.NodeID) {
-	l.t.Helper()
-	s, ok := l.registered(ref)
+func (cluster *testCluster) checkSealed(ref fsm.AttemptRef, lines int, holders ...fsm.NodeID) {
+	cluster.t.Helper()
+	s, ok := cluster.registered(ref)
 	if !ok {
-		l.t.Fatalf("%s: not registered", ref)
+		cluster.t.Fatalf("%s: not registered", ref)
 	}
 	if !slices.Equal(slices.Sorted(slices.Values(s.Log.Holders)), holders) {
-		l.t.Errorf("%s: held by %v, want %v", ref, s.Log.Holders, holders)
+		cluster.t.Errorf("%s: held by %v, want %v", ref, s.Log.Holders, holders)
 	}
 	for _, id := range s.Log.Holders {
-		if err := l.nodes[id].sealed.Verify(l.t.Context(), s.Log.Digest, s.Log.Size); err != nil {
-			l.t.Errorf("%s at %s: %v", ref, id, err)
+		if err := cluster.nodes[id].sealed.Verify(cluster.t.Context(), s.Log.Digest, s.Log.Size); err != nil {
+			cluster.t.Errorf("%s at %s: %v", ref, id, err)
 			continue
 		}
-		if n := len(l.sealedLines(id, s.Log)); n != lines {
-			l.t.Errorf("%s at %s: %d lines, want %d", ref, id, n, lines)
+		if n := len(cluster.sealedLines(id, s.Log)); n != lines {
+			cluster.t.Errorf("%s at %s: %d lines, want %d", ref, id, n, lines)
 		}
 	}
 }
 
 // sealedLines returns the lines of a sealed log on a node.
-func (l *testCluster) sealedLines(id fsm.NodeID, log fsm.Blob) (lines []string) {
-	l.t.Helper()
-	r, err := joblog.OpenSealed(filepath.Join(l.nodes[id].dir, "logs", log.Digest+".log.zst"), 0)
+func (cluster *testCluster) sealedLines(id fsm.NodeID, log fsm.Blob) (lines []string) {
+	cluster.t.Helper()
+	r, err := joblog.OpenSealed(filepath.Join(cluster.nodes[id].dir, "logs", log.Digest+".log.zst"), 0)
 	if err != nil {
-		l.t.Fatal(err)
+		cluster.t.Fatal(err)
 	}
 	defer func() { _ = r.Close() }()
 	for {
@@ -296,7 +296,7 @@ func (l *testCluster) sealedLines(id fsm.NodeID, log fsm.Blob) (lines []string) 
 			return lines
 		}
 		if err != nil {
-			l.t.Fatal(err)
+			cluster.t.Fatal(err)
 		}
 		lines = append(lines, line.Text)
 	}

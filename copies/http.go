@@ -19,19 +19,19 @@ const fetchParam = "wanted"
 
 // ServeHTTP receives chunks from other nodes and serves their replicas back to them. Only nodes can reach it,
 // because the port requires a cluster certificate.
-func (c *Replicator) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Has(fetchParam) {
-		c.serveReplica(w, r)
+func (c *Replicator) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	if req.URL.Query().Has(fetchParam) {
+		c.serveReplica(w, req)
 		return
 	}
 	var chunks []Chunk
-	if err := readMessage(r.Body, &chunks); err != nil {
+	if err := readMessage(req.Body, &chunks); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	response, err := c.Receive(r.Context(), fsm.NodeID(r.Header.Get(headerOwner)), chunks)
+	response, err := c.Receive(req.Context(), fsm.NodeID(req.Header.Get(headerOwner)), chunks)
 	if err != nil {
-		c.cfg.Log.Warn("cannot store another node's job logs", "node", r.Header.Get(headerOwner), "error", err)
+		c.cfg.Log.Warn("cannot store another node's job logs", "node", req.Header.Get(headerOwner), "error", err)
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -43,14 +43,14 @@ func (c *Replicator) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(data) // if the sender is gone, it retries
 }
 
-func (c *Replicator) serveReplica(w http.ResponseWriter, r *http.Request) {
-	owner := fsm.NodeID(r.Header.Get(headerOwner))
-	var want FetchRequest
-	if err := readMessage(r.Body, &want); err != nil || !ownerPattern.MatchString(string(owner)) {
+func (c *Replicator) serveReplica(w http.ResponseWriter, req *http.Request) {
+	owner := fsm.NodeID(req.Header.Get(headerOwner))
+	var fetchReq FetchRequest
+	if err := readMessage(req.Body, &fetchReq); err != nil || !ownerPattern.MatchString(string(owner)) {
 		http.Error(w, fmt.Sprintf("invalid replica request from node %q: %v", owner, err), http.StatusBadRequest)
 		return
 	}
-	file, err := c.cfg.Shelf.Open(owner, want)
+	file, err := c.cfg.Shelf.Open(owner, fetchReq)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		http.Error(w, err.Error(), http.StatusNotFound)
@@ -66,8 +66,8 @@ func (c *Replicator) serveReplica(w http.ResponseWriter, r *http.Request) {
 }
 
 // Fetch implements Peers.Fetch over HTTP. Its arguments are like those of Send.
-func Fetch(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, want FetchRequest) (io.ReadCloser, error) {
-	resp, err := post(ctx, transport, self, url+"?"+fetchParam, want)
+func Fetch(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, req FetchRequest) (io.ReadCloser, error) {
+	resp, err := post(ctx, transport, self, url+"?"+fetchParam, req)
 	if err != nil {
 		return nil, err
 	}

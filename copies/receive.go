@@ -114,13 +114,13 @@ func (c *Replicator) adoptOrphans(context.Context) {
 	}
 	c.mu.Lock()
 	pending := make([]receivedSeal, 0, len(c.unregistered))
-	for _, l := range c.unregistered {
-		pending = append(pending, l)
+	for _, received := range c.unregistered {
+		pending = append(pending, received)
 	}
 	c.mu.Unlock()
-	for _, l := range pending {
-		if c.isDead(l.owner, alive, now) {
-			c.adoptSeal(l)
+	for _, received := range pending {
+		if c.isDead(received.owner, alive, now) {
+			c.adoptSeal(received)
 		}
 	}
 }
@@ -141,12 +141,12 @@ func (c *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time) bo
 }
 
 // adoptSeal schedules the registration of a log whose owner died after sealing it.
-func (c *Replicator) adoptSeal(l receivedSeal) {
+func (c *Replicator) adoptSeal(received receivedSeal) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.unregistered, l.seal.Ref)
-	if _, ok := c.logs[l.seal.Ref]; ok {
+	delete(c.unregistered, received.seal.Ref)
+	if _, ok := c.logs[received.seal.Ref]; ok {
 		return
 	}
-	c.logs[l.seal.Ref] = &entry{ref: l.seal.Ref, owner: l.owner, ended: true, sent: -1, seal: &l.seal, replicated: true}
+	c.logs[received.seal.Ref] = &entry{ref: received.seal.Ref, owner: received.owner, ended: true, sent: -1, seal: &received.seal, replicated: true}
 }

@@ -72,12 +72,12 @@ func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64
 }
 
 // Open opens a replica for reading from want.From. It returns fs.ErrNotExist if there is none.
-func (s *ReplicaStore) Open(owner fsm.NodeID, want FetchRequest) (io.ReadCloser, error) {
-	file, err := os.Open(filepath.Join(s.dir, fileName(owner, want.Ref)))
+func (s *ReplicaStore) Open(owner fsm.NodeID, req FetchRequest) (io.ReadCloser, error) {
+	file, err := os.Open(filepath.Join(s.dir, fileName(owner, req.Ref)))
 	if err != nil {
 		return nil, fmt.Errorf("read log replica: %w", err)
 	}
-	if _, err := file.Seek(want.From, io.SeekStart); err != nil {
+	if _, err := file.Seek(req.From, io.SeekStart); err != nil {
 		return nil, errors.Join(fmt.Errorf("read log replica: %w", err), file.Close())
 	}
 	return file, nil
@@ -102,8 +102,8 @@ func (s *ReplicaStore) Find(job fsm.JobID, attempt int) (Replica, bool) {
 	}
 	var best Replica
 	for _, path := range found {
-		if c, ok := statReplica(path); ok && (best.Path == "" || cmp.Or(cmp.Compare(c.Ref.Token.Epoch, best.Ref.Token.Epoch), cmp.Compare(c.Bytes, best.Bytes)) > 0) {
-			best = c
+		if replica, ok := statReplica(path); ok && (best.Path == "" || cmp.Or(cmp.Compare(replica.Ref.Token.Epoch, best.Ref.Token.Epoch), cmp.Compare(replica.Bytes, best.Bytes)) > 0) {
+			best = replica
 		}
 	}
 	return best, best.Path != ""
@@ -117,8 +117,8 @@ func (s *ReplicaStore) List() ([]Replica, error) {
 	}
 	var list []Replica
 	for _, e := range entries {
-		if c, ok := statReplica(filepath.Join(s.dir, e.Name())); ok {
-			list = append(list, c)
+		if replica, ok := statReplica(filepath.Join(s.dir, e.Name())); ok {
+			list = append(list, replica)
 		}
 	}
 	return list, nil
@@ -134,17 +134,17 @@ func statReplica(path string) (Replica, bool) {
 	if err != nil {
 		return Replica{}, false // deleted concurrently
 	}
-	c := Replica{Path: path, Bytes: info.Size(), At: info.ModTime()}
+	replica := Replica{Path: path, Bytes: info.Size(), At: info.ModTime()}
 	parts := strings.SplitN(filepath.Base(path), "-", 4)
 	if len(parts) != 4 || parts[3] == "" {
 		return Replica{}, false
 	}
-	c.Owner = fsm.NodeID(parts[3])
+	replica.Owner = fsm.NodeID(parts[3])
 	epoch, index, found := strings.Cut(parts[2], ".")
 	var errs [4]error
-	c.Ref.Job, errs[0] = fsm.ParseJobID(parts[0])
-	c.Ref.N, errs[1] = strconv.Atoi(parts[1])
-	c.Ref.Token.Epoch, errs[2] = strconv.ParseUint(epoch, 10, 64)
-	c.Ref.Token.Index, errs[3] = strconv.ParseUint(index, 10, 64)
-	return c, found && errors.Join(errs[:]...) == nil
+	replica.Ref.Job, errs[0] = fsm.ParseJobID(parts[0])
+	replica.Ref.N, errs[1] = strconv.Atoi(parts[1])
+	replica.Ref.Token.Epoch, errs[2] = strconv.ParseUint(epoch, 10, 64)
+	replica.Ref.Token.Index, errs[3] = strconv.ParseUint(index, 10, 64)
+	return replica, found && errors.Join(errs[:]...) == nil
 }

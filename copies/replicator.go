@@ -61,7 +61,7 @@ type Replicator struct {
 	cfg         Config
 	started     time.Time
 	sealer      *joblog.Sealer // used only by the settle loop
-	work        sync.WaitGroup // background sends to peers and uploads to the bucket
+	background  sync.WaitGroup // background sends to peers and uploads to the bucket
 	uploadSlots chan struct{}  // limits concurrent uploads
 
 	mu           sync.Mutex
@@ -151,11 +151,11 @@ func (c *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, en
 // Run replicates and seals logs until ctx is done. The two run in separate loops, so that live logs never wait for
 // sealing, which involves fsyncs on this node and others.
 func (c *Replicator) Run(ctx context.Context) error {
-	defer c.work.Wait()
+	defer c.background.Wait()
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { runEvery(ctx, c.cfg.Every, c.replicate) })
-	loops.Go(func() { runEvery(ctx, c.cfg.Every, c.settle) })
+	loops.Go(func() { runEvery(ctx, c.cfg.Every, c.processEnded) })
 	loops.Go(func() { runEvery(ctx, c.cfg.Orphaned/4, c.adoptOrphans) })
 	return nil
 }

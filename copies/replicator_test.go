@@ -20,12 +20,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestReplicaLagsAtMostOneSecond also checks that another node gets the whole log when the peer dies.
 func TestReplicaLagsAtMostOneSecond(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2", "n3")
-		a := l.nodes["n1"].begin(7)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2", "n3")
+		a := cluster.nodes["n1"].startAttempt(7)
 		a.w.Printf("one")
 		advance(1100 * time.Millisecond)
-		text, first := l.replicaOf(a, "n1")
+		text, first := cluster.replicaOf(a, "n1")
 		if text != read(t, a.path) || text == "" {
 			t.Fatalf("replica after one second = %q, want the whole log", text)
 		}
@@ -34,38 +34,38 @@ func TestReplicaLagsAtMostOneSecond(t *testing.T) {
 		}
 		a.w.Printf("two")
 		advance(1100 * time.Millisecond)
-		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at != first {
+		if text, at := cluster.replicaOf(a, "n1"); text != read(t, a.path) || at != first {
 			t.Fatalf("replica has %d of %d bytes on %s, want all on %s", len(text), len(read(t, a.path)), at, first)
 		}
-		l.nodes[first].kill()
+		cluster.nodes[first].kill()
 		advance(2 * time.Second)
-		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at == first {
+		if text, at := cluster.replicaOf(a, "n1"); text != read(t, a.path) || at == first {
 			t.Errorf("after the peer died: replica has %d bytes on %q, want the whole log on another node", len(text), at)
 		}
 	})
 }
 
 func TestIdleLogSendsNoMessages(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2")
-		l.nodes["n1"].begin(7).w.Printf("one")
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		cluster.nodes["n1"].startAttempt(7).w.Printf("one")
 		advance(3 * time.Second)
-		before := l.messages
+		before := cluster.messages
 		advance(time.Minute)
-		if l.messages != before {
-			t.Errorf("%d messages in an idle minute, want 0", l.messages-before)
+		if cluster.messages != before {
+			t.Errorf("%d messages in an idle minute, want 0", cluster.messages-before)
 		}
 	})
 }
 
 // TestIdleLogKeepsItsReplica covers a running job that has printed nothing for a day.
 func TestIdleLogKeepsItsReplica(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2")
-		a := l.nodes["n1"].begin(7)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		a := cluster.nodes["n1"].startAttempt(7)
 		a.w.Printf("one")
 		advance(3 * time.Second)
-		replica, ok := l.nodes["n2"].replicas.Find(a.ref.Job, a.ref.N)
+		replica, ok := cluster.nodes["n2"].replicas.Find(a.ref.Job, a.ref.N)
 		if !ok {
 			t.Fatal("no replica")
 		}
@@ -74,7 +74,7 @@ func TestIdleLogKeepsItsReplica(t *testing.T) {
 			t.Fatal(err)
 		}
 		advance(probeInterval + 10*time.Minute)
-		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
+		if text, _ := cluster.replicaOf(a, "n1"); text != read(t, a.path) {
 			t.Errorf("replica = %q, want the whole log", text)
 		}
 	})
@@ -82,17 +82,17 @@ func TestIdleLogKeepsItsReplica(t *testing.T) {
 
 // TestFailingPeerIsSkipped checks that the next node gets the replica if the first is alive but returns errors.
 func TestFailingPeerIsSkipped(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2", "n3", "n4")
-		a := l.nodes["n1"].begin(7)
-		first := fsm.Rank(fsm.LogKey(a.ref.Job, a.ref.N), l.nodes["n1"].Alive())[0]
-		blocked := l.nodes[first].replicas.dir
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2", "n3", "n4")
+		a := cluster.nodes["n1"].startAttempt(7)
+		first := fsm.Rank(fsm.LogKey(a.ref.Job, a.ref.N), cluster.nodes["n1"].Alive())[0]
+		blocked := cluster.nodes[first].replicas.dir
 		if err := errors.Join(os.Remove(blocked), os.WriteFile(blocked, nil, 0o600)); err != nil { // makes every write fail
 			t.Fatal(err)
 		}
 		a.w.Printf("one")
 		advance(3 * time.Second)
-		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at == first {
+		if text, at := cluster.replicaOf(a, "n1"); text != read(t, a.path) || at == first {
 			t.Errorf("replica = %q on %s, want the whole log on another node", text, at)
 		}
 	})
@@ -101,42 +101,42 @@ func TestFailingPeerIsSkipped(t *testing.T) {
 // TestSlowPeerDoesNotDelayOtherLogs checks that neither a slow peer nor a slow leader delays the replication of
 // other logs.
 func TestSlowPeerDoesNotDelayOtherLogs(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2", "n3")
-		n := l.nodes["n1"]
-		at := map[fsm.NodeID]*attempt{} // by the node with the replica
-		for build := fsm.BuildID(1); len(at) < 2; build++ {
-			a := n.begin(build)
-			at[fsm.Rank(fsm.LogKey(a.ref.Job, 1), n.Alive())[0]] = a
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2", "n3")
+		n := cluster.nodes["n1"]
+		byPeer := map[fsm.NodeID]*attempt{} // by the node with the replica
+		for build := fsm.BuildID(1); len(byPeer) < 2; build++ {
+			a := n.startAttempt(build)
+			byPeer[fsm.Rank(fsm.LogKey(a.ref.Job, 1), n.Alive())[0]] = a
 		}
-		l.nodes["n2"].delay, l.leaderDelay = 9*time.Second, 9*time.Second
-		n.finish(at["n2"])
-		l.end(at["n2"].ref)
+		cluster.nodes["n2"].delay, cluster.leaderDelay = 9*time.Second, 9*time.Second
+		n.finish(byPeer["n2"])
+		cluster.end(byPeer["n2"].ref)
 		for range 30 {
-			at["n3"].w.Printf("more")
+			byPeer["n3"].w.Printf("more")
 			advance(1100 * time.Millisecond)
-			if text, _ := l.replicaOf(at["n3"], "n1"); text != read(t, at["n3"].path) {
-				t.Fatalf("after one second the replica has %d of %d bytes", len(text), len(read(t, at["n3"].path)))
+			if text, _ := cluster.replicaOf(byPeer["n3"], "n1"); text != read(t, byPeer["n3"].path) {
+				t.Fatalf("after one second the replica has %d of %d bytes", len(text), len(read(t, byPeer["n3"].path)))
 			}
 		}
 		advance(time.Minute)
-		l.wantSealed(at["n2"].ref, 0, "n1", "n2")
+		cluster.checkSealed(byPeer["n2"].ref, 0, "n1", "n2")
 	})
 }
 
 // TestLostReplicaIsResent checks that a peer that lost its replica receives the whole log again.
 func TestLostReplicaIsResent(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2")
-		a := l.nodes["n1"].begin(7)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		a := cluster.nodes["n1"].startAttempt(7)
 		a.w.Printf("one")
 		advance(2 * time.Second)
-		if err := l.nodes["n2"].replicas.Drop("n1", a.ref); err != nil {
+		if err := cluster.nodes["n2"].replicas.Drop("n1", a.ref); err != nil {
 			t.Fatal(err)
 		}
 		a.w.Printf("two")
 		advance(2 * time.Second)
-		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
+		if text, _ := cluster.replicaOf(a, "n1"); text != read(t, a.path) {
 			t.Errorf("replica = %q, want the whole log", text)
 		}
 	})
@@ -144,10 +144,10 @@ func TestLostReplicaIsResent(t *testing.T) {
 
 // TestEndedLogIsSealedOnTwoNodes covers a small log, a large log, and a log that ended before it was replicated.
 func TestEndedLogIsSealedOnTwoNodes(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2")
-		n := l.nodes["n1"]
-		small, large, quick := n.begin(1), n.begin(2), n.begin(3)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		n := cluster.nodes["n1"]
+		small, large, quick := n.startAttempt(1), n.startAttempt(2), n.startAttempt(3)
 		small.w.Printf("one\ntwo")
 		random := make([]byte, 50)
 		for i := range 60_000 { // too large for one chunk, even when compressed
@@ -158,20 +158,20 @@ func TestEndedLogIsSealedOnTwoNodes(t *testing.T) {
 		}
 		quick.w.Printf("one")
 		n.finish(quick)
-		l.end(quick.ref)
+		cluster.end(quick.ref)
 		advance(2 * time.Second)
 		n.finish(small)
 		n.finish(large)
-		l.end(small.ref)
-		l.end(large.ref)
+		cluster.end(small.ref)
+		cluster.end(large.ref)
 		advance(2 * time.Second)
-		l.wantSealed(small.ref, 2, "n1", "n2")
-		l.wantSealed(large.ref, 60_000, "n1", "n2")
-		l.wantSealed(quick.ref, 1, "n1", "n2")
+		cluster.checkSealed(small.ref, 2, "n1", "n2")
+		cluster.checkSealed(large.ref, 60_000, "n1", "n2")
+		cluster.checkSealed(quick.ref, 1, "n1", "n2")
 		if err := n.replicator.WaitSealed(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if text, _ := l.replicaOf(small, "n1"); text != "" {
+		if text, _ := cluster.replicaOf(small, "n1"); text != "" {
 			t.Error("the replica of a sealed log was not deleted")
 		}
 		if read(t, small.path) == "" {
@@ -188,61 +188,61 @@ func TestEndedLogIsSealedOnTwoNodes(t *testing.T) {
 
 // TestSealWaits checks that registration waits for the attempt's result and for a leader, but needs no second node.
 func TestSealWaits(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1")
-		n := l.nodes["n1"]
-		a := n.begin(1)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1")
+		n := cluster.nodes["n1"]
+		a := n.startAttempt(1)
 		a.w.Printf("one")
 		n.finish(a)
 		advance(time.Minute)
-		if _, ok := l.registered(a.ref); ok {
+		if _, ok := cluster.registered(a.ref); ok {
 			t.Fatal("registered before the attempt's result was committed")
 		}
-		l.end(a.ref)
-		l.mu.Lock()
-		l.noLeader = true
-		l.mu.Unlock()
+		cluster.end(a.ref)
+		cluster.mu.Lock()
+		cluster.noLeader = true
+		cluster.mu.Unlock()
 		advance(time.Minute)
-		if _, ok := l.registered(a.ref); ok || read(t, a.path) == "" {
+		if _, ok := cluster.registered(a.ref); ok || read(t, a.path) == "" {
 			t.Fatal("without a leader, the log was registered or deleted")
 		}
-		l.mu.Lock()
-		l.noLeader = false
-		l.mu.Unlock()
+		cluster.mu.Lock()
+		cluster.noLeader = false
+		cluster.mu.Unlock()
 		advance(2 * time.Second)
-		l.wantSealed(a.ref, 1, "n1")
+		cluster.checkSealed(a.ref, 1, "n1")
 	})
 }
 
 // TestLogOfADeadNodeIsSealed checks that the node with the replica seals a dead node's log onto two nodes. When the
 // owner returns, its version replaces that one. The replica is kept until then, for up to a day.
 func TestLogOfADeadNodeIsSealed(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2", "n3")
-		n := l.nodes["n1"]
-		a := n.begin(1)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2", "n3")
+		n := cluster.nodes["n1"]
+		a := n.startAttempt(1)
 		a.w.Printf("one\ntwo")
 		advance(2 * time.Second)
 		a.w.Printf("three") // not replicated
 		n.kill()
-		l.end(a.ref) // the attempt ends as lost
+		cluster.end(a.ref) // the attempt ends as lost
 		advance(50 * time.Second)
-		if _, ok := l.registered(a.ref); ok {
+		if _, ok := cluster.registered(a.ref); ok {
 			t.Error("sealed before the owner had been down long enough")
 		}
 		advance(time.Minute)
-		l.wantSealed(a.ref, 2, "n2", "n3")
+		cluster.checkSealed(a.ref, 2, "n2", "n3")
 		advance(2 * time.Minute)
-		if text, _ := l.replicaOf(a, "n1"); text == "" {
+		if text, _ := cluster.replicaOf(a, "n1"); text == "" {
 			t.Error("the replica was deleted, although the owner may have lost data")
 		}
 		n.start()
 		n.finish(a)
 		advance(15 * time.Second)
-		if text, at := l.replicaOf(a, "n1"); text != "" {
+		if text, at := cluster.replicaOf(a, "n1"); text != "" {
 			t.Errorf("the replica of a sealed log is still on %s", at)
 		}
-		s, _ := l.registered(a.ref)
+		s, _ := cluster.registered(a.ref)
 		if s.Bytes != int64(len(read(t, a.path))) {
 			t.Errorf("the registered log has %d bytes, want %d", s.Bytes, len(read(t, a.path)))
 		}
@@ -252,10 +252,10 @@ func TestLogOfADeadNodeIsSealed(t *testing.T) {
 // TestReturningOwnerCancelsTakeover has an owner that is down for a while, writes more, and then dies. The final
 // sealed log must include the later output.
 func TestReturningOwnerCancelsTakeover(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2", "n3")
-		n := l.nodes["n1"]
-		a := n.begin(1)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2", "n3")
+		n := cluster.nodes["n1"]
+		a := n.startAttempt(1)
 		a.w.Printf("one")
 		advance(2 * time.Second)
 		n.setDown(true)
@@ -264,41 +264,41 @@ func TestReturningOwnerCancelsTakeover(t *testing.T) {
 		a.w.Printf("two")
 		advance(5 * time.Second)
 		n.kill()
-		l.end(a.ref)
+		cluster.end(a.ref)
 		advance(2 * time.Minute)
-		l.wantSealed(a.ref, 2, "n2", "n3")
+		cluster.checkSealed(a.ref, 2, "n2", "n3")
 	})
 }
 
 // TestPeerRegistersSealOfDeadOwner has the owner die between sending the sealed log and registering it.
 func TestPeerRegistersSealOfDeadOwner(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2", "n3")
-		n := l.nodes["n1"]
-		a := n.begin(1)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2", "n3")
+		n := cluster.nodes["n1"]
+		a := n.startAttempt(1)
 		a.w.Printf("one")
 		n.finish(a) // no result yet, so the seal is not registered
 		advance(2 * time.Second)
 		n.kill()
-		l.end(a.ref)
+		cluster.end(a.ref)
 		advance(2 * time.Minute)
-		s, ok := l.registered(a.ref)
+		s, ok := cluster.registered(a.ref)
 		if !ok {
 			t.Fatal("the seal was not registered")
 		}
 		if s.Log.Holders[0] != "n1" || len(s.Log.Holders) != 2 {
 			t.Fatalf("held by %v", s.Log.Holders)
 		}
-		l.wantSealed(a.ref, 1, "n1", s.Log.Holders[1])
+		cluster.checkSealed(a.ref, 1, "n1", s.Log.Holders[1])
 	})
 }
 
 // TestReplicationResumesAfterRestart checks that a restarted sender continues from the peer's replica size.
 func TestReplicationResumesAfterRestart(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2")
-		n := l.nodes["n1"]
-		a := n.begin(1)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		n := cluster.nodes["n1"]
+		a := n.startAttempt(1)
 		a.w.Printf("one")
 		advance(2 * time.Second)
 		n.kill()
@@ -307,7 +307,7 @@ func TestReplicationResumesAfterRestart(t *testing.T) {
 		n.start()
 		n.replicator.Watch(a.ref, a.path)
 		advance(2 * time.Second)
-		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
+		if text, _ := cluster.replicaOf(a, "n1"); text != read(t, a.path) {
 			t.Errorf("replica = %q, want the whole log", text)
 		}
 	})
@@ -315,19 +315,19 @@ func TestReplicationResumesAfterRestart(t *testing.T) {
 
 // TestAlone checks that Config.Alone disables replication.
 func TestAlone(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2")
-		n := l.nodes["n1"]
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		n := cluster.nodes["n1"]
 		n.replicator.cfg.Alone = true
-		a := n.begin(1)
+		a := n.startAttempt(1)
 		a.w.Printf("one")
 		advance(2 * time.Second)
 		n.finish(a)
-		l.end(a.ref)
+		cluster.end(a.ref)
 		advance(2 * time.Second)
-		l.wantSealed(a.ref, 1, "n1")
-		if text, _ := l.replicaOf(a, "n1"); text != "" || l.messages > 0 {
-			t.Errorf("replica = %q after %d messages, want neither", text, l.messages)
+		cluster.checkSealed(a.ref, 1, "n1")
+		if text, _ := cluster.replicaOf(a, "n1"); text != "" || cluster.messages > 0 {
+			t.Errorf("replica = %q after %d messages, want neither", text, cluster.messages)
 		}
 	})
 }
@@ -339,25 +339,25 @@ func TestReplicaStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	ref := fsm.AttemptRef{Job: fsm.JobID{Build: 4, Seq: 2}, N: 3, Token: fsm.Token{Epoch: 1, Index: 99}}
-	for _, roundDone := range []struct {
+	for _, tt := range []struct {
 		offset int64
 		data   string
 		size   int64
 	}{{0, "", 0}, {5, "gap", 0}, {0, "abc", 3}, {0, "abc", 3}, {1, "bcde", 5}, {9, "x", 5}, {5, "f", 6}, {-1, "zz", 6}} {
-		if size, err := s.Append("n1", ref, roundDone.offset, []byte(roundDone.data)); err != nil || size != roundDone.size {
-			t.Errorf("%q at %d: %d bytes, want %d: %v", roundDone.data, roundDone.offset, size, roundDone.size, err)
+		if size, err := s.Append("n1", ref, tt.offset, []byte(tt.data)); err != nil || size != tt.size {
+			t.Errorf("%q at %d: %d bytes, want %d: %v", tt.data, tt.offset, size, tt.size, err)
 		}
 	}
-	c, ok := s.Find(ref.Job, ref.N)
-	if !ok || c.Ref != ref || c.Owner != "n1" || read(t, c.Path) != "abcdef" {
-		t.Errorf("found %+v", c)
+	replica, ok := s.Find(ref.Job, ref.N)
+	if !ok || replica.Ref != ref || replica.Owner != "n1" || read(t, replica.Path) != "abcdef" {
+		t.Errorf("found %+v", replica)
 	}
 	restored := fsm.AttemptRef{Job: ref.Job, N: ref.N, Token: fsm.Token{Epoch: 2, Index: 7}} // the restored cluster reuses the job ID
 	if _, err := s.Append("n1", restored, 0, []byte("new")); err != nil {
 		t.Fatal(err)
 	}
-	if c, ok := s.Find(ref.Job, ref.N); !ok || c.Ref != restored {
-		t.Errorf("found %+v, want the replica of the restored cluster", c)
+	if replica, ok := s.Find(ref.Job, ref.N); !ok || replica.Ref != restored {
+		t.Errorf("found %+v, want the replica of the restored cluster", replica)
 	}
 	if _, ok := s.Find(fsm.JobID{Build: 4, Seq: 2}, 30); ok {
 		t.Error("found the replica of another attempt")
@@ -372,17 +372,17 @@ func TestReplicaStore(t *testing.T) {
 
 // TestInvalidRequests covers malformed bodies and invalid node IDs, which would become part of a path.
 func TestInvalidRequests(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1")
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1")
 		chunk := []Chunk{{Ref: fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: 1}, Data: []byte("x")}}
 		for _, owner := range []fsm.NodeID{"", "../x", "a/b", "a-b", "a b"} {
-			if _, err := l.nodes["n1"].replicator.Receive(t.Context(), owner, chunk); err == nil {
+			if _, err := cluster.nodes["n1"].replicator.Receive(t.Context(), owner, chunk); err == nil {
 				t.Errorf("accepted a log from invalid node ID %q", owner)
 			}
 		}
 		for name, body := range map[string][]byte{"rubbish": []byte("rubbish"), "too long": make([]byte, maxMessage+1)} {
 			w := httptest.NewRecorder()
-			l.nodes["n1"].replicator.ServeHTTP(w, httptest.NewRequest("POST", "/", bytes.NewReader(body)))
+			cluster.nodes["n1"].replicator.ServeHTTP(w, httptest.NewRequest("POST", "/", bytes.NewReader(body)))
 			if w.Code != 400 {
 				t.Errorf("%s: status %d, want 400", name, w.Code)
 			}
@@ -392,9 +392,9 @@ func TestInvalidRequests(t *testing.T) {
 
 // TestSealWithWrongDigest checks that a sealed log is rejected if its data is missing or does not match its digest.
 func TestSealWithWrongDigest(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1")
-		n := l.nodes["n1"]
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1")
+		n := cluster.nodes["n1"]
 		ref := fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: 1}
 		for name, seal := range map[string]*Seal{
 			"others":  {Log: fsm.Blob{Digest: strings.Repeat("0", 64)}, Packed: []byte("x")},
@@ -412,16 +412,16 @@ func TestSealWithWrongDigest(t *testing.T) {
 
 // TestReplicaStopsAtLimit covers a job that extends its log file past the limit.
 func TestReplicaStopsAtLimit(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2")
-		n := l.nodes["n1"]
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		n := cluster.nodes["n1"]
 		n.replicator.cfg.Limit = 3 * maxData / 2
-		a := n.begin(7)
+		a := n.startAttempt(7)
 		if err := os.Truncate(a.path, 10*maxData); err != nil {
 			t.Fatal(err)
 		}
 		advance(3 * time.Second)
-		if text, at := l.replicaOf(a, "n1"); len(text) != 3*maxData/2 {
+		if text, at := cluster.replicaOf(a, "n1"); len(text) != 3*maxData/2 {
 			t.Errorf("replica on %q has %d bytes, want the limit", at, len(text))
 		}
 	})

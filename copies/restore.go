@@ -71,11 +71,11 @@ func (c *Replicator) Torn(path string) {
 
 // crashSizes returns the size of a log after the first and the last crash.
 func crashSizes(path string) (first, last int64, err error) {
-	mark, err := os.Readlink(path + tornSuffix)
+	target, err := os.Readlink(path + tornSuffix)
 	if err != nil {
 		return 0, 0, err
 	}
-	if _, err := fmt.Sscan(mark, &first, &last); err != nil {
+	if _, err := fmt.Sscan(target, &first, &last); err != nil {
 		return 0, 0, fmt.Errorf("read %s: %w", path+tornSuffix, err)
 	}
 	return first, last, nil
@@ -131,7 +131,7 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 	if err != nil {
 		return "", err
 	}
-	restored := fill(log, from, cut, last, replica)
+	restored := mergeReplica(log, from, cut, last, replica)
 	if bytes.Equal(restored, log) {
 		return e.path, nil
 	}
@@ -141,11 +141,11 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 }
 
 // longestReplica fetches the log from all other nodes, starting at want.From, and returns the longest result.
-func (c *Replicator) longestReplica(ctx context.Context, want FetchRequest) (data []byte, err error) {
+func (c *Replicator) longestReplica(ctx context.Context, req FetchRequest) (data []byte, err error) {
 	if c.cfg.Alone {
 		return nil, nil
 	}
-	ranked := fsm.Rank(fsm.LogKey(want.Ref.Job, want.Ref.N), c.cfg.Peers.Alive())
+	ranked := fsm.Rank(fsm.LogKey(req.Ref.Job, req.Ref.N), c.cfg.Peers.Alive())
 	if len(ranked) == 0 || time.Since(c.started) < gossipWarmUp {
 		return nil, errors.New("the nodes that may have a replica are not known yet")
 	}
@@ -154,7 +154,7 @@ func (c *Replicator) longestReplica(ctx context.Context, want FetchRequest) (dat
 	found, failed := make([][]byte, len(ranked)), make([]error, len(ranked))
 	for i, peer := range ranked {
 		g.Go(func() error {
-			replica, err := c.fetch(ctx, peer, want)
+			replica, err := c.fetch(ctx, peer, req)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				failed[i] = fmt.Errorf("fetch replica from node %s: %w", peer, err)
 			}
@@ -171,10 +171,10 @@ func (c *Replicator) longestReplica(ctx context.Context, want FetchRequest) (dat
 	return data, errors.Join(failed...)
 }
 
-func (c *Replicator) fetch(ctx context.Context, peer fsm.NodeID, want FetchRequest) ([]byte, error) {
+func (c *Replicator) fetch(ctx context.Context, peer fsm.NodeID, req FetchRequest) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	body, err := c.cfg.Peers.Fetch(ctx, peer, want)
+	body, err := c.cfg.Peers.Fetch(ctx, peer, req)
 	if err != nil {
 		return nil, err
 	}
@@ -210,22 +210,22 @@ func firstHole(path string, cut int64) (at int64, err error) {
 // fill merges a replica that starts at offset from into log. cut and last are the log's sizes after the first and
 // the last crash. Replica data fills the holes, and any excess is inserted at cut, before the output written since.
 // Holes that remain, including those between cut and last, are removed and reported in a note.
-func fill(log []byte, from, cut, last int64, replica []byte) []byte {
+func mergeReplica(log []byte, from, cut, last int64, replica []byte) []byte {
 	if len(replica) <= int(cut-from) || consistent(log[cut:last], replica[cut-from:]) {
 		cut = last // replication continued after the first crash
 	}
 	before, between, since := bytes.Clone(log[from:cut]), log[cut:last], log[last:]
-	both := min(len(replica), len(before))
-	for i := range both {
+	overlap := min(len(replica), len(before))
+	for i := range overlap {
 		if before[i] == 0 {
 			before[i] = replica[i]
 		}
 	}
-	more := replica[both:]
-	if bytes.HasPrefix(since, more) { // written and replicated after the crash
-		more = nil
+	excess := replica[overlap:]
+	if bytes.HasPrefix(since, excess) { // written and replicated after the crash
+		excess = nil
 	}
-	text := slices.Concat(before[:both], more, before[both:], between)
+	text := slices.Concat(before[:overlap], excess, before[overlap:], between)
 	kept := slices.DeleteFunc(bytes.Clone(text), func(b byte) bool { return b == 0 })
 	holes := len(text) - len(kept)
 	restored := slices.Concat(log[:from], kept)

@@ -28,11 +28,11 @@ func TestTornOnAFullDisk(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(disk, "others"), make([]byte, 2<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk is not full: %v", err)
 	}
-	withCluster(t, func(l *testCluster) {
-		l.add("before", "after")
-		l.nodes["before"].replicator.Torn(path)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("before", "after")
+		cluster.nodes["before"].replicator.Torn(path)
 		e := &entry{path: path}
-		if err := l.nodes["after"].replicator.loadCrashState(e); err != nil || !e.torn || e.firstCrashSize != 8 ||
+		if err := cluster.nodes["after"].replicator.loadCrashState(e); err != nil || !e.torn || e.firstCrashSize != 8 ||
 			e.lastCrashSize != 8 {
 			t.Errorf("entry after restart = %+v, %v; want torn with both crash sizes 8", e, err)
 		}
@@ -61,7 +61,7 @@ func TestFill(t *testing.T) {
 		"two crashes, no replica":               {"ab\nc..f\nend\n", 3, 8, "", "ab\ncf\n[2]\nend\n"},
 		"later output is not duplicated":        {"ab\ncd\n", 3, 3, "ab\ncd\n", "ab\ncd\n"},
 	} {
-		got := fill(dots.ReplaceAll([]byte(tt.log), []byte{0}), 0, tt.cut, tt.last, dots.ReplaceAll([]byte(tt.theirs), []byte{0}))
+		got := mergeReplica(dots.ReplaceAll([]byte(tt.log), []byte{0}), 0, tt.cut, tt.last, dots.ReplaceAll([]byte(tt.theirs), []byte{0}))
 		if text := missing.ReplaceAllString(string(got), "[$1]"); text != tt.want {
 			t.Errorf("%s: %q, want %q", name, text, tt.want)
 		}
@@ -71,10 +71,10 @@ func TestFill(t *testing.T) {
 // TestTruncatedLogStaysTruncated covers a log that exceeds its limit before a crash and is truncated when the job
 // ends. Restoring must not undo the truncation.
 func TestTruncatedLogStaysTruncated(t *testing.T) {
-	withCluster(t, func(l *testCluster) {
-		l.add("n1", "n2")
-		n := l.nodes["n1"]
-		a := n.begin(7)
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2")
+		n := cluster.nodes["n1"]
+		a := n.startAttempt(7)
 		a.w.Printf("one")
 		a.w.Printf("two")
 		advance(2 * time.Second)
@@ -87,8 +87,8 @@ func TestTruncatedLogStaysTruncated(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.finish(a)
-		l.end(a.ref)
+		cluster.end(a.ref)
 		advance(gossipWarmUp + 3*time.Second)
-		l.wantSealed(a.ref, 1, "n1", "n2")
+		cluster.checkSealed(a.ref, 1, "n1", "n2")
 	})
 }

@@ -75,25 +75,25 @@ func (e *entry) fullyReplicated(alive []fsm.NodeID) bool {
 }
 
 // byPeer groups claimed entries by peer. It returns the entries that have no peer in alone.
-func (c *Replicator) byPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, alone []*entry) {
+func (c *Replicator) groupByPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, noPeer []*entry) {
 	groups = make(map[fsm.NodeID][]*entry)
 	for _, e := range list {
 		if c.choosePeer(e, alive); e.peer == "" {
-			alone = append(alone, e)
+			noPeer = append(noPeer, e)
 			continue
 		}
 		groups[e.peer] = append(groups[e.peer], e)
 	}
-	return groups, alone
+	return groups, noPeer
 }
 
 // replicate sends new log data. Each peer has its own goroutine, so a slow peer does not delay the others.
 func (c *Replicator) replicate(ctx context.Context) {
 	alive := c.cfg.Peers.Alive()
-	groups, alone := c.byPeer(c.claimUnsent(time.Now(), alive), alive)
-	c.release(alone...)
+	groups, noPeer := c.groupByPeer(c.claimUnsent(time.Now(), alive), alive)
+	c.release(noPeer...)
 	for peer, list := range groups {
-		c.work.Go(func() { c.replicateTo(ctx, peer, list) })
+		c.background.Go(func() { c.replicateTo(ctx, peer, list) })
 	}
 }
 
@@ -102,7 +102,7 @@ func (c *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*e
 	defer func() { c.release(list...) }()
 	for len(list) > 0 && ctx.Err() == nil {
 		var batch batch
-		var rest, last []*entry
+		var rest, finished []*entry
 		for _, e := range list {
 			if batch.full() {
 				rest = append(rest, e)
@@ -115,13 +115,13 @@ func (c *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*e
 			if more {
 				rest = append(rest, e)
 			} else {
-				last = append(last, e)
+				finished = append(finished, e)
 			}
 		}
 		if !c.sendBatch(ctx, peer, &batch) {
 			return
 		}
-		c.release(last...)
+		c.release(finished...)
 		list = rest
 	}
 }
@@ -164,7 +164,7 @@ func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 		c.cfg.Log.Warn("cannot read a job log for replication", "attempt", e.ref.String(), "error", err)
 		return nil, false
 	}
-	if before := min(int64(len(data)), e.lastCrashSize-e.sent); before > 0 && bytes.IndexByte(data[:before], 0) >= 0 {
+	if preCrashLen := min(int64(len(data)), e.lastCrashSize-e.sent); preCrashLen > 0 && bytes.IndexByte(data[:preCrashLen], 0) >= 0 {
 		return nil, false // probably a hole, which must not be replicated as data
 	}
 	end := e.sent + int64(len(data))
@@ -224,8 +224,8 @@ func (c *Replicator) sendSealed(ctx context.Context, ended []*entry) {
 	defer func() { c.release(ready...) }()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	groups, alone := c.byPeer(ready, c.cfg.Peers.Alive())
-	for _, e := range alone {
+	groups, noPeer := c.groupByPeer(ready, c.cfg.Peers.Alive())
+	for _, e := range noPeer {
 		c.markReplicated(e)
 	}
 	for peer, list := range groups {
@@ -234,8 +234,8 @@ func (c *Replicator) sendSealed(ctx context.Context, ended []*entry) {
 }
 
 // markReplicated records the holders of a sealed log: this node and those in to.
-func (c *Replicator) markReplicated(e *entry, to ...fsm.NodeID) {
-	e.packed, e.seal.Log.Holders = nil, append([]fsm.NodeID{c.cfg.Self}, to...)
+func (c *Replicator) markReplicated(e *entry, others ...fsm.NodeID) {
+	e.packed, e.seal.Log.Holders = nil, append([]fsm.NodeID{c.cfg.Self}, others...)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e.replicated = true

@@ -13,7 +13,7 @@ import (
 )
 
 // settle advances every ended log by one step: seal, replicate or upload, register, and finally delete.
-func (c *Replicator) settle(ctx context.Context) {
+func (c *Replicator) processEnded(ctx context.Context) {
 	ended := c.endedLogs(time.Now())
 	for _, e := range ended {
 		if e.seal == nil && e.doneAt.IsZero() {
@@ -150,14 +150,14 @@ func (c *Replicator) seal(ctx context.Context, path string) (b fsm.Blob, size in
 		b.Digest, b.Size, err = c.cfg.Sealed.Put(ctx, bytes.NewReader(packed), 2*maxPacked)
 		return b, size, packed, err
 	}
-	r, w := io.Pipe()
+	pr, pw := io.Pipe()
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		size, err = c.sealer.Seal(w, path)
-		_ = w.CloseWithError(err) // a nil error means EOF
+		size, err = c.sealer.Seal(pw, path)
+		_ = pw.CloseWithError(err) // a nil error means EOF
 	})
-	digest, n, putErr := c.cfg.Sealed.Put(ctx, r, 2*info.Size()+maxPacked)
-	_ = r.CloseWithError(putErr)
+	digest, n, putErr := c.cfg.Sealed.Put(ctx, pr, 2*info.Size()+maxPacked)
+	_ = pr.CloseWithError(putErr)
 	wg.Wait()
 	return fsm.Blob{Digest: digest, Size: n}, size, nil, errors.Join(putErr, err)
 }

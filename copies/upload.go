@@ -35,7 +35,7 @@ func (c *Replicator) upload(ctx context.Context, ended []*entry) {
 
 func (c *Replicator) startUpload(ctx context.Context, log fsm.Blob) *pendingUpload {
 	p := &pendingUpload{done: make(chan struct{})}
-	c.work.Go(func() {
+	c.background.Go(func() {
 		defer close(p.done)
 		select {
 		case c.uploadSlots <- struct{}{}:

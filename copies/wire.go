@@ -51,12 +51,12 @@ const (
 	maxChunks  = 4096
 )
 
-var encoding, decoding = modes()
+var encoding, decoding = cborModes()
 
-func modes() (cbor.EncMode, cbor.DecMode) {
-	enc, errE := cbor.EncOptions{}.EncMode()
-	dec, errD := cbor.DecOptions{ExtraReturnErrors: cbor.ExtraDecErrorUnknownField, MaxArrayElements: 1 << 20}.DecMode()
-	if err := errors.Join(errE, errD); err != nil {
+func cborModes() (cbor.EncMode, cbor.DecMode) {
+	enc, encErr := cbor.EncOptions{}.EncMode()
+	dec, decErr := cbor.DecOptions{ExtraReturnErrors: cbor.ExtraDecErrorUnknownField, MaxArrayElements: 1 << 20}.DecMode()
+	if err := errors.Join(encErr, decErr); err != nil {
 		panic(err) // the options are constants
 	}
 	return enc, dec

@@ -136,8 +136,8 @@ func (sim *simulation) kill(n *testNode) {
 	}
 }
 
-// powerOff ends the node's jobs and destroys unsynced log data: either the end or a range in the middle. If calm is
-// set, no other fault is active, so a replica must have all but the last second.
+// powerOff ends the node's jobs and destroys unsynced log data: either the end or a range in the middle. If
+// noOtherFault is set, a replica must have all but the last second of output.
 func (sim *simulation) powerOff(n *testNode, noOtherFault bool) {
 	if n.down {
 		return

@@ -261,7 +261,7 @@ func read(t *testing.T, path string) string {
 	return string(data)
 }
 
-// wantSealed checks that the seal is registered with exactly the given holders, and that each has the whole log.
+// checkSealed checks that the seal is registered with exactly the given holders, and that each has the whole log.
 func (cluster *testCluster) checkSealed(ref fsm.AttemptRef, lines int, holders ...fsm.NodeID) {
 	cluster.t.Helper()
 	s, ok := cluster.registered(ref)

@@ -81,7 +81,7 @@ func (c *Replicator) cancelTakeover(owner fsm.NodeID, ref fsm.AttemptRef) {
 	}
 }
 
-// deleteReplica deletes the data that was kept in case the owner died.
+// deleteReplica deletes a log's replica and its unregistered seal, which were kept in case the owner died.
 func (c *Replicator) deleteReplica(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	c.mu.Lock()
 	delete(c.unregistered, ref)
@@ -89,8 +89,8 @@ func (c *Replicator) deleteReplica(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	return c.cfg.Shelf.Drop(owner, ref)
 }
 
-// replicaRetention is how long a replica is kept without updates while its owner is alive. That happens if the owner
-// crashed between registering the seal and notifying this node.
+// replicaRetention is how long a replica is kept without updates while its owner is alive. Such a replica is left
+// behind if the owner crashed between registering the seal and notifying this node.
 const replicaRetention = 24 * time.Hour
 
 // adoptOrphans takes over the logs of nodes that have been down for Config.Orphaned, and deletes expired replicas.

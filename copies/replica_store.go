@@ -71,7 +71,7 @@ func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64
 	return size, nil
 }
 
-// Open opens a replica for reading from want.From. It returns fs.ErrNotExist if there is none.
+// Open opens a replica for reading at offset req.From. It returns fs.ErrNotExist if there is no such replica.
 func (s *ReplicaStore) Open(owner fsm.NodeID, req FetchRequest) (io.ReadCloser, error) {
 	file, err := os.Open(filepath.Join(s.dir, fileName(owner, req.Ref)))
 	if err != nil {

@@ -30,7 +30,7 @@ type Peers interface {
 // if the whole proposal failed.
 type Register func(ctx context.Context, seals []fsm.SealLog) (results []error, err error)
 
-// Config configures a Replicator.
+// Config configures a Replicator. Shelf stores the replicas of other nodes' logs, and Sealed stores the sealed logs.
 type Config struct {
 	Self     fsm.NodeID
 	Peers    Peers
@@ -60,7 +60,7 @@ type Config struct {
 type Replicator struct {
 	cfg         Config
 	started     time.Time
-	sealer      *joblog.Sealer // used only by the settle loop
+	sealer      *joblog.Sealer // used only by the processEnded loop
 	background  sync.WaitGroup // background sends to peers and uploads to the bucket
 	uploadSlots chan struct{}  // limits concurrent uploads
 
@@ -68,11 +68,11 @@ type Replicator struct {
 	logs         map[fsm.AttemptRef]*entry
 	unregistered map[fsm.AttemptRef]receivedSeal // sealed logs received from peers and not yet registered
 	downSince    map[fsm.NodeID]time.Time
-	roundDone    chan struct{} // closed and replaced after each settle round
+	roundDone    chan struct{} // closed and replaced after each call of processEnded
 }
 
-// entry tracks a log until it is sealed, registered and deleted. Unless noted otherwise, only the settle loop uses
-// its fields.
+// entry tracks a log until it is sealed, registered and deleted. Unless noted otherwise, only the processEnded loop
+// uses its fields.
 type entry struct {
 	ref   fsm.AttemptRef
 	path  string
@@ -91,9 +91,9 @@ type entry struct {
 	lastProbe  time.Time  // when the peer was last asked for its size
 	caughtUpAt time.Time  // when the peer last had the whole log
 	sent       int64      // size of the peer's replica; -1 if unknown
-	maxSent    int64      // the largest possible replica, unless this node lost data
+	maxSent    int64      // upper bound of the replica's size, unless this node lost data
 
-	// Set if the host crashed while the log was being written; see restore.go.
+	// Set if the host crashed while the log was being written; see crash_recovery.go.
 	torn           bool
 	firstCrashSize int64 // log size after the first crash
 	lastCrashSize  int64 // log size after the last crash
@@ -127,7 +127,7 @@ func NewReplicator(cfg Config) (*Replicator, error) {
 // Watch starts replicating an attempt's log. The file need not exist yet.
 func (c *Replicator) Watch(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, false) }
 
-// Over reports that the log will receive no more writes, so it can be sealed.
+// Over tells the Replicator that the log will receive no more writes, so it can be sealed.
 func (c *Replicator) Over(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, true) }
 
 func (c *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, ended bool) {

@@ -215,7 +215,7 @@ func TestSealWaits(t *testing.T) {
 }
 
 // TestLogOfADeadNodeIsSealed checks that the node with the replica seals a dead node's log onto two nodes. When the
-// owner returns, its version replaces that one. The replica is kept until then, for up to a day.
+// owner returns, its complete log replaces that sealed log. The replica is kept until then, for up to a day.
 func TestLogOfADeadNodeIsSealed(t *testing.T) {
 	withCluster(t, func(cluster *testCluster) {
 		cluster.add("n1", "n2", "n3")

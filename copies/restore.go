@@ -140,7 +140,7 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 	return e.path + ".whole", os.WriteFile(e.path+".whole", restored, 0o600)
 }
 
-// longestReplica fetches the log from all other nodes, starting at want.From, and returns the longest result.
+// longestReplica fetches the log from all other nodes, starting at req.From, and returns the longest result.
 func (c *Replicator) longestReplica(ctx context.Context, req FetchRequest) (data []byte, err error) {
 	if c.cfg.Alone {
 		return nil, nil
@@ -207,9 +207,10 @@ func firstHole(path string, cut int64) (at int64, err error) {
 	}
 }
 
-// fill merges a replica that starts at offset from into log. cut and last are the log's sizes after the first and
-// the last crash. Replica data fills the holes, and any excess is inserted at cut, before the output written since.
-// Holes that remain, including those between cut and last, are removed and reported in a note.
+// mergeReplica merges a replica that starts at offset from into log. cut and last are the log's sizes after the
+// first and the last crash. Replica data fills the holes, and any excess is inserted at cut, before the output
+// written after the crash. Holes that remain, including those between cut and last, are removed and reported in a
+// system message.
 func mergeReplica(log []byte, from, cut, last int64, replica []byte) []byte {
 	if len(replica) <= int(cut-from) || consistent(log[cut:last], replica[cut-from:]) {
 		cut = last // replication continued after the first crash

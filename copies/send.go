@@ -74,7 +74,7 @@ func (e *entry) fullyReplicated(alive []fsm.NodeID) bool {
 	return e.ended && e.caughtUpAt.After(e.endedAt) && slices.Contains(alive, e.peer)
 }
 
-// byPeer groups claimed entries by peer. It returns the entries that have no peer in alone.
+// groupByPeer groups claimed entries by peer. It returns the entries that have no peer in noPeer.
 func (c *Replicator) groupByPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, noPeer []*entry) {
 	groups = make(map[fsm.NodeID][]*entry)
 	for _, e := range list {
@@ -233,7 +233,7 @@ func (c *Replicator) sendSealed(ctx context.Context, ended []*entry) {
 	}
 }
 
-// markReplicated records the holders of a sealed log: this node and those in to.
+// markReplicated records that this node and others hold a sealed log.
 func (c *Replicator) markReplicated(e *entry, others ...fsm.NodeID) {
 	e.packed, e.seal.Log.Holders = nil, append([]fsm.NodeID{c.cfg.Self}, others...)
 	c.mu.Lock()

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// settle advances every ended log by one step: seal, replicate or upload, register, and finally delete.
+// processEnded advances every ended log as far as it can: seal, replicate or upload, register, and finally delete.
 func (c *Replicator) processEnded(ctx context.Context) {
 	ended := c.endedLogs(time.Now())
 	for _, e := range ended {
@@ -57,7 +57,7 @@ func (c *Replicator) grace(e *entry) time.Duration {
 	switch {
 	case e.owner != c.cfg.Self:
 		return replicaRetention
-	case e.torn: // the replica is deleted now, so sealing again after a restart would lose the restored data
+	case e.torn: // the peer deletes its replica, so resealing after a restart would lose the restored data
 		return 0
 	}
 	return c.cfg.Grace

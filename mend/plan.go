@@ -37,7 +37,7 @@ type MissingReplica struct {
 }
 
 // absent returns the holders that are not alive.
-func absent(s *fsm.State, alive []fsm.NodeID) map[fsm.NodeID]bool {
+func absentHolders(s *fsm.State, alive []fsm.NodeID) map[fsm.NodeID]bool {
 	out := make(map[fsm.NodeID]bool)
 	for _, b := range s.Blobs() {
 		for _, id := range b.Holders {
@@ -95,7 +95,7 @@ func Plan(s *fsm.State, view ClusterView, timeout time.Duration, now time.Time) 
 			continue
 		}
 		if view.Bucket != "" && ref.Kind != fsm.BlobBundle && !slices.Contains(b.Holders, view.Bucket) {
-			if from, ok := uploader(live, view.Uploaders); ok {
+			if from, ok := pickUploader(live, view.Uploaders); ok {
 				tasks = append(tasks, Task{Ref: ref, Blob: b, From: from, To: view.Bucket, liveHolders: live})
 				continue
 			}
@@ -103,7 +103,7 @@ func Plan(s *fsm.State, view ClusterView, timeout time.Duration, now time.Time) 
 		if replicas >= want || slices.ContainsFunc(b.Holders, fsm.NodeID.IsBucket) {
 			continue
 		}
-		if to, ok := view.target(ref, b.Digest, live); ok {
+		if to, ok := view.pickDestination(ref, b.Digest, live); ok {
 			tasks = append(tasks, Task{Ref: ref, Blob: b, From: live[0], To: to, liveHolders: live})
 		}
 	}
@@ -112,7 +112,7 @@ func Plan(s *fsm.State, view ClusterView, timeout time.Duration, now time.Time) 
 
 // target picks the destination of a copy among the live nodes that have space and lack the blob. It prefers the
 // fewest failures, then the highest rank for the digest.
-func (view *ClusterView) target(ref fsm.BlobRef, digest string, live []fsm.NodeID) (fsm.NodeID, bool) {
+func (view *ClusterView) pickDestination(ref fsm.BlobRef, digest string, live []fsm.NodeID) (fsm.NodeID, bool) {
 	others := slices.DeleteFunc(fsm.Rank(digest, view.Alive),
 		func(id fsm.NodeID) bool { return slices.Contains(live, id) || slices.Contains(view.Full, id) })
 	if len(others) == 0 {
@@ -124,7 +124,7 @@ func (view *ClusterView) target(ref fsm.BlobRef, digest string, live []fsm.NodeI
 }
 
 // uploader returns the first live holder that can upload to the bucket.
-func uploader(live, uploaders []fsm.NodeID) (fsm.NodeID, bool) {
+func pickUploader(live, uploaders []fsm.NodeID) (fsm.NodeID, bool) {
 	i := slices.IndexFunc(live, func(id fsm.NodeID) bool { return slices.Contains(uploaders, id) })
 	if i < 0 {
 		return "", false

@@ -63,18 +63,18 @@ func New(cfg Config) *Repairer {
 const maxConcurrentCopies = 4
 
 // Run repairs blobs until ctx is done. ctx must end when leadership is lost.
-func (m *Repairer) Run(ctx context.Context) error {
+func (r *Repairer) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		members := m.membership()
-		s := m.cfg.State()
-		m.trackAbsent(absent(s, members.Alive), members.left, time.Now())
+		members := r.membership()
+		s := r.cfg.State()
+		r.trackAbsent(absentHolders(s, members.Alive), members.left, time.Now())
 		view := members.ClusterView
-		view.Away, view.Lacking, view.Failed = m.downSince, m.evicted, m.failed
-		tasks := Plan(s, view, m.cfg.Patience, time.Now())
-		if lacking := len(m.evicted); m.runTasks(ctx, tasks) && len(m.evicted) > lacking {
+		view.Away, view.Lacking, view.Failed = r.downSince, r.evicted, r.failed
+		tasks := Plan(s, view, r.cfg.Patience, time.Now())
+		if evictedBefore := len(r.evicted); r.runTasks(ctx, tasks) && len(r.evicted) > evictedBefore {
 			continue // another holder may have the evicted blob
 		}
-		m.wait(ctx, members, len(tasks) == 0)
+		r.wait(ctx, members, len(tasks) == 0)
 	}
 	return nil
 }
@@ -86,26 +86,26 @@ type membership struct {
 	changed <-chan struct{}
 }
 
-func (m *Repairer) membership() (c membership) {
-	c.Alive, c.left, c.changed = m.cfg.Members.Watch()
-	c.Full = m.cfg.Members.Full()
-	if m.cfg.Bucket != nil {
-		c.Bucket, c.Uploaders = m.cfg.Bucket()
+func (r *Repairer) membership() (members membership) {
+	members.Alive, members.left, members.changed = r.cfg.Members.Watch()
+	members.Full = r.cfg.Members.Full()
+	if r.cfg.Bucket != nil {
+		members.Bucket, members.Uploaders = r.cfg.Bucket()
 	}
-	return c
+	return members
 }
 
-func (c membership) equal(o membership) bool {
-	return slices.Equal(c.Alive, o.Alive) && slices.Equal(c.left, o.left) && slices.Equal(c.Full, o.Full) &&
-		slices.Equal(c.Uploaders, o.Uploaders)
+func (m membership) equal(other membership) bool {
+	return slices.Equal(m.Alive, other.Alive) && slices.Equal(m.left, other.left) && slices.Equal(m.Full, other.Full) &&
+		slices.Equal(m.Uploaders, other.Uploaders)
 }
 
 // wait returns when the next check is due. A check scans all builds, and most gossip updates only report load, so if
 // healthy is set (nothing was missing), only a change of membership ends the wait early.
-func (m *Repairer) wait(ctx context.Context, previous membership, healthy bool) {
-	ctx, cancel := context.WithTimeout(ctx, m.nextCheck(time.Now()))
+func (r *Repairer) wait(ctx context.Context, previous membership, healthy bool) {
+	ctx, cancel := context.WithTimeout(ctx, r.nextCheck(time.Now()))
 	defer cancel()
-	for current := previous; current.equal(previous); current = m.membership() {
+	for current := previous; current.equal(previous); current = r.membership() {
 		select {
 		case <-ctx.Done():
 			return
@@ -118,10 +118,10 @@ func (m *Repairer) wait(ctx context.Context, previous membership, healthy bool) 
 }
 
 // nextCheck returns the time until the next periodic check, or until a holder has been down for Config.Patience.
-func (m *Repairer) nextCheck(now time.Time) time.Duration {
-	next := m.cfg.Every
-	for _, at := range m.downSince {
-		if remaining := at.Add(m.cfg.Patience).Sub(now); remaining > 0 {
+func (r *Repairer) nextCheck(now time.Time) time.Duration {
+	next := r.cfg.Every
+	for _, at := range r.downSince {
+		if remaining := at.Add(r.cfg.Patience).Sub(now); remaining > 0 {
 			next = min(next, remaining)
 		}
 	}
@@ -130,29 +130,29 @@ func (m *Repairer) nextCheck(now time.Time) time.Duration {
 
 // trackAbsent records since when each holder has been down. A holder that this leader has never seen gets the full
 // timeout too, because after a restart of all nodes gossip initially knows only one.
-func (m *Repairer) trackAbsent(absent map[fsm.NodeID]bool, left []fsm.NodeID, now time.Time) {
-	previous := m.downSince
-	m.downSince = make(map[fsm.NodeID]time.Time, len(absent))
+func (r *Repairer) trackAbsent(absent map[fsm.NodeID]bool, left []fsm.NodeID, now time.Time) {
+	previous := r.downSince
+	r.downSince = make(map[fsm.NodeID]time.Time, len(absent))
 	for id := range absent {
 		if slices.Contains(left, id) {
 			continue
 		}
-		m.downSince[id] = now
+		r.downSince[id] = now
 		if at, ok := previous[id]; ok {
-			m.downSince[id] = at
+			r.downSince[id] = at
 		}
 	}
 }
 
 // runTasks makes the missing copies in batches, and records each batch in one proposal. It returns false if a
 // proposal fails.
-func (m *Repairer) runTasks(ctx context.Context, tasks []Task) bool {
+func (r *Repairer) runTasks(ctx context.Context, tasks []Task) bool {
 	for len(tasks) > 0 && ctx.Err() == nil {
 		batch := tasks[:min(len(tasks), 64)]
 		tasks = tasks[len(batch):]
-		if done := m.copyBatch(ctx, batch); len(done) > 0 {
-			if err := m.cfg.Propose(ctx, done); err != nil && ctx.Err() == nil {
-				m.cfg.Log.Warn("cannot record re-replicated blobs", "blobs", len(done), "error", err)
+		if done := r.copyBatch(ctx, batch); len(done) > 0 {
+			if err := r.cfg.Propose(ctx, done); err != nil && ctx.Err() == nil {
+				r.cfg.Log.Warn("cannot record re-replicated blobs", "blobs", len(done), "error", err)
 				return false
 			}
 		}
@@ -160,13 +160,13 @@ func (m *Repairer) runTasks(ctx context.Context, tasks []Task) bool {
 	return true
 }
 
-func (m *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Command) {
+func (r *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Command) {
 	errs := make([]error, len(batch))
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentCopies)
 	for i := range batch {
 		g.Go(func() error {
-			errs[i] = m.cfg.Ask(ctx, batch[i])
+			errs[i] = r.cfg.Ask(ctx, batch[i])
 			return nil
 		})
 	}
@@ -175,15 +175,15 @@ func (m *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Comm
 		t := &batch[i]
 		switch {
 		case errs[i] == nil:
-			m.cfg.Log.Info("blob replicated", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To)
-			delete(m.evicted, MissingReplica{t.Ref, t.Blob.Digest, t.To})
-			delete(m.failed, MissingReplica{t.Ref, t.Blob.Digest, t.To})
+			r.cfg.Log.Info("blob replicated", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To)
+			delete(r.evicted, MissingReplica{t.Ref, t.Blob.Digest, t.To})
+			delete(r.failed, MissingReplica{t.Ref, t.Blob.Digest, t.To})
 			done = append(done, fsm.Command{RehomeBlob: &fsm.SetBlobHolders{Ref: t.Ref, Digest: t.Blob.Digest, Holders: t.Holders()}})
 		case errors.Is(errs[i], ErrNotHeld):
-			m.evicted[MissingReplica{t.Ref, t.Blob.Digest, t.From}] = true
+			r.evicted[MissingReplica{t.Ref, t.Blob.Digest, t.From}] = true
 		case ctx.Err() == nil:
-			m.failed[MissingReplica{t.Ref, t.Blob.Digest, t.To}]++
-			m.cfg.Log.Warn("cannot replicate a blob; will retry", "kind", t.Ref.Kind, "digest", t.Blob.Digest,
+			r.failed[MissingReplica{t.Ref, t.Blob.Digest, t.To}]++
+			r.cfg.Log.Warn("cannot replicate a blob; will retry", "kind", t.Ref.Kind, "digest", t.Blob.Digest,
 				"from", t.From, "to", t.To, "error", errs[i])
 		}
 	}

@@ -94,12 +94,12 @@ func TestPlanWithBucket(t *testing.T) {
 		}
 		return got
 	}
-	in := " to " + string(bucket)
-	if got, want := plan(), []string{"alone from n2" + in, "both from n1" + in, "moves from n2" + in,
+	toBucket := " to " + string(bucket)
+	if got, want := plan(), []string{"alone from n2" + toBucket, "both from n1" + toBucket, "moves from n2" + toBucket,
 		"other from n3 to a node"}; !slices.Equal(got, want) {
 		t.Errorf("plan = %v, want %v", got, want)
 	}
-	if away := absent(s, view.Alive); len(away) != 1 || !away["gone"] {
+	if away := absentHolders(s, view.Alive); len(away) != 1 || !away["gone"] {
 		t.Errorf("absent = %v, want only gone", away)
 	}
 	view.Uploaders = nil
@@ -117,83 +117,83 @@ type fakeCluster struct {
 	changed     chan struct{}
 	stateReads  int // calls of currentState
 	requests    []string
-	fail        error
-	refuses     fsm.NodeID // copies to this node fail
-	lost        fsm.NodeID // this node has evicted everything
+	copyErr     error
+	failingNode fsm.NodeID // copies to this node fail
+	evictedNode fsm.NodeID // this node has evicted everything
 	bucket      fsm.NodeID // reachable from all nodes; empty if none
 }
 
-func (w *fakeCluster) Watch() (alive, left []fsm.NodeID, changed <-chan struct{}) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Clone(w.alive), slices.Clone(w.left), w.changed
+func (cluster *fakeCluster) Watch() (alive, left []fsm.NodeID, changed <-chan struct{}) {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	return slices.Clone(cluster.alive), slices.Clone(cluster.left), cluster.changed
 }
 
-func (w *fakeCluster) Full() []fsm.NodeID {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Clone(w.full)
+func (cluster *fakeCluster) Full() []fsm.NodeID {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	return slices.Clone(cluster.full)
 }
 
-func (w *fakeCluster) setMembers(alive, left []fsm.NodeID) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.alive, w.left = alive, left
-	close(w.changed)
-	w.changed = make(chan struct{})
+func (cluster *fakeCluster) setMembers(alive, left []fsm.NodeID) {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	cluster.alive, cluster.left = alive, left
+	close(cluster.changed)
+	cluster.changed = make(chan struct{})
 }
 
-func (w *fakeCluster) ask(_ context.Context, t Task) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.requests = append(w.requests, fmt.Sprintf("%s to %s", t.From, t.To))
-	if t.From == w.lost {
+func (cluster *fakeCluster) ask(_ context.Context, t Task) error {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	cluster.requests = append(cluster.requests, fmt.Sprintf("%s to %s", t.From, t.To))
+	if t.From == cluster.evictedNode {
 		return ErrNotHeld
 	}
-	if t.To == w.refuses {
+	if t.To == cluster.failingNode {
 		return errors.New("write failed")
 	}
-	return w.fail
+	return cluster.copyErr
 }
 
-func (w *fakeCluster) propose(_ context.Context, commands []fsm.Command) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.state, _ = fsm.Apply(w.state, w.state.Index()+1, 1, commands)
+func (cluster *fakeCluster) propose(_ context.Context, commands []fsm.Command) error {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	cluster.state, _ = fsm.Apply(cluster.state, cluster.state.Index()+1, 1, commands)
 	return nil
 }
 
-func (w *fakeCluster) currentState() *fsm.State {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.stateReads++
-	return w.state
+func (cluster *fakeCluster) currentState() *fsm.State {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	cluster.stateReads++
+	return cluster.state
 }
 
-func (w *fakeCluster) holders(key string) []fsm.NodeID {
-	e, _ := w.currentState().Cache("r", []string{"repo"}, key, nil)
+func (cluster *fakeCluster) holders(key string) []fsm.NodeID {
+	e, _ := cluster.currentState().Cache("r", []string{"repo"}, key, nil)
 	return e.Blob.Holders
 }
 
-func (w *fakeCluster) requestCount() int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.requests)
+func (cluster *fakeCluster) requestCount() int {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	return len(cluster.requests)
 }
 
-func withRepairer(t *testing.T, w *fakeCluster, test func()) {
+func withRepairer(t *testing.T, cluster *fakeCluster, test func()) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w.changed = make(chan struct{})
+		cluster.changed = make(chan struct{})
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
-		cfg := Config{State: w.currentState, Members: w, Ask: w.ask, Propose: w.propose, Log: slog.New(slog.DiscardHandler)}
-		if w.bucket != "" {
-			cfg.Bucket = func() (fsm.NodeID, []fsm.NodeID) { return w.bucket, w.alive }
+		cfg := Config{State: cluster.currentState, Members: cluster, Ask: cluster.ask, Propose: cluster.propose, Log: slog.New(slog.DiscardHandler)}
+		if cluster.bucket != "" {
+			cfg.Bucket = func() (fsm.NodeID, []fsm.NodeID) { return cluster.bucket, cluster.alive }
 		}
-		m := New(cfg)
+		repairer := New(cfg)
 		wg.Go(func() {
-			if err := m.Run(ctx); err != nil {
+			if err := repairer.Run(ctx); err != nil {
 				t.Error(err)
 			}
 		})
@@ -212,31 +212,31 @@ func advance(d time.Duration) {
 // TestRepairAfterTimeout checks that a blob is copied exactly once, after its holder has been down for
 // Config.Patience.
 func TestRepairAfterTimeout(t *testing.T) {
-	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
-	withRepairer(t, w, func() {
-		w.setMembers([]fsm.NodeID{"n1", "n3"}, nil)
+	cluster := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
+	withRepairer(t, cluster, func() {
+		cluster.setMembers([]fsm.NodeID{"n1", "n3"}, nil)
 		advance(9 * time.Minute)
-		if w.requestCount() != 0 {
-			t.Fatalf("requests before the timeout = %v, want none", w.requests)
+		if cluster.requestCount() != 0 {
+			t.Fatalf("requests before the timeout = %v, want none", cluster.requests)
 		}
 		advance(2 * time.Minute)
-		if got := w.holders("a"); !slices.Equal(got, []fsm.NodeID{"n1", "n3"}) {
+		if got := cluster.holders("a"); !slices.Equal(got, []fsm.NodeID{"n1", "n3"}) {
 			t.Errorf("holders = %v, want n1 and n3", got)
 		}
-		w.setMembers([]fsm.NodeID{"n1", "n2", "n3"}, nil)
+		cluster.setMembers([]fsm.NodeID{"n1", "n2", "n3"}, nil)
 		advance(time.Hour)
-		if w.requestCount() != 1 {
-			t.Errorf("requests = %v, want one", w.requests)
+		if cluster.requestCount() != 1 {
+			t.Errorf("requests = %v, want one", cluster.requests)
 		}
 	})
 }
 
 func TestNodeThatLeftIsReplacedImmediately(t *testing.T) {
-	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
-	withRepairer(t, w, func() {
-		w.setMembers([]fsm.NodeID{"n1", "n3"}, []fsm.NodeID{"n2"})
+	cluster := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
+	withRepairer(t, cluster, func() {
+		cluster.setMembers([]fsm.NodeID{"n1", "n3"}, []fsm.NodeID{"n2"})
 		advance(time.Second)
-		if got := w.holders("a"); !slices.Equal(got, []fsm.NodeID{"n1", "n3"}) {
+		if got := cluster.holders("a"); !slices.Equal(got, []fsm.NodeID{"n1", "n3"}) {
 			t.Errorf("holders = %v, want n1 and n3", got)
 		}
 	})
@@ -244,16 +244,16 @@ func TestNodeThatLeftIsReplacedImmediately(t *testing.T) {
 
 // TestFlappingNodeIsNotReplaced checks that the timeout restarts with each outage.
 func TestFlappingNodeIsNotReplaced(t *testing.T) {
-	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
-	withRepairer(t, w, func() {
+	cluster := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
+	withRepairer(t, cluster, func() {
 		for range 5 {
-			w.setMembers([]fsm.NodeID{"n1", "n3"}, nil)
+			cluster.setMembers([]fsm.NodeID{"n1", "n3"}, nil)
 			advance(8 * time.Minute)
-			w.setMembers([]fsm.NodeID{"n1", "n2", "n3"}, nil)
+			cluster.setMembers([]fsm.NodeID{"n1", "n2", "n3"}, nil)
 			advance(time.Minute)
 		}
-		if w.requestCount() != 0 {
-			t.Errorf("requests = %v, want none", w.requests)
+		if cluster.requestCount() != 0 {
+			t.Errorf("requests = %v, want none", cluster.requests)
 		}
 	})
 }
@@ -261,38 +261,38 @@ func TestFlappingNodeIsNotReplaced(t *testing.T) {
 // TestFallsBackToOtherHolder checks that the second holder is asked immediately if the first has evicted the blob.
 func TestFallsBackToOtherHolder(t *testing.T) {
 	const bucket = fsm.NodeID("bucket:0123456789ab")
-	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}, lost: "n1"}
-	withRepairer(t, w, func() { advance(time.Minute) })
-	if w.requestCount() != 0 {
-		t.Errorf("requests with two recorded holders = %v, want none", w.requests)
+	cluster := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}, evictedNode: "n1"}
+	withRepairer(t, cluster, func() { advance(time.Minute) })
+	if cluster.requestCount() != 0 {
+		t.Errorf("requests with two recorded holders = %v, want none", cluster.requests)
 	}
-	w.bucket = bucket
-	withRepairer(t, w, func() { advance(30 * time.Second) })
-	if got := w.holders("a"); !slices.Equal(got, []fsm.NodeID{"n2", bucket}) || w.requestCount() != 2 {
-		t.Errorf("requests %v, holders %v; want two requests, and n2 and the bucket", w.requests, got)
+	cluster.bucket = bucket
+	withRepairer(t, cluster, func() { advance(30 * time.Second) })
+	if got := cluster.holders("a"); !slices.Equal(got, []fsm.NodeID{"n2", bucket}) || cluster.requestCount() != 2 {
+		t.Errorf("requests %v, holders %v; want two requests, and n2 and the bucket", cluster.requests, got)
 	}
 }
 
 // TestFallsBackToOtherDestination covers a preferred destination that is full or rejects the copy.
 func TestFallsBackToOtherDestination(t *testing.T) {
-	first := fsm.Rank("of-a", []fsm.NodeID{"n2", "n3", "n4"})
+	ranked := fsm.Rank("of-a", []fsm.NodeID{"n2", "n3", "n4"})
 	for name, tt := range map[string]struct {
 		full    []fsm.NodeID
 		refuses fsm.NodeID
 		holders []fsm.NodeID
 		asked   int
 	}{
-		"full":     {first[:1], "", []fsm.NodeID{"n1", first[1]}, 1},
-		"refuses":  {nil, first[0], []fsm.NodeID{"n1", first[1]}, 2},
-		"both":     {first[1:], first[0], []fsm.NodeID{"n1"}, 4},
-		"all full": {first, "", []fsm.NodeID{"n1"}, 0},
+		"full":     {ranked[:1], "", []fsm.NodeID{"n1", ranked[1]}, 1},
+		"refuses":  {nil, ranked[0], []fsm.NodeID{"n1", ranked[1]}, 2},
+		"both":     {ranked[1:], ranked[0], []fsm.NodeID{"n1"}, 4},
+		"all full": {ranked, "", []fsm.NodeID{"n1"}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1", "n2", "n3", "n4"},
-				full: tt.full, refuses: tt.refuses}
-			withRepairer(t, w, func() { advance(3*time.Minute + time.Second) })
-			if got := w.holders("a"); !slices.Equal(got, tt.holders) || w.requestCount() != tt.asked {
-				t.Errorf("requests %v, holders %v; want holders %v", w.requests, got, tt.holders)
+			cluster := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1", "n2", "n3", "n4"},
+				full: tt.full, failingNode: tt.refuses}
+			withRepairer(t, cluster, func() { advance(3*time.Minute + time.Second) })
+			if got := cluster.holders("a"); !slices.Equal(got, tt.holders) || cluster.requestCount() != tt.asked {
+				t.Errorf("requests %v, holders %v; want holders %v", cluster.requests, got, tt.holders)
 			}
 		})
 	}
@@ -311,13 +311,13 @@ func TestSecondNodeGetsCopies(t *testing.T) {
 		"failed":  {errors.New("no response"), 4, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1"}, fail: tt.fail}
-			withRepairer(t, w, func() {
+			cluster := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1"}, copyErr: tt.fail}
+			withRepairer(t, cluster, func() {
 				advance(30 * time.Second)
-				w.setMembers([]fsm.NodeID{"n1", "n2"}, nil)
+				cluster.setMembers([]fsm.NodeID{"n1", "n2"}, nil)
 				advance(3 * time.Minute)
-				if w.requestCount() != tt.asked || len(w.holders("a")) != tt.held {
-					t.Errorf("unexpected requests %v or holders %v", w.requests, w.holders("a"))
+				if cluster.requestCount() != tt.asked || len(cluster.holders("a")) != tt.held {
+					t.Errorf("unexpected requests %v or holders %v", cluster.requests, cluster.holders("a"))
 				}
 			})
 		})
@@ -328,16 +328,16 @@ func TestSecondNodeGetsCopies(t *testing.T) {
 // builds.
 func TestLoadChangeTriggersNoScan(t *testing.T) {
 	both := []fsm.NodeID{"n1", "n2"}
-	w := &fakeCluster{state: stateWithCaches(t, "k n1 n2"), alive: both}
-	withRepairer(t, w, func() {
+	cluster := &fakeCluster{state: stateWithCaches(t, "k n1 n2"), alive: both}
+	withRepairer(t, cluster, func() {
 		for range 10 {
-			w.setMembers(both, nil)
+			cluster.setMembers(both, nil)
 			advance(time.Second)
 		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.stateReads != 1 {
-			t.Errorf("the state was scanned %d times, want 1", w.stateReads)
+		cluster.mu.Lock()
+		defer cluster.mu.Unlock()
+		if cluster.stateReads != 1 {
+			t.Errorf("the state was scanned %d times, want 1", cluster.stateReads)
 		}
 	})
 }

@@ -36,7 +36,7 @@ type MissingReplica struct {
 	Node   fsm.NodeID
 }
 
-// absent returns the holders that are not alive.
+// absentHolders returns the holders that are not alive.
 func absentHolders(s *fsm.State, alive []fsm.NodeID) map[fsm.NodeID]bool {
 	out := make(map[fsm.NodeID]bool)
 	for _, b := range s.Blobs() {
@@ -110,8 +110,8 @@ func Plan(s *fsm.State, view ClusterView, timeout time.Duration, now time.Time) 
 	return tasks
 }
 
-// target picks the destination of a copy among the live nodes that have space and lack the blob. It prefers the
-// fewest failures, then the highest rank for the digest.
+// pickDestination picks the destination of a copy among the live nodes that have space and lack the blob. It prefers
+// the fewest failures, then the highest rank for the digest.
 func (view *ClusterView) pickDestination(ref fsm.BlobRef, digest string, live []fsm.NodeID) (fsm.NodeID, bool) {
 	others := slices.DeleteFunc(fsm.Rank(digest, view.Alive),
 		func(id fsm.NodeID) bool { return slices.Contains(live, id) || slices.Contains(view.Full, id) })
@@ -123,7 +123,7 @@ func (view *ClusterView) pickDestination(ref fsm.BlobRef, digest string, live []
 	}), true
 }
 
-// uploader returns the first live holder that can upload to the bucket.
+// pickUploader returns the first live holder that can upload to the bucket.
 func pickUploader(live, uploaders []fsm.NodeID) (fsm.NodeID, bool) {
 	i := slices.IndexFunc(live, func(id fsm.NodeID) bool { return slices.Contains(uploaders, id) })
 	if i < 0 {

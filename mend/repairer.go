@@ -100,8 +100,9 @@ func (m membership) equal(other membership) bool {
 		slices.Equal(m.Uploaders, other.Uploaders)
 }
 
-// wait returns when the next check is due. A check scans all builds, and most gossip updates only report load, so if
-// healthy is set (nothing was missing), only a change of membership ends the wait early.
+// wait returns when the next check is due. If healthy is set (no replica was missing), only a change of membership
+// ends the wait early, because a check scans all builds and most gossip updates only report load. Otherwise any
+// gossip update ends it.
 func (r *Repairer) wait(ctx context.Context, previous membership, healthy bool) {
 	ctx, cancel := context.WithTimeout(ctx, r.nextCheck(time.Now()))
 	defer cancel()

@@ -39,11 +39,11 @@ func (s *Store) Free(bytes int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	spared := slices.IndexFunc(list, func(b Info) bool { return time.Since(b.UsedAt) < s.cfg.Spared })
-	if spared < 0 {
-		spared = len(list)
+	firstRecent := slices.IndexFunc(list, func(b Info) bool { return time.Since(b.UsedAt) < s.cfg.Spared })
+	if firstRecent < 0 {
+		firstRecent = len(list)
 	}
-	return s.removeOldest(list[:spared], bytes, "")
+	return s.removeOldest(list[:firstRecent], bytes, "")
 }
 
 // Expire evicts the blobs last used before the given time, except pinned ones.
@@ -54,11 +54,11 @@ func (s *Store) Expire(before time.Time) error {
 	if err != nil {
 		return fmt.Errorf("list blobs: %w", err)
 	}
-	old := slices.IndexFunc(list, func(b Info) bool { return !b.UsedAt.Before(before) })
-	if old < 0 {
-		old = len(list)
+	expired := slices.IndexFunc(list, func(b Info) bool { return !b.UsedAt.Before(before) })
+	if expired < 0 {
+		expired = len(list)
 	}
-	_, err = s.removeOldest(list[:old], math.MaxInt64, "")
+	_, err = s.removeOldest(list[:expired], math.MaxInt64, "")
 	return err
 }
 
@@ -67,7 +67,7 @@ func (s *Store) Expire(before time.Time) error {
 func (s *Store) evict(keep string, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.bytes += atLeastBlock(bytes); s.bytes <= s.cfg.Budget {
+	if s.bytes += diskUsage(bytes); s.bytes <= s.cfg.Budget {
 		return
 	}
 	list, err := s.list()
@@ -84,13 +84,13 @@ func (s *Store) evict(keep string, bytes int64) {
 
 func totalSize(list []Info) (total int64) {
 	for _, b := range list {
-		total += atLeastBlock(b.Size)
+		total += diskUsage(b.Size)
 	}
 	return total
 }
 
 // atLeastBlock estimates the disk space of a file. Even a small file uses one block.
-func atLeastBlock(bytes int64) int64 { return max(bytes, 4<<10) }
+func diskUsage(bytes int64) int64 { return max(bytes, 4<<10) }
 
 // removeOldest evicts blobs from the front of list until the given number of bytes is freed. Blobs in Config.Needed
 // are evicted only if no others remain. The caller must hold s.mu.

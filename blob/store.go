@@ -94,7 +94,7 @@ func Open(cfg Config, log *slog.Logger) (*Store, error) {
 		}
 	}
 	s := &Store{cfg: cfg, log: log, pinned: make(map[string]int), waiting: make(map[string]time.Time)}
-	if err := s.readWaiting(); err != nil {
+	if err := s.loadUploadMarkers(); err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
 	list, err := s.list()
@@ -154,11 +154,11 @@ type contextReader struct {
 	r   io.Reader
 }
 
-func (u contextReader) Read(p []byte) (int, error) {
-	if err := u.ctx.Err(); err != nil {
+func (r contextReader) Read(p []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
-	return u.r.Read(p)
+	return r.r.Read(p)
 }
 
 // Has reports whether the blob is stored. It does not count as a use.

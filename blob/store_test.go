@@ -97,10 +97,10 @@ func names(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-func setAge(t *testing.T, dir, digest string, by time.Duration) {
+func setAge(t *testing.T, dir, digest string, age time.Duration) {
 	t.Helper()
-	then := time.Now().Add(-by)
-	if err := os.Chtimes(filepath.Join(dir, digest), then, then); err != nil {
+	modTime := time.Now().Add(-age)
+	if err := os.Chtimes(filepath.Join(dir, digest), modTime, modTime); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -140,7 +140,7 @@ func TestPutAndOpen(t *testing.T) {
 
 func TestVerify(t *testing.T) {
 	s, dir := open(t, blob.Config{})
-	for what, corrupt := range map[string]func(path string) error{
+	for name, corrupt := range map[string]func(path string) error{
 		"flipped":    func(path string) error { return rewrite(path, "abcdefgX") },
 		"cut":        func(path string) error { return rewrite(path, "abc") },
 		"longer":     func(path string) error { return rewrite(path, "abcdefghi") },
@@ -156,7 +156,7 @@ func TestVerify(t *testing.T) {
 		}
 		err := s.Verify(context.Background(), digest, -1)
 		if !errors.Is(err, blob.ErrCorrupt) || !strings.Contains(err.Error(), "was deleted") || s.Has(digest) {
-			t.Errorf("%s: want ErrCorrupt and the blob deleted, got %v", what, err)
+			t.Errorf("%s: want ErrCorrupt and the blob deleted, got %v", name, err)
 		}
 	}
 	digest := put(t, s, "abcdefgh")
@@ -241,10 +241,10 @@ func TestFetch(t *testing.T) {
 	if got := names(t, dir); len(got) > 0 {
 		t.Errorf("remaining files: %v", got)
 	}
-	for what, holders := range map[string][]fsm.NodeID{"may come back": {"lies", "down"}, "gone": {"lies", "empty"}} {
+	for name, holders := range map[string][]fsm.NodeID{"may come back": {"lies", "down"}, "gone": {"lies", "empty"}} {
 		_, err := s.Path(context.Background(), fsm.Blob{Digest: b.Digest, Holders: holders})
-		if errors.Is(err, blob.ErrGone) != (what == "gone") {
-			t.Errorf("%s: %v", what, err)
+		if errors.Is(err, blob.ErrGone) != (name == "gone") {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	b.Holders = append(b.Holders, "holds", "never asked")
@@ -294,7 +294,7 @@ func TestEvictionSkipsPinnedAndRecent(t *testing.T) {
 	if len(names(t, dir)) != 4 {
 		t.Errorf("recently used blobs were evicted; remaining: %v", names(t, dir))
 	}
-	unpin, again := s.Pin(d[0]), s.Pin(d[0])
+	unpin, unpinSecond := s.Pin(d[0]), s.Pin(d[0])
 	setAge(t, dir, d[0], 9*time.Hour)
 	setAge(t, dir, d[1], 8*time.Hour)
 	setAge(t, dir, d[2], 7*time.Hour)
@@ -308,7 +308,7 @@ func TestEvictionSkipsPinnedAndRecent(t *testing.T) {
 	if !s.Has(d[0]) {
 		t.Error("a pinned blob was evicted")
 	}
-	again()
+	unpinSecond()
 	put(t, s, "the 7th...")
 	if s.Has(d[0]) {
 		t.Error("an unpinned blob was not evicted")

@@ -13,9 +13,11 @@ import (
 )
 
 // waitPrefix starts the names of the empty marker files for blobs that are waiting for upload.
-const waitPrefix = "wait-"
+const uploadMarkerPrefix = "wait-"
 
-func (s *Store) waitPath(digest string) string { return filepath.Join(s.cfg.Dir, waitPrefix+digest) }
+func (s *Store) uploadMarkerPath(digest string) string {
+	return filepath.Join(s.cfg.Dir, uploadMarkerPrefix+digest)
+}
 
 // Wait protects a blob from eviction until Settle is called, even across restarts. Use it while this node has the
 // only copy of a blob that is still to be uploaded.
@@ -28,7 +30,7 @@ func (s *Store) Wait(digest string) error {
 	if _, ok := s.waiting[digest]; ok {
 		return nil
 	}
-	f, err := os.OpenFile(s.waitPath(digest), os.O_CREATE|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(s.uploadMarkerPath(digest), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
 		err = errors.Join(f.Close(), atomicfile.SyncDir(s.cfg.Dir))
 	}
@@ -46,7 +48,7 @@ func (s *Store) Settle(digest string) error {
 	if _, ok := s.waiting[digest]; !ok {
 		return nil
 	}
-	if err := os.Remove(s.waitPath(digest)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(s.uploadMarkerPath(digest)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("clear the blob's upload marker: %w", err)
 	}
 	delete(s.waiting, digest)
@@ -61,13 +63,13 @@ func (s *Store) Waiting() map[string]time.Time {
 }
 
 // readWaiting loads the markers left by the previous process.
-func (s *Store) readWaiting() error {
+func (s *Store) loadUploadMarkers() error {
 	entries, err := os.ReadDir(s.cfg.Dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		digest, ok := strings.CutPrefix(e.Name(), waitPrefix)
+		digest, ok := strings.CutPrefix(e.Name(), uploadMarkerPrefix)
 		if !ok || !digestPattern.MatchString(digest) {
 			continue
 		}

@@ -8,6 +8,6 @@
 // Disks can corrupt data silently, so Path verifies a blob before returning it, like Verify. A corrupt or unreadable
 // blob is deleted and fetched again from another node.
 //
-// Start reading at Store. fetch.go downloads blobs from other nodes, evict.go frees space, and waiting.go protects
-// blobs that have no other copy yet.
+// Start reading at Store. fetch.go downloads blobs from other nodes, evict.go frees space, and pending_upload.go
+// protects blobs that have no other copy yet.
 package blob

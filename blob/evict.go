@@ -89,7 +89,7 @@ func totalSize(list []Info) (total int64) {
 	return total
 }
 
-// atLeastBlock estimates the disk space of a file. Even a small file uses one block.
+// diskUsage estimates the disk space of a file. Even a small file uses one block.
 func diskUsage(bytes int64) int64 { return max(bytes, 4<<10) }
 
 // removeOldest evicts blobs from the front of list until the given number of bytes is freed. Blobs in Config.Needed

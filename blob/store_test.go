@@ -327,7 +327,7 @@ func TestFree(t *testing.T) {
 	} else {
 		f.Close()
 	}
-	if !s.Has(d[1]) { // Has does not
+	if !s.Has(d[1]) { // Has does not count as a use
 		t.Error("blob is missing")
 	}
 	if freed, err := s.Free(11); err != nil || freed != 20 || s.Has(d[1]) || s.Has(d[2]) || !s.Has(d[3]) {

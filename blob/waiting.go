@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
-// waitPrefix starts the names of the empty marker files for blobs that are waiting for upload.
+// uploadMarkerPrefix starts the names of the empty marker files for blobs that are waiting for upload.
 const uploadMarkerPrefix = "wait-"
 
 func (s *Store) uploadMarkerPath(digest string) string {
@@ -62,7 +62,7 @@ func (s *Store) Waiting() map[string]time.Time {
 	return maps.Clone(s.waiting)
 }
 
-// readWaiting loads the markers left by the previous process.
+// loadUploadMarkers loads the markers left by the previous process.
 func (s *Store) loadUploadMarkers() error {
 	entries, err := os.ReadDir(s.cfg.Dir)
 	if err != nil {

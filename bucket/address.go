@@ -80,9 +80,9 @@ func parse(raw string) (address, error) {
 // redact removes the URL's query from a driver error.
 func (a address) redact(err error) error {
 	text := err.Error()
-	for _, hide := range []struct{ what, by string }{{a.original, a.display}, {a.driverURL, a.display}, {a.query, "…"}} {
-		if hide.what != "" {
-			text = strings.ReplaceAll(text, hide.what, hide.by)
+	for _, rule := range []struct{ what, by string }{{a.original, a.display}, {a.driverURL, a.display}, {a.query, "…"}} {
+		if rule.what != "" {
+			text = strings.ReplaceAll(text, rule.what, rule.by)
 		}
 	}
 	return redactedError{text, err}
@@ -94,6 +94,6 @@ type redactedError struct {
 	err  error
 }
 
-func (c redactedError) Error() string { return c.text }
+func (e redactedError) Error() string { return e.text }
 
-func (c redactedError) Unwrap() error { return c.err }
+func (e redactedError) Unwrap() error { return e.err }

@@ -58,7 +58,7 @@ type Bucket struct {
 
 	mu         sync.Mutex
 	client     *blob.Bucket // nil until the driver has opened the bucket
-	failed     error        // why the bucket is down; nil while it is up
+	downErr    error        // why the bucket is down; nil while it is up
 	downSince  time.Time    // start of the outage
 	nextProbe  time.Time    // when to probe again
 	retryDelay time.Duration
@@ -173,24 +173,24 @@ func (b *Bucket) probe(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", b, err)
 	}
 	key, data := probePrefix+randomHex(8), randomHex(8)
-	step := func(what string, err error) error {
+	wrap := func(op string, err error) error {
 		if err == nil {
 			return nil
 		}
-		return fmt.Errorf("%s: %s: %w", b, what, b.addr.redact(err))
+		return fmt.Errorf("%s: %s: %w", b, op, b.addr.redact(err))
 	}
-	if err := step("write test object", client.WriteAll(ctx, key, []byte(data), &blob.WriterOptions{ContentType: "text/plain"})); err != nil {
+	if err := wrap("write test object", client.WriteAll(ctx, key, []byte(data), &blob.WriterOptions{ContentType: "text/plain"})); err != nil {
 		return err
 	}
 	got, err := client.ReadAll(ctx, key)
 	if err == nil && string(got) != data {
 		err = errors.New("data differs from what was written")
 	}
-	if err = step("read test object", err); err == nil {
+	if err = wrap("read test object", err); err == nil {
 		_, _, err = client.ListPage(ctx, blob.FirstPageToken, 1, &blob.ListOptions{Prefix: probePrefix})
-		err = step("list objects", err)
+		err = wrap("list objects", err)
 	}
-	return errors.Join(err, step("delete test object", client.Delete(ctx, key)))
+	return errors.Join(err, wrap("delete test object", client.Delete(ctx, key)))
 }
 
 // checkMark verifies that the bucket still has the known mark. An unmounted file system, for example, looks like an

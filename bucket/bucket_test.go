@@ -35,7 +35,7 @@ func open(t *testing.T, cfg Config) *Bucket {
 	return b
 }
 
-func claimed(t *testing.T, cfg Config, cluster string) *Bucket {
+func openAndClaim(t *testing.T, cfg Config, cluster string) *Bucket {
 	t.Helper()
 	b := open(t, cfg)
 	if _, err := b.Claim(t.Context(), cluster); err != nil {
@@ -99,10 +99,10 @@ func TestDrivers(t *testing.T) {
 }
 
 func testDriver(t *testing.T, url string) {
-	b := claimed(t, Config{URL: url}, "c1")
-	again := claimed(t, Config{URL: url}, "c1")
-	if b.Holder() != again.Holder() || !b.Holder().IsBucket() || b.Holder() == "bucket:" {
-		t.Errorf("holder IDs of one bucket are %s and %s, want one valid ID", b.Holder(), again.Holder())
+	b := openAndClaim(t, Config{URL: url}, "c1")
+	reopened := openAndClaim(t, Config{URL: url}, "c1")
+	if b.Holder() != reopened.Holder() || !b.Holder().IsBucket() || b.Holder() == "bucket:" {
+		t.Errorf("holder IDs of one bucket are %s and %s, want one valid ID", b.Holder(), reopened.Holder())
 	}
 	if _, err := open(t, Config{URL: url}).Claim(t.Context(), "c2"); !errors.Is(err, ErrForeign) ||
 		!strings.Contains(err.Error(), "c1") {
@@ -112,24 +112,24 @@ func testDriver(t *testing.T, url string) {
 	if strings.Contains(url, "?") {
 		sep = "&"
 	}
-	prefixed := claimed(t, Config{URL: url + sep + "prefix=beside/"}, "c2")
+	prefixed := openAndClaim(t, Config{URL: url + sep + "prefix=beside/"}, "c2")
 
 	small, large := []byte("a log"), bytes.Repeat([]byte("0123456789abcdef"), partSize/8) // a multipart upload
-	a, l, empty := put(t, b, fsm.BlobLog, small), put(t, b, fsm.BlobCache, large), put(t, b, fsm.BlobArchive, nil)
+	smallDigest, largeDigest, empty := put(t, b, fsm.BlobLog, small), put(t, b, fsm.BlobCache, large), put(t, b, fsm.BlobArchive, nil)
 	for _, want := range []struct {
 		kind   fsm.BlobKind
 		digest string
 		data   []byte
-	}{{fsm.BlobLog, a, small}, {fsm.BlobArchive, l, large}, {fsm.BlobArchive, empty, nil}} { // caches are stored as archives
-		got, err := get(again, want.kind, want.digest)
+	}{{fsm.BlobLog, smallDigest, small}, {fsm.BlobArchive, largeDigest, large}, {fsm.BlobArchive, empty, nil}} { // caches are stored as archives
+		got, err := get(reopened, want.kind, want.digest)
 		if err != nil || !bytes.Equal(got, want.data) {
 			t.Errorf("get of %s %s: %d bytes, %v", want.kind, want.digest, len(got), err)
 		}
 	}
-	if _, err := get(b, fsm.BlobArchive, a); !errors.Is(err, ErrNotFound) || b.Health().Err != nil {
+	if _, err := get(b, fsm.BlobArchive, smallDigest); !errors.Is(err, ErrNotFound) || b.Health().Err != nil {
 		t.Errorf("Get of a missing blob = %v with health %v; want ErrNotFound and a healthy bucket", err, b.Health().Err)
 	}
-	if _, err := get(prefixed, fsm.BlobLog, a); !errors.Is(err, ErrNotFound) {
+	if _, err := get(prefixed, fsm.BlobLog, smallDigest); !errors.Is(err, ErrNotFound) {
 		t.Errorf("Get under another prefix = %v, want ErrNotFound", err)
 	}
 	for range 4 { // more than one page of a listing
@@ -139,7 +139,7 @@ func testDriver(t *testing.T, url string) {
 	if len(found) != 7 || len(keys(t, prefixed)) != 0 {
 		t.Errorf("keys = %v, and under the other prefix %v; want 7 and none", found, keys(t, prefixed))
 	}
-	object := Object{Key: key(fsm.BlobLog, a)}
+	object := Object{Key: key(fsm.BlobLog, smallDigest)}
 	if at, err := b.PutAt(t.Context(), object); err != nil || time.Since(at).Abs() > time.Hour {
 		t.Errorf("put at %s, %v", at, err)
 	}
@@ -184,7 +184,7 @@ func TestInvalidURLs(t *testing.T) {
 func TestProbe(t *testing.T) {
 	s := newS3(t, "builds")
 	url := s.URL
-	refused := func(url, want string) {
+	checkOpenFails := func(url, want string) {
 		t.Helper()
 		b, err := Open(t.Context(), Config{URL: url, Log: slog.New(slog.DiscardHandler)})
 		if err == nil {
@@ -200,18 +200,18 @@ func TestProbe(t *testing.T) {
 			t.Errorf("the error is %v, want %q", err, want)
 		}
 	}
-	refused(url+"&hunter=hunter2", "unknown query parameter")
-	refused(strings.Replace(url, "//builds", "//other", 1), "write test object")
+	checkOpenFails(url+"&hunter=hunter2", "unknown query parameter")
+	checkOpenFails(strings.Replace(url, "//builds", "//other", 1), "write test object")
 	s.Set(func(s *s3test.State) { s.CorruptData = []byte("other") })
-	refused(url, "read test object: data differs")
-	refused("file://"+filepath.Join(t.TempDir(), "none"), "no such")
+	checkOpenFails(url, "read test object: data differs")
+	checkOpenFails("file://"+filepath.Join(t.TempDir(), "none"), "no such")
 }
 
 // TestOutage checks that calls fail immediately while the bucket is down, and succeed after it recovers.
 func TestOutage(t *testing.T) {
 	s := newS3(t, "builds")
 	url := s.URL
-	b := claimed(t, Config{URL: url, Retry: 10 * time.Millisecond, Patience: time.Minute}, "c1")
+	b := openAndClaim(t, Config{URL: url, Retry: 10 * time.Millisecond, Patience: time.Minute}, "c1")
 	var wg sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	wg.Go(func() {
@@ -263,7 +263,7 @@ func TestOutage(t *testing.T) {
 func TestStall(t *testing.T) {
 	s := newS3(t, "builds")
 	url := s.URL
-	b := claimed(t, Config{URL: url}, "c1")
+	b := openAndClaim(t, Config{URL: url}, "c1")
 	b.cfg.Patience = 50 * time.Millisecond
 	hang := make(chan struct{})
 	defer close(hang)

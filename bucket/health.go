@@ -19,7 +19,7 @@ type Health struct {
 func (b *Bucket) Health() Health {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return Health{Err: b.failed, Since: b.downSince}
+	return Health{Err: b.downErr, Since: b.downSince}
 }
 
 // Changed returns a channel that is closed when the bucket goes down or recovers.
@@ -35,13 +35,13 @@ const maxRetryDelay = time.Minute
 func (b *Bucket) markDown(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	first := b.failed == nil
+	first := b.downErr == nil
 	if first {
 		b.downSince, b.retryDelay = time.Now(), 0
 		close(b.changed)
 		b.changed = make(chan struct{})
 	}
-	b.failed = err
+	b.downErr = err
 	b.retryDelay = min(max(2*b.retryDelay, b.cfg.Retry), maxRetryDelay)
 	b.nextProbe = time.Now().Add(b.retryDelay)
 	if first {
@@ -53,17 +53,17 @@ func (b *Bucket) markDown(err error) {
 func (b *Bucket) checkUp() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.failed == nil {
+	if b.downErr == nil {
 		return nil
 	}
-	return fmt.Errorf("%w since %s: %w", ErrDown, b.downSince.UTC().Format(time.RFC3339), b.failed)
+	return fmt.Errorf("%w since %s: %w", ErrDown, b.downSince.UTC().Format(time.RFC3339), b.downErr)
 }
 
 // Run probes the bucket whenever it is down, until ctx is done.
 func (b *Bucket) Run(ctx context.Context) error {
 	for {
 		b.mu.Lock()
-		down, until, change := b.failed != nil, b.nextProbe, b.changed
+		down, until, change := b.downErr != nil, b.nextProbe, b.changed
 		b.mu.Unlock()
 		if !down {
 			select {
@@ -93,7 +93,7 @@ func (b *Bucket) reprobe(ctx context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.cfg.Log.Info("bucket is available again", "bucket", b.String(), "down_for", time.Since(b.downSince).Round(time.Second))
-	b.failed = nil
+	b.downErr = nil
 	close(b.changed)
 	b.changed = make(chan struct{})
 }

@@ -212,10 +212,10 @@ type progressReader struct {
 	t *transfer
 }
 
-func (m *progressReader) Read(p []byte) (int, error) {
-	n, err := m.r.Read(p)
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.r.Read(p)
 	if n > 0 {
-		m.t.progress()
+		r.t.progress()
 	}
 	return n, err
 }

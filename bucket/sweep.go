@@ -106,15 +106,15 @@ type References struct {
 
 // ReferencesOf collects the blob references in s.
 func ReferencesOf(s *fsm.State, now time.Time, keepLogs time.Duration) References {
-	n := References{now, keepLogs, make(map[string]bool)}
+	refs := References{now, keepLogs, make(map[string]bool)}
 	for ref, b := range s.Blobs() {
 		if ref.Kind == fsm.BlobBundle || len(b.Digest) != 64 {
 			continue
 		}
 		k := key(ref.Kind, b.Digest)
-		n.needed[k] = n.needed[k] || !expired(s, ref, now)
+		refs.needed[k] = refs.needed[k] || !expired(s, ref, now)
 	}
-	return n
+	return refs
 }
 
 func expired(s *fsm.State, ref fsm.BlobRef, now time.Time) bool {
@@ -126,14 +126,14 @@ func expired(s *fsm.State, ref fsm.BlobRef, now time.Time) bool {
 }
 
 // deletable reports whether an object can be deleted.
-func (n References) deletable(o Object) bool {
-	age := n.now.Sub(o.PutAt)
-	needed, referenced := n.needed[o.Key]
+func (r References) deletable(o Object) bool {
+	age := r.now.Sub(o.PutAt)
+	needed, referenced := r.needed[o.Key]
 	switch {
 	case o.Kind == "":
 		return false // not written by narwhal
 	case o.Kind == fsm.BlobLog && referenced:
-		return age > n.keepLogs
+		return age > r.keepLogs
 	}
 	return !(referenced && needed) && age > minSweepAge
 }

@@ -34,7 +34,7 @@ func apply(t *testing.T, s *fsm.State, at time.Time, commands ...fsm.Command) *f
 // caches over the size limit are evicted first.
 func TestSweep(t *testing.T) {
 	store := newS3(t, "builds")
-	b := claimed(t, Config{URL: store.URL}, "c1")
+	b := openAndClaim(t, Config{URL: store.URL}, "c1")
 	now := time.Now()
 	state := fsm.New()
 	name := func(text string) string { return digestOf([]byte(text)) }
@@ -84,9 +84,9 @@ func TestSweep(t *testing.T) {
 // TestReferences checks that logs are deleted by age, and archives by their jobs' expiry settings.
 func TestReferences(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	log, expired, lasting, shared := digestOf([]byte("log")), digestOf([]byte("expired")), digestOf([]byte("lasting")), digestOf([]byte("shared"))
-	n := References{now, 30 * 24 * time.Hour, map[string]bool{
-		key(fsm.BlobLog, log): true, key(fsm.BlobArchive, expired): false, key(fsm.BlobArchive, lasting): true,
+	log, expired, unexpired, shared := digestOf([]byte("log")), digestOf([]byte("expired")), digestOf([]byte("lasting")), digestOf([]byte("shared"))
+	refs := References{now, 30 * 24 * time.Hour, map[string]bool{
+		key(fsm.BlobLog, log): true, key(fsm.BlobArchive, expired): false, key(fsm.BlobArchive, unexpired): true,
 		key(fsm.BlobArchive, shared): true,
 	}}
 	for _, c := range []struct {
@@ -99,12 +99,12 @@ func TestReferences(t *testing.T) {
 		{fsm.BlobLog, log, 31 * 24 * time.Hour, true},
 		{fsm.BlobArchive, expired, time.Hour, false}, // another job may have just uploaded the same blob
 		{fsm.BlobArchive, expired, 25 * time.Hour, true},
-		{fsm.BlobArchive, lasting, 1000 * 24 * time.Hour, false},
+		{fsm.BlobArchive, unexpired, 1000 * 24 * time.Hour, false},
 		{fsm.BlobArchive, log, time.Hour, false}, // unreferenced as an archive, but recent
 		{fsm.BlobArchive, log, 25 * time.Hour, true},
 	} {
 		o := Object{Key: key(c.kind, c.digest), Kind: c.kind, Digest: c.digest, PutAt: now.Add(-c.age)}
-		if got := n.deletable(o); got != c.deletable {
+		if got := refs.deletable(o); got != c.deletable {
 			t.Errorf("%s aged %s: deletable = %v", c.kind, c.age, got)
 		}
 	}

@@ -219,18 +219,18 @@ func TestPatterns(t *testing.T) {
 
 // A cache can be outside the workspace, and the home directory can differ when it is restored.
 func TestOutsideTheWorkspace(t *testing.T) {
-	at := tree(t, t.TempDir(), map[string]string{"go/pkg/mod/m@v1/x.go": "x", "go/pkg/sum": "no", "h1/.m2/repo/a": "a",
+	base := tree(t, t.TempDir(), map[string]string{"go/pkg/mod/m@v1/x.go": "x", "go/pkg/sum": "no", "h1/.m2/repo/a": "a",
 		"h1/.rc": "rc", "src/node_modules/n": "n"})
-	src := archive.Places{Root: filepath.Join(at, "src"), Home: filepath.Join(at, "h1")}
-	list := []string{filepath.Join(at, "go/pkg/mod"), "~/.m2/repo", "~/.rc", "node_modules"}
+	src := archive.Places{Root: filepath.Join(base, "src"), Home: filepath.Join(base, "h1")}
+	list := []string{filepath.Join(base, "go/pkg/mod"), "~/.m2/repo", "~/.rc", "node_modules"}
 	data, sum := pack(t, archive.PackOptions{Places: src, Paths: list})
 	if sum.Files != 4 || len(sum.Missing) > 0 {
 		t.Fatalf("packed %v, missing %v", paths(sum), sum.Missing)
 	}
-	must(t, os.RemoveAll(filepath.Join(at, "go")))
-	dst := archive.Places{Root: filepath.Join(at, "new/src"), Home: filepath.Join(at, "new/home")}
+	must(t, os.RemoveAll(filepath.Join(base, "go")))
+	dst := archive.Places{Root: filepath.Join(base, "new/src"), Home: filepath.Join(base, "new/home")}
 	unpack(t, data, archive.UnpackOptions{Places: dst, Paths: list})
-	got := files(t, at)
+	got := files(t, base)
 	for name, want := range map[string]string{"go/pkg/mod/m@v1/x.go": "x", "new/home/.m2/repo/a": "a",
 		"new/home/.rc": "rc", "new/src/node_modules/n": "n"} {
 		if got[name] != "-rw-r----- "+want {
@@ -284,7 +284,7 @@ func TestPackLimits(t *testing.T) {
 
 type failingWriter struct{ err error }
 
-func (b failingWriter) Write([]byte) (int, error) { return 0, b.err }
+func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
 func TestSpecialFiles(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{"a": "a", "set": "s"})

@@ -61,12 +61,12 @@ func benchTree(b *testing.B) string {
 // sh runs and times the equivalent shell command. Both it and this package use all CPUs.
 func sh(b *testing.B, script string, args ...string) time.Duration {
 	b.Helper()
-	began := time.Now()
+	start := time.Now()
 	out, err := exec.Command("sh", append([]string{"-ec", script, "sh"}, args...)...).CombinedOutput()
 	if err != nil {
 		b.Fatalf("%s: %v: %s", script, err, out)
 	}
-	return time.Since(began)
+	return time.Since(start)
 }
 
 // BenchmarkPack alternates Pack with `tar | zstd -3 -T0`. ratio is Pack's time relative to that command, and
@@ -76,9 +76,9 @@ func BenchmarkPack(b *testing.B) {
 	var ours, theirs time.Duration
 	for b.Loop() {
 		theirs += sh(b, `tar -C "$1" -cf - . | zstd -q -3 -T0 -f -o "$2"`, dir, filepath.Join(out, "theirs"))
-		began := time.Now()
+		start := time.Now()
 		packTo(b, filepath.Join(out, "ours"), dir)
-		ours += time.Since(began)
+		ours += time.Since(start)
 	}
 	b.ReportMetric(ours.Seconds()/theirs.Seconds(), "ratio")
 	b.ReportMetric(float64(fileSize(b, filepath.Join(out, "ours")))/float64(fileSize(b, filepath.Join(out, "theirs"))), "bytes_ratio")
@@ -113,13 +113,13 @@ func BenchmarkUnpack(b *testing.B) {
 		sh(b, `rm -rf "$1"; mkdir "$1"`, to)
 		theirs += sh(b, `zstd -q -d -c "$2" | tar -C "$1" -xf -`, to, filepath.Join(out, "theirs"))
 		sh(b, `rm -rf "$1"; mkdir "$1"`, to)
-		began := time.Now()
+		start := time.Now()
 		f, err := os.Open(filepath.Join(out, "ours"))
 		must(b, err)
 		_, err = archive.Unpack(context.Background(), f, archive.UnpackOptions{Places: archive.Places{Root: to}})
 		must(b, err)
 		must(b, f.Close())
-		ours += time.Since(began)
+		ours += time.Since(start)
 	}
 	b.ReportMetric(ours.Seconds()/theirs.Seconds(), "ratio")
 	b.ReportMetric(benchBytes/1e6/(ours.Seconds()/float64(b.N)), "MB/s")

@@ -33,9 +33,9 @@ func (o PackOptions) exclusions(i int) ([]string, error) {
 // "**/*.js" matches files directly, without a visit to their directories. Directories that the pattern names
 // literally do not count.
 func (w *walker) inExcludedDir(rel string) bool {
-	literal, _ := doublestar.SplitPattern(w.at.pattern)
+	literal, _ := doublestar.SplitPattern(w.place.pattern)
 	for dir := path.Dir(rel); dir != "." && dir != literal; dir = path.Dir(dir) {
-		if w.excluded(w.at.entryName(dir)) {
+		if w.excluded(w.place.entryName(dir)) {
 			return true
 		}
 	}

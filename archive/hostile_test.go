@@ -36,7 +36,7 @@ func link(name, to string) stdtar.Header {
 	return stdtar.Header{Name: name, Linkname: to, Typeflag: stdtar.TypeSymlink}
 }
 
-func hard(name, to string) stdtar.Header {
+func hardLink(name, to string) stdtar.Header {
 	return stdtar.Header{Name: name, Linkname: to, Typeflag: stdtar.TypeLink}
 }
 
@@ -106,14 +106,14 @@ func TestAttacks(t *testing.T) {
 			existing: map[string]string{"l -> OUTSIDE": ""}},
 		"directory onto an existing link": {entries: []stdtar.Header{dir("l"), evil("l/secret")},
 			existing: map[string]string{"l -> OUTSIDE": ""}},
-		"escaping hard link":  {entries: []stdtar.Header{hard("l", "../outside/secret")}, want: archive.ErrUnsafe},
-		"hard link, absolute": {entries: []stdtar.Header{hard("l", "OUTSIDE/secret")}, want: archive.ErrUnsafe},
-		"hard link to a symbolic link": {entries: []stdtar.Header{link("y", "OUTSIDE/secret"), hard("l", "y")},
+		"escaping hard link":  {entries: []stdtar.Header{hardLink("l", "../outside/secret")}, want: archive.ErrUnsafe},
+		"hard link, absolute": {entries: []stdtar.Header{hardLink("l", "OUTSIDE/secret")}, want: archive.ErrUnsafe},
+		"hard link to a symbolic link": {entries: []stdtar.Header{link("y", "OUTSIDE/secret"), hardLink("l", "y")},
 			opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"hard link to a directory": {entries: []stdtar.Header{dir("d"), hard("l", "d")}, want: archive.ErrUnsafe},
-		"hard link to an existing file": {entries: []stdtar.Header{hard("l", "mine")},
+		"hard link to a directory": {entries: []stdtar.Header{dir("d"), hardLink("l", "d")}, want: archive.ErrUnsafe},
+		"hard link to an existing file": {entries: []stdtar.Header{hardLink("l", "mine")},
 			existing: map[string]string{"mine": "m"}, want: archive.ErrUnsafe},
-		"hard link, then write":      {entries: []stdtar.Header{evil("a"), hard("l", "a"), evil("l")}, want: archive.ErrUnsafe},
+		"hard link, then write":      {entries: []stdtar.Header{evil("a"), hardLink("l", "a"), evil("l")}, want: archive.ErrUnsafe},
 		"twice":                      {entries: []stdtar.Header{evil("a"), evil("a")}, want: archive.ErrUnsafe},
 		"twice, spelled differently": {entries: []stdtar.Header{evil("a"), evil("./a")}, want: archive.ErrUnsafe},
 		"file, then directory":       {entries: []stdtar.Header{evil("a"), evil("a/b")}, want: archive.ErrUnsafe},
@@ -132,10 +132,10 @@ func TestAttacks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			at := tree(t, t.TempDir(), map[string]string{"outside/secret": "secret", "root/": "", "home/": ""})
-			outside := filepath.Join(at, "outside")
+			base := tree(t, t.TempDir(), map[string]string{"outside/secret": "secret", "root/": "", "home/": ""})
+			outside := filepath.Join(base, "outside")
 			for name := range c.existing {
-				tree(t, filepath.Join(at, "root"), map[string]string{strings.ReplaceAll(name, "OUTSIDE", outside): "mine"})
+				tree(t, filepath.Join(base, "root"), map[string]string{strings.ReplaceAll(name, "OUTSIDE", outside): "mine"})
 			}
 			for i := range c.entries {
 				c.entries[i].Name = strings.ReplaceAll(c.entries[i].Name, "OUTSIDE", outside)
@@ -144,7 +144,7 @@ func TestAttacks(t *testing.T) {
 			for i := range c.opts.Paths {
 				c.opts.Paths[i] = strings.ReplaceAll(c.opts.Paths[i], "OUTSIDE", outside)
 			}
-			c.opts.Places = archive.Places{Root: filepath.Join(at, "root"), Home: filepath.Join(at, "home")}
+			c.opts.Places = archive.Places{Root: filepath.Join(base, "root"), Home: filepath.Join(base, "home")}
 			data := compress(t, rawTar(t, c.entries...))
 			_, err := archive.Unpack(context.Background(), bytes.NewReader(data), c.opts)
 			if (err == nil) != (c.want == nil) || !errors.Is(err, c.want) {
@@ -153,7 +153,7 @@ func TestAttacks(t *testing.T) {
 			if got := files(t, outside); !maps.Equal(got, map[string]string{"secret": "-rw-r----- secret"}) {
 				t.Errorf("outside directory changed: %v", got)
 			}
-			all := slices.Sorted(maps.Keys(files(t, at)))
+			all := slices.Sorted(maps.Keys(files(t, base)))
 			if slices.ContainsFunc(all, func(p string) bool {
 				return !strings.HasPrefix(p, "root/") && !strings.HasPrefix(p, "home/") && !strings.HasPrefix(p, "outside/")
 			}) {
@@ -162,7 +162,7 @@ func TestAttacks(t *testing.T) {
 			if info, err := os.Lstat(filepath.Join(outside, "secret")); err != nil || !info.ModTime().Equal(testModTime) {
 				t.Errorf("the outside file was modified: %v, %v", info.ModTime(), err)
 			}
-			if info, err := os.Lstat(filepath.Join(at, "root/s")); err == nil && info.Mode() != 0o755 {
+			if info, err := os.Lstat(filepath.Join(base, "root/s")); err == nil && info.Mode() != 0o755 {
 				t.Errorf("mode is %v", info.Mode())
 			}
 		})
@@ -181,17 +181,17 @@ func TestBombs(t *testing.T) {
 		must(t, err)
 	}
 	must(t, errors.Join(w.Close(), z.Close()))
-	check := func(what string, limits archive.Limits, data []byte, want error) {
+	check := func(name string, limits archive.Limits, data []byte, want error) {
 		t.Helper()
 		_, err := archive.List(context.Background(), bytes.NewReader(data), limits)
 		if !errors.Is(err, want) {
-			t.Errorf("%s: want %v, got %v", what, want, err)
+			t.Errorf("%s: want %v, got %v", name, want, err)
 		}
-		at := t.TempDir()
+		root := t.TempDir()
 		_, err = archive.Unpack(context.Background(), bytes.NewReader(data),
-			archive.UnpackOptions{Places: archive.Places{Root: at}, Limits: limits})
+			archive.UnpackOptions{Places: archive.Places{Root: root}, Limits: limits})
 		if !errors.Is(err, want) {
-			t.Errorf("%s: want %v, got %v", what, want, err)
+			t.Errorf("%s: want %v, got %v", name, want, err)
 		}
 	}
 	check("by ratio", archive.Limits{}, buf.Bytes(), archive.ErrTooLarge)
@@ -217,12 +217,12 @@ func TestBombs(t *testing.T) {
 func TestBrokenStreams(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{"a": strings.Repeat("some text ", 1000), "b": "b", "c/d": "d"})
 	data, _ := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}})
-	try := func(what string, data []byte) {
+	try := func(name string, data []byte) {
 		t.Helper()
 		_, err := archive.Unpack(context.Background(), bytes.NewReader(data),
 			archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}})
 		if !errors.Is(err, archive.ErrCorrupt) {
-			t.Errorf("%s: want ErrCorrupt, got %v", what, err)
+			t.Errorf("%s: want ErrCorrupt, got %v", name, err)
 		}
 	}
 	for n := range len(data) {
@@ -260,7 +260,7 @@ func TestBrokenStreams(t *testing.T) {
 
 func FuzzUnpack(f *testing.F) {
 	for _, entries := range [][]stdtar.Header{
-		{evil("a"), dir("d"), evil("d/b"), link("l", "d"), hard("h", "a")}, {link("l", "../.."), evil("l/x")},
+		{evil("a"), dir("d"), evil("d/b"), link("l", "d"), hardLink("h", "a")}, {link("l", "../.."), evil("l/x")},
 		{evil("~/x"), evil("/abs/y")}, {link("d", "."), link("l", "d/d/../..")},
 	} {
 		f.Add(rawTar(f, entries...))
@@ -269,15 +269,15 @@ func FuzzUnpack(f *testing.F) {
 	must(f, err)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		packed := z.EncodeAll(data, nil)
-		at := tree(t, t.TempDir(), map[string]string{"root/": "", "home/": ""})
-		before := files(t, at)
+		base := tree(t, t.TempDir(), map[string]string{"root/": "", "home/": ""})
+		before := files(t, base)
 		for _, paths := range [][]string{nil, {"~/x", "a", "d/*"}} {
 			_, _ = archive.Unpack(context.Background(), bytes.NewReader(packed), archive.UnpackOptions{ // most inputs are invalid
-				Places: archive.Places{Root: filepath.Join(at, "root"), Home: filepath.Join(at, "home")}, Paths: paths,
+				Places: archive.Places{Root: filepath.Join(base, "root"), Home: filepath.Join(base, "home")}, Paths: paths,
 				Limits: archive.Limits{Bytes: 1 << 20, Entries: 100},
 			})
 		}
-		for name := range files(t, at) {
+		for name := range files(t, base) {
 			if _, ok := before[name]; !ok && !strings.HasPrefix(name, "root/") && !strings.HasPrefix(name, "home/x") {
 				t.Errorf("wrote %s outside the allowed paths", name)
 			}

@@ -12,20 +12,20 @@ import (
 )
 
 // link creates a symbolic or hard link, replacing any existing file.
-func (u *unpacker) link(l deferredEntry) error {
-	root := l.at.root
-	if _, err := root.Lstat(l.rel); err == nil {
-		if err := root.Remove(l.rel); err != nil { // fails for a non-empty directory
+func (u *unpacker) link(e deferredEntry) error {
+	root := e.anchor.root
+	if _, err := root.Lstat(e.rel); err == nil {
+		if err := root.Remove(e.rel); err != nil { // fails for a non-empty directory
 			return err
 		}
 	}
-	if l.Mode&fs.ModeSymlink == 0 {
-		return u.hardLink(l)
+	if e.Mode&fs.ModeSymlink == 0 {
+		return u.hardLink(e)
 	}
-	if !u.opts.OutsideLinks && escapes(l.rel, l.Link) {
-		return fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, l.Link)
+	if !u.opts.OutsideLinks && escapes(e.rel, e.Link) {
+		return fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, e.Link)
 	}
-	if err := root.Symlink(l.Link, l.rel); err != nil {
+	if err := root.Symlink(e.Link, e.rel); err != nil {
 		return err
 	}
 	if u.opts.OutsideLinks {
@@ -33,10 +33,10 @@ func (u *unpacker) link(l deferredEntry) error {
 	}
 	// The target can still escape through other links. Stat detects that, because os.Root refuses to leave its
 	// directory.
-	if _, err := root.Stat(l.rel); err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
+	if _, err := root.Stat(e.rel); err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
 		return nil
 	}
-	return errors.Join(fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, l.Link), root.Remove(l.rel))
+	return errors.Join(fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, e.Link), root.Remove(e.rel))
 }
 
 func escapes(rel, target string) bool {
@@ -45,28 +45,28 @@ func escapes(rel, target string) bool {
 }
 
 // hardLink creates a hard link to a regular file from this archive.
-func (u *unpacker) hardLink(l deferredEntry) error {
-	from, err := u.locate(strings.TrimSuffix(l.Link, "/"))
+func (u *unpacker) hardLink(e deferredEntry) error {
+	from, err := u.locate(strings.TrimSuffix(e.Link, "/"))
 	if err != nil {
 		return err
 	}
-	if mode, ok := u.seen[from.at.entryName(from.rel)]; !ok || !mode.IsRegular() {
-		return fmt.Errorf("%w: hard link target %q is not an earlier file in the archive", ErrUnsafe, l.Link)
+	if mode, ok := u.seen[from.anchor.entryName(from.rel)]; !ok || !mode.IsRegular() {
+		return fmt.Errorf("%w: hard link target %q is not an earlier file in the archive", ErrUnsafe, e.Link)
 	}
-	if from.at == l.at {
-		return l.at.root.Link(from.rel, l.rel)
+	if from.anchor == e.anchor {
+		return e.anchor.root.Link(from.rel, e.rel)
 	}
-	return copyFile(from, l)
+	return copyFile(from, e)
 }
 
 // copyFile replaces a hard link between two destinations, which may be on different file systems.
 func copyFile(from destPath, to deferredEntry) (err error) {
-	in, err := from.at.root.Open(from.rel)
+	in, err := from.anchor.root.Open(from.rel)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, in.Close()) }()
-	out, err := to.at.root.OpenFile(to.rel, os.O_WRONLY|os.O_CREATE|os.O_EXCL, to.Mode|0o200)
+	out, err := to.anchor.root.OpenFile(to.rel, os.O_WRONLY|os.O_CREATE|os.O_EXCL, to.Mode|0o200)
 	if err != nil {
 		return err
 	}
@@ -74,18 +74,18 @@ func copyFile(from destPath, to deferredEntry) (err error) {
 	if err = errors.Join(err, out.Chmod(to.Mode), out.Close()); err != nil {
 		return err
 	}
-	return to.at.root.Chtimes(to.rel, to.ModTime, to.ModTime)
+	return to.anchor.root.Chtimes(to.rel, to.ModTime, to.ModTime)
 }
 
 // setDirAttrs restores a directory's mode and modification time. An existing directory owned by another user is left
 // unchanged.
-func (l deferredEntry) setDirAttrs() error {
-	err := l.at.root.Chmod(l.rel, l.Mode&modeBits)
+func (e deferredEntry) setDirAttrs() error {
+	err := e.anchor.root.Chmod(e.rel, e.Mode&modeBits)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return l.at.root.Chtimes(l.rel, l.ModTime, l.ModTime)
+	return e.anchor.root.Chtimes(e.rel, e.ModTime, e.ModTime)
 }

@@ -104,10 +104,10 @@ func (r *reader) seek(path string) (Entry, error) {
 // entryReader reads the current entry's contents.
 type entryReader struct{ in *reader }
 
-func (c entryReader) Read(p []byte) (int, error) {
-	n, err := c.in.tar.Read(p)
+func (r entryReader) Read(p []byte) (int, error) {
+	n, err := r.in.tar.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = c.in.wrapError(err)
+		err = r.in.wrapError(err)
 	}
 	return n, err
 }

@@ -92,7 +92,7 @@ func Pack(ctx context.Context, w io.Writer, opts PackOptions) (Summary, error) {
 	if err := p.pack(ctx, w); err != nil {
 		return Summary{}, fmt.Errorf("pack: %w", err)
 	}
-	return p.sum, nil
+	return p.summary, nil
 }
 
 // packer holds the state of one Pack call. One goroutine walks the files, several read the small ones, and one
@@ -101,7 +101,7 @@ type packer struct {
 	opts     PackOptions
 	ordered  chan *item
 	reads    chan *item
-	sum      Summary // Missing and Warnings come from the walker, the rest from the writer
+	summary  Summary // Missing and Warnings come from the walker, the rest from the writer
 	missing  []string
 	warnings []string
 }
@@ -144,7 +144,7 @@ func (p *packer) pack(ctx context.Context, w io.Writer) error {
 	for it := range p.ordered { // left over after an error
 		it.release()
 	}
-	p.sum.Missing, p.sum.Warnings = p.missing, p.warnings
+	p.summary.Missing, p.summary.Warnings = p.missing, p.warnings
 	return errors.Join(err, z.Close())
 }
 
@@ -221,7 +221,7 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 		src, err = it.open()
 	}
 	if it.skip || errors.Is(err, fs.ErrNotExist) {
-		p.sum.Skipped = append(p.sum.Skipped, it.Path)
+		p.summary.Skipped = append(p.summary.Skipped, it.Path)
 		return nil
 	}
 	if err != nil {
@@ -230,16 +230,16 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 	if src != nil {
 		defer func() { err = errors.Join(err, src.Close()) }()
 	}
-	if total := p.sum.Bytes + it.Size; p.opts.Limit > 0 && total > p.opts.Limit {
-		return fmt.Errorf("%w: %d bytes in %d files so far; the limit is %d bytes", ErrTooLarge, total, p.sum.Files+1, p.opts.Limit)
+	if total := p.summary.Bytes + it.Size; p.opts.Limit > 0 && total > p.opts.Limit {
+		return fmt.Errorf("%w: %d bytes in %d files so far; the limit is %d bytes", ErrTooLarge, total, p.summary.Files+1, p.opts.Limit)
 	}
-	if len(p.sum.Entries) >= p.opts.MaxFiles {
+	if len(p.summary.Entries) >= p.opts.MaxFiles {
 		return fmt.Errorf("%w: more than %d files, the maximum allowed", ErrTooLarge, p.opts.MaxFiles)
 	}
 	if err := tw.WriteHeader(it.header()); err != nil {
 		return err
 	}
-	p.sum.add(it.Entry)
+	p.summary.add(it.Entry)
 	if src != nil {
 		return copyAll(ctx, tw, src, it.Size)
 	}
@@ -253,11 +253,11 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 func copyAll(ctx context.Context, w io.Writer, r io.Reader, size int64) error {
 	buf, _ := buffers.Get().(*[]byte)
 	defer buffers.Put(buf)
-	for left := size; left > 0; {
+	for remaining := size; remaining > 0; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		n, err := io.ReadFull(r, (*buf)[:min(left, smallFileSize)])
+		n, err := io.ReadFull(r, (*buf)[:min(remaining, smallFileSize)])
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return errors.New("file shrank during packing")
 		}
@@ -267,7 +267,7 @@ func copyAll(ctx context.Context, w io.Writer, r io.Reader, size int64) error {
 		if _, err := w.Write((*buf)[:n]); err != nil {
 			return err
 		}
-		left -= int64(n)
+		remaining -= int64(n)
 	}
 	return nil
 }

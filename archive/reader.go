@@ -86,14 +86,14 @@ type decompressedReader struct {
 	n     int64
 }
 
-func (u *decompressedReader) Read(p []byte) (int, error) {
-	if err := u.owner.ctx.Err(); err != nil {
+func (r *decompressedReader) Read(p []byte) (int, error) {
+	if err := r.owner.ctx.Err(); err != nil {
 		return 0, err
 	}
-	n, err := u.r.Read(p)
-	u.n += int64(n)
-	if packed := u.owner.compressed.Load(); u.n > ratioThreshold && u.n/max(packed, 1) > u.owner.limits.Ratio {
-		return n, fmt.Errorf("%w: %d bytes expanded to %d; the ratio limit is %d", ErrTooLarge, packed, u.n, u.owner.limits.Ratio)
+	n, err := r.r.Read(p)
+	r.n += int64(n)
+	if packed := r.owner.compressed.Load(); r.n > ratioThreshold && r.n/max(packed, 1) > r.owner.limits.Ratio {
+		return n, fmt.Errorf("%w: %d bytes expanded to %d; the ratio limit is %d", ErrTooLarge, packed, r.n, r.owner.limits.Ratio)
 	}
 	return n, err
 }

@@ -15,8 +15,8 @@ import (
 
 // match is a file or directory that one of the paths names.
 type match struct {
-	at  place
-	rel string // relative to the place
+	place place
+	rel   string // relative to the place
 	// follow is set if the path asks for the contents of a symbolic link to a directory.
 	follow  bool
 	exclude []string // the patterns that apply to the path
@@ -44,10 +44,10 @@ func (w *walker) selectPath(name string) ([]match, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	slices.SortFunc(found, byParts)
+	slices.SortFunc(found, comparePaths)
 	var top []match
 	for _, rel := range found {
-		m := match{at: at, rel: path.Join(base, rel)}
+		m := match{place: at, rel: path.Join(base, rel)}
 		if n := len(top); n > 0 && (top[n-1].rel == "." || strings.HasPrefix(m.rel, top[n-1].rel+"/")) {
 			continue
 		}
@@ -178,7 +178,7 @@ func isDir(path string) bool {
 }
 
 // byParts orders paths so that a directory is followed by its contents.
-func byParts(a, b string) int {
+func comparePaths(a, b string) int {
 	key := func(p string) string {
 		if p == "." {
 			return ""

@@ -13,20 +13,20 @@ type sharedDir struct {
 }
 
 func newSharedDir(root *os.Root) *sharedDir {
-	f := &sharedDir{root: root}
-	f.refs.Store(1)
-	return f
+	d := &sharedDir{root: root}
+	d.refs.Store(1)
+	return d
 }
 
-func (f *sharedDir) acquire() *sharedDir {
-	f.refs.Add(1)
-	return f
+func (d *sharedDir) acquire() *sharedDir {
+	d.refs.Add(1)
+	return d
 }
 
 // release drops a reference, and closes the directory after the last one.
-func (f *sharedDir) release() error {
-	if f.refs.Add(-1) > 0 {
+func (d *sharedDir) release() error {
+	if d.refs.Add(-1) > 0 {
 		return nil
 	}
-	return f.root.Close()
+	return d.root.Close()
 }

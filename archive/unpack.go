@@ -39,7 +39,7 @@ func Unpack(ctx context.Context, r io.Reader, opts UnpackOptions) (Summary, erro
 	if err := u.unpack(ctx); err != nil {
 		return Summary{}, fmt.Errorf("unpack: %w", err)
 	}
-	return u.sum, nil
+	return u.summary, nil
 }
 
 // unpacker holds the state of one Unpack call. One goroutine reads the archive, and several write the small files.
@@ -53,7 +53,7 @@ type unpacker struct {
 	dir         *sharedDir // current, opened
 	jobs        chan *writeJob
 	deferred    []deferredEntry // links come last, so that nothing is written through them
-	sum         Summary
+	summary     Summary
 }
 
 // anchor is a destination directory for entries.
@@ -65,8 +65,8 @@ type anchor struct {
 
 // destPath is a path relative to an anchor.
 type destPath struct {
-	at  *anchor
-	rel string
+	anchor *anchor
+	rel    string
 }
 
 // deferredEntry is a link or directory that is finished after all files are written.
@@ -178,16 +178,16 @@ func (u *unpacker) entries(ctx context.Context) error {
 		if err := u.entry(ctx, e); err != nil {
 			return fmt.Errorf("%s: %w", e.Path, err)
 		}
-		u.sum.add(e)
+		u.summary.add(e)
 	}
 }
 
 func (u *unpacker) entry(ctx context.Context, e Entry) error {
-	s, err := u.locate(e.Path)
+	dest, err := u.locate(e.Path)
 	if err != nil {
 		return err
 	}
-	key := s.at.entryName(s.rel)
+	key := dest.anchor.entryName(dest.rel)
 	if _, duplicate := u.seen[key]; duplicate {
 		return fmt.Errorf("%w: duplicate entry", ErrUnsafe)
 	}
@@ -197,83 +197,83 @@ func (u *unpacker) entry(ctx context.Context, e Entry) error {
 	}
 	switch {
 	case e.Mode.IsDir():
-		if err := u.enter(s); err != nil {
+		if err := u.enter(dest); err != nil {
 			return err
 		}
-		u.deferred = append(u.deferred, deferredEntry{e, s})
+		u.deferred = append(u.deferred, deferredEntry{e, dest})
 		return nil
-	case s.rel == "." || u.createdDirs[s]:
+	case dest.rel == "." || u.createdDirs[dest]:
 		return fmt.Errorf("%w: entry is not a directory but has entries under it", ErrUnsafe)
 	}
-	if err := u.enter(destPath{s.at, path.Dir(s.rel)}); err != nil {
+	if err := u.enter(destPath{dest.anchor, path.Dir(dest.rel)}); err != nil {
 		return err
 	}
 	if e.Link != "" {
-		u.deferred = append(u.deferred, deferredEntry{e, s})
+		u.deferred = append(u.deferred, deferredEntry{e, dest})
 		return nil
 	}
 	return u.file(ctx, e)
 }
 
 // enter creates a directory and its parents, and opens it.
-func (u *unpacker) enter(s destPath) error {
-	if u.dir != nil && u.current == s {
+func (u *unpacker) enter(dest destPath) error {
+	if u.dir != nil && u.current == dest {
 		return nil
 	}
-	if err := u.mkdir(s); err != nil {
+	if err := u.mkdir(dest); err != nil {
 		return err
 	}
-	root, err := s.at.root.OpenRoot(s.rel)
+	root, err := dest.anchor.root.OpenRoot(dest.rel)
 	if err != nil {
 		return err
 	}
 	if u.dir != nil {
 		err = u.dir.release()
 	}
-	u.dir, u.current = newSharedDir(root), s
+	u.dir, u.current = newSharedDir(root), dest
 	return err
 }
 
 // mkdir creates a directory and its parents. It keeps an existing directory, or an existing link to a directory
 // under the anchor. It rejects a path that the archive has already used for a file or link, which could redirect
 // writes.
-func (u *unpacker) mkdir(s destPath) error {
-	if s.rel == "." {
+func (u *unpacker) mkdir(dest destPath) error {
+	if dest.rel == "." {
 		return nil
 	}
-	if _, ok := u.createdDirs[s]; ok {
+	if _, ok := u.createdDirs[dest]; ok {
 		return nil
 	}
-	if err := u.mkdir(destPath{s.at, path.Dir(s.rel)}); err != nil {
+	if err := u.mkdir(destPath{dest.anchor, path.Dir(dest.rel)}); err != nil {
 		return err
 	}
-	if mode, ok := u.seen[s.at.entryName(s.rel)]; ok && !mode.IsDir() {
-		return fmt.Errorf("%w: %q is used as a directory after it appeared as a file", ErrUnsafe, s.at.entryName(s.rel))
+	if mode, ok := u.seen[dest.anchor.entryName(dest.rel)]; ok && !mode.IsDir() {
+		return fmt.Errorf("%w: %q is used as a directory after it appeared as a file", ErrUnsafe, dest.anchor.entryName(dest.rel))
 	}
-	err := s.at.root.Mkdir(s.rel, 0o755) // its own mode is set at the end
+	err := dest.anchor.root.Mkdir(dest.rel, 0o755) // its own mode is set at the end
 	if errors.Is(err, fs.ErrExist) {
-		err = u.reuseDir(s)
+		err = u.reuseDir(dest)
 	}
 	if err != nil {
 		return err
 	}
-	u.createdDirs[s] = true
+	u.createdDirs[dest] = true
 	return nil
 }
 
 // reuseDir makes an existing directory writable, or replaces a file with a directory.
-func (u *unpacker) reuseDir(s destPath) error {
-	info, err := s.at.root.Stat(s.rel)
+func (u *unpacker) reuseDir(dest destPath) error {
+	info, err := dest.anchor.root.Stat(dest.rel)
 	if err == nil && info.IsDir() {
 		if info.Mode()&0o300 != 0o300 { // read-only, like Go's module cache
-			_ = s.at.root.Chmod(s.rel, info.Mode()|0o700) // if this fails, root can still write, and other users get an error later
+			_ = dest.anchor.root.Chmod(dest.rel, info.Mode()|0o700) // if this fails, root can still write, and other users get an error later
 		}
 		return nil
 	}
-	if err := s.at.root.Remove(s.rel); err != nil {
+	if err := dest.anchor.root.Remove(dest.rel); err != nil {
 		return err
 	}
-	return s.at.root.Mkdir(s.rel, 0o755)
+	return dest.anchor.root.Mkdir(dest.rel, 0o755)
 }
 
 // file writes a large file directly, or queues a small file for the workers.
@@ -347,17 +347,17 @@ func (j *writeJob) write(fill func(io.Writer) error) error {
 // applyDeferred creates the links, and then sets directory modes and times, innermost first. The times come last
 // because creating a file changes its directory's time.
 func (u *unpacker) applyDeferred() error {
-	for _, l := range u.deferred {
-		if l.Link != "" {
-			if err := u.link(l); err != nil {
-				return fmt.Errorf("%s: %w", l.Path, err)
+	for _, e := range u.deferred {
+		if e.Link != "" {
+			if err := u.link(e); err != nil {
+				return fmt.Errorf("%s: %w", e.Path, err)
 			}
 		}
 	}
-	for _, l := range slices.Backward(u.deferred) {
-		if l.Mode.IsDir() {
-			if err := l.setDirAttrs(); err != nil {
-				return fmt.Errorf("%s: %w", l.Path, err)
+	for _, e := range slices.Backward(u.deferred) {
+		if e.Mode.IsDir() {
+			if err := e.setDirAttrs(); err != nil {
+				return fmt.Errorf("%s: %w", e.Path, err)
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 type walker struct {
 	*packer
 	exclude []string
-	at      place
+	place   place
 	seen    map[string]bool      // entries emitted so far
 	entered map[string]bool      // directories that the paths lead through, by entry name
 	linked  map[fileID]string    // first entry name of each file with hard links
@@ -68,7 +68,7 @@ func (w *walker) packPaths() error {
 			m.exclude = exclude
 			matches = append(matches, m)
 			for dir, _ := m.split(); dir != "."; dir = path.Dir(dir) {
-				w.entered[m.at.entryName(dir)] = true
+				w.entered[m.place.entryName(dir)] = true
 			}
 		}
 	}
@@ -82,39 +82,39 @@ func (w *walker) packPaths() error {
 
 // match packs one match.
 func (w *walker) match(m match) error {
-	w.at, w.exclude = m.at, m.exclude
+	w.place, w.exclude = m.place, m.exclude
 	if w.inExcludedDir(m.rel) {
 		return nil
 	}
 	dir, base := m.split()
-	parent, err := w.openDir(m.at, dir)
+	parent, err := w.openDir(m.place, dir)
 	if err != nil {
-		return fmt.Errorf("%s: %w", w.at.entryName(m.rel), err)
+		return fmt.Errorf("%s: %w", w.place.entryName(m.rel), err)
 	}
 	f := newSharedDir(parent)
 	return errors.Join(w.visit(f, base, m.rel), f.release())
 }
 
 // visit packs the entry base of directory f, recursively if it is a directory.
-func (w *walker) visit(f *sharedDir, base, rel string) error {
-	name := w.at.entryName(rel)
+func (w *walker) visit(parent *sharedDir, base, rel string) error {
+	name := w.place.entryName(rel)
 	if w.excluded(name) {
 		return nil
 	}
-	info, err := f.root.Lstat(base)
+	info, err := parent.root.Lstat(base)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // deleted since the directory was read
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	if err := w.entry(f, base, name, info); err != nil {
+	if err := w.entry(parent, base, name, info); err != nil {
 		return err
 	}
 	if !info.IsDir() {
 		return nil
 	}
-	sub, err := f.root.OpenRoot(base)
+	sub, err := parent.root.OpenRoot(base)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -122,18 +122,18 @@ func (w *walker) visit(f *sharedDir, base, rel string) error {
 	return errors.Join(w.visitDir(inner, rel), inner.release())
 }
 
-func (w *walker) visitDir(f *sharedDir, rel string) error {
-	d, err := f.root.Open(".")
+func (w *walker) visitDir(dir *sharedDir, rel string) error {
+	d, err := dir.root.Open(".")
 	if err != nil {
-		return fmt.Errorf("%s: %w", w.at.entryName(rel), err)
+		return fmt.Errorf("%s: %w", w.place.entryName(rel), err)
 	}
 	names, err := d.Readdirnames(-1)
 	if err = errors.Join(err, d.Close()); err != nil {
-		return fmt.Errorf("%s: %w", w.at.entryName(rel), err)
+		return fmt.Errorf("%s: %w", w.place.entryName(rel), err)
 	}
 	slices.Sort(names)
 	for _, base := range names {
-		if err := w.visit(f, base, path.Join(rel, base)); err != nil {
+		if err := w.visit(dir, base, path.Join(rel, base)); err != nil {
 			return err
 		}
 	}
@@ -141,7 +141,7 @@ func (w *walker) visitDir(f *sharedDir, rel string) error {
 }
 
 // entry emits one entry, unless it was already emitted.
-func (w *walker) entry(f *sharedDir, base, name string, info fs.FileInfo) (err error) {
+func (w *walker) entry(parent *sharedDir, base, name string, info fs.FileInfo) (err error) {
 	// A link that another path leads through is stored as a directory. It cannot be both.
 	if w.seen[name] || w.entered[name] && info.Mode()&fs.ModeSymlink != 0 {
 		return nil
@@ -151,12 +151,12 @@ func (w *walker) entry(f *sharedDir, base, name string, info fs.FileInfo) (err e
 	switch {
 	case info.IsDir():
 	case info.Mode()&fs.ModeSymlink != 0:
-		if it.Link, err = f.root.Readlink(base); err != nil {
+		if it.Link, err = parent.root.Readlink(base); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	case info.Mode().IsRegular():
 		if it.Link = w.hardLinkTarget(name, info); it.Link == "" {
-			it.Size, it.dir = info.Size(), f.acquire()
+			it.Size, it.dir = info.Size(), parent.acquire()
 		}
 	default:
 		it.skip = true

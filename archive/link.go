@@ -59,7 +59,8 @@ func (u *unpacker) hardLink(e deferredEntry) error {
 	return copyFile(from, e)
 }
 
-// copyFile replaces a hard link between two destinations, which may be on different file systems.
+// copyFile copies a file instead of hard-linking it. It is used between two destinations, which may be on different
+// file systems.
 func copyFile(from destPath, to deferredEntry) (err error) {
 	in, err := from.anchor.root.Open(from.rel)
 	if err != nil {

@@ -53,11 +53,12 @@ type Summary struct {
 	Files   int     // regular files and links
 	Bytes   int64   // total size of the files
 	Entries []Entry // in archive order; includes directories
-	// Missing lists the paths that matched nothing. (Pack)
+	// Missing lists the paths that matched nothing. Only Pack sets it.
 	Missing []string
-	// Skipped lists unsupported files, such as sockets, and files that were deleted during packing. (Pack)
+	// Skipped lists unsupported files, such as sockets, and files that were deleted during packing. Only Pack sets
+	// it.
 	Skipped []string
-	// Warnings describe paths whose symbolic links left files out of the archive. (Pack)
+	// Warnings describe paths whose symbolic links left files out of the archive. Only Pack sets it.
 	Warnings []string
 }
 

@@ -177,7 +177,7 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// byParts orders paths so that a directory is followed by its contents.
+// comparePaths orders paths so that a directory is followed by its contents.
 func comparePaths(a, b string) int {
 	key := func(p string) string {
 		if p == "." {

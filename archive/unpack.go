@@ -50,7 +50,7 @@ type unpacker struct {
 	seen        map[string]fs.FileMode // entries so far, by name
 	createdDirs map[destPath]bool      // directories known to exist
 	current     destPath
-	dir         *sharedDir // current, opened
+	dir         *sharedDir // open handle of the current directory
 	jobs        chan *writeJob
 	deferred    []deferredEntry // links come last, so that nothing is written through them
 	summary     Summary

@@ -49,7 +49,8 @@ func (p *packer) walk(ctx context.Context) error {
 	return w.packPaths()
 }
 
-// packPaths selects all matches first, to know the links that the paths lead through.
+// packPaths packs the matches of all paths. It selects every match first, so that it knows which symbolic links the
+// paths lead through.
 func (w *walker) packPaths() error {
 	var matches []match
 	for i, name := range w.opts.Paths {
@@ -95,7 +96,7 @@ func (w *walker) match(m match) error {
 	return errors.Join(w.visit(f, base, m.rel), f.release())
 }
 
-// visit packs the entry base of directory f, recursively if it is a directory.
+// visit packs the entry base of the directory parent, recursively if the entry is a directory.
 func (w *walker) visit(parent *sharedDir, base, rel string) error {
 	name := w.place.entryName(rel)
 	if w.excluded(name) {

@@ -104,9 +104,9 @@ type watchHub struct {
 }
 
 type watchInstance struct {
-	watcher *fsnotify.Watcher
-	loop    sync.WaitGroup
-	waiting map[string]map[string]map[chan struct{}]bool // by directory, then by path
+	watcher   *fsnotify.Watcher
+	loop      sync.WaitGroup
+	followers map[string]map[string]map[chan struct{}]bool // by directory, then by path
 }
 
 // subscribe returns a channel that is signaled whenever the file at path or its directory changes. The last call of
@@ -119,76 +119,76 @@ func (h *watchHub) subscribe(path string) (wake chan struct{}, unsubscribe func(
 		if err != nil {
 			return nil, nil, err
 		}
-		in := &watchInstance{watcher: w, waiting: make(map[string]map[string]map[chan struct{}]bool)}
-		in.loop.Go(func() { h.run(in) })
-		h.current = in
+		inst := &watchInstance{watcher: w, followers: make(map[string]map[string]map[chan struct{}]bool)}
+		inst.loop.Go(func() { h.run(inst) })
+		h.current = inst
 	}
-	in, dir := h.current, filepath.Dir(path)
-	if in.waiting[dir] == nil {
-		if err := in.watcher.Add(dir); err != nil {
-			if len(in.waiting) == 0 {
+	inst, dir := h.current, filepath.Dir(path)
+	if inst.followers[dir] == nil {
+		if err := inst.watcher.Add(dir); err != nil {
+			if len(inst.followers) == 0 {
 				h.current = nil // so that no other follower can pick it up
 				h.mu.Unlock()
-				_ = in.watcher.Close()
-				in.loop.Wait()
+				_ = inst.watcher.Close()
+				inst.loop.Wait()
 				h.mu.Lock()
 			}
 			return nil, nil, &fs.PathError{Op: "watch", Path: dir, Err: err}
 		}
-		in.waiting[dir] = make(map[string]map[chan struct{}]bool)
+		inst.followers[dir] = make(map[string]map[chan struct{}]bool)
 	}
-	if in.waiting[dir][path] == nil {
-		in.waiting[dir][path] = make(map[chan struct{}]bool)
+	if inst.followers[dir][path] == nil {
+		inst.followers[dir][path] = make(map[chan struct{}]bool)
 	}
 	wake = make(chan struct{}, 1)
-	in.waiting[dir][path][wake] = true
-	return wake, func() { h.unsubscribe(in, dir, path, wake) }, nil
+	inst.followers[dir][path][wake] = true
+	return wake, func() { h.unsubscribe(inst, dir, path, wake) }, nil
 }
 
-func (h *watchHub) unsubscribe(in *watchInstance, dir, path string, wake chan struct{}) {
+func (h *watchHub) unsubscribe(inst *watchInstance, dir, path string, wake chan struct{}) {
 	h.mu.Lock()
-	delete(in.waiting[dir][path], wake)
-	if len(in.waiting[dir][path]) == 0 {
-		delete(in.waiting[dir], path)
+	delete(inst.followers[dir][path], wake)
+	if len(inst.followers[dir][path]) == 0 {
+		delete(inst.followers[dir], path)
 	}
-	if len(in.waiting[dir]) == 0 {
-		delete(in.waiting, dir)
-		_ = in.watcher.Remove(dir) // the directory and its watch may already be gone
+	if len(inst.followers[dir]) == 0 {
+		delete(inst.followers, dir)
+		_ = inst.watcher.Remove(dir) // the directory and its watch may already be gone
 	}
-	last := len(in.waiting) == 0
+	last := len(inst.followers) == 0
 	if last {
 		h.current = nil
 	}
 	h.mu.Unlock()
 	if last {
-		_ = in.watcher.Close()
-		in.loop.Wait()
+		_ = inst.watcher.Close()
+		inst.loop.Wait()
 	}
 }
 
 // run wakes followers until the watcher is closed.
-func (h *watchHub) run(in *watchInstance) {
+func (h *watchHub) run(inst *watchInstance) {
 	for {
 		select {
-		case event, ok := <-in.watcher.Events:
+		case event, ok := <-inst.watcher.Events:
 			if !ok {
 				return
 			}
-			h.wake(in, event.Name)
-		case _, ok := <-in.watcher.Errors: // events were lost
+			h.wake(inst, event.Name)
+		case _, ok := <-inst.watcher.Errors: // events were lost
 			if !ok {
 				return
 			}
-			h.wake(in, "")
+			h.wake(inst, "")
 		}
 	}
 }
 
 // wake signals the followers of path, or all followers if path is empty.
-func (h *watchHub) wake(in *watchInstance, path string) {
+func (h *watchHub) wake(inst *watchInstance, path string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for dir, paths := range in.waiting {
+	for dir, paths := range inst.followers {
 		if path != "" && dir != filepath.Dir(path) && dir != path {
 			continue
 		}

@@ -79,10 +79,10 @@ func texts(lines []joblog.Line) []string {
 	return out
 }
 
-func equal(t *testing.T, what string, got, want []string) {
+func equal(t *testing.T, name string, got, want []string) {
 	t.Helper()
 	if strings.Join(got, "\x00") != strings.Join(want, "\x00") || len(got) != len(want) {
-		t.Errorf("%s: got %q, want %q", what, got, want)
+		t.Errorf("%s: got %q, want %q", name, got, want)
 	}
 }
 
@@ -143,7 +143,7 @@ func TestResumeAtEveryOffset(t *testing.T) {
 	for offset := int64(0); offset <= all[3].Offset+2; offset++ {
 		var want []string
 		for i, line := range all {
-			if start := line.Offset - size(all, i); start >= offset {
+			if start := line.Offset - recordLen(all, i); start >= offset {
 				want = append(want, line.Text)
 			}
 		}
@@ -151,7 +151,7 @@ func TestResumeAtEveryOffset(t *testing.T) {
 	}
 }
 
-func size(lines []joblog.Line, i int) int64 {
+func recordLen(lines []joblog.Line, i int) int64 {
 	if i == 0 {
 		return lines[0].Offset
 	}
@@ -199,13 +199,13 @@ func TestLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := joblog.Create(path, limit)
+		second, err := joblog.Create(path, limit)
 		if err != nil {
 			t.Fatal(err)
 		}
-		again.Printf("nor that, from another writer")
-		again.Stream(0).Write([]byte("nor that\n"))
-		if err := again.Close(); err != nil {
+		second.Printf("nor that, from another writer")
+		second.Stream(0).Write([]byte("nor that\n"))
+		if err := second.Close(); err != nil {
 			t.Fatal(err)
 		}
 		lines := read(t, path, 0)
@@ -443,9 +443,9 @@ func TestOversizedSparseLog(t *testing.T) {
 	if err := errors.Join(w.Close(), os.Truncate(path, 10<<40)); err != nil {
 		t.Fatal(err)
 	}
-	some, err := joblog.Read(path, 0, 3)
-	if err != nil || len(some) != 3 || some[0].Text != "first" || some[2].Offset <= some[1].Offset {
-		t.Fatalf("%d lines, %v", len(some), err)
+	head, err := joblog.Read(path, 0, 3)
+	if err != nil || len(head) != 3 || head[0].Text != "first" || head[2].Offset <= head[1].Offset {
+		t.Fatalf("%d lines, %v", len(head), err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

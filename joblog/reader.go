@@ -10,11 +10,11 @@ import (
 
 // Reader reads a log record by record. The log may still be growing.
 type Reader struct {
-	file   io.ReadCloser
-	buf    *bufio.Reader
-	offset int64  // start of the next record
-	record []byte // the part of that record read so far
-	seen   int64  // its length in the file; exceeds len(record) if it was truncated
+	file       io.ReadCloser
+	buf        *bufio.Reader
+	offset     int64  // start of the next record
+	record     []byte // the part of that record read so far
+	recordSize int64  // its length in the file; exceeds len(record) if it was truncated
 }
 
 // Open opens a log for reading at offset, which should be 0 or a Line's Offset. If offset is in the middle of a
@@ -52,13 +52,13 @@ func newReader(file io.ReadCloser, offset int64, skip func(start int64) error) (
 // between.
 func (r *Reader) Next() (Line, error) {
 	for {
-		piece, err := r.buf.ReadSlice('\n')
-		r.seen += int64(len(piece))
-		if room := maxRecord - len(r.record); room > 0 {
-			r.record = append(r.record, piece[:min(room, len(piece))]...)
+		chunk, err := r.buf.ReadSlice('\n')
+		r.recordSize += int64(len(chunk))
+		if remaining := maxRecord - len(r.record); remaining > 0 {
+			r.record = append(r.record, chunk[:min(remaining, len(chunk))]...)
 		}
 		switch {
-		case errors.Is(err, bufio.ErrBufferFull) && r.seen < maxScan:
+		case errors.Is(err, bufio.ErrBufferFull) && r.recordSize < maxScan:
 			continue
 		case errors.Is(err, bufio.ErrBufferFull): // not written by a Writer
 		case errors.Is(err, io.EOF):
@@ -70,8 +70,8 @@ func (r *Reader) Next() (Line, error) {
 			r.record = r.record[:n-1]
 		}
 		line := parse(r.record)
-		r.offset += r.seen
-		r.record, r.seen = r.record[:0], 0
+		r.offset += r.recordSize
+		r.record, r.recordSize = r.record[:0], 0
 		line.Offset = r.offset
 		return line, nil
 	}

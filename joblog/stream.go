@@ -102,7 +102,7 @@ func (s *Stream) FlushPartial() {
 	if text = bytes.TrimRight(text, "\r"); len(text) == 0 {
 		return
 	}
-	s.w.emit(withMark(s.w.prefix(s.step), partialPrefix), text)
+	s.w.emit(withMarker(s.w.prefix(s.step), partialPrefix), text)
 	s.written += len(text)
 	s.partial = append(s.partial[:0], s.partial[len(text):]...)
 	s.w.flush()
@@ -116,7 +116,7 @@ func (s *Stream) Command(text string) {
 	defer s.w.mu.Unlock()
 	s.endLine()
 	s.flushed = false
-	prefix, prompt := withMark(s.w.prefix(s.step), commandPrefix), "$ "
+	prefix, prompt := withMarker(s.w.prefix(s.step), commandPrefix), "$ "
 	for line := range strings.SplitSeq(text, "\n") {
 		record := []byte(prompt + line)
 		s.w.emit(prefix, record[:runeStart(record, min(len(record), MaxLine))])

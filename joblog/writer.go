@@ -33,7 +33,7 @@ type Writer struct {
 	masked []byte    // scratch buffer for a stream's masked output
 	err    error     // first error other than a full disk; later output is discarded
 
-	missing      int64 // bytes lost to a full disk and not yet reported in the log
+	lostBytes    int64 // bytes lost to a full disk and not yet reported in the log
 	unterminated bool  // the file's last record lacks its newline
 }
 
@@ -87,8 +87,8 @@ func (w *Writer) Size() int64 {
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.missing > 0 && w.err == nil {
-		if w.writeOut(); w.missing > 0 {
+	if w.lostBytes > 0 && w.err == nil {
+		if w.writeOut(); w.lostBytes > 0 {
 			w.err = fmt.Errorf("write log: %w", syscall.ENOSPC)
 		}
 	}
@@ -126,8 +126,8 @@ func prefix(at time.Time, step int) []byte {
 }
 
 // withMark returns a copy of a record's prefix with mark before the step index.
-func withMark(prefix []byte, mark byte) []byte {
-	return slices.Insert(slices.Clone(prefix), bytes.IndexByte(prefix, '\t')+1, mark)
+func withMarker(prefix []byte, marker byte) []byte {
+	return slices.Insert(slices.Clone(prefix), bytes.IndexByte(prefix, '\t')+1, marker)
 }
 
 // emit adds a record to out. The record that crosses the limit is truncated to end exactly at it, and the limit
@@ -137,10 +137,10 @@ func (w *Writer) emit(prefix, line []byte) {
 		return
 	}
 	line = bytes.TrimSuffix(line, []byte{'\r'})
-	room := w.limit - w.size - int64(len(prefix)) - 1
-	crossed := int64(len(line)) >= room
-	if room >= 0 {
-		w.add(prefix, line[:min(int64(len(line)), room)])
+	remaining := w.limit - w.size - int64(len(prefix)) - 1
+	crossed := int64(len(line)) >= remaining
+	if remaining >= 0 {
+		w.add(prefix, line[:min(int64(len(line)), remaining)])
 	}
 	if crossed {
 		w.addLimitNotice()
@@ -153,7 +153,7 @@ func (w *Writer) emit(prefix, line []byte) {
 // addLimitNotice adds the final line of a full log.
 func (w *Writer) addLimitNotice() {
 	w.add(w.prefix(Narwhal), fmt.Appendf(nil,
-		"the log has reached its limit of %s; further output is discarded", sizeText(w.limit)))
+		"the log has reached its limit of %s; further output is discarded", formatSize(w.limit)))
 	w.size = max(w.size, w.limit)
 }
 
@@ -178,8 +178,8 @@ func (w *Writer) writeOut() {
 	if w.unterminated {
 		note = append(note, '\n')
 	}
-	if w.missing > 0 {
-		note = fmt.Appendf(append(note, w.prefix(Narwhal)...), "%d bytes are missing here: the disk was full\n", w.missing)
+	if w.lostBytes > 0 {
+		note = fmt.Appendf(append(note, w.prefix(Narwhal)...), "%d bytes are missing here: the disk was full\n", w.lostBytes)
 	}
 	records := w.out // avoid a copy in the common case; it costs as much as the write
 	if len(note) > 0 {
@@ -189,15 +189,15 @@ func (w *Writer) writeOut() {
 	w.size += int64(n - len(w.out))
 	switch {
 	case err == nil:
-		w.missing, w.unterminated = 0, false
+		w.lostBytes, w.unterminated = 0, false
 	case errors.Is(err, syscall.ENOSPC):
 		if n > 0 {
 			w.unterminated = records[n-1] != '\n'
 		}
 		if n < len(note) {
-			w.missing += int64(len(w.out))
+			w.lostBytes += int64(len(w.out))
 		} else {
-			w.missing = int64(len(records) - n)
+			w.lostBytes = int64(len(records) - n)
 		}
 	default:
 		w.err = fmt.Errorf("write log: %w", err)
@@ -217,7 +217,7 @@ func runeStart(b []byte, n int) int {
 	return n
 }
 
-func sizeText(n int64) string {
+func formatSize(n int64) string {
 	if n%(1<<20) == 0 {
 		return strconv.FormatInt(n>>20, 10) + " MiB"
 	}

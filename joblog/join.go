@@ -8,11 +8,11 @@ import (
 // maxOpenLines limits how many unfinished lines Join buffers. A job can write any record to its own log.
 const maxOpenLines = 64
 
-// Join merges each partial record with the records that continue it, and yields the line when it ends. Lines that are
-// still unfinished when the records end or fail come last, with Partial set.
+// Join merges each partial record with the records that continue it, and yields the line when it ends. Lines that
+// are still unfinished when the records end or fail come last, with Partial set.
 //
-// Resuming at a yielded line's Offset never repeats text. It skips the start of another step's line that was
-// unfinished at that point; resuming at the last Offset skips nothing.
+// Resuming at a yielded line's Offset never repeats text. However, if another step had an unfinished line at that
+// offset, the start of that line is skipped. Resuming at the last Offset skips nothing.
 func Join(records iter.Seq2[Line, error]) iter.Seq2[Line, error] {
 	return func(yield func(Line, error) bool) {
 		var j joiner

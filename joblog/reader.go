@@ -13,8 +13,8 @@ type Reader struct {
 	file       io.ReadCloser
 	buf        *bufio.Reader
 	offset     int64  // start of the next record
-	record     []byte // the part of that record read so far
-	recordSize int64  // its length in the file; exceeds len(record) if it was truncated
+	record     []byte // the part of the next record read so far
+	recordSize int64  // bytes of the record read from the file; exceeds len(record) if it was truncated
 }
 
 // Open opens a log for reading at offset, which should be 0 or a Line's Offset. If offset is in the middle of a

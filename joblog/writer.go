@@ -125,7 +125,7 @@ func prefix(at time.Time, step int) []byte {
 	return append(b, '\t')
 }
 
-// withMark returns a copy of a record's prefix with mark before the step index.
+// withMarker returns a copy of a record's prefix with marker before the step index.
 func withMarker(prefix []byte, marker byte) []byte {
 	return slices.Insert(slices.Clone(prefix), bytes.IndexByte(prefix, '\t')+1, marker)
 }

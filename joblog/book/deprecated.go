@@ -8,9 +8,9 @@ type Book = Index
 // Deprecated: Use [Index.Snapshot].
 //
 //go:fix inline
-func (b *Index) Now() *Index { return b.Snapshot() }
+func (idx *Index) Now() *Index { return idx.Snapshot() }
 
 // Deprecated: Use [Index.HighestStep].
 //
 //go:fix inline
-func (b *Index) Seen() int { return b.HighestStep() }
+func (idx *Index) Seen() int { return idx.HighestStep() }

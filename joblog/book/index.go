@@ -43,15 +43,15 @@ type Group struct {
 
 // Index holds a log, or the part of it added so far.
 type Index struct {
-	leaves     []leaf
-	open       leaf // receives new lines; not yet compressed
-	groups     []Group
-	last       []int // last line number of each step
-	lines      int
-	offset     int64 // log offset after the last line
-	packed     int
-	colour     ansi.Colours
-	unfinished map[int]openLine // by step
+	leaves         []leaf
+	open           leaf // receives new lines; not yet compressed
+	groups         []Group
+	last           []int // last line number of each step
+	lines          int
+	offset         int64 // log offset after the last line
+	compressedSize int
+	colour         ansi.Colours
+	unfinished     map[int]openLine // by step
 }
 
 // openLine is a line that the step's next record continues.
@@ -67,10 +67,10 @@ type continuation struct {
 
 // leaf holds consecutive lines. Each has its step (shifted left, with the command flag in bit 0), length and text.
 type leaf struct {
-	first  int // number of the first line
-	data   []byte
-	colour ansi.Colours   // style in effect before the first line
-	more   []continuation // append-only
+	first         int // number of the first line
+	data          []byte
+	colour        ansi.Colours   // style in effect before the first line
+	continuations []continuation // append-only
 }
 
 // Line is a rendered line.
@@ -80,131 +80,131 @@ type Line struct {
 }
 
 // Add adds the next record. If it continues a partial line, it extends that line.
-func (b *Index) Add(l joblog.Line) {
-	if b.extend(l) {
+func (idx *Index) Add(l joblog.Line) {
+	if idx.extend(l) {
 		return
 	}
 	kind := int64(l.Step) << 1
 	if l.Command {
 		l.Step, kind = l.CommandStep, int64(l.CommandStep)<<1|1
 	}
-	if b.lines-b.open.first+1 >= leafLines || len(b.open.data) >= leafBytes || b.lines == 0 {
-		b.startLeaf()
+	if idx.lines-idx.open.first+1 >= leafLines || len(idx.open.data) >= leafBytes || idx.lines == 0 {
+		idx.startLeaf()
 	}
-	b.lines++
-	b.offset = l.Offset
-	b.group(l.Step)
+	idx.lines++
+	idx.offset = l.Offset
+	idx.addToGroup(l.Step)
 	if l.Step >= 0 && l.Step < maxSteps {
-		b.last = append(b.last, make([]int, max(0, l.Step+1-len(b.last)))...)
-		b.last[l.Step] = b.lines
+		idx.last = append(idx.last, make([]int, max(0, l.Step+1-len(idx.last)))...)
+		idx.last[l.Step] = idx.lines
 	}
-	b.open.data = binary.AppendVarint(b.open.data, kind)
-	b.open.data = binary.AppendUvarint(b.open.data, uint64(len(l.Text)))
-	b.open.data = append(b.open.data, l.Text...)
-	b.colour.Skip(l.Text)
+	idx.open.data = binary.AppendVarint(idx.open.data, kind)
+	idx.open.data = binary.AppendUvarint(idx.open.data, uint64(len(l.Text)))
+	idx.open.data = append(idx.open.data, l.Text...)
+	idx.colour.Skip(l.Text)
 	if l.Partial && l.Step < maxSteps {
-		if b.unfinished == nil {
-			b.unfinished = make(map[int]openLine)
+		if idx.unfinished == nil {
+			idx.unfinished = make(map[int]openLine)
 		}
-		b.unfinished[l.Step] = openLine{n: b.lines, leaf: len(b.leaves), size: len(l.Text)}
+		idx.unfinished[l.Step] = openLine{n: idx.lines, leaf: len(idx.leaves), size: len(l.Text)}
 	}
 }
 
 // extend appends a record to its step's unfinished line, and reports whether there was one.
-func (b *Index) extend(l joblog.Line) bool {
-	open, ok := b.unfinished[l.Step]
+func (idx *Index) extend(l joblog.Line) bool {
+	open, ok := idx.unfinished[l.Step]
 	if !ok {
 		return false
 	}
-	to := &b.open
-	if open.leaf < len(b.leaves) {
-		b.leaves = slices.Clone(b.leaves) // snapshots share the slice
-		to = &b.leaves[open.leaf]
+	target := &idx.open
+	if open.leaf < len(idx.leaves) {
+		idx.leaves = slices.Clone(idx.leaves) // snapshots share the slice
+		target = &idx.leaves[open.leaf]
 	}
-	to.more = append(to.more, continuation{open.n, l.Text})
-	b.packed += len(l.Text) + continuationSize
-	b.offset = l.Offset
-	b.colour.Skip(l.Text)
+	target.continuations = append(target.continuations, continuation{open.n, l.Text})
+	idx.compressedSize += len(l.Text) + continuationSize
+	idx.offset = l.Offset
+	idx.colour.Skip(l.Text)
 	open.size += len(l.Text)
-	b.unfinished[l.Step] = open
+	idx.unfinished[l.Step] = open
 	if !l.Partial || open.size > joblog.MaxLine {
-		delete(b.unfinished, l.Step)
+		delete(idx.unfinished, l.Step)
 	}
 	return true
 }
 
 // startLeaf compresses the full leaf and starts a new one.
-func (b *Index) startLeaf() {
-	if b.lines > 0 {
-		b.open.data = bytes.Clone(s2.Encode(nil, b.open.data)) // Encode allocates for the worst case
-		b.packed += len(b.open.data)
-		b.leaves = append(b.leaves, b.open)
+func (idx *Index) startLeaf() {
+	if idx.lines > 0 {
+		idx.open.data = bytes.Clone(s2.Encode(nil, idx.open.data)) // Encode allocates for the worst case
+		idx.compressedSize += len(idx.open.data)
+		idx.leaves = append(idx.leaves, idx.open)
 	}
-	b.open = leaf{first: b.lines + 1, colour: b.colour}
+	idx.open = leaf{first: idx.lines + 1, colour: idx.colour}
 }
 
-func (b *Index) group(step int) {
-	n := len(b.groups)
-	if n == 0 || step != joblog.Narwhal && step != b.groups[n-1].Step && b.groups[n-1].Step != Mixed {
+func (idx *Index) addToGroup(step int) {
+	n := len(idx.groups)
+	if n == 0 || step != joblog.Narwhal && step != idx.groups[n-1].Step && idx.groups[n-1].Step != Mixed {
 		if n == maxGroups {
 			step = Mixed
 		}
-		b.groups = append(b.groups, Group{Step: step, From: b.lines})
+		idx.groups = append(idx.groups, Group{Step: step, From: idx.lines})
 		n++
 	}
-	b.groups[n-1].To = b.lines
+	idx.groups[n-1].To = idx.lines
 	if step != joblog.Narwhal {
-		b.groups[n-1].Last = b.lines
+		idx.groups[n-1].Last = idx.lines
 	}
 }
 
 // Snapshot returns an immutable copy that can be read while lines are added to b.
-func (b *Index) Snapshot() *Index {
-	snap := *b
-	snap.groups, snap.last = slices.Clone(b.groups), slices.Clone(b.last) // these are modified in place
-	snap.unfinished = maps.Clone(b.unfinished)
+func (idx *Index) Snapshot() *Index {
+	snap := *idx
+	snap.groups, snap.last = slices.Clone(idx.groups), slices.Clone(idx.last) // these are modified in place
+	snap.unfinished = maps.Clone(idx.unfinished)
 	return &snap
 }
 
 // Lines returns the number of lines.
-func (b *Index) Lines() int { return b.lines }
+func (idx *Index) Lines() int { return idx.lines }
 
 // Offset returns the log offset at which the next line starts.
-func (b *Index) Offset() int64 { return b.offset }
+func (idx *Index) Offset() int64 { return idx.offset }
 
 // Size returns the index's approximate memory use in bytes.
-func (b *Index) Size() int { return b.packed + cap(b.open.data) }
+func (idx *Index) Size() int { return idx.compressedSize + cap(idx.open.data) }
 
 // Groups returns the groups of lines in order.
-func (b *Index) Groups() []Group { return b.groups }
+func (idx *Index) Groups() []Group { return idx.groups }
 
 // Last returns the number of a step's last line, or 0 if it has none.
-func (b *Index) Last(step int) int {
-	if step < 0 || step >= len(b.last) {
+func (idx *Index) Last(step int) int {
+	if step < 0 || step >= len(idx.last) {
 		return 0
 	}
-	return b.last[step]
+	return idx.last[step]
 }
 
 // HighestStep returns the highest step that has output, or joblog.Narwhal if none has.
-func (b *Index) HighestStep() int { return len(b.last) - 1 }
+func (idx *Index) HighestStep() int { return len(idx.last) - 1 }
 
 // Read yields the lines numbered from through to, inclusive.
-func (b *Index) Read(from, to int) iter.Seq[Line] {
+func (idx *Index) Read(from, to int) iter.Seq[Line] {
 	return func(yield func(Line) bool) {
-		i, _ := slices.BinarySearchFunc(b.leaves, from+1, func(l leaf, n int) int { return l.first - n })
-		if i--; b.open.first <= from {
-			i = len(b.leaves)
+		i, _ := slices.BinarySearchFunc(idx.leaves, from+1, func(l leaf, n int) int { return l.first - n })
+		if i--; idx.open.first <= from {
+			i = len(idx.leaves)
 		}
-		for i = max(i, 0); i <= len(b.leaves); i++ {
-			l := b.leaf(i)
+		for i = max(i, 0); i <= len(idx.leaves); i++ {
+			l := idx.leaf(i)
 			for n, record := range l.all() {
 				switch {
 				case n > to:
 					return
 				case n < from:
 					l.colour.Skip(record.text)
-				case !yield(b.line(n, record, &l.colour)):
+				case !yield(idx.line(n, record, &l.colour)):
 					return
 				}
 			}
@@ -212,9 +212,9 @@ func (b *Index) Read(from, to int) iter.Seq[Line] {
 	}
 }
 
-func (b *Index) line(n int, r record, colour *ansi.Colours) Line {
+func (idx *Index) line(n int, r record, colour *ansi.Colours) Line {
 	line := Line{N: n, Step: r.step}
-	if b.unfinished[r.step].n == n {
+	if idx.unfinished[r.step].n == n {
 		line.HTML = colour.Partial(r.text)
 	} else {
 		line.HTML = colour.Line(r.text)
@@ -226,9 +226,9 @@ func (b *Index) line(n int, r record, colour *ansi.Colours) Line {
 }
 
 // Unfinished returns the number of each step's partial line.
-func (b *Index) Unfinished() map[int]int {
-	numbers := make(map[int]int, len(b.unfinished))
-	for step, open := range b.unfinished {
+func (idx *Index) Unfinished() map[int]int {
+	numbers := make(map[int]int, len(idx.unfinished))
+	for step, open := range idx.unfinished {
 		numbers[step] = open.n
 	}
 	return numbers
@@ -236,13 +236,13 @@ func (b *Index) Unfinished() map[int]int {
 
 // Find searches the visible text, ignoring case. It returns the numbers of the first limit matching lines and the
 // total number of matches. It fails only if ctx is done.
-func (b *Index) Find(ctx context.Context, text string, limit int) (numbers []int, total int, err error) {
+func (idx *Index) Find(ctx context.Context, text string, limit int) (numbers []int, total int, err error) {
 	text = strings.ToLower(text)
-	for i := range len(b.leaves) + 1 {
+	for i := range len(idx.leaves) + 1 {
 		if ctx.Err() != nil {
 			return nil, 0, ctx.Err()
 		}
-		for n, record := range b.leaf(i).all() {
+		for n, record := range idx.leaf(i).all() {
 			if !strings.Contains(strings.ToLower(ansi.Text(record.text)), text) {
 				continue
 			}
@@ -255,11 +255,11 @@ func (b *Index) Find(ctx context.Context, text string, limit int) (numbers []int
 }
 
 // leaf returns leaf i, decompressed. The last leaf is the open one.
-func (b *Index) leaf(i int) leaf {
-	if i == len(b.leaves) {
-		return b.open
+func (idx *Index) leaf(i int) leaf {
+	if i == len(idx.leaves) {
+		return idx.open
 	}
-	l := b.leaves[i]
+	l := idx.leaves[i]
 	data, err := s2.Decode(nil, l.data)
 	if err != nil {
 		panic(err) // startLeaf compressed it in this process
@@ -279,7 +279,7 @@ func (l leaf) all() iter.Seq2[int, record] {
 	return func(yield func(int, record) bool) {
 		data := string(l.data) // one conversion for all lines
 		more := make(map[int][]byte)
-		for _, c := range l.more {
+		for _, c := range l.continuations {
 			more[c.n] = append(more[c.n], c.text...)
 		}
 		for n, at := l.first, 0; at < len(data); n++ {

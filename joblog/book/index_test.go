@@ -15,7 +15,7 @@ import (
 func TestBook(t *testing.T) {
 	for seed := range uint64(40) {
 		random := rand.New(rand.NewPCG(seed, 1))
-		var b Index
+		var idx Index
 		var lines []Line
 		var colour ansi.Colours
 		check := func(snap *Index) {
@@ -60,27 +60,27 @@ func TestBook(t *testing.T) {
 			if random.IntN(100) == 0 {
 				step = joblog.Narwhal
 			}
-			b.Add(joblog.Line{Step: step, Text: text, Offset: int64(7 * (i + 1))})
+			idx.Add(joblog.Line{Step: step, Text: text, Offset: int64(7 * (i + 1))})
 			lines = append(lines, Line{i + 1, step, colour.Line(text)})
 			if i == n/2 {
-				before = b.Snapshot()
+				before = idx.Snapshot()
 			}
 		}
-		check(b.Snapshot())
+		check(idx.Snapshot())
 		lines = lines[:n/2+1]
 		check(before) // the earlier snapshot must be unchanged
 	}
 }
 
 func TestFind(t *testing.T) {
-	var b Index
+	var idx Index
 	for i := range 3000 {
-		b.Add(joblog.Line{Text: fmt.Sprintf("\x1b[32mPart\x1b[0m %d.", i+1)})
+		idx.Add(joblog.Line{Text: fmt.Sprintf("\x1b[32mPart\x1b[0m %d.", i+1)})
 	}
-	if lines, total, _ := b.Find(t.Context(), "pART 7", 5); !slices.Equal(lines, []int{7, 70, 71, 72, 73}) || total != 111 {
+	if lines, total, _ := idx.Find(t.Context(), "pART 7", 5); !slices.Equal(lines, []int{7, 70, 71, 72, 73}) || total != 111 {
 		t.Errorf("found %d of %d", lines, total)
 	}
-	if lines, total, _ := b.Find(t.Context(), "[32m", 5); len(lines) > 0 || total != 0 {
+	if lines, total, _ := idx.Find(t.Context(), "[32m", 5); len(lines) > 0 || total != 0 {
 		t.Errorf("an escape sequence matched in lines %d", lines)
 	}
 	if lines, total, _ := new(Index).Find(t.Context(), "x", 5); len(lines) > 0 || total != 0 {
@@ -119,15 +119,15 @@ func BenchmarkIndex(b *testing.B) {
 
 // TestSizeMatchesMemoryUse matters because a node limits its cache of indexes by their Size.
 func TestSizeMatchesMemoryUse(t *testing.T) {
-	var b Index
+	var idx Index
 	for i := range 20 * leafLines {
-		b.Add(joblog.Line{Offset: int64(i + 1), Text: strings.Repeat("the same again ", 20)})
+		idx.Add(joblog.Line{Offset: int64(i + 1), Text: strings.Repeat("the same again ", 20)})
 	}
-	allocated := cap(b.open.data)
-	for _, l := range b.leaves {
+	allocated := cap(idx.open.data)
+	for _, l := range idx.leaves {
 		allocated += cap(l.data)
 	}
-	if size := b.Size(); allocated > size+size/4 {
+	if size := idx.Size(); allocated > size+size/4 {
 		t.Errorf("the index uses %d bytes but reports %d", allocated, size)
 	}
 }

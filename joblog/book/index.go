@@ -65,7 +65,8 @@ type continuation struct {
 	text string
 }
 
-// leaf holds consecutive lines. Each has its step (shifted left, with the command flag in bit 0), length and text.
+// leaf holds consecutive lines. Each line is encoded as its step (shifted left, with the command flag in bit 0),
+// length and text.
 type leaf struct {
 	first         int // number of the first line
 	data          []byte
@@ -158,7 +159,7 @@ func (idx *Index) addToGroup(step int) {
 	}
 }
 
-// Snapshot returns an immutable copy that can be read while lines are added to b.
+// Snapshot returns an immutable copy that can be read while lines are added to idx.
 func (idx *Index) Snapshot() *Index {
 	snap := *idx
 	snap.groups, snap.last = slices.Clone(idx.groups), slices.Clone(idx.last) // these are modified in place
@@ -225,7 +226,7 @@ func (idx *Index) line(n int, r record, colour *ansi.Colours) Line {
 	return line
 }
 
-// Unfinished returns the number of each step's partial line.
+// Unfinished returns the line number of each step's partial line.
 func (idx *Index) Unfinished() map[int]int {
 	numbers := make(map[int]int, len(idx.unfinished))
 	for step, open := range idx.unfinished {

@@ -17,7 +17,7 @@ import (
 // Only the colour and erase-line escape sequences are supported. All others are removed, including links and images,
 // with which a log could send its reader to another site, and cursor movements that overwrite other lines.
 type Colours struct {
-	open string // escape sequences of the style at the end of the last line
+	style string // escape sequences of the style at the end of the last line
 }
 
 // maxStyle limits the bytes stored for a style that is extended but never reset.
@@ -26,10 +26,10 @@ const maxStyle = 256
 // Line renders a line as HTML text and spans with terminal-to-html's classes.
 func (c *Colours) Line(text string) string {
 	plain := !strings.ContainsFunc(text, isControl)
-	if plain && c.open == "" {
+	if plain && c.style == "" {
 		return html.EscapeString(text)
 	}
-	begin := c.open
+	begin := c.style
 	kept := c.filter(text)
 	screen, err := terminal.NewScreen()
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *Colours) filter(text string) string {
 			if seq := text[i : i+n]; isSupported(seq) {
 				seq = toBasicColours(seq)
 				out.WriteString(seq)
-				c.remember(seq)
+				c.updateStyle(seq)
 			}
 			i += n
 			continue
@@ -145,20 +145,20 @@ func isSupported(seq string) bool {
 	return (last == 'm' || last == 'K') && strings.Trim(args, "0123456789;") == ""
 }
 
-func (c *Colours) remember(seq string) {
+func (c *Colours) updateStyle(seq string) {
 	if !strings.HasSuffix(seq, "m") {
 		return
 	}
 	args := seq[2 : len(seq)-1]
 	switch {
 	case args == "" || strings.Trim(args, "0;") == "":
-		c.open = ""
+		c.style = ""
 	case strings.HasPrefix(args, "0;"):
-		c.open = seq
-	case len(c.open)+len(seq) <= maxStyle:
-		c.open += seq
+		c.style = seq
+	case len(c.style)+len(seq) <= maxStyle:
+		c.style += seq
 	default:
-		c.open = seq
+		c.style = seq
 	}
 }
 

@@ -68,8 +68,8 @@ func TestColoursSpanLines(t *testing.T) {
 	for range 1000 {
 		c.Line("\x1b[31m")
 	}
-	if len(c.open) > maxStyle {
-		t.Errorf("stored style has %d bytes, want at most maxStyle", len(c.open))
+	if len(c.style) > maxStyle {
+		t.Errorf("stored style has %d bytes, want at most maxStyle", len(c.style))
 	}
 }
 

@@ -12,18 +12,18 @@ import (
 // forms returns the representations in which programs may print a value. Each has at least MinLength bytes.
 func forms(value string) []string {
 	// Strip trailing newlines, as $(cat file) does. Masking them would join the next line to the secret's line.
-	bare := strings.TrimRight(value, "\r\n")
-	if !longEnough(bare) {
+	trimmed := strings.TrimRight(value, "\r\n")
+	if !longEnough(trimmed) {
 		return nil
 	}
-	unix := strings.ReplaceAll(bare, "\r\n", "\n")
-	list := []string{bare, unix, strings.ReplaceAll(unix, "\n", "\r\n")}
+	unix := strings.ReplaceAll(trimmed, "\r\n", "\n")
+	list := []string{trimmed, unix, strings.ReplaceAll(unix, "\n", "\r\n")}
 	if lines := strings.Split(unix, "\n"); len(lines) > 1 {
 		for _, line := range lines {
 			list = append(list, strings.TrimSpace(line))
 		}
 	}
-	list = slices.Concat(list, escaped(bare), escaped(unix), encoded(value), encoded(bare), encoded(unix))
+	list = slices.Concat(list, escaped(trimmed), escaped(unix), encoded(value), encoded(trimmed), encoded(unix))
 	seen := make(map[string]bool, len(list))
 	kept := list[:0]
 	for _, form := range list {
@@ -39,10 +39,10 @@ func forms(value string) []string {
 func escaped(v string) []string {
 	query, path := url.QueryEscape(v), url.PathEscape(v)
 	full := jsonText(v)
-	loose := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(full)
+	noHTMLEscapes := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(full)
 	return []string{
 		query, path, strings.ReplaceAll(query, "+", "%20"), lowerHex(query), lowerHex(path),
-		full, loose, escapeNonASCII(loose), strings.ReplaceAll(loose, "/", `\/`),
+		full, noHTMLEscapes, escapeNonASCII(noHTMLEscapes), strings.ReplaceAll(noHTMLEscapes, "/", `\/`),
 		strings.ReplaceAll(v, "'", `'\''`),
 	}
 }

@@ -203,16 +203,16 @@ func (s *Set) safePrefixLen(chunk []byte) int {
 
 // addSpan marks the n bytes before end as secret, and merges overlapping spans.
 func (t *Stream) addSpan(end, n int64) {
-	fresh := span{start: end - n, end: end}
+	merged := span{start: end - n, end: end}
 	for len(t.spans) > 0 {
 		last := t.spans[len(t.spans)-1]
-		if last.end <= fresh.start {
+		if last.end <= merged.start {
 			break
 		}
-		fresh.start, fresh.emitted = min(fresh.start, last.start), last.emitted
+		merged.start, merged.emitted = min(merged.start, last.start), last.emitted
 		t.spans = t.spans[:len(t.spans)-1]
 	}
-	t.spans = append(t.spans, fresh)
+	t.spans = append(t.spans, merged)
 }
 
 // emit moves the first n held bytes to out, replacing the spans with Stars.
@@ -220,16 +220,16 @@ func (t *Stream) emit(out []byte, n int) []byte {
 	to, at := t.from+int64(n), t.from
 	done := 0
 	for i := range t.spans {
-		s := &t.spans[i]
-		if s.start >= to {
+		sp := &t.spans[i]
+		if sp.start >= to {
 			break
 		}
-		out = append(out, t.held[at-t.from:s.start-t.from]...)
-		if !s.emitted {
+		out = append(out, t.held[at-t.from:sp.start-t.from]...)
+		if !sp.emitted {
 			out = append(out, Stars...)
 		}
-		if at = s.end; at > to {
-			s.start, s.emitted, at = to, true, to
+		if at = sp.end; at > to {
+			sp.start, sp.emitted, at = to, true, to
 			break
 		}
 		done++

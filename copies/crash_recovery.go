@@ -39,7 +39,7 @@ const gossipWarmUp = 10 * time.Second
 
 // Torn records that the host crashed while the log at path was being written. Call it before Watch and Over. If
 // there are several crashes, the first and the last are recorded.
-func (c *Replicator) Torn(path string) {
+func (r *Replicator) Torn(path string) {
 	err := func() error {
 		info, err := os.Stat(path)
 		if errors.Is(err, fs.ErrNotExist) { // nothing was written
@@ -65,7 +65,7 @@ func (c *Replicator) Torn(path string) {
 		return os.Rename(next, path+tornSuffix)
 	}()
 	if err != nil {
-		c.cfg.Log.Warn("cannot record that a crash interrupted a job log", "path", path, "error", err)
+		r.cfg.Log.Warn("cannot record that a crash interrupted a job log", "path", path, "error", err)
 	}
 }
 
@@ -82,7 +82,7 @@ func crashSizes(path string) (first, last int64, err error) {
 }
 
 // loadCrashState reads the size and crash marker of a log written before this node's last start.
-func (c *Replicator) loadCrashState(e *entry) error {
+func (r *Replicator) loadCrashState(e *entry) error {
 	if info, err := os.Stat(e.path); err == nil {
 		e.maxSent = info.Size()
 	}
@@ -99,7 +99,7 @@ func (c *Replicator) loadCrashState(e *entry) error {
 // restore returns the path of the file to seal for an ended log. If data was lost, that is a new file next to the
 // log, completed from the replicas. If a node that may have more data does not respond, restore returns an error
 // until Config.Orphaned has passed.
-func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err error) {
+func (r *Replicator) restore(ctx context.Context, e *entry) (path string, err error) {
 	info, err := os.Stat(e.path)
 	if err != nil {
 		return "", err
@@ -113,12 +113,12 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 	if e.restoreStarted.IsZero() {
 		e.restoreStarted = time.Now()
 	}
-	replica, err := c.longestReplica(ctx, FetchRequest{Ref: e.ref, From: from})
+	replica, err := r.longestReplica(ctx, FetchRequest{Ref: e.ref, From: from})
 	if err != nil {
-		if ctx.Err() != nil || time.Since(e.restoreStarted) < c.cfg.Orphaned {
+		if ctx.Err() != nil || time.Since(e.restoreStarted) < r.cfg.Orphaned {
 			return "", err
 		}
-		c.cfg.Log.Warn("sealing a job log that may be incomplete; other nodes may have more of it",
+		r.cfg.Log.Warn("sealing a job log that may be incomplete; other nodes may have more of it",
 			"attempt", e.ref.String(), "error", err)
 	}
 	if size < e.lastCrashSize { // do not restore data that was truncated on purpose
@@ -135,18 +135,18 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 	if bytes.Equal(restored, log) {
 		return e.path, nil
 	}
-	c.cfg.Log.Warn("job log lost lines in a host crash; restoring them from its replica", "attempt", e.ref.String(),
+	r.cfg.Log.Warn("job log lost lines in a host crash; restoring them from its replica", "attempt", e.ref.String(),
 		"bytes", len(log), "then", len(restored))
 	return e.path + ".whole", os.WriteFile(e.path+".whole", restored, 0o600)
 }
 
 // longestReplica fetches the log from all other nodes, starting at req.From, and returns the longest result.
-func (c *Replicator) longestReplica(ctx context.Context, req FetchRequest) (data []byte, err error) {
-	if c.cfg.Alone {
+func (r *Replicator) longestReplica(ctx context.Context, req FetchRequest) (data []byte, err error) {
+	if r.cfg.Alone {
 		return nil, nil
 	}
-	ranked := fsm.Rank(fsm.LogKey(req.Ref.Job, req.Ref.N), c.cfg.Peers.Alive())
-	if len(ranked) == 0 || time.Since(c.started) < gossipWarmUp {
+	ranked := fsm.Rank(fsm.LogKey(req.Ref.Job, req.Ref.N), r.cfg.Peers.Alive())
+	if len(ranked) == 0 || time.Since(r.started) < gossipWarmUp {
 		return nil, errors.New("the nodes that may have a replica are not known yet")
 	}
 	var g errgroup.Group
@@ -154,7 +154,7 @@ func (c *Replicator) longestReplica(ctx context.Context, req FetchRequest) (data
 	found, failed := make([][]byte, len(ranked)), make([]error, len(ranked))
 	for i, peer := range ranked {
 		g.Go(func() error {
-			replica, err := c.fetch(ctx, peer, req)
+			replica, err := r.fetch(ctx, peer, req)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				failed[i] = fmt.Errorf("fetch replica from node %s: %w", peer, err)
 			}
@@ -171,14 +171,14 @@ func (c *Replicator) longestReplica(ctx context.Context, req FetchRequest) (data
 	return data, errors.Join(failed...)
 }
 
-func (c *Replicator) fetch(ctx context.Context, peer fsm.NodeID, req FetchRequest) ([]byte, error) {
+func (r *Replicator) fetch(ctx context.Context, peer fsm.NodeID, req FetchRequest) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	body, err := c.cfg.Peers.Fetch(ctx, peer, req)
+	body, err := r.cfg.Peers.Fetch(ctx, peer, req)
 	if err != nil {
 		return nil, err
 	}
-	data, err := io.ReadAll(io.LimitReader(body, c.cfg.Limit))
+	data, err := io.ReadAll(io.LimitReader(body, r.cfg.Limit))
 	if err = errors.Join(err, body.Close()); err != nil {
 		return nil, err
 	}

@@ -20,13 +20,13 @@ func NewCopier(cfg Config) (*Replicator, error) { return NewReplicator(cfg) }
 // Deprecated: Use [Replicator.WaitSealed].
 //
 //go:fix inline
-func (c *Replicator) Settled(ctx context.Context) error { return c.WaitSealed(ctx) }
+func (r *Replicator) Settled(ctx context.Context) error { return r.WaitSealed(ctx) }
 
 // Deprecated: Use [Replicator.Receive].
 //
 //go:fix inline
-func (c *Replicator) Take(ctx context.Context, owner fsm.NodeID, chunks []Chunk) (Response, error) {
-	return c.Receive(ctx, owner, chunks)
+func (r *Replicator) Take(ctx context.Context, owner fsm.NodeID, chunks []Chunk) (Response, error) {
+	return r.Receive(ctx, owner, chunks)
 }
 
 // Deprecated: Use [Send].

@@ -19,9 +19,9 @@ const fetchParam = "wanted"
 
 // ServeHTTP receives chunks from other nodes and serves their replicas back to them. Only nodes can reach it,
 // because the port requires a cluster certificate.
-func (c *Replicator) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+func (r *Replicator) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if req.URL.Query().Has(fetchParam) {
-		c.serveReplica(w, req)
+		r.serveReplica(w, req)
 		return
 	}
 	var chunks []Chunk
@@ -29,9 +29,9 @@ func (c *Replicator) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	response, err := c.Receive(req.Context(), fsm.NodeID(req.Header.Get(headerOwner)), chunks)
+	response, err := r.Receive(req.Context(), fsm.NodeID(req.Header.Get(headerOwner)), chunks)
 	if err != nil {
-		c.cfg.Log.Warn("cannot store another node's job logs", "node", req.Header.Get(headerOwner), "error", err)
+		r.cfg.Log.Warn("cannot store another node's job logs", "node", req.Header.Get(headerOwner), "error", err)
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -43,14 +43,14 @@ func (c *Replicator) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	_, _ = w.Write(data) // if the sender is gone, it retries
 }
 
-func (c *Replicator) serveReplica(w http.ResponseWriter, req *http.Request) {
+func (r *Replicator) serveReplica(w http.ResponseWriter, req *http.Request) {
 	owner := fsm.NodeID(req.Header.Get(headerOwner))
 	var fetchReq FetchRequest
 	if err := readMessage(req.Body, &fetchReq); err != nil || !ownerPattern.MatchString(string(owner)) {
 		http.Error(w, fmt.Sprintf("invalid replica request from node %q: %v", owner, err), http.StatusBadRequest)
 		return
 	}
-	file, err := c.cfg.Shelf.Open(owner, fetchReq)
+	file, err := r.cfg.Shelf.Open(owner, fetchReq)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		http.Error(w, err.Error(), http.StatusNotFound)

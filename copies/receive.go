@@ -25,7 +25,7 @@ const maxUnregistered = 100_000
 var ownerPattern = regexp.MustCompile(`^[0-9A-Za-z_]{1,64}$`)
 
 // Receive handles the chunks that owner sent with Peers.Tell.
-func (c *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chunk) (Response, error) {
+func (r *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chunk) (Response, error) {
 	if !ownerPattern.MatchString(string(owner)) {
 		return Response{}, fmt.Errorf("replicate logs: invalid node ID %q", owner)
 	}
@@ -34,12 +34,12 @@ func (c *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chu
 		var err error
 		switch {
 		case chunk.Known:
-			err = c.deleteReplica(owner, chunk.Ref)
+			err = r.deleteReplica(owner, chunk.Ref)
 		case chunk.Seal != nil:
-			err = c.storeSealed(ctx, owner, chunk.Ref, chunk.Seal)
+			err = r.storeSealed(ctx, owner, chunk.Ref, chunk.Seal)
 		default:
-			c.cancelTakeover(owner, chunk.Ref)
-			sizes[i], err = c.cfg.Shelf.Append(owner, chunk.Ref, chunk.Offset, chunk.Data)
+			r.cancelTakeover(owner, chunk.Ref)
+			sizes[i], err = r.cfg.Shelf.Append(owner, chunk.Ref, chunk.Offset, chunk.Data)
 		}
 		if err != nil {
 			return Response{}, err
@@ -49,44 +49,44 @@ func (c *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chu
 }
 
 // storeSealed stores a sealed log from a peer.
-func (c *Replicator) storeSealed(ctx context.Context, owner fsm.NodeID, ref fsm.AttemptRef, seal *Seal) error {
+func (r *Replicator) storeSealed(ctx context.Context, owner fsm.NodeID, ref fsm.AttemptRef, seal *Seal) error {
 	if seal.Packed != nil {
-		digest, _, err := c.cfg.Sealed.Put(ctx, bytes.NewReader(seal.Packed), 2*maxPacked)
+		digest, _, err := r.cfg.Sealed.Put(ctx, bytes.NewReader(seal.Packed), 2*maxPacked)
 		if err != nil {
 			return err
 		}
 		if digest != seal.Log.Digest {
-			return errors.Join(fmt.Errorf("sealed log of %s: data does not match its digest", ref), c.cfg.Sealed.Remove(digest))
+			return errors.Join(fmt.Errorf("sealed log of %s: data does not match its digest", ref), r.cfg.Sealed.Remove(digest))
 		}
-	} else if !c.cfg.Sealed.Has(seal.Log.Digest) {
+	} else if !r.cfg.Sealed.Has(seal.Log.Digest) {
 		return fmt.Errorf("sealed log of %s: blob was not received", ref)
 	}
 	b := seal.Log
-	b.Holders = []fsm.NodeID{owner, c.cfg.Self}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.unregistered) < maxUnregistered {
-		c.unregistered[ref] = receivedSeal{owner, fsm.SealLog{Ref: ref, Bytes: seal.Bytes, Log: b}}
+	b.Holders = []fsm.NodeID{owner, r.cfg.Self}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.unregistered) < maxUnregistered {
+		r.unregistered[ref] = receivedSeal{owner, fsm.SealLog{Ref: ref, Bytes: seal.Bytes, Log: b}}
 	}
 	return nil
 }
 
 // cancelTakeover stops sealing a log on behalf of an owner that has returned and is still writing it. The sealed log
 // would be incomplete.
-func (c *Replicator) cancelTakeover(owner fsm.NodeID, ref fsm.AttemptRef) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if e, ok := c.logs[ref]; ok && e.owner == owner {
-		delete(c.logs, ref)
+func (r *Replicator) cancelTakeover(owner fsm.NodeID, ref fsm.AttemptRef) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e, ok := r.logs[ref]; ok && e.owner == owner {
+		delete(r.logs, ref)
 	}
 }
 
 // deleteReplica deletes a log's replica and its unregistered seal, which were kept in case the owner died.
-func (c *Replicator) deleteReplica(owner fsm.NodeID, ref fsm.AttemptRef) error {
-	c.mu.Lock()
-	delete(c.unregistered, ref)
-	c.mu.Unlock()
-	return c.cfg.Shelf.Drop(owner, ref)
+func (r *Replicator) deleteReplica(owner fsm.NodeID, ref fsm.AttemptRef) error {
+	r.mu.Lock()
+	delete(r.unregistered, ref)
+	r.mu.Unlock()
+	return r.cfg.Shelf.Drop(owner, ref)
 }
 
 // replicaRetention is how long a replica is kept without updates while its owner is alive. Such a replica is left
@@ -94,59 +94,59 @@ func (c *Replicator) deleteReplica(owner fsm.NodeID, ref fsm.AttemptRef) error {
 const replicaRetention = 24 * time.Hour
 
 // adoptOrphans takes over the logs of nodes that have been down for Config.Orphaned, and deletes expired replicas.
-func (c *Replicator) adoptOrphans(context.Context) {
+func (r *Replicator) adoptOrphans(context.Context) {
 	now := time.Now()
-	list, err := c.cfg.Shelf.List()
+	list, err := r.cfg.Shelf.List()
 	if err != nil {
-		c.cfg.Log.Warn("cannot list job log replicas", "error", err)
+		r.cfg.Log.Warn("cannot list job log replicas", "error", err)
 		return
 	}
-	alive := c.cfg.Peers.Alive()
+	alive := r.cfg.Peers.Alive()
 	for _, replica := range list {
 		switch {
-		case c.isDead(replica.Owner, alive, now):
-			c.watch(replica.Owner, replica.Ref, replica.Path, true)
+		case r.isDead(replica.Owner, alive, now):
+			r.watch(replica.Owner, replica.Ref, replica.Path, true)
 		case slices.Contains(alive, replica.Owner) && now.Sub(replica.At) > replicaRetention:
-			if err := c.cfg.Shelf.Drop(replica.Owner, replica.Ref); err != nil {
-				c.cfg.Log.Warn("cannot delete an expired job log replica", "attempt", replica.Ref.String(), "error", err)
+			if err := r.cfg.Shelf.Drop(replica.Owner, replica.Ref); err != nil {
+				r.cfg.Log.Warn("cannot delete an expired job log replica", "attempt", replica.Ref.String(), "error", err)
 			}
 		}
 	}
-	c.mu.Lock()
-	pending := make([]receivedSeal, 0, len(c.unregistered))
-	for _, received := range c.unregistered {
+	r.mu.Lock()
+	pending := make([]receivedSeal, 0, len(r.unregistered))
+	for _, received := range r.unregistered {
 		pending = append(pending, received)
 	}
-	c.mu.Unlock()
+	r.mu.Unlock()
 	for _, received := range pending {
-		if c.isDead(received.owner, alive, now) {
-			c.adoptSeal(received)
+		if r.isDead(received.owner, alive, now) {
+			r.adoptSeal(received)
 		}
 	}
 }
 
 // isDead reports whether a node has been down for at least Config.Orphaned.
-func (c *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (r *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if slices.Contains(alive, id) {
-		delete(c.downSince, id)
+		delete(r.downSince, id)
 		return false
 	}
-	since, known := c.downSince[id]
+	since, known := r.downSince[id]
 	if !known {
-		c.downSince[id] = now
+		r.downSince[id] = now
 	}
-	return known && now.Sub(since) >= c.cfg.Orphaned
+	return known && now.Sub(since) >= r.cfg.Orphaned
 }
 
 // adoptSeal schedules the registration of a log whose owner died after sealing it.
-func (c *Replicator) adoptSeal(received receivedSeal) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.unregistered, received.seal.Ref)
-	if _, ok := c.logs[received.seal.Ref]; ok {
+func (r *Replicator) adoptSeal(received receivedSeal) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.unregistered, received.seal.Ref)
+	if _, ok := r.logs[received.seal.Ref]; ok {
 		return
 	}
-	c.logs[received.seal.Ref] = &entry{ref: received.seal.Ref, owner: received.owner, ended: true, sent: -1, seal: &received.seal, replicated: true}
+	r.logs[received.seal.Ref] = &entry{ref: received.seal.Ref, owner: received.owner, ended: true, sent: -1, seal: &received.seal, replicated: true}
 }

@@ -125,23 +125,23 @@ func NewReplicator(cfg Config) (*Replicator, error) {
 }
 
 // Watch starts replicating an attempt's log. The file need not exist yet.
-func (c *Replicator) Watch(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, false) }
+func (r *Replicator) Watch(ref fsm.AttemptRef, path string) { r.watch(r.cfg.Self, ref, path, false) }
 
 // Over tells the Replicator that the log will receive no more writes, so it can be sealed.
-func (c *Replicator) Over(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, true) }
+func (r *Replicator) Over(ref fsm.AttemptRef, path string) { r.watch(r.cfg.Self, ref, path, true) }
 
-func (c *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, ended bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	e, ok := c.logs[ref]
+func (r *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, ended bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e, ok := r.logs[ref]
 	if !ok {
 		e = &entry{ref: ref, path: path, owner: owner, sent: -1}
-		if owner == c.cfg.Self {
-			if err := c.loadCrashState(e); err != nil {
-				c.cfg.Log.Warn("cannot check a job log for lost data", "attempt", ref.String(), "error", err)
+		if owner == r.cfg.Self {
+			if err := r.loadCrashState(e); err != nil {
+				r.cfg.Log.Warn("cannot check a job log for lost data", "attempt", ref.String(), "error", err)
 			}
 		}
-		c.logs[ref] = e
+		r.logs[ref] = e
 	}
 	if ended && !e.ended {
 		e.ended, e.endedAt = true, time.Now()
@@ -150,13 +150,13 @@ func (c *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, en
 
 // Run replicates and seals logs until ctx is done. The two run in separate loops, so that live logs never wait for
 // sealing, which involves fsyncs on this node and others.
-func (c *Replicator) Run(ctx context.Context) error {
-	defer c.background.Wait()
+func (r *Replicator) Run(ctx context.Context) error {
+	defer r.background.Wait()
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() { runEvery(ctx, c.cfg.Every, c.replicate) })
-	loops.Go(func() { runEvery(ctx, c.cfg.Every, c.processEnded) })
-	loops.Go(func() { runEvery(ctx, c.cfg.Orphaned/4, c.adoptOrphans) })
+	loops.Go(func() { runEvery(ctx, r.cfg.Every, r.replicate) })
+	loops.Go(func() { runEvery(ctx, r.cfg.Every, r.processEnded) })
+	loops.Go(func() { runEvery(ctx, r.cfg.Orphaned/4, r.adoptOrphans) })
 	return nil
 }
 
@@ -174,9 +174,9 @@ func runEvery(ctx context.Context, interval time.Duration, do func(context.Conte
 }
 
 // WaitSealed waits until every ended log is sealed and registered. A node calls it before it leaves the cluster.
-func (c *Replicator) WaitSealed(ctx context.Context) error {
+func (r *Replicator) WaitSealed(ctx context.Context) error {
 	for {
-		pending, roundDone := c.pendingSeals()
+		pending, roundDone := r.pendingSeals()
 		if pending == 0 {
 			return nil
 		}
@@ -188,13 +188,13 @@ func (c *Replicator) WaitSealed(ctx context.Context) error {
 	}
 }
 
-func (c *Replicator) pendingSeals() (pending int, roundDone <-chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, e := range c.logs {
+func (r *Replicator) pendingSeals() (pending int, roundDone <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range r.logs {
 		if e.ended && !e.done {
 			pending++
 		}
 	}
-	return pending, c.roundDone
+	return pending, r.roundDone
 }

@@ -13,39 +13,39 @@ import (
 )
 
 // processEnded advances every ended log as far as it can: seal, replicate or upload, register, and finally delete.
-func (c *Replicator) processEnded(ctx context.Context) {
-	ended := c.endedLogs(time.Now())
+func (r *Replicator) processEnded(ctx context.Context) {
+	ended := r.endedLogs(time.Now())
 	for _, e := range ended {
 		if e.seal == nil && e.doneAt.IsZero() {
-			c.sealEntry(ctx, e)
+			r.sealEntry(ctx, e)
 		}
 	}
-	c.upload(ctx, ended)
-	c.sendSealed(ctx, ended)
-	c.register(ctx, ended)
-	c.notifyRegistered(ctx, ended)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	close(c.roundDone)
-	c.roundDone = make(chan struct{})
+	r.upload(ctx, ended)
+	r.sendSealed(ctx, ended)
+	r.register(ctx, ended)
+	r.notifyRegistered(ctx, ended)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	close(r.roundDone)
+	r.roundDone = make(chan struct{})
 }
 
 // endedLogs returns the ended logs that still need work. It deletes the finished ones whose grace period has passed.
-func (c *Replicator) endedLogs(now time.Time) (ended []*entry) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for ref, e := range c.logs {
+func (r *Replicator) endedLogs(now time.Time) (ended []*entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for ref, e := range r.logs {
 		switch {
 		case !e.ended:
 		case e.doneAt.IsZero() || !e.peerNotified:
 			ended = append(ended, e)
-		case now.Sub(e.doneAt) >= c.grace(e):
+		case now.Sub(e.doneAt) >= r.grace(e):
 			for _, path := range []string{e.path, e.path + tornSuffix} {
 				if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-					c.cfg.Log.Warn("cannot delete the original of a sealed job log", "attempt", ref.String(), "error", err)
+					r.cfg.Log.Warn("cannot delete the original of a sealed job log", "attempt", ref.String(), "error", err)
 				}
 			}
-			delete(c.logs, ref)
+			delete(r.logs, ref)
 		}
 	}
 	return ended
@@ -53,28 +53,28 @@ func (c *Replicator) endedLogs(now time.Time) (ended []*entry) {
 
 // grace returns how long to keep the file of a sealed log. A dead node's replica is kept much longer, because it may
 // have data that the node lacks when it returns.
-func (c *Replicator) grace(e *entry) time.Duration {
+func (r *Replicator) grace(e *entry) time.Duration {
 	switch {
-	case e.owner != c.cfg.Self:
+	case e.owner != r.cfg.Self:
 		return replicaRetention
 	case e.torn: // the peer deletes its replica, so resealing after a restart would lose the restored data
 		return 0
 	}
-	return c.cfg.Grace
+	return r.cfg.Grace
 }
 
 // sealEntry seals a log into this node's store, after restoring any data lost in a crash.
-func (c *Replicator) sealEntry(ctx context.Context, e *entry) {
+func (r *Replicator) sealEntry(ctx context.Context, e *entry) {
 	path := e.path
 	if e.torn {
-		if !c.claim(e) { // a send is in progress; retry next round
+		if !r.claim(e) { // a send is in progress; retry next round
 			return
 		}
-		defer c.release(e)
+		defer r.release(e)
 		var err error
-		if path, err = c.restore(ctx, e); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if path, err = r.restore(ctx, e); err != nil && !errors.Is(err, os.ErrNotExist) {
 			if ctx.Err() == nil {
-				c.cfg.Log.Debug("cannot restore lost job log data; retrying", "attempt", e.ref.String(), "error", err)
+				r.cfg.Log.Debug("cannot restore lost job log data; retrying", "attempt", e.ref.String(), "error", err)
 			}
 			return
 		}
@@ -82,24 +82,24 @@ func (c *Replicator) sealEntry(ctx context.Context, e *entry) {
 			defer func() { _ = os.Remove(path) }() // a leftover is overwritten next time
 		}
 	}
-	b, bytes, packed, err := c.seal(ctx, path)
+	b, bytes, packed, err := r.seal(ctx, path)
 	switch {
 	case errors.Is(err, os.ErrNotExist): // the attempt had no log, or it is already sealed
 		e.peerNotified = true
-		c.markDone(e)
+		r.markDone(e)
 	case err != nil:
 		if ctx.Err() == nil {
-			c.cfg.Log.Warn("cannot seal a job log; retrying", "attempt", e.ref.String(), "error", err)
+			r.cfg.Log.Warn("cannot seal a job log; retrying", "attempt", e.ref.String(), "error", err)
 		}
 	default:
-		b.Holders = []fsm.NodeID{c.cfg.Self}
+		b.Holders = []fsm.NodeID{r.cfg.Self}
 		e.packed, e.seal = packed, &fsm.SealLog{Ref: e.ref, Bytes: bytes, Log: b}
 	}
 }
 
 // register records, in one proposal, the sealed logs that are in the bucket or on two nodes. One node suffices if
 // there is no other.
-func (c *Replicator) register(ctx context.Context, ended []*entry) {
+func (r *Replicator) register(ctx context.Context, ended []*entry) {
 	var ready []*entry
 	var seals []fsm.SealLog
 	for _, e := range ended {
@@ -110,10 +110,10 @@ func (c *Replicator) register(ctx context.Context, ended []*entry) {
 	if len(seals) == 0 {
 		return
 	}
-	results, err := c.cfg.Register(ctx, seals)
+	results, err := r.cfg.Register(ctx, seals)
 	if err != nil {
 		if ctx.Err() == nil {
-			c.cfg.Log.Info("cannot register sealed logs; retrying", "logs", len(seals), "error", err)
+			r.cfg.Log.Info("cannot register sealed logs; retrying", "logs", len(seals), "error", err)
 		}
 		return
 	}
@@ -122,41 +122,41 @@ func (c *Replicator) register(ctx context.Context, ended []*entry) {
 		case errors.Is(results[i], fsm.ErrNotEnded): // the attempt's result is not committed yet
 			continue
 		case results[i] != nil:
-			c.cfg.Log.Info("sealed log rejected", "attempt", e.ref.String(), "reason", results[i])
+			r.cfg.Log.Info("sealed log rejected", "attempt", e.ref.String(), "reason", results[i])
 		}
-		c.markDone(e)
+		r.markDone(e)
 	}
 }
 
-func (c *Replicator) markDone(e *entry) {
+func (r *Replicator) markDone(e *entry) {
 	e.doneAt = time.Now()
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	e.done = true
 }
 
 // seal compresses the log at path into this node's store. If the log is small, packed holds the compressed data.
-func (c *Replicator) seal(ctx context.Context, path string) (b fsm.Blob, size int64, packed []byte, err error) {
+func (r *Replicator) seal(ctx context.Context, path string) (b fsm.Blob, size int64, packed []byte, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return b, 0, nil, err
 	}
 	if info.Size() <= maxPacked { // incompressible data grows by only a few bytes
 		var buf bytes.Buffer
-		if size, err = c.sealer.Seal(&buf, path); err != nil {
+		if size, err = r.sealer.Seal(&buf, path); err != nil {
 			return b, 0, nil, err
 		}
 		packed = buf.Bytes()
-		b.Digest, b.Size, err = c.cfg.Sealed.Put(ctx, bytes.NewReader(packed), 2*maxPacked)
+		b.Digest, b.Size, err = r.cfg.Sealed.Put(ctx, bytes.NewReader(packed), 2*maxPacked)
 		return b, size, packed, err
 	}
 	pr, pw := io.Pipe()
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		size, err = c.sealer.Seal(pw, path)
+		size, err = r.sealer.Seal(pw, path)
 		_ = pw.CloseWithError(err) // a nil error means EOF
 	})
-	digest, n, putErr := c.cfg.Sealed.Put(ctx, pr, 2*info.Size()+maxPacked)
+	digest, n, putErr := r.cfg.Sealed.Put(ctx, pr, 2*info.Size()+maxPacked)
 	_ = pr.CloseWithError(putErr)
 	wg.Wait()
 	return fsm.Blob{Digest: digest, Size: n}, size, nil, errors.Join(putErr, err)

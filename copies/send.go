@@ -15,12 +15,12 @@ import (
 
 // choosePeer makes sure that the entry's peer is alive. It picks the first node in the log's ranking, and moves down
 // the ranking after each failure.
-func (c *Replicator) choosePeer(e *entry, alive []fsm.NodeID) {
+func (r *Replicator) choosePeer(e *entry, alive []fsm.NodeID) {
 	if e.peer != "" && slices.Contains(alive, e.peer) {
 		return
 	}
 	e.peer, e.sent = "", -1
-	if ranked := fsm.Rank(fsm.LogKey(e.ref.Job, e.ref.N), alive); len(ranked) > 0 && !c.cfg.Alone {
+	if ranked := fsm.Rank(fsm.LogKey(e.ref.Job, e.ref.N), alive); len(ranked) > 0 && !r.cfg.Alone {
 		e.peer = ranked[e.failures%len(ranked)]
 	}
 }
@@ -32,9 +32,9 @@ func (e *entry) peerFailed() {
 
 // claim gives the caller exclusive use of an entry's peer fields until release. It returns false if the entry is
 // already claimed.
-func (c *Replicator) claim(e *entry) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (r *Replicator) claim(e *entry) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if e.claimed {
 		return false
 	}
@@ -42,9 +42,9 @@ func (c *Replicator) claim(e *entry) bool {
 	return true
 }
 
-func (c *Replicator) release(list ...*entry) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (r *Replicator) release(list ...*entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, e := range list {
 		e.claimed = false
 	}
@@ -53,14 +53,14 @@ func (c *Replicator) release(list ...*entry) {
 // claimUnsent claims this node's logs whose replica may be incomplete: live logs, and ended logs that are not yet
 // safely stored. It skips a log that has just ended and was never sent, which is sent sealed instead, and an ended
 // log that may have lost data, which must be restored first.
-func (c *Replicator) claimUnsent(now time.Time, alive []fsm.NodeID) (list []*entry) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, e := range c.logs {
-		if e.claimed || e.replicated || e.done || e.owner != c.cfg.Self || e.fullyReplicated(alive) {
+func (r *Replicator) claimUnsent(now time.Time, alive []fsm.NodeID) (list []*entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range r.logs {
+		if e.claimed || e.replicated || e.done || e.owner != r.cfg.Self || e.fullyReplicated(alive) {
 			continue
 		}
-		if !e.ended || !e.torn && (e.sent >= 0 || now.Sub(e.endedAt) > c.cfg.Every) {
+		if !e.ended || !e.torn && (e.sent >= 0 || now.Sub(e.endedAt) > r.cfg.Every) {
 			e.claimed = true
 			list = append(list, e)
 		}
@@ -75,10 +75,10 @@ func (e *entry) fullyReplicated(alive []fsm.NodeID) bool {
 }
 
 // groupByPeer groups claimed entries by peer. It returns the entries that have no peer in noPeer.
-func (c *Replicator) groupByPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, noPeer []*entry) {
+func (r *Replicator) groupByPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, noPeer []*entry) {
 	groups = make(map[fsm.NodeID][]*entry)
 	for _, e := range list {
-		if c.choosePeer(e, alive); e.peer == "" {
+		if r.choosePeer(e, alive); e.peer == "" {
 			noPeer = append(noPeer, e)
 			continue
 		}
@@ -88,18 +88,18 @@ func (c *Replicator) groupByPeer(list []*entry, alive []fsm.NodeID) (groups map[
 }
 
 // replicate sends new log data. Each peer has its own goroutine, so a slow peer does not delay the others.
-func (c *Replicator) replicate(ctx context.Context) {
-	alive := c.cfg.Peers.Alive()
-	groups, noPeer := c.groupByPeer(c.claimUnsent(time.Now(), alive), alive)
-	c.release(noPeer...)
+func (r *Replicator) replicate(ctx context.Context) {
+	alive := r.cfg.Peers.Alive()
+	groups, noPeer := r.groupByPeer(r.claimUnsent(time.Now(), alive), alive)
+	r.release(noPeer...)
 	for peer, list := range groups {
-		c.background.Go(func() { c.replicateTo(ctx, peer, list) })
+		r.background.Go(func() { r.replicateTo(ctx, peer, list) })
 	}
 }
 
 // replicateTo sends chunks until the peer has caught up with each log, and releases each entry as it finishes.
-func (c *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
-	defer func() { c.release(list...) }()
+func (r *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
+	defer func() { r.release(list...) }()
 	for len(list) > 0 && ctx.Err() == nil {
 		var batch batch
 		var rest, finished []*entry
@@ -108,7 +108,7 @@ func (c *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*e
 				rest = append(rest, e)
 				continue
 			}
-			chunk, more := c.nextChunk(e)
+			chunk, more := r.nextChunk(e)
 			if chunk != nil {
 				batch.add(e, *chunk)
 			}
@@ -118,10 +118,10 @@ func (c *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*e
 				finished = append(finished, e)
 			}
 		}
-		if !c.sendBatch(ctx, peer, &batch) {
+		if !r.sendBatch(ctx, peer, &batch) {
 			return
 		}
-		c.release(finished...)
+		r.release(finished...)
 		list = rest
 	}
 }
@@ -131,7 +131,7 @@ const probeInterval = replicaRetention / 24
 
 // nextChunk returns the next chunk of a log, or nil if there is nothing to send. more reports whether another chunk
 // follows.
-func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
+func (r *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 	if now := time.Now(); e.sent < 0 || now.Sub(e.lastProbe) > probeInterval {
 		e.lastProbe = now
 		return &Chunk{Ref: e.ref}, true // the response has the replica's size
@@ -142,7 +142,7 @@ func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 	file, err := os.Open(e.path)
 	if err != nil {
 		if !errors.Is(err, os.ErrNotExist) {
-			c.cfg.Log.Warn("cannot read a job log for replication", "attempt", e.ref.String(), "error", err)
+			r.cfg.Log.Warn("cannot read a job log for replication", "attempt", e.ref.String(), "error", err)
 		}
 		return nil, false
 	}
@@ -150,7 +150,7 @@ func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 	var size int64
 	info, err := file.Stat()
 	if err == nil {
-		if size = min(info.Size(), c.cfg.Limit); size <= e.sent {
+		if size = min(info.Size(), r.cfg.Limit); size <= e.sent {
 			e.caughtUpAt = time.Now()
 			return nil, false
 		}
@@ -161,7 +161,7 @@ func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 		_, err = io.ReadFull(io.NewSectionReader(file, e.sent, int64(len(data))), data)
 	}
 	if err != nil {
-		c.cfg.Log.Warn("cannot read a job log for replication", "attempt", e.ref.String(), "error", err)
+		r.cfg.Log.Warn("cannot read a job log for replication", "attempt", e.ref.String(), "error", err)
 		return nil, false
 	}
 	if preCrashLen := min(int64(len(data)), e.lastCrashSize-e.sent); preCrashLen > 0 && bytes.IndexByte(data[:preCrashLen], 0) >= 0 {
@@ -190,17 +190,17 @@ func (b *batch) add(e *entry, chunk Chunk) {
 }
 
 // sendBatch sends a batch and records the replica sizes from the response. It reports whether it succeeded.
-func (c *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) bool {
+func (r *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) bool {
 	if len(b.chunks) == 0 {
 		return true
 	}
-	response, err := c.cfg.Peers.Tell(ctx, peer, b.chunks)
+	response, err := r.cfg.Peers.Tell(ctx, peer, b.chunks)
 	if err == nil && len(response.Sizes) != len(b.chunks) {
 		err = errors.New("the response has the wrong number of logs")
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			c.cfg.Log.Info("job log replication failed; trying the next node", "node", peer, "logs", len(b.chunks), "error", err)
+			r.cfg.Log.Info("job log replication failed; trying the next node", "node", peer, "logs", len(b.chunks), "error", err)
 		}
 		for _, e := range b.entries {
 			e.peerFailed()
@@ -214,42 +214,42 @@ func (c *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) b
 }
 
 // sendSealed sends sealed logs to a second node. Small logs are batched.
-func (c *Replicator) sendSealed(ctx context.Context, ended []*entry) {
+func (r *Replicator) sendSealed(ctx context.Context, ended []*entry) {
 	var ready []*entry
 	for _, e := range ended {
-		if e.seal != nil && !e.replicated && e.upload == nil && c.claim(e) {
+		if e.seal != nil && !e.replicated && e.upload == nil && r.claim(e) {
 			ready = append(ready, e)
 		}
 	}
-	defer func() { c.release(ready...) }()
+	defer func() { r.release(ready...) }()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	groups, noPeer := c.groupByPeer(ready, c.cfg.Peers.Alive())
+	groups, noPeer := r.groupByPeer(ready, r.cfg.Peers.Alive())
 	for _, e := range noPeer {
-		c.markReplicated(e)
+		r.markReplicated(e)
 	}
 	for peer, list := range groups {
-		wg.Go(func() { c.sendSealedTo(ctx, peer, list) })
+		wg.Go(func() { r.sendSealedTo(ctx, peer, list) })
 	}
 }
 
 // markReplicated records that this node and others hold a sealed log.
-func (c *Replicator) markReplicated(e *entry, others ...fsm.NodeID) {
-	e.packed, e.seal.Log.Holders = nil, append([]fsm.NodeID{c.cfg.Self}, others...)
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (r *Replicator) markReplicated(e *entry, others ...fsm.NodeID) {
+	e.packed, e.seal.Log.Holders = nil, append([]fsm.NodeID{r.cfg.Self}, others...)
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	e.replicated = true
 }
 
-func (c *Replicator) sendSealedTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
+func (r *Replicator) sendSealedTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 	for len(list) > 0 && ctx.Err() == nil {
 		var batch batch
 		for len(list) > 0 && !batch.full() {
 			e := list[0]
 			list = list[1:]
 			if e.packed == nil {
-				if err := c.cfg.Peers.Give(ctx, peer, e.seal.Log); err != nil {
-					c.cfg.Log.Info("sealed log replication failed; trying the next node", "node", peer,
+				if err := r.cfg.Peers.Give(ctx, peer, e.seal.Log); err != nil {
+					r.cfg.Log.Info("sealed log replication failed; trying the next node", "node", peer,
 						"attempt", e.ref.String(), "error", err)
 					e.peerFailed()
 					continue
@@ -257,22 +257,22 @@ func (c *Replicator) sendSealedTo(ctx context.Context, peer fsm.NodeID, list []*
 			}
 			batch.add(e, Chunk{Ref: e.ref, Seal: &Seal{Log: e.seal.Log, Bytes: e.seal.Bytes, Packed: e.packed}})
 		}
-		if !c.sendBatch(ctx, peer, &batch) {
+		if !r.sendBatch(ctx, peer, &batch) {
 			return
 		}
 		for _, e := range batch.entries {
-			c.markReplicated(e, peer)
+			r.markReplicated(e, peer)
 		}
 	}
 }
 
 // notifyRegistered tells peers that seals are registered, so that they can delete their replicas.
-func (c *Replicator) notifyRegistered(ctx context.Context, ended []*entry) {
+func (r *Replicator) notifyRegistered(ctx context.Context, ended []*entry) {
 	groups := make(map[fsm.NodeID]*batch)
 	var claimed []*entry
-	defer func() { c.release(claimed...) }()
+	defer func() { r.release(claimed...) }()
 	for _, e := range ended {
-		if e.doneAt.IsZero() || e.peerNotified || !c.claim(e) {
+		if e.doneAt.IsZero() || e.peerNotified || !r.claim(e) {
 			continue
 		}
 		claimed = append(claimed, e)
@@ -286,8 +286,8 @@ func (c *Replicator) notifyRegistered(ctx context.Context, ended []*entry) {
 		groups[e.peer].add(e, Chunk{Ref: e.ref, Known: true})
 	}
 	for peer, b := range groups {
-		if _, err := c.cfg.Peers.Tell(ctx, peer, b.chunks); err != nil {
-			c.cfg.Log.Debug("cannot notify a node of registered logs", "node", peer, "error", err)
+		if _, err := r.cfg.Peers.Tell(ctx, peer, b.chunks); err != nil {
+			r.cfg.Log.Debug("cannot notify a node of registered logs", "node", peer, "error", err)
 		}
 	}
 }

@@ -18,29 +18,29 @@ type pendingUpload struct {
 
 // upload starts uploads of sealed logs and collects the finished ones. It never waits for an upload; each round
 // polls for progress.
-func (c *Replicator) upload(ctx context.Context, ended []*entry) {
-	if c.cfg.Bucket == nil {
+func (r *Replicator) upload(ctx context.Context, ended []*entry) {
+	if r.cfg.Bucket == nil {
 		return
 	}
 	for _, e := range ended {
 		switch {
 		case e.seal == nil || e.replicated || e.uploadFailed:
 		case e.upload == nil:
-			e.upload = c.startUpload(ctx, e.seal.Log)
+			e.upload = r.startUpload(ctx, e.seal.Log)
 		default:
-			c.pollUpload(ctx, e)
+			r.pollUpload(ctx, e)
 		}
 	}
 }
 
-func (c *Replicator) startUpload(ctx context.Context, log fsm.Blob) *pendingUpload {
+func (r *Replicator) startUpload(ctx context.Context, log fsm.Blob) *pendingUpload {
 	p := &pendingUpload{done: make(chan struct{})}
-	c.background.Go(func() {
+	r.background.Go(func() {
 		defer close(p.done)
 		select {
-		case c.uploadSlots <- struct{}{}:
-			p.holder, p.err = c.cfg.Bucket(ctx, log)
-			<-c.uploadSlots
+		case r.uploadSlots <- struct{}{}:
+			p.holder, p.err = r.cfg.Bucket(ctx, log)
+			<-r.uploadSlots
 		case <-ctx.Done():
 			p.err = ctx.Err()
 		}
@@ -49,7 +49,7 @@ func (c *Replicator) startUpload(ctx context.Context, log fsm.Blob) *pendingUplo
 }
 
 // pollUpload handles the result of an upload, if it has finished.
-func (c *Replicator) pollUpload(ctx context.Context, e *entry) {
+func (r *Replicator) pollUpload(ctx context.Context, e *entry) {
 	select {
 	case <-e.upload.done:
 	default:
@@ -59,10 +59,10 @@ func (c *Replicator) pollUpload(ctx context.Context, e *entry) {
 	if e.upload = nil; p.err != nil {
 		e.uploadFailed = true
 		if ctx.Err() == nil {
-			c.cfg.Log.Info("cannot upload a sealed log to the bucket; keeping it on nodes for now",
+			r.cfg.Log.Info("cannot upload a sealed log to the bucket; keeping it on nodes for now",
 				"attempt", e.ref.String(), "error", p.err)
 		}
 		return
 	}
-	c.markReplicated(e, p.holder)
+	r.markReplicated(e, p.holder)
 }

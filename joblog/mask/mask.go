@@ -148,36 +148,36 @@ type span struct {
 func (s *Set) Stream() *Stream { return &Stream{set: s} }
 
 // Append consumes the next chunk of input, and appends to out the output that later input cannot change.
-func (t *Stream) Append(out, chunk []byte) []byte {
-	if t.set == nil {
+func (s *Stream) Append(out, chunk []byte) []byte {
+	if s.set == nil {
 		return append(out, chunk...)
 	}
 	for len(chunk) > 0 {
-		if t.state == 0 { // at the root, nothing is held
-			n := t.set.safePrefixLen(chunk)
+		if s.state == 0 { // at the root, nothing is held
+			n := s.set.safePrefixLen(chunk)
 			out = append(out, chunk[:n]...)
-			t.from += int64(n)
+			s.from += int64(n)
 			if chunk = chunk[n:]; len(chunk) == 0 {
 				break
 			}
 		}
-		t.state = t.set.step(t.state, chunk[0])
-		t.held = append(t.held, chunk[0])
+		s.state = s.set.step(s.state, chunk[0])
+		s.held = append(s.held, chunk[0])
 		chunk = chunk[1:]
-		if n := t.set.nodes[t.state].match; n > 0 {
-			t.addSpan(t.from+int64(len(t.held)), int64(n))
+		if n := s.set.nodes[s.state].match; n > 0 {
+			s.addSpan(s.from+int64(len(s.held)), int64(n))
 		}
-		if t.state == 0 {
-			out = t.emit(out, len(t.held))
+		if s.state == 0 {
+			out = s.emit(out, len(s.held))
 		}
 	}
-	return t.emit(out, len(t.held)-int(t.set.nodes[t.state].depth))
+	return s.emit(out, len(s.held)-int(s.set.nodes[s.state].depth))
 }
 
 // Close ends the input and appends the held-back output to out.
-func (t *Stream) Close(out []byte) []byte {
-	out = t.emit(out, len(t.held))
-	t.state = 0
+func (s *Stream) Close(out []byte) []byte {
+	out = s.emit(out, len(s.held))
+	s.state = 0
 	return out
 }
 
@@ -202,29 +202,29 @@ func (s *Set) safePrefixLen(chunk []byte) int {
 }
 
 // addSpan marks the n bytes before end as secret, and merges overlapping spans.
-func (t *Stream) addSpan(end, n int64) {
+func (s *Stream) addSpan(end, n int64) {
 	merged := span{start: end - n, end: end}
-	for len(t.spans) > 0 {
-		last := t.spans[len(t.spans)-1]
+	for len(s.spans) > 0 {
+		last := s.spans[len(s.spans)-1]
 		if last.end <= merged.start {
 			break
 		}
 		merged.start, merged.emitted = min(merged.start, last.start), last.emitted
-		t.spans = t.spans[:len(t.spans)-1]
+		s.spans = s.spans[:len(s.spans)-1]
 	}
-	t.spans = append(t.spans, merged)
+	s.spans = append(s.spans, merged)
 }
 
 // emit moves the first n held bytes to out, replacing the spans with Stars.
-func (t *Stream) emit(out []byte, n int) []byte {
-	to, at := t.from+int64(n), t.from
+func (s *Stream) emit(out []byte, n int) []byte {
+	to, at := s.from+int64(n), s.from
 	done := 0
-	for i := range t.spans {
-		sp := &t.spans[i]
+	for i := range s.spans {
+		sp := &s.spans[i]
 		if sp.start >= to {
 			break
 		}
-		out = append(out, t.held[at-t.from:sp.start-t.from]...)
+		out = append(out, s.held[at-s.from:sp.start-s.from]...)
 		if !sp.emitted {
 			out = append(out, Stars...)
 		}
@@ -234,10 +234,10 @@ func (t *Stream) emit(out []byte, n int) []byte {
 		}
 		done++
 	}
-	out = append(out, t.held[at-t.from:n]...)
-	t.held = t.held[:copy(t.held, t.held[n:])]
-	t.spans = t.spans[:copy(t.spans, t.spans[done:])]
-	t.from = to
+	out = append(out, s.held[at-s.from:n]...)
+	s.held = s.held[:copy(s.held, s.held[n:])]
+	s.spans = s.spans[:copy(s.spans, s.spans[done:])]
+	s.from = to
 	return out
 }
 

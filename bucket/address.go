@@ -80,9 +80,9 @@ func parse(raw string) (address, error) {
 // redact removes the URL's query from a driver error.
 func (a address) redact(err error) error {
 	text := err.Error()
-	for _, rule := range []struct{ what, by string }{{a.original, a.display}, {a.driverURL, a.display}, {a.query, "…"}} {
-		if rule.what != "" {
-			text = strings.ReplaceAll(text, rule.what, rule.by)
+	for _, rule := range []struct{ old, replacement string }{{a.original, a.display}, {a.driverURL, a.display}, {a.query, "…"}} {
+		if rule.old != "" {
+			text = strings.ReplaceAll(text, rule.old, rule.replacement)
 		}
 	}
 	return redactedError{text, err}

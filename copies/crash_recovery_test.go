@@ -46,7 +46,7 @@ func TestFill(t *testing.T) {
 	for name, tt := range map[string]struct {
 		log       string
 		cut, last int64
-		theirs    string
+		replica   string
 		want      string
 	}{
 		"nothing lost":                          {"ab\ncd\n", 6, 6, "ab\ncd\n", "ab\ncd\n"},
@@ -61,7 +61,7 @@ func TestFill(t *testing.T) {
 		"two crashes, no replica":               {"ab\nc..f\nend\n", 3, 8, "", "ab\ncf\n[2]\nend\n"},
 		"later output is not duplicated":        {"ab\ncd\n", 3, 3, "ab\ncd\n", "ab\ncd\n"},
 	} {
-		got := mergeReplica(dots.ReplaceAll([]byte(tt.log), []byte{0}), 0, tt.cut, tt.last, dots.ReplaceAll([]byte(tt.theirs), []byte{0}))
+		got := mergeReplica(dots.ReplaceAll([]byte(tt.log), []byte{0}), 0, tt.cut, tt.last, dots.ReplaceAll([]byte(tt.replica), []byte{0}))
 		if text := missing.ReplaceAllString(string(got), "[$1]"); text != tt.want {
 			t.Errorf("%s: %q, want %q", name, text, tt.want)
 		}

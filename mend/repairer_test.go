@@ -277,21 +277,21 @@ func TestFallsBackToOtherHolder(t *testing.T) {
 func TestFallsBackToOtherDestination(t *testing.T) {
 	ranked := fsm.Rank("of-a", []fsm.NodeID{"n2", "n3", "n4"})
 	for name, tt := range map[string]struct {
-		full    []fsm.NodeID
-		refuses fsm.NodeID
-		holders []fsm.NodeID
-		asked   int
+		full         []fsm.NodeID
+		failingNode  fsm.NodeID
+		holders      []fsm.NodeID
+		wantRequests int
 	}{
-		"full":     {ranked[:1], "", []fsm.NodeID{"n1", ranked[1]}, 1},
-		"refuses":  {nil, ranked[0], []fsm.NodeID{"n1", ranked[1]}, 2},
-		"both":     {ranked[1:], ranked[0], []fsm.NodeID{"n1"}, 4},
-		"all full": {ranked, "", []fsm.NodeID{"n1"}, 0},
+		"full":       {ranked[:1], "", []fsm.NodeID{"n1", ranked[1]}, 1},
+		"copy fails": {nil, ranked[0], []fsm.NodeID{"n1", ranked[1]}, 2},
+		"both":       {ranked[1:], ranked[0], []fsm.NodeID{"n1"}, 4},
+		"all full":   {ranked, "", []fsm.NodeID{"n1"}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1", "n2", "n3", "n4"},
-				full: tt.full, failingNode: tt.refuses}
+				full: tt.full, failingNode: tt.failingNode}
 			withRepairer(t, cluster, func() { advance(3*time.Minute + time.Second) })
-			if got := cluster.holders("a"); !slices.Equal(got, tt.holders) || cluster.requestCount() != tt.asked {
+			if got := cluster.holders("a"); !slices.Equal(got, tt.holders) || cluster.requestCount() != tt.wantRequests {
 				t.Errorf("requests %v, holders %v; want holders %v", cluster.requests, got, tt.holders)
 			}
 		})
@@ -302,11 +302,11 @@ func TestFallsBackToOtherDestination(t *testing.T) {
 // retried; an evicted blob is not requested again.
 func TestSecondNodeGetsCopies(t *testing.T) {
 	for name, tt := range map[string]struct {
-		fail  error
-		asked int // within three minutes
-		held  int
+		fail         error
+		wantRequests int // within three minutes
+		wantHolders  int
 	}{
-		"given":   {nil, 1, 2},
+		"copied":  {nil, 1, 2},
 		"evicted": {fmt.Errorf("n1: %w", ErrNotHeld), 1, 1},
 		"failed":  {errors.New("no response"), 4, 1},
 	} {
@@ -316,7 +316,7 @@ func TestSecondNodeGetsCopies(t *testing.T) {
 				advance(30 * time.Second)
 				cluster.setMembers([]fsm.NodeID{"n1", "n2"}, nil)
 				advance(3 * time.Minute)
-				if cluster.requestCount() != tt.asked || len(cluster.holders("a")) != tt.held {
+				if cluster.requestCount() != tt.wantRequests || len(cluster.holders("a")) != tt.wantHolders {
 					t.Errorf("unexpected requests %v or holders %v", cluster.requests, cluster.holders("a"))
 				}
 			})

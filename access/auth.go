@@ -94,14 +94,14 @@ func (a *Auth) NewToken(caller Caller, key string) (token string, digest []byte)
 
 // Caller authenticates a request to a route with the requirements n. It returns ErrNoCredentials, ErrInvalidToken or
 // an error from find.
-func (a *Auth) Caller(r *http.Request, n Requirement, find TokenLookup) (Caller, error) {
+func (a *Auth) Caller(r *http.Request, required Requirement, find TokenLookup) (Caller, error) {
 	if credential, ok := Bearer(r); ok {
 		return a.ByToken(r.Context(), credential, find)
 	}
-	if user, password, ok := r.BasicAuth(); ok && n.Password {
+	if user, password, ok := r.BasicAuth(); ok && required.Password {
 		return a.ByToken(r.Context(), cmp.Or(password, user), find)
 	}
-	if n.Ticket && r.URL.Query().Has(TicketParam) {
+	if required.Ticket && r.URL.Query().Has(TicketParam) {
 		return a.byTicket(r, find)
 	}
 	return a.bySession(r, find)
@@ -123,14 +123,14 @@ func (a *Auth) ByToken(ctx context.Context, credential string, find TokenLookup)
 func admin() Caller { return Caller{Name: fsm.ByAdmin, Role: fsm.RoleAdmin} }
 
 func (a *Auth) callerForDigest(ctx context.Context, digest []byte, find TokenLookup) (Caller, error) {
-	g, err := find(ctx, digest)
+	token, err := find(ctx, digest)
 	switch {
 	case err != nil:
 		return Caller{}, err
-	case g == nil || g.Expired(a.now()):
+	case token == nil || token.Expired(a.now()):
 		return Caller{}, ErrInvalidToken
 	}
-	return Caller{Name: g.Name, Role: g.Role, Grant: g.ID(), Scope: g.Repos}, nil
+	return Caller{Name: token.Name, Role: token.Role, Grant: token.ID(), Scope: token.Repos}, nil
 }
 
 // Bearer returns a request's bearer token.

@@ -29,43 +29,43 @@ func newFixture(t *testing.T) *fixture {
 	return d
 }
 
-func (d *fixture) apply(c fsm.Command) {
-	d.t.Helper()
-	c.At = d.now
+func (f *fixture) apply(c fsm.Command) {
+	f.t.Helper()
+	c.At = f.now
 	var results []fsm.Result
-	if d.state, results = fsm.Apply(d.state, d.state.Index()+1, 1, []fsm.Command{c}); results[0].Err != nil {
-		d.t.Fatal(results[0].Err)
+	if f.state, results = fsm.Apply(f.state, f.state.Index()+1, 1, []fsm.Command{c}); results[0].Err != nil {
+		f.t.Fatal(results[0].Err)
 	}
 }
 
 // createToken creates an API token.
-func (d *fixture) createToken(name string, role fsm.Role, expires time.Time, repos ...string) string {
-	d.t.Helper()
-	token, digest := d.auth.NewToken(admin(), "")
-	d.apply(fsm.Command{AddGrant: &fsm.AddAPIToken{Grant: fsm.APIToken{Digest: digest, Name: name, Role: role,
+func (f *fixture) createToken(name string, role fsm.Role, expires time.Time, repos ...string) string {
+	f.t.Helper()
+	token, digest := f.auth.NewToken(admin(), "")
+	f.apply(fsm.Command{AddGrant: &fsm.AddAPIToken{Grant: fsm.APIToken{Digest: digest, Name: name, Role: role,
 		Expires: expires, Repos: repos}}})
 	return token
 }
 
-func (d *fixture) find(_ context.Context, digest []byte) (*fsm.APIToken, error) {
-	g, _ := d.state.APIToken(digest)
+func (f *fixture) find(_ context.Context, digest []byte) (*fsm.APIToken, error) {
+	g, _ := f.state.APIToken(digest)
 	return g, nil
 }
 
 // caller authenticates a request with the given header names and values.
-func (d *fixture) caller(headers ...string) (Caller, error) {
-	return d.callerFor(Requirement{}, headers...)
+func (f *fixture) caller(headers ...string) (Caller, error) {
+	return f.callerFor(Requirement{}, headers...)
 }
 
-func (d *fixture) callerFor(n Requirement, headers ...string) (Caller, error) {
-	r, err := http.NewRequestWithContext(d.t.Context(), http.MethodGet, "http://narwhal/", nil)
+func (f *fixture) callerFor(n Requirement, headers ...string) (Caller, error) {
+	r, err := http.NewRequestWithContext(f.t.Context(), http.MethodGet, "http://narwhal/", nil)
 	if err != nil {
-		d.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
-	return d.auth.Caller(r, n, d.find)
+	return f.auth.Caller(r, n, f.find)
 }
 
 // TestSessionEndsWithItsToken covers each way in which a token can become invalid.

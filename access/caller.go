@@ -27,7 +27,7 @@ type Caller struct {
 
 // Anonymous returns a caller without credentials. open lists the public repositories, in the same syntax as a
 // token's scope.
-func Anonymous(open []string) Caller { return Caller{Name: "anybody", Scope: open} }
+func Anonymous(public []string) Caller { return Caller{Name: "anybody", Scope: public} }
 
 // Authenticated reports whether the caller presented valid credentials.
 func (c Caller) Authenticated() bool { return c.Role != "" }
@@ -66,16 +66,16 @@ type Requirement struct {
 }
 
 // DenialReason returns a message for the caller that explains why access is denied, or "" if it is allowed.
-func (n Requirement) DenialReason(c Caller) string {
+func (r Requirement) DenialReason(c Caller) string {
 	switch {
-	case n.Free:
+	case r.Free:
 		return ""
-	case n.Role != "" && !c.Role.Allows(n.Role):
+	case r.Role != "" && !c.Role.Allows(r.Role):
 		return fmt.Sprintf("this requires the role %s, but %s; "+
-			"an admin can create a suitable token with `narwhal token create NAME --role %s`", rolesAtLeast(n.Role), c.describeRole(), n.Role)
-	case !n.Repos && !c.ClusterWide():
+			"an admin can create a suitable token with `narwhal token create NAME --role %s`", rolesAtLeast(r.Role), c.describeRole(), r.Role)
+	case !r.Repos && !c.ClusterWide():
 		return fmt.Sprintf("this affects the whole cluster, but the token %s is limited to some repositories; "+
-			"use a token created without --repo, with the role %s", c.Name, rolesAtLeast(n.Role))
+			"use a token created without --repo, with the role %s", c.Name, rolesAtLeast(r.Role))
 	}
 	return ""
 }
@@ -96,14 +96,14 @@ func rolesAtLeast(r fsm.Role) string {
 func ValidScope(text string) bool { return text == "*" || fsm.ValidScope(text) }
 
 // String describes the required credentials.
-func (n Requirement) String() string {
+func (r Requirement) String() string {
 	switch {
-	case n.Free:
+	case r.Free:
 		return "no token"
-	case n.Role == "":
+	case r.Role == "":
 		return "the role " + rolesAtLeast(fsm.RoleReader) + ", or no token if --public-read covers the repository"
-	case n.Repos:
-		return "the role " + rolesAtLeast(n.Role)
+	case r.Repos:
+		return "the role " + rolesAtLeast(r.Role)
 	}
-	return "the role " + rolesAtLeast(n.Role) + ", on a token for all repositories"
+	return "the role " + rolesAtLeast(r.Role) + ", on a token for all repositories"
 }

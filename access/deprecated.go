@@ -43,7 +43,7 @@ type Need = Requirement
 // Deprecated: Use [Requirement.DenialReason].
 //
 //go:fix inline
-func (n Requirement) Refuses(c Caller) string { return n.DenialReason(c) }
+func (r Requirement) Refuses(c Caller) string { return r.DenialReason(c) }
 
 // Deprecated: Use [ValidScope].
 //

@@ -85,12 +85,12 @@ func (a *Auth) NewCode() string {
 
 func (a *Auth) pruneCodes() {
 	var oldest [sha256.Size]byte
-	var first time.Time
+	var earliestExpiry time.Time
 	for digest, expires := range a.codes {
 		if !a.now().Before(expires) {
 			delete(a.codes, digest)
-		} else if first.IsZero() || expires.Before(first) {
-			oldest, first = digest, expires
+		} else if earliestExpiry.IsZero() || expires.Before(earliestExpiry) {
+			oldest, earliestExpiry = digest, expires
 		}
 	}
 	if len(a.codes) >= maxCodes {

@@ -21,7 +21,7 @@ func TestRaftDialVerifiesNodeID(t *testing.T) {
 		at := raft.ServerAddress(node + "@" + b.Addr().String())
 		request := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
 			ID: []byte(a.nodeID), Addr: []byte(at)}}
-		return a.trans.RequestPreVote("unknown node", at, &request, &raft.RequestPreVoteResponse{}) // an unknown ID makes Raft use the given address
+		return a.raftTransport.RequestPreVote("unknown node", at, &request, &raft.RequestPreVoteResponse{}) // an unknown ID makes Raft use the given address
 	}
 	if err := preVote(b.nodeID); err != nil {
 		t.Errorf("pre-vote request to b: %v", err)
@@ -29,7 +29,7 @@ func TestRaftDialVerifiesNodeID(t *testing.T) {
 	if err := preVote(c.nodeID); err == nil || !strings.Contains(err.Error(), b.nodeID) {
 		t.Errorf("request for c at b's address = %v, want an error naming b", err)
 	}
-	if _, err := a.trans.AppendEntriesPipeline("unknown node", raft.ServerAddress(b.Addr().String())); err == nil {
+	if _, err := a.raftTransport.AppendEntriesPipeline("unknown node", raft.ServerAddress(b.Addr().String())); err == nil {
 		t.Error("dialed an address without a node ID")
 	}
 }

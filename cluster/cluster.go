@@ -47,7 +47,7 @@ type Cluster struct {
 	gossip          *gossip
 	transport       *transport
 	store           *raftLogStore
-	trans           *raft.NetworkTransport
+	raftTransport   *raft.NetworkTransport
 	raft            atomic.Pointer[raft.Raft]
 	raftRefs        raftRefs
 	startedAt       time.Time
@@ -313,7 +313,7 @@ func (c *Cluster) Leader() (leader Member, term uint64, ok bool) {
 // HasLog reports whether this node stores the Raft log. Only then does its Machine follow the leader, possibly with
 // some lag.
 func (c *Cluster) HasLog() bool {
-	return c.raft.Load() != nil && c.members.raftView().InLog && !c.store.bolt.failing.Load()
+	return c.raft.Load() != nil && c.members.raftView().InConfig && !c.store.bolt.failing.Load()
 }
 
 // UpdateLoad gossips this node's load to the other nodes.

@@ -27,30 +27,30 @@ type stallDetector struct {
 const diskStallTimeout = 10 * time.Second
 
 // watch must be called before a disk write. Call done when the write has returned.
-func (h *stallDetector) watch() (done func()) {
-	seq := h.next()
-	timer := time.AfterFunc(h.timeout, func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if h.seq == seq { // otherwise the write has just returned
-			h.stalled.Store(true)
-			h.log.Error("disk is not responding; stopping Raft traffic so that another node can lead", "for", h.timeout)
+func (d *stallDetector) watch() (done func()) {
+	seq := d.next()
+	timer := time.AfterFunc(d.timeout, func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.seq == seq { // otherwise the write has just returned
+			d.stalled.Store(true)
+			d.log.Error("disk is not responding; stopping Raft traffic so that another node can lead", "for", d.timeout)
 		}
 	})
 	return func() {
 		timer.Stop()
-		h.next()
-		if h.stalled.Swap(false) {
-			h.log.Warn("disk is responding again")
+		d.next()
+		if d.stalled.Swap(false) {
+			d.log.Warn("disk is responding again")
 		}
 	}
 }
 
-func (h *stallDetector) next() uint64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.seq++
-	return h.seq
+func (d *stallDetector) next() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.seq++
+	return d.seq
 }
 
 // outgoingConn is a Raft connection that this node dialed.

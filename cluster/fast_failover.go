@@ -107,11 +107,11 @@ func (c *Cluster) campaign(ctx context.Context, leader raft.ServerID) error {
 		return nil // another node was faster
 	}
 	c.log.Info("leader process exited; starting an election", "leader", leader, "term", r.CurrentTerm()+1)
-	self := c.trans.LocalAddr()
+	self := c.raftTransport.LocalAddr()
 	request := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(c.nodeID), Addr: []byte(self),
 	}}
-	return c.trans.TimeoutNow(raft.ServerID(c.nodeID), self, &request, &raft.TimeoutNowResponse{})
+	return c.raftTransport.TimeoutNow(raft.ServerID(c.nodeID), self, &request, &raft.TimeoutNowResponse{})
 }
 
 // lastVoteKey is Raft's store key for the last term in which this node voted.

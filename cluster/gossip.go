@@ -40,9 +40,9 @@ type gossip struct {
 	announcing     chan struct{} // semaphore: memberlist handles one announcement at a time
 }
 
-func newGossip(cfg Config, id Identity, b *memberTable, self func() Member, onMember func(Member),
+func newGossip(cfg Config, id Identity, members *memberTable, self func() Member, onMember func(Member),
 	onIncompatible func(error), t *transport, log *slog.Logger) (*gossip, error) {
-	g := &gossip{cfg: cfg, log: log, clusterID: id.ClusterID, members: b, self: self, onMember: onMember,
+	g := &gossip{cfg: cfg, log: log, clusterID: id.ClusterID, members: members, self: self, onMember: onMember,
 		onIncompatible: onIncompatible, selfChanged: make(chan struct{}, 1), announcing: make(chan struct{}, 1)}
 	if _, err := encodeMeta(g.clusterID, self()); err != nil {
 		return nil, err

@@ -31,12 +31,12 @@ type versionInfo struct {
 	Name     string `cbor:"14,keyasint,omitempty"`
 }
 
-func versionInfoOf(o NodeInfo) versionInfo {
-	return versionInfo{o.Protocol, o.Oldest, truncate(o.Version, 32), truncate(o.Name, 63)}
+func versionInfoOf(info NodeInfo) versionInfo {
+	return versionInfo{info.Protocol, info.Oldest, truncate(info.Version, 32), truncate(info.Name, 63)}
 }
 
-func (s versionInfo) nodeInfo() NodeInfo {
-	return NodeInfo{Protocol: s.Protocol, Oldest: s.Oldest, Version: s.Version, Name: s.Name}
+func (i versionInfo) nodeInfo() NodeInfo {
+	return NodeInfo{Protocol: i.Protocol, Oldest: i.Oldest, Version: i.Version, Name: i.Name}
 }
 
 // joinResponse carries the cluster's credentials, or the reason for a rejection.

@@ -50,35 +50,35 @@ func newLeadership() *leadership { return &leadership{changed: make(chan struct{
 
 // set records a leadership notification from Raft. Two consecutive true values mean that leadership was lost and
 // quickly regained, so the second one starts a new term.
-func (o *leadership) set(ctx context.Context, isLeader bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.term != nil {
-		o.term.cancel()
-		o.term = nil
+func (l *leadership) set(ctx context.Context, isLeader bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.term != nil {
+		l.term.cancel()
+		l.term = nil
 	}
 	if isLeader {
 		t := &leaderTerm{}
 		t.ctx, t.cancel = context.WithCancel(ctx)
-		o.term = t
+		l.term = t
 	}
-	close(o.changed)
-	o.changed = make(chan struct{})
+	close(l.changed)
+	l.changed = make(chan struct{})
 }
 
 // current returns the current term, or nil if this node is not the leader.
-func (o *leadership) current() *leaderTerm {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.term
+func (l *leadership) current() *leaderTerm {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.term
 }
 
 // await returns the current term, or waits for the next one.
-func (o *leadership) await(ctx context.Context) (*leaderTerm, error) {
+func (l *leadership) await(ctx context.Context) (*leaderTerm, error) {
 	for {
-		o.mu.Lock()
-		t, changed := o.term, o.changed
-		o.mu.Unlock()
+		l.mu.Lock()
+		t, changed := l.term, l.changed
+		l.mu.Unlock()
 		if t != nil && t.ctx.Err() == nil {
 			return t, nil
 		}

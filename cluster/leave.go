@@ -39,11 +39,11 @@ func (c *Cluster) awaitRemoval(ctx context.Context) error {
 	for {
 		s, err := c.LeaderStats(ctx)
 		if err == nil && s.State == "leader" && s.NodeID != c.nodeID {
-			in := false
+			inConfig := false
 			for _, server := range s.Servers {
-				in = in || server.ID == c.nodeID
+				inConfig = inConfig || server.ID == c.nodeID
 			}
-			if !in {
+			if !inConfig {
 				return nil
 			}
 		}

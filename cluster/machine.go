@@ -40,37 +40,37 @@ func newRaftFSM(m Machine) *raftFSM {
 }
 
 // fail stops the machine permanently, because an entry must never be skipped. It returns the first failure.
-func (d *raftFSM) fail(err error) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.failure == nil {
-		d.failure = err
-		d.fatal <- err
+func (f *raftFSM) fail(err error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failure == nil {
+		f.failure = err
+		f.fatal <- err
 	}
-	return d.failure
+	return f.failure
 }
 
-func (d *raftFSM) err() error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.failure
+func (f *raftFSM) err() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.failure
 }
 
 // Apply returns the machine's result, or an error once the machine has failed. A panic counts as a failure, because
 // a restarted process would only reach the same entry again.
-func (d *raftFSM) Apply(entry *raft.Log) (response any) {
-	if err := d.err(); err != nil {
+func (f *raftFSM) Apply(entry *raft.Log) (response any) {
+	if err := f.err(); err != nil {
 		return err
 	}
 	defer func() {
 		if reason := recover(); reason != nil {
-			response = d.fail(fmt.Errorf("%w: entry %d: %v; %s\n%s", ErrUnreadableEntry, entry.Index, reason,
+			response = f.fail(fmt.Errorf("%w: entry %d: %v; %s\n%s", ErrUnreadableEntry, entry.Index, reason,
 				upgradeAdvice, debug.Stack()))
 		}
 	}()
-	result, err := d.machine.Apply(entry.Index, entry.Term, entry.Data)
+	result, err := f.machine.Apply(entry.Index, entry.Term, entry.Data)
 	if err != nil {
-		return d.fail(fmt.Errorf("%w: entry %d: %w; %s", ErrUnreadableEntry, entry.Index, err, upgradeAdvice))
+		return f.fail(fmt.Errorf("%w: entry %d: %w; %s", ErrUnreadableEntry, entry.Index, err, upgradeAdvice))
 	}
 	return applied{result}
 }
@@ -80,21 +80,21 @@ type applied struct{ result any }
 
 // Snapshot returns an error after a failure. Raft would otherwise assume that the snapshot includes the entries that
 // were not applied.
-func (d *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
-	if err := d.err(); err != nil {
+func (f *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
+	if err := f.err(); err != nil {
 		return nil, err
 	}
-	return fsmSnapshot(d.machine.Snapshot()), nil
+	return fsmSnapshot(f.machine.Snapshot()), nil
 }
 
 // Restore fails the machine if the snapshot is unreadable. Raft would otherwise fall back to an older snapshot, and
 // entries could be missing.
-func (d *raftFSM) Restore(r io.ReadCloser) error {
-	if err := d.err(); err != nil {
+func (f *raftFSM) Restore(r io.ReadCloser) error {
+	if err := f.err(); err != nil {
 		return err
 	}
-	if err := d.machine.Restore(r); err != nil {
-		return d.fail(fmt.Errorf("%w: restore snapshot: %w; %s", ErrUnreadableEntry, err, upgradeAdvice))
+	if err := f.machine.Restore(r); err != nil {
+		return f.fail(fmt.Errorf("%w: restore snapshot: %w; %s", ErrUnreadableEntry, err, upgradeAdvice))
 	}
 	return nil
 }

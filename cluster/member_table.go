@@ -30,10 +30,10 @@ type Snapshot struct {
 
 // raftView is the state of the local Raft instance.
 type raftView struct {
-	InLog  bool // this node is in the Raft configuration
-	Leads  bool
-	Leader string
-	Term   uint64
+	InConfig bool // this node is in the Raft configuration
+	IsLeader bool
+	Leader   string
+	Term     uint64
 }
 
 // memberTable combines the membership information from gossip and Raft, and notifies watchers of changes.
@@ -53,10 +53,10 @@ func newMemberTable(self string, known map[string]string) *memberTable {
 }
 
 // notify invalidates the cached snapshot and wakes all watchers. The caller must hold b.mu.
-func (b *memberTable) notify() {
-	b.snap = nil
-	close(b.changed)
-	b.changed = make(chan struct{})
+func (t *memberTable) notify() {
+	t.snap = nil
+	close(t.changed)
+	t.changed = make(chan struct{})
 }
 
 // memberName returns a node's gossip name. The name differs for each start, so that a node can rejoin from a new
@@ -74,10 +74,10 @@ func splitName(name string) (nodeID string, incarnation uint64) {
 
 // update records a gossip report about a member. It returns the member's state if that changed, and "" otherwise.
 // Reports about an earlier incarnation are ignored.
-func (b *memberTable) update(m Member, now time.Time) State {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	old, exists := b.members[m.ID]
+func (t *memberTable) update(m Member, now time.Time) State {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	old, exists := t.members[m.ID]
 	if exists && old.Incarnation > m.Incarnation {
 		return ""
 	}
@@ -92,18 +92,18 @@ func (b *memberTable) update(m Member, now time.Time) State {
 	if exists && old.State == m.State && old.Incarnation == m.Incarnation {
 		m.Since, newState = old.Since, ""
 	}
-	b.members[m.ID] = m
+	t.members[m.ID] = m
 	// A node that started without a network advertises 127.0.0.1. That must not replace a routable address.
-	if m.ID != b.self && (!isLoopback(m.Addr) || isLoopback(b.known[m.ID])) {
-		b.known[m.ID] = m.Addr
+	if m.ID != t.self && (!isLoopback(m.Addr) || isLoopback(t.known[m.ID])) {
+		t.known[m.ID] = m.Addr
 	}
-	if m.ID != b.self && m.State == Alive {
-		maps.DeleteFunc(b.known, func(id, _ string) bool { return strings.HasPrefix(id, seedKeyPrefix) })
+	if m.ID != t.self && m.State == Alive {
+		maps.DeleteFunc(t.known, func(id, _ string) bool { return strings.HasPrefix(id, seedKeyPrefix) })
 	}
 	if m.State == Left {
-		delete(b.known, m.ID)
+		delete(t.known, m.ID)
 	}
-	b.notify()
+	t.notify()
 	return newState
 }
 
@@ -119,106 +119,106 @@ func isLoopback(addr string) bool {
 
 // prune deletes members that have been down for longer than memberRetention. It keeps their addresses, up to
 // maxKnownAddrs.
-func (b *memberTable) prune(now time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for id, m := range b.members {
+func (t *memberTable) prune(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, m := range t.members {
 		if m.State != Alive && now.Sub(m.Since) > memberRetention {
-			delete(b.members, id)
-			if len(b.known) > maxKnownAddrs {
-				delete(b.known, id)
+			delete(t.members, id)
+			if len(t.known) > maxKnownAddrs {
+				delete(t.known, id)
 			}
-			b.notify()
+			t.notify()
 		}
 	}
 }
 
 // setView stores v and reports whether it differs from the previous view.
-func (b *memberTable) setView(v raftView) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.view == v {
+func (t *memberTable) setView(v raftView) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.view == v {
 		return false
 	}
-	b.view = v
-	b.notify()
+	t.view = v
+	t.notify()
 	return true
 }
 
 // watch returns the current snapshot and a channel that is closed on the next change.
-func (b *memberTable) watch() (Snapshot, <-chan struct{}) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.snap == nil {
-		s := &Snapshot{Members: slices.SortedFunc(maps.Values(b.members), func(x, y Member) int { return cmp.Compare(x.ID, y.ID) })}
-		s.Leader, s.Term, s.HasLeader = b.leader()
-		b.snap = s
+func (t *memberTable) watch() (Snapshot, <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.snap == nil {
+		s := &Snapshot{Members: slices.SortedFunc(maps.Values(t.members), func(x, y Member) int { return cmp.Compare(x.ID, y.ID) })}
+		s.Leader, s.Term, s.HasLeader = t.leader()
+		t.snap = s
 	}
-	return *b.snap, b.changed
+	return *t.snap, t.changed
 }
 
 // leader returns the leader of the highest term known to the local Raft instance or to a live member. If two reports
 // have the same term, a node's report about itself wins, because a voter can briefly pair the new term with the old
 // leader.
-func (b *memberTable) leader() (Member, uint64, bool) {
-	best, own := leaderHint{}, false
+func (t *memberTable) leader() (Member, uint64, bool) {
+	best, selfReported := leaderHint{}, false
 	consider := func(h leaderHint, fromItself bool) {
-		if h.Leader != "" && (h.Term > best.Term || h.Term == best.Term && fromItself && !own) {
-			best, own = h, fromItself
+		if h.Leader != "" && (h.Term > best.Term || h.Term == best.Term && fromItself && !selfReported) {
+			best, selfReported = h, fromItself
 		}
 	}
-	if b.view.Leader != "" {
-		consider(leaderHint{b.view.Leader, b.view.Term}, b.view.Leads)
+	if t.view.Leader != "" {
+		consider(leaderHint{t.view.Leader, t.view.Term}, t.view.IsLeader)
 	}
-	for id, m := range b.members {
-		if id != b.self && m.State == Alive {
+	for id, m := range t.members {
+		if id != t.self && m.State == Alive {
 			consider(m.hint, m.hint.Leader == id)
 		}
 	}
-	switch m, exists := b.members[best.Leader]; {
+	switch m, exists := t.members[best.Leader]; {
 	case best.Leader == "":
 		return Member{}, 0, false
-	case b.view.InLog && b.view.Leader == "" && best.Term <= b.view.Term:
+	case t.view.InConfig && t.view.Leader == "" && best.Term <= t.view.Term:
 		return Member{}, best.Term, false // election in progress; the hint names the old leader
 	case !exists:
-		return Member{ID: best.Leader, Addr: b.known[best.Leader]}, best.Term, b.view.Leader == best.Leader
-	case m.State != Alive && b.view.Leader != best.Leader:
+		return Member{ID: best.Leader, Addr: t.known[best.Leader]}, best.Term, t.view.Leader == best.Leader
+	case m.State != Alive && t.view.Leader != best.Leader:
 		return m, best.Term, false
 	default:
 		return m, best.Term, true
 	}
 }
 
-func (b *memberTable) member(id string) (Member, bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	m, ok := b.members[id]
+func (t *memberTable) member(id string) (Member, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m, ok := t.members[id]
 	return m, ok
 }
 
-func (b *memberTable) raftView() raftView {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.view
+func (t *memberTable) raftView() raftView {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.view
 }
 
 // address returns the last known address of a node.
-func (b *memberTable) address(id string) (string, bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if m, ok := b.members[id]; ok {
+func (t *memberTable) address(id string) (string, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if m, ok := t.members[id]; ok {
 		return m.Addr, true
 	}
-	addr, ok := b.known[id]
+	addr, ok := t.known[id]
 	return addr, ok
 }
 
 // addresses returns the addresses of all live members, including this node.
-func (b *memberTable) addresses() []string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (t *memberTable) addresses() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	var out []string
-	for _, m := range b.members {
+	for _, m := range t.members {
 		if m.State == Alive {
 			out = append(out, m.Addr)
 		}
@@ -228,12 +228,12 @@ func (b *memberTable) addresses() []string {
 }
 
 // missingAddresses returns the last known addresses of the nodes that are not alive.
-func (b *memberTable) missingAddresses() []string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (t *memberTable) missingAddresses() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	var out []string
-	for id, addr := range b.known {
-		if m, ok := b.members[id]; !ok || m.State != Alive {
+	for id, addr := range t.known {
+		if m, ok := t.members[id]; !ok || m.State != Alive {
 			out = append(out, addr)
 		}
 	}
@@ -241,19 +241,19 @@ func (b *memberTable) missingAddresses() []string {
 }
 
 // alone reports whether no other node is alive.
-func (b *memberTable) alone() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for id, m := range b.members {
-		if id != b.self && m.State == Alive {
+func (t *memberTable) alone() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, m := range t.members {
+		if id != t.self && m.State == Alive {
 			return false
 		}
 	}
 	return true
 }
 
-func (b *memberTable) knownAddresses() map[string]string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return maps.Clone(b.known)
+func (t *memberTable) knownAddresses() map[string]string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.known)
 }

@@ -185,9 +185,9 @@ func (h hello) check(theirs hello, peer string) error {
 }
 
 // exchange performs the handshake. The dialing side sets first and sends first.
-func (h hello) exchange(c *Conn, first bool) error {
+func (h hello) exchange(c *Conn, sendFirst bool) error {
 	var theirs hello
-	if first {
+	if sendFirst {
 		if err := writeMessage(c, h); err != nil {
 			return err
 		}
@@ -195,7 +195,7 @@ func (h hello) exchange(c *Conn, first bool) error {
 	if err := readMessage(c, &theirs); err != nil {
 		return err
 	}
-	if !first {
+	if !sendFirst {
 		if err := writeMessage(c, h); err != nil {
 			return err
 		}
@@ -216,8 +216,8 @@ type streamLayer struct {
 }
 
 func newStreamLayer(ctx context.Context, m *mux, addr net.Addr, self func() hello, onPeerClose func(string),
-	disk *stallDetector, log *slog.Logger) *streamLayer {
-	s := &streamLayer{ctx: ctx, log: log, addr: addr, self: self, onPeerClose: onPeerClose, stall: disk}
+	stall *stallDetector, log *slog.Logger) *streamLayer {
+	s := &streamLayer{ctx: ctx, log: log, addr: addr, self: self, onPeerClose: onPeerClose, stall: stall}
 	s.protoListener = m.listen(alpnRaft, func(c *Conn) error { return self().exchange(c, false) })
 	return s
 }
@@ -261,12 +261,12 @@ type addressProvider struct {
 // configuration change. Another node may have taken over the address, and Raft would attribute its responses,
 // including votes, to the intended node. The result therefore has the form NODE@HOST:PORT, and Dial verifies the
 // node ID.
-func (r addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if addr, ok := r.members.address(string(id)); ok {
+func (p addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	if addr, ok := p.members.address(string(id)); ok {
 		return raft.ServerAddress(string(id) + "@" + addr), nil
 	}
-	if log := r.raft.Load(); log != nil {
-		for _, s := range log.GetConfiguration().Configuration().Servers {
+	if node := p.raft.Load(); node != nil {
+		for _, s := range node.GetConfiguration().Configuration().Servers {
 			if s.ID == id {
 				return raft.ServerAddress(string(id)+"@") + s.Address, nil
 			}
@@ -286,7 +286,7 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 		id := c.Identity()
 		return hello{Cluster: id.ClusterID, Generation: id.Generation, Node: id.NodeID}
 	}
-	c.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	c.raftTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider:   addressProvider{c.members, &c.raft},
 		Logger:                  newRaftLogger(c.log),
 		Stream:                  newStreamLayer(ctx, c.mux, addr, self, c.handlePeerClose, &c.store.bolt.stall, c.log),
@@ -302,7 +302,7 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 			return err
 		}
 	}
-	r, err := raft.NewRaft(conf, c.fsm, c.store.cache, c.store.bolt, c.store.snaps, c.trans)
+	r, err := raft.NewRaft(conf, c.fsm, c.store.cache, c.store.bolt, c.store.snaps, c.raftTransport)
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", cmp.Or(c.fsm.err(), err)) // the machine's error has more detail than Raft's
 	}
@@ -311,13 +311,13 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 }
 
 func (c *Cluster) bootstrap(conf *raft.Config) error {
-	has, err := c.store.hasState()
+	hasState, err := c.store.hasState()
 	if err != nil {
 		return fmt.Errorf("check for a Raft log: %w", err)
 	}
-	if !has {
-		first := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: conf.LocalID, Address: c.trans.LocalAddr()}}}
-		if err := raft.BootstrapCluster(conf, c.store.cache, c.store.bolt, c.store.snaps, c.trans, first); err != nil {
+	if !hasState {
+		first := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: conf.LocalID, Address: c.raftTransport.LocalAddr()}}}
+		if err := raft.BootstrapCluster(conf, c.store.cache, c.store.bolt, c.store.snaps, c.raftTransport, first); err != nil {
 			return fmt.Errorf("bootstrap cluster: %w", err)
 		}
 	}

@@ -22,37 +22,37 @@ const drainTimeout = 10 * time.Second
 
 // acquire returns Raft, or nil if it has not started or is shutting down. If the result is not nil, the caller must
 // call release.
-func (l *raftRefs) acquire(from *atomic.Pointer[raft.Raft]) *raft.Raft {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (refs *raftRefs) acquire(from *atomic.Pointer[raft.Raft]) *raft.Raft {
+	refs.mu.Lock()
+	defer refs.mu.Unlock()
 	r := from.Load()
-	if l.drained != nil || r == nil {
+	if refs.drained != nil || r == nil {
 		return nil
 	}
-	l.count++
+	refs.count++
 	return r
 }
 
-func (l *raftRefs) release() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.count--; l.count == 0 && l.drained != nil {
-		close(l.drained)
+func (refs *raftRefs) release() {
+	refs.mu.Lock()
+	defer refs.mu.Unlock()
+	if refs.count--; refs.count == 0 && refs.drained != nil {
+		close(refs.drained)
 	}
 }
 
 // shutdown stops Raft once all references are released, or after drainTimeout.
-func (l *raftRefs) shutdown(r *raft.Raft) error {
-	l.mu.Lock()
-	l.drained = make(chan struct{})
-	if l.count == 0 {
-		close(l.drained)
+func (refs *raftRefs) shutdown(r *raft.Raft) error {
+	refs.mu.Lock()
+	refs.drained = make(chan struct{})
+	if refs.count == 0 {
+		close(refs.drained)
 	}
-	l.mu.Unlock()
+	refs.mu.Unlock()
 	timer := time.NewTimer(drainTimeout)
 	defer timer.Stop()
 	select {
-	case <-l.drained:
+	case <-refs.drained:
 	case <-timer.C:
 	}
 	return r.Shutdown().Error()

@@ -104,12 +104,12 @@ func (c *Cluster) announcement() Member {
 	view := c.members.raftView()
 	m := Member{
 		ID: c.nodeID, Offer: c.cfg.Offer, Generation: c.Identity().Generation, Role: c.cfg.Role,
-		Leaving: c.leaving.Load(), stopping: c.stopping.Load(), Load: *c.load.Load(), Started: c.startedAt, InLog: view.InLog,
+		Leaving: c.leaving.Load(), stopping: c.stopping.Load(), Load: *c.load.Load(), Started: c.startedAt, InLog: view.InConfig,
 	}
 	if m.Offer.Name == "" {
 		m.Offer.Name = c.nodeID
 	}
-	if view.InLog {
+	if view.InConfig {
 		m.hint = leaderHint{Leader: view.Leader, Term: view.Term}
 	}
 	return m
@@ -145,11 +145,11 @@ func (c *Cluster) observe(ctx context.Context) error {
 // refreshView copies Raft's state to the member table and announces any change.
 func (c *Cluster) refreshView() {
 	r := c.raft.Load()
-	v := raftView{Leads: r.State() == raft.Leader, Term: r.CurrentTerm()}
+	v := raftView{IsLeader: r.State() == raft.Leader, Term: r.CurrentTerm()}
 	for _, s := range r.GetConfiguration().Configuration().Servers {
-		v.InLog = v.InLog || string(s.ID) == c.nodeID
+		v.InConfig = v.InConfig || string(s.ID) == c.nodeID
 	}
-	if v.InLog {
+	if v.InConfig {
 		_, leader := r.LeaderWithID()
 		v.Leader = string(leader)
 	}
@@ -157,7 +157,7 @@ func (c *Cluster) refreshView() {
 		return
 	}
 	c.gossip.announceLater()
-	if v.InLog && !c.Identity().Logged {
+	if v.InConfig && !c.Identity().Logged {
 		if err := c.updateIdentity(func(id *Identity) { id.Logged = true }); err != nil {
 			c.log.Error("cannot record that this node stores the Raft log", "err", err)
 		}
@@ -251,9 +251,9 @@ func (c *Cluster) release() error {
 	if r := c.raft.Load(); r != nil {
 		errs = append(errs, c.raftRefs.shutdown(r))
 	}
-	if c.trans != nil {
-		_ = c.trans.Close()
-		c.trans.CloseStreams()
+	if c.raftTransport != nil {
+		_ = c.raftTransport.Close()
+		c.raftTransport.CloseStreams()
 	}
 	if c.store != nil {
 		errs = append(errs, c.store.bolt.Close())

@@ -24,8 +24,8 @@ type candidate struct {
 	Ready    bool // caught up for at least StabilizationTime
 	CaughtUp bool
 	Lagging  bool // not caught up after catchUpTimeout; its disk may be full
-	Avoid    bool // recently unreachable or removed
-	InLog    bool // believes it is in the Raft configuration
+	Excluded bool // recently unreachable or removed
+	InConfig bool // believes it is in the Raft configuration
 }
 
 func (c candidate) alive() bool    { return c.State == Alive }
@@ -82,58 +82,58 @@ type voterGroups struct {
 	target    int
 }
 
-func groupVoters(e voterInput) *voterGroups {
-	t := &voterGroups{voterInput: e, byID: map[string]candidate{}}
-	for _, m := range e.Members {
-		t.byID[m.ID] = m
+func groupVoters(input voterInput) *voterGroups {
+	g := &voterGroups{voterInput: input, byID: map[string]candidate{}}
+	for _, m := range input.Members {
+		g.byID[m.ID] = m
 	}
-	in := map[string]bool{}
-	for _, s := range e.Servers {
-		in[s.ID] = true
-		m, ok := t.byID[s.ID]
+	inConfig := map[string]bool{}
+	for _, s := range input.Servers {
+		inConfig[s.ID] = true
+		m, ok := g.byID[s.ID]
 		if !ok { // never seen by this node: long dead, or not yet reported by gossip
-			m = candidate{ID: s.ID, State: Dead, GoneFor: e.DeadVoterAfter}
+			m = candidate{ID: s.ID, State: Dead, GoneFor: input.DeadVoterAfter}
 		}
 		if s.Voter {
-			t.voters = append(t.voters, m)
+			g.voters = append(g.voters, m)
 		} else {
-			t.nonvoters = append(t.nonvoters, m)
+			g.nonvoters = append(g.nonvoters, m)
 		}
 	}
 	n := 0
-	for _, m := range t.voters {
+	for _, m := range g.voters {
 		if m.unwanted() {
 			continue
 		}
 		n++
-		if !m.alive() && m.GoneFor >= e.DeadVoterAfter {
-			t.dead = append(t.dead, m)
+		if !m.alive() && m.GoneFor >= input.DeadVoterAfter {
+			g.dead = append(g.dead, m)
 		} else {
-			t.kept++
+			g.kept++
 		}
 	}
-	for _, m := range e.Members {
-		if in[m.ID] {
+	for _, m := range input.Members {
+		if inConfig[m.ID] {
 			continue
 		}
-		t.outside = append(t.outside, m)
+		g.outside = append(g.outside, m)
 	}
-	for _, m := range slices.Concat(t.nonvoters, t.outside) {
-		if m.alive() && !m.unwanted() && !m.Avoid {
+	for _, m := range slices.Concat(g.nonvoters, g.outside) {
+		if m.alive() && !m.unwanted() && !m.Excluded {
 			n++
 		}
 	}
-	t.target = voterTarget(n, e.MaxVoters)
-	return t
+	g.target = voterTarget(n, input.MaxVoters)
+	return g
 }
 
 // decide is the leader's complete policy for the voter set. In order of priority, it removes leaving nodes, replaces
 // dead voters once a replacement is ready, grows the set to its target in pairs, shrinks an even set that cannot
 // grow, and removes unneeded non-voters.
-func decide(e voterInput) change {
-	t := groupVoters(e)
+func decide(input voterInput) change {
+	g := groupVoters(input)
 	for _, step := range []func(*voterGroups) change{removeUnwanted, replaceDead, promote, add, shrink, cleanUp} {
-		if c := step(t); c.Kind != changeNone {
+		if c := step(g); c.Kind != changeNone {
 			return c
 		}
 	}
@@ -144,19 +144,19 @@ var noChange = change{Kind: changeNone}
 
 // removeUnwanted removes nodes that are leaving or must not vote. The leader comes last: it transfers leadership
 // once there is another voter.
-func removeUnwanted(t *voterGroups) change {
-	for _, m := range t.nonvoters {
+func removeUnwanted(g *voterGroups) change {
+	for _, m := range g.nonvoters {
 		if m.unwanted() && !(m.Role == RoleNoVoter && m.alive() && !m.CaughtUp && !m.Leaving) {
 			return change{changeRemove, m.ID, "node is leaving or has role no-voter"}
 		}
 	}
-	for _, m := range t.voters {
-		if m.unwanted() && m.ID != t.Self && t.hasQuorumWithout(m.ID) {
+	for _, m := range g.voters {
+		if m.unwanted() && m.ID != g.Self && g.hasQuorumWithout(m.ID) {
 			return change{changeRemove, m.ID, "node is leaving or has role no-voter"}
 		}
 	}
-	if self := t.byID[t.Self]; self.unwanted() && t.aliveVoters("") > 1 && t.kept > 0 {
-		return change{changeTransfer, t.Self, "this node is leaving or has role no-voter"}
+	if self := g.byID[g.Self]; self.unwanted() && g.aliveVoters("") > 1 && g.kept > 0 {
+		return change{changeTransfer, g.Self, "this node is leaving or has role no-voter"}
 	}
 	return noChange
 }
@@ -164,71 +164,71 @@ func removeUnwanted(t *voterGroups) change {
 // replaceDead removes a dead voter if a replacement is ready, or if the removal does not reduce fault tolerance. For
 // example, with one of four voters dead, the quorum needs all three others. The removal comes before the promotion,
 // because promoting first would raise the quorum while the dead voter still counts.
-func replaceDead(t *voterGroups) change {
+func replaceDead(g *voterGroups) change {
 	switch {
-	case len(t.dead) == 0 || !t.hasQuorumWithout(t.dead[0].ID):
+	case len(g.dead) == 0 || !g.hasQuorumWithout(g.dead[0].ID):
 		return noChange
-	case len(t.ready()) > 0:
-		return change{changeRemove, t.dead[0].ID, "voter is dead and a replacement is ready"}
-	case len(t.voters)%2 == 0 || t.kept >= t.target:
-		return change{changeRemove, t.dead[0].ID, "voter is dead and the remaining voters suffice"}
+	case len(g.ready()) > 0:
+		return change{changeRemove, g.dead[0].ID, "voter is dead and a replacement is ready"}
+	case len(g.voters)%2 == 0 || g.kept >= g.target:
+		return change{changeRemove, g.dead[0].ID, "voter is dead and the remaining voters suffice"}
 	}
 	return noChange
 }
 
 // promote turns non-voters into voters. From an odd count it promotes only if two are ready, so that the count is
 // even only between two steps.
-func promote(t *voterGroups) change {
-	need, ready := t.target-t.kept, t.ready()
-	if need <= 0 || len(ready) == 0 || len(t.dead) > 0 {
+func promote(g *voterGroups) change {
+	need, ready := g.target-g.kept, g.ready()
+	if need <= 0 || len(ready) == 0 || len(g.dead) > 0 {
 		return noChange
 	}
-	if t.kept%2 == 0 || len(ready) >= min(need, 2) {
+	if g.kept%2 == 0 || len(ready) >= min(need, 2) {
 		return change{changePromote, ready[0].ID, "node has caught up"}
 	}
 	return noChange
 }
 
 // add adds one non-voter for each missing voter.
-func add(t *voterGroups) change {
-	if t.target-t.kept <= t.pendingVoters() {
+func add(g *voterGroups) change {
+	if g.target-g.kept <= g.pendingVoters() {
 		return noChange
 	}
 	var eligible []candidate
-	for _, m := range t.outside {
-		if m.alive() && !m.unwanted() && !m.Avoid {
+	for _, m := range g.outside {
+		if m.alive() && !m.unwanted() && !m.Excluded {
 			eligible = append(eligible, m)
 		}
 	}
 	if len(eligible) == 0 {
 		return noChange
 	}
-	t.rank(eligible)
+	g.rank(eligible)
 	return change{changeAdd, eligible[0].ID, "too few voters"}
 }
 
 // shrink removes a voter from an even number of healthy voters that cannot grow. Two voters, for example, lose their
 // quorum if either fails.
-func shrink(t *voterGroups) change {
-	if len(t.voters)%2 != 0 || len(t.voters) <= t.target || t.aliveVoters("") != len(t.voters) {
+func shrink(g *voterGroups) change {
+	if len(g.voters)%2 != 0 || len(g.voters) <= g.target || g.aliveVoters("") != len(g.voters) {
 		return noChange
 	}
-	others := slices.DeleteFunc(slices.Clone(t.voters), func(m candidate) bool { return m.ID == t.Self })
-	t.rank(others)
+	others := slices.DeleteFunc(slices.Clone(g.voters), func(m candidate) bool { return m.ID == g.Self })
+	g.rank(others)
 	return change{changeRemove, others[len(others)-1].ID, "an even number of voters adds no fault tolerance"}
 }
 
 // cleanUp removes unneeded non-voters once they have caught up, so that they learn of their removal. It also re-adds
 // a node that missed its own removal, so that the removal can be repeated.
-func cleanUp(t *voterGroups) change {
-	spare := t.pendingVoters() - max(0, t.target-t.kept)
-	for _, m := range t.nonvoters {
-		if !m.alive() && m.GoneFor >= t.DeadVoterAfter || spare > 0 && m.CaughtUp {
+func cleanUp(g *voterGroups) change {
+	spare := g.pendingVoters() - max(0, g.target-g.kept)
+	for _, m := range g.nonvoters {
+		if !m.alive() && m.GoneFor >= g.DeadVoterAfter || spare > 0 && m.CaughtUp {
 			return change{changeRemove, m.ID, "non-voter is not needed"}
 		}
 	}
-	for _, m := range t.outside {
-		if m.InLog && m.alive() && !m.Leaving && !m.Avoid {
+	for _, m := range g.outside {
+		if m.InConfig && m.alive() && !m.Leaving && !m.Excluded {
 			return change{changeAdd, m.ID, "node missed its own removal"}
 		}
 	}
@@ -237,10 +237,10 @@ func cleanUp(t *voterGroups) change {
 
 // pendingVoters counts the non-voters that are expected to become voters. add and cleanUp must use the same count,
 // or each would undo the other's changes.
-func (t *voterGroups) pendingVoters() int {
+func (g *voterGroups) pendingVoters() int {
 	n := 0
-	for _, m := range t.nonvoters {
-		if m.alive() && !m.unwanted() && !m.Avoid && !m.Lagging {
+	for _, m := range g.nonvoters {
+		if m.alive() && !m.unwanted() && !m.Excluded && !m.Lagging {
 			n++
 		}
 	}
@@ -248,20 +248,20 @@ func (t *voterGroups) pendingVoters() int {
 }
 
 // ready returns the non-voters that can be promoted, best first.
-func (t *voterGroups) ready() []candidate {
+func (g *voterGroups) ready() []candidate {
 	var out []candidate
-	for _, m := range t.nonvoters {
+	for _, m := range g.nonvoters {
 		if m.alive() && m.Ready && !m.unwanted() {
 			out = append(out, m)
 		}
 	}
-	t.rank(out)
+	g.rank(out)
 	return out
 }
 
-func (t *voterGroups) aliveVoters(except string) int {
+func (g *voterGroups) aliveVoters(except string) int {
 	n := 0
-	for _, m := range t.voters {
+	for _, m := range g.voters {
 		if m.alive() && m.ID != except {
 			n++
 		}
@@ -270,15 +270,15 @@ func (t *voterGroups) aliveVoters(except string) int {
 }
 
 // hasQuorumWithout reports whether the live voters would form a majority after id is removed.
-func (t *voterGroups) hasQuorumWithout(id string) bool {
-	rest := len(t.voters) - 1
-	return rest > 0 && t.aliveVoters(id) >= rest/2+1
+func (g *voterGroups) hasQuorumWithout(id string) bool {
+	rest := len(g.voters) - 1
+	return rest > 0 && g.aliveVoters(id) >= rest/2+1
 }
 
 // rank sorts candidates best first: witnesses, then nodes in zones without a voter, then by longest uptime.
-func (t *voterGroups) rank(list []candidate) {
+func (g *voterGroups) rank(list []candidate) {
 	zones := map[string]bool{}
-	for _, m := range t.voters {
+	for _, m := range g.voters {
 		zones[m.Zone] = true
 	}
 	score := func(m candidate) int {

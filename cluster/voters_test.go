@@ -17,14 +17,14 @@ import (
 //	.  neither        s  just stopped    b  lagging     z  in zone z
 //	l  leaving        a  unreachable     i  believes it is in the configuration
 func parseVoterInput(text string) voterInput {
-	e := voterInput{MaxVoters: 5, DeadVoterAfter: time.Minute}
+	in := voterInput{MaxVoters: 5, DeadVoterAfter: time.Minute}
 	for i, field := range strings.Fields(text) {
 		id, flags, _ := strings.Cut(field, ":")
 		m := candidate{ID: id, State: Alive, Started: time.Unix(int64(i), 0)}
 		for _, f := range flags {
 			switch f {
 			case 'v', 'n':
-				e.Servers = append(e.Servers, server{ID: id, Voter: f == 'v'})
+				in.Servers = append(in.Servers, server{ID: id, Voter: f == 'v'})
 			case 'd':
 				m.State, m.GoneFor = Dead, time.Hour
 			case 's':
@@ -42,19 +42,19 @@ func parseVoterInput(text string) voterInput {
 			case 'z':
 				m.Zone = "z"
 			case 'i':
-				m.InLog = true
+				m.InConfig = true
 			case 'a':
-				m.Avoid = true
+				m.Excluded = true
 			case 'b':
 				m.Lagging = true
 			}
 		}
-		e.Members = append(e.Members, m)
+		in.Members = append(in.Members, m)
 		if i == 0 {
-			e.Self = id
+			in.Self = id
 		}
 	}
-	return e
+	return in
 }
 
 func TestDecide(t *testing.T) {
@@ -118,65 +118,65 @@ func TestDecide(t *testing.T) {
 func TestDecideNeverLosesTheMajority(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 9).Draw(t, "nodes")
-		e := voterInput{Self: "n0", MaxVoters: 5, DeadVoterAfter: time.Minute, Servers: []server{{ID: "n0", Voter: true}}}
+		in := voterInput{Self: "n0", MaxVoters: 5, DeadVoterAfter: time.Minute, Servers: []server{{ID: "n0", Voter: true}}}
 		for i := range n {
-			e.Members = append(e.Members, candidate{ID: fmt.Sprintf("n%d", i), State: Alive, Started: time.Unix(int64(i), 0),
+			in.Members = append(in.Members, candidate{ID: fmt.Sprintf("n%d", i), State: Alive, Started: time.Unix(int64(i), 0),
 				Role: rapid.SampledFrom([]Role{RoleAny, RoleAny, RoleAny, RoleVoterOnly, RoleNoVoter}).Draw(t, "role")})
 		}
-		e.Members[0].Role = RoleAny
+		in.Members[0].Role = RoleAny
 		for range rapid.IntRange(0, 30).Draw(t, "events") {
 			i := rapid.IntRange(0, n-1).Draw(t, "node")
-			before := e.Members[i]
+			before := in.Members[i]
 			switch rapid.SampledFrom([]string{"die", "live", "leave", "step", "step", "step"}).Draw(t, "event") {
 			case "die":
 				if i > 0 && !before.Leaving {
-					e.Members[i].State, e.Members[i].GoneFor = Dead, time.Hour
+					in.Members[i].State, in.Members[i].GoneFor = Dead, time.Hour
 				}
 			case "live":
-				e.Members[i].State, e.Members[i].GoneFor = Alive, 0
+				in.Members[i].State, in.Members[i].GoneFor = Alive, 0
 			case "leave":
-				e.Members[i].Leaving = i > 0
+				in.Members[i].Leaving = i > 0
 			}
-			if alive, voters := countVoters(e); alive < voters/2+1 {
-				e.Members[i] = before // the leader would have stepped down
+			if alive, voters := countVoters(in); alive < voters/2+1 {
+				in.Members[i] = before // the leader would have stepped down
 			}
-			catchUpAll(e)
-			e = applyStep(t, e)
+			catchUpAll(in)
+			in = applyStep(t, in)
 		}
 		for i := 0; ; i++ {
-			catchUpAll(e)
-			next := applyStep(t, e)
-			if len(next.Servers) == len(e.Servers) && decide(e).Kind == changeNone {
+			catchUpAll(in)
+			next := applyStep(t, in)
+			if len(next.Servers) == len(in.Servers) && decide(in).Kind == changeNone {
 				break
 			}
-			if e = next; i > 40 {
-				t.Fatalf("did not converge: %+v", e)
+			if in = next; i > 40 {
+				t.Fatalf("did not converge: %+v", in)
 			}
 		}
-		alive, voters := countVoters(e)
-		if c := groupVoters(e); alive == voters && voters%2 == 0 {
-			t.Fatalf("converged to an even number of voters, %d, with target %d: %+v", voters, c.target, e)
+		alive, voters := countVoters(in)
+		if groups := groupVoters(in); alive == voters && voters%2 == 0 {
+			t.Fatalf("converged to an even number of voters, %d, with target %d: %+v", voters, groups.target, in)
 		}
-		if c := groupVoters(e); len(c.dead) > 0 && voters%2 == 0 {
-			t.Fatalf("converged to %d voters, including a dead one: %+v", voters, e)
+		if groups := groupVoters(in); len(groups.dead) > 0 && voters%2 == 0 {
+			t.Fatalf("converged to %d voters, including a dead one: %+v", voters, in)
 		}
-		if c := groupVoters(e); c.kept < c.target && len(c.dead) == 0 && alive == voters {
-			t.Fatalf("converged to only %d of %d voters: %+v", c.kept, c.target, e)
+		if groups := groupVoters(in); groups.kept < groups.target && len(groups.dead) == 0 && alive == voters {
+			t.Fatalf("converged to only %d of %d voters: %+v", groups.kept, groups.target, in)
 		}
 	})
 }
 
-func countVoters(e voterInput) (alive, voters int) {
-	c := groupVoters(e)
-	return c.aliveVoters(""), len(c.voters)
+func countVoters(in voterInput) (alive, voters int) {
+	groups := groupVoters(in)
+	return groups.aliveVoters(""), len(groups.voters)
 }
 
 // catchUpAll marks every live non-voter as caught up and ready.
-func catchUpAll(e voterInput) {
-	for i := range e.Members {
-		m := &e.Members[i]
+func catchUpAll(in voterInput) {
+	for i := range in.Members {
+		m := &in.Members[i]
 		m.Ready, m.CaughtUp = false, false
-		for _, s := range e.Servers {
+		for _, s := range in.Servers {
 			if s.ID == m.ID && !s.Voter && m.alive() {
 				m.Ready, m.CaughtUp = true, true
 			}
@@ -184,11 +184,11 @@ func catchUpAll(e voterInput) {
 	}
 }
 
-func applyStep(t *rapid.T, e voterInput) voterInput {
-	c := decide(e)
-	next := e
+func applyStep(t *rapid.T, in voterInput) voterInput {
+	c := decide(in)
+	next := in
 	next.Servers = nil
-	for _, s := range e.Servers {
+	for _, s := range in.Servers {
 		switch {
 		case s.ID != c.ID:
 		case c.Kind == changeRemove:
@@ -202,7 +202,7 @@ func applyStep(t *rapid.T, e voterInput) voterInput {
 		next.Servers = append(next.Servers, server{ID: c.ID})
 	}
 	if alive, voters := countVoters(next); alive < voters/2+1 {
-		t.Fatalf("%v leaves %d of %d voters alive: %+v", c, alive, voters, e)
+		t.Fatalf("%v leaves %d of %d voters alive: %+v", c, alive, voters, in)
 	}
 	return next
 }

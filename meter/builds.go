@@ -10,13 +10,13 @@ import (
 
 // BuildMetrics counts build, job and attempt events.
 type BuildMetrics struct {
-	accepted *prometheus.CounterVec   // by event
-	builds   *prometheus.HistogramVec // by status
-	jobs     *prometheus.CounterVec   // by status and cause
-	attempts *prometheus.CounterVec   // by status and cause
-	waited   prometheus.Histogram
-	started  prometheus.Histogram
-	ran      *prometheus.HistogramVec // by status
+	accepted   *prometheus.CounterVec   // by event
+	builds     *prometheus.HistogramVec // by status
+	jobs       *prometheus.CounterVec   // by status and cause
+	attempts   *prometheus.CounterVec   // by status and cause
+	queueTime  prometheus.Histogram
+	startDelay prometheus.Histogram
+	runTime    *prometheus.HistogramVec // by status
 }
 
 func newBuildMetrics() *BuildMetrics {
@@ -26,17 +26,17 @@ func newBuildMetrics() *BuildMetrics {
 	histogram := func(name, help string, buckets []float64) prometheus.HistogramOpts {
 		return prometheus.HistogramOpts{Name: "narwhal_" + name, Help: help, Buckets: buckets}
 	}
-	t := &BuildMetrics{
+	m := &BuildMetrics{
 		accepted: counter("builds_accepted_total", "Builds accepted while this node was the leader, by triggering event.", "event"),
 		builds:   prometheus.NewHistogramVec(histogram("build_duration_seconds", "Time from accepting a build until it ends, by status.", longBuckets), []string{"status"}),
 		jobs: counter("jobs_ended_total", "Jobs that ended while this node was the leader, by status and cause.",
 			"status", "cause"),
 		attempts: counter("attempts_ended_total",
 			"Job attempts that ended while this node was the leader, by status and cause.", "status", "cause"),
-		waited: prometheus.NewHistogram(histogram("job_queue_seconds", "Time that jobs waited for a node.", longBuckets)),
-		started: prometheus.NewHistogram(histogram("job_start_seconds",
+		queueTime: prometheus.NewHistogram(histogram("job_queue_seconds", "Time that jobs waited for a node.", longBuckets)),
+		startDelay: prometheus.NewHistogram(histogram("job_start_seconds",
 			"Time from assigning a job until its node reports that it is running.", shortBuckets)),
-		ran: prometheus.NewHistogramVec(histogram("job_duration_seconds", "Running time of jobs, by status.", longBuckets), []string{"status"}),
+		runTime: prometheus.NewHistogramVec(histogram("job_duration_seconds", "Running time of jobs, by status.", longBuckets), []string{"status"}),
 	}
 	for _, end := range []struct {
 		status fsm.Status
@@ -49,48 +49,48 @@ func newBuildMetrics() *BuildMetrics {
 		{fsm.Errored, fsm.CauseEngine},
 	} {
 		// Start each series at zero, because Prometheus cannot see an increase in a series' first sample.
-		t.jobs.WithLabelValues(string(end.status), string(end.cause))
-		t.attempts.WithLabelValues(string(end.status), string(end.cause))
+		m.jobs.WithLabelValues(string(end.status), string(end.cause))
+		m.attempts.WithLabelValues(string(end.status), string(end.cause))
 	}
-	return t
+	return m
 }
 
-func (t *BuildMetrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{t.accepted, t.builds, t.jobs, t.attempts, t.waited, t.started, t.ran}
+func (m *BuildMetrics) collectors() []prometheus.Collector {
+	return []prometheus.Collector{m.accepted, m.builds, m.jobs, m.attempts, m.queueTime, m.startDelay, m.runTime}
 }
 
 // Count records a build event from a term in which this node is the leader.
-func (t *BuildMetrics) Count(_ *fsm.State, b *fsm.Build, m fsm.TimelineEvent) {
+func (m *BuildMetrics) Count(_ *fsm.State, b *fsm.Build, event fsm.TimelineEvent) {
 	var attempt *fsm.Attempt
-	if m.Job != nil && m.N > 0 && m.N <= len(m.Job.Attempts) {
-		attempt = &m.Job.Attempts[m.N-1]
+	if event.Job != nil && event.N > 0 && event.N <= len(event.Job.Attempts) {
+		attempt = &event.Job.Attempts[event.N-1]
 	}
-	switch m.Turn {
+	switch event.Turn {
 	case fsm.TimelineAccepted:
-		t.accepted.WithLabelValues(string(b.Commit.Event)).Inc()
+		m.accepted.WithLabelValues(string(b.Commit.Event)).Inc()
 	case fsm.TimelineAssigned:
 		if attempt != nil {
-			t.waited.Observe(secondsBetween(m.Job.QueuedAt, attempt.AssignedAt))
+			m.queueTime.Observe(secondsBetween(event.Job.QueuedAt, attempt.AssignedAt))
 		}
 	case fsm.TimelineStarted:
 		if attempt != nil {
-			t.started.Observe(secondsBetween(attempt.AssignedAt, attempt.StartedAt))
+			m.startDelay.Observe(secondsBetween(attempt.AssignedAt, attempt.StartedAt))
 		}
 	case fsm.TimelineFinished, fsm.TimelineLost, fsm.TimelineReturned, fsm.TimelineExpired:
-		t.attempts.WithLabelValues(string(m.Status), string(m.Cause)).Inc()
+		m.attempts.WithLabelValues(string(event.Status), string(event.Cause)).Inc()
 	case fsm.TimelineEnded:
-		t.end(b, m)
+		m.end(b, event)
 	}
 }
 
-func (t *BuildMetrics) end(b *fsm.Build, m fsm.TimelineEvent) {
-	if m.Job == nil {
-		t.builds.WithLabelValues(string(b.Status)).Observe(secondsBetween(b.CreatedAt, b.EndedAt))
+func (m *BuildMetrics) end(b *fsm.Build, event fsm.TimelineEvent) {
+	if event.Job == nil {
+		m.builds.WithLabelValues(string(b.Status)).Observe(secondsBetween(b.CreatedAt, b.EndedAt))
 		return
 	}
-	t.jobs.WithLabelValues(string(m.Status), string(m.Cause)).Inc()
-	if !m.Job.StartedAt.IsZero() {
-		t.ran.WithLabelValues(string(m.Status)).Observe(secondsBetween(m.Job.StartedAt, m.Job.EndedAt))
+	m.jobs.WithLabelValues(string(event.Status), string(event.Cause)).Inc()
+	if !event.Job.StartedAt.IsZero() {
+		m.runTime.WithLabelValues(string(event.Status)).Observe(secondsBetween(event.Job.StartedAt, event.Job.EndedAt))
 	}
 }
 

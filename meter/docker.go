@@ -25,27 +25,27 @@ func newDockerMetrics() *DockerMetrics {
 }
 
 // Tracer returns the tracer provider to pass to the Docker client.
-func (c *DockerMetrics) Tracer() trace.TracerProvider {
-	return sdk.NewTracerProvider(sdk.WithSampler(sdk.AlwaysSample()), sdk.WithSpanProcessor(c))
+func (m *DockerMetrics) Tracer() trace.TracerProvider {
+	return sdk.NewTracerProvider(sdk.WithSampler(sdk.AlwaysSample()), sdk.WithSpanProcessor(m))
 }
 
 // OnStart implements trace.SpanProcessor.
-func (c *DockerMetrics) OnStart(context.Context, sdk.ReadWriteSpan) {}
+func (m *DockerMetrics) OnStart(context.Context, sdk.ReadWriteSpan) {}
 
 // OnEnd implements trace.SpanProcessor.
-func (c *DockerMetrics) OnEnd(s sdk.ReadOnlySpan) {
+func (m *DockerMetrics) OnEnd(s sdk.ReadOnlySpan) {
 	result := "ok"
 	if s.Status().Code == codes.Error {
 		result = "error"
 	}
-	c.duration.WithLabelValues(callLabel(s.Name()), result).Observe(s.EndTime().Sub(s.StartTime()).Seconds())
+	m.duration.WithLabelValues(callLabel(s.Name()), result).Observe(s.EndTime().Sub(s.StartTime()).Seconds())
 }
 
 // Shutdown implements trace.SpanProcessor.
-func (c *DockerMetrics) Shutdown(context.Context) error { return nil }
+func (m *DockerMetrics) Shutdown(context.Context) error { return nil }
 
 // ForceFlush implements trace.SpanProcessor.
-func (c *DockerMetrics) ForceFlush(context.Context) error { return nil }
+func (m *DockerMetrics) ForceFlush(context.Context) error { return nil }
 
 // enginePath splits an engine API path into its collection and the rest, which may start with an object name.
 var enginePath = regexp.MustCompile(`^/(?:v[\d.]+/)?(\w+)(?:/(.*))?$`)

@@ -38,25 +38,25 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // apply advances the clock and applies a command.
-func (d *fixture) apply(after time.Duration, c fsm.Command) {
-	d.t.Helper()
-	d.at = d.at.Add(after)
-	c.At = d.at
-	next, results := fsm.Apply(d.state, d.state.Index()+1, 7, []fsm.Command{c})
+func (f *fixture) apply(after time.Duration, c fsm.Command) {
+	f.t.Helper()
+	f.at = f.at.Add(after)
+	c.At = f.at
+	next, results := fsm.Apply(f.state, f.state.Index()+1, 7, []fsm.Command{c})
 	if results[0].Err != nil {
-		d.t.Fatal(results[0].Err)
+		f.t.Fatal(results[0].Err)
 	}
-	d.state = next
+	f.state = next
 	for b, m := range next.LastEntryEvents() {
-		d.meter.Turns.Count(next, b, m)
+		f.meter.Turns.Count(next, b, m)
 	}
 }
 
-func (d *fixture) ref(job fsm.JobID) fsm.AttemptRef {
-	j, _ := d.state.Job(job)
+func (f *fixture) ref(job fsm.JobID) fsm.AttemptRef {
+	j, _ := f.state.Job(job)
 	a, ok := j.Current()
 	if !ok {
-		d.t.Fatalf("job %s has no attempt", job)
+		f.t.Fatalf("job %s has no attempt", job)
 	}
 	return j.Ref(a)
 }
@@ -140,11 +140,11 @@ func TestConventions(t *testing.T) {
 	}
 }
 
-func (d *fixture) request(pattern, method, path string, handler http.HandlerFunc) *httptest.ResponseRecorder {
+func (f *fixture) request(pattern, method, path string, handler http.HandlerFunc) *httptest.ResponseRecorder {
 	mux := http.NewServeMux()
 	mux.HandleFunc(pattern, handler)
 	w := httptest.NewRecorder()
-	d.meter.Requests.Wrap(mux).ServeHTTP(w, httptest.NewRequest(method, path, nil))
+	f.meter.Requests.Wrap(mux).ServeHTTP(w, httptest.NewRequest(method, path, nil))
 	return w
 }
 

@@ -28,18 +28,18 @@ func newRequests() *Requests {
 
 // Wrap measures the requests served by next. The route label is the pattern that the mux matched, so clients cannot
 // increase its cardinality.
-func (q *Requests) Wrap(next http.Handler) http.Handler {
+func (m *Requests) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		begin := time.Now()
-		q.inFlight.Inc()
+		m.inFlight.Inc()
 		recorder := &statusRecorder{ResponseWriter: w, code: http.StatusOK}
 		defer func() {
-			q.inFlight.Dec()
+			m.inFlight.Dec()
 			route := r.Pattern // set by the mux during ServeHTTP
 			if _, path, ok := strings.Cut(route, " "); ok {
 				route = path
 			}
-			q.duration.WithLabelValues(route, methodLabel(r.Method), strconv.Itoa(recorder.code)).Observe(time.Since(begin).Seconds())
+			m.duration.WithLabelValues(route, methodLabel(r.Method), strconv.Itoa(recorder.code)).Observe(time.Since(begin).Seconds())
 		}()
 		next.ServeHTTP(recorder, r)
 	})

@@ -87,21 +87,21 @@ func Write(w io.Writer, passphrase string, header Header, state io.Reader) error
 }
 
 func writePayload(w io.Writer, header Header, state io.Reader) error {
-	text, err := cbor.Marshal(header)
+	encoded, err := cbor.Marshal(header)
 	if err != nil {
 		return err
 	}
-	if err := cbor.NewEncoder(w).Encode(preamble{Mark: magic, Version: version, Header: text}); err != nil {
+	if err := cbor.NewEncoder(w).Encode(preamble{Mark: magic, Version: version, Header: encoded}); err != nil {
 		return err
 	}
-	packed, err := zstd.NewWriter(w)
+	compressed, err := zstd.NewWriter(w)
 	if err != nil {
 		return err
 	}
-	if _, err := io.Copy(packed, state); err != nil {
-		return errors.Join(err, packed.Close())
+	if _, err := io.Copy(compressed, state); err != nil {
+		return errors.Join(err, compressed.Close())
 	}
-	return packed.Close()
+	return compressed.Close()
 }
 
 // Open decrypts a snapshot and returns its header and a reader for the state. The caller must read to the end,
@@ -132,25 +132,25 @@ func Open(r io.Reader, passphrase string) (Header, io.ReadCloser, error) {
 	if err := cbor.Unmarshal(p.Header, &h); err != nil {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w: invalid header: %w", ErrDamaged, err)
 	}
-	packed, err := zstd.NewReader(io.MultiReader(dec.Buffered(), decrypted))
+	compressed, err := zstd.NewReader(io.MultiReader(dec.Buffered(), decrypted))
 	if err != nil {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w", err)
 	}
-	return h, &stateReader{packed}, nil
+	return h, &stateReader{compressed}, nil
 }
 
 // stateReader wraps every error except io.EOF in ErrDamaged.
-type stateReader struct{ packed *zstd.Decoder }
+type stateReader struct{ decoder *zstd.Decoder }
 
-func (b *stateReader) Read(p []byte) (int, error) {
-	n, err := b.packed.Read(p)
+func (r *stateReader) Read(p []byte) (int, error) {
+	n, err := r.decoder.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = fmt.Errorf("read snapshot: %w (%w)", ErrDamaged, err)
 	}
 	return n, err
 }
 
-func (b *stateReader) Close() error {
-	b.packed.Close()
+func (r *stateReader) Close() error {
+	r.decoder.Close()
 	return nil
 }

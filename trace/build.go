@@ -25,9 +25,9 @@ type spanBuilder struct {
 }
 
 // span starts a span at a past time. It returns the context for child spans and a function that ends the span.
-func (d *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, from time.Time,
+func (b *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, from time.Time,
 	attrs ...attribute.KeyValue) (context.Context, func(fsm.Status, string, time.Time)) {
-	ctx, s := d.tracer.Start(context.WithValue(ctx, idsKey{}, ids{d.trace, id}), name, otel.WithTimestamp(from),
+	ctx, s := b.tracer.Start(context.WithValue(ctx, idsKey{}, ids{b.trace, id}), name, otel.WithTimestamp(from),
 		otel.WithAttributes(attrs...))
 	return ctx, func(status fsm.Status, message string, to time.Time) {
 		if status == fsm.Failed || status == fsm.Errored {
@@ -40,55 +40,55 @@ func (d *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, fro
 	}
 }
 
-func (d *spanBuilder) build(ctx context.Context, s *fsm.State, b *fsm.Build) {
-	d.state = s
-	c, from := b.Commit, b.CreatedAt
+func (b *spanBuilder) build(ctx context.Context, s *fsm.State, build *fsm.Build) {
+	b.state = s
+	c, from := build.Commit, build.CreatedAt
 	if received := c.ReceivedAt; !received.IsZero() && received.Before(from) { // may be later, since the clocks of two nodes differ
 		from = received
 	}
-	ctx, end := d.span(ctx, d.cluster.build(b.ID), "BUILD "+c.Repo, from,
-		semconv.CICDPipelineName(c.Repo), semconv.CICDPipelineRunID(strconv.FormatUint(uint64(b.ID), 10)),
-		semconv.CICDPipelineRunURLFull(d.url+"/builds/"+strconv.FormatUint(uint64(b.ID), 10)),
-		semconv.CICDPipelineResultKey.String(result(b.Status, b.Cause)),
+	ctx, end := b.span(ctx, b.cluster.build(build.ID), "BUILD "+c.Repo, from,
+		semconv.CICDPipelineName(c.Repo), semconv.CICDPipelineRunID(strconv.FormatUint(uint64(build.ID), 10)),
+		semconv.CICDPipelineRunURLFull(b.url+"/builds/"+strconv.FormatUint(uint64(build.ID), 10)),
+		semconv.CICDPipelineResultKey.String(result(build.Status, build.Cause)),
 		semconv.VCSRefHeadName(c.Ref), semconv.VCSRefHeadRevision(c.SHA), attribute.String("narwhal.event", string(c.Event)))
 	if !c.ReceivedAt.IsZero() {
-		_, accepted := d.span(ctx, d.cluster.webhook(b.ID), "webhook", from, attribute.String("narwhal.forge", c.Forge))
-		accepted(fsm.Passed, "", b.CreatedAt)
+		_, accepted := b.span(ctx, b.cluster.webhook(build.ID), "webhook", from, attribute.String("narwhal.forge", c.Forge))
+		accepted(fsm.Passed, "", build.CreatedAt)
 	}
-	for j := range d.state.Jobs(b.ID) {
-		d.job(ctx, j)
+	for j := range b.state.Jobs(build.ID) {
+		b.job(ctx, j)
 	}
-	end(b.Status, b.Message, b.EndedAt)
+	end(build.Status, build.Message, build.EndedAt)
 }
 
 // job creates a job's span. It starts when the job was queued, so the gap before the first attempt is the queue
 // time.
-func (d *spanBuilder) job(ctx context.Context, j *fsm.Job) {
+func (b *spanBuilder) job(ctx context.Context, j *fsm.Job) {
 	if j.QueuedAt.IsZero() || j.TakenFrom != nil {
 		return // skipped, or reused from another build
 	}
-	ctx, end := d.span(ctx, d.cluster.job(j.ID), j.Name, j.QueuedAt,
+	ctx, end := b.span(ctx, b.cluster.job(j.ID), j.Name, j.QueuedAt,
 		semconv.CICDPipelineTaskName(j.Name), semconv.CICDPipelineTaskRunID(j.ID.String()),
 		semconv.CICDPipelineTaskRunResultKey.String(result(j.Status, j.Cause)))
 	for i := range j.Attempts {
-		d.attempt(ctx, j, &j.Attempts[i])
+		b.attempt(ctx, j, &j.Attempts[i])
 	}
 	end(j.Status, j.Message, j.EndedAt)
 }
 
-func (d *spanBuilder) attempt(ctx context.Context, j *fsm.Job, a *fsm.Attempt) {
+func (b *spanBuilder) attempt(ctx context.Context, j *fsm.Job, a *fsm.Attempt) {
 	name := string(a.Node)
-	if n, ok := d.state.Node(a.Node); ok {
+	if n, ok := b.state.Node(a.Node); ok {
 		name = n.Name
 	}
-	ctx, end := d.span(ctx, d.cluster.attempt(j.ID, a.N), "attempt "+strconv.Itoa(a.N), a.AssignedAt,
+	ctx, end := b.span(ctx, b.cluster.attempt(j.ID, a.N), "attempt "+strconv.Itoa(a.N), a.AssignedAt,
 		semconv.CICDWorkerID(string(a.Node)), semconv.CICDWorkerName(name), attribute.String("narwhal.cause", string(a.Cause)))
 	for i := range a.Steps {
 		s := &a.Steps[i]
 		if s.StartedAt.IsZero() {
 			continue
 		}
-		_, done := d.span(ctx, d.cluster.step(j.ID, a.N, i), cmp.Or(s.Name, "step "+strconv.Itoa(i+1)), s.StartedAt,
+		_, done := b.span(ctx, b.cluster.step(j.ID, a.N, i), cmp.Or(s.Name, "step "+strconv.Itoa(i+1)), s.StartedAt,
 			attribute.Int("process.exit.code", s.ExitCode))
 		done(s.Status, string(s.Cause), s.EndedAt)
 	}

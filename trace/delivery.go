@@ -13,15 +13,15 @@ import (
 
 // post creates the span for a notification sent to a forge or webhook. The build may still be running and its span
 // not yet exported, so the parent is referenced by ID.
-func (d *spanBuilder) post(ctx context.Context, l *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, result fsm.DeliveryResult) {
-	build := otel.NewSpanContext(otel.SpanContextConfig{TraceID: d.trace, SpanID: d.cluster.build(n.Build.ID),
+func (b *spanBuilder) notification(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, result fsm.DeliveryResult) {
+	build := otel.NewSpanContext(otel.SpanContextConfig{TraceID: b.trace, SpanID: b.cluster.build(n.Build.ID),
 		TraceFlags: otel.FlagsSampled})
 	name := "status"
-	if l.Kind == fsm.KindWebhook {
+	if target.Kind == fsm.KindWebhook {
 		name = "notice"
 	}
-	_, end := d.span(otel.ContextWithRemoteSpanContext(ctx, build), d.cluster.post(n), name, from,
-		attribute.String("narwhal.listener", l.Name), attribute.String("narwhal.status", string(n.Build.Status)),
+	_, end := b.span(otel.ContextWithRemoteSpanContext(ctx, build), b.cluster.notification(n), name, from,
+		attribute.String("narwhal.listener", target.Name), attribute.String("narwhal.status", string(n.Build.Status)),
 		semconv.HTTPResponseStatusCode(result.Code))
 	status := fsm.Passed
 	if result.Fate != fsm.Delivered {

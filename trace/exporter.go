@@ -65,19 +65,21 @@ func New(cfg Config, log *slog.Logger) (*Exporter, error) {
 
 // Ended queues the trace of a build that has just ended in state s. It never blocks.
 func (e *Exporter) Ended(s *fsm.State, b *fsm.Build) {
-	e.enqueue(queueItem{b.ID, func(ctx context.Context, d *spanBuilder) { d.build(ctx, s, b) }})
+	e.enqueue(queueItem{b.ID, func(ctx context.Context, builder *spanBuilder) { builder.build(ctx, s, b) }})
 }
 
 // Posted queues a span for one delivery of a notification. It never blocks.
-func (e *Exporter) Posted(l *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, result fsm.DeliveryResult) {
-	e.enqueue(queueItem{n.Build.ID, func(ctx context.Context, d *spanBuilder) { d.post(ctx, l, n, from, to, result) }})
+func (e *Exporter) Posted(target *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, result fsm.DeliveryResult) {
+	e.enqueue(queueItem{n.Build.ID, func(ctx context.Context, builder *spanBuilder) {
+		builder.notification(ctx, target, n, from, to, result)
+	}})
 }
 
-func (e *Exporter) enqueue(x queueItem) {
+func (e *Exporter) enqueue(item queueItem) {
 	select {
-	case e.queue <- x:
+	case e.queue <- item:
 	default:
-		e.log.Warn("trace queue is full; dropping part of a build's trace", "build", x.build)
+		e.log.Warn("trace queue is full; dropping part of a build's trace", "build", item.build)
 	}
 }
 
@@ -99,13 +101,13 @@ func (e *Exporter) Run(ctx context.Context) error {
 			semconv.ServiceName("narwhal"), semconv.ServiceVersion(e.cfg.Version), semconv.ServiceInstanceID(e.cfg.Node),
 			semconv.ServiceNamespace(string(e.cfg.Cluster)))))
 	tracer := provider.Tracer("github.com/codepr/narwhal/trace")
-	send := func(x queueItem) {
-		x.emit(context.WithoutCancel(ctx), &spanBuilder{cluster: e.cfg.Cluster, url: e.cfg.URL, tracer: tracer, trace: e.cfg.Cluster.Trace(x.build)})
+	send := func(item queueItem) {
+		item.emit(context.WithoutCancel(ctx), &spanBuilder{cluster: e.cfg.Cluster, url: e.cfg.URL, tracer: tracer, trace: e.cfg.Cluster.Trace(item.build)})
 	}
 	for ctx.Err() == nil {
 		select {
-		case x := <-e.queue:
-			send(x)
+		case item := <-e.queue:
+			send(item)
 		case <-ctx.Done():
 		}
 	}
@@ -131,16 +133,16 @@ type loggingExporter struct {
 }
 
 // ExportSpans implements trace.SpanExporter.
-func (c *loggingExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
-	err := c.SpanExporter.ExportSpans(ctx, spans)
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
+	err := e.SpanExporter.ExportSpans(ctx, spans)
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	switch {
-	case err != nil && !c.failed:
-		c.log.Warn("cannot export traces; they are dropped until the collector responds", "error", err)
-	case err == nil && c.failed:
-		c.log.Info("trace export recovered")
+	case err != nil && !e.failed:
+		e.log.Warn("cannot export traces; they are dropped until the collector responds", "error", err)
+	case err == nil && e.failed:
+		e.log.Info("trace export recovered")
 	}
-	c.failed = err != nil
+	e.failed = err != nil
 	return nil
 }

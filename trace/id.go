@@ -31,18 +31,18 @@ func (c Cluster) job(id fsm.JobID) otel.SpanID       { return c.span("job", id) 
 func (c Cluster) attempt(id fsm.JobID, n int) otel.SpanID {
 	return c.span("attempt", id, n)
 }
-func (c Cluster) post(n *fsm.Notification) otel.SpanID {
+func (c Cluster) notification(n *fsm.Notification) otel.SpanID {
 	return c.span("post", n.Build.ID, n.Seq, n.Tries)
 }
 func (c Cluster) step(id fsm.JobID, n, step int) otel.SpanID { return c.span("step", id, n, step) }
 
-func (c Cluster) span(of ...any) (id otel.SpanID) {
-	copy(id[:], c.digest("span", of...))
+func (c Cluster) span(parts ...any) (id otel.SpanID) {
+	copy(id[:], c.digest("span", parts...))
 	return id
 }
 
-func (c Cluster) digest(what string, of ...any) []byte {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%v", c, what, of))
+func (c Cluster) digest(kind string, parts ...any) []byte {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%v", c, kind, parts))
 	return sum[:]
 }
 
@@ -58,12 +58,12 @@ type ids struct {
 
 // NewIDs implements trace.IDGenerator.
 func (contextIDGenerator) NewIDs(ctx context.Context) (otel.TraceID, otel.SpanID) {
-	g, _ := ctx.Value(idsKey{}).(ids)
-	return g.trace, g.span
+	stored, _ := ctx.Value(idsKey{}).(ids)
+	return stored.trace, stored.span
 }
 
 // NewSpanID implements trace.IDGenerator.
 func (contextIDGenerator) NewSpanID(ctx context.Context, _ otel.TraceID) otel.SpanID {
-	g, _ := ctx.Value(idsKey{}).(ids)
-	return g.span
+	stored, _ := ctx.Value(idsKey{}).(ids)
+	return stored.span
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// post creates the span for a notification sent to a forge or webhook. The build may still be running and its span
+// notification creates the span for a notification sent to a forge or webhook. The build may still be running and its span
 // not yet exported, so the parent is referenced by ID.
 func (b *spanBuilder) notification(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, from, to time.Time, result fsm.DeliveryResult) {
 	build := otel.NewSpanContext(otel.SpanContextConfig{TraceID: b.trace, SpanID: b.cluster.build(n.Build.ID),

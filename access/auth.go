@@ -92,7 +92,7 @@ func (a *Auth) NewToken(caller Caller, key string) (token string, digest []byte)
 	return token, sum[:]
 }
 
-// Caller authenticates a request to a route with the requirements n. It returns ErrNoCredentials, ErrInvalidToken or
+// Caller authenticates a request against a route's requirements. It returns ErrNoCredentials, ErrInvalidToken or
 // an error from find.
 func (a *Auth) Caller(r *http.Request, required Requirement, find TokenLookup) (Caller, error) {
 	if credential, ok := Bearer(r); ok {

@@ -25,8 +25,8 @@ type Caller struct {
 	Origin string
 }
 
-// Anonymous returns a caller without credentials. open lists the public repositories, in the same syntax as a
-// token's scope.
+// Anonymous returns a caller without credentials who may read the repositories in public, which has the same syntax
+// as a token's scope.
 func Anonymous(public []string) Caller { return Caller{Name: "anybody", Scope: public} }
 
 // Authenticated reports whether the caller presented valid credentials.

@@ -28,8 +28,8 @@ type Config struct {
 	Join      []string // host[:port] of any members; if empty, an empty DataDir bootstraps a cluster
 	Token     string   // from Cluster.Token; needed for the first start with Join
 	Role      Role
-	MaxVoters int // 1, 3 or 5; default 5
-	Offer     NodeInfo
+	MaxVoters int      // 1, 3 or 5; default 5
+	Offer     NodeInfo // what this node gossips about itself
 
 	HeartbeatTimeout  time.Duration // leader silence before an election, and the election timeout; default 500ms
 	LeaderLease       time.Duration // time without a quorum before a leader steps down; default HeartbeatTimeout/2
@@ -51,7 +51,7 @@ type Config struct {
 	Guard func(net.Listener) net.Listener
 }
 
-// NodeInfo is the description of itself that a node gossips. It is only a hint; the leader's records are
+// NodeInfo is the information that a node gossips about itself. It is only a hint; the leader's records are
 // authoritative. The strings should total less than 250 bytes. Labels that do not fit are replaced by a hash.
 type NodeInfo struct {
 	Name     string // display name; default: the node ID
@@ -82,7 +82,7 @@ type Load struct {
 	BucketDown bool   `cbor:"6,keyasint,omitempty"` // the node cannot use the bucket now
 	Waiting    int    `cbor:"7,keyasint,omitempty"` // blobs waiting for upload to the bucket
 
-	Open bool `cbor:"9,keyasint,omitempty"` // no firewall keeps its containers off other nodes' ports
+	Open bool `cbor:"9,keyasint,omitempty"` // its containers are not firewalled from other nodes' ports
 
 	EngineWarnings uint32 `cbor:"11,keyasint,omitempty"` // bits of executor.EngineWarnings
 }

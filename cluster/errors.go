@@ -37,7 +37,7 @@ var (
 	ErrUncertain = errors.New("leadership was lost: the entry may or may not be committed")
 	// ErrTooLarge is returned when an entry exceeds MaxEntry.
 	ErrTooLarge = errors.New("the entry is too large")
-	// ErrUnknownNode is returned when no member has the ID.
+	// ErrUnknownNode is returned when no member has the given ID.
 	ErrUnknownNode = errors.New("no such node in the cluster")
 	// ErrAlone is returned by Leave on the only node of a cluster.
 	ErrAlone = errors.New("this is the only node; stop it and delete its data directory instead")

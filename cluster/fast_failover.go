@@ -117,8 +117,8 @@ func (c *Cluster) campaign(ctx context.Context, leader raft.ServerID) error {
 // lastVoteKey is Raft's store key for the last term in which this node voted.
 var lastVoteKey = []byte("LastVoteTerm")
 
-// noSuccessor reports whether this node neither knows nor has voted for a leader after last, which led in term. An
-// earlier candidate that lacks committed entries does not count, because the nodes that have them refuse to vote for
+// noSuccessor reports whether this node neither knows nor has voted for a successor to last, the leader of term.
+// An earlier candidate that lacks committed entries does not count, because the nodes that have them refuse to vote for
 // it.
 func (c *Cluster) noSuccessor(last raft.ServerID, term uint64) bool {
 	r := c.raft.Load()

@@ -9,8 +9,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger adapts Raft's logger to slog. Raft's errors are logged as warnings. Errors about an unreachable peer
-// are logged at debug level, because gossip already reports that once.
+// raftLogger adapts Raft's logger to slog. Raft's errors are logged as warnings, and its info and warning messages
+// at debug level. Its debug and trace messages are dropped. Errors about an unreachable peer are also logged at debug
+// level, because gossip already reports the peer's failure.
 type raftLogger struct {
 	hclog.Logger // no-op for the methods not overridden
 	log          *slog.Logger

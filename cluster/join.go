@@ -176,7 +176,7 @@ func (j *joiner) verify(state tls.ConnectionState) error {
 
 func (j *joiner) handleResponse(resp joinResponse) error {
 	if err := j.cfg.Offer.checkCompatible(resp.nodeInfo()); err != nil && resp.Refused == "" {
-		return err // the host's version does not make this check
+		return err // an older host accepts the join without checking the protocol
 	}
 	switch resp.Refused {
 	case "":

@@ -25,10 +25,10 @@ const (
 // Member is a node as reported by gossip.
 type Member struct {
 	ID          string
-	Offer       NodeInfo
-	LabelsHash  uint64 // set if Offer.Labels did not fit
-	Addr        string // ip:port of its cluster port
-	Incarnation uint64 // number of starts
+	Offer       NodeInfo // what the member gossips about itself
+	LabelsHash  uint64   // set if Offer.Labels did not fit
+	Addr        string   // ip:port of its cluster port
+	Incarnation uint64   // number of starts
 	Generation  uint64
 	Role        Role
 	Leaving     bool

@@ -52,7 +52,7 @@ func newMemberTable(self string, known map[string]string) *memberTable {
 	return &memberTable{self: self, members: map[string]Member{}, known: known, changed: make(chan struct{})}
 }
 
-// notify invalidates the cached snapshot and wakes all watchers. The caller must hold b.mu.
+// notify invalidates the cached snapshot and wakes all watchers. The caller must hold t.mu.
 func (t *memberTable) notify() {
 	t.snap = nil
 	close(t.changed)

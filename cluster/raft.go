@@ -146,7 +146,7 @@ func (s *raftLogStore) hasState() (bool, error) {
 	return raft.HasExistingState(s.cache, s.bolt, s.snaps)
 }
 
-// raftConfig returns the Raft configuration for cfg.
+// raftConfig returns the Raft library's settings for cfg.
 func raftConfig(cfg Config, nodeID string, notify chan<- bool, log *slog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(nodeID)
@@ -184,7 +184,7 @@ func (h hello) check(theirs hello, peer string) error {
 	return nil
 }
 
-// exchange performs the handshake. The dialing side sets first and sends first.
+// exchange performs the handshake. The dialing side passes true for sendFirst.
 func (h hello) exchange(c *Conn, sendFirst bool) error {
 	var theirs hello
 	if sendFirst {

@@ -18,7 +18,7 @@ const (
 	changeTimeout   = 5 * time.Second
 	statsTimeout    = time.Second
 	exclusionPeriod = 10 * time.Second // skip a node this long after a failed change or its removal
-	catchUpTimeout  = 2 * time.Minute  // after this, another non-voter is added as well
+	catchUpTimeout  = 2 * time.Minute  // if a non-voter lags this long, another one is added
 	maxTrailing     = 250              // lag, in entries, that still counts as caught up
 )
 

@@ -51,7 +51,7 @@ const (
 	changeTransfer changeKind = "transfer" // move leadership away from this node
 )
 
-// change is at most one step. The next step is decided from its outcome.
+// change is a single change to the Raft configuration, or none. The leader applies it before deciding on the next.
 type change struct {
 	Kind   changeKind
 	ID     string

@@ -13,7 +13,9 @@ import (
 
 // Config provides the values that are read on each scrape.
 type Config struct {
-	State    func() *fsm.State
+	// State returns the current replicated state.
+	State func() *fsm.State
+	// Standing returns this node's Raft and gossip status.
 	Standing func() RaftStats
 	// Stores returns the usage of this node's blob stores. It may be nil.
 	Stores func() []Store

@@ -8,12 +8,12 @@ import (
 
 // RaftStats is the Raft and gossip status of this node.
 type RaftStats struct {
-	Leads, HasLeader, HasLog   bool
+	Leads, HasLeader, HasLog   bool // whether this node is the leader, knows the leader, and stores the Raft log
 	Term, LastIndex, Committed uint64
 	Applied                    uint64
 	LastContact                time.Duration // time since contact with the leader; negative if never
 	Voters, AliveVoters        int           // in the Raft configuration; 0 if !HasLog
-	Alive, Silent              int           // members, according to gossip
+	Alive, Silent              int           // members that gossip reports as alive, and as not alive
 	BusyCPU                    int64         // milli-CPUs in use on this host, by any process
 	UsedMemory                 int64         // bytes in use on this host
 }

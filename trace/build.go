@@ -33,7 +33,7 @@ func (b *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, fro
 		if status == fsm.Failed || status == fsm.Errored {
 			s.SetStatus(codes.Error, cmp.Or(message, string(status)))
 		}
-		if to.Before(from) { // it has no end time
+		if to.Before(from) { // no end time was recorded
 			to = from
 		}
 		s.End(otel.WithTimestamp(to))

@@ -19,8 +19,8 @@ func (c Cluster) Trace(build fsm.BuildID) (id otel.TraceID) {
 	return id
 }
 
-// Parent returns the value of the TRACEPARENT environment variable (W3C Trace Context, version 00) for an attempt's
-// steps. Spans of instrumented programs then become children of the attempt's span.
+// Parent returns the value of the TRACEPARENT environment variable (W3C Trace Context, version 00) for the steps
+// of a job attempt. Spans of instrumented programs then become children of the attempt's span.
 func (c Cluster) Parent(job fsm.JobID, attempt int) string {
 	return fmt.Sprintf("00-%s-%s-01", c.Trace(job.Build), c.attempt(job, attempt))
 }

@@ -89,9 +89,9 @@ func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 		return Identity{}, err
 	}
 	addr, trans := raft.NewInmemTransport("")
-	only := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id.NodeID), Address: addr}}}
+	singleVoter := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id.NodeID), Address: addr}}}
 	conf := raftConfig(cfg, id.NodeID, nil, log)
-	if err := raft.RecoverCluster(conf, newRaftFSM(machine), store.cache, store.bolt, store.snaps, trans, only); err != nil {
+	if err := raft.RecoverCluster(conf, newRaftFSM(machine), store.cache, store.bolt, store.snaps, trans, singleVoter); err != nil {
 		return Identity{}, fmt.Errorf("recover cluster: %w", err)
 	}
 	log.Warn("recovered the cluster with this node as its only member", "cluster", id.ClusterID, "node", id.NodeID,

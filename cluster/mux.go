@@ -86,8 +86,8 @@ func (m *mux) setCredentials(creds *credentials) {
 
 // listen registers a protocol. If greet is not nil, it runs on each new connection before Accept returns it. If
 // greet fails, the connection is closed.
-func (m *mux) listen(alpn string, greet func(*Conn) error) *protoListener {
-	l := &protoListener{mux: m, alpn: alpn, greet: greet, queue: make(chan net.Conn), done: make(chan struct{})}
+func (m *mux) listen(alpn string, onAccept func(*Conn) error) *protoListener {
+	l := &protoListener{mux: m, alpn: alpn, onAccept: onAccept, queue: make(chan net.Conn), done: make(chan struct{})}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.listeners[alpn] = l
@@ -134,11 +134,11 @@ func (m *mux) run(ctx context.Context) error {
 func (m *mux) close() {
 	m.mu.Lock()
 	m.closed = true
-	lanes, conns := m.listeners, m.conns
+	listeners, conns := m.listeners, m.conns
 	m.listeners, m.conns = map[string]*protoListener{}, map[*Conn]struct{}{}
 	m.mu.Unlock()
 	_ = m.ln.Close()
-	for _, l := range lanes {
+	for _, l := range listeners {
 		_ = l.Close()
 	}
 	for c := range conns {
@@ -165,8 +165,8 @@ func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 		_ = raw.Close()
 		return
 	}
-	if l.greet != nil {
-		if err := l.greet(c); err != nil {
+	if l.onAccept != nil {
+		if err := l.onAccept(c); err != nil {
 			m.reject(raw, err)
 			_ = c.Close()
 			return
@@ -257,12 +257,12 @@ func (m *mux) untrack(c *Conn) {
 
 // protoListener is the net.Listener for one protocol.
 type protoListener struct {
-	mux   *mux
-	alpn  string
-	greet func(*Conn) error
-	queue chan net.Conn
-	once  sync.Once
-	done  chan struct{}
+	mux      *mux
+	alpn     string
+	onAccept func(*Conn) error
+	queue    chan net.Conn
+	once     sync.Once
+	done     chan struct{}
 }
 
 func (l *protoListener) deliver(c *Conn) {

@@ -148,9 +148,9 @@ func writeLog(dir, nodeID string, saved SavedState, log *slog.Logger) error {
 	}
 	defer func() { _ = store.bolt.Close() }() // its writes are already synced
 	addr, trans := raft.NewInmemTransport("")
-	only := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(nodeID), Address: addr}}}
+	singleVoter := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(nodeID), Address: addr}}}
 	index, term := max(saved.Index, 1), max(saved.Term, 1) // Raft ignores the voters of a snapshot at index 0
-	sink, err := store.snaps.Create(raft.SnapshotVersionMax, index, term, only, index, trans)
+	sink, err := store.snaps.Create(raft.SnapshotVersionMax, index, term, singleVoter, index, trans)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
@@ -217,8 +217,8 @@ var restoreSteps = []func(dir string) error{
 	},
 	func(dir string) error { return removeIfExists(filepath.Join(dir, peersFile)) },
 	func(dir string) error {
-		now := filepath.Join(dir, raftDir)
-		err := os.Rename(now, now+".old-"+time.Now().UTC().Format("20060102-150405.000"))
+		current := filepath.Join(dir, raftDir)
+		err := os.Rename(current, current+".old-"+time.Now().UTC().Format("20060102-150405.000"))
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}

@@ -56,17 +56,17 @@ func (c *Cluster) Stats() Stats {
 		raft.Shutdown: "none"}[state]
 	voters, alive := 0, 0
 	for _, server := range r.GetConfiguration().Configuration().Servers {
-		x := ServerStats{ID: string(server.ID), Addr: string(server.Address), Voter: server.Suffrage == raft.Voter, State: Dead}
-		if m, ok := c.members.member(x.ID); ok {
-			x.Name, x.Addr, x.State = m.Offer.Name, m.Addr, m.State
+		entry := ServerStats{ID: string(server.ID), Addr: string(server.Address), Voter: server.Suffrage == raft.Voter, State: Dead}
+		if m, ok := c.members.member(entry.ID); ok {
+			entry.Name, entry.Addr, entry.State = m.Offer.Name, m.Addr, m.State
 		}
-		if x.Voter {
+		if entry.Voter {
 			voters++
-			if x.State == Alive {
+			if entry.State == Alive {
 				alive++
 			}
 		}
-		s.Servers = append(s.Servers, x)
+		s.Servers = append(s.Servers, entry)
 	}
 	s.Tolerance = tolerance(voters, alive)
 	return s

@@ -15,7 +15,7 @@ const (
 	secretSize  = 16 // bytes
 )
 
-var tokenText = base32.StdEncoding.WithPadding(base32.NoPadding)
+var tokenEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
 type token struct {
 	digest [digestSize]byte
@@ -23,7 +23,7 @@ type token struct {
 }
 
 func (t token) String() string {
-	return tokenPrefix + "-" + strings.ToLower(tokenText.EncodeToString(t.digest[:])+"-"+tokenText.EncodeToString(t.secret))
+	return tokenPrefix + "-" + strings.ToLower(tokenEncoding.EncodeToString(t.digest[:])+"-"+tokenEncoding.EncodeToString(t.secret))
 }
 
 func parseToken(text string) (token, error) {
@@ -31,9 +31,9 @@ func parseToken(text string) (token, error) {
 	if len(parts) != 3 || parts[0] != tokenPrefix {
 		return token{}, fmt.Errorf("%w: use the token that the first node printed (%s-…-…)", ErrToken, tokenPrefix)
 	}
-	digest, errD := tokenText.DecodeString(strings.ToUpper(parts[1]))
-	secret, errS := tokenText.DecodeString(strings.ToUpper(parts[2]))
-	if errD != nil || errS != nil || len(digest) != digestSize || len(secret) != secretSize {
+	digest, digestErr := tokenEncoding.DecodeString(strings.ToUpper(parts[1]))
+	secret, secretErr := tokenEncoding.DecodeString(strings.ToUpper(parts[2]))
+	if digestErr != nil || secretErr != nil || len(digest) != digestSize || len(secret) != secretSize {
 		return token{}, fmt.Errorf("%w: it is truncated or mistyped", ErrToken)
 	}
 	return token{digest: [digestSize]byte(digest), secret: secret}, nil

@@ -84,8 +84,8 @@ func (m *mux) setCredentials(creds *credentials) {
 	m.creds = creds
 }
 
-// listen registers a protocol. If greet is not nil, it runs on each new connection before Accept returns it. If
-// greet fails, the connection is closed.
+// listen registers a protocol. If onAccept is not nil, it runs on each new connection before Accept returns it. If
+// onAccept fails, the connection is closed.
 func (m *mux) listen(alpn string, onAccept func(*Conn) error) *protoListener {
 	l := &protoListener{mux: m, alpn: alpn, onAccept: onAccept, queue: make(chan net.Conn), done: make(chan struct{})}
 	m.mu.Lock()

@@ -60,10 +60,10 @@ func TestAddressChange(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			host := &roamingNetwork{permanentIP: test.keeps, queried: make(chan struct{})}
-			host.move(test.sourceIPs[0])
+			network := &roamingNetwork{permanentIP: test.keeps, queried: make(chan struct{})}
+			network.move(test.sourceIPs[0])
 			cfg := loopbackConfig(t, "a")
-			cfg.Bind, cfg.Network, cfg.LookAround = ":0", host, time.Millisecond
+			cfg.Bind, cfg.Network, cfg.LookAround = ":0", network, time.Millisecond
 			if test.peers {
 				if err := errors.Join(os.Mkdir(cfg.DataDir, 0o700),
 					os.WriteFile(filepath.Join(cfg.DataDir, peersFile), []byte(`{"b": "127.0.0.1:1"}`), 0o600)); err != nil {
@@ -72,10 +72,10 @@ func TestAddressChange(t *testing.T) {
 			}
 			n := start(t, cfg)
 			for _, ip := range test.sourceIPs[1:] {
-				host.move(ip)
+				network.move(ip)
 				for range 4 * addressChecks {
 					select {
-					case <-host.queried:
+					case <-network.queried:
 					case err := <-n.done:
 						if !test.stops || !errors.Is(err, ErrMoved) {
 							t.Errorf("node stopped unexpectedly at %s: %v", ip, err)
@@ -98,15 +98,15 @@ func TestAddressChange(t *testing.T) {
 // keep the previous addresses to find each other and their own routes.
 func TestLoopbackKeepsKnownAddress(t *testing.T) {
 	for addr, want := range map[string]string{"127.0.0.1:9898": "10.0.0.2:9898", "10.0.0.3:9898": "10.0.0.3:9898"} {
-		b := newMemberTable("a", map[string]string{"b": "10.0.0.2:9898"})
-		b.update(Member{ID: "b", Addr: addr, State: Alive}, time.Now())
-		if got := b.knownAddresses()["b"]; got != want {
+		table := newMemberTable("a", map[string]string{"b": "10.0.0.2:9898"})
+		table.update(Member{ID: "b", Addr: addr, State: Alive}, time.Now())
+		if got := table.knownAddresses()["b"]; got != want {
 			t.Errorf("b was at %s and now advertises %s: wrong known address %s", "10.0.0.2:9898", addr, got)
 		}
 	}
-	b := newMemberTable("a", map[string]string{})
-	b.update(Member{ID: "b", Addr: "127.0.0.2:1", State: Alive}, time.Now())
-	if got := b.knownAddresses()["b"]; got != "127.0.0.2:1" {
+	table := newMemberTable("a", map[string]string{})
+	table.update(Member{ID: "b", Addr: "127.0.0.2:1", State: Alive}, time.Now())
+	if got := table.knownAddresses()["b"]; got != "127.0.0.2:1" {
 		t.Errorf("known address of a node on the same host = %q, want its loopback address", got)
 	}
 }

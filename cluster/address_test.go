@@ -18,10 +18,10 @@ func TestRaftDialVerifiesNodeID(t *testing.T) {
 		t.Fatalf("address of b = %q, want %q: %v", addr, want, err)
 	}
 	preVote := func(node string) error {
-		at := raft.ServerAddress(node + "@" + b.Addr().String())
+		target := raft.ServerAddress(node + "@" + b.Addr().String())
 		request := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
-			ID: []byte(a.nodeID), Addr: []byte(at)}}
-		return a.raftTransport.RequestPreVote("unknown node", at, &request, &raft.RequestPreVoteResponse{}) // an unknown ID makes Raft use the given address
+			ID: []byte(a.nodeID), Addr: []byte(target)}}
+		return a.raftTransport.RequestPreVote("unknown node", target, &request, &raft.RequestPreVoteResponse{}) // an unknown ID makes Raft use the given address
 	}
 	if err := preVote(b.nodeID); err != nil {
 		t.Errorf("pre-vote request to b: %v", err)

@@ -40,18 +40,18 @@ func BenchmarkApplyOne(b *testing.B) {
 // and heap bytes, both per node.
 func BenchmarkIdle(b *testing.B) {
 	benchNodes(b)
-	used := func() time.Duration {
+	cpuTime := func() time.Duration {
 		var u syscall.Rusage
 		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 			b.Fatal(err)
 		}
 		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 	}
-	before, began := used(), time.Now()
+	before, startTime := cpuTime(), time.Now()
 	for b.Loop() {
 		time.Sleep(time.Second)
 	}
-	b.ReportMetric(float64((used()-before).Milliseconds())/time.Since(began).Seconds()/3, "cpu-ms/s")
+	b.ReportMetric(float64((cpuTime()-before).Milliseconds())/time.Since(startTime).Seconds()/3, "cpu-ms/s")
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&m)

@@ -66,35 +66,35 @@ func (j *journal) all() []string {
 // node is a running Cluster under test.
 type node struct {
 	*Cluster
-	t       testing.TB
-	cfg     Config
-	journal *journal
-	cancel  context.CancelFunc
-	done    chan error
-	scopes  *scopes
+	t           testing.TB
+	cfg         Config
+	journal     *journal
+	cancel      context.CancelFunc
+	done        chan error
+	leaderCalls *leaderCalls
 }
 
 // scopes checks that calls of the WhileLeader function never overlap, and records their terms.
-type scopes struct {
+type leaderCalls struct {
 	mu      sync.Mutex
 	running int
 	terms   []uint64
 }
 
-func (s *scopes) enter(t testing.TB, term uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.running++
-	if s.running > 1 {
+func (c *leaderCalls) enter(t testing.TB, term uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running++
+	if c.running > 1 {
 		t.Error("WhileLeader calls overlap on one node")
 	}
-	s.terms = append(s.terms, term)
+	c.terms = append(c.terms, term)
 }
 
-func (s *scopes) leave() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.running--
+func (c *leaderCalls) exit() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running--
 }
 
 func testLog(t testing.TB) *slog.Logger {
@@ -125,7 +125,7 @@ func start(t testing.TB, cfg Config) *node {
 
 func open(t testing.TB, cfg Config) *node {
 	t.Helper()
-	n := &node{t: t, cfg: cfg, journal: &journal{}, scopes: &scopes{}}
+	n := &node{t: t, cfg: cfg, journal: &journal{}, leaderCalls: &leaderCalls{}}
 	var err error
 	n.Cluster, err = Open(cfg, n.journal, testLog(t).With("dir", filepath.Base(cfg.DataDir)))
 	if err != nil {
@@ -140,8 +140,8 @@ func (n *node) run() {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		_ = n.WhileLeader(ctx, func(ctx context.Context, term uint64) error {
-			n.scopes.enter(n.t, term)
-			defer n.scopes.leave()
+			n.leaderCalls.enter(n.t, term)
+			defer n.leaderCalls.exit()
 			<-ctx.Done()
 			return nil
 		})
@@ -164,7 +164,7 @@ func (n *node) stop() error {
 }
 
 // waitFor waits until this node's view of the cluster satisfies ok.
-func (n *node) waitFor(what string, timeout time.Duration, ok func(Snapshot) bool) {
+func (n *node) waitFor(description string, timeout time.Duration, ok func(Snapshot) bool) {
 	n.t.Helper()
 	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
@@ -179,7 +179,7 @@ func (n *node) waitFor(what string, timeout time.Duration, ok func(Snapshot) boo
 		case <-changed:
 		case <-tick.C:
 		case <-deadline.C:
-			n.t.Fatalf("waiting for %s: timed out after %s; %s sees %s; stats %+v", what, timeout, n.nodeID, describe(s), n.Stats())
+			n.t.Fatalf("waiting for %s: timed out after %s; %s sees %s; stats %+v", description, timeout, n.nodeID, describe(s), n.Stats())
 		}
 	}
 }

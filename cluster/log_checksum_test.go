@@ -46,10 +46,10 @@ func TestBitFlipsAreDetected(t *testing.T) {
 		t.Fatalf("cannot locate the entry in the file: offsets %d to %d", from, to)
 	}
 	detected := 0
-	for at := int64(from); at < int64(to); at++ {
+	for offset := int64(from); offset < int64(to); offset++ {
 		for bit := range 8 {
 			// The store memory-maps the file, so it sees this write.
-			if _, err := file.WriteAt([]byte{original[at] ^ 1<<bit}, at); err != nil {
+			if _, err := file.WriteAt([]byte{original[offset] ^ 1<<bit}, offset); err != nil {
 				t.Fatal(err)
 			}
 			var l raft.Log
@@ -57,10 +57,10 @@ func TestBitFlipsAreDetected(t *testing.T) {
 			case errors.Is(err, ErrDamaged):
 				detected++
 			case err != nil || l.Index != 1 || l.Term != 3 || l.Type != raft.LogCommand || string(l.Data) != "ship it":
-				t.Errorf("bit %d of byte %d: read %+v, %v", bit, at-int64(from), l, err)
+				t.Errorf("bit %d of byte %d: read %+v, %v", bit, offset-int64(from), l, err)
 			}
 		}
-		if _, err := file.WriteAt(original[at:at+1], at); err != nil {
+		if _, err := file.WriteAt(original[offset:offset+1], offset); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -175,9 +175,9 @@ func TestRestoreErrors(t *testing.T) {
 	if _, err := Restore(cfg, s, testLog(t)); !errors.Is(err, errPoison) {
 		t.Errorf("Restore with a failing state writer = %v, want the writer's error", err)
 	}
-	left, err := os.ReadDir(cfg.DataDir)
-	if err != nil || slices.ContainsFunc(left, func(e os.DirEntry) bool { return e.Name() != lockFile }) {
-		t.Errorf("failed restore left files %v, %v", left, err)
+	remaining, err := os.ReadDir(cfg.DataDir)
+	if err != nil || slices.ContainsFunc(remaining, func(e os.DirEntry) bool { return e.Name() != lockFile }) {
+		t.Errorf("failed restore left files %v, %v", remaining, err)
 	}
 	if _, err := ReadKeys(t.TempDir()); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("ReadKeys of an empty directory = %v, want ErrNotRunning", err)

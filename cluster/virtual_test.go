@@ -41,19 +41,19 @@ func virtualNodes(t *testing.T, network *Memory, count int) []*node {
 	return nodes
 }
 
-func without(nodes []*node, gone ...*node) []*node {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(gone, n) })
+func without(nodes []*node, excluded ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(excluded, n) })
 }
 
 // terms returns the number of leaders in each term.
 func terms(nodes []*node) map[uint64]int {
 	out := map[uint64]int{}
 	for _, n := range nodes {
-		n.scopes.mu.Lock()
-		for _, term := range n.scopes.terms {
+		n.leaderCalls.mu.Lock()
+		for _, term := range n.leaderCalls.terms {
 			out[term]++
 		}
-		n.scopes.mu.Unlock()
+		n.leaderCalls.mu.Unlock()
 	}
 	return out
 }
@@ -72,12 +72,12 @@ func TestVirtualFiveNodes(t *testing.T) {
 
 		// The leader's host fails.
 		network.Partition(func(from, _ string) bool { return from == hostOf(first.Addr()) })
-		died := time.Now()
+		failedAt := time.Now()
 		rest := without(nodes, first)
 		for _, n := range rest {
 			n.waitFor("another leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != first.nodeID })
 		}
-		if took := time.Since(died); took > 10*time.Second {
+		if took := time.Since(failedAt); took > 10*time.Second {
 			t.Errorf("electing a new leader took %s", took)
 		}
 		second := waitForLeader(t, time.Minute, rest...)
@@ -115,10 +115,10 @@ func TestVirtualFastFailover(t *testing.T) {
 		term := first.raft.Load().CurrentTerm()
 
 		network.Crash(hostOf(first.Addr()))
-		died := time.Now()
+		failedAt := time.Now()
 		rest := without(nodes, first)
 		second := waitForNewLeader(t, rest, first.nodeID)
-		if took := time.Since(died); took >= first.Cluster.cfg.HeartbeatTimeout {
+		if took := time.Since(failedAt); took >= first.Cluster.cfg.HeartbeatTimeout {
 			t.Errorf("failover took %s, want less than Raft's timeout of %s", took, first.Cluster.cfg.HeartbeatTimeout)
 		}
 		if got := second.raft.Load().CurrentTerm(); got != term+1 {
@@ -143,9 +143,9 @@ func TestVirtualFastFailoverSkipsLaggingVoter(t *testing.T) {
 		network.DropWrites(func(from, to string) bool { return from == leaderIP && to == laggingIP })
 		first.mustApply("newest")
 		network.Crash(leaderIP)
-		died := time.Now()
+		failedAt := time.Now()
 		second := waitForNewLeader(t, rest, first.nodeID)
-		if took := time.Since(died); second != rest[1] || took >= first.Cluster.cfg.HeartbeatTimeout {
+		if took := time.Since(failedAt); second != rest[1] || took >= first.Cluster.cfg.HeartbeatTimeout {
 			t.Errorf("%s became leader after %s, want %s within Raft's timeout of %s", second.nodeID, took,
 				rest[1].nodeID, first.Cluster.cfg.HeartbeatTimeout)
 		}
@@ -281,12 +281,12 @@ func TestVirtualNewAddress(t *testing.T) {
 		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 3)
 		leader := waitForLeader(t, time.Minute, nodes...)
-		gone := without(nodes, leader)[0]
-		if err := gone.stop(); err != nil {
+		stopped := without(nodes, leader)[0]
+		if err := stopped.stop(); err != nil {
 			t.Fatal(err)
 		}
 		leader.mustApply("while it was away")
-		cfg := gone.cfg
+		cfg := stopped.cfg
 		cfg.Network, cfg.Join = network.Host("10.0.7.7"), nil // it finds the others through peers.json
 		restarted := start(t, cfg)
 		restarted.waitFor("the missed entry", time.Minute, func(Snapshot) bool { return len(restarted.journal.all()) == 1 })

@@ -74,7 +74,7 @@ type node struct {
 	leaderCalls *leaderCalls
 }
 
-// scopes checks that calls of the WhileLeader function never overlap, and records their terms.
+// leaderCalls checks that calls of the WhileLeader function never overlap, and records their terms.
 type leaderCalls struct {
 	mu      sync.Mutex
 	running int

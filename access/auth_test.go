@@ -21,12 +21,12 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) *fixture {
-	d := &fixture{t: t, state: fsm.New(), now: time.Unix(1_800_000_000, 0)}
+	f := &fixture{t: t, state: fsm.New(), now: time.Unix(1_800_000_000, 0)}
 	var err error
-	if d.auth, err = NewAuth([]byte("0123456789abcdef"), func() time.Time { return d.now }); err != nil {
+	if f.auth, err = NewAuth([]byte("0123456789abcdef"), func() time.Time { return f.now }); err != nil {
 		t.Fatal(err)
 	}
-	return d
+	return f
 }
 
 func (f *fixture) apply(c fsm.Command) {
@@ -48,8 +48,8 @@ func (f *fixture) createToken(name string, role fsm.Role, expires time.Time, rep
 }
 
 func (f *fixture) find(_ context.Context, digest []byte) (*fsm.APIToken, error) {
-	g, _ := f.state.APIToken(digest)
-	return g, nil
+	token, _ := f.state.APIToken(digest)
+	return token, nil
 }
 
 // caller authenticates a request with the given header names and values.
@@ -57,7 +57,7 @@ func (f *fixture) caller(headers ...string) (Caller, error) {
 	return f.callerFor(Requirement{}, headers...)
 }
 
-func (f *fixture) callerFor(n Requirement, headers ...string) (Caller, error) {
+func (f *fixture) callerFor(required Requirement, headers ...string) (Caller, error) {
 	r, err := http.NewRequestWithContext(f.t.Context(), http.MethodGet, "http://narwhal/", nil)
 	if err != nil {
 		f.t.Fatal(err)
@@ -65,38 +65,38 @@ func (f *fixture) callerFor(n Requirement, headers ...string) (Caller, error) {
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
-	return f.auth.Caller(r, n, f.find)
+	return f.auth.Caller(r, required, f.find)
 }
 
 // TestSessionEndsWithItsToken covers each way in which a token can become invalid.
 func TestSessionEndsWithItsToken(t *testing.T) {
-	d := newFixture(t)
+	f := newFixture(t)
 	for name, end := range map[string]func(c Caller){
-		"revoked": func(c Caller) { d.apply(fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: c.Grant}}) },
-		"expired": func(Caller) { d.now = d.now.Add(time.Hour) },
+		"revoked": func(c Caller) { f.apply(fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: c.Grant}}) },
+		"expired": func(Caller) { f.now = f.now.Add(time.Hour) },
 		// A new token with the same name must not revive the old sessions.
 		"renewed": func(c Caller) {
-			d.apply(fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: c.Grant}})
-			d.createToken(c.Name, c.Role, time.Time{})
+			f.apply(fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: c.Grant}})
+			f.createToken(c.Name, c.Role, time.Time{})
 		},
 	} {
-		token := d.createToken(name, fsm.RoleDeveloper, d.now.Add(time.Hour), "acme/api")
-		c, err := d.caller("Authorization", "Bearer "+token)
+		token := f.createToken(name, fsm.RoleDeveloper, f.now.Add(time.Hour), "acme/api")
+		c, err := f.caller("Authorization", "Bearer "+token)
 		if err != nil || c.Name != name || c.Role != fsm.RoleDeveloper || !c.CanSee("acme/api") ||
 			c.CanSee("acme/web") || c.ClusterWide() || c.Session {
 			t.Fatalf("%s: %+v, %v", name, c, err)
 		}
-		cookie := d.auth.NewSession(c, false).String()
+		cookie := f.auth.NewSession(c, false).String()
 		cookie, _, _ = strings.Cut(cookie, ";")
-		if s, err := d.caller("Cookie", cookie); err != nil || s.Name != name || s.Role != fsm.RoleDeveloper ||
+		if s, err := f.caller("Cookie", cookie); err != nil || s.Name != name || s.Role != fsm.RoleDeveloper ||
 			s.CanSee("acme/web") || !s.Session {
 			t.Errorf("session of %s: %+v, %v", name, s, err)
 		}
 		end(c)
-		if c, err := d.caller("Authorization", "Bearer "+token); !errors.Is(err, ErrInvalidToken) || c.Authenticated() {
+		if c, err := f.caller("Authorization", "Bearer "+token); !errors.Is(err, ErrInvalidToken) || c.Authenticated() {
 			t.Errorf("token that is %s: %+v, %v", name, c, err)
 		}
-		if c, err := d.caller("Cookie", cookie); !errors.Is(err, ErrNoCredentials) || c.Authenticated() {
+		if c, err := f.caller("Cookie", cookie); !errors.Is(err, ErrNoCredentials) || c.Authenticated() {
 			t.Errorf("session of a token that is %s: %+v, %v", name, c, err)
 		}
 	}
@@ -104,17 +104,17 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 
 // TestSessionCannotBeForged changes each byte of a reader's session payload.
 func TestSessionCannotBeForged(t *testing.T) {
-	d := newFixture(t)
-	d.createToken("root", fsm.RoleAdmin, time.Time{})
-	c, err := d.caller("Authorization", "Bearer "+d.createToken("eve", fsm.RoleReader, time.Time{}))
+	f := newFixture(t)
+	f.createToken("root", fsm.RoleAdmin, time.Time{})
+	c, err := f.caller("Authorization", "Bearer "+f.createToken("eve", fsm.RoleReader, time.Time{}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	value := d.auth.NewSession(c, false).Value
+	value := f.auth.NewSession(c, false).Value
 	for i := range value[:strings.IndexByte(value, '.')] {
 		forged := []byte(value)
 		forged[i] ^= 1
-		if c, err := d.caller("Cookie", sessionCookie+"="+string(forged)); err == nil {
+		if c, err := f.caller("Cookie", sessionCookie+"="+string(forged)); err == nil {
 			t.Fatalf("session with byte %d changed was accepted as %+v", i, c)
 		}
 	}
@@ -122,14 +122,14 @@ func TestSessionCannotBeForged(t *testing.T) {
 
 // TestPassword sends a token through HTTP Basic authentication.
 func TestPassword(t *testing.T) {
-	d := newFixture(t)
-	token := d.createToken("tray", fsm.RoleReader, time.Time{})
+	f := newFixture(t)
+	token := f.createToken("tray", fsm.RoleReader, time.Time{})
 	for _, pair := range []string{"x:" + token, token + ":"} {
 		header := "Basic " + base64.StdEncoding.EncodeToString([]byte(pair))
-		if c, err := d.callerFor(Requirement{Password: true}, "Authorization", header); err != nil || c.Name != "tray" {
+		if c, err := f.callerFor(Requirement{Password: true}, "Authorization", header); err != nil || c.Name != "tray" {
 			t.Errorf("%+v, %v", c, err)
 		}
-		if c, err := d.callerFor(Requirement{}, "Authorization", header); !errors.Is(err, ErrNoCredentials) {
+		if c, err := f.callerFor(Requirement{}, "Authorization", header); !errors.Is(err, ErrNoCredentials) {
 			t.Errorf("Basic credentials on a route without Password: %+v, %v; want ErrNoCredentials", c, err)
 		}
 	}
@@ -137,13 +137,13 @@ func TestPassword(t *testing.T) {
 
 // TestNewTokenIsIdempotent checks that only the same caller with the same key gets the same token.
 func TestNewTokenIsIdempotent(t *testing.T) {
-	d := newFixture(t)
-	first, _ := d.auth.NewToken(admin(), "k")
-	again, _ := d.auth.NewToken(admin(), "k")
-	other, _ := d.auth.NewToken(Caller{Grant: "0123456789abcdef"}, "k")
-	random, _ := d.auth.NewToken(admin(), "")
-	more, _ := d.auth.NewToken(admin(), "")
-	if first != again || first == other || first == random || random == more || first == d.auth.Token() {
+	f := newFixture(t)
+	first, _ := f.auth.NewToken(admin(), "k")
+	again, _ := f.auth.NewToken(admin(), "k")
+	other, _ := f.auth.NewToken(Caller{Grant: "0123456789abcdef"}, "k")
+	random, _ := f.auth.NewToken(admin(), "")
+	secondRandom, _ := f.auth.NewToken(admin(), "")
+	if first != again || first == other || first == random || random == secondRandom || first == f.auth.Token() {
 		t.Error("want equal tokens for the same caller and key, and different tokens otherwise")
 	}
 }

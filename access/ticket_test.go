@@ -12,16 +12,16 @@ import (
 
 // TestTicket checks that a ticket allows only reads, from one origin, for a limited time.
 func TestTicket(t *testing.T) {
-	d := newFixture(t)
+	f := newFixture(t)
 	const origin = "http://a:9797"
-	ticket := d.auth.NewTicket(admin(), origin)
-	request := func(method, ticket, origin string, n Requirement) (Caller, error) {
+	ticket := f.auth.NewTicket(admin(), origin)
+	request := func(method, ticket, origin string, required Requirement) (Caller, error) {
 		r, err := http.NewRequestWithContext(t.Context(), method, "/?"+url.Values{TicketParam: {ticket}}.Encode(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		r.Header.Set("Origin", origin)
-		return d.auth.Caller(r, n, d.find)
+		return f.auth.Caller(r, required, f.find)
 	}
 	ticketRoute := Requirement{Ticket: true}
 	c, err := request(http.MethodGet, ticket, origin, ticketRoute)
@@ -38,26 +38,26 @@ func TestTicket(t *testing.T) {
 		"a forged ticket":         func() (Caller, error) { return request(http.MethodGet, "9"+ticket, origin, ticketRoute) },
 		"a truncated ticket":      func() (Caller, error) { return request(http.MethodGet, ticket[:20], origin, ticketRoute) },
 		"a route without tickets": func() (Caller, error) { return request(http.MethodGet, ticket, origin, Requirement{}) },
-		"a ticket as a password":  func() (Caller, error) { return d.auth.ByToken(t.Context(), ticket, d.find) },
+		"a ticket as a password":  func() (Caller, error) { return f.auth.ByToken(t.Context(), ticket, f.find) },
 	} {
 		if c, err := refused(); !errors.Is(err, ErrInvalidToken) && !errors.Is(err, ErrNoCredentials) {
 			t.Errorf("%s was accepted: %+v, %v", name, c, err)
 		}
 	}
-	pass := d.auth.NewPass(admin(), origin)
-	if c, err := d.auth.ByPass(t.Context(), pass, origin, d.find); err != nil || c.Role != fsm.RoleReader {
+	pass := f.auth.NewPass(admin(), origin)
+	if c, err := f.auth.ByPass(t.Context(), pass, origin, f.find); err != nil || c.Role != fsm.RoleReader {
 		t.Errorf("ByPass = %+v, %v; want a reader", c, err)
 	}
 	for name, refused := range map[string]func() (Caller, error){
 		"a pass as a ticket":  func() (Caller, error) { return request(http.MethodGet, pass, origin, ticketRoute) },
-		"a ticket as a pass":  func() (Caller, error) { return d.auth.ByPass(t.Context(), ticket, origin, d.find) },
-		"another site's pass": func() (Caller, error) { return d.auth.ByPass(t.Context(), pass, "http://evil.example", d.find) },
+		"a ticket as a pass":  func() (Caller, error) { return f.auth.ByPass(t.Context(), ticket, origin, f.find) },
+		"another site's pass": func() (Caller, error) { return f.auth.ByPass(t.Context(), pass, "http://evil.example", f.find) },
 	} {
 		if c, err := refused(); !errors.Is(err, ErrInvalidToken) {
 			t.Errorf("%s was accepted: %+v, %v", name, c, err)
 		}
 	}
-	d.now = d.now.Add(15 * time.Minute)
+	f.now = f.now.Add(15 * time.Minute)
 	if _, err := request(http.MethodGet, ticket, origin, ticketRoute); !errors.Is(err, ErrInvalidToken) {
 		t.Errorf("expired ticket: %v, want ErrInvalidToken", err)
 	}

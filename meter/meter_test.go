@@ -19,36 +19,36 @@ type fixture struct {
 	t     *testing.T
 	state *fsm.State
 	meter *Meter
-	at    time.Time
+	now   time.Time
 }
 
 func newFixture(t *testing.T) *fixture {
-	d := &fixture{t: t, state: fsm.New(), at: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
-	d.meter = New(Config{
-		State: func() *fsm.State { return d.state },
+	f := &fixture{t: t, state: fsm.New(), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+	f.meter = New(Config{
+		State: func() *fsm.State { return f.state },
 		Standing: func() RaftStats {
 			return RaftStats{Leads: true, HasLeader: true, HasLog: true, Term: 7, LastIndex: 12, Committed: 11,
 				Applied: 10, LastContact: 250 * time.Millisecond, Voters: 3, AliveVoters: 2, Alive: 4, Silent: 1, BusyCPU: 1500, UsedMemory: 1024}
 		},
 		Stores: func() []Store { return []Store{{Name: "logs", Bytes: 5, Budget: 9}} },
 		Disk:   func() (float64, bool) { return .5, true },
-		Now:    func() time.Time { return d.at },
+		Now:    func() time.Time { return f.now },
 	})
-	return d
+	return f
 }
 
 // apply advances the clock and applies a command.
 func (f *fixture) apply(after time.Duration, c fsm.Command) {
 	f.t.Helper()
-	f.at = f.at.Add(after)
-	c.At = f.at
+	f.now = f.now.Add(after)
+	c.At = f.now
 	next, results := fsm.Apply(f.state, f.state.Index()+1, 7, []fsm.Command{c})
 	if results[0].Err != nil {
 		f.t.Fatal(results[0].Err)
 	}
 	f.state = next
-	for b, m := range next.LastEntryEvents() {
-		f.meter.Turns.Count(next, b, m)
+	for b, event := range next.LastEntryEvents() {
+		f.meter.Turns.Count(next, b, event)
 	}
 }
 
@@ -63,28 +63,28 @@ func (f *fixture) ref(job fsm.JobID) fsm.AttemptRef {
 
 // populatedFixture has one build that ended with an error and one whose plan job is queued.
 func populatedFixture(t *testing.T) *fixture {
-	d := newFixture(t)
+	f := newFixture(t)
 	commit := fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush}
-	d.apply(0, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1,
+	f.apply(0, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1,
 		Executor: "docker", Capacity: pipeline.Resources{CPU: 4000, Memory: 8 << 30, Disk: 1 << 40}}}})
-	d.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "1", Commit: commit}})
+	f.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "1", Commit: commit}})
 	plan := fsm.JobID{Build: 1}
-	d.apply(2*time.Second, fsm.Command{AssignJob: &fsm.AssignJob{Job: plan, N: 1, Node: "a", Incarnation: 1}})
-	d.apply(20*time.Millisecond, fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: d.ref(plan)}})
-	ended := fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: d.ref(plan),
+	f.apply(2*time.Second, fsm.Command{AssignJob: &fsm.AssignJob{Job: plan, N: 1, Node: "a", Incarnation: 1}})
+	f.apply(20*time.Millisecond, fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: f.ref(plan)}})
+	ended := fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: f.ref(plan),
 		Outcome: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "no narwhal.yml"}}}
-	d.apply(3*time.Second, ended)
-	d.apply(time.Second, ended) // a duplicate must be counted only once
-	d.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "2", Commit: commit}})
-	d.at = d.at.Add(90 * time.Second)
-	return d
+	f.apply(3*time.Second, ended)
+	f.apply(time.Second, ended) // a duplicate must be counted only once
+	f.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "2", Commit: commit}})
+	f.now = f.now.Add(90 * time.Second)
+	return f
 }
 
 func TestMetrics(t *testing.T) {
-	d := populatedFixture(t)
-	d.meter.Committed(3 * time.Millisecond)
+	f := populatedFixture(t)
+	f.meter.Committed(3 * time.Millisecond)
 	w := httptest.NewRecorder()
-	d.meter.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	f.meter.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	got := make(map[string]string)
 	for line := range strings.Lines(w.Body.String()) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), " "); ok && line[0] != '#' {
@@ -114,9 +114,9 @@ func TestMetrics(t *testing.T) {
 
 // A node removed from the Raft configuration has a stale state in which a job stays queued forever.
 func TestNoStateMetricsWithoutRaftLog(t *testing.T) {
-	d := populatedFixture(t)
-	c := &stateCollector{Config{State: func() *fsm.State { return d.state },
-		Standing: func() RaftStats { return RaftStats{} }, Now: func() time.Time { return d.at }}}
+	f := populatedFixture(t)
+	c := &stateCollector{Config{State: func() *fsm.State { return f.state },
+		Standing: func() RaftStats { return RaftStats{} }, Now: func() time.Time { return f.now }}}
 	if n := testutil.CollectAndCount(c); n != 0 {
 		t.Errorf("%d metrics from a stale state, want 0", n)
 	}
@@ -124,12 +124,12 @@ func TestNoStateMetricsWithoutRaftLog(t *testing.T) {
 
 // TestConventions runs Prometheus's linter for names, units and help texts.
 func TestConventions(t *testing.T) {
-	d := populatedFixture(t)
-	d.request("GET /things/{id}", "GET", "/things/7",
+	f := populatedFixture(t)
+	f.request("GET /things/{id}", "GET", "/things/7",
 		func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
-	_, span := d.meter.Calls.Tracer().Tracer("t").Start(t.Context(), "POST /v1.41/containers/3f/start")
+	_, span := f.meter.Calls.Tracer().Tracer("t").Start(t.Context(), "POST /v1.41/containers/3f/start")
 	span.End()
-	problems, err := testutil.GatherAndLint(d.meter.registry)
+	problems, err := testutil.GatherAndLint(f.meter.registry)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,23 +149,23 @@ func (f *fixture) request(pattern, method, path string, handler http.HandlerFunc
 }
 
 func TestRequests(t *testing.T) {
-	d := newFixture(t)
-	d.request("GET /things/{id}", "GET", "/things/7",
+	f := newFixture(t)
+	f.request("GET /things/{id}", "GET", "/things/7",
 		func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
-	d.request("/things/{id}", "BREW", "/things/8", func(w http.ResponseWriter, _ *http.Request) {
+	f.request("/things/{id}", "BREW", "/things/8", func(w http.ResponseWriter, _ *http.Request) {
 		if err := http.NewResponseController(w).Flush(); err != nil {
 			t.Error("cannot flush through the metrics wrapper:", err)
 		}
 	})
-	d.request("/", "GET", "/made/up/by/anybody", http.NotFound)
+	f.request("/", "GET", "/made/up/by/anybody", http.NotFound)
 	for _, want := range [][3]string{{"/things/{id}", "GET", "418"}, {"/things/{id}", "other", "200"}, {"/", "GET", "404"}} {
-		if n := testutil.CollectAndCount(d.meter.Requests.duration); n != 3 {
+		if n := testutil.CollectAndCount(f.meter.Requests.duration); n != 3 {
 			t.Fatalf("%d series, want 3", n)
 		}
-		if !d.meter.Requests.duration.DeleteLabelValues(want[:]...) {
+		if !f.meter.Requests.duration.DeleteLabelValues(want[:]...) {
 			t.Errorf("no request is counted as %v", want)
 		}
-		d.meter.Requests.duration.WithLabelValues(want[:]...)
+		f.meter.Requests.duration.WithLabelValues(want[:]...)
 	}
 }
 
@@ -183,12 +183,12 @@ func TestCalls(t *testing.T) {
 			t.Errorf("callLabel(%s) = %q, want %q", name, got, want)
 		}
 	}
-	d := newFixture(t)
-	_, span := d.meter.Calls.Tracer().Tracer("t").Start(t.Context(), "GET /v1.41/info")
+	f := newFixture(t)
+	_, span := f.meter.Calls.Tracer().Tracer("t").Start(t.Context(), "GET /v1.41/info")
 	span.RecordError(errors.New("no such engine"))
 	span.SetStatus(1, "no such engine")
 	span.End()
-	if !d.meter.Calls.duration.DeleteLabelValues("GET info", "error") {
+	if !f.meter.Calls.duration.DeleteLabelValues("GET info", "error") {
 		t.Error("the failed call was not counted as an error")
 	}
 }

@@ -55,32 +55,32 @@ func startCollector(t *testing.T) (url string, spans <-chan *otlp.Span) {
 
 // failedBuildState returns a state in which build 1 has run its plan job and one failing job with two steps.
 func failedBuildState(t *testing.T) *fsm.State {
-	s, at := fsm.New(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	do := func(c fsm.Command) {
+	s, now := fsm.New(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	apply := func(c fsm.Command) {
 		t.Helper()
-		at = at.Add(time.Second)
-		c.At = at
+		now = now.Add(time.Second)
+		c.At = now
 		next, results := fsm.Apply(s, s.Index()+1, 1, []fsm.Command{c})
 		if results[0].Err != nil {
 			t.Fatal(results[0].Err)
 		}
 		s = next
 	}
-	run := func(seq uint32, end fsm.Outcome) {
+	run := func(seq uint32, outcome fsm.Outcome) {
 		id := fsm.JobID{Build: 1, Seq: seq}
-		do(fsm.Command{AssignJob: &fsm.AssignJob{Job: id, N: 1, Node: "a", Incarnation: 1}})
+		apply(fsm.Command{AssignJob: &fsm.AssignJob{Job: id, N: 1, Node: "a", Incarnation: 1}})
 		j, _ := s.Job(id)
 		a, _ := j.Current()
-		do(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: j.Ref(a)}})
-		for i := range end.Steps {
-			end.Steps[i].StartedAt, end.Steps[i].EndedAt = at, at.Add(100*time.Millisecond)
+		apply(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: j.Ref(a)}})
+		for i := range outcome.Steps {
+			outcome.Steps[i].StartedAt, outcome.Steps[i].EndedAt = now, now.Add(100*time.Millisecond)
 		}
-		do(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: end}})
+		apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: outcome}})
 	}
-	do(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1,
+	apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1,
 		Capacity: pipeline.Resources{CPU: 4000, Memory: 8 << 30, Disk: 1 << 40}}}})
-	do(fsm.Command{AddBuild: &fsm.AddBuild{Key: "1",
-		Commit: fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush, ReceivedAt: at.Add(500 * time.Millisecond)}}})
+	apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: "1",
+		Commit: fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush, ReceivedAt: now.Add(500 * time.Millisecond)}}})
 	file, err := pipeline.Read("", []byte("image: x\nsteps:\n  - {name: build, command: make}\n  - {name: test, command: make test}\n"), pipeline.Options{})
 	if err != nil {
 		t.Fatal(err)

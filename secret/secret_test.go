@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func box(t testing.TB, seed byte) *Box {
+func newTestBox(t testing.TB, seed byte) *Box {
 	t.Helper()
 	b, err := New(bytes.Repeat([]byte{seed}, 32))
 	if err != nil {
@@ -19,7 +19,7 @@ func box(t testing.TB, seed byte) *Box {
 }
 
 func TestRoundTrip(t *testing.T) {
-	b := box(t, 1)
+	b := newTestBox(t, 1)
 	rapid.Check(t, func(t *rapid.T) {
 		repo, name, value := rapid.String().Draw(t, "repo"), rapid.String().Draw(t, "name"), rapid.String().Draw(t, "value")
 		sealed, err := b.Seal(repo, name, value)
@@ -43,7 +43,7 @@ func TestRoundTrip(t *testing.T) {
 // TestOpenRequiresSameContext checks that a value cannot be decrypted with another repository, name, key or format
 // version.
 func TestOpenRequiresSameContext(t *testing.T) {
-	b := box(t, 1)
+	b := newTestBox(t, 1)
 	sealed, err := b.Seal("acme/api", "TOKEN", "swordfish")
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestOpenRequiresSameContext(t *testing.T) {
 		"all repositories":      func() (string, error) { return b.Open("", "acme/apiTOKEN", sealed) },
 		"another name":          func() (string, error) { return b.Open("acme/api", "TOKEN2", sealed) },
 		"shifted boundary":      func() (string, error) { return b.Open("acme/apiT", "OKEN", sealed) },
-		"another cluster":       func() (string, error) { return box(t, 2).Open("acme/api", "TOKEN", sealed) },
+		"another cluster":       func() (string, error) { return newTestBox(t, 2).Open("acme/api", "TOKEN", sealed) },
 		"nothing":               func() (string, error) { return b.Open("acme/api", "TOKEN", nil) },
 		"future format version": func() (string, error) { return b.Open("acme/api", "TOKEN", append([]byte{9}, sealed[1:]...)) },
 	} {
@@ -64,7 +64,7 @@ func TestOpenRequiresSameContext(t *testing.T) {
 }
 
 func TestSealsDiffer(t *testing.T) {
-	b := box(t, 1)
+	b := newTestBox(t, 1)
 	one, err1 := b.Seal("r", "N", "same")
 	two, err2 := b.Seal("r", "N", "same")
 	if err1 != nil || err2 != nil || bytes.Equal(one, two) {
@@ -76,7 +76,7 @@ func TestLimits(t *testing.T) {
 	if _, err := New(make([]byte, 31)); err == nil {
 		t.Error("a short key was accepted")
 	}
-	b := box(t, 1)
+	b := newTestBox(t, 1)
 	if _, err := b.Seal("r", "N", strings.Repeat("x", MaxValue)); err != nil {
 		t.Error(err)
 	}

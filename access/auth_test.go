@@ -127,7 +127,7 @@ func TestPassword(t *testing.T) {
 	for _, pair := range []string{"x:" + token, token + ":"} {
 		header := "Basic " + base64.StdEncoding.EncodeToString([]byte(pair))
 		if c, err := f.callerFor(Requirement{Password: true}, "Authorization", header); err != nil || c.Name != "tray" {
-			t.Errorf("%+v, %v", c, err)
+			t.Errorf("Basic credentials on a route with Password: %+v, %v; want the caller tray", c, err)
 		}
 		if c, err := f.callerFor(Requirement{}, "Authorization", header); !errors.Is(err, ErrNoCredentials) {
 			t.Errorf("Basic credentials on a route without Password: %+v, %v; want ErrNoCredentials", c, err)
@@ -152,9 +152,9 @@ func TestRequirement(t *testing.T) {
 	reader, scoped, anonymous := Caller{Name: "r", Role: fsm.RoleReader},
 		Caller{Name: "s", Role: fsm.RoleAdmin, Scope: []string{"acme/*"}}, Anonymous([]string{"oss/*"})
 	for _, c := range []struct {
-		need   Requirement
-		caller Caller
-		want   string // empty if access is allowed
+		required Requirement
+		caller   Caller
+		want     string // empty if access is allowed
 	}{
 		{Requirement{Free: true}, Caller{}, ""},
 		{Requirement{Repos: true}, anonymous, ""},
@@ -166,9 +166,9 @@ func TestRequirement(t *testing.T) {
 		{Requirement{Role: fsm.RoleReader}, scoped, "without --repo"},
 		{Requirement{Role: "owner"}, admin(), "owner"}, // an unknown role
 	} {
-		got := c.need.DenialReason(c.caller)
+		got := c.required.DenialReason(c.caller)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-			t.Errorf("caller %+v, requirement %+v: DenialReason = %q, want %q", c.caller, c.need, got, c.want)
+			t.Errorf("caller %+v, requirement %+v: DenialReason = %q, want %q", c.caller, c.required, got, c.want)
 		}
 	}
 	if anonymous.CanSee("acme/api") || !anonymous.CanSee("oss/x") || anonymous.ClusterWide() || Anonymous(nil).CanSee("oss/x") {

@@ -45,22 +45,22 @@ func (r *roamingNetwork) move(ip string) {
 // advertise the new one.
 func TestAddressChange(t *testing.T) {
 	for name, test := range map[string]struct {
-		sourceIPs []string // successive source addresses
-		keeps     string
-		peers     bool // the node knows a peer
-		stops     bool
+		sourceIPs   []string // successive source addresses
+		permanentIP string
+		peers       bool // the node knows a peer
+		stops       bool
 	}{
 		"new DHCP lease":            {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, stops: true},
 		"new DHCP lease with peers": {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, peers: true, stops: true},
 		"network comes up late":     {sourceIPs: []string{"127.0.0.1", "10.0.0.2"}, stops: true},
-		"route moves to other interface": {sourceIPs: []string{"192.168.0.1", "10.0.0.1"}, keeps: "192.168.0.1",
+		"route moves to other interface": {sourceIPs: []string{"192.168.0.1", "10.0.0.1"}, permanentIP: "192.168.0.1",
 			peers: true, stops: true},
 		"link briefly down":     {sourceIPs: []string{"10.0.0.1", "127.0.0.1", "10.0.0.1"}},
-		"default route changes": {sourceIPs: []string{"10.0.0.1", "172.16.0.1"}, keeps: "10.0.0.1"},
+		"default route changes": {sourceIPs: []string{"10.0.0.1", "172.16.0.1"}, permanentIP: "10.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			network := &roamingNetwork{permanentIP: test.keeps, queried: make(chan struct{})}
+			network := &roamingNetwork{permanentIP: test.permanentIP, queried: make(chan struct{})}
 			network.move(test.sourceIPs[0])
 			cfg := loopbackConfig(t, "a")
 			cfg.Bind, cfg.Network, cfg.LookAround = ":0", network, time.Millisecond

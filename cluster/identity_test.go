@@ -34,9 +34,9 @@ func TestOpenCreatesAndReusesIdentity(t *testing.T) {
 
 func TestOpenErrors(t *testing.T) {
 	for _, tc := range []struct {
-		name string
-		make func(t *testing.T, cfg *Config)
-		want error
+		name  string
+		setup func(t *testing.T, cfg *Config)
+		want  error
 	}{
 		{"log without identity", func(t *testing.T, cfg *Config) {
 			writeTestFile(t, filepath.Join(cfg.DataDir, raftDir, storeFile), "x")
@@ -67,7 +67,7 @@ func TestOpenErrors(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			cfg := Config{DataDir: filepath.Join(t.TempDir(), "d"), Bind: "127.0.0.1:0"}
-			tc.make(t, &cfg)
+			tc.setup(t, &cfg)
 			c, err := Open(cfg, &journal{}, testLog(t))
 			if !errors.Is(err, tc.want) {
 				t.Errorf("open: %v, want %v", err, tc.want)

@@ -77,12 +77,12 @@ func TestDamagedEntries(t *testing.T) {
 		damage      func(*testing.T, *raftLogStore)
 		first, last uint64 // zero if ErrDamaged is expected
 	}{
-		{"whole", 0, func(*testing.T, *raftLogStore) {}, 1, 5},
+		{"intact", 0, func(*testing.T, *raftLogStore) {}, 1, 5},
 		{"corrupt entry", 0, corruptEntry(3), 0, 0},
 		{"corrupt last entry", 0, corruptEntry(5), 0, 0},
 		{"corrupt entry covered by snapshot", 4, corruptEntry(3), 4, 5},
 		{"corrupt entry after snapshot", 2, corruptEntry(3), 0, 0},
-		{"missing", 0, deleteEntry(3), 0, 0},
+		{"missing entry", 0, deleteEntry(3), 0, 0},
 		{"missing entry covered by snapshot", 4, deleteEntry(3), 1, 5},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -54,7 +54,7 @@ func TestOpenRequiresSameContext(t *testing.T) {
 		"another name":          func() (string, error) { return b.Open("acme/api", "TOKEN2", sealed) },
 		"shifted boundary":      func() (string, error) { return b.Open("acme/apiT", "OKEN", sealed) },
 		"another cluster":       func() (string, error) { return newTestBox(t, 2).Open("acme/api", "TOKEN", sealed) },
-		"nothing":               func() (string, error) { return b.Open("acme/api", "TOKEN", nil) },
+		"empty ciphertext":      func() (string, error) { return b.Open("acme/api", "TOKEN", nil) },
 		"future format version": func() (string, error) { return b.Open("acme/api", "TOKEN", append([]byte{9}, sealed[1:]...)) },
 	} {
 		if got, err := open(); !errors.Is(err, ErrSealed) {

@@ -48,7 +48,7 @@ func (h *buildHandler) register(reg *registrar) {
 		OperationID: "cancel-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/cancel",
 		Tags:    []string{"builds"},
 		Summary: "Cancel a build",
-		Description: "Waiting jobs are canceled immediately, and running jobs are told to stop. " +
+		Description: "Waiting jobs are canceled immediately, and running jobs are stopped. " +
 			"Repeating the request has no further effect.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.cancelBuild)

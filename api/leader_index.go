@@ -80,6 +80,11 @@ func (p *prober) leaderIndex(ctx context.Context) (uint64, error) {
 	}
 }
 
+// maxWait returns how long a probe retries if none of the leaders that it tries responds.
+func (p *prober) maxWait() time.Duration {
+	return probeLeaders * max(p.config.HoldWithoutLeader, probeTimeout)
+}
+
 // join returns the next probe, or an error if the caller should not wait for one.
 func (p *prober) join(ctx context.Context) (*probe, error) {
 	leader, _ := p.cluster.Leader()

@@ -82,9 +82,10 @@ func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.APIToken, 
 func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.APIToken, error) {
 	fresh := f.barrier.wait(ctx)
 	leader, _ := f.cluster.Leader()
-	from := leader.ID
+	from, timeout := leader.ID, f.peerTimeout
 	if fresh == unconfirmed && lookup.anyVoter {
 		from, _ = f.barrier.reachableVoter(ctx)
+		timeout += f.barrier.prober.maxWait() // the voter first waits for a leader, too
 	}
 	switch from {
 	case "":
@@ -92,7 +93,7 @@ func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.
 	case f.cluster.Self():
 		return nil, errLeaderBacklog
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	token := &fsm.APIToken{}
 	err := f.peers.call(ctx, from, http.MethodGet, tokenPath(lookup.digest), token)

@@ -38,6 +38,16 @@ func TestNodeWithoutLogTrustsAVotersTokenForReadsOnly(t *testing.T) {
 	}
 }
 
+// The voter runs its own read barrier before it responds. Without a leader, that can take longer than AskWithin.
+func TestTokenLookupOutlastsTheVotersBarrier(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(c *api.Config) {
+		c.AskWithin, c.HoldWithoutLeader = 2*time.Second, 2500*time.Millisecond
+	}, "a", "b", "c")
+	reader := token(w, "reader", fsm.RoleReader)
+	cutOff(w).CallWithoutToken("GET", "/api/v1/builds", "", reader...).Want(200)
+}
+
 func TestUnknownTokensAreLimitedWithoutALeader(t *testing.T) {
 	now := time.Now()
 	w := newWorld(t, func(c *api.Config) {

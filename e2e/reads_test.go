@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -258,11 +260,27 @@ func (c *laggingCluster) noLeader(t *testing.T) {
 		}
 	}
 	must(t, c.followers[1].Kill())
-	must(t, c.leader.Signal(syscall.SIGSTOP))
+	freeze(t, c.leader)
 	read()
 	must(t, c.leader.Kill())
 	await(t, "the non-voter to know that there is no leader", func(context.Context) (bool, error) {
 		return request(t, http.MethodGet, c.nonVoter.API+"/readyz", "").StatusCode == http.StatusServiceUnavailable, nil
 	})
 	read()
+}
+
+// freeze sends SIGSTOP and waits until all of the node's threads have stopped. On a busy host, they can serve several
+// more requests after the signal is sent.
+func freeze(t *testing.T, n *testcluster.Node) {
+	t.Helper()
+	must(t, n.Signal(syscall.SIGSTOP))
+	await(t, n.Name+" to stop", func(context.Context) (bool, error) {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.PID()))
+		for _, path := range threads {
+			if status, err := os.ReadFile(path); !strings.Contains(string(status), "State:\tT") {
+				return false, errors.Join(err, fmt.Errorf("%s does not show a stopped thread", path))
+			}
+		}
+		return len(threads) > 0, err
+	})
 }

@@ -47,12 +47,13 @@ var mayImport = map[string]string{
 	"internal/stage": "",
 
 	// Cluster and state
-	"cluster":  "internal/atomicfile internal/backoff internal/ratelimit",
-	"fsm":      "pipeline",
-	"replica":  "fsm",
-	"link":     "fsm internal/backoff pipeline",
-	"secret":   "",
-	"snapshot": "",
+	"cluster":           "internal/atomicfile internal/backoff internal/ratelimit",
+	"fsm":               "pipeline",
+	"replica":           "fsm",
+	"internal/settings": "fsm",
+	"link":              "fsm internal/backoff pipeline",
+	"secret":            "",
+	"snapshot":          "",
 
 	// Forges
 	"agent":               "fsm inbox internal/backoff internal/oneline internal/origin internal/webhooksig",

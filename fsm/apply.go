@@ -52,6 +52,8 @@ type txn struct {
 	apiTokens     *iradix.Txn[*APIToken]
 	targets       *iradix.Txn[*NotificationTarget]
 	notifications *iradix.Txn[*Notification]
+	repos         *iradix.Txn[*Repo]
+	settings      *iradix.Txn[*Setting]
 	statusSlots   *iradix.Txn[uint64]
 	pushes        *iradix.Txn[BuildID]
 
@@ -85,6 +87,8 @@ func begin(s *State, index uint64) *txn {
 		apiTokens:     s.apiTokens.Txn(),
 		targets:       s.targets.Txn(),
 		notifications: s.notifications.Txn(),
+		repos:         s.repos.Txn(),
+		settings:      s.settings.Txn(),
 		statusSlots:   s.statusSlots.Txn(),
 		pushes:        s.pushes.Txn(),
 	}
@@ -113,6 +117,8 @@ func (tx *txn) commit() *State {
 	s.apiTokens = tx.apiTokens.CommitOnly()
 	s.targets = tx.targets.CommitOnly()
 	s.notifications = tx.notifications.CommitOnly()
+	s.repos = tx.repos.CommitOnly()
+	s.settings = tx.settings.CommitOnly()
 	s.statusSlots = tx.statusSlots.CommitOnly()
 	s.pushes = tx.pushes.CommitOnly()
 	s.changedBuilds = slices.Sorted(maps.Keys(tx.dirtyTimelines))
@@ -204,6 +210,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.setTarget(c.SetListener)
 	case c.RemoveListener != nil:
 		return tx.removeTarget(c.RemoveListener)
+	case c.ChangeSettings != nil:
+		return tx.changeSettings(c.ChangeSettings)
 	case c.SettleNotice != nil:
 		return tx.recordDelivery(c.SettleNotice)
 	default:

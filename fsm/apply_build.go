@@ -38,6 +38,7 @@ func (tx *txn) insertBuild(b, old *Build) {
 	tx.nextBuild++
 	tx.putBuild(b)
 	tx.indexBuild(b)
+	tx.recordRepo(b)
 	tx.emitBuild(b)
 	tx.recordBuild(b, TimelineAccepted)
 	if old == nil || !tx.reuseJobs(b, old) {

@@ -48,6 +48,8 @@ const (
 	AuditForgeRemoved     AuditAction = "forge_removed"
 	AuditWebhookSet       AuditAction = "webhook_set"
 	AuditWebhookRemoved   AuditAction = "webhook_removed"
+	AuditSettingSet       AuditAction = "setting_set"
+	AuditSettingUnset     AuditAction = "setting_unset"
 	AuditShellOpened      AuditAction = "job_entered"
 	AuditShellClosed      AuditAction = "job_left"
 )

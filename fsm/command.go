@@ -48,6 +48,8 @@ type Command struct {
 	RemoveListener *RemoveNotificationTarget `cbor:"41,keyasint,omitempty" since:"3"`
 	SettleNotice   *RecordDelivery           `cbor:"42,keyasint,omitempty" since:"3"`
 	NoteVisit      *RecordShellSession       `cbor:"50,keyasint,omitempty" since:"3"`
+
+	ChangeSettings *ChangeSettings `cbor:"60,keyasint,omitempty" since:"7"`
 }
 
 // AddBuild creates a build for a commit. Result.Build is the new build, or the existing one if the request is a

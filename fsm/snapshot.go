@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
 	"github.com/codepr/narwhal/pipeline"
@@ -14,8 +15,8 @@ import (
 
 // snapshotVersion is the newest snapshot format. Older formats remain readable. Version 2 added secrets, caches and
 // schedules; 3 timelines and the audit log; 4 remotes and heads; 5 API tokens, notification targets and
-// notifications; 6 verdicts; and 7 push order.
-const snapshotVersion = 7
+// notifications; 6 verdicts; 7 push order; and 8 repositories and settings.
+const snapshotVersion = 8
 
 // snapshotHeader is the first item of a snapshot. Its counts give the number of items of each kind that follow, in
 // field order. Some fields keep older names because of the file format: Deeds counts audit events, Grants API
@@ -51,6 +52,9 @@ type snapshotHeader struct {
 	Notices    int    `json:"notices,omitempty"`
 	NextNotice uint64 `json:"next_notice,omitempty"`
 
+	Repos    int `json:"repos,omitempty"`
+	Settings int `json:"settings,omitempty"`
+
 	StateVersion uint `json:"state_version,omitempty"`
 }
 
@@ -64,13 +68,14 @@ func (s *State) snapshotFormat() (version, stateVersion uint) {
 		return s.version + 2, s.version
 	case 4, 5:
 		return 6, s.version
+	case 6:
+		return 7, s.version
 	}
 	return snapshotVersion, s.version
 }
 
-// WriteTo streams the state as a snapshot, one CBOR item per value: a header, then nodes, builds, jobs, the outbox,
-// secrets, caches, schedules, timelines, the audit log, remotes, heads, API tokens, notification targets and
-// notifications. Indexes are omitted; Restore rebuilds them.
+// WriteTo streams the state as a snapshot, one CBOR item per value: a header, then the items of each section.
+// Indexes are omitted; Restore rebuilds them.
 func (s *State) WriteTo(w io.Writer) (int64, error) {
 	cw := &countingWriter{w: w}
 	enc := encMode.NewEncoder(cw)
@@ -87,48 +92,12 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq,
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
 		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
+		Repos: s.repos.Len(), Settings: s.settings.Len(),
 	})
-	if err == nil {
-		err = writeTree(enc.Encode, s.nodes)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.builds)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.jobs)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.outbox)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.secrets)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.caches)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.schedules)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.timelines)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.auditEvents)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.remotes)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.heads)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.apiTokens)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.targets)
-	}
-	if err == nil {
-		err = writeTree(enc.Encode, s.notifications)
+	for _, write := range s.sections() {
+		if err == nil {
+			err = write(enc)
+		}
 	}
 	if err != nil {
 		return cw.n, fmt.Errorf("write snapshot: %w", err)
@@ -136,14 +105,37 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 	return cw.n, nil
 }
 
-func writeTree[T any](encode func(any) error, tree *iradix.Tree[T]) error {
-	it := tree.Root().Iterator()
-	for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
-		if err := encode(v); err != nil {
-			return err
-		}
+// sections returns a function for each section of a snapshot, in the order in which readAll reads them.
+func (s *State) sections() []func(*cbor.Encoder) error {
+	return []func(*cbor.Encoder) error{
+		section(s.nodes),
+		section(s.builds),
+		section(s.jobs),
+		section(s.outbox),
+		section(s.secrets),
+		section(s.caches),
+		section(s.schedules),
+		section(s.timelines),
+		section(s.auditEvents),
+		section(s.remotes),
+		section(s.heads),
+		section(s.apiTokens),
+		section(s.targets),
+		section(s.notifications),
+		section(s.repos),
+		section(s.settings),
 	}
-	return nil
+}
+
+func section[T any](tree *iradix.Tree[T]) func(*cbor.Encoder) error {
+	return func(enc *cbor.Encoder) error {
+		for v := range values(tree) {
+			if err := enc.Encode(v); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 type countingWriter struct {
@@ -234,6 +226,12 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 	}
 	if err == nil {
 		err = readItems(decode, h.Notices, tx.putNotification)
+	}
+	if err == nil {
+		err = readItems(decode, h.Repos, tx.putRepo)
+	}
+	if err == nil {
+		err = readItems(decode, h.Settings, tx.putSetting)
 	}
 	return err
 }

@@ -50,6 +50,8 @@ type State struct {
 	apiTokens     *iradix.Tree[*APIToken]           // by SHA-256
 	targets       *iradix.Tree[*NotificationTarget] // by name
 	notifications *iradix.Tree[*Notification]       // by target and Seq
+	repos         *iradix.Tree[*Repo]               // by name
+	settings      *iradix.Tree[*Setting]            // by repository and name
 
 	// Indexes. They are not in snapshots; Restore rebuilds them.
 	live        *iradix.Tree[struct{}] // builds that have not ended, by BuildID
@@ -94,6 +96,8 @@ func NewWithHistory(builds int) *State {
 		apiTokens:     iradix.New[*APIToken](),
 		targets:       iradix.New[*NotificationTarget](),
 		notifications: iradix.New[*Notification](),
+		repos:         iradix.New[*Repo](),
+		settings:      iradix.New[*Setting](),
 		statusSlots:   iradix.New[uint64](),
 		pushes:        iradix.New[BuildID](),
 	}

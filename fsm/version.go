@@ -16,7 +16,7 @@ import (
 //
 // A change in how existing commands are applied has no tag. Apply must make it conditional on State.Version, which
 // the leader raises once all nodes support it.
-const StateVersion = 6
+const StateVersion = 7
 
 // Version returns the active state version. All nodes that stored the Raft log supported it when it was raised.
 func (s *State) Version() uint { return s.version }

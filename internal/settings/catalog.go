@@ -1,0 +1,129 @@
+// Package settings defines the replicated settings of the cluster and of repositories: their names, types and
+// defaults. Package fsm stores their values as text.
+//
+// Invariant: a stored value has passed Definition.Parse, so readers need not handle malformed values. While a setting
+// is unset, the node's flag applies if there is one, and otherwise the default.
+//
+// Start reading at the catalog (catalog.go).
+package settings
+
+// The names of the settings. A setting that overrides a flag has the flag's name.
+const (
+	WebhookSecret = "webhook-secret"
+	GitHubHosts   = "github-host"
+	GitLabHosts   = "gitlab-host"
+	GiteaHosts    = "gitea-host"
+	Protocols     = "allow-protocol"
+	BuildForks    = "build-forks"
+	PublicRead    = "public-read"
+
+	DefaultImage  = "default-image"
+	DefaultCPU    = "default-cpu"
+	DefaultMemory = "default-memory"
+	CABundle      = "ca-bundle"
+	QueueLimit    = "queue-limit"
+
+	KeepBuilds    = "keep-builds"
+	KeepBuildsFor = "keep-builds-for"
+
+	Enabled          = "enabled"
+	DefaultBranch    = "default-branch"
+	PipelinePath     = "pipeline-path"
+	Poll             = "poll"
+	CloneCredentials = "clone-credentials"
+	DeployKey        = "deploy-key"
+
+	// VariablePrefix starts the name of a setting that defines an environment variable for jobs, as in "var.GOPROXY".
+	VariablePrefix = "var."
+)
+
+// Catalog returns the definitions of all settings except variables, in the order in which they are shown.
+func Catalog() []Definition {
+	return append(append(intakeSettings(), jobSettings()...), repoSettings()...)
+}
+
+func intakeSettings() []Definition {
+	return []Definition{
+		{
+			Name: WebhookSecret, Kind: KindText, Scope: Anywhere, Secret: true, Flag: true,
+			Summary: "Secret that incoming webhooks are signed with",
+		},
+		{
+			Name: GitHubHosts, Kind: KindList, Scope: ClusterOnly, Flag: true,
+			Summary: "Hosts whose repositories GitHub webhooks may refer to",
+		},
+		{
+			Name: GitLabHosts, Kind: KindList, Scope: ClusterOnly, Flag: true,
+			Summary: "Hosts whose repositories GitLab webhooks may refer to",
+		},
+		{
+			Name: GiteaHosts, Kind: KindList, Scope: ClusterOnly, Flag: true,
+			Summary: "Hosts whose repositories Gitea and Forgejo webhooks may refer to",
+		},
+		{
+			Name: Protocols, Kind: KindList, Scope: ClusterOnly, Flag: true,
+			Summary: "Protocols allowed for fetching repositories: https, ssh, http, git or file",
+		},
+		{
+			Name: BuildForks, Kind: KindBool, Scope: Anywhere, Flag: true,
+			Summary: "Build pull requests from forks",
+		},
+		{
+			Name: PublicRead, Kind: KindBool, Scope: Anywhere, Flag: true,
+			Summary: "Let anyone read builds and logs without a token",
+		},
+	}
+}
+
+func jobSettings() []Definition {
+	return []Definition{
+		{
+			Name: DefaultImage, Kind: KindText, Scope: Anywhere, Flag: true,
+			Summary: "Image for jobs that do not specify one",
+		},
+		{Name: DefaultCPU, Kind: KindText, Scope: Anywhere, Summary: "CPUs for jobs that do not request any"},
+		{Name: DefaultMemory, Kind: KindText, Scope: Anywhere, Summary: "Memory for jobs that do not request any"},
+		{
+			Name: CABundle, Kind: KindFile, Scope: Anywhere,
+			Summary: "PEM certificates that jobs and git trust in addition to their own",
+		},
+		{
+			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: "10000",
+			Summary: "Maximum number of unfinished builds of a repository",
+		},
+		{
+			Name: KeepBuilds, Kind: KindNumber, Scope: Anywhere, Default: "100000",
+			Summary: "Number of finished builds to keep for each repository",
+		},
+		{
+			Name: KeepBuildsFor, Kind: KindDuration, Scope: Anywhere, Default: "365d",
+			Summary: "How long to keep a finished build",
+		},
+	}
+}
+
+func repoSettings() []Definition {
+	return []Definition{
+		{Name: Enabled, Kind: KindBool, Scope: RepoOnly, Default: "true", Summary: "Start new builds"},
+		{
+			Name: DefaultBranch, Kind: KindText, Scope: RepoOnly,
+			Summary: "Default branch, if it is not the one that the remote names",
+		},
+		{
+			Name: PipelinePath, Kind: KindText, Scope: RepoOnly, Default: "narwhal.yml",
+			Summary: "Path of the pipeline file in the repository",
+		},
+		{
+			Name: Poll, Kind: KindDuration, Scope: RepoOnly,
+			Summary: "How often to check the remote for new commits, if it sends no webhooks",
+		},
+		{
+			Name: CloneCredentials, Kind: KindText, Scope: RepoOnly, Secret: true,
+			Summary: "USER:TOKEN for cloning over HTTPS",
+		},
+		{
+			Name: DeployKey, Kind: KindFile, Scope: RepoOnly, Secret: true,
+			Summary: "Private key for cloning over SSH",
+		},
+	}
+}

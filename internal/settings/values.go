@@ -1,0 +1,68 @@
+package settings
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// Values reads the settings that apply to one repository. Each method returns the stored value or else the default.
+// Its second result is false if there is neither, in which case the caller uses the node's flag.
+type Values struct {
+	state *fsm.State
+	repo  string
+}
+
+// For returns the settings of a repository, or those of the cluster if repo is empty.
+func For(state *fsm.State, repo string) Values { return Values{state, repo} }
+
+// Text returns a setting that is not secret.
+func (v Values) Text(name string) (string, bool) {
+	if s, ok := v.state.Setting(v.repo, name); ok {
+		return s.Value, true
+	}
+	d, _ := Lookup(name)
+	return d.Default, d.Default != ""
+}
+
+// List returns a setting of KindList.
+func (v Values) List(name string) ([]string, bool) {
+	text, ok := v.Text(name)
+	return splitList(text), ok
+}
+
+// Bool returns a setting of KindBool.
+func (v Values) Bool(name string) (value, ok bool) {
+	text, ok := v.Text(name)
+	return text == "true", ok
+}
+
+// Number returns a setting of KindNumber.
+func (v Values) Number(name string) (int, bool) {
+	text, _ := v.Text(name)
+	n, err := strconv.Atoi(text)
+	return n, err == nil
+}
+
+// Duration returns a setting of KindDuration.
+func (v Values) Duration(name string) (time.Duration, bool) {
+	text, _ := v.Text(name)
+	d, err := parseDuration(text)
+	return d, err == nil
+}
+
+// Variables returns the environment variables for the repository's jobs.
+func (v Values) Variables() map[string]string {
+	variables := make(map[string]string)
+	for _, scope := range fsm.SecretScopes(v.repo) {
+		for s := range v.state.SettingsOf(scope) {
+			name, ok := strings.CutPrefix(s.Name, VariablePrefix)
+			if _, overridden := variables[name]; ok && !overridden {
+				variables[name] = s.Value
+			}
+		}
+	}
+	return variables
+}

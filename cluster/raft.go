@@ -268,7 +268,7 @@ func (p addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error
 	if node := p.raft.Load(); node != nil {
 		for _, s := range node.GetConfiguration().Configuration().Servers {
 			if s.ID == id {
-				return raft.ServerAddress(string(id)+"@") + s.Address, nil
+				return raft.ServerAddress(string(id) + "@" + recordedAddress(s)), nil
 			}
 		}
 	}

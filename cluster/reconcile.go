@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -178,7 +179,23 @@ func (r *voterReconciler) apply(ctx context.Context, step change) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return r.configure(step.Kind, raft.ServerID(step.ID), raft.ServerAddress(addr))
+	servers := r.raft.GetConfiguration().Configuration().Servers
+	return r.configure(step.Kind, raft.ServerID(step.ID), uniqueAddress(servers, step.ID, addr))
+}
+
+// uniqueAddress returns the address to record for a node in the Raft configuration. Raft rejects duplicates, but
+// another server may be recorded at addr: it has moved, or this node replaces it on the same host. The result then has
+// the form NODE@HOST:PORT, so the node can catch up while the other server keeps its vote.
+func uniqueAddress(servers []raft.Server, id, addr string) raft.ServerAddress {
+	if slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) != id && string(s.Address) == addr }) {
+		return raft.ServerAddress(id + "@" + addr)
+	}
+	return raft.ServerAddress(addr)
+}
+
+// recordedAddress returns the HOST:PORT of a server in the Raft configuration.
+func recordedAddress(s raft.Server) string {
+	return strings.TrimPrefix(string(s.Address), string(s.ID)+"@")
 }
 
 // configure changes the Raft configuration. Raft adopts a new configuration even if writing it to disk fails, and

@@ -56,7 +56,7 @@ func (c *Cluster) Stats() Stats {
 		raft.Shutdown: "none"}[state]
 	voters, alive := 0, 0
 	for _, server := range r.GetConfiguration().Configuration().Servers {
-		entry := ServerStats{ID: string(server.ID), Addr: string(server.Address), Voter: server.Suffrage == raft.Voter, State: Dead}
+		entry := ServerStats{ID: string(server.ID), Addr: recordedAddress(server), Voter: server.Suffrage == raft.Voter, State: Dead}
 		if m, ok := c.members.member(entry.ID); ok {
 			entry.Name, entry.Addr, entry.State = m.Offer.Name, m.Addr, m.State
 		}

@@ -107,6 +107,19 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/tokens":               clusterAdmin,
 	"DELETE " + prefix + "/tokens/{name}":      clusterAdmin,
 
+	// The Settings area of the web UI. Each form makes an API call, which is checked again.
+	"GET /settings":             developer,
+	"GET /settings/secrets":     developer,
+	"POST /settings/secrets":    admin,
+	"GET /settings/registries":  developer,
+	"POST /settings/registries": admin,
+	"GET /settings/tokens":      clusterAdmin,
+	"POST /settings/tokens":     clusterAdmin,
+	"GET /settings/forges":      clusterAdmin,
+	"POST /settings/forges":     clusterAdmin,
+	"GET /settings/webhooks":    clusterAdmin,
+	"POST /settings/webhooks":   clusterAdmin,
+
 	// The OpenAPI document, and unknown paths.
 	"GET " + prefix + "/openapi.json": reader,
 	"GET " + prefix + "/openapi.yaml": reader,

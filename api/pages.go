@@ -130,9 +130,9 @@ type Call struct {
 	Body         any    // sent as JSON; nil means no body
 }
 
-// Do performs c, on the leader if necessary, and decodes the response into out. r is the request of the page; the
-// call has the same caller and permissions. For a write, index is the state index that includes it. The error is a
-// *Problem.
+// Do performs c, on the leader if necessary, and decodes the response into out unless out is nil. r is the request
+// of the page; the call has the same caller and permissions. For a write, index is the state index that includes it.
+// The error is a *Problem.
 func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) {
 	ctx := context.WithValue(r.Context(), fromPageKey, true)
 	ctx = context.WithValue(ctx, http.ServerContextKey, nil) // a broken proxied response must not abort the page
@@ -170,6 +170,9 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 		return 0, p
 	}
 	index, _ = strconv.ParseUint(rec.header.Get(HeaderIndex), 10, 64) // always present after a write
+	if out == nil {
+		return index, nil
+	}
 	if err := json.Unmarshal(rec.body.Bytes(), out); err != nil {
 		return 0, problem(http.StatusInternalServerError, CodeInternal, "decode API response: %s", err)
 	}

@@ -56,6 +56,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.HandlePage("GET /events", withGzip(p.events))
 	server.HandlePage("GET /api", withGzip(p.apiExplorer))
 	p.registerForms()
+	p.registerSettings(withGzip)
 	return nil
 }
 
@@ -82,7 +83,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
 	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "events", "api",
-		"login", "problem"} {
+		"login", "problem", "settings", "confirm"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)
@@ -98,6 +99,7 @@ type permissions struct {
 	Read          bool // read build details, such as artifacts and wait reasons
 	Build         bool // start, cancel and approve builds
 	ViewCluster   bool // see the nodes
+	ViewSettings  bool // open the Settings area
 	ManageCluster bool // drain nodes and read the audit log
 }
 
@@ -107,6 +109,7 @@ func permissionsOf(r *http.Request) permissions {
 		Read:          api.Allowed(r.Context(), "GET "+prefix+"/jobs/{id}/why"),
 		Build:         api.Allowed(r.Context(), "POST "+prefix+"/builds/{id}/cancel"),
 		ViewCluster:   api.Allowed(r.Context(), "GET "+prefix+"/nodes"),
+		ViewSettings:  api.Allowed(r.Context(), "GET /settings"),
 		ManageCluster: api.Allowed(r.Context(), "POST "+prefix+"/nodes/{id}/drain"),
 	}
 }

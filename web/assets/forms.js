@@ -1,0 +1,18 @@
+// Settings pages: a form is sent only once. A second request would fail, and its response would
+// replace the one that shows a new token.
+
+// A reload requests the page instead of posting the form again, and shows no old notice.
+history.replaceState(null, "", location.pathname + location.hash);
+
+const resendAfter = 10_000; // ms; the user may have stopped the first request
+const sentAt = new WeakMap();
+document.addEventListener("submit", (event) => {
+  if (Date.now() - (sentAt.get(event.target) ?? 0) < resendAfter) event.preventDefault();
+  else sentAt.set(event.target, Date.now());
+});
+
+// The Back button can restore a page from memory. It must not show a secret again.
+addEventListener("pagehide", () => {
+  document.getElementById("notice")?.remove();
+  for (const form of document.forms) sentAt.delete(form);
+});

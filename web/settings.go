@@ -1,0 +1,187 @@
+package web
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/codepr/narwhal/api"
+)
+
+// maxSettingsBytes limits a submitted settings form. URL encoding can triple the size of a value.
+const maxSettingsBytes = 3 << 20
+
+// settingsTab is a page of the Settings area.
+type settingsTab struct {
+	Title, Path string
+	load        func(*userAPI) (*panel, error)
+}
+
+func settingsTabs() []settingsTab {
+	return []settingsTab{
+		{"Secrets", "/settings/secrets", func(u *userAPI) (*panel, error) { return secretsPanel(u, "") }},
+		{"Registries", "/settings/registries", func(u *userAPI) (*panel, error) { return registriesPanel(u, "") }},
+		{"Tokens", "/settings/tokens", tokensPanel},
+		{"Forges", "/settings/forges", forgesPanel},
+		{"Outgoing webhooks", "/settings/webhooks", webhooksPanel},
+	}
+}
+
+// allowedTabs returns the tabs that the user may open.
+func allowedTabs(r *http.Request) []settingsTab {
+	return slices.DeleteFunc(settingsTabs(), func(t settingsTab) bool { return !api.Allowed(r.Context(), "GET "+t.Path) })
+}
+
+// settingsPage is the data for settings.html. Its forms are posted to the page's own path.
+type settingsPage struct {
+	Title   string
+	Crumbs  []link
+	Tabs    []settingsTab
+	Panels  []*panel
+	Path    string
+	Notice  *notice
+	Editing string // ID of the edit form that is open
+}
+
+// panel is a list of items of one kind, with the form that adds one.
+type panel struct {
+	ID, Title, Intro string
+	Empty            string // shown if there are no rows
+	Rows             []row
+	Copies           []copyField
+	Form             *form // nil if the user may not use it
+}
+
+// row is one item of a panel.
+type row struct {
+	Name    string
+	Value   string
+	Help    string
+	Facts   []fact
+	Status  *statusLabel
+	Edit    *form // shown when the user follows the row's Edit link
+	Buttons []*form
+}
+
+// fact is a short detail of a row, optionally followed by a time.
+type fact struct {
+	Text string
+	At   time.Time
+}
+
+// findForm returns the form with the given ID, or nil.
+func (v *settingsPage) findForm(id string) *form {
+	var all []*form
+	for _, pn := range v.Panels {
+		all = append(all, pn.Form)
+		for _, r := range pn.Rows {
+			all = append(append(all, r.Edit), r.Buttons...)
+		}
+	}
+	if i := slices.IndexFunc(all, func(f *form) bool { return f != nil && f.ID == id }); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+// settingsLoader reads a page's items from the API and describes its forms.
+type settingsLoader func(*userAPI) (*settingsPage, error)
+
+func (p *Pages) registerSettings(withGzip func(http.HandlerFunc) http.HandlerFunc) {
+	p.api.HandlePage("GET /settings", func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, allowedTabs(r)[0].Path, http.StatusSeeOther) // this route needs the role of the Secrets tab
+	})
+	handle := func(pattern string, load settingsLoader) {
+		p.api.HandlePage("GET "+pattern, withGzip(func(w http.ResponseWriter, r *http.Request) { p.showSettings(w, r, load) }))
+		// Not compressed: the response can hold a secret beside the user's input.
+		p.api.HandlePage("POST "+pattern, func(w http.ResponseWriter, r *http.Request) { p.submitSettings(w, r, load) })
+	}
+	for _, tab := range settingsTabs() {
+		handle(tab.Path, func(u *userAPI) (*settingsPage, error) {
+			pn, err := tab.load(u)
+			return &settingsPage{Title: "Settings", Tabs: allowedTabs(u.request), Panels: []*panel{pn}}, err
+		})
+	}
+}
+
+func (p *Pages) showSettings(w http.ResponseWriter, r *http.Request, load settingsLoader) {
+	v, err := load(&userAPI{pages: p, request: r})
+	if err != nil {
+		p.fail(w, r, err)
+		return
+	}
+	if text, ok := doneNotices[r.URL.Query().Get("done")]; ok {
+		v.Notice = &notice{Text: text}
+	}
+	if f := v.findForm(r.URL.Query().Get("edit")); f != nil {
+		v.Editing = f.ID
+		f.focus()
+	}
+	p.renderSettings(w, r, http.StatusOK, v)
+}
+
+func (p *Pages) submitSettings(w http.ResponseWriter, r *http.Request, load settingsLoader) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxSettingsBytes)
+	if err := r.ParseForm(); err != nil {
+		p.Problem(w, r, newProblem(http.StatusBadRequest, api.CodeInvalid, "invalid form: %s", err))
+		return
+	}
+	u := &userAPI{pages: p, request: r}
+	v, err := load(u)
+	if err != nil {
+		p.fail(w, r, err)
+		return
+	}
+	f := v.findForm(r.PostFormValue("form"))
+	switch {
+	case f == nil:
+		v.Notice = &notice{Bad: true, Text: "Nothing was changed: the item no longer exists, or you may not change it."}
+		p.renderSettings(w, r, http.StatusNotFound, v)
+	case f.Confirm != "" && !r.PostForm.Has("confirmed"):
+		p.render(w, http.StatusOK, "confirm", f.Button+" "+f.Target+"?", viewer{Can: permissionsOf(r)}, struct {
+			Form *form
+			Path string
+		}{f, r.URL.EscapedPath()})
+	default:
+		out, status := f.run(r.PostForm)
+		if status == http.StatusOK {
+			p.showOutcome(w, u, load, out)
+			return
+		}
+		v.Editing = f.ID
+		f.focus()
+		p.renderSettings(w, r, status, v)
+	}
+}
+
+// showOutcome responds to an accepted form with a page that includes its change.
+func (p *Pages) showOutcome(w http.ResponseWriter, u *userAPI, load settingsLoader, out outcome) {
+	r := u.request
+	if out.Notice == nil {
+		q := url.Values{"index": {strconv.FormatUint(u.index, 10)}}
+		if out.Done != "" {
+			q.Set("done", out.Done)
+		}
+		http.Redirect(w, r, cmp.Or(out.Next, r.URL.EscapedPath())+"?"+q.Encode(), http.StatusSeeOther)
+		return
+	}
+	v, err := load(u)
+	if err != nil { // the notice may hold the only copy of a secret, so it is shown without the list
+		p.log.Warn("reload settings page", "error", err)
+		v = &settingsPage{Title: "Settings", Tabs: allowedTabs(r)}
+	}
+	v.Notice = out.Notice
+	p.renderSettings(w, r, http.StatusOK, v)
+}
+
+func (p *Pages) renderSettings(w http.ResponseWriter, r *http.Request, status int, v *settingsPage) {
+	v.Path = r.URL.EscapedPath()
+	title := v.Title
+	if len(v.Tabs) > 0 && len(v.Panels) == 1 {
+		title = v.Panels[0].Title + " · " + title
+	}
+	p.render(w, status, "settings", title, viewer{Can: permissionsOf(r), Back: api.ReturnPath(r)}, v)
+}

@@ -39,7 +39,7 @@ var mayImport = map[string]string{
 
 	// Node
 	"internal/node": `access agent api cluster executor fsm heads inbox internal/backoff internal/errmark
-		internal/latepush internal/peer internal/stage internal/storage internal/worker junit
+		internal/latepush internal/peer internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret trace web`,
 	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
 		runner secret supervise`,
@@ -50,7 +50,7 @@ var mayImport = map[string]string{
 	"cluster":           "internal/atomicfile internal/backoff internal/ratelimit",
 	"fsm":               "pipeline",
 	"replica":           "fsm",
-	"internal/settings": "fsm",
+	"internal/settings": "fsm internal/textfile pipeline",
 	"link":              "fsm internal/backoff pipeline",
 	"secret":            "",
 	"snapshot":          "",
@@ -95,7 +95,7 @@ var mayImport = map[string]string{
 
 	// API and UI
 	"api": `access archive fsm inbox internal/backoff internal/oneline internal/origin
-		internal/script joblog joblog/ansi joblog/book junit pipeline`,
+		internal/script internal/settings joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
 	"access":     "fsm internal/ratelimit",
 	"web":        "api fsm inbox joblog joblog/book pipeline",

@@ -82,6 +82,13 @@ var routeAccess = map[string]access.Requirement{
 	"PUT " + prefix + "/registries/{host}":    admin,
 	"DELETE " + prefix + "/registries/{host}": admin,
 
+	// Settings of the cluster, groups and repositories. The handlers check the scope in ?repo=.
+	"GET " + prefix + "/settings":           developer,
+	"GET " + prefix + "/settings/{name}":    developer,
+	"PATCH " + prefix + "/settings":         admin,
+	"PUT " + prefix + "/settings/{name}":    admin,
+	"DELETE " + prefix + "/settings/{name}": admin,
+
 	// Cluster administration.
 	"GET " + prefix + "/leader":                reader,
 	"GET " + prefix + "/status":                clusterReader,

@@ -22,6 +22,12 @@ type Config struct {
 	Version string
 	// Jobs describes how this node runs jobs. It is for display only.
 	Jobs JobSettings
+	// Flags holds this node's flags for the settings that Jobs and PublicRead do not cover, by setting name. It is for
+	// display only. Lists are separated by commas, and a secret has an empty value.
+	Flags map[string]string
+	// WebhookSecretPatterns lists the repository patterns for which this node's flags give a webhook secret. It is for
+	// display only.
+	WebhookSecretPatterns []string
 	// BundleLimit is the maximum size of a pushed bundle in bytes; default 512 MiB.
 	BundleLimit int64
 	// BlobLimit is the maximum size in bytes of a blob received from another node; default 4 GiB.
@@ -57,10 +63,14 @@ type Config struct {
 	Now func() time.Time
 }
 
-// JobSettings holds the job-related options with which a node was started.
+// JobSettings holds the settings that determine which jobs run, and how.
 type JobSettings struct {
 	DefaultImage string `json:"default_image" doc:"Image for jobs that do not specify one"`
 	Forks        bool   `json:"build_forks" doc:"True if pull requests from forks are built"`
+
+	DefaultCPU    string `json:"default_cpu,omitempty" doc:"CPUs for jobs that do not request any"`
+	DefaultMemory string `json:"default_memory,omitempty" doc:"Memory for jobs that do not request any"`
+	PublicRead    string `json:"public_read,omitempty" doc:"true, false, or the patterns of --public-read"`
 }
 
 func (c Config) withDefaults() Config {

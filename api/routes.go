@@ -88,6 +88,8 @@ func (s *Server) addSettingsRoutes() {
 	config, deps := s.config, s.deps
 	secrets := &secretHandler{responder: s.responder, sealer: deps.Sealer, proposer: s.proposals}
 	secrets.register(s.reg)
+	settings := &settingHandler{sealer: deps.Sealer, proposer: s.proposals, flags: config.settingFlags()}
+	settings.register(s.reg)
 	notifications := &notificationHandler{
 		sealer: deps.Sealer, proposer: s.proposals, sendTest: deps.TestWebhook, now: config.Now,
 	}
@@ -117,7 +119,7 @@ func (s *Server) addClusterRoutes() {
 	crashes.register(s.reg)
 	cluster := &clusterHandler{
 		responder: s.responder, cluster: deps.Cluster, allowDrill: deps.Crash != nil, version: config.Version,
-		now: config.Now, jobSettings: config.Jobs,
+		now: config.Now, flags: config.settingFlags(),
 	}
 	cluster.register(s.reg)
 	cluster.registerSnapshot(s.reg)

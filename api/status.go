@@ -21,9 +21,9 @@ type clusterHandler struct {
 	cluster    Cluster
 	allowDrill bool
 
-	version     string
-	now         func() time.Time
-	jobSettings JobSettings
+	version string
+	now     func() time.Time
+	flags   settingFlags
 }
 
 func (h *clusterHandler) register(reg *registrar) {
@@ -98,7 +98,7 @@ type Status struct {
 	Index    uint64      `json:"index"`
 	Time     time.Time   `json:"time" doc:"Current time on the responding node"`
 	Drill    bool        `json:"drill" doc:"True if the responding node allows drills"`
-	Settings JobSettings `json:"settings" doc:"Job settings of the responding node"`
+	Settings JobSettings `json:"settings" doc:"Effective job settings: those of the cluster, or else the flags of the responding node"`
 	Members  []Member    `json:"members"`
 	// Mixed is empty if all live nodes run the same version.
 	Mixed string `json:"mixed_versions,omitempty" doc:"Which nodes run which version, if the versions differ"`
@@ -135,7 +135,8 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	state := stateOf(ctx)
 	v := Status{
 		Health: h.cluster.Health(), Node: h.cluster.Self(), Version: h.version, Index: state.Index(), Time: h.now(),
-		Drill: h.allowDrill, Settings: h.jobSettings, Members: append([]Member{}, h.cluster.Members()...),
+		Drill: h.allowDrill, Settings: h.flags.jobSettings(state, ""),
+		Members: append([]Member{}, h.cluster.Members()...),
 	}
 	if leader, _ := h.cluster.Leader(); leader.ID != "" {
 		view := h.leaderView(leader)
@@ -148,7 +149,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	return &struct{ Body Status }{v}, nil
 }
 
-// JobSettings returns the job settings of this node.
+// JobSettings returns the job-related flags of this node.
 func (s *Server) JobSettings() JobSettings { return s.config.Jobs }
 
 type healthOutput struct {

@@ -23,8 +23,8 @@ func setParsed[T any](r *reader, to *T, e entry, keyPath, expected string, parse
 
 func (r *reader) image(n *yaml.Node) (string, bool) {
 	s, ok := r.line(n, "image", maxImageLen)
-	if ok && (strings.ContainsAny(s, " \t") || s[0] == '-') {
-		r.errorf(n, `image: %s is not a valid image reference; expected a name such as "alpine:3"`, quote(s))
+	if err := CheckImage(s); ok && err != nil {
+		r.errorf(n, "image: %v", err)
 		return "", false
 	}
 	return s, ok

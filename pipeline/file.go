@@ -17,6 +17,9 @@ type File struct {
 	top   topLevel
 	jobs  []*jobDecl
 	image string // the operator's default image
+
+	resources Resources // the operator's default resources
+	operator  operatorVariables
 }
 
 // topLevel holds the top-level entries of a file.

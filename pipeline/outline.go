@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -9,6 +10,7 @@ import (
 // outline reads the structure of a file: the parts that do not depend on ${…} references.
 func (r *reader) outline(root *yaml.Node, opts Options) *File {
 	f := &File{file: r.file, image: opts.DefaultImage}
+	f.resources = Resources{CPU: cmp.Or(opts.DefaultCPU, defaultCPU), Memory: cmp.Or(opts.DefaultMemory, defaultMemory)}
 	if f.image == "" {
 		f.image = "ubuntu"
 	}

@@ -22,11 +22,22 @@ import "github.com/codepr/narwhal/internal/textfile"
 type Options struct {
 	// DefaultImage is used if the file sets no image. Empty means "ubuntu".
 	DefaultImage string
+	// DefaultCPU, in milli-CPU, and DefaultMemory, in bytes, are used if a job requests none. 0 means 1 CPU and 1 GiB.
+	DefaultCPU, DefaultMemory int64
+	// IgnoreUnknownVariables accepts references to undefined variables. It is for a caller that does not know the
+	// operator's variables. The File describes its inputs and schedules, but must not be planned.
+	IgnoreUnknownVariables bool
 }
 
 // Read parses a pipeline file and runs every check that does not depend on a commit. name is used only in error
 // positions. If the file is invalid, Read returns a nil File and an Errors value that lists the problems.
 func Read(name string, data []byte, opts Options) (*File, error) {
+	return ReadWithVariables(name, data, opts, nil)
+}
+
+// ReadWithVariables is like Read. References in the file can also use the operator's variables, unless an "env"
+// overrides them. Their values are literal text. They are not copied into the planned jobs' Env.
+func ReadWithVariables(name string, data []byte, opts Options, variables map[string]string) (*File, error) {
 	if name == "" {
 		name = "narwhal.yml"
 	}
@@ -40,6 +51,7 @@ func Read(name string, data []byte, opts Options) (*File, error) {
 	r := reader{file: name, source: data, anchors: anchors, budget: maxExpanded}
 	bangs := markBangs(data, root)
 	f := r.outline(root, opts)
+	f.operator = operatorVariables{values: variables, ignoreUnknown: opts.IgnoreUnknownVariables}
 	if !r.tooManyErrors() {
 		r.check(f)
 	}

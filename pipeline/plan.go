@@ -17,7 +17,7 @@ func (r *reader) check(f *File) {
 	for _, in := range f.Inputs {
 		names[in.Name] = ""
 	}
-	base := &scope{facts: Facts{}.variables(), inputs: names, static: true}
+	base := &scope{facts: Facts{}.variables(), operator: f.operator, inputs: names, static: true}
 	r.pipelineName(f, base)
 	jobs := f.jobs
 	if len(jobs) == 0 { // already an error, but still check the top-level settings
@@ -70,7 +70,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 
 // plan builds the plan for a commit. The plan is incomplete if r reached its error limit or exhausted its budget.
 func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
-	base := &scope{facts: facts.variables(), inputs: inputs}
+	base := &scope{facts: facts.variables(), operator: f.operator, inputs: inputs}
 	p := Pipeline{Name: r.pipelineName(f, base)}
 	for _, decl := range f.jobs {
 		for _, inst := range decl.instances {
@@ -142,7 +142,7 @@ func (f *File) expandNeeds(p *Pipeline) {
 // job reads one job. facts is nil during Read.
 func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *Facts) Job {
 	job := Job{
-		Name: inst.name, Image: f.image, Resources: Resources{CPU: defaultCPU, Memory: defaultMemory},
+		Name: inst.name, Image: f.image, Resources: f.resources,
 		Timeout: defaultTimeout, OnNodeLoss: NodeLossRerun,
 	}
 	if inst.values != nil {

@@ -21,6 +21,13 @@ type scope struct {
 	static bool              // values are not known yet
 	// checksums allows ${checksum:path}, which is left unexpanded.
 	checksums bool
+	operator  operatorVariables
+}
+
+// operatorVariables holds the variables that are defined outside the file. Every "env" overrides them.
+type operatorVariables struct {
+	values        map[string]string
+	ignoreUnknown bool // see Options.IgnoreUnknownVariables
 }
 
 // layer is one "env" map. Its variables override those of the enclosing layers.
@@ -160,7 +167,11 @@ func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, er
 		return "", false, invalidRef(ref)
 	}
 	v, definedIn := sc.env.find(ref, self)
-	switch {
+	switch value, defined := sc.operator.values[ref]; {
+	case v == nil && defined:
+		return r.checkedValue(sc, ref, value)
+	case v == nil && sc.operator.ignoreUnknown:
+		return "", false, nil
 	case v == nil && self != nil && self.name == ref:
 		return "", false, fmt.Errorf("${%s} refers to itself, and no enclosing env defines it", short(ref))
 	case v == nil:
@@ -247,6 +258,9 @@ func (sc *scope) unknownVariable(ref string, hint bool) error {
 		return fmt.Errorf("${%s} is not known until the job runs; use it in a command instead", ref)
 	}
 	names := slices.Concat(slices.Sorted(maps.Keys(sc.facts)), runtimeVariables)
+	if hint {
+		names = append(names, slices.Sorted(maps.Keys(sc.operator.values))...)
+	}
 	for l := sc.env; l != nil && hint; l = l.parent {
 		for _, v := range l.order[:min(len(l.order), maxSuggested)] {
 			names = append(names, v.name)
@@ -255,8 +269,8 @@ func (sc *scope) unknownVariable(ref string, hint bool) error {
 	if s := suggest(ref, names); s != "" {
 		return fmt.Errorf("unknown variable ${%s}: did you mean ${%s}?", short(ref), s)
 	}
-	return fmt.Errorf(`unknown variable ${%s}; outside commands, only this file's "env" and NARWHAL_… are available; `+
-		"write $${ for a literal ${", short(ref))
+	return fmt.Errorf(`unknown variable ${%s}; outside commands, only this file's "env", NARWHAL_… and `+
+		"the variables of `narwhal config` or --var are available; write $${ for a literal ${", short(ref))
 }
 
 func invalidRef(ref string) error {

@@ -12,6 +12,7 @@ import (
 var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditNodeDrained: "drained node", fsm.AuditNodeResumed: "resumed node", fsm.AuditNodeRemoved: "removed node",
 	fsm.AuditSecretSet: "set secret", fsm.AuditSecretRemoved: "removed secret",
+	fsm.AuditSettingSet: "changed setting", fsm.AuditSettingUnset: "unset setting",
 	fsm.AuditRegistrySet: "set the credentials of", fsm.AuditRegistryRemoved: "removed the credentials of",
 	fsm.AuditEpochRaised: "raised the epoch to", fsm.AuditScheduleFired: "triggered the schedule of branch",
 	fsm.AuditSchedulesDropped: "removed the schedules of branch",

@@ -229,7 +229,8 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	n.api, err = api.New(api.Config{
 		URL: c.URL, Found: n.urlDetected, Forward: c.Forward, Version: n.cfg.Version, LogsKept: c.LogExpiryNote,
 		PublicRead: c.PublicRead, RateLimit: c.RateLimit, TrustedProxies: c.TrustedProxies, Check: n.checkCommit,
-		Jobs: api.JobSettings{DefaultImage: n.cfg.Worker.DefaultImage, Forks: n.cfg.Intake.Webhooks.Forks},
+		Jobs:  api.JobSettings{DefaultImage: n.cfg.Worker.DefaultImage, Forks: n.cfg.Intake.Webhooks.Forks},
+		Flags: n.settingFlags(), WebhookSecretPatterns: n.webhookSecretPatterns(),
 	}, deps, n.log.With("part", "api"))
 	if err != nil {
 		return err

@@ -7,6 +7,8 @@
 // Start reading at the catalog (catalog.go).
 package settings
 
+import "github.com/codepr/narwhal/pipeline"
+
 // The names of the settings. A setting that overrides a flag has the flag's name.
 const (
 	WebhookSecret = "webhook-secret"
@@ -45,31 +47,31 @@ func Catalog() []Definition {
 func intakeSettings() []Definition {
 	return []Definition{
 		{
-			Name: WebhookSecret, Kind: KindText, Scope: Anywhere, Secret: true, Flag: true,
+			Name: WebhookSecret, Kind: KindText, Scope: Anywhere, Secret: true, Flag: true, check: checkWebhookSecret,
 			Summary: "Secret that incoming webhooks are signed with",
 		},
 		{
-			Name: GitHubHosts, Kind: KindList, Scope: ClusterOnly, Flag: true,
+			Name: GitHubHosts, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "github.com", check: checkHosts,
 			Summary: "Hosts whose repositories GitHub webhooks may refer to",
 		},
 		{
-			Name: GitLabHosts, Kind: KindList, Scope: ClusterOnly, Flag: true,
+			Name: GitLabHosts, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "gitlab.com", check: checkHosts,
 			Summary: "Hosts whose repositories GitLab webhooks may refer to",
 		},
 		{
-			Name: GiteaHosts, Kind: KindList, Scope: ClusterOnly, Flag: true,
-			Summary: "Hosts whose repositories Gitea and Forgejo webhooks may refer to",
+			Name: GiteaHosts, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "codeberg.org,gitea.com",
+			Summary: "Hosts whose repositories Gitea and Forgejo webhooks may refer to", check: checkHosts,
 		},
 		{
-			Name: Protocols, Kind: KindList, Scope: ClusterOnly, Flag: true,
+			Name: Protocols, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "https,ssh", check: checkProtocols,
 			Summary: "Protocols allowed for fetching repositories: https, ssh, http, git or file",
 		},
 		{
-			Name: BuildForks, Kind: KindBool, Scope: Anywhere, Flag: true,
+			Name: BuildForks, Kind: KindBool, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,
 			Summary: "Build pull requests from forks",
 		},
 		{
-			Name: PublicRead, Kind: KindBool, Scope: Anywhere, Flag: true,
+			Name: PublicRead, Kind: KindBool, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,
 			Summary: "Let anyone read builds and logs without a token",
 		},
 	}
@@ -78,25 +80,31 @@ func intakeSettings() []Definition {
 func jobSettings() []Definition {
 	return []Definition{
 		{
-			Name: DefaultImage, Kind: KindText, Scope: Anywhere, Flag: true,
+			Name: DefaultImage, Kind: KindText, Scope: Anywhere, Flag: true, Default: "ubuntu", check: pipeline.CheckImage,
 			Summary: "Image for jobs that do not specify one",
 		},
-		{Name: DefaultCPU, Kind: KindText, Scope: Anywhere, Summary: "CPUs for jobs that do not request any"},
-		{Name: DefaultMemory, Kind: KindText, Scope: Anywhere, Summary: "Memory for jobs that do not request any"},
 		{
-			Name: CABundle, Kind: KindFile, Scope: Anywhere,
+			Name: DefaultCPU, Kind: KindText, Scope: Anywhere, Default: "1", check: checkCPU,
+			Summary: "CPUs for jobs that do not request any",
+		},
+		{
+			Name: DefaultMemory, Kind: KindText, Scope: Anywhere, Default: "1Gi", check: checkMemory,
+			Summary: "Memory for jobs that do not request any",
+		},
+		{
+			Name: CABundle, Kind: KindFile, Scope: Anywhere, Restricted: true, normalize: normalizeCertificates,
 			Summary: "PEM certificates that jobs and git trust in addition to their own",
 		},
 		{
-			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: "10000",
+			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: "10000", Restricted: true,
 			Summary: "Maximum number of unfinished builds of a repository",
 		},
 		{
-			Name: KeepBuilds, Kind: KindNumber, Scope: Anywhere, Default: "100000",
+			Name: KeepBuilds, Kind: KindNumber, Scope: Anywhere, Default: "100000", Restricted: true,
 			Summary: "Number of finished builds to keep for each repository",
 		},
 		{
-			Name: KeepBuildsFor, Kind: KindDuration, Scope: Anywhere, Default: "365d",
+			Name: KeepBuildsFor, Kind: KindDuration, Scope: Anywhere, Default: "365d", Restricted: true,
 			Summary: "How long to keep a finished build",
 		},
 	}

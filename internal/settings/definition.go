@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // Definition describes a setting.
@@ -14,11 +16,14 @@ type Definition struct {
 	Summary string
 	Kind    Kind
 	Scope   Scope
-	Default string // empty if the setting has no default, or if a flag provides it
+	Default string // empty if the setting has no default; if Flag is set, the flag's default
 	Secret  bool   // the value is stored encrypted and is never shown
 	Flag    bool   // the node's flag of the same name applies while the setting is unset
+	// Restricted is set if a permissive value puts other repositories or the nodes at risk. See CheckScopedAdmin.
+	Restricted bool
 
-	check func(value string) error // further validation, if any
+	check     func(value string) error           // further validation, if any
+	normalize func(value string) (string, error) // like check, and returns the form to store
 }
 
 // Kind is the type of a setting's value.
@@ -49,6 +54,7 @@ func Lookup(name string) (Definition, bool) {
 	if variable, ok := strings.CutPrefix(name, VariablePrefix); ok {
 		return Definition{
 			Name: name, Kind: KindFile, Scope: Anywhere, Summary: "Environment variable " + variable + " for jobs",
+			check: func(value string) error { return checkVariable(variable, value) },
 		}, true
 	}
 	for _, d := range Catalog() {
@@ -59,14 +65,87 @@ func Lookup(name string) (Definition, bool) {
 	return Definition{}, false
 }
 
+// Find is like Lookup, but returns an error with a suggestion if the name is unknown.
+func Find(name string) (Definition, error) {
+	if d, ok := Lookup(name); ok {
+		return d, nil
+	}
+	var names []string
+	for _, d := range Catalog() {
+		names = append(names, d.Name)
+	}
+	suggestion := pipeline.Suggest(name, names)
+	if variable := strings.TrimPrefix(name, "env."); suggestion == "" && variable == strings.ToUpper(variable) &&
+		pipeline.CheckVariableName(variable) == nil {
+		suggestion = VariablePrefix + variable
+	}
+	if suggestion != "" {
+		return Definition{}, fmt.Errorf("unknown setting %.60q: did you mean %s?", name, suggestion)
+	}
+	return Definition{}, fmt.Errorf("unknown setting %.60q; valid settings: %s, and %sNAME for a variable",
+		name, strings.Join(names, ", "), VariablePrefix)
+}
+
+// CheckScope returns an error if the setting cannot be set for a repository or group, or for the cluster if repo is
+// empty.
+func (d Definition) CheckScope(repo string) error {
+	switch {
+	case d.Scope == ClusterOnly && repo != "":
+		return fmt.Errorf("%s applies to the whole cluster; set it without a repository", d.Name)
+	case d.Scope == RepoOnly && repo == "":
+		return fmt.Errorf("%s applies to a repository; name one with --repo", d.Name)
+	}
+	return nil
+}
+
+// CheckScopedAdmin returns an error if an admin who is limited to some repositories may not set a parsed value. Such
+// an admin can only tighten a Restricted setting: turn it off, or set a limit that is at most the cluster's.
+func (d Definition) CheckScopedAdmin(value string, cluster Values) error {
+	if !d.Restricted {
+		return nil
+	}
+	const fix = "requires an admin token for all repositories"
+	limit, _ := cluster.Text(d.Name)
+	exceeds := false
+	switch d.Kind {
+	case KindBool:
+		if value == "true" {
+			return fmt.Errorf("turning on %s %s", d.Name, fix)
+		}
+	case KindNumber:
+		n, _ := strconv.Atoi(value)
+		most, _ := cluster.Number(d.Name)
+		exceeds = n > most
+	case KindDuration:
+		duration, _ := parseDuration(value)
+		most, _ := cluster.Duration(d.Name)
+		exceeds = duration > most
+	default:
+		return fmt.Errorf("setting %s %s", d.Name, fix)
+	}
+	if exceeds {
+		return fmt.Errorf("raising %s above the cluster's %s %s", d.Name, limit, fix)
+	}
+	return nil
+}
+
+// MaxValue is the size limit of a value in bytes.
+const MaxValue = 64 << 10
+
 // Parse validates a value and returns the form in which it is stored. Its error never contains a secret value.
 func (d Definition) Parse(value string) (string, error) {
+	if len(value) > MaxValue {
+		return "", fmt.Errorf("%.60s: the value has %d bytes; the limit is %d", d.Name, len(value), MaxValue)
+	}
 	value, err := d.Kind.parse(value)
+	if err == nil && d.normalize != nil {
+		value, err = d.normalize(value)
+	}
 	if err == nil && d.check != nil {
 		err = d.check(value)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", d.Name, err)
+		return "", fmt.Errorf("%.60s: %w", d.Name, err)
 	}
 	return value, nil
 }

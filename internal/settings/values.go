@@ -9,7 +9,7 @@ import (
 )
 
 // Values reads the settings that apply to one repository. Each method returns the stored value or else the default.
-// Its second result is false if there is neither, in which case the caller uses the node's flag.
+// Its second result is false if there is neither, or if the setting is unset and the node's flag applies.
 type Values struct {
 	state *fsm.State
 	repo  string
@@ -24,6 +24,9 @@ func (v Values) Text(name string) (string, bool) {
 		return s.Value, true
 	}
 	d, _ := Lookup(name)
+	if d.Flag {
+		return "", false
+	}
 	return d.Default, d.Default != ""
 }
 

@@ -1,0 +1,100 @@
+package settings
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+const (
+	minWebhookSecret = 8
+	maxWebhookSecret = 1024
+	maxHosts         = 100
+)
+
+func checkWebhookSecret(value string) error {
+	if len(value) < minWebhookSecret || len(value) > maxWebhookSecret {
+		return fmt.Errorf("the secret must have %d to %d characters", minWebhookSecret, maxWebhookSecret)
+	}
+	return nil
+}
+
+// forgeHost matches a host name or a bracketed IPv6 address, with an optional port and path.
+var forgeHost = regexp.MustCompile(`^([\w]([\w.-]*\w)?|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?(/[\w.~-]+)*$`)
+
+func checkHosts(value string) error {
+	hosts := splitList(value)
+	if len(hosts) > maxHosts {
+		return fmt.Errorf("the list has %d hosts; the limit is %d", len(hosts), maxHosts)
+	}
+	for _, host := range hosts {
+		if !forgeHost.MatchString(host) {
+			return fmt.Errorf("invalid host %.80q: use a name without a scheme or a final slash, "+
+				"such as git.example.com, git.example.com:3000 or example.com/gitlab", host)
+		}
+	}
+	return nil
+}
+
+func checkProtocols(value string) error {
+	known := []string{"https", "ssh", "http", "git", "file"}
+	for _, protocol := range splitList(value) {
+		if !slices.Contains(known, protocol) {
+			return fmt.Errorf("unknown protocol %.40q: use %s", protocol, strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
+
+func checkCPU(value string) error {
+	_, err := pipeline.ParseCPU(value)
+	return err
+}
+
+func checkMemory(value string) error {
+	_, err := pipeline.ParseMemory(value)
+	return err
+}
+
+func checkVariable(name, value string) error {
+	if strings.ContainsRune(value, 0) {
+		return errors.New("the value contains a NUL byte, which an environment variable cannot hold")
+	}
+	return pipeline.CheckVariableName(name)
+}
+
+// normalizeCertificates returns the certificates of a PEM file without the text around them.
+func normalizeCertificates(value string) (string, error) {
+	if strings.Contains(value, "PRIVATE KEY-----") {
+		return "", errors.New("the file contains a private key; remove it, because every job can read the bundle")
+	}
+	rest := textfile.Decode([]byte(value))
+	total := bytes.Count(rest, []byte("-----BEGIN"))
+	if total == 0 {
+		return "", errors.New(`the value has no "-----BEGIN CERTIFICATE-----" line; ` +
+			"convert a DER file with `openssl x509 -inform der -in FILE`")
+	}
+	var out []byte
+	for n := 1; n <= total; n++ {
+		var block *pem.Block
+		if block, rest = pem.Decode(rest); block == nil { // Decode skips malformed blocks
+			return "", fmt.Errorf("only %d of %d PEM blocks can be decoded; check that the file is complete", n-1, total)
+		}
+		if block.Type != "CERTIFICATE" {
+			return "", fmt.Errorf("block %d has the type %.40q; only CERTIFICATE is allowed", n, block.Type)
+		}
+		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
+			return "", fmt.Errorf("certificate %d is invalid: %w", n, err)
+		}
+		out = append(out, pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})...)
+	}
+	return string(out), nil
+}

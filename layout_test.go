@@ -42,7 +42,7 @@ var mayImport = map[string]string{
 		internal/latepush internal/peer internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret trace web`,
 	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
-		runner secret supervise`,
+		internal/settings runner secret supervise`,
 	"internal/peer":  "agent api cluster copies fsm",
 	"internal/stage": "",
 
@@ -62,6 +62,7 @@ var mayImport = map[string]string{
 	"internal/latepush":   "agent fsm heads",
 	"notice":              "fsm internal/backoff internal/webhooksig",
 	"internal/origin":     "fsm",
+	"internal/repos":      "fsm",
 	"internal/webhooksig": "",
 
 	// Pipelines
@@ -94,7 +95,7 @@ var mayImport = map[string]string{
 	"archive":     "",
 
 	// API and UI
-	"api": `access archive fsm inbox internal/backoff internal/oneline internal/origin
+	"api": `access archive fsm inbox internal/backoff internal/oneline internal/origin internal/repos
 		internal/script internal/settings joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
 	"access":     "fsm internal/ratelimit",

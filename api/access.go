@@ -72,6 +72,12 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/push":               developer,
 	"DELETE " + prefix + "/schedules":        developer,
 
+	// Repositories.
+	"POST " + prefix + "/repos":               admin,
+	"PATCH " + prefix + "/repos/{repo...}":    admin,
+	"DELETE " + prefix + "/repos/{repo...}":   admin,
+	"POST " + prefix + "/repos/{repo}/rename": clusterAdmin, // the new name decides which secrets and tokens apply
+
 	// Repository settings and incoming webhooks.
 	"GET " + prefix + "/hooks":                developer,
 	"GET " + prefix + "/hooks/{id}":           developer,

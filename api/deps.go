@@ -168,6 +168,11 @@ type Sealer interface {
 	Seal(repo, name, value string) ([]byte, error)
 }
 
+// Opener decrypts a value that a Sealer has encrypted for the same repository and name.
+type Opener interface {
+	Open(repo, name string, sealed []byte) (string, error)
+}
+
 // Deliveries stores the webhooks that this node received.
 type Deliveries interface {
 	List(f inbox.Filter) ([]inbox.Delivery, error)
@@ -207,6 +212,10 @@ type Deps struct {
 	Commits http.Handler
 	// Heads lists the branches and tags of a remote. It is nil if this node has no git.
 	Heads func(ctx context.Context, cloneURL string) ([]RemoteHead, error)
+	// Refs is like Heads, but uses a repository's credentials and works on every node. Optional.
+	Refs RefLister
+	// Opener decrypts the values of Sealer. Without it, a repository that has secrets cannot be renamed.
+	Opener Opener
 	// Inputs returns the inputs that the pipeline file of a commit declares, if this node has the commit. It is nil
 	// if this node has no git.
 	Inputs func(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error)

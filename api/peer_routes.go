@@ -34,6 +34,7 @@ type peerHandler struct {
 	state      State
 	replicator BlobReplicator
 	heads      func(ctx context.Context, cloneURL string) ([]RemoteHead, error)
+	listRefs   RefLister
 	barrier    *readBarrier
 	blobs      Blobs
 	sealed     SealedLogs

@@ -13,13 +13,15 @@ import (
 // Repo summarizes the build history of a repository.
 type Repo struct {
 	Name   string        `json:"name" example:"acme/api"`
-	Newest Build         `json:"newest" doc:"Latest build"`
+	Newest Build         `json:"newest" doc:"Latest build; its id is 0 if the repository has no builds"`
 	Builds int           `json:"builds" doc:"Number of builds, counted among the latest 10,000 builds"`
 	Passed int           `json:"passed_percent" doc:"Percentage of the builds in trend that passed"`
 	Usual  time.Duration `json:"usual,omitempty" doc:"Median duration of the passed builds in trend, in nanoseconds; absent if none passed"`
 	Trend  Trend         `json:"trend" doc:"Latest builds that passed, failed or errored, newest first: 30 in a list, 120 for a single repository"`
 	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Slowest tests of the builds in trend; only for a single repository"`
 	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Tests that both failed and passed at the same commit; only for a single repository"`
+
+	RepoRecord
 
 	Webhooks []ForgeHook `json:"webhooks,omitempty" doc:"URLs to which a forge should send push and pull request events; only for a single repository"`
 	Badge    string      `json:"badge,omitempty" doc:"URL of the status badge; only for a single repository"`
@@ -90,7 +92,7 @@ func ReposOf(ctx context.Context) []Repo {
 	for _, history := range repoHistories(BuildsOf(ctx, 0), listTrendLen) {
 		all = append(all, repoView(history))
 	}
-	return all
+	return withRecords(ctx, all)
 }
 
 // RepoOf returns one repository that the caller may see, with its slowest and flaky tests.
@@ -104,10 +106,10 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 	}
 	found := repoHistories(builds, repoTrendLen)
 	if len(found) == 0 {
-		return Repo{}, problem(http.StatusNotFound, CodeNotFound,
-			"repository %.100q not found: it appears after its first build; the /repos page shows the webhook URLs", name)
+		return repoWithoutBuilds(ctx, name)
 	}
 	v := repoView(found[0])
+	v.RepoRecord = repoRecord(stateOf(ctx), name)
 	v.Slow, v.Flaky = notableTests(stateOf(ctx), found[0].ended)
 	return v, nil
 }
@@ -115,6 +117,7 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 // repoHandler serves build statistics by repository.
 type repoHandler struct {
 	address publicAddress
+	opener  Opener
 }
 
 func (h *repoHandler) register(reg *registrar) {
@@ -153,11 +156,9 @@ func (h *repoHandler) showRepo(ctx context.Context, in *struct {
 	Repo string `path:"repo" example:"acme/api" doc:"Repository name; a slash can be written literally or as %2F"`
 },
 ) (*struct{ Body Repo }, error) {
-	v, prob := RepoOf(ctx, in.Repo)
+	v, prob := h.details(ctx, in.Repo, in.origin)
 	if prob != nil {
 		return nil, prob
 	}
-	base := h.address.forOrigin(in.origin)
-	v.Webhooks, v.Badge = ForgeHookURLs(base), BadgeURL(base, v.Name)
 	return &struct{ Body Repo }{v}, nil
 }

@@ -37,7 +37,7 @@ func (rs *responder) asProblem(err error) *Problem {
 			"no quorum confirmed the write in time, so it may or may not have been applied: %s", uncertainAdvice)
 	case errors.Is(err, ErrBucket):
 		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
-	case errors.Is(err, fsm.ErrVersionTooNew):
+	case errors.Is(err, fsm.ErrVersionTooNew), errors.Is(err, fsm.ErrRepoDisabled):
 		return problem(http.StatusConflict, CodeConflict, "%s", err)
 	case errors.Is(err, fsm.ErrUnknownNode):
 		return problem(http.StatusNotFound, CodeNotFound, "%s", err)

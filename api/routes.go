@@ -44,8 +44,7 @@ func (s *Server) addBuildRoutes() {
 		now: config.Now,
 	}
 	jobs.register(s.reg)
-	repos := &repoHandler{address: s.address}
-	repos.register(s.reg)
+	s.addRepoRoutes()
 	badges := &badgeHandler{responder: s.responder, url: config.URL}
 	badges.register(s.reg)
 	schedules := &scheduleHandler{proposer: s.proposals}
@@ -58,6 +57,17 @@ func (s *Server) addBuildRoutes() {
 	s.inputs.register(s.reg)
 	registerTests(s.reg)
 	registerTimeline(s.reg)
+}
+
+// addRepoRoutes registers the routes that show and manage repositories.
+func (s *Server) addRepoRoutes() {
+	views := &repoHandler{address: s.address, opener: s.deps.Opener}
+	views.register(s.reg)
+	changes := &repoChangeHandler{
+		responder: s.responder, views: views, state: s.deps.State, proposer: s.proposals, sealer: s.deps.Sealer,
+		listRefs: s.deps.Refs, checkCommit: s.config.Check,
+	}
+	changes.register(s.reg)
 }
 
 // addOutputRoutes registers the routes for logs, streams, artifacts and shells.
@@ -127,7 +137,7 @@ func (s *Server) addClusterRoutes() {
 		responder: s.responder, proposer: s.proposals, cluster: deps.Cluster, state: deps.State,
 		replicator: deps.Giver, heads: deps.Heads, barrier: s.barrier, blobs: deps.Blobs, sealed: deps.Sealed,
 		copies: deps.Copies, commits: deps.Commits, tokens: s.tokens, bundles: deps.Bundles,
-		bundleLimit: config.BundleLimit, blobLimit: config.BlobLimit,
+		listRefs: deps.Refs, bundleLimit: config.BundleLimit, blobLimit: config.BlobLimit,
 	}
 	peers.register(s.reg)
 }

@@ -135,7 +135,7 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 		cfg: cfg, log: log, lock: lock, mirrors: map[string]*mirror{},
 		git: newGit(program, home, cfg), pool: &readerPool{},
 	}
-	if err := s.scan(); err != nil {
+	if err := errors.Join(clearKeys(cfg.Dir), s.scan()); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return s, nil

@@ -72,6 +72,9 @@ func (e *gitError) hint() string {
 		return "the history contains an object that is unsafe to check out; find it with \"git fsck\" and remove it"
 	case e.remote == nil:
 		return ""
+	case containsAny(e.stderr, "host identification has changed", "you have requested strict checking"):
+		return "the server's host key is not the expected one; if that is correct, " +
+			"store the new key with `narwhal repo set --host-keys-file`"
 	case errors.Is(e.kind, ErrForbidden):
 		return "add the protocol to --allow-protocol"
 	case errors.Is(e.kind, ErrAuth), errors.Is(e.kind, ErrNotFound):
@@ -90,9 +93,11 @@ func (r remote) accessHint() string {
 	case r.superproject != "" && r.isHTTP():
 		return "the token for " + r.superproject + " in --git-credentials-file needs read access to its submodules"
 	case r.scheme == "ssh":
-		return "the node's user needs the host in known_hosts and an ssh key with read access"
+		return "the repository's deploy key (`narwhal repo set --deploy-key`) needs read access; without one, " +
+			"the node's user needs the host in known_hosts and an ssh key with read access"
 	case r.isHTTP():
-		return "a private repository needs a token with read access in --git-credentials-file on every node"
+		return "a private repository needs a token with read access, from `narwhal repo set --credentials-file` or " +
+			"in --git-credentials-file on every node"
 	}
 	return "the node's user needs read access"
 }

@@ -100,7 +100,7 @@ func newGit(program gitversion.Git, home string, cfg Config) git {
 		"GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_SYSTEM=/dev/null", "GIT_CONFIG_GLOBAL=/dev/null",
 		"GIT_ATTR_NOSYSTEM=1", "GIT_NO_REPLACE_OBJECTS=1", "GIT_TEMPLATE_DIR=",
 		"GIT_TERMINAL_PROMPT=0", "GIT_ASKPASS=", "SSH_ASKPASS=", "GIT_LFS_SKIP_SMUDGE=1",
-		"GIT_SSH_COMMAND=ssh -o BatchMode=yes -o ConnectTimeout=20 -o ServerAliveInterval=15 -o ForwardAgent=no",
+		"GIT_SSH_COMMAND="+sshCommand,
 		"GIT_SSH_VARIANT=ssh",
 	)
 	return git{
@@ -114,6 +114,7 @@ type invocation struct {
 	gitDir   string // --git-dir, always explicit
 	workTree string // --work-tree and the working directory; may be empty
 	remote   *remote
+	login    string // USER:TOKEN of the repository, which replaces the credentials of the node
 	stdin    io.Reader
 	protocol string // if set, overrides GIT_ALLOW_PROTOCOL
 	config   [][2]string
@@ -125,8 +126,12 @@ type invocation struct {
 // command prepares a git process without starting it.
 func (g git) command(inv invocation, args []string) (cmd *exec.Cmd, secrets []string) {
 	config := slices.Clone(inv.config)
-	if inv.remote != nil && g.creds != nil && inv.remote.isHTTP() && !inv.remote.anonymous {
-		if user, secret, ok := g.creds(cmp.Or(inv.remote.superproject, inv.remote.url)); ok {
+	if inv.remote != nil && inv.remote.isHTTP() && !inv.remote.anonymous {
+		user, secret, ok := strings.Cut(inv.login, ":")
+		if !ok && g.creds != nil {
+			user, secret, ok = g.creds(cmp.Or(inv.remote.superproject, inv.remote.url))
+		}
+		if ok {
 			basic := base64.StdEncoding.EncodeToString([]byte(user + ":" + secret))
 			// The header is scoped to the scheme and host, so submodules on other hosts do not receive it.
 			config = append(config, [2]string{"http." + inv.remote.origin() + ".extraHeader", "Authorization: Basic " + basic})
@@ -153,6 +158,11 @@ func (g git) command(inv invocation, args []string) (cmd *exec.Cmd, secrets []st
 func (g git) runOnce(ctx context.Context, inv invocation, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
+	inv, cleanup, err := g.withAccess(ctx, inv)
+	if err != nil {
+		return err
+	}
+	defer cleanup()
 	cmd, secrets := g.command(inv, args)
 	stderr := cmp.Or(inv.stderr, &truncatingBuffer{limit: 8 << 10})
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = inv.stdin, inv.stdout, stderr
@@ -162,7 +172,7 @@ func (g git) runOnce(ctx context.Context, inv invocation, args []string) error {
 	}
 	pid := cmd.Process.Pid
 	stop := context.AfterFunc(ctx, func() { killGroup(pid) })
-	err := cmd.Wait()
+	err = cmd.Wait()
 	stop()
 	if ctxErr := ctx.Err(); ctxErr != nil && err != nil {
 		killGroup(pid)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -23,25 +24,43 @@ type Head struct {
 // Heads lists a remote's branches and tags, with the same URL checks and credentials as a fetch. It fetches no
 // objects and needs no mirror. The result is sorted by name, so branches come first. Invalid ref names are omitted.
 func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
+	text, err := s.listRemote(ctx, url, []string{"--heads", "--tags"})
+	return parseHeads(text), err
+}
+
+// DefaultRef returns the ref that a remote's HEAD points to, such as "refs/heads/main". It returns "" if that branch
+// has no commit.
+func (s *Mirrors) DefaultRef(ctx context.Context, url string) (string, error) {
+	text, err := s.listRemote(ctx, url, []string{"--symref"}, "HEAD")
+	for line := range strings.Lines(text) {
+		if ref, ok := strings.CutSuffix(line, "\tHEAD\n"); ok && strings.HasPrefix(ref, "ref: refs/heads/") {
+			return strings.TrimPrefix(ref, "ref: "), nil
+		}
+	}
+	return "", err
+}
+
+// listRemote returns the output of git ls-remote.
+func (s *Mirrors) listRemote(ctx context.Context, url string, options []string, patterns ...string) (string, error) {
 	r, err := parseRemote(url, s.cfg.Protocols)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, listRefsTimeout)
 	defer cancel()
 	out := &limitedBuffer{limit: maxHeadsBytes}
+	args := slices.Concat([]string{"ls-remote", "--quiet"}, options, []string{"--end-of-options", r.url}, patterns)
 	// The empty HOME serves as the git directory, so git reads no repository configuration.
-	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, "ls-remote", "--quiet", "--heads",
-		"--tags", "--end-of-options", r.url)
+	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, args...)
 	switch {
 	case out.full:
-		return nil, fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", redact(url), maxHeadsBytes>>20, ErrInvalid)
+		return "", fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", redact(url), maxHeadsBytes>>20, ErrInvalid)
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("list refs of %s: no response within %s: %w", redact(url), listRefsTimeout, ErrTransport)
+		return "", fmt.Errorf("list refs of %s: no response within %s: %w", redact(url), listRefsTimeout, ErrTransport)
 	case err != nil:
-		return nil, fmt.Errorf("list refs of %s: %w", redact(url), err)
+		return "", markPermanent(fmt.Errorf("list refs of %s: %w", redact(url), err))
 	}
-	return parseHeads(out.buf.String()), nil
+	return out.buf.String(), nil
 }
 
 // parseHeads parses the output of git ls-remote. Each line is "<oid>\t<ref>". An annotated tag is followed by its

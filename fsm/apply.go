@@ -53,6 +53,7 @@ type txn struct {
 	targets       *iradix.Txn[*NotificationTarget]
 	notifications *iradix.Txn[*Notification]
 	repos         *iradix.Txn[*Repo]
+	repoIDs       *iradix.Txn[*Repo]
 	settings      *iradix.Txn[*Setting]
 	statusSlots   *iradix.Txn[uint64]
 	pushes        *iradix.Txn[BuildID]
@@ -88,6 +89,7 @@ func begin(s *State, index uint64) *txn {
 		targets:       s.targets.Txn(),
 		notifications: s.notifications.Txn(),
 		repos:         s.repos.Txn(),
+		repoIDs:       s.repoIDs.Txn(),
 		settings:      s.settings.Txn(),
 		statusSlots:   s.statusSlots.Txn(),
 		pushes:        s.pushes.Txn(),
@@ -118,6 +120,7 @@ func (tx *txn) commit() *State {
 	s.targets = tx.targets.CommitOnly()
 	s.notifications = tx.notifications.CommitOnly()
 	s.repos = tx.repos.CommitOnly()
+	s.repoIDs = tx.repoIDs.CommitOnly()
 	s.settings = tx.settings.CommitOnly()
 	s.statusSlots = tx.statusSlots.CommitOnly()
 	s.pushes = tx.pushes.CommitOnly()
@@ -158,6 +161,8 @@ func (tx *txn) apply(c *Command) Result {
 		return Result{Err: tx.moveAttempt(c.MoveAttempt)}
 	case c.FireSchedule != nil:
 		return tx.fireSchedule(c.FireSchedule)
+	case c.AddRepo != nil, c.ChangeRepo != nil, c.ObserveRepo != nil, c.RenameRepo != nil, c.RemoveRepo != nil:
+		return Result{Err: tx.applyRepoCommand(c)}
 	case c.AddGrant != nil:
 		return tx.addAPIToken(c.AddGrant)
 	case c.UpsertNode != nil:

@@ -71,5 +71,9 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 			return true
 		})
 	}
+	hadRepos := tx.version >= sinceRepos
 	tx.version = max(tx.version, c.Version)
+	if !hadRepos && tx.version >= sinceRepos {
+		tx.migrateRepos()
+	}
 }

@@ -10,8 +10,12 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if c.Key == "" || c.Commit.Repo == "" || c.Commit.SHA == "" {
 		return Result{Err: fmt.Errorf("%w: a build requires a key, a repository and a SHA", ErrInvalid)}
 	}
+	c, facts := tx.resolveRepo(c)
 	if b := tx.duplicateOf(c); b != nil {
 		return Result{Build: b.ID, Known: true}
+	}
+	if !tx.repoEnabled(c.Commit.Repo) {
+		return Result{Err: fmt.Errorf("%w; enable it with `narwhal repo set %s --enabled`", ErrRepoDisabled, c.Commit.Repo)}
 	}
 	var old *Build
 	if c.Failed {
@@ -26,6 +30,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 		tx.recordHead(b, c.Missed)
 	}
 	tx.insertBuild(b, old)
+	tx.recordFacts(b, facts)
 	tx.expireHeld()
 	tx.prune()
 	return Result{Build: b.ID}
@@ -36,9 +41,10 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 func (tx *txn) insertBuild(b, old *Build) {
 	b.ID, b.Status, b.Jobs, b.Open, b.CreatedAt = tx.nextBuild, Queued, 1, 1, tx.now
 	tx.nextBuild++
+	tx.recordRepo(b)
+	b.PipelinePath = tx.pipelinePath(b, old)
 	tx.putBuild(b)
 	tx.indexBuild(b)
-	tx.recordRepo(b)
 	tx.emitBuild(b)
 	tx.recordBuild(b, TimelineAccepted)
 	if old == nil || !tx.reuseJobs(b, old) {

@@ -21,6 +21,7 @@ func (tx *txn) saveCache(c *SaveCache) error {
 	if e.Repo == "" || e.Scope == "" || e.Key == "" || e.Blob.Digest == "" || strings.ContainsRune(e.Repo+e.Scope+e.Key, 0) {
 		return fmt.Errorf("%w: a cache requires a repository, a scope, a key and a blob", ErrInvalid)
 	}
+	e.Repo = tx.currentName(e.Repo)
 	key := nameKey(e.Repo, e.Scope, e.Key)
 	if _, ok := tx.caches.Get(key); ok {
 		return nil

@@ -75,7 +75,7 @@ func (tx *txn) evictRemotes() {
 	for tx.remoteCount > maxRemotes || tx.headCount > maxHeads && tx.remoteCount > 1 {
 		var oldest *Remote
 		each(tx.remotes.Root(), nil, func(r *Remote) {
-			if oldest == nil || r.PushedAt.Before(oldest.PushedAt) {
+			if oldest == nil || tx.evictsBefore(r, oldest) {
 				oldest = r
 			}
 		})
@@ -99,8 +99,8 @@ func each[T any](root *iradix.Node[T], prefix []byte, do func(T)) {
 
 // updateRefs applies the result of polling a remote.
 func (tx *txn) updateRefs(c *UpdateRefs) error {
-	r, ok := tx.remotes.Get(nameKey(c.Repo))
-	if !ok || r.CloneURL != c.CloneURL {
+	r, ok := tx.polledRemote(c.Repo, c.CloneURL)
+	if !ok {
 		return nil
 	}
 	repoHeads := tx.countHeads(c.Repo)

@@ -140,6 +140,9 @@ func (tx *txn) ensureHeadBuilt(late *Build, sha string) {
 			c.Before = known.Commit.SHA
 		}
 	}
+	if !tx.repoEnabled(c.Repo) {
+		return
+	}
 	// The check may be out of date, so the new build repeats it.
 	tx.insertBuild(&Build{Key: c.Key(), Commit: c, RefState: RefUnchecked, Missed: true, Unreported: c.Forge != ""}, nil)
 }

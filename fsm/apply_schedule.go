@@ -147,6 +147,9 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 	next := *old
 	next.Last = c.Due
 	tx.schedules.Insert(key, &next)
+	if !tx.repoEnabled(c.Repo) {
+		return Result{}
+	}
 	commit := old.Commit
 	commit.Event, commit.Before, commit.ReceivedAt = EventSchedule, "", time.Time{}
 	commit.Previous, commit.Delivery, commit.Unverified = "", "", false // the ref was verified for old.Build

@@ -35,23 +35,10 @@ func (s *State) CacheScopes(c Commit) []string {
 	case c.Bundle != "":
 		scopes = []string{"bundle/" + c.Ref, c.Ref}
 	}
-	if trunk := s.defaultBranch(c.Repo); !slices.Contains(scopes, trunk) {
+	if trunk := s.DefaultRef(c.Repo); !slices.Contains(scopes, trunk) {
 		scopes = append(scopes, trunk)
 	}
 	return scopes
-}
-
-// defaultBranch guesses a repository's default branch, which the state does not record. It returns master if master
-// is known and main is not, and main otherwise.
-func (s *State) defaultBranch(repo string) string {
-	const main, master = "refs/heads/main", "refs/heads/master"
-	if _, ok := s.heads.Get(nameKey(repo, main)); ok {
-		return main
-	}
-	if _, ok := s.heads.Get(nameKey(repo, master)); ok {
-		return master
-	}
-	return main
 }
 
 // sharedScopes returns the scopes before state version 4: everything except pull requests shares one scope.

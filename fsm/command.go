@@ -44,6 +44,12 @@ type Command struct {
 	AddGrant      *AddAPIToken    `cbor:"45,keyasint,omitempty" since:"3"`
 	RemoveGrant   *RemoveAPIToken `cbor:"46,keyasint,omitempty" since:"3"`
 
+	AddRepo     *AddRepo     `cbor:"100,keyasint,omitempty" since:"7"`
+	ChangeRepo  *ChangeRepo  `cbor:"101,keyasint,omitempty" since:"7"`
+	ObserveRepo *ObserveRepo `cbor:"102,keyasint,omitempty" since:"7"`
+	RenameRepo  *RenameRepo  `cbor:"103,keyasint,omitempty" since:"7"`
+	RemoveRepo  *RemoveRepo  `cbor:"104,keyasint,omitempty" since:"7"`
+
 	SetListener    *SetNotificationTarget    `cbor:"40,keyasint,omitempty" since:"3"`
 	RemoveListener *RemoveNotificationTarget `cbor:"41,keyasint,omitempty" since:"3"`
 	SettleNotice   *RecordDelivery           `cbor:"42,keyasint,omitempty" since:"3"`

@@ -51,10 +51,19 @@ type Commit struct {
 	// then checks that the commit is on that ref of the remote.
 	Unverified bool `json:"unverified,omitempty" since:"6" optional:"true"`
 
+	// Facts is set only in a command, and only for a forge's webhook.
+	Facts RepoFacts `json:"repo_facts,omitzero" since:"7" optional:"true"`
+
 	// Bundle and Holders are set for a commit uploaded by `narwhal push`. They are the SHA-256 of a git bundle and
 	// the nodes that store it. CloneURL is empty in that case.
 	Bundle  string   `json:"bundle,omitempty"`
 	Holders []NodeID `json:"holders,omitempty"`
+}
+
+// RepoFacts holds the properties of a repository that a forge reports in a webhook. Each is empty if it is unknown.
+type RepoFacts struct {
+	ID            string `json:"id,omitempty"` // the forge's ID, which survives a rename or transfer
+	DefaultBranch string `json:"default_branch,omitempty"`
 }
 
 // Branch returns the branch name, or "" if Ref is not a branch.
@@ -104,6 +113,11 @@ type Build struct {
 	RetryOf BuildID `json:"retry_of,omitempty"`
 	// Inputs are the inputs given by a user or a schedule.
 	Inputs map[string]string `json:"inputs,omitempty"`
+
+	// RepoID identifies the repository across renames. It is 0 before state version 7.
+	RepoID RepoID `json:"repo_id,omitempty"`
+	// PipelinePath is the repository's pipeline-path setting when the build was created. It is empty if that was unset.
+	PipelinePath string `json:"pipeline_path,omitempty"`
 
 	// By is the user who started a manual build, if known.
 	By         string `json:"by,omitempty"`

@@ -50,6 +50,16 @@ var (
 	ErrDecided = errors.New("the step already has the opposite decision")
 	// ErrTokenConflict is returned when a token's name or value is in use, or the token limit is reached.
 	ErrTokenConflict = errors.New("cannot create the token")
+	// ErrUnknownRepo is returned when there is no such repository.
+	ErrUnknownRepo = errors.New("no such repository")
+	// ErrRepoExists is returned when a repository's name is in use.
+	ErrRepoExists = errors.New("the repository already exists")
+	// ErrRepoDisabled is returned for a new build of a disabled repository.
+	ErrRepoDisabled = errors.New("the repository is disabled")
+	// ErrRepoBusy is returned when the repository to be removed has a running job.
+	ErrRepoBusy = errors.New("the repository has a running job")
+	// ErrRepoChanged is returned when a secret was set while its repository was being renamed.
+	ErrRepoChanged = errors.New("the repository changed during the rename")
 	// ErrNodeBusy is returned when the node to be removed still has jobs.
 	ErrNodeBusy = errors.New("the node still has jobs placed on it")
 	// ErrTooMany is returned when the limit on forges and webhooks is reached.

@@ -1,34 +1,237 @@
 package fsm
 
 import (
+	"cmp"
 	"iter"
+	"net/url"
+	"slices"
+	"strings"
 	"time"
 )
 
 // sinceRepos is the state version that added repositories and settings.
 const sinceRepos = 7
 
+// RepoID identifies a repository. It stays the same when the repository is renamed, and is never reused.
+type RepoID uint64
+
 // Repo is a repository that the cluster builds. It is created by a user or by its first build, and outlasts its
 // builds. Its policy is in the settings with its name.
 type Repo struct {
-	Name      string    `json:"name"`                // such as "acme/api"
-	CloneURL  string    `json:"clone_url,omitempty"` // empty if it has only had builds from `narwhal push`
-	Forge     string    `json:"forge,omitempty"`     // kind of forge, such as "github", if known
+	ID       RepoID `json:"id"`
+	Name     string `json:"name"`                // such as "acme/api"
+	CloneURL string `json:"clone_url,omitempty"` // empty if it has only had builds from `narwhal push`
+	Forge    string `json:"forge,omitempty"`     // kind of forge, such as "github", if known
+	ForgeID  string `json:"forge_id,omitempty"`  // the forge's ID of the repository, from a webhook
+	// DefaultBranch is the default branch according to the remote or its latest webhook. A setting can override it;
+	// use State.DefaultBranch.
+	DefaultBranch string `json:"default_branch,omitempty"`
+	// AddedBy is the user who added the repository or set its URL or name. If it is not empty, all builds use CloneURL.
+	AddedBy   string    `json:"added_by,omitempty"`
 	CreatedAt time.Time `json:"created_at"`
+	// FormerNames are its earlier names, oldest first. Another repository may have one of them now.
+	FormerNames []string `json:"former_names,omitempty"`
+
+	// PollError is the error of the last poll, if it failed, and PollFailedAt is when the polls began to fail.
+	PollError    string    `json:"poll_error,omitempty"`
+	PollFailedAt time.Time `json:"poll_failed_at,omitzero"`
+
+	// Resealed holds the values of a rename that takes several commands, until its last command.
+	Resealed []ResealedValue `json:"resealed,omitempty"`
+}
+
+// The settings that this package reads. Package internal/settings defines them.
+const (
+	settingEnabled          = "enabled"
+	settingDefaultBranch    = "default-branch"
+	settingPipelinePath     = "pipeline-path"
+	settingPoll             = "poll"
+	settingCloneCredentials = "clone-credentials"
+	settingDeployKey        = "deploy-key"
+	settingHostKeys         = "ssh-host-keys"
+)
+
+// Host returns the host name in the clone URL, in lower case and without a port. It is empty for a local directory.
+func (r *Repo) Host() string { return hostname(r.CloneURL) }
+
+// Path returns the path in the clone URL, without surrounding slashes and ".git".
+func (r *Repo) Path() string {
+	u, err := url.Parse(r.CloneURL)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSuffix(strings.Trim(u.Path, "/"), ".git")
+}
+
+func hostname(cloneURL string) string {
+	u, err := url.Parse(cloneURL)
+	if err != nil {
+		return ""
+	}
+	return strings.ToLower(u.Hostname())
 }
 
 // Repo looks up a repository.
 func (s *State) Repo(name string) (*Repo, bool) { return s.repos.Get(nameKey(name)) }
 
+// RepoByID looks up a repository by the RepoID of a build. ok is false if the repository was removed, even if another
+// one has its name now. A build that is stored outside the state must be shown with the name that this returns.
+func (s *State) RepoByID(id RepoID) (r *Repo, ok bool) { return s.repoIDs.Get(seqKey(uint64(id))) }
+
 // Repos yields all repositories, ordered by name.
 func (s *State) Repos() iter.Seq[*Repo] { return values(s.repos) }
 
-func (tx *txn) putRepo(r *Repo) { tx.repos.Insert(nameKey(r.Name), r) }
-
-// recordRepo creates the repository of a build if it does not exist.
-func (tx *txn) recordRepo(b *Build) {
-	if _, ok := tx.repos.Get(nameKey(b.Commit.Repo)); ok || tx.version < sinceRepos {
-		return
+// RenamedRepo returns the repository that had a name before it was renamed. ok is false if the name is in use.
+func (s *State) RenamedRepo(formerName string) (r *Repo, ok bool) {
+	if _, inUse := s.Repo(formerName); inUse {
+		return nil, false
 	}
-	tx.putRepo(&Repo{Name: b.Commit.Repo, CloneURL: b.Commit.CloneURL, Forge: b.Commit.Forge, CreatedAt: b.CreatedAt})
+	for r := range s.Repos() {
+		if slices.Contains(r.FormerNames, formerName) {
+			return r, true
+		}
+	}
+	return nil, false
+}
+
+// DefaultBranch returns the name of a repository's default branch, or "" if it is unknown.
+func (s *State) DefaultBranch(repo string) string {
+	if setting, ok := s.settings.Get(nameKey(repo, settingDefaultBranch)); ok {
+		return setting.Value
+	}
+	if r, ok := s.Repo(repo); ok {
+		return r.DefaultBranch
+	}
+	return ""
+}
+
+// DefaultRef returns the ref of a repository's default branch. If that branch is unknown, it returns master if
+// master is known and main is not, and main otherwise.
+func (s *State) DefaultRef(repo string) string {
+	_, hasMain := s.heads.Get(nameKey(repo, "refs/heads/main"))
+	_, hasMaster := s.heads.Get(nameKey(repo, "refs/heads/master"))
+	guess := "main"
+	if hasMaster && !hasMain {
+		guess = "master"
+	}
+	return "refs/heads/" + cmp.Or(s.DefaultBranch(repo), guess)
+}
+
+// RepoEnabled reports whether a repository may start builds.
+func (s *State) RepoEnabled(repo string) bool { return enabled(s.Setting(repo, settingEnabled)) }
+
+func (tx *txn) repoEnabled(repo string) bool { return enabled(tx.setting(repo, settingEnabled)) }
+
+func enabled(s *Setting, isSet bool) bool { return !isSet || s.Value != "false" }
+
+// CloneAccess holds a repository's own credentials. The encrypted values are sealed for Repo and the SealedSetting
+// name of their setting.
+type CloneAccess struct {
+	Repo        string `json:"repo"`
+	Credentials []byte `json:"credentials,omitempty"` // encrypted USER:TOKEN
+	DeployKey   []byte `json:"deploy_key,omitempty"`  // encrypted private key
+	HostKeys    string `json:"host_keys,omitempty"`   // in the format of known_hosts
+}
+
+// CloneAccess returns the credentials for fetching a repository from a URL. It returns nil if the repository has
+// none, or if the URL has another scheme, host or port than the recorded one.
+func (s *State) CloneAccess(repo, cloneURL string) *CloneAccess {
+	r, ok := s.Repo(repo)
+	if !ok || cloneURL == "" || server(cloneURL) != server(r.CloneURL) {
+		return nil
+	}
+	var access *CloneAccess
+	for setting := range s.SettingsOf(repo) {
+		access = access.With(repo, SettingValue{Name: setting.Name, Value: setting.Value, Sealed: setting.Sealed})
+	}
+	return access
+}
+
+// With returns a copy of a with the value of a setting, if that is one of the credentials. Otherwise it returns a,
+// which may be nil.
+func (a *CloneAccess) With(repo string, v SettingValue) *CloneAccess {
+	next := CloneAccess{Repo: repo}
+	if a != nil {
+		next = *a
+	}
+	switch v.Name {
+	case settingCloneCredentials:
+		next.Credentials = v.Sealed
+	case settingDeployKey:
+		next.DeployKey = v.Sealed
+	case settingHostKeys:
+		next.HostKeys = v.Value
+	default:
+		return a
+	}
+	return &next
+}
+
+// server returns the scheme, host and port of a URL.
+func server(cloneURL string) string {
+	u, err := url.Parse(cloneURL)
+	if err != nil {
+		return cloneURL
+	}
+	return strings.ToLower(u.Scheme + "://" + u.Host)
+}
+
+// AddRepo creates a repository with its settings. A repository that a build has created gets the URL and the
+// settings. It fails with ErrRepoExists if a user has already added the repository.
+type AddRepo struct {
+	Name          string         `json:"name"`
+	CloneURL      string         `json:"clone_url"`
+	Forge         string         `json:"forge,omitempty"`
+	DefaultBranch string         `json:"default_branch,omitempty"` // as read from the remote
+	Settings      []SettingValue `json:"settings,omitempty"`
+	By            string         `json:"by"`
+}
+
+// ChangeRepo changes a repository's clone URL and settings. If the URL is on another server, the clone credentials
+// are deleted, unless Set replaces them. It fails with ErrUnknownRepo.
+type ChangeRepo struct {
+	Name          string         `json:"name"`
+	CloneURL      string         `json:"clone_url,omitempty"`      // empty if unchanged
+	DefaultBranch string         `json:"default_branch,omitempty"` // as read from the remote; empty if unchanged
+	Set           []SettingValue `json:"set,omitempty"`
+	Unset         []string       `json:"unset,omitempty"`
+	By            string         `json:"by"`
+}
+
+// ObserveRepo records the result of listing a repository's remote. It does nothing if the repository no longer exists
+// or has another URL.
+type ObserveRepo struct {
+	Name          string `json:"name"`
+	CloneURL      string `json:"clone_url"`
+	DefaultBranch string `json:"default_branch,omitempty"` // empty if unknown
+	PollError     string `json:"poll_error,omitempty"`     // empty after a success
+}
+
+// RenameRepo renames a repository, and moves its builds, secrets, settings, schedules, caches, heads and token scopes
+// to the new name. It fails with ErrUnknownRepo or ErrRepoExists, or with ErrRepoChanged if an encrypted value of the
+// repository has no replacement in Resealed.
+type RenameRepo struct {
+	From     string          `json:"from"`
+	To       string          `json:"to"`
+	CloneURL string          `json:"clone_url,omitempty"` // the new URL after a rename at the forge
+	Resealed []ResealedValue `json:"resealed,omitempty"`
+	// More is true if the command only stores Resealed for a later command, because one cannot hold all values.
+	More bool   `json:"more,omitempty"`
+	By   string `json:"by"`
+}
+
+// ResealedValue is a secret or a secret setting, encrypted for a repository's new name.
+type ResealedValue struct {
+	Replaces string `json:"replaces"` // from ResealKey
+	Sealed   []byte `json:"sealed"`
+}
+
+// ResealKey identifies the replacement of an encrypted value in a rename to the given name.
+func ResealKey(sealed []byte, to string) string { return digest(to, string(sealed)) }
+
+// RemoveRepo deletes a repository with its builds, secrets, settings, schedules, caches and heads. It fails with
+// ErrUnknownRepo, or with ErrRepoBusy if one of its jobs is on a node.
+type RemoveRepo struct {
+	Name string `json:"name"`
+	By   string `json:"by"`
 }

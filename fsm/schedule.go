@@ -45,7 +45,9 @@ func (s *State) Superseded(repo, branch, sha string) bool {
 // scheduleKey returns a key that includes every field of a schedule's spec. The spec comes last, because its
 // encoding can contain NUL bytes.
 func scheduleKey(repo, branch string, spec *pipeline.Schedule) []byte {
-	return nameKey(repo, branch, string(must(encMode.Marshal(spec))))
+	plain := *spec
+	plain.OnDefault = false // a schedule keeps its key when the default branch becomes known
+	return nameKey(repo, branch, string(must(encMode.Marshal(&plain))))
 }
 
 // Key returns the idempotency key of the build for this schedule and due time.

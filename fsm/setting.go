@@ -79,6 +79,7 @@ func (tx *txn) changeSettings(c *ChangeSettings) error {
 		tx.putSetting(&Setting{Repo: c.Repo, Name: v.Name, Value: v.Value, Sealed: v.Sealed, By: c.By, At: tx.now})
 		tx.audit(AuditEvent{Did: AuditSettingSet, By: c.By, On: v.Name, Repo: c.Repo})
 	}
+	tx.dropFormerDefaultSchedules(c.Repo)
 	return nil
 }
 

@@ -52,6 +52,8 @@ type snapshotHeader struct {
 	Notices    int    `json:"notices,omitempty"`
 	NextNotice uint64 `json:"next_notice,omitempty"`
 
+	LastRepo RepoID `json:"last_repo,omitempty"`
+
 	Repos    int `json:"repos,omitempty"`
 	Settings int `json:"settings,omitempty"`
 
@@ -92,7 +94,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq,
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
 		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
-		Repos: s.repos.Len(), Settings: s.settings.Len(),
+		LastRepo: s.lastRepo, Repos: s.repos.Len(), Settings: s.settings.Len(),
 	})
 	for _, write := range s.sections() {
 		if err == nil {
@@ -163,7 +165,7 @@ func Restore(r io.Reader) (*State, error) {
 	tx.now, tx.epoch, tx.history = h.Now, h.Epoch, h.History
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
-	tx.version = max(h.StateVersion, 1)
+	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo
 	if err := tx.readAll(dec.Decode, &h); err != nil {
 		return nil, fmt.Errorf("read snapshot at index %d: %w", h.Index, err)
 	}

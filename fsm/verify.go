@@ -11,7 +11,7 @@ import (
 // simulations call it after each step.
 func (s *State) Verify() error {
 	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
-		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications())
+		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos())
 }
 
 func (s *State) verifyBuilds() error {

@@ -111,6 +111,11 @@ type Work struct {
 	Spec   *pipeline.Job `json:"spec,omitempty"` // nil for a plan job
 
 	Inputs map[string]string `json:"inputs,omitempty"` // the build's inputs, for a plan job
+	// PipelinePath and DefaultBranch are the repository's, for a plan job. Each is empty if it is not known.
+	PipelinePath  string `json:"pipeline_path,omitempty"`
+	DefaultBranch string `json:"default_branch,omitempty"`
+	// Access holds the repository's encrypted credentials for Commit.CloneURL, if it has any.
+	Access *fsm.CloneAccess `json:"access,omitempty"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
 	// NewestBuild is the highest build ID at the time of the assignment. A git fetch that starts after the

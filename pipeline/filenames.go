@@ -4,3 +4,11 @@ package pipeline
 func FileNames() []string {
 	return []string{"narwhal.yml", ".narwhal.yml", "narwhal.yaml", ".narwhal.yaml"}
 }
+
+// Paths returns the paths at which to look for the pipeline file: the configured one, or FileNames if that is empty.
+func Paths(configured string) []string {
+	if configured != "" {
+		return []string{configured}
+	}
+	return FileNames()
+}

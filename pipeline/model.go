@@ -204,6 +204,8 @@ type Schedule struct {
 	Timezone string            `json:"timezone,omitempty"` // an IANA time zone; never empty
 	Branch   string            `json:"branch,omitempty"`   // never empty
 	Inputs   map[string]string `json:"inputs,omitempty"`
+	// OnDefault is true if the file names no branch, and Branch is Options.DefaultBranch.
+	OnDefault bool `json:"on_default,omitempty" since:"7" optional:"true"`
 }
 
 // Resources is both a job's reservation on its node and its hard limit.

@@ -41,7 +41,7 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 		f.Inputs = r.readInputs(f.top.inputs.value)
 	}
 	if f.top.schedule != nil {
-		f.Schedules = r.readSchedules(f.top.schedule.value, f.Inputs)
+		f.Schedules = r.readSchedules(f.top.schedule.value, f.Inputs, opts.DefaultBranch)
 	}
 	switch {
 	case f.top.body == nil:

@@ -27,6 +27,8 @@ type Options struct {
 	// IgnoreUnknownVariables accepts references to undefined variables. It is for a caller that does not know the
 	// operator's variables. The File describes its inputs and schedules, but must not be planned.
 	IgnoreUnknownVariables bool
+	// DefaultBranch is the branch of schedules that name none. Empty means "main".
+	DefaultBranch string
 }
 
 // Read parses a pipeline file and runs every check that does not depend on a commit. name is used only in error

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,7 +14,7 @@ import (
 )
 
 // readSchedules reads the "schedule" list.
-func (r *reader) readSchedules(n *yaml.Node, inputs []Input) []Schedule {
+func (r *reader) readSchedules(n *yaml.Node, inputs []Input, defaultBranch string) []Schedule {
 	items, _ := r.items(n, "schedule")
 	if len(items) > maxSchedules {
 		r.errorf(items[maxSchedules], "schedule: too many entries; the limit is %d", maxSchedules)
@@ -21,13 +22,13 @@ func (r *reader) readSchedules(n *yaml.Node, inputs []Input) []Schedule {
 	}
 	var all []Schedule
 	for _, item := range items {
-		all = append(all, r.schedule(item, inputs))
+		all = append(all, r.schedule(item, inputs, defaultBranch))
 	}
 	return all
 }
 
-func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
-	s := Schedule{Timezone: "UTC", Branch: "main"}
+func (r *reader) schedule(n *yaml.Node, inputs []Input, defaultBranch string) Schedule {
+	s := Schedule{Timezone: "UTC", Branch: cmp.Or(defaultBranch, "main"), OnDefault: defaultBranch != ""}
 	all, ok := r.fields(n, "schedule", scheduleSection)
 	if !ok {
 		return s
@@ -52,7 +53,7 @@ func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
 			}
 		case "branch":
 			if text, ok := r.line(e.value, "schedule.branch", maxNameLen); ok {
-				s.Branch = text
+				s.Branch, s.OnDefault = text, false
 				if strings.ContainsAny(text, "*? ~^:[\\") {
 					r.errorf(e.value, "schedule.branch: %s: expected a single branch name, not a pattern", quote(text))
 				}

@@ -53,6 +53,14 @@ func (a *attempt) initContexts(ctx context.Context) {
 	a.prepCtx, a.cancelPrep = context.WithCancelCause(a.ctx)
 }
 
+// withAccess adds the credentials of the attempt's repository to ctx.
+func (r *Runner) withAccess(ctx context.Context, a *attempt) context.Context {
+	if r.cfg.WithAccess == nil {
+		return ctx
+	}
+	return r.cfg.WithAccess(ctx, a.work.Commit, a.work.Access)
+}
+
 // requestStop moves the attempt to one of the stopping states. The caller holds Runner.mu.
 func (a *attempt) requestStop(to state, grace time.Duration) {
 	if !a.state.alive() || a.state >= to {
@@ -74,7 +82,7 @@ func (r *Runner) adopt(ctx context.Context) {
 	defer r.mu.Unlock()
 	for _, a := range r.attempts {
 		if a.state.alive() {
-			a.initContexts(ctx)
+			a.initContexts(r.withAccess(ctx, a))
 			// Assume that the job is running until the executor says otherwise. The runner may detach from it again,
 			// but must not simply forget it.
 			a.started = a.work.Kind == fsm.KindRun

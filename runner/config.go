@@ -29,6 +29,8 @@ type Config struct {
 	Load     func() link.Load // called for each heartbeat; the runner sets Running
 	// Unseal decrypts the named secret of a repository. An empty repo means a secret for all repositories.
 	Unseal func(repo, name string, sealed []byte) (string, error)
+	// WithAccess returns a context with which Checkout uses a repository's credentials to fetch a commit. Optional.
+	WithAccess func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context
 	// SecretHelp returns a hint on how to set a missing secret. The default suggests `narwhal secret set`.
 	SecretHelp func(name, repo string) string
 	// Blobs and Caches store artifacts and caches. They may be nil if no job uses either.

@@ -73,7 +73,7 @@ func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, a
 		if a.exclusive() && r.lease.remaining(time.Now()) <= 0 {
 			return // reconciled again when the lease is renewed
 		}
-		a.initContexts(attemptCtx)
+		a.initContexts(r.withAccess(attemptCtx, a))
 		r.attempts[act.ref] = a
 		effects.records = append(effects.records, record{Accepted: &acceptedRecord{Ref: a.ref, Work: a.work, Boot: r.cfg.Boot}})
 		effects.starts = append(effects.starts, a)

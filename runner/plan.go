@@ -110,7 +110,7 @@ var errListChanges = errors.New("cannot evaluate path filters")
 // buildPlan parses a pipeline file and computes the build's jobs.
 func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []byte) (pipeline.Pipeline, error) {
 	var none pipeline.Pipeline
-	file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage})
+	file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage, DefaultBranch: a.work.DefaultBranch})
 	if err != nil {
 		return none, err
 	}
@@ -125,7 +125,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []by
 		return none, err
 	}
 	if len(file.Schedules) > 0 && len(p.Schedules) == 0 && facts.Branch != "" {
-		sysLog.logf("no schedule applies to branch %s; the first schedule is for branch %s (the default is main)",
+		sysLog.logf("no schedule applies to branch %s; the first schedule is for branch %s",
 			facts.Branch, file.Schedules[0].Branch)
 	}
 	if r.cfg.Adjust != nil {
@@ -150,12 +150,16 @@ func commitFacts(a *attempt) pipeline.Facts {
 }
 
 func (r *Runner) readPipelineFile(a *attempt) (name string, data []byte, err error) {
-	names := pipeline.FileNames()
+	names := pipeline.Paths(a.work.PipelinePath)
 	for _, name := range names {
 		data, err := r.cfg.Checkout.ReadFile(a.prepCtx, a.work.Commit, name)
 		if err == nil || !errors.Is(err, fs.ErrNotExist) {
 			return name, data, err
 		}
+	}
+	if a.work.PipelinePath != "" {
+		return "", nil, fmt.Errorf("commit %s has no file %s, which is the repository's pipeline-path: %w",
+			a.work.Commit.SHA, a.work.PipelinePath, fs.ErrNotExist)
 	}
 	return "", nil, fmt.Errorf("commit %s has no pipeline file (%s) at its root: %w",
 		a.work.Commit.SHA, strings.Join(names, ", "), fs.ErrNotExist)

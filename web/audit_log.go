@@ -20,6 +20,8 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditTokenCreated: "created token", fsm.AuditTokenRevoked: "revoked token",
 	fsm.AuditForgeSet: "set the credentials of forge", fsm.AuditForgeRemoved: "removed the credentials of forge",
 	fsm.AuditWebhookSet: "set webhook", fsm.AuditWebhookRemoved: "removed webhook",
+	fsm.AuditRepoAdded: "added the repository at", fsm.AuditRepoRemoved: "removed the repository at",
+	fsm.AuditRepoURLSet: "set the clone URL to", fsm.AuditRepoRenamed: "renamed repository",
 	fsm.AuditShellOpened: "opened a shell in job", fsm.AuditShellClosed: "closed a shell in job",
 }
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/http"
 	"net/url"
 
 	"github.com/codepr/narwhal/api"
@@ -20,4 +21,33 @@ type repoPage struct {
 // Repo returns one repository, including its slowest and flaky tests.
 func (c *Client) Repo(ctx context.Context, name string) (api.Repo, error) {
 	return get[api.Repo](ctx, c, "/repos/"+url.PathEscape(name), nil)
+}
+
+// AddRepo adds a repository.
+func (c *Client) AddRepo(ctx context.Context, repo api.NewRepo) (api.RepoResult, error) {
+	return postJSON[api.RepoResult](ctx, c, "/repos", "", repo)
+}
+
+// ChangeRepo changes a repository's clone URL or settings. An empty change only reads the remote again.
+func (c *Client) ChangeRepo(ctx context.Context, name string, change api.RepoChange) (api.RepoResult, error) {
+	var result api.RepoResult
+	body, size, err := jsonBody(change)
+	if err != nil {
+		return result, err
+	}
+	err = c.call(ctx, &request{
+		method: http.MethodPatch, path: prefix + "/repos/" + url.PathEscape(name), key: NewKey(),
+		contentType: "application/json", body: body, size: size,
+	}, &result)
+	return result, err
+}
+
+// RenameRepo renames a repository. Its history, secrets and settings move to the new name.
+func (c *Client) RenameRepo(ctx context.Context, name, newName string) (api.RepoResult, error) {
+	return postJSON[api.RepoResult](ctx, c, "/repos/"+url.PathEscape(name)+"/rename", "", api.RepoRename{Name: newName})
+}
+
+// RemoveRepo deletes a repository with its builds, secrets and settings.
+func (c *Client) RemoveRepo(ctx context.Context, name string) error {
+	return c.remove(ctx, "/repos/"+url.PathEscape(name), nil)
 }

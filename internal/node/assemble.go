@@ -215,9 +215,9 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}
 	if n.worker != nil { // a witness has neither jobs nor git
-		logs.Own, deps.Rooms, deps.Heads, deps.Inputs = n.worker.Logs(), n.worker, n.listRefsLocally, n.declaredInputs
+		logs.Own, deps.Rooms, deps.Heads, deps.Inputs = n.worker.Logs(), n.worker, n.listRefsAnonymously, n.declaredInputs
 	}
-	deps.Logs = logs
+	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	if n.cfg.API.AllowDrill {
 		deps.Crash = n.crash
 	}

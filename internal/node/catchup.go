@@ -2,10 +2,7 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
-	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/heads"
 )
@@ -45,41 +42,4 @@ func (n *node) watchReturningNodes(ctx context.Context, trigger chan<- struct{})
 			return nil
 		}
 	}
-}
-
-// listRefs lists the branches and tags of a git remote. A witness has no git, so it asks another node.
-func (n *node) listRefs(ctx context.Context, cloneURL string) ([]heads.Head, error) {
-	list := n.listRefsLocally
-	if n.worker == nil {
-		list = n.listRefsOnPeer
-	}
-	found, err := list(ctx, cloneURL)
-	refs := make([]heads.Head, len(found))
-	for i, ref := range found {
-		refs[i] = heads.Head(ref)
-	}
-	return refs, err
-}
-
-// listRefsLocally runs git on this node, which must not be a witness.
-func (n *node) listRefsLocally(ctx context.Context, cloneURL string) ([]api.RemoteHead, error) {
-	found, err := n.worker.Mirrors.Heads(ctx, cloneURL)
-	refs := make([]api.RemoteHead, len(found))
-	for i, ref := range found {
-		refs[i] = api.RemoteHead(ref)
-	}
-	return refs, err
-}
-
-// listRefsOnPeer tries the other nodes until one succeeds.
-func (n *node) listRefsOnPeer(ctx context.Context, cloneURL string) ([]api.RemoteHead, error) {
-	errs := []error{errors.New("no node that runs jobs could list the remote's refs")}
-	for _, id := range n.peers.Ranked(cloneURL) {
-		refs, err := n.peers.ListRemoteRefs(ctx, id, cloneURL)
-		if err == nil {
-			return refs, nil
-		}
-		errs = append(errs, fmt.Errorf("node %s: %w", id, err))
-	}
-	return nil, errors.Join(errs...)
 }

@@ -30,7 +30,8 @@ type Sender struct {
 
 // Check returns an error that wraps ErrMismatch if a request may not build c from c.CloneURL.
 //
-// For a known repository, the URL must have the same host and path as the URL in one of the repository's webhooks.
+// For a repository that a user has added, the URL must have the same host and path as the recorded one.
+// For another known repository, the URL must have the same host and path as the URL in one of the repository's webhooks.
 // If there has been no webhook, it must match the URL of the repository's first build. A new repository can have any
 // URL, except a URL that a webhook has reported for another repository.
 //
@@ -44,13 +45,18 @@ func Check(s *fsm.State, c fsm.Commit, sender Sender) error {
 	switch {
 	case slices.ContainsFunc(urls, matches):
 		return nil
-	case sender.Token == fsm.ByAdmin && len(urls) == 1 && requested.scheme == "file" && parse(urls[0]).scheme == "file":
+	case sender.Token == fsm.ByAdmin && addedURL(s, c.Repo) == "" && len(urls) == 1 && requested.scheme == "file" && parse(urls[0]).scheme == "file":
 		return nil
 	case len(urls) > 0:
 		return fmt.Errorf("%w: %s is at %s, not at %.200q; use that host and path",
 			ErrMismatch, c.Repo, strings.Join(urls, " and "), c.CloneURL)
 	case sender.ExistingRepoOnly:
 		return NameMismatchError(c)
+	}
+	for r := range s.Repos() {
+		if (r.AddedBy != "" || r.Forge != "") && requested.matches(parse(r.CloneURL), r.Name) {
+			return fmt.Errorf("%w: %.200q is the URL of %s; use that name", ErrMismatch, c.CloneURL, r.Name)
+		}
 	}
 	for r := range s.Remotes() {
 		if r.Forge != "" && requested.matches(parse(r.CloneURL), r.Repo) {
@@ -76,6 +82,9 @@ func PathMatchesRepo(c fsm.Commit) bool {
 // case-insensitively, as on the forges. It returns as soon as it finds a trusted URL that equals c.CloneURL, so that
 // a typical request does not scan the whole build history.
 func knownURLs(s *fsm.State, c fsm.Commit) []string {
+	if added := addedURL(s, c.Repo); added != "" {
+		return []string{added}
+	}
 	if r, ok := s.Remote(c.Repo); ok && r.Forge != "" && r.CloneURL == c.CloneURL {
 		return []string{c.CloneURL}
 	}
@@ -107,11 +116,31 @@ func knownURLs(s *fsm.State, c fsm.Commit) []string {
 	return []string{oldest}
 }
 
-// remoteURLs returns the clone URLs of the repository's recorded remotes, which are kept after its builds are
+// addedURL returns the clone URL of a repository that a user has added, or "".
+func addedURL(s *fsm.State, repo string) string {
+	for r := range s.Repos() {
+		if r.AddedBy != "" && strings.EqualFold(r.Name, repo) {
+			return r.CloneURL
+		}
+	}
+	return ""
+}
+
+// remoteURLs returns the clone URLs of the repository's record and remotes, which are kept after its builds are
 // pruned. fromForges holds the URLs that a forge reported, and others holds the rest.
 func remoteURLs(s *fsm.State, repo string) (fromForges, others []string) {
+	for r := range s.Repos() {
+		switch {
+		case !strings.EqualFold(r.Name, repo) || r.CloneURL == "":
+		case r.Forge != "":
+			fromForges = append(fromForges, r.CloneURL)
+		default:
+			others = append(others, r.CloneURL)
+		}
+	}
 	for r := range s.Remotes() {
 		switch {
+		case slices.Contains(fromForges, r.CloneURL) || slices.Contains(others, r.CloneURL):
 		case !strings.EqualFold(r.Repo, repo):
 		case r.Forge != "":
 			fromForges = append(fromForges, r.CloneURL)

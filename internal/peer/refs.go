@@ -15,8 +15,8 @@ import (
 const maxRefsResponse = 32 << 20
 
 // ListRemoteRefs asks a node to list the branches and tags of a git remote.
-func (c *Client) ListRemoteRefs(ctx context.Context, node fsm.NodeID, cloneURL string) ([]api.RemoteHead, error) {
-	resp, err := post(ctx, c.transport, node, api.HeadsPath, api.HeadsRequest{CloneURL: cloneURL})
+func (c *Client) ListRemoteRefs(ctx context.Context, node fsm.NodeID, request api.HeadsRequest) ([]api.RemoteHead, error) {
+	resp, err := post(ctx, c.transport, node, api.HeadsPath, request)
 	if err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ const (
 	Poll             = "poll"
 	CloneCredentials = "clone-credentials"
 	DeployKey        = "deploy-key"
+	SSHHostKeys      = "ssh-host-keys"
 
 	// VariablePrefix starts the name of a setting that defines an environment variable for jobs, as in "var.GOPROXY".
 	VariablePrefix = "var."
@@ -114,24 +115,28 @@ func repoSettings() []Definition {
 	return []Definition{
 		{Name: Enabled, Kind: KindBool, Scope: RepoOnly, Default: "true", Summary: "Start new builds"},
 		{
-			Name: DefaultBranch, Kind: KindText, Scope: RepoOnly,
+			Name: DefaultBranch, Kind: KindText, Scope: RepoOnly, check: checkBranch,
 			Summary: "Default branch, if it is not the one that the remote names",
 		},
 		{
-			Name: PipelinePath, Kind: KindText, Scope: RepoOnly, Default: "narwhal.yml",
+			Name: PipelinePath, Kind: KindText, Scope: RepoOnly, Default: "narwhal.yml", check: checkPipelinePath,
 			Summary: "Path of the pipeline file in the repository",
 		},
 		{
-			Name: Poll, Kind: KindDuration, Scope: RepoOnly,
+			Name: Poll, Kind: KindDuration, Scope: RepoOnly, check: checkPoll,
 			Summary: "How often to check the remote for new commits, if it sends no webhooks",
 		},
 		{
-			Name: CloneCredentials, Kind: KindText, Scope: RepoOnly, Secret: true,
+			Name: CloneCredentials, Kind: KindText, Scope: RepoOnly, Secret: true, check: checkCredentials,
 			Summary: "USER:TOKEN for cloning over HTTPS",
 		},
 		{
-			Name: DeployKey, Kind: KindFile, Scope: RepoOnly, Secret: true,
+			Name: DeployKey, Kind: KindFile, Scope: RepoOnly, Secret: true, check: checkDeployKey,
 			Summary: "Private key for cloning over SSH",
+		},
+		{
+			Name: SSHHostKeys, Kind: KindFile, Scope: RepoOnly, check: checkHostKeys,
+			Summary: "Host keys of the SSH server, as lines of a known_hosts file",
 		},
 	}
 }

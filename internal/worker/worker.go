@@ -62,6 +62,7 @@ type Worker struct {
 	Mirrors *checkout.Mirrors
 
 	executor       closableExecutor
+	unseal         func(repo, name string, sealed []byte) (string, error)
 	cleanupTimeout time.Duration
 	log            *slog.Logger
 }
@@ -72,7 +73,7 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout}
+	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open}
 	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps.Bundles, log); err != nil {
 		return nil, err
 	}
@@ -112,7 +113,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 			Version: node.Version,
 		},
 		Checkout: w.Mirrors, Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
-		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed,
+		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess,
 
 		// The lease and the grace period end before the leader declares the node lost and reschedules its jobs.
 		Beat: min(link.DefaultBeat, node.SuspectAfter/3), Lease: node.LostAfter * 4 / 5, FenceGrace: node.LostAfter / 10,

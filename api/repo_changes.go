@@ -1,0 +1,254 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
+	"github.com/codepr/narwhal/internal/repos"
+)
+
+// NewRepo is a request to add a repository.
+type NewRepo struct {
+	CloneURL string `json:"clone_url" minLength:"1" maxLength:"2048" doc:"Git URL, also in the form git@host:path" example:"https://github.com/acme/api.git"`
+	Name     string `json:"name,omitempty" doc:"Repository name; defaults to the path of clone_url" example:"acme/api"`
+	RepoOptions
+}
+
+// RepoChange is a request to change a repository. Fields that are absent stay as they are.
+type RepoChange struct {
+	CloneURL string   `json:"clone_url,omitempty" maxLength:"2048" doc:"New git URL. If it is on another server, the clone credentials are deleted"`
+	Unset    []string `json:"unset,omitempty" doc:"Names of the settings to unset"`
+	RepoOptions
+}
+
+// RepoRename is a request to rename a repository.
+type RepoRename struct {
+	Name string `json:"name" minLength:"1" doc:"New name" example:"acme/backend"`
+}
+
+// RepoResult is the response to adding or changing a repository.
+type RepoResult struct {
+	Repo          Repo   `json:"repo"`
+	WebhookSecret string `json:"webhook_secret,omitempty" doc:"The generated webhook secret. No later response includes it"`
+	RemoteError   string `json:"remote_error,omitempty" doc:"Why the remote could not be read, and what to do. The change is stored nevertheless"`
+}
+
+type repoResultOutput struct {
+	Index uint64 `header:"X-Narwhal-Index"`
+	Body  RepoResult
+}
+
+// RepoPathInput holds the repository that a path names.
+type RepoPathInput struct {
+	Repo string `path:"repo" example:"acme/api" doc:"Repository name, with each slash written as %2F"`
+}
+
+// repoChangeHandler adds, changes, renames and removes repositories.
+type repoChangeHandler struct {
+	*responder
+	views       *repoHandler
+	state       State
+	proposer    *proposer
+	sealer      Sealer
+	listRefs    RefLister
+	checkCommit func(fsm.Commit) error
+}
+
+func (h *repoChangeHandler) register(reg *registrar) {
+	operation := func(id, method, path, summary, description string, status int) huma.Operation {
+		return huma.Operation{
+			OperationID: id, Method: method, Path: prefix + path, Tags: []string{"repositories"}, Summary: summary,
+			Description: description, DefaultStatus: status, Middlewares: reg.routed(leaderWrite),
+			MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		}
+	}
+	huma.Register(reg.api, operation("add-repo", http.MethodPost, "/repos", "Add a repository",
+		"Reads the default branch from the remote. A repository that a build has created keeps its history.",
+		http.StatusCreated), h.add)
+	huma.Register(reg.api, operation("change-repo", http.MethodPatch, "/repos/{repo...}", "Change a repository",
+		"Reads the default branch from the remote again if the URL or the credentials change, or if the body is {}.",
+		http.StatusOK), h.change)
+	huma.Register(reg.api, operation("rename-repo", http.MethodPost, "/repos/{repo}/rename", "Rename a repository",
+		"Its builds, secrets, settings, schedules, caches and token scopes move to the new name.",
+		http.StatusOK), h.rename)
+	huma.Register(reg.api, operation("remove-repo", http.MethodDelete, "/repos/{repo...}", "Remove a repository",
+		"Deletes its builds, secrets, settings, schedules and caches. Fails with 409 while one of its jobs runs.",
+		http.StatusNoContent), h.remove)
+}
+
+func (h *repoChangeHandler) add(ctx context.Context, in *struct {
+	OriginInput
+	Body NewRepo
+},
+) (*repoResultOutput, error) {
+	cloneURL := origin.Normalize(in.Body.CloneURL)
+	name := cmp.Or(strings.TrimSpace(in.Body.Name), origin.RepoName(cloneURL))
+	if p := h.checkRepo(ctx, name, cloneURL); p != nil {
+		return nil, p
+	}
+	if r, ok := stateOf(ctx).Repo(name); ok && r.AddedBy != "" {
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"repository %s already exists: change it with `narwhal repo set`, or choose another name", name)
+	}
+	values, secret, err := h.repoSettings(ctx, name, cloneURL, in.Body.RepoOptions, nil)
+	if err != nil {
+		return nil, err
+	}
+	result := RepoResult{WebhookSecret: secret}
+	c := fsm.AddRepo{Name: name, CloneURL: cloneURL, Forge: origin.Forge(cloneURL), Settings: values, By: callerOf(ctx).Name}
+	c.DefaultBranch, result.RemoteError = h.readDefaultBranch(ctx, name, cloneURL, values, nil)
+	applied, err := h.proposer.Propose(ctx, fsm.Command{AddRepo: &c})
+	return h.respond(ctx, name, in.origin, result, applied, err)
+}
+
+func (h *repoChangeHandler) change(ctx context.Context, in *struct {
+	OriginInput
+	RepoPathInput
+	Body RepoChange
+},
+) (*repoResultOutput, error) {
+	r, p := visibleRepo(ctx, in.Repo)
+	if p != nil {
+		return nil, p
+	}
+	c := fsm.ChangeRepo{Name: r.Name, CloneURL: origin.Normalize(in.Body.CloneURL), Unset: in.Body.Unset, By: callerOf(ctx).Name}
+	if c.CloneURL != "" {
+		if p := h.checkRepo(ctx, r.Name, c.CloneURL); p != nil {
+			return nil, p
+		}
+	}
+	cloneURL := cmp.Or(c.CloneURL, r.CloneURL)
+	values, secret, err := h.repoSettings(ctx, r.Name, cloneURL, in.Body.RepoOptions, c.Unset)
+	if err != nil {
+		return nil, err
+	}
+	result := RepoResult{WebhookSecret: secret}
+	c.Set = values
+	if cloneURL != "" && affectsRemote(&c) {
+		c.DefaultBranch, result.RemoteError = h.readDefaultBranch(ctx, r.Name, cloneURL, c.Set, c.Unset)
+	}
+	applied, err := h.proposer.Propose(ctx, fsm.Command{ChangeRepo: &c})
+	return h.respond(ctx, r.Name, in.origin, result, applied, err)
+}
+
+func (h *repoChangeHandler) rename(ctx context.Context, in *struct {
+	OriginInput
+	RepoPathInput
+	Body RepoRename
+},
+) (*repoResultOutput, error) {
+	r, p := visibleRepo(ctx, in.Repo)
+	if p != nil {
+		return nil, p
+	}
+	name := strings.TrimSpace(in.Body.Name)
+	pushed := fsm.Commit{Repo: name, Bundle: strings.Repeat("1", 64), Holders: []fsm.NodeID{"node"}} // has no URL to check
+	if p := h.checkSource(pushed); p != nil {
+		return nil, p
+	}
+	if name == r.Name {
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "name: the repository is already named %s", name)
+	}
+	renamer := repos.Renamer{State: h.state.State, Sealer: h.sealer, Opener: h.views.opener, Proposer: h.proposer}
+	applied, err := renamer.Rename(ctx, fsm.RenameRepo{From: r.Name, To: name, By: callerOf(ctx).Name})
+	return h.respond(ctx, name, in.origin, RepoResult{}, applied, err)
+}
+
+func (h *repoChangeHandler) remove(ctx context.Context, in *struct{ RepoPathInput }) (*indexOutput, error) {
+	if _, p := visibleRepo(ctx, in.Repo); p != nil {
+		return nil, p
+	}
+	applied, err := h.proposer.Propose(ctx, fsm.Command{RemoveRepo: &fsm.RemoveRepo{Name: in.Repo, By: callerOf(ctx).Name}})
+	if err != nil {
+		return nil, h.repoProblem(in.Repo, err)
+	}
+	return &indexOutput{Index: applied.Index}, nil
+}
+
+// respond returns the repository as it is after a command, or the command's error.
+func (h *repoChangeHandler) respond(ctx context.Context, name, requestOrigin string, result RepoResult,
+	applied fsm.Result, err error,
+) (*repoResultOutput, error) {
+	if err != nil {
+		return nil, h.repoProblem(name, err)
+	}
+	var p *Problem
+	if result.Repo, p = h.views.details(context.WithValue(ctx, stateKey, h.state.State()), name, requestOrigin); p != nil {
+		return nil, p
+	}
+	return &repoResultOutput{Index: applied.Index, Body: result}, nil
+}
+
+func (h *repoChangeHandler) repoProblem(name string, err error) *Problem {
+	switch {
+	case errors.Is(err, fsm.ErrUnknownRepo):
+		return repoNotFound(name)
+	case errors.Is(err, fsm.ErrRepoExists):
+		return problem(http.StatusConflict, CodeConflict, "%s; choose another name, or remove that repository first", err)
+	case errors.Is(err, fsm.ErrRepoBusy):
+		return problem(http.StatusConflict, CodeConflict, "%s; wait for it, or stop it with `narwhal cancel`", err)
+	case errors.Is(err, fsm.ErrRepoChanged):
+		return problem(http.StatusConflict, CodeConflict, "%s; try again", err)
+	case errors.Is(err, repos.ErrUnreadable):
+		return problem(http.StatusConflict, CodeConflict, "%s", err)
+	}
+	return h.asProblem(err)
+}
+
+// checkSource validates the name and the source of c by the rules for builds.
+func (h *repoChangeHandler) checkSource(c fsm.Commit) *Problem {
+	c.SHA, c.Ref, c.Event = strings.Repeat("1", 40), "refs/heads/main", fsm.EventManual
+	if err := h.checkCommit(c); err != nil {
+		return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", strings.TrimPrefix(err.Error(), "bad commit: "))
+	}
+	return nil
+}
+
+// checkRepo rejects an invalid name or URL, and a URL that the caller may not use for the repository. A scoped token
+// has the same choice of URLs as for a build.
+func (h *repoChangeHandler) checkRepo(ctx context.Context, name, cloneURL string) *Problem {
+	c := fsm.Commit{Repo: name, CloneURL: cloneURL}
+	if p := cmp.Or(h.checkSource(fsm.Commit{Repo: "name", CloneURL: cloneURL}), h.checkSource(c)); p != nil {
+		return p
+	}
+	caller, state := callerOf(ctx), stateOf(ctx)
+	if !caller.CanSee(name) {
+		return outOfScope(ctx, name)
+	}
+	if !caller.ClusterWide() {
+		sender := origin.Sender{Token: caller.Name, ExistingRepoOnly: !origin.PathMatchesRepo(c)}
+		if err := origin.Check(state, c, sender); err != nil {
+			return problem(http.StatusForbidden, CodeForbidden, "%s", err)
+		}
+	}
+	for r := range state.Repos() {
+		if r.Name != name && (r.AddedBy != "" || r.Forge != "") && origin.Same(cloneURL, r.CloneURL, r.Name) {
+			return problem(http.StatusConflict, CodeConflict,
+				"%.200q is the URL of repository %s: use that name, or rename it with `narwhal repo rename`", cloneURL, r.Name)
+		}
+	}
+	return nil
+}
+
+// visibleRepo returns the record of a repository that the caller may see.
+func visibleRepo(ctx context.Context, name string) (*fsm.Repo, *Problem) {
+	state, caller := stateOf(ctx), callerOf(ctx)
+	if r, ok := state.Repo(name); ok && caller.CanSee(name) {
+		return r, nil
+	}
+	if r, ok := state.RenamedRepo(name); ok && caller.CanSee(r.Name) {
+		return nil, problem(http.StatusNotFound, CodeNotFound, "repository %s was renamed to %s: use that name", name, r.Name)
+	}
+	return nil, repoNotFound(name)
+}
+
+func repoNotFound(name string) *Problem {
+	return problem(http.StatusNotFound, CodeNotFound, "repository %.100q not found: add it with `narwhal repo add`", name)
+}

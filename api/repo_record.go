@@ -1,0 +1,93 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/settings"
+)
+
+// RepoRecord describes where a repository is and how it is built. It is empty until all nodes support repositories.
+type RepoRecord struct {
+	CloneURL      string    `json:"clone_url,omitempty" doc:"Git URL; absent if all builds came from narwhal push"`
+	Host          string    `json:"host,omitempty" example:"github.com"`
+	Forge         string    `json:"forge,omitempty" doc:"Kind of forge, if known: github, gitlab or gitea"`
+	DefaultBranch string    `json:"default_branch,omitempty" doc:"The default-branch setting, or else the branch that the remote names; absent if unknown"`
+	PipelinePath  string    `json:"pipeline_path,omitempty" doc:"Path of the pipeline file, if it is set"`
+	Disabled      bool      `json:"disabled,omitempty" doc:"True if the repository starts no builds"`
+	AddedBy       string    `json:"added_by,omitempty" doc:"Who added the repository; absent if a build created it"`
+	CreatedAt     time.Time `json:"created_at,omitzero"`
+
+	Poll         string    `json:"poll,omitempty" doc:"Interval at which the remote is polled" example:"30s"`
+	PollError    string    `json:"poll_error,omitempty" doc:"Error of the last poll, if it failed"`
+	PollFailedAt time.Time `json:"poll_failed_at,omitzero" doc:"When the polls began to fail"`
+
+	HasCredentials   bool   `json:"has_credentials,omitempty" doc:"True if the repository has clone credentials"`
+	HasWebhookSecret bool   `json:"has_webhook_secret,omitempty" doc:"True if the repository has its own webhook secret"`
+	DeployKey        string `json:"deploy_key,omitempty" doc:"Public half of the deploy key; only for a single repository"`
+}
+
+// repoRecord returns the record of a repository, without its deploy key.
+func repoRecord(s *fsm.State, name string) RepoRecord {
+	r, ok := s.Repo(name)
+	if !ok {
+		return RepoRecord{}
+	}
+	v := RepoRecord{
+		CloneURL: r.CloneURL, Host: r.Host(), Forge: r.Forge, DefaultBranch: s.DefaultBranch(name),
+		Disabled: !s.RepoEnabled(name), AddedBy: r.AddedBy, CreatedAt: r.CreatedAt,
+	}
+	for setting := range s.SettingsOf(name) {
+		switch setting.Name {
+		case settings.PipelinePath:
+			v.PipelinePath = setting.Value
+		case settings.Poll:
+			v.Poll, v.PollError, v.PollFailedAt = setting.Value, r.PollError, r.PollFailedAt
+		case settings.CloneCredentials:
+			v.HasCredentials = true
+		case settings.WebhookSecret:
+			v.HasWebhookSecret = true
+		}
+	}
+	return v
+}
+
+// withRecords adds the records to repositories that have builds, and appends the caller's other repositories.
+func withRecords(ctx context.Context, built []Repo) []Repo {
+	s, listed := stateOf(ctx), make(map[string]bool, len(built))
+	for i := range built {
+		built[i].RepoRecord, listed[built[i].Name] = repoRecord(s, built[i].Name), true
+	}
+	for r := range s.Repos() {
+		if !listed[r.Name] && callerOf(ctx).CanSee(r.Name) {
+			built = append(built, Repo{Name: r.Name, Trend: Trend{}, RepoRecord: repoRecord(s, r.Name)})
+		}
+	}
+	return built
+}
+
+// repoWithoutBuilds is RepoOf for a repository that has no builds.
+func repoWithoutBuilds(ctx context.Context, name string) (Repo, *Problem) {
+	if _, p := visibleRepo(ctx, name); p != nil {
+		return Repo{}, p
+	}
+	return Repo{Name: name, Trend: Trend{}, RepoRecord: repoRecord(stateOf(ctx), name)}, nil
+}
+
+// details returns a repository with its URLs and its deploy key.
+func (h *repoHandler) details(ctx context.Context, name, requestOrigin string) (Repo, *Problem) {
+	v, p := RepoOf(ctx, name)
+	if p != nil {
+		return v, p
+	}
+	base := h.address.forOrigin(requestOrigin)
+	v.Webhooks, v.Badge = ForgeHookURLs(base), BadgeURL(base, v.Name)
+	if key, ok := stateOf(ctx).Setting(name, settings.DeployKey); ok && h.opener != nil {
+		// If the key cannot be decrypted, builds and polls report that.
+		if private, err := h.opener.Open(key.Repo, fsm.SealedSetting(key.Name), key.Sealed); err == nil {
+			v.DeployKey, _ = settings.PublicKey(private)
+		}
+	}
+	return v, nil
+}

@@ -1,0 +1,160 @@
+package fsm
+
+// This file connects builds to their repositories.
+
+import (
+	"cmp"
+	"slices"
+)
+
+// resolveRepo returns c as the repository's record requires it, and the facts that the webhook reported about the
+// repository. Those are not stored in the build.
+func (tx *txn) resolveRepo(c *AddBuild) (*AddBuild, RepoFacts) {
+	next, facts := *c, c.Commit.Facts
+	next.Commit.Facts = RepoFacts{}
+	if tx.version < sinceRepos {
+		return &next, RepoFacts{}
+	}
+	host := hostname(c.Commit.CloneURL)
+	r, ok := tx.repos.Get(nameKey(c.Commit.Repo))
+	if !ok && facts.ID != "" { // the webhook may have been in a queue while the repository was renamed
+		r = tx.findRepo(func(r *Repo) bool {
+			return r.ForgeID == facts.ID && r.Host() == host && slices.Contains(r.FormerNames, c.Commit.Repo)
+		})
+	}
+	if r == nil {
+		return &next, facts
+	}
+	if c.Commit.Bundle == "" && r.CloneURL != "" && (r.AddedBy != "" || !ok) {
+		next.Commit.CloneURL = r.CloneURL
+	}
+	if next.Commit.Repo = r.Name; c.Key == c.Commit.Key() {
+		next.Key = next.Commit.Key()
+	}
+	if hostname(next.Commit.CloneURL) != host { // the webhook describes a repository on another server
+		facts, next.Commit.Forge = RepoFacts{}, r.Forge
+	}
+	return &next, facts
+}
+
+// recordRepo creates or updates the repository of a new build, and sets the build's RepoID.
+func (tx *txn) recordRepo(b *Build) {
+	if tx.version < sinceRepos {
+		return
+	}
+	c := &b.Commit
+	r, ok := tx.repos.Get(nameKey(c.Repo))
+	fromWebhook := c.Forge != "" && !c.Unverified && !b.Missed && isPush(b.Key, c)
+	if ok && (r.CloneURL != "" || c.CloneURL == "") && (!fromWebhook || r.CloneURL == c.CloneURL && r.Forge == c.Forge) {
+		b.RepoID = r.ID
+		return
+	}
+	next := tx.repoOrNew(c.Repo, b.CreatedAt)
+	if next.CloneURL == "" || server(next.CloneURL) == server(c.CloneURL) || !tx.hasCredentials(c.Repo) {
+		if next.Host() != hostname(c.CloneURL) {
+			next.ForgeID = ""
+		}
+		next.CloneURL, next.Forge = c.CloneURL, c.Forge
+	}
+	tx.putRepo(&next)
+	b.RepoID = next.ID
+}
+
+// pipelinePath returns the PipelinePath of a new build. old is the build whose plan it reuses, or nil.
+func (tx *txn) pipelinePath(b, old *Build) string {
+	if old != nil && old.Jobs > 1 {
+		return old.PipelinePath
+	}
+	if setting, ok := tx.settings.Get(nameKey(b.Commit.Repo, settingPipelinePath)); ok {
+		return setting.Value
+	}
+	return ""
+}
+
+// hasCredentials reports whether a repository has credentials, which a webhook must not redirect to another server.
+func (tx *txn) hasCredentials(repo string) bool {
+	_, hasToken := tx.settings.Get(nameKey(repo, settingCloneCredentials))
+	_, hasKey := tx.settings.Get(nameKey(repo, settingDeployKey))
+	return hasToken || hasKey
+}
+
+// recordFacts stores what the webhook of a build reported about its repository. It ignores an ID that another
+// repository on the host has, so that one repository's webhooks cannot claim the identity of another.
+func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
+	old, ok := tx.repos.Get(nameKey(b.Commit.Repo))
+	if !ok || facts == (RepoFacts{}) || b.RetryOf != 0 || b.Commit.Unverified || old.Host() != hostname(b.Commit.CloneURL) {
+		return
+	}
+	r := *old
+	r.DefaultBranch = cmp.Or(facts.DefaultBranch, r.DefaultBranch)
+	hasID := func(other *Repo) bool { return other.ForgeID == facts.ID && other.Host() == r.Host() }
+	if facts.ID != "" && facts.ID != r.ForgeID && tx.findRepo(hasID) == nil {
+		r.ForgeID = facts.ID
+	}
+	if r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID {
+		tx.updateRepo(&r)
+	}
+}
+
+// migrateRepos creates the repositories of the existing builds, remotes and schedules. The version must already be
+// raised.
+func (tx *txn) migrateRepos() {
+	for _, old := range collect(tx.builds, nil) {
+		b := *old
+		tx.recordRepo(&b)
+		tx.putBuild(&b)
+	}
+	for _, s := range collect(tx.schedules, nil) {
+		tx.recordRepo(&Build{Commit: s.Commit, CreatedAt: tx.now})
+	}
+	for _, remote := range collect(tx.remotes, nil) {
+		r := tx.repoOrNew(remote.Repo, remote.PushedAt)
+		if r.Forge == "" || remote.Forge != "" {
+			r.CloneURL, r.Forge = remote.CloneURL, remote.Forge
+		}
+		tx.putRepo(&r)
+	}
+}
+
+// polledRemote returns the remote that a poll of cloneURL updates. It creates the remote of a polled repository that
+// has had no push.
+func (tx *txn) polledRemote(repo, cloneURL string) (*Remote, bool) {
+	remote, ok := tx.remotes.Get(nameKey(repo))
+	if ok && remote.CloneURL == cloneURL {
+		return remote, true
+	}
+	r, known := tx.repos.Get(nameKey(repo))
+	if !known || r.CloneURL != cloneURL || !tx.isPolled(repo) {
+		return nil, false
+	}
+	if !ok {
+		tx.remoteCount++
+	}
+	remote = &Remote{Repo: repo, CloneURL: cloneURL, Forge: r.Forge, PushedAt: tx.now}
+	tx.remotes.Insert(nameKey(repo), remote)
+	return remote, true
+}
+
+func (tx *txn) isPolled(repo string) bool {
+	_, ok := tx.settings.Get(nameKey(repo, settingPoll))
+	return ok
+}
+
+// evictsBefore reports whether remote a is evicted before b. Polled remotes go last, because a poll needs their heads.
+func (tx *txn) evictsBefore(a, b *Remote) bool {
+	if polled := tx.isPolled(b.Repo); polled != tx.isPolled(a.Repo) {
+		return polled
+	}
+	return a.PushedAt.Before(b.PushedAt)
+}
+
+// currentName returns the name that a repository has now. A job that was running during a rename reports the old one.
+func (tx *txn) currentName(name string) string {
+	if _, ok := tx.repos.Get(nameKey(name)); ok {
+		return name
+	}
+	if r := tx.findRepo(func(r *Repo) bool { return slices.Contains(r.FormerNames, name) }); r != nil {
+		return r.Name
+	}
+	return name
+}

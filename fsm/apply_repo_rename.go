@@ -1,0 +1,163 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+)
+
+// maxFormerNames limits Repo.FormerNames. Above it, the oldest are dropped.
+const maxFormerNames = 10
+
+func (tx *txn) renameRepo(c *RenameRepo) error {
+	old, ok := tx.repos.Get(nameKey(c.From))
+	if !ok {
+		return ErrUnknownRepo
+	}
+	if err := tx.checkRepoName(c.To, c.From); err != nil {
+		return err
+	}
+	r := *old
+	r.Resealed = slices.Concat(old.Resealed, c.Resealed)
+	if c.More {
+		tx.putRepo(&r)
+		return nil
+	}
+	if c.From != c.To {
+		if err := tx.moveSealed(c.From, c.To, r.Resealed); err != nil {
+			return err
+		}
+		r.FormerNames = append(slices.DeleteFunc(slices.Clone(r.FormerNames), func(name string) bool {
+			return name == c.To
+		}), c.From)
+		r.FormerNames = r.FormerNames[max(0, len(r.FormerNames)-maxFormerNames):]
+	}
+	if c.By != ByWebhook && r.CloneURL != "" {
+		r.AddedBy = cmp.Or(r.AddedBy, c.By) // webhooks now find the repository by its URL
+	}
+	r.Name, r.CloneURL, r.Resealed = c.To, cmp.Or(c.CloneURL, r.CloneURL), nil
+	tx.repos.Delete(nameKey(c.From))
+	tx.putRepo(&r)
+	tx.moveBuilds(old, &r)
+	tx.moveRefs(old, &r)
+	tx.moveScopes(c.From, c.To)
+	if c.From == c.To {
+		tx.audit(AuditEvent{Did: AuditRepoURLSet, By: c.By, On: r.CloneURL, Repo: c.To})
+	} else {
+		tx.audit(AuditEvent{Did: AuditRepoRenamed, By: c.By, On: c.From, Repo: c.To})
+	}
+	return nil
+}
+
+// move replaces each value under a repository's name with a copy. change modifies the copy and returns its key.
+func move[T any](tree *iradix.Txn[*T], repo string, change func(*T) []byte) {
+	all := collect(tree, nameKey(repo, ""))
+	deleteAll(tree, nameKey(repo, ""))
+	for _, old := range all {
+		next := *old
+		tree.Insert(change(&next), &next)
+	}
+}
+
+// moveSealed moves secrets and settings. If it fails, it changes nothing.
+func (tx *txn) moveSealed(from, to string, values []ResealedValue) error {
+	resealed := make(map[string][]byte, len(values))
+	for _, v := range values {
+		resealed[v.Replaces] = v.Sealed
+	}
+	for _, s := range collect(tx.secrets, nameKey(from, "")) {
+		if resealed[ResealKey(s.Sealed, to)] == nil {
+			return fmt.Errorf("%w: secret %s", ErrRepoChanged, s.Name)
+		}
+	}
+	for _, s := range collect(tx.settings, nameKey(from, "")) {
+		if len(s.Sealed) > 0 && resealed[ResealKey(s.Sealed, to)] == nil {
+			return fmt.Errorf("%w: setting %s", ErrRepoChanged, s.Name)
+		}
+	}
+	move(tx.secrets, from, func(s *Secret) []byte {
+		s.Repo, s.Sealed = to, resealed[ResealKey(s.Sealed, to)]
+		return nameKey(to, s.Name)
+	})
+	move(tx.settings, from, func(s *Setting) []byte {
+		s.Repo, s.Sealed = to, resealed[ResealKey(s.Sealed, to)]
+		return nameKey(to, s.Name)
+	})
+	return nil
+}
+
+// moveTo gives c the name of the repository to. If it has the URL of from, it also gets the URL of to.
+func (c *Commit) moveTo(from, to *Repo) {
+	if c.Repo = to.Name; c.CloneURL != "" && c.CloneURL == from.CloneURL {
+		c.CloneURL = to.CloneURL
+	}
+}
+
+func (tx *txn) moveBuilds(from, to *Repo) {
+	builds := tx.buildsOfRepo(from.Name)
+	for _, b := range builds {
+		tx.unindexBuild(b)
+	}
+	for _, old := range builds {
+		b := *old
+		if b.Commit.moveTo(from, to); old.Key == old.Commit.Key() {
+			b.Key = b.Commit.Key()
+		}
+		tx.putBuild(&b)
+		tx.indexBuild(&b)
+		for _, job := range collect(tx.jobs, b.ID.key()) {
+			j := *job
+			j.Repo = to.Name
+			tx.putJob(&j)
+		}
+	}
+}
+
+// moveRefs moves the remote and everything that is stored by ref: heads, schedules and caches.
+func (tx *txn) moveRefs(from, to *Repo) {
+	if old, ok := tx.remotes.Delete(nameKey(from.Name)); ok {
+		remote := *old
+		if remote.Repo = to.Name; remote.CloneURL == from.CloneURL {
+			remote.CloneURL = to.CloneURL
+		}
+		tx.remotes.Insert(nameKey(to.Name), &remote)
+	}
+	move(tx.heads, from.Name, func(h *Head) []byte {
+		h.Repo = to.Name
+		return nameKey(h.Repo, h.Ref)
+	})
+	move(tx.schedules, from.Name, func(s *Schedule) []byte {
+		s.Repo = to.Name
+		s.Commit.moveTo(from, to)
+		return scheduleKey(s.Repo, s.Branch, &s.Spec)
+	})
+	if prefix := nameKey(to.Name, ""); from.Name != to.Name { // caches can outlast the builds of an unrelated repository
+		tx.cacheCount -= len(collect(tx.caches, prefix))
+		deleteAll(tx.caches, prefix)
+	}
+	move(tx.caches, from.Name, func(e *CacheEntry) []byte {
+		e.Repo = to.Name
+		return nameKey(e.Repo, e.Scope, e.Key)
+	})
+}
+
+// moveScopes updates the tokens and outgoing webhooks that name the repository. Patterns do not change.
+func (tx *txn) moveScopes(from, to string) {
+	for _, old := range collect(tx.apiTokens, nil) {
+		if i := slices.Index(old.Repos, from); i >= 0 {
+			token := *old
+			token.Repos = slices.DeleteFunc(slices.Clone(old.Repos), func(name string) bool { return name == from })
+			token.Repos = slices.Insert(token.Repos, i, to)
+			tx.apiTokens.Insert(token.Digest, &token)
+		}
+	}
+	for _, old := range collect(tx.targets, nil) {
+		if old.Repos == from {
+			target := *old
+			target.Repos = to
+			tx.putTarget(&target)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/heads"
+)
+
+// listRemote is the node's api.RefLister. A witness has no git, so it asks another node.
+func (n *node) listRemote(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
+	if n.worker == nil {
+		return n.listRemoteOnPeer(ctx, request)
+	}
+	ctx = n.worker.WithAccess(ctx, fsm.Commit{CloneURL: request.CloneURL}, request.Access)
+	found, err := n.worker.Mirrors.Heads(ctx, request.CloneURL)
+	defaultRef := ""
+	if len(found) > 0 && !request.SkipDefault {
+		defaultRef, err = n.worker.Mirrors.DefaultRef(ctx, request.CloneURL)
+	}
+	refs := make(api.RemoteRefs, len(found))
+	for i, ref := range found {
+		refs[i] = api.RemoteHead{Ref: ref.Ref, SHA: ref.SHA, Default: ref.Ref == defaultRef}
+	}
+	return refs, err
+}
+
+// listRemoteOnPeer tries the other nodes until one succeeds.
+func (n *node) listRemoteOnPeer(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
+	errs := []error{errors.New("no node that runs jobs could list the remote's refs")}
+	for _, id := range n.peers.Ranked(request.CloneURL) {
+		refs, err := n.peers.ListRemoteRefs(ctx, id, request)
+		if err == nil {
+			return refs, nil
+		}
+		errs = append(errs, fmt.Errorf("node %s: %w", id, err))
+	}
+	return nil, errors.Join(errs...)
+}
+
+// listRefsAnonymously implements api.Deps.Heads. It uses only the node's own credentials.
+func (n *node) listRefsAnonymously(ctx context.Context, cloneURL string) ([]api.RemoteHead, error) {
+	return n.listRemote(ctx, api.HeadsRequest{CloneURL: cloneURL, SkipDefault: true})
+}
+
+// listRefs lists the branches and tags at a URL, with the credentials of the repository that has this URL.
+func (n *node) listRefs(ctx context.Context, cloneURL string) ([]heads.Head, error) {
+	request, s := api.HeadsRequest{CloneURL: cloneURL, SkipDefault: true}, n.replica.State()
+	for r := range s.Repos() {
+		if r.CloneURL == cloneURL && request.Access == nil {
+			request.Access = s.CloneAccess(r.Name, cloneURL)
+		}
+	}
+	refs, err := n.listRemote(ctx, request)
+	return plainHeads(refs), err
+}
+
+func plainHeads(refs api.RemoteRefs) []heads.Head {
+	plain := make([]heads.Head, len(refs))
+	for i, ref := range refs {
+		plain[i] = heads.Head{Ref: ref.Ref, SHA: ref.SHA}
+	}
+	return plain
+}

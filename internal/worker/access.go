@@ -1,0 +1,32 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/codepr/narwhal/checkout"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/settings"
+)
+
+// WithAccess returns a context with which w.Mirrors uses a repository's credentials to fetch c. access may be nil.
+// The submodules of a fork get none, because the fork's author chooses their URLs.
+func (w *Worker) WithAccess(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context {
+	if access == nil {
+		return ctx
+	}
+	plain := checkout.Access{URL: c.CloneURL, HostKeys: access.HostKeys, Submodules: !c.Fork}
+	open := func(name string, sealed []byte) string {
+		if len(sealed) == 0 {
+			return ""
+		}
+		value, err := w.unseal(access.Repo, fsm.SealedSetting(name), sealed)
+		if err != nil {
+			plain.Err = fmt.Errorf("%s of %s: %w", name, access.Repo, err)
+		}
+		return value
+	}
+	plain.Credentials = open(settings.CloneCredentials, access.Credentials)
+	plain.Key = open(settings.DeployKey, access.DeployKey)
+	return checkout.WithAccess(ctx, plain)
+}

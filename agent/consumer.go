@@ -120,6 +120,14 @@ type pending struct {
 	source *amqp.Delivery
 }
 
+// command returns the command that builds the message's commit. A commit from a webhook is exempt from the queue
+// limit, because its sender has received a 2xx response.
+func (p *pending) command() fsm.Command {
+	cmd := p.message.command()
+	cmd.AddBuild.Acknowledged = !p.Commit.ReceivedAt.IsZero()
+	return cmd
+}
+
 // processBatch writes a batch to the log in order, and acknowledges each part once it is committed. After an error,
 // the broker still has the rest.
 func (c *Consumer) processBatch(ctx context.Context, ch amqp.Acknowledger, batch []amqp.Delivery) error {
@@ -215,7 +223,7 @@ func (c *Consumer) propose(ctx context.Context, queue []pending) (outcomes []err
 		case errors.Is(r.Err, ErrLate):
 			log.Info("skipped a late push from RabbitMQ", "reason", r.Err)
 			r.Err = nil
-		case !errors.Is(r.Err, fsm.ErrInvalid):
+		case !errors.Is(r.Err, fsm.ErrInvalid) && !errors.Is(r.Err, fsm.ErrQueueFull):
 			return outcomes, r.Err
 		}
 		outcomes = append(outcomes, r.Err)

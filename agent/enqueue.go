@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/backoff"
 )
@@ -60,7 +61,7 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 func errorOutcome(err error) inbox.Outcome {
 	o := inbox.Outcome{Status: inbox.Waiting, Reason: oneLine(err.Error(), maxReason)}
 	var rejected *httpError
-	if errors.As(err, &rejected) || errors.Is(err, ErrBadCommit) {
+	if errors.As(err, &rejected) || errors.Is(err, ErrBadCommit) || errors.Is(err, fsm.ErrQueueFull) {
 		o.Status = inbox.Refused
 	}
 	return o

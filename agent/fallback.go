@@ -30,7 +30,23 @@ type FallbackQueue struct {
 
 // Publish implements Queue.
 func (q FallbackQueue) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
-	return q.store(ctx, message{Version: commitVersion, Commit: c, Delivery: delivery})
+	m := message{Version: commitVersion, Commit: c, Delivery: delivery}
+	// A webhook that the broker has stored must be built, so the queue limit is checked first. This node's state may
+	// be stale, or empty if it has no Raft log, so only the leader rejects.
+	if q.State != nil && (q.State().Index() == 0 || m.checkQueue(q.State) != nil) {
+		if err := q.checkWithLeader(ctx, m); errors.Is(err, fsm.ErrQueueFull) {
+			return Receipt{}, err
+		}
+	}
+	return q.store(ctx, m)
+}
+
+// checkWithLeader asks the leader whether it would accept m.
+func (q FallbackQueue) checkWithLeader(ctx context.Context, m message) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	_, err := q.Leader.submit(ctx, LeaderRequest{message: m, CheckOnly: true})
+	return err
 }
 
 // Forget implements Queue.
@@ -45,11 +61,8 @@ func (q FallbackQueue) submit(ctx context.Context, request LeaderRequest) (Recei
 	if request.Again != "" {
 		return q.Leader.submit(ctx, request)
 	}
-	checkCtx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	_, err := q.Leader.submit(checkCtx, LeaderRequest{message: request.message, CheckOnly: true})
-	switch {
-	case errors.Is(err, ErrBadCommit):
+	switch err := q.checkWithLeader(ctx, request.message); {
+	case errors.Is(err, ErrBadCommit), errors.Is(err, fsm.ErrQueueFull):
 		return Receipt{}, err
 	case err != nil && request.checkOrigin(q.State) != nil:
 		return q.Leader.submit(ctx, request) // this node's state may be stale, so only the leader rejects

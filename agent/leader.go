@@ -36,8 +36,8 @@ type LeaderClient interface {
 type LeaderRequest struct {
 	message
 	Again string `json:"again,omitempty"`
-	// CheckOnly asks the leader only to check the clone URL. A leader of an older version builds
-	// the commit, and treats the message that follows as a redelivery.
+	// CheckOnly asks the leader only to check the clone URL and the queue limit. A leader of an older
+	// version builds the commit, and treats the message that follows as a redelivery.
 	CheckOnly bool `json:"check_only,omitempty"`
 }
 
@@ -48,6 +48,9 @@ type LeaderResponse struct {
 	Known bool        `json:"known,omitempty"`
 	Late  bool        `json:"late,omitempty"`
 	Bad   string      `json:"bad,omitempty"`
+	// QueueFull is true if the repository is at its queue limit. Bad is then set too, so that a node of an older
+	// version also rejects the webhook.
+	QueueFull bool `json:"queue_full,omitempty"`
 }
 
 // Publish implements Queue.
@@ -75,6 +78,9 @@ func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt
 	reply, err := client.SubmitCommit(ctx, request)
 	if err != nil {
 		return Receipt{}, fmt.Errorf("%w: send %s to the leader: %w", ErrUnavailable, request.key(), err)
+	}
+	if reply.QueueFull {
+		return Receipt{}, fmt.Errorf("%w%s", fsm.ErrQueueFull, strings.TrimPrefix(reply.Bad, fsm.ErrQueueFull.Error()))
 	}
 	if reply.Bad != "" {
 		return Receipt{}, fmt.Errorf("%w: %s", ErrBadCommit, strings.TrimPrefix(reply.Bad, ErrBadCommit.Error()+": "))
@@ -109,6 +115,8 @@ func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.Is(err, ErrBadCommit):
 		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error()})
+	case errors.Is(err, fsm.ErrQueueFull):
+		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error(), QueueFull: true})
 	case err != nil:
 		h.Log.Warn("cannot propose a commit received from a node", "key", request.key(), "repo", request.repo(), "error", err)
 		writeJSON(w, http.StatusServiceUnavailable,
@@ -124,8 +132,11 @@ func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Rec
 	if request.Deleted != nil {
 		return Receipt{}, queue.Forget(ctx, *request.Deleted, request.Delivery)
 	}
-	if err := request.checkOrigin(h.State); err != nil || request.CheckOnly {
+	if err := request.checkOrigin(h.State); err != nil {
 		return Receipt{}, err
+	}
+	if request.CheckOnly {
+		return Receipt{}, request.checkQueue(h.State)
 	}
 	if request.Again == "" {
 		return queue.propose(ctx, request.command().AddBuild)

@@ -13,7 +13,7 @@ import (
 type Queue interface {
 	// Publish returns nil once the commit is durable: a majority of voters has it on disk, or RabbitMQ has confirmed
 	// it. It is idempotent. delivery is the forge's delivery ID, for logging, and may be empty. The error wraps
-	// ErrUnavailable if the sender should retry.
+	// ErrUnavailable if the sender should retry, and fsm.ErrQueueFull if the repository is at its queue limit.
 	Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error)
 	// Forget is like Publish, for a branch deletion. The branch's schedules are removed, unless it has been pushed
 	// again since.
@@ -66,6 +66,8 @@ func (q LogQueue) propose(ctx context.Context, add *fsm.AddBuild) (Receipt, erro
 		return Receipt{Late: true}, nil
 	case errors.Is(err, fsm.ErrInvalid):
 		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, err)
+	case errors.Is(err, fsm.ErrQueueFull):
+		return Receipt{}, err
 	case err != nil:
 		return Receipt{}, fmt.Errorf("%w: propose commit %s: %w", ErrUnavailable, add.Commit.Key(), err)
 	}

@@ -73,3 +73,16 @@ func (m *message) checkOrigin(state func() *fsm.State) error {
 	}
 	return nil
 }
+
+// checkQueue returns an error that wraps fsm.ErrQueueFull if m's repository is at its queue limit. A redelivery passes,
+// because it adds no build. state may be nil.
+func (m *message) checkQueue(state func() *fsm.State) error {
+	if state == nil {
+		return nil
+	}
+	s := state()
+	if _, known := s.BuildByKey(m.Commit.Key()); known {
+		return nil
+	}
+	return s.CheckQueue(m.Commit.Repo)
+}

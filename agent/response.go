@@ -46,17 +46,22 @@ func (h *Hooks) respond(w http.ResponseWriter, d *inbox.Delivery, o inbox.Outcom
 type problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
+	Code   string `json:"code,omitempty"` // as in the API
 	Detail string `json:"detail"`
 }
 
 func (h *Hooks) respondError(w http.ResponseWriter, log *slog.Logger, err error) {
 	status, detail := http.StatusServiceUnavailable, "the webhook was not accepted; retry later"
+	code := ""
 	var rejected *httpError
 	switch {
 	case errors.As(err, &rejected):
 		status, detail = rejected.status, rejected.detail
 	case errors.Is(err, ErrBadCommit):
 		status, detail = http.StatusUnprocessableEntity, err.Error()
+	case errors.Is(err, fsm.ErrQueueFull):
+		status, code, detail = http.StatusTooManyRequests, "queue_full", err.Error()
+		w.Header().Set("Retry-After", "60")
 	}
 	if status == http.StatusServiceUnavailable {
 		// The cause may contain host names, so it is only logged.
@@ -66,7 +71,7 @@ func (h *Hooks) respondError(w http.ResponseWriter, log *slog.Logger, err error)
 		log.Warn("webhook rejected", "status", status, "error", err)
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
-	writeJSON(w, status, problem{Title: http.StatusText(status), Status: status, Detail: detail})
+	writeJSON(w, status, problem{Title: http.StatusText(status), Status: status, Code: code, Detail: detail})
 }
 
 func writeJSON(w http.ResponseWriter, status int, body any) {

@@ -181,12 +181,8 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 	if !ok {
 		return nil, buildNotFound(in.ID)
 	}
-	commit := b.Commit
-	commit.ReceivedAt = time.Time{} // no webhook triggered the retry
-	retry := fsm.AddBuild{
-		Key: buildKey(ctx, h.state, in.Idempotency), Commit: commit, RetryOf: b.ID, Inputs: b.Inputs,
-		Failed: in.Body != nil && in.Body.Failed,
-	}
+	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
+	retry.Failed = in.Body != nil && in.Body.Failed
 	if in.Body != nil && in.Body.Inputs != nil {
 		err := checkInputs(in.Body.Inputs)
 		if retry.Failed {
@@ -200,12 +196,18 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 	return h.addBuild(ctx, retry)
 }
 
-// addBuild validates and proposes a build, and returns the build that was created or already existed.
+// retryOf returns the command that retries all jobs of b.
+func retryOf(b *fsm.Build, key string) fsm.AddBuild {
+	commit := b.Commit
+	commit.ReceivedAt = time.Time{} // no webhook triggered the retry
+	return fsm.AddBuild{Key: key, Commit: commit, RetryOf: b.ID, Inputs: b.Inputs}
+}
+
+// addBuild validates and proposes a build.
 func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
 	if !callerOf(ctx).CanSee(c.Commit.Repo) {
 		return nil, outOfScope(ctx, c.Commit.Repo)
 	}
-	c.By = startedBy(ctx, h.state.State())
 	if c.RetryOf == 0 {
 		c.Commit = withShortText(c.Commit)
 		if err := errors.Join(h.checkCommit(c.Commit), checkInputs(c.Inputs)); err != nil {
@@ -215,8 +217,18 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 			return nil, p
 		}
 	}
+	return h.proposeBuild(ctx, c)
+}
+
+// proposeBuild proposes a build in the caller's name, and returns the build that was created or already existed.
+func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
+	c.By = startedBy(ctx, h.state.State())
 	result, err := h.proposer.Propose(ctx, fsm.Command{AddBuild: &c})
 	switch {
+	case errors.Is(err, fsm.ErrNotRunnable):
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"cannot retry job %s: %s; retry a job that it depends on, or the whole build",
+			fsm.JobID{Build: c.RetryOf, Seq: c.RetryJob}, err)
 	case errors.Is(err, fsm.ErrUnknownBuild):
 		return nil, buildNotFound(c.RetryOf)
 	case errors.Is(err, fsm.ErrUnfinished):
@@ -261,8 +273,11 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 // matchesRequest reports whether the existing build b is the build that c requests.
 func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA || b.Commit.Ref != c.Commit.Ref ||
-		b.RetryOf != c.RetryOf || !maps.Equal(b.Inputs, c.Inputs) {
+		b.RetryOf != c.RetryOf || b.RetryJob != c.RetryJob || !maps.Equal(b.Inputs, c.Inputs) {
 		return false
+	}
+	if c.RetryJob != 0 {
+		return true
 	}
 	// A rerun of failed jobs reuses the plan, unless the plan itself failed.
 	plan, ok := s.Job(fsm.JobID{Build: b.ID})

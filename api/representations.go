@@ -67,7 +67,7 @@ type Job struct {
 	Group      string              `json:"group,omitempty" doc:"Concurrency group"`
 	Waiting    []string            `json:"waiting,omitempty" doc:"Steps that are awaiting approval"`
 	Attempts   []Attempt           `json:"attempts,omitempty"`
-	TakenFrom  *fsm.JobID          `json:"taken_from,omitempty" doc:"Job whose result was reused, if this build reruns only the failed jobs of another build"`
+	TakenFrom  *fsm.JobID          `json:"taken_from,omitempty" doc:"Job whose result was reused, if this build reruns only some jobs of another build"`
 	NotBefore  time.Time           `json:"not_before,omitzero"`
 	QueuedAt   time.Time           `json:"queued_at,omitzero"`
 	StartedAt  time.Time           `json:"started_at,omitzero"`

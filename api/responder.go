@@ -39,6 +39,10 @@ func (rs *responder) asProblem(err error) *Problem {
 		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
 	case errors.Is(err, fsm.ErrVersionTooNew), errors.Is(err, fsm.ErrRepoDisabled):
 		return problem(http.StatusConflict, CodeConflict, "%s", err)
+	case errors.Is(err, fsm.ErrQueueFull):
+		p = problem(http.StatusTooManyRequests, CodeQueueFull, "%s", err)
+		p.retryAfter = "60"
+		return p
 	case errors.Is(err, fsm.ErrUnknownNode):
 		return problem(http.StatusNotFound, CodeNotFound, "%s", err)
 	case errors.Is(err, fsm.ErrInvalid):

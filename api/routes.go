@@ -34,6 +34,8 @@ func (s *Server) addBuildRoutes() {
 		responder: s.responder, state: deps.State, proposer: s.proposals, checkCommit: config.Check,
 	}
 	builds.register(s.reg)
+	builds.registerSingleJob(s.reg)
+	builds.registerRunSchedule(s.reg)
 	pushes := &pushHandler{
 		responder: s.responder, cluster: deps.Cluster, state: deps.State, builds: builds, bundles: deps.Bundles,
 		peers: s.peers, checkCommit: config.Check, bundleLimit: config.BundleLimit,
@@ -159,6 +161,7 @@ func (s *Server) addDelegatedRoutes() {
 				Security: noToken,
 				Responses: map[string]*huma.Response{
 					"202": {Description: "Accepted for building"}, "200": {Description: "Nothing to build"},
+					"429": {Description: "The repository has reached its limit of unfinished builds"},
 				},
 			}, onThisNode, s.deps.Hooks.ServeHTTP)
 		}

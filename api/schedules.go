@@ -15,6 +15,7 @@ import (
 
 // Schedule is one schedule entry of a pipeline file, with its last and next run.
 type Schedule struct {
+	ID       string            `json:"id,omitempty" doc:"Identifies the schedule until its entry in the pipeline file changes"`
 	Repo     string            `json:"repo"`
 	Branch   string            `json:"branch"`
 	Cron     string            `json:"cron"`
@@ -95,7 +96,7 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 
 func scheduleView(s *fsm.State, entry *fsm.Schedule, now time.Time) Schedule {
 	v := Schedule{
-		Repo: entry.Repo, Branch: entry.Branch, Cron: entry.Spec.Cron, Timezone: entry.Spec.Timezone,
+		ID: entry.ID(), Repo: entry.Repo, Branch: entry.Branch, Cron: entry.Spec.Cron, Timezone: entry.Spec.Timezone,
 		Inputs: entry.Spec.Inputs, SHA: entry.Commit.SHA, From: entry.Build,
 	}
 	if next := nextTime(&entry.Spec, now); !next.IsZero() {

@@ -42,6 +42,8 @@ type txn struct {
 	placed *iradix.Txn[*Job]
 	groups *iradix.Txn[*Job]
 
+	unfinished *iradix.Txn[int]
+
 	secrets       *iradix.Txn[*Secret]
 	caches        *iradix.Txn[*CacheEntry]
 	schedules     *iradix.Txn[*Schedule]
@@ -78,6 +80,8 @@ func begin(s *State, index uint64) *txn {
 		placed: s.placed.Txn(),
 		groups: s.groups.Txn(),
 
+		unfinished: s.unfinished.Txn(),
+
 		secrets:       s.secrets.Txn(),
 		caches:        s.caches.Txn(),
 		schedules:     s.schedules.Txn(),
@@ -109,6 +113,7 @@ func (tx *txn) commit() *State {
 	s.queued = tx.queued.CommitOnly()
 	s.placed = tx.placed.CommitOnly()
 	s.groups = tx.groups.CommitOnly()
+	s.unfinished = tx.unfinished.CommitOnly()
 	s.secrets = tx.secrets.CommitOnly()
 	s.caches = tx.caches.CommitOnly()
 	s.schedules = tx.schedules.CommitOnly()
@@ -151,6 +156,8 @@ func (tx *txn) apply(c *Command) Result {
 		return Result{Err: tx.loseAttempt(c.LoseAttempt)}
 	case c.CancelBuild != nil:
 		return Result{Err: tx.cancelBuild(c.CancelBuild)}
+	case c.CancelJob != nil:
+		return Result{Err: tx.cancelJob(c.CancelJob)}
 	case c.DecideJob != nil:
 		return Result{Err: tx.decideJob(c.DecideJob)}
 	case c.DecideStep != nil:

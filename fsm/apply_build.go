@@ -17,27 +17,28 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if !tx.repoEnabled(c.Commit.Repo) {
 		return Result{Err: fmt.Errorf("%w; enable it with `narwhal repo set %s --enabled`", ErrRepoDisabled, c.Commit.Repo)}
 	}
-	var old *Build
-	if c.Failed {
-		var err error
-		if old, err = tx.rerunSource(c.RetryOf); err != nil {
-			return Result{Err: err}
-		}
+	old, err := tx.rerunSource(c)
+	if err == nil && !c.Acknowledged {
+		err = tx.checkQueue(c.Commit.Repo)
 	}
-	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, Inputs: c.Inputs, By: c.By}
+	if err != nil {
+		return Result{Err: err}
+	}
+	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, RetryJob: c.RetryJob, Inputs: c.Inputs, By: c.By}
 	tx.classifyRef(b, c)
 	if b.RefState == RefCurrent {
 		tx.recordHead(b, c.Missed)
 	}
 	tx.insertBuild(b, old)
 	tx.recordFacts(b, facts)
+	tx.auditManualBuild(b)
 	tx.expireHeld()
 	tx.prune()
 	return Result{Build: b.ID}
 }
 
 // insertBuild numbers a new build and queues its plan. If old is not nil, the build reuses the plan
-// and the passed jobs of old.
+// and job results of old.
 func (tx *txn) insertBuild(b, old *Build) {
 	b.ID, b.Status, b.Jobs, b.Open, b.CreatedAt = tx.nextBuild, Queued, 1, 1, tx.now
 	tx.nextBuild++

@@ -225,7 +225,7 @@ func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 
 // conclude ends a job with the outcome of its last attempt, or as canceled if a cancellation was requested.
 func (tx *txn) conclude(j *Job, o Outcome) {
-	if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil) {
+	if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil || j.CanceledAlone) {
 		o = canceledOutcome(j.CanceledBy, j.ReplacedBy)
 	} else if o.Cause == CauseNodeLost && j.Losses() >= maxNodeLosses {
 		o.Message = fmt.Sprintf("quarantined: it has lost %d nodes (%s)", j.Losses(), o.Message)

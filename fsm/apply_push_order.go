@@ -141,7 +141,7 @@ func (tx *txn) retryState(c *AddBuild) RefState {
 	old, known := tx.builds.Get(c.RetryOf.key())
 	unchecked := known && old.RefState == RefUnchecked
 	switch head := tx.pushesOf(&c.Commit).newest(); {
-	case unchecked, c.Commit.Unverified && (!c.Failed || !known):
+	case unchecked, c.Commit.Unverified && (!c.Failed && c.RetryJob == 0 || !known):
 		return RefUnchecked
 	case known && old.RefState == RefOff:
 		return RefOff

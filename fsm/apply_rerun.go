@@ -1,11 +1,17 @@
 package fsm
 
-// rerunSource returns the build whose failed jobs are to be re-run, or an error if it cannot be re-run.
-func (tx *txn) rerunSource(id BuildID) (*Build, error) {
-	old, ok := tx.builds.Get(id.key())
+// rerunSource returns the build whose jobs c reuses, or an error if that build cannot be re-run. The build is nil if c
+// reuses no jobs.
+func (tx *txn) rerunSource(c *AddBuild) (*Build, error) {
+	if !c.Failed && c.RetryJob == 0 {
+		return nil, nil
+	}
+	old, ok := tx.builds.Get(c.RetryOf.key())
 	switch {
 	case !ok:
 		return nil, ErrUnknownBuild
+	case c.RetryJob != 0:
+		return old, tx.checkJobRetry(old, c.RetryJob)
 	case !old.Status.Terminal():
 		return nil, ErrUnfinished
 	case old.Status == Passed:
@@ -14,18 +20,17 @@ func (tx *txn) rerunSource(id BuildID) (*Build, error) {
 	return old, nil
 }
 
-// reuseJobs copies the jobs of the ended build old into the new build b. Passed jobs are reused with their results.
-// The others wait for their dependencies, as they do after planning. It returns false if the plan job of old did not
-// pass.
+// reuseJobs copies the jobs of the ended build old into the new build b. Reused jobs keep their results. The others
+// wait for their dependencies, as they do after planning. It returns false if the plan job of old did not pass.
 func (tx *txn) reuseJobs(b, old *Build) bool {
 	if plan, ok := tx.jobs.Get(JobID{Build: old.ID}.key()); !ok || plan.Status != Passed {
 		return false
 	}
-	memo := make(map[uint32]bool)
+	reuse := tx.reusePolicy(b, old)
 	var reused, open []*Job
 	for seq := range old.Jobs {
 		src, _ := tx.jobs.Get(JobID{Build: old.ID, Seq: seq}.key())
-		if tx.reusable(src, memo) && src.Status != Skipped { // a skipped job is evaluated and skipped again
+		if reuse(src) {
 			reused = append(reused, src)
 		} else {
 			open = append(open, src)
@@ -50,6 +55,18 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 	return true
 }
 
+// reusePolicy returns a function that reports whether b reuses a job of old.
+func (tx *txn) reusePolicy(b, old *Build) func(*Job) bool {
+	if b.RetryJob != 0 {
+		rerun := tx.jobsToRerun(old, b.RetryJob)
+		return func(j *Job) bool { return !rerun[j.ID.Seq] }
+	}
+	memo := make(map[uint32]bool)
+	return func(j *Job) bool {
+		return tx.reusable(j, memo) && j.Status != Skipped // a skipped job is evaluated and skipped again
+	}
+}
+
 // reuseJob copies an ended job into build b. It emits no event, because the job did not run again.
 func (tx *txn) reuseJob(b BuildID, src *Job) {
 	j := *src
@@ -68,15 +85,16 @@ func (tx *txn) reusable(j *Job, memo map[uint32]bool) bool {
 	if reuse, ok := memo[j.ID.Seq]; ok {
 		return reuse
 	}
-	a, _ := j.Current()
-	reuse := j.CountsAsPassed() || j.Status == Skipped
-	if a.Artifacts != nil && !a.Artifacts.ExpireAt.IsZero() && !a.Artifacts.ExpireAt.After(tx.now) {
-		reuse = false
-	}
+	reuse := (j.CountsAsPassed() || j.Status == Skipped) && !tx.artifactsExpired(j)
 	for _, seq := range j.Needs {
 		need, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
 		reuse = reuse && ok && tx.reusable(need, memo)
 	}
 	memo[j.ID.Seq] = reuse
 	return reuse
+}
+
+func (tx *txn) artifactsExpired(j *Job) bool {
+	a, _ := j.Current()
+	return a.Artifacts != nil && !a.Artifacts.ExpireAt.IsZero() && !a.Artifacts.ExpireAt.After(tx.now)
 }

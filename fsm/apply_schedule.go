@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"strings"
 	"time"
 
@@ -150,10 +151,11 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 	if !tx.repoEnabled(c.Repo) {
 		return Result{}
 	}
-	commit := old.Commit
-	commit.Event, commit.Before, commit.ReceivedAt = EventSchedule, "", time.Time{}
-	commit.Previous, commit.Delivery, commit.Unverified = "", "", false // the ref was verified for old.Build
-	result := tx.addBuild(&AddBuild{Key: c.Key(), Commit: commit, Inputs: c.Spec.Inputs})
+	result := tx.addBuild(&AddBuild{Key: c.Key(), Commit: old.BuildCommit(), Inputs: c.Spec.Inputs})
+	if errors.Is(result.Err, ErrQueueFull) { // the due time is handled, so the leader does not propose it again
+		tx.audit(AuditEvent{Did: AuditScheduleSkipped, By: ByClock, On: c.Branch, Repo: c.Repo})
+		return Result{}
+	}
 	tx.audit(AuditEvent{Did: AuditScheduleFired, By: ByClock, On: c.Branch, Repo: c.Repo, Build: result.Build})
 	return result
 }

@@ -56,10 +56,12 @@ type Command struct {
 	NoteVisit      *RecordShellSession       `cbor:"50,keyasint,omitempty" since:"3"`
 
 	ChangeSettings *ChangeSettings `cbor:"60,keyasint,omitempty" since:"7"`
+
+	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 }
 
 // AddBuild creates a build for a commit. Result.Build is the new build, or the existing one if the request is a
-// duplicate (Result.Known).
+// duplicate (Result.Known). It fails with ErrQueueFull if the repository has too many unfinished builds.
 type AddBuild struct {
 	Key     string  `json:"key"` // Commit.Key(), or a client-chosen key for a manual build
 	Commit  Commit  `json:"commit"`
@@ -74,6 +76,13 @@ type AddBuild struct {
 	// Inputs must be those of RetryOf. The command then fails with ErrUnknownBuild, ErrUnfinished or ErrNoneFailed
 	// if that build cannot be re-run.
 	Failed bool `json:"failed,omitempty" since:"3"`
+	// RetryJob is like Failed, but re-runs the job of RetryOf with this Seq and its dependents, and reuses all other
+	// jobs whatever their status. The command then fails with ErrUnknownBuild, ErrUnknownJob, ErrUnfinished or
+	// ErrNotRunnable if that job cannot be re-run.
+	RetryJob uint32 `json:"retry_job,omitempty" since:"7"`
+	// Acknowledged is true if the sender of a webhook has already been told that its commit will be built. The queue
+	// limit then does not apply.
+	Acknowledged bool `json:"acknowledged,omitempty" since:"7" optional:"true"`
 }
 
 // AssignJob places a queued job on a node. It fails with ErrNotQueued, ErrUnknownNode, ErrNodeChanged, ErrNoRoom or

@@ -111,6 +111,8 @@ type Build struct {
 	Jobs    uint32  `json:"jobs"`              // number of jobs, including the plan job
 	Open    uint32  `json:"open"`              // number of jobs that have not ended
 	RetryOf BuildID `json:"retry_of,omitempty"`
+	// RetryJob is the Seq of the job of RetryOf that was retried by itself, or 0.
+	RetryJob uint32 `json:"retry_job,omitempty"`
 	// Inputs are the inputs given by a user or a schedule.
 	Inputs map[string]string `json:"inputs,omitempty"`
 

@@ -41,8 +41,8 @@
 //
 // A build is Queued until its plan job is placed, and Running until its last job
 // has ended. After that it never changes. A build awaits approval while all its
-// open jobs are held or blocked behind held jobs. Re-running only the failed jobs
-// creates a new build, in which the reused jobs are Passed from the start.
+// open jobs are held or blocked behind held jobs. Re-running the failed jobs or one job
+// creates a new build, in which the reused jobs have their final status from the start.
 //
 // # Invariants
 //
@@ -57,6 +57,7 @@
 //     build-level, builds that have started in it and are not awaiting approval. With
 //     cancel_in_progress, an older build's jobs are canceled when a newer build's compete.
 //   - Each due time of a schedule starts one build, however often it is proposed.
+//   - A repository at its queue limit gets no new build, except for an acknowledged webhook.
 //   - Polling a remote moves a head only if it still has the SHA that the poll expected.
 //   - A notification is removed only when it is delivered or replaced, when a size or age
 //     limit drops it, or when its target is removed. For each commit status on a forge,

@@ -18,10 +18,14 @@ var (
 	ErrUnknownNode = errors.New("no such node")
 	// ErrEnded is returned when the build has ended and can no longer change.
 	ErrEnded = errors.New("the build has ended")
-	// ErrUnfinished is returned on a request to re-run the failed jobs of a build that has not ended.
+	// ErrUnfinished is returned on a request to re-run some jobs of a build that has not ended.
 	ErrUnfinished = errors.New("the build has not ended")
 	// ErrNoneFailed is returned on a request to re-run the failed jobs of a build that passed.
 	ErrNoneFailed = errors.New("the build has no failed jobs")
+	// ErrNotRunnable is returned on a request to retry a job that was skipped or whose dependencies did not pass.
+	ErrNotRunnable = errors.New("the job would not run")
+	// ErrQueueFull is returned when a repository has reached its limit of unfinished builds.
+	ErrQueueFull = errors.New("the queue is full")
 	// ErrNotEnded is returned on a request to seal the log of an attempt that has not ended.
 	ErrNotEnded = errors.New("the attempt has not ended")
 	// ErrStale is returned when a report is not about the current attempt. The caller must discard the attempt's
@@ -38,7 +42,7 @@ var (
 	ErrGroupFull = errors.New("the job's concurrency group is full")
 	// ErrNotHeld is returned when the job is not awaiting approval.
 	ErrNotHeld = errors.New("the job is not awaiting approval")
-	// ErrJobEnded is returned for a decision on a step of a job that has ended.
+	// ErrJobEnded is returned on a request to cancel a job that has ended, or to decide on one of its steps.
 	ErrJobEnded = errors.New("the job has ended")
 	// ErrNotPlaced is returned for a decision on a step of a job that has no active attempt.
 	ErrNotPlaced = errors.New("the job is not assigned to a node yet; steps are approved separately for each attempt")

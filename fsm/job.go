@@ -37,6 +37,9 @@ type Job struct {
 	// CanceledBy is set when a cancellation is requested. If the job is placed, its node then stops it and reports
 	// the result.
 	CanceledBy string `json:"canceled_by,omitempty"`
+	// CanceledAlone is true if a user canceled this job and not its build. The job then ends as canceled even if its
+	// attempt passes before the node has stopped it, so that its dependents do not run.
+	CanceledAlone bool `json:"canceled_alone,omitempty"`
 	// ReplacedBy is the newer build in the same concurrency group that canceled the job, if any.
 	ReplacedBy BuildID `json:"replaced_by,omitempty"`
 	// ApprovedBy is the user who approved the held job.
@@ -44,7 +47,7 @@ type Job struct {
 	// RejectedBy is the user who rejected the held job.
 	RejectedBy string `json:"rejected_by,omitempty"`
 
-	// TakenFrom is the job of an earlier build whose result was reused when only the failed jobs were re-run. It is
+	// TakenFrom is the job of an earlier build whose result was reused when only some jobs were re-run. It is
 	// nil if the job was not reused. Until the logs of its attempts are sealed, they are stored under that job's ID.
 	TakenFrom *JobID `json:"taken_from,omitempty"`
 

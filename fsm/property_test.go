@@ -29,6 +29,7 @@ func TestRandomLogs(t *testing.T) {
 			if err := a.Verify(); err != nil {
 				t.Fatalf("after entry %d: %v", index, err)
 			}
+			checkVerdicts(t, a)
 			for id, line := range ended {
 				if now, ok := a.Build(id); ok && buildLine(now) != line {
 					t.Fatalf("ended build %d changed: %s, was %s", id, buildLine(now), line)
@@ -46,6 +47,19 @@ func TestRandomLogs(t *testing.T) {
 		}
 		finishAll(t, a)
 	})
+}
+
+// checkVerdicts checks that no build is green if one of its jobs failed or was canceled by itself. This includes
+// reused jobs.
+func checkVerdicts(t *rapid.T, s *State) {
+	for b := range s.Builds(0) {
+		for j := range s.Jobs(b.ID) {
+			failed := (j.Status == Failed || j.Status == Errored) && !j.Allowed() && j.Cause != CauseRejected
+			if (failed || j.CanceledAlone) && (b.Status == Passed || b.Verdict == Passed) {
+				t.Fatalf("%s, but %s", buildLine(b), jobLine(j))
+			}
+		}
+	}
 }
 
 func drawEntry(t *rapid.T, s *State, at time.Time) []Command {
@@ -109,7 +123,7 @@ func drawCommand(t *rapid.T, s *State) Command {
 	if rapid.IntRange(0, 9).Draw(t, "stale") == 0 {
 		ref.N--
 	}
-	switch rapid.IntRange(0, 15).Draw(t, "kind") {
+	switch rapid.IntRange(0, 17).Draw(t, "kind") {
 	case 0, 1:
 		c := Commit{Repo: rapid.SampledFrom([]string{"r", "r", "q"}).Draw(t, "repo"), SHA: fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "sha")),
 			CloneURL: rapid.SampledFrom([]string{"git://a", "git://b"}).Draw(t, "url"),
@@ -135,6 +149,15 @@ func drawCommand(t *rapid.T, s *State) Command {
 		return Command{DecideJob: &DecideJob{Job: job, Approve: rapid.Bool().Draw(t, "approve"), By: "p"}}
 	case 12:
 		return drawStoreCommand(t, s, ref)
+	case 16:
+		return Command{CancelJob: &CancelJob{Job: job, By: "p"}}
+	case 17:
+		b, ok := s.Build(build)
+		if !ok {
+			limit := SettingValue{Name: QueueLimitSetting, Value: fmt.Sprint(job.Seq + 1)}
+			return Command{ChangeSettings: &ChangeSettings{Repo: "r", Set: []SettingValue{limit}}}
+		}
+		return Command{AddBuild: &AddBuild{Key: "retry " + job.String(), Commit: b.Commit, RetryOf: build, RetryJob: job.Seq, By: "p"}}
 	case 13, 14:
 		return drawNotificationCommand(t, s)
 	default:

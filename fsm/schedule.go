@@ -19,6 +19,17 @@ type Schedule struct {
 	Last time.Time `json:"last"`
 }
 
+// ID identifies the schedule in the API. It changes if the schedule's entry in the pipeline file changes.
+func (s *Schedule) ID() string { return digest(string(scheduleKey(s.Repo, s.Branch, &s.Spec)))[:12] }
+
+// BuildCommit returns the commit of the builds that the schedule starts.
+func (s *Schedule) BuildCommit() Commit {
+	c := s.Commit
+	c.Event, c.Before, c.ReceivedAt = EventSchedule, "", time.Time{}
+	c.Previous, c.Delivery, c.Unverified = "", "", false // the ref was verified for s.Build
+	return c
+}
+
 // Schedules yields all schedules, ordered by repository and branch.
 func (s *State) Schedules() iter.Seq[*Schedule] { return values(s.schedules) }
 

@@ -277,7 +277,8 @@ func (env *scriptEnv) command(f []string) Command {
 	case "push":
 		// push REPO SHA [branch=B] [tag=T] [event=E] [url=U] [fork=1] [by=AUTHOR] [missed=1] [bundle=DIGEST]
 		// [input=K:V] [retry=BUILD] [failed=BUILD] [hand=USER] [key=SUFFIX]: adds a build. failed re-runs only the
-		// failed jobs of a build, and hand names the user who started it. See also parsePushOptions.
+		// failed jobs of a build, and hand names the user who started it. With retry, job=SEQ re-runs only that job.
+		// acked=1 marks an acknowledged webhook. See also parsePushOptions.
 		c := Commit{
 			Repo: arg(1), Author: opt["by"], CloneURL: opt.get("url", "git://"+arg(1)), SHA: arg(2),
 			Ref: "refs/heads/" + opt.get("branch", "main"), Event: Event(opt.get("event", "push")),
@@ -291,7 +292,8 @@ func (env *scriptEnv) command(f []string) Command {
 		}
 		parsePushOptions(&c, opt)
 		return Command{AddBuild: &AddBuild{
-			Key: c.Key() + opt["retry"] + opt["failed"] + opt["key"], Commit: c, Inputs: inputs(opt["input"]),
+			RetryJob: uint32(opt.num(env, "job", 0)), Acknowledged: opt["acked"] != "",
+			Key: c.Key() + opt["retry"] + opt["failed"] + opt["job"] + opt["key"], Commit: c, Inputs: inputs(opt["input"]),
 			RetryOf: BuildID(opt.num(env, "retry", opt.num(env, "failed", 0))), Failed: opt["failed"] != "",
 			Missed: opt["missed"] != "", By: opt["hand"],
 		}}
@@ -334,7 +336,12 @@ func (env *scriptEnv) command(f []string) Command {
 		return Command{FinishAttempt: &FinishAttempt{Ref: env.ref(arg(1), opt), Outcome: o}}
 	case "lose": // lose JOB [never=1] [n=N] [token=I]: declares an attempt lost or never started
 		return Command{LoseAttempt: &LoseAttempt{Ref: env.ref(arg(1), opt), Message: "silent", NeverStarted: opt["never"] != ""}}
-	case "cancel": // cancel BUILD: cancels a build
+	case "limit": // limit REPO N: sets the queue limit
+		return Command{ChangeSettings: &ChangeSettings{Repo: arg(1), Set: []SettingValue{{Name: QueueLimitSetting, Value: arg(2)}}}}
+	case "cancel": // cancel BUILD|JOB: cancels a build or one job
+		if strings.Contains(arg(1), ".") {
+			return Command{CancelJob: &CancelJob{Job: env.job(arg(1)), By: "somebody"}}
+		}
 		id, err := strconv.ParseUint(arg(1), 10, 64)
 		env.check(err)
 		return Command{CancelBuild: &CancelBuild{Build: BuildID(id), By: "somebody"}}

@@ -56,6 +56,7 @@ type State struct {
 
 	// Indexes. They are not in snapshots; Restore rebuilds them.
 	live        *iradix.Tree[struct{}] // builds that have not ended, by BuildID
+	unfinished  *iradix.Tree[int]      // number of builds that have not ended, by repository
 	queued      *iradix.Tree[*Job]     // jobs with status Queued, by JobID
 	placed      *iradix.Tree[*Job]     // assigned and running jobs, by node and JobID
 	groups      *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
@@ -85,6 +86,7 @@ func NewWithHistory(builds int) *State {
 		keys:          iradix.New[BuildID](),
 		outbox:        iradix.New[Transition](),
 		live:          iradix.New[struct{}](),
+		unfinished:    iradix.New[int](),
 		queued:        iradix.New[*Job](),
 		placed:        iradix.New[*Job](),
 		groups:        iradix.New[*Job](),

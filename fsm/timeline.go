@@ -216,7 +216,9 @@ func (e *TimelineEvent) fillFromBuild(b *Build) {
 	switch e.Turn {
 	case TimelineAccepted:
 		e.By = cmp.Or(b.By, string(b.Commit.Event))
-		if b.RetryOf != 0 {
+		if b.RetryJob != 0 {
+			e.Message = "retry of job " + JobID{Build: b.RetryOf, Seq: b.RetryJob}.String()
+		} else if b.RetryOf != 0 {
 			e.Message = "retry of " + buildName(b.RetryOf)
 		}
 	case TimelineCanceled, TimelineReplaced:

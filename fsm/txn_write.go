@@ -43,7 +43,10 @@ func (tx *txn) putJob(j *Job) {
 	}
 }
 
-func (tx *txn) putBuild(b *Build) { tx.builds.Insert(b.ID.key(), b) }
+func (tx *txn) putBuild(b *Build) {
+	old, _ := tx.builds.Insert(b.ID.key(), b)
+	tx.countUnfinished(old, b)
+}
 
 // indexBuild adds a build to the indexes. If builds share a key, the newest one is added last.
 func (tx *txn) indexBuild(b *Build) {

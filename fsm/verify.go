@@ -11,7 +11,7 @@ import (
 // simulations call it after each step.
 func (s *State) Verify() error {
 	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
-		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos())
+		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos(), s.verifyUnfinished())
 }
 
 func (s *State) verifyBuilds() error {
@@ -70,6 +70,9 @@ func (s *State) verifyJobs() error {
 		}
 		if j.Status.Placed() != (tried && a.Status.Placed()) {
 			return fmt.Errorf("job %s is %s, but its attempt is %s", j.ID, j.Status, a.Status)
+		}
+		if j.CanceledAlone && j.Status.Terminal() && j.Status != Canceled {
+			return fmt.Errorf("job %s was canceled, but is %s", j.ID, j.Status)
 		}
 		if !tokensAscend(j.Attempts) {
 			return fmt.Errorf("job %s: fence tokens do not increase", j.ID)

@@ -79,7 +79,7 @@ func (k TimelineKind) resultsIn(s Status) bool {
 		return s == Assigned
 	case TimelineStarted:
 		return s == Running
-	case TimelineReplaced, TimelineMoved:
+	case TimelineCanceled, TimelineReplaced, TimelineMoved:
 		return s.Placed() // until its node has stopped it
 	case TimelineEnded, TimelineReused:
 		return s.Terminal()

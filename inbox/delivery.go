@@ -19,7 +19,7 @@ const (
 	Accepted Status = "accepted" // created a build, or removed a branch's schedules
 	Known    Status = "known"    // the commit already had a build
 	Ignored  Status = "ignored"  // nothing to build
-	Refused  Status = "refused"  // not authenticated, or invalid
+	Refused  Status = "refused"  // not authenticated, invalid, or over the queue limit
 	Failed   Status = "failed"   // pending for too long; can be replayed
 )
 

@@ -30,7 +30,9 @@ func (p *Pages) registerForms() {
 			Key: url.QueryEscape(truncate(r.PostFormValue("key"), 80)), Body: body}, &b)
 		return fmt.Sprintf("/builds/%d", b.ID), index, err
 	}
-	p.handleForm("/builds/{id}/cancel", func(r *http.Request) (string, uint64, error) { return build(r, nil) })
+	for _, path := range []string{"/builds/{id}/cancel", "/jobs/{id}/retry", "/schedules/{id}/run"} {
+		p.handleForm(path, func(r *http.Request) (string, uint64, error) { return build(r, nil) })
+	}
 	p.handleForm("/builds/{id}/retry", func(r *http.Request) (string, uint64, error) {
 		switch {
 		case r.PostForm.Has("failed"):
@@ -70,6 +72,11 @@ func (p *Pages) registerForms() {
 	})
 	p.handleForm("/jobs/{id}/approve", decide)
 	p.handleForm("/jobs/{id}/reject", decide)
+	p.handleForm("/jobs/{id}/cancel", func(r *http.Request) (string, uint64, error) {
+		var j api.Job
+		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path}, &j)
+		return fmt.Sprintf("/builds/%d", j.Build), index, err
+	})
 }
 
 func (p *Pages) handleForm(path string, do func(r *http.Request) (redirect string, index uint64, err error)) {

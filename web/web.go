@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"crypto/rand"
 	"embed"
 	"errors"
 	"fmt"
@@ -72,6 +73,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"decision": func(job fsm.JobID, attempt int, step string) approvalTarget {
 			return approvalTarget{job, attempt, step}
 		},
+		"formKey":        rand.Text, // an idempotency key, so that a double click starts one build
 		"elapsed":        elapsed,
 		"approval":       func(job fsm.JobID, step string) string { return fsm.ApproveCommand(job.String(), step) },
 		"repo":           repoURL,

@@ -7,7 +7,12 @@
 // Start reading at the catalog (catalog.go).
 package settings
 
-import "github.com/codepr/narwhal/pipeline"
+import (
+	"strconv"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
 
 // The names of the settings. A setting that overrides a flag has the flag's name.
 const (
@@ -23,7 +28,7 @@ const (
 	DefaultCPU    = "default-cpu"
 	DefaultMemory = "default-memory"
 	CABundle      = "ca-bundle"
-	QueueLimit    = "queue-limit"
+	QueueLimit    = fsm.QueueLimitSetting
 
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
@@ -97,7 +102,7 @@ func jobSettings() []Definition {
 			Summary: "PEM certificates that jobs and git trust in addition to their own",
 		},
 		{
-			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: "10000", Restricted: true,
+			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: strconv.Itoa(fsm.DefaultQueueLimit), Restricted: true,
 			Summary: "Maximum number of unfinished builds of a repository",
 		},
 		{

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/fsm"
 )
 
 func pushCommand() *cobra.Command {
@@ -101,7 +102,12 @@ func (r *remote) push(ctx context.Context, opts pushOptions) (err error) {
 		fmt.Fprintln(r.out, accepted.Build.ID)
 		return nil
 	}
-	b, err := r.watch(ctx, accepted.Build.ID)
+	return r.watchToEnd(ctx, accepted.Build.ID)
+}
+
+// watchToEnd streams the logs of a build and prints its result. The error sets exit status 1 unless the build passed.
+func (r *remote) watchToEnd(ctx context.Context, id fsm.BuildID) error {
+	b, err := r.watch(ctx, id)
 	if err != nil {
 		return err
 	}

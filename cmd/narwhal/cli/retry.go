@@ -20,14 +20,20 @@ func retryCommand() *cobra.Command {
 	var failed, noInputs bool
 	var inputs []string
 	cmd := &cobra.Command{
-		Use:   "retry BUILD",
-		Short: "Run a build again, or only its failed jobs",
+		Use:   "retry BUILD | JOB",
+		Short: "Run a build again, or only its failed jobs or one job",
 		Long: `Start a new build of the same commit and print its number. The new build has the
-same inputs unless you change them.`,
+same inputs unless you change them.
+
+If you name a job of a finished build, the new build runs that job and the jobs
+that depend on it. It reuses the results of the other jobs, including failures.`,
 		Example: `narwhal retry 42
 
 # Run only the jobs that did not pass
 narwhal retry 42 --failed
+
+# Run only one job and its dependents
+narwhal retry 42.3
 
 # Change one input
 narwhal retry 42 --input level=debug`,
@@ -39,6 +45,9 @@ narwhal retry 42 --input level=debug`,
 	cmd.Flags().BoolVar(&noInputs, "no-inputs", false,
 		"discard the original build's inputs and use only those from --input")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
+		if isJobID(args[0]) {
+			return r.retryJob(ctx, args[0], failed || noInputs || len(inputs) > 0)
+		}
 		id, err := parseBuild(args[0])
 		if err != nil {
 			return err
@@ -68,6 +77,23 @@ narwhal retry 42 --input level=debug`,
 		r.infof("build %d retries %s of build %d; follow it with `narwhal logs -f %d`", b.ID, scope, id, b.ID)
 		return nil
 	})
+}
+
+func (r *remote) retryJob(ctx context.Context, arg string, hasBuildFlags bool) error {
+	id, err := fsm.ParseJobID(arg)
+	if err != nil {
+		return exit.Misuse("%w", err)
+	}
+	if hasBuildFlags {
+		return exit.Misuse("--failed, --input and --no-inputs apply only to a build; remove them, or retry build %d", id.Build)
+	}
+	b, err := r.client.RetryJob(ctx, id, client.NewKey())
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(r.out, b.ID)
+	r.infof("build %d retries job %s and its dependents; follow it with `narwhal logs -f %d`", b.ID, id, b.ID)
+	return nil
 }
 
 // retryInputs returns the inputs of a build with the overrides applied. If noInputs is set, it returns only the

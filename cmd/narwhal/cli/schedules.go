@@ -24,7 +24,7 @@ time zone.`,
 		Args:    cobra.NoArgs,
 	}
 	cmd.Flags().StringVar(&repo, "repo", "", "filter by `repository`")
-	cmd.AddCommand(schedulesRemove())
+	cmd.AddCommand(schedulesRun(), schedulesRemove())
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Schedules(ctx, repo)
 		if err != nil {
@@ -33,13 +33,13 @@ time zone.`,
 		return r.print(struct {
 			Schedules []api.Schedule `json:"schedules"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "REPO", "BRANCH", "CRON", "TIMEZONE", "NEXT", "LAST", "BUILD")
+			terminal.Row(w, "REPO", "BRANCH", "CRON", "TIMEZONE", "NEXT", "LAST", "BUILD", "ID")
 			for _, s := range all {
 				build := any("")
 				if s.Build != 0 {
 					build = s.Build
 				}
-				terminal.Row(w, s.Repo, s.Branch, s.Cron, s.Timezone, localTime(s.Next), localTime(s.Last), build)
+				terminal.Row(w, s.Repo, s.Branch, s.Cron, s.Timezone, localTime(s.Next), localTime(s.Last), build, s.ID)
 			}
 		})
 	}))

@@ -1,0 +1,72 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// registerSingleJob registers the routes that cancel or retry one job of a build.
+func (h *buildHandler) registerSingleJob(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
+		OperationID: "cancel-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/cancel", Tags: []string{"jobs"},
+		Summary: "Cancel one job",
+		Description: "Jobs that require it to pass are canceled too, and the other jobs continue. " +
+			"Repeating the request has no further effect.",
+		Middlewares: reg.routed(leaderWrite),
+	}, h.cancelJob)
+	huma.Register(reg.api, huma.Operation{
+		OperationID: "retry-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/retry", Tags: []string{"jobs"},
+		DefaultStatus: http.StatusCreated, Summary: "Retry one job of a finished build",
+		Description: "Creates a build that reruns the job and its dependents, and reuses the results of the " +
+			"other jobs, including failures.",
+		Middlewares: reg.routed(leaderWrite),
+	}, h.retryJob)
+}
+
+func (h *buildHandler) cancelJob(ctx context.Context, in *struct {
+	ID string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
+},
+) (*jobOutput, error) {
+	j, err := findJob(stateOf(ctx), in.ID)
+	if err != nil {
+		return nil, err
+	}
+	result, err := h.proposer.Propose(ctx, fsm.Command{CancelJob: &fsm.CancelJob{Job: j.ID, By: callerOf(ctx).Name}})
+	ended := errors.Is(err, fsm.ErrJobEnded) || errors.Is(err, fsm.ErrUnknownJob)
+	if err != nil && !ended {
+		return nil, h.asProblem(err)
+	}
+	state := h.state.State()
+	if j, err = findJob(state, in.ID); err != nil {
+		return nil, err
+	}
+	if ended && j.CanceledBy == "" { // otherwise the client has repeated its request
+		return nil, problem(http.StatusConflict, CodeConflict, "job %s has already finished: its status is %s", j.ID, j.Status)
+	}
+	return &jobOutput{Index: result.Index, Body: jobView(state, j)}, nil
+}
+
+func (h *buildHandler) retryJob(ctx context.Context, in *struct {
+	Idempotency
+	ID string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
+},
+) (*buildOutput, error) {
+	j, err := findJob(stateOf(ctx), in.ID)
+	if err != nil {
+		return nil, err
+	}
+	b, _ := stateOf(ctx).Build(j.ID.Build)
+	if !b.Status.Terminal() {
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"cannot retry job %s because build %d has not finished: wait for the build or cancel it, then retry the job",
+			j.ID, b.ID)
+	}
+	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
+	retry.RetryJob = j.ID.Seq // 0 for the plan job, on which all other jobs depend
+	return h.addBuild(ctx, retry)
+}

@@ -1,0 +1,114 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+)
+
+// sinceSingleJob is the state version from which one job can be canceled or retried, and from which manual builds
+// and retries are in the audit log.
+const sinceSingleJob = 7
+
+// CancelJob cancels one job and leaves the rest of its build running. A waiting job ends immediately, and a placed
+// job ends once its node has stopped it. Canceling a plan job cancels its build. The command fails with
+// ErrUnknownJob or ErrJobEnded.
+type CancelJob struct {
+	Job JobID  `json:"job"`
+	By  string `json:"by"`
+}
+
+func (tx *txn) cancelJob(c *CancelJob) error {
+	j, ok := tx.jobs.Get(c.Job.key())
+	switch {
+	case tx.version < sinceSingleJob:
+		return fmt.Errorf("%w: upgrade all nodes before you cancel a single job", ErrVersionTooNew)
+	case c.By == "":
+		return fmt.Errorf("%w: a cancellation requires a user", ErrInvalid)
+	case !ok:
+		return ErrUnknownJob
+	case j.Status.Terminal():
+		return ErrJobEnded
+	case j.CanceledBy != "":
+		return nil // a duplicate is not an error
+	case j.Kind == KindPlan:
+		return tx.cancelBuild(&CancelBuild{Build: j.ID.Build, By: c.By})
+	}
+	tx.audit(AuditEvent{Did: AuditJobCanceled, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build})
+	if b := *tx.buildOf(j); b.Verdict != "" { // the verdict of a build that awaits approval does not include this job
+		b.Verdict = ""
+		tx.putBuild(&b)
+	}
+	tx.recordCancel(j.ID.Build, j.ID.Seq, 0)
+	next := *j
+	next.CanceledAlone = true
+	tx.stopJob(&next, c.By, 0)
+	return nil
+}
+
+// checkJobRetry returns an error unless a job of the ended build old can be retried by itself.
+func (tx *txn) checkJobRetry(old *Build, seq uint32) error {
+	j, ok := tx.jobs.Get(JobID{Build: old.ID, Seq: seq}.key())
+	switch {
+	case tx.version < sinceSingleJob:
+		return fmt.Errorf("%w: upgrade all nodes before you retry a single job", ErrVersionTooNew)
+	case !ok:
+		return ErrUnknownJob
+	case !old.Status.Terminal():
+		return ErrUnfinished
+	case j.Status == Skipped:
+		return fmt.Errorf("%w: %s", ErrNotRunnable, j.Message)
+	}
+	if r, o := checkNeeds(tx.jobs.Get, j); r == unrunnable {
+		return fmt.Errorf("%w: %s", ErrNotRunnable, o.Message)
+	}
+	return nil
+}
+
+// jobsToRerun returns the Seq of each job that runs again when one job of old is retried: the job, its direct and
+// indirect dependents, and the dependencies whose artifacts they need but which have expired.
+func (tx *txn) jobsToRerun(old *Build, seq uint32) map[uint32]bool {
+	jobs := make([]*Job, old.Jobs)
+	for i := range old.Jobs {
+		jobs[i], _ = tx.jobs.Get(JobID{Build: old.ID, Seq: i}.key())
+	}
+	rerun := map[uint32]bool{seq: true}
+	list := []uint32{seq}
+	add := func(seq uint32) {
+		if !rerun[seq] {
+			rerun[seq], list = true, append(list, seq)
+		}
+	}
+	for i := 0; i < len(list); i++ {
+		for _, j := range jobs {
+			if slices.Contains(j.Needs, list[i]) {
+				add(j.ID.Seq)
+			}
+		}
+	}
+	for i := 0; i < len(list); i++ {
+		for _, need := range jobs[list[i]].Needs {
+			if jobs[need].CountsAsPassed() && tx.artifactsExpired(jobs[need]) {
+				add(need)
+			}
+		}
+	}
+	return rerun
+}
+
+// auditManualBuild records a build that a user started or retried. A push is not recorded, even if an API token
+// reported it.
+func (tx *txn) auditManualBuild(b *Build) {
+	if tx.version < sinceSingleJob || b.By == "" || isPush(b.Key, &b.Commit) {
+		return
+	}
+	event := AuditEvent{Did: AuditBuildStarted, By: b.By, On: b.Commit.Ref, Repo: b.Commit.Repo, Build: b.ID}
+	switch {
+	case b.RetryJob != 0:
+		event.Did, event.On = AuditJobRetried, JobID{Build: b.RetryOf, Seq: b.RetryJob}.String()
+	case b.RetryOf != 0:
+		event.Did, event.On = AuditBuildRetried, fmt.Sprint(b.RetryOf)
+	case b.Commit.Event == EventSchedule:
+		event.Did, event.On = AuditScheduleFired, b.Commit.Branch()
+	}
+	tx.audit(event)
+}

@@ -24,6 +24,7 @@ type Command struct {
 	DrainNode     *DrainNode      `cbor:"9,keyasint,omitempty"`
 	RemoveNode    *RemoveNode     `cbor:"10,keyasint,omitempty"`
 	SetSinks      *SetSinks       `cbor:"11,keyasint,omitempty"`
+	SetLeaseBound *SetLeaseBound  `cbor:"120,keyasint,omitempty" since:"7"`
 	AckEvents     *AckEvents      `cbor:"12,keyasint,omitempty"`
 	RaiseEpoch    *RaiseEpoch     `cbor:"13,keyasint,omitempty"`
 	SetSecret     *SetSecret      `cbor:"14,keyasint,omitempty"`

@@ -58,6 +58,8 @@ type snapshotHeader struct {
 	Settings int `json:"settings,omitempty"`
 
 	StateVersion uint `json:"state_version,omitempty"`
+
+	LeaseBound time.Duration `json:"lease_bound,omitempty"`
 }
 
 // snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
@@ -88,7 +90,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 	}
 	err := enc.Encode(snapshotHeader{
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
-		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks,
+		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
 		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq,
@@ -162,7 +164,7 @@ func Restore(r io.Reader) (*State, error) {
 		return nil, fmt.Errorf("%w (snapshot version %d, this node reads up to %d)", ErrUpgrade, h.Version, snapshotVersion)
 	}
 	tx := begin(New(), h.Index)
-	tx.now, tx.epoch, tx.history = h.Now, h.Epoch, h.History
+	tx.now, tx.epoch, tx.history, tx.leaseBound = h.Now, h.Epoch, h.History, h.LeaseBound
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo

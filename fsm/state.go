@@ -22,11 +22,12 @@ type State struct {
 
 	nextBuild    BuildID
 	sinks        SetSinks
-	nextEvent    uint64 // Seq of the next transition
-	outboxLen    int    // transitions in the outbox
-	dropped      uint64 // transitions dropped because the outbox was full
-	cacheCount   int    // number of caches
-	nextAuditSeq uint64 // Seq of the next audit event
+	leaseBound   time.Duration // see SetLeaseBound
+	nextEvent    uint64        // Seq of the next transition
+	outboxLen    int           // transitions in the outbox
+	dropped      uint64        // transitions dropped because the outbox was full
+	cacheCount   int           // number of caches
+	nextAuditSeq uint64        // Seq of the next audit event
 
 	remoteCount, headCount int
 	lastRepo               RepoID // the highest ID that a repository has had

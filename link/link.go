@@ -33,6 +33,11 @@ type Hello struct {
 
 	Images   []string `json:"images,omitempty"` // the node's local images, as its container engine names them
 	DiskFull bool     `json:"disk_full,omitempty"`
+
+	// Lost is the node's own loss timeout, which it uses if the leader grants none. FenceGrace is the time between
+	// SIGTERM and SIGKILL when its lease expires. Both are 0 if the node is too old to accept Down.Lost.
+	Lost       time.Duration `json:"lost,omitempty"`
+	FenceGrace time.Duration `json:"fence_grace,omitempty"`
 }
 
 // Beat is the heartbeat that renews a node's lease, sent every two seconds by default. The leader responds with the
@@ -71,6 +76,10 @@ type Down struct {
 	// Silent accompanies Beat. It lists the nodes that have missed heartbeats and how long each has been silent, so
 	// that the next leader can continue their timeouts.
 	Silent map[fsm.NodeID]time.Duration `json:"silent,omitempty"`
+	// Lost and Interval accompany Beat. The node's lease lasts 80% of Lost, and it sends a heartbeat at least once per
+	// Interval. Both are 0 if the leader is too old to send them.
+	Lost     time.Duration `json:"lost,omitempty"`
+	Interval time.Duration `json:"interval,omitempty"`
 
 	Acks    []Ack   `json:"acks,omitempty"`
 	Desired *Wanted `json:"desired,omitempty"`

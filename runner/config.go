@@ -57,7 +57,7 @@ type Config struct {
 
 	Beat time.Duration // heartbeat interval; default 2 s
 	// Lease is how long jobs with on_node_loss: fail may keep running after the last acknowledged heartbeat was
-	// sent. Lease plus FenceGrace must be less than Lost.
+	// sent. Lease plus FenceGrace must be less than Lost. If the leader has another Lost, the lease is 80% of that.
 	Lease      time.Duration // default 12 s
 	FenceGrace time.Duration // from SIGTERM to SIGKILL when the lease expires; default 2 s
 	Lost       time.Duration // silence after which the leader declares this node lost; default 15 s

@@ -77,9 +77,10 @@ type fakeLeader struct {
 	index           uint64
 	attempts        []link.Assignment
 	stale           map[fsm.AttemptRef]bool
-	noReportAcks    bool // record reports but do not acknowledge them
-	noHeartbeatAcks bool // do not acknowledge heartbeats
-	unreachable     bool // refuse new streams
+	noReportAcks    bool          // record reports but do not acknowledge them
+	noHeartbeatAcks bool          // do not acknowledge heartbeats
+	lost            time.Duration // the granted timeout; 0 as from an earlier release
+	unreachable     bool          // refuse new streams
 	disconnect      context.CancelFunc
 	hellos          []link.Hello
 	reports         []link.Report
@@ -141,7 +142,7 @@ func (l *fakeLeader) Serve(ctx context.Context, _ fsm.NodeID, s link.Stream) err
 	described := map[fsm.AttemptRef]bool{}
 	for sent := uint64(0); ; {
 		l.mu.Lock()
-		down := &link.Down{Beat: l.beat, Acks: l.acks}
+		down := &link.Down{Beat: l.beat, Acks: l.acks, Lost: l.lost, Interval: l.lost / 5}
 		l.beat, l.acks = 0, nil
 		if sent != l.index {
 			sent = l.index

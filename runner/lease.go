@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -12,7 +13,7 @@ import (
 // monotonic clock from the time when the last acknowledged heartbeat was sent. The leader measures from the time
 // when that heartbeat arrived, so the node always times out first.
 type lease struct {
-	ttl time.Duration
+	ttl time.Duration // used if the leader grants none
 
 	mu           sync.Mutex
 	seq          uint64
@@ -52,9 +53,8 @@ func (l *lease) clearPending() {
 	clear(l.sent)
 }
 
-// ack processes the acknowledgement of heartbeat seq and returns the resulting lease expiry. ok is false if seq is
-// not pending.
-func (l *lease) ack(seq uint64) (until time.Time, ok bool) {
+// ack processes the acknowledgement of heartbeat seq and returns when it was sent. ok is false if seq is not pending.
+func (l *lease) ack(seq uint64) (sentAt time.Time, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at, ok := l.sent[seq]
@@ -63,14 +63,14 @@ func (l *lease) ack(seq uint64) (until time.Time, ok bool) {
 			delete(l.sent, s)
 		}
 	}
-	return at.Add(l.ttl), ok
+	return at, ok
 }
 
-// extend sets the lease expiry.
+// extend sets the lease expiry, which replaces the grace period of adopted jobs.
 func (l *lease) extend(until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.until = until
+	l.until, l.adoptedUntil = until, time.Time{}
 	select {
 	case <-l.granted:
 	default:
@@ -108,11 +108,19 @@ type renewer interface {
 	Renew(until time.Time) error
 }
 
-// renewLease renews the lease after the leader has acknowledged heartbeat seq.
-func (r *Runner) renewLease(seq uint64) {
-	until, ok := r.lease.ack(seq)
+// renewLease renews the lease after the leader has acknowledged a heartbeat. The leader's timeouts take precedence
+// over this node's, because the leader decides when the node is lost.
+func (r *Runner) renewLease(down *link.Down) {
+	sentAt, ok := r.lease.ack(down.Beat)
 	if !ok {
 		return
+	}
+	until := sentAt.Add(r.lease.ttl)
+	if down.Lost > 0 && down.Lost != r.cfg.Lost {
+		until = sentAt.Add(down.Lost * 4 / 5)
+	}
+	if down.Interval > 0 && r.leaderBeat.Swap(int64(down.Interval)) != int64(down.Interval) {
+		signal(r.leaderBeatChanged)
 	}
 	wasValid := r.lease.remaining(time.Now()) > 0
 	// Update the executor first: a job that starts under the new lease reads the expiry from there.
@@ -125,6 +133,14 @@ func (r *Runner) renewLease(seq uint64) {
 	if !wasValid {
 		r.wake() // start the attempts that were waiting for a lease
 	}
+}
+
+// beatInterval returns the shorter of this node's and the leader's heartbeat interval.
+func (r *Runner) beatInterval() time.Duration {
+	if leader := time.Duration(r.leaderBeat.Load()); leader > 0 {
+		return min(leader, r.cfg.Beat)
+	}
+	return r.cfg.Beat
 }
 
 // awaitLease blocks an exclusive attempt until this process has obtained its first lease. An attempt accepted before
@@ -157,6 +173,7 @@ func (r *Runner) watchLease(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
+		case <-r.lease.renewed: // a new leader may have granted a shorter lease
 		}
 		timer.Stop()
 	}

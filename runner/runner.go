@@ -23,6 +23,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -50,9 +51,12 @@ type Runner struct {
 	attemptEnded    chan struct{} // signaled when an attempt has ended
 	sweepNeeded     chan struct{} // signaled when an attempt may have left an orphan
 	diskFullChanged chan struct{} // signaled when the disk becomes full or stops being full
-	syncedOnce      sync.Once
-	synced          chan struct{} // closed when the first assignments arrive
-	fatal           chan error    // receives a ledger error
+
+	leaderBeat        atomic.Int64 // the leader's heartbeat interval, in nanoseconds; 0 if unknown
+	leaderBeatChanged chan struct{}
+	syncedOnce        sync.Once
+	synced            chan struct{} // closed when the first assignments arrive
+	fatal             chan error    // receives a ledger error
 
 	mu             sync.Mutex
 	attempts       map[fsm.AttemptRef]*attempt // alive or ended
@@ -99,7 +103,7 @@ func New(cfg Config) (*Runner, error) {
 	r := &Runner{
 		cfg: cfg, log: cfg.Log, ledger: l, approvalKey: approvalKey, outbox: newOutbox(), lease: newLease(cfg.Lease),
 		planSlots: make(chan struct{}, cfg.Plans), wakeup: make(chan struct{}, 1), resync: make(chan struct{}, 1),
-		synced: make(chan struct{}), fatal: make(chan error, 1),
+		synced: make(chan struct{}), fatal: make(chan error, 1), leaderBeatChanged: make(chan struct{}, 1),
 		archives: &archiveTransfer{
 			node: cfg.Node.ID, blobs: cfg.Blobs, caches: cfg.Caches, limits: cfg.Keep, log: cfg.Log, now: time.Now,
 			hardLink: cfg.Node.Executor == "docker", // it mounts inputs read-only

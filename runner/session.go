@@ -59,6 +59,7 @@ func (r *Runner) hello() *link.Hello {
 	}
 	h := &link.Hello{
 		Node: r.cfg.Node, Runs: []fsm.AttemptRef{}, Have: r.cfg.Checkout.Have(), Images: r.images.list(), DiskFull: r.disk.Full(),
+		Lost: r.cfg.Lost, FenceGrace: r.cfg.FenceGrace,
 	}
 	h.Runs = append(h.Runs, sortedRefs(r.attempts)...)
 	return h
@@ -66,7 +67,7 @@ func (r *Runner) hello() *link.Hello {
 
 // send sends the hello, then periodic heartbeats, and reports as soon as they are queued.
 func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello) error {
-	ticker := time.NewTicker(r.cfg.Beat)
+	ticker := time.NewTicker(r.beatInterval())
 	defer ticker.Stop()
 	mirrors, images := hello.Have, hello.Images
 	if err := s.Send(&link.Up{Hello: hello}); err != nil { // sent alone: the leader handles it first
@@ -93,6 +94,8 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 		case <-r.outbox.wake:
 		case <-r.diskFullChanged: // report it now, or jobs keep arriving until the next heartbeat
 			up.Beat = r.heartbeat()
+		case <-r.leaderBeatChanged:
+			ticker.Reset(r.beatInterval())
 		case <-r.resync:
 			return errResync
 		case <-ticker.C:
@@ -131,7 +134,7 @@ func (r *Runner) receive(ctx context.Context, s link.NodeStream) error {
 			return fmt.Errorf("%w by the leader: %s", link.ErrRefused, down.Refused)
 		}
 		if down.Beat > 0 {
-			r.renewLease(down.Beat)
+			r.renewLease(down)
 			r.cfg.Silent(down.Silent)
 		}
 		if err := r.handleAcks(down.Acks); err != nil {

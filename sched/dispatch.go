@@ -45,6 +45,11 @@ type Config struct {
 	// Knock is nil, no host is probed.
 	Restart time.Duration
 	Knock   func(ctx context.Context, id fsm.NodeID) (reachable, refused bool)
+	// StepDown is how long this node may keep acting as the leader after it has lost its majority.
+	StepDown time.Duration
+	// UnknownLease is the lease to assume for a node of an earlier release, which neither reports its own nor accepts
+	// the leader's. 0 means Lost.
+	UnknownLease time.Duration
 }
 
 // Dispatcher is the leader's side of every node's stream, and the loop that places jobs. It rejects streams while
@@ -75,16 +80,20 @@ func (d *Dispatcher) Lead(ctx context.Context) error {
 	now := d.cfg.Now()
 	leases := NewLeases(s, d.cfg.Suspect, d.cfg.Lost, now)
 	leases.SetRestartGrace(d.cfg.Restart)
+	leases.inheritGrants(s, d.cfg.StepDown, d.cfg.UnknownLease, now)
 	d.mu.Lock()
 	leases.Inherit(d.lastSilence, now)
 	d.mu.Unlock()
 	t := newTerm(leases, now)
 	t.streams.Go(func() { t.runPauseDetector(d.cfg.Now) })
+	ctx, cancel := context.WithCancel(ctx)
+	t.streams.Go(func() { d.recordLeaseBound(ctx, t) })
 	if d.cfg.Knock != nil {
 		t.streams.Go(func() { d.probeHosts(ctx, t) })
 	}
 	d.setTerm(t)
 	err := d.loop(ctx, t)
+	cancel()
 	d.setTerm(nil)
 	t.close()
 	return err

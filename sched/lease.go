@@ -11,15 +11,16 @@ import (
 )
 
 // Leases tracks which nodes are live. Heartbeats renew a node's lease. A silent node first becomes suspect and gets
-// no new jobs. It then becomes lost, and its attempts run elsewhere. Leases exist only in the leader's memory and
-// are never written to the Raft log. A new leader restarts them, except for the silence that the previous leader
-// reported.
+// no new jobs. It then becomes lost, and its attempts run elsewhere. Leases exist only in the leader's memory; the
+// Raft log has only a bound on their length. A new leader restarts them, except for the silence that the previous
+// leader reported.
 //
 // Leases takes the time as an argument. It is not safe for concurrent use.
 type Leases struct {
 	suspect, lost time.Duration
 	restart       time.Duration
 	nodes         map[fsm.NodeID]*lease
+	grants
 }
 
 type lease struct {
@@ -28,6 +29,10 @@ type lease struct {
 	// node needs that lease to run jobs with on_node_loss: fail. The previous leader may have renewed it until this
 	// term began.
 	renewed time.Time
+	// stoppedBy is when the node has stopped such jobs under every lease that it may hold. It is later than the end of
+	// this leader's timeout if the node or an earlier leader has a longer one.
+	stoppedBy           time.Time
+	ownLost, fenceGrace time.Duration // from the hello
 	// hostSeen is when the host last responded to a probe. It is set only if the host has refused a connection since
 	// the last heartbeat. A refusal means that narwhal has stopped but the host is up. If the port later accepts
 	// connections, narwhal is restarting.
@@ -91,6 +96,7 @@ func (l *Leases) Hello(h *link.Hello, now time.Time) {
 	l.nodes[h.Node.ID] = &lease{
 		lastSeen: now, renewed: now, incarnation: h.Node.Incarnation, connected: true,
 		mirrors: stringSet(h.Have), images: imageSet(h.Images), full: h.DiskFull,
+		stoppedBy: l.earlierGrants(h), ownLost: h.Lost, fenceGrace: h.FenceGrace,
 	}
 }
 
@@ -101,6 +107,7 @@ func (l *Leases) Beat(id fsm.NodeID, b *link.Beat, now time.Time) {
 		return
 	}
 	n.lastSeen, n.renewed = now, now
+	n.stoppedBy = latest(n.stoppedBy, now.Add(l.stopTime(n)))
 	n.full = b.Load.DiskFull
 	if b.Have != nil {
 		n.mirrors = stringSet(b.Have)
@@ -156,14 +163,14 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 	var out []fsm.LoseAttempt
 	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {
 		n := l.nodes[id]
-		silent, sinceRenewal := now.Sub(n.lastSeen), now.Sub(n.renewed)
+		silent, mayRun := now.Sub(n.lastSeen), now.Sub(n.renewed) < l.lost || now.Before(n.stoppedBy)
 		if silent < l.lost {
 			continue
 		}
 		restarting := silent < l.restart && n.hostSeen.After(n.lastSeen) && now.Before(l.hostDeadline(n))
 		for j := range s.Placed(id) {
 			a, _ := j.Current()
-			if exclusive(j) && sinceRenewal < l.lost || !exclusive(j) && restarting && survivesRestart(s, j, a) {
+			if exclusive(j) && mayRun || !exclusive(j) && restarting && survivesRestart(s, j, a) {
 				continue
 			}
 			out = append(out, fsm.LoseAttempt{
@@ -192,7 +199,7 @@ func (l *Leases) Next(now time.Time) time.Time {
 	for _, n := range l.nodes {
 		for _, at := range []time.Time{
 			n.lastSeen.Add(l.suspect), n.lastSeen.Add(l.lost), n.renewed.Add(l.lost), n.lastSeen.Add(l.restart),
-			l.hostDeadline(n),
+			l.hostDeadline(n), n.stoppedBy,
 		} {
 			if at.After(now) && (next.IsZero() || at.Before(next)) {
 				next = at

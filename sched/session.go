@@ -134,8 +134,8 @@ func (s *session) receive(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		if up.Beat != nil {
-			if silent, respond := s.term.beat(s.node.ID, up.Beat, s.d.cfg.Now()); respond {
-				s.queue(ctx, &link.Down{Beat: up.Beat.Seq, Silent: silent})
+			if response, respond := s.term.beat(s.node.ID, up.Beat, s.d.cfg.Now()); respond {
+				s.queue(ctx, response)
 			}
 		}
 		if batch := up.Reports; len(batch) > 0 {
@@ -274,7 +274,7 @@ func (s *session) gather(d *link.Down) {
 		select {
 		case next := <-s.down:
 			if next.Beat > d.Beat {
-				d.Beat, d.Silent = next.Beat, next.Silent
+				d.Beat, d.Silent, d.Lost, d.Interval = next.Beat, next.Silent, next.Lost, next.Interval
 			}
 			d.Acks = append(d.Acks, next.Acks...)
 		default:

@@ -102,14 +102,16 @@ func (t *term) runPauseDetector(now func() time.Time) {
 	}
 }
 
-// beat renews a node's lease. It returns the silent nodes and whether the leader may respond to the heartbeat.
-func (t *term) beat(id fsm.NodeID, b *link.Beat, now time.Time) (silent map[fsm.NodeID]time.Duration, respond bool) {
+// beat renews a node's lease. It returns the response to the heartbeat, and whether the leader may send it.
+func (t *term) beat(id fsm.NodeID, b *link.Beat, now time.Time) (response *link.Down, respond bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.leases.Beat(id, b, now)
 	t.load[id] = b.Load
 	t.wake() // a suspect node may be live again
-	return t.leases.Silent(now), t.pause.Tick(now)
+	return &link.Down{
+		Beat: b.Seq, Silent: t.leases.Silent(now), Lost: t.leases.grant(id), Interval: t.leases.suspect / 3,
+	}, t.pause.Tick(now)
 }
 
 func (t *term) loads() map[fsm.NodeID]link.Load {

@@ -87,8 +87,8 @@ func (c *nodeFlags) registerCluster(f *pflag.FlagSet) {
 	f.DurationVar(&c.Liveness.SuspectAfter, "suspect-after", link.DefaultSuspect,
 		"time without contact before a node gets no new jobs")
 	f.DurationVar(&c.Liveness.LostAfter, "lost-after", link.DefaultLost,
-		"time without contact before a node's jobs are rescheduled; must exceed --suspect-after; use the same "+
-			"value on all nodes")
+		"time without contact before a node's jobs are rescheduled; must exceed --suspect-after; the leader's "+
+			"value applies")
 	f.DurationVar(&c.Liveness.RestartWithin, "restart-within", time.Minute,
 		"if narwhal stops but its host responds, wait this long instead of --lost-after before rescheduling its "+
 			"Docker jobs; 0s disables this")

@@ -29,6 +29,10 @@ const alpnLink = "h2"
 // workerCleanupTimeout is short, because jobs that are left running count as lost if narwhal restarts too late.
 const workerCleanupTimeout = 5 * time.Second
 
+// earlierReleaseLease is the longest --lost-after that is safe on a node of an earlier release. Such a node does not
+// report the value, so the leader waits this long before it gives up on the node's jobs with on_node_loss: fail.
+const earlierReleaseLease = 5 * time.Minute
+
 // open checks that the node can run jobs, and opens the data directory, the bucket and the cluster port. If it succeeds,
 // the caller must call close.
 func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
@@ -149,6 +153,7 @@ func (n *node) newDispatcher() *sched.Dispatcher {
 	return sched.NewDispatcher(sched.Config{
 		States: n.replica, Proposer: n.proposer, Membership: membership{n.cluster}, Now: time.Now,
 		Suspect: timeouts.SuspectAfter, Lost: timeouts.LostAfter, Restart: timeouts.RestartWithin,
+		StepDown: n.cfg.Cluster.Heartbeat / 2, UnknownLease: earlierReleaseLease,
 		Knock: func(ctx context.Context, id fsm.NodeID) (responds, refuses bool) {
 			return n.cluster.Probe(ctx, string(id))
 		},

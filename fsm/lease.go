@@ -1,0 +1,24 @@
+package fsm
+
+import (
+	"fmt"
+	"time"
+)
+
+// SetLeaseBound records how long after a leader change a node may still run a job with on_node_loss: fail, under a
+// lease from the previous leader. The leader raises the bound before it grants a longer lease, and lowers it after
+// the longer leases have expired.
+type SetLeaseBound struct {
+	Bound time.Duration `json:"bound"`
+}
+
+// LeaseBound returns the bound of the last SetLeaseBound, or 0 if no leader has recorded one.
+func (s *State) LeaseBound() time.Duration { return s.leaseBound }
+
+func (tx *txn) setLeaseBound(c *SetLeaseBound) error {
+	if tx.version < 7 || c.Bound <= 0 {
+		return fmt.Errorf("%w: lease bound %s at state version %d", ErrInvalid, c.Bound, tx.version)
+	}
+	tx.leaseBound = c.Bound
+	return nil
+}

@@ -1,0 +1,39 @@
+package runner
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestLeaseComesFromLeader changes the leader's timeout while a deployment runs. The node's own lease is 12 s.
+func TestLeaseComesFromLeader(t *testing.T) {
+	for _, lost := range []time.Duration{2 * time.Second, 5 * time.Second, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newTestNode(t)
+			n.start()
+			deploy := ref(1, 1, 7)
+			n.leader.assign(job(deploy, failOnLoss))
+			stoppedAfter := func(d time.Duration) (stopped bool) {
+				time.Sleep(d)
+				synctest.Wait()
+				n.exec.check(func() { stopped = len(n.exec.runs[deploy].stops) > 0 })
+				return stopped
+			}
+			synctest.Wait()
+			n.leader.update(func() { n.leader.lost = lost })
+			if stoppedAfter(4 * time.Second) {
+				t.Fatalf("timeout %s: the job was stopped while heartbeats were acknowledged", lost)
+			}
+			n.leader.update(func() { n.leader.noHeartbeatAcks = true })
+			if stoppedAfter(lost / 2) {
+				t.Errorf("timeout %s: the job was stopped after half of it", lost)
+			}
+			if !stoppedAfter(lost * 3 / 10) {
+				t.Errorf("timeout %s: the job still runs after 80%% of it", lost)
+			}
+			n.leader.update(func() { n.leader.noHeartbeatAcks = false })
+			n.shutdown()
+		})
+	}
+}

@@ -22,7 +22,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/terminal executor fsm internal/dotenv internal/help internal/localrun
 		internal/node internal/stage internal/worker joblog link pipeline replica runner
-		supervise trace`,
+		supervise trace internal/textfile`,
 	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot

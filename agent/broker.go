@@ -29,7 +29,8 @@ const (
 
 // Broker configures the connection to RabbitMQ and the names of narwhal's exchanges and queues.
 type Broker struct {
-	// URL is amqp://user:password@host:port/vhost, or amqps://.
+	// URL is amqp://user:password@host:port/vhost, or amqps://. Several URLs are separated by commas or white space.
+	// A Publisher uses one broker at a time and fails over to the next; a Consumer reads from all of them.
 	URL string
 	// Prefix starts the name of every exchange and queue, so that several clusters can share a broker. Default:
 	// "narwhal".
@@ -45,9 +46,14 @@ type Broker struct {
 
 // Validate returns an error if b is invalid.
 func (b Broker) Validate() error {
-	if _, err := amqp.ParseURI(b.URL); err != nil {
-		// The parser's error contains the URL, including the password.
-		return errors.New("invalid RabbitMQ URL: want amqp://user:password@host:5672/")
+	urls := b.URLs()
+	if len(urls) == 0 {
+		return errBrokerURL
+	}
+	for i, text := range urls {
+		if _, err := parseBrokerURL(text); err != nil {
+			return fmt.Errorf("broker %d of %d: %w", i+1, len(urls), err)
+		}
 	}
 	if len(b.Prefix) > 100 || len(b.Name) > 100 {
 		return errors.New("RabbitMQ prefix and name must be at most 100 bytes each")
@@ -65,24 +71,35 @@ func (b Broker) withDefaults() Broker {
 	return b
 }
 
-// session uses one connection until it fails. It calls ready once it is set up, which resets the reconnect delay.
-type session func(ctx context.Context, conn *amqp.Connection, ready func()) error
+// session uses one connection to the broker at url until it fails. It calls ready once it is set up, which resets the
+// reconnect delay.
+type session func(ctx context.Context, url string, conn *amqp.Connection, ready func()) error
 
-// runWithReconnect dials and runs a session, and reconnects with backoff after each failure, until ctx is done. It
-// returns after all its goroutines have exited.
-func (b Broker) runWithReconnect(ctx context.Context, role string, log *slog.Logger, run session) {
+// runWithReconnect dials and runs a session until ctx is done. After a failure it calls failed, unless that is nil,
+// and moves on to the next broker. It backs off once all brokers have failed. It returns after all its goroutines
+// have exited.
+func (b Broker) runWithReconnect(ctx context.Context, role string, log *slog.Logger, run session, failed func(error)) {
 	delays := backoff.Exponential{First: minReconnectDelay, Max: maxReconnectDelay}
-	for ctx.Err() == nil {
-		err := b.connect(ctx, role, run, func() {
+	brokers := b.split()
+	for attempt := 1; ctx.Err() == nil; attempt++ {
+		next := brokers[(attempt-1)%len(brokers)]
+		log := log.With("role", role, "broker", brokerAddress(next.URL))
+		err := next.connect(ctx, role, run, func() {
 			delays.Reset()
-			log.Info("connected to RabbitMQ", "role", role)
+			log.Info("connected to RabbitMQ")
 		})
 		if ctx.Err() != nil {
 			return
 		}
-		wait := delays.Next()
-		delay := wait/2 + rand.N(wait/2+1)
-		log.Warn("RabbitMQ connection failed", "role", role, "error", err, "retry_in", delay)
+		if failed != nil {
+			failed(err)
+		}
+		var delay time.Duration
+		if attempt%len(brokers) == 0 {
+			wait := delays.Next()
+			delay = wait/2 + rand.N(wait/2+1)
+		}
+		log.Warn("RabbitMQ connection failed", "error", err, "retry_in", delay)
 		backoff.Sleep(ctx, delay)
 	}
 }
@@ -109,7 +126,7 @@ func (b Broker) connect(ctx context.Context, role string, run session, ready fun
 			closeConnection(conn, raw)
 		}
 	})
-	err = run(ctx, conn, ready)
+	err = run(ctx, b.URL, conn, ready)
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause // more informative than a "channel closed" error
 	}

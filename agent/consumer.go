@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -52,11 +53,15 @@ func NewConsumer(broker Broker, proposer Proposer, superseded SupersededFunc, lo
 // Run consumes until ctx is done, and then returns nil. Messages that have not been proposed by then are redelivered
 // to the next leader.
 func (c *Consumer) Run(ctx context.Context) error {
-	c.broker.runWithReconnect(ctx, "consume", c.log, c.session)
+	var consumers sync.WaitGroup
+	for _, b := range c.broker.split() { // a publisher may have failed over to any of them
+		consumers.Go(func() { b.runWithReconnect(ctx, "consume", c.log, c.session, nil) })
+	}
+	consumers.Wait()
 	return nil
 }
 
-func (c *Consumer) session(ctx context.Context, conn *amqp.Connection, ready func()) error {
+func (c *Consumer) session(ctx context.Context, _ string, conn *amqp.Connection, ready func()) error {
 	ch, err := conn.Channel()
 	if err != nil {
 		return fmt.Errorf("open channel: %w", err)

@@ -12,7 +12,7 @@
 //
 // With RabbitMQ, FallbackQueue (fallback.go) sends the commit through the Publisher instead, and the leader's
 // Consumer proposes it. LeaderQueue is then used only to check clone URLs, for forced replays and if the broker is
-// unavailable.
+// unavailable. If the leader does not consume a node's queue, that node's Relay (relay.go) sends it the messages.
 //
 // Invariants:
 //

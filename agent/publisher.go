@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,23 @@ type Publisher struct {
 	log      *slog.Logger
 	requests chan *request // read by the current session, if any
 	up       atomic.Bool
+
+	current      atomic.Pointer[publisherConn] // nil while disconnected
+	alarmChanged func()
 }
+
+// publisherConn describes a Publisher's connection.
+type publisherConn struct {
+	url   string
+	alarm string // the reason why the broker blocks publishers; empty if it does not
+}
+
+// RabbitMQ reports an alarm only to connections that publish. An idle publisher therefore sends an empty message at
+// intervals, with a routing key that no queue is bound to.
+const (
+	probeInterval = 5 * time.Second
+	probeKey      = "probe"
+)
 
 var _ Queue = (*Publisher)(nil)
 
@@ -33,13 +50,15 @@ func NewPublisher(broker Broker, log *slog.Logger) (*Publisher, error) {
 		return nil, err
 	}
 	broker = broker.withDefaults()
-	return &Publisher{broker: broker, names: broker.topology(), log: log, requests: make(chan *request)}, nil
+	return &Publisher{
+		broker: broker, names: broker.topology(), log: log, requests: make(chan *request), alarmChanged: func() {},
+	}, nil
 }
 
 // Run maintains the connection until ctx is done, and then returns nil. Messages that are still unconfirmed fail
 // with ErrUnavailable.
 func (p *Publisher) Run(ctx context.Context) error {
-	p.broker.runWithReconnect(ctx, "publish", p.log, p.session)
+	p.broker.runWithReconnect(ctx, "publish", p.log, p.session, nil)
 	return nil
 }
 
@@ -167,7 +186,7 @@ func (u *unconfirmed) fail(err error) {
 var errConnectionLost = errors.New("connection lost before RabbitMQ confirmed")
 
 // session publishes over one connection until it fails.
-func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready func()) error {
+func (p *Publisher) session(ctx context.Context, url string, conn *amqp.Connection, ready func()) error {
 	ch, err := conn.Channel()
 	if err != nil {
 		return fmt.Errorf("open channel: %w", err)
@@ -184,8 +203,8 @@ func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready fu
 	closed := ch.NotifyClose(make(chan *amqp.Error, errorBuffer))
 	waiting := &unconfirmed{byTag: make(map[uint64]*request)}
 	ready()
-	p.up.Store(true)
-	defer p.up.Store(false)
+	p.setConn(&publisherConn{url: url})
+	defer p.setConn(nil)
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
@@ -202,20 +221,35 @@ func (p *Publisher) session(ctx context.Context, conn *amqp.Connection, ready fu
 	return err
 }
 
+// setConn records the state of the connection, which is nil if there is none.
+func (p *Publisher) setConn(c *publisherConn) {
+	old := p.current.Swap(c)
+	p.up.Store(c != nil && c.alarm == "")
+	if old != nil && old.alarm != "" || c != nil && c.alarm != "" {
+		p.alarmChanged()
+	}
+}
+
 // writeLoop publishes requests until ctx is done. It is the only publisher on ch, so the next delivery tag is
 // predictable.
 func (p *Publisher) writeLoop(ctx context.Context, ch *amqp.Channel, waiting *unconfirmed) error {
 	for {
+		var req *request
 		select {
 		case <-ctx.Done():
 			_ = ch.Close() // stops confirmLoop; fails if the connection is already closed
 			return ctx.Err()
-		case req := <-p.requests:
-			waiting.add(ch.GetNextPublishSeqNo(), req)
-			if err := ch.PublishWithContext(ctx, req.exchange, req.key, req.mandatory, false, req.publishing); err != nil {
-				_ = ch.Close()
-				return fmt.Errorf("publish: %w", err)
+		case req = <-p.requests:
+		case <-time.After(probeInterval):
+			if !p.Connected() {
+				continue
 			}
+			req = newRequest(p.names.ingest, probeKey, false, amqp.Publishing{AppId: "narwhal"})
+		}
+		waiting.add(ch.GetNextPublishSeqNo(), req)
+		if err := ch.PublishWithContext(ctx, req.exchange, req.key, req.mandatory, false, req.publishing); err != nil {
+			_ = ch.Close()
+			return fmt.Errorf("publish: %w", err)
 		}
 	}
 }
@@ -243,7 +277,11 @@ func (p *Publisher) confirmLoop(confirms <-chan amqp.Confirmation, returns <-cha
 				blocked = nil
 				continue
 			}
-			p.up.Store(!b.Active)
+			next := &publisherConn{url: p.current.Load().url}
+			if b.Active {
+				next.alarm = cmp.Or(oneLine(b.Reason, maxReason), "no reason given")
+			}
+			p.setConn(next)
 			p.log.Warn("RabbitMQ memory or disk alarm changed", "blocks_publishers", b.Active, "reason", b.Reason)
 		}
 	}

@@ -85,6 +85,10 @@ type Load struct {
 	Open bool `cbor:"9,keyasint,omitempty"` // its containers are not firewalled from other nodes' ports
 
 	EngineWarnings uint32 `cbor:"11,keyasint,omitempty"` // bits of executor.EngineWarnings
+
+	// Report is the revision of the node's flags and broker status, which are too large for gossip. Other nodes fetch
+	// them when it changes. It is 0 if the node does not serve them.
+	Report uint16 `cbor:"120,keyasint,omitempty"`
 }
 
 func (c Config) withDefaults() Config {

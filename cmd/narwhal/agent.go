@@ -56,10 +56,10 @@ Every flag can also be set as an environment variable, such as NARWHAL_AMQP for
 	f := cmd.Flags()
 	f.StringVar(&cfg.listen, "listen", ":9797", "serve incoming webhooks and /healthz on this `host:port`")
 	f.StringVar(&cfg.amqp, "amqp", "",
-		"publish commits to the RabbitMQ at this `URL` (amqp://user:password@host:port/); required without "+
-			"--amqp-file")
+		"publish commits to the RabbitMQ at this `URL` (amqp://user:password@host:port/); separate several with "+
+			"commas for failover; required without --amqp-file")
 	f.StringVar(&cfg.amqpFile, "amqp-file", "",
-		"read the RabbitMQ URL from this `file`, which keeps its password out of the process list")
+		"read the RabbitMQ URLs from this `file`, one per line, which keeps passwords out of the process list")
 	f.StringVar(&cfg.name, "name", "narwhal-agent", "connection `name` shown in RabbitMQ")
 	f.StringSliceVar(&cfg.protocols, "allow-protocol", []string{"https", "ssh"},
 		"protocols allowed in a webhook's clone URL: https, ssh, http, git or file; repeatable")

@@ -186,9 +186,9 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 func (c *nodeFlags) registerIntegration(f *pflag.FlagSet) {
 	f.StringVar(&c.Intake.AMQP, "amqp", "",
 		"receive commits from and send events to the RabbitMQ at this `URL` (amqp://user:password@host:port/); "+
-			"use the same value on all nodes")
+			"separate several with commas for failover; use the same value on all nodes")
 	f.StringVar(&c.amqpFile, "amqp-file", "",
-		"read the RabbitMQ URL from this `file`, which keeps its password out of the process list")
+		"read the RabbitMQ URLs from this `file`, one per line, which keeps passwords out of the process list")
 	f.StringVar(&c.OTLPEndpoint, "otlp", "",
 		"send a trace of each build to the OpenTelemetry collector at this `URL`, such as http://host:4318")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/textfile"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -251,15 +252,17 @@ func readSecretInto(value *string, file, flag, fileFlag string) error {
 	return nil
 }
 
-// readBrokerURL reads and validates the optional RabbitMQ URL. The error does not quote the URL, because any part of
+// readBrokerURL reads and validates the optional RabbitMQ URLs. The error does not quote a URL, because any part of
 // an unparsable URL could be the password.
-func readBrokerURL(url *string, file string) error {
-	if err := readSecretInto(url, file, "--amqp", "--amqp-file"); err != nil || *url == "" {
+func readBrokerURL(urls *string, file string) error {
+	if err := readSecretInto(urls, file, "--amqp", "--amqp-file"); err != nil || *urls == "" {
 		return err
 	}
-	if (agent.Broker{URL: *url}).Validate() != nil {
-		return errors.New("--amqp: want amqp://user:password@host:5672/ with special characters percent-encoded, " +
-			"such as %2F for / in a password")
+	isComment := func(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "#") }
+	*urls = strings.Join(slices.DeleteFunc(textfile.Lines([]byte(*urls)), isComment), "\n")
+	if err := (agent.Broker{URL: *urls}).Validate(); err != nil {
+		return fmt.Errorf("--amqp: %w with special characters percent-encoded, such as %%2F for / in a password; "+
+			"separate several complete URLs with commas or line breaks", err)
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/access"
-	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
@@ -139,11 +138,8 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 		}
 		n.reportEngineWarnings()
 	}
-	if n.cfg.Intake.AMQP != "" {
-		n.broker = agent.Broker{URL: n.cfg.Intake.AMQP, Name: n.cfg.Name}
-		if n.publisher, err = agent.NewPublisher(n.broker, n.log.With("part", "agent")); err != nil {
-			return err
-		}
+	if err := n.openBroker(); err != nil {
+		return err
 	}
 	return n.openAPI(stop)
 }

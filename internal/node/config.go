@@ -69,7 +69,7 @@ type LivenessConfig struct {
 // IntakeConfig configures the sources of commits.
 type IntakeConfig struct {
 	Webhooks agent.Config // its Protocols also restrict builds from the API and from catch-up
-	AMQP     string       // RabbitMQ's URL; empty for none
+	AMQP     string       // RabbitMQ's URLs, as in agent.Broker; empty for none
 	CatchUp  bool         // poll remotes for pushes whose webhooks were missed
 }
 

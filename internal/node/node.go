@@ -76,6 +76,7 @@ type node struct {
 	// Events, notifications and monitoring.
 	broker    agent.Broker
 	publisher *agent.Publisher // nil without RabbitMQ
+	relay     *agent.Relay     // nil without RabbitMQ
 	notifier  *notice.Notifier
 	timeline  eventFanout
 	meter     *meter.Meter
@@ -160,6 +161,7 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	}
 	if n.publisher != nil {
 		s.Start("RabbitMQ", n.publisher.Run)
+		s.Start("RabbitMQ relay", n.relay.Run)
 	}
 	if n.traces != nil {
 		s.Start("traces", n.traces.Run)

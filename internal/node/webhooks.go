@@ -26,7 +26,7 @@ func (n *node) openWebhooks(deps *api.Deps) (err error) {
 	toLeader := agent.LeaderQueue{Client: n.peers}
 	var queue agent.Queue = toLeader
 	if n.publisher != nil {
-		queue = agent.FallbackQueue{Broker: n.publisher, Leader: toLeader, State: n.replica.State, Log: log}
+		queue = agent.FallbackQueue{Broker: n.publisher, Relay: n.relay, Leader: toLeader, State: n.replica.State, Log: log}
 	}
 	n.hooks, err = agent.NewHooks(config, queue, agent.Record{Inbox: n.inbox, Again: toLeader.Again}, log)
 	if err != nil {

@@ -1,0 +1,31 @@
+package node
+
+import (
+	"github.com/codepr/narwhal/agent"
+	"github.com/codepr/narwhal/cluster"
+)
+
+// openBroker creates the RabbitMQ clients that every node runs, if the node has a broker.
+func (n *node) openBroker() (err error) {
+	if n.cfg.Intake.AMQP == "" {
+		return nil
+	}
+	log := n.log.With("part", "agent")
+	n.broker = agent.Broker{URL: n.cfg.Intake.AMQP, Name: n.cfg.Name}
+	if n.publisher, err = agent.NewPublisher(n.broker, log); err != nil {
+		return err
+	}
+	n.relay = agent.NewRelay(agent.RelayConfig{
+		Publisher: n.publisher, Leader: agent.LeaderQueue{Client: n.peers}, Changed: n.reviseReport, Log: log,
+		HasLeader: func() bool {
+			_, _, ok := n.cluster.Leader()
+			return ok
+		},
+	})
+	return nil
+}
+
+// reviseReport tells the other nodes that their copy of this node's flags and broker status is out of date.
+func (n *node) reviseReport() {
+	n.load.update(func(l *cluster.Load) { l.Report = max(1, l.Report+1) })
+}

@@ -26,7 +26,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
-		supervise`,
+		supervise internal/doctor runner`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile",
 	"cmd/narwhal/exit":     "",
 	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
@@ -40,11 +40,12 @@ var mayImport = map[string]string{
 	// Node
 	"internal/node": `access agent api cluster executor fsm heads inbox internal/backoff internal/errmark
 		internal/latepush internal/peer internal/settings internal/stage internal/storage internal/worker junit
-		link meter notice pipeline replica sched secret trace web`,
+		link meter notice pipeline replica sched secret trace web internal/doctor`,
 	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
 		internal/settings runner secret supervise`,
-	"internal/peer":  "agent api cluster copies fsm",
-	"internal/stage": "",
+	"internal/peer":   "agent api cluster copies fsm",
+	"internal/stage":  "",
+	"internal/doctor": "agent api cluster executor fsm internal/gitversion internal/settings runner",
 
 	// Cluster and state
 	"cluster":           "internal/atomicfile internal/backoff internal/ratelimit",

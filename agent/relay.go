@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -16,8 +15,8 @@ import (
 )
 
 const (
-	relayInterval      = time.Second            // between inspections of a queue that has a consumer
-	unconsumedInterval = 200 * time.Millisecond // the same for a queue without one, and the idle time that ends a drain
+	relayInterval      = time.Second            // between inspections of a queue with a consumer; also ends an idle drain
+	unconsumedInterval = 200 * time.Millisecond // the same for a queue without one
 	relayTimeout       = 5 * time.Second        // for the leader to store one message
 )
 
@@ -40,18 +39,18 @@ type RelayConfig struct {
 	Leader    LeaderQueue
 	// HasLeader reports whether this node knows of a leader. Without one, messages stay in the queue.
 	HasLeader func() bool
-	// Changed is called when a broker's Error or Alarm has changed. It must not block.
+	// Changed is called when a broker's Connected, Error or Alarm has changed. It must not block.
 	Changed func()
 	Log     *slog.Logger
 }
 
 // BrokerStatus is one node's view of a broker.
 type BrokerStatus struct {
-	Address   string // host:port/vhost
-	Connected bool
-	Error     string // why the last connection failed; empty if connected or still dialing for the first time
-	Alarm     string // the broker's reason for blocking publishers; known only for the broker in use
-	Consumed  bool   // the commit queue has a consumer other than this Relay
+	Address   string `json:"address"` // host:port/vhost
+	Connected bool   `json:"connected"`
+	Error     string `json:"error,omitempty"` // why the last connection failed, unless connected
+	Alarm     string `json:"alarm,omitempty"` // why it blocks publishers; known only for the broker in use
+	Consumed  bool   `json:"consumed"`        // the commit queue has a consumer other than this Relay
 }
 
 // NewRelay returns a relay, which connects in Run.
@@ -113,7 +112,7 @@ func (r *Relay) setStatus(i int, s BrokerStatus) {
 	s.Address = old.Address
 	r.status[i] = s
 	r.mu.Unlock()
-	if (old.Error == "") != (s.Error == "") { // the text of an error can differ at each attempt
+	if old.Connected != s.Connected || (old.Error == "") != (s.Error == "") { // the text of an error can differ at each attempt
 		r.cfg.Changed()
 	}
 }
@@ -128,103 +127,86 @@ func (r *Relay) watch(ctx context.Context, i int, conn *amqp.Connection, ready f
 		return err
 	}
 	ready()
+	var stuck *message // the last message, if the leader could not store it
 	for {
-		q, err := r.inspect(ch)
+		q, err := ch.QueueDeclarePassive(r.cfg.Publisher.names.commits, true, false, false, false, nil)
 		if err != nil {
-			return err
+			return fmt.Errorf("inspect the commit queue: %w", err)
 		}
 		r.setStatus(i, BrokerStatus{Connected: true, Consumed: q.Consumers > 0})
-		wait := relayInterval
-		if q.Consumers == 0 {
-			wait = unconsumedInterval
-			if q.Messages > 0 && r.cfg.HasLeader() {
-				if err := r.drain(ctx, conn); err != nil {
-					return err
-				}
-			}
-		}
-		if !backoff.Sleep(ctx, wait/2+rand.N(wait)) { // jitter keeps two relays from always starting together
-			return ctx.Err()
-		}
-	}
-}
-
-func (r *Relay) inspect(ch *amqp.Channel) (amqp.Queue, error) {
-	name := r.cfg.Publisher.names.commits
-	q, err := ch.QueueDeclarePassive(name, true, false, false, false, nil)
-	if err != nil {
-		return q, fmt.Errorf("inspect queue %s: %w", name, err)
-	}
-	return q, nil
-}
-
-// drain sends the queue's messages to the leader, in order. It returns when the queue is empty or another consumer is
-// waiting for its turn.
-func (r *Relay) drain(ctx context.Context, conn *amqp.Connection) error {
-	ch, err := conn.Channel()
-	if err != nil {
-		return fmt.Errorf("open channel: %w", err)
-	}
-	defer func() { _ = ch.Close() }() // requeues an unacknowledged message
-	if err := ch.Qos(1, 0, false); err != nil {
-		return fmt.Errorf("set prefetch limit: %w", err)
-	}
-	deliveries, err := ch.Consume(r.cfg.Publisher.names.commits, "", false, false, false, false, nil)
-	if err != nil {
-		return fmt.Errorf("consume %s: %w", r.cfg.Publisher.names.commits, err)
-	}
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(unconsumedInterval):
-			return nil
-		case d, ok := <-deliveries:
-			if !ok {
-				return fmt.Errorf("the broker canceled the consumer: %w", amqp.ErrClosed)
-			}
-			if yield, err := r.deliver(ctx, ch, &d); yield || err != nil {
+		wait := unconsumedInterval
+		switch {
+		case q.Consumers > 0:
+			wait, stuck = relayInterval, nil
+		case q.Messages == 0 || !r.cfg.HasLeader():
+		case stuck != nil && errors.Is(r.submit(ctx, stuck), ErrUnavailable):
+			// Retrying with this copy spares the message in the queue, which has a delivery limit.
+			wait = relayInterval
+		default:
+			if stuck, err = r.drain(ctx, conn); err != nil {
 				return err
 			}
 		}
-	}
-}
-
-// deliver sends one message to the leader. If that fails, it keeps the message and retries, because each return to
-// the queue counts towards the delivery limit. yield is true if another consumer is waiting.
-func (r *Relay) deliver(ctx context.Context, ch *amqp.Channel, d *amqp.Delivery) (yield bool, err error) {
-	for {
-		settled, err := r.submit(ctx, d)
-		if err != nil {
-			return false, fmt.Errorf("settle message: %w", err)
-		}
-		q, err := r.inspect(ch)
-		if yield = q.Consumers > 1; settled || yield || err != nil {
-			return yield, err
-		}
-		if !backoff.Sleep(ctx, relayInterval) {
-			return false, ctx.Err()
+		if !backoff.Sleep(ctx, wait) {
+			return ctx.Err()
 		}
 	}
 }
 
-// submit makes one attempt of deliver. settled is true if the message was acknowledged or dead-lettered.
-func (r *Relay) submit(ctx context.Context, d *amqp.Delivery) (settled bool, err error) {
+// drain sends the queue's messages to the leader, in order. It is the queue's only active consumer meanwhile, so it
+// stops after one batch, or at the first message that the leader cannot store. It requeues and returns that message.
+func (r *Relay) drain(ctx context.Context, conn *amqp.Connection) (stuck *message, err error) {
+	ch, err := conn.Channel()
+	if err != nil {
+		return nil, fmt.Errorf("open channel: %w", err)
+	}
+	defer func() { _ = ch.Close() }() // requeues an unacknowledged message
+	if err := ch.Qos(1, 0, false); err != nil {
+		return nil, fmt.Errorf("set prefetch limit: %w", err)
+	}
+	deliveries, err := ch.Consume(r.cfg.Publisher.names.commits, "", false, false, false, false, nil)
+	if err != nil {
+		return nil, fmt.Errorf("consume %s: %w", r.cfg.Publisher.names.commits, err)
+	}
+	for range prefetch {
+		select {
+		case <-time.After(relayInterval):
+			return nil, nil
+		case d, ok := <-deliveries:
+			if !ok {
+				return nil, fmt.Errorf("the broker canceled the consumer: %w", amqp.ErrClosed)
+			}
+			if stuck, err := r.deliver(ctx, &d); stuck != nil || err != nil {
+				return stuck, err
+			}
+		}
+	}
+	return nil, nil
+}
+
+// deliver sends one message to the leader and acknowledges it, or dead-letters it if it is invalid. If the leader is
+// unavailable, it does neither and returns the message.
+func (r *Relay) deliver(ctx context.Context, d *amqp.Delivery) (stuck *message, err error) {
 	log := r.cfg.Log.With("message", oneLine(d.MessageId, 80))
 	m, err := decodeMessage(d.Body)
 	if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, relayTimeout)
-		defer cancel()
-		_, err = r.cfg.Leader.submit(ctx, LeaderRequest{message: m})
+		err = r.submit(ctx, &m)
 	}
 	switch {
 	case errors.Is(err, ErrUnavailable):
 		log.Warn("cannot relay a message from RabbitMQ to the leader; retrying", "error", err)
-		return false, nil
+		return &m, nil
 	case err != nil:
 		log.Error("dead-lettered a message from the commit queue", "queue", r.cfg.Publisher.names.dead, "error", err)
-		return true, d.Reject(false)
+		return nil, d.Reject(false)
 	}
 	log.Info("relayed a message from RabbitMQ to the leader, which does not consume this queue", "repo", m.repo())
-	return true, d.Ack(false)
+	return nil, d.Ack(false)
+}
+
+func (r *Relay) submit(ctx context.Context, m *message) error {
+	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	defer cancel()
+	_, err := r.cfg.Leader.submit(ctx, LeaderRequest{message: *m})
+	return err
 }

@@ -91,7 +91,8 @@ func (l unreachableLeader) SubmitCommit(context.Context, LeaderRequest) (LeaderR
 	return LeaderResponse{}, errors.New("no route to the leader")
 }
 
-// testRelayYields checks that a relay that cannot reach the leader does not block the leader's own consumer.
+// testRelayYields checks that a relay that cannot reach the leader neither uses up the delivery limit
+// nor blocks the leader's own consumer.
 func testRelayYields(t *testing.T, url string) {
 	f := newBrokerFixture(t, url, "yield")
 	f.publish(t, 1, 2)
@@ -104,10 +105,24 @@ func testRelayYields(t *testing.T, url string) {
 		Publisher: p, Leader: LeaderQueue{Client: leader}, HasLeader: func() bool { return true }, Changed: func() {},
 		Log: discardLog(),
 	}).Run)
-	select {
-	case <-leader.called:
-	case <-time.After(testTimeout):
-		t.Fatal("the relay took no message")
+	for range 3 {
+		select {
+		case <-leader.called:
+		case <-time.After(testTimeout):
+			t.Fatal("the relay does not retry")
+		}
+	}
+	commits := f.broker.topology().commits
+	f.waitForDepth(t, commits, 2)
+	deliveries, err := f.ch.Consume(commits, "", false, false, false, false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if count := (<-deliveries).Headers["x-delivery-count"]; count != int64(1) {
+		t.Errorf("the first message was returned %v times, want 1", count)
+	}
+	if err := f.ch.Close(); err != nil {
+		t.Fatal(err)
 	}
 	f.consume(t, f.raftLog)
 	f.raftLog.mustWaitFor(t, "both commits are built", func(s *fsm.State) bool { return hasBuild(1)(s) && hasBuild(2)(s) })

@@ -104,6 +104,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/nodes":                 clusterReader,
 	"GET " + prefix + "/nodes/{id}":            clusterReader,
 	"GET /metrics":                             clusterReader,
+	"GET " + prefix + "/doctor":                clusterAdmin,
 	"GET /debug/status":                        clusterAdmin,
 	"GET /debug/pprof/":                        clusterAdmin, // heap profiles contain secrets
 	"GET " + prefix + "/audit":                 clusterAdmin,
@@ -151,6 +152,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET /repos":                   publicWithTicket,
 	"GET /repos/{repo...}":         publicWithTicket,
 	"GET /nodes":                   clusterReader,
+	"GET /doctor":                  clusterAdmin,
 	"GET /events":                  clusterAdmin,
 	"GET /api":                     reader,
 	"POST /builds/{id}/cancel":     developer,

@@ -219,6 +219,8 @@ type Deps struct {
 	// Inputs returns the inputs that the pipeline file of a commit declares, if this node has the commit. It is nil
 	// if this node has no git.
 	Inputs func(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error)
+	// Doctor, if not nil, compares the nodes for the status and runs the health checks.
+	Doctor Doctor
 	// Metrics serves /metrics.
 	Metrics http.Handler
 	// Rooms opens shells in the jobs on this node. It is nil if the node runs no jobs.

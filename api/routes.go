@@ -131,10 +131,11 @@ func (s *Server) addClusterRoutes() {
 	crashes.register(s.reg)
 	cluster := &clusterHandler{
 		responder: s.responder, cluster: deps.Cluster, allowDrill: deps.Crash != nil, version: config.Version,
-		now: config.Now, flags: config.settingFlags(),
+		now: config.Now, flags: config.settingFlags(), doctor: deps.Doctor,
 	}
 	cluster.register(s.reg)
 	cluster.registerSnapshot(s.reg)
+	cluster.registerDoctor(s.reg)
 	peers := &peerHandler{
 		responder: s.responder, proposer: s.proposals, cluster: deps.Cluster, state: deps.State,
 		replicator: deps.Giver, heads: deps.Heads, barrier: s.barrier, blobs: deps.Blobs, sealed: deps.Sealed,

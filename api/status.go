@@ -20,6 +20,7 @@ type clusterHandler struct {
 	*responder
 	cluster    Cluster
 	allowDrill bool
+	doctor     Doctor // may be nil
 
 	version string
 	now     func() time.Time
@@ -92,6 +93,7 @@ func (h *clusterHandler) leaderView(leader Leader) LeaderView {
 // Status describes the cluster, as seen by the responding node.
 type Status struct {
 	Health
+	Comparison
 	Node     fsm.NodeID  `json:"node" doc:"ID of the responding node"`
 	Version  string      `json:"version" doc:"Version of the responding node"`
 	Leader   *LeaderView `json:"leader,omitempty"`
@@ -143,6 +145,9 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 		v.Leader = &view
 	}
 	v.Disagreement, v.Mixed = bucketMismatch(v.Members), versionMismatch(v.Members)
+	if h.doctor != nil {
+		v.Comparison = h.doctor.Compare(ctx, state)
+	}
 	v.Builds.Kept, v.Builds.Live = state.BuildCount(), state.LiveBuilds()
 	v.Jobs.Queued, v.Jobs.Placed = state.QueuedCount(), state.PlacedCount()
 	v.Events.Waiting, v.Events.Dropped = state.OutboxLen()

@@ -61,7 +61,13 @@ func (nt *Notifier) statusRequest(
 	if err != nil {
 		return nil, fmt.Errorf("create request for %s: %w", forge.Short(), err)
 	}
-	switch forge.Kind {
+	authorize(req, forge.Kind, token)
+	return req, nil
+}
+
+// authorize adds the headers that a forge needs to accept a token.
+func authorize(req *http.Request, kind fsm.TargetKind, token string) {
+	switch kind {
 	case fsm.KindGitLab:
 		req.Header.Set("PRIVATE-TOKEN", token)
 	case fsm.KindGitea:
@@ -71,7 +77,6 @@ func (nt *Notifier) statusRequest(
 		req.Header.Set("Accept", "application/vnd.github+json")
 		req.Header.Set("X-GitHub-Api-Version", "2022-11-28")
 	}
-	return req, nil
 }
 
 // gitlabRef returns the branch or tag under which GitLab should show the status. GitLab finds a merge request's

@@ -178,5 +178,5 @@ func healthSummary(s *api.Status, nodes []api.Node) []statusLabel {
 			out = append(out, statusLabel{fsm.Errored, warning})
 		}
 	}
-	return out
+	return append(out, comparisonSummary(s.Comparison)...)
 }

@@ -54,6 +54,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.HandlePage("GET /repos", withGzip(p.repos))
 	server.HandlePage("GET /repos/{repo...}", withGzip(p.repo))
 	server.HandlePage("GET /nodes", withGzip(p.cluster))
+	server.HandlePage("GET /doctor", withGzip(p.healthChecks))
 	server.HandlePage("GET /events", withGzip(p.events))
 	server.HandlePage("GET /api", withGzip(p.apiExplorer))
 	p.registerForms()
@@ -84,7 +85,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"linked":         func(url, text string) link { return link{url, text} },
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
-	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "events", "api",
+	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "doctor", "events", "api",
 		"login", "problem", "settings", "confirm"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {

@@ -18,7 +18,7 @@ var commandGroups = []struct {
 		"approve", "artifacts", "build", "builds", "cancel", "jobs", "logs", "push", "reject", "retry", "shell", "why",
 	}},
 	{"Repository commands", []string{"forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
-	{"Cluster commands", []string{"agent", "drain", "leave", "node", "nodes", "status", "top"}},
+	{"Cluster commands", []string{"agent", "doctor", "drain", "leave", "node", "nodes", "status", "top"}},
 	{"Administration commands", []string{"audit", "drill", "recover", "snapshot", "token"}},
 	{"Other commands", []string{"completion", "help", "version"}},
 }

@@ -219,6 +219,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		logs.Own, deps.Rooms, deps.Heads, deps.Inputs = n.worker.Logs(), n.worker, n.listRefsAnonymously, n.declaredInputs
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
+	deps.Doctor = n.newDoctor()
 	if n.cfg.API.AllowDrill {
 		deps.Crash = n.crash
 	}

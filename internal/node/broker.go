@@ -1,9 +1,6 @@
 package node
 
-import (
-	"github.com/codepr/narwhal/agent"
-	"github.com/codepr/narwhal/cluster"
-)
+import "github.com/codepr/narwhal/agent"
 
 // openBroker creates the RabbitMQ clients that every node runs, if the node has a broker.
 func (n *node) openBroker() (err error) {
@@ -23,9 +20,4 @@ func (n *node) openBroker() (err error) {
 		},
 	})
 	return nil
-}
-
-// reviseReport tells the other nodes that their copy of this node's flags and broker status is out of date.
-func (n *node) reviseReport() {
-	n.load.update(func(l *cluster.Load) { l.Report = max(1, l.Report+1) })
 }

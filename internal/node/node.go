@@ -183,6 +183,7 @@ func (n *node) startFront(ctx context.Context, public net.Listener) *stage.Stage
 			return nil
 		}
 		n.printWelcome()
+		n.reviseReport()
 		return ignorePortClosed(ctx, n.api.Run(ctx, n.guard.listener(public), n.cluster.Listener(peer.ALPN)))
 	})
 	return s

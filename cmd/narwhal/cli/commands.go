@@ -14,7 +14,7 @@ func Commands(version string) []*cobra.Command {
 		pushCommand(), reposCommand(), repoCommand(), buildsCommand(), buildCommand(), jobsCommand(), logsCommand(),
 		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approveCommand(), rejectCommand(),
 		artifactsCommand(), schedulesCommand(), hooksCommand(), secretCommand(), registryCommand(), forgeCommand(), webhookCommand(),
-		statusCommand(), topCommand(), nodesCommand(), drainCommand(), leaveCommand(), drillCommand(),
+		statusCommand(), doctorCommand(), topCommand(), nodesCommand(), drainCommand(), leaveCommand(), drillCommand(),
 		auditCommand(), tokenCommand(), snapshotCommand(version), versionCommand(version),
 	}
 }

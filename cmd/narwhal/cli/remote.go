@@ -74,7 +74,8 @@ func (r *remote) command(cmd *cobra.Command, run func(ctx context.Context, args 
 	return cmd
 }
 
-func (r *remote) connect(cmd *cobra.Command) error {
+// readConnectionVariables sets the connection flags that were not given from the environment.
+func readConnectionVariables(cmd *cobra.Command) error {
 	for _, name := range connectionFlags {
 		value, set := os.LookupEnv(flags.Variable(name))
 		if f := cmd.Flags().Lookup(name); set && value != "" && !f.Changed {
@@ -82,6 +83,13 @@ func (r *remote) connect(cmd *cobra.Command) error {
 				return exit.Misuse("%s: %w", flags.Variable(name), err)
 			}
 		}
+	}
+	return nil
+}
+
+func (r *remote) connect(cmd *cobra.Command) error {
+	if err := readConnectionVariables(cmd); err != nil {
+		return err
 	}
 	token, err := r.findToken()
 	if err != nil {

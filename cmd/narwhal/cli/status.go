@@ -19,7 +19,8 @@ func statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the health of the cluster",
 		Long: `Show the leader, the number of live nodes and voters, how many failures the
-cluster tolerates, the build and job counts, and any warnings.`,
+cluster tolerates, the build and job counts, and any warnings, such as flags
+that differ between nodes or a broker alarm. See also "narwhal doctor".`,
 		Example: `narwhal status
 narwhal status --addr https://ci.example.com --token-file token`,
 		Args: cobra.NoArgs,
@@ -67,6 +68,7 @@ narwhal status --addr https://ci.example.com --token-file token`,
 					fmt.Sprintf("on %s: no jobs run there until the disk recovers", strings.Join(hanging, ", ")))
 			}
 			printEngineWarnings(w, s.Members)
+			printComparison(w, s.Comparison)
 			if s.Disagreement != "" {
 				terminal.Row(w, "WARNING", s.Disagreement)
 			}
@@ -81,6 +83,24 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			terminal.Row(w, "served by", fmt.Sprintf("%s, narwhal %s, index %d", s.Node, s.Version, s.Index))
 		})
 	}))
+}
+
+// printComparison prints the state of the brokers, and the flags that differ between nodes.
+func printComparison(w io.Writer, c api.Comparison) {
+	for _, b := range c.Brokers {
+		label := "broker"
+		if b.State.Failing() {
+			label = "WARNING"
+		}
+		terminal.Row(w, label, b.Message)
+	}
+	for _, diff := range c.Flags {
+		terminal.Row(w, "WARNING", diff.Message+". Fix: "+diff.Fix)
+	}
+	if len(c.Uncompared) > 0 {
+		terminal.Row(w, "flags not compared",
+			fmt.Sprintf("on %s: an earlier release, or no response", strings.Join(c.Uncompared, ", ")))
+	}
 }
 
 func printEngineWarnings(w io.Writer, members []api.Member) {

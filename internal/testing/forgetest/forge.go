@@ -88,6 +88,12 @@ func (f *Forge) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.override(w)
 		return
 	}
+	if r.Method == http.MethodGet && r.URL.Path == f.Path()+"/user" {
+		if !f.authorized(r.Header) {
+			http.Error(w, `{"message":"Bad credentials"}`, http.StatusUnauthorized)
+		}
+		return
+	}
 	s, status, message := f.parse(r)
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)

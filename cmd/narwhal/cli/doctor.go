@@ -1,0 +1,182 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/doctor"
+	"github.com/codepr/narwhal/internal/help"
+	"github.com/codepr/narwhal/runner"
+)
+
+// doctorRun holds the flags of `narwhal doctor`.
+type doctorRun struct {
+	remote
+	executor, dockerSocket, diskHigh string
+	listen, clusterListen            string
+}
+
+func doctorCommand() *cobra.Command {
+	var d doctorRun
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check a host and its cluster, and suggest fixes",
+		Long: `Check git, the container engine, the disk, the clock and the ports of every
+node, and the cluster's redundancy, flags, forge tokens and brokers. Each
+warning and failure comes with a fix. The command needs an admin token, and
+changes nothing.
+
+Without --addr, it uses the node in --data-dir. If no node is running, it checks
+only whether this host could run one with the given host flags.
+
+The exit status is 1 if a check fails, and 0 if there are only warnings.`,
+		Example: `narwhal doctor
+narwhal doctor --addr https://ci.example.com --token-file token --json
+
+# Before the first start of a node
+narwhal doctor --data-dir /srv/narwhal`,
+		Args: cobra.NoArgs,
+	}
+	d.withJSON(d.command(cmd, nil))
+	help.AddSection(cmd.Flags(), "Host flags (as for \"narwhal node\"; used if no node is running)", func(f *pflag.FlagSet) {
+		f.StringVar(&d.executor, "executor", "docker", "how steps would run: docker or process")
+		f.StringVar(&d.dockerSocket, "docker-socket", "",
+			"absolute `path` of the Docker socket (default: the standard socket)")
+		f.StringVar(&d.diskHigh, "disk-high", "85%",
+			"`threshold` of a full disk: a percentage in use, or a size that must stay free")
+		f.StringVar(&d.listen, "listen", ":9797", "`host:port` of the HTTP API")
+		f.StringVar(&d.clusterListen, "cluster-listen", ":9898", "`host:port` for traffic between nodes")
+	})
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return d.run(cmd) } // works without a token
+	return cmd
+}
+
+func (d *doctorRun) run(cmd *cobra.Command) error {
+	if err := d.initOutput(cmd); err != nil {
+		return err
+	}
+	checks, err := d.check(cmd)
+	if err != nil {
+		return d.addHint(err)
+	}
+	if err := d.print(checks, func(w io.Writer) { printHealthChecks(w, checks) }); err != nil {
+		return err
+	}
+	if checks.Failures > 0 {
+		return exit.Error{Code: exit.Failed}
+	}
+	return nil
+}
+
+// check runs the cluster's checks, or those of this host if it reaches no node.
+func (d *doctorRun) check(cmd *cobra.Command) (api.HealthChecks, error) {
+	if err := readConnectionVariables(cmd); err != nil {
+		return api.HealthChecks{}, err
+	}
+	host, err := d.host()
+	if err != nil {
+		return api.HealthChecks{}, err
+	}
+	if !cmd.Flags().Changed("addr") {
+		switch addr, err := localNodeAddr(d.dataDir); {
+		case err == nil:
+			d.addrs = []string{addr}
+		case d.token == "" && d.tokenFile == "" && errors.Is(err, fs.ErrNotExist):
+			return d.checkHost(cmd.Context(), host), nil
+		}
+	}
+	if err := d.connect(cmd); err != nil {
+		return api.HealthChecks{}, err
+	}
+	checks, err := d.client.HealthChecks(cmd.Context())
+	if errors.Is(err, client.ErrUnreachable) {
+		return d.checkHost(cmd.Context(), host, api.Finding{
+			Check: "node", Result: api.CheckFailure, Message: "no node responds at " + strings.Join(d.addrs, ", "),
+			Fix: "start `narwhal node`, or select another node with --addr",
+		}), nil
+	}
+	return checks, err
+}
+
+// localNodeAddr returns the API URL that the node in dataDir recorded at its last start.
+func localNodeAddr(dataDir string) (string, error) {
+	data, err := os.ReadFile(filepath.Join(dataDir, "node.json"))
+	if err != nil {
+		return "", err
+	}
+	var node struct {
+		API string `json:"api"`
+	}
+	err = json.Unmarshal(data, &node)
+	return node.API, err
+}
+
+// host validates the host flags.
+func (d *doctorRun) host() (h doctor.Host, err error) {
+	if h.Executor = d.executor; h.Executor != "docker" && h.Executor != "process" {
+		return h, exit.Misuse("--executor %q: want docker or process", h.Executor)
+	}
+	if d.dockerSocket != "" {
+		if !filepath.IsAbs(d.dockerSocket) {
+			return h, exit.Misuse("--docker-socket %q: want an absolute path", d.dockerSocket)
+		}
+		h.DockerHost = "unix://" + d.dockerSocket
+	}
+	if h.DiskHigh, err = runner.ParseWatermark(d.diskHigh); err != nil {
+		return h, exit.Misuse("--disk-high %q: %w", d.diskHigh, err)
+	}
+	if h.DataDir, err = filepath.Abs(d.dataDir); err != nil {
+		return h, fmt.Errorf("--data-dir %s: %w", d.dataDir, err)
+	}
+	if h.Binary, err = os.Executable(); err != nil {
+		return h, fmt.Errorf("find the narwhal executable: %w", err)
+	}
+	return h, nil
+}
+
+func (d *doctorRun) checkHost(ctx context.Context, host doctor.Host, first ...api.Finding) api.HealthChecks {
+	checks := api.NewHealthChecks(
+		slices.Concat(first, host.Check(ctx), doctor.CheckFreePorts(ctx, d.listen, d.clusterListen)))
+	checks.HostOnly = true
+	return checks
+}
+
+// resultColors gives each result the color of a build status.
+var resultColors = map[api.CheckResult]fsm.Status{
+	api.CheckOK: fsm.Passed, api.CheckWarning: fsm.Held, api.CheckFailure: fsm.Failed,
+}
+
+func printHealthChecks(w io.Writer, checks api.HealthChecks) {
+	for i, f := range checks.Findings {
+		switch {
+		case i > 0 && f.Node == checks.Findings[i-1].Node:
+		case checks.HostOnly:
+			fmt.Fprintln(w, "This host (no running node was found, so the cluster was not checked)")
+		case f.Node == "":
+			fmt.Fprintln(w, "Cluster")
+		default:
+			fmt.Fprintf(w, "\nNode %s\n", f.Node)
+		}
+		terminal.Row(w, terminal.Marked(resultColors[f.Result], "  "+string(f.Result)), f.Check, f.Message)
+		if f.Fix != "" {
+			terminal.Row(w, " ", " ", "fix: "+f.Fix)
+		}
+	}
+	fmt.Fprintf(w, "\nfailures: %d, warnings: %d\n", checks.Failures, checks.Warnings)
+}

@@ -160,6 +160,54 @@ func TestCatchUpAfterNodeReturns(t *testing.T) {
 	}
 }
 
+// TestCatchUpWithWitnessAsLeader kills all nodes, pushes, and restarts two of the three as witnesses. A witness has no
+// git, so as the leader it must ask another node to list the remote's refs.
+func TestCatchUpWithWitnessAsLeader(t *testing.T) {
+	t.Parallel()
+	f := newForge(t)
+	tc := webhookCluster(t, f)
+	r := f.repository(t, "acme/api")
+	file := smallJob + "steps: [{command: 'true'}]\n"
+	worker, witnesses := tc.Nodes[0], tc.Nodes[1:]
+	body := pushPayload(t, r.Name, f.url+"/"+r.Name+".git", "main", commit(t, r, file))
+	resp, err := sendWebhook(deadline(t, waitTimeout), worker, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
+	must(t, err)
+	wantStatus(t, awaitEnd(t, anyNode(t, tc), resp.Build), fsm.Passed)
+
+	for _, n := range tc.Nodes {
+		must(t, n.Kill())
+	}
+	for _, n := range witnesses {
+		n.Args = []string{"--voter-only"}
+	}
+	missed := commit(t, r, file+"# missed\n")
+	for _, n := range tc.Nodes {
+		must(t, n.Launch())
+	}
+	for _, n := range tc.Nodes {
+		must(t, n.WaitReady(deadline(t, waitTimeout)))
+	}
+	for leader(t, tc) == worker {
+		must(t, worker.Kill())
+		leader(t, tc) // a witness takes over
+		must(t, worker.Start(deadline(t, waitTimeout)))
+	}
+
+	var ids []fsm.BuildID
+	await(t, "the missed push to be built", func(context.Context) (bool, error) {
+		ids = buildsAtLeader(t, tc)
+		return len(ids) == 2, fmt.Errorf("builds = %v, want 2", ids)
+	})
+	if b := awaitEnd(t, anyNode(t, tc), ids[1]); b.SHA != missed || b.Status != fsm.Passed {
+		t.Errorf("second build = %+v, want commit %s to pass", b, missed)
+	}
+	await(t, "a witness to check the remote", func(context.Context) (bool, error) {
+		return slices.ContainsFunc(witnesses, func(n *testcluster.Node) bool {
+			return strings.Contains(n.Log(), remotesChecked+"1 not_answered=0")
+		}), errors.New("no witness has logged a check")
+	})
+}
+
 // wantMissedPush checks the commit metadata of a build that catch-up created.
 func wantMissedPush(t *testing.T, b api.Build, r *testcluster.Repository) {
 	t.Helper()

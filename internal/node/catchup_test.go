@@ -8,7 +8,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
@@ -44,28 +43,3 @@ func wantSecondBuild(t *testing.T, c *testnode.Cluster, sha string) {
 	}
 }
 
-// A witness has no git. As the leader, it must ask another node to list the remote's refs.
-func TestCatchUpWithWitnessAsLeader(t *testing.T) {
-	t.Parallel()
-	c, forge := startWithForge(t)
-	worker, witnesses := c.Nodes[0], c.Nodes[1:]
-	first := forge.push(t, worker, "d1", "", commit(t, forge.repo, trivialPipeline))
-	wantStatus(t, waitBuild(t, c.Client(t), first), fsm.Passed)
-	waitLog(t, c.Nodes, refsRecorded)
-
-	c.Stop(t)
-	for _, n := range witnesses {
-		n.Config.Cluster.Role = cluster.RoleVoterOnly
-		n.ClearLog() // only a check by a witness counts
-	}
-	missed := commit(t, forge.repo, trivialPipeline+"# missed\n")
-	c.Restart(t)
-	for c.Leader(t) == worker {
-		worker.Stop(t)
-		c.Leader(t) // a witness takes over
-		worker.Start(t)
-	}
-
-	wantSecondBuild(t, c, missed)
-	waitLog(t, witnesses, remoteChecked)
-}

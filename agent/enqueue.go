@@ -159,6 +159,6 @@ func (h *Hooks) Replay(ctx context.Context, id, forceKey string) (inbox.Delivery
 	if d, _, err = h.record.Inbox.Find(id); err != nil {
 		return d, err
 	}
-	d.Outcome = o // the replay's outcome, even if the stored one was kept
+	d.Outcome = o // the inbox keeps the old outcome after a duplicate or failed replay; the caller needs the new one
 	return d, nil
 }

@@ -263,7 +263,7 @@ func (p *Publisher) confirmLoop(confirms <-chan amqp.Confirmation, returns <-cha
 			if !ok {
 				return
 			}
-			// A message's return precedes its confirm, so it has already arrived.
+			// The broker returns an unroutable message before confirming it, so handle pending returns first.
 			drainReturns(returns, waiting)
 			waiting.confirm(c)
 		case r, ok := <-returns:

@@ -39,8 +39,8 @@ func TestTornOnAFullDisk(t *testing.T) {
 	})
 }
 
-// TestFill covers logs that lose data in one or two crashes, and replicas with holes. A dot stands for a lost byte.
-func TestFill(t *testing.T) {
+// TestMergeReplica covers logs that lose data in one or two crashes, and replicas with holes. A dot stands for a lost byte.
+func TestMergeReplica(t *testing.T) {
 	missing := regexp.MustCompile(`[^\n]*\t-1\t(\d+) bytes are missing here[^\n]*`)
 	dots := regexp.MustCompile(`\.`)
 	for name, tt := range map[string]struct {

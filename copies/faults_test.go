@@ -136,8 +136,8 @@ func (sim *simulation) kill(n *testNode) {
 	}
 }
 
-// powerOff ends the node's jobs and destroys unsynced log data: either the end or a range in the middle. If
-// noOtherFault is set, a replica must have all but the last second of output.
+// powerOff ends the node's jobs and destroys unsynced data at the end or in the middle of their logs. If noOtherFault
+// is true, the final check requires every line that was printed more than a second before the power loss.
 func (sim *simulation) powerOff(n *testNode, noOtherFault bool) {
 	if n.down {
 		return
@@ -226,8 +226,8 @@ func (sim *simulation) check(a *numberedLog) {
 		for n := range a.printedAt {
 			mayBeLost := a.linesAtCrash > 0 && n >= a.safeLines && n < a.linesAtCrash
 			if !mayBeLost && !slices.Contains(numbers, n) {
-				sim.t.Errorf("the log of %s on %s lacks line %d of %d; power loss at line %d excuses only lines from %d",
-					a.ref, id, n, len(a.printedAt), a.linesAtCrash, a.safeLines)
+				sim.t.Errorf("the log of %s on %s lacks line %d of %d; only lines %d to %d may be lost to the power loss",
+					a.ref, id, n, len(a.printedAt), a.safeLines, a.linesAtCrash-1)
 			}
 		}
 		if !slices.IsSorted(numbers) || len(slices.Compact(slices.Clone(numbers))) != len(numbers) {

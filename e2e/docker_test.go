@@ -387,8 +387,8 @@ func rescheduleAfterKill(t *testing.T, tc *testcluster.Cluster, e engine) {
 	await(t, "the superseded container to be removed", func(context.Context) (bool, error) {
 		return len(e.containers(t, j.ID)) == 0, fmt.Errorf("it still exists")
 	})
-	// Use the client that saw the build end. A node that has just started may lag, and waits for the index that this
-	// client has seen.
+	// The restarted node may lag. This client sends the index at which it saw the build end, so the node catches up
+	// before it responds.
 	latest, err := c.Build(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 	if latest.Status != fsm.Passed || latest.EndedAt != b.EndedAt || len(job(t, latest, "build").Attempts) != 2 {

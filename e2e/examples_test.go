@@ -203,7 +203,7 @@ func (x *example) start(t *testing.T, tc *testcluster.Cluster, repoFiles map[str
 	maps.Copy(files, repoFiles)
 	_, err := r.Commit("all", files)
 	must(t, err)
-	_, err = r.Git("update-index", "--chmod=+x", "deploy.sh", "integration.sh", "report.sh", "server.sh", "tell.sh")
+	_, err = r.Git("update-index", "--chmod=+x", "deploy.sh", "integration.sh", "report.sh", "server.sh", "notify.sh")
 	must(t, err)
 	_, err = r.Git("commit", "--quiet", "--message", "scripts")
 	must(t, err)

@@ -22,8 +22,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// followerDelay is an ApplyDelay that is far longer than a request takes. A follower forwards its reads once it lags
-// by one second, so twice this delay plus Raft's own lag must stay below one second.
+// followerDelay is an ApplyDelay that is far longer than a request takes. It must stay well below 500 ms: a read
+// can wait for two delayed entries, and after one second the follower would forward it to the leader.
 const followerDelay = 300 * time.Millisecond
 
 // TestReadAfterWrite checks read consistency on a cluster whose followers apply the log late. A client must see its

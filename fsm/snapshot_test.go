@@ -33,13 +33,14 @@ func TestSnapshotOfVersion4IsRead(t *testing.T) {
 		"snapshot\ngrants\nheads\nschedules\ntimeline 1\ntimeline 4\naudit")
 }
 
-// Version 5 has no verdicts. Once the state version is raised, builds that only await approval release their
+// Version 5 lacks Build.Verdict. Once the state version is raised, builds that only await approval release their
 // concurrency slots and report the result of their other jobs to the forge.
 func TestSnapshotOfVersion5IsRead(t *testing.T) {
 	restoreAndRun(t, "v5", "notices\nassign 2.1 n1\nraise\nassign 2.1 n1\nnotices\nslots all")
 }
 
-// Snapshot version 7 is state version 6. It has ref states, lint warnings and a push that awaits its check.
+// Snapshot version 7 is state version 6. This snapshot has ref states, lint warnings, and a push whose ref has not
+// been checked on the remote yet.
 func TestSnapshotOfVersion7IsRead(t *testing.T) {
 	restoreAndRun(t, "v7", `notices
 push acme/api aaaa from=0000 id=1 forge=gitlab url=https://gitlab.com/acme/api

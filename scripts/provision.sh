@@ -15,9 +15,9 @@
 #   --address IP    the address that other nodes use to reach this host, if it has several
 #   --broker        install the RabbitMQ broker that the URL names, instead of a node
 #
-# With Docker the daemon runs as root. Access to the engine is root access anyway, and the daemon must delete files
-# that containers created as root. Without Docker, steps run as the daemon's user, so it is the unprivileged system
-# user narwhal, which owns only the node's files.
+# With Docker, narwhal runs as root: access to the engine is root access anyway, and narwhal must delete files that
+# containers created as root. Without Docker, steps run as the same user as narwhal. It then runs as the unprivileged
+# system user "narwhal", which owns only the node's files.
 set -eu
 
 say() { printf 'provision: %s\n' "$*" >&2; }

@@ -136,8 +136,8 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 		"block job containers from the ports of all nodes with nftables; if that fails, the node warns, or "+
 			"refuses to start if this flag was set explicitly")
 	f.DurationVar(&c.Worker.KeepFailed, "keep-failed", 0,
-		"how long to keep a failed job's container and checkout for \"narwhal shell\", at most 1h (default: delete "+
-			"them at once)")
+		"how long to keep a failed job's container and checkout for \"narwhal shell\", at most 1h (default: they "+
+			"are not kept)")
 }
 
 func (c *nodeFlags) registerGit(f *pflag.FlagSet) {

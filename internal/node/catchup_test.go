@@ -42,4 +42,3 @@ func wantSecondBuild(t *testing.T, c *testnode.Cluster, sha string) {
 		t.Errorf("want commit %s to pass, got commit %s in %s", sha, b.SHA, describe(b))
 	}
 }
-

@@ -104,10 +104,10 @@ func (d *disk) remove(c *container) {
 }
 
 // powerOff ends all containers of the host without an outcome. Every attempt must then be assumed to have started,
-// because its start record may have been lost.
-func (d *disk) powerOff(trustRecord bool) {
+// because its start record may have been lost. If plantedBug is true, every attempt is wrongly marked as not started.
+func (d *disk) powerOff(plantedBug bool) {
 	for _, e := range d.entries {
-		e.started = !trustRecord
+		e.started = !plantedBug
 	}
 	for _, c := range slices.Clone(d.containers) {
 		d.remove(c)

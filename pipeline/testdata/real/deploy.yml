@@ -27,4 +27,4 @@ jobs:
     steps:
       - {name: apply, dependencies: [kubectl], command: ./deploy.sh production}
       - {name: roll-back, when: on_failure, command: ./rollback.sh}
-      - {name: tell, when: always, secrets: [CHAT_URL], command: "./tell.sh \"production of $NARWHAL_COMMIT\""}
+      - {name: notify, when: always, secrets: [CHAT_URL], command: "./notify.sh \"production of $NARWHAL_COMMIT\""}

@@ -24,7 +24,7 @@ var mayImport = map[string]string{
 		internal/node internal/stage internal/worker joblog link pipeline replica runner
 		supervise trace internal/textfile`,
 	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/drill internal/help
+		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		supervise internal/doctor runner`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile",
@@ -39,7 +39,7 @@ var mayImport = map[string]string{
 
 	// Node
 	"internal/node": `access agent api cluster executor fsm heads inbox internal/backoff internal/errmark
-		internal/latepush internal/peer internal/settings internal/stage internal/storage internal/worker junit
+		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret trace web internal/doctor`,
 	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
 		internal/settings runner secret supervise`,
@@ -53,6 +53,7 @@ var mayImport = map[string]string{
 	"replica":           "fsm",
 	"internal/settings": "fsm internal/textfile pipeline",
 	"link":              "fsm internal/backoff pipeline",
+	"internal/rotation": "cluster fsm internal/backoff secret",
 	"secret":            "",
 	"snapshot":          "",
 

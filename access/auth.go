@@ -10,8 +10,10 @@ import (
 	"encoding/base64"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -39,28 +41,59 @@ type TokenLookup func(ctx context.Context, digest []byte) (*fsm.APIToken, error)
 // Auth authenticates requests. All nodes share one secret, so each accepts the cluster's admin token and the
 // sessions created by other nodes. Sign-in codes are valid only on the node that created them.
 type Auth struct {
-	token      string
-	digest     [sha256.Size]byte // of token
-	secret     []byte            // key from which tokens are derived
-	sessionKey []byte            // signs sessions, tickets and passes
-	now        func() time.Time
+	keys atomic.Pointer[[]authKeys] // the first issues credentials; all verify them
+	now  func() time.Time
 
 	mu    sync.Mutex
 	codes map[[sha256.Size]byte]time.Time // expiry of each unused code, by digest
 }
 
+// authKeys holds the values that derive from one API secret.
+type authKeys struct {
+	token      string
+	digest     [sha256.Size]byte // of token
+	secret     []byte            // key from which tokens are derived
+	sessionKey []byte            // signs sessions, tickets and passes
+}
+
 // NewAuth returns an Auth for the cluster's API secret, which must have at least 16 bytes. now is the clock for the
 // expiry of tokens, sessions and codes.
 func NewAuth(secret []byte, now func() time.Time) (*Auth, error) {
-	if len(secret) < minSecret {
-		return nil, errors.New("the cluster's API secret is too short")
+	a := &Auth{now: now, codes: make(map[[sha256.Size]byte]time.Time)}
+	if err := a.SetSecrets(secret); err != nil {
+		return nil, err
 	}
-	token := TokenPrefix + base64.RawURLEncoding.EncodeToString(derive(secret, "api-token v1"))
-	return &Auth{
-		token: token, digest: sha256.Sum256([]byte(token)), secret: derive(secret, "api-grants v1"),
-		sessionKey: derive(secret, "api-session v2"), now: now,
-		codes: make(map[[sha256.Size]byte]time.Time),
-	}, nil
+	return a, nil
+}
+
+// SetSecrets replaces the API secret. The admin tokens, sessions and tickets of the other secrets are accepted too,
+// which a key rotation needs until all nodes have switched. Created API tokens do not depend on the secret.
+func (a *Auth) SetSecrets(current []byte, others ...[]byte) error {
+	var keys []authKeys
+	for _, secret := range append([][]byte{current}, others...) {
+		if len(secret) < minSecret {
+			return errors.New("the cluster's API secret is too short")
+		}
+		token := TokenPrefix + base64.RawURLEncoding.EncodeToString(derive(secret, "api-token v1"))
+		keys = append(keys, authKeys{
+			token: token, digest: sha256.Sum256([]byte(token)), secret: derive(secret, "api-grants v1"),
+			sessionKey: derive(secret, "api-session v2"),
+		})
+	}
+	a.keys.Store(&keys)
+	return nil
+}
+
+func (a *Auth) current() authKeys { return (*a.keys.Load())[0] }
+
+// sign returns the signature of a session, ticket or pass.
+func (a *Auth) sign(parts ...string) []byte { return derive(a.current().sessionKey, parts...) }
+
+// validSignature reports whether signature is the result of sign with any accepted secret.
+func (a *Auth) validSignature(signature []byte, parts ...string) bool {
+	return slices.ContainsFunc(*a.keys.Load(), func(k authKeys) bool {
+		return hmac.Equal(signature, derive(k.sessionKey, parts...))
+	})
 }
 
 func derive(secret []byte, parts ...string) []byte {
@@ -75,7 +108,7 @@ func derive(secret []byte, parts ...string) []byte {
 }
 
 // Token returns the cluster's built-in admin token. It is a secret.
-func (a *Auth) Token() string { return a.token }
+func (a *Auth) Token() string { return a.current().token }
 
 // NewToken creates an API token and returns it with the digest to store in the state. The same caller and non-empty
 // idempotency key always yield the same token, so a client can retry after a lost response, and the server never has
@@ -85,7 +118,7 @@ func (a *Auth) NewToken(caller Caller, key string) (token string, digest []byte)
 	if key == "" {
 		_, _ = rand.Read(secret) // never returns an error; it crashes the process instead
 	} else {
-		secret = derive(a.secret, caller.Grant, key)
+		secret = derive(a.current().secret, caller.Grant, key)
 	}
 	token = TokenPrefix + base64.RawURLEncoding.EncodeToString(secret)
 	sum := sha256.Sum256([]byte(token))
@@ -110,8 +143,10 @@ func (a *Auth) Caller(r *http.Request, required Requirement, find TokenLookup) (
 // ByToken authenticates a token.
 func (a *Auth) ByToken(ctx context.Context, credential string, find TokenLookup) (Caller, error) {
 	digest := sha256.Sum256([]byte(credential)) // equal lengths keep the comparison constant-time
-	if subtle.ConstantTimeCompare(digest[:], a.digest[:]) == 1 {
-		return admin(), nil
+	for _, k := range *a.keys.Load() {
+		if subtle.ConstantTimeCompare(digest[:], k.digest[:]) == 1 {
+			return admin(), nil
+		}
 	}
 	if !strings.HasPrefix(credential, TokenPrefix) {
 		return Caller{}, ErrInvalidToken

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -29,7 +28,7 @@ func (a *Auth) bySession(r *http.Request, find TokenLookup) (Caller, error) {
 	}
 	payload, credential, ok := strings.Cut(cookie.Value, ".")
 	signature, err := base64.RawURLEncoding.DecodeString(credential)
-	if !ok || err != nil || !hmac.Equal(signature, derive(a.sessionKey, payload)) {
+	if !ok || err != nil || !a.validSignature(signature, payload) {
 		return Caller{}, ErrNoCredentials
 	}
 	parts := strings.SplitN(payload, "-", 3)
@@ -62,7 +61,7 @@ func (a *Auth) bySession(r *http.Request, find TokenLookup) (Caller, error) {
 func (a *Auth) NewSession(c Caller, secure bool) *http.Cookie {
 	payload := strconv.FormatInt(a.now().Add(sessionTTL).Unix(), 10) + "-" + c.Grant + "-" + rand.Text()
 	return &http.Cookie{
-		Name: sessionCookie, Value: payload + "." + base64.RawURLEncoding.EncodeToString(derive(a.sessionKey, payload)),
+		Name: sessionCookie, Value: payload + "." + base64.RawURLEncoding.EncodeToString(a.sign(payload)),
 		Path: "/", MaxAge: int(sessionTTL / time.Second), HttpOnly: true, Secure: secure, SameSite: http.SameSiteLaxMode,
 	}
 }

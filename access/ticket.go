@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"crypto/hmac"
 	"encoding/base64"
 	"encoding/hex"
 	"net/http"
@@ -42,7 +41,7 @@ func (a *Auth) NewPass(c Caller, origin string) string { return a.issue(kindPass
 func (a *Auth) issue(kind string, c Caller, origin string, ttl time.Duration) string {
 	payload := strconv.FormatInt(a.now().Add(ttl).Unix(), 10) + "." + c.Grant + "." +
 		base64.RawURLEncoding.EncodeToString([]byte(origin))
-	return payload + "." + base64.RawURLEncoding.EncodeToString(derive(a.sessionKey, kind, payload))
+	return payload + "." + base64.RawURLEncoding.EncodeToString(a.sign(kind, payload))
 }
 
 // byTicket authenticates a request by its ticket.
@@ -66,7 +65,7 @@ func (a *Auth) verifyPageCredential(ctx context.Context, kind, credential, reque
 		return Caller{}, ErrInvalidToken
 	}
 	signature, err := base64.RawURLEncoding.DecodeString(parts[3])
-	if err != nil || !hmac.Equal(signature, derive(a.sessionKey, kind, strings.Join(parts[:3], "."))) {
+	if err != nil || !a.validSignature(signature, kind, strings.Join(parts[:3], ".")) {
 		return Caller{}, ErrInvalidToken
 	}
 	unix, err := strconv.ParseInt(parts[0], 10, 64)

@@ -113,6 +113,8 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/nodes/{id}/resume":    clusterAdmin,
 	"POST " + prefix + "/nodes/{id}/crash":     clusterAdmin,
 	"POST " + prefix + "/leave":                clusterAdmin,
+	"GET " + prefix + "/keys":                  clusterAdmin,
+	"POST " + prefix + "/keys/rotate":          clusterAdmin,
 	"GET " + prefix + "/forges":                clusterAdmin,
 	"PUT " + prefix + "/forges/{address}":      clusterAdmin,
 	"DELETE " + prefix + "/forges/{address}":   clusterAdmin,
@@ -134,6 +136,8 @@ var routeAccess = map[string]access.Requirement{
 	"POST /settings/tokens":     clusterAdmin,
 	"GET /settings/forges":      clusterAdmin,
 	"POST /settings/forges":     clusterAdmin,
+	"GET /settings/keys":        clusterAdmin,
+	"POST /settings/keys":       clusterAdmin,
 	"GET /settings/webhooks":    clusterAdmin,
 	"POST /settings/webhooks":   clusterAdmin,
 

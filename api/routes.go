@@ -125,6 +125,8 @@ func (s *Server) addClusterRoutes() {
 		responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State, now: config.Now,
 	}
 	nodes.register(s.reg)
+	keys := &keyHandler{responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State}
+	keys.register(s.reg)
 	crashes := &crashHandler{
 		responder: s.responder, cluster: deps.Cluster, router: s.router, crash: deps.Crash, peers: s.peers,
 	}

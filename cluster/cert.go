@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"math/big"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 )
@@ -120,24 +121,27 @@ func newSerial() *big.Int { return new(big.Int).SetBytes(randomBytes(16)) }
 
 // credentials holds a node's certificate and the CA that verifies its peers.
 type credentials struct {
-	clusterID string
-	roots     *x509.CertPool
-	cert      tls.Certificate
+	clusterID   string
+	roots       *x509.CertPool
+	cert        tls.Certificate
+	retirements [][]byte // see newRetirement
 }
 
 func newCredentials(id *Identity) (*credentials, error) {
-	ca, err := x509.ParseCertificate(id.CACert)
-	if err != nil {
-		return nil, fmt.Errorf("parse CA: %w", err)
+	roots := x509.NewCertPool()
+	for _, keys := range id.AcceptedKeys() {
+		ca, err := x509.ParseCertificate(keys.CACert)
+		if err != nil {
+			return nil, fmt.Errorf("parse CA: %w", err)
+		}
+		roots.AddCert(ca)
 	}
 	key, err := x509.ParseECPrivateKey(id.Key)
 	if err != nil {
 		return nil, fmt.Errorf("parse node key: %w", err)
 	}
-	roots := x509.NewCertPool()
-	roots.AddCert(ca)
 	// The chain includes the CA, because a joining node knows only its digest.
-	return &credentials{clusterID: id.ClusterID, roots: roots,
+	return &credentials{clusterID: id.ClusterID, roots: roots, retirements: id.RetiredCAs[:min(len(id.RetiredCAs), maxRetirements)],
 		cert: tls.Certificate{Certificate: [][]byte{id.Cert, id.CACert}, PrivateKey: key}}, nil
 }
 
@@ -190,12 +194,14 @@ func (c *credentials) server(alpns []string) *tls.Config {
 	}
 }
 
-// joinServer returns the TLS configuration for accepting joining nodes, which have no certificate yet.
+// joinServer returns the TLS configuration for accepting nodes that have no valid certificate.
 func (c *credentials) joinServer() *tls.Config {
+	cert := c.cert
+	cert.Certificate = slices.Concat(cert.Certificate, c.retirements)
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		Certificates:           []tls.Certificate{c.cert},
-		NextProtos:             []string{alpnJoin},
+		Certificates:           []tls.Certificate{cert},
+		NextProtos:             []string{alpnJoin, alpnChain},
 		SessionTicketsDisabled: true,
 	}
 }

@@ -37,6 +37,8 @@ type Cluster struct {
 	mu sync.Mutex
 	id *Identity // nil until joined
 
+	changingKeys sync.Mutex // serializes changeKeys; acquired before mu
+
 	// Set with the identity, by Open or Join.
 	nodeID  string
 	members *memberTable
@@ -44,6 +46,7 @@ type Cluster struct {
 	// Set by Run before Ready is closed.
 	joinListener    *protoListener
 	peerListener    *protoListener
+	keyListener     *protoListener
 	gossip          *gossip
 	transport       *transport
 	store           *raftLogStore
@@ -134,7 +137,8 @@ func (c *Cluster) initIdentity() error {
 	return c.setIdentity(id)
 }
 
-// checkToken rejects a join token of another cluster on a node that is already a member.
+// checkToken rejects a join token of another cluster on a node that is already a member. A token that a key rotation
+// replaced is ignored, because it may still be in the node's service file.
 func (c *Cluster) checkToken(id *Identity) error {
 	if c.cfg.Token == "" {
 		return nil
@@ -143,7 +147,7 @@ func (c *Cluster) checkToken(id *Identity) error {
 	if err != nil {
 		return err
 	}
-	if t.digest != caDigest(id.CACert) {
+	if !id.knowsCA(t.fingerprint()) && t.cluster != clusterTag(id.ClusterID) {
 		return fmt.Errorf("%w: this node %s belongs to cluster %s but the token is for another; omit --join and --token, "+
 			"or move %s away to join the other cluster", ErrWrongCluster, id.NodeID, id.ClusterID, c.cfg.DataDir)
 	}
@@ -212,9 +216,13 @@ func (c *Cluster) Token() string {
 
 // Join joins the cluster if the node has no identity, and retries until it succeeds. It never bootstraps a cluster.
 // If the node has an identity, Join checks the reachable hosts in Config.Join and returns ErrWrongCluster if one
-// belongs to another cluster. It can also return ErrTokenRefused, ErrJoinSelf or ctx's error.
+// belongs to another cluster. It can also return ErrTokenRefused, ErrJoinSelf or ctx's error. A member that missed a
+// key rotation gets the new keys if Config.Token is the new join token.
 func (c *Cluster) Join(ctx context.Context) error {
 	id := c.Identity()
+	if id.NodeID != "" && c.needsRejoin(id) {
+		return c.rejoin(ctx, id)
+	}
 	if id.NodeID != "" {
 		return c.checkHosts(ctx, id)
 	}

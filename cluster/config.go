@@ -49,6 +49,9 @@ type Config struct {
 	Network Network // default: real sockets
 	// Guard, if not nil, wraps the TCP listener, for example to reject some addresses.
 	Guard func(net.Listener) net.Listener
+	// OnKeys, if not nil, is called during Run after each step of a key rotation, with the saved identity. Calls do not
+	// overlap. If it fails, the leader repeats the step.
+	OnKeys func(Identity) error
 }
 
 // NodeInfo is the information that a node gossips about itself. It is only a hint; the leader's records are

@@ -34,6 +34,7 @@ type gossip struct {
 	members        *memberTable
 	self           func() Member
 	list           *memberlist.Memberlist
+	keyring        *memberlist.Keyring
 	onMember       func(Member)  // called for every announcement; must not block
 	onIncompatible func(error)   // called for nodes with an incompatible version; must not block
 	selfChanged    chan struct{} // requests an announcement; capacity 1
@@ -52,7 +53,11 @@ func newGossip(cfg Config, id Identity, members *memberTable, self func() Member
 	c.Transport = t
 	c.BindPort, c.AdvertisePort = int(t.addr.Port()), int(t.addr.Port())
 	c.Label = id.ClusterID
-	c.SecretKey = id.GossipKey
+	g.keyring = &memberlist.Keyring{}
+	if err := setGossipKeys(g.keyring, id.AcceptedKeys()); err != nil {
+		return nil, fmt.Errorf("start gossip: %w", err)
+	}
+	c.Keyring = g.keyring
 	c.ProbeInterval, c.ProbeTimeout = cfg.ProbeInterval, cfg.ProbeTimeout
 	c.GossipInterval = 100 * time.Millisecond
 	c.PushPullInterval = 10 * time.Second

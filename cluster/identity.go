@@ -37,6 +37,16 @@ type Identity struct {
 	JoinSecret []byte `json:"join_secret"` // 16 bytes
 	APISecret  []byte `json:"api_secret"`  // 32 bytes, the same on all nodes
 
+	// During a key rotation, the node also accepts NextKeys or PreviousKeys.
+	NextKeys     *KeySet  `json:"next_keys,omitempty"`
+	PreviousKeys *KeySet  `json:"previous_keys,omitempty"`
+	KeyFence     KeyFence `json:"key_fence,omitzero"`
+	// RetiredCAs has a certificate from newRetirement for each earlier CA, newest first.
+	RetiredCAs [][]byte `json:"retired_cas,omitempty"`
+	// RetiredSecrets are earlier values of APISecret, newest first. They authenticate nobody. They only decrypt values
+	// that were sealed before a rotation, such as the secrets of a job that is still running.
+	RetiredSecrets [][]byte `json:"retired_secrets,omitempty"`
+
 	Founding bool `json:"founding,omitempty"` // the initial configuration is not in the Raft log yet
 	Logged   bool `json:"logged,omitempty"`   // has taken part in Raft, so its store must exist
 	Left     bool `json:"left,omitempty"`     // has permanently left the cluster
@@ -52,21 +62,21 @@ func (id *Identity) Series() string {
 }
 
 func (id *Identity) token() token {
-	return token{digest: caDigest(id.CACert), secret: id.JoinSecret}
+	t := token{digest: caDigest(id.CACert), secret: id.JoinSecret}
+	if len(id.RetiredCAs) > 0 {
+		t.cluster = clusterTag(id.ClusterID)
+	}
+	return t
 }
 
 // newClusterIdentity creates the identity of the first node of a new cluster.
 func newClusterIdentity() (*Identity, error) {
-	id := &Identity{
-		NodeID: newNodeID(), ClusterID: hex.EncodeToString(randomBytes(16)), Generation: 1,
-		GossipKey: randomBytes(32), JoinSecret: randomBytes(secretSize), APISecret: randomBytes(32),
-		Founding: true,
-	}
-	var err error
-	if id.CACert, id.CAKey, err = newCA(id.ClusterID); err != nil {
+	id := &Identity{NodeID: newNodeID(), ClusterID: hex.EncodeToString(randomBytes(16)), Generation: 1, Founding: true}
+	keys, err := NewKeySet(id.ClusterID)
+	if err != nil {
 		return nil, err
 	}
-	return id, id.issueCert()
+	return id, id.setKeys(keys)
 }
 
 // issueCert generates the node's key and signs its certificate with the cluster's CA.

@@ -50,6 +50,7 @@ type joinResponse struct {
 	GossipKey  []byte   `cbor:"7,keyasint,omitempty"`
 	APISecret  []byte   `cbor:"8,keyasint,omitempty"`
 	Peers      []string `cbor:"9,keyasint,omitempty"`
+	RetiredCAs [][]byte `cbor:"20,keyasint,omitempty"`
 	versionInfo
 }
 
@@ -57,6 +58,7 @@ const (
 	refusedToken     = "token" // wire codes; do not reword
 	refusedRateLimit = "often"
 	refusedProtocol  = "protocol"
+	refusedRotating  = "rotating"
 )
 
 // joiner sends join requests to the configured hosts in turn until one succeeds.
@@ -67,6 +69,8 @@ type joiner struct {
 	token token
 	id    *Identity // completed by a successful join
 	key   *ecdsa.PrivateKey
+
+	rejoins string // the cluster ID, if the node is a member that missed a key rotation
 }
 
 func newJoiner(cfg Config, port string, log *slog.Logger) (*joiner, error) {
@@ -157,7 +161,15 @@ func (j *joiner) request(ctx context.Context, host string) ([]string, error) {
 // token names.
 func (j *joiner) verify(state tls.ConnectionState) error {
 	leaf := state.PeerCertificates[0]
+	clusterID, _ := certNames(leaf)
+	if j.rejoins != "" && clusterID != j.rejoins {
+		return errors.New("the host belongs to another cluster") // not final: it may have taken over a peer's address
+	}
 	for _, ca := range state.PeerCertificates[1:] {
+		if retires(ca, j.token.fingerprint()) {
+			return fmt.Errorf("%w: a key rotation has replaced it; use the file join-token in the data directory of a "+
+				"running node", ErrTokenRefused)
+		}
 		if caDigest(ca.Raw) != j.token.digest {
 			continue
 		}
@@ -169,7 +181,9 @@ func (j *joiner) verify(state tls.ConnectionState) error {
 		}
 		return nil
 	}
-	clusterID, _ := certNames(leaf)
+	if j.token.cluster != "" && j.token.cluster == clusterTag(clusterID) {
+		return errors.New("the host does not use the token's keys; it may have missed a key rotation")
+	}
 	return fmt.Errorf("%w: the host belongs to cluster %s but the token is for another", ErrWrongCluster,
 		orDefault(clusterID, "(none)"))
 }
@@ -187,6 +201,8 @@ func (j *joiner) handleResponse(resp joinResponse) error {
 			return err
 		}
 		return fmt.Errorf("%w: rejected by the host (narwhal %s)", ErrProtocol, resp.Version)
+	case refusedRotating:
+		return errors.New("the cluster is rotating its keys")
 	case refusedRateLimit:
 		return errors.New("the host is rate-limiting join requests after too many wrong tokens")
 	default:
@@ -198,6 +214,7 @@ func (j *joiner) handleResponse(resp joinResponse) error {
 	j.id.ClusterID, j.id.Generation = resp.ClusterID, resp.Generation
 	j.id.CACert, j.id.CAKey, j.id.Cert = resp.CACert, resp.CAKey, resp.Cert
 	j.id.GossipKey, j.id.APISecret, j.id.JoinSecret = resp.GossipKey, resp.APISecret, j.token.secret
+	j.id.RetiredCAs = resp.RetiredCAs
 	return nil
 }
 

@@ -59,6 +59,9 @@ func (c *Cluster) handleJoin(conn net.Conn) (joinResponse, error) {
 		c.log.Warn("join rejected: wrong token", "from", conn.RemoteAddr().String(), "node", request.NodeID)
 		return joinResponse{}, ErrTokenRefused
 	}
+	if id.rotating() { // the node would get only one of the two sets of keys
+		return joinResponse{Refused: refusedRotating}, nil
+	}
 	if !validNodeID(request.NodeID) {
 		return joinResponse{}, fmt.Errorf("invalid node ID %q", request.NodeID)
 	}
@@ -74,7 +77,7 @@ func (c *Cluster) handleJoin(conn net.Conn) (joinResponse, error) {
 	return joinResponse{
 		ClusterID: id.ClusterID, Generation: id.Generation, CACert: id.CACert, CAKey: id.CAKey, Cert: cert,
 		GossipKey: id.GossipKey, APISecret: id.APISecret, Peers: peers[:min(len(peers), maxPeers)],
-		versionInfo: versionInfoOf(c.cfg.Offer),
+		RetiredCAs: id.RetiredCAs, versionInfo: versionInfoOf(c.cfg.Offer),
 	}, nil
 }
 

@@ -18,8 +18,10 @@ import (
 const (
 	alpnRaft   = "narwhal-raft"
 	alpnGossip = "narwhal-gossip" // memberlist's streams
-	alpnJoin   = "narwhal-join"   // the only protocol without a client certificate
+	alpnJoin   = "narwhal-join"   // needs no client certificate
 	alpnPeer   = "narwhal-peer"   // queries for a node's Raft status
+	alpnKeys   = "narwhal-keys"   // steps of a key rotation
+	alpnChain  = "narwhal-chain"  // only a handshake that shows the certificate chain; needs no client certificate
 )
 
 const (
@@ -37,8 +39,9 @@ type PeerAddr struct {
 // Conn is a mutual TLS connection to another member.
 type Conn struct {
 	*tls.Conn
-	mux  *mux
-	peer string
+	mux     *mux
+	peer    string
+	ownCert []byte // the certificate that this end presented
 }
 
 // PeerID returns the node ID in the peer's certificate.
@@ -149,7 +152,12 @@ func (m *mux) close() {
 // handshake performs the TLS handshake and passes the connection to its protocol's listener.
 func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
-	conn := tls.Server(raw, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: m.configFor})
+	var creds *credentials
+	conn := tls.Server(raw, &tls.Config{MinVersion: tls.VersionTLS13,
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (config *tls.Config, err error) {
+			config, creds, err = m.configFor(hello)
+			return config, err
+		}})
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
@@ -160,8 +168,11 @@ func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 	m.mu.Lock()
 	l := m.listeners[state.NegotiatedProtocol]
 	m.mu.Unlock()
-	c := m.track(conn)
-	if l == nil || c == nil {
+	var c *Conn
+	if l != nil {
+		c = m.track(conn, creds)
+	}
+	if c == nil {
 		_ = raw.Close()
 		return
 	}
@@ -185,16 +196,16 @@ func (m *mux) reject(raw net.Conn, err error) {
 	m.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "err", err)
 }
 
-// configFor selects the TLS configuration for a client. A client certificate is required unless the join protocol is
-// the only one requested.
-func (m *mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+// configFor selects the TLS configuration for a client. A client certificate is required unless alpnJoin or
+// alpnChain is the only protocol requested.
+func (m *mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, *credentials, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.creds == nil {
-		return nil, errors.New("this node has not joined a cluster yet")
+		return nil, nil, errors.New("this node has not joined a cluster yet")
 	}
-	if len(hello.SupportedProtos) == 1 && hello.SupportedProtos[0] == alpnJoin {
-		return m.creds.joinServer(), nil
+	if len(hello.SupportedProtos) == 1 && (hello.SupportedProtos[0] == alpnJoin || hello.SupportedProtos[0] == alpnChain) {
+		return m.creds.joinServer(), m.creds, nil
 	}
 	var alpns []string
 	for alpn := range m.listeners {
@@ -203,9 +214,9 @@ func (m *mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		}
 	}
 	if !slices.ContainsFunc(hello.SupportedProtos, func(p string) bool { return slices.Contains(alpns, p) }) {
-		return nil, fmt.Errorf("unsupported protocols %q", hello.SupportedProtos)
+		return nil, nil, fmt.Errorf("unsupported protocols %q", hello.SupportedProtos)
 	}
-	return m.creds.server(alpns), nil
+	return m.creds.server(alpns), m.creds, nil
 }
 
 // dial connects to a member. If wantNode is empty, any member is accepted.
@@ -227,7 +238,7 @@ func (m *mux) dial(ctx context.Context, addr, alpn, wantNode string) (*Conn, err
 		_ = raw.Close()
 		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
 	}
-	c := m.track(conn)
+	c := m.track(conn, creds)
 	if c == nil {
 		_ = raw.Close()
 		return nil, fmt.Errorf("dial %s: %w", addr, ErrNotRunning)
@@ -235,14 +246,16 @@ func (m *mux) dial(ctx context.Context, addr, alpn, wantNode string) (*Conn, err
 	return c, nil
 }
 
-func (m *mux) track(conn *tls.Conn) *Conn {
-	c := &Conn{Conn: conn, mux: m}
+// track registers a connection whose handshake used creds. It returns nil if the mux is closed, or if the peer's CA
+// was retired during the handshake.
+func (m *mux) track(conn *tls.Conn, creds *credentials) *Conn {
+	c := &Conn{Conn: conn, mux: m, ownCert: creds.cert.Certificate[0]}
 	if certs := conn.ConnectionState().PeerCertificates; len(certs) > 0 {
 		_, c.peer = certNames(certs[0])
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.closed {
+	if m.closed || creds != m.creds && c.peer != "" && !m.trusts(c) {
 		return nil
 	}
 	m.conns[c] = struct{}{}

@@ -26,6 +26,9 @@ type Keys struct {
 	GossipKey  []byte `json:"gossip_key"`
 	JoinSecret []byte `json:"join_secret"`
 	APISecret  []byte `json:"api_secret"`
+
+	RetiredCAs   [][]byte `json:"retired_cas,omitempty"`   // as in Identity
+	OtherSecrets [][]byte `json:"other_secrets,omitempty"` // from Identity.DecryptionSecrets
 }
 
 // ReadKeys reads the cluster's keys from a node's data directory, which may be in use. If there are no keys, it
@@ -43,6 +46,7 @@ func ReadKeys(dir string) (Keys, error) {
 	return Keys{
 		ClusterID: id.ClusterID, Generation: id.Generation, CACert: id.CACert, CAKey: id.CAKey,
 		GossipKey: id.GossipKey, JoinSecret: id.JoinSecret, APISecret: id.APISecret,
+		RetiredCAs: id.RetiredCAs, OtherSecrets: id.DecryptionSecrets(),
 	}, nil
 }
 
@@ -120,6 +124,9 @@ func restoredIdentity(dir string, keys Keys) (*Identity, error) {
 	case id.Left || id.ClusterID != keys.ClusterID:
 		return nil, fmt.Errorf("restore: %w: %s belongs to node %s of cluster %s, but the snapshot is from cluster %s; use an empty --data-dir", ErrWrongCluster, dir, id.NodeID, id.ClusterID, keys.ClusterID)
 	}
+	if err := id.adoptBackupKeys(keys); err != nil {
+		return nil, fmt.Errorf("restore: %w", err)
+	}
 	id.Generation = nextGeneration(id.Generation, keys.Generation)
 	id.Founding, id.Logged = false, true
 	return id, nil
@@ -135,7 +142,7 @@ func nextGeneration(known ...uint64) uint64 {
 func newIdentity(keys Keys) (*Identity, error) {
 	id := &Identity{
 		NodeID: newNodeID(), ClusterID: keys.ClusterID, CACert: keys.CACert, CAKey: keys.CAKey,
-		GossipKey: keys.GossipKey, JoinSecret: keys.JoinSecret, APISecret: keys.APISecret,
+		GossipKey: keys.GossipKey, JoinSecret: keys.JoinSecret, APISecret: keys.APISecret, RetiredCAs: keys.RetiredCAs,
 	}
 	return id, id.issueCert()
 }

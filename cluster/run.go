@@ -31,6 +31,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	defer cancel()
 	g, inner := errgroup.WithContext(base)
 	c.joinListener, c.peerListener = c.mux.listen(alpnJoin, nil), c.mux.listen(alpnPeer, nil)
+	c.keyListener = c.mux.listen(alpnKeys, nil)
 	g.Go(func() error { return c.mux.run(base) })
 	err := c.start(inner, g)
 	if err == nil {
@@ -72,7 +73,7 @@ func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 	}
 	for _, loop := range []func(context.Context) error{
 		c.watchLeadership, c.observe, c.fastFailover, c.followGeneration, c.serveJoins, c.serveStats, c.watchAddress,
-		c.gossip.announceLoop, c.gossip.joinLoop, c.gossip.saveLoop,
+		c.gossip.announceLoop, c.gossip.joinLoop, c.gossip.saveLoop, c.serveKeyRequests, c.watchKeys,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}

@@ -199,6 +199,12 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.setSecret(c.SetSecret)
 	case c.RemoveSecret != nil:
 		return tx.removeSecret(c.RemoveSecret)
+	case c.StartKeyRotation != nil:
+		return tx.startKeyRotation(c.StartKeyRotation)
+	case c.UpdateKeyRotation != nil:
+		return tx.updateKeyRotation(c.UpdateKeyRotation)
+	case c.Reseal != nil:
+		return tx.reseal(c.Reseal)
 	case c.RemoveGrant != nil:
 		return tx.removeAPIToken(c.RemoveGrant)
 	case c.SaveCache != nil:

@@ -51,6 +51,10 @@ type Command struct {
 	RenameRepo  *RenameRepo  `cbor:"103,keyasint,omitempty" since:"7"`
 	RemoveRepo  *RemoveRepo  `cbor:"104,keyasint,omitempty" since:"7"`
 
+	StartKeyRotation  *StartKeyRotation  `cbor:"75,keyasint,omitempty" since:"7"`
+	UpdateKeyRotation *UpdateKeyRotation `cbor:"76,keyasint,omitempty" since:"7"`
+	Reseal            *Reseal            `cbor:"77,keyasint,omitempty" since:"7"`
+
 	SetListener    *SetNotificationTarget    `cbor:"40,keyasint,omitempty" since:"3"`
 	RemoveListener *RemoveNotificationTarget `cbor:"41,keyasint,omitempty" since:"3"`
 	SettleNotice   *RecordDelivery           `cbor:"42,keyasint,omitempty" since:"3"`

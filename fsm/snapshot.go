@@ -60,6 +60,8 @@ type snapshotHeader struct {
 	StateVersion uint `json:"state_version,omitempty"`
 
 	LeaseBound time.Duration `json:"lease_bound,omitempty"`
+
+	KeyRotation *KeyRotation `json:"key_rotation,omitempty"`
 }
 
 // snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
@@ -91,7 +93,8 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 	err := enc.Encode(snapshotHeader{
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
-		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
+		KeyRotation: s.rotation,
+		Nodes:       s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq,
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
@@ -168,6 +171,7 @@ func Restore(r io.Reader) (*State, error) {
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo
+	tx.rotation = h.KeyRotation
 	if err := tx.readAll(dec.Decode, &h); err != nil {
 		return nil, fmt.Errorf("read snapshot at index %d: %w", h.Index, err)
 	}

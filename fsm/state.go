@@ -32,6 +32,8 @@ type State struct {
 	remoteCount, headCount int
 	lastRepo               RepoID // the highest ID that a repository has had
 
+	rotation *KeyRotation // nil before the first key rotation
+
 	nextNotification uint64 // Seq of the next notification
 
 	changedBuilds []BuildID // builds whose timelines the last entry extended

@@ -11,7 +11,8 @@ import (
 // simulations call it after each step.
 func (s *State) Verify() error {
 	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
-		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos(), s.verifyUnfinished())
+		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos(), s.verifyUnfinished(),
+		s.verifyKeyRotation())
 }
 
 func (s *State) verifyBuilds() error {

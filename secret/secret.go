@@ -14,6 +14,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync/atomic"
 )
 
 // MaxValue is the size limit of a value in bytes. All secrets of a job must fit into a process's environment
@@ -25,10 +26,35 @@ const MaxValue = 32 << 10
 var ErrSealed = errors.New("cannot decrypt the secret with this cluster's key; set it again")
 
 // Box encrypts and decrypts values. It is safe for concurrent use.
-type Box struct{ aead cipher.AEAD }
+type Box struct {
+	keys *atomic.Pointer[[]cipher.AEAD] // the first encrypts; all decrypt
+}
 
 // New derives the key (HKDF, RFC 5869) from a secret of at least 32 bytes that only the cluster's nodes share.
 func New(shared []byte) (*Box, error) {
+	b := &Box{keys: new(atomic.Pointer[[]cipher.AEAD])}
+	if err := b.SetKeys(shared); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// SetKeys replaces the keys. The box encrypts with the key derived from current, and also decrypts with the keys
+// derived from others.
+func (b *Box) SetKeys(current []byte, others ...[]byte) error {
+	var keys []cipher.AEAD
+	for _, shared := range append([][]byte{current}, others...) {
+		aead, err := newCipher(shared)
+		if err != nil {
+			return err
+		}
+		keys = append(keys, aead)
+	}
+	b.keys.Store(&keys)
+	return nil
+}
+
+func newCipher(shared []byte) (cipher.AEAD, error) {
 	if len(shared) < 32 {
 		return nil, fmt.Errorf("derive key for secrets: %d bytes are too few", len(shared))
 	}
@@ -44,7 +70,7 @@ func New(shared []byte) (*Box, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create cipher for secrets: %w", err)
 	}
-	return &Box{aead}, nil
+	return aead, nil
 }
 
 // Seal encrypts a value (AES-256-GCM, SP 800-38D) for a repository and name. An empty repo means all repositories.
@@ -54,21 +80,38 @@ func (b *Box) Seal(repo, name, value string) ([]byte, error) {
 		return nil, fmt.Errorf("the value has %d bytes; the limit is %d", len(value), MaxValue)
 	}
 	// The first byte is the format version. NewGCMWithRandomNonce prepends the nonce.
-	return append([]byte{version}, b.aead.Seal(nil, nil, []byte(value), additionalData(repo, name))...), nil
+	aead := (*b.keys.Load())[0]
+	return append([]byte{version}, aead.Seal(nil, nil, []byte(value), additionalData(repo, name))...), nil
 }
 
 const version = 1
 
 // Open decrypts a value that was sealed for this repository and name.
 func (b *Box) Open(repo, name string, sealed []byte) (string, error) {
+	value, _, err := b.open(repo, name, sealed)
+	return value, err
+}
+
+// Reseal encrypts a sealed value again with the current key. It returns nil if the value already uses that key.
+func (b *Box) Reseal(repo, name string, sealed []byte) ([]byte, error) {
+	value, current, err := b.open(repo, name, sealed)
+	if err != nil || current {
+		return nil, err
+	}
+	return b.Seal(repo, name, value)
+}
+
+// open also reports whether the value was sealed with the current key.
+func (b *Box) open(repo, name string, sealed []byte) (value string, current bool, err error) {
 	if len(sealed) == 0 || sealed[0] != version {
-		return "", ErrSealed
+		return "", false, ErrSealed
 	}
-	value, err := b.aead.Open(nil, nil, sealed[1:], additionalData(repo, name))
-	if err != nil {
-		return "", ErrSealed
+	for i, aead := range *b.keys.Load() {
+		if plain, err := aead.Open(nil, nil, sealed[1:], additionalData(repo, name)); err == nil {
+			return string(plain), i == 0, nil
+		}
 	}
-	return string(value), nil
+	return "", false, ErrSealed
 }
 
 // additionalData binds a ciphertext to its repository and name. The length prefix makes the boundary between them

@@ -26,6 +26,8 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditRepoAdded: "added the repository at", fsm.AuditRepoRemoved: "removed the repository at",
 	fsm.AuditRepoURLSet: "set the clone URL to", fsm.AuditRepoRenamed: "renamed repository",
 	fsm.AuditShellOpened: "opened a shell in job", fsm.AuditShellClosed: "closed a shell in job",
+	fsm.AuditKeyRotationStarted: "started a key rotation", fsm.AuditKeyRotationFinished: "rotated the keys to",
+	fsm.AuditKeyRotationAbandoned: "abandoned the key rotation",
 }
 
 // describeAction returns the phrase for an audit action, or the action's code if it has none.

@@ -27,6 +27,7 @@ func settingsTabs() []settingsTab {
 		{"Tokens", "/settings/tokens", tokensPanel},
 		{"Forges", "/settings/forges", forgesPanel},
 		{"Outgoing webhooks", "/settings/webhooks", webhooksPanel},
+		{"Keys", "/settings/keys", keysPanel},
 	}
 }
 

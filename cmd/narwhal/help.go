@@ -19,7 +19,7 @@ var commandGroups = []struct {
 	}},
 	{"Repository commands", []string{"forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
 	{"Cluster commands", []string{"agent", "doctor", "drain", "leave", "node", "nodes", "status", "top"}},
-	{"Administration commands", []string{"audit", "drill", "recover", "snapshot", "token"}},
+	{"Administration commands", []string{"audit", "drill", "keys", "recover", "snapshot", "token"}},
 	{"Other commands", []string{"completion", "help", "version"}},
 }
 

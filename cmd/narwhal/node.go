@@ -65,6 +65,7 @@ func runNode(ctx context.Context, cfg node.Config, logFlags flags.Log) (err erro
 	// A restart cannot fix these errors, so the exit status tells the service manager not to try.
 	for _, permanent := range []error{
 		cluster.ErrWrongCluster, cluster.ErrLeft, cluster.ErrSuperseded, cluster.ErrDamaged, cluster.ErrDuplicateNode,
+		cluster.ErrKeysRotated,
 		cluster.ErrProtocol, cluster.ErrUnreadableEntry,
 	} {
 		if errors.Is(err, permanent) {

@@ -60,7 +60,7 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 	n.cluster, err = cluster.Open(cluster.Config{
 		DataDir: n.cfg.DataDir, Bind: c.Listen, Advertise: c.Advertise, Join: c.Join, Token: c.Token, Role: c.Role,
 		HeartbeatTimeout: c.Heartbeat, SnapshotThreshold: c.SnapshotEntries, SnapshotInterval: c.SnapshotInterval,
-		Offer: info, Guard: n.guard.listener,
+		Offer: info, Guard: n.guard.listener, OnKeys: n.useKeys,
 	}, machine, n.log.With("part", "cluster"))
 	if err != nil {
 		return errors.Join(err, n.bucket.Close())
@@ -97,10 +97,10 @@ func (n *node) join(ctx context.Context) error {
 	if n.auth, err = access.NewAuth(id.APISecret, time.Now); err != nil {
 		return err
 	}
-	return writeNodeFiles(n.cfg.DataDir, nodeFiles{
-		ID: id.NodeID, Name: n.cfg.Name, API: "http://" + n.apiAddr, Cluster: n.cluster.Addr().String(),
-		apiToken: n.auth.Token(), joinToken: n.cluster.Token(),
-	}, n.log)
+	if n.secrets, err = secret.New(id.APISecret); err != nil {
+		return err
+	}
+	return n.useKeys(id)
 }
 
 // assemble creates the parts that need the node's identity. It starts nothing. The API calls stop after the node has
@@ -123,9 +123,6 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 		},
 	}, n.log)
 	if err != nil {
-		return err
-	}
-	if n.secrets, err = secret.New(n.cluster.Identity().APISecret); err != nil {
 		return err
 	}
 	n.notifier = n.newNotifier()

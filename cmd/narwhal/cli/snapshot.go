@@ -67,7 +67,7 @@ directory. An existing FILE is replaced only after the new snapshot is complete.
 	})
 }
 
-// localHeader returns a snapshot header with the keys of this host's node. The keys and the state go into one file,
+// localHeader returns a snapshot header for the cluster of this host's node. The keys and the state go into one file,
 // so it checks that the node at --addr belongs to the same cluster.
 func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err error) {
 	keys, err := cluster.ReadKeys(r.dataDir)
@@ -89,8 +89,7 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 		return header, err
 	}
 	header.ClusterID, header.Generation = keys.ClusterID, keys.Generation
-	header.Keys, err = keys.Marshal()
-	return header, err
+	return header, checkKeysAreCurrent(ctx, r, keys)
 }
 
 // saveSnapshot writes a snapshot to a temporary file, and renames it to path once it is complete and synced.
@@ -103,6 +102,14 @@ func saveSnapshot(
 	}
 	defer func() { err = errors.Join(err, state.Close()) }()
 	header.Index, header.SavedAt = index, time.Now().UTC()
+	// Read the keys after the state is fixed, so that they decrypt it even if a key rotation is in progress.
+	keys, err := cluster.ReadKeys(r.dataDir)
+	if err == nil {
+		header.Keys, err = keys.Marshal()
+	}
+	if err != nil {
+		return header, 0, err
+	}
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*") // mode 0600
 	if err != nil {
 		return header, 0, fmt.Errorf("save snapshot: %w", err)

@@ -1,0 +1,93 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+)
+
+// SealedKind is the kind of record that holds an encrypted value.
+type SealedKind string
+
+// The kinds of sealed values.
+const (
+	SealedInSecret  SealedKind = "secret"
+	SealedInTarget  SealedKind = "target"
+	SealedInSetting SealedKind = "setting"
+)
+
+// SealedValue is an encrypted value in the state.
+type SealedValue struct {
+	Kind      SealedKind
+	Repo      string // the record's scope, to which the ciphertext is bound
+	Name      string // the record's name
+	SealedFor string // the name to which the ciphertext is bound
+	Sealed    []byte
+}
+
+// SealedValues yields every encrypted value in the state. A key rotation re-encrypts only these, so a new kind of
+// sealed value must be added here, to SameSealedValues and to reseal.
+func (s *State) SealedValues() iter.Seq[SealedValue] {
+	return func(yield func(SealedValue) bool) {
+		for v := range values(s.secrets) {
+			if !yield(SealedValue{SealedInSecret, v.Repo, v.Name, v.Name, v.Sealed}) {
+				return
+			}
+		}
+		for v := range values(s.targets) {
+			if !yield(SealedValue{SealedInTarget, "", v.Name, v.SealedFor(), v.Sealed}) {
+				return
+			}
+		}
+		for v := range values(s.settings) {
+			if len(v.Sealed) > 0 && !yield(SealedValue{SealedInSetting, v.Repo, v.Name, SealedSetting(v.Name), v.Sealed}) {
+				return
+			}
+		}
+	}
+}
+
+// SameSealedValues reports in constant time whether s certainly has the same sealed values as an earlier state.
+func (s *State) SameSealedValues(earlier *State) bool {
+	return s.secrets.Root() == earlier.secrets.Root() && s.targets.Root() == earlier.targets.Root() &&
+		s.settings.Root() == earlier.settings.Root()
+}
+
+// Reseal replaces a ciphertext with one of the same value under another key. It does nothing if the record no longer
+// holds Was, so a value that was set or deleted in the meantime wins. The record's author and time stay the same.
+type Reseal struct {
+	Kind   SealedKind `json:"kind"`
+	Repo   string     `json:"repo,omitempty"`
+	Name   string     `json:"name"`
+	Was    []byte     `json:"was"`
+	Sealed []byte     `json:"sealed"`
+}
+
+func (tx *txn) reseal(c *Reseal) error {
+	if len(c.Was) == 0 || len(c.Sealed) == 0 {
+		return fmt.Errorf("%w: re-encryption requires the old and the new ciphertext", ErrInvalid)
+	}
+	switch c.Kind {
+	case SealedInSecret:
+		if old, ok := tx.secrets.Get(nameKey(c.Repo, c.Name)); ok && bytes.Equal(old.Sealed, c.Was) {
+			next := *old
+			next.Sealed = c.Sealed
+			tx.secrets.Insert(nameKey(c.Repo, c.Name), &next)
+		}
+	case SealedInTarget:
+		if old, ok := tx.targets.Get([]byte(c.Name)); ok && bytes.Equal(old.Sealed, c.Was) {
+			next := *old
+			next.Sealed = c.Sealed
+			tx.putTarget(&next)
+		}
+	case SealedInSetting:
+		if old, ok := tx.settings.Get(nameKey(c.Repo, c.Name)); ok && bytes.Equal(old.Sealed, c.Was) {
+			next := *old
+			next.Sealed = c.Sealed
+			tx.putSetting(&next)
+		}
+	default:
+		return fmt.Errorf("%w: unknown kind of sealed value %q", ErrInvalid, c.Kind)
+	}
+	return nil
+}

@@ -1,0 +1,35 @@
+package node
+
+import (
+	"context"
+
+	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/internal/rotation"
+)
+
+// useKeys updates everything that derives from the cluster's keys: the admin token, sessions, the encryption of
+// secrets, and the token files. It runs at startup and after each step of a key rotation.
+func (n *node) useKeys(id cluster.Identity) error {
+	var accepted [][]byte
+	for _, keys := range id.AcceptedKeys()[1:] {
+		accepted = append(accepted, keys.APISecret)
+	}
+	if err := n.auth.SetSecrets(id.APISecret, accepted...); err != nil {
+		return err
+	}
+	if err := n.secrets.SetKeys(id.APISecret, id.DecryptionSecrets()...); err != nil {
+		return err
+	}
+	return writeNodeFiles(n.cfg.DataDir, nodeFiles{
+		ID: id.NodeID, Name: n.cfg.Name, API: "http://" + n.apiAddr, Cluster: n.cluster.Addr().String(),
+		apiToken: n.auth.Token(), joinToken: n.cluster.Token(),
+	}, n.log)
+}
+
+// rotateKeys is the leader's loop that carries out key rotations.
+func (n *node) rotateKeys(ctx context.Context) error {
+	rotator := &rotation.Rotator{
+		Cluster: n.cluster, Watch: n.replica.Watch, Proposer: n.proposer, Secrets: n.secrets, Log: n.log.With("part", "keys"),
+	}
+	return rotator.Lead(ctx)
+}

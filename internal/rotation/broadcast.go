@@ -1,0 +1,90 @@
+package rotation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
+)
+
+// broadcast performs a step on this node, and then on the others. It retries for up to nodeTimeout, and returns the
+// nodes that have not confirmed the step. The leader goes first so that it replaces its Raft connections in one go.
+func (r *Rotator) broadcast(
+	ctx context.Context, nodes []fsm.RotationNode, request cluster.KeyRequest,
+) (pending []fsm.RotationNode, err error) {
+	self := fsm.RotationNode{ID: fsm.NodeID(r.Cluster.Identity().NodeID)}
+	if err := r.send(ctx, self, request); err != nil {
+		return nil, err
+	}
+	pending = slices.DeleteFunc(slices.Clone(nodes), func(n fsm.RotationNode) bool { return n.ID == self.ID })
+	worthWaiting := func(n fsm.RotationNode) bool {
+		state := r.member(n.ID).State
+		return state == cluster.Alive || state != cluster.Left && request.Step == cluster.StoreKeys
+	}
+	for deadline := time.Now().Add(nodeTimeout); ; {
+		pending = r.sendAll(ctx, pending, request)
+		if !slices.ContainsFunc(pending, worthWaiting) || time.Now().After(deadline) || !backoff.Sleep(ctx, retryInterval) {
+			return pending, ctx.Err()
+		}
+	}
+}
+
+// sendAll sends a request to the nodes concurrently, and returns those that did not confirm it.
+func (r *Rotator) sendAll(ctx context.Context, nodes []fsm.RotationNode, request cluster.KeyRequest) (failed []fsm.RotationNode) {
+	confirmed := make([]bool, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		if m := r.member(n.ID); m.State == cluster.Left || m.Leaving && request.Step == cluster.StoreKeys {
+			continue
+		}
+		wg.Go(func() {
+			err := r.send(ctx, n, request)
+			if confirmed[i] = err == nil; err != nil {
+				r.Log.Debug("node did not confirm a key rotation step", "error", err)
+			}
+		})
+	}
+	wg.Wait()
+	for i, n := range nodes {
+		if !confirmed[i] {
+			failed = append(failed, n)
+		}
+	}
+	return failed
+}
+
+func (r *Rotator) send(ctx context.Context, to fsm.RotationNode, request cluster.KeyRequest) error {
+	if err := r.Cluster.SendKeyRequest(ctx, string(to.ID), to.Addr, request); err != nil {
+		return fmt.Errorf("%s keys on node %s: %w", request.Step, to.ID, err)
+	}
+	return nil
+}
+
+// member returns a node as gossip reports it, or the zero value.
+func (r *Rotator) member(id fsm.NodeID) cluster.Member {
+	for _, m := range r.Cluster.Members() {
+		if m.ID == string(id) {
+			return m
+		}
+	}
+	return cluster.Member{}
+}
+
+// isQuorum reports whether the nodes that are not pending are a majority of the voters.
+func (r *Rotator) isQuorum(nodes, pending []fsm.RotationNode) bool {
+	var voters, confirmed int
+	for _, s := range r.Cluster.Stats().Servers {
+		if s.Voter {
+			voters++
+			if includes(nodes, s.ID) && !includes(pending, s.ID) {
+				confirmed++
+			}
+		}
+	}
+	return confirmed > voters/2
+}

@@ -98,7 +98,7 @@ var mayImport = map[string]string{
 
 	// API and UI
 	"api": `access archive fsm inbox internal/backoff internal/oneline internal/origin internal/repos
-		internal/script internal/settings joblog joblog/ansi joblog/book junit pipeline`,
+		internal/script internal/settings internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
 	"access":     "fsm internal/ratelimit",
 	"web":        "api fsm inbox joblog joblog/book pipeline",

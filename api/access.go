@@ -45,6 +45,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/builds/{id}":                 publicRead,
 	"GET " + prefix + "/builds/{id}/events":          publicWithTicket,
 	"GET " + prefix + "/builds/{id}/inputs":          publicRead,
+	"GET " + prefix + "/builds/{id}/pipeline":        reader, // source code, which public read does not cover
 	"GET " + prefix + "/builds/{id}/tests":           publicRead,
 	"GET " + prefix + "/builds/{id}/timeline":        publicRead,
 	"GET " + prefix + "/jobs":                        publicRead,
@@ -149,6 +150,7 @@ var routeAccess = map[string]access.Requirement{
 	// Web pages and their forms. They read and write through the routes above.
 	"GET /{$}":                     publicWithTicket,
 	"GET /builds/{id}":             publicWithTicket,
+	"GET /builds/{id}/pipeline":    reader,
 	"GET /jobs/{id}/log":           publicRead,
 	"GET /jobs/{id}/log/heads":     publicWithTicket,
 	"GET /jobs/{id}/log/lines":     publicWithTicket,

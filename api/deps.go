@@ -221,6 +221,9 @@ type Deps struct {
 	Inputs func(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error)
 	// Doctor, if not nil, compares the nodes for the status and runs the health checks.
 	Doctor Doctor
+	// PipelineFile reads the pipeline file of a commit from this node's mirror. It returns fs.ErrNotExist if the
+	// commit has none. It is nil if this node has no git.
+	PipelineFile func(ctx context.Context, c fsm.Commit) (path string, data []byte, err error)
 	// Metrics serves /metrics.
 	Metrics http.Handler
 	// Rooms opens shells in the jobs on this node. It is nil if the node runs no jobs.

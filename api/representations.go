@@ -31,6 +31,7 @@ type Build struct {
 	CreatedAt   time.Time         `json:"created_at"`
 	StartedAt   time.Time         `json:"started_at,omitzero"`
 	EndedAt     time.Time         `json:"ended_at,omitzero"`
+	Links       ForgeLinks        `json:"links,omitzero" doc:"Pages on the forge; absent if the forge is unknown"`
 	Jobs        []Job             `json:"jobs,omitempty" doc:"Jobs of the build; omitted in lists"`
 	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings for the pipeline file; omitted in lists"`
 }
@@ -136,7 +137,7 @@ func buildView(b *fsm.Build) Build {
 		PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, RefState: b.RefState, Status: b.Status,
 		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,
-		EndedAt: b.EndedAt,
+		EndedAt: b.EndedAt, Links: ForgeLinksOf(c),
 	}
 }
 

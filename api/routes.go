@@ -57,6 +57,8 @@ func (s *Server) addBuildRoutes() {
 	}
 	deliveries.register(s.reg)
 	s.inputs.register(s.reg)
+	files := &pipelineFileHandler{cluster: deps.Cluster, peers: s.peers, readFile: deps.PipelineFile}
+	files.register(s.reg)
 	registerTests(s.reg)
 	registerTimeline(s.reg)
 }

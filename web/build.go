@@ -24,9 +24,9 @@ const (
 // buildPage is the data for build.html.
 type buildPage struct {
 	Build    api.Build
-	Forge    forgeLinks
 	Graph    *graph
 	Jobs     []jobCard
+	Failed   int // the first Failed of Jobs have failed
 	Live     bool
 	Key      string // idempotency key: submitting a form twice creates one build
 	Timeline *api.Timeline
@@ -51,6 +51,7 @@ type jobCard struct {
 	Tests        *fsm.TestReport
 	Failures     []fsm.TestCase
 	Artifacts    *fsm.Artifacts
+	Excerpt      *failureExcerpt
 }
 
 func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
@@ -61,7 +62,7 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 		p.Problem(w, r, buildNotFound(fsm.BuildID(id)))
 		return
 	}
-	v := buildPage{Build: api.ViewBuild(b), Forge: commitLinks(b.Commit), Live: !b.Status.Terminal(), Key: rand.Text()}
+	v := buildPage{Build: api.ViewBuild(b), Live: !b.Status.Terminal(), Key: rand.Text()}
 	for j := range state.Jobs(b.ID) {
 		v.Build.Jobs = append(v.Build.Jobs, api.ViewJob(state, j))
 	}
@@ -106,6 +107,8 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 	if n := len(v.Jobs); n > 1 && v.Jobs[0].Status == fsm.Passed { // move a passed plan job last; the other jobs matter more
 		v.Jobs = append(v.Jobs[1:n:n], v.Jobs[0])
 	}
+	v.Failed = sortFailedFirst(v.Jobs)
+	p.addExcerpts(r, state, v.Jobs[:v.Failed])
 	p.page(w, r, "build", fmt.Sprintf("Build %d", b.ID), v)
 }
 

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"html/template"
 	"net/url"
@@ -121,6 +122,15 @@ func formatGiB(bytes int64) string { return strconv.FormatFloat(float64(bytes)/(
 
 // repoURL returns the URL path of a repository's page.
 func repoURL(name string) string { return (&url.URL{Path: "/repos/" + name}).String() }
+
+// refName returns the name of a branch or tag. It returns any other ref unchanged.
+func refName(ref string) string {
+	c := fsm.Commit{Ref: ref}
+	return cmp.Or(c.Branch(), c.Tag(), ref)
+}
+
+// link is a text with an optional URL.
+type link struct{ URL, Text string }
 
 // copyField is a read-only field with a copy button.
 type copyField struct{ ID, Label, Value string }

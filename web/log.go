@@ -3,8 +3,10 @@ package web
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/api"
@@ -16,9 +18,8 @@ import (
 // logView is the data for log.html: the log of one attempt.
 type logView struct {
 	Job       api.Job
-	Repo      string
-	Message   string // commit message
-	N         int    // attempt number; 0 if the job has no attempt yet
+	Build     api.Build
+	N         int // attempt number; 0 if the job has no attempt yet
 	Attempt   api.Attempt
 	Status    fsm.Status
 	Live      bool // more output may follow
@@ -34,6 +35,29 @@ type logView struct {
 	Heads     string // URL that returns the current attempt and step headers
 	More      string // URL that returns omitted lines
 	Find      string // URL that searches the log
+	Toggle    string // URL of this page with timestamps switched on or off
+
+	format lineFormat
+}
+
+// Timestamps reports whether the page shows the time of each line.
+func (v *logView) Timestamps() bool { return v.format.timestamps }
+
+// setFormat applies the line format that r requests.
+func (v *logView) setFormat(r *http.Request) {
+	toggled := url.Values{}
+	if attempt := r.URL.Query().Get("attempt"); attempt != "" {
+		toggled.Set("attempt", attempt)
+	}
+	switch v.format = requestedFormat(r); {
+	case !v.format.timestamps:
+		toggled.Set("timestamps", "1")
+	case strings.Contains(v.More, "?"):
+		v.More += "&timestamps=1"
+	default:
+		v.More += "?timestamps=1"
+	}
+	v.Toggle = (&url.URL{Path: r.URL.Path, RawQuery: toggled.Encode()}).String()
 }
 
 // logStep is the status of one step of the attempt.
@@ -62,7 +86,7 @@ type logGroup struct {
 func newLogView(s *fsm.State, j *fsm.Job, a fsm.Attempt, lastStep int) *logView {
 	v := &logView{Job: api.ViewJob(s, j), N: a.N, Status: j.Status, Live: !j.Status.Terminal()}
 	if b, ok := s.Build(j.ID.Build); ok {
-		v.Repo, v.Message = b.Commit.Repo, b.Commit.Message
+		v.Build = api.ViewBuild(b)
 	}
 	base := "/jobs/" + j.ID.String()
 	v.Raw = fmt.Sprintf("%s%s/logs?attempt=%d", prefix, base, max(a.N, 1))
@@ -198,6 +222,7 @@ func (p *Pages) jobLog(w http.ResponseWriter, r *http.Request) {
 	if readErr != nil {
 		v.ReadError = readErr.Error()
 	}
+	v.setFormat(r)
 	v.arrange(log)
 	v.fill(log)
 	v.Stream = fmt.Sprintf("%s/jobs/%s/logs/stream?format=html&offset=%d", prefix, j.ID, log.Offset())

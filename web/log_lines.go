@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/joblog"
@@ -20,6 +21,13 @@ const (
 	pageBytes    = 160 << 10 // of HTML
 	contextLines = 60        // lines visible around a given line
 )
+
+// lineFormat holds the options for rendering log lines.
+type lineFormat struct{ timestamps bool }
+
+func requestedFormat(r *http.Request) lineFormat {
+	return lineFormat{timestamps: r.URL.Query().Has("timestamps")}
+}
 
 // logPart is a range of consecutive lines in a group.
 type logPart struct {
@@ -65,9 +73,9 @@ func (v *logView) fill(log *book.Index) {
 			break
 		}
 		if priority := rank(c) < 2; priority {
-			c.shown = renderLines(log, c.from, c.to, max(bytesLeft, pageBytes/4), true)
+			c.shown = v.format.renderLines(log, c.from, c.to, max(bytesLeft, pageBytes/4), true)
 		} else {
-			c.shown = renderLines(log, c.from, c.to, bytesLeft, false)
+			c.shown = v.format.renderLines(log, c.from, c.to, bytesLeft, false)
 		}
 		linesLeft -= c.shown.To - c.shown.From + 1
 		bytesLeft -= len(c.shown.HTML)
@@ -97,11 +105,11 @@ func (g *logGroup) omit(from, to int) {
 
 // renderLines renders the lines in the range [from, to], or as many as fit in maxBytes, but at least one. It keeps
 // the first lines, or the last ones if fromEnd is set.
-func renderLines(log *book.Index, from, to, maxBytes int, fromEnd bool) logPart {
+func (f lineFormat) renderLines(log *book.Index, from, to, maxBytes int, fromEnd bool) logPart {
 	var lines []string
 	size := 0
-	for line := range log.Read(from, to) {
-		lines = append(lines, lineHTML(line))
+	for line, at := range log.ReadWithTimes(from, to) {
+		lines = append(lines, f.lineHTML(line, at))
 		size += len(lines[len(lines)-1])
 		if size > maxBytes && !fromEnd {
 			lines = lines[:max(len(lines)-1, 1)]
@@ -116,12 +124,15 @@ func renderLines(log *book.Index, from, to, maxBytes int, fromEnd bool) logPart 
 	return logPart{from, from + len(lines) - 1, template.HTML(strings.Join(lines, ""))} //nolint:gosec // book escapes the text
 }
 
-func lineHTML(l book.Line) string {
-	n, class := strconv.Itoa(l.N), ""
+func (f lineFormat) lineHTML(l book.Line, at time.Time) string {
+	n, class, stamp := strconv.Itoa(l.N), "", ""
+	if f.timestamps && !at.IsZero() { // in an attribute, so that searching and copying ignore it
+		stamp = ` data-time="` + at.Format("15:04:05.000") + `"`
+	}
 	if l.Step == joblog.Narwhal {
 		class = ` class="own"`
 	}
-	return `<p id="L` + n + `"` + class + `><a href="#L` + n + `">` + n + `</a>` + l.HTML + "</p>\n"
+	return `<p id="L` + n + `"` + class + `><a href="#L` + n + `"` + stamp + `>` + n + `</a>` + l.HTML + "</p>\n"
 }
 
 // logLines serves lines that the log page omitted: the requested range, up to the page limits. The response is empty
@@ -142,5 +153,6 @@ func (p *Pages) logLines(w http.ResponseWriter, r *http.Request) {
 	to = min(to, from+pageLines-1)
 	log, _ := p.api.LogIndex(r.Context(), j.ID, a, to) // the script requests missing lines again
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write([]byte(renderLines(log, from, to, pageBytes, false).HTML)) // fails only if the client disconnected
+	part := requestedFormat(r).renderLines(log, from, to, pageBytes, false)
+	_, _ = w.Write([]byte(part.HTML)) // fails only if the client disconnected
 }

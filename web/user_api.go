@@ -22,6 +22,13 @@ func (u *userAPI) may(method, route string) bool {
 	return api.Allowed(u.request.Context(), method+" "+prefix+route)
 }
 
+// read gets the resource at path, which has no query.
+func (u *userAPI) read(path string, out any) error {
+	_, err := u.pages.api.Do(u.request,
+		api.Call{Method: http.MethodGet, Path: prefix + path + "?index=" + strconv.FormatUint(u.index, 10)}, out)
+	return err
+}
+
 // write makes a call that changes something. body and out may be nil.
 func (u *userAPI) write(method, path string, body, out any) error {
 	index, err := u.pages.api.Do(u.request, api.Call{Method: method, Path: prefix + path, Body: body}, out)

@@ -47,6 +47,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.SetPages(p, files)
 	server.HandlePage("GET /{$}", withGzip(p.builds))
 	server.HandlePage("GET /builds/{id}", withGzip(p.build))
+	server.HandlePage("GET /builds/{id}/pipeline", withGzip(p.pipelineFile))
 	server.HandlePage("GET /jobs/{id}/log", withGzip(p.jobLog))
 	server.HandlePage("GET /jobs/{id}/log/heads", withGzip(p.logHeaders))
 	server.HandlePage("GET /jobs/{id}/log/lines", withGzip(p.logLines))
@@ -77,6 +78,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"formKey":        rand.Text, // an idempotency key, so that a double click starts one build
 		"elapsed":        elapsed,
 		"approval":       func(job fsm.JobID, step string) string { return fsm.ApproveCommand(job.String(), step) },
+		"refName":        refName,
 		"repo":           repoURL,
 		"duration":       formatDuration,
 		"clock":          clockTag,
@@ -86,7 +88,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
 	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "doctor", "events", "api",
-		"login", "problem", "settings", "confirm"} {
+		"login", "problem", "settings", "confirm", "pipeline"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)

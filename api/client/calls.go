@@ -95,6 +95,15 @@ func (c *Client) Inputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs
 	return get[api.DeclaredInputs](ctx, c, fmt.Sprintf("/builds/%d/inputs", id), nil)
 }
 
+// PipelineFile returns the pipeline file of a build. It does not retry, because the nodes may have evicted the commit.
+func (c *Client) PipelineFile(ctx context.Context, id fsm.BuildID) (api.PipelineFile, error) {
+	var out api.PipelineFile
+	err := c.call(ctx, &request{
+		method: http.MethodGet, path: prefix + "/builds/" + formatID(id) + "/pipeline", noRetry: true,
+	}, &out)
+	return out, err
+}
+
 // TryInputs is like Inputs, but does not retry if the inputs are temporarily unavailable.
 func (c *Client) TryInputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs, error) {
 	var out api.DeclaredInputs

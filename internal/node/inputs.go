@@ -11,19 +11,26 @@ import (
 
 // declaredInputs returns the inputs that a commit's pipeline file declares. It must not be called on a witness.
 func (n *node) declaredInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
-	for _, name := range pipeline.FileNames() {
-		data, err := n.worker.Mirrors.ReadFile(ctx, c, name)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: n.cfg.Worker.DefaultImage})
-		if err != nil {
-			return nil, err
-		}
-		return file.Inputs, nil
+	name, data, err := n.pipelineFile(ctx, c)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil // the build will report the missing file
 	}
-	return nil, nil // the build will report the missing file
+	if err != nil {
+		return nil, err
+	}
+	file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: n.cfg.Worker.DefaultImage})
+	if err != nil {
+		return nil, err
+	}
+	return file.Inputs, nil
+}
+
+// pipelineFile reads a commit's pipeline file from this node's mirror. It returns fs.ErrNotExist if there is none.
+func (n *node) pipelineFile(ctx context.Context, c fsm.Commit) (name string, data []byte, err error) {
+	for _, name := range pipeline.FileNames() {
+		if data, err := n.worker.Mirrors.ReadFile(ctx, c, name); !errors.Is(err, fs.ErrNotExist) {
+			return name, data, err
+		}
+	}
+	return "", nil, fs.ErrNotExist
 }

@@ -15,6 +15,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/klauspost/compress/s2"
 
@@ -46,7 +47,9 @@ type Index struct {
 	leaves         []leaf
 	open           leaf // receives new lines; not yet compressed
 	groups         []Group
-	last           []int // last line number of each step
+	last           []int             // last line number of each step
+	commands       map[int]lineRange // last command of each step
+	lastTime       int64             // of the last line in the open leaf, in Unix milliseconds
 	lines          int
 	offset         int64 // log offset after the last line
 	compressedSize int
@@ -63,15 +66,6 @@ type openLine struct {
 type continuation struct {
 	n    int
 	text string
-}
-
-// leaf holds consecutive lines. Each line is encoded as its step (shifted left, with the command flag in bit 0),
-// length and text.
-type leaf struct {
-	first         int // number of the first line
-	data          []byte
-	colour        ansi.Colours   // style in effect before the first line
-	continuations []continuation // append-only
 }
 
 // Line is a rendered line.
@@ -98,8 +92,11 @@ func (idx *Index) Add(l joblog.Line) {
 	if l.Step >= 0 && l.Step < maxSteps {
 		idx.last = append(idx.last, make([]int, max(0, l.Step+1-len(idx.last)))...)
 		idx.last[l.Step] = idx.lines
+		idx.trackCommand(l)
 	}
 	idx.open.data = binary.AppendVarint(idx.open.data, kind)
+	idx.open.data = binary.AppendVarint(idx.open.data, l.Time.UnixMilli()-idx.lastTime)
+	idx.lastTime = l.Time.UnixMilli()
 	idx.open.data = binary.AppendUvarint(idx.open.data, uint64(len(l.Text)))
 	idx.open.data = append(idx.open.data, l.Text...)
 	idx.colour.Skip(l.Text)
@@ -141,7 +138,7 @@ func (idx *Index) startLeaf() {
 		idx.compressedSize += len(idx.open.data)
 		idx.leaves = append(idx.leaves, idx.open)
 	}
-	idx.open = leaf{first: idx.lines + 1, colour: idx.colour}
+	idx.open, idx.lastTime = leaf{first: idx.lines + 1, colour: idx.colour}, 0
 }
 
 func (idx *Index) addToGroup(step int) {
@@ -163,7 +160,7 @@ func (idx *Index) addToGroup(step int) {
 func (idx *Index) Snapshot() *Index {
 	snap := *idx
 	snap.groups, snap.last = slices.Clone(idx.groups), slices.Clone(idx.last) // these are modified in place
-	snap.unfinished = maps.Clone(idx.unfinished)
+	snap.unfinished, snap.commands = maps.Clone(idx.unfinished), maps.Clone(idx.commands)
 	return &snap
 }
 
@@ -193,6 +190,17 @@ func (idx *Index) HighestStep() int { return len(idx.last) - 1 }
 // Read yields the lines numbered from through to, inclusive.
 func (idx *Index) Read(from, to int) iter.Seq[Line] {
 	return func(yield func(Line) bool) {
+		for line := range idx.ReadWithTimes(from, to) {
+			if !yield(line) {
+				return
+			}
+		}
+	}
+}
+
+// ReadWithTimes is like Read, and also yields the time at which each line started. It is zero if the log has none.
+func (idx *Index) ReadWithTimes(from, to int) iter.Seq2[Line, time.Time] {
+	return func(yield func(Line, time.Time) bool) {
 		i, _ := slices.BinarySearchFunc(idx.leaves, from+1, func(l leaf, n int) int { return l.first - n })
 		if i--; idx.open.first <= from {
 			i = len(idx.leaves)
@@ -205,7 +213,7 @@ func (idx *Index) Read(from, to int) iter.Seq[Line] {
 					return
 				case n < from:
 					l.colour.Skip(record.text)
-				case !yield(idx.line(n, record, &l.colour)):
+				case !yield(idx.line(n, record, &l.colour), time.UnixMilli(record.time).UTC()):
 					return
 				}
 			}
@@ -267,31 +275,4 @@ func (idx *Index) leaf(i int) leaf {
 	}
 	l.data = data
 	return l
-}
-
-type record struct {
-	step    int
-	command bool
-	text    string
-}
-
-// all yields a leaf's lines with their numbers.
-func (l leaf) all() iter.Seq2[int, record] {
-	return func(yield func(int, record) bool) {
-		data := string(l.data) // one conversion for all lines
-		more := make(map[int][]byte)
-		for _, c := range l.continuations {
-			more[c.n] = append(more[c.n], c.text...)
-		}
-		for n, at := l.first, 0; at < len(data); n++ {
-			kind, size := binary.Varint(l.data[at:])
-			at += size
-			length, size := binary.Uvarint(l.data[at:])
-			at += size
-			if !yield(n, record{int(kind >> 1), kind&1 == 1, data[at:at+int(length)] + string(more[n])}) {
-				return
-			}
-			at += int(length)
-		}
-	}
 }

@@ -88,14 +88,15 @@ function replace(fresh) {
     served.set(part.id, comparableHTML(next));
     const focus = part.contains(document.activeElement) ? document.activeElement : null;
     const href = focus?.getAttribute("href");
+    const nth = href ? [...part.querySelectorAll(`[href="${CSS.escape(href)}"]`)].indexOf(focus) : 0;
     const indexes = focus ? path(part, focus) : [];
     const open = [...part.querySelectorAll("details[open]")].map((d) => d.textContent);
-    const left = part.firstElementChild?.scrollLeft ?? 0;
+    const left = part.querySelector(".graph")?.scrollLeft ?? 0;
     part.innerHTML = next.innerHTML;
-    if (part.firstElementChild) part.firstElementChild.scrollLeft = left;
+    part.querySelector(".graph")?.scrollTo({ left });
     for (const d of part.querySelectorAll("details")) if (open.includes(d.textContent)) d.open = true;
     if (focus) {
-      const same = href ? part.querySelector(`[href="${CSS.escape(href)}"]`) : null;
+      const same = href ? part.querySelectorAll(`[href="${CSS.escape(href)}"]`)[nth] : null;
       (same ?? indexes.reduce((el, i) => el?.children[i], part))?.focus({ preventScroll: true });
     }
   }

@@ -7,6 +7,7 @@ import { address, responseTimeout, retryDelay, open, reload } from "./nodes.js";
 const follow = document.getElementById("follow");
 const connectionStatus = document.getElementById("link");
 const names = lines.dataset.steps.split("\n");
+const timed = lines.classList.contains("timed");
 const maxGroups = 200; // same as in package book
 const mixed = -2;
 
@@ -80,6 +81,7 @@ function add(line) {
   if (line.partial) partial.set(line.step, count);
   // The HTML is server-rendered and escaped: text and spans with classes.
   p.innerHTML = `<a href="#L${count}">${count}</a>${line.html ?? ""}`;
+  if (timed && !line.time.startsWith("0001")) p.firstChild.dataset.time = new Date(line.time).toISOString().slice(11, 23);
   chunk.append(p);
   checkNewLine(p);
 }

@@ -35,11 +35,15 @@ narwhal logs 42.1
 # Stream all jobs of build 42
 narwhal logs -f 42
 
+# Find out where a job spends its time
+narwhal logs --timestamps 42.1
+
 # Stream two jobs together
 narwhal logs -f 42.1 43.2`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new output until the jobs finish")
+	cmd.Flags().BoolVar(&r.timestamps, "timestamps", false, "start each line with the time at which it was logged, in UTC")
 	cmd.Flags().IntVar(&attempt, "attempt", 0, "attempt number of a single job, starting at 1 (default: the latest)")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		targets, err := parseLogTargets(args)
@@ -116,13 +120,17 @@ func (r *remote) readLog(ctx context.Context, id fsm.JobID, attempt int) error {
 	switch {
 	case r.json:
 		return r.client.ReadLogLines(ctx, id, attempt, r.out)
-	case r.tmpl != nil:
+	case r.tmpl != nil || r.timestamps:
 		return r.client.ReadLogLines(ctx, id, attempt, &lineSplitter{handle: func(line []byte) error {
 			var l api.LogLine
 			if err := json.Unmarshal(line, &l); err != nil {
 				return fmt.Errorf("read log of job %s: %w", id, err)
 			}
-			return r.printLogLine(id, &l)
+			if r.tmpl != nil {
+				return r.printLogLine(id, &l)
+			}
+			_, err := fmt.Fprintln(r.out, r.timestamp(&l)+r.out.Text(l.Text))
+			return err
 		}})
 	}
 	out := &lineEndTracker{to: r.out}
@@ -137,6 +145,18 @@ func (r *remote) readLog(ctx context.Context, id fsm.JobID, attempt int) error {
 		fmt.Fprintln(out)
 	}
 	return err
+}
+
+// timestamp returns the prefix that --timestamps adds to a line. It is blank for a line without a time.
+func (r *remote) timestamp(line *api.LogLine) string {
+	const layout = "2006-01-02T15:04:05.000Z "
+	switch {
+	case !r.timestamps:
+		return ""
+	case line.Time.IsZero():
+		return strings.Repeat(" ", len(layout))
+	}
+	return line.Time.UTC().Format(layout)
 }
 
 // lineEndTracker is a writer that records whether the text written through it ends in the middle of a line.
@@ -182,7 +202,7 @@ func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag 
 			return w.printLogLine(id, e.Line)
 		case e.Line != nil:
 			from := terminal.Source{Job: id.String(), Attempt: e.Line.Attempt, Step: e.Line.Step}
-			return w.log.Print(from, tag, e.Line.Text, e.Line.Partial)
+			return w.log.Print(from, tag+w.timestamp(e.Line), e.Line.Text, e.Line.Partial)
 		case e.Problem != nil:
 			w.infof("job %s: %s", id, e.Problem.Detail)
 		case e.Status != nil && e.Status.Cause == fsm.CauseNodeLost:

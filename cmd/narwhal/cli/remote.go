@@ -31,6 +31,8 @@ type remote struct {
 	json      bool
 	template  string
 
+	timestamps bool // print the time before each log line
+
 	client *client.Client
 	out    terminal.Stream // standard output, for data
 	err    terminal.Stream // standard error, for everything else

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -50,6 +51,7 @@ type Node struct {
 	VerifyErr    error            // the result of VerifyLeader
 	VerifyCalls  int              // number of calls of VerifyLeader
 	Inputs       []pipeline.Input // the inputs that every commit's pipeline declares
+	PipelineFile []byte           // the ci.yml of every commit; nil if there is none
 	StaleLeader  fsm.NodeID       // if set, Leader returns this node instead of the real leader
 	LeaderCalled chan struct{}    // if set, notified when Leader is called
 	WaitCalled   chan struct{}    // if set, notified when Wait is called
@@ -118,9 +120,17 @@ func (n *Node) Deps() api.Deps {
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),
 		Inputs:         func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Inputs, nil },
+		PipelineFile:   n.pipelineFile,
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
 		AnnounceCommit: func() { n.Announcements.Add(1) },
 	}
+}
+
+func (n *Node) pipelineFile(context.Context, fsm.Commit) (string, []byte, error) {
+	if n.PipelineFile == nil {
+		return "", nil, fs.ErrNotExist
+	}
+	return "ci.yml", n.PipelineFile, nil
 }
 
 type testWriter struct{ t *testing.T }

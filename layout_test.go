@@ -26,7 +26,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
-		supervise internal/doctor runner`,
+		supervise internal/doctor internal/settings runner`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile",
 	"cmd/narwhal/exit":     "",
 	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
@@ -60,11 +60,11 @@ var mayImport = map[string]string{
 	// Forges
 	"agent":               "fsm inbox internal/backoff internal/oneline internal/origin internal/webhooksig",
 	"inbox":               "fsm",
-	"heads":               "fsm internal/backoff",
+	"heads":               "fsm internal/backoff internal/oneline internal/settings",
 	"internal/latepush":   "agent fsm heads",
 	"notice":              "fsm internal/backoff internal/webhooksig",
 	"internal/origin":     "fsm",
-	"internal/repos":      "fsm",
+	"internal/repos":      "fsm heads internal/origin",
 	"internal/webhooksig": "",
 
 	// Pipelines

@@ -225,6 +225,9 @@ func (c *Consumer) propose(ctx context.Context, queue []pending) (outcomes []err
 		switch log := c.messageLog(&queue[i]); {
 		case r.Err == nil:
 			log.Info("commit consumed from RabbitMQ", "build", r.Build, "known", r.Known)
+		case errors.Is(r.Err, fsm.ErrRepoDisabled):
+			log.Info("skipped a commit of a disabled repository from RabbitMQ")
+			r.Err = nil
 		case errors.Is(r.Err, ErrLate):
 			log.Info("skipped a late push from RabbitMQ", "reason", r.Err)
 			r.Err = nil

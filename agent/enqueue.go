@@ -42,6 +42,9 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 		var receipt Receipt
 		receipt, err = h.enqueue(ctx, d, event.commit, forceKey)
 		switch outcome.Build = receipt.Build; {
+		case errors.Is(err, fsm.ErrRepoDisabled): // not an error, because a forge turns off a webhook that keeps failing
+			outcome.Status, err = inbox.Ignored, nil
+			outcome.Reason = "the repository is disabled; enable it with `narwhal repo set " + event.repo() + " --enabled`"
 		case receipt.Known:
 			outcome.Status = inbox.Known
 		case receipt.Late:

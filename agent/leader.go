@@ -51,6 +51,8 @@ type LeaderResponse struct {
 	// QueueFull is true if the repository is at its queue limit. Bad is then set too, so that a node of an older
 	// version also rejects the webhook.
 	QueueFull bool `json:"queue_full,omitempty"`
+	// Disabled is true if the repository is disabled. Bad is then set too.
+	Disabled bool `json:"disabled,omitempty"`
 }
 
 // Publish implements Queue.
@@ -78,6 +80,9 @@ func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt
 	reply, err := client.SubmitCommit(ctx, request)
 	if err != nil {
 		return Receipt{}, fmt.Errorf("%w: send %s to the leader: %w", ErrUnavailable, request.key(), err)
+	}
+	if reply.Disabled {
+		return Receipt{}, fsm.ErrRepoDisabled
 	}
 	if reply.QueueFull {
 		return Receipt{}, fmt.Errorf("%w%s", fsm.ErrQueueFull, strings.TrimPrefix(reply.Bad, fsm.ErrQueueFull.Error()))
@@ -117,6 +122,8 @@ func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error()})
 	case errors.Is(err, fsm.ErrQueueFull):
 		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error(), QueueFull: true})
+	case errors.Is(err, fsm.ErrRepoDisabled):
+		writeJSON(w, http.StatusOK, LeaderResponse{Bad: err.Error(), Disabled: true})
 	case err != nil:
 		h.Log.Warn("cannot propose a commit received from a node", "key", request.key(), "repo", request.repo(), "error", err)
 		writeJSON(w, http.StatusServiceUnavailable,

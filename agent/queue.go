@@ -66,7 +66,7 @@ func (q LogQueue) propose(ctx context.Context, add *fsm.AddBuild) (Receipt, erro
 		return Receipt{Late: true}, nil
 	case errors.Is(err, fsm.ErrInvalid):
 		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, err)
-	case errors.Is(err, fsm.ErrQueueFull):
+	case errors.Is(err, fsm.ErrQueueFull), errors.Is(err, fsm.ErrRepoDisabled):
 		return Receipt{}, err
 	case err != nil:
 		return Receipt{}, fmt.Errorf("%w: propose commit %s: %w", ErrUnavailable, add.Commit.Key(), err)

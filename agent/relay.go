@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/backoff"
 )
 
@@ -196,6 +197,9 @@ func (r *Relay) deliver(ctx context.Context, d *amqp.Delivery) (stuck *message, 
 	case errors.Is(err, ErrUnavailable):
 		log.Warn("cannot relay a message from RabbitMQ to the leader; retrying", "error", err)
 		return &m, nil
+	case errors.Is(err, fsm.ErrRepoDisabled):
+		log.Info("skipped a commit of a disabled repository from RabbitMQ", "repo", m.repo())
+		return nil, d.Ack(false)
 	case err != nil:
 		log.Error("dead-lettered a message from the commit queue", "queue", r.cfg.Publisher.names.dead, "error", err)
 		return nil, d.Reject(false)

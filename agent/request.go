@@ -74,8 +74,8 @@ func (m *message) checkOrigin(state func() *fsm.State) error {
 	return nil
 }
 
-// checkQueue returns an error that wraps fsm.ErrQueueFull if m's repository is at its queue limit. A redelivery passes,
-// because it adds no build. state may be nil.
+// checkQueue returns an error that wraps fsm.ErrQueueFull if m's repository is at its queue limit, or
+// fsm.ErrRepoDisabled if it is disabled. A redelivery passes, because it adds no build. state may be nil.
 func (m *message) checkQueue(state func() *fsm.State) error {
 	if state == nil {
 		return nil
@@ -83,6 +83,9 @@ func (m *message) checkQueue(state func() *fsm.State) error {
 	s := state()
 	if _, known := s.BuildByKey(m.Commit.Key()); known {
 		return nil
+	}
+	if !s.RepoEnabled(m.Commit.Repo) {
+		return fsm.ErrRepoDisabled
 	}
 	return s.CheckQueue(m.Commit.Repo)
 }

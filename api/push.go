@@ -56,7 +56,7 @@ func (h *pushHandler) register(reg *registrar) {
 			"Served by the leader; other nodes forward the request.",
 		Parameters: []*huma.Param{
 			param("repo", "Repository name", true), param("sha", "Commit SHA", true),
-			param("ref", "Git ref; defaults to refs/heads/main", false), param("message", "", false),
+			param("ref", "Git ref; defaults to the default branch", false), param("message", "", false),
 			param("author", "", false),
 			{
 				Name: "input", In: "query",
@@ -103,7 +103,7 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 		Bundle: strings.Repeat("0", 64), Holders: []fsm.NodeID{h.cluster.Self()}, // placeholders, to validate before the upload
 	}
 	if commit.Ref == "" {
-		commit.Ref = "refs/heads/main"
+		commit.Ref = h.state.State().DefaultRef(commit.Repo)
 	}
 	if !callerOf(r.Context()).CanSee(commit.Repo) {
 		return nil, 0, outOfScope(r.Context(), commit.Repo)

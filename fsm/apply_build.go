@@ -43,7 +43,7 @@ func (tx *txn) insertBuild(b, old *Build) {
 	b.ID, b.Status, b.Jobs, b.Open, b.CreatedAt = tx.nextBuild, Queued, 1, 1, tx.now
 	tx.nextBuild++
 	tx.recordRepo(b)
-	b.PipelinePath = tx.pipelinePath(b, old)
+	b.Commit.PipelinePath = tx.pipelinePath(b, old)
 	tx.putBuild(b)
 	tx.indexBuild(b)
 	tx.emitBuild(b)

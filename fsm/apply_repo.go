@@ -109,7 +109,9 @@ func (tx *txn) changeRepo(c *ChangeRepo) error {
 		r.AddedBy = cmp.Or(r.AddedBy, c.By)
 		tx.audit(AuditEvent{Did: AuditRepoURLSet, By: c.By, On: c.CloneURL, Repo: c.Name})
 	}
-	r.DefaultBranch = cmp.Or(c.DefaultBranch, r.DefaultBranch)
+	if c.DefaultBranch != "" { // the remote can be read
+		r.DefaultBranch, r.PollError, r.PollFailedAt = c.DefaultBranch, "", time.Time{}
+	}
 	tx.updateRepo(&r)
 	return nil
 }

@@ -63,7 +63,7 @@ func (tx *txn) recordRepo(b *Build) {
 // pipelinePath returns the PipelinePath of a new build. old is the build whose plan it reuses, or nil.
 func (tx *txn) pipelinePath(b, old *Build) string {
 	if old != nil && old.Jobs > 1 {
-		return old.PipelinePath
+		return old.Commit.PipelinePath
 	}
 	if setting, ok := tx.settings.Get(nameKey(b.Commit.Repo, settingPipelinePath)); ok {
 		return setting.Value

@@ -51,6 +51,8 @@ type Commit struct {
 	// then checks that the commit is on that ref of the remote.
 	Unverified bool `json:"unverified,omitempty" since:"6" optional:"true"`
 
+	// PipelinePath is the repository's setting pipeline-path at the time of the build, if it had one. Apply sets it.
+	PipelinePath string `json:"pipeline_path,omitempty" since:"7" optional:"true"`
 	// Facts is set only in a command, and only for a forge's webhook.
 	Facts RepoFacts `json:"repo_facts,omitzero" since:"7" optional:"true"`
 
@@ -118,8 +120,6 @@ type Build struct {
 
 	// RepoID identifies the repository across renames. It is 0 before state version 7.
 	RepoID RepoID `json:"repo_id,omitempty"`
-	// PipelinePath is the repository's pipeline-path setting when the build was created. It is empty if that was unset.
-	PipelinePath string `json:"pipeline_path,omitempty"`
 
 	// By is the user who started a manual build, if known.
 	By         string `json:"by,omitempty"`

@@ -56,9 +56,11 @@ func TestHeadsAreBounded(t *testing.T) {
 	tx := begin(s, s.Index()+1)
 	for i := range maxRemotes {
 		tx.advanceTime(s.Now().Add(time.Duration(i+1) * time.Second))
-		tx.recordHead(&Build{Commit: Commit{
+		b := &Build{Commit: Commit{
 			Repo: fmt.Sprint("s", i), CloneURL: "git://s", SHA: "1", Ref: "refs/heads/main", Event: EventPush,
-		}}, false)
+		}}
+		tx.recordRepo(b)
+		tx.recordHead(b, false)
 	}
 	s = tx.commit()
 	if err := s.Verify(); err != nil {

@@ -1,9 +1,9 @@
 // Package heads catches up on pushes whose webhooks were missed. It runs on the leader, compares each known remote's
 // branches and tags with the recorded ones, and builds the differences.
 //
-// It lists refs through Config.Look and does not poll. A remote is checked once when a node becomes leader, and once
-// when a node that may receive webhooks comes back. It is also checked after its first webhook, so that existing
-// refs are recorded and not mistaken for new ones later.
+// Poller does so at an interval, for repositories with the setting "poll". Watcher checks each other remote once when
+// a node becomes leader, and once when a node that may receive webhooks comes back. It also checks a remote after its
+// first webhook, so that existing refs are recorded and not mistaken for new ones later.
 //
 // Invariant: a catch-up build has the same key as the webhook's build, so a commit is built once, however it is
 // reported.
@@ -32,6 +32,8 @@ type Config struct {
 	Watch func() (*fsm.State, <-chan struct{})
 	// Look lists a remote's branches and tags.
 	Look func(ctx context.Context, cloneURL string) ([]Head, error)
+	// DefaultBranch returns the branch that a remote's HEAD points to, or "" if there is none. Optional.
+	DefaultBranch func(ctx context.Context, cloneURL string) (string, error)
 	// Propose writes commands to the replicated log. Rejections are reported in the results.
 	Propose func(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error)
 	// Check validates an external commit.
@@ -136,7 +138,7 @@ func (w *Watcher) checkAll(ctx context.Context, s *fsm.State) {
 	checks.SetLimit(maxConcurrentChecks)
 	for r := range s.Remotes() {
 		missed, ok := w.isDue(r, time.Now())
-		if !ok {
+		if _, polled := pollInterval(s, r.Repo); !ok || polled || !s.RepoEnabled(r.Repo) {
 			continue
 		}
 		checks.Go(func() error {
@@ -203,10 +205,12 @@ func (w *Watcher) check(ctx context.Context, s *fsm.State, r *fsm.Remote, missed
 	if err != nil {
 		return err
 	}
-	known := make(map[string]string)
-	for h := range s.Heads(r.Repo) {
-		known[h.Ref] = h.SHA
+	if repo, ok := s.Repo(r.Repo); ok && repo.DefaultBranch == "" && repo.CloneURL == r.CloneURL && len(heads) > 0 {
+		if err := w.recordDefaultBranch(ctx, repo); err != nil {
+			return err
+		}
 	}
+	known := knownHeads(s, r.Repo)
 	f := Decide(r, known, heads, missed)
 	log := w.cfg.Log.With("repo", r.Repo)
 	if f.Empty {
@@ -223,6 +227,40 @@ func (w *Watcher) check(ctx context.Context, s *fsm.State, r *fsm.Remote, missed
 		return err
 	}
 	return w.recordRefs(ctx, r, f.Seen)
+}
+
+// knownHeads maps the recorded refs of a repository to their SHAs.
+func knownHeads(s *fsm.State, repo string) map[string]string {
+	known := make(map[string]string)
+	for h := range s.Heads(repo) {
+		known[h.Ref] = h.SHA
+	}
+	return known
+}
+
+// recordDefaultBranch reads a repository's default branch from its remote, and stores it if it has changed.
+func (w *Watcher) recordDefaultBranch(ctx context.Context, r *fsm.Repo) error {
+	if w.cfg.DefaultBranch == nil {
+		return nil
+	}
+	branch, err := w.cfg.DefaultBranch(ctx, r.CloneURL)
+	if err != nil || branch == "" || branch == r.DefaultBranch {
+		return err
+	}
+	observed := fsm.ObserveRepo{Name: r.Name, CloneURL: r.CloneURL, DefaultBranch: branch, PollError: r.PollError}
+	if err := w.propose(ctx, fsm.Command{ObserveRepo: &observed}); err != nil {
+		return fmt.Errorf("record the default branch: %w", err)
+	}
+	return nil
+}
+
+// propose proposes one command. It also returns an error if the command is rejected.
+func (w *Watcher) propose(ctx context.Context, c fsm.Command) error {
+	results, err := w.cfg.Propose(ctx, []fsm.Command{c})
+	if err != nil {
+		return err
+	}
+	return results[0].Err
 }
 
 // build adds a build for each missed push.
@@ -272,11 +310,7 @@ func (w *Watcher) recordRefs(ctx context.Context, r *fsm.Remote, updates []fsm.R
 	}
 	// Propose in sequence, so that the remote is marked as checked only after all its refs are recorded.
 	for _, c := range commands {
-		results, err := w.cfg.Propose(ctx, []fsm.Command{c})
-		if err == nil {
-			err = results[0].Err
-		}
-		if err != nil {
+		if err := w.propose(ctx, c); err != nil {
 			return fmt.Errorf("record the remote's refs: %w", err)
 		}
 	}

@@ -120,8 +120,7 @@ type Work struct {
 	Spec   *pipeline.Job `json:"spec,omitempty"` // nil for a plan job
 
 	Inputs map[string]string `json:"inputs,omitempty"` // the build's inputs, for a plan job
-	// PipelinePath and DefaultBranch are the repository's, for a plan job. Each is empty if it is not known.
-	PipelinePath  string `json:"pipeline_path,omitempty"`
+	// DefaultBranch is the repository's default branch, for a plan job. It is empty if it is not known.
 	DefaultBranch string `json:"default_branch,omitempty"`
 	// Access holds the repository's encrypted credentials for Commit.CloneURL, if it has any.
 	Access *fsm.CloneAccess `json:"access,omitempty"`

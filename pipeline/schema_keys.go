@@ -131,7 +131,7 @@ var (
 	scheduleSection = &section{id: "schedule", where: "in a schedule", required: []string{"cron"}, fields: []field{
 		{"cron", text, "Minute, hour, day of month, month and day of week, or a shortcut such as @daily."},
 		{"timezone", text, "An IANA time zone; default UTC."},
-		{"branch", text, "The branch to build; default main."},
+		{"branch", text, "The branch to build; defaults to the default branch of the repository."},
 		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values for the pipeline's inputs."},
 	}}
 	// matrixSection also accepts any other key, as an axis with a list of values.

@@ -150,16 +150,16 @@ func commitFacts(a *attempt) pipeline.Facts {
 }
 
 func (r *Runner) readPipelineFile(a *attempt) (name string, data []byte, err error) {
-	names := pipeline.Paths(a.work.PipelinePath)
+	names := pipeline.Paths(a.work.Commit.PipelinePath)
 	for _, name := range names {
 		data, err := r.cfg.Checkout.ReadFile(a.prepCtx, a.work.Commit, name)
 		if err == nil || !errors.Is(err, fs.ErrNotExist) {
 			return name, data, err
 		}
 	}
-	if a.work.PipelinePath != "" {
+	if a.work.Commit.PipelinePath != "" {
 		return "", nil, fmt.Errorf("commit %s has no file %s, which is the repository's pipeline-path: %w",
-			a.work.Commit.SHA, a.work.PipelinePath, fs.ErrNotExist)
+			a.work.Commit.SHA, a.work.Commit.PipelinePath, fs.ErrNotExist)
 	}
 	return "", nil, fmt.Errorf("commit %s has no pipeline file (%s) at its root: %w",
 		a.work.Commit.SHA, strings.Join(names, ", "), fs.ErrNotExist)

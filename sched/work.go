@@ -24,7 +24,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	}
 	w.Access = s.CloneAccess(b.Commit.Repo, b.Commit.CloneURL)
 	if j.Spec == nil {
-		w.PipelinePath, w.DefaultBranch = b.PipelinePath, s.DefaultBranch(b.Commit.Repo)
+		w.DefaultBranch = s.DefaultBranch(b.Commit.Repo)
 		w.Inputs, w.Commit.Before = b.Inputs, diffBase(s, b)
 		w.CheckRef = b.RefState == fsm.RefUnchecked
 		return w

@@ -10,10 +10,19 @@ import (
 // newCatchUp returns the leader's loop that finds pushes whose webhooks were missed. A signal on trigger makes it check
 // the remotes again.
 func (n *node) newCatchUp(trigger <-chan struct{}) *heads.Watcher {
-	return heads.New(heads.Config{
-		Watch: n.replica.Watch, Back: trigger, Look: n.listRefs, Check: n.checkCommit, Propose: n.proposer.ProposeAll,
-		Log: n.log.With("part", "heads"),
-	})
+	config := n.headsConfig()
+	config.Back = trigger
+	return heads.New(config)
+}
+
+// runPoller polls the repositories that have the setting "poll". It runs on the leader until ctx is done.
+func (n *node) runPoller(ctx context.Context) error { return heads.NewPoller(n.headsConfig()).Run(ctx) }
+
+func (n *node) headsConfig() heads.Config {
+	return heads.Config{
+		Watch: n.replica.Watch, Look: n.listRefs, DefaultBranch: n.readDefaultBranch, Check: n.checkCommit,
+		Propose: n.proposer.ProposeAll, Log: n.log.With("part", "heads"),
+	}
 }
 
 // watchReturningNodes signals trigger when a node becomes reachable again or has restarted, because the webhooks that

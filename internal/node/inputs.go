@@ -27,7 +27,7 @@ func (n *node) declaredInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Inp
 
 // pipelineFile reads a commit's pipeline file from this node's mirror. It returns fs.ErrNotExist if there is none.
 func (n *node) pipelineFile(ctx context.Context, c fsm.Commit) (name string, data []byte, err error) {
-	for _, name := range pipeline.FileNames() {
+	for _, name := range pipeline.Paths(c.PipelinePath) {
 		if data, err := n.worker.Mirrors.ReadFile(ctx, c, name); !errors.Is(err, fs.ErrNotExist) {
 			return name, data, err
 		}

@@ -37,6 +37,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	loops.Start("notices", n.notifier.Run)
 	loops.Start("state version", n.raiseStateVersion)
 	loops.Start("key rotation", n.rotateKeys)
+	loops.Start("poller", n.runPoller)
 	catchUp := make(chan struct{}, 1) // signals that webhooks may have been missed
 	if n.cfg.Intake.CatchUp {
 		loops.Start("returning nodes", func(ctx context.Context) error { return n.watchReturningNodes(ctx, catchUp) })

@@ -46,22 +46,31 @@ func (n *node) listRefsAnonymously(ctx context.Context, cloneURL string) ([]api.
 	return n.listRemote(ctx, api.HeadsRequest{CloneURL: cloneURL, SkipDefault: true})
 }
 
-// listRefs lists the branches and tags at a URL, with the credentials of the repository that has this URL.
-func (n *node) listRefs(ctx context.Context, cloneURL string) ([]heads.Head, error) {
-	request, s := api.HeadsRequest{CloneURL: cloneURL, SkipDefault: true}, n.replica.State()
+// refsRequest returns a request with the credentials of the repository that has this URL, if there is one.
+func (n *node) refsRequest(cloneURL string) api.HeadsRequest {
+	request, s := api.HeadsRequest{CloneURL: cloneURL}, n.replica.State()
 	for r := range s.Repos() {
 		if r.CloneURL == cloneURL && request.Access == nil {
 			request.Access = s.CloneAccess(r.Name, cloneURL)
 		}
 	}
-	refs, err := n.listRemote(ctx, request)
-	return plainHeads(refs), err
+	return request
 }
 
-func plainHeads(refs api.RemoteRefs) []heads.Head {
+// listRefs lists the branches and tags at a repository's URL.
+func (n *node) listRefs(ctx context.Context, cloneURL string) ([]heads.Head, error) {
+	request := n.refsRequest(cloneURL)
+	request.SkipDefault = true
+	refs, err := n.listRemote(ctx, request)
 	plain := make([]heads.Head, len(refs))
 	for i, ref := range refs {
 		plain[i] = heads.Head{Ref: ref.Ref, SHA: ref.SHA}
 	}
-	return plain
+	return plain, err
+}
+
+// readDefaultBranch returns the branch that HEAD points to at a repository's URL.
+func (n *node) readDefaultBranch(ctx context.Context, cloneURL string) (string, error) {
+	refs, err := n.listRemote(ctx, n.refsRequest(cloneURL))
+	return refs.DefaultBranch(), err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 )
 
@@ -38,19 +39,43 @@ builds, and the median duration of the builds that passed.`,
 }
 
 func repoCommand() *cobra.Command {
-	var r remote
-	cmd := &cobra.Command{
-		Use:   "repo REPO",
-		Short: "Show a repository's build history and test statistics",
+	cmd := withRepoDetails(&cobra.Command{
+		Use:   "repo [REPO]",
+		Short: "Add, show, change and remove repositories",
+		Long:  `Manage repositories. "narwhal repo REPO" is short for "narwhal repo show REPO".`,
+		Example: `narwhal repo add https://github.com/acme/api.git --poll 30s
+narwhal repo acme/api`,
+		Args: cobra.MaximumNArgs(1),
+	})
+	show := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return exit.Misuse("name a repository, or one of the commands add, show, set, rename and rm")
+		}
+		return show(cmd, args)
+	}
+	cmd.AddCommand(repoAdd(), repoShow(), repoSet(), repoRename(), repoRemove())
+	return cmd
+}
+
+func repoShow() *cobra.Command {
+	return withRepoDetails(&cobra.Command{
+		Use:   "show REPO",
+		Short: "Show a repository's settings, build history and test statistics",
 		Long: `Show the recent builds of a repository, each with its duration and the pass rate
 of the last 10 builds at that point.
 
 The output also lists the slowest tests, the flaky tests (those that both failed
-and passed at the same commit), and the URLs for the forge's webhook and the
-status badge.`,
-		Example: `narwhal repo acme/api`,
+and passed at the same commit), the repository's settings, the error of its last
+poll, and the URLs for the forge's webhook and the status badge.`,
+		Example: `narwhal repo show acme/api`,
 		Args:    cobra.ExactArgs(1),
-	}
+	})
+}
+
+// withRepoDetails makes cmd print the repository that its argument names.
+func withRepoDetails(cmd *cobra.Command) *cobra.Command {
+	var r remote
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		repo, err := r.client.Repo(ctx, args[0])
 		if err != nil {
@@ -69,6 +94,10 @@ status badge.`,
 func showRepos(w io.Writer, repos ...api.Repo) {
 	terminal.Row(w, "REPO", "BUILD", "STATUS", "AGE", "BUILDS", "PASS RATE", "MEDIAN")
 	for _, r := range repos {
+		if r.Newest.ID == 0 {
+			terminal.Row(w, r.Name, "", "", "", 0, "", "")
+			continue
+		}
 		terminal.Row(w, r.Name, r.Newest.ID, r.Newest.Status, terminal.Age(r.Newest.CreatedAt), r.Builds,
 			passRate(r.Trend), formatDuration(r.Usual))
 	}
@@ -97,13 +126,14 @@ func showRepoTests(w io.Writer, heading string, tests []api.RepoTest) {
 	}
 }
 
-// showRepoURLs prints the webhook and badge URLs. The rows have no heading, so they are never truncated and can be
-// copied.
+// showRepoURLs prints the record and the webhook and badge URLs. The rows have no heading, so they are never
+// truncated and can be copied.
 func showRepoURLs(w io.Writer, r api.Repo) {
 	if r.Badge == "" {
 		return // older nodes do not send the URLs
 	}
 	fmt.Fprintln(w)
+	showRepoRecord(w, r)
 	for _, h := range r.Webhooks {
 		terminal.Row(w, h.Forge+" webhook", h.URL)
 	}

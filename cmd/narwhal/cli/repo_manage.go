@@ -1,0 +1,216 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+)
+
+func repoAdd() *cobra.Command {
+	var r remote
+	var flags repoFlags
+	var name string
+	cmd := &cobra.Command{
+		Use:   "add URL",
+		Short: "Add a repository",
+		Long: `Add a git repository, and read its default branch from the remote. Its name is
+the path in the URL. Its builds are always fetched from this URL.
+
+Builds start from a forge's webhook, from polling, or with "narwhal start".`,
+		Example: `narwhal repo add https://github.com/acme/api.git --generate-webhook-secret
+narwhal repo add git@git.example.com:acme/api.git --deploy-key --poll 30s
+echo "ci:$TOKEN" | narwhal repo add https://gitlab.com/acme/backend/api.git --credentials-file -`,
+		Args: cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&name, "name", "", "`name` of the repository (default: the path in the URL)")
+	flags.register(cmd)
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
+		options, _, err := flags.read(cmd)
+		if err != nil {
+			return err
+		}
+		result, err := r.client.AddRepo(ctx, api.NewRepo{CloneURL: args[0], Name: name, RepoOptions: options})
+		if err != nil {
+			return err
+		}
+		r.infof("added repository %s", result.Repo.Name)
+		err = r.printRepoResult(result, options)
+		r.explainFirstBuild(result.Repo)
+		return err
+	}))
+}
+
+func repoSet() *cobra.Command {
+	var r remote
+	var flags repoFlags
+	var change api.RepoChange
+	cmd := &cobra.Command{
+		Use:   "set REPO",
+		Short: "Change a repository's URL or settings",
+		Long: `Change a repository's clone URL or settings. Other settings stay as they are.
+
+Without flags, the command checks that the remote can be read, and reads its
+default branch again.`,
+		Example: `narwhal repo set acme/api --pipeline-path ci/narwhal.yml --var GOFLAGS=-mod=vendor
+narwhal repo set acme/api --enabled=false
+narwhal repo set acme/api --unset poll --unset clone-credentials`,
+		Args: cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&change.CloneURL, "clone-url", "", "fetch builds from this `URL`")
+	cmd.Flags().StringArrayVar(&change.Unset, "unset", nil, "unset this `setting`, such as poll or var.NAME; repeatable")
+	flags.register(cmd)
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
+		options, unset, err := flags.read(cmd)
+		if err != nil {
+			return err
+		}
+		change.RepoOptions, change.Unset = options, slices.Concat(change.Unset, unset)
+		result, err := r.client.ChangeRepo(ctx, args[0], change)
+		if err != nil {
+			return err
+		}
+		if err := r.printRepoResult(result, options); err != nil {
+			return err
+		}
+		onlyCheck := change.CloneURL == "" && len(change.Unset)+len(options.Settings) == 0 &&
+			!options.GenerateDeployKey && !options.GenerateWebhookSecret
+		if onlyCheck && result.RemoteError != "" {
+			return fmt.Errorf("the remote of %s cannot be read", result.Repo.Name)
+		}
+		return nil
+	}))
+}
+
+func repoRename() *cobra.Command {
+	var r remote
+	cmd := &cobra.Command{
+		Use:   "rename REPO NEW-NAME",
+		Short: "Rename a repository",
+		Long: `Rename a repository. Its builds, secrets, settings, schedules, caches and token
+scopes move to the new name. Its clone URL stays the same.
+
+A rename at the forge usually needs no command: the next webhook reports it.`,
+		Example: `narwhal repo rename acme/api acme/backend`,
+		Args:    cobra.ExactArgs(2),
+	}
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
+		result, err := r.client.RenameRepo(ctx, args[0], args[1])
+		if err != nil {
+			return err
+		}
+		r.infof("renamed %s to %s", args[0], result.Repo.Name)
+		return r.printRepoResult(result, api.RepoOptions{})
+	}))
+}
+
+func repoRemove() *cobra.Command {
+	var r remote
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "rm REPO",
+		Short: "Remove a repository with its builds, secrets and settings",
+		Long: `Remove a repository. This deletes its builds, logs, artifacts, caches, schedules,
+secrets and settings, and cannot be undone. It fails while one of its jobs runs.
+
+A webhook that is signed with the cluster's secret creates the repository again.
+To keep the history and stop new builds, use "narwhal repo set --enabled=false".`,
+		Example: `narwhal repo rm acme/api --yes`,
+		Args:    cobra.ExactArgs(1),
+	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
+	return r.command(cmd, func(ctx context.Context, args []string) error {
+		if !yes {
+			repo, err := r.client.Repo(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return exit.Misuse("this deletes %s with its %s, secrets and settings; add --yes to confirm",
+				repo.Name, plural(repo.Builds, "build"))
+		}
+		err := r.client.RemoveRepo(ctx, args[0])
+		if err == nil {
+			r.infof("removed repository %s", args[0])
+		}
+		return err
+	})
+}
+
+// printRepoResult prints a repository after a change, and tells the user what remains to be done at the remote.
+func (r *remote) printRepoResult(result api.RepoResult, options api.RepoOptions) error {
+	repo := result.Repo
+	err := r.print(result, func(w io.Writer) {
+		showRepoRecord(w, repo)
+		if result.WebhookSecret != "" {
+			terminal.Row(w, "webhook secret", result.WebhookSecret)
+		}
+	})
+	if result.WebhookSecret != "" {
+		r.infof("copy the webhook secret now; it is not shown again")
+	}
+	switch {
+	case result.RemoteError == "":
+	case options.GenerateDeployKey:
+		r.infof("the remote cannot be read yet: %s", strings.Split(result.RemoteError, " (check the URL")[0])
+		r.infof("next: add the deploy key to the repository at %s with read access, then run `narwhal repo set %s` "+
+			"to test it and read the default branch", repo.Host, repo.Name)
+	default:
+		r.infof("warning: cannot read the remote: %s", result.RemoteError)
+		r.infof("next: correct that, then run `narwhal repo set %s` to test it and read the default branch", repo.Name)
+	}
+	return err
+}
+
+// explainFirstBuild tells the user how the builds of a new repository start.
+func (r *remote) explainFirstBuild(repo api.Repo) {
+	if repo.Disabled {
+		r.infof("next: enable builds with `narwhal repo set %s --enabled`", repo.Name)
+		return
+	}
+	if repo.Poll != "" {
+		r.infof("next: the first poll builds the default branch; follow it with `narwhal builds --repo %s`", repo.Name)
+		return
+	}
+	r.infof("next: build the default branch now with `narwhal start %s`", repo.Name)
+	r.infof("to build every push, poll the remote with `narwhal repo set %s --poll 30s`", repo.Name)
+	if repo.Host == "" {
+		return
+	}
+	secret := "the repository's webhook secret"
+	if !repo.HasWebhookSecret {
+		secret = fmt.Sprintf("the cluster's secret, or one from `narwhal repo set %s --generate-webhook-secret`", repo.Name)
+	}
+	r.infof("or add a webhook at the forge, with %s:", secret)
+	for _, hook := range repo.Webhooks {
+		if repo.Forge == "" || strings.EqualFold(hook.Forge, repo.Forge) {
+			r.infof("  %s: %s", hook.Forge, hook.URL)
+		}
+	}
+}
+
+// showRepoRecord prints the properties of a repository that are set. The rows have no heading, so they are never
+// truncated and can be copied.
+func showRepoRecord(w io.Writer, r api.Repo) {
+	row := func(name, value string, isSet bool) {
+		if isSet && value != "" {
+			terminal.Row(w, name, value)
+		}
+	}
+	row("clone URL", r.CloneURL, true)
+	row("default branch", r.DefaultBranch, true)
+	row("default branch", "unknown", r.DefaultBranch == "" && r.CloneURL != "")
+	row("pipeline path", r.PipelinePath, true)
+	row("enabled", "no", r.Disabled)
+	row("poll", "every "+r.Poll, r.Poll != "")
+	row("poll error", fmt.Sprintf("for %s: %s", terminal.Age(r.PollFailedAt), r.PollError), r.PollError != "")
+	row("credentials", "set", r.HasCredentials)
+	row("deploy key", r.DeployKey, true)
+	row("added by", r.AddedBy, true)
+}

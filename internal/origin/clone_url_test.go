@@ -1,0 +1,21 @@
+package origin
+
+import "testing"
+
+func TestNormalizeAndRepoName(t *testing.T) {
+	for raw, want := range map[string][2]string{
+		" https://github.com/acme/api/\n":         {"https://github.com/acme/api", "acme/api"},
+		"https://ann@bitbucket.org/acme/api.git":  {"https://bitbucket.org/acme/api.git", "acme/api"},
+		"git@gitlab.com:acme/backend/api.git":     {"ssh://git@gitlab.com/acme/backend/api.git", "acme/backend/api"},
+		"ssh://git@host:2222/acme/api.git":        {"ssh://git@host:2222/acme/api.git", "acme/api"},
+		"ann@nas:projects/api.git":                {"ssh://ann@nas/~/projects/api.git", "projects/api"},
+		"git@nas:/srv/api.git":                    {"ssh://git@nas/srv/api.git", "srv/api"},
+		"git://nas/api":                           {"git://nas/api", "api"},
+		"/home/ann/work/api/.git":                 {"file:///home/ann/work/api/.git", "work/api"},
+		"https://ann:token@github.com/acme/a.git": {"https://ann:token@github.com/acme/a.git", "acme/a"}, // validation rejects it
+	} {
+		if url := Normalize(raw); url != want[0] || RepoName(url) != want[1] {
+			t.Errorf("%q: got %s named %s, want %v", raw, url, RepoName(url), want)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package origin
+
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+func TestResolve(t *testing.T) {
+	push := func(repo, id string) fsm.Command {
+		c := fsm.Commit{
+			Repo: repo, CloneURL: "https://forge.test/" + repo + ".git", SHA: "a", Ref: "refs/heads/main",
+			Event: fsm.EventPush, Forge: "gitea", Facts: fsm.RepoFacts{ID: id},
+		}
+		return fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}
+	}
+	const docsURL = "ssh://git@forge.test:2222/acme/docs.git"
+	s, _ := fsm.Apply(fsm.New(), 1, 1, []fsm.Command{
+		{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}},
+		push("acme/old", "1"), push("acme/web", "2"),
+		{RenameRepo: &fsm.RenameRepo{From: "acme/old", To: "acme/api", CloneURL: "https://forge.test/acme/api.git", By: fsm.ByWebhook}},
+		{AddRepo: &fsm.AddRepo{Name: "manual", CloneURL: docsURL, By: "ann"}}, push("manual", "3"),
+	})
+	for name, tc := range map[string]struct {
+		host, repo, id string
+		want           string
+		move           Move
+	}{
+		"known":                {"forge.test", "acme/api", "1", "acme/api", Move{}},
+		"new":                  {"forge.test", "acme/new", "9", "acme/new", Move{}},
+		"renamed":              {"forge.test", "beta/core", "1", "acme/api", Move{"beta/core", "https://forge.test/beta/core.git"}},
+		"ID on another host":   {"other.test", "beta/core", "1", "beta/core", Move{}},
+		"ID on another port":   {"forge.test:8443", "beta/core", "1", "beta/core", Move{}},
+		"ID and a name in use": {"forge.test", "acme/web", "1", "acme/web", Move{}},
+		"former name":          {"forge.test", "acme/old", "1", "acme/api", Move{}},
+		"former name reused":   {"forge.test", "acme/old", "9", "acme/old", Move{}},
+		"added under a name":   {"forge.test", "Acme/Docs", "", "manual", Move{}},
+		"added and renamed":    {"forge.test", "acme/book", "3", "manual", Move{"manual", "ssh://git@forge.test:2222/acme/book.git"}},
+	} {
+		got := Resolve(s, Claim{Name: tc.repo, CloneURL: "https://" + tc.host + "/" + tc.repo + ".git", ForgeID: tc.id})
+		if got.Name != tc.want || got.Move != tc.move {
+			t.Errorf("%s: got %+v, want %s and %+v", name, got, tc.want, tc.move)
+		}
+	}
+}

@@ -113,6 +113,8 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/nodes/{id}/drain":     clusterAdmin,
 	"POST " + prefix + "/nodes/{id}/resume":    clusterAdmin,
 	"POST " + prefix + "/nodes/{id}/crash":     clusterAdmin,
+	"GET " + prefix + "/nodes/{id}/removal":    clusterAdmin,
+	"DELETE " + prefix + "/nodes/{id}":         clusterAdmin,
 	"POST " + prefix + "/leave":                clusterAdmin,
 	"GET " + prefix + "/keys":                  clusterAdmin,
 	"POST " + prefix + "/keys/rotate":          clusterAdmin,
@@ -170,6 +172,8 @@ var routeAccess = map[string]access.Requirement{
 	"POST /jobs/{id}/reject":       developer,
 	"POST /nodes/{id}/drain":       clusterAdmin,
 	"POST /nodes/{id}/resume":      clusterAdmin,
+	"GET /nodes/{id}/remove":       clusterAdmin,
+	"POST /nodes/{id}/remove":      clusterAdmin,
 	"POST /deliveries/{id}/replay": developer,
 	"POST /logout":                 reader,
 }

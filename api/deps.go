@@ -245,6 +245,8 @@ type Deps struct {
 	// AnnounceCommit makes this node, as leader, send its commit index to the followers now.
 	// It must not wait for them. If it is nil, they learn the index with the next entry.
 	AnnounceCommit func()
+	// Remover, if not nil, confirms that a node to be removed is dead, and waits for its removal from Raft.
+	Remover NodeRemover
 }
 
 func (d Deps) validate() error {

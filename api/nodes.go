@@ -17,6 +17,7 @@ type nodeHandler struct {
 	proposer *proposer
 	state    State
 	now      func() time.Time
+	remover  NodeRemover // may be nil
 }
 
 func (h *nodeHandler) register(reg *registrar) {

@@ -16,7 +16,8 @@ import (
 
 // operations lists every public operation, except web pages and the OpenAPI document itself.
 var operations = []string{
-	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/registries/{host}", "DELETE /api/v1/schedules",
+	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/nodes/{id}",
+	"DELETE /api/v1/registries/{host}", "DELETE /api/v1/schedules",
 	"DELETE /api/v1/secrets/{name}", "DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}",
 	"GET /api/v1/audit", "GET /api/v1/builds", "GET /api/v1/builds/events", "GET /api/v1/builds/{id}",
 	"GET /api/v1/builds/{id}/events", "GET /api/v1/builds/{id}/inputs", "GET /api/v1/builds/{id}/tests",
@@ -27,7 +28,8 @@ var operations = []string{
 	"GET /api/v1/jobs/{id}/artifacts", "GET /api/v1/jobs/{id}/artifacts/archive",
 	"GET /api/v1/jobs/{id}/artifacts/file", "GET /api/v1/jobs/{id}/logs", "GET /api/v1/jobs/{id}/logs/search",
 	"GET /api/v1/jobs/{id}/logs/stream", "GET /api/v1/jobs/{id}/why", "GET /api/v1/leader", "GET /api/v1/nodes",
-	"GET /api/v1/nodes/{id}", "GET /api/v1/repos", "GET /api/v1/repos/{repo}", "GET /api/v1/schedules",
+	"GET /api/v1/nodes/{id}", "GET /api/v1/nodes/{id}/removal",
+	"GET /api/v1/repos", "GET /api/v1/repos/{repo}", "GET /api/v1/schedules",
 	"GET /api/v1/secrets", "GET /api/v1/snapshot", "GET /api/v1/status", "GET /api/v1/tokens", "GET /api/v1/webhooks",
 	"GET /badges/{repo}", "GET /cc.xml", "GET /debug/status", "GET /healthz", "GET /metrics",
 	"GET /narwhal.schema.json", "GET /readyz", "POST /api/v1/builds", "POST /api/v1/builds/{id}/cancel",

@@ -199,6 +199,9 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 	var out []Node
 	seen := make(map[fsm.NodeID]bool)
 	for _, m := range members {
+		if s.NodeRemoved(m.ID) {
+			continue // gossip learns of a removal after the state
+		}
 		v := Node{
 			ID: m.ID, Name: m.Name, Alive: m.Alive, Leader: m.Leader, Role: m.Role, Addr: m.Addr, APIAddr: m.APIAddr,
 			Version: m.Version, DiskFull: m.Full, Bucket: m.Bucket, Used: m.Used, Protocol: m.Protocol,

@@ -125,8 +125,10 @@ func (s *Server) addClusterRoutes() {
 	config, deps := s.config, s.deps
 	nodes := &nodeHandler{
 		responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State, now: config.Now,
+		remover: deps.Remover,
 	}
 	nodes.register(s.reg)
+	nodes.registerRemoval(s.reg)
 	keys := &keyHandler{responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State}
 	keys.register(s.reg)
 	crashes := &crashHandler{

@@ -83,8 +83,6 @@ func (g *gossip) NodeMeta(int) []byte {
 
 func (g *gossip) NotifyMsg([]byte)                {}
 func (g *gossip) GetBroadcasts(_, _ int) [][]byte { return nil }
-func (g *gossip) LocalState(bool) []byte          { return nil }
-func (g *gossip) MergeRemoteState([]byte, bool)   {}
 
 // NotifyMerge rejects members of another cluster. The gossip label and key would too, but without a useful error.
 func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {

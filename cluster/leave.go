@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -26,7 +27,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	}
 	c.leaving.Store(true)
 	c.gossip.announceLater()
-	if err := c.awaitRemoval(ctx); err != nil {
+	if err := c.AwaitRemoval(ctx, c.nodeID); err != nil {
 		c.leaving.Store(false)
 		c.gossip.announceLater()
 		return fmt.Errorf("leave cluster: %w", err)
@@ -34,18 +35,13 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	return c.updateIdentity(func(id *Identity) { id.Left = true })
 }
 
-// awaitRemoval polls the leader until its Raft configuration no longer includes this node.
-func (c *Cluster) awaitRemoval(ctx context.Context) error {
+// AwaitRemoval polls the leader until its Raft configuration no longer includes a node.
+func (c *Cluster) AwaitRemoval(ctx context.Context, nodeID string) error {
 	for {
 		s, err := c.LeaderStats(ctx)
-		if err == nil && s.State == "leader" && s.NodeID != c.nodeID {
-			inConfig := false
-			for _, server := range s.Servers {
-				inConfig = inConfig || server.ID == c.nodeID
-			}
-			if !inConfig {
-				return nil
-			}
+		if err == nil && s.State == "leader" && s.NodeID != nodeID &&
+			!slices.ContainsFunc(s.Servers, func(server ServerStats) bool { return server.ID == nodeID }) {
+			return nil
 		}
 		if !backoff.Sleep(ctx, leavePollInterval) {
 			return fmt.Errorf("wait for removal from the Raft configuration: %w", ctx.Err())

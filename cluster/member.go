@@ -19,7 +19,7 @@ const (
 	Alive   State = "alive"
 	Dead    State = "dead"    // not responding
 	Stopped State = "stopped" // announced its shutdown; nodes that miss this see it as Dead
-	Left    State = "left"    // announced that it leaves permanently
+	Left    State = "left"    // announced that it leaves permanently, or was removed
 )
 
 // Member is a node as reported by gossip.

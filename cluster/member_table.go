@@ -43,13 +43,16 @@ type memberTable struct {
 	mu      sync.Mutex
 	members map[string]Member
 	known   map[string]string // last address of each other node, by node ID
+	removed map[string]bool   // see Cluster.MarkRemoved
 	view    raftView
 	snap    *Snapshot // cached; nil after a change
 	changed chan struct{}
 }
 
 func newMemberTable(self string, known map[string]string) *memberTable {
-	return &memberTable{self: self, members: map[string]Member{}, known: known, changed: make(chan struct{})}
+	return &memberTable{
+		self: self, members: map[string]Member{}, known: known, removed: map[string]bool{}, changed: make(chan struct{}),
+	}
 }
 
 // notify invalidates the cached snapshot and wakes all watchers. The caller must hold t.mu.
@@ -73,12 +76,12 @@ func splitName(name string) (nodeID string, incarnation uint64) {
 }
 
 // update records a gossip report about a member. It returns the member's state if that changed, and "" otherwise.
-// Reports about an earlier incarnation are ignored.
+// Reports about an earlier incarnation or a removed node are ignored.
 func (t *memberTable) update(m Member, now time.Time) State {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old, exists := t.members[m.ID]
-	if exists && old.Incarnation > m.Incarnation {
+	if exists && old.Incarnation > m.Incarnation || t.removed[m.ID] {
 		return ""
 	}
 	if m.State != Alive && (!exists || old.Incarnation != m.Incarnation) {
@@ -123,7 +126,7 @@ func (t *memberTable) prune(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, m := range t.members {
-		if m.State != Alive && now.Sub(m.Since) > memberRetention {
+		if m.State != Alive && now.Sub(m.Since) > memberRetention && !t.removed[id] {
 			delete(t.members, id)
 			if len(t.known) > maxKnownAddrs {
 				delete(t.known, id)

@@ -72,6 +72,9 @@ type SavedState struct {
 	Index uint64                // index of the last entry included; 0 if there is none
 	Term  uint64                // term of an included entry; the restored log continues from it
 	State func(io.Writer) error // writes the input for Machine.Restore
+
+	// Removed, if not nil, reports whether the saved state lists a node as removed from the cluster.
+	Removed func(nodeID string) bool
 }
 
 // Restore makes cfg.DataDir the only node of a new generation of the saved cluster. An empty directory gets a new
@@ -94,6 +97,10 @@ func Restore(cfg Config, saved SavedState, log *slog.Logger) (Identity, error) {
 	id, err := restoredIdentity(cfg.DataDir, saved.Keys)
 	if err != nil {
 		return Identity{}, err
+	}
+	if saved.Removed != nil && saved.Removed(id.NodeID) {
+		return Identity{}, fmt.Errorf("restore: %w: %s belongs to node %s, which was removed before the snapshot was "+
+			"saved; use an empty --data-dir", ErrLeft, cfg.DataDir, id.NodeID)
 	}
 	// Write the new log next to the old one, and swap them only when it is complete.
 	next := filepath.Join(cfg.DataDir, raftDir+".new")

@@ -178,6 +178,8 @@ func (tx *txn) apply(c *Command) Result {
 		return Result{Err: tx.drainNode(c.DrainNode)}
 	case c.RemoveNode != nil:
 		return Result{Err: tx.removeNode(c.RemoveNode)}
+	case c.RemoveDeadNode != nil:
+		return Result{Err: tx.removeDeadNode(c.RemoveDeadNode)}
 	case c.SetLeaseBound != nil:
 		return Result{Err: tx.setLeaseBound(c.SetLeaseBound)}
 	case c.SetSinks != nil:

@@ -14,6 +14,9 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 	if len(id) == 0 || bytes.IndexByte(id, 0) >= 0 {
 		return fmt.Errorf("%w: node id %q", ErrInvalid, c.Node.ID)
 	}
+	if tx.NodeRemoved(c.Node.ID) {
+		return ErrNodeRemoved
+	}
 	next := c.Node
 	next.JoinedAt = tx.now
 	next.Drained, next.DrainedBy, next.DrainUntil, next.Reserved, next.Placed = false, "", time.Time{}, pipeline.Resources{}, 0

@@ -45,6 +45,8 @@ type Command struct {
 	AddGrant      *AddAPIToken    `cbor:"45,keyasint,omitempty" since:"3"`
 	RemoveGrant   *RemoveAPIToken `cbor:"46,keyasint,omitempty" since:"3"`
 
+	RemoveDeadNode *RemoveDeadNode `cbor:"70,keyasint,omitempty" since:"7"`
+
 	AddRepo     *AddRepo     `cbor:"100,keyasint,omitempty" since:"7"`
 	ChangeRepo  *ChangeRepo  `cbor:"101,keyasint,omitempty" since:"7"`
 	ObserveRepo *ObserveRepo `cbor:"102,keyasint,omitempty" since:"7"`

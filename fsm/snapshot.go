@@ -62,6 +62,8 @@ type snapshotHeader struct {
 	LeaseBound time.Duration `json:"lease_bound,omitempty"`
 
 	KeyRotation *KeyRotation `json:"key_rotation,omitempty"`
+
+	RemovedNodes []NodeID `json:"removed_nodes,omitempty"`
 }
 
 // snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
@@ -93,8 +95,8 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 	err := enc.Encode(snapshotHeader{
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
-		KeyRotation: s.rotation,
-		Nodes:       s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
+		KeyRotation: s.rotation, RemovedNodes: s.removedNodes,
+		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq,
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
@@ -168,6 +170,7 @@ func Restore(r io.Reader) (*State, error) {
 	}
 	tx := begin(New(), h.Index)
 	tx.now, tx.epoch, tx.history, tx.leaseBound = h.Now, h.Epoch, h.History, h.LeaseBound
+	tx.removedNodes = h.RemovedNodes
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo

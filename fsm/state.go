@@ -36,6 +36,8 @@ type State struct {
 
 	nextNotification uint64 // Seq of the next notification
 
+	removedNodes []NodeID // see RemovedNodes; replaced, never modified
+
 	changedBuilds []BuildID // builds whose timelines the last entry extended
 
 	builds *iradix.Tree[*Build]     // by BuildID

@@ -146,5 +146,5 @@ func (s *State) verifyNodes() error {
 			return fmt.Errorf("node %s records %+v reserved by %d jobs, want %+v by %d", n.ID, n.Reserved, n.Placed, sum, placed)
 		}
 	}
-	return nil
+	return s.verifyRemovedNodes()
 }

@@ -170,7 +170,7 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 		restarting := silent < l.restart && n.hostSeen.After(n.lastSeen) && now.Before(l.hostDeadline(n))
 		for j := range s.Placed(id) {
 			a, _ := j.Current()
-			if exclusive(j) && mayRun || !exclusive(j) && restarting && survivesRestart(s, j, a) {
+			if j.Exclusive() && mayRun || !j.Exclusive() && restarting && survivesRestart(s, j, a) {
 				continue
 			}
 			out = append(out, fsm.LoseAttempt{
@@ -186,11 +186,6 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 func survivesRestart(s *fsm.State, j *fsm.Job, a fsm.Attempt) bool {
 	n, ok := s.Node(a.Node)
 	return ok && n.Executor == "docker" && j.Kind == fsm.KindRun && !a.StartedAt.IsZero() && j.CanceledBy == "" && a.Moved == ""
-}
-
-// exclusive reports whether the job must never run twice at once.
-func exclusive(j *fsm.Job) bool {
-	return j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail
 }
 
 // Next returns the earliest time at which a node becomes suspect or lost, or zero if there is none.

@@ -31,7 +31,7 @@ func (l *Leases) inheritGrants(s *fsm.State, stepDown, unknown time.Duration, no
 	}
 	for id, n := range l.nodes {
 		n.stoppedBy = now.Add(l.bound)
-		if l.bound == 0 && slices.ContainsFunc(slices.Collect(s.Placed(id)), exclusive) {
+		if l.bound == 0 && slices.ContainsFunc(slices.Collect(s.Placed(id)), (*fsm.Job).Exclusive) {
 			n.stoppedBy = now.Add(unknown)
 		}
 	}

@@ -61,6 +61,7 @@ func (p *Pages) registerForms() {
 	}
 	p.handleForm("/nodes/{id}/drain", node)
 	p.handleForm("/nodes/{id}/resume", node)
+	p.handleForm("/nodes/{id}/remove", p.removeNode)
 	p.handleForm("/deliveries/{id}/replay", func(r *http.Request) (string, uint64, error) {
 		var d api.Delivery
 		index, err := p.api.Do(r, api.Call{Method: http.MethodPost,

@@ -55,6 +55,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.HandlePage("GET /repos", withGzip(p.repos))
 	server.HandlePage("GET /repos/{repo...}", withGzip(p.repo))
 	server.HandlePage("GET /nodes", withGzip(p.cluster))
+	server.HandlePage("GET /nodes/{id}/remove", withGzip(p.nodeRemoval))
 	server.HandlePage("GET /doctor", withGzip(p.healthChecks))
 	server.HandlePage("GET /events", withGzip(p.events))
 	server.HandlePage("GET /api", withGzip(p.apiExplorer))
@@ -88,7 +89,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
 	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "doctor", "events", "api",
-		"login", "problem", "settings", "confirm", "pipeline"} {
+		"login", "problem", "settings", "confirm", "node_removal", "pipeline"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/api"
@@ -107,13 +108,17 @@ func (v clusterView) raftStats() cluster.Stats {
 func (v clusterView) Members() []api.Member {
 	snap, _ := v.Watch()
 	roles := make(map[string]string)
+	var members []api.Member
 	for _, s := range v.raftStats().Servers {
 		roles[s.ID] = "nonvoter"
 		if s.Voter {
 			roles[s.ID] = "voter"
 		}
+		// Gossip does not know a server that has been down since this node started.
+		if !slices.ContainsFunc(snap.Members, func(m cluster.Member) bool { return m.ID == s.ID }) {
+			members = append(members, api.Member{ID: fsm.NodeID(s.ID), Name: s.ID, Addr: s.Addr, Role: roles[s.ID]})
+		}
 	}
-	var members []api.Member
 	for _, m := range snap.Members {
 		if m.State == cluster.Left {
 			continue // gossip keeps departed nodes for a while

@@ -218,6 +218,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	deps.Doctor = n.newDoctor()
+	deps.Remover = nodeRemover{n.cluster}
 	if n.cfg.API.AllowDrill {
 		deps.Crash = n.crash
 	}

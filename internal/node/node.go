@@ -146,6 +146,7 @@ func (n *node) startCore(ctx context.Context) *stage.Stage {
 func (n *node) startWork(ctx context.Context) *stage.Stage {
 	s := stage.New(ctx, "work")
 	s.Start("dead nodes", n.peers.CloseDeadConns)
+	s.Start("removed nodes", n.announceRemovals)
 	s.Start("leader", n.runLeaderLoops)
 	s.Start("copies", n.storage.LogReplicator.Run)
 	s.Start("old logs", n.storage.ExpireLogs)

@@ -41,6 +41,9 @@ func (n *node) maxStateVersion() (version uint, limitedBy string) {
 func commonStateVersion(members []cluster.Member, inRaft map[string]bool, current uint) (version uint, limitedBy string) {
 	version, limitedBy = fsm.StateVersion, "this node"
 	for _, m := range members {
+		if m.State == cluster.Left && m.Offer.State == 0 {
+			continue // gossip does not keep the version of a removed node
+		}
 		if inRaft[m.ID] || m.State == cluster.Alive {
 			supported := max(1, uint(m.Offer.State)) // nodes that predate state versions announce 0
 			if supported < version {

@@ -26,6 +26,7 @@ current usage.`,
 narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 		Args: cobra.NoArgs,
 	}
+	cmd.AddCommand(nodesRemoveCommand())
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		nodes, err := r.client.Nodes(ctx)
 		if err != nil {

@@ -262,6 +262,7 @@ directories and the same join token as before.`,
 			return err
 		}
 		saved := cluster.SavedState{Keys: keys, Index: s.Index(), Term: max(s.LastTerm(), 1),
+			Removed: func(id string) bool { return s.NodeRemoved(fsm.NodeID(id)) },
 			State: func(w io.Writer) error {
 				_, err := s.WriteTo(w)
 				return err

@@ -38,7 +38,7 @@ var mayImport = map[string]string{
 	"internal/localcluster": "api/client fsm internal/backoff supervise",
 
 	// Node
-	"internal/node": `access agent api cluster executor fsm heads inbox internal/backoff internal/errmark
+	"internal/node": `access agent api blob internal/history cluster executor fsm heads inbox internal/backoff internal/errmark
 		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret trace web internal/doctor`,
 	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
@@ -52,6 +52,7 @@ var mayImport = map[string]string{
 	"fsm":               "pipeline",
 	"replica":           "fsm",
 	"internal/settings": "fsm internal/textfile pipeline",
+	"internal/history":  "blob fsm internal/backoff internal/settings",
 	"link":              "fsm internal/backoff pipeline",
 	"internal/rotation": "cluster fsm internal/backoff secret",
 	"secret":            "",
@@ -97,7 +98,7 @@ var mayImport = map[string]string{
 	"archive":     "",
 
 	// API and UI
-	"api": `access archive fsm inbox internal/backoff internal/oneline internal/origin internal/repos
+	"api": `access archive fsm inbox internal/backoff internal/history internal/oneline internal/origin internal/repos
 		internal/script internal/settings internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
 	"access":     "fsm internal/ratelimit",

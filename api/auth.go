@@ -19,6 +19,7 @@ const (
 	stateKey                      // *fsm.State: the state to read from
 	fromPageKey                   // bool: an internal request of a page, which cannot follow a redirect
 	fromNodeKey                   // bool: another node forwarded the request
+	historyKey                    // requestHistory: the archived builds of the state to read from
 	barrierKey                    // func() freshness: the barrier of a read request
 )
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"encoding/xml"
 	"fmt"
 	"net/http"
@@ -12,6 +13,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/settings"
 )
 
 // badgeHandler serves status badges and the CCTray feed.
@@ -59,77 +62,47 @@ type branchStatus struct {
 	running bool
 }
 
-// countsForBadge reports whether a build reflects the status of its branch.
-func countsForBadge(b *fsm.Build) bool {
-	switch b.RefState {
-	case fsm.RefOff, fsm.RefSuperseded:
-		return false
-	case fsm.RefUnchecked:
-		return !b.Status.Terminal() && b.Commit.Event != fsm.EventPullRequest
-	default:
-		return b.Commit.Event != fsm.EventPullRequest && b.Cause != fsm.CauseSkipped
+// statusOf returns the status of a repository's branch. If branch is empty, it uses the first of these that has a
+// build: the default branch, main, master, and all branches together. Builds from "narwhal push" and builds of older
+// commits count only if there are no other builds.
+func statusOf(ctx context.Context, repo, branch string) (st branchStatus) {
+	refs := []string{"refs/heads/" + branch}
+	if branch == "" {
+		refs = []string{"refs/heads/main", "refs/heads/master", ""}
+		if name, ok := settings.For(stateOf(ctx), repo).Text(settings.DefaultBranch); ok && name != "main" {
+			refs = slices.Insert(refs, 0, "refs/heads/"+name)
+		}
 	}
-}
-
-// branchStatuses returns the status of the given branch, or the main branch, of each repository. Builds from
-// "narwhal push" and builds of older commits count only if there are no other builds.
-func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) map[string]branchStatus {
-	type ranked struct{ at [2 * numRanks]branchStatus } // by rank; the lower half is for pushed bundles and older commits
-	all := make(map[string]*ranked)
-	for b := range s.Builds(0) {
-		c := &b.Commit
-		if !countsForBadge(b) || !wanted(c.Repo) {
-			continue
-		}
-		f, ok := all[c.Repo]
-		if !ok {
-			f = &ranked{}
-			all[c.Repo] = f
-		}
-		for _, rank := range branchRank(c.Branch(), branch) {
-			if c.Bundle == "" && b.RefState != fsm.RefBehind {
-				rank += numRanks
-			}
-			st := &f.at[rank]
-			switch {
-			case st.ended != nil:
-			case b.Status.Terminal():
-				st.ended = b
-			default:
+	for _, class := range []history.Class{history.ClassHead, history.ClassBadge} {
+		for _, ref := range refs {
+			for b := range historyOf(ctx).Builds(history.Query{Repo: repo, Ref: ref, Class: class}) {
+				if b.Status.Terminal() {
+					st.ended = b
+					break
+				}
 				st.running = true
 			}
-		}
-	}
-	out := make(map[string]branchStatus, len(all))
-	for repo, f := range all {
-		out[repo] = branchStatus{}
-		for _, st := range slices.Backward(f.at[:]) {
 			if st != (branchStatus{}) {
-				out[repo] = st
-				break
+				return st
 			}
 		}
 	}
-	return out
+	return st
 }
 
-const numRanks = 4 // branchRank returns ranks from 0 to numRanks-1
-
-// branchRank returns the ranks at which a build of branch represents its repository; the highest rank that has a
-// build wins. If a branch was requested, only that branch counts. Otherwise main outranks master, which outranks all
-// other branches.
-func branchRank(branch, requested string) []int {
-	switch {
-	case requested != "" && branch != requested:
-		return nil
-	case requested != "":
-		return []int{3}
-	case branch == "main":
-		return []int{0, 2}
-	case branch == "master":
-		return []int{0, 1}
+// branchStatuses returns statusOf each repository that the caller may see and that has a build that counts for a badge.
+func branchStatuses(ctx context.Context, branch string) map[string]branchStatus {
+	all, view := make(map[string]branchStatus), historyOf(ctx)
+	for repo := range view.Stats(callerOf(ctx).CanSee, 1) {
+		st := statusOf(ctx, repo, branch)
+		if st == (branchStatus{}) {
+			if _, ok := view.Newest(history.Query{Repo: repo, Class: history.ClassBadge}); !ok {
+				continue
+			}
+		}
+		all[repo] = st
 	}
-	return []int{0}
+	return all
 }
 
 // badgeText returns the text and the color of the badge.
@@ -154,10 +127,15 @@ func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 			"the path must be a repository name plus .svg, such as /badges/acme/api.svg").write(w)
 		return
 	}
-	caller := callerOf(r.Context())
-	found := branchStatuses(stateOf(r.Context()), func(name string) bool { return name == repo && caller.CanSee(name) },
-		r.URL.Query().Get("branch"))
-	text, color := found[repo].badgeText()
+	var status branchStatus
+	if repo != "" && callerOf(r.Context()).CanSee(repo) {
+		status = statusOf(r.Context(), repo, r.URL.Query().Get("branch"))
+	}
+	if p := HistoryProblem(r.Context()); p != nil {
+		p.write(w)
+		return
+	}
+	text, color := status.badgeText()
 	w.Header().Set("Content-Type", "image/svg+xml")
 	w.Header().Set("Cache-Control", "no-cache") // image proxies would serve a stale badge
 	_, _ = w.Write(drawBadge("narwhal", text, color))
@@ -195,7 +173,12 @@ func (h *badgeHandler) ccTray(w http.ResponseWriter, r *http.Request) {
 		XMLName  xml.Name    `xml:"Projects"`
 		Projects []ccProject `xml:"Project"`
 	}{}
-	for repo, st := range branchStatuses(stateOf(r.Context()), callerOf(r.Context()).CanSee, r.URL.Query().Get("branch")) {
+	statuses := branchStatuses(r.Context(), r.URL.Query().Get("branch"))
+	if p := HistoryProblem(r.Context()); p != nil {
+		p.write(w)
+		return
+	}
+	for repo, st := range statuses {
 		p := ccProject{Name: repo, Activity: "Sleeping", Status: "Unknown", URL: h.url + "/"}
 		if st.running {
 			p.Activity = "Building"

@@ -1,9 +1,8 @@
 package api
 
 import (
-	"strings"
-
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 )
 
 // BuildFilter selects builds, in the API and in the web UI. Empty fields match every build.
@@ -24,17 +23,14 @@ var (
 
 // Matches reports whether b passes the filter.
 func (f BuildFilter) Matches(b *fsm.Build) bool {
-	c := &b.Commit
-	switch {
-	case f.Repo != "" && c.Repo != f.Repo, f.Branch != "" && c.Branch() != f.Branch, f.Status != "" &&
-		b.Status != f.Status, f.Event != "" && c.Event != f.Event:
-		return false
-	}
-	return containsFold(c.Author, f.Author) &&
-		(containsFold(c.Message, f.Text) || containsFold(c.Author, f.Text) ||
-			strings.HasPrefix(c.SHA, strings.ToLower(f.Text)))
+	q := f.query()
+	return q.Matches(b)
 }
 
-func containsFold(text, part string) bool {
-	return strings.Contains(strings.ToLower(text), strings.ToLower(part))
+func (f BuildFilter) query() history.Query {
+	q := history.Query{Repo: f.Repo, Status: f.Status, Event: f.Event, Author: f.Author, Text: f.Text}
+	if f.Branch != "" {
+		q.Ref = "refs/heads/" + f.Branch
+	}
+	return q
 }

@@ -29,9 +29,10 @@ func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 	var jobs []*fsm.Job
 	for {
 		state, changed := h.state.Watch()
+		state = withArchived(ctx, state, id)
 		b, ok := state.Build(id)
 		if !ok {
-			return // the build was pruned
+			return // the build has expired
 		}
 		current := slices.Collect(state.Jobs(id))
 		if b != build || !slices.Equal(current, jobs) { // jobs are immutable, so comparing pointers is enough

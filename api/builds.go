@@ -87,10 +87,7 @@ func (h *buildHandler) listBuilds(ctx context.Context, in *struct {
 	}
 	out := &buildList{}
 	out.Body.Builds = []Build{}
-	for b := range BuildsOf(ctx, fsm.BuildID(before)) {
-		if !in.Matches(b) {
-			continue
-		}
+	for b := range FindBuilds(ctx, in.BuildFilter, fsm.BuildID(before)) {
 		if n := len(out.Body.Builds); n == in.Limit {
 			out.Body.Next = strconv.FormatUint(uint64(out.Body.Builds[n-1].ID), 10)
 			break
@@ -121,7 +118,7 @@ func (h *buildHandler) showBuild(ctx context.Context, in *buildInput) (*buildOut
 
 func buildNotFound(id fsm.BuildID) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound,
-		"build %d not found: it does not exist or was pruned from the history", id)
+		"build %d not found: it does not exist or is past its retention", id)
 }
 
 // NewBuild is a request to start a build manually.
@@ -230,7 +227,8 @@ func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*build
 			"cannot retry job %s: %s; retry a job that it depends on, or the whole build",
 			fsm.JobID{Build: c.RetryOf, Seq: c.RetryJob}, err)
 	case errors.Is(err, fsm.ErrUnknownBuild):
-		return nil, buildNotFound(c.RetryOf)
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"cannot load the jobs of build %d from the history: try again, or retry the whole build", c.RetryOf)
 	case errors.Is(err, fsm.ErrUnfinished):
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"build %d has not finished: wait for it before rerunning its failed jobs", c.RetryOf)
@@ -240,7 +238,7 @@ func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*build
 	case err != nil:
 		return nil, h.asProblem(err)
 	}
-	state := h.state.State()
+	state := withArchived(ctx, h.state.State(), result.Build)
 	b, ok := state.Build(result.Build)
 	if !ok {
 		return nil, buildNotFound(result.Build)
@@ -319,7 +317,7 @@ func (h *buildHandler) cancelBuild(ctx context.Context, in *struct {
 	if err != nil && !errors.Is(err, fsm.ErrUnknownBuild) && !errors.Is(err, fsm.ErrEnded) {
 		return nil, h.asProblem(err)
 	}
-	state := h.state.State()
+	state := withArchived(ctx, h.state.State(), in.ID)
 	b, ok := state.Build(in.ID)
 	if !ok {
 		return nil, buildNotFound(in.ID)

@@ -20,14 +20,7 @@ func callerOf(ctx context.Context) access.Caller {
 // BuildsOf yields the builds that the caller may see, newest first. If before is not 0, it yields only builds with a
 // lower ID.
 func BuildsOf(ctx context.Context, before fsm.BuildID) iter.Seq[*fsm.Build] {
-	caller := callerOf(ctx)
-	return func(yield func(*fsm.Build) bool) {
-		for b := range stateOf(ctx).Builds(before) {
-			if caller.CanSee(b.Commit.Repo) && !yield(b) {
-				return
-			}
-		}
-	}
+	return FindBuilds(ctx, BuildFilter{}, before)
 }
 
 // startedBy returns the caller's name to record in a new build, or "" if the state version is too old to store it.

@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -197,6 +198,8 @@ type Deps struct {
 	Blobs     Blobs
 	Sealed    SealedLogs
 	Giver     BlobReplicator
+	// History holds the archived builds. If it is nil, only the builds in the state are served.
+	History *history.Store
 	// Copies receives log replicas from other nodes, at CopiesPath.
 	Copies http.Handler
 	Sealer Sealer

@@ -2,16 +2,14 @@ package api
 
 import (
 	"context"
-	"iter"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 )
 
-const (
-	maxEstimateScan   = 500 // builds to scan, across all repositories
-	maxEstimateBuilds = 10  // builds of the repository to measure
-)
+// maxEstimateBuilds is the number of finished builds of the repository to measure.
+const maxEstimateBuilds = 10
 
 // Estimate predicts the timing of an unfinished job from earlier builds. Unknown values are zero.
 type Estimate struct {
@@ -44,7 +42,7 @@ func estimates(ctx context.Context, b *fsm.Build, now func() time.Time) map[fsm.
 	}
 	state := stateOf(ctx)
 	f := forecast{
-		jobs: make(map[string]*fsm.Job), medians: medianDurations(state, BuildsOf(ctx, b.ID), b.Commit.Repo),
+		jobs: make(map[string]*fsm.Job), medians: medianDurations(ctx, b),
 		now: now(), memo: make(map[fsm.JobID]forecastEnd),
 	}
 	for j := range state.Jobs(b.ID) {
@@ -57,19 +55,15 @@ func estimates(ctx context.Context, b *fsm.Build, now func() time.Time) map[fsm.
 	return out
 }
 
-// medianDurations returns the median duration of the latest passed runs of each job of a repository, by job name.
-func medianDurations(s *fsm.State, builds iter.Seq[*fsm.Build], repo string) map[string]time.Duration {
+// medianDurations returns the median duration of the passed runs of each job in the builds before b, by job name.
+func medianDurations(ctx context.Context, b *fsm.Build) map[string]time.Duration {
 	took := make(map[string][]time.Duration)
-	scanned, measured := 0, 0
-	for b := range builds {
-		if scanned++; scanned > maxEstimateScan || measured == maxEstimateBuilds {
+	measured := 0
+	for r := range records(ctx, history.Query{Repo: b.Commit.Repo, Before: b.ID, Class: history.ClassVerdict}) {
+		if measured++; measured > maxEstimateBuilds {
 			break
 		}
-		if b.Commit.Repo != repo || !b.Status.Terminal() {
-			continue
-		}
-		measured++
-		for j := range s.Jobs(b.ID) {
+		for _, j := range r.Jobs {
 			if j.Status == fsm.Passed && !j.StartedAt.IsZero() && j.TakenFrom == nil {
 				took[j.Name] = append(took[j.Name], j.EndedAt.Sub(j.StartedAt))
 			}

@@ -55,6 +55,11 @@ func (reg *registrar) withETag(source dataSource) huma.Middlewares {
 		if !ok {
 			resp = &bufferedResponse{header: w.Header(), status: http.StatusOK}
 			next(humago.NewContext(ctx.Operation(), r, resp))
+			if p := HistoryProblem(r.Context()); p != nil {
+				w.Header().Set("Cache-Control", "no-store")
+				p.write(w)
+				return
+			}
 			resp.contentType, resp.digest = w.Header().Get("Content-Type"), shortDigest(resp.body.Bytes())
 			if source == fromState {
 				reg.cache.put(key, resp)

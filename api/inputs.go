@@ -114,7 +114,7 @@ func (s *Server) Inputs(ctx context.Context, b *fsm.Build) ([]pipeline.Input, er
 
 // inputsOf implements Server.Inputs.
 func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.Input, error) {
-	plan, ok := h.state.State().Job(fsm.JobID{Build: b.ID})
+	plan, ok := withArchived(ctx, h.state.State(), b.ID).Job(fsm.JobID{Build: b.ID})
 	if !ok || !plan.Status.Terminal() {
 		return nil, fmt.Errorf("build %d is not planned yet", b.ID)
 	}
@@ -130,7 +130,7 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 	}
 	ctx, cancel := context.WithTimeout(ctx, inputsTimeout)
 	defer cancel()
-	_, a := logOrigin(h.state.State(), plan.ID, plan.Attempts[len(plan.Attempts)-1])
+	_, a := logOrigin(ctx, h.state.State(), plan.ID, plan.Attempts[len(plan.Attempts)-1])
 	if slices.ContainsFunc(h.cluster.Members(), func(m Member) bool { return m.ID == a.Node && !m.Alive }) {
 		return nil, fmt.Errorf("node %s, which planned the build, is offline", h.peers.nodeName(a.Node))
 	}

@@ -1,15 +1,18 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 )
 
 // jobHandler lists and explains jobs, and records approvals and rejections.
@@ -75,21 +78,19 @@ func (h *jobHandler) listJobs(ctx context.Context, in *struct {
 	out := &jobList{}
 	out.Body.Jobs = []Job{}
 	state := stateOf(ctx)
-	node := nodeID(state, in.Node)
-	for b := range BuildsOf(ctx, fsm.BuildID(before)) {
-		if in.Build != 0 && b.ID != in.Build {
-			continue
-		}
+	q := history.Query{Before: fsm.BuildID(before), JobStatus: in.Status, JobNode: nodeID(state, in.Node)}
+	if in.Build != 0 {
+		q.After, q.Before = in.Build-1, min(cmp.Or(q.Before, in.Build+1), in.Build+1)
+	}
+	for r := range records(ctx, q) {
 		if len(out.Body.Jobs) >= in.Limit {
-			out.Body.Next = strconv.FormatUint(uint64(b.ID+1), 10)
+			out.Body.Next = strconv.FormatUint(uint64(r.Build.ID+1), 10)
 			break
 		}
-		for j := range state.Jobs(b.ID) {
-			a, _ := j.Current()
-			if in.Status != "" && j.Status != in.Status || in.Node != "" && a.Node != node {
-				continue
+		for _, j := range r.Jobs {
+			if q.MatchesJob(j) {
+				out.Body.Jobs = append(out.Body.Jobs, jobView(state, j))
 			}
-			out.Body.Jobs = append(out.Body.Jobs, jobView(state, j))
 		}
 	}
 	return out, nil
@@ -97,7 +98,7 @@ func (h *jobHandler) listJobs(ctx context.Context, in *struct {
 
 // nodeID resolves a node ID or name to an ID.
 func nodeID(s *fsm.State, text string) fsm.NodeID {
-	if _, ok := s.Node(fsm.NodeID(text)); ok {
+	if _, ok := s.Node(fsm.NodeID(text)); ok || text == "" {
 		return fsm.NodeID(text)
 	}
 	for n := range s.Nodes() {
@@ -147,7 +148,7 @@ func (h *jobHandler) explainJob(ctx context.Context, in *jobInput) (*struct{ Bod
 	if err != nil {
 		return nil, err
 	}
-	reasons, err := h.explainer.Why(ctx, j.ID)
+	reasons, err := h.why(ctx, j)
 	if err != nil {
 		return nil, h.asProblem(err)
 	}
@@ -156,6 +157,24 @@ func (h *jobHandler) explainJob(ctx context.Context, in *jobInput) (*struct{ Bod
 		e.Estimate = estimates(ctx, b, h.now)[j.ID]
 	}
 	return &struct{ Body Explanation }{e}, nil
+}
+
+// why returns the reasons for each job. The explainer knows only the jobs that are not archived.
+func (h *jobHandler) why(ctx context.Context, jobs ...*fsm.Job) ([][]fsm.Reason, error) {
+	state := h.state.State()
+	var ids []fsm.JobID
+	for _, j := range jobs {
+		if _, ok := state.Job(j.ID); ok {
+			ids = append(ids, j.ID)
+		}
+	}
+	reasons, err := h.explainer.Why(ctx, ids...)
+	for i, j := range jobs {
+		if err == nil && !slices.Contains(ids, j.ID) {
+			reasons = slices.Insert(reasons, i, []fsm.Reason{{Code: fsm.ReasonEnded, Message: "already ended: " + string(j.Status)}})
+		}
+	}
+	return reasons, err
 }
 
 // MaxExplained is the maximum number of jobs in one explain-jobs request. It must match the maxItems tag below.
@@ -175,18 +194,18 @@ func (h *jobHandler) explainJobs(ctx context.Context, in *struct {
 	state, caller := stateOf(ctx), callerOf(ctx)
 	out := &explanationList{}
 	out.Body.Jobs = []Explanation{}
-	var ids []fsm.JobID
+	var jobs []*fsm.Job
 	for _, text := range in.Jobs {
 		id, err := fsm.ParseJobID(text)
 		if err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 		}
-		if j, ok := state.Job(id); ok && caller.CanSee(j.Repo) {
-			ids = append(ids, id)
+		if j, ok := withArchived(ctx, state, id.Build).Job(id); ok && caller.CanSee(j.Repo) {
+			jobs = append(jobs, j)
 			out.Body.Jobs = append(out.Body.Jobs, Explanation{Job: id, Status: j.Status})
 		}
 	}
-	reasons, err := h.explainer.Why(ctx, ids...)
+	reasons, err := h.why(ctx, jobs...)
 	if err != nil {
 		return nil, h.asProblem(err)
 	}
@@ -205,7 +224,7 @@ type decisionInput struct {
 // decisionProblem converts the error of a rejected approval or rejection to a Problem.
 func (h *jobHandler) decisionProblem(err error, j *fsm.Job, step string) error {
 	switch {
-	case errors.Is(err, fsm.ErrNotHeld):
+	case errors.Is(err, fsm.ErrNotHeld), errors.Is(err, fsm.ErrUnknownJob): // an archived job is unknown to Apply
 		if a, ok := j.Current(); ok && len(a.PendingApprovals()) > 0 {
 			return problem(http.StatusConflict, CodeConflict,
 				"job %s is %s, and its step %s is awaiting approval: specify the step", j.ID, j.Status, a.PendingApprovals()[0])

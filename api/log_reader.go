@@ -39,7 +39,7 @@ type logReader struct {
 // or a replica. If follow is true, it waits for more lines until ctx is done or the attempt ends on its node. The
 // final error, if any, is errNoLog, errOnlyCopy, a Problem that names the unreachable node, or the error of ctx.
 func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
-	job, a = logOrigin(lr.state.State(), job, a)
+	job, a = logOrigin(ctx, lr.state.State(), job, a)
 	return func(yield func(joblog.Line, error) bool) {
 		var finalErr error
 		for _, from := range lr.sources(job, a) {
@@ -78,12 +78,12 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 
 // logOrigin returns the job and attempt under which a log was written. For a reused job, they belong to the build
 // that ran it; if that build was pruned, a is returned unchanged.
-func logOrigin(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt) {
-	j, ok := s.Job(job)
+func logOrigin(ctx context.Context, s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt) {
+	j, ok := withArchived(ctx, s, job.Build).Job(job)
 	if !ok || j.TakenFrom == nil {
 		return job, a
 	}
-	if original, exists := s.Job(*j.TakenFrom); exists {
+	if original, exists := withArchived(ctx, s, j.TakenFrom.Build).Job(*j.TakenFrom); exists {
 		a = original.Attempts[a.N-1]
 	}
 	return *j.TakenFrom, a

@@ -125,7 +125,7 @@ func (s *logStream) follow(ctx context.Context) error {
 		defer cancel()
 		s.handler.awaitJob(running, s.job, func(j *fsm.Job) bool { return s.current(j).Status.Terminal() })
 	})
-	j, ok := s.handler.state.State().Job(s.job)
+	j, ok := withArchived(ctx, s.handler.state.State(), s.job.Build).Job(s.job)
 	if !ok {
 		return nil
 	}
@@ -223,7 +223,7 @@ func (s *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 	err := s.sendStored(ctx, a)
 	for errors.Is(err, errOnlyCopy) && waiting.Err() == nil {
 		backoff.Sleep(waiting, logRetryInterval)
-		if j, ok := s.handler.state.State().Job(s.job); ok {
+		if j, ok := withArchived(ctx, s.handler.state.State(), s.job.Build).Job(s.job); ok {
 			a = s.current(j) // the log may be sealed by now
 		}
 		err = s.sendStored(ctx, a)

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"time"
 
@@ -10,53 +9,8 @@ import (
 	"github.com/codepr/narwhal/junit"
 )
 
-const (
-	maxHistory = 10_000 // builds to scan
-	maxTests   = 10     // length of the lists of slowest and flaky tests
-)
-
-// repoHistory summarizes the builds of a repository.
-type repoHistory struct {
-	newest *fsm.Build
-	builds int
-	ended  []*fsm.Build // the latest builds that have a verdict, newest first
-}
-
-// repoHistories groups builds by repository, with the most recently built repository first. It keeps at most keep
-// finished builds per repository.
-func repoHistories(builds iter.Seq[*fsm.Build], keep int) []*repoHistory {
-	byRepo := make(map[string]*repoHistory)
-	var all []*repoHistory
-	scanned := 0
-	for b := range builds {
-		if scanned++; scanned > maxHistory {
-			break
-		}
-		history := byRepo[b.Commit.Repo]
-		if history == nil {
-			history = &repoHistory{newest: b}
-			byRepo[b.Commit.Repo] = history
-			all = append(all, history)
-		}
-		history.builds++
-		if len(history.ended) < keep && hasVerdict(b) {
-			history.ended = append(history.ended, b)
-		}
-	}
-	return all
-}
-
-// hasVerdict reports whether a build passed, failed or errored.
-func hasVerdict(b *fsm.Build) bool {
-	return b.Status == fsm.Passed || b.Status == fsm.Failed || b.Status == fsm.Errored
-}
-
-func buildDuration(b *fsm.Build) time.Duration {
-	if b.StartedAt.IsZero() || b.EndedAt.Before(b.StartedAt) {
-		return 0
-	}
-	return b.EndedAt.Sub(b.StartedAt)
-}
+// maxTests is the length of the lists of slowest and flaky tests.
+const maxTests = 10
 
 // median sorts all and returns its median. all must not be empty.
 func median(all []time.Duration) time.Duration {
@@ -66,7 +20,7 @@ func median(all []time.Duration) time.Duration {
 
 // notableTests returns the slowest and the flakiest tests of builds. A test is flaky if it both failed and passed at
 // the same commit.
-func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
+func notableTests(builds []*fsm.BuildRecord) (slow, flaky []RepoTest) {
 	type key struct{ suite, name string }
 	slowest, flakiest := make(map[key]*RepoTest), make(map[key]*RepoTest)
 	record := func(in map[key]*RepoTest, c *fsm.TestCase, b fsm.BuildID) {
@@ -78,8 +32,9 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 	}
 	type run struct{ sha, job string }
 	previous := make(map[run]fsm.TestReport)
-	for _, b := range builds {
-		for j := range s.Jobs(b.ID) {
+	for _, build := range builds {
+		b := build.Build
+		for _, j := range build.Jobs {
 			for i := range j.Attempts {
 				report := j.Attempts[i].Tests
 				if report == nil || j.TakenFrom != nil { // a reused job counts in the build that ran it

@@ -1,20 +1,23 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 )
 
 // Repo summarizes the build history of a repository.
 type Repo struct {
 	Name   string        `json:"name" example:"acme/api"`
 	Newest Build         `json:"newest" doc:"Latest build; its id is 0 if the repository has no builds"`
-	Builds int           `json:"builds" doc:"Number of builds, counted among the latest 10,000 builds"`
+	Builds int           `json:"builds" doc:"Number of builds that are kept"`
 	Passed int           `json:"passed_percent" doc:"Percentage of the builds in trend that passed"`
 	Usual  time.Duration `json:"usual,omitempty" doc:"Median duration of the passed builds in trend, in nanoseconds; absent if none passed"`
 	Trend  Trend         `json:"trend" doc:"Latest builds that passed, failed or errored, newest first: 30 in a list, 120 for a single repository"`
@@ -77,10 +80,13 @@ func (t Trend) medianDuration() time.Duration {
 	return median(all)
 }
 
-func repoView(history *repoHistory) Repo {
-	v := Repo{Name: history.newest.Commit.Repo, Newest: buildView(history.newest), Builds: history.builds, Trend: Trend{}}
-	for _, b := range history.ended {
-		v.Trend = append(v.Trend, TrendBuild{Build: b.ID, Status: b.Status, Took: buildDuration(b), EndedAt: b.EndedAt})
+func repoView(ctx context.Context, stats *history.RepoStats) Repo {
+	v := Repo{Name: stats.Newest.Repo, Builds: stats.Builds, Trend: make(Trend, 0, len(stats.Trend))}
+	if b, ok := historyOf(ctx).Build(stats.Newest); ok { // otherwise HistoryProblem reports the failure
+		v.Newest = buildView(b)
+	}
+	for _, r := range stats.Trend {
+		v.Trend = append(v.Trend, TrendBuild{Build: r.ID, Status: r.Status, Took: r.Took, EndedAt: r.EndedAt})
 	}
 	v.Passed, v.Usual = v.Trend.Passed(), v.Trend.medianDuration()
 	return v
@@ -89,28 +95,29 @@ func repoView(history *repoHistory) Repo {
 // ReposOf returns the repositories that the caller may see, most recently built first.
 func ReposOf(ctx context.Context) []Repo {
 	var all []Repo
-	for _, history := range repoHistories(BuildsOf(ctx, 0), listTrendLen) {
-		all = append(all, repoView(history))
+	for _, stats := range historyOf(ctx).Stats(callerOf(ctx).CanSee, listTrendLen) {
+		all = append(all, repoView(ctx, stats))
 	}
+	slices.SortFunc(all, func(a, b Repo) int { return cmp.Compare(b.Newest.ID, a.Newest.ID) })
 	return withRecords(ctx, all)
 }
 
 // RepoOf returns one repository that the caller may see, with its slowest and flaky tests.
 func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
-	builds := func(yield func(*fsm.Build) bool) {
-		for b := range BuildsOf(ctx, 0) {
-			if b.Commit.Repo == name && !yield(b) {
-				return
-			}
-		}
-	}
-	found := repoHistories(builds, repoTrendLen)
-	if len(found) == 0 {
+	wanted := func(repo string) bool { return repo == name && callerOf(ctx).CanSee(repo) }
+	stats, ok := historyOf(ctx).Stats(wanted, repoTrendLen)[name]
+	if !ok {
 		return repoWithoutBuilds(ctx, name)
 	}
-	v := repoView(found[0])
+	v := repoView(ctx, stats)
+	var builds []*fsm.BuildRecord
+	for r := range records(ctx, history.Query{Repo: name, Class: history.ClassVerdict}) {
+		if builds = append(builds, r); len(builds) == repoTrendLen {
+			break
+		}
+	}
 	v.RepoRecord = repoRecord(stateOf(ctx), name)
-	v.Slow, v.Flaky = notableTests(stateOf(ctx), found[0].ended)
+	v.Slow, v.Flaky = notableTests(builds)
 	return v, nil
 }
 

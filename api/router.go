@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/http/httputil"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 )
 
 // narwhal's HTTP headers.
@@ -37,6 +39,7 @@ type router struct {
 	cluster   Cluster
 	barrier   *readBarrier
 	state     State
+	history   *history.Store
 	transport Transport
 	peers     *peerClient
 
@@ -159,12 +162,16 @@ func (rt *router) attachState(w http.ResponseWriter, r *http.Request, index uint
 			return nil, false
 		}
 	}
-	if p := checkBuildScope(r, state); p != nil {
+	ctx := withHistory(r.Context(), rt.history, state)
+	if id, ok := buildInPath(r); ok {
+		state = historyOf(ctx).StateWith(id)
+	}
+	if p := cmp.Or(HistoryProblem(ctx), checkBuildScope(r, state)); p != nil {
 		rt.reject(w, r, p)
 		return nil, false
 	}
 	w.Header().Set(HeaderIndex, strconv.FormatUint(state.Index(), 10))
-	return r.WithContext(context.WithValue(r.Context(), stateKey, state)), true
+	return r.WithContext(context.WithValue(ctx, stateKey, state)), true
 }
 
 // stateOf returns the state that route selected for a request.

@@ -149,6 +149,7 @@ func (s *Server) addClusterRoutes() {
 		listRefs: deps.Refs, bundleLimit: config.BundleLimit, blobLimit: config.BlobLimit,
 	}
 	peers.register(s.reg)
+	peers.registerHistory(s.reg, deps.History)
 }
 
 // addDelegatedRoutes registers the routes whose handlers come from Deps. Incoming webhooks enter here.

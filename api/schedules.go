@@ -83,7 +83,7 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	var all []Schedule
 	for entry := range state.Schedules() {
 		if caller.CanSee(entry.Repo) && (in.Repo == "" || entry.Repo == in.Repo) {
-			all = append(all, scheduleView(state, entry, now))
+			all = append(all, scheduleView(ctx, entry, now))
 		}
 	}
 	out = &scheduleList{}
@@ -94,7 +94,7 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	return out, err
 }
 
-func scheduleView(s *fsm.State, entry *fsm.Schedule, now time.Time) Schedule {
+func scheduleView(ctx context.Context, entry *fsm.Schedule, now time.Time) Schedule {
 	v := Schedule{
 		ID: entry.ID(), Repo: entry.Repo, Branch: entry.Branch, Cron: entry.Spec.Cron, Timezone: entry.Spec.Timezone,
 		Inputs: entry.Spec.Inputs, SHA: entry.Commit.SHA, From: entry.Build,
@@ -105,7 +105,7 @@ func scheduleView(s *fsm.State, entry *fsm.Schedule, now time.Time) Schedule {
 	// Last is the due time of the last run, except for a new entry, where it is the time of the commit that added
 	// the entry. Report it only if it started a build.
 	fired := fsm.FireSchedule{Repo: entry.Repo, Branch: entry.Branch, Spec: entry.Spec, Due: entry.Last}
-	if b, ok := s.BuildByKey(fired.Key()); ok {
+	if b, ok := historyOf(ctx).ByKey(fired.Key()); ok {
 		v.Last, v.Build = &entry.Last, b.ID
 	}
 	return v

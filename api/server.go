@@ -61,7 +61,7 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 	s.peers = &peerClient{cluster: deps.Cluster, transport: deps.Transport, timeout: config.AskWithin}
 	s.barrier = newReadBarrier(config, deps)
 	s.router = &router{
-		responder: s.responder, cluster: deps.Cluster, barrier: s.barrier, state: deps.State,
+		responder: s.responder, cluster: deps.Cluster, barrier: s.barrier, state: deps.State, history: deps.History,
 		transport: deps.Transport, peers: s.peers, forward: config.Forward, indexTimeout: config.HoldForIndex,
 		leaderTimeout: config.HoldWithoutLeader, proxies: config.TrustedProxies,
 	}

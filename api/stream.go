@@ -121,7 +121,7 @@ func (h *streamHandler) awaitPlan(ctx context.Context, job fsm.JobID) (*fsm.Stat
 	for {
 		next, changed := h.state.Watch()
 		if next.Index() > state.Index() {
-			state = next
+			state = withArchived(ctx, next, job.Build)
 		}
 		plan, ok := state.Job(fsm.JobID{Build: job.Build})
 		if _, exists := state.Job(job); exists || !ok || plan.Status.Terminal() {
@@ -143,7 +143,7 @@ func (h *streamHandler) awaitJob(ctx context.Context, id fsm.JobID, ready func(*
 	var last *fsm.Job
 	for {
 		state, changed := h.state.Watch()
-		j, ok := state.Job(id)
+		j, ok := withArchived(ctx, state, id.Build).Job(id)
 		if !ok {
 			return nil, false
 		}

@@ -3,10 +3,12 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/junit"
 )
 
@@ -42,7 +44,7 @@ func buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }
 		return nil, buildNotFound(in.ID)
 	}
 	out := BuildTests{Build: b.ID, Jobs: []JobTests{}}
-	runs := junit.RunsOf(state, b)
+	runs := junit.RunsOf(withOtherRuns(ctx, b), b)
 	for j := range state.Jobs(b.ID) {
 		n, report := newestReport(j)
 		if report == nil {
@@ -54,6 +56,16 @@ func buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }
 		out.Jobs = append(out.Jobs, t)
 	}
 	return &struct{ Body BuildTests }{out}, nil
+}
+
+// nearbyBuilds is how far from a build junit.RunsOf looks for other runs of its commit.
+const nearbyBuilds = 250
+
+// withOtherRuns returns the request's state with the archived builds of b's commit that are near b.
+func withOtherRuns(ctx context.Context, b *fsm.Build) *fsm.State {
+	return stateOf(ctx).WithRecords(slices.Collect(records(ctx, history.Query{
+		Repo: b.Commit.Repo, SHA: b.Commit.SHA, Before: b.ID + nearbyBuilds, After: b.ID - min(b.ID, nearbyBuilds),
+	}))...)
 }
 
 func newestReport(j *fsm.Job) (n int, report *fsm.TestReport) {

@@ -215,6 +215,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.useCache(c.UseCache)
 	case c.DropCache != nil:
 		return tx.dropCache(c.DropCache)
+	case c.ChangeHistory != nil:
+		return tx.changeHistory(c.ChangeHistory)
 	case c.SealLog != nil:
 		return tx.sealLog(c.SealLog)
 	case c.DropSchedules != nil:

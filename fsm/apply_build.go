@@ -192,8 +192,12 @@ func severity(s Status) int {
 	}
 }
 
-// prune deletes the oldest ended builds that exceed the history limit.
+// prune deletes the oldest ended builds that exceed the history limit. If builds are archived, only a limit from
+// NewWithHistory applies.
 func (tx *txn) prune() {
+	if tx.version >= sinceHistory && tx.history == DefaultHistory {
+		return
+	}
 	for tx.endedCount > tx.history {
 		b, ok := tx.oldestEnded()
 		if !ok {

@@ -200,6 +200,7 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 		tx.builds.Delete(b.ID.key())
 		tx.deleteTimeline(b.ID)
 	}
+	tx.renameArchived(r, &Repo{})
 	prefix := nameKey(r.Name, "")
 	tx.cacheCount -= len(collect(tx.caches, prefix))
 	tx.headCount -= len(collect(tx.heads, prefix))

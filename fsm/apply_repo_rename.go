@@ -41,6 +41,7 @@ func (tx *txn) renameRepo(c *RenameRepo) error {
 	tx.repos.Delete(nameKey(c.From))
 	tx.putRepo(&r)
 	tx.moveBuilds(old, &r)
+	tx.renameArchived(old, &r)
 	tx.moveRefs(old, &r)
 	tx.moveScopes(c.From, c.To)
 	if c.From == c.To {
@@ -101,12 +102,9 @@ func (tx *txn) moveBuilds(from, to *Repo) {
 		tx.unindexBuild(b)
 	}
 	for _, old := range builds {
-		b := *old
-		if b.Commit.moveTo(from, to); old.Key == old.Commit.Key() {
-			b.Key = b.Commit.Key()
-		}
-		tx.putBuild(&b)
-		tx.indexBuild(&b)
+		b := old.movedTo(from, to)
+		tx.putBuild(b)
+		tx.indexBuild(b)
 		for _, job := range collect(tx.jobs, b.ID.key()) {
 			j := *job
 			j.Repo = to.Name

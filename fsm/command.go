@@ -65,6 +65,8 @@ type Command struct {
 	ChangeSettings *ChangeSettings `cbor:"60,keyasint,omitempty" since:"7"`
 
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
+
+	ChangeHistory *ChangeHistory `cbor:"85,keyasint,omitempty" since:"7"`
 }
 
 // AddBuild creates a build for a commit. Result.Build is the new build, or the existing one if the request is a

@@ -7,7 +7,8 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// DefaultHistory is the default number of ended builds that a State keeps.
+// DefaultHistory is the number of ended builds that a State keeps before state version 7. From that version on, the
+// leader archives ended builds instead; see Manifest.
 const DefaultHistory = 10_000
 
 // State is the replicated state: everything that must survive the loss of a node. It is immutable, and Apply returns
@@ -37,6 +38,8 @@ type State struct {
 	nextNotification uint64 // Seq of the next notification
 
 	removedNodes []NodeID // see RemovedNodes; replaced, never modified
+
+	manifest *Manifest // nil if it is empty
 
 	changedBuilds []BuildID // builds whose timelines the last entry extended
 
@@ -153,7 +156,7 @@ func (s *State) Builds(before BuildID) iter.Seq[*Build] {
 // LiveBuilds counts the builds that have not ended.
 func (s *State) LiveBuilds() int { return s.live.Len() }
 
-// BuildCount counts all stored builds.
+// BuildCount counts the builds in the state. Manifest.Builds counts the archived ones.
 func (s *State) BuildCount() int { return s.builds.Len() }
 
 // Job looks up a job.

@@ -12,7 +12,7 @@ import (
 func (s *State) Verify() error {
 	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
 		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos(), s.verifyUnfinished(),
-		s.verifyKeyRotation())
+		s.verifyManifest(), s.verifyKeyRotation())
 }
 
 func (s *State) verifyBuilds() error {

@@ -71,13 +71,8 @@ func (p *Pages) builds(w http.ResponseWriter, r *http.Request) {
 		Repos    []string
 		Events   string
 	}{Filter: filter, Filtered: filter != buildFilter{}, Statuses: api.BuildStatuses, Kinds: api.BuildEvents, Events: prefix + "/builds/events"}
-	for b := range api.BuildsOf(r.Context(), filter.before) {
-		if len(data.Repos) < pageRepos && !slices.Contains(data.Repos, b.Commit.Repo) {
-			data.Repos = append(data.Repos, b.Commit.Repo)
-		}
-		if !filter.Matches(b) {
-			continue
-		}
+	data.Repos = api.RepoNames(r.Context(), pageRepos)
+	for b := range api.FindBuilds(r.Context(), filter.BuildFilter, filter.before) {
 		if len(data.Builds) == pageBuilds {
 			data.Older = filter.olderURL(data.Builds[pageBuilds-1].ID)
 			break

@@ -123,6 +123,10 @@ func permissionsOf(r *http.Request) permissions {
 // page renders a page for the requesting user. It extends the Content-Security-Policy so that the page can connect
 // to its failover nodes, and to no other host.
 func (p *Pages) page(w http.ResponseWriter, r *http.Request, name, title string, data any) {
+	if problem := api.HistoryProblem(r.Context()); problem != nil {
+		p.Problem(w, r, problem)
+		return
+	}
 	failover := p.api.PageFailover(r)
 	if len(failover.Nodes) > 0 {
 		policy := w.Header().Get("Content-Security-Policy")

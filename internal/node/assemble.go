@@ -110,7 +110,12 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 		return err
 	}
 	n.load = &gossipedLoad{publish: n.cluster.UpdateLoad}
-	n.proposer = proposer{replica.NewProposer(n.cluster, time.Now, n.maxStateVersion), n.meter.Committed}
+	n.proposer = proposer{
+		Proposer: replica.NewProposer(n.cluster, time.Now, n.maxStateVersion), observeCommit: n.meter.Committed,
+	}
+	if err := n.openHistory(); err != nil {
+		return err
+	}
 	n.dispatcher = n.newDispatcher()
 	if n.link, err = link.NewServer(n.dispatcher, cluster.PeerID); err != nil {
 		return err
@@ -208,7 +213,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		State: n.replica, Proposer: n.proposer, Explainer: explainer{n.dispatcher}, BacklogApplied: n.backlogApplied,
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
-		Giver: n.storage.NewReplicator(), Copies: n.storage.LogReplicator,
+		Giver: n.storage.NewReplicator(), Copies: n.storage.LogReplicator, History: n.history,
 		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}

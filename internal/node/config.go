@@ -57,6 +57,8 @@ type ClusterConfig struct {
 
 	// ApplyDelay makes a follower apply committed entries late. It is for tests only.
 	ApplyDelay time.Duration
+	// HistoryWindow replaces history.DefaultWindow. It is for tests only.
+	HistoryWindow int
 }
 
 // LivenessConfig sets how the leader treats a node that has stopped sending heartbeats.

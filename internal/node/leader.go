@@ -33,6 +33,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	loops := stage.New(ctx, "leader")
 	loops.Start("dispatcher", n.dispatcher.Lead)
 	loops.Start("mender", n.storage.RepairCluster)
+	loops.Start("history", n.proposer.archiver.Run)
 	loops.Start("sinks", n.setSinks)
 	loops.Start("notices", n.notifier.Run)
 	loops.Start("state version", n.raiseStateVersion)

@@ -28,6 +28,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/stage"
 	"github.com/codepr/narwhal/internal/storage"
@@ -53,6 +54,7 @@ type node struct {
 	cluster    *cluster.Cluster
 	replica    *replica.Replica
 	proposer   proposer
+	history    *history.Store
 	peers      *peer.Client
 	load       *gossipedLoad
 	leaderTerm atomic.Uint64 // the last term in which this node was leader and applied its backlog
@@ -149,6 +151,7 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	s.Start("removed nodes", n.announceRemovals)
 	s.Start("leader", n.runLeaderLoops)
 	s.Start("copies", n.storage.LogReplicator.Run)
+	s.Start("history files", n.syncHistory)
 	s.Start("old logs", n.storage.ExpireLogs)
 	s.Start("webhooks", n.runWebhooks)
 	s.Start("ballast", n.storage.KeepBallast)

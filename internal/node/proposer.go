@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/errmark"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/replica"
 )
@@ -18,9 +19,15 @@ import (
 type proposer struct {
 	*replica.Proposer
 	observeCommit func(latency time.Duration)
+	archiver      *history.Archiver
 }
 
 func (p proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	done, err := p.recall(ctx, c)
+	if err != nil {
+		return fsm.Result{}, err
+	}
+	defer done()
 	start := time.Now()
 	r, err := p.Proposer.Propose(ctx, c)
 	if r.Index > 0 {
@@ -30,6 +37,11 @@ func (p proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error
 }
 
 func (p proposer) ProposeAll(ctx context.Context, c []fsm.Command) ([]fsm.Result, error) {
+	done, err := p.recall(ctx, c...)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	start := time.Now()
 	r, err := p.Proposer.ProposeAll(ctx, c)
 	if err == nil {
@@ -39,6 +51,11 @@ func (p proposer) ProposeAll(ctx context.Context, c []fsm.Command) ([]fsm.Result
 }
 
 func (p proposer) ProposeBatch(ctx context.Context, c []fsm.Command) ([]fsm.Result, error) {
+	done, err := p.recall(ctx, c...)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	start := time.Now()
 	r, err := p.Proposer.ProposeBatch(ctx, c)
 	if len(r) > 0 && r[0].Index > 0 {

@@ -41,9 +41,14 @@ func (c *Client) FetchBlob(
 func (c *Client) SendBlob(
 	ctx context.Context, node fsm.NodeID, store fsm.BlobKind, digest string, r io.Reader, size int64,
 ) error {
+	return c.put(ctx, node, blobPath(store, digest), r, size)
+}
+
+// put uploads a file to one of a node's routes.
+func (c *Client) put(ctx context.Context, node fsm.NodeID, path string, r io.Reader, size int64) error {
 	watchdog := newWatchdog(ctx, c.stallTimeout)
 	defer watchdog.stop()
-	url := nodeURL(node, blobPath(store, digest))
+	url := nodeURL(node, path)
 	req, err := http.NewRequestWithContext(watchdog.ctx, http.MethodPut, url, requestBody{r, watchdog})
 	if err != nil {
 		return err

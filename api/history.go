@@ -1,0 +1,150 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"net/http"
+	"slices"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
+)
+
+// Most finished builds are not in the replicated state, but in the segments of package history. If a request's path
+// names an archived build, stateOf returns a state that includes it. Lists use the functions in this file.
+
+// requestHistory is a request's access to archived builds.
+type requestHistory struct {
+	store *history.Store // nil if the node has none
+	view  *history.View  // only for the goroutine of the request's handler
+}
+
+// withHistory adds the history of a state to a request's context.
+func withHistory(ctx context.Context, store *history.Store, state *fsm.State) context.Context {
+	return context.WithValue(ctx, historyKey, requestHistory{store, store.View(ctx, state)})
+}
+
+// historyOf returns the view of the builds that belong to the request's state.
+func historyOf(ctx context.Context) *history.View {
+	if h, ok := ctx.Value(historyKey).(requestHistory); ok {
+		return h.view
+	}
+	return (*history.Store)(nil).View(ctx, stateOf(ctx))
+}
+
+// withArchived returns s with the given build, if that is archived. It is for handlers that read a newer state than
+// their request's. If the history cannot be read, the build is missing.
+func withArchived(ctx context.Context, s *fsm.State, id fsm.BuildID) *fsm.State {
+	if _, ok := s.Build(id); ok {
+		return s
+	}
+	h, _ := ctx.Value(historyKey).(requestHistory)
+	return h.store.View(ctx, s).StateWith(id)
+}
+
+// HistoryProblem returns a 503 Problem if the request has failed to read archived builds. Its lists are then incomplete,
+// and must not be sent. JSON routes with an ETag and the pages of package web check it before they respond.
+func HistoryProblem(ctx context.Context) *Problem {
+	if err := historyOf(ctx).Err(); err != nil {
+		return problem(http.StatusServiceUnavailable, CodeNoCopy, "%s; try again, or use another node", err)
+	}
+	return nil
+}
+
+// visible limits a query to the repositories that the caller may see.
+func visible(ctx context.Context, q history.Query) history.Query {
+	if caller := callerOf(ctx); !caller.ClusterWide() {
+		q.Visible = caller.CanSee
+	}
+	return q
+}
+
+// FindBuilds yields the builds that pass a filter and that the caller may see, newest first. If before is not 0, it
+// yields only builds with a lower ID.
+func FindBuilds(ctx context.Context, f BuildFilter, before fsm.BuildID) iter.Seq[*fsm.Build] {
+	q := f.query()
+	q.Before = before
+	return historyOf(ctx).Builds(visible(ctx, q))
+}
+
+// LatestBuilds yields the newest build of each branch, tag and pull request of a repository, newest first. It yields
+// nothing if the caller may not see the repository.
+func LatestBuilds(ctx context.Context, repo string) iter.Seq[*fsm.Build] {
+	if repo == "" {
+		return slices.Values([]*fsm.Build(nil))
+	}
+	return historyOf(ctx).LatestByRef(visible(ctx, history.Query{Repo: repo}))
+}
+
+// RepoNames returns the names of at most limit repositories that the caller may see, recently built ones first.
+func RepoNames(ctx context.Context, limit int) (names []string) {
+	caller, state := callerOf(ctx), stateOf(ctx)
+	add := func(name string) (full bool) {
+		if len(names) < limit && !slices.Contains(names, name) && caller.CanSee(name) {
+			names = append(names, name)
+		}
+		return len(names) == limit
+	}
+	for b := range state.Builds(0) {
+		if add(b.Commit.Repo) {
+			break
+		}
+	}
+	for r := range state.Repos() {
+		if add(r.Name) {
+			break
+		}
+	}
+	return names
+}
+
+// records yields the builds that match a query with their jobs, newest first.
+func records(ctx context.Context, q history.Query) iter.Seq[*fsm.BuildRecord] {
+	return func(yield func(*fsm.BuildRecord) bool) {
+		view := historyOf(ctx)
+		for e := range view.Find(visible(ctx, q)) {
+			if r, ok := view.Record(e); !ok || !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// SegmentPath returns the peer route of a history segment, for GET and PUT.
+func SegmentPath(digest string) string { return nodePrefix + "/segments/" + digest }
+
+// ManifestPath is the peer route on which the leader returns the digests of all history segments. It accepts a POST.
+const ManifestPath = nodePrefix + "/manifest"
+
+// registerHistory adds the peer routes of the history.
+func (h *peerHandler) registerHistory(reg *registrar, store *history.Store) {
+	if store == nil {
+		return
+	}
+	files := store.Files()
+	reg.peer.HandleFunc("GET "+SegmentPath("{digest}"), func(w http.ResponseWriter, r *http.Request) {
+		if !files.Has(r.PathValue("digest")) {
+			h.sendStored(w, nil, 0, ErrNoBlob)
+			return
+		}
+		f, size, err := files.Open(r.PathValue("digest"))
+		h.sendStored(w, f, size, err)
+	})
+	reg.peer.HandleFunc("PUT "+SegmentPath("{digest}"), func(w http.ResponseWriter, r *http.Request) {
+		digest, _, err := files.Put(r.Context(), r.Body, history.MaxSegmentSize)
+		h.confirmStored(w, r, digest, err)
+	})
+	reg.peer.HandleFunc("POST "+ManifestPath, func(w http.ResponseWriter, r *http.Request) {
+		if h.cluster.VerifyLeader(r.Context()) != nil {
+			h.writeError(w, ErrNotLeader)
+			return
+		}
+		digests := []string{}
+		for _, s := range h.state.State().Manifest().Segments {
+			digests = append(digests, s.Digest)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(digests) // on a write error, the peer retries
+	})
+}

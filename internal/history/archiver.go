@@ -1,0 +1,179 @@
+package history
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
+)
+
+// DefaultWindow is the number of finished builds that stay in the state.
+const DefaultWindow = 1000
+
+const (
+	checkInterval  = time.Second
+	retryInterval  = 5 * time.Second
+	expireInterval = 10 * time.Minute
+
+	// Limits of the segment that is written from the state. Apply encodes its builds again, which must not take long.
+	maxBatchBuilds = 256
+	maxBatchJobs   = 2048
+)
+
+// ArchiverConfig configures an Archiver.
+type ArchiverConfig struct {
+	Store   *Store
+	State   func() *fsm.State
+	Propose func(ctx context.Context, c fsm.Command) error
+	// Replicate copies a local segment to other nodes. It must fail unless the segment can survive the loss of a node,
+	// or the cluster has no other node to copy it to.
+	Replicate func(ctx context.Context, s *fsm.Segment) error
+	// Window is the number of finished builds that stay in the state. Default: DefaultWindow.
+	Window int
+	Now    func() time.Time
+	Log    *slog.Logger
+}
+
+// Archiver makes all changes to the history. Its loop runs on the leader.
+type Archiver struct {
+	cfg ArchiverConfig
+	// proposing is held for writing while builds leave the state or move between segments, and for reading by the
+	// proposals that depend on where a build is.
+	proposing sync.RWMutex
+}
+
+// NewArchiver returns an Archiver. It starts nothing.
+func NewArchiver(cfg ArchiverConfig) *Archiver {
+	cfg.Window = cmp.Or(cfg.Window, DefaultWindow)
+	return &Archiver{cfg: cfg}
+}
+
+// Run archives, expires and compacts builds until ctx is done. ctx must end when leadership is lost.
+func (a *Archiver) Run(ctx context.Context) error {
+	var expiredAt time.Time
+	var expiredWith string
+	missingSince := make(map[string]time.Time)
+	for wait := checkInterval; backoff.Sleep(ctx, wait); {
+		state := a.cfg.State()
+		if !state.Archives() {
+			continue
+		}
+		lostErr := a.MarkLost(ctx, missingSince)
+		archived, archiveErr := a.Archive(ctx)
+		var expired bool
+		var expireErr error
+		if policy := policyOf(state); policy != expiredWith || time.Since(expiredAt) > expireInterval {
+			if expired, expireErr = a.Expire(ctx); !expired && expireErr == nil {
+				expiredAt, expiredWith = time.Now(), policy
+			}
+		}
+		compacted, compactErr := a.Compact(ctx)
+		switch err := errors.Join(lostErr, archiveErr, expireErr, compactErr); {
+		case err != nil && ctx.Err() == nil:
+			a.cfg.Log.Warn("cannot update the build history; will retry", "error", err)
+			wait = retryInterval
+		case archived || expired || compacted:
+			wait = 0
+		default:
+			wait = checkInterval
+		}
+	}
+	return nil
+}
+
+// policyOf returns a value that changes when a change of the state may have made many builds expire.
+func policyOf(state *fsm.State) string {
+	var latest time.Time
+	count := 0
+	for s := range state.Settings() {
+		if count++; s.At.After(latest) {
+			latest = s.At
+		}
+	}
+	return fmt.Sprint(count, latest.UnixNano(), len(state.Manifest().Renames))
+}
+
+// propose proposes a change. It is not an error if a concurrent change has made it stale.
+func (a *Archiver) propose(ctx context.Context, c fsm.ChangeHistory) (applied bool, err error) {
+	a.proposing.Lock()
+	defer a.proposing.Unlock()
+	err = a.cfg.Propose(ctx, fsm.Command{ChangeHistory: &c})
+	if errors.Is(err, fsm.ErrStale) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// store writes a segment durably to this node and to others.
+func (a *Archiver) store(ctx context.Context, file []byte, s *fsm.Segment) error {
+	if _, _, err := a.cfg.Store.files.Put(ctx, bytes.NewReader(file), MaxSegmentSize); err != nil {
+		return fmt.Errorf("write a history segment: %w", err)
+	}
+	return a.cfg.Replicate(ctx, s)
+}
+
+// Archive moves one batch of builds from the state to a new segment, if enough are due.
+func (a *Archiver) Archive(ctx context.Context) (changed bool, err error) {
+	state := a.cfg.State()
+	minBatch := min(maxBatchBuilds, (a.cfg.Window+3)/4)
+	if state.BuildCount()-state.LiveBuilds() < a.cfg.Window+minBatch {
+		return false, nil
+	}
+	due := archivable(state, a.cfg.Window)
+	if len(due) < minBatch {
+		return false, nil
+	}
+	var w Writer
+	for jobs := 0; len(due) > 0 && w.Len() < maxBatchBuilds && jobs < maxBatchJobs; due = due[1:] {
+		w.Add(state.Record(due[0]))
+		jobs += int(due[0].Jobs)
+	}
+	file, archive := w.Finish(len(state.Manifest().Renames))
+	if err := a.store(ctx, file, &archive.Segment); err != nil {
+		return false, err
+	}
+	return a.propose(ctx, fsm.ChangeHistory{Archive: archive})
+}
+
+// archivable returns the finished builds that may leave the state, in ascending order of ID. The window builds that
+// ended last stay. So do the latest builds of a ref with an unplanned build, because its plan is compared with them.
+func archivable(state *fsm.State, window int) []*fsm.Build {
+	var finished []*fsm.Build
+	keep := make(map[repoRef]int)
+	for b := range state.Builds(0) {
+		if b.Status.Terminal() {
+			finished = append(finished, b)
+		} else if b.Jobs == 1 {
+			keep[repoRef{b.Commit.Repo, b.Commit.Ref}] = recentPushes
+		}
+	}
+	slices.SortStableFunc(finished, func(a, b *fsm.Build) int { return b.EndedAt.Compare(a.EndedAt) })
+	var due []*fsm.Build
+	for i, b := range finished {
+		if ref := (repoRef{b.Commit.Repo, b.Commit.Ref}); keep[ref] > 0 {
+			keep[ref]--
+		} else if i >= window {
+			due = append(due, b)
+		}
+	}
+	slices.SortFunc(due, func(a, b *fsm.Build) int { return cmp.Compare(a.ID, b.ID) })
+	return due
+}
+
+// Expire deletes builds that are past their retention. If it returns true, more may be due.
+func (a *Archiver) Expire(ctx context.Context) (changed bool, err error) {
+	v := a.cfg.Store.View(ctx, a.cfg.State())
+	expired := v.Expired(a.cfg.Now())
+	if expired == nil {
+		return false, v.err
+	}
+	return a.propose(ctx, fsm.ChangeHistory{Expire: expired})
+}

@@ -1,0 +1,191 @@
+package history
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// cursor iterates backwards over the builds of one segment that match a query. The query's conditions are translated
+// into sets of table indexes or positions; a nil set allows everything.
+type cursor struct {
+	segment  *segment
+	position int
+
+	class         Class
+	status, event int // table indexes, or -1 for any
+	refs, authors fsm.Bitmap
+	positions     []fsm.Bitmap
+}
+
+// newCursor returns a cursor after the last candidate, or nil if the index shows that no build matches.
+func (v *View) newCursor(s *segment, q *Query) *cursor {
+	x := s.index
+	status, event := slices.Index(x.Statuses, q.Status), slices.Index(x.Events, q.Event)
+	if q.Status != "" && status < 0 || q.Event != "" && event < 0 {
+		return nil
+	}
+	if q.Event == "" {
+		event = -1 // a build may have no event
+	}
+	refs, restricted := s.matchingRefs(q)
+	if restricted && refs == nil {
+		return nil
+	}
+	c := &cursor{segment: s, position: s.seek(q.Before), class: q.Class, status: status, event: event, refs: refs}
+	if q.Author != "" {
+		if c.authors = x.authorsWith(strings.ToLower(q.Author)); c.authors == nil {
+			return nil
+		}
+	}
+	require := func(positions fsm.Bitmap) bool {
+		c.positions = append(c.positions, positions)
+		return positions != nil
+	}
+	if q.selectsJobs() && !require(v.withJobs(s, q)) || q.SHA != "" && !require(v.withSHA(s, q.SHA, nil)) ||
+		q.Text != "" && !require(v.withText(s, strings.ToLower(q.Text))) {
+		return nil
+	}
+	return c
+}
+
+func (c *cursor) id() fsm.BuildID { return c.segment.id(c.position) }
+
+// previous moves to the next older match. It returns false if there is none.
+func (c *cursor) previous() bool {
+	rows := c.segment.index.rows
+	for i := c.position - 1; i >= 0; i-- {
+		r := &rows[i]
+		if c.refs != nil && !c.refs.Has(int(r.Ref)) || c.status >= 0 && int(r.Status) != c.status ||
+			c.event >= 0 && int(r.Event) != c.event || r.Class&c.class != c.class ||
+			c.authors != nil && !c.authors.Has(int(r.Author)) || c.segment.Deleted.Has(i) {
+			continue
+		}
+		if !slices.ContainsFunc(c.positions, func(set fsm.Bitmap) bool { return !set.Has(i) }) {
+			c.position = i
+			return true
+		}
+	}
+	return false
+}
+
+// matchingRefs returns the refs that pass the conditions on repository and ref. If restricted is false, all do.
+func (s *segment) matchingRefs(q *Query) (refs fsm.Bitmap, restricted bool) {
+	if q.withRemoved || q.Repo == "" && q.Ref == "" && q.Visible == nil && len(s.renames) == 0 {
+		return nil, false
+	}
+	x := s.index
+	add := func(repo int) {
+		if name := s.repo(repo); name == "" || q.Visible != nil && !q.Visible(name) {
+			return
+		}
+		lo, hi := int(x.RepoRefs[repo]), int(x.RepoRefs[repo+1])
+		if q.Ref != "" {
+			found, ok := x.Refs.find(q.Ref, lo, hi)
+			if lo, hi = found, found+1; !ok {
+				return
+			}
+		}
+		for ref := lo; ref < hi; ref++ {
+			refs.Set(ref)
+		}
+	}
+	if q.Repo == "" {
+		for repo := range x.Repos.len() {
+			add(repo)
+		}
+		return refs, true
+	}
+	for _, name := range s.storedNames(q.Repo) {
+		if repo, ok := x.Repos.find(name, 0, x.Repos.len()); ok {
+			add(repo)
+		}
+	}
+	return refs, true
+}
+
+// authorsWith returns the authors whose name contains text, which must be in lower case.
+func (x *index) authorsWith(text string) (authors fsm.Bitmap) {
+	if !strings.Contains(x.Authors.Text, text) {
+		return nil
+	}
+	for i := range x.Authors.len() {
+		if strings.Contains(x.Authors.at(i), text) {
+			authors.Set(i)
+		}
+	}
+	return authors
+}
+
+// withJobs returns the positions of the builds that have a matching job.
+func (v *View) withJobs(s *segment, q *Query) (positions fsm.Bitmap) {
+	if !slices.ContainsFunc(s.index.Outcomes, q.matchesOutcome) {
+		return nil
+	}
+	for pair := range slices.Chunk(v.read(s, s.index.Jobs), 4) {
+		if q.matchesOutcome(s.index.Outcomes[binary.LittleEndian.Uint16(pair[2:])]) {
+			positions.Set(int(binary.LittleEndian.Uint16(pair)))
+		}
+	}
+	return positions
+}
+
+// withSHA adds the positions of the builds whose SHA starts with prefix.
+func (v *View) withSHA(s *segment, prefix string, positions fsm.Bitmap) fsm.Bitmap {
+	var candidates []int
+	short := []byte(prefix[:min(len(prefix), shaPrefix)])
+	shas := v.read(s, s.index.SHAs)
+	for at := 0; at < len(shas); at += shaPrefix {
+		if shas[at] == short[0] && bytes.HasPrefix(shas[at:], short) {
+			candidates = append(candidates, at/shaPrefix)
+		}
+	}
+	for _, position := range candidates {
+		if len(prefix) > shaPrefix {
+			if b, ok := v.Build(s.entry(position)); !ok || !strings.HasPrefix(b.Commit.SHA, prefix) {
+				continue
+			}
+		}
+		positions.Set(position)
+	}
+	return positions
+}
+
+// withText returns the positions of the builds that match Query.Text, which must be in lower case.
+func (v *View) withText(s *segment, text string) (positions fsm.Bitmap) {
+	x := s.index
+	if authors := x.authorsWith(text); authors != nil {
+		for i := range x.rows {
+			if authors.Has(int(x.rows[i].Author)) {
+				positions.Set(i)
+			}
+		}
+	}
+	if strings.Trim(text, "0123456789abcdef") == "" {
+		positions = v.withSHA(s, text, positions)
+	}
+	needle := []byte(text)
+	if !x.mayContain(needle) {
+		return positions
+	}
+	messages, position := v.read(s, x.Messages), 0
+	for at := bytes.Index(messages, needle); at >= 0; at = bytes.Index(messages, needle) {
+		position += bytes.Count(messages[:at], []byte{0})
+		positions.Set(position)
+		messages = messages[at+bytes.IndexByte(messages[at:], 0):]
+	}
+	return positions
+}
+
+// mayContain reports whether a commit message may contain needle.
+func (x *index) mayContain(needle []byte) bool {
+	for rest := needle; len(rest) >= gramSize; rest = rest[1:] {
+		if !x.Grams.Has(gram(rest)) {
+			return false
+		}
+	}
+	return bytes.IndexByte(needle, 0) < 0
+}

@@ -1,0 +1,92 @@
+package history
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// fsm.Apply sees only the state. Before the leader proposes a command that depends on an archived build, it therefore
+// recalls that build into the state. The archiver moves it out again later.
+
+const (
+	// recentPushes is how many of a ref's latest builds can matter for ordering and planning the next push.
+	recentPushes = 20
+	// recallTimeout limits the wait for a missing segment. A commit is then accepted without consulting it.
+	recallTimeout = 3 * time.Second
+)
+
+// Recall prepares the proposal of commands. It returns the commands that must be proposed before them, which are
+// usually none. Until the caller calls done, no build leaves the state.
+func (a *Archiver) Recall(ctx context.Context, commands []fsm.Command) (recalls []fsm.Command, done func()) {
+	if !slices.ContainsFunc(commands, func(c fsm.Command) bool { return c.AddBuild != nil || namedBuild(&c) != 0 }) {
+		return nil, func() {}
+	}
+	a.proposing.RLock()
+	ctx, cancel := context.WithTimeout(ctx, recallTimeout)
+	defer cancel()
+	v := a.cfg.Store.View(ctx, a.cfg.State())
+	if recalls = v.recalls(commands); v.err != nil {
+		a.cfg.Log.Warn("cannot read the build history; proposing without it", "error", v.err)
+	}
+	return recalls, a.proposing.RUnlock
+}
+
+// namedBuild returns the finished build that a command reads or changes, or 0.
+func namedBuild(c *fsm.Command) fsm.BuildID {
+	switch {
+	case c.AddBuild != nil:
+		return c.AddBuild.RetryOf
+	case c.SealLog != nil:
+		return c.SealLog.Ref.Job.Build
+	}
+	return 0
+}
+
+func (v *View) recalls(commands []fsm.Command) (recalls []fsm.Command) {
+	if len(v.segments) == 0 {
+		return nil
+	}
+	seen := make(map[fsm.BuildID]bool)
+	recall := func(e Entry, ok bool) {
+		if !ok || !e.Archived() || seen[e.ID] {
+			return
+		}
+		seen[e.ID] = true
+		if r, ok := v.Record(e); ok {
+			recalls = append(recalls, fsm.Command{ChangeHistory: &fsm.ChangeHistory{Recall: &fsm.RecallBuild{
+				Segment: e.segment.Digest, Position: e.position, Renames: len(v.state.Manifest().Renames), Record: r.Pack(),
+			}}})
+		}
+	}
+	for i := range commands {
+		recall(v.Lookup(namedBuild(&commands[i])))
+		if add := commands[i].AddBuild; add != nil {
+			for _, e := range v.latestPushes(&add.Commit) {
+				recall(e, true)
+			}
+			recall(v.ByKey(add.Key))
+		}
+	}
+	return recalls
+}
+
+// latestPushes returns the archived pushes that a new build of c's ref is compared with: those back to the latest one
+// that was the head of the ref and passed or failed.
+func (v *View) latestPushes(c *fsm.Commit) (pushes []Entry) {
+	if c.CloneURL == "" || c.Ref == "" {
+		return nil
+	}
+	q := Query{Repo: c.Repo, Ref: c.Ref, Class: ClassPush}
+	if latest, ok := v.state.LatestPush(c); ok {
+		q.After = latest.ID
+	}
+	v.newMerger(q).yieldAbove(q.After, func(e Entry) bool {
+		pushes = append(pushes, e)
+		tested := e.class&ClassCurrent != 0 && (e.Status == fsm.Passed || e.Status == fsm.Failed)
+		return !tested && len(pushes) < recentPushes
+	})
+	return pushes
+}

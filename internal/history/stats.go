@@ -1,0 +1,165 @@
+package history
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// RepoStats summarizes the builds of a repository.
+type RepoStats struct {
+	Newest Entry
+	Builds int
+	Trend  []Result // the latest builds that passed, failed or errored, newest first
+}
+
+// Result is the outcome of a finished build.
+type Result struct {
+	ID     fsm.BuildID
+	Status fsm.Status
+	Times
+}
+
+// add accounts for a build, except in Builds. Builds may be added in any order.
+func (r *RepoStats) add(v *View, e Entry, trend int) {
+	if e.ID > r.Newest.ID {
+		r.Newest = e
+	}
+	if e.class&ClassVerdict == 0 {
+		return
+	}
+	i, _ := slices.BinarySearchFunc(r.Trend, e.ID, func(r Result, id fsm.BuildID) int { return cmp.Compare(id, r.ID) })
+	if i < trend {
+		r.Trend = slices.Insert(r.Trend[:min(len(r.Trend), trend-1)], i, Result{e.ID, e.Status, v.Times(e)})
+	}
+}
+
+// needs reports whether a build with this ID and class could change Newest or Trend.
+func (r *RepoStats) needs(id fsm.BuildID, class Class, trend int) bool {
+	return id > r.Newest.ID || class&ClassVerdict != 0 && (len(r.Trend) < trend || id > r.Trend[trend-1].ID)
+}
+
+// Stats returns the statistics of the wanted repositories that have builds, by name. Each trend has at most trend
+// builds; trend must be positive.
+func (v *View) Stats(wanted func(repo string) bool, trend int) map[string]*RepoStats {
+	all := make(map[string]*RepoStats) // nil for an unwanted repository
+	statsOf := func(repo string) *RepoStats {
+		r, known := all[repo]
+		if !known {
+			if repo != "" && wanted(repo) {
+				r = &RepoStats{}
+			}
+			all[repo] = r
+		}
+		return r
+	}
+	for b := range v.state.Builds(0) {
+		if r := statsOf(b.Commit.Repo); r != nil {
+			r.Builds++
+			r.add(v, stateEntry(b), trend)
+		}
+	}
+	for i := range v.segments {
+		if s := v.open(i); s != nil {
+			v.addStats(s, statsOf, trend)
+		}
+	}
+	for repo, r := range all {
+		if r == nil || r.Builds == 0 {
+			delete(all, repo)
+		}
+	}
+	return all
+}
+
+// addStats adds a segment's builds to the statistics. It visits the rows only if the counts are not enough.
+func (v *View) addStats(s *segment, statsOf func(repo string) *RepoStats, trend int) {
+	x := s.index
+	repos := make([]*RepoStats, x.Repos.len())
+	visit := len(s.Deleted) > 0
+	for i := range repos {
+		if repos[i] = statsOf(s.repo(i)); repos[i] != nil {
+			repos[i].Builds += int(x.RepoBuilds[i])
+			visit = visit || repos[i].needs(s.Last, ClassVerdict, trend)
+		}
+	}
+	for i := len(x.rows) - 1; visit && i >= 0; i-- {
+		switch r := repos[x.rows[i].Repo]; {
+		case r == nil:
+		case s.Deleted.Has(i):
+			r.Builds--
+		case r.needs(s.id(i), x.rows[i].Class, trend):
+			r.add(v, s.entry(i), trend)
+		}
+	}
+	s.times = nil
+}
+
+// LatestByRef yields the newest matching build of each ref, newest first. q must name a repository.
+func (v *View) LatestByRef(q Query) iter.Seq[*fsm.Build] {
+	return func(yield func(*fsm.Build) bool) {
+		seen := make(map[string]bool)
+		for e := range v.Find(q) {
+			if seen[e.Ref] {
+				continue
+			}
+			seen[e.Ref] = true
+			if b, ok := v.Build(e); !ok || !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+// BlobFilter selects blob references. The zero value selects all.
+type BlobFilter struct {
+	// Now omits the artifacts that have expired by then.
+	Now time.Time
+	// LogsSince omits the logs and bundles of attempts and builds that ended before it.
+	LogsSince time.Time
+	// Holders, if not nil, selects by the holders at the time of archiving.
+	Holders func([]fsm.NodeID) bool
+}
+
+// Blobs yields the blob references of the archived builds, like fsm.State.Blobs does for the others. The holders are
+// those at the time of archiving; repairs may have added copies on other nodes since.
+func (v *View) Blobs(f BlobFilter) iter.Seq2[fsm.BlobRef, fsm.Blob] {
+	now, logsSince := unixNano(f.Now), unixNano(f.LogsSince)
+	return func(yield func(fsm.BlobRef, fsm.Blob) bool) {
+		for i := range v.segments {
+			s := v.open(i)
+			if s == nil {
+				return
+			}
+			x := s.index
+			if x.LastEnded < logsSince && x.LastArtifacts < now || f.Holders != nil && !slices.ContainsFunc(x.Holders, f.Holders) {
+				continue
+			}
+			for _, b := range v.storedBlobs(s) {
+				expired := b.At < logsSince
+				if b.Kind == fsm.BlobArchive {
+					expired = b.At != 0 && b.At < now
+				}
+				e, holders := s.entry(int(b.Position)), x.Holders[b.Holders]
+				if expired || s.Deleted.Has(e.position) || e.Repo == "" || f.Holders != nil && !f.Holders(holders) {
+					continue
+				}
+				ref := fsm.BlobRef{Kind: b.Kind, Job: fsm.JobID{Build: e.ID, Seq: b.Seq}, N: b.N}
+				if !yield(ref, fsm.Blob{Digest: b.Digest, Size: b.Size, Holders: holders}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (v *View) storedBlobs(s *segment) (blobs []storedBlob) {
+	encoded, err := decompressor().DecodeAll(v.read(s, s.index.Blobs), nil)
+	if v.ok(err) {
+		v.ok(decoding.Unmarshal(encoded, &blobs))
+	}
+	return blobs
+}

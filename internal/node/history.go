@@ -1,0 +1,108 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/blob"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/errmark"
+	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/peer"
+)
+
+// openHistory opens the store of archived builds, and makes the proposer recall those that a command depends on. It
+// must run before the proposer is passed to other parts.
+func (n *node) openHistory() (err error) {
+	log := n.log.With("part", "history")
+	if n.history, err = history.Open(n.cfg.DataDir, segmentPeers{n.peers}, log); err != nil {
+		return err
+	}
+	n.proposer.archiver = history.NewArchiver(history.ArchiverConfig{
+		Store: n.history, State: n.replica.State, Replicate: n.replicateSegment,
+		Window: n.cfg.Cluster.HistoryWindow, Now: time.Now, Log: log,
+		Propose: func(ctx context.Context, c fsm.Command) error {
+			_, err := n.proposer.Propose(ctx, c)
+			return err
+		},
+	})
+	return nil
+}
+
+// syncHistory keeps this node's segment files up to date until ctx is done.
+func (n *node) syncHistory(ctx context.Context) error {
+	syncer := history.Syncer{
+		Store: n.history, State: n.replica.State, Leader: n.peers.LeaderSegments,
+		Spare: func() bool {
+			withLog, _ := n.peers.ByLog()
+			return len(withLog) < 2
+		},
+	}
+	return syncer.Run(ctx)
+}
+
+// replicateSegment copies a new segment to every available node that has the Raft log. If none accepts it, one other
+// node is enough. Only a cluster with a single voter may keep a segment on one node, while no other is available.
+func (n *node) replicateSegment(ctx context.Context, s *fsm.Segment) error {
+	send := func(to fsm.NodeID) error {
+		f, size, err := n.history.Files().Open(s.Digest)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = f.Close() }()
+		return n.peers.SendSegment(ctx, to, s.Digest, f, size)
+	}
+	withLog, others := n.peers.ByLog()
+	errs := make([]error, len(withLog))
+	var sends sync.WaitGroup
+	for i, to := range withLog {
+		sends.Go(func() { errs[i] = send(to) })
+	}
+	sends.Wait()
+	for ; len(others) > 0 && !slices.Contains(errs, nil); others = others[1:] {
+		errs = append(errs, send(others[0]))
+	}
+	voters, _ := countVoters(n.cluster.Stats())
+	switch {
+	case slices.Contains(errs, nil), len(errs) == 0 && voters == 1:
+		return nil
+	case len(errs) == 0:
+		return errors.New("replicate a history segment: no other node is available")
+	}
+	return fmt.Errorf("replicate a history segment: %w", errors.Join(errs...))
+}
+
+// segmentPeers implements history.Peers.
+type segmentPeers struct{ peers *peer.Client }
+
+func (p segmentPeers) Available() []fsm.NodeID { return slices.Concat(p.peers.ByLog()) }
+
+func (p segmentPeers) Fetch(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error) {
+	body, err := p.peers.FetchSegment(ctx, node, digest)
+	if errors.Is(err, peer.ErrNotFound) {
+		err = errmark.With(err, blob.ErrNotFound)
+	}
+	return body, err
+}
+
+// recall returns the archived builds that commands depend on to the state. The caller must call done after it has
+// proposed the commands. If Apply rejects a recall, the commands are applied as if the build had expired.
+func (p proposer) recall(ctx context.Context, commands ...fsm.Command) (done func(), err error) {
+	if p.archiver == nil {
+		return func() {}, nil
+	}
+	recalls, done := p.archiver.Recall(ctx, commands)
+	if len(recalls) == 0 {
+		return done, nil
+	}
+	if _, err := p.Proposer.ProposeAll(ctx, recalls); err != nil {
+		done()
+		return nil, translateError(err)
+	}
+	return done, nil
+}

@@ -24,7 +24,7 @@ var mayImport = map[string]string{
 		internal/node internal/stage internal/worker joblog link pipeline replica runner
 		supervise trace internal/textfile`,
 	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/drill internal/help
+		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		supervise internal/doctor internal/settings runner`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile",
@@ -86,7 +86,7 @@ var mayImport = map[string]string{
 
 	// Storage
 	"internal/storage": `api blob bucket bundle cluster copies fsm internal/atomicfile internal/backoff
-		internal/errmark internal/peer joblog mend runner`,
+		internal/errmark internal/history internal/peer joblog mend runner`,
 	"blob":        "fsm internal/atomicfile",
 	"bucket":      "fsm internal/backoff",
 	"mend":        "fsm",

@@ -200,6 +200,8 @@ type Deps struct {
 	Giver     BlobReplicator
 	// History holds the archived builds. If it is nil, only the builds in the state are served.
 	History *history.Store
+	// HasBlob reports whether this node has a blob. It is required if History is set.
+	HasBlob func(kind fsm.BlobKind, digest string) bool
 	// Copies receives log replicas from other nodes, at CopiesPath.
 	Copies http.Handler
 	Sealer Sealer

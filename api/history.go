@@ -39,8 +39,13 @@ func withArchived(ctx context.Context, s *fsm.State, id fsm.BuildID) *fsm.State 
 	if _, ok := s.Build(id); ok {
 		return s
 	}
+	return historyStore(ctx).View(ctx, s).StateWith(id)
+}
+
+// historyStore returns the node's store of archived builds, or nil.
+func historyStore(ctx context.Context) *history.Store {
 	h, _ := ctx.Value(historyKey).(requestHistory)
-	return h.store.View(ctx, s).StateWith(id)
+	return h.store
 }
 
 // HistoryProblem returns a 503 Problem if the request has failed to read archived builds. Its lists are then incomplete,
@@ -118,11 +123,12 @@ func SegmentPath(digest string) string { return nodePrefix + "/segments/" + dige
 const ManifestPath = nodePrefix + "/manifest"
 
 // registerHistory adds the peer routes of the history.
-func (h *peerHandler) registerHistory(reg *registrar, store *history.Store) {
-	if store == nil {
+func (h *peerHandler) registerHistory(reg *registrar, deps *Deps) {
+	if deps.History == nil {
 		return
 	}
-	files := store.Files()
+	files := deps.History.Files()
+	reg.peer.HandleFunc("POST "+HeldPath, serveHeld(deps.HasBlob))
 	reg.peer.HandleFunc("GET "+SegmentPath("{digest}"), func(w http.ResponseWriter, r *http.Request) {
 		if !files.Has(r.PathValue("digest")) {
 			h.sendStored(w, nil, 0, ErrNoBlob)

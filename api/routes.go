@@ -149,7 +149,7 @@ func (s *Server) addClusterRoutes() {
 		listRefs: deps.Refs, bundleLimit: config.BundleLimit, blobLimit: config.BlobLimit,
 	}
 	peers.register(s.reg)
-	peers.registerHistory(s.reg, deps.History)
+	peers.registerHistory(s.reg, &deps)
 }
 
 // addDelegatedRoutes registers the routes whose handlers come from Deps. Incoming webhooks enter here.

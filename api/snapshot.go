@@ -13,6 +13,10 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 		Description: "The snapshot is in the nodes' storage format, and " + HeaderIndex +
 			" is the index of its last entry. It contains encrypted secrets " +
 			"but not their key; `narwhal snapshot save` adds the cluster keys.",
+		Parameters: []*huma.Param{{
+			Name: "history", In: "query", Schema: &huma.Schema{Type: "boolean"},
+			Description: "Append the files of the archived builds, as a backup needs them",
+		}},
 		Responses: map[string]*huma.Response{"200": {Description: "State snapshot", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}}},
@@ -20,8 +24,24 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 }
 
 func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
+	withSegments, p := boolOption(r.URL.Query(), "history")
+	if p != nil {
+		p.write(w)
+		return
+	}
+	state, store := stateOf(r.Context()), historyStore(r.Context())
+	if withSegments = withSegments && store != nil; withSegments {
+		if err := store.Load(r.Context(), state.Manifest()); err != nil {
+			problem(http.StatusServiceUnavailable, CodeNoCopy, "the build history is incomplete: %s; try again", err).write(w)
+			return
+		}
+	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	if _, err := stateOf(r.Context()).WriteTo(w); err != nil {
+	_, err := state.WriteTo(w)
+	if err == nil && withSegments {
+		err = store.WriteBackup(r.Context(), w, state)
+	}
+	if err != nil {
 		h.log.Debug("sending snapshot failed", "err", err)
 		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated snapshot as complete
 	}

@@ -148,7 +148,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	if h.doctor != nil {
 		v.Comparison = h.doctor.Compare(ctx, state)
 	}
-	v.Builds.Kept, v.Builds.Live = state.BuildCount(), state.LiveBuilds()
+	v.Builds.Kept, v.Builds.Live = state.BuildCount()+state.Manifest().Builds(), state.LiveBuilds()
 	v.Jobs.Queued, v.Jobs.Placed = state.QueuedCount(), state.PlacedCount()
 	v.Events.Waiting, v.Events.Dropped = state.OutboxLen()
 	return &struct{ Body Status }{v}, nil

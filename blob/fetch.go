@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -30,7 +31,7 @@ func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 			if s.markUsed(b.Digest) == nil { // another transfer has ended since the check above
 				return nil, nil
 			}
-			return nil, s.download(ctx, b.Digest, b.Holders)
+			return nil, s.downloadAnywhere(ctx, b)
 		})
 		select {
 		case <-ctx.Done():
@@ -50,6 +51,19 @@ func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 }
 
 var errFetchCanceled = errors.New("the caller that started the transfer canceled it")
+
+// downloadAnywhere tries a blob's holders and then Config.Others. If all fail, it returns the error of the holders.
+func (s *Store) downloadAnywhere(ctx context.Context, b fsm.Blob) error {
+	err := s.download(ctx, b.Digest, b.Holders)
+	if err == nil || s.cfg.Others == nil || errors.Is(err, errFetchCanceled) {
+		return err
+	}
+	others := slices.DeleteFunc(s.cfg.Others(), func(id fsm.NodeID) bool { return slices.Contains(b.Holders, id) })
+	if otherErr := s.download(ctx, b.Digest, others); otherErr == nil || errors.Is(otherErr, errFetchCanceled) {
+		return otherErr
+	}
+	return err
+}
 
 func (s *Store) download(ctx context.Context, digest string, holders []fsm.NodeID) error {
 	if s.cfg.Fetch == nil || len(holders) == 0 {

@@ -58,6 +58,8 @@ type Config struct {
 	// Fetch reads a blob from a holder. It must return ErrNotFound if that node does not have the blob. If Fetch is
 	// nil, nothing is fetched.
 	Fetch func(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error)
+	// Others returns places to try if no listed holder has a blob. It may be nil.
+	Others func() []fsm.NodeID
 	// Near sorts holders into the order in which to try them. Default: unchanged.
 	Near func(holders []fsm.NodeID) []fsm.NodeID
 }

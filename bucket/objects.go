@@ -25,6 +25,11 @@ type Object struct {
 	PutAt  time.Time
 }
 
+// ObjectOf returns the object that stores a blob, for PutAt and Delete.
+func ObjectOf(kind fsm.BlobKind, digest string) Object {
+	return Object{Key: key(kind, digest), Kind: kind.Store(), Digest: digest}
+}
+
 func key(kind fsm.BlobKind, digest string) string {
 	return blobPrefix + path.Join(string(kind.Store()), digest[:2], digest)
 }

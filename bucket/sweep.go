@@ -17,6 +17,8 @@ type SweepConfig struct {
 	State  func() *fsm.State
 	// Propose records evicted caches in the replicated state.
 	Propose func(ctx context.Context, commands []fsm.Command) error
+	// Archived returns a test for the objects that the archived builds of a state need. It may be nil.
+	Archived func(ctx context.Context, s *fsm.State) (func(Object) bool, error)
 	// KeepLogs is how long sealed logs are kept after their upload.
 	KeepLogs time.Duration
 	// Caches is the size limit of all caches, in bytes.
@@ -62,7 +64,10 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 		s.cfg.Log.Info("bucket caches exceeded their size limit; evicted the least recently used", "caches", len(drop))
 	}
 	// The state is read before the listing. A blob registered in between is too new to be deleted.
-	refs := ReferencesOf(s.cfg.State(), time.Now(), s.cfg.KeepLogs)
+	refs, err := s.references(ctx)
+	if err != nil {
+		return err
+	}
 	removed := 0
 	for o, err := range s.cfg.Bucket.List(ctx) {
 		if err != nil {
@@ -93,6 +98,15 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 	return nil
 }
 
+func (s *Sweeper) references(ctx context.Context) (refs References, err error) {
+	state := s.cfg.State()
+	refs = ReferencesOf(state, time.Now(), s.cfg.KeepLogs)
+	if s.cfg.Archived != nil {
+		refs.archived, err = s.cfg.Archived(ctx, state)
+	}
+	return refs, err
+}
+
 // minSweepAge is the minimum age at which an unreferenced object is deleted. The job that uploaded it may still be
 // running, or its node may not have reached the leader yet.
 const minSweepAge = 24 * time.Hour
@@ -102,11 +116,12 @@ type References struct {
 	now      time.Time
 	keepLogs time.Duration
 	needed   map[string]bool // by key; false if all references have expired
+	archived func(Object) bool
 }
 
 // ReferencesOf collects the blob references in s.
 func ReferencesOf(s *fsm.State, now time.Time, keepLogs time.Duration) References {
-	refs := References{now, keepLogs, make(map[string]bool)}
+	refs := References{now: now, keepLogs: keepLogs, needed: make(map[string]bool)}
 	for ref, b := range s.Blobs() {
 		if ref.Kind == fsm.BlobBundle || len(b.Digest) != 64 {
 			continue
@@ -129,6 +144,9 @@ func expired(s *fsm.State, ref fsm.BlobRef, now time.Time) bool {
 func (r References) deletable(o Object) bool {
 	age := r.now.Sub(o.PutAt)
 	needed, referenced := r.needed[o.Key]
+	if r.archived != nil && r.archived(o) {
+		needed, referenced = true, true
+	}
 	switch {
 	case o.Kind == "":
 		return false // not written by narwhal

@@ -29,6 +29,8 @@ type Config struct {
 	Limit int64
 	// Fetch reads a bundle from a node that holds it.
 	Fetch func(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error)
+	// Others is blob.Config.Others.
+	Others func() []fsm.NodeID
 }
 
 // Store stores bundles on this node's disk, as blobs with the suffix ".bundle".
@@ -37,7 +39,7 @@ type Store struct{ *blob.Store }
 // Open creates the directory if necessary and removes partial files left by a crash.
 func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	s, err := blob.Open(blob.Config{Dir: cfg.Dir, Suffix: ".bundle", Floor: time.Hour, Budget: cfg.Budget,
-		Needed: cfg.Needed, Limit: cfg.Limit, Fetch: cfg.Fetch}, log)
+		Needed: cfg.Needed, Limit: cfg.Limit, Fetch: cfg.Fetch, Others: cfg.Others}, log)
 	if err != nil {
 		return nil, err
 	}

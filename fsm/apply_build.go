@@ -192,10 +192,9 @@ func severity(s Status) int {
 	}
 }
 
-// prune deletes the oldest ended builds that exceed the history limit. If builds are archived, only a limit from
-// NewWithHistory applies.
+// prune deletes the oldest ended builds that exceed the history limit. It does nothing if builds are archived.
 func (tx *txn) prune() {
-	if tx.version >= sinceHistory && tx.history == DefaultHistory {
+	if tx.Archives() {
 		return
 	}
 	for tx.endedCount > tx.history {

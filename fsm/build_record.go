@@ -153,3 +153,9 @@ func (s *State) LatestPush(c *Commit) (*Build, bool) {
 	b := pushesOf(s.pushes.Root(), s.builds.Get, c, s.nextBuild).current()
 	return b, b != nil
 }
+
+// Resolved returns c with the repository, clone URL and key under which Apply would store its build.
+func (s *State) Resolved(c *AddBuild) *AddBuild {
+	resolved, _ := begin(s, s.index).resolveRepo(c)
+	return resolved
+}

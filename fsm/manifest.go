@@ -76,8 +76,9 @@ func (s *State) Manifest() *Manifest {
 	return s.manifest
 }
 
-// Archives reports whether the state version allows finished builds to be archived.
-func (s *State) Archives() bool { return s.version >= sinceHistory }
+// Archives reports whether finished builds are archived. If not, Apply prunes them: before state version 7, and in a
+// state that has its own limit from NewWithHistory.
+func (s *State) Archives() bool { return s.version >= sinceHistory && s.history == DefaultHistory }
 
 // Segment looks up a segment by digest.
 func (m *Manifest) Segment(digest string) (*Segment, bool) {

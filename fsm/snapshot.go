@@ -160,8 +160,16 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 }
 
 // Restore reads a snapshot written by WriteTo and rebuilds the indexes.
-func Restore(r io.Reader) (*State, error) {
+func Restore(r io.Reader) (*State, error) { return restore(decMode.NewDecoder(r)) }
+
+// RestorePrefix is like Restore, and also returns a reader for the data that follows the snapshot in r.
+func RestorePrefix(r io.Reader) (s *State, rest io.Reader, err error) {
 	dec := decMode.NewDecoder(r)
+	s, err = restore(dec)
+	return s, io.MultiReader(dec.Buffered(), r), err
+}
+
+func restore(dec *cbor.Decoder) (*State, error) {
 	var h snapshotHeader
 	if err := dec.Decode(&h); err != nil {
 		return nil, fmt.Errorf("read snapshot header: %w", err)

@@ -40,6 +40,11 @@ func (c *Client) Snapshot(ctx context.Context) (index uint64, state io.ReadClose
 	return c.snapshot(ctx, url.Values{"consistent": {"true"}})
 }
 
+// Backup is like Snapshot, but the state is followed by the files of its archived builds.
+func (c *Client) Backup(ctx context.Context) (index uint64, state io.ReadCloser, err error) {
+	return c.snapshot(ctx, url.Values{"consistent": {"true"}, "history": {"true"}})
+}
+
 func (c *Client) snapshot(ctx context.Context, q url.Values) (index uint64, state io.ReadCloser, err error) {
 	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + "/snapshot", query: q}, 0)
 	if err != nil {

@@ -14,8 +14,11 @@
 //	store.go      a node's segment files, and fetching missing ones
 //	view.go       reading builds by ID, by key and by position
 //	query.go      filters, and iteration over many segments
-//	stats.go      statistics by repository, and blob references
-//	archiver.go   the leader's loop: archiving and compaction
+//	cursor.go     applying a filter to one segment
+//	stats.go      statistics by repository
+//	blobs.go      the logs and artifacts of archived builds
+//	archiver.go   the leader's loop, and archiving
+//	compact.go    merging and rewriting segments
 //	retention.go  which builds expire
 //	recall.go     returning builds to the state for commands that depend on them
 //	sync.go       every node's loop: fetching, verifying and deleting files

@@ -64,6 +64,7 @@ func (v *View) recalls(commands []fsm.Command) (recalls []fsm.Command) {
 	for i := range commands {
 		recall(v.Lookup(namedBuild(&commands[i])))
 		if add := commands[i].AddBuild; add != nil {
+			add = v.state.Resolved(add)
 			for _, e := range v.latestPushes(&add.Commit) {
 				recall(e, true)
 			}

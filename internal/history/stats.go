@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"iter"
 	"slices"
-	"time"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -112,54 +111,4 @@ func (v *View) LatestByRef(q Query) iter.Seq[*fsm.Build] {
 			}
 		}
 	}
-}
-
-// BlobFilter selects blob references. The zero value selects all.
-type BlobFilter struct {
-	// Now omits the artifacts that have expired by then.
-	Now time.Time
-	// LogsSince omits the logs and bundles of attempts and builds that ended before it.
-	LogsSince time.Time
-	// Holders, if not nil, selects by the holders at the time of archiving.
-	Holders func([]fsm.NodeID) bool
-}
-
-// Blobs yields the blob references of the archived builds, like fsm.State.Blobs does for the others. The holders are
-// those at the time of archiving; repairs may have added copies on other nodes since.
-func (v *View) Blobs(f BlobFilter) iter.Seq2[fsm.BlobRef, fsm.Blob] {
-	now, logsSince := unixNano(f.Now), unixNano(f.LogsSince)
-	return func(yield func(fsm.BlobRef, fsm.Blob) bool) {
-		for i := range v.segments {
-			s := v.open(i)
-			if s == nil {
-				return
-			}
-			x := s.index
-			if x.LastEnded < logsSince && x.LastArtifacts < now || f.Holders != nil && !slices.ContainsFunc(x.Holders, f.Holders) {
-				continue
-			}
-			for _, b := range v.storedBlobs(s) {
-				expired := b.At < logsSince
-				if b.Kind == fsm.BlobArchive {
-					expired = b.At != 0 && b.At < now
-				}
-				e, holders := s.entry(int(b.Position)), x.Holders[b.Holders]
-				if expired || s.Deleted.Has(e.position) || e.Repo == "" || f.Holders != nil && !f.Holders(holders) {
-					continue
-				}
-				ref := fsm.BlobRef{Kind: b.Kind, Job: fsm.JobID{Build: e.ID, Seq: b.Seq}, N: b.N}
-				if !yield(ref, fsm.Blob{Digest: b.Digest, Size: b.Size, Holders: holders}) {
-					return
-				}
-			}
-		}
-	}
-}
-
-func (v *View) storedBlobs(s *segment) (blobs []storedBlob) {
-	encoded, err := decompressor().DecodeAll(v.read(s, s.index.Blobs), nil)
-	if v.ok(err) {
-		v.ok(decoding.Unmarshal(encoded, &blobs))
-	}
-	return blobs
 }

@@ -122,6 +122,7 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 	}
 	n.storage, err = storage.Open(n.cfg.DataDir, n.cfg.Storage, storage.Deps{
 		Cluster: n.cluster, Peers: n.peers, Bucket: n.bucket, State: n.replica.State, UpdateLoad: n.load.update,
+		History: n.history,
 		Propose: func(ctx context.Context, commands []fsm.Command) error {
 			_, err := n.proposer.ProposeAll(ctx, commands)
 			return err
@@ -214,7 +215,8 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
 		Giver: n.storage.NewReplicator(), Copies: n.storage.LogReplicator, History: n.history,
-		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
+		HasBlob: n.storage.HasBlob,
+		Sealer:  n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}
 	if n.worker != nil { // a witness has neither jobs nor git

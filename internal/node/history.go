@@ -34,6 +34,13 @@ func (n *node) openHistory() (err error) {
 	return nil
 }
 
+// archivedState returns the state, with the given build even if that is archived.
+func (n *node) archivedState(id fsm.BuildID) *fsm.State {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) // for fetching a missing segment
+	defer cancel()
+	return n.history.View(ctx, n.replica.State()).StateWith(id)
+}
+
 // syncHistory keeps this node's segment files up to date until ctx is done.
 func (n *node) syncHistory(ctx context.Context) error {
 	syncer := history.Syncer{

@@ -33,6 +33,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	loops := stage.New(ctx, "leader")
 	loops.Start("dispatcher", n.dispatcher.Lead)
 	loops.Start("mender", n.storage.RepairCluster)
+	loops.Start("archived blobs", n.storage.RepairArchived)
 	loops.Start("history", n.proposer.archiver.Run)
 	loops.Start("sinks", n.setSinks)
 	loops.Start("notices", n.notifier.Run)
@@ -102,7 +103,7 @@ func (n *node) newEventPublisher() *agent.Events {
 
 // testReport returns an attempt's test report, or nil. It marks flaky tests by comparing with other runs of the commit.
 func (n *node) testReport(job fsm.JobID, attempt int) *fsm.TestReport {
-	s := n.replica.State()
+	s := n.archivedState(job.Build)
 	j, ok := s.Job(job)
 	if !ok || attempt < 1 || attempt > len(j.Attempts) || j.Attempts[attempt-1].Tests == nil {
 		return nil

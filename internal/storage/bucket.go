@@ -152,5 +152,6 @@ func (s *Storage) SweepBucket(ctx context.Context) error {
 	return bucket.NewSweeper(bucket.SweepConfig{
 		Bucket: s.deps.Bucket.Bucket, State: s.deps.State, Propose: s.deps.Propose, Log: s.log.With("part", "bucket"),
 		KeepLogs: s.cfg.Logs.Retention, Caches: s.cfg.Bucket.CacheBudget, Every: s.cfg.Bucket.SweepInterval,
+		Archived: s.archivedReferences,
 	}).Run(ctx)
 }

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/mend"
 )
@@ -75,6 +77,7 @@ func (r repairMembers) Full() (full []fsm.NodeID) {
 type LocalRepairer struct {
 	stores        map[fsm.BlobKind]Store
 	state         func() *fsm.State
+	history       *history.Store
 	hasSpace      func(bytes int64) bool
 	scrubInterval time.Duration
 	scrubFile     string // stores the time at which the last scrub ended
@@ -89,6 +92,7 @@ type LocalRepairer struct {
 func (s *Storage) NewLocalRepairer() *LocalRepairer {
 	return &LocalRepairer{
 		stores: s.stores(), state: s.deps.State, hasSpace: s.hasSpace, logRetention: s.cfg.Logs.Retention,
+		history:       s.deps.History,
 		scrubInterval: s.cfg.Repair.ScrubInterval, scrubFile: s.scrubFile(), rate: s.cfg.Repair.Rate / 4,
 		corrupt: s.corrupt, refetchFailed: make(chan struct{}, 1), log: s.log.With("part", "scrub"),
 	}
@@ -146,7 +150,8 @@ func (r *LocalRepairer) refetch(ctx context.Context, kind fsm.BlobKind, digest s
 			return err
 		}
 	}
-	return errors.New("the cluster state does not refer to this blob")
+	_, err := r.stores[kind].Path(ctx, fsm.Blob{Digest: digest}) // its build may be archived; this asks every node
+	return err
 }
 
 const (
@@ -166,6 +171,7 @@ func (r *LocalRepairer) RefetchMissing(ctx context.Context) error {
 	ticker := time.NewTicker(min(r.scrubInterval, maxRefetchInterval))
 	defer ticker.Stop()
 	var retry <-chan time.Time
+	archivedAt := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -175,17 +181,36 @@ func (r *LocalRepairer) RefetchMissing(ctx context.Context) error {
 		case <-retry:
 			retry = nil
 			r.refetchAll(ctx, time.Now())
+			r.refetchArchived(ctx)
 		case <-ticker.C:
 			r.refetchAll(ctx, time.Now())
+			if time.Since(archivedAt) >= r.scrubInterval { // there can be millions
+				archivedAt = time.Now()
+				r.refetchArchived(ctx)
+			}
 		}
 	}
 }
 
 // refetchAll makes one pass of RefetchMissing. It skips blobs that are in the bucket, which needs no second copy.
 func (r *LocalRepairer) refetchAll(ctx context.Context, now time.Time) {
-	limiter := newLimiter(r.rate)
 	state := r.state()
-	for ref, b := range state.Blobs() {
+	r.refetchEach(ctx, state, state.Blobs(), now)
+}
+
+// refetchArchived is refetchAll for the blobs of archived builds.
+func (r *LocalRepairer) refetchArchived(ctx context.Context) {
+	state := r.state()
+	view := r.history.View(ctx, state)
+	r.refetchEach(ctx, state, archivedBlobs(view, history.BlobFilter{}, r.logRetention), time.Now())
+	if view.Err() != nil && ctx.Err() == nil {
+		r.log.Warn("cannot check for missing blobs of archived builds", "error", view.Err())
+	}
+}
+
+func (r *LocalRepairer) refetchEach(ctx context.Context, state *fsm.State, blobs iter.Seq2[fsm.BlobRef, fsm.Blob], now time.Time) {
+	limiter := newLimiter(r.rate)
+	for ref, b := range blobs {
 		store := r.stores[ref.Kind.Store()]
 		if !slices.Contains(b.Holders, store.self) || slices.ContainsFunc(b.Holders, fsm.NodeID.IsBucket) ||
 			store.Has(b.Digest) || r.expired(state, ref, now) {

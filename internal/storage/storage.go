@@ -9,6 +9,7 @@
 //	store.go      reading a blob, and making its first replica
 //	logs.go       replication and expiry of job logs
 //	repair.go     repair of lost and corrupt blobs
+//	archived.go   the same for the blobs of archived builds
 //	replicate.go  rate-limited copying on the leader's request
 //	scrub.go      periodic verification of checksums
 //	bucket.go     access to the bucket
@@ -31,6 +32,7 @@ import (
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/errmark"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/runner"
 )
@@ -77,6 +79,7 @@ type Deps struct {
 	Cluster *cluster.Cluster // must have joined
 	Peers   *peer.Client
 	Bucket  *Bucket // nil if there is none
+	History *history.Store
 
 	State      func() *fsm.State
 	Propose    func(context.Context, []fsm.Command) error // used only on the leader
@@ -106,6 +109,7 @@ func Open(dir string, cfg Config, deps Deps, log *slog.Logger) (*Storage, error)
 	var err error
 	s.Bundles, err = bundle.Open(bundle.Config{
 		Dir: filepath.Join(dir, "bundles"), Needed: neededDigests, Fetch: deps.Peers.FetchBundle,
+		Others: deps.Peers.Available,
 	}, log)
 	if err != nil {
 		return nil, err
@@ -125,7 +129,7 @@ func Open(dir string, cfg Config, deps Deps, log *slog.Logger) (*Storage, error)
 // openStore opens a store that fetches missing blobs from their holders.
 func (s *Storage) openStore(kind fsm.BlobKind, cfg blob.Config) (Store, error) {
 	store := Store{self: s.self(), kind: kind, bucket: s.deps.Bucket, peers: s.deps.Peers, corrupt: s.corrupt}
-	cfg.Near, cfg.Fetch = s.deps.Peers.NearestFirst, store.download
+	cfg.Near, cfg.Fetch, cfg.Others = s.deps.Peers.NearestFirst, store.download, s.otherHolders
 	var err error
 	store.Store, err = blob.Open(cfg, s.log)
 	return store, err

@@ -18,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/snapshot"
 )
 
@@ -96,7 +97,7 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 func saveSnapshot(
 	ctx context.Context, r *remote, header snapshot.Header, phrase, path string,
 ) (_ snapshot.Header, size int64, err error) {
-	index, state, err := r.client.Snapshot(ctx)
+	index, state, err := r.client.Backup(ctx)
 	if err != nil {
 		return header, 0, err
 	}
@@ -200,13 +201,16 @@ can be restored. This command does not need a node.`,
 }
 
 func inspectSnapshot(header snapshot.Header, from io.Reader) (v snapshotView, err error) {
-	s, err := fsm.Restore(from)
+	s, rest, err := fsm.RestorePrefix(from)
+	if err == nil {
+		err = history.VerifyBackup(rest, s)
+	}
 	if err != nil {
 		return v, err
 	}
 	v = snapshotView{
 		ClusterID: header.ClusterID, Generation: header.Generation, Index: header.Index, SavedAt: header.SavedAt,
-		SavedBy: header.SavedBy, Builds: s.BuildCount(), Live: s.LiveBuilds(),
+		SavedBy: header.SavedBy, Builds: s.BuildCount() + s.Manifest().Builds(), Live: s.LiveBuilds(),
 	}
 	for range s.Nodes() {
 		v.Nodes++
@@ -257,14 +261,21 @@ directories and the same join token as before.`,
 		if err != nil {
 			return err
 		}
-		s, err := fsm.Restore(state)
+		s, rest, err := fsm.RestorePrefix(state)
 		if err != nil {
 			return err
 		}
 		saved := cluster.SavedState{Keys: keys, Index: s.Index(), Term: max(s.LastTerm(), 1),
 			Removed: func(id string) bool { return s.NodeRemoved(fsm.NodeID(id)) },
 			State: func(w io.Writer) error {
-				_, err := s.WriteTo(w)
+				// This runs while the directory is locked, and before the restore is committed.
+				store, err := history.Open(dir, nil, cfg.New(os.Stderr))
+				if err == nil {
+					err = store.RestoreBackup(cmd.Context(), rest, s)
+				}
+				if err == nil {
+					_, err = s.WriteTo(w)
+				}
 				return err
 			}}
 		id, err := cluster.Restore(cluster.Config{DataDir: dir}, saved, cfg.New(os.Stderr))

@@ -13,11 +13,28 @@ import (
 // generateState returns a state with the given number of passed builds. Each build has one small job, whose log is
 // stored on two nodes. It applies the same commands as a real cluster.
 func generateState(builds int) (*fsm.State, error) {
+	sb, err := newStateBuilder(fsm.NewWithHistory(builds), builds)
+	if err != nil {
+		return nil, err
+	}
+	for i := range builds {
+		sb.build(i, fsm.Commit{
+			Repo:     fmt.Sprintf("acme/service-%d", i%50),
+			CloneURL: fmt.Sprintf("https://git.example.com/acme/service-%d.git", i%50),
+			SHA:      digest("sha", i)[:40], Ref: "refs/heads/main", Event: fsm.EventPush,
+			Message: fmt.Sprintf("Fix commit %d regression", i), Author: "A. Developer", Forge: "github",
+		})
+	}
+	return sb.finish()
+}
+
+// newStateBuilder adds two nodes to an empty state. Its clock leaves time for the given number of builds.
+func newStateBuilder(empty *fsm.State, builds int) (*stateBuilder, error) {
 	plan, err := planPipeline(smallProject("make test", "")["narwhal.yml"])
 	if err != nil {
 		return nil, err
 	}
-	sb := &stateBuilder{state: fsm.NewWithHistory(builds),
+	sb := &stateBuilder{state: empty,
 		at: time.Now().Add(-time.Duration(builds) * (time.Minute + 2*time.Second)).UTC(), plan: plan}
 	sb.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	for i := range 2 {
@@ -26,12 +43,11 @@ func generateState(builds int) (*fsm.State, error) {
 			Capacity: pipeline.Resources{CPU: 8000, Memory: 16 << 30, Disk: 100 << 30}, Executor: "docker",
 		}}})
 	}
-	for i := range builds {
-		sb.build(i)
-		if sb.err != nil {
-			return nil, fmt.Errorf("generate build %d: %w", i+1, sb.err)
-		}
-	}
+	return sb, sb.err
+}
+
+// finish removes the nodes and returns the state.
+func (sb *stateBuilder) finish() (*fsm.State, error) {
 	for i := range 2 {
 		sb.apply(fsm.Command{RemoveNode: &fsm.RemoveNode{Node: nodeID(i)}})
 	}
@@ -72,14 +88,9 @@ func (sb *stateBuilder) apply(c fsm.Command) {
 	sb.err = results[0].Err
 }
 
-func (sb *stateBuilder) build(i int) {
+func (sb *stateBuilder) build(i int, commit fsm.Commit) {
 	sb.at = sb.at.Add(time.Minute)
-	sb.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: digest("key", i)[:32], Commit: fsm.Commit{
-		Repo:     fmt.Sprintf("acme/service-%d", i%50),
-		CloneURL: fmt.Sprintf("https://git.example.com/acme/service-%d.git", i%50),
-		SHA:      digest("sha", i)[:40], Ref: "refs/heads/main", Event: fsm.EventPush,
-		Message: fmt.Sprintf("Fix commit %d regression", i), Author: "A. Developer", Forge: "github",
-	}}})
+	sb.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: digest("key", i)[:32], Commit: commit}})
 	for seq := range uint32(2) {
 		sb.job(fsm.JobID{Build: fsm.BuildID(i + 1), Seq: seq}, nodeID(i%2), nodeID(1-i%2))
 	}

@@ -52,6 +52,7 @@ var benchmarks = map[string]benchmark{
 	"checkout":   {run: checkouts},
 	"cache":      {executor: "process", run: caches},
 	"snapshot":   {run: snapshots},
+	"history":    {run: historyScale},
 	"pages":      {run: pages},
 }
 

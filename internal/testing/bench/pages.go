@@ -32,7 +32,7 @@ func pages(ctx context.Context, b *bench) error {
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
 		return err
 	}
-	file, passphraseFile, err := b.writeBackup(ctx, state)
+	file, passphraseFile, err := b.writeBackup(ctx, state, nil)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/snapshot"
@@ -39,7 +40,7 @@ func snapshots(ctx context.Context, b *bench) error {
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
 		return err
 	}
-	file, passphraseFile, err := b.writeBackup(ctx, state)
+	file, passphraseFile, err := b.writeBackup(ctx, state, nil)
 	if err != nil {
 		return err
 	}
@@ -128,7 +129,10 @@ func newReplica(state *fsm.State) (*replica.Replica, error) {
 }
 
 // writeBackup writes the state as a file for `narwhal snapshot restore`. It takes the keys from a temporary cluster.
-func (b *bench) writeBackup(ctx context.Context, state *fsm.State) (file, passphraseFile string, err error) {
+// segments may be nil if the state has no archived builds.
+func (b *bench) writeBackup(
+	ctx context.Context, state *fsm.State, segments *history.Store,
+) (file, passphraseFile string, err error) {
 	dir := filepath.Join(b.dir, "founder")
 	temporary, err := testcluster.Start(ctx, testcluster.Options{Binary: b.binary(), Dir: dir, Nodes: 1})
 	if err != nil {
@@ -155,6 +159,9 @@ func (b *bench) writeBackup(ctx context.Context, state *fsm.State) (file, passph
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		_, err := state.WriteTo(w)
+		if err == nil {
+			err = segments.WriteBackup(ctx, w, state)
+		}
 		_ = w.CloseWithError(err) // the reader receives the error
 	})
 	err = snapshot.Write(f, passphrase, snapshot.Header{

@@ -1,0 +1,81 @@
+package history
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// In a backup, the state is followed by the files of its segments, in the order of BackupSegments. The manifest
+// has their sizes and digests, so they need no framing. A backup from before the history has no segments.
+
+// BackupSegments yields the segments that a backup of a state contains: all that are not lost.
+func BackupSegments(state *fsm.State) iter.Seq[*fsm.Segment] {
+	return func(yield func(*fsm.Segment) bool) {
+		for _, s := range state.Manifest().Segments {
+			if !s.Lost && !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// OpenSegment opens a segment's file after verifying it. It fetches a missing or damaged file.
+func (s *Store) OpenSegment(ctx context.Context, segment *fsm.Segment) (*os.File, error) {
+	if err := s.fetch(ctx, segment.Digest); err != nil {
+		return nil, fmt.Errorf("read history segment %.12s: %w", segment.Digest, err)
+	}
+	return os.Open(s.path(segment.Digest))
+}
+
+// WriteBackup writes the segment files of a state to w.
+func (s *Store) WriteBackup(ctx context.Context, w io.Writer, state *fsm.State) error {
+	for segment := range BackupSegments(state) {
+		f, err := s.OpenSegment(ctx, segment)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(w, f)
+		if err := errors.Join(err, f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RestoreBackup stores the files that WriteBackup wrote. It reads nothing beyond them.
+func (s *Store) RestoreBackup(ctx context.Context, r io.Reader, state *fsm.State) error {
+	return readBackup(r, state, func(file io.Reader) (string, error) {
+		digest, _, err := s.files.Put(ctx, file, MaxSegmentSize)
+		return digest, err
+	})
+}
+
+// VerifyBackup is like RestoreBackup, but only checks the files.
+func VerifyBackup(r io.Reader, state *fsm.State) error {
+	return readBackup(r, state, func(file io.Reader) (string, error) {
+		sum := sha256.New()
+		_, err := io.Copy(sum, file)
+		return hex.EncodeToString(sum.Sum(nil)), err
+	})
+}
+
+func readBackup(r io.Reader, state *fsm.State, consume func(file io.Reader) (digest string, err error)) error {
+	for segment := range BackupSegments(state) {
+		digest, err := consume(io.LimitReader(r, segment.Size))
+		if err == nil && digest != segment.Digest {
+			err = errors.New("it is missing or damaged; use another snapshot")
+		}
+		if err != nil {
+			return fmt.Errorf("read history segment %.12s from the snapshot: %w", segment.Digest, err)
+		}
+	}
+	return nil
+}

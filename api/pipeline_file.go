@@ -52,7 +52,7 @@ func (h *pipelineFileHandler) show(ctx context.Context, in *buildInput) (*struct
 	if !ok {
 		return nil, buildNotFound(in.ID)
 	}
-	nodes := h.sources(stateOf(ctx), b)
+	nodes := h.sources(ctx, b)
 	if len(nodes) == 0 {
 		return nil, problem(http.StatusConflict, CodeConflict, "no node has fetched the commit of build %d", b.ID)
 	}
@@ -73,12 +73,13 @@ func (h *pipelineFileHandler) show(ctx context.Context, in *buildInput) (*struct
 }
 
 // sources returns the nodes that have fetched the commit of a build. Nodes that are online come first.
-func (h *pipelineFileHandler) sources(s *fsm.State, b *fsm.Build) []fsm.NodeID {
+func (h *pipelineFileHandler) sources(ctx context.Context, b *fsm.Build) []fsm.NodeID {
+	s := stateOf(ctx)
 	var online, offline []fsm.NodeID
 	members := h.cluster.Members()
 	for j := range s.Jobs(b.ID) {
 		for _, a := range j.Attempts {
-			_, a = logOrigin(s, j.ID, a)
+			_, a = logOrigin(ctx, s, j.ID, a)
 			switch {
 			case slices.Contains(online, a.Node) || slices.Contains(offline, a.Node):
 			case slices.ContainsFunc(members, func(m Member) bool { return m.ID == a.Node && m.Alive }):

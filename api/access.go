@@ -65,6 +65,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET /cc.xml":                                    publicFeed,
 
 	"POST " + prefix + "/builds":             developer,
+	"GET " + prefix + "/resolve":             developer, // it makes the node fetch from the remote
 	"POST " + prefix + "/builds/{id}/cancel": developer,
 	"POST " + prefix + "/builds/{id}/retry":  developer,
 	"POST " + prefix + "/jobs/{id}/approve":  developer,
@@ -163,6 +164,8 @@ var routeAccess = map[string]access.Requirement{
 	"GET /doctor":                  clusterAdmin,
 	"GET /events":                  clusterAdmin,
 	"GET /api":                     reader,
+	"GET /run":                     developer,
+	"POST /run":                    developer,
 	"POST /builds/{id}/cancel":     developer,
 	"POST /builds/{id}/retry":      developer,
 	"POST /jobs/{id}/cancel":       developer,

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ type buildHandler struct {
 	state       State
 	proposer    *proposer
 	checkCommit func(fsm.Commit) error
+	resolver    *refResolver
 }
 
 func (h *buildHandler) register(reg *registrar) {
@@ -41,8 +43,10 @@ func (h *buildHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "create-build", Method: http.MethodPost, Path: prefix + "/builds", Tags: []string{"builds"},
 		DefaultStatus: http.StatusCreated,
-		Summary:       "Start a build of a commit",
-		Middlewares:   reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		Summary:       "Start a build of a branch, tag or commit",
+		Description: "For a known repository, only repo is required. Without sha, the server reads the commit of ref " +
+			"from the repository's remote, and checks the inputs against its pipeline file.",
+		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.createBuild)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "cancel-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/cancel",
@@ -124,14 +128,24 @@ func buildNotFound(id fsm.BuildID) *Problem {
 // NewBuild is a request to start a build manually.
 type NewBuild struct {
 	Repo     string `json:"repo" doc:"Repository name" example:"acme/api"`
-	CloneURL string `json:"clone_url" doc:"Git URL to fetch from. For a known repository, the host and path must match the known URL" example:"https://github.com/acme/api.git"`
-	SHA      string `json:"sha" doc:"Commit SHA: 40 or 64 hexadecimal digits"`
-	Ref      string `json:"ref,omitempty" default:"refs/heads/main" example:"refs/heads/main" doc:"Git ref. A ref that is neither a branch nor a tag, such as refs/pull/7/head, is built like a pull request from a fork, without secrets"`
+	CloneURL string `json:"clone_url,omitempty" doc:"Git URL to fetch from. It is optional for a known repository, and the host and path must match the known URL" example:"https://github.com/acme/api.git"`
+	SHA      string `json:"sha,omitempty" doc:"Commit SHA: 40 or 64 hexadecimal digits. If absent, the current commit of ref is built"`
+	Ref      string `json:"ref,omitempty" example:"refs/heads/main" doc:"Git ref. Unless both sha and clone_url are given, it can be the short name of a branch or tag, and its default is the repository's default branch. A ref that is neither a branch nor a tag, such as refs/pull/7/head, is built like a pull request from a fork, without secrets"`
 	Message  string `json:"message,omitempty"`
 	Author   string `json:"author,omitempty"`
 	Before   string `json:"before,omitempty" doc:"Base commit for the list of changed files"`
 
 	Inputs map[string]string `json:"inputs,omitempty" doc:"Values for the inputs that narwhal.yml declares"`
+}
+
+// defaultRef is the ref of a request that has a SHA and a clone URL, but no ref.
+const defaultRef = "refs/heads/main"
+
+// TransformSchema implements huma.SchemaTransformer. It declares the default of ref. A struct tag would make huma
+// also apply it to requests for the default branch.
+func (NewBuild) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
+	s.Properties["ref"].Default = defaultRef
+	return s
 }
 
 func (h *buildHandler) createBuild(ctx context.Context, in *struct {
@@ -140,9 +154,15 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 },
 ) (*buildOutput, error) {
 	b := in.Body
-	return h.addBuild(ctx, fsm.AddBuild{Key: buildKey(ctx, h.state, in.Idempotency), Commit: manualCommit(fsm.Commit{
+	add := fsm.AddBuild{Key: buildKey(ctx, h.state, in.Idempotency), Inputs: b.Inputs, Commit: fsm.Commit{
 		Repo: b.Repo, CloneURL: b.CloneURL, SHA: b.SHA, Ref: b.Ref, Message: b.Message, Author: b.Author, Before: b.Before,
-	}), Inputs: b.Inputs})
+	}}
+	if b.SHA == "" || b.CloneURL == "" {
+		return h.startFromRepo(ctx, add)
+	}
+	add.Commit.Ref = cmp.Or(b.Ref, defaultRef)
+	add.Commit = manualCommit(add.Commit)
+	return h.addBuild(ctx, add)
 }
 
 // pullRef matches the refs under which forges store pull requests.

@@ -229,6 +229,8 @@ type Deps struct {
 	// PipelineFile reads the pipeline file of a commit from this node's mirror. It returns fs.ErrNotExist if the
 	// commit has none. It is nil if this node has no git.
 	PipelineFile func(ctx context.Context, c fsm.Commit) (path string, data []byte, err error)
+	// ReadCommit fetches a commit and reads its pipeline file. It is nil if this node has no git.
+	ReadCommit func(ctx context.Context, request CommitRequest) CommitInfo
 	// Metrics serves /metrics.
 	Metrics http.Handler
 	// Rooms opens shells in the jobs on this node. It is nil if the node runs no jobs.

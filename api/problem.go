@@ -40,6 +40,7 @@ const (
 	CodeBucketDown      = "bucket_down"
 	CodeGone            = "gone"
 	CodeTooMany         = "too_many_requests"
+	CodeRemoteFailed    = "remote_failed"
 	CodeQueueFull       = "queue_full"
 	CodeIndexTimeout    = "index_timeout"
 	CodeInternal        = "internal"

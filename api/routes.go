@@ -32,8 +32,11 @@ func (s *Server) addBuildRoutes() {
 	config, deps := s.config, s.deps
 	builds := &buildHandler{
 		responder: s.responder, state: deps.State, proposer: s.proposals, checkCommit: config.Check,
+		resolver: &refResolver{refs: deps.Refs, commits: &commitReader{local: deps.ReadCommit, peers: s.peers}},
 	}
 	builds.register(s.reg)
+	builds.resolver.register(s.reg)
+	builds.resolver.commits.register(s.reg)
 	builds.registerSingleJob(s.reg)
 	builds.registerRunSchedule(s.reg)
 	pushes := &pushHandler{

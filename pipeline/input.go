@@ -137,6 +137,20 @@ func isDecimal(s string) bool {
 	return isDigits(whole) && (!dot || isDigits(fraction))
 }
 
+// CheckInputs returns an error that names each value that is invalid or undeclared, and each required input that is
+// missing.
+func CheckInputs(declared []Input, values map[string]string) error {
+	var problems []string
+	checkInputs(declared, values, true, func(_ *Input, message string) { problems = append(problems, message) })
+	if len(problems) == 0 {
+		return nil
+	}
+	if len(declared) == 0 {
+		problems = append(problems, "the pipeline declares no inputs")
+	}
+	return errors.New(strings.Join(problems, "; "))
+}
+
 // checkInputs calls report for each value that is invalid or undeclared. If enforceRequired is set, it also reports
 // missing required inputs.
 func checkInputs(inputs []Input, values map[string]string, enforceRequired bool, report func(in *Input, message string)) {

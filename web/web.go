@@ -59,6 +59,8 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.HandlePage("GET /doctor", withGzip(p.healthChecks))
 	server.HandlePage("GET /events", withGzip(p.events))
 	server.HandlePage("GET /api", withGzip(p.apiExplorer))
+	server.HandlePage("GET /run", withGzip(p.runForm))
+	server.HandlePage("POST /run", p.submitRunForm)
 	p.registerForms()
 	p.registerSettings(withGzip)
 	return nil
@@ -89,7 +91,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
 	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "doctor", "events", "api",
-		"login", "problem", "settings", "confirm", "node_removal", "pipeline"} {
+		"login", "problem", "run", "settings", "confirm", "node_removal", "pipeline"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)

@@ -8,6 +8,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
+// ResolveRef returns the commit of a branch or tag on a repository's remote, and the inputs that it declares. An empty
+// ref means the default branch.
+func (c *Client) ResolveRef(ctx context.Context, repo, ref string) (api.ResolvedRef, error) {
+	return get[api.ResolvedRef](ctx, c, "/resolve", url.Values{"repo": {repo}, "ref": {ref}})
+}
+
 // CancelJob cancels one job. The other jobs of its build continue, unless they require it to pass.
 func (c *Client) CancelJob(ctx context.Context, job fsm.JobID) (api.Job, error) {
 	return post[api.Job](ctx, c, "/jobs/"+job.String()+"/cancel", NewKey())

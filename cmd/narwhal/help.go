@@ -15,7 +15,8 @@ var commandGroups = []struct {
 }{
 	{"Pipeline commands", []string{"init", "lint", "run", "schema"}},
 	{"Build commands", []string{
-		"approve", "artifacts", "build", "builds", "cancel", "jobs", "logs", "push", "reject", "retry", "shell", "why",
+		"approve", "artifacts", "build", "builds", "cancel", "jobs", "logs", "push", "reject", "retry", "shell",
+		"start", "why",
 	}},
 	{"Repository commands", []string{"forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
 	{"Cluster commands", []string{"agent", "doctor", "drain", "leave", "node", "nodes", "status", "top"}},

@@ -222,6 +222,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	if n.worker != nil { // a witness has neither jobs nor git
 		logs.Own, deps.Rooms, deps.Heads, deps.Inputs = n.worker.Logs(), n.worker, n.listRefsAnonymously, n.declaredInputs
 		deps.PipelineFile = n.pipelineFile
+		deps.ReadCommit = n.readCommit
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	deps.Doctor = n.newDoctor()

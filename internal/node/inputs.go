@@ -18,6 +18,11 @@ func (n *node) declaredInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Inp
 	if err != nil {
 		return nil, err
 	}
+	return n.parseInputs(name, data)
+}
+
+// parseInputs returns the inputs that a pipeline file declares.
+func (n *node) parseInputs(name string, data []byte) ([]pipeline.Input, error) {
 	file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: n.cfg.Worker.DefaultImage})
 	if err != nil {
 		return nil, err

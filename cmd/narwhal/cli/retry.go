@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -109,9 +108,6 @@ func (r *remote) retryInputs(
 		}
 		maps.Copy(inputs, b.Inputs)
 	}
-	for _, text := range overrides {
-		name, value, _ := strings.Cut(text, "=")
-		inputs[name] = value
-	}
+	setInputs(inputs, overrides)
 	return inputs, nil
 }

@@ -3,12 +3,58 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 )
+
+func startCommand() *cobra.Command {
+	var r remote
+	var request api.NewBuild
+	var inputs []string
+	cmd := &cobra.Command{
+		Use:   "start REPO",
+		Short: "Build a branch or tag of a repository now",
+		Long: `Start a build of the current commit of a branch or tag, and print its number.
+The cluster reads the commit from the repository's remote, and checks the inputs
+against the pipeline file of that commit.`,
+		Example: `# Build the default branch
+narwhal start acme/api
+
+# Build a tag with an input, and stream the logs
+narwhal start acme/api --ref v1.4.0 --input target=staging --follow`,
+		Args: cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&request.Ref, "ref", "", "`branch` or tag to build (default: the default branch)")
+	cmd.Flags().StringVar(&request.SHA, "sha", "", "build this `commit` of the ref instead of its current one; needs the full SHA")
+	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
+	follow := addFollowFlag(cmd)
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
+		if err := flags.CheckInputs(inputs); err != nil {
+			return err
+		}
+		request.Repo, request.Inputs = args[0], make(map[string]string)
+		setInputs(request.Inputs, inputs)
+		b, err := r.client.CreateBuild(ctx, request, client.NewKey())
+		if err != nil {
+			return err
+		}
+		return r.reportStarted(ctx, b, *follow)
+	}))
+}
+
+// setInputs stores arguments of the form name=value in inputs.
+func setInputs(inputs map[string]string, args []string) {
+	for _, text := range args {
+		name, value, _ := strings.Cut(text, "=")
+		inputs[name] = value
+	}
+}
 
 func addFollowFlag(cmd *cobra.Command) *bool {
 	return cmd.Flags().BoolP("follow", "f", false, "stream the logs, and exit with 1 unless the build passed")

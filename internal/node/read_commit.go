@@ -1,0 +1,40 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// readCommit implements api.Deps.ReadCommit. It must not be called on a witness.
+func (n *node) readCommit(ctx context.Context, request api.CommitRequest) (info api.CommitInfo) {
+	c := request.Commit
+	ctx = n.worker.WithAccess(ctx, c, request.Access)
+	err := n.worker.Mirrors.Ensure(ctx, c)
+	if err == nil {
+		info.Message, info.Author, err = n.worker.Mirrors.Describe(ctx, c)
+	}
+	if err == nil {
+		info.Inputs, err = n.readInputs(ctx, c)
+	}
+	if err != nil {
+		info.FileError = err.Error()
+	}
+	return info
+}
+
+func (n *node) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
+	name, data, err := n.pipelineFile(ctx, c)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("the commit has no %s", pipeline.Paths(c.PipelinePath)[0])
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n.parseInputs(name, data)
+}

@@ -125,14 +125,6 @@ type pending struct {
 	source *amqp.Delivery
 }
 
-// command returns the command that builds the message's commit. A commit from a webhook is exempt from the queue
-// limit, because its sender has received a 2xx response.
-func (p *pending) command() fsm.Command {
-	cmd := p.message.command()
-	cmd.AddBuild.Acknowledged = !p.Commit.ReceivedAt.IsZero()
-	return cmd
-}
-
 // processBatch writes a batch to the log in order, and acknowledges each part once it is committed. After an error,
 // the broker still has the rest.
 func (c *Consumer) processBatch(ctx context.Context, ch amqp.Acknowledger, batch []amqp.Delivery) error {
@@ -255,7 +247,7 @@ func (c *Consumer) proposeDeletion(ctx context.Context, p *pending) ([]error, er
 // that can be checked only after the earlier messages are applied. That is a deletion, or a request whose clone URL
 // is currently rejected or differs from the URL in an earlier message for the same repository.
 func (c *Consumer) batchable(queue []pending) []fsm.Command {
-	commands := []fsm.Command{queue[0].command()}
+	commands := []fsm.Command{queue[0].brokerCommand()}
 	for i := 1; i < len(queue); i++ {
 		next := &queue[i]
 		otherURL := func(p pending) bool {
@@ -265,7 +257,7 @@ func (c *Consumer) batchable(queue []pending) []fsm.Command {
 			next.checkOrigin(c.State) != nil {
 			break
 		}
-		commands = append(commands, next.command())
+		commands = append(commands, next.brokerCommand())
 	}
 	return commands
 }

@@ -39,6 +39,8 @@ type LeaderRequest struct {
 	// CheckOnly asks the leader only to check the clone URL and the queue limit. A leader of an older
 	// version builds the commit, and treats the message that follows as a redelivery.
 	CheckOnly bool `json:"check_only,omitempty"`
+	// FromBroker is true if a Relay took the message from RabbitMQ.
+	FromBroker bool `json:"from_broker,omitempty"`
 }
 
 // LeaderResponse is the leader's reply to a LeaderRequest. Bad is the validation error, if any. The other fields are
@@ -144,6 +146,9 @@ func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Rec
 	}
 	if request.CheckOnly {
 		return Receipt{}, request.checkQueue(h.State)
+	}
+	if request.FromBroker {
+		return queue.propose(ctx, request.brokerCommand().AddBuild)
 	}
 	if request.Again == "" {
 		return queue.propose(ctx, request.command().AddBuild)

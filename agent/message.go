@@ -37,6 +37,14 @@ func (m *message) command() fsm.Command {
 	return cmd
 }
 
+// brokerCommand is command for a message from RabbitMQ. A commit from a webhook is exempt from the queue limit,
+// because its sender has received a 2xx response.
+func (m *message) brokerCommand() fsm.Command {
+	cmd := m.command()
+	cmd.AddBuild.Acknowledged = !m.Commit.ReceivedAt.IsZero()
+	return cmd
+}
+
 // kind returns the AMQP type of the message.
 func (m *message) kind() string {
 	if m.Deleted != nil {

@@ -70,3 +70,16 @@ func TestFullRepositoryDoesNotBlockTheConsumer(t *testing.T) {
 		t.Errorf("%d builds, rejected %v, acknowledged up to %v", raftLog.builds(), ch.rejected, ch.acked)
 	}
 }
+
+func TestRelayedWebhookIsBuiltAboveTheQueueLimit(t *testing.T) {
+	raftLog := fullLog(t, testCommit(1).Repo)
+	relay := &Relay{cfg: RelayConfig{Leader: leaderQueueFor(raftLog)}}
+	m := commitMessage(2)
+	if err := relay.submit(t.Context(), &m); !errors.Is(err, fsm.ErrQueueFull) {
+		t.Errorf("direct message: got %v, want ErrQueueFull", err)
+	}
+	m.Commit.ReceivedAt = time.Now()
+	if err := relay.submit(t.Context(), &m); err != nil || raftLog.builds() != 2 {
+		t.Errorf("webhook: got %v and %d builds", err, raftLog.builds())
+	}
+}

@@ -211,6 +211,6 @@ func (r *Relay) deliver(ctx context.Context, d *amqp.Delivery) (stuck *message, 
 func (r *Relay) submit(ctx context.Context, m *message) error {
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
 	defer cancel()
-	_, err := r.cfg.Leader.submit(ctx, LeaderRequest{message: *m})
+	_, err := r.cfg.Leader.submit(ctx, LeaderRequest{message: *m, FromBroker: true})
 	return err
 }

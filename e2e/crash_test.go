@@ -205,7 +205,7 @@ func twoNodesCrash(t *testing.T, tc *testcluster.Cluster) {
 	b := awaitEnd(t, g.client, g.build)
 	wantStatus(t, b, fsm.Errored)
 	j := job(t, b, "build")
-	if j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 2 || !strings.Contains(j.Reason, "quarantined: it has lost 2 nodes") {
+	if j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 2 || !strings.Contains(j.Reason, "quarantined after 2 node losses") {
 		t.Errorf("want the job quarantined after two attempts: %s: %s", summarize(b), j.Reason)
 	}
 	if n := g.ran.count(t, "3 ends"); n != 0 {

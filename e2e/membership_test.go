@@ -94,7 +94,7 @@ func drainWithDeadline(t *testing.T, tc *testcluster.Cluster) {
 	wantStatus(t, b, fsm.Passed)
 	attempts := job(t, b, "build").Attempts
 	if len(attempts) != 2 || attempts[0].Node != n.ID || attempts[0].Status != fsm.Canceled ||
-		!strings.Contains(attempts[0].Reason, "was to be empty by") || attempts[1].Node == n.ID {
+		!strings.Contains(attempts[0].Reason, "reached its drain deadline") || attempts[1].Node == n.ID {
 		t.Errorf("want one attempt canceled by the drain and one on another node: %s", summarize(b))
 	}
 	if got := ran.count(t, "ran"); got != 2 {

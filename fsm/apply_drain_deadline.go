@@ -2,15 +2,12 @@ package fsm
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/codepr/narwhal/pipeline"
 )
 
 // moveAttempt requests the stop of an attempt whose node has reached its drain deadline. The attempt keeps its
 // reservation until the node has stopped it.
-//
-// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	j, a, err := tx.attempt(c.Ref)
 	if err != nil || a.Status.Terminal() || a.Moved != "" {
@@ -20,7 +17,7 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	if !ok || !n.Drained || n.DrainUntil.IsZero() {
 		return ErrNodeChanged // the drain or its deadline was canceled
 	}
-	a.Moved = fmt.Sprintf("node %s was to be empty by %s, drained by %s", cmp.Or(n.Name, string(n.ID)),
+	a.Moved = msgDrainDeadline.format(tx.version, cmp.Or(n.Name, string(n.ID)),
 		n.DrainUntil.UTC().Format("2006-01-02 15:04:05 MST"), n.DrainedBy)
 	tx.putJob(j)
 	tx.emitJob(tx.buildOf(j), j)
@@ -31,13 +28,11 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 // endMoved ends an attempt that its node has stopped because of a drain deadline. A drain is neither a failure of
 // the commit nor a node loss, so the job is requeued without counting either. A job with on_node_loss: fail ends
 // instead.
-//
-// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) endMoved(j *Job, a *Attempt, o Outcome) {
 	o.Message = a.Moved
 	if j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail {
 		o.Status, o.Cause = Errored, CauseNodeLost
-		o.Message += "; on_node_loss: fail keeps it from running twice"
+		o.Message = msgNotRerun.format(tx.version, a.Moved)
 		tx.endAttempt(j, a, o)
 		return
 	}

@@ -228,7 +228,7 @@ func (tx *txn) conclude(j *Job, o Outcome) {
 	if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil || j.CanceledAlone) {
 		o = canceledOutcome(j.CanceledBy, j.ReplacedBy)
 	} else if o.Cause == CauseNodeLost && j.Losses() >= maxNodeLosses {
-		o.Message = fmt.Sprintf("quarantined: it has lost %d nodes (%s)", j.Losses(), o.Message)
+		o.Message = msgQuarantined.format(tx.version, j.Losses(), o.Message)
 	}
 	if j.Kind == KindPlan {
 		tx.concludePlan(j, o)

@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"fmt"
-	"time"
-)
+import "time"
 
 // Limits on the jobs that await approval. Every push can add one, and most are never approved or rejected.
 const (
@@ -47,8 +44,6 @@ func (tx *txn) decideJob(c *DecideJob) error {
 }
 
 // endOlderHeld cancels the oldest held job with j's name and ref if there are now more than maxHeld.
-//
-// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) endOlderHeld(j *Job) {
 	commit := tx.buildOf(j).Commit
 	var oldest *Job
@@ -71,13 +66,11 @@ func (tx *txn) endOlderHeld(j *Job) {
 		next := *oldest
 		tx.recordJob(&next, TimelineRejected)
 		tx.endJob(&next, Outcome{Status: Canceled, Cause: CauseRejected,
-			Message: fmt.Sprintf("nobody decided, and %d newer builds of %s wait for the same", maxHeld, commit.Ref)})
+			Message: msgTooManyHeld.format(tx.version, maxHeld, commit.Ref)})
 	}
 }
 
 // expireHeld cancels the held jobs of builds that are older than approvalTimeout.
-//
-// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) expireHeld() {
 	var expired []*Job
 	tx.eachLive(func(b *Build) bool {
@@ -91,7 +84,7 @@ func (tx *txn) expireHeld() {
 		if j, ok := tx.jobs.Get(old.ID.key()); ok && j.Status == Held { // canceling an earlier job may have ended it
 			next := *j
 			tx.recordJob(&next, TimelineRejected)
-			tx.endJob(&next, Outcome{Status: Canceled, Cause: CauseRejected, Message: "nobody decided within 30 days"})
+			tx.endJob(&next, Outcome{Status: Canceled, Cause: CauseRejected, Message: msgApprovalExpired.format(tx.version)})
 		}
 	}
 }

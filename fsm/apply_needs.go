@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"fmt"
-
-	"github.com/codepr/narwhal/pipeline"
-)
+import "github.com/codepr/narwhal/pipeline"
 
 // readiness says whether a job's dependencies allow it to run.
 type readiness int
@@ -18,7 +14,7 @@ const (
 // advanceBlocked queues, holds or ends a blocked job according to the statuses of its dependencies. It does nothing
 // while the outcome depends on a job that has not ended.
 func (tx *txn) advanceBlocked(j *Job) {
-	switch r, o := checkNeeds(tx.jobs.Get, j); {
+	switch r, o := checkNeeds(tx.jobs.Get, j, tx.version); {
 	case r == unrunnable:
 		tx.endJob(j, o)
 	case r == runnable && j.Spec.When.Manual:
@@ -52,9 +48,7 @@ type jobLookup func(key []byte) (*Job, bool)
 
 // checkNeeds evaluates a job's When.On against the statuses of its dependencies. If the job is unrunnable, it also
 // returns the job's outcome.
-//
-// The message text is replicated state. Rewording it requires a new state version.
-func checkNeeds(get jobLookup, j *Job) (readiness, Outcome) {
+func checkNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome) {
 	open := false
 	for _, seq := range j.Needs {
 		need, ok := get(JobID{Build: j.ID.Build, Seq: seq}.key())
@@ -62,25 +56,24 @@ func checkNeeds(get jobLookup, j *Job) (readiness, Outcome) {
 		case !ok || !need.Status.Terminal():
 			open = true
 		case j.Spec.When.On == pipeline.OnSuccess && !need.CountsAsPassed():
-			return unrunnable, unmetNeedOutcome(need)
+			return unrunnable, unmetNeedOutcome(need, version)
 		}
 	}
 	switch {
 	case open:
 		return needsPending, Outcome{}
 	case j.Spec.When.On == pipeline.OnFailure && !anyFailed(get, j, make(map[uint32]bool)):
-		return unrunnable, Outcome{Status: Skipped, Message: "nothing that it needs failed"}
+		return unrunnable, Outcome{Status: Skipped, Message: msgNoDependencyFailed.format(version)}
 	}
 	return runnable, Outcome{}
 }
 
 // unmetNeedOutcome returns the outcome of a job that required need to pass.
-func unmetNeedOutcome(need *Job) Outcome {
+func unmetNeedOutcome(need *Job, version uint) Outcome {
 	if need.Status == Skipped {
-		return Outcome{Status: Skipped, Message: fmt.Sprintf("it needs %s, which was skipped", need.Name)}
+		return Outcome{Status: Skipped, Message: msgDependencySkipped.format(version, need.Name)}
 	}
-	return Outcome{Status: Canceled, Cause: CauseNeeds,
-		Message: fmt.Sprintf("it needs %s, which did not pass (%s)", need.Name, need.Status)}
+	return Outcome{Status: Canceled, Cause: CauseNeeds, Message: msgDependencyFailed.format(version, need.Name, need.Status)}
 }
 
 // anyFailed reports whether any direct or transitive dependency of j failed. A job in between may have been canceled

@@ -58,7 +58,7 @@ func (tx *txn) checkJobRetry(old *Build, seq uint32) error {
 	case j.Status == Skipped:
 		return fmt.Errorf("%w: %s", ErrNotRunnable, j.Message)
 	}
-	if r, o := checkNeeds(tx.jobs.Get, j); r == unrunnable {
+	if r, o := checkNeeds(tx.jobs.Get, j, tx.version); r == unrunnable {
 		return fmt.Errorf("%w: %s", ErrNotRunnable, o.Message)
 	}
 	return nil

@@ -1,25 +1,20 @@
 package fsm
 
-import (
-	"bytes"
-	"fmt"
-)
+import "bytes"
 
 // trimReport returns the part of an attempt's test report that fits in the build's budget, MaxBuildReports. Data
 // about passing tests may use only half of the budget, so that many passing jobs leave room for a failing one.
-//
-// The message text is replicated state. Rewording it requires a new state version.
 func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	if r == nil {
 		return nil
 	}
 	if r.Size() > MaxReport {
-		return r.CountsOnly(fmt.Sprintf("what its tests say is left out: it has %d bytes, and a report keeps %d", r.Size(), MaxReport))
+		return r.CountsOnly(msgReportTooLarge.format(tx.version, r.Size(), MaxReport))
 	}
 	kept, budget := *r, MaxBuildReports-tx.reportBytes(j.ID.Build)
 	kept.Slowest, kept.Passes = nil, nil
 	if kept.Size() > budget {
-		return r.CountsOnly(fmt.Sprintf("what its tests say is left out: the reports of a build keep %d KiB together", MaxBuildReports>>10))
+		return r.CountsOnly(msgReportsTooLarge.format(tx.version, MaxBuildReports>>10))
 	}
 	remaining := budget - MaxBuildReports/2 - kept.Size()
 	if n := sizeOf(r.Slowest); n <= remaining {

@@ -65,7 +65,7 @@
 //   - A published State never changes, so readers need no lock and taking a snapshot
 //     only copies a pointer.
 //   - Messages that Apply stores, such as "canceled by NAME", are replicated state. Rewording
-//     one requires a new state version, or nodes of two releases would diverge.
+//     one requires a new state version, or nodes of two releases would diverge (messages.go).
 //
 // Start reading at State (state.go), then Command (command.go) and Apply
 // (apply.go).

@@ -105,11 +105,11 @@ func (s *State) verifyJobs() error {
 func (s *State) verifyWaiting(j *Job) error {
 	switch j.Status {
 	case Blocked:
-		if r, _ := checkNeeds(s.jobs.Get, j); r != needsPending {
+		if r, _ := checkNeeds(s.jobs.Get, j, s.version); r != needsPending {
 			return fmt.Errorf("job %s is blocked, but its dependencies have ended", j.ID)
 		}
 	case Held:
-		if r, _ := checkNeeds(s.jobs.Get, j); r != runnable || j.ApprovedBy != "" || !j.Spec.When.Manual {
+		if r, _ := checkNeeds(s.jobs.Get, j, s.version); r != runnable || j.ApprovedBy != "" || !j.Spec.When.Manual {
 			return fmt.Errorf("job %s is held, but is not awaiting approval", j.ID)
 		}
 	case Skipped:

@@ -59,9 +59,10 @@ const (
 	placeholderDigest = "0000000000000000000000000000000000000000000000000000000000000000"
 )
 
-// submit adds the caches of earlier runs, the secrets and then the build to the state.
+// submit raises the state version, as the leader of a cluster does. It then adds the caches of earlier runs, the
+// secrets and the build to the state.
 func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
-	commands := r.loadCacheIndex()
+	commands := append([]fsm.Command{{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}}, r.loadCacheIndex()...)
 	for name, value := range r.cfg.Secrets {
 		command, err := r.setSecret(name, value)
 		if err != nil {

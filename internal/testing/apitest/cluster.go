@@ -41,6 +41,7 @@ type World struct {
 	Order    []fsm.NodeID
 	Requests atomic.Int64     // number of node-to-node requests
 	Now      func() time.Time // the clock for the timestamps of commands
+	Remote   api.RemoteRefs   // the refs of every git remote; nil if remotes are unreachable
 
 	mu      sync.Mutex
 	leader  fsm.NodeID

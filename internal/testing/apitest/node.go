@@ -122,6 +122,7 @@ func (n *Node) Deps() api.Deps {
 		Inputs:         func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Inputs, nil },
 		PipelineFile:   n.pipelineFile,
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
+		Refs: n.listRemote, ReadCommit: n.readCommit,
 		AnnounceCommit: func() { n.Announcements.Add(1) },
 	}
 }

@@ -1,0 +1,21 @@
+package apitest
+
+import (
+	"context"
+	"errors"
+
+	"github.com/codepr/narwhal/api"
+)
+
+// listRemote lists World.Remote for every clone URL.
+func (n *Node) listRemote(context.Context, api.HeadsRequest) (api.RemoteRefs, error) {
+	if n.World.Remote == nil {
+		return nil, errors.New("connection refused")
+	}
+	return n.World.Remote, nil
+}
+
+// readCommit returns the node's Inputs for every commit.
+func (n *Node) readCommit(context.Context, api.CommitRequest) api.CommitInfo {
+	return api.CommitInfo{Message: "fix the parser", Author: "Ann", Inputs: n.Inputs}
+}

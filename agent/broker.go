@@ -108,7 +108,7 @@ func (b Broker) runWithReconnect(ctx context.Context, role string, log *slog.Log
 func (b Broker) connect(ctx context.Context, role string, run session, ready func()) error {
 	conn, raw, err := b.dial(ctx, role)
 	if err != nil {
-		return fmt.Errorf("dial: %w", err)
+		return fmt.Errorf("open connection: %w", err)
 	}
 	closed := conn.NotifyClose(make(chan *amqp.Error, errorBuffer))
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	relayInterval      = time.Second            // between inspections of a queue with a consumer; also ends an idle drain
+	relayInterval      = time.Second            // between inspections of a consumed queue; also ends an idle drain
 	unconsumedInterval = 200 * time.Millisecond // the same for a queue without one
 	relayTimeout       = 5 * time.Second        // for the leader to store one message
 )
@@ -113,8 +113,8 @@ func (r *Relay) setStatus(i int, s BrokerStatus) {
 	s.Address = old.Address
 	r.status[i] = s
 	r.mu.Unlock()
-	if old.Connected != s.Connected || (old.Error == "") != (s.Error == "") { // the text of an error can differ at each attempt
-		r.cfg.Changed()
+	if old.Connected != s.Connected || (old.Error == "") != (s.Error == "") {
+		r.cfg.Changed() // not for a new error text, which can differ at each attempt
 	}
 }
 

@@ -22,3 +22,10 @@ func (tx *txn) setLeaseBound(c *SetLeaseBound) error {
 	tx.leaseBound = c.Bound
 	return nil
 }
+
+func (s *State) verifyLeaseBound() error {
+	if s.leaseBound < 0 || s.leaseBound > 0 && s.version < 7 {
+		return fmt.Errorf("the lease bound is %s at state version %d", s.leaseBound, s.version)
+	}
+	return nil
+}

@@ -10,7 +10,7 @@ import (
 // Verify checks the state's invariants. It is slow, because it recomputes all counts and indexes. Tests and
 // simulations call it after each step.
 func (s *State) Verify() error {
-	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
+	return errors.Join(s.verifyLeaseBound(), s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
 		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos(), s.verifyUnfinished(),
 		s.verifyManifest(), s.verifyKeyRotation())
 }

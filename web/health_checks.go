@@ -23,7 +23,8 @@ type findingRow struct {
 }
 
 var resultLabels = map[api.CheckResult]statusLabel{
-	api.CheckOK: {fsm.Passed, "OK"}, api.CheckWarning: {fsm.Errored, "Warning"}, api.CheckFailure: {fsm.Failed, "Failure"},
+	api.CheckOK: {fsm.Passed, "OK"}, api.CheckWarning: {fsm.Errored, "Warning"},
+	api.CheckFailure: {fsm.Failed, "Failure"},
 }
 
 func (p *Pages) healthChecks(w http.ResponseWriter, r *http.Request) {
@@ -39,7 +40,8 @@ func (p *Pages) healthChecks(w http.ResponseWriter, r *http.Request) {
 			v.Problems = append(v.Problems, row)
 		}
 	}
-	slices.SortStableFunc(v.Problems, func(a, b findingRow) int { return cmp.Compare(a.Result, b.Result) }) // failures first
+	// "failure" sorts before "warning".
+	slices.SortStableFunc(v.Problems, func(a, b findingRow) int { return cmp.Compare(a.Result, b.Result) })
 	p.page(w, r, "doctor", "Health checks", v)
 }
 

@@ -14,9 +14,12 @@ func brokerHealth(reports []nodeReport) (groups []api.BrokerHealth) {
 	for _, r := range reports {
 		for _, b := range r.Brokers {
 			state, reason := brokerState(b)
-			i := slices.IndexFunc(groups, func(g api.BrokerHealth) bool { return g.Address == b.Address && g.State == state })
+			i := slices.IndexFunc(groups, func(g api.BrokerHealth) bool {
+				return g.Address == b.Address && g.State == state
+			})
 			if i < 0 {
-				i, groups = len(groups), append(groups, api.BrokerHealth{Address: b.Address, State: state, Reason: reason})
+				i = len(groups)
+				groups = append(groups, api.BrokerHealth{Address: b.Address, State: state, Reason: reason})
 			}
 			groups[i].Nodes = append(groups[i].Nodes, r.name())
 		}
@@ -64,13 +67,14 @@ func checkBrokers(reports []nodeReport) (findings []api.Finding) {
 	}
 	const reconnect = "start the broker, or correct its address and credentials in --amqp"
 	for _, b := range brokerHealth(reports) {
+		lastBroker := slices.ContainsFunc(b.Nodes, func(n string) bool { return !hasBroker[n] })
 		switch {
 		case b.State == api.BrokerAlarm:
-			findings = append(findings,
-				failure("broker", "free memory or disk space on the broker; see `rabbitmq-diagnostics alarms`", "%s", b.Message))
+			findings = append(findings, failure("broker",
+				"free memory or disk space on the broker; see `rabbitmq-diagnostics alarms`", "%s", b.Message))
 		case b.State == api.BrokerConnected:
 			findings = append(findings, ok("broker", "%s", b.Message))
-		case b.State == api.BrokerUnreachable && slices.ContainsFunc(b.Nodes, func(n string) bool { return !hasBroker[n] }):
+		case b.State == api.BrokerUnreachable && lastBroker:
 			findings = append(findings, failure("broker", reconnect, "%s", b.Message))
 		default:
 			findings = append(findings, warning("broker", reconnect, "%s", b.Message))

@@ -108,7 +108,8 @@ func nodeFindings(r nodeReport) []api.Finding {
 			"the disk is not responding, so the node accepts no jobs"))
 	}
 	if load.Full {
-		findings = append(findings, failure("disk", "free space in the data directory and in Docker's, or raise --disk-high",
+		findings = append(findings, failure("disk",
+			"free space in the data directory and in Docker's, or raise --disk-high",
 			"a disk is full, so the node accepts no jobs"))
 	}
 	if load.Open {

@@ -245,6 +245,21 @@ func TestHost(t *testing.T) {
 	}
 }
 
+// TestEngineWarnings uses a fake engine that enforces every limit except that of memory.
+func TestEngineWarnings(t *testing.T) {
+	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if strings.HasSuffix(r.URL.Path, "/containers/create") {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		fmt.Fprint(w, `{"message": "No such image", "OSType": "linux", "ServerVersion": "20.10", "Version": "20.10",
+			"CpuCfsQuota": true, "CpuCfsPeriod": true, "PidsLimit": true}`)
+	}))
+	defer engine.Close()
+	host := Host{DataDir: t.TempDir(), Executor: "docker", DockerHost: "tcp://" + engine.Listener.Addr().String()}
+	want(t, host.Check(t.Context()), "engine", "ok: engine 20.10", "warning: the engine discards memory limits")
+}
+
 func TestFreePorts(t *testing.T) {
 	const free = "127.0.0.1:0"
 	used := httptest.NewServer(http.NotFoundHandler())

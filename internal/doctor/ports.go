@@ -15,15 +15,16 @@ const (
 	pings       = 5 // UDP probes that must all be lost before a port counts as blocked
 )
 
+// portCheck returns no findings if one of a node's ports is reachable.
+type portCheck func(context.Context, cluster.Member) []api.Finding
+
 // checkPeerPorts connects from this node to the advertised ports of every live node, including its own.
 func (d *Doctor) checkPeerPorts(ctx context.Context) []api.Finding {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	findings := slices.Concat(inParallel(d.liveMembers(), func(m cluster.Member) []api.Finding {
-		checks := []func(context.Context, cluster.Member) []api.Finding{d.checkTCP, d.checkUDP, checkAPIPort}
-		return slices.Concat(inParallel(checks, func(check func(context.Context, cluster.Member) []api.Finding) []api.Finding {
-			return check(ctx, m)
-		})...)
+		checks := []portCheck{d.checkTCP, d.checkUDP, checkAPIPort}
+		return slices.Concat(inParallel(checks, func(check portCheck) []api.Finding { return check(ctx, m) })...)
 	})...)
 	if len(findings) == 0 {
 		findings = append(findings, ok("ports", "the cluster and API ports of all live nodes are reachable"))
@@ -69,7 +70,8 @@ func hangUp(conn net.Conn, err error) error {
 // CheckFreePorts reports whether a new node could listen on its API address and its cluster address.
 func CheckFreePorts(ctx context.Context, apiAddr, clusterAddr string) (findings []api.Finding) {
 	for _, port := range []struct{ flag, network, addr string }{
-		{"--listen", "tcp", apiAddr}, {"--cluster-listen", "tcp", clusterAddr}, {"--cluster-listen", "udp", clusterAddr},
+		{"--listen", "tcp", apiAddr},
+		{"--cluster-listen", "tcp", clusterAddr}, {"--cluster-listen", "udp", clusterAddr},
 	} {
 		if err := tryListen(ctx, port.network, port.addr); err != nil {
 			findings = append(findings, failure("ports",

@@ -54,7 +54,7 @@ narwhal doctor --data-dir /srv/narwhal`,
 		Args: cobra.NoArgs,
 	}
 	d.withJSON(d.command(cmd, nil))
-	help.AddSection(cmd.Flags(), "Host flags (as for \"narwhal node\"; used if no node is running)", func(f *pflag.FlagSet) {
+	help.AddSection(cmd.Flags(), "Host flags (used if no node is running)", func(f *pflag.FlagSet) {
 		f.StringVar(&d.executor, "executor", "docker", "how steps would run: docker or process")
 		f.StringVar(&d.dockerSocket, "docker-socket", "",
 			"absolute `path` of the Docker socket (default: the standard socket)")

@@ -27,12 +27,12 @@ var mayImport = map[string]string{
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		supervise internal/doctor internal/settings runner`,
-	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile",
+	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",
 	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
 	"internal/help":        "",
 	"internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff internal/dockerconfig
-		internal/stage internal/storage internal/worker joblog link pipeline replica runner
+		internal/settings internal/stage internal/storage internal/worker joblog link pipeline replica runner
 		sched secret supervise`,
 	"internal/drill":        "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster": "api/client fsm internal/backoff supervise",
@@ -74,14 +74,14 @@ var mayImport = map[string]string{
 	"junit":           "fsm internal/textfile joblog/mask",
 
 	// Jobs
-	"sched":  "fsm internal/backoff link pipeline",
+	"sched":  "fsm internal/backoff internal/settings link pipeline",
 	"runner": "archive executor fsm internal/atomicfile internal/backoff joblog junit link pipeline",
-	"executor": `fsm internal/atomicfile internal/backoff internal/peercred joblog joblog/mask link
+	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
 		pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
 		pipeline`,
 	"internal/script": "",
-	"checkout":        "bundle fsm internal/atomicfile internal/gitversion internal/oneline pipeline",
+	"checkout":        "bundle fsm internal/atomicfile internal/cabundle internal/gitversion internal/oneline pipeline",
 	"bundle":          "blob fsm internal/gitversion internal/oneline",
 
 	// Storage
@@ -109,6 +109,7 @@ var mayImport = map[string]string{
 	// Small libraries
 	"internal/atomicfile":   "",
 	"internal/backoff":      "",
+	"internal/cabundle":     "",
 	"internal/errmark":      "",
 	"internal/ratelimit":    "",
 	"internal/textfile":     "",

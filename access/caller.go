@@ -19,6 +19,10 @@ type Caller struct {
 	// Open lists the public repositories, which the caller may access in addition to Scope. It is set only for read
 	// requests.
 	Open []string
+	// Public, if not nil, reports whether a repository is public, in addition to those in Open. PublicVersion changes
+	// whenever its results may. Both are set only for read requests.
+	Public        func(repo string) bool
+	PublicVersion string
 	// Session is set if the request was authenticated by a cookie, which browsers send automatically.
 	Session bool
 	// Origin is the origin of the page that presented a ticket, or empty if there was no ticket.
@@ -34,6 +38,9 @@ func (c Caller) Authenticated() bool { return c.Role != "" }
 
 // CanSee reports whether the caller may access a repository.
 func (c Caller) CanSee(repo string) bool {
+	if c.Public != nil && c.Public(repo) {
+		return true
+	}
 	return (c.Authenticated() || len(c.Scope) > 0) && fsm.Covers(c.Scope, repo) || len(c.Open) > 0 && fsm.Covers(c.Open, repo)
 }
 
@@ -101,7 +108,7 @@ func (r Requirement) String() string {
 	case r.Free:
 		return "no token"
 	case r.Role == "":
-		return "the role " + rolesAtLeast(fsm.RoleReader) + ", or no token if --public-read covers the repository"
+		return "the role " + rolesAtLeast(fsm.RoleReader) + ", or no token if public-read covers the repository"
 	case r.Repos:
 		return "the role " + rolesAtLeast(r.Role)
 	}

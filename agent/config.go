@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -47,6 +48,11 @@ type Config struct {
 	Protocols []string
 	// MaxBody is the maximum body size in bytes. Default: 25 MiB.
 	MaxBody int64
+	// Overrides returns the cluster's settings for a repository. If it fails, the delivery is stored and verified
+	// later. It may be nil.
+	Overrides func(ctx context.Context, repo string) (Overrides, error)
+
+	repoSecret string // see Overrides.RepoSecret
 }
 
 // Validate returns an error if c is invalid.
@@ -96,6 +102,9 @@ func (c Config) withDefaults() Config {
 // secretFor returns the secret for repo, or "" if there is none. Like the forges, it ignores
 // the letter case of names.
 func (c Config) secretFor(repo string) string {
+	if c.repoSecret != "" {
+		return c.repoSecret
+	}
 	repo = strings.ToLower(repo)
 	best, bestRank, secret := "", -1, c.Secret
 	for pattern, s := range c.Secrets {

@@ -113,6 +113,10 @@ func (h *Hooks) Run(ctx context.Context) error {
 
 // retryPending processes all pending deliveries, oldest first. remaining is true if some are still pending.
 func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
+	if remaining, err = h.verifyHeld(ctx); err != nil {
+		h.log.Error("cannot process unverified webhooks", "error", err)
+		remaining = true
+	}
 	last := ""
 	for ctx.Err() == nil {
 		d, body, ok, err := h.record.Inbox.Waiting(last)
@@ -124,7 +128,7 @@ func (h *Hooks) retryPending(ctx context.Context) (remaining bool, err error) {
 		o := inbox.Outcome{Status: inbox.Failed,
 			Reason: "no leader was reachable for a day; replay the delivery if you still need the build"}
 		if time.Since(d.At) < maxRetryAge {
-			o, err = h.process(ctx, &d, body, "")
+			o, err = h.processStored(ctx, &d, body, "")
 		}
 		if !h.recordOutcome(&d, o) {
 			remaining = true
@@ -153,7 +157,7 @@ func (h *Hooks) Replay(ctx context.Context, id, forceKey string) (inbox.Delivery
 	if !d.Verified {
 		return d, inbox.ErrUnverified
 	}
-	o, err := h.process(ctx, &d, body, forceKey)
+	o, err := h.processStored(ctx, &d, body, forceKey)
 	h.deliveryLog(&d).Info("webhook replayed", "repo", d.Repo, "outcome", o.Status, "build", o.Build, "anew",
 		forceKey != "", "error", err)
 	if err := h.record.Inbox.Replayed(id, o); err != nil {

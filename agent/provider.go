@@ -121,7 +121,7 @@ func (h *Hooks) parseForgeEvent(forge *provider, d *inbox.Delivery, body []byte)
 		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "cannot parse the %s event: %s", oneLine(d.Event, 40),
 			oneLine(err.Error(), 200))
 	case event.commit.Fork && !h.config.Forks:
-		return parsedEvent{ignored: "pull requests from forks are not built without --build-forks"}, nil
+		return parsedEvent{ignored: "pull requests from forks are not built; see the setting build-forks or --build-forks"}, nil
 	case event.ignored != "":
 		return event, nil
 	case event.repo() != forge.repo(text):
@@ -149,7 +149,7 @@ func (h *Hooks) checkHost(forge *provider, c fsm.Commit) error {
 	if !slices.ContainsFunc(hosts, onHost) {
 		return invalidField("clone_url", c.CloneURL,
 			"a webhook to /hooks/"+forge.name+" may use only the hosts "+strings.Join(hosts,
-				", ")+"; add others with --"+forge.name+"-host")
+				", ")+"; add others to the setting "+forge.name+"-host or to --"+forge.name+"-host")
 	}
 	if !slices.ContainsFunc(hosts, func(host string) bool { return location == strings.ToLower(host+"/"+c.Repo) }) {
 		return invalidField("clone_url", c.CloneURL, "does not match repository "+c.Repo)

@@ -56,7 +56,7 @@ func (c Config) signerMayCreate(commit fsm.Commit) bool {
 		}
 		onForge = true
 	}
-	return origin.PathMatchesRepo(commit) || !onForge && c.secretFor(commit.Repo) == c.Secret
+	return origin.PathMatchesRepo(commit) || !onForge && c.repoSecret == "" && c.secretFor(commit.Repo) == c.Secret
 }
 
 // checkOrigin returns an error that wraps ErrBadCommit if m comes from a request that may not

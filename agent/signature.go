@@ -37,26 +37,26 @@ func (p *provider) hasSigningToken(header http.Header) bool {
 }
 
 // verify checks that the sender of a request knows the secret for repo. If GitLab sends both a
-// secret token and a signature, either one is enough.
-func (h *Hooks) verify(r *http.Request, forge *provider, body []byte, repo string) error {
+// secret token and a signature, either one is enough. at is when the request arrived.
+func (h *Hooks) verify(header http.Header, forge *provider, body []byte, repo string, at time.Time) error {
 	secret, shown := h.config.secretFor(repo), oneLine(repo, maxRepo)
-	credential := r.Header.Get(forge.authHeader)
+	credential := header.Get(forge.authHeader)
 	matches := func(secret string) bool {
 		return credential != "" && secret != "" && forge.verify(credential, body, []byte(secret))
 	}
 	switch {
 	case secret == "":
 		return httpErrorf(http.StatusForbidden, "no webhook secret is configured for %q; "+
-			"configure one in narwhal (for all repositories or a pattern) and set the same one in the forge", shown)
+			"set one with `narwhal config set webhook-secret`, and set the same one in the forge", shown)
 	case matches(secret), matches(h.config.Verbatim[secret]):
 		return nil
-	case forge.hasSigningToken(r.Header):
-		if err := webhooksig.Verify(secret, r.Header, body, time.Now()); err != nil {
+	case forge.hasSigningToken(header):
+		if err := webhooksig.Verify(secret, header, body, at); err != nil {
 			return httpErrorf(http.StatusForbidden, "verify %s with the secret for %q: %v", webhooksig.HeaderSignature, shown, err)
 		}
 		return nil
 	case credential == "":
-		return httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, forge))
+		return httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(header, forge))
 	case forge.authHeader == github.SHA256SignatureHeader && !strings.HasPrefix(credential, signaturePrefix):
 		return httpErrorf(http.StatusUnauthorized, "the signature in %s must start with %s", forge.authHeader, signaturePrefix)
 	}
@@ -64,8 +64,8 @@ func (h *Hooks) verify(r *http.Request, forge *provider, body []byte, repo strin
 		forge.authHeader, shown)
 }
 
-func unsignedMessage(r *http.Request, forge *provider) string {
-	if forge.authHeader == github.SHA256SignatureHeader && r.Header.Get(github.SHA1SignatureHeader) != "" {
+func unsignedMessage(header http.Header, forge *provider) string {
+	if forge.authHeader == github.SHA256SignatureHeader && header.Get(github.SHA1SignatureHeader) != "" {
 		return "the webhook is signed with SHA-1 only; narwhal requires " + forge.authHeader
 	}
 	return "the request is not signed; set a webhook secret in the forge so that it sends " + forge.authHeader

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -99,13 +100,12 @@ func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 		At: time.Now().UTC(), Path: r.URL.Path, Event: oneLine(r.Header.Get(forge.eventHeader), 40),
 		ForgeID: forge.deliveryID(r.Header), Type: oneLine(r.Header.Get("Content-Type"), 100),
 	}
-	body, err := h.authenticate(w, r, forge, &d)
-	if err != nil {
-		h.reject(w, &d, err)
+	scoped, body := h.authenticate(w, r, forge, &d)
+	if scoped == nil {
 		return
 	}
 	storeErr := h.store(w, &d, body)
-	o, err := h.process(r.Context(), &d, body, "")
+	o, err := scoped.process(r.Context(), &d, body, "")
 	if storeErr == nil {
 		h.recordOutcome(&d, o)
 	} else { // the local disk may be full; the leader or broker can still store the commit
@@ -114,34 +114,56 @@ func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 	h.respond(w, &d, o, err)
 }
 
-// authenticate reads the size-limited body and verifies the sender. It parses only the repository name, which
-// selects the secret.
-func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, forge *provider, d *inbox.Delivery) ([]byte, error) {
+// authenticate reads the body and verifies the sender. It returns the result of forRepo, or nil if it has responded.
+func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, forge *provider, d *inbox.Delivery) (*Hooks, []byte) {
+	received := unverifiedBody{budget: h.budget}
+	defer received.release()
+	if err := h.receive(w, r, forge, d, &received); err != nil {
+		h.reject(w, d, err)
+		return nil, nil
+	}
+	scoped, stale, err := h.forRepo(r.Context(), d.Repo)
+	if err != nil {
+		h.hold(w, r, d, received.data, err)
+		return nil, nil
+	}
+	if d.By == "" {
+		err = scoped.verify(r.Header, forge, received.data, d.Repo, d.At)
+	}
+	switch {
+	case err == nil:
+		return scoped, received.data
+	case stale: // the secret may have changed, and most forges do not repeat a rejected webhook
+		h.hold(w, r, d, received.data, ErrNoSettings)
+	default:
+		h.reject(w, d, err)
+	}
+	return nil, nil
+}
+
+// receive reads the size-limited body. It parses only the repository name, which selects the secret. It sets d.By if
+// the request has a valid token and needs no signature.
+func (h *Hooks) receive(w http.ResponseWriter, r *http.Request, forge *provider, d *inbox.Delivery, body *unverifiedBody) error {
 	// Check for credentials before reading the body, so that anonymous requests use no memory.
 	token, trusted := h.authorized(r)
 	if r.Header.Get(forge.authHeader) == "" && !forge.hasSigningToken(r.Header) && !trusted {
-		return nil, httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r, forge))
+		return httpErrorf(http.StatusUnauthorized, "%s", unsignedMessage(r.Header, forge))
 	}
-	received := unverifiedBody{budget: h.budget}
-	defer received.release()
-	err := received.read(w, r, h.config.MaxBody)
+	err := body.read(w, r, h.config.MaxBody)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	body := received.data
-	text := body
+	text := body.data
 	if forge != &genericProvider {
-		if text, err = payload(d.Type, body); err != nil {
-			return nil, err
+		if text, err = payload(d.Type, text); err != nil {
+			return err
 		}
 	}
-	repo := forge.repo(text)
-	d.Repo = oneLine(repo, maxRepo)
+	d.Repo = oneLine(forge.repo(text), maxRepo)
 	if trusted && forge == &genericProvider {
-		d.By = token
-		return body, nil
+		d.By = cmp.Or(token, unnamedToken)
 	}
-	return body, h.verify(r, forge, body, repo)
+	return nil
 }
 
 func (h *Hooks) parse(d *inbox.Delivery, body []byte) (parsedEvent, error) {

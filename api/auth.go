@@ -31,7 +31,8 @@ type authenticator struct {
 	auth    *access.Auth
 	tokens  *tokenFinder
 
-	publicRead []string
+	policies   *policyFinder
+	publicRead []string // the patterns of --public-read
 	proxies    trustedProxies
 
 	rateLimiter *access.Limiter // requests, by token, or by client address if there is no token
@@ -99,23 +100,23 @@ func (a *authenticator) authorize(r *http.Request, need access.Requirement) (acc
 	if denied != nil {
 		return caller, denied
 	}
-	if caller.Open = nil; need.Role == "" { // a token never hides public repositories
-		caller.Open = a.publicRead
-	}
 	if reason := need.DenialReason(caller); reason != "" {
 		if !caller.Authenticated() {
 			return caller, problem(http.StatusUnauthorized, CodeUnauthorized, "%s", reason)
 		}
 		return caller, problem(http.StatusForbidden, CodeForbidden, "%s", reason)
 	}
-	if r.Context().Value(fromPageKey) != nil || r.Context().Value(fromNodeKey) != nil {
-		return caller, nil // the original request was already counted
+	if r.Context().Value(fromPageKey) == nil && r.Context().Value(fromNodeKey) == nil { // otherwise already counted
+		key := caller.Name
+		if !caller.Authenticated() {
+			key = a.proxies.clientAddr(r)
+		}
+		if denied := tooManyRequests(a.rateLimiter.Take(key)); denied != nil {
+			return caller, denied
+		}
 	}
-	key := caller.Name
-	if !caller.Authenticated() {
-		key = a.proxies.clientAddr(r)
-	}
-	return caller, tooManyRequests(a.rateLimiter.Take(key))
+	denied = a.addPublicRepos(r, need, &caller)
+	return caller, denied
 }
 
 // identify authenticates the caller. An internal read of a page inherits the page's caller, because a ticket appears
@@ -129,13 +130,10 @@ func (a *authenticator) identify(r *http.Request, need access.Requirement) (acce
 	switch {
 	case err == nil:
 		return caller, nil
-	case errors.Is(err, access.ErrNoCredentials) && len(a.publicRead) > 0:
-		return access.Anonymous(a.publicRead), nil
+	case errors.Is(err, access.ErrNoCredentials) && admitsPublic(need):
+		return access.Anonymous(nil), nil // authorize adds the public repositories
 	case errors.Is(err, access.ErrNoCredentials):
-		return caller, problem(http.StatusUnauthorized, CodeUnauthorized,
-			"API token required: send `Authorization: Bearer nwa_…`; "+
-				"an admin can create one with `narwhal token create`, and the initial token is in the file "+
-				"api-token in each node's data directory")
+		return caller, tokenRequired()
 	case errors.Is(err, access.ErrInvalidToken):
 		detail := "API token is unknown, revoked or expired: see `narwhal token list` for the valid tokens of this cluster"
 		if given, ok := access.Bearer(r); ok && !strings.HasPrefix(given, access.TokenPrefix) {
@@ -197,6 +195,9 @@ const reauthInterval = 5 * time.Second
 // stillAuthorized reports whether the credentials of r are still valid and identify the same caller. If they cannot
 // be verified at the moment, it returns true.
 func (a *authenticator) stillAuthorized(r *http.Request) bool {
+	if a.publicReposChanged(r) {
+		return false
+	}
 	need := a.accessFor(r.Pattern)
 	caller, denied := a.identify(withoutBarrier(r), need)
 	if denied != nil {

@@ -90,7 +90,7 @@ func (reg *registrar) cacheKey(r *http.Request) cacheKey {
 	params.Del("stale")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
 	parts := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version,
-		strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
+		strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{"", c.PublicVersion}, reg.publicRead)
 	return cacheKey{state.Index(), sha256.Sum256([]byte(strings.Join(parts, "\x00")))}
 }
 

@@ -18,6 +18,8 @@ type registrar struct {
 	router  *router
 	version string
 	cache   responseCache
+
+	publicRead []string // the patterns of --public-read, which responses depend on
 }
 
 func newRegistrar(rs *responder, rt *router, version string) *registrar {

@@ -18,6 +18,8 @@ const HeadsPath = nodePrefix + "/heads"
 // HeadsRequest identifies a remote.
 type HeadsRequest struct {
 	CloneURL string `json:"clone_url"`
+	// Repo is the repository whose settings apply. If it is empty, those of the cluster do.
+	Repo string `json:"repo,omitempty"`
 	// Access holds the repository's credentials, if it has any.
 	Access *fsm.CloneAccess `json:"access,omitempty"`
 	// SkipDefault saves a request to the remote. No RemoteHead in the result is marked as the default.
@@ -53,7 +55,7 @@ func (l RefLister) OfRepo(ctx context.Context, s *fsm.State, r *fsm.Repo) (Remot
 	if r.CloneURL == "" {
 		return nil, fmt.Errorf("repository %s has no clone URL; set one with `narwhal repo set --clone-url`", r.Name)
 	}
-	return l.list(ctx, HeadsRequest{CloneURL: r.CloneURL, Access: s.CloneAccess(r.Name, r.CloneURL)})
+	return l.list(ctx, HeadsRequest{CloneURL: r.CloneURL, Repo: r.Name, Access: s.CloneAccess(r.Name, r.CloneURL)})
 }
 
 func (l RefLister) list(ctx context.Context, request HeadsRequest) (RemoteRefs, error) {

@@ -94,7 +94,7 @@ func (h *repoChangeHandler) readDefaultBranch(ctx context.Context, repo, cloneUR
 	}
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
-	refs, err := h.listRefs.list(ctx, HeadsRequest{CloneURL: cloneURL, Access: access})
+	refs, err := h.listRefs.list(ctx, HeadsRequest{CloneURL: cloneURL, Repo: repo, Access: access})
 	switch {
 	case ctx.Err() != nil && err != nil:
 		return "", fmt.Sprintf("%s did not respond within %s; check the URL, and that the nodes can reach it", cloneURL, remoteTimeout)

@@ -107,6 +107,7 @@ func (s *Server) addSettingsRoutes() {
 	secrets.register(s.reg)
 	settings := &settingHandler{sealer: deps.Sealer, proposer: s.proposals, flags: config.settingFlags()}
 	settings.register(s.reg)
+	s.reg.peer.HandleFunc("GET "+policyPath, s.policies.serve)
 	notifications := &notificationHandler{
 		sealer: deps.Sealer, proposer: s.proposals, sendTest: deps.TestWebhook, now: config.Now,
 	}

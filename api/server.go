@@ -36,6 +36,7 @@ type Server struct {
 	router    *router
 	reg       *registrar
 	tokens    *tokenFinder
+	policies  *policyFinder
 	authn     *authenticator
 	reader    *logReader
 	indexes   *logIndexCache
@@ -71,9 +72,14 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 		peerTimeout: config.AskWithin, proxies: config.TrustedProxies,
 		badTokenLimiter: access.NewLimiter(badTokensPerMinute, time.Minute, config.Now),
 	}
+	s.reg.publicRead = config.PublicRead
+	s.policies = &policyFinder{
+		state: deps.State, cluster: deps.Cluster, barrier: s.barrier, peers: s.peers,
+		startIndex: deps.State.State().Index(),
+	}
 	s.authn = &authenticator{
 		responder: s.responder, mux: s.reg.public, barrier: s.barrier, auth: deps.Auth, tokens: s.tokens,
-		publicRead: config.PublicRead, proxies: config.TrustedProxies,
+		policies: s.policies, publicRead: config.PublicRead, proxies: config.TrustedProxies,
 		rateLimiter: access.NewLimiter(config.RateLimit, time.Second, config.Now),
 	}
 	s.reader = &logReader{

@@ -154,6 +154,11 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	return &struct{ Body Status }{v}, nil
 }
 
+// JobSettingsOf returns the effective job settings of a repository.
+func (s *Server) JobSettingsOf(state *fsm.State, repo string) JobSettings {
+	return s.config.settingFlags().jobSettings(state, repo)
+}
+
 // JobSettings returns the job-related flags of this node.
 func (s *Server) JobSettings() JobSettings { return s.config.Jobs }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -21,8 +22,9 @@ type streamWriter struct {
 	done    chan struct{}
 	loop    sync.WaitGroup
 
-	mu  sync.Mutex // guards w and err
-	err error
+	mu    sync.Mutex // guards w, err and check
+	err   error
+	check func() error // if not nil, it must succeed before each write
 }
 
 // newStreamWriter sends the response header. While the stream is idle, it writes the result of ping at each
@@ -74,6 +76,11 @@ func (sw *streamWriter) write(data []byte) error {
 	defer sw.mu.Unlock()
 	if sw.err != nil {
 		return sw.err
+	}
+	if sw.check != nil {
+		if err := sw.check(); err != nil {
+			return err
+		}
 	}
 	_ = sw.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 	_, sw.err = sw.w.Write(data)
@@ -140,13 +147,33 @@ func (h *streamHandler) startEvents(w http.ResponseWriter, r *http.Request) (*st
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // disable buffering in reverse proxies
 	sw := newStreamWriter(w, ping, h.pingInterval)
+	sw.requireAccess(h.authn, r, min(reauthInterval, h.pingInterval), cancel)
+	_ = sw.write([]byte("retry: 500\n\n")) // the browser default is seconds; the next write reports errors
+	return sw, ctx
+}
+
+// errAccessChanged is returned by the writes to a stream whose caller must be authorized again.
+var errAccessChanged = errors.New("the public repositories have changed")
+
+// requireAccess calls cancel when the caller of r loses access, which it checks at each interval. After a change to
+// the public repositories, nothing more is written. The handler must call it before it writes.
+func (sw *streamWriter) requireAccess(authn *authenticator, r *http.Request, interval time.Duration, cancel func()) {
+	sw.mu.Lock()
+	defer sw.mu.Unlock()
+	sw.check = func() error {
+		if !authn.publicReposChanged(r) {
+			return nil
+		}
+		cancel()
+		return errAccessChanged
+	}
 	sw.loop.Go(func() {
-		ticker := time.NewTicker(min(reauthInterval, h.pingInterval))
+		ticker := time.NewTicker(interval)
 		defer ticker.Stop()
 		for {
 			select {
 			case <-ticker.C:
-				if !h.authn.stillAuthorized(r) {
+				if !authn.stillAuthorized(r) {
 					cancel()
 				}
 			case <-sw.done:
@@ -154,6 +181,4 @@ func (h *streamHandler) startEvents(w http.ResponseWriter, r *http.Request) (*st
 			}
 		}
 	})
-	_ = sw.write([]byte("retry: 500\n\n")) // the browser default is seconds; the next write reports errors
-	return sw, ctx
 }

@@ -7,23 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-)
 
-// systemCAs returns the system's CA bundle, or nil if there is none.
-func systemCAs() []byte {
-	for _, path := range []string{
-		"/etc/ssl/certs/ca-certificates.crt", // Debian, Ubuntu, Arch, Alpine
-		"/etc/pki/tls/certs/ca-bundle.crt",   // Fedora, RHEL
-		"/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-		"/etc/ssl/ca-bundle.pem", // openSUSE
-		"/etc/ssl/cert.pem",      // macOS, BSD
-	} {
-		if data, err := os.ReadFile(path); err == nil && len(data) > 0 {
-			return data
-		}
-	}
-	return nil
-}
+	"github.com/codepr/narwhal/internal/cabundle"
+)
 
 // withSystemCAs returns env with each CA file replaced by a copy in dir that also has the system's
 // CAs. git uses its CA variables instead of the system's store, not in addition to it.
@@ -31,7 +17,7 @@ func withSystemCAs(env []string, dir string, log *slog.Logger) ([]string, error)
 	index := func(name string) int {
 		return slices.IndexFunc(env, func(entry string) bool { return strings.HasPrefix(entry, name+"=") })
 	}
-	system := systemCAs()
+	system := cabundle.System()
 	if system == nil {
 		return env, nil
 	}

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/internal/cabundle"
 )
 
 // gitVariable returns the value that git gets for an environment variable.
@@ -18,7 +20,7 @@ func gitVariable(s *Mirrors, name string) (value string) {
 
 func TestSystemCAsStayTrusted(t *testing.T) {
 	t.Parallel()
-	system := systemCAs()
+	system := cabundle.System()
 	if len(system) == 0 {
 		t.Fatal("this test needs the system's CA bundle; install ca-certificates")
 	}

@@ -20,7 +20,7 @@ const maxChanged = 20_000
 // nothing to compare with, such as for a branch's first push, or a force push over a commit that
 // is gone.
 func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, known bool, err error) {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return nil, false, err
 	}

@@ -128,6 +128,7 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 	if err != nil {
 		return nil, err
 	}
+	removeCAFiles(cfg.Dir)
 	if cfg.Env, err = withSystemCAs(cfg.Env, cfg.Dir, log); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -158,7 +159,7 @@ func lockDir(dir string) (*os.File, error) {
 // Ensure fetches the commit into its mirror. If the commit is already there, no git process is started. Concurrent
 // callers for one repository share a fetch.
 func (s *Mirrors) Ensure(ctx context.Context, c fsm.Commit) error {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return markPermanent(err)
 	}
@@ -178,7 +179,7 @@ func (m *mirror) ensureOrRepair(ctx context.Context, c fsm.Commit) error {
 // tree, and follows symbolic links only within the commit. It returns fs.ErrNotExist if there is no such file, and
 // rejects files larger than 16 MiB.
 func (s *Mirrors) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]byte, error) {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +216,7 @@ func (m *mirror) missingFileError(ctx context.Context, sha string) error {
 // inside a container, it must be mounted there read-only at the same path. ObjectsDir returns "" for an invalid
 // commit.
 func (s *Mirrors) ObjectsDir(c fsm.Commit) string {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(WithPolicy(context.Background(), Policy{Protocols: allProtocols}), c) // nothing is fetched
 	if err != nil {
 		return ""
 	}

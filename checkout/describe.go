@@ -12,7 +12,7 @@ import (
 // Describe returns the subject line and author of a commit that Ensure has fetched. Control characters are removed,
 // so both are safe to show in a terminal or on a page.
 func (s *Mirrors) Describe(ctx context.Context, c fsm.Commit) (message, author string, err error) {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return "", "", err
 	}

@@ -76,11 +76,12 @@ func (e *gitError) hint() string {
 		return "the server's host key is not the expected one; if that is correct, " +
 			"store the new key with `narwhal repo set --host-keys-file`"
 	case errors.Is(e.kind, ErrForbidden):
-		return "add the protocol to --allow-protocol"
+		return "add the protocol to the setting allow-protocol or to --allow-protocol"
 	case errors.Is(e.kind, ErrAuth), errors.Is(e.kind, ErrNotFound):
 		return "check the URL " + e.remote.url + "; " + e.remote.accessHint()
 	case containsAny(e.stderr, "certificate verification failed", "ssl certificate problem", "problem with the ssl ca cert"):
-		return "set SSL_CERT_FILE in the node's environment to a file with the server's CA certificate"
+		return "add the server's CA certificate with `narwhal config set ca-bundle`, " +
+			"or set SSL_CERT_FILE in the node's environment"
 	}
 	return ""
 }

@@ -42,7 +42,7 @@ func (s *Mirrors) DefaultRef(ctx context.Context, url string) (string, error) {
 
 // listRemote returns the output of git ls-remote.
 func (s *Mirrors) listRemote(ctx context.Context, url string, options []string, patterns ...string) (string, error) {
-	r, err := parseRemote(url, s.cfg.Protocols)
+	r, err := parseRemote(url, s.git.protocols(ctx))
 	if err != nil {
 		return "", err
 	}

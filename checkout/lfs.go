@@ -55,7 +55,7 @@ func (w *workspace) checkLFSConfig(ctx context.Context, inv invocation) error {
 		if !strings.HasSuffix(key, "url") {
 			continue
 		}
-		r, err := parseRemote(url, w.mirrors.cfg.Protocols)
+		r, err := parseRemote(url, w.mirrors.git.protocols(ctx))
 		if err != nil {
 			return fmt.Errorf("clone.lfs: %s in .lfsconfig: %w", key, err)
 		}

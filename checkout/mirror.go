@@ -59,7 +59,7 @@ type label struct {
 const labelFile = "narwhal.json"
 
 // mirrorFor validates a commit and returns its mirror.
-func (s *Mirrors) mirrorFor(c fsm.Commit) (*mirror, error) {
+func (s *Mirrors) mirrorFor(ctx context.Context, c fsm.Commit) (*mirror, error) {
 	if err := checkSHA(c.SHA); err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (s *Mirrors) mirrorFor(c fsm.Commit) (*mirror, error) {
 	host, path := "push", c.Repo
 	if c.Bundle == "" {
 		var err error
-		if r, err = parseRemote(c.CloneURL, s.cfg.Protocols); err != nil {
+		if r, err = parseRemote(c.CloneURL, s.git.protocols(ctx)); err != nil {
 			return nil, err
 		}
 		host, path = r.host, r.path

@@ -183,7 +183,7 @@ func newWorkspace(t testing.TB, s *Mirrors, c fsm.Commit, clone pipeline.Clone) 
 
 func mirrorOf(t testing.TB, s *Mirrors, c fsm.Commit) *mirror {
 	t.Helper()
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}

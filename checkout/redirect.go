@@ -23,6 +23,11 @@ var (
 // run runs git until it exits. If ctx ends or the timeout expires, it kills git and its child
 // processes. If an argument is the URL of c.remote, run follows redirects on the same host.
 func (g git) run(ctx context.Context, inv invocation, args ...string) error {
+	inv, cleanup, err := g.withPolicy(ctx, inv)
+	if err != nil {
+		return err
+	}
+	defer cleanup()
 	for redirects := 0; ; redirects++ {
 		err := g.runOnce(ctx, inv, args)
 		gitErr, failed := errors.AsType[*gitError](err)
@@ -40,7 +45,7 @@ func (g git) run(ctx context.Context, inv invocation, args ...string) error {
 		if location == "" {
 			return err
 		}
-		target, err := inv.remote.redirect(location, strings.Split(g.allowed, ":"))
+		target, err := inv.remote.redirect(location, g.protocols(ctx))
 		if err != nil {
 			return err
 		}
@@ -56,6 +61,11 @@ func (g git) location(ctx context.Context, r remote) string {
 		gitDir: g.home, remote: &r, stderr: trace,
 		env: []string{"GIT_TRACE_CURL=2", "GIT_TRACE_CURL_NO_DATA=1", "GIT_TRACE_BARE=1"},
 	}
+	inv, cleanup, err := g.withPolicy(ctx, inv)
+	if err != nil {
+		return ""
+	}
+	defer cleanup()
 	_ = g.runOnce(ctx, inv, []string{"ls-remote", "--end-of-options", r.url, "HEAD"}) // fails because of the redirect
 	if found := locationHeader.FindStringSubmatch(trace.String()); found != nil {
 		return found[1]

@@ -15,7 +15,7 @@ import (
 // there was no such ref. The caller must call EnsureFor first. For a branch or tag, RefHead reuses the fetch that
 // the build's jobs need anyway.
 func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) (string, error) {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return "", err
 	}
@@ -48,7 +48,7 @@ func (m *mirror) fetchedHead(ctx context.Context, c fsm.Commit) (string, error) 
 
 // listHead is like RefHead, but uses git ls-remote instead of a fetch.
 func (s *Mirrors) listHead(ctx context.Context, c fsm.Commit) (string, error) {
-	r, err := parseRemote(c.CloneURL, s.cfg.Protocols)
+	r, err := parseRemote(c.CloneURL, s.git.protocols(ctx))
 	if err != nil {
 		return "", err
 	}
@@ -92,7 +92,7 @@ func (s *Mirrors) IsAncestor(ctx context.Context, c fsm.Commit, head string) (bo
 	if err := s.Ensure(ctx, tip); err != nil {
 		return false, err
 	}
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return false, err
 	}
@@ -106,7 +106,7 @@ func (s *Mirrors) IsAncestor(ctx context.Context, c fsm.Commit, head string) (bo
 
 // Message returns the full message of a commit that Ensure has fetched. The text is not sanitized.
 func (s *Mirrors) Message(ctx context.Context, c fsm.Commit) (string, error) {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return "", err
 	}

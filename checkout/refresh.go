@@ -52,7 +52,7 @@ func (f *freshness) covers(build fsm.BuildID) (bool, error) {
 // EnsureFor is like Ensure, and also records that the given build exists. After the next fetch, Refresh does not
 // fetch again for that build or an earlier one.
 func (s *Mirrors) EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return markPermanent(err)
 	}
@@ -63,7 +63,7 @@ func (s *Mirrors) EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID
 // Refresh updates the mirror's branches and tags, with one fetch for each build. The caller must call EnsureFor
 // first. After an error the commit can still be checked out.
 func (s *Mirrors) Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	switch {
 	case err != nil:
 		return err

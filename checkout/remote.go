@@ -66,7 +66,7 @@ func parseRemote(raw string, allowed []string) (remote, error) {
 		return bad(reason)
 	}
 	if !slices.Contains(allowed, r.scheme) {
-		return remote{}, fmt.Errorf("clone URL %q: the protocol %s is %w; add it to --allow-protocol", redact(raw),
+		return remote{}, fmt.Errorf("clone URL %q: the protocol %s is %w; add it to the setting allow-protocol or to --allow-protocol", redact(raw),
 			r.scheme, ErrForbidden)
 	}
 	return r, nil

@@ -28,9 +28,8 @@ func (w *workspace) createFromRemote(ctx context.Context, sub submodule) error {
 // fetchSubmodule tries each remote that the policy allows. It uses the credentials of the top-level repository.
 func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
 	root, _ := w.root()
-	cfg := w.mirrors.cfg
-	policy := submodulePolicy{origin: root.mirror.remote, repo: root.commit.Repo, protocols: cfg.Protocols,
-		hosts: cfg.SubmoduleHosts}
+	policy := submodulePolicy{origin: root.mirror.remote, repo: root.commit.Repo, protocols: w.mirrors.git.protocols(ctx),
+		hosts: w.mirrors.cfg.SubmoduleHosts}
 	remotes, err := policy.remotes(sub.url)
 	if err != nil {
 		return err

@@ -24,7 +24,7 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 	if clone.Skip {
 		return nil
 	}
-	m, err := s.mirrorFor(c)
+	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return markPermanent(err)
 	}

@@ -61,6 +61,9 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 		config.User, config.Labels[labelUser] = "0:0", image.user
 	}
 	config.Healthcheck = s.engine.healthCheck(config.Healthcheck)
+	if s.t.Work.CABundle != "" {
+		config.Env = withCAVariables(config.Env)
+	}
 	host := d.hostConfig(s)
 	host.Mounts = spec.mounts
 	if spec.role == roleWarm {
@@ -99,6 +102,11 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	}
 	for _, warning := range created.Warnings {
 		d.log.Debug("engine warning", "attempt", s.t.Ref.String(), "warning", warning)
+	}
+	if bundle := s.t.Work.CABundle; bundle != "" {
+		if err := d.installCABundle(ctx, created.ID, s.images[spec.image], bundle); err != nil {
+			return "", fmt.Errorf("add the CA bundle: %w", err)
+		}
 	}
 	return created.ID, nil
 }

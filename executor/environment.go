@@ -51,10 +51,9 @@ var identityVars = []string{"NARWHAL_NODE_ID", "NARWHAL_JOB", "NARWHAL_ATTEMPT",
 func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, logLimit int64) supervise.Task {
 	spec := t.Work.Spec
 	reserved := builtinEnv(t)
-	env := maps.Clone(spec.Env)
-	if env == nil {
-		env = make(map[string]string)
-	}
+	env := make(map[string]string)
+	maps.Copy(env, t.Work.Variables)
+	maps.Copy(env, spec.Env)
 	maps.Copy(env, reserved)
 	maps.Copy(env, t.Env)
 	s := supervise.Task{

@@ -60,6 +60,7 @@ type imageInfo struct {
 	user     string
 	setsHome bool     // its environment has HOME
 	volumes  []string // paths for which the engine creates a volume
+	caFiles  []string // certificate files that its environment names
 	// unavailable is set if the image could not be pulled and the job runs without it. It holds the reason.
 	unavailable *fsm.Outcome
 }
@@ -255,7 +256,7 @@ func (d *Docker) inspectImage(ctx context.Context, name string, hold *imageHold)
 	hold.add(found.ID)
 	info := imageInfo{id: found.ID}
 	if found.Config != nil {
-		info.user = found.Config.User
+		info.user, info.caFiles = found.Config.User, caFiles(found.Config.Env)
 		info.setsHome = slices.ContainsFunc(found.Config.Env, func(entry string) bool {
 			return strings.HasPrefix(entry, "HOME=") && entry != "HOME="
 		})

@@ -148,7 +148,11 @@ func needsContainers(t Task) string {
 
 // supervise runs the attempt's steps, in their own cgroup if possible.
 func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Approvals) (fsm.Outcome, error) {
-	spec := supervisorTask(t, t.Workspace, p.cfg.Env, p.cfg.Grace, p.cfg.LogLimit)
+	env, err := hostCAEnv(t, p.cfg.Env)
+	if err != nil {
+		return nodeLost(fsm.Outcome{}, err.Error()), nil
+	}
+	spec := supervisorTask(t, t.Workspace, env, p.cfg.Grace, p.cfg.LogLimit)
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
 	spec.Where = fmt.Sprintf("node %s", t.Node)
 	spec.SecretValues, spec.Desk = t.Secrets, approvals

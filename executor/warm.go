@@ -105,6 +105,9 @@ func warmKeyOf(t Task) (key warmKey, ok bool) {
 	if t.Work.Spec == nil || hasSidecars(t) || t.Workspace != filepath.Join(t.Dir, slotSource) {
 		return key, false
 	}
+	if t.Work.CABundle != "" { // it is installed before the container starts
+		return key, false
+	}
 	key.image = t.Work.Spec.Image
 	if _, err := os.Stat(t.ObjectsDir); err == nil {
 		key.objects = t.ObjectsDir

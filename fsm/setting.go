@@ -35,6 +35,9 @@ func (s *State) Setting(repo, name string) (*Setting, bool) {
 // Settings yields all settings: those of the cluster, then the others by repository and name.
 func (s *State) Settings() iter.Seq[*Setting] { return values(s.settings) }
 
+// SameSettings reports whether no setting was written between two states, without comparing the settings.
+func (s *State) SameSettings(other *State) bool { return s.settings.Root() == other.settings.Root() }
+
 // SettingsOf yields the settings that are stored for exactly this scope, ordered by name.
 func (s *State) SettingsOf(scope string) iter.Seq[*Setting] {
 	return func(yield func(*Setting) bool) {

@@ -94,7 +94,7 @@ func checkFile(path string) (err error) {
 	}
 	sum := byte(0)
 	err = db.View(func(tx *bbolt.Tx) error {
-		for _, name := range [][]byte{verifiedBucket, unverifiedBucket} {
+		for _, name := range [][]byte{verifiedBucket, unverifiedBucket, heldBucket} {
 			bucket := tx.Bucket(name)
 			if bucket == nil {
 				continue

@@ -2,12 +2,12 @@
 // body, before the response is sent, and its outcome is added later. A delivery interrupted by a crash can therefore
 // be enqueued after the restart, and deliveries can be inspected and replayed.
 //
-// Package agent authenticates and interprets deliveries. The inbox stores no tokens or signatures, and stores a body
-// only after it has been verified.
+// Package agent authenticates and interprets deliveries. The inbox stores no tokens. It stores a body only after it
+// has been verified, except while the node cannot verify it (Hold).
 //
 // Invariants: unverified deliveries (Refuse) are stored without bodies in a separate, bounded bucket, so they can
 // neither fill the disk nor evict verified ones. Both buckets are limited by count, size and age, and evict the
-// oldest delivery first.
+// oldest delivery first. Held deliveries have their own limits, at which Hold fails.
 //
 // Start reading at Inbox, then Delivery (delivery.go).
 package inbox
@@ -123,7 +123,9 @@ func options() *bbolt.Options {
 }
 
 func (in *Inbox) initialize(tx *bbolt.Tx) error {
-	for _, name := range [][]byte{verifiedBucket, unverifiedBucket, bodiesBucket, totalsBucket} {
+	for _, name := range [][]byte{
+		verifiedBucket, unverifiedBucket, bodiesBucket, totalsBucket, heldBucket, heldProofsBucket, heldBodiesBucket,
+	} {
 		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 			return err
 		}
@@ -157,23 +159,25 @@ func (in *Inbox) Keep(d *Delivery, body []byte) error {
 	in.assignID(d)
 	d.Size, d.Status, d.Verified = len(body), Waiting, true
 	in.setPending(d.ID, true, true)
-	err := in.db.Batch(func(tx *bbolt.Tx) error {
-		if err := tx.Bucket(bodiesBucket).Put([]byte(d.ID), body); err != nil {
-			return err
-		}
-		if err := put(tx, verifiedBucket, d); err != nil {
-			return err
-		}
-		if err := addToTotals(tx, 1, int64(len(body))); err != nil {
-			return err
-		}
-		return in.expire(tx, d.At)
-	})
+	err := in.db.Batch(func(tx *bbolt.Tx) error { return in.putVerified(tx, d, body) })
 	if err != nil {
 		in.setPending(d.ID, false, false)
 		return fmt.Errorf("store delivery: %w", err)
 	}
 	return nil
+}
+
+func (in *Inbox) putVerified(tx *bbolt.Tx, d *Delivery, body []byte) error {
+	if err := tx.Bucket(bodiesBucket).Put([]byte(d.ID), body); err != nil {
+		return err
+	}
+	if err := put(tx, verifiedBucket, d); err != nil {
+		return err
+	}
+	if err := addToTotals(tx, 1, int64(len(body))); err != nil {
+		return err
+	}
+	return in.expire(tx, d.At)
 }
 
 // Refuse stores an unauthenticated delivery and the reason for rejecting it, without its body, and sets its ID and
@@ -249,7 +253,9 @@ func (in *Inbox) update(id string, modify func(*Delivery)) error {
 func (in *Inbox) Find(id string) (d Delivery, body []byte, err error) {
 	err = in.db.View(func(tx *bbolt.Tx) error {
 		if d, err = find(tx, verifiedBucket, id); errors.Is(err, ErrNotFound) {
-			d, err = find(tx, unverifiedBucket, id)
+			if d, err = find(tx, unverifiedBucket, id); errors.Is(err, ErrNotFound) {
+				d, err = find(tx, heldBucket, id)
+			}
 			return err
 		}
 		if err != nil {

@@ -30,7 +30,7 @@ func (f Filter) matches(d *Delivery) bool {
 func (in *Inbox) List(f Filter) ([]Delivery, error) {
 	var found []Delivery
 	err := in.db.View(func(tx *bbolt.Tx) error {
-		for _, bucket := range [][]byte{verifiedBucket, unverifiedBucket} {
+		for _, bucket := range [][]byte{verifiedBucket, unverifiedBucket, heldBucket} {
 			n := 0
 			c := tx.Bucket(bucket).Cursor()
 			for k, v := seekBefore(c, f.Before); k != nil && (f.Limit == 0 || n < f.Limit); k, v = c.Prev() {

@@ -138,6 +138,14 @@ type Work struct {
 	Artifacts map[string]fsm.Artifacts `json:"artifacts,omitempty"`
 	// Scopes lists the cache scopes that the job may read. It writes to the first.
 	Scopes []string `json:"scopes,omitempty"`
+
+	// The settings of the repository. If one is zero, the node's flag or the default applies.
+	Variables     map[string]string `json:"variables,omitempty"`      // the pipeline's env overrides them
+	CABundle      string            `json:"ca_bundle,omitempty"`      // PEM certificates that git and the job also trust
+	Protocols     []string          `json:"protocols,omitempty"`      // that git may fetch with
+	DefaultImage  string            `json:"default_image,omitempty"`  // for a plan job
+	DefaultCPU    int64             `json:"default_cpu,omitempty"`    // for a plan job, in milli-CPU
+	DefaultMemory int64             `json:"default_memory,omitempty"` // for a plan job, in bytes
 }
 
 // Defaults for the heartbeat interval and the lease timeouts.

@@ -53,8 +53,11 @@ func (a *attempt) initContexts(ctx context.Context) {
 	a.prepCtx, a.cancelPrep = context.WithCancelCause(a.ctx)
 }
 
-// withAccess adds the credentials of the attempt's repository to ctx.
+// withAccess adds the credentials and the git settings of the attempt's repository to ctx.
 func (r *Runner) withAccess(ctx context.Context, a *attempt) context.Context {
+	if r.cfg.WithPolicy != nil {
+		ctx = r.cfg.WithPolicy(ctx, a.work.Protocols, a.work.CABundle)
+	}
 	if r.cfg.WithAccess == nil {
 		return ctx
 	}

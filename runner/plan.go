@@ -110,7 +110,10 @@ var errListChanges = errors.New("cannot evaluate path filters")
 // buildPlan parses a pipeline file and computes the build's jobs.
 func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []byte) (pipeline.Pipeline, error) {
 	var none pipeline.Pipeline
-	file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage, DefaultBranch: a.work.DefaultBranch})
+	file, err := pipeline.ReadWithVariables(name, data, pipeline.Options{
+		DefaultImage: cmp.Or(a.work.DefaultImage, r.cfg.DefaultImage), DefaultBranch: a.work.DefaultBranch,
+		DefaultCPU: a.work.DefaultCPU, DefaultMemory: a.work.DefaultMemory,
+	}, a.work.Variables)
 	if err != nil {
 		return none, err
 	}

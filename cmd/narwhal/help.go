@@ -19,7 +19,7 @@ var commandGroups = []struct {
 		"start", "why",
 	}},
 	{"Repository commands", []string{"forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
-	{"Cluster commands", []string{"agent", "doctor", "drain", "leave", "node", "nodes", "status", "top"}},
+	{"Cluster commands", []string{"agent", "config", "doctor", "drain", "leave", "node", "nodes", "status", "top"}},
 	{"Administration commands", []string{"audit", "drill", "keys", "recover", "snapshot", "token"}},
 	{"Other commands", []string{"completion", "help", "version"}},
 }

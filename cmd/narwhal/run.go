@@ -25,6 +25,7 @@ import (
 type runOptions struct {
 	localrun.Config
 	inputs      []string // name=value
+	variables   flags.Variables
 	secretFiles []string
 	color       string // auto, always or never
 	verbose     bool
@@ -59,6 +60,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	f := cmd.Flags()
 	f.StringVarP(&o.Dir, "directory", "C", ".", "use the git checkout in this `directory`")
 	f.StringArrayVar(&o.inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
+	o.variables.Register(f)
 	f.StringArrayVar(&o.secretFiles, "secret-file", nil,
 		"read secrets from this `file` in .env format; repeatable, and later files take precedence")
 	f.StringArrayVar(&o.Approve, "approve", nil, "approve the manual job or step with this `name`; repeatable")
@@ -130,6 +132,9 @@ func (o *runOptions) complete() (err error) {
 	}
 	if err := o.Pull.Validate(); err != nil {
 		return exit.Misuse("--pull %q: %w", o.Pull, err)
+	}
+	if o.Variables, err = o.variables.Parse(); err != nil {
+		return err
 	}
 	if o.Secrets, err = readSecretFiles(o.secretFiles); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/stage"
 )
 
@@ -69,6 +70,13 @@ func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
 			return 0, fmt.Errorf("secret %s: %w", name, err)
 		}
 		commands = append(commands, command)
+	}
+	if len(r.cfg.Variables) > 0 { // the initial state version has no settings
+		commands = append(commands, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	}
+	for name, value := range r.cfg.Variables {
+		set := []fsm.SettingValue{{Name: settings.VariablePrefix + name, Value: value}}
+		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: set, By: localUser}})
 	}
 	c := r.commit
 	commands = append(commands, fsm.Command{AddBuild: &fsm.AddBuild{

@@ -26,7 +26,7 @@ func (r *localRun) checkPipeline() error {
 		if err != nil {
 			return err
 		}
-		file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage})
+		file, err := pipeline.ReadWithVariables(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage}, r.cfg.Variables)
 		if err != nil {
 			return err
 		}

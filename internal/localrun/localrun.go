@@ -42,6 +42,7 @@ type Config struct {
 	Executor     string // worker.Docker or worker.Process
 	DockerSocket string // empty to find the engine as the docker command does
 	DefaultImage string
+	Variables    map[string]string // as in the settings of a cluster
 	Pull         executor.PullPolicy
 
 	Version string   // of narwhal

@@ -23,7 +23,7 @@ func (n *node) declaredInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Inp
 
 // parseInputs returns the inputs that a pipeline file declares.
 func (n *node) parseInputs(name string, data []byte) ([]pipeline.Input, error) {
-	file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: n.cfg.Worker.DefaultImage})
+	file, err := pipeline.Read(name, data, pipeline.Options{IgnoreUnknownVariables: true})
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,10 @@ func (n *node) listRemote(ctx context.Context, request api.HeadsRequest) (api.Re
 	if n.worker == nil {
 		return n.listRemoteOnPeer(ctx, request)
 	}
+	ctx, err := n.withGitPolicy(ctx, request.Repo)
+	if err != nil {
+		return nil, err
+	}
 	ctx = n.worker.WithAccess(ctx, fsm.Commit{CloneURL: request.CloneURL}, request.Access)
 	found, err := n.worker.Mirrors.Heads(ctx, request.CloneURL)
 	defaultRef := ""
@@ -51,7 +55,7 @@ func (n *node) refsRequest(cloneURL string) api.HeadsRequest {
 	request, s := api.HeadsRequest{CloneURL: cloneURL}, n.replica.State()
 	for r := range s.Repos() {
 		if r.CloneURL == cloneURL && request.Access == nil {
-			request.Access = s.CloneAccess(r.Name, cloneURL)
+			request.Repo, request.Access = r.Name, s.CloneAccess(r.Name, cloneURL)
 		}
 	}
 	return request

@@ -23,6 +23,7 @@ func (n *node) openWebhooks(deps *api.Deps) (err error) {
 	}
 	config := n.cfg.Intake.Webhooks
 	config.Identify = func(r *http.Request) (string, bool) { return n.api.Pusher(r) } // n.api is set later
+	config.Overrides = n.webhookOverrides
 	toLeader := agent.LeaderQueue{Client: n.peers}
 	var queue agent.Queue = toLeader
 	if n.publisher != nil {
@@ -97,5 +98,5 @@ func (n *node) deletionSuperseded(d agent.Deletion) bool {
 
 // checkCommit validates a commit from the API or from catch-up by the same rules as one from a webhook.
 func (n *node) checkCommit(c fsm.Commit) error {
-	return agent.CheckCommit(c, n.cfg.Intake.Webhooks.Protocols)
+	return agent.CheckCommit(c, n.protocols())
 }

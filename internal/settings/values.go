@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"iter"
 	"strconv"
 	"strings"
 	"time"
@@ -11,8 +12,14 @@ import (
 // Values reads the settings that apply to one repository. Each method returns the stored value or else the default.
 // Its second result is false if there is neither, or if the setting is unset and the node's flag applies.
 type Values struct {
-	state *fsm.State
+	state source
 	repo  string
+}
+
+// source is an *fsm.State or a *Policy.
+type source interface {
+	Setting(repo, name string) (*fsm.Setting, bool)
+	SettingsOf(scope string) iter.Seq[*fsm.Setting]
 }
 
 // For returns the settings of a repository, or those of the cluster if repo is empty.

@@ -30,3 +30,8 @@ func (w *Worker) WithAccess(ctx context.Context, c fsm.Commit, access *fsm.Clone
 	plain.Key = open(settings.DeployKey, access.DeployKey)
 	return checkout.WithAccess(ctx, plain)
 }
+
+// WithPolicy returns a context with which Worker.Mirrors applies the settings allow-protocol and ca-bundle.
+func WithPolicy(ctx context.Context, protocols []string, caBundle string) context.Context {
+	return checkout.WithPolicy(ctx, checkout.Policy{Protocols: protocols, CABundle: caBundle})
+}

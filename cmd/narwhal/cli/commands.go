@@ -15,6 +15,6 @@ func Commands(version string) []*cobra.Command {
 		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approveCommand(), rejectCommand(),
 		artifactsCommand(), schedulesCommand(), hooksCommand(), secretCommand(), registryCommand(), forgeCommand(), webhookCommand(),
 		statusCommand(), doctorCommand(), topCommand(), nodesCommand(), drainCommand(), leaveCommand(), drillCommand(),
-		auditCommand(), tokenCommand(), keysCommand(), snapshotCommand(version), versionCommand(version),
+		configCommand(), auditCommand(), tokenCommand(), keysCommand(), snapshotCommand(version), versionCommand(version),
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/pipeline/sketch"
 )
@@ -21,6 +22,7 @@ var FileNames = pipeline.FileNames()
 
 func lintCommand() *cobra.Command {
 	var asJSON bool
+	var vars flags.Variables
 	cmd := &cobra.Command{
 		Use:   "lint [FILE]",
 		Short: "Check a pipeline file for errors",
@@ -35,12 +37,17 @@ git show main:narwhal.yml | narwhal lint -`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the errors and warnings as JSON")
+	vars.Register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		variables, err := vars.Parse()
+		if err != nil {
+			return err
+		}
 		name, data, err := readPipeline(cmd.InOrStdin(), args)
 		if err != nil {
 			return exit.Error{Code: exit.Usage, Err: err}
 		}
-		return lint(cmd.OutOrStdout(), cmd.ErrOrStderr(), name, data, asJSON)
+		return lint(cmd.OutOrStdout(), cmd.ErrOrStderr(), name, data, variables, asJSON)
 	}
 	return cmd
 }
@@ -78,8 +85,8 @@ func ReadLimited(path string, limit int64) ([]byte, error) {
 
 // lint prints the file's errors and warnings to out. It confirms a valid file on stderr, so that out holds only
 // problems.
-func lint(out, stderr io.Writer, name string, data []byte, asJSON bool) error {
-	file, err := pipeline.Read(name, data, pipeline.Options{})
+func lint(out, stderr io.Writer, name string, data []byte, variables map[string]string, asJSON bool) error {
+	file, err := pipeline.ReadWithVariables(name, data, pipeline.Options{}, variables)
 	var found struct {
 		Errors   pipeline.Errors `json:"errors"`
 		Warnings pipeline.Errors `json:"warnings"`

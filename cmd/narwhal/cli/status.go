@@ -75,6 +75,11 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			terminal.Row(w, "builds", fmt.Sprintf("%d retained, %d unfinished", s.Builds.Kept, s.Builds.Live))
 			terminal.Row(w, "jobs", fmt.Sprintf("%d queued, %d running", s.Jobs.Queued, s.Jobs.Placed))
 			terminal.Row(w, "default image", s.Settings.DefaultImage)
+			if s.Settings.DefaultCPU != "" {
+				terminal.Row(w, "default resources",
+					fmt.Sprintf("%s CPU, %s memory", s.Settings.DefaultCPU, s.Settings.DefaultMemory))
+				terminal.Row(w, "public read", s.Settings.PublicRead)
+			}
 			forks := "not built"
 			if s.Settings.Forks {
 				forks = "built without secrets"

@@ -1,0 +1,163 @@
+package executor
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/codepr/narwhal/internal/cabundle"
+)
+
+const (
+	// containerCABundle is the file that the variables of package cabundle name in a container.
+	containerCABundle = "/narwhal/ca-bundle.pem"
+	// maxRootsFile limits the size of a certificate file that is read from an image.
+	maxRootsFile = 4 << 20
+)
+
+// caFiles returns the distinct files that the variables of package cabundle name in env.
+func caFiles(env []string) (files []string) {
+	for _, entry := range env {
+		name, file, _ := strings.Cut(entry, "=")
+		if slices.Contains(cabundle.Variables(), name) && path.IsAbs(file) && !slices.Contains(files, file) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// withCAVariables returns a container's environment with the variables that select containerCABundle. The pipeline's
+// own values take precedence.
+func withCAVariables(env []string) []string {
+	added := slices.DeleteFunc(cabundle.Env(containerCABundle), func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return slices.ContainsFunc(env, func(own string) bool { return strings.HasPrefix(own, name+"=") })
+	})
+	return append(added, env...)
+}
+
+// installCABundle makes a container that has not started trust the certificates in bundle, in addition to its image's
+// roots. It writes containerCABundle, and extends the system's store for programs that read no variable, such as apt.
+func (d *Docker) installCABundle(ctx context.Context, id string, image imageInfo, bundle string) error {
+	store, roots, err := d.readSystemRoots(ctx, id)
+	if err != nil {
+		return err
+	}
+	system := cabundle.Join(roots, []byte(bundle))
+	all := system
+	for _, file := range image.caFiles {
+		resolved, data, err := d.readContainerFile(ctx, id, file)
+		if err != nil {
+			return err
+		}
+		if resolved != store {
+			all = cabundle.Join(all, data)
+		}
+	}
+	files := map[string][]byte{store: system, containerCABundle: all}
+	// The store is regenerated from this directory when the job installs or updates the package ca-certificates.
+	anchors := "/usr/local/share/ca-certificates"
+	if strings.HasPrefix(store, "/etc/pki/") {
+		anchors = "/etc/pki/ca-trust/source/anchors"
+	}
+	for i, certificate := range strings.SplitAfter(bundle, "-----END CERTIFICATE-----\n") {
+		if certificate != "" {
+			files[fmt.Sprintf("%s/narwhal-%d.crt", anchors, i+1)] = []byte(certificate)
+		}
+	}
+	archive, err := tarOf(files)
+	if err != nil {
+		return err
+	}
+	return d.api.CopyToContainer(ctx, id, "/", archive, container.CopyToContainerOptions{})
+}
+
+// readSystemRoots returns the path and the contents of a container's root certificates. An image without any gets those
+// of the node, because a job may install programs that need public roots.
+func (d *Docker) readSystemRoots(ctx context.Context, id string) (store string, roots []byte, err error) {
+	for _, file := range cabundle.SystemPaths() {
+		if store, roots, err = d.readContainerFile(ctx, id, file); err != nil || len(roots) > 0 {
+			return store, roots, err
+		}
+	}
+	return cabundle.SystemPaths()[0], cabundle.System(), nil
+}
+
+// readContainerFile reads a file of a container, and returns its path after resolving a symbolic link. data is empty if
+// it is not a regular file.
+func (d *Docker) readContainerFile(ctx context.Context, id, file string) (resolved string, data []byte, err error) {
+	archive, stat, err := d.api.CopyFromContainer(ctx, id, file)
+	if err == nil && stat.Mode&fs.ModeSymlink != 0 {
+		_ = archive.Close()
+		file = stat.LinkTarget // the engine has resolved all links
+		archive, stat, err = d.api.CopyFromContainer(ctx, id, file)
+	}
+	if errdefs.IsNotFound(err) {
+		return file, nil, nil
+	}
+	if err != nil {
+		return "", nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	defer func() { _ = archive.Close() }()
+	if !stat.Mode.IsRegular() || stat.Size > maxRootsFile {
+		return file, nil, nil
+	}
+	entries := tar.NewReader(archive)
+	if _, err = entries.Next(); err == nil {
+		data, err = io.ReadAll(io.LimitReader(entries, maxRootsFile))
+	}
+	if err != nil {
+		return "", nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	return file, data, nil
+}
+
+// tarOf returns an archive of world-readable files, given by absolute path.
+func tarOf(files map[string][]byte) (io.Reader, error) {
+	var buf bytes.Buffer
+	w := tar.NewWriter(&buf)
+	for name, data := range files {
+		header := &tar.Header{Name: name[1:], Mode: 0o644, Size: int64(len(data)), ModTime: time.Now()}
+		if err := w.WriteHeader(header); err != nil {
+			return nil, err
+		}
+		if _, err := w.Write(data); err != nil {
+			return nil, err
+		}
+	}
+	return &buf, w.Close()
+}
+
+// hostCAEnv returns baseEnv for a job that runs as processes. If the job has a CA bundle, it writes a file with the bundle
+// and the host's roots to the attempt's directory, and adds the variables that select that file.
+func hostCAEnv(t Task, baseEnv []string) ([]string, error) {
+	if t.Work.CABundle == "" {
+		return baseEnv, nil
+	}
+	all := cabundle.Join(cabundle.System(), []byte(t.Work.CABundle))
+	for _, file := range caFiles(baseEnv) {
+		data, err := os.ReadFile(file)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("add the CA bundle: %w", err)
+		}
+		all = cabundle.Join(all, data)
+	}
+	file := filepath.Join(t.Dir, "ca-bundle.pem")
+	if err := os.WriteFile(file, all, 0o644); err != nil {
+		return nil, fmt.Errorf("add the CA bundle: %w", err)
+	}
+	return slices.Concat(baseEnv, cabundle.Env(file)), nil
+}

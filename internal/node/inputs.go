@@ -32,6 +32,9 @@ func (n *node) parseInputs(name string, data []byte) ([]pipeline.Input, error) {
 
 // pipelineFile reads a commit's pipeline file from this node's mirror. It returns fs.ErrNotExist if there is none.
 func (n *node) pipelineFile(ctx context.Context, c fsm.Commit) (name string, data []byte, err error) {
+	if ctx, err = n.withGitPolicy(ctx, c.Repo); err != nil {
+		return "", nil, err
+	}
 	for _, name := range pipeline.Paths(c.PipelinePath) {
 		if data, err := n.worker.Mirrors.ReadFile(ctx, c, name); !errors.Is(err, fs.ErrNotExist) {
 			return name, data, err

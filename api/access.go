@@ -116,6 +116,7 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/nodes/{id}/crash":     clusterAdmin,
 	"GET " + prefix + "/nodes/{id}/removal":    clusterAdmin,
 	"DELETE " + prefix + "/nodes/{id}":         clusterAdmin,
+	"GET " + prefix + "/leave":                 clusterAdmin,
 	"POST " + prefix + "/leave":                clusterAdmin,
 	"GET " + prefix + "/keys":                  clusterAdmin,
 	"POST " + prefix + "/keys/rotate":          clusterAdmin,

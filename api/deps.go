@@ -254,6 +254,10 @@ type Deps struct {
 	AnnounceCommit func()
 	// Remover, if not nil, confirms that a node to be removed is dead, and waits for its removal from Raft.
 	Remover NodeRemover
+	// Leaver, if not nil, replaces Cluster.Leave.
+	Leaver Leaver
+	// Handoff, if not nil, serves the routes under HandoffPath.
+	Handoff http.Handler
 }
 
 func (d Deps) validate() error {

@@ -18,6 +18,7 @@ type nodeHandler struct {
 	state    State
 	now      func() time.Time
 	remover  NodeRemover // may be nil
+	leaver   Leaver      // may be nil
 }
 
 func (h *nodeHandler) register(reg *registrar) {
@@ -45,10 +46,7 @@ func (h *nodeHandler) register(reg *registrar) {
 	}, func(ctx context.Context, in *NodeInput) (*nodeOutput, error) {
 		return h.setDrain(ctx, in.ID, fsm.DrainNode{})
 	})
-	huma.Register(reg.api, huma.Operation{
-		OperationID: "leave", Method: http.MethodPost, Path: prefix + "/leave", Tags: []string{"nodes"},
-		Summary: "Permanently remove the responding node from the cluster", Middlewares: reg.routed(onThisNode),
-	}, h.leave)
+	h.registerLeave(reg)
 }
 
 type nodeList struct {
@@ -140,20 +138,4 @@ func (h *nodeHandler) setDrain(ctx context.Context, text string, c fsm.DrainNode
 	}
 	n.Index = result.Index
 	return n, nil
-}
-
-type leaveOutput struct {
-	Body struct {
-		Node fsm.NodeID `json:"node"`
-		Left bool       `json:"left"`
-	}
-}
-
-func (h *nodeHandler) leave(ctx context.Context, _ *struct{}) (*leaveOutput, error) {
-	if err := h.cluster.Leave(ctx); err != nil {
-		return nil, problem(http.StatusConflict, CodeConflict, "%s", err)
-	}
-	out := &leaveOutput{}
-	out.Body.Node, out.Body.Left = h.cluster.Self(), true
-	return out, nil
 }

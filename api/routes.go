@@ -129,7 +129,10 @@ func (s *Server) addClusterRoutes() {
 	config, deps := s.config, s.deps
 	nodes := &nodeHandler{
 		responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State, now: config.Now,
-		remover: deps.Remover,
+		remover: deps.Remover, leaver: deps.Leaver,
+	}
+	if deps.Handoff != nil {
+		s.reg.peer.Handle(HandoffPath, deps.Handoff)
 	}
 	nodes.register(s.reg)
 	nodes.registerRemoval(s.reg)

@@ -67,7 +67,7 @@ func (s *Store) Expire(before time.Time) error {
 func (s *Store) evict(keep string, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.bytes += diskUsage(bytes); s.bytes <= s.cfg.Budget {
+	if s.bytes += DiskUsage(bytes); s.bytes <= s.cfg.Budget {
 		return
 	}
 	list, err := s.list()
@@ -84,13 +84,13 @@ func (s *Store) evict(keep string, bytes int64) {
 
 func totalSize(list []Info) (total int64) {
 	for _, b := range list {
-		total += diskUsage(b.Size)
+		total += DiskUsage(b.Size)
 	}
 	return total
 }
 
-// diskUsage estimates the disk space of a file. Even a small file uses one block.
-func diskUsage(bytes int64) int64 { return max(bytes, 4<<10) }
+// DiskUsage estimates the disk space of a file. Even a small file uses one block.
+func DiskUsage(bytes int64) int64 { return max(bytes, 4<<10) }
 
 // removeOldest evicts blobs from the front of list until the given number of bytes is freed. Blobs in Config.Needed
 // are evicted only if no others remain. The caller must hold s.mu.

@@ -132,6 +132,15 @@ func (b *Bucket) Delete(ctx context.Context, o Object) error {
 	return err
 }
 
+// Has reports whether a blob is in the bucket.
+func (b *Bucket) Has(ctx context.Context, kind fsm.BlobKind, digest string) (bool, error) {
+	_, err := b.PutAt(ctx, ObjectOf(kind, digest))
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // PutAt returns the time of an object's last upload, or ErrNotFound.
 func (b *Bucket) PutAt(ctx context.Context, o Object) (time.Time, error) {
 	if err := b.checkUp(); err != nil {

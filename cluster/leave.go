@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -33,6 +34,47 @@ func (c *Cluster) Leave(ctx context.Context) error {
 		return fmt.Errorf("leave cluster: %w", err)
 	}
 	return c.updateIdentity(func(id *Identity) { id.Left = true })
+}
+
+// CheckLeave returns an error if Leave could not finish now: this is the only node, or the remaining voters would have
+// no majority and no other node could become a voter. It waits for a leader for up to startTimeout.
+func (c *Cluster) CheckLeave(ctx context.Context) error {
+	if c.members.alone() && len(c.members.knownAddresses()) == 0 {
+		return ErrAlone
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for {
+		stats, err := c.LeaderStats(ctx)
+		if err == nil && stats.State == "leader" {
+			return checkLeave(c.nodeID, stats.Servers, c.Members())
+		}
+		if !backoff.Sleep(ctx, leavePollInterval) {
+			return errors.New("the cluster has no reachable leader; see `narwhal status`")
+		}
+	}
+}
+
+func checkLeave(self string, servers []ServerStats, members []Member) error {
+	voters, alive := map[string]bool{}, 0
+	for _, s := range servers {
+		if s.Voter {
+			voters[s.ID] = true
+			if s.ID != self && s.State == Alive {
+				alive++
+			}
+		}
+	}
+	isSpare := func(m Member) bool { return !voters[m.ID] && m.State == Alive && !m.Leaving && m.Role != RoleNoVoter }
+	switch rest := len(voters) - 1; {
+	case !voters[self] || alive > rest/2 || slices.ContainsFunc(members, isSpare):
+		return nil
+	case rest == 0:
+		return errors.New("it is the only voter, and no live node can become one; add a node first")
+	default:
+		return fmt.Errorf("only %d of the other %d voters are alive, which is no majority; "+
+			"restart the dead voters, or remove them with `narwhal nodes rm`", alive, rest)
+	}
 }
 
 // AwaitRemoval polls the leader until its Raft configuration no longer includes a node.

@@ -94,7 +94,13 @@ func (r *Replicator) deleteReplica(owner fsm.NodeID, ref fsm.AttemptRef) error {
 const replicaRetention = 24 * time.Hour
 
 // adoptOrphans takes over the logs of nodes that have been down for Config.Orphaned, and deletes expired replicas.
-func (r *Replicator) adoptOrphans(context.Context) {
+func (r *Replicator) adoptOrphans(context.Context) { r.adoptAfter(r.cfg.Orphaned) }
+
+// AdoptOrphans takes over the logs of all nodes that are down now, without waiting for Config.Orphaned. A node calls it
+// before it leaves the cluster, because its replicas of those logs may be the only copies.
+func (r *Replicator) AdoptOrphans() { r.adoptAfter(0) }
+
+func (r *Replicator) adoptAfter(down time.Duration) {
 	now := time.Now()
 	list, err := r.cfg.Shelf.List()
 	if err != nil {
@@ -104,7 +110,7 @@ func (r *Replicator) adoptOrphans(context.Context) {
 	alive := r.cfg.Peers.Alive()
 	for _, replica := range list {
 		switch {
-		case r.isDead(replica.Owner, alive, now):
+		case r.isDead(replica.Owner, alive, now, down):
 			r.watch(replica.Owner, replica.Ref, replica.Path, true)
 		case slices.Contains(alive, replica.Owner) && now.Sub(replica.At) > replicaRetention:
 			if err := r.cfg.Shelf.Drop(replica.Owner, replica.Ref); err != nil {
@@ -119,14 +125,14 @@ func (r *Replicator) adoptOrphans(context.Context) {
 	}
 	r.mu.Unlock()
 	for _, received := range pending {
-		if r.isDead(received.owner, alive, now) {
+		if r.isDead(received.owner, alive, now, down) {
 			r.adoptSeal(received)
 		}
 	}
 }
 
-// isDead reports whether a node has been down for at least Config.Orphaned.
-func (r *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time) bool {
+// isDead reports whether a node has been down for at least the given time.
+func (r *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time, down time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if slices.Contains(alive, id) {
@@ -135,9 +141,9 @@ func (r *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time) bo
 	}
 	since, known := r.downSince[id]
 	if !known {
-		r.downSince[id] = now
+		since, r.downSince[id] = now, now
 	}
-	return known && now.Sub(since) >= r.cfg.Orphaned
+	return now.Sub(since) >= down
 }
 
 // adoptSeal schedules the registration of a log whose owner died after sealing it.

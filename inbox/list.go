@@ -107,6 +107,13 @@ func (in *Inbox) claimNext(after string) (id string) {
 	return id
 }
 
+// PendingCount returns the number of deliveries that are not settled yet.
+func (in *Inbox) PendingCount() int {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return len(in.waiting)
+}
+
 // Wakes returns a channel that is signaled when a pending delivery becomes unclaimed.
 func (in *Inbox) Wakes() <-chan struct{} { return in.wakes }
 

@@ -53,8 +53,8 @@ func (e explainer) Why(_ context.Context, jobs ...fsm.JobID) ([][]fsm.Reason, er
 // clusterView implements api.Cluster.
 type clusterView struct {
 	*cluster.Cluster
-	n    *node
-	stop context.CancelFunc // stops the node
+	n      *node
+	leaver *leaver
 }
 
 // voters returns the live nodes that hold the Raft log. It uses gossip, so it needs no leader.
@@ -84,11 +84,8 @@ func (v clusterView) VerifyLeader(ctx context.Context) error {
 
 // Leave removes this node from the cluster and stops it.
 func (v clusterView) Leave(ctx context.Context) error {
-	if err := v.n.leave(ctx); err != nil {
-		return err
-	}
-	v.stop()
-	return nil
+	_, err := v.leaver.Leave(ctx, false)
+	return err
 }
 
 // raftStats returns this node's Raft status. A node without the Raft log asks the leader instead.

@@ -208,13 +208,15 @@ func (n *node) guardPorts(ctx context.Context) error {
 
 // openAPI creates the server for the API, the web UI and webhooks.
 func (n *node) openAPI(stop context.CancelFunc) error {
-	view := clusterView{Cluster: n.cluster, n: n, stop: stop}
+	replicator := n.storage.NewReplicator()
+	leave := &leaver{n: n, handoff: n.storage.NewHandoff(replicator, n.historyHandoff()), stop: stop}
+	view := clusterView{Cluster: n.cluster, n: n, leaver: leave}
 	logs := storage.LocalLogs{Replicas: n.storage.LogReplicas}
 	deps := api.Deps{
 		State: n.replica, Proposer: n.proposer, Explainer: explainer{n.dispatcher}, BacklogApplied: n.backlogApplied,
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
-		Giver: n.storage.NewReplicator(), Copies: n.storage.LogReplicator, History: n.history,
+		Giver: replicator, Copies: n.storage.LogReplicator, History: n.history,
 		HasBlob: n.storage.HasBlob,
 		Sealer:  n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
@@ -226,7 +228,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	deps.Doctor = n.newDoctor()
-	deps.Remover = nodeRemover{n.cluster}
+	deps.Remover, deps.Leaver, deps.Handoff = nodeRemover{n.cluster}, leave, leave.handoff.Handler()
 	if n.cfg.API.AllowDrill {
 		deps.Crash = n.crash
 	}

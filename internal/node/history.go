@@ -56,14 +56,7 @@ func (n *node) syncHistory(ctx context.Context) error {
 // replicateSegment copies a new segment to every available node that has the Raft log. If none accepts it, one other
 // node is enough. Only a cluster with a single voter may keep a segment on one node, while no other is available.
 func (n *node) replicateSegment(ctx context.Context, s *fsm.Segment) error {
-	send := func(to fsm.NodeID) error {
-		f, size, err := n.history.Files().Open(s.Digest)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = f.Close() }()
-		return n.peers.SendSegment(ctx, to, s.Digest, f, size)
-	}
+	send := func(to fsm.NodeID) error { return n.sendSegment(ctx, s.Digest, to) }
 	withLog, others := n.peers.ByLog()
 	errs := make([]error, len(withLog))
 	var sends sync.WaitGroup
@@ -82,6 +75,15 @@ func (n *node) replicateSegment(ctx context.Context, s *fsm.Segment) error {
 		return errors.New("replicate a history segment: no other node is available")
 	}
 	return fmt.Errorf("replicate a history segment: %w", errors.Join(errs...))
+}
+
+func (n *node) sendSegment(ctx context.Context, digest string, to fsm.NodeID) error {
+	f, size, err := n.history.Files().Open(digest)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	return n.peers.SendSegment(ctx, to, digest, f, size)
 }
 
 // segmentPeers implements history.Peers.

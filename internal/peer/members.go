@@ -16,6 +16,13 @@ func (c *Client) Ranked(key string) []fsm.NodeID { return fsm.Rank(key, c.Availa
 // AnyRunsJobs reports whether an available node runs jobs. A witness stores replicas but runs no jobs.
 func (c *Client) AnyRunsJobs() bool { return c.available().anyRunsJobs() }
 
+// HasLeft reports whether a node has left the cluster or was removed from it.
+func (c *Client) HasLeft(node fsm.NodeID) bool {
+	return slices.ContainsFunc(c.cluster.Members(), func(m cluster.Member) bool {
+		return m.ID == string(node) && m.State == cluster.Left
+	})
+}
+
 func (c *Client) available() members {
 	snap, _ := c.cluster.Watch()
 	return availableMembers(snap.Members, c.cluster.Identity().NodeID)

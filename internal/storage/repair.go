@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/mend"
+	"github.com/codepr/narwhal/runner"
 )
 
 // A replica of an artifact, cache, log or bundle can be lost in three ways. Each has its own loop:
@@ -252,14 +253,17 @@ func (r *LocalRepairer) expired(state *fsm.State, ref fsm.BlobRef, now time.Time
 }
 
 // hasSpace reports whether disk usage would stay below the low watermark after writing the given number of bytes.
-func (s *Storage) hasSpace(bytes int64) bool {
+func (s *Storage) hasSpace(bytes int64) bool { return bytes <= s.spaceBelow(s.cfg.Watermarks.Low) }
+
+// spaceBelow returns the number of bytes that can be written before disk usage reaches mark. It is negative if usage is
+// above mark.
+func (s *Storage) spaceBelow(mark runner.Watermark) int64 {
 	usage, err := disk.Usage(s.dir)
 	if err != nil {
-		return false // a disk that cannot be measured cannot be written to either
+		return -1 // a disk that cannot be measured cannot be written to either
 	}
-	low := s.cfg.Watermarks.Low
-	if low.Percent > 0 {
-		return usage.Used+uint64(bytes) <= usage.Total/100*uint64(low.Percent)
+	if mark.Percent > 0 {
+		return min(int64(usage.Free), int64(usage.Total/100*uint64(mark.Percent))-int64(usage.Used))
 	}
-	return usage.Free >= uint64(bytes+low.Free)
+	return int64(usage.Free) - mark.Free
 }

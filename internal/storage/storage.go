@@ -11,6 +11,7 @@
 //	repair.go     repair of lost and corrupt blobs
 //	archived.go   the same for the blobs of archived builds
 //	replicate.go  rate-limited copying on the leader's request
+//	handoff.go    copying all files to other nodes before this node leaves
 //	scrub.go      periodic verification of checksums
 //	bucket.go     access to the bucket
 //	upload.go     uploads to the bucket, and those that are pending

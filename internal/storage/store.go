@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"hash"
 	"io"
 	"os"
@@ -81,6 +82,9 @@ func TranslateError(err error) error {
 func (s Store) download(ctx context.Context, holder fsm.NodeID, digest string) (io.ReadCloser, error) {
 	if holder.IsBucket() {
 		return s.bucket.fetch(ctx, holder, s.kind, digest)
+	}
+	if s.peers.HasLeft(holder) { // unlike a node that is down, it will not return with the blob
+		return nil, fmt.Errorf("%w: the node has left the cluster", blob.ErrNotFound)
 	}
 	body, err := s.peers.FetchBlob(ctx, holder, s.kind, digest)
 	if errors.Is(err, peer.ErrNotFound) {

@@ -254,6 +254,9 @@ type Deps struct {
 	AnnounceCommit func()
 	// Remover, if not nil, confirms that a node to be removed is dead, and waits for its removal from Raft.
 	Remover NodeRemover
+	// LogsOfEpoch, if not nil, returns Logs without those of other epochs, whose job IDs a restore may have reused.
+	// Epoch 0 selects all.
+	LogsOfEpoch func(epoch uint64) Logs
 	// Leaver, if not nil, replaces Cluster.Leave.
 	Leaver Leaver
 	// Handoff, if not nil, serves the routes under HandoffPath.

@@ -32,7 +32,16 @@ type logReader struct {
 	logs    Logs
 	peers   *peerClient
 
-	retention string
+	retention   string
+	logsOfEpoch func(epoch uint64) Logs // may be nil
+}
+
+// local returns this node's logs of an epoch.
+func (lr *logReader) local(epoch uint64) Logs {
+	if lr.logsOfEpoch == nil {
+		return lr.logs
+	}
+	return lr.logsOfEpoch(epoch)
 }
 
 // lines yields the log of an attempt from offset on. It reads the sealed blob, the live log on the attempt's node,
@@ -46,7 +55,7 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 			if !follow && from.node == a.Node && errors.Is(finalErr, errOnlyCopy) {
 				break // the attempt's node comes last only if it is offline; do not wait for it
 			}
-			ref := logRef{job, a.N, offset, follow && from.node == a.Node}
+			ref := logRef{job, a.N, offset, follow && from.node == a.Node, max(1, a.Token.Epoch)}
 			var err error
 			for line, readErr := range lr.read(ctx, from, ref) {
 				if err = readErr; err != nil {
@@ -183,12 +192,13 @@ type logRef struct {
 	attempt int
 	offset  int64
 	follow  bool
+	epoch   uint64 // of the attempt; 0 if an older node did not send it
 }
 
 func (lr *logReader) localLines(ctx context.Context, ref logRef) iter.Seq2[joblog.Line, error] {
 	return func(yield func(joblog.Line, error) bool) {
 		if ref.follow {
-			seq, err := lr.logs.Follow(ctx, ref.job, ref.attempt, ref.offset)
+			seq, err := lr.local(ref.epoch).Follow(ctx, ref.job, ref.attempt, ref.offset)
 			if err != nil {
 				yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
 				return
@@ -196,7 +206,7 @@ func (lr *logReader) localLines(ctx context.Context, ref logRef) iter.Seq2[joblo
 			seq(yield)
 			return
 		}
-		reader, err := lr.logs.Open(ref.job, ref.attempt, ref.offset)
+		reader, err := lr.local(ref.epoch).Open(ref.job, ref.attempt, ref.offset)
 		if err != nil {
 			yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
 			return
@@ -218,6 +228,7 @@ func (lr *logReader) remoteLines(ctx context.Context, node fsm.NodeID, ref logRe
 
 func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef, yield func(joblog.Line, error) bool) error {
 	q := url.Values{"offset": {strconv.FormatInt(ref.offset, 10)}, "follow": {strconv.FormatBool(ref.follow)}}
+	q.Set("epoch", strconv.FormatUint(ref.epoch, 10))
 	target := fmt.Sprintf("http://%s%s/logs/%s/%d?%s", node, nodePrefix, ref.job, ref.attempt, q.Encode())
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,7 +31,6 @@ type logHandler struct {
 	*responder
 	indexes *logIndexCache
 	reader  *logReader
-	logs    Logs
 
 	pingInterval time.Duration
 
@@ -253,12 +253,13 @@ func (h *logHandler) sendLog(w http.ResponseWriter, r *http.Request) {
 	attempt, errN := strconv.Atoi(r.PathValue("attempt"))
 	offset, errO := strconv.ParseInt(r.URL.Query().Get("offset"), 10, 64)
 	follow, errF := strconv.ParseBool(r.URL.Query().Get("follow"))
-	if err := errors.Join(err, errN, errO, errF); err != nil {
+	epoch, errE := strconv.ParseUint(cmp.Or(r.URL.Query().Get("epoch"), "0"), 10, 64)
+	if err := errors.Join(err, errN, errO, errF, errE); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
 	// The status code must be sent before the first line, so check first that the log exists.
-	probe, err := h.logs.Open(job, attempt, offset)
+	probe, err := h.reader.local(epoch).Open(job, attempt, offset)
 	if err != nil {
 		problem(http.StatusNotFound, CodeNotFound, "%s", errNoLog).write(w)
 		return
@@ -267,7 +268,7 @@ func (h *logHandler) sendLog(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := newStreamWriter(w, func() string { return "\n" }, h.pingInterval)
 	defer out.close()
-	for line, err := range h.reader.localLines(r.Context(), logRef{job, attempt, offset, follow}) {
+	for line, err := range h.reader.localLines(r.Context(), logRef{job, attempt, offset, follow, epoch}) {
 		if err != nil {
 			if !errors.Is(err, context.Canceled) {
 				h.log.Warn("sending log to peer failed", "job", job, "attempt", attempt, "err", err)

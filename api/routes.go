@@ -81,7 +81,7 @@ func (s *Server) addRepoRoutes() {
 func (s *Server) addOutputRoutes() {
 	config, deps := s.config, s.deps
 	logs := &logHandler{
-		responder: s.responder, indexes: s.indexes, reader: s.reader, logs: deps.Logs,
+		responder: s.responder, indexes: s.indexes, reader: s.reader,
 		pingInterval: config.StreamPing, searches: make(chan struct{}, maxSearches),
 	}
 	logs.register(s.reg)

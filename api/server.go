@@ -84,7 +84,7 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 	}
 	s.reader = &logReader{
 		responder: s.responder, state: deps.State, cluster: deps.Cluster, sealed: deps.Sealed, logs: deps.Logs,
-		peers: s.peers, retention: config.LogsKept,
+		peers: s.peers, retention: config.LogsKept, logsOfEpoch: deps.LogsOfEpoch,
 	}
 	s.indexes = &logIndexCache{reader: s.reader, retention: config.LogsKept}
 	s.inputs = &inputHandler{

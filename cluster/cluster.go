@@ -44,20 +44,20 @@ type Cluster struct {
 	members *memberTable
 
 	// Set by Run before Ready is closed.
-	joinListener    *protoListener
-	peerListener    *protoListener
-	keyListener     *protoListener
-	gossip          *gossip
-	transport       *transport
-	store           *raftLogStore
-	raftTransport   *raft.NetworkTransport
-	raft            atomic.Pointer[raft.Raft]
-	raftRefs        raftRefs
-	startedAt       time.Time
-	addr            string      // advertised address
-	fatal           chan error  // an error that stops this node; capacity 1
-	newerGeneration chan uint64 // a generation higher than this node's; capacity 1
-	leaderClosed    chan string // a leader that closed a Raft connection; capacity 1
+	joinListener   *protoListener
+	peerListener   *protoListener
+	keyListener    *protoListener
+	gossip         *gossip
+	transport      *transport
+	store          *raftLogStore
+	raftTransport  *raft.NetworkTransport
+	raft           atomic.Pointer[raft.Raft]
+	raftRefs       raftRefs
+	startedAt      time.Time
+	addr           string      // advertised address
+	fatal          chan error  // an error that stops this node; capacity 1
+	nextGeneration uint64      // set with ErrRejoining
+	leaderClosed   chan string // a leader that closed a Raft connection; capacity 1
 }
 
 // Open locks the data directory and opens the cluster port. It uses only the directory and cfg to decide whether the
@@ -70,7 +70,7 @@ func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 	cfg = cfg.withDefaults()
 	c := &Cluster{
 		cfg: cfg, log: log, fsm: newRaftFSM(machine), leadership: newLeadership(), ready: make(chan struct{}),
-		notify: make(chan bool, notifyBuffer), newerGeneration: make(chan uint64, 1), fatal: make(chan error, 1),
+		notify: make(chan bool, notifyBuffer), fatal: make(chan error, 1),
 		leaderClosed: make(chan string, 1),
 	}
 	c.load.Store(&Load{})

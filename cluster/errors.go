@@ -19,9 +19,12 @@ var (
 	ErrDamaged = errors.New("the data directory is damaged")
 	// ErrLeft is returned when the node has permanently left its cluster.
 	ErrLeft = errors.New("this node has left its cluster")
-	// ErrSuperseded is returned when the cluster was recovered without this node, whose Raft log predates the
-	// recovery.
+	// ErrSuperseded is returned when the cluster was recovered without this node, whose Raft log may have
+	// changes that the operator wants to keep. See Rejoin.
 	ErrSuperseded = errors.New("the cluster was recovered without this node")
+	// ErrRejoining is returned by Run after it has set aside a Raft log that predates a recovery or a restore. The
+	// caller should restart the node with a new Machine.
+	ErrRejoining = errors.New("the cluster was recovered or restored, and this node rejoins it")
 	// ErrDuplicateNode is returned when another process runs with this node's ID, from a copy of its data directory.
 	ErrDuplicateNode = errors.New("another process is running with this node's ID")
 	// ErrProtocol is returned when this node and the cluster have no protocol version in common.

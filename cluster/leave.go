@@ -92,9 +92,9 @@ func (c *Cluster) AwaitRemoval(ctx context.Context, nodeID string) error {
 }
 
 // Recover makes this node the only voter of a new generation of its cluster, after the quorum is permanently lost.
-// Entries stored only on the lost nodes are lost, and uncommitted local entries may become committed. The other
-// nodes are rejected if they return. Recover uses machine as scratch space, so run the node with a new one. No other
-// process may have the data directory open.
+// Entries stored only on the lost nodes are lost, and uncommitted local entries may become committed. Other voters
+// set aside their Raft logs if they return. Recover uses machine as scratch space, so run the node with a new one. No
+// other process may have the data directory open.
 func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 	if err := cfg.Validate(); err != nil {
 		return Identity{}, err

@@ -162,7 +162,7 @@ func (t *memberTable) watch() (Snapshot, <-chan struct{}) {
 
 // leader returns the leader of the highest term known to the local Raft instance or to a live member. If two reports
 // have the same term, a node's report about itself wins, because a voter can briefly pair the new term with the old
-// leader.
+// leader. Members of other generations are ignored, because their terms are unrelated.
 func (t *memberTable) leader() (Member, uint64, bool) {
 	best, selfReported := leaderHint{}, false
 	consider := func(h leaderHint, fromItself bool) {
@@ -174,7 +174,7 @@ func (t *memberTable) leader() (Member, uint64, bool) {
 		consider(leaderHint{t.view.Leader, t.view.Term}, t.view.IsLeader)
 	}
 	for id, m := range t.members {
-		if id != t.self && m.State == Alive {
+		if id != t.self && m.State == Alive && m.Generation == t.members[t.self].Generation {
 			consider(m.hint, m.hint.Leader == id)
 		}
 	}

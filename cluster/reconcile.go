@@ -76,12 +76,16 @@ func (r *voterReconciler) observe(ctx context.Context, now time.Time) (voterInpu
 	}
 	r.updateProgress(ctx, nonvoters, now)
 	snap, _ := r.c.members.watch()
+	generation := r.c.Identity().Generation
 	for _, m := range snap.Members {
 		since, ok := r.caughtUp[m.ID]
 		cand := candidate{ID: m.ID, State: m.State, Role: m.Role, Leaving: m.Leaving, Zone: m.Offer.Zone, Started: m.Started,
 			CaughtUp: ok, Ready: ok && now.Sub(since) >= cfg.StabilizationTime, Excluded: now.Before(r.excludedUntil[m.ID]), InConfig: m.InLog}
 		if since, ok := r.lagging[m.ID]; ok && now.Sub(since) > catchUpTimeout {
 			cand.Lagging = true
+		}
+		if m.Generation != generation { // it cannot replicate this log until it has rejoined
+			cand.Excluded = true
 		}
 		if m.State != Alive {
 			cand.GoneFor = now.Sub(m.Since)

@@ -92,6 +92,15 @@ func (t *memberTable) markRemoved(ids []string, now time.Time) {
 	}
 }
 
+// forgetRemovals undoes markRemoved. A new generation has its own list.
+func (t *memberTable) forgetRemovals() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.members, func(id string, _ Member) bool { return t.removed[id] && id != t.self })
+	clear(t.removed)
+	t.notify()
+}
+
 func (t *memberTable) isRemoved(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

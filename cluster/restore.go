@@ -79,8 +79,8 @@ type SavedState struct {
 
 // Restore makes cfg.DataDir the only node of a new generation of the saved cluster. An empty directory gets a new
 // node identity. A node of the same cluster keeps its identity and stored data, and its old Raft log is renamed to
-// raft.old-TIME. Restore returns ErrWrongCluster for any other directory, and ErrLocked if it is in use. The
-// restored node and nodes with a Raft log of an earlier generation reject each other.
+// raft.old-TIME. Restore returns ErrWrongCluster for any other directory, and ErrLocked if it is in use. Other
+// nodes set aside their Raft logs when they meet the restored node; see followGeneration.
 func Restore(cfg Config, saved SavedState, log *slog.Logger) (Identity, error) {
 	if err := cfg.Validate(); err != nil {
 		return Identity{}, err

@@ -57,8 +57,8 @@ func TestRestore(t *testing.T) {
 	old := a.cfg
 	old.Join = []string{b.Addr().String()}
 	a2 := start(t, old)
-	if err := <-a2.done; !errors.Is(err, ErrSuperseded) {
-		t.Errorf("node from before the restore: Run = %v, want ErrSuperseded", err)
+	if err := <-a2.done; !errors.Is(err, ErrRejoining) {
+		t.Errorf("node from before the restore: Run = %v, want ErrRejoining", err)
 	}
 	a2.done <- nil
 }

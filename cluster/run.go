@@ -21,7 +21,7 @@ const (
 
 // Run takes part in the cluster until ctx is done. It then transfers leadership, announces the shutdown, and returns
 // nil once everything it started has stopped. It returns early with a startup error or a fatal error such as
-// ErrUnreadableEntry or ErrSuperseded.
+// ErrUnreadableEntry or ErrSuperseded. After ErrMoved or ErrRejoining, the caller should open the node again.
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.Close()
 	if c.Identity().NodeID == "" {
@@ -41,7 +41,13 @@ func (c *Cluster) Run(ctx context.Context) error {
 	}
 	releaseErr := c.release() // with the port still open, so that Raft and gossip stop cleanly
 	cancel()
-	return errors.Join(err, g.Wait(), releaseErr)
+	err = errors.Join(err, g.Wait(), releaseErr)
+	if errors.Is(err, ErrRejoining) {
+		if err := setAsideLog(c.cfg.DataDir, c.Identity(), c.nextGeneration, c.log); err != nil {
+			return err
+		}
+	}
+	return err
 }
 
 // start starts Raft, gossip and their background loops.
@@ -165,9 +171,8 @@ func (c *Cluster) refreshView() {
 	}
 }
 
-// checkMember inspects a gossip report for two conditions: a cluster that was recovered without this node, and
-// another process with this node's ID. Two processes that share one vote would break Raft's safety. Stale reports
-// about an earlier incarnation of this node are ignored.
+// checkMember inspects a gossip report for another process with this node's ID. Two processes that share one vote
+// would break Raft's safety. Stale reports about an earlier incarnation of this node are ignored.
 func (c *Cluster) checkMember(m Member) {
 	id := c.Identity()
 	if m.ID != id.NodeID && m.State == Alive {
@@ -179,37 +184,6 @@ func (c *Cluster) checkMember(m Member) {
 		case c.fatal <- fmt.Errorf("%w: node %s is at %s with start number %d, and this process has start number %d at %s; "+
 			"delete one of the two data directories and join that node again", ErrDuplicateNode, m.ID, m.Addr, m.Incarnation, id.Incarnation, c.addr):
 		default:
-		}
-	}
-	if m.Generation > id.Generation {
-		select {
-		case c.newerGeneration <- m.Generation:
-		default:
-		}
-	}
-}
-
-// followGeneration adopts the generation of a recovered cluster, provided that this node has no Raft log that could
-// conflict with it.
-func (c *Cluster) followGeneration(ctx context.Context) error {
-	for {
-		select {
-		case generation := <-c.newerGeneration:
-			id := c.Identity()
-			if generation <= id.Generation {
-				continue
-			}
-			if c.raft.Load().LastIndex() > 0 {
-				return fmt.Errorf("%w: the cluster is at generation %d, but this node %s has a Raft log of generation %d; "+
-					"move %s away and join again", ErrSuperseded, generation, id.NodeID, id.Generation, c.cfg.DataDir)
-			}
-			c.log.Warn("the cluster was recovered; adopting its new generation", "generation", generation)
-			if err := c.updateIdentity(func(id *Identity) { id.Generation = generation }); err != nil {
-				return err
-			}
-			c.gossip.announceLater()
-		case <-ctx.Done():
-			return nil
 		}
 	}
 }

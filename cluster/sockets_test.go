@@ -359,8 +359,8 @@ func TestRecover(t *testing.T) {
 	cfg = b.cfg
 	cfg.Join = []string{a2.Addr().String()}
 	b2 := start(t, cfg)
-	if err := <-b2.done; !errors.Is(err, ErrSuperseded) {
-		t.Errorf("voter from before the recovery: Run = %v, want ErrSuperseded", err)
+	if err := <-b2.done; !errors.Is(err, ErrRejoining) {
+		t.Errorf("voter from before the recovery: Run = %v, want ErrRejoining", err)
 	}
 	b2.done <- nil
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -69,7 +70,10 @@ func TestSnapshotRestore(t *testing.T) {
 	old := tc.Nodes[0]
 	old.Args = append(old.Args, "--join", restored.ClusterAddr())
 	must(t, old.Launch())
-	wantExit(t, old, 78, "recovered without this node")
+	await(t, "a former voter to rejoin with its identity", func(ctx context.Context) (bool, error) {
+		status, err := nodeClient(t, old).Status(ctx)
+		return err == nil && status.Node == old.ID && status.Leader != nil && status.Leader.ID == restored.ID, err
+	})
 	corruptRaftSnapshot(t, restored)
 }
 

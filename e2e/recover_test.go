@@ -37,7 +37,7 @@ func awaitRole(t *testing.T, tc *testcluster.Cluster, n *testcluster.Node, role 
 
 // TestRecoverFromQuorumLoss permanently loses two of three voters and recovers the cluster from the third. Earlier
 // builds must remain, and the node without a Raft log must reconnect. A lost voter that returns with its old data
-// directory must be rejected.
+// directory must rejoin and vote again.
 func TestRecoverFromQuorumLoss(t *testing.T) {
 	t.Parallel()
 	tc := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
@@ -83,7 +83,7 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	wantStatus(t, b, fsm.Passed)
 	withOnlyNode(t, tc, nonVoter, func() { runBuilds(t, c, 1) })
 	must(t, lost.Launch())
-	wantExit(t, lost, 78, "recovered without this node")
+	awaitRole(t, tc, lost, "voter")
 }
 
 // TestVoterIsReplaced checks that another node is promoted when a voter stays down, and that the old voter can

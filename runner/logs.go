@@ -27,21 +27,25 @@ func (r *Runner) Logs() Logs { return Logs{r} }
 
 // Path returns the path of a log file, or ErrNoLog if this node does not have it.
 func (l Logs) Path(job fsm.JobID, n int) (string, error) {
-	ref := fsm.AttemptRef{Job: job, N: n}
-	epochDirs, err := filepath.Glob(l.r.dir(ref) + ".*")
-	if err != nil {
-		return "", err
-	}
-	for _, dir := range epochDirs {
-		if epoch, err := strconv.ParseUint(dir[strings.LastIndexByte(dir, '.')+1:], 10, 64); err == nil {
-			ref.Token.Epoch = max(ref.Token.Epoch, epoch)
-		}
-	}
+	ref := fsm.AttemptRef{Job: job, N: n, Token: fsm.Token{Epoch: l.Epoch(job, n)}}
 	path := filepath.Join(l.r.dir(ref), logFile)
 	if _, err := os.Stat(path); err != nil {
 		return "", fmt.Errorf("log of %s, attempt %d: %w", job, n, ErrNoLog)
 	}
 	return path, nil
+}
+
+// Epoch returns the epoch of the log that the other methods read: the latest in which this node ran an attempt with
+// these numbers, and at least 1.
+func (l Logs) Epoch(job fsm.JobID, n int) uint64 {
+	latest := uint64(1)
+	epochDirs, _ := filepath.Glob(l.r.dir(fsm.AttemptRef{Job: job, N: n}) + ".*") // fails only for a malformed pattern
+	for _, dir := range epochDirs {
+		if epoch, err := strconv.ParseUint(dir[strings.LastIndexByte(dir, '.')+1:], 10, 64); err == nil {
+			latest = max(latest, epoch)
+		}
+	}
+	return latest
 }
 
 // Open returns a reader from a byte offset to the current end of the log.

@@ -15,7 +15,7 @@ import (
 
 func recoverCommand() *cobra.Command {
 	var dir string
-	var yes bool
+	var yes, rejoin bool
 	logFlags := flags.Log{Level: "info", Format: "text"}
 	cmd := &cobra.Command{
 		Use:   "recover",
@@ -24,13 +24,19 @@ func recoverCommand() *cobra.Command {
 after a majority of the voters is permanently lost.
 
 Stop all nodes, then run the command on the surviving voter with the highest
-applied index. Changes not replicated to this node are lost. If the other nodes
-return, the cluster rejects them.`,
+applied index. Changes not replicated to this node are lost. Then start all
+nodes. The others set aside their Raft logs and rejoin with their files.
+
+A node whose log has changes from after the recovery or restore exits instead.
+Run the command with --rejoin on that node to discard those changes.`,
 		Example: `narwhal recover --data-dir /var/lib/narwhal --yes`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := flags.FromEnvironment(cmd); err != nil {
 				return err
+			}
+			if rejoin {
+				return rejoinGeneration(cmd, dir, yes, logFlags)
 			}
 			if !yes {
 				return exit.Misuse("recovery can lose builds that were not replicated to this node; " +
@@ -51,5 +57,22 @@ return, the cluster rejects them.`,
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "/var/lib/narwhal", "data `directory` of the surviving node")
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that the other voters are permanently lost (required)")
+	cmd.Flags().BoolVar(&rejoin, "rejoin", false,
+		"set aside this node's Raft log, to follow a cluster that was recovered or restored on another node")
 	return cmd
+}
+
+func rejoinGeneration(cmd *cobra.Command, dir string, yes bool, logFlags flags.Log) error {
+	if !yes {
+		return exit.Misuse("rejoining discards the changes that only this node's Raft log has; confirm with --yes")
+	}
+	id, err := cluster.Rejoin(dir, logFlags.New(os.Stderr))
+	if errors.Is(err, cluster.ErrLocked) {
+		return fmt.Errorf("%w: stop the node first", err)
+	}
+	if err == nil {
+		fmt.Fprintf(cmd.OutOrStdout(), "node %s follows generation %d; start it with `narwhal node`\n",
+			id.NodeID, id.Generation)
+	}
+	return err
 }

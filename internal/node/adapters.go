@@ -60,8 +60,9 @@ type clusterView struct {
 // voters returns the live nodes that hold the Raft log. It uses gossip, so it needs no leader.
 func (v clusterView) voters() []fsm.NodeID {
 	var ids []fsm.NodeID
+	generation := v.Identity().Generation
 	for _, m := range v.Cluster.Members() {
-		if m.InLog && m.State == cluster.Alive {
+		if m.InLog && m.State == cluster.Alive && m.Generation == generation {
 			ids = append(ids, fsm.NodeID(m.ID))
 		}
 	}

@@ -86,11 +86,11 @@ type node struct {
 }
 
 // Run runs a node until ctx is done, the node leaves its cluster, or one of its loops fails. If the host's address
-// changes, Run restarts the node.
+// changes or the cluster was recovered, Run restarts the node.
 func Run(ctx context.Context, cfg Config, process Process, log *slog.Logger) error {
 	for {
 		err := runOnce(ctx, cfg, process, log)
-		if !errors.Is(err, cluster.ErrMoved) {
+		if !errors.Is(err, cluster.ErrMoved) && !errors.Is(err, cluster.ErrRejoining) {
 			return err
 		}
 		log.Warn("restarting the node", "reason", err)

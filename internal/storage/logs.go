@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
@@ -92,6 +93,7 @@ func (s *Storage) ExpireLogs(ctx context.Context) error {
 
 // JobLogs reads the logs of jobs that ran on this node.
 type JobLogs interface {
+	Epoch(job fsm.JobID, attempt int) uint64
 	Open(job fsm.JobID, attempt int, offset int64) (*joblog.Reader, error)
 	Follow(ctx context.Context, job fsm.JobID, attempt int, offset int64) (iter.Seq2[joblog.Line, error], error)
 }
@@ -100,18 +102,33 @@ type JobLogs interface {
 type LocalLogs struct {
 	Own      JobLogs // nil on a witness
 	Replicas *copies.ReplicaStore
+
+	epoch uint64 // 0 for any
 }
 
-var errNoJobs = errors.New("this node runs no jobs")
+var errNotOwnLog = errors.New("the attempt did not run on this node")
+
+// OfEpoch returns the logs of one epoch, or of any if epoch is 0. A restored cluster reuses job IDs in a new epoch, and
+// this node may still have logs from before.
+func (l LocalLogs) OfEpoch(epoch uint64) api.Logs {
+	l.epoch = epoch
+	return l
+}
+
+func (l LocalLogs) inEpoch(epoch uint64) bool { return l.epoch == 0 || l.epoch == max(1, epoch) }
+
+func (l LocalLogs) mayOwn(job fsm.JobID, attempt int) bool {
+	return l.Own != nil && l.inEpoch(l.Own.Epoch(job, attempt))
+}
 
 // Open implements api.Logs.
 func (l LocalLogs) Open(job fsm.JobID, attempt int, offset int64) (r *joblog.Reader, err error) {
-	if l.Own == nil {
-		err = errNoJobs
+	if !l.mayOwn(job, attempt) {
+		err = errNotOwnLog
 	} else if r, err = l.Own.Open(job, attempt, offset); err == nil {
 		return r, nil
 	}
-	if replica, ok := l.Replicas.Find(job, attempt); ok {
+	if replica, ok := l.Replicas.Find(job, attempt); ok && l.inEpoch(replica.Ref.Token.Epoch) {
 		return joblog.Open(replica.Path, offset)
 	}
 	return nil, err
@@ -121,8 +138,8 @@ func (l LocalLogs) Open(job fsm.JobID, attempt int, offset int64) (r *joblog.Rea
 func (l LocalLogs) Follow(
 	ctx context.Context, job fsm.JobID, attempt int, offset int64,
 ) (iter.Seq2[joblog.Line, error], error) {
-	if l.Own == nil {
-		return nil, errNoJobs
+	if !l.mayOwn(job, attempt) {
+		return nil, errNotOwnLog
 	}
 	return l.Own.Follow(ctx, job, attempt, offset)
 }

@@ -239,8 +239,8 @@ was saved are lost.
 
 If the data directory is empty, a new node is created. If it belongs to a node
 of the saved cluster, that node keeps its identity, job logs and artifacts, and
-its old Raft log is moved aside. The other nodes then join with empty data
-directories and the same join token as before.`,
+its old Raft log is moved aside. Start that node first, then the others. They
+set aside their Raft logs and rejoin with their files.`,
 		Example: `narwhal snapshot restore narwhal.snapshot --data-dir /var/lib/narwhal --yes`,
 		Args:    cobra.ExactArgs(1),
 	}

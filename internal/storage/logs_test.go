@@ -1,0 +1,29 @@
+package storage
+
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/copies"
+	"github.com/codepr/narwhal/fsm"
+)
+
+// A restored cluster reuses job IDs, so a node may have the log of another job with the same ID.
+func TestLocalLogsOfOtherEpochAreHidden(t *testing.T) {
+	replicas, err := copies.OpenReplicaStore(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	ref := fsm.AttemptRef{Job: fsm.JobID{Build: 1, Seq: 1}, N: 1, Token: fsm.Token{Epoch: 1, Index: 9}}
+	if _, err := replicas.Append("owner", ref, 0, nil); err != nil {
+		t.Fatal(err)
+	}
+	for epoch, want := range map[uint64]bool{0: true, 1: true, 2: false} {
+		r, err := LocalLogs{Replicas: replicas}.OfEpoch(epoch).Open(ref.Job, ref.N, 0)
+		if (err == nil) != want {
+			t.Errorf("epoch %d: got error %v, want the log to be found: %v", epoch, err, want)
+		}
+		if err == nil {
+			_ = r.Close()
+		}
+	}
+}

@@ -16,7 +16,7 @@ import (
 const (
 	// maxListedLostFiles limits NodeRemoval.LostFiles.
 	maxListedLostFiles = 100
-	// removalTimeout limits the wait for the Raft configuration to change after a removal is committed.
+	// removalTimeout limits the search of the build history, and the wait for the Raft configuration to change.
 	removalTimeout = 10 * time.Second
 )
 
@@ -26,6 +26,8 @@ type NodeRemover interface {
 	Responds(ctx context.Context, id fsm.NodeID) bool
 	// AwaitRemoval waits until a node is no longer in the Raft configuration.
 	AwaitRemoval(ctx context.Context, id fsm.NodeID) error
+	// VisitArchived calls visit for each blob of an archived build that the node holds.
+	VisitArchived(ctx context.Context, id fsm.NodeID, visit func(fsm.BlobRef, fsm.Blob)) error
 }
 
 // NodeRemoval describes the effects of removing a dead node.
@@ -36,7 +38,8 @@ type NodeRemoval struct {
 	Jobs      []fsm.JobID `json:"jobs" doc:"Jobs that are placed on the node and run again elsewhere"`
 	Repaired  int         `json:"repaired_files" doc:"Number of the node's files that have a copy elsewhere"`
 	Lost      int         `json:"lost_files" doc:"Number of files that only this node holds"`
-	LostFiles []LostFile  `json:"lost" doc:"The newest 100 files that only this node holds"`
+	LostFiles []LostFile  `json:"lost" doc:"Up to 100 files that only this node holds"`
+	Partial   bool        `json:"partial,omitempty" doc:"True if the counts omit some files of archived builds"`
 }
 
 // LostFile is a log, an artifact archive, a cache or a pushed bundle with no copy on another node or in a bucket.
@@ -94,7 +97,7 @@ func (h *nodeHandler) previewRemoval(ctx context.Context, in *NodeInput) (*remov
 		}
 		removal.Jobs = append(removal.Jobs, j.ID)
 	}
-	removal.countFiles(state, nodes, h.now())
+	h.countFiles(ctx, &removal, nodes)
 	return &removalOutput{Index: state.Index(), Body: removal}, nil
 }
 
@@ -172,7 +175,7 @@ func checkQuorumWithout(nodes []Node, removed Node) error {
 
 // countFiles counts the live nodes and the files of the node to remove. A copy on another dead node counts as a copy,
 // because that node may return.
-func (r *NodeRemoval) countFiles(state *fsm.State, nodes []Node, now time.Time) {
+func (h *nodeHandler) countFiles(ctx context.Context, r *NodeRemoval, nodes []Node) {
 	others := make(map[fsm.NodeID]bool)
 	for _, n := range nodes {
 		others[n.ID] = n.ID != r.Node.ID
@@ -180,16 +183,27 @@ func (r *NodeRemoval) countFiles(state *fsm.State, nodes []Node, now time.Time) 
 			r.Remaining++
 		}
 	}
-	for ref, b := range state.Blobs() {
-		switch {
-		case !slices.Contains(b.Holders, r.Node.ID) || artifactsExpired(state, ref, now):
-		case slices.ContainsFunc(b.Holders, func(id fsm.NodeID) bool { return id.IsBucket() || others[id] }):
+	count := func(ref fsm.BlobRef, b fsm.Blob) {
+		if slices.ContainsFunc(b.Holders, func(id fsm.NodeID) bool { return id.IsBucket() || others[id] }) {
 			r.Repaired++
-		default:
-			if r.Lost++; len(r.LostFiles) < maxListedLostFiles {
-				r.LostFiles = append(r.LostFiles, LostFile{Kind: ref.Kind, Owner: blobOwner(ref), Size: b.Size})
-			}
+		} else if r.Lost++; len(r.LostFiles) < maxListedLostFiles {
+			r.LostFiles = append(r.LostFiles, LostFile{Kind: ref.Kind, Owner: blobOwner(ref), Size: b.Size})
 		}
+	}
+	state := stateOf(ctx)
+	for ref, b := range state.Blobs() {
+		if slices.Contains(b.Holders, r.Node.ID) && !artifactsExpired(state, ref, h.now()) {
+			count(ref, b)
+		}
+	}
+	if h.remover == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	if err := h.remover.VisitArchived(ctx, r.Node.ID, count); err != nil {
+		r.Partial = true
+		h.log.Warn("cannot count a dead node's files in the build history", "node", r.Node.ID, "error", err)
 	}
 }
 

@@ -229,7 +229,8 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	deps.Doctor = n.newDoctor()
 	deps.LogsOfEpoch = logs.OfEpoch
-	deps.Remover, deps.Leaver, deps.Handoff = nodeRemover{n.cluster}, leave, leave.handoff.Handler()
+	deps.Remover = nodeRemover{n.storage, n.cluster}
+	deps.Leaver, deps.Handoff = leave, leave.handoff.Handler()
 	if n.cfg.API.AllowDrill {
 		deps.Crash = n.crash
 	}

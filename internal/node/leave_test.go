@@ -17,16 +17,12 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
-// buildOn runs artifactPipeline on the given node, and returns its job once the log is sealed.
-func buildOn(t *testing.T, c *testnode.Cluster, n *testnode.Node) (job api.Job) {
+// buildOn runs artifactPipeline on the given node, and returns its job, whose log may not be sealed yet.
+func buildOn(t *testing.T, c *testnode.Cluster, n *testnode.Node) api.Job {
 	t.Helper()
 	b := runBuild(t, c.Client(t), "labels: {node: "+n.Config.Name+"}\n"+artifactPipeline)
 	wantStatus(t, b, fsm.Passed)
-	testnode.Await(t, "the log to be sealed", func(ctx context.Context) (ok bool, err error) {
-		job, err = c.Client(t).Job(ctx, findJob(t, b, "build").ID)
-		return err == nil && len(sealedLogs(t, n)) > 0, err
-	})
-	return job
+	return findJob(t, b, "build")
 }
 
 // TestHoldersLeaveTogether makes both holders of a job's artifacts leave at the same time.

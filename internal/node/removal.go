@@ -6,6 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/storage"
 )
 
 // announceRemovals passes the removed nodes from the replicated state to the cluster, until ctx is done. The cluster
@@ -31,7 +32,10 @@ func (n *node) announceRemovals(ctx context.Context) error {
 }
 
 // nodeRemover implements api.NodeRemover.
-type nodeRemover struct{ cluster *cluster.Cluster }
+type nodeRemover struct {
+	*storage.Storage // for VisitArchived
+	cluster          *cluster.Cluster
+}
 
 func (r nodeRemover) Responds(ctx context.Context, id fsm.NodeID) bool {
 	return r.cluster.Responds(ctx, string(id))

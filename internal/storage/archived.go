@@ -88,10 +88,15 @@ func (s *Storage) RepairArchived(ctx context.Context) error {
 	var conditions string
 	var checkedAt time.Time
 	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
+		_, left, changed := repairMembers{s.deps.Cluster}.Watch()
+		if slices.Equal(left, r.left) { // the blobs of a node that has left are repaired at once
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-changed:
+				continue
+			case <-ticker.C:
+			}
 		}
 		if now := r.observe(); now != conditions || time.Since(checkedAt) > s.cfg.Repair.ScrubInterval {
 			conditions, checkedAt, r.checked = now, time.Now(), make(map[string]bool)

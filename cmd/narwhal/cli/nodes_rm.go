@@ -75,4 +75,7 @@ func printRemoval(w io.Writer, r *api.NodeRemoval) {
 	if more := r.Lost - len(r.LostFiles); more > 0 {
 		terminal.Row(w, " ", fmt.Sprintf("and %d more", more))
 	}
+	if r.Partial {
+		terminal.Row(w, "warning", "the counts omit some older builds; see the leader's log")
+	}
 }

@@ -102,7 +102,7 @@ var mayImport = map[string]string{
 		internal/script internal/settings internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
 	"access":     "fsm internal/ratelimit",
-	"web":        "api fsm inbox joblog joblog/book pipeline",
+	"web":        "api fsm inbox internal/settings joblog joblog/book pipeline",
 	"meter":      "fsm",
 	"trace":      "fsm",
 

@@ -18,8 +18,9 @@ var (
 	admin            = access.Requirement{Role: fsm.RoleAdmin, Repos: true}
 
 	// Cluster-wide routes. Tokens that are scoped to repositories cannot use them.
-	clusterReader = access.Requirement{Role: fsm.RoleReader}
-	clusterAdmin  = access.Requirement{Role: fsm.RoleAdmin}
+	clusterReader    = access.Requirement{Role: fsm.RoleReader}
+	clusterDeveloper = access.Requirement{Role: fsm.RoleDeveloper}
+	clusterAdmin     = access.Requirement{Role: fsm.RoleAdmin}
 )
 
 // routeAccess gives the access requirement of every public route, by method and path. A route that is missing here
@@ -58,6 +59,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/jobs/{id}/artifacts/file":    reader,
 	"GET " + prefix + "/jobs/{id}/why":               reader,
 	"GET " + prefix + "/repos":                       publicRead,
+	"GET " + prefix + "/refs":                        publicWithTicket,
 	"GET " + prefix + "/repos/{repo...}":             publicRead,
 	"GET " + prefix + "/jobs/why":                    readerWithTicket,
 	"GET " + prefix + "/schedules":                   reader,
@@ -132,19 +134,27 @@ var routeAccess = map[string]access.Requirement{
 	"DELETE " + prefix + "/tokens/{name}":      clusterAdmin,
 
 	// The Settings area of the web UI. Each form makes an API call, which is checked again.
-	"GET /settings":             developer,
-	"GET /settings/secrets":     developer,
-	"POST /settings/secrets":    admin,
-	"GET /settings/registries":  developer,
-	"POST /settings/registries": admin,
-	"GET /settings/tokens":      clusterAdmin,
-	"POST /settings/tokens":     clusterAdmin,
-	"GET /settings/forges":      clusterAdmin,
-	"POST /settings/forges":     clusterAdmin,
-	"GET /settings/keys":        clusterAdmin,
-	"POST /settings/keys":       clusterAdmin,
-	"GET /settings/webhooks":    clusterAdmin,
-	"POST /settings/webhooks":   clusterAdmin,
+	"GET /settings":                  developer,
+	"GET /settings/cluster":          clusterDeveloper,
+	"POST /settings/cluster":         clusterAdmin,
+	"GET /settings/variables":        clusterDeveloper,
+	"POST /settings/variables":       clusterAdmin,
+	"GET /settings/repos":            admin,
+	"POST /settings/repos":           admin,
+	"GET /settings/repos/{repo...}":  developer,
+	"POST /settings/repos/{repo...}": admin,
+	"GET /settings/secrets":          developer,
+	"POST /settings/secrets":         admin,
+	"GET /settings/registries":       developer,
+	"POST /settings/registries":      admin,
+	"GET /settings/tokens":           clusterAdmin,
+	"POST /settings/tokens":          clusterAdmin,
+	"GET /settings/forges":           clusterAdmin,
+	"POST /settings/forges":          clusterAdmin,
+	"GET /settings/keys":             clusterAdmin,
+	"POST /settings/keys":            clusterAdmin,
+	"GET /settings/webhooks":         clusterAdmin,
+	"POST /settings/webhooks":        clusterAdmin,
 
 	// The OpenAPI document, and unknown paths.
 	"GET " + prefix + "/openapi.json": reader,

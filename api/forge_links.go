@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // ForgeLinks holds the URLs of pages on the forge. A URL is empty if it is unknown or does not apply.
@@ -38,7 +39,7 @@ func ForgeLinksOf(c fsm.Commit) (links ForgeLinks) {
 	default:
 		return links
 	}
-	paths, ok := forgePages[cmp.Or(fsm.TargetKind(c.Forge), kindOfHost(u.Hostname()))]
+	paths, ok := forgePages[fsm.TargetKind(cmp.Or(c.Forge, origin.Forge(c.CloneURL)))]
 	if !ok {
 		return links
 	}
@@ -56,12 +57,4 @@ func ForgeLinksOf(c fsm.Commit) (links ForgeLinks) {
 		links.PullRequest = linkTo(paths.pullRequest, strconv.Itoa(c.PullRequest))
 	}
 	return links
-}
-
-// kindOfHost returns the kind of a public forge, or "" for any other host.
-func kindOfHost(host string) fsm.TargetKind {
-	if host = strings.ToLower(host); host == "gitea.com" {
-		return fsm.KindGitea
-	}
-	return knownForges[host]
 }

@@ -21,7 +21,7 @@ var operations = []string{
 	"DELETE /api/v1/secrets/{name}", "DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}",
 	"GET /api/v1/audit", "GET /api/v1/builds", "GET /api/v1/builds/events", "GET /api/v1/builds/{id}",
 	"GET /api/v1/builds/{id}/events", "GET /api/v1/builds/{id}/inputs", "GET /api/v1/builds/{id}/tests",
-	"GET /api/v1/builds/{id}/pipeline",
+	"GET /api/v1/builds/{id}/pipeline", "GET /api/v1/refs",
 	"GET /api/v1/builds/{id}/timeline", "GET /api/v1/doctor",
 	"GET /api/v1/forges", "GET /api/v1/health", "GET /api/v1/hooks",
 	"GET /api/v1/hooks/{id}", "GET /api/v1/jobs", "GET /api/v1/jobs/why", "GET /api/v1/jobs/{id}",

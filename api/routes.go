@@ -62,6 +62,7 @@ func (s *Server) addBuildRoutes() {
 	s.inputs.register(s.reg)
 	files := &pipelineFileHandler{cluster: deps.Cluster, peers: s.peers, readFile: deps.PipelineFile}
 	files.register(s.reg)
+	registerRefs(s.reg)
 	registerTests(s.reg)
 	registerTimeline(s.reg)
 }

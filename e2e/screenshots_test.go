@@ -34,11 +34,18 @@ func TestScreenshots(t *testing.T) {
 	b.do(chromedp.Navigate(base+"/"), chromedp.WaitVisible("#token"))
 	b.screenshots(dir, "sign-in")
 	b.signIn(base, tc.Nodes[0])
+	b.screenshots(dir, "empty")
 	shown, failed := createDemoBuilds(t, tc)
+	createDemoSettings(t, tc)
 	for name, path := range map[string]string{
 		"builds": "/", "build": fmt.Sprintf("/builds/%d", shown), "failed": fmt.Sprintf("/builds/%d", failed.Build),
 		"log": fmt.Sprintf("/jobs/%s/log", failed), "artifacts": "/jobs/1.1/artifacts",
 		"repositories": "/repos", "repository": "/repos/acme/lighthouse", "cluster": "/nodes", "events": "/events",
+		"pipeline": fmt.Sprintf("/builds/%d/pipeline", shown), "timestamps": fmt.Sprintf("/jobs/%s/log?timestamps=1", failed),
+		"add-repository": "/settings/repos", "repository-settings": "/settings/repos/acme/lighthouse",
+		"settings": "/settings/cluster?edit=edit-webhook-secret", "variables": "/settings/variables",
+		"secrets": "/settings/secrets", "registries": "/settings/registries", "tokens": "/settings/tokens",
+		"forges": "/settings/forges", "webhooks": "/settings/webhooks",
 		"api": "/api", "problem": "/builds/999",
 	} {
 		b.do(chromedp.Navigate(base+path), chromedp.WaitVisible("#main"))
@@ -103,6 +110,21 @@ func reducePalette(t *testing.T, shot []byte) []byte {
 	var out bytes.Buffer
 	must(t, (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&out, to))
 	return out.Bytes()
+}
+
+// createDemoSettings gives each page of the Settings area something to list. No build matches its forge or webhook.
+func createDemoSettings(t *testing.T, tc *testcluster.Cluster) {
+	t.Helper()
+	c, ctx := anyNode(t, tc), deadline(t, waitTimeout)
+	must(t, c.SetRegistry(ctx, "", "registry.example.com", api.Credentials{Username: "ci", Password: "a password"}))
+	must(t, c.SetForge(ctx, "git.example.com/tools", api.NewForge{Kind: fsm.KindGitea, Token: "a token"}))
+	must(t, c.ChangeSettings(ctx, "", api.SettingChanges{Set: map[string]string{"var.GOFLAGS": "-mod=readonly"}}))
+	_, err := c.SetWebhook(ctx, "chat", api.NewWebhook{
+		URL: "https://chat.example.com/hooks/ci", Repos: "tools/*", On: []fsm.Status{fsm.Failed},
+	})
+	must(t, err)
+	_, err = c.CreateToken(ctx, api.NewToken{Name: "dashboard", Role: fsm.RoleReader, ExpiresIn: "720h"}, client.NewKey())
+	must(t, err)
 }
 
 // createDemoBuilds fills a cluster with realistic builds. It returns a build that has jobs in many different

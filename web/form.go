@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -35,6 +36,7 @@ type fieldKind string
 
 const (
 	textField        fieldKind = "text"
+	urlField         fieldKind = "url" // a password in the URL is never sent back to the browser
 	linesField       fieldKind = "lines"
 	passwordField    fieldKind = "password"     // never sent back to the browser
 	secretLinesField fieldKind = "secret-lines" // never sent back to the browser
@@ -80,6 +82,18 @@ func (v values) list(name string) []string {
 	return strings.Fields(strings.ReplaceAll(v.Get(name), ",", " "))
 }
 
+// text returns a field's value. It removes the line break that often ends a copied line, but keeps the last line break
+// of a value with several lines, such as a private key.
+func (v values) text(name string) string {
+	if line := strings.TrimSuffix(v.Get(name), "\n"); !strings.Contains(line, "\n") {
+		return line
+	}
+	return v.Get(name)
+}
+
+// urlPassword matches the user name and password in a URL.
+var urlPassword = regexp.MustCompile(`://[^/@]*:[^/]*@`)
+
 // bind reads the fields from a request. It keeps their values, except secrets, for showing the form again.
 func (f *form) bind(posted url.Values) values {
 	in := values{url.Values{}}
@@ -92,6 +106,9 @@ func (f *form) bind(posted url.Values) values {
 		case textField, selectField:
 			text = strings.TrimSpace(text)
 			fd.Value = text
+		case urlField:
+			text = strings.TrimSpace(text)
+			fd.Value = urlPassword.ReplaceAllString(text, "://")
 		case linesField:
 			fd.Value = text
 		case passwordField, secretLinesField:
@@ -166,10 +183,12 @@ func (f *form) focus() {
 
 // outcome is the result of a form that the API accepted.
 type outcome struct {
-	// Notice is shown in the response itself, so it can hold a secret. If it is nil, the browser is redirected.
+	// Notice and Page are sent in the response itself, so they can hold a secret. If both are nil, the browser is
+	// redirected.
 	Notice *notice
-	Done   string // key in doneNotices
-	Next   string // path to redirect to; the default is the form's page
+	Page   *settingsPage // replaces the form's page
+	Done   string        // key in doneNotices
+	Next   string        // path to redirect to; the default is the form's page
 }
 
 // notice is a message at the top of a settings page.

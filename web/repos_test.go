@@ -86,8 +86,8 @@ func TestNewRepository(t *testing.T) {
 	wantText(t, "adding another repository", n.Call("GET", "/repos?new", "").Want(200).Body,
 		[]string{"acme/api", "it has no signature"}, nil)
 	wantText(t, "the repository page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
-		hook, "(https://ci.example.com/badges/acme/api.svg)", "run in <code>ubuntu</code>", "--default-image",
-		"forks are not built", "--build-forks",
+		hook, "(https://ci.example.com/badges/acme/api.svg)", "do not specify one: <code>ubuntu</code>",
+		"from forks: <code>false</code>",
 	}, nil)
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 )
 
 // runPage is the data for run.html: the form that starts a build of a branch or tag.
@@ -16,6 +17,7 @@ type runPage struct {
 	Repo     string
 	Ref      string          // as typed; empty means the default branch
 	Resolved api.ResolvedRef // zero if Ref could not be resolved
+	Links    api.ForgeLinks
 	Declared []declaredInput
 	Text     string // the inputs as name=value lines, if the declared ones are unknown
 	Error    string
@@ -38,6 +40,9 @@ func (p *Pages) showRunForm(w http.ResponseWriter, r *http.Request, form url.Val
 			return
 		}
 		rejected = problem
+	}
+	if repo, ok := api.StateOf(r.Context()).Repo(v.Repo); ok && v.Resolved.SHA != "" {
+		v.Links = api.ForgeLinksOf(fsm.Commit{CloneURL: repo.CloneURL, Forge: repo.Forge, Ref: v.Resolved.Ref, SHA: v.Resolved.SHA})
 	}
 	entered := fieldInputs(form)
 	for _, in := range v.Resolved.Inputs {

@@ -22,6 +22,8 @@ type settingsTab struct {
 
 func settingsTabs() []settingsTab {
 	return []settingsTab{
+		{"Cluster", "/settings/cluster", clusterSettingsPanel},
+		{"Variables", "/settings/variables", clusterVariablesPanel},
 		{"Secrets", "/settings/secrets", func(u *userAPI) (*panel, error) { return secretsPanel(u, "") }},
 		{"Registries", "/settings/registries", func(u *userAPI) (*panel, error) { return registriesPanel(u, "") }},
 		{"Tokens", "/settings/tokens", tokensPanel},
@@ -42,6 +44,7 @@ type settingsPage struct {
 	Crumbs  []link
 	Tabs    []settingsTab
 	Panels  []*panel
+	Steps   bool // the panels are read in order, so the page has no table of contents
 	Path    string
 	Notice  *notice
 	Editing string // ID of the edit form that is open
@@ -52,6 +55,7 @@ type panel struct {
 	ID, Title, Intro string
 	Empty            string // shown if there are no rows
 	Rows             []row
+	Links            []link // shown as buttons
 	Copies           []copyField
 	Form             *form // nil if the user may not use it
 }
@@ -100,6 +104,8 @@ func (p *Pages) registerSettings(withGzip func(http.HandlerFunc) http.HandlerFun
 		// Not compressed: the response can hold a secret beside the user's input.
 		p.api.HandlePage("POST "+pattern, func(w http.ResponseWriter, r *http.Request) { p.submitSettings(w, r, load) })
 	}
+	handle("/settings/repos", addRepoPage)
+	handle("/settings/repos/{repo...}", repoSettingsPage)
 	for _, tab := range settingsTabs() {
 		handle(tab.Path, func(u *userAPI) (*settingsPage, error) {
 			pn, err := tab.load(u)
@@ -161,6 +167,10 @@ func (p *Pages) submitSettings(w http.ResponseWriter, r *http.Request, load sett
 // showOutcome responds to an accepted form with a page that includes its change.
 func (p *Pages) showOutcome(w http.ResponseWriter, u *userAPI, load settingsLoader, out outcome) {
 	r := u.request
+	if out.Page != nil {
+		p.renderSettings(w, r, http.StatusOK, out.Page)
+		return
+	}
 	if out.Notice == nil {
 		q := url.Values{"index": {strconv.FormatUint(u.index, 10)}}
 		if out.Done != "" {
@@ -179,7 +189,7 @@ func (p *Pages) showOutcome(w http.ResponseWriter, u *userAPI, load settingsLoad
 }
 
 func (p *Pages) renderSettings(w http.ResponseWriter, r *http.Request, status int, v *settingsPage) {
-	v.Path = r.URL.EscapedPath()
+	v.Path = cmp.Or(v.Path, r.URL.EscapedPath())
 	title := v.Title
 	if len(v.Tabs) > 0 && len(v.Panels) == 1 {
 		title = v.Panels[0].Title + " · " + title

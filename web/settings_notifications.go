@@ -38,7 +38,7 @@ func forgeForm(u *userAPI, old api.Forge) *form {
 				{"", "Detect from a public host"}, {string(fsm.KindGitHub), "GitHub"},
 				{string(fsm.KindGitLab), "GitLab"}, {string(fsm.KindGitea), "Gitea or Forgejo"},
 			}},
-			{Name: "url", Kind: textField, Label: "API URL", Value: old.URL, Help: "Leave it empty for the standard HTTPS location."},
+			{Name: "url", Kind: urlField, Label: "API URL", Value: old.URL, Help: "Leave it empty for the standard HTTPS location."},
 			{Name: "token", Kind: passwordField, Label: "Access token", Required: true, Help: "It needs permission to set commit statuses."},
 		},
 		submit: func(in values) (outcome, error) {
@@ -85,7 +85,7 @@ func webhookForm(u *userAPI, old api.Webhook) *form {
 	f := &form{
 		ID: formID("edit", old.Name), Button: "Save webhook", Target: "webhook " + old.Name,
 		Fields: []*field{
-			{Name: "url", Kind: textField, Label: "URL", Required: true, Value: old.URL, Placeholder: "https://chat.example.com/hook"},
+			{Name: "url", Kind: urlField, Label: "URL", Required: true, Value: old.URL, Placeholder: "https://chat.example.com/hook"},
 			{
 				Name: "repos", Kind: textField, Label: "Repositories", Value: old.Repos,
 				Help: "A name or a pattern such as acme/*. Leave it empty for all repositories.",

@@ -35,11 +35,7 @@ func secretsPanel(u *userAPI, repo string) (*panel, error) {
 			return []*field{{Name: "value", Kind: secretLinesField, Label: "Value", Required: true}}
 		},
 		save: func(u *userAPI, path string, in values) error {
-			value := in.Get("value")
-			if line := strings.TrimSuffix(value, "\n"); !strings.Contains(line, "\n") {
-				value = line // a copied token often ends with a line break; a multi-line key needs its own
-			}
-			return u.write(http.MethodPut, path, map[string]string{"value": value}, nil)
+			return u.write(http.MethodPut, path, map[string]string{"value": in.text("value")}, nil)
 		},
 	}.fill(u, pn, repo)
 }

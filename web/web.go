@@ -81,6 +81,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"formKey":        rand.Text, // an idempotency key, so that a double click starts one build
 		"elapsed":        elapsed,
 		"approval":       func(job fsm.JobID, step string) string { return fsm.ApproveCommand(job.String(), step) },
+		"repoSettings":   repoSettingsURL,
 		"refName":        refName,
 		"repo":           repoURL,
 		"duration":       formatDuration,
@@ -107,6 +108,7 @@ type permissions struct {
 	Read          bool // read build details, such as artifacts and wait reasons
 	Build         bool // start, cancel and approve builds
 	ViewCluster   bool // see the nodes
+	AddRepo       bool
 	ViewSettings  bool // open the Settings area
 	ManageCluster bool // drain nodes and read the audit log
 }
@@ -117,6 +119,7 @@ func permissionsOf(r *http.Request) permissions {
 		Read:          api.Allowed(r.Context(), "GET "+prefix+"/jobs/{id}/why"),
 		Build:         api.Allowed(r.Context(), "POST "+prefix+"/builds/{id}/cancel"),
 		ViewCluster:   api.Allowed(r.Context(), "GET "+prefix+"/nodes"),
+		AddRepo:       api.Allowed(r.Context(), "POST "+prefix+"/repos"),
 		ViewSettings:  api.Allowed(r.Context(), "GET /settings"),
 		ManageCluster: api.Allowed(r.Context(), "POST "+prefix+"/nodes/{id}/drain"),
 	}

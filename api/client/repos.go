@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/codepr/narwhal/api"
 )
@@ -21,6 +22,11 @@ type repoPage struct {
 // Repo returns one repository, including its slowest and flaky tests.
 func (c *Client) Repo(ctx context.Context, name string) (api.Repo, error) {
 	return get[api.Repo](ctx, c, "/repos/"+url.PathEscape(name), nil)
+}
+
+// Refs lists at most limit branches, tags or pull requests of a repository, most recently built first.
+func (c *Client) Refs(ctx context.Context, repo string, kind api.RefKind, limit int) (api.RefList, error) {
+	return get[api.RefList](ctx, c, "/refs", url.Values{"repo": {repo}, "kind": {string(kind)}, "limit": {strconv.Itoa(limit)}})
 }
 
 // AddRepo adds a repository.

@@ -2,7 +2,8 @@
 // replace the one that shows a new token.
 
 // A reload requests the page instead of posting the form again, and shows no old notice.
-history.replaceState(null, "", location.pathname + location.hash);
+const path = document.querySelector("[data-path]")?.dataset.path ?? location.pathname;
+history.replaceState(null, "", path + location.hash);
 
 const resendAfter = 10_000; // ms; the user may have stopped the first request
 const sentAt = new WeakMap();
@@ -13,6 +14,7 @@ document.addEventListener("submit", (event) => {
 
 // The Back button can restore a page from memory. It must not show a secret again.
 addEventListener("pagehide", () => {
+  document.getElementById("new-secret")?.closest(".note, .copy").remove();
   document.getElementById("notice")?.remove();
   for (const form of document.forms) sentAt.delete(form);
 });

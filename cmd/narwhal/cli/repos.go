@@ -55,6 +55,7 @@ narwhal repo acme/api`,
 		return show(cmd, args)
 	}
 	cmd.AddCommand(repoAdd(), repoShow(), repoSet(), repoRename(), repoRemove())
+	cmd.AddCommand(repoRefCommands()...)
 	return cmd
 }
 

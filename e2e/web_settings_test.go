@@ -1,0 +1,176 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/chromedp"
+
+	"github.com/codepr/narwhal/internal/testing/testcluster"
+)
+
+// TestWebDailyWork takes an empty cluster to its first build in a browser, and manages its settings. The browser
+// talks only to a follower.
+func TestWebDailyWork(t *testing.T) {
+	t.Parallel()
+	tc := cluster(t, testcluster.Options{})
+	n := follower(t, tc)
+	_, base := newProxy(t, n)
+	b := newBrowserTab(t)
+	b.signIn(base, n)
+	r := repository(t)
+	_, err := r.Commit("first commit", map[string]string{"ci/build.yml": smallJob + `
+jobs:
+  lint: {steps: [{command: "true"}]}
+  test:
+    secrets: [KEY]
+    steps:
+      - command:
+          - echo unrelated output
+          - echo "$GREETING, the key has ${#KEY} characters"; exit 3
+`})
+	must(t, err)
+	for _, step := range []struct {
+		name string
+		run  func(*testing.T)
+	}{
+		{"add a repository", func(t *testing.T) { addRepositoryInBrowser(t, b, r) }},
+		{"variables and secrets", func(t *testing.T) { setVariableAndSecret(t, b, base, r.Name) }},
+		{"first build", func(t *testing.T) { runFirstBuild(t, b, base, r.Name) }},
+		{"cluster settings", func(*testing.T) { changeClusterSetting(b, base) }},
+		{"outgoing webhook", func(t *testing.T) { sendTestEvent(t, b, base) }},
+		{"remove the repository", func(*testing.T) { removeRepositoryInBrowser(b, base, r.Name) }},
+		{"token", func(t *testing.T) { createAndUseToken(t, b, base) }},
+	} {
+		if !t.Run(step.name, b.subtest(step.run)) {
+			break // each step needs the earlier ones
+		}
+	}
+	b.wantNoProblems()
+}
+
+// submit fills in a form and clicks its main button. fields alternates between name and value.
+func (b *browserTab) submit(form string, fields ...string) {
+	b.t.Helper()
+	b.await("the form "+form, fmt.Sprintf(`document.getElementById(%q) !== null`, form))
+	for pair := range slices.Chunk(fields, 2) {
+		b.do(chromedp.Evaluate(fmt.Sprintf(`document.getElementById(%q).elements[%q].value = %q`, form, pair[0], pair[1]), nil))
+	}
+	b.follow(fmt.Sprintf(`form[id=%q] button`, form))
+}
+
+// follow clicks an element and waits for the next page.
+func (b *browserTab) follow(selector string) {
+	b.t.Helper()
+	b.do(chromedp.Evaluate(`window.previousPage = true`, nil))
+	b.click(selector)
+	b.await("the page after "+selector, `!window.previousPage`)
+}
+
+func (b *browserTab) awaitText(selector, text string) {
+	b.t.Helper()
+	b.await(fmt.Sprintf("%q in %s", text, selector), fmt.Sprintf(`document.querySelector(%q)?.textContent.includes(%q)`, selector, text))
+}
+
+func addRepositoryInBrowser(t *testing.T, b *browserTab, r *testcluster.Repository) {
+	b.follow("#add-first")
+	b.submit("add-repo", "clone_url", "ftp://example.org/x.git", "name", r.Name, "poll", "", "pipeline-path", "ci/build.yml")
+	b.await("the focus in the invalid field", `document.activeElement.matches("[name=clone_url][aria-invalid]")`)
+	b.wantAccessible("a rejected form")
+	b.submit("add-repo", "clone_url", r.URL()) // the other fields have kept their values
+	b.awaitText("h1", "Added "+r.Name)
+	b.wantAccessible("the steps after adding a repository")
+	secret := eval[string](b, `document.getElementById("new-secret").value`)
+	b.do(chromedp.Reload())
+	b.awaitText("h1", "Settings of "+r.Name)
+	if strings.Contains(eval[string](b, `document.documentElement.outerHTML`), secret) {
+		t.Error("the webhook secret was shown again")
+	}
+}
+
+func setVariableAndSecret(t *testing.T, b *browserTab, base, repo string) {
+	b.do(chromedp.Navigate(base + "/settings/variables"))
+	b.submit("add-variable", "name", "GREETING", "value", "hello")
+	b.do(chromedp.Navigate(base + "/settings/repos/" + repo))
+	b.awaitText("#variables", "inherited from the cluster")
+	b.submit("add-secret", "name", "KEY", "value", "line one\nline two")
+	b.awaitText("#secrets .items", "KEY")
+	if strings.Contains(eval[string](b, `document.documentElement.outerHTML`), "line one") {
+		t.Error("the page has the secret's value")
+	}
+}
+
+func runFirstBuild(t *testing.T, b *browserTab, base, repo string) {
+	b.do(chromedp.Navigate(base + "/repos/" + repo))
+	b.follow(`.empty a[href^="/run"]`)
+	b.follow(`form[action="/run"] button.main`)
+	b.awaitText("#jobs .job:first-of-type .excerpt", "hello, the key has 17 characters") // 18 if the line break were CRLF
+	if got := b.text(".excerpt")[0]; !strings.Contains(got, "$ echo \"$GREETING") || strings.Contains(got, "unrelated") {
+		t.Errorf("the excerpt is %q, want only the failed command and its output", got)
+	}
+	b.await("the build to end", `document.querySelector("#facts .failed") !== null`)
+	b.follow(".excerpt a")
+	b.follow("#timestamps")
+	b.await("a timestamp", `/^"\d\d:\d\d:\d\d\.\d{3}"$/.test(getComputedStyle(document.querySelector("#L1 a"), "::after").content)`)
+	b.do(chromedp.Navigate(base + "/builds/1"))
+	b.follow(`#actions a[href$="/pipeline"]`)
+	b.awaitText("h1", "ci/build.yml")
+	b.awaitText(".lines", "secrets: [KEY]")
+	b.do(chromedp.Navigate(base + "/repos/" + repo))
+	b.awaitText("#branch-list li", "failed")
+}
+
+func changeClusterSetting(b *browserTab, base string) {
+	b.do(chromedp.Navigate(base + "/settings"))
+	b.follow(`a[href$="edit=edit-keep-builds"]`)
+	b.submit("edit-keep-builds", "keep-builds", "many")
+	b.awaitText("#edit-keep-builds .error", "whole number")
+	b.submit("edit-keep-builds", "keep-builds", "4321")
+	b.awaitText("#cluster .items", "4321")
+}
+
+func sendTestEvent(t *testing.T, b *browserTab, base string) {
+	var received atomic.Int32
+	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { received.Add(1) }))
+	defer receiver.Close()
+	b.do(chromedp.Navigate(base + "/settings/webhooks"))
+	b.submit("add-webhook", "name", "chat", "url", receiver.URL)
+	b.follow(`[value=test-chat] + button`)
+	b.awaitText("#notice", "delivered (HTTP 200)")
+	if got := received.Load(); got != 1 {
+		t.Errorf("the receiver got %d requests, want 1", got)
+	}
+}
+
+func removeRepositoryInBrowser(b *browserTab, base, repo string) {
+	b.do(chromedp.Navigate(base + "/settings/repos/" + repo))
+	b.follow("#removal button")
+	b.wantAccessible("a confirmation")
+	b.follow("#confirm a") // Cancel
+	b.follow("#removal button")
+	b.follow("#confirm button")
+	b.awaitText("#repos", "No repositories yet")
+}
+
+func createAndUseToken(t *testing.T, b *browserTab, base string) {
+	b.do(chromedp.Navigate(base + "/settings/tokens"))
+	b.submit("add-token", "name", "viewer", "role", "reader")
+	b.wantAccessible("a new token")
+	token := eval[string](b, `document.getElementById("new-secret").value`)
+	b.do(chromedp.Reload())
+	b.awaitText("#tokens .items", "viewer")
+	if eval[bool](b, `document.querySelector("#notice, .note.bad") !== null`) {
+		t.Error("reloading the page sent the form again")
+	}
+	b.do(network.ClearBrowserCookies())
+	b.signInWithToken(base, token)
+	if slices.Contains(b.text(".top nav a"), "Settings") {
+		t.Error("a reader has a link to the settings")
+	}
+}

@@ -1,0 +1,94 @@
+package web
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/internal/settings"
+)
+
+func addRepoPage(u *userAPI) (*settingsPage, error) {
+	return &settingsPage{
+		Title: "Add repository", Crumbs: []link{{"/repos", "Repositories"}},
+		Panels: []*panel{{ID: "add", Form: &form{
+			ID: "add-repo", Button: "Add repository", Fields: newRepoFields(),
+			submit: func(in values) (outcome, error) { return addRepo(u, in) },
+		}}},
+	}, nil
+}
+
+func newRepoFields() []*field {
+	return []*field{
+		{
+			Name: "clone_url", Kind: urlField, Label: "Clone URL", Required: true, Placeholder: "https://github.com/acme/api.git",
+			Help: "Any git remote that the nodes can reach, also in the form git@host:path.",
+		},
+		{
+			Name: settings.Poll, Kind: selectField, Label: "Find new commits by", Value: "1m",
+			Options: []option{{"1m", "Polling the remote every minute"}, {"", "A webhook from the forge"}},
+			Help:    "Polling needs no setup. A webhook is faster and also reports pull requests, but the forge must reach narwhal.",
+		},
+		{
+			Name: settings.CloneCredentials, Kind: passwordField, Label: "Credentials",
+			Help: "USER:TOKEN, for a private repository over HTTPS.",
+		},
+		{
+			Name: settings.DeployKey, Kind: checkboxesField, Label: "Deploy key", Options: []option{{"yes", "Generate a deploy key"}},
+			Help: "For a private repository over SSH.",
+		},
+		{Name: "name", Kind: textField, Label: "Name", Help: "The default is the path of the URL, such as acme/api."},
+		{Name: settings.PipelinePath, Kind: textField, Label: "Pipeline file", Help: "The default is narwhal.yml."},
+	}
+}
+
+func addRepo(u *userAPI, in values) (outcome, error) {
+	request := api.NewRepo{CloneURL: in.Get("clone_url"), Name: in.Get("name"), RepoOptions: api.RepoOptions{
+		Settings: map[string]string{}, GenerateWebhookSecret: in.Get(settings.Poll) == "",
+		GenerateDeployKey: slices.Contains(in.Values[settings.DeployKey], "yes"),
+	}}
+	for _, name := range []string{settings.Poll, settings.CloneCredentials, settings.PipelinePath} {
+		if value := in.Get(name); value != "" {
+			request.Settings[name] = value
+		}
+	}
+	var result api.RepoResult
+	if err := u.write(http.MethodPost, "/repos", request, &result); err != nil {
+		return outcome{}, err
+	}
+	if result.WebhookSecret == "" && result.Repo.DeployKey == "" && result.RemoteError == "" {
+		return outcome{Next: repoURL(result.Repo.Name)}, nil
+	}
+	return outcome{Page: remainingSteps(result)}, nil
+}
+
+// remainingSteps lists the steps that a new repository still needs before its first build.
+func remainingSteps(result api.RepoResult) *settingsPage {
+	repo := result.Repo
+	v := &settingsPage{
+		Title: "Added " + repo.Name, Path: repoSettingsURL(repo.Name), Steps: true,
+		Crumbs: []link{{"/repos", "Repositories"}, {repoURL(repo.Name), repo.Name}},
+	}
+	if result.RemoteError != "" {
+		v.Notice = &notice{Bad: repo.DeployKey == "", Text: "The remote cannot be read yet: " + result.RemoteError}
+	}
+	if repo.DeployKey != "" {
+		v.Panels = append(v.Panels, &panel{ID: "key", Title: "Add the deploy key", Copies: []copyField{deployKeyField(repo)}})
+	}
+	if result.WebhookSecret != "" {
+		v.Panels = append(v.Panels, &panel{
+			ID: "webhook", Title: "Add the webhook", Intro: webhookInstructions,
+			Copies: append(webhookFields(repo),
+				copyField{"new-secret", "Secret: copy it now, because it will not be shown again", result.WebhookSecret}),
+		})
+	}
+	v.Panels = append(v.Panels, &panel{
+		ID: "first-build", Title: "Start the first build", Intro: "Push a commit that has a pipeline file, or start a build now.",
+		Links: []link{{runURL(repo.Name), "Run now"}, {repoSettingsURL(repo.Name), "Repository settings"}},
+	})
+	return v
+}
+
+// runURL returns the URL of the form that starts a build of a repository.
+func runURL(repo string) string { return "/run?" + url.Values{"repo": {repo}}.Encode() }

@@ -93,7 +93,8 @@ func (id *Identity) knowsCA(fingerprint string) bool {
 // setKeys replaces the current keys, and gives the node a new private key and certificate.
 func (id *Identity) setKeys(k KeySet) error {
 	replaced := id.APISecret
-	id.CACert, id.CAKey, id.GossipKey, id.JoinSecret, id.APISecret = k.CACert, k.CAKey, k.GossipKey, k.JoinSecret, k.APISecret
+	id.CACert, id.CAKey, id.GossipKey = k.CACert, k.CAKey, k.GossipKey
+	id.JoinSecret, id.APISecret = k.JoinSecret, k.APISecret
 	id.NextKeys, id.PreviousKeys = nil, nil
 	id.keepForDecryption(replaced)
 	return id.issueCert()

@@ -42,8 +42,8 @@ func keyPlanRow(u *userAPI, plan api.KeyRotationPlan) row {
 		ID: "rotate-keys", Button: "Rotate", Target: "the cluster's keys", Confirm: r.Help + " " + signIn,
 		submit: func(values) (outcome, error) {
 			// The response holds the notice, because the session may have ended before a redirect arrives.
-			return outcome{Notice: &notice{Text: "The rotation has started. " + signIn + " Sign in again to see the result."}},
-				u.write(http.MethodPost, "/keys/rotate", nil, nil)
+			started := &notice{Text: "The rotation has started. " + signIn + " Sign in again to see the result."}
+			return outcome{Notice: started}, u.write(http.MethodPost, "/keys/rotate", nil, nil)
 		},
 	}
 	if plan.Refusal == "" {

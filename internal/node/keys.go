@@ -29,7 +29,8 @@ func (n *node) useKeys(id cluster.Identity) error {
 // rotateKeys is the leader's loop that carries out key rotations.
 func (n *node) rotateKeys(ctx context.Context) error {
 	rotator := &rotation.Rotator{
-		Cluster: n.cluster, Watch: n.replica.Watch, Proposer: n.proposer, Secrets: n.secrets, Log: n.log.With("part", "keys"),
+		Cluster: n.cluster, Watch: n.replica.Watch, Proposer: n.proposer, Secrets: n.secrets,
+		Log: n.log.With("part", "keys"),
 	}
 	return rotator.Lead(ctx)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/internal/backoff"
 )
 
-// broadcast performs a step on this node, and then on the others. It retries for up to nodeTimeout, and returns the
-// nodes that have not confirmed the step. The leader goes first so that it replaces its Raft connections in one go.
+// broadcast performs a step on this node, and then on the others. It returns the nodes that have not
+// confirmed the step in time. The leader goes first, so that it replaces all its Raft connections at once.
 func (r *Rotator) broadcast(
 	ctx context.Context, nodes []fsm.RotationNode, request cluster.KeyRequest,
 ) (pending []fsm.RotationNode, err error) {
@@ -22,20 +22,26 @@ func (r *Rotator) broadcast(
 		return nil, err
 	}
 	pending = slices.DeleteFunc(slices.Clone(nodes), func(n fsm.RotationNode) bool { return n.ID == self.ID })
+	start := time.Now()
 	worthWaiting := func(n fsm.RotationNode) bool {
 		state := r.member(n.ID).State
-		return state == cluster.Alive || state != cluster.Left && request.Step == cluster.StoreKeys
+		if state == cluster.Alive {
+			return time.Since(start) < slowNodeTimeout
+		}
+		return state != cluster.Left && request.Step == cluster.StoreKeys && time.Since(start) < restartTimeout
 	}
-	for deadline := time.Now().Add(nodeTimeout); ; {
+	for {
 		pending = r.sendAll(ctx, pending, request)
-		if !slices.ContainsFunc(pending, worthWaiting) || time.Now().After(deadline) || !backoff.Sleep(ctx, retryInterval) {
+		if !slices.ContainsFunc(pending, worthWaiting) || !backoff.Sleep(ctx, retryInterval) {
 			return pending, ctx.Err()
 		}
 	}
 }
 
 // sendAll sends a request to the nodes concurrently, and returns those that did not confirm it.
-func (r *Rotator) sendAll(ctx context.Context, nodes []fsm.RotationNode, request cluster.KeyRequest) (failed []fsm.RotationNode) {
+func (r *Rotator) sendAll(
+	ctx context.Context, nodes []fsm.RotationNode, request cluster.KeyRequest,
+) (failed []fsm.RotationNode) {
 	confirmed := make([]bool, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {

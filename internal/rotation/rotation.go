@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// nodeTimeout is how long a phase waits for a node. It covers a restart.
-	nodeTimeout   = time.Minute
-	retryInterval = 500 * time.Millisecond
+	slowNodeTimeout = time.Minute      // how long a phase waits for a node that is alive
+	restartTimeout  = 20 * time.Second // how long the new keys wait for a node that is down
+	retryInterval   = 500 * time.Millisecond
 )
 
 // errNoKeys is returned by Lead if this node missed the new keys, so that another node must lead.
@@ -97,7 +97,8 @@ func (r *Rotator) advance(ctx context.Context, state *fsm.State, rotation *fsm.K
 	case rotation.Phase == fsm.RotationActivating:
 		err = r.sendToQuorum(ctx, rotation, cluster.ActivateKeys)
 	case rotation.Phase == fsm.RotationReencrypting:
-		if err = r.send(ctx, fsm.RotationNode{ID: fsm.NodeID(id.NodeID)}, r.request(rotation, cluster.ActivateKeys)); err == nil {
+		self := fsm.RotationNode{ID: fsm.NodeID(id.NodeID)} // it may have been down during the previous phase
+		if err = r.send(ctx, self, r.request(rotation, cluster.ActivateKeys)); err == nil {
 			err = r.reseal(ctx, state)
 		}
 	default:

@@ -143,7 +143,10 @@ func (r *remote) rotateKeys(ctx context.Context) error {
 func (r *remote) rotatedTokenFile() (string, error) {
 	token, err := r.findToken()
 	for _, path := range []string{r.tokenFile, filepath.Join(r.dataDir, "api-token")} {
-		if stored, readErr := flags.ReadSecret(path); readErr == nil && stored == token && filepath.Base(path) == "api-token" {
+		if filepath.Base(path) != "api-token" {
+			continue
+		}
+		if stored, readErr := flags.ReadSecret(path); readErr == nil && stored == token {
 			return path, err
 		}
 	}
@@ -189,7 +192,7 @@ func describeRotationStep(rotation *api.KeyRotation) string {
 	step := rotationSteps[rotation.Phase]
 	offline := slices.DeleteFunc(slices.Clone(rotation.Nodes), func(n api.KeyNode) bool { return n.Online })
 	if rotation.Phase == fsm.RotationDistributing && len(offline) > 0 {
-		step += "; waiting up to a minute for " + listKeyNodes(offline)
+		step += "; waiting for the return of " + listKeyNodes(offline)
 	}
 	return step
 }
@@ -219,8 +222,10 @@ func checkKeysAreCurrent(ctx context.Context, r *remote, local cluster.Keys) err
 	defer cancel()
 	keys, err := r.client.Keys(ctx)
 	// A backup must also work without a leader, or with one that predates key rotation, so err is not returned.
-	if err == nil && keys.Rotation != nil && keys.Rotation.Phase == fsm.RotationFinished && !local.Knows(keys.Rotation.Fingerprint) {
-		return fmt.Errorf("the node in %s has missed a key rotation; run the command on the host of a running node", r.dataDir)
+	if last := keys.Rotation; err == nil && last != nil && last.Phase == fsm.RotationFinished &&
+		!local.Knows(last.Fingerprint) {
+		return fmt.Errorf("the node in %s has missed a key rotation; run the command on the host of a running node",
+			r.dataDir)
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (b *browserTab) follow(selector string) {
 	b.await("the page after "+selector, `!window.previousPage`)
 }
 
-func (b *browserTab) awaitText(selector, text string) {
+func (b *browserTab) awaitTextIn(selector, text string) {
 	b.t.Helper()
 	b.await(fmt.Sprintf("%q in %s", text, selector), fmt.Sprintf(`document.querySelector(%q)?.textContent.includes(%q)`, selector, text))
 }
@@ -84,11 +84,11 @@ func addRepositoryInBrowser(t *testing.T, b *browserTab, r *testcluster.Reposito
 	b.await("the focus in the invalid field", `document.activeElement.matches("[name=clone_url][aria-invalid]")`)
 	b.wantAccessible("a rejected form")
 	b.submit("add-repo", "clone_url", r.URL()) // the other fields have kept their values
-	b.awaitText("h1", "Added "+r.Name)
+	b.awaitTextIn("h1", "Added "+r.Name)
 	b.wantAccessible("the steps after adding a repository")
 	secret := eval[string](b, `document.getElementById("new-secret").value`)
 	b.do(chromedp.Reload())
-	b.awaitText("h1", "Settings of "+r.Name)
+	b.awaitTextIn("h1", "Settings of "+r.Name)
 	if strings.Contains(eval[string](b, `document.documentElement.outerHTML`), secret) {
 		t.Error("the webhook secret was shown again")
 	}
@@ -98,9 +98,9 @@ func setVariableAndSecret(t *testing.T, b *browserTab, base, repo string) {
 	b.do(chromedp.Navigate(base + "/settings/variables"))
 	b.submit("add-variable", "name", "GREETING", "value", "hello")
 	b.do(chromedp.Navigate(base + "/settings/repos/" + repo))
-	b.awaitText("#variables", "inherited from the cluster")
+	b.awaitTextIn("#variables", "inherited from the cluster")
 	b.submit("add-secret", "name", "KEY", "value", "line one\nline two")
-	b.awaitText("#secrets .items", "KEY")
+	b.awaitTextIn("#secrets .items", "KEY")
 	if strings.Contains(eval[string](b, `document.documentElement.outerHTML`), "line one") {
 		t.Error("the page has the secret's value")
 	}
@@ -110,7 +110,7 @@ func runFirstBuild(t *testing.T, b *browserTab, base, repo string) {
 	b.do(chromedp.Navigate(base + "/repos/" + repo))
 	b.follow(`.empty a[href^="/run"]`)
 	b.follow(`form[action="/run"] button.main`)
-	b.awaitText("#jobs .job:first-of-type .excerpt", "hello, the key has 17 characters") // 18 if the line break were CRLF
+	b.awaitTextIn("#jobs .job:first-of-type .excerpt", "hello, the key has 17 characters") // 18 if the line break were CRLF
 	if got := b.text(".excerpt")[0]; !strings.Contains(got, "$ echo \"$GREETING") || strings.Contains(got, "unrelated") {
 		t.Errorf("the excerpt is %q, want only the failed command and its output", got)
 	}
@@ -120,19 +120,19 @@ func runFirstBuild(t *testing.T, b *browserTab, base, repo string) {
 	b.await("a timestamp", `/^"\d\d:\d\d:\d\d\.\d{3}"$/.test(getComputedStyle(document.querySelector("#L1 a"), "::after").content)`)
 	b.do(chromedp.Navigate(base + "/builds/1"))
 	b.follow(`#actions a[href$="/pipeline"]`)
-	b.awaitText("h1", "ci/build.yml")
-	b.awaitText(".lines", "secrets: [KEY]")
+	b.awaitTextIn("h1", "ci/build.yml")
+	b.awaitTextIn(".lines", "secrets: [KEY]")
 	b.do(chromedp.Navigate(base + "/repos/" + repo))
-	b.awaitText("#branch-list li", "failed")
+	b.awaitTextIn("#branch-list li", "failed")
 }
 
 func changeClusterSetting(b *browserTab, base string) {
 	b.do(chromedp.Navigate(base + "/settings"))
 	b.follow(`a[href$="edit=edit-keep-builds"]`)
 	b.submit("edit-keep-builds", "keep-builds", "many")
-	b.awaitText("#edit-keep-builds .error", "whole number")
+	b.awaitTextIn("#edit-keep-builds .error", "whole number")
 	b.submit("edit-keep-builds", "keep-builds", "4321")
-	b.awaitText("#cluster .items", "4321")
+	b.awaitTextIn("#cluster .items", "4321")
 }
 
 func sendTestEvent(t *testing.T, b *browserTab, base string) {
@@ -142,7 +142,7 @@ func sendTestEvent(t *testing.T, b *browserTab, base string) {
 	b.do(chromedp.Navigate(base + "/settings/webhooks"))
 	b.submit("add-webhook", "name", "chat", "url", receiver.URL)
 	b.follow(`[value=test-chat] + button`)
-	b.awaitText("#notice", "delivered (HTTP 200)")
+	b.awaitTextIn("#notice", "delivered (HTTP 200)")
 	if got := received.Load(); got != 1 {
 		t.Errorf("the receiver got %d requests, want 1", got)
 	}
@@ -155,7 +155,7 @@ func removeRepositoryInBrowser(b *browserTab, base, repo string) {
 	b.follow("#confirm a") // Cancel
 	b.follow("#removal button")
 	b.follow("#confirm button")
-	b.awaitText("#repos", "No repositories yet")
+	b.awaitTextIn("#repos", "No repositories yet")
 }
 
 func createAndUseToken(t *testing.T, b *browserTab, base string) {
@@ -164,7 +164,7 @@ func createAndUseToken(t *testing.T, b *browserTab, base string) {
 	b.wantAccessible("a new token")
 	token := eval[string](b, `document.getElementById("new-secret").value`)
 	b.do(chromedp.Reload())
-	b.awaitText("#tokens .items", "viewer")
+	b.awaitTextIn("#tokens .items", "viewer")
 	if eval[bool](b, `document.querySelector("#notice, .note.bad") !== null`) {
 		t.Error("reloading the page sent the form again")
 	}

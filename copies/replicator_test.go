@@ -293,6 +293,22 @@ func TestPeerRegistersSealOfDeadOwner(t *testing.T) {
 	})
 }
 
+// A node that leaves cannot wait for Config.Orphaned, and may have the only copy of a dead node's log.
+func TestAdoptOrphansSealsAtOnce(t *testing.T) {
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2", "n3")
+		a := cluster.nodes["n1"].startAttempt(1)
+		a.w.Printf("one\ntwo")
+		advance(2 * time.Second)
+		cluster.nodes["n1"].kill()
+		cluster.end(a.ref)
+		_, holder := cluster.replicaOf(a, "n1")
+		cluster.nodes[holder].replicator.AdoptOrphans()
+		advance(3 * time.Second)
+		cluster.checkSealed(a.ref, 2, "n2", "n3")
+	})
+}
+
 // TestReplicationResumesAfterRestart checks that a restarted sender continues from the peer's replica size.
 func TestReplicationResumesAfterRestart(t *testing.T) {
 	withCluster(t, func(cluster *testCluster) {

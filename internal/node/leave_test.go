@@ -60,6 +60,31 @@ func TestHoldersLeaveTogether(t *testing.T) {
 	}
 }
 
+// TestLeaveWithArchivedBuild removes both holders of an archived build's artifacts, to which the state no longer refers.
+// The first leaves, and the second dies.
+func TestLeaveWithArchivedBuild(t *testing.T) {
+	t.Parallel()
+	c := testnode.Start(t, 4, func(cfg *node.Config) { cfg.Cluster.HistoryWindow = 1 })
+	job := buildOn(t, c, c.Nodes[1])
+	waitTwoReplicas(t, c)
+	archiveBuild(t, c, job.ID.Build)
+	holders := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *testnode.Node) bool { return len(archives(t, n)) == 0 })
+	_, err := holders[0].Client(t).Leave(testnode.Context(t))
+	must(t, err)
+	holders[0].Stop(t)
+	c.WaitReady(t)
+	holders[1].Stop(t)
+	var preview api.NodeRemoval
+	testnode.Await(t, "the node to count as dead", func(ctx context.Context) (bool, error) {
+		preview, err = c.Client(t).PreviewNodeRemoval(ctx, holders[1].Config.Name)
+		return err == nil, err
+	})
+	if preview.Lost > 0 || preview.Repaired == 0 || preview.Partial {
+		t.Errorf("want every file of the dead node to have another copy, got %+v", preview)
+	}
+	wantReadableEverywhere(t, c, job.ID)
+}
+
 // TestLeaveWithoutRoom checks that a node stays if the only other node has no room for its artifacts, unless it is forced.
 func TestLeaveWithoutRoom(t *testing.T) {
 	t.Parallel()

@@ -14,8 +14,12 @@ import (
 // readCommit implements api.Deps.ReadCommit. It must not be called on a witness.
 func (n *node) readCommit(ctx context.Context, request api.CommitRequest) (info api.CommitInfo) {
 	c := request.Commit
+	ctx, err := n.withGitPolicy(ctx, c.Repo)
+	if err != nil {
+		return api.CommitInfo{FileError: err.Error()}
+	}
 	ctx = n.worker.WithAccess(ctx, c, request.Access)
-	err := n.worker.Mirrors.Ensure(ctx, c)
+	err = n.worker.Mirrors.Ensure(ctx, c)
 	if err == nil {
 		info.Message, info.Author, err = n.worker.Mirrors.Describe(ctx, c)
 	}

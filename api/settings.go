@@ -86,8 +86,8 @@ func (h *settingHandler) show(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", err)
 	}
-	if in.Repo == "" && d.Scope == settings.RepoOnly {
-		return nil, invalidSetting(d.CheckScope(""))
+	if err := d.CheckScope(in.Repo); err != nil && d.Scope == settings.RepoOnly {
+		return nil, invalidSetting(err)
 	}
 	return &struct{ Body Setting }{h.flags.describe(stateOf(ctx), in.Repo, d)}, nil
 }

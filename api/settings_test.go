@@ -81,6 +81,7 @@ func TestInvalidSettingsChangeNothing(t *testing.T) {
 		{"", `{"set":{"default-cpu":"2"},"unset":["default-cpu"]}`, 422},
 		{"", `{"set":{"poll":"30s"}}`, 422},
 		{"acme/api", `{"set":{"allow-protocol":"file"}}`, 422},
+		{"acme/**", `{"set":{"clone-credentials":"user:token"}}`, 422},
 		{"acme/*", `{"set":{"default-cpu":"2"}}`, 422},
 		{"", many + "}}", 413},
 		{"", `{"set":{"var.A":"` + strings.Repeat("<", 60<<10) + `"}}`, 413},

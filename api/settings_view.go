@@ -109,7 +109,7 @@ func sourceOf(s *fsm.Setting) string {
 // describeAll is like describe, for all settings and variables of a scope.
 func (f settingFlags) describeAll(state *fsm.State, repo string) []Setting {
 	definitions := slices.DeleteFunc(settings.Catalog(), func(d settings.Definition) bool {
-		return repo == "" && d.Scope == settings.RepoOnly
+		return d.Scope == settings.RepoOnly && d.CheckScope(repo) != nil
 	})
 	for _, name := range slices.Sorted(maps.Keys(settings.For(state, repo).Variables())) {
 		d, _ := settings.Lookup(settings.VariablePrefix + name)
@@ -131,11 +131,11 @@ func (f settingFlags) describeAll(state *fsm.State, repo string) []Setting {
 	return all
 }
 
-// jobSettings returns the effective job settings of a repository, or of the cluster if repo is empty.
-func (f settingFlags) jobSettings(state *fsm.State, repo string) JobSettings {
+// jobSettings returns the effective job settings of the cluster.
+func (f settingFlags) jobSettings(state *fsm.State) JobSettings {
 	effective := func(name string) string {
 		d, _ := settings.Lookup(name)
-		return f.describe(state, repo, d).Value
+		return f.describe(state, "", d).Value
 	}
 	return JobSettings{
 		DefaultImage: effective(settings.DefaultImage), Forks: effective(settings.BuildForks) == "true",

@@ -137,7 +137,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	state := stateOf(ctx)
 	v := Status{
 		Health: h.cluster.Health(), Node: h.cluster.Self(), Version: h.version, Index: state.Index(), Time: h.now(),
-		Drill: h.allowDrill, Settings: h.flags.jobSettings(state, ""),
+		Drill: h.allowDrill, Settings: h.flags.jobSettings(state),
 		Members: append([]Member{}, h.cluster.Members()...),
 	}
 	if leader, _ := h.cluster.Leader(); leader.ID != "" {
@@ -152,11 +152,6 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	v.Jobs.Queued, v.Jobs.Placed = state.QueuedCount(), state.PlacedCount()
 	v.Events.Waiting, v.Events.Dropped = state.OutboxLen()
 	return &struct{ Body Status }{v}, nil
-}
-
-// JobSettingsOf returns the effective job settings of a repository.
-func (s *Server) JobSettingsOf(state *fsm.State, repo string) JobSettings {
-	return s.config.settingFlags().jobSettings(state, repo)
 }
 
 // JobSettings returns the job-related flags of this node.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -92,8 +93,8 @@ func (d Definition) CheckScope(repo string) error {
 	switch {
 	case d.Scope == ClusterOnly && repo != "":
 		return fmt.Errorf("%s applies to the whole cluster; set it without a repository", d.Name)
-	case d.Scope == RepoOnly && repo == "":
-		return fmt.Errorf("%s applies to a repository; name one with --repo", d.Name)
+	case d.Scope == RepoOnly && (repo == "" || fsm.IsGroup(repo)):
+		return fmt.Errorf("%s applies to a single repository; name one with --repo", d.Name)
 	}
 	return nil
 }

@@ -16,6 +16,8 @@ import (
 
 // operations lists every public operation, except web pages and the OpenAPI document itself.
 var operations = []string{
+	"GET /api/v1/settings", "PATCH /api/v1/settings",
+	"GET /api/v1/settings/{name}", "PUT /api/v1/settings/{name}", "DELETE /api/v1/settings/{name}",
 	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/nodes/{id}",
 	"DELETE /api/v1/registries/{host}", "DELETE /api/v1/schedules",
 	"DELETE /api/v1/secrets/{name}", "DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}",
@@ -69,7 +71,7 @@ func TestDocument(t *testing.T) {
 		}
 	}
 	slices.Sort(got)
-	if !slices.Equal(got, operations) {
+	if !slices.Equal(got, slices.Sorted(slices.Values(operations))) {
 		t.Errorf("the document has\n%s, want\n%s", strings.Join(got, "\n"), strings.Join(operations, "\n"))
 	}
 	for _, want := range []struct{ method, path, param, in string }{

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 const (
@@ -51,6 +52,10 @@ type Config struct {
 	// Overrides returns the cluster's settings for a repository. If it fails, the delivery is stored and verified
 	// later. It may be nil.
 	Overrides func(ctx context.Context, repo string) (Overrides, error)
+	// Resolve returns the repository that a forge's webhook is for. If it is nil, that is the one that the webhook names.
+	Resolve func(ctx context.Context, claim origin.Claim) (origin.Target, error)
+	// Move follows a rename that Resolve has found. It is LeaderQueue.Move, and may be nil.
+	Move func(ctx context.Context, move MoveRequest) error
 
 	repoSecret string // see Overrides.RepoSecret
 }

@@ -41,6 +41,8 @@ type LeaderRequest struct {
 	CheckOnly bool `json:"check_only,omitempty"`
 	// FromBroker is true if a Relay took the message from RabbitMQ.
 	FromBroker bool `json:"from_broker,omitempty"`
+	// Move, if set, replaces the commit or deletion.
+	Move *MoveRequest `json:"move,omitempty"`
 }
 
 // LeaderResponse is the leader's reply to a LeaderRequest. Bad is the validation error, if any. The other fields are
@@ -104,14 +106,16 @@ type LeaderHandler struct {
 	Made func(key string) (fsm.BuildID, bool)
 	// State returns the leader's state, which a request's clone URL is checked against. Optional.
 	State func() *fsm.State
-	Log   *slog.Logger
+	// Move follows a rename at a forge. Its error wraps ErrBadCommit if it rejects the request. Optional.
+	Move func(ctx context.Context, move MoveRequest) error
+	Log  *slog.Logger
 }
 
 // ServeHTTP implements http.Handler.
 func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var request LeaderRequest
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessageBody)).Decode(&request)
-	if err == nil {
+	if err == nil && (request.Move == nil || h.Move == nil) {
 		err = request.check()
 	}
 	if err != nil {
@@ -137,6 +141,9 @@ func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // handle proposes the request's commit or deletion.
 func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Receipt, error) {
+	if request.Move != nil && h.Move != nil {
+		return Receipt{}, h.Move(ctx, *request.Move)
+	}
 	queue := LogQueue{Proposer: h.Proposer, Overtaken: h.Overtaken}
 	if request.Deleted != nil {
 		return Receipt{}, queue.Forget(ctx, *request.Deleted, request.Delivery)

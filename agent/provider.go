@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -105,9 +106,9 @@ func verifyGiteaSignature(signature string, body, secret []byte) bool {
 	return err == nil && hmac.Equal(given, mac.Sum(nil))
 }
 
-// parseForgeEvent parses a forge's webhook. The body has already been verified with the secret of the repository
-// that it names, so the parsed event must be about that same repository.
-func (h *Hooks) parseForgeEvent(forge *provider, d *inbox.Delivery, body []byte) (parsedEvent, error) {
+// parseForgeEvent parses a forge's webhook. The body has already been verified with the secret of d.Repo, so the
+// parsed event must be about that same repository.
+func (h *Hooks) parseForgeEvent(ctx context.Context, forge *provider, d *inbox.Delivery, body []byte) (parsedEvent, error) {
 	text, err := payload(d.Type, body)
 	if err != nil {
 		return parsedEvent{}, err
@@ -126,11 +127,10 @@ func (h *Hooks) parseForgeEvent(forge *provider, d *inbox.Delivery, body []byte)
 		return event, nil
 	case event.repo() != forge.repo(text):
 		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body names more than one repository")
-	case event.deleted != nil: // a deletion has no clone URL to check
-		return event, nil
 	}
-	event.commit.Forge, event.commit.Delivery = forge.name, d.ForgeID
-	return event, h.checkHost(forge, event.commit)
+	claim, facts := describedRepo(forge, d, body)
+	event.commit.Forge, event.commit.Delivery, event.commit.Facts = forge.name, d.ForgeID, facts
+	return h.toTarget(ctx, forge, d, event, claim)
 }
 
 // checkHost checks that the clone URL is on one of the forge's hosts and matches the webhook's repository, so that a

@@ -57,7 +57,7 @@ func (h *Hooks) forRepo(ctx context.Context, repo string) (scoped *Hooks, stale 
 		return nil, false, err
 	}
 	clone := *h
-	clone.config = h.config.with(o)
+	clone.config = h.flags.with(o)
 	return &clone, o.Stale, nil
 }
 
@@ -157,8 +157,9 @@ func (h *Hooks) checkHeld(ctx context.Context, held *inbox.Held) (rejection stri
 			return verifyGitLabToken(digest, nil, []byte(tokenDigest(secret)))
 		}
 	}
-	if err := scoped.verify(proof, &forge, held.Body, held.Repo, held.At); err != nil {
-		return oneLine(err.Error(), maxReason), nil
+	_, err = h.verifyTarget(ctx, scoped, proof, &forge, &held.Delivery, held.Body)
+	if err == nil || errors.Is(err, ErrNoSettings) {
+		return "", err
 	}
-	return "", nil
+	return oneLine(err.Error(), maxReason), nil
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -25,6 +26,7 @@ const HeaderDelivery = "X-Narwhal-Delivery"
 // Hooks serves the webhooks: POST /hooks/github, /hooks/gitlab, /hooks/gitea and /commit.
 type Hooks struct {
 	config Config
+	flags  Config // config without the settings of any repository
 	queue  Queue
 	record Record
 	log    *slog.Logger
@@ -45,6 +47,7 @@ func NewHooks(config Config, queue Queue, record Record, log *slog.Logger) (*Hoo
 		return nil, fmt.Errorf("configure webhooks: %w", err)
 	}
 	h := &Hooks{config: config.withDefaults(), queue: queue, record: record, log: log, mux: http.NewServeMux()}
+	h.flags = h.config
 	h.budget = semaphore.NewWeighted(budgetBodies * h.config.MaxBody)
 	for path := range providers {
 		h.mux.HandleFunc("POST "+path, h.serve)
@@ -128,12 +131,12 @@ func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, forge *prov
 		return nil, nil
 	}
 	if d.By == "" {
-		err = scoped.verify(r.Header, forge, received.data, d.Repo, d.At)
+		scoped, err = h.verifyTarget(r.Context(), scoped, r.Header, forge, d, received.data)
 	}
 	switch {
 	case err == nil:
 		return scoped, received.data
-	case stale: // the secret may have changed, and most forges do not repeat a rejected webhook
+	case stale, errors.Is(err, ErrNoSettings): // the secret may have changed, and most forges do not repeat a rejected webhook
 		h.hold(w, r, d, received.data, ErrNoSettings)
 	default:
 		h.reject(w, d, err)
@@ -166,9 +169,9 @@ func (h *Hooks) receive(w http.ResponseWriter, r *http.Request, forge *provider,
 	return nil
 }
 
-func (h *Hooks) parse(d *inbox.Delivery, body []byte) (parsedEvent, error) {
+func (h *Hooks) parse(ctx context.Context, d *inbox.Delivery, body []byte) (parsedEvent, error) {
 	if forge := providerOfDelivery(d); forge != &genericProvider {
-		return h.parseForgeEvent(forge, d, body)
+		return h.parseForgeEvent(ctx, forge, d, body)
 	}
 	return parseCommit(body)
 }

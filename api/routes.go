@@ -109,6 +109,7 @@ func (s *Server) addSettingsRoutes() {
 	settings := &settingHandler{sealer: deps.Sealer, proposer: s.proposals, flags: config.settingFlags()}
 	settings.register(s.reg)
 	s.reg.peer.HandleFunc("GET "+policyPath, s.policies.serve)
+	s.reg.peer.HandleFunc("GET "+webhookTargetPath, s.policies.serveWebhookTarget)
 	notifications := &notificationHandler{
 		sealer: deps.Sealer, proposer: s.proposals, sendTest: deps.TestWebhook, now: config.Now,
 	}

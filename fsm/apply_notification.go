@@ -21,7 +21,7 @@ func (tx *txn) notify(b *Build) {
 
 // notifyForge enqueues a build's status for its forge only.
 func (tx *txn) notifyForge(b *Build) {
-	if forge, ok := tx.forgeFor(b.Commit.Address()); ok && !b.Unreported {
+	if forge, ok := tx.forgeOf(&b.Commit); ok && !b.Unreported {
 		tx.notifyTarget(forge, b)
 	}
 }

@@ -73,6 +73,23 @@ func targetAuditEvent(target *NotificationTarget, by string, forge, webhook Audi
 	return AuditEvent{Did: forge, By: by, On: target.Short()}
 }
 
+// forgeOf returns the forge that gets the statuses of a commit. An SSH URL does not show the forge's web port, so it
+// also matches a forge on the same host with any port.
+func (tx *txn) forgeOf(c *Commit) (*NotificationTarget, bool) {
+	target, ok := tx.forgeFor(c.Address())
+	if ok || tx.version < sinceRepos || !strings.HasPrefix(c.CloneURL, "ssh://") {
+		return target, ok
+	}
+	host, repo, _ := strings.Cut(c.Address(), "/")
+	for _, withPort := range collect(tx.targets, []byte(ForgeTargetName(host+":"))) {
+		hostPort, _, _ := strings.Cut(withPort.Short(), "/")
+		if target, ok := tx.forgeFor(hostPort + "/" + repo); ok {
+			return target, true
+		}
+	}
+	return nil, false
+}
+
 // forgeFor returns the forge whose address is the longest path prefix of a repository's address.
 func (tx *txn) forgeFor(address string) (*NotificationTarget, bool) {
 	for address != "" {

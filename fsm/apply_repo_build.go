@@ -45,7 +45,8 @@ func (tx *txn) recordRepo(b *Build) {
 	c := &b.Commit
 	r, ok := tx.repos.Get(nameKey(c.Repo))
 	fromWebhook := c.Forge != "" && !c.Unverified && !b.Missed && isPush(b.Key, c)
-	if ok && (r.CloneURL != "" || c.CloneURL == "") && (!fromWebhook || r.CloneURL == c.CloneURL && r.Forge == c.Forge) {
+	moved := ok && fromWebhook && r.AddedBy == "" && (r.CloneURL != c.CloneURL || r.Forge != c.Forge)
+	if ok && !moved && (r.CloneURL != "" || c.CloneURL == "") {
 		b.RepoID = r.ID
 		return
 	}
@@ -86,12 +87,12 @@ func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 		return
 	}
 	r := *old
-	r.DefaultBranch = cmp.Or(facts.DefaultBranch, r.DefaultBranch)
+	r.DefaultBranch, r.Forge = cmp.Or(facts.DefaultBranch, r.DefaultBranch), cmp.Or(b.Commit.Forge, r.Forge)
 	hasID := func(other *Repo) bool { return other.ForgeID == facts.ID && other.Host() == r.Host() }
 	if facts.ID != "" && facts.ID != r.ForgeID && tx.findRepo(hasID) == nil {
 		r.ForgeID = facts.ID
 	}
-	if r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID {
+	if r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID || r.Forge != old.Forge {
 		tx.updateRepo(&r)
 	}
 }

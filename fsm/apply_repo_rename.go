@@ -159,3 +159,12 @@ func (tx *txn) moveScopes(from, to string) {
 		}
 	}
 }
+
+// dropResealed deletes the values of an unfinished rename, so that none outlasts the key that it is encrypted with.
+func (tx *txn) dropResealed(repo string) {
+	if old, ok := tx.repos.Get(nameKey(repo)); ok && old.Resealed != nil {
+		r := *old
+		r.Resealed = nil
+		tx.putRepo(&r)
+	}
+}

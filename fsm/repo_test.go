@@ -246,3 +246,16 @@ func TestDefaultBranchDecidesCachesAndSchedules(t *testing.T) {
 		t.Errorf("scopes %v and %d schedules, want those of stable", scopes, env.ScheduleCount())
 	}
 }
+
+func TestSSHRepoGetsStatusesAtForgeWithPort(t *testing.T) {
+	env := newRepoEnv(t, 7)
+	forge := ForgeTargetName("forge.test:3000")
+	env.must(Command{SetListener: &SetNotificationTarget{Listener: NotificationTarget{
+		Name: forge, Kind: KindGitea, URL: "https://forge.test:3000/api/v1", Sealed: []byte("token"),
+	}}})
+	c := Commit{Repo: "acme/api", CloneURL: "ssh://git@forge.test:2222/acme/api.git", SHA: "a", Event: EventManual}
+	env.must(Command{AddBuild: &AddBuild{Key: "k", Commit: c}})
+	if n := len(slices.Collect(env.Notifications(forge))); n != 1 {
+		t.Errorf("%d notifications, want 1", n)
+	}
+}

@@ -67,6 +67,7 @@ func (tx *txn) reseal(c *Reseal) error {
 	if len(c.Was) == 0 || len(c.Sealed) == 0 {
 		return fmt.Errorf("%w: re-encryption requires the old and the new ciphertext", ErrInvalid)
 	}
+	tx.dropResealed(c.Repo)
 	switch c.Kind {
 	case SealedInSecret:
 		if old, ok := tx.secrets.Get(nameKey(c.Repo, c.Name)); ok && bytes.Equal(old.Sealed, c.Was) {

@@ -25,6 +25,7 @@ func (n *node) openWebhooks(deps *api.Deps) (err error) {
 	config.Identify = func(r *http.Request) (string, bool) { return n.api.Pusher(r) } // n.api is set later
 	config.Overrides = n.webhookOverrides
 	toLeader := agent.LeaderQueue{Client: n.peers}
+	config.Resolve, config.Move = n.webhookTarget, toLeader.Move
 	var queue agent.Queue = toLeader
 	if n.publisher != nil {
 		queue = agent.FallbackQueue{Broker: n.publisher, Relay: n.relay, Leader: toLeader, State: n.replica.State, Log: log}
@@ -53,8 +54,8 @@ func (n *node) closeWebhooks() {
 func (n *node) newCommitHandler() *agent.LeaderHandler {
 	return &agent.LeaderHandler{
 		Proposer:  latepush.Guard{Proposer: n.proposer, Detector: n.latePushDetector()},
-		Overtaken: n.deletionSuperseded,
-		State:     n.replica.State, Log: n.log.With("part", "agent"),
+		Overtaken: n.deletionSuperseded, Move: n.followMove,
+		State: n.replica.State, Log: n.log.With("part", "agent"),
 		Made: func(key string) (fsm.BuildID, bool) {
 			if b, ok := n.replica.State().BuildByKey(key); ok {
 				return b.ID, true

@@ -1,0 +1,38 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/codepr/narwhal/agent"
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/heads"
+	"github.com/codepr/narwhal/internal/origin"
+	"github.com/codepr/narwhal/internal/repos"
+)
+
+// webhookTarget implements agent.Config.Resolve.
+func (n *node) webhookTarget(ctx context.Context, claim origin.Claim) (origin.Target, error) {
+	target, err := n.api.WebhookTarget(ctx, claim)
+	if err != nil {
+		return target, fmt.Errorf("%w: %w", agent.ErrNoSettings, err)
+	}
+	return target, nil
+}
+
+// followMove implements agent.LeaderHandler.Move.
+func (n *node) followMove(ctx context.Context, move agent.MoveRequest) error {
+	mover := repos.Mover{
+		Renamer: repos.Renamer{State: n.replica.State, Sealer: n.secrets, Opener: n.secrets, Proposer: n.proposer},
+		List: func(ctx context.Context, cloneURL string, access *fsm.CloneAccess) ([]heads.Head, error) {
+			return n.listHeads(ctx, api.HeadsRequest{CloneURL: cloneURL, Access: access})
+		},
+	}
+	err := mover.Follow(ctx, move.From, move.Claim, move.SameSecret)
+	if errors.Is(err, repos.ErrNotMoved) {
+		return fmt.Errorf("%w: %w", agent.ErrBadCommit, err)
+	}
+	return err
+}

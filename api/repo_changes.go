@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -211,11 +212,31 @@ func (h *repoChangeHandler) checkSource(c fsm.Commit) *Problem {
 	return nil
 }
 
+// checkCloneURL validates a normalized clone URL by the rules for builds.
+func (h *repoChangeHandler) checkCloneURL(cloneURL string) *Problem {
+	u, err := url.Parse(cloneURL)
+	if err != nil || u.Scheme == "" || u.Opaque != "" { // not quoted, because it may contain a password
+		return problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"clone_url: use a git URL such as https://github.com/acme/api.git or git@github.com:acme/api.git")
+	}
+	if _, hasPassword := u.User.Password(); hasPassword {
+		return problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"clone_url must not contain credentials; pass them with --credentials-file (the setting clone-credentials)")
+	}
+	p := h.checkSource(fsm.Commit{Repo: "name", CloneURL: cloneURL})
+	if p != nil {
+		if reason, _, isProtocol := strings.Cut(p.Detail, "; write SSH URLs"); isProtocol {
+			p.Detail = reason + "; the setting allow-protocol lists them"
+		}
+	}
+	return p
+}
+
 // checkRepo rejects an invalid name or URL, and a URL that the caller may not use for the repository. A scoped token
 // has the same choice of URLs as for a build.
 func (h *repoChangeHandler) checkRepo(ctx context.Context, name, cloneURL string) *Problem {
 	c := fsm.Commit{Repo: name, CloneURL: cloneURL}
-	if p := cmp.Or(h.checkSource(fsm.Commit{Repo: "name", CloneURL: cloneURL}), h.checkSource(c)); p != nil {
+	if p := cmp.Or(h.checkCloneURL(cloneURL), h.checkSource(c)); p != nil {
 		return p
 	}
 	caller, state := callerOf(ctx), stateOf(ctx)

@@ -54,11 +54,11 @@ func (s *Mirrors) listRemote(ctx context.Context, url string, options []string, 
 	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, args...)
 	switch {
 	case out.full:
-		return "", fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", redact(url), maxHeadsBytes>>20, ErrInvalid)
+		return "", fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", r.url, maxHeadsBytes>>20, ErrInvalid)
 	case errors.Is(err, context.DeadlineExceeded):
-		return "", fmt.Errorf("list refs of %s: no response within %s: %w", redact(url), listRefsTimeout, ErrTransport)
+		return "", fmt.Errorf("list refs of %s: no response within %s: %w", r.url, listRefsTimeout, ErrTransport)
 	case err != nil:
-		return "", markPermanent(fmt.Errorf("list refs of %s: %w", redact(url), err))
+		return "", markPermanent(fmt.Errorf("list refs of %s: %w", r.url, err))
 	}
 	return out.buf.String(), nil
 }

@@ -43,7 +43,7 @@ echo "ci:$TOKEN" | narwhal repo add https://gitlab.com/acme/backend/api.git --cr
 		}
 		r.infof("added repository %s", result.Repo.Name)
 		err = r.printRepoResult(result, options)
-		r.explainFirstBuild(result.Repo)
+		r.explainFirstBuild(result)
 		return err
 	}))
 }
@@ -169,16 +169,20 @@ func (r *remote) printRepoResult(result api.RepoResult, options api.RepoOptions)
 }
 
 // explainFirstBuild tells the user how the builds of a new repository start.
-func (r *remote) explainFirstBuild(repo api.Repo) {
+func (r *remote) explainFirstBuild(result api.RepoResult) {
+	repo, step := result.Repo, "next"
+	if result.RemoteError != "" { // printRepoResult has printed the next step
+		step = "then"
+	}
 	if repo.Disabled {
-		r.infof("next: enable builds with `narwhal repo set %s --enabled`", repo.Name)
+		r.infof("%s: enable builds with `narwhal repo set %s --enabled`", step, repo.Name)
 		return
 	}
 	if repo.Poll != "" {
-		r.infof("next: the first poll builds the default branch; follow it with `narwhal builds --repo %s`", repo.Name)
+		r.infof("%s: the first poll builds the default branch; see `narwhal builds --repo %s`", step, repo.Name)
 		return
 	}
-	r.infof("next: build the default branch now with `narwhal start %s`", repo.Name)
+	r.infof("%s: build the default branch with `narwhal start %s`", step, repo.Name)
 	r.infof("to build every push, poll the remote with `narwhal repo set %s --poll 30s`", repo.Name)
 	if repo.Host == "" {
 		return

@@ -14,7 +14,6 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
-	"github.com/codepr/narwhal/internal/settings"
 )
 
 // badgeHandler serves status badges and the CCTray feed.
@@ -27,7 +26,7 @@ func (h *badgeHandler) register(reg *registrar) {
 	text := &huma.Schema{Type: "string"}
 	branch := &huma.Param{
 		Name: "branch", In: "query",
-		Description: "Branch name; defaults to main, then master, then the most recently built branch",
+		Description: "Branch name; defaults to the default branch, then main, then master, then the most recently built branch",
 		Schema:      &huma.Schema{Type: "string"},
 	}
 	reg.openAPI.AddOperation(&huma.Operation{
@@ -69,7 +68,7 @@ func statusOf(ctx context.Context, repo, branch string) (st branchStatus) {
 	refs := []string{"refs/heads/" + branch}
 	if branch == "" {
 		refs = []string{"refs/heads/main", "refs/heads/master", ""}
-		if name, ok := settings.For(stateOf(ctx), repo).Text(settings.DefaultBranch); ok && name != "main" {
+		if name := stateOf(ctx).DefaultBranch(repo); name != "" && name != "main" {
 			refs = slices.Insert(refs, 0, "refs/heads/"+name)
 		}
 	}

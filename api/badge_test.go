@@ -154,3 +154,19 @@ func TestBadgeShowsTheHeadOfTheBranch(t *testing.T) {
 		})
 	}
 }
+
+func TestBadgeShowsTheDefaultBranch(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	for _, branch := range []string{"develop", "main"} {
+		c := fsm.Commit{
+			Repo: "r/a", CloneURL: "https://example.org/r/a", Ref: "refs/heads/" + branch, Event: fsm.EventPush, SHA: branch,
+			Facts: fsm.RepoFacts{DefaultBranch: "develop"},
+		}
+		w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+	}
+	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 1, By: "ann"}})
+	if resp := w.Nodes["a"].Call("GET", "/badges/r/a.svg", "").Want(200); !strings.Contains(resp.Body, ">narwhal: canceled<") {
+		t.Errorf("want the status of develop, got %s", resp.Body)
+	}
+}

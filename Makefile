@@ -6,7 +6,8 @@
 #   make test-one PKG=./e2e TEST=TestBuild    one test; SEED=… repeats a seed
 #   make unit        all tests except the end-to-end tests
 #   make e2e         all end-to-end tests
-#   make chaos       random faults on five nodes for MINUTES=5; SEED=… repeats a run, FAULTS=… selects kinds
+#   make chaos       random faults on five nodes for MINUTES=5; SEED=… repeats a run, FAULTS=… selects kinds,
+#                    and SERVICES=1 uses Docker and RabbitMQ
 #   make sim         the simulation on SEEDS=10000 seeds
 #   make demo        three nodes build a small Go project and lose their leader; KEEP=1 leaves them up
 #   make self-build  the demo, building this repository
@@ -31,7 +32,7 @@ SCRIPTS := $(wildcard scripts/*.sh) .ci/run
 TIERS := go run ./internal/testing/tiers
 GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 
-.PHONY: build test test-full test-rest test-one unit sim e2e chaos provision-test check fmt vet lint shell layout
+.PHONY: build test test-full test-rest test-one unit sim e2e chaos chaos-services provision-test check fmt vet lint shell layout
 .PHONY: vagrant demo self-build screenshots bench images test-images deps clean
 .DEFAULT_GOAL := build
 # The steps share two cores, apt and one Docker engine.
@@ -43,7 +44,7 @@ build:
 test: test-images
 	$(TIERS) gate
 
-test-full: check test test-rest chaos provision-test vagrant demo self-build
+test-full: check test test-rest chaos chaos-services provision-test vagrant demo self-build
 
 test-rest: test-images
 	$(TIERS) full
@@ -71,10 +72,13 @@ sim:
 e2e: test-images
 	$(TIERS) all e2e
 
-# Random faults; MINUTES sets the duration and SEED selects the faults.
+# Random faults and operator actions. MINUTES sets the duration, SEED the order, and SERVICES=1 adds Docker and RabbitMQ.
 chaos: export MINUTES ?= 5
-chaos: deps
+chaos: test-images
 	go run ./internal/testing/bench chaos
+
+chaos-services:
+	$(MAKE) chaos SERVICES=1 MINUTES=3
 
 provision-test: build test-images
 	NARWHAL_BINARY=bin/narwhal scripts/provision_test.sh

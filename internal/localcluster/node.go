@@ -208,6 +208,13 @@ func (n *Node) UnexpectedExits() []error {
 	return slices.Clone(n.unexpectedExits)
 }
 
+// ExpectExit declares that the running process is about to exit by itself, as it does after "narwhal leave".
+func (n *Node) ExpectExit() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.stopping = true
+}
+
 // Exit returns the error from the most recent exit of the process, or nil if it exited with status 0.
 func (n *Node) Exit() error {
 	n.mu.Lock()

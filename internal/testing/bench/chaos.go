@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/testing/chaos"
+	"github.com/codepr/narwhal/internal/testing/rabbittest"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -32,21 +33,25 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 			err = fmt.Errorf("%w\nchaos failed with seed %d; repeat it with: %s", err, seed, config.Command())
 		}
 	}()
-	logf("building narwhal")
-	if err := testcluster.BuildWithClock(ctx, ".", b.binary()); err != nil {
-		return err
+	// A short --lost-after lets faults of a few seconds cause node loss.
+	opts := testcluster.Options{
+		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 5,
+		Args: []string{
+			"--suspect-after", "2s", "--lost-after", "6s", "--repair-after", "15s", "--cpu", "2", "--memory", "2Gi",
+			"--stop-grace", "1s",
+		},
 	}
-	network, err := testcluster.NewNetwork(ctx, 5)
+	prepare := prepareHosts
+	if os.Getenv("SERVICES") != "" {
+		prepare = prepareServices
+	}
+	logf("building narwhal")
+	cleanup, err := prepare(ctx, &opts, &config)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, network.Close()) }()
-	cluster, err := testcluster.Start(ctx, testcluster.Options{
-		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 5, Network: network,
-		Clocks: make([]time.Duration, 5), Disks: true,
-		// A short --lost-after lets faults of a few seconds cause node loss.
-		Args: []string{"--suspect-after", "2s", "--lost-after", "6s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"},
-	})
+	defer func() { err = errors.Join(err, cleanup()) }()
+	cluster, err := testcluster.Start(ctx, opts)
 	if err != nil {
 		return err
 	}
@@ -61,6 +66,48 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 		return errors.Join(errors.New("a guarantee was violated"), saveNodeLogs(cluster))
 	}
 	return nil
+}
+
+// prepareHosts gives each node its own network namespace, clock and disk.
+func prepareHosts(ctx context.Context, opts *testcluster.Options, _ *chaos.Config) (cleanup func() error, err error) {
+	if err := testcluster.BuildWithClock(ctx, ".", opts.Binary); err != nil {
+		return nil, err
+	}
+	if opts.Network, err = testcluster.NewNetwork(ctx, opts.Nodes); err != nil {
+		return nil, err
+	}
+	opts.Clocks, opts.Disks = make([]time.Duration, opts.Nodes), true
+	return opts.Network.Close, nil
+}
+
+// prepareServices starts a Docker engine and a RabbitMQ broker that all nodes share.
+func prepareServices(ctx context.Context, opts *testcluster.Options, config *chaos.Config) (cleanup func() error, err error) {
+	if err := testcluster.Build(ctx, ".", opts.Binary); err != nil {
+		return nil, err
+	}
+	broker, err := rabbittest.New(filepath.Join(filepath.Dir(opts.Dir), "broker"))
+	if err != nil {
+		return nil, err
+	}
+	engine, err := testcluster.StartEngine(ctx, []string{chaos.Image})
+	if err != nil {
+		return nil, err
+	}
+	cleanup = func() error {
+		_, err := broker.Run("kill")
+		return errors.Join(err, engine.Close())
+	}
+	url, err := broker.Run("start")
+	if err != nil {
+		return nil, errors.Join(err, cleanup())
+	}
+	config.Services = &chaos.Services{Engine: engine, Broker: broker}
+	opts.Executor = "docker"
+	opts.Args = append(opts.Args, "--docker-socket", engine.Socket(), "--default-image", chaos.Image, "--amqp", url,
+		"--job-firewall=false", // the containers are in the engine's network namespace
+		"--catch-up=false",     // it would hide a commit that the broker lost
+	)
+	return cleanup, nil
 }
 
 // printChaos prints the findings and the figures of a run.
@@ -78,6 +125,8 @@ func printChaos(report *chaos.Report) {
 	printMetric("doubled", float64(report.Duplicated))
 	printMetric("broken_logs", float64(report.BrokenLogs))
 	printMetric("unreadable_logs", float64(report.Unreadable))
+	printMetric("artifacts", float64(report.Artifacts))
+	printMetric("broken_artifacts", float64(report.BrokenArtifacts))
 	printMetric("unlinear", float64(report.NotLinearizable))
 	printMetric("diverged", float64(report.Diverged))
 	printMetric("leftovers", float64(report.Leftovers))

@@ -1,9 +1,9 @@
 // Package chaos runs a cluster of real processes under load while it injects random process, network, clock and disk
-// faults. It then checks the clients' history, the steps' own records and the nodes' state for these guarantees:
+// faults, and performs an operator's actions between them. It then checks the clients' history, the steps' own records and the nodes' state for these guarantees:
 //
 //   - Every accepted build finishes exactly once, with the expected result.
 //   - No attempt runs twice.
-//   - Logs are complete and in order.
+//   - Logs are complete and in order, and artifacts are intact.
 //   - All voters have the same state.
 //   - Finished attempts leave no processes or files.
 //
@@ -14,10 +14,12 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -29,21 +31,50 @@ import (
 
 // Config describes a chaos run.
 type Config struct {
-	Cluster  *testcluster.Cluster // must have a Network, Clocks and Disks
+	Cluster  *testcluster.Cluster // must have a Network, Clocks and Disks, unless Services is set
+	Services *Services            // if set, jobs run in Docker and commits arrive through RabbitMQ
 	Dir      string               // an empty directory for the repository and the ledger
 	Seed     uint64               // seeds the faults and the load
 	Duration time.Duration        // how long faults are injected
-	Faults   []string             // the kinds of fault to inject; all if empty
+	Faults   []string             // the kinds of fault and action; all if empty
 	Logf     func(format string, args ...any)
 }
 
 // Command returns the command that repeats the faults and the load of this configuration.
 func (c Config) Command() string {
 	command := fmt.Sprintf("make chaos SEED=%d MINUTES=%d", c.Seed, c.Duration/time.Minute)
+	if c.Services != nil {
+		command += " SERVICES=1"
+	}
 	if len(c.Faults) > 0 {
 		command += fmt.Sprintf(" FAULTS=%q", strings.Join(c.Faults, " "))
 	}
 	return command
+}
+
+// selects reports whether the run includes a kind of fault or action.
+func (c Config) selects(kind string) bool {
+	return len(c.Faults) == 0 || slices.Contains(c.Faults, kind)
+}
+
+// availableFaults returns the faults that the cluster supports.
+func (c Config) availableFaults() []fault {
+	unavailable := needsBroker
+	if c.Services != nil {
+		unavailable = needsHosts
+	}
+	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.needs == unavailable })
+}
+
+// kinds returns the valid elements of Faults.
+func (c Config) kinds() (kinds []string) {
+	for _, f := range c.availableFaults() {
+		kinds = append(kinds, f.kind)
+	}
+	for _, a := range actions {
+		kinds = append(kinds, a.kind)
+	}
+	return kinds
 }
 
 // drainTimeout limits the time for all builds to finish after the last fault. cleanupTimeout limits the time for
@@ -61,13 +92,15 @@ type Report struct {
 	GivenUp      int            // builds that errored after node loss: quarantined, or on_node_loss: fail
 	GivenUpLimit int            // the highest GivenUp that the faults explain; exceeding it counts as Lost
 	LostAttempts int            // attempts lost with their node, whose logs were checked
-	Incomplete   int            // logs of lost attempts that lack output, each explained by a fault
+	Artifacts    int            // artifacts that were checked
+	Incomplete   int            // logs that lack output, each explained by a fault
 	Faults       map[string]int // by kind
 
 	Lost            int // builds that did not finish, or finished with a wrong result
 	Duplicated      int // unrequested builds, jobs with two results, attempts that ran twice
 	BrokenLogs      int // logs that are incomplete or out of order
 	Unreadable      int // logs of lost attempts that could not be read
+	BrokenArtifacts int // artifacts of passed jobs that are unreadable or wrong
 	NotLinearizable int // builds whose client history is not linearizable
 	Diverged        int // voters whose state differs from the leader's
 	Leftovers       int // processes and files of finished attempts
@@ -78,7 +111,8 @@ type Report struct {
 
 // Passed reports whether the run had no violations.
 func (r *Report) Passed() bool {
-	return r.Lost+r.Duplicated+r.BrokenLogs+r.Unreadable+r.NotLinearizable+r.Diverged+r.Leftovers+r.Crashed == 0
+	return r.Lost+r.Duplicated+r.BrokenLogs+r.Unreadable+r.BrokenArtifacts+
+		r.NotLinearizable+r.Diverged+r.Leftovers+r.Crashed == 0
 }
 
 // addFinding increments count and records a description of the violation.
@@ -101,8 +135,8 @@ func (r *Report) String() string {
 // the run could not be completed; violations are in the report.
 func Run(ctx context.Context, config Config) (*Report, error) {
 	for _, kind := range config.Faults {
-		if !slices.ContainsFunc(faults, func(f fault) bool { return f.kind == kind }) {
-			return nil, fmt.Errorf("unknown fault %q: want a space-separated list of: %s", kind, faultKinds())
+		if kinds := config.kinds(); !slices.Contains(kinds, kind) {
+			return nil, fmt.Errorf("unknown fault %q: want a space-separated list of: %s", kind, strings.Join(kinds, ", "))
 		}
 	}
 	r := &Report{}
@@ -113,30 +147,26 @@ func Run(ctx context.Context, config Config) (*Report, error) {
 }
 
 func run(ctx context.Context, config Config, r *Report) error {
-	load, err := newLoad(config)
+	if err := os.MkdirAll(config.Dir, 0o700); err != nil {
+		return err
+	}
+	if config.Services != nil {
+		stop, err := config.Services.serveLedger(config.ledgerPath())
+		if err != nil {
+			return err
+		}
+		defer func() { _ = stop() }() // a step fails if it cannot write to the ledger
+	}
+	load, err := newLoad(ctx, config)
 	if err != nil {
 		return err
 	}
 	config.Logf("seed %d: injecting faults for %s", config.Seed, config.Duration)
-	faultCtx, stop := context.WithTimeout(ctx, config.Duration)
-	defer stop()
-	group, groupCtx := errgroup.WithContext(faultCtx)
-	sendCtx, stopSending := context.WithCancel(ctx) // outlives the faults, so that pending requests are retried
-	defer stopSending()
-	group.Go(func() error { return load.run(groupCtx, sendCtx) })
 	injector := newInjector(config)
-	var faultErr error
-	group.Go(func() error {
-		if faultErr = injector.run(groupCtx); faultErr != nil {
-			stopSending() // the fault was not undone, so the cluster may never respond
-		}
-		return faultErr
-	})
-	if err = group.Wait(); faultErr != nil {
-		return faultErr
-	}
-	if err != nil || ctx.Err() != nil {
-		return errors.Join(err, ctx.Err())
+	sendCtx, stopSending := context.WithCancelCause(ctx) // outlives the faults, so that pending requests are retried
+	defer stopSending(nil)
+	if err := disrupt(sendCtx, stopSending, load, injector); err != nil {
+		return err
 	}
 	r.Faults = injector.counts
 
@@ -151,4 +181,25 @@ func run(ctx context.Context, config Config, r *Report) error {
 	}
 	config.Logf("checking the results")
 	return newChecker(config, load, injector.timeline, r).checkAll(ctx) // no timeout: reading thousands of logs is slow
+}
+
+// disrupt runs the load, the faults and the actions for the configured duration.
+func disrupt(ctx context.Context, abort context.CancelCauseFunc, load *load, injector *injector) error {
+	config := injector.config
+	faultCtx, stop := context.WithTimeout(ctx, config.Duration)
+	defer stop()
+	group, groupCtx := errgroup.WithContext(faultCtx)
+	group.Go(func() error { return load.run(groupCtx, ctx) })
+	operator := &operator{injector, load, rand.New(rand.NewPCG(config.Seed, 0))} //nolint:gosec // seeded for repeatability
+	for _, run := range []func(context.Context) error{injector.run, operator.run} {
+		group.Go(func() error {
+			err := run(groupCtx)
+			if err != nil {
+				abort(err) // the fault was not undone, so the cluster may never respond
+			}
+			return err
+		})
+	}
+	err := group.Wait()
+	return cmp.Or(context.Cause(ctx), err)
 }

@@ -21,8 +21,9 @@ type checker struct {
 	client     *client.Client
 	faults     timeline
 	executions ledger
-	// readLog writes an attempt's log to w. Tests replace it.
-	readLog func(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error
+	// Tests replace these functions.
+	readLog      func(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error
+	readArtifact func(ctx context.Context, job fsm.JobID, attempt int) (string, error)
 }
 
 func newChecker(config Config, load *load, faults timeline, report *Report) *checker {
@@ -33,7 +34,7 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 	if c.client, err = c.config.Cluster.Client(); err != nil {
 		return err
 	}
-	c.readLog = c.client.ReadLog
+	c.readLog, c.readArtifact = c.client.ReadLog, c.downloadArtifact
 	// This comes first because it also waits until the logs damaged by a power loss are restored.
 	if err := c.checkLeftovers(ctx); err != nil {
 		return err
@@ -147,8 +148,11 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 		if runs == 0 {
 			r.addFinding(&r.Lost, "attempt %d of job %s passed, but its step never ran", a.N, job.ID)
 		}
-		if err := c.checkLog(ctx, job.ID, a.N); err != nil {
+		if err := c.checkLog(ctx, job.ID, a); err != nil {
 			return err
+		}
+		if req.pipeline == artifactPipeline && len(job.Needs) == 0 {
+			c.checkArtifact(ctx, job.ID, a.N)
 		}
 		if follower := req.follower; follower != nil && follower.job == job.ID && (follower.err != nil || !follower.complete(a.N)) {
 			r.addFinding(&r.BrokenLogs, "a client that followed attempt %d of job %s received %q, error %v",
@@ -179,18 +183,43 @@ func exclusive(req *buildRequest) bool {
 	return strings.HasPrefix(pipelines[req.pipeline], "on_node_loss: fail")
 }
 
-// checkLog checks that the log of a passed attempt contains exactly the lines that its step printed.
-func (c *checker) checkLog(ctx context.Context, job fsm.JobID, attempt int) error {
+// checkLog checks that the log of a passed attempt contains exactly the lines that its step printed. Lines may be
+// missing only if the node lost its disk before they had to be replicated.
+func (c *checker) checkLog(ctx context.Context, job fsm.JobID, a api.Attempt) error {
+	r, exec := c.report, c.executions.get(job, a.N)
 	var got bytes.Buffer
-	if err := c.readLog(ctx, job, attempt, &got); err != nil {
-		c.report.addFinding(&c.report.BrokenLogs, "read the log of attempt %d of job %s: %s", attempt, job, err)
-		return ctx.Err()
+	err := c.readLog(ctx, job, a.N, &got)
+	switch log := scanLog(got.String()); {
+	case err == nil && strings.Contains(got.String(), expectedOutput()) && strings.Count("\n"+got.String(), "\nline ") == linesPerJob:
+	case !log.corrupt && !log.gap && c.faults.hadFault(a.Node, span{exec.started, exec.printed}.extended(copyDelay), diskLost):
+		r.Incomplete++
+	case err != nil:
+		r.addFinding(&r.BrokenLogs, "read the log of attempt %d of job %s: %s", a.N, job, err)
+	default:
+		r.addFinding(&r.BrokenLogs, "the log of attempt %d of job %s has unexpected content: %q", a.N, job, got.String())
 	}
-	if !strings.Contains(got.String(), expectedOutput()) || strings.Count("\n"+got.String(), "\nline ") != linesPerJob {
-		c.report.addFinding(&c.report.BrokenLogs, "the log of attempt %d of job %s has unexpected content: %q",
-			attempt, job, got.String())
+	return ctx.Err()
+}
+
+// checkArtifact checks the content of the artifact of a passed attempt. No fault or action may damage it.
+func (c *checker) checkArtifact(ctx context.Context, job fsm.JobID, attempt int) {
+	r := c.report
+	r.Artifacts++
+	got, err := c.readArtifact(ctx, job, attempt)
+	if want := expectedArtifact(job, attempt); err != nil || got != want {
+		r.addFinding(&r.BrokenArtifacts, "the artifact of attempt %d of job %s has %d bytes, want %d; it starts with %.30q; error: %v",
+			attempt, job, len(got), len(want), got, err)
 	}
-	return nil
+}
+
+func (c *checker) downloadArtifact(ctx context.Context, job fsm.JobID, attempt int) (string, error) {
+	file, err := c.client.Artifact(ctx, job, attempt, artifactName)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }()
+	data, err := io.ReadAll(file)
+	return string(data), err
 }
 
 // checkUnrequested reports the builds that no client requested.
@@ -218,9 +247,14 @@ func (c *checker) checkLeftovers(ctx context.Context) error {
 	var leftovers []string
 	waitCtx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	err := testcluster.Await(waitCtx, "finished attempts to be cleaned up", func(context.Context) (bool, error) {
+	err := testcluster.Await(waitCtx, "finished attempts to be cleaned up", func(ctx context.Context) (bool, error) {
 		var err error
 		leftovers, err = c.config.Cluster.Leftovers()
+		if err == nil && c.config.Services != nil {
+			var containers []string
+			containers, err = c.config.Services.leftovers(ctx)
+			leftovers = append(leftovers, containers...)
+		}
 		return err == nil && len(leftovers) == 0, err
 	})
 	if len(leftovers) == 0 {

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"context"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
@@ -62,5 +63,43 @@ func TestCheckBuild(t *testing.T) {
 	}
 	if exclusive(&buildRequest{pipeline: retryable}) || !exclusive(&buildRequest{pipeline: noRetry}) {
 		t.Error("the order of pipelines has changed; update the indexes in this test")
+	}
+}
+
+func TestLogAndArtifactOfPassedAttempt(t *testing.T) {
+	id := fsm.JobID{Build: 5, Seq: 1}
+	log, artifact := expectedOutput(), expectedArtifact(id, 1)
+	promptLoss, lateLoss := injected(diskLost, 103, 110, "a"), injected(diskLost, 105, 110, "a")
+	type counts struct{ brokenLogs, incomplete, brokenArtifacts int }
+	for _, tt := range []struct {
+		name, log, artifact string
+		fault               incident
+		want                counts
+	}{
+		{"intact", log, artifact, promptLoss, counts{}},
+		{"log truncated by a prompt disk loss", "line 0\n", artifact, promptLoss, counts{incomplete: 1}},
+		{"log truncated by a late disk loss", "line 0\n", artifact, lateLoss, counts{brokenLogs: 1}},
+		{"log with a gap", "line 1\n", artifact, promptLoss, counts{brokenLogs: 1}},
+		{"truncated artifact", log, artifact[:100], promptLoss, counts{brokenArtifacts: 1}},
+		{"artifact of another attempt", log, expectedArtifact(id, 2), promptLoss, counts{brokenArtifacts: 1}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			ran, err := parseLedger("5.1 1 started 101000000000\n5.1 1 printed 102000000000\n")
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := &Report{}
+			c := &checker{
+				report: r, executions: ran, faults: timeline{tt.fault}, readLog: returning(tt.log, nil),
+				readArtifact: func(context.Context, fsm.JobID, int) (string, error) { return tt.artifact, nil },
+			}
+			job := api.Job{ID: id, Status: fsm.Passed, Attempts: []api.Attempt{{N: 1, Node: "a", Status: fsm.Passed}}}
+			if err := c.checkJob(t.Context(), &buildRequest{pipeline: artifactPipeline}, job); err != nil {
+				t.Fatal(err)
+			}
+			if got := (counts{r.BrokenLogs, r.Incomplete, r.BrokenArtifacts}); got != tt.want {
+				t.Errorf("counts = %+v, want %+v; findings: %q", got, tt.want, r.Findings)
+			}
+		})
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"strings"
 	"syscall"
 	"time"
 
@@ -19,6 +18,7 @@ const (
 	voter    role = "voter" // other than the leader
 	runner   role = "runner"
 	allNodes role = "all"
+	noNode   role = "service" // the fault affects the broker
 )
 
 var anyRole = []role{leader, voter, runner}
@@ -30,14 +30,25 @@ const (
 	processFaults category = iota
 	networkFaults          // healed all at once
 	hostFaults             // clock and disk; may overlap with other faults on the same node
+	brokerFaults
 	numCategories
+)
+
+// requirement is the kind of cluster that a fault needs.
+type requirement int
+
+const (
+	needsHosts  requirement = iota // a Network, Clocks and Disks
+	needsBroker                    // Services
+	needsNothing
 )
 
 // target is the node that a fault affects, together with its cluster.
 type target struct {
 	*testcluster.Cluster
-	node   *testcluster.Node
-	random *rand.Rand // for random choices during the injection
+	services *Services
+	node     *testcluster.Node // nil for noNode
+	random   *rand.Rand        // for random choices during the injection
 }
 
 // injectFunc injects a fault and returns a function that undoes it.
@@ -47,6 +58,7 @@ type injectFunc func(ctx context.Context, t target) (heal func(context.Context) 
 type fault struct {
 	kind        string
 	category    category
+	needs       requirement
 	roles       []role
 	maxDuration time.Duration
 	weight      int
@@ -57,7 +69,7 @@ type fault struct {
 // faults lists all kinds of fault.
 var faults = []fault{
 	{
-		kind: "kill", effect: exited, inject: kill((*testcluster.Node).Kill),
+		kind: "kill", needs: needsNothing, effect: exited, inject: kill((*testcluster.Node).Kill),
 		roles: anyRole, maxDuration: 10 * time.Second, weight: 6,
 	},
 	{
@@ -65,7 +77,7 @@ var faults = []fault{
 		roles: anyRole, maxDuration: 10 * time.Second, weight: 3,
 	},
 	{
-		kind: "terminate", effect: exited, inject: kill((*testcluster.Node).Stop),
+		kind: "terminate", needs: needsNothing, effect: exited, inject: kill((*testcluster.Node).Stop),
 		roles: anyRole, maxDuration: 3 * time.Second, weight: 2,
 	},
 	{
@@ -73,7 +85,7 @@ var faults = []fault{
 		roles: []role{allNodes}, maxDuration: 2 * time.Second, weight: 1,
 	},
 	{
-		kind: "freeze", effect: paused, inject: freeze,
+		kind: "freeze", needs: needsNothing, effect: paused, inject: freeze,
 		roles: anyRole, maxDuration: 10 * time.Second, weight: 4,
 	},
 	{
@@ -108,14 +120,10 @@ var faults = []fault{
 		kind: "full_disk", effect: diskFull, category: hostFaults, inject: fillDisk,
 		roles: anyRole, maxDuration: 20 * time.Second, weight: 2,
 	},
-}
-
-func faultKinds() string {
-	var kinds []string
-	for _, f := range faults {
-		kinds = append(kinds, f.kind)
-	}
-	return strings.Join(kinds, ", ")
+	{
+		kind: "kill_broker", needs: needsBroker, category: brokerFaults, inject: killBroker,
+		roles: []role{noNode}, maxDuration: 10 * time.Second, weight: 1,
+	},
 }
 
 func kill(stop func(*testcluster.Node) error) injectFunc {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
@@ -18,6 +19,8 @@ import (
 // injector injects faults, one of each category at a time.
 type injector struct {
 	config Config
+	// exclusive is locked for reading while a fault is active, and for writing during an operator's action.
+	exclusive sync.RWMutex
 
 	mu       sync.Mutex
 	counts   map[string]int
@@ -46,8 +49,8 @@ func (inj *injector) total() (n int) {
 func (inj *injector) run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for cat := range numCategories {
-		kinds := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
-			return f.category != cat || len(inj.config.Faults) > 0 && !slices.Contains(inj.config.Faults, f.kind)
+		kinds := slices.DeleteFunc(inj.config.availableFaults(), func(f fault) bool {
+			return f.category != cat || !inj.config.selects(f.kind)
 		})
 		if len(kinds) == 0 {
 			continue
@@ -93,38 +96,53 @@ func pick(kinds []fault, random *rand.Rand) fault {
 }
 
 func (inj *injector) inject(ctx context.Context, f fault, targetRole role, choice int, duration time.Duration) error {
-	targets := inj.claim(ctx, f.category, targetRole, choice)
-	if targets == nil {
-		return nil // another fault has claimed the nodes
+	inj.exclusive.RLock()
+	defer inj.exclusive.RUnlock()
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // the run ended during an action
 	}
-	defer inj.release(f.category, targets)
-	name := targets[0].Name
-	if targetRole == allNodes {
-		name = "all"
+	t := target{Cluster: inj.config.Cluster, services: inj.config.Services}
+	t.random = rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded for repeatability
+	name := string(targetRole)
+	if targetRole != noNode {
+		targets := inj.claim(ctx, f.category, targetRole, choice)
+		if targets == nil {
+			return nil // another fault has claimed the nodes
+		}
+		defer inj.release(f.category, targets)
+		defer inj.record(f.effect, nodeIDs(targets...), time.Now())
+		if t.node = targets[0]; targetRole != allNodes {
+			name += " (" + t.node.Name + ")"
+		}
 	}
-	inj.config.Logf("%s %s (%s) for %s", f.kind, targetRole, name, duration.Round(100*time.Millisecond))
-	random := rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded for repeatability
-	defer inj.record(f, targets, time.Now())
-	heal, err := f.inject(ctx, target{inj.config.Cluster, targets[0], random})
+	inj.config.Logf("%s %s for %s", f.kind, name, duration.Round(100*time.Millisecond))
+	heal, err := f.inject(ctx, t)
 	if ctx.Err() == nil && err != nil {
 		return err
 	}
-	inj.mu.Lock()
-	inj.counts[f.kind]++
-	inj.mu.Unlock()
+	inj.count(f.kind)
 	backoff.Sleep(ctx, duration)
 	return heal(context.WithoutCancel(ctx))
 }
 
-// record adds a fault that has just been undone to the timeline.
-func (inj *injector) record(f fault, nodes []*testcluster.Node, from time.Time) {
-	i := incident{span: span{from, time.Now()}, effect: f.effect}
-	for _, n := range nodes {
-		i.nodes = append(i.nodes, n.ID)
-	}
+func (inj *injector) count(kind string) {
 	inj.mu.Lock()
 	defer inj.mu.Unlock()
-	inj.timeline = append(inj.timeline, i)
+	inj.counts[kind]++
+}
+
+// record adds a fault that has just been undone to the timeline.
+func (inj *injector) record(e effect, nodes []fsm.NodeID, from time.Time) {
+	inj.mu.Lock()
+	defer inj.mu.Unlock()
+	inj.timeline = append(inj.timeline, incident{span: span{from, time.Now()}, effect: e, nodes: nodes})
+}
+
+func nodeIDs(nodes ...*testcluster.Node) (ids []fsm.NodeID) {
+	for _, n := range nodes {
+		ids = append(ids, n.ID)
+	}
+	return ids
 }
 
 // claim reserves one node that has the role and no conflicting fault. For allNodes it reserves every node, and only
@@ -188,8 +206,10 @@ func (inj *injector) nodesWithRole(ctx context.Context, targetRole role) []*test
 // healAll undoes all network and process faults, and waits until the cluster is ready.
 func (inj *injector) healAll(ctx context.Context) error {
 	cluster := inj.config.Cluster
-	if err := cluster.Heal(ctx); err != nil {
-		return err
+	if inj.config.Services == nil {
+		if err := cluster.Heal(ctx); err != nil {
+			return err
+		}
 	}
 	for _, n := range cluster.Nodes {
 		if n.Running() {

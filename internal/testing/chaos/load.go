@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -22,31 +20,12 @@ import (
 )
 
 const (
-	repoName        = "chaos/load"
-	buildsPerSecond = 1.5  // maximum rate of new builds
-	maxBuilds       = 9000 // in total; a cluster retains 10,000
-	maxActiveBuilds = 60   // unfinished builds at a time
-	linesPerJob     = 10
-	requestTimeout  = 5 * time.Second
+	repoName                 = "chaos/load"
+	buildsPerSecond          = 1.5 // maximum rate of new builds
+	containerBuildsPerSecond = 0.5 // the same with Docker
+	maxActiveBuilds          = 60  // unfinished builds at a time
+	requestTimeout           = 5 * time.Second
 )
-
-// step prints lines for a second, and records in the ledger when it starts and when it has printed
-// them all. It calls date in an assignment, so that it records nothing if date is killed.
-const step = `
-      - command: |
-          now=$(date +%s%N); echo "$NARWHAL_JOB $NARWHAL_ATTEMPT started $now" >> LEDGER
-          i=0; while [ $i -lt LINES ]; do echo "line $i"; i=$((i+1)); sleep 0.1; done
-          now=$(date +%s%N); echo "$NARWHAL_JOB $NARWHAL_ATTEMPT printed $now" >> LEDGER`
-
-// pipelines holds the narwhal.yml variants of the load: a single job; two jobs that pass an artifact (the first
-// retries writing it while the disk is full); a matrix; and a job that must not run twice.
-var pipelines = []string{
-	"jobs:\n  one:\n    steps:" + step,
-	"jobs:\n  one:\n    artifacts: {paths: [made]}\n    steps:\n      - command: until seq 9999 > made; do sleep 0.1; done" + step +
-		"\n  two:\n    needs: [one]\n    steps:\n      - command: seq 9999 | cmp - made" + step,
-	"jobs:\n  one:\n    matrix: {n: ['1', '2', '3']}\n    steps:" + step,
-	"on_node_loss: fail\njobs:\n  one:\n    steps:" + step,
-}
 
 // load creates builds, polls them and cancels some.
 type load struct {
@@ -54,6 +33,10 @@ type load struct {
 	repo   *testcluster.Repository
 	shas   []string
 	random *rand.Rand // used only by run
+	addrs  []string   // the API addresses of Config.Cluster.Nodes, which never change
+	token  string     // unlike the admin token, it outlasts a key rotation
+
+	paused sync.RWMutex // locked for reading while a build is being created
 
 	mu       sync.Mutex
 	requests []*buildRequest
@@ -73,17 +56,25 @@ type buildRequest struct {
 	follower *logFollower // follows the first job's log; may be nil
 }
 
-func newLoad(config Config) (*load, error) {
+func newLoad(ctx context.Context, config Config) (*load, error) {
 	l := &load{config: config, random: rand.New(rand.NewPCG(config.Seed, 1))} //nolint:gosec // seeded for repeatability
-	var err error
-	if l.repo, err = testcluster.NewRepository(filepath.Join(config.Dir, "repository"), repoName); err != nil {
+	for _, n := range config.Cluster.Nodes {
+		l.addrs = append(l.addrs, n.API)
+	}
+	admin, err := config.Cluster.Client()
+	if err != nil {
+		return nil, err
+	}
+	created, err := admin.CreateToken(ctx, api.NewToken{Name: "load", Role: fsm.RoleDeveloper}, client.NewKey())
+	if err != nil {
+		return nil, err
+	}
+	l.token = created.Secret
+	if l.repo, err = testcluster.NewRepository(filepath.Join(config.Dir, repoName+".git"), repoName); err != nil {
 		return nil, err
 	}
 	for i, pipeline := range pipelines {
-		text := strings.NewReplacer("LEDGER", config.ledgerPath(), "LINES", strconv.Itoa(linesPerJob)).Replace(pipeline)
-		sha, err := l.repo.Commit(fmt.Sprintf("kind %d", i), map[string]string{
-			"narwhal.yml": "name: chaos\nresources: {cpu: 100m, memory: 16Mi}\n" + text + "\n",
-		})
+		sha, err := l.repo.Commit(fmt.Sprintf("kind %d", i), map[string]string{"narwhal.yml": config.pipelineFile(pipeline)})
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +86,10 @@ func newLoad(config Config) (*load, error) {
 // run starts builds until loadCtx is done. A request that has been started is retried until it succeeds or sendCtx
 // is done.
 func (l *load) run(loadCtx, sendCtx context.Context) error {
-	limit := rate.NewLimiter(rate.Limit(min(buildsPerSecond, maxBuilds/l.config.Duration.Seconds())), 1)
+	limit := rate.NewLimiter(buildsPerSecond, 1)
+	if l.config.Services != nil {
+		limit.SetLimit(containerBuildsPerSecond)
+	}
 	var clients errgroup.Group
 	clients.SetLimit(maxActiveBuilds)
 	for limit.Wait(loadCtx) == nil {
@@ -113,7 +107,14 @@ func (l *load) run(loadCtx, sendCtx context.Context) error {
 // runClient creates a build and polls it until it finishes or the faults end. It may also follow the build's log or
 // cancel the build.
 func (l *load) runClient(loadCtx, sendCtx context.Context, req *buildRequest, cancels, follows bool) error {
-	if err := l.create(sendCtx, req); err != nil {
+	create := l.create
+	if l.config.Services != nil {
+		create = l.push
+	}
+	l.paused.RLock()
+	err := create(sendCtx, req)
+	l.paused.RUnlock()
+	if err != nil {
 		return err
 	}
 	for poll := 0; loadCtx.Err() == nil; poll++ {
@@ -135,12 +136,12 @@ func (l *load) runClient(loadCtx, sendCtx context.Context, req *buildRequest, ca
 // newClient returns a client for the nodes that are running.
 func (l *load) newClient(retryFor time.Duration) (*client.Client, error) {
 	var addrs []string
-	for _, n := range l.config.Cluster.Nodes {
+	for i, n := range l.config.Cluster.Nodes {
 		if n.Running() {
-			addrs = append(addrs, n.API)
+			addrs = append(addrs, l.addrs[i])
 		}
 	}
-	return client.New(client.Config{Addrs: addrs, Token: l.config.Cluster.Nodes[0].Token, Patience: retryFor})
+	return client.New(client.Config{Addrs: addrs, Token: l.token, Patience: retryFor})
 }
 
 // create requests the build, and retries with the same idempotency key until it is accepted.
@@ -227,13 +228,19 @@ func (l *load) count() int {
 	return len(l.requests)
 }
 
-// finish waits until all builds have finished, and reads each one a last time.
-func (l *load) finish(ctx context.Context) error {
+// pause holds back new builds until resume is called, and waits until all others have finished. The caller must call
+// resume even if there is an error.
+func (l *load) pause(ctx context.Context) (resume func(), err error) {
+	l.paused.Lock()
+	return l.paused.Unlock, l.awaitIdle(ctx)
+}
+
+func (l *load) awaitIdle(ctx context.Context) error {
 	c, err := l.newClient(time.Minute)
 	if err != nil {
 		return err
 	}
-	err = testcluster.Await(ctx, "all builds to finish", func(ctx context.Context) (bool, error) {
+	return testcluster.Await(ctx, "all builds to finish", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
 		if err != nil {
 			return false, err
@@ -241,7 +248,11 @@ func (l *load) finish(ctx context.Context) error {
 		return s.Builds.Live == 0, fmt.Errorf("%d builds unfinished, %d jobs queued, %d jobs assigned",
 			s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
 	})
-	if err != nil {
+}
+
+// finish waits until all builds have finished, and reads each one a last time.
+func (l *load) finish(ctx context.Context) error {
+	if err := l.awaitIdle(ctx); err != nil {
 		return err
 	}
 	l.followers.Wait()
@@ -251,13 +262,4 @@ func (l *load) finish(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// expectedOutput returns the output of one job's step.
-func expectedOutput() string {
-	var text strings.Builder
-	for i := range linesPerJob {
-		fmt.Fprintf(&text, "line %d\n", i)
-	}
-	return text.String()
 }

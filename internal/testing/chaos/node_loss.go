@@ -46,7 +46,8 @@ func (c *checker) checkGivenUpLimit() {
 // checkLostLog checks the log of an attempt that was lost with its node:
 //
 //   - The log must be readable. The API returns an error only if the nodes that hold a log are down or have lost
-//     their disks, and by now every node is running with its disk.
+//     their disks, and by now every node is running. A lost disk explains it only if the attempt was too new to have
+//     a replica.
 //   - The log must be a prefix of the step's output. A gap is allowed only if the log reports the gap and a fault
 //     explains it.
 //   - If the step printed all its lines, the log must be complete, unless a fault explains the missing end.
@@ -54,13 +55,19 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 	r := c.report
 	r.LostAttempts++
 	var text strings.Builder
-	if err := c.readLog(ctx, job, a.N, &text); err != nil {
-		r.addFinding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
-		return ctx.Err()
-	}
+	err := c.readLog(ctx, job, a.N, &text)
 	log, exec := scanLog(text.String()), c.executions.get(job, a.N)
+	unreplicated := span{exec.started, exec.started}.extended(copyDelay)
 	if exec.runs == 0 {
-		exec.started = req.lifetime.from
+		exec.started, unreplicated = req.lifetime.from, req.lifetime
+	}
+	if err != nil {
+		if c.faults.hadFault(a.Node, unreplicated, diskLost) {
+			r.Incomplete++
+		} else {
+			r.addFinding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
+		}
+		return ctx.Err()
 	}
 	// A log is synced when its attempt ends. A partitioned node learns that the attempt has ended only when it
 	// reconnects, which can be after the build has finished on another node.
@@ -96,7 +103,7 @@ func (c *checker) exitedBeforeCopy(node fsm.NodeID, exec execution) bool {
 			atRisk.to = i.to.Add(copyDelay)
 		}
 	}
-	return c.faults.hadFault(node, atRisk, exited)
+	return c.faults.hadFault(node, atRisk, exited, diskLost)
 }
 
 // scannedLog describes a log in terms of the numbered lines that a step prints.

@@ -74,6 +74,8 @@ func TestLogOfLostAttempt(t *testing.T) {
 			Code: api.CodeNodeUnreachable}, timeline{crash}, unreadable},
 		{"error after a prefix", started, prefix, io.ErrUnexpectedEOF, timeline{crash}, unreadable},
 		{"error before the step started", "", "", io.ErrUnexpectedEOF, timeline{crash}, unreadable},
+		{"not found after a prompt disk loss", started, "", io.ErrUnexpectedEOF, timeline{injected(diskLost, 102, 110, "a")}, incomplete},
+		{"not found after a late disk loss", started, "", io.ErrUnexpectedEOF, timeline{injected(diskLost, 104, 110, "a")}, unreadable},
 
 		{"repeated line", started, prefix + "line 1\n", nil, timeline{crash}, broken},
 		{"unknown line", started, expectedOutput() + "line 10\n", nil, timeline{crash}, broken},

@@ -16,6 +16,7 @@ const (
 	paused                    // like unreachable, and the node does not read its steps' output
 	exited                    // narwhal exits, and the process executor's attempts end with it
 	powerLost                 // like exited, and unsynced writes are lost
+	diskLost                  // like exited, and the node never returns
 	diskFull                  // writes fail
 )
 
@@ -70,13 +71,13 @@ func (t timeline) affected() []fsm.NodeID {
 //
 // The load keeps about four builds running, and one in four has on_node_loss: fail. A fault that affects every
 // running job therefore ends about one build, and most faults affect only one node in five. The limit is one build
-// for each harmful fault. A blackout counts once for each node, because it also ends the jobs that piled up during
+// for each harmful fault. A fault that stops all nodes counts once for each, because it also ends the jobs that piled up during
 // the previous fault, and can be a job's second node loss.
 func (t timeline) givenUpLimit() (limit int) {
 	for _, i := range t {
 		switch i.effect {
 		case harmless:
-		case powerLost:
+		case powerLost, exited:
 			limit += len(i.nodes)
 		default:
 			limit++

@@ -6,6 +6,7 @@ package rabbittest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -25,18 +26,27 @@ type Broker struct {
 	port   int
 }
 
+// New returns a broker that keeps its files in dir. It does not start it.
+func New(dir string) (*Broker, error) {
+	_, file, _, _ := runtime.Caller(0)
+	port, err := freePort()
+	if err != nil {
+		return nil, err
+	}
+	script := filepath.Join(filepath.Dir(file), "..", "..", "..", "scripts", "rabbitmq.sh")
+	return &Broker{script: script, dir: dir, port: port}, os.MkdirAll(dir, 0o700)
+}
+
 // Start starts a broker that runs until the test ends, and returns its URL. It fails the test if RabbitMQ is not
 // installed. Starting takes about eight seconds, so subtests should share a broker.
 func Start(tb testing.TB) (url string, b *Broker) {
 	tb.Helper()
-	_, file, _, _ := runtime.Caller(0)
-	b = &Broker{
-		script: filepath.Join(filepath.Dir(file), "..", "..", "..", "scripts", "rabbitmq.sh"),
-		dir:    tb.TempDir(),
-		port:   freePort(tb),
+	b, err := New(tb.TempDir())
+	if err != nil {
+		tb.Fatal(err)
 	}
 	tb.Cleanup(func() {
-		if _, err := b.run("kill"); err != nil {
+		if _, err := b.Run("kill"); err != nil {
 			tb.Error(err)
 		}
 		if tb.Failed() {
@@ -62,21 +72,22 @@ func (b *Broker) Restart(tb testing.TB) string {
 // Control runs a rabbitmqctl command on the broker.
 func (b *Broker) Control(tb testing.TB, args ...string) {
 	tb.Helper()
-	if _, err := b.run("ctl", args...); err != nil {
+	if _, err := b.Run("ctl", args...); err != nil {
 		tb.Fatal(err)
 	}
 }
 
 func (b *Broker) must(tb testing.TB, action string) string {
 	tb.Helper()
-	out, err := b.run(action)
+	out, err := b.Run(action)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	return out
 }
 
-func (b *Broker) run(action string, args ...string) (string, error) {
+// Run runs an action of scripts/rabbitmq.sh, such as "start" or "kill", and returns its output.
+func (b *Broker) Run(action string, args ...string) (string, error) {
 	cmd := exec.Command(b.script, append([]string{action, b.dir, strconv.Itoa(b.port)}, args...)...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -97,15 +108,13 @@ func (b *Broker) logTail() string {
 // freePort returns a free port below the kernel's ephemeral range. While the broker is down, a client that dials an
 // ephemeral port could be assigned that same port and connect to itself (simultaneous open, RFC 9293, section 3.5).
 // The broker could then not restart.
-func freePort(tb testing.TB) int {
-	tb.Helper()
+func freePort() (int, error) {
 	for range 50 {
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 11000+rand.IntN(20000))) //nolint:gosec // need not be unpredictable
 		if err == nil {
 			defer func() { _ = l.Close() }()
-			return l.Addr().(*net.TCPAddr).Port
+			return l.Addr().(*net.TCPAddr).Port, nil
 		}
 	}
-	tb.Fatal("found no free port in 50 tries")
-	return 0
+	return 0, errors.New("found no free port in 50 tries")
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"runtime"
 	"syscall"
 	"time"
 
@@ -83,28 +82,11 @@ func newQueue(namespace string, delay, jitter time.Duration) (*queue, error) {
 
 // openNetlink opens a netfilter netlink socket inside a network namespace.
 func openNetlink(namespace string) (*os.File, error) {
-	runtime.LockOSThread()
-	original, err := os.Open("/proc/thread-self/ns/net")
-	if err != nil {
-		runtime.UnlockOSThread()
-		return nil, err
-	}
-	defer func() { _ = original.Close() }()
-	target, err := os.Open("/run/netns/" + namespace)
-	if err != nil {
-		runtime.UnlockOSThread()
-		return nil, err
-	}
-	defer func() { _ = target.Close() }()
-	if err := unix.Setns(int(target.Fd()), unix.CLONE_NEWNET); err != nil {
-		runtime.UnlockOSThread()
-		return nil, fmt.Errorf("enter %s: %w", namespace, err)
-	}
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
-	if err := unix.Setns(int(original.Fd()), unix.CLONE_NEWNET); err != nil {
-		return nil, fmt.Errorf("leave %s: %w", namespace, err) // the locked thread exits with its goroutine
-	}
-	runtime.UnlockOSThread()
+	var fd int
+	err := inNamespace(namespace, func() (err error) {
+		fd, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("open netlink in %s: %w", namespace, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -59,6 +60,15 @@ func (e *Engine) Socket() string { return filepath.Join(e.dir, "sock") }
 
 // Namespace returns the name of the daemon's network namespace.
 func (e *Engine) Namespace() string { return "narwhal-" + filepath.Base(e.dir) }
+
+// Listen opens a TCP port in the daemon's network namespace. Containers reach it at their gateway's address.
+func (e *Engine) Listen(addr string) (l net.Listener, err error) {
+	err = inNamespace(e.Namespace(), func() (err error) {
+		l, err = net.Listen("tcp4", addr)
+		return err
+	})
+	return l, err
+}
 
 // Client returns a client for the daemon.
 func (e *Engine) Client() (*client.Client, error) {

@@ -188,16 +188,17 @@ type Deliveries interface {
 // Deps holds the dependencies of the API. Rooms, Hooks, Heads, Inputs, Metrics, Measure, Debug, Crash,
 // BacklogApplied, Voters and AnnounceCommit are optional; the rest are required.
 type Deps struct {
-	State     State
-	Proposer  Proposer
-	Cluster   Cluster
-	Transport Transport
-	Logs      Logs
-	Explainer Explainer
-	Bundles   Bundles
-	Blobs     Blobs
-	Sealed    SealedLogs
-	Giver     BlobReplicator
+	State       State
+	Proposer    Proposer
+	Cluster     Cluster
+	Transport   Transport
+	Logs        Logs
+	Explainer   Explainer
+	Bundles     Bundles
+	Blobs       Blobs
+	Sealed      SealedLogs
+	BackupFiles BackupFunc // may be nil
+	Giver       BlobReplicator
 	// History holds the archived builds. If it is nil, only the builds in the state are served.
 	History *history.Store
 	// HasBlob reports whether this node has a blob. It is required if History is set.

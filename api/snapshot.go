@@ -1,10 +1,17 @@
 package api
 
 import (
+	"context"
+	"io"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/codepr/narwhal/fsm"
 )
+
+// BackupFunc writes the logs and artifacts of a state's builds to w.
+type BackupFunc func(ctx context.Context, w io.Writer, state *fsm.State) error
 
 func (h *clusterHandler) registerSnapshot(reg *registrar) {
 	reg.handle(&huma.Operation{
@@ -16,6 +23,9 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 		Parameters: []*huma.Param{{
 			Name: "history", In: "query", Schema: &huma.Schema{Type: "boolean"},
 			Description: "Append the files of the archived builds, as a backup needs them",
+		}, {
+			Name: "files", In: "query", Schema: &huma.Schema{Type: "boolean"},
+			Description: "Append the archived builds, and then a tar archive of all finished logs and artifacts",
 		}},
 		Responses: map[string]*huma.Response{"200": {Description: "State snapshot", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
@@ -29,8 +39,13 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 		p.write(w)
 		return
 	}
+	withFiles, p := boolOption(r.URL.Query(), "files")
+	if p != nil {
+		p.write(w)
+		return
+	}
 	state, store := stateOf(r.Context()), historyStore(r.Context())
-	if withSegments = withSegments && store != nil; withSegments {
+	if withSegments = (withSegments || withFiles) && store != nil; withSegments {
 		if err := store.Load(r.Context(), state.Manifest()); err != nil {
 			problem(http.StatusServiceUnavailable, CodeNoCopy, "the build history is incomplete: %s; try again", err).write(w)
 			return
@@ -41,8 +56,11 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 	if err == nil && withSegments {
 		err = store.WriteBackup(r.Context(), w, state)
 	}
+	if err == nil && withFiles && h.backupFiles != nil {
+		err = h.backupFiles(r.Context(), w, state)
+	}
 	if err != nil {
-		h.log.Debug("sending snapshot failed", "err", err)
+		h.log.Warn("cannot send the snapshot", "error", err)
 		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated snapshot as complete
 	}
 }

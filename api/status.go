@@ -22,9 +22,10 @@ type clusterHandler struct {
 	allowDrill bool
 	doctor     Doctor // may be nil
 
-	version string
-	now     func() time.Time
-	flags   settingFlags
+	version     string
+	now         func() time.Time
+	flags       settingFlags
+	backupFiles BackupFunc
 }
 
 func (h *clusterHandler) register(reg *registrar) {

@@ -3,12 +3,16 @@ package e2e
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -77,13 +81,69 @@ func TestSnapshotRestore(t *testing.T) {
 	corruptRaftSnapshot(t, restored)
 }
 
+// TestSnapshotWithFiles restores a backup with files on a new node, after the loss of every disk. The logs and
+// artifacts must be readable, and must be replicated to the next node that joins.
+func TestSnapshotWithFiles(t *testing.T) {
+	t.Parallel()
+	tc := cluster(t, testcluster.Options{Args: append([]string{"--repair-after", "1s"}, fastFlags...)})
+	c, r := anyNode(t, tc), repository(t)
+	created := trigger(t, c, r, commit(t, r, smallJob+`
+artifacts: {paths: [result]}
+steps: [{command: "echo hello; echo done > result"}]
+`))
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
+	awaitTwoReplicas(t, tc)
+	await(t, "the logs to be recorded", func(ctx context.Context) (bool, error) {
+		_, body, err := c.Backup(ctx, true)
+		if err != nil {
+			return false, err
+		}
+		defer func() { _ = body.Close() }()
+		_, rest, err := fsm.RestorePrefix(body)
+		if err != nil {
+			return false, err
+		}
+		files, err := storage.VerifyBackup(rest)
+		return files != nil && files.Files == 3, errors.Join(err, fmt.Errorf("files = %+v, want 3", files))
+	})
+	saved, passphraseFile := saveSnapshot(t, follower(t, tc), "--with-files")
+	for _, n := range tc.Nodes {
+		must(t, n.Kill())
+		must(t, os.RemoveAll(n.Dir))
+	}
+
+	restored := tc.NewNode()
+	stdout, stderr, code := cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", passphraseFile,
+		"--data-dir", restored.Dir, "--yes")
+	if code != 0 {
+		t.Fatalf("restore: exit status %d, %s%s", code, stdout, stderr)
+	}
+	must(t, restored.Start(deadline(t, waitTimeout)))
+	second := tc.NewNode()
+	second.Join = restored.Node
+	must(t, second.Start(deadline(t, waitTimeout)))
+	awaitTwoReplicas(t, tc) // before any read, which would also copy the files
+
+	id := fsm.JobID{Build: created.ID, Seq: 1}
+	if text := logText(t, nodeClient(t, second), id); !strings.Contains(text, "hello") {
+		t.Errorf("the log lacks the step's output: %q", text)
+	}
+	file, err := nodeClient(t, second).Artifact(deadline(t, waitTimeout), id, 0, "result")
+	must(t, err)
+	defer func() { _ = file.Close() }()
+	if data, err := io.ReadAll(file); err != nil || string(data) != "done\n" {
+		t.Errorf("artifact = %q, %v; want done", data, err)
+	}
+}
+
 // saveSnapshot saves a snapshot through a running node, and returns the paths of the snapshot and of its passphrase.
-func saveSnapshot(t *testing.T, n *testcluster.Node) (file, passphraseFile string) {
+func saveSnapshot(t *testing.T, n *testcluster.Node, flags ...string) (file, passphraseFile string) {
 	t.Helper()
 	dir := t.TempDir()
 	file, passphraseFile = filepath.Join(dir, "narwhal.snapshot"), filepath.Join(dir, "phrase")
 	must(t, os.WriteFile(passphraseFile, []byte("correct horse battery\n"), 0o600))
-	_, stderr, code := cli(t, nil, "snapshot", "save", file, "--passphrase-file", passphraseFile, "--addr", n.API, "--data-dir", n.Dir)
+	args := []string{"snapshot", "save", file, "--passphrase-file", passphraseFile, "--addr", n.API, "--data-dir", n.Dir}
+	_, stderr, code := cli(t, nil, append(args, flags...)...)
 	if code != 0 {
 		t.Fatalf("save: exit status %d, %s", code, stderr)
 	}

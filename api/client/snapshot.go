@@ -40,9 +40,10 @@ func (c *Client) Snapshot(ctx context.Context) (index uint64, state io.ReadClose
 	return c.snapshot(ctx, url.Values{"consistent": {"true"}})
 }
 
-// Backup is like Snapshot, but the state is followed by the files of its archived builds.
-func (c *Client) Backup(ctx context.Context) (index uint64, state io.ReadCloser, err error) {
-	return c.snapshot(ctx, url.Values{"consistent": {"true"}, "history": {"true"}})
+// Backup is like Snapshot, but the state is followed by the files of its archived builds, and optionally by all
+// finished logs and artifacts.
+func (c *Client) Backup(ctx context.Context, withFiles bool) (index uint64, state io.ReadCloser, err error) {
+	return c.snapshot(ctx, url.Values{"consistent": {"true"}, "history": {"true"}, "files": {strconv.FormatBool(withFiles)}})
 }
 
 func (c *Client) snapshot(ctx context.Context, q url.Values) (index uint64, state io.ReadCloser, err error) {

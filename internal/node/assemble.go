@@ -216,7 +216,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		State: n.replica, Proposer: n.proposer, Explainer: explainer{n.dispatcher}, BacklogApplied: n.backlogApplied,
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
-		Giver: replicator, Copies: n.storage.LogReplicator, History: n.history,
+		Giver: replicator, Copies: n.storage.LogReplicator, BackupFiles: n.storage.WriteBackup, History: n.history,
 		HasBlob: n.storage.HasBlob,
 		Sealer:  n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),

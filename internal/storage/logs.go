@@ -19,7 +19,7 @@ import (
 // openLogs opens the store of sealed logs and sets up the replication of logs that are still being written.
 func (s *Storage) openLogs() error {
 	sealed, err := s.openStore(fsm.BlobLog, blob.Config{
-		Dir: filepath.Join(s.dir, "logs"), Suffix: ".log.zst", Budget: s.cfg.Logs.Budget, Limit: maxSealedLogSize,
+		Dir: filepath.Join(s.dir, logDir), Suffix: logSuffix, Budget: s.cfg.Logs.Budget, Limit: maxSealedLogSize,
 		// A log has only two holders, and both disks may fill up on the same day. Recent logs are therefore not evicted
 		// to free disk space.
 		Spared: 24 * time.Hour,

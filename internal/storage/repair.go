@@ -29,6 +29,9 @@ import (
 // RepairCluster re-replicates the blobs of lost nodes until ctx is done. It runs only on the leader. Package mend decides
 // which copies to make, and the source node's [Replicator] makes them.
 func (s *Storage) RepairCluster(ctx context.Context) error {
+	if err := s.claimOrphans(ctx); err != nil {
+		return err
+	}
 	cfg := mend.Config{
 		State: s.deps.State, Propose: s.deps.Propose, Members: repairMembers{s.deps.Cluster}, Ask: s.requestCopy,
 		Patience: s.cfg.Repair.After, Log: s.log.With("part", "mend"),
@@ -214,7 +217,7 @@ func (r *LocalRepairer) refetchEach(ctx context.Context, state *fsm.State, blobs
 	for ref, b := range blobs {
 		store := r.stores[ref.Kind.Store()]
 		if !slices.Contains(b.Holders, store.self) || slices.ContainsFunc(b.Holders, fsm.NodeID.IsBucket) ||
-			store.Has(b.Digest) || r.expired(state, ref, now) {
+			store.Has(b.Digest) || expired(state, ref, r.logRetention, now) {
 			continue
 		}
 		if used, budget := store.Size(); used+b.Size > budget || !r.hasSpace(b.Size) {
@@ -237,7 +240,7 @@ func (r *LocalRepairer) refetchEach(ctx context.Context, state *fsm.State, blobs
 }
 
 // expired reports whether a blob is past its retention. The state can still refer to such a blob.
-func (r *LocalRepairer) expired(state *fsm.State, ref fsm.BlobRef, now time.Time) bool {
+func expired(state *fsm.State, ref fsm.BlobRef, logRetention time.Duration, now time.Time) bool {
 	j, ok := state.Job(ref.Job)
 	if !ok || ref.N < 1 || ref.N > len(j.Attempts) {
 		return false
@@ -245,7 +248,7 @@ func (r *LocalRepairer) expired(state *fsm.State, ref fsm.BlobRef, now time.Time
 	a := &j.Attempts[ref.N-1]
 	switch ref.Kind {
 	case fsm.BlobLog:
-		return now.Sub(a.EndedAt) > r.logRetention
+		return now.Sub(a.EndedAt) > logRetention
 	case fsm.BlobArchive:
 		return a.Artifacts != nil && state.Expired(ref.Job, a.Artifacts, now)
 	}

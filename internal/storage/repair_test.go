@@ -84,9 +84,9 @@ func TestArtifactsOfUnfinishedBuildDoNotExpire(t *testing.T) {
 		w.Assign(job, "a")
 		w.Finish(job, fsm.Outcome{Status: fsm.Passed, Artifacts: &fsm.Artifacts{Files: 1, ExpireAt: created.Add(time.Hour)}})
 		ref := fsm.BlobRef{Kind: fsm.BlobArchive, Job: apitest.Job(id, 1), N: 1}
-		expired := new(LocalRepairer).expired(w.Nodes["a"].State(), ref, created.Add(2*time.Hour))
-		if last := seq == 1; expired != last {
-			t.Errorf("after %d of 2 jobs: expired = %v, want %v", seq+1, expired, last)
+		got := expired(w.Nodes["a"].State(), ref, 0, created.Add(2*time.Hour))
+		if last := seq == 1; got != last {
+			t.Errorf("after %d of 2 jobs: expired = %v, want %v", seq+1, got, last)
 		}
 	}
 }

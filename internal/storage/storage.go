@@ -15,6 +15,8 @@
 //	scrub.go      periodic verification of checksums
 //	bucket.go     access to the bucket
 //	upload.go     uploads to the bucket, and those that are pending
+//	backup.go     writing logs and artifacts to a backup
+//	restore.go    reading them back
 //	ballast.go    disk space reserved so that a node can start on a full disk
 package storage
 
@@ -42,6 +44,13 @@ import (
 const (
 	MaxArchiveSize   = 4 << 30
 	maxSealedLogSize = 1 << 30
+)
+
+// The names of the stores in the data directory.
+const (
+	archiveDir = "blobs"
+	logDir     = "logs"
+	logSuffix  = ".log.zst"
 )
 
 // Config holds the operator's storage settings. Sizes are in bytes.
@@ -116,7 +125,7 @@ func Open(dir string, cfg Config, deps Deps, log *slog.Logger) (*Storage, error)
 		return nil, err
 	}
 	s.Archives, err = s.openStore(fsm.BlobArchive, blob.Config{
-		Dir: filepath.Join(dir, "blobs"), Budget: cfg.ArchiveBudget, Needed: neededDigests, Limit: MaxArchiveSize,
+		Dir: filepath.Join(dir, archiveDir), Budget: cfg.ArchiveBudget, Needed: neededDigests, Limit: MaxArchiveSize,
 	})
 	if err != nil {
 		return nil, err

@@ -1,13 +1,10 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/snapshot"
 )
 
@@ -31,118 +28,6 @@ func snapshotCommand(version string) *cobra.Command {
 	}
 	cmd.AddCommand(snapshotSave(version), snapshotInspect(), snapshotRestore())
 	return cmd
-}
-
-func snapshotSave(version string) *cobra.Command {
-	var r remote
-	var p passphrase
-	cmd := &cobra.Command{
-		Use:   "save FILE",
-		Short: "Save the cluster state and keys to an encrypted file",
-		Long: `Save the cluster state (builds, secrets, schedules and the audit log) and the
-cluster's keys to a file that is encrypted with a passphrase. Job logs,
-artifacts and caches are not included.
-
-Run this command on a node's host, because it reads the keys from the data
-directory. An existing FILE is replaced only after the new snapshot is complete.`,
-		Example: `narwhal snapshot save /backup/narwhal.snapshot --passphrase-file /root/passphrase`,
-		Args:    cobra.ExactArgs(1),
-	}
-	p.register(cmd)
-	return r.command(cmd, func(ctx context.Context, args []string) error {
-		header, err := localHeader(ctx, &r)
-		if err != nil {
-			return err
-		}
-		header.SavedBy = version
-		phrase, err := p.readNew(cmd)
-		if err != nil {
-			return err
-		}
-		header, size, err := saveSnapshot(ctx, &r, header, phrase, args[0])
-		if err == nil {
-			r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it",
-				header.ClusterID, header.Index, size)
-		}
-		return err
-	})
-}
-
-// localHeader returns a snapshot header for the cluster of this host's node. The keys and the state go into one file,
-// so it checks that the node at --addr belongs to the same cluster.
-func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err error) {
-	keys, err := cluster.ReadKeys(r.dataDir)
-	switch {
-	case errors.Is(err, os.ErrPermission):
-		return header, fmt.Errorf("no permission to read the cluster keys in %s; run the command with sudo", r.dataDir)
-	case errors.Is(err, cluster.ErrNotRunning), errors.Is(err, os.ErrNotExist):
-		return header, fmt.Errorf("no cluster keys in %s; run the command on a node's host, and check --data-dir",
-			r.dataDir)
-	case err != nil:
-		return header, err
-	}
-	status, err := r.client.Status(ctx)
-	if err == nil && status.ClusterID != keys.ClusterID {
-		err = fmt.Errorf("--data-dir %s belongs to cluster %s, but %s belongs to cluster %s; "+
-			"set --addr to a node of the same cluster", r.dataDir, keys.ClusterID, r.addrs[0], status.ClusterID)
-	}
-	if err != nil {
-		return header, err
-	}
-	header.ClusterID, header.Generation = keys.ClusterID, keys.Generation
-	return header, checkKeysAreCurrent(ctx, r, keys)
-}
-
-// saveSnapshot writes a snapshot to a temporary file, and renames it to path once it is complete and synced.
-func saveSnapshot(
-	ctx context.Context, r *remote, header snapshot.Header, phrase, path string,
-) (_ snapshot.Header, size int64, err error) {
-	index, state, err := r.client.Backup(ctx)
-	if err != nil {
-		return header, 0, err
-	}
-	defer func() { err = errors.Join(err, state.Close()) }()
-	header.Index, header.SavedAt = index, time.Now().UTC()
-	// Read the keys after the state is fixed, so that they decrypt it even if a key rotation is in progress.
-	keys, err := cluster.ReadKeys(r.dataDir)
-	if err == nil {
-		header.Keys, err = keys.Marshal()
-	}
-	if err != nil {
-		return header, 0, err
-	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*") // mode 0600
-	if err != nil {
-		return header, 0, fmt.Errorf("save snapshot: %w", err)
-	}
-	err = snapshot.Write(f, phrase, header, &progress{ReadCloser: state, live: r.live, verb: "received"})
-	if err == nil {
-		size, err = f.Seek(0, io.SeekCurrent)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return header, 0, errors.Join(fmt.Errorf("save snapshot: %w", err), os.Remove(f.Name()))
-	}
-	if err := syncDirIfSupported(filepath.Dir(path)); err != nil {
-		return header, 0, fmt.Errorf("save snapshot: the file may not survive a power loss: sync directory: %w", err)
-	}
-	return header, size, nil
-}
-
-// syncDirIfSupported syncs a directory. It ignores the errors of file systems that cannot do so, such as some
-// network file systems.
-func syncDirIfSupported(dir string) error {
-	err := atomicfile.SyncDir(dir)
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		return nil
-	}
-	return err
 }
 
 // snapshotView is the output of `narwhal snapshot inspect`.
@@ -158,6 +43,8 @@ type snapshotView struct {
 	Secrets    int       `json:"secrets"`
 	Schedules  int       `json:"schedules"`
 	Hash       string    `json:"hash"`
+
+	Files *storage.BackupSummary `json:"files,omitempty"`
 }
 
 func snapshotInspect() *cobra.Command {
@@ -193,6 +80,7 @@ can be restored. This command does not need a node.`,
 			terminal.Row(w, "nodes", v.Nodes)
 			terminal.Row(w, "secrets", v.Secrets)
 			terminal.Row(w, "schedules", v.Schedules)
+			terminal.Row(w, "files", describeFiles(v.Files))
 			terminal.Row(w, "hash", v.Hash)
 		})
 	}
@@ -205,12 +93,16 @@ func inspectSnapshot(header snapshot.Header, from io.Reader) (v snapshotView, er
 	if err == nil {
 		err = history.VerifyBackup(rest, s)
 	}
+	var files *storage.BackupSummary
+	if err == nil {
+		files, err = storage.VerifyBackup(rest)
+	}
 	if err != nil {
 		return v, err
 	}
 	v = snapshotView{
 		ClusterID: header.ClusterID, Generation: header.Generation, Index: header.Index, SavedAt: header.SavedAt,
-		SavedBy: header.SavedBy, Builds: s.BuildCount() + s.Manifest().Builds(), Live: s.LiveBuilds(),
+		SavedBy: header.SavedBy, Builds: s.BuildCount() + s.Manifest().Builds(), Live: s.LiveBuilds(), Files: files,
 	}
 	for range s.Nodes() {
 		v.Nodes++
@@ -272,6 +164,9 @@ set aside their Raft logs and rejoin with their files.`,
 				store, err := history.Open(dir, nil, cfg.New(os.Stderr))
 				if err == nil {
 					err = store.RestoreBackup(cmd.Context(), rest, s)
+				}
+				if err == nil {
+					_, err = storage.RestoreBackup(cmd.Context(), rest, dir, cfg.New(os.Stderr))
 				}
 				if err == nil {
 					_, err = s.WriteTo(w)

@@ -1,0 +1,178 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/snapshot"
+)
+
+func snapshotSave(version string) *cobra.Command {
+	var r remote
+	var p passphrase
+	var withFiles bool
+	cmd := &cobra.Command{
+		Use:   "save FILE",
+		Short: "Save the cluster state and keys to an encrypted file",
+		Long: `Save the cluster state (builds, secrets, schedules and the audit log) and the
+cluster's keys to a file that is encrypted with a passphrase. With --with-files,
+the logs and artifacts of finished jobs are included. Caches never are.
+
+Run this command on a node's host, because it reads the keys from the data
+directory. An existing FILE is replaced only after the new snapshot is verified.`,
+		Example: `narwhal snapshot save /backup/narwhal.snapshot --passphrase-file /root/passphrase`,
+		Args:    cobra.ExactArgs(1),
+	}
+	p.register(cmd)
+	cmd.Flags().BoolVar(&withFiles, "with-files", false, "include logs and artifacts")
+	return r.command(cmd, func(ctx context.Context, args []string) error {
+		header, err := localHeader(ctx, &r)
+		if err != nil {
+			return err
+		}
+		header.SavedBy = version
+		phrase, err := p.readNew(cmd)
+		if err != nil {
+			return err
+		}
+		v, size, err := saveSnapshot(ctx, &r, header, phrase, args[0], withFiles)
+		if err != nil {
+			return err
+		}
+		r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it",
+			v.ClusterID, v.Index, size)
+		if !withFiles {
+			return nil
+		}
+		return reportFiles(&r, v.Files)
+	})
+}
+
+// reportFiles describes the logs and artifacts of a saved snapshot. It returns an error if some could not be included.
+func reportFiles(r *remote, files *storage.BackupSummary) error {
+	if files == nil {
+		return errors.New("the snapshot has no logs or artifacts, because the leader's version cannot send them; upgrade it")
+	}
+	r.infof("files: %s", describeFiles(files))
+	if files.Unreachable > 0 {
+		return errors.New("the snapshot can be restored, but lacks some files; start the offline nodes and save it again")
+	}
+	return nil
+}
+
+func describeFiles(files *storage.BackupSummary) string {
+	if files == nil {
+		return "no logs or artifacts"
+	}
+	text := fmt.Sprintf("%d logs and artifact archives (%s)", files.Files, mebibytes(files.Bytes))
+	if files.Evicted > 0 {
+		text += fmt.Sprintf("; %d more were already deleted", files.Evicted)
+	}
+	if files.Unreachable > 0 {
+		text += fmt.Sprintf("; %d more were unreachable", files.Unreachable)
+	}
+	return text
+}
+
+// localHeader returns a snapshot header for the cluster of this host's node. The keys and the state go into one file,
+// so it checks that the node at --addr belongs to the same cluster.
+func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err error) {
+	keys, err := cluster.ReadKeys(r.dataDir)
+	switch {
+	case errors.Is(err, os.ErrPermission):
+		return header, fmt.Errorf("no permission to read the cluster keys in %s; run the command with sudo", r.dataDir)
+	case errors.Is(err, cluster.ErrNotRunning), errors.Is(err, os.ErrNotExist):
+		return header, fmt.Errorf("no cluster keys in %s; run the command on a node's host, and check --data-dir",
+			r.dataDir)
+	case err != nil:
+		return header, err
+	}
+	status, err := r.client.Status(ctx)
+	if err == nil && status.ClusterID != keys.ClusterID {
+		err = fmt.Errorf("--data-dir %s belongs to cluster %s, but %s belongs to cluster %s; "+
+			"set --addr to a node of the same cluster", r.dataDir, keys.ClusterID, r.addrs[0], status.ClusterID)
+	}
+	if err != nil {
+		return header, err
+	}
+	header.ClusterID, header.Generation = keys.ClusterID, keys.Generation
+	return header, checkKeysAreCurrent(ctx, r, keys)
+}
+
+// saveSnapshot writes a snapshot to a temporary file, and renames it to path once it is verified and synced.
+func saveSnapshot(
+	ctx context.Context, r *remote, header snapshot.Header, phrase, path string, withFiles bool,
+) (v snapshotView, size int64, err error) {
+	index, state, err := r.client.Backup(ctx, withFiles)
+	if err != nil {
+		return v, 0, err
+	}
+	defer func() { err = errors.Join(err, state.Close()) }()
+	header.Index, header.SavedAt = index, time.Now().UTC()
+	// Read the keys after the state is fixed, so that they decrypt it even if a key rotation is in progress.
+	keys, err := cluster.ReadKeys(r.dataDir)
+	if err == nil {
+		header.Keys, err = keys.Marshal()
+	}
+	if err != nil {
+		return v, 0, err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*") // mode 0600
+	if err != nil {
+		return v, 0, fmt.Errorf("save snapshot: %w", err)
+	}
+	v, err = writeVerified(f, phrase, header, &progress{ReadCloser: state, live: r.live, verb: "received"})
+	if err == nil {
+		size, err = f.Seek(0, io.SeekCurrent)
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	err = errors.Join(err, f.Close())
+	if err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return v, 0, errors.Join(fmt.Errorf("save snapshot: %w", err), os.Remove(f.Name()))
+	}
+	if err := syncDirIfSupported(filepath.Dir(path)); err != nil {
+		return v, 0, fmt.Errorf("save snapshot: the file may not survive a power loss: sync directory: %w", err)
+	}
+	return v, size, nil
+}
+
+// writeVerified encrypts a backup to w, and reads it at the same time as a restore would.
+func writeVerified(w io.Writer, phrase string, header snapshot.Header, backup io.Reader) (snapshotView, error) {
+	pr, pw := io.Pipe()
+	var writer errgroup.Group
+	writer.Go(func() error {
+		err := snapshot.Write(w, phrase, header, pr)
+		return errors.Join(err, pr.CloseWithError(err))
+	})
+	v, err := inspectSnapshot(header, io.TeeReader(backup, pw))
+	_ = pw.CloseWithError(err) // never fails
+	return v, cmp.Or(writer.Wait(), err)
+}
+
+// syncDirIfSupported syncs a directory. It ignores the errors of file systems that cannot do so, such as some
+// network file systems.
+func syncDirIfSupported(dir string) error {
+	err := atomicfile.SyncDir(dir)
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return err
+}

@@ -20,6 +20,8 @@ var operations = []string{
 	"GET /api/v1/settings/{name}", "PUT /api/v1/settings/{name}", "DELETE /api/v1/settings/{name}",
 	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/nodes/{id}",
 	"DELETE /api/v1/registries/{host}", "DELETE /api/v1/schedules",
+	"GET /api/v1/resolve", "POST /api/v1/jobs/{id}/cancel",
+	"POST /api/v1/jobs/{id}/retry", "POST /api/v1/schedules/{id}/run",
 	"DELETE /api/v1/secrets/{name}", "DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}",
 	"GET /api/v1/audit", "GET /api/v1/builds", "GET /api/v1/builds/events", "GET /api/v1/builds/{id}",
 	"GET /api/v1/builds/{id}/events", "GET /api/v1/builds/{id}/inputs", "GET /api/v1/builds/{id}/tests",

@@ -42,7 +42,7 @@ func TestProblems(t *testing.T) {
 			t.Errorf("%s %s: Retry-After %q with status %d", tt.method, tt.path, resp.Header.Get("Retry-After"), tt.status)
 		}
 	}
-	resp := n.Call("POST", "/api/v1/builds", `{"repo":7}`).Want(422)
+	resp := n.Call("POST", "/api/v1/builds", `{"repo":7,"sha":7}`).Want(422)
 	var p api.Problem
 	resp.Decode(&p)
 	locations := map[string]bool{}

@@ -77,8 +77,8 @@ func startableRepo(ctx context.Context, name string) (*fsm.Repo, error) {
 	repo, ok := stateOf(ctx).Repo(name)
 	switch {
 	case !ok && stateOf(ctx).Version() < sinceRepoRecords:
-		return nil, problem(http.StatusConflict, CodeConflict,
-			"upgrade all nodes before you start a build without both sha and clone_url")
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"sha and clone_url are required until all nodes are upgraded")
 	case !ok:
 		return nil, repoNotFound(name)
 	case repo.CloneURL == "":

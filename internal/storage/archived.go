@@ -166,21 +166,8 @@ func (r *archivedRepairer) repairAll(ctx context.Context) (first error) {
 }
 
 // repairBatch finds the nodes that have each blob, and makes the missing copies.
-func (r *archivedRepairer) repairBatch(ctx context.Context, kind fsm.BlobKind, blobs []fsm.Blob) (first error) {
-	request := api.HeldRequest{Kind: kind}
-	for _, b := range blobs {
-		request.Digests = append(request.Digests, b.Digest)
-	}
-	sources := make(map[string][]fsm.NodeID)
-	for _, id := range r.alive {
-		held, err := r.deps.Peers.HeldBlobs(ctx, id, request)
-		first = cmp.Or(first, err)
-		for _, digest := range held {
-			if !slices.Contains(sources[digest], id) {
-				sources[digest] = append(sources[digest], id)
-			}
-		}
-	}
+func (r *archivedRepairer) repairBatch(ctx context.Context, kind fsm.BlobKind, blobs []fsm.Blob) error {
+	sources, first := r.locate(ctx, kind, blobs, r.alive)
 	for _, b := range blobs {
 		if from := sources[b.Digest]; len(from) > 0 && ctx.Err() == nil { // otherwise it has been evicted everywhere
 			delete(sources, b.Digest) // several builds can share a blob

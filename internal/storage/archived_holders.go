@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -14,53 +15,50 @@ import (
 func (s *Storage) VisitArchived(ctx context.Context, node fsm.NodeID, visit func(fsm.BlobRef, fsm.Blob)) error {
 	alive, _, _ := repairMembers{s.deps.Cluster}.Watch()
 	reachable := func(id fsm.NodeID) bool { return id.IsBucket() || slices.Contains(alive, id) }
-	unreachable := make(map[fsm.BlobKind][]referencedBlob)
+	refs, blobs := make(map[fsm.BlobKind][]fsm.BlobRef), make(map[fsm.BlobKind][]fsm.Blob) // without a live holder
 	view := s.deps.History.View(ctx, s.deps.State())
 	filter := history.BlobFilter{Holders: func(holders []fsm.NodeID) bool { return slices.Contains(holders, node) }}
 	for ref, b := range archivedBlobs(view, filter, s.cfg.Logs.Retention) {
 		if slices.ContainsFunc(b.Holders, reachable) {
 			visit(ref, b)
 		} else {
-			unreachable[ref.Kind] = append(unreachable[ref.Kind], referencedBlob{ref, b})
+			refs[ref.Kind], blobs[ref.Kind] = append(refs[ref.Kind], ref), append(blobs[ref.Kind], b)
 		}
 	}
-	for kind, blobs := range unreachable {
-		for batch := range slices.Chunk(blobs, api.MaxHeldDigests) {
+	for kind, remaining := range refs {
+		for batch := range slices.Chunk(blobs[kind], api.MaxHeldDigests) {
 			found, err := s.locate(ctx, kind, batch, alive)
 			if err != nil {
 				return err
 			}
-			for _, r := range batch {
-				r.blob.Holders = slices.Concat(r.blob.Holders, found[r.blob.Digest])
-				visit(r.ref, r.blob)
+			for i, b := range batch {
+				b.Holders = slices.Concat(b.Holders, found[b.Digest])
+				visit(remaining[i], b)
 			}
+			remaining = remaining[len(batch):]
 		}
 	}
 	return view.Err()
 }
 
-type referencedBlob struct {
-	ref  fsm.BlobRef
-	blob fsm.Blob
-}
-
-// locate asks nodes which of the blobs they have, and returns the holders by digest.
+// locate asks nodes which of the blobs they have, and returns the holders by digest. It continues after a failure, and
+// returns the first.
 func (s *Storage) locate(
-	ctx context.Context, kind fsm.BlobKind, blobs []referencedBlob, nodes []fsm.NodeID,
-) (map[string][]fsm.NodeID, error) {
+	ctx context.Context, kind fsm.BlobKind, blobs []fsm.Blob, nodes []fsm.NodeID,
+) (holders map[string][]fsm.NodeID, first error) {
 	request := api.HeldRequest{Kind: kind}
-	for _, r := range blobs {
-		request.Digests = append(request.Digests, r.blob.Digest)
+	for _, b := range blobs {
+		request.Digests = append(request.Digests, b.Digest)
 	}
-	found := make(map[string][]fsm.NodeID)
+	holders = make(map[string][]fsm.NodeID)
 	for _, id := range nodes {
 		held, err := s.deps.Peers.HeldBlobs(ctx, id, request)
-		if err != nil {
-			return nil, err
-		}
+		first = cmp.Or(first, err)
 		for _, digest := range held {
-			found[digest] = append(found[digest], id)
+			if !slices.Contains(holders[digest], id) {
+				holders[digest] = append(holders[digest], id)
+			}
 		}
 	}
-	return found, nil
+	return holders, first
 }

@@ -96,5 +96,5 @@ func describeLeave(p api.LeaveProgress) string {
 		return fmt.Sprintf("copying %s: %d of %s, %s of %s",
 			p.Store, p.FilesCopied, plural(p.Files, "file"), mebibytes(p.BytesCopied), mebibytes(p.Bytes))
 	}
-	return "waiting for other nodes to take over its vote"
+	return "waiting for other nodes to take over its roles"
 }

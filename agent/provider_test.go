@@ -43,12 +43,14 @@ func forgeEvents(kind, host string) map[string]struct {
 		Repo: "acme/api", CloneURL: "https://" + host + "/acme/api.git", SHA: pushedSHA, Ref: "refs/heads/main", Event: fsm.EventPush,
 		Message: "cache: forget entries by age", Author: "Otter", Forge: kind, Before: beforeSHA, Previous: beforeSHA,
 		Delivery: map[string]string{"gitlab": gitlabDelivery, "gitea": giteaDelivery}[kind],
+		Facts:    fsm.RepoFacts{ID: map[string]string{"gitlab": "15", "gitea": "7"}[kind], DefaultBranch: "main"},
 	}
 	tagged := pushed
 	tagged.Ref, tagged.Event, tagged.Before, tagged.Previous = "refs/tags/v1.2.0", fsm.EventTag, "", zeroSHA
 	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: pushed.CloneURL, SHA: headSHA, Ref: "refs/merge-requests/17/head", Event: fsm.EventPullRequest,
 		Message: "Make it quick", Author: "Heron", Forge: kind, PullRequest: 17, Base: "main", Delivery: pushed.Delivery,
+		Facts: pushed.Facts,
 	}
 	updated := pullRequest
 	updated.Previous = beforeSHA

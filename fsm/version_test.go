@@ -162,6 +162,8 @@ func TestVersionIsRaised(t *testing.T) {
 	do(Command{RaiseVersion: &RaiseVersion{Version: 4}})
 	restore(6)
 	do(Command{RaiseVersion: &RaiseVersion{Version: 6}})
+	restore(7)
+	do(Command{RaiseVersion: &RaiseVersion{Version: 7}})
 	restore(snapshotVersion)
 	data, err := EncodeCommand(Command{RaiseVersion: &RaiseVersion{Version: StateVersion + 1}})
 	if err != nil {

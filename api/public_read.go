@@ -23,8 +23,10 @@ func (a *authenticator) addPublicRepos(r *http.Request, need access.Requirement,
 	case err != nil && a.policies.lastKnown().AnyPublic(a.publicRead):
 		return problem(http.StatusServiceUnavailable, CodeNoLeader,
 			"cannot check which repositories are public, because %s: try again", errNoPolicy)
-	case err != nil || !c.Authenticated() && !policy.AnyPublic(a.publicRead):
+	case err != nil:
 		return tokenRequired()
+	case !c.Authenticated() && !policy.AnyPublic(a.publicRead) && r.Context().Value(fromPageKey) == nil:
+		return tokenRequired() // an internal call of a page is not rejected, because the page was admitted
 	}
 	c.Public = func(repo string) bool { return policy.IsPublic(repo, a.publicRead) }
 	c.PublicVersion = policy.PublicDigest()

@@ -138,6 +138,7 @@ func (c *Cluster) rejoin(ctx context.Context, id Identity) error {
 	if _, err := j.run(ctx); err != nil {
 		return err
 	}
+	id.rememberCAs()
 	if err := id.setKeys(j.id.CurrentKeys()); err != nil {
 		return err
 	}

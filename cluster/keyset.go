@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"crypto/x509"
 )
 
 // maxRetiredSecrets limits Identity.RetiredSecrets. A job would have to run through more rotations than this to lose
@@ -87,7 +89,19 @@ func (id *Identity) rotating() bool { return id.NextKeys != nil || id.PreviousKe
 // knowsCA reports whether the node accepts or has retired the CA with this fingerprint.
 func (id *Identity) knowsCA(fingerprint string) bool {
 	return slices.ContainsFunc(id.AcceptedKeys(), func(k KeySet) bool { return k.Fingerprint() == fingerprint }) ||
-		hasRetirement(id.RetiredCAs, fingerprint)
+		hasRetirement(id.RetiredCAs, fingerprint) || slices.Contains(id.FormerCAs, fingerprint)
+}
+
+// rememberCAs adds the current and the retired CAs to FormerCAs, before the node takes another list of retired CAs.
+func (id *Identity) rememberCAs() {
+	id.FormerCAs = append(slices.Clone(id.FormerCAs), fingerprintOf(id.CACert))
+	for _, der := range id.RetiredCAs {
+		if cert, err := x509.ParseCertificate(der); err == nil {
+			id.FormerCAs = append(id.FormerCAs, strings.TrimPrefix(cert.Subject.CommonName, retirementPrefix))
+		}
+	}
+	slices.Sort(id.FormerCAs)
+	id.FormerCAs = slices.Compact(id.FormerCAs)
 }
 
 // setKeys replaces the current keys, and gives the node a new private key and certificate.
@@ -162,6 +176,7 @@ func (k Keys) Knows(fingerprint string) bool {
 func (id *Identity) adoptBackupKeys(keys Keys) error {
 	saved := KeySet{keys.CACert, keys.CAKey, keys.GossipKey, keys.JoinSecret, keys.APISecret}
 	if !hasRetirement(id.RetiredCAs, saved.Fingerprint()) && id.CurrentKeys().Fingerprint() != saved.Fingerprint() {
+		id.rememberCAs()
 		if err := id.setKeys(saved); err != nil {
 			return err
 		}

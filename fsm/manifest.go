@@ -97,6 +97,16 @@ func (m *Manifest) Builds() (n int) {
 	return n
 }
 
+// LostBuilds counts the archived builds whose segments no node has at present.
+func (m *Manifest) LostBuilds() (n int) {
+	for _, s := range m.Segments {
+		if s.Lost {
+			n += s.Remaining()
+		}
+	}
+	return n
+}
+
 // putSegment adds or replaces a segment. It drops a segment whose builds are all deleted.
 func (tx *txn) putSegment(s *Segment) {
 	next := *tx.Manifest()

@@ -56,6 +56,10 @@ func checkReplicas(s *fsm.State, status api.Status) (findings []api.Finding) {
 			single++
 		}
 	}
+	if lost := s.Manifest().LostBuilds(); lost > 0 {
+		findings = append(findings, failure("redundancy", "start the offline voters, or restore a backup",
+			"%d archived builds are on no live node, and are hidden", lost))
+	}
 	if unavailable > 0 {
 		findings = append(findings, warning("redundancy", "start the offline nodes, or retry the builds that you need",
 			"%d of %d logs and artifacts are on no live node", unavailable, total))

@@ -58,6 +58,9 @@ func (s *Storage) HasBlob(kind fsm.BlobKind, digest string) bool {
 // archivedReferences returns a function that reports whether an archived build of a state needs a bucket object. It
 // compares hashes, so it may keep an object too many, but needs only 8 bytes for each blob.
 func (s *Storage) archivedReferences(ctx context.Context, state *fsm.State) (func(bucket.Object) bool, error) {
+	if state.Manifest().LostBuilds() > 0 { // their references are unknown, and the builds may return
+		return func(bucket.Object) bool { return true }, nil
+	}
 	var hashes []uint64
 	seed := maphash.MakeSeed()
 	view := s.deps.History.View(ctx, state)

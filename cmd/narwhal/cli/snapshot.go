@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,7 +45,20 @@ type snapshotView struct {
 	Schedules  int       `json:"schedules"`
 	Hash       string    `json:"hash"`
 
+	LostBuilds int `json:"lost_builds,omitempty"` // archived builds that no node had
 	Files *storage.BackupSummary `json:"files,omitempty"`
+}
+
+// missing describes the data that could not be reached when the snapshot was saved. It returns "" if there is none.
+func (v snapshotView) missing() string {
+	var parts []string
+	if v.LostBuilds > 0 {
+		parts = append(parts, fmt.Sprintf("%d archived builds", v.LostBuilds))
+	}
+	if v.Files != nil && v.Files.Unreachable > 0 {
+		parts = append(parts, fmt.Sprintf("%d logs and artifact archives", v.Files.Unreachable))
+	}
+	return strings.Join(parts, " and ")
 }
 
 func snapshotInspect() *cobra.Command {
@@ -81,6 +95,9 @@ can be restored. This command does not need a node.`,
 			terminal.Row(w, "secrets", v.Secrets)
 			terminal.Row(w, "schedules", v.Schedules)
 			terminal.Row(w, "files", describeFiles(v.Files))
+			if missing := v.missing(); missing != "" {
+				terminal.Row(w, "missing", missing)
+			}
 			terminal.Row(w, "hash", v.Hash)
 		})
 	}
@@ -102,8 +119,9 @@ func inspectSnapshot(header snapshot.Header, from io.Reader) (v snapshotView, er
 	}
 	v = snapshotView{
 		ClusterID: header.ClusterID, Generation: header.Generation, Index: header.Index, SavedAt: header.SavedAt,
-		SavedBy: header.SavedBy, Builds: s.BuildCount() + s.Manifest().Builds(), Live: s.LiveBuilds(), Files: files,
+		SavedBy: header.SavedBy, Live: s.LiveBuilds(), LostBuilds: s.Manifest().LostBuilds(), Files: files,
 	}
+	v.Builds = s.BuildCount() + s.Manifest().Builds() - v.LostBuilds
 	for range s.Nodes() {
 		v.Nodes++
 	}

@@ -52,26 +52,24 @@ directory. An existing FILE is replaced only after the new snapshot is verified.
 		if err != nil {
 			return err
 		}
+		if missing := v.missing(); missing != "" {
+			return fmt.Errorf("%s are on no reachable node; saved the rest to %s, which can be restored; "+
+				"start the offline nodes and save again", missing, args[0]+incompleteSuffix)
+		}
 		r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it",
 			v.ClusterID, v.Index, size)
-		if !withFiles {
-			return nil
+		if withFiles && v.Files == nil {
+			return errors.New("the snapshot has no logs or artifacts, because the leader's version cannot send them; upgrade it")
 		}
-		return reportFiles(&r, v.Files)
+		if withFiles {
+			r.infof("files: %s", describeFiles(v.Files))
+		}
+		return nil
 	})
 }
 
-// reportFiles describes the logs and artifacts of a saved snapshot. It returns an error if some could not be included.
-func reportFiles(r *remote, files *storage.BackupSummary) error {
-	if files == nil {
-		return errors.New("the snapshot has no logs or artifacts, because the leader's version cannot send them; upgrade it")
-	}
-	r.infof("files: %s", describeFiles(files))
-	if files.Unreachable > 0 {
-		return errors.New("the snapshot can be restored, but lacks some files; start the offline nodes and save it again")
-	}
-	return nil
-}
+// incompleteSuffix is added to the name of a snapshot that lacks data, so that it does not replace a complete one.
+const incompleteSuffix = ".incomplete"
 
 func describeFiles(files *storage.BackupSummary) string {
 	if files == nil {
@@ -80,9 +78,6 @@ func describeFiles(files *storage.BackupSummary) string {
 	text := fmt.Sprintf("%d logs and artifact archives (%s)", files.Files, mebibytes(files.Bytes))
 	if files.Evicted > 0 {
 		text += fmt.Sprintf("; %d more were already deleted", files.Evicted)
-	}
-	if files.Unreachable > 0 {
-		text += fmt.Sprintf("; %d more were unreachable", files.Unreachable)
 	}
 	return text
 }
@@ -142,6 +137,9 @@ func saveSnapshot(
 		err = f.Sync()
 	}
 	err = errors.Join(err, f.Close())
+	if v.missing() != "" {
+		path += incompleteSuffix
+	}
 	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}

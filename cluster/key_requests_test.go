@@ -88,3 +88,25 @@ func TestNoJoinDuringKeyRotation(t *testing.T) {
 		}
 	})
 }
+
+// A node that is restored from an unrelated backup of its cluster must still start with its earlier join token.
+func TestFormerCAIsKnown(t *testing.T) {
+	former, err := NewKeySet("cluster")
+	if err != nil {
+		t.Fatal(err)
+	}
+	saved, err := NewKeySet("cluster")
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := &Identity{NodeID: newNodeID(), ClusterID: "cluster"}
+	if err := id.setKeys(former); err != nil {
+		t.Fatal(err)
+	}
+	if err := id.adoptBackupKeys(Keys{CACert: saved.CACert, CAKey: saved.CAKey}); err != nil {
+		t.Fatal(err)
+	}
+	if !id.knowsCA(former.Fingerprint()) || len(id.AcceptedKeys()) != 1 || !bytes.Equal(id.CACert, saved.CACert) {
+		t.Error("want the node to know its former CA, and to accept only that of the backup")
+	}
+}

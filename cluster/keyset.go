@@ -3,12 +3,12 @@ package cluster
 import (
 	"bytes"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"crypto/x509"
 )
 
 // maxRetiredSecrets limits Identity.RetiredSecrets. A job would have to run through more rotations than this to lose

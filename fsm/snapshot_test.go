@@ -51,10 +51,16 @@ heads
 notices`)
 }
 
+// Snapshot version 8 is state version 7. This snapshot has settings, a renamed repository with a queue limit of 1,
+// a lost history segment, a removed node and a key rotation.
+func TestSnapshotOfVersion8IsRead(t *testing.T) {
+	restoreAndRun(t, "v8", "push acme/lib aaaa url=https://example.com/acme/old.git\npush acme/lib bbbb branch=next url=https://example.com/acme/old.git\nnode n9\nsnapshot\naudit")
+}
+
 // A restored snapshot is written back byte for byte until the state version is raised, because it may be sent to an
 // older node.
 func TestSnapshotKeepsOldFormat(t *testing.T) {
-	for _, version := range []string{"v3", "v4", "v5", "v7"} {
+	for _, version := range []string{"v3", "v4", "v5", "v7", "v8"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
 		if err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/blob"
+	"github.com/codepr/narwhal/bucket"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -70,6 +71,24 @@ func TestBackupOfMissingFile(t *testing.T) {
 		b := fsm.Blob{Digest: strings.Repeat("0", 64), Holders: []fsm.NodeID{holder}}
 		if err := store.readVerified(t.Context(), b, nil, buffer); !errors.Is(err, want) {
 			t.Errorf("held by %s: got %v, want %v", holder, err, want)
+		}
+	}
+}
+
+// The builds of a lost segment can return, so the bucket must keep every object that they might refer to.
+func TestBucketKeepsObjectsWhileSegmentIsLost(t *testing.T) {
+	data, err := os.ReadFile("../../fsm/testdata/v8.snapshot")
+	if err != nil {
+		t.Fatal(err)
+	}
+	withLostSegment, err := fsm.Restore(bytes.NewReader(data))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for state, want := range map[*fsm.State]bool{fsm.New(): false, withLostSegment: true} {
+		referenced, err := new(Storage).archivedReferences(t.Context(), state)
+		if err != nil || referenced(bucket.ObjectOf(fsm.BlobLog, strings.Repeat("0", 64))) != want {
+			t.Errorf("with %d lost builds: want referenced = %v; error: %v", state.Manifest().LostBuilds(), want, err)
 		}
 	}
 }

@@ -45,8 +45,8 @@ type snapshotView struct {
 	Schedules  int       `json:"schedules"`
 	Hash       string    `json:"hash"`
 
-	LostBuilds int `json:"lost_builds,omitempty"` // archived builds that no node had
-	Files *storage.BackupSummary `json:"files,omitempty"`
+	LostBuilds int                    `json:"lost_builds,omitempty"` // archived builds that no node had
+	Files      *storage.BackupSummary `json:"files,omitempty"`
 }
 
 // missing describes the data that could not be reached when the snapshot was saved. It returns "" if there is none.

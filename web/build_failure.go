@@ -24,7 +24,7 @@ const (
 
 // failureExcerpt is the part of a failed job's log that the build page shows.
 type failureExcerpt struct {
-	Step        string // empty if the job failed outside a step
+	Step        string // empty if the step has no name, or if the job failed outside a step
 	Command     []excerptLine
 	CommandMore int // lines of the command that are omitted
 	Output      []excerptLine
@@ -83,16 +83,18 @@ func (p *Pages) addExcerpts(r *http.Request, state *fsm.State, failed []jobCard)
 			card.Excerpt.Error = err.Error()
 			continue
 		}
-		card.Excerpt.read(log, card.Steps)
+		card.Excerpt.read(log, card)
 	}
 }
 
 // read takes the last command and the last output of the first failed step. If no step failed, or if that step logged
 // nothing, it takes the end of the log.
-func (e *failureExcerpt) read(log *book.Index, steps []logStep) {
+func (e *failureExcerpt) read(log *book.Index, card *jobCard) {
 	step, from, to := joblog.Narwhal, 1, log.Lines()
-	if i := slices.IndexFunc(steps, logStep.failed); i >= 0 {
-		e.Step = steps[i].Name
+	if i := slices.IndexFunc(card.Steps, logStep.failed); i >= 0 {
+		if name := card.Job.Steps[i]; name == card.Steps[i].Name { // an unnamed step's title is its first command
+			e.Step = name
+		}
 		if log.Last(i) > 0 {
 			step, to = i, log.Last(i)
 		}

@@ -97,7 +97,7 @@ func TestPipelineFile(t *testing.T) {
 		t.Errorf("file = %q, want %q", file, want)
 	}
 	wantText(t, "the build page", u.page("/builds/1"), []string{`href="/builds/1/pipeline"`}, nil)
-	wantText(t, "the file's page", u.page("/builds/1/pipeline"), []string{"<h1>ci.yml</h1>", `">1</a>steps:</p>`, "alert(1)"}, nil)
+	wantText(t, "the file's page", u.page("/builds/1/pipeline"), []string{"<h1>ci.yml</h1>", `">1</span>steps:</p>`, "alert(1)"}, nil)
 
 	u.node.CallWithoutToken("GET", path, "").Want(401) // public read does not cover source code
 	outsider := u.withToken(`{"name":"other","role":"admin","repos":["other/repo"]}`)

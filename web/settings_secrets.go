@@ -97,6 +97,7 @@ func (k secretKind) fill(u *userAPI, pn *panel, repo string) error {
 }
 
 func (k secretKind) addForm(u *userAPI, repo string, clusterWide bool) *form {
+	k.key.Help = "If it is already set for this scope, its value is replaced."
 	f := &form{
 		ID: "add-" + k.noun, Title: "Add a " + k.noun, Button: "Save " + k.noun,
 		Fields: append([]*field{&k.key}, k.valueFields()...),

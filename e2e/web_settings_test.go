@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -43,6 +44,7 @@ jobs:
 		{"add a repository", func(t *testing.T) { addRepositoryInBrowser(t, b, r) }},
 		{"variables and secrets", func(t *testing.T) { setVariableAndSecret(t, b, base, r.Name) }},
 		{"first build", func(t *testing.T) { runFirstBuild(t, b, base, r.Name) }},
+		{"the same in the CLI", func(t *testing.T) { inspectFirstBuild(t, n, r.Name) }},
 		{"cluster settings", func(*testing.T) { changeClusterSetting(b, base) }},
 		{"outgoing webhook", func(t *testing.T) { sendTestEvent(t, b, base) }},
 		{"remove the repository", func(*testing.T) { removeRepositoryInBrowser(b, base, r.Name) }},
@@ -124,6 +126,22 @@ func runFirstBuild(t *testing.T, b *browserTab, base, repo string) {
 	b.awaitTextIn(".lines", "secrets: [KEY]")
 	b.do(chromedp.Navigate(base + "/repos/" + repo))
 	b.awaitTextIn("#branch-list li", "failed")
+}
+
+// inspectFirstBuild runs the commands that print the same data as the pages in runFirstBuild.
+func inspectFirstBuild(t *testing.T, n *testcluster.Node, repo string) {
+	const timedLine = `(?m)^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z unrelated output$`
+	for command, want := range map[string]string{
+		"build pipeline 1":         `(?s)^resources:.*exit 3\n$`,
+		"build pipeline 1 --json":  `"path": "ci/build.yml"`,
+		"logs --timestamps 1.2":    timedLine,
+		"logs --timestamps -f 1.2": timedLine,
+		"repo branches " + repo:    `(?m)^main\s+1\s.*failed.*first commit`,
+	} {
+		if out, err := runNarwhal(t, n, "", strings.Fields(command)...); !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("narwhal %s printed %q (error: %v), want a match for %s", command, out, err, want)
+		}
+	}
 }
 
 func changeClusterSetting(b *browserTab, base string) {

@@ -125,7 +125,7 @@ func push(repo, branch string, n int) *fsm.AddBuild {
 func (c *testCluster) run(add *fsm.AddBuild, outcome fsm.Outcome) fsm.BuildID {
 	c.t.Helper()
 	id := c.must(fsm.Command{AddBuild: add}).Build
-	plan := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Steps: []pipeline.Step{{Name: "step", Command: "true"}}}}}
+	plan := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Steps: []pipeline.Step{{Name: "step", Command: []string{"true"}}}}}}
 	for seq, o := range []fsm.Outcome{{Status: fsm.Passed, Plan: plan}, outcome} {
 		job := fsm.JobID{Build: id, Seq: uint32(seq)}
 		c.must(fsm.Command{AssignJob: &fsm.AssignJob{Job: job, N: 1, Node: []fsm.NodeID{"n1", "n2"}[id%2]}})

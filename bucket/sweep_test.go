@@ -82,10 +82,38 @@ func TestSweep(t *testing.T) {
 }
 
 // TestReferences checks that logs are deleted by age, and archives by their jobs' expiry settings.
+func TestSweepKeepsTheFilesOfArchivedBuilds(t *testing.T) {
+	store := newS3(t, "builds")
+	b := openAndClaim(t, Config{URL: store.URL}, "c1")
+	put(t, b, fsm.BlobArchive, []byte("archived"))
+	put(t, b, fsm.BlobArchive, []byte("unreferenced"))
+	store.Set(func(s *s3test.State) {
+		for k, o := range s.Objects {
+			o.ModTime = time.Now().Add(-48 * time.Hour)
+			s.Objects[k] = o
+		}
+	})
+	archived := ObjectOf(fsm.BlobArchive, digestOf([]byte("archived")))
+	historyErr := context.DeadlineExceeded
+	sweeper := NewSweeper(SweepConfig{
+		Bucket: b, State: fsm.New, Log: slog.New(slog.DiscardHandler),
+		Archived: func(context.Context, *fsm.State) (func(Object) bool, error) {
+			return func(o Object) bool { return o.Key == archived.Key }, historyErr
+		},
+	})
+	if err := sweeper.sweep(t.Context()); err == nil || len(keys(t, b)) != 2 {
+		t.Fatalf("with an unreadable history, the sweep returned %v and left %v", err, keys(t, b))
+	}
+	historyErr = nil
+	if err := sweeper.sweep(t.Context()); err != nil || !slices.Equal(keys(t, b), []string{archived.Key}) {
+		t.Errorf("the sweep returned %v and left %v, want only %s", err, keys(t, b), archived.Key)
+	}
+}
+
 func TestReferences(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	log, expired, unexpired, shared := digestOf([]byte("log")), digestOf([]byte("expired")), digestOf([]byte("lasting")), digestOf([]byte("shared"))
-	refs := References{now, 30 * 24 * time.Hour, map[string]bool{
+	refs := References{now: now, keepLogs: 30 * 24 * time.Hour, needed: map[string]bool{
 		key(fsm.BlobLog, log): true, key(fsm.BlobArchive, expired): false, key(fsm.BlobArchive, unexpired): true,
 		key(fsm.BlobArchive, shared): true,
 	}}

@@ -15,6 +15,8 @@ import (
 type Config struct {
 	// State returns the current replicated state.
 	State func() *fsm.State
+	// Archived counts the archived builds of a state by status. It may be nil.
+	Archived func(*fsm.State) map[fsm.Status]int
 	// Standing returns this node's Raft and gossip status.
 	Standing func() RaftStats
 	// Stores returns the usage of this node's blob stores. It may be nil.

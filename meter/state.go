@@ -60,6 +60,11 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	s := c.State()
 	builds, jobs := countByStatus(s)
+	if c.Archived != nil {
+		for status, n := range c.Archived(s) {
+			builds[status] += n
+		}
+	}
 	for _, status := range []fsm.Status{fsm.Queued, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled} {
 		gauge(ch, buildsKept, float64(builds[status]), string(status))
 	}

@@ -28,13 +28,11 @@ func mixedHistory(t *testing.T) (*testCluster, *View) {
 		c.seal(c.run(add, []fsm.Outcome{passed, passed, failed}[random.IntN(3)]), 10)
 	}
 	whole := c.follower.View(t.Context(), c.state)
-	c.archiver.cfg.Window = 150
-	for c.archiver.cfg.Window > 8 { // makes many small segments
-		c.archiver.cfg.Window -= 2
+	for _, window := range []int{110, 80, 60, 40, 30, 20, 10, 1} { // makes many small segments
+		c.archiver.cfg.Window = window
 		c.settle(c.archiver.Archive)
 	}
-	c.archiver.cfg.Window = 1
-	for _, id := range []fsm.BuildID{2, 30, 31, 60} { // makes the ranges of segments overlap
+	for _, id := range []fsm.BuildID{2, 9, 12, 17, 23, 30, 31, 52, 60, 71} { // makes the ranges of segments overlap
 		c.seal(id, 10)
 		c.settle(c.archiver.Archive)
 	}
@@ -71,6 +69,10 @@ func TestQueriesAreUnchangedByArchiving(t *testing.T) {
 			if byKey, _ := v.ByKey(b.Key); byKey.ID != e.ID {
 				t.Errorf("the key of build %d leads to build %d", e.ID, byKey.ID)
 			}
+		}
+		if got, want := v.ArchivedByStatus(), len(ids(t, v, Query{Status: fsm.Failed})); got[fsm.Failed]+len(ids(t,
+			(*Store)(nil).View(t.Context(), c.state), Query{Status: fsm.Failed})) != want {
+			t.Errorf("archived builds by status = %v; with the state's, %d should have failed", got, want)
 		}
 		all := func(string) bool { return true }
 		got := v.Stats(all, 9)

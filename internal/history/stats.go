@@ -97,6 +97,27 @@ func (v *View) addStats(s *segment, statsOf func(repo string) *RepoStats, trend 
 	s.times = nil
 }
 
+// ArchivedByStatus counts the archived builds. Those of a removed repository count until the leader has expired them.
+func (v *View) ArchivedByStatus() map[fsm.Status]int {
+	all := make(map[fsm.Status]int)
+	for i := range v.segments {
+		s := v.open(i)
+		if s == nil {
+			break
+		}
+		counts := make([]int, len(s.index.Statuses))
+		for position, r := range s.index.rows {
+			if !s.Deleted.Has(position) {
+				counts[r.Status]++
+			}
+		}
+		for status, n := range counts {
+			all[s.index.Statuses[status]] += n
+		}
+	}
+	return all
+}
+
 // LatestByRef yields the newest matching build of each ref, newest first. q must name a repository.
 func (v *View) LatestByRef(q Query) iter.Seq[*fsm.Build] {
 	return func(yield func(*fsm.Build) bool) {

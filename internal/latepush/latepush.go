@@ -32,6 +32,8 @@ const (
 // Detector recognizes late pushes on the leader.
 type Detector struct {
 	State func() *fsm.State
+	// BuildByKey finds a build that is not in the state, because it is archived. It may be nil.
+	BuildByKey func(key string) (*fsm.Build, bool)
 	// Look returns the branches and tags of a remote.
 	Look func(ctx context.Context, cloneURL string) ([]heads.Head, error)
 }
@@ -91,23 +93,23 @@ type Filter struct {
 // is agent.ErrLate.
 func (f Filter) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	s, first := f.Detector.State(), commands[0].AddBuild
-	if head, ok := newerHead(s, first); ok && f.Detector.isHead(ctx, &first.Commit, head) {
+	if head, ok := f.Detector.newerHead(s, first); ok && f.Detector.isHead(ctx, &first.Commit, head) {
 		return []fsm.Result{{Err: agent.ErrLate}}, nil
 	}
 	n := 1
-	for n < len(commands) && !mayBeLate(s, commands[:n], commands[n].AddBuild) {
+	for n < len(commands) && !f.Detector.mayBeLate(s, commands[:n], commands[n].AddBuild) {
 		n++
 	}
 	return f.Proposer.ProposeBatch(ctx, commands[:n])
 }
 
 // mayBeLate reports whether the check of add must wait until the earlier commands are applied.
-func mayBeLate(s *fsm.State, earlier []fsm.Command, add *fsm.AddBuild) bool {
+func (d Detector) mayBeLate(s *fsm.State, earlier []fsm.Command, add *fsm.AddBuild) bool {
 	c := &add.Commit
 	if !unordered(s, c) {
 		return false
 	}
-	_, hasNewerHead := newerHead(s, add)
+	_, hasNewerHead := d.newerHead(s, add)
 	return hasNewerHead || slices.ContainsFunc(earlier, func(cmd fsm.Command) bool {
 		other := &cmd.AddBuild.Commit
 		return other.Repo == c.Repo && other.Ref == c.Ref && isNewerPush(other.ReceivedAt, c)
@@ -115,12 +117,15 @@ func mayBeLate(s *fsm.State, earlier []fsm.Command, add *fsm.AddBuild) bool {
 }
 
 // newerHead is like conflictingHead, but ok is true only if the head was reported later than add.
-func newerHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
+func (d Detector) newerHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
 	head := add.Commit
 	if head.SHA, ok = conflictingHead(s, add); !ok {
 		return "", false
 	}
 	b, ok := s.BuildByKey(head.Key())
+	if !ok && d.BuildByKey != nil {
+		b, ok = d.BuildByKey(head.Key())
+	}
 	if !ok {
 		return "", false
 	}

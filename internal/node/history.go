@@ -34,11 +34,50 @@ func (n *node) openHistory() (err error) {
 	return nil
 }
 
-// archivedState returns the state, with the given build even if that is archived.
-func (n *node) archivedState(id fsm.BuildID) *fsm.State {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) // for fetching a missing segment
+// historyTimeout limits how long a lookup that has no context of its own waits for a missing segment.
+const historyTimeout = 3 * time.Second
+
+// readHistory calls read with the view of a state. If a segment is unavailable, read sees only part of the history.
+func (n *node) readHistory(s *fsm.State, read func(*history.View)) {
+	ctx, cancel := context.WithTimeout(context.Background(), historyTimeout)
 	defer cancel()
-	return n.history.View(ctx, n.replica.State()).StateWith(id)
+	view := n.history.View(ctx, s)
+	if read(view); view.Err() != nil {
+		n.log.Debug("cannot read the build history", "error", view.Err())
+	}
+}
+
+// archivedState returns the state, with the given build even if that is archived.
+func (n *node) archivedState(id fsm.BuildID) (s *fsm.State) {
+	n.readHistory(n.replica.State(), func(v *history.View) { s = v.StateWith(id) })
+	return s
+}
+
+// buildByKey is like fsm.State.BuildByKey, but also finds archived builds.
+func (n *node) buildByKey(key string) (b *fsm.Build, ok bool) {
+	n.readHistory(n.replica.State(), func(v *history.View) {
+		if e, found := v.ByKey(key); found {
+			b, ok = v.Build(e)
+		}
+	})
+	return b, ok
+}
+
+// stateWithPushes returns the state with the latest push of a branch, and its latest push of a commit.
+func (n *node) stateWithPushes(repo, branch, sha string) (s *fsm.State) {
+	n.readHistory(n.replica.State(), func(v *history.View) {
+		q := history.Query{Repo: repo, Ref: "refs/heads/" + branch, Event: fsm.EventPush, Class: history.ClassCurrent}
+		latest, _ := v.Newest(q)
+		q.Class, q.SHA = 0, sha
+		ofCommit, _ := v.Newest(q)
+		s = v.StateWith(latest.ID, ofCommit.ID)
+	})
+	return s
+}
+
+func (n *node) countArchived(s *fsm.State) (counts map[fsm.Status]int) {
+	n.readHistory(s, func(v *history.View) { counts = v.ArchivedByStatus() })
+	return counts
 }
 
 // syncHistory keeps this node's segment files up to date until ctx is done.

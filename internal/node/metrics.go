@@ -14,6 +14,7 @@ import (
 func (n *node) newMeter() *meter.Meter {
 	return meter.New(meter.Config{
 		State: n.replica.State, Standing: n.clusterStats, Stores: n.storeSizes, Disk: n.diskUsage, Now: time.Now,
+		Archived: n.countArchived,
 	})
 }
 

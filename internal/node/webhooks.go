@@ -57,7 +57,7 @@ func (n *node) newCommitHandler() *agent.LeaderHandler {
 		Overtaken: n.deletionSuperseded, Move: n.followMove,
 		State: n.replica.State, Log: n.log.With("part", "agent"),
 		Made: func(key string) (fsm.BuildID, bool) {
-			if b, ok := n.replica.State().BuildByKey(key); ok {
+			if b, ok := n.buildByKey(key); ok {
 				return b.ID, true
 			}
 			return 0, false
@@ -77,7 +77,7 @@ func (n *node) newConsumer() (*agent.Consumer, error) {
 }
 
 func (n *node) latePushDetector() latepush.Detector {
-	return latepush.Detector{State: n.replica.State, Look: n.listRefs}
+	return latepush.Detector{State: n.replica.State, BuildByKey: n.buildByKey, Look: n.listRefs}
 }
 
 // deliveries gives the API access to the webhooks that this node has received.
@@ -94,7 +94,7 @@ func (d deliveries) Replay(ctx context.Context, id, key string) (inbox.Delivery,
 // deletionSuperseded reports whether a branch has been pushed again since its deletion. This node's state may lag
 // slightly. An outdated deletion can therefore be treated as current, but a current one is never treated as outdated.
 func (n *node) deletionSuperseded(d agent.Deletion) bool {
-	return n.replica.State().Superseded(d.Repo, d.Branch, d.Head)
+	return n.stateWithPushes(d.Repo, d.Branch, d.Head).Superseded(d.Repo, d.Branch, d.Head)
 }
 
 // checkCommit validates a commit from the API or from catch-up by the same rules as one from a webhook.

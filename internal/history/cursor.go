@@ -168,11 +168,12 @@ func (v *View) withText(s *segment, text string) (positions fsm.Bitmap) {
 		positions = v.withSHA(s, text, positions)
 	}
 	needle := []byte(text)
-	if !x.mayContain(needle) {
+	if !mayContain(v.read(s, x.Grams), needle) {
 		return positions
 	}
 	messages, position := v.read(s, x.Messages), 0
-	for at := bytes.Index(messages, needle); at >= 0; at = bytes.Index(messages, needle) {
+	anchor := rarestByte(messages, needle)
+	for at := find(messages, needle, anchor); at >= 0; at = find(messages, needle, anchor) {
 		position += bytes.Count(messages[:at], []byte{0})
 		positions.Set(position)
 		messages = messages[at+bytes.IndexByte(messages[at:], 0):]
@@ -180,12 +181,40 @@ func (v *View) withText(s *segment, text string) (positions fsm.Bitmap) {
 	return positions
 }
 
-// mayContain reports whether a commit message may contain needle.
-func (x *index) mayContain(needle []byte) bool {
+// mayContain reports whether a commit message of a segment with these grams may contain needle.
+func mayContain(grams fsm.Bitmap, needle []byte) bool {
 	for rest := needle; len(rest) >= gramSize; rest = rest[1:] {
-		if !x.Grams.Has(gram(rest)) {
+		if !grams.Has(gram(rest)) {
 			return false
 		}
 	}
 	return bytes.IndexByte(needle, 0) < 0
+}
+
+// rarestByte returns the index of the byte of needle that is least frequent at the start of text.
+func rarestByte(text, needle []byte) (rarest int) {
+	var counts [256]int
+	for _, c := range text[:min(len(text), 2048)] {
+		counts[c]++
+	}
+	for i, c := range needle {
+		if counts[c] < counts[needle[rarest]] {
+			rarest = i
+		}
+	}
+	return rarest
+}
+
+// find is like bytes.Index, but scans for needle[anchor]. In prose, that is faster than scanning for the first byte.
+func find(text, needle []byte, anchor int) int {
+	for at := 0; at+len(needle) <= len(text); at++ {
+		skipped := bytes.IndexByte(text[at+anchor:], needle[anchor])
+		if skipped < 0 {
+			break
+		}
+		if at += skipped; bytes.HasPrefix(text[at:], needle) {
+			return at
+		}
+	}
+	return -1
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"sort"
 	"sync"
 	"time"
@@ -20,7 +21,7 @@ import (
 //
 //	blocks    zstd frames of length-prefixed records; see fsm.BuildRecord
 //	sections  columns that only some queries need, read on demand
-//	index     CBOR; kept in memory, about 25 bytes a build
+//	index     CBOR; kept in memory, about 30 bytes a build
 //	footer    the extent of the index, and magic
 //
 // Every part has a checksum in the part that refers to it.
@@ -74,14 +75,15 @@ type index struct {
 	Outcomes []jobOutcome   `json:"outcomes"`
 	Holders  [][]fsm.NodeID `json:"holders"` // the distinct lists of blob holders
 
-	Rows  []byte     `json:"rows"`  // one row for each position; nil after decoding
-	Keys  []byte     `json:"keys"`  // sorted keyEntry values
-	Grams fsm.Bitmap `json:"grams"` // hashes of the gramSize-byte substrings of Messages
+	Rows []byte `json:"rows"` // one row for each position; nil after decoding
+	Keys []byte `json:"keys"` // sorted keyEntry values
 
 	Blocks      []extent `json:"blocks"`
 	BlockStarts []uint16 `json:"block_starts"` // position of each block's first build
 
-	Times    extent `json:"times"`    // timesSize bytes for each position
+	Times []extent `json:"times"` // timesSize bytes for each position, in chunks of timesChunk positions
+
+	Grams    extent `json:"grams"`    // an fsm.Bitmap: hashes of the gramSize-byte substrings of Messages
 	SHAs     extent `json:"shas"`     // the first shaPrefix characters for each position
 	Messages extent `json:"messages"` // in lower case, each followed by a NUL
 	Jobs     extent `json:"jobs"`     // pairs of uint16: a position, and an index of Outcomes
@@ -95,10 +97,16 @@ type index struct {
 
 // row holds the properties of a build by which lists are filtered. The numbers are indexes of the index's tables.
 type row struct {
-	Offset            uint32 // ID minus that of the segment's first build
-	Repo, Ref, Author uint16
-	Status, Event     uint8
-	Class             Class
+	Offset        uint32 // ID minus that of the segment's first build
+	Ref, Author   uint16
+	Status, Event uint8
+	Class         Class
+}
+
+// repoOf returns the repository of a position.
+func (x *index) repoOf(position int) int {
+	next, _ := slices.BinarySearch(x.RepoRefs, x.rows[position].Ref+1)
+	return next - 1
 }
 
 // jobOutcome is a job's final status and the node of its last attempt.
@@ -124,6 +132,7 @@ type storedBlob struct {
 const (
 	keyEntrySize = 6 // the key's hash and the position, big-endian
 	timesSize    = 24
+	timesChunk   = 256
 	shaPrefix    = 8
 	gramSize     = 4
 	gramBits     = 17

@@ -182,7 +182,6 @@ func (m *merger) openNext() {
 // advance moves a cursor to its next match and inserts it into the list, unless it has reached its end.
 func (m *merger) advance(c *cursor) {
 	if !c.previous() {
-		c.segment.times = nil // a long iteration must not keep this section of every segment
 		return
 	}
 	i := len(m.cursors)

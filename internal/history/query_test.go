@@ -32,7 +32,7 @@ func mixedHistory(t *testing.T) (*testCluster, *View) {
 		c.archiver.cfg.Window = window
 		c.settle(c.archiver.Archive)
 	}
-	for _, id := range []fsm.BuildID{2, 9, 12, 17, 23, 30, 31, 52, 60, 71} { // makes the ranges of segments overlap
+	for id := fsm.BuildID(1); id < 110; id += 4 { // makes the ranges of segments overlap
 		c.seal(id, 10)
 		c.settle(c.archiver.Archive)
 	}

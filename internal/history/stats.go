@@ -74,27 +74,37 @@ func (v *View) Stats(wanted func(repo string) bool, trend int) map[string]*RepoS
 	return all
 }
 
-// addStats adds a segment's builds to the statistics. It visits the rows only if the counts are not enough.
+// addStats adds a segment's builds to the statistics. It visits only the rows of repositories that need more than counts.
 func (v *View) addStats(s *segment, statsOf func(repo string) *RepoStats, trend int) {
 	x := s.index
 	repos := make([]*RepoStats, x.Repos.len())
-	visit := len(s.Deleted) > 0
+	var visit fsm.Bitmap // refs
 	for i := range repos {
-		if repos[i] = statsOf(s.repo(i)); repos[i] != nil {
-			repos[i].Builds += int(x.RepoBuilds[i])
-			visit = visit || repos[i].needs(s.Last, ClassVerdict, trend)
+		if repos[i] = statsOf(s.repo(i)); repos[i] == nil {
+			continue
+		}
+		if repos[i].Builds += int(x.RepoBuilds[i]); repos[i].needs(s.Last, ClassVerdict, trend) {
+			for ref := x.RepoRefs[i]; ref < x.RepoRefs[i+1]; ref++ {
+				visit.Set(int(ref))
+			}
 		}
 	}
-	for i := len(x.rows) - 1; visit && i >= 0; i-- {
-		switch r := repos[x.rows[i].Repo]; {
+	if visit == nil && s.Deleted == nil {
+		return
+	}
+	for i := len(x.rows) - 1; i >= 0; i-- {
+		deleted := s.Deleted.Has(i)
+		if !deleted && !visit.Has(int(x.rows[i].Ref)) {
+			continue
+		}
+		switch r := repos[x.repoOf(i)]; {
 		case r == nil:
-		case s.Deleted.Has(i):
+		case deleted:
 			r.Builds--
 		case r.needs(s.id(i), x.rows[i].Class, trend):
 			r.add(v, s.entry(i), trend)
 		}
 	}
-	s.times = nil
 }
 
 // ArchivedByStatus counts the archived builds. Those of a removed repository count until the leader has expired them.

@@ -68,7 +68,9 @@ type segment struct {
 	*fsm.Segment
 	index   *index
 	renames []fsm.Rename // those that the file does not reflect
-	times   []byte       // the section of that name; read on demand
+
+	times      []byte // the chunk of times that was read last
+	timesChunk int
 }
 
 // open returns segment i of the view, or nil on failure.
@@ -143,7 +145,7 @@ type Entry struct {
 func (s *segment) entry(position int) Entry {
 	r := &s.index.rows[position]
 	return Entry{
-		ID: s.id(position), Repo: s.repo(int(r.Repo)), Ref: s.index.Refs.at(int(r.Ref)), Status: s.index.Statuses[r.Status],
+		ID: s.id(position), Repo: s.repo(s.index.repoOf(position)), Ref: s.index.Refs.at(int(r.Ref)), Status: s.index.Statuses[r.Status],
 		class: r.Class, segment: s, position: position,
 	}
 }
@@ -273,11 +275,11 @@ func (v *View) Times(e Entry) Times {
 	if !e.Archived() {
 		return timesOf(e.build, slices.Collect(v.state.Jobs(e.ID)))
 	}
-	s := e.segment
-	if s.times == nil {
-		if s.times = slices.Clone(v.read(s, s.index.Times)); s.times == nil {
+	s, chunk := e.segment, e.position/timesChunk
+	if len(s.times) == 0 || s.timesChunk != chunk {
+		if s.times, s.timesChunk = append(s.times[:0], v.read(s, s.index.Times[chunk])...), chunk; len(s.times) == 0 {
 			return Times{}
 		}
 	}
-	return decodeTimes(s.times[e.position*timesSize:])
+	return decodeTimes(s.times[e.position%timesChunk*timesSize:])
 }

@@ -148,12 +148,16 @@ func (w *Writer) Finish(renames int) ([]byte, *fsm.ArchiveBuilds) {
 	for _, entry := range w.keys {
 		x.Keys = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(x.Keys, uint32(entry>>16)), uint16(entry))
 	}
+	var grams fsm.Bitmap
 	for message := range bytes.SplitSeq(w.messages, []byte{0}) {
 		for ; len(message) >= gramSize; message = message[1:] {
-			x.Grams.Set(gram(message))
+			grams.Set(gram(message))
 		}
 	}
-	x.Times, x.SHAs, x.Messages, x.Jobs = w.write(w.times), w.write(w.shas), w.write(w.messages), w.write(w.job)
+	for chunk := range slices.Chunk(w.times, timesChunk*timesSize) {
+		x.Times = append(x.Times, w.write(chunk))
+	}
+	x.Grams, x.SHAs, x.Messages, x.Jobs = w.write(grams), w.write(w.shas), w.write(w.messages), w.write(w.job)
 	x.Blobs = w.write(compressor().EncodeAll(must(encoding.Marshal(w.blobs)), nil))
 	at := w.write(must(encoding.Marshal(x)))
 	file := fmt.Append(must(binary.Append(w.file, binary.LittleEndian, at)), magic)
@@ -181,7 +185,7 @@ func (w *Writer) indexRefs() {
 	for position, r := range w.refs {
 		repo, _ := slices.BinarySearch(repos, r.repo)
 		ref, _ := slices.BinarySearchFunc(sorted, r, order)
-		x.rows[position].Repo, x.rows[position].Ref = uint16(repo), uint16(ref)
+		x.rows[position].Ref = uint16(ref)
 		x.RepoBuilds[repo]++
 	}
 }

@@ -38,7 +38,7 @@ func historyCommit(i int) fsm.Commit {
 		repo = historyRepo(i)
 	}
 	c := fsm.Commit{
-		Repo: repo, CloneURL: "https://git.example.com/" + repo + ".git", SHA: digest("sha", i)[:40], Ref: "refs/heads/main",
+		Repo: repo, CloneURL: "file:///nonexistent/" + repo + ".git", SHA: digest("sha", i)[:40], Ref: "refs/heads/main",
 		Event: fsm.EventPush, Author: fmt.Sprintf("Developer %d", random.IntN(historyAuthors)),
 	}
 	for range 6 {

@@ -26,7 +26,8 @@ import (
 // and pages over REQUESTS requests each, the time to restart, and the throughput relative to an empty cluster in
 // ROUNDS rounds of N builds.
 func historyScale(ctx context.Context, b *bench) error {
-	builds, args := envInt("BUILDS", 1_000_000), []string{"--rate-limit", "0"}
+	// The generated repositories have no remotes, so catch-up would only start git processes that fail.
+	builds, args := envInt("BUILDS", 1_000_000), []string{"--rate-limit", "0", "--catch-up=false"}
 	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
 		return err

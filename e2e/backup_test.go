@@ -75,8 +75,15 @@ func TestSnapshotRestore(t *testing.T) {
 	old.Args = append(old.Args, "--join", restored.ClusterAddr())
 	must(t, old.Launch())
 	await(t, "a former voter to rejoin with its identity", func(ctx context.Context) (bool, error) {
-		status, err := nodeClient(t, old).Status(ctx)
-		return err == nil && status.Node == old.ID && status.Leader != nil && status.Leader.ID == restored.ID, err
+		setAside, _ := filepath.Glob(filepath.Join(old.Dir, "raft.old-*"))
+		nodes, err := nodeClient(t, old).Nodes(ctx)
+		alive := 0
+		for _, m := range nodes {
+			if m.Alive && (m.ID == old.ID || m.ID == restored.ID && m.Leader) {
+				alive++
+			}
+		}
+		return len(setAside) == 1 && alive == 2, err
 	})
 	corruptRaftSnapshot(t, restored)
 }

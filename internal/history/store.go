@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
@@ -74,7 +75,8 @@ func (s *Store) fetch(ctx context.Context, digest string) error {
 // withFile calls read with a segment's file. If that fails, it repairs the file and calls read once more.
 func (s *Store) withFile(ctx context.Context, digest string, read func(io.ReaderAt) error) error {
 	try := func() error {
-		f, err := os.Open(s.path(digest))
+		// O_NONBLOCK has no effect on a regular file, but saves four system calls. A search opens every segment.
+		f, err := os.OpenFile(s.path(digest), os.O_RDONLY|syscall.O_NONBLOCK, 0)
 		if err != nil {
 			return err
 		}

@@ -19,9 +19,13 @@ import (
 const DefaultWindow = 1000
 
 const (
-	checkInterval  = time.Second
-	retryInterval  = 5 * time.Second
-	expireInterval = 10 * time.Minute
+	checkInterval = time.Second
+	retryInterval = 5 * time.Second
+
+	// A retention check visits every build, so the wait for the next one is a multiple of its duration.
+	expireWaitFactor  = 1000
+	minExpireInterval = 10 * time.Second
+	maxExpireInterval = 10 * time.Minute
 
 	// Limits of the segment that is written from the state. Apply encodes its builds again, which must not take long.
 	maxBatchBuilds = 256
@@ -58,7 +62,7 @@ func NewArchiver(cfg ArchiverConfig) *Archiver {
 
 // Run archives, expires and compacts builds until ctx is done. ctx must end when leadership is lost.
 func (a *Archiver) Run(ctx context.Context) error {
-	var expiredAt time.Time
+	var nextExpiry time.Time
 	var expiredWith string
 	missingSince := make(map[string]time.Time)
 	for wait := checkInterval; backoff.Sleep(ctx, wait); {
@@ -70,9 +74,11 @@ func (a *Archiver) Run(ctx context.Context) error {
 		archived, archiveErr := a.Archive(ctx)
 		var expired bool
 		var expireErr error
-		if policy := policyOf(state); policy != expiredWith || time.Since(expiredAt) > expireInterval {
+		if policy := policyOf(state); policy != expiredWith || time.Now().After(nextExpiry) {
+			start := time.Now()
 			if expired, expireErr = a.Expire(ctx); !expired && expireErr == nil {
-				expiredAt, expiredWith = time.Now(), policy
+				interval := min(max(expireWaitFactor*time.Since(start), minExpireInterval), maxExpireInterval)
+				nextExpiry, expiredWith = time.Now().Add(interval), policy
 			}
 		}
 		compacted, compactErr := a.Compact(ctx)

@@ -145,8 +145,8 @@ type Entry struct {
 func (s *segment) entry(position int) Entry {
 	r := &s.index.rows[position]
 	return Entry{
-		ID: s.id(position), Repo: s.repo(s.index.repoOf(position)), Ref: s.index.Refs.at(int(r.Ref)), Status: s.index.Statuses[r.Status],
-		class: r.Class, segment: s, position: position,
+		ID: s.id(position), Repo: s.repo(s.index.repoOf(position)), Ref: s.index.Refs.at(int(r.Ref)),
+		Status: s.index.Statuses[r.Status], class: r.Class, segment: s, position: position,
 	}
 }
 

@@ -3,7 +3,10 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"testing"
+
+	"github.com/codepr/narwhal/fsm"
 )
 
 // TestLeaderQueueCall checks that the deprecated Call field works, and pins the JSON that nodes of
@@ -12,7 +15,8 @@ func TestLeaderQueueCall(t *testing.T) {
 	q := LeaderQueue{Call: func(_ context.Context, request, response any) error {
 		body, err := json.Marshal(request)
 		want := `{"v":1,"commit":{"repo":"acme/api.v2","clone_url":"https://github.com/acme/api.v2.git","sha":"` + sha(1) +
-			`","ref":"refs/heads/main","event":"push","message":"change it","author":"otter"},"again":"key"}`
+			`","ref":"refs/heads/main","event":"push","message":"change it","author":"otter"},"again":"key",` +
+			fmt.Sprintf(`"state_version":%d}`, fsm.StateVersion)
 		if err != nil || string(body) != want {
 			t.Errorf("request = %s, %v; want %s", body, err, want)
 		}

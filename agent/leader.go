@@ -43,6 +43,21 @@ type LeaderRequest struct {
 	FromBroker bool `json:"from_broker,omitempty"`
 	// Move, if set, replaces the commit or deletion.
 	Move *MoveRequest `json:"move,omitempty"`
+	// StateVersion is the sender's fsm.StateVersion. It is 0 up to unreportedStateVersion.
+	StateVersion uint `json:"state_version,omitempty"`
+}
+
+const unreportedStateVersion = 6
+
+// checkVersion rejects the request of a node that is too old for the state. Such a node has verified the webhook without
+// the cluster's settings, such as the repository's own secret. The rejection is permanent, so that the node does not
+// send the same webhook again after its upgrade. state may be nil.
+func (r *LeaderRequest) checkVersion(state func() *fsm.State) error {
+	if state == nil || state().Version() <= max(r.StateVersion, unreportedStateVersion) {
+		return nil
+	}
+	return fmt.Errorf("%w: the node that received it is too old to apply the cluster's settings; "+
+		"upgrade that node, then send it again", ErrBadCommit)
 }
 
 // LeaderResponse is the leader's reply to a LeaderRequest. Bad is the validation error, if any. The other fields are
@@ -81,6 +96,7 @@ func (q LeaderQueue) submit(ctx context.Context, request LeaderRequest) (Receipt
 	if client == nil {
 		client = untypedClient(q.Call)
 	}
+	request.StateVersion = fsm.StateVersion
 	reply, err := client.SubmitCommit(ctx, request)
 	if err != nil {
 		return Receipt{}, fmt.Errorf("%w: send %s to the leader: %w", ErrUnavailable, request.key(), err)
@@ -141,6 +157,10 @@ func (h *LeaderHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // handle proposes the request's commit or deletion.
 func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Receipt, error) {
+	if err := request.checkVersion(h.State); err != nil {
+		h.Log.Warn("rejected a commit from an outdated node; find it with `narwhal nodes` and upgrade it", "repo", request.repo())
+		return Receipt{}, err
+	}
 	if request.Move != nil && h.Move != nil {
 		return Receipt{}, h.Move(ctx, *request.Move)
 	}

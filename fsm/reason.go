@@ -28,6 +28,7 @@ const (
 	ReasonDisk     ReasonCode = "disk"
 	ReasonDrained  ReasonCode = "drained"
 	ReasonSilent   ReasonCode = "silent"   // no heartbeat
+	ReasonOutdated ReasonCode = "outdated" // the node must be upgraded
 	ReasonBusy     ReasonCode = "busy"     // the node is at its limit of concurrent plan jobs
 	ReasonReserved ReasonCode = "reserved" // the node is reserved for a larger job that has waited longer
 	ReasonFits     ReasonCode = "fits"     // the job fits; it is next, or other jobs are ahead of it

@@ -38,6 +38,9 @@ type Hello struct {
 	// SIGTERM and SIGKILL when its lease expires. Both are 0 if the node is too old to accept Down.Lost.
 	Lost       time.Duration `json:"lost,omitempty"`
 	FenceGrace time.Duration `json:"fence_grace,omitempty"`
+
+	// StateVersion is the node's fsm.StateVersion. It is 0 before version 7.
+	StateVersion uint `json:"state_version,omitempty"`
 }
 
 // Beat is the heartbeat that renews a node's lease, sent every two seconds by default. The leader responds with the

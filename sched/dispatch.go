@@ -50,6 +50,9 @@ type Config struct {
 	// UnknownLease is the lease to assume for a node of an earlier release, which neither reports its own nor accepts
 	// the leader's. 0 means Lost.
 	UnknownLease time.Duration
+	// UnknownStateVersion is the state version to assume for a node that reports none. A node gets no jobs while its
+	// version is below the state's. 0 exempts such nodes.
+	UnknownStateVersion uint
 }
 
 // Dispatcher is the leader's side of every node's stream, and the loop that places jobs. It rejects streams while

@@ -36,12 +36,13 @@ type lease struct {
 	// hostSeen is when the host last responded to a probe. It is set only if the host has refused a connection since
 	// the last heartbeat. A refusal means that narwhal has stopped but the host is up. If the port later accepts
 	// connections, narwhal is restarting.
-	hostSeen    time.Time
-	incarnation uint64
-	connected   bool
-	mirrors     map[string]bool
-	images      map[string]bool
-	full        bool
+	hostSeen     time.Time
+	incarnation  uint64
+	connected    bool
+	mirrors      map[string]bool
+	images       map[string]bool
+	full         bool
+	stateVersion uint
 }
 
 // NewLeases starts a lease at now for every node in the state, so that a new leader gives each node the full time to
@@ -96,7 +97,7 @@ func (l *Leases) Hello(h *link.Hello, now time.Time) {
 	l.nodes[h.Node.ID] = &lease{
 		lastSeen: now, renewed: now, incarnation: h.Node.Incarnation, connected: true,
 		mirrors: stringSet(h.Have), images: imageSet(h.Images), full: h.DiskFull,
-		stoppedBy: l.earlierGrants(h), ownLost: h.Lost, fenceGrace: h.FenceGrace,
+		stoppedBy: l.earlierGrants(h), ownLost: h.Lost, fenceGrace: h.FenceGrace, stateVersion: h.StateVersion,
 	}
 }
 
@@ -129,7 +130,7 @@ func (l *Leases) Fleet(now time.Time) Fleet {
 	f := make(Fleet, len(l.nodes))
 	for id, n := range l.nodes {
 		f[id] = Presence{
-			Incarnation: n.incarnation, Have: n.mirrors, Images: n.images, Full: n.full,
+			Incarnation: n.incarnation, Have: n.mirrors, Images: n.images, Full: n.full, StateVersion: n.stateVersion,
 			Connected: n.connected && now.Sub(n.lastSeen) < l.suspect,
 		}
 	}

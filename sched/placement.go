@@ -11,11 +11,18 @@ import (
 
 // Presence is what the leader knows about a node in addition to the replicated state.
 type Presence struct {
-	Incarnation uint64
-	Connected   bool            // the node has a stream and a recent heartbeat
-	Have        map[string]bool // repositories that the node has a mirror of
-	Images      map[string]bool // the node's local images, by pipeline.ImageName
-	Full        bool            // the node's disk is full, so it accepts no jobs
+	Incarnation  uint64
+	Connected    bool            // the node has a stream and a recent heartbeat
+	Have         map[string]bool // repositories that the node has a mirror of
+	Images       map[string]bool // the node's local images, by pipeline.ImageName
+	Full         bool            // the node's disk is full, so it accepts no jobs
+	StateVersion uint            // the newest state version that the node supports; 0 if it is not to be checked
+}
+
+// outdated reports whether the node is too old for the state, so that it would ignore settings of its jobs. That
+// happens to a node without the Raft log that was offline when the version was raised.
+func (p Presence) outdated(s *fsm.State) bool {
+	return p.StateVersion != 0 && p.StateVersion < s.Version()
 }
 
 // Fleet holds the presence of each node. It exists only in the leader's memory.
@@ -104,7 +111,7 @@ func candidates(s *fsm.State, fleet Fleet) []*candidate {
 	sel := newSelector(s)
 	for n := range s.Nodes() {
 		p := fleet[n.ID]
-		if !p.Connected || p.Incarnation != n.Incarnation || n.Drained || p.Full {
+		if !p.Connected || p.Incarnation != n.Incarnation || n.Drained || p.Full || p.outdated(s) {
 			continue
 		}
 		c := &candidate{node: n, presence: p, sel: sel, free: n.Free(), plans: plansOn(s, n.ID)}

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,6 +68,7 @@ func (s *session) run(ctx context.Context) error {
 		return fmt.Errorf("receive hello: %w", err)
 	}
 	s.hello, s.node = up.Hello, &up.Hello.Node
+	s.hello.StateVersion = cmp.Or(s.hello.StateVersion, s.d.cfg.UnknownStateVersion)
 	if err := s.register(ctx); err != nil {
 		return err
 	}

@@ -98,6 +98,9 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 		return fsm.Reason{Code: fsm.ReasonDrained, Message: "drained by " + n.DrainedBy}
 	case !p.Connected || p.Incarnation != n.Incarnation:
 		return fsm.Reason{Code: fsm.ReasonSilent, Message: "no heartbeat"}
+	case p.outdated(s):
+		return fsm.Reason{Code: fsm.ReasonOutdated, Message: fmt.Sprintf(
+			"runs narwhal %s, which does not support the cluster's state version %d: upgrade this node", n.Version, s.Version())}
 	case p.Full:
 		return fsm.Reason{Code: fsm.ReasonDisk, Message: "its disk is full"}
 	case j.Kind == fsm.KindPlan && plansOn(s, n.ID) >= plansPerNode:

@@ -153,6 +153,7 @@ func (n *node) newDispatcher() *sched.Dispatcher {
 		States: n.replica, Proposer: n.proposer, Membership: membership{n.cluster}, Now: time.Now,
 		Suspect: timeouts.SuspectAfter, Lost: timeouts.LostAfter, Restart: timeouts.RestartWithin,
 		StepDown: n.cfg.Cluster.Heartbeat / 2, UnknownLease: earlierReleaseLease,
+		UnknownStateVersion: unreportedStateVersion,
 		Knock: func(ctx context.Context, id fsm.NodeID) (responds, refuses bool) {
 			return n.cluster.Probe(ctx, string(id))
 		},

@@ -22,6 +22,9 @@ const (
 	oldestProtocol = 0
 )
 
+// unreportedStateVersion is the newest state version whose nodes do not report it to the scheduler.
+const unreportedStateVersion = 6
+
 // maxStateVersion implements replica.Limit. It returns the highest state version that all nodes can apply, and a
 // description of the node that sets this limit.
 func (n *node) maxStateVersion() (version uint, limitedBy string) {

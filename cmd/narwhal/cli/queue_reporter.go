@@ -117,7 +117,8 @@ func reasonCodes(reasons []fsm.Reason) string {
 // unschedulable reports whether no node can run the job, even after other jobs have ended.
 func unschedulable(reasons []fsm.Reason) bool {
 	return !slices.ContainsFunc(reasons, func(r fsm.Reason) bool {
-		return !r.Never && r.Code != fsm.ReasonNoNodes && r.Code != fsm.ReasonDrained && r.Code != fsm.ReasonSilent
+		return !r.Never && r.Code != fsm.ReasonNoNodes && r.Code != fsm.ReasonDrained && r.Code != fsm.ReasonSilent &&
+			r.Code != fsm.ReasonOutdated
 	})
 }
 

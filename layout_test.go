@@ -65,7 +65,7 @@ var mayImport = map[string]string{
 	"internal/latepush":   "agent fsm heads",
 	"notice":              "fsm internal/backoff internal/webhooksig",
 	"internal/origin":     "fsm",
-	"internal/repos":      "fsm heads internal/origin",
+	"internal/repos":      "fsm internal/origin internal/settings",
 	"internal/webhooksig": "",
 
 	// Pipelines

@@ -38,7 +38,7 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 		outcome.Key, outcome.Reason = event.deleted.Key(), "the push deleted branch "+event.deleted.Branch
 		err = h.queue.Forget(ctx, *event.deleted, d.ForgeID)
 	} else {
-		outcome.Key = event.commit.Key()
+		outcome.Key, outcome.Reason = event.commit.Key(), oneLine(event.warning, maxReason)
 		var receipt Receipt
 		receipt, err = h.enqueue(ctx, d, event.commit, forceKey)
 		switch outcome.Build = receipt.Build; {

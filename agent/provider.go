@@ -128,7 +128,7 @@ func (h *Hooks) parseForgeEvent(ctx context.Context, forge *provider, d *inbox.D
 	case event.repo() != forge.repo(text):
 		return parsedEvent{}, httpErrorf(http.StatusBadRequest, "the body names more than one repository")
 	}
-	claim, facts := describedRepo(forge, d, body)
+	claim, facts := h.describedRepo(forge, d, body)
 	event.commit.Forge, event.commit.Delivery, event.commit.Facts = forge.name, d.ForgeID, facts
 	return h.toTarget(ctx, forge, d, event, claim)
 }
@@ -139,6 +139,11 @@ func (h *Hooks) checkHost(forge *provider, c fsm.Commit) error {
 	if err := CheckCommit(c, h.config.Protocols); err != nil {
 		return err
 	}
+	return h.checkLocation(forge, c)
+}
+
+// checkLocation checks that c.CloneURL is one of the forge's hosts, followed by c.Repo.
+func (h *Hooks) checkLocation(forge *provider, c fsm.Commit) error {
 	hosts := forge.hosts(&h.config)
 	u, err := url.Parse(c.CloneURL)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -39,7 +40,8 @@ type forgeRepo struct {
 }
 
 // describedRepo returns the repository that a delivery describes. The facts are those that are valid.
-func describedRepo(forge *provider, d *inbox.Delivery, body []byte) (claim origin.Claim, facts fsm.RepoFacts) {
+func (h *Hooks) describedRepo(forge *provider, d *inbox.Delivery, body []byte,
+) (claim origin.Claim, facts fsm.RepoFacts) {
 	text, err := payload(d.Type, body)
 	if err != nil {
 		return claim, facts
@@ -62,6 +64,9 @@ func describedRepo(forge *provider, d *inbox.Delivery, body []byte) (claim origi
 	claim.Name = oneLine(forge.repo(text), maxRepo)
 	if checkRepo(claim.Name) == nil && checkURL(repo.CloneURL, knownProtocols) == nil {
 		claim.CloneURL, claim.ForgeID = repo.CloneURL, facts.ID
+		isWeb := strings.HasPrefix(claim.CloneURL, "https://") ||
+			strings.HasPrefix(claim.CloneURL, "http://") && slices.Contains(h.config.Protocols, "http")
+		claim.KnownForge = isWeb && h.checkLocation(forge, fsm.Commit{Repo: claim.Name, CloneURL: claim.CloneURL}) == nil
 	}
 	return claim, facts
 }
@@ -93,7 +98,7 @@ func (h *Hooks) verifyTarget(ctx context.Context, named *Hooks, header http.Head
 	if forge.name == "" { // POST /commit
 		return named, named.verify(header, forge, body, d.Repo, d.At)
 	}
-	claim, _ := describedRepo(forge, d, body)
+	claim, _ := h.describedRepo(forge, d, body)
 	target, err := h.resolve(ctx, claim)
 	if err != nil {
 		return nil, err
@@ -136,11 +141,14 @@ func (h *Hooks) toTarget(ctx context.Context, forge *provider, d *inbox.Delivery
 		hostErr = h.checkHost(forge, event.commit)
 	}
 	if target.Move != (origin.Move{}) && h.config.Move != nil && (hostErr == nil || target.CloneURL != "") {
-		if target, err = h.follow(ctx, target, claim); err != nil {
+		if target, event.warning, err = h.follow(ctx, target, claim); err != nil {
 			return event, err
 		}
 	}
 	if target.CloneURL == "" && hostErr != nil {
+		if event.warning != "" {
+			hostErr = fmt.Errorf("%w; %s", hostErr, event.warning)
+		}
 		return event, hostErr
 	}
 	event.retarget(target)
@@ -148,28 +156,34 @@ func (h *Hooks) toTarget(ctx context.Context, forge *provider, d *inbox.Delivery
 }
 
 // follow moves a repository to the claimed location. If the leader rejects that, the webhook is for a separate
-// repository, provided that its signature is valid for that one.
-func (h *Hooks) follow(ctx context.Context, target origin.Target, claim origin.Claim) (origin.Target, error) {
+// repository, provided that its signature is valid for that one. The warning then says how to move it.
+func (h *Hooks) follow(ctx context.Context, target origin.Target, claim origin.Claim,
+) (_ origin.Target, warning string, _ error) {
 	named, _, err := h.forRepo(ctx, claim.Name)
 	if err != nil {
-		return target, err
+		return target, "", err
 	}
 	sameSecret := named.config.secretFor(claim.Name) == h.config.secretFor(target.Name)
 	err = h.config.Move(ctx, MoveRequest{From: target.Name, Claim: claim, SameSecret: sameSecret})
 	switch {
 	case err == nil:
 		h.log.Info("repository moved at its forge", "repo", target.Name, "new_path", claim.Name)
-		return origin.Target{Name: target.Move.Name, CloneURL: target.Move.CloneURL}, nil
+		return origin.Target{Name: target.Move.Name, CloneURL: target.Move.CloneURL}, "", nil
 	case !errors.Is(err, ErrBadCommit):
-		return target, err
-	case target.Name == claim.Name:
-		return target, nil
-	case sameSecret:
-		h.log.Warn("webhook has the ID of another repository", "repo", claim.Name, "other", target.Name, "error", err)
-		return origin.Target{Name: claim.Name}, nil
+		return target, "", err
 	}
-	return target, httpErrorf(http.StatusForbidden, "%s; if %s is now %s, run `narwhal repo rename` and "+
-		"`narwhal repo set --clone-url`, then replay the webhook", withoutPrefix(err), target.Name, claim.Name)
+	warning = fmt.Sprintf("%s; if %s is now %s, run `narwhal repo rename` and `narwhal repo set --clone-url`",
+		withoutPrefix(err), target.Name, claim.Name)
+	switch {
+	case target.Name == claim.Name:
+	case sameSecret:
+		target = origin.Target{Name: claim.Name}
+		warning += " after you have removed the new repository"
+	default:
+		return target, "", httpErrorf(http.StatusForbidden, "%s, then replay the webhook", warning)
+	}
+	h.log.Warn("did not follow a rename", "repo", claim.Name, "reason", warning)
+	return target, warning, nil
 }
 
 func withoutPrefix(err error) string {

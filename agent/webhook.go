@@ -64,6 +64,7 @@ type parsedEvent struct {
 	commit  fsm.Commit
 	deleted *Deletion
 	ignored string
+	warning string // shown with the outcome of an accepted commit
 }
 
 func (e *parsedEvent) repo() string {

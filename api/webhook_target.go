@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/origin"
@@ -25,6 +26,7 @@ func (s *Server) WebhookTarget(ctx context.Context, claim origin.Claim) (target 
 		ctx, cancel := context.WithTimeout(ctx, policyWait)
 		defer cancel()
 		query := url.Values{"name": {claim.Name}, "url": {claim.CloneURL}, "id": {claim.ForgeID}}
+		query.Set("known_forge", strconv.FormatBool(claim.KnownForge))
 		err := f.peers.call(ctx, node, http.MethodGet, webhookTargetPath+"?"+query.Encode(), &target)
 		if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusUnauthorized {
 			target, err = origin.Target{Name: claim.Name}, nil // an older version, which has no repositories
@@ -47,7 +49,9 @@ func (f *policyFinder) serveWebhookTarget(w http.ResponseWriter, r *http.Request
 		return
 	}
 	q := r.URL.Query()
-	target := origin.Resolve(f.state.State(), origin.Claim{Name: q.Get("name"), CloneURL: q.Get("url"), ForgeID: q.Get("id")})
+	target := origin.Resolve(f.state.State(), origin.Claim{
+		Name: q.Get("name"), CloneURL: q.Get("url"), ForgeID: q.Get("id"), KnownForge: q.Get("known_forge") == "true",
+	})
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(target) // on a write error, the peer retries
 }

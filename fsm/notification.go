@@ -140,6 +140,9 @@ func (s *State) NotificationTarget(name string) (*NotificationTarget, bool) {
 	return s.targets.Get([]byte(name))
 }
 
+// ForgeOf returns the forge that receives the statuses of a commit.
+func (s *State) ForgeOf(c Commit) (*NotificationTarget, bool) { return begin(s, s.index).forgeOf(&c) }
+
 // Notifications yields a target's pending notifications, oldest first.
 func (s *State) Notifications(to string) iter.Seq[*Notification] {
 	return func(yield func(*Notification) bool) {

@@ -63,10 +63,7 @@ func (n *node) refsRequest(cloneURL string) api.HeadsRequest {
 
 // listRefs lists the branches and tags at a repository's URL.
 func (n *node) listRefs(ctx context.Context, cloneURL string) ([]heads.Head, error) {
-	return n.listHeads(ctx, n.refsRequest(cloneURL))
-}
-
-func (n *node) listHeads(ctx context.Context, request api.HeadsRequest) ([]heads.Head, error) {
+	request := n.refsRequest(cloneURL)
 	request.SkipDefault = true
 	refs, err := n.listRemote(ctx, request)
 	plain := make([]heads.Head, len(refs))

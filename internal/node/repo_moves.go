@@ -6,9 +6,6 @@ import (
 	"fmt"
 
 	"github.com/codepr/narwhal/agent"
-	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/heads"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/repos"
 )
@@ -26,9 +23,6 @@ func (n *node) webhookTarget(ctx context.Context, claim origin.Claim) (origin.Ta
 func (n *node) followMove(ctx context.Context, move agent.MoveRequest) error {
 	mover := repos.Mover{
 		Renamer: repos.Renamer{State: n.replica.State, Sealer: n.secrets, Opener: n.secrets, Proposer: n.proposer},
-		List: func(ctx context.Context, cloneURL string, access *fsm.CloneAccess) ([]heads.Head, error) {
-			return n.listHeads(ctx, api.HeadsRequest{CloneURL: cloneURL, Access: access})
-		},
 	}
 	err := mover.Follow(ctx, move.From, move.Claim, move.SameSecret)
 	if errors.Is(err, repos.ErrNotMoved) {

@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
@@ -34,12 +35,15 @@ const (
 )
 
 // privateServer serves git repositories over HTTP. Those below acme/ require cloneToken.
-type privateServer struct{ root, url string }
+type privateServer struct {
+	root, url string
+	renamed   *atomic.Pointer[string] // if set, acme/api redirects to this name
+}
 
 func newPrivateServer(t *testing.T) privateServer {
 	git, err := exec.LookPath("git")
 	must(t, err)
-	root := t.TempDir()
+	root, renamed := t.TempDir(), new(atomic.Pointer[string])
 	backend := &cgi.Handler{
 		Path: git, Args: []string{"http-backend"}, Stderr: io.Discard,
 		Env: []string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1"},
@@ -49,10 +53,14 @@ func newPrivateServer(t *testing.T) privateServer {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
+		if to := renamed.Load(); to != nil && strings.HasPrefix(r.URL.Path, "/acme/api") {
+			http.Redirect(w, r, "/"+*to+"/info/refs?"+r.URL.RawQuery, http.StatusMovedPermanently)
+			return
+		}
 		backend.ServeHTTP(w, r)
 	}))
 	t.Cleanup(server.Close)
-	return privateServer{root, server.URL}
+	return privateServer{root, server.URL, renamed}
 }
 
 func (s privateServer) create(t *testing.T, name string) *localcluster.Repository {
@@ -175,12 +183,15 @@ func TestWebhooksFollowRenames(t *testing.T) {
 	wantBuild(clusterSecret, "evil/a", foreign, fsm.Errored)
 	commit(t, server.create(t, "evil/b"), needsSecret+"# other\n")
 	wantResponse(added.WebhookSecret, "evil/b", http.StatusForbidden)
-	// A link stands for the forge's redirect.
+	// Equal refs do not prove a rename.
+	must(t, os.Symlink(repo.Dir, filepath.Join(server.root, "acme/core")))
+	wantResponse(added.WebhookSecret, "acme/core", http.StatusForbidden)
+	server.renamed.Store(new("vault/api"))
 	must(t, os.Mkdir(filepath.Join(server.root, "vault"), 0o755))
 	must(t, os.Symlink(repo.Dir, filepath.Join(server.root, "vault/api")))
 	wantResponse(added.WebhookSecret, "vault/api", http.StatusForbidden)
 
-	must(t, os.Symlink(repo.Dir, filepath.Join(server.root, "acme/core")))
+	server.renamed.Store(new("acme/core"))
 	wantBuild(added.WebhookSecret, "acme/core", commit(t, repo, needsSecret), fsm.Passed)
 	renamed, err := c.Repo(ctx, "acme/core")
 	if _, oldErr := c.Repo(ctx, "acme/api"); err != nil || oldErr == nil || renamed.Builds != 2 ||
@@ -240,5 +251,28 @@ func TestRepoRequestsAreChecked(t *testing.T) {
 		if p, ok := errors.AsType[*api.Problem](tc.err); !ok || p.Code != tc.code || strings.Contains(p.Detail, cloneToken) {
 			t.Errorf("%s: got %v, want the code %s and no token", name, tc.err, tc.code)
 		}
+	}
+}
+
+func TestUnconfirmedRenameBuildsSeparately(t *testing.T) {
+	server := newPrivateServer(t)
+	cluster := testnode.Start(t, 1, func(cfg *node.Config) {
+		cfg.Intake.Webhooks.Secret = clusterSecret
+		cfg.Intake.Webhooks.GitHubHosts = []string{strings.TrimPrefix(server.url, "http://")}
+	})
+	n, c, ctx := cluster.Nodes[0], cluster.Client(t), testnode.Context(t)
+	_, err := c.AddRepo(ctx, api.NewRepo{CloneURL: server.url + "/open/api"})
+	must(t, err)
+	sha := commit(t, server.create(t, "open/api"), needsSecret)
+	for _, name := range []string{"open/api", "evil/later"} { // the second does not exist at the forge
+		server.webhook(t, n, clusterSecret, name, 7, sha)
+	}
+	for _, name := range []string{"open/api", "evil/later"} {
+		if r, err := c.Repo(ctx, name); err != nil || r.Builds != 1 {
+			t.Errorf("%s: got %d builds and %v, want 1 build", name, r.Builds, err)
+		}
+	}
+	if !strings.Contains(n.Log(), "narwhal repo rename") {
+		t.Error("the log does not say how to rename the repository")
 	}
 }

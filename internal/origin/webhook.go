@@ -8,11 +8,13 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Claim is the repository that a forge's webhook names. Nothing in it is verified.
+// Claim is the repository that a forge's webhook names. Only KnownForge is verified.
 type Claim struct {
 	Name     string `json:"name"`
 	CloneURL string `json:"clone_url,omitempty"`
 	ForgeID  string `json:"forge_id,omitempty"`
+	// KnownForge is true if CloneURL is a configured forge host, with its path prefix, followed by Name.
+	KnownForge bool `json:"known_forge,omitempty"`
 }
 
 // Target is the repository that a webhook is for. The webhook must be signed with that repository's secret.
@@ -53,7 +55,7 @@ func Resolve(s *fsm.State, c Claim) Target {
 	switch {
 	case withID != nil && slices.Contains(withID.FormerNames, c.Name): // sent before the rename
 		return Target{Name: withID.Name, FormerNames: withID.FormerNames, CloneURL: withID.CloneURL, Elsewhere: true}
-	case withID != nil && hasPath(c.CloneURL, c.Name):
+	case withID != nil && hasValidPath(c, withID):
 		t := targetOf(withID, true)
 		t.Move = moveOf(withID, c)
 		return t
@@ -77,9 +79,52 @@ func sameServer(a, b string) bool {
 	return l.host != "" && l.host == other.host && (l.port == other.port || (l.scheme == "ssh") != (other.scheme == "ssh"))
 }
 
-// hasPath reports whether the path of a URL is a repository's name, possibly below the path prefix of a forge.
-func hasPath(cloneURL, repo string) bool {
-	return strings.HasSuffix("/"+parse(cloneURL).path, "/"+strings.ToLower(repo))
+// pathPrefix returns the part of a URL's path before a repository's name, such as "" or "/gitlab". ok is false if the
+// path does not end with the name.
+func pathPrefix(cloneURL, repo string) (prefix string, ok bool) {
+	return strings.CutSuffix("/"+parse(cloneURL).path, "/"+strings.ToLower(repo))
+}
+
+// hasValidPath reports whether the claimed path is the claimed name, after the prefix of a configured forge or that of
+// the recorded URL. Any other prefix could be somebody else's group.
+func hasValidPath(c Claim, r *fsm.Repo) bool {
+	claimed, ok := pathPrefix(c.CloneURL, c.Name)
+	recorded, endsWithName := pathPrefix(r.CloneURL, r.Name)
+	if !endsWithName {
+		recorded = ""
+	}
+	return ok && (c.KnownForge || claimed == recorded)
+}
+
+// forgePath returns the path of r below the path prefix of the claimed forge. ok is false if r is not below it.
+func forgePath(r *fsm.Repo, c Claim) (path string, ok bool) {
+	prefix, _ := pathPrefix(c.CloneURL, c.Name)
+	if parse(r.CloneURL).scheme == "ssh" { // an ssh URL lacks the prefix
+		prefix = ""
+	}
+	path = "/" + r.Path()
+	if n := len(prefix) + 1; len(path) > n && strings.EqualFold(path[:n], prefix+"/") {
+		return path[n:], true
+	}
+	return "", false
+}
+
+// ForgeLocation returns the HTTP URL of the forge that can confirm a move of r, and the path of r below that URL. ok is
+// false if only the sender of the webhook vouches for that URL's port or protocol.
+func ForgeLocation(r *fsm.Repo, c Claim) (base, path string, ok bool) {
+	server := r.CloneURL
+	if l := parse(c.CloneURL); parse(server).scheme == "ssh" && (c.KnownForge || l.scheme == "https" && l.port == "") {
+		server = c.CloneURL
+	}
+	u, err := url.Parse(server)
+	claimed, claimErr := url.Parse(c.CloneURL)
+	path, ok = forgePath(r, c)
+	if err != nil || claimErr != nil || !ok || u.Scheme != "https" && u.Scheme != "http" {
+		return "", "", false
+	}
+	prefix, _ := pathPrefix(c.CloneURL, c.Name)
+	elements := strings.Split(claimed.Path, "/")[:strings.Count(prefix, "/")+1] // in their original letter case
+	return u.Scheme + "://" + u.Host + strings.Join(elements, "/"), path, true
 }
 
 // moveOf returns the move of r to the claimed path. The protocol, the user and the server stay as they are, and so
@@ -93,7 +138,7 @@ func moveOf(r *fsm.Repo, c Claim) Move {
 	if u.Path, u.RawPath = claimed.Path, ""; u.Scheme == "ssh" { // an ssh URL lacks the forge's path prefix
 		u.Path = "/" + c.Name + ".git"
 	}
-	if hasPath(r.CloneURL, r.Name) {
+	if path, _ := forgePath(r, c); strings.EqualFold(path, r.Name) {
 		return Move{Name: c.Name, CloneURL: u.String()}
 	}
 	return Move{Name: r.Name, CloneURL: u.String()}

@@ -42,4 +42,15 @@ func TestResolve(t *testing.T) {
 			t.Errorf("%s: got %+v, want %s and %+v", name, got, tc.want, tc.move)
 		}
 	}
+	for _, c := range []Claim{
+		{Name: "acme/api", CloneURL: "https://forge.test/mallory/acme/api.git", ForgeID: "1"},
+		{Name: "acme/book", CloneURL: "https://forge.test/mallory/acme/book.git", ForgeID: "3"},
+	} {
+		if got := Resolve(s, c); got.Move != (Move{}) {
+			t.Errorf("%s: got %+v, want no move below an unknown prefix", c.CloneURL, got.Move)
+		}
+		if c.KnownForge = true; Resolve(s, c).Move == (Move{}) {
+			t.Errorf("%s: no move below the prefix of a configured forge", c.CloneURL)
+		}
+	}
 }

@@ -5,35 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/heads"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
 // ErrNotMoved is returned when narwhal does not follow the rename that a webhook reports.
 var ErrNotMoved = errors.New("cannot confirm the rename")
 
-// compareTimeout limits the requests to the remote. It leaves time to enqueue the webhook.
-const compareTimeout = 4 * time.Second
-
 // Mover follows renames and transfers at a forge. It works only on the leader.
-type Mover struct {
-	Renamer
-	// List returns the branches and tags at a URL.
-	List func(ctx context.Context, cloneURL string, access *fsm.CloneAccess) ([]heads.Head, error)
-}
+type Mover struct{ Renamer }
 
 // Follow moves the repository named from to the location in a webhook. The webhook must be signed with that
 // repository's secret. sameSecret is true if that is also the secret for the claimed name. Follow does nothing if the
 // repository has already moved.
 //
-// The ID in a webhook does not prove a rename. The sender can choose it, and a reinstalled forge reuses IDs. So the
-// old URL must not serve a different repository. If the secret is not valid for the new name, the old URL must also
-// lead to the new one, and the new name must not give the repository further secrets.
+// The ID in a webhook does not prove a rename. The sender can choose it, and a reinstalled forge reuses IDs. Equal
+// refs prove nothing either, because a mirror has them. So the forge must confirm that the old path leads to the new
+// one. If the secret is not valid for the new name, that name must also not give the repository further secrets.
 func (m Mover) Follow(ctx context.Context, from string, claim origin.Claim, sameSecret bool) error {
 	s := m.State()
 	target := origin.Resolve(s, claim)
@@ -47,11 +36,11 @@ func (m Mover) Follow(ctx context.Context, from string, claim origin.Claim, same
 	if scope := gainedScope(s, from, target.Move.Name); scope != "" && !sameSecret {
 		return fmt.Errorf("%w: the new name would get the secrets of %s", ErrNotMoved, scope)
 	}
-	switch same, err := m.compare(ctx, s, r, target.Move.CloneURL); {
-	case err != nil && !sameSecret:
-		return fmt.Errorf("%w: the old and the new URL are not both readable", ErrNotMoved)
-	case err == nil && !same:
-		return fmt.Errorf("%w: the old URL serves a different repository", ErrNotMoved)
+	if !claim.KnownForge && !addedClusterWide(s, r) {
+		return fmt.Errorf("%w: %s is not a configured forge host", ErrNotMoved, r.Host())
+	}
+	if err := m.confirm(ctx, s, r, claim); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotMoved, err)
 	}
 	rename := fsm.RenameRepo{From: from, To: target.Move.Name, CloneURL: target.Move.CloneURL, By: fsm.ByWebhook}
 	_, err := m.Rename(ctx, rename)
@@ -75,26 +64,9 @@ func gainedScope(s *fsm.State, from, to string) string {
 	return ""
 }
 
-// compare reports whether the old and the new URL of a repository list the same refs. Forges redirect the old URL. If
-// the lists differ, it asks once more, because a push may have come between the two requests.
-func (m Mover) compare(ctx context.Context, s *fsm.State, r *fsm.Repo, newURL string) (same bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
-	defer cancel()
-	for try := range 2 {
-		var lists [2][]heads.Head
-		var requests errgroup.Group
-		for i, cloneURL := range []string{r.CloneURL, newURL} {
-			requests.Go(func() (err error) {
-				lists[i], err = m.List(ctx, cloneURL, s.CloneAccess(r.Name, cloneURL))
-				return err
-			})
-		}
-		if err := requests.Wait(); err != nil && try == 0 {
-			return false, err
-		}
-		if len(lists[0]) > 0 && slices.Equal(lists[0], lists[1]) {
-			return true, nil
-		}
-	}
-	return false, nil
+// addedClusterWide reports whether an admin of all repositories added r. Any other admin could have chosen a server
+// that confirms every rename.
+func addedClusterWide(s *fsm.State, r *fsm.Repo) bool {
+	token, ok := s.APITokenByName(r.AddedBy)
+	return r.AddedBy == fsm.ByAdmin || ok && len(token.Repos) == 0
 }

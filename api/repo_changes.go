@@ -166,6 +166,9 @@ func (h *repoChangeHandler) remove(ctx context.Context, in *struct{ RepoPathInpu
 	if _, p := visibleRepo(ctx, in.Repo); p != nil {
 		return nil, p
 	}
+	if err := checkUnsetAll(ctx, in.Repo); err != nil {
+		return nil, err
+	}
 	applied, err := h.proposer.Propose(ctx, fsm.Command{RemoveRepo: &fsm.RemoveRepo{Name: in.Repo, By: callerOf(ctx).Name}})
 	if err != nil {
 		return nil, h.repoProblem(in.Repo, err)

@@ -57,9 +57,11 @@ func (h *repoChangeHandler) repoSettings(ctx context.Context, repo, cloneURL str
 
 // checkUsable returns an error if a setting would have no effect with a clone URL.
 func checkUsable(name, cloneURL string) error {
+	needsURL := []string{settings.Poll, settings.CloneCredentials, settings.DeployKey, settings.SSHHostKeys}
 	switch scheme, _, _ := strings.Cut(cloneURL, ":"); {
-	case name == settings.Poll && cloneURL == "":
-		return fmt.Errorf("%s: the repository has no clone URL; set one with `narwhal repo set --clone-url`", name)
+	case cloneURL == "" && slices.Contains(needsURL, name):
+		return fmt.Errorf("%s: the repository has no clone URL; set one with `narwhal repo add` or "+
+			"`narwhal repo set --clone-url`", name)
 	case name == settings.CloneCredentials && scheme != "https" && scheme != "http":
 		return fmt.Errorf("%s: requires an HTTPS clone URL; for SSH, use a deploy key", name)
 	case (name == settings.DeployKey || name == settings.SSHHostKeys) && scheme != "ssh":

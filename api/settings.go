@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"maps"
 	"net/http"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -121,6 +123,9 @@ func (h *settingHandler) unset(ctx context.Context, in *struct {
 
 func (h *settingHandler) apply(ctx context.Context, repo string, changes SettingChanges) (*indexOutput, error) {
 	command, err := prepareSettings(ctx, h.sealer, repo, changes)
+	if err == nil {
+		err = checkAllUsable(ctx, repo, slices.Sorted(maps.Keys(changes.Set)))
+	}
 	if err != nil {
 		return nil, err
 	}

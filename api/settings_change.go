@@ -39,7 +39,11 @@ func prepareSettings(ctx context.Context, sealer Sealer, repo string, changes Se
 		if _, both := changes.Set[name]; both {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%.60s is both set and unset", name)
 		}
-		if _, err := findSetting(name, repo); err != nil {
+		d, err := findSetting(name, repo)
+		if err == nil {
+			err = checkUnset(ctx, d, repo)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -66,7 +70,7 @@ func prepareSetting(ctx context.Context, sealer Sealer, repo, name, value string
 		return out, invalidSetting(err)
 	}
 	if !callerOf(ctx).ClusterWide() {
-		if err := d.CheckScopedAdmin(value, settings.For(stateOf(ctx), "")); err != nil {
+		if err := d.CheckScopedAdmin(value, settings.For(stateOf(ctx), repo)); err != nil {
 			return out, problem(http.StatusForbidden, CodeForbidden, "%s", err)
 		}
 	}

@@ -195,3 +195,38 @@ func TestPolicyOnNonVoter(t *testing.T) {
 	}
 	nonVoter.CallWithoutToken("GET", "/api/v1/builds", "").WantProblem(503, api.CodeNoLeader)
 }
+
+func TestScopedAdminCannotLoosenInheritedSettings(t *testing.T) {
+	w, n := newSettingsWorld(t, nil, "a")
+	scoped := token(w, "lead", fsm.RoleAdmin, "acme/api")
+	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: "https://forge.test/acme/api.git", By: "ann"}})
+	for _, s := range [][3]string{
+		{"acme/**", "queue-limit", "10"}, {"", "build-forks", "true"}, {"acme/api", "build-forks", "false"},
+		{"acme/api", "public-read", "false"}, {"acme/api", "keep-builds", "5"}, {"acme/api", "keep-builds-for", "900d"},
+	} {
+		putSetting(n, s[0], s[1], s[2]).Want(204)
+	}
+	putSetting(n, "acme/api", "queue-limit", "11", scoped...).Want(403)
+	putSetting(n, "acme/api", "queue-limit", "10", scoped...).Want(204)
+	putSetting(n, "acme/api", "keep-builds", "6", scoped...).Want(403)
+	for name, status := range map[string]int{
+		"build-forks": 403, "public-read": 403, "keep-builds": 403, "keep-builds-for": 204, "queue-limit": 204, "ca-bundle": 204,
+	} {
+		if resp := n.Call("DELETE", settingsPath+"/"+name+"?repo=acme/api", "", scoped...); resp.Status != status {
+			t.Errorf("unset %s: status %d, want %d", name, resp.Status, status)
+		}
+	}
+	n.Call("PATCH", "/api/v1/repos/acme/api", `{"unset":["build-forks"]}`, scoped...).Want(403)
+	n.Call("DELETE", "/api/v1/repos/acme/api", "", scoped...).Want(403)
+	n.Call("DELETE", settingsPath+"/build-forks?repo=acme/api", "").Want(204)
+}
+
+func TestCredentialsRequireMatchingCloneURL(t *testing.T) {
+	w, n := newSettingsWorld(t, nil, "a")
+	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/ssh", CloneURL: "ssh://git@forge.test/acme/ssh.git", By: "ann"}})
+	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/web", CloneURL: "https://forge.test/acme/web.git", By: "ann"}})
+	putSetting(n, "acme/new", "clone-credentials", "ci:token").Want(422)
+	putSetting(n, "acme/new", "poll", "30s").Want(422)
+	putSetting(n, "acme/ssh", "clone-credentials", "ci:token").Want(422)
+	putSetting(n, "acme/web", "clone-credentials", "ci:token").Want(204)
+}

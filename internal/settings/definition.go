@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -99,35 +100,58 @@ func (d Definition) CheckScope(repo string) error {
 	return nil
 }
 
+const needsClusterAdmin = "requires an admin token for all repositories"
+
 // CheckScopedAdmin returns an error if an admin who is limited to some repositories may not set a parsed value. Such
-// an admin can only tighten a Restricted setting: turn it off, or set a limit that is at most the cluster's.
-func (d Definition) CheckScopedAdmin(value string, cluster Values) error {
-	if !d.Restricted {
-		return nil
-	}
-	const fix = "requires an admin token for all repositories"
-	limit, _ := cluster.Text(d.Name)
-	exceeds := false
-	switch d.Kind {
-	case KindBool:
+// an admin can only tighten a Restricted setting: turn it off, or set a limit that is at most the one in current, the
+// values that apply to the scope now.
+func (d Definition) CheckScopedAdmin(value string, current Values) error {
+	limit, _ := current.Text(d.Name)
+	switch {
+	case !d.Restricted:
+	case d.Kind == KindBool:
 		if value == "true" {
-			return fmt.Errorf("turning on %s %s", d.Name, fix)
+			return fmt.Errorf("turning on %s %s", d.Name, needsClusterAdmin)
 		}
-	case KindNumber:
-		n, _ := strconv.Atoi(value)
-		most, _ := cluster.Number(d.Name)
-		exceeds = n > most
-	case KindDuration:
-		duration, _ := parseDuration(value)
-		most, _ := cluster.Duration(d.Name)
-		exceeds = duration > most
-	default:
-		return fmt.Errorf("setting %s %s", d.Name, fix)
-	}
-	if exceeds {
-		return fmt.Errorf("raising %s above the cluster's %s %s", d.Name, limit, fix)
+	case d.Kind != KindNumber && d.Kind != KindDuration:
+		return fmt.Errorf("setting %s %s", d.Name, needsClusterAdmin)
+	case d.loosens(limit, value):
+		return fmt.Errorf("raising %s above %s %s", d.Name, limit, needsClusterAdmin)
 	}
 	return nil
+}
+
+// CheckScopedUnset returns an error if an admin who is limited to some repositories may not unset the setting of a
+// repository or group, because the inherited value may be more permissive.
+func (d Definition) CheckScopedUnset(state *fsm.State, scope string) error {
+	own, ok := state.Setting(scope, d.Name)
+	if !d.Restricted || scope == "" || !ok || own.Repo != scope {
+		return nil
+	}
+	parents := slices.DeleteFunc(fsm.SecretScopes(scope), func(s string) bool { return s == scope })
+	if inherited, _ := For(state, parents[0]).Text(d.Name); d.loosens(own.Value, inherited) {
+		return fmt.Errorf("removing %s of %s could loosen it, which %s", d.Name, scope, needsClusterAdmin)
+	}
+	return nil
+}
+
+// loosens reports whether the value next may be more permissive than old. next is empty if there is no value, or if
+// each node's flag applies.
+func (d Definition) loosens(old, next string) bool {
+	switch d.Kind {
+	case KindBool:
+		return old == "false" && next != "false"
+	case KindNumber:
+		limit, _ := strconv.Atoi(old)
+		n, _ := strconv.Atoi(next)
+		return n > limit
+	case KindDuration:
+		limit, _ := parseDuration(old)
+		duration, _ := parseDuration(next)
+		return duration > limit
+	default:
+		return next != "" && next != old
+	}
 }
 
 // MaxValue is the size limit of a value in bytes.

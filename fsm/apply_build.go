@@ -10,7 +10,11 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if c.Key == "" || c.Commit.Repo == "" || c.Commit.SHA == "" {
 		return Result{Err: fmt.Errorf("%w: a build requires a key, a repository and a SHA", ErrInvalid)}
 	}
-	c, facts := tx.resolveRepo(c)
+	resolved, facts := tx.resolveRepo(c)
+	if err := tx.checkPolledRepo(c, resolved); err != nil {
+		return Result{Err: err}
+	}
+	c = resolved
 	if b := tx.duplicateOf(c); b != nil {
 		return Result{Build: b.ID, Known: true}
 	}

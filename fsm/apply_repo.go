@@ -120,7 +120,7 @@ func (tx *txn) changeRepo(c *ChangeRepo) error {
 // credentials, unless they are among the settings that the same command sets.
 func (tx *txn) setCloneURL(r *Repo, cloneURL string, set []SettingValue) {
 	replaced := slices.ContainsFunc(set, func(v SettingValue) bool { return v.Name == settingCloneCredentials })
-	if r.CloneURL != "" && server(r.CloneURL) != server(cloneURL) && !replaced {
+	if server(r.CloneURL) != server(cloneURL) && !replaced {
 		if _, existed := tx.settings.Delete(nameKey(r.Name, settingCloneCredentials)); existed {
 			tx.audit(AuditEvent{Did: AuditSettingUnset, On: settingCloneCredentials, Repo: r.Name})
 		}
@@ -214,8 +214,20 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 	}
 	tx.repos.Delete(nameKey(r.Name))
 	tx.repoIDs.Delete(seqKey(uint64(r.ID)))
+	tx.forgetFormerName(r.Name)
 	tx.audit(AuditEvent{Did: AuditRepoRemoved, By: c.By, On: r.CloneURL, Repo: r.Name})
 	return nil
+}
+
+// forgetFormerName keeps late commands for a removed repository from reaching another one that once had its name.
+func (tx *txn) forgetFormerName(name string) {
+	for _, old := range collect(tx.repos, nil) {
+		if i := slices.Index(old.FormerNames, name); i >= 0 {
+			r := *old
+			r.FormerNames = slices.Concat(old.FormerNames[:i], old.FormerNames[i+1:])
+			tx.putRepo(&r)
+		}
+	}
 }
 
 // deleteAll deletes the keys under a prefix. It avoids Txn.DeletePrefix, which miscounts the size of a tree that the

@@ -4,6 +4,7 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 )
 
@@ -22,6 +23,9 @@ func (tx *txn) resolveRepo(c *AddBuild) (*AddBuild, RepoFacts) {
 			return r.ForgeID == facts.ID && r.Host() == host && slices.Contains(r.FormerNames, c.Commit.Repo)
 		})
 	}
+	if !ok && r == nil && c.Missed {
+		r, _ = tx.repos.Get(nameKey(tx.currentName(c.Commit.Repo)))
+	}
 	if r == nil {
 		return &next, facts
 	}
@@ -35,6 +39,21 @@ func (tx *txn) resolveRepo(c *AddBuild) (*AddBuild, RepoFacts) {
 		facts, next.Commit.Forge = RepoFacts{}, r.Forge
 	}
 	return &next, facts
+}
+
+// checkPolledRepo rejects a missed push if its repository was removed, or got another URL, while its remote was read.
+// resolved is the result of resolveRepo for c.
+func (tx *txn) checkPolledRepo(c, resolved *AddBuild) error {
+	if !c.Missed || tx.version < sinceRepos {
+		return nil
+	}
+	from, to := &c.Commit, &resolved.Commit
+	_, exists := tx.repos.Get(nameKey(to.Repo))
+	movedAtForge := from.Repo != to.Repo && server(from.CloneURL) == server(to.CloneURL)
+	if !exists || from.CloneURL != to.CloneURL && !movedAtForge {
+		return fmt.Errorf("%w: %s was removed or has another URL", ErrUnknownRepo, from.Repo)
+	}
+	return nil
 }
 
 // recordRepo creates or updates the repository of a new build, and sets the build's RepoID.
@@ -51,7 +70,7 @@ func (tx *txn) recordRepo(b *Build) {
 		return
 	}
 	next := tx.repoOrNew(c.Repo, b.CreatedAt)
-	if next.CloneURL == "" || server(next.CloneURL) == server(c.CloneURL) || !tx.hasCredentials(c.Repo) {
+	if server(next.CloneURL) == server(c.CloneURL) || !tx.hasCredentials(c.Repo) {
 		if next.Host() != hostname(c.CloneURL) {
 			next.ForgeID = ""
 		}

@@ -259,3 +259,38 @@ func TestSSHRepoGetsStatusesAtForgeWithPort(t *testing.T) {
 		t.Errorf("%d notifications, want 1", n)
 	}
 }
+
+func TestBuildDoesNotChooseServerForCredentials(t *testing.T) {
+	env := newRepoEnv(t, 7)
+	env.must(settingOf("acme/api", SettingValue{Name: settingCloneCredentials, Sealed: []byte("login")}))
+	env.must(pushOf("acme/api", apiURL, "a", RepoFacts{}))
+	if env.CloneAccess("acme/api", apiURL) != nil {
+		t.Error("the URL of the first build gets the credentials")
+	}
+	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, By: "ann"}})
+	if env.CloneAccess("acme/api", apiURL) != nil {
+		t.Error("a URL that was set later gets the credentials")
+	}
+}
+
+func TestMissedPushDoesNotRecreateRepo(t *testing.T) {
+	env := newRepoEnv(t, 7)
+	missed := func(sha string) Command {
+		c := pushOf("acme/api", apiURL, sha, RepoFacts{})
+		c.AddBuild.Missed = true
+		return c
+	}
+	const newURL = "https://forge.test/acme/core.git"
+	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, By: "ann"}})
+	env.must(Command{RenameRepo: &RenameRepo{From: "acme/api", To: "acme/core", CloneURL: newURL, By: ByWebhook}})
+	if b, _ := env.Build(env.must(missed("a")).Build); b.Commit.Repo != "acme/core" || b.Commit.CloneURL != newURL {
+		t.Errorf("the build is of %s at %s, want the new name and URL", b.Commit.Repo, b.Commit.CloneURL)
+	}
+	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: "https://other.test/api.git", By: "ann"}})
+	env.want(ErrUnknownRepo, missed("b"))
+	env.must(Command{RemoveRepo: &RemoveRepo{Name: "acme/api", By: "ann"}})
+	env.want(ErrUnknownRepo, missed("c"))
+	if _, ok := env.Repo("acme/api"); ok {
+		t.Error("the removed repository exists again")
+	}
+}

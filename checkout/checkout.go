@@ -216,7 +216,7 @@ func (m *mirror) missingFileError(ctx context.Context, sha string) error {
 // inside a container, it must be mounted there read-only at the same path. ObjectsDir returns "" for an invalid
 // commit.
 func (s *Mirrors) ObjectsDir(c fsm.Commit) string {
-	m, err := s.mirrorFor(WithPolicy(context.Background(), Policy{Protocols: allProtocols}), c) // nothing is fetched
+	m, err := s.findMirror(c, allProtocols) // nothing is fetched
 	if err != nil {
 		return ""
 	}

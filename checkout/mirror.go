@@ -60,6 +60,11 @@ const labelFile = "narwhal.json"
 
 // mirrorFor validates a commit and returns its mirror.
 func (s *Mirrors) mirrorFor(ctx context.Context, c fsm.Commit) (*mirror, error) {
+	return s.findMirror(c, s.git.protocols(ctx))
+}
+
+// findMirror is mirrorFor with the allowed protocols given directly.
+func (s *Mirrors) findMirror(c fsm.Commit, protocols []string) (*mirror, error) {
 	if err := checkSHA(c.SHA); err != nil {
 		return nil, err
 	}
@@ -76,7 +81,7 @@ func (s *Mirrors) mirrorFor(ctx context.Context, c fsm.Commit) (*mirror, error) 
 	host, path := "push", c.Repo
 	if c.Bundle == "" {
 		var err error
-		if r, err = parseRemote(c.CloneURL, s.git.protocols(ctx)); err != nil {
+		if r, err = parseRemote(c.CloneURL, protocols); err != nil {
 			return nil, err
 		}
 		host, path = r.host, r.path

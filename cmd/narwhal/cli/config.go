@@ -24,9 +24,6 @@ overrides that of the cluster. While a setting is unset, each node's flag of the
 same name applies.
 
 The setting var.NAME defines the environment variable NAME for jobs.`,
-		Example: `narwhal config list
-narwhal config set default-image debian:12
-narwhal config set var.GOPROXY https://proxy.example.com --repo 'acme/**'`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -118,8 +115,8 @@ func configGet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get NAME",
 		Short: "Print the effective value of a setting",
-		Long: `Print the effective value of a setting or variable. The value of a secret setting
-is never printed. The exit status is 1 if the setting has no value.`,
+		Long: `Print the effective value of a setting or variable. The value of a secret
+setting is never printed. The exit status is 1 if the setting has no value.`,
 		Example: `narwhal config get default-image --repo acme/api`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -160,6 +157,7 @@ the process list. Variables are not secret; use "narwhal secret" for secrets.`,
 		Example: `narwhal config set allow-protocol https ssh
 narwhal config set build-forks true --repo acme/docs
 narwhal config set webhook-secret --repo acme/api < secret
+narwhal config set var.GOPROXY https://proxy.example.com --repo 'acme/**'
 narwhal config set ca-bundle --file company-ca.pem
 narwhal config set -- var.GOFLAGS -mod=vendor`,
 		Args: cobra.MinimumNArgs(1),

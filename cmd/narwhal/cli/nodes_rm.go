@@ -22,9 +22,9 @@ func nodesRemoveCommand() *cobra.Command {
 		Long: `Remove a dead node from the cluster permanently. Run the command on any other
 node. NODE is a node name or ID; a name selects the dead node of that name.
 
-The node loses its vote, its jobs run again elsewhere, and its logs and artifacts
-are replicated again from their other copies. Without --yes, the command only
-shows these effects, and lists the files that have no other copy.
+The node loses its vote, its jobs run again elsewhere, and its logs and
+artifacts are replicated again from their other copies. Without --yes, the
+command only shows these effects, and lists the files that have no other copy.
 
 To remove a node that is running, use "narwhal leave" on that node.`,
 		Example: `# Show what the removal would do

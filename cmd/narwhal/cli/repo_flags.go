@@ -26,8 +26,8 @@ type repoFlags struct {
 
 // repoTextFlags describes the flags that have the name of their setting.
 var repoTextFlags = [][2]string{
-	{settings.Poll, "check the remote for new commits at this `interval`, such as 30s"},
-	{settings.DefaultBranch, "default `branch` (default: the one that the remote names)"},
+	{settings.Poll, "check the remote for new commits at intervals of this `duration`, such as 30s"},
+	{settings.DefaultBranch, "`name` of the default branch (default: the one that the remote names)"},
 	{settings.PipelinePath, "`path` of the pipeline file in the repository (default: narwhal.yml)"},
 }
 
@@ -52,9 +52,9 @@ func (f *repoFlags) register(cmd *cobra.Command) {
 		"generate a key for cloning over SSH, and print its public half")
 	flags.BoolVar(&f.options.GenerateWebhookSecret, "generate-webhook-secret", false,
 		"generate a webhook secret for the repository, and print it once")
-	flags.StringArrayVar(&f.variables, "var", nil, "set a variable for the repository's jobs, as `NAME=VALUE`; repeatable")
+	flags.StringArrayVar(&f.variables, "var", nil, "set a variable for the repository's jobs, as `name=value`; repeatable")
 	flags.StringArrayVar(&f.others, "set", nil,
-		"override a cluster setting, as `NAME=VALUE`, such as keep-builds=500; repeatable")
+		"override a cluster setting, as `name=value`, such as keep-builds=500; repeatable")
 }
 
 // read returns the options that the flags select, and the settings whose flags are empty and should be unset.

@@ -65,7 +65,7 @@ narwhal repo set acme/api --unset poll --unset clone-credentials`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().StringVar(&change.CloneURL, "clone-url", "", "fetch builds from this `URL`")
-	cmd.Flags().StringArrayVar(&change.Unset, "unset", nil, "unset this `setting`, such as poll or var.NAME; repeatable")
+	cmd.Flags().StringArrayVar(&change.Unset, "unset", nil, "unset the setting with this `name`, such as poll or var.NAME; repeatable")
 	flags.register(cmd)
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		options, unset, err := flags.read(cmd)
@@ -117,8 +117,9 @@ func repoRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rm REPO",
 		Short: "Remove a repository with its builds, secrets and settings",
-		Long: `Remove a repository. This deletes its builds, logs, artifacts, caches, schedules,
-secrets and settings, and cannot be undone. It fails while one of its jobs runs.
+		Long: `Remove a repository. This deletes its builds, logs, artifacts, caches,
+schedules, secrets and settings, and cannot be undone. It fails while one of its
+jobs runs.
 
 A webhook that is signed with the cluster's secret creates the repository again.
 To keep the history and stop new builds, use "narwhal repo set --enabled=false".`,

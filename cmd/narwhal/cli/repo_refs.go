@@ -26,7 +26,8 @@ func repoRefs(kind api.RefKind, name, plural, heading string) *cobra.Command {
 		Use:   name + " REPO",
 		Short: "List a repository's " + plural + " with their latest builds",
 		Long: "List the " + plural + ` of a repository that have been built, most recently
-built first. Builds of older commits and builds from "narwhal push" do not count.`,
+built first. Builds of older commits and builds from "narwhal push" do not
+count.`,
 		Example: "narwhal repo " + name + " acme/api",
 		Args:    cobra.ExactArgs(1),
 	}

@@ -40,12 +40,11 @@ builds, and the median duration of the builds that passed.`,
 
 func repoCommand() *cobra.Command {
 	cmd := withRepoDetails(&cobra.Command{
-		Use:   "repo [REPO]",
-		Short: "Add, show, change and remove repositories",
-		Long:  `Manage repositories. "narwhal repo REPO" is short for "narwhal repo show REPO".`,
-		Example: `narwhal repo add https://github.com/acme/api.git --poll 30s
-narwhal repo acme/api`,
-		Args: cobra.MaximumNArgs(1),
+		Use:     "repo [REPO]",
+		Short:   "Add, show, change and remove repositories",
+		Long:    `Manage repositories. "narwhal repo REPO" is short for "narwhal repo show REPO".`,
+		Example: `narwhal repo acme/api`,
+		Args:    cobra.MaximumNArgs(1),
 	})
 	show := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -30,8 +30,8 @@ narwhal start acme/api
 narwhal start acme/api --ref v1.4.0 --input target=staging --follow`,
 		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().StringVar(&request.Ref, "ref", "", "`branch` or tag to build (default: the default branch)")
-	cmd.Flags().StringVar(&request.SHA, "sha", "", "build this `commit` of the ref instead of its current one; needs the full SHA")
+	cmd.Flags().StringVar(&request.Ref, "ref", "", "`name` of the branch or tag to build (default: the default branch)")
+	cmd.Flags().StringVar(&request.SHA, "sha", "", "build this commit of the ref instead of its current one; needs the full SHA")
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	follow := addFollowFlag(cmd)
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {

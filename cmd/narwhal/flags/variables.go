@@ -15,7 +15,7 @@ type Variables []string
 // Register adds the flag to f.
 func (v *Variables) Register(f *pflag.FlagSet) {
 	f.StringArrayVar((*[]string)(v), "var", nil,
-		"define a variable as `NAME=value`, like the setting var.NAME of a cluster; repeatable")
+		"define a variable as `name=value`, like the setting var.NAME of a cluster; repeatable")
 }
 
 // Parse returns the variables by name, or a usage error.

@@ -179,9 +179,9 @@ func TestGivenUpLimit(t *testing.T) {
 	}
 }
 
-func TestOnlyClocksAndSlowDisksAreHarmless(t *testing.T) {
+func TestHarmlessFaults(t *testing.T) {
 	for _, f := range faults {
-		if want := strings.HasPrefix(f.kind, "clock_") || f.kind == "slow_disk"; (f.effect == harmless) != want {
+		if want := strings.HasPrefix(f.kind, "clock_") || f.kind == "slow_disk" || f.kind == "kill_broker"; (f.effect == harmless) != want {
 			t.Errorf("fault %s has effect %d", f.kind, f.effect)
 		}
 	}

@@ -73,15 +73,6 @@ func FindBuilds(ctx context.Context, f BuildFilter, before fsm.BuildID) iter.Seq
 	return historyOf(ctx).Builds(visible(ctx, q))
 }
 
-// LatestBuilds yields the newest build of each branch, tag and pull request of a repository, newest first. It yields
-// nothing if the caller may not see the repository.
-func LatestBuilds(ctx context.Context, repo string) iter.Seq[*fsm.Build] {
-	if repo == "" {
-		return slices.Values([]*fsm.Build(nil))
-	}
-	return historyOf(ctx).LatestByRef(visible(ctx, history.Query{Repo: repo}))
-}
-
 // RepoNames returns the names of at most limit repositories that the caller may see, recently built ones first.
 func RepoNames(ctx context.Context, limit int) (names []string) {
 	caller, state := callerOf(ctx), stateOf(ctx)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -89,22 +88,6 @@ func TestQueriesAreUnchangedByArchiving(t *testing.T) {
 		t.Errorf("compaction left %d of %d segments", after, before)
 	}
 	compare()
-}
-
-func TestLatestByRef(t *testing.T) {
-	c := newTestCluster(t, 1)
-	for n, branch := range []string{"main", "old", "main", "new", "main"} {
-		c.run(push("acme/api", branch, n), passed)
-	}
-	c.fill("acme/web", "main", 1)
-	c.settle(c.archiver.Archive)
-	var got []fsm.BuildID
-	for b := range c.view().LatestByRef(Query{Repo: "acme/api"}) {
-		got = append(got, b.ID)
-	}
-	if want := []fsm.BuildID{5, 4, 2}; !slices.Equal(got, want) {
-		t.Errorf("latest builds = %v, want %v", got, want)
-	}
 }
 
 func TestArchivedBuildsFollowRenameAndRemoval(t *testing.T) {

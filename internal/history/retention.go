@@ -30,6 +30,9 @@ func newRetention(state *fsm.State, repo string) *retention {
 		for h := range state.Heads(repo) {
 			r.branches[h.Ref] = true
 		}
+		if len(r.branches) >= fsm.MaxRepoHeads { // some are not recorded
+			r.branches = nil
+		}
 	}
 	return r
 }

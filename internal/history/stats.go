@@ -2,7 +2,6 @@ package history
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
@@ -126,20 +125,4 @@ func (v *View) ArchivedByStatus() map[fsm.Status]int {
 		}
 	}
 	return all
-}
-
-// LatestByRef yields the newest matching build of each ref, newest first. q must name a repository.
-func (v *View) LatestByRef(q Query) iter.Seq[*fsm.Build] {
-	return func(yield func(*fsm.Build) bool) {
-		seen := make(map[string]bool)
-		for e := range v.Find(q) {
-			if seen[e.Ref] {
-				continue
-			}
-			seen[e.Ref] = true
-			if b, ok := v.Build(e); !ok || !yield(b) {
-				return
-			}
-		}
-	}
 }

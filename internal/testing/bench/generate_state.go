@@ -20,7 +20,7 @@ func generateState(builds int) (*fsm.State, error) {
 	for i := range builds {
 		sb.build(i, fsm.Commit{
 			Repo:     fmt.Sprintf("acme/service-%d", i%50),
-			CloneURL: fmt.Sprintf("https://git.example.com/acme/service-%d.git", i%50),
+			CloneURL: fmt.Sprintf("file:///nonexistent/acme/service-%d.git", i%50),
 			SHA:      digest("sha", i)[:40], Ref: "refs/heads/main", Event: fsm.EventPush,
 			Message: fmt.Sprintf("Fix commit %d regression", i), Author: "A. Developer", Forge: "github",
 		})

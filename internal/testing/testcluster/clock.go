@@ -31,7 +31,9 @@ func BuildWithClock(ctx context.Context, module, out string) error {
 	if err := os.WriteFile(overlay, text, 0o600); err != nil {
 		return err
 	}
-	return errors.Join(build(ctx, module, out, "-overlay", overlay, "-ldflags", "-checklinkname=0"), os.Remove(overlay))
+	err = build(ctx, module, out, "-overlay", overlay, "-ldflags", "-checklinkname=0")
+	// Client commands run the binary directly, with an offset of 0.
+	return errors.Join(err, os.Remove(overlay), os.WriteFile(out+".clock", make([]byte, 8), 0o600))
 }
 
 // attachClock gives the node its own hard link to the binary. A process reads its clock offset from a file next to

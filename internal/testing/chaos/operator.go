@@ -143,7 +143,7 @@ func (o *operator) remove(ctx context.Context, n *testcluster.Node) error {
 	if err != nil {
 		return err
 	}
-	if err := o.config.Cluster.Run(ctx, "nodes", "rm", string(n.ID), "--yes", "--data-dir", other.Dir); err != nil {
+	if err := o.command(ctx, other, "nodes", "rm", string(n.ID), "--yes"); err != nil {
 		return err
 	}
 	return n.Rejoin(ctx, other)
@@ -152,7 +152,7 @@ func (o *operator) remove(ctx context.Context, n *testcluster.Node) error {
 // leave makes a node leave, deletes its data and joins it again. It explains no damage at all.
 func (o *operator) leave(ctx context.Context, n *testcluster.Node) error {
 	n.ExpectExit()
-	if err := o.config.Cluster.Run(ctx, "leave", "--data-dir", n.Dir); err != nil {
+	if err := o.command(ctx, n, "leave"); err != nil {
 		return err
 	}
 	if err := n.WaitExit(ctx); err != nil {
@@ -170,7 +170,7 @@ func (o *operator) rotate(ctx context.Context, n *testcluster.Node) error {
 		return err
 	}
 	var rotation errgroup.Group
-	rotation.Go(func() error { return o.config.Cluster.Run(ctx, "keys", "rotate", "--yes", "--data-dir", other.Dir) })
+	rotation.Go(func() error { return o.command(ctx, other, "keys", "rotate", "--yes") })
 	backoff.Sleep(ctx, 200*time.Millisecond+time.Duration(o.random.Int64N(int64(time.Second))))
 	if err := errors.Join(n.Kill(), n.Launch(), rotation.Wait()); err != nil {
 		return err
@@ -189,7 +189,6 @@ func (o *operator) restore(ctx context.Context, n *testcluster.Node) error {
 	if err != nil {
 		return err
 	}
-	cluster := o.config.Cluster
 	dir, err := os.MkdirTemp(o.config.Dir, "backup")
 	if err != nil {
 		return err
@@ -198,7 +197,7 @@ func (o *operator) restore(ctx context.Context, n *testcluster.Node) error {
 	if err := os.WriteFile(passphrase, []byte("a passphrase for the test"), 0o600); err != nil {
 		return err
 	}
-	err = cluster.Run(ctx, "snapshot", "save", backup, "--with-files", "--passphrase-file", passphrase, "--data-dir", n.Dir)
+	err = o.command(ctx, n, "snapshot", "save", backup, "--with-files", "--passphrase-file", passphrase)
 	if err != nil {
 		return err
 	}
@@ -234,6 +233,11 @@ func (o *operator) restartFrom(ctx context.Context, n *testcluster.Node, command
 		return err
 	}
 	return o.healAll(ctx)
+}
+
+// command runs a client command as an operator on the host of n would.
+func (o *operator) command(ctx context.Context, n *testcluster.Node, args ...string) error {
+	return o.config.Cluster.Run(ctx, append(args, "--addr", n.API, "--data-dir", n.Dir)...)
 }
 
 // loseHost ends a node and all its jobs.

@@ -154,13 +154,6 @@ func (n *Node) Running() bool {
 // Log returns everything that the node has logged and printed, in all of its runs.
 func (n *Node) Log() string { return n.log.String() }
 
-// ClearLog discards what the node has logged so far.
-func (n *Node) ClearLog() {
-	n.log.mu.Lock()
-	defer n.log.mu.Unlock()
-	n.log.text.Reset()
-}
-
 // Client returns an API client that knows only this node's address.
 func (n *Node) Client(t testing.TB) *client.Client {
 	t.Helper()

@@ -21,9 +21,9 @@ const (
 // process parses a verified delivery, enqueues its commit or deletion, and returns the outcome. An error means that
 // the response must not be 2xx. If forceKey is set, the commit is built even if it was built before.
 func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, forceKey string) (inbox.Outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, enqueueTimeout)
-	defer cancel()
-	event, err := h.parse(ctx, d, body)
+	parseCtx, cancelParse := context.WithTimeout(ctx, enqueueTimeout) // parsing may ask the forge about a rename
+	defer cancelParse()
+	event, err := h.parse(parseCtx, d, body)
 	if err == nil {
 		err = event.check(h.config.Protocols)
 	}
@@ -33,6 +33,8 @@ func (h *Hooks) process(ctx context.Context, d *inbox.Delivery, body []byte, for
 	case event.ignored != "":
 		return inbox.Outcome{Status: inbox.Ignored, Reason: event.ignored}, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, enqueueTimeout)
+	defer cancel()
 	outcome := inbox.Outcome{Status: inbox.Accepted}
 	if event.deleted != nil {
 		outcome.Key, outcome.Reason = event.deleted.Key(), "the push deleted branch "+event.deleted.Branch

@@ -34,8 +34,8 @@ type Hello struct {
 	Images   []string `json:"images,omitempty"` // the node's local images, as its container engine names them
 	DiskFull bool     `json:"disk_full,omitempty"`
 
-	// Lost is the node's own loss timeout, which it uses if the leader grants none. FenceGrace is the time between
-	// SIGTERM and SIGKILL when its lease expires. Both are 0 if the node is too old to accept Down.Lost.
+	// Lost is the node's own loss timeout, which it uses if the leader grants none. FenceGrace is the longest time
+	// between SIGTERM and SIGKILL when its lease expires. Both are 0 if the node is too old to accept Down.Lost.
 	Lost       time.Duration `json:"lost,omitempty"`
 	FenceGrace time.Duration `json:"fence_grace,omitempty"`
 

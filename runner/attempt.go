@@ -27,6 +27,9 @@ type attempt struct {
 	decisionAdded  chan struct{}      // signaled when there may be new decisions
 	done           chan struct{}      // closed when the job log is complete
 	mayHaveStarted bool               // an earlier run of narwhal may have started its process
+	// fenceGrace is Config.FenceGrace when the attempt was accepted. The job's supervisor keeps that value if narwhal
+	// restarts with another.
+	fenceGrace time.Duration
 
 	// ctx is canceled when this process detaches from the attempt without stopping it. prepCtx is a child of ctx
 	// that is also canceled if the attempt is stopped before its steps run.

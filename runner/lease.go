@@ -186,9 +186,20 @@ func (r *Runner) fence() {
 	for _, a := range r.attempts {
 		if a.exclusive() && a.state.alive() && a.state < fencing {
 			r.log.Warn("lease expired; stopping the job", "attempt", a.ref.String())
-			a.requestStop(fencing, r.cfg.FenceGrace)
+			a.requestStop(fencing, a.fenceGrace)
 		}
 	}
+}
+
+// longestFenceGrace returns the longest grace period of a running or future exclusive attempt. The caller holds r.mu.
+func (r *Runner) longestFenceGrace() time.Duration {
+	longest := r.cfg.FenceGrace
+	for _, a := range r.attempts {
+		if a.exclusive() && a.state.alive() {
+			longest = max(longest, a.fenceGrace)
+		}
+	}
+	return longest
 }
 
 // exclusive reports whether two attempts of the job must never run concurrently.

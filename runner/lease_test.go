@@ -37,3 +37,41 @@ func TestLeaseComesFromLeader(t *testing.T) {
 		})
 	}
 }
+
+// TestHelloReportsGraceOfAdoptedJobs restarts a node with a shorter grace period. The supervisor of a running
+// deployment keeps the old one, so the leader must wait for that.
+func TestHelloReportsGraceOfAdoptedJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(t)
+		wantAfterStart := func(configured, want time.Duration) {
+			t.Helper()
+			n.adjust = func(c *Config) { c.LeaveRunning, c.Lost, c.FenceGrace = true, time.Minute, configured }
+			n.start()
+			synctest.Wait()
+			n.leader.check(func() {
+				if got := n.leader.hellos[len(n.leader.hellos)-1].FenceGrace; got != want {
+					t.Errorf("configured grace %s: the hello has %s, want %s", configured, got, want)
+				}
+			})
+		}
+		deploy := ref(1, 1, 7)
+		wantAfterStart(6*time.Second, 6*time.Second)
+		n.leader.assign(job(deploy, failOnLoss), job(ref(2, 1, 8)))
+		synctest.Wait()
+		n.r.ledger.fileMu.Lock()
+		err := n.r.ledger.compact()
+		n.r.ledger.fileMu.Unlock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.shutdown()
+		wantAfterStart(9*time.Second, 9*time.Second)
+		n.shutdown()
+		wantAfterStart(time.Second, 6*time.Second)
+		n.exec.exit(deploy, passed())
+		synctest.Wait()
+		n.shutdown()
+		wantAfterStart(time.Second, time.Second)
+		n.shutdown()
+	})
+}

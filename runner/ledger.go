@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -25,6 +26,8 @@ type acceptedRecord struct {
 	Ref  fsm.AttemptRef `cbor:"1,keyasint"`
 	Work link.Work      `cbor:"2,keyasint"`
 	Boot string         `cbor:"3,keyasint,omitempty"` // Config.Boot when the attempt was accepted
+	// FenceGrace is Config.FenceGrace when the attempt was accepted. It is 0 in the records of earlier releases.
+	FenceGrace time.Duration `cbor:"4,keyasint,omitempty"`
 }
 
 type endedRecord struct {
@@ -47,6 +50,8 @@ type ledgerEntry struct {
 	Boot    string
 	Started bool
 	Outcome *fsm.Outcome // nil until it has ended
+
+	FenceGrace time.Duration
 }
 
 // maxClosed is the number of closed attempts to remember; the oldest are forgotten first. A stale assignment is at
@@ -68,7 +73,9 @@ func (s *ledgerState) apply(r record) {
 	switch {
 	case r.Accepted != nil:
 		if s.open[r.Accepted.Ref] == nil {
-			s.open[r.Accepted.Ref] = &ledgerEntry{Ref: r.Accepted.Ref, Work: r.Accepted.Work, Boot: r.Accepted.Boot}
+			s.open[r.Accepted.Ref] = &ledgerEntry{
+				Ref: r.Accepted.Ref, Work: r.Accepted.Work, Boot: r.Accepted.Boot, FenceGrace: r.Accepted.FenceGrace,
+			}
 			s.order = append(s.order, r.Accepted.Ref)
 		}
 	case r.Started != nil:
@@ -108,7 +115,9 @@ func (s *ledgerState) records() []record {
 		out = append(out, record{Closed: &c})
 	}
 	for _, e := range s.entries() {
-		out = append(out, record{Accepted: &acceptedRecord{Ref: e.Ref, Work: e.Work, Boot: e.Boot}})
+		out = append(out, record{Accepted: &acceptedRecord{
+			Ref: e.Ref, Work: e.Work, Boot: e.Boot, FenceGrace: e.FenceGrace,
+		}})
 		if e.Started {
 			out = append(out, record{Started: &e.Ref})
 		}

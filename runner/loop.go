@@ -73,9 +73,12 @@ func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, a
 		if a.exclusive() && r.lease.remaining(time.Now()) <= 0 {
 			return // reconciled again when the lease is renewed
 		}
+		a.fenceGrace = r.cfg.FenceGrace
 		a.initContexts(r.withAccess(attemptCtx, a))
 		r.attempts[act.ref] = a
-		effects.records = append(effects.records, record{Accepted: &acceptedRecord{Ref: a.ref, Work: a.work, Boot: r.cfg.Boot}})
+		effects.records = append(effects.records, record{Accepted: &acceptedRecord{
+			Ref: a.ref, Work: a.work, Boot: r.cfg.Boot, FenceGrace: a.fenceGrace,
+		}})
 		effects.starts = append(effects.starts, a)
 	case cancel:
 		a.requestStop(canceling, r.cfg.Grace)

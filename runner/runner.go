@@ -16,6 +16,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -148,6 +149,7 @@ func (r *Runner) restore(saved *ledgerState) error {
 			return err
 		}
 		a := newAttempt(e.Ref, e.Work)
+		a.fenceGrace = cmp.Or(e.FenceGrace, r.cfg.FenceGrace)
 		// A host crash may have lost the Started record. An attempt accepted before the last boot must therefore be
 		// assumed to have started.
 		a.mayHaveStarted = e.Started || e.Boot != "" && e.Boot != r.cfg.Boot

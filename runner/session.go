@@ -59,7 +59,7 @@ func (r *Runner) hello() *link.Hello {
 	}
 	h := &link.Hello{
 		Node: r.cfg.Node, Runs: []fsm.AttemptRef{}, Have: r.cfg.Checkout.Have(), Images: r.images.list(), DiskFull: r.disk.Full(),
-		Lost: r.cfg.Lost, FenceGrace: r.cfg.FenceGrace, StateVersion: fsm.StateVersion,
+		Lost: r.cfg.Lost, FenceGrace: r.longestFenceGrace(), StateVersion: fsm.StateVersion,
 	}
 	h.Runs = append(h.Runs, sortedRefs(r.attempts)...)
 	return h

@@ -38,7 +38,7 @@ func (r *Runner) workspace(ref fsm.AttemptRef) string { return filepath.Join(r.d
 func (r *Runner) task(a *attempt) executor.Task {
 	var fence time.Duration
 	if a.exclusive() {
-		fence = r.cfg.FenceGrace
+		fence = a.fenceGrace
 	}
 	// The executor adds the variables that it can derive from the task.
 	env := map[string]string{"NARWHAL_URL": r.cfg.URL, "NARWHAL_NODE": r.cfg.Node.Name}

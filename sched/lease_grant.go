@@ -57,17 +57,21 @@ func (l *Leases) stopTime(n *lease) time.Duration {
 
 // grant returns the loss timeout from which a node must derive its lease. It is the leader's own, unless the next
 // leader would not know to wait that long.
-func (l *Leases) grant(id fsm.NodeID) time.Duration {
-	n, ok := l.nodes[id]
+//
+// ok is false if the recorded bound has no room for the node's grace period. The heartbeat must then get no response
+// until a higher bound is recorded. The node keeps its current lease, which a shorter grant would replace.
+func (l *Leases) grant(id fsm.NodeID) (lost time.Duration, ok bool) {
+	n, known := l.nodes[id]
 	switch covered := l.bound - l.stepDown; {
-	case !ok:
-		return l.lost
+	case !known:
+		return l.lost, true
 	case l.bound == 0:
-		return min(l.lost, n.ownLost)
+		return min(l.lost, n.ownLost), true
 	case covered >= l.stopTime(n):
-		return l.lost
+		return l.lost, true
 	default:
-		return max(time.Millisecond, min(l.lost, covered, (covered-n.fenceGrace)*10/9))
+		lost = min(l.lost, covered)
+		return lost, lost > 0 && lost*9/10+n.fenceGrace <= covered
 	}
 }
 

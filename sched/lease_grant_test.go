@@ -139,19 +139,37 @@ func TestLeaseBoundFalls(t *testing.T) {
 	})
 }
 
-// TestGrantStaysWithinBound checks the leases of a leader that has not recorded its longer timeout yet.
+// TestGrantStaysWithinBound checks the leases of a leader that has not recorded a higher bound yet. If the node's
+// grace period does not fit, the heartbeat gets no response, because a shorter lease would replace a valid one.
 func TestGrantStaysWithinBound(t *testing.T) {
+	const s = time.Second
 	log, now := newFakeLog(), time.Now()
 	log.mustPropose(t, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}},
-		fsm.Command{SetLeaseBound: &fsm.SetLeaseBound{Bound: 16 * time.Second}})
-	l := NewLeases(log.state, time.Second, time.Minute, now)
-	l.inheritGrants(log.state, testStepDown, testUnknownLease, now)
-	for grace, want := range map[time.Duration]time.Duration{time.Second: 15 * time.Second, 6 * time.Second: 10 * time.Second} {
+		fsm.Command{SetLeaseBound: &fsm.SetLeaseBound{Bound: 15*s + testStepDown}})
+	for name, c := range map[string]struct{ leader, node, grant time.Duration }{
+		"leader longer":    {60 * s, 15 * s, 15 * s},
+		"both longer":      {60 * s, 60 * s, 0},
+		"node longer":      {15 * s, 140 * s, 0},
+		"node much longer": {15 * s, 300 * s, 0},
+	} {
+		l := NewLeases(log.state, s, c.leader, now)
+		l.inheritGrants(log.state, testStepDown, testUnknownLease, now)
 		h := hello("a", 1)
-		h.Lost, h.FenceGrace = 10*grace, grace
+		h.Lost, h.FenceGrace = c.node, c.node/10
 		l.Hello(&h, now)
-		if got := l.grant("a"); got != want {
-			t.Errorf("grace %s: granted %s, want %s", grace, got, want)
+		term := newTerm(l, now)
+		granted := func() time.Duration {
+			if response, respond := term.beat("a", &link.Beat{Seq: 1}, now); respond {
+				return response.Lost
+			}
+			return 0
+		}
+		if got := granted(); got != c.grant {
+			t.Errorf("%s: granted %s, want %s", name, got, c.grant)
+		}
+		l.bound, _ = l.wantedBound(now)
+		if got := granted(); got != c.leader {
+			t.Errorf("%s: granted %s after the bound was recorded, want %s", name, got, c.leader)
 		}
 	}
 }

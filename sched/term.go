@@ -109,9 +109,10 @@ func (t *term) beat(id fsm.NodeID, b *link.Beat, now time.Time) (response *link.
 	t.leases.Beat(id, b, now)
 	t.load[id] = b.Load
 	t.wake() // a suspect node may be live again
+	lost, granted := t.leases.grant(id)
 	return &link.Down{
-		Beat: b.Seq, Silent: t.leases.Silent(now), Lost: t.leases.grant(id), Interval: t.leases.suspect / 3,
-	}, t.pause.Tick(now)
+		Beat: b.Seq, Silent: t.leases.Silent(now), Lost: lost, Interval: t.leases.suspect / 3,
+	}, t.pause.Tick(now) && granted
 }
 
 func (t *term) loads() map[fsm.NodeID]link.Load {

@@ -15,11 +15,15 @@ import (
 // webhookTargetPath is the peer route that returns the origin.Target for the origin.Claim in its query.
 const webhookTargetPath = nodePrefix + "/webhook-target"
 
-// WebhookTarget returns the repository that a webhook is for. Call Policy first, which brings the state up to date. A
-// node without the Raft log asks the leader, or else another voter.
+// errTargetUnknown is returned if this voter's state is out of date and the leader cannot resolve the webhook.
+var errTargetUnknown = errors.New("this node's repositories are out of date, and the leader did not provide them")
+
+// WebhookTarget returns the repository that a webhook is for. A voter that lags asks the leader, and fails if that
+// request fails. A node without the Raft log asks the leader, or else another voter.
 func (s *Server) WebhookTarget(ctx context.Context, claim origin.Claim) (target origin.Target, err error) {
 	f := s.policies
-	if f.cluster.HasLog() {
+	hasLog := f.cluster.HasLog()
+	if hasLog && f.awaitLeader(ctx) != lagging {
 		return origin.Resolve(f.state.State(), claim), nil
 	}
 	ask := func(node fsm.NodeID) error {
@@ -33,18 +37,23 @@ func (s *Server) WebhookTarget(ctx context.Context, claim origin.Claim) (target 
 		}
 		return err
 	}
-	if leader, _ := f.cluster.Leader(); leader.ID != "" && ask(leader.ID) == nil {
+	leader, _ := f.cluster.Leader()
+	if leader.ID != "" && leader.ID != f.cluster.Self() && ask(leader.ID) == nil {
 		return target, nil
 	}
+	if hasLog {
+		return target, errTargetUnknown
+	}
 	if voter, ok := f.barrier.reachableVoter(ctx); ok {
-		return target, ask(voter)
+		err = ask(voter)
+		return target, err
 	}
 	return target, errNoPolicy
 }
 
 // serveWebhookTarget serves webhookTargetPath.
 func (f *policyFinder) serveWebhookTarget(w http.ResponseWriter, r *http.Request) {
-	if !f.cluster.HasLog() {
+	if _, err := f.barrier.ownLeaderIndex(); !f.cluster.HasLog() || errors.Is(err, errLeaderBacklog) {
 		problem(http.StatusServiceUnavailable, CodeNoLeader, "this node does not have the repositories").write(w)
 		return
 	}

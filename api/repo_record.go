@@ -20,7 +20,7 @@ type RepoRecord struct {
 	CreatedAt     time.Time `json:"created_at,omitzero"`
 
 	Poll         string    `json:"poll,omitempty" doc:"Interval at which the remote is polled" example:"30s"`
-	PollError    string    `json:"poll_error,omitempty" doc:"Error of the last poll, if it failed"`
+	PollError    string    `json:"poll_error,omitempty" doc:"Error of the last poll, if it failed; needs a token for the repository"`
 	PollFailedAt time.Time `json:"poll_failed_at,omitzero" doc:"When the polls began to fail"`
 
 	HasCredentials   bool   `json:"has_credentials,omitempty" doc:"True if the repository has clone credentials"`
@@ -28,8 +28,10 @@ type RepoRecord struct {
 	DeployKey        string `json:"deploy_key,omitempty" doc:"Public half of the deploy key; only for a single repository"`
 }
 
-// repoRecord returns the record of a repository, without its deploy key.
-func repoRecord(s *fsm.State, name string) RepoRecord {
+// repoRecord returns the record of a repository, without its deploy key. Poll errors can contain the output of git,
+// so they are included only if the caller's own token covers the repository.
+func repoRecord(ctx context.Context, name string) RepoRecord {
+	s, caller := stateOf(ctx), callerOf(ctx)
 	r, ok := s.Repo(name)
 	if !ok {
 		return RepoRecord{}
@@ -43,7 +45,10 @@ func repoRecord(s *fsm.State, name string) RepoRecord {
 		case settings.PipelinePath:
 			v.PipelinePath = setting.Value
 		case settings.Poll:
-			v.Poll, v.PollError, v.PollFailedAt = setting.Value, r.PollError, r.PollFailedAt
+			v.Poll = setting.Value
+			if caller.Authenticated() && fsm.Covers(caller.Scope, name) {
+				v.PollError, v.PollFailedAt = r.PollError, r.PollFailedAt
+			}
 		case settings.CloneCredentials:
 			v.HasCredentials = true
 		case settings.WebhookSecret:
@@ -57,11 +62,11 @@ func repoRecord(s *fsm.State, name string) RepoRecord {
 func withRecords(ctx context.Context, built []Repo) []Repo {
 	s, listed := stateOf(ctx), make(map[string]bool, len(built))
 	for i := range built {
-		built[i].RepoRecord, listed[built[i].Name] = repoRecord(s, built[i].Name), true
+		built[i].RepoRecord, listed[built[i].Name] = repoRecord(ctx, built[i].Name), true
 	}
 	for r := range s.Repos() {
 		if !listed[r.Name] && callerOf(ctx).CanSee(r.Name) {
-			built = append(built, Repo{Name: r.Name, Trend: Trend{}, RepoRecord: repoRecord(s, r.Name)})
+			built = append(built, Repo{Name: r.Name, Trend: Trend{}, RepoRecord: repoRecord(ctx, r.Name)})
 		}
 	}
 	return built
@@ -72,7 +77,7 @@ func repoWithoutBuilds(ctx context.Context, name string) (Repo, *Problem) {
 	if _, p := visibleRepo(ctx, name); p != nil {
 		return Repo{}, p
 	}
-	return Repo{Name: name, Trend: Trend{}, RepoRecord: repoRecord(stateOf(ctx), name)}, nil
+	return Repo{Name: name, Trend: Trend{}, RepoRecord: repoRecord(ctx, name)}, nil
 }
 
 // details returns a repository with its URLs and its deploy key.

@@ -116,7 +116,7 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 			break
 		}
 	}
-	v.RepoRecord = repoRecord(stateOf(ctx), name)
+	v.RepoRecord = repoRecord(ctx, name)
 	v.Slow, v.Flaky = notableTests(builds)
 	return v, nil
 }

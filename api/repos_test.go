@@ -64,3 +64,31 @@ func TestRepos(t *testing.T) {
 		}
 	}
 }
+
+// A poll error can contain the output of git, so public read access does not include it.
+func TestPollErrorNeedsTokenForRepo(t *testing.T) {
+	w, n := newSettingsWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a")
+	const cloneURL = "https://example.org/oss/a"
+	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{
+		Name: "oss/a", CloneURL: cloneURL, By: "t", Settings: []fsm.SettingValue{{Name: "poll", Value: "30s"}},
+	}})
+	w.Must(fsm.Command{ObserveRepo: &fsm.ObserveRepo{Name: "oss/a", CloneURL: cloneURL, PollError: "access denied"}})
+	callers := map[string][]string{
+		"anonymous": nil, "other": token(w, "other", fsm.RoleReader, "acme/*"),
+		"own": token(w, "own", fsm.RoleReader, "oss/*"), "all": token(w, "all", fsm.RoleReader),
+	}
+	check := func() {
+		t.Helper()
+		for name, headers := range callers {
+			for _, path := range []string{"/api/v1/repos", "/api/v1/repos/oss/a"} {
+				body, want := n.CallWithoutToken("GET", path, "", headers...).Want(200).Body, name == "own" || name == "all"
+				if strings.Contains(body, "access denied") != want || strings.Contains(body, "poll_failed_at") != want {
+					t.Errorf("GET %s as %s: %s", path, name, body)
+				}
+			}
+		}
+	}
+	check()
+	addPlannedBuild(w, "oss/a")
+	check()
+}

@@ -283,6 +283,8 @@ func TestReplicas(t *testing.T) {
 		return api.Status{Members: []api.Member{{ID: "a", Alive: a}, {ID: "b", Alive: b}}}
 	}
 	want(t, checkReplicas(c.state, status(true, true)), "redundancy", "ok")
-	want(t, checkReplicas(c.state, status(true, false)), "redundancy", "warning: 1 of 1 logs and artifacts are on only one")
-	want(t, checkReplicas(c.state, status(false, false)), "redundancy", "warning: 1 of 1 logs and artifacts are on no live")
+	want(t, checkReplicas(c.state, status(true, false)), "redundancy",
+		"warning: 1 of 1 logs and artifacts of recent builds are on only one")
+	want(t, checkReplicas(c.state, status(false, false)), "redundancy",
+		"warning: 1 of 1 logs and artifacts of recent builds are on no live")
 }

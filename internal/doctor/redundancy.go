@@ -62,15 +62,16 @@ func checkReplicas(s *fsm.State, status api.Status) (findings []api.Finding) {
 	}
 	if unavailable > 0 {
 		findings = append(findings, warning("redundancy", "start the offline nodes, or retry the builds that you need",
-			"%d of %d logs and artifacts are on no live node", unavailable, total))
+			"%d of %d logs and artifacts of recent builds are on no live node", unavailable, total))
 	}
 	if single > 0 {
 		findings = append(findings, warning("redundancy",
 			"keep two nodes with free disk space online, or use --blob-bucket; copies are made within --repair-after",
-			"%d of %d logs and artifacts are on only one live node", single, total))
+			"%d of %d logs and artifacts of recent builds are on only one live node", single, total))
 	}
 	if len(findings) == 0 && total > 0 {
-		findings = append(findings, ok("redundancy", "all %d logs and artifacts are on two nodes or in the bucket", total))
+		findings = append(findings, ok("redundancy",
+			"all %d logs and artifacts of recent builds are on two nodes or in the bucket", total))
 	}
 	return findings
 }

@@ -202,6 +202,7 @@ func TestScopedAdminCannotLoosenInheritedSettings(t *testing.T) {
 	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: "https://forge.test/acme/api.git", By: "ann"}})
 	for _, s := range [][3]string{
 		{"acme/**", "queue-limit", "10"}, {"", "build-forks", "true"}, {"acme/api", "build-forks", "false"},
+		{"", "keep-builds-for", "365d"},
 		{"acme/api", "public-read", "false"}, {"acme/api", "keep-builds", "5"}, {"acme/api", "keep-builds-for", "900d"},
 	} {
 		putSetting(n, s[0], s[1], s[2]).Want(204)

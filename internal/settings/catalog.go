@@ -110,8 +110,8 @@ func jobSettings() []Definition {
 			Summary: "Number of finished builds to keep for each repository",
 		},
 		{
-			Name: KeepBuildsFor, Kind: KindDuration, Scope: Anywhere, Default: "365d", Restricted: true,
-			Summary: "How long to keep a finished build",
+			Name: KeepBuildsFor, Kind: KindDuration, Scope: Anywhere, Restricted: true, // no default, so that upgrades delete nothing
+			Summary: "How long to keep a finished build; without it, only keep-builds applies",
 		},
 	}
 }

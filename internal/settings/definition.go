@@ -148,7 +148,7 @@ func (d Definition) loosens(old, next string) bool {
 	case KindDuration:
 		limit, _ := parseDuration(old)
 		duration, _ := parseDuration(next)
-		return duration > limit
+		return old != "" && (next == "" || duration > limit) // no value means no limit
 	default:
 		return next != "" && next != old
 	}

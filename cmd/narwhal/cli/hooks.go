@@ -41,7 +41,8 @@ each.
 
 The outcome is "waiting" (not yet submitted to the leader), "accepted", "known"
 (the commit already had a build), "ignored" (nothing to build), "refused"
-(unsigned or invalid) or "failed" (waited too long; replay it).`,
+(unsigned, invalid or over the queue limit) or "failed" (waited too long; replay
+it).`,
 		Example: `narwhal hooks list --repo acme/api
 narwhal hooks list --outcome refused`,
 		Args: cobra.NoArgs,

@@ -55,7 +55,6 @@ type txn struct {
 	targets       *iradix.Txn[*NotificationTarget]
 	notifications *iradix.Txn[*Notification]
 	repos         *iradix.Txn[*Repo]
-	repoIDs       *iradix.Txn[*Repo]
 	settings      *iradix.Txn[*Setting]
 	statusSlots   *iradix.Txn[uint64]
 	pushes        *iradix.Txn[BuildID]
@@ -93,7 +92,6 @@ func begin(s *State, index uint64) *txn {
 		targets:       s.targets.Txn(),
 		notifications: s.notifications.Txn(),
 		repos:         s.repos.Txn(),
-		repoIDs:       s.repoIDs.Txn(),
 		settings:      s.settings.Txn(),
 		statusSlots:   s.statusSlots.Txn(),
 		pushes:        s.pushes.Txn(),
@@ -125,7 +123,6 @@ func (tx *txn) commit() *State {
 	s.targets = tx.targets.CommitOnly()
 	s.notifications = tx.notifications.CommitOnly()
 	s.repos = tx.repos.CommitOnly()
-	s.repoIDs = tx.repoIDs.CommitOnly()
 	s.settings = tx.settings.CommitOnly()
 	s.statusSlots = tx.statusSlots.CommitOnly()
 	s.pushes = tx.pushes.CommitOnly()

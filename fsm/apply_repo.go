@@ -30,7 +30,6 @@ func (tx *txn) applyRepoCommand(c *Command) error {
 
 func (tx *txn) putRepo(r *Repo) {
 	tx.repos.Insert(nameKey(r.Name), r)
-	tx.repoIDs.Insert(seqKey(uint64(r.ID)), r)
 }
 
 // repoOrNew returns a copy of a repository, or a new repository with the next ID. The caller must store it.
@@ -213,7 +212,6 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 		tx.remoteCount--
 	}
 	tx.repos.Delete(nameKey(r.Name))
-	tx.repoIDs.Delete(seqKey(uint64(r.ID)))
 	tx.forgetFormerName(r.Name)
 	tx.audit(AuditEvent{Did: AuditRepoRemoved, By: c.By, On: r.CloneURL, Repo: r.Name})
 	return nil

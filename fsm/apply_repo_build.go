@@ -56,7 +56,7 @@ func (tx *txn) checkPolledRepo(c, resolved *AddBuild) error {
 	return nil
 }
 
-// recordRepo creates or updates the repository of a new build, and sets the build's RepoID.
+// recordRepo creates or updates the repository of a new build.
 func (tx *txn) recordRepo(b *Build) {
 	if tx.version < sinceRepos {
 		return
@@ -66,7 +66,6 @@ func (tx *txn) recordRepo(b *Build) {
 	fromWebhook := c.Forge != "" && !c.Unverified && !b.Missed && isPush(b.Key, c)
 	moved := ok && fromWebhook && r.AddedBy == "" && (r.CloneURL != c.CloneURL || r.Forge != c.Forge)
 	if ok && !moved && (r.CloneURL != "" || c.CloneURL == "") {
-		b.RepoID = r.ID
 		return
 	}
 	next := tx.repoOrNew(c.Repo, b.CreatedAt)
@@ -77,7 +76,6 @@ func (tx *txn) recordRepo(b *Build) {
 		next.CloneURL, next.Forge = c.CloneURL, c.Forge
 	}
 	tx.putRepo(&next)
-	b.RepoID = next.ID
 }
 
 // pipelinePath returns the PipelinePath of a new build. old is the build whose plan it reuses, or nil.
@@ -119,10 +117,8 @@ func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 // migrateRepos creates the repositories of the existing builds, remotes and schedules. The version must already be
 // raised.
 func (tx *txn) migrateRepos() {
-	for _, old := range collect(tx.builds, nil) {
-		b := *old
-		tx.recordRepo(&b)
-		tx.putBuild(&b)
+	for _, b := range collect(tx.builds, nil) {
+		tx.recordRepo(b)
 	}
 	for _, s := range collect(tx.schedules, nil) {
 		tx.recordRepo(&Build{Commit: s.Commit, CreatedAt: tx.now})

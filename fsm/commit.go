@@ -118,9 +118,6 @@ type Build struct {
 	// Inputs are the inputs given by a user or a schedule.
 	Inputs map[string]string `json:"inputs,omitempty"`
 
-	// RepoID identifies the repository across renames. It is 0 before state version 7.
-	RepoID RepoID `json:"repo_id,omitempty"`
-
 	// By is the user who started a manual build, if known.
 	By         string `json:"by,omitempty"`
 	CanceledBy string `json:"canceled_by,omitempty"`

@@ -74,10 +74,6 @@ func hostname(cloneURL string) string {
 // Repo looks up a repository.
 func (s *State) Repo(name string) (*Repo, bool) { return s.repos.Get(nameKey(name)) }
 
-// RepoByID looks up a repository by the RepoID of a build. ok is false if the repository was removed, even if another
-// one has its name now. A build that is stored outside the state must be shown with the name that this returns.
-func (s *State) RepoByID(id RepoID) (r *Repo, ok bool) { return s.repoIDs.Get(seqKey(uint64(id))) }
-
 // Repos yields all repositories, ordered by name.
 func (s *State) Repos() iter.Seq[*Repo] { return values(s.repos) }
 

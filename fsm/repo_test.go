@@ -103,7 +103,7 @@ func TestReposAreMigrated(t *testing.T) {
 	}
 	env.must(Command{RaiseVersion: &RaiseVersion{Version: 7}})
 	b, _ := env.Build(first)
-	if r, ok := env.RepoByID(b.RepoID); !ok || r.CloneURL != apiURL || r.Forge != "gitea" || !r.CreatedAt.Equal(b.CreatedAt) {
+	if r, ok := env.Repo(b.Commit.Repo); !ok || r.CloneURL != apiURL || r.Forge != "gitea" || !r.CreatedAt.Equal(b.CreatedAt) {
 		t.Errorf("got %+v, want the URL of the latest webhook and the time of the first build", r)
 	}
 	if r, ok := env.Repo("local"); !ok || r.CloneURL != "" {
@@ -126,14 +126,14 @@ func TestRenameMovesEverything(t *testing.T) {
 	env.must(rename("login", true))
 	env.must(rename("key", false))
 
-	r, _ := env.RepoByID(before.ID)
+	r, _ := env.Repo(to)
 	secret, _ := env.Secret(to, "KEY")
 	token, _ := env.APITokenByName("bot")
 	schedules := slices.Collect(env.Schedules())
 	_, hasCache := env.Cache(to, []string{"s"}, "k", nil)
 	_, oldSecret := env.Secret("acme/api", "KEY")
 	for name, ok := range map[string]bool{
-		"record":      r.Name == to && r.CloneURL == url && r.Resealed == nil,
+		"record":      r.ID == before.ID && r.CloneURL == url && r.Resealed == nil,
 		"secret":      string(secret.Sealed) == "new key" && !oldSecret,
 		"credentials": string(env.CloneAccess(to, url).Credentials) == "new login",
 		"token":       slices.Equal(token.Repos, []string{to, "other/*"}),
@@ -152,7 +152,7 @@ func TestRenameMovesEverything(t *testing.T) {
 		}
 	}
 	reused, _ := env.Build(env.must(pushOf("acme/api", apiURL, "a", RepoFacts{ID: "8"})).Build)
-	if reused.RepoID == before.ID {
+	if r, _ := env.Repo(reused.Commit.Repo); r.ID == before.ID {
 		t.Error("another repository with the former name got the renamed repository's identity")
 	}
 	env.want(ErrRepoExists, Command{RenameRepo: &RenameRepo{From: "acme/api", To: "Beta/Core"}})
@@ -176,7 +176,7 @@ func TestRemovedRepoLeavesNothing(t *testing.T) {
 		t.Errorf("%d values and %d builds remain, want only the other repository's build", left, env.BuildCount())
 	}
 	env.must(pushOf("acme/api", apiURL, "a", RepoFacts{}))
-	if _, ok := env.RepoByID(before.ID); ok {
+	if slices.ContainsFunc(slices.Collect(env.Repos()), func(r *Repo) bool { return r.ID == before.ID }) {
 		t.Error("the new repository has the ID of the removed one")
 	}
 }

@@ -70,7 +70,6 @@ type State struct {
 	groups      *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
 	statusSlots *iradix.Tree[uint64]   // Seq of each pending forge notification, by target and StatusSlot
 	pushes      *iradix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
-	repoIDs     *iradix.Tree[*Repo]    // repositories by RepoID
 }
 
 // New returns the empty state that precedes the first Raft log entry.
@@ -109,7 +108,6 @@ func NewWithHistory(builds int) *State {
 		targets:       iradix.New[*NotificationTarget](),
 		notifications: iradix.New[*Notification](),
 		repos:         iradix.New[*Repo](),
-		repoIDs:       iradix.New[*Repo](),
 		settings:      iradix.New[*Setting](),
 		statusSlots:   iradix.New[uint64](),
 		pushes:        iradix.New[BuildID](),

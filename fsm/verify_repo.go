@@ -2,22 +2,21 @@ package fsm
 
 import "fmt"
 
-// verifyRepos checks the index of repositories, and that every build and remote belongs to one.
+// verifyRepos checks that the IDs of repositories are unique, and that every build and remote has a repository.
 func (s *State) verifyRepos() error {
 	if s.version < sinceRepos {
 		return nil
 	}
+	seen := make(map[RepoID]bool)
 	for r := range s.Repos() {
-		if byID, _ := s.RepoByID(r.ID); byID != r || r.ID > s.lastRepo {
-			return fmt.Errorf("repository %s is not indexed by its ID %d", r.Name, r.ID)
+		if seen[r.ID] || r.ID > s.lastRepo {
+			return fmt.Errorf("repository %s has the duplicate or unassigned ID %d", r.Name, r.ID)
 		}
-	}
-	if s.repos.Len() != s.repoIDs.Len() {
-		return fmt.Errorf("%d repositories, but the index has %d", s.repos.Len(), s.repoIDs.Len())
+		seen[r.ID] = true
 	}
 	for b := range s.Builds(0) {
-		if r, ok := s.RepoByID(b.RepoID); !ok || r.Name != b.Commit.Repo {
-			return fmt.Errorf("build %d of %s has the wrong repository ID %d", b.ID, b.Commit.Repo, b.RepoID)
+		if _, ok := s.Repo(b.Commit.Repo); !ok {
+			return fmt.Errorf("build %d of %s has no repository", b.ID, b.Commit.Repo)
 		}
 	}
 	for remote := range s.Remotes() {

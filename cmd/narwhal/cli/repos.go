@@ -40,7 +40,7 @@ builds, and the median duration of the builds that passed.`,
 
 func repoCommand() *cobra.Command {
 	cmd := withRepoDetails(&cobra.Command{
-		Use:     "repo [REPO]",
+		Use:     "repo REPO",
 		Short:   "Add, show, change and remove repositories",
 		Long:    `Manage repositories. "narwhal repo REPO" is short for "narwhal repo show REPO".`,
 		Example: `narwhal repo acme/api`,

@@ -26,7 +26,7 @@ type Publisher struct {
 	up       atomic.Bool
 
 	current      atomic.Pointer[publisherConn] // nil while disconnected
-	alarmChanged func()
+	alarmChanged *func()                       // may be nil; a pointer keeps Publisher comparable
 }
 
 // publisherConn describes a Publisher's connection.
@@ -51,7 +51,7 @@ func NewPublisher(broker Broker, log *slog.Logger) (*Publisher, error) {
 	}
 	broker = broker.withDefaults()
 	return &Publisher{
-		broker: broker, names: broker.topology(), log: log, requests: make(chan *request), alarmChanged: func() {},
+		broker: broker, names: broker.topology(), log: log, requests: make(chan *request),
 	}, nil
 }
 
@@ -226,7 +226,9 @@ func (p *Publisher) setConn(c *publisherConn) {
 	old := p.current.Swap(c)
 	p.up.Store(c != nil && c.alarm == "")
 	if old != nil && old.alarm != "" || c != nil && c.alarm != "" {
-		p.alarmChanged()
+		if p.alarmChanged != nil {
+			(*p.alarmChanged)()
+		}
 	}
 }
 

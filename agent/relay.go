@@ -60,7 +60,7 @@ func NewRelay(cfg RelayConfig) *Relay {
 	for _, b := range r.brokers {
 		r.status = append(r.status, BrokerStatus{Address: brokerAddress(b.URL)})
 	}
-	cfg.Publisher.alarmChanged = cfg.Changed
+	cfg.Publisher.alarmChanged = &cfg.Changed
 	return r
 }
 

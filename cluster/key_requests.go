@@ -174,7 +174,7 @@ func (m *mux) closeUntrusted() (closed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for c := range m.conns {
-		if c.peer != "" && (!bytes.Equal(c.ownCert, m.creds.cert.Certificate[0]) || !m.trusts(c)) {
+		if c.peer != "" && (c.ownCert != string(m.creds.cert.Certificate[0]) || !m.trusts(c)) {
 			_ = c.NetConn().Close()
 			delete(m.conns, c)
 			closed = true

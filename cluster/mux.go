@@ -41,7 +41,7 @@ type Conn struct {
 	*tls.Conn
 	mux     *mux
 	peer    string
-	ownCert []byte // the certificate that this end presented
+	ownCert string // the certificate that this end presented
 }
 
 // PeerID returns the node ID in the peer's certificate.
@@ -249,7 +249,7 @@ func (m *mux) dial(ctx context.Context, addr, alpn, wantNode string) (*Conn, err
 // track registers a connection whose handshake used creds. It returns nil if the mux is closed, or if the peer's CA
 // was retired during the handshake.
 func (m *mux) track(conn *tls.Conn, creds *credentials) *Conn {
-	c := &Conn{Conn: conn, mux: m, ownCert: creds.cert.Certificate[0]}
+	c := &Conn{Conn: conn, mux: m, ownCert: string(creds.cert.Certificate[0])}
 	if certs := conn.ConnectionState().PeerCertificates; len(certs) > 0 {
 		_, c.peer = certNames(certs[0])
 	}

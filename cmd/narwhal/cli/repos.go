@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 )
 
@@ -44,15 +43,8 @@ func repoCommand() *cobra.Command {
 		Short:   "Add, show, change and remove repositories",
 		Long:    `Manage repositories. "narwhal repo REPO" is short for "narwhal repo show REPO".`,
 		Example: `narwhal repo acme/api`,
-		Args:    cobra.MaximumNArgs(1),
+		Args:    cobra.ExactArgs(1),
 	})
-	show := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return exit.Misuse("name a repository, or one of the commands add, show, set, rename and rm")
-		}
-		return show(cmd, args)
-	}
 	cmd.AddCommand(repoAdd(), repoShow(), repoSet(), repoRename(), repoRemove())
 	cmd.AddCommand(repoRefCommands()...)
 	return cmd

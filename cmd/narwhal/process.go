@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime/debug"
 	"strconv"
 	"syscall"
 	"time"
@@ -14,11 +15,15 @@ import (
 // thisProcess returns what a node may use of the current process.
 func thisProcess() node.Process {
 	info, err := os.Stdout.Stat()
-	return node.Process{
+	p := node.Process{
 		Stdout:        os.Stdout,
 		ShowJoinToken: err == nil && info.Mode()&os.ModeCharDevice != 0, // keep the token out of journals
 		Kill:          func() error { return syscall.Kill(os.Getpid(), syscall.SIGKILL) },
 	}
+	if os.Getenv("GOGC") == "" {
+		p.SetGCPercent = debug.SetGCPercent
+	}
+	return p
 }
 
 // executable returns the path of this program, which also runs as each job's supervisor.

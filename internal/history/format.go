@@ -21,7 +21,7 @@ import (
 //
 //	blocks    zstd frames of length-prefixed records; see fsm.BuildRecord
 //	sections  columns that only some queries need, read on demand
-//	index     CBOR; kept in memory, about 30 bytes a build
+//	index     CBOR; kept in memory, about 40 bytes a build
 //	footer    the extent of the index, and magic
 //
 // Every part has a checksum in the part that refers to it.

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"reflect"
 	"sync"
 	"syscall"
 
@@ -59,6 +60,19 @@ func Open(dataDir string, peers Peers, log *slog.Logger) (*Store, error) {
 
 // Files returns the store of the segment files, which other nodes read and write.
 func (s *Store) Files() *blob.Store { return s.files }
+
+// IndexBytes estimates the memory that the indexes of the open segments use.
+func (s *Store) IndexBytes() (n uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range s.indexes {
+		n += uint64(len(x.Keys)) + uint64(len(x.rows))*uint64(reflect.TypeFor[row]().Size())
+		for _, d := range []*dictionary{&x.Repos, &x.Refs, &x.Authors} {
+			n += uint64(len(d.Text)) + 4*uint64(len(d.Ends))
+		}
+	}
+	return n
+}
 
 func (s *Store) path(digest string) string { return filepath.Join(s.dir, digest+fileSuffix) }
 

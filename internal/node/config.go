@@ -84,6 +84,8 @@ type Process struct {
 	ShowJoinToken bool
 	// Kill ends the process immediately, and returns only if that fails. It is required if APIConfig.AllowDrill is set.
 	Kill func() error
+	// SetGCPercent is debug.SetGCPercent, or nil if the node must not tune the garbage collector.
+	SetGCPercent func(percent int) (previous int)
 }
 
 // runsJobs reports whether the node has a worker. A witness only votes and stores replicas.

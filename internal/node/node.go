@@ -152,6 +152,9 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	s.Start("leader", n.runLeaderLoops)
 	s.Start("copies", n.storage.LogReplicator.Run)
 	s.Start("history files", n.syncHistory)
+	if n.process.SetGCPercent != nil {
+		s.Start("gc tuning", n.tuneGC)
+	}
 	s.Start("old logs", n.storage.ExpireLogs)
 	s.Start("webhooks", n.runWebhooks)
 	s.Start("ballast", n.storage.KeepBallast)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 )
 
@@ -42,6 +43,7 @@ type peerHandler struct {
 	commits    http.Handler
 	tokens     *tokenFinder
 	bundles    Bundles
+	leaver     Leaver // may be nil
 
 	bundleLimit int64
 	blobLimit   int64
@@ -84,6 +86,11 @@ func (h *peerHandler) sendBlob(from Blobs) http.HandlerFunc {
 
 func (h *peerHandler) receiveBlob(to Blobs) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
+		// The leaving node may have listed its files already, and would take this copy with it.
+		if h.leaver != nil && slices.Contains([]LeavePhase{LeaveCopying, LeaveRemoving}, h.leaver.Progress().Phase) {
+			problem(http.StatusConflict, CodeConflict, "this node is leaving the cluster; use another").write(w)
+			return
+		}
 		digest, _, err := to.Put(r.Context(), r.Body, h.blobLimit)
 		h.confirmStored(w, r, digest, err)
 	}

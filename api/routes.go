@@ -156,7 +156,7 @@ func (s *Server) addClusterRoutes() {
 		responder: s.responder, proposer: s.proposals, cluster: deps.Cluster, state: deps.State,
 		replicator: deps.Giver, heads: deps.Heads, barrier: s.barrier, blobs: deps.Blobs, sealed: deps.Sealed,
 		copies: deps.Copies, commits: deps.Commits, tokens: s.tokens, bundles: deps.Bundles,
-		listRefs: deps.Refs, bundleLimit: config.BundleLimit, blobLimit: config.BlobLimit,
+		listRefs: deps.Refs, bundleLimit: config.BundleLimit, blobLimit: config.BlobLimit, leaver: deps.Leaver,
 	}
 	peers.register(s.reg)
 	peers.registerHistory(s.reg, &deps)

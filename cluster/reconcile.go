@@ -52,6 +52,9 @@ func (c *Cluster) reconcileVoters(ctx context.Context, _ uint64) error {
 				r.excludedUntil[step.ID] = time.Now().Add(exclusionPeriod)
 				break
 			}
+			if step.Kind == changeTransfer { // ctx may outlast the leadership for a moment
+				break
+			}
 		}
 	}
 	return nil

@@ -144,6 +144,10 @@ const defaultRef = "refs/heads/main"
 // TransformSchema implements huma.SchemaTransformer. It declares the default of ref. A struct tag would make huma
 // also apply it to requests for the default branch.
 func (NewBuild) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
+	// These fields were once required. The extension keeps them strings in generated Go clients, instead of pointers.
+	for _, name := range []string{"sha", "clone_url"} {
+		s.Properties[name].Extensions = map[string]any{"x-go-type-skip-optional-pointer": true}
+	}
 	s.Properties["ref"].Default = defaultRef
 	return s
 }

@@ -185,8 +185,10 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	data[len(data)/2] ^= 0xff
 	must(t, os.WriteFile(archives[0], data, 0o600))
 	reader := leader(t, tc)
-	for _, path := range localBlobs(t, reader) {
-		must(t, os.Remove(path))
+	for _, n := range tc.Nodes { // the reader would fall back to any node's intact copy
+		for _, path := range localBlobs(t, n) {
+			must(t, os.Remove(path))
+		}
 	}
 	if _, err := nodeClient(t, reader).Artifacts(deadline(t, waitTimeout), id, 0); err == nil ||
 		!strings.Contains(err.Error(), "contents do not match the digest") {

@@ -11,7 +11,7 @@ func TestNormalizeAndRepoName(t *testing.T) {
 		"ann@nas:projects/api.git":                {"ssh://ann@nas/~/projects/api.git", "projects/api"},
 		"git@nas:/srv/api.git":                    {"ssh://git@nas/srv/api.git", "srv/api"},
 		"git://nas/api":                           {"git://nas/api", "api"},
-		"/home/ann/src/api/.git":                 {"file:///home/ann/src/api/.git", "src/api"},
+		"/home/ann/src/api/.git":                  {"file:///home/ann/src/api/.git", "src/api"},
 		"https://ann:token@github.com/acme/a.git": {"https://ann:token@github.com/acme/a.git", "acme/a"}, // validation rejects it
 	} {
 		if url := Normalize(raw); url != want[0] || RepoName(url) != want[1] {

@@ -21,6 +21,7 @@ type schema struct {
 	Properties           map[string]*schema
 	Items                *schema
 	AdditionalProperties *schema
+	NoPointer            bool `json:"x-go-type-skip-optional-pointer"` // in generated Go clients
 
 	Minimum, MinLength, MinItems *float64
 	Maximum, MaxLength, MaxItems *float64
@@ -30,7 +31,8 @@ type schema struct {
 }
 
 var knownKeywords = strings.Fields(`$ref type format pattern default enum required properties items additionalProperties
-	minimum minLength minItems maximum maxLength maxItems title description examples deprecated contentMediaType`)
+	minimum minLength minItems maximum maxLength maxItems title description examples deprecated contentMediaType
+	x-go-type-skip-optional-pointer`)
 
 func (s *schema) UnmarshalJSON(data []byte) error {
 	if text := string(data); text == "true" || text == "false" {
@@ -111,6 +113,9 @@ func (d *documentDiff) schema(where string, dir direction, old, updated *schema)
 	}
 	if old.Format != "" && old.Format != updated.Format {
 		d.add(where, fmt.Sprintf("format changed from %q to %q", old.Format, updated.Format))
+	}
+	if old.NoPointer && !updated.NoPointer {
+		d.add(where, "became a pointer in generated Go clients")
 	}
 	if len(updated.Enum) > 0 {
 		for _, value := range missing(old.Enum, updated.Enum) {

@@ -16,7 +16,11 @@ import (
 //
 // A change in how existing commands are applied has no tag. Apply must make it conditional on State.Version, which
 // the leader raises once all nodes support it.
-const StateVersion = 7
+const StateVersion = 8
+
+// sinceTrust is the state version that added sign-in, forge connections, certificates, restricted secrets and
+// environments.
+const sinceTrust = 8
 
 // Version returns the active state version. All nodes that stored the Raft log supported it when it was raised.
 func (s *State) Version() uint { return s.version }

@@ -9,8 +9,17 @@ import (
 
 // Caller is the identity behind a request.
 type Caller struct {
-	Name string   // shown in timelines and the audit log
-	Role fsm.Role // empty for an anonymous caller
+	// Name is shown in timelines and the audit log. A person's name starts with the sign-in provider and a colon, as
+	// in "github:alice". A token's name never contains a colon.
+	Name string
+	// PersonID is the provider's name and its stable ID for the person, as in "github:583231". It is empty unless
+	// the caller is a person who signed in through a provider.
+	PersonID string
+	// Groups lists a person's groups, organisations and teams, each with the provider's name, as in "okta:deployers".
+	Groups []string
+	// Role is the caller's role on all of Scope. It is empty for an anonymous caller. A person can have a higher role
+	// on some repositories; see RoleOn.
+	Role fsm.Role
 	// Grant is the API token's ID. It is empty for the cluster's built-in token and for anonymous callers.
 	Grant string
 	// Scope lists the repositories that the token is limited to; empty means all. For an anonymous caller it lists

@@ -64,6 +64,7 @@ var mayImport = map[string]string{
 	"heads":               "fsm internal/backoff internal/oneline internal/settings",
 	"internal/latepush":   "agent fsm heads",
 	"notice":              "fsm internal/backoff internal/webhooksig",
+	"internal/forge":      "fsm",
 	"internal/origin":     "fsm",
 	"internal/repos":      "fsm internal/origin internal/settings",
 	"internal/webhooksig": "",

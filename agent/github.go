@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/google/go-github/v74/github"
+	"github.com/google/go-github/v88/github"
 
 	"github.com/codepr/narwhal/fsm"
 )

@@ -1,41 +1,54 @@
-// Package forgetest is a fake of the commit status APIs of GitHub, GitLab and Gitea. It follows their documentation,
-// and rejects the requests that they would reject.
+// Package forgetest is a fake of GitHub, GitLab, Gitea and Forgejo: the parts of their REST APIs that narwhal calls,
+// git over HTTP, and webhooks. It follows their published API descriptions, including pagination, rate limits and
+// errors, and rejects the requests that they would reject.
+//
+// Start reading at Forge and its routes.
 package forgetest
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
-	"regexp"
-	"slices"
+	"strconv"
 	"strings"
 	"sync"
-	"unicode/utf8"
+	"testing"
+	"time"
 )
 
-// Status is a commit status that the forge accepted.
-type Status struct {
-	Project     string `json:"-"`
-	SHA         string `json:"-"`
-	State       string `json:"state"`
-	TargetURL   string `json:"target_url"`
-	Description string `json:"description"`
-	Context     string `json:"context"`
-	Name        string `json:"name"` // GitLab's name for Context
-	Ref         string `json:"ref"`
+// Forge serves one kind of forge. Set its fields before the first request.
+type Forge struct {
+	Kind    string // "github", "gitlab" or "gitea"
+	Forgejo bool   // with Kind "gitea"
+	// Token belongs to the user BotLogin, who has all scopes and is an admin of all Projects.
+	Token    string
+	Projects []string // paths of private repositories; the ID of each is its position plus one
+	Public   []string // those of Projects that need no credentials
+	App      *App     // GitHub only
+	// URL is the forge's start page. Start sets it.
+	URL string
+
+	mu        sync.Mutex
+	users     []User
+	statuses  []Status
+	hooks     []Hook
+	lastHook  int64
+	gitRoot   string
+	override  func(w http.ResponseWriter) // see Override
+	requests  int
+	limited   bool // see LimitRate
+	remaining int
+	reset     time.Time
 }
 
-// Forge serves the API of one kind of forge. Set its fields before the first request.
-type Forge struct {
-	Kind     string // "github", "gitlab" or "gitea"
-	Token    string // the token that may set statuses
-	Projects []string
-
-	mu       sync.Mutex
-	statuses []Status
-	override func(w http.ResponseWriter) // see Override
-	requests int
+// Start serves the forge on loopback until the test ends, and returns f.
+func (f *Forge) Start(t testing.TB) *Forge {
+	server := httptest.NewUnstartedServer(f)
+	f.URL, f.gitRoot = "http://"+server.Listener.Addr().String(), t.TempDir()
+	server.Start()
+	t.Cleanup(server.Close)
+	return f
 }
 
 // Path returns the path prefix of the API on a self-hosted forge.
@@ -43,44 +56,73 @@ func (f *Forge) Path() string {
 	return map[string]string{"github": "/api/v3", "gitlab": "/api/v4", "gitea": "/api/v1"}[f.Kind]
 }
 
-// Override makes respond handle all requests, for example to simulate an outage. The forge stores no statuses in the
-// meantime. A nil function restores normal operation.
+// Override makes respond handle all API requests, for example to simulate an outage. A nil function restores normal
+// operation.
 func (f *Forge) Override(respond func(w http.ResponseWriter)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.override = respond
 }
 
-// SetToken changes the token that may set statuses.
-func (f *Forge) SetToken(token string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.Token = token
-}
-
-// Requests returns the number of requests received, including rejected ones.
+// Requests returns the number of API requests received, including rejected ones.
 func (f *Forge) Requests() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.requests
 }
 
-// Statuses returns the accepted statuses of a commit, oldest first.
-func (f *Forge) Statuses(sha string) (all []Status) {
+// LimitRate allows n more API requests before the time reset.
+func (f *Forge) LimitRate(n int, reset time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, s := range f.statuses {
-		if s.SHA == sha {
-			all = append(all, s)
-		}
-	}
-	return all
+	f.limited, f.remaining, f.reset = true, n, reset
 }
 
-var shaPattern = regexp.MustCompile(`^[0-9a-f]{40}$`)
+// call is one API request.
+type call struct {
+	*Forge
+	w       http.ResponseWriter
+	r       *http.Request
+	user    *User
+	project string // from the path
+}
+
+// route is an operation. REPO stands for the path of a repository, which differs between the forges.
+type route struct {
+	kinds, pattern string
+	needs          need
+	handle         func(*call)
+}
+
+var routes = []route{
+	{"github gitlab gitea", "GET /user", readUser, (*call).getUser},
+	{"github gitea", "GET /user/orgs", readOrgs, (*call).listOrgs},
+	{"gitlab", "GET /groups", readOrgs, (*call).listOrgs},
+	{"github gitea", "GET /user/repos", readRepos, (*call).listRepos},
+	{"gitlab", "GET /projects", readRepos, (*call).listRepos},
+	{"gitlab", "GET /personal_access_tokens/self", anyToken, (*call).getToken},
+	{"github gitlab gitea", "GET REPO", readRepos, (*call).getRepo},
+	{"github", "GET REPO/commits", readCode, func(c *call) { c.send(http.StatusOK, []object{}) }},
+	{"github gitlab gitea", "POST REPO/statuses/{sha}", writeStatuses, (*call).createStatus},
+	{"github gitlab gitea", "GET REPO/hooks", manageHooks, (*call).listHooks},
+	{"github gitlab gitea", "POST REPO/hooks", manageHooks, (*call).createHook},
+	{"github gitlab gitea", "DELETE REPO/hooks/{id}", manageHooks, (*call).deleteHook},
+	{"github", "GET /app", appKey, (*call).getApp},
+	{"github", "GET /app/installations", appKey, (*call).listInstallations},
+	{"github", "GET REPO/installation", appKey, (*call).getInstallation},
+	{"github", "POST /app/installations/{id}/access_tokens", appKey, (*call).createInstallationToken},
+	{"github", "GET /installation/repositories", readRepos, (*call).listInstalledRepos},
+	{"github", "GET /meta", nothing, func(c *call) { c.send(http.StatusOK, object{"installed_version": "3.17.0"}) }},
+	{"gitlab", "GET /version", readUser, func(c *call) { c.send(http.StatusOK, object{"version": "18.2.0"}) }},
+	{"gitea", "GET /version", nothing, (*call).getGiteaVersion},
+}
 
 // ServeHTTP implements http.Handler.
 func (f *Forge) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.URL.Path, ".git/") {
+		f.serveGit(w, r)
+		return
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.requests++
@@ -88,104 +130,119 @@ func (f *Forge) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.override(w)
 		return
 	}
-	if r.Method == http.MethodGet && r.URL.Path == f.Path()+"/user" {
-		if !f.authorized(r.Header) {
-			http.Error(w, `{"message":"Bad credentials"}`, http.StatusUnauthorized)
-		}
-		return
-	}
-	s, status, message := f.parse(r)
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	if message != "" {
-		_ = json.NewEncoder(w).Encode(map[string]string{"message": message})
-		return
-	}
-	f.statuses = append(f.statuses, s)
-	_ = json.NewEncoder(w).Encode(s)
-}
-
-// parse reads and validates a request. It returns an empty message if the request is valid.
-func (f *Forge) parse(r *http.Request) (s Status, status int, message string) {
-	project, sha, ok := f.parsePath(r)
-	switch {
-	case !ok || r.Method != http.MethodPost:
-		return s, http.StatusNotFound, "Not Found"
-	case !f.authorized(r.Header):
-		return s, http.StatusUnauthorized, "Bad credentials"
-	case !slices.Contains(f.Projects, project):
-		return s, http.StatusNotFound, "Project Not Found"
-	case !shaPattern.MatchString(sha):
-		return s, http.StatusUnprocessableEntity, "No commit found for SHA: " + sha
-	case !strings.HasPrefix(r.Header.Get("Content-Type"), "application/json"):
-		return s, http.StatusUnsupportedMediaType, "want JSON"
-	}
-	if err := json.NewDecoder(r.Body).Decode(&s); err != nil {
-		return s, http.StatusBadRequest, err.Error()
-	}
-	s.Project, s.SHA = project, sha
+	c := &call{Forge: f, w: w, r: r}
+	mux, repo := http.NewServeMux(), "/repos/{owner}/{name}"
 	if f.Kind == "gitlab" {
-		s.Context = s.Name
+		repo = "/projects/{name}"
 	}
-	status, message = f.validate(&s)
-	return s, status, message
-}
-
-// parsePath extracts the project and SHA from the request path. GitLab escapes the project as a single path segment.
-func (f *Forge) parsePath(r *http.Request) (project, sha string, ok bool) {
-	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), f.Path()+"/"), "/")
-	if f.Kind == "gitlab" {
-		if len(parts) != 4 || parts[0] != "projects" || parts[2] != "statuses" {
-			return "", "", false
+	for _, rt := range routes {
+		if strings.Contains(rt.kinds, f.Kind) {
+			method, path, _ := strings.Cut(strings.Replace(rt.pattern, "REPO", repo, 1), " ")
+			mux.HandleFunc(method+" "+f.Path()+path, func(http.ResponseWriter, *http.Request) { c.serve(rt) })
 		}
-		project, err := url.PathUnescape(parts[1])
-		return project, parts[3], err == nil
 	}
-	if len(parts) != 5 || parts[0] != "repos" || parts[3] != "statuses" {
-		return "", "", false
+	if f.Forgejo {
+		mux.HandleFunc("GET /api/forgejo/v1/version", func(http.ResponseWriter, *http.Request) { c.getGiteaVersion() })
 	}
-	return parts[1] + "/" + parts[2], parts[4], true
+	mux.HandleFunc(f.Path()+"/", func(http.ResponseWriter, *http.Request) { c.notFound() })
+	mux.ServeHTTP(w, r)
 }
 
-func (f *Forge) authorized(h http.Header) bool {
-	switch f.Kind {
+func (c *call) serve(rt route) {
+	c.project = strings.TrimPrefix(c.r.PathValue("owner")+"/"+c.r.PathValue("name"), "/")
+	switch c.Kind {
+	case "github":
+		c.w.Header().Set("X-GitHub-Enterprise-Version", "3.17.0")
 	case "gitlab":
-		return h.Get("PRIVATE-TOKEN") == f.Token
-	case "gitea":
-		return h.Get("Authorization") == "token "+f.Token
-	default:
-		return h.Get("Authorization") == "Bearer "+f.Token
+		c.w.Header().Set("X-Gitlab-Meta", `{"version":"1"}`)
+	}
+	if c.withinRateLimit() && c.authorize(rt.needs) {
+		rt.handle(c)
 	}
 }
 
-var validStates = map[string][]string{
-	"github": {"error", "failure", "pending", "success"},
-	"gitlab": {"pending", "running", "success", "failed", "canceled", "skipped"},
-	"gitea":  {"pending", "success", "error", "failure", "warning"},
-}
-
-func (f *Forge) validate(s *Status) (status int, message string) {
-	maxDescription := map[string]int{"github": 140, "gitlab": 255, "gitea": 1 << 16}[f.Kind]
+// withinRateLimit counts the request and responds if it exceeds the limit. Gitea has no limit of its own, so its
+// response is that of a proxy.
+func (c *call) withinRateLimit() bool {
+	if !c.limited || time.Now().After(c.reset) {
+		return true
+	}
+	c.remaining--
+	h := c.w.Header()
+	if prefix := map[string]string{"github": "X-RateLimit-", "gitlab": "RateLimit-"}[c.Kind]; prefix != "" {
+		h.Set(prefix+"Remaining", strconv.Itoa(max(c.remaining, 0)))
+		h.Set(prefix+"Reset", strconv.FormatInt(c.reset.Unix(), 10))
+	}
 	switch {
-	case !slices.Contains(validStates[f.Kind], s.State):
-		return http.StatusUnprocessableEntity, "state does not have a valid value"
-	case utf8.RuneCountInString(s.Description) > maxDescription:
-		return http.StatusUnprocessableEntity, fmt.Sprintf("description is too long (maximum is %d characters)", maxDescription)
-	case f.Kind == "github" && strings.ContainsFunc(s.Description, func(r rune) bool { return utf8.RuneLen(r) == 4 }):
-		return http.StatusUnprocessableEntity, "description contains a four-byte character"
-	case strings.ContainsRune(s.Description, 0):
-		return http.StatusUnprocessableEntity, "description contains a NUL"
+	case c.remaining >= 0:
+		return true
+	case c.Kind == "github":
+		c.fail(http.StatusForbidden, "API rate limit exceeded for user ID 1.")
+	default:
+		h.Set("Retry-After", strconv.Itoa(int(time.Until(c.reset).Seconds())+1))
+		http.Error(c.w, "Retry later", http.StatusTooManyRequests)
 	}
-	if f.Kind == "gitlab" && (s.State == "pending" || s.State == "running") {
-		for _, previous := range slices.Backward(f.statuses) {
-			if previous.SHA != s.SHA || previous.Context != s.Context || previous.Ref != s.Ref {
-				continue
-			}
-			if previous.State == s.State { // GitLab rejects a transition to the current state
-				return http.StatusBadRequest, fmt.Sprintf("Cannot transition status via :x from :%s (Reason(s): Status cannot transition via \"x\")", s.State)
-			}
-			break
+	return false
+}
+
+// object is a JSON object in a response.
+type object = map[string]any
+
+func (c *call) send(code int, body any) {
+	c.w.Header().Set("Content-Type", "application/json")
+	c.w.WriteHeader(code)
+	_ = json.NewEncoder(c.w).Encode(body)
+}
+
+func (c *call) fail(code int, message string) { c.send(code, object{"message": message}) }
+
+func (c *call) notFound() {
+	c.fail(http.StatusNotFound, map[string]string{
+		"github": "Not Found", "gitlab": "404 Project Not Found", "gitea": "The target couldn't be found.",
+	}[c.Kind])
+}
+
+// decode reads the request's body into v, and responds if it is invalid.
+func (c *call) decode(v any) bool {
+	if !strings.HasPrefix(c.r.Header.Get("Content-Type"), "application/json") {
+		c.fail(http.StatusUnsupportedMediaType, "want JSON")
+		return false
+	}
+	if err := json.NewDecoder(c.r.Body).Decode(v); err != nil {
+		c.fail(http.StatusBadRequest, err.Error())
+		return false
+	}
+	return true
+}
+
+// page returns the requested page of a list, and sets the forge's pagination headers.
+func (c *call) page(items []object) []object {
+	query, param, size, most := c.r.URL.Query(), "per_page", 30, 100
+	switch c.Kind {
+	case "gitlab":
+		size = 20
+	case "gitea":
+		param, most = "limit", 50
+	}
+	if n, _ := strconv.Atoi(query.Get(param)); n > 0 {
+		size = min(n, most)
+	}
+	page, _ := strconv.Atoi(query.Get("page"))
+	page = max(page, 1)
+	h := c.w.Header()
+	if c.Kind == "gitea" {
+		h.Set("X-Total-Count", strconv.Itoa(len(items)))
+	}
+	// Gitea's list of webhooks has no Link header.
+	if page*size < len(items) && !(c.Kind == "gitea" && strings.HasSuffix(c.r.URL.Path, "/hooks")) {
+		query.Set("page", strconv.Itoa(page+1))
+		next := url.URL{Scheme: "http", Host: c.r.Host, Path: c.r.URL.Path, RawQuery: query.Encode()}
+		h.Set("Link", "<"+next.String()+`>; rel="next"`)
+		if c.Kind == "gitlab" {
+			h.Set("X-Next-Page", query.Get("page"))
 		}
 	}
-	return http.StatusCreated, ""
+	return append([]object{}, items[min((page-1)*size, len(items)):min(page*size, len(items))]...)
 }
+
+func (c *call) getGiteaVersion() { c.send(http.StatusOK, object{"version": "1.24.0"}) }

@@ -1,0 +1,162 @@
+package forge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/bradleyfalzon/ghinstallation/v2"
+	"github.com/google/go-github/v88/github"
+)
+
+// minCloneValidity is how long the token that CloneLogin returns remains valid at least. Git sends it with each of
+// its requests, so it has to outlast a slow fetch. GitHub issues tokens for an hour.
+const minCloneValidity = 30 * time.Minute
+
+// ErrInvalidKey is returned by New if a GitHub App's private key cannot be parsed.
+var ErrInvalidKey = errors.New("not an RSA private key in PEM format; use the .pem file from the App's settings page")
+
+// gitHubApp is the Client for a GitHub App. It signs in to each installation with tokens that expire.
+type gitHubApp struct {
+	gitHubRepos
+	cfg       Config
+	transport *transport
+	api       *github.Client // authenticated as the App itself
+
+	mu      sync.Mutex
+	byOwner map[string]*installation
+	clones  map[string]*github.InstallationToken // by repository
+}
+
+// installation is the App's installation on one account. Its client renews its token before that expires.
+type installation struct {
+	id  int64
+	api *github.Client
+}
+
+func newGitHubApp(cfg Config, t *transport) (Client, error) {
+	signer, err := ghinstallation.NewAppsTransport(t, cfg.AppID, []byte(cfg.Secret))
+	if err != nil {
+		return nil, ErrInvalidKey
+	}
+	g := &gitHubApp{
+		cfg: cfg, transport: t,
+		byOwner: make(map[string]*installation), clones: make(map[string]*github.InstallationToken),
+	}
+	g.call = func(ctx context.Context, repo string, f gitHubCall) error {
+		return g.withInstallation(ctx, repo, func(in *installation, owner, name string) error { return f(in.api, owner, name) })
+	}
+	g.api, err = newGitHubAPI(t, signer)
+	return g, err
+}
+
+// withInstallation calls f with the installation that covers a repository. A cached installation is invalid if its
+// token was revoked or the App was installed again. Then f is called once more with a new one.
+func (g *gitHubApp) withInstallation(ctx context.Context, repo string, f func(in *installation, owner, name string) error) error {
+	owner, name, err := splitRepo(repo)
+	if err != nil {
+		return err
+	}
+	g.mu.Lock()
+	in := g.byOwner[strings.ToLower(owner)]
+	g.mu.Unlock()
+	if in != nil {
+		err := f(in, owner, name)
+		if code := StatusCode(err); code != http.StatusUnauthorized && code != http.StatusNotFound {
+			return err
+		}
+	}
+	found, _, err := g.api.Apps.GetRepositoryInstallation(ctx, owner, name)
+	if err != nil {
+		return fmt.Errorf("find the App's installation for %s: %w", repo, err)
+	}
+	if in, err = g.signIn(found.GetID()); err != nil {
+		return err
+	}
+	g.mu.Lock()
+	g.byOwner[strings.ToLower(owner)] = in
+	g.mu.Unlock()
+	return f(in, owner, name)
+}
+
+func (g *gitHubApp) signIn(id int64) (*installation, error) {
+	tokens, err := ghinstallation.New(g.transport, g.cfg.AppID, id, []byte(g.cfg.Secret))
+	if err != nil {
+		return nil, err
+	}
+	tokens.BaseURL = g.transport.baseURL()
+	api, err := newGitHubAPI(g.transport, tokens)
+	return &installation{id: id, api: api}, err
+}
+
+// installations returns the installations that are not suspended.
+func (g *gitHubApp) installations(ctx context.Context) ([]*github.Installation, error) {
+	all, err := gitHubPages(func(page *github.ListOptions) ([]*github.Installation, *github.Response, error) {
+		return g.api.Apps.ListInstallations(ctx, page)
+	})
+	return slices.DeleteFunc(all, func(in *github.Installation) bool { return in.SuspendedAt != nil }), err
+}
+
+func (g *gitHubApp) User(ctx context.Context) (User, error) {
+	app, _, err := g.api.Apps.Get(ctx, "")
+	return User{ID: app.GetID(), Login: app.GetSlug(), Name: app.GetName()}, err
+}
+
+func (g *gitHubApp) Organizations(ctx context.Context) ([]string, error) {
+	all, err := g.installations(ctx)
+	return convert(all, func(in *github.Installation) string { return in.GetAccount().GetLogin() }), err
+}
+
+func (g *gitHubApp) Repositories(ctx context.Context) ([]Repository, error) {
+	installations, err := g.installations(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []Repository
+	for _, found := range installations {
+		in, err := g.signIn(found.GetID())
+		if err != nil {
+			return nil, err
+		}
+		repos, err := gitHubPages(func(page *github.ListOptions) ([]*github.Repository, *github.Response, error) {
+			list, resp, err := in.api.Apps.ListRepos(ctx, page)
+			return list.GetRepositories(), resp, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		p := found.GetPermissions()
+		for _, repo := range convert(repos, fromGitHub) {
+			repo.Permission = permissionOf(p.GetRepositoryHooks() == "write", p.GetStatuses() == "write", true)
+			all = append(all, repo)
+		}
+	}
+	return all, nil
+}
+
+func (g *gitHubApp) CloneLogin(ctx context.Context, repo string) (user, password string, err error) {
+	g.mu.Lock()
+	token := g.clones[repo]
+	g.mu.Unlock()
+	if time.Until(token.GetExpiresAt().Time) > minCloneValidity {
+		return gitHubGitUser, token.GetToken(), nil
+	}
+	err = g.withInstallation(ctx, repo, func(in *installation, _, name string) (err error) {
+		token, _, err = g.api.Apps.CreateInstallationToken(ctx, in.id, &github.InstallationTokenOptions{
+			Repositories: []string{name}, Permissions: &github.InstallationPermissions{Contents: new("read")},
+		})
+		return err
+	})
+	if err != nil {
+		return "", "", err
+	}
+	g.mu.Lock()
+	g.clones[repo] = token
+	g.mu.Unlock()
+	return gitHubGitUser, token.GetToken(), nil
+}

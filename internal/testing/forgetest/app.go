@@ -1,0 +1,185 @@
+package forgetest
+
+import (
+	"crypto"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"encoding/pem"
+	"io"
+	"net/http"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// App is a GitHub App. It is installed on every owner of the forge's projects.
+type App struct {
+	ID          int64
+	Permissions map[string]string
+	// TokenLifetime is how long an installation token is valid.
+	TokenLifetime time.Duration
+
+	installs int64 // how often the App was installed again
+	tokens   map[string]installationToken
+}
+
+type installationToken struct {
+	User
+	expires time.Time
+}
+
+var appKeyOnce = sync.OnceValue(func() *rsa.PrivateKey {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		panic(err)
+	}
+	return key
+})
+
+// NewApp returns an App with the permissions that narwhal needs.
+func NewApp() *App {
+	return &App{
+		ID: 4242, TokenLifetime: time.Hour, tokens: make(map[string]installationToken),
+		Permissions: map[string]string{"metadata": "read", "contents": "read", "statuses": "write", "repository_hooks": "write"},
+	}
+}
+
+// Key returns the App's private key, as GitHub offers it for download.
+func (a *App) Key() string {
+	return string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(appKeyOnce())}))
+}
+
+// InstallationTokens returns the number of installation tokens issued since the last installation.
+func (f *Forge) InstallationTokens() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.App.tokens)
+}
+
+// ReinstallApp revokes the App's tokens and gives its installations new IDs.
+func (f *Forge) ReinstallApp() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.App.installs++
+	clear(f.App.tokens)
+}
+
+func (a *App) userOf(token string) *User {
+	if a == nil {
+		return nil
+	}
+	if t, ok := a.tokens[token]; ok && time.Now().Before(t.expires) {
+		return &t.User
+	}
+	return nil
+}
+
+// verifyAppKey checks the request's JSON Web Token, and responds if it is invalid.
+func (c *call) verifyAppKey() bool {
+	parts := strings.Split(strings.TrimPrefix(c.r.Header.Get("Authorization"), "Bearer "), ".")
+	if c.App != nil && len(parts) == 3 {
+		var claims struct {
+			Iss string
+			Exp int64
+		}
+		payload, _ := base64.RawURLEncoding.DecodeString(parts[1])
+		signature, _ := base64.RawURLEncoding.DecodeString(parts[2])
+		digest := sha256.Sum256([]byte(parts[0] + "." + parts[1]))
+		if rsa.VerifyPKCS1v15(&appKeyOnce().PublicKey, crypto.SHA256, digest[:], signature) == nil &&
+			json.Unmarshal(payload, &claims) == nil && claims.Iss == strconv.FormatInt(c.App.ID, 10) {
+			if left := time.Until(time.Unix(claims.Exp, 0)); left > 0 && left <= 10*time.Minute {
+				return true
+			}
+		}
+	}
+	c.fail(http.StatusUnauthorized, "A JSON web token could not be decoded")
+	return false
+}
+
+func (c *call) getApp() {
+	c.send(http.StatusOK, object{"id": c.App.ID, "slug": "narwhal-ci", "name": "narwhal CI", "permissions": c.App.Permissions})
+}
+
+// owners returns the accounts on which the App is installed.
+func (c *call) owners() (owners []string) {
+	for _, project := range c.Projects {
+		if owner := path.Dir(project); !slices.Contains(owners, owner) {
+			owners = append(owners, owner)
+		}
+	}
+	return owners
+}
+
+func (c *call) installationID(owner string) int64 {
+	return 1000*(c.App.installs+1) + int64(slices.Index(c.owners(), owner))
+}
+
+func (c *call) installationObject(owner string) object {
+	return object{"id": c.installationID(owner), "account": object{"login": owner}, "permissions": c.App.Permissions}
+}
+
+func (c *call) listInstallations() {
+	var all []object
+	for _, owner := range c.owners() {
+		all = append(all, c.installationObject(owner))
+	}
+	c.send(http.StatusOK, c.page(all))
+}
+
+func (c *call) getInstallation() {
+	if !slices.Contains(c.Projects, c.project) {
+		c.notFound()
+		return
+	}
+	c.send(http.StatusOK, c.installationObject(path.Dir(c.project)))
+}
+
+func (c *call) createInstallationToken() {
+	in := struct {
+		Repositories []string
+		Permissions  map[string]string
+	}{}
+	if err := json.NewDecoder(c.r.Body).Decode(&in); err != nil && err != io.EOF {
+		c.fail(http.StatusBadRequest, "Problems parsing JSON")
+		return
+	}
+	if in.Permissions == nil {
+		in.Permissions = c.App.Permissions
+	}
+	t := installationToken{
+		User:    User{Login: "narwhal-ci[bot]", Permissions: in.Permissions, Repos: make(map[string]string)},
+		expires: time.Now().Add(c.App.TokenLifetime),
+	}
+	found := false
+	for _, project := range c.Projects {
+		if strconv.FormatInt(c.installationID(path.Dir(project)), 10) != c.r.PathValue("id") {
+			continue
+		}
+		found = true
+		if in.Repositories == nil || slices.Contains(in.Repositories, path.Base(project)) {
+			t.Repos[project] = "admin"
+		}
+	}
+	switch {
+	case !found:
+		c.notFound()
+	case len(t.Repos) < len(in.Repositories):
+		c.fail(http.StatusUnprocessableEntity, "There is at least one repository that does not exist or is not accessible")
+	default:
+		t.Token = "ghs_" + rand.Text()
+		c.App.tokens[t.Token] = t
+		c.send(http.StatusCreated, object{"token": t.Token, "expires_at": t.expires.UTC(), "permissions": t.Permissions})
+	}
+}
+
+func (c *call) listInstalledRepos() {
+	repos := c.reposOfUser(1)
+	c.send(http.StatusOK, object{"total_count": len(repos), "repositories": c.page(repos)})
+}

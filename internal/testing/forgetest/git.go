@@ -1,0 +1,97 @@
+package forgetest
+
+import (
+	"net/http"
+	"net/http/cgi"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// serveGit serves fetches over git's smart HTTP protocol. A private project needs a token as the password.
+func (f *Forge) serveGit(w http.ResponseWriter, r *http.Request) {
+	project, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), ".git/")
+	if code := f.authorizeGit(r, project); code != http.StatusOK {
+		w.Header().Set("WWW-Authenticate", `Basic realm="forge"`)
+		http.Error(w, http.StatusText(code), code)
+		return
+	}
+	git, err := exec.LookPath("git")
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	env := []string{"GIT_PROJECT_ROOT=" + f.gitRoot, "GIT_HTTP_EXPORT_ALL=1", "GIT_PROTOCOL=" + r.Header.Get("Git-Protocol")}
+	(&cgi.Handler{Path: git, Args: []string{"http-backend"}, Env: env}).ServeHTTP(w, r)
+}
+
+func (f *Forge) authorizeGit(r *http.Request, project string) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if slices.Contains(f.Public, project) {
+		return http.StatusOK
+	}
+	name, password, _ := r.BasicAuth()
+	switch user := f.userOf(password); {
+	case user == nil, name == "":
+		return http.StatusUnauthorized
+	case user.Repos[project] == "":
+		return http.StatusNotFound
+	case !user.tokenAllows(f.Kind, readCode):
+		return http.StatusForbidden
+	}
+	return http.StatusOK
+}
+
+// Commit commits files to a branch of a project, and returns the commit's SHA. A new branch starts at main. It sends
+// no webhook. The forge must have been started.
+func (f *Forge) Commit(t testing.TB, project, branch string, files map[string]string) string {
+	t.Helper()
+	if _, err := os.Stat(f.gitDir(project)); err != nil {
+		f.git(t, project, "init", "--quiet", "--bare", "--initial-branch=main")
+	}
+	work, args := t.TempDir(), []string{"commit-tree", "-m", "Update " + branch}
+	f.git(t, project, "read-tree", "--empty")
+	for _, start := range []string{branch, "main"} {
+		if parent := f.head(t, project, start); parent != "" {
+			f.git(t, project, "read-tree", parent)
+			args = append(args, "-p", parent)
+			break
+		}
+	}
+	for name, content := range files {
+		file := filepath.Join(work, "blob")
+		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		f.git(t, project, "update-index", "--add", "--cacheinfo", "100644", f.git(t, project, "hash-object", "-w", file), name)
+	}
+	sha := f.git(t, project, append(args, f.git(t, project, "write-tree"))...)
+	f.git(t, project, "update-ref", "refs/heads/"+branch, sha)
+	return sha
+}
+
+// head returns the commit of a branch, or "".
+func (f *Forge) head(t testing.TB, project, branch string) string {
+	t.Helper()
+	return f.git(t, project, "for-each-ref", "--format=%(objectname)", "refs/heads/"+branch)
+}
+
+func (f *Forge) gitDir(project string) string { return filepath.Join(f.gitRoot, project+".git") }
+
+func (f *Forge) git(t testing.TB, project string, args ...string) string {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(f.gitDir(project)), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("git", append([]string{"-c", "user.name=Test", "-c", "user.email=test@example.com"}, args...)...)
+	cmd.Env = append(os.Environ(), "GIT_DIR="+f.gitDir(project), "GIT_CONFIG_GLOBAL=/dev/null")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("git %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return strings.TrimSpace(string(out))
+}

@@ -1,0 +1,89 @@
+package forgetest
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// Status is a commit status that the forge accepted.
+type Status struct {
+	Project     string `json:"-"`
+	SHA         string `json:"-"`
+	State       string `json:"state"`
+	TargetURL   string `json:"target_url"`
+	Description string `json:"description"`
+	Context     string `json:"context"`
+	Name        string `json:"name"` // GitLab's name for Context
+	Ref         string `json:"ref"`
+}
+
+// Statuses returns the accepted statuses of a commit, oldest first.
+func (f *Forge) Statuses(sha string) (all []Status) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, s := range f.statuses {
+		if s.SHA == sha {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+var shaPattern = regexp.MustCompile(`^[0-9a-f]{40}$`)
+
+func (c *call) createStatus() {
+	var s Status
+	if !c.decode(&s) {
+		return
+	}
+	s.Project, s.SHA = c.project, c.r.PathValue("sha")
+	if c.Kind == "gitlab" {
+		s.Context = s.Name
+	}
+	if !shaPattern.MatchString(s.SHA) || strings.Trim(s.SHA, "0") == "" {
+		c.fail(http.StatusUnprocessableEntity, "No commit found for SHA: "+s.SHA)
+		return
+	}
+	if code, message := c.validate(&s); message != "" {
+		c.fail(code, message)
+		return
+	}
+	c.statuses = append(c.statuses, s)
+	c.send(http.StatusCreated, s)
+}
+
+var validStates = map[string][]string{
+	"github": {"error", "failure", "pending", "success"},
+	"gitlab": {"pending", "running", "success", "failed", "canceled", "skipped"},
+	"gitea":  {"pending", "success", "error", "failure", "warning"},
+}
+
+func (f *Forge) validate(s *Status) (status int, message string) {
+	maxDescription := map[string]int{"github": 140, "gitlab": 255, "gitea": 1 << 16}[f.Kind]
+	switch {
+	case !slices.Contains(validStates[f.Kind], s.State):
+		return http.StatusUnprocessableEntity, "state does not have a valid value"
+	case utf8.RuneCountInString(s.Description) > maxDescription:
+		return http.StatusUnprocessableEntity, fmt.Sprintf("description is too long (maximum is %d characters)", maxDescription)
+	case f.Kind == "github" && strings.ContainsFunc(s.Description, func(r rune) bool { return utf8.RuneLen(r) == 4 }):
+		return http.StatusUnprocessableEntity, "description contains a four-byte character"
+	case strings.ContainsRune(s.Description, 0):
+		return http.StatusUnprocessableEntity, "description contains a NUL"
+	}
+	if f.Kind == "gitlab" && (s.State == "pending" || s.State == "running") {
+		for _, previous := range slices.Backward(f.statuses) {
+			if previous.SHA != s.SHA || previous.Context != s.Context || previous.Ref != s.Ref {
+				continue
+			}
+			if previous.State == s.State { // GitLab rejects a transition to the current state
+				return http.StatusBadRequest, fmt.Sprintf("Cannot transition status via :x from :%s (Reason(s): Status cannot transition via \"x\")", s.State)
+			}
+			break
+		}
+	}
+	return http.StatusCreated, ""
+}

@@ -34,7 +34,7 @@ var (
 	ErrInvalidToken = errors.New("the token is invalid")
 )
 
-// TokenLookup finds an API token by its SHA-256 digest, or by the digest's first 8 bytes, which are the token's ID.
+// TokenLookup finds an API token or a person's session by its SHA-256 digest, or by the first 8 bytes, which are its ID.
 // It returns nil and no error if there is no such token. An error means that the lookup is currently impossible.
 type TokenLookup func(ctx context.Context, digest []byte) (*fsm.APIToken, error)
 
@@ -128,6 +128,11 @@ func (a *Auth) NewToken(caller Caller, key string) (token string, digest []byte)
 // Caller authenticates a request against a route's requirements. It returns ErrNoCredentials, ErrInvalidToken or
 // an error from find.
 func (a *Auth) Caller(r *http.Request, required Requirement, find TokenLookup) (Caller, error) {
+	c, err := a.identify(r, required, find)
+	return c.For(required), err
+}
+
+func (a *Auth) identify(r *http.Request, required Requirement, find TokenLookup) (Caller, error) {
 	if credential, ok := Bearer(r); ok {
 		return a.ByToken(r.Context(), credential, find)
 	}
@@ -165,7 +170,11 @@ func (a *Auth) callerForDigest(ctx context.Context, digest []byte, find TokenLoo
 	case token == nil || token.Expired(a.now()):
 		return Caller{}, ErrInvalidToken
 	}
-	return Caller{Name: token.Name, Role: token.Role, Grant: token.ID(), Scope: token.Repos}, nil
+	c := Caller{Name: token.Name, Role: token.Role, Grant: token.ID(), Scope: token.Repos}
+	if h := token.Holder; h != nil {
+		c.PersonID, c.Groups, c.Roles = h.ID, h.Groups, h.Roles
+	}
+	return c, nil
 }
 
 // Bearer returns a request's bearer token.

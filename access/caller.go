@@ -20,7 +20,10 @@ type Caller struct {
 	// Role is the caller's role on all of Scope. It is empty for an anonymous caller. A person can have a higher role
 	// on some repositories; see RoleOn.
 	Role fsm.Role
-	// Grant is the API token's ID. It is empty for the cluster's built-in token and for anonymous callers.
+	// Roles lists all roles of a person, highest first. Role and Scope are the part that the route requires; see For.
+	Roles []fsm.RoleBinding
+	// Grant is the ID of the API token or of the person's session. It is empty for the cluster's built-in token and for
+	// anonymous callers.
 	Grant string
 	// Scope lists the repositories that the token is limited to; empty means all. For an anonymous caller it lists
 	// the public repositories.
@@ -86,6 +89,8 @@ func (r Requirement) DenialReason(c Caller) string {
 	switch {
 	case r.Free:
 		return ""
+	case c.IsPerson():
+		return r.denyPerson(c.For(r))
 	case r.Role != "" && !c.Role.Allows(r.Role):
 		return fmt.Sprintf("this requires the role %s, but %s; "+
 			"an admin can create a suitable token with `narwhal token create NAME --role %s`", rolesAtLeast(r.Role), c.describeRole(), r.Role)

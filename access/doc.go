@@ -3,8 +3,8 @@
 // replicated state.
 //
 // Invariant: a request without valid credentials is anonymous, and can only read the repositories that the operator
-// has made public. A session has no rights of its own. It refers to the token that opened it, and is valid only as
-// long as that token is.
+// has made public. A session cookie has no rights of its own. It refers to an API token or to a person's session
+// in the replicated state, and is valid only as long as that is.
 //
 // Start reading at Auth.Caller (auth.go). Package api assigns a Requirement to each route.
 package access

@@ -59,10 +59,15 @@ func (a *Auth) bySession(r *http.Request, find TokenLookup) (Caller, error) {
 // site, such as a forge's commit status, but not with requests that another site's page makes. The API additionally
 // checks writes.
 func (a *Auth) NewSession(c Caller, secure bool) *http.Cookie {
-	payload := strconv.FormatInt(a.now().Add(sessionTTL).Unix(), 10) + "-" + c.Grant + "-" + rand.Text()
+	return a.SessionCookie(c.Grant, sessionTTL, secure)
+}
+
+// SessionCookie is like NewSession, for the ID of a token or of a person's session, and with the given lifetime.
+func (a *Auth) SessionCookie(id string, lifetime time.Duration, secure bool) *http.Cookie {
+	payload := strconv.FormatInt(a.now().Add(lifetime).Unix(), 10) + "-" + id + "-" + rand.Text()
 	return &http.Cookie{
 		Name: sessionCookie, Value: payload + "." + base64.RawURLEncoding.EncodeToString(a.sign(payload)),
-		Path: "/", MaxAge: int(sessionTTL / time.Second), HttpOnly: true, Secure: secure, SameSite: http.SameSiteLaxMode,
+		Path: "/", MaxAge: int(lifetime / time.Second), HttpOnly: true, Secure: secure, SameSite: http.SameSiteLaxMode,
 	}
 }
 

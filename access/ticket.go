@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/codepr/narwhal/fsm"
 )
 
 // TicketParam is the query parameter that carries a ticket. Browsers cannot add headers to an event stream request,
@@ -86,6 +84,7 @@ func (a *Auth) verifyPageCredential(ctx context.Context, kind, credential, reque
 			return Caller{}, err
 		}
 	}
-	c.Role, c.Origin = fsm.RoleReader, string(origin)
+	c = c.readOnly()
+	c.Origin = string(origin)
 	return c, nil
 }

@@ -204,6 +204,9 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.updateKeyRotation(c.UpdateKeyRotation)
 	case c.Reseal != nil:
 		return tx.reseal(c.Reseal)
+	case c.SetSignInProvider != nil, c.RemoveSignInProvider != nil, c.OpenSession != nil, c.RefreshPerson != nil,
+		c.EndSessions != nil, c.ChangeAllowRules != nil:
+		return tx.applySignIn(c)
 	case c.RemoveGrant != nil:
 		return tx.removeAPIToken(c.RemoveGrant)
 	case c.SaveCache != nil:

@@ -64,6 +64,13 @@ type Command struct {
 
 	ChangeSettings *ChangeSettings `cbor:"60,keyasint,omitempty" since:"7"`
 
+	SetSignInProvider    *SetSignInProvider    `cbor:"150,keyasint,omitempty" since:"8"`
+	RemoveSignInProvider *RemoveSignInProvider `cbor:"151,keyasint,omitempty" since:"8"`
+	ChangeAllowRules     *ChangeAllowRules     `cbor:"155,keyasint,omitempty" since:"8"`
+	OpenSession          *OpenSession          `cbor:"152,keyasint,omitempty" since:"8"`
+	RefreshPerson        *RefreshPerson        `cbor:"153,keyasint,omitempty" since:"8"`
+	EndSessions          *EndSessions          `cbor:"154,keyasint,omitempty" since:"8"`
+
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
 	ChangeHistory *ChangeHistory `cbor:"85,keyasint,omitempty" since:"7"`
@@ -79,7 +86,7 @@ type AddBuild struct {
 	Inputs map[string]string `json:"inputs,omitempty"`
 	// Missed is true if the push was found by polling the remote and no webhook reported it.
 	Missed bool `json:"missed,omitempty" since:"2"`
-	// By is the name of the API token that started a manual build.
+	// By is the name of the person or API token that started a manual build.
 	By string `json:"by,omitempty" since:"3"`
 	// Failed re-runs only the jobs of RetryOf that did not pass, and reuses its plan and passed jobs. Commit and
 	// Inputs must be those of RetryOf. The command then fails with ErrUnknownBuild, ErrUnfinished or ErrNoneFailed

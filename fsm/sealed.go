@@ -34,6 +34,9 @@ func (s *State) SealedValues() iter.Seq[SealedValue] {
 				return
 			}
 		}
+		if !s.signIn.sealedValues(yield) {
+			return
+		}
 		for v := range values(s.targets) {
 			if !yield(SealedValue{SealedInTarget, "", v.Name, v.SealedFor(), v.Sealed}) {
 				return
@@ -49,6 +52,9 @@ func (s *State) SealedValues() iter.Seq[SealedValue] {
 
 // SameSealedValues reports in constant time whether s certainly has the same sealed values as an earlier state.
 func (s *State) SameSealedValues(earlier *State) bool {
+	if s.signIn != earlier.signIn {
+		return false
+	}
 	return s.secrets.Root() == earlier.secrets.Root() && s.targets.Root() == earlier.targets.Root() &&
 		s.settings.Root() == earlier.settings.Root()
 }
@@ -75,6 +81,8 @@ func (tx *txn) reseal(c *Reseal) error {
 			next.Sealed = c.Sealed
 			tx.secrets.Insert(nameKey(c.Repo, c.Name), &next)
 		}
+	case SealedInProvider, SealedInPerson:
+		tx.signIn.reseal(c)
 	case SealedInTarget:
 		if old, ok := tx.targets.Get([]byte(c.Name)); ok && bytes.Equal(old.Sealed, c.Was) {
 			next := *old

@@ -62,6 +62,8 @@ type snapshotHeader struct {
 	LeaseBound time.Duration `json:"lease_bound,omitempty"`
 	Manifest   *Manifest     `json:"manifest,omitempty"`
 
+	SignIn *signInSnapshot `json:"sign_in,omitempty"`
+
 	KeyRotation *KeyRotation `json:"key_rotation,omitempty"`
 
 	RemovedNodes []NodeID `json:"removed_nodes,omitempty"`
@@ -99,7 +101,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest,
 		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
-		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq,
+		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq, SignIn: s.signIn.snapshot(),
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
 		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
 		LastRepo: s.lastRepo, Repos: s.repos.Len(), Settings: s.settings.Len(),
@@ -180,6 +182,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	tx := begin(New(), h.Index)
 	tx.now, tx.epoch, tx.history, tx.leaseBound = h.Now, h.Epoch, h.History, h.LeaseBound
 	tx.removedNodes = h.RemovedNodes
+	tx.signIn.restore(h.SignIn)
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo

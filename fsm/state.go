@@ -35,6 +35,8 @@ type State struct {
 
 	rotation *KeyRotation // nil before the first key rotation
 
+	signIn signInState
+
 	nextNotification uint64 // Seq of the next notification
 
 	removedNodes []NodeID // see RemovedNodes; replaced, never modified
@@ -84,6 +86,7 @@ func NewWithHistory(builds int) *State {
 		nextBuild:    1,
 		nextEvent:    1,
 		nextAuditSeq: 1,
+		signIn:       newSignInState(),
 
 		nextNotification: 1,
 

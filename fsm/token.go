@@ -22,6 +22,8 @@ type APIToken struct {
 	By      string    `json:"by"`
 	At      time.Time `json:"at"`               // set by Apply
 	Expires time.Time `json:"expires,omitzero"` // zero means never
+	// Holder is set only in a result of State.Credential, if the token is a person's session. It is never stored.
+	Holder *TokenHolder `json:"holder,omitempty" since:"8"`
 }
 
 // AddAPIToken creates an API token. It fails with ErrTokenConflict if the name is in use or the token limit is
@@ -92,6 +94,8 @@ func (t *APIToken) validationMessage() string {
 	switch {
 	case len(t.Digest) != tokenDigestLen:
 		return "a token requires a SHA-256 digest"
+	case t.Holder != nil:
+		return "a token cannot belong to a person"
 	case !tokenNamePattern.MatchString(t.Name):
 		return "a token name must have 1 to 63 letters, digits or . _ @ + - and start with a letter or digit"
 	case slices.Contains(reservedTokenNames, t.Name):

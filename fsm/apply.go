@@ -198,6 +198,12 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.setSecret(c.SetSecret)
 	case c.RemoveSecret != nil:
 		return tx.removeSecret(c.RemoveSecret)
+	case c.RestrictSecret != nil:
+		return tx.restrictSecret(c.RestrictSecret)
+	case c.SetEnvironment != nil:
+		return tx.setEnvironment(c.SetEnvironment)
+	case c.RemoveEnvironment != nil:
+		return tx.removeEnvironment(c.RemoveEnvironment)
 	case c.StartKeyRotation != nil:
 		return tx.startKeyRotation(c.StartKeyRotation)
 	case c.UpdateKeyRotation != nil:

@@ -71,9 +71,12 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 			return true
 		})
 	}
-	hadRepos := tx.version >= sinceRepos
+	hadRepos, hadTrust := tx.version >= sinceRepos, tx.version >= sinceTrust
 	tx.version = max(tx.version, c.Version)
 	if !hadRepos && tx.version >= sinceRepos {
 		tx.migrateRepos()
+	}
+	if !hadTrust && tx.version >= sinceTrust {
+		tx.migrateProtectedBranches()
 	}
 }

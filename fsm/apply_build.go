@@ -30,6 +30,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	}
 	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, RetryJob: c.RetryJob, Inputs: c.Inputs, By: c.By}
 	tx.classifyRef(b, c)
+	tx.classifyEvent(b, old)
 	if b.RefState == RefCurrent {
 		tx.recordHead(b, c.Missed)
 	}
@@ -95,7 +96,7 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 // addJob stores a job and advances it as far as its dependencies allow. The caller must already have counted the job
 // in b.Jobs and b.Open.
 func (tx *txn) addJob(b *Build, j *Job) {
-	j.Status = Blocked
+	j.Status, j.NeedsApprover = Blocked, tx.needsApprover(j)
 	tx.putJob(j)
 	switch {
 	case j.Spec.Skip != "":

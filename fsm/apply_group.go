@@ -51,7 +51,7 @@ func (tx *txn) newerPushInGroup(b *Build, group string) (BuildID, bool) {
 // approval, and a job with a job-level group only after its dependencies have ended. Until then it might never run,
 // so it must not cancel jobs that do.
 func competesForGroup(j *Job, version uint) bool {
-	if j.Status.Terminal() || j.Spec.When.Manual && j.ApprovedBy == "" {
+	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" {
 		return false
 	}
 	c, _ := j.Group()

@@ -36,6 +36,9 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	next := *j
 	next.Status = Assigned
 	next.NotBefore = time.Time{}
+	if _, privileged := tx.policy().privileges(tx.buildOf(j), j); privileged {
+		next.Privileged = true
+	}
 	next.Attempts = append(slices.Clip(j.Attempts), Attempt{
 		N: c.N, Node: c.Node, Incarnation: c.Incarnation, Token: Token{Epoch: tx.epoch, Index: tx.index},
 		Status: Assigned, AssignedAt: tx.now,
@@ -102,6 +105,7 @@ func (tx *txn) startAttempt(c *StartAttempt) error {
 	tx.putJob(j)
 	tx.emitJob(tx.buildOf(j), j)
 	tx.recordAttempt(j, TimelineStarted)
+	tx.recordDeployment(j)
 	return nil
 }
 
@@ -247,6 +251,7 @@ func (tx *txn) endJob(j *Job, o Outcome) {
 	tx.putBuild(&b)
 	tx.emitJob(&b, j)
 	tx.recordJob(j, TimelineEnded)
+	tx.recordDeployment(j)
 	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
 	if j.Kind == KindRun {
 		tx.wakeDependents(&b, j)

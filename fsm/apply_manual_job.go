@@ -34,8 +34,11 @@ func (tx *txn) decideJob(c *DecideJob) error {
 		tx.endJob(&j, Outcome{Status: Canceled, Cause: CauseRejected, Message: "rejected by " + c.By})
 		return nil
 	}
+	if err := tx.checkApproval(old); err != nil {
+		return err
+	}
 	tx.audit(event)
-	j.ApprovedBy = c.By
+	j.ApprovedBy, j.NeedsApprover = c.By, j.NeedsApprover || tx.needsApprover(old)
 	tx.recordJob(&j, TimelineApproved)
 	tx.queue(&j)
 	tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)

@@ -6,6 +6,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	if o.Ref != nil || o.Plan != nil {
 		tx.applyRefCheck(tx.buildOf(j), o.Ref)
 	}
+	tx.applyVerification(tx.buildOf(j), o.Verification)
 	b := tx.buildOf(j)
 	if b.RefState == RefSuperseded {
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseReplaced, Message: tx.supersededMessage(b)})

@@ -89,6 +89,7 @@ func (tx *txn) addRepo(c *AddRepo) error {
 	r := tx.repoOrNew(c.Name, tx.now)
 	tx.setCloneURL(&r, c.CloneURL, c.Settings)
 	r.AddedBy, r.Forge, r.DefaultBranch = c.By, cmp.Or(r.Forge, c.Forge), cmp.Or(c.DefaultBranch, r.DefaultBranch)
+	tx.protectBranch(&r, r.DefaultBranch)
 	tx.updateRepo(&r)
 	tx.audit(AuditEvent{Did: AuditRepoAdded, By: c.By, On: c.CloneURL, Repo: c.Name})
 	return nil
@@ -111,6 +112,7 @@ func (tx *txn) changeRepo(c *ChangeRepo) error {
 	if c.DefaultBranch != "" { // the remote can be read
 		r.DefaultBranch, r.PollError, r.PollFailedAt = c.DefaultBranch, "", time.Time{}
 	}
+	tx.protectBranch(&r, c.DefaultBranch)
 	tx.updateRepo(&r)
 	return nil
 }
@@ -169,6 +171,7 @@ func (tx *txn) observeRepo(c *ObserveRepo) {
 	}
 	r := *old
 	r.DefaultBranch, r.PollError = cmp.Or(c.DefaultBranch, r.DefaultBranch), c.PollError
+	tx.protectBranch(&r, c.DefaultBranch)
 	switch {
 	case c.PollError == "":
 		r.PollFailedAt = time.Time{}

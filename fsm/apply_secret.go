@@ -10,10 +10,52 @@ func (tx *txn) setSecret(c *SetSecret) error {
 	if s.Name == "" || len(s.Sealed) == 0 || strings.ContainsRune(s.Repo+s.Name, 0) {
 		return fmt.Errorf("%w: a secret requires a name and a value", ErrInvalid)
 	}
-	s.At = tx.now
+	if s.Restriction.Restricts() && tx.version < sinceTrust {
+		return errRestrictionTooNew
+	}
+	if env, _ := SplitSecretName(s.Name); env != "" && tx.version >= sinceTrust {
+		if _, ok := tx.policy().environment(s.Repo, env); !ok {
+			return ErrUnknownEnvironment
+		}
+	}
+	s.At, s.Restriction = tx.now, nil
+	if old, ok := tx.secrets.Get(nameKey(s.Repo, s.Name)); ok {
+		s.Restriction = old.Restriction
+	}
 	tx.secrets.Insert(nameKey(s.Repo, s.Name), &s)
 	tx.audit(secretAuditEvent(AuditSecretSet, s.By, s.Repo, s.Name))
+	if r := c.Secret.Restriction; r != nil {
+		tx.setRestriction(s, r, s.By)
+	}
 	return nil
+}
+
+var errRestrictionTooNew = fmt.Errorf("%w: upgrade all nodes before you restrict a secret", ErrVersionTooNew)
+
+func (tx *txn) restrictSecret(c *RestrictSecret) error {
+	s, ok := tx.secrets.Get(nameKey(c.Repo, c.Name))
+	switch {
+	case tx.version < sinceTrust:
+		return errRestrictionTooNew
+	case !ok:
+		return ErrUnknownSecret
+	}
+	tx.setRestriction(*s, &c.Restriction, c.By)
+	return nil
+}
+
+// setRestriction stores s with another restriction, which may be empty.
+func (tx *txn) setRestriction(s Secret, r *Restriction, by string) {
+	switch {
+	case r.Restricts():
+		s.Restriction = r
+		tx.audit(secretAuditEvent(AuditSecretRestricted, by, s.Repo, s.Name))
+		tx.pinCloneURL(s.Repo, by)
+	case s.Restriction != nil:
+		s.Restriction = nil
+		tx.audit(secretAuditEvent(AuditSecretUnrestricted, by, s.Repo, s.Name))
+	}
+	tx.secrets.Insert(nameKey(s.Repo, s.Name), &s)
 }
 
 func (tx *txn) removeSecret(c *RemoveSecret) error {

@@ -70,6 +70,9 @@ type Command struct {
 	OpenSession          *OpenSession          `cbor:"152,keyasint,omitempty" since:"8"`
 	RefreshPerson        *RefreshPerson        `cbor:"153,keyasint,omitempty" since:"8"`
 	EndSessions          *EndSessions          `cbor:"154,keyasint,omitempty" since:"8"`
+	RestrictSecret       *RestrictSecret       `cbor:"160,keyasint,omitempty" since:"8"`
+	SetEnvironment       *SetEnvironment       `cbor:"161,keyasint,omitempty" since:"8"`
+	RemoveEnvironment    *RemoveEnvironment    `cbor:"162,keyasint,omitempty" since:"8"`
 
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
@@ -150,6 +153,8 @@ type Outcome struct {
 
 	// Ref is the remote's response, if the plan job had to check the build's ref.
 	Ref *RefCheck `json:"ref,omitempty" since:"6" optional:"true"`
+	// Verification is set by a plan job that had to verify the build's commit.
+	Verification *RefVerification `json:"verification,omitempty" since:"8" optional:"true"`
 	// SkipMarker is the marker, such as "[skip ci]", that a plan job found in the commit message.
 	SkipMarker string `json:"skip_marker,omitempty" since:"6" optional:"true"`
 	// NoPipeline is true if a plan job failed because the commit has no pipeline file.
@@ -232,7 +237,9 @@ type RaiseVersion struct {
 	Version uint `json:"version"` // ignored unless higher than the current version
 }
 
-// SetSecret stores a secret, replacing any secret with the same repository and name.
+// SetSecret stores a secret, replacing any secret with the same repository and name. If Secret.Restriction is nil,
+// the existing restriction stays; an empty one removes it. For a secret of an environment, the command fails with
+// ErrUnknownEnvironment.
 type SetSecret struct {
 	Secret Secret `json:"secret"`
 }
@@ -245,7 +252,8 @@ type RemoveSecret struct {
 }
 
 // DecideJob approves or rejects a Held job. An approved job is queued, and a rejected job ends as Canceled with
-// CauseRejected. It fails with ErrNotHeld if the job is not held.
+// CauseRejected. It fails with ErrNotHeld if the job is not held, and an approval fails with ErrDenied if a restriction
+// forbids the job to run.
 type DecideJob struct {
 	Job     JobID  `json:"job"`
 	Approve bool   `json:"approve"`

@@ -136,6 +136,10 @@ type Build struct {
 
 	// RefState says how Commit relates to its ref.
 	RefState RefState `json:"ref_state,omitempty"`
+	// Verification says whether git has confirmed that the commit is on its ref.
+	Verification Verification `json:"verification,omitempty"`
+	// CountsAsManual is true if restrictions treat the build as manual although it has another event.
+	CountsAsManual bool `json:"counts_as_manual,omitempty"`
 	// OutOfOrder is true if the push did not continue the recorded chain of SHAs of its ref.
 	OutOfOrder bool `json:"out_of_order,omitempty"`
 	// Missed is true if the push was found on the remote and no webhook had reported it.

@@ -64,6 +64,10 @@ var (
 	ErrRepoBusy = errors.New("the repository has a running job")
 	// ErrRepoChanged is returned when a secret was set while its repository was being renamed.
 	ErrRepoChanged = errors.New("the repository changed during the rename")
+	// ErrUnknownSecret is returned when there is no such secret.
+	ErrUnknownSecret = errors.New("no such secret")
+	// ErrDenied is returned for the approval of a job that a restriction forbids to run.
+	ErrDenied = errors.New("the job may not run")
 	// ErrNodeBusy is returned when the node to be removed still has jobs.
 	ErrNodeBusy = errors.New("the node still has jobs placed on it")
 	// ErrTooMany is returned when the limit on forges and webhooks is reached.

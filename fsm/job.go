@@ -44,6 +44,10 @@ type Job struct {
 	ReplacedBy BuildID `json:"replaced_by,omitempty"`
 	// ApprovedBy is the user who approved the held job.
 	ApprovedBy string `json:"approved_by,omitempty"`
+	// NeedsApprover is true if the job's environment requires an approval by one of its approvers.
+	NeedsApprover bool `json:"needs_approver,omitempty"`
+	// Privileged is true if an attempt was placed with a restricted secret or a protected environment.
+	Privileged bool `json:"privileged,omitempty"`
 	// RejectedBy is the user who rejected the held job.
 	RejectedBy string `json:"rejected_by,omitempty"`
 

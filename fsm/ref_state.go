@@ -134,11 +134,12 @@ func (s *State) PreviousPush(b *Build) (*Build, bool) {
 }
 
 // BuildCacheScopes is CacheScopes for a build. A commit that is not on its ref writes to the same
-// scope as a commit from "narwhal push".
+// scope as a commit from "narwhal push". A build with restricted secrets reads only the scopes of refs that have them too.
 func (s *State) BuildCacheScopes(b *Build) []string {
 	scopes := s.CacheScopes(b.Commit)
-	if b.RefState == RefOff {
-		return append([]string{"bundle/" + b.Commit.Ref}, scopes...)
+	unconfirmed := b.Verification != "" && b.Verification != Verified && b.Commit.Event != EventPullRequest
+	if b.RefState == RefOff || unconfirmed {
+		scopes = append([]string{"bundle/" + b.Commit.Ref}, scopes...)
 	}
-	return scopes
+	return s.trustedCacheScopes(b, scopes)
 }

@@ -26,6 +26,10 @@ type Repo struct {
 	// DefaultBranch is the default branch according to the remote or its latest webhook. A setting can override it;
 	// use State.DefaultBranch.
 	DefaultBranch string `json:"default_branch,omitempty"`
+	// ProtectedBranch is the default branch of an added repository according to git. Webhooks do not change it.
+	ProtectedBranch string `json:"protected_branch,omitempty"`
+	// Environments is ordered by name.
+	Environments []*Environment `json:"environments,omitempty"`
 	// AddedBy is the user who added the repository or set its URL or name. If it is not empty, all builds use CloneURL.
 	AddedBy   string    `json:"added_by,omitempty"`
 	CreatedAt time.Time `json:"created_at"`

@@ -31,6 +31,8 @@ func retry(j *Job, o *Outcome, version uint) (wait time.Duration, shouldRetry bo
 	switch {
 	case o.Cause == CauseRejected: // a retry would only ask for approval again
 		return 0, false
+	case o.Cause == CauseDenied:
+		return 0, false
 	case hasPolicy && o.Cause != CauseEngine: // the pipeline format has no retry class for engine errors
 		return retryByPolicy(j, o, version)
 	case o.Permanent:

@@ -9,10 +9,21 @@ import (
 // the plaintext.
 type Secret struct {
 	Repo   string    `json:"repo,omitempty"` // a repository, a group such as "acme/**", or empty for all
-	Name   string    `json:"name"`           // an environment variable name, or RegistrySecret(host)
+	Name   string    `json:"name"`           // a variable name, or from RegistrySecret or EnvironmentSecret
 	Sealed []byte    `json:"sealed"`
 	By     string    `json:"by"`
 	At     time.Time `json:"at"` // set by Apply
+	// Restriction limits the builds that get the secret. It is nil if there is no limit.
+	Restriction *Restriction `json:"restriction,omitempty" since:"8"`
+}
+
+// RestrictSecret replaces the restriction of a secret and keeps its value. An empty restriction removes the existing
+// one. It fails with ErrUnknownSecret.
+type RestrictSecret struct {
+	Repo        string      `json:"repo,omitempty"`
+	Name        string      `json:"name"`
+	Restriction Restriction `json:"restriction"`
+	By          string      `json:"by"`
 }
 
 // RegistrySecret returns the name of the secret that holds an image registry's credentials.

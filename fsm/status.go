@@ -42,6 +42,7 @@ const (
 	CauseConfig    Cause = "config"     // narwhal.yml is missing or invalid
 	CauseNeeds     Cause = "needs"      // a dependency did not pass
 	CauseRejected  Cause = "rejected"   // approval was denied or expired
+	CauseDenied    Cause = "denied"     // its environment or one of its secrets refused the build
 	CauseReplaced  Cause = "replaced"   // a newer build in its concurrency group or on its ref replaced it
 	CauseSkipped   Cause = "skipped"    // the commit message has a marker such as [skip ci]
 )

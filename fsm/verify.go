@@ -110,7 +110,7 @@ func (s *State) verifyWaiting(j *Job) error {
 			return fmt.Errorf("job %s is blocked, but its dependencies have ended", j.ID)
 		}
 	case Held:
-		if r, _ := checkNeeds(s.jobs.Get, j, s.version); r != runnable || j.ApprovedBy != "" || !j.Spec.When.Manual {
+		if r, _ := checkNeeds(s.jobs.Get, j, s.version); r != runnable || j.ApprovedBy != "" || !j.RequiresApproval() {
 			return fmt.Errorf("job %s is held, but is not awaiting approval", j.ID)
 		}
 	case Skipped:

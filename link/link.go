@@ -129,6 +129,12 @@ type Work struct {
 	Access *fsm.CloneAccess `json:"access,omitempty"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
+	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.
+	VerifyRef bool `json:"verify_ref,omitempty"`
+	// Environments tells a plan job that all nodes support environments.
+	Environments bool `json:"environments,omitempty"`
+	// Refusal, if set, is the rule that forbids the job to run. The node reports it as the attempt's outcome.
+	Refusal string `json:"refusal,omitempty"`
 	// NewestBuild is the highest build ID at the time of the assignment. A git fetch that starts after the
 	// assignment covers all builds up to this ID, so the node does not need one fetch for each queued build.
 	NewestBuild fsm.BuildID `json:"newest_build,omitempty"`

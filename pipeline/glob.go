@@ -96,3 +96,6 @@ func matchGlobs(globs []string, s string) bool {
 	}
 	return matched
 }
+
+// MatchGlob reports whether a glob with the syntax of "when.branch" matches all of s.
+func MatchGlob(glob, s string) bool { return matchGlob(glob, s) }

@@ -31,6 +31,8 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 		}
 	case "concurrency":
 		job.Concurrency = r.concurrency(e.value)
+	case "environment":
+		r.environment(job, e.value)
 	case "priority":
 		r.number(&job.Priority, e.value, "priority", -maxPriority, maxPriority)
 	case "services":

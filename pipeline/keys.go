@@ -46,6 +46,8 @@ func (r *reader) unknownKey(e entry, sec *section) {
 		r.errorf(e.at, `unknown key "on": use "when" (YAML 1.1 reads "on" as a boolean)`)
 	case sec == jobSection && e.key == "name":
 		r.errorf(e.at, `"name" is not allowed in a job; a job is named by its key under "jobs"`)
+	case e.key == "environment" && e.value.Kind == yaml.ScalarNode:
+		r.errorf(e.at, `"environment" is not allowed %s; set it in a job under "jobs", or use "env" for variables`, sec.where)
 	case unsupportedKeys[e.key] != "":
 		r.errorf(e.at, "unknown key %s: %s", quote(e.key), unsupportedKeys[e.key])
 	case sec == topSection && looksLikeJob(e.value):

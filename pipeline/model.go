@@ -50,6 +50,10 @@ type Job struct {
 	// that plans from older versions, which lack it, keep their meaning. An older node stops at the unknown field
 	// instead of computing a different state.
 	AllowErrors bool `json:"allow_errors,omitempty"`
+	// Environment names the environment that the job deploys to, and EnvironmentURL is where users find the result.
+	// Both may be empty.
+	Environment    string `json:"environment,omitempty" since:"8"`
+	EnvironmentURL string `json:"environment_url,omitempty" since:"8"`
 	// Steps run in order, except for Parallel ones. There is at least one.
 	Steps []Step `json:"steps,omitempty"`
 }

@@ -189,6 +189,9 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 		job.AllowErrors = job.AllowFailure
 	}
 	job.Env = r.jobEnv(r.scope, decl.entry.at)
+	if job.Environment != "" {
+		job.Env = overlay(job.Env, map[string]string{environmentVariable: job.Environment})
+	}
 	if decl.steps.value != nil {
 		job.Steps = r.steps(decl.steps.value, defaults, facts)
 	}

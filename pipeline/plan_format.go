@@ -53,6 +53,7 @@ func (j Job) write(b *strings.Builder) {
 	r("labels", assignments(j.Labels))
 	r("env", assignments(j.Env))
 	r("secrets", strings.Join(j.Secrets, ", "))
+	r("deploys to", j.Environment+prefixed(" at ", j.EnvironmentURL))
 	r("retry", j.Retry.String())
 	r("clone", j.Clone.String())
 	if j.Priority != 0 {

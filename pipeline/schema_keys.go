@@ -42,6 +42,7 @@ var (
 		{"needs", texts, "Jobs that must pass before this one starts."},
 		{"steps", &shape{kind: isList, elem: object(stepSection), nonEmpty: true}, "The steps, which run in order."},
 		{"matrix", object(matrixSection), "Lists of values; one job runs for each combination."},
+		{"environment", either(text, object(environmentSection)), "The environment that the job deploys to. It selects secrets, allowed refs and approvers."},
 		{"allow_failure", boolean, "If true, the build can pass even if this job fails or cannot run."},
 	}, settings)}
 	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands"}}, fields: []field{
@@ -93,6 +94,10 @@ var (
 		{"limit", number(1, maxGroupLimit), "How many jobs or builds of the group can run at once."},
 		{"cancel_in_progress", boolean, "Cancel older builds' work in the group."},
 	}}
+	environmentSection = &section{id: "environment", where: `in "environment"`, required: []string{"name"}, fields: []field{
+		{"name", text, "Name of an environment of the repository."},
+		{"url", text, "Where users find the deployed application."},
+	}}
 	serviceSection = &section{id: "service", where: "in a service", required: []string{"name", "image"}, fields: []field{
 		{"name", text, "The service's host name."},
 		{"image", text, "The service's container image."},
@@ -142,7 +147,7 @@ var (
 
 	sections = []*section{
 		topSection, jobSection, stepSection, resourcesSection, cloneSection, whenSection, retrySection, concurrencySection, serviceSection, readySection,
-		cacheSection, artifactsSection, reportsSection, inputSection, scheduleSection, matrixSection,
+		cacheSection, artifactsSection, reportsSection, inputSection, scheduleSection, matrixSection, environmentSection,
 	}
 )
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -150,6 +151,9 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 		o, err = r.plan(a, sysLog)
 	case a.work.Spec == nil:
 		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "the leader sent a job without steps"}, nil
+	case a.work.Refusal != "":
+		sysLog.logf("%s", a.work.Refusal)
+		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseDenied, Message: a.work.Refusal}, nil
 	case adopted:
 		o, err = r.resume(a, sysLog)
 	default:
@@ -172,6 +176,9 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	sysLog.logf("node %s (%s), attempt %s, %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, r.describeEnvironment(a.work))
 	if err := r.decryptCredentials(&t); err != nil {
 		return erroredOutcome(err, fsm.CauseConfig), nil
+	}
+	if names := a.work.Spec.SecretNames(); a.work.Commit.Fork && len(names) > 0 {
+		sysLog.logf("pull requests from forks get no secrets, so these are not set: %s", strings.Join(names, ", "))
 	}
 	sysLog.maskSecrets(t)
 	startTime := time.Now()

@@ -46,8 +46,9 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		return o, nil
 	}
 	sysLog.logf("fetched the commit in %d ms", time.Since(startTime).Milliseconds())
+	verification := r.verifyRef(a, sysLog)
 	o := r.planFile(a, sysLog)
-	o.Ref, o.SkipMarker = check, r.skipMarker(a)
+	o.Ref, o.Verification, o.SkipMarker = check, verification, r.skipMarker(a)
 	return o, nil
 }
 
@@ -136,7 +137,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []by
 			return none, err
 		}
 	}
-	return p, nil
+	return p, checkEnvironmentSupport(a.work, &p)
 }
 
 // commitFacts returns the facts about the attempt's commit, except for the changed paths.

@@ -38,6 +38,9 @@ func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 			continue
 		}
 		value, err := r.decrypt(w.Commit.Repo, name, sealed)
+		if env := w.Spec.Environment; err != nil && env != "" {
+			value, err = r.cfg.Unseal(w.Commit.Repo, fsm.EnvironmentSecret(env, name), sealed)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("secret %s: %w", name, err)
 		}

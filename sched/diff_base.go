@@ -59,7 +59,7 @@ func incomplete(s *fsm.State, b *fsm.Build) bool {
 		awaits, ok := memo[seq]
 		if !ok {
 			j := jobs[seq]
-			awaits = j.Spec.When.Manual && j.ApprovedBy == "" || slices.ContainsFunc(j.Needs, awaitsApproval)
+			awaits = j.RequiresApproval() && j.ApprovedBy == "" || slices.ContainsFunc(j.Needs, awaitsApproval)
 			memo[seq] = awaits
 		}
 		return awaits

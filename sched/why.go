@@ -59,12 +59,25 @@ func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	case j.Status == fsm.Blocked:
 		return fsm.Reason{Code: fsm.ReasonBlocked, Message: "waiting for " + strings.Join(pendingNeeds(s, j), ", ")}, true
 	case j.Status == fsm.Held:
-		return fsm.Reason{Code: fsm.ReasonHeld, Message: fmt.Sprintf("awaiting approval: narwhal approve %s", j.ID)}, true
+		return fsm.Reason{Code: fsm.ReasonHeld, Message: heldMessage(s, j)}, true
 	case inBackoff(j, now):
 		return fsm.Reason{Code: fsm.ReasonBackoff, Message: fmt.Sprintf("retrying in %s",
 			j.NotBefore.Sub(now).Round(time.Second))}, true
 	}
 	return fsm.Reason{}, false
+}
+
+// heldMessage says who can approve a held job, or which rule forbids it to run.
+func heldMessage(s *fsm.State, j *fsm.Job) string {
+	b, _ := s.Build(j.ID.Build)
+	if reason := s.Refusal(b, j); reason != "" {
+		return "cannot be approved: " + reason
+	}
+	by := ""
+	if env, ok := s.Environment(j.Repo, j.Environment()); ok && len(env.Approvers) > 0 {
+		by = fmt.Sprintf(" for environment %s by %s", env.Name, strings.Join(env.Approvers, " or "))
+	}
+	return fmt.Sprintf("awaiting approval%s: narwhal approve %s", by, j.ID)
 }
 
 // placedMessage describes an attempt's status, and how to approve each step that awaits approval.

@@ -28,12 +28,17 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		w.DefaultBranch = s.DefaultBranch(b.Commit.Repo)
 		w.Inputs, w.Commit.Before = b.Inputs, diffBase(s, b)
 		w.CheckRef = b.RefState == fsm.RefUnchecked
+		w.VerifyRef, w.Environments = s.NeedsVerification(b), s.SupportsEnvironments()
+		return w
+	}
+	if w.Refusal = s.Refusal(b, j); w.Refusal != "" { // the rules have changed since the job was queued
 		return w
 	}
 	w.Scopes = s.BuildCacheScopes(b)
 	w.Artifacts = artifacts(s, j)
 	if !b.Commit.Fork { // anyone can write a fork's pipeline file
-		w.Secrets, w.Registries = secrets(s, j), registries(s, j)
+		addSecrets(w, s, b, j)
+		w.Registries = registries(s, j)
 	}
 	return w
 }
@@ -53,18 +58,34 @@ func artifacts(s *fsm.State, j *fsm.Job) map[string]fsm.Artifacts {
 	return nilIfEmpty(out)
 }
 
-// secrets returns the encrypted secrets that the job and its steps reference.
-func secrets(s *fsm.State, j *fsm.Job) map[string][]byte {
+// addSecrets adds the encrypted secrets that the job and its steps reference. A secret that refuses the build is used
+// only by skipped steps, or the job would have been refused. It is removed from those steps.
+func addSecrets(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	out := make(map[string][]byte)
 	for _, name := range j.Spec.SecretNames() {
-		if strings.HasPrefix(name, fsm.RegistrySecret("")) {
-			continue // only for the container engine, never for a step
+		if strings.Contains(name, "/") {
+			continue // not a variable name, but the stored name of a registry's or an environment's secret
 		}
-		if v, ok := s.Secret(j.Repo, name); ok {
+		switch v, ok := s.JobSecret(j, name); {
+		case !ok:
+		case s.SecretRefusal(b, v) != "":
+			w.Spec = withoutStepSecret(w.Spec, name)
+		default:
 			out[name] = v.Sealed
 		}
 	}
-	return nilIfEmpty(out)
+	w.Secrets = nilIfEmpty(out)
+}
+
+// withoutStepSecret returns a copy of spec in which no step lists the secret.
+func withoutStepSecret(spec *pipeline.Job, name string) *pipeline.Job {
+	next := *spec
+	next.Steps = slices.Clone(spec.Steps)
+	for i := range next.Steps {
+		step := &next.Steps[i]
+		step.Secrets = slices.DeleteFunc(slices.Clone(step.Secrets), func(s string) bool { return s == name })
+	}
+	return &next
 }
 
 // registries returns the encrypted credentials for the registries of the job's images.

@@ -28,7 +28,7 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 			r.out.Notef("job %s requests %s, but this machine has only %s", j.Name, j.Resources, r.capacity)
 			j.Resources = capped
 		}
-		j.Labels = nil
+		j.Labels, j.Environment = nil, "" // a local run has no environments; its secrets come from the flags
 		jobs, names = append(jobs, j), append(names, j.Name)
 	}
 	notes, err := localApprover{job: r.cfg.Job, approved: r.cfg.Approve}.resolve(jobs)

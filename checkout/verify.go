@@ -1,0 +1,71 @@
+package checkout
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// maxVerifiedDepth is how many commits a verified commit may be behind the head of its ref.
+const maxVerifiedDepth = "20000"
+
+// VerifyRef reports whether the remote confirms that c is a commit of c.Ref, and returns the commit that the ref points
+// to. The caller must call EnsureFor first.
+//
+// A tag confirms only its own commit. Any other ref also confirms its first-parent history, but not the commits of
+// merged branches: it never pointed to those, and their changes may have been reverted before the review. The commit of
+// a pull request must also be on a branch, because a forge publishes the commits of forks under the same refs.
+func (s *Mirrors) VerifyRef(ctx context.Context, c fsm.Commit, build fsm.BuildID) (head string, verified bool, err error) {
+	if head, err = s.RefHead(ctx, c, build); err != nil || head == "" {
+		return "", false, err
+	}
+	m, err := s.mirrorFor(ctx, c)
+	if err != nil {
+		return "", false, err
+	}
+	verified = head == c.SHA
+	if !verified && c.Tag() == "" {
+		tip := c
+		tip.SHA = head
+		if err = s.Ensure(ctx, tip); err == nil {
+			verified, err = m.inFirstParentHistory(ctx, c.SHA, head)
+		}
+	}
+	if verified && c.Branch() == "" && c.Tag() == "" {
+		verified, err = m.onAnyBranch(ctx, c.SHA, build)
+	}
+	return head, verified, err
+}
+
+// inFirstParentHistory reports whether following first parents from head leads to sha.
+func (m *mirror) inFirstParentHistory(ctx context.Context, sha, head string) (bool, error) {
+	var out bytes.Buffer
+	err := m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out},
+		"rev-list", "--first-parent", "--parents", "--max-count="+maxVerifiedDepth, head, "^"+sha, "--")
+	if err != nil {
+		return false, fmt.Errorf("list the history of %s: %w", shortSHA(head), localError(err))
+	}
+	for line := range strings.Lines(out.String()) {
+		if commits := strings.Fields(line); len(commits) > 1 && commits[1] == sha {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// onAnyBranch reports whether one of the remote's branches contains sha.
+func (m *mirror) onAnyBranch(ctx context.Context, sha string, build fsm.BuildID) (bool, error) {
+	if err := m.refresh(ctx, build); err != nil {
+		return false, err
+	}
+	var notReachable bytes.Buffer
+	err := m.git.run(ctx, invocation{gitDir: m.dir, stdout: &notReachable},
+		"rev-list", "--max-count=1", sha, "--not", "--branches", "--")
+	if err != nil {
+		return false, fmt.Errorf("find a branch with %s: %w", shortSHA(sha), localError(err))
+	}
+	return notReachable.Len() == 0, nil
+}

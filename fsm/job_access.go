@@ -1,0 +1,165 @@
+package fsm
+
+// This file applies restrictions to jobs: their secrets, their environment, their caches and their shells.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// JobSecret returns the secret that a name stands for in a job: that of the job's environment, or else the one that
+// Secret returns. The caller must check SecretRefusal before it passes the secret on.
+func (s *State) JobSecret(j *Job, name string) (*Secret, bool) { return s.policy().jobSecret(j, name) }
+
+func (p policy) jobSecret(j *Job, name string) (*Secret, bool) {
+	if env := j.Environment(); env != "" {
+		if secret, ok := p.secrets.Get(nameKey(j.Repo, EnvironmentSecret(env, name))); ok {
+			return secret, true
+		}
+	}
+	for _, scope := range SecretScopes(j.Repo) {
+		if secret, ok := p.secrets.Get(nameKey(scope, name)); ok {
+			return secret, true
+		}
+	}
+	return nil, false
+}
+
+// SecretRefusal returns the rule that withholds a secret from a build, or "".
+func (s *State) SecretRefusal(b *Build, secret *Secret) string {
+	return s.policy().secretRefusal(b, secret)
+}
+
+func (p policy) secretRefusal(b *Build, secret *Secret) string {
+	reason := p.whyRefused(secret.Restriction, b)
+	if reason == "" {
+		return ""
+	}
+	_, name := SplitSecretName(secret.Name)
+	return "secret " + name + " " + reason
+}
+
+// Refusal returns the rule that forbids a job of b to run, or "". A job may not run if its environment refuses the
+// build, or if a step that is not skipped uses a secret that does. A fork's job runs, without any secrets.
+func (s *State) Refusal(b *Build, j *Job) string { return s.policy().refusal(b, j) }
+
+func (p policy) refusal(b *Build, j *Job) string {
+	if reason := p.environmentRefusal(b, j); reason != "" || j.Spec == nil || b.Commit.Fork {
+		return reason
+	}
+	names := slices.Clone(j.Spec.Secrets)
+	for i := range j.Spec.Steps {
+		if step := &j.Spec.Steps[i]; step.Skip == "" {
+			names = append(names, step.Secrets...)
+		}
+	}
+	for _, name := range names {
+		if secret, ok := p.jobSecret(j, name); ok {
+			if reason := p.secretRefusal(b, secret); reason != "" {
+				return reason
+			}
+		}
+	}
+	return ""
+}
+
+func (p policy) environmentRefusal(b *Build, j *Job) string {
+	name := j.Environment()
+	if name == "" {
+		return ""
+	}
+	env, ok := p.environment(j.Repo, name)
+	switch {
+	case !ok:
+		return fmt.Sprintf("%s has no environment %s; an admin can create it with `narwhal environment set %s --repo %s`",
+			j.Repo, name, name, j.Repo)
+	case b.Commit.Fork:
+		return "environment " + name + " is not available to pull requests from forks"
+	}
+	if reason := p.whyRefused(env.Restriction, b); reason != "" {
+		return "environment " + name + " " + reason
+	}
+	admitted := j.Status == Queued || j.Status.Placed()
+	if admitted && len(env.Approvers) > 0 && (!j.NeedsApprover || j.ApprovedBy == "") {
+		return "environment " + name + " has required an approval since the job was queued; retry the job"
+	}
+	return ""
+}
+
+// privileges returns the restrictions under which a job gets its environment and its secrets. privileged is also true
+// for an environment that only has approvers. A job that is skipped or refused has no privileges.
+func (p policy) privileges(b *Build, j *Job) (all []*Restriction, privileged bool) {
+	if j.Spec == nil || j.Spec.Skip != "" || b.Commit.Fork {
+		return nil, false
+	}
+	if env, ok := p.environment(j.Repo, j.Environment()); ok {
+		if privileged = len(env.Approvers) > 0; env.Restriction.Restricts() {
+			all = append(all, env.Restriction)
+		}
+	}
+	for _, name := range j.Spec.SecretNames() {
+		if secret, ok := p.jobSecret(j, name); ok && secret.Restriction.Restricts() && p.secretRefusal(b, secret) == "" {
+			all = append(all, secret.Restriction)
+		}
+	}
+	if len(all) == 0 && !privileged || p.refusal(b, j) != "" {
+		return nil, false
+	}
+	return all, true
+}
+
+// trustedCacheScopes removes the fallback scopes that builds with fewer privileges than b can write. It does so for all
+// jobs of b, because their artifacts can reach the job that has the privileges.
+func (s *State) trustedCacheScopes(b *Build, scopes []string) []string {
+	if b.Verification != Verified || len(scopes) == 1 {
+		return scopes
+	}
+	p, fallbacks := s.policy(), scopes[1:]
+	if len(p.restrictions(b.Commit.Repo)) == 0 {
+		return scopes
+	}
+	for j := range s.Jobs(b.ID) {
+		restrictions, _ := p.privileges(b, j)
+		for _, r := range restrictions {
+			fallbacks = slices.DeleteFunc(fallbacks, func(ref string) bool { return !p.admitsRef(r, j.Repo, ref) })
+		}
+	}
+	return scopes[:1+len(fallbacks)]
+}
+
+// ShellRestriction returns the reason why only an admin may open a shell in a job, or "". A shell can read the job's
+// secrets, and change the artifacts and caches that other jobs use.
+func (s *State) ShellRestriction(b *Build, j *Job) string {
+	p := s.policy()
+	if _, privileged := p.privileges(b, j); privileged || j.Privileged {
+		return "it has a restricted secret or a protected environment"
+	}
+	for other := range s.Jobs(b.ID) {
+		if _, privileged := p.privileges(b, other); privileged {
+			return fmt.Sprintf("job %s of its build has a restricted secret or a protected environment", other.Name)
+		}
+	}
+	c := &b.Commit
+	namesRef := func(r *Restriction) bool { return matchRef(p.refsOf(r, c.Repo), c.Ref) }
+	if s.Trust(b) == TrustProtected && slices.ContainsFunc(p.restrictions(c.Repo), namesRef) {
+		return "it can write the caches of " + c.Ref + ", whose builds get restricted secrets or environments"
+	}
+	return ""
+}
+
+const environmentSecretPrefix = "environment/"
+
+// EnvironmentSecret returns the Secret.Name of an environment's secret.
+func EnvironmentSecret(environment, name string) string {
+	return environmentSecretPrefix + environment + "/" + name
+}
+
+// SplitSecretName reverses EnvironmentSecret. For any other secret, environment is empty.
+func SplitSecretName(stored string) (environment, name string) {
+	if rest, ok := strings.CutPrefix(stored, environmentSecretPrefix); ok {
+		environment, name, _ = strings.Cut(rest, "/")
+		return environment, name
+	}
+	return "", stored
+}

@@ -1,0 +1,49 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// refVerifier is a Checkout that can verify commits. If the Checkout does not implement it, no build gets a restricted
+// secret.
+type refVerifier interface {
+	// VerifyRef reports whether the remote confirms c; see fsm.Verified. head is the commit that c.Ref points to.
+	VerifyRef(ctx context.Context, c fsm.Commit, build fsm.BuildID) (head string, verified bool, err error)
+}
+
+// verifyRef looks up the build's commit on the remote, if the leader has requested that. The build runs whatever the
+// result is.
+func (r *Runner) verifyRef(a *attempt, sysLog *systemLog) *fsm.RefVerification {
+	git, ok := r.cfg.Checkout.(refVerifier)
+	if !ok || !a.work.VerifyRef {
+		return nil
+	}
+	const effect = "so the build gets no restricted secrets or environments"
+	c := a.work.Commit
+	head, verified, err := git.VerifyRef(a.prepCtx, c, a.ref.Job.Build)
+	switch {
+	case err != nil:
+		sysLog.logf("could not verify the commit with the remote, %s: %v", effect, err)
+		return &fsm.RefVerification{Result: fsm.RemoteFailed}
+	case !verified:
+		sysLog.logf("the remote does not confirm the commit for %s, %s", c.Ref, effect)
+		return &fsm.RefVerification{Result: fsm.NotOnRef, Head: head}
+	}
+	return &fsm.RefVerification{Result: fsm.Verified, Head: head}
+}
+
+// checkEnvironmentSupport rejects a plan with an environment during a rolling upgrade. An older leader would ignore the
+// key.
+func checkEnvironmentSupport(w link.Work, p *pipeline.Pipeline) error {
+	for i := range p.Jobs {
+		if j := &p.Jobs[i]; j.Environment != "" && !w.Environments {
+			return fmt.Errorf("job %s has an environment; upgrade all nodes before you use environments", j.Name)
+		}
+	}
+	return nil
+}

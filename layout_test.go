@@ -26,11 +26,13 @@ var mayImport = map[string]string{
 	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
-		supervise internal/doctor internal/settings internal/storage runner`,
+		supervise internal/doctor internal/settings internal/storage runner
+		internal/contexts internal/tlstrust`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",
 	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
 	"internal/help":        "",
+	"internal/contexts":    "internal/textfile",
 	"internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff internal/dockerconfig
 		internal/settings internal/stage internal/storage internal/worker joblog link pipeline replica runner
 		sched secret supervise`,
@@ -99,7 +101,8 @@ var mayImport = map[string]string{
 	"archive":     "",
 
 	// API and UI
-	"api": `access archive fsm inbox internal/backoff internal/history internal/oneline internal/origin internal/repos
+	"api": `internal/tlstrust
+		access archive fsm inbox internal/backoff internal/history internal/oneline internal/origin internal/repos
 		internal/script internal/settings internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
 	"access":     "fsm internal/ratelimit",
@@ -114,6 +117,7 @@ var mayImport = map[string]string{
 	"internal/errmark":      "",
 	"internal/ratelimit":    "",
 	"internal/textfile":     "",
+	"internal/tlstrust":     "internal/textfile",
 	"internal/dotenv":       "internal/textfile",
 	"internal/oneline":      "",
 	"internal/dockerconfig": "executor",

@@ -30,6 +30,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET /healthz":              noAuth,
 	"GET /readyz":               noAuth,
 	"GET " + prefix + "/health": noAuth,
+	"GET " + prefix + "/ca":     noAuth,
 	"GET /login":                noAuth,
 	"POST /login":               noAuth,
 	"POST /ticket":              noAuth, // authenticated by the page's renewal credential (PageFailover.Pass)
@@ -103,6 +104,7 @@ var routeAccess = map[string]access.Requirement{
 	"DELETE " + prefix + "/settings/{name}": admin,
 
 	// Cluster administration.
+	"GET " + prefix + "/whoami":                reader,
 	"GET " + prefix + "/leader":                reader,
 	"GET " + prefix + "/status":                clusterReader,
 	"GET " + prefix + "/nodes":                 clusterReader,

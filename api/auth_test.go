@@ -63,6 +63,8 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 	w.Build("test")
 	n := w.Nodes["a"]
 	open := map[string]bool{
+		"/api/v1/ca": true,
+
 		"/healthz": true, "/readyz": true, "/api/v1/health": true, "/hooks/github": true, "/hooks/gitlab": true,
 		"/hooks/gitea": true, "/commit": true, "/narwhal.schema.json": true,
 	}

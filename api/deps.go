@@ -232,6 +232,8 @@ type Deps struct {
 	PipelineFile func(ctx context.Context, c fsm.Commit) (path string, data []byte, err error)
 	// ReadCommit fetches a commit and reads its pipeline file. It is nil if this node has no git.
 	ReadCommit func(ctx context.Context, request CommitRequest) CommitInfo
+	// CA, if not nil, returns the certificate of the cluster's current CA in DER format.
+	CA func() []byte
 	// Metrics serves /metrics.
 	Metrics http.Handler
 	// Rooms opens shells in the jobs on this node. It is nil if the node runs no jobs.

@@ -16,6 +16,7 @@ import (
 
 // operations lists every public operation, except web pages and the OpenAPI document itself.
 var operations = []string{
+	"GET /api/v1/ca", "GET /api/v1/whoami",
 	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/nodes/{id}", "DELETE /api/v1/registries/{host}",
 	"DELETE /api/v1/repos/{repo}", "DELETE /api/v1/schedules", "DELETE /api/v1/secrets/{name}",
 	"DELETE /api/v1/settings/{name}", "DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}",

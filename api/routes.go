@@ -119,6 +119,7 @@ func (s *Server) addSettingsRoutes() {
 		responder: s.responder, auth: deps.Auth, proposer: s.proposals, state: deps.State, now: config.Now,
 	}
 	tokens.register(s.reg)
+	registerWhoami(s.reg)
 	sessions := &sessionHandler{
 		responder: s.responder, auth: deps.Auth, tokens: s.tokens, proxies: config.TrustedProxies,
 		signInLimiter: access.NewLimiter(signInFailuresPerMinute, time.Minute, config.Now),
@@ -140,6 +141,7 @@ func (s *Server) addClusterRoutes() {
 	nodes.registerRemoval(s.reg)
 	keys := &keyHandler{responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State}
 	keys.register(s.reg)
+	registerCA(s.reg, deps.CA)
 	crashes := &crashHandler{
 		responder: s.responder, cluster: deps.Cluster, router: s.router, crash: deps.Crash, peers: s.peers,
 	}

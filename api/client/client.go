@@ -55,7 +55,7 @@ type Config struct {
 	// Patience is the retry timeout: how long idempotent requests are retried while the cluster has no leader. The
 	// default is 15s.
 	Patience time.Duration
-	// Transport replaces the HTTP transport in tests. The default is a clone of http.DefaultTransport.
+	// Transport replaces the HTTP transport, for example to trust a private CA. The default is NewTransport(nil).
 	Transport http.RoundTripper
 }
 
@@ -91,7 +91,7 @@ func New(config Config) (*Client, error) {
 	}
 	transport := config.Transport
 	if transport == nil {
-		transport = http.DefaultTransport.(*http.Transport).Clone()
+		transport = NewTransport(nil)
 	}
 	c.http = &http.Client{
 		Transport:     transport,
@@ -350,6 +350,7 @@ func decode(resp *http.Response, out any) error {
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseSize)).Decode(out); err != nil {
 		return fmt.Errorf("read response from %s: %w", resp.Request.URL.Host, err)
 	}
+	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxProblemSize)) // so that the connection is reused
 	return nil
 }
 

@@ -229,6 +229,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	deps.Doctor = n.newDoctor()
+	deps.CA = func() []byte { return n.cluster.Identity().CACert }
 	deps.LogsOfEpoch = logs.OfEpoch
 	deps.Remover = nodeRemover{n.storage, n.cluster}
 	deps.Leaver, deps.Handoff = leave, leave.handoff.Handler()

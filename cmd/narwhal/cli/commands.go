@@ -11,6 +11,7 @@ import "github.com/spf13/cobra"
 func Commands(version string) []*cobra.Command {
 	return []*cobra.Command{
 		lintCommand(), initCommand(), schemaCommand(),
+		loginCommand(), logoutCommand(), whoamiCommand(), contextCommand(), caCommand(),
 		pushCommand(), startCommand(), reposCommand(), repoCommand(), buildsCommand(), buildCommand(), jobsCommand(), logsCommand(),
 		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approveCommand(), rejectCommand(),
 		artifactsCommand(), schedulesCommand(), hooksCommand(), secretCommand(), registryCommand(), forgeCommand(), webhookCommand(),

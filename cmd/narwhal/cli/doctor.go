@@ -2,7 +2,7 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -93,11 +93,14 @@ func (d *doctorRun) check(cmd *cobra.Command) (api.HealthChecks, error) {
 	if err != nil {
 		return api.HealthChecks{}, err
 	}
-	if !cmd.Flags().Changed("addr") {
-		switch addr, err := localNodeAddr(d.dataDir); {
+	if err := d.selectContext(cmd); err != nil {
+		return api.HealthChecks{}, err
+	}
+	if !cmd.Flags().Changed("addr") && d.contextName == "" {
+		switch node, err := readLocalNode(d.dataDir); {
 		case err == nil:
-			d.addrs = []string{addr}
-		case d.token == "" && d.tokenFile == "" && errors.Is(err, fs.ErrNotExist):
+			d.addrs = []string{node.API}
+		case !d.hasTokenFlag() && errors.Is(err, fs.ErrNotExist):
 			return d.checkHost(cmd.Context(), host), nil
 		}
 	}
@@ -105,26 +108,14 @@ func (d *doctorRun) check(cmd *cobra.Command) (api.HealthChecks, error) {
 		return api.HealthChecks{}, err
 	}
 	checks, err := d.client.HealthChecks(cmd.Context())
-	if errors.Is(err, client.ErrUnreachable) {
+	_, rejected := errors.AsType[*tls.CertificateVerificationError](err)
+	if errors.Is(err, client.ErrUnreachable) && !rejected {
 		return d.checkHost(cmd.Context(), host, api.Finding{
 			Check: "node", Result: api.CheckFailure, Message: "no node responds at " + strings.Join(d.addrs, ", "),
 			Fix: "start `narwhal node`, or select another node with --addr",
 		}), nil
 	}
 	return checks, err
-}
-
-// localNodeAddr returns the API URL that the node in dataDir recorded at its last start.
-func localNodeAddr(dataDir string) (string, error) {
-	data, err := os.ReadFile(filepath.Join(dataDir, "node.json"))
-	if err != nil {
-		return "", err
-	}
-	var node struct {
-		API string `json:"api"`
-	}
-	err = json.Unmarshal(data, &node)
-	return node.API, err
 }
 
 // host validates the host flags.

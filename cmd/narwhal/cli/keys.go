@@ -183,7 +183,7 @@ func (r *remote) followRotation(ctx context.Context, last *api.KeyRotation, toke
 func (r *remote) useTokenFile(path string) error {
 	token, err := flags.ReadSecret(path)
 	if err == nil {
-		r.client, err = client.New(client.Config{Addrs: r.addrs, Token: token})
+		err = r.useToken(token)
 	}
 	return err
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# usage: scripts/deps.sh [git] [cc] [docker] [busybox] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]
+# usage: scripts/deps.sh [git] [cc] [https] [docker] [busybox] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]
 #
 # Installs missing packages on Debian 12, and starts a Docker engine if none is running. Without arguments it installs
 # everything that the tests and the demo need, which is all but shellcheck and vagrant. If nothing is missing, it is
@@ -12,6 +12,7 @@
 #   rabbitmq     the broker's binaries; its system service stays off
 #   prometheus   for the tests of the alert rules; its system service stays off
 #   chromium     a browser and a font, for the tests of the web UI
+#   https        pebble (an ACME server), nginx and Caddy; their system services stay off
 #   curl, jq     for the examples in docs/api.md
 #   git-lfs      for nodes that build repositories with LFS files
 #   debootstrap, shellcheck, vagrant   the Debian packages
@@ -151,6 +152,12 @@ rabbitmq_deps() {
 
 prometheus_deps() { have prometheus || install_quietly prometheus prometheus; }
 
+https_deps() {
+  have pebble || install https pebble
+  [ -x /usr/sbin/nginx ] || install_quietly https nginx
+  have caddy || install_quietly https caddy
+}
+
 # Without a font, Chromium renders no text.
 chromium_deps() {
   if ! have chromium || ! [ -d /usr/share/fonts/truetype/dejavu ]; then install chromium chromium fonts-dejavu-core; fi
@@ -164,11 +171,12 @@ if [ "$(id -u)" = 0 ]; then
   flock -w 900 9 || die "another deps.sh has run for 15 minutes"
 fi
 
-[ $# -gt 0 ] || set -- git cc docker busybox rabbitmq debootstrap chromium prometheus curl jq git-lfs
+[ $# -gt 0 ] || set -- git cc https docker busybox rabbitmq debootstrap chromium prometheus curl jq git-lfs
 for want in "$@"; do
   case $want in
+    https) https_deps 9>&- ;;
     git | cc | busybox | docker | rabbitmq | chromium | prometheus) "${want}_deps" 9>&- ;;
     debootstrap | curl | jq | git-lfs | shellcheck | vagrant) program_deps "$want" 9>&- ;;
-    *) die "unknown argument $want; usage: scripts/deps.sh [git] [cc] [busybox] [docker] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]" ;;
+    *) die "unknown argument $want; usage: scripts/deps.sh [git] [cc] [https] [busybox] [docker] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]" ;;
   esac
 done

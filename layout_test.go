@@ -65,7 +65,7 @@ var mayImport = map[string]string{
 	"inbox":               "fsm",
 	"heads":               "fsm internal/backoff internal/oneline internal/settings",
 	"internal/latepush":   "agent fsm heads",
-	"notice":              "fsm internal/backoff internal/webhooksig",
+	"notice":              "fsm internal/backoff internal/forge internal/webhooksig",
 	"internal/forge":      "fsm",
 	"internal/origin":     "fsm",
 	"internal/repos":      "fsm internal/origin internal/settings",

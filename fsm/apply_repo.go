@@ -90,6 +90,7 @@ func (tx *txn) addRepo(c *AddRepo) error {
 	tx.setCloneURL(&r, c.CloneURL, c.Settings)
 	r.AddedBy, r.Forge, r.DefaultBranch = c.By, cmp.Or(r.Forge, c.Forge), cmp.Or(c.DefaultBranch, r.DefaultBranch)
 	tx.protectBranch(&r, r.DefaultBranch)
+	r.Link = c.Link
 	tx.updateRepo(&r)
 	tx.audit(AuditEvent{Did: AuditRepoAdded, By: c.By, On: c.CloneURL, Repo: c.Name})
 	return nil
@@ -109,6 +110,7 @@ func (tx *txn) changeRepo(c *ChangeRepo) error {
 		r.AddedBy = cmp.Or(r.AddedBy, c.By)
 		tx.audit(AuditEvent{Did: AuditRepoURLSet, By: c.By, On: c.CloneURL, Repo: c.Name})
 	}
+	r.Link = cmp.Or(c.Link, r.Link)
 	if c.DefaultBranch != "" { // the remote can be read
 		r.DefaultBranch, r.PollError, r.PollFailedAt = c.DefaultBranch, "", time.Time{}
 	}
@@ -130,7 +132,7 @@ func (tx *txn) setCloneURL(r *Repo, cloneURL string, set []SettingValue) {
 		r.Forge = ""
 	}
 	if r.CloneURL != cloneURL { // the next webhook supplies the ID
-		r.CloneURL, r.ForgeID, r.PollError, r.PollFailedAt = cloneURL, "", "", time.Time{}
+		r.CloneURL, r.ForgeID, r.PollError, r.PollFailedAt, r.Link = cloneURL, "", "", time.Time{}, nil
 	}
 	if old, ok := tx.remotes.Get(nameKey(r.Name)); ok {
 		remote := *old

@@ -15,6 +15,8 @@ type NotificationTarget struct {
 	URL  string     `json:"url"` // the forge's API URL or the webhook's endpoint
 	// Sealed is the encrypted forge token or webhook signing key. It is bound to the name that SealedFor returns.
 	Sealed []byte `json:"sealed"`
+	// Connection is set for a forge that `narwhal forge connect` added.
+	Connection *ForgeConnection `json:"connection,omitempty" since:"8"`
 	// Repos limits a webhook to the repositories that match this pattern; see MatchRepo.
 	Repos string `json:"repos,omitempty"`
 	// On limits a webhook to builds that reach one of these statuses.

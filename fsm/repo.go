@@ -35,6 +35,8 @@ type Repo struct {
 	CreatedAt time.Time `json:"created_at"`
 	// FormerNames are its earlier names, oldest first. Another repository may have one of them now.
 	FormerNames []string `json:"former_names,omitempty"`
+	// Link is set if the repository is cloned with the credentials of its connected forge.
+	Link *ForgeLink `json:"link,omitempty"`
 
 	// PollError is the error of the last poll, if it failed, and PollFailedAt is when the polls began to fail.
 	PollError    string    `json:"poll_error,omitempty"`
@@ -131,16 +133,23 @@ type CloneAccess struct {
 	Credentials []byte `json:"credentials,omitempty"` // encrypted USER:TOKEN
 	DeployKey   []byte `json:"deploy_key,omitempty"`  // encrypted private key
 	HostKeys    string `json:"host_keys,omitempty"`   // in the format of known_hosts
+	// Forge applies if Credentials is empty. It can read other repositories too, so it is never used for submodules.
+	Forge     *ForgeCredentials `json:"forge,omitempty"`
+	ForgePath string            `json:"forge_path,omitempty"` // the repository's path on that forge
 }
 
 // CloneAccess returns the credentials for fetching a repository from a URL. It returns nil if the repository has
-// none, or if the URL has another scheme, host or port than the recorded one.
+// none, or if the URL has another scheme, host or port than the recorded one. The credentials of a connected forge
+// also require the recorded path.
 func (s *State) CloneAccess(repo, cloneURL string) *CloneAccess {
 	r, ok := s.Repo(repo)
 	if !ok || cloneURL == "" || server(cloneURL) != server(r.CloneURL) {
 		return nil
 	}
 	var access *CloneAccess
+	if r.Link != nil && sameRemote(cloneURL, r.CloneURL) {
+		access = s.ForgeAccess(repo, cloneURL)
+	}
 	for setting := range s.SettingsOf(repo) {
 		access = access.With(repo, SettingValue{Name: setting.Name, Value: setting.Value, Sealed: setting.Sealed})
 	}
@@ -184,17 +193,20 @@ type AddRepo struct {
 	Forge         string         `json:"forge,omitempty"`
 	DefaultBranch string         `json:"default_branch,omitempty"` // as read from the remote
 	Settings      []SettingValue `json:"settings,omitempty"`
+	Link          *ForgeLink     `json:"link,omitempty" since:"8"`
 	By            string         `json:"by"`
 }
 
 // ChangeRepo changes a repository's clone URL and settings. If the URL is on another server, the clone credentials
-// are deleted, unless Set replaces them. It fails with ErrUnknownRepo.
+// are deleted, unless Set replaces them. Any other URL ends the link to the forge, unless Link replaces it. It fails
+// with ErrUnknownRepo.
 type ChangeRepo struct {
 	Name          string         `json:"name"`
 	CloneURL      string         `json:"clone_url,omitempty"`      // empty if unchanged
 	DefaultBranch string         `json:"default_branch,omitempty"` // as read from the remote; empty if unchanged
 	Set           []SettingValue `json:"set,omitempty"`
 	Unset         []string       `json:"unset,omitempty"`
+	Link          *ForgeLink     `json:"link,omitempty" since:"8"` // nil if unchanged
 	By            string         `json:"by"`
 }
 

@@ -1,10 +1,9 @@
 package notice
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -14,69 +13,64 @@ import (
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
 )
-
-// commitStatus is the request body for GitHub and Gitea. GitLab uses Name instead of Context, and also needs Ref.
-type commitStatus struct {
-	State       string `json:"state"`
-	TargetURL   string `json:"target_url"`
-	Description string `json:"description"`
-	Context     string `json:"context,omitempty"`
-	Name        string `json:"name,omitempty"`
-	Ref         string `json:"ref,omitempty"`
-}
-
-// forgeStates maps build statuses to each forge's commit states.
-var forgeStates = map[fsm.TargetKind]map[fsm.Status]string{
-	fsm.KindGitHub: {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure",
-		fsm.Errored: "error", fsm.Canceled: "error"},
-	fsm.KindGitea: {fsm.Queued: "pending", fsm.Running: "pending", fsm.Passed: "success", fsm.Failed: "failure",
-		fsm.Errored: "error", fsm.Canceled: "error"},
-	fsm.KindGitLab: {fsm.Queued: "pending", fsm.Running: "running", fsm.Passed: "success", fsm.Failed: "failed",
-		fsm.Errored: "failed", fsm.Canceled: "canceled"},
-}
 
 // maxDescription is GitHub's limit in characters, the lowest of the three forges.
 const maxDescription = 140
 
-func (nt *Notifier) statusRequest(
-	ctx context.Context, forge *fsm.NotificationTarget, b *fsm.Build, token string,
-) (*http.Request, error) {
-	status := commitStatus{
-		State: forgeStates[forge.Kind][cmp.Or(b.Verdict, b.Status)], TargetURL: fmt.Sprintf("%s/builds/%d", nt.cfg.URL, b.ID),
-		Description: describe(b), Context: "narwhal/" + string(b.Commit.Event),
-	}
-	if forge.Kind == fsm.KindGitLab {
-		status.Name, status.Context, status.Ref = status.Context, "", gitlabRef(b.Commit)
-	}
-	body, err := json.Marshal(status)
-	if err != nil {
-		return nil, fmt.Errorf("encode the status of build %d: %w", b.ID, err)
-	}
-	target, err := statusURL(forge, b.Commit)
-	if err != nil {
-		return nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(body))
-	if err != nil {
-		return nil, fmt.Errorf("create request for %s: %w", forge.Short(), err)
-	}
-	authorize(req, forge.Kind, token)
-	return req, nil
+// postStatus sets the commit status of a notification at a forge.
+func (nt *Notifier) postStatus(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification) fsm.DeliveryResult {
+	return nt.callForge(ctx, target, func(ctx context.Context, client forge.Client) (int, error) {
+		project, err := projectOf(target, n.Build.Commit)
+		if err != nil {
+			return 0, err
+		}
+		return client.SetStatus(ctx, project, nt.statusOf(target, n))
+	})
 }
 
-// authorize adds the headers that a forge needs to accept a token.
-func authorize(req *http.Request, kind fsm.TargetKind, token string) {
-	switch kind {
-	case fsm.KindGitLab:
-		req.Header.Set("PRIVATE-TOKEN", token)
-	case fsm.KindGitea:
-		req.Header.Set("Authorization", "token "+token)
-	default:
-		req.Header.Set("Authorization", "Bearer "+token)
-		req.Header.Set("Accept", "application/vnd.github+json")
-		req.Header.Set("X-GitHub-Api-Version", "2022-11-28")
+// statusOf returns the commit status of a notification.
+func (nt *Notifier) statusOf(target *fsm.NotificationTarget, n *fsm.Notification) forge.Status {
+	b, base := n.Build, nt.cfg.URL
+	if target.Connection != nil {
+		base = cmp.Or(target.Connection.PublicURL, base)
 	}
+	return forge.Status{
+		SHA: b.Commit.SHA, Name: "narwhal/" + string(b.Commit.Event), State: cmp.Or(b.Verdict, b.Status),
+		Description: describe(b), URL: fmt.Sprintf("%s/builds/%d", base, b.ID), Ref: gitlabRef(b.Commit),
+	}
+}
+
+// CheckToken asks a forge for the user that the target's token belongs to. It changes nothing. All three forges
+// respond with 401 to an invalid token. They respond with 403 to a valid one whose scopes exclude that request.
+func (nt *Notifier) CheckToken(ctx context.Context, target *fsm.NotificationTarget) fsm.DeliveryResult {
+	defer nt.forges.CloseIdleConnections() // otherwise only Run closes them, and it runs only on the leader
+	return nt.callForge(ctx, target, func(ctx context.Context, client forge.Client) (int, error) {
+		_, err := client.User(ctx)
+		return http.StatusOK, err
+	})
+}
+
+// callForge calls a forge's API and classifies the result. call returns the HTTP status of a successful response.
+func (nt *Notifier) callForge(
+	ctx context.Context, target *fsm.NotificationTarget, call func(context.Context, forge.Client) (int, error),
+) fsm.DeliveryResult {
+	s, _ := nt.cfg.Watch()
+	client, err := nt.forges.Client(s.ForgeCredentials(target))
+	if err != nil {
+		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
+	}
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
+	defer cancel()
+	code, err := call(ctx, client)
+	if refusal, ok := errors.AsType[*forge.Error](err); ok {
+		return classifyRefusal(target, refusal)
+	}
+	if err != nil {
+		return classifyError(err)
+	}
+	return fsm.DeliveryResult{Code: code, Fate: fsm.Delivered}
 }
 
 // gitlabRef returns the branch or tag under which GitLab should show the status. GitLab finds a merge request's
@@ -91,35 +85,20 @@ func gitlabRef(c fsm.Commit) string {
 	return c.Ref
 }
 
-// statusURL returns the URL to which a commit's status is posted.
-func statusURL(target *fsm.NotificationTarget, c fsm.Commit) (string, error) {
-	api, err := url.Parse(target.URL)
-	if err != nil {
-		return "", fmt.Errorf("parse URL of forge %s: %w", target.Short(), err)
-	}
-	project := projectOf(api, c)
-	if project == "" {
-		return "", fmt.Errorf("forge %s: no repository path in %s", target.Short(), c.Address())
-	}
-	if target.Kind == fsm.KindGitLab {
-		return api.JoinPath("projects").String() + "/" + url.PathEscape(project) + "/statuses/" + url.PathEscape(c.SHA), nil
-	}
-	return api.JoinPath("repos", project, "statuses", c.SHA).String(), nil
-}
-
 // projectOf returns a repository's path on its forge. If the forge is served under a subpath, the API URL has the
 // same subpath, and it is removed.
-func projectOf(api *url.URL, c fsm.Commit) string {
+func projectOf(target *fsm.NotificationTarget, c fsm.Commit) (string, error) {
+	api, apiErr := url.Parse(target.URL)
 	remote, err := url.Parse(c.CloneURL)
-	if err != nil {
-		return ""
+	if apiErr != nil || err != nil || strings.Trim(remote.Path, "/") == "" {
+		return "", fmt.Errorf("%w: %s", forge.ErrInvalidPath, c.Address())
 	}
 	project := strings.TrimSuffix(strings.Trim(remote.Path, "/"), ".git")
 	subpath, _, _ := strings.Cut(strings.TrimPrefix(api.Path, "/"), "api/")
 	if strings.EqualFold(api.Hostname(), remote.Hostname()) && remote.Scheme != "ssh" {
 		project = strings.TrimPrefix(project, subpath)
 	}
-	return project
+	return project, nil
 }
 
 // describe returns the description of a build's status: one line that every forge accepts.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
@@ -113,6 +114,7 @@ func firstTarget(s *fsm.State) *fsm.NotificationTarget {
 
 // TestWrongToken checks that a rejected status is recorded and not retried until the token is replaced.
 func TestWrongToken(t *testing.T) {
+	messages := map[string]string{"github": "Bad credentials", "gitlab": "401 Unauthorized", "gitea": "password or token"}
 	for _, kind := range forgeKinds {
 		t.Run(kind, func(t *testing.T) {
 			fx := newFixture(t)
@@ -129,7 +131,7 @@ func TestWrongToken(t *testing.T) {
 			})
 			target := firstTarget(fx.State())
 			if target.Last.Fate != fsm.Rejected || target.Last.Code != http.StatusUnauthorized ||
-				!strings.Contains(target.Last.Text, "Bad credentials") {
+				!strings.HasSuffix(target.Last.Text, messages[kind]) {
 				t.Errorf("last result = %+v", target.Last)
 			}
 			requests := forge.Requests()
@@ -186,22 +188,32 @@ func TestTokenIsNotSentElsewhere(t *testing.T) {
 	}
 }
 
-func TestStatusURL(t *testing.T) {
-	for _, test := range []struct{ kind, api, clone, want string }{
-		{"github", "https://api.github.com", "https://github.com/Acme/api.git", "https://api.github.com/repos/Acme/api/statuses/abc"},
-		{"github", "https://api.github.com", "ssh://git@github.com/acme/api", "https://api.github.com/repos/acme/api/statuses/abc"},
-		{"gitea", "https://git.example.com/api/v1", "https://git.example.com/acme/api.git",
-			"https://git.example.com/api/v1/repos/acme/api/statuses/abc"},
-		{"gitea", "https://example.com/git/api/v1", "https://example.com/git/acme/api.git",
-			"https://example.com/git/api/v1/repos/acme/api/statuses/abc"},
-		{"gitlab", "https://example.com/lab/api/v4", "https://example.com/lab/a/b/c.git",
-			"https://example.com/lab/api/v4/projects/a%2Fb%2Fc/statuses/abc"},
-		{"gitlab", "https://gitlab.com/api/v4", "https://gitlab.com/", ""},
+func TestProjectOf(t *testing.T) {
+	for _, test := range []struct{ api, clone, want string }{
+		{"https://api.github.com", "https://github.com/Acme/api.git", "Acme/api"},
+		{"https://api.github.com", "ssh://git@github.com/acme/api", "acme/api"},
+		{"https://git.example.com/api/v1", "https://git.example.com/acme/api.git", "acme/api"},
+		{"https://example.com/git/api/v1", "https://example.com/git/acme/api.git", "acme/api"},
+		{"https://example.com/lab/api/v4", "https://example.com/lab/a/b/c.git", "a/b/c"},
+		{"https://gitlab.com/api/v4", "https://gitlab.com/", ""},
 	} {
-		got, err := statusURL(&fsm.NotificationTarget{Kind: fsm.TargetKind(test.kind), URL: test.api},
-			fsm.Commit{CloneURL: test.clone, SHA: "abc"})
+		got, err := projectOf(&fsm.NotificationTarget{URL: test.api}, fsm.Commit{CloneURL: test.clone})
 		if got != test.want || (err != nil) != (test.want == "") {
-			t.Errorf("%s %s: %s, %v; want %s", test.kind, test.clone, got, err, test.want)
+			t.Errorf("%s: %s, %v; want %s", test.clone, got, err, test.want)
+		}
+	}
+}
+
+// TestRateLimitOfEachForge checks that the libraries neither retry nor wait, and that the wait reaches the state.
+func TestRateLimitOfEachForge(t *testing.T) {
+	for _, kind := range forgeKinds {
+		fx := newFixture(t)
+		forge, cloneURL := fx.startForge(kind, "right")
+		forge.LimitRate(0, time.Now().Add(time.Hour/2))
+		b := &fsm.Build{Status: fsm.Queued, Commit: fsm.Commit{CloneURL: cloneURL, SHA: sha}}
+		result := fx.notifier().post(t.Context(), firstTarget(fx.State()), &fsm.Notification{Build: b})
+		if result.Fate != fsm.DeliveryFailed || result.Spare < 20*time.Minute || forge.Requests() != 1 {
+			t.Errorf("%s: %+v after %d requests", kind, result, forge.Requests())
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/forge"
 )
 
 // Config holds the dependencies of a Notifier.
@@ -39,7 +40,8 @@ const (
 // Notifier delivers pending notifications. It runs on the leader.
 type Notifier struct {
 	cfg    Config
-	client *http.Client
+	client *http.Client // for webhooks
+	forges *forge.Pool
 
 	mu       sync.Mutex
 	busy     map[lane]bool
@@ -51,7 +53,7 @@ func New(cfg Config) *Notifier {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = maxInFlight
 	return &Notifier{
-		cfg: cfg, busy: make(map[lane]bool), released: make(chan struct{}, 1),
+		cfg: cfg, busy: make(map[lane]bool), released: make(chan struct{}, 1), forges: forge.NewPool(cfg.Open),
 		client: &http.Client{
 			Transport: transport, Timeout: postTimeout,
 			// Following a redirect could leak the secret to another host.
@@ -64,6 +66,7 @@ func New(cfg Config) *Notifier {
 func (nt *Notifier) Run(ctx context.Context) error {
 	var posts sync.WaitGroup
 	defer nt.client.CloseIdleConnections()
+	defer nt.forges.CloseIdleConnections()
 	defer posts.Wait()
 	var seen *fsm.State
 	timer := time.NewTimer(0)
@@ -150,11 +153,14 @@ func (nt *Notifier) Test(ctx context.Context, target *fsm.NotificationTarget) fs
 }
 
 func (nt *Notifier) post(ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification) fsm.DeliveryResult {
+	if target.Kind != fsm.KindWebhook {
+		return nt.postStatus(ctx, target, n)
+	}
 	secret, err := nt.cfg.Open(target.SealedFor(), target.Sealed)
 	if err != nil {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
-	req, err := nt.request(ctx, target, n, secret)
+	req, err := nt.webhookRequest(ctx, target, n, secret)
 	if err != nil {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
@@ -166,13 +172,4 @@ func (nt *Notifier) post(ctx context.Context, target *fsm.NotificationTarget, n 
 	}
 	defer func() { _ = resp.Body.Close() }()
 	return classifyResponse(target, resp, secret)
-}
-
-func (nt *Notifier) request(
-	ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, secret string,
-) (*http.Request, error) {
-	if target.Kind == fsm.KindWebhook {
-		return nt.webhookRequest(ctx, target, n, secret)
-	}
-	return nt.statusRequest(ctx, target, n.Build, secret)
 }

@@ -1,25 +1,24 @@
 package notice
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
-	"unicode"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
 )
 
-const (
-	maxResponseBytes = 16 << 10 // how much of a response is read
-	maxText          = 200      // characters of an error message that are stored
-)
+// maxText is the number of characters of an error message that are stored.
+const maxText = 200
 
-// classifyError returns the result for a target that was unreachable or timed out.
+// classifyError returns the result for a request that got no response.
 func classifyError(err error) fsm.DeliveryResult {
+	if errors.Is(err, forge.ErrInvalidPath) {
+		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: truncate(err.Error(), maxText)}
+	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: "the server does not use TLS; set a URL that begins with http://"}
 	}
@@ -32,23 +31,25 @@ func classifyError(err error) fsm.DeliveryResult {
 
 // classifyResponse decides whether a notification was delivered, should be retried or was rejected permanently.
 func classifyResponse(target *fsm.NotificationTarget, resp *http.Response, secret string) fsm.DeliveryResult {
-	result := fsm.DeliveryResult{Code: resp.StatusCode, Fate: fsm.Delivered}
 	if resp.StatusCode/100 == 2 {
-		return result
+		return fsm.DeliveryResult{Code: resp.StatusCode, Fate: fsm.Delivered}
 	}
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)) // a partial body is good enough
-	message := errorMessage(body)
-	result.Text = truncate(strings.ReplaceAll(strings.TrimSuffix(http.StatusText(resp.StatusCode)+": "+message, ": "),
-		secret, "***"), maxText)
+	return classifyRefusal(target, forge.ReadError(resp, secret))
+}
+
+// classifyRefusal is classifyResponse for a status other than 2xx.
+func classifyRefusal(target *fsm.NotificationTarget, e *forge.Error) fsm.DeliveryResult {
+	result := fsm.DeliveryResult{Code: e.Code, Text: truncate(e.Error(), maxText)}
 	switch {
-	case resp.StatusCode/100 == 3:
+	case e.Code/100 == 3:
 		result.Fate, result.Text = fsm.Rejected, "redirects are not followed; set the URL to the redirect's target"
-	case target.Kind == fsm.KindGitLab && strings.Contains(message, "Cannot transition status"):
+	case target.Kind == fsm.KindGitLab && strings.Contains(e.Message, "Cannot transition status"):
 		result.Fate, result.Text = fsm.Delivered, "" // already set, by a leader that failed before recording it
-	case rateLimited(resp, body):
-		result.Fate, result.Spare = fsm.DeliveryFailed, rateLimitWait(target, resp.Header)
-	case transient(target, resp.StatusCode):
-		result.Fate, result.Spare = fsm.DeliveryFailed, requestedWait(resp.Header)
+	case e.RateLimited && e.RetryAfter == 0 && target.Kind == fsm.KindGitHub:
+		// GitHub asks for at least a minute, and longer each time.
+		result.Fate, result.Spare = fsm.DeliveryFailed, time.Minute<<min(target.Fails, 3)
+	case e.RateLimited, transient(target, e.Code):
+		result.Fate, result.Spare = fsm.DeliveryFailed, e.RetryAfter
 	default:
 		result.Fate = fsm.Rejected
 	}
@@ -66,29 +67,4 @@ func transient(target *fsm.NotificationTarget, code int) bool {
 	}
 	// GitLab returns 409 while another update of the commit's status is in progress.
 	return code >= 500 || code == http.StatusRequestTimeout || code == http.StatusConflict
-}
-
-// errorMessage extracts the message from a forge's error response, as one line.
-func errorMessage(body []byte) string {
-	var parsed struct {
-		Message any    `json:"message"`
-		Error   string `json:"error"`
-	}
-	text := string(body)
-	if json.Unmarshal(body, &parsed) == nil {
-		message, isString := parsed.Message.(string)
-		if !isString && parsed.Message != nil {
-			inner, err := json.Marshal(parsed.Message)
-			if err == nil {
-				message = string(inner)
-			}
-		}
-		text = cmp.Or(message, parsed.Error, text)
-	}
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || unicode.Is(unicode.Cf, r) {
-			return ' '
-		}
-		return r
-	}, strings.ToValidUTF8(text, ""))
 }

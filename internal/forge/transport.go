@@ -47,7 +47,7 @@ func orDefault(next http.RoundTripper) http.RoundTripper {
 	if next != nil {
 		return next
 	}
-	t := http.DefaultTransport.(*http.Transport).Clone()
+	t := NewTransport("")
 	t.DisableKeepAlives = true
 	return t
 }

@@ -1,0 +1,85 @@
+package forge
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"sync"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// idleConnections is the number of connections to one forge that a Pool keeps.
+const idleConnections = 4
+
+// Pool returns the clients of the forges in the replicated state. It keeps them, so that they reuse their connections
+// and a GitHub App its tokens. It is safe for concurrent use.
+type Pool struct {
+	open func(sealedFor string, sealed []byte) (string, error)
+
+	mu      sync.Mutex
+	clients map[string]pooled // by the forge's name
+}
+
+type pooled struct {
+	Client
+	cfg       Config // without the transport
+	caBundle  string
+	transport *http.Transport
+}
+
+// NewPool returns a Pool. open decrypts a secret that was encrypted for the name sealedFor.
+func NewPool(open func(sealedFor string, sealed []byte) (string, error)) *Pool {
+	return &Pool{open: open, clients: make(map[string]pooled)}
+}
+
+// Client returns the client for a forge's credentials.
+func (p *Pool) Client(c *fsm.ForgeCredentials) (Client, error) {
+	secret, err := p.open(c.SealedFor(), c.Sealed)
+	if err != nil {
+		return nil, fmt.Errorf("decrypt the forge's credentials: %w", err)
+	}
+	cfg := Config{Kind: c.Kind, APIURL: c.URL, Secret: secret, AppID: c.AppID}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	old, ok := p.clients[c.Name]
+	if ok && old.cfg == cfg && old.caBundle == c.CABundle {
+		return old.Client, nil
+	}
+	next := pooled{cfg: cfg, caBundle: c.CABundle, transport: NewTransport(c.CABundle)}
+	cfg.Transport = next.transport
+	if next.Client, err = New(cfg); err != nil {
+		return nil, err
+	}
+	if ok {
+		old.transport.CloseIdleConnections()
+	}
+	p.clients[c.Name] = next
+	return next.Client, nil
+}
+
+// CloseIdleConnections closes the connections that are not in use. The pool remains usable.
+func (p *Pool) CloseIdleConnections() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.clients {
+		c.transport.CloseIdleConnections()
+	}
+}
+
+// NewTransport returns a transport that trusts the PEM certificates in caBundle in addition to the system's.
+func NewTransport(caBundle string) *http.Transport {
+	t := http.DefaultTransport.(*http.Transport).Clone()
+	t.MaxIdleConnsPerHost = idleConnections
+	if caBundle == "" {
+		return t
+	}
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	roots.AppendCertsFromPEM([]byte(caBundle))
+	t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+	return t
+}

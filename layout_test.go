@@ -26,7 +26,7 @@ var mayImport = map[string]string{
 	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
-		supervise internal/doctor internal/settings internal/storage runner
+		internal/remoteexec internal/doctor internal/settings internal/storage runner
 		internal/contexts internal/tlstrust`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",
@@ -82,10 +82,12 @@ var mayImport = map[string]string{
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
 		pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
-		pipeline`,
-	"internal/script": "",
-	"checkout":        "bundle fsm internal/atomicfile internal/cabundle internal/gitversion internal/oneline pipeline",
-	"bundle":          "blob fsm internal/gitversion internal/oneline",
+		pipeline internal/frame internal/remoteexec`,
+	"internal/remoteexec": "internal/frame",
+	"internal/frame":      "",
+	"internal/script":     "",
+	"checkout":            "bundle fsm internal/atomicfile internal/cabundle internal/gitversion internal/oneline pipeline",
+	"bundle":              "blob fsm internal/gitversion internal/oneline",
 
 	// Storage
 	"internal/storage": `api blob bucket bundle cluster copies fsm internal/atomicfile internal/backoff

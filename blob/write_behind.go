@@ -1,10 +1,6 @@
 package blob
 
-import (
-	"os"
-
-	"golang.org/x/sys/unix"
-)
+import "os"
 
 // writeBehindBytes is the number of bytes submitted for writeback at a time.
 const writeBehindBytes = 4 << 20
@@ -20,8 +16,7 @@ type writeBehind struct {
 func (w *writeBehind) Write(p []byte) (int, error) {
 	n, err := w.file.Write(p)
 	if w.written += int64(n); w.written-w.submitted >= writeBehindBytes {
-		// Only a hint. The fsync reports any write error.
-		_ = unix.SyncFileRange(int(w.file.Fd()), w.submitted, w.written-w.submitted, unix.SYNC_FILE_RANGE_WRITE)
+		startWriteback(w.file, w.submitted, w.written-w.submitted)
 		w.submitted = w.written
 	}
 	return n, err

@@ -12,41 +12,10 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/codepr/narwhal/internal/frame"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
-
-// Frame kinds of the exec protocol, which runs a user's shell or command inside a job. The first four kinds go from
-// the client to the job, and the others from the job to the client.
-const (
-	frameExec     = 'c' // an ExecRequest; always the first frame
-	frameStdin    = 'i' // keyboard input or standard input
-	frameStdinEOF = 'd' // end of standard input
-	frameSize     = 'w' // the new Size of the client's terminal
-
-	frameStdout = 'o' // standard output
-	frameStderr = 'e' // standard error; not used with a terminal, which has one stream
-	frameExit   = 'x' // an execExit; always the last frame
-)
-
-// ExecRequest is a command that a user runs in a job's environment.
-type ExecRequest struct {
-	// Command is executed directly, without a shell. If it is empty, a shell is started.
-	Command []string `json:"command,omitempty"`
-	// Terminal is the value of TERM. It is empty if the client has no terminal.
-	Terminal string `json:"terminal,omitempty"`
-	Size     Size   `json:"size"`
-}
-
-// Size is the size of a terminal, in characters.
-type Size struct {
-	Rows    uint16 `json:"rows"`
-	Columns uint16 `json:"columns"`
-}
-
-// execExit is the result of an ExecRequest.
-type execExit struct {
-	Status  int    `json:"status"` // as a shell reports it
-	Message string `json:"message,omitempty"`
-}
 
 // hangupGrace is how long programs have to exit after the client disconnects.
 const hangupGrace = 2 * time.Second
@@ -78,22 +47,22 @@ func ShellMain(ctx context.Context, dir string, environ []string) int {
 // serveExec reads a request from in, runs it, and returns when the command has exited. The caller must then close
 // in, because a goroutine may still be reading from it.
 func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env []string) error {
-	dec, enc := &frameDecoder{in: bufio.NewReader(in)}, &frameEncoder{out: out}
-	kind, payload, err := dec.next()
+	dec, enc := frame.NewDecoder(bufio.NewReader(in)), frame.NewEncoder(out)
+	kind, payload, err := dec.Next()
 	if err != nil {
 		return fmt.Errorf("read exec request: %w", err)
 	}
 	var req ExecRequest
-	if err := json.Unmarshal(payload, &req); err != nil || kind != frameExec {
+	if err := json.Unmarshal(payload, &req); err != nil || kind != remoteexec.FrameExec {
 		return errors.New("read exec request: the first frame is not a valid request")
 	}
-	cmd, err := req.command(dir, env)
+	cmd, err := execCommand(req, dir, env)
 	if err != nil {
-		return enc.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
+		return enc.SendJSON(remoteexec.FrameExit, remoteexec.Exit{Status: exitNotFound, Message: err.Error()})
 	}
 	session := &execSession{cmd: cmd, enc: enc}
 	if err := session.start(req); err != nil {
-		return enc.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
+		return enc.SendJSON(remoteexec.FrameExit, remoteexec.Exit{Status: exitNotFound, Message: err.Error()})
 	}
 	disconnected := make(chan struct{})
 	var listening sync.WaitGroup // not waited for: it ends when the caller closes in
@@ -101,11 +70,11 @@ func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env
 		defer close(disconnected)
 		session.readInput(dec)
 	})
-	return enc.sendJSON(frameExit, execExit{Status: session.wait(ctx, disconnected)})
+	return enc.SendJSON(remoteexec.FrameExit, remoteexec.Exit{Status: session.wait(ctx, disconnected)})
 }
 
-// command builds the command to run. No part of the request is interpreted by a shell.
-func (r ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
+// execCommand builds the command to run. No part of the request is interpreted by a shell.
+func execCommand(r ExecRequest, dir string, env []string) (*exec.Cmd, error) {
 	if r.Terminal != "" {
 		env = mergeEnv(env, []string{"TERM=" + r.Terminal})
 	}
@@ -130,7 +99,7 @@ func (r ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
 // execSession is a running ExecRequest.
 type execSession struct {
 	cmd      *exec.Cmd
-	enc      *frameEncoder
+	enc      *frame.Encoder
 	terminal *os.File       // the PTY master; nil if the client has no terminal
 	stdin    io.WriteCloser // the terminal, or a pipe if there is none
 	copying  sync.WaitGroup
@@ -142,7 +111,8 @@ func (s *execSession) start(req ExecRequest) error {
 		if err != nil {
 			return err
 		}
-		s.stdin, s.cmd.Stdout, s.cmd.Stderr = stdin, frameWriter{s.enc, frameStdout}, frameWriter{s.enc, frameStderr}
+		s.stdin = stdin
+		s.cmd.Stdout, s.cmd.Stderr = s.enc.Writer(remoteexec.FrameStdout), s.enc.Writer(remoteexec.FrameStderr)
 		return s.cmd.Start()
 	}
 	master, slave, err := openPTY()
@@ -158,25 +128,26 @@ func (s *execSession) start(req ExecRequest) error {
 		return err
 	}
 	s.terminal, s.stdin = master, master
-	s.copying.Go(func() { _, _ = io.Copy(frameWriter{s.enc, frameStdout}, master) }) // ends with EIO when the slave is closed
+	// The copy ends with EIO when the slave is closed.
+	s.copying.Go(func() { _, _ = io.Copy(s.enc.Writer(remoteexec.FrameStdout), master) })
 	return nil
 }
 
 // readInput forwards the client's input until it disconnects.
-func (s *execSession) readInput(dec *frameDecoder) {
+func (s *execSession) readInput(dec *frame.Decoder) {
 	for {
-		kind, payload, err := dec.next()
+		kind, payload, err := dec.Next()
 		if err != nil {
 			return
 		}
 		switch kind {
-		case frameStdin:
+		case remoteexec.FrameStdin:
 			_, _ = s.stdin.Write(payload) // fails only if the command has exited
-		case frameStdinEOF:
+		case remoteexec.FrameStdinEOF:
 			if s.terminal == nil {
 				_ = s.stdin.Close()
 			}
-		case frameSize:
+		case remoteexec.FrameSize:
 			var size Size
 			if json.Unmarshal(payload, &size) == nil && s.terminal != nil {
 				_ = resize(s.terminal, size)
@@ -221,18 +192,4 @@ func (s *execSession) wait(ctx context.Context, disconnected <-chan struct{}) in
 		return 128 + int(status.Signal())
 	}
 	return status.ExitStatus()
-}
-
-// frameWriter sends each write as one frame of the given kind.
-type frameWriter struct {
-	enc  *frameEncoder
-	kind byte
-}
-
-// Write implements io.Writer.
-func (w frameWriter) Write(p []byte) (int, error) {
-	if err := w.enc.send(w.kind, p); err != nil {
-		return 0, err
-	}
-	return len(p), nil
 }

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/frame"
 )
 
 // stepContainerSocket returns the name of a step container's socket in SocketDir.
@@ -97,7 +99,7 @@ func (a *stepAgent) removeConn() {
 
 // stepConn is a connection from the supervisor. Each step has its own.
 type stepConn struct {
-	enc          *frameEncoder
+	enc          *frame.Encoder
 	requests     chan activeRequest // closed after the last request
 	disconnected chan struct{}      // closed when the supervisor disconnects
 	done         chan struct{}      // closed when serve stops receiving requests
@@ -119,7 +121,7 @@ type activeRequest struct {
 // started.
 func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
-	c := &stepConn{enc: &frameEncoder{out: conn}, requests: make(chan activeRequest, 1),
+	c := &stepConn{enc: frame.NewEncoder(conn), requests: make(chan activeRequest, 1),
 		disconnected: make(chan struct{}), done: make(chan struct{})}
 	var listening sync.WaitGroup
 	listening.Go(func() { c.readRequests(ctx, conn) })
@@ -142,7 +144,7 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 			Status: res.status, Cause: res.cause, Exit: res.exitCode, Message: res.message, Command: res.command,
 			CPU: res.usage.cpu, Peak: res.usage.peak, Container: peakMemory(),
 		}
-		if c.enc.sendJSON(frameResult, resp) != nil {
+		if c.enc.SendJSON(frameResult, resp) != nil {
 			break
 		}
 	}
@@ -190,14 +192,14 @@ func (a *stepAgent) newHost(c *stepConn, req *activeRequest) *execHost {
 	return &execHost{
 		task: &req.Task, launcher: a.launcher, env: mergeEnv(a.environ, req.Task.Env), killNow: req.killNow,
 		installLock: a.installLock, oom: a.oom,
-		logf:    func(f string, args ...any) { _ = c.enc.send(frameLog, fmt.Appendf(nil, f, args...)) },
-		onStart: func(_, pid int) { _ = c.enc.sendJSON(framePid, pid) },
+		logf:    func(f string, args ...any) { _ = c.enc.Send(frameLog, fmt.Appendf(nil, f, args...)) },
+		onStart: func(_, pid int) { _ = c.enc.SendJSON(framePid, pid) },
 	}
 }
 
 // readRequests handles frames from the supervisor until it disconnects.
 func (c *stepConn) readRequests(ctx context.Context, conn net.Conn) {
-	in := frameDecoder{in: bufio.NewReader(conn)}
+	in := frame.NewDecoder(bufio.NewReader(conn))
 	defer close(c.disconnected)
 	closed := false
 	closeRequests := func() {
@@ -213,7 +215,7 @@ func (c *stepConn) readRequests(ctx context.Context, conn net.Conn) {
 		}
 	}()
 	for {
-		kind, payload, err := in.next()
+		kind, payload, err := in.Next()
 		if err != nil {
 			return
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/frame"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -53,7 +54,7 @@ func (s *stepContainers) connect(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		runner := &remoteStepRunner{containers: s, index: i, name: step.Satellite, conn: conn, enc: &frameEncoder{out: conn},
+		runner := &remoteStepRunner{containers: s, index: i, name: step.Satellite, conn: conn, enc: frame.NewEncoder(conn),
 			responses: make(chan stepResponse, 1), disconnected: make(chan struct{}), stream: s.run.log.Stream(i)}
 		s.runners[i] = runner
 		s.run.background.Go(runner.read)
@@ -111,18 +112,18 @@ type remoteStepRunner struct {
 	index        int
 	name         string
 	conn         net.Conn
-	enc          *frameEncoder
+	enc          *frame.Encoder
 	responses    chan stepResponse
 	disconnected chan struct{} // closed when the connection ends
 	stream       *joblog.Stream
 }
 
-func (r *remoteStepRunner) close() { _ = r.enc.send(frameClose, nil) }
+func (r *remoteStepRunner) close() { _ = r.enc.Send(frameClose, nil) }
 
 func (r *remoteStepRunner) runOnce(ctx context.Context, i int, step *Step, secrets []string) exitResult {
 	ctx, cancel := withTimeout(ctx, step.Timeout, errStepTimeout)
 	defer cancel()
-	if err := r.enc.sendJSON(frameRun, r.newRequest(i, step, secrets)); err != nil {
+	if err := r.enc.SendJSON(frameRun, r.newRequest(i, step, secrets)); err != nil {
 		return internalError("cannot send the step to its container: %v", err)
 	}
 	select {
@@ -151,7 +152,7 @@ func (r *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepR
 // stop asks the step container to stop the step, and waits for the response until shortly after the grace period.
 func (r *remoteStepRunner) stop(ctx context.Context) exitResult {
 	stop := r.containers.run.task.stopCause(ctx)
-	_ = r.enc.sendJSON(frameStop, stop.Grace)
+	_ = r.enc.SendJSON(frameStop, stop.Grace)
 	limit := time.NewTimer(stop.Grace + stopResponseSlack)
 	defer limit.Stop()
 	early, killNow := stop.Now, (<-chan struct{})(r.containers.run.stopper.killNow)
@@ -168,7 +169,7 @@ func (r *remoteStepRunner) stop(ctx context.Context) exitResult {
 		case <-killNow:
 		}
 		early, killNow = nil, nil
-		_ = r.enc.sendJSON(frameStop, time.Duration(0))
+		_ = r.enc.SendJSON(frameStop, time.Duration(0))
 		limit.Reset(stopResponseSlack)
 	}
 }
@@ -201,9 +202,9 @@ func (r *remoteStepRunner) read() {
 	defer close(r.disconnected)
 	defer r.stream.Close()
 	defer func() { _ = r.conn.Close() }()
-	in := frameDecoder{in: bufio.NewReaderSize(r.conn, 64<<10)}
+	in := frame.NewDecoder(bufio.NewReaderSize(r.conn, 64<<10))
 	for {
-		kind, payload, err := in.next()
+		kind, payload, err := in.Next()
 		if err != nil {
 			return
 		}

@@ -80,7 +80,7 @@ narwhal logs 42.1`,
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return exit.Misuse("%w; see `%s --help`", err, cmd.CommandPath())
 	})
-	root.AddCommand(nodeCommand(), agentCommand(), recoverCommand(), superviseCommand(), runCommand())
+	root.AddCommand(hostCommands()...)
 	root.AddCommand(cli.Commands(version)...)
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {

@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,9 +17,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/doctor"
 	"github.com/codepr/narwhal/internal/help"
-	"github.com/codepr/narwhal/runner"
 )
 
 // doctorRun holds the flags of `narwhal doctor`.
@@ -31,6 +26,9 @@ type doctorRun struct {
 	executor, dockerSocket, diskHigh string
 	listen, clusterListen            string
 }
+
+// hostChecker checks whether this host could run a node. Its result starts with the given findings.
+type hostChecker func(ctx context.Context, first ...api.Finding) api.HealthChecks
 
 func doctorCommand() *cobra.Command {
 	var d doctorRun
@@ -89,7 +87,7 @@ func (d *doctorRun) check(cmd *cobra.Command) (api.HealthChecks, error) {
 	if err := readConnectionVariables(cmd); err != nil {
 		return api.HealthChecks{}, err
 	}
-	host, err := d.host()
+	checkHost, err := d.hostChecker()
 	if err != nil {
 		return api.HealthChecks{}, err
 	}
@@ -100,8 +98,8 @@ func (d *doctorRun) check(cmd *cobra.Command) (api.HealthChecks, error) {
 		switch node, err := readLocalNode(d.dataDir); {
 		case err == nil:
 			d.addrs = []string{node.API}
-		case !d.hasTokenFlag() && errors.Is(err, fs.ErrNotExist):
-			return d.checkHost(cmd.Context(), host), nil
+		case checkHost != nil && !d.hasTokenFlag() && errors.Is(err, fs.ErrNotExist):
+			return checkHost(cmd.Context()), nil
 		}
 	}
 	if err := d.connect(cmd); err != nil {
@@ -109,43 +107,13 @@ func (d *doctorRun) check(cmd *cobra.Command) (api.HealthChecks, error) {
 	}
 	checks, err := d.client.HealthChecks(cmd.Context())
 	_, rejected := errors.AsType[*tls.CertificateVerificationError](err)
-	if errors.Is(err, client.ErrUnreachable) && !rejected {
-		return d.checkHost(cmd.Context(), host, api.Finding{
+	if checkHost != nil && errors.Is(err, client.ErrUnreachable) && !rejected {
+		return checkHost(cmd.Context(), api.Finding{
 			Check: "node", Result: api.CheckFailure, Message: "no node responds at " + strings.Join(d.addrs, ", "),
 			Fix: "start `narwhal node`, or select another node with --addr",
 		}), nil
 	}
 	return checks, err
-}
-
-// host validates the host flags.
-func (d *doctorRun) host() (h doctor.Host, err error) {
-	if h.Executor = d.executor; h.Executor != "docker" && h.Executor != "process" {
-		return h, exit.Misuse("--executor %q: want docker or process", h.Executor)
-	}
-	if d.dockerSocket != "" {
-		if !filepath.IsAbs(d.dockerSocket) {
-			return h, exit.Misuse("--docker-socket %q: want an absolute path", d.dockerSocket)
-		}
-		h.DockerHost = "unix://" + d.dockerSocket
-	}
-	if h.DiskHigh, err = runner.ParseWatermark(d.diskHigh); err != nil {
-		return h, exit.Misuse("--disk-high %q: %w", d.diskHigh, err)
-	}
-	if h.DataDir, err = filepath.Abs(d.dataDir); err != nil {
-		return h, fmt.Errorf("--data-dir %s: %w", d.dataDir, err)
-	}
-	if h.Binary, err = os.Executable(); err != nil {
-		return h, fmt.Errorf("find the narwhal executable: %w", err)
-	}
-	return h, nil
-}
-
-func (d *doctorRun) checkHost(ctx context.Context, host doctor.Host, first ...api.Finding) api.HealthChecks {
-	checks := api.NewHealthChecks(
-		slices.Concat(first, host.Check(ctx), doctor.CheckFreePorts(ctx, d.listen, d.clusterListen)))
-	checks.HostOnly = true
-	return checks
 }
 
 // resultColors gives each result the color of a build status.

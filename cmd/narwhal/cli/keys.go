@@ -15,7 +15,6 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
@@ -213,19 +212,4 @@ func (r *remote) printRotationAdvice(rotation *api.KeyRotation, tokenFile string
 func isUnauthorized(err error) bool {
 	var p *api.Problem
 	return errors.As(err, &p) && p.Status == http.StatusUnauthorized
-}
-
-// checkKeysAreCurrent returns an error if the local node has missed a key rotation, so that a backup with its keys
-// could not be decrypted.
-func checkKeysAreCurrent(ctx context.Context, r *remote, local cluster.Keys) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	keys, err := r.client.Keys(ctx)
-	// A backup must also work without a leader, or with one that predates key rotation, so err is not returned.
-	if last := keys.Rotation; err == nil && last != nil && last.Phase == fsm.RotationFinished &&
-		!local.Knows(last.Fingerprint) {
-		return fmt.Errorf("the node in %s has missed a key rotation; run the command on the host of a running node",
-			r.dataDir)
-	}
-	return nil
 }

@@ -6,16 +6,16 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"sync"
-	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/supervise"
+	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 func shellCommand() *cobra.Command {
@@ -53,8 +53,8 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 			return err
 		}
 		defer func() { _ = conn.Close() }()
-		status, err := r.runShell(ctx, conn, supervise.ExecRequest{Command: args[1:]}, cmd.InOrStdin())
-		if errors.Is(err, supervise.ErrConnectionLost) && ctx.Err() == nil {
+		status, err := r.runShell(ctx, conn, remoteexec.Request{Command: args[1:]}, cmd.InOrStdin())
+		if errors.Is(err, remoteexec.ErrConnectionLost) && ctx.Err() == nil {
 			return fmt.Errorf("the shell was closed because the job ended, the session was idle for too long, "+
 				"or a node failed; check the job with `narwhal why %s`", id)
 		}
@@ -68,12 +68,12 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 // runShell runs the remote command with this process's standard streams. If input and output are terminals, the
 // command gets a terminal too, and the local terminal is restored afterwards.
 func (r *remote) runShell(
-	ctx context.Context, conn io.ReadWriteCloser, req supervise.ExecRequest, in io.Reader,
+	ctx context.Context, conn io.ReadWriteCloser, req remoteexec.Request, in io.Reader,
 ) (int, error) {
-	streams := supervise.Terminal{In: in, Out: r.out.Writer, Err: r.err.Writer}
+	streams := remoteexec.Terminal{In: in, Out: r.out.Writer, Err: r.err.Writer}
 	file, ok := in.(*os.File)
 	if !ok || r.out.Width == 0 || !term.IsTerminal(int(file.Fd())) {
-		return supervise.Exec(ctx, conn, req, streams)
+		return remoteexec.Run(ctx, conn, req, streams)
 	}
 	fd := int(file.Fd())
 	saved, err := term.MakeRaw(fd)
@@ -84,40 +84,40 @@ func (r *remote) runShell(
 	if req.Terminal = os.Getenv("TERM"); req.Terminal == "" {
 		req.Terminal = "dumb"
 	}
-	req.Size = terminalSize(fd)
+	screen := int(os.Stdout.Fd()) // on Windows, only the output has a size
+	req.Size = terminalSize(screen)
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
-	sizes := make(chan supervise.Size)
+	sizes := make(chan remoteexec.Size)
 	streams.Sizes = sizes
-	watching.Go(func() { watchSize(ctx, fd, sizes) })
-	return supervise.Exec(ctx, conn, req, streams)
+	watching.Go(func() { watchSize(ctx, screen, req.Size, sizes) })
+	return remoteexec.Run(ctx, conn, req, streams)
 }
 
-func terminalSize(fd int) supervise.Size {
+func terminalSize(fd int) remoteexec.Size {
 	columns, rows, err := term.GetSize(fd)
 	if err != nil {
-		return supervise.Size{Rows: 24, Columns: 80}
+		return remoteexec.Size{Rows: 24, Columns: 80}
 	}
-	return supervise.Size{Rows: uint16(rows), Columns: uint16(columns)}
+	return remoteexec.Size{Rows: uint16(rows), Columns: uint16(columns)}
 }
 
-// watchSize sends the terminal's size after each resize.
-func watchSize(ctx context.Context, fd int, sizes chan<- supervise.Size) {
-	changed := make(chan os.Signal, 1)
-	signal.Notify(changed, syscall.SIGWINCH)
-	defer signal.Stop(changed)
-	for {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
+// resizePollInterval is how often watchSize reads the terminal's size. It polls because Windows has no SIGWINCH.
+const resizePollInterval = 100 * time.Millisecond
+
+// watchSize sends the terminal's size whenever it differs from the last one.
+func watchSize(ctx context.Context, fd int, last remoteexec.Size, sizes chan<- remoteexec.Size) {
+	for backoff.Sleep(ctx, resizePollInterval) {
+		size := terminalSize(fd)
+		if size == last {
+			continue
 		}
 		select {
-		case sizes <- terminalSize(fd):
+		case sizes <- size:
+			last = size
 		case <-ctx.Done():
-			return
 		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build linux
+
 package cli
 
 import (
@@ -15,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/atomicfile"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/snapshot"
@@ -105,6 +108,21 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 	}
 	header.ClusterID, header.Generation = keys.ClusterID, keys.Generation
 	return header, checkKeysAreCurrent(ctx, r, keys)
+}
+
+// checkKeysAreCurrent returns an error if the local node has missed a key rotation, so that a backup with its keys
+// could not be decrypted.
+func checkKeysAreCurrent(ctx context.Context, r *remote, local cluster.Keys) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	keys, err := r.client.Keys(ctx)
+	// A backup must also work without a leader, or with one that predates key rotation, so err is not returned.
+	if last := keys.Rotation; err == nil && last != nil && last.Phase == fsm.RotationFinished &&
+		!local.Knows(last.Fingerprint) {
+		return fmt.Errorf("the node in %s has missed a key rotation; run the command on the host of a running node",
+			r.dataDir)
+	}
+	return nil
 }
 
 // saveSnapshot writes a snapshot to a temporary file, and renames it to path once it is verified and synced.

@@ -32,7 +32,7 @@ type Stream struct {
 func Open(w io.Writer, color string) (Stream, error) {
 	s := Stream{Writer: w}
 	file, ok := w.(*os.File)
-	if ok && term.IsTerminal(int(file.Fd())) {
+	if ok && term.IsTerminal(int(file.Fd())) && enableEscapes(file) {
 		s.Width = 80
 		if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
 			s.Width = width

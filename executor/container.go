@@ -155,9 +155,9 @@ func (d *Docker) containerName(t Task) string {
 
 // jobSpec returns the job's main container, which runs the supervisor.
 func (d *Docker) jobSpec(t Task) containerSpec {
-	entry := []string{containerBinary, "supervise", containerJobDir}
+	entry := d.superviseCommand(containerJobDir)
 	if needsBegin(t) {
-		entry = slices.Insert(entry, 2, waitFlag)
+		entry = d.superviseCommand(waitFlag, containerJobDir)
 	}
 	return containerSpec{role: roleJob, image: t.Work.Spec.Image, mounts: d.mounts(t, true), config: container.Config{
 		Entrypoint: entry,
@@ -220,11 +220,7 @@ func (d *Docker) mounts(t Task, main bool) []mount.Mount {
 	shared := func(name string, readOnly bool) mount.Mount {
 		return bind(filepath.Join(t.Dir, name), filepath.Join(containerJobDir, name), readOnly)
 	}
-	list := []mount.Mount{
-		bind(d.cfg.Binary, containerBinary, true),
-		bind(t.Workspace, containerWorkspace, false),
-		shared(supervise.SocketsDir, false),
-	}
+	list := append(d.binaryMounts(), bind(t.Workspace, containerWorkspace, false), shared(supervise.SocketsDir, false))
 	if main {
 		list = append(list, shared(supervise.SpecFile, true), shared(supervise.LogFile, false),
 			shared(supervise.JournalFile, false), shared(supervise.InDir, true), shared(supervise.OutDir, false))

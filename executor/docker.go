@@ -3,7 +3,6 @@ package executor
 import (
 	"cmp"
 	"context"
-	"debug/elf"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/singleflight"
@@ -29,8 +29,8 @@ type DockerConfig struct {
 	// Host is the engine's address. Empty means the default socket. The engine must run on this host, because
 	// containers bind-mount local directories.
 	Host string
-	// Binary is the path of the statically linked narwhal binary. It is mounted into containers and run as `narwhal
-	// supervise DIR`.
+	// Binary is the path of the narwhal binary. It is mounted into containers, with its shared libraries if it has
+	// any, and run as `narwhal supervise DIR`.
 	Binary  string
 	Cluster string
 	Node    fsm.NodeID
@@ -90,6 +90,8 @@ type Docker struct {
 	warm    *warmPool
 	lease   *supervise.Lease // nil if cfg.Dir is empty
 
+	libraries []mount.Mount // empty if the binary is statically linked
+
 	latestImage atomic.Pointer[string] // the ID of the latest job's image
 
 	shutdownOnce     sync.Once
@@ -106,7 +108,8 @@ func NewDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	case !filepath.IsAbs(cfg.Binary):
 		return nil, fmt.Errorf("docker executor: the binary path %q is not absolute", cfg.Binary)
 	}
-	if err := checkStatic(cfg.Binary); err != nil {
+	libraries, err := libraryMounts(cfg.Binary)
+	if err != nil {
 		return nil, fmt.Errorf("docker executor: %w", err)
 	}
 	if cfg.Grace == 0 {
@@ -123,10 +126,10 @@ func NewDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	if err := errors.Join(CheckPool(cfg.ServicePool), cfg.PullPolicy.Validate()); err != nil {
 		return nil, fmt.Errorf("docker executor: %w", err)
 	}
-	return openDocker(cfg, log)
+	return openDocker(cfg, libraries, log)
 }
 
-func openDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
+func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*Docker, error) {
 	store, err := openStore(cfg.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("docker executor: %w", err)
@@ -144,7 +147,7 @@ func openDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 		return nil, err
 	}
 	d := &Docker{
-		cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents,
+		cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents, libraries: libraries,
 		secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(),
 		warm: newWarmPool(cfg), shutdownDeadline: make(chan struct{}),
 	}
@@ -156,21 +159,6 @@ func openDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	d.nets.pool, d.nets.known = newSubnetPool(cfg.ServicePool, string(cfg.Node)), make(map[string]netip.Prefix)
 	d.engine = d.cachedEngine()
 	return d, nil
-}
-
-// checkStatic rejects a dynamically linked binary, which would not start in an image that lacks its libraries.
-func checkStatic(path string) error {
-	program, err := elf.Open(path)
-	if err != nil {
-		return fmt.Errorf("read binary %s: %w", path, err)
-	}
-	defer func() { _ = program.Close() }()
-	for _, segment := range program.Progs {
-		if segment.Type == elf.PT_INTERP {
-			return fmt.Errorf("binary %s is dynamically linked and would not start in every image; build it with CGO_ENABLED=0", path)
-		}
-	}
-	return nil
 }
 
 // Name returns "docker".

@@ -62,10 +62,10 @@ func TestDetect(t *testing.T) {
 	}
 }
 
-func TestBinaryMustBeStatic(t *testing.T) {
-	cfg := executor.DockerConfig{Binary: "/bin/ls", Cluster: cluster, Node: newNode()}
-	if _, err := executor.NewDocker(cfg, logger(t)); err == nil || !strings.Contains(err.Error(), "CGO_ENABLED=0") {
-		t.Errorf("NewDocker error = %v, want advice to build with CGO_ENABLED=0", err)
+func TestBinaryMustBeAProgram(t *testing.T) {
+	cfg := executor.DockerConfig{Binary: "/etc/passwd", Cluster: cluster, Node: newNode()}
+	if _, err := executor.NewDocker(cfg, logger(t)); err == nil || !strings.Contains(err.Error(), cfg.Binary) {
+		t.Errorf("NewDocker error = %v, want it to name the binary", err)
 	}
 }
 

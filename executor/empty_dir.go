@@ -56,7 +56,7 @@ func (d *Docker) createCleanup(ctx context.Context, dir string) (string, error) 
 	}
 	config := &container.Config{
 		Image: imageID, User: "0:0", WorkingDir: "/",
-		Entrypoint:  []string{containerBinary, "supervise", "--empty", containerWorkspace},
+		Entrypoint:  d.superviseCommand("--empty", containerWorkspace),
 		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
 		Labels:      map[string]string{labelCluster: d.cfg.Cluster, labelNode: string(d.cfg.Node), labelRole: roleCleanup},
 	}
@@ -64,10 +64,7 @@ func (d *Docker) createCleanup(ctx context.Context, dir string) (string, error) 
 	host := &container.HostConfig{
 		NetworkMode: "none", ReadonlyRootfs: true, Init: &noInit, LogConfig: container.LogConfig{Type: "none"},
 		CapDrop: []string{"ALL"}, CapAdd: []string{"DAC_OVERRIDE", "FOWNER"}, SecurityOpt: []string{"no-new-privileges"},
-		Mounts: []mount.Mount{
-			{Type: mount.TypeBind, Source: d.cfg.Binary, Target: containerBinary, ReadOnly: true},
-			{Type: mount.TypeBind, Source: dir, Target: containerWorkspace},
-		},
+		Mounts: append(d.binaryMounts(), mount.Mount{Type: mount.TypeBind, Source: dir, Target: containerWorkspace}),
 	}
 	if engine.SELinux {
 		relabelMounts(host)
@@ -77,7 +74,7 @@ func (d *Docker) createCleanup(ctx context.Context, dir string) (string, error) 
 }
 
 // cleanupImage returns the image of the latest job, or else the smallest local image. Any image
-// works, because the binary is static.
+// works, because the binary needs none of its files.
 func (d *Docker) cleanupImage(ctx context.Context) (string, error) {
 	images, err := d.api.ImageList(ctx, image.ListOptions{})
 	if err != nil {

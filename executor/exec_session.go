@@ -38,10 +38,11 @@ func (d *Docker) enter(ctx context.Context, id string, ref fsm.AttemptRef) (io.R
 	if err != nil {
 		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)
 	}
+	dynamic := found.Path == containerLoader // an adopted container may have another binary than this node
 	created, err := d.api.ContainerExecCreate(ctx, id, container.ExecOptions{
 		User:        found.Config.Labels[labelUser],
 		AttachStdin: true, AttachStdout: true, AttachStderr: true,
-		Cmd: []string{containerBinary, "supervise", shellFlag, containerJobDir},
+		Cmd: superviseCommand(dynamic, shellFlag, containerJobDir),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)

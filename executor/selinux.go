@@ -48,6 +48,9 @@ func needsLabel(m mount.Mount) bool {
 	if m.Type != mount.TypeBind || strings.Contains(m.Source, ":") { // Binds cannot express a colon
 		return false
 	}
+	if strings.HasPrefix(m.Target, containerLibDir+"/") { // the host's other programs need the libraries' labels
+		return false
+	}
 	installed := slices.ContainsFunc(systemDirs, func(dir string) bool { return strings.HasPrefix(m.Source, dir) })
 	return m.Target != containerBinary || !installed
 }

@@ -40,7 +40,7 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		specs = append(specs, containerSpec{role: roleStepContainer, name: names[image], image: image,
 			mounts: d.mounts(s.t, false), networkOf: job,
 			config: container.Config{
-				Entrypoint: []string{containerBinary, "supervise", "--satellite", names[image], containerJobDir},
+				Entrypoint: d.superviseCommand("--satellite", names[image], containerJobDir),
 				WorkingDir: containerWorkspace,
 				StopSignal: supervise.StopSignalName,
 			}})

@@ -196,7 +196,7 @@ func statMountSources(t Task) (map[string]fs.FileInfo, error) {
 func (d *Docker) warmSpec(t Task, id string) containerSpec {
 	spec := d.jobSpec(t)
 	spec.role, spec.name = roleWarm, id
-	spec.config.Entrypoint = []string{containerBinary, "supervise", waitFlag, containerJobDir}
+	spec.config.Entrypoint = d.superviseCommand(waitFlag, containerJobDir)
 	return spec
 }
 

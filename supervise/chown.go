@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -141,15 +142,31 @@ type chownClient struct {
 	wait      func() processExit
 }
 
+// ownCommand returns the command line that starts this program again, without its arguments. If the program was
+// started through the dynamic loader, /proc/self/exe is the loader, whose own arguments are missing from os.Args.
+func ownCommand() ([]string, error) {
+	cmdline, err := os.ReadFile("/proc/self/cmdline")
+	if err != nil {
+		return nil, err
+	}
+	argv := strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00")
+	loaderArgs := max(len(argv)-len(os.Args), 0)
+	return append([]string{"/proc/self/exe"}, argv[1:1+loaderArgs]...), nil
+}
+
 // startChownHelper runs this program as ChownHelper.
 func startChownHelper(l launcher, dir string) (*chownClient, error) {
+	self, err := ownCommand()
+	if err != nil {
+		return nil, fmt.Errorf("start chown helper: %w", err)
+	}
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("start chown helper: %w", err)
 	}
 	conn, other := os.NewFile(uintptr(fds[0]), "chown helper"), uintptr(fds[1])
 	defer func() { _ = syscall.Close(fds[1]) }()
-	_, wait, err := l.start([]string{"/proc/self/exe", "supervise", "--chown", dir},
+	_, wait, err := l.start(append(self, "supervise", "--chown", dir),
 		&syscall.ProcAttr{Files: []uintptr{other, other, os.Stderr.Fd()}})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start chown helper: %w", err), conn.Close())

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"net"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -28,6 +29,8 @@ func superviseCommand() *cobra.Command {
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// In a dynamically linked binary, the C library's resolver would load plugins from the job's image.
+			net.DefaultResolver.PreferGo = true
 			if !guard && !shell && !chown && !empty && satellite == "" {
 				if code, kept := supervise.Linger(cmd.Context(), args[0]); kept {
 					return exit.Error{Code: code}

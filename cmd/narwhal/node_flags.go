@@ -123,6 +123,8 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 	f.StringVar(&c.dockerSocket, "docker-socket", "",
 		"absolute `path` of the Docker socket, such as /run/user/1000/docker.sock for rootless Docker; "+
 			"DOCKER_HOST is ignored (default: the standard socket)")
+	f.BoolVar(&c.Worker.Executor.CopyBinary, "copy-binary", false,
+		"copy the narwhal binary into --data-dir and mount that copy in jobs; needed if the node runs in a container")
 	f.StringVar(&c.Worker.DefaultImage, "default-image", "ubuntu", "`image` for jobs that do not specify one")
 	f.StringVar((*string)(&c.Worker.Executor.Pull), "pull", string(executor.PullIfNotPresent),
 		"when to pull images: if-not-present, always or never")

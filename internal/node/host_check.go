@@ -17,6 +17,12 @@ func (n *node) checkHost(ctx context.Context) (err error) {
 	if err := worker.CheckTools(ctx, cfg); err != nil || cfg.Kind != worker.Docker {
 		return err
 	}
+	if cfg.CopyBinary {
+		if cfg.Binary, err = worker.CopyBinary(cfg.Binary, n.cfg.DataDir); err != nil {
+			return err
+		}
+		n.cfg.Worker.Executor = cfg
+	}
 	ctx, cancel := context.WithTimeout(ctx, worker.EngineTimeout)
 	defer cancel()
 	n.engineWarnings, err = executor.CheckEngine(ctx, cfg.Host, cfg.Binary, n.cfg.DataDir)

@@ -46,6 +46,7 @@ type ExecutorConfig struct {
 	Networks        netip.Prefix // the address pool for job networks
 	Firewall        bool         // block traffic from jobs to the ports of all nodes
 	RequireFirewall bool         // refuse to start if the firewall cannot be installed
+	CopyBinary      bool         // mount a copy of Binary from the data directory
 	Standalone      bool         // there are no other nodes, as in `narwhal run`
 }
 

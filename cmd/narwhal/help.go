@@ -65,3 +65,13 @@ branches and secrets.`
 		shell.Example = completionExamples[shell.Name()]
 	}
 }
+
+// manCommand is the hidden command that generates the manual pages for the packages.
+func manCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    "man DIR",
+		Hidden: true,
+		Args:   cobra.ExactArgs(1),
+		RunE:   func(cmd *cobra.Command, args []string) error { return help.WriteManPages(cmd.Root(), args[0]) },
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -20,10 +21,12 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 )
 
-// version is set by the build: -ldflags "-X main.version=…".
-var version = "dev"
-
-func main() { os.Exit(run(os.Args[1:])) }
+func main() {
+	if info, ok := debug.ReadBuildInfo(); ok && version == unknownVersion {
+		version = versionOf(info)
+	}
+	os.Exit(run(os.Args[1:]))
+}
 
 func run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -81,6 +84,7 @@ narwhal logs 42.1`,
 		return exit.Misuse("%w; see `%s --help`", err, cmd.CommandPath())
 	})
 	root.AddCommand(hostCommands()...)
+	root.AddCommand(manCommand())
 	root.AddCommand(cli.Commands(version)...)
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {

@@ -65,7 +65,8 @@ func Build(ctx context.Context, module, out string) error {
 }
 
 func build(ctx context.Context, module, out string, flags ...string) error {
-	args := slices.Concat([]string{"build", "-tags", "disable_grpc_modules", "-o", out}, flags, []string{"./cmd/narwhal"})
+	args := slices.Concat([]string{"build", "-buildvcs=false", "-tags", "disable_grpc_modules", "-o", out}, flags,
+		[]string{"./cmd/narwhal"})
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir, cmd.Env = module, append(os.Environ(), "CGO_ENABLED=0")
 	if text, err := cmd.CombinedOutput(); err != nil {

@@ -1,8 +1,9 @@
 # `make` alone builds the binary. CONTRIBUTING.md explains the tiers. The test targets install what
 # they need (as root, on Debian).
+#   make dist        archives, packages, the container image and checksums in dist/; DIST_TARGETS=… selects some
 #   make check       formatting, vet, linters, shell scripts and the layout rules
 #   make test        the gate: unit tests, simulation, compatibility guards and the main end-to-end tests
-#   make test-full   everything: the gate, all other tests, chaos, provisioning, Vagrant and the demo
+#   make test-full   everything: the gate, all other tests, chaos, provisioning, packages, Vagrant and the demo
 #   make test-one PKG=./e2e TEST=TestBuild    one test; SEED=… repeats a seed
 #   make unit        all tests except the end-to-end tests
 #   make e2e         all end-to-end tests
@@ -28,12 +29,14 @@ export GOFLAGS := $(strip $(GOFLAGS) -tags=$(NARWHAL_TAGS))
 VERSION := $(or $(shell git describe --tags --always --dirty 2>/dev/null),dev)
 LINT_VERSION := v2.15.0
 LINT := $(NARWHAL_CACHE)/bin/golangci-lint-$(LINT_VERSION)
-SCRIPTS := $(wildcard scripts/*.sh) .ci/run
+NFPM_VERSION := v2.48.0
+NFPM := $(NARWHAL_CACHE)/bin/nfpm-$(NFPM_VERSION)
+SCRIPTS := $(wildcard scripts/*.sh scripts/package/*.sh) .ci/run
 TIERS := go run ./internal/testing/tiers
 GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 
 .PHONY: build test test-full test-rest test-one unit sim e2e chaos chaos-services provision-test check fmt vet lint shell layout
-.PHONY: vagrant demo self-build screenshots bench images test-images deps clean
+.PHONY: dist install-test vagrant demo self-build screenshots bench images test-images deps clean
 .DEFAULT_GOAL := build
 # The steps share two cores, apt and one Docker engine.
 .NOTPARALLEL:
@@ -41,10 +44,33 @@ GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 build:
 	go build -ldflags '-X main.version=$(VERSION)' -o bin/narwhal ./cmd/narwhal
 
+# scripts/dist.sh describes the targets and variables. -trimpath keeps this machine's paths out of the binaries.
+DIST_TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 image
+DIST_GOFLAGS ?= -trimpath
+dist: export DIST_DIR ?= dist
+dist: export DIST_IMAGE ?= narwhal:$(VERSION)
+dist: export DIST_IMAGE_BASE ?= debian:13-slim
+dist: export DIST_IMAGE_PACKAGES ?= ca-certificates git git-lfs nftables openssh-client
+dist: $(if $(filter linux/%,$(DIST_TARGETS)),$(NFPM))
+	GOFLAGS="$$GOFLAGS $(DIST_GOFLAGS)" VERSION='$(VERSION)' NFPM='$(NFPM)' scripts/dist.sh $(DIST_TARGETS)
+
+# Without -trimpath, the release files for this test share the build cache of the other targets.
+install-test: test-images
+	$(MAKE) dist DIST_TARGETS="linux/$$(go env GOHOSTARCH) image" DIST_DIR=bin/dist DIST_GOFLAGS= \
+		DIST_IMAGE=narwhal/node:test DIST_IMAGE_BASE=narwhal/debian:local DIST_IMAGE_PACKAGES=
+	scripts/install_test.sh deb bin/dist
+	scripts/install_test.sh compose bin/dist
+	scripts/install_test.sh go
+
+$(NFPM):
+	mkdir -p $(dir $@)
+	GOBIN=$(NARWHAL_CACHE)/bin/build go install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
+	mv $(NARWHAL_CACHE)/bin/build/nfpm $@
+
 test: test-images
 	$(TIERS) gate
 
-test-full: check test test-rest chaos chaos-services provision-test vagrant demo self-build
+test-full: check test test-rest chaos chaos-services provision-test install-test vagrant demo self-build
 
 test-rest: test-images
 	$(TIERS) full
@@ -133,4 +159,4 @@ bench:
 	@go run ./internal/testing/bench $(BENCH)
 
 clean:
-	rm -rf bin
+	rm -rf bin dist

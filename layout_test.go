@@ -208,7 +208,7 @@ func TestNoNewTopLevelDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		ignored := !e.IsDir() || strings.HasPrefix(e.Name(), ".") || e.Name() == "bin"
+		ignored := !e.IsDir() || strings.HasPrefix(e.Name(), ".") || e.Name() == "bin" || e.Name() == "dist"
 		if !ignored && !slices.Contains(strings.Fields(topLevelDirs), e.Name()) {
 			t.Errorf("%s is a new top-level directory; move it under internal/", e.Name())
 		}

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# usage: scripts/deps.sh [git] [cc] [https] [docker] [busybox] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]
+# usage: scripts/deps.sh [git] [cc] [https] [docker] [busybox] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [docker-compose] [shellcheck] [vagrant]
 #
 # Installs missing packages on Debian 12, and starts a Docker engine if none is running. Without arguments it installs
-# everything that the tests and the demo need, which is all but shellcheck and vagrant. If nothing is missing, it is
+# everything that the tests and the demo need, which is all but the last three. If nothing is missing, it is
 # fast and does not need root.
 #
 #   git          git, and the CA certificates for https remotes
@@ -15,7 +15,7 @@
 #   https        pebble (an ACME server), nginx and Caddy; their system services stay off
 #   curl, jq     for the examples in docs/api.md
 #   git-lfs      for nodes that build repositories with LFS files
-#   debootstrap, shellcheck, vagrant   the Debian packages
+#   debootstrap, docker-compose, shellcheck, vagrant   the Debian packages
 set -eu
 
 say() { printf 'deps: %s\n' "$*" >&2; }
@@ -176,7 +176,7 @@ for want in "$@"; do
   case $want in
     https) https_deps 9>&- ;;
     git | cc | busybox | docker | rabbitmq | chromium | prometheus) "${want}_deps" 9>&- ;;
-    debootstrap | curl | jq | git-lfs | shellcheck | vagrant) program_deps "$want" 9>&- ;;
-    *) die "unknown argument $want; usage: scripts/deps.sh [git] [cc] [https] [busybox] [docker] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]" ;;
+    debootstrap | curl | jq | git-lfs | docker-compose | shellcheck | vagrant) program_deps "$want" 9>&- ;;
+    *) die "unknown argument $want; usage: scripts/deps.sh [git] [cc] [https] [busybox] [docker] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [docker-compose] [shellcheck] [vagrant]" ;;
   esac
 done

@@ -18,7 +18,7 @@ restart() {
 # the node exits, for example because Docker is not installed yet.
 wait_until_ready() {
   deadline=$(($(date +%s) + 30))
-  until timeout 5 /usr/bin/narwhal status >/dev/null 2>&1; do
+  until timeout 5 /usr/bin/narwhal status --data-dir /var/lib/narwhal >/dev/null 2>&1; do
     systemctl is-active --quiet narwhal.service && [ "$(date +%s)" -lt "$deadline" ] || return 1
     sleep 0.2
   done

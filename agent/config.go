@@ -57,7 +57,8 @@ type Config struct {
 	// Move follows a rename that Resolve has found. It is LeaderQueue.Move, and may be nil.
 	Move func(ctx context.Context, move MoveRequest) error
 
-	repoSecret string // see Overrides.RepoSecret
+	repoSecret   string // see Overrides.RepoSecret
+	approveForks bool   // see Overrides.ApproveForks
 }
 
 // Validate returns an error if c is invalid.

@@ -22,6 +22,8 @@ type Overrides struct {
 	GitHubHosts, GitLabHosts, GiteaHosts []string
 	Protocols                            []string
 	Forks                                *bool
+	// ApproveForks is true if the commits of forks wait for an approval.
+	ApproveForks bool
 	// Stale is true if no leader has confirmed the settings, so that a recent change may be missing.
 	Stale bool
 }
@@ -35,7 +37,7 @@ func (c Config) with(o Overrides) Config {
 		c.repoSecret = o.RepoSecret
 	}
 	if o.Forks != nil {
-		c.Forks = *o.Forks
+		c.Forks, c.approveForks = *o.Forks, o.ApproveForks
 	}
 	for field, list := range map[*[]string][]string{
 		&c.GitHubHosts: o.GitHubHosts, &c.GitLabHosts: o.GitLabHosts, &c.GiteaHosts: o.GiteaHosts, &c.Protocols: o.Protocols,

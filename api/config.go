@@ -67,6 +67,7 @@ type Config struct {
 type JobSettings struct {
 	DefaultImage string `json:"default_image" doc:"Image for jobs that do not specify one"`
 	Forks        bool   `json:"build_forks" doc:"True if pull requests from forks are built"`
+	ApproveForks bool   `json:"approve_forks,omitempty" doc:"True if each commit of a fork waits for an approval"`
 
 	DefaultCPU    string `json:"default_cpu,omitempty" doc:"CPUs for jobs that do not request any"`
 	DefaultMemory string `json:"default_memory,omitempty" doc:"Memory for jobs that do not request any"`

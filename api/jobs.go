@@ -48,6 +48,7 @@ func (h *jobHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "approve-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/approve", Tags: []string{"jobs"},
 		Summary: "Approve a job or step that is awaiting approval", Middlewares: reg.routed(leaderWrite),
+		Description: "To approve the commit of a fork, approve the plan job of its build, such as 42.0.",
 	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return h.decideJob(ctx, in, true) })
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "reject-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/reject", Tags: []string{"jobs"},

@@ -34,6 +34,10 @@ type Build struct {
 	Links       ForgeLinks        `json:"links,omitzero" doc:"Pages on the forge; absent if the forge is unknown"`
 	Jobs        []Job             `json:"jobs,omitempty" doc:"Jobs of the build; omitted in lists"`
 	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings for the pipeline file; omitted in lists"`
+
+	Fork             bool   `json:"fork,omitempty" doc:"True if the commit comes from a fork"`
+	AwaitingApproval bool   `json:"awaiting_approval,omitempty" doc:"True while the commit of a fork waits for an approval. To decide, approve or reject the build's plan job, such as 42.0"`
+	ApprovedBy       string `json:"approved_by,omitempty" doc:"User who approved the commit of a fork"`
 }
 
 // Warning is a place in a pipeline file that is valid but probably a mistake.
@@ -138,6 +142,7 @@ func buildView(b *fsm.Build) Build {
 		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,
 		EndedAt: b.EndedAt, Links: ForgeLinksOf(c),
+		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,
 	}
 }
 

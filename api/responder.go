@@ -37,7 +37,7 @@ func (rs *responder) asProblem(err error) *Problem {
 			"no quorum confirmed the write in time, so it may or may not have been applied: %s", uncertainAdvice)
 	case errors.Is(err, ErrBucket):
 		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
-	case errors.Is(err, fsm.ErrVersionTooNew), errors.Is(err, fsm.ErrRepoDisabled):
+	case errors.Is(err, fsm.ErrVersionTooNew), errors.Is(err, fsm.ErrRepoDisabled), errors.Is(err, fsm.ErrNotApproved):
 		return problem(http.StatusConflict, CodeConflict, "%s", err)
 	case errors.Is(err, fsm.ErrQueueFull):
 		p = problem(http.StatusTooManyRequests, CodeQueueFull, "%s", err)

@@ -69,6 +69,9 @@ func prepareSetting(ctx context.Context, sealer Sealer, repo, name, value string
 	if value, err = d.Parse(value); err != nil {
 		return out, invalidSetting(err)
 	}
+	if name == settings.BuildForks && value == fsm.ApproveForks && !stateOf(ctx).SupportsForkApproval() {
+		return out, problem(http.StatusConflict, CodeConflict, "%s: upgrade all nodes before you set it to %s", name, value)
+	}
 	if !callerOf(ctx).ClusterWide() {
 		if err := d.CheckScopedAdmin(value, settings.For(stateOf(ctx), repo)); err != nil {
 			return out, problem(http.StatusForbidden, CodeForbidden, "%s", err)

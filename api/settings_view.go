@@ -15,11 +15,13 @@ import (
 type Setting struct {
 	Name       string `json:"name" doc:"A variable is named var.NAME"`
 	Summary    string `json:"summary"`
-	Kind       string `json:"kind" enum:"text,file,list,bool,number,duration" doc:"A file can have several lines; a list is separated by commas"`
+	Kind       string `json:"kind" enum:"text,file,list,bool,choice,number,duration" doc:"A file can have several lines; a list is separated by commas"`
 	Scope      string `json:"scope" enum:"cluster,repo,any" doc:"Where the setting can be set"`
 	Secret     bool   `json:"secret" doc:"True if the value is stored encrypted and never returned"`
 	Restricted bool   `json:"restricted" doc:"True if a token that is limited to repositories can only tighten the setting"`
 	Default    string `json:"default,omitempty"`
+
+	Choices []string `json:"choices,omitempty" doc:"The valid values, if the kind is choice"`
 
 	Value     string    `json:"value" doc:"The effective value; empty if it is secret"`
 	HasValue  bool      `json:"has_value" doc:"True if there is an effective value, even a secret or empty one"`
@@ -81,6 +83,7 @@ func (f settingFlags) describe(state *fsm.State, repo string, d settings.Definit
 	v := Setting{
 		Name: d.Name, Summary: d.Summary, Kind: string(d.Kind), Scope: string(d.Scope), Secret: d.Secret,
 		Restricted: d.Restricted, Default: d.Default, Value: d.Default, HasValue: d.Default != "", Source: SourceDefault,
+		Choices: d.Choices,
 	}
 	stored, isStored := state.Setting(repo, d.Name)
 	flag, hasFlag := f.value(repo, d.Name)
@@ -138,8 +141,8 @@ func (f settingFlags) jobSettings(state *fsm.State) JobSettings {
 		return f.describe(state, "", d).Value
 	}
 	return JobSettings{
-		DefaultImage: effective(settings.DefaultImage), Forks: effective(settings.BuildForks) == "true",
+		DefaultImage: effective(settings.DefaultImage), Forks: effective(settings.BuildForks) != "false",
 		DefaultCPU: effective(settings.DefaultCPU), DefaultMemory: effective(settings.DefaultMemory),
-		PublicRead: effective(settings.PublicRead),
+		PublicRead: effective(settings.PublicRead), ApproveForks: effective(settings.BuildForks) == fsm.ApproveForks,
 	}
 }

@@ -34,8 +34,12 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 }
 
 // awaitingApproval reports whether every open job of a build is held or is blocked behind a held job. If so, verdict
-// is the combined status of the ended jobs, ignoring those that were rejected.
+// is the combined status of the ended jobs, ignoring those that were rejected. A fork's build that is not approved
+// has no verdict, because nothing has run.
 func awaitingApproval(get jobLookup, b *Build) (awaiting bool, verdict Status) {
+	if b.unapproved() {
+		return false, ""
+	}
 	verdict = Passed
 	for seq := range b.Jobs {
 		j, _ := get(JobID{Build: b.ID, Seq: seq}.key())

@@ -22,6 +22,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 		return Result{Err: fmt.Errorf("%w; enable it with `narwhal repo set %s --enabled`", ErrRepoDisabled, c.Commit.Repo)}
 	}
 	old, err := tx.rerunSource(c)
+	if err == nil {
+		err = tx.checkRerunApproved(c, old)
+	}
 	if err == nil && !c.Acknowledged {
 		err = tx.checkQueue(c.Commit.Repo)
 	}
@@ -49,12 +52,17 @@ func (tx *txn) insertBuild(b, old *Build) {
 	tx.nextBuild++
 	tx.recordRepo(b)
 	b.Commit.PipelinePath = tx.pipelinePath(b, old)
+	b.Commit.NeedsApproval, b.ApprovedBy = tx.forkApproval(&b.Commit, b.RetryOf)
 	tx.putBuild(b)
 	tx.indexBuild(b)
 	tx.emitBuild(b)
 	tx.recordBuild(b, TimelineAccepted)
-	if old == nil || !tx.reuseJobs(b, old) {
-		tx.queue(&Job{ID: JobID{Build: b.ID}, Name: PlanName, Kind: KindPlan, Repo: b.Commit.Repo})
+	plan := &Job{ID: JobID{Build: b.ID}, Name: PlanName, Kind: KindPlan, Repo: b.Commit.Repo}
+	switch {
+	case b.unapproved():
+		tx.holdFork(b, plan)
+	case old == nil || !tx.reuseJobs(b, old):
+		tx.queue(plan)
 	}
 }
 
@@ -164,7 +172,7 @@ func (tx *txn) endBuild(b *Build) {
 		j, _ := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
 		if !j.CountsAsPassed() && severity(j.Status) > severity(next.Status) {
 			next.Status, next.Cause, next.Message = j.Status, j.Cause, j.Name+": "+j.Message
-			if j.Cause == CauseSkipped || b.RefState == RefSuperseded {
+			if j.Cause == CauseSkipped || b.RefState == RefSuperseded || b.unapproved() {
 				next.Message = j.Message // describes the build, not the plan job
 			}
 		}

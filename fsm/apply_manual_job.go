@@ -25,6 +25,9 @@ func (tx *txn) decideJob(c *DecideJob) error {
 		return ErrNotHeld
 	}
 	j := *old
+	if j.Kind == KindPlan {
+		return tx.decideFork(j, c)
+	}
 	event := AuditEvent{Did: AuditJobApproved, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build}
 	if !c.Approve {
 		event.Did = AuditJobRejected

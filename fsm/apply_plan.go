@@ -5,6 +5,7 @@ package fsm
 func (tx *txn) concludePlan(j *Job, o Outcome) {
 	if o.Ref != nil || o.Plan != nil {
 		tx.applyRefCheck(tx.buildOf(j), o.Ref)
+		tx.replaceUnapproved(tx.buildOf(j))
 	}
 	tx.applyVerification(tx.buildOf(j), o.Verification)
 	b := tx.buildOf(j)

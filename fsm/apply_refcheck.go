@@ -101,7 +101,7 @@ func (tx *txn) confirmHead(b *Build) {
 // hasVerdictFor reports whether the newest current build has b's commit, and b's push was built before.
 func (h pushHistory) hasVerdictFor(b *Build) bool {
 	c, current := &b.Commit, h.current()
-	if current == nil || !sameTarget(c, &current.Commit) || c.Reopened {
+	if current == nil || !sameTarget(c, &current.Commit) || c.Reopened || current.unapproved() {
 		return false
 	}
 	if b.Missed || c.Unverified || current.Commit.Unverified { // another report of the same push

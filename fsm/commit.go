@@ -51,6 +51,10 @@ type Commit struct {
 	// then checks that the commit is on that ref of the remote.
 	Unverified bool `json:"unverified,omitempty" since:"6" optional:"true"`
 
+	// NeedsApproval is true if a user must approve this commit of a fork before it is built. The node that receives the
+	// webhook sets it, and so does Apply, so that a change of the setting in between cannot skip the approval.
+	NeedsApproval bool `json:"needs_approval,omitempty" since:"8"`
+
 	// PipelinePath is the repository's setting pipeline-path at the time of the build, if it had one. Apply sets it.
 	PipelinePath string `json:"pipeline_path,omitempty" since:"7" optional:"true"`
 	// Facts is set only in a command, and only for a forge's webhook.
@@ -121,6 +125,8 @@ type Build struct {
 	// By is the user who started a manual build, if known.
 	By         string `json:"by,omitempty"`
 	CanceledBy string `json:"canceled_by,omitempty"`
+	// ApprovedBy is the user who approved the commit of a fork, in this build or in the one that it retries.
+	ApprovedBy string `json:"approved_by,omitempty"`
 	// ReplacedBy is the newer build in the same concurrency group that canceled this one, if any.
 	ReplacedBy BuildID `json:"replaced_by,omitempty"`
 	// Unscheduled is true if the build's plan must not define schedules, because its branch was deleted or its

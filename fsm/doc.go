@@ -57,6 +57,7 @@
 //     build-level, builds that have started in it and are not awaiting approval. With
 //     cancel_in_progress, an older build's jobs are canceled when a newer build's compete.
 //   - Each due time of a schedule starts one build, however often it is proposed.
+//   - A fork's build that needs an approval has no attempt before it is approved (fork_approval.go).
 //   - A repository at its queue limit gets no new build, except for an acknowledged webhook.
 //   - Polling a remote moves a head only if it still has the SHA that the poll expected.
 //   - A notification is removed only when it is delivered or replaced, when a size or age

@@ -70,6 +70,8 @@ var (
 	ErrDenied = errors.New("the job may not run")
 	// ErrNodeBusy is returned when the node to be removed still has jobs.
 	ErrNodeBusy = errors.New("the node still has jobs placed on it")
+	// ErrNotApproved is returned when some jobs of a fork's build are re-run, but its commit lacks an approval.
+	ErrNotApproved = errors.New("the commit of this fork needs an approval")
 	// ErrTooMany is returned when the limit on forges and webhooks is reached.
 	ErrTooMany = errors.New("the limit of 100 forges and webhooks is reached: remove one first")
 	// ErrVersionTooNew is returned when a command needs a state version that some node with a copy of the Raft log

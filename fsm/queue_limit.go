@@ -15,7 +15,7 @@ const (
 	sinceQueueLimit = 7 // the state version that added the limit
 )
 
-// UnfinishedBuilds counts the builds of a repository that have not ended.
+// UnfinishedBuilds counts the builds of a repository that count towards its queue limit.
 func (s *State) UnfinishedBuilds(repo string) int {
 	n, _ := s.unfinished.Get(nameKey(repo))
 	return n
@@ -49,15 +49,19 @@ func checkQueue(version uint, repo string, unfinished int, setting *Setting) err
 		"wait for builds to finish, cancel some, or raise the setting %s", ErrQueueFull, repo, limit, QueueLimitSetting)
 }
 
+// inQueue reports whether the build counts towards the queue limit. Forks that await approval have their own limit,
+// so that outsiders cannot fill the queue.
+func (b *Build) inQueue() bool { return !b.Status.Terminal() && !b.unapproved() }
+
 // countUnfinished updates the index of unfinished builds when b replaces old. old is nil for a new build.
 func (tx *txn) countUnfinished(old, b *Build) {
-	if old != nil && old.Commit.Repo == b.Commit.Repo && old.Status.Terminal() == b.Status.Terminal() {
+	if old != nil && old.Commit.Repo == b.Commit.Repo && old.inQueue() == b.inQueue() {
 		return
 	}
-	if old != nil && !old.Status.Terminal() {
+	if old != nil && old.inQueue() {
 		tx.addUnfinished(old.Commit.Repo, -1)
 	}
-	if !b.Status.Terminal() {
+	if b.inQueue() {
 		tx.addUnfinished(b.Commit.Repo, 1)
 	}
 }
@@ -75,7 +79,7 @@ func (tx *txn) addUnfinished(repo string, delta int) {
 func (s *State) verifyUnfinished() error {
 	counts := make(map[string]int)
 	for b := range s.Builds(0) {
-		if !b.Status.Terminal() {
+		if b.inQueue() {
 			counts[b.Commit.Repo]++
 		}
 	}

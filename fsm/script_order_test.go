@@ -6,10 +6,12 @@ import (
 )
 
 // parsePushOptions parses the options of the push command that concern order and trust: [from=PREVIOUS_SHA]
-// [id=DELIVERY] [forge=KIND] [pr=NUMBER base=BRANCH] [reopened=1] [claim=1]. claim=1 marks the commit as Unverified.
+// [id=DELIVERY] [forge=KIND] [pr=NUMBER base=BRANCH] [reopened=1] [claim=1] [hold=1]. claim=1 marks the commit as
+// Unverified, and hold=1 as NeedsApproval.
 func parsePushOptions(c *Commit, opt lineOptions) {
 	c.Previous, c.Delivery, c.Forge = opt["from"], opt["id"], opt["forge"]
 	c.Reopened, c.Unverified = opt["reopened"] != "", opt["claim"] != ""
+	c.NeedsApproval = opt["hold"] != ""
 	if number, ok := opt["pr"]; ok {
 		c.Event, c.Ref, c.Base = EventPullRequest, "refs/pull/"+number+"/head", opt["base"]
 	}

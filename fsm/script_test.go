@@ -338,6 +338,8 @@ func (env *scriptEnv) command(f []string) Command {
 		return Command{LoseAttempt: &LoseAttempt{Ref: env.ref(arg(1), opt), Message: "silent", NeverStarted: opt["never"] != ""}}
 	case "limit": // limit REPO N: sets the queue limit
 		return Command{ChangeSettings: &ChangeSettings{Repo: arg(1), Set: []SettingValue{{Name: QueueLimitSetting, Value: arg(2)}}}}
+	case "forks": // forks REPO VALUE: sets build-forks
+		return Command{ChangeSettings: &ChangeSettings{Repo: arg(1), Set: []SettingValue{{Name: BuildForksSetting, Value: arg(2)}}}}
 	case "cancel": // cancel BUILD|JOB: cancels a build or one job
 		if strings.Contains(arg(1), ".") {
 			return Command{CancelJob: &CancelJob{Job: env.job(arg(1)), By: "somebody"}}

@@ -13,7 +13,7 @@ func (s *State) Verify() error {
 	return errors.Join(s.verifyLeaseBound(), s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
 		s.verifySignIn(),
 		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos(), s.verifyUnfinished(),
-		s.verifyManifest(), s.verifyKeyRotation())
+		s.verifyManifest(), s.verifyKeyRotation(), s.verifyForkApprovals())
 }
 
 func (s *State) verifyBuilds() error {
@@ -110,6 +110,9 @@ func (s *State) verifyWaiting(j *Job) error {
 			return fmt.Errorf("job %s is blocked, but its dependencies have ended", j.ID)
 		}
 	case Held:
+		if j.Kind == KindPlan {
+			break // see verifyForkApprovals
+		}
 		if r, _ := checkNeeds(s.jobs.Get, j, s.version); r != runnable || j.ApprovedBy != "" || !j.RequiresApproval() {
 			return fmt.Errorf("job %s is held, but is not awaiting approval", j.ID)
 		}

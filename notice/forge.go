@@ -110,6 +110,9 @@ func describe(b *fsm.Build) string {
 		}
 		return fmt.Sprintf("build %d %s: %s", b.ID, b.Verdict, manual)
 	}
+	if b.AwaitsForkApproval() {
+		return fmt.Sprintf("build %d is waiting for a maintainer to approve this commit", b.ID)
+	}
 	switch b.Status {
 	case fsm.Queued:
 		return fmt.Sprintf("build %d is queued", b.ID)

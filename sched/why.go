@@ -58,6 +58,9 @@ func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		return r, true
 	case j.Status == fsm.Blocked:
 		return fsm.Reason{Code: fsm.ReasonBlocked, Message: "waiting for " + strings.Join(pendingNeeds(s, j), ", ")}, true
+	case j.Status == fsm.Held && j.Kind == fsm.KindPlan:
+		return fsm.Reason{Code: fsm.ReasonHeld, Message: fmt.Sprintf("the commit is from a fork, and the setting %s "+
+			"requires a developer's approval: narwhal approve %d", fsm.BuildForksSetting, j.ID.Build)}, true
 	case j.Status == fsm.Held:
 		return fsm.Reason{Code: fsm.ReasonHeld, Message: heldMessage(s, j)}, true
 	case inBackoff(j, now):

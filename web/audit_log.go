@@ -17,6 +17,7 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditEpochRaised: "raised the epoch to", fsm.AuditScheduleFired: "triggered the schedule of branch",
 	fsm.AuditSchedulesDropped: "removed the schedules of branch",
 	fsm.AuditJobApproved:      "approved job", fsm.AuditJobRejected: "rejected job", fsm.AuditBuildCanceled: "canceled build",
+	fsm.AuditForkApproved: "approved the fork's commit", fsm.AuditForkRejected: "rejected the fork's commit",
 	fsm.AuditBuildStarted: "started a build on", fsm.AuditBuildRetried: "retried build",
 	fsm.AuditJobCanceled: "canceled job", fsm.AuditJobRetried: "retried job",
 	fsm.AuditScheduleSkipped: "found the queue full and skipped the schedule of branch",

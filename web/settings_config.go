@@ -164,6 +164,8 @@ func settingField(v api.Setting) *field {
 		f.Kind = linesField
 	case kind == settings.KindBool:
 		f.Kind, f.Options = selectField, options("false", "true")
+	case kind == settings.KindChoice:
+		f.Kind, f.Options = selectField, options(v.Choices...)
 	case kind == settings.KindList:
 		f.Help = "Separate the entries with commas."
 	case kind == settings.KindDuration:

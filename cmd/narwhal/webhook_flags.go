@@ -43,7 +43,7 @@ func (c *webhookFlags) register(f *pflag.FlagSet) {
 		"`host` whose repositories Gitea and Forgejo webhooks may refer to; repeatable")
 	f.BoolVar(&c.forks, "build-forks", false,
 		"build pull requests from forks; anyone who can open one can then run code in a job, which with the "+
-			"process executor runs as narwhal's user")
+			"process executor runs as narwhal's user; to approve each commit first, use the setting build-forks")
 }
 
 // complete reads the secret files, and validates the secrets and the allowed clone protocols.

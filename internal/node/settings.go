@@ -47,8 +47,9 @@ func (n *node) webhookOverrides(ctx context.Context, repo string) (o agent.Overr
 	o.GitLabHosts, _ = values.List(settings.GitLabHosts)
 	o.GiteaHosts, _ = values.List(settings.GiteaHosts)
 	o.Protocols, _ = values.List(settings.Protocols)
-	if forks, ok := values.Bool(settings.BuildForks); ok {
-		o.Forks = &forks
+	if forks, ok := values.Text(settings.BuildForks); ok {
+		o.ApproveForks = forks == fsm.ApproveForks
+		o.Forks = new(forks == "true" || o.ApproveForks)
 	}
 	if s, ok := policy.WebhookSecret(repo); ok {
 		o.RepoSecret, err = n.secrets.Open(s.Repo, fsm.SealedSetting(s.Name), s.Sealed)

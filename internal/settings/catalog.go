@@ -21,7 +21,7 @@ const (
 	GitLabHosts   = "gitlab-host"
 	GiteaHosts    = "gitea-host"
 	Protocols     = "allow-protocol"
-	BuildForks    = "build-forks"
+	BuildForks    = fsm.BuildForksSetting
 	PublicRead    = "public-read"
 
 	DefaultImage  = "default-image"
@@ -73,8 +73,9 @@ func intakeSettings() []Definition {
 			Summary: "Protocols allowed for fetching repositories: https, ssh, http, git or file",
 		},
 		{
-			Name: BuildForks, Kind: KindBool, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,
-			Summary: "Build pull requests from forks",
+			Name: BuildForks, Kind: KindChoice, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,
+			Choices: []string{"false", fsm.ApproveForks, "true"},
+			Summary: "Build pull requests from forks; with approve, each commit waits for a developer's approval",
 		},
 		{
 			Name: PublicRead, Kind: KindBool, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,

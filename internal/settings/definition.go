@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,8 @@ type Definition struct {
 	Flag    bool   // the node's flag of the same name applies while the setting is unset
 	// Restricted is set if a permissive value puts other repositories or the nodes at risk. See CheckScopedAdmin.
 	Restricted bool
+	// Choices lists the values of a KindChoice, from the strictest to the most permissive.
+	Choices []string
 
 	check     func(value string) error           // further validation, if any
 	normalize func(value string) (string, error) // like check, and returns the form to store
@@ -37,6 +40,7 @@ const (
 	KindFile     Kind = "file" // any number of lines
 	KindList     Kind = "list" // separated by commas
 	KindBool     Kind = "bool"
+	KindChoice   Kind = "choice"   // one of Definition.Choices
 	KindNumber   Kind = "number"   // a positive integer
 	KindDuration Kind = "duration" // such as 30s, 12h or 90d
 )
@@ -113,6 +117,10 @@ func (d Definition) CheckScopedAdmin(value string, current Values) error {
 		if value == "true" {
 			return fmt.Errorf("turning on %s %s", d.Name, needsClusterAdmin)
 		}
+	case d.Kind == KindChoice:
+		if value == d.Choices[len(d.Choices)-1] || d.loosens(cmp.Or(limit, d.Default), value) {
+			return fmt.Errorf("setting %s to %s %s", d.Name, value, needsClusterAdmin)
+		}
 	case d.Kind != KindNumber && d.Kind != KindDuration:
 		return fmt.Errorf("setting %s %s", d.Name, needsClusterAdmin)
 	case d.loosens(limit, value):
@@ -141,6 +149,8 @@ func (d Definition) loosens(old, next string) bool {
 	switch d.Kind {
 	case KindBool:
 		return old == "false" && next != "false"
+	case KindChoice:
+		return slices.Index(d.Choices, cmp.Or(next, d.Choices[len(d.Choices)-1])) > slices.Index(d.Choices, old)
 	case KindNumber:
 		limit, _ := strconv.Atoi(old)
 		n, _ := strconv.Atoi(next)
@@ -163,6 +173,9 @@ func (d Definition) Parse(value string) (string, error) {
 		return "", fmt.Errorf("%.60s: the value has %d bytes; the limit is %d", d.Name, len(value), MaxValue)
 	}
 	value, err := d.Kind.parse(value)
+	if err == nil && d.Kind == KindChoice {
+		value, err = d.parseChoice(value)
+	}
 	if err == nil && d.normalize != nil {
 		value, err = d.normalize(value)
 	}
@@ -173,6 +186,18 @@ func (d Definition) Parse(value string) (string, error) {
 		return "", fmt.Errorf("%.60s: %w", d.Name, err)
 	}
 	return value, nil
+}
+
+// parseChoice ignores letter case, and accepts the same spellings of true and false as KindBool.
+func (d Definition) parseChoice(value string) (string, error) {
+	choice := strings.ToLower(value)
+	if b, err := strconv.ParseBool(value); err == nil {
+		choice = strconv.FormatBool(b)
+	}
+	if !slices.Contains(d.Choices, choice) {
+		return "", fmt.Errorf("invalid value %.40q: use one of %s", value, strings.Join(d.Choices, ", "))
+	}
+	return choice, nil
 }
 
 func (k Kind) parse(value string) (string, error) {

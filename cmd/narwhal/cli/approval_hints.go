@@ -9,6 +9,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
+// buildStatus returns the status to show for a build. The API reports a fork that awaits approval as queued.
+func buildStatus(b *api.Build) fsm.Status {
+	if b.AwaitingApproval {
+		return fsm.Held
+	}
+	return b.Status
+}
+
 // jobStatus formats a job's status, including the steps that await approval.
 func jobStatus(j *api.Job) string {
 	text := terminal.WithCause(j.Status, j.Cause)
@@ -31,7 +39,10 @@ func jobStatus(j *api.Job) string {
 // command that approves it.
 func approvalHints(j *api.Job) []string {
 	var lines []string
-	if j.Status == fsm.Held {
+	switch {
+	case j.Status == fsm.Held && j.Kind == fsm.KindPlan:
+		lines = append(lines, fmt.Sprintf("build %d is from a fork and is awaiting approval: narwhal approve %[1]d", j.Build))
+	case j.Status == fsm.Held:
 		lines = append(lines, fmt.Sprintf("job %s (%s) is awaiting approval: %s",
 			j.ID, terminal.Plain(j.Name), fsm.ApproveCommand(j.ID.String(), "")))
 	}

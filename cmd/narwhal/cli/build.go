@@ -97,7 +97,8 @@ func parseBuild(text string) (fsm.BuildID, error) {
 }
 
 func showBuild(w io.Writer, b api.Build) {
-	terminal.Row(w, fmt.Sprintf("build %d", b.ID), terminal.Marked(b.Status, terminal.WithCause(b.Status, b.Cause)))
+	status := buildStatus(&b)
+	terminal.Row(w, fmt.Sprintf("build %d", b.ID), terminal.Marked(status, terminal.WithCause(status, b.Cause)))
 	terminal.Row(w, "repo", b.Repo)
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
 	terminal.Row(w, "ref", b.Ref)
@@ -105,6 +106,9 @@ func showBuild(w io.Writer, b api.Build) {
 	terminal.Row(w, "duration", terminal.Took(b.StartedAt, b.EndedAt))
 	if b.RetryOf != 0 {
 		terminal.Row(w, "retry of", b.RetryOf)
+	}
+	if b.ApprovedBy != "" {
+		terminal.Row(w, "approved by", b.ApprovedBy)
 	}
 	showReason(w, b.Reason)
 	for _, warning := range b.Warnings {

@@ -66,7 +66,7 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 			terminal.Row(w, "BUILD", "STATUS", "REPO", "REF", "COMMIT", "AGE", "DURATION", "MESSAGE")
 			for _, b := range list.Builds {
 				ref := strings.TrimPrefix(strings.TrimPrefix(b.Ref, "refs/heads/"), "refs/")
-				terminal.Row(w, b.ID, b.Status, b.Repo, ref, terminal.Short(b.SHA), terminal.Age(b.CreatedAt),
+				terminal.Row(w, b.ID, buildStatus(&b), b.Repo, ref, terminal.Short(b.SHA), terminal.Age(b.CreatedAt),
 					terminal.Took(b.StartedAt, b.EndedAt), b.Message)
 			}
 		})

@@ -84,6 +84,9 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			if s.Settings.Forks {
 				forks = "built without secrets"
 			}
+			if s.Settings.ApproveForks {
+				forks += ", after approval"
+			}
 			terminal.Row(w, "pull requests from forks", forks)
 			terminal.Row(w, "served by", fmt.Sprintf("%s, narwhal %s, index %d", s.Node, s.Version, s.Index))
 		})

@@ -114,6 +114,7 @@ type Node struct {
 	StateVersion uint32              `json:"state_version" doc:"Newest state version that the node can apply; a version is used only when all nodes support it"`
 	Executor     string              `json:"executor,omitempty" doc:"docker or process; empty if the node runs no jobs"`
 	Labels       map[string]string   `json:"labels,omitempty"`
+	ReservedFor  []string            `json:"reserved_for,omitempty" doc:"Patterns of --reserve-for: the node runs only the jobs of these repositories and environments"`
 	DiskFull     bool                `json:"disk_full" doc:"True if the disk is full; the node accepts no jobs until space is freed"`
 	Bucket       *NodeBucket         `json:"bucket,omitempty" doc:"Bucket to which the node uploads blobs; absent if it has none"`
 	Drained      bool                `json:"drained"`
@@ -231,6 +232,6 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 func (v *Node) fillFromState(n *fsm.Node) {
 	capacity, reserved := n.Capacity, n.Reserved
 	v.Name, v.Executor, v.Version, v.Labels = n.Name, n.Executor, n.Version, n.Labels
-	v.Drained, v.DrainedBy, v.DrainUntil = n.Drained, n.DrainedBy, n.DrainUntil
+	v.Drained, v.DrainedBy, v.DrainUntil, v.ReservedFor = n.Drained, n.DrainedBy, n.DrainUntil, n.ReservedFor
 	v.Capacity, v.Reserved, v.Jobs, v.JoinedAt = &capacity, &reserved, n.Placed, n.JoinedAt
 }

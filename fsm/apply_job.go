@@ -20,7 +20,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	if !ok {
 		return ErrUnknownNode
 	}
-	if n.Incarnation != c.Incarnation || n.Drained {
+	if n.Incarnation != c.Incarnation || n.Drained || !tx.admits(n, j) {
 		return ErrNodeChanged
 	}
 	// A plan job reserves nothing, so it can start on a node that is overcommitted, for example because its capacity
@@ -212,7 +212,7 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 
 // requeueForRetry requeues a job whose attempt has ended, if the retry policy allows it, and reports whether it did.
 func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
-	if o.Permanent && o.Cause == CauseEngine && hasUntriedNode(j, tx.Nodes()) {
+	if o.Permanent && o.Cause == CauseEngine && hasUntriedNode(j, tx.nodesAdmitting(j)) {
 		o = &Outcome{Status: o.Status, Cause: o.Cause} // another node's engine may have other settings
 	}
 	wait, again := retry(j, o, tx.version)

@@ -19,6 +19,9 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 	}
 	next := c.Node
 	next.JoinedAt = tx.now
+	if tx.version < sinceTrust {
+		next.ReservedFor = nil
+	}
 	next.Drained, next.DrainedBy, next.DrainUntil, next.Reserved, next.Placed = false, "", time.Time{}, pipeline.Resources{}, 0
 	if old, ok := tx.nodes.Get(id); ok {
 		if c.Node.Incarnation < old.Incarnation {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/pipeline"
@@ -19,6 +20,10 @@ type Node struct {
 	DrainedBy   string             `json:"drained_by,omitempty"`
 	DrainUntil  time.Time          `json:"drain_until,omitzero"` // deadline at which running jobs are moved; zero means none
 	JoinedAt    time.Time          `json:"joined_at"`
+
+	// ReservedFor, if not empty, limits the node to some repositories and environments; see CheckReservation. It can be
+	// dropped for older nodes, because a node accepts no jobs until the leader confirms that the state has it.
+	ReservedFor []string `json:"reserved_for,omitempty" since:"8" optional:"true"`
 
 	Reserved pipeline.Resources `json:"reserved"` // total requests of the jobs placed on it
 	Placed   int                `json:"placed"`   // number of placed jobs, including plan jobs
@@ -56,5 +61,5 @@ func (n *Node) SameRegistration(o *Node) bool {
 		n.Executor != o.Executor || n.Version != o.Version || len(n.Labels) != len(o.Labels) {
 		return false
 	}
-	return n.Matches(o.Labels)
+	return n.Matches(o.Labels) && slices.Equal(n.ReservedFor, o.ReservedFor)
 }

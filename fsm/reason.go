@@ -15,21 +15,22 @@ type ReasonCode string
 
 // The reason codes.
 const (
-	ReasonBlocked  ReasonCode = "blocked"  // its dependencies have not passed
-	ReasonHeld     ReasonCode = "held"     // awaiting approval
-	ReasonGroup    ReasonCode = "group"    // its concurrency group is full
-	ReasonBackoff  ReasonCode = "backoff"  // waiting for the retry delay
-	ReasonPlaced   ReasonCode = "placed"   // already placed
-	ReasonEnded    ReasonCode = "ended"    // already ended
-	ReasonNoNodes  ReasonCode = "no_nodes" // the cluster has no nodes
-	ReasonLabels   ReasonCode = "labels"
-	ReasonCPU      ReasonCode = "cpu"
-	ReasonMemory   ReasonCode = "memory"
-	ReasonDisk     ReasonCode = "disk"
-	ReasonDrained  ReasonCode = "drained"
-	ReasonSilent   ReasonCode = "silent"   // no heartbeat
-	ReasonOutdated ReasonCode = "outdated" // the node must be upgraded
-	ReasonBusy     ReasonCode = "busy"     // the node is at its limit of concurrent plan jobs
-	ReasonReserved ReasonCode = "reserved" // the node is reserved for a larger job that has waited longer
-	ReasonFits     ReasonCode = "fits"     // the job fits; it is next, or other jobs are ahead of it
+	ReasonBlocked     ReasonCode = "blocked"  // its dependencies have not passed
+	ReasonHeld        ReasonCode = "held"     // awaiting approval
+	ReasonGroup       ReasonCode = "group"    // its concurrency group is full
+	ReasonBackoff     ReasonCode = "backoff"  // waiting for the retry delay
+	ReasonPlaced      ReasonCode = "placed"   // already placed
+	ReasonEnded       ReasonCode = "ended"    // already ended
+	ReasonNoNodes     ReasonCode = "no_nodes" // the cluster has no nodes
+	ReasonLabels      ReasonCode = "labels"
+	ReasonCPU         ReasonCode = "cpu"
+	ReasonMemory      ReasonCode = "memory"
+	ReasonDisk        ReasonCode = "disk"
+	ReasonDrained     ReasonCode = "drained"
+	ReasonSilent      ReasonCode = "silent"       // no heartbeat
+	ReasonOutdated    ReasonCode = "outdated"     // the node must be upgraded
+	ReasonBusy        ReasonCode = "busy"         // the node is at its limit of concurrent plan jobs
+	ReasonReserved    ReasonCode = "reserved"     // the node is reserved for a larger job that has waited longer
+	ReasonReservedFor ReasonCode = "reserved_for" // the node's --reserve-for excludes the job
+	ReasonFits        ReasonCode = "fits"         // the job fits; it is next, or other jobs are ahead of it
 )

@@ -39,8 +39,10 @@ func (tx *txn) policy() policy { return policy{tx.repos.Root(), tx.secrets.Root(
 
 // Trust returns the trust level of a build under the current settings. A build is not TrustProtected until it is
 // planned.
-func (s *State) Trust(b *Build) TrustLevel {
-	c, p := &b.Commit, s.policy()
+func (s *State) Trust(b *Build) TrustLevel { return s.policy().trust(b) }
+
+func (p policy) trust(b *Build) TrustLevel {
+	c := &b.Commit
 	switch {
 	case c.Fork, c.Event == EventPullRequest && b.Verification != "" && b.Verification != Verified:
 		return TrustFork

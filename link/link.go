@@ -86,6 +86,8 @@ type Down struct {
 
 	Acks    []Ack   `json:"acks,omitempty"`
 	Desired *Wanted `json:"desired,omitempty"`
+	// Reserved confirms that the leader enforces the hello's Node.ReservedFor. Until then, such a node reports DiskFull.
+	Reserved bool `json:"reserved,omitempty"`
 	// Refused ends the stream with a reason, such as a node that has been removed.
 	Refused string `json:"refused,omitempty"`
 }
@@ -135,6 +137,8 @@ type Work struct {
 	Environments bool `json:"environments,omitempty"`
 	// Refusal, if set, is the rule that forbids the job to run. The node reports it as the attempt's outcome.
 	Refusal string `json:"refusal,omitempty"`
+	// Reservation is the entry of the node's ReservedFor that admits the job. A reserved node starts no job without one.
+	Reservation string `json:"reservation,omitempty"`
 	// NewestBuild is the highest build ID at the time of the assignment. A git fetch that starts after the
 	// assignment covers all builds up to this ID, so the node does not need one fetch for each queued build.
 	NewestBuild fsm.BuildID `json:"newest_build,omitempty"`

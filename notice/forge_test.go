@@ -217,3 +217,28 @@ func TestRateLimitOfEachForge(t *testing.T) {
 		}
 	}
 }
+
+// A fork's commit must stay pending while it awaits approval, and must not pass if it is rejected.
+func TestStatusOfUnapprovedFork(t *testing.T) {
+	for _, kind := range forgeKinds {
+		t.Run(kind, func(t *testing.T) {
+			fx := newFixture(t)
+			fx.must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+			forge, cloneURL := fx.startForge(kind, "right")
+			fx.startNotifier()
+			c := fsm.Commit{
+				Repo: "acme/api", CloneURL: cloneURL, SHA: sha, Ref: "refs/pull/7/head", Event: fsm.EventPullRequest,
+				Forge: kind, PullRequest: 7, Fork: true, NeedsApproval: true,
+			}
+			b := fx.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
+			fx.waitForDelivery()
+			fx.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b}, By: "ann"}})
+			fx.waitForDelivery()
+			got := forge.Statuses(sha)
+			if len(got) != 2 || got[0].State != "pending" || !strings.Contains(got[0].Description, "approve") ||
+				got[1].State != "error" && got[1].State != "canceled" {
+				t.Errorf("statuses = %+v, want a pending one that asks for approval, then an error", got)
+			}
+		})
+	}
+}

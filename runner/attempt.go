@@ -134,7 +134,7 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 // prepare lets the executor set up pre-warmed resources before the attempt's directory is created.
 func (r *Runner) prepare(a *attempt) (release func()) {
 	p, ok := r.cfg.Executor.(preparer)
-	if !ok || a.work.Kind != fsm.KindRun || a.work.Spec == nil {
+	if !ok || a.work.Kind != fsm.KindRun || a.work.Spec == nil || !r.admits(&a.work) {
 		return func() {}
 	}
 	return p.Prepare(r.task(a))
@@ -146,6 +146,8 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 	var o fsm.Outcome
 	var err error
 	switch {
+	case !r.admits(&a.work) && (!adopted || a.work.Kind == fsm.KindPlan): // a job that is already running may finish
+		return r.notAdmitted(sysLog), nil
 	case a.work.Kind == fsm.KindPlan:
 		// Planning has no side effects, so it is simply repeated after a restart.
 		o, err = r.plan(a, sysLog)
@@ -271,6 +273,9 @@ func (r *Runner) startFromScratch(a *attempt, sysLog *systemLog) (fsm.Outcome, e
 		a.cancelPrep(errStopped)
 	}
 	r.mu.Unlock()
+	if !r.admits(&a.work) {
+		return r.notAdmitted(sysLog), nil
+	}
 	sysLog.logf("narwhal was restarted on this node (start %d) before the job started", r.cfg.Node.Incarnation)
 	if err := removeTree(r.workspace(a.ref), r.trashDir()); err != nil {
 		return fsm.Outcome{}, fmt.Errorf("clear workspace: %w", err)

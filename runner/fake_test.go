@@ -80,6 +80,7 @@ type fakeLeader struct {
 	noReportAcks    bool          // record reports but do not acknowledge them
 	noHeartbeatAcks bool          // do not acknowledge heartbeats
 	lost            time.Duration // the granted timeout; 0 as from an earlier release
+	reserved        bool          // confirm the node's reservation
 	unreachable     bool          // refuse new streams
 	disconnect      context.CancelFunc
 	hellos          []link.Hello
@@ -142,7 +143,7 @@ func (l *fakeLeader) Serve(ctx context.Context, _ fsm.NodeID, s link.Stream) err
 	described := map[fsm.AttemptRef]bool{}
 	for sent := uint64(0); ; {
 		l.mu.Lock()
-		down := &link.Down{Beat: l.beat, Acks: l.acks, Lost: l.lost, Interval: l.lost / 5}
+		down := &link.Down{Beat: l.beat, Acks: l.acks, Lost: l.lost, Interval: l.lost / 5, Reserved: l.reserved && sent != l.index}
 		l.beat, l.acks = 0, nil
 		if sent != l.index {
 			sent = l.index

@@ -53,6 +53,8 @@ type Runner struct {
 	sweepNeeded     chan struct{} // signaled when an attempt may have left an orphan
 	diskFullChanged chan struct{} // signaled when the disk becomes full or stops being full
 
+	reservationConfirmed atomic.Bool // by the leader of the current stream
+
 	leaderBeat        atomic.Int64 // the leader's heartbeat interval, in nanoseconds; 0 if unknown
 	leaderBeatChanged chan struct{}
 	syncedOnce        sync.Once

@@ -57,8 +57,9 @@ func (r *Runner) hello() *link.Hello {
 	case <-r.resync:
 	default:
 	}
+	r.reservationConfirmed.Store(false)
 	h := &link.Hello{
-		Node: r.cfg.Node, Runs: []fsm.AttemptRef{}, Have: r.cfg.Checkout.Have(), Images: r.images.list(), DiskFull: r.disk.Full(),
+		Node: r.cfg.Node, Runs: []fsm.AttemptRef{}, Have: r.cfg.Checkout.Have(), Images: r.images.list(), DiskFull: r.refusesJobs(),
 		Lost: r.cfg.Lost, FenceGrace: r.longestFenceGrace(), StateVersion: fsm.StateVersion,
 	}
 	h.Runs = append(h.Runs, sortedRefs(r.attempts)...)
@@ -119,7 +120,7 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 
 func (r *Runner) heartbeat() *link.Beat {
 	load := r.cfg.Load()
-	load.Running, load.DiskFull = r.Running(), r.disk.Full()
+	load.Running, load.DiskFull = r.Running(), r.refusesJobs()
 	return &link.Beat{Seq: r.lease.recordHeartbeat(time.Now()), Load: load}
 }
 
@@ -132,6 +133,9 @@ func (r *Runner) receive(ctx context.Context, s link.NodeStream) error {
 		}
 		if down.Refused != "" {
 			return fmt.Errorf("%w by the leader: %s", link.ErrRefused, down.Refused)
+		}
+		if down.Reserved {
+			r.confirmReservation()
 		}
 		if down.Beat > 0 {
 			r.renewLease(down)

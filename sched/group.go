@@ -39,7 +39,7 @@ func (g groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 func fitsSomeNode(s *fsm.State, j *fsm.Job) bool {
 	sel := newSelector(s)
 	for n := range s.Nodes() {
-		if sel.selects(j.Spec.Labels, n) && fits(j.Request(), n.Capacity) {
+		if sel.allows(j, n) && fits(j.Request(), n.Capacity) {
 			return true
 		}
 	}

@@ -7,16 +7,24 @@ import "github.com/codepr/narwhal/fsm"
 // A process node runs jobs on its host and ignores their image. If the cluster has Docker nodes, a job therefore
 // selects a process node only with labels that no Docker node has. Docker nodes count while they are down or drained,
 // until they leave the cluster.
-type selector struct{ docker []*fsm.Node }
+type selector struct {
+	state  *fsm.State
+	docker []*fsm.Node
+}
 
 func newSelector(s *fsm.State) selector {
-	var sel selector
+	sel := selector{state: s}
 	for n := range s.Nodes() {
 		if n.Executor == "docker" {
 			sel.docker = append(sel.docker, n)
 		}
 	}
 	return sel
+}
+
+// allows reports whether a job's labels select n, and n's reservation admits the job. j must not be a plan job.
+func (sel selector) allows(j *fsm.Job, n *fsm.Node) bool {
+	return sel.selects(j.Spec.Labels, n) && admits(sel.state, n, j)
 }
 
 // selects reports whether a job with the given labels may run on n.

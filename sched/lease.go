@@ -42,6 +42,7 @@ type lease struct {
 	mirrors      map[string]bool
 	images       map[string]bool
 	full         bool
+	reserved     bool
 	stateVersion uint
 }
 
@@ -96,7 +97,7 @@ func (l *Leases) Inherit(report SilenceReport, now time.Time) {
 func (l *Leases) Hello(h *link.Hello, now time.Time) {
 	l.nodes[h.Node.ID] = &lease{
 		lastSeen: now, renewed: now, incarnation: h.Node.Incarnation, connected: true,
-		mirrors: stringSet(h.Have), images: imageSet(h.Images), full: h.DiskFull,
+		mirrors: stringSet(h.Have), images: imageSet(h.Images), full: h.DiskFull, reserved: len(h.Node.ReservedFor) > 0,
 		stoppedBy: l.earlierGrants(h), ownLost: h.Lost, fenceGrace: h.FenceGrace, stateVersion: h.StateVersion,
 	}
 }
@@ -131,7 +132,7 @@ func (l *Leases) Fleet(now time.Time) Fleet {
 	for id, n := range l.nodes {
 		f[id] = Presence{
 			Incarnation: n.incarnation, Have: n.mirrors, Images: n.images, Full: n.full, StateVersion: n.stateVersion,
-			Connected: n.connected && now.Sub(n.lastSeen) < l.suspect,
+			Connected: n.connected && now.Sub(n.lastSeen) < l.suspect, Reserved: n.reserved,
 		}
 	}
 	return f

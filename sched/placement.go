@@ -16,6 +16,7 @@ type Presence struct {
 	Have         map[string]bool // repositories that the node has a mirror of
 	Images       map[string]bool // the node's local images, by pipeline.ImageName
 	Full         bool            // the node's disk is full, so it accepts no jobs
+	Reserved     bool            // the node's hello has a ReservedFor
 	StateVersion uint            // the newest state version that the node supports; 0 if it is not to be checked
 }
 
@@ -111,7 +112,7 @@ func candidates(s *fsm.State, fleet Fleet) []*candidate {
 	sel := newSelector(s)
 	for n := range s.Nodes() {
 		p := fleet[n.ID]
-		if !p.Connected || p.Incarnation != n.Incarnation || n.Drained || p.Full || p.outdated(s) {
+		if !p.Connected || p.Incarnation != n.Incarnation || n.Drained || p.Full || p.outdated(s) || p.awaitsReservation(n) {
 			continue
 		}
 		c := &candidate{node: n, presence: p, sel: sel, free: n.Free(), plans: plansOn(s, n.ID)}
@@ -189,12 +190,12 @@ func choose(nodes []*candidate, j *fsm.Job) *candidate {
 
 func (c *candidate) accepts(j *fsm.Job) bool {
 	if j.Kind == fsm.KindPlan {
-		return c.plans < plansPerNode
+		return c.plans < plansPerNode && admits(c.sel.state, c.node, j)
 	}
 	if c.reservedFor != nil && c.reservedFor.ID != j.ID {
 		return false
 	}
-	return fits(j.Request(), c.free) && c.sel.selects(j.Spec.Labels, c.node)
+	return fits(j.Request(), c.free) && c.sel.allows(j, c.node)
 }
 
 func fits(r, free pipeline.Resources) bool {
@@ -280,7 +281,7 @@ func reserveNode(nodes []*candidate, j *fsm.Job, now time.Time) {
 
 // fitsWhenIdle reports whether the node could run the job if it had no other jobs.
 func (c *candidate) fitsWhenIdle(j *fsm.Job) bool {
-	return c.sel.selects(j.Spec.Labels, c.node) && fits(j.Request(), c.node.Capacity)
+	return c.sel.allows(j, c.node) && fits(j.Request(), c.node.Capacity)
 }
 
 // shortfall returns the largest fraction of any of the node's resources that must be freed before r fits.

@@ -81,6 +81,13 @@ func (s *session) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.end(s.send(ctx)) })
 	wg.Go(func() { s.end(s.receive(ctx)) })
+	if len(s.node.ReservedFor) > 0 {
+		wg.Go(func() {
+			if err := s.confirmReservation(ctx); err != nil {
+				s.end(err)
+			}
+		})
+	}
 	wg.Wait()
 	log.Info("node disconnected", "reason", context.Cause(ctx))
 	return context.Cause(ctx)
@@ -250,7 +257,7 @@ func (s *session) send(ctx context.Context) error {
 		next, more := tracker.Next(state)
 		d := &link.Down{Desired: next}
 		s.gather(d)
-		if d.Desired != nil || d.Beat != 0 || len(d.Acks) > 0 {
+		if d.Desired != nil || d.Beat != 0 || len(d.Acks) > 0 || d.Reserved {
 			if err := s.stream.Send(d); err != nil {
 				return fmt.Errorf("send to node %s: %w", s.node.ID, err)
 			}
@@ -278,7 +285,7 @@ func (s *session) gather(d *link.Down) {
 			if next.Beat > d.Beat {
 				d.Beat, d.Silent, d.Lost, d.Interval = next.Beat, next.Silent, next.Lost, next.Interval
 			}
-			d.Acks = append(d.Acks, next.Acks...)
+			d.Acks, d.Reserved = append(d.Acks, next.Acks...), d.Reserved || next.Reserved
 		default:
 			return
 		}

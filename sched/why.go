@@ -104,6 +104,9 @@ func pendingNeeds(s *fsm.State, j *fsm.Job) []string {
 }
 
 func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
+	if _, refusal := s.Reservation(n, j); refusal != "" {
+		return fsm.Reason{Code: fsm.ReasonReservedFor, Never: true, Message: refusal}
+	}
 	if j.Kind == fsm.KindRun {
 		if r, ok := permanentReason(s, n, j); ok {
 			return r
@@ -117,6 +120,8 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	case p.outdated(s):
 		return fsm.Reason{Code: fsm.ReasonOutdated, Message: fmt.Sprintf(
 			"runs narwhal %s, which does not support the cluster's state version %d: upgrade this node", n.Version, s.Version())}
+	case p.awaitsReservation(n):
+		return fsm.Reason{Code: fsm.ReasonOutdated, Message: "has --reserve-for, so it runs no jobs until all nodes are upgraded"}
 	case p.Full:
 		return fsm.Reason{Code: fsm.ReasonDisk, Message: "its disk is full"}
 	case j.Kind == fsm.KindPlan && plansOn(s, n.ID) >= plansPerNode:

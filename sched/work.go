@@ -18,6 +18,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	}
 	b, _ := s.Build(ref.Job.Build)
 	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit, Spec: j.Spec}
+	w.Reservation = reservationOf(s, j)
 	addSettings(w, s)
 	for newest := range s.Builds(0) {
 		w.NewestBuild = newest.ID

@@ -89,7 +89,7 @@ func TestCommandDescriptions(t *testing.T) {
 var flagTypes = []string{
 	"", "string", "strings", "int", "uint", "duration",
 	"address", "CIDR", "CPUs", "directory", "file", "host", "host:port", "image", "key=value", "name", "name=value",
-	"path", "repository", "size", "threshold", "URL",
+	"path", "pattern", "repository", "size", "threshold", "URL",
 }
 
 func TestFlagsShowTypes(t *testing.T) {

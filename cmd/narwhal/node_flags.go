@@ -108,6 +108,9 @@ func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.labels, "label", nil,
 		"add a `key=value` label that jobs can require; os, arch and node are reserved, and voters are spread "+
 			"across the values of zone; repeatable")
+	f.StringSliceVar(&c.Worker.ReservedFor, "reserve-for", nil,
+		"run only the jobs that match this `pattern`, and none from forks: a repository (acme/api), a group (acme/**) "+
+			"or a protected environment (acme/api:production); repeatable")
 	f.StringVar(&c.sizes.cpu, "cpu", "", "`CPUs` to offer to jobs, such as 4 or 500m (default: all of the host's)")
 	f.StringVar(&c.sizes.memory, "memory", "",
 		"memory `size` to offer to jobs, such as 8Gi (default: 90% of the host's, leaving at least 256Mi)")

@@ -18,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/textfile"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/pipeline"
@@ -29,7 +30,7 @@ import (
 func (c *nodeFlags) complete() error {
 	for _, check := range []func() error{
 		c.checkDurations, c.checkExecutor, c.parseSizes, c.readSecrets, c.access.complete, c.log.Complete,
-		c.checkEndpoints, c.completeIdentity, c.parseLabels,
+		c.checkEndpoints, c.completeIdentity, c.parseLabels, c.checkReservations,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -265,6 +266,22 @@ func readBrokerURL(urls *string, file string) error {
 	if err := (agent.Broker{URL: *urls}).Validate(); err != nil {
 		return fmt.Errorf("--amqp: %w with special characters percent-encoded, such as %%2F for / in a password; "+
 			"separate several complete URLs with commas or line breaks", err)
+	}
+	return nil
+}
+
+func (c *nodeFlags) checkReservations() error {
+	if c.Worker.ReservedFor != nil && len(c.Worker.ReservedFor) == 0 { // such as an unset shell variable
+		return errors.New("--reserve-for is empty: give a pattern such as acme/api, or omit the flag to run all jobs")
+	}
+	for i, pattern := range c.Worker.ReservedFor {
+		c.Worker.ReservedFor[i] = strings.TrimSpace(pattern)
+		if err := fsm.CheckReservation(c.Worker.ReservedFor[i]); err != nil {
+			return fmt.Errorf("--reserve-for %.80q: %w", pattern, err)
+		}
+	}
+	if c.voterOnly && len(c.Worker.ReservedFor) > 0 {
+		return errors.New("--reserve-for has no effect with --voter-only, which runs no jobs: omit one of them")
 	}
 	return nil
 }

@@ -60,6 +60,12 @@ func (f *forge) push(t *testing.T, to *testnode.Node, deliveryID, before, after 
 	if before != "" {
 		payload["before"] = before
 	}
+	return f.send(t, to, "push", deliveryID, payload)
+}
+
+// send sends a node a signed webhook, and returns the ID of its build.
+func (f *forge) send(t *testing.T, to *testnode.Node, event, deliveryID string, payload map[string]any) fsm.BuildID {
+	t.Helper()
 	body, err := json.Marshal(payload)
 	must(t, err)
 	mac := hmac.New(sha256.New, []byte(webhookSecret))
@@ -67,7 +73,7 @@ func (f *forge) push(t *testing.T, to *testnode.Node, deliveryID, before, after 
 	req, err := http.NewRequestWithContext(testnode.Context(t), "POST", to.API+"/hooks/github", bytes.NewReader(body))
 	must(t, err)
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("X-GitHub-Event", "push")
+	req.Header.Set("X-GitHub-Event", event)
 	req.Header.Set("X-GitHub-Delivery", deliveryID)
 	req.Header.Set("X-Hub-Signature-256", "sha256="+hex.EncodeToString(mac.Sum(nil)))
 	resp, err := http.DefaultClient.Do(req)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +20,7 @@ func nodesCommand() *cobra.Command {
 		Short: "List nodes with their state and resources",
 		Long: `List the nodes with their state, role and resources. CPU and MEMORY show the
 amount that jobs have reserved and the node's capacity. USED is the host's
-current usage.`,
+current usage. RESERVED FOR shows the patterns of --reserve-for.`,
 		Example: `narwhal nodes
 
 # Print the names of drained nodes
@@ -40,6 +41,10 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 			if buckets {
 				columns = append(columns, "BUCKET")
 			}
+			reserved := slices.ContainsFunc(nodes, func(n api.Node) bool { return len(n.ReservedFor) > 0 })
+			if reserved {
+				columns = append(columns, "RESERVED FOR")
+			}
 			terminal.Row(w, columns...)
 			for _, n := range nodes {
 				cpu, memory := reservedAndCapacity(n)
@@ -49,6 +54,9 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 				}
 				if buckets {
 					columns = append(columns, bucketState(n.Bucket))
+				}
+				if reserved {
+					columns = append(columns, strings.Join(n.ReservedFor, ","))
 				}
 				terminal.Row(w, columns...)
 			}

@@ -1,0 +1,38 @@
+package runner
+
+// A leader of an earlier release ignores Node.ReservedFor, and would place any job on this node. A reserved node
+// therefore reports a full disk, which every leader respects, until the leader confirms the reservation.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
+)
+
+// refusesJobs reports whether the leader must not place jobs on this node.
+func (r *Runner) refusesJobs() bool {
+	return r.disk.Full() || len(r.cfg.Node.ReservedFor) > 0 && !r.reservationConfirmed.Load()
+}
+
+// confirmReservation makes the node accept jobs for the rest of the current stream.
+func (r *Runner) confirmReservation() {
+	r.reservationConfirmed.Store(true)
+	signal(r.diskFullChanged)
+}
+
+// admits reports whether the node may start w. On a reserved node, the leader must have checked w against one of the
+// node's current patterns.
+func (r *Runner) admits(w *link.Work) bool {
+	return len(r.cfg.Node.ReservedFor) == 0 || slices.Contains(r.cfg.Node.ReservedFor, w.Reservation)
+}
+
+// notAdmitted returns the outcome of an attempt that this node may not start. Its job runs again on another node.
+func (r *Runner) notAdmitted(sysLog *systemLog) fsm.Outcome {
+	message := fmt.Sprintf("node %s did not start the job, because it is reserved for %s (--reserve-for)",
+		r.cfg.Node.Name, strings.Join(r.cfg.Node.ReservedFor, ", "))
+	sysLog.logf("%s", message)
+	return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: message}
+}

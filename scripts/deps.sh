@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # usage: scripts/deps.sh [git] [cc] [https] [docker] [busybox] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [docker-compose] [shellcheck] [vagrant]
 #
-# Installs missing packages on Debian 12, and starts a Docker engine if none is running. Without arguments it installs
+# Installs missing packages on Debian or Ubuntu, and starts a Docker engine if none is running. Without arguments it installs
 # everything that the tests and the demo need, which is all but the last three. If nothing is missing, it is
 # fast and does not need root.
 #
-#   git          git, and the CA certificates for https remotes
+#   git          git, the CA certificates for https remotes, and the ssh client
 #   cc           gcc, libc6-dev and make; go test -race links with C
 #   docker       nftables and a running engine; an existing engine, also one in DOCKER_HOST, is left alone
 #   busybox      the static busybox that the test images are built from
@@ -51,7 +51,9 @@ install() {
 }
 
 git_deps() {
-  if ! have git || [ ! -e /etc/ssl/certs/ca-certificates.crt ]; then install git git ca-certificates; fi
+  if ! have git || ! have ssh || [ ! -e /etc/ssl/certs/ca-certificates.crt ]; then
+    install git git ca-certificates openssh-client
+  fi
 }
 
 cc_deps() {
@@ -71,7 +73,11 @@ docker_deps() {
   if ! have ip || ! have iptables || ! have nft; then install docker iproute2 iptables nftables; fi
   if have docker && engine_responds; then return; fi
   [ -z "${DOCKER_HOST:-}" ] || die "DOCKER_HOST is $DOCKER_HOST and no engine responds there; start it or unset DOCKER_HOST"
-  if ! have docker || ! have dockerd; then install docker docker.io; fi
+  # If the kernel has AppArmor enabled, the engine starts no container without the profile parser.
+  if grep -qsx Y /sys/module/apparmor/parameters/enabled && ! have apparmor_parser; then install docker apparmor; fi
+  have dockerd || install docker docker.io
+  # Since Debian 13, the client is a separate package.
+  have docker || install docker docker-cli
   engine_responds || start_engine
   say "Docker engine $(docker version --format '{{.Server.Version}}') is running"
 }

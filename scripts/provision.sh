@@ -1,14 +1,19 @@
 #!/usr/bin/env bash
-# usage: scripts/provision.sh [--binary PATH] [--no-docker] [--join HOST (--token T | --token-file F)]
-#                             [--amqp URL] [--name N] [--label k=v]… [--address IP]
+# usage: scripts/provision.sh [--binary PATH] [--no-docker] [--join HOST|auto (--token T | --token-file F)]
+#                             [--amqp URL] [--name N] [--label k=v]… [--address IP] [--no-mdns]
 #        scripts/provision.sh --broker --amqp amqp://USER:PASSWORD@ADDRESS:PORT/
 #
-# Sets up this Debian host as a narwhal node; run it as root. Without --join the host bootstraps a new cluster.
-# With --join it joins HOST's cluster. Running it again changes only what differs. That is also how to upgrade a
-# node: its container jobs keep running while the narwhal process is replaced.
+# Sets up this Debian or Ubuntu host as a narwhal node; run it as root. Without --join the host bootstraps a new
+# cluster. With --join it joins HOST's cluster. Running it again changes only what differs. That is also how to upgrade
+# a node: its container jobs keep running while the narwhal process is replaced.
+#
+# The options are stored in /etc/narwhal/provision.env, which each run replaces. Set other flags of the node in
+# /etc/narwhal/narwhal.env, which is kept.
 #
 #   --binary PATH   the static narwhal binary; by default it is built from this checkout, which needs Go
 #   --no-docker     run steps as processes of the user narwhal, without isolation
+#   --join auto     find the token's cluster on the local subnet by mDNS
+#   --no-mdns       do not advertise this node by mDNS
 #   --token-file F  read the join token from F, to keep it out of the shell history; every node has the token in
 #                   /var/lib/narwhal/join-token
 #   --amqp URL      use this RabbitMQ as the commit queue
@@ -30,14 +35,15 @@ unit=/etc/systemd/system/narwhal.service
 pid_file=/run/narwhal.pid
 log_file=/var/log/narwhal.log
 changed=0 # 1 if the node must restart
-binary="" docker=1 join="" token="" amqp="" name="" address="" broker=0 labels=()
+binary="" docker=1 join="" token="" amqp="" name="" address="" broker=0 mdns=1 labels=()
+flags=()  # the node's flags, as NAME=VALUE
 
 systemd_runs() { [ -d /run/systemd/system ]; }
 
 # plain OPTION VALUE rejects characters that systemd and sh would read differently in the environment file.
 plain() {
   case $2 in
-    '' | *[!A-Za-z0-9._:/@%=+,~?\&*!\[\]-]*) die "$1 is empty or has a character that is not allowed in $config/narwhal.env" ;;
+    '' | *[!A-Za-z0-9._:/@%=+,~?\&*!\[\]-]*) die "$1 is empty or has a character that is not allowed in $config/provision.env" ;;
   esac
 }
 
@@ -45,6 +51,7 @@ read_arguments() {
   while [ $# -gt 0 ]; do
     case $1 in
       --no-docker) docker=0 ;;
+      --no-mdns) mdns=0 ;;
       --broker) broker=1 ;;
       --binary | --join | --token | --token-file | --amqp | --name | --label | --address)
         [ $# -ge 2 ] || die "$1 needs a value"
@@ -123,28 +130,92 @@ create_user_and_directories() {
   chown "$owner" "$log_file"
 }
 
-# write_configuration writes the node's flags. Secrets go in separate files, because other users can read a process's
-# arguments. The join token is kept only until the node has joined.
-write_configuration() {
-  local args="--executor docker" label
-  [ "$docker" = 1 ] || args="--executor process"
-  [ -z "$address" ] || args+=" --cluster-listen $address:9898 --api-advertise $address:9797"
-  [ -z "$name" ] || args+=" --name $name"
-  for label in "${labels[@]+"${labels[@]}"}"; do args+=" --label $label"; done
+# collect_flags sets flags from the options. Secrets go in separate files, which only the node's user can read. The join
+# token is kept only until the node has joined.
+collect_flags() {
+  local label
+  if [ "$docker" = 1 ]; then flags=(executor=docker); else flags=(executor=process); fi
+  [ -z "$address" ] || flags+=("cluster-listen=$address:9898" "api-advertise=$address:9797")
+  [ -z "$name" ] || flags+=("name=$name")
+  for label in "${labels[@]}"; do flags+=("label=$label"); done
   if [ -n "$amqp" ]; then
     secret amqp-url "$amqp"
-    args+=" --amqp-file $config/amqp-url"
+    flags+=("amqp-file=$config/amqp-url")
   fi
-  [ -z "$join" ] || args+=" --join $join"
+  [ -z "$join" ] || flags+=("join=$join")
   if [ -n "$token" ] && ! joined; then
     secret join-token "$token"
-    args+=" --token-file $config/join-token"
+    flags+=("token-file=$config/join-token")
   else
     rm -f "$config/join-token"
   fi
-  put "$config/narwhal.env" 644 <<TEXT
-# Written by scripts/provision.sh, which overwrites this file. \`narwhal node --help\` lists the flags.
-NARWHAL_ARGS="$args"
+}
+
+# flag_variables prints the flags as environment variables. The values of a repeated flag are joined with commas.
+flag_variables() {
+  local flag variable previous=""
+  for flag in "${flags[@]}"; do
+    variable=NARWHAL_$(tr a-z- A-Z_ <<<"${flag%%=*}")
+    if [ "$variable" = "$previous" ]; then printf ,; else printf '\n%s=' "$variable"; fi
+    printf %s "${flag#*=}"
+    previous=$variable
+  done
+  [ "$mdns" = 1 ] || printf '\nNARWHAL_MDNS=false'
+}
+
+# Earlier versions of this script stored the flags in narwhal.env, below this line.
+# shellcheck disable=SC2016 # literal backquotes
+old_header='# Written by scripts/provision.sh, which overwrites this file. `narwhal node --help` lists the flags.'
+
+# is_generated succeeds if narwhal.env is exactly what an earlier version wrote for the same options.
+is_generated() {
+  local flag args=""
+  for flag in "${flags[@]}"; do args+=" --${flag/=/ }"; done
+  printf '%s\nNARWHAL_ARGS="%s"\n' "$old_header" "${args# }" | cmp -s - "$config/narwhal.env"
+}
+
+# create_operator_file creates narwhal.env if it is missing or holds nothing of the operator's. The operator may add
+# secrets to it, so only root can read it.
+create_operator_file() {
+  if [ -e "$config/narwhal.env" ] && ! is_generated; then return; fi
+  put "$config/narwhal.env" 600 <<'TEXT'
+# The flags of this node, as environment variables; "narwhal node --help" lists them. They override provision.env.
+# scripts/provision.sh keeps this file. To apply a change, run: systemctl restart narwhal
+#NARWHAL_MEMORY=8Gi
+#NARWHAL_ARGS="--cpu 4 --keep-failed 30m"
+TEXT
+}
+
+# load_environment FILE exports the variables of an environment file. Like systemd, it does not expand their values.
+load_environment() {
+  local line value assignment='^[[:space:]]*([A-Za-z_][A-Za-z0-9_]*)[[:space:]]*=[[:space:]]*(.*[^[:space:]])?'
+  while IFS= read -r line || [ -n "$line" ]; do
+    [[ ${line#$'\xef\xbb\xbf'} =~ $assignment ]] || continue
+    value=${BASH_REMATCH[2]}
+    case $value in \"*\" | \'*\') value=${value:1:-1} ;; esac
+    export "${BASH_REMATCH[1]}=$value"
+  done <"$1"
+}
+
+# report_overrides names the options of this run that have no effect, because narwhal.env sets the same flag.
+report_overrides() {
+  local flag
+  for flag in $(printf '%s\n' "${flags[@]%%=*}" | uniq); do
+    if grep -qE "^[^#]*(--${flag}[ =]|NARWHAL_$(tr a-z- A-Z_ <<<"$flag") *=)" "$config/narwhal.env"; then
+      say "$config/narwhal.env sets --$flag, which overrides this script's value"
+    fi
+  done
+}
+
+# write_configuration writes provision.env. The checksum in it makes the next run restart the node after an edit of
+# narwhal.env.
+write_configuration() {
+  collect_flags
+  create_operator_file
+  put "$config/provision.env" 644 <<TEXT
+# scripts/provision.sh replaces this file on each run. Set your own flags in narwhal.env.
+# Checksum of narwhal.env: $(cksum <"$config/narwhal.env")
+$(flag_variables)
 TEXT
 }
 
@@ -159,7 +230,8 @@ start_with_systemd() {
   if [ "$docker" = 1 ]; then
     put "$unit.d/user.conf" 644 <<<'# scripts/provision.sh: the daemon runs as root, like the Docker engine'
   else
-    put "$unit.d/user.conf" 644 <<<$'[Service]\nUser=narwhal\nGroup=narwhal\nCapabilityBoundingSet='
+    # Steps run as this user, whose home is the data directory. They have no reason to read other homes.
+    put "$unit.d/user.conf" 644 <<<$'[Service]\nUser=narwhal\nGroup=narwhal\nCapabilityBoundingSet=\nProtectHome=yes'
   fi
   systemctl daemon-reload
   systemctl enable --quiet narwhal
@@ -167,23 +239,25 @@ start_with_systemd() {
 }
 
 # start_by_hand is for containers and other hosts without systemd. Nothing restarts the process if it exits.
-start_by_hand() {
-  local NARWHAL_ARGS words=() nice=() user=()
+start_by_hand() (
+  local words=() nice=() user=()
   if [ "$changed" = 1 ]; then
     # Stop only the daemon. Its jobs keep running, and the next process adopts them.
     start-stop-daemon --stop --quiet --oknodo --retry TERM/30/KILL/5 \
       --pidfile "$pid_file" --name narwhal
   fi
-  # shellcheck source=/dev/null
-  . "$config/narwhal.env"
-  read -r -a words <<<"$NARWHAL_ARGS"
+  # The caller's variables configure the client. NARWHAL_TOKEN, for example, would be read as the join token.
+  unset "${!NARWHAL_@}"
+  load_environment "$config/provision.env"
+  load_environment "$config/narwhal.env"
+  read -r -a words <<<"${NARWHAL_ARGS:-}"
   # A container may not be allowed to raise a priority.
   [ "$(nice -n -5 nice 2>/dev/null)" != -5 ] || nice=(--nicelevel -5)
   [ "$docker" = 1 ] || user=(--chuid narwhal:narwhal)
   start-stop-daemon --start --quiet --oknodo --background --make-pidfile --pidfile "$pid_file" --name narwhal \
     --chdir "$data" --output "$log_file" ${nice[@]+"${nice[@]}"} ${user[@]+"${user[@]}"} --startas "$program" -- \
     node --data-dir "$data" "${words[@]}"
-}
+)
 
 show_log() {
   if systemd_runs; then journalctl -u narwhal -n 20 --no-pager >&2; else tail -n 20 "$log_file" >&2; fi
@@ -209,6 +283,7 @@ provision_node() {
   install_binary
   create_user_and_directories
   write_configuration
+  report_overrides
   if systemd_runs; then start_with_systemd; else start_by_hand; fi
   wait_until_ready
   write_configuration # removes the token; this needs no restart

@@ -108,6 +108,8 @@ chaos-services:
 
 provision-test: build test-images
 	NARWHAL_BINARY=bin/narwhal scripts/provision_test.sh
+	NARWHAL_BINARY=bin/narwhal scripts/systemd_test.sh bookworm
+	NARWHAL_BINARY=bin/narwhal scripts/systemd_test.sh trixie
 
 check: fmt vet lint shell layout
 
@@ -128,13 +130,11 @@ $(LINT):
 
 shell:
 	scripts/deps.sh shellcheck
-	shellcheck $(SCRIPTS)
+	shellcheck -x $(SCRIPTS)
 
-# Validating the Vagrantfile needs no hypervisor.
-vagrant:
-	scripts/deps.sh vagrant
-	ruby -wc Vagrantfile
-	vagrant validate --ignore-provider
+# The Docker provider needs no hypervisor and no box.
+vagrant: build
+	NARWHAL_BINARY=bin/narwhal scripts/vagrant_test.sh
 
 layout:
 	go test -count=1 .

@@ -1,40 +1,80 @@
-# Four virtual machines on a private network: a RabbitMQ broker and three narwhal nodes. Each is provisioned by
-# scripts/provision.sh, as real hosts are.
+# Four machines on a private network: a RabbitMQ broker and three narwhal nodes. Each is provisioned by
+# scripts/provision.sh, as real hosts are. docs/installation.md describes the providers and the NARWHAL_ variables.
 #
 #   vagrant up      prints the cluster's URL; needs Go and rsync on the host, which builds the binary
 #   vagrant ssh node1 -c 'sudo narwhal status'
+#
+#   scripts/images.sh vagrant && vagrant up --provider docker      containers instead of virtual machines
 require "fileutils"
+require "net/ssh"
 require "securerandom"
 
 # Start the machines in order, because the others need the first node's join token. libvirt would start them all at once.
 ENV["VAGRANT_NO_PARALLEL"] = "yes"
 
-NET = "192.168.56"
+# setting returns an environment variable, or the default if the variable is unset or empty.
+def setting(name, default = nil)
+  ENV[name].to_s.empty? ? default : ENV[name]
+end
+
+BOX = setting("NARWHAL_BOX", "debian/bookworm64")
+BOX_URL = setting("NARWHAL_BOX_URL")
+IMAGE = setting("NARWHAL_VAGRANT_IMAGE", "narwhal/vagrant:local")
+PREBUILT = setting("NARWHAL_BINARY")
+NET = setting("NARWHAL_VAGRANT_NET", "192.168.56")
+unless NET.match?(/\A\d{1,3}(\.\d{1,3}){2}\z/)
+  abort "NARWHAL_VAGRANT_NET is #{NET.inspect}; want the first three parts of an IPv4 address, such as 192.168.56"
+end
 QUEUE = "#{NET}.10"
 NODES = { "node1" => "#{NET}.11", "node2" => "#{NET}.12", "node3" => "#{NET}.13" }.freeze
+HYPERVISORS = %w[virtualbox libvirt].freeze
 FIRST, LAST = NODES.keys.first, NODES.keys.last
 
 # Secrets pass between the machines through this host directory. git ignores it, and it is not synced to the machines.
 SECRETS = File.join(__dir__, ".vagrant", "narwhal")
 TOKEN = File.join(SECRETS, "join-token")
 PASSWORD = File.join(SECRETS, "amqp-password")
+SSH_KEY = File.join(SECRETS, "ssh-key") # for the Docker provider
 FileUtils.mkdir_p(SECRETS, mode: 0o700)
 # The token is empty until the first node has started. Vagrant requires an uploaded file to exist before it runs.
 [[TOKEN, ""], [PASSWORD, SecureRandom.hex(16)]].each do |file, text|
   File.write(file, text, perm: 0o600) unless File.exist?(file)
 end
+unless File.exist?(SSH_KEY)
+  key = OpenSSL::PKey::EC.generate("prime256v1")
+  File.write("#{SSH_KEY}.pub", "#{key.ssh_type} #{[key.to_blob].pack("m0")}\n")
+  File.write(SSH_KEY, key.to_pem, perm: 0o600)
+end
 AMQP = "amqp://narwhal:#{File.read(PASSWORD).strip}@#{QUEUE}:5672/".freeze
 
-class NoBinary < Vagrant::Errors::VagrantError
-  error_message("go build failed; the machines need bin/linux/narwhal")
+BINARY = File.join(__dir__, "bin", "linux", "narwhal")
+
+# A container has no Docker engine of its own, so its jobs run as processes.
+PROVISION = '[ ! -e /.dockerenv ] || set -- "$@" --no-docker; /vagrant/scripts/provision.sh "$@"'
+
+# arguments returns the arguments of provision.sh for a node. The nodes join by address, so they need no mDNS.
+def arguments(name, ip)
+  args = ["--binary", "/vagrant/bin/linux/narwhal", "--name", name, "--address", ip, "--amqp", AMQP, "--no-mdns"]
+  name == FIRST ? args : args + ["--join", NODES[FIRST], "--token-file", "/tmp/narwhal-join-token"]
 end
 
-PROVISION = '/vagrant/scripts/provision.sh "$@"'
+# prepare_binary copies NARWHAL_BINARY to BINARY, or else builds BINARY.
+def prepare_binary
+  FileUtils.mkdir_p(File.dirname(BINARY))
+  if PREBUILT
+    abort "NARWHAL_BINARY is #{PREBUILT}, which is not a file" unless File.file?(PREBUILT)
+    FileUtils.install(PREBUILT, BINARY, mode: 0o755) unless File.identical?(PREBUILT, BINARY)
+  elsif !system({ "GOOS" => "linux", "CGO_ENABLED" => "0" },
+                "go", "build", "-tags", "disable_grpc_modules", "-o", BINARY, "./cmd/narwhal", chdir: __dir__)
+    abort "go build failed; install Go, or set NARWHAL_BINARY to a narwhal binary for Linux"
+  end
+end
 
-# arguments returns the arguments of provision.sh for a node.
-def arguments(name, ip)
-  args = ["--binary", "/vagrant/bin/linux/narwhal", "--name", name, "--address", ip, "--amqp", AMQP]
-  name == FIRST ? args : args + ["--join", NODES[FIRST], "--token-file", "/tmp/narwhal-join-token"]
+# check_image stops Docker from looking for a missing image in a registry.
+def check_image
+  return if system("docker", "image", "inspect", IMAGE, out: File::NULL)
+
+  abort "the image #{IMAGE} is missing; build it with: sudo scripts/images.sh vagrant"
 end
 
 # as_root runs a command on the machine and returns its output.
@@ -45,27 +85,45 @@ def as_root(machine, command)
 end
 
 Vagrant.configure("2") do |config|
-  config.vm.box = "debian/bookworm64"
+  config.vm.box = BOX
+  config.vm.box_url = BOX_URL if BOX_URL
   config.vm.synced_folder ".", "/vagrant", type: "rsync", rsync__exclude: [".git/", ".vagrant/"]
-  %w[virtualbox libvirt].each do |provider|
+  HYPERVISORS.each do |provider|
     config.vm.provider(provider) do |machine|
       machine.cpus = 2
-      machine.memory = 1024
+      # A job requests 1Gi by default, and a node reserves some memory for itself.
+      machine.memory = 2048
     end
   end
 
+  config.vm.provider "docker" do |docker, override|
+    override.vm.box = nil
+    override.vm.synced_folder ".", "/vagrant", disabled: true
+    override.ssh.username = "root"
+    override.ssh.private_key_path = SSH_KEY
+    override.ssh.insert_key = false
+    docker.image = IMAGE
+    docker.has_ssh = true
+    docker.stop_timeout = 60
+    docker.volumes = ["#{__dir__}/scripts:/vagrant/scripts:ro", "#{File.dirname(BINARY)}:/vagrant/bin/linux:ro",
+                      "#{SSH_KEY}.pub:/etc/ssh/vagrant.pub:ro"]
+    # systemd needs these; see scripts/container_init.sh.
+    docker.create_args = %w[--cap-add SYS_ADMIN --cap-add SYS_NICE --security-opt apparmor=unconfined
+                            --cgroupns private --tmpfs /run --tmpfs /run/lock]
+  end
+
   config.trigger.before :up do |trigger|
-    trigger.name = "build narwhal for Linux"
-    trigger.ruby do |_env, _machine|
-      built = system({ "GOOS" => "linux", "CGO_ENABLED" => "0" }, "go", "build", "-o", "bin/linux/narwhal", "./cmd/narwhal",
-                     chdir: __dir__)
-      raise NoBinary unless built
+    trigger.name = "prepare narwhal for Linux"
+    trigger.ruby do |_env, machine|
+      check_image if machine.provider_name == :docker
+      prepare_binary
     end
   end
 
   config.vm.define "queue" do |queue|
     queue.vm.hostname = "queue"
     queue.vm.network "private_network", ip: QUEUE
+    HYPERVISORS.each { |provider| queue.vm.provider(provider) { |machine| machine.memory = 1024 } }
     queue.vm.provision "shell", inline: PROVISION, args: ["--broker", "--amqp", AMQP]
   end
 
@@ -78,7 +136,7 @@ Vagrant.configure("2") do |config|
 
       if name == FIRST
         node.trigger.after :up, :provision do |trigger|
-          trigger.name = "keep the join token for the others"
+          trigger.name = "save the join token for the other nodes"
           trigger.ruby { |_env, machine| File.write(TOKEN, as_root(machine, "cat /var/lib/narwhal/join-token")) }
         end
       elsif name == LAST
@@ -87,7 +145,7 @@ Vagrant.configure("2") do |config|
           trigger.ruby do |_env, machine|
             machine.ui.info(as_root(machine, "NARWHAL_DATA_DIR=/var/lib/narwhal narwhal status"))
             machine.ui.success("narwhal: #{NODES.map { |_, address| "http://#{address}:9797/" }.join(" ")}")
-            machine.ui.success("sign in with what this prints: vagrant ssh #{name} -c 'sudo cat /var/lib/narwhal/api-token'")
+            machine.ui.success("to get the token for signing in, run: vagrant ssh #{name} -c 'sudo cat /var/lib/narwhal/api-token'")
           end
         end
       end

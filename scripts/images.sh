@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all]
+# usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
 #
 # Builds the container images for the tests and the demo from local files and Debian packages. It uses no registry.
 #
@@ -8,6 +8,8 @@
 #   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
 #   narwhal/go:local       (go) the Debian image, this machine's Go, the modules of go.mod and a warm
 #                          build cache: go vet and go test of this repository run in it with no network
+#   narwhal/host:SUITE     (bookworm, trixie) a bare Debian 12 or 13 that boots systemd, for the provisioning test
+#   narwhal/vagrant:local  (vagrant) the Debian 12 host with sshd, git and RabbitMQ, for Vagrant's Docker provider
 #
 # Each image has the label narwhal.content, a hash of its inputs. An image with the current hash is not rebuilt.
 # The debootstrap result is cached in $NARWHAL_CACHE (default ~/.cache/narwhal).
@@ -90,25 +92,26 @@ debian_content() { echo "recipe 1 $suite $packages $(dpkg --print-architecture)"
 
 root_fs=$cache/debian-$suite-$(debian_content).tar
 
-# make_root_fs creates $root_fs, a tar file of the root file system, if it does not exist.
+# make_root_fs FILE SUITE PACKAGES creates FILE, a tar file of a root file system, if it does not exist.
 make_root_fs() {
-  [ ! -s "$root_fs" ] || return 0
+  local file=$1 release=$2 include=$3
+  [ ! -s "$file" ] || return 0
   [ "$(id -u)" = 0 ] || die "debootstrap needs root; run: sudo $0"
   "$tree/scripts/deps.sh" debootstrap
   scratch
-  local root=$work/debian log=$cache/debootstrap.log proxy="" from
+  local root=$work/debian log=$cache/debootstrap-$release.log proxy="" from
   from=$(mirror)
   eval "$(apt-config shell proxy Acquire::http::Proxy)"
-  say "debootstrap of $suite, about a minute"
-  http_proxy=${proxy:-${http_proxy:-}} debootstrap --variant=minbase --include="$packages" "$suite" "$root" ${from:+"$from"} \
+  say "debootstrap of $release, about a minute"
+  http_proxy=${proxy:-${http_proxy:-}} debootstrap --variant=minbase --include="$include" "$release" "$root" ${from:+"$from"} \
     >"$log" 2>&1 || { tail -n 15 "$log" >&2; die "debootstrap failed; its log is $log"; }
   rm -rf "$root"/var/cache/apt/* "$root"/var/lib/apt/lists/* "$root"/usr/share/{doc,locale,man}/*
   rm -rf "${root:?}"/{dev,proc,sys}/*
   # A checkout may belong to another user, and git would refuse to work in it.
-  printf '[safe]\n\tdirectory = *\n' >"$root/etc/gitconfig"
+  [ ! -e "$root/usr/bin/git" ] || printf '[safe]\n\tdirectory = *\n' >"$root/etc/gitconfig"
   # Write to a temporary name, so that a truncated file is never reused.
   tar -C "$root" -c . >"$work/debian.tar"
-  mv "$work/debian.tar" "$root_fs"
+  mv "$work/debian.tar" "$file"
   rm -rf --one-file-system "$root"
 }
 
@@ -117,9 +120,61 @@ debian_image() {
   local image=narwhal/debian:local content
   content=$(debian_content)
   [ "$(label_of "$image")" != "$content" ] || return 0
-  make_root_fs
+  make_root_fs "$root_fs" "$suite" "$packages"
   docker import --change 'CMD ["/bin/bash"]' --change "LABEL narwhal.content=$content" "$root_fs" "$image" >/dev/null
   say "built $image"
+}
+
+# prepare_host runs in the container. It fills apt's cache and installs nothing, so that provision.sh can install its
+# packages on a host without a network. Only Debian 13 has docker-cli.
+# shellcheck disable=SC2016 # for the container's shell
+prepare_host='
+  apt-get -qq update
+  cli=$(apt-cache search --names-only "^docker-cli$" | cut -d" " -f1)
+  apt-get -qq -y --no-install-recommends --download-only install \
+    amqp-tools apparmor ca-certificates docker.io $cli git iproute2 iptables nftables openssh-server \
+    rabbitmq-server sudo
+  echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/unsafe-io
+  : >/etc/machine-id
+  systemctl --quiet mask systemd-binfmt.service systemd-modules-load.service systemd-sysctl.service getty.target \
+    apt-daily.timer apt-daily-upgrade.timer'
+
+# host_image SUITE builds a bare Debian that boots systemd.
+host_image() {
+  "$tree/scripts/deps.sh" docker
+  local image=narwhal/host:$1 include=systemd,systemd-sysv,dbus base content proxy=""
+  base=$(echo "recipe 1 $1 $include $(dpkg --print-architecture)" | digest)
+  content=$({ echo "$base $prepare_host"; cat "$tree/scripts/container_init.sh"; } | digest)
+  [ "$(label_of "$image")" != "$content" ] || return 0
+  make_root_fs "$cache/host-$1-$base.tar" "$1" "$include"
+  base=$(docker import "$cache/host-$1-$base.tar")
+  eval "$(apt-config shell proxy Acquire::http::Proxy)"
+  # The engine may have no NAT; see engine_flags in deps.sh.
+  holder=$(http_proxy=${proxy:-${http_proxy:-}} docker create --network host --env http_proxy \
+    --stop-signal SIGRTMIN+3 "$base" sh -euc "$prepare_host")
+  docker cp "$tree/scripts/container_init.sh" "$holder:/usr/local/sbin/container-init"
+  docker start --attach "$holder" >&2 || die "could not download the packages for $image"
+  commit "$image" "$content" 'CMD ["/usr/local/sbin/container-init"]' 'ENV http_proxy='
+}
+
+# prepare_vagrant runs in the container. Each machine creates its own SSH host keys when it first boots.
+prepare_vagrant='
+  DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install \
+    amqp-tools ca-certificates git iproute2 openssh-server rabbitmq-server sudo >/dev/null
+  systemctl --quiet disable rabbitmq-server epmd.service epmd.socket
+  rm -f /etc/ssh/ssh_host_* /var/lib/rabbitmq/.erlang.cookie
+  mkdir /etc/systemd/system/ssh.service.d
+  printf "[Service]\nExecStartPre=\nExecStartPre=/usr/bin/ssh-keygen -A\n" >/etc/systemd/system/ssh.service.d/keys.conf
+  printf "AuthorizedKeysFile /etc/ssh/vagrant.pub\nStrictModes no\n" >/etc/ssh/sshd_config.d/vagrant.conf'
+
+vagrant_image() {
+  host_image "$suite"
+  local image=narwhal/vagrant:local content
+  content=$(echo "$(label_of "narwhal/host:$suite") $prepare_vagrant" | digest)
+  [ "$(label_of "$image")" != "$content" ] || return 0
+  holder=$(docker create --network none "narwhal/host:$suite" sh -euc "$prepare_vagrant")
+  docker start --attach "$holder" >&2 || die "could not install the packages of $image"
+  commit "$image" "$content" 'CMD ["/usr/local/sbin/container-init"]'
 }
 
 # add_go IMAGE BASE CONTENT adds the installed Go to a base image, without its tests and documentation.
@@ -193,13 +248,14 @@ go_image() {
 [ $# -gt 0 ] || set -- all
 for want in "$@"; do
   case $want in
-    busybox | debian | toolchain | go) "${want}_image" ;;
+    busybox | debian | toolchain | go | vagrant) "${want}_image" ;;
+    bookworm | trixie) host_image "$want" ;;
     all)
       busybox_image
       debian_image
       toolchain_image
       go_image
       ;;
-    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all]" ;;
+    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
   esac
 done

@@ -1,21 +1,14 @@
 #!/usr/bin/env bash
 # usage: scripts/provision_test.sh
 #
-# Runs provision.sh in three Debian containers that act as hosts on a LAN. The first bootstraps a cluster and the others
+# Runs provision.sh in three Debian containers without systemd, on one LAN. The first bootstraps a cluster and the others
 # join it. A pushed build must pass, both before and after the first host is killed. The binary is $NARWHAL_BINARY, or is
 # built from this checkout. The time limit is 15 minutes.
 set -eu
 
-say() { printf 'provision_test: %s\n' "$*" >&2; }
-die() { say "FAILED: $*"; exit 1; }
+# shellcheck source=scripts/testlib.sh
+. "$(dirname "$0")/testlib.sh"
 
-# Limit the whole run, so that a hanging command cannot block the caller.
-if [ -z "${NARWHAL_PROVISION_LIMIT:-}" ]; then
-  NARWHAL_PROVISION_LIMIT=1 exec timeout --foreground --kill-after=30 900 "$0" "$@"
-fi
-
-tree=$(cd "$(dirname "$0")/.." && pwd)
-work=$(mktemp -d)
 network=""
 containers=()
 declare -A id ip
@@ -34,8 +27,6 @@ clean_up() {
   exit "$status"
 }
 trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
 
 # on HOST COMMAND… runs a command as root on the host.
 on() {
@@ -49,7 +40,7 @@ provision() {
   shift
   say "$host: provision.sh $*"
   on "$host" /opt/narwhal/scripts/provision.sh --no-docker --binary /opt/narwhal/bin/narwhal --name "$host" \
-    --address "${ip[$host]}" "$@"
+    --address "${ip[$host]}" --no-mdns "$@"
 }
 
 # narwhal HOST ARGUMENT… runs the CLI on the host. It finds the node and its token in the data directory.
@@ -59,17 +50,8 @@ narwhal() {
   docker exec -i --env NARWHAL_DATA_DIR=/var/lib/narwhal "${id[$host]}" narwhal "$@"
 }
 
-# eventually SECONDS MESSAGE COMMAND… repeats a command until it succeeds, or fails with the message.
-eventually() {
-  local deadline=$((SECONDS + $1)) what=$2
-  shift 2
-  until "$@"; do
-    [ "$SECONDS" -lt "$deadline" ] || die "$what"
-    sleep 0.3
-  done
-}
-
 sees_all() { local out; out=$(narwhal "$1" nodes --json 2>/dev/null) && [[ $out == *host1* && $out == *host2* && $out == *host3* ]]; }
+has_label() { narwhal "$1" nodes --json 2>/dev/null | grep -qE "\"$2\": *\"$3\""; }
 has_leader() { narwhal "$1" status --json >/dev/null 2>&1; }
 # Until there are three voters, killing the first host could remove the majority.
 voters() { narwhal "$1" nodes --json 2>/dev/null | grep -oE '"role": *"voter"' | wc -l; }
@@ -79,12 +61,12 @@ builds_passed() { [ "$(narwhal "$1" builds --json 2>/dev/null | grep -oiE '"(sta
 
 make_hosts() {
   local host
-  network=$(docker network create "narwhal-provision-$$")
+  network=$(docker network create --internal "narwhal-provision-$$")
   for host in host1 host2 host3; do
     # Use only the default capabilities: the script must work without more.
     id[$host]=$(docker run --detach --init --network "$network" --hostname "$host" --label narwhal.test=provision \
       --volume "$tree/scripts:/opt/narwhal/scripts:ro" --volume "$work/bin:/opt/narwhal/bin:ro" \
-      narwhal/debian:local sleep infinity)
+      narwhal/vagrant:local sleep infinity)
     containers+=("${id[$host]}")
     ip[$host]=$(docker inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' "${id[$host]}")
   done
@@ -101,15 +83,8 @@ push() {
     NARWHAL_DATA_DIR=/var/lib/narwhal narwhal push' >&2
 }
 
-"$tree/scripts/images.sh" debian
-mkdir "$work/bin"
-if [ -z "${NARWHAL_BINARY:-}" ]; then
-  say "building narwhal"
-  (cd "$tree" && CGO_ENABLED=0 go build -tags disable_grpc_modules -o "$work/bin/narwhal" ./cmd/narwhal)
-else
-  cp "$NARWHAL_BINARY" "$work/bin/narwhal"
-fi
-chmod -R a+rX "$work"
+"$tree/scripts/images.sh" vagrant
+copy_binary
 make_hosts
 started=$SECONDS
 
@@ -135,6 +110,25 @@ say "three nodes after $((SECONDS - started)) s"
 pid=$(on host2 cat /run/narwhal.pid)
 provision host2 --join "${ip[host1]}" --token-file /root/token --label "disk=ssd" || die "the second run failed"
 [ "$(on host2 cat /run/narwhal.pid)" = "$pid" ] || die "a second run without changes restarted the node"
+
+# host2 gets a narwhal.env with CRLF and no final newline. host3 gets the one that earlier versions generated.
+on host2 sh -c 'cat >>/etc/narwhal/narwhal.env' < <(printf 'NARWHAL_LABEL=disk=nvme\r\nNARWHAL_ARGS=--cpu 3')
+edited=$(on host2 cat /etc/narwhal/narwhal.env)
+provision host2 --join "${ip[host1]}" --label "disk=ssd" 2>"$work/out" || die "the run after an edit failed: $(cat "$work/out")"
+[ "$(on host2 cat /etc/narwhal/narwhal.env)" = "$edited" ] || die "the operator's narwhal.env was changed"
+grep -q 'sets --label' "$work/out" || die "the overridden --label was not reported"
+eventually 60 "the label in narwhal.env has no effect" has_label host2 disk nvme
+on host2 grep -qa -- --cpu "/proc/$(on host2 cat /run/narwhal.pid)/cmdline" || die "NARWHAL_ARGS has no effect"
+
+on host3 sh -c 'cat >/etc/narwhal/narwhal.env' <<TEXT
+# Written by scripts/provision.sh, which overwrites this file. \`narwhal node --help\` lists the flags.
+NARWHAL_ARGS="--executor process --cluster-listen ${ip[host3]}:9898 --api-advertise ${ip[host3]}:9797 --name host3 \
+--label disk=ssd --join ${ip[host1]}"
+TEXT
+provision host3 --join "${ip[host1]}" --label "disk=ssd" || die "the upgrade of host3 failed"
+provision host3 --join "${ip[host1]}" --label "disk=hdd" --label rack=7 || die "changing the labels of host3 failed"
+eventually 60 "the generated narwhal.env still overrides the options" has_label host3 disk hdd
+eventually 60 "the second label has no effect" has_label host3 rack 7
 
 push host2 || die "narwhal push failed"
 eventually 120 "no build has passed" builds_passed host3 1

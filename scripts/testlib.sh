@@ -1,0 +1,37 @@
+# shellcheck shell=bash
+# The common start of the *_test.sh scripts. It limits the run to 15 minutes, and sets tree to the checkout and work to
+# a temporary directory. The caller removes that directory.
+
+say() { printf '%s: %s\n' "$(basename "$0" .sh)" "$*" >&2; }
+die() { say "FAILED: $*"; exit 1; }
+
+if [ -z "${NARWHAL_TEST_LIMITED:-}" ]; then
+  NARWHAL_TEST_LIMITED=1 exec timeout --foreground --kill-after=30 900 "$0" "$@"
+fi
+
+tree=$(cd "$(dirname "$0")/.." && pwd)
+work=$(mktemp -d)
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+# eventually SECONDS MESSAGE COMMAND… repeats a command until it succeeds, or fails with the message.
+eventually() {
+  local deadline=$((SECONDS + $1)) message=$2
+  shift 2
+  until "$@"; do
+    [ "$SECONDS" -lt "$deadline" ] || die "$message"
+    sleep 0.3
+  done
+}
+
+# copy_binary copies $NARWHAL_BINARY to $work/bin/narwhal, or else builds that file from the checkout.
+copy_binary() {
+  mkdir "$work/bin"
+  if [ -z "${NARWHAL_BINARY:-}" ]; then
+    say "building narwhal"
+    (cd "$tree" && CGO_ENABLED=0 go build -tags disable_grpc_modules -o "$work/bin/narwhal" ./cmd/narwhal)
+  else
+    cp "$NARWHAL_BINARY" "$work/bin/narwhal"
+  fi
+  chmod -R a+rX "$work"
+}

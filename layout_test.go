@@ -40,7 +40,8 @@ var mayImport = map[string]string{
 	"internal/localcluster": "api/client fsm internal/backoff supervise",
 
 	// Node
-	"internal/node": `access agent api blob internal/history cluster executor fsm heads inbox internal/backoff internal/errmark
+	"internal/node": `access agent api blob internal/history cluster internal/discovery
+		executor fsm heads inbox internal/backoff internal/errmark
 		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret trace web internal/doctor internal/origin internal/repos`,
 	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
@@ -59,6 +60,8 @@ var mayImport = map[string]string{
 	"internal/rotation": "cluster fsm internal/backoff secret",
 	"secret":            "",
 	"snapshot":          "",
+
+	"internal/discovery": "",
 
 	// Forges
 	"agent":               "fsm inbox internal/backoff internal/oneline internal/origin internal/webhooksig",

@@ -78,7 +78,7 @@ func (c *Cluster) watchKeys(ctx context.Context) error {
 
 // checkKeysOf compares this node's keys with those of the node at addr. It ignores a node that is unreachable.
 func (c *Cluster) checkKeysOf(ctx context.Context, addr string) error {
-	chain := c.fetchChain(ctx, addr)
+	chain := fetchChain(ctx, c.cfg.Network, addr)
 	id := c.Identity()
 	ca, err := x509.ParseCertificate(id.CACert)
 	if err != nil {
@@ -98,10 +98,10 @@ func (c *Cluster) checkKeysOf(ctx context.Context, addr string) error {
 }
 
 // fetchChain returns the unverified certificate chain of the node at addr, or nil if the node does not respond.
-func (c *Cluster) fetchChain(ctx context.Context, addr string) []*x509.Certificate {
+func fetchChain(ctx context.Context, network Network, addr string) []*x509.Certificate {
 	ctx, cancel := context.WithTimeout(ctx, 2*statsTimeout)
 	defer cancel()
-	raw, err := c.cfg.Network.Dial(ctx, addr)
+	raw, err := network.Dial(ctx, addr)
 	if err != nil {
 		return nil
 	}

@@ -34,6 +34,9 @@ narwhal node
 # Add a node, with a copy of the join-token file from the first node
 narwhal node --join rack-1 --token-file join-token
 
+# Add a node that finds the token's cluster on the subnet
+narwhal node --join auto --token-file join-token
+
 # Accept webhooks, and offer only part of the host to jobs
 narwhal node --webhook-secret-file webhook-secret --cpu 4 --memory 8Gi`,
 		Args: cobra.NoArgs,

@@ -74,8 +74,10 @@ func (c *nodeFlags) registerNetwork(f *pflag.FlagSet) {
 
 func (c *nodeFlags) registerCluster(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.Cluster.Join, "join", nil,
-		"join the cluster of this `host`, or host:port if the port is not 9898; repeatable (default: bootstrap a "+
-			"new cluster)")
+		"join the cluster of this `host`, or host:port if the port is not 9898; repeatable; \"auto\" finds the "+
+			"token's cluster on the subnet by mDNS (default: bootstrap a new cluster)")
+	f.BoolVar(&c.Cluster.MDNS, "mdns", true,
+		"advertise this node's cluster address on its subnet, for nodes that start with --join auto")
 	f.StringVar(&c.Cluster.Token, "token", "",
 		"join token, needed for the first start with --join; it is in the file join-token in every node's data "+
 			"directory")

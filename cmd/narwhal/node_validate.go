@@ -141,6 +141,12 @@ func (c *nodeFlags) completeIdentity() error {
 	if err := (cluster.Config{DataDir: c.DataDir, Join: c.Cluster.Join}).Validate(); err != nil {
 		return fmt.Errorf("--join: %w", err)
 	}
+	if slices.Contains(c.Cluster.Join, "auto") {
+		if len(c.Cluster.Join) > 1 {
+			return errors.New("--join auto cannot be combined with other --join values; for a host named auto, write auto:9898")
+		}
+		c.Cluster.Join, c.Cluster.Discover = nil, true
+	}
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {

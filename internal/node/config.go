@@ -50,6 +50,8 @@ type ClusterConfig struct {
 	Join      []string
 	Token     string // the join token; needed only for the first start
 	Role      cluster.Role
+	Discover  bool // find the nodes to join by mDNS
+	MDNS      bool // advertise this node by mDNS
 
 	Heartbeat        time.Duration // how long a follower waits for the leader before it starts an election
 	SnapshotEntries  uint64

@@ -115,6 +115,9 @@ func runOnce(ctx context.Context, cfg Config, process Process, log *slog.Logger)
 	}
 	defer func() { _ = public.Close() }()
 	n := &node{cfg: cfg, process: process, log: log, replica: replica.New(), guard: &portGuard{}}
+	if err := n.discover(ctx); err != nil {
+		return err
+	}
 	if err := n.open(ctx, public.Addr()); err != nil {
 		return err
 	}
@@ -169,6 +172,9 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	if n.publisher != nil {
 		s.Start("RabbitMQ", n.publisher.Run)
 		s.Start("RabbitMQ relay", n.relay.Run)
+	}
+	if n.advertises() {
+		s.Start("mDNS", n.advertise)
 	}
 	if n.traces != nil {
 		s.Start("traces", n.traces.Run)

@@ -96,6 +96,16 @@ var routeAccess = map[string]access.Requirement{
 	"PUT " + prefix + "/registries/{host}":    admin,
 	"DELETE " + prefix + "/registries/{host}": admin,
 
+	// Restricted secrets, environments and deployments.
+	"PATCH " + prefix + "/secrets/{name}":                             admin,
+	"GET " + prefix + "/deployments":                                  reader,
+	"GET " + prefix + "/environments":                                 reader,
+	"PUT " + prefix + "/environments/{name}":                          admin,
+	"DELETE " + prefix + "/environments/{name}":                       admin,
+	"PUT " + prefix + "/environments/{environment}/secrets/{name}":    admin,
+	"PATCH " + prefix + "/environments/{environment}/secrets/{name}":  admin,
+	"DELETE " + prefix + "/environments/{environment}/secrets/{name}": admin,
+
 	// Settings of the cluster, groups and repositories. The handlers check the scope in ?repo=.
 	"GET " + prefix + "/settings":           developer,
 	"GET " + prefix + "/settings/{name}":    developer,

@@ -231,6 +231,8 @@ func (h *jobHandler) decisionProblem(err error, j *fsm.Job, step string) error {
 				"job %s is %s, and its step %s is awaiting approval: specify the step", j.ID, j.Status, a.PendingApprovals()[0])
 		}
 		return problem(http.StatusConflict, CodeConflict, "job %s is not awaiting approval: it is %s", j.ID, j.Status)
+	case errors.Is(err, fsm.ErrDenied):
+		return problem(http.StatusForbidden, CodeForbidden, "cannot approve job %s: %s", j.ID, err)
 	case errors.Is(err, fsm.ErrNoStep):
 		return problem(http.StatusNotFound, CodeNotFound, "job %s has no step %q: see the steps of the job", j.ID, step)
 	case errors.Is(err, fsm.ErrStale):
@@ -251,6 +253,9 @@ type jobOutput struct {
 func (h *jobHandler) decideJob(ctx context.Context, in *decisionInput, approve bool) (*jobOutput, error) {
 	j, err := findJob(stateOf(ctx), in.ID)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkApprover(ctx, h.state.State(), j); err != nil {
 		return nil, err
 	}
 	decide := fsm.Command{DecideJob: &fsm.DecideJob{Job: j.ID, Approve: approve, By: callerOf(ctx).Name}}

@@ -38,6 +38,10 @@ type Build struct {
 	Fork             bool   `json:"fork,omitempty" doc:"True if the commit comes from a fork"`
 	AwaitingApproval bool   `json:"awaiting_approval,omitempty" doc:"True while the commit of a fork waits for an approval. To decide, approve or reject the build's plan job, such as 42.0"`
 	ApprovedBy       string `json:"approved_by,omitempty" doc:"User who approved the commit of a fork"`
+
+	Verification   fsm.Verification `json:"verification,omitempty" doc:"Whether the remote confirmed the commit for ref: verified, not_on_ref or remote_failed; absent if it was not asked"`
+	CountsAsManual bool             `json:"counts_as_manual,omitempty" doc:"True if restrictions treat the build as manual although it has another event"`
+	Trust          fsm.TrustLevel   `json:"trust,omitempty" doc:"Trust level under the current settings: protected, repository or fork; omitted in lists"`
 }
 
 // Warning is a place in a pipeline file that is valid but probably a mistake.
@@ -77,6 +81,10 @@ type Job struct {
 	QueuedAt   time.Time           `json:"queued_at,omitzero"`
 	StartedAt  time.Time           `json:"started_at,omitzero"`
 	EndedAt    time.Time           `json:"ended_at,omitzero"`
+
+	Environment string   `json:"environment,omitempty" doc:"Environment that the job deploys to"`
+	Approvers   []string `json:"approvers,omitempty" doc:"For a held job: who may approve it, if its environment limits that"`
+	Refusal     string   `json:"refusal,omitempty" doc:"For a held job: the rule that forbids it to run, if it cannot be approved"`
 }
 
 // Attempt is one run of a job on a node.
@@ -142,7 +150,7 @@ func buildView(b *fsm.Build) Build {
 		PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, RefState: b.RefState, Status: b.Status,
 		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,
-		EndedAt: b.EndedAt, Links: ForgeLinksOf(c),
+		EndedAt: b.EndedAt, Links: ForgeLinksOf(c), Verification: b.Verification, CountsAsManual: b.CountsAsManual,
 		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,
 	}
 }
@@ -158,6 +166,7 @@ func buildWithWarnings(b *fsm.Build) Build {
 // buildWithJobs returns the detailed representation of a build.
 func buildWithJobs(s *fsm.State, b *fsm.Build) Build {
 	v := buildWithWarnings(b)
+	v.Trust = s.Trust(b)
 	for j := range s.Jobs(b.ID) {
 		v.Jobs = append(v.Jobs, jobView(s, j))
 	}
@@ -169,8 +178,9 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		ID: j.ID, Build: j.ID.Build, Name: j.Name, Kind: j.Kind, Repo: j.Repo, Status: j.Status, Cause: j.Cause,
 		Reason: j.Message, TakenFrom: j.TakenFrom, Priority: j.Priority, CanceledBy: j.CanceledBy,
 		ApprovedBy: j.ApprovedBy, NotBefore: j.NotBefore, QueuedAt: j.QueuedAt, StartedAt: j.StartedAt,
-		EndedAt: j.EndedAt,
+		EndedAt: j.EndedAt, Environment: j.Environment(),
 	}
+	v.addApprovalRules(s, j)
 	if spec := j.Spec; spec != nil {
 		resources := spec.Resources
 		v.Image, v.Labels, v.Resources, v.Needs = spec.Image, spec.Labels, &resources, spec.Needs

@@ -106,6 +106,9 @@ func (s *Server) addSettingsRoutes() {
 	config, deps := s.config, s.deps
 	secrets := &secretHandler{responder: s.responder, sealer: deps.Sealer, proposer: s.proposals}
 	secrets.register(s.reg)
+	secrets.registerRestrictions(s.reg)
+	environments := &environmentHandler{state: deps.State, proposer: s.proposals}
+	environments.register(s.reg)
 	settings := &settingHandler{sealer: deps.Sealer, proposer: s.proposals, flags: config.settingFlags()}
 	settings.register(s.reg)
 	s.reg.peer.HandleFunc("GET "+policyPath, s.policies.serve)

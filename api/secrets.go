@@ -21,6 +21,10 @@ type Secret struct {
 	Registry string    `json:"registry,omitempty" doc:"Registry host, if the secret holds registry credentials"`
 	By       string    `json:"by"`
 	At       time.Time `json:"at"`
+
+	Environment  string       `json:"environment,omitempty" doc:"Environment whose jobs get the secret, if it belongs to one"`
+	Restriction  *Restriction `json:"restriction,omitempty" doc:"The secret's own restriction; the rules of its environment also apply"`
+	Unrestricted bool         `json:"unrestricted,omitempty" doc:"True if anyone who can push a branch or start a build can read the secret"`
 }
 
 // secretHandler manages secrets and registry credentials.
@@ -38,8 +42,9 @@ func (h *secretHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-secret", Method: http.MethodPut, Path: prefix + "/secrets/{name}",
 		Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary:     "Set a secret",
-		Description: "The value is stored encrypted. Responses never include it.",
+		Summary: "Set a secret",
+		Description: "The value is stored encrypted. Responses never include it. " +
+			"Without refs and events, an existing secret keeps its restriction.",
 		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setSecret)
 	huma.Register(reg.api, huma.Operation{
@@ -82,16 +87,26 @@ func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 		if !applies || secret.Repo != "" && !caller.CanSee(secret.Repo) {
 			continue
 		}
-		v := Secret{Repo: secret.Repo, Name: secret.Name, By: secret.By, At: secret.At}
-		if host, ok := strings.CutPrefix(secret.Name, fsm.RegistrySecret("")); ok {
-			v.Name, v.Registry = "", host
-		}
-		all = append(all, v)
+		all = append(all, secretView(stateOf(ctx), secret))
 	}
 	out = &secretList{}
 	out.Body.Secrets, out.Body.Next,
-		err = pageOf(all, in.PageInput, func(v Secret) string { return v.Repo + "\x00" + v.Name + "\x00" + v.Registry })
+		err = pageOf(all, in.PageInput, func(v Secret) string {
+		return v.Repo + "\x00" + v.Name + "\x00" + v.Registry + v.Environment
+	})
 	return out, err
+}
+
+func secretView(s *fsm.State, secret *fsm.Secret) Secret {
+	v := Secret{Repo: secret.Repo, By: secret.By, At: secret.At, Restriction: (*Restriction)(secret.Restriction)}
+	if host, ok := strings.CutPrefix(secret.Name, fsm.RegistrySecret("")); ok {
+		v.Registry = host
+		return v
+	}
+	v.Environment, v.Name = fsm.SplitSecretName(secret.Name)
+	env, ok := s.Environment(v.Repo, v.Environment)
+	v.Unrestricted = v.Restriction == nil && (!ok || env.Restriction == nil && len(env.Approvers) == 0)
+	return v
 }
 
 // RepoInput holds the scope of a secret.
@@ -104,13 +119,14 @@ func (h *secretHandler) setSecret(ctx context.Context, in *struct {
 	Name string `path:"name"`
 	Body struct {
 		Value string `json:"value" minLength:"1"`
+		RestrictionChange
 	}
 },
 ) (*indexOutput, error) {
 	if err := checkSecretName(in.Name); err != nil {
 		return nil, err
 	}
-	return h.storeSecret(ctx, in.Repo, in.Name, in.Body.Value)
+	return h.storeSecret(ctx, secretKey{repo: in.Repo, name: in.Name}, in.Body.Value, in.Body.RestrictionChange)
 }
 
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,254}$`)
@@ -132,44 +148,12 @@ func checkSecretName(name string) error {
 	return nil
 }
 
-func (h *secretHandler) storeSecret(ctx context.Context, repo, name, value string) (*indexOutput, error) {
-	if !callerOf(ctx).CanSee(repo) {
-		return nil, outOfScope(ctx, repo)
-	}
-	if err := stateOf(ctx).CheckSecretScope(repo); err != nil {
-		return nil, h.asProblem(err)
-	}
-	sealed, err := h.sealer.Seal(repo, name, value)
-	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
-	}
-	return h.proposer.change(ctx, fsm.Command{SetSecret: &fsm.SetSecret{
-		Secret: fsm.Secret{Repo: repo, Name: name, Sealed: sealed, By: callerOf(ctx).Name, At: time.Now().UTC()},
-	}})
-}
-
 func (h *secretHandler) removeSecret(ctx context.Context, in *struct {
 	RepoInput
 	Name string `path:"name"`
 },
 ) (*indexOutput, error) {
-	return h.deleteSecret(ctx, in.Repo, in.Name, "secret "+in.Name)
-}
-
-func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, label string) (*indexOutput, error) {
-	if !callerOf(ctx).CanSee(repo) {
-		return nil, outOfScope(ctx, repo)
-	}
-	if stored, ok := stateOf(ctx).Secret(repo, name); !ok || stored.Repo != repo {
-		scope := "for all repositories"
-		if repo != "" {
-			scope = "for " + repo
-		}
-		return nil, problem(http.StatusNotFound, CodeNotFound, "%s not found %s: see `narwhal secret list`", label, scope)
-	}
-	return h.proposer.change(ctx, fsm.Command{
-		RemoveSecret: &fsm.RemoveSecret{Repo: repo, Name: name, By: callerOf(ctx).Name},
-	})
+	return h.deleteSecret(ctx, secretKey{repo: in.Repo, name: in.Name}, "secret "+in.Name)
 }
 
 // Credentials holds the login for an image registry.
@@ -195,7 +179,7 @@ func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, h.asProblem(err)
 	}
-	return h.storeSecret(ctx, in.Repo, fsm.RegistrySecret(in.Host), string(value))
+	return h.storeSecret(ctx, secretKey{repo: in.Repo, name: fsm.RegistrySecret(in.Host)}, string(value), RestrictionChange{})
 }
 
 func (h *secretHandler) removeRegistry(ctx context.Context, in *struct {
@@ -203,5 +187,5 @@ func (h *secretHandler) removeRegistry(ctx context.Context, in *struct {
 	Host string `path:"host" maxLength:"255"`
 },
 ) (*indexOutput, error) {
-	return h.deleteSecret(ctx, in.Repo, fsm.RegistrySecret(in.Host), "registry "+in.Host)
+	return h.deleteSecret(ctx, secretKey{repo: in.Repo, name: fsm.RegistrySecret(in.Host)}, "registry "+in.Host)
 }

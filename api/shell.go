@@ -74,6 +74,9 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	j, err := h.awaitStart(r.Context(), r.PathValue("id"))
+	if err == nil {
+		err = checkShellAccess(r.Context(), h.state.State(), j)
+	}
 	if err != nil {
 		h.writeError(w, err)
 		return

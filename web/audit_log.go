@@ -12,6 +12,8 @@ import (
 var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditNodeDrained: "drained node", fsm.AuditNodeResumed: "resumed node", fsm.AuditNodeRemoved: "removed node",
 	fsm.AuditSecretSet: "set secret", fsm.AuditSecretRemoved: "removed secret",
+	fsm.AuditSecretRestricted: "restricted secret", fsm.AuditSecretUnrestricted: "removed the restriction of secret",
+	fsm.AuditEnvironmentSet: "set environment", fsm.AuditEnvironmentRemoved: "removed environment",
 	fsm.AuditSettingSet: "changed setting", fsm.AuditSettingUnset: "unset setting",
 	fsm.AuditRegistrySet: "set the credentials of", fsm.AuditRegistryRemoved: "removed the credentials of",
 	fsm.AuditEpochRaised: "raised the epoch to", fsm.AuditScheduleFired: "triggered the schedule of branch",

@@ -44,6 +44,7 @@ type repoPage struct {
 	Recent           []api.Build
 	Chart            *trend
 	Secrets          []secretRow
+	Deployed         deploymentsView
 	CanReadSchedules bool
 	Schedules        []api.Schedule
 	Deliveries       *api.DeliveryList
@@ -52,7 +53,10 @@ type repoPage struct {
 	Markdown         string // the badge, as Markdown for a README
 }
 
-type secretRow struct{ Name, For string }
+type secretRow struct {
+	Name, For string
+	Status    *statusLabel
+}
 
 func (p *Pages) repo(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("repo")
@@ -125,12 +129,19 @@ func (p *Pages) loadSettings(r *http.Request, v *repoPage) {
 	secrets, _ := listAll[api.Secret](p, r, "secrets", query)
 	for _, s := range secrets {
 		row := secretRow{Name: cmp.Or(s.Name, s.Registry), For: "this repository"}
-		if s.Repo == "" {
+		switch {
+		case s.Environment != "":
+			row.For = "environment " + s.Environment
+		case s.Repo == "":
 			row.For = "all repositories"
+		}
+		if s.Unrestricted {
+			row.Status = unrestrictedLabel
 		}
 		v.Secrets = append(v.Secrets, row)
 	}
 	slices.SortFunc(v.Secrets, func(a, b secretRow) int { return cmp.Compare(a.Name, b.Name) })
+	v.Deployed = p.loadDeployments(r, v.Name)
 	schedules, err := listAll[api.Schedule](p, r, "schedules", query)
 	v.CanReadSchedules, v.Schedules = err == nil, schedules
 	if s, err := readSettings(&userAPI{pages: p, request: r}, v.Name); err == nil {

@@ -34,11 +34,15 @@ func repoSettingsPage(u *userAPI) (*settingsPage, error) {
 	if err != nil {
 		return nil, err
 	}
+	environments, err := environmentsPanel(u, repo.Name)
+	if err != nil {
+		return nil, err
+	}
 	v := &settingsPage{
 		Title: "Settings of " + repo.Name, Crumbs: []link{{"/repos", "Repositories"}, {repoURL(repo.Name), repo.Name}},
 		Panels: []*panel{
 			s.generalPanel(repo), s.clonePanel(repo), s.webhookPanel(repo), s.variablesPanel(), secrets, registries,
-			s.overridesPanel(),
+			environments, s.overridesPanel(),
 		},
 	}
 	if s.mayWrite {

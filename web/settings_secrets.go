@@ -4,116 +4,133 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
-	"strings"
 
 	"github.com/codepr/narwhal/api"
 )
 
-// secretKind describes one of the two kinds of secret that the API lists together.
-type secretKind struct {
-	noun        string
-	route       string // in the API's access table
-	key         field  // the field that names an item
-	keyOf       func(api.Secret) string
-	valueFields func() []*field
-	save        func(u *userAPI, path string, in values) error
-	consequence string // of removing an item
-}
-
 // secretsPanel lists the secrets that repo can use, or all secrets if repo is empty.
 func secretsPanel(u *userAPI, repo string) (*panel, error) {
+	all, err := readList[api.Secret](u, "secrets", url.Values{"repo": {repo}})
+	if err != nil {
+		return nil, err
+	}
 	pn := &panel{
 		ID: "secrets", Title: "Secrets", Empty: "No secrets.",
 		Intro: "A job that lists a secret under secrets: gets it as an environment variable. " +
-			"Values are stored encrypted and are never shown again.",
+			"Values are stored encrypted and are never shown again. Anyone who can push a branch can read an " +
+			"unrestricted secret.",
 	}
-	return pn, secretKind{
-		noun: "secret", route: "/secrets/{name}", consequence: "Jobs that use it will fail. Its value cannot be recovered.",
-		key:   field{Name: "name", Kind: textField, Label: "Name", Placeholder: "DEPLOY_KEY", Required: true},
-		keyOf: func(s api.Secret) string { return s.Name },
-		valueFields: func() []*field {
-			return []*field{{Name: "value", Kind: secretLinesField, Label: "Value", Required: true}}
-		},
-		save: func(u *userAPI, path string, in values) error {
-			return u.write(http.MethodPut, path, map[string]string{"value": in.text("value")}, nil)
-		},
-	}.fill(u, pn, repo)
-}
-
-// registriesPanel lists the registry credentials that repo can use, or all of them if repo is empty.
-func registriesPanel(u *userAPI, repo string) (*panel, error) {
-	pn := &panel{
-		ID: "registries", Title: "Registries", Empty: "No registry credentials.",
-		Intro: "Nodes use these credentials to pull private images.",
-	}
-	return pn, secretKind{
-		noun: "registry", route: "/registries/{host}", consequence: "Jobs will no longer pull images with these credentials.",
-		key:   field{Name: "host", Kind: textField, Label: "Host", Placeholder: "registry.example.com:5000", Required: true},
-		keyOf: func(s api.Secret) string { return s.Registry },
-		valueFields: func() []*field {
-			return []*field{
-				{Name: "username", Kind: textField, Label: "User name", Required: true},
-				{Name: "password", Kind: passwordField, Label: "Password or access token", Required: true},
-			}
-		},
-		save: func(u *userAPI, path string, in values) error {
-			return u.write(http.MethodPut, path, api.Credentials{Username: in.Get("username"), Password: in.Get("password")}, nil)
-		},
-	}.fill(u, pn, repo)
-}
-
-func (k secretKind) path(key, repo string) string {
-	collection, _, _ := strings.Cut(k.route, "{")
-	return collection + segment(key) + "?" + url.Values{"repo": {repo}}.Encode()
-}
-
-// fill adds the rows and the form to pn. On a repository's page, inherited items are listed but cannot be changed.
-func (k secretKind) fill(u *userAPI, pn *panel, repo string) error {
-	all, err := readList[api.Secret](u, "secrets", url.Values{"repo": {repo}})
-	if err != nil {
-		return err
-	}
-	mayWrite, clusterWide := u.may(http.MethodPut, k.route), permissionsOf(u.request).ManageCluster
+	mayWrite := u.may(http.MethodPut, "/secrets/{name}")
 	for _, s := range all {
-		if k.keyOf(s) == "" {
-			continue
+		if s.Name != "" {
+			pn.Rows = append(pn.Rows, secretSettingsRow(u, s, mayWrite && ownsSecret(u, s, repo)))
 		}
-		scope := "for " + cmp.Or(s.Repo, "all repositories")
-		r := row{Name: k.keyOf(s), Facts: []fact{{Text: scope}, {"set by " + s.By, s.At}}}
-		if mayWrite && (s.Repo != "" || clusterWide) && (repo == "" || s.Repo == repo) {
-			path, target := k.path(r.Name, s.Repo), k.noun+" "+r.Name+" "+scope
-			r.Edit = &form{
-				ID: formID("edit", path), Button: "Save", Target: target, Fields: k.valueFields(),
-				submit: func(in values) (outcome, error) { return saved, k.save(u, path, in) },
-			}
-			r.Buttons = []*form{u.removeButton(target, path, k.consequence)}
-		}
-		pn.Rows = append(pn.Rows, r)
 	}
 	if mayWrite {
-		pn.Form = k.addForm(u, repo, clusterWide)
+		pn.Form = addSecretForm(u, repo)
 	}
-	return nil
+	return pn, nil
 }
 
-func (k secretKind) addForm(u *userAPI, repo string, clusterWide bool) *form {
-	k.key.Help = "If it is already set for this scope, its value is replaced."
-	f := &form{
-		ID: "add-" + k.noun, Title: "Add a " + k.noun, Button: "Save " + k.noun,
-		Fields: append([]*field{&k.key}, k.valueFields()...),
+// ownsSecret reports whether a secret can be changed on the page of repo. Inherited secrets are only listed there.
+func ownsSecret(u *userAPI, s api.Secret, repo string) bool {
+	return (s.Repo != "" || permissionsOf(u.request).ManageCluster) && (repo == "" || s.Repo == repo)
+}
+
+func secretPath(repo, environment, name string) string {
+	path := "/secrets/" + segment(name) + "?" + url.Values{"repo": {repo}}.Encode()
+	if environment != "" {
+		return "/environments/" + segment(environment) + path
+	}
+	return path
+}
+
+func secretScope(s api.Secret) string {
+	if s.Environment != "" {
+		return "for environment " + s.Environment + " of " + s.Repo
+	}
+	return "for " + cmp.Or(s.Repo, "all repositories")
+}
+
+func secretSettingsRow(u *userAPI, s api.Secret, mayWrite bool) row {
+	r := row{Name: s.Name, Facts: []fact{{Text: secretScope(s)}, {"set by " + s.By, s.At}}}
+	if s.Unrestricted {
+		r.Status = unrestrictedLabel
+	}
+	if s.Restriction != nil {
+		r.Help = "restricted to " + s.Restriction.String()
+	}
+	if !mayWrite {
+		return r
+	}
+	path, target := secretPath(s.Repo, s.Environment, s.Name), "secret "+s.Name+" "+secretScope(s)
+	value := &field{Name: "value", Kind: secretLinesField, Label: "Value", Help: "Leave it empty to keep the value."}
+	r.Edit = &form{
+		ID: formID("edit", path), Button: "Save", Target: target,
+		Fields: append([]*field{value}, restrictionFields(s.Restriction)...),
 		submit: func(in values) (outcome, error) {
-			return saved, k.save(u, k.path(in.Get(k.key.Name), cmp.Or(repo, in.Get("repo"))), in)
+			// Empty fields keep the restriction, which may be newer than the page. Removing it has its own button.
+			restricts := in.Get("refs") != "" || len(in.Values["events"]) > 0
+			change := api.SecretChange{Value: in.text("value"), RestrictionChange: restrictionChange(in, restricts)}
+			if change.Value == "" {
+				return saved, u.write(http.MethodPatch, path, change.RestrictionChange, nil)
+			}
+			return saved, u.write(http.MethodPut, path, change, nil)
 		},
 	}
-	if repo == "" {
-		scope := &field{
-			Name: "repo", Kind: textField, Label: "Repository", Required: !clusterWide,
-			Help: "A repository such as acme/api, or a group such as acme/**.",
-		}
-		if clusterWide {
-			scope.Help += " Leave it empty for all repositories."
-		}
-		f.Fields = append(f.Fields, scope)
+	r.Buttons = []*form{u.removeButton(target, path, "Jobs that use it will fail. Its value cannot be recovered.")}
+	if s.Restriction != nil {
+		r.Edit.Fields[1].Help += " To clear both refs and events, use Unrestrict."
+		r.Buttons = append([]*form{unrestrictButton(u, target, path)}, r.Buttons...)
 	}
+	return r
+}
+
+func unrestrictButton(u *userAPI, target, path string) *form {
+	return &form{
+		ID: formID("unrestrict", path), Button: "Unrestrict", Target: target,
+		Confirm: "Builds of any ref and event will get the secret, unless it belongs to an environment that refuses them.",
+		submit: func(in values) (outcome, error) {
+			return saved, u.write(http.MethodPatch, path, restrictionChange(in, true), nil)
+		},
+	}
+}
+
+const replacesHelp = "If it is already set for this scope, its value is replaced."
+
+func addSecretForm(u *userAPI, repo string) *form {
+	f := &form{
+		ID: "add-secret", Title: "Add a secret", Button: "Save secret",
+		Fields: append([]*field{
+			{Name: "name", Kind: textField, Label: "Name", Placeholder: "DEPLOY_KEY", Required: true, Help: replacesHelp},
+			{Name: "value", Kind: secretLinesField, Label: "Value", Required: true},
+		}, scopeFields(u, repo)...),
+		submit: func(in values) (outcome, error) {
+			path := secretPath(cmp.Or(repo, in.Get("repo")), in.Get("environment"), in.Get("name"))
+			change := api.SecretChange{Value: in.text("value"), RestrictionChange: restrictionChange(in, false)}
+			return saved, u.write(http.MethodPut, path, change, nil)
+		},
+	}
+	f.Fields = append(f.Fields, &field{
+		Name: "environment", Kind: textField, Label: "Environment",
+		Help: "Only jobs with this environment of the repository get the secret.",
+	})
+	f.Fields = append(f.Fields, restrictionFields(nil)...)
 	return f
+}
+
+// scopeFields returns the field that selects the repository of a new item, unless the page belongs to one.
+func scopeFields(u *userAPI, repo string) []*field {
+	if repo != "" {
+		return nil
+	}
+	clusterWide := permissionsOf(u.request).ManageCluster
+	scope := &field{
+		Name: "repo", Kind: textField, Label: "Repository", Required: !clusterWide,
+		Help: "A repository such as acme/api, or a group such as acme/**.",
+	}
+	if clusterWide {
+		scope.Help += " Leave it empty for all repositories."
+	}
+	return []*field{scope}
 }

@@ -18,7 +18,7 @@ var commandGroups = []struct {
 		"approve", "artifacts", "build", "builds", "cancel", "jobs", "logs", "push", "reject", "retry", "shell",
 		"start", "why",
 	}},
-	{"Repository commands", []string{"forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
+	{"Repository commands", []string{"deployments", "environment", "forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
 	{"Cluster commands", []string{"agent", "config", "doctor", "drain", "leave", "node", "nodes", "status", "top"}},
 	{"Administration commands", []string{"audit", "drill", "keys", "recover", "snapshot", "token"}},
 	{"Connection commands", []string{"ca", "context", "login", "logout", "whoami"}},

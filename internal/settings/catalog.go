@@ -29,6 +29,7 @@ const (
 	DefaultMemory = "default-memory"
 	CABundle      = "ca-bundle"
 	QueueLimit    = fsm.QueueLimitSetting
+	ProtectedRefs = fsm.ProtectedRefsSetting
 
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
@@ -101,6 +102,10 @@ func jobSettings() []Definition {
 		{
 			Name: CABundle, Kind: KindFile, Scope: Anywhere, Restricted: true, normalize: normalizeCertificates,
 			Summary: "PEM certificates that jobs and git trust in addition to their own",
+		},
+		{
+			Name: ProtectedRefs, Kind: KindList, Scope: Anywhere, normalize: normalizeProtectedRefs,
+			Summary: "Branches and tags that only trusted people can push; without it, the default branch",
 		},
 		{
 			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: strconv.Itoa(fsm.DefaultQueueLimit), Restricted: true,

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
 
 	"golang.org/x/crypto/ssh"
+
+	"github.com/codepr/narwhal/fsm"
 )
 
 // minPoll is the shortest interval between two polls of a remote.
@@ -26,6 +29,14 @@ func checkBranch(name string) error {
 		return fmt.Errorf("invalid value %.80q: use the name of a branch, such as main", name)
 	}
 	return nil
+}
+
+func normalizeProtectedRefs(value string) (string, error) {
+	patterns, err := fsm.ParseRefPatterns(splitList(value))
+	if slices.Contains(patterns, fsm.ProtectedRefs) {
+		return "", errors.New("for a branch named protected, write refs/heads/protected")
+	}
+	return strings.Join(patterns, ","), err
 }
 
 func checkPipelinePath(path string) error {

@@ -42,6 +42,12 @@ func approvalHints(j *api.Job) []string {
 	switch {
 	case j.Status == fsm.Held && j.Kind == fsm.KindPlan:
 		lines = append(lines, fmt.Sprintf("build %d is from a fork and is awaiting approval: narwhal approve %[1]d", j.Build))
+	case j.Refusal != "":
+		lines = append(lines, fmt.Sprintf("job %s (%s) cannot be approved: %s",
+			j.ID, terminal.Plain(j.Name), terminal.Plain(j.Refusal)))
+	case len(j.Approvers) > 0:
+		lines = append(lines, fmt.Sprintf("job %s (%s) is awaiting approval by %s: %s", j.ID, terminal.Plain(j.Name),
+			terminal.Plain(strings.Join(j.Approvers, " or ")), fsm.ApproveCommand(j.ID.String(), "")))
 	case j.Status == fsm.Held:
 		lines = append(lines, fmt.Sprintf("job %s (%s) is awaiting approval: %s",
 			j.ID, terminal.Plain(j.Name), fsm.ApproveCommand(j.ID.String(), "")))

@@ -102,6 +102,9 @@ func showBuild(w io.Writer, b api.Build) {
 	terminal.Row(w, "repo", b.Repo)
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
 	terminal.Row(w, "ref", b.Ref)
+	if b.Verification != "" {
+		terminal.Row(w, "trust", fmt.Sprintf("%s (%s)", b.Trust, b.Verification))
+	}
 	terminal.Row(w, "queued", b.CreatedAt.Local().Format(time.DateTime)+" ("+terminal.Age(b.CreatedAt)+" ago)")
 	terminal.Row(w, "duration", terminal.Took(b.StartedAt, b.EndedAt))
 	if b.RetryOf != 0 {

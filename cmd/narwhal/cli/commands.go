@@ -15,6 +15,7 @@ func Commands(version string) []*cobra.Command {
 		pushCommand(), startCommand(), reposCommand(), repoCommand(), buildsCommand(), buildCommand(), jobsCommand(), logsCommand(),
 		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approveCommand(), rejectCommand(),
 		artifactsCommand(), schedulesCommand(), hooksCommand(), secretCommand(), registryCommand(), forgeCommand(), webhookCommand(),
+		environmentCommand(), deploymentsCommand(),
 		statusCommand(), doctorCommand(), topCommand(), nodesCommand(), drainCommand(), leaveCommand(), drillCommand(),
 		configCommand(), auditCommand(), tokenCommand(), keysCommand(), snapshotCommand(version), versionCommand(version),
 	}

@@ -27,6 +27,7 @@ var argCompleters = map[string]completer{
 
 // nameCompleters maps commands to the completer for their NAME placeholder, whose meaning depends on the command.
 var nameCompleters = map[string]completer{
+	"secret restrict": completeSecrets, "environment set": completeEnvironments, "environment rm": completeEnvironments,
 	"secret set": completeSecrets, "secret rm": completeSecrets, "token revoke": completeTokens,
 	"webhook set": completeWebhooks, "webhook test": completeWebhooks, "webhook rm": completeWebhooks,
 }
@@ -151,6 +152,15 @@ func completeSecrets(ctx context.Context, c *client.Client) ([]string, error) {
 		if s.Registry == "" {
 			names = append(names, candidate(s.Name, s.Repo))
 		}
+	}
+	return names, err
+}
+
+func completeEnvironments(ctx context.Context, c *client.Client) ([]string, error) {
+	all, err := c.Environments(ctx, "")
+	var names []string
+	for _, env := range all {
+		names = append(names, candidate(env.Name, env.Repo))
 	}
 	return names, err
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ func secretCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(secretSet(), secretList(), secretRemove())
+	cmd.AddCommand(secretSet(), secretRestrict(), secretList(), secretRemove())
 	return cmd
 }
 
@@ -86,26 +87,46 @@ func (v *valueFlags) decode(cmd *cobra.Command) (string, error) {
 func secretSet() *cobra.Command {
 	var r remote
 	var v valueFlags
+	var limits restrictionFlags
 	cmd := &cobra.Command{
 		Use:   "set NAME",
 		Short: "Create or replace a secret",
 		Long: `Create or replace a secret. The value is read from standard input or --file, so
 that it does not appear in the process list. A job that lists the secret in its
-pipeline file receives it as an environment variable.`,
+pipeline file receives it as an environment variable.
+
+Anyone who can push a branch can read a secret, unless you restrict it. If you
+replace a value, the secret keeps its restriction.
+
+` + refsHelp,
 		Example: `narwhal secret set DEPLOY_TOKEN --repo acme/api < token
+narwhal secret set NPM_TOKEN --repo acme/api --refs 'main,v*' --events push,tag
+narwhal secret set DB_URL --repo acme/api --environment production < url
 pass show ci/chat | narwhal secret set CHAT_URL`,
 		Args: cobra.ExactArgs(1),
 	}
 	v.register(cmd)
+	addEnvironmentFlag(cmd)
+	limits.register(cmd)
 	return r.command(cmd, func(ctx context.Context, args []string) error {
+		key, keyErr := secretKey(cmd, args[0])
+		change, err := limits.change(cmd)
+		if err = cmp.Or(keyErr, err); err != nil {
+			return err
+		}
 		value, err := v.read(cmd)
 		if err != nil {
 			return err
 		}
-		if err := r.client.SetSecret(ctx, v.repo, args[0], value); err != nil {
+		if err := r.client.StoreSecret(ctx, key, api.SecretChange{Value: value, RestrictionChange: change}); err != nil {
 			return err
 		}
-		r.infof("stored secret %s for %s", args[0], secretScope(v.repo))
+		scope := secretScope(key.Repo)
+		if key.Environment != "" {
+			scope = "environment " + key.Environment + " of " + scope
+		}
+		r.infof("stored secret %s for %s", key.Name, scope)
+		r.reportRestriction(ctx, key)
 		if len(value) < mask.MinLength {
 			r.infof("warning: the value is too short to be masked in logs; use at least %d bytes", mask.MinLength)
 		}
@@ -137,7 +158,7 @@ func secretList() *cobra.Command {
 		return r.print(struct {
 			Secrets []api.Secret `json:"secrets"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "NAME", "REPO", "SET BY", "AGE")
+			terminal.Row(w, "NAME", "REPO", "SET BY", "AGE", "RESTRICTION")
 			for _, s := range all {
 				name, scope := s.Name, s.Repo
 				if s.Registry != "" {
@@ -146,23 +167,39 @@ func secretList() *cobra.Command {
 				if scope == "" {
 					scope = "all"
 				}
-				terminal.Row(w, name, scope, s.By, terminal.Age(s.At))
+				terminal.Row(w, name, scope, s.By, terminal.Age(s.At), describeRestriction(s))
 			}
 		})
 	}))
 }
 
+// describeRestriction returns the rules that limit a secret, including its environment.
+func describeRestriction(s api.Secret) string {
+	switch {
+	case s.Registry != "":
+		return ""
+	case s.Environment == "":
+		return s.Restriction.String()
+	case s.Restriction == nil && !s.Unrestricted:
+		return "environment " + s.Environment
+	}
+	return "environment " + s.Environment + "; " + s.Restriction.String()
+}
+
 func secretRemove() *cobra.Command {
 	var r remote
-	var repo string
 	cmd := &cobra.Command{
 		Use:   "rm NAME",
 		Short: "Delete a secret",
 		Args:  cobra.ExactArgs(1),
 	}
-	cmd.Flags().StringVar(&repo, "repo", "",
-		"delete the secret of this `repository` (default: the one shared by all repositories)")
+	cmd.Flags().String("repo", "", "delete the secret of this `repository` (default: the one shared by all repositories)")
+	addEnvironmentFlag(cmd)
 	return r.command(cmd, func(ctx context.Context, args []string) error {
-		return r.client.RemoveSecret(ctx, repo, args[0])
+		key, err := secretKey(cmd, args[0])
+		if err != nil {
+			return err
+		}
+		return r.client.DeleteSecret(ctx, key)
 	})
 }

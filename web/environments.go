@@ -1,0 +1,149 @@
+package web
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+)
+
+// unrestrictedLabel marks a secret or an environment that any branch can use.
+var unrestrictedLabel = &statusLabel{fsm.Held, "unrestricted"}
+
+// restrictionFields returns the fields for a restriction, which may be nil.
+func restrictionFields(r *api.Restriction) []*field {
+	refs := &field{
+		Name: "refs", Kind: textField, Label: "Allowed refs", Placeholder: "main, v*",
+		Help: "A pattern that starts like a version matches tags, and any other matches branches. You can also write " +
+			"refs/tags/NAME, or protected for the setting protected-refs. Empty allows any ref.",
+	}
+	events := &field{
+		Name: "events", Kind: checkboxesField, Label: "Allowed events", Help: "If none is selected, all are allowed.",
+		Options: options(fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule),
+	}
+	if r != nil {
+		refs.Value = strings.Join(r.Refs, ", ")
+		for _, event := range r.Events {
+			events.Checked = append(events.Checked, string(event))
+		}
+	}
+	return []*field{refs, events}
+}
+
+// restrictionChange returns the change for the fields of restrictionFields. An empty field removes its limit if
+// replace is true, and otherwise keeps it.
+func restrictionChange(in values, replace bool) (change api.RestrictionChange) {
+	if replace {
+		change = api.RestrictionChange{Refs: []string{}, Events: []fsm.Event{}}
+	}
+	change.Refs = append(change.Refs, in.list("refs")...)
+	for _, event := range in.Values["events"] {
+		change.Events = append(change.Events, fsm.Event(event))
+	}
+	return change
+}
+
+func environmentPath(name, repo string) string {
+	return "/environments/" + segment(name) + "?" + url.Values{"repo": {repo}}.Encode()
+}
+
+func environmentsPanel(u *userAPI, repo string) (*panel, error) {
+	all, err := readList[api.Environment](u, "environments", url.Values{"repo": {repo}})
+	if err != nil {
+		return nil, err
+	}
+	pn := &panel{
+		ID: "environments", Title: "Environments", Empty: "No environments.",
+		Intro: "A job with environment: NAME gets that environment's secrets, if its rules allow the build.",
+	}
+	mayWrite := u.may(http.MethodPut, "/environments/{name}")
+	for _, env := range all {
+		pn.Rows = append(pn.Rows, environmentRow(u, env, mayWrite))
+	}
+	if mayWrite {
+		name := &field{Name: "name", Kind: textField, Label: "Name", Placeholder: "production", Required: true}
+		fields := environmentFields(api.Environment{})
+		fields[0].Placeholder = fsm.ProtectedRefs
+		fields[0].Help = "Branches and tags, such as main, v*. Empty allows only the protected refs."
+		pn.Form = &form{
+			ID: "add-environment", Title: "Add an environment", Button: "Save environment",
+			Fields: append([]*field{name}, fields...),
+			submit: func(in values) (outcome, error) {
+				return saved, u.write(http.MethodPut, environmentPath(in.Get("name"), repo), environmentChange(in, false), nil)
+			},
+		}
+	}
+	return pn, nil
+}
+
+func environmentRow(u *userAPI, env api.Environment, mayWrite bool) row {
+	r := row{Name: env.Name, Status: unrestrictedLabel, Facts: []fact{{Text: "no approval"}, {"set by " + env.By, env.At}}}
+	if env.Restriction != nil {
+		r.Status, r.Value = nil, env.Allowed()
+	}
+	if len(env.Approvers) > 0 {
+		r.Facts[0].Text = "approved by " + strings.Join(env.Approvers, " or ")
+	}
+	if mayWrite {
+		path, target := environmentPath(env.Name, env.Repo), "environment "+env.Name
+		r.Edit = &form{
+			ID: formID("edit", path), Button: "Save", Target: target, Fields: environmentFields(env),
+			submit: func(in values) (outcome, error) {
+				return saved, u.write(http.MethodPut, path, environmentChange(in, true), nil)
+			},
+		}
+		r.Buttons = []*form{u.removeButton(target, path,
+			"Its secrets and its list of deployments are deleted. Jobs that use it will fail.")}
+	}
+	return r
+}
+
+func environmentFields(env api.Environment) []*field {
+	return append(restrictionFields(env.Restriction), &field{
+		Name: "approvers", Kind: linesField, Label: "Approvers", Value: strings.Join(env.Approvers, "\n"),
+		Help: "One on each line: a person such as github:alice, a group such as group:github:acme/ops, or the name of a " +
+			"token. One of them must approve each job.",
+	})
+}
+
+func environmentChange(in values, edit bool) api.EnvironmentChange {
+	change := api.EnvironmentChange{RestrictionChange: restrictionChange(in, edit)}
+	if edit {
+		change.Approvers = []string{}
+	}
+	for _, line := range strings.FieldsFunc(in.Get("approvers"), func(r rune) bool { return r == '\n' || r == ',' }) {
+		if line = strings.TrimSpace(line); line != "" {
+			change.Approvers = append(change.Approvers, line)
+		}
+	}
+	return change
+}
+
+// deploymentsView is the part of a repository's page that shows what is deployed where.
+type deploymentsView struct {
+	Environments []api.Environment
+	Deployments  []api.Deployment
+	More         bool // there are older deployments than those listed
+}
+
+// loadDeployments fetches a repository's environments and deployments. They stay empty if the user may not see them.
+func (p *Pages) loadDeployments(r *http.Request, repo string) (v deploymentsView) {
+	query := url.Values{"repo": {repo}}
+	if v.Environments, _ = listAll[api.Environment](p, r, "environments", query); len(v.Environments) == 0 {
+		return v
+	}
+	if query.Set("limit", "10"); r.URL.Query().Has("all") {
+		query.Set("limit", "200")
+	}
+	var page struct {
+		Deployments []api.Deployment `json:"deployments"`
+		Next        string           `json:"next"`
+	}
+	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/deployments?" + query.Encode()}, &page); err != nil {
+		p.log.Debug("list deployments", "repo", repo, "error", err) // the page renders without them
+	}
+	v.Deployments, v.More = page.Deployments, page.Next != ""
+	return v
+}

@@ -98,14 +98,20 @@ func tokenDigest(token []byte) string {
 
 // hold stores a delivery that cannot be verified now, and responds with 503. Run verifies it later.
 func (h *Hooks) hold(w http.ResponseWriter, r *http.Request, d *inbox.Delivery, body []byte, cause error) {
-	if h.record.Inbox != nil {
-		proof, _ := json.Marshal(proofHeaders(r, providerOfDelivery(d))) // encoding strings cannot fail
-		err := h.record.Inbox.Hold(d, proof, body, "it is verified when a leader provides the cluster's settings")
-		if cause = errors.Join(cause, err); err == nil {
-			w.Header().Set(HeaderDelivery, d.ID)
-		}
+	h.respondError(w, h.deliveryLog(d), errors.Join(cause, h.storeHeld(w, r, d, body)))
+}
+
+// storeHeld stores a delivery with its signatures, and adds its ID to the response header.
+func (h *Hooks) storeHeld(w http.ResponseWriter, r *http.Request, d *inbox.Delivery, body []byte) error {
+	if h.record.Inbox == nil {
+		return errors.New("there is no inbox for unverified webhooks")
 	}
-	h.respondError(w, h.deliveryLog(d), cause)
+	proof, _ := json.Marshal(proofHeaders(r, providerOfDelivery(d))) // encoding strings cannot fail
+	err := h.record.Inbox.Hold(d, proof, body, "it is verified when a leader provides the cluster's settings")
+	if err == nil {
+		w.Header().Set(HeaderDelivery, d.ID)
+	}
+	return err
 }
 
 // verifyHeld verifies the held deliveries, oldest first. remaining is true if some are still held.

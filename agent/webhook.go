@@ -135,6 +135,8 @@ func (h *Hooks) authenticate(w http.ResponseWriter, r *http.Request, forge *prov
 		scoped, err = h.verifyTarget(r.Context(), scoped, r.Header, forge, d, received.data)
 	}
 	switch {
+	case err == nil && stale && !scoped.acceptsWithoutLeader(d):
+		h.holdAndWait(w, r, d, received.data)
 	case err == nil:
 		return scoped, received.data
 	case stale, errors.Is(err, ErrNoSettings): // the secret may have changed, and most forges do not repeat a rejected webhook

@@ -35,6 +35,7 @@ type Config struct {
 	// Members returns all nodes that gossip knows, including this one.
 	Members   func() []cluster.Member
 	Transport api.Transport
+	Archive   Archive
 	// Dial opens a mutual TLS connection to a node's cluster port. Ping probes the same port over UDP.
 	Dial    func(ctx context.Context, id string) (net.Conn, error)
 	Ping    func(cluster.Member) error
@@ -58,9 +59,10 @@ func New(cfg Config) *Doctor { return &Doctor{cfg: cfg, key: rand.Text()} }
 
 // Check implements api.Doctor. Findings about the cluster come first, then those of each node by name.
 func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []api.Finding {
-	var forges []api.Finding
+	var forges, archived []api.Finding
 	var wg sync.WaitGroup
 	wg.Go(func() { forges = d.checkForges(ctx, s) })
+	wg.Go(func() { archived = d.checkArchived(ctx, s, status) })
 	reports := inParallel(d.liveMembers(), func(m cluster.Member) nodeReport {
 		ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 		defer cancel()
@@ -68,7 +70,7 @@ func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []a
 	})
 	wg.Wait()
 	findings := slices.Concat(
-		checkQuorum(status), checkReplicas(s, status), checkUniformity(status, reports, s), checkClocks(reports),
+		checkQuorum(status), checkReplicas(s, status), archived, checkUniformity(status, reports, s), checkClocks(reports),
 		forges, checkBrokers(reports), checkBucket(status),
 	)
 	for _, r := range reports {

@@ -8,6 +8,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
+// The fixes for logs and artifacts with too few copies.
+const (
+	fixUnavailable = "start the offline nodes, or retry the builds that you need"
+	fixSingleCopy  = "keep two nodes with free disk space online, or use --blob-bucket; copies are made within --repair-after"
+)
+
 // checkQuorum reports offline nodes, and whether the cluster survives the loss of a voter.
 func checkQuorum(status api.Status) (findings []api.Finding) {
 	switch spare := status.AliveVoters - (status.Voters/2 + 1); {
@@ -61,12 +67,11 @@ func checkReplicas(s *fsm.State, status api.Status) (findings []api.Finding) {
 			"%d archived builds are on no live node, and are hidden", lost))
 	}
 	if unavailable > 0 {
-		findings = append(findings, warning("redundancy", "start the offline nodes, or retry the builds that you need",
+		findings = append(findings, warning("redundancy", fixUnavailable,
 			"%d of %d logs and artifacts of recent builds are on no live node", unavailable, total))
 	}
 	if single > 0 {
-		findings = append(findings, warning("redundancy",
-			"keep two nodes with free disk space online, or use --blob-bucket; copies are made within --repair-after",
+		findings = append(findings, warning("redundancy", fixSingleCopy,
 			"%d of %d logs and artifacts of recent builds are on only one live node", single, total))
 	}
 	if len(findings) == 0 && total > 0 {

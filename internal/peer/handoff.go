@@ -16,6 +16,9 @@ const (
 	MovedPath     = api.HandoffPath + "moved"
 )
 
+// inventoryStallDivisor shortens stallTimeout to 20 s for an inventory, because a leave requests many in sequence.
+const inventoryStallDivisor = 3
+
 // ErrLeaving is returned when a node refuses to take over files, because it is leaving too.
 var ErrLeaving = errors.New("it is leaving too")
 
@@ -36,14 +39,19 @@ type MovedBlobs struct {
 
 // Inventory lists the named store of a node. It returns [ErrLeaving] if the node is leaving the cluster.
 func (c *Client) Inventory(ctx context.Context, node fsm.NodeID, store string) (inventory Inventory, err error) {
-	resp, err := post(ctx, c.transport, node, InventoryPath, store)
+	// After a network fault, a pooled connection can be open on this side only. A leave would wait for its timeout.
+	transport := c.transport.Clone()
+	transport.DisableKeepAlives = true
+	watchdog := newWatchdog(ctx, c.stallTimeout/inventoryStallDivisor)
+	defer watchdog.stop()
+	resp, err := post(watchdog.ctx, transport, node, InventoryPath, store)
 	if err != nil {
-		return inventory, err
+		return inventory, watchdog.explain(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	switch resp.StatusCode {
 	case http.StatusOK:
-		err = json.NewDecoder(resp.Body).Decode(&inventory)
+		err = json.NewDecoder(responseBody{resp.Body, watchdog}).Decode(&inventory)
 		return inventory, err
 	case http.StatusConflict:
 		return inventory, ErrLeaving

@@ -46,8 +46,8 @@ type Identity struct {
 	// FormerCAs has the fingerprints of CAs that this node once used. After a restore of an older backup, the cluster
 	// does not list them as retired, but the node may still be started with their join token.
 	FormerCAs []string `json:"former_cas,omitempty"`
-	// RetiredSecrets are earlier values of APISecret, newest first. They authenticate nobody. They only decrypt values
-	// that were sealed before a rotation, such as the secrets of a job that is still running.
+	// RetiredSecrets are earlier values of APISecret, newest first. They are not accepted for authentication. They
+	// only decrypt values that were sealed before a rotation, such as the secrets of a job that is still running.
 	RetiredSecrets [][]byte `json:"retired_secrets,omitempty"`
 
 	Founding bool `json:"founding,omitempty"` // the initial configuration is not in the Raft log yet

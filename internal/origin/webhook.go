@@ -86,7 +86,7 @@ func pathPrefix(cloneURL, repo string) (prefix string, ok bool) {
 }
 
 // hasValidPath reports whether the claimed path is the claimed name, after the prefix of a configured forge or that of
-// the recorded URL. Any other prefix could be somebody else's group.
+// the recorded URL. Any other prefix could name a group with a different owner.
 func hasValidPath(c Claim, r *fsm.Repo) bool {
 	claimed, ok := pathPrefix(c.CloneURL, c.Name)
 	recorded, endsWithName := pathPrefix(r.CloneURL, r.Name)

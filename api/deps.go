@@ -198,6 +198,7 @@ type Deps struct {
 	Blobs       Blobs
 	Sealed      SealedLogs
 	BackupFiles BackupFunc // may be nil
+	Audit       AuditFunc  // may be nil
 	Giver       BlobReplicator
 	// History holds the archived builds. If it is nil, only the builds in the state are served.
 	History *history.Store

@@ -61,6 +61,7 @@ func (h *peerHandler) register(reg *registrar) {
 	reg.peer.Handle("POST "+CommitsPath, h.commits)
 	reg.peer.HandleFunc("POST "+HeadsPath, h.serveHeads)
 	reg.peer.HandleFunc("POST "+SealsPath, h.recordSeals)
+	reg.peer.HandleFunc("POST "+AuditPath, h.recordAudit)
 	reg.peer.HandleFunc("POST "+ReplicatePath, h.replicateBlob)
 	reg.peer.HandleFunc("GET "+HoldersPath("{kind}", "{digest}"), h.blobHolders)
 	reg.peer.HandleFunc("GET "+tokenPath("{digest}"), h.tokens.serveLookup)

@@ -145,8 +145,8 @@ func (s *Server) addClusterRoutes() {
 	}
 	crashes.register(s.reg)
 	cluster := &clusterHandler{
-		backupFiles: deps.BackupFiles,
-		responder:   s.responder, cluster: deps.Cluster, allowDrill: deps.Crash != nil, version: config.Version,
+		backupFiles: deps.BackupFiles, audit: deps.Audit,
+		responder: s.responder, cluster: deps.Cluster, allowDrill: deps.Crash != nil, version: config.Version,
 		now: config.Now, flags: config.settingFlags(), doctor: deps.Doctor,
 	}
 	cluster.register(s.reg)

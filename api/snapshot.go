@@ -19,7 +19,8 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 		Summary: "Download a snapshot of the replicated state",
 		Description: "The snapshot is in the nodes' storage format, and " + HeaderIndex +
 			" is the index of its last entry. It contains encrypted secrets " +
-			"but not their key; `narwhal snapshot save` adds the cluster keys.",
+			"but not their key; `narwhal snapshot save` adds the cluster keys. " +
+			"The download is recorded in the audit log, unless it is a `stale` read without `history` or `files`.",
 		Parameters: []*huma.Param{{
 			Name: "history", In: "query", Schema: &huma.Schema{Type: "boolean"},
 			Description: "Append the files of the archived builds, as a backup needs them",
@@ -51,6 +52,7 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	h.auditSnapshot(r, withSegments, withFiles)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	_, err := state.WriteTo(w)
 	if err == nil && withSegments {
@@ -63,4 +65,22 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 		h.log.Warn("cannot send the snapshot", "error", err)
 		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated snapshot as complete
 	}
+}
+
+// auditSnapshot records a download before it starts. A stale read of the state alone is not recorded, because clients
+// use it to compare the nodes' states at one index, and the event would advance that index.
+func (h *clusterHandler) auditSnapshot(r *http.Request, withSegments, withFiles bool) {
+	stale, _ := boolOption(r.URL.Query(), "stale") // the router has validated it
+	contents := "state"
+	switch {
+	case h.audit == nil:
+		return
+	case withFiles:
+		contents = "state, history and files"
+	case withSegments:
+		contents = "state and history"
+	case stale:
+		return
+	}
+	h.audit(r.Context(), fsm.AuditSnapshotDownloaded, contents)
 }

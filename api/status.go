@@ -26,6 +26,7 @@ type clusterHandler struct {
 	now         func() time.Time
 	flags       settingFlags
 	backupFiles BackupFunc
+	audit       AuditFunc // may be nil
 }
 
 func (h *clusterHandler) register(reg *registrar) {

@@ -50,6 +50,10 @@ type Identity struct {
 	// only decrypt values that were sealed before a rotation, such as the secrets of a job that is still running.
 	RetiredSecrets [][]byte `json:"retired_secrets,omitempty"`
 
+	// The last generations that Recover and Restore started on this node.
+	RecoveredGeneration uint64 `json:"recovered_generation,omitempty"`
+	RestoredGeneration  uint64 `json:"restored_generation,omitempty"`
+
 	Founding bool `json:"founding,omitempty"` // the initial configuration is not in the Raft log yet
 	Logged   bool `json:"logged,omitempty"`   // has taken part in Raft, so its store must exist
 	Left     bool `json:"left,omitempty"`     // has permanently left the cluster

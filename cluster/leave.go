@@ -123,6 +123,7 @@ func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 	// Save the generation first. After a crash, a node with only the new generation still rejects the old members,
 	// but a node with only the new log would talk to them.
 	id.Generation = nextGeneration(id.Generation)
+	id.RecoveredGeneration = id.Generation
 	if err := id.save(cfg.DataDir); err != nil {
 		return Identity{}, err
 	}

@@ -135,6 +135,7 @@ func restoredIdentity(dir string, keys Keys) (*Identity, error) {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 	id.Generation = nextGeneration(id.Generation, keys.Generation)
+	id.RestoredGeneration = id.Generation
 	id.Founding, id.Logged = false, true
 	return id, nil
 }

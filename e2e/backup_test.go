@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,6 +64,9 @@ func TestSnapshotRestore(t *testing.T) {
 	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, commit(t, r, file+"# again\n")).ID), fsm.Passed)
 	auditLog, err := c.Audit(deadline(t, waitTimeout), 0, 200)
 	must(t, err)
+	if !slices.ContainsFunc(auditLog.Deeds, func(e fsm.AuditEvent) bool { return e.Did == fsm.AuditClusterRestored }) {
+		t.Errorf("the audit log lacks the restore: %+v", auditLog.Deeds)
+	}
 	for i := range auditLog.Deeds[1:] { // newest first
 		if newer, older := auditLog.Deeds[i], auditLog.Deeds[i+1]; newer.Term < older.Term || newer.Index <= older.Index {
 			t.Errorf("the term or index decreased in the audit log: %+v after %+v", newer, older)

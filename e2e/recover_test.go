@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -84,6 +85,48 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	withOnlyNode(t, tc, nonVoter, func() { runBuilds(t, c, 1) })
 	must(t, lost.Launch())
 	awaitRole(t, tc, lost, "voter")
+}
+
+// TestRecoverRejoin recovers two voters independently. The node of the older generation must exit, and must join the
+// newer generation with its identity after `recover --rejoin`.
+func TestRecoverRejoin(t *testing.T) {
+	t.Parallel()
+	tc := cluster(t, testcluster.Options{Args: fastFlags})
+	for _, n := range tc.Nodes {
+		must(t, n.Kill())
+	}
+	older, newer := tc.Nodes[0], tc.Nodes[1]
+	wantRecover := func(n *testcluster.Node, wantCode int, want string, flags ...string) {
+		t.Helper()
+		stdout, stderr, code := cli(t, nil, append([]string{"recover", "--data-dir", n.Dir}, flags...)...)
+		if code != wantCode || !strings.Contains(stdout+stderr, want) {
+			t.Fatalf("recover %v: exit status %d, %s%s; want %d and %q", flags, code, stdout, stderr, wantCode, want)
+		}
+	}
+	wantRecover(older, 0, "only voter", "--yes")
+	wantRecover(older, 1, "has not met a newer generation", "--rejoin", "--yes")
+	wantRecover(newer, 0, "only voter", "--yes")
+	wantRecover(newer, 0, "only voter", "--yes") // two recoveries within a second could get the same generation
+	must(t, newer.Start(deadline(t, waitTimeout)))
+	must(t, nodeClient(t, newer).SetSecret(deadline(t, waitTimeout), "", "KEPT", "value"))
+	wantRecover(newer, 1, "stop the node first", "--rejoin", "--yes")
+
+	must(t, older.Launch())
+	wantExit(t, older, 78, "recover --rejoin")
+	wantRecover(older, 2, "--yes", "--rejoin")
+	wantRecover(older, 0, string(older.ID)+" follows generation", "--rejoin", "--yes")
+	if setAside, err := filepath.Glob(filepath.Join(older.Dir, "raft.old-*")); err != nil || len(setAside) != 1 {
+		t.Errorf("old Raft logs = %q, %v; want one", setAside, err)
+	}
+	id := older.ID
+	must(t, older.Start(deadline(t, waitTimeout)))
+	must(t, tc.Nodes[2].Launch())
+	awaitRole(t, tc, older, "voter")
+	auditLog, err := nodeClient(t, older).Audit(deadline(t, waitTimeout), 0, 200)
+	must(t, err)
+	if older.ID != id || !slices.ContainsFunc(auditLog.Deeds, func(e fsm.AuditEvent) bool { return e.On == "KEPT" }) {
+		t.Errorf("node %s (was %s) has the audit log %+v, want that of the newer generation", older.ID, id, auditLog.Deeds)
+	}
 }
 
 // TestVoterIsReplaced checks that another node is promoted when a voter stays down, and that the old voter can

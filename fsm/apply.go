@@ -233,6 +233,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.removeTarget(c.RemoveListener)
 	case c.ChangeSettings != nil:
 		return tx.changeSettings(c.ChangeSettings)
+	case c.RecordAudit != nil:
+		return tx.recordAudit(c.RecordAudit)
 	case c.SettleNotice != nil:
 		return tx.recordDelivery(c.SettleNotice)
 	default:

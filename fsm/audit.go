@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"iter"
 	"time"
 )
@@ -18,7 +19,8 @@ type AuditEvent struct {
 	Repo  string      `json:"repo,omitempty"` // the object's repository; empty if it is cluster-wide
 	// Build is the build that the action affected or created.
 	Build BuildID `json:"build,omitempty"`
-	// For a shell session: its ID, the attempt number and, once it is closed, its duration.
+	// For a shell session: its ID, the attempt number and, once it is closed, its duration. Visit also holds the ID of
+	// a RecordAudit command.
 	Visit  string        `json:"visit,omitempty"`
 	N      int           `json:"n,omitempty"`
 	Stayed time.Duration `json:"stayed,omitempty"`
@@ -62,6 +64,38 @@ const (
 	AuditShellOpened      AuditAction = "job_entered"
 	AuditShellClosed      AuditAction = "job_left"
 )
+
+// The audit actions of RecordAudit.
+const (
+	AuditSnapshotDownloaded AuditAction = "snapshot_downloaded"
+	AuditLeaveStarted       AuditAction = "leave_started"
+	AuditNodeLeft           AuditAction = "node_left"
+	AuditClusterRestored    AuditAction = "cluster_restored"
+	AuditClusterRecovered   AuditAction = "cluster_recovered"
+)
+
+// RecordAudit records an action that changes nothing else in the state, such as a backup. It does nothing if the audit
+// log already has an event with the same ID.
+type RecordAudit struct {
+	ID     string      `json:"id"`
+	Action AuditAction `json:"action"`
+	By     string      `json:"by,omitempty"`
+	Target string      `json:"target,omitempty"`
+}
+
+func (tx *txn) recordAudit(c *RecordAudit) error {
+	if c.ID == "" || c.Action == "" {
+		return fmt.Errorf("%w: an audit event requires an ID and an action", ErrInvalid)
+	}
+	it := tx.auditEvents.Root().Iterator()
+	for _, event, ok := it.Next(); ok; _, event, ok = it.Next() {
+		if event.Visit == c.ID {
+			return nil
+		}
+	}
+	tx.audit(AuditEvent{Did: c.Action, By: c.By, On: c.Target, Visit: c.ID})
+	return nil
+}
 
 // The values of AuditEvent.By for actors other than API tokens.
 const (

@@ -63,6 +63,7 @@ type Command struct {
 	NoteVisit      *RecordShellSession       `cbor:"50,keyasint,omitempty" since:"3"`
 
 	ChangeSettings *ChangeSettings `cbor:"60,keyasint,omitempty" since:"7"`
+	RecordAudit    *RecordAudit    `cbor:"61,keyasint,omitempty" since:"7"`
 
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 

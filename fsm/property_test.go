@@ -223,6 +223,7 @@ func drawStoreCommand(t *rapid.T, s *State, ref AttemptRef) Command {
 			Expires: due}}}, {RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: tokenDigest(name + scope)}).ID()}},
 		{NoteVisit: &RecordShellSession{ID: name, Job: ref.Job, N: max(ref.N, 1)}},
 		{NoteVisit: &RecordShellSession{ID: name, Job: ref.Job, N: max(ref.N, 1), Left: true}},
+		{RecordAudit: &RecordAudit{ID: "audit-" + name, Action: AuditSnapshotDownloaded}},
 		{SaveCache: &SaveCache{Entry: CacheEntry{Repo: "r", Scope: scope, Key: name, Blob: Blob{Digest: scope}}}},
 		{RaiseVersion: &RaiseVersion{Version: StateVersion}},
 		{UseCache: &UseCache{Repo: "r", Scope: scope, Key: name}},

@@ -28,6 +28,10 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditShellOpened: "opened a shell in job", fsm.AuditShellClosed: "closed a shell in job",
 	fsm.AuditKeyRotationStarted: "started a key rotation", fsm.AuditKeyRotationFinished: "rotated the keys to",
 	fsm.AuditKeyRotationAbandoned: "abandoned the key rotation",
+
+	fsm.AuditSnapshotDownloaded: "downloaded a snapshot of the",
+	fsm.AuditLeaveStarted:       "asked a node to leave:", fsm.AuditNodeLeft: "made a node leave:",
+	fsm.AuditClusterRestored: "restored a backup on node", fsm.AuditClusterRecovered: "recovered the cluster on node",
 }
 
 // describeAction returns the phrase for an audit action, or the action's code if it has none.

@@ -218,8 +218,8 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
 		Giver: replicator, Copies: n.storage.LogReplicator, BackupFiles: n.storage.WriteBackup, History: n.history,
-		HasBlob: n.storage.HasBlob,
-		Sealer:  n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
+		HasBlob: n.storage.HasBlob, Audit: n.audit,
+		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}
 	if n.worker != nil { // a witness has neither jobs nor git

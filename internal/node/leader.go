@@ -76,6 +76,9 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 	if generation <= n.replica.State().Epoch() {
 		return nil
 	}
+	if err := n.auditGeneration(ctx); err != nil {
+		return err
+	}
 	_, err := n.proposer.Propose(ctx, fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: generation}})
 	return err
 }

@@ -47,6 +47,7 @@ func (l *leaver) Leave(ctx context.Context, force bool) (lostFiles int, err erro
 		l.handoff.Cancel()
 		return 0, fmt.Errorf("node %s remains a member: %w", l.n.cfg.Name, err)
 	}
+	l.n.audit(context.WithoutCancel(ctx), fsm.AuditNodeLeft, l.n.auditName())
 	l.n.log.Info("this node has left the cluster", "lost_files", lostFiles)
 	l.stop()
 	return lostFiles, nil
@@ -60,6 +61,7 @@ func (l *leaver) leave(ctx context.Context, force bool) (lostFiles int, err erro
 	if err := l.handoff.CheckSuccessor(ctx); err != nil && !force {
 		return 0, suggestForce(err)
 	}
+	n.audit(ctx, fsm.AuditLeaveStarted, n.auditName())
 	self := fsm.NodeID(n.cluster.Identity().NodeID)
 	status, err := n.peers.DrainStatus(ctx, n.auth.Token(), self)
 	if err != nil {

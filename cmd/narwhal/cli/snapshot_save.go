@@ -23,7 +23,7 @@ import (
 func snapshotSave(version string) *cobra.Command {
 	var r remote
 	var p passphrase
-	var withFiles bool
+	var opts saveOptions
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save the cluster state and keys to an encrypted file",
@@ -37,7 +37,9 @@ directory. An existing FILE is replaced only after the new snapshot is verified.
 		Args:    cobra.ExactArgs(1),
 	}
 	p.register(cmd)
-	cmd.Flags().BoolVar(&withFiles, "with-files", false, "include logs and artifacts")
+	cmd.Flags().BoolVar(&opts.withFiles, "with-files", false, "include logs and artifacts")
+	cmd.Flags().UintVar(&opts.acceptLost, "accept-lost-builds", 0,
+		"treat the snapshot as complete if at most this many archived builds are on no node")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		header, err := localHeader(ctx, &r)
 		if err != nil {
@@ -48,24 +50,39 @@ directory. An existing FILE is replaced only after the new snapshot is verified.
 		if err != nil {
 			return err
 		}
-		v, size, err := saveSnapshot(ctx, &r, header, phrase, args[0], withFiles)
+		v, size, err := saveSnapshot(ctx, &r, header, phrase, args[0], opts)
 		if err != nil {
 			return err
 		}
-		if missing := v.missing(); missing != "" {
+		if missing := opts.missing(v); missing != "" {
 			return fmt.Errorf("%s are on no reachable node; saved the rest to %s, which can be restored; "+
-				"start the offline nodes and save again", missing, args[0]+incompleteSuffix)
+				"start the offline nodes and save again, or use --accept-lost-builds for builds that cannot be recovered",
+				missing, args[0]+incompleteSuffix)
 		}
 		r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it",
 			v.ClusterID, v.Index, size)
-		if withFiles && v.Files == nil {
+		if opts.withFiles && v.Files == nil {
 			return errors.New("the snapshot has no logs or artifacts, because the leader's version cannot send them; upgrade it")
 		}
-		if withFiles {
+		if opts.withFiles {
 			r.infof("files: %s", describeFiles(v.Files))
 		}
 		return nil
 	})
+}
+
+// saveOptions holds the flags of `narwhal snapshot save`.
+type saveOptions struct {
+	withFiles  bool
+	acceptLost uint // a number of builds, so that a further loss is still reported
+}
+
+// missing is like snapshotView.missing, but omits lost builds that the operator has accepted.
+func (o saveOptions) missing(v snapshotView) string {
+	if uint(v.LostBuilds) <= o.acceptLost {
+		v.LostBuilds = 0
+	}
+	return v.missing()
 }
 
 // incompleteSuffix is added to the name of a snapshot that lacks data, so that it does not replace a complete one.
@@ -109,9 +126,9 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 
 // saveSnapshot writes a snapshot to a temporary file, and renames it to path once it is verified and synced.
 func saveSnapshot(
-	ctx context.Context, r *remote, header snapshot.Header, phrase, path string, withFiles bool,
+	ctx context.Context, r *remote, header snapshot.Header, phrase, path string, opts saveOptions,
 ) (v snapshotView, size int64, err error) {
-	index, state, err := r.client.Backup(ctx, withFiles)
+	index, state, err := r.client.Backup(ctx, opts.withFiles)
 	if err != nil {
 		return v, 0, err
 	}
@@ -137,7 +154,7 @@ func saveSnapshot(
 		err = f.Sync()
 	}
 	err = errors.Join(err, f.Close())
-	if v.missing() != "" {
+	if opts.missing(v) != "" {
 		path += incompleteSuffix
 	}
 	if err == nil {

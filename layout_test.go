@@ -40,7 +40,7 @@ var mayImport = map[string]string{
 	// Node
 	"internal/node": `access agent api blob internal/history cluster executor fsm heads inbox internal/backoff internal/errmark
 		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
-		link meter notice pipeline replica sched secret trace web internal/doctor internal/origin internal/repos`,
+		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos`,
 	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
 		internal/settings runner secret supervise`,
 	"internal/peer":   "agent api cluster copies fsm",
@@ -102,7 +102,7 @@ var mayImport = map[string]string{
 		internal/script internal/settings internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
 	"access":     "fsm internal/ratelimit",
-	"web":        "api fsm inbox internal/settings joblog joblog/book pipeline",
+	"web":        "api fsm inbox internal/settings joblog joblog/book pipeline snapshot",
 	"meter":      "fsm",
 	"trace":      "fsm",
 

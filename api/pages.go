@@ -136,29 +136,9 @@ type Call struct {
 func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) {
 	ctx := context.WithValue(r.Context(), fromPageKey, true)
 	ctx = context.WithValue(ctx, http.ServerContextKey, nil) // a broken proxied response must not abort the page
-	var body bytes.Buffer
-	if c.Body != nil {
-		if err := json.NewEncoder(&body).Encode(c.Body); err != nil {
-			return 0, problem(http.StatusInternalServerError, CodeInternal, "%s", err)
-		}
-	}
-	req, err := http.NewRequestWithContext(ctx, c.Method, c.Path, &body)
+	req, err := newPageRequest(ctx, r, c)
 	if err != nil {
-		return 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
-	}
-	if q := req.URL.Query(); callerOf(ctx).Origin != "" { // another node may serve the call and check the ticket again
-		q.Set(access.TicketParam, r.URL.Query().Get(access.TicketParam))
-		req.URL.RawQuery = q.Encode()
-	}
-	req.Header, req.Host, req.TLS, req.RemoteAddr = r.Header.Clone(), r.Host, r.TLS, r.RemoteAddr
-	for _, name := range []string{"Accept", "Accept-Encoding", "Content-Length", "Content-Type", "If-None-Match"} {
-		req.Header.Del(name)
-	}
-	if c.Body != nil {
-		req.Header.Set("Content-Type", "application/json")
-	}
-	if c.Key != "" {
-		req.Header.Set("Idempotency-Key", c.Key)
+		return 0, err
 	}
 	rec := &responseRecorder{header: http.Header{}}
 	s.authn.guard(s.reg.public).ServeHTTP(rec, req) // not measured separately from the page
@@ -177,6 +157,35 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 		return 0, problem(http.StatusInternalServerError, CodeInternal, "decode API response: %s", err)
 	}
 	return index, nil
+}
+
+// newPageRequest returns the request for c, with the credentials of the page request r.
+func newPageRequest(ctx context.Context, r *http.Request, c Call) (*http.Request, error) {
+	var body bytes.Buffer
+	if c.Body != nil {
+		if err := json.NewEncoder(&body).Encode(c.Body); err != nil {
+			return nil, problem(http.StatusInternalServerError, CodeInternal, "%s", err)
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, c.Method, c.Path, &body)
+	if err != nil {
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
+	}
+	if q := req.URL.Query(); callerOf(ctx).Origin != "" { // another node may serve the call and check the ticket again
+		q.Set(access.TicketParam, r.URL.Query().Get(access.TicketParam))
+		req.URL.RawQuery = q.Encode()
+	}
+	req.Header, req.Host, req.TLS, req.RemoteAddr = r.Header.Clone(), r.Host, r.TLS, r.RemoteAddr
+	for _, name := range []string{"Accept", "Accept-Encoding", "Content-Length", "Content-Type", "If-None-Match"} {
+		req.Header.Del(name)
+	}
+	if c.Body != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	if c.Key != "" {
+		req.Header.Set("Idempotency-Key", c.Key)
+	}
+	return req, nil
 }
 
 // responseRecorder records the response to an in-process request.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -39,8 +40,10 @@ type Server struct {
 	policies  *policyFinder
 	authn     *authenticator
 	reader    *logReader
-	indexes   *logIndexCache
-	inputs    *inputHandler
+
+	backupRunning atomic.Bool
+	indexes       *logIndexCache
+	inputs        *inputHandler
 }
 
 // Authentication failures allowed per client address before it is rate limited.

@@ -188,6 +188,7 @@ type outcome struct {
 	Notice *notice
 	Page   *settingsPage // replaces the form's page
 	Done   string        // key in doneNotices
+	Sent   bool          // the form has already responded, with a download
 	Next   string        // path to redirect to; the default is the form's page
 }
 

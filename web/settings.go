@@ -26,10 +26,12 @@ func settingsTabs() []settingsTab {
 		{"Variables", "/settings/variables", clusterVariablesPanel},
 		{"Secrets", "/settings/secrets", func(u *userAPI) (*panel, error) { return secretsPanel(u, "") }},
 		{"Registries", "/settings/registries", func(u *userAPI) (*panel, error) { return registriesPanel(u, "") }},
+		{"Groups", groupsPath, groupsPanel},
 		{"Tokens", "/settings/tokens", tokensPanel},
 		{"Forges", "/settings/forges", forgesPanel},
 		{"Outgoing webhooks", "/settings/webhooks", webhooksPanel},
 		{"Keys", "/settings/keys", keysPanel},
+		{"Backup", "/settings/backup", backupPanel},
 	}
 }
 
@@ -63,6 +65,7 @@ type panel struct {
 // row is one item of a panel.
 type row struct {
 	Name    string
+	URL     string // makes the name a link
 	Value   string
 	Help    string
 	Facts   []fact
@@ -106,6 +109,7 @@ func (p *Pages) registerSettings(withGzip func(http.HandlerFunc) http.HandlerFun
 	}
 	handle("/settings/repos", addRepoPage)
 	handle("/settings/repos/{repo...}", repoSettingsPage)
+	handle(groupsPath+"/{group...}", groupSettingsPage)
 	for _, tab := range settingsTabs() {
 		handle(tab.Path, func(u *userAPI) (*settingsPage, error) {
 			pn, err := tab.load(u)
@@ -136,7 +140,7 @@ func (p *Pages) submitSettings(w http.ResponseWriter, r *http.Request, load sett
 		p.Problem(w, r, newProblem(http.StatusBadRequest, api.CodeInvalid, "invalid form: %s", err))
 		return
 	}
-	u := &userAPI{pages: p, request: r}
+	u := &userAPI{pages: p, request: r, response: w}
 	v, err := load(u)
 	if err != nil {
 		p.fail(w, r, err)
@@ -167,6 +171,9 @@ func (p *Pages) submitSettings(w http.ResponseWriter, r *http.Request, load sett
 // showOutcome responds to an accepted form with a page that includes its change.
 func (p *Pages) showOutcome(w http.ResponseWriter, u *userAPI, load settingsLoader, out outcome) {
 	r := u.request
+	if out.Sent {
+		return
+	}
 	if out.Page != nil {
 		p.renderSettings(w, r, http.StatusOK, out.Page)
 		return

@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
 // maxShownValue limits a value in a list, in bytes. Its edit form has the whole value.
 const maxShownValue = 200
 
-// settingScope holds the settings and variables that apply to the cluster or to one repository.
+// settingScope holds the settings and variables that apply to the cluster, a group or one repository.
 type settingScope struct {
 	*userAPI
 	repo     string // empty for the cluster
@@ -66,8 +67,8 @@ func (s *settingScope) variablesPanel() *panel {
 
 // change applies changes to the scope. A repository's changes use its own route, which also tests new credentials.
 func (s *settingScope) change(changes api.SettingChanges) (outcome, error) {
-	if s.repo == "" {
-		return saved, s.write(http.MethodPatch, "/settings", changes, nil)
+	if s.repo == "" || fsm.IsGroup(s.repo) {
+		return saved, s.write(http.MethodPatch, "/settings?repo="+url.QueryEscape(s.repo), changes, nil)
 	}
 	return changeRepo(s.userAPI, s.repo, api.RepoChange{Unset: changes.Unset, RepoOptions: api.RepoOptions{Settings: changes.Set}})
 }

@@ -12,9 +12,10 @@ import (
 
 // userAPI calls the API as the user who requested a page. Its reads include its earlier writes.
 type userAPI struct {
-	pages   *Pages
-	request *http.Request
-	index   uint64 // of the last write
+	pages    *Pages
+	request  *http.Request
+	response http.ResponseWriter // set while a form is submitted
+	index    uint64              // of the last write
 }
 
 // may reports whether the user may call an API route.

@@ -56,6 +56,8 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.HandlePage("GET /repos/{repo...}", withGzip(p.repo))
 	server.HandlePage("GET /nodes", withGzip(p.cluster))
 	server.HandlePage("GET /nodes/{id}/remove", withGzip(p.nodeRemoval))
+	server.HandleNodePage("GET /nodes/{id}/leave", p.nodeLeave)
+	server.HandleNodePage("POST /nodes/{id}/leave", p.leave)
 	server.HandlePage("GET /doctor", withGzip(p.healthChecks))
 	server.HandlePage("GET /events", withGzip(p.events))
 	server.HandlePage("GET /api", withGzip(p.apiExplorer))
@@ -92,7 +94,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
 	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "doctor", "events", "api",
-		"login", "problem", "run", "settings", "confirm", "node_removal", "pipeline"} {
+		"login", "problem", "run", "settings", "confirm", "node_removal", "node_leave", "pipeline"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)

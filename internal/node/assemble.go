@@ -228,6 +228,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		deps.ReadCommit = n.readCommit
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
+	deps.Backups = backupEncrypter{n}
 	deps.Doctor = n.newDoctor()
 	deps.LogsOfEpoch = logs.OfEpoch
 	deps.Remover = nodeRemover{n.storage, n.cluster}

@@ -49,6 +49,7 @@ type Node struct {
 	Left         bool
 	Crashed      []time.Duration  // the requested downtime of each drill crash
 	VerifyErr    error            // the result of VerifyLeader
+	BackupErr    error            // if set, a backup fails after its data is written
 	VerifyCalls  int              // number of calls of VerifyLeader
 	Inputs       []pipeline.Input // the inputs that every commit's pipeline declares
 	PipelineFile []byte           // the ci.yml of every commit; nil if there is none
@@ -122,7 +123,7 @@ func (n *Node) Deps() api.Deps {
 		Inputs:       func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Inputs, nil },
 		PipelineFile: n.pipelineFile, Opener: Box(n.World.T),
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
-		Refs: n.listRemote, ReadCommit: n.readCommit,
+		Refs: n.listRemote, ReadCommit: n.readCommit, Backups: backups{n},
 		AnnounceCommit: func() { n.Announcements.Add(1) },
 	}
 }

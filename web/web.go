@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -29,22 +30,29 @@ type Pages struct {
 	assets assets
 }
 
+// embeddedPages compresses the assets and parses the templates. All nodes in a process share the result.
+var embeddedPages = sync.OnceValues(func() (Pages, error) {
+	files, err := readAssets()
+	if err != nil {
+		return Pages{}, err
+	}
+	parsed, err := parseTemplates(files)
+	return Pages{parsed: parsed, assets: files}, err
+})
+
 // New registers the web UI's pages with a node's API server.
 func New(server *api.Server, log *slog.Logger) error {
-	files, err := readAssets()
+	embedded, err := embeddedPages()
 	if err != nil {
 		return err
 	}
-	p := &Pages{api: server, log: log, assets: files}
-	if p.parsed, err = parseTemplates(files); err != nil {
-		return err
-	}
+	p := &Pages{api: server, log: log, parsed: embedded.parsed, assets: embedded.assets}
 	compress, err := newGzipMiddleware()
 	if err != nil {
 		return err
 	}
 	withGzip := func(page http.HandlerFunc) http.HandlerFunc { return compress(page) }
-	server.SetPages(p, files)
+	server.SetPages(p, p.assets)
 	server.HandlePage("GET /{$}", withGzip(p.builds))
 	server.HandlePage("GET /builds/{id}", withGzip(p.build))
 	server.HandlePage("GET /builds/{id}/pipeline", withGzip(p.pipelineFile))

@@ -41,6 +41,7 @@ func TestWebUI(t *testing.T) {
 	t.Run("log", b.subtest(func(t *testing.T) { liveLog(t, c, b, proxy, base) }))
 	t.Run("long log", b.subtest(func(t *testing.T) { longLog(t, c, b, base) }))
 	t.Run("endless log", b.subtest(func(t *testing.T) { endlessLog(t, c, b, base) }))
+	b.do(chromedp.Navigate(base + "/")) // chromedp finds an element in its copy of the DOM, and the log has 25,000 lines
 	b.click(".top form button")
 	b.do(chromedp.WaitVisible("#token"))
 	b.wantNoProblems()

@@ -63,6 +63,7 @@ type Command struct {
 	NoteVisit      *RecordShellSession       `cbor:"50,keyasint,omitempty" since:"3"`
 
 	ChangeSettings *ChangeSettings `cbor:"60,keyasint,omitempty" since:"7"`
+	RecordAudit    *RecordAudit    `cbor:"61,keyasint,omitempty" since:"7"`
 
 	SetSignInProvider    *SetSignInProvider    `cbor:"150,keyasint,omitempty" since:"8"`
 	RemoveSignInProvider *RemoveSignInProvider `cbor:"151,keyasint,omitempty" since:"8"`

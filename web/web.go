@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -29,22 +30,29 @@ type Pages struct {
 	assets assets
 }
 
+// embeddedPages compresses the assets and parses the templates. All nodes in a process share the result.
+var embeddedPages = sync.OnceValues(func() (Pages, error) {
+	files, err := readAssets()
+	if err != nil {
+		return Pages{}, err
+	}
+	parsed, err := parseTemplates(files)
+	return Pages{parsed: parsed, assets: files}, err
+})
+
 // New registers the web UI's pages with a node's API server.
 func New(server *api.Server, log *slog.Logger) error {
-	files, err := readAssets()
+	embedded, err := embeddedPages()
 	if err != nil {
 		return err
 	}
-	p := &Pages{api: server, log: log, assets: files}
-	if p.parsed, err = parseTemplates(files); err != nil {
-		return err
-	}
+	p := &Pages{api: server, log: log, parsed: embedded.parsed, assets: embedded.assets}
 	compress, err := newGzipMiddleware()
 	if err != nil {
 		return err
 	}
 	withGzip := func(page http.HandlerFunc) http.HandlerFunc { return compress(page) }
-	server.SetPages(p, files)
+	server.SetPages(p, p.assets)
 	server.HandlePage("GET /{$}", withGzip(p.builds))
 	server.HandlePage("GET /builds/{id}", withGzip(p.build))
 	server.HandlePage("GET /builds/{id}/pipeline", withGzip(p.pipelineFile))
@@ -56,6 +64,8 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.HandlePage("GET /repos/{repo...}", withGzip(p.repo))
 	server.HandlePage("GET /nodes", withGzip(p.cluster))
 	server.HandlePage("GET /nodes/{id}/remove", withGzip(p.nodeRemoval))
+	server.HandleNodePage("GET /nodes/{id}/leave", p.nodeLeave)
+	server.HandleNodePage("POST /nodes/{id}/leave", p.leave)
 	server.HandlePage("GET /doctor", withGzip(p.healthChecks))
 	server.HandlePage("GET /events", withGzip(p.events))
 	server.HandlePage("GET /api", withGzip(p.apiExplorer))
@@ -92,7 +102,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
 	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "doctor", "events", "api",
-		"login", "problem", "run", "settings", "confirm", "node_removal", "pipeline"} {
+		"login", "problem", "run", "settings", "confirm", "node_removal", "node_leave", "pipeline"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)

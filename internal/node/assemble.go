@@ -218,8 +218,8 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
 		Giver: replicator, Copies: n.storage.LogReplicator, BackupFiles: n.storage.WriteBackup, History: n.history,
-		HasBlob: n.storage.HasBlob,
-		Sealer:  n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
+		HasBlob: n.storage.HasBlob, Audit: n.audit,
+		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}
 	if n.worker != nil { // a witness has neither jobs nor git
@@ -228,6 +228,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		deps.ReadCommit = n.readCommit
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
+	deps.Backups = backupEncrypter{n}
 	deps.Doctor = n.newDoctor()
 	deps.CA = func() []byte { return n.cluster.Identity().CACert }
 	deps.LogsOfEpoch = logs.OfEpoch

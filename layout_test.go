@@ -19,7 +19,8 @@ const module = "github.com/codepr/narwhal/"
 // an interface, and internal/node connects them.
 var mayImport = map[string]string{
 	// Commands
-	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
+	"cmd/narwhal": `internal/acme internal/https internal/tlstrust
+		access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/terminal executor fsm internal/dotenv internal/help internal/localrun
 		internal/node internal/stage internal/worker joblog link pipeline replica runner
 		supervise trace internal/textfile`,
@@ -37,10 +38,11 @@ var mayImport = map[string]string{
 		internal/settings internal/stage internal/storage internal/worker joblog link pipeline replica runner
 		sched secret supervise`,
 	"internal/drill":        "api api/client bundle fsm internal/localcluster",
-	"internal/localcluster": "api/client fsm internal/backoff supervise",
+	"internal/localcluster": "api/client fsm internal/backoff internal/tlstrust supervise",
 
 	// Node
 	"internal/node": `access agent api blob internal/history cluster internal/discovery
+		internal/acme internal/https internal/tlstrust
 		executor fsm heads inbox internal/backoff internal/errmark
 		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos`,
@@ -48,6 +50,8 @@ var mayImport = map[string]string{
 		internal/settings runner secret supervise`,
 	"internal/peer":   "agent api cluster copies fsm",
 	"internal/stage":  "",
+	"internal/https":  "internal/textfile internal/tlstrust",
+	"internal/acme":   "fsm internal/backoff",
 	"internal/doctor": "agent api cluster executor fsm internal/gitversion internal/settings runner",
 
 	// Cluster and state

@@ -68,6 +68,7 @@ type Cluster interface {
 type Leader struct {
 	ID      fsm.NodeID
 	APIAddr string // host:port
+	TLS     bool   // APIAddr serves HTTPS
 }
 
 // Member is a node in the cluster's membership list.
@@ -76,6 +77,7 @@ type Member struct {
 	Name    string     `json:"name"`
 	Addr    string     `json:"addr"`     // host:port, node to node
 	APIAddr string     `json:"api_addr"` // host:port
+	TLS     bool       `json:"tls,omitempty" doc:"True if api_addr serves HTTPS"`
 	Role    string     `json:"role" doc:"voter, nonvoter (replicates the Raft log without voting) or none"`
 	Leader  bool       `json:"leader"`
 	Alive   bool       `json:"alive"`
@@ -233,6 +235,8 @@ type Deps struct {
 	PipelineFile func(ctx context.Context, c fsm.Commit) (path string, data []byte, err error)
 	// ReadCommit fetches a commit and reads its pipeline file. It is nil if this node has no git.
 	ReadCommit func(ctx context.Context, request CommitRequest) CommitInfo
+	// ACME, if not nil, serves ACMEPath.
+	ACME http.Handler
 	// CA, if not nil, returns the certificate of the cluster's current CA in DER format.
 	CA func() []byte
 	// Metrics serves /metrics.

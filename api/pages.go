@@ -100,10 +100,11 @@ type PageFailover struct {
 }
 
 // PageFailover returns the failover data for the page that r requests. It is empty without a session, because node
-// addresses are not public. It is also empty over TLS, because an HTTPS page cannot call nodes over plain HTTP.
+// addresses are not public. An HTTPS page lists only nodes that serve HTTPS, because it cannot call the others.
 func (s *Server) PageFailover(r *http.Request) PageFailover {
 	caller, origin := callerOf(r.Context()), Origin(r)
-	if !caller.Session || !strings.HasPrefix(origin, "http:") {
+	secure := strings.HasPrefix(origin, "https:")
+	if !caller.Session {
 		return PageFailover{}
 	}
 	servedBy := s.deps.Cluster.Self()
@@ -116,10 +117,17 @@ func (s *Server) PageFailover(r *http.Request) PageFailover {
 		if err != nil || strings.ContainsAny(m.APIAddr, " ;,/'\"") || !m.Alive || m.ID == servedBy {
 			continue
 		}
-		if nodes = append(nodes, "http://"+m.APIAddr); len(nodes) == maxFailoverNodes {
-			break
+		switch {
+		case m.TLS:
+			nodes = append(nodes, "https://"+m.APIAddr)
+		case !secure:
+			nodes = append(nodes, "http://"+m.APIAddr)
 		}
 	}
+	if secure && len(nodes) == 0 {
+		return PageFailover{}
+	}
+	nodes = nodes[:min(len(nodes), maxFailoverNodes)]
 	return PageFailover{nodes, s.deps.Auth.NewTicket(caller, origin), s.deps.Auth.NewPass(caller, origin)}
 }
 

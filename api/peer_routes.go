@@ -24,6 +24,9 @@ func SealedPath(digest string) string { return nodePrefix + "/sealed/" + digest 
 // BundlePath returns the peer route of a bundle, for GET and PUT.
 func BundlePath(digest string) string { return nodePrefix + "/bundles/" + digest }
 
+// ACMEPath is the peer route of the ACME client's shared storage on the leader, by POST.
+const ACMEPath = nodePrefix + "/acme"
+
 // IndexPath is the peer route that returns the node's state index, in HeaderIndex.
 const IndexPath = nodePrefix + "/index"
 

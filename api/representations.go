@@ -117,6 +117,7 @@ type Node struct {
 	Role         string              `json:"role" doc:"voter, nonvoter or none"`
 	Addr         string              `json:"addr,omitempty"`
 	APIAddr      string              `json:"api_addr,omitempty"`
+	TLS          bool                `json:"tls,omitempty" doc:"True if api_addr serves HTTPS"`
 	Version      string              `json:"version,omitempty"`
 	Protocol     uint32              `json:"protocol" doc:"Newest node-to-node protocol version that the node supports"`
 	StateVersion uint32              `json:"state_version" doc:"Newest state version that the node can apply; a version is used only when all nodes support it"`
@@ -221,7 +222,7 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 		v := Node{
 			ID: m.ID, Name: m.Name, Alive: m.Alive, Leader: m.Leader, Role: m.Role, Addr: m.Addr, APIAddr: m.APIAddr,
 			Version: m.Version, DiskFull: m.Full, Bucket: m.Bucket, Used: m.Used, Protocol: m.Protocol,
-			StateVersion: m.StateVersion,
+			StateVersion: m.StateVersion, TLS: m.TLS,
 		}
 		if n, ok := s.Node(m.ID); ok {
 			v.fillFromState(n)

@@ -104,13 +104,14 @@ func (rt *router) routeToLeader(policy routePolicy, w http.ResponseWriter, r *ht
 
 // mayRedirect reports whether the client can follow a redirect to the leader. A browser does not send the session
 // cookie to another host, and a client that came through a proxy or another node may be unable to reach the leader.
+// A client may also not trust the certificate of a leader that serves HTTPS, which need not cover its advertised address.
 func (rt *router) mayRedirect(r *http.Request, leader Leader) bool {
 	indirect := r.Context().Value(fromPageKey) != nil || r.Header.Get(headerForwardedBy) != "" || rt.viaProxy(r)
-	return !rt.forward && leader.APIAddr != "" && !callerOf(r.Context()).Session && !indirect
+	return !rt.forward && leader.APIAddr != "" && !leader.TLS && !callerOf(r.Context()).Session && !indirect
 }
 
-// viaProxy reports whether a request came from a trusted proxy, or over HTTPS. The leader's own
-// address is plain HTTP, so a redirect to it would expose the token.
+// viaProxy reports whether a request came from a trusted proxy, or over HTTPS. Redirects go to a plain HTTP
+// address, so one would expose the token.
 func (rt *router) viaProxy(r *http.Request) bool {
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
 	return strings.HasPrefix(Origin(r), "https:") || err == nil && rt.proxies.contains(peer.Addr().Unmap())

@@ -140,6 +140,9 @@ func (s *Server) addClusterRoutes() {
 	if deps.Handoff != nil {
 		s.reg.peer.Handle(HandoffPath, deps.Handoff)
 	}
+	if deps.ACME != nil {
+		s.reg.peer.Handle("POST "+ACMEPath, deps.ACME)
+	}
 	nodes.register(s.reg)
 	nodes.registerRemoval(s.reg)
 	keys := &keyHandler{responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State}

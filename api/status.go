@@ -67,7 +67,9 @@ type LeaderView struct {
 	APIAddr string     `json:"api_addr"`
 	Self    bool       `json:"self" doc:"True if the responding node is the leader"`
 	// Others lets clients of streams fail over. Unlike the node list, it is visible to scoped tokens.
-	Others []string `json:"others,omitempty" doc:"API addresses (host:port) of the live nodes other than the responding one; a client can fail over to any of them"`
+	Others []string `json:"others,omitempty" doc:"API addresses (host:port) of the live nodes other than the responding one that serve plain HTTP; a client can fail over to any of them"`
+	// OthersTLS is separate from Others, because earlier clients would send their token to these nodes unencrypted.
+	OthersTLS []string `json:"others_tls,omitempty" doc:"Like others, for the nodes that serve HTTPS"`
 }
 
 func (h *clusterHandler) showLeader(_ context.Context, _ *struct{}) (*struct{ Body LeaderView }, error) {
@@ -85,7 +87,11 @@ func (h *clusterHandler) leaderView(leader Leader) LeaderView {
 		if m.ID == leader.ID {
 			v.Name = m.Name
 		}
-		if m.Alive && m.ID != h.cluster.Self() {
+		switch {
+		case !m.Alive || m.ID == h.cluster.Self():
+		case m.TLS:
+			v.OthersTLS = append(v.OthersTLS, m.APIAddr)
+		default:
 			v.Others = append(v.Others, m.APIAddr)
 		}
 	}

@@ -59,6 +59,7 @@ type Config struct {
 type NodeInfo struct {
 	Name     string // display name; default: the node ID
 	APIAddr  string // advertised host:port of the HTTP API
+	TLS      bool   // the API is served over HTTPS
 	Version  string
 	Protocol uint32 // version of the node-to-node protocol; defined by the caller
 	Oldest   uint32 // oldest Protocol that the node supports

@@ -139,7 +139,7 @@ func TestMetaFits(t *testing.T) {
 		Offer: NodeInfo{Name: strings.Repeat("ü", 200), APIAddr: strings.Repeat("h", 200),
 			Version: strings.Repeat("v", 99), Protocol: 1 << 31, Oldest: 1 << 31, State: 1 << 31,
 			CPU: 1 << 60, Memory: 1 << 60, Disk: 1 << 60, OS: strings.Repeat("o", 99), Arch: strings.Repeat("a", 99),
-			Zone: strings.Repeat("z", 99)}}
+			Zone: strings.Repeat("z", 99), TLS: true}}
 	for _, labels := range []map[string]string{nil, {"gpu": "a100"}, {"much": strings.Repeat("x", 400)}} {
 		m.Offer.Labels = labels
 		body, err := encodeMeta("0123456789abcdef0123456789abcdef", m)

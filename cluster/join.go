@@ -161,7 +161,10 @@ func (j *joiner) request(ctx context.Context, host string) ([]string, error) {
 // token names.
 func (j *joiner) verify(state tls.ConnectionState) error {
 	leaf := state.PeerCertificates[0]
-	clusterID, _ := certNames(leaf)
+	clusterID, nodeID := certNames(leaf)
+	if nodeID == "" { // the CA also signs certificates for the HTTPS API
+		return errors.New("the host's certificate is not that of a node; check that --join names the cluster port")
+	}
 	if j.rejoins != "" && clusterID != j.rejoins {
 		return errors.New("the host belongs to another cluster") // not final: it may have taken over a peer's address
 	}

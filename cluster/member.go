@@ -77,6 +77,7 @@ type meta struct {
 	Stopping   bool              `cbor:"21,keyasint,omitempty"`
 	Oldest     uint32            `cbor:"22,keyasint,omitempty"`
 	State      uint32            `cbor:"23,keyasint,omitempty"`
+	TLS        bool              `cbor:"130,keyasint,omitempty"`
 }
 
 // encodeMeta encodes an announcement. To fit metaMax, it truncates long strings and, if necessary, replaces the
@@ -88,7 +89,7 @@ func encodeMeta(clusterID string, m Member) ([]byte, error) {
 		Disk: m.Offer.Disk, OS: truncate(m.Offer.OS, 16), Arch: truncate(m.Offer.Arch, 16), Zone: truncate(m.Offer.Zone, 32),
 		Role: m.Role, Leaving: m.Leaving, Started: m.Started.Unix(), InLog: m.InLog, Hint: m.hint, Load: m.Load,
 		Stopping: m.stopping, Oldest: m.Offer.Oldest, State: m.Offer.State,
-		Labels: m.Offer.Labels,
+		Labels: m.Offer.Labels, TLS: m.Offer.TLS,
 	}
 	body, err := cbor.Marshal(out)
 	if err == nil && len(body) > metaMax {
@@ -117,7 +118,7 @@ func (m meta) member() Member {
 		Generation: m.Generation, Role: m.Role, Leaving: m.Leaving, Load: m.Load, InLog: m.InLog, hint: m.Hint, stopping: m.Stopping,
 		Started: time.Unix(m.Started, 0), LabelsHash: m.LabelsHash,
 		Offer: NodeInfo{Name: m.Name, APIAddr: m.API, Version: m.Version, Protocol: m.Protocol, Oldest: m.Oldest,
-			State: m.State, CPU: m.CPU,
+			State: m.State, TLS: m.TLS, CPU: m.CPU,
 			Memory: m.Memory, Disk: m.Disk, OS: m.OS, Arch: m.Arch, Zone: m.Zone, Labels: m.Labels},
 	}
 }

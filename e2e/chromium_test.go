@@ -34,7 +34,7 @@ type browserTab struct {
 
 // newBrowserTab starts Chromium, with narwhal.test resolving to this host. Browsers treat loopback as a secure
 // context, as they do TLS. The extra name lets a test reach a node outside a secure context, as users do.
-func newBrowserTab(t *testing.T) *browserTab {
+func newBrowserTab(t *testing.T, extra ...chromedp.ExecAllocatorOption) *browserTab {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
@@ -49,7 +49,7 @@ func newBrowserTab(t *testing.T) *browserTab {
 		chromedp.Flag("allow-pre-commit-input", true), // or input is dropped before the first frame
 		chromedp.WSURLReadTimeout(waitTimeout),
 	)
-	allocator, stop := chromedp.NewExecAllocator(t.Context(), options...)
+	allocator, stop := chromedp.NewExecAllocator(t.Context(), append(options, extra...)...)
 	ctx, closeTab := chromedp.NewContext(allocator)
 	b := &browserTab{t: t, ctx: ctx}
 	t.Cleanup(func() {

@@ -221,6 +221,10 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.useCache(c.UseCache)
 	case c.DropCache != nil:
 		return tx.dropCache(c.DropCache)
+	case c.SetACMEFile != nil:
+		return tx.setACMEFile(c.SetACMEFile)
+	case c.LockACME != nil:
+		return tx.lockACME(c.LockACME)
 	case c.ChangeHistory != nil:
 		return tx.changeHistory(c.ChangeHistory)
 	case c.SealLog != nil:

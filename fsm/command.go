@@ -47,6 +47,9 @@ type Command struct {
 
 	RemoveDeadNode *RemoveDeadNode `cbor:"70,keyasint,omitempty" since:"7"`
 
+	SetACMEFile *ACMEFile `cbor:"130,keyasint,omitempty" since:"8"`
+	LockACME    *LockACME `cbor:"131,keyasint,omitempty" since:"8"`
+
 	AddRepo     *AddRepo     `cbor:"100,keyasint,omitempty" since:"7"`
 	ChangeRepo  *ChangeRepo  `cbor:"101,keyasint,omitempty" since:"7"`
 	ObserveRepo *ObserveRepo `cbor:"102,keyasint,omitempty" since:"7"`

@@ -29,6 +29,11 @@ type SealedValue struct {
 // sealed value must be added here, to SameSealedValues and to reseal.
 func (s *State) SealedValues() iter.Seq[SealedValue] {
 	return func(yield func(SealedValue) bool) {
+		for _, v := range s.ACMEFiles("") {
+			if !yield(SealedValue{SealedInACME, "", v.Key, v.SealedFor(), v.Sealed}) {
+				return
+			}
+		}
 		for v := range values(s.secrets) {
 			if !yield(SealedValue{SealedInSecret, v.Repo, v.Name, v.Name, v.Sealed}) {
 				return
@@ -56,7 +61,7 @@ func (s *State) SameSealedValues(earlier *State) bool {
 		return false
 	}
 	return s.secrets.Root() == earlier.secrets.Root() && s.targets.Root() == earlier.targets.Root() &&
-		s.settings.Root() == earlier.settings.Root()
+		s.acme == earlier.acme && s.settings.Root() == earlier.settings.Root()
 }
 
 // Reseal replaces a ciphertext with one of the same value under another key. It does nothing if the record no longer
@@ -75,6 +80,8 @@ func (tx *txn) reseal(c *Reseal) error {
 	}
 	tx.dropResealed(c.Repo)
 	switch c.Kind {
+	case SealedInACME:
+		tx.resealACME(c)
 	case SealedInSecret:
 		if old, ok := tx.secrets.Get(nameKey(c.Repo, c.Name)); ok && bytes.Equal(old.Sealed, c.Was) {
 			next := *old

@@ -57,6 +57,8 @@ type snapshotHeader struct {
 	Repos    int `json:"repos,omitempty"`
 	Settings int `json:"settings,omitempty"`
 
+	ACME *acmeState `json:"acme,omitempty"`
+
 	StateVersion uint `json:"state_version,omitempty"`
 
 	LeaseBound time.Duration `json:"lease_bound,omitempty"`
@@ -98,7 +100,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 	err := enc.Encode(snapshotHeader{
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
-		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest,
+		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest, ACME: s.acme,
 		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq, SignIn: s.signIn.snapshot(),
@@ -187,7 +189,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo
 	tx.rotation = h.KeyRotation
-	tx.manifest = h.Manifest
+	tx.manifest, tx.acme = h.Manifest, h.ACME
 	if err := tx.readAll(dec.Decode, &h); err != nil {
 		return nil, fmt.Errorf("read snapshot at index %d: %w", h.Index, err)
 	}

@@ -43,6 +43,8 @@ type State struct {
 
 	manifest *Manifest // nil if it is empty
 
+	acme *acmeState // nil before its first change
+
 	changedBuilds []BuildID // builds whose timelines the last entry extended
 
 	builds *iradix.Tree[*Build]     // by BuildID

@@ -37,7 +37,8 @@ func keyPlanRow(u *userAPI, plan api.KeyRotationPlan) row {
 	if plan.Refusal != "" {
 		r.Facts = append(r.Facts, fact{Text: "cannot start now: " + plan.Refusal})
 	}
-	signIn := "All browser sessions end, including yours. " + newTokensAdvice
+	signIn := "All browser sessions end, including yours. With --tls auto, clients must trust the new CA. " +
+		newTokensAdvice
 	button := &form{
 		ID: "rotate-keys", Button: "Rotate", Target: "the cluster's keys", Confirm: r.Help + " " + signIn,
 		submit: func(values) (outcome, error) {

@@ -72,10 +72,10 @@ func (c *Client) follow(ctx context.Context, path string, query url.Values, hand
 }
 
 // discoverNodes fetches the addresses of the other nodes, so that a stream can resume there if this node fails. It
-// does nothing if the first address is a proxy (HTTPS or a path prefix), because a direct connection would bypass
-// the proxy and might be insecure.
+// uses only nodes with the scheme of the first address, so it never bypasses a proxy that terminates TLS for plain
+// nodes. It does nothing if that address has a path prefix, which only a proxy has.
 func (c *Client) discoverNodes(ctx context.Context) {
-	if c.addrs[0].Scheme != "http" || c.addrs[0].Path != "" || c.discovered.Load() != nil {
+	if c.addrs[0].Path != "" || c.discovered.Load() != nil {
 		return
 	}
 	leader, err := c.Leader(ctx)
@@ -83,13 +83,17 @@ func (c *Client) discoverNodes(ctx context.Context) {
 		return // the stream request will report the error
 	}
 	var others []*url.URL
-	for _, addr := range leader.Others {
+	scheme, addrs := c.addrs[0].Scheme, leader.Others
+	if scheme == "https" {
+		addrs = leader.OthersTLS
+	}
+	for _, addr := range addrs {
 		known := slices.ContainsFunc(c.addrs, func(u *url.URL) bool { return u.Host == addr })
 		host, _, err := net.SplitHostPort(addr)
 		// A remote node's loopback address cannot be reached from here.
 		remoteLoopback := net.ParseIP(host).IsLoopback() && !net.ParseIP(c.addrs[0].Hostname()).IsLoopback()
 		if err == nil && !known && !remoteLoopback {
-			others = append(others, &url.URL{Scheme: "http", Host: addr})
+			others = append(others, &url.URL{Scheme: scheme, Host: addr})
 		}
 	}
 	c.discovered.Store(&others)

@@ -27,6 +27,7 @@ type nodeFlags struct {
 	sizes               sizeFlags
 	webhooks            webhookFlags
 	access              accessFlags
+	tls                 tlsFlags
 	log                 flags.Log
 }
 
@@ -46,6 +47,7 @@ func (c *nodeFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&c.Name, "name", "",
 		"`name` of the node, also the value of its \"node\" label (default: the hostname up to the first dot)")
 	help.AddSection(f, "Network flags", c.registerNetwork)
+	help.AddSection(f, "HTTPS flags", c.tls.register)
 	help.AddSection(f, "Cluster flags", c.registerCluster)
 	help.AddSection(f, "Job flags", c.registerJob)
 	help.AddSection(f, "Docker flags", c.registerDocker)

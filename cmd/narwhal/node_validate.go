@@ -31,6 +31,7 @@ func (c *nodeFlags) complete() error {
 	for _, check := range []func() error{
 		c.checkDurations, c.checkExecutor, c.parseSizes, c.readSecrets, c.access.complete, c.log.Complete,
 		c.checkEndpoints, c.completeIdentity, c.parseLabels, c.checkReservations,
+		func() error { return c.tls.complete(&c.API) },
 	} {
 		if err := check(); err != nil {
 			return err

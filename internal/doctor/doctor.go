@@ -28,7 +28,7 @@ const (
 	gatherTimeout = 15 * time.Second // for a node's response
 )
 
-// Config connects a Doctor to its node. All fields are required.
+// Config connects a Doctor to its node. All fields but Certificates are required.
 type Config struct {
 	Host  Host
 	Flags []Flag
@@ -43,6 +43,8 @@ type Config struct {
 	// CheckToken asks a forge whether it accepts its token.
 	CheckToken func(context.Context, *fsm.NotificationTarget) fsm.DeliveryResult
 	Now        func() time.Time
+	// Certificates returns the node's HTTPS certificates.
+	Certificates func() []Certificate
 }
 
 // Doctor implements api.Doctor. It is safe for concurrent use.

@@ -56,7 +56,11 @@ func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, er
 		}
 		m := member{Node: n}
 		var err error
-		config := client.Config{Addrs: []string{n.APIAddr}, Token: d.Token, Patience: time.Nanosecond}
+		addr := n.APIAddr
+		if n.TLS {
+			addr = "https://" + addr
+		}
+		config := client.Config{Addrs: []string{addr}, Token: d.Token, Patience: time.Nanosecond, Transport: d.Transport}
 		if m.client, err = client.New(config); err != nil {
 			return nil, fmt.Errorf("node %s: %w", n.Name, err)
 		}

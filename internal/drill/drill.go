@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/codepr/narwhal/api"
@@ -23,6 +24,8 @@ import (
 type Config struct {
 	Client *client.Client // may use any node
 	Token  string         // API token, for requests to individual nodes
+	// Transport is for requests to individual nodes; nil for the default.
+	Transport http.RoundTripper
 
 	LeaderKills int // number of rounds that kill the leader
 	RunnerKills int // number of rounds that kill another node with running jobs

@@ -142,14 +142,14 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 // Client returns an API client that uses all running nodes.
 func (c *Cluster) Client() (*client.Client, error) {
 	var addrs []string
-	token := ""
+	token, dir := "", ""
 	for _, n := range c.Nodes {
 		if n.Running() && n.API != "" {
 			addrs = append(addrs, n.API)
-			token = n.Token
+			token, dir = n.Token, n.Dir
 		}
 	}
-	return client.New(client.Config{Addrs: addrs, Token: token})
+	return client.New(client.Config{Addrs: addrs, Token: token, Transport: Transport(dir)})
 }
 
 // Leader returns the running node that the API reports as the leader.

@@ -127,7 +127,8 @@ func (n *Node) Launch() error {
 func (n *Node) commandLine() []string {
 	listen, cluster := n.Host+":0", n.Host+":0"
 	if n.clusterAddr != "" {
-		listen, cluster = strings.TrimPrefix(n.API, "http://"), n.clusterAddr
+		_, listen, _ = strings.Cut(n.API, "://")
+		cluster = n.clusterAddr
 	}
 	args := []string{"node", "--data-dir", n.Dir, "--name", n.Name, "--listen", listen, "--cluster-listen", cluster,
 		"--executor", n.config.Executor, "--allow-protocol", "https,ssh," + n.config.Protocol,
@@ -293,7 +294,7 @@ func (n *Node) terminate(s syscall.Signal, timeout time.Duration) error {
 
 // Client returns an API client that uses only this node.
 func (n *Node) Client() (*client.Client, error) {
-	return client.New(client.Config{Addrs: []string{n.API}, Token: n.Token})
+	return client.New(client.Config{Addrs: []string{n.API}, Token: n.Token, Transport: Transport(n.Dir)})
 }
 
 // PID returns the process ID, or 0 if the node is not running.

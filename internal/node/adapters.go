@@ -76,7 +76,8 @@ func (v clusterView) Leader() (api.Leader, <-chan struct{}) {
 	if !snap.HasLeader {
 		return api.Leader{}, changed
 	}
-	return api.Leader{ID: fsm.NodeID(snap.Leader.ID), APIAddr: snap.Leader.Offer.APIAddr}, changed
+	offer := snap.Leader.Offer
+	return api.Leader{ID: fsm.NodeID(snap.Leader.ID), APIAddr: offer.APIAddr, TLS: offer.TLS}, changed
 }
 
 func (v clusterView) VerifyLeader(ctx context.Context) error {
@@ -122,7 +123,7 @@ func (v clusterView) Members() []api.Member {
 			continue // gossip keeps departed nodes for a while
 		}
 		members = append(members, api.Member{
-			ID: fsm.NodeID(m.ID), Name: m.Offer.Name, Addr: m.Addr, APIAddr: m.Offer.APIAddr,
+			ID: fsm.NodeID(m.ID), Name: m.Offer.Name, Addr: m.Addr, APIAddr: m.Offer.APIAddr, TLS: m.Offer.TLS,
 			Role: cmp.Or(roles[m.ID], "none"), Leader: snap.HasLeader && snap.Leader.ID == m.ID,
 			Alive: m.State == cluster.Alive, Full: m.Load.Full, Hangs: m.Load.Hangs, Open: m.Load.Open,
 			Version: m.Offer.Version, Protocol: m.Offer.Protocol, StateVersion: max(1, m.Offer.State),

@@ -38,8 +38,9 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 	if n.apiAddr, err = advertisedAddr(n.cfg.API.Advertise, bound, n.cfg.Cluster.Join); err != nil {
 		return err
 	}
+	n.boundAddr, _ = bound.(*net.TCPAddr)
 	if n.cfg.API.URL == "" {
-		n.cfg.API.URL, n.urlDetected = "http://"+n.apiAddr, true
+		n.cfg.API.URL, n.urlDetected = n.defaultPublicURL(), true
 	}
 	info, err := n.gossipInfo()
 	if err != nil {
@@ -77,7 +78,7 @@ func (n *node) gossipInfo() (cluster.NodeInfo, error) {
 	}
 	labels := n.cfg.Worker.Labels
 	return cluster.NodeInfo{
-		Name: n.cfg.Name, APIAddr: n.apiAddr,
+		Name: n.cfg.Name, APIAddr: n.apiAddr, TLS: n.cfg.API.TLS.Enabled,
 		Version: n.cfg.Version, Protocol: protocol, Oldest: oldestProtocol, State: fsm.StateVersion,
 		CPU: r.CPU, Memory: r.Memory, Disk: r.Disk, OS: runtime.GOOS, Arch: runtime.GOARCH,
 		Zone: labels["zone"], Labels: labels,
@@ -142,6 +143,9 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 		n.reportEngineWarnings()
 	}
 	if err := n.openBroker(); err != nil {
+		return err
+	}
+	if err := n.openHTTPS(); err != nil {
 		return err
 	}
 	return n.openAPI(stop)
@@ -230,6 +234,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	deps.Backups = backupEncrypter{n}
 	deps.Doctor = n.newDoctor()
+	deps.ACME = n.acmeLeader()
 	deps.CA = func() []byte { return n.cluster.Identity().CACert }
 	deps.LogsOfEpoch = logs.OfEpoch
 	deps.Remover = nodeRemover{n.storage, n.cluster}

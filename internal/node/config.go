@@ -7,6 +7,8 @@ import (
 
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/internal/acme"
+	"github.com/codepr/narwhal/internal/https"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/worker"
 )
@@ -34,6 +36,9 @@ type APIConfig struct {
 	Advertise string // host:port at which others reach the port; detected if empty
 	URL       string // the URL that users open; derived from the advertised address if empty
 	Forward   bool   // proxy writes to the leader instead of redirecting the client
+
+	TLS  https.Config
+	ACME acme.Config // requires TLS.Enabled
 
 	PublicRead     []string // repositories that can be read without a token
 	RateLimit      int      // requests per second for each token or anonymous address; 0 for no limit

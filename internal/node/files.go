@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/tlstrust"
 )
 
 // The files in the data directory from which the CLI on the same host learns how to reach the node. Only the user that
@@ -25,7 +27,10 @@ type nodeFiles struct {
 	API     string `json:"api"`     // URL
 	Cluster string `json:"cluster"` // host:port
 
+	LocalTLS string `json:"local_tls,omitempty"` // URL for clients on this host, if the API is served over HTTPS
+
 	apiToken, joinToken string
+	ca                  string // PEM; written only with LocalTLS
 }
 
 func writeNodeFiles(dir string, f nodeFiles, log *slog.Logger) error {
@@ -34,6 +39,9 @@ func writeNodeFiles(dir string, f nodeFiles, log *slog.Logger) error {
 		return fmt.Errorf("write %s: %w", nodeInfoFile, err)
 	}
 	files := map[string]string{nodeInfoFile: string(info), apiTokenFile: f.apiToken, joinTokenFile: f.joinToken}
+	if f.LocalTLS != "" {
+		files[tlstrust.CAFile] = strings.TrimSpace(f.ca)
+	}
 	for name, text := range files {
 		path := filepath.Join(dir, name)
 		if err := storage.WriteUsingBallast(dir, path+".new", []byte(text+"\n"), log); err != nil {

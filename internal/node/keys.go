@@ -5,14 +5,15 @@ import (
 
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/internal/rotation"
+	"github.com/codepr/narwhal/internal/tlstrust"
 )
 
 // useKeys updates everything that derives from the cluster's keys: the admin token, sessions, the encryption of
 // secrets, and the token files. It runs at startup and after each step of a key rotation.
 func (n *node) useKeys(id cluster.Identity) error {
-	var accepted [][]byte
+	accepted, cas := [][]byte(nil), [][]byte{id.CACert}
 	for _, keys := range id.AcceptedKeys()[1:] {
-		accepted = append(accepted, keys.APISecret)
+		accepted, cas = append(accepted, keys.APISecret), append(cas, keys.CACert)
 	}
 	if err := n.auth.SetSecrets(id.APISecret, accepted...); err != nil {
 		return err
@@ -21,7 +22,8 @@ func (n *node) useKeys(id cluster.Identity) error {
 		return err
 	}
 	return writeNodeFiles(n.cfg.DataDir, nodeFiles{
-		ID: id.NodeID, Name: n.cfg.Name, API: "http://" + n.apiAddr, Cluster: n.cluster.Addr().String(),
+		ID: id.NodeID, Name: n.cfg.Name, API: n.apiURL(), Cluster: n.cluster.Addr().String(),
+		LocalTLS: n.localTLSURL(), ca: tlstrust.Encode(cas...),
 		apiToken: n.auth.Token(), joinToken: n.cluster.Token(),
 	}, n.log)
 }

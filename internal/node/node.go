@@ -28,10 +28,13 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/acme"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/https"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/stage"
 	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/tlstrust"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/meter"
@@ -47,8 +50,9 @@ type node struct {
 	cfg         Config
 	process     Process
 	log         *slog.Logger
-	apiAddr     string // the advertised host:port
-	urlDetected bool   // cfg.API.URL was derived from apiAddr
+	apiAddr     string       // the advertised host:port
+	boundAddr   *net.TCPAddr // of the API port
+	urlDetected bool         // cfg.API.URL was derived from apiAddr
 
 	// Membership and replicated state.
 	cluster    *cluster.Cluster
@@ -70,6 +74,8 @@ type node struct {
 
 	// Requests from outside the cluster.
 	guard *portGuard
+	https *https.Server // nil without TLS
+	acme  *acme.Manager // nil without ACME
 	auth  *access.Auth
 	api   *api.Server
 	inbox *inbox.Inbox
@@ -114,6 +120,13 @@ func runOnce(ctx context.Context, cfg Config, process Process, log *slog.Logger)
 		return fmt.Errorf("--listen: %w", err)
 	}
 	defer func() { _ = public.Close() }()
+	plain, err := listenPlain(ctx, cfg.API.TLS)
+	if err != nil {
+		return err
+	}
+	if plain != nil {
+		defer plain.Close()
+	}
 	n := &node{cfg: cfg, process: process, log: log, replica: replica.New(), guard: &portGuard{}}
 	if err := n.discover(ctx); err != nil {
 		return err
@@ -131,7 +144,7 @@ func runOnce(ctx context.Context, cfg Config, process Process, log *slog.Logger)
 	if err := n.assemble(ctx, stop); err != nil {
 		return err
 	}
-	return stage.Run(ctx, n.startCore(ctx), n.startWork(ctx), n.startFront(ctx, public))
+	return stage.Run(ctx, n.startCore(ctx), n.startWork(ctx), n.startFront(ctx, public, plain))
 }
 
 // The names of stages and loops appear in /debug/status and must not change.
@@ -187,7 +200,7 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 }
 
 // startFront starts serving HTTP to clients and to other nodes.
-func (n *node) startFront(ctx context.Context, public net.Listener) *stage.Stage {
+func (n *node) startFront(ctx context.Context, public, plain net.Listener) *stage.Stage {
 	s := stage.New(ctx, "front")
 	s.Start("API", func(ctx context.Context) error {
 		select {
@@ -197,8 +210,11 @@ func (n *node) startFront(ctx context.Context, public net.Listener) *stage.Stage
 		}
 		n.printWelcome()
 		n.reviseReport()
-		return ignorePortClosed(ctx, n.api.Run(ctx, n.guard.listener(public), n.cluster.Listener(peer.ALPN)))
+		return ignorePortClosed(ctx, n.serveAPI(ctx, public, plain))
 	})
+	if n.acme != nil {
+		s.Start("ACME", n.acme.Run)
+	}
 	return s
 }
 
@@ -217,6 +233,10 @@ func (n *node) printWelcome() {
 	out := n.process.Stdout
 	fmt.Fprintf(out, "node %s is up, cluster %s\n", n.cfg.Name, n.cluster.Identity().ClusterID)
 	fmt.Fprintf(out, "open (once):   %s\n", n.api.LoginURL())
+	if c := n.cfg.API; c.TLS.Enabled && c.TLS.CertFile == "" && n.acme == nil {
+		fmt.Fprintf(out, "log in:        narwhal login %s --ca-fingerprint %s\n",
+			c.URL, tlstrust.FingerprintOf(n.cluster.Identity().CACert))
+	}
 	token := "--token-file " + filepath.Join(n.cfg.DataDir, joinTokenFile)
 	if n.process.ShowJoinToken {
 		token = "--token " + n.cluster.Token()

@@ -71,7 +71,7 @@ narwhal drill --yes`,
 		if f.drill.Token, err = r.findToken(); err != nil {
 			return err
 		}
-		f.drill.Client = r.client
+		f.drill.Client, f.drill.Transport = r.client, r.transport
 		return r.drill(ctx, f.drill)
 	}))
 	onCluster := cmd.RunE

@@ -112,6 +112,7 @@ func (r *remote) rotateKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	pinsClusterCA := r.pinsClusterCA(ctx)
 	keys, err := r.client.RotateKeys(ctx, client.NewKey())
 	if err != nil {
 		return err
@@ -134,6 +135,9 @@ func (r *remote) rotateKeys(ctx context.Context) error {
 		r.infof("rotated the keys; the new fingerprint is %s", rotation.Fingerprint)
 	}
 	r.printRotationAdvice(rotation, tokenFile)
+	if pinsClusterCA {
+		r.pinRotatedCA(ctx)
+	}
 	return r.print(rotation, func(io.Writer) {})
 }
 
@@ -205,6 +209,9 @@ func (r *remote) printRotationAdvice(rotation *api.KeyRotation, tokenFile string
 	if len(rotation.MustRejoin) > 0 {
 		r.infof("must rejoin: %s; copy the new join-token there, and start each with --join HOST --token-file FILE",
 			listKeyNodes(rotation.MustRejoin))
+	}
+	if strings.HasPrefix(r.addrs[0], "https://") {
+		r.infof("with --tls auto, clients, browsers and forges must now trust the new CA; `narwhal ca` prints it")
 	}
 	r.infof("earlier backups contain the old keys; save a new one with `narwhal snapshot save`")
 }

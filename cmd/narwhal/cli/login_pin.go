@@ -63,7 +63,10 @@ func (l *login) probe(ctx context.Context, roots *x509.CertPool) (*tls.Certifica
 	defer transport.CloseIdleConnections()
 	var errs []error
 	for _, addr := range l.addrs {
-		err := getHealth(ctx, transport, addr)
+		err := probeAddr(ctx, transport, addr)
+		if errors.Is(err, errRequiresHTTPS) {
+			return nil, exit.Misuse("%s: %w; the token was not sent", addr, err)
+		}
 		if rejected, ok := errors.AsType[*tls.CertificateVerificationError](err); ok || err == nil {
 			return rejected, nil
 		}
@@ -72,10 +75,13 @@ func (l *login) probe(ctx context.Context, roots *x509.CertPool) (*tls.Certifica
 	return nil, fmt.Errorf("%w: %w", client.ErrUnreachable, errors.Join(errs...))
 }
 
-func getHealth(ctx context.Context, transport http.RoundTripper, addr string) error {
+var errRequiresHTTPS = errors.New("the server requires HTTPS; use an https:// URL")
+
+// probeAddr requests a route that needs no token and that a node with TLS does not serve over plain HTTP.
+func probeAddr(ctx context.Context, transport http.RoundTripper, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, addr+"/healthz", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, addr+"/api/v1/ca", nil)
 	if err != nil {
 		return err
 	}
@@ -83,7 +89,11 @@ func getHealth(ctx context.Context, transport http.RoundTripper, addr string) er
 	if err != nil {
 		return err
 	}
-	return resp.Body.Close()
+	defer func() { _ = resp.Body.Close() }()
+	if next, err := resp.Location(); err == nil && req.URL.Scheme == "http" && next.Scheme == "https" {
+		return errRequiresHTTPS
+	}
+	return nil
 }
 
 // findCAByFingerprint returns the certificate in the server's chain that has the fingerprint of --ca-fingerprint.
@@ -127,4 +137,36 @@ func (l *login) confirmCA(cmd *cobra.Command, chain []*x509.Certificate) (string
 		return "", errors.New("login canceled; the token was not sent")
 	}
 	return ca, nil
+}
+
+// pinsClusterCA reports whether the command's context pins the cluster's own CA, which a key rotation replaces.
+func (r *remote) pinsClusterCA(ctx context.Context) bool {
+	if r.context.CA == "" || r.caFile != "" {
+		return false
+	}
+	ca, err := r.client.CA(ctx)
+	return err == nil && ca.Certificate == r.context.CA
+}
+
+// pinRotatedCA replaces the pin in the user's contexts after a key rotation. It gets the new CA over the connection
+// that was verified before the rotation; a new connection would fail. No other client follows a rotation by itself,
+// because the old key may have been stolen.
+func (r *remote) pinRotatedCA(ctx context.Context) {
+	ca, err := r.client.CA(ctx)
+	if err == nil {
+		err = updateContexts(func(f *contexts.File) error {
+			for name, c := range f.Contexts {
+				if c.CA == r.context.CA {
+					c.CA = ca.Certificate
+					f.Contexts[name] = c
+				}
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		r.infof("cannot pin the new CA in context %s; run `narwhal login` again: %v", r.contextName, err)
+		return
+	}
+	r.infof("context %s now pins the new CA, %s", r.contextName, ca.Fingerprint)
 }

@@ -122,7 +122,8 @@ func (n *Node) readNodeFiles() error {
 		return err
 	}
 	n.ID, n.API, n.Token = info.ID, info.API, strings.TrimSpace(string(token))
-	n.Config.API.Listen, n.Config.Cluster.Listen = strings.TrimPrefix(info.API, "http://"), info.Cluster
+	_, n.Config.API.Listen, _ = strings.Cut(info.API, "://")
+	n.Config.Cluster.Listen = info.Cluster
 	return nil
 }
 
@@ -165,7 +166,7 @@ func newClient(t testing.TB, nodes ...*Node) *client.Client {
 	if len(nodes) == 0 {
 		t.Fatal("no node is running")
 	}
-	cfg := client.Config{Token: nodes[0].Token}
+	cfg := client.Config{Token: nodes[0].Token, Transport: localcluster.Transport(nodes[0].Config.DataDir)}
 	for _, n := range nodes {
 		cfg.Addrs = append(cfg.Addrs, n.API)
 	}

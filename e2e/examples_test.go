@@ -209,6 +209,13 @@ func (x *example) start(t *testing.T, tc *testcluster.Cluster, repoFiles map[str
 	must(t, err)
 	sha, err := r.Git("rev-parse", "HEAD")
 	must(t, err)
+	if strings.Contains(x.file, "environment:") {
+		c, ctx := anyNode(t, tc), deadline(t, waitTimeout)
+		_, err = c.AddRepo(ctx, api.NewRepo{Name: r.Name, CloneURL: r.URL()})
+		must(t, err)
+		_, err = c.SetEnvironment(ctx, r.Name, "production", api.EnvironmentChange{Approvers: []string{"admin"}})
+		must(t, err)
+	}
 	if strings.Contains(x.title, ", inputs,") || strings.Contains(x.title, ", schedule,") {
 		_, values := x.inputs(t)
 		request := api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: values}

@@ -109,23 +109,40 @@ func (p policy) privileges(b *Build, j *Job) (all []*Restriction, privileged boo
 	return all, true
 }
 
-// trustedCacheScopes removes the fallback scopes that builds with fewer privileges than b can write. It does so for all
-// jobs of b, because their artifacts can reach the job that has the privileges.
+// barredFromRefCache reports whether a build of a branch or tag must not write that ref's caches, because it has failed
+// its verification, or lacks one in a repository where restrictions rely on it.
+func (p policy) barredFromRefCache(b *Build) bool {
+	c := &b.Commit
+	r, ok := p.repos.Get(nameKey(c.Repo))
+	if !ok || r.AddedBy == "" || c.Event == EventPullRequest || c.Bundle != "" {
+		return false
+	}
+	if b.Verification != "" {
+		return b.Verification != Verified || !p.fromRecordedURL(c)
+	}
+	return len(p.restrictions(c.Repo)) > 0
+}
+
+// trustedCacheScopes removes the scopes that builds with fewer privileges than b can write. It does so for all jobs of
+// b, because their artifacts can reach the job that has the privileges.
 func (s *State) trustedCacheScopes(b *Build, scopes []string) []string {
-	if b.Verification != Verified || len(scopes) == 1 {
+	c, p := &b.Commit, s.policy()
+	if b.Verification != Verified || len(scopes) == 1 || len(p.restrictions(c.Repo)) == 0 {
 		return scopes
 	}
-	p, fallbacks := s.policy(), scopes[1:]
-	if len(p.restrictions(b.Commit.Repo)) == 0 {
-		return scopes
-	}
+	own, fallbacks := scopes[0], scopes[1:]
 	for j := range s.Jobs(b.ID) {
 		restrictions, _ := p.privileges(b, j)
 		for _, r := range restrictions {
-			fallbacks = slices.DeleteFunc(fallbacks, func(ref string) bool { return !p.admitsRef(r, j.Repo, ref) })
+			fallbacks = slices.DeleteFunc(fallbacks, func(ref string) bool {
+				return !strings.HasPrefix(ref, "refs/") || !p.admitsRef(r, c.Repo, ref)
+			})
+			if c.Event == EventPullRequest { // an unverified build can claim the same pull request
+				own = "pull/verified/" + c.Ref
+			}
 		}
 	}
-	return scopes[:1+len(fallbacks)]
+	return append([]string{own}, fallbacks...)
 }
 
 // ShellRestriction returns the reason why only an admin may open a shell in a job, or "". A shell can read the job's

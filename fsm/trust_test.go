@@ -267,6 +267,9 @@ func TestCacheScopesFollowTrust(t *testing.T) {
 		{"main", request(EventPush, mainRef, nil), atHead, []string{mainRef}},
 		{"main", request(EventPush, mainRef, nil), notOnRef, []string{"bundle/" + mainRef, mainRef}},
 		{"main", request(EventPush, mainRef, nil), &RefVerification{Result: RemoteFailed}, []string{"bundle/" + mainRef, mainRef}},
+		{"main", request(EventPush, mainRef, func(c *AddBuild) { c.Commit.Fork = true }), notOnRef, []string{"bundle/" + mainRef, mainRef}},
+		{"main", request(EventPush, mainRef, nil), nil, []string{"bundle/" + mainRef, mainRef}},
+		{"refs/pull/**", request(EventPullRequest, "refs/pull/7/head", nil), atHead, []string{"pull/verified/refs/pull/7/head"}},
 		{"main v*", request(EventTag, tag, nil), atHead, []string{tag, mainRef}},
 		{"v*", request(EventTag, tag, nil), atHead, []string{tag}},
 		{"v2*", request(EventTag, tag, nil), atHead, []string{tag, mainRef}},
@@ -275,7 +278,7 @@ func TestCacheScopesFollowTrust(t *testing.T) {
 		env.must(setKey(env.restriction(tt.refs)))
 		b, _ := env.plan(tt.add, tt.git, pipeline.Job{Name: "build"}, usesKey)
 		if got := env.BuildCacheScopes(b); !slices.Equal(got, tt.want) {
-			t.Errorf("secret for %s, %s of %s: scopes %q, want %q", tt.refs, tt.git.Result, b.Commit.Ref, got, tt.want)
+			t.Errorf("secret for %s, %s of %s: scopes %q, want %q", tt.refs, b.Verification, b.Commit.Ref, got, tt.want)
 		}
 	}
 }

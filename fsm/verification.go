@@ -57,7 +57,7 @@ func (c *Commit) eventMatchesRef() bool {
 // only if a restriction may admit it.
 func (s *State) NeedsVerification(b *Build) bool {
 	c, p := &b.Commit, s.policy()
-	if s.version < sinceTrust || c.Fork || !p.fromRecordedURL(c) {
+	if s.version < sinceTrust || c.Fork && c.Event == EventPullRequest || !p.fromRecordedURL(c) {
 		return false
 	}
 	return c.Event != EventPullRequest || c.Unverified || slices.ContainsFunc(p.restrictions(c.Repo), func(r *Restriction) bool {

@@ -36,6 +36,9 @@ func newDeployLab(t *testing.T, pipeline string) (l deployLab, head string) {
 	return l, head
 }
 
+// ctx returns the context for one request.
+func (l deployLab) ctx() context.Context { return testnode.Context(l.t) }
+
 func (l deployLab) git(args ...string) string {
 	l.t.Helper()
 	out, err := l.repo.Git(args...)
@@ -57,7 +60,7 @@ func (l deployLab) commitOn(branch string) string {
 
 func (l deployLab) developer(name string) *client.Client {
 	l.t.Helper()
-	token, err := l.admin.CreateToken(testnode.Context(l.t), api.NewToken{Name: name, Role: "developer"}, client.NewKey())
+	token, err := l.admin.CreateToken(l.ctx(), api.NewToken{Name: name, Role: "developer"}, client.NewKey())
 	must(l.t, err)
 	c, err := client.New(client.Config{Addrs: []string{l.node.API}, Token: token.Secret})
 	must(l.t, err)
@@ -71,7 +74,7 @@ func (l deployLab) report(event fsm.Event, ref, sha string) fsm.BuildID {
 		"repo": "acme/api", "clone_url": l.repo.URL(), "commit": sha, "ref": ref, "event": string(event),
 	})
 	must(l.t, err)
-	req, err := http.NewRequestWithContext(testnode.Context(l.t), http.MethodPost, l.node.API+"/commit", bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(l.ctx(), http.MethodPost, l.node.API+"/commit", bytes.NewReader(body))
 	must(l.t, err)
 	req.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + l.node.Token}}
 	resp, err := http.DefaultClient.Do(req)
@@ -116,14 +119,14 @@ jobs:
       - command: 'true'
       - {when: {branch: never}, secrets: [KEY], command: 'false'}
 `)
-	ctx, key := testnode.Context(t), client.SecretKey{Repo: "acme/api", Name: "KEY"}
+	key := client.SecretKey{Repo: "acme/api", Name: "KEY"}
 	restrict := func(refs []string, events ...fsm.Event) {
 		t.Helper()
-		must(t, l.admin.RestrictSecret(ctx, key, api.RestrictionChange{Refs: refs, Events: append([]fsm.Event{}, events...)}))
+		must(t, l.admin.RestrictSecret(l.ctx(), key, api.RestrictionChange{Refs: refs, Events: append([]fsm.Event{}, events...)}))
 	}
-	must(t, l.admin.SetSecret(ctx, "acme/api", "KEY", "the-first-value"))
+	must(t, l.admin.SetSecret(l.ctx(), "acme/api", "KEY", "the-first-value"))
 	restrict([]string{"main", "v*"}, fsm.EventPush, fsm.EventTag)
-	must(t, l.admin.SetSecret(ctx, "acme/api", "KEY", "the-second-value"))
+	must(t, l.admin.SetSecret(l.ctx(), "acme/api", "KEY", "the-second-value"))
 	const main = "refs/heads/main"
 	l.want(l.report(fsm.EventPush, main, first), "")
 
@@ -159,21 +162,21 @@ secrets: [KEY]
 jobs:
   test: {steps: [{command: 'test "$KEY" = of-the-repository'}]}
   deploy:
-    needs: test
+    needs: [test]
     environment: {name: production, url: "https://acme.test/${NARWHAL_BRANCH}"}
     steps: [{command: 'test "$KEY $NARWHAL_ENVIRONMENT" = "of-the-environment production"'}]
 `)
-	ctx, release, bob := testnode.Context(t), l.developer("release"), l.developer("bob")
-	_, err := l.admin.SetEnvironment(ctx, "acme/api", "production", api.EnvironmentChange{Approvers: []string{"release"}})
+	release, bob := l.developer("release"), l.developer("bob")
+	_, err := l.admin.SetEnvironment(l.ctx(), "acme/api", "production", api.EnvironmentChange{Approvers: []string{"release"}})
 	must(t, err)
-	must(t, l.admin.SetSecret(ctx, "acme/api", "KEY", "of-the-repository"))
-	must(t, l.admin.StoreSecret(ctx, client.SecretKey{Repo: "acme/api", Environment: "production", Name: "KEY"},
+	must(t, l.admin.SetSecret(l.ctx(), "acme/api", "KEY", "of-the-repository"))
+	must(t, l.admin.StoreSecret(l.ctx(), client.SecretKey{Repo: "acme/api", Environment: "production", Name: "KEY"},
 		api.SecretChange{Value: "of-the-environment"}))
 	l.want(l.report(fsm.EventPush, "refs/heads/topic", l.commitOn("topic")), "environment production is restricted")
 
-	_, err = l.admin.RenameRepo(ctx, "acme/api", "acme/core") // encrypts the environment's secret for the new name
+	_, err = l.admin.RenameRepo(l.ctx(), "acme/api", "acme/core") // encrypts the environment's secret for the new name
 	must(t, err)
-	b, err := bob.CreateBuild(ctx, api.NewBuild{Repo: "acme/core"}, client.NewKey())
+	b, err := bob.CreateBuild(l.ctx(), api.NewBuild{Repo: "acme/core"}, client.NewKey())
 	must(t, err)
 	deploy := fsm.JobID{Build: b.ID, Seq: 2}
 	testnode.Await(t, "the job to be held", func(ctx context.Context) (bool, error) {
@@ -181,22 +184,22 @@ jobs:
 		return j.Status == fsm.Held, err
 	})
 	for _, c := range []*client.Client{bob, l.admin} {
-		_, err = c.Approve(ctx, deploy)
+		_, err = c.Approve(l.ctx(), deploy)
 		wantForbidden(t, err, "only release can")
 	}
-	_, err = bob.OpenShell(ctx, fsm.JobID{Build: b.ID, Seq: 1})
+	_, err = bob.OpenShell(l.ctx(), fsm.JobID{Build: b.ID, Seq: 1})
 	wantForbidden(t, err, "requires the role admin")
-	_, err = release.Approve(ctx, deploy)
+	_, err = release.Approve(l.ctx(), deploy)
 	must(t, err)
 	l.want(b.ID, "")
 
-	all, err := bob.Environments(ctx, "acme/core")
+	all, err := bob.Environments(l.ctx(), "acme/core")
 	must(t, err)
 	d := all[0].Current
 	if d == nil || d.SHA != head || d.StartedBy != "bob" || d.ApprovedBy != "release" || d.URL != "https://acme.test/main" {
 		t.Errorf("current deployment: %+v", d)
 	}
-	if list, err := bob.Deployments(ctx, "", "production", 10); err != nil || len(list) != 1 || list[0].Job != deploy {
+	if list, err := bob.Deployments(l.ctx(), "", "production", 10); err != nil || len(list) != 1 || list[0].Job != deploy {
 		t.Errorf("deployments: %+v, %v", list, err)
 	}
 }

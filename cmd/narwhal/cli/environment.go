@@ -73,6 +73,9 @@ narwhal environment set preview --repo acme/api --unrestricted`,
 			r.infof("warning: %s has no protected refs yet; set them with `narwhal config set %s main --repo %s`",
 				repo, fsm.ProtectedRefsSetting, repo)
 		}
+		if env.Restriction != nil {
+			r.reportRemote(ctx, repo)
+		}
 		return r.print(env, func(w io.Writer) { showEnvironments(w, []api.Environment{env}) })
 	}))
 }

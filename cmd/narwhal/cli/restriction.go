@@ -129,13 +129,18 @@ func (r *remote) reportRestriction(ctx context.Context, key client.SecretKey) bo
 	r.infof("secret %s is restricted to %s", key.Name, all[i].Restriction)
 	if key.Repo == "" || fsm.IsGroup(key.Repo) {
 		r.infof("only repositories from `narwhal repo add` can get a restricted secret")
-		return true
+	} else {
+		r.reportRemote(ctx, key.Repo)
 	}
-	repo, err := r.client.Repo(ctx, key.Repo)
+	return true
+}
+
+// reportRemote prints the URL with which the commits of a repository are verified.
+func (r *remote) reportRemote(ctx context.Context, name string) {
+	repo, err := r.client.Repo(ctx, name)
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status == http.StatusNotFound || err == nil && repo.CloneURL == "" {
-		r.infof("warning: no build gets the secret until you add %s with `narwhal repo add`", key.Repo)
+		r.infof("warning: the restriction refuses all builds until you add %s with `narwhal repo add`", name)
 	} else if err == nil {
 		r.infof("commits are verified with %s", repo.CloneURL)
 	}
-	return true
 }

@@ -42,11 +42,11 @@ var mayImport = map[string]string{
 
 	// Node
 	"internal/node": `access agent api blob internal/history cluster internal/discovery
-		internal/acme internal/https internal/tlstrust
+		internal/acme internal/connector internal/forge internal/https internal/tlstrust
 		executor fsm heads inbox internal/backoff internal/errmark
 		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos`,
-	"internal/worker": `blob checkout cluster executor fsm internal/gitversion internal/textfile link pipeline
+	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/gitversion internal/textfile link pipeline
 		internal/settings runner secret supervise`,
 	"internal/peer":   "agent api cluster copies fsm",
 	"internal/stage":  "",
@@ -73,6 +73,7 @@ var mayImport = map[string]string{
 	"heads":               "fsm internal/backoff internal/oneline internal/settings",
 	"internal/latepush":   "agent fsm heads",
 	"notice":              "fsm internal/backoff internal/forge internal/webhooksig",
+	"internal/connector":  "api fsm internal/errmark internal/forge",
 	"internal/forge":      "fsm",
 	"internal/origin":     "fsm",
 	"internal/repos":      "fsm internal/origin internal/settings",

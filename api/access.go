@@ -86,6 +86,12 @@ var routeAccess = map[string]access.Requirement{
 	"DELETE " + prefix + "/repos/{repo...}":   admin,
 	"POST " + prefix + "/repos/{repo}/rename": clusterAdmin, // the new name decides which secrets and tokens apply
 
+	// Connected forges, and the pages that list their repositories.
+	"POST " + prefix + "/forges":                clusterAdmin,
+	"GET " + prefix + "/forges/{address}/repos": clusterAdmin,
+	"GET /settings/forges/{address...}":         clusterAdmin,
+	"POST /settings/forges/{address...}":        clusterAdmin,
+
 	// Repository settings and incoming webhooks.
 	"GET " + prefix + "/hooks":                developer,
 	"GET " + prefix + "/hooks/{id}":           developer,

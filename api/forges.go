@@ -42,6 +42,20 @@ type Forge struct {
 	Kind    fsm.TargetKind `json:"kind"`
 	URL     string         `json:"url" doc:"Base URL of the forge API"`
 	Told
+
+	WebURL    string `json:"web_url,omitempty" doc:"The forge's start page. This field and the following ones are set only for a connected forge"`
+	Product   string `json:"product,omitempty" example:"Forgejo"`
+	Account   string `json:"account,omitempty" doc:"The user of the token, or the name of the GitHub App"`
+	AppID     int64  `json:"app_id,omitempty"`
+	PublicURL string `json:"public_url,omitempty" doc:"Where the forge reaches the cluster; absent if the leader's own URL applies"`
+}
+
+func forgeOf(target *fsm.NotificationTarget) Forge {
+	f := Forge{Address: target.Short(), Kind: target.Kind, URL: target.URL, Told: deliveryStatsOf(target)}
+	if c := target.Connection; c != nil {
+		f.WebURL, f.Product, f.Account, f.AppID, f.PublicURL = c.WebURL, c.Product, c.Account, c.AppID, c.PublicURL
+	}
+	return f
 }
 
 // NewForge is a request to configure a forge.
@@ -94,7 +108,7 @@ func (h *notificationHandler) listForges(ctx context.Context, in *struct {
 	var all []Forge
 	for target := range stateOf(ctx).NotificationTargets() {
 		if target.Kind != fsm.KindWebhook {
-			all = append(all, Forge{Address: target.Short(), Kind: target.Kind, URL: target.URL, Told: deliveryStatsOf(target)})
+			all = append(all, forgeOf(target))
 		}
 	}
 	out = &forgeList{}
@@ -123,6 +137,10 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"address %.80q: must be the start of a clone URL without https://, such as git.example.com or "+
 				"git.example.com/acme", in.Address)
+	}
+	if old, ok := stateOf(ctx).NotificationTarget(fsm.ForgeTargetName(address)); ok && old.Connection != nil {
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"forge %s is connected; replace its credentials with `narwhal forge connect`", address)
 	}
 	host, _, _ := strings.Cut(address, "/")
 	target := fsm.NotificationTarget{

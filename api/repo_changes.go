@@ -13,11 +13,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/repos"
+	"github.com/codepr/narwhal/internal/settings"
 )
 
 // NewRepo is a request to add a repository.
 type NewRepo struct {
-	CloneURL string `json:"clone_url" minLength:"1" maxLength:"2048" doc:"Git URL, also in the form git@host:path" example:"https://github.com/acme/api.git"`
+	CloneURL string `json:"clone_url" minLength:"1" maxLength:"2048" doc:"Git URL, also in the form git@host:path, or a path on the connected forge" example:"https://github.com/acme/api.git"`
 	Name     string `json:"name,omitempty" doc:"Repository name; defaults to the path of clone_url" example:"acme/api"`
 	RepoOptions
 }
@@ -39,11 +40,17 @@ type RepoResult struct {
 	Repo          Repo   `json:"repo"`
 	WebhookSecret string `json:"webhook_secret,omitempty" doc:"The generated webhook secret. No later response includes it"`
 	RemoteError   string `json:"remote_error,omitempty" doc:"Why the remote could not be read, and what to do. The change is stored nevertheless"`
+	ForgeError    string `json:"forge_error,omitempty" doc:"Why the connected forge did not find the repository or change its webhook. The change is stored nevertheless"`
 }
 
 type repoResultOutput struct {
 	Index uint64 `header:"X-Narwhal-Index"`
 	Body  RepoResult
+}
+
+type repoRemovalOutput struct {
+	Index   uint64 `header:"X-Narwhal-Index"`
+	Warning string `header:"X-Narwhal-Warning" doc:"Why the repository's webhook remains at its forge"`
 }
 
 // RepoPathInput holds the repository that a path names.
@@ -59,6 +66,7 @@ type repoChangeHandler struct {
 	proposer    *proposer
 	sealer      Sealer
 	listRefs    RefLister
+	forges      ForgeAPI // may be nil
 	checkCommit func(fsm.Commit) error
 }
 
@@ -71,7 +79,8 @@ func (h *repoChangeHandler) register(reg *registrar) {
 		}
 	}
 	huma.Register(reg.api, operation("add-repo", http.MethodPost, "/repos", "Add a repository",
-		"Reads the default branch from the remote. A repository that a build has created keeps its history.",
+		"Reads the default branch from the remote, and registers the webhook if the forge is connected. "+
+			"A repository that a build has created keeps its history.",
 		http.StatusCreated), h.add)
 	huma.Register(reg.api, operation("change-repo", http.MethodPatch, "/repos/{repo...}", "Change a repository",
 		"Reads the default branch from the remote again if the URL or the credentials change, or if the body is {}.",
@@ -80,7 +89,8 @@ func (h *repoChangeHandler) register(reg *registrar) {
 		"Its builds, secrets, settings, schedules, caches and token scopes move to the new name.",
 		http.StatusOK), h.rename)
 	huma.Register(reg.api, operation("remove-repo", http.MethodDelete, "/repos/{repo...}", "Remove a repository",
-		"Deletes its builds, secrets, settings, schedules and caches. Fails with 409 while one of its jobs runs.",
+		"Deletes its builds, secrets, settings, schedules, caches and registered webhook. Fails with 409 while one "+
+			"of its jobs runs.",
 		http.StatusNoContent), h.remove)
 }
 
@@ -89,9 +99,10 @@ func (h *repoChangeHandler) add(ctx context.Context, in *struct {
 	Body NewRepo
 },
 ) (*repoResultOutput, error) {
-	cloneURL := origin.Normalize(in.Body.CloneURL)
-	name := cmp.Or(strings.TrimSpace(in.Body.Name), origin.RepoName(cloneURL))
-	if p := h.checkRepo(ctx, name, cloneURL); p != nil {
+	s := stateOf(ctx)
+	cloneURL, p := expandCloneURL(s, in.Body.CloneURL)
+	name := cmp.Or(strings.TrimSpace(in.Body.Name), defaultRepoName(s, cloneURL))
+	if p := cmp.Or(p, h.checkRepo(ctx, name, cloneURL), checkWebhookRequest(s, cloneURL, in.Body.RepoOptions)); p != nil {
 		return nil, p
 	}
 	if r, ok := stateOf(ctx).Repo(name); ok && r.AddedBy != "" {
@@ -103,9 +114,15 @@ func (h *repoChangeHandler) add(ctx context.Context, in *struct {
 		return nil, err
 	}
 	result := RepoResult{WebhookSecret: secret}
-	c := fsm.AddRepo{Name: name, CloneURL: cloneURL, Forge: origin.Forge(cloneURL), Settings: values, By: callerOf(ctx).Name}
-	c.DefaultBranch, result.RemoteError = h.readDefaultBranch(ctx, name, cloneURL, values, nil)
+	c := fsm.AddRepo{Name: name, CloneURL: cloneURL, Settings: values, By: callerOf(ctx).Name}
+	c.Link, c.Forge, result.ForgeError = h.findLink(ctx, cloneURL)
+	c.Forge = cmp.Or(c.Forge, origin.Forge(cloneURL))
+	c.DefaultBranch, result.RemoteError = h.readDefaultBranch(ctx, name, cloneURL, values, nil, c.Link)
 	applied, err := h.proposer.Propose(ctx, fsm.Command{AddRepo: &c})
+	register := cmp.Or(in.Body.RegisterWebhook, new(in.Body.Settings[settings.Poll] == ""))
+	if err == nil && c.Link != nil && *register {
+		result.ForgeError = webhookSync{h, name, nil, &applied}.run(ctx, true)
+	}
 	return h.respond(ctx, name, in.origin, result, applied, err)
 }
 
@@ -126,16 +143,22 @@ func (h *repoChangeHandler) change(ctx context.Context, in *struct {
 		}
 	}
 	cloneURL := cmp.Or(c.CloneURL, r.CloneURL)
+	if p := checkWebhookRequest(stateOf(ctx), cloneURL, in.Body.RepoOptions); p != nil {
+		return nil, p
+	}
 	values, secret, err := h.repoSettings(ctx, r.Name, cloneURL, in.Body.RepoOptions, c.Unset)
 	if err != nil {
 		return nil, err
 	}
 	result := RepoResult{WebhookSecret: secret}
-	c.Set = values
+	c.Set, result.ForgeError = values, h.relink(ctx, r, &c, in.Body.RepoOptions)
 	if cloneURL != "" && affectsRemote(&c) {
-		c.DefaultBranch, result.RemoteError = h.readDefaultBranch(ctx, r.Name, cloneURL, c.Set, c.Unset)
+		c.DefaultBranch, result.RemoteError = h.readDefaultBranch(ctx, r.Name, cloneURL, c.Set, c.Unset, c.Link)
 	}
 	applied, err := h.proposer.Propose(ctx, fsm.Command{ChangeRepo: &c})
+	if register, ok := webhookChange(r, &c, in.Body.RepoOptions); ok && err == nil {
+		result.ForgeError = cmp.Or(result.ForgeError, webhookSync{h, r.Name, r, &applied}.run(ctx, register))
+	}
 	return h.respond(ctx, r.Name, in.origin, result, applied, err)
 }
 
@@ -162,8 +185,9 @@ func (h *repoChangeHandler) rename(ctx context.Context, in *struct {
 	return h.respond(ctx, name, in.origin, RepoResult{}, applied, err)
 }
 
-func (h *repoChangeHandler) remove(ctx context.Context, in *struct{ RepoPathInput }) (*indexOutput, error) {
-	if _, p := visibleRepo(ctx, in.Repo); p != nil {
+func (h *repoChangeHandler) remove(ctx context.Context, in *struct{ RepoPathInput }) (*repoRemovalOutput, error) {
+	r, p := visibleRepo(ctx, in.Repo)
+	if p != nil {
 		return nil, p
 	}
 	if err := checkUnsetAll(ctx, in.Repo); err != nil {
@@ -173,7 +197,14 @@ func (h *repoChangeHandler) remove(ctx context.Context, in *struct{ RepoPathInpu
 	if err != nil {
 		return nil, h.repoProblem(in.Repo, err)
 	}
-	return &indexOutput{Index: applied.Index}, nil
+	out := &repoRemovalOutput{Index: applied.Index}
+	if hasWebhook(r) {
+		if err := h.removeWebhook(ctx, r); err != nil {
+			out.Warning = err.Error()
+			h.log.Warn("the webhook of a removed repository remains at its forge", "repo", r.Name, "error", err)
+		}
+	}
+	return out, nil
 }
 
 // respond returns the repository as it is after a command, or the command's error.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -19,6 +20,8 @@ type RepoOptions struct {
 
 	GenerateDeployKey     bool `json:"generate_deploy_key,omitempty" doc:"Create an SSH key for cloning, replacing any other. The repository's deploy_key is its public half"`
 	GenerateWebhookSecret bool `json:"generate_webhook_secret,omitempty" doc:"Create a webhook secret, replacing any other. Only this response includes it"`
+
+	RegisterWebhook *bool `json:"register_webhook,omitempty" doc:"Register the repository's webhook at its connected forge, or remove it if false. For a new repository, the default is true unless it is polled"`
 }
 
 // remoteTimeout limits the wait for a remote. It is shorter than a client's wait for the response.
@@ -85,9 +88,13 @@ func affectsRemote(c *fsm.ChangeRepo) bool {
 // readDefaultBranch asks the remote for its default branch, with the credentials that the repository will have after
 // the change. If that fails, it returns the reason.
 func (h *repoChangeHandler) readDefaultBranch(ctx context.Context, repo, cloneURL string, set []fsm.SettingValue,
-	unset []string,
+	unset []string, link *fsm.ForgeLink,
 ) (branch, failure string) {
 	access := stateOf(ctx).CloneAccess(repo, cloneURL)
+	if viaForge := stateOf(ctx).ForgeAccess(repo, cloneURL); link != nil && viaForge != nil {
+		access = cmp.Or(access, viaForge)
+		access.Forge, access.ForgePath = viaForge.Forge, viaForge.ForgePath
+	}
 	for _, name := range unset {
 		access = access.With(repo, fsm.SettingValue{Name: name})
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -26,6 +27,10 @@ type RepoRecord struct {
 	HasCredentials   bool   `json:"has_credentials,omitempty" doc:"True if the repository has clone credentials"`
 	HasWebhookSecret bool   `json:"has_webhook_secret,omitempty" doc:"True if the repository has its own webhook secret"`
 	DeployKey        string `json:"deploy_key,omitempty" doc:"Public half of the deploy key; only for a single repository"`
+
+	ConnectedForge    string `json:"connected_forge,omitempty" doc:"Address of the connected forge that the repository is on; needs a token for the repository"`
+	ForgeCredentials  bool   `json:"forge_credentials,omitempty" doc:"True if the repository is cloned with that forge's credentials"`
+	RegisteredWebhook string `json:"registered_webhook,omitempty" doc:"URL of the webhook that the cluster has registered at the forge"`
 }
 
 // repoRecord returns the record of a repository, without its deploy key. Poll errors can contain the output of git,
@@ -53,6 +58,13 @@ func repoRecord(ctx context.Context, name string) RepoRecord {
 			v.HasCredentials = true
 		case settings.WebhookSecret:
 			v.HasWebhookSecret = true
+		}
+	}
+	if forge, _, ok := s.ConnectedForge(r.CloneURL); ok && caller.Authenticated() && fsm.Covers(caller.Scope, name) {
+		v.ConnectedForge = forge.Short()
+		if r.Link != nil {
+			v.ForgeCredentials = !v.HasCredentials && !strings.HasPrefix(r.CloneURL, "ssh:")
+			v.RegisteredWebhook = r.Link.WebhookURL
 		}
 	}
 	return v

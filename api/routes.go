@@ -73,7 +73,7 @@ func (s *Server) addRepoRoutes() {
 	views.register(s.reg)
 	changes := &repoChangeHandler{
 		responder: s.responder, views: views, state: s.deps.State, proposer: s.proposals, sealer: s.deps.Sealer,
-		listRefs: s.deps.Refs, checkCommit: s.config.Check,
+		listRefs: s.deps.Refs, checkCommit: s.config.Check, forges: s.deps.Forges,
 	}
 	changes.register(s.reg)
 }
@@ -118,6 +118,10 @@ func (s *Server) addSettingsRoutes() {
 	}
 	notifications.registerForges(s.reg)
 	notifications.registerWebhooks(s.reg)
+	connections := &connectionHandler{
+		targets: notifications, forges: deps.Forges, address: s.address, flags: config.settingFlags(),
+	}
+	connections.register(s.reg)
 	tokens := &tokenHandler{
 		responder: s.responder, auth: deps.Auth, proposer: s.proposals, state: deps.State, now: config.Now,
 	}

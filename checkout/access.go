@@ -20,8 +20,16 @@ type Access struct {
 	HostKeys string
 	// Submodules is true if submodules on the same server also get the credentials.
 	Submodules bool
+	// Forge, if not nil, supplies the credentials for HTTP if Credentials is empty. Submodules never get those.
+	Forge LoginSource
 	// Err is set if the credentials cannot be read. Every connection to the server then fails with it.
 	Err error
+}
+
+// LoginSource supplies credentials that can expire. It is asked before each git command.
+type LoginSource interface {
+	// Login returns USER:TOKEN. Its error wraps ErrAuth, or ErrTransport if a retry can succeed.
+	Login(ctx context.Context) (string, error)
 }
 
 type accessKey struct{}
@@ -61,6 +69,11 @@ func (g git) withAccess(ctx context.Context, inv invocation) (_ invocation, clea
 		return inv, nil, fmt.Errorf("%w: %w", ErrAuth, access.Err)
 	}
 	inv.login = access.Credentials
+	if inv.login == "" && access.Forge != nil && inv.remote.isHTTP() && inv.remote.superproject == "" {
+		if inv.login, err = access.Forge.Login(ctx); err != nil {
+			return inv, nil, err
+		}
+	}
 	if access.Key == "" && access.HostKeys == "" || inv.remote.scheme != "ssh" {
 		return inv, func() {}, nil
 	}

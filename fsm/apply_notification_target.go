@@ -18,6 +18,9 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	if tx.version < 3 { // older nodes cannot send notifications
 		return ErrVersionTooNew
 	}
+	if next.Connection != nil && tx.version < sinceTrust {
+		return fmt.Errorf("%w: upgrade all nodes before you connect a forge", ErrVersionTooNew)
+	}
 	old, known := tx.targets.Get([]byte(next.Name))
 	if !known && tx.countTargets() >= maxTargets {
 		return ErrTooMany

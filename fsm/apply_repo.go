@@ -110,7 +110,7 @@ func (tx *txn) changeRepo(c *ChangeRepo) error {
 		r.AddedBy = cmp.Or(r.AddedBy, c.By)
 		tx.audit(AuditEvent{Did: AuditRepoURLSet, By: c.By, On: c.CloneURL, Repo: c.Name})
 	}
-	r.Link = cmp.Or(c.Link, r.Link)
+	tx.setLink(&r, c.Link, c.By)
 	if c.DefaultBranch != "" { // the remote can be read
 		r.DefaultBranch, r.PollError, r.PollFailedAt = c.DefaultBranch, "", time.Time{}
 	}

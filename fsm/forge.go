@@ -108,3 +108,16 @@ func (s *State) ForgeAccess(repo, cloneURL string) *CloneAccess {
 func sameRemote(a, b string) bool {
 	return server(a) == server(b) && Commit{CloneURL: a}.Address() == Commit{CloneURL: b}.Address()
 }
+
+// setLink replaces the link of r, unless link is nil.
+func (tx *txn) setLink(r *Repo, link *ForgeLink, by string) {
+	switch {
+	case link == nil:
+		return
+	case link.WebhookURL != "":
+		tx.audit(AuditEvent{Did: AuditRepoWebhookSet, By: by, On: link.WebhookURL, Repo: r.Name})
+	case r.Link != nil && r.Link.WebhookURL != "":
+		tx.audit(AuditEvent{Did: AuditRepoWebhookRemoved, By: by, On: r.Link.WebhookURL, Repo: r.Name})
+	}
+	r.Link = link
+}

@@ -10,13 +10,14 @@ import (
 )
 
 func addRepoPage(u *userAPI) (*settingsPage, error) {
+	panels, err := pickerPanels(u)
 	return &settingsPage{
-		Title: "Add repository", Crumbs: []link{{"/repos", "Repositories"}},
-		Panels: []*panel{{ID: "add", Form: &form{
+		Steps: true, Title: "Add repository", Crumbs: []link{{"/repos", "Repositories"}},
+		Panels: append(panels, &panel{ID: "add", Form: &form{
 			ID: "add-repo", Button: "Add repository", Fields: newRepoFields(),
 			submit: func(in values) (outcome, error) { return addRepo(u, in) },
-		}}},
-	}, nil
+		}}),
+	}, err
 }
 
 func newRepoFields() []*field {
@@ -53,11 +54,19 @@ func addRepo(u *userAPI, in values) (outcome, error) {
 			request.Settings[name] = value
 		}
 	}
+	return postRepo(u, request)
+}
+
+// postRepo adds a repository. The outcome is its page, or the steps that remain.
+func postRepo(u *userAPI, request api.NewRepo) (outcome, error) {
 	var result api.RepoResult
 	if err := u.write(http.MethodPost, "/repos", request, &result); err != nil {
 		return outcome{}, err
 	}
-	if result.WebhookSecret == "" && result.Repo.DeployKey == "" && result.RemoteError == "" {
+	if result.Repo.RegisteredWebhook != "" {
+		result.WebhookSecret = "" // the forge already has it
+	}
+	if result.WebhookSecret == "" && result.Repo.DeployKey == "" && result.RemoteError == "" && result.ForgeError == "" {
 		return outcome{Next: repoURL(result.Repo.Name)}, nil
 	}
 	return outcome{Page: remainingSteps(result)}, nil
@@ -72,6 +81,12 @@ func remainingSteps(result api.RepoResult) *settingsPage {
 	}
 	if result.RemoteError != "" {
 		v.Notice = &notice{Bad: repo.DeployKey == "", Text: "The remote cannot be read yet: " + result.RemoteError}
+	}
+	if result.ForgeError != "" {
+		v.Panels = append(v.Panels, &panel{
+			ID: "forge", Title: "Register the webhook",
+			Intro: "That failed: " + result.ForgeError + ". Try again in the repository's settings.",
+		})
 	}
 	if repo.DeployKey != "" {
 		v.Panels = append(v.Panels, &panel{ID: "key", Title: "Add the deploy key", Copies: []copyField{deployKeyField(repo)}})

@@ -59,7 +59,14 @@ type panel struct {
 	Rows             []row
 	Links            []link // shown as buttons
 	Copies           []copyField
-	Form             *form // nil if the user may not use it
+	Search           *string // the text in the search box, if the panel has one
+	Form             *form   // nil if the user may not use it
+	Alternative      *form   // shown after Form; may be nil
+}
+
+// Forms returns the forms that are shown below the rows.
+func (pn *panel) Forms() []*form {
+	return slices.DeleteFunc([]*form{pn.Form, pn.Alternative}, func(f *form) bool { return f == nil })
 }
 
 // row is one item of a panel.
@@ -84,7 +91,7 @@ type fact struct {
 func (v *settingsPage) findForm(id string) *form {
 	var all []*form
 	for _, pn := range v.Panels {
-		all = append(all, pn.Form)
+		all = append(all, pn.Forms()...)
 		for _, r := range pn.Rows {
 			all = append(append(all, r.Edit), r.Buttons...)
 		}
@@ -110,6 +117,7 @@ func (p *Pages) registerSettings(withGzip func(http.HandlerFunc) http.HandlerFun
 	handle("/settings/repos", addRepoPage)
 	handle("/settings/repos/{repo...}", repoSettingsPage)
 	handle(groupsPath+"/{group...}", groupSettingsPage)
+	handle("/settings/forges/{address...}", pickerPage)
 	for _, tab := range settingsTabs() {
 		handle(tab.Path, func(u *userAPI) (*settingsPage, error) {
 			pn, err := tab.load(u)

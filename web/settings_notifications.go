@@ -16,10 +16,16 @@ func forgesPanel(u *userAPI) (*panel, error) {
 		return nil, err
 	}
 	pn := &panel{
-		ID: "forges", Title: "Forges", Empty: "No forges.", Form: forgeForm(u, api.Forge{}),
-		Intro: "narwhal reports the status of each build to the forge that hosts its repository.",
+		ID: "forges", Title: "Forges", Empty: "No forges.", Links: pickerLinks(forges),
+		Form: connectForm(u, api.Forge{}), Alternative: forgeForm(u, api.Forge{}),
+		Intro: "narwhal reports the status of each build to the forge that hosts its repository. " +
+			"At a connected forge, it also registers webhooks and clones private repositories.",
 	}
 	for _, f := range forges {
+		if f.WebURL != "" {
+			pn.Rows = append(pn.Rows, connectedForgeRow(u, f))
+			continue
+		}
 		r := deliveryRow(f.Address, f.Told, fact{Text: string(f.Kind)}, fact{Text: f.URL})
 		r.Edit = forgeForm(u, f)
 		r.Buttons = []*form{u.removeButton("forge "+f.Address, "/forges/"+segment(f.Address),
@@ -47,7 +53,7 @@ func forgeForm(u *userAPI, old api.Forge) *form {
 		},
 	}
 	if old.Address == "" {
-		f.ID, f.Title = "add-forge", "Add a forge"
+		f.ID, f.Title = "add-forge", "Send only commit statuses"
 		f.Fields = append([]*field{{
 			Name: "address", Kind: textField, Label: "Address", Required: true, Placeholder: "github.com",
 			Help: "A host, or a host and a group such as git.example.com/acme.",

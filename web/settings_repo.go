@@ -56,6 +56,12 @@ func changeRepo(u *userAPI, name string, change api.RepoChange) (outcome, error)
 	var result api.RepoResult
 	err := u.write(http.MethodPatch, "/repos/"+segment(name), change, &result)
 	switch {
+	case result.ForgeError != "":
+		out := outcome{Notice: &notice{Bad: true, Text: "Saved, but the webhook was not changed: " + result.ForgeError}}
+		if result.WebhookSecret != "" {
+			out.Notice.Secret = showOnce("Webhook secret", result.WebhookSecret).Notice.Secret
+		}
+		return out, err
 	case result.WebhookSecret != "":
 		return showOnce("Webhook secret", result.WebhookSecret), err
 	case result.RemoteError != "":
@@ -141,6 +147,9 @@ func (s *settingScope) clonePanel(repo api.Repo) *panel {
 			return slices.Contains(cloneSettings, v.Name) && (v.Own || ssh)
 		}),
 	}
+	if repo.ForgeCredentials {
+		pn.Intro = "Nodes clone with the credentials of " + repo.ConnectedForge + ". Private submodules need credentials here."
+	}
 	if repo.DeployKey != "" {
 		pn.Copies = []copyField{deployKeyField(repo)}
 	}
@@ -154,6 +163,9 @@ func deployKeyField(repo api.Repo) copyField {
 }
 
 func (s *settingScope) webhookPanel(repo api.Repo) *panel {
+	if repo.RegisteredWebhook != "" {
+		return &panel{ID: "webhook", Title: "Webhook", Rows: []row{s.registeredWebhookRow(repo)}}
+	}
 	pn := &panel{
 		ID: "webhook", Title: "Webhook", Intro: webhookInstructions, Copies: webhookFields(repo),
 		Rows: s.rows(func(v api.Setting) bool { return v.Name == settings.WebhookSecret }),
@@ -161,6 +173,9 @@ func (s *settingScope) webhookPanel(repo api.Repo) *panel {
 	hasSecret := slices.ContainsFunc(s.all, func(v api.Setting) bool { return v.Name == settings.WebhookSecret && v.HasValue })
 	s.addGenerateButton(pn, settings.WebhookSecret, api.RepoOptions{GenerateWebhookSecret: true}, hasSecret,
 		"The repository's webhooks are rejected until you enter the new secret at the forge.")
+	if repo.ConnectedForge != "" {
+		pn.Rows = append(pn.Rows, s.registeredWebhookRow(repo))
+	}
 	return pn
 }
 

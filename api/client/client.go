@@ -344,6 +344,10 @@ func checkStatus(resp *http.Response) (*http.Response, error) {
 
 func decode(resp *http.Response, out any) error {
 	defer func() { _ = resp.Body.Close() }()
+	if header, ok := out.(*http.Header); ok {
+		*header = resp.Header
+		return nil
+	}
 	if out == nil {
 		return nil
 	}

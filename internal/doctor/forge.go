@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -25,6 +26,10 @@ func (d *Doctor) checkForges(ctx context.Context, s *fsm.State) []api.Finding {
 func forgeFinding(forge *fsm.NotificationTarget, probe fsm.DeliveryResult) api.Finding {
 	name := forge.Short()
 	set := "`narwhal forge set " + name + "`"
+	if forge.Connection != nil {
+		scheme, _, _ := strings.Cut(forge.Connection.WebURL, ":")
+		set = "`narwhal forge connect " + scheme + "://" + name + "`"
+	}
 	switch last := forge.Last; {
 	case probe.Code == http.StatusUnauthorized:
 		return failure("forge", "create a new token and store it with "+set, "%s rejects the token: %s", name, probe.Text)

@@ -53,8 +53,8 @@ var signatures = []signature{
 	{fsm.KindGitHub, "GitHub", "/api/v3/meta", func(_ int, header http.Header, _ versionBody) bool {
 		return header.Get("X-GitHub-Enterprise-Version") != "" || header.Get("X-GitHub-Request-Id") != ""
 	}},
-	{fsm.KindGitLab, "GitLab", "/api/v4/version", func(_ int, header http.Header, body versionBody) bool {
-		return header.Get("X-Gitlab-Meta") != "" || body.Message == "401 Unauthorized"
+	{fsm.KindGitLab, "GitLab", "/api/v4/version", func(code int, _ http.Header, body versionBody) bool {
+		return code == http.StatusUnauthorized && body.Message == "401 Unauthorized"
 	}},
 	{fsm.KindGitea, "Forgejo", "/api/forgejo/v1/version", isGiteaVersion},
 	{fsm.KindGitea, "Gitea", "/api/v1/version", isGiteaVersion},
@@ -66,19 +66,26 @@ func isGiteaVersion(code int, _ http.Header, body versionBody) bool {
 		code == http.StatusForbidden && strings.Contains(body.Message, "Only signed in user")
 }
 
+// PublicServer returns the Server of a well-known host.
+func PublicServer(web *url.URL) (s Server, ok bool) {
+	switch host := strings.ToLower(web.Host); {
+	case isGitHubCloud(host):
+		s = ServerOf(fsm.KindGitHub, web)
+	case host == "gitlab.com":
+		s = ServerOf(fsm.KindGitLab, web)
+	case host == "codeberg.org":
+		s = ServerOf(fsm.KindGitea, web)
+		s.Product = "Forgejo"
+	}
+	return s, s.Kind != ""
+}
+
 const detectTimeout = 10 * time.Second
 
 // Detect finds out which forge has its start page at web. It sends no credentials, and no request at all for the
 // public forges. transport may be nil.
 func Detect(ctx context.Context, web *url.URL, transport http.RoundTripper) (Server, error) {
-	switch host := strings.ToLower(web.Host); {
-	case isGitHubCloud(host):
-		return ServerOf(fsm.KindGitHub, web), nil
-	case host == "gitlab.com":
-		return ServerOf(fsm.KindGitLab, web), nil
-	case host == "codeberg.org":
-		s := ServerOf(fsm.KindGitea, web)
-		s.Product = "Forgejo"
+	if s, ok := PublicServer(web); ok {
 		return s, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, detectTimeout)

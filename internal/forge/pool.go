@@ -1,6 +1,7 @@
 package forge
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -57,6 +58,19 @@ func (p *Pool) Client(c *fsm.ForgeCredentials) (Client, error) {
 	}
 	p.clients[c.Name] = next
 	return next.Client, nil
+}
+
+// CloneLogin returns USER:TOKEN for fetching the repository with this path from a connected forge.
+func (p *Pool) CloneLogin(ctx context.Context, c *fsm.ForgeCredentials, path string) (string, error) {
+	client, err := p.Client(c)
+	if err != nil {
+		return "", err
+	}
+	user, password, err := client.CloneLogin(ctx, path)
+	if err != nil {
+		return "", fmt.Errorf("get a token for %s from the forge: %w", path, err)
+	}
+	return user + ":" + password, nil
 }
 
 // CloseIdleConnections closes the connections that are not in use. The pool remains usable.

@@ -12,6 +12,8 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/connector"
+	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/worker"
@@ -132,7 +134,7 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 	if err != nil {
 		return err
 	}
-	n.notifier = n.newNotifier()
+	n.notifier, n.forges = n.newNotifier(), forge.NewPool(n.openClusterSecret)
 	if n.cfg.runsJobs() {
 		if err := n.openWorker(); err != nil {
 			return err
@@ -235,6 +237,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	deps.Backups = backupEncrypter{n}
 	deps.Doctor = n.newDoctor()
 	deps.ACME = n.acmeLeader()
+	deps.Forges = connector.New(n.forges)
 	deps.CA = func() []byte { return n.cluster.Identity().CACert }
 	deps.LogsOfEpoch = logs.OfEpoch
 	deps.Remover = nodeRemover{n.storage, n.cluster}

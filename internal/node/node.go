@@ -29,6 +29,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/acme"
+	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/https"
 	"github.com/codepr/narwhal/internal/peer"
@@ -85,6 +86,7 @@ type node struct {
 	broker    agent.Broker
 	publisher *agent.Publisher // nil without RabbitMQ
 	relay     *agent.Relay     // nil without RabbitMQ
+	forges    *forge.Pool
 	notifier  *notice.Notifier
 	timeline  eventFanout
 	meter     *meter.Meter
@@ -247,6 +249,9 @@ func (n *node) printWelcome() {
 func (n *node) close() {
 	if n.worker != nil {
 		n.worker.Close()
+	}
+	if n.forges != nil {
+		n.forges.CloseIdleConnections()
 	}
 	n.closeWebhooks()
 	n.peers.Close()

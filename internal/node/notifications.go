@@ -7,11 +7,16 @@ func (n *node) newNotifier() *notice.Notifier {
 	id := n.cluster.Identity()
 	cfg := notice.Config{
 		Watch: n.replica.Watch, Propose: n.proposer.Propose, URL: n.cfg.API.URL, Cluster: id.ClusterID, Series: id.Series(),
-		Open: func(name string, sealed []byte) (string, error) { return n.secrets.Open("", name, sealed) },
+		Open: n.openClusterSecret,
 		Log:  n.log.With("part", "notices"),
 	}
 	if n.traces != nil {
 		cfg.Posted = n.traces.Posted
 	}
 	return notice.New(cfg)
+}
+
+// openClusterSecret decrypts a value that belongs to no repository, such as a forge's token.
+func (n *node) openClusterSecret(name string, sealed []byte) (string, error) {
+	return n.secrets.Open("", name, sealed)
 }

@@ -22,7 +22,8 @@ func (n *node) webhookTarget(ctx context.Context, claim origin.Claim) (origin.Ta
 // followMove implements agent.LeaderHandler.Move.
 func (n *node) followMove(ctx context.Context, move agent.MoveRequest) error {
 	mover := repos.Mover{
-		Renamer: repos.Renamer{State: n.replica.State, Sealer: n.secrets, Opener: n.secrets, Proposer: n.proposer},
+		Renamer:  repos.Renamer{State: n.replica.State, Sealer: n.secrets, Opener: n.secrets, Proposer: n.proposer},
+		AppLogin: n.forges.CloneLogin,
 	}
 	err := mover.Follow(ctx, move.From, move.Claim, move.SameSecret)
 	if errors.Is(err, repos.ErrNotMoved) {

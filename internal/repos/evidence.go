@@ -39,7 +39,7 @@ type forgeQuery struct {
 	from, to       string // the repository's paths below base
 	kind           string // such as "github"
 	user, password string // the repository's clone credentials, if any
-	api, token     string // from `narwhal forge set`, if any
+	api, token     string // from `narwhal forge connect` or `forge set`, if any
 }
 
 // confirm returns an error unless the forge reports that r is now at the claimed path.
@@ -52,18 +52,18 @@ func (m Mover) confirm(ctx context.Context, s *fsm.State, r *fsm.Repo, claim ori
 	transport := newTransport(bundle)
 	defer transport.CloseIdleConnections()
 	q := forgeQuery{transport: transport, base: base, from: from, to: claim.Name, kind: r.Forge}
-	if err := m.addCredentials(&q, s, r); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
+	if err := m.addCredentials(ctx, &q, s, r); err != nil {
+		return err
+	}
 	if q.redirects(ctx) {
 		return nil
 	}
 	return q.askAPI(ctx)
 }
 
-func (m Mover) addCredentials(q *forgeQuery, s *fsm.State, r *fsm.Repo) error {
+func (m Mover) addCredentials(ctx context.Context, q *forgeQuery, s *fsm.State, r *fsm.Repo) error {
 	if access := s.CloneAccess(r.Name, q.base); access != nil && len(access.Credentials) > 0 {
 		plain, err := m.Opener.Open(r.Name, fsm.SealedSetting(settings.CloneCredentials), access.Credentials)
 		if err != nil {
@@ -72,13 +72,27 @@ func (m Mover) addCredentials(q *forgeQuery, s *fsm.State, r *fsm.Repo) error {
 		q.user, q.password, _ = strings.Cut(plain, ":")
 	}
 	if forge, ok := s.ForgeOf(fsm.Commit{Repo: r.Name, CloneURL: q.base + "/" + q.from}); ok {
-		token, err := m.Opener.Open("", forge.SealedFor(), forge.Sealed)
+		token, err := m.forgeToken(ctx, s.ForgeCredentials(forge), q.to)
 		if err != nil {
-			return fmt.Errorf("decrypt the token of forge %s: %w", forge.Short(), err)
+			return fmt.Errorf("get the token of forge %s: %w", forge.Short(), err)
 		}
 		q.kind, q.api, q.token = string(forge.Kind), strings.TrimSuffix(forge.URL, "/"), token
 	}
 	return nil
+}
+
+// forgeToken returns a token for the forge's API. The stored secret of a GitHub App is its private key, which must
+// never be sent.
+func (m Mover) forgeToken(ctx context.Context, forge *fsm.ForgeCredentials, path string) (string, error) {
+	if forge.AppID == 0 {
+		return m.Opener.Open("", forge.SealedFor(), forge.Sealed)
+	}
+	if m.AppLogin == nil {
+		return "", nil
+	}
+	login, err := m.AppLogin(ctx, forge, path)
+	_, token, _ := strings.Cut(login, ":")
+	return token, err
 }
 
 // newTransport returns a transport that also trusts the certificates in caBundle.

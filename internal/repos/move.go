@@ -14,7 +14,12 @@ import (
 var ErrNotMoved = errors.New("cannot confirm the rename")
 
 // Mover follows renames and transfers at a forge. It works only on the leader.
-type Mover struct{ Renamer }
+type Mover struct {
+	Renamer
+	// AppLogin returns USER:TOKEN with which a GitHub App can read the repository that now has this path. Without it,
+	// an App cannot confirm a rename.
+	AppLogin func(ctx context.Context, forge *fsm.ForgeCredentials, path string) (string, error)
+}
 
 // Follow moves the repository named from to the location in a webhook. The webhook must be signed with that
 // repository's secret. sameSecret is true if that is also the secret for the claimed name. Follow does nothing if the

@@ -111,7 +111,7 @@ func (tc moveCase) run(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mover := Mover{Renamer{State: func() *fsm.State { return c.state }, Sealer: c, Opener: c, Proposer: c}}
+	mover := Mover{Renamer: Renamer{State: func() *fsm.State { return c.state }, Sealer: c, Opener: c, Proposer: c}}
 	claim := origin.Claim{Name: "beta/core", CloneURL: base + "/beta/core.git", ForgeID: "7", KnownForge: !tc.unknownHost}
 	err := mover.Follow(t.Context(), "acme/api", claim, true)
 	if _, moved := c.state.Repo("beta/core"); moved != tc.want || errors.Is(err, ErrNotMoved) == tc.want {

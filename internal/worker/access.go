@@ -3,9 +3,11 @@ package worker
 import (
 	"context"
 	"fmt"
+	"net/http"
 
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
@@ -28,7 +30,28 @@ func (w *Worker) WithAccess(ctx context.Context, c fsm.Commit, access *fsm.Clone
 	}
 	plain.Credentials = open(settings.CloneCredentials, access.Credentials)
 	plain.Key = open(settings.DeployKey, access.DeployKey)
+	if access.Forge != nil {
+		plain.Forge = forgeLogin{w.forges, access}
+	}
 	return checkout.WithAccess(ctx, plain)
+}
+
+// forgeLogin gets a repository's credentials from its connected forge.
+type forgeLogin struct {
+	forges *forge.Pool
+	access *fsm.CloneAccess
+}
+
+// Login implements checkout.LoginSource.
+func (l forgeLogin) Login(ctx context.Context) (string, error) {
+	login, err := l.forges.CloneLogin(ctx, l.access.Forge, l.access.ForgePath)
+	switch code := forge.StatusCode(err); {
+	case err == nil:
+		return login, nil
+	case code/100 == 4 && code != http.StatusTooManyRequests:
+		return "", fmt.Errorf("%w: %w", checkout.ErrAuth, err)
+	}
+	return "", fmt.Errorf("%w: %w", checkout.ErrTransport, err)
 }
 
 // WithPolicy returns a context with which Worker.Mirrors applies the settings allow-protocol and ca-bundle.

@@ -18,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -63,6 +64,7 @@ type Worker struct {
 
 	executor       closableExecutor
 	unseal         func(repo, name string, sealed []byte) (string, error)
+	forges         *forge.Pool
 	cleanupTimeout time.Duration
 	log            *slog.Logger
 }
@@ -74,6 +76,7 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 		return nil, err
 	}
 	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open}
+	w.forges = forge.NewPool(func(name string, sealed []byte) (string, error) { return w.unseal("", name, sealed) })
 	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps.Bundles, log); err != nil {
 		return nil, err
 	}
@@ -164,6 +167,7 @@ func (w *Worker) Run(ctx context.Context) error {
 
 // Close closes the executor and the mirrors. Call it after Run has returned.
 func (w *Worker) Close() {
+	w.forges.CloseIdleConnections()
 	if w.executor != nil {
 		if err := w.executor.Close(); err != nil {
 			w.log.Warn("cannot close the executor", "error", err)

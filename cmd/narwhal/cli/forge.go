@@ -16,11 +16,11 @@ import (
 func forgeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forge",
-		Short: "Report commit statuses to GitHub, GitLab or Gitea",
+		Short: "Connect GitHub, GitLab, Gitea or Forgejo",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(forgeSet(), forgeList(), forgeRemove())
+	cmd.AddCommand(forgeConnect(), forgeRepos(), forgeSet(), forgeList(), forgeRemove())
 	return cmd
 }
 
@@ -30,8 +30,9 @@ func forgeSet() *cobra.Command {
 	var file, kind string
 	cmd := &cobra.Command{
 		Use:   "set ADDRESS",
-		Short: "Add or update a forge that receives commit statuses",
-		Long: `Report build results to a forge as commit statuses.
+		Short: "Send only commit statuses to a forge",
+		Long: `Report build results to a forge as commit statuses. Unlike "narwhal forge
+connect", this neither registers webhooks nor clones with the token.
 
 ADDRESS is the start of the repositories' clone URLs, without "https://". It is
 a host, optionally followed by a path. If several addresses match a repository,
@@ -77,9 +78,9 @@ func forgeList() *cobra.Command {
 		return r.print(struct {
 			Forges []api.Forge `json:"forges"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "ADDRESS", "KIND", "URL", "PENDING", "DROPPED", "LAST", "AGE", "REASON")
+			terminal.Row(w, "ADDRESS", "KIND", "URL", "ACCOUNT", "PENDING", "DROPPED", "LAST", "AGE", "REASON")
 			for _, f := range all {
-				terminal.Row(w, append([]any{f.Address, f.Kind, f.URL}, deliveryCells(f.Told)...)...)
+				terminal.Row(w, append([]any{f.Address, f.Kind, f.URL, f.Account}, deliveryCells(f.Told)...)...)
 			}
 		})
 	}))
@@ -116,7 +117,7 @@ func forgeRemove() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
 		Use:   "rm ADDRESS",
-		Short: "Stop reporting to a forge and delete its token",
+		Short: "Disconnect a forge and delete its credentials",
 		Args:  cobra.ExactArgs(1),
 	}
 	return r.command(cmd, func(ctx context.Context, args []string) error {

@@ -20,6 +20,7 @@ import (
 type repoFlags struct {
 	options   api.RepoOptions
 	enabled   bool
+	webhook   bool
 	variables []string
 	others    []string
 }
@@ -52,6 +53,8 @@ func (f *repoFlags) register(cmd *cobra.Command) {
 		"generate a key for cloning over SSH, and print its public half")
 	flags.BoolVar(&f.options.GenerateWebhookSecret, "generate-webhook-secret", false,
 		"generate a webhook secret for the repository, and print it once")
+	flags.BoolVar(&f.webhook, "webhook", false,
+		"register the webhook at the connected forge, as \"repo add\" does without --poll; --webhook=false removes it")
 	flags.StringArrayVar(&f.variables, "var", nil, "set a variable for the repository's jobs, as `name=value`; repeatable")
 	flags.StringArrayVar(&f.others, "set", nil,
 		"override a cluster setting, as `name=value`, such as keep-builds=500; repeatable")
@@ -75,6 +78,9 @@ func (f *repoFlags) read(cmd *cobra.Command) (options api.RepoOptions, unset []s
 	}
 	if cmd.Flag(settings.Enabled).Changed {
 		options.Settings[settings.Enabled] = strconv.FormatBool(f.enabled)
+	}
+	if cmd.Flag("webhook").Changed {
+		options.RegisterWebhook = &f.webhook
 	}
 	return options, unset, readRepoFiles(cmd, options.Settings)
 }

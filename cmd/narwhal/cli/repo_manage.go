@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -24,8 +25,12 @@ func repoAdd() *cobra.Command {
 		Long: `Add a git repository, and read its default branch from the remote. Its name is
 the path in the URL. Its builds are always fetched from this URL.
 
+If its forge is connected, the command registers a webhook with a new secret,
+and nodes clone with the forge's credentials. The path alone is then enough.
+
 Builds start from a forge's webhook, from polling, or with "narwhal start".`,
-		Example: `narwhal repo add https://github.com/acme/api.git --generate-webhook-secret
+		Example: `narwhal repo add acme/api
+narwhal repo add https://github.com/acme/api.git --generate-webhook-secret
 narwhal repo add git@git.example.com:acme/api.git --deploy-key --poll 30s
 echo "ci:$TOKEN" | narwhal repo add https://gitlab.com/acme/backend/api.git --credentials-file -`,
 		Args: cobra.ExactArgs(1),
@@ -44,7 +49,7 @@ echo "ci:$TOKEN" | narwhal repo add https://gitlab.com/acme/backend/api.git --cr
 		r.infof("added repository %s", result.Repo.Name)
 		err = r.printRepoResult(result, options)
 		r.explainFirstBuild(result)
-		return err
+		return cmp.Or(err, webhookFailure(result, options))
 	}))
 }
 
@@ -80,8 +85,11 @@ narwhal repo set acme/api --unset poll --unset clone-credentials`,
 		if err := r.printRepoResult(result, options); err != nil {
 			return err
 		}
+		if err := webhookFailure(result, options); err != nil {
+			return err
+		}
 		onlyCheck := change.CloneURL == "" && len(change.Unset)+len(options.Settings) == 0 &&
-			!options.GenerateDeployKey && !options.GenerateWebhookSecret
+			!options.GenerateDeployKey && !options.GenerateWebhookSecret && options.RegisterWebhook == nil
 		if onlyCheck && result.RemoteError != "" {
 			return fmt.Errorf("the remote of %s cannot be read", result.Repo.Name)
 		}
@@ -118,8 +126,8 @@ func repoRemove() *cobra.Command {
 		Use:   "rm REPO",
 		Short: "Remove a repository with its builds, secrets and settings",
 		Long: `Remove a repository. This deletes its builds, logs, artifacts, caches,
-schedules, secrets and settings, and cannot be undone. It fails while one of its
-jobs runs.
+schedules, secrets and settings, and the webhook that "narwhal repo add"
+registered. It cannot be undone, and fails while one of its jobs runs.
 
 A webhook that is signed with the cluster's secret creates the repository again.
 To keep the history and stop new builds, use "narwhal repo set --enabled=false".`,
@@ -136,12 +144,23 @@ To keep the history and stop new builds, use "narwhal repo set --enabled=false".
 			return exit.Misuse("this deletes %s with its %s, secrets and settings; add --yes to confirm",
 				repo.Name, plural(repo.Builds, "build"))
 		}
-		err := r.client.RemoveRepo(ctx, args[0])
+		warning, err := r.client.RemoveRepoWithWarning(ctx, args[0])
 		if err == nil {
 			r.infof("removed repository %s", args[0])
 		}
+		if warning != "" {
+			r.infof("warning: %s", warning)
+		}
 		return err
 	})
+}
+
+// webhookFailure returns an error if the user asked for --webhook and the forge did not comply.
+func webhookFailure(result api.RepoResult, options api.RepoOptions) error {
+	if options.RegisterWebhook == nil || result.ForgeError == "" {
+		return nil
+	}
+	return fmt.Errorf("the webhook of %s was not changed", result.Repo.Name)
 }
 
 // printRepoResult prints a repository after a change, and tells the user what remains to be done at the remote.
@@ -155,6 +174,11 @@ func (r *remote) printRepoResult(result api.RepoResult, options api.RepoOptions)
 	})
 	if result.WebhookSecret != "" {
 		r.infof("copy the webhook secret now; it is not shown again")
+	}
+	if result.ForgeError != "" {
+		r.infof("warning: %s", result.ForgeError)
+		r.infof("next: correct that, then run `narwhal repo set %s --webhook=%t`", repo.Name,
+			options.RegisterWebhook == nil || *options.RegisterWebhook)
 	}
 	switch {
 	case result.RemoteError == "":
@@ -172,7 +196,7 @@ func (r *remote) printRepoResult(result api.RepoResult, options api.RepoOptions)
 // explainFirstBuild tells the user how the builds of a new repository start.
 func (r *remote) explainFirstBuild(result api.RepoResult) {
 	repo, step := result.Repo, "next"
-	if result.RemoteError != "" { // printRepoResult has printed the next step
+	if result.RemoteError != "" || result.ForgeError != "" { // printRepoResult has printed the next step
 		step = "then"
 	}
 	if repo.Disabled {
@@ -181,6 +205,11 @@ func (r *remote) explainFirstBuild(result api.RepoResult) {
 	}
 	if repo.Poll != "" {
 		r.infof("%s: the first poll builds the default branch; see `narwhal builds --repo %s`", step, repo.Name)
+		return
+	}
+	if repo.RegisteredWebhook != "" {
+		r.infof("%s: push a commit or open a pull request, or build the default branch with `narwhal start %s`",
+			step, repo.Name)
 		return
 	}
 	r.infof("%s: build the default branch with `narwhal start %s`", step, repo.Name)
@@ -216,6 +245,8 @@ func showRepoRecord(w io.Writer, r api.Repo) {
 	row("poll", "every "+r.Poll, r.Poll != "")
 	row("poll error", fmt.Sprintf("for %s: %s", terminal.Age(r.PollFailedAt), r.PollError), r.PollError != "")
 	row("credentials", "set", r.HasCredentials)
+	row("credentials", "those of the forge "+r.ConnectedForge, r.ForgeCredentials)
+	row("webhook", r.RegisteredWebhook, true)
 	row("deploy key", r.DeployKey, true)
 	row("added by", r.AddedBy, true)
 }

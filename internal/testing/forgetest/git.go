@@ -1,6 +1,7 @@
 package forgetest
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/cgi"
 	"os"
@@ -50,6 +51,19 @@ func (f *Forge) authorizeGit(r *http.Request, project string) int {
 // no webhook. The forge must have been started.
 func (f *Forge) Commit(t testing.TB, project, branch string, files map[string]string) string {
 	t.Helper()
+	return f.commit(t, project, branch, files)
+}
+
+// AddSubmodule commits a project's only submodule, which is at commit sha of url.
+func (f *Forge) AddSubmodule(t testing.TB, project, branch, path, url, sha string) {
+	t.Helper()
+	config := fmt.Sprintf("[submodule %q]\n\tpath = %s\n\turl = %s\n", path, path, url)
+	f.commit(t, project, branch, map[string]string{".gitmodules": config}, "160000,"+sha+","+path)
+}
+
+// commit is Commit with further index entries, each as MODE,SHA,PATH.
+func (f *Forge) commit(t testing.TB, project, branch string, files map[string]string, entries ...string) string {
+	t.Helper()
 	if _, err := os.Stat(f.gitDir(project)); err != nil {
 		f.git(t, project, "init", "--quiet", "--bare", "--initial-branch=main")
 	}
@@ -67,7 +81,10 @@ func (f *Forge) Commit(t testing.TB, project, branch string, files map[string]st
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		f.git(t, project, "update-index", "--add", "--cacheinfo", "100644", f.git(t, project, "hash-object", "-w", file), name)
+		entries = append(entries, "100644,"+f.git(t, project, "hash-object", "-w", file)+","+name)
+	}
+	for _, entry := range entries {
+		f.git(t, project, "update-index", "--add", "--cacheinfo", entry)
 	}
 	sha := f.git(t, project, append(args, f.git(t, project, "write-tree"))...)
 	f.git(t, project, "update-ref", "refs/heads/"+branch, sha)

@@ -29,7 +29,7 @@ func (g *gitHub) CheckAccess(ctx context.Context) (Access, error) {
 		access.Warnings = append(access.Warnings, expiryWarning(expires.Time))
 	}
 	header := resp.Header.Values("X-OAuth-Scopes")
-	if len(header) == 0 {
+	if len(header) == 0 || strings.HasPrefix(g.token, "github_pat_") {
 		return g.probeFineGrained(ctx, access)
 	}
 	switch scopes := strings.Fields(strings.ReplaceAll(header[0], ",", " ")); {

@@ -45,7 +45,7 @@ func (routes routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type moveCase struct {
 	kind, prefix, addedBy string
 	forge                 routes
-	ssh, unknownHost      bool
+	ssh, unknownHost, app bool
 	want                  bool
 }
 
@@ -63,6 +63,7 @@ func TestFollowRequiresEvidence(t *testing.T) {
 		"GitHub":              {kind: "github", forge: github, want: true},
 		"GitHub over SSH":     {kind: "github", forge: github, ssh: true, want: true},
 		"GitLab below a path": {kind: "gitlab", forge: gitlab, prefix: "/Lab", want: true},
+		"GitHub App":          {kind: "github", forge: github, ssh: true, app: true, want: true},
 		"unreadable":          {kind: "github"},
 		"mirror": {kind: "github", forge: routes{
 			oldRefs: "refs", newRefs: "refs", "/api/v3/repos/acme/api": `{"full_name":"acme/api"}`,
@@ -103,6 +104,9 @@ func (tc moveCase) run(t *testing.T) {
 			Name: fsm.ForgeTargetName(server.Listener.Addr().String()), Kind: fsm.TargetKind(tc.kind), URL: base + "/api/v3",
 			Sealed: []byte("token"), By: "ann",
 		}
+		if tc.app {
+			forge.Sealed, forge.Connection = []byte("private key"), &fsm.ForgeConnection{WebURL: base, AppID: 1}
+		}
 		commands = append(commands, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: forge}})
 	}
 	c := &testCluster{fsm.New()}
@@ -112,6 +116,7 @@ func (tc moveCase) run(t *testing.T) {
 		}
 	}
 	mover := Mover{Renamer: Renamer{State: func() *fsm.State { return c.state }, Sealer: c, Opener: c, Proposer: c}}
+	mover.AppLogin = func(context.Context, *fsm.ForgeCredentials, string) (string, error) { return "app:token", nil }
 	claim := origin.Claim{Name: "beta/core", CloneURL: base + "/beta/core.git", ForgeID: "7", KnownForge: !tc.unknownHost}
 	err := mover.Follow(t.Context(), "acme/api", claim, true)
 	if _, moved := c.state.Repo("beta/core"); moved != tc.want || errors.Is(err, ErrNotMoved) == tc.want {

@@ -26,6 +26,8 @@ type Forge struct {
 	Projects []string // paths of private repositories; the ID of each is its position plus one
 	Public   []string // those of Projects that need no credentials
 	App      *App     // GitHub only
+	// UnknownEvent is a webhook event that the forge rejects, like a version from before it was introduced.
+	UnknownEvent string
 	// URL is the forge's start page. Start sets it.
 	URL string
 

@@ -82,6 +82,8 @@ func (c *call) createHook() {
 	switch {
 	case !strings.HasPrefix(h.URL, "http"):
 		c.fail(http.StatusUnprocessableEntity, "Invalid url given")
+	case slices.Contains(h.Events, c.UnknownEvent):
+		c.fail(http.StatusUnprocessableEntity, "Invalid event: "+c.UnknownEvent)
 	case c.Kind == "gitea" && (in.Type != "gitea" || in.Config["content_type"] == ""):
 		c.fail(http.StatusUnprocessableEntity, "Invalid hook type or content type")
 	case c.Kind == "github" && slices.ContainsFunc(c.hooksOf(c.project), sameURL): // the others accept duplicates

@@ -151,7 +151,7 @@ test_go() {
   "$tree/scripts/deps.sh" cc
   git clone -q "file://$tree" "$work/src"
   say "go install; this takes minutes with an empty build cache"
-  (cd "$work/src" && env -u CGO_ENABLED -u GOFLAGS GOBIN="$work/bin" go install ./cmd/narwhal)
+  (cd "$work/src" && env -u CGO_ENABLED GOFLAGS=-buildvcs=auto GOBIN="$work/bin" go install ./cmd/narwhal)
   version=$(git -C "$work/src" describe --tags --exact-match 2>/dev/null || git -C "$work/src" rev-parse --short=12 HEAD)
   rm -rf "$work/src"
   ldd "$work/bin/narwhal" >/dev/null || die "the binary is static, so this test does not cover dynamic linking"

@@ -4,6 +4,8 @@ import (
 	"context"
 	"io"
 	"time"
+
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 // Deprecated: Use [StatusResponse].
@@ -113,7 +115,7 @@ var ErrCut = ErrConnectionLost
 // Deprecated: Use [Exec].
 //
 //go:fix inline
-func Visit(ctx context.Context, conn io.ReadWriteCloser, req ExecRequest, term Terminal) (int, error) {
+func Visit(ctx context.Context, conn io.ReadWriteCloser, req remoteexec.Request, term remoteexec.Terminal) (int, error) {
 	return Exec(ctx, conn, req, term)
 }
 

@@ -88,13 +88,15 @@ type node struct {
 // Run runs a node until ctx is done, the node leaves its cluster, or one of its loops fails. If the host's address
 // changes or the cluster was recovered, Run restarts the node.
 func Run(ctx context.Context, cfg Config, process Process, log *slog.Logger) error {
-	for {
-		err := runOnce(ctx, cfg, process, log)
-		if !errors.Is(err, cluster.ErrMoved) && !errors.Is(err, cluster.ErrRejoining) {
-			return err
-		}
+	err := runOnce(ctx, cfg, process, log)
+	for errors.Is(err, cluster.ErrMoved) || errors.Is(err, cluster.ErrRejoining) {
 		log.Warn("restarting the node", "reason", err)
+		err = runOnce(ctx, cfg, process, log)
+		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+			return nil // a stop during the restart is a normal stop
+		}
 	}
+	return err
 }
 
 // runOnce starts the node in three stages and stops them in reverse order. First the API stops accepting requests. Then

@@ -24,6 +24,8 @@ x-environment: &environment
   NARWHAL_FORWARD: "true"
   # The job firewall needs the host's network namespace. Docker separates the job networks from the compose network.
   NARWHAL_JOB_FIREWALL: "false"
+  # The nodes join by name.
+  NARWHAL_MDNS: "false"
 
 x-joining-node: &joining-node
   <<: *node

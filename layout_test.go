@@ -24,7 +24,7 @@ var mayImport = map[string]string{
 		cmd/narwhal/terminal executor fsm internal/dotenv internal/help internal/localrun
 		internal/node internal/stage internal/worker joblog link pipeline replica runner
 		supervise trace internal/textfile`,
-	"cmd/narwhal/cli": `api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
+	"cmd/narwhal/cli": `access api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		internal/remoteexec internal/doctor internal/settings internal/storage runner
@@ -45,7 +45,8 @@ var mayImport = map[string]string{
 		internal/acme internal/connector internal/forge internal/https internal/tlstrust
 		executor fsm heads inbox internal/backoff internal/errmark
 		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
-		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos`,
+		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos
+		internal/signin`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/gitversion internal/textfile link pipeline
 		internal/settings runner secret supervise`,
 	"internal/peer":   "agent api cluster copies fsm",
@@ -113,12 +114,14 @@ var mayImport = map[string]string{
 	// API and UI
 	"api": `internal/tlstrust
 		access archive fsm inbox internal/backoff internal/history internal/oneline internal/origin internal/repos
-		internal/script internal/settings internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
+		internal/script internal/settings internal/signin internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
 	"access":     "fsm internal/ratelimit",
 	"web":        "api fsm inbox internal/settings joblog joblog/book pipeline snapshot",
 	"meter":      "fsm",
 	"trace":      "fsm",
+
+	"internal/signin": "access fsm internal/forge internal/oneline internal/origin",
 
 	// Small libraries
 	"internal/atomicfile":   "",

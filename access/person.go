@@ -17,7 +17,7 @@ func (c Caller) IsPerson() bool { return c.PersonID != "" }
 //	deploy-bot            the API token with that name
 //	github:alice          the person with that name
 //	id:github:583231      the person with that stable ID
-//	group:okta:deployers  any person in that group, organisation or team
+//	group:okta:deployers  any person in that group or that organisation on a forge
 func (c Caller) Matches(principal string) bool {
 	if !c.Authenticated() {
 		return false
@@ -30,7 +30,7 @@ func (c Caller) Matches(principal string) bool {
 	case kind == "group":
 		return slices.Contains(c.Groups, rest)
 	}
-	return principal == c.Name
+	return principal == c.Name || strings.ToLower(principal) == c.Name // logins and addresses are stored in lower case
 }
 
 // RoleOn returns the caller's role on a repository, or "" if it has none. Public read access is not a role.

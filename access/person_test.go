@@ -15,6 +15,7 @@ func TestMatches(t *testing.T) {
 		want      bool
 	}{
 		{alice, "okta:alice", true},
+		{alice, "okta:Alice", true},
 		{alice, "id:okta:17", true},
 		{alice, "group:okta:ops", true},
 		{alice, "alice", false},

@@ -151,6 +151,29 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/tokens":               clusterAdmin,
 	"DELETE " + prefix + "/tokens/{name}":      clusterAdmin,
 
+	// Sign-in through providers, and people's sessions. The handlers limit a person to their own sessions.
+	"GET /login/{provider}":                     noAuth,
+	"GET /login/{provider}/callback":            noAuth, // authenticated by the flow's cookie and the provider's code
+	"GET " + signInOptionsPath:                  noAuth,
+	"GET " + providersPath:                      clusterAdmin,
+	"PUT " + providersPath + "/{name}":          clusterAdmin,
+	"DELETE " + providersPath + "/{name}":       clusterAdmin,
+	"POST " + providersPath + "/{name}/rules":   clusterAdmin,
+	"DELETE " + providersPath + "/{name}/rules": clusterAdmin,
+	"GET " + prefix + "/sessions":               reader,
+	"POST " + prefix + "/sessions":              reader,
+	"DELETE " + prefix + "/sessions/{id}":       reader,
+	"GET /account":                              reader,
+	"POST /account":                             reader,
+	"GET " + CLILoginPath + "{key}":             reader,
+	"POST " + CLILoginPath + "{key}":            reader,
+	"GET /settings/sign-in":                     clusterAdmin,
+	"POST /settings/sign-in":                    clusterAdmin,
+	"GET /settings/sign-in-rules":               clusterAdmin,
+	"POST /settings/sign-in-rules":              clusterAdmin,
+	"GET /settings/sessions":                    clusterAdmin,
+	"POST /settings/sessions":                   clusterAdmin,
+
 	// The Settings area of the web UI. Each form makes an API call, which is checked again.
 	"GET /settings":                    developer,
 	"GET /settings/cluster":            clusterDeveloper,

@@ -123,7 +123,7 @@ func (a *authenticator) authorize(r *http.Request, need access.Requirement) (acc
 // only in the URL of the page itself.
 func (a *authenticator) identify(r *http.Request, need access.Requirement) (access.Caller, *Problem) {
 	if r.Method == http.MethodGet && r.Context().Value(fromPageKey) != nil {
-		return callerOf(r.Context()), nil
+		return callerOf(r.Context()).For(need), nil
 	}
 	caller, err := a.auth.Caller(r, need, a.tokens.lookupFor(r))
 	var p *Problem
@@ -165,7 +165,7 @@ func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access
 		w.Header().Add("WWW-Authenticate", `Basic realm="narwhal: the password is an API token"`)
 		p.write(w)
 	case browser && p.Status == http.StatusUnauthorized:
-		a.pages.SignIn(w, http.StatusUnauthorized, SignIn{Back: ReturnPath(r)})
+		a.showSignIn(w, r, http.StatusUnauthorized, SignIn{Back: ReturnPath(r)})
 	case browser:
 		a.pages.Problem(w, r, p)
 	default:
@@ -204,5 +204,8 @@ func (a *authenticator) stillAuthorized(r *http.Request) bool {
 		return denied.Status == http.StatusServiceUnavailable
 	}
 	original := callerOf(r.Context())
+	if caller.IsPerson() && lostScope(original, caller) {
+		return false
+	}
 	return need.DenialReason(caller) == "" && caller.Name == original.Name && caller.Grant == original.Grant
 }

@@ -43,10 +43,13 @@ func checkBuildScope(r *http.Request, state *fsm.State) *Problem {
 	if !ok {
 		return nil
 	}
-	if b, exists := state.Build(id); !exists || !caller.CanSee(b.Commit.Repo) {
-		return buildNotFound(id)
+	switch b, exists := state.Build(id); {
+	case exists && caller.CanSee(b.Commit.Repo):
+		return nil
+	case exists && caller.RoleOn(b.Commit.Repo) != "":
+		return roleTooLow(caller, b.Commit.Repo)
 	}
-	return nil
+	return buildNotFound(id)
 }
 
 // buildInPath returns the build that a path names, directly or by one of its jobs.
@@ -60,6 +63,9 @@ func buildInPath(r *http.Request) (fsm.BuildID, bool) {
 // outOfScope returns a 403 Problem for a repository that the caller's token does not cover.
 func outOfScope(ctx context.Context, repo string) *Problem {
 	c := callerOf(ctx)
+	if c.IsPerson() {
+		return roleTooLow(c, repo)
+	}
 	target := "repository " + repo
 	if repo == "" {
 		target = "all repositories"

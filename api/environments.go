@@ -78,7 +78,7 @@ func (d Deployment) Trigger() string {
 // EnvironmentChange is a request to create or change an environment.
 type EnvironmentChange struct {
 	RestrictionChange
-	Approvers []string `json:"approvers,omitzero" doc:"People such as github:alice, groups such as group:github:acme/ops, and names of tokens. [] requires no approval. If absent, the approvers do not change"`
+	Approvers []string `json:"approvers,omitzero" doc:"People such as github:alice, groups such as group:okta:deployers, and names of tokens. [] requires no approval. If absent, the approvers do not change"`
 }
 
 // environmentHandler manages environments and lists their deployments.

@@ -17,6 +17,10 @@ import (
 // operations lists every public operation, except web pages and the OpenAPI document itself.
 var operations = []string{
 	"GET /api/v1/ca", "GET /api/v1/whoami",
+	"GET /api/v1/sign-in", "GET /api/v1/sign-in/providers", "PUT /api/v1/sign-in/providers/{name}",
+	"DELETE /api/v1/sign-in/providers/{name}", "POST /api/v1/sign-in/providers/{name}/rules",
+	"DELETE /api/v1/sign-in/providers/{name}/rules", "GET /api/v1/sessions", "POST /api/v1/sessions",
+	"DELETE /api/v1/sessions/{id}",
 	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/nodes/{id}", "DELETE /api/v1/registries/{host}",
 	"DELETE /api/v1/repos/{repo}", "DELETE /api/v1/schedules", "DELETE /api/v1/secrets/{name}",
 	"DELETE /api/v1/settings/{name}", "DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}",

@@ -26,6 +26,8 @@ type Pages interface {
 type SignIn struct {
 	Wrong string // why the last attempt failed; empty if there was none
 	Back  string // local path to return to after signing in
+	// Options lists the sign-in providers. It may be nil.
+	Options *SignInOptions
 }
 
 // ReturnPath returns the path to which the client of r should return after signing in.

@@ -15,6 +15,8 @@ import (
 type responder struct {
 	log   *slog.Logger
 	pages Pages // replaced by Server.SetPages before the server runs
+
+	signInOptions func(context.Context) SignInOptions
 }
 
 // uncertainAdvice tells a client what to do if the outcome of a write is unknown.

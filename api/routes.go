@@ -129,9 +129,10 @@ func (s *Server) addSettingsRoutes() {
 	registerWhoami(s.reg)
 	sessions := &sessionHandler{
 		responder: s.responder, auth: deps.Auth, tokens: s.tokens, proxies: config.TrustedProxies,
-		signInLimiter: access.NewLimiter(signInFailuresPerMinute, time.Minute, config.Now),
+		signInLimiter: access.NewLimiter(signInFailuresPerMinute, time.Minute, config.Now), call: s.Do,
 	}
 	sessions.register(s.reg)
+	s.addSignInRoutes()
 }
 
 // addClusterRoutes registers the routes that manage nodes and the routes that nodes call on each other.

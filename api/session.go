@@ -15,13 +15,14 @@ type sessionHandler struct {
 	auth          *access.Auth
 	tokens        *tokenFinder
 	proxies       trustedProxies
-	signInLimiter *access.Limiter // failed sign-ins, by client address
+	signInLimiter *access.Limiter                                // failed sign-ins, by client address
+	call          func(*http.Request, Call, any) (uint64, error) // Server.Do
 }
 
 func (h *sessionHandler) register(reg *registrar) {
 	reg.public.HandleFunc("GET /login", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("code") == "" {
-			h.pages.SignIn(w, http.StatusOK, SignIn{Back: safeReturnPath(r.URL.Query().Get("back"))})
+			h.showSignIn(w, r, http.StatusOK, SignIn{Back: safeReturnPath(r.URL.Query().Get("back"))})
 			return
 		}
 		h.signIn(w, r, h.byCode)
@@ -31,9 +32,8 @@ func (h *sessionHandler) register(reg *registrar) {
 	reg.public.HandleFunc("POST /ticket", h.renewTicket)
 }
 
-// loginMethod authenticates a sign-in request. It returns the caller, or a failure message for the user. A session
-// has the permissions of the caller's token, so another method, such as sign-in through a forge, only has to find
-// that token.
+// loginMethod authenticates a sign-in request. It returns the caller, or a failure message for the user. The
+// session has the permissions of the caller's token.
 type loginMethod func(*http.Request) (caller access.Caller, failure string)
 
 const maxSignInBody = 16 << 10 // bytes
@@ -45,13 +45,13 @@ func (h *sessionHandler) signIn(w http.ResponseWriter, r *http.Request, method l
 	addr, back := h.proxies.clientAddr(r), safeReturnPath(r.FormValue("back"))
 	if p := tooManyRequests(h.signInLimiter.Wait(addr)); p != nil {
 		w.Header().Set("Retry-After", p.retryAfter)
-		h.pages.SignIn(w, p.Status, SignIn{Wrong: "Too many failed attempts. Try again in a minute.", Back: back})
+		h.showSignIn(w, r, p.Status, SignIn{Wrong: "Too many failed attempts. Try again in a minute.", Back: back})
 		return
 	}
 	caller, failure := method(r)
 	if failure != "" {
 		h.signInLimiter.Take(addr)
-		h.pages.SignIn(w, http.StatusForbidden, SignIn{Wrong: failure, Back: back})
+		h.showSignIn(w, r, http.StatusForbidden, SignIn{Wrong: failure, Back: back})
 		return
 	}
 	http.SetCookie(w, h.auth.NewSession(caller, strings.HasPrefix(Origin(r), "https:")))
@@ -97,7 +97,16 @@ func (h *sessionHandler) renewTicket(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, h.auth.NewTicket(caller, origin)) // an error means that the client has disconnected
 }
 
+// logout deletes the cookie, and revokes the session if it is a person's.
 func (h *sessionHandler) logout(w http.ResponseWriter, r *http.Request) {
 	http.SetCookie(w, access.ClearSessionCookie())
+	if callerOf(r.Context()).IsPerson() {
+		if _, err := h.call(r, Call{Method: http.MethodDelete, Path: prefix + "/sessions/" + CurrentSession}, nil); err != nil {
+			h.showSignIn(w, r, h.asProblem(err).Status, SignIn{
+				Wrong: "This browser is signed out, but the session could not be revoked: " + err.Error(), Back: "/",
+			})
+			return
+		}
+	}
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
 }

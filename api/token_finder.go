@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// tokenFinder looks up API tokens, in the local state or on another node.
+// tokenFinder looks up API tokens and sessions, in the local state or on another node.
 type tokenFinder struct {
 	state   State
 	cluster Cluster
@@ -45,7 +45,7 @@ func (f *tokenFinder) lookupFor(r *http.Request) access.TokenLookup {
 // find reads a token like any other state: behind the read barrier, or from another node. It returns nil if the
 // token does not exist.
 func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func() *Problem) (*fsm.APIToken, error) {
-	token, known := f.state.State().APIToken(digest)
+	token, known := f.state.State().Credential(digest)
 	known = known && f.cluster.HasLog()
 	isRead := sharedBarrier(ctx) != nil
 	if known && !isRead {
@@ -69,7 +69,7 @@ func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func()
 
 // findLocal reads the local state. Only an up-to-date state proves that a token does not exist.
 func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.APIToken, error) {
-	if token, ok := f.state.State().APIToken(digest); ok {
+	if token, ok := f.state.State().Credential(digest); ok {
 		return token, nil
 	}
 	if fresh != upToDate {

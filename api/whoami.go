@@ -14,6 +14,10 @@ type Identity struct {
 	Name  string   `json:"name" doc:"Name of the caller in timelines and the audit log"`
 	Role  fsm.Role `json:"role" enum:"reader,developer,admin"`
 	Repos []string `json:"repos,omitempty" doc:"Repositories that the caller is limited to; absent if there is no limit"`
+
+	PersonID string            `json:"person_id,omitempty" doc:"The sign-in provider and its stable ID for the person; absent for an API token"`
+	Groups   []string          `json:"groups,omitempty" doc:"A person's groups or organisations"`
+	Roles    []fsm.RoleBinding `json:"roles,omitempty" doc:"All roles of a person, highest first. role is the one that the person has on all of repos"`
 }
 
 func registerWhoami(reg *registrar) {
@@ -22,6 +26,9 @@ func registerWhoami(reg *registrar) {
 		Summary: "Get the name, role and scope of the caller", Middlewares: reg.routed(onThisNode),
 	}, func(ctx context.Context, _ *struct{}) (*struct{ Body Identity }, error) {
 		caller := callerOf(ctx)
-		return &struct{ Body Identity }{Identity{Name: caller.Name, Role: caller.Role, Repos: caller.Scope}}, nil
+		return &struct{ Body Identity }{Identity{
+			Name: caller.Name, Role: caller.Role, Repos: caller.Scope,
+			PersonID: caller.PersonID, Groups: caller.Groups, Roles: caller.Roles,
+		}}, nil
 	})
 }

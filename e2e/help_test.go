@@ -37,7 +37,7 @@ type option struct {
 var (
 	helpFlag    = regexp.MustCompile(`^\s+(?:-(\w), |)--([\w-]+)(?: (\S+)|)\s{2,}(.*)$`)
 	helpDefault = regexp.MustCompile(`\(default ([^:].*)\)$`)
-	helpCommand = regexp.MustCompile(`^  ([a-z]+) +\S`)
+	helpCommand = regexp.MustCompile(`^  ([a-z][a-z-]*) +\S`)
 )
 
 // options returns a command's flags by name, except --help.

@@ -108,7 +108,7 @@ func ParseApprovers(approvers []string) ([]string, error) {
 		lacksProvider := len(parts) == 2 && (parts[0] == "group" || parts[0] == "id")
 		if slices.Contains(parts, "") || lacksProvider || len(a) > maxApproverLen || !printable(a) {
 			return nil, fmt.Errorf("approvers: invalid entry %.80q: use a person such as github:alice, "+
-				"a group such as group:github:acme/ops, or the name of a token", a)
+				"a group such as group:okta:deployers, or the name of a token", a)
 		}
 		if !slices.Contains(parsed, a) {
 			parsed = append(parsed, a)

@@ -103,7 +103,7 @@ func environmentRow(u *userAPI, env api.Environment, mayWrite bool) row {
 func environmentFields(env api.Environment) []*field {
 	return append(restrictionFields(env.Restriction), &field{
 		Name: "approvers", Kind: linesField, Label: "Approvers", Value: strings.Join(env.Approvers, "\n"),
-		Help: "One on each line: a person such as github:alice, a group such as group:github:acme/ops, or the name of a " +
+		Help: "One on each line: a person such as github:alice, a group such as group:okta:deployers, or the name of a " +
 			"token. One of them must approve each job.",
 	})
 }

@@ -27,6 +27,9 @@ func settingsTabs() []settingsTab {
 		{"Secrets", "/settings/secrets", func(u *userAPI) (*panel, error) { return secretsPanel(u, "") }},
 		{"Registries", "/settings/registries", func(u *userAPI) (*panel, error) { return registriesPanel(u, "") }},
 		{"Groups", groupsPath, groupsPanel},
+		{"Sign-in providers", "/settings/sign-in", providersPanel},
+		{"Sign-in rules", "/settings/sign-in-rules", rulesPanel},
+		{"Sessions", "/settings/sessions", sessionsPanel},
 		{"Tokens", "/settings/tokens", tokensPanel},
 		{"Forges", "/settings/forges", forgesPanel},
 		{"Outgoing webhooks", "/settings/webhooks", webhooksPanel},
@@ -114,6 +117,8 @@ func (p *Pages) registerSettings(withGzip func(http.HandlerFunc) http.HandlerFun
 		// Not compressed: the response can hold a secret beside the user's input.
 		p.api.HandlePage("POST "+pattern, func(w http.ResponseWriter, r *http.Request) { p.submitSettings(w, r, load) })
 	}
+	handle("/account", accountPage)
+	handle(api.CLILoginPath+"{key}", cliLoginPage)
 	handle("/settings/repos", addRepoPage)
 	handle("/settings/repos/{repo...}", repoSettingsPage)
 	handle(groupsPath+"/{group...}", groupSettingsPage)

@@ -20,7 +20,7 @@ type userAPI struct {
 
 // may reports whether the user may call an API route.
 func (u *userAPI) may(method, route string) bool {
-	return api.Allowed(u.request.Context(), method+" "+prefix+route)
+	return api.AllowedHere(u.request, method+" "+prefix+route)
 }
 
 // read gets the resource at path, which has no query.

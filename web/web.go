@@ -115,19 +115,25 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 // permissions are what the current user may do. Pages hide buttons that the API would reject.
 type permissions struct {
 	SignedIn      bool
-	Read          bool // read build details, such as artifacts and wait reasons
-	Build         bool // start, cancel and approve builds
-	ViewCluster   bool // see the nodes
+	Person        string // the name of a person who signed in through a provider
+	Read          bool   // read build details, such as artifacts and wait reasons
+	Build         bool   // start, cancel and approve builds
+	ViewCluster   bool   // see the nodes
 	AddRepo       bool
 	ViewSettings  bool // open the Settings area
 	ManageCluster bool // drain nodes and read the audit log
 }
 
 func permissionsOf(r *http.Request) permissions {
+	person := ""
+	if caller := api.CallerOf(r.Context()); caller.IsPerson() {
+		person = caller.Name
+	}
 	return permissions{
+		Person:        person,
 		SignedIn:      api.Allowed(r.Context(), "POST /logout"),
-		Read:          api.Allowed(r.Context(), "GET "+prefix+"/jobs/{id}/why"),
-		Build:         api.Allowed(r.Context(), "POST "+prefix+"/builds/{id}/cancel"),
+		Read:          api.AllowedHere(r, "GET "+prefix+"/jobs/{id}/why"),
+		Build:         api.AllowedHere(r, "POST "+prefix+"/builds/{id}/cancel"),
 		ViewCluster:   api.Allowed(r.Context(), "GET "+prefix+"/nodes"),
 		AddRepo:       api.Allowed(r.Context(), "POST "+prefix+"/repos"),
 		ViewSettings:  api.Allowed(r.Context(), "GET /settings"),

@@ -31,6 +31,8 @@ type Context struct {
 	Addrs []string `json:"addrs"` // base URLs
 	Token string   `json:"token"`
 	CA    string   `json:"ca,omitempty"` // PEM; if set, it replaces the system's certificate authorities
+	// Session is true if Token is a person's session, which ends with the context. An API token may be shared.
+	Session bool `json:"session,omitempty"`
 }
 
 // Covers reports whether all of addrs are addresses of the context. The token must not be sent to any other.

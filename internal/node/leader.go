@@ -38,6 +38,7 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	loops.Start("sinks", n.setSinks)
 	loops.Start("notices", n.notifier.Run)
 	loops.Start("state version", n.raiseStateVersion)
+	loops.Start("sign-in", n.refreshPeople)
 	loops.Start("key rotation", n.rotateKeys)
 	loops.Start("poller", n.runPoller)
 	catchUp := make(chan struct{}, 1) // signals that webhooks may have been missed

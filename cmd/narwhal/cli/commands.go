@@ -16,6 +16,7 @@ func Commands(version string) []*cobra.Command {
 		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approveCommand(), rejectCommand(),
 		artifactsCommand(), schedulesCommand(), hooksCommand(), secretCommand(), registryCommand(), forgeCommand(), webhookCommand(),
 		environmentCommand(), deploymentsCommand(),
+		signInCommand(), sessionCommand(),
 		statusCommand(), doctorCommand(), topCommand(), nodesCommand(), drainCommand(), leaveCommand(), drillCommand(),
 		configCommand(), auditCommand(), tokenCommand(), keysCommand(), snapshotCommand(version), versionCommand(version),
 	}

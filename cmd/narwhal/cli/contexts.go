@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -40,9 +41,10 @@ func logoutCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
 		Use:   "logout [CONTEXT]",
-		Short: "Delete a context and its token from this machine",
+		Short: "End the session, and delete the context from this machine",
 		Long: `Delete a context and its token from this machine. The default is the current
-context. An API token stays valid until "narwhal token revoke" revokes it.`,
+context. A session from the browser login is revoked. An API token stays valid
+until "narwhal token revoke" revokes it.`,
 		Args: cobra.MaximumNArgs(1), ValidArgsFunction: completeContexts,
 	}
 	return r.offline(cmd, func(args []string) error {
@@ -60,10 +62,14 @@ context. An API token stays valid until "narwhal token revoke" revokes it.`,
 			}
 			return nil
 		})
-		if err == nil {
-			r.infof("deleted context %s", name)
+		if err != nil {
+			return err
 		}
-		return err
+		r.infof("deleted context %s", name)
+		if err := revokeSession(cmd.Context(), r.context); err != nil {
+			return fmt.Errorf("the session is still valid; revoke it on your page in the web UI: %w", err)
+		}
+		return nil
 	})
 }
 
@@ -84,13 +90,25 @@ func whoamiCommand() *cobra.Command {
 			Addrs   []string `json:"addrs"`
 			Context string   `json:"context,omitempty"`
 		}{who, r.addrs, r.contextName}, func(w io.Writer) {
-			terminal.Row(w, "name", who.Name)
-			terminal.Row(w, "role", who.Role)
-			terminal.Row(w, "scope", tokenScope(who.Repos))
+			printIdentity(w, who)
 			terminal.Row(w, "address", strings.Join(r.addrs, ", "))
 			terminal.Row(w, "context", cmp.Or(r.contextName, "none"))
 		})
 	}))
+}
+
+func printIdentity(w io.Writer, who api.Identity) {
+	terminal.Row(w, "name", who.Name)
+	if who.PersonID == "" {
+		terminal.Row(w, "role", who.Role)
+		terminal.Row(w, "scope", tokenScope(who.Repos))
+		return
+	}
+	terminal.Row(w, "ID", who.PersonID)
+	terminal.Row(w, "groups", cmp.Or(strings.Join(who.Groups, ", "), "none"))
+	for _, b := range who.Roles {
+		terminal.Row(w, "role", string(b.Role)+" for "+tokenScope(b.Repos))
+	}
 }
 
 func contextCommand() *cobra.Command {

@@ -50,7 +50,7 @@ narwhal environment set preview --repo acme/api --unrestricted`,
 	cmd.Flags().StringVar(&repo, "repo", "", "the environment's `repository` (required)")
 	limits.register(cmd)
 	cmd.Flags().StringSliceVar(&approvers, "approvers", nil, "require an approval by one of these people (github:alice), "+
-		"groups (group:github:acme/ops) or tokens; repeatable")
+		"groups (group:okta:deployers) or tokens; repeatable")
 	cmd.Flags().BoolVar(&noApproval, "no-approval", false, "remove the approvers")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		restriction, err := limits.change(cmd)

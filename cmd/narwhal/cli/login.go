@@ -28,7 +28,8 @@ import (
 // login holds the state of `narwhal login`. It builds r.context: first the addresses, then the CA, then the token.
 type login struct {
 	remote
-	fingerprint string
+	fingerprint    string
+	web, withToken bool
 }
 
 func loginCommand() *cobra.Command {
@@ -40,7 +41,9 @@ func loginCommand() *cobra.Command {
 in your configuration directory, and later commands use that context. Give the
 URLs of several nodes to try them in turn.
 
-The token comes from --token-file, NARWHAL_TOKEN, standard input or a prompt.
+If the cluster has a sign-in provider, login prints a link and a code. Open the
+link in a browser on any machine, sign in, and enter the code. Otherwise an API
+token comes from --token-file, NARWHAL_TOKEN, standard input or a prompt.
 
 If the system does not trust the cluster's certificate, login shows the
 fingerprint of its CA and asks whether to pin it. Compare it with the output of
@@ -60,6 +63,8 @@ narwhal login https://rack-1:9797 --context lab --ca-file ca.pem < token`,
 	f.StringVar(&l.caFile, "ca-file", "", "pin the certificate authorities in this PEM `file`")
 	f.StringVar(&l.fingerprint, "ca-fingerprint", "",
 		"pin the cluster's CA if it has this SHA-256 fingerprint, and fail otherwise")
+	f.BoolVar(&l.web, "web", false, "sign in through a browser even if standard input is not a terminal")
+	f.BoolVar(&l.withToken, "with-token", false, "ask for an API token instead of signing in through a browser")
 	l.addColorFlag(cmd)
 	return cmd
 }
@@ -73,6 +78,9 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if l.context.CA, err = l.chooseCA(cmd, previous); err != nil {
+		return err
+	}
+	if l.context.Session, err = l.useBrowser(cmd); err != nil {
 		return err
 	}
 	if l.context.Token, err = l.obtainToken(cmd); err != nil {
@@ -144,8 +152,11 @@ func (l *login) newClient(token string) (*client.Client, error) {
 	return client.New(client.Config{Addrs: l.addrs, Token: token, Transport: client.NewTransport(config)})
 }
 
-// obtainToken returns the token from the flags, the environment, standard input or a prompt.
+// obtainToken returns the token from the browser, the flags, the environment, standard input or a prompt.
 func (l *login) obtainToken(cmd *cobra.Command) (token string, err error) {
+	if l.context.Session {
+		return l.approveInBrowser(cmd)
+	}
 	if !l.hasTokenFlag() {
 		l.token = os.Getenv("NARWHAL_TOKEN")
 	}
@@ -200,6 +211,9 @@ func (l *login) verifyToken(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("login failed: %s", p.Detail)
 	case err != nil:
 		return "", err
+	}
+	if who.PersonID != "" {
+		return " as " + who.Name, nil // a person can have several roles
 	}
 	return fmt.Sprintf(" as %s (%s)", who.Name, who.Role), nil
 }

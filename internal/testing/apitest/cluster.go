@@ -41,6 +41,7 @@ type World struct {
 	Order    []fsm.NodeID
 	Requests atomic.Int64     // number of node-to-node requests
 	Now      func() time.Time // the clock for the timestamps of commands
+	AuthNow  func() time.Time // the clock for the expiry of tokens and cookies
 	Remote   api.RemoteRefs   // the refs of every git remote; nil if remotes are unreachable
 
 	mu      sync.Mutex
@@ -51,7 +52,7 @@ type World struct {
 // New creates a cluster of nodes with the given names. The first node is the leader. If configure is not nil, it can
 // change each node's configuration.
 func New(t *testing.T, configure func(*api.Config), names ...string) *World {
-	w := &World{T: t, Now: time.Now, changed: make(chan struct{}), Nodes: map[fsm.NodeID]*Node{}}
+	w := &World{T: t, Now: time.Now, AuthNow: time.Now, changed: make(chan struct{}), Nodes: map[fsm.NodeID]*Node{}}
 	for _, name := range names {
 		w.add(name, configure)
 	}

@@ -69,7 +69,7 @@ func (w *World) add(name string, configure func(*api.Config)) {
 	n := &Node{Replica: replica.New(), World: w, ID: fsm.NodeID(name), AppliesLog: true, Logs: Logs(w.T.TempDir()),
 		Bundles: &Blobs{}, Blobs: &Blobs{}}
 	var err error
-	if n.Auth, err = access.NewAuth(Secret, time.Now); err != nil {
+	if n.Auth, err = access.NewAuth(Secret, func() time.Time { return w.AuthNow() }); err != nil {
 		w.T.Fatal(err)
 	}
 	if n.Inbox, err = inbox.Open(filepath.Join(w.T.TempDir(), "inbox.db"), inbox.Bounds{},

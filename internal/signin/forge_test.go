@@ -1,0 +1,98 @@
+package signin_test
+
+import (
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/signin"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
+)
+
+func forEachForge(t *testing.T, test func(t *testing.T, c *cluster, forge *forgetest.OAuthServer)) {
+	for _, kind := range []string{"github", "gitlab", "gitea", "forgejo"} {
+		t.Run(kind, func(t *testing.T) {
+			forge := &forgetest.OAuthServer{Forge: &forgetest.Forge{
+				Kind: kind, Projects: []string{"acme/api", "acme/web", "acme/docs", "acme/new", "acme/elsewhere"},
+			}}
+			if kind == "forgejo" {
+				forge.Kind, forge.Forgejo = "gitea", true
+			}
+			server := httptest.NewServer(forge)
+			t.Cleanup(server.Close)
+			forge.URL = server.URL
+			c := newCluster(t)
+			c.addProvider(kind, forge.URL+"/")
+			test(t, c, forge)
+		})
+	}
+}
+
+func TestRolesFromTheForge(t *testing.T) {
+	forEachForge(t, func(t *testing.T, c *cluster, forge *forgetest.OAuthServer) {
+		alice := forgetest.User{ID: 7, Login: "Alice", Orgs: []string{"Acme"}, Repos: map[string]string{
+			"acme/api": "admin", "acme/web": "write", "acme/docs": "read", "acme/new": "read", "acme/elsewhere": "admin",
+		}}
+		forge.SignInAs(alice)
+		c.addBuild("https://other-forge.test", "acme/elsewhere")
+		wantText(t, c.newBrowser().trySignIn().Want(403), "id:7")
+		c.allow("org:acme", "")
+		wantText(t, c.newBrowser().trySignIn().Want(403), "no access to any repository")
+		for _, repo := range []string{"acme/api", "acme/web", "acme/docs"} {
+			c.addBuild(forge.URL, repo)
+		}
+		b := c.signIn()
+		b.wantRoles("sso:alice [{admin [acme/api]} {developer [acme/web]} {reader [acme/docs]}]")
+
+		c.addBuild(forge.URL, "acme/new")
+		c.refreshAfter(time.Second)
+		b.wantRoles("sso:alice [{admin [acme/api]} {developer [acme/web]} {reader [acme/docs acme/new]}]")
+
+		alice.Login, alice.Repos = "alicia", map[string]string{"acme/api": "read"}
+		forge.Update(alice)
+		forge.LimitRate(0, time.Now().Add(time.Hour)) // the new refresh token must be stored although the check fails
+		c.refreshAfter(signin.RefreshInterval)
+		forge.LimitRate(1000, time.Now().Add(time.Hour))
+		c.refreshAfter(time.Minute)
+		b.wantRoles("sso:alicia [{reader [acme/api]}]")
+
+		alice.Orgs = nil
+		forge.Update(alice)
+		c.refreshAfter(signin.RefreshInterval)
+		b.wantRoles("")
+	})
+}
+
+func TestUserRuleFollowsTheID(t *testing.T) {
+	forEachForge(t, func(t *testing.T, c *cluster, forge *forgetest.OAuthServer) {
+		forge.SignInAs(forgetest.User{ID: 7, Login: "alice"})
+		wantText(t, c.a.Call("POST", providers+"/sso/rules", `{"who": "user:nobody"}`).Want(422), "id:NUMBER")
+		c.allow("user:Alice", fsm.RoleAdmin)
+		forge.SignInAs(forgetest.User{ID: 8, Login: "alice"})
+		c.newBrowser().trySignIn().Want(403)
+		forge.SignInAs(forgetest.User{ID: 7, Login: "alicia"})
+		b := c.signIn()
+		b.wantRoles("sso:alicia [{admin []}]")
+
+		forge.Revoke()
+		c.refreshAfter(signin.RefreshInterval)
+		b.wantRoles("")
+		c.a.Call("DELETE", providers+"/sso/rules?rule=user:alice", "").Want(204)
+	})
+}
+
+// A repository that is created under the path of a deleted one gives no role on the cluster's record of the old one.
+func TestRecreatedRepositoryGivesNoRole(t *testing.T) {
+	forEachForge(t, func(t *testing.T, c *cluster, forge *forgetest.OAuthServer) {
+		for repo, id := range map[string]string{"acme/api": "1", "acme/web": "99"} {
+			c.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: repo, Commit: fsm.Commit{
+				Repo: repo, CloneURL: forge.CloneURL(repo), SHA: "abc", Ref: "refs/heads/main", Event: fsm.EventPush,
+				Forge: forge.Kind, Facts: fsm.RepoFacts{ID: id},
+			}}})
+		}
+		forge.SignInAs(forgetest.User{ID: 7, Login: "alice", Repos: map[string]string{"acme/api": "admin", "acme/web": "admin"}})
+		c.allow("id:7", "")
+		c.signIn().wantRoles("sso:alice [{admin [acme/api]}]")
+	})
+}

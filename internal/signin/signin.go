@@ -1,0 +1,228 @@
+// Package signin authenticates people at OIDC providers and forges, with the OAuth authorization code flow and PKCE,
+// and keeps their groups and permissions up to date.
+//
+// Invariant: a person is identified only by the provider's stable ID, and a profile has an email address only if the
+// provider has verified it.
+//
+// Start reading at Client.Complete. Package fsm stores the result, and package api serves the redirects.
+package signin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/oauth2"
+
+	"github.com/codepr/narwhal/access"
+	"github.com/codepr/narwhal/fsm"
+)
+
+const (
+	requestTimeout = 10 * time.Second
+	checkTimeout   = 45 * time.Second // all requests for one person
+)
+
+// Sealer encrypts values with the cluster's key.
+type Sealer interface {
+	Seal(repo, name, value string) ([]byte, error)
+}
+
+// Opener decrypts the values of a Sealer.
+type Opener interface {
+	Open(repo, name string, sealed []byte) (string, error)
+}
+
+// Client talks to sign-in providers. It is safe for concurrent use.
+type Client struct {
+	sealer  Sealer
+	opener  Opener
+	http    *http.Client
+	issuers issuerCache
+}
+
+// NewClient returns a Client that decrypts client secrets and encrypts people's tokens. If opener is nil, nobody can
+// sign in.
+func NewClient(sealer Sealer, opener Opener) *Client {
+	return &Client{sealer: sealer, opener: opener, http: &http.Client{Timeout: requestTimeout}}
+}
+
+// protocol is the part of sign-in that differs between OIDC and the forges.
+type protocol interface {
+	// config returns the endpoints and scopes.
+	config() oauth2.Config
+	// profile describes the owner of token. nonce is empty for a refresh.
+	profile(ctx context.Context, token *oauth2.Token, nonce string) (fsm.Profile, error)
+	// stored returns the part of token that a later refresh needs, or nil if a refresh is impossible.
+	stored(token *oauth2.Token) *oauth2.Token
+}
+
+func (c *Client) protocolOf(ctx context.Context, state *fsm.State, p *fsm.SignInProvider) (protocol, error) {
+	switch {
+	case c.opener == nil:
+		return nil, errors.New("this node cannot decrypt secrets")
+	case p.Kind == fsm.SignInOIDC:
+		return c.openOIDC(ctx, p)
+	}
+	return forgeProtocol{p, state}, nil
+}
+
+// open returns a provider's protocol and its OAuth client.
+func (c *Client) open(ctx context.Context, state *fsm.State, p *fsm.SignInProvider) (protocol, *oauth2.Config, error) {
+	proto, err := c.protocolOf(ctx, state, p)
+	if err != nil {
+		return nil, nil, err
+	}
+	config := proto.config()
+	config.ClientID = p.ClientID
+	if config.ClientSecret, err = c.opener.Open("", p.SealedFor(), p.Sealed); err != nil {
+		return nil, nil, fmt.Errorf("decrypt the client secret: %w", err)
+	}
+	return proto, &config, nil
+}
+
+// withHTTP returns a context that has a deadline, and makes the OAuth and OIDC libraries use c's HTTP client.
+func (c *Client) withHTTP(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithValue(ctx, oauth2.HTTPClient, c.http), checkTimeout)
+}
+
+// Check returns an error if an OIDC provider's discovery document is unavailable or does not match its URL.
+func (c *Client) Check(ctx context.Context, p *fsm.SignInProvider) error {
+	if p.Kind != fsm.SignInOIDC {
+		return nil
+	}
+	ctx, cancel := c.withHTTP(ctx)
+	defer cancel()
+	_, err := c.issuers.discover(ctx, p.URL)
+	return err
+}
+
+// CallbackURL returns the redirect URI of a provider, given one of its public URLs.
+func CallbackURL(publicURL, provider string) string {
+	return publicURL + "/login/" + provider + "/callback"
+}
+
+// Attempt is one sign-in at a provider.
+type Attempt struct {
+	Provider  *fsm.SignInProvider
+	PublicURL string // one of Provider.PublicURLs
+	Flow      access.Flow
+}
+
+// AuthURL returns the provider's page on which the person signs in.
+func (c *Client) AuthURL(ctx context.Context, state *fsm.State, a Attempt) (string, error) {
+	ctx, cancel := c.withHTTP(ctx)
+	defer cancel()
+	_, config, err := c.open(ctx, state, a.Provider)
+	if err != nil {
+		return "", err
+	}
+	config.RedirectURL = CallbackURL(a.PublicURL, a.Provider.Name)
+	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(a.Flow.Verifier)}
+	if a.Provider.Kind == fsm.SignInOIDC {
+		options = append(options, oauth2.SetAuthURLParam("nonce", a.Flow.Nonce))
+	}
+	return config.AuthCodeURL(a.Flow.State, options...), nil
+}
+
+// Complete exchanges the code from the provider's callback for the person who signed in. It does not check whether
+// the person is allowed.
+func (c *Client) Complete(ctx context.Context, state *fsm.State, a Attempt, code string) (*fsm.Person, error) {
+	ctx, cancel := c.withHTTP(ctx)
+	defer cancel()
+	proto, config, err := c.open(ctx, state, a.Provider)
+	if err != nil {
+		return nil, err
+	}
+	config.RedirectURL = CallbackURL(a.PublicURL, a.Provider.Name)
+	token, err := config.Exchange(ctx, code, oauth2.VerifierOption(a.Flow.Verifier))
+	if err != nil {
+		return nil, fmt.Errorf("exchange the code: %w", err)
+	}
+	profile, err := proto.profile(ctx, token, a.Flow.Nonce)
+	if err != nil {
+		return nil, err
+	}
+	person := &fsm.Person{Provider: a.Provider.Name, Profile: bounded(profile, a.Provider)}
+	person.Sealed, err = c.seal(person, proto.stored(token))
+	return person, err
+}
+
+func (c *Client) seal(person *fsm.Person, token *oauth2.Token) ([]byte, error) {
+	if token == nil {
+		return nil, nil
+	}
+	data, err := json.Marshal(token)
+	if err != nil {
+		return nil, fmt.Errorf("encode the provider's tokens: %w", err)
+	}
+	return c.sealer.Seal("", person.SealedFor(), string(data))
+}
+
+// errRejected is returned when the provider no longer accepts a person's tokens.
+var errRejected = errors.New("the provider has revoked the sign-in")
+
+// Refresh asks the provider for a person's current profile. The command must be proposed even if there is an error,
+// because the provider may have replaced the refresh token. It is nil if there is nothing to store.
+func (c *Client) Refresh(ctx context.Context, state *fsm.State, person *fsm.Person) (*fsm.RefreshPerson, error) {
+	ctx, cancel := c.withHTTP(ctx)
+	defer cancel()
+	result := &fsm.RefreshPerson{Person: person.ID(), Index: person.Index}
+	err := c.refresh(ctx, state, person, result)
+	failure, _ := errors.AsType[*oauth2.RetrieveError](err)
+	result.Rejected = errors.Is(err, errRejected) ||
+		failure != nil && (failure.ErrorCode == "invalid_grant" || failure.ErrorCode == "bad_refresh_token") // GitHub's
+	if err != nil && !result.Rejected && result.Sealed == nil {
+		return nil, err
+	}
+	return result, err
+}
+
+func (c *Client) refresh(ctx context.Context, state *fsm.State, person *fsm.Person, result *fsm.RefreshPerson) error {
+	provider, _ := state.SignInProvider(person.Provider)
+	proto, config, err := c.open(ctx, state, provider)
+	if err != nil {
+		return err
+	}
+	var old oauth2.Token
+	text, err := c.opener.Open("", person.SealedFor(), person.Sealed)
+	if err != nil || json.Unmarshal([]byte(text), &old) != nil {
+		return errors.New("cannot decrypt the provider's tokens")
+	}
+	token, err := config.TokenSource(ctx, &old).Token()
+	if err != nil {
+		return fmt.Errorf("refresh the access token: %w", err)
+	}
+	if token.AccessToken != old.AccessToken {
+		if result.Sealed, err = c.seal(person, proto.stored(token)); err != nil {
+			return err
+		}
+	}
+	profile, err := proto.profile(ctx, token, "")
+	if err == nil {
+		result.Profile = new(bounded(profile, provider))
+	}
+	return err
+}
+
+// bounded cuts a profile to the limits of the state. It keeps the groups that the provider's rules name.
+func bounded(profile fsm.Profile, provider *fsm.SignInProvider) fsm.Profile {
+	var named, others []string
+	for _, group := range slices.Compact(slices.Sorted(slices.Values(profile.Groups))) {
+		switch {
+		case !Printable(group):
+		case slices.ContainsFunc(provider.Allow, func(r fsm.AllowRule) bool { return r.Value == group }):
+			named = append(named, group)
+		default:
+			others = append(others, group)
+		}
+	}
+	groups := append(named, others...)
+	profile.Groups = groups[:min(len(groups), fsm.MaxProfileGroups)]
+	profile.Permissions = profile.Permissions[:min(len(profile.Permissions), fsm.MaxProfilePermissions)]
+	return profile
+}

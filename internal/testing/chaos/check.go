@@ -155,8 +155,8 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 			c.checkArtifact(ctx, job.ID, a.N)
 		}
 		if follower := req.follower; follower != nil && follower.job == job.ID && (follower.err != nil || !follower.complete(a.N)) {
-			r.addFinding(&r.BrokenLogs, "a client that followed attempt %d of job %s received %q, error %v",
-				a.N, job.ID, follower.lines[a.N], follower.err)
+			r.addFinding(&r.BrokenLogs, "a client that followed attempt %d of job %s received %q, error %v:\n%s",
+				a.N, job.ID, follower.lines[a.N], follower.err, strings.Join(follower.trace, "\n"))
 		}
 	}
 	lost := 0

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 type logFollower struct {
 	job   fsm.JobID
 	lines map[int][]string // the step's output, by attempt
+	trace []string         // every line and status that was received, for the report
 	gaps  bool             // the server reported that a part is unavailable
 	err   error            // set if following stopped before the job ended
 }
@@ -33,6 +35,13 @@ func (l *load) followLog(ctx context.Context, job fsm.JobID) *logFollower {
 
 func (f *logFollower) handleEvent(e client.LogEvent) error {
 	f.gaps = f.gaps || e.Problem != nil
+	at := time.Now().Format("15:04:05.000")
+	switch {
+	case e.Line != nil:
+		f.trace = append(f.trace, fmt.Sprintf("%s %d/%d %q", at, e.Line.Attempt, e.Line.Offset, e.Line.Text))
+	case e.Status != nil: // each new connection starts with one
+		f.trace = append(f.trace, fmt.Sprintf("%s %s on %s", at, e.Status.Status, e.Status.Node))
+	}
 	if e.Line != nil && strings.HasPrefix(e.Line.Text, "line ") {
 		f.lines[e.Line.Attempt] = append(f.lines[e.Line.Attempt], e.Line.Text)
 	}

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -333,9 +334,13 @@ func (d *Disk) wrapNode(n fs.InodeEmbedder) fs.InodeEmbedder {
 	return n
 }
 
-// Open implements fs.NodeOpener.
+// Open implements fs.NodeOpener. Readers bypass FUSE's page cache, which can return zeros for data that is being
+// appended. bbolt's files still use the cache, because a shared mapping needs it.
 func (n *diskNode) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
 	f, fuseFlags, errno := n.LoopbackNode.Open(ctx, flags)
+	if flags&syscall.O_ACCMODE == syscall.O_RDONLY && !strings.Contains(filepath.Base(n.Path(nil)), ".db") {
+		fuseFlags |= fuse.FOPEN_DIRECT_IO
+	}
 	return n.disk.wrapFile(f), fuseFlags, errno
 }
 

@@ -158,7 +158,7 @@ test_go() {
   narwhal version | grep -qF "narwhal $version " || die "want version $version, got: $(narwhal version)"
 
   "$work/bin/narwhal" node --data-dir "$work/data" --listen 127.0.0.1:0 --cluster-listen 127.0.0.1:0 \
-    --job-firewall=false --pull never >"$work/node.log" 2>&1 &
+    --job-firewall=false --mdns=false --pull never >"$work/node.log" 2>&1 &
   node=$!
   export NARWHAL_ADDR
   eventually 60 "the node did not start" go_node_responds

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"net/http"
-	"path"
 	"regexp"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -17,9 +16,13 @@ import (
 // Webhook is an outgoing webhook: a URL that receives build events.
 type Webhook struct {
 	Name  string       `json:"name"`
-	URL   string       `json:"url"`
+	URL   string       `json:"url" doc:"For Slack, Discord and Teams, the secret part is replaced by ***"`
 	Repos string       `json:"repos,omitempty" doc:"Only send events for matching repositories, such as acme/*, or acme/** to include subgroups"`
 	On    []fsm.Status `json:"on,omitempty" doc:"Only send events for these build statuses; if empty, send every status change"`
+
+	Format   fsm.ChatFormat `json:"format,omitempty" doc:"The chat service; absent if the webhook sends signed JSON events"`
+	Room     string         `json:"room,omitempty" doc:"ID of the Matrix room"`
+	OnChange bool           `json:"on_change,omitempty" doc:"Only send results that differ from the previous result of the ref"`
 	Told
 }
 
@@ -30,6 +33,10 @@ type NewWebhook struct {
 	On     []fsm.Status `json:"on,omitempty" maxItems:"6" enum:"queued,running,passed,failed,errored,canceled"`
 	Secret string       `json:"secret,omitempty" doc:"Signing secret. By default, the existing secret is kept if the URL is unchanged; otherwise a new one is generated"`
 	Anew   bool         `json:"new_secret,omitempty" doc:"Always generate a new secret, for example if the old one was lost"`
+
+	Format   fsm.ChatFormat `json:"format,omitempty" enum:"slack,discord,matrix,teams" doc:"Send chat messages instead of signed JSON events. For Matrix, url is the homeserver and secret is an access token. For the others, url is stored encrypted; send the listed URL to keep it. on defaults to passed, failed and errored"`
+	Room     string         `json:"room,omitempty" maxLength:"255" doc:"ID of the Matrix room, such as !abc:example.com"`
+	OnChange bool           `json:"on_change,omitempty" doc:"Only send results that differ from the previous result of the ref"`
 }
 
 // WebhookSecret holds the secret that the receiver needs to verify signatures.
@@ -75,7 +82,7 @@ func (h *notificationHandler) listWebhooks(ctx context.Context, in *struct {
 		if target.Kind == fsm.KindWebhook {
 			all = append(all, Webhook{
 				Name: target.Short(), URL: target.URL, Repos: target.Repos, On: target.On,
-				Told: deliveryStatsOf(target),
+				Format: target.Format, Room: target.Room, OnChange: target.OnChange, Told: deliveryStatsOf(target),
 			})
 		}
 	}
@@ -105,31 +112,34 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"invalid name %.80q: use lowercase letters, digits, dots, dashes and underscores", in.Name)
 	}
-	if _, err := path.Match(in.Body.Repos, ""); err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
-			"repos %.80q: want a name or a pattern such as acme/*", in.Body.Repos)
+	if err := checkWebhook(&in.Body); err != nil {
+		return nil, err
 	}
 	target := fsm.NotificationTarget{
-		Name: fsm.WebhookTargetName(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL,
-		Repos: in.Body.Repos,
-		On:    in.Body.On, By: callerOf(ctx).Name,
+		Name: fsm.WebhookTargetName(in.Name), Kind: fsm.KindWebhook, URL: in.Body.URL, Repos: in.Body.Repos,
+		On: in.Body.On, OnChange: in.Body.OnChange, Format: in.Body.Format, Room: in.Body.Room, By: callerOf(ctx).Name,
 	}
-	existing, known := stateOf(ctx).NotificationTarget(target.Name)
+	if target.Format != "" && len(target.On) == 0 {
+		target.On = resultStatuses
+	}
 	secret, generated := in.Body.Secret, ""
-	if secret != "" && in.Body.Anew {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "secret and new_secret cannot be used together")
-	}
-	var changed *indexOutput
-	var err error
-	if secret == "" && known && existing.URL == target.URL && !in.Body.Anew {
-		target.Sealed = existing.Sealed
-		changed, err = h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: target}})
-	} else {
-		if secret == "" {
-			generated = newWebhookSecret()
+	old, known := stateOf(ctx).NotificationTarget(target.Name)
+	if secret == "" && known && old.URL == target.URL && old.Format == target.Format && !in.Body.Anew {
+		target.Sealed = old.Sealed
+		changed, err := h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: target}})
+		if err != nil {
+			return nil, err
 		}
-		changed, err = h.setTarget(ctx, target, cmp.Or(secret, generated))
+		return &webhookOutput{Index: changed.Index}, nil
 	}
+	var err error
+	if target.URL, secret, err = splitWebhookSecret(&in.Body); err != nil {
+		return nil, err
+	}
+	if secret == "" {
+		generated = newWebhookSecret()
+	}
+	changed, err := h.setTarget(ctx, target, cmp.Or(secret, generated))
 	if err != nil {
 		return nil, err
 	}

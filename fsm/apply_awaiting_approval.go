@@ -30,6 +30,7 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	tx.putBuild(&next)
 	if next.Verdict != b.Verdict {
 		tx.notifyForge(&next)
+		tx.notifyVerdict(&next)
 	}
 }
 

@@ -8,14 +8,13 @@ func (tx *txn) notify(b *Build) {
 		return
 	}
 	tx.notifyForge(b)
-	var webhooks []*NotificationTarget
-	each(tx.targets.Root(), []byte(WebhookTargetName("")), func(target *NotificationTarget) {
-		if target.matches(b, tx.version) {
-			webhooks = append(webhooks, target)
+	for _, target := range tx.webhooksOf(b) {
+		switch {
+		case target.OnChange:
+			tx.notifyChange(target, b)
+		case target.selects(b.Status):
+			tx.notifyTarget(target, b)
 		}
-	})
-	for _, target := range webhooks {
-		tx.notifyTarget(target, b)
 	}
 }
 
@@ -55,13 +54,10 @@ func (tx *txn) enqueueNotification(target *NotificationTarget, n *Notification) 
 	next, _ := tx.targets.Get([]byte(n.To)) // reload: dropOutdated may have changed Waiting
 	updated := *next
 	updated.Waiting++
-	if updated.Waiting > maxNotifications {
-		updated.Dropped++
-		tx.putTarget(&updated)
-		tx.dropNotification(tx.oldestNotification(n.To))
-		return
-	}
 	tx.putTarget(&updated)
+	if updated.Waiting > maxNotifications {
+		tx.discardNotification(tx.oldestNotification(n.To))
+	}
 }
 
 func (tx *txn) putNotification(n *Notification) {
@@ -108,10 +104,12 @@ func (tx *txn) recordDelivery(c *RecordDelivery) error {
 	result := c.Answer
 	result.At, result.Build = tx.now, n.Build.ID
 	tx.recordResult(c.To, &result)
-	switch result.Fate {
-	case Delivered:
+	switch target, _ := tx.targets.Get([]byte(c.To)); {
+	case result.Fate == Delivered:
 		tx.dropNotification(n)
-	case Rejected:
+	case result.Fate == Rejected && target.Format != "": // resending old messages later would flood the channel
+		tx.discardNotification(n)
+	case result.Fate == Rejected:
 		next := *n
 		next.Refused = true
 		tx.notifications.Insert(n.key(), &next)
@@ -153,11 +151,17 @@ func (tx *txn) dropExpiredNotifications(to string) {
 		if target.Kind != KindWebhook || n == nil || tx.now.Sub(n.At) < maxNotificationAge {
 			return
 		}
-		next := *target
-		next.Dropped++
-		tx.putTarget(&next)
-		tx.dropNotification(n)
+		tx.discardNotification(n)
 	}
+}
+
+// discardNotification deletes an undelivered notification and counts it as dropped.
+func (tx *txn) discardNotification(n *Notification) {
+	target, _ := tx.targets.Get([]byte(n.To))
+	next := *target
+	next.Dropped++
+	tx.putTarget(&next)
+	tx.dropNotification(n)
 }
 
 func notificationKey(to string, seq uint64) []byte { return nameKey(to, string(seqKey(seq))) }

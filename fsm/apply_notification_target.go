@@ -21,12 +21,18 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	if next.Connection != nil && tx.version < sinceTrust {
 		return fmt.Errorf("%w: upgrade all nodes before you connect a forge", ErrVersionTooNew)
 	}
+	if tx.version < sinceTrust && (next.Format != "" || next.OnChange) {
+		return fmt.Errorf("%w: upgrade all nodes before you use chat formats or report only changes", ErrVersionTooNew)
+	}
 	old, known := tx.targets.Get([]byte(next.Name))
 	if !known && tx.countTargets() >= maxTargets {
 		return ErrTooMany
 	}
 	next.At, next.Waiting, next.Dropped = tx.now, 0, 0
 	next.Fails, next.RestUntil, next.Spared, next.Last = 0, time.Time{}, false, nil
+	if next.Results = nil; known && next.OnChange {
+		next.Results = old.Results
+	}
 	if known {
 		next.Waiting, next.Dropped = old.Waiting, old.Dropped
 		tx.retryRejected(next.Name)
@@ -104,14 +110,22 @@ func (tx *txn) forgeFor(address string) (*NotificationTarget, bool) {
 	return nil, false
 }
 
-// matches reports whether a webhook's filters select a build.
-func (target *NotificationTarget) matches(b *Build, version uint) bool {
-	if len(target.On) > 0 && !slices.Contains(target.On, b.Status) {
-		return false
-	}
+// webhooksOf returns the webhooks whose repository filter selects a build.
+func (tx *txn) webhooksOf(b *Build) []*NotificationTarget {
+	return slices.DeleteFunc(collect(tx.targets, []byte(WebhookTargetName(""))), func(target *NotificationTarget) bool {
+		return !target.coversRepo(b.Commit.Repo, tx.version)
+	})
+}
+
+func (t *NotificationTarget) coversRepo(repo string, version uint) bool {
 	if version >= sinceSubgroups {
-		return target.Repos == "" || MatchRepo(target.Repos, b.Commit.Repo)
+		return t.Repos == "" || MatchRepo(t.Repos, repo)
 	}
-	matched, err := path.Match(target.Repos, b.Commit.Repo)
-	return target.Repos == "" || matched && err == nil
+	matched, err := path.Match(t.Repos, repo)
+	return t.Repos == "" || matched && err == nil
+}
+
+// selects reports whether a webhook's status filter selects a status.
+func (t *NotificationTarget) selects(s Status) bool {
+	return len(t.On) == 0 || slices.Contains(t.On, s)
 }

@@ -153,9 +153,11 @@ func (tx *txn) moveScopes(from, to string) {
 		}
 	}
 	for _, old := range collect(tx.targets, nil) {
-		if old.Repos == from {
+		if old.Repos == from || len(old.Results) > 0 {
 			target := *old
-			target.Repos = to
+			if target.Results = renameResults(old.Results, from, to); old.Repos == from {
+				target.Repos = to
+			}
 			tx.putTarget(&target)
 		}
 	}

@@ -20,7 +20,15 @@ type NotificationTarget struct {
 	// Repos limits a webhook to the repositories that match this pattern; see MatchRepo.
 	Repos string `json:"repos,omitempty"`
 	// On limits a webhook to builds that reach one of these statuses.
-	On []Status  `json:"on,omitempty"`
+	On []Status `json:"on,omitempty"`
+	// OnChange limits a webhook to builds whose result differs from the previous result of their ref.
+	OnChange bool `json:"on_change,omitempty" since:"8"`
+	// Format makes a webhook send chat messages instead of signed events. Sealed then holds the access token for
+	// Matrix, or the complete URL for the other services, and URL has no path.
+	Format ChatFormat `json:"format,omitempty" since:"8"`
+	// Room is the ID of the Matrix room.
+	Room string `json:"room,omitempty" since:"8"`
+
 	By string    `json:"by"`
 	At time.Time `json:"at"` // set by Apply, like all fields below
 
@@ -32,6 +40,8 @@ type NotificationTarget struct {
 	RestUntil time.Time       `json:"rest_until,omitzero"`
 	Spared    bool            `json:"spared,omitempty"`
 	Last      *DeliveryResult `json:"last,omitempty"` // result of the latest delivery attempt
+	// Results holds the latest result of each ref if OnChange is set, least recently updated first.
+	Results []*RefResult `json:"results,omitempty" since:"8"`
 }
 
 // TargetKind is the protocol of a notification target.
@@ -44,6 +54,22 @@ const (
 	KindGitea   TargetKind = "gitea"
 	KindWebhook TargetKind = "webhook"
 )
+
+// ChatFormat is the chat service for which a webhook formats its messages.
+type ChatFormat string
+
+// The chat formats.
+const (
+	FormatSlack   ChatFormat = "slack"
+	FormatDiscord ChatFormat = "discord"
+	FormatMatrix  ChatFormat = "matrix"
+	FormatTeams   ChatFormat = "teams"
+)
+
+// SecretURL reports whether the service's webhook URL is its only credential.
+func (f ChatFormat) SecretURL() bool {
+	return f == FormatSlack || f == FormatDiscord || f == FormatTeams
+}
 
 // ForgeTargetName returns the target name of the forge for all repositories under an address, such as "github.com"
 // or "git.example.com/acme".
@@ -93,6 +119,8 @@ type Notification struct {
 	Refused bool      `json:"refused,omitempty"`
 	// Ref is the commit's ref if the forge keeps a separate status for each ref, as GitLab does.
 	Ref string `json:"ref,omitempty"`
+	// Previous is the ref's result before this build, if the webhook has OnChange and the result is known.
+	Previous Status `json:"previous,omitempty"`
 }
 
 // StatusSlot identifies the commit status that the notification sets on a forge. A forge shows only the newest

@@ -13,10 +13,10 @@ import (
 // notificationCommand parses the script commands for notification targets.
 func (env *scriptEnv) notificationCommand(f []string, arg func(int) string, opt lineOptions) (Command, bool) {
 	switch f[0] {
-	case "listen": // listen NAME KIND [repos=PATTERN] [on=STATUS/…]: sets a notification target
+	case "listen": // listen NAME KIND [repos=PATTERN] [on=STATUS/…] [change=1] [format=F]: sets a notification target
 		target := NotificationTarget{
 			Name: arg(1), Kind: TargetKind(arg(2)), URL: "https://" + arg(1), Sealed: []byte("s"), By: "somebody",
-			Repos: opt["repos"],
+			Repos: opt["repos"], OnChange: opt["change"] != "", Format: ChatFormat(opt["format"]),
 		}
 		if on, ok := opt["on"]; ok {
 			for _, s := range strings.Split(on, "/") {
@@ -52,6 +52,9 @@ func (env *scriptEnv) notifications() string {
 		b.WriteString("\n")
 		for n := range env.state.Notifications(target.Name) {
 			fmt.Fprintf(&b, "  %d. build %d %s%s, tries %d", n.Seq, n.Build.ID, n.Build.Status, verdict(n.Build), n.Tries)
+			if n.Previous != "" {
+				fmt.Fprintf(&b, ", previously %s", n.Previous)
+			}
 			if n.Refused {
 				b.WriteString(", rejected")
 			}
@@ -74,6 +77,7 @@ func drawNotificationCommand(t *rapid.T, s *State) Command {
 	target := rapid.SampledFrom([]NotificationTarget{
 		{Name: ForgeTargetName("a"), Kind: KindGitHub}, {Name: WebhookTargetName("w"), Kind: KindWebhook},
 		{Name: WebhookTargetName("v"), Kind: KindWebhook, On: []Status{Passed}},
+		{Name: WebhookTargetName("c"), Kind: KindWebhook, Format: FormatSlack, OnChange: true},
 	}).Draw(t, "listener")
 	target.URL, target.Sealed = "http://x", []byte("s")
 	for n := range s.Notifications(target.Name) {
@@ -158,5 +162,34 @@ func TestAddress(t *testing.T) {
 		if got := (Commit{CloneURL: url}).Address(); got != want {
 			t.Errorf("address of %s = %q, want %q", url, got, want)
 		}
+	}
+}
+
+// An older node would send a chat webhook's secret URL as a signing key, or ignore OnChange.
+func TestChatTargetsRequireStateVersion(t *testing.T) {
+	s, _ := Apply(New(), 1, 1, []Command{{RaiseVersion: &RaiseVersion{Version: sinceTrust - 1}}})
+	for _, target := range []NotificationTarget{{Format: FormatSlack}, {OnChange: true}} {
+		target.Name, target.Kind, target.URL, target.Sealed = WebhookTargetName("x"), KindWebhook, "http://x", []byte("s")
+		_, results := Apply(s, 2, 1, []Command{{SetListener: &SetNotificationTarget{Listener: target}}})
+		if !errors.Is(results[0].Err, ErrVersionTooNew) {
+			t.Errorf("%+v: got %v, want ErrVersionTooNew", target, results[0].Err)
+		}
+	}
+}
+
+// The results of a webhook are bounded. A failure outlasts newer passed results, and a rename of its repository.
+func TestRefResultsAreBounded(t *testing.T) {
+	tx := begin(newCurrentState(), 1)
+	name := WebhookTargetName("x")
+	tx.putTarget(&NotificationTarget{Name: name, Kind: KindWebhook, OnChange: true})
+	tx.notify(&Build{ID: 1, Status: Failed, Commit: Commit{Repo: "old", Ref: "main"}})
+	for i := range maxRefResults {
+		tx.notify(&Build{ID: BuildID(2 + i), Status: Passed, Commit: Commit{Repo: "other", Ref: fmt.Sprint(i)}})
+	}
+	tx.moveScopes("old", "new")
+	tx.notify(&Build{ID: 5000, Status: Passed, Commit: Commit{Repo: "new", Ref: "main"}})
+	target, _ := tx.targets.Get([]byte(name))
+	if sent := tx.notificationsTo(name); len(target.Results) != maxRefResults || len(sent) != 2 || sent[1].Previous != Failed {
+		t.Errorf("%d results and %d notifications, want maxRefResults, a failure and its fix", len(target.Results), len(sent))
 	}
 }

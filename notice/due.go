@@ -13,6 +13,9 @@ const maxInFlight = 4
 type lane struct{ target, subject string }
 
 func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
+	if target.Format != "" { // a channel accepts about one message a second, and people read them in order
+		return lane{target: target.Name}
+	}
 	if target.Kind == fsm.KindWebhook {
 		return lane{target.Name, n.Build.Key}
 	}

@@ -160,6 +160,9 @@ func (nt *Notifier) post(ctx context.Context, target *fsm.NotificationTarget, n 
 	if err != nil {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
+	if target.Format != "" {
+		return nt.postChat(ctx, target, n, secret)
+	}
 	req, err := nt.webhookRequest(ctx, target, n, secret)
 	if err != nil {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}

@@ -40,6 +40,11 @@ type Build struct {
 	CreatedAt   time.Time   `json:"created_at"`
 	StartedAt   time.Time   `json:"started_at,omitzero"`
 	EndedAt     time.Time   `json:"ended_at,omitzero"`
+
+	// Result and PreviousResult are set for a webhook that reports only changes. Result differs from Status if the
+	// remaining jobs need approval.
+	Result         fsm.Status `json:"result,omitempty"`
+	PreviousResult fsm.Status `json:"previous_result,omitempty"`
 }
 
 // The Standard Webhooks headers of a message.
@@ -53,14 +58,17 @@ func (nt *Notifier) webhookRequest(
 	ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, key string,
 ) (*http.Request, error) {
 	m := Message{Version: 1, Type: "test", Cluster: nt.cfg.Cluster, At: n.At}
-	id := nt.cfg.Series + "-test-" + strconv.FormatInt(n.At.UnixNano(), 10)
+	id := nt.messageID(n)
 	if b := n.Build; b != nil {
 		c := &b.Commit
-		m.Type, id = "build", nt.cfg.Series+"-"+strconv.FormatUint(n.Seq, 10)
+		m.Type = "build"
 		m.Build = &Build{
 			ID: b.ID, URL: fmt.Sprintf("%s/builds/%d", nt.cfg.URL, b.ID), Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: c.Event,
 			PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, Status: b.Status, Cause: b.Cause, Reason: b.Message,
 			RetryOf: b.RetryOf, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt, EndedAt: b.EndedAt,
+		}
+		if target.OnChange {
+			m.Build.Result, m.Build.PreviousResult = b.Result(), n.Previous
 		}
 	}
 	body, err := json.Marshal(m)
@@ -76,6 +84,14 @@ func (nt *Notifier) webhookRequest(
 	req.Header.Set(HeaderTimestamp, timestamp)
 	req.Header.Set(HeaderSignature, Sign(key, id, timestamp, body))
 	return req, nil
+}
+
+// messageID returns an ID that is the same for all attempts to deliver a notification.
+func (nt *Notifier) messageID(n *fsm.Notification) string {
+	if n.Build == nil {
+		return nt.cfg.Series + "-test-" + strconv.FormatInt(n.At.UnixNano(), 10)
+	}
+	return nt.cfg.Series + "-" + strconv.FormatUint(n.Seq, 10)
 }
 
 // Sign returns the value of HeaderSignature for a message: an HMAC-SHA256 of "id.timestamp.body".

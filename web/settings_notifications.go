@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
@@ -69,14 +70,20 @@ func webhooksPanel(u *userAPI) (*panel, error) {
 	}
 	pn := &panel{
 		ID: "webhooks", Title: "Outgoing webhooks", Empty: "No outgoing webhooks.", Form: webhookForm(u, api.Webhook{}),
-		Intro: "narwhal sends a signed JSON event to each URL when the status of a build changes.",
+		Intro: "narwhal sends a chat message or a signed JSON event to each URL when the status of a build changes.",
 	}
 	for _, h := range hooks {
 		r := deliveryRow(h.Name, h.Told, fact{Text: h.URL}, fact{Text: "for " + cmp.Or(h.Repos, "all repositories")},
 			fact{Text: "on " + cmp.Or(strings.Join(convertStrings[string](h.On), ", "), "every status")})
+		if h.OnChange {
+			r.Facts = slices.Insert(r.Facts, 3, fact{Text: "only when the result changes"})
+		}
+		if h.Format != "" {
+			r.Facts = slices.Insert(r.Facts, 0, fact{Text: strings.TrimSpace(string(h.Format) + " " + h.Room)})
+		}
 		r.Edit = webhookForm(u, h)
 		r.Buttons = []*form{webhookTestButton(u, h.Name), u.removeButton("webhook "+h.Name, "/webhooks/"+segment(h.Name),
-			"Its signing secret is deleted, and its pending events are not sent.")}
+			"Its secret is deleted, and its pending events are not sent.")}
 		pn.Rows = append(pn.Rows, r)
 	}
 	return pn, nil
@@ -84,37 +91,63 @@ func webhooksPanel(u *userAPI) (*panel, error) {
 
 // webhookForm returns the form that edits old, or that adds a webhook if old is the zero value.
 func webhookForm(u *userAPI, old api.Webhook) *form {
-	secret := &field{
-		Name: "secret", Kind: passwordField, Label: "Signing secret",
-		Help: "Leave it empty to keep the current secret. A new URL gets a new secret.",
-	}
 	f := &form{
 		ID: formID("edit", old.Name), Button: "Save webhook", Target: "webhook " + old.Name,
-		Fields: []*field{
-			{Name: "url", Kind: urlField, Label: "URL", Required: true, Value: old.URL, Placeholder: "https://chat.example.com/hook"},
-			{
-				Name: "repos", Kind: textField, Label: "Repositories", Value: old.Repos,
-				Help: "A name or a pattern such as acme/*. Leave it empty for all repositories.",
-			},
-			{
-				Name: "on", Kind: checkboxesField, Label: "Statuses", Options: options(api.BuildStatuses...),
-				Checked: convertStrings[string](old.On), Help: "Select none to send every status change.",
-			},
-			secret,
-		},
+		Fields: append(webhookDestinationFields(old), webhookFilterFields(old)...),
 		submit: func(in values) (outcome, error) { return saveWebhook(u, cmp.Or(old.Name, in.Get("name")), in) },
 	}
 	if old.Name == "" {
-		f.ID, f.Title, secret.Help = "add-webhook", "Add a webhook", "Leave it empty to generate one."
+		f.ID, f.Title = "add-webhook", "Add a webhook"
 		f.Fields = append([]*field{{Name: "name", Kind: textField, Label: "Name", Required: true, Placeholder: "chat"}}, f.Fields...)
 	}
 	return f
+}
+
+func webhookDestinationFields(old api.Webhook) []*field {
+	secretHelp := "Leave it empty to keep the current secret. A new URL needs a new one."
+	if old.Name == "" {
+		secretHelp = "For JSON events, leave it empty to generate one. For Matrix, enter an access token."
+	}
+	return []*field{
+		{Name: "format", Kind: selectField, Label: "Format", Value: string(old.Format), Options: []option{
+			{"", "Signed JSON event"}, {string(fsm.FormatSlack), "Slack"}, {string(fsm.FormatDiscord), "Discord"},
+			{string(fsm.FormatMatrix), "Matrix"}, {string(fsm.FormatTeams), "Microsoft Teams"},
+		}},
+		{
+			Name: "url", Kind: urlField, Label: "URL", Required: true, Value: old.URL, Placeholder: "https://chat.example.com/hook",
+			Help: "For Matrix, the homeserver. The URLs of other chat services are encrypted and not shown again.",
+		},
+		{Name: "room", Kind: textField, Label: "Matrix room ID", Value: old.Room, Placeholder: "!abc:example.com"},
+		{Name: "secret", Kind: passwordField, Label: "Signing secret or Matrix token", Help: secretHelp},
+	}
+}
+
+func webhookFilterFields(old api.Webhook) []*field {
+	onChange := ""
+	if old.OnChange {
+		onChange = "true"
+	}
+	return []*field{
+		{
+			Name: "repos", Kind: textField, Label: "Repositories", Value: old.Repos,
+			Help: "A name or a pattern such as acme/*. Leave it empty for all repositories.",
+		},
+		{
+			Name: "on", Kind: checkboxesField, Label: "Statuses", Options: options(api.BuildStatuses...),
+			Checked: convertStrings[string](old.On),
+			Help:    "Select none for the default: every status as JSON events, or passed, failed and errored in a chat.",
+		},
+		{Name: "on_change", Kind: selectField, Label: "Send", Value: onChange, Options: []option{
+			{"", "For every build"}, {"true", "Only when the result changes"},
+		}},
+	}
 }
 
 func saveWebhook(u *userAPI, name string, in values) (outcome, error) {
 	var generated api.WebhookSecret
 	err := u.write(http.MethodPut, "/webhooks/"+segment(name), api.NewWebhook{
 		URL: in.Get("url"), Repos: in.Get("repos"), On: convertStrings[fsm.Status](in.Values["on"]), Secret: in.Get("secret"),
+		Format: fsm.ChatFormat(in.Get("format")), Room: in.Get("room"), OnChange: in.Get("on_change") != "",
 	}, &generated)
 	if generated.Secret == "" {
 		return saved, err

@@ -216,6 +216,17 @@ func TestWebhooksPage(t *testing.T) {
 	wantText(t, "after removing", page, []string{"No outgoing webhooks."}, nil)
 }
 
+func TestChatWebhookForm(t *testing.T) {
+	_, u := adminOnFollower(t)
+	const path = "/settings/webhooks"
+	page := u.save(path, "add-webhook", "name", "chat", "format", "slack", "url", "https://chat.example/T0/swordfish", "on_change", "true")
+	wantText(t, "after adding", page, []string{"https://chat.example/***", "only when the result changes"}, []string{"swordfish", "whsec_"})
+	edit := u.formOf(page, "Edit", "webhook chat")
+	wantText(t, "the edit form", u.page(path+"?edit="+edit), []string{`value="slack" selected`, `value="true" selected`}, []string{"swordfish"})
+	page = u.save(path, edit, "format", "slack", "url", "https://chat.example/***", "on", "failed")
+	wantText(t, "after editing", page, []string{"on failed"}, []string{"only when the result changes"})
+}
+
 func TestSettingsPermissions(t *testing.T) {
 	_, admin := adminOnFollower(t)
 	const path = "/settings/secrets"

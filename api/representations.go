@@ -23,6 +23,7 @@ type Build struct {
 	Cause       fsm.Cause         `json:"cause,omitempty"`
 	Reason      string            `json:"reason,omitempty" doc:"Human-readable reason why the build did not pass"`
 	RetryOf     fsm.BuildID       `json:"retry_of,omitempty"`
+	Merge       fsm.Merge         `json:"merge,omitzero" doc:"Set if the pull request is built as its merge result"`
 	Inputs      map[string]string `json:"inputs,omitempty"`
 	CanceledBy  string            `json:"canceled_by,omitempty"`
 	JobsTotal   uint32            `json:"jobs_total" doc:"Number of jobs, including the plan job"`
@@ -149,7 +150,7 @@ func buildView(b *fsm.Build) Build {
 	return Build{
 		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event,
 		PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, RefState: b.RefState, Status: b.Status,
-		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
+		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Merge: b.Merge, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,
 		EndedAt: b.EndedAt, Links: ForgeLinksOf(c), Verification: b.Verification, CountsAsManual: b.CountsAsManual,
 		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,

@@ -130,7 +130,7 @@ func markPermanent(err error) error {
 		}
 		return err
 	}
-	for _, kind := range []error{ErrInvalid, ErrForbidden, ErrNotFound, ErrAuth, ErrNoLFS} {
+	for _, kind := range []error{ErrInvalid, ErrForbidden, ErrNotFound, ErrAuth, ErrNoLFS, ErrConflict} {
 		if errors.Is(err, kind) {
 			return permanentError{err}
 		}

@@ -23,7 +23,7 @@ func useOldGit(t *testing.T, version string) {
 	write(t, filepath.Join(dir, "git"), `#!/bin/sh
 for arg; do case $arg in
 version) echo "git version `+version+`"; exit ;;
---batch-command | --geometric=* | --path-format=*) echo "unknown option $arg" >&2; exit 129 ;;
+--batch-command | --geometric=* | --path-format=* | --write-tree) echo "unknown option $arg" >&2; exit 129 ;;
 esac; done
 unset GIT_CONFIG_COUNT GIT_CONFIG_SYSTEM
 [ "$GIT_TERMINAL_PROMPT" = 0 ] && unset GIT_CONFIG_GLOBAL

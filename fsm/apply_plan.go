@@ -27,7 +27,9 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 	case skip:
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseSkipped, Message: "skipped: the commit message contains " + o.SkipMarker})
 	case o.Plan != nil:
-		tx.addJobs(tx.buildOf(j), o.Plan)
+		planned := *tx.buildOf(j)
+		planned.Merge = o.Merge
+		tx.addJobs(&planned, o.Plan)
 		tx.endJob(j, o)
 		tx.enterGroups(j.ID.Build)
 	default:

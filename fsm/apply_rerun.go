@@ -38,7 +38,7 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 	}
 	next := *b
 	next.Jobs, next.Open = old.Jobs, uint32(len(open))
-	next.Warnings = old.Warnings
+	next.Warnings, next.Merge = old.Warnings, old.Merge
 	tx.putBuild(&next)
 	tx.recordBuild(&next, TimelinePlanned)
 	for _, src := range reused { // first, because open jobs may depend on them

@@ -159,6 +159,8 @@ type Outcome struct {
 	Ref *RefCheck `json:"ref,omitempty" since:"6" optional:"true"`
 	// Verification is set by a plan job that had to verify the build's commit.
 	Verification *RefVerification `json:"verification,omitempty" since:"8" optional:"true"`
+	// Merge is the merge commit that a plan job created, if the pipeline has clone.merge.
+	Merge Merge `json:"merge,omitzero" since:"8"`
 	// SkipMarker is the marker, such as "[skip ci]", that a plan job found in the commit message.
 	SkipMarker string `json:"skip_marker,omitempty" since:"6" optional:"true"`
 	// NoPipeline is true if a plan job failed because the commit has no pipeline file.

@@ -72,6 +72,13 @@ type RepoFacts struct {
 	DefaultBranch string `json:"default_branch,omitempty"`
 }
 
+// Merge is the result of merging a pull request into its base branch. The commit is not on the remote. Each node
+// creates it from Base and the pull request's head, and checks that it gets the same SHA.
+type Merge struct {
+	Base string `json:"base" doc:"Head of the base branch when the build was planned"`
+	SHA  string `json:"sha" doc:"The merge commit, which exists only in workspaces"`
+}
+
 // Branch returns the branch name, or "" if Ref is not a branch.
 func (c Commit) Branch() string { return cutRef(c.Ref, "refs/heads/") }
 
@@ -139,6 +146,9 @@ type Build struct {
 	Verdict Status `json:"verdict,omitempty"`
 	// Warnings are the lint warnings of its pipeline file.
 	Warnings pipeline.Errors `json:"warnings,omitempty"`
+
+	// Merge is the commit that jobs with clone.merge check out instead of Commit.SHA.
+	Merge Merge `json:"merge,omitzero"`
 
 	// RefState says how Commit relates to its ref.
 	RefState RefState `json:"ref_state,omitempty"`

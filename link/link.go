@@ -129,6 +129,8 @@ type Work struct {
 	DefaultBranch string `json:"default_branch,omitempty"`
 	// Access holds the repository's encrypted credentials for Commit.CloneURL, if it has any.
 	Access *fsm.CloneAccess `json:"access,omitempty"`
+	// Merge is the build's merge commit, for a job with clone.merge.
+	Merge fsm.Merge `json:"merge,omitzero"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
 	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.

@@ -76,6 +76,8 @@ func (r *reader) clone(to *Clone, n *yaml.Node) {
 			r.boolean(&to.Submodules, e.value, "clone.submodules")
 		case "lfs":
 			r.boolean(&to.LFS, e.value, "clone.lfs")
+		case "merge":
+			r.boolean(&to.Merge, e.value, "clone.merge")
 		case "skip":
 			r.boolean(&to.Skip, e.value, "clone.skip")
 		}

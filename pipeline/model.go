@@ -227,6 +227,8 @@ type Clone struct {
 	LFS        bool `json:"lfs,omitempty"`
 	// Skip leaves the workspace empty.
 	Skip bool `json:"skip,omitempty"`
+	// Merge checks out the result of merging a pull request into its base branch. It is false for other events.
+	Merge bool `json:"merge,omitempty" since:"8"`
 }
 
 // NodeLoss selects what happens to a running job when its node is lost.

@@ -184,6 +184,9 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	if facts != nil && facts.Fork && job.Concurrency != nil { // a fork can name any group, so it gets separate ones
 		job.Concurrency.Group += " (forks of " + facts.Repo + ")"
 	}
+	if facts != nil && facts.Event != eventPullRequest {
+		job.Clone.Merge = false
+	}
 	if decl.allowFailure != nil {
 		r.boolean(&job.AllowFailure, decl.allowFailure.value, "allow_failure")
 		job.AllowErrors = job.AllowFailure

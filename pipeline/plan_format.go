@@ -217,7 +217,7 @@ func (c Clone) String() string {
 	for _, flag := range []struct {
 		on   bool
 		name string
-	}{{c.Submodules, "submodules"}, {c.LFS, "lfs"}, {c.Skip, "skip"}} {
+	}{{c.Submodules, "submodules"}, {c.LFS, "lfs"}, {c.Merge, "merge"}, {c.Skip, "skip"}} {
 		if flag.on {
 			all = append(all, flag.name)
 		}

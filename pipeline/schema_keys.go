@@ -72,6 +72,7 @@ var (
 		{"depth", number(0, maxCloneDepth), "Number of commits to fetch; 0 is the full history."},
 		{"submodules", boolean, "Check out submodules."},
 		{"lfs", boolean, "Download Git LFS files."},
+		{"merge", boolean, "For a pull request, check out the result of merging it into its base branch."},
 		{"skip", boolean, "Skip the checkout and leave the workspace empty."},
 	}}
 	whenSection = &section{id: "when", where: `in "when"`, fields: []field{

@@ -188,7 +188,7 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		return erroredOutcome(err, fsm.CauseCheckout), nil
 	}
 	if !a.work.Spec.Clone.Skip {
-		sysLog.logf("checked out %s in %d ms", a.work.Commit.SHA, time.Since(startTime).Milliseconds())
+		sysLog.logf("checked out %s in %d ms", workspaceSHA(a.work), time.Since(startTime).Milliseconds())
 	}
 	if err := r.archives.fetchInputs(a.prepCtx, &t, sysLog.logf); err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
@@ -222,7 +222,11 @@ func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error 
 	if err := r.fetch(a, sysLog); err != nil {
 		return err
 	}
-	return r.cfg.Checkout.Checkout(a.prepCtx, a.work.Commit, a.work.Spec.Clone, t.Workspace)
+	c, err := r.workspaceCommit(a, sysLog)
+	if err != nil {
+		return err
+	}
+	return r.cfg.Checkout.Checkout(a.prepCtx, c, a.work.Spec.Clone, t.Workspace)
 }
 
 // resume adopts a job from an earlier run of narwhal. If the executor does not have the job, resume starts the job

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,28 +48,26 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	}
 	sysLog.logf("fetched the commit in %d ms", time.Since(startTime).Milliseconds())
 	verification := r.verifyRef(a, sysLog)
-	o := r.planFile(a, sysLog)
+	o := r.planCommit(a, sysLog)
 	o.Ref, o.Verification, o.SkipMarker = check, verification, r.skipMarker(a)
 	return o, nil
 }
 
-// planFile reads the pipeline file of a fetched commit and returns the outcome of the plan job.
-func (r *Runner) planFile(a *attempt, sysLog *systemLog) fsm.Outcome {
-	name, data, err := r.readPipelineFile(a)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		o := erroredOutcome(err, fsm.CauseConfig)
-		o.NoPipeline = true
-		return o
-	case err != nil:
-		return erroredOutcome(err, fsm.CauseCheckout)
+// planCommit plans a fetched commit and returns the outcome of the plan job. If the pipeline asks for the merge result
+// of a pull request, the pipeline file of that result replaces it, because it belongs to the files that the jobs get.
+func (r *Runner) planCommit(a *attempt, sysLog *systemLog) fsm.Outcome {
+	name, p, err := r.planFile(a, sysLog, a.work.Commit)
+	var merge fsm.Merge
+	if err == nil && slices.ContainsFunc(p.Jobs, func(j pipeline.Job) bool { return j.Clone.Merge }) {
+		if merge, err = r.createMerge(a, sysLog); err != nil {
+			return erroredOutcome(err, fsm.CauseCheckout)
+		}
+		name, p, err = r.planFile(a, sysLog, withSHA(a.work.Commit, merge.SHA))
 	}
-	p, err := r.buildPlan(a, sysLog, name, data)
-	switch {
-	case errors.Is(err, errListChanges):
-		return erroredOutcome(err, fsm.CauseCheckout)
-	case err != nil:
-		return erroredOutcome(err, fsm.CauseConfig)
+	if err != nil {
+		o := erroredOutcome(err, fsm.CauseConfig)
+		o.NoPipeline = errors.Is(err, errNoPipeline)
+		return o
 	}
 	o, err := planOutcome(name, p)
 	if err != nil {
@@ -81,8 +80,19 @@ func (r *Runner) planFile(a *attempt, sysLog *systemLog) fsm.Outcome {
 		}
 		o.Text = &fsm.CommitText{Message: message, Author: author}
 	}
+	o.Merge = merge
 	sysLog.logf("%s: %d jobs", name, len(p.Jobs))
 	return o
+}
+
+// planFile reads the pipeline file in the commit from, and computes the jobs for the attempt's commit.
+func (r *Runner) planFile(a *attempt, sysLog *systemLog, from fsm.Commit) (name string, p pipeline.Pipeline, err error) {
+	name, data, err := r.readPipelineFile(a, from)
+	if err != nil {
+		return "", p, err
+	}
+	p, err = r.buildPlan(a, sysLog, name, data)
+	return name, p, err
 }
 
 // planOutcome returns a passed outcome that carries the plan, compressed if necessary.
@@ -105,8 +115,16 @@ func planOutcome(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
 	return fsm.Outcome{Status: fsm.Passed, Packed: packed, Warnings: p.Warnings}, nil
 }
 
-// errListChanges is returned when git cannot list the files that a commit changes.
-var errListChanges = errors.New("cannot evaluate path filters")
+// errNoPipeline is returned when a commit has no pipeline file.
+var errNoPipeline = errors.New("file does not exist")
+
+// checkoutError is a failure of git while planning, as opposed to an error in the pipeline file.
+type checkoutError struct{ error }
+
+func (e checkoutError) Unwrap() error { return e.error }
+
+// Cause implements causeError.
+func (checkoutError) Cause() fsm.Cause { return fsm.CauseCheckout }
 
 // buildPlan parses a pipeline file and computes the build's jobs.
 func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []byte) (pipeline.Pipeline, error) {
@@ -121,7 +139,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []by
 	facts := commitFacts(a)
 	if file.WantsPaths {
 		if facts.Changed, facts.ChangedKnown, err = r.cfg.Checkout.Changed(a.prepCtx, a.work.Commit); err != nil {
-			return none, fmt.Errorf("%w: %w", errListChanges, err)
+			return none, checkoutError{fmt.Errorf("cannot evaluate path filters: %w", err)}
 		}
 	}
 	p, err := file.Plan(facts)
@@ -153,18 +171,21 @@ func commitFacts(a *attempt) pipeline.Facts {
 	return facts
 }
 
-func (r *Runner) readPipelineFile(a *attempt) (name string, data []byte, err error) {
-	names := pipeline.Paths(a.work.Commit.PipelinePath)
+func (r *Runner) readPipelineFile(a *attempt, c fsm.Commit) (name string, data []byte, err error) {
+	names := pipeline.Paths(c.PipelinePath)
 	for _, name := range names {
-		data, err := r.cfg.Checkout.ReadFile(a.prepCtx, a.work.Commit, name)
-		if err == nil || !errors.Is(err, fs.ErrNotExist) {
-			return name, data, err
+		data, err := r.cfg.Checkout.ReadFile(a.prepCtx, c, name)
+		if err == nil {
+			return name, data, nil
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return "", nil, checkoutError{err}
 		}
 	}
-	if a.work.Commit.PipelinePath != "" {
+	if c.PipelinePath != "" {
 		return "", nil, fmt.Errorf("commit %s has no file %s, which is the repository's pipeline-path: %w",
-			a.work.Commit.SHA, a.work.Commit.PipelinePath, fs.ErrNotExist)
+			c.SHA, c.PipelinePath, errNoPipeline)
 	}
 	return "", nil, fmt.Errorf("commit %s has no pipeline file (%s) at its root: %w",
-		a.work.Commit.SHA, strings.Join(names, ", "), fs.ErrNotExist)
+		c.SHA, strings.Join(names, ", "), errNoPipeline)
 }

@@ -36,6 +36,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		return w
 	}
 	w.Scopes = s.BuildCacheScopes(b)
+	w.Merge = b.Merge
 	w.Artifacts = artifacts(s, j)
 	if !b.Commit.Fork { // anyone can write a fork's pipeline file
 		addSecrets(w, s, b, j)

@@ -107,6 +107,9 @@ func showBuild(w io.Writer, b api.Build) {
 	}
 	terminal.Row(w, "queued", b.CreatedAt.Local().Format(time.DateTime)+" ("+terminal.Age(b.CreatedAt)+" ago)")
 	terminal.Row(w, "duration", terminal.Took(b.StartedAt, b.EndedAt))
+	if b.Merge.SHA != "" {
+		terminal.Row(w, "merged with", "base commit "+b.Merge.Base)
+	}
 	if b.RetryOf != 0 {
 		terminal.Row(w, "retry of", b.RetryOf)
 	}

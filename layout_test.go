@@ -73,7 +73,7 @@ var mayImport = map[string]string{
 	"inbox":               "fsm",
 	"heads":               "fsm internal/backoff internal/oneline internal/settings",
 	"internal/latepush":   "agent fsm heads",
-	"notice":              "fsm internal/backoff internal/forge internal/oneline internal/webhooksig",
+	"notice":              "fsm internal/backoff internal/forge internal/oneline internal/ratelimit internal/webhooksig",
 	"internal/connector":  "api fsm internal/errmark internal/forge",
 	"internal/forge":      "fsm",
 	"internal/origin":     "fsm",

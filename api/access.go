@@ -142,6 +142,7 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/keys/rotate":          clusterAdmin,
 	"GET " + prefix + "/forges":                clusterAdmin,
 	"PUT " + prefix + "/forges/{address}":      clusterAdmin,
+	"PATCH " + prefix + "/forges/{address}":    clusterAdmin,
 	"DELETE " + prefix + "/forges/{address}":   clusterAdmin,
 	"GET " + prefix + "/webhooks":              clusterAdmin, // webhook URLs can contain credentials
 	"PUT " + prefix + "/webhooks/{name}":       clusterAdmin,

@@ -113,6 +113,8 @@ func (h *connectionHandler) connect(ctx context.Context, in *struct {
 	target := fsm.NotificationTarget{
 		Name: fsm.ForgeTargetName(at.Host + at.Path), Kind: report.Kind, URL: report.APIURL, By: callerOf(ctx).Name,
 	}
+	old, known := stateOf(ctx).NotificationTarget(target.Name)
+	target.JobStatuses = !known || old.JobStatuses
 	target.Connection = &fsm.ForgeConnection{
 		WebURL: report.WebURL, Product: report.Product, Account: report.Account, AppID: request.AppID,
 		PublicURL: cmp.Or(request.PublicURL, h.defaultPublicURL(stateOf(ctx), target.Name, in.origin)),

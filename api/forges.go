@@ -41,6 +41,8 @@ type Forge struct {
 	Address string         `json:"address" doc:"Repositories under this address report to the forge, such as github.com or git.example.com/acme"`
 	Kind    fsm.TargetKind `json:"kind"`
 	URL     string         `json:"url" doc:"Base URL of the forge API"`
+	// JobStatuses is changed by ForgeChange.
+	JobStatuses bool `json:"job_statuses,omitempty" doc:"The forge gets a commit status for each job, in addition to the build's"`
 	Told
 
 	WebURL    string `json:"web_url,omitempty" doc:"The forge's start page. This field and the following ones are set only for a connected forge"`
@@ -51,7 +53,10 @@ type Forge struct {
 }
 
 func forgeOf(target *fsm.NotificationTarget) Forge {
-	f := Forge{Address: target.Short(), Kind: target.Kind, URL: target.URL, Told: deliveryStatsOf(target)}
+	f := Forge{
+		Address: target.Short(), Kind: target.Kind, URL: target.URL, JobStatuses: target.JobStatuses,
+		Told: deliveryStatsOf(target),
+	}
 	if c := target.Connection; c != nil {
 		f.WebURL, f.Product, f.Account, f.AppID, f.PublicURL = c.WebURL, c.Product, c.Account, c.AppID, c.PublicURL
 	}
@@ -91,6 +96,7 @@ func (h *notificationHandler) registerForges(reg *registrar) {
 		Summary:     "Remove a forge and its token",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.removeForge)
+	h.registerForgeChange(reg)
 }
 
 type forgeList struct {

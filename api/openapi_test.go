@@ -49,6 +49,7 @@ var operations = []string{
 	"POST /api/v1/nodes/{id}/drain", "POST /api/v1/nodes/{id}/resume", "POST /api/v1/push", "POST /api/v1/repos",
 	"POST /api/v1/repos/{repo}/rename", "POST /api/v1/schedules/{id}/run", "POST /api/v1/tokens",
 	"POST /api/v1/webhooks/{name}/test", "POST /commit", "POST /hooks/gitea", "POST /hooks/github",
+	"PATCH /api/v1/forges/{address}",
 	"POST /hooks/gitlab", "PUT /api/v1/forges/{address}", "PUT /api/v1/registries/{host}",
 	"PUT /api/v1/secrets/{name}", "PUT /api/v1/settings/{name}", "PUT /api/v1/webhooks/{name}",
 }

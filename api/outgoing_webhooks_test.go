@@ -65,6 +65,25 @@ func TestForges(t *testing.T) {
 	}
 }
 
+func TestForgeJobStatuses(t *testing.T) {
+	_, n := newNotificationWorld(t)
+	const path = "/api/v1/forges/github.com"
+	n.Call("PATCH", path, `{"job_statuses":true}`).WantProblem(404, api.CodeNotFound)
+	for _, step := range []struct {
+		method, body string
+		want         bool
+	}{
+		{"PUT", `{"token":"a"}`, false}, {"PATCH", `{"job_statuses":true}`, true}, {"PUT", `{"token":"b"}`, true},
+		{"PATCH", `{}`, true}, {"PATCH", `{"job_statuses":false}`, false},
+	} {
+		n.Call(step.method, path, step.body).Want(204)
+		var page struct{ Forges []api.Forge }
+		if n.Call("GET", "/api/v1/forges", "").Want(200).Decode(&page); page.Forges[0].JobStatuses != step.want {
+			t.Errorf("after %s %s: job statuses = %v", step.method, step.body, !step.want)
+		}
+	}
+}
+
 func TestWebhooks(t *testing.T) {
 	w, n := newNotificationWorld(t)
 	var created, updated api.WebhookSecret

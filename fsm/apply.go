@@ -248,6 +248,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.changeSettings(c.ChangeSettings)
 	case c.RecordAudit != nil:
 		return tx.recordAudit(c.RecordAudit)
+	case c.SetJobStatuses != nil:
+		return tx.setJobStatuses(c.SetJobStatuses)
 	case c.SettleNotice != nil:
 		return tx.recordDelivery(c.SettleNotice)
 	default:

@@ -6,14 +6,15 @@ import "slices"
 // slots and reports the result of its other jobs as the commit status.
 const sinceAwaitingApproval = 4
 
-// updateAwaitingApproval updates the verdict and concurrency slots of each build in which a job has ended or been
-// approved since the last call. It runs after all other effects of a command have been applied.
+// updateAwaitingApproval updates the verdict, concurrency slots and job statuses of each build in which a job has
+// ended or been approved since the last call. It runs after all other effects of a command have been applied.
 func (tx *txn) updateAwaitingApproval() {
 	slices.Sort(tx.dirtyBuilds)
 	for _, id := range slices.Compact(tx.dirtyBuilds) {
 		if b, ok := tx.builds.Get(id.key()); ok && !b.Status.Terminal() {
 			tx.updateBuildAwaitingApproval(b)
 		}
+		tx.notifyJobs(id)
 	}
 	tx.dirtyBuilds = nil
 }

@@ -45,7 +45,7 @@ func (tx *txn) dropOutdated(n *Notification) {
 }
 
 // enqueueNotification adds n to a target's queue. For a forge, n replaces the pending notification for the same
-// status slot. If the queue is full, the oldest notification is dropped.
+// status slot. If the queue is full, one notification is dropped.
 func (tx *txn) enqueueNotification(target *NotificationTarget, n *Notification) {
 	if target.Kind != KindWebhook {
 		tx.dropOutdated(n)
@@ -56,7 +56,7 @@ func (tx *txn) enqueueNotification(target *NotificationTarget, n *Notification) 
 	updated.Waiting++
 	tx.putTarget(&updated)
 	if updated.Waiting > maxNotifications {
-		tx.discardNotification(tx.oldestNotification(n.To))
+		tx.discardNotification(tx.leastImportant(&updated))
 	}
 }
 
@@ -94,6 +94,21 @@ func (tx *txn) oldestNotification(to string) *Notification {
 	return n
 }
 
+// leastImportant returns the notification to drop from a full queue: the oldest job status, or else the oldest
+// notification.
+func (tx *txn) leastImportant(target *NotificationTarget) *Notification {
+	if target.JobStatuses {
+		it := tx.notifications.Root().Iterator()
+		it.SeekPrefix(nameKey(target.Name, ""))
+		for _, n, ok := it.Next(); ok; _, n, ok = it.Next() {
+			if n.Job != nil {
+				return n
+			}
+		}
+	}
+	return tx.oldestNotification(target.Name)
+}
+
 // recordDelivery applies the result of a delivery attempt. It ignores the result if the notification no longer
 // exists or that attempt has already been recorded.
 func (tx *txn) recordDelivery(c *RecordDelivery) error {
@@ -113,7 +128,7 @@ func (tx *txn) recordDelivery(c *RecordDelivery) error {
 		next := *n
 		next.Refused = true
 		tx.notifications.Insert(n.key(), &next)
-		if _, exists := tx.builds.Get(n.Build.ID.key()); exists && n.Build.Status.Terminal() {
+		if _, exists := tx.builds.Get(n.Build.ID.key()); exists && n.Job == nil && n.Build.Status.Terminal() {
 			tx.record(n.Build.ID, wholeBuild, result.Code, TimelineNotifyRejected)
 		}
 	default:

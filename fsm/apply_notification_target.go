@@ -21,8 +21,8 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	if next.Connection != nil && tx.version < sinceTrust {
 		return fmt.Errorf("%w: upgrade all nodes before you connect a forge", ErrVersionTooNew)
 	}
-	if tx.version < sinceTrust && (next.Format != "" || next.OnChange) {
-		return fmt.Errorf("%w: upgrade all nodes before you use chat formats or report only changes", ErrVersionTooNew)
+	if tx.version < sinceTrust && (next.Format != "" || next.OnChange || next.JobStatuses) {
+		return fmt.Errorf("%w: upgrade all nodes before you use a chat format, on_change or job statuses", ErrVersionTooNew)
 	}
 	old, known := tx.targets.Get([]byte(next.Name))
 	if !known && tx.countTargets() >= maxTargets {
@@ -34,7 +34,7 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 		next.Results = old.Results
 	}
 	if known {
-		next.Waiting, next.Dropped = old.Waiting, old.Dropped
+		next.Waiting, next.Dropped, next.JobStatuses = old.Waiting, old.Dropped, old.JobStatuses
 		tx.retryRejected(next.Name)
 	}
 	tx.putTarget(&next)

@@ -65,6 +65,8 @@ type Command struct {
 	SettleNotice   *RecordDelivery           `cbor:"42,keyasint,omitempty" since:"3"`
 	NoteVisit      *RecordShellSession       `cbor:"50,keyasint,omitempty" since:"3"`
 
+	SetJobStatuses *SetJobStatuses `cbor:"170,keyasint,omitempty" since:"8"`
+
 	ChangeSettings *ChangeSettings `cbor:"60,keyasint,omitempty" since:"7"`
 	RecordAudit    *RecordAudit    `cbor:"61,keyasint,omitempty" since:"7"`
 

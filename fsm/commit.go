@@ -163,6 +163,9 @@ type Build struct {
 	// Unreported is true while the forge must not get a status. A webhook's build is unreported until
 	// it is planned, and remains so if it is skipped, is superseded or has no pipeline file.
 	Unreported bool `json:"unreported,omitempty"`
+	// JobStatuses records which job statuses have been enqueued for the forge, with one byte for each; see
+	// statusUnsent. It is empty once the build has ended.
+	JobStatuses string `json:"job_statuses,omitempty"`
 
 	CreatedAt time.Time `json:"created_at"`
 	StartedAt time.Time `json:"started_at,omitzero"` // when its plan job was placed

@@ -28,6 +28,9 @@ type NotificationTarget struct {
 	Format ChatFormat `json:"format,omitempty" since:"8"`
 	// Room is the ID of the Matrix room.
 	Room string `json:"room,omitempty" since:"8"`
+	// JobStatuses makes a forge get a commit status for each job. For an existing forge, only SetJobStatuses
+	// changes it.
+	JobStatuses bool `json:"job_statuses,omitempty" since:"8"`
 
 	By string    `json:"by"`
 	At time.Time `json:"at"` // set by Apply, like all fields below
@@ -121,13 +124,19 @@ type Notification struct {
 	Ref string `json:"ref,omitempty"`
 	// Previous is the ref's result before this build, if the webhook has OnChange and the result is known.
 	Previous Status `json:"previous,omitempty"`
+	// Job is set for the commit status of a job. Build then has only its ID, Commit and Status.
+	Job *JobStatus `json:"job,omitempty"`
 }
 
 // StatusSlot identifies the commit status that the notification sets on a forge. A forge shows only the newest
 // status in each slot.
 func (n *Notification) StatusSlot() string {
 	c := &n.Build.Commit
-	return string(nameKey(c.Address(), c.SHA, string(c.Event))) + n.Ref
+	slot := string(nameKey(c.Address(), c.SHA, string(c.Event))) + n.Ref
+	if n.Job != nil {
+		slot += "\x00" + n.Job.Name
+	}
+	return slot
 }
 
 // sinceRefStatus is the state version from which notifications to GitLab have a Ref.
@@ -135,7 +144,8 @@ const sinceRefStatus = 6
 
 const (
 	maxTargets = 100
-	// maxNotifications limits the pending notifications of one target. Above it, the oldest are dropped.
+	// maxNotifications limits the pending notifications of one target. Above it, the oldest are dropped, and job
+	// statuses before all others.
 	maxNotifications = 5_000
 	// maxNotificationAge is the age at which an undelivered webhook notification is dropped. Notifications to a
 	// forge never expire, because its commit status would stay wrong.

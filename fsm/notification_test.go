@@ -24,6 +24,8 @@ func (env *scriptEnv) notificationCommand(f []string, arg func(int) string, opt 
 			}
 		}
 		return Command{SetListener: &SetNotificationTarget{Listener: target}}, true
+	case "jobstatuses": // jobstatuses NAME on|off
+		return Command{SetJobStatuses: &SetJobStatuses{Name: arg(1), On: arg(2) == "on", By: "somebody"}}, true
 	case "unlisten": // unlisten NAME: removes a notification target
 		return Command{RemoveListener: &RemoveNotificationTarget{Name: arg(1), By: "somebody"}}, true
 	case "settle": // settle NAME SEQ STATUS [try=N] [code=HTTP] [spare=RETRY_AFTER]: records a delivery result
@@ -52,6 +54,9 @@ func (env *scriptEnv) notifications() string {
 		b.WriteString("\n")
 		for n := range env.state.Notifications(target.Name) {
 			fmt.Fprintf(&b, "  %d. build %d %s%s, tries %d", n.Seq, n.Build.ID, n.Build.Status, verdict(n.Build), n.Tries)
+			if j := n.Job; j != nil {
+				fmt.Fprintf(&b, ", job %s: %s", j.Name, j.Status)
+			}
 			if n.Previous != "" {
 				fmt.Fprintf(&b, ", previously %s", n.Previous)
 			}
@@ -75,7 +80,7 @@ func verdict(b *Build) string {
 // drawNotificationCommand draws a command that sets or removes a target, or records a delivery.
 func drawNotificationCommand(t *rapid.T, s *State) Command {
 	target := rapid.SampledFrom([]NotificationTarget{
-		{Name: ForgeTargetName("a"), Kind: KindGitHub}, {Name: WebhookTargetName("w"), Kind: KindWebhook},
+		{Name: ForgeTargetName("a"), Kind: KindGitHub, JobStatuses: true}, {Name: WebhookTargetName("w"), Kind: KindWebhook},
 		{Name: WebhookTargetName("v"), Kind: KindWebhook, On: []Status{Passed}},
 		{Name: WebhookTargetName("c"), Kind: KindWebhook, Format: FormatSlack, OnChange: true},
 	}).Draw(t, "listener")
@@ -168,7 +173,7 @@ func TestAddress(t *testing.T) {
 // An older node would send a chat webhook's secret URL as a signing key, or ignore OnChange.
 func TestChatTargetsRequireStateVersion(t *testing.T) {
 	s, _ := Apply(New(), 1, 1, []Command{{RaiseVersion: &RaiseVersion{Version: sinceTrust - 1}}})
-	for _, target := range []NotificationTarget{{Format: FormatSlack}, {OnChange: true}} {
+	for _, target := range []NotificationTarget{{Format: FormatSlack}, {OnChange: true}, {JobStatuses: true}} {
 		target.Name, target.Kind, target.URL, target.Sealed = WebhookTargetName("x"), KindWebhook, "http://x", []byte("s")
 		_, results := Apply(s, 2, 1, []Command{{SetListener: &SetNotificationTarget{Listener: target}}})
 		if !errors.Is(results[0].Err, ErrVersionTooNew) {

@@ -1,6 +1,7 @@
 package notice
 
 import (
+	"iter"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -19,14 +20,45 @@ func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 	if target.Kind == fsm.KindWebhook {
 		return lane{target.Name, n.Build.Key}
 	}
+	// GitLab combines the statuses of a commit into one pipeline. If a skipped job's success arrived before the
+	// build's pending status, the pipeline would pass, and auto-merge would merge the commit.
+	if target.Kind == fsm.KindGitLab && target.JobStatuses {
+		return lane{target.Name, n.Build.Commit.SHA}
+	}
 	return lane{target.Name, n.StatusSlot()}
+}
+
+// byPriority yields a target's notifications: those of builds, then the results of jobs, and then the pending statuses
+// of jobs. Each group is ordered by age. If the forge is slow, a job's result replaces its unsent pending status.
+func byPriority(s *fsm.State, target string) iter.Seq[*fsm.Notification] {
+	return func(yield func(*fsm.Notification) bool) {
+		var results, pending []*fsm.Notification
+		for n := range s.Notifications(target) {
+			switch {
+			case n.Job == nil:
+				if !yield(n) {
+					return
+				}
+			case n.Job.Status.Terminal():
+				results = append(results, n)
+			default:
+				pending = append(pending, n)
+			}
+		}
+		for _, n := range append(results, pending...) {
+			if !yield(n) {
+				return
+			}
+		}
+	}
 }
 
 // Due returns the notifications to post now. busy holds the lanes with a request in flight. next is the time until
 // another notification becomes due if the state does not change.
 //
 // The first attempt of a notification is made immediately, even if the target has just failed. If that attempt
-// succeeds, the target's other pending notifications become due.
+// succeeds, the target's other pending notifications become due. Job statuses are too many for that: they wait like
+// retries.
 func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notification, next time.Duration) {
 	next = time.Hour
 	for target := range s.NotificationTargets() {
@@ -44,7 +76,7 @@ func Due(s *fsm.State, busy map[lane]bool, now time.Time) (due []*fsm.Notificati
 	return due, next
 }
 
-// dueForTarget returns the notifications that are due for one target, oldest first.
+// dueForTarget returns the notifications that are due for one target.
 func dueForTarget(target *fsm.NotificationTarget, s *fsm.State, busy map[lane]bool, backingOff bool) (due []*fsm.Notification) {
 	free := maxInFlight
 	for b := range busy {
@@ -54,7 +86,7 @@ func dueForTarget(target *fsm.NotificationTarget, s *fsm.State, busy map[lane]bo
 	}
 	var retry *fsm.Notification // after a failure, retry only one notification
 	visited := make(map[lane]bool)
-	for n := range s.Notifications(target.Name) {
+	for n := range byPriority(s, target.Name) {
 		if len(due) >= free {
 			return due
 		}
@@ -63,7 +95,7 @@ func dueForTarget(target *fsm.NotificationTarget, s *fsm.State, busy map[lane]bo
 		case n.Refused:
 			continue
 		case busy[key] || visited[key]:
-		case n.Tries == 0 || target.Fails == 0:
+		case n.Tries == 0 && n.Job == nil || target.Fails == 0:
 			due = append(due, n)
 		case !backingOff && (retry == nil || n.Tries < retry.Tries):
 			retry = n

@@ -36,10 +36,14 @@ func (nt *Notifier) statusOf(target *fsm.NotificationTarget, n *fsm.Notification
 	if target.Connection != nil {
 		base = cmp.Or(target.Connection.PublicURL, base)
 	}
-	return forge.Status{
-		SHA: b.Commit.SHA, Name: "narwhal/" + string(b.Commit.Event), State: cmp.Or(b.Verdict, b.Status),
+	status := forge.Status{
+		SHA: b.Commit.SHA, Name: "narwhal/" + string(b.Commit.Event), State: b.Result(),
 		Description: describe(b), URL: fmt.Sprintf("%s/builds/%d", base, b.ID), Ref: gitlabRef(b.Commit),
 	}
+	if n.Job != nil {
+		return jobStatus(status, n.Job)
+	}
+	return status
 }
 
 // CheckToken asks a forge for the user that the target's token belongs to. It changes nothing. All three forges

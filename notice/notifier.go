@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/ratelimit"
 )
 
 // Config holds the dependencies of a Notifier.
@@ -42,6 +43,7 @@ type Notifier struct {
 	cfg    Config
 	client *http.Client // for webhooks
 	forges *forge.Pool
+	pace   *ratelimit.Limiter // of job statuses, by target
 
 	mu       sync.Mutex
 	busy     map[lane]bool
@@ -54,6 +56,7 @@ func New(cfg Config) *Notifier {
 	transport.MaxIdleConnsPerHost = maxInFlight
 	return &Notifier{
 		cfg: cfg, busy: make(map[lane]bool), released: make(chan struct{}, 1), forges: forge.NewPool(cfg.Open),
+		pace: newPace(time.Now),
 		client: &http.Client{
 			Transport: transport, Timeout: postTimeout,
 			// Following a redirect could leak the secret to another host.
@@ -101,9 +104,14 @@ func (nt *Notifier) claimDue() (s *fsm.State, due []*fsm.Notification, next time
 	nt.mu.Lock()
 	defer nt.mu.Unlock()
 	s, _ = nt.cfg.Watch()
-	due, next = Due(s, nt.busy, time.Now())
-	for _, n := range due {
+	candidates, next := Due(s, nt.busy, time.Now())
+	for _, n := range candidates {
 		target, _ := s.NotificationTarget(n.To)
+		if wait := nt.paceDelay(target, n); wait > 0 {
+			next = min(next, wait)
+			continue
+		}
+		due = append(due, n)
 		nt.busy[laneOf(target, n)] = true
 	}
 	return s, due, next
@@ -132,6 +140,9 @@ func (nt *Notifier) deliver(ctx context.Context, target *fsm.NotificationTarget,
 		nt.cfg.Posted(target, n, start, time.Now(), result)
 	}
 	log := nt.cfg.Log.With("listener", target.Name, "build", n.Build.ID, "status", n.Build.Status, "http", result.Code)
+	if n.Job != nil {
+		log = log.With("job", n.Job.Name)
+	}
 	switch result.Fate {
 	case fsm.Rejected:
 		log.Warn("notification rejected; it is retried when the target is reconfigured", "reason", result.Text)

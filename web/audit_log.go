@@ -28,6 +28,7 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditRuleAdded: "allowed sign-in:", fsm.AuditRuleRemoved: "removed the sign-in rule",
 	fsm.AuditTokenCreated: "created token", fsm.AuditTokenRevoked: "revoked token",
 	fsm.AuditForgeSet: "set the credentials of forge", fsm.AuditForgeRemoved: "removed the credentials of forge",
+	fsm.AuditJobStatusesOn: "turned on job statuses for forge", fsm.AuditJobStatusesOff: "turned off job statuses for forge",
 	fsm.AuditWebhookSet: "set webhook", fsm.AuditWebhookRemoved: "removed webhook",
 	fsm.AuditRepoAdded: "added the repository at", fsm.AuditRepoRemoved: "removed the repository at",
 	fsm.AuditRepoWebhookSet: "registered the webhook", fsm.AuditRepoWebhookRemoved: "removed the webhook",

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
@@ -24,16 +25,33 @@ func forgesPanel(u *userAPI) (*panel, error) {
 	}
 	for _, f := range forges {
 		if f.WebURL != "" {
-			pn.Rows = append(pn.Rows, connectedForgeRow(u, f))
+			pn.Rows = append(pn.Rows, withJobStatuses(u, f, connectedForgeRow(u, f)))
 			continue
 		}
 		r := deliveryRow(f.Address, f.Told, fact{Text: string(f.Kind)}, fact{Text: f.URL})
 		r.Edit = forgeForm(u, f)
 		r.Buttons = []*form{u.removeButton("forge "+f.Address, "/forges/"+segment(f.Address),
 			"Its token is deleted, and builds no longer report their status to it.")}
-		pn.Rows = append(pn.Rows, r)
+		pn.Rows = append(pn.Rows, withJobStatuses(u, f, r))
 	}
 	return pn, nil
+}
+
+// withJobStatuses adds the state of a forge's job statuses to its row, and a button that changes it.
+func withJobStatuses(u *userAPI, f api.Forge, r row) row {
+	label := "Turn on job statuses"
+	if f.JobStatuses {
+		label = "Turn off job statuses"
+		r.Facts = append(r.Facts, fact{Text: "a status for each job"})
+	}
+	change := api.ForgeChange{JobStatuses: new(!f.JobStatuses)}
+	r.Buttons = slices.Insert(r.Buttons, 0, &form{
+		ID: formID("job-statuses", f.Address, strconv.FormatBool(*change.JobStatuses)), Button: label, Target: "for forge " + f.Address,
+		submit: func(values) (outcome, error) {
+			return saved, u.write(http.MethodPatch, "/forges/"+segment(f.Address), change, nil)
+		},
+	})
+	return r
 }
 
 // forgeForm returns the form that edits old, or that adds a forge if old is the zero value.

@@ -216,6 +216,17 @@ func TestWebhooksPage(t *testing.T) {
 	wantText(t, "after removing", page, []string{"No outgoing webhooks."}, nil)
 }
 
+func TestJobStatusesButton(t *testing.T) {
+	_, u := adminOnFollower(t)
+	const path, fact = "/settings/forges", "a status for each job"
+	page := u.save(path, "add-forge", "address", "github.com", "token", "swordfish")
+	wantText(t, "a new forge", page, nil, []string{fact})
+	page = u.save(path, u.formOf(page, "Turn on job statuses", "for forge github.com"))
+	wantText(t, "after turning on", page, []string{fact}, nil)
+	page = u.save(path, u.formOf(page, "Turn off job statuses", "for forge github.com"))
+	wantText(t, "after turning off", page, nil, []string{fact})
+}
+
 func TestChatWebhookForm(t *testing.T) {
 	_, u := adminOnFollower(t)
 	const path = "/settings/webhooks"

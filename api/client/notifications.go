@@ -24,6 +24,18 @@ func (c *Client) SetForge(ctx context.Context, address string, f api.NewForge) e
 	return c.put(ctx, "/forges/"+url.PathEscape(address), "", f)
 }
 
+// ChangeForge changes the options of a forge, and keeps its credentials.
+func (c *Client) ChangeForge(ctx context.Context, address string, change api.ForgeChange) error {
+	body, size, err := jsonBody(change)
+	if err != nil {
+		return err
+	}
+	return c.call(ctx, &request{
+		method: http.MethodPatch, path: prefix + "/forges/" + url.PathEscape(address), key: NewKey(),
+		contentType: "application/json", body: body, size: size,
+	}, nil)
+}
+
 // RemoveForge stops sending commit statuses to a forge.
 func (c *Client) RemoveForge(ctx context.Context, address string) error {
 	return c.remove(ctx, "/forges/"+url.PathEscape(address), nil)

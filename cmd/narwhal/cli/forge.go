@@ -20,7 +20,7 @@ func forgeCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(forgeConnect(), forgeRepos(), forgeSet(), forgeList(), forgeRemove())
+	cmd.AddCommand(forgeConnect(), forgeRepos(), forgeSet(), forgeJobStatuses(), forgeList(), forgeRemove())
 	return cmd
 }
 
@@ -78,9 +78,9 @@ func forgeList() *cobra.Command {
 		return r.print(struct {
 			Forges []api.Forge `json:"forges"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "ADDRESS", "KIND", "URL", "ACCOUNT", "PENDING", "DROPPED", "LAST", "AGE", "REASON")
+			terminal.Row(w, "ADDRESS", "KIND", "URL", "ACCOUNT", "STATUSES", "PENDING", "DROPPED", "LAST", "AGE", "REASON")
 			for _, f := range all {
-				terminal.Row(w, append([]any{f.Address, f.Kind, f.URL, f.Account}, deliveryCells(f.Told)...)...)
+				terminal.Row(w, append([]any{f.Address, f.Kind, f.URL, f.Account, describeStatuses(f)}, deliveryCells(f.Told)...)...)
 			}
 		})
 	}))

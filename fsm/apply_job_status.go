@@ -1,0 +1,97 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+)
+
+// SetJobStatuses turns a forge's commit statuses for jobs on or off. A build that has sent job statuses still sends
+// their results. The command does nothing if the forge does not exist.
+type SetJobStatuses struct {
+	Name string `json:"name"` // from ForgeTargetName
+	On   bool   `json:"on,omitempty"`
+	By   string `json:"by"`
+}
+
+// The audit actions of SetJobStatuses.
+const (
+	AuditJobStatusesOn  AuditAction = "job_statuses_on"
+	AuditJobStatusesOff AuditAction = "job_statuses_off"
+)
+
+func (tx *txn) setJobStatuses(c *SetJobStatuses) error {
+	if tx.version < sinceTrust {
+		return fmt.Errorf("%w: upgrade all nodes before you turn on job statuses", ErrVersionTooNew)
+	}
+	old, ok := tx.targets.Get([]byte(c.Name))
+	if !ok || old.Kind == KindWebhook || old.JobStatuses == c.On {
+		return nil
+	}
+	next := *old
+	next.JobStatuses = c.On
+	tx.putTarget(&next)
+	event := AuditEvent{Did: AuditJobStatusesOff, By: c.By, On: next.Short()}
+	if c.On {
+		event.Did = AuditJobStatusesOn
+	}
+	tx.audit(event)
+	return nil
+}
+
+// The values in Build.JobStatuses.
+const (
+	statusUnsent  = '-'
+	statusPending = 'p'
+	statusFinal   = 'f'
+)
+
+// notifyJobs enqueues the job statuses of a build that have changed. Each is sent at most twice, as pending and with
+// its result, so placing, starting and retrying a job cost nothing.
+//
+// A job that is behind an approval gets no status. A pending one would keep the commit pending until someone decides,
+// and a success would satisfy branch protection with a job that never ran.
+func (tx *txn) notifyJobs(id BuildID) {
+	b, ok := tx.builds.Get(id.key())
+	if !ok || b.Unreported || b.Jobs < 2 || tx.version < sinceTrust {
+		return
+	}
+	sent := ""
+	if forge, ok := tx.forgeOf(&b.Commit); ok && (forge.JobStatuses || b.JobStatuses != "") {
+		sent = tx.enqueueJobStatuses(forge, b)
+	}
+	if b.Status.Terminal() {
+		sent = ""
+	}
+	if sent != b.JobStatuses {
+		next := *b
+		next.JobStatuses = sent
+		tx.putBuild(&next)
+	}
+}
+
+// enqueueJobStatuses returns the new value of b.JobStatuses.
+func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
+	jobs := collect(tx.jobs, b.ID.key())
+	groups, unapproved := statusGroups(jobs), behindApproval(jobs)
+	sent := bytes.Repeat([]byte{statusUnsent}, len(groups))
+	copy(sent, b.JobStatuses)
+	build := &Build{ID: b.ID, Commit: b.Commit, Status: b.Status} // a snapshot has a copy for each notification
+	for i, g := range groups {
+		state := byte(statusPending)
+		if g.ended() {
+			state = statusFinal
+		}
+		if state == sent[i] || sent[i] == statusUnsent && slices.ContainsFunc(g.jobs, unapproved) {
+			continue
+		}
+		sent[i] = state
+		n := &Notification{Seq: tx.nextNotification, To: forge.Name, At: tx.now, Build: build, Job: g.status(groups[:i])}
+		if forge.Kind == KindGitLab {
+			n.Ref = b.Commit.Ref
+		}
+		tx.enqueueNotification(forge, n)
+		tx.nextNotification++
+	}
+	return string(sent)
+}

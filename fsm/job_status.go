@@ -1,0 +1,120 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// JobStatus is the commit status of one job, or the combined status of the jobs of a matrix.
+type JobStatus struct {
+	// Name is the name of the job or matrix. No other status of the build has the same name, even in another case.
+	Name string `json:"name"`
+	// Status is Queued until the job, or every job of the matrix, has ended.
+	Status Status `json:"status"`
+	// Job is the job that the status describes. For a matrix it is the job with the most severe result.
+	Job      JobID         `json:"job"`
+	Message  string        `json:"message,omitempty"`
+	Allowed  bool          `json:"allowed,omitempty"`  // the job did not pass, but has allow_failure
+	Duration time.Duration `json:"duration,omitempty"` // of a single job
+	// Matrix is the number of jobs in the matrix, or 0 for a single job. Failed of them did not pass.
+	Matrix int `json:"matrix,omitempty"`
+	Failed int `json:"failed,omitempty"`
+}
+
+const (
+	// maxMatrixStatuses is the size of the largest matrix whose jobs have statuses of their own. A larger matrix has
+	// only the combined status, because it would use up the forge's rate limit.
+	maxMatrixStatuses = 20
+	maxStatusMessage  = 500 // bytes
+)
+
+// statusGroup holds the jobs that one JobStatus describes.
+type statusGroup struct {
+	name   string
+	jobs   []*Job
+	matrix bool
+}
+
+// statusGroups returns the groups of a build's jobs, without the plan job. The result depends only on the plan.
+func statusGroups(jobs []*Job) (groups []statusGroup) {
+	for rest := jobs[1:]; len(rest) > 0; {
+		size, matrix := 1, rest[0].Spec.Of
+		if matrix != "" {
+			for size < len(rest) && rest[size].Spec.Of == matrix {
+				size++
+			}
+			groups = append(groups, statusGroup{name: matrix, jobs: rest[:size], matrix: true})
+		}
+		for i := 0; i < size && size <= maxMatrixStatuses; i++ {
+			groups = append(groups, statusGroup{name: rest[i].Name, jobs: rest[i : i+1]})
+		}
+		rest = rest[size:]
+	}
+	return groups
+}
+
+func (g statusGroup) ended() bool {
+	return !slices.ContainsFunc(g.jobs, func(j *Job) bool { return !j.Status.Terminal() })
+}
+
+// status returns the group's current status. earlier are the groups that precede it in the build.
+func (g statusGroup) status(earlier []statusGroup) *JobStatus {
+	j := g.jobs[0]
+	s := &JobStatus{Name: g.name, Status: Queued, Job: j.ID}
+	// GitHub compares names without regard to case, so one job's success could replace another's failure.
+	if slices.ContainsFunc(earlier, func(e statusGroup) bool { return strings.EqualFold(e.name, g.name) }) {
+		s.Name = fmt.Sprintf("%s #%d", g.name, j.ID.Seq)
+	}
+	if g.matrix {
+		s.Matrix = len(g.jobs)
+	}
+	switch {
+	case !g.ended():
+	case g.matrix:
+		s.combine(g.jobs)
+	default:
+		s.Status, s.Message, s.Allowed = j.Status, j.Message, j.Allowed()
+		if !j.StartedAt.IsZero() {
+			s.Duration = j.EndedAt.Sub(j.StartedAt)
+		}
+	}
+	s.Message = strings.ToValidUTF8(s.Message[:min(len(s.Message), maxStatusMessage)], "")
+	return s
+}
+
+// combine sets the result of a matrix whose jobs have ended. The matrix is skipped only if all of them are.
+func (s *JobStatus) combine(jobs []*Job) {
+	s.Status, s.Message = Skipped, jobs[0].Message
+	for _, j := range jobs {
+		switch {
+		case j.Status == Skipped:
+		case !j.CountsAsPassed():
+			if s.Failed++; severity(j.Status) > severity(s.Status) {
+				s.Status, s.Job, s.Message = j.Status, j.ID, j.Name+": "+j.Message
+			}
+		case s.Status == Skipped:
+			s.Status, s.Message = Passed, ""
+		}
+	}
+}
+
+// behindApproval returns a function that reports whether a job has not run because it, or a job that it depends on,
+// has not been approved. jobs are all jobs of the build.
+func behindApproval(jobs []*Job) func(*Job) bool {
+	if !slices.ContainsFunc(jobs, (*Job).RequiresApproval) {
+		return func(*Job) bool { return false }
+	}
+	known, behind := make([]bool, len(jobs)), make([]bool, len(jobs))
+	var check func(*Job) bool
+	check = func(j *Job) bool {
+		if seq := j.ID.Seq; !known[seq] {
+			known[seq] = true
+			behind[seq] = j.QueuedAt.IsZero() && j.Status != Skipped && j.Status != Errored &&
+				(j.RequiresApproval() || slices.ContainsFunc(j.Needs, func(need uint32) bool { return check(jobs[need]) }))
+		}
+		return behind[j.ID.Seq]
+	}
+	return check
+}

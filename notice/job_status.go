@@ -1,0 +1,74 @@
+package notice
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/ratelimit"
+)
+
+// maxStatusName is the forges' limit for the name of a status, in characters.
+const maxStatusName = 255
+
+// jobStatus turns the commit status of a build into that of one of its jobs. A skipped job is a success, because
+// GitHub has no other state that satisfies a required check, and older versions of GitLab reject "skipped".
+func jobStatus(s forge.Status, j *fsm.JobStatus) forge.Status {
+	s.Name, s.State = statusName(s.Name+"/"+j.Name), j.Status
+	if j.Status == fsm.Skipped || j.Allowed {
+		s.State = fsm.Passed
+	}
+	s.Description = truncate(strings.Map(acceptedRune, describeJob(j)), maxDescription)
+	s.URL += "#job-" + j.Job.String()
+	return s
+}
+
+// statusName returns name if every forge accepts it. Otherwise it returns a shorter name with a hash that keeps it
+// distinct.
+func statusName(name string) string {
+	if truncate(strings.Map(acceptedRune, name), maxStatusName) == name {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	suffix := fmt.Sprintf(" %x", sum[:4])
+	return truncate(strings.Map(acceptedRune, name), maxStatusName-len(suffix)) + suffix
+}
+
+func describeJob(j *fsm.JobStatus) string {
+	var text string
+	switch {
+	case !j.Status.Terminal():
+		text = "waiting or running"
+	case j.Status == fsm.Passed && j.Matrix > 0:
+		text = fmt.Sprintf("the matrix of %d passed", j.Matrix)
+	case j.Status == fsm.Passed:
+		text = "passed in " + j.Duration.Round(time.Second).String()
+	case j.Failed > 0:
+		text = fmt.Sprintf("%d of %d did not pass; %s", j.Failed, j.Matrix, j.Message)
+	case j.Allowed:
+		text = fmt.Sprintf("%s, which is allowed: %s", j.Status, j.Message)
+	default:
+		text = fmt.Sprintf("%s: %s", j.Status, j.Message)
+	}
+	return fmt.Sprintf("build %d: %s", j.Job.Build, strings.TrimSuffix(text, ": "))
+}
+
+// githubJobStatuses is both the burst and the rate per minute of job statuses to GitHub, so a minute has at most
+// twice as many. GitHub allows 80 requests a minute that create content, and the statuses of builds need the rest.
+const githubJobStatuses = 35
+
+func newPace(now func() time.Time) *ratelimit.Limiter {
+	const maxForges = 100
+	return ratelimit.New(ratelimit.Config{Events: githubJobStatuses, Period: time.Minute, MaxKeys: maxForges, Now: now})
+}
+
+// paceDelay returns how long a notification must wait. If it returns 0, the notification counts as sent.
+func (nt *Notifier) paceDelay(target *fsm.NotificationTarget, n *fsm.Notification) time.Duration {
+	if n.Job == nil || target.Kind != fsm.KindGitHub {
+		return 0
+	}
+	return nt.pace.Take(target.Name)
+}

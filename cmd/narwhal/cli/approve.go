@@ -15,9 +15,9 @@ func approveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "approve JOB|BUILD",
 		Short: "Approve a manual job or step, or the build of a fork",
-		Long: `Approve a job that is awaiting approval because it has "when: manual", or because
-its environment has approvers. With --step, approve a manual step of a running
-job instead.
+		Long: `Approve a job that is awaiting approval because it has "when: manual" or its
+environment has approvers. With --step, approve a manual step of a running job
+instead.
 
 With a build's number, approve the commit of a pull request from a fork. The
 approval covers only that commit.

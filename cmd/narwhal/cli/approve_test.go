@@ -23,12 +23,20 @@ func decide(t *testing.T, cmd *cobra.Command, attempts int, args ...string) (sen
 	for n := range attempts {
 		j.Attempts = append(j.Attempts, api.Attempt{N: n + 1})
 	}
+	return decideWith(t, cmd, j, args...)
+}
+
+// decideWith is like decide, for a node that responds to every GET request with the given build or job.
+func decideWith[T api.Build | api.Job](t *testing.T, cmd *cobra.Command, response T, args ...string) (sent []string, err error) {
+	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			sent = append(sent, r.URL.String())
+			_, _ = io.WriteString(w, "{}")
+			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(j); err != nil {
+		if err := json.NewEncoder(w).Encode(response); err != nil {
 			t.Error(err)
 		}
 	}))
@@ -38,6 +46,16 @@ func decide(t *testing.T, cmd *cobra.Command, attempts int, args ...string) (sen
 	cmd.SetErr(io.Discard)
 	err = cmd.ExecuteContext(t.Context())
 	return sent, err
+}
+
+// A build's number stands for the commit of a fork, and never for a manual job.
+func TestApprovingABuildRequiresAFork(t *testing.T) {
+	for fork, want := range map[bool][]string{true: {"/api/v1/jobs/4.0/approve"}, false: nil} {
+		sent, err := decideWith(t, approveCommand(), api.Build{ID: 4, Fork: fork, AwaitingApproval: fork}, "4")
+		if !slices.Equal(sent, want) || (err == nil) != fork {
+			t.Errorf("fork = %v: sent %q, error %v; want %q", fork, sent, err, want)
+		}
+	}
 }
 
 // A step decision names the attempt that the client saw, so that it cannot apply to an attempt that started later.

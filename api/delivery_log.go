@@ -156,7 +156,7 @@ func hookNotFound(id string) *Problem {
 func (h *deliveryHandler) findHook(ctx context.Context, id string) (*DeliveryBody, error) {
 	d, err := h.findAnyHook(ctx, id)
 	if c := callerOf(ctx); err == nil && !c.ClusterWide() && (d.Repo == "" || !c.CanSee(d.Repo)) {
-		return nil, hookNotFound(id)
+		return nil, hiddenOrRefused(ctx, d.Repo, hookNotFound(id))
 	}
 	return d, err
 }

@@ -301,7 +301,7 @@ func visibleRepo(ctx context.Context, name string) (*fsm.Repo, *Problem) {
 	if r, ok := state.RenamedRepo(name); ok && caller.CanSee(r.Name) {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "repository %s was renamed to %s: use that name", name, r.Name)
 	}
-	return nil, repoNotFound(name)
+	return nil, hiddenOrRefused(ctx, name, repoNotFound(name))
 }
 
 func repoNotFound(name string) *Problem {

@@ -33,6 +33,15 @@ func lostScope(then, now access.Caller) bool {
 	return then.ClusterWide() || slices.ContainsFunc(then.Scope, func(repo string) bool { return !now.CanSee(repo) })
 }
 
+// hiddenOrRefused returns the Problem for an item of a repository on which the caller lacks the route's role. A person
+// with a lower role there is told so. Anyone else gets notFound, which does not reveal that the item exists.
+func hiddenOrRefused(ctx context.Context, repo string, notFound *Problem) *Problem {
+	if c := callerOf(ctx); repo != "" && !c.CanSee(repo) && c.RoleOn(repo) != "" {
+		return roleTooLow(c, repo)
+	}
+	return notFound
+}
+
 // roleTooLow returns a 403 Problem for a person who lacks the route's role on a repository.
 func roleTooLow(c access.Caller, repo string) *Problem {
 	target, has := "repository "+repo, "no role"

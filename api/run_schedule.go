@@ -23,13 +23,18 @@ func (h *buildHandler) runSchedule(ctx context.Context, in *struct {
 	ID string `path:"id" maxLength:"64" doc:"ID from the list of schedules"`
 },
 ) (*buildOutput, error) {
+	notFound := problem(http.StatusNotFound, CodeNotFound,
+		"schedule %q not found: a later commit may have changed it; see `narwhal schedules`", in.ID)
 	for s := range stateOf(ctx).Schedules() {
-		if s.ID() == in.ID && callerOf(ctx).CanSee(s.Repo) {
+		switch {
+		case s.ID() != in.ID:
+		case !callerOf(ctx).CanSee(s.Repo):
+			return nil, hiddenOrRefused(ctx, s.Repo, notFound)
+		default:
 			return h.proposeBuild(ctx, fsm.AddBuild{
 				Key: buildKey(ctx, h.state, in.Idempotency), Commit: s.BuildCommit(), Inputs: s.Spec.Inputs,
 			})
 		}
 	}
-	return nil, problem(http.StatusNotFound, CodeNotFound,
-		"schedule %q not found: a later commit may have changed it; see `narwhal schedules`", in.ID)
+	return nil, notFound
 }

@@ -161,6 +161,9 @@ func (p *Pages) submitSettings(w http.ResponseWriter, r *http.Request, load sett
 	}
 	f := v.findForm(r.PostFormValue("form"))
 	switch {
+	case f == nil && !api.AllowedHere(r, r.Pattern):
+		p.Problem(w, r, newProblem(http.StatusForbidden, api.CodeForbidden,
+			"changing the settings of %.200s requires the role admin on it", r.PathValue("repo")))
 	case f == nil:
 		v.Notice = &notice{Bad: true, Text: "Nothing was changed: the item no longer exists, or you may not change it."}
 		p.renderSettings(w, r, http.StatusNotFound, v)

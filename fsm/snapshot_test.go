@@ -57,10 +57,16 @@ func TestSnapshotOfVersion8IsRead(t *testing.T) {
 	restoreAndRun(t, "v8", "push acme/lib aaaa url=https://example.com/acme/old.git\npush acme/lib bbbb branch=next url=https://example.com/acme/old.git\nnode n9\nsnapshot\naudit")
 }
 
+// Snapshot version 9 is state version 8. This snapshot has a restricted secret, an environment with a deployment, a
+// connected forge, an ACME certificate, a sign-in provider and a session.
+func TestSnapshotOfVersion9IsRead(t *testing.T) {
+	restoreAndRun(t, "v9", "snapshot\nnotices\ntimeline 1\naudit")
+}
+
 // A restored snapshot is written back byte for byte until the state version is raised, because it may be sent to an
 // older node.
 func TestSnapshotKeepsOldFormat(t *testing.T) {
-	for _, version := range []string{"v3", "v4", "v5", "v7", "v8"} {
+	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
 		if err != nil {
 			t.Fatal(err)

@@ -164,6 +164,8 @@ func TestVersionIsRaised(t *testing.T) {
 	do(Command{RaiseVersion: &RaiseVersion{Version: 6}})
 	restore(7)
 	do(Command{RaiseVersion: &RaiseVersion{Version: 7}})
+	restore(8)
+	do(Command{RaiseVersion: &RaiseVersion{Version: 8}})
 	restore(snapshotVersion)
 	data, err := EncodeCommand(Command{RaiseVersion: &RaiseVersion{Version: StateVersion + 1}})
 	if err != nil {

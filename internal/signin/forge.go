@@ -106,7 +106,8 @@ func (f forgeProtocol) profile(ctx context.Context, token *oauth2.Token, _ strin
 }
 
 // permissions returns the roles on those of repos that the cluster builds. It compares clone URLs and the forge's
-// IDs, because anyone can create a repository with the same name on another forge, or after a deletion.
+// IDs, because anyone can create a repository with the same name on another forge, or after a deletion. A
+// repository whose name is not its path must have been added, because any developer can give a build such a URL.
 func (f forgeProtocol) permissions(repos []forge.Repository) (permissions []fsm.RepoPermission) {
 	byName := make(map[string][]forge.Repository)
 	for _, r := range repos {
@@ -116,7 +117,8 @@ func (f forgeProtocol) permissions(repos []forge.Repository) (permissions []fsm.
 	for built := range f.state.Repos() {
 		for _, r := range byName[strings.ToLower(path.Base(built.Path()))] {
 			role, ok := forgeRoles[r.Permission]
-			if ok && origin.Same(built.CloneURL, f.provider.URL+"/"+r.Path+".git", r.Path) &&
+			trusted := built.AddedBy != "" || strings.EqualFold(built.Name, r.Path)
+			if ok && trusted && origin.Same(built.CloneURL, f.provider.URL+"/"+r.Path+".git", r.Path) &&
 				(built.ForgeID == "" || built.ForgeID == strconv.FormatInt(r.ID, 10)) {
 				permissions = append(permissions, fsm.RepoPermission{Repo: built.ID, Role: role})
 				break

@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/signin"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
 )
 
@@ -94,5 +95,23 @@ func TestRecreatedRepositoryGivesNoRole(t *testing.T) {
 		forge.SignInAs(forgetest.User{ID: 7, Login: "alice", Repos: map[string]string{"acme/api": "admin", "acme/web": "admin"}})
 		c.allow("id:7", "")
 		c.signIn().wantRoles("sso:alice [{admin [acme/api]}]")
+	})
+}
+
+// A developer can give a new repository any name, and supply the URL of one that has none. Being the owner of that URL
+// must not make them an admin of the name and its secrets.
+func TestURLFromABuildGivesNoRoleOnAnotherName(t *testing.T) {
+	forEachForge(t, func(t *testing.T, c *cluster, forge *forgetest.OAuthServer) {
+		forge.SignInAs(forgetest.User{ID: 7, Login: "alice", Repos: map[string]string{
+			"acme/api": "admin", "acme/web": "admin", "acme/docs": "admin",
+		}})
+		c.allow("id:7", fsm.RoleDeveloper)
+		c.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "manual", CloneURL: forge.CloneURL("acme/docs"), By: "admin"}})
+		for name, path := range map[string]string{"ops/deploy": "acme/api", "acme/web": "acme/web"} {
+			c.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: name, Commit: fsm.Commit{
+				Repo: name, CloneURL: forge.CloneURL(path), SHA: apitest.SHA, Ref: "refs/heads/main", Event: fsm.EventManual,
+			}}})
+		}
+		c.signIn().wantRoles("sso:alice [{admin [acme/web manual]} {developer []}]")
 	})
 }

@@ -204,7 +204,7 @@ func (a *authenticator) stillAuthorized(r *http.Request) bool {
 		return denied.Status == http.StatusServiceUnavailable
 	}
 	original := callerOf(r.Context())
-	if caller.IsPerson() && lostScope(original, caller) {
+	if lostRole(original, caller) {
 		return false
 	}
 	return need.DenialReason(caller) == "" && caller.Name == original.Name && caller.Grant == original.Grant

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/access"
+	"github.com/codepr/narwhal/fsm"
 )
 
 // CallerOf returns the authenticated caller of a request.
@@ -25,12 +26,20 @@ func AllowedHere(r *http.Request, route string) bool {
 		(repo == "" || !caller.IsPerson() || need.Role == "" || caller.RoleOn(repo).Allows(need.Role))
 }
 
-// lostScope reports whether a person has lost a repository since a stream or shell was opened.
-func lostScope(then, now access.Caller) bool {
-	if now.ClusterWide() || slices.Equal(then.Scope, now.Scope) {
-		return false
-	}
-	return then.ClusterWide() || slices.ContainsFunc(then.Scope, func(repo string) bool { return !now.CanSee(repo) })
+// lostRole reports whether a person has lost a role on any repository since a stream or shell was opened. Roles above
+// the route's count too, because some shells require the role admin.
+func lostRole(then, now access.Caller) bool {
+	return slices.ContainsFunc(then.Roles, func(had fsm.RoleBinding) bool {
+		has, ok := fsm.MergeBindings(now.Roles, had.Role)
+		switch {
+		case !ok:
+			return true
+		case len(has.Repos) == 0, slices.Equal(had.Repos, has.Repos):
+			return false
+		}
+		return len(had.Repos) == 0 ||
+			slices.ContainsFunc(had.Repos, func(repo string) bool { return !fsm.Covers(has.Repos, repo) })
+	})
 }
 
 // hiddenOrRefused returns the Problem for an item of a repository on which the caller lacks the route's role. A person

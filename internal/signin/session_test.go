@@ -146,3 +146,16 @@ func TestStreamEndsWhenARepositoryIsLost(t *testing.T) {
 	stream.ReadAll() // it returns only if the node closes the stream
 	b.wantRoles("sso:alice@acme.test [{reader [acme/web]}]")
 }
+
+// Shells use the same check as streams, and a shell in a job with restricted secrets requires the role admin.
+func TestStreamEndsWhenARoleIsLowered(t *testing.T) {
+	c := newCluster(t)
+	c.addIssuer()
+	c.allow("group:eng", fsm.RoleDeveloper)
+	c.allow("email:alice@acme.test", fsm.RoleAdmin, "acme/web")
+	b := c.signIn()
+	stream := c.b.Stream("/api/v1/builds/events", "Authorization", "", "Cookie", "narwhal_session="+b.cookies["narwhal_session"])
+	c.a.Call("DELETE", providers+"/sso/rules?rule=email:alice@acme.test", "").Want(204)
+	stream.ReadAll() // it returns only if the node closes the stream
+	b.wantRoles("sso:alice@acme.test [{developer []}]")
+}

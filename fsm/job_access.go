@@ -157,12 +157,22 @@ func (s *State) ShellRestriction(b *Build, j *Job) string {
 			return fmt.Sprintf("job %s of its build has a restricted secret or a protected environment", other.Name)
 		}
 	}
-	c := &b.Commit
-	namesRef := func(r *Restriction) bool { return matchRef(p.refsOf(r, c.Repo), c.Ref) }
-	if s.Trust(b) == TrustProtected && slices.ContainsFunc(p.restrictions(c.Repo), namesRef) {
-		return "it can write the caches of " + c.Ref + ", whose builds get restricted secrets or environments"
+	if p.writesRestrictedCaches(b) {
+		return "it can write the caches of " + b.Commit.Ref + ", which builds with restricted secrets or environments restore"
 	}
 	return ""
+}
+
+// writesRestrictedCaches reports whether b writes the caches of a ref that a restriction admits, whatever b's event is.
+// A restriction without refs counts only for tags and protected branches, because any developer can push the others.
+func (p policy) writesRestrictedCaches(b *Build) bool {
+	c := &b.Commit
+	if c.Event == EventPullRequest || p.whyUnverified(b) != "" {
+		return false
+	}
+	return slices.ContainsFunc(p.restrictions(c.Repo), func(r *Restriction) bool {
+		return p.admitsRef(r, c.Repo, c.Ref) && (len(r.Refs) > 0 || c.Tag() != "" || p.trust(b) == TrustProtected)
+	})
 }
 
 const environmentSecretPrefix = "environment/"

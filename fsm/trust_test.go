@@ -389,3 +389,31 @@ func TestParseRestriction(t *testing.T) {
 		t.Errorf("approvers: %v, %v", groupErr, validErr)
 	}
 }
+
+// A manual build gets no secret that is restricted to other events, but it writes the caches that those builds restore.
+func TestShellCannotChangeCachesOfRestrictedBuilds(t *testing.T) {
+	const tag, release, other = "refs/tags/v1", "refs/heads/release/1", "refs/heads/x"
+	for _, tt := range []struct {
+		refs, ref  string
+		event      Event
+		git        *RefVerification
+		restricted bool
+	}{
+		{"v*", tag, EventTag, atHead, true},
+		{"v*", tag, EventTag, notOnRef, false},
+		{"v*", mainRef, EventTag, atHead, false},
+		{"release/*", release, EventPush, atHead, true},
+		{"release/*", other, EventPush, atHead, false},
+		{"", tag, EventTag, atHead, true},
+		{"", mainRef, EventTag, atHead, true},
+		{"", other, EventTag, atHead, false},
+	} {
+		env := newTrustEnv(t)
+		env.must(setKey(env.restriction(tt.refs, tt.event)))
+		b, j := env.plan(request(EventManual, tt.ref, nil), tt.git, pipeline.Job{Name: "build"}, usesKey)
+		if got := env.ShellRestriction(b, j); (got != "") != tt.restricted {
+			t.Errorf("secret for %q on %s, %s build of %s: got %q, want restricted = %v",
+				tt.refs, tt.event, b.Verification, tt.ref, got, tt.restricted)
+		}
+	}
+}

@@ -39,6 +39,17 @@ func WithAccess(ctx context.Context, access Access) context.Context {
 	return context.WithValue(ctx, accessKey{}, access)
 }
 
+// withoutForgeLogin returns a context for a URL that a commit has chosen. A forge's credentials can read other
+// repositories, so that URL must not get them.
+func withoutForgeLogin(ctx context.Context) context.Context {
+	access, ok := ctx.Value(accessKey{}).(Access)
+	if !ok {
+		return ctx
+	}
+	access.Forge = nil
+	return WithAccess(ctx, access)
+}
+
 // accessFor returns the credentials in ctx if r may receive them, and otherwise the zero Access.
 func accessFor(ctx context.Context, r *remote) Access {
 	access, ok := ctx.Value(accessKey{}).(Access)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -21,48 +22,54 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 		{"filter.lfs.process", "git-lfs filter-process"},
 		{"filter.lfs.required", "true"},
 	}}
-	if err := w.checkLFSConfig(ctx, inv); err != nil {
+	urls, err := w.lfsConfigURLs(ctx, inv)
+	if err != nil {
 		return err
+	}
+	own := strings.TrimSuffix(strings.TrimRight(w.mirror.remote.url, "/"), ".git")
+	if slices.ContainsFunc(urls, func(url string) bool { return strings.TrimRight(url, "/") != own+".git/info/lfs" }) {
+		ctx = withoutForgeLogin(ctx)
 	}
 	return w.mirror.git.run(ctx, inv, "lfs", "pull", "origin")
 }
 
-// checkLFSConfig rejects a .lfsconfig that names another host or a disallowed protocol. git-lfs contacts any URL
-// that the repository configures, and copies files from this host for a file URL.
-func (w *workspace) checkLFSConfig(ctx context.Context, inv invocation) error {
+// lfsConfigURLs returns the URLs in .lfsconfig. It rejects another host or a disallowed protocol: git-lfs contacts any
+// URL that the repository configures, and copies files from this host for a file URL.
+func (w *workspace) lfsConfigURLs(ctx context.Context, inv invocation) (urls []string, err error) {
 	file := filepath.Join(w.dir, ".lfsconfig")
 	info, err := os.Lstat(file)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil
+		return nil, nil
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !info.Mode().IsRegular() { // git-lfs would parse the target text of a dangling link
-		return fmt.Errorf("clone.lfs: .lfsconfig is not a regular file: %w", ErrForbidden)
+		return nil, fmt.Errorf("clone.lfs: .lfsconfig is not a regular file: %w", ErrForbidden)
 	}
 	var out bytes.Buffer
 	inv.stdout = &out
 	if err := w.mirror.git.run(ctx, inv, "config", "--file="+file, "--no-includes", "--list"); err != nil {
-		return fmt.Errorf("clone.lfs: read .lfsconfig: %w", localError(err))
+		return nil, fmt.Errorf("clone.lfs: read .lfsconfig: %w", localError(err))
 	}
 	// Parse line by line, as git-lfs does: it treats the second line of a value as a separate setting.
 	for line := range strings.Lines(out.String()) {
 		key, url, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		if key = strings.ToLower(key); strings.HasPrefix(key, "include") {
-			return fmt.Errorf("clone.lfs: .lfsconfig includes another file: %w", ErrForbidden)
+			return nil, fmt.Errorf("clone.lfs: .lfsconfig includes another file: %w", ErrForbidden)
 		}
 		if !strings.HasSuffix(key, "url") {
 			continue
 		}
 		r, err := parseRemote(url, w.mirrors.git.protocols(ctx))
 		if err != nil {
-			return fmt.Errorf("clone.lfs: %s in .lfsconfig: %w", key, err)
+			return nil, fmt.Errorf("clone.lfs: %s in .lfsconfig: %w", key, err)
 		}
 		if r.host != w.mirror.remote.host {
-			return fmt.Errorf("clone.lfs: %s in .lfsconfig: host %q differs from the repository's host: %w", key,
+			return nil, fmt.Errorf("clone.lfs: %s in .lfsconfig: host %q differs from the repository's host: %w", key,
 				r.host, ErrForbidden)
 		}
+		urls = append(urls, url)
 	}
-	return nil
+	return urls, nil
 }

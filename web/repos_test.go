@@ -87,7 +87,7 @@ func TestNewRepository(t *testing.T) {
 		[]string{"acme/api", "it has no signature"}, nil)
 	wantText(t, "the repository page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
 		hook, "(https://ci.example.com/badges/acme/api.svg)", "do not specify one: <code>ubuntu</code>",
-		"from forks: <code>false</code>",
+		"approval: <code>false</code>",
 	}, nil)
 }
 

@@ -45,7 +45,7 @@ func TestOnlyTemporaryErrorsAreRetried(t *testing.T) {
 		"broken connection":  {countingTransport{err: io.ErrUnexpectedEOF}, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			client, err := New(Config{Addrs: []string{"https://ci.invalid"}, Transport: &c.transport})
+			client, err := New(Config{Addrs: []string{"https://ci.invalid/ci"}, Transport: &c.transport}) // a prefix prevents discovery
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -54,7 +54,7 @@ narwhal sign-in set github --kind github --url https://github.com \
 	f.StringVar(&secretFile, "file", "", "read the client secret from this `file` (default: standard input)")
 	f.StringSliceVar(&p.PublicURLs, "public-url", nil,
 		"`URL` at which browsers reach the cluster; repeatable (default: the cluster's URL)")
-	f.StringSliceVar(&p.Scopes, "scopes", nil, "OAuth scopes to request instead of the default ones")
+	f.StringSliceVar(&p.Scopes, "scopes", nil, "OAuth scopes to request instead of the default ones; repeatable")
 	f.StringVar(&p.GroupsClaim, "groups-claim", "", "`name` of the OIDC claim that lists groups (default: groups)")
 	f.DurationVar(&lifetime, "session-lifetime", 0, "how long a session lasts (default: 168h)")
 	f.BoolVar(&p.AllowHTTP, "allow-http", false, "accept a provider URL without HTTPS")

@@ -121,7 +121,7 @@ func (n *Node) Deps() api.Deps {
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),
 		Inputs:       func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Inputs, nil },
-		PipelineFile: n.pipelineFile, Opener: Box(n.World.T),
+		PipelineFile: n.pipelineFile, Opener: Box(n.World.T), CA: func() []byte { return []byte("certificate") },
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
 		Refs: n.listRemote, ReadCommit: n.readCommit, Backups: backups{n},
 		AnnounceCommit: func() { n.Announcements.Add(1) },

@@ -63,7 +63,7 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 	w.Build("test")
 	n := w.Nodes["a"]
 	open := map[string]bool{
-		"/api/v1/ca": true,
+		"/api/v1/ca": true, "/api/v1/sign-in": true,
 
 		"/healthz": true, "/readyz": true, "/api/v1/health": true, "/hooks/github": true, "/hooks/gitlab": true,
 		"/hooks/gitea": true, "/commit": true, "/narwhal.schema.json": true,

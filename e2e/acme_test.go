@@ -118,7 +118,6 @@ func TestACME(t *testing.T) {
 	}})
 	stateless, err := tc.Add(deadline(t, waitTimeout), "--no-voter")
 	must(t, err)
-	settle(t, tc)
 	balancer.nodes.Store(&tc.Nodes)
 	pebble.Resume(t)
 

@@ -20,7 +20,7 @@ func TestReservedNodeUnderOldLeader(t *testing.T) {
 	tc := cluster(t, testcluster.Options{Binary: binaryOf(t, release.First), Nodes: 1})
 	old, r := tc.Nodes[0], repository(t)
 	reserved := tc.NewNode("--reserve-for", "other/**", "--no-voter")
-	reserved.Binary = binary
+	reserved.Binary, reserved.Join = binary, old.Node
 	must(t, reserved.Start(deadline(t, waitTimeout)))
 	settle(t, tc)
 

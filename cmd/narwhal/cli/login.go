@@ -102,7 +102,8 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-var contextNamePattern = regexp.MustCompile(`^[\pL\pN\[][\pL\pN._:@/\[\]-]{0,254}$`)
+// contextNamePattern has no length bound, because a bounded repeat of \pL takes 10 MB in every narwhal process.
+var contextNamePattern = regexp.MustCompile(`^[\pL\pN\[][\pL\pN._:@/\[\]-]*$`)
 
 // prepare sets the addresses and the name of the context. It returns the saved context for the addresses, if any.
 func (l *login) prepare(args []string) (previous contexts.Context, err error) {
@@ -117,7 +118,7 @@ func (l *login) prepare(args []string) (previous contexts.Context, err error) {
 		}
 		host, l.addrs = cmp.Or(host, u.Host), append(l.addrs, u.String())
 	}
-	if l.contextName != "" && !contextNamePattern.MatchString(l.contextName) {
+	if len(l.contextName) > 255 || l.contextName != "" && !contextNamePattern.MatchString(l.contextName) {
 		return previous, exit.Misuse("--context %q: want letters, digits, dots and dashes, such as prod", l.contextName)
 	}
 	file, err := loadContexts()

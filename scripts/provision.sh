@@ -292,6 +292,23 @@ provision_node() {
   [ -n "$join" ] || say "to add a host, run there: scripts/provision.sh --join $host --token-file F (F is a copy of $data/join-token)"
 }
 
+# set_broker_user USER PASSWORD creates or updates a RabbitMQ user. The password is not an argument, because every user
+# of the host can read those.
+set_broker_user() {
+  local file status=0
+  if dpkg --compare-versions "$(dpkg-query -Wf '${Version}' rabbitmq-server)" lt 4; then
+    rabbitmqctl --quiet change_password "$1" <<<"$2" 2>/dev/null || rabbitmqctl --quiet add_user "$1" <<<"$2"
+    return
+  fi
+  # Debian 13's rabbitmqctl 4 hangs if it must read the password from standard input.
+  file=$(mktemp)
+  printf '{"users": [{"name": "%s", "password": "%s", "tags": ""}]}\n' "$1" "$2" >"$file"
+  chown rabbitmq "$file"
+  rabbitmqctl --quiet import_definitions "$file" || status=$?
+  rm -f "$file"
+  return "$status"
+}
+
 # provision_broker makes the system's RabbitMQ listen on the URL's address and accept only the URL's user.
 provision_broker() {
   local rest=${amqp#amqp://} user password host port
@@ -321,8 +338,7 @@ TEXT
   fi
   systemctl start rabbitmq-server
   rabbitmqctl --quiet await_startup --timeout 60
-  # Pass the password on standard input, because every user of the host can read arguments.
-  rabbitmqctl --quiet change_password "$user" <<<"$password" 2>/dev/null || rabbitmqctl --quiet add_user "$user" <<<"$password"
+  set_broker_user "$user" "$password"
   rabbitmqctl --quiet set_permissions -p / "$user" '.*' '.*' '.*'
   rabbitmqctl --quiet delete_user guest >/dev/null 2>&1 || true
   say "RabbitMQ accepts connections from $user at $host:$port"

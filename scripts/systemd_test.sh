@@ -86,6 +86,9 @@ on narwhal repo add ssh://root@127.0.0.1/srv/acme/app --name acme/app >&2
 on timeout 180 narwhal start acme/app --follow >&2 || die "the build over ssh did not pass"
 [ "$(on narwhal build 1 --template '{{.status}}')" = passed ] || die "build 1 has not passed"
 
-on /opt/narwhal/scripts/provision.sh --broker --amqp amqp://narwhal:password@127.0.0.1:5672/ || die "--broker failed"
-on rabbitmqctl --quiet authenticate_user narwhal password || die "the broker rejects its user"
+for password in first second; do
+  on timeout 300 /opt/narwhal/scripts/provision.sh --broker --amqp "amqp://narwhal:$password@127.0.0.1:5672/" ||
+    die "--broker failed"
+  on rabbitmqctl --quiet authenticate_user narwhal "$password" || die "the broker rejects the $password password"
+done
 say "ok: $1 kept narwhal.env, ran a Docker job from an ssh remote and installed a broker in $SECONDS s"

@@ -22,9 +22,10 @@ export NARWHAL_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/narwhal
 NARWHAL_TAGS := disable_grpc_modules
 
 # Every target uses the same build settings, so that they share the build cache: compiling
-# the dependencies takes minutes. Only the race detector needs other settings.
+# the dependencies takes minutes. Only the race detector needs other settings. -trimpath lets all
+# checkouts share the cache, and keeps this machine's paths out of the binaries.
 export CGO_ENABLED := 0
-export GOFLAGS := $(strip $(GOFLAGS) -tags=$(NARWHAL_TAGS))
+export GOFLAGS := $(strip $(GOFLAGS) -trimpath -tags=$(NARWHAL_TAGS))
 
 VERSION := $(or $(shell git describe --tags --always --dirty 2>/dev/null),dev)
 LINT_VERSION := v2.15.0
@@ -44,19 +45,17 @@ GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 build:
 	go build -ldflags '-X main.version=$(VERSION)' -o bin/narwhal ./cmd/narwhal
 
-# scripts/dist.sh describes the targets and variables. -trimpath keeps this machine's paths out of the binaries.
+# scripts/dist.sh describes the targets and variables.
 DIST_TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 image
-DIST_GOFLAGS ?= -trimpath
 dist: export DIST_DIR ?= dist
 dist: export DIST_IMAGE ?= narwhal:$(VERSION)
 dist: export DIST_IMAGE_BASE ?= debian:13-slim
 dist: export DIST_IMAGE_PACKAGES ?= ca-certificates git git-lfs nftables openssh-client
 dist: $(if $(filter linux/%,$(DIST_TARGETS)),$(NFPM))
-	GOFLAGS="$$GOFLAGS $(DIST_GOFLAGS)" VERSION='$(VERSION)' NFPM='$(NFPM)' scripts/dist.sh $(DIST_TARGETS)
+	VERSION='$(VERSION)' NFPM='$(NFPM)' scripts/dist.sh $(DIST_TARGETS)
 
-# Without -trimpath, the release files for this test share the build cache of the other targets.
 install-test: test-images
-	$(MAKE) dist DIST_TARGETS="linux/$$(go env GOHOSTARCH) image" DIST_DIR=bin/dist DIST_GOFLAGS= \
+	$(MAKE) dist DIST_TARGETS="linux/$$(go env GOHOSTARCH) image" DIST_DIR=bin/dist \
 		DIST_IMAGE=narwhal/node:test DIST_IMAGE_BASE=narwhal/debian:local DIST_IMAGE_PACKAGES=
 	scripts/install_test.sh deb bin/dist
 	scripts/install_test.sh compose bin/dist

@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,12 +27,14 @@ type Broker struct {
 
 // New returns a broker that keeps its files in dir. It does not start it.
 func New(dir string) (*Broker, error) {
-	_, file, _, _ := runtime.Caller(0)
+	script, err := findScript()
+	if err != nil {
+		return nil, err
+	}
 	port, err := freePort()
 	if err != nil {
 		return nil, err
 	}
-	script := filepath.Join(filepath.Dir(file), "..", "..", "..", "scripts", "rabbitmq.sh")
 	return &Broker{script: script, dir: dir, port: port}, os.MkdirAll(dir, 0o700)
 }
 

@@ -123,6 +123,26 @@ func (p policy) barredFromRefCache(b *Build) bool {
 	return len(p.restrictions(c.Repo)) > 0
 }
 
+// manualCacheScope returns the scope that b writes instead of its ref's, or "". That applies if a user chose the
+// inputs, the commit or the time of a verified build, and a restriction admits the ref. A build with privileges gets a
+// scope of its own, so that it does not restore what other users' inputs have produced.
+func (s *State) manualCacheScope(b *Build) string {
+	c, p := &b.Commit, s.policy()
+	chosen := b.CountsAsManual || b.RefState != RefCurrent || c.Event == EventManual && len(b.Inputs) > 0
+	admitsRef := func(r *Restriction) bool { return p.admitsRef(r, c.Repo, c.Ref) }
+	if !chosen || c.Event == EventPullRequest || p.whyUnverified(b) != "" ||
+		!slices.ContainsFunc(p.restrictions(c.Repo), admitsRef) {
+		return ""
+	}
+	const prefix = "bundle/manual/" // saveCache limits the size of scopes that start with "bundle/"
+	for j := range s.Jobs(b.ID) {
+		if _, privileged := p.privileges(b, j); privileged {
+			return fmt.Sprintf("%s%d/%s", prefix, b.ID, c.Ref)
+		}
+	}
+	return prefix + c.Ref
+}
+
 // trustedCacheScopes removes the scopes that builds with fewer privileges than b can write. It does so for all jobs of
 // b, because their artifacts can reach the job that has the privileges.
 func (s *State) trustedCacheScopes(b *Build, scopes []string) []string {

@@ -137,7 +137,9 @@ func (s *State) PreviousPush(b *Build) (*Build, bool) {
 // scope as a commit from "narwhal push". A build with restricted secrets reads only the scopes of refs that have them too.
 func (s *State) BuildCacheScopes(b *Build) []string {
 	scopes := s.CacheScopes(b.Commit)
-	if b.RefState == RefOff || s.policy().barredFromRefCache(b) {
+	if manual := s.manualCacheScope(b); manual != "" {
+		scopes = append([]string{manual}, scopes...)
+	} else if b.RefState == RefOff || s.policy().barredFromRefCache(b) {
 		scopes = append([]string{"bundle/" + b.Commit.Ref}, scopes...)
 	}
 	return s.trustedCacheScopes(b, scopes)

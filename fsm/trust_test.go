@@ -283,6 +283,43 @@ func TestCacheScopesFollowTrust(t *testing.T) {
 	}
 }
 
+// A developer's choice of inputs or of an older commit must not reach the caches that other builds with a restricted
+// secret restore.
+func TestManualBuildsWriteAnotherCacheScope(t *testing.T) {
+	inputs, build := map[string]string{"flags": "-x"}, pipeline.Job{Name: "build"}
+	manual := func(inputs map[string]string) Command {
+		return request(EventManual, mainRef, func(c *AddBuild) { c.Inputs, c.By = inputs, "bob" })
+	}
+	byHand := request(EventSchedule, mainRef, func(c *AddBuild) { c.By = "bob" })
+	scheduled := request(EventSchedule, mainRef, func(c *AddBuild) { c.Inputs = inputs })
+	const shared, private = "bundle/manual/" + mainRef + " " + mainRef, "bundle/manual/1/" + mainRef + " " + mainRef
+	for name, tt := range map[string]struct {
+		refs  string
+		add   Command
+		state RefState
+		job   pipeline.Job
+		want  string
+	}{
+		"inputs":                 {"main", manual(inputs), RefCurrent, build, shared},
+		"older commit":           {"main", manual(nil), RefBehind, build, shared},
+		"schedule run by hand":   {"main", byHand, RefCurrent, build, shared},
+		"inputs and the secret":  {"main", manual(inputs), RefCurrent, usesKey, private},
+		"failed first ref check": {"main", manual(nil), RefOff, usesKey, private},
+		"head without inputs":    {"main", manual(nil), RefCurrent, usesKey, mainRef},
+		"inputs of a schedule":   {"main", scheduled, RefCurrent, build, mainRef},
+		"unrestricted ref":       {"v*", manual(inputs), RefCurrent, build, mainRef},
+	} {
+		env := newTrustEnv(t)
+		env.must(setKey(env.restriction(tt.refs)))
+		planned, _ := env.plan(tt.add, atHead, tt.job)
+		b := *planned
+		b.RefState = tt.state
+		if got := strings.Join(env.BuildCacheScopes(&b), " "); got != tt.want {
+			t.Errorf("%s: scopes %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
 func TestShellRestriction(t *testing.T) {
 	env, build := newTrustEnv(t), pipeline.Job{Name: "build"}
 	want := func(id BuildID, reason string) {

@@ -48,13 +48,23 @@ func checkApprover(ctx context.Context, s *fsm.State, j *fsm.Job) error {
 	}
 	caller := callerOf(ctx)
 	for _, approver := range env.Approvers {
-		if caller.Matches(approver) {
+		if caller.Matches(normalizeApprover(s, approver)) {
 			return nil
 		}
 	}
 	return problem(http.StatusForbidden, CodeForbidden,
 		"%s is not an approver of environment %s: only %s can approve or reject job %s",
 		caller.Name, env.Name, strings.Join(env.Approvers, " or "), j.ID)
+}
+
+// normalizeApprover returns a forge's group in lower case, as profiles store it. OIDC groups are case-sensitive.
+func normalizeApprover(s *fsm.State, approver string) string {
+	group, isGroup := strings.CutPrefix(approver, "group:")
+	name, _, _ := strings.Cut(group, ":")
+	if provider, ok := s.SignInProvider(name); isGroup && ok && provider.Kind != fsm.SignInOIDC {
+		return strings.ToLower(approver)
+	}
+	return approver
 }
 
 // checkShellAccess returns a 403 Problem if a shell in the job would let the caller bypass a restriction. An admin of

@@ -1,6 +1,7 @@
 package signin_test
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/internal/signin"
 	"github.com/codepr/narwhal/internal/testing/apitest"
 	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 func forEachForge(t *testing.T, test func(t *testing.T, c *cluster, forge *forgetest.OAuthServer)) {
@@ -114,4 +116,38 @@ func TestURLFromABuildGivesNoRoleOnAnotherName(t *testing.T) {
 		}
 		c.signIn().wantRoles("sso:alice [{admin [acme/web manual]} {developer []}]")
 	})
+}
+
+// wantApproval tries to approve a deployment that has the given approver, and checks the HTTP status.
+func (b *browser) wantApproval(approver string, status int) {
+	c := b.cluster
+	c.T.Helper()
+	const repo, cloneURL = "acme/api", "https://git.test/acme/api.git"
+	id := c.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: approver, Commit: fsm.Commit{
+		Repo: repo, CloneURL: cloneURL, SHA: apitest.SHA, Ref: "refs/heads/main", Event: fsm.EventManual,
+	}}}).Build
+	c.Must(fsm.Command{SetEnvironment: &fsm.SetEnvironment{
+		Repo: repo, Name: "production", Approvers: []string{approver}, By: "admin",
+	}})
+	c.Assign(apitest.Job(id, 0), "a")
+	c.Finish(apitest.Job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{
+		Jobs: []pipeline.Job{{Name: "deploy", Environment: "production"}},
+	}})
+	b.call(c.a, "POST", fmt.Sprintf("/api/v1/jobs/%s/approve", apitest.Job(id, 1)), "").Want(status)
+}
+
+func TestApproverGroupIgnoresCaseOnlyForForges(t *testing.T) {
+	forEachForge(t, func(t *testing.T, c *cluster, forge *forgetest.OAuthServer) {
+		forge.SignInAs(forgetest.User{ID: 7, Login: "alice", Orgs: []string{"Acme"}})
+		c.allow("org:acme", fsm.RoleDeveloper)
+		b := c.signIn()
+		b.wantApproval("group:sso:Other", 403)
+		b.wantApproval("group:sso:Acme", 200)
+	})
+	c := newCluster(t)
+	c.addIssuer()
+	c.allow("group:eng", fsm.RoleDeveloper)
+	b := c.signIn()
+	b.wantApproval("group:sso:Eng", 403)
+	b.wantApproval("group:sso:eng", 200)
 }

@@ -3,6 +3,7 @@
 // node can answer its challenge and present it.
 //
 // Invariant: values are sealed before they enter the state, and the package contacts only the configured directory.
+// For Let's Encrypt, that includes its staging directory, where certmagic first retries a failed order.
 //
 // Start reading at [Manager.Run]. storage.go is the nodes' side of the shared storage, and leader.go the leader's.
 package acme
@@ -119,6 +120,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				m.deps.Log.Warn("cannot get an ACME certificate; retrying", "name", name, "error", err)
 				backoff.Sleep(ctx, retryInterval)
 			}
+			m.failures.Delete(name)
 		})
 	}
 	<-ctx.Done()
@@ -154,10 +156,13 @@ func (m *Manager) newSession(store certmagic.Storage) *session {
 func (s *session) load(ctx context.Context, name string) error {
 	cert, err := s.config.CacheManagedCertificate(ctx, name)
 	switch {
-	case err == nil && cert.NeedsRenewal(s.config):
-		return s.cache.RenewManagedCertificates(ctx)
 	case err == nil:
-		return nil
+		// The certificate may be only in CacheDir, for example after a restore, and certmagic could then never renew it.
+		// ObtainCertAsync does nothing if the shared storage has it.
+		if err := s.config.ObtainCertAsync(ctx, name); err != nil || !cert.NeedsRenewal(s.config) {
+			return err
+		}
+		return s.cache.RenewManagedCertificates(ctx)
 	case errors.Is(err, fs.ErrNotExist):
 		err = s.config.ObtainCertAsync(ctx, name)
 	case !errors.Is(err, errStorage): // a node may have failed after it stored the key of a renewal

@@ -156,6 +156,28 @@ func TestRenewal(t *testing.T) {
 	}
 }
 
+// After a restore from an older backup, only the node's disk has the certificate. certmagic cannot renew that copy.
+func TestCertificateMissingFromTheStateIsOrderedAgain(t *testing.T) {
+	const name = "ci.narwhal.test"
+	pebble, cacheDir := acmetest.Start(t, acmetest.Options{}), t.TempDir()
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer port.Close()
+	for _, when := range []string{"first start", "start with an empty state"} {
+		leader := newMemoryLeader(fsm.StateVersion)
+		deps := leader.deps(t)
+		deps.CacheDir, deps.Addr = cacheDir, port.Addr().(*net.TCPAddr)
+		m, err := New(Config{Names: []string{name}, Directory: pebble.Directory, Roots: pebble.ServerRoots}, deps)
+		must(t, err)
+		s := m.newSession(newStorage(t.Context(), deps))
+		t.Cleanup(s.cache.Stop)
+		must(t, s.load(t.Context(), name))
+		if state, _ := leader.current(t.Context()); len(state.ACMEFiles("certificates")) == 0 {
+			t.Errorf("%s: the state has no certificate", when)
+		}
+	}
+}
+
 // servedSerial returns the serial number of the certificate that m presents in a handshake, or "" if it has none.
 func servedSerial(m *Manager, name string) string {
 	near, far := net.Pipe()

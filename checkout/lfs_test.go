@@ -19,7 +19,7 @@ func (l fixedLogin) Login(context.Context) (string, error) { return string(l), n
 func TestLFSSendsForgeLoginOnlyToOwnRepository(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("git-lfs"); err != nil {
-		t.Skip("git-lfs is not installed")
+		t.Fatalf("%v; install it with `scripts/deps.sh git-lfs`", err)
 	}
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")

@@ -93,24 +93,7 @@ func describeRef(c *fsm.Commit) string {
 	return text
 }
 
-// postChat sends a notification to a chat service. secret is the access token for Matrix, and otherwise the URL.
-func (nt *Notifier) postChat(
-	ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, secret string,
-) fsm.DeliveryResult {
-	req, err := nt.chatRequest(ctx, target, n, secret)
-	if err != nil {
-		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
-	}
-	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("User-Agent", "narwhal")
-	resp, err := nt.client.Do(req)
-	if err != nil {
-		return classifyError(err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	return classifyChatResponse(target.Format, resp, secret)
-}
-
+// chatRequest returns the request to a chat service. secret is the access token for Matrix, and otherwise the URL.
 func (nt *Notifier) chatRequest(
 	ctx context.Context, target *fsm.NotificationTarget, n *fsm.Notification, secret string,
 ) (*http.Request, error) {

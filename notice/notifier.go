@@ -171,10 +171,11 @@ func (nt *Notifier) post(ctx context.Context, target *fsm.NotificationTarget, n 
 	if err != nil {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
+	newRequest := nt.webhookRequest
 	if target.Format != "" {
-		return nt.postChat(ctx, target, n, secret)
+		newRequest = nt.chatRequest
 	}
-	req, err := nt.webhookRequest(ctx, target, n, secret)
+	req, err := newRequest(ctx, target, n, secret)
 	if err != nil {
 		return fsm.DeliveryResult{Fate: fsm.Rejected, Text: err.Error()}
 	}
@@ -185,5 +186,8 @@ func (nt *Notifier) post(ctx context.Context, target *fsm.NotificationTarget, n 
 		return classifyError(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
+	if target.Format != "" {
+		return classifyChatResponse(target.Format, resp, secret)
+	}
 	return classifyResponse(target, resp, secret)
 }

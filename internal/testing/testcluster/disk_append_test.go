@@ -13,15 +13,7 @@ import (
 
 // A reader of a growing file must see only bytes that were written, as it does on a real file system.
 func TestDiskReadsDuringAppends(t *testing.T) {
-	d, err := NewDisk(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := d.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	d := newTestDisk(t)
 	for round := 0; round < 100 && !t.Failed(); round++ {
 		appendAndRead(t, filepath.Join(d.Path, fmt.Sprint(round)))
 	}

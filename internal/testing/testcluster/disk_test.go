@@ -12,17 +12,24 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// A power loss keeps synced data and discards some of the later writes.
-func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
+// newTestDisk returns a Disk that is closed when the test ends.
+func newTestDisk(t *testing.T) *Disk {
+	t.Helper()
 	d, err := NewDisk(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
+	t.Cleanup(func() {
 		if err := d.Close(); err != nil {
 			t.Error(err)
 		}
-	}()
+	})
+	return d
+}
+
+// A power loss keeps synced data and discards some of the later writes.
+func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
+	d := newTestDisk(t)
 	path := filepath.Join(d.Path, "file")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -64,15 +71,7 @@ func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
 
 // The log of a finished attempt is complete after a power loss.
 func TestClosedLogSurvivesPowerLoss(t *testing.T) {
-	d, err := NewDisk(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := d.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	d := newTestDisk(t)
 	path := filepath.Join(d.Path, "log")
 	w, err := joblog.Create(path, 0)
 	if err != nil {
@@ -95,15 +94,7 @@ func TestClosedLogSurvivesPowerLoss(t *testing.T) {
 
 // A write to a full disk fails, and a later power loss does not replay it.
 func TestFullDisk(t *testing.T) {
-	d, err := NewDisk(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := d.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	d := newTestDisk(t)
 	if err := d.Fill(); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ set -eu
 # shellcheck source=scripts/testlib.sh
 . "$(dirname "$0")/testlib.sh"
 
-host="" node="" cluster="" images=()
+node="" cluster="" images=()
 
 # remove_jobs removes the containers and networks that the cluster created on this host's engine.
 remove_jobs() {
@@ -25,8 +25,7 @@ clean_up() {
   set +e
   [ "$status" = 0 ] || "${mode}_log" >&2
   {
-    # An orderly shutdown lets the inner engine remove its cgroups.
-    [ -z "$host" ] || { docker stop --time 30 "$host"; docker rm -f -v "$host"; }
+    remove_host
     [ -z "$node" ] || { kill "$node"; wait "$node"; }
     [ "$mode" != compose ] || compose down
     remove_jobs
@@ -54,9 +53,8 @@ TEXT
 }
 
 on() { docker exec -i "$host" "$@"; }
-booted() { on systemctl is-active --quiet multi-user.target 2>/dev/null; }
-node_responds() { on narwhal status >/dev/null 2>&1; }
 main_pid() { on systemctl show --property MainPID --value narwhal; }
+node_responds() { on narwhal status >/dev/null 2>&1; }
 apt_get() { on env DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 "$@" </dev/null; }
 deb_log() { cat "$work/apt.log"; on journalctl --no-pager -n 40; }
 
@@ -66,11 +64,7 @@ test_deb() {
   cp "$dist"/narwhal_*_linux_"$(dpkg --print-architecture)".deb "$work/narwhal.deb"
   commit_docker_job "$work/app"
   chmod -R a+rX "$work"
-  host=$(docker run --detach --network none --label narwhal.test=install --cgroupns private \
-    --cap-add SYS_ADMIN --cap-add SYS_NICE --cap-add NET_ADMIN \
-    --security-opt apparmor=unconfined --security-opt seccomp=unconfined \
-    --tmpfs /run:exec --tmpfs /run/lock --volume /var/lib/docker --volume "$work:/mnt:ro" narwhal/host:bookworm)
-  eventually 120 "systemd did not boot" booted
+  boot_host --label narwhal.test=install --volume "$work:/mnt:ro" narwhal/host:bookworm
 
   # apt's cache in the image lacks the recommendations of docker.io, so name the packages that narwhal recommends.
   apt_get install /mnt/narwhal.deb docker.io nftables apparmor >"$work/apt.log" 2>&1 || die "the installation failed"

@@ -10,15 +10,11 @@ set -eu
 # shellcheck source=scripts/testlib.sh
 . "$(dirname "$0")/testlib.sh"
 
-host=""
-
 clean_up() {
   local status=$?
   if [ -n "$host" ]; then
     [ "$status" = 0 ] || on journalctl --no-pager -n 40 >&2 || docker logs "$host" >&2 || true
-    # An orderly shutdown lets the inner engine remove its cgroups.
-    docker stop --time 30 "$host" >/dev/null 2>&1 || true
-    docker rm -f -v "$host" >/dev/null 2>&1 || true
+    remove_host
   fi
   rm -rf "$work"
   exit "$status"
@@ -26,19 +22,14 @@ clean_up() {
 trap clean_up EXIT
 
 on() { docker exec -i "$host" "$@"; }
-provision() { on /opt/narwhal/scripts/provision.sh --binary /opt/narwhal/bin/narwhal --name host1; }
 main_pid() { on systemctl show --property MainPID --value narwhal; }
-booted() { on systemctl is-active --quiet multi-user.target 2>/dev/null; }
+provision() { on /opt/narwhal/scripts/provision.sh --binary /opt/narwhal/bin/narwhal --name host1; }
 has_label() { on narwhal nodes --json 2>/dev/null | grep -qE "\"$1\": *\"$2\""; }
 
-# boot IMAGE starts the host. systemd and the inner Docker engine need these capabilities and pivot_root.
+# boot IMAGE starts the host.
 boot() {
-  host=$(docker run --detach --network none --label narwhal.test=systemd --cgroupns private \
-    --cap-add SYS_ADMIN --cap-add SYS_NICE --cap-add NET_ADMIN \
-    --security-opt apparmor=unconfined --security-opt seccomp=unconfined \
-    --tmpfs /run:exec --tmpfs /run/lock --volume /var/lib/docker \
-    --volume "$tree/scripts:/opt/narwhal/scripts:ro" --volume "$work/bin:/opt/narwhal/bin:ro" "$1")
-  eventually 120 "systemd did not boot" booted
+  boot_host --label narwhal.test=systemd \
+    --volume "$tree/scripts:/opt/narwhal/scripts:ro" --volume "$work/bin:/opt/narwhal/bin:ro" "$1"
   # deps.sh would try to update package lists that are older than a day.
   on find /var/lib/apt/lists -maxdepth 1 -type f -exec touch {} +
 }

@@ -35,3 +35,24 @@ copy_binary() {
   fi
   chmod -R a+rX "$work"
 }
+
+host="" # the container that boot_host started
+
+booted() { docker exec "$host" systemctl is-active --quiet multi-user.target 2>/dev/null; }
+
+# boot_host [DOCKER-FLAG…] IMAGE starts a container without a network, and waits until systemd has booted in it.
+# systemd and the inner Docker engine need these capabilities and pivot_root.
+boot_host() {
+  host=$(docker run --detach --network none --cgroupns private \
+    --cap-add SYS_ADMIN --cap-add SYS_NICE --cap-add NET_ADMIN \
+    --security-opt apparmor=unconfined --security-opt seccomp=unconfined \
+    --tmpfs /run:exec --tmpfs /run/lock --volume /var/lib/docker "$@")
+  eventually 120 "systemd did not boot" booted
+}
+
+# remove_host stops the container before it removes it, so that the inner engine can remove its cgroups.
+remove_host() {
+  [ -n "$host" ] || return 0
+  docker stop --time 30 "$host" >/dev/null 2>&1 || true
+  docker rm -f -v "$host" >/dev/null 2>&1 || true
+}

@@ -34,6 +34,7 @@ FIRST, LAST = NODES.keys.first, NODES.keys.last
 SECRETS = File.join(__dir__, ".vagrant", "narwhal")
 TOKEN = File.join(SECRETS, "join-token")
 PASSWORD = File.join(SECRETS, "amqp-password")
+AMQP_URL = File.join(SECRETS, "amqp-url")
 SSH_KEY = File.join(SECRETS, "ssh-key") # for the Docker provider
 FileUtils.mkdir_p(SECRETS, mode: 0o700)
 # The token is empty until the first node has started. Vagrant requires an uploaded file to exist before it runs.
@@ -45,7 +46,8 @@ unless File.exist?(SSH_KEY)
   File.write("#{SSH_KEY}.pub", "#{key.ssh_type} #{[key.to_blob].pack("m0")}\n")
   File.write(SSH_KEY, key.to_pem, perm: 0o600)
 end
-AMQP = "amqp://narwhal:#{File.read(PASSWORD).strip}@#{QUEUE}:5672/".freeze
+File.write(AMQP_URL, "amqp://narwhal:#{File.read(PASSWORD).strip}@#{QUEUE}:5672/", perm: 0o600)
+GUEST_AMQP_URL = "/tmp/narwhal-amqp-url"
 
 BINARY = File.join(__dir__, "bin", "linux", "narwhal")
 
@@ -54,7 +56,8 @@ PROVISION = '[ ! -e /.dockerenv ] || set -- "$@" --no-docker; /vagrant/scripts/p
 
 # arguments returns the arguments of provision.sh for a node. The nodes join by address, so they need no mDNS.
 def arguments(name, ip)
-  args = ["--binary", "/vagrant/bin/linux/narwhal", "--name", name, "--address", ip, "--amqp", AMQP, "--no-mdns"]
+  args = ["--binary", "/vagrant/bin/linux/narwhal", "--name", name, "--address", ip, "--no-mdns",
+          "--amqp-file", GUEST_AMQP_URL]
   name == FIRST ? args : args + ["--join", NODES[FIRST], "--token-file", "/tmp/narwhal-join-token"]
 end
 
@@ -124,7 +127,8 @@ Vagrant.configure("2") do |config|
     queue.vm.hostname = "queue"
     queue.vm.network "private_network", ip: QUEUE
     HYPERVISORS.each { |provider| queue.vm.provider(provider) { |machine| machine.memory = 1024 } }
-    queue.vm.provision "shell", inline: PROVISION, args: ["--broker", "--amqp", AMQP]
+    queue.vm.provision "file", source: AMQP_URL, destination: GUEST_AMQP_URL
+    queue.vm.provision "shell", inline: PROVISION, args: ["--broker", "--amqp-file", GUEST_AMQP_URL]
   end
 
   NODES.each do |name, ip|
@@ -132,6 +136,7 @@ Vagrant.configure("2") do |config|
       node.vm.hostname = name
       node.vm.network "private_network", ip: ip
       node.vm.provision "file", source: TOKEN, destination: "/tmp/narwhal-join-token" unless name == FIRST
+      node.vm.provision "file", source: AMQP_URL, destination: GUEST_AMQP_URL
       node.vm.provision "shell", inline: PROVISION, args: arguments(name, ip)
 
       if name == FIRST

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # usage: scripts/provision.sh [--binary PATH] [--no-docker] [--join HOST|auto (--token T | --token-file F)]
-#                             [--amqp URL] [--name N] [--label k=v]… [--address IP] [--no-mdns]
-#        scripts/provision.sh --broker --amqp amqp://USER:PASSWORD@ADDRESS:PORT/
+#                             [--amqp URL | --amqp-file F] [--name N] [--label k=v]… [--address IP] [--no-mdns]
+#        scripts/provision.sh --broker (--amqp amqp://USER:PASSWORD@ADDRESS:PORT/ | --amqp-file F)
 #
 # Sets up this Debian or Ubuntu host as a narwhal node; run it as root. Without --join the host bootstraps a new
 # cluster. With --join it joins HOST's cluster. Running it again changes only what differs. That is also how to upgrade
@@ -17,6 +17,7 @@
 #   --token-file F  read the join token from F, to keep it out of the shell history; every node has the token in
 #                   /var/lib/narwhal/join-token
 #   --amqp URL      use this RabbitMQ as the commit queue
+#   --amqp-file F   read that URL from F, to keep its password out of the process list
 #   --address IP    the address that other nodes use to reach this host, if it has several
 #   --broker        install the RabbitMQ broker that the URL names, instead of a node
 #
@@ -53,7 +54,7 @@ read_arguments() {
       --no-docker) docker=0 ;;
       --no-mdns) mdns=0 ;;
       --broker) broker=1 ;;
-      --binary | --join | --token | --token-file | --amqp | --name | --label | --address)
+      --binary | --join | --token | --token-file | --amqp | --amqp-file | --name | --label | --address)
         [ $# -ge 2 ] || die "$1 needs a value"
         argument "$1" "$2"
         shift
@@ -74,6 +75,11 @@ argument() {
     --token-file)
       [ -s "$2" ] || die "token file $2 is missing or empty"
       token=$(tr -d '[:space:]' <"$2")
+      ;;
+    --amqp-file)
+      [ -s "$2" ] || die "the file $2 of --amqp-file is missing or empty"
+      amqp=$(tr -d '[:space:]' <"$2")
+      plain "the URL in $2" "$amqp"
       ;;
     --label)
       plain "$1" "$2"

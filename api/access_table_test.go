@@ -126,7 +126,7 @@ func (w *accessWorld) check(request accessRequest, rule string, level fsm.TrustL
 
 func isRefusal(status int) bool { return status == 401 || status == 403 || status == 404 }
 
-// refusalFault describes what is wrong with the response to a request that must be refused. Status 404 hides that
+// refusalFault describes the fault in the response to a request that must be refused. Status 404 hides that
 // something exists, so it is valid only for a caller who has no role on the repository.
 func (w *accessWorld) refusalFault(c accessCaller, resp accessResponse) string {
 	switch {

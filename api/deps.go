@@ -212,7 +212,7 @@ type Deps struct {
 	Auth   *access.Auth
 	// TestWebhook sends one test event to an outgoing webhook, without retries.
 	TestWebhook func(ctx context.Context, target *fsm.NotificationTarget) fsm.DeliveryResult
-	// Forges calls the APIs of forges. Without it, no forge can be connected.
+	// Forges calls the APIs of forges. Without it, forges cannot be connected.
 	Forges ForgeAPI
 	// Hooks receives incoming webhooks at /hooks/{forge} and /commit, on every node. It verifies their signatures
 	// itself.

@@ -27,7 +27,7 @@ type Environment struct {
 	By            string      `json:"by" doc:"User who last changed the rules"`
 	At            time.Time   `json:"at"`
 	Current       *Deployment `json:"current,omitempty" doc:"The deployment that passed last"`
-	Latest        *Deployment `json:"latest,omitempty" doc:"The deployment that started last, whatever its status"`
+	Latest        *Deployment `json:"latest,omitempty" doc:"The deployment that started last, with any status"`
 }
 
 // Allowed describes the builds that may deploy to the environment.
@@ -64,7 +64,7 @@ type Deployment struct {
 	EndedAt     time.Time   `json:"ended_at,omitzero"`
 }
 
-// Trigger describes who or what caused the deployment, such as "push by ann" or "ci-bot".
+// Trigger describes the event or user that started the deployment, such as "push by ann" or "ci-bot".
 func (d Deployment) Trigger() string {
 	switch {
 	case d.StartedBy != "":

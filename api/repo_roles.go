@@ -43,7 +43,7 @@ func lostRole(then, now access.Caller) bool {
 }
 
 // hiddenOrRefused returns the Problem for an item of a repository on which the caller lacks the route's role. A person
-// with a lower role there is told so. Anyone else gets notFound, which does not reveal that the item exists.
+// with a lower role there gets 403. Other callers get notFound, which does not reveal that the item exists.
 func hiddenOrRefused(ctx context.Context, repo string, notFound *Problem) *Problem {
 	if c := callerOf(ctx); repo != "" && !c.CanSee(repo) && c.RoleOn(repo) != "" {
 		return roleTooLow(c, repo)

@@ -84,7 +84,7 @@ type Job struct {
 	EndedAt    time.Time           `json:"ended_at,omitzero"`
 
 	Environment string   `json:"environment,omitempty" doc:"Environment that the job deploys to"`
-	Approvers   []string `json:"approvers,omitempty" doc:"For a held job: who may approve it, if its environment limits that"`
+	Approvers   []string `json:"approvers,omitempty" doc:"For a held job: the approvers of its environment, if it has any"`
 	Refusal     string   `json:"refusal,omitempty" doc:"For a held job: the rule that forbids it to run, if it cannot be approved"`
 }
 

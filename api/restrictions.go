@@ -83,7 +83,7 @@ func checkShellAccess(ctx context.Context, s *fsm.State, j *fsm.Job) error {
 	return nil
 }
 
-// addApprovalRules adds to the view of a held job who can approve it, or why nobody can.
+// addApprovalRules adds the approvers to a held job's view, or the reason why the job cannot be approved.
 func (v *Job) addApprovalRules(s *fsm.State, j *fsm.Job) {
 	b, ok := s.Build(j.ID.Build)
 	if !ok || j.Status != fsm.Held {

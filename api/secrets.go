@@ -24,7 +24,7 @@ type Secret struct {
 
 	Environment  string       `json:"environment,omitempty" doc:"Environment whose jobs get the secret, if it belongs to one"`
 	Restriction  *Restriction `json:"restriction,omitempty" doc:"The secret's own restriction; the rules of its environment also apply"`
-	Unrestricted bool         `json:"unrestricted,omitempty" doc:"True if anyone who can push a branch or start a build can read the secret"`
+	Unrestricted bool         `json:"unrestricted,omitempty" doc:"True if permission to push a branch or start a build is enough to read the secret"`
 }
 
 // secretHandler manages secrets and registry credentials.

@@ -134,7 +134,7 @@ func (h *flowHandler) callback(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// finish opens a session for a person whom the provider has authenticated.
+// finish opens a session after the provider has authenticated the person.
 func (h *flowHandler) finish(w http.ResponseWriter, r *http.Request, a signin.Attempt, person *fsm.Person) {
 	// The cookie holds the session's ID. No token has this digest, because its source is discarded.
 	digest := sha256.Sum256([]byte(rand.Text()))

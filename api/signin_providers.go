@@ -31,7 +31,7 @@ type SignInProvider struct {
 	Scopes          []string       `json:"scopes,omitempty"`
 	GroupsClaim     string         `json:"groups_claim,omitempty"`
 	SessionLifetime string         `json:"session_lifetime" example:"168h0m0s"`
-	Rules           []SignInRule   `json:"rules" doc:"Who may sign in; nobody if it is empty"`
+	Rules           []SignInRule   `json:"rules" doc:"Rules that allow people to sign in. If it is empty, sign-in is disabled"`
 	By              string         `json:"by"`
 	At              time.Time      `json:"at"`
 }
@@ -83,7 +83,7 @@ func (h *providerHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-sign-in-provider", Method: http.MethodPut, Path: providersPath + "/{name}", Tags: tags,
 		Summary:     "Add or change a sign-in provider",
-		Description: "Nobody can sign in until the provider has a rule. A new client ID ends its sessions.",
+		Description: "Sign-in is disabled until the provider has a rule. A new client ID ends its sessions.",
 		// Not redirected, so that the default public URL is the one that the client used.
 		Middlewares: reg.routed(proxyToLeader), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.set)
@@ -208,7 +208,7 @@ func (n NewSignInProvider) applyServer(p *fsm.SignInProvider) *Problem {
 	case !ok:
 		return invalidField("url", "want the provider's URL, such as https://id.example.com, without a user or a query")
 	case u.Scheme == "http" && !isLoopback(text) && !n.AllowHTTP:
-		return invalidField("url", "without HTTPS, anyone on the network can sign in as anyone; use HTTPS, or set --allow-http")
+		return invalidField("url", "without HTTPS, an attacker on the network can sign in as any user; use HTTPS, or set --allow-http")
 	}
 	p.Kind, p.URL = kind, text
 	return nil

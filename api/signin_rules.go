@@ -39,7 +39,7 @@ func (h *providerHandler) registerRules(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-sign-in-rules", Method: http.MethodDelete, Path: path, Tags: []string{"sign-in"},
 		Summary:     "Remove sign-in rules",
-		Description: "The sessions of people whom no other rule admits end at once.",
+		Description: "A person's sessions end at once unless another rule admits the person.",
 		Middlewares: reg.routed(leaderWrite), DefaultStatus: http.StatusNoContent,
 	}, h.removeRules)
 }
@@ -76,7 +76,7 @@ func (h *providerHandler) addRule(ctx context.Context, in *struct {
 
 func (h *providerHandler) removeRules(ctx context.Context, in *struct {
 	ProviderInput
-	Rule string `query:"rule" required:"true" maxLength:"300" doc:"The ID of one rule, or a value of who to remove all its rules"`
+	Rule string `query:"rule" required:"true" maxLength:"300" doc:"The ID of one rule, or a value of the field who, which removes all rules with that value"`
 },
 ) (*indexOutput, error) {
 	p, err := in.find(stateOf(ctx))

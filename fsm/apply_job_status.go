@@ -49,7 +49,7 @@ const (
 // notifyJobs enqueues the job statuses of a build that have changed. Each is sent at most twice, as pending and with
 // its result, so placing, starting and retrying a job cost nothing.
 //
-// A job that is behind an approval gets no status. A pending one would keep the commit pending until someone decides,
+// A job that is behind an approval gets no status. A pending one would keep the commit pending until a user decides,
 // and a success would satisfy branch protection with a job that never ran.
 func (tx *txn) notifyJobs(id BuildID) {
 	b, ok := tx.builds.Get(id.key())

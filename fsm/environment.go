@@ -23,7 +23,7 @@ const (
 type Environment struct {
 	Name        string       `json:"name"`
 	Restriction *Restriction `json:"restriction,omitempty"` // nil admits all builds except those of forks
-	// Approvers lists who may approve a job, as ParseApprovers returns them. If it is not empty, each job needs one
+	// Approvers lists the approvers, as ParseApprovers returns them. If it is not empty, each job needs one
 	// approval.
 	Approvers []string  `json:"approvers,omitempty"`
 	By        string    `json:"by"` // the user who last changed the rules

@@ -1,6 +1,6 @@
 package fsm
 
-// This file holds the builds of forks for approval. Such a build has only its plan job, which is Held. No node fetches
+// This file makes the builds of forks wait for approval. Such a build has only its plan job, which is Held. No node fetches
 // or parses the commit before a user approves that job.
 
 import (
@@ -15,7 +15,7 @@ const (
 	ApproveForks = "approve"
 )
 
-// Limits on the builds that await approval. Anyone who can open a pull request can add one.
+// Limits on the builds that await approval. Any user of the forge can add one with a pull request.
 const (
 	maxUnapprovedPerRef  = 5
 	maxUnapprovedPerRepo = 200

@@ -88,8 +88,8 @@ func (p policy) reservation(n *Node, b *Build, j *Job) (pattern, refusal string)
 		strings.Join(n.ReservedFor, ", "), cmp.Or(reason, "this job belongs to "+j.Repo))
 }
 
-// whyUnprotected returns the reason why a job's environment does not entitle it to a reserved node, or "". Anyone who
-// can push a branch can name an environment, so the environment must limit its refs or have approvers.
+// whyUnprotected returns the reason why a job's environment does not entitle it to a reserved node, or "". The
+// pipeline file of any branch can name an environment, so the environment must limit its refs or have approvers.
 func (p policy) whyUnprotected(b *Build, j *Job) string {
 	if reason := p.environmentRefusal(b, j); reason != "" {
 		return reason

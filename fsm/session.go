@@ -24,7 +24,7 @@ type RepoPermission struct {
 	Role Role   `json:"role"`
 }
 
-// Person is someone who is signed in through a provider. The record is deleted with the last session.
+// Person is a user who is signed in through a provider. The record is deleted with the last session.
 type Person struct {
 	Provider string  `json:"provider"`
 	Profile  Profile `json:"profile"`
@@ -94,7 +94,7 @@ func (s *State) Sessions() iter.Seq[*Session] { return values(s.signIn.sessions)
 // Person looks up a signed-in person by Person.ID.
 func (s *State) Person(id string) (*Person, bool) { return s.signIn.people.Get([]byte(id)) }
 
-// People yields everyone who has a session, ordered by ID.
+// People yields all signed-in people, ordered by ID.
 func (s *State) People() iter.Seq[*Person] { return values(s.signIn.people) }
 
 // RoleBinding is a role on some repositories.

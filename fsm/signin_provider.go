@@ -22,7 +22,7 @@ type SignInProvider struct {
 	PublicURLs  []string      `json:"public_urls"`
 	Scopes      []string      `json:"scopes,omitempty"`       // empty selects the default
 	GroupsClaim string        `json:"groups_claim,omitempty"` // OIDC only
-	Allow       []AllowRule   `json:"allow,omitempty"`        // nobody can sign in without a rule
+	Allow       []AllowRule   `json:"allow,omitempty"`        // if empty, sign-in is disabled
 	Lifetime    time.Duration `json:"lifetime"`               // of a session
 	By          string        `json:"by"`
 	At          time.Time     `json:"at"` // set by Apply

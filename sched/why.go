@@ -70,7 +70,7 @@ func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	return fsm.Reason{}, false
 }
 
-// heldMessage says who can approve a held job, or which rule forbids it to run.
+// heldMessage names the approvers of a held job, or the rule that forbids it to run.
 func heldMessage(s *fsm.State, j *fsm.Job) string {
 	b, _ := s.Build(j.ID.Build)
 	if reason := s.Refusal(b, j); reason != "" {

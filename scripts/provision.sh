@@ -173,7 +173,7 @@ flag_variables() {
 # shellcheck disable=SC2016 # literal backquotes
 old_header='# Written by scripts/provision.sh, which overwrites this file. `narwhal node --help` lists the flags.'
 
-# is_generated succeeds if narwhal.env is exactly what an earlier version wrote for the same options.
+# is_generated succeeds if narwhal.env equals the file that an earlier version wrote for the same options.
 is_generated() {
   local flag args=""
   for flag in "${flags[@]}"; do args+=" --${flag/=/ }"; done

@@ -8,11 +8,11 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// sessionsPanel lists everyone's sessions for an admin.
+// sessionsPanel lists all sessions for an admin.
 func sessionsPanel(u *userAPI) (*panel, error) {
 	sessions, err := readList[api.Session](u, "sessions", nil)
 	return &panel{
-		ID: "sessions", Title: "Sessions", Empty: "Nobody is signed in through a provider.", Rows: sessionRows(u, sessions),
+		ID: "sessions", Title: "Sessions", Empty: "No sessions.", Rows: sessionRows(u, sessions),
 		Intro: "A person can sign in again for as long as a rule allows it. " +
 			"Sessions that were opened with an API token end when the token is revoked.",
 	}, err

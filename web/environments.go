@@ -121,7 +121,7 @@ func environmentChange(in values, edit bool) api.EnvironmentChange {
 	return change
 }
 
-// deploymentsView is the part of a repository's page that shows what is deployed where.
+// deploymentsView is the part of a repository's page that shows its environments and deployments.
 type deploymentsView struct {
 	Environments []api.Environment
 	Deployments  []api.Deployment

@@ -57,7 +57,7 @@ func addRepo(u *userAPI, in values) (outcome, error) {
 	return postRepo(u, request)
 }
 
-// postRepo adds a repository. The outcome is its page, or the steps that remain.
+// postRepo adds a repository. It then shows the repository's page, or the remaining setup steps.
 func postRepo(u *userAPI, request api.NewRepo) (outcome, error) {
 	var result api.RepoResult
 	if err := u.write(http.MethodPost, "/repos", request, &result); err != nil {

@@ -37,7 +37,7 @@ func providersPanel(u *userAPI) (*panel, error) {
 				"Its rules and client secret are deleted, and all of its sessions end.")},
 		}
 		if len(p.Rules) == 0 {
-			r.Status = &statusLabel{fsm.Held, "closed until it has a sign-in rule"}
+			r.Status = &statusLabel{fsm.Held, "disabled until it has a sign-in rule"}
 		}
 		pn.Rows = append(pn.Rows, r)
 	}

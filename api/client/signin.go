@@ -50,7 +50,7 @@ func (c *Client) RemoveSignInRules(ctx context.Context, provider, rule string) e
 	return c.remove(ctx, providerPath(provider)+"/rules", url.Values{"rule": {rule}})
 }
 
-// Sessions lists the caller's sessions, or everyone's if the caller is an admin of the cluster.
+// Sessions lists the caller's sessions, or all sessions if the caller is an admin of the cluster.
 func (c *Client) Sessions(ctx context.Context) ([]api.Session, error) {
 	return listAll(ctx, c, "/sessions", nil,
 		func(page api.SessionList) ([]api.Session, string) { return page.Sessions, page.Next })

@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Config describes how to reach a forge, and as whom.
+// Config holds a forge's address and credentials.
 type Config struct {
 	Kind fsm.TargetKind
 	// APIURL is the base URL of the API, such as https://api.github.com or https://git.example.com/api/v1.

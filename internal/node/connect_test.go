@@ -207,7 +207,7 @@ func (fx *connectFixture) testReachOfCredentials(t *testing.T) {
 	libSHA := fx.Commit(t, fx.lib, "main", map[string]string{"narwhal.yml": smallJobs + passes})
 	fx.connect(t, api.NewConnection{Token: forgeToken})
 	fx.add(t)
-	// The pipeline file is in the workspace, so it does not spell out what it looks for.
+	// The pipeline file is in the workspace, so it must not contain the text that it searches for.
 	const search = `env > job.env; ! grep -rqi -e "the-token-of-the-for[g]e" -e "authorizatio[n]" .`
 	wantStatus(t, fx.pullRequest(t, 1, "steps: [{command: '"+search+"'}]\n"), fsm.Passed)
 

@@ -21,7 +21,7 @@ func environmentCommand() *cobra.Command {
 		Short: "Manage deployment environments",
 		Long: `Manage the environments that jobs deploy to. A job selects one with
 "environment: NAME". The environment has its own secrets, and decides which
-builds may deploy and who must approve.`,
+builds may deploy and which users must approve.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

@@ -13,7 +13,7 @@ func forgeJobStatuses() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
 		Use:   "job-statuses ADDRESS on|off",
-		Short: "Turn commit statuses for single jobs on or off",
+		Short: "Turn per-job commit statuses on or off",
 		Long: `Send a commit status for each job, such as narwhal/pull_request/test, in
 addition to the build's. Branch protection can then require jobs by name.
 

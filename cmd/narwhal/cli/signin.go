@@ -20,7 +20,7 @@ func signInCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sign-in",
 		Short: "Configure sign-in through OIDC providers and forges",
-		Long: `Configure how people sign in. Add a provider with "set", then say who may use it
+		Long: `Configure how people sign in. Add a provider with "set", then add its rules
 with "allow".`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -79,7 +79,7 @@ narwhal sign-in set github --kind github --url https://github.com \
 		}
 		r.infof("saved %s; its callback URL is %s", saved.Name, strings.Join(saved.CallbackURLs, ", "))
 		if len(saved.Rules) == 0 {
-			r.infof("nobody can sign in yet; allow people with `narwhal sign-in allow %s WHO`", saved.Name)
+			r.infof("sign-in is disabled until the provider has a rule; add one with `narwhal sign-in allow %s WHO`", saved.Name)
 		}
 		return r.print(saved, func(io.Writer) {})
 	}))
@@ -155,7 +155,7 @@ func signInList() *cobra.Command {
 			terminal.Row(w, "PROVIDER", "KIND", "URL", "WHO", "ROLE", "SCOPE", "RULE")
 			for _, p := range all {
 				if len(p.Rules) == 0 {
-					terminal.Row(w, p.Name, p.Kind, p.URL, "nobody", "-", "-", "-")
+					terminal.Row(w, p.Name, p.Kind, p.URL, "(no rules)", "-", "-", "-")
 				}
 				for _, rule := range p.Rules {
 					scope := tokenScope(rule.Repos)

@@ -251,7 +251,8 @@ func (h *repoChangeHandler) checkCloneURL(cloneURL string) *Problem {
 	u, err := url.Parse(cloneURL)
 	if err != nil || u.Scheme == "" || u.Opaque != "" { // not quoted, because it may contain a password
 		return problem(http.StatusUnprocessableEntity, CodeInvalid,
-			"clone_url: use a git URL such as https://github.com/acme/api.git or git@github.com:acme/api.git")
+			"clone_url: use a git URL such as https://github.com/acme/api.git or git@github.com:acme/api.git; "+
+				"a path such as acme/api needs `narwhal forge connect` first")
 	}
 	if _, hasPassword := u.User.Password(); hasPassword {
 		return problem(http.StatusUnprocessableEntity, CodeInvalid,

@@ -127,7 +127,7 @@ func (l *login) confirmCA(cmd *cobra.Command, chain []*x509.Certificate) (string
 	}
 	if terminalInput(cmd) == nil {
 		return "", fmt.Errorf("the system does not trust the certificate of %s; if `narwhal ca` on a node prints the "+
-			"same fingerprint, add --ca-fingerprint %s", l.addrs[0], fingerprint)
+			"same fingerprint, add --ca-fingerprint %s; for another CA, use --ca-file", l.addrs[0], fingerprint)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "The system does not trust the certificate of %s.\n  CA:          %q\n"+
 		"  fingerprint: %s\nCompare the fingerprint with the output of \"narwhal ca\" on a node.\nPin this CA? [y/N] ",

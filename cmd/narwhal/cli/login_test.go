@@ -162,6 +162,7 @@ func TestLoginPinsCA(t *testing.T) {
 	s := newTokenServer(t, (*httptest.Server).StartTLS)
 	fingerprint := string(tlstrust.FingerprintOf(s.Certificate().Raw))
 	wantCommandError(t, "--ca-fingerprint "+fingerprint, "nwa_a", "login", s.URL)
+	wantCommandError(t, "--ca-file", "nwa_a", "login", s.URL)
 	wantCommandError(t, "was not sent", "nwa_a", "login", s.URL, "--ca-fingerprint", strings.Repeat("ab", 32))
 	wantCommandError(t, "hexadecimal", "nwa_a", "login", s.URL, "--ca-fingerprint", fingerprint[:15])
 	wantCommandError(t, "narwhal login", "", "whoami", "--addr", s.URL, "--token", "nwa_a")

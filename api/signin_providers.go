@@ -208,7 +208,8 @@ func (n NewSignInProvider) applyServer(p *fsm.SignInProvider) *Problem {
 	case !ok:
 		return invalidField("url", "want the provider's URL, such as https://id.example.com, without a user or a query")
 	case u.Scheme == "http" && !isLoopback(text) && !n.AllowHTTP:
-		return invalidField("url", "without HTTPS, an attacker on the network can sign in as any user; use HTTPS, or set --allow-http")
+		return invalidField("url",
+			"without HTTPS, an attacker on the network can sign in as any user; use HTTPS, or set --allow-http")
 	}
 	p.Kind, p.URL = kind, text
 	return nil

@@ -1,7 +1,7 @@
 package fsm
 
-// This file makes the builds of forks wait for approval. Such a build has only its plan job, which is Held. No node fetches
-// or parses the commit before a user approves that job.
+// This file makes the builds of forks wait for approval. Such a build has only its plan job, which is Held. No node
+// fetches or parses the commit before a user approves that job.
 
 import (
 	"fmt"

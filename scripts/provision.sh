@@ -180,7 +180,7 @@ is_generated() {
   printf '%s\nNARWHAL_ARGS="%s"\n' "$old_header" "${args# }" | cmp -s - "$config/narwhal.env"
 }
 
-# create_operator_file creates narwhal.env if it is missing or holds nothing of the operator's. The operator may add
+# create_operator_file creates narwhal.env if it is missing or has no edits by the operator. The operator may add
 # secrets to it, so only root can read it.
 create_operator_file() {
   if [ -e "$config/narwhal.env" ] && ! is_generated; then return; fi
@@ -299,7 +299,7 @@ provision_node() {
 }
 
 # set_broker_user USER PASSWORD creates or updates a RabbitMQ user. The password is not an argument, because every user
-# of the host can read those.
+# of the host can read the process list.
 set_broker_user() {
   local file status=0
   if dpkg --compare-versions "$(dpkg-query -Wf '${Version}' rabbitmq-server)" lt 4; then

@@ -79,7 +79,7 @@ narwhal sign-in set github --kind github --url https://github.com \
 		}
 		r.infof("saved %s; its callback URL is %s", saved.Name, strings.Join(saved.CallbackURLs, ", "))
 		if len(saved.Rules) == 0 {
-			r.infof("sign-in is disabled until the provider has a rule; add one with `narwhal sign-in allow %s WHO`", saved.Name)
+			r.infof("to enable sign-in, add a rule with `narwhal sign-in allow %s WHO`", saved.Name)
 		}
 		return r.print(saved, func(io.Writer) {})
 	}))

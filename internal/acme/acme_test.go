@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/localcluster"
 	"github.com/codepr/narwhal/internal/testing/acmetest"
 	"github.com/codepr/narwhal/secret"
 )
@@ -146,13 +147,14 @@ func TestRenewal(t *testing.T) {
 		managers = append(managers, m)
 	}
 	var serials []string // those that both nodes have presented at the same time
-	for ; len(serials) < 2; time.Sleep(50 * time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatalf("the nodes shared %d certificates, want 2; status: %+v", len(serials), managers[0].Status())
-		}
+	err = localcluster.Await(ctx, "two shared certificates", func(context.Context) (bool, error) {
 		if serial := servedSerial(managers[0], name); serial != "" && serial == servedSerial(managers[1], name) {
 			serials = slices.Compact(append(serials, serial))
 		}
+		return len(serials) == 2, nil
+	})
+	if err != nil {
+		t.Fatalf("%v; the nodes shared %d; status: %+v", err, len(serials), managers[0].Status())
 	}
 }
 

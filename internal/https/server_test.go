@@ -34,6 +34,18 @@ type testServer struct {
 	addr, plainAddr string
 	ca              atomic.Pointer[[2][]byte]
 	clockOffset     atomic.Int64
+	reloaded        chan struct{} // receives a value when the server logs that it has reloaded its files
+}
+
+// Write receives the server's log, one record at a time.
+func (s *testServer) Write(record []byte) (int, error) {
+	if strings.Contains(string(record), "reloaded the TLS certificate") {
+		select {
+		case s.reloaded <- struct{}{}:
+		default:
+		}
+	}
+	return len(record), nil
 }
 
 func (s *testServer) now() time.Time { return time.Now().Add(time.Duration(s.clockOffset.Load())) }
@@ -48,12 +60,12 @@ func (s *testServer) rotateCA(t *testing.T) *x509.CertPool {
 }
 
 func start(t *testing.T, cfg https.Config) (*testServer, *x509.CertPool) {
-	s := &testServer{}
+	s := &testServer{reloaded: make(chan struct{}, 1)}
 	roots := s.rotateCA(t)
 	var err error
 	s.Server, err = https.New(cfg, https.Deps{
 		CA:    func() (cert, key []byte) { ca := s.ca.Load(); return ca[0], ca[1] },
-		Hosts: []string{"Rack-1", "::", "", "not a name"}, Log: slog.New(slog.DiscardHandler),
+		Hosts: []string{"Rack-1", "::", "", "not a name"}, Log: slog.New(slog.NewTextHandler(s, nil)),
 	})
 	must(t, err)
 	s.SetClock(s.now)
@@ -149,11 +161,12 @@ func TestFilesAreReloaded(t *testing.T) {
 	key, err := os.ReadFile(second.KeyFile)
 	must(t, err)
 	must(t, os.WriteFile(first.KeyFile, []byte("\ufeff"+strings.ReplaceAll(string(key), "\n", "\r\n")), 0o600))
-	for deadline := time.Now().Add(time.Minute); s.handshake("ci.test", second.Roots) != nil; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the new certificate is not served")
-		}
+	select {
+	case <-s.reloaded:
+	case <-time.After(time.Minute):
+		t.Fatal("the files were not reloaded")
 	}
+	must(t, s.handshake("ci.test", second.Roots))
 }
 
 func TestLoadKeyPairErrors(t *testing.T) {

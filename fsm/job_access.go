@@ -125,7 +125,7 @@ func (p policy) barredFromRefCache(b *Build) bool {
 
 // manualCacheScope returns the scope that b writes instead of its ref's, or "". That applies if a user chose the
 // inputs, the commit or the time of a verified build, and a restriction admits the ref. A build with privileges gets a
-// scope of its own, so that it does not restore what other users' inputs have produced.
+// scope of its own, so that it does not restore caches from builds with other users' inputs.
 func (s *State) manualCacheScope(b *Build) string {
 	c, p := &b.Commit, s.policy()
 	chosen := b.CountsAsManual || b.RefState != RefCurrent || c.Event == EventManual && len(b.Inputs) > 0

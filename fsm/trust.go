@@ -10,7 +10,7 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// TrustLevel says who can have written the code of a build.
+// TrustLevel classifies the origin of a build's code.
 type TrustLevel string
 
 // The trust levels, from highest to lowest.

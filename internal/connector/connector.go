@@ -186,7 +186,7 @@ func webhookFix(creds *fsm.ForgeCredentials) string {
 	return "make the connected account an admin of the repository"
 }
 
-// call runs f with the forge's client. fix is what to do if the forge denies access.
+// call runs f with the forge's client. fix is the advice to show if the forge denies access.
 func (c *Connector) call(creds *fsm.ForgeCredentials, operation, fix string, f func(forge.Client) error) error {
 	client, err := c.pool.Client(creds)
 	if err == nil {

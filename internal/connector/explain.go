@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/forge"
 )
 
-// explain returns the error for a failed operation. deniedFix is what to do if the forge denied access; it may be
+// explain returns the error for a failed operation. deniedFix is the advice if the forge denied access; it may be
 // empty.
 func explain(err error, operation, deniedFix string) error {
 	text := "cannot " + operation + ": " + cause(err)

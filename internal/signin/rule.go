@@ -55,7 +55,7 @@ func (c *Client) ResolveLogin(ctx context.Context, p *fsm.SignInProvider, rule *
 	}
 	if rule.Value, err = c.forgeUserID(ctx, p, rule.Login); err != nil {
 		return fmt.Errorf("cannot read the user's public profile (%w); "+
-			"use id:NUMBER, which the sign-in page shows to a person whom it refuses", err)
+			"use id:NUMBER, which the sign-in page shows after a refused sign-in", err)
 	}
 	return nil
 }

@@ -45,8 +45,8 @@ type Client struct {
 	issuers issuerCache
 }
 
-// NewClient returns a Client that decrypts client secrets and encrypts people's tokens. If opener is nil, nobody can
-// sign in.
+// NewClient returns a Client that decrypts client secrets and encrypts people's tokens. If opener is nil, every
+// sign-in fails.
 func NewClient(sealer Sealer, opener Opener) *Client {
 	return &Client{sealer: sealer, opener: opener, http: &http.Client{Timeout: requestTimeout}}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"syscall"
 
 	"github.com/docker/docker/api/types/container"
 
@@ -96,7 +95,7 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		}
 		// Check only whether the container's first process was killed. That process reports OOM kills of other
 		// processes itself.
-		killed := inspected.State.OOMKilled && inspected.State.ExitCode == 128+int(syscall.SIGKILL)
+		killed := inspected.State.ExitCode == exitKilled && d.oomKilled(t, inspected.State)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
 			o.Message = fmt.Sprintf("a step in image %s exceeded the job's memory limit of %s; raise resources.memory",

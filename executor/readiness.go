@@ -81,7 +81,7 @@ func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, fai
 		}
 		state := found.State
 		if s.Ready != nil && !state.Running {
-			return next, notReadyOutcome(s.Name, describeExit(state)+" before it was ready"), nil
+			return next, notReadyOutcome(s.Name, d.describeExit(t, state)+" before it was ready"), nil
 		}
 		if !hasReadyCommand(s) || state.Health != nil && state.Health.Status == container.Healthy {
 			continue
@@ -103,8 +103,8 @@ func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, fai
 }
 
 // describeExit describes how a service exited.
-func describeExit(state *container.State) string {
-	if state.OOMKilled {
+func (d *Docker) describeExit(t Task, state *container.State) string {
+	if d.oomKilled(t, state) {
 		return "was killed for exceeding the job's memory limit"
 	}
 	return fmt.Sprintf("exited with code %d", state.ExitCode)
@@ -203,7 +203,7 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 			continue
 		}
 		if role == roleService {
-			return notReadyOutcome(name, describeExit(inspected.State)+" before it was ready"), nil
+			return notReadyOutcome(name, d.describeExit(t, inspected.State)+" before it was ready"), nil
 		}
 		return &fsm.Outcome{Status: fsm.Errored,
 			Message: fmt.Sprintf("the step container for image %s exited with code %d before the steps started",
@@ -226,7 +226,7 @@ func (d *Docker) reportServices(ctx context.Context, t Task) (message string, er
 			return "", fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
 		if !found.State.Running {
-			message += "; service " + s.Name + " " + describeExit(found.State) + " while the job was running"
+			message += "; service " + s.Name + " " + d.describeExit(t, found.State) + " while the job was running"
 		}
 		existing = append(existing, s)
 	}

@@ -50,7 +50,7 @@ func (lr *logReader) local(epoch uint64) Logs {
 func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
 	job, a = logOrigin(ctx, lr.state.State(), job, a)
 	return func(yield func(joblog.Line, error) bool) {
-		var finalErr error
+		finalErr := errNoLog
 		for _, from := range lr.sources(job, a) {
 			if !follow && from.node == a.Node && errors.Is(finalErr, errOnlyCopy) {
 				break // the attempt's node comes last only if it is offline; do not wait for it
@@ -115,7 +115,8 @@ type logSource struct {
 }
 
 // sources returns the places that may have a log, best first. It includes every live node, because any of them may
-// have the newest replica. The attempt's node comes last if gossip reports it as down.
+// have the newest replica. The attempt's node comes last if gossip reports it as down, and is omitted if it was also
+// removed from the cluster.
 func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []logSource {
 	var list []logSource
 	if a.Log != nil {
@@ -138,7 +139,7 @@ func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []logSource {
 	for _, id := range fsm.Rank(fsm.LogKey(job, a.N), others) {
 		list = append(list, logSource{node: id})
 	}
-	if offline {
+	if offline && !lr.state.State().NodeRemoved(a.Node) {
 		list = append(list, logSource{node: a.Node})
 	}
 	return list
@@ -284,6 +285,11 @@ func (lr *logReader) logNotFound(job fsm.JobID, a fsm.Attempt) *Problem {
 
 // logIncomplete returns the Problem for a log whose bytes after offset exist only on the attempt's node.
 func (lr *logReader) logIncomplete(job fsm.JobID, a fsm.Attempt, offset int64) *Problem {
+	if lr.state.State().NodeRemoved(a.Node) {
+		return problem(http.StatusNotFound, CodeNotFound,
+			"the last %d bytes of the log of job %s, attempt %d, were only on node %s, which was removed from the cluster",
+			a.LogBytes-offset, job, a.N, lr.peers.nodeName(a.Node))
+	}
 	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 		"the last %d bytes of the log of job %s, attempt %d, are only on node %s, which is unreachable: try again when it is back",
 		a.LogBytes-offset, job, a.N, lr.peers.nodeName(a.Node))

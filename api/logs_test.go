@@ -90,6 +90,32 @@ func TestUnavailableLog(t *testing.T) {
 	}
 }
 
+// A removed node never returns, so clients must not be told to wait for it.
+func TestLogOfRemovedNode(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	w.Build("finished", "never-started", "half-copied")
+	for _, seq := range []uint32{1, 3} {
+		w.Assign(job(1, seq), "b")
+		w.Start(job(1, seq))
+		w.Finish(job(1, seq), fsm.Outcome{Status: fsm.Passed, LogBytes: 1000})
+	}
+	w.Assign(job(1, 2), "b")
+	n := w.Nodes["a"]
+	n.Logs.Write(t, job(1, 3), 1, "one")
+	w.Nodes["b"].Down = true
+	w.Must(fsm.Command{RemoveDeadNode: &fsm.RemoveDeadNode{Node: "b", By: "t"}})
+
+	n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404, api.CodeNotFound)
+	if resp := n.Call("GET", "/api/v1/jobs/1.2/logs?attempt=1", "").Want(200); resp.Body != "" {
+		t.Errorf("attempt that never started: got %q", resp.Body)
+	}
+	resp := n.Call("GET", "/api/v1/jobs/1.3/logs", "").Want(200)
+	if missing := resp.Header.Get(api.HeaderMissing); resp.Body != "one\n" || !strings.Contains(missing, "removed") {
+		t.Errorf("body %q, missing header %q", resp.Body, missing)
+	}
+}
+
 // A log that is longer than the response buffer reports its next offset in a trailer.
 func TestLongLog(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")

@@ -15,8 +15,9 @@ import (
 
 // snapshotVersion is the newest snapshot format. Older formats remain readable. Version 2 added secrets, caches and
 // schedules; 3 timelines and the audit log; 4 remotes and heads; 5 API tokens, notification targets and
-// notifications; 6 verdicts; 7 push order; 8 repositories and settings; and 9 sign-in, certificates and environments.
-const snapshotVersion = 9
+// notifications; 6 verdicts; 7 push order; 8 repositories and settings; 9 sign-in, certificates and environments; and
+// 10 outputs, generated jobs and triggers.
+const snapshotVersion = 10
 
 // snapshotHeader is the first item of a snapshot. Its counts give the number of items of each kind that follow, in
 // field order. Some fields keep older names because of the file format: Deeds counts audit events, Grants API
@@ -81,7 +82,7 @@ func (s *State) snapshotFormat() (version, stateVersion uint) {
 		return s.version + 2, s.version
 	case 4, 5:
 		return 6, s.version
-	case 6, 7:
+	case 6, 7, 8:
 		return s.version + 1, s.version
 	}
 	return snapshotVersion, s.version

@@ -16,11 +16,15 @@ import (
 //
 // A change in how existing commands are applied has no tag. Apply must make it conditional on State.Version, which
 // the leader raises once all nodes support it.
-const StateVersion = 8
+const StateVersion = 9
 
 // sinceTrust is the state version that added sign-in, forge connections, certificates, restricted secrets and
 // environments.
 const sinceTrust = 8
+
+// sinceOutputs is the state version that added capabilities, image builds, plugins, outputs, generated jobs and
+// triggers.
+const sinceOutputs = 9
 
 // Version returns the active state version. All nodes that stored the Raft log supported it when it was raised.
 func (s *State) Version() uint { return s.version }

@@ -166,6 +166,8 @@ func TestVersionIsRaised(t *testing.T) {
 	do(Command{RaiseVersion: &RaiseVersion{Version: 7}})
 	restore(8)
 	do(Command{RaiseVersion: &RaiseVersion{Version: 8}})
+	restore(9)
+	do(Command{RaiseVersion: &RaiseVersion{Version: 9}})
 	restore(snapshotVersion)
 	data, err := EncodeCommand(Command{RaiseVersion: &RaiseVersion{Version: StateVersion + 1}})
 	if err != nil {

@@ -54,6 +54,12 @@ type Job struct {
 	// Both may be empty.
 	Environment    string `json:"environment,omitempty" since:"8"`
 	EnvironmentURL string `json:"environment_url,omitempty" since:"8"`
+
+	Container *Container  `json:"container,omitempty" since:"9"` // nil means the image's defaults
+	Host      *HostAccess `json:"host,omitempty" since:"9"`      // nil means no access
+	// SecretEnv maps the names of variables to the names of the secrets that provide their values.
+	SecretEnv map[string]string `json:"secret_env,omitempty" since:"9"`
+
 	// Steps run in order, except for Parallel ones. There is at least one.
 	Steps []Step `json:"steps,omitempty"`
 }
@@ -83,6 +89,14 @@ type Step struct {
 	Retry        *Retry        `json:"retry,omitempty"` // within the attempt; nil means no retries
 	AllowFailure bool          `json:"allow_failure,omitempty"`
 	Shell        Shell         `json:"shell,omitempty"` // empty means sh
+
+	Container *Container  `json:"container,omitempty" since:"9"` // nil means the image's defaults
+	Host      *HostAccess `json:"host,omitempty" since:"9"`      // nil means no access
+	// SecretEnv maps the names of variables to the names of the secrets that provide their values.
+	SecretEnv map[string]string `json:"secret_env,omitempty" since:"9"`
+	// Build or Plugin is set if the step has no Command.
+	Build  *ImageBuild `json:"build,omitempty" since:"9"`
+	Plugin *Plugin     `json:"plugin,omitempty" since:"9"`
 }
 
 // When is the part of a "when" condition that is evaluated at run time.
@@ -145,6 +159,11 @@ type Service struct {
 	// Command replaces the image's default arguments, unless it is empty.
 	Command []string `json:"command,omitempty"`
 	Ready   *Ready   `json:"ready,omitempty"` // nil means ready as soon as it runs
+
+	Container *Container  `json:"container,omitempty" since:"9"` // nil means the image's defaults
+	Host      *HostAccess `json:"host,omitempty" since:"9"`      // nil means no access
+	// SecretEnv maps the names of variables to the names of the secrets that provide their values.
+	SecretEnv map[string]string `json:"secret_env,omitempty" since:"9"`
 }
 
 // Ready is a service's readiness check. Exactly one of Port and Command is set.

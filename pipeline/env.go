@@ -37,13 +37,13 @@ func (r *reader) env(n *yaml.Node) []*variable {
 			r.errorf(e.value, "env: the value of %s is longer than %d bytes", e.key, maxEnvValue)
 			continue
 		}
-		if !isNull(e.value) {
+		if v.secret = r.fromSecret(e.value, "env."+e.key); v.secret == nil && !isNull(e.value) {
 			var ok bool
-			if v.text, ok = r.rawScalar(e.value, "env."+e.key, "a string"); !ok {
+			if v.text, ok = r.rawScalar(e.value, "env."+e.key, "a string or {from_secret: NAME}"); !ok {
 				continue
 			}
 		}
-		if isBuiltIn(e.key) {
+		if isBuiltIn(e.key) && !isCommitVariable(e.key) {
 			r.warnf(e.at, "env: %s is set by narwhal, so this value has no effect", e.key)
 		}
 		vs = append(vs, v)

@@ -68,6 +68,12 @@ type Facts struct {
 	Changed []string
 	// ChangedKnown is false if Changed could not be computed. Every path then counts as changed.
 	ChangedKnown bool
+
+	Message        string // the first line of the commit message, or the title of the pull request
+	Author         string
+	SourceBranch   string // the branch that a pull request comes from, or else Branch
+	DefaultBranch  string
+	PreviousCommit string // the SHA that Ref pointed to before the push, or empty
 }
 
 // variables returns the built-in variables that are known at plan time.

@@ -105,6 +105,8 @@ type When struct {
 	// Manual requires approval once the dependencies allow the job or step to run. A manual step is approved by its
 	// name.
 	Manual bool `json:"manual,omitempty"`
+	// Cleanup lets a step run although its job is being stopped. It is zero for a job.
+	Cleanup Cleanup `json:"cleanup,omitzero" since:"9"`
 }
 
 // RunOn selects the results of the dependencies after which a job or step runs.
@@ -115,6 +117,7 @@ const (
 	OnSuccess RunOn = ""           // all passed; the default
 	OnFailure RunOn = "on_failure" // at least one failed
 	Always    RunOn = "always"
+	Never     RunOn = "never" // for a step that runs only because of When.Cleanup
 )
 
 // Retry selects the failures that are retried.

@@ -165,7 +165,8 @@ func checkPlan(t *testing.T, p Pipeline) {
 					t.Errorf("job %q, step %d needs step %d", j.Name, i, n)
 				}
 			}
-			if s.Name == "" || len(s.Command) == 0 || strings.TrimSpace(s.Command[0]) == "" {
+			hasCommand := len(s.Command) > 0 && strings.TrimSpace(s.Command[0]) != ""
+			if s.Name == "" || hasCommand == (s.Plugin != nil || s.Build != nil) {
 				t.Errorf("job %q: step is not complete: %+v", j.Name, s)
 			}
 		}

@@ -2,7 +2,6 @@ package pipeline
 
 import (
 	"maps"
-	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -17,7 +16,7 @@ func (r *reader) check(f *File) {
 	for _, in := range f.Inputs {
 		names[in.Name] = ""
 	}
-	base := &scope{facts: Facts{}.variables(), operator: f.operator, inputs: names, static: true}
+	base := &scope{facts: Facts{}.variables(), operator: f.operator.withCommit(Facts{}), inputs: names, static: true}
 	r.pipelineName(f, base)
 	jobs := f.jobs
 	if len(jobs) == 0 { // already an error, but still check the top-level settings
@@ -36,16 +35,6 @@ func (r *reader) check(f *File) {
 		r.warnStepDependencies(decl)
 	}
 	f.WantsPaths = r.usesPaths
-}
-
-// SecretNames returns the sorted, distinct names of the secrets that the job and its steps use.
-func (j *Job) SecretNames() []string {
-	names := slices.Clone(j.Secrets)
-	for i := range j.Steps {
-		names = append(names, j.Steps[i].Secrets...)
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }
 
 // Plan returns the jobs for a commit. A job or step whose "when" does not match is included with Skip set, so that
@@ -70,7 +59,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 
 // plan builds the plan for a commit. The plan is incomplete if r reached its error limit or exhausted its budget.
 func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
-	base := &scope{facts: facts.variables(), operator: f.operator, inputs: inputs}
+	base := &scope{facts: facts.variables(), operator: f.operator.withCommit(facts), inputs: inputs}
 	p := Pipeline{Name: r.pipelineName(f, base)}
 	for _, decl := range f.jobs {
 		for _, inst := range decl.instances {
@@ -192,6 +181,7 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 		job.AllowErrors = job.AllowFailure
 	}
 	job.Env = r.jobEnv(r.scope, decl.entry.at)
+	job.SecretEnv = r.secretEnv(r.scope, nil)
 	if job.Environment != "" {
 		job.Env = overlay(job.Env, map[string]string{environmentVariable: job.Environment})
 	}
@@ -244,6 +234,10 @@ func (r *reader) resolveAll(sc *scope, env map[string]string) {
 // resolveLayer stores the variables of one layer in env.
 func (r *reader) resolveLayer(sc *scope, l *layer, env map[string]string) {
 	for _, v := range l.order {
+		if v.secret != nil {
+			delete(env, v.name) // it overrides the enclosing layers
+			continue
+		}
 		r.warnVariable(sc, l, v)
 		value, ok, err := r.resolve(sc, v, l, v.name)
 		if err != nil {

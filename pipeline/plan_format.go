@@ -51,7 +51,7 @@ func (j Job) write(b *strings.Builder) {
 	r("resources", j.Resources.String())
 	r("timeout", j.Timeout.String())
 	r("labels", assignments(j.Labels))
-	r("env", assignments(j.Env))
+	r("env", formatEnv(j.Env, j.SecretEnv))
 	r("secrets", strings.Join(j.Secrets, ", "))
 	r("deploys to", j.Environment+prefixed(" at ", j.EnvironmentURL))
 	r("retry", j.Retry.String())
@@ -68,7 +68,7 @@ func (j Job) write(b *strings.Builder) {
 	}
 	for _, s := range j.Services {
 		r("service", s.String())
-		row(b, "    ", "env", assignments(s.Env))
+		row(b, "    ", "env", formatEnv(s.Env, s.SecretEnv))
 		row(b, "    ", "command", quoted(s.Command))
 		row(b, "    ", "ready", s.Ready.String())
 	}
@@ -94,9 +94,10 @@ func (s Step) write(b *strings.Builder, all []Step) {
 	}
 	r("when", s.When.String())
 	r("image", s.Image)
+	r("plugin", s.Plugin.String())
 	r("shell", string(s.Shell))
 	r("install", strings.Join(s.Dependencies, " "))
-	r("env", assignments(s.Env))
+	r("env", formatEnv(s.Env, s.SecretEnv))
 	r("secrets", strings.Join(s.Secrets, ", "))
 	if s.Timeout > 0 {
 		r("timeout", s.Timeout.String())
@@ -117,6 +118,9 @@ func (s Step) write(b *strings.Builder, all []Step) {
 // String returns "" for the default condition, which is to run after success.
 func (w When) String() string {
 	s := string(w.On)
+	if w.Cleanup != (Cleanup{}) {
+		s = strings.Join(w.statuses(), " or ")
+	}
 	if w.Manual {
 		s = strings.TrimPrefix(s+", manual", ", ")
 	}

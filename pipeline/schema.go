@@ -77,6 +77,8 @@ func (s *shape) schema() map[string]any {
 			types = append(types, "null")
 		}
 		return map[string]any{"type": types}
+	case isAny:
+		return map[string]any{}
 	case isNumber:
 		schema = anyOf(map[string]any{"type": "integer", "minimum": s.min, "maximum": s.max},
 			map[string]any{"type": "string", "pattern": `^[+-]?[0-9]+$|` + referencePattern})

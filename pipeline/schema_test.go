@@ -249,7 +249,8 @@ func forEachMutation(root any, s *shape, try func(change string, mustReject bool
 			}
 			for _, wrong := range []any{nested, map[string]any{"zzz": map[string]any{"zzz": map[string]any{}}}} {
 				m[key] = wrong
-				try(fmt.Sprintf("%s %s: %v", key, sec.where, wrong), true)
+				_, isMap := wrong.(map[string]any) // the settings of a plugin can be any map
+				try(fmt.Sprintf("%s %s: %v", key, sec.where, wrong), !isMap || key != "settings")
 			}
 			for _, odd := range []any{"no such thing", 7777777, -7777777, true, 1.5, "", nil} {
 				m[key] = odd

@@ -24,6 +24,7 @@ const (
 	isMap
 	isObject
 	isEither
+	isAny
 	isCommands // a string, or a list of strings and of such lists
 )
 
@@ -34,7 +35,9 @@ var (
 	texts   = &shape{kind: isList, elem: text}
 	// textOrTexts is a string or a non-empty list of strings.
 	textOrTexts = either(text, &shape{kind: isList, elem: text, nonEmpty: true})
-	envMap      = &shape{kind: isMap, elem: &shape{kind: isText, nullable: true}, names: variableNames, nullable: true}
+	envMap      = &shape{kind: isMap, elem: envValue, names: variableNames, nullable: true}
+	envValue    = either(&shape{kind: isText, nullable: true}, object(fromSecretSection))
+	settingsMap = &shape{kind: isMap, elem: &shape{kind: isAny}, names: settingNames, nullable: true}
 )
 
 func number(lowest, highest int) *shape { return &shape{kind: isNumber, min: lowest, max: highest} }

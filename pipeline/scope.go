@@ -46,6 +46,8 @@ type variable struct {
 	state visit
 	value string
 	ok    bool // value is known
+
+	secret *yaml.Node // the NAME in {from_secret: NAME}; text is then empty
 }
 
 // withEnv returns a copy of sc with variables as its innermost layer.
@@ -176,6 +178,8 @@ func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, er
 		return "", false, fmt.Errorf("${%s} refers to itself, and no enclosing env defines it", short(ref))
 	case v == nil:
 		return "", false, sc.unknownVariable(ref, len(r.errs) < 2*maxErrors)
+	case v.secret != nil:
+		return "", false, secretReferenceError(ref)
 	}
 	return r.resolve(sc, v, definedIn, ref)
 }
@@ -277,7 +281,7 @@ func invalidRef(ref string) error {
 	hint := "valid references are ${VAR}, ${matrix.x}, ${inputs.x} and ${checksum:path}; write $${ for a literal ${"
 	switch {
 	case strings.Contains(ref, "secrets."):
-		hint = `list the secret under "secrets"; steps then receive it as an environment variable`
+		hint = `list the secret under "secrets", or write {from_secret: NAME} as a value in "env" or "settings"`
 	case strings.HasPrefix(ref, "{"):
 		hint = "expressions are not supported; " + hint
 	}

@@ -40,6 +40,7 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 	if len(vs) > 0 {
 		s.Env = make(map[string]string)
 		r.resolveLayer(serviceScope, serviceScope.env, s.Env)
+		s.SecretEnv = r.secretEnv(serviceScope, r.scope.env)
 	}
 	r.withScope(serviceScope, func() {
 		for _, e := range all {

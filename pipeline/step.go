@@ -27,6 +27,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 			if len(vs) > 0 {
 				step.Env = make(map[string]string)
 				r.resolveLayer(sc, sc.env, step.Env)
+				step.SecretEnv = r.secretEnv(sc, r.scope.env)
 			}
 			r.withScope(sc, func() { r.step(&step, item, all, facts) })
 			r.stepNeeds(&step, all, indexes, i, items)
@@ -72,6 +73,10 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 			r.stepSetting(step, e, facts)
 		}
 	}
+	if step.Plugin != nil {
+		r.checkPluginStep(step, n, all)
+		return
+	}
 	if command == nil && !hasForeignCommand(n) {
 		r.errorf(n, `step %s: missing required key "command"`, quote(step.Name))
 	}
@@ -84,6 +89,8 @@ func (r *reader) stepSetting(step *Step, e entry, facts *Facts) {
 		step.When, step.Skip = result.When, result.skip
 	case "image":
 		step.Image, _ = r.image(e.value)
+	case "settings":
+		step.Plugin = r.plugin(e.value)
 	case "dependencies":
 		step.Dependencies = r.dependencies(e.value)
 	case "secrets":

@@ -55,7 +55,7 @@ func unexpandedFix(sc *scope, self *variable, name, keyPath string) string {
 func (sc *scope) defines(name string, self *variable) bool {
 	_, builtIn := sc.facts[name]
 	v, _ := sc.env.find(name, self)
-	return builtIn || v != nil
+	return builtIn || isCommitVariable(name) || v != nil && v.secret == nil
 }
 
 // warnVariable reports shell syntax in the value of an environment variable of layer l.

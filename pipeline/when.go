@@ -15,6 +15,7 @@ type condition struct {
 	env                           []envCondition
 	success, failure              bool // results of the dependencies that allow a run
 	manual                        bool
+	cleanup                       Cleanup
 }
 
 // envCondition requires a variable's value to match a list of globs.
@@ -38,6 +39,11 @@ func (r *reader) jobWhen(facts *Facts, decl *jobDecl, levels ...[]entry) whenRes
 				continue
 			}
 			conditions, ok := r.conditions(e.value)
+			if slices.ContainsFunc(conditions, condition.isCleanup) {
+				r.errorf(e.value, `when.status: "canceled" and "timeout" are valid only in a step; `+
+					`for a job that runs after any result of its "needs", write "when: always"`)
+				return whenResult{}
+			}
 			if ok && len(decl.needs) == 0 && !slices.ContainsFunc(conditions, func(c condition) bool { return c.success }) {
 				r.warnf(e.at, `when: job %s never runs, because it runs only after a failure and has no "needs"`, quote(decl.name))
 			}
@@ -58,6 +64,10 @@ func (r *reader) when(n *yaml.Node, facts *Facts) whenResult {
 	conditions, ok := r.conditions(n)
 	if !ok {
 		return whenResult{}
+	}
+	if slices.ContainsFunc(conditions, condition.isCleanup) &&
+		slices.ContainsFunc(conditions, func(c condition) bool { return c.manual }) {
+		r.errorf(n, `when: a step that runs after "canceled" or "timeout" cannot wait for approval; remove "manual"`)
 	}
 	if facts == nil { // report only whether the step is manual for every commit
 		automatic := slices.ContainsFunc(conditions, func(c condition) bool { return !c.manual })
@@ -121,6 +131,8 @@ func (c condition) overlaps(other condition) bool {
 // addOutcomes makes c also allow the results that other allows.
 func (c *condition) addOutcomes(other condition) {
 	c.success, c.failure = c.success || other.success, c.failure || other.failure
+	c.cleanup.Canceled = c.cleanup.Canceled || other.cleanup.Canceled
+	c.cleanup.Timeout = c.cleanup.Timeout || other.cleanup.Timeout
 }
 
 // hasOutcomeOutside reports whether c allows a result that other does not.
@@ -154,11 +166,14 @@ func (r *reader) evaluate(all []condition, facts Facts) whenResult {
 	}
 	result := whenResult{When: When{Manual: manual.hasOutcomeOutside(automatic)}}
 	automatic.addOutcomes(manual)
+	result.Cleanup = automatic.cleanup
 	switch {
 	case automatic.success && automatic.failure:
 		result.On = Always
 	case automatic.failure:
 		result.On = OnFailure
+	case !automatic.success && automatic.isCleanup():
+		result.On = Never
 	}
 	return result
 }
@@ -305,21 +320,6 @@ func (r *reader) globs(n *yaml.Node, keyPath string) []string {
 	}
 	r.warnGlobs(keyPath, all, allKnown(n, all))
 	return textsOf(all)
-}
-
-func (r *reader) status(c *condition, n *yaml.Node) {
-	c.success = false
-	choices := []string{"success", "failure"}
-	for _, s := range r.oneOrMore(n, "when.status", maxNameLen, maxPaths) {
-		switch s.text {
-		case "success":
-			c.success = true
-		case "failure":
-			c.failure = true
-		default:
-			r.errorf(s.at, "when.status: %s", invalidChoice(s.text, choices))
-		}
-	}
 }
 
 // envConditions reads when.env, which maps variable names to globs.

@@ -37,7 +37,7 @@ TIERS := go run ./internal/testing/tiers
 GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 
 .PHONY: build test test-full test-rest test-one unit sim e2e chaos chaos-services provision-test check fmt vet lint shell layout
-.PHONY: dist install-test vagrant demo self-build screenshots bench images test-images deps clean
+.PHONY: dist install-test vagrant demo self-build screenshots bench images test-images test-builder deps clean
 .DEFAULT_GOAL := build
 # The steps share two cores, apt and one Docker engine.
 .NOTPARALLEL:
@@ -71,10 +71,10 @@ test: test-images
 
 test-full: check test test-rest chaos chaos-services provision-test install-test vagrant demo self-build
 
-test-rest: test-images
+test-rest: test-images test-builder
 	$(TIERS) full
 
-test-one: test-images
+test-one: test-images test-builder
 	$(TIERS) one '$(PKG)' '$(TEST)'
 
 deps:
@@ -86,7 +86,12 @@ images: deps
 test-images: deps
 	scripts/images.sh busybox debian
 
-unit: test-images
+# The gate has no tests of image builds, so it does not wait for these.
+test-builder:
+	scripts/deps.sh registry
+	scripts/images.sh buildah
+
+unit: test-images test-builder
 	$(TIERS) all unit norace compat
 
 # For nightly runs: 10,000 seeds take several minutes.
@@ -94,7 +99,7 @@ sim: SEEDS ?= 10000
 sim:
 	go test -count=1 -timeout 0 ./internal/testing/sim -run TestSeeds -seeds $(SEEDS)
 
-e2e: test-images
+e2e: test-images test-builder
 	$(TIERS) all e2e
 
 # Random faults and operator actions. MINUTES sets the duration, SEED the order, and SERVICES=1 adds Docker and RabbitMQ.

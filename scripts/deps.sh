@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# usage: scripts/deps.sh [git] [cc] [https] [docker] [busybox] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [docker-compose] [shellcheck] [vagrant]
+# usage: scripts/deps.sh [git] [cc] [https] [docker] [busybox] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [registry] [docker-compose] [shellcheck] [vagrant]
 #
 # Installs missing packages on Debian or Ubuntu, and starts a Docker engine if none is running. Without arguments it installs
-# everything that the tests and the demo need, which is all but the last three. If nothing is missing, it is
+# everything that the tests and the demo need, which is all but the last four. If nothing is missing, it is
 # fast and does not need root.
 #
 #   git          git, the CA certificates for https remotes, and the ssh client
@@ -15,6 +15,7 @@
 #   https        pebble (an ACME server), nginx and Caddy; their system services stay off
 #   curl, jq     for the examples in docs/api.md
 #   git-lfs      for nodes that build repositories with LFS files
+#   registry     docker-registry, for the tests of image builds; its system service stays off
 #   debootstrap, docker-compose, shellcheck, vagrant   the Debian packages
 set -eu
 
@@ -158,6 +159,8 @@ rabbitmq_deps() {
 
 prometheus_deps() { have prometheus || install_quietly prometheus prometheus; }
 
+registry_deps() { have docker-registry || install_quietly registry docker-registry; }
+
 https_deps() {
   have pebble || install https pebble
   [ -x /usr/sbin/nginx ] || install_quietly https nginx
@@ -181,8 +184,8 @@ fi
 for want in "$@"; do
   case $want in
     https) https_deps 9>&- ;;
-    git | cc | busybox | docker | rabbitmq | chromium | prometheus) "${want}_deps" 9>&- ;;
+    git | cc | busybox | docker | rabbitmq | chromium | prometheus | registry) "${want}_deps" 9>&- ;;
     debootstrap | curl | jq | git-lfs | docker-compose | shellcheck | vagrant) program_deps "$want" 9>&- ;;
-    *) die "unknown argument $want; usage: scripts/deps.sh [git] [cc] [https] [busybox] [docker] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [docker-compose] [shellcheck] [vagrant]" ;;
+    *) die "unknown argument $want; usage: scripts/deps.sh [git] [cc] [https] [busybox] [docker] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [registry] [docker-compose] [shellcheck] [vagrant]" ;;
   esac
 done

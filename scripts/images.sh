@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
+# usage: scripts/images.sh [busybox] [debian] [buildah] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]
 #
 # Builds the container images for the tests and the demo from local files and Debian packages. It uses no registry.
 #
 #   narwhal/busybox:test   a shell and the usual commands, 2 MB; built without network access
 #   narwhal/debian:local   a small Debian with git, gcc and make, from apt's mirror
+#   narwhal/buildah:test   the Debian image with buildah, as --builder-image for the tests of image builds
 #   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
 #   narwhal/go:local       (go) the Debian image, this machine's Go, the modules of go.mod and a warm
 #                          build cache: go vet and go test of this repository run in it with no network
@@ -123,6 +124,25 @@ debian_image() {
   make_root_fs "$root_fs" "$suite" "$packages"
   docker import --change 'CMD ["/bin/bash"]' --change "LABEL narwhal.content=$content" "$root_fs" "$image" >/dev/null
   say "built $image"
+}
+
+# prepare_buildah runs in the container.
+prepare_buildah='
+  apt-get -qq update
+  DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install buildah >/dev/null
+  rm -rf /var/cache/apt/* /var/lib/apt/lists/*'
+
+buildah_image() {
+  debian_image
+  local image=narwhal/buildah:test content proxy=""
+  content=$(echo "$(debian_content) $prepare_buildah" | digest)
+  [ "$(label_of "$image")" != "$content" ] || return 0
+  eval "$(apt-config shell proxy Acquire::http::Proxy)"
+  # The engine may have no NAT; see engine_flags in deps.sh.
+  holder=$(http_proxy=${proxy:-${http_proxy:-}} docker create --network host --env http_proxy \
+    narwhal/debian:local sh -euc "$prepare_buildah")
+  docker start --attach "$holder" >&2 || die "could not install the packages of $image"
+  commit "$image" "$content" 'CMD ["/bin/bash"]' 'ENV http_proxy='
 }
 
 # prepare_host runs in the container. It fills apt's cache and installs nothing, so that provision.sh can install its
@@ -248,7 +268,7 @@ go_image() {
 [ $# -gt 0 ] || set -- all
 for want in "$@"; do
   case $want in
-    busybox | debian | toolchain | go | vagrant) "${want}_image" ;;
+    busybox | debian | buildah | toolchain | go | vagrant) "${want}_image" ;;
     bookworm | trixie) host_image "$want" ;;
     all)
       busybox_image
@@ -256,6 +276,6 @@ for want in "$@"; do
       toolchain_image
       go_image
       ;;
-    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
+    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [debian] [buildah] [toolchain] [go] [all] [bookworm] [trixie] [vagrant]" ;;
   esac
 done

@@ -12,4 +12,5 @@ type ImageBuild struct {
 	Platforms []string          `json:"platforms,omitempty"` // such as linux/arm64; empty means the node's
 	Tags      []string          `json:"tags,omitempty"`
 	Push      bool              `json:"push,omitempty"`
+	NoCache   bool              `json:"no_cache,omitempty"` // do not reuse or save layers
 }

@@ -95,6 +95,7 @@ func (s Step) write(b *strings.Builder, all []Step) {
 	r("when", s.When.String())
 	r("image", s.Image)
 	r("plugin", s.Plugin.String())
+	s.Build.write(r)
 	r("shell", string(s.Shell))
 	r("install", strings.Join(s.Dependencies, " "))
 	r("env", formatEnv(s.Env, s.SecretEnv))

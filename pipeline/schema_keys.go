@@ -45,10 +45,11 @@ var (
 		{"environment", either(text, object(environmentSection)), "The environment that the job deploys to. It selects secrets, allowed refs and approvers."},
 		{"allow_failure", boolean, "If true, the build can pass even if this job fails or cannot run."},
 	}, settings)}
-	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands", "settings"}}, fields: []field{
+	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands", "settings", "build"}}, fields: []field{
 		{"name", text, "Display name of the step."},
 		{"command", &shape{kind: isCommands}, "A shell script, or a list of scripts."},
 		{"commands", &shape{kind: isCommands}, "Alias of command."},
+		{"build", either(text, object(buildSection)), "Build a container image, instead of running a command."},
 		{"settings", settingsMap, "Makes the step a plugin: it runs the entrypoint of its image, with these values as PLUGIN_ variables."},
 		{"dependencies", &shape{kind: isList, elem: text, nullable: true}, "Packages to install before the step. To order steps, use needs."},
 		{"needs", texts, "Earlier steps that must pass first; the step waits only for these."},
@@ -150,7 +151,7 @@ var (
 	sections = []*section{
 		topSection, jobSection, stepSection, resourcesSection, cloneSection, whenSection, retrySection, concurrencySection, serviceSection, readySection,
 		cacheSection, artifactsSection, reportsSection, inputSection, scheduleSection, matrixSection, environmentSection,
-		fromSecretSection,
+		fromSecretSection, buildSection,
 	}
 )
 

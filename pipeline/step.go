@@ -73,6 +73,9 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 			r.stepSetting(step, e, facts)
 		}
 	}
+	if r.buildStep(step, all) {
+		return
+	}
 	if step.Plugin != nil {
 		r.checkPluginStep(step, n, all)
 		return

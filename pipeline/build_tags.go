@@ -1,0 +1,88 @@
+package pipeline
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	docker "github.com/distribution/reference"
+	"gopkg.in/yaml.v3"
+)
+
+const maxTagLen = 128 // a limit of the OCI distribution specification
+
+// imageTags reads the names of a built image. A name whose tag is empty after expanding references is omitted, so that
+// one list suits builds with and without a git tag.
+func (r *reader) imageTags(n *yaml.Node, push bool) []string {
+	var names []string
+	items, omitted := r.oneOrMore(n, "build.tags", maxImageLen, maxTags), 0
+	for _, item := range items {
+		name, err := taggedName(item.text, hasRefs(resolve(item.at).Value))
+		switch {
+		case errors.Is(err, errEmptyTag):
+			omitted++
+		case err != nil:
+			r.errorf(item.at, "build.tags: %v", err)
+		case !slices.Contains(names, name):
+			names = append(names, name)
+		}
+	}
+	// During Read, the entries whose references have no value yet are not among the items.
+	if push && omitted > 0 && omitted == max(len(n.Content), 1) {
+		r.errorf(n, "build.tags: nothing to push, because the tag of %s is empty in this build; "+
+			`add a condition such as "when: {event: tag}", or a tag with ${NARWHAL_COMMIT}`, quote(resolve(items[0].at).Value))
+	}
+	return names
+}
+
+var errEmptyTag = errors.New("the tag is empty")
+
+// taggedName returns an image name with an explicit tag. If the text was expanded from references, which may hold the
+// name of a branch or a repository, it is first made valid.
+func taggedName(text string, expanded bool) (string, error) {
+	repository, tag, hasTag := splitTag(text)
+	switch {
+	case !hasTag:
+		tag = "latest"
+	case expanded && tag == "":
+		return "", errEmptyTag
+	case expanded:
+		tag = sanitizeTag(tag)
+	}
+	if expanded {
+		repository = strings.ToLower(repository)
+	}
+	if strings.Contains(repository+tag, "@") {
+		return "", fmt.Errorf("%s has a digest; write NAME:TAG", quote(text))
+	}
+	if _, err := docker.ParseNormalizedNamed(repository + ":" + tag); err != nil {
+		return "", fmt.Errorf("%s is not a valid image name; write a lower-case name and a tag of letters, digits and _ . -, "+
+			"as in registry.example/api:1.0", quote(text))
+	}
+	return repository + ":" + tag, nil
+}
+
+// splitTag splits an image name at the first colon that does not start a port. The tag may contain slashes.
+func splitTag(text string) (repository, tag string, hasTag bool) {
+	start := 0
+	if host, _, hasPath := strings.Cut(text, "/"); hasPath && isDigits(host[strings.LastIndexByte(host, ':')+1:]) {
+		start = len(host)
+	}
+	rest, tag, hasTag := strings.Cut(text[start:], ":")
+	return text[:start] + rest, tag, hasTag
+}
+
+// sanitizeTag replaces the characters that a tag cannot have, and shortens it to the maximum length.
+func sanitizeTag(text string) string {
+	tag := strings.Map(func(c rune) rune {
+		if c < 0x80 && inSet(byte(c), "a0_.-") {
+			return c
+		}
+		return '-'
+	}, text)
+	if !inSet(tag[0], "a0_") {
+		tag = "_" + tag[1:]
+	}
+	return tag[:min(len(tag), maxTagLen)]
+}

@@ -23,6 +23,7 @@ func internJob(spec, prev *pipeline.Job) {
 		return
 	}
 	intern(&spec.Needs, prev.Needs)
+	intern(&spec.NeedOptions, prev.NeedOptions)
 	intern(&spec.Secrets, prev.Secrets)
 	intern(&spec.Labels, prev.Labels)
 	intern(&spec.Services, prev.Services)

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -76,10 +77,49 @@ func (r *reader) pathList(keyPath string, n *yaml.Node, valid func(string) bool,
 	return all
 }
 
-// artifacts reads the "artifacts" map.
+// maxArtifacts is the maximum number of entries in an "artifacts" list.
+const maxArtifacts = 16
+
+// artifacts reads "artifacts": one map, or a list of maps with names.
 func (r *reader) artifacts(n *yaml.Node) *Artifacts {
-	const inside = `a path or glob relative to the workspace, without ".." or a leading /`
+	items := []*yaml.Node{n}
+	if n.Kind == yaml.SequenceNode {
+		items, _ = r.items(n, "artifacts")
+	}
+	switch {
+	case len(items) == 0:
+		return nil
+	case len(items) > maxArtifacts:
+		r.errorf(items[maxArtifacts], "artifacts: too many entries; the limit is %d", maxArtifacts)
+		return nil
+	}
 	a := &Artifacts{}
+	for _, item := range items {
+		files, junit := r.artifact(item)
+		a.JUnit = append(a.JUnit, junit...)
+		switch named := r.hasField(item, "name"); {
+		case !named && item == n:
+			a.Paths, a.Exclude, a.When, a.ExpireIn = files.Paths, files.Exclude, files.When, files.ExpireIn
+		case !r.hasField(item, "paths"):
+		case !named:
+			r.errorf(item, `artifacts: missing required key "name"; each entry of a list needs one`)
+		case files.Name != "" && slices.Contains(a.names(), files.Name):
+			r.errorf(item, "artifacts: duplicate name %s", quote(files.Name))
+		default:
+			a.Named = append(a.Named, files)
+		}
+	}
+	return a
+}
+
+// hasField reports whether n is a map that has the key, possibly through a merge key.
+func (r *reader) hasField(n *yaml.Node, key string) bool {
+	return n.Kind == yaml.MappingNode && hasEntry(r.merged(n, "artifacts"), key)
+}
+
+// artifact reads one map of "artifacts". junit holds the globs of its test reports.
+func (r *reader) artifact(n *yaml.Node) (a NamedArtifact, junit []string) {
+	const inside = `a path or glob relative to the workspace, without ".." or a leading /`
 	all, ok := r.fields(n, "artifacts", artifactsSection)
 	if ok && !hasEntry(all, "paths") && !hasEntry(all, "reports") {
 		r.errorf(n, `artifacts: missing required key "paths"; list the files to save`)
@@ -88,6 +128,8 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 	known := true
 	for _, e := range all {
 		switch e.key {
+		case "name":
+			a.Name, _ = r.artifactName(e.value, "artifacts.name")
 		case "paths":
 			paths = r.pathList("artifacts.paths", e.value, isInside, inside)
 			known = allKnown(e.value, paths)
@@ -103,7 +145,7 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 		case "reports":
 			reports, _ := r.fields(e.value, "artifacts.reports", reportsSection)
 			for _, e := range reports {
-				a.JUnit = textsOf(r.pathList("artifacts.reports.junit", e.value, isInside, inside))
+				junit = textsOf(r.pathList("artifacts.reports.junit", e.value, isInside, inside))
 			}
 		}
 	}
@@ -111,7 +153,27 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 		r.warnExcludes(excludes, paths)
 	}
 	a.Paths, a.Exclude = textsOf(paths), textsOf(excludes)
-	return a
+	return a, junit
+}
+
+func (r *reader) artifactName(n *yaml.Node, keyPath string) (string, bool) {
+	name, ok := r.line(n, keyPath, maxNameLen)
+	if ok && !isJobName(name) {
+		r.errorf(n, "%s: invalid name %s; use up to %d letters, digits and _ . -, starting with a letter or digit",
+			keyPath, quote(name), maxJobName)
+		return "", false
+	}
+	return name, ok
+}
+
+// names returns the names of the named artifacts. a may be nil.
+func (a *Artifacts) names() (names []string) {
+	if a != nil {
+		for _, named := range a.Named {
+			names = append(names, named.Name)
+		}
+	}
+	return names
 }
 
 // requireKeys reports an error for each required key of a section that is missing from all.

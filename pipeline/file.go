@@ -40,6 +40,9 @@ type jobDecl struct {
 	steps        entry
 	allowFailure *entry
 	instances    []instance
+
+	optionalNeeds []string // the entries of needs that may be skipped or absent
+	parallel      int      // 0 without "parallel"
 }
 
 // instance is one of the jobs that a jobDecl expands to.
@@ -47,6 +50,7 @@ type instance struct {
 	name        string
 	values      map[string]string // a value for every matrix key; nil without a matrix
 	combination map[string]string // only the keys that this combination sets
+	shard       Shard
 }
 
 // Facts describes the commit that a file is planned for.

@@ -41,6 +41,12 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 		job.Cache = r.caches(e.value)
 	case "artifacts":
 		job.Artifacts = r.artifacts(e.value)
+	case "needs":
+		job.NeedOptions = r.needOptions(e.value)
+	case "fail_fast":
+		r.boolean(&job.FailFast, e.value, "fail_fast")
+	case "trigger":
+		job.Trigger = r.trigger(e.value)
 	case "shell":
 		r.shell(&defaults.shell, e)
 	}

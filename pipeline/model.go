@@ -18,7 +18,7 @@ type Job struct {
 	// Name is unique in the pipeline and matches [A-Za-z0-9][A-Za-z0-9_.-]{0,62}. For a matrix job, the values
 	// follow in parentheses, as in "test (1.26, 17)".
 	Name string `json:"name,omitempty"`
-	// Of is the name under which a matrix job is declared in the file. It is empty for other jobs.
+	// Of is the name under which a matrix or parallel job is declared in the file. It is empty for other jobs.
 	Of     string            `json:"of,omitempty"`
 	Matrix map[string]string `json:"matrix,omitempty"`
 	// Needs names jobs of the same pipeline. A dependency on a matrix job lists all its combinations. There are no
@@ -60,7 +60,16 @@ type Job struct {
 	// SecretEnv maps the names of variables to the names of the secrets that provide their values.
 	SecretEnv map[string]string `json:"secret_env,omitempty" since:"9"`
 
-	// Steps run in order, except for Parallel ones. There is at least one.
+	// NeedOptions holds the options of the dependencies that have any, by their DeclaredName.
+	NeedOptions map[string]Need `json:"need_options,omitempty" since:"9"`
+	// Shard is the zero value unless the job has "parallel". Of is then set too.
+	Shard Shard `json:"shard,omitzero" since:"9"`
+	// FailFast cancels the other jobs with the same Of if this one fails.
+	FailFast bool `json:"fail_fast,omitempty" since:"9"`
+	// Trigger is set if the job starts a build. It then has no steps, image, resources or timeout.
+	Trigger *Trigger `json:"trigger,omitempty" since:"9"`
+
+	// Steps run in order, except for Parallel ones. There is at least one, unless Trigger is set.
 	Steps []Step `json:"steps,omitempty"`
 }
 
@@ -202,6 +211,9 @@ type Artifacts struct {
 	When     RunOn         `json:"when,omitempty"`      // applies to Paths; JUnit reports are always saved
 	ExpireIn time.Duration `json:"expire_in,omitempty"` // zero means the cluster's default
 	JUnit    []string      `json:"junit,omitempty"`     // globs of JUnit reports
+
+	// Named replaces all fields except JUnit if the artifacts have names.
+	Named []NamedArtifact `json:"named,omitempty" since:"9"`
 }
 
 // Shell selects the shell that runs a step's commands.

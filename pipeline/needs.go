@@ -1,9 +1,12 @@
 package pipeline
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
-// checkNeeds checks that every "needs" entry names another job, without duplicates or cycles. A job that can never
-// start must be rejected.
+// checkNeeds checks that every "needs" entry names another job or is optional, and that there are no duplicates or
+// cycles.
 func (r *reader) checkNeeds(jobs []*jobDecl) {
 	index := make(map[string]int, len(jobs))
 	names := make([]string, len(jobs))
@@ -21,6 +24,10 @@ func (r *reader) checkNeeds(jobs []*jobDecl) {
 				r.errorf(need.at, "needs: duplicate entry %s", quote(need.text))
 			case need.text == job.name:
 				r.errorf(need.at, "needs: job %s cannot depend on itself", quote(need.text))
+			case !known && slices.Contains(job.optionalNeeds, need.text):
+				if s := suggest(need.text, names); s != "" && s != job.name {
+					r.warnf(need.at, "needs: the optional job %s is not in the file: did you mean %q?", quote(need.text), s)
+				}
 			case !known:
 				r.unknownNeed(need, names)
 			default:

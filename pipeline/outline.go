@@ -107,7 +107,7 @@ func (r *reader) jobDecl(e entry) *jobDecl {
 	for _, s := range all {
 		switch s.key {
 		case "needs":
-			decl.needs = r.names(s.value, "needs")
+			r.readNeeds(decl, s)
 		case "steps":
 			decl.steps = s
 		case "allow_failure":
@@ -118,7 +118,9 @@ func (r *reader) jobDecl(e entry) *jobDecl {
 			decl.settings = append(decl.settings, s)
 		}
 	}
-	if decl.steps.value == nil {
+	r.expandParallel(decl, all)
+	r.checkTriggerJob(all)
+	if decl.steps.value == nil && !hasEntry(all, "trigger") {
 		r.errorf(e.at, `job %s: missing required key "steps"`, quote(e.key))
 	}
 	return decl

@@ -151,10 +151,13 @@ func checkPlan(t *testing.T, p Pipeline) {
 		if isMatrix {
 			declared = j.Of
 		}
-		if names[j.Name] || !isJobName(declared) || isMatrix != (j.Matrix != nil) || !strings.HasPrefix(j.Name, declared) {
+		if names[j.Name] || !isJobName(declared) || isMatrix != (j.Matrix != nil || j.Shard.Total > 0) || !strings.HasPrefix(j.Name, declared) {
 			t.Errorf("job name %q is invalid or not unique", j.Name)
 		}
 		names[j.Name] = true
+		if j.Trigger != nil && len(j.Steps) == 0 {
+			continue
+		}
 		if len(j.Steps) == 0 || j.Image == "" || j.Timeout <= 0 || j.Timeout > maxTimeout ||
 			j.Resources.CPU <= 0 || j.Resources.Memory <= 0 || j.Resources.Disk < 0 || j.OnNodeLoss == "" {
 			t.Errorf("job %q is not complete: %+v", j.Name, j)

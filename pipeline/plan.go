@@ -70,6 +70,7 @@ func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 		}
 	}
 	f.expandNeeds(&p)
+	r.checkNeededArtifacts(f, &p)
 	for _, s := range f.Schedules {
 		if s.Branch == facts.Branch {
 			p.Schedules = append(p.Schedules, s)
@@ -139,8 +140,12 @@ func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *
 	}
 	sc := *base
 	sc.job, sc.matrix = decl.name, inst.values
+	setShard(&job, &sc, inst.shard)
 	inner := sc.withEnv(r.variables(f.top.settings)).withEnv(r.variables(decl.settings))
 	r.withScope(inner, func() { r.jobInScope(&job, f, decl, facts) })
+	if job.Trigger != nil {
+		return withoutNodeSettings(&job)
+	}
 	return job
 }
 

@@ -42,14 +42,26 @@ func (j Job) write(b *strings.Builder) {
 	fmt.Fprintf(b, "job %s\n", j.Name)
 	r := func(key, value string) { row(b, "  ", key, value) }
 	r("skipped", j.Skip)
-	if j.Of != "" {
+	if len(j.Matrix) > 0 {
 		r("matrix", j.Of+": "+assignments(j.Matrix))
 	}
+	if j.Shard.Total > 0 {
+		r("parallel", fmt.Sprintf("%d of %d", j.Shard.Index, j.Shard.Total))
+	}
+	if j.FailFast {
+		r("fail fast", "cancels the other jobs of "+j.Of)
+	}
 	r("needs", strings.Join(j.Needs, ", "))
+	for _, name := range slices.Sorted(maps.Keys(j.NeedOptions)) {
+		row(b, "    ", name, j.NeedOptions[name].String())
+	}
 	r("when", j.When.String())
-	r("image", j.Image)
-	r("resources", j.Resources.String())
-	r("timeout", j.Timeout.String())
+	r("trigger", j.Trigger.String())
+	if j.Trigger == nil {
+		r("image", j.Image)
+		r("resources", j.Resources.String())
+		r("timeout", j.Timeout.String())
+	}
 	r("labels", assignments(j.Labels))
 	r("env", formatEnv(j.Env, j.SecretEnv))
 	r("secrets", strings.Join(j.Secrets, ", "))
@@ -76,6 +88,12 @@ func (j Job) write(b *strings.Builder) {
 		r("cache", c.String())
 	}
 	r("artifacts", j.Artifacts.String())
+	if j.Artifacts != nil {
+		for _, a := range j.Artifacts.Named {
+			files := Artifacts{Paths: a.Paths, Exclude: a.Exclude, When: a.When, ExpireIn: a.ExpireIn}
+			r("artifact", a.Name+": "+files.String())
+		}
+	}
 	for _, step := range j.Steps {
 		step.write(b, j.Steps)
 	}

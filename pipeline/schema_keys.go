@@ -18,7 +18,7 @@ var settings = []field{
 	{"priority", number(-maxPriority, maxPriority), "Queued jobs with a higher priority start first."},
 	{"services", listOf(object(serviceSection)), "Containers that run beside the job, reachable by name."},
 	{"cache", listOf(object(cacheSection)), "Files to save for later builds."},
-	{"artifacts", object(artifactsSection), "Files to save for later jobs and for download."},
+	{"artifacts", either(object(artifactsSection), listOf(object(artifactsSection))), "Files to save for later jobs and for download: one set, or a list of named sets."},
 	{"shell", choice("sh", string(ShellBash)), "The shell that runs the commands."},
 }
 
@@ -38,10 +38,13 @@ var (
 		{"inputs", &shape{kind: isMap, elem: &shape{kind: isObject, section: inputSection, nullable: true}, names: inputNames, nullable: true}, "Parameters of manual and scheduled builds."},
 		{"schedule", listOf(object(scheduleSection)), "Schedules that start builds periodically."},
 	}, settings)}
-	jobSection = &section{id: "job", where: "in a job", required: []string{"steps"}, fields: slices.Concat([]field{
-		{"needs", texts, "Jobs that must pass before this one starts."},
+	jobSection = &section{id: "job", where: "in a job", exactlyOne: [][]string{{"steps", "trigger"}}, fields: slices.Concat([]field{
+		{"needs", listOf(either(text, object(needSection))), "Jobs that must pass before this one starts."},
 		{"steps", &shape{kind: isList, elem: object(stepSection), nonEmpty: true}, "The steps, which run in order."},
 		{"matrix", object(matrixSection), "Lists of values; one job runs for each combination."},
+		{"parallel", number(1, maxJobs), "Run this many copies of the job; narwhal split divides the tests between them."},
+		{"fail_fast", boolean, "If true, the first failure of a matrix or parallel job cancels the others."},
+		{"trigger", object(triggerSection), "Start a build of another repository, instead of running steps."},
 		{"environment", either(text, object(environmentSection)), "The environment that the job deploys to. It selects secrets, allowed refs and approvers."},
 		{"allow_failure", boolean, "If true, the build can pass even if this job fails or cannot run."},
 	}, settings)}
@@ -120,6 +123,7 @@ var (
 		{"policy", choice(policyPullPush, string(CachePull), string(CachePush)), "Whether to restore the cache (pull), save it (push), or both."},
 	}}
 	artifactsSection = &section{id: "artifacts", where: `in "artifacts"`, fields: []field{
+		{"name", text, "Name by which other jobs and downloads select these files."},
 		{"paths", textOrTexts, "Globs of files to save, relative to the workspace."},
 		{"exclude", textOrTexts, "Globs of files to exclude."},
 		{"when", choice(statusSuccess, string(OnFailure), string(Always)), "The job results after which the files are saved."},
@@ -152,6 +156,7 @@ var (
 		topSection, jobSection, stepSection, resourcesSection, cloneSection, whenSection, retrySection, concurrencySection, serviceSection, readySection,
 		cacheSection, artifactsSection, reportsSection, inputSection, scheduleSection, matrixSection, environmentSection,
 		fromSecretSection, buildSection,
+		needSection, triggerSection,
 	}
 )
 

@@ -28,6 +28,7 @@ var mayImport = map[string]string{
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		internal/remoteexec internal/doctor internal/settings internal/storage runner
+		internal/importer internal/importer/draft internal/importer/source
 		internal/contexts internal/tlstrust`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",
@@ -84,6 +85,12 @@ var mayImport = map[string]string{
 	"pipeline":        "internal/textfile",
 	"pipeline/sketch": "",
 	"junit":           "fsm internal/textfile joblog/mask",
+
+	// Import
+	"internal/importer": `internal/importer/draft
+		internal/importer/source`,
+	"internal/importer/draft":  "pipeline",
+	"internal/importer/source": "internal/importer/draft internal/textfile",
 
 	// Jobs
 	"sched":  "fsm internal/backoff internal/settings link pipeline",

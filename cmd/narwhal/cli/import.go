@@ -1,0 +1,172 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/internal/importer"
+	"github.com/codepr/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/importer/source"
+)
+
+func importCommand() *cobra.Command {
+	var format string
+	cmd := &cobra.Command{
+		Use:   "import [FILE...]",
+		Short: "Convert another CI system's pipeline to narwhal.yml",
+		Long: `Convert the pipeline files of GitHub Actions, GitLab CI, Woodpecker or Drone,
+and print one narwhal.yml. This command does not need a node.
+
+Without FILE, it converts the CI files of the repository in the current
+directory. "-" reads standard input.
+
+Anything that cannot be converted is listed on standard error with its line,
+and the affected job starts with a step that fails. The exit status is 0 if the
+conversion is complete, 1 if it is not, and 2 if the input cannot be read.`,
+		Example: `narwhal import > narwhal.yml
+narwhal import .github/workflows/test.yml
+narwhal import --format gitlab ci/main.yml`,
+	}
+	cmd.Flags().StringVar(&format, "format", "",
+		"the `system` that the files are for: "+strings.Join(importer.Names(), ", ")+" (default: detected)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		formats, err := importFormats(format)
+		if err != nil {
+			return err
+		}
+		var result draft.Result
+		if len(args) == 0 {
+			result, err = importRepository(".", formats)
+		} else {
+			result, err = importFiles(cmd.InOrStdin(), args, formats)
+		}
+		if err != nil {
+			return exit.Error{Code: exit.Usage, Err: err}
+		}
+		if _, err := cmd.OutOrStdout().Write(result.YAML); err != nil {
+			return err
+		}
+		return reportImport(cmd.ErrOrStderr(), result)
+	}
+	return cmd
+}
+
+// importFormats returns the format that --format names, or all formats if it is empty.
+func importFormats(name string) ([]importer.Format, error) {
+	formats := slices.DeleteFunc(importer.Formats(), func(f importer.Format) bool { return name != "" && f.Name != name })
+	if len(formats) == 0 {
+		return nil, exit.Misuse("unknown format %q; use one of %s", name, strings.Join(importer.Names(), ", "))
+	}
+	return formats, nil
+}
+
+// formatsIn returns those of formats that have files in a repository.
+func formatsIn(repo fs.FS, formats []importer.Format) []importer.Format {
+	return slices.DeleteFunc(slices.Clone(formats), func(f importer.Format) bool { return len(f.Find(repo)) == 0 })
+}
+
+// importRepository converts the CI files of the repository in dir. They must have one of formats.
+func importRepository(dir string, formats []importer.Format) (_ draft.Result, err error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return draft.Result{}, err
+	}
+	defer func() { err = errors.Join(err, root.Close()) }()
+	found := formatsIn(root.FS(), formats)
+	if len(found) == 0 {
+		return draft.Result{}, errors.New("no CI files found; run this command in the root of the repository, or name a file")
+	}
+	if len(found) > 1 {
+		var choices []string
+		for _, f := range found {
+			choices = append(choices, "--format "+f.Name)
+		}
+		return draft.Result{}, fmt.Errorf("the repository has files of several CI systems; choose one with %s",
+			strings.Join(choices, " or "))
+	}
+	var files []source.File
+	for _, name := range found[0].Find(root.FS()) {
+		file, err := source.Open(root.FS(), name)
+		if err != nil {
+			return draft.Result{}, err
+		}
+		files = append(files, file)
+	}
+	return found[0].Convert(root.FS(), files)
+}
+
+// importFiles converts the named files. If there are several formats, it detects the one that the files have.
+func importFiles(stdin io.Reader, names []string, formats []importer.Format) (_ draft.Result, err error) {
+	var files []source.File
+	format := formats[0]
+	for i, name := range names {
+		file, err := readImportFile(stdin, name)
+		if err != nil {
+			return draft.Result{}, err
+		}
+		files = append(files, file)
+		if len(formats) == 1 {
+			continue
+		}
+		detected, err := importer.Detect(file)
+		if err != nil {
+			return draft.Result{}, err
+		}
+		if i > 0 && detected.Name != format.Name {
+			return draft.Result{}, fmt.Errorf("%s is for %s, but %s is for %s; import them separately",
+				names[0], format.Title, name, detected.Title)
+		}
+		format = detected
+	}
+	dir, ok := format.Root(files[0].Name)
+	if !ok {
+		dir = "."
+	}
+	root, err := os.OpenRoot(filepath.FromSlash(dir))
+	if err != nil {
+		return draft.Result{}, err
+	}
+	defer func() { err = errors.Join(err, root.Close()) }()
+	return format.Convert(root.FS(), files)
+}
+
+func readImportFile(stdin io.Reader, name string) (source.File, error) {
+	if name == "-" {
+		return source.Read("standard input", stdin)
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return source.File{}, err
+	}
+	defer func() { _ = f.Close() }()
+	if info, err := f.Stat(); err == nil && info.IsDir() {
+		return source.File{}, fmt.Errorf("%s is a directory; name the files in it", name)
+	}
+	return source.Read(filepath.ToSlash(name), f)
+}
+
+// reportImport prints the notes and problems of a conversion. It returns an error if there are problems.
+func reportImport(stderr io.Writer, result draft.Result) error {
+	for _, note := range result.Notes {
+		fmt.Fprintln(stderr, note)
+	}
+	for _, problem := range result.Problems {
+		fmt.Fprintln(stderr, problem.Error())
+	}
+	if n := len(result.Problems); n > 0 {
+		return exit.Error{Code: exit.Failed, Err: fmt.Errorf(
+			"the conversion is incomplete (%s); the affected jobs fail until you resolve each TODO in the output",
+			plural(n, "problem"))}
+	}
+	fmt.Fprintln(stderr, "narwhal: the conversion is complete")
+	return nil
+}

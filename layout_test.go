@@ -98,7 +98,7 @@ var mayImport = map[string]string{
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
 		pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
-		pipeline internal/frame internal/remoteexec`,
+		pipeline internal/frame internal/remoteexec internal/textfile`,
 	"internal/remoteexec": "internal/frame",
 	"internal/frame":      "",
 	"internal/script":     "",

@@ -44,6 +44,7 @@ func TestConformance(t *testing.T) {
 		"allowed failure":                     allowedFailure,
 		"secrets":                             secretsAreMasked,
 		"artifacts":                           artifactsAndCaches,
+		"values":                              stepsPassValues,
 	}
 	for name, newHarness := range executors {
 		t.Run(name, func(t *testing.T) {

@@ -62,6 +62,9 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		CacheLimit: t.CacheLimit, ArtifactsLimit: t.ArtifactsLimit,
 		Job: t.Ref.Job.String(),
 	}
+	if spec.Generate != nil {
+		s.Generate = spec.Generate.File
+	}
 	if disk := spec.Resources.Disk; disk > 0 {
 		s.DiskLimit, s.DiskBytes = formatBytes(disk), disk
 	}
@@ -103,6 +106,7 @@ func supervisorStep(step pipeline.Step, spec *pipeline.Job, reserved map[string]
 		Env: envList(env), Secrets: slices.Compact(secrets), Timeout: step.Timeout,
 		Parallel: step.Parallel, Needs: step.Needs, On: step.When.On, Skip: step.Skip,
 		Retry: step.Retry, AllowFailure: step.AllowFailure, Shell: step.Shell, Satellite: containerName,
+		NoExports: step.Plugin != nil || step.Build != nil,
 	}
 }
 

@@ -238,7 +238,7 @@ func (tx *txn) conclude(j *Job, o Outcome) {
 		tx.concludePlan(j, o)
 		return
 	}
-	tx.endJob(j, o)
+	tx.endJob(j, tx.storeValues(j, o))
 }
 
 // endJob sets a job's terminal status and unblocks or ends its dependents. If it was the last open job, endJob also

@@ -146,6 +146,12 @@ type Outcome struct {
 	Tests      *TestReport   `json:"tests,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
 
+	// Outputs and Summary are the contents of the steps' $NARWHAL_OUTPUT and $NARWHAL_SUMMARY, with secrets masked.
+	Outputs map[string]string `json:"outputs,omitempty" since:"9" optional:"true"`
+	Summary string            `json:"summary,omitempty" since:"9" optional:"true"`
+	// Generated is the pipeline file that a job with "generate" wrote; see pipeline.PackGenerated.
+	Generated []byte `json:"generated,omitempty" since:"9"`
+
 	// Plan is the result of a plan job: the build's jobs. It is set only if Status is Passed.
 	Plan *pipeline.Pipeline `json:"plan,omitempty"`
 	// Packed replaces Plan in the Raft log if the plan is large; see pipeline.Pack. DecodeEntry unpacks it into

@@ -55,6 +55,11 @@ type Job struct {
 	// nil if the job was not reused. Until the logs of its attempts are sealed, they are stored under that job's ID.
 	TakenFrom *JobID `json:"taken_from,omitempty"`
 
+	// Outputs, Summary and Generated come from the Outcome of the last attempt. They are set when the job ends.
+	Outputs   map[string]string `json:"outputs,omitempty"`
+	Summary   string            `json:"summary,omitempty"`
+	Generated []byte            `json:"generated,omitempty"`
+
 	NotBefore time.Time `json:"not_before,omitzero"` // earliest start of a retry
 	QueuedAt  time.Time `json:"queued_at,omitzero"`
 	StartedAt time.Time `json:"started_at,omitzero"`

@@ -69,6 +69,9 @@ type Job struct {
 	// Trigger is set if the job starts a build. It then has no steps, image, resources or timeout.
 	Trigger *Trigger `json:"trigger,omitempty" since:"9"`
 
+	Deferred *Deferred `json:"deferred,omitempty" since:"9"` // nil unless the job refers to outputs
+	Generate *Generate `json:"generate,omitempty" since:"9"` // nil unless the job writes a pipeline file
+
 	// Steps run in order, except for Parallel ones. There is at least one, unless Trigger is set.
 	Steps []Step `json:"steps,omitempty"`
 }

@@ -102,7 +102,7 @@ func (at *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task
 		return fsm.Outcome{
 			Status: fsm.Errored, Cause: saveFailureCause(err),
 			Message: fmt.Sprintf("the job passed, but its artifacts could not be saved: %v", err),
-			Steps:   o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests,
+			Steps:   o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests, Summary: o.Summary,
 		}
 	default:
 		logf("cannot save artifacts: %v", err)

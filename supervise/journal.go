@@ -237,7 +237,7 @@ func sanitizeOutcome(o *fsm.Outcome) bool {
 	o.Plan, o.Packed, o.Artifacts, o.Tests = nil, nil, nil, nil
 	o.Message = truncateText(o.Message)
 	o.PeakMemory, o.CPUTime = max(o.PeakMemory, 0), max(o.CPUTime, 0)
-	if len(o.Steps) > maxSteps {
+	if len(o.Steps) > maxSteps || !validValues(o) {
 		return false
 	}
 	for i := range o.Steps {

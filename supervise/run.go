@@ -30,6 +30,7 @@ type run struct {
 
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set
+	values         *jobValues
 
 	stepsDone  chan struct{} // closed when all steps have ended
 	background sync.WaitGroup
@@ -107,6 +108,7 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 		task: task, log: log, journal: journal, mask: mask.New(values), since: time.Now().UTC(),
 		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
 	}
+	r.values = newJobValues(r)
 	r.hasSecrets = slices.ContainsFunc(task.Steps, func(s Step) bool { return len(s.Secrets) > 0 })
 	r.host = &execHost{task: task, launcher: l, logf: log.Printf, onStart: r.recordProcess,
 		installLock: newInstallLock(), oom: newOOMTracker()}
@@ -117,6 +119,7 @@ func (r *run) outcome(res exitResult) fsm.Outcome {
 	o := fsm.Outcome{
 		Status: res.status, Cause: res.cause, ExitCode: res.exitCode, Message: r.mask.String(res.message), Steps: r.results,
 	}
+	r.values.addTo(&o)
 	for _, s := range r.results {
 		o.CPUTime += s.CPUTime
 		o.PeakMemory = max(o.PeakMemory, s.PeakMemory)
@@ -141,7 +144,7 @@ func (r *run) runJob(ctx context.Context) exitResult {
 	res := r.runWithTimeout(ctx)
 	r.cleanUp(ctx)
 	r.ownership.release()
-	return r.save(ctx, res)
+	return r.save(ctx, r.values.readGenerated(res))
 }
 
 // runWithTimeout runs the part of the job that Task.Timeout limits: setup and steps.

@@ -88,6 +88,8 @@ type Task struct {
 	// When the lease expires, the job is stopped within FenceGrace.
 	Lease      string        `json:"lease,omitempty"`
 	FenceGrace time.Duration `json:"fence_grace,omitempty"`
+	// Generate is the path in Dir of a pipeline file that the steps write. It becomes part of the outcome.
+	Generate string `json:"generate,omitempty"`
 	// Services must accept connections before the first step starts.
 	Services []Service `json:"services,omitempty"`
 	// Restore lists the archives to unpack, in order, before the first step.
@@ -109,6 +111,9 @@ type Step struct {
 	Env          []string `json:"env,omitempty"` // overrides Task.Env
 	// Secrets names the secrets that are added to the step's environment. They override all other variables.
 	Secrets []string `json:"secrets,omitempty"`
+	// NoExports withholds the variables that earlier steps wrote to $NARWHAL_ENV. It is set if the step has
+	// credentials that other steps must not reach through a variable such as LD_PRELOAD or HTTPS_PROXY.
+	NoExports bool `json:"no_exports,omitempty"`
 	// Timeout limits each try. 0 means no limit.
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Parallel makes the step wait only for Needs, instead of all earlier steps. Needs are indexes into Task.Steps,

@@ -1,0 +1,27 @@
+package pipeline
+
+// Deferred marks a job that refers to the outputs of other jobs. The job is only a placeholder: when its dependencies
+// have ended, a follow-up plan job reads the file again and adds the job, or the jobs of its matrix. The placeholder
+// lacks the values that depend on outputs. Its secrets, environment and host access are final.
+type Deferred struct {
+	File string `json:"file,omitempty"` // the file whose pipeline has the job
+	// Job is the job's name in that file, with the values of its matrix combination.
+	Job string `json:"job,omitempty"`
+	// Build is the value of ${NARWHAL_BUILD}. A retry that reuses the plan keeps it, as it does for other jobs.
+	Build string `json:"build,omitempty"`
+	// Outputs lists the references to outputs, such as "needs.build.outputs.version", in sorted order.
+	Outputs []string `json:"outputs,omitempty"`
+}
+
+// Generate describes a pipeline file that a job writes, and limits what the jobs in that file may use.
+type Generate struct {
+	File string `json:"file,omitempty"` // relative to the workspace
+	// Depth is the number of generated files that lead to this one, including itself.
+	Depth int `json:"depth,omitempty"`
+	// Secrets and Environment are those of the generating job.
+	Secrets     []string `json:"secrets,omitempty"`
+	Environment string   `json:"environment,omitempty"`
+	// Allow lists the capabilities of the generating job and those under "generate.allow", which also accepts
+	// "trigger".
+	Allow []string `json:"allow,omitempty"`
+}

@@ -1,0 +1,131 @@
+package supervise
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// The variables that name the files in which a step passes values on.
+const (
+	envFileVariable     = "NARWHAL_ENV"
+	outputFileVariable  = "NARWHAL_OUTPUT"
+	summaryFileVariable = "NARWHAL_SUMMARY"
+)
+
+var valueFileVariables = []string{envFileVariable, outputFileVariable, summaryFileVariable}
+
+// maxValueFile is the maximum size of $NARWHAL_ENV and $NARWHAL_OUTPUT in bytes.
+const maxValueFile = 1 << 20
+
+// valueFiles is the common path prefix of a step's files. Each step has its own files, so parallel steps do not mix
+// their lines.
+type valueFiles string
+
+func (f valueFiles) path(variable string) string {
+	return string(f) + strings.ToLower(strings.TrimPrefix(variable, "NARWHAL_"))
+}
+
+// create creates empty files that any of the job's users can write, and returns their environment entries.
+func (f valueFiles) create() (env []string, err error) {
+	for _, variable := range valueFileVariables {
+		path := f.path(variable)
+		file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
+		if err == nil {
+			err = errors.Join(file.Chmod(0o666), file.Close()) // Chmod overrides the umask
+		}
+		if err != nil {
+			return nil, fmt.Errorf("create $%s: %w", variable, err)
+		}
+		env = append(env, variable+"="+path)
+	}
+	return env, nil
+}
+
+// remove deletes the files. If that fails, they are deleted with the attempt's directory.
+func (f valueFiles) remove() {
+	for _, variable := range valueFileVariables {
+		_ = os.RemoveAll(f.path(variable))
+	}
+}
+
+// read returns up to maxValueFile+1 bytes of a file. A file that the step deleted counts as empty.
+func (f valueFiles) read(variable string) ([]byte, error) {
+	file, err := os.OpenFile(f.path(variable), os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case errors.Is(err, syscall.ELOOP):
+		return nil, errNotRegular
+	case err != nil:
+		return nil, err
+	}
+	return readRegular(file, maxValueFile+1)
+}
+
+// assignments reads and parses $NARWHAL_ENV or $NARWHAL_OUTPUT.
+func (f valueFiles) assignments(variable string, checkName func(string) error) (map[string]string, error) {
+	data, err := f.read(variable)
+	if err == nil && len(data) > maxValueFile {
+		err = fmt.Errorf("the file is larger than %d MiB; pass large data in the workspace or as artifacts", maxValueFile>>20)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("$%s: %w", variable, err)
+	}
+	values, err := parseAssignments(data, checkName)
+	if err != nil {
+		return nil, fmt.Errorf("$%s, %w", variable, err)
+	}
+	return values, nil
+}
+
+var errNotRegular = errors.New("not a regular file")
+
+// readRegular reads up to limit bytes and closes the file. It rejects a FIFO or a device, which could block.
+func readRegular(file *os.File, limit int64) ([]byte, error) {
+	defer func() { _ = file.Close() }() // opened read-only
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, errNotRegular
+	}
+	return io.ReadAll(io.LimitReader(file, limit))
+}
+
+// runWithValues runs one try of a step with the variables that earlier steps exported, and collects the values that
+// it passes on. They replace those of an earlier try. An invalid file fails a step that would otherwise pass.
+func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step *Step, secrets []string) exitResult {
+	prefix, err := filepath.Abs(filepath.Join(cmp.Or(r.task.SocketDir, r.dir), fmt.Sprintf("step-%d.", i+1)))
+	if err != nil {
+		return internalError("%v", err)
+	}
+	files := valueFiles(prefix)
+	defer files.remove()
+	fileEnv, err := files.create()
+	if err != nil {
+		return internalError("%v", err)
+	}
+	withValues := *step
+	withValues.Env = slices.Concat(r.values.exportedTo(i), step.Env, fileEnv)
+	res := runner.runOnce(ctx, i, &withValues, secrets)
+	switch err := r.values.collect(i, files); {
+	case err == nil:
+	case passed(res):
+		invalid := configError("%v", err)
+		invalid.usage = res.usage
+		return invalid
+	default:
+		r.log.Printf("step %s: %v", r.label(i), err)
+	}
+	return res
+}

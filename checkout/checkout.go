@@ -179,27 +179,34 @@ func (m *mirror) ensureOrRepair(ctx context.Context, c fsm.Commit) error {
 // tree, and follows symbolic links only within the commit. It returns fs.ErrNotExist if there is no such file, and
 // rejects files larger than 16 MiB.
 func (s *Mirrors) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]byte, error) {
+	if !fs.ValidPath(path) || path == "." || hasControl(path) {
+		return nil, fmt.Errorf("read file %q: %w", path, ErrInvalid)
+	}
+	data, err := s.readObject(ctx, c, c.SHA+":"+path, "blob")
+	if err != nil {
+		return nil, fmt.Errorf("read file %s of %s: %w", path, shortSHA(c.SHA), err)
+	}
+	return data, nil
+}
+
+// readObject reads an object of a commit by its git revision name. It returns fs.ErrNotExist if there is no such object
+// of the wanted kind.
+func (s *Mirrors) readObject(ctx context.Context, c fsm.Commit, name, want string) ([]byte, error) {
 	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if !fs.ValidPath(path) || path == "." || hasControl(path) {
-		return nil, fmt.Errorf("read file %q: %w", path, ErrInvalid)
-	}
-	kind, data, err := m.contents(ctx, c.SHA+":"+path)
+	kind, data, err := m.contents(ctx, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errTooBig) && m.repair(ctx, c) {
-		kind, data, err = m.contents(ctx, c.SHA+":"+path)
+		kind, data, err = m.contents(ctx, name)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = m.missingFileError(ctx, c.SHA)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, m.missingFileError(ctx, c.SHA)
+	case err == nil && kind != want:
+		return nil, fs.ErrNotExist
 	}
-	if err != nil {
-		return nil, fmt.Errorf("read file %s of %s: %w", path, shortSHA(c.SHA), err)
-	}
-	if kind != "blob" {
-		return nil, fmt.Errorf("read file %s of %s: %w", path, shortSHA(c.SHA), fs.ErrNotExist)
-	}
-	return data, nil
+	return data, err
 }
 
 // missingFileError returns fs.ErrNotExist if the commit is in the mirror, and ErrNotFound if it is not. A missing

@@ -57,6 +57,8 @@ type Commit struct {
 
 	// PipelinePath is the repository's setting pipeline-path at the time of the build, if it had one. Apply sets it.
 	PipelinePath string `json:"pipeline_path,omitempty" since:"7" optional:"true"`
+	// Pipeline is the pipeline.Schedule.Pipeline of the schedule that started the build.
+	Pipeline string `json:"pipeline,omitempty" since:"9"`
 	// Facts is set only in a command, and only for a forge's webhook.
 	Facts RepoFacts `json:"repo_facts,omitzero" since:"7" optional:"true"`
 

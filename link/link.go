@@ -129,6 +129,8 @@ type Work struct {
 	DefaultBranch string `json:"default_branch,omitempty"`
 	// Access holds the repository's encrypted credentials for Commit.CloneURL, if it has any.
 	Access *fsm.CloneAccess `json:"access,omitempty"`
+	// Includes lists the repositories whose files the pipeline may include, for a plan job.
+	Includes []IncludeRepo `json:"includes,omitempty"`
 	// Merge is the build's merge commit, for a job with clone.merge.
 	Merge fsm.Merge `json:"merge,omitzero"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.

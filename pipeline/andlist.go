@@ -129,15 +129,14 @@ func (r *reader) positionIn(n *yaml.Node, before string) *yaml.Node {
 	if n.Style&yaml.LiteralStyle == 0 || !strings.HasPrefix(n.Value, before) {
 		return n
 	}
-	if r.sourceLines == nil {
-		r.sourceLines = strings.Split(string(r.source), "\n")
-	}
+	file, _ := r.files.locate(n)
 	line, start := n.Line+1+strings.Count(before, "\n"), strings.LastIndexByte(before, '\n')+1
-	if line > len(r.sourceLines) {
+	text, ok := file.line(line - file.base)
+	if !ok {
 		return n
 	}
 	content, _, _ := strings.Cut(n.Value[start:], "\n")
-	indent, ok := strings.CutSuffix(strings.TrimSuffix(r.sourceLines[line-1], "\r"), content)
+	indent, ok := strings.CutSuffix(text, content)
 	if !ok {
 		return n
 	}

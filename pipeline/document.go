@@ -13,28 +13,24 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// readDocument returns the root of the single YAML document in data, and the expanded size of each anchored node.
-// The tree is safe to walk: no alias refers to itself, and with aliases expanded it stays within maxNodes,
-// maxExpanded and maxDepth.
+// readDocument returns the root of the single YAML document in data, and its expanded size. It adds the size of each
+// anchored node to anchors. The tree is safe to walk: no alias refers to itself, and with aliases expanded it stays
+// within maxNodes, maxExpanded and maxDepth. The error has no File.
 //
 // yaml.v3 keeps aliases as pointers in a Node tree, so the cost of decoding is bounded by the file's size (at worst
 // about 130 MB of short-lived memory for 1 MiB). Decoding into Go values would expand the aliases, so this package
 // never does that.
-func readDocument(name string, data []byte) (*yaml.Node, map[*yaml.Node]treeSize, Errors) {
+func readDocument(data []byte, anchors map[*yaml.Node]treeSize) (*yaml.Node, treeSize, *Error) {
 	if e := checkBytes(data); e != nil {
-		e.File = name
-		return nil, nil, Errors{*e}
+		return nil, treeSize{}, e
 	}
 	root, e := decodeOne(data)
-	var anchors map[*yaml.Node]treeSize
-	if e == nil {
-		anchors, e = measureAnchors(root)
-	}
 	if e != nil {
-		e.File = name
-		return nil, nil, Errors{*e}
+		return nil, treeSize{}, e
 	}
-	return root, anchors, nil
+	s := sizer{done: anchors, open: map[*yaml.Node]bool{}}
+	size := s.measure(root, 1)
+	return root, size, s.err
 }
 
 // checkBytes rejects oversized files, and reports the position of characters that the YAML parser would reject
@@ -199,12 +195,6 @@ type sizer struct {
 	done map[*yaml.Node]treeSize // sizes of anchored nodes
 	open map[*yaml.Node]bool     // anchored nodes that are being measured
 	err  *Error                  // the first exceeded limit, which stops the walk
-}
-
-func measureAnchors(root *yaml.Node) (map[*yaml.Node]treeSize, *Error) {
-	s := sizer{done: map[*yaml.Node]treeSize{}, open: map[*yaml.Node]bool{}}
-	s.measure(root, 1)
-	return s.done, s.err
 }
 
 func (s *sizer) measure(n *yaml.Node, level int) treeSize {

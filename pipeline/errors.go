@@ -20,7 +20,7 @@ func (e Error) Error() string {
 	return fmt.Sprintf("%s:%d:%d: %s", e.File, e.Line, e.Column, e.Message)
 }
 
-// Errors lists up to 50 errors in a file, ordered by position.
+// Errors lists up to 50 errors, ordered by file and position.
 type Errors []Error
 
 // Error returns one line per error.
@@ -36,7 +36,7 @@ func (es Errors) Error() string {
 // more than maxErrors, it truncates the list and the last entry says so.
 func sorted(es Errors) Errors {
 	slices.SortStableFunc(es, func(a, b Error) int {
-		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column),
+		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column),
 			cmp.Compare(a.Message, b.Message))
 	})
 	es = slices.Compact(es)

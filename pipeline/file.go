@@ -1,5 +1,7 @@
 package pipeline
 
+import "gopkg.in/yaml.v3"
+
 // File is a parsed narwhal.yml that has passed every check that does not depend on a commit.
 type File struct {
 	// Name is the pipeline's display name, with references unexpanded. It may be empty.
@@ -13,13 +15,18 @@ type File struct {
 	// WantsPaths is true if the file uses when.path. Otherwise the caller need not compute Facts.Changed.
 	WantsPaths bool
 
-	file  string // file name, for errors
+	files fileSet
+	root  *yaml.Node // after includes and "extends"; nil for a directory
 	top   topLevel
 	jobs  []*jobDecl
 	image string // the operator's default image
 
 	resources Resources // the operator's default resources
 	operator  operatorVariables
+
+	// pipelines holds the files of a directory of pipelines, and pipeline is the name of such a file.
+	pipelines []*File
+	pipeline  string
 }
 
 // topLevel holds the top-level entries of a file.
@@ -34,6 +41,7 @@ type topLevel struct {
 // jobDecl is a job as declared in the file, before its matrix is expanded.
 type jobDecl struct {
 	name         string
+	file         *File   // its pipeline, if it is in a directory of pipelines
 	entry        entry   // for error positions
 	settings     []entry // the job's own settings, without top-level defaults
 	needs        []posString
@@ -66,6 +74,8 @@ type Facts struct {
 	// PullRequest is the pull request number, or empty.
 	PullRequest string
 	Build       string // the build number
+	// Pipeline is the Schedule.Pipeline of the schedule that started the build.
+	Pipeline string
 	// Inputs are the values supplied when the build was started.
 	Inputs map[string]string
 	// Changed lists the changed paths, slash-separated and relative to the repository root.

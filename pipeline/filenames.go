@@ -1,5 +1,8 @@
 package pipeline
 
+// DefaultDir is the directory of a repository's pipelines if it has no file with one of FileNames.
+const DefaultDir = ".narwhal"
+
 // FileNames returns the names that a repository's pipeline file may have. The first that exists is read.
 func FileNames() []string {
 	return []string{"narwhal.yml", ".narwhal.yml", "narwhal.yaml", ".narwhal.yaml"}

@@ -29,7 +29,6 @@ var unsupportedKeys = map[string]string{
 	"before_script":     "put these commands in the first step",
 	"after_script":      `put these commands in a last step with "when: always"`,
 	"default":           "put the defaults for all jobs at the top level",
-	"extends":           `put shared settings under a key that starts with "x-", give it an anchor, and merge it with <<`,
 	"working-directory": "start the command with cd",
 	"working_directory": "start the command with cd",
 	"volumes":           `jobs cannot mount host directories; use "cache" or "artifacts" to keep files`,

@@ -23,6 +23,14 @@ const (
 	// Beyond the limit, a filter counts as matched.
 	maxGlobWork = 100_000_000
 
+	maxPipelines    = 50  // files in a directory of pipelines
+	maxIncludes     = 100 // in all files
+	maxIncludeDepth = 10
+	maxIncludeRepos = 10 // pairs of a repository and a ref
+	maxIncludePath  = 255
+	maxExtendsDepth = 10
+	maxParents      = 20 // entries of one "extends"
+
 	maxInputs      = 50
 	maxInputValue  = 4 << 10
 	maxDescription = 500

@@ -18,6 +18,9 @@ type Job struct {
 	// Name is unique in the pipeline and matches [A-Za-z0-9][A-Za-z0-9_.-]{0,62}. For a matrix job, the values
 	// follow in parentheses, as in "test (1.26, 17)".
 	Name string `json:"name,omitempty"`
+	// Pipeline names the job's file, if the repository has a directory of pipelines. Name and Of then start with it and
+	// a slash.
+	Pipeline string `json:"pipeline,omitempty" since:"9"`
 	// Of is the name under which a matrix or parallel job is declared in the file. It is empty for other jobs.
 	Of     string            `json:"of,omitempty"`
 	Matrix map[string]string `json:"matrix,omitempty"`
@@ -247,6 +250,8 @@ type Schedule struct {
 	Inputs   map[string]string `json:"inputs,omitempty"`
 	// OnDefault is true if the file names no branch, and Branch is Options.DefaultBranch.
 	OnDefault bool `json:"on_default,omitempty" since:"7" optional:"true"`
+	// Pipeline is the Job.Pipeline of the jobs that the schedule starts.
+	Pipeline string `json:"pipeline,omitempty" since:"9"`
 }
 
 // Resources is both a job's reservation on its node and its hard limit.

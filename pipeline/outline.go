@@ -7,13 +7,18 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
+// newFile returns a File that has only the operator's defaults.
+func newFile(opts Options) *File {
+	return &File{
+		image:     cmp.Or(opts.DefaultImage, "ubuntu"),
+		resources: Resources{CPU: cmp.Or(opts.DefaultCPU, defaultCPU), Memory: cmp.Or(opts.DefaultMemory, defaultMemory)},
+	}
+}
+
 // outline reads the structure of a file: the parts that do not depend on ${…} references.
 func (r *reader) outline(root *yaml.Node, opts Options) *File {
-	f := &File{file: r.file, image: opts.DefaultImage}
-	f.resources = Resources{CPU: cmp.Or(opts.DefaultCPU, defaultCPU), Memory: cmp.Or(opts.DefaultMemory, defaultMemory)}
-	if f.image == "" {
-		f.image = "ubuntu"
-	}
+	f := newFile(opts)
+	f.root = root
 	all, ok := r.fields(root, "top level", topSection)
 	if !ok {
 		return f
@@ -45,7 +50,7 @@ func (r *reader) outline(root *yaml.Node, opts Options) *File {
 	}
 	switch {
 	case f.top.body == nil:
-		r.errorf(root, `the file must have "steps" (for one job) or "jobs" (for several)`)
+		r.errorf(root, `the file must have "steps" (for one job) or "jobs" (for several)%s`, r.sharedFileHint())
 	case f.top.body.key == "steps":
 		job := slug(f.Name)
 		f.jobs = []*jobDecl{{name: job, entry: *f.top.body, steps: *f.top.body, instances: []instance{{name: job}}}}
@@ -90,7 +95,9 @@ func (r *reader) jobDecls(jobs entry) []*jobDecl {
 			break
 		}
 	}
-	r.checkNeeds(decls)
+	if r.pipeline == "" { // otherwise they may name jobs of other pipelines
+		r.checkNeeds(decls)
+	}
 	return decls
 }
 
@@ -138,9 +145,14 @@ func (r *reader) checkExpandedSize(f *File) bool {
 		}
 		return sum
 	}
-	top := sizeOf(f.top.settings)
+	tops := make(map[*File]treeSize)
 	steps, nodes, bytes := 0, 0, 0
 	for _, decl := range f.jobs {
+		top, measured := tops[decl.file]
+		if !measured {
+			top = sizeOf(f.fileOf(decl).top.settings)
+			tops[decl.file] = top
+		}
 		jobSize := sizeOf(decl.settings)
 		if decl.steps.value != nil {
 			stepsSize := measurer.measure(decl.steps.value, 1)

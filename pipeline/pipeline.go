@@ -14,9 +14,9 @@
 //
 // Start reading at Read, then plan.go. schema_keys.go lists every key, job.go and step.go read the keys, scope.go
 // expands references, reader.go walks the YAML tree, and document.go guards against malicious input.
+// source.go finds a repository's files, include.go merges them into one tree, and directory.go combines several
+// pipelines.
 package pipeline
-
-import "github.com/codepr/narwhal/internal/textfile"
 
 // Options holds the operator's settings for Read.
 type Options struct {
@@ -43,27 +43,37 @@ func ReadWithVariables(name string, data []byte, opts Options, variables map[str
 	if name == "" {
 		name = "narwhal.yml"
 	}
-	if len(data) <= MaxSize {
-		data = textfile.Decode(data)
+	return (&Source{Files: []Document{{name, data}}}).Read(opts, variables)
+}
+
+// Read is like ReadWithVariables, for a pipeline that may consist of several files. If an included file cannot be read,
+// it returns the error of the Tree or of OpenRepo.
+func (s *Source) Read(opts Options, variables map[string]string) (*File, error) {
+	l := newLoader(s)
+	var f *File
+	if l.dir = s.Dir; s.Dir != "" {
+		f = l.outlineDir(opts)
+	} else if root := l.load(s.Files[0]); root != nil {
+		f = l.outline(root, opts)
 	}
-	root, anchors, errs := readDocument(name, data)
-	if len(errs) > 0 {
+	if l.failure != nil {
+		return nil, l.failure
+	}
+	if f == nil {
+		return nil, l.report()
+	}
+	f.files, f.operator = l.files, operatorVariables{values: variables, ignoreUnknown: opts.IgnoreUnknownVariables}
+	if !l.tooManyErrors() {
+		l.check(f)
+	}
+	if len(l.errs) == 0 {
+		l.checkSamplePlan(f)
+	}
+	if errs := l.report(); len(errs) > 0 {
 		return nil, errs
 	}
-	r := reader{file: name, source: data, anchors: anchors, budget: maxExpanded}
-	bangs := markBangs(data, root)
-	f := r.outline(root, opts)
-	f.operator = operatorVariables{values: variables, ignoreUnknown: opts.IgnoreUnknownVariables}
-	if !r.tooManyErrors() {
-		r.check(f)
-	}
-	if len(r.errs) == 0 {
-		r.checkSamplePlan(f)
-	}
-	if errs := r.report(); len(errs) > 0 {
-		return nil, errs
-	}
-	r.warnBangs(bangs)
-	f.Warnings = sorted(r.warnings)
+	l.warnBangs(l.bangs)
+	l.warnIgnored(f.root)
+	f.Warnings = sorted(l.warnings)
 	return f, nil
 }

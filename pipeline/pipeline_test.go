@@ -151,7 +151,7 @@ func checkPlan(t *testing.T, p Pipeline) {
 		if isMatrix {
 			declared = j.Of
 		}
-		if names[j.Name] || !isJobName(declared) || isMatrix != (j.Matrix != nil || j.Shard.Total > 0) || !strings.HasPrefix(j.Name, declared) {
+		if names[j.Name] || !isJobName(strings.TrimPrefix(declared, j.Pipeline+"/")) || isMatrix != (j.Matrix != nil || j.Shard.Total > 0) || !strings.HasPrefix(j.Name, declared) {
 			t.Errorf("job name %q is invalid or not unique", j.Name)
 		}
 		names[j.Name] = true
@@ -206,7 +206,7 @@ func checkErrors(t *testing.T, err error) {
 			strings.ContainsAny(e.Message, "\n\r\x00") {
 			t.Errorf("malformed error: %#v", e)
 		}
-		if i > 0 && (e.Line < errs[i-1].Line || e.Line == errs[i-1].Line && e.Column < errs[i-1].Column) {
+		if i > 0 && e.File == errs[i-1].File && (e.Line < errs[i-1].Line || e.Line == errs[i-1].Line && e.Column < errs[i-1].Column) {
 			t.Errorf("errors are not in order: %v after %v", e, errs[i-1])
 		}
 	}

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"maps"
 	"strings"
 
@@ -41,7 +42,7 @@ func (r *reader) check(f *File) {
 // users can see why it did not run. If an input or an expanded ${…} reference is invalid, Plan returns an Errors
 // value.
 func (f *File) Plan(facts Facts) (Pipeline, error) {
-	r := reader{file: f.file, budget: maxExpanded}
+	r := reader{files: f.files, budget: maxExpanded}
 	inputs := r.resolveInputs(f, facts)
 	if errs := r.report(); len(errs) > 0 {
 		return Pipeline{}, errs
@@ -61,6 +62,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 	base := &scope{facts: facts.variables(), operator: f.operator.withCommit(facts), inputs: inputs}
 	p := Pipeline{Name: r.pipelineName(f, base)}
+	r.scheduled = f.scheduledJobs(facts)
 	for _, decl := range f.jobs {
 		for _, inst := range decl.instances {
 			p.Jobs = append(p.Jobs, r.job(f, decl, inst, base, &facts))
@@ -88,7 +90,7 @@ var sampleFacts = Facts{
 // checkSamplePlan plans sampleFacts so that Read can reject a file whose plans are too large. Other planning errors
 // are ignored, because they may not occur for a real commit.
 func (r *reader) checkSamplePlan(f *File) {
-	trial := reader{file: r.file, anchors: r.anchors, budget: maxExpanded}
+	trial := reader{files: r.files, anchors: r.anchors, budget: maxExpanded}
 	p := trial.plan(f, sampleFacts, trial.resolveInputs(f, sampleFacts))
 	switch {
 	case trial.exhaustedAt != nil:
@@ -100,6 +102,11 @@ func (r *reader) checkSamplePlan(f *File) {
 
 // pipelineName returns the pipeline's name with references expanded.
 func (r *reader) pipelineName(f *File, base *scope) (name string) {
+	for _, part := range f.pipelines { // a build of several pipelines has no name
+		if own := r.pipelineName(part, base.withOwnInputs(part)); len(f.pipelines) == 1 {
+			return own
+		}
+	}
 	if f.top.name == nil {
 		return ""
 	}
@@ -138,6 +145,10 @@ func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *
 	if inst.values != nil {
 		job.Of, job.Matrix = decl.name, maps.Clone(inst.combination)
 	}
+	if decl.file != nil {
+		f, base, job.Pipeline = decl.file, base.withOwnInputs(decl.file), decl.file.pipeline
+		job.Skip = cmp.Or(r.scheduleSkip(decl, facts), r.pipelineSkip(f, base, facts))
+	}
 	sc := *base
 	sc.job, sc.matrix = decl.name, inst.values
 	setShard(&job, &sc, inst.shard)
@@ -152,7 +163,7 @@ func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *
 // jobInScope reads a job once its scope is set.
 func (r *reader) jobInScope(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	result := r.jobWhen(facts, decl, decl.settings, f.top.settings)
-	job.When, job.Skip = result.When, result.skip
+	job.When, job.Skip = result.When, cmp.Or(job.Skip, result.skip)
 	read := func() { r.fillJob(job, f, decl, facts) }
 	if job.Skip != "" {
 		r.ignoreErrors(read) // errors in a skipped job do not fail the plan

@@ -15,7 +15,8 @@ func (p Pipeline) String() string {
 		fmt.Fprintf(&b, "pipeline %s\n", p.Name)
 	}
 	for _, s := range p.Schedules {
-		fmt.Fprintf(&b, "schedule %s, %s, branch %s%s\n", s.Cron, s.Timezone, s.Branch, prefixed(" with ", assignments(s.Inputs)))
+		fmt.Fprintf(&b, "schedule %s, %s, branch %s%s%s\n", s.Cron, s.Timezone, s.Branch,
+			prefixed(", pipeline ", s.Pipeline), prefixed(" with ", assignments(s.Inputs)))
 	}
 	for _, job := range p.Jobs {
 		job.write(&b)

@@ -24,7 +24,7 @@ var plainTags = map[yaml.Kind][]string{
 // reader walks a document that readDocument has accepted and collects its errors. If a value is invalid, the method
 // that reads it records an error and returns false.
 type reader struct {
-	file     string
+	files    fileSet
 	errs     Errors
 	seenErrs map[Error]bool // the contents of errs, as a set
 	warnings Errors
@@ -40,11 +40,13 @@ type reader struct {
 	usesPaths    bool       // the file uses when.path
 	anyEventWhen *yaml.Node // the job's "when", if it has a branch but no event
 
-	restored    map[*yaml.Node]bool // commands whose leading "!" was restored
-	lintWork    int                 // work spent on comparing patterns with each other
-	parsed      int                 // bytes of shell text parsed for warnings
-	source      []byte              // the content of the file
-	sourceLines []string            // the lines of source; nil until a warning needs them
+	dir       string          // see Source.Dir
+	pipeline  string          // the pipeline of dir that is being outlined
+	scheduled map[string]bool // see File.scheduledJobs
+
+	restored map[*yaml.Node]bool // commands whose leading "!" was restored
+	lintWork int                 // work spent on comparing patterns with each other
+	parsed   int                 // bytes of shell text parsed for warnings
 }
 
 // withScope calls read with sc as the current scope.
@@ -59,7 +61,7 @@ func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
 	if r.tooManyErrors() {
 		return
 	}
-	e := Error{File: r.file, Line: n.Line, Column: n.Column, Message: fmt.Sprintf(format, args...)}
+	e := r.files.errorAt(n, fmt.Sprintf(format, args...))
 	if r.seenErrs[e] {
 		return // top-level settings are read once per job
 	}
@@ -83,7 +85,7 @@ func (r *reader) ignoreErrors(read func()) {
 }
 
 func (r *reader) warnf(n *yaml.Node, format string, args ...any) {
-	e := Error{File: r.file, Line: n.Line, Column: n.Column, Message: fmt.Sprintf(format, args...)}
+	e := r.files.errorAt(n, fmt.Sprintf(format, args...))
 	if len(r.warnings) < maxErrors && !slices.Contains(r.warnings, e) {
 		r.warnings = append(r.warnings, e)
 	}
@@ -181,7 +183,7 @@ func (r *reader) merged(n *yaml.Node, keyPath string) []entry {
 			r.errorf(n.Content[i], "%s: duplicate key %s, first defined on line %d", keyPath, quote(key.Value), line)
 			continue
 		}
-		keyLines[key.Value] = n.Content[i].Line
+		_, keyLines[key.Value] = r.files.locate(n.Content[i])
 	}
 	var all []entry
 	seen := make(map[string]bool, len(keyLines))

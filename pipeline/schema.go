@@ -59,7 +59,10 @@ func (s *section) schema() map[string]any {
 		}
 		groups = append(groups, map[string]any{"oneOf": either})
 	}
-	if groups != nil {
+	switch {
+	case s.unless != "":
+		schema["anyOf"] = []any{map[string]any{"required": []string{s.unless}}, map[string]any{"allOf": groups}}
+	case groups != nil:
 		schema["allOf"] = groups
 	}
 	return schema

@@ -31,14 +31,16 @@ var (
 )
 
 var (
-	topSection = &section{id: "top", where: "at the top level", exactlyOne: [][]string{{"steps", "jobs"}}, fields: slices.Concat([]field{
+	topSection = &section{id: "top", where: "at the top level", exactlyOne: [][]string{{"steps", "jobs"}}, unless: "include", fields: slices.Concat([]field{
 		{"name", text, "Display name of the pipeline."},
 		{"steps", &shape{kind: isList, elem: object(stepSection), nonEmpty: true}, "The steps of a pipeline that has a single job."},
-		{"jobs", &shape{kind: isMap, elem: object(jobSection), names: jobNames, nonEmpty: true}, "The jobs, by name."},
+		{"jobs", &shape{kind: isMap, elem: object(jobSection), names: jobKeys, nonEmpty: true}, "The jobs, by name. A name that starts with a dot is a template, which never runs."},
+		{"include", either(includeEntry, listOf(includeEntry)), "Files to merge into this one, from this repository or another."},
 		{"inputs", &shape{kind: isMap, elem: &shape{kind: isObject, section: inputSection, nullable: true}, names: inputNames, nullable: true}, "Parameters of manual and scheduled builds."},
 		{"schedule", listOf(object(scheduleSection)), "Schedules that start builds periodically."},
 	}, settings)}
-	jobSection = &section{id: "job", where: "in a job", exactlyOne: [][]string{{"steps", "trigger"}}, fields: slices.Concat([]field{
+	// jobSection requires no key, because a job can inherit its steps or change an included job.
+	jobSection = &section{id: "job", where: "in a job", fields: slices.Concat([]field{
 		{"needs", listOf(either(text, object(needSection))), "Jobs that must pass before this one starts."},
 		{"steps", &shape{kind: isList, elem: object(stepSection), nonEmpty: true}, "The steps, which run in order."},
 		{"matrix", object(matrixSection), "Lists of values; one job runs for each combination."},
@@ -46,6 +48,7 @@ var (
 		{"fail_fast", boolean, "If true, the first failure of a matrix or parallel job cancels the others."},
 		{"trigger", object(triggerSection), "Start a build of another repository, instead of running steps."},
 		{"environment", either(text, object(environmentSection)), "The environment that the job deploys to. It selects secrets, allowed refs and approvers."},
+		{"extends", textOrTexts, "Templates or jobs whose keys this job inherits; a later one overrides an earlier one."},
 		{"allow_failure", boolean, "If true, the build can pass even if this job fails or cannot run."},
 	}, settings)}
 	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands", "settings", "build"}}, fields: []field{
@@ -146,6 +149,13 @@ var (
 		{"branch", text, "The branch to build; defaults to the default branch of the repository."},
 		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values for the pipeline's inputs."},
 	}}
+	includeSection = &section{id: "include", where: "in an include", required: []string{"path"}, fields: []field{
+		{"path", text, "Path of the file, relative to the root of its repository."},
+		{"repo", text, "Another repository of the cluster, whose setting allow-include names this one."},
+		{"ref", text, "A tag or a full commit SHA of that repository."},
+		{"inputs", &shape{kind: isMap, elem: text, names: anyNames}, "Values for the inputs that the file declares."},
+	}}
+	includeEntry = either(text, object(includeSection))
 	// matrixSection also accepts any other key, as an axis with a list of values.
 	matrixSection = &section{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, elem: text, nonEmpty: true}, fields: []field{
 		{"include", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Extra values for existing combinations, or extra combinations."},
@@ -154,6 +164,7 @@ var (
 
 	sections = []*section{
 		topSection, jobSection, stepSection, resourcesSection, cloneSection, whenSection, retrySection, concurrencySection, serviceSection, readySection,
+		includeSection,
 		cacheSection, artifactsSection, reportsSection, inputSection, scheduleSection, matrixSection, environmentSection,
 		fromSecretSection, buildSection,
 		needSection, triggerSection,

@@ -152,7 +152,7 @@ const everyKey = "every.txt"
 // usedKeys returns the keys, as "section.key", that occur in the samples whose names start with prefix.
 func usedKeys(t *testing.T, prefix string) map[string]bool {
 	t.Helper()
-	used := make(map[string]bool)
+	used := includeKeys(t) // a sample is a single file
 	for _, s := range samples(t) {
 		if !strings.HasPrefix(s.name, prefix) {
 			continue

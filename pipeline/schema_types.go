@@ -61,6 +61,7 @@ var (
 	inputNames    = keyNames{"a_", "a0_-", "^([A-Za-wyz_]|x([A-Za-z0-9_]|$))[A-Za-z0-9_-]*$"}
 	matrixNames   = keyNames{"a_", "a0_.-", "^([A-Za-wyz_]|x([A-Za-z0-9_.]|$))[A-Za-z0-9_.-]*$"}
 	jobNames      = keyNames{"a0", "a0_.-", "^([A-Za-wyz0-9]|x([A-Za-z0-9_.]|$))[A-Za-z0-9_.-]*$"}
+	jobKeys       = keyNames{pattern: jobNames.pattern + `|^\.[A-Za-z0-9][A-Za-z0-9_.-]*$|^([^x]|x[^-]).*\$\{inputs\.|^x?\$\{inputs\.`}
 	labelNames    = keyNames{"a0", "a0_./-", "^([A-Za-wyz0-9]|x([A-Za-z0-9_./]|$))[A-Za-z0-9_./-]*$"}
 )
 
@@ -80,6 +81,7 @@ type section struct {
 	fields     []field
 	required   []string   // keys that must be present
 	exactlyOne [][]string // groups of keys of which exactly one must be present
+	unless     string     // a key whose presence lifts exactlyOne
 	rest       *shape     // shape of all other keys; nil if none are allowed
 }
 

@@ -31,6 +31,8 @@ type Config struct {
 	Unseal func(repo, name string, sealed []byte) (string, error)
 	// WithAccess returns a context with which Checkout uses a repository's credentials to fetch a commit. Optional.
 	WithAccess func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context
+	// OpenRepo replaces link.Work's Includes as the source of files of other repositories. Optional.
+	OpenRepo pipeline.RepoOpener
 	// WithPolicy returns a context with which Checkout applies link.Work's Protocols and CABundle. Optional.
 	WithPolicy func(ctx context.Context, protocols []string, caBundle string) context.Context
 	// SecretHelp returns a hint on how to set a missing secret. The default suggests `narwhal secret set`.

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -87,11 +85,11 @@ func (r *Runner) planCommit(a *attempt, sysLog *systemLog) fsm.Outcome {
 
 // planFile reads the pipeline file in the commit from, and computes the jobs for the attempt's commit.
 func (r *Runner) planFile(a *attempt, sysLog *systemLog, from fsm.Commit) (name string, p pipeline.Pipeline, err error) {
-	name, data, err := r.readPipelineFile(a, from)
+	name, file, err := r.loadPipeline(a, sysLog, from)
 	if err != nil {
 		return "", p, err
 	}
-	p, err = r.buildPlan(a, sysLog, name, data)
+	p, err = r.buildPlan(a, sysLog, file)
 	return name, p, err
 }
 
@@ -126,16 +124,8 @@ func (e checkoutError) Unwrap() error { return e.error }
 // Cause implements causeError.
 func (checkoutError) Cause() fsm.Cause { return fsm.CauseCheckout }
 
-// buildPlan parses a pipeline file and computes the build's jobs.
-func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []byte) (pipeline.Pipeline, error) {
-	var none pipeline.Pipeline
-	file, err := pipeline.ReadWithVariables(name, data, pipeline.Options{
-		DefaultImage: cmp.Or(a.work.DefaultImage, r.cfg.DefaultImage), DefaultBranch: a.work.DefaultBranch,
-		DefaultCPU: a.work.DefaultCPU, DefaultMemory: a.work.DefaultMemory,
-	}, a.work.Variables)
-	if err != nil {
-		return none, err
-	}
+// buildPlan computes the build's jobs.
+func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, file *pipeline.File) (none pipeline.Pipeline, err error) {
 	facts := commitFacts(a)
 	if file.WantsPaths {
 		if facts.Changed, facts.ChangedKnown, err = r.cfg.Checkout.Changed(a.prepCtx, a.work.Commit); err != nil {
@@ -165,27 +155,9 @@ func commitFacts(a *attempt) pipeline.Facts {
 		Repo: c.Repo, Commit: c.SHA, Ref: c.Ref, Branch: c.Branch(), Tag: c.Tag(), Base: c.Base, Fork: c.Fork,
 		Event: string(c.Event), Build: strconv.FormatUint(uint64(a.ref.Job.Build), 10), Inputs: a.work.Inputs,
 	}
+	facts.Pipeline = c.Pipeline
 	if c.PullRequest != 0 {
 		facts.PullRequest = strconv.Itoa(c.PullRequest)
 	}
 	return facts
-}
-
-func (r *Runner) readPipelineFile(a *attempt, c fsm.Commit) (name string, data []byte, err error) {
-	names := pipeline.Paths(c.PipelinePath)
-	for _, name := range names {
-		data, err := r.cfg.Checkout.ReadFile(a.prepCtx, c, name)
-		if err == nil {
-			return name, data, nil
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return "", nil, checkoutError{err}
-		}
-	}
-	if c.PipelinePath != "" {
-		return "", nil, fmt.Errorf("commit %s has no file %s, which is the repository's pipeline-path: %w",
-			c.SHA, c.PipelinePath, errNoPipeline)
-	}
-	return "", nil, fmt.Errorf("commit %s has no pipeline file (%s) at its root: %w",
-		c.SHA, strings.Join(names, ", "), errNoPipeline)
 }

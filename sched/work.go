@@ -27,6 +27,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	w.Access = s.CloneAccess(b.Commit.Repo, b.Commit.CloneURL)
 	if j.Spec == nil {
 		w.DefaultBranch = s.DefaultBranch(b.Commit.Repo)
+		w.Includes = includeRepos(s, &b.Commit)
 		w.Inputs, w.Commit.Before = b.Inputs, diffBase(s, b)
 		w.CheckRef = b.RefState == fsm.RefUnchecked
 		w.VerifyRef, w.Environments = s.NeedsVerification(b), s.SupportsEnvironments()

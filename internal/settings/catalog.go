@@ -42,6 +42,9 @@ const (
 	DeployKey        = "deploy-key"
 	SSHHostKeys      = "ssh-host-keys"
 
+	AllowInclude      = "allow-include"
+	AllowIncludeForks = "allow-include-forks"
+
 	// VariablePrefix starts the name of a setting that defines an environment variable for jobs, as in "var.GOPROXY".
 	VariablePrefix = "var."
 )
@@ -131,7 +134,15 @@ func repoSettings() []Definition {
 		},
 		{
 			Name: PipelinePath, Kind: KindText, Scope: RepoOnly, Default: "narwhal.yml", check: checkPipelinePath,
-			Summary: "Path of the pipeline file in the repository",
+			Summary: "Path of the pipeline file, or of a directory of pipelines, in the repository",
+		},
+		{
+			Name: AllowInclude, Kind: KindList, Scope: RepoOnly, check: checkRepoPatterns,
+			Summary: "Repositories whose pipelines may include this one's YAML files: names, OWNER/* or *",
+		},
+		{
+			Name: AllowIncludeForks, Kind: KindBool, Scope: RepoOnly, Default: "false",
+			Summary: "Extend allow-include to pull requests from forks, whose authors can then read the files",
 		},
 		{
 			Name: Poll, Kind: KindDuration, Scope: RepoOnly, check: checkPoll,

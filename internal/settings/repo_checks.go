@@ -47,6 +47,15 @@ func checkPipelinePath(path string) error {
 	return nil
 }
 
+func checkRepoPatterns(value string) error {
+	for _, pattern := range splitList(value) {
+		if pattern != "*" && !fsm.ValidScope(pattern) {
+			return fmt.Errorf("invalid value %.80q: use names such as acme/api, acme/* for a group, or * for all", pattern)
+		}
+	}
+	return nil
+}
+
 func checkPoll(value string) error {
 	if d, _ := parseDuration(value); d < minPoll {
 		return fmt.Errorf("invalid value %q: use at least %s", value, minPoll)

@@ -1,0 +1,72 @@
+package checkout
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// ReadDir returns the types of the entries of a directory in a commit that Ensure has fetched. The root is ".". A
+// regular file has the type 0, and a submodule has fs.ModeIrregular. It returns fs.ErrNotExist if there is no such
+// directory.
+func (s *Mirrors) ReadDir(ctx context.Context, c fsm.Commit, path string) (map[string]fs.FileMode, error) {
+	if !fs.ValidPath(path) || hasControl(path) {
+		return nil, fmt.Errorf("read directory %q: %w", path, ErrInvalid)
+	}
+	name := c.SHA + ":" + path
+	if path == "." {
+		name = c.SHA + "^{tree}"
+	}
+	tree, err := s.readObject(ctx, c, name, "tree")
+	if err != nil {
+		return nil, fmt.Errorf("read directory %s of %s: %w", path, shortSHA(c.SHA), err)
+	}
+	entries, oidSize := make(map[string]fs.FileMode), len(c.SHA)/2
+	for len(tree) > 0 {
+		header, rest, _ := bytes.Cut(tree, []byte{0})
+		mode, name, ok := strings.Cut(string(header), " ")
+		if !ok || len(rest) < oidSize {
+			return nil, fmt.Errorf("read directory %s of %s: %w", path, shortSHA(c.SHA), ErrCorrupt)
+		}
+		entries[name], tree = entryType(mode), rest[oidSize:]
+	}
+	return entries, nil
+}
+
+func entryType(gitMode string) fs.FileMode {
+	switch mode := strings.TrimLeft(gitMode, "0"); {
+	case strings.HasPrefix(mode, "100"):
+		return 0
+	case mode == "40000":
+		return fs.ModeDir
+	case mode == "120000":
+		return fs.ModeSymlink
+	}
+	return fs.ModeIrregular
+}
+
+// FetchPinned fetches a tag or a full commit SHA of the repository at c.CloneURL, and returns c with its SHA. A tag is
+// looked up on the remote each time. FetchPinned returns fs.ErrNotExist if the remote has no such tag.
+func (s *Mirrors) FetchPinned(ctx context.Context, c fsm.Commit, ref string) (fsm.Commit, error) {
+	if sha := strings.ToLower(ref); checkSHA(sha) == nil {
+		c.SHA = sha
+		return c, s.Ensure(ctx, c)
+	}
+	c.Ref = "refs/tags/" + strings.TrimPrefix(ref, "refs/tags/")
+	if err := checkRef(c.Ref); err != nil {
+		return c, errors.Join(fs.ErrNotExist, err)
+	}
+	sha, err := s.listHead(ctx, c)
+	if err != nil {
+		return c, markPermanent(err)
+	}
+	if c.SHA = sha; sha == "" {
+		return c, fmt.Errorf("tag %s: %w", ref, fs.ErrNotExist)
+	}
+	return c, s.Ensure(ctx, c)
+}

@@ -1,0 +1,113 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// includeReader is a Checkout that can list directories and fetch other repositories. If the Checkout does not
+// implement it, a pipeline is a single file.
+type includeReader interface {
+	// ReadDir is like pipeline.Tree's, for a commit that has been fetched.
+	ReadDir(ctx context.Context, c fsm.Commit, path string) (map[string]fs.FileMode, error)
+	// FetchPinned fetches a tag or a commit, and returns c with its SHA. It returns fs.ErrNotExist for an unknown tag.
+	FetchPinned(ctx context.Context, c fsm.Commit, ref string) (fsm.Commit, error)
+}
+
+// loadPipeline reads and checks the whole pipeline of a fetched commit: its file or directory, and all included files.
+// name is the path of that file or directory.
+func (r *Runner) loadPipeline(a *attempt, sysLog *systemLog, from fsm.Commit) (name string, file *pipeline.File, err error) {
+	source, err := pipeline.Find(CommitTree(a.prepCtx, r.cfg.Checkout, from), from.PipelinePath)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && from.PipelinePath != "":
+		return "", nil, fmt.Errorf("commit %s has no file %s, which is the repository's pipeline-path: %w",
+			from.SHA, from.PipelinePath, errNoPipeline)
+	case errors.Is(err, fs.ErrNotExist):
+		return "", nil, fmt.Errorf("commit %s has no pipeline file (%s) at its root or in %s/: %w",
+			from.SHA, strings.Join(pipeline.FileNames(), ", "), pipeline.DefaultDir, errNoPipeline)
+	case err != nil:
+		return "", nil, err
+	}
+	source.OpenRepo = func(repo, ref string) (pipeline.Tree, error) { return r.openIncludedRepo(a, sysLog, repo, ref) }
+	file, err = source.Read(pipeline.Options{
+		DefaultImage: cmp.Or(a.work.DefaultImage, r.cfg.DefaultImage), DefaultBranch: a.work.DefaultBranch,
+		DefaultCPU: a.work.DefaultCPU, DefaultMemory: a.work.DefaultMemory,
+	}, a.work.Variables)
+	return source.Name(), file, err
+}
+
+// openIncludedRepo fetches a repository that the leader has allowed the build to include. Its error is the same for a
+// repository that does not exist, so that a build cannot find out which ones do.
+func (r *Runner) openIncludedRepo(a *attempt, sysLog *systemLog, repo, ref string) (pipeline.Tree, error) {
+	if r.cfg.OpenRepo != nil {
+		return r.cfg.OpenRepo(repo, ref)
+	}
+	git, ok := r.cfg.Checkout.(includeReader)
+	i := slices.IndexFunc(a.work.Includes, func(in link.IncludeRepo) bool { return in.Name == repo })
+	if !ok || i < 0 {
+		fix := "--set allow-include=" + a.work.Commit.Repo
+		if a.work.Commit.Fork {
+			fix += " --set allow-include-forks=true"
+		}
+		return nil, pipeline.RepoError(fmt.Sprintf("the repository was not added with `narwhal repo add`, or does not "+
+			"allow this build to include it; its admin can run `narwhal repo set %s %s`", repo, fix))
+	}
+	allowed := a.work.Includes[i]
+	c, ctx := fsm.Commit{Repo: repo, CloneURL: allowed.CloneURL}, a.prepCtx
+	if r.cfg.WithPolicy != nil {
+		ctx = r.cfg.WithPolicy(ctx, a.work.Protocols, allowed.CABundle)
+	}
+	if r.cfg.WithAccess != nil { // even without credentials, to replace those of the build's repository
+		ctx = r.cfg.WithAccess(ctx, c, cmp.Or(allowed.Access, &fsm.CloneAccess{Repo: repo}))
+	}
+	c, err := git.FetchPinned(ctx, c, ref)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, pipeline.ErrUnknownRef
+	}
+	if err != nil {
+		return nil, checkoutError{err}
+	}
+	sysLog.logf("including %s@%s, which is commit %s", repo, ref, c.SHA)
+	return CommitTree(ctx, r.cfg.Checkout, c), nil
+}
+
+// CommitTree returns the files of a fetched commit.
+func CommitTree(ctx context.Context, git Checkout, c fsm.Commit) pipeline.Tree {
+	return commitTree{ctx, git, c}
+}
+
+type commitTree struct {
+	ctx    context.Context
+	git    Checkout
+	commit fsm.Commit
+}
+
+func (t commitTree) ReadFile(path string) ([]byte, error) {
+	data, err := t.git.ReadFile(t.ctx, t.commit, path)
+	return data, asCheckoutError(err)
+}
+
+func (t commitTree) ReadDir(path string) (map[string]fs.FileMode, error) {
+	git, ok := t.git.(includeReader)
+	if !ok {
+		return nil, fs.ErrNotExist
+	}
+	entries, err := git.ReadDir(t.ctx, t.commit, path)
+	return entries, asCheckoutError(err)
+}
+
+func asCheckoutError(err error) error {
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return checkoutError{err}
+}

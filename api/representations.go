@@ -125,6 +125,7 @@ type Node struct {
 	Executor     string              `json:"executor,omitempty" doc:"docker or process; empty if the node runs no jobs"`
 	Labels       map[string]string   `json:"labels,omitempty"`
 	ReservedFor  []string            `json:"reserved_for,omitempty" doc:"Patterns of --reserve-for: the node runs only the jobs of these repositories and environments"`
+	Allow        []string            `json:"allow,omitempty" doc:"Values of --allow: the capabilities that jobs may use on the node"`
 	DiskFull     bool                `json:"disk_full" doc:"True if the disk is full; the node accepts no jobs until space is freed"`
 	Bucket       *NodeBucket         `json:"bucket,omitempty" doc:"Bucket to which the node uploads blobs; absent if it has none"`
 	Drained      bool                `json:"drained"`
@@ -243,7 +244,7 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 
 func (v *Node) fillFromState(n *fsm.Node) {
 	capacity, reserved := n.Capacity, n.Reserved
-	v.Name, v.Executor, v.Version, v.Labels = n.Name, n.Executor, n.Version, n.Labels
+	v.Name, v.Executor, v.Version, v.Labels, v.Allow = n.Name, n.Executor, n.Version, n.Labels, n.Allow
 	v.Drained, v.DrainedBy, v.DrainUntil, v.ReservedFor = n.Drained, n.DrainedBy, n.DrainUntil, n.ReservedFor
 	v.Capacity, v.Reserved, v.Jobs, v.JoinedAt = &capacity, &reserved, n.Placed, n.JoinedAt
 }

@@ -72,6 +72,9 @@ func prepareSetting(ctx context.Context, sealer Sealer, repo, name, value string
 	if name == settings.BuildForks && value == fsm.ApproveForks && !stateOf(ctx).SupportsForkApproval() {
 		return out, problem(http.StatusConflict, CodeConflict, "%s: upgrade all nodes before you set it to %s", name, value)
 	}
+	if name == settings.Capabilities && !stateOf(ctx).SupportsCapabilities() {
+		return out, problem(http.StatusConflict, CodeConflict, "%s: upgrade all nodes before you set it", name)
+	}
 	if !callerOf(ctx).ClusterWide() {
 		if err := d.CheckScopedAdmin(value, settings.For(stateOf(ctx), repo)); err != nil {
 			return out, problem(http.StatusForbidden, CodeForbidden, "%s", err)

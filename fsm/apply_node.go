@@ -22,6 +22,9 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 	if tx.version < sinceTrust {
 		next.ReservedFor = nil
 	}
+	if tx.version < sinceOutputs {
+		next.Allow = nil
+	}
 	next.Drained, next.DrainedBy, next.DrainUntil, next.Reserved, next.Placed = false, "", time.Time{}, pipeline.Resources{}, 0
 	if old, ok := tx.nodes.Get(id); ok {
 		if c.Node.Incarnation < old.Incarnation {

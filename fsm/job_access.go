@@ -3,6 +3,7 @@ package fsm
 // This file applies restrictions to jobs: their secrets, their environment, their caches and their shells.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,11 +42,13 @@ func (p policy) secretRefusal(b *Build, secret *Secret) string {
 }
 
 // Refusal returns the rule that forbids a job of b to run, or "". A job may not run if its environment refuses the
-// build, or if a step that is not skipped uses a secret that does. A fork's job runs, without any secrets.
+// build, if a step that is not skipped uses a secret that does, or if it needs a capability that the build lacks. A
+// fork's job runs without any secrets.
 func (s *State) Refusal(b *Build, j *Job) string { return s.policy().refusal(b, j) }
 
 func (p policy) refusal(b *Build, j *Job) string {
-	if reason := p.environmentRefusal(b, j); reason != "" || j.Spec == nil || b.Commit.Fork {
+	reason := cmp.Or(p.environmentRefusal(b, j), p.capabilityRefusal(b, j))
+	if reason != "" || j.Spec == nil || b.Commit.Fork {
 		return reason
 	}
 	names := slices.Clone(j.Spec.Secrets)
@@ -87,8 +90,8 @@ func (p policy) environmentRefusal(b *Build, j *Job) string {
 	return ""
 }
 
-// privileges returns the restrictions under which a job gets its environment and its secrets. privileged is also true
-// for an environment that only has approvers. A job that is skipped or refused has no privileges.
+// privileges returns the restrictions under which a job gets its environment, secrets and capabilities. privileged is
+// also true for an environment that only has approvers. A job that is skipped or refused has no privileges.
 func (p policy) privileges(b *Build, j *Job) (all []*Restriction, privileged bool) {
 	if j.Spec == nil || j.Spec.Skip != "" || b.Commit.Fork {
 		return nil, false
@@ -102,6 +105,9 @@ func (p policy) privileges(b *Build, j *Job) (all []*Restriction, privileged boo
 		if secret, ok := p.jobSecret(j, name); ok && secret.Restriction.Restricts() && p.secretRefusal(b, secret) == "" {
 			all = append(all, secret.Restriction)
 		}
+	}
+	if p.usesRestrictedCapability(j) {
+		all = append(all, protectedOnly)
 	}
 	if len(all) == 0 && !privileged || p.refusal(b, j) != "" {
 		return nil, false
@@ -170,11 +176,11 @@ func (s *State) trustedCacheScopes(b *Build, scopes []string) []string {
 func (s *State) ShellRestriction(b *Build, j *Job) string {
 	p := s.policy()
 	if _, privileged := p.privileges(b, j); privileged || j.Privileged {
-		return "it has a restricted secret or a protected environment"
+		return "it has a restricted secret or capability, or a protected environment"
 	}
 	for other := range s.Jobs(b.ID) {
 		if _, privileged := p.privileges(b, other); privileged {
-			return fmt.Sprintf("job %s of its build has a restricted secret or a protected environment", other.Name)
+			return fmt.Sprintf("job %s of its build has a restricted secret or capability, or a protected environment", other.Name)
 		}
 	}
 	if p.writesRestrictedCaches(b) {

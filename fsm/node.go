@@ -24,6 +24,8 @@ type Node struct {
 	// ReservedFor, if not empty, limits the node to some repositories and environments; see CheckReservation. It can be
 	// dropped for older nodes, because a node accepts no jobs until the leader confirms that the state has it.
 	ReservedFor []string `json:"reserved_for,omitempty" since:"8" optional:"true"`
+	// Allow lists the capabilities that jobs may use on the node. The leader stores it once the state version has it.
+	Allow pipeline.Allowlist `json:"allow,omitempty" since:"9" optional:"true"`
 
 	Reserved pipeline.Resources `json:"reserved"` // total requests of the jobs placed on it
 	Placed   int                `json:"placed"`   // number of placed jobs, including plan jobs
@@ -61,5 +63,5 @@ func (n *Node) SameRegistration(o *Node) bool {
 		n.Executor != o.Executor || n.Version != o.Version || len(n.Labels) != len(o.Labels) {
 		return false
 	}
-	return n.Matches(o.Labels) && slices.Equal(n.ReservedFor, o.ReservedFor)
+	return n.Matches(o.Labels) && slices.Equal(n.ReservedFor, o.ReservedFor) && slices.Equal(n.Allow, o.Allow)
 }

@@ -49,8 +49,11 @@ func (s *State) Reservation(n *Node, j *Job) (pattern, refusal string) {
 	return s.policy().reservation(n, b, j)
 }
 
-// admits reports whether n's reservation, if any, allows a job.
+// admits reports whether n allows a job's capabilities, and whether its reservation, if any, allows the job.
 func (tx *txn) admits(n *Node, j *Job) bool {
+	if !n.Allows(j) {
+		return false
+	}
 	if len(n.ReservedFor) == 0 {
 		return true
 	}

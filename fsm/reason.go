@@ -32,5 +32,7 @@ const (
 	ReasonBusy        ReasonCode = "busy"         // the node is at its limit of concurrent plan jobs
 	ReasonReserved    ReasonCode = "reserved"     // the node is reserved for a larger job that has waited longer
 	ReasonReservedFor ReasonCode = "reserved_for" // the node's --reserve-for excludes the job
+	ReasonCapability  ReasonCode = "capability"   // the node's --allow lacks a capability that the job needs
+	ReasonDenied      ReasonCode = "denied"       // a rule forbids the job to run
 	ReasonFits        ReasonCode = "fits"         // the job fits; it is next, or other jobs are ahead of it
 )

@@ -155,8 +155,11 @@ func (p policy) whyRefused(r *Restriction, b *Build) string {
 	return "is restricted to " + rule.String() + ", but " + reason
 }
 
-// restrictions returns the restrictions of all secrets and environments that apply to a repository.
+// restrictions returns the restrictions of all secrets, environments and capabilities that apply to a repository.
 func (p policy) restrictions(repo string) (all []*Restriction) {
+	if p.restrictsCapabilities(repo) {
+		all = append(all, protectedOnly)
+	}
 	for _, scope := range SecretScopes(repo) {
 		each(p.secrets, nameKey(scope, ""), func(s *Secret) {
 			if s.Restriction.Restricts() {

@@ -139,6 +139,8 @@ type Work struct {
 	VerifyRef bool `json:"verify_ref,omitempty"`
 	// Environments tells a plan job that all nodes support environments.
 	Environments bool `json:"environments,omitempty"`
+	// StateVersion is the cluster's state version, for a plan job. It is 0 if the leader's release predates version 9.
+	StateVersion uint `json:"state_version,omitempty"`
 	// Refusal, if set, is the rule that forbids the job to run. The node reports it as the attempt's outcome.
 	Refusal string `json:"refusal,omitempty"`
 	// Reservation is the entry of the node's ReservedFor that admits the job. A reserved node starts no job without one.

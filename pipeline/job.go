@@ -3,7 +3,10 @@ package pipeline
 import "maps"
 
 // stepDefaults holds the job settings that only serve as defaults for its steps.
-type stepDefaults struct{ shell Shell }
+type stepDefaults struct {
+	shell Shell
+	host  *HostAccess
+}
 
 // setting applies one top-level or job-level key to job. It ignores env and when, which are read first because other
 // keys depend on them.
@@ -49,6 +52,9 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 		job.Trigger = r.trigger(e.value)
 	case "shell":
 		r.shell(&defaults.shell, e)
+	default:
+		r.containerSetting(&job.Container, &job.Host, e)
+		defaults.host = job.Host
 	}
 }
 

@@ -17,22 +17,20 @@ var foreignKeys = map[string]string{
 	"if": "when", "only": "when", "rules": "when", "strategy": "matrix", "pipeline": "steps", "workflow": "jobs",
 	"timeout-minutes": "timeout", "restore-keys": "restore_keys", "interruptible": "concurrency",
 	"pr": "pull_request", "merge_request": "pull_request", "workflow_dispatch": "manual", "paths": "path",
-	"branches": "branch", "events": "event", "refs": "branch", "entrypoint": "command", "healthcheck": "ready",
+	"branches": "branch", "events": "event", "refs": "branch", "healthcheck": "ready",
+	"working-directory": "workdir", "working_directory": "workdir", "working_dir": "workdir", "directory": "workdir",
+	"pull_policy": "pull",
 }
 
 // unsupportedKeys maps keys of other CI systems that have no equivalent to advice on what to do instead.
 var unsupportedKeys = map[string]string{
-	"uses":              "narwhal has no actions; a step runs a command in an image, and the repository is already checked out",
-	"with":              "narwhal has no actions; a step runs a command in an image",
-	"stages":            `narwhal has no stages; order jobs with "needs"`,
-	"stage":             `narwhal has no stages; order jobs with "needs"`,
-	"before_script":     "put these commands in the first step",
-	"after_script":      `put these commands in a last step with "when: always"`,
-	"default":           "put the defaults for all jobs at the top level",
-	"working-directory": "start the command with cd",
-	"working_directory": "start the command with cd",
-	"volumes":           `jobs cannot mount host directories; use "cache" or "artifacts" to keep files`,
-	"privileged":        "privileged jobs are not supported",
+	"uses":          "narwhal has no actions; a step runs a command in an image, and the repository is already checked out",
+	"with":          "narwhal has no actions; a step runs a command in an image",
+	"stages":        `narwhal has no stages; order jobs with "needs"`,
+	"stage":         `narwhal has no stages; order jobs with "needs"`,
+	"before_script": "put these commands in the first step",
+	"after_script":  `put these commands in a last step with "when: always"`,
+	"default":       "put the defaults for all jobs at the top level",
 }
 
 // unknownKey reports a key that is not valid in the section, with the most specific advice available.

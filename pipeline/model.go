@@ -106,7 +106,7 @@ type Step struct {
 	Shell        Shell         `json:"shell,omitempty"` // empty means sh
 
 	Container *Container  `json:"container,omitempty" since:"9"` // nil means the image's defaults
-	Host      *HostAccess `json:"host,omitempty" since:"9"`      // nil means no access
+	Host      *HostAccess `json:"host,omitempty" since:"9"`      // replaces the job's, unless it is nil
 	// SecretEnv maps the names of variables to the names of the secrets that provide their values.
 	SecretEnv map[string]string `json:"secret_env,omitempty" since:"9"`
 	// Build or Plugin is set if the step has no Command.

@@ -5,7 +5,7 @@ type Container struct {
 	User string `json:"user,omitempty"` // replaces the image's USER
 	// Workdir is the directory in which commands start. For a job or step, a relative path is below the workspace.
 	Workdir    string     `json:"workdir,omitempty"`
-	Entrypoint []string   `json:"entrypoint,omitempty"` // replaces the image's ENTRYPOINT
+	Entrypoint []string   `json:"entrypoint,omitempty"` // replaces the image's ENTRYPOINT; [""] means none
 	Pull       PullPolicy `json:"pull,omitempty"`
 }
 

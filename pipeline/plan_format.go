@@ -60,6 +60,7 @@ func (j Job) write(b *strings.Builder) {
 	r("trigger", j.Trigger.String())
 	if j.Trigger == nil {
 		r("image", j.Image)
+		writeContainer(b, "  ", j.Container, j.Host)
 		r("resources", j.Resources.String())
 		r("timeout", j.Timeout.String())
 	}
@@ -81,6 +82,7 @@ func (j Job) write(b *strings.Builder) {
 	}
 	for _, s := range j.Services {
 		r("service", s.String())
+		writeContainer(b, "    ", s.Container, s.Host)
 		row(b, "    ", "env", formatEnv(s.Env, s.SecretEnv))
 		row(b, "    ", "command", quoted(s.Command))
 		row(b, "    ", "ready", s.Ready.String())
@@ -113,6 +115,7 @@ func (s Step) write(b *strings.Builder, all []Step) {
 	}
 	r("when", s.When.String())
 	r("image", s.Image)
+	writeContainer(b, "    ", s.Container, s.Host)
 	r("plugin", s.Plugin.String())
 	s.Build.write(r)
 	r("shell", string(s.Shell))

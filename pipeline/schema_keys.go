@@ -3,7 +3,7 @@ package pipeline
 import "slices"
 
 // settings are the keys that are valid both in a job and, as defaults for all jobs, at the top level.
-var settings = []field{
+var settings = append([]field{
 	{"when", when, "When the job runs: on_success, on_failure, always, manual, or conditions on the commit."},
 	{"image", text, "The container image that the steps run in."},
 	{"env", envMap, "Environment variables."},
@@ -20,7 +20,7 @@ var settings = []field{
 	{"cache", listOf(object(cacheSection)), "Files to save for later builds."},
 	{"artifacts", either(object(artifactsSection), listOf(object(artifactsSection))), "Files to save for later jobs and for download: one set, or a list of named sets."},
 	{"shell", choice("sh", string(ShellBash)), "The shell that runs the commands."},
-}
+}, containerFields...)
 
 var (
 	// whenAlternative is a single alternative in a "when".
@@ -51,7 +51,7 @@ var (
 		{"extends", textOrTexts, "Templates or jobs whose keys this job inherits; a later one overrides an earlier one."},
 		{"allow_failure", boolean, "If true, the build can pass even if this job fails or cannot run."},
 	}, settings)}
-	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands", "settings", "build"}}, fields: []field{
+	stepSection = &section{id: "step", where: "in a step", exactlyOne: [][]string{{"command", "commands", "settings", "build"}}, fields: append([]field{
 		{"name", text, "Display name of the step."},
 		{"command", &shape{kind: isCommands}, "A shell script, or a list of scripts."},
 		{"commands", &shape{kind: isCommands}, "Alias of command."},
@@ -67,7 +67,7 @@ var (
 		{"retry", retry, "How many times to retry the step, and after which failures."},
 		{"allow_failure", boolean, "If true, the job can pass even if this step fails."},
 		{"shell", choice("sh", string(ShellBash)), "The shell that runs the command."},
-	}}
+	}, containerFields...)}
 )
 
 var (
@@ -107,13 +107,13 @@ var (
 		{"name", text, "Name of an environment of the repository."},
 		{"url", text, "Where users find the deployed application."},
 	}}
-	serviceSection = &section{id: "service", where: "in a service", required: []string{"name", "image"}, fields: []field{
+	serviceSection = &section{id: "service", where: "in a service", required: []string{"name", "image"}, fields: append([]field{
 		{"name", text, "The service's host name."},
 		{"image", text, "The service's container image."},
 		{"env", envMap, "The service's environment variables."},
 		{"command", command, "Overrides the image's command: a script for sh, or a list of arguments."},
 		{"ready", object(readySection), "The service's readiness check."},
-	}}
+	}, containerFields...)}
 	readySection = &section{id: "ready", where: `in "ready"`, exactlyOne: [][]string{{"port", "command"}}, fields: []field{
 		{"port", number(1, 65535), "A TCP port that must accept connections."},
 		{"command", command, "A command that must exit with 0 in the service's container."},

@@ -81,12 +81,15 @@ func samples(t *testing.T) []sample {
 		}
 		all = append(all, sample{path, data})
 	}
-	doc, err := os.ReadFile("../docs/pipeline.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, m := range regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindAllSubmatch(doc, -1) {
-		all = append(all, sample{fmt.Sprintf("docs/pipeline.md, block %d", i+1), m[1]})
+	pages, _ := filepath.Glob("../docs/*.md")
+	for _, path := range pages {
+		doc, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, m := range regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindAllSubmatch(doc, -1) {
+			all = append(all, sample{fmt.Sprintf("docs/%s, block %d", filepath.Base(path), i+1), m[1]})
+		}
 	}
 	return slices.DeleteFunc(all, func(s sample) bool {
 		_, err := Read("narwhal.yml", s.data, Options{})
@@ -178,14 +181,21 @@ func TestEveryKey(t *testing.T) {
 	}
 }
 
-// TestExampleOfEveryKey checks that the reference has an example of each key; package e2e runs those examples. A
-// setting that is valid both at the top level and in a job needs only one example.
+// TestExampleOfEveryKey checks that the docs have an example of each key; package e2e runs those examples. A
+// setting that is valid both at the top level and in a job needs only one example, as does each of containerFields.
 func TestExampleOfEveryKey(t *testing.T) {
-	const reference = "docs/pipeline.md"
+	const reference = "docs/"
 	used := usedKeys(t, reference)
 	for _, f := range settings {
 		either := used[topSection.id+"."+f.key] || used[jobSection.id+"."+f.key]
 		used[topSection.id+"."+f.key], used[jobSection.id+"."+f.key] = either, either
+	}
+	places := []*section{topSection, jobSection, stepSection, serviceSection}
+	for _, f := range containerFields {
+		anywhere := slices.ContainsFunc(places, func(sec *section) bool { return used[sec.id+"."+f.key] })
+		for _, sec := range places {
+			used[sec.id+"."+f.key] = anywhere
+		}
 	}
 	for _, sec := range sections {
 		for _, f := range sec.fields {

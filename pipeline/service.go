@@ -43,6 +43,7 @@ func (r *reader) service(n *yaml.Node) (s Service, at *yaml.Node) {
 		s.SecretEnv = r.secretEnv(serviceScope, r.scope.env)
 	}
 	r.withScope(serviceScope, func() {
+		r.serviceContainer(&s, all)
 		for _, e := range all {
 			switch e.key {
 			case "name":

@@ -30,6 +30,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 				step.SecretEnv = r.secretEnv(sc, r.scope.env)
 			}
 			r.withScope(sc, func() { r.step(&step, item, all, facts) })
+			r.withScope(sc, func() { r.stepContainer(&step, all, defaults.host) })
 			r.stepNeeds(&step, all, indexes, i, items)
 		}
 		rawName := step.Name

@@ -147,7 +147,7 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 	var err error
 	switch {
 	case !r.admits(&a.work) && (!adopted || a.work.Kind == fsm.KindPlan): // a job that is already running may finish
-		return r.notAdmitted(sysLog), nil
+		return r.notAdmitted(&a.work, sysLog), nil
 	case a.work.Kind == fsm.KindPlan:
 		// Planning has no side effects, so it is simply repeated after a restart.
 		o, err = r.plan(a, sysLog)
@@ -278,7 +278,7 @@ func (r *Runner) startFromScratch(a *attempt, sysLog *systemLog) (fsm.Outcome, e
 	}
 	r.mu.Unlock()
 	if !r.admits(&a.work) {
-		return r.notAdmitted(sysLog), nil
+		return r.notAdmitted(&a.work, sysLog), nil
 	}
 	sysLog.logf("narwhal was restarted on this node (start %d) before the job started", r.cfg.Node.Incarnation)
 	if err := removeTree(r.workspace(a.ref), r.trashDir()); err != nil {

@@ -145,7 +145,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, file *pipeline.File) (
 			return none, err
 		}
 	}
-	return p, checkEnvironmentSupport(a.work, &p)
+	return p, checkPlanSupport(a.work, &p)
 }
 
 // commitFacts returns the facts about the attempt's commit, except for the changed paths.

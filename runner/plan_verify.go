@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
@@ -37,13 +36,13 @@ func (r *Runner) verifyRef(a *attempt, sysLog *systemLog) *fsm.RefVerification {
 	return &fsm.RefVerification{Result: fsm.Verified, Head: head}
 }
 
-// checkEnvironmentSupport rejects a plan with an environment during a rolling upgrade. An older leader would ignore the
-// key.
-func checkEnvironmentSupport(w link.Work, p *pipeline.Pipeline) error {
-	for i := range p.Jobs {
-		if j := &p.Jobs[i]; j.Environment != "" && !w.Environments {
-			return fmt.Errorf("job %s has an environment; upgrade all nodes before you use environments", j.Name)
-		}
+// checkPlanSupport rejects a plan that needs a newer state version than the cluster has during a rolling upgrade. An
+// older leader would ignore the new fields.
+func checkPlanSupport(w link.Work, p *pipeline.Pipeline) error {
+	const withEnvironments = 8 // the version that Work.Environments stands for
+	version := uint(withEnvironments - 1)
+	if w.Environments {
+		version = withEnvironments
 	}
-	return nil
+	return fsm.CheckPlanVersion(p, max(version, w.StateVersion))
 }

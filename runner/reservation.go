@@ -23,16 +23,23 @@ func (r *Runner) confirmReservation() {
 	signal(r.diskFullChanged)
 }
 
-// admits reports whether the node may start w. On a reserved node, the leader must have checked w against one of the
-// node's current patterns.
+// admits reports whether the node may start w. The node must allow its capabilities. On a reserved node, the leader
+// must have checked w against one of the node's current patterns.
 func (r *Runner) admits(w *link.Work) bool {
+	if len(r.cfg.Node.Allow.Missing(w.Spec)) > 0 {
+		return false
+	}
 	return len(r.cfg.Node.ReservedFor) == 0 || slices.Contains(r.cfg.Node.ReservedFor, w.Reservation)
 }
 
 // notAdmitted returns the outcome of an attempt that this node may not start. Its job runs again on another node.
-func (r *Runner) notAdmitted(sysLog *systemLog) fsm.Outcome {
+func (r *Runner) notAdmitted(w *link.Work, sysLog *systemLog) fsm.Outcome {
 	message := fmt.Sprintf("node %s did not start the job, because it is reserved for %s (--reserve-for)",
 		r.cfg.Node.Name, strings.Join(r.cfg.Node.ReservedFor, ", "))
+	if missing := r.cfg.Node.Allow.Missing(w.Spec); len(missing) > 0 {
+		message = fmt.Sprintf("node %s did not start the job, because it runs without %s",
+			r.cfg.Node.Name, fsm.AllowFlags(missing))
+	}
 	sysLog.logf("%s", message)
 	return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: message}
 }

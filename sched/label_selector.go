@@ -22,9 +22,10 @@ func newSelector(s *fsm.State) selector {
 	return sel
 }
 
-// allows reports whether a job's labels select n, and n's reservation admits the job. j must not be a plan job.
+// allows reports whether a job's labels select n, n allows its capabilities, and n's reservation admits it. j must not
+// be a plan job.
 func (sel selector) allows(j *fsm.Job, n *fsm.Node) bool {
-	return sel.selects(j.Spec.Labels, n) && admits(sel.state, n, j)
+	return sel.selects(j.Spec.Labels, n) && n.Allows(j) && admits(sel.state, n, j)
 }
 
 // selects reports whether a job with the given labels may run on n.

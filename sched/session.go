@@ -88,6 +88,13 @@ func (s *session) run(ctx context.Context) error {
 			}
 		})
 	}
+	if len(s.node.Allow) > 0 {
+		wg.Go(func() {
+			if err := s.storeAllowlist(ctx); err != nil {
+				s.end(err)
+			}
+		})
+	}
 	wg.Wait()
 	log.Info("node disconnected", "reason", context.Cause(ctx))
 	return context.Cause(ctx)

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -28,6 +29,9 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	if r, waiting := groupReason(s, now, j); waiting {
 		return []fsm.Reason{r}
 	}
+	if b, ok := s.Build(j.ID.Build); ok && s.Refusal(b, j) != "" { // the rules have changed since the job was queued
+		return []fsm.Reason{{Code: fsm.ReasonDenied, Never: true, Message: s.Refusal(b, j)}}
+	}
 	var out []fsm.Reason
 	for n := range s.Nodes() {
 		r := nodeReason(s, fleet[n.ID], n, j)
@@ -47,6 +51,8 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 // blocked. It returns false for other jobs.
 func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	switch {
+	case j.Status.Terminal() && j.Cause == fsm.CauseDenied:
+		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("already ended: %s: %s", j.Status, j.Message)}, true
 	case j.Status.Terminal():
 		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("already ended: %s", j.Status)}, true
 	case j.Status.Placed():
@@ -136,8 +142,8 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	return fsm.Reason{Code: fsm.ReasonFits, Message: "fits; waiting to be scheduled"}
 }
 
-// permanentReason returns a reason that waiting cannot fix: the node lacks a label, or its total capacity is too
-// small.
+// permanentReason returns a reason that waiting cannot fix: the node lacks a label or a capability, or its total
+// capacity is too small.
 func permanentReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	for _, k := range sortedKeys(j.Spec.Labels) {
 		if want := j.Spec.Labels[k]; n.Labels[k] != want {
@@ -152,6 +158,9 @@ func permanentReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 		return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: fmt.Sprintf(
 			"runs jobs without a container, so it accepts only jobs that select it with a label that no Docker node has, "+
 				"such as node=%s", n.Name)}, true
+	}
+	if r, missing := capabilityReason(n, j); missing {
+		return r, true
 	}
 	switch want, capacity := j.Request(), n.Capacity; {
 	case want.CPU > capacity.CPU:
@@ -171,8 +180,11 @@ func unschedulableSummary(nodes []fsm.Reason) []fsm.Reason {
 			return nil
 		}
 	}
-	return []fsm.Reason{{Code: fsm.ReasonNoNodes, Never: true,
-		Message: "no node in this cluster can run the job, even when idle: change its labels or resources, or add a node"}}
+	message := "no node in this cluster can run the job, even when idle: change its labels or resources, or add a node"
+	if slices.ContainsFunc(nodes, func(r fsm.Reason) bool { return r.Code == fsm.ReasonCapability }) {
+		message = "no suitable node allows the job's capabilities: restart one with --allow, or add one"
+	}
+	return []fsm.Reason{{Code: fsm.ReasonNoNodes, Never: true, Message: message}}
 }
 
 // reservedNodes replays Plan's round and returns the nodes that it reserves, and for which job.

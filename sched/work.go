@@ -31,6 +31,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		w.Inputs, w.Commit.Before = b.Inputs, diffBase(s, b)
 		w.CheckRef = b.RefState == fsm.RefUnchecked
 		w.VerifyRef, w.Environments = s.NeedsVerification(b), s.SupportsEnvironments()
+		w.StateVersion = s.Version()
 		return w
 	}
 	if w.Refusal = s.Refusal(b, j); w.Refusal != "" { // the rules have changed since the job was queued

@@ -23,6 +23,7 @@ type nodeFlags struct {
 	dockerSocket        string
 	jobNetworks         string
 	labels              []string // key=value
+	allow               flags.Allow
 	voterOnly, noVoter  bool
 	sizes               sizeFlags
 	webhooks            webhookFlags
@@ -115,6 +116,7 @@ func (c *nodeFlags) registerJob(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.Worker.ReservedFor, "reserve-for", nil,
 		"run only the jobs that match this `pattern`, and none from forks: a repository (acme/api), a group (acme/**) "+
 			"or a protected environment (acme/api:production); repeatable")
+	c.allow.Register(f)
 	f.StringVar(&c.sizes.cpu, "cpu", "", "`CPUs` to offer to jobs, such as 4 or 500m (default: all of the host's)")
 	f.StringVar(&c.sizes.memory, "memory", "",
 		"memory `size` to offer to jobs, such as 8Gi (default: 90% of the host's, leaving at least 256Mi)")

@@ -30,7 +30,7 @@ import (
 func (c *nodeFlags) complete() error {
 	for _, check := range []func() error{
 		c.checkDurations, c.checkExecutor, c.parseSizes, c.readSecrets, c.access.complete, c.log.Complete,
-		c.checkEndpoints, c.completeIdentity, c.parseLabels, c.checkReservations,
+		c.checkEndpoints, c.completeIdentity, c.parseLabels, c.checkReservations, c.parseAllow,
 		func() error { return c.tls.complete(&c.API) },
 	} {
 		if err := check(); err != nil {
@@ -291,6 +291,14 @@ func (c *nodeFlags) checkReservations() error {
 		return errors.New("--reserve-for has no effect with --voter-only, which runs no jobs: omit one of them")
 	}
 	return nil
+}
+
+func (c *nodeFlags) parseAllow() (err error) {
+	if c.voterOnly && len(c.allow) > 0 {
+		return errors.New("--allow has no effect with --voter-only, which runs no jobs: omit one of them")
+	}
+	c.Worker.Allow, err = c.allow.Parse(c.Worker.Executor.Kind)
+	return err
 }
 
 func (c *nodeFlags) parseLabels() error {

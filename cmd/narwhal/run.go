@@ -28,6 +28,7 @@ type runOptions struct {
 	localrun.Config
 	inputs      []string // name=value
 	variables   flags.Variables
+	allow       flags.Allow
 	secretFiles []string
 	color       string // auto, always or never
 	verbose     bool
@@ -66,6 +67,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	f.StringArrayVar(&o.secretFiles, "secret-file", nil,
 		"read secrets from this `file` in .env format; repeatable, and later files take precedence")
 	f.StringArrayVar(&o.Approve, "approve", nil, "approve the manual job or step with this `name`; repeatable")
+	o.allow.Register(f)
 	f.StringVar(&o.Executor, "executor", "docker", "how steps run: docker, or process (no isolation)")
 	f.StringVar(&o.DockerSocket, "docker-socket", "",
 		"`path` of the Docker socket; the engine must be local, so ssh:// and TLS are rejected (default: "+
@@ -131,6 +133,9 @@ func (o *runOptions) complete() (err error) {
 	}
 	if o.Executor != worker.Docker && o.Executor != worker.Process {
 		return exit.Misuse("--executor %q: want docker or process", o.Executor)
+	}
+	if o.Allow, err = o.allow.Parse(o.Executor); err != nil {
+		return exit.Misuse("%w", err)
 	}
 	if err := o.Pull.Validate(); err != nil {
 		return exit.Misuse("--pull %q: %w", o.Pull, err)

@@ -79,7 +79,7 @@ func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
 		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: set, By: localUser}})
 	}
 	c := r.commit
-	commands = append(commands, fsm.Command{AddBuild: &fsm.AddBuild{
+	commands = append(commands, grantAll(), fsm.Command{AddBuild: &fsm.AddBuild{
 		Key: "run", Inputs: r.cfg.Inputs, Commit: fsm.Commit{
 			Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: fsm.EventManual, Message: c.Message, Author: c.Author,
 			Bundle: placeholderDigest, Holders: []fsm.NodeID{"here"},

@@ -44,6 +44,7 @@ type Config struct {
 	DefaultImage string
 	Variables    map[string]string // as in the settings of a cluster
 	Pull         executor.PullPolicy
+	Allow        pipeline.Allowlist // the capabilities that jobs may use
 
 	Version string   // of narwhal
 	Binary  string   // path of the narwhal executable
@@ -185,7 +186,7 @@ func (r *localRun) openWorker() error {
 	}
 	r.blobs = localBlobs{store}
 	cfg := worker.Config{
-		DefaultImage: r.cfg.DefaultImage, StopGrace: 10 * time.Second,
+		DefaultImage: r.cfg.DefaultImage, StopGrace: 10 * time.Second, Allow: r.cfg.Allow,
 		Executor: worker.ExecutorConfig{
 			Kind: r.cfg.Executor, Binary: r.cfg.Binary, Host: r.dockerHost, Pull: r.cfg.Pull,
 			LoginCommand: "docker login", Standalone: true,

@@ -39,6 +39,9 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 		r.badSelection = true
 		return err
 	}
+	if err := checkAllowed(jobs, r.cfg.Allow); err != nil {
+		return err
+	}
 	p.Jobs = jobs
 	r.out.SetJobs(names)
 	if r.cfg.Executor != worker.Docker {

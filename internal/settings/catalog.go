@@ -30,6 +30,7 @@ const (
 	CABundle      = "ca-bundle"
 	QueueLimit    = fsm.QueueLimitSetting
 	ProtectedRefs = fsm.ProtectedRefsSetting
+	Capabilities  = fsm.CapabilitiesSetting
 
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
@@ -109,6 +110,11 @@ func jobSettings() []Definition {
 		{
 			Name: ProtectedRefs, Kind: KindList, Scope: Anywhere, normalize: normalizeProtectedRefs,
 			Summary: "Branches and tags that only trusted people can push; without it, the default branch",
+		},
+		{
+			Name: Capabilities, Kind: KindList, Scope: Anywhere, Restricted: true,
+			normalize: func(value string) (string, error) { return fsm.ParseGrants(splitList(value)) },
+			Summary:   "Capabilities that jobs may use on nodes that allow them, such as image-build or docker:protected",
 		},
 		{
 			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: strconv.Itoa(fsm.DefaultQueueLimit), Restricted: true,

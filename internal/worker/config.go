@@ -27,6 +27,7 @@ type Config struct {
 	DefaultImage string             // for jobs that specify no image
 	Labels       map[string]string  // in addition to os, arch and node
 	ReservedFor  []string           // see fsm.Node
+	Allow        pipeline.Allowlist // the capabilities that jobs may use
 	Resources    pipeline.Resources // offered to jobs; zero fields are detected from the host
 	StopGrace    time.Duration      // between SIGTERM and SIGKILL
 	KeepFailed   time.Duration      // how long a failed job's container is kept for `narwhal shell`

@@ -113,7 +113,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 		Node: fsm.Node{
 			ID: fsm.NodeID(node.Identity.NodeID), Name: node.Name, Incarnation: node.Identity.Incarnation,
 			Capacity: capacity, Labels: runner.Labels(node.Name, cfg.Labels), Executor: w.executor.Name(),
-			Version: node.Version, ReservedFor: cfg.ReservedFor,
+			Version: node.Version, ReservedFor: cfg.ReservedFor, Allow: cfg.Allow,
 		},
 		Checkout: w.Mirrors, Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess, WithPolicy: WithPolicy,

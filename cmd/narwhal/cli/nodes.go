@@ -20,7 +20,8 @@ func nodesCommand() *cobra.Command {
 		Short: "List nodes with their state and resources",
 		Long: `List the nodes with their state, role and resources. CPU and MEMORY show the
 amount that jobs have reserved and the node's capacity. USED is the host's
-current usage. RESERVED FOR shows the patterns of --reserve-for.`,
+current usage. RESERVED FOR shows the patterns of --reserve-for, and ALLOWS the
+capabilities of --allow.`,
 		Example: `narwhal nodes
 
 # Print the names of drained nodes
@@ -45,6 +46,10 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 			if reserved {
 				columns = append(columns, "RESERVED FOR")
 			}
+			allows := slices.ContainsFunc(nodes, func(n api.Node) bool { return len(n.Allow) > 0 })
+			if allows {
+				columns = append(columns, "ALLOWS")
+			}
 			terminal.Row(w, columns...)
 			for _, n := range nodes {
 				cpu, memory := reservedAndCapacity(n)
@@ -57,6 +62,9 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 				}
 				if reserved {
 					columns = append(columns, strings.Join(n.ReservedFor, ","))
+				}
+				if allows {
+					columns = append(columns, strings.Join(n.Allow, ","))
 				}
 				terminal.Row(w, columns...)
 			}

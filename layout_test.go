@@ -21,7 +21,7 @@ var mayImport = map[string]string{
 	// Commands
 	"cmd/narwhal": `internal/acme internal/https internal/tlstrust
 		access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal executor fsm internal/dotenv internal/help internal/localrun
+		cmd/narwhal/terminal executor fsm internal/dockerproxy internal/dotenv internal/help internal/localrun
 		internal/node internal/stage internal/worker joblog link pipeline replica runner
 		supervise trace internal/textfile`,
 	"cmd/narwhal/cli": `access api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
@@ -96,7 +96,7 @@ var mayImport = map[string]string{
 	"sched":  "fsm internal/backoff internal/settings link pipeline",
 	"runner": "archive executor fsm internal/atomicfile internal/backoff joblog junit link pipeline",
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
-		pipeline supervise`,
+		internal/dockerproxy pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
 		pipeline internal/frame internal/remoteexec internal/textfile`,
 	"internal/remoteexec": "internal/frame",
@@ -141,6 +141,7 @@ var mayImport = map[string]string{
 	"internal/dotenv":       "internal/textfile",
 	"internal/oneline":      "",
 	"internal/dockerconfig": "executor",
+	"internal/dockerproxy":  "",
 	"internal/gitversion":   "",
 	"internal/peercred":     "",
 }

@@ -19,6 +19,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 		return err
 	}
 	baseEnv := []string{"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=safe.directory", "GIT_CONFIG_VALUE_0=*"}
+	baseEnv = append(baseEnv, d.dockerEnv(t)...)
 	spec := supervisorTask(t, containerWorkspace, baseEnv, d.cfg.Grace, d.cfg.LogLimit)
 	spec.Where = "image " + t.Work.Spec.Image
 	spec.Install = true
@@ -39,9 +40,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	if spec.Chown, err = prepareOwnership(s); err != nil {
 		return fmt.Errorf("prepare workspace: %w", err)
 	}
-	if image := images[t.Work.Spec.Image]; !image.runsAsRoot() {
-		spec.User, spec.KeepHome = image.user, image.setsHome
-	}
+	setUsers(&spec, t.Work.Spec, images)
 	return supervise.WriteSpec(t.Dir, spec)
 }
 

@@ -48,6 +48,8 @@ type attemptSetup struct {
 	images  map[string]imageInfo
 	network string
 	cgroup  string // parent cgroup; empty for the engine's default
+	// hostPaths maps the host paths of volumes and devices to their checked forms without symbolic links.
+	hostPaths map[string]string
 }
 
 // create creates one of the attempt's containers.
@@ -56,10 +58,8 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	config.Image = spec.image
 	var name string
 	name, config.Labels = d.nameAndLabels(s.t, spec)
-	if image := s.images[spec.image]; !image.runsAsRoot() && (spec.role == roleJob || spec.role == roleWarm) {
-		// The supervisor starts as root to change the owner of the checkout. It then switches to the image's user.
-		config.User, config.Labels[labelUser] = "0:0", image.user
-	}
+	profile := containerProfile(s.t, spec)
+	profile.applyTo(&config, spec, s.images)
 	config.Healthcheck = s.engine.healthCheck(config.Healthcheck)
 	if s.t.Work.CABundle != "" {
 		config.Env = withCAVariables(config.Env)
@@ -82,6 +82,8 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	if s.engine.SELinux && spec.role != roleService {
 		labelForSELinux(host, s.t)
 	}
+	addHostAccess(host, s, profile.host) // after the SELinux labels, which must not change the host's files
+	d.connectToEngine(host, s, spec)
 	var nets *network.NetworkingConfig
 	if len(spec.aliases) > 0 {
 		nets = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{s.network: {Aliases: spec.aliases}}}

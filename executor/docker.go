@@ -49,6 +49,8 @@ type DockerConfig struct {
 	// Standalone is set if there is no other node. An image that is missing under PullNever is
 	// then a permanent error.
 	Standalone bool
+	// Allow limits the host paths of volumes and devices.
+	Allow pipeline.Allowlist
 	// SecretDir is the tmpfs directory in which older releases stored secrets. It defaults to /run or /dev/shm. The
 	// executor only deletes leftover files there.
 	SecretDir string
@@ -87,6 +89,7 @@ type Docker struct {
 	pruneMu sync.RWMutex // write-locked while an image is removed
 	secrets secretDir
 	cgroups cgroups
+	volumes startingVolumes
 	warm    *warmPool
 	lease   *supervise.Lease // nil if cfg.Dir is empty
 
@@ -157,7 +160,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		}
 	}
 	d.nets.pool, d.nets.known = newSubnetPool(cfg.ServicePool, string(cfg.Node)), make(map[string]netip.Prefix)
-	d.engine = d.cachedEngine()
+	d.engine, d.volumes.uses = d.cachedEngine(), make(map[fsm.AttemptRef][]volumeUse)
 	return d, nil
 }
 
@@ -217,6 +220,11 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 		return nil, err
 	}
 	s := &attemptSetup{t: t, engine: engine, images: images}
+	release, err := d.reserveHostPaths(ctx, s)
+	if err != nil {
+		return d.abortStart(ctx, t, err)
+	}
+	defer release()
 	if err := d.prepare(s); err != nil {
 		return nil, err
 	}
@@ -241,6 +249,9 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 	}
 	if hasSidecars(s.t) {
 		if s.cgroup, err = d.createCgroup(s); err != nil {
+			return "", err
+		}
+		if err := d.startProxy(ctx, s); err != nil {
 			return "", err
 		}
 		if err := d.startSidecars(ctx, s, serviceSpecs(s.t)); err != nil {
@@ -277,12 +288,16 @@ func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id stri
 	return &dockerRun{d: d, t: t, id: id}, nil
 }
 
-// abortStart removes the attempt's containers and network. It returns an outcome if the engine refused a request,
-// and an error if the engine or the host failed.
+// abortStart removes the attempt's containers and network. It returns an outcome if the engine refused a request or
+// the node refused host access, and an error if the engine or the host failed.
 func (d *Docker) abortStart(ctx context.Context, t Task, err error) (Run, error) {
 	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 	defer cancel()
-	if removeErr := d.discard(cleanup, t); removeErr != nil || ctx.Err() != nil || !isEngineError(err) {
+	removeErr := d.discard(cleanup, t)
+	if refused, ok := errors.AsType[*hostAccessError](err); ok && removeErr == nil {
+		return finishedRun{refused.outcome()}, nil
+	}
+	if removeErr != nil || ctx.Err() != nil || !isEngineError(err) {
 		return nil, errors.Join(err, removeErr)
 	}
 	return finishedRun{engineErrorOutcome(err)}, nil

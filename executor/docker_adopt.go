@@ -78,11 +78,12 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 }
 
 // neverRan reports whether the job's container has not run and should not be started. Either it is being removed, or
-// it depends on services, which a restart of the engine or the host may have stopped.
+// it depends on services, which a restart of the engine or the host may have stopped, or on host paths that may have
+// changed since their check.
 func (d *Docker) neverRan(t Task, found container.Summary, records []supervise.Record) bool {
 	switch found.State {
 	case container.StateCreated:
-		return t.Work.Spec != nil && len(t.Work.Spec.Services) > 0
+		return t.Work.Spec != nil && (len(t.Work.Spec.Services) > 0 || t.Work.Spec.HasHostAccess())
 	case container.StateRemoving, container.StateDead:
 		return len(records) == 0
 	}
@@ -119,6 +120,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		err,
 		errBridges,
 		d.removeAll(ctx, found),
+		d.sweepJobObjects(ctx, keep), // after the proxies, and before the networks that the objects may use
 		d.sweepNetworks(ctx, d.nodeFilter(), kept),
 		d.sweepVolumes(ctx, kept),
 		d.secrets.sweep(keep),
@@ -152,7 +154,9 @@ func (d *Docker) discard(ctx context.Context, t Task) error {
 		return fmt.Errorf("list containers: %w", err)
 	}
 	return errors.Join(
+		d.stopProxy(ctx, t),
 		d.removeAll(ctx, found),
+		d.removeJobObjects(ctx, t),
 		d.sweepNetworks(ctx, args, func(map[string]string) bool { return false }),
 		d.secrets.remove(t.Ref),
 		d.cgroups.remove(d.attemptCgroup(t.Ref)),

@@ -37,11 +37,14 @@ func engineErrorOutcome(err error) fsm.Outcome {
 	case errorContains(err, "failed to initialize logging driver") && !errorContains(err, "no space left"):
 		o.Permanent = true
 		o.Message += "; check log-opts in the engine's daemon.json"
+	case errorContains(err, "could not select device driver"):
+		o.Permanent = true
+		o.Message += `; "gpus" needs the NVIDIA Container Toolkit on the node`
 	case errdefs.IsPermissionDenied(err), errdefs.IsUnauthorized(err), errdefs.IsNotImplemented(err):
 		o.Permanent = true
 	case errorContains(err, "unable to find user", "unable to find group", "no matching entries in"):
 		o.Cause = fsm.CauseConfig
-		o.Message += "; the image's USER must exist in the image, or be a number"
+		o.Message += "; the image's USER, or the value of user, must exist in the image or be a number"
 	case errdefs.IsInvalidArgument(err), errorContains(err, "executable file not found", "no command specified"):
 		o.Cause = fsm.CauseConfig
 	}

@@ -75,8 +75,9 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 	s.Env = append(slices.Clone(baseEnv), envList(env)...)
 	maps.Copy(reserved, t.Env) // a step's env cannot override these either
 	names := stepContainerNames(t)
-	for _, step := range spec.Steps {
-		s.Steps = append(s.Steps, supervisorStep(step, spec, reserved, names[step.Image]))
+	for i, step := range spec.Steps {
+		s.Steps = append(s.Steps, supervisorStep(step, spec, reserved, names[i]))
+		stepProfile(spec, &step).applyToStep(&s.Steps[i])
 		if step.When.Manual {
 			last := &s.Steps[len(s.Steps)-1]
 			last.Manual, last.Lock = true, supervise.HashKey(t.Approvals[step.Name])
@@ -98,7 +99,7 @@ func supervisorStep(step pipeline.Step, spec *pipeline.Job, reserved map[string]
 		func(name string) bool { _, taken := reserved[name]; return taken })
 	slices.Sort(secrets)
 	where := ""
-	if containerName != "" {
+	if containerName != "" && step.Image != "" {
 		where = "image " + step.Image
 	}
 	return supervise.Step{

@@ -129,6 +129,10 @@ func imageUsers(t Task, image string) (step string, allowed bool) {
 // ensureImage makes one image available. A local image that was pulled with credentials is used only if the job has
 // credentials that the registry accepted.
 func (d *Docker) ensureImage(ctx context.Context, t Task, name string, hold *imageHold) (imageInfo, *fsm.Outcome, error) {
+	policy, refused := d.pullPolicy(t, name)
+	if refused != nil {
+		return imageInfo{}, refused, nil
+	}
 	host := registryOf(name)
 	creds, hasCreds := t.Registries[host]
 	found, err := d.inspectImage(ctx, name, hold)
@@ -139,14 +143,12 @@ func (d *Docker) ensureImage(ctx context.Context, t Task, name string, hold *ima
 	if err := d.markPrivateImages(ctx); err != nil {
 		return imageInfo{}, nil, err
 	}
-	if present && d.cfg.PullPolicy != PullAlways && d.store.allows(found.id, creds.hash(host)) {
+	if present && policy != PullAlways && d.store.allows(found.id, creds.hash(host)) {
 		d.store.markUsed(found.id, time.Now())
 		return found, nil, nil
 	}
-	if d.cfg.PullPolicy == PullNever {
-		return imageInfo{}, &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Permanent: d.cfg.Standalone,
-			Message: fmt.Sprintf(
-				"image %s is not available to this job on this node, and the node's pull policy is \"never\"", name)}, nil
+	if policy == PullNever {
+		return imageInfo{}, d.notPulledOutcome(name), nil
 	}
 	if hasCreds {
 		if err := d.intents.begin(name, found.id); err != nil {
@@ -268,9 +270,9 @@ func (d *Docker) inspectImage(ctx context.Context, name string, hold *imageHold)
 	return info, nil
 }
 
-// runsAsRoot reports whether the image's default user is root.
-func (i imageInfo) runsAsRoot() bool {
-	name, _, _ := strings.Cut(i.user, ":")
+// isRoot reports whether a value of USER means root.
+func isRoot(user string) bool {
+	name, _, _ := strings.Cut(user, ":")
 	return name == "" || name == "0" || name == "root"
 }
 

@@ -31,6 +31,7 @@ const (
 	roleStepContainer = "satellite" // runs the steps that have their own image
 	roleNetwork       = "network"   // the network of one attempt
 	roleNode          = "node"      // the network that attempts without services share
+	roleProxy         = "proxy"     // serves the job's Docker socket
 	roleVolume        = "volume"
 	roleCleanup       = "cleanup"
 	roleWarm          = "warm" // a warm container; it is renamed when an attempt takes it

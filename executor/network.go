@@ -161,6 +161,14 @@ func (n *networks) add(name string, subnets []netip.Prefix) {
 	}
 }
 
+// gateway returns the host's address in one of the networks.
+func (n *networks) gateway(name string) (netip.Addr, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	subnet, ok := n.known[name]
+	return subnet.Masked().Addr().Next(), ok
+}
+
 func (n *networks) remove(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -38,11 +38,11 @@ func (e *Engine) remappedRoot() (uid, gid int, known bool) {
 // rootOnly reports whether every step is run by root.
 func rootOnly(t Task, images map[string]imageInfo) bool {
 	for _, step := range t.Work.Spec.Steps {
-		if step.Image != "" && !images[step.Image].runsAsRoot() {
+		if !isRoot(stepProfile(t.Work.Spec, &step).runsAs(images)) {
 			return false
 		}
 	}
-	return images[t.Work.Spec.Image].runsAsRoot()
+	return isRoot(jobProfile(t.Work.Spec).runsAs(images))
 }
 
 // chownTree changes the owner of a checkout in which no step has run.

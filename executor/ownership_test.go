@@ -121,7 +121,7 @@ func TestImageUserIsResolved(t *testing.T) {
 	}
 	task := h.task(t, "echo never")
 	task.Work.Spec.Image = deriveImage(t, "USER missing")
-	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "has USER missing")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "as USER missing")
 }
 
 // deriveWithFiles creates an image from busybox with extra files and Dockerfile instructions.

@@ -143,7 +143,7 @@ func needsContainers(t Task) string {
 				"use labels to select a node that runs containers", step.Name, step.Image)
 		}
 	}
-	return ""
+	return unsupportedByProcesses(t.Work.Spec)
 }
 
 // supervise runs the attempt's steps, in their own cgroup if possible.

@@ -51,6 +51,9 @@ func needsLabel(m mount.Mount) bool {
 	if strings.HasPrefix(m.Target, containerLibDir+"/") { // the host's other programs need the libraries' labels
 		return false
 	}
+	if m.Target == containerEngineSocket {
+		return false
+	}
 	installed := slices.ContainsFunc(systemDirs, func(dir string) bool { return strings.HasPrefix(m.Source, dir) })
 	return m.Target != containerBinary || !installed
 }

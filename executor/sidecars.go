@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -13,19 +14,26 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// stepContainerNames maps each image that needs a step container to that container's name. Step containers and
-// services together are the job's sidecars.
-func stepContainerNames(t Task) map[string]string {
-	names := make(map[string]string)
-	for _, step := range t.Work.Spec.Steps {
-		if step.Image != "" && step.Image != t.Work.Spec.Image && step.Skip == "" && names[step.Image] == "" {
-			names[step.Image] = fmt.Sprintf("s%d", len(names)+1)
+// stepContainerNames maps the index of each step that needs a step container to that container's name. Steps with the
+// same image, user and host access share a container. Step containers, services and the Docker proxy are the job's
+// sidecars.
+func stepContainerNames(t Task) map[int]string {
+	names, byKey := make(map[int]string), make(map[string]string)
+	for i, step := range t.Work.Spec.Steps {
+		switch p := stepProfile(t.Work.Spec, &step); {
+		case step.Skip != "":
+		case p.image != t.Work.Spec.Image || step.Host != nil:
+			key := p.containerKey()
+			byKey[key] = cmp.Or(byKey[key], fmt.Sprintf("s%d", len(byKey)+1))
+			names[i] = byKey[key]
 		}
 	}
 	return names
 }
 
-func hasSidecars(t Task) bool { return len(t.Work.Spec.Services) > 0 || len(stepContainerNames(t)) > 0 }
+func hasSidecars(t Task) bool {
+	return len(t.Work.Spec.Services) > 0 || len(stepContainerNames(t)) > 0 || usesDocker(t)
+}
 
 // stepContainerSpecs returns the containers for the steps that have their own image. They join the network namespace
 // of the job's container, which must be running. A server that one step starts is therefore at localhost for all
@@ -33,14 +41,16 @@ func hasSidecars(t Task) bool { return len(t.Work.Spec.Services) > 0 || len(step
 func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec {
 	var specs []containerSpec
 	names := stepContainerNames(s.t)
-	for _, image := range slices.Sorted(maps.Keys(names)) {
-		if s.images[image].unavailable != nil {
+	for _, i := range slices.Sorted(maps.Keys(names)) {
+		name, image := names[i], cmp.Or(s.t.Work.Spec.Steps[i].Image, s.t.Work.Spec.Image)
+		shared := slices.ContainsFunc(specs, func(c containerSpec) bool { return c.name == name })
+		if shared || s.images[image].unavailable != nil {
 			continue
 		}
-		specs = append(specs, containerSpec{role: roleStepContainer, name: names[image], image: image,
+		specs = append(specs, containerSpec{role: roleStepContainer, name: name, image: image,
 			mounts: d.mounts(s.t, false), networkOf: job,
 			config: container.Config{
-				Entrypoint: d.superviseCommand("--satellite", names[image], containerJobDir),
+				Entrypoint: d.superviseCommand("--satellite", name, containerJobDir),
 				WorkingDir: containerWorkspace,
 				StopSignal: supervise.StopSignalName,
 			}})
@@ -90,8 +100,11 @@ func (d *Docker) startSidecars(ctx context.Context, s *attemptSetup, specs []con
 }
 
 func (s containerSpec) String() string {
-	if s.role == roleService {
+	switch s.role {
+	case roleService:
 		return "service " + s.name
+	case roleProxy:
+		return "Docker proxy"
 	}
 	return "step container"
 }

@@ -108,6 +108,9 @@ func warmKeyOf(t Task) (key warmKey, ok bool) {
 	if t.Work.CABundle != "" { // it is installed before the container starts
 		return key, false
 	}
+	if p := jobProfile(t.Work.Spec); p.User != "" || p.host != nil { // these cannot be changed after creation
+		return key, false
+	}
 	key.image = t.Work.Spec.Image
 	if _, err := os.Stat(t.ObjectsDir); err == nil {
 		key.objects = t.ObjectsDir

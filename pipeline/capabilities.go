@@ -45,6 +45,11 @@ func (j *Job) HostAccesses() iter.Seq[*HostAccess] {
 	}
 }
 
+// HasHostAccess reports whether the job needs a capability other than CapImageBuild.
+func (j *Job) HasHostAccess() bool {
+	return slices.ContainsFunc(j.permissions(), func(p Permission) bool { return p.Capability != CapImageBuild })
+}
+
 // Capabilities returns the capabilities that the job needs, in the order of AllCapabilities. Skipped steps need none.
 // j may be nil.
 func (j *Job) Capabilities() []Capability {

@@ -67,10 +67,18 @@ func (r *reader) containerSetting(container **Container, host **HostAccess, e en
 	*container, *host = nilIfZero(c), nilIfZero(h)
 }
 
-// stepContainer reads a step's containerFields. Each key of host access replaces that of the job.
+// stepContainer reads a step's containerFields. Each key of host access replaces that of the job. A plugin or an image
+// build does not inherit the job's access.
 func (r *reader) stepContainer(step *Step, all []entry, job *HostAccess) {
+	if hasEntry(all, "settings") || hasEntry(all, "build") {
+		job = nil
+	}
 	host := job
 	for _, e := range all {
+		if hasEntry(all, "build") && slices.ContainsFunc(containerFields, func(f field) bool { return f.key == e.key }) {
+			r.errorf(e.at, `%s: not allowed in a step with "build", which runs in narwhal's own builder`, e.key)
+			continue
+		}
 		r.containerSetting(&step.Container, &host, e)
 	}
 	if !reflect.DeepEqual(host, job) {

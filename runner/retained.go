@@ -17,7 +17,8 @@ const reviveTimeout = time.Minute
 // shouldRetain reports whether an attempt with outcome o is retained for debugging.
 func (r *Runner) shouldRetain(a *attempt, o fsm.Outcome) bool {
 	_, supported := r.cfg.Executor.(reviver)
-	return supported && r.cfg.KeepFailed > 0 && a.work.Kind == fsm.KindRun && a.work.Spec != nil && o.Status == fsm.Failed
+	return supported && r.cfg.KeepFailed > 0 && a.work.Kind == fsm.KindRun && a.work.Spec != nil && o.Status == fsm.Failed &&
+		!a.work.Spec.HasHostAccess() // a restart of its container would mount the host's paths without a check
 }
 
 // retain adds an attempt to the retained jobs. It must be called before the attempt is recorded as ended, so that

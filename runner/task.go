@@ -46,7 +46,7 @@ func (r *Runner) task(a *attempt) executor.Task {
 		env["TRACEPARENT"] = r.cfg.TraceParent(a.ref.Job, a.ref.N)
 	}
 	return executor.Task{
-		FenceGrace: fence, Keep: r.cfg.KeepFailed > 0,
+		FenceGrace: fence, Keep: r.cfg.KeepFailed > 0 && !a.work.Spec.HasHostAccess(),
 		Ref: a.ref, Work: a.work, Cluster: r.cfg.Cluster, Node: r.cfg.Node.ID,
 		Dir: r.dir(a.ref), Workspace: r.workspace(a.ref),
 		ObjectsDir: r.cfg.Checkout.ObjectsDir(a.work.Commit),

@@ -12,9 +12,14 @@ import (
 // command runs argv in a new session. It returns when the process has exited and its output has been read. If ctx
 // ends first, the process group is stopped.
 func (h *execHost) command(ctx context.Context, step int, argv, env []string, out *output) exitResult {
+	return h.commandIn(ctx, h.task.Dir, step, argv, env, out)
+}
+
+// commandIn is like command, but starts the process in dir instead of the workspace.
+func (h *execHost) commandIn(ctx context.Context, dir string, step int, argv, env []string, out *output) exitResult {
 	tracked := h.trackOOM()
 	pid, wait, err := h.launcher.start(argv, &syscall.ProcAttr{
-		Dir: h.task.Dir, Env: env, Files: out.files(), Sys: &syscall.SysProcAttr{Setsid: true},
+		Dir: dir, Env: env, Files: out.files(), Sys: &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
 		return h.attributeOOM(tracked, internalError("%s could not be started: %v", argv[0], err))

@@ -51,6 +51,9 @@ func (h *execHost) runOnce(ctx context.Context, i int, step *Step, secrets []str
 	if len(step.Env)+len(secrets) > 0 {
 		env = mergeEnv(h.env, step.Env, secrets)
 	}
+	if res, ok := h.checkWorkdir(step); !ok {
+		return res
+	}
 	argv := h.shell(step)
 	path := h.lookShell(argv[0], env)
 	if path == "" {
@@ -64,14 +67,18 @@ func (h *execHost) runOnce(ctx context.Context, i int, step *Step, secrets []str
 		return configError("%v", err)
 	}
 	argv[0] = path
-	res = h.runScript(ctx, i, argv, script.New(step.Command), env, out)
+	if len(step.Entrypoint) > 0 {
+		res = h.runWrapped(ctx, i, step, argv, env, out)
+	} else {
+		res = h.runScript(ctx, i, step, argv, env, out)
+	}
 	res.usage.add(used)
 	return res
 }
 
-// runScript runs a script in the given shell, and echoes each command when it starts.
-func (h *execHost) runScript(ctx context.Context, i int, shell []string, sc *script.Script, env []string, out *output) exitResult {
-	var current string
+// runScript runs a step's commands in the given shell, and echoes each command when it starts.
+func (h *execHost) runScript(ctx context.Context, i int, step *Step, shell, env []string, out *output) exitResult {
+	sc, current := script.New(step.Command), ""
 	started := func(command string) {
 		current = command
 		out.sink.Command(command)
@@ -80,7 +87,7 @@ func (h *execHost) runScript(ctx context.Context, i int, shell []string, sc *scr
 	out.scanner = sc.Scanner(out.sink.Write, started)
 	args := sc.Args(shell[0])
 	args[0] = h.task.Prelude + args[0]
-	res := h.command(ctx, i, append(shell, args...), env, out)
+	res := h.commandIn(ctx, h.workdir(step), i, append(shell, args...), env, out)
 	out.scanner, res.command = nil, current
 	return res
 }

@@ -178,7 +178,9 @@ func (r *remoteStepRunner) stop(ctx context.Context) exitResult {
 // ctx.
 func (r *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitResult {
 	r.containers.mu.Lock()
-	r.containers.peaks[r.name] = max(r.containers.peaks[r.name], resp.Container)
+	if r.containers.run.task.Steps[r.index].User == "" { // otherwise the job's container has counted it
+		r.containers.peaks[r.name] = max(r.containers.peaks[r.name], resp.Container)
+	}
 	r.containers.mu.Unlock()
 	res := exitResult{status: resp.Status, cause: resp.Cause, exitCode: resp.Exit, message: resp.Message, command: resp.Command,
 		usage: usage{cpu: resp.CPU, peak: resp.Peak}}

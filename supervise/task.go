@@ -64,7 +64,7 @@ type Task struct {
 	// Open makes the directories in Dir writable for all users when the job ends. It is needed if narwhal does not
 	// run as root, because narwhal could otherwise not delete files that the container's user created.
 	Open bool `json:"open,omitempty"`
-	// User is an image's USER. If it is set, the supervisor starts as root and switches to that user
+	// User has the form of an image's USER. If it is set, the supervisor starts as root and switches to that user
 	// before it restores archives. HOME becomes the user's home, unless Env has it or KeepHome is set.
 	User     string `json:"user,omitempty"`
 	KeepHome bool   `json:"keep_home,omitempty"`
@@ -137,6 +137,12 @@ type Step struct {
 	// Satellite is the name of the step container in which the step runs, as passed to StepContainer. If it is
 	// empty, the step runs in the job's container.
 	Satellite string `json:"satellite,omitempty"`
+	// User, if set, makes the supervisor serve Satellite itself, from a process of that user in the job's container.
+	User string `json:"user,omitempty"`
+	// Workdir is the directory in which the step starts. It is absolute, or relative to Task.Dir.
+	Workdir string `json:"workdir,omitempty"`
+	// Entrypoint, if set, is a program with arguments that receives the command line of the step's shell.
+	Entrypoint []string `json:"entrypoint,omitempty"`
 	// Where describes the step container for messages. It defaults to Task.Where.
 	Where string `json:"where,omitempty"`
 }

@@ -11,16 +11,17 @@ import (
 )
 
 // becomeJobUser makes the job's user the owner of the checkout if Task.Chown is set, and switches this process to
-// Task.User if that is set. It resolves Task.User by the same rules as the engine.
+// Task.User if that is set.
 func (r *run) becomeJobUser() exitResult {
 	account := &passwd.ExecUser{Uid: os.Geteuid(), Gid: os.Getegid()}
 	if r.task.User != "" {
 		var err error
-		account, err = passwd.GetExecUserPath(r.task.User, &passwd.ExecUser{Home: "/"}, "/etc/passwd", "/etc/group")
-		if err != nil {
-			return configError("%s has USER %s: %v; add the user to the image, or use a number",
-				r.task.where(), r.task.User, err)
+		if account, err = lookupUser(r.task.User); err != nil {
+			return configError("%s", r.unknownUserMessage(r.task.User, err))
 		}
+	}
+	if res := r.startUserAgents(); !passed(res) {
+		return res
 	}
 	if r.task.Chown {
 		if err := r.initOwnership(user{UID: account.Uid, GID: account.Gid}); err != nil {
@@ -33,10 +34,25 @@ func (r *run) becomeJobUser() exitResult {
 	if err := switchUser(account); err != nil {
 		return internalError("switch to user %s: %v", r.task.User, err)
 	}
-	if !r.task.KeepHome && lookupEnv(r.task.Env, "HOME") == "" { // the engine has set HOME to root's home directory
-		r.host.env = mergeEnv(r.host.env, []string{"HOME=" + account.Home})
-	}
+	r.host.env = r.envOf(account)
 	return exitResult{status: fsm.Passed}
+}
+
+// lookupUser resolves a value of USER by the same rules as the engine.
+func lookupUser(name string) (*passwd.ExecUser, error) {
+	return passwd.GetExecUserPath(name, &passwd.ExecUser{Home: "/"}, "/etc/passwd", "/etc/group")
+}
+
+func (r *run) unknownUserMessage(name string, err error) string {
+	return fmt.Sprintf("%s cannot run as USER %s: %v; add the user to the image, or use a number", r.task.where(), name, err)
+}
+
+// envOf returns the steps' common environment for a user. The engine has set HOME to root's home directory.
+func (r *run) envOf(account *passwd.ExecUser) []string {
+	if r.task.KeepHome || lookupEnv(r.task.Env, "HOME") != "" {
+		return r.host.env
+	}
+	return mergeEnv(r.host.env, []string{"HOME=" + account.Home})
 }
 
 // switchUser permanently changes the user and groups of all threads. The kernel clears the capabilities when the

@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/dockerproxy"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -23,6 +24,7 @@ func superviseCommand() *cobra.Command {
 		shell     bool
 		chown     bool
 		empty     bool
+		proxy     bool
 	)
 	cmd := &cobra.Command{
 		Use:    "supervise DIR",
@@ -31,6 +33,9 @@ func superviseCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// In a dynamically linked binary, the C library's resolver would load plugins from the job's image.
 			net.DefaultResolver.PreferGo = true
+			if proxy {
+				return dockerproxy.Main(cmd.Context(), args[0])
+			}
 			if !guard && !shell && !chown && !empty && satellite == "" {
 				if code, kept := supervise.Linger(cmd.Context(), args[0]); kept {
 					return exit.Error{Code: code}
@@ -69,5 +74,6 @@ func superviseCommand() *cobra.Command {
 		"serve a shell session on standard input and output; an empty DIR uses the current environment")
 	cmd.Flags().BoolVar(&chown, "chown", false, "change the owner of the files in DIR, as requested on standard input")
 	cmd.Flags().BoolVar(&empty, "empty", false, "delete the contents of DIR")
+	cmd.Flags().BoolVar(&proxy, "docker-proxy", false, "serve a job's Docker socket in DIR")
 	return cmd
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/dockerproxy"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -32,6 +33,11 @@ func main() {
 		}
 	case len(args) == 4 && args[0] == "supervise" && args[1] == "--satellite":
 		os.Exit(supervise.StepContainer(context.Background(), args[2], args[3], os.Environ()))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--docker-proxy":
+		if err := dockerproxy.Main(context.Background(), args[2]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 	default:
 		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --chown | --satellite NAME] DIR")
 		os.Exit(2)

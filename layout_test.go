@@ -29,7 +29,7 @@ var mayImport = map[string]string{
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		internal/remoteexec internal/doctor internal/settings internal/storage runner
 		internal/importer internal/importer/draft internal/importer/source
-		internal/contexts internal/tlstrust`,
+		internal/contexts internal/tlstrust junit`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",
 	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
@@ -45,6 +45,7 @@ var mayImport = map[string]string{
 	"internal/node": `access agent api blob internal/history cluster internal/discovery
 		internal/acme internal/connector internal/forge internal/https internal/tlstrust
 		executor fsm heads inbox internal/backoff internal/errmark
+		internal/trigger
 		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos
 		internal/signin`,
@@ -100,6 +101,7 @@ var mayImport = map[string]string{
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
 		pipeline internal/frame internal/remoteexec internal/textfile`,
 	"internal/remoteexec": "internal/frame",
+	"internal/trigger":    "fsm internal/backoff",
 	"internal/frame":      "",
 	"internal/script":     "",
 	"checkout":            "bundle fsm internal/atomicfile internal/cabundle internal/gitversion internal/oneline pipeline",

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"path"
 	"strconv"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -22,6 +23,7 @@ type ArtifactList struct {
 	Name      string        `json:"name"`
 	Attempt   int           `json:"attempt"`
 	Artifacts fsm.Artifacts `json:"artifacts"`
+	Selected  string        `json:"selected,omitempty" doc:"Name of the artifact whose files are listed; absent if all are"`
 	Files     []Artifact    `json:"files" doc:"Files in archive order, without directories; at most 10,000"`
 	More      bool          `json:"more,omitempty" doc:"True if the list is truncated; the archive contains all files"`
 }
@@ -47,7 +49,11 @@ func (h *artifactHandler) register(reg *registrar) {
 		Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listArtifacts)
 	registerDownload(reg, "artifact-archive", "/jobs/{id}/artifacts/archive",
-		"Download all artifacts of a job as a tar.zst archive", h.sendArchive)
+		"Download all artifacts of a job as a tar.zst archive", h.sendArchive,
+		&huma.Param{
+			Name: "name", In: "query", Schema: &huma.Schema{Type: "string"},
+			Description: "Download only the files of the artifact with this name",
+		})
 	registerDownload(reg, "artifact-file", "/jobs/{id}/artifacts/file", "Download one artifact of a job", h.sendArtifact,
 		&huma.Param{
 			Name: "path", In: "query", Required: true, Schema: &huma.Schema{Type: "string"},
@@ -75,7 +81,8 @@ func registerDownload(reg *registrar, id, path, summary string, handle http.Hand
 }
 
 // artifactsOf returns the artifacts of attempt n of a job. If n is 0, it uses the latest attempt that has artifacts.
-func artifactsOf(s *fsm.State, id string, n int) (*ArtifactList, error) {
+// If name is not empty, they must include that artifact.
+func artifactsOf(s *fsm.State, id string, n int, name string) (*ArtifactList, error) {
 	j, err := findJob(s, id)
 	if err != nil {
 		return nil, err
@@ -94,11 +101,31 @@ func artifactsOf(s *fsm.State, id string, n int) (*ArtifactList, error) {
 		return nil, problem(http.StatusGone, CodeGone,
 			"the artifacts of job %s expired at %s", j.ID, found.Artifacts.ExpireAt.Format("2006-01-02 15:04:05 MST"))
 	}
+	if _, ok := found.Artifacts.Find(name); name != "" && !ok {
+		return nil, problem(http.StatusNotFound, CodeNotFound, "job %s has no artifact named %.100q: %s",
+			j.ID, name, artifactNames(&found.Artifacts))
+	}
+	found.Selected = name
 	return found, nil
 }
 
+// artifactNames describes the names of a job's artifacts, for an error message.
+func artifactNames(a *fsm.Artifacts) string {
+	var names []string
+	for _, named := range a.Named {
+		names = append(names, named.Name)
+	}
+	if len(names) == 0 {
+		return "its artifacts have no names"
+	}
+	return "it has " + strings.Join(names, ", ")
+}
+
+// subsets returns the names of the selected artifacts, or nil if all are selected.
+func (l *ArtifactList) subsets() []string { return strings.Fields(l.Selected) }
+
 func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput) (*struct{ Body ArtifactList }, error) {
-	list, err := artifactsOf(stateOf(ctx), in.ID, in.Attempt)
+	list, err := artifactsOf(stateOf(ctx), in.ID, in.Attempt, in.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +136,7 @@ func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput)
 	defer func() { _ = f.Close() }()
 	list.Files = []Artifact{}
 	err = archive.Each(ctx, f, archiveLimits, func(e archive.Entry, _ io.Reader) error {
-		if e.Mode.IsDir() {
+		if e.Mode.IsDir() || !e.In(list.subsets()) {
 			return nil
 		}
 		if len(list.Files) == maxListedFiles {
@@ -155,7 +182,7 @@ func (h *artifactHandler) openRequested(w http.ResponseWriter, r *http.Request) 
 			return nil, nil, false
 		}
 	}
-	if list, err = artifactsOf(stateOf(r.Context()), r.PathValue("id"), n); err == nil {
+	if list, err = artifactsOf(stateOf(r.Context()), r.PathValue("id"), n, r.URL.Query().Get("name")); err == nil {
 		f, err = h.fetchArchive(r.Context(), list)
 	}
 	if err != nil {
@@ -171,6 +198,15 @@ func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer func() { _ = f.Close() }()
+	if list.Selected != "" {
+		setDownloadHeaders(w, fmt.Sprintf("%s-%d-%s.tar.zst", list.Job, list.Attempt, list.Selected), 0)
+		w.Header().Del("Content-Length") // unknown until the files are compressed again
+		if err := archive.Filter(r.Context(), w, f, list.subsets(), archiveLimits); err != nil {
+			h.log.Debug("sending artifact archive failed", "job", list.Job, "error", err)
+			panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated archive as complete
+		}
+		return
+	}
 	setDownloadHeaders(w, fmt.Sprintf("%s-%d.tar.zst", list.Job, list.Attempt), list.Artifacts.Archive.Size)
 	if _, err := io.Copy(w, f); err != nil {
 		h.log.Debug("sending artifact archive failed", "job", list.Job, "err", err)
@@ -222,4 +258,5 @@ type artifactsInput struct {
 	ReadInput
 	ID      string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
 	Attempt int    `query:"attempt" minimum:"0" doc:"Attempt number; defaults to the latest attempt that has artifacts"`
+	Name    string `query:"name" maxLength:"100" doc:"List only the files of the artifact with this name"`
 }

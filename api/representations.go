@@ -23,6 +23,7 @@ type Build struct {
 	Cause       fsm.Cause         `json:"cause,omitempty"`
 	Reason      string            `json:"reason,omitempty" doc:"Human-readable reason why the build did not pass"`
 	RetryOf     fsm.BuildID       `json:"retry_of,omitempty"`
+	TriggeredBy *TriggeredBy      `json:"triggered_by,omitempty" doc:"Job of another repository that started the build"`
 	Merge       fsm.Merge         `json:"merge,omitzero" doc:"Set if the pull request is built as its merge result"`
 	Inputs      map[string]string `json:"inputs,omitempty"`
 	CanceledBy  string            `json:"canceled_by,omitempty"`
@@ -71,8 +72,9 @@ type Job struct {
 	Node       fsm.NodeID          `json:"node,omitempty" doc:"Node of the current attempt"`
 	CanceledBy string              `json:"canceled_by,omitempty"`
 	ApprovedBy string              `json:"approved_by,omitempty"`
-	Of         string              `json:"of,omitempty" doc:"Name of the job in the pipeline file, if a matrix expanded it into several jobs"`
+	Of         string              `json:"of,omitempty" doc:"Name of the job in the pipeline file, if matrix or parallel expanded it into several jobs"`
 	Matrix     map[string]string   `json:"matrix,omitempty"`
+	Trigger    *Trigger            `json:"trigger,omitempty" doc:"Set if the job starts a build of another repository instead of running steps"`
 	Allowed    bool                `json:"allow_failure,omitempty" doc:"True if the build continues when this job fails or errors"`
 	Group      string              `json:"group,omitempty" doc:"Concurrency group"`
 	Waiting    []string            `json:"waiting,omitempty" doc:"Steps that are awaiting approval"`
@@ -155,6 +157,7 @@ func buildView(b *fsm.Build) Build {
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,
 		EndedAt: b.EndedAt, Links: ForgeLinksOf(c), Verification: b.Verification, CountsAsManual: b.CountsAsManual,
 		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,
+		TriggeredBy: triggeredByView(b),
 	}
 }
 
@@ -187,7 +190,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 	if spec := j.Spec; spec != nil {
 		resources := spec.Resources
 		v.Image, v.Labels, v.Resources, v.Needs = spec.Image, spec.Labels, &resources, spec.Needs
-		v.Of, v.Matrix = spec.Of, spec.Matrix
+		v.Of, v.Matrix, v.Trigger = spec.Of, spec.Matrix, triggerView(j)
 		v.Allowed = spec.AllowFailure && (j.Status != fsm.Errored || j.Allowed())
 		if spec.Concurrency != nil {
 			v.Group = spec.Concurrency.Group

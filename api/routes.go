@@ -32,7 +32,7 @@ func (s *Server) addBuildRoutes() {
 	config, deps := s.config, s.deps
 	builds := &buildHandler{
 		responder: s.responder, state: deps.State, proposer: s.proposals, checkCommit: config.Check,
-		resolver: &refResolver{refs: deps.Refs, commits: &commitReader{local: deps.ReadCommit, peers: s.peers}},
+		resolver: s.resolver,
 	}
 	builds.register(s.reg)
 	builds.resolver.register(s.reg)

@@ -44,6 +44,7 @@ type Server struct {
 	backupRunning atomic.Bool
 	indexes       *logIndexCache
 	inputs        *inputHandler
+	resolver      *refResolver
 }
 
 // Authentication failures allowed per client address before it is rate limited.
@@ -93,6 +94,7 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 	s.inputs = &inputHandler{
 		state: deps.State, cluster: deps.Cluster, peers: s.peers, readFile: deps.Inputs, now: config.Now,
 	}
+	s.resolver = &refResolver{refs: deps.Refs, commits: &commitReader{local: deps.ReadCommit, peers: s.peers}}
 	s.addRoutes()
 	return s, nil
 }

@@ -13,7 +13,7 @@ import (
 func isExclusion(name string) bool { return strings.HasPrefix(name, "!") }
 
 // exclusions returns the patterns that apply to Paths[i]: Exclude, and the exclusions after it in Paths.
-func (o PackOptions) exclusions(i int) ([]string, error) {
+func (o Subset) exclusions(i int) ([]string, error) {
 	patterns := slices.Clone(o.Exclude)
 	for _, name := range o.Paths[i+1:] {
 		if isExclusion(name) {

@@ -26,6 +26,8 @@ type PackOptions struct {
 	Paths []string
 	// Exclude lists patterns of entry names to omit. Excluding a directory also excludes its contents.
 	Exclude []string
+	// Subsets replaces Paths and Exclude if the files are to be selectable by name. HardLinks must then be false.
+	Subsets []Subset
 	// Limit is the maximum total size of the files in bytes; zero means no limit.
 	Limit int64
 	// MaxFiles is the maximum number of entries. Default: 1,000,000.
@@ -46,6 +48,8 @@ type Entry struct {
 	Mode    fs.FileMode `json:"mode"` // includes the type bits
 	ModTime time.Time   `json:"mod_time"`
 	Link    string      `json:"link,omitempty"` // target of a symbolic or hard link
+	// Subsets holds the names of the subsets that the entry belongs to, separated by commas.
+	Subsets string `json:"subsets,omitempty"`
 }
 
 // Summary describes an archive's contents.
@@ -275,6 +279,9 @@ func copyAll(ctx context.Context, w io.Writer, r io.Reader, size int64) error {
 
 func (e *Entry) header() *tar.Header {
 	h := &tar.Header{Name: e.Path, Mode: int64(e.Mode & modeBits), ModTime: e.ModTime, Linkname: e.Link}
+	if e.Subsets != "" {
+		h.PAXRecords = map[string]string{subsetsRecord: subsetsPrefix + e.Subsets}
+	}
 	switch {
 	case e.Mode.IsDir():
 		h.Typeflag, h.Name = tar.TypeDir, e.Path+"/"

@@ -114,7 +114,7 @@ func (r *reader) next() (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	if r.names += int64(len(e.Path) + len(e.Link)); r.names > r.limits.Names {
+	if r.names += int64(len(e.Path) + len(e.Link) + len(e.Subsets)); r.names > r.limits.Names {
 		return Entry{}, fmt.Errorf("%w: the names of %d entries exceed the limit of %d bytes", ErrTooLarge, r.count, r.limits.Names)
 	}
 	if e.Size > r.limits.Bytes-r.bytes {
@@ -155,6 +155,7 @@ func (r *reader) wrapError(err error) error {
 // entryOf converts a tar header, and rejects any that Pack would not write.
 func entryOf(h *tar.Header) (Entry, error) {
 	e := Entry{Path: strings.TrimSuffix(h.Name, "/"), Mode: fs.FileMode(h.Mode) & modeBits, ModTime: h.ModTime}
+	e.Subsets = subsetsOf(h)
 	switch h.Typeflag {
 	case tar.TypeReg:
 		e.Size = h.Size

@@ -20,6 +20,7 @@ type match struct {
 	// follow is set if the path asks for the contents of a symbolic link to a directory.
 	follow  bool
 	exclude []string // the patterns that apply to the path
+	subset  string   // the name of the path's subset, if any
 }
 
 // split returns the directory to open for the match, and the match's name in it.

@@ -20,6 +20,8 @@ type UnpackOptions struct {
 	// Paths are the paths that the archive was packed from. Unpack writes nowhere else. If Paths is empty, Unpack
 	// may write anywhere under Root, and only there.
 	Paths []string
+	// Subsets names the subsets to extract. If it is empty, all entries are extracted.
+	Subsets []string
 	// OutsideLinks allows symbolic links to point anywhere. Set it only inside a job's container, where the job
 	// could create such links itself. Without it, a link that leaves its destination is ErrUnsafe.
 	OutsideLinks bool
@@ -174,6 +176,9 @@ func (u *unpacker) entries(ctx context.Context) error {
 		}
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return err
+		}
+		if !e.In(u.opts.Subsets) {
+			continue
 		}
 		if err := u.entry(ctx, e); err != nil {
 			return fmt.Errorf("%s: %w", e.Path, err)

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,10 @@ type walker struct {
 	entered map[string]bool      // directories that the paths lead through, by entry name
 	linked  map[fileID]string    // first entry name of each file with hard links
 	emit    func(it *item) error // passes an entry to the readers and the writer
+
+	subset         string            // the subset of the current match
+	subsets        map[string]string // Entry.Subsets by entry name; nil unless there are several subsets
+	findingSubsets bool              // the walk only fills subsets
 }
 
 // walk sends the entries matched by the paths to the readers and the writer.
@@ -52,25 +57,21 @@ func (p *packer) walk(ctx context.Context) error {
 // packPaths packs the matches of all paths. It selects every match first, so that it knows which symbolic links the
 // paths lead through.
 func (w *walker) packPaths() error {
+	subsets := w.opts.Subsets
+	if len(subsets) == 0 {
+		subsets = []Subset{{Paths: w.opts.Paths, Exclude: w.opts.Exclude}}
+	}
 	var matches []match
-	for i, name := range w.opts.Paths {
-		if isExclusion(name) {
-			continue
-		}
-		exclude, err := w.opts.exclusions(i)
+	for _, subset := range subsets {
+		found, err := w.selectSubset(subset)
 		if err != nil {
 			return err
 		}
-		found, err := w.selectPath(name)
-		if err != nil {
+		matches = append(matches, found...)
+	}
+	if len(subsets) > 1 {
+		if err := w.findSubsets(matches); err != nil {
 			return err
-		}
-		for _, m := range found {
-			m.exclude = exclude
-			matches = append(matches, m)
-			for dir, _ := m.split(); dir != "."; dir = path.Dir(dir) {
-				w.entered[m.place.entryName(dir)] = true
-			}
 		}
 	}
 	for _, m := range matches {
@@ -81,9 +82,34 @@ func (w *walker) packPaths() error {
 	return nil
 }
 
+// selectSubset returns the matches of a subset's paths.
+func (w *walker) selectSubset(subset Subset) (matches []match, err error) {
+	for i, name := range subset.Paths {
+		if isExclusion(name) {
+			continue
+		}
+		exclude, err := subset.exclusions(i)
+		if err != nil {
+			return nil, err
+		}
+		found, err := w.selectPath(name)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range found {
+			m.exclude, m.subset = exclude, subset.Name
+			matches = append(matches, m)
+			for dir, _ := m.split(); dir != "."; dir = path.Dir(dir) {
+				w.entered[m.place.entryName(dir)] = true
+			}
+		}
+	}
+	return matches, nil
+}
+
 // match packs one match.
 func (w *walker) match(m match) error {
-	w.place, w.exclude = m.place, m.exclude
+	w.place, w.exclude, w.subset = m.place, m.exclude, m.subset
 	if w.inExcludedDir(m.rel) {
 		return nil
 	}
@@ -147,8 +173,13 @@ func (w *walker) entry(parent *sharedDir, base, name string, info fs.FileInfo) (
 	if w.seen[name] || w.entered[name] && info.Mode()&fs.ModeSymlink != 0 {
 		return nil
 	}
+	if w.findingSubsets {
+		w.addToSubset(name)
+		return nil
+	}
 	w.seen[name] = true
 	it := &item{base: base, Entry: Entry{Path: name, Mode: info.Mode() & (fs.ModeType | modeBits), ModTime: info.ModTime()}}
+	it.Subsets = cmp.Or(w.subsets[name], w.subset)
 	switch {
 	case info.IsDir():
 	case info.Mode()&fs.ModeSymlink != 0:

@@ -36,7 +36,12 @@ func (d *Docker) prepare(s *attemptSetup) error {
 			spec.Steps[i].Missing = &supervise.Missing{Cause: unavailable.Cause, Message: unavailable.Message}
 		}
 	}
-	var err error
+	// The directory of the sockets is the only one besides the workspace that step containers mount too.
+	err := prepareSplit(t, &spec, filepath.Join(t.Dir, supervise.SocketsDir), spec.SocketDir,
+		binaryCommand(len(d.libraries) > 0))
+	if err != nil {
+		return err
+	}
 	if spec.Chown, err = prepareOwnership(s); err != nil {
 		return fmt.Errorf("prepare workspace: %w", err)
 	}

@@ -23,14 +23,18 @@ func (d *Docker) superviseCommand(args ...string) []string {
 	return superviseCommand(len(d.libraries) > 0, args...)
 }
 
-// superviseCommand returns the command line of `narwhal supervise`. A dynamically linked binary is started through
-// the host's loader, because the image may have another C library, or none.
+// superviseCommand returns the command line of `narwhal supervise`.
 func superviseCommand(dynamic bool, args ...string) []string {
-	var command []string
+	return append(append(binaryCommand(dynamic), "supervise"), args...)
+}
+
+// binaryCommand returns the command line that starts narwhal in a container. A dynamically linked binary is started
+// through the host's loader, because the image may have another C library, or none.
+func binaryCommand(dynamic bool) []string {
 	if dynamic {
-		command = []string{containerLoader, "--library-path", containerLibDir}
+		return []string{containerLoader, "--library-path", containerLibDir, containerBinary}
 	}
-	return append(append(command, containerBinary, "supervise"), args...)
+	return []string{containerBinary}
 }
 
 // binaryMounts returns the mounts that superviseCommand needs.

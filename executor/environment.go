@@ -51,6 +51,7 @@ var identityVars = []string{"NARWHAL_NODE_ID", "NARWHAL_JOB", "NARWHAL_ATTEMPT",
 func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, logLimit int64) supervise.Task {
 	spec := t.Work.Spec
 	reserved := builtinEnv(t)
+	maps.Copy(reserved, spec.Shard.Variables())
 	env := make(map[string]string)
 	maps.Copy(env, t.Work.Variables)
 	maps.Copy(env, spec.Env)
@@ -115,8 +116,8 @@ func artifacts(spec *pipeline.Artifacts) *supervise.Artifacts {
 	if spec == nil {
 		return nil
 	}
-	a := &supervise.Artifacts{Paths: spec.Paths, Exclude: spec.Exclude, When: spec.When, JUnit: spec.JUnit}
-	if len(a.Paths) > 0 {
+	a := &supervise.Artifacts{Paths: spec.Paths, Exclude: spec.Exclude, When: spec.When, JUnit: spec.JUnit, Named: spec.Named}
+	if len(a.Paths) > 0 || len(a.Named) > 0 {
 		a.File = ArtifactsFile
 	}
 	if len(a.JUnit) > 0 {

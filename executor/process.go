@@ -153,6 +153,9 @@ func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Ap
 		return nodeLost(fsm.Outcome{}, err.Error()), nil
 	}
 	spec := supervisorTask(t, t.Workspace, env, p.cfg.Grace, p.cfg.LogLimit)
+	if err := p.prepareSplit(t, &spec); err != nil {
+		return nodeLost(fsm.Outcome{}, err.Error()), nil
+	}
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
 	spec.Where = fmt.Sprintf("node %s", t.Node)
 	spec.SecretValues, spec.Desk = t.Secrets, approvals
@@ -189,7 +192,7 @@ func setCgroupPrelude(spec *supervise.Task, dirs []string) {
 	for _, dir := range dirs {
 		fmt.Fprintf(&script, "echo $$ > '%s/cgroup.procs'; ", dir)
 	}
-	spec.Prelude = script.String()
+	spec.Prelude += script.String()
 }
 
 // Adopt never resumes an attempt, because its supervisor ended with the narwhal process. The steps may still be

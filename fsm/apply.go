@@ -163,6 +163,8 @@ func (tx *txn) apply(c *Command) Result {
 		return Result{Err: tx.expireAttempt(c.ExpireAttempt)}
 	case c.MoveAttempt != nil:
 		return Result{Err: tx.moveAttempt(c.MoveAttempt)}
+	case c.TriggerBuild != nil:
+		return tx.triggerBuild(c.TriggerBuild)
 	case c.FireSchedule != nil:
 		return tx.fireSchedule(c.FireSchedule)
 	case c.AddRepo != nil, c.ChangeRepo != nil, c.ObserveRepo != nil, c.RenameRepo != nil, c.RemoveRepo != nil:

@@ -105,10 +105,13 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 // in b.Jobs and b.Open.
 func (tx *txn) addJob(b *Build, j *Job) {
 	j.Status, j.NeedsApprover = Blocked, tx.needsApprover(j)
+	tx.pinDurations(j)
 	tx.putJob(j)
 	switch {
 	case j.Spec.Skip != "":
 		tx.endJob(j, Outcome{Status: Skipped, Message: j.Spec.Skip})
+		return
+	case tx.cancelIfSiblingFailed(j):
 		return
 	case len(j.Needs) > 0:
 		tx.emitJob(b, j)
@@ -189,6 +192,7 @@ func (tx *txn) endBuild(b *Build) {
 	tx.putBuild(&next)
 	tx.emitBuild(&next)
 	tx.recordBuild(&next, TimelineEnded)
+	tx.endUpstream(&next)
 }
 
 // severity ranks job statuses. A build gets the status of its most severe job.

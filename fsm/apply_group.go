@@ -114,6 +114,7 @@ func (tx *txn) stopJob(j *Job, by string, replacedBy BuildID) {
 	next.CanceledBy, next.ReplacedBy = by, replacedBy
 	if j.Status.Placed() {
 		tx.putJob(&next) // its node stops it and reports the result
+		tx.stopDownstream(&next, next.Downstream)
 		return
 	}
 	tx.conclude(&next, canceledOutcome(by, replacedBy))

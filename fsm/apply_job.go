@@ -13,7 +13,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	if !ok {
 		return ErrUnknownJob
 	}
-	if j.Status != Queued || c.N != len(j.Attempts)+1 {
+	if j.Status != Queued || c.N != len(j.Attempts)+1 || j.IsTrigger() {
 		return ErrNotQueued
 	}
 	n, ok := tx.nodes.Get([]byte(c.Node))
@@ -45,7 +45,14 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	})
 	tx.reserve(c.Node, j.Request(), 1)
 	tx.putJob(&next)
-	b := tx.acquireBuildSlot(tx.buildOf(&next), &next)
+	tx.emitJob(tx.startBuild(&next), &next)
+	tx.recordAttempt(&next, TimelineAssigned)
+	return nil
+}
+
+// startBuild updates and returns the build of a job that has left the queue.
+func (tx *txn) startBuild(j *Job) *Build {
+	b := tx.acquireBuildSlot(tx.buildOf(j), j)
 	if b.StartedAt.IsZero() {
 		started := *b
 		started.StartedAt, started.Status = tx.now, Running
@@ -53,9 +60,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 		tx.emitBuild(&started)
 		b = &started
 	}
-	tx.emitJob(b, &next)
-	tx.recordAttempt(&next, TimelineAssigned)
-	return nil
+	return b
 }
 
 // CountsAsPassed reports whether an ended job counts as passed for its dependents and its build. A canceled or
@@ -208,6 +213,7 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	a.Waiting = nil
 	a.PeakMemory, a.CPUTime, a.Tests, a.Artifacts = o.PeakMemory, o.CPUTime, tx.trimReport(j, o.Tests), o.Artifacts
 	tx.release(j, a)
+	tx.recordDurations(j, o.Durations)
 }
 
 // requeueForRetry requeues a job whose attempt has ended, if the retry policy allows it, and reports whether it did.
@@ -229,7 +235,9 @@ func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 
 // conclude ends a job with the outcome of its last attempt, or as canceled if a cancellation was requested.
 func (tx *txn) conclude(j *Job, o Outcome) {
-	if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil || j.CanceledAlone) {
+	if j.FailedSibling != "" {
+		o = failFastOutcome(j, o)
+	} else if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil || j.CanceledAlone) {
 		o = canceledOutcome(j.CanceledBy, j.ReplacedBy)
 	} else if o.Cause == CauseNodeLost && j.Losses() >= maxNodeLosses {
 		o.Message = msgQuarantined.format(tx.version, j.Losses(), o.Message)
@@ -255,6 +263,7 @@ func (tx *txn) endJob(j *Job, o Outcome) {
 	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
 	if j.Kind == KindRun {
 		tx.wakeDependents(&b, j)
+		tx.cancelSiblings(j)
 	}
 	if last := tx.buildOf(j); last.Open == 0 && !last.Status.Terminal() {
 		tx.endBuild(last)

@@ -56,7 +56,7 @@ func checkNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome) {
 		switch {
 		case !ok || !need.Status.Terminal():
 			open = true
-		case j.Spec.When.On == pipeline.OnSuccess && !need.CountsAsPassed():
+		case j.Spec.When.On == pipeline.OnSuccess && !j.satisfiedBy(need):
 			return unrunnable, unmetNeedOutcome(need, version)
 		}
 	}
@@ -67,6 +67,11 @@ func checkNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome) {
 		return unrunnable, Outcome{Status: Skipped, Message: msgNoDependencyFailed.format(version)}
 	}
 	return runnable, Outcome{}
+}
+
+// satisfiedBy reports whether an ended dependency lets a job run that requires success.
+func (j *Job) satisfiedBy(need *Job) bool {
+	return need.CountsAsPassed() || need.Status == Skipped && j.Spec.NeedOf(need.Spec).Optional
 }
 
 // unmetNeedOutcome returns the outcome of a job that required need to pass.

@@ -193,6 +193,9 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 			return fmt.Errorf("%w: build %d", ErrRepoBusy, j.ID.Build)
 		}
 	}
+	if j := tx.awaitingDownstream(r.Name); j != nil {
+		return fmt.Errorf("%w: build %d", ErrRepoBusy, j.ID.Build)
+	}
 	for _, b := range tx.buildsOfRepo(r.Name) {
 		tx.stopBuild(b, c.By, 0) // ends it, because no job is placed, and replaces its pending commit status
 	}

@@ -47,7 +47,7 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 	for _, src := range open {
 		tx.addJob(&next, &Job{
 			ID: JobID{Build: b.ID, Seq: src.ID.Seq}, Name: src.Name, Kind: src.Kind, Repo: src.Repo,
-			Spec: src.Spec, Needs: src.Needs, Priority: src.Priority,
+			Spec: src.Spec, Needs: src.Needs, Priority: src.Priority, Durations: src.Durations,
 		})
 	}
 	tx.enterGroups(b.ID)

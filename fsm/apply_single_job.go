@@ -64,8 +64,9 @@ func (tx *txn) checkJobRetry(old *Build, seq uint32) error {
 	return nil
 }
 
-// jobsToRerun returns the Seq of each job that runs again when one job of old is retried: the job, its direct and
-// indirect dependents, and the dependencies whose artifacts they need but which have expired.
+// jobsToRerun returns the Seq of each job that runs again when one job of old is retried: the job, the siblings
+// that its failure canceled, their direct and indirect dependents, and the dependencies whose artifacts they need but
+// which have expired.
 func (tx *txn) jobsToRerun(old *Build, seq uint32) map[uint32]bool {
 	jobs := make([]*Job, old.Jobs)
 	for i := range old.Jobs {
@@ -76,6 +77,11 @@ func (tx *txn) jobsToRerun(old *Build, seq uint32) map[uint32]bool {
 	add := func(seq uint32) {
 		if !rerun[seq] {
 			rerun[seq], list = true, append(list, seq)
+		}
+	}
+	for _, j := range jobs {
+		if j.Cause == CauseFailFast && j.siblingOf(jobs[seq]) && jobs[seq].failsFast() {
+			add(j.ID.Seq)
 		}
 	}
 	for i := 0; i < len(list); i++ {

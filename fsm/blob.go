@@ -29,6 +29,25 @@ type Artifacts struct {
 	Files    int       `json:"files"`
 	Bytes    int64     `json:"bytes"` // total size of the files
 	ExpireAt time.Time `json:"expire_at,omitzero"`
+	// Named lists the named artifacts that have files. They are subsets of the archive, and may overlap.
+	Named []NamedArtifact `json:"named,omitempty" since:"9"`
+}
+
+// NamedArtifact describes the files in an archive that have one name.
+type NamedArtifact struct {
+	Name  string `json:"name"`
+	Files int    `json:"files"`
+	Bytes int64  `json:"bytes"` // total size of the files
+}
+
+// Find looks up a named artifact.
+func (a *Artifacts) Find(name string) (NamedArtifact, bool) {
+	for _, named := range a.Named {
+		if named.Name == name {
+			return named, true
+		}
+	}
+	return NamedArtifact{}, false
 }
 
 // Expired reports whether an attempt's artifacts may be deleted: their expiry time has passed, and their build has

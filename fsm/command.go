@@ -82,6 +82,8 @@ type Command struct {
 
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
+	TriggerBuild *TriggerBuild `cbor:"220,keyasint,omitempty" since:"9"`
+
 	ChangeHistory *ChangeHistory `cbor:"85,keyasint,omitempty" since:"7"`
 }
 
@@ -151,6 +153,8 @@ type Outcome struct {
 	Summary string            `json:"summary,omitempty" since:"9" optional:"true"`
 	// Generated is the pipeline file that a job with "generate" wrote; see pipeline.PackGenerated.
 	Generated []byte `json:"generated,omitempty" since:"9"`
+	// Durations holds the test durations of a parallel job. They are stored in its repository, not in the attempt.
+	Durations DurationTable `json:"durations,omitempty" since:"9" optional:"true"`
 
 	// Plan is the result of a plan job: the build's jobs. It is set only if Status is Passed.
 	Plan *pipeline.Pipeline `json:"plan,omitempty"`

@@ -39,6 +39,8 @@
 // dependents and for its build. In plans from older versions, allow_failure
 // covers only failures.
 //
+// A trigger job is never placed. It goes from Queued to Running when it starts its build (trigger.go).
+//
 // A build is Queued until its plan job is placed, and Running until its last job
 // has ended. After that it never changes. A build awaits approval while all its
 // open jobs are held or blocked behind held jobs. Re-running the failed jobs or one job

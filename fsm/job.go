@@ -40,6 +40,8 @@ type Job struct {
 	// CanceledAlone is true if a user canceled this job and not its build. The job then ends as canceled even if its
 	// attempt passes before the node has stopped it, so that its dependents do not run.
 	CanceledAlone bool `json:"canceled_alone,omitempty"`
+	// FailedSibling is the name of the job whose failure canceled this one through fail_fast, if any.
+	FailedSibling string `json:"failed_sibling,omitempty"`
 	// ReplacedBy is the newer build in the same concurrency group that canceled the job, if any.
 	ReplacedBy BuildID `json:"replaced_by,omitempty"`
 	// ApprovedBy is the user who approved the held job.
@@ -50,6 +52,11 @@ type Job struct {
 	Privileged bool `json:"privileged,omitempty"`
 	// RejectedBy is the user who rejected the held job.
 	RejectedBy string `json:"rejected_by,omitempty"`
+
+	// Downstream is the build that a trigger job has started, or 0.
+	Downstream BuildID `json:"downstream,omitempty"`
+	// Durations is set in the first job of a parallel job; see State.Durations.
+	Durations *DurationRecord `json:"durations,omitempty"`
 
 	// TakenFrom is the job of an earlier build whose result was reused when only some jobs were re-run. It is
 	// nil if the job was not reused. Until the logs of its attempts are sealed, they are stored under that job's ID.

@@ -35,4 +35,6 @@ const (
 	ReasonCapability  ReasonCode = "capability"   // the node's --allow lacks a capability that the job needs
 	ReasonDenied      ReasonCode = "denied"       // a rule forbids the job to run
 	ReasonFits        ReasonCode = "fits"         // the job fits; it is next, or other jobs are ahead of it
+
+	ReasonDownstream ReasonCode = "downstream" // a trigger job is starting its build, or waiting for it
 )

@@ -38,6 +38,9 @@ type Repo struct {
 	// Link is set if the repository is cloned with the credentials of its connected forge.
 	Link *ForgeLink `json:"link,omitempty"`
 
+	// Durations holds the test durations of its parallel jobs, the most recently updated first.
+	Durations []*DurationRecord `json:"durations,omitempty"`
+
 	// PollError is the error of the last poll, if it failed, and PollFailedAt is when the polls began to fail.
 	PollError    string    `json:"poll_error,omitempty"`
 	PollFailedAt time.Time `json:"poll_failed_at,omitzero"`

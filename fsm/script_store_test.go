@@ -94,6 +94,9 @@ func (env *scriptEnv) extendedCommand(f []string, arg func(int) string, opt line
 			Ref: env.ref(arg(1), opt), Bytes: bytes, Log: Blob{Digest: arg(3), Size: 1, Holders: holders(arg(4))},
 		}}
 	}
+	if c, ok := env.triggerCommand(f, arg, opt); ok {
+		return c
+	}
 	if c, ok := env.notificationCommand(f, arg, opt); ok {
 		return c
 	}
@@ -276,7 +279,9 @@ func applyJobOption(j *pipeline.Job, text string) {
 	case "retry": // retry=MAX[/CLASS+…][/EXIT+…][/BACKOFF]
 		j.Retry = parseRetry(parts)
 	default:
-		panic("unknown job option " + text)
+		if !applyGraphOption(j, name, value) {
+			panic("unknown job option " + text)
+		}
 	}
 }
 

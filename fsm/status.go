@@ -45,4 +45,7 @@ const (
 	CauseDenied    Cause = "denied"     // its environment or one of its secrets refused the build
 	CauseReplaced  Cause = "replaced"   // a newer build in its concurrency group or on its ref replaced it
 	CauseSkipped   Cause = "skipped"    // the commit message has a marker such as [skip ci]
+
+	CauseFailFast   Cause = "fail_fast"  // another job of its matrix or parallel job failed
+	CauseDownstream Cause = "downstream" // the build of a trigger job did not pass, or could not be created
 )

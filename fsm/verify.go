@@ -13,7 +13,7 @@ func (s *State) Verify() error {
 	return errors.Join(s.verifyLeaseBound(), s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
 		s.verifySignIn(),
 		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos(), s.verifyUnfinished(),
-		s.verifyManifest(), s.verifyKeyRotation(), s.verifyForkApprovals())
+		s.verifyManifest(), s.verifyKeyRotation(), s.verifyForkApprovals(), s.verifyTriggers())
 }
 
 func (s *State) verifyBuilds() error {
@@ -70,7 +70,8 @@ func (s *State) verifyJobs() error {
 		if tried && a.N != len(j.Attempts) {
 			return fmt.Errorf("job %s: attempt %d has the number %d", j.ID, len(j.Attempts), a.N)
 		}
-		if j.Status.Placed() != (tried && a.Status.Placed()) {
+		onNode := j.Status.Placed() && !j.AwaitsDownstream()
+		if onNode != (tried && a.Status.Placed()) {
 			return fmt.Errorf("job %s is %s, but its attempt is %s", j.ID, j.Status, a.Status)
 		}
 		if j.CanceledAlone && j.Status.Terminal() && j.Status != Canceled {
@@ -88,7 +89,7 @@ func (s *State) verifyJobs() error {
 		if j.Status == Queued {
 			queued++
 		}
-		if j.Status.Placed() {
+		if onNode {
 			placed++
 			if got, ok := s.placed.Get(placedKey(a.Node, j.ID)); !ok || got != j {
 				return fmt.Errorf("job %s is missing from the index of node %s", j.ID, a.Node)

@@ -1,6 +1,7 @@
 package junit
 
 import (
+	"cmp"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -36,6 +37,9 @@ type testCase struct {
 	result    result
 	flaky     bool // failed at first, then passed on a rerun
 	exactName bool // the name is neither empty nor truncated, so it identifies the test
+
+	file       string // the test's source file, if the report names it
+	outerSuite string // the enclosing testsuite, which some tools name after the file
 }
 
 // parser parses one report.
@@ -44,6 +48,7 @@ type parser struct {
 	secrets *mask.Set
 	emit    func(testCase) error // called for each test
 	suites  []string             // names of the enclosing suites
+	file    string               // the "file" of the innermost suite that has one
 	depth   int
 }
 
@@ -109,6 +114,8 @@ func (p *parser) readSuite(start xml.StartElement) error {
 	if start.Name.Local == "testsuite" {
 		p.suites = append(p.suites, p.attr(start, "name"))
 		defer func() { p.suites = p.suites[:len(p.suites)-1] }()
+		defer func(outer string) { p.file = outer }(p.file)
+		p.file = cmp.Or(attr(start, "file"), p.file)
 	}
 	for {
 		token, err := p.token()
@@ -185,6 +192,7 @@ func (p *parser) suite() string {
 func (p *parser) readTestCase(start xml.StartElement) error {
 	c := testCase{TestCase: fsm.TestCase{Suite: p.attr(start, "classname"), Name: p.attr(start, "name")}}
 	c.Time = parseSeconds(attr(start, "time"))
+	c.file, c.outerSuite = cmp.Or(attr(start, "file"), p.file), p.suite()
 	if c.Suite == "" {
 		c.Suite = p.suite()
 	}

@@ -25,6 +25,10 @@ const (
 type Reports struct {
 	// Secrets are masked in all text of the summary. It may be nil.
 	Secrets *mask.Set
+	// RecordDurations must be set before Add if Durations is to be called.
+	RecordDurations bool
+
+	durations durationTotals
 
 	sum    fsm.TestReport
 	failed map[[2]string]bool // failed tests; true once a test of the same name has passed
@@ -85,6 +89,9 @@ func Parse(in io.Reader) (fsm.TestReport, error) {
 func (r *Reports) addTest(c testCase) error {
 	if r.tests++; r.tests > MaxTests {
 		return errTooManyTests
+	}
+	if r.RecordDurations {
+		r.durations.add(&c)
 	}
 	suite, name := oneLine(c.Suite), oneLine(c.Name)
 	c.Suite, c.Name = truncate(suite, maxName), truncate(name, maxName)

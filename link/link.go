@@ -155,6 +155,10 @@ type Work struct {
 	Registries map[string][]byte `json:"registries,omitempty"`
 	// Artifacts holds the artifacts of the job's dependencies, by job name.
 	Artifacts map[string]fsm.Artifacts `json:"artifacts,omitempty"`
+	// ArtifactNames holds the names that the job has selected from an entry of Artifacts. Without any, it gets all files.
+	ArtifactNames map[string][]string `json:"artifact_names,omitempty"`
+	// Durations is the table by which a parallel job divides its tests.
+	Durations fsm.DurationTable `json:"durations,omitempty"`
 	// Scopes lists the cache scopes that the job may read. It writes to the first.
 	Scopes []string `json:"scopes,omitempty"`
 

@@ -32,10 +32,15 @@ type Shard struct {
 	Total int `json:"total"`
 }
 
-// The variables that hold a job's Shard.
+// MaxParallel is the largest Shard.Total.
+const MaxParallel = maxJobs
+
+// The variables of a parallel job.
 const (
 	ParallelIndexVariable = "NARWHAL_PARALLEL_INDEX"
 	ParallelTotalVariable = "NARWHAL_PARALLEL_TOTAL"
+	// DurationsVariable holds the path of the recorded test durations that `narwhal split` reads.
+	DurationsVariable = "NARWHAL_TEST_DURATIONS"
 )
 
 // NamedArtifact is a set of files that other jobs and users can select by name.

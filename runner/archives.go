@@ -78,6 +78,7 @@ type logFunc func(format string, args ...any)
 // fetchInputs fetches the job's caches and artifacts, and records in the task which archives to unpack and to pack.
 // It is called after the checkout and before the first step.
 func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, logf logFunc) error {
+	logMissingArtifacts(&t.Work, logf)
 	if len(t.Work.Spec.Cache) == 0 && len(t.Work.Artifacts) == 0 {
 		return nil
 	}
@@ -96,9 +97,9 @@ func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, lo
 func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) (fsm.Outcome, error) {
 	if spec := t.Work.Spec.Artifacts; spec != nil {
 		if len(spec.JUnit) > 0 {
-			o.Tests = at.summarizeTests(ctx, t)
+			o.Tests, o.Durations = at.summarizeTests(ctx, t)
 		}
-		if len(spec.Paths) > 0 && shouldSaveArtifacts(spec.When, o.Status) {
+		if len(artifactsToSave(spec, o.Status)) > 0 {
 			o = at.collectArtifacts(ctx, t, o, logf)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -58,10 +59,38 @@ func (at *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task,
 			}
 			return lost
 		}
-		logf("artifacts of job %s: %d files, %d bytes", job, a.Files, a.Bytes)
-		t.Restore = append(t.Restore, executor.Restore{Name: "artifacts of job " + job, Archive: file})
+		names := t.Work.ArtifactNames[job]
+		if len(names) == 0 {
+			logf("artifacts of job %s: %d files, %d bytes", job, a.Files, a.Bytes)
+		}
+		for _, name := range names {
+			named, _ := a.Find(name)
+			logf("artifact %s of job %s: %d files, %d bytes", name, job, named.Files, named.Bytes)
+		}
+		t.Restore = append(t.Restore, executor.Restore{Name: "artifacts of job " + job, Archive: file, Names: names})
 	}
 	return nil
+}
+
+// logMissingArtifacts names the artifacts that the job has selected and that no dependency has saved.
+func logMissingArtifacts(w *link.Work, logf logFunc) {
+	received := slices.Concat(slices.Collect(maps.Values(w.ArtifactNames))...)
+	for _, job := range slices.Sorted(maps.Keys(w.Spec.NeedOptions)) {
+		for _, name := range w.Spec.NeedOptions[job].Artifacts {
+			if !slices.Contains(received, name) {
+				logf("artifact %s of job %s: no files were saved", name, job)
+			}
+		}
+	}
+}
+
+// artifactsToSave returns the artifacts of a job that ended with status s. Artifacts without a name are one entry.
+func artifactsToSave(spec *pipeline.Artifacts, s fsm.Status) []pipeline.NamedArtifact {
+	all := slices.Clone(spec.Named)
+	if len(spec.Paths) > 0 {
+		all = append(all, pipeline.NamedArtifact{When: spec.When, ExpireIn: spec.ExpireIn})
+	}
+	return slices.DeleteFunc(all, func(a pipeline.NamedArtifact) bool { return !shouldSaveArtifacts(a.When, s) })
 }
 
 // shouldSaveArtifacts reports whether to save the artifacts of a job that ended with status s.
@@ -92,7 +121,7 @@ func saveFailureCause(err error) fsm.Cause {
 // collectArtifacts saves the job's artifacts. If the job passed but they cannot be saved, the outcome becomes
 // Errored, because dependent jobs would lack their input.
 func (at *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) fsm.Outcome {
-	a, err := at.storeArtifacts(ctx, t, logf)
+	a, err := at.storeArtifacts(ctx, t, artifactsToSave(t.Work.Spec.Artifacts, o.Status), logf)
 	switch {
 	case err == nil:
 		o.Artifacts = &a
@@ -113,7 +142,9 @@ func (at *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task
 // unpackedRatio limits the unpacked size of artifacts, as a multiple of the archive size limit.
 const unpackedRatio = 16
 
-func (at *archiveTransfer) storeArtifacts(ctx context.Context, t executor.Task, logf logFunc) (a fsm.Artifacts, err error) {
+func (at *archiveTransfer) storeArtifacts(
+	ctx context.Context, t executor.Task, specs []pipeline.NamedArtifact, logf logFunc,
+) (a fsm.Artifacts, err error) {
 	limit := at.limits.withDefaults().Artifacts
 	f, err := openOutput(t, executor.ArtifactsFile, limit)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -124,17 +155,55 @@ func (at *archiveTransfer) storeArtifacts(ctx context.Context, t executor.Task, 
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	// The job may have written the archive itself, so validate all of it before other jobs use it.
-	files, bytes, err := archive.Count(ctx, f, archive.Limits{Bytes: limit * unpackedRatio})
-	if err != nil {
+	if a, err = countArtifacts(ctx, f, specs, archive.Limits{Bytes: limit * unpackedRatio}); err != nil {
 		return a, err
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return a, err
 	}
-	a = fsm.Artifacts{Files: files, Bytes: bytes}
-	if expire := t.Work.Spec.Artifacts.ExpireIn; expire > 0 {
+	if expire := longestExpiry(specs, &a); expire > 0 {
 		a.ExpireAt = at.now().Add(expire)
 	}
 	a.Archive, err = at.store(ctx, f, limit, logf)
 	return a, err
+}
+
+// countArtifacts reads a whole archive, and returns its totals and those of each name in specs that has files.
+func countArtifacts(
+	ctx context.Context, r io.Reader, specs []pipeline.NamedArtifact, limits archive.Limits,
+) (a fsm.Artifacts, err error) {
+	for _, spec := range specs {
+		if spec.Name != "" {
+			a.Named = append(a.Named, fsm.NamedArtifact{Name: spec.Name})
+		}
+	}
+	err = archive.Each(ctx, r, limits, func(e archive.Entry, _ io.Reader) error {
+		if e.Mode.IsDir() {
+			return nil
+		}
+		a.Files, a.Bytes = a.Files+1, a.Bytes+e.Size
+		for i := range a.Named {
+			if named := &a.Named[i]; e.In([]string{named.Name}) {
+				named.Files, named.Bytes = named.Files+1, named.Bytes+e.Size
+			}
+		}
+		return nil
+	})
+	a.Named = slices.DeleteFunc(a.Named, func(named fsm.NamedArtifact) bool { return named.Files == 0 })
+	return a, err
+}
+
+// longestExpiry returns how long to keep an archive, so that none of the artifacts in it is deleted early. Zero means
+// the cluster's retention.
+func longestExpiry(specs []pipeline.NamedArtifact, saved *fsm.Artifacts) (longest time.Duration) {
+	for _, spec := range specs {
+		if _, hasFiles := saved.Find(spec.Name); spec.Name != "" && !hasFiles {
+			continue
+		}
+		if spec.ExpireIn == 0 {
+			return 0
+		}
+		longest = max(longest, spec.ExpireIn)
+	}
+	return longest
 }

@@ -19,7 +19,7 @@ const (
 )
 
 // truncateOutcome shrinks an outcome to fit in a Raft log entry. It omits the least important data first: test
-// output, then test names, then steps. The message says what was omitted.
+// durations, then test output, then test names, then steps. The message says what was omitted.
 func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 	o.Message = truncateText(o.Message, maxMessage)
 	o.Steps = slices.Clone(o.Steps)
@@ -30,7 +30,7 @@ func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 	if outcomeSize(o) <= maxOutcome {
 		return o
 	}
-	if o.Tests != nil {
+	if o.Durations = nil; o.Tests != nil && outcomeSize(o) > maxOutcome {
 		o.Tests = withoutTestOutput(*o.Tests)
 		omitted := "test messages"
 		if outcomeSize(o) > maxOutcome {

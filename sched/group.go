@@ -35,8 +35,11 @@ func (g groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 	return true
 }
 
-// fitsSomeNode reports whether any node could run the job when idle.
+// fitsSomeNode reports whether any node could run the job when idle. A trigger job needs no node.
 func fitsSomeNode(s *fsm.State, j *fsm.Job) bool {
+	if j.IsTrigger() {
+		return true
+	}
 	sel := newSelector(s)
 	for n := range s.Nodes() {
 		if sel.allows(j, n) && fits(j.Request(), n.Capacity) {

@@ -153,7 +153,7 @@ func placementOrder(s *fsm.State, now time.Time) (jobs []*fsm.Job, due time.Time
 			due = earliest(due, j.NotBefore)
 			continue
 		}
-		if !groups.admit(s, j) {
+		if !groups.admit(s, j) || j.IsTrigger() { // a trigger job takes a slot, but no node; see Triggers
 			continue
 		}
 		order = append(order, rankedJob{job: j, n: perRepo[j.Repo]})

@@ -32,6 +32,9 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	if b, ok := s.Build(j.ID.Build); ok && s.Refusal(b, j) != "" { // the rules have changed since the job was queued
 		return []fsm.Reason{{Code: fsm.ReasonDenied, Never: true, Message: s.Refusal(b, j)}}
 	}
+	if j.IsTrigger() {
+		return []fsm.Reason{triggerReason(j)}
+	}
 	var out []fsm.Reason
 	for n := range s.Nodes() {
 		r := nodeReason(s, fleet[n.ID], n, j)
@@ -55,6 +58,8 @@ func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("already ended: %s: %s", j.Status, j.Message)}, true
 	case j.Status.Terminal():
 		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("already ended: %s", j.Status)}, true
+	case j.AwaitsDownstream():
+		return triggerReason(j), true
 	case j.Status.Placed():
 		a, _ := j.Current()
 		r := fsm.Reason{Node: a.Node, Code: fsm.ReasonPlaced, Message: placedMessage(j.ID, a)}

@@ -39,7 +39,8 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	}
 	w.Scopes = s.BuildCacheScopes(b)
 	w.Merge = b.Merge
-	w.Artifacts = artifacts(s, j)
+	w.Artifacts, w.ArtifactNames = artifacts(s, j)
+	w.Durations = s.Durations(j)
 	if !b.Commit.Fork { // anyone can write a fork's pipeline file
 		addSecrets(w, s, b, j)
 		w.Registries = registries(s, j)
@@ -47,19 +48,30 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	return w
 }
 
-// artifacts returns the artifacts of j's dependencies, whether or not they passed.
-func artifacts(s *fsm.State, j *fsm.Job) map[string]fsm.Artifacts {
-	out := make(map[string]fsm.Artifacts)
+// artifacts returns the artifacts that j receives from its dependencies, whether or not they passed, and the names
+// that it selects from them.
+func artifacts(s *fsm.State, j *fsm.Job) (map[string]fsm.Artifacts, map[string][]string) {
+	out, names := make(map[string]fsm.Artifacts), make(map[string][]string)
 	for _, seq := range j.Needs {
 		need, ok := s.Job(fsm.JobID{Build: j.ID.Build, Seq: seq})
 		if !ok {
 			continue
 		}
-		if a, ok := need.Current(); ok && a.Artifacts != nil {
+		a, _ := need.Current()
+		options := j.Spec.NeedOf(need.Spec)
+		if a.Artifacts == nil || options.NoArtifacts {
+			continue
+		}
+		for _, name := range options.Artifacts {
+			if _, saved := a.Artifacts.Find(name); saved {
+				names[need.Name] = append(names[need.Name], name)
+			}
+		}
+		if len(options.Artifacts) == 0 || len(names[need.Name]) > 0 {
 			out[need.Name] = *a.Artifacts
 		}
 	}
-	return nilIfEmpty(out)
+	return nilIfEmpty(out), nilIfEmpty(names)
 }
 
 // addSecrets adds the encrypted secrets that the job and its steps reference. A secret that refuses the build is used

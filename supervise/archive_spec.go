@@ -9,6 +9,8 @@ type Restore struct {
 	Archive string `json:"archive"` // file name in InDir
 	// Paths restricts where the archive may write. If it is empty, the archive may write anywhere in the workspace.
 	Paths []string `json:"paths,omitempty"`
+	// Names selects named artifacts. If it is empty, the whole archive is unpacked.
+	Names []string `json:"names,omitempty"`
 	// Optional lets the job continue if the archive cannot be unpacked.
 	Optional bool `json:"optional,omitempty"`
 }
@@ -27,6 +29,8 @@ type Artifacts struct {
 	Exclude []string       `json:"exclude,omitempty"` // globs
 	When    pipeline.RunOn `json:"when,omitempty"`    // condition on the result of the steps
 	File    string         `json:"file,omitempty"`    // file name in OutDir
+	// Named replaces Paths, Exclude and When. All named artifacts are packed into File.
+	Named []pipeline.NamedArtifact `json:"named,omitempty"`
 	// JUnit has globs for test reports. They are packed into JUnitFile whether the steps pass or fail.
 	JUnit     []string `json:"junit,omitempty"`
 	JUnitFile string   `json:"junit_file,omitempty"` // file name in OutDir

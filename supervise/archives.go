@@ -52,7 +52,9 @@ func (r *run) unpack(ctx context.Context, spec Restore) error {
 	start := time.Now()
 	// Links that point outside are allowed: the archive comes from another job, and this job could create the same
 	// links itself.
-	sum, err := archive.Unpack(ctx, file, archive.UnpackOptions{Places: r.places(), Paths: spec.Paths, OutsideLinks: true})
+	sum, err := archive.Unpack(ctx, file, archive.UnpackOptions{
+		Places: r.places(), Paths: spec.Paths, Subsets: spec.Names, OutsideLinks: true,
+	})
 	if err != nil {
 		return err
 	}
@@ -102,7 +104,20 @@ func (r *run) save(ctx context.Context, res exitResult) exitResult {
 // mustSaveArtifacts reports whether other jobs may depend on this job's artifacts if it passes.
 func (r *run) mustSaveArtifacts() bool {
 	a := r.task.Artifacts
-	return a != nil && len(a.Paths) > 0 && shouldRun(a.When, false)
+	return a != nil && len(a.subsets(true)) > 0
+}
+
+// subsets returns the files to save after the steps have passed or failed. Artifacts without a name are one subset.
+func (a *Artifacts) subsets(success bool) (subsets []archive.Subset) {
+	if len(a.Paths) > 0 && shouldRun(a.When, !success) {
+		subsets = append(subsets, archive.Subset{Paths: a.Paths, Exclude: a.Exclude})
+	}
+	for _, named := range a.Named {
+		if shouldRun(named.When, !success) {
+			subsets = append(subsets, archive.Subset{Name: named.Name, Paths: named.Paths, Exclude: named.Exclude})
+		}
+	}
+	return subsets
 }
 
 func (r *run) saveArtifacts(ctx context.Context, success bool) error {
@@ -115,8 +130,8 @@ func (r *run) saveArtifacts(ctx context.Context, success bool) error {
 		opts := archive.PackOptions{Places: r.places(), Paths: a.JUnit}
 		errs = append(errs, r.pack(ctx, "test reports", a.JUnitFile, "", r.task.ArtifactsLimit, opts))
 	}
-	if a.File != "" && len(a.Paths) > 0 && shouldRun(a.When, !success) {
-		opts := archive.PackOptions{Places: r.places(), Paths: a.Paths, Exclude: a.Exclude}
+	if subsets := a.subsets(success); a.File != "" && len(subsets) > 0 {
+		opts := archive.PackOptions{Places: r.places(), Subsets: subsets}
 		errs = append(errs, r.pack(ctx, "artifacts", a.File, "", r.task.ArtifactsLimit, opts))
 	}
 	return errors.Join(errs...)

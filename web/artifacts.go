@@ -11,7 +11,8 @@ import (
 // artifacts serves the page that lists a job's artifacts.
 func (p *Pages) artifacts(w http.ResponseWriter, r *http.Request) {
 	var list api.ArtifactList
-	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + r.URL.Path}, &list); err != nil {
+	path := prefix + r.URL.Path + "?" + url.Values{"name": {r.URL.Query().Get("name")}}.Encode()
+	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: path}, &list); err != nil {
 		p.fail(w, r, err)
 		return
 	}

@@ -19,7 +19,12 @@ func (c *Client) Tests(ctx context.Context, id fsm.BuildID) (api.BuildTests, err
 
 // Artifacts lists a job's artifacts. Attempt 0 selects the latest attempt that has artifacts.
 func (c *Client) Artifacts(ctx context.Context, job fsm.JobID, attempt int) (api.ArtifactList, error) {
-	return get[api.ArtifactList](ctx, c, "/jobs/"+job.String()+"/artifacts", attemptQuery(attempt))
+	return c.NamedArtifact(ctx, job, attempt, "")
+}
+
+// NamedArtifact is like Artifacts, but lists only the files of the artifact with a name. An empty name selects all.
+func (c *Client) NamedArtifact(ctx context.Context, job fsm.JobID, attempt int, name string) (api.ArtifactList, error) {
+	return get[api.ArtifactList](ctx, c, "/jobs/"+job.String()+"/artifacts", nameQuery(attempt, name))
 }
 
 // Download is a response body. Reading returns an error if the body is truncated.
@@ -30,7 +35,12 @@ type Download struct {
 
 // Archive downloads all artifacts of a job as a zstd-compressed tar archive. The caller must close it.
 func (c *Client) Archive(ctx context.Context, job fsm.JobID, attempt int) (Download, error) {
-	return c.download(ctx, "/jobs/"+job.String()+"/artifacts/archive", attemptQuery(attempt))
+	return c.NamedArchive(ctx, job, attempt, "")
+}
+
+// NamedArchive is like Archive, but downloads only the artifact with a name. An empty name selects all.
+func (c *Client) NamedArchive(ctx context.Context, job fsm.JobID, attempt int, name string) (Download, error) {
+	return c.download(ctx, "/jobs/"+job.String()+"/artifacts/archive", nameQuery(attempt, name))
 }
 
 // Artifact downloads one artifact of a job, by the path that Artifacts lists. The caller must close it.
@@ -38,6 +48,14 @@ func (c *Client) Artifact(ctx context.Context, job fsm.JobID, attempt int, path 
 	q := attemptQuery(attempt)
 	q.Set("path", path)
 	return c.download(ctx, "/jobs/"+job.String()+"/artifacts/file", q)
+}
+
+func nameQuery(attempt int, name string) url.Values {
+	q := attemptQuery(attempt)
+	if name != "" {
+		q.Set("name", name)
+	}
+	return q
 }
 
 func attemptQuery(n int) url.Values {

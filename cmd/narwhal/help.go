@@ -13,7 +13,7 @@ var commandGroups = []struct {
 	title    string
 	commands []string
 }{
-	{"Pipeline commands", []string{"init", "import", "lint", "run", "schema"}},
+	{"Pipeline commands", []string{"init", "import", "lint", "run", "schema", "split"}},
 	{"Build commands", []string{
 		"approve", "artifacts", "build", "builds", "cancel", "jobs", "logs", "push", "reject", "retry", "shell",
 		"start", "why",

@@ -7,8 +7,10 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/stage"
+	"github.com/codepr/narwhal/internal/trigger"
 	"github.com/codepr/narwhal/junit"
 	"github.com/codepr/narwhal/replica"
+	"github.com/codepr/narwhal/sched"
 )
 
 // runLeaderLoops calls lead each time this node becomes the leader, until ctx is done. The loops of one term stop before
@@ -40,6 +42,9 @@ func (n *node) lead(ctx context.Context, term uint64) error {
 	loops.Start("state version", n.raiseStateVersion)
 	loops.Start("sign-in", n.refreshPeople)
 	loops.Start("key rotation", n.rotateKeys)
+	loops.Start("triggers", (&trigger.Starter{
+		Watch: n.replica.Watch, Ready: sched.Triggers, Resolve: n.api.ResolveTrigger, Propose: n.proposer.Propose,
+	}).Run)
 	loops.Start("poller", n.runPoller)
 	catchUp := make(chan struct{}, 1) // signals that webhooks may have been missed
 	if n.cfg.Intake.CatchUp {

@@ -32,6 +32,8 @@ const (
 	ProtectedRefs = fsm.ProtectedRefsSetting
 	Capabilities  = fsm.CapabilitiesSetting
 
+	AllowTriggers = fsm.AllowTriggersSetting
+
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
 
@@ -115,6 +117,10 @@ func jobSettings() []Definition {
 			Name: Capabilities, Kind: KindList, Scope: Anywhere, Restricted: true,
 			normalize: func(value string) (string, error) { return fsm.ParseGrants(splitList(value)) },
 			Summary:   "Capabilities that jobs may use on nodes that allow them, such as image-build or docker:protected",
+		},
+		{
+			Name: AllowTriggers, Kind: KindList, Scope: Anywhere, check: checkRepoPatterns,
+			Summary: "Repositories whose jobs may start builds of this one: names, OWNER/* or *",
 		},
 		{
 			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: strconv.Itoa(fsm.DefaultQueueLimit), Restricted: true,

@@ -31,24 +31,30 @@ func artifactsCommand() *cobra.Command {
 func artifactsList() *cobra.Command {
 	var r remote
 	var attempt int
+	var name string
 	cmd := &cobra.Command{
-		Use:     "list JOB",
-		Short:   "List the artifacts of a job",
-		Example: `narwhal artifacts list 42.1`,
-		Args:    cobra.ExactArgs(1),
+		Use:   "list JOB",
+		Short: "List the artifacts of a job",
+		Example: `narwhal artifacts list 42.1
+narwhal artifacts list 42.1 --name dist`,
+		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().IntVar(&attempt, "attempt", 0,
 		"attempt number, starting at 1 (default: the latest attempt with artifacts)")
+	cmd.Flags().StringVar(&name, "name", "", "list only the files of the artifact with this name")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {
 			return exit.Misuse("%w", err)
 		}
-		list, err := r.client.Artifacts(ctx, id, attempt)
+		list, err := r.client.NamedArtifact(ctx, id, attempt, name)
 		if err != nil {
 			return err
 		}
 		return r.print(list, func(w io.Writer) {
+			if list.Selected == "" {
+				showArtifactNames(w, list.Artifacts.Named)
+			}
 			terminal.Row(w, "SIZE", "MODE", "PATH")
 			for _, f := range list.Files {
 				terminal.Row(w, f.Size, f.Mode, f.Path)
@@ -61,10 +67,21 @@ func artifactsList() *cobra.Command {
 	}))
 }
 
+func showArtifactNames(w io.Writer, all []fsm.NamedArtifact) {
+	if len(all) == 0 {
+		return
+	}
+	terminal.Row(w, "NAME", "FILES", "SIZE")
+	for _, a := range all {
+		terminal.Row(w, a.Name, a.Files, a.Bytes)
+	}
+	fmt.Fprintln(w)
+}
+
 func artifactsGet() *cobra.Command {
 	var r remote
 	var attempt int
-	var out string
+	var out, name string
 	cmd := &cobra.Command{
 		Use:   "get JOB [PATH]",
 		Short: "Download the artifacts of a job",
@@ -72,6 +89,9 @@ func artifactsGet() *cobra.Command {
 directory. Existing files with the same names are overwritten.`,
 		Example: `# Download all artifacts into ./build
 narwhal artifacts get 42.1 -o build
+
+# Download the artifact named dist
+narwhal artifacts get 42.1 --name dist
 
 # Download one file as ./app
 narwhal artifacts get 42.1 dist/app
@@ -85,20 +105,24 @@ narwhal artifacts get 42.1 report.xml -o -`,
 	cmd.Flags().StringVarP(&out, "output", "o", "",
 		"`path` of the file or directory to write; \"-\" writes one file to standard output (default: the file's "+
 			"base name, or \"artifacts-JOB\" for all files)")
+	cmd.Flags().StringVar(&name, "name", "", "download only the files of the artifact with this name")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {
 			return exit.Misuse("%w", err)
 		}
+		if len(args) == 2 && name != "" {
+			return exit.Misuse("--name cannot be combined with a PATH; a path is unique within its job")
+		}
 		if len(args) == 2 {
 			return r.downloadFile(ctx, id, attempt, args[1], out)
 		}
-		return r.downloadAll(ctx, id, attempt, out)
+		return r.downloadAll(ctx, id, attempt, name, out)
 	})
 }
 
-func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, dir string) (err error) {
-	download, err := r.client.Archive(ctx, id, attempt)
+func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, name, dir string) (err error) {
+	download, err := r.client.NamedArchive(ctx, id, attempt, name)
 	if err != nil {
 		return err
 	}

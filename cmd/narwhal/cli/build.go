@@ -113,6 +113,9 @@ func showBuild(w io.Writer, b api.Build) {
 	if b.RetryOf != 0 {
 		terminal.Row(w, "retry of", b.RetryOf)
 	}
+	if by := b.TriggeredBy; by != nil {
+		terminal.Row(w, "triggered by", fmt.Sprintf("job %s of %s (narwhal build %d)", by.Job, by.Repo, by.Job.Build))
+	}
 	if b.ApprovedBy != "" {
 		terminal.Row(w, "approved by", b.ApprovedBy)
 	}
@@ -143,6 +146,9 @@ func showBuild(w io.Writer, b api.Build) {
 	for _, j := range b.Jobs {
 		if j.Reason != "" && j.Reason != b.Reason {
 			showReason(w, j.Name+": "+j.Reason)
+		}
+		if t := j.Trigger; t != nil && t.Build != 0 {
+			terminal.Row(w, "triggered", fmt.Sprintf("%s: build %d of %s (narwhal build %d)", j.Name, t.Build, t.Repo, t.Build))
 		}
 		for _, line := range approvalHints(&j) {
 			terminal.Row(w, "approval", line)

@@ -10,7 +10,7 @@ import "github.com/spf13/cobra"
 // this binary.
 func Commands(version string) []*cobra.Command {
 	return []*cobra.Command{
-		lintCommand(), initCommand(), importCommand(), schemaCommand(),
+		lintCommand(), initCommand(), importCommand(), schemaCommand(), splitCommand(),
 		loginCommand(), logoutCommand(), whoamiCommand(), contextCommand(), caCommand(),
 		pushCommand(), startCommand(), reposCommand(), repoCommand(), buildsCommand(), buildCommand(), jobsCommand(), logsCommand(),
 		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approveCommand(), rejectCommand(),

@@ -103,9 +103,14 @@ func (w *watcher) streamBuild(ctx context.Context, id fsm.BuildID, last *api.Bui
 	if _, err := w.client.Build(ctx, id); err != nil {
 		return err
 	}
+	announced := make(map[fsm.BuildID]bool) // the builds of trigger jobs
 	return w.followBuild(ctx, id, func(b api.Build) {
 		*last = b
 		for _, j := range b.Jobs {
+			if t := j.Trigger; t != nil && t.Build != 0 && j.TakenFrom == nil && !announced[t.Build] {
+				announced[t.Build] = true
+				w.infof("job %s (%s) started build %d of %s", j.ID, j.Name, t.Build, t.Repo)
+			}
 			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil && w.startJob(ctx, j.ID, j.Name, false) {
 				w.infof("job %s (%s) on %s", j.ID, j.Name, nodeName(j))
 			}

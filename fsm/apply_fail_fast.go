@@ -1,0 +1,60 @@
+package fsm
+
+// failFastCanceler is the Job.CanceledBy of a job that fail_fast has canceled.
+const failFastCanceler = "fail_fast"
+
+// failsFast reports whether j has ended with a result that cancels the other jobs of its matrix or parallel job.
+func (j *Job) failsFast() bool {
+	return j.Spec != nil && j.Spec.FailFast && (j.Status == Failed || j.Status == Errored) && !j.Allowed()
+}
+
+// siblingOf reports whether both jobs come from the same matrix or parallel job of the pipeline file.
+func (j *Job) siblingOf(other *Job) bool {
+	return j.Spec != nil && other.Spec != nil && j.Spec.Of != "" && j.Spec.Of == other.Spec.Of
+}
+
+// cancelSiblings applies fail_fast after a job has ended.
+func (tx *txn) cancelSiblings(ended *Job) {
+	if !ended.failsFast() {
+		return
+	}
+	for seq := range tx.buildOf(ended).Jobs {
+		if j, ok := tx.jobs.Get(JobID{Build: ended.ID.Build, Seq: seq}.key()); ok && j.siblingOf(ended) {
+			tx.cancelSibling(j, ended)
+		}
+	}
+}
+
+// cancelIfSiblingFailed applies fail_fast to a job that is being added, and reports whether it canceled the job. An
+// earlier sibling can already have failed, because it was denied.
+func (tx *txn) cancelIfSiblingFailed(j *Job) bool {
+	for seq := uint32(1); j.Spec.FailFast && seq < j.ID.Seq; seq++ {
+		other, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
+		if ok && other.TakenFrom == nil && other.failsFast() && other.siblingOf(j) {
+			tx.cancelSibling(j, other)
+			return true
+		}
+	}
+	return false
+}
+
+func (tx *txn) cancelSibling(j, failed *Job) {
+	if j.Status.Terminal() || j.CanceledBy != "" {
+		return
+	}
+	next := *j
+	next.FailedSibling = failed.Name
+	tx.recordCancel(j.ID.Build, j.ID.Seq, 0)
+	tx.stopJob(&next, failFastCanceler, 0)
+}
+
+// failFastOutcome returns the final outcome of a job that fail_fast has canceled. If its attempt passed or failed
+// before the node could stop it, the job keeps that result.
+func failFastOutcome(j *Job, o Outcome) Outcome {
+	if o.Status == Passed || o.Status == Failed {
+		return o
+	}
+	return Outcome{
+		Status: Canceled, Cause: CauseFailFast, Message: "canceled by fail_fast, because " + j.FailedSibling + " failed",
+	}
+}

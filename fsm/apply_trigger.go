@@ -1,0 +1,117 @@
+package fsm
+
+import "fmt"
+
+// triggerKeyPrefix starts the Build.Key of a downstream build.
+const triggerKeyPrefix = "trigger:"
+
+func (tx *txn) triggerBuild(c *TriggerBuild) Result {
+	j, ok := tx.jobs.Get(c.Job.key())
+	switch {
+	case !ok || !j.IsTrigger():
+		return Result{Err: ErrUnknownJob}
+	case j.Downstream != 0:
+		return Result{Build: j.Downstream, Known: true}
+	case j.Status != Queued:
+		return Result{Err: ErrNotQueued}
+	case c.Cause == "" && c.Commit.Repo != j.Spec.Trigger.Repo:
+		return Result{Err: fmt.Errorf("%w: job %s does not trigger %s", ErrInvalid, j.ID, c.Commit.Repo)}
+	}
+	if group, ok := j.Group(); ok {
+		if taken := slots(tx.groups.Root(), group.Group, tx.builds.Get); !taken.Admits(j) {
+			return Result{Err: ErrGroupFull}
+		}
+	}
+	id, failure := tx.addDownstream(j, c)
+	j, _ = tx.jobs.Get(c.Job.key())
+	next := *j
+	switch {
+	case j.Status.Terminal(): // adding a build expires approvals, which can let a newer build replace the job
+		tx.stopDownstream(j, id)
+	case id == 0:
+		tx.endJob(&next, failure)
+	default:
+		tx.startTriggerJob(&next, id)
+	}
+	return Result{Build: id}
+}
+
+// addDownstream creates the build of a trigger job. If it cannot, it returns 0 and the job's outcome.
+func (tx *txn) addDownstream(j *Job, c *TriggerBuild) (BuildID, Outcome) {
+	upstream := tx.buildOf(j)
+	if reason := tx.policy().triggerRefusal(upstream, j); reason != "" {
+		return 0, Outcome{Status: Errored, Cause: CauseDenied, Message: reason}
+	}
+	if c.Cause != "" {
+		return 0, Outcome{Status: Errored, Cause: c.Cause, Message: c.Message}
+	}
+	commit := c.Commit
+	commit.Event = EventManual // for restrictions, because the job chose the ref, the inputs and the time
+	r := tx.addBuild(&AddBuild{
+		Key: triggerKeyPrefix + j.ID.String(), Commit: commit, Inputs: j.Spec.Trigger.Inputs, By: j.asUser(),
+	})
+	if r.Err != nil {
+		return 0, Outcome{
+			Status: Errored, Cause: CauseDownstream, Message: fmt.Sprintf("cannot start a build of %s: %v", commit.Repo, r.Err),
+		}
+	}
+	created, _ := tx.builds.Get(r.Build.key())
+	linked := *created
+	linked.Upstream = &Upstream{Job: j.ID, Repos: upstream.triggerChain()}
+	tx.putBuild(&linked)
+	return r.Build, Outcome{}
+}
+
+// asUser returns the name under which a trigger job starts and cancels its build.
+func (j *Job) asUser() string { return fmt.Sprintf("job %s of %s", j.ID, j.Repo) }
+
+// startTriggerJob records that a job has started its build. A job that does not wait passes at once.
+func (tx *txn) startTriggerJob(j *Job, downstream BuildID) {
+	j.Status, j.StartedAt, j.Downstream = Running, tx.now, downstream
+	tx.putJob(j)
+	tx.emitJob(tx.startBuild(j), j)
+	tx.recordJob(j, TimelineStarted)
+	tx.recordDeployment(j)
+	if !j.Spec.Trigger.Wait {
+		passed := *j
+		tx.endJob(&passed, Outcome{Status: Passed})
+	}
+}
+
+// stopDownstream cancels the build that a canceled trigger job has started. id may be 0.
+func (tx *txn) stopDownstream(j *Job, id BuildID) {
+	if b, ok := tx.builds.Get(id.key()); ok {
+		tx.stopBuild(b, j.asUser(), 0)
+	}
+}
+
+// endUpstream gives the result of an ended build to the job that waits for it, if there is one. The job's message does
+// not quote the build's, because its readers may not have access to the other repository.
+func (tx *txn) endUpstream(b *Build) {
+	if b.Upstream == nil {
+		return
+	}
+	j, ok := tx.jobs.Get(b.Upstream.Job.key())
+	if !ok || !j.AwaitsDownstream() {
+		return
+	}
+	o := Outcome{Status: b.Status}
+	if b.Status != Passed {
+		o.Cause, o.Message = CauseDownstream, fmt.Sprintf("build %d of %s ended as %s", b.ID, b.Commit.Repo, b.Status)
+	}
+	next := *j
+	tx.conclude(&next, o)
+}
+
+// awaitingDownstream returns a job of the repository that waits for its build, or nil.
+func (tx *txn) awaitingDownstream(repo string) (found *Job) {
+	tx.eachLive(func(b *Build) bool {
+		if b.Upstream != nil {
+			if j, ok := tx.jobs.Get(b.Upstream.Job.key()); ok && j.Repo == repo && j.AwaitsDownstream() {
+				found = j
+			}
+		}
+		return found == nil
+	})
+	return found
+}

@@ -1,0 +1,110 @@
+package fsm
+
+// A trigger job starts a build of another repository, the downstream build. It has no attempts and is never placed on
+// a node. It is Queued until the leader proposes TriggerBuild. If it waits, it is then Running until that build ends.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// AllowTriggersSetting is the name of the setting that lists the patterns of the repositories whose jobs may start
+// builds of a repository, separated by commas.
+const AllowTriggersSetting = "allow-triggers-from"
+
+// maxTriggerDepth is the maximum number of triggers between a build and the one that began its chain.
+const maxTriggerDepth = 5
+
+// TriggerBuild starts the downstream build of a queued trigger job, or ends the job if that is not possible. One
+// command creates the build and updates the job, so a job starts at most one build. It fails with ErrUnknownJob,
+// ErrNotQueued or ErrGroupFull.
+type TriggerBuild struct {
+	Job JobID `json:"job"`
+	// Commit is the head of the trigger's ref.
+	Commit Commit `json:"commit"`
+	// Cause and Message replace Commit if the leader could not determine it. The job then ends as Errored.
+	Cause   Cause  `json:"cause,omitempty"`
+	Message string `json:"message,omitempty"`
+}
+
+// Upstream identifies the job that started a build.
+type Upstream struct {
+	Job JobID `json:"job"`
+	// Repos lists the repositories of the chain of triggers, from the first build to that of Job.
+	Repos []string `json:"repos"`
+}
+
+// Repo returns the repository of the job.
+func (u *Upstream) Repo() string { return u.Repos[len(u.Repos)-1] }
+
+// IsTrigger reports whether the job starts a build instead of running steps.
+func (j *Job) IsTrigger() bool { return j.Spec != nil && j.Spec.Trigger != nil }
+
+// AwaitsDownstream reports whether a trigger job is waiting for the end of its build.
+func (j *Job) AwaitsDownstream() bool { return j.Status == Running && j.Downstream != 0 }
+
+// TriggerRefusal returns the rule that forbids a trigger job to start its build, or "".
+func (s *State) TriggerRefusal(j *Job) string {
+	b, _ := s.Build(j.ID.Build)
+	return s.policy().triggerRefusal(b, j)
+}
+
+func (p policy) triggerRefusal(b *Build, j *Job) string {
+	target, chain := j.Spec.Trigger.Repo, b.triggerChain()
+	switch {
+	case p.trust(b) == TrustFork:
+		return "pull requests from forks cannot trigger builds"
+	case slices.Contains(chain, target):
+		return "the trigger would form a loop: " + strings.Join(append(chain, target), " → ")
+	case len(chain) > maxTriggerDepth:
+		return fmt.Sprintf("a chain can have at most %d triggers: %s", maxTriggerDepth,
+			strings.Join(append(chain, target), " → "))
+	case !p.allowsTriggers(target, j.Repo): // one message for both cases, so that it does not reveal what exists
+		return fmt.Sprintf("%s does not exist or does not allow triggers from %s; its admin can allow them with "+
+			"`narwhal config set %s %s --repo %s`", target, j.Repo, AllowTriggersSetting, j.Repo, target)
+	}
+	return p.refusal(b, j)
+}
+
+// triggerChain returns the repositories of the builds that led to b, followed by that of b.
+func (b *Build) triggerChain() []string {
+	if b.Upstream == nil {
+		return []string{b.Commit.Repo}
+	}
+	return slices.Concat(b.Upstream.Repos, []string{b.Commit.Repo})
+}
+
+func (p policy) allowsTriggers(target, source string) bool {
+	if _, ok := p.repos.Get(nameKey(target)); !ok {
+		return false
+	}
+	for _, scope := range SecretScopes(target) {
+		if setting, ok := p.settings.Get(nameKey(scope, AllowTriggersSetting)); ok {
+			return slices.ContainsFunc(strings.Split(setting.Value, ","), func(pattern string) bool {
+				return pattern == "*" || MatchRepo(pattern, source)
+			})
+		}
+	}
+	return false
+}
+
+// verifyTriggers checks that each waiting job and its downstream build refer to each other, and that the build has not
+// ended.
+func (s *State) verifyTriggers() error {
+	for j := range values(s.jobs) {
+		if j.IsTrigger() && (len(j.Attempts) > 0 || j.Status.Placed() && !j.AwaitsDownstream()) {
+			return fmt.Errorf("trigger job %s was placed on a node", j.ID)
+		}
+		if !j.AwaitsDownstream() {
+			continue
+		}
+		switch b, ok := s.Build(j.Downstream); {
+		case !ok || b.Status.Terminal() || b.Upstream == nil || b.Upstream.Job != j.ID:
+			return fmt.Errorf("job %s waits for build %d, which has ended or belongs to another job", j.ID, j.Downstream)
+		case j.CanceledBy != "" && b.CanceledBy == "":
+			return fmt.Errorf("job %s was canceled, but its build %d was not", j.ID, b.ID)
+		}
+	}
+	return nil
+}

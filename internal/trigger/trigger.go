@@ -1,0 +1,96 @@
+// Package trigger runs the leader's loop that starts the builds of trigger jobs.
+//
+// Invariant: the loop has no state that must survive. One command creates the build and updates its job, so a new
+// leader repeats the work for exactly those jobs that are still queued.
+//
+// Start reading at Starter.Run. fsm/trigger.go has the rules.
+package trigger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
+)
+
+const (
+	maxConcurrent = 16 // jobs whose remotes are read at once
+	maxTries      = 5  // to read one job's remote
+	firstDelay    = 2 * time.Second
+)
+
+// Starter starts the builds of trigger jobs.
+type Starter struct {
+	// Watch returns the latest state and a channel that is closed when there is a newer one.
+	Watch func() (*fsm.State, <-chan struct{})
+	// Ready returns the queued trigger jobs that may start.
+	Ready func(*fsm.State) []*fsm.Job
+	// Resolve returns the command for a job. Its Cause is fsm.CauseCheckout if the remote could not be read.
+	Resolve func(context.Context, *fsm.State, *fsm.Job) fsm.TriggerBuild
+	// Propose returns once the command is in the state that Watch returns.
+	Propose func(context.Context, fsm.Command) (fsm.Result, error)
+}
+
+// Run starts builds until ctx is done or a proposal fails. Each job has its own goroutine, so that a slow remote does
+// not delay the others.
+func (s *Starter) Run(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	active := make(map[fsm.JobID]bool)
+	done := make(chan fsm.JobID, maxConcurrent)
+	for {
+		state, changed := s.Watch()
+		for _, j := range s.Ready(state) {
+			if !active[j.ID] && len(active) < maxConcurrent {
+				active[j.ID] = true
+				group.Go(func() error {
+					defer func() { done <- j.ID }()
+					return s.start(ctx, j.ID)
+				})
+			}
+		}
+		select {
+		case <-changed:
+		case id := <-done:
+			delete(active, id)
+		case <-ctx.Done():
+			return group.Wait()
+		}
+	}
+}
+
+// start proposes the command for one job. If the remote cannot be read, it retries with increasing delays.
+func (s *Starter) start(ctx context.Context, id fsm.JobID) error {
+	for try := 1; ; try++ {
+		state, _ := s.Watch()
+		j, ok := state.Job(id)
+		if !ok || j.Status != fsm.Queued {
+			return nil
+		}
+		c := s.Resolve(ctx, state, j)
+		if ctx.Err() != nil {
+			return nil // the next leader starts the build
+		}
+		if c.Cause != fsm.CauseCheckout || try == maxTries {
+			return s.propose(ctx, &c)
+		}
+		if !backoff.Sleep(ctx, firstDelay<<(try-1)) {
+			return nil
+		}
+	}
+}
+
+func (s *Starter) propose(ctx context.Context, c *fsm.TriggerBuild) error {
+	_, err := s.Propose(ctx, fsm.Command{TriggerBuild: c})
+	switch {
+	case err == nil, ctx.Err() != nil:
+		return nil
+	case errors.Is(err, fsm.ErrUnknownJob), errors.Is(err, fsm.ErrNotQueued), errors.Is(err, fsm.ErrGroupFull):
+		return nil // the state changed while the remote was read
+	}
+	return fmt.Errorf("start the build of job %s: %w", c.Job, err)
+}

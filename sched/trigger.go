@@ -1,0 +1,37 @@
+package sched
+
+import (
+	"fmt"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// Triggers returns the queued trigger jobs that may start their builds, oldest first. They need no node, but they wait
+// for a slot in their concurrency group like other jobs.
+func Triggers(s *fsm.State) (jobs []*fsm.Job) {
+	for j := range s.Queued() {
+		if j.IsTrigger() {
+			jobs = append(jobs, j)
+		}
+	}
+	if len(jobs) == 0 {
+		return nil
+	}
+	jobs = jobs[:0]
+	groups := make(groupSlots)
+	for j := range s.Queued() {
+		if !inBackoff(j, s.Now()) && groups.admit(s, j) && j.IsTrigger() {
+			jobs = append(jobs, j)
+		}
+	}
+	return jobs
+}
+
+// triggerReason returns the reason for a trigger job that is starting its build or waiting for it.
+func triggerReason(j *fsm.Job) fsm.Reason {
+	repo := j.Spec.Trigger.Repo
+	if j.AwaitsDownstream() {
+		return fsm.Reason{Code: fsm.ReasonDownstream, Message: fmt.Sprintf("waiting for build %d of %s", j.Downstream, repo)}
+	}
+	return fsm.Reason{Code: fsm.ReasonDownstream, Message: "starting a build of " + repo + ": reading its remote"}
+}

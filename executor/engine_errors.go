@@ -40,6 +40,9 @@ func engineErrorOutcome(err error) fsm.Outcome {
 	case errorContains(err, "could not select device driver"):
 		o.Permanent = true
 		o.Message += `; "gpus" needs the NVIDIA Container Toolkit on the node`
+	case errorContains(err, "unable to apply caps"):
+		o.Permanent = true
+		o.Message += `; the engine itself lacks a Linux capability, so an engine in a container may not support "privileged"`
 	case errdefs.IsPermissionDenied(err), errdefs.IsUnauthorized(err), errdefs.IsNotImplemented(err):
 		o.Permanent = true
 	case errorContains(err, "unable to find user", "unable to find group", "no matching entries in"):

@@ -96,20 +96,14 @@ func TestVolumeWaitsForAJobThatCanReplaceIt(t *testing.T) {
 	expect(t, wait(t, <-started), fsm.Errored, fsm.CauseDenied, "resolves to")
 }
 
-func TestPrivilegedAndDevices(t *testing.T) {
+func TestDevices(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t, func(c *executor.DockerConfig) {
 		c.Allow = pipeline.Allowlist{"devices=/dev/fuse", "devices=/dev/absent"}
 	})
-	const probe = "mkdir -p /mnt; mount -t tmpfs none /mnt 2>/dev/null && echo mounted; (exec 2>&- 3</dev/fuse) && echo fuse; echo end"
-	task := h.task(t, probe, probe, probe)
+	task := h.task(t, "test ! -e /dev/fuse", "exec 3</dev/fuse")
 	task.Work.Spec.Steps[1].Host = &pipeline.HostAccess{Devices: []string{"/dev/fuse"}}
-	task.Work.Spec.Steps[2].Host = &pipeline.HostAccess{Privileged: true}
-	service := shellService("db", "mkdir -p /mnt && mount -t tmpfs none /mnt && exec httpd -f",
-		&pipeline.Ready{Port: 80, Timeout: time.Minute})
-	service.Host = &pipeline.HostAccess{Privileged: true}
-	task.Work.Spec.Services = []pipeline.Service{service}
-	wantPassed(t, task, h.run(t, task), "end\nfuse\nend\nmounted\nfuse\nend\n")
+	wantPassed(t, task, h.run(t, task), "")
 
 	for device, cause := range map[string]fsm.Cause{"/dev/absent": fsm.CauseEngine, "/dev/null": fsm.CauseDenied} {
 		task = h.task(t, "true")
@@ -131,5 +125,30 @@ func TestGPURequest(t *testing.T) {
 	got := created("job").DeviceRequests
 	if len(got) != 1 || got[0].Count != -1 || !slices.Equal(got[0].Capabilities[0], []string{"gpu"}) {
 		t.Errorf("device requests %+v", got)
+	}
+}
+
+// An engine that runs in a container may be unable to start privileged containers, so the test also checks the requests.
+func TestPrivileged(t *testing.T) {
+	t.Parallel()
+	host, created := recordingEngine(t)
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	const mount = "mkdir -p /mnt && mount -t tmpfs none /mnt"
+	privileged := &pipeline.HostAccess{Privileged: true}
+	inStep, inService := h.task(t, "! ("+mount+")", mount), h.task(t, "true")
+	inStep.Work.Spec.Steps[1].Host = privileged
+	service := shellService("db", mount+" && exec httpd -f", &pipeline.Ready{Port: 80, Timeout: time.Minute})
+	service.Host = privileged
+	inService.Work.Spec.Services = []pipeline.Service{service}
+	for role, task := range map[string]executor.Task{"satellite": inStep, "service": inService} {
+		if o := h.run(t, task); o.Status != fsm.Passed {
+			expect(t, o, fsm.Errored, fsm.CauseEngine, "the engine itself lacks a Linux capability")
+		}
+		if got := created(role); !got.Privileged || len(got.CapDrop)+len(got.SecurityOpt) > 0 || got.Memory == 0 {
+			t.Errorf("%s: settings %+v", role, got)
+		}
+	}
+	if created("job").Privileged {
+		t.Error("the job's container is privileged")
 	}
 }

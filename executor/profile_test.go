@@ -100,14 +100,14 @@ func TestProcessExecutorRejectsContainerSettings(t *testing.T) {
 
 func TestWarmContainerIsNotUsedForAnotherProfile(t *testing.T) {
 	t.Parallel()
-	h := newWarm(t)
+	dir := t.TempDir()
+	h := newPrimedWarm(t, func(c *executor.DockerConfig) { c.Allow = pipeline.Allowlist{"volumes=" + dir} })
 	waitForIdleContainer(t, engineClient(t), h.node)
-	h.warm = false
 	for output, job := range map[string]pipeline.Job{
-		"1000\nNoNewPrivs:\t1\n": {Container: &pipeline.Container{User: "1000"}},
-		"0\nNoNewPrivs:\t0\n":    {Host: &pipeline.HostAccess{Privileged: true}},
+		"1000\n":        {Container: &pipeline.Container{User: "1000"}},
+		"0\n/mnt/dir\n": {Host: &pipeline.HostAccess{Volumes: []pipeline.Volume{{Source: dir, Target: "/mnt/dir"}}}},
 	} {
-		task := h.task(t, "id -u; grep NoNewPrivs /proc/self/status")
+		task := h.task(t, "id -u; ls -d /mnt/dir 2>/dev/null || true")
 		task.Work.Spec.Container, task.Work.Spec.Host = job.Container, job.Host
 		prepareWithoutClaim(t, h, task)
 		wantPassed(t, task, h.run(t, task), output)

@@ -56,6 +56,7 @@
 //   - A node's reservation is the sum of the requests of the jobs placed on it. No
 //     placement raises it above the node's capacity.
 //   - A node with ReservedFor gets only the jobs that one of its patterns admits (node_reservation.go).
+//   - A job that needs capabilities is placed only on a node whose Allow has them (capabilities.go).
 //   - A concurrency group never exceeds its limit. It counts placed jobs or, if it is
 //     build-level, builds that have started in it and are not awaiting approval. With
 //     cancel_in_progress, an older build's jobs are canceled when a newer build's compete.

@@ -109,6 +109,9 @@ func ParsePermission(text string) (Permission, error) {
 		return p, errors.New("name a host path, as in volumes=/srv/cache or volumes=/srv/data:ro")
 	case c == CapVolumes:
 		hostPath, p.ReadOnly = strings.CutSuffix(strings.TrimSuffix(hostPath, ":rw"), ":ro")
+		if strings.Contains(hostPath, ":") {
+			return p, errors.New("name only the host path; the pipeline chooses the path in the container")
+		}
 		p.Path, err = cleanPath(hostPath)
 	case c == CapDevices && hostPath == "":
 		return p, errors.New("name a device or a directory of devices, as in devices=/dev/kvm")
@@ -142,21 +145,28 @@ func IsWithin(name, dir string) bool {
 
 // cleanPath validates an absolute path of a volume or a device, and returns its shortest form.
 func cleanPath(name string) (string, error) {
+	clean := path.Clean(name)
 	switch {
 	case !path.IsAbs(name):
 		return "", fmt.Errorf("%s is not an absolute path", quote(name))
 	case slices.Contains(strings.Split(name, "/"), ".."):
 		return "", fmt.Errorf(`%s contains ".."; write the path without it`, quote(name))
+	case clean != strings.TrimSpace(clean):
+		return "", fmt.Errorf("%s ends with a space", quote(name))
 	case len(name) > maxPathLen || strings.ContainsFunc(name, isControl):
 		return "", fmt.Errorf("%s is longer than %d bytes or contains a control character", quote(name), maxPathLen)
 	}
-	return path.Clean(name), nil
+	return clean, nil
 }
 
 func cleanDevice(name string) (string, error) {
 	clean, err := cleanPath(name)
-	if err == nil && !IsWithin(clean, "/dev") {
+	switch permissions := clean[strings.LastIndex(clean, ":")+1:]; {
+	case err != nil:
+	case !IsWithin(clean, "/dev"):
 		err = fmt.Errorf("%s is not in /dev", quote(name))
+	case strings.Trim(permissions, "rwmo") == "": // other colons are common in /dev/serial/by-path
+		err = fmt.Errorf("%s: a device has no options; write only its path", quote(name))
 	}
 	return clean, err
 }

@@ -202,7 +202,7 @@ func TestScopedAdminCannotLoosenInheritedSettings(t *testing.T) {
 	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: "https://forge.test/acme/api.git", By: "ann"}})
 	for _, s := range [][3]string{
 		{"acme/**", "queue-limit", "10"}, {"", "build-forks", "true"}, {"acme/api", "build-forks", "false"},
-		{"", "keep-builds-for", "365d"},
+		{"", "keep-builds-for", "365d"}, {"", "capabilities", "docker"}, {"acme/api", "capabilities", "none"},
 		{"acme/api", "public-read", "false"}, {"acme/api", "keep-builds", "5"}, {"acme/api", "keep-builds-for", "900d"},
 	} {
 		putSetting(n, s[0], s[1], s[2]).Want(204)
@@ -210,8 +210,10 @@ func TestScopedAdminCannotLoosenInheritedSettings(t *testing.T) {
 	putSetting(n, "acme/api", "queue-limit", "11", scoped...).Want(403)
 	putSetting(n, "acme/api", "queue-limit", "10", scoped...).Want(204)
 	putSetting(n, "acme/api", "keep-builds", "6", scoped...).Want(403)
+	putSetting(n, "acme/api", "capabilities", "docker", scoped...).Want(403)
 	for name, status := range map[string]int{
 		"build-forks": 403, "public-read": 403, "keep-builds": 403, "keep-builds-for": 204, "queue-limit": 204, "ca-bundle": 204,
+		"capabilities": 403,
 	} {
 		if resp := n.Call("DELETE", settingsPath+"/"+name+"?repo=acme/api", "", scoped...); resp.Status != status {
 			t.Errorf("unset %s: status %d, want %d", name, resp.Status, status)

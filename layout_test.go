@@ -89,6 +89,13 @@ var mayImport = map[string]string{
 
 	// Import
 	"internal/importer": `internal/importer/draft
+		internal/importer/gitlab internal/importer/woodpecker
+		internal/importer/source`,
+	"internal/importer/computed":  "internal/importer/draft",
+	"internal/importer/condition": "internal/importer/computed internal/importer/draft internal/importer/source pipeline",
+	"internal/importer/gitlab": `internal/importer/computed internal/importer/condition internal/importer/draft
+		internal/importer/source`,
+	"internal/importer/woodpecker": `internal/importer/computed internal/importer/condition internal/importer/draft
 		internal/importer/source`,
 	"internal/importer/draft":  "pipeline",
 	"internal/importer/source": "internal/importer/draft internal/textfile",

@@ -15,7 +15,9 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/importer/gitlab"
 	"github.com/codepr/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/importer/woodpecker"
 )
 
 // Format is the file format of a CI system.
@@ -32,7 +34,15 @@ type Format struct {
 
 // Formats returns the supported formats, in the order in which Detect tries them.
 func Formats() []Format {
-	return []Format{}
+	return []Format{
+		{"drone", "Drone", []string{".drone.yml", ".drone.yaml"}, woodpecker.Drone.Recognize, woodpecker.Drone.Convert},
+		{
+			"woodpecker", "Woodpecker",
+			[]string{".woodpecker.yml", ".woodpecker.yaml", ".woodpecker/*.yml", ".woodpecker/*.yaml"},
+			woodpecker.Woodpecker.Recognize, woodpecker.Woodpecker.Convert,
+		},
+		{"gitlab", "GitLab CI", []string{".gitlab-ci.yml"}, gitlab.Recognize, gitlab.Convert},
+	}
 }
 
 // Names returns the values of --format.

@@ -141,7 +141,7 @@ func importFiles(stdin io.Reader, names []string, formats []importer.Format) (_ 
 
 func readImportFile(stdin io.Reader, name string) (source.File, error) {
 	if name == "-" {
-		return source.Read("standard input", stdin)
+		return source.Read(source.Stdin, stdin)
 	}
 	f, err := os.Open(name)
 	if err != nil {

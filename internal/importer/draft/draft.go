@@ -174,6 +174,14 @@ type Variable struct {
 	Name   string
 	Value  Text
 	Secret string
+	Typed  bool    // Value is a number or a boolean, which matters in a setting that becomes JSON
+	Nested *Nested // instead of Value, in settings
+}
+
+// Nested is a list or a map in a plugin's settings. The items of a list have no names.
+type Nested struct {
+	Map   bool
+	Items Env
 }
 
 // Env is an ordered list of variables with unique names.

@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,9 +11,11 @@ import (
 // encoder turns the model into YAML nodes.
 type encoder struct {
 	unrepresentable []Text
+	refs, secrets   []string
 }
 
 func (e *encoder) check(t Text) {
+	e.refs = append(e.refs, t.Refs()...)
 	if !t.representable() {
 		e.unrepresentable = append(e.unrepresentable, t)
 	}
@@ -50,13 +53,35 @@ func (e *encoder) pairs(all []Pair) node {
 func (e *encoder) env(all Env) node {
 	var entries []node
 	for _, v := range all {
-		value := e.text(v.Value).orEmpty()
-		if v.Secret != "" {
-			value = mapOf(e.literal(v.Secret).as("from_secret"))
-		}
-		entries = append(entries, value.as(v.Name))
+		entries = append(entries, e.variable(v).as(v.Name))
 	}
 	return mapOf(entries...).inBlock()
+}
+
+func (e *encoder) variable(v Variable) node {
+	switch {
+	case v.Secret != "":
+		e.secrets = append(e.secrets, v.Secret)
+		return mapOf(e.literal(v.Secret).as("from_secret"))
+	case v.Nested != nil && v.Nested.Map:
+		return node{kind: mapKind, children: e.env(v.Nested.Items).children}
+	case v.Nested != nil:
+		return node{kind: listKind, children: listOf(v.Nested.Items, e.variable).children}
+	case v.Typed && json.Valid([]byte(v.Value)) && !strings.ContainsAny(string(v.Value), "\"[{ \t\r\n"):
+		return node{kind: rawKind, text: string(v.Value)}
+	}
+	return e.text(v.Value).orEmpty()
+}
+
+// Uses returns the names of the references and of the secrets in a job.
+func (j *Job) Uses() (refs, secrets []string) {
+	var e encoder
+	e.job(j)
+	secrets = slices.Concat(e.secrets, j.Secrets)
+	for _, s := range j.Steps {
+		secrets = append(secrets, s.Secrets...)
+	}
+	return e.refs, secrets
 }
 
 func duration(d time.Duration) node {
@@ -188,6 +213,7 @@ func (e *encoder) when(all []Condition) node {
 func (e *encoder) condition(c Condition) node {
 	var env []node
 	for _, m := range c.Env {
+		e.refs = append(e.refs, m.Name)
 		env = append(env, e.texts(m.Globs).single().as(m.Name))
 	}
 	filters := []node{

@@ -38,6 +38,34 @@ func (t Text) Refs() []string {
 	return names
 }
 
+// Name returns the name of the reference, and true if t is exactly one reference.
+func (t Text) Name() (string, bool) {
+	refs := t.Refs()
+	if len(refs) != 1 || t != Ref(refs[0]) {
+		return "", false
+	}
+	return refs[0], true
+}
+
+// Map returns t with each literal part and each reference replaced.
+func (t Text) Map(literal, ref func(string) Text) Text {
+	var b strings.Builder
+	for i, part := range strings.Split(string(t), refMark) {
+		if i%2 == 1 {
+			b.WriteString(string(ref(part)))
+		} else {
+			b.WriteString(string(literal(part)))
+		}
+	}
+	return Text(b.String())
+}
+
+// DoubleQuoted returns t as one word of a shell, in which only the references are expanded.
+func (t Text) DoubleQuoted() Text {
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`")
+	return `"` + t.Map(func(s string) Text { return Lit(escape.Replace(s)) }, Ref) + `"`
+}
+
 // String returns the text for a message, with each reference as ${name} and without escapes.
 func (t Text) String() string { return t.format(func(s string) string { return s }) }
 

@@ -21,15 +21,16 @@ const (
 
 // Node is a YAML value. The methods accept a nil Node, which stands for a missing key.
 type Node struct {
-	Kind   Kind
-	Pos    draft.Pos
-	Key    string    // set if the node is a value in a map
-	KeyPos draft.Pos // the position of Key
-	Value  string    // a scalar, as written
-	Quoted bool      // the scalar is a string, whatever it looks like
-	Block  bool      // the scalar starts on the line after Pos
-	Tag    string    // a custom tag, such as !reference
-	Items  []*Node   // the items of a list, or the values of a map
+	Kind     Kind
+	Pos      draft.Pos
+	Key      string    // set if the node is a value in a map
+	KeyPos   draft.Pos // the position of Key
+	Value    string    // a scalar, as written
+	Quoted   bool      // the scalar is a string, whatever it looks like
+	Block    bool      // the scalar starts on the line after Pos
+	Anchored bool      // the node, or one in it, defines an anchor
+	Tag      string    // a custom tag, such as !reference
+	Items    []*Node   // the items of a list, or the values of a map
 }
 
 // IsNull reports whether n is missing or has no value.
@@ -69,6 +70,18 @@ func (n *Node) List() []*Node {
 		return n.Items
 	}
 	return []*Node{n}
+}
+
+// Flat is like List, but replaces each list in the list with its items.
+func (n *Node) Flat() []*Node {
+	if !n.Is(List) {
+		return n.List()
+	}
+	var items []*Node
+	for _, item := range n.Items {
+		items = append(items, item.Flat()...)
+	}
+	return items
 }
 
 // Text returns a scalar, or "" for any other node.
@@ -195,7 +208,36 @@ func (f *Fields) Reject(fix string, keys ...string) {
 // Close records a problem for each key that was not read.
 func (f *Fields) Close() {
 	for _, n := range f.Rest() {
-		f.reader.Problem(n.At(), "the key "+draft.Quote(n.Key)+" is unknown or not supported here",
-			"check its spelling and indentation, or convert it by hand")
+		f.reader.Unknown(n)
 	}
+}
+
+// Unknown records a problem for a key that the converter does not know.
+func (r Reader) Unknown(n *Node) {
+	r.Problem(n.At(), "the key "+draft.Quote(n.Key)+" is unknown or not supported here",
+		"check its spelling and indentation, or convert it by hand")
+}
+
+// Mentions reports whether any scalar in n contains s.
+func (n *Node) Mentions(s string) bool { return n.Count(s) > 0 }
+
+// Count returns the number of times that the scalars in n contain s.
+func (n *Node) Count(s string) int {
+	if n == nil {
+		return 0
+	}
+	count := strings.Count(n.Value, s)
+	for _, item := range n.Items {
+		count += item.Count(s)
+	}
+	return count
+}
+
+// PosAt returns the position of the byte at an offset in a scalar.
+func (n *Node) PosAt(offset int) draft.Pos {
+	pos := n.Pos
+	if n.Block {
+		pos.Line += 1 + strings.Count(n.Value[:min(offset, len(n.Value))], "\n")
+	}
+	return pos
 }

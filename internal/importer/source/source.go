@@ -136,7 +136,9 @@ func (b *builder) build(n *yaml.Node, depth int) *Node {
 	}
 	switch n.Kind {
 	case yaml.AliasNode:
-		return b.build(n.Alias, depth+1)
+		out = b.build(n.Alias, depth+1)
+		out.Anchored = false
+		return out
 	case yaml.SequenceNode:
 		out.Kind = List
 		for _, item := range n.Content {
@@ -151,6 +153,7 @@ func (b *builder) build(n *yaml.Node, depth int) *Node {
 		out.Quoted = n.Style&^yaml.TaggedStyle != 0
 		out.Block = n.Style&yaml.LiteralStyle != 0
 	}
+	out.Anchored = n.Anchor != "" || slices.ContainsFunc(out.Items, func(item *Node) bool { return item.Anchored })
 	return out
 }
 
@@ -186,4 +189,13 @@ func (b *builder) entries(n *yaml.Node, depth int) []*Node {
 
 func allMaps(nodes []*Node) bool {
 	return !slices.ContainsFunc(nodes, func(n *Node) bool { return n.Kind != Map })
+}
+
+// Stdin is the name of a file that was read from standard input.
+const Stdin = "standard input"
+
+// UsesLFS reports whether the root of a repository has attributes for Git LFS.
+func UsesLFS(repo fs.FS) bool {
+	attributes, err := Open(repo, ".gitattributes")
+	return err == nil && bytes.Contains(attributes.Data, []byte("filter=lfs"))
 }

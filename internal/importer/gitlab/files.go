@@ -1,0 +1,106 @@
+package gitlab
+
+import (
+	"cmp"
+	"path"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/importer/source"
+)
+
+// paths returns the globs of a cache or of artifacts, relative to the workspace. GitLab ignores other paths.
+func (j *job) paths(n *source.Node) []draft.Text {
+	var all []draft.Text
+	for _, item := range n.Flat() {
+		name := path.Clean(string(j.text(item)))
+		if rest, ok := strings.CutPrefix(name+"/", draft.Workspace+"/"); ok {
+			name = path.Clean(rest)
+		}
+		switch first, _, _ := strings.Cut(name, "/"); {
+		case first == "" || first == ".." || first == "~":
+			j.Note(item.Pos, "the path "+draft.Quote(item.Value)+" is left out: GitLab saves only files in the project's directory")
+		case name[0] == '!':
+			all = append(all, "./"+draft.Text(name))
+		default:
+			all = append(all, draft.Text(name))
+		}
+	}
+	return all
+}
+
+func (j *job) caches(n *source.Node) {
+	for _, item := range n.Flat() {
+		f := j.Fields(item)
+		cache := draft.Cache{Key: j.cacheKey(f.Take("key")), Paths: j.paths(f.Take("paths"))}
+		for _, key := range f.Take("fallback_keys").Flat() {
+			cache.RestoreKeys = append(cache.RestoreKeys, j.cacheKey(key))
+		}
+		policy := f.Take("policy")
+		if untracked := f.Take("untracked"); j.Bool(untracked) {
+			j.Problem(untracked.At(), "narwhal cannot cache all untracked files", `list them under "paths"`)
+		}
+		f.Ignore("narwhal saves a cache for each branch, after the job has passed", "when", "unprotect")
+		f.Close()
+		name := cmp.Or(j.text(policy), "pull-push")
+		if name != "pull" && name != "push" && name != "pull-push" {
+			j.Invalid(policy, "pull, push or pull-push")
+		}
+		// narwhal's pull-push does not replace a cache that exists, but GitLab's does.
+		for _, direction := range []string{"pull", "push"} {
+			if cache.Policy = direction; cache.Paths != nil && strings.Contains(name.String(), direction) {
+				j.out.Caches = append(j.out.Caches, cache)
+			}
+			cache.RestoreKeys = nil
+		}
+	}
+}
+
+func (j *job) cacheKey(n *source.Node) draft.Text {
+	if !n.Is(source.Map) {
+		return cmp.Or(j.settle(n.At(), j.expand(n, j.keyVariable)), "default")
+	}
+	f := j.Fields(n)
+	defer f.Close()
+	key := j.cacheKey(f.Take("prefix"))
+	for _, name := range j.paths(f.Take("files", "files_commits")) {
+		key += "-" + draft.Ref("checksum:"+name.String())
+	}
+	return key
+}
+
+// keyVariable returns a variable in a cache key. A key needs no slug, and no project, because caches are separate.
+func (j *job) keyVariable(at draft.Pos, name string) draft.Text {
+	if strings.HasPrefix(name, "CI_PROJECT_") {
+		name = "CI_PROJECT_PATH"
+	}
+	return j.value(at, strings.Replace(name, "_REF_SLUG", "_REF_NAME", 1))
+}
+
+func (j *job) artifacts(n *source.Node) {
+	f := j.Fields(n)
+	a := draft.Artifact{
+		Paths: j.paths(f.Take("paths")), Exclude: j.paths(f.Take("exclude")), When: j.String(f.Take("when")),
+		ExpireIn: j.duration(f.Take("expire_in")),
+	}
+	reports := j.Fields(f.Take("reports"))
+	a.JUnit = j.paths(reports.Take("junit"))
+	reports.Reject(`write the values to $NARWHAL_OUTPUT, and read them as ${needs.JOB.outputs.NAME}`, "dotenv")
+	for _, report := range reports.Rest() {
+		j.Note(report.At(), "the report "+draft.Quote(report.Key)+" is left out: narwhal displays only JUnit reports")
+	}
+	if untracked := f.Take("untracked"); j.Bool(untracked) {
+		j.Problem(untracked.At(), "narwhal cannot save all untracked files", `list them under "paths"`)
+	}
+	if public, access := f.Take("public"), f.Take("access"); public.Text() == "false" || access != nil && access.Text() != "all" {
+		j.Problem(n.At(), "narwhal cannot restrict who downloads these artifacts", "check who can read the repository's builds")
+	}
+	f.Ignore("it affects only how GitLab offers the download", "name", "expose_as")
+	f.Close()
+	if a.Paths == nil {
+		a.Exclude, a.When = nil, ""
+	}
+	if a.Paths != nil || a.JUnit != nil {
+		j.out.Artifacts = []draft.Artifact{a}
+	}
+}

@@ -1,0 +1,185 @@
+package gitlab
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/codepr/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/importer/source"
+)
+
+// defineVariables converts "variables", and defines the predefined variables that scripts are most likely to read.
+func (j *job) defineVariables() {
+	names := slices.Concat([]string{"CI_COMMIT_SHA", "CI_COMMIT_REF_NAME", "CI_COMMIT_TAG", "CI_PROJECT_DIR"}, j.axes)
+	for _, n := range j.scope.variables {
+		names = append(names, n.Key)
+	}
+	for i, name := range names {
+		if slices.Index(names, name) == i {
+			j.define(name, j.value(j.out.Pos, name))
+		}
+	}
+}
+
+// define sets a variable in "env". If it depends on a variable that only the shell has, a command sets it.
+func (j *job) define(name string, value draft.Text) {
+	var outside []string
+	inShell := value.Map(draft.Lit, func(ref string) draft.Text {
+		if variable, ok := strings.CutPrefix(ref, external); ok {
+			outside, ref = append(outside, variable), variable
+		}
+		return draft.Ref(ref)
+	})
+	secret, isRef := inShell.Name()
+	switch {
+	case !draft.IsVariableName(name):
+		j.Problem(j.definition(name).At(), draft.Quote(name)+" is not a valid name of a variable", "rename it")
+	case outside == nil:
+		j.out.Env.Set(name, value)
+	case isRef && draft.LooksSecret(secret):
+		j.out.Env.Put(draft.Variable{Name: name, Secret: secret})
+	default:
+		j.exports = append(j.exports, "export "+draft.Lit(name)+"="+inShell.DoubleQuoted())
+		j.useExternal(j.definition(name).At(), outside)
+	}
+}
+
+// useExternal handles variables that commands read, but that neither the file nor GitLab defines.
+func (j *job) useExternal(at draft.Pos, names []string) {
+	for _, name := range names {
+		switch {
+		case name != strings.ToUpper(name) && !draft.LooksSecret(name), slices.Contains(j.out.Secrets, name):
+		case strings.HasSuffix(name, "_HOME") || slices.Contains(strings.Fields(`HOME PATH PWD OLDPWD USER SHELL HOSTNAME UID
+			RANDOM IFS LANG TMPDIR GOPATH GOROOT PIPESTATUS BASH_REMATCH LD_LIBRARY_PATH PYTHONPATH SSH_AUTH_SOCK`), name):
+		case draft.LooksSecret(name):
+			j.out.Secrets = append(j.out.Secrets, name)
+		default:
+			j.Note(at, "the file does not define "+name+`; if it is a CI/CD variable, set var.`+name+` or add it to "secrets"`)
+		}
+	}
+}
+
+func (j *job) scripts(before, script, after *source.Node) {
+	main := slices.Concat(before.Flat(), script.Flat())
+	if len(script.Flat()) == 0 {
+		j.Problem(j.out.Pos, `the job has no "script"`, "add one, or start the job's name with a dot if it is a template")
+	}
+	text := j.addStep("script", main)
+	if len(after.Flat()) > 0 {
+		text += j.addStep("after_script", after.Flat())
+		step := j.out.Steps[len(j.out.Steps)-1]
+		step.When, step.AllowFailure = []draft.Condition{{Status: []string{"success", "failure", "canceled"}}}, "true"
+	}
+	j.chooseShell()
+	j.provideDocker(text)
+}
+
+// addStep adds a step that runs commands in one shell. It returns their text.
+func (j *job) addStep(name string, commands []*source.Node) string {
+	step := j.out.AddStep(name)
+	var lines []string
+	for _, n := range commands {
+		if command := j.String(n); strings.TrimSpace(command) != "" {
+			lines = append(lines, command)
+		}
+	}
+	text := strings.Join(lines, "\n")
+	assigned := assignedVariables(text)
+	for _, n := range commands {
+		for offset, name := range source.Variables(n.Value) {
+			switch {
+			case slices.Contains(assigned, name) || j.definition(name) != nil || slices.Contains(j.axes, name) || name == "CI":
+			case name == "CI_JOB_ID" || name == "CI_BUILD_ID":
+				step.Commands = []draft.Text{`export CI_JOB_ID="$NARWHAL_JOB" CI_BUILD_ID="$NARWHAL_JOB"`}
+				j.Note(n.PosAt(offset), name+" has the form 42.1")
+			case isPredefined(name):
+				j.out.Env.Set(name, j.predefined(n.PosAt(offset), name))
+			default:
+				j.useExternal(n.PosAt(offset), []string{name})
+			}
+		}
+	}
+	if lines != nil {
+		step.Commands = slices.Concat(step.Commands, j.exports, draft.Lits(lines))
+	}
+	return text
+}
+
+// assignedVariables returns the variables that a script sets itself, from something other than their own value.
+func assignedVariables(script string) []string {
+	file, err := source.ParseShell(script)
+	if err != nil {
+		return nil
+	}
+	var names, read []string
+	syntax.Walk(file, func(n syntax.Node) bool {
+		switch n := n.(type) {
+		case *syntax.ParamExp:
+			if n.Param != nil {
+				read = append(read, n.Param.Value)
+			}
+		case *syntax.Assign:
+			text := script[min(int(n.Pos().Offset()), len(script)):min(int(n.End().Offset()), len(script))]
+			if n.Name != nil && !n.Naked && !slices.Contains(read, n.Name.Value) &&
+				!strings.Contains(text, "$"+n.Name.Value) && !strings.Contains(text, "${"+n.Name.Value) {
+				names = append(names, n.Name.Value)
+			}
+		case *syntax.WordIter:
+			names = append(names, n.Name.Value)
+		}
+		return true
+	})
+	return names
+}
+
+// bashIfPresent is an entrypoint that runs a step's script with bash if the image has it, as GitLab's runner does.
+func bashIfPresent() []draft.Text {
+	return []draft.Text{"sh", "-c", `command -v bash >/dev/null && shift && exec bash -o pipefail "$@"; exec "$@"`, "sh"}
+}
+
+// chooseShell selects the shell that GitLab's runner would use: bash if the image has it, and otherwise sh. Both fail
+// if any command of a pipe fails.
+func (j *job) chooseShell() {
+	repository, tag := draft.SplitImage(j.out.Image)
+	busybox := strings.Contains(tag, "alpine") || slices.Contains([]string{"alpine", "busybox", "docker"}, repository)
+	switch {
+	case !busybox && !strings.Contains(tag, "${") && slices.Contains(strings.Fields(`ubuntu debian fedora centos rockylinux
+		almalinux archlinux amazonlinux buildpack-deps gcc golang node python ruby rust php perl maven gradle openjdk
+		eclipse-temurin elixir erlang haskell swift dart composer r-base`), repository), j.out.Image == "":
+		j.out.Shell = "bash"
+		return
+	case (!busybox || strings.Contains(repository, "/")) && j.out.Entrypoint == nil:
+		j.out.Entrypoint = bashIfPresent()
+	}
+	for _, step := range j.out.Steps {
+		if slices.ContainsFunc(step.Commands, func(c draft.Text) bool {
+			return strings.Contains(strings.ReplaceAll(c.String(), "||", ""), "|")
+		}) {
+			step.Commands = slices.Insert(step.Commands, 0, "if (set -o pipefail) 2>/dev/null; then set -o pipefail; fi")
+		}
+	}
+}
+
+// provideDocker gives a job that runs the Docker client an engine, if it has no service for that.
+func (j *job) provideDocker(script string) {
+	uses := func(pattern string) bool {
+		return strings.Contains(script, "docker") && regexp.MustCompile(`(?m)(^|[;&|(]|\bsudo)\s*`+pattern).MatchString(script)
+	}
+	hasService := slices.ContainsFunc(j.out.Services, func(s draft.Service) bool { return draft.IsDockerEngine(s.Image) })
+	switch {
+	case strings.Contains(script, "/kaniko/executor"):
+		j.Problem(j.out.Pos, "the job builds an image with kaniko", `replace the command with a "build" step`)
+	case hasService && uses(`docker (run|create)(.|\\\n)* (-v|--volume|--mount)\b`):
+		j.Problem(j.out.Pos, "the job mounts files into a container, but the Docker service does not have the workspace",
+			`replace the service and DOCKER_HOST with "docker: true"`)
+	case hasService || j.definition("DOCKER_HOST") != nil || !uses(`docker(-compose)? [a-z-]`):
+	case j.out.Image == "":
+		j.Problem(j.out.Pos, "the job uses the Docker of its runner's host", `set "image: docker:cli" and "docker: true"`)
+	default:
+		j.out.Docker = true
+		j.Note(j.out.Pos, "a job that runs docker without a Docker service gets the node's socket")
+	}
+}

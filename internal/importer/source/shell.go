@@ -1,0 +1,45 @@
+package source
+
+import (
+	"errors"
+	"iter"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/codepr/narwhal/internal/importer/draft"
+)
+
+// ParseShell parses a script as bash.
+func ParseShell(script string) (*syntax.File, error) {
+	const limit = 20_000 // bounds the parser's recursion
+	if strings.Count(script, "(")+strings.Count(script, "{") > limit {
+		return nil, errors.New("the script is too complex")
+	}
+	return syntax.NewParser().Parse(strings.NewReader(script), "")
+}
+
+// Identifier returns the letters, digits and underscores at the start of s.
+func Identifier(s string) string {
+	end := strings.IndexFunc(s, func(c rune) bool {
+		return c != '_' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z')
+	})
+	if end < 0 {
+		return s
+	}
+	return s[:end]
+}
+
+// Variables yields the offset and the name of each $NAME and ${NAME in s.
+func Variables(s string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		for i := range len(s) {
+			if s[i] != '$' {
+				continue
+			}
+			if name := Identifier(strings.TrimPrefix(s[i+1:], "{")); draft.IsVariableName(name) && !yield(i, name) {
+				return
+			}
+		}
+	}
+}

@@ -29,7 +29,7 @@ var mayImport = map[string]string{
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		internal/remoteexec internal/doctor internal/settings internal/storage runner
 		internal/importer internal/importer/draft internal/importer/source
-		internal/contexts internal/tlstrust junit`,
+		internal/contexts internal/tlstrust junit internal/localsource`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",
 	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
@@ -37,7 +37,8 @@ var mayImport = map[string]string{
 	"internal/contexts":    "internal/textfile",
 	"internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff internal/dockerconfig
 		internal/settings internal/stage internal/storage internal/worker joblog link pipeline replica runner
-		sched secret supervise`,
+		sched secret supervise internal/localsource`,
+	"internal/localsource":  "bundle pipeline",
 	"internal/drill":        "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster": "api/client fsm internal/backoff internal/tlstrust supervise",
 
@@ -48,7 +49,7 @@ var mayImport = map[string]string{
 		internal/trigger
 		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos
-		internal/signin`,
+		internal/signin runner`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/gitversion internal/textfile link pipeline
 		internal/settings runner secret supervise`,
 	"internal/peer":   "agent api cluster copies fsm",

@@ -21,8 +21,8 @@ import (
 
 // PipelineFile is the pipeline file of a build, as it is in the build's commit.
 type PipelineFile struct {
-	Path    string `json:"path" example:"narwhal.yml" doc:"Path in the repository"`
-	Content string `json:"content" doc:"Text of the file, converted to UTF-8"`
+	Path    string `json:"path" example:"narwhal.yml" doc:"Path in the repository; for a directory of pipelines, it ends with a slash"`
+	Content string `json:"content" doc:"Text of the file, converted to UTF-8; for a directory, each file after a line '--- # PATH'"`
 }
 
 const (

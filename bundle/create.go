@@ -1,7 +1,6 @@
 package bundle
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/codepr/narwhal/internal/gitversion"
 	"github.com/codepr/narwhal/internal/oneline"
@@ -271,19 +269,8 @@ func (b *builder) describe(ctx context.Context, out *Created) error {
 
 // git runs git with the user's own configuration and returns its output.
 func (b *builder) git(ctx context.Context, env []string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "git", args...)
-	cmd.Dir = b.dir
-	cmd.Env = append(append(slices.DeleteFunc(cmd.Environ(), isRepoVariable), "LC_ALL=C", "GIT_OPTIONAL_LOCKS=0"), env...)
-	cmd.WaitDelay = 5 * time.Second // for child processes that outlive git
-	var out, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &stderr
-	if err := cmd.Run(); err != nil {
-		if text := strings.TrimSpace(stderr.String()); text != "" {
-			return "", fmt.Errorf("git %s: %w: %s", args[0], err, text)
-		}
-		return "", fmt.Errorf("git %s: %w", args[0], err)
-	}
-	return strings.TrimSuffix(out.String(), "\n"), nil
+	out, err := runGit(ctx, b.dir, env, args)
+	return strings.TrimSuffix(out, "\n"), err
 }
 
 // isRepoVariable reports whether variable is one of those that git sets to pass its repository to a hook. If they

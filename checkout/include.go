@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -33,21 +34,9 @@ func (s *Mirrors) ReadDir(ctx context.Context, c fsm.Commit, path string) (map[s
 		if !ok || len(rest) < oidSize {
 			return nil, fmt.Errorf("read directory %s of %s: %w", path, shortSHA(c.SHA), ErrCorrupt)
 		}
-		entries[name], tree = entryType(mode), rest[oidSize:]
+		entries[name], tree = bundle.EntryType(mode), rest[oidSize:]
 	}
 	return entries, nil
-}
-
-func entryType(gitMode string) fs.FileMode {
-	switch mode := strings.TrimLeft(gitMode, "0"); {
-	case strings.HasPrefix(mode, "100"):
-		return 0
-	case mode == "40000":
-		return fs.ModeDir
-	case mode == "120000":
-		return fs.ModeSymlink
-	}
-	return fs.ModeIrregular
 }
 
 // FetchPinned fetches a tag or a full commit SHA of the repository at c.CloneURL, and returns c with its SHA. A tag is

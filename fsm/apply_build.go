@@ -124,17 +124,19 @@ func (tx *txn) addJob(b *Build, j *Job) {
 // ended, because replacing a whole build stops all of its open jobs.
 func (tx *txn) enterGroups(id BuildID) {
 	b, _ := tx.builds.Get(id.key())
-	done := false // the build-level group has been handled
+	done := make(map[string]bool) // the pipelines whose build-level group has been handled
 	for seq := range b.Jobs {
 		j, ok := tx.jobs.Get(JobID{Build: id, Seq: seq}.key())
 		if !ok {
 			continue
 		}
 		c, grouped := j.Group()
-		if !grouped || c.PerBuild && done {
+		if !grouped || c.PerBuild && done[j.pipeline()] {
 			continue
 		}
-		done = done || c.PerBuild && competesForGroup(j, tx.version)
+		if c.PerBuild && competesForGroup(j, tx.version) {
+			done[j.pipeline()] = true
+		}
 		if newer, ok := tx.newerPushInGroup(tx.buildOf(j), c.Group); ok {
 			tx.replace(j.ID, newer)
 			continue

@@ -71,16 +71,23 @@ func mayReplace(newer, older *Build, version uint) bool {
 		(version < 5 || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event) // added in state version 5
 }
 
-// replace cancels a job in favor of a newer build. If the group is build-level, it cancels the job's whole build.
+// replace cancels a job in favor of a newer build. If the group is build-level, it cancels the job's whole pipeline.
 func (tx *txn) replace(id JobID, by BuildID) {
 	j, ok := tx.jobs.Get(id.key())
 	if !ok || j.Status.Terminal() {
 		return // already canceled with the rest of its build
 	}
-	if c, _ := j.Group(); c.PerBuild {
+	switch c, _ := j.Group(); {
+	case !c.PerBuild:
+		tx.replaceJob(j, by)
+	case j.pipeline() != "":
+		tx.replacePipeline(j, by)
+	default:
 		tx.stopBuild(tx.buildOf(j), buildName(by), by)
-		return
 	}
+}
+
+func (tx *txn) replaceJob(j *Job, by BuildID) {
 	if j.CanceledBy == "" {
 		tx.recordCancel(j.ID.Build, j.ID.Seq, by)
 	}

@@ -57,7 +57,7 @@ func (tx *txn) notifyJobs(id BuildID) {
 		return
 	}
 	sent := ""
-	if forge, ok := tx.forgeOf(&b.Commit); ok && (forge.JobStatuses || b.JobStatuses != "") {
+	if forge, ok := tx.forgeOf(&b.Commit); ok && (forge.JobStatuses || b.JobStatuses != "" || tx.hasPipelines(b)) {
 		sent = tx.enqueueJobStatuses(forge, b)
 	}
 	if b.Status.Terminal() {
@@ -73,7 +73,11 @@ func (tx *txn) notifyJobs(id BuildID) {
 // enqueueJobStatuses returns the new value of b.JobStatuses.
 func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 	jobs := collect(tx.jobs, b.ID.key())
-	groups, unapproved := statusGroups(jobs), behindApproval(jobs)
+	unapproved := behindApproval(jobs)
+	groups := pipelineGroups(jobs, unapproved)
+	if forge.JobStatuses || len(b.JobStatuses) > len(groups) {
+		groups = append(groups, statusGroups(jobs)...)
+	}
 	sent := bytes.Repeat([]byte{statusUnsent}, len(groups))
 	copy(sent, b.JobStatuses)
 	build := &Build{ID: b.ID, Commit: b.Commit, Status: b.Status} // a snapshot has a copy for each notification
@@ -82,7 +86,7 @@ func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 		if g.ended() {
 			state = statusFinal
 		}
-		if state == sent[i] || sent[i] == statusUnsent && slices.ContainsFunc(g.jobs, unapproved) {
+		if state == sent[i] || len(g.jobs) == 0 || sent[i] == statusUnsent && slices.ContainsFunc(g.jobs, unapproved) {
 			continue
 		}
 		sent[i] = state

@@ -21,6 +21,8 @@ type JobStatus struct {
 	// Matrix is the number of jobs in the matrix, or 0 for a single job. Failed of them did not pass.
 	Matrix int `json:"matrix,omitempty"`
 	Failed int `json:"failed,omitempty"`
+	// Pipeline is true if Name is a pipeline of a directory. Matrix and Failed then count its jobs.
+	Pipeline bool `json:"pipeline,omitempty"`
 }
 
 const (
@@ -32,9 +34,10 @@ const (
 
 // statusGroup holds the jobs that one JobStatus describes.
 type statusGroup struct {
-	name   string
-	jobs   []*Job
-	matrix bool
+	name     string
+	jobs     []*Job
+	matrix   bool // the jobs have a combined result
+	pipeline bool
 }
 
 // statusGroups returns the groups of a build's jobs, without the plan job. The result depends only on the plan.
@@ -62,7 +65,7 @@ func (g statusGroup) ended() bool {
 // status returns the group's current status. earlier are the groups that precede it in the build.
 func (g statusGroup) status(earlier []statusGroup) *JobStatus {
 	j := g.jobs[0]
-	s := &JobStatus{Name: g.name, Status: Queued, Job: j.ID}
+	s := &JobStatus{Name: g.name, Status: Queued, Job: j.ID, Pipeline: g.pipeline}
 	// GitHub compares names without regard to case, so one job's success could replace another's failure.
 	if slices.ContainsFunc(earlier, func(e statusGroup) bool { return strings.EqualFold(e.name, g.name) }) {
 		s.Name = fmt.Sprintf("%s #%d", g.name, j.ID.Seq)

@@ -22,7 +22,7 @@ func laneOf(target *fsm.NotificationTarget, n *fsm.Notification) lane {
 	}
 	// GitLab combines the statuses of a commit into one pipeline. If a skipped job's success arrived before the
 	// build's pending status, the pipeline would pass, and auto-merge would merge the commit.
-	if target.Kind == fsm.KindGitLab && target.JobStatuses {
+	if target.Kind == fsm.KindGitLab {
 		return lane{target.Name, n.Build.Commit.SHA}
 	}
 	return lane{target.Name, n.StatusSlot()}

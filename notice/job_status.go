@@ -42,6 +42,8 @@ func describeJob(j *fsm.JobStatus) string {
 	switch {
 	case !j.Status.Terminal():
 		text = "waiting or running"
+	case j.Status == fsm.Passed && j.Pipeline:
+		text = "the pipeline passed"
 	case j.Status == fsm.Passed && j.Matrix > 0:
 		text = fmt.Sprintf("the matrix of %d passed", j.Matrix)
 	case j.Status == fsm.Passed:

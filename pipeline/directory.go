@@ -108,22 +108,50 @@ func (l *loader) mergeInputs(all, more []Input, at *yaml.Node) []Input {
 
 // qualifyNeeds replaces the names in a job's "needs" with full names, and PIPELINE/* with the jobs of that pipeline.
 func qualifyNeeds(decl *jobDecl, jobs []*jobDecl) {
-	declared := decl.needs
-	decl.needs = nil
-	for _, need := range declared {
-		need.text = decl.qualify(need.text)
-		name, wildcard := strings.CutSuffix(need.text, "/*")
-		before := len(decl.needs)
-		for _, other := range jobs {
-			if wildcard && other.file.pipeline == name && other != decl && before < maxJobs {
-				decl.needs = append(decl.needs, need)
-				decl.needs[len(decl.needs)-1].text = other.name
-			}
+	written, optional := decl.needs, decl.optionalNeeds
+	decl.needs, decl.optionalNeeds = nil, nil
+	for _, need := range written {
+		names := []string{decl.qualify(need.text)}
+		if len(decl.needs) < maxJobs { // otherwise there are duplicates, which are errors
+			names = decl.namesOf(need.text, jobs)
 		}
-		if len(decl.needs) == before {
-			decl.needs = append(decl.needs, need)
+		for _, name := range names {
+			decl.needs = append(decl.needs, posString{name, need.at})
+		}
+		if slices.Contains(optional, need.text) && len(decl.optionalNeeds) < maxJobs {
+			decl.optionalNeeds = append(decl.optionalNeeds, names...)
 		}
 	}
+}
+
+// namesOf returns the full names of the jobs that an entry of decl's "needs" refers to. It returns at least one name,
+// which may be unknown.
+func (decl *jobDecl) namesOf(need string, jobs []*jobDecl) (names []string) {
+	if name, wildcard := strings.CutSuffix(need, "/*"); wildcard {
+		for _, other := range jobs {
+			if other.file.pipeline == name && other != decl {
+				names = append(names, other.name)
+			}
+		}
+	}
+	if names == nil {
+		return []string{decl.qualify(need)}
+	}
+	return names
+}
+
+// qualifyOptions returns the options of decl's "needs" by full job name.
+func (decl *jobDecl) qualifyOptions(written map[string]Need, jobs []*jobDecl) map[string]Need {
+	if decl.file == nil || written == nil {
+		return written
+	}
+	options := make(map[string]Need, len(written))
+	for need, value := range written {
+		for _, name := range decl.namesOf(need, jobs) {
+			options[name] = value
+		}
+	}
+	return options
 }
 
 // qualify returns the full name of a job that decl refers to.

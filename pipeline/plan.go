@@ -146,14 +146,16 @@ func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *
 		job.Of, job.Matrix = decl.name, maps.Clone(inst.combination)
 	}
 	if decl.file != nil {
-		f, base, job.Pipeline = decl.file, base.withOwnInputs(decl.file), decl.file.pipeline
-		job.Skip = cmp.Or(r.scheduleSkip(decl, facts), r.pipelineSkip(f, base, facts))
+		base, job.Pipeline = base.withOwnInputs(decl.file), decl.file.pipeline
+		job.Skip = cmp.Or(r.scheduleSkip(decl, facts), r.pipelineSkip(decl.file, base, facts))
 	}
 	sc := *base
 	sc.job, sc.matrix = decl.name, inst.values
 	setShard(&job, &sc, inst.shard)
-	inner := sc.withEnv(r.variables(f.top.settings)).withEnv(r.variables(decl.settings))
-	r.withScope(inner, func() { r.jobInScope(&job, f, decl, facts) })
+	own := f.fileOf(decl)
+	inner := sc.withEnv(r.variables(own.top.settings)).withEnv(r.variables(decl.settings))
+	r.withScope(inner, func() { r.jobInScope(&job, own, decl, facts) })
+	job.NeedOptions = decl.qualifyOptions(job.NeedOptions, f.jobs)
 	if job.Trigger != nil {
 		return withoutNodeSettings(&job)
 	}

@@ -62,10 +62,15 @@ func (s fileSet) errorAt(n *yaml.Node, message string) Error {
 
 func (f *sourceFile) errorAt(line, column int, message string) Error {
 	if f.includedFrom != "" {
-		message += " (included from " + f.includedFrom + ")"
+		message += includedNote + f.includedFrom + ")"
 	}
 	return Error{File: f.name, Line: line, Column: column, Message: message}
 }
+
+const includedNote = " (included from "
+
+// Included reports whether the error is in an included file.
+func (e Error) Included() bool { return strings.Contains(e.Message, includedNote) }
 
 // line returns the text of a line, without its line break.
 func (f *sourceFile) line(number int) (text string, ok bool) {

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,6 +9,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/internal/textfile"
 )
 
 // Tree provides the files of a commit or of a working directory. Paths are slash-separated and relative to its root.
@@ -58,6 +61,19 @@ func (s *Source) Name() string {
 		return s.Dir + "/"
 	}
 	return s.Files[0].Path
+}
+
+// Text returns the content of the pipeline file. For a directory, it returns all files, each after a line with
+// DocumentHeader and its path.
+func (s *Source) Text() []byte {
+	if s.Dir == "" {
+		return s.Files[0].Data
+	}
+	var text []byte
+	for _, doc := range s.Files {
+		text = fmt.Appendf(text, "%s%s\n%s\n", DocumentHeader, doc.Path, bytes.TrimSuffix(textfile.Decode(doc.Data), []byte("\n")))
+	}
+	return text
 }
 
 // Find returns the pipeline of a tree. configured is the path of a file or a directory. If it is empty, Find looks for

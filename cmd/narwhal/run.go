@@ -28,6 +28,7 @@ type runOptions struct {
 	localrun.Config
 	inputs      []string // name=value
 	variables   flags.Variables
+	source      flags.Source
 	allow       flags.Allow
 	secretFiles []string
 	color       string // auto, always or never
@@ -42,7 +43,8 @@ func runCommand() *cobra.Command {
 		Long: `Run the narwhal.yml of the current directory on this machine, with the same
 scheduler, runner and containers as a cluster. Uncommitted changes are included;
 files that git ignores are not. With JOB, run only that job and the jobs that it
-needs, regardless of their conditions.
+needs, regardless of their conditions. JOB can also name a pipeline of
+.narwhal/.
 
 Naming a manual job as JOB approves it. Other manual jobs and all manual steps
 are skipped, with their dependents, unless --approve names them.
@@ -64,6 +66,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	f.StringVarP(&o.Dir, "directory", "C", ".", "use the git checkout in this `directory`")
 	f.StringArrayVar(&o.inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	o.variables.Register(f)
+	o.source.Register(f)
 	f.StringArrayVar(&o.secretFiles, "secret-file", nil,
 		"read secrets from this `file` in .env format; repeatable, and later files take precedence")
 	f.StringArrayVar(&o.Approve, "approve", nil, "approve the manual job or step with this `name`; repeatable")
@@ -141,6 +144,9 @@ func (o *runOptions) complete() (err error) {
 		return exit.Misuse("--pull %q: %w", o.Pull, err)
 	}
 	if o.Variables, err = o.variables.Parse(); err != nil {
+		return err
+	}
+	if o.PipelinePath, o.Clones, err = o.source.Parse(); err != nil {
 		return err
 	}
 	if o.Secrets, err = readSecretFiles(o.secretFiles); err != nil {

@@ -79,6 +79,10 @@ func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
 		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: set, By: localUser}})
 	}
 	c := r.commit
+	if r.cfg.PipelinePath != "" {
+		set := []fsm.SettingValue{{Name: settings.PipelinePath, Value: r.cfg.PipelinePath}}
+		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Repo: c.Repo, Set: set, By: localUser}})
+	}
 	commands = append(commands, grantAll(), fsm.Command{AddBuild: &fsm.AddBuild{
 		Key: "run", Inputs: r.cfg.Inputs, Commit: fsm.Commit{
 			Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: fsm.EventManual, Message: c.Message, Author: c.Author,

@@ -3,47 +3,36 @@ package localrun
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// checkPipeline validates the pipeline file and the names of the inputs, so that mistakes are reported before anything
-// starts. If the directory has no pipeline file, for example because it is below the checkout's root, validation is
-// left to the plan job.
+// checkPipeline validates the pipeline and the names of the inputs, so that mistakes are reported before anything
+// starts. If there is no pipeline file, the plan job reports that.
 func (r *localRun) checkPipeline() error {
-	for _, name := range pipeline.FileNames() {
-		data, err := readPipelineFile(filepath.Join(r.cfg.Dir, name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		file, err := pipeline.ReadWithVariables(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage}, r.cfg.Variables)
-		if err != nil {
-			return err
-		}
-		r.printWarnings(file.Warnings)
-		return checkInputNames(file.Inputs, r.cfg.Inputs)
+	root, ok := localsource.Root(r.cfg.Dir)
+	if !ok {
+		root = localsource.Dir(r.cfg.Dir)
 	}
-	return nil
-}
-
-// readPipelineFile reads at most one byte more than the size limit, which is enough for pipeline.Read to reject the file.
-func readPipelineFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
+	source, err := pipeline.Find(root, r.cfg.PipelinePath)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	defer func() { _ = f.Close() }()
-	return io.ReadAll(io.LimitReader(f, pipeline.MaxSize+1))
+	source.OpenRepo = r.openRepo
+	file, err := source.Read(pipeline.Options{DefaultImage: r.cfg.DefaultImage}, r.cfg.Variables)
+	if err != nil {
+		return err
+	}
+	r.printWarnings(file.Warnings)
+	return checkInputNames(file.Inputs, r.cfg.Inputs)
 }
 
 // printWarnings prints the pipeline file's warnings once: from checkPipeline if it finds the file, or else from the plan.

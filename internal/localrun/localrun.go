@@ -21,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/dockerconfig"
+	"github.com/codepr/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/joblog"
@@ -33,11 +34,14 @@ import (
 // Config describes a local build.
 type Config struct {
 	Dir          string   // a directory in the checkout
-	Job          string   // run only this job and the jobs that it needs; empty for all
+	Job          string   // run only this job or pipeline, and the jobs that it needs; empty for all
 	Approve      []string // names of manual jobs and steps to run
 	Inputs       map[string]string
 	Secrets      map[string]string
 	ArtifactsDir string // where to unpack the artifacts; empty to skip that
+
+	PipelinePath string             // as in the settings of a repository
+	Clones       localsource.Clones // of the repositories that the pipeline includes
 
 	Executor     string // worker.Docker or worker.Process
 	DockerSocket string // empty to find the engine as the docker command does
@@ -80,6 +84,8 @@ type localRun struct {
 	out Output
 	log *slog.Logger
 
+	openRepo pipeline.RepoOpener
+
 	dataDir    string
 	lock       *os.File // on dataDir
 	tempDir    string   // holds the bundle; deleted by close
@@ -102,7 +108,7 @@ type localRun struct {
 // Before it starts anything, Run returns [pipeline.Errors] if the pipeline file is invalid, and an [*UnknownInputError] if
 // the file does not declare one of the inputs.
 func Run(ctx context.Context, cfg Config, out Output, log *slog.Logger) (err error) {
-	r := &localRun{cfg: cfg, out: out, log: log}
+	r := &localRun{cfg: cfg, out: out, log: log, openRepo: cfg.Clones.Opener(ctx)}
 	if err := r.checkPipeline(); err != nil {
 		return err
 	}
@@ -202,7 +208,7 @@ func (r *localRun) openWorker() error {
 		Leader: pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID)}, Bundles: singleBundle(r.commit.Path), Secrets: r.secrets,
 		Blobs: r.blobs, Caches: localCaches{r.inProcessCluster}, Evictable: map[string]worker.FileStore{"archives": store},
 		SecretHelp: func(name, _ string) string { return "set " + name + "=… in a --secret-file" },
-		AdjustPlan: r.adjustPlan, CleanupTimeout: worker.EngineTimeout,
+		AdjustPlan: r.adjustPlan, OpenRepo: r.openRepo, CleanupTimeout: worker.EngineTimeout,
 	}, r.log)
 	return err
 }

@@ -58,7 +58,7 @@ func minResources(a, b pipeline.Resources) pipeline.Resources {
 	return pipeline.Resources{CPU: min(a.CPU, b.CPU), Memory: min(a.Memory, b.Memory), Disk: min(a.Disk, b.Disk)}
 }
 
-// selectJobs returns the names of the job or matrix called name, and of all jobs that it needs directly or indirectly.
+// selectJobs returns the names of the job, matrix or pipeline called name, and of all jobs that it needs directly or indirectly.
 // An empty name selects all jobs.
 func selectJobs(jobs []pipeline.Job, name string) (map[string]bool, error) {
 	byName := make(map[string]pipeline.Job, len(jobs))
@@ -66,7 +66,7 @@ func selectJobs(jobs []pipeline.Job, name string) (map[string]bool, error) {
 	for _, j := range jobs {
 		byName[j.Name] = j
 		all = append(all, j.Name)
-		if name == "" || j.Name == name || j.Of == name {
+		if name == "" || j.Name == name || j.Of == name || j.Pipeline == name {
 			queue = append(queue, j.Name)
 		}
 	}

@@ -7,38 +7,35 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/runner"
 )
 
-// declaredInputs returns the inputs that a commit's pipeline file declares. It must not be called on a witness.
+// declaredInputs returns the inputs that a commit's pipeline declares. It must not be called on a witness.
 func (n *node) declaredInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
-	name, data, err := n.pipelineFile(ctx, c)
+	source, err := n.pipelineSource(ctx, c)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // the build will report the missing file
 	}
 	if err != nil {
 		return nil, err
 	}
-	return n.parseInputs(name, data)
+	return source.Inputs()
 }
 
-// parseInputs returns the inputs that a pipeline file declares.
-func (n *node) parseInputs(name string, data []byte) ([]pipeline.Input, error) {
-	file, err := pipeline.Read(name, data, pipeline.Options{IgnoreUnknownVariables: true})
+// pipelineSource finds a commit's pipeline in this node's mirror. It returns fs.ErrNotExist if there is none.
+func (n *node) pipelineSource(ctx context.Context, c fsm.Commit) (*pipeline.Source, error) {
+	ctx, err := n.withGitPolicy(ctx, c.Repo)
 	if err != nil {
 		return nil, err
 	}
-	return file.Inputs, nil
+	return pipeline.Find(runner.CommitTree(ctx, n.worker.Mirrors, c), c.PipelinePath)
 }
 
-// pipelineFile reads a commit's pipeline file from this node's mirror. It returns fs.ErrNotExist if there is none.
+// pipelineFile implements api.Deps.PipelineFile.
 func (n *node) pipelineFile(ctx context.Context, c fsm.Commit) (name string, data []byte, err error) {
-	if ctx, err = n.withGitPolicy(ctx, c.Repo); err != nil {
+	source, err := n.pipelineSource(ctx, c)
+	if err != nil {
 		return "", nil, err
 	}
-	for _, name := range pipeline.Paths(c.PipelinePath) {
-		if data, err := n.worker.Mirrors.ReadFile(ctx, c, name); !errors.Is(err, fs.ErrNotExist) {
-			return name, data, err
-		}
-	}
-	return "", nil, fs.ErrNotExist
+	return source.Name(), source.Text(), nil
 }

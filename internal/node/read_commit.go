@@ -33,12 +33,12 @@ func (n *node) readCommit(ctx context.Context, request api.CommitRequest) (info 
 }
 
 func (n *node) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
-	name, data, err := n.pipelineFile(ctx, c)
+	source, err := n.pipelineSource(ctx, c)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("the commit has no %s", pipeline.Paths(c.PipelinePath)[0])
 	}
 	if err != nil {
 		return nil, err
 	}
-	return n.parseInputs(name, data)
+	return source.Inputs()
 }

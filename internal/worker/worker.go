@@ -49,6 +49,7 @@ type Deps struct {
 
 	SecretHelp func(name, repo string) string                  // tells the user how to set a missing secret
 	AdjustPlan func(context.Context, *pipeline.Pipeline) error // modifies each pipeline after planning
+	OpenRepo   pipeline.RepoOpener                             // reads included repositories, instead of the mirrors
 
 	OthersRunJobs func() bool                        // reports whether another node could take over this node's jobs
 	OnDiskFull    func(full bool)                    // called when the disk fills up or has space again
@@ -127,7 +128,8 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 
 		Leader: deps.Leader, Blobs: deps.Blobs, Caches: deps.Caches, Copies: deps.LogReplicator,
 		Unseal: deps.Secrets.Open, SecretHelp: deps.SecretHelp, Adjust: deps.AdjustPlan, TraceParent: deps.TraceParent,
-		Full: deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
+		OpenRepo: deps.OpenRepo,
+		Full:     deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
 	}
 }
 

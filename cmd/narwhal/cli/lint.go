@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/pipeline/sketch"
 )
@@ -21,7 +20,8 @@ import (
 var FileNames = pipeline.FileNames()
 
 func lintCommand() *cobra.Command {
-	var asJSON bool
+	var asJSON, expand bool
+	var sourceFlags flags.Source
 	var vars flags.Variables
 	cmd := &cobra.Command{
 		Use:   "lint [FILE]",
@@ -29,48 +29,53 @@ func lintCommand() *cobra.Command {
 		Long: `Check a pipeline file and print all errors and warnings as FILE:LINE:COLUMN.
 This command does not need a node.
 
-FILE defaults to the narwhal.yml in the current directory; "-" reads standard
-input. The exit status is 0 if the file is valid, even with warnings, and 2 if
-it is invalid or cannot be read.`,
+FILE defaults to the narwhal.yml in the current directory, or else to the
+pipelines in .narwhal/. It can be a directory; "-" reads standard input.
+Included files are checked too. The exit status is 0 if the pipeline is valid,
+even with warnings, and 2 if it is invalid or cannot be read.
+
+With --expand, errors and warnings go to standard error.`,
 		Example: `narwhal lint
-git show main:narwhal.yml | narwhal lint -`,
+git show main:narwhal.yml | narwhal lint -
+
+# Print the pipeline as one file
+narwhal lint --expand --include-repo acme/templates=../templates`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the errors and warnings as JSON")
+	cmd.Flags().BoolVar(&expand, "expand", false, "print the pipeline with its includes and templates merged")
+	cmd.MarkFlagsMutuallyExclusive("json", "expand")
 	vars.Register(cmd.Flags())
+	sourceFlags.Register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		variables, err := vars.Parse()
 		if err != nil {
 			return err
 		}
-		name, data, err := readPipeline(cmd.InOrStdin(), args)
+		path, clones, err := sourceFlags.Parse()
 		if err != nil {
-			return exit.Error{Code: exit.Usage, Err: err}
+			return err
 		}
-		return lint(cmd.OutOrStdout(), cmd.ErrOrStderr(), name, data, variables, asJSON)
+		var file *pipeline.File
+		source, err := findPipeline(cmd.InOrStdin(), args, path)
+		if err == nil {
+			source.OpenRepo = localsource.Clones(clones).Opener(cmd.Context())
+			file, err = source.Read(pipeline.Options{}, variables)
+		}
+		if expand {
+			return printExpanded(cmd.OutOrStdout(), cmd.ErrOrStderr(), file, err)
+		}
+		if err := printProblems(cmd.OutOrStdout(), file, err, asJSON); err != nil || asJSON {
+			return err
+		}
+		note := ""
+		if n := len(file.Warnings); n > 0 {
+			note = " (" + plural(n, "warning") + ")"
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: %s is valid%s\n", source.Name(), note)
+		return nil
 	}
 	return cmd
-}
-
-// readPipeline reads the file named in args, or else the pipeline file in the current directory.
-func readPipeline(stdin io.Reader, args []string) (name string, data []byte, err error) {
-	const limit = pipeline.MaxSize + 1 // the extra byte lets pipeline.Read reject an oversized file
-	switch {
-	case len(args) > 0 && args[0] == "-":
-		data, err = io.ReadAll(io.LimitReader(stdin, limit))
-		return "standard input", data, err
-	case len(args) > 0:
-		data, err = ReadLimited(args[0], limit)
-		return args[0], data, err
-	}
-	for _, name := range FileNames {
-		data, err := ReadLimited(name, limit)
-		if !errors.Is(err, fs.ErrNotExist) {
-			return name, data, err
-		}
-	}
-	return "", nil, fmt.Errorf("no pipeline file (%s) in this directory; create one with `narwhal init`",
-		strings.Join(FileNames, ", "))
 }
 
 // ReadLimited reads at most limit bytes of a file.
@@ -83,17 +88,28 @@ func ReadLimited(path string, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, limit))
 }
 
-// lint prints the file's errors and warnings to out. It confirms a valid file on stderr, so that out holds only
-// problems.
-func lint(out, stderr io.Writer, name string, data []byte, variables map[string]string, asJSON bool) error {
-	file, err := pipeline.ReadWithVariables(name, data, pipeline.Options{}, variables)
+// printExpanded prints a valid pipeline as one file to out, and its errors and warnings to stderr. file and err are the
+// results of reading it.
+func printExpanded(out, stderr io.Writer, file *pipeline.File, err error) error {
+	if err := printProblems(stderr, file, err, false); err != nil {
+		return err
+	}
+	data, err := file.Expand()
+	if err == nil {
+		_, err = out.Write(data)
+	}
+	return err
+}
+
+// printProblems prints the errors and warnings of a pipeline. It returns an error if the pipeline is not valid.
+func printProblems(out io.Writer, file *pipeline.File, err error, asJSON bool) error {
 	var found struct {
 		Errors   pipeline.Errors `json:"errors"`
 		Warnings pipeline.Errors `json:"warnings"`
 	}
 	found.Errors, found.Warnings = pipeline.Errors{}, pipeline.Errors{}
 	if err != nil && !errors.As(err, &found.Errors) {
-		return err
+		return exit.Error{Code: exit.Usage, Err: err}
 	}
 	if err == nil {
 		found.Warnings = append(found.Warnings, file.Warnings...)
@@ -116,14 +132,6 @@ func lint(out, stderr io.Writer, name string, data []byte, variables map[string]
 	if len(found.Errors) > 0 {
 		return exit.Error{Code: exit.Usage}
 	}
-	if asJSON {
-		return nil
-	}
-	note := ""
-	if n := len(found.Warnings); n > 0 {
-		note = " (" + plural(n, "warning") + ")"
-	}
-	fmt.Fprintf(stderr, "narwhal: %s is valid%s\n", name, note)
 	return nil
 }
 

@@ -14,7 +14,8 @@ func pipelineFileCommand() *cobra.Command {
 		Use:   "pipeline BUILD",
 		Short: "Print the pipeline file of a build",
 		Long: `Print the pipeline file as it is in the build's commit. The file is read from a
-node that ran the build. With --json, the output also has the file's path.`,
+node that ran the build. With --json, the output also has the file's path.
+For a directory of pipelines, each file follows a line with its path.`,
 		Example: `narwhal build pipeline 42
 
 # Compare it with your working copy

@@ -29,7 +29,7 @@ type repoFlags struct {
 var repoTextFlags = [][2]string{
 	{settings.Poll, "check the remote for new commits at intervals of this `duration`, such as 30s"},
 	{settings.DefaultBranch, "`name` of the default branch (default: the one that the remote names)"},
-	{settings.PipelinePath, "`path` of the pipeline file in the repository (default: narwhal.yml)"},
+	{settings.PipelinePath, "`path` of the pipeline file, or of a directory of pipelines, in the repository (default: narwhal.yml)"},
 }
 
 // repoFileFlags describes the flags whose value is read from a file, so that it is not in the process list.

@@ -140,7 +140,7 @@ func (r *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepR
 	t, stepCopy := r.containers.run.task, *step
 	stepCopy.Timeout = 0 // the supervisor enforces the timeout
 	req := stepRequest{Index: i, Step: stepCopy, Secrets: secrets, Task: Task{
-		Dir: t.Dir, Env: t.Env, Grace: t.Grace, Shell: t.Shell, Where: t.Where, Install: t.Install,
+		Dir: t.Dir, Env: t.Env, Grace: t.Grace, Shell: t.Shell, Where: t.Where, Install: t.Install, Prelude: t.Prelude,
 		Nice: t.Nice, OOMScore: t.OOMScore, MemoryLimit: t.MemoryLimit, MemoryBytes: t.MemoryBytes,
 	}}
 	if step.Where != "" {

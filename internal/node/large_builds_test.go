@@ -96,6 +96,7 @@ jobs:
 		j, err := c.Job(ctx, held)
 		return err == nil && j.Status == fsm.Held, nil
 	})
+	cluster.Stop(t)
 	cluster.Restart(t)
 	c, ctx = cluster.Client(t), testnode.Context(t)
 	why, err := c.Why(ctx, fsm.JobID{Build: 1, Seq: 1})

@@ -132,6 +132,9 @@ func (r *reader) checkNeededArtifacts(f *File, p *Pipeline) {
 }
 
 func (r *reader) checkArtifactNames(need posString, selected []string, declared map[string]bool) {
+	if strings.HasSuffix(need.at.Value, "/*") {
+		return // only some jobs of that pipeline may have the artifacts
+	}
 	for _, name := range selected {
 		if declared == nil || declared[name] || r.tooManyErrors() {
 			continue

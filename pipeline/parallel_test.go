@@ -59,3 +59,29 @@ func FuzzJobKeys(f *testing.F) {
 		_ = p.String()
 	})
 }
+
+func TestNeedOptionsInADirectoryOfPipelines(t *testing.T) {
+	source := &Source{Dir: ".narwhal", Files: []Document{
+		{Path: ".narwhal/a.yml", Data: []byte(`
+jobs:
+  build: {artifacts: {name: dist, paths: dist/}, steps: [{command: x}]}
+  last:
+    needs: [{job: build, artifacts: [dist]}, {job: absent, optional: true}, {job: b/*, optional: true, artifacts: [x]}]
+    trigger: {repo: acme/deploy}
+`)},
+		{Path: ".narwhal/b.yml", Data: []byte("steps: [{command: x}]")},
+	}}
+	f, err := source.Read(Options{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := f.Plan(onMain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := p.Jobs[1]
+	if !slices.Equal(last.NeedOf(&p.Jobs[0]).Artifacts, []string{"dist"}) || !last.NeedOf(&p.Jobs[2]).Optional ||
+		last.Pipeline != "a" {
+		t.Errorf("pipeline %q:\n%s", last.Pipeline, p)
+	}
+}

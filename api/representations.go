@@ -88,6 +88,9 @@ type Job struct {
 	Environment string   `json:"environment,omitempty" doc:"Environment that the job deploys to"`
 	Approvers   []string `json:"approvers,omitempty" doc:"For a held job: the approvers of its environment, if it has any"`
 	Refusal     string   `json:"refusal,omitempty" doc:"For a held job: the rule that forbids it to run, if it cannot be approved"`
+
+	Outputs map[string]string `json:"outputs,omitempty" doc:"Values that the steps wrote to $NARWHAL_OUTPUT, with secrets masked"`
+	Summary string            `json:"summary,omitempty" doc:"Markdown that the steps wrote to $NARWHAL_SUMMARY, with secrets masked; not sanitized"`
 }
 
 // Attempt is one run of a job on a node.
@@ -184,7 +187,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		ID: j.ID, Build: j.ID.Build, Name: j.Name, Kind: j.Kind, Repo: j.Repo, Status: j.Status, Cause: j.Cause,
 		Reason: j.Message, TakenFrom: j.TakenFrom, Priority: j.Priority, CanceledBy: j.CanceledBy,
 		ApprovedBy: j.ApprovedBy, NotBefore: j.NotBefore, QueuedAt: j.QueuedAt, StartedAt: j.StartedAt,
-		EndedAt: j.EndedAt, Environment: j.Environment(),
+		EndedAt: j.EndedAt, Environment: j.Environment(), Outputs: j.Outputs, Summary: j.Summary,
 	}
 	v.addApprovalRules(s, j)
 	if spec := j.Spec; spec != nil {

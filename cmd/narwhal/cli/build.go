@@ -22,8 +22,8 @@ func buildCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "build BUILD",
 		Short: "Show a build with its jobs and steps",
-		Long: `Show a build with its jobs, attempts and steps, their durations, and the cause
-of any failure.
+		Long: `Show a build with its jobs, attempts and steps, their durations, the cause of
+any failure, and the jobs' outputs and summaries.
 
 With --wait, first wait for the build to finish, and print why any job stays
 queued. The exit status is then 0 if the build passed and 1 otherwise.`,
@@ -55,6 +55,7 @@ narwhal build 42 --template '{{.status}}'`,
 		}
 		if err := r.print(b, func(w io.Writer) {
 			showBuild(w, b)
+			showOutputs(w, b.Jobs)
 			showInputs(w, r.declaredInputs(ctx, b))
 		}); err != nil {
 			return err

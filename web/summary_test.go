@@ -1,0 +1,45 @@
+package web
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestRenderSummary(t *testing.T) {
+	const rel = ` rel="nofollow noreferrer"`
+	for markdown, want := range map[string]string{
+		"# A\n#### B":                              "<h4>A</h4>\n<h6>B</h6>",
+		"| a |\n|--:|\n| ~~1~~ |":                  `<td align="right"><del>1</del></td>`,
+		"- `<b>`\n```\n<i>\n```":                   "<li><code>&lt;b&gt;</code></li>\n</ul>\n<pre><code>&lt;i&gt;",
+		"<script>alert(1)</script>":                "<p>&lt;script&gt;alert(1)&lt;/script&gt;</p>",
+		"[a](https://x.example/?a=1&b)":            `<a href="https://x.example/?a=1&amp;b"` + rel + `>a</a>`,
+		"![a](https://x.example/a.png)":            `<p><a href="https://x.example/a.png"` + rel + `>a</a></p>`,
+		"[![a](https://x.example/a)](http://y.io)": `<p><a href="http://y.io"` + rel + `>a</a></p>`,
+		"[*a*](javascript:alert(1)) b":             "<p><em>a</em> b</p>",
+		"[a](java&#115;cript:alert(1))":            "<p>a</p>",
+		"![](/logout?<b>)":                         "<p>/logout?&lt;b&gt;</p>",
+		"<javascript:alert(1)>":                    "<p>javascript:alert(1)</p>",
+		"see https://x.example":                    `<a href="https://x.example">`,
+		strings.Repeat("> ", 1000) + "<b>":         "&gt; &lt;b&gt;</pre>",
+
+		strings.Repeat("|a", 400) + "\n" + strings.Repeat("|-", 400) + strings.Repeat("\nx", 400): "<pre>|a|a",
+	} {
+		if got := string(renderSummary(markdown)); !strings.Contains(got, want) {
+			t.Errorf("%.80q: got %.200q, want %q", markdown, got, want)
+		}
+	}
+}
+
+func FuzzRenderSummary(f *testing.F) {
+	allowed := regexp.MustCompile(`</?(p|h[4-6]|ul|ol|li|pre|code|em|strong|del|a|blockquote|hr|br|table|thead|tbody|tr|th|td)` +
+		`( (href="(?i:https?|mailto):[^"<]*"|rel="[a-z ]+"|align="[a-z]+"|start="\d+"|class="language-[^"<]*"))*>`)
+	for _, seed := range []string{"# a\n[b](http://c \"d\") ![e](f) <g@h.io> <img src=x>", "|a|\n|:-|\n|b|", "```x\"\ny", "2. a"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, markdown string) {
+		if html := string(renderSummary(markdown)); strings.Contains(allowed.ReplaceAllString(html, ""), "<") {
+			t.Fatalf("%q became %q", markdown, html)
+		}
+	})
+}

@@ -89,8 +89,9 @@ type Job struct {
 	Approvers   []string `json:"approvers,omitempty" doc:"For a held job: the approvers of its environment, if it has any"`
 	Refusal     string   `json:"refusal,omitempty" doc:"For a held job: the rule that forbids it to run, if it cannot be approved"`
 
-	Outputs map[string]string `json:"outputs,omitempty" doc:"Values that the steps wrote to $NARWHAL_OUTPUT, with secrets masked"`
-	Summary string            `json:"summary,omitempty" doc:"Markdown that the steps wrote to $NARWHAL_SUMMARY, with secrets masked; not sanitized"`
+	GeneratedBy string            `json:"generated_by,omitempty" doc:"Name of the job that generated this job"`
+	Outputs     map[string]string `json:"outputs,omitempty" doc:"Values that the steps wrote to $NARWHAL_OUTPUT, with secrets masked"`
+	Summary     string            `json:"summary,omitempty" doc:"Markdown that the steps wrote to $NARWHAL_SUMMARY, with secrets masked; not sanitized"`
 }
 
 // Attempt is one run of a job on a node.
@@ -191,8 +192,10 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 	}
 	v.addApprovalRules(s, j)
 	if spec := j.Spec; spec != nil {
-		resources := spec.Resources
-		v.Image, v.Labels, v.Resources, v.Needs = spec.Image, spec.Labels, &resources, spec.Needs
+		if resources := spec.Resources; j.Kind != fsm.KindPlan {
+			v.Resources = &resources
+		}
+		v.Image, v.Labels, v.Needs, v.GeneratedBy = spec.Image, spec.Labels, needNames(s, j), spec.GeneratedBy
 		v.Of, v.Matrix, v.Trigger = spec.Of, spec.Matrix, triggerView(j)
 		v.Allowed = spec.AllowFailure && (j.Status != fsm.Errored || j.Allowed())
 		if spec.Concurrency != nil {
@@ -217,6 +220,21 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		v.Attempts = append(v.Attempts, attempt)
 	}
 	return v
+}
+
+// needNames returns the names of a job's dependencies, including those that were added to the running build. It omits
+// plan jobs that have passed.
+func needNames(s *fsm.State, j *fsm.Job) (names []string) {
+	for _, seq := range j.Needs {
+		need, ok := s.Job(fsm.JobID{Build: j.ID.Build, Seq: seq})
+		if !ok { // the build is archived
+			return j.Spec.Needs
+		}
+		if !need.IsFollowUp() || need.Status != fsm.Passed {
+			names = append(names, need.Name)
+		}
+	}
+	return names
 }
 
 // nodeViews merges the gossip members with the nodes in the replicated state.

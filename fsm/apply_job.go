@@ -115,7 +115,7 @@ func (tx *txn) startAttempt(c *StartAttempt) error {
 }
 
 func (tx *txn) finishAttempt(c *FinishAttempt) error {
-	if err := checkOutcome(c); err != nil {
+	if err := checkOutcome(c, tx.endsFollowUp(c)); err != nil {
 		return err
 	}
 	j, a, err := tx.attempt(c.Ref)
@@ -136,15 +136,16 @@ func (tx *txn) finishAttempt(c *FinishAttempt) error {
 }
 
 // checkOutcome rejects an outcome that no node of this version would send.
-func checkOutcome(c *FinishAttempt) error {
+func checkOutcome(c *FinishAttempt, isFollowUp bool) error {
 	o := &c.Outcome
-	isPlan := c.Ref.Job.Seq == 0
+	isFirstPlan := c.Ref.Job.Seq == 0
+	isPlan := isFirstPlan || isFollowUp
 	switch {
 	case !o.Status.Terminal():
 		return fmt.Errorf("%w: attempt %s finished with the non-terminal status %q", ErrInvalid, c.Ref, o.Status)
 	case o.Plan != nil && (!isPlan || o.Status != Passed):
 		return fmt.Errorf("%w: attempt %s returned jobs but is not a passed plan job", ErrInvalid, c.Ref)
-	case isPlan && o.Status == Passed && (o.Plan == nil || len(o.Plan.Jobs) == 0):
+	case isPlan && o.Status == Passed && (o.Plan == nil || isFirstPlan && len(o.Plan.Jobs) == 0):
 		return fmt.Errorf("%w: plan job %s returned no jobs", ErrInvalid, c.Ref)
 	}
 	return nil
@@ -237,16 +238,19 @@ func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 func (tx *txn) conclude(j *Job, o Outcome) {
 	if j.FailedSibling != "" {
 		o = failFastOutcome(j, o)
-	} else if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil || j.CanceledAlone) {
+	} else if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil || o.Generated != nil || j.CanceledAlone) {
 		o = canceledOutcome(j.CanceledBy, j.ReplacedBy)
 	} else if o.Cause == CauseNodeLost && j.Losses() >= maxNodeLosses {
 		o.Message = msgQuarantined.format(tx.version, j.Losses(), o.Message)
 	}
-	if j.Kind == KindPlan {
+	switch {
+	case j.IsFollowUp():
+		tx.concludeFollowUp(j, o)
+	case j.Kind == KindPlan:
 		tx.concludePlan(j, o)
-		return
+	default:
+		tx.concludeRun(j, o)
 	}
-	tx.endJob(j, tx.storeValues(j, o))
 }
 
 // endJob sets a job's terminal status and unblocks or ends its dependents. If it was the last open job, endJob also
@@ -261,7 +265,7 @@ func (tx *txn) endJob(j *Job, o Outcome) {
 	tx.recordJob(j, TimelineEnded)
 	tx.recordDeployment(j)
 	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
-	if j.Kind == KindRun {
+	if j.ID.Seq != 0 {
 		tx.wakeDependents(&b, j)
 		tx.cancelSiblings(j)
 	}

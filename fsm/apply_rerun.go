@@ -28,8 +28,8 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 	}
 	reuse := tx.reusePolicy(b, old)
 	var reused, open []*Job
-	for seq := range old.Jobs {
-		src, _ := tx.jobs.Get(JobID{Build: old.ID, Seq: seq}.key())
+	kept, seqs := tx.inheritedJobs(old, reuse)
+	for _, src := range kept {
 		if reuse(src) {
 			reused = append(reused, src)
 		} else {
@@ -37,16 +37,17 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 		}
 	}
 	next := *b
-	next.Jobs, next.Open = old.Jobs, uint32(len(open))
+	next.Jobs, next.Open = uint32(len(kept)), uint32(len(open))
 	next.Warnings, next.Merge = old.Warnings, old.Merge
 	tx.putBuild(&next)
 	tx.recordBuild(&next, TimelinePlanned)
 	for _, src := range reused { // first, because open jobs may depend on them
-		tx.reuseJob(b.ID, src)
+		tx.reuseJob(src.renumbered(b.ID, seqs), src.ID)
 	}
 	for _, src := range open {
+		src = src.declared().renumbered(b.ID, seqs)
 		tx.addJob(&next, &Job{
-			ID: JobID{Build: b.ID, Seq: src.ID.Seq}, Name: src.Name, Kind: src.Kind, Repo: src.Repo,
+			ID: src.ID, Parent: src.Parent, Name: src.Name, Kind: src.Kind, Repo: src.Repo,
 			Spec: src.Spec, Needs: src.Needs, Priority: src.Priority, Durations: src.Durations,
 		})
 	}
@@ -67,15 +68,13 @@ func (tx *txn) reusePolicy(b, old *Build) func(*Job) bool {
 	}
 }
 
-// reuseJob copies an ended job into build b. It emits no event, because the job did not run again.
-func (tx *txn) reuseJob(b BuildID, src *Job) {
-	j := *src
-	j.ID.Build = b
+// reuseJob stores j, a copy of the ended job src. It emits no event, because the job did not run again.
+func (tx *txn) reuseJob(j *Job, src JobID) {
 	if j.TakenFrom == nil {
-		j.TakenFrom = &src.ID
+		j.TakenFrom = &src
 	}
-	tx.putJob(&j)
-	tx.recordJob(&j, TimelineReused)
+	tx.putJob(j)
+	tx.recordJob(j, TimelineReused)
 }
 
 // reusable reports whether a job's result stays valid when the failed jobs are re-run: the job and all its
@@ -85,7 +84,7 @@ func (tx *txn) reusable(j *Job, memo map[uint32]bool) bool {
 	if reuse, ok := memo[j.ID.Seq]; ok {
 		return reuse
 	}
-	reuse := (j.CountsAsPassed() || j.Status == Skipped) && !tx.artifactsExpired(j)
+	reuse := (j.CountsAsPassed() || j.Status == Skipped) && !tx.artifactsExpired(j) && !tx.generatedInvalidFile(j)
 	for _, seq := range j.Needs {
 		need, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: seq}.key())
 		reuse = reuse && ok && tx.reusable(need, memo)

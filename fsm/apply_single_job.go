@@ -10,7 +10,7 @@ import (
 const sinceSingleJob = 7
 
 // CancelJob cancels one job and leaves the rest of its build running. A waiting job ends immediately, and a placed
-// job ends once its node has stopped it. Canceling a plan job cancels its build. The command fails with
+// job ends once its node has stopped it. Canceling the first plan job cancels its build. It fails with
 // ErrUnknownJob or ErrJobEnded.
 type CancelJob struct {
 	Job JobID  `json:"job"`
@@ -30,7 +30,7 @@ func (tx *txn) cancelJob(c *CancelJob) error {
 		return ErrJobEnded
 	case j.CanceledBy != "":
 		return nil // a duplicate is not an error
-	case j.Kind == KindPlan:
+	case j.ID.Seq == 0:
 		return tx.cancelBuild(&CancelBuild{Build: j.ID.Build, By: c.By})
 	}
 	tx.audit(AuditEvent{Did: AuditJobCanceled, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build})

@@ -102,7 +102,13 @@ func (p policy) restrictsCapabilities(repo string) bool {
 
 // usesRestrictedCapability reports whether a job needs a capability that is granted for protected refs only.
 func (p policy) usesRestrictedCapability(j *Job) bool {
-	return slices.ContainsFunc(j.Spec.Capabilities(), func(c pipeline.Capability) bool {
+	all := j.Spec.Capabilities()
+	if g := j.Spec.Generate; g != nil { // the job controls the jobs that may use these
+		for _, allowed := range pipeline.Allowlist(g.Allow).Permissions() {
+			all = append(all, allowed.Capability)
+		}
+	}
+	return slices.ContainsFunc(all, func(c pipeline.Capability) bool {
 		return slices.Contains(p.grants(j.Repo), string(c)+protectedSuffix)
 	})
 }

@@ -5,9 +5,10 @@
 // # Glossary
 //
 //   - Commit: a repository at a SHA, and the event that triggered its build.
-//   - Build: one run of a commit's pipeline. It is planned once, into jobs.
+//   - Build: one run of a commit's pipeline. It is planned into jobs.
 //   - Job: the unit that is placed on a node. Job 0 of every build is its plan
-//     job, which reads narwhal.yml and returns the other jobs.
+//     job, which reads narwhal.yml and returns the other jobs. Follow-up plan jobs
+//     add the jobs that depend on outputs or on a generated file (apply_follow_up.go).
 //   - Attempt: one placement of a job. Every report carries its number and fence token.
 //   - Step: a command in a job.
 //   - Node: a cluster member that runs jobs, with its capacity and reservations.

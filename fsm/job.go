@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// JobKind distinguishes a build's plan job from the jobs that it creates.
+// JobKind distinguishes plan jobs from the jobs that they create.
 type JobKind string
 
 // The job kinds.
@@ -25,7 +25,7 @@ type Job struct {
 	Name     string        `json:"name"`
 	Kind     JobKind       `json:"kind"`
 	Repo     string        `json:"repo"`
-	Spec     *pipeline.Job `json:"spec"`            // immutable
+	Spec     *pipeline.Job `json:"spec"`            // immutable; nil for the first plan job
 	Needs    []uint32      `json:"needs,omitempty"` // Seq of the jobs it needs
 	Priority int           `json:"priority,omitempty"`
 
@@ -61,6 +61,13 @@ type Job struct {
 	// TakenFrom is the job of an earlier build whose result was reused when only some jobs were re-run. It is
 	// nil if the job was not reused. Until the logs of its attempts are sealed, they are stored under that job's ID.
 	TakenFrom *JobID `json:"taken_from,omitempty"`
+
+	// Parent is the Seq of the job that added this one to the running build, or 0 if the first plan did.
+	Parent uint32 `json:"parent,omitempty"`
+	// Placeholder is the Spec that a follow-up plan job had while it was blocked; see apply_follow_up.go.
+	Placeholder *pipeline.Job `json:"placeholder,omitempty"`
+	// PlanBytes is the encoded size of the jobs that a follow-up plan job added.
+	PlanBytes int `json:"plan_bytes,omitempty"`
 
 	// Outputs, Summary and Generated come from the Outcome of the last attempt. They are set when the job ends.
 	Outputs   map[string]string `json:"outputs,omitempty"`

@@ -93,6 +93,7 @@ func (p policy) environmentRefusal(b *Build, j *Job) string {
 // privileges returns the restrictions under which a job gets its environment, secrets and capabilities. privileged is
 // also true for an environment that only has approvers. A job that is skipped or refused has no privileges.
 func (p policy) privileges(b *Build, j *Job) (all []*Restriction, privileged bool) {
+	j = j.declared() // the jobs that a follow-up plan job is about to add count already
 	if j.Spec == nil || j.Spec.Skip != "" || b.Commit.Fork {
 		return nil, false
 	}

@@ -40,22 +40,47 @@ type statusGroup struct {
 	pipeline bool
 }
 
-// statusGroups returns the groups of a build's jobs, without the plan job. The result depends only on the plan.
+// statusGroups returns the groups of a build's jobs, without the first plan job. The position of a group never changes:
+// a placeholder's groups describe the jobs that replace it, and the groups of other added jobs follow at the end.
 func statusGroups(jobs []*Job) (groups []statusGroup) {
 	for rest := jobs[1:]; len(rest) > 0; {
-		size, matrix := 1, rest[0].Spec.Of
-		if matrix != "" {
-			for size < len(rest) && rest[size].Spec.Of == matrix {
-				size++
-			}
-			groups = append(groups, statusGroup{name: matrix, jobs: rest[:size], matrix: true})
+		first, size := rest[0].declared(), 1
+		matrix := first.Spec.Of
+		for matrix != "" && size < len(rest) && rest[size].declared().Spec.Of == matrix && rest[size].Parent == first.Parent {
+			size++
 		}
-		for i := 0; i < size && size <= maxMatrixStatuses; i++ {
-			groups = append(groups, statusGroup{name: rest[i].Name, jobs: rest[i : i+1]})
+		parent := jobs[first.Parent]
+		replaces := parent.IsFollowUp() && !plansGeneratedFile(parent.Placeholder)
+		if matrix != "" && !replaces {
+			groups = append(groups, statusGroup{name: matrix, jobs: withReplacements(rest[:size], jobs), matrix: true})
+		}
+		hasOwnStatus := size <= maxMatrixStatuses && (!replaces || matrix != parent.Placeholder.Of)
+		for i := 0; i < size && hasOwnStatus; i++ {
+			g := statusGroup{name: rest[i].declared().Name, jobs: withReplacements(rest[i:i+1], jobs)}
+			g.matrix = g.jobs[0].Name != g.name && g.jobs[0].Spec.Of == g.name // it came from an output
+			groups = append(groups, g)
 		}
 		rest = rest[size:]
 	}
 	return groups
+}
+
+// withReplacements returns members, with the jobs that have replaced a placeholder instead of that placeholder.
+func withReplacements(members, all []*Job) (result []*Job) {
+	for _, j := range members {
+		before := len(result)
+		if j.IsFollowUp() && !plansGeneratedFile(j.Placeholder) {
+			for _, other := range all[j.ID.Seq:] {
+				if other.Parent == j.ID.Seq {
+					result = append(result, other)
+				}
+			}
+		}
+		if len(result) == before {
+			result = append(result, j)
+		}
+	}
+	return result
 }
 
 func (g statusGroup) ended() bool {

@@ -129,7 +129,7 @@ func TestMalformedPackedPlan(t *testing.T) {
 		if err != nil || o.Plan != nil {
 			t.Errorf("%s: %+v, %v", name, o.Plan, err)
 		}
-		if err := checkOutcome(&FinishAttempt{Outcome: o}); !errors.Is(err, ErrInvalid) {
+		if err := checkOutcome(&FinishAttempt{Outcome: o}, false); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%s: got %v, want ErrInvalid", name, err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // simulations call it after each step.
 func (s *State) Verify() error {
 	return errors.Join(s.verifyLeaseBound(), s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(),
-		s.verifySignIn(),
+		s.verifySignIn(), s.verifyFollowUps(),
 		s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications(), s.verifyRepos(), s.verifyUnfinished(),
 		s.verifyManifest(), s.verifyKeyRotation(), s.verifyForkApprovals(), s.verifyTriggers())
 }

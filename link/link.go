@@ -131,8 +131,10 @@ type Work struct {
 	Access *fsm.CloneAccess `json:"access,omitempty"`
 	// Includes lists the repositories whose files the pipeline may include, for a plan job.
 	Includes []IncludeRepo `json:"includes,omitempty"`
-	// Merge is the build's merge commit, for a job with clone.merge.
+	// Merge is the build's merge commit, for a job with clone.merge and for a follow-up plan job.
 	Merge fsm.Merge `json:"merge,omitzero"`
+	// FollowUp is set for a plan job that adds jobs to a running build.
+	FollowUp *pipeline.FollowUp `json:"follow_up,omitempty"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
 	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.

@@ -23,6 +23,7 @@ type File struct {
 
 	resources Resources // the operator's default resources
 	operator  operatorVariables
+	generator *Generator // nil unless a job wrote the file
 
 	// pipelines holds the files of a directory of pipelines, and pipeline is the name of such a file.
 	pipelines []*File
@@ -40,14 +41,15 @@ type topLevel struct {
 
 // jobDecl is a job as declared in the file, before its matrix is expanded.
 type jobDecl struct {
-	name         string
-	file         *File   // its pipeline, if it is in a directory of pipelines
-	entry        entry   // for error positions
-	settings     []entry // the job's own settings, without top-level defaults
-	needs        []posString
-	steps        entry
-	allowFailure *entry
-	instances    []instance
+	name          string
+	file          *File   // its pipeline, if it is in a directory of pipelines
+	entry         entry   // for error positions
+	settings      []entry // the job's own settings, without top-level defaults
+	needs         []posString
+	steps         entry
+	allowFailure  *entry
+	instances     []instance
+	dynamicMatrix *yaml.Node // a matrix that refers to outputs; instances then has only a placeholder
 
 	optionalNeeds []string // the entries of needs that may be skipped or absent
 	parallel      int      // 0 without "parallel"
@@ -76,6 +78,8 @@ type Facts struct {
 	Build       string // the build number
 	// Pipeline is the Schedule.Pipeline of the schedule that started the build.
 	Pipeline string
+	// FollowUp, if not nil, makes Plan return only the jobs to add to a running build.
+	FollowUp *FollowUp
 	// Inputs are the values supplied when the build was started.
 	Inputs map[string]string
 	// Changed lists the changed paths, slash-separated and relative to the repository root.

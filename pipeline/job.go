@@ -50,6 +50,8 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 		r.boolean(&job.FailFast, e.value, "fail_fast")
 	case "trigger":
 		job.Trigger = r.trigger(e.value)
+	case "generate":
+		job.Generate = r.generate(e.value)
 	case "shell":
 		r.shell(&defaults.shell, e)
 	default:

@@ -11,6 +11,8 @@ type Pipeline struct {
 	Schedules []Schedule `json:"schedules,omitempty"`
 	// Warnings are the first 2 KiB of File.Warnings. Encode and Pack omit them.
 	Warnings Errors `json:"warnings,omitempty" since:"6" optional:"true"`
+	// FollowUp is true for the result of Facts.FollowUp, which may have no jobs.
+	FollowUp bool `json:"follow_up,omitempty" since:"9"`
 }
 
 // Job is a list of steps that runs on one node. All defaults are filled in.
@@ -74,6 +76,8 @@ type Job struct {
 
 	Deferred *Deferred `json:"deferred,omitempty" since:"9"` // nil unless the job refers to outputs
 	Generate *Generate `json:"generate,omitempty" since:"9"` // nil unless the job writes a pipeline file
+	// GeneratedBy names the job that generated this one. Name and Of then start with it and a slash.
+	GeneratedBy string `json:"generated_by,omitempty" since:"9"`
 
 	// Steps run in order, except for Parallel ones. There is at least one, unless Trigger is set.
 	Steps []Step `json:"steps,omitempty"`

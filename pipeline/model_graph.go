@@ -20,6 +20,9 @@ func (j *Job) DeclaredName() string { return cmp.Or(j.Of, j.Name) }
 
 // NeedOf returns the options of j's dependency on another job.
 func (j *Job) NeedOf(dependency *Job) Need {
+	if dependency != nil && dependency.GeneratedBy != "" && dependency.GeneratedBy != j.GeneratedBy {
+		return j.needOfGenerated(dependency)
+	}
 	if len(j.NeedOptions) == 0 || dependency == nil {
 		return Need{}
 	}

@@ -4,9 +4,10 @@ package pipeline
 // have ended, a follow-up plan job reads the file again and adds the job, or the jobs of its matrix. The placeholder
 // lacks the values that depend on outputs. Its secrets, environment and host access are final.
 type Deferred struct {
-	File string `json:"file,omitempty"` // the file whose pipeline has the job
-	// Job is the job's name in that file, with the values of its matrix combination.
+	// Job is the job's name, without the prefix of its generator.
 	Job string `json:"job,omitempty"`
+	// File is set instead of the other fields if the placeholder stands for all jobs of a generated file.
+	File string `json:"file,omitempty"`
 	// Build is the value of ${NARWHAL_BUILD}. A retry that reuses the plan keeps it, as it does for other jobs.
 	Build string `json:"build,omitempty"`
 	// Outputs lists the references to outputs, such as "needs.build.outputs.version", in sorted order.
@@ -21,7 +22,7 @@ type Generate struct {
 	// Secrets and Environment are those of the generating job.
 	Secrets     []string `json:"secrets,omitempty"`
 	Environment string   `json:"environment,omitempty"`
-	// Allow lists the capabilities of the generating job and those under "generate.allow", which also accepts
-	// "trigger".
+	// Allow lists the permissions of the generating job and those under "generate.allow", in the form of an Allowlist.
+	// It may also have "trigger".
 	Allow []string `json:"allow,omitempty"`
 }

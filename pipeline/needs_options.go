@@ -110,7 +110,7 @@ func (r *reader) checkNeededArtifacts(f *File, p *Pipeline) {
 	declared := make(map[string]map[string]bool) // names of artifacts, by the declared name of their job
 	for i := range p.Jobs {
 		j := &p.Jobs[i]
-		if j.Skip != "" {
+		if j.Skip != "" || j.Deferred != nil || j.Generate != nil { // the names may not be known yet
 			continue
 		}
 		if declared[j.DeclaredName()] == nil {

@@ -120,7 +120,7 @@ func (r *reader) jobDecl(e entry) *jobDecl {
 		case "allow_failure":
 			decl.allowFailure = &s
 		case "matrix":
-			decl.instances = r.matrix(e.key, s.value)
+			r.readMatrix(decl, s.value)
 		default:
 			decl.settings = append(decl.settings, s)
 		}

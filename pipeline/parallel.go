@@ -19,6 +19,10 @@ func (r *reader) expandParallel(decl *jobDecl, all []entry) {
 				r.errorf(e.value, "parallel: too many jobs with the matrix (%d); the limit is %d", n, maxJobs)
 				continue
 			}
+			if decl.dynamicMatrix != nil { // dynamicInstances adds the shards
+				decl.instances[0].shard = Shard{Index: 1, Total: decl.parallel}
+				continue
+			}
 			decl.instances = withShards(decl.instances, decl.parallel)
 		}
 	}

@@ -10,7 +10,7 @@
 //
 // The same code walks a file twice. Read walks it without facts, and checks only the names in ${…} references. Plan
 // walks it once per matrix combination, with all values known. Read also plans a sample commit, only to check the
-// size of the result.
+// size of the result. A job that refers to outputs is planned again when they are known (outputs.go, follow_up.go).
 //
 // Start reading at Read, then plan.go. schema_keys.go lists every key, job.go and step.go read the keys, scope.go
 // expands references, reader.go walks the YAML tree, and document.go guards against malicious input.

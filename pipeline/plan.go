@@ -42,6 +42,9 @@ func (r *reader) check(f *File) {
 // users can see why it did not run. If an input or an expanded ${…} reference is invalid, Plan returns an Errors
 // value.
 func (f *File) Plan(facts Facts) (Pipeline, error) {
+	if facts.FollowUp != nil {
+		return f.planFollowUp(facts)
+	}
 	r := reader{files: f.files, budget: maxExpanded}
 	inputs := r.resolveInputs(f, facts)
 	if errs := r.report(); len(errs) > 0 {
@@ -150,15 +153,17 @@ func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *
 		job.Skip = cmp.Or(r.scheduleSkip(decl, facts), r.pipelineSkip(decl.file, base, facts))
 	}
 	sc := *base
-	sc.job, sc.matrix = decl.name, inst.values
+	sc.job, sc.matrix, sc.outputs = decl.name, inst.values, newOutputScope(decl, facts)
 	setShard(&job, &sc, inst.shard)
 	own := f.fileOf(decl)
 	inner := sc.withEnv(r.variables(own.top.settings)).withEnv(r.variables(decl.settings))
 	r.withScope(inner, func() { r.jobInScope(&job, own, decl, facts) })
 	job.NeedOptions = decl.qualifyOptions(job.NeedOptions, f.jobs)
 	if job.Trigger != nil {
-		return withoutNodeSettings(&job)
+		job = withoutNodeSettings(&job)
 	}
+	r.finishOutputs(&job, sc.outputs, facts)
+	r.finishGenerate(&job, decl, f.generator)
 	return job
 }
 

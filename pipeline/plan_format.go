@@ -57,6 +57,8 @@ func (j Job) write(b *strings.Builder) {
 		row(b, "    ", name, j.NeedOptions[name].String())
 	}
 	r("when", j.When.String())
+	r("deferred", j.Deferred.String())
+	r("generates", j.Generate.String())
 	r("trigger", j.Trigger.String())
 	if j.Trigger == nil {
 		r("image", j.Image)

@@ -55,7 +55,7 @@ func hasRefs(s string) bool { return strings.Contains(s, "${") }
 // variableOf returns the environment variable that holds an input or a matrix value in every step. For example, the
 // input level is INPUT_LEVEL and the matrix key go-version is MATRIX_GO_VERSION.
 func variableOf(prefix, name string) string {
-	return prefix + strings.NewReplacer("-", "_", ".", "_").Replace(strings.ToUpper(name))
+	return prefix + strings.NewReplacer("-", "_", ".", "_", "/", "_").Replace(strings.ToUpper(name))
 }
 
 const (
@@ -63,12 +63,12 @@ const (
 	inputPrefix  = "INPUT_"
 )
 
-// shellRefs rewrites ${inputs.x} and ${matrix.x} in a command as references to their environment variables. Pasting
-// the values into the script would allow shell injection with an input such as "; rm -r /". $${ becomes ${, and
-// everything else is left to the shell.
+// shellRefs rewrites ${inputs.x}, ${matrix.x} and ${needs.JOB.outputs.x} in a command as references to their
+// environment variables. Pasting the values into the script would allow shell injection with an input such as
+// "; rm -r /". $${ becomes ${, and everything else is left to the shell.
 //
-// check returns an error if a reference is invalid.
-func shellRefs(s string, check func(ref string) error) (string, error) {
+// variable returns the name of a reference's variable, or an error if the reference is invalid.
+func shellRefs(s string, variable func(ref string) (string, error)) (string, error) {
 	var b strings.Builder
 	for {
 		i := strings.IndexByte(s, '$')
@@ -89,29 +89,34 @@ func shellRefs(s string, check func(ref string) error) (string, error) {
 			s = s[1:]
 			continue
 		}
-		if err := check(ref); err != nil {
+		name, err := variable(ref)
+		if err != nil {
 			return "", err
 		}
-		kind, name, _ := strings.Cut(ref, ".")
-		prefix := inputPrefix
-		if kind == "matrix" {
-			prefix = matrixPrefix
-		}
-		b.WriteString("${" + variableOf(prefix, name) + "}")
+		b.WriteString("${" + name + "}")
 		s = rest
 	}
 }
 
-// cutParamRef removes a leading ${matrix.x} or ${inputs.x} from s.
+// isParamRef reports whether the text after ${ refers to a matrix value, an input or an output.
+func isParamRef(ref string) bool {
+	return strings.HasPrefix(ref, "matrix.") || strings.HasPrefix(ref, "inputs.") || strings.HasPrefix(ref, needsPrefix)
+}
+
+// cutParamRef removes a leading ${matrix.x}, ${inputs.x} or ${needs.JOB.outputs.x} from s.
 func cutParamRef(s string) (ref, rest string, ok bool) {
-	if !strings.HasPrefix(s, "${matrix.") && !strings.HasPrefix(s, "${inputs.") {
+	if !strings.HasPrefix(s, "${") || !isParamRef(s[len("${"):]) {
 		return "", s, false
 	}
 	end := strings.IndexByte(s, '}')
 	if end < 0 {
 		return "", s, false
 	}
-	return s[len("${"):end], s[end+1:], true
+	ref = s[len("${"):end]
+	if strings.HasPrefix(ref, needsPrefix) && !strings.Contains(ref, ".output") { // probably meant for another program
+		return "", s, false
+	}
+	return ref, s[end+1:], true
 }
 
 // findExpression finds the first use of another CI system's syntax, such as ${{ matrix.go }} or ${ matrix.go }. It
@@ -123,7 +128,7 @@ func findExpression(s string) (found, replacement string) {
 		inner := strings.TrimLeft(s[len("${"):], "{")
 		double := len(inner) < len(s)-len("${")
 		name := strings.TrimLeft(inner, " \t")
-		isParam := strings.HasPrefix(name, "matrix.") || strings.HasPrefix(name, "inputs.")
+		isParam := isParamRef(name)
 		if escaped || !double && (!isParam || len(name) == len(inner)) {
 			s = s[len("${"):]
 			continue

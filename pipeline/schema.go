@@ -82,6 +82,8 @@ func (s *shape) schema() map[string]any {
 		return map[string]any{"type": types}
 	case isAny:
 		return map[string]any{}
+	case isOutputRef:
+		return map[string]any{"type": "string", "pattern": `^\s*\$\{needs\.[^}]+\}\s*$`}
 	case isNumber:
 		schema = anyOf(map[string]any{"type": "integer", "minimum": s.min, "maximum": s.max},
 			map[string]any{"type": "string", "pattern": `^[+-]?[0-9]+$|` + referencePattern})

@@ -43,7 +43,8 @@ var (
 	jobSection = &section{id: "job", where: "in a job", fields: slices.Concat([]field{
 		{"needs", listOf(either(text, object(needSection))), "Jobs that must pass before this one starts."},
 		{"steps", &shape{kind: isList, elem: object(stepSection), nonEmpty: true}, "The steps, which run in order."},
-		{"matrix", object(matrixSection), "Lists of values; one job runs for each combination."},
+		{"matrix", either(outputRef, object(matrixSection)), "Lists of values, or an output with them as JSON; one job runs for each combination."},
+		{"generate", either(text, object(generateSection)), "A pipeline file that the steps write; its jobs join the build."},
 		{"parallel", number(1, maxJobs), "Run this many copies of the job; narwhal split divides the tests between them."},
 		{"fail_fast", boolean, "If true, the first failure of a matrix or parallel job cancels the others."},
 		{"trigger", object(triggerSection), "Start a build of another repository, instead of running steps."},
@@ -89,7 +90,7 @@ var (
 		{"tag", textOrTexts, "Tag globs."},
 		{"path", textOrTexts, "Globs matched against the changed files."},
 		{"status", textOrTexts, "Required result of the dependencies: success or failure. A step can also run after its job is stopped: canceled or timeout."},
-		{"env", &shape{kind: isMap, elem: textOrTexts, names: variableNames}, "Globs that the values of variables must match, by variable name."},
+		{"env", &shape{kind: isMap, elem: textOrTexts, names: conditionNames}, "Globs that the values of variables must match, by variable name."},
 		{"manual", boolean, "Wait for approval."},
 	}}
 	retrySection = &section{id: "retry", where: `in "retry"`, required: []string{"max"}, fields: []field{
@@ -157,15 +158,16 @@ var (
 	}}
 	includeEntry = either(text, object(includeSection))
 	// matrixSection also accepts any other key, as an axis with a list of values.
-	matrixSection = &section{id: "matrix", where: `in "matrix"`, rest: &shape{kind: isList, elem: text, nonEmpty: true}, fields: []field{
-		{"include", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Extra values for existing combinations, or extra combinations."},
-		{"exclude", listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true}), "Combinations to remove."},
+	matrixSection = &section{id: "matrix", where: `in "matrix"`, rest: either(outputRef, &shape{kind: isList, elem: text, nonEmpty: true}), fields: []field{
+		{"include", either(outputRef, listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true})), "Extra values for existing combinations, or extra combinations."},
+		{"exclude", either(outputRef, listOf(&shape{kind: isMap, elem: text, names: anyNames, nonEmpty: true})), "Combinations to remove."},
 	}}
 
 	sections = []*section{
 		topSection, jobSection, stepSection, resourcesSection, cloneSection, whenSection, retrySection, concurrencySection, serviceSection, readySection,
 		includeSection,
 		cacheSection, artifactsSection, reportsSection, inputSection, scheduleSection, matrixSection, environmentSection,
+		generateSection,
 		fromSecretSection, buildSection,
 		needSection, triggerSection,
 	}

@@ -24,6 +24,7 @@ const (
 	isMap
 	isObject
 	isEither
+	isOutputRef // a string that is one reference to an output
 	isAny
 	isCommands // a string, or a list of strings and of such lists
 )

@@ -13,12 +13,13 @@ import (
 // scope holds the names that a ${…} reference can use at some position in the file. During Read only the names are
 // known, not their values.
 type scope struct {
-	facts  map[string]string // built-in variables
-	inputs map[string]string
-	matrix map[string]string // nil outside a matrix job
-	job    string            // the current job's name, for messages
-	env    *layer            // the innermost env
-	static bool              // values are not known yet
+	facts   map[string]string // built-in variables
+	inputs  map[string]string
+	matrix  map[string]string // nil outside a matrix job
+	job     string            // the current job's name, for messages
+	outputs *outputScope      // nil outside a job
+	env     *layer            // the innermost env
+	static  bool              // values are not known yet
 	// checksums allows ${checksum:path}, which is left unexpanded.
 	checksums bool
 	operator  operatorVariables
@@ -46,6 +47,8 @@ type variable struct {
 	state visit
 	value string
 	ok    bool // value is known
+	// fromOutput is true if the value depends on an output.
+	fromOutput bool
 
 	secret *yaml.Node // the NAME in {from_secret: NAME}; text is then empty
 }
@@ -110,8 +113,12 @@ func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, keyPath, s st
 		}
 		text, ok := seg.text, true
 		if seg.ref {
+			reads := sc.outputs.readCount()
 			text, ok, err = r.lookup(sc, self, seg.text)
-			if err != nil {
+			if err == nil && sc.outputs.readCount() > reads {
+				err = checkOutputUse(keyPath, seg.text)
+			}
+			if ok = ok && err == nil; err != nil {
 				r.errorf(n, "%s: %v", keyPath, err)
 			}
 		}
@@ -122,6 +129,9 @@ func (r *reader) expandIn(sc *scope, self *variable, n *yaml.Node, keyPath, s st
 			return "", false
 		}
 		b.WriteString(text)
+	}
+	if !known && !sc.static { // a placeholder must not keep a part of the value
+		return "", false
 	}
 	return b.String(), known
 }
@@ -152,15 +162,12 @@ func (r *reader) lookup(sc *scope, self *variable, ref string) (string, bool, er
 		}
 		return "${" + ref + "}", true, nil
 	}
-	if strings.HasPrefix(ref, "matrix.") || strings.HasPrefix(ref, "inputs.") {
-		if err := sc.checkParamRef(ref); err != nil {
+	if isParamRef(ref) {
+		value, known, err := sc.param(ref)
+		if !known {
 			return "", false, err
 		}
-		values := sc.inputs
-		if strings.HasPrefix(ref, "matrix.") {
-			values = sc.matrix
-		}
-		return r.checkedValue(sc, ref, values[ref[len("matrix."):]])
+		return r.checkedValue(sc, ref, value)
 	}
 	if v, builtIn := sc.facts[ref]; builtIn {
 		return r.checkedValue(sc, ref, v)
@@ -202,6 +209,9 @@ func (r *reader) resolve(sc *scope, v *variable, definedIn *layer, ref string) (
 	case onPath:
 		return "", false, fmt.Errorf("${%s}: circular reference between variables", short(ref))
 	case finished:
+		if v.fromOutput {
+			sc.outputs.reads++
+		}
 	case unvisited:
 		if r.refDepth++; r.refDepth > maxRefDepth {
 			r.refDepth--
@@ -210,7 +220,9 @@ func (r *reader) resolve(sc *scope, v *variable, definedIn *layer, ref string) (
 		v.state = onPath
 		layerScope := *sc
 		layerScope.env, layerScope.checksums = definedIn, false
+		reads := sc.outputs.readCount()
 		v.value, v.ok = r.expandIn(&layerScope, v, v.at, "env."+v.name, v.text)
+		v.fromOutput = sc.outputs.readCount() > reads
 		if v.ok && len(v.value) > maxEnvValue {
 			r.errorf(v.at, "env: the value of %s is longer than %d bytes", v.name, maxEnvValue)
 			v.ok = false
@@ -225,6 +237,41 @@ func (r *reader) resolve(sc *scope, v *variable, definedIn *layer, ref string) (
 		return "", false, fmt.Errorf("${%s} is %s, but a value used in a cache key must not contain ${", ref, quote(v.value))
 	}
 	return v.value, true, nil
+}
+
+// param returns the value of a matrix key, an input or an output. known is false if it depends on outputs that are not
+// known yet.
+func (sc *scope) param(ref string) (value string, known bool, err error) {
+	kind, name, _ := strings.Cut(ref, ".")
+	values := sc.inputs
+	switch {
+	case kind == "needs":
+		return sc.outputs.lookup(ref)
+	case kind == "matrix" && sc.outputs.hasDynamicMatrix():
+		if sc.outputs.reads++; sc.matrix == nil && matrixNames.valid(name, maxJobName) {
+			return "", false, nil
+		}
+		fallthrough
+	case kind == "matrix":
+		values = sc.matrix
+	}
+	err = sc.checkParamRef(ref)
+	return values[name], err == nil, err
+}
+
+// shellVariable returns the environment variable that holds a matrix value, an input or an output in a command.
+func (sc *scope) shellVariable(ref string) (string, error) {
+	if _, _, err := sc.param(ref); err != nil {
+		return "", err
+	}
+	switch kind, name, _ := strings.Cut(ref, "."); kind {
+	case "needs":
+		return sc.outputs.variable(ref)
+	case "matrix":
+		return variableOf(matrixPrefix, name), nil
+	default:
+		return variableOf(inputPrefix, name), nil
+	}
 }
 
 // checkParamRef returns an error if a matrix.x or inputs.x reference is not defined.
@@ -253,6 +300,7 @@ func (sc *scope) checkParamRef(ref string) error {
 // runtimeVariables lists the built-in variables that are not known until the job runs.
 var runtimeVariables = []string{
 	"NARWHAL_ATTEMPT", "NARWHAL_FENCE_TOKEN", "NARWHAL_JOB", "NARWHAL_JOB_NAME", "NARWHAL_NODE", "NARWHAL_NODE_ID", "NARWHAL_URL",
+	"NARWHAL_ENV", "NARWHAL_OUTPUT", "NARWHAL_SUMMARY",
 }
 
 // unknownVariable returns the error for an undefined variable. If hint is set, the file's own variables are also
@@ -278,7 +326,8 @@ func (sc *scope) unknownVariable(ref string, hint bool) error {
 }
 
 func invalidRef(ref string) error {
-	hint := "valid references are ${VAR}, ${matrix.x}, ${inputs.x} and ${checksum:path}; write $${ for a literal ${"
+	hint := "valid references are ${VAR}, ${matrix.x}, ${inputs.x}, ${needs.JOB.outputs.x} and ${checksum:path}; " +
+		"write $${ for a literal ${"
 	switch {
 	case strings.Contains(ref, "secrets."):
 		hint = `list the secret under "secrets", or write {from_secret: NAME} as a value in "env" or "settings"`

@@ -106,6 +106,7 @@ func (r *reader) arguments(s *Service, e entry, keyPath string) []string {
 		maps.Copy(env, s.Env)
 		s.Env = env
 	}
+	s.Env = overlay(r.scope.outputs.env(line), s.Env)
 	return []string{"sh", "-c", line}
 }
 

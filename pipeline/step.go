@@ -226,7 +226,7 @@ func (r *reader) shellText(n *yaml.Node, keyPath, expected string) (string, bool
 	}
 	r.warnIgnoredNegation(n, keyPath, s)
 	r.warnIgnoredAndList(n, keyPath, s)
-	s, err := shellRefs(r.restoreBang(n, s), r.scope.checkParamRef)
+	s, err := shellRefs(r.restoreBang(n, s), r.scope.shellVariable)
 	if err != nil {
 		r.errorf(n, "%s: %v", keyPath, err)
 		return "", false

@@ -328,7 +328,7 @@ func (r *reader) envConditions(n *yaml.Node) []envCondition {
 	var conditions []envCondition
 	for _, e := range all {
 		envCond := envCondition{name: e.key, globs: r.globs(e.value, "when.env."+short(e.key))}
-		value, ok, err := r.lookup(r.scope, nil, e.key)
+		value, ok, err := r.lookup(r.scope, nil, conditionRef(e.key))
 		if err != nil {
 			r.errorf(e.at, "when.env: %v", err)
 		}

@@ -45,6 +45,9 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		return o, nil
 	}
 	sysLog.logf("fetched the commit in %d ms", time.Since(startTime).Milliseconds())
+	if a.work.FollowUp != nil {
+		return r.planFollowUp(a, sysLog), nil
+	}
 	verification := r.verifyRef(a, sysLog)
 	o := r.planCommit(a, sysLog)
 	o.Ref, o.Verification, o.SkipMarker = check, verification, r.skipMarker(a)
@@ -136,7 +139,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, file *pipeline.File) (
 	if err != nil {
 		return none, err
 	}
-	if len(file.Schedules) > 0 && len(p.Schedules) == 0 && facts.Branch != "" {
+	if len(file.Schedules) > 0 && len(p.Schedules) == 0 && facts.Branch != "" && !p.FollowUp {
 		sysLog.logf("no schedule applies to branch %s; the first schedule is for branch %s",
 			facts.Branch, file.Schedules[0].Branch)
 	}
@@ -155,7 +158,7 @@ func commitFacts(a *attempt) pipeline.Facts {
 		Repo: c.Repo, Commit: c.SHA, Ref: c.Ref, Branch: c.Branch(), Tag: c.Tag(), Base: c.Base, Fork: c.Fork,
 		Event: string(c.Event), Build: strconv.FormatUint(uint64(a.ref.Job.Build), 10), Inputs: a.work.Inputs,
 	}
-	facts.Pipeline = c.Pipeline
+	facts.Pipeline, facts.FollowUp = c.Pipeline, a.work.FollowUp
 	if c.PullRequest != 0 {
 		facts.PullRequest = strconv.Itoa(c.PullRequest)
 	}

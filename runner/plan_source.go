@@ -38,11 +38,15 @@ func (r *Runner) loadPipeline(a *attempt, sysLog *systemLog, from fsm.Commit) (n
 		return "", nil, err
 	}
 	source.OpenRepo = func(repo, ref string) (pipeline.Tree, error) { return r.openIncludedRepo(a, sysLog, repo, ref) }
-	file, err = source.Read(pipeline.Options{
-		DefaultImage: cmp.Or(a.work.DefaultImage, r.cfg.DefaultImage), DefaultBranch: a.work.DefaultBranch,
-		DefaultCPU: a.work.DefaultCPU, DefaultMemory: a.work.DefaultMemory,
-	}, a.work.Variables)
+	file, err = source.Read(r.readOptions(&a.work), a.work.Variables)
 	return source.Name(), file, err
+}
+
+func (r *Runner) readOptions(w *link.Work) pipeline.Options {
+	return pipeline.Options{
+		DefaultImage: cmp.Or(w.DefaultImage, r.cfg.DefaultImage), DefaultBranch: w.DefaultBranch,
+		DefaultCPU: w.DefaultCPU, DefaultMemory: w.DefaultMemory,
+	}
 }
 
 // openIncludedRepo fetches a repository that the leader has allowed the build to include. Its error is the same for a

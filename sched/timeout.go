@@ -24,14 +24,14 @@ const startTimeout = 3 * time.Hour
 
 // timeout returns how long an attempt of the job may run. 0 means no limit.
 func timeout(j *fsm.Job) time.Duration {
-	if j.Spec == nil {
+	if j.Kind == fsm.KindPlan || j.Spec == nil {
 		return planTimeout
 	}
 	return j.Spec.Timeout
 }
 
 func slack(j *fsm.Job) time.Duration {
-	if j.Spec == nil {
+	if j.Kind == fsm.KindPlan || j.Spec == nil {
 		return 0
 	}
 	if len(j.Spec.Cache) > 0 || j.Spec.Artifacts != nil {

@@ -17,7 +17,10 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		return nil
 	}
 	b, _ := s.Build(ref.Job.Build)
-	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit, Spec: j.Spec}
+	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit}
+	if j.Kind == fsm.KindRun {
+		w.Spec = j.Spec
+	}
 	w.Reservation = reservationOf(s, j)
 	addSettings(w, s)
 	for newest := range s.Builds(0) {
@@ -25,12 +28,16 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		break
 	}
 	w.Access = s.CloneAccess(b.Commit.Repo, b.Commit.CloneURL)
-	if j.Spec == nil {
+	if j.Kind == fsm.KindPlan {
 		w.DefaultBranch = s.DefaultBranch(b.Commit.Repo)
 		w.Includes = includeRepos(s, &b.Commit)
 		w.Inputs, w.Commit.Before = b.Inputs, diffBase(s, b)
-		w.CheckRef = b.RefState == fsm.RefUnchecked
-		w.VerifyRef, w.Environments = s.NeedsVerification(b), s.SupportsEnvironments()
+		w.Environments = s.SupportsEnvironments()
+		if j.IsFollowUp() {
+			w.FollowUp, w.Merge = followUp(s, b, j), b.Merge
+		} else {
+			w.CheckRef, w.VerifyRef = b.RefState == fsm.RefUnchecked, s.NeedsVerification(b)
+		}
 		w.StateVersion = s.Version()
 		return w
 	}

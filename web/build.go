@@ -104,12 +104,18 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 		}
 		p.explain(r, waiting)
 	}
-	if n := len(v.Jobs); n > 1 && v.Jobs[0].Status == fsm.Passed { // move a passed plan job last; the other jobs matter more
-		v.Jobs = append(v.Jobs[1:n:n], v.Jobs[0])
-	}
+	slices.SortStableFunc(v.Jobs, func(a, b jobCard) int { return a.rank() - b.rank() })
 	v.Failed = sortFailedFirst(v.Jobs)
 	p.addExcerpts(r, state, v.Jobs[:v.Failed])
 	p.page(w, r, "build", fmt.Sprintf("Build %d", b.ID), v)
+}
+
+// rank sorts the plan jobs that have passed last, because the other jobs matter more.
+func (c *jobCard) rank() int {
+	if c.Kind == fsm.KindPlan && c.Status == fsm.Passed {
+		return 1
+	}
+	return 0
 }
 
 // setResults copies the test report and the artifacts, each from the latest attempt that has them.

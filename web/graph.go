@@ -40,13 +40,13 @@ func (*graph) BoxWidth() int { return boxWidth }
 // BoxHeight returns the height of a box, in pixels.
 func (*graph) BoxHeight() int { return boxHeight }
 
-// drawGraph lays out the jobs, omitting the plan job. narwhal.yml does not allow dependency cycles; jobs in one
-// would end up in a single column.
+// drawGraph lays out the jobs, omitting the first plan job and the later ones that have passed. narwhal.yml does not
+// allow dependency cycles; jobs in one would end up in a single column.
 func drawGraph(jobs []api.Job) *graph {
 	index := make(map[string]int) // index in list, by job name
 	var list []api.Job
 	for _, j := range jobs {
-		if j.Kind != fsm.KindPlan {
+		if j.Kind != fsm.KindPlan || j.ID.Seq != 0 && j.Status != fsm.Passed {
 			index[j.Name] = len(list)
 			list = append(list, j)
 		}

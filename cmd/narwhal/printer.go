@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -136,6 +137,7 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 		}
 		if j.Kind != fsm.KindPlan {
 			p.printResult(j)
+			p.printValues(j)
 		}
 	}
 	for _, j := range failed {
@@ -173,4 +175,14 @@ func (p *printer) printResult(j *fsm.Job) {
 		text += ": " + terminal.Plain(j.Message)
 	}
 	fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.StatusColor(j.Status), text))
+}
+
+// printValues prints a job's outputs and its summary.
+func (p *printer) printValues(j *fsm.Job) {
+	for _, name := range slices.Sorted(maps.Keys(j.Outputs)) {
+		fmt.Fprintf(p.err, "narwhal:   output %s=%.200q\n", name, j.Outputs[name])
+	}
+	for line := range strings.Lines(j.Summary) {
+		fmt.Fprintf(p.err, "narwhal:   | %s\n", terminal.Plain(strings.TrimSuffix(line, "\n")))
+	}
 }

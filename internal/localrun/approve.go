@@ -14,6 +14,7 @@ import (
 type localApprover struct {
 	job      string   // the job that the user asked for; empty for all
 	approved []string // the names given with --approve
+	followUp bool     // the jobs are added to a running build
 }
 
 // resolve modifies jobs so that none of them waits for approval.
@@ -29,6 +30,11 @@ func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) 
 		j := &jobs[i]
 		unapproved := j.When.Manual && !a.requested(j) && !a.approves(j.Name) && !a.approves(j.Of)
 		switch {
+		case j.GeneratedBy != "": // the user could not ask for it, so its conditions apply
+			if unapproved && j.Skip == "" {
+				j.Skip = "it " + a.requiresApproval(j.Name)
+			}
+			j.When.Manual = false
 		case unapproved && a.job == "" && j.Skip == "":
 			j.Skip = "it requires approval: run it with `narwhal run " + fsm.ShellQuote(j.Name) + "`"
 		case unapproved && a.job != "":
@@ -112,6 +118,10 @@ func (a localApprover) checkRunnable(jobs []pipeline.Job) error {
 
 // checkNames returns an error if an approved name is not that of a manual job or step.
 func (a localApprover) checkNames(jobs []pipeline.Job) error {
+	addsJobs := func(j pipeline.Job) bool { return j.Deferred != nil || j.Generate != nil }
+	if a.followUp || slices.ContainsFunc(jobs, addsJobs) { // the name may belong to another plan
+		return nil
+	}
 	names := manualNames(jobs)
 	for _, name := range a.approved {
 		switch {

@@ -3,6 +3,7 @@ package localrun
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/worker"
@@ -13,17 +14,13 @@ import (
 // resources at the machine's capacity and resolves manual approvals.
 func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 	r.printWarnings(p.Warnings)
-	selected, err := selectJobs(p.Jobs, r.cfg.Job)
+	jobs, err := r.selectAndApprove(p)
 	if err != nil {
-		r.badSelection = true
 		return err
 	}
-	jobs := p.Jobs[:0:0]
 	var names []string
-	for _, j := range p.Jobs {
-		if !selected[j.Name] {
-			continue
-		}
+	for i := range jobs {
+		j := &jobs[i]
 		if capped := minResources(j.Resources, r.capacity); capped != j.Resources {
 			r.out.Notef("job %s requests %s, but this machine has only %s", j.Name, j.Resources, r.capacity)
 			j.Resources = capped
@@ -33,15 +30,7 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 			r.out.Notef("job %s is skipped; on a cluster, it triggers %s", j.Name, j.Trigger)
 		}
 		j.Labels, j.Environment = nil, "" // a local run has no environments; its secrets come from the flags
-		jobs, names = append(jobs, j), append(names, j.Name)
-	}
-	notes, err := localApprover{job: r.cfg.Job, approved: r.cfg.Approve}.resolve(jobs)
-	for _, note := range notes {
-		r.out.Notef("%s", note)
-	}
-	if err != nil {
-		r.badSelection = true
-		return err
+		names = append(names, j.Name)
 	}
 	if err := checkAllowed(jobs, r.cfg.Allow); err != nil {
 		return err
@@ -52,6 +41,30 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 		return nil
 	}
 	return r.addRegistryCredentials(ctx, jobs)
+}
+
+// selectAndApprove returns the selected jobs, with their approvals resolved. All jobs of a follow-up plan are selected,
+// because their placeholder or generator was.
+func (r *localRun) selectAndApprove(p *pipeline.Pipeline) (jobs []pipeline.Job, err error) {
+	approver, name := localApprover{job: r.cfg.Job, approved: r.cfg.Approve, followUp: p.FollowUp}, r.cfg.Job
+	if p.FollowUp {
+		if name = ""; len(p.Jobs) == 0 {
+			return nil, nil
+		}
+	}
+	selected, err := selectJobs(p.Jobs, name)
+	if err == nil {
+		var notes []string
+		jobs = slices.DeleteFunc(slices.Clone(p.Jobs), func(j pipeline.Job) bool { return !selected[j.Name] })
+		notes, err = approver.resolve(jobs)
+		for _, note := range notes {
+			r.out.Notef("%s", note)
+		}
+	}
+	if err != nil && !p.FollowUp { // follow-up plans run concurrently
+		r.badSelection = true
+	}
+	return jobs, err
 }
 
 func minResources(a, b pipeline.Resources) pipeline.Resources {

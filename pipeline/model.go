@@ -125,7 +125,7 @@ type When struct {
 	// name.
 	Manual bool `json:"manual,omitempty"`
 	// Cleanup lets a step run although its job is being stopped. It is zero for a job.
-	Cleanup Cleanup `json:"cleanup,omitzero" since:"9"`
+	Cleanup Cleanup `json:"cleanup,omitempty,omitzero" since:"9"`
 }
 
 // RunOn selects the results of the dependencies after which a job or step runs.

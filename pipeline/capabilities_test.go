@@ -74,3 +74,18 @@ func TestHostPathProperties(t *testing.T) {
 		checkHostPath(t, b.String())
 	}
 }
+
+// A pointer to an empty struct must not be omitted: a step without Host would have the job's access.
+func TestEmptyStepSettingsSurviveEncoding(t *testing.T) {
+	p, err := plan("", []byte("{docker: true, steps: [{command: x, docker: false}, {image: p, settings: {}}]}"), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	packed, err := p.Pack()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Unpack(packed); err != nil || got.String() != p.String() {
+		t.Errorf("got %v, error %v\nwant %v", got, err, p)
+	}
+}

@@ -265,6 +265,8 @@ func applyJobOption(j *pipeline.Job, text string) {
 			}
 			j.Steps = append(j.Steps, s)
 		}
+	case "pipeline":
+		j.Pipeline = value
 	case "on_failure", "always":
 		j.When.On = pipeline.RunOn(name)
 	case "allow": // allow=failure mimics the plans of older versions

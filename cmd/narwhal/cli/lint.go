@@ -170,6 +170,9 @@ plain shell job. Review the file, then try it with "narwhal run".`,
 			return err
 		}
 		defer func() { err = errors.Join(err, root.Close()) }()
+		if source, err := pipeline.Find(localsource.Dir(dir), ""); err == nil && source.Dir != "" && !force {
+			return fmt.Errorf("%s has pipelines, which a new narwhal.yml would disable; use --force to create it", source.Name())
+		}
 		for _, name := range FileNames {
 			if _, err := root.Lstat(name); err == nil && !force {
 				return fmt.Errorf("%s already exists; use --force to overwrite it", name)

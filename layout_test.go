@@ -37,7 +37,7 @@ var mayImport = map[string]string{
 	"internal/contexts":    "internal/textfile",
 	"internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff internal/dockerconfig
 		internal/settings internal/stage internal/storage internal/worker joblog link pipeline replica runner
-		sched secret supervise internal/localsource`,
+		sched secret supervise internal/localsource internal/textfile`,
 	"internal/localsource":  "bundle pipeline",
 	"internal/drill":        "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster": "api/client fsm internal/backoff internal/tlstrust supervise",
@@ -105,11 +105,12 @@ var mayImport = map[string]string{
 	"sched":  "fsm internal/backoff internal/settings link pipeline",
 	"runner": "archive executor fsm internal/atomicfile internal/backoff joblog junit link pipeline",
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
-		internal/dockerproxy pipeline supervise`,
+		internal/dockerproxy internal/imagebuild pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
-		pipeline internal/frame internal/remoteexec internal/textfile`,
+		pipeline internal/frame internal/imagebuild internal/remoteexec internal/textfile`,
 	"internal/remoteexec": "internal/frame",
 	"internal/trigger":    "fsm internal/backoff",
+	"internal/imagebuild": "internal/cabundle pipeline",
 	"internal/frame":      "",
 	"internal/script":     "",
 	"checkout":            "bundle fsm internal/atomicfile internal/cabundle internal/gitversion internal/oneline pipeline",

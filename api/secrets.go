@@ -162,24 +162,32 @@ type Credentials struct {
 	Password string `json:"password" minLength:"1" doc:"Password or access token"`
 }
 
+// RegistryChange is a request to set the credentials of a registry. Refs and Events limit pushes, but not pulls.
+type RegistryChange struct {
+	Credentials
+	Refs   []string    `json:"refs,omitzero" doc:"Refs whose builds may push, as for a secret. [] allows any ref. If absent, the refs do not change"`
+	Events []fsm.Event `json:"events,omitzero" doc:"Events whose builds may push. [] allows any event. If absent, the events do not change"`
+}
+
 // registryHost matches the host and optional port at the start of an image reference.
 var registryHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?$`)
 
 func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
 	RepoInput
 	Host string `path:"host" maxLength:"255" example:"registry.example.com:5000"`
-	Body Credentials
+	Body RegistryChange
 },
 ) (*indexOutput, error) {
 	if !registryHost.MatchString(in.Host) {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"host %.60q: must be the registry part of an image name, such as registry.example.com:5000 or docker.io", in.Host)
 	}
-	value, err := json.Marshal(in.Body)
+	value, err := json.Marshal(in.Body.Credentials)
 	if err != nil {
 		return nil, h.asProblem(err)
 	}
-	return h.storeSecret(ctx, secretKey{repo: in.Repo, name: fsm.RegistrySecret(in.Host)}, string(value), RestrictionChange{})
+	key := secretKey{repo: in.Repo, name: fsm.RegistrySecret(in.Host)}
+	return h.storeSecret(ctx, key, string(value), RestrictionChange{Refs: in.Body.Refs, Events: in.Body.Events})
 }
 
 func (h *secretHandler) removeRegistry(ctx context.Context, in *struct {

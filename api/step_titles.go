@@ -29,6 +29,8 @@ func stepTitles(j *fsm.Job) []string {
 			titles[i] = step.Name
 		case hasSecrets:
 			titles[i] = cmp.Or(masked[step.Name], step.Name)
+		case step.Build != nil:
+			titles[i] = script.Summary(step.Build.Title())
 		default:
 			titles[i] = cmp.Or(script.Summary(strings.Join(step.Command, "\n")), step.Name)
 		}

@@ -36,6 +36,9 @@ func (d *Docker) prepare(s *attemptSetup) error {
 			spec.Steps[i].Missing = &supervise.Missing{Cause: unavailable.Cause, Message: unavailable.Message}
 		}
 	}
+	if err := t.prepareBuilds(&spec); err != nil {
+		return err
+	}
 	// The directory of the sockets is the only one besides the workspace that step containers mount too.
 	err := prepareSplit(t, &spec, filepath.Join(t.Dir, supervise.SocketsDir), spec.SocketDir,
 		binaryCommand(len(d.libraries) > 0))

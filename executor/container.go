@@ -39,6 +39,8 @@ type containerSpec struct {
 	mounts     []mount.Mount
 	aliases    []string // host names in the attempt's own network
 	networkOf  string   // ID of a container whose network namespace it joins, if any
+	input      []byte   // sent to the standard input of a sidecar, if not nil
+	builder    bool     // it runs a build step
 }
 
 // attemptSetup holds the settings that all containers of an attempt share.
@@ -84,6 +86,11 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	}
 	addHostAccess(host, s, profile.host) // after the SELinux labels, which must not change the host's files
 	d.connectToEngine(host, s, spec)
+	if spec.builder {
+		if err := d.confineBuilder(host); err != nil {
+			return "", err
+		}
+	}
 	var nets *network.NetworkingConfig
 	if len(spec.aliases) > 0 {
 		nets = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{s.network: {Aliases: spec.aliases}}}
@@ -226,6 +233,7 @@ func (d *Docker) mounts(t Task, main bool) []mount.Mount {
 	if main {
 		list = append(list, shared(supervise.SpecFile, true), shared(supervise.LogFile, false),
 			shared(supervise.JournalFile, false), shared(supervise.InDir, true), shared(supervise.OutDir, false))
+		list = append(list, t.layerMounts()...)
 		if d.lease != nil { // mounted for every job, so that a warm container suits any job
 			list = append(list, bind(d.leaseFile(), filepath.Join(containerJobDir, supervise.LeaseFile), true))
 		}

@@ -51,6 +51,8 @@ type DockerConfig struct {
 	Standalone bool
 	// Allow limits the host paths of volumes and devices.
 	Allow pipeline.Allowlist
+	// Builder configures the containers of build steps.
+	Builder BuilderConfig
 	// SecretDir is the tmpfs directory in which older releases stored secrets. It defaults to /run or /dev/shm. The
 	// executor only deletes leftover files there.
 	SecretDir string
@@ -187,6 +189,7 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if failed := checkSecretsSize(t); failed != nil {
 		return finishedRun{*failed}, nil
 	}
+	t = d.withBuilder(t)
 	defer d.warm.trackStart()()
 	hold := d.store.hold()
 	defer hold.release()

@@ -40,7 +40,7 @@ func (d *Docker) network(ctx context.Context, t Task) (string, error) {
 	}
 	bits := jobBits
 	// Three addresses are reserved: network, broadcast and gateway.
-	for want := len(t.Work.Spec.Services) + 1; 1<<(32-bits)-3 < want; {
+	for want := len(t.Work.Spec.Services) + len(stepContainerNames(t)) + 1; 1<<(32-bits)-3 < want; {
 		bits--
 	}
 	d.nets.createMu.Lock()

@@ -138,6 +138,9 @@ func needsContainers(t Task) string {
 			"use labels to select a node that runs containers", t.Work.Spec.Services[0].Name)
 	}
 	for _, step := range t.Work.Spec.Steps {
+		if step.Build != nil && step.Skip == "" {
+			return fmt.Sprintf("step %s: this node runs jobs as plain processes and cannot build images", step.Name)
+		}
 		if step.Image != "" && step.Image != t.Work.Spec.Image && step.Skip == "" {
 			return fmt.Sprintf("step %s: this node runs jobs as plain processes and cannot use image %s; "+
 				"use labels to select a node that runs containers", step.Name, step.Image)

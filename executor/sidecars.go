@@ -22,6 +22,8 @@ func stepContainerNames(t Task) map[int]string {
 	for i, step := range t.Work.Spec.Steps {
 		switch p := stepProfile(t.Work.Spec, &step); {
 		case step.Skip != "":
+		case step.Build != nil:
+			names[i] = fmt.Sprintf("b%d", i+1)
 		case p.image != t.Work.Spec.Image || step.Host != nil:
 			key := p.containerKey()
 			byKey[key] = cmp.Or(byKey[key], fmt.Sprintf("s%d", len(byKey)+1))
@@ -47,13 +49,17 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		if shared || s.images[image].unavailable != nil {
 			continue
 		}
-		specs = append(specs, containerSpec{role: roleStepContainer, name: name, image: image,
+		spec := containerSpec{role: roleStepContainer, name: name, image: image,
 			mounts: d.mounts(s.t, false), networkOf: job,
 			config: container.Config{
 				Entrypoint: d.superviseCommand("--satellite", name, containerJobDir),
 				WorkingDir: containerWorkspace,
 				StopSignal: supervise.StopSignalName,
-			}})
+			}}
+		if s.t.Work.Spec.Steps[i].Build != nil {
+			d.makeBuilder(&spec, s.t, i)
+		}
+		specs = append(specs, spec)
 	}
 	return specs
 }
@@ -86,11 +92,7 @@ func (d *Docker) startSidecars(ctx context.Context, s *attemptSetup, specs []con
 	group, ctx := errgroup.WithContext(ctx)
 	for _, spec := range specs {
 		group.Go(func() error {
-			id, err := d.create(ctx, s, spec)
-			if err == nil {
-				err = d.api.ContainerStart(ctx, id, container.StartOptions{})
-			}
-			if err != nil {
+			if err := d.createAndStart(ctx, s, spec); err != nil {
 				return fmt.Errorf("%s (image %s): %w", spec, spec.image, err)
 			}
 			return nil

@@ -47,7 +47,7 @@ func (p policy) secretRefusal(b *Build, secret *Secret) string {
 func (s *State) Refusal(b *Build, j *Job) string { return s.policy().refusal(b, j) }
 
 func (p policy) refusal(b *Build, j *Job) string {
-	reason := cmp.Or(p.environmentRefusal(b, j), p.capabilityRefusal(b, j))
+	reason := cmp.Or(p.environmentRefusal(b, j), p.capabilityRefusal(b, j), p.pushRefusal(b, j))
 	if reason != "" || j.Spec == nil || b.Commit.Fork {
 		return reason
 	}
@@ -107,6 +107,7 @@ func (p policy) privileges(b *Build, j *Job) (all []*Restriction, privileged boo
 			all = append(all, secret.Restriction)
 		}
 	}
+	all = append(all, p.pushRestrictions(j)...)
 	if p.usesRestrictedCapability(j) {
 		all = append(all, protectedOnly)
 	}

@@ -79,7 +79,7 @@ type logFunc func(format string, args ...any)
 // It is called after the checkout and before the first step.
 func (at *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, logf logFunc) error {
 	logMissingArtifacts(&t.Work, logf)
-	if len(t.Work.Spec.Cache) == 0 && len(t.Work.Artifacts) == 0 {
+	if len(t.Work.Spec.Cache) == 0 && !t.Work.Spec.BuildsImages() && len(t.Work.Artifacts) == 0 {
 		return nil
 	}
 	// The container's user must be able to read the directory. Its parent is private.

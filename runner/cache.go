@@ -34,7 +34,10 @@ func (at *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, lo
 		return nil
 	}
 	sums := &checksums{dir: t.Workspace, logf: logf}
-	var save []pendingCache
+	save, err := at.fetchLayerCaches(ctx, t, logf)
+	if err != nil {
+		return err
+	}
 	for i, c := range t.Work.Spec.Cache {
 		key, restore, err := expandKeys(ctx, c, sums)
 		if err != nil {

@@ -34,7 +34,7 @@ func slack(j *fsm.Job) time.Duration {
 	if j.Kind == fsm.KindPlan || j.Spec == nil {
 		return 0
 	}
-	if len(j.Spec.Cache) > 0 || j.Spec.Artifacts != nil {
+	if len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || j.Spec.Artifacts != nil {
 		return uploadSlack
 	}
 	return timeoutSlack

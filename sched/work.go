@@ -114,7 +114,11 @@ func withoutStepSecret(spec *pipeline.Job, name string) *pipeline.Job {
 // registries returns the encrypted credentials for the registries of the job's images.
 func registries(s *fsm.State, j *fsm.Job) map[string][]byte {
 	out := make(map[string][]byte)
-	for _, host := range Registries(j.Spec) {
+	hosts := Registries(j.Spec)
+	if j.Spec.BuildsImages() { // a Dockerfile can name any registry
+		hosts = s.RegistryHosts(j.Repo)
+	}
+	for _, host := range hosts {
 		if v, ok := s.Secret(j.Repo, fsm.RegistrySecret(host)); ok {
 			out[host] = v.Sealed
 		}

@@ -21,6 +21,8 @@ type Cache struct {
 	Key   string   `json:"key"`  // recorded in the journal
 	Paths []string `json:"paths"`
 	File  string   `json:"file"` // file name in OutDir
+	// OnlyIf, if set, is the absolute path of a file that must exist for the cache to be packed.
+	OnlyIf string `json:"only_if,omitempty"`
 }
 
 // Artifacts selects the job's output files.

@@ -80,6 +80,9 @@ func (r *run) save(ctx context.Context, res exitResult) exitResult {
 	defer cancel()
 	if passed(res) {
 		for _, c := range r.task.Caches {
+			if _, err := os.Lstat(c.OnlyIf); c.OnlyIf != "" && err != nil {
+				continue
+			}
 			opts := archive.PackOptions{Places: r.places(), Paths: c.Paths, HardLinks: true}
 			if err := r.pack(saveCtx, c.Name, c.File, c.Key, r.task.CacheLimit, opts); err != nil {
 				r.log.Printf("%s could not be saved: %v", c.Name, err)

@@ -14,7 +14,7 @@ import (
 )
 
 // errDiskLimit is the cause that stops a job whose workspace exceeds Task.DiskBytes.
-var errDiskLimit = errors.New("the workspace exceeded the job's disk limit")
+var errDiskLimit = errors.New("exceeded the job's disk limit")
 
 // Few file systems can limit the size of a directory, so the supervisor measures the workspace periodically, as the
 // kubelet does.
@@ -27,10 +27,10 @@ const (
 	blockSize          = 512              // unit of st_blocks; see stat(2)
 )
 
-// withDiskLimit runs steps, and stops them if the workspace exceeds the limit. It checks again at the end, so that
-// the result does not depend on when the last measurement happened.
-func (r *run) withDiskLimit(ctx context.Context, steps func(context.Context) exitResult) exitResult {
-	if r.task.DiskBytes == 0 {
+// withDiskLimit runs steps, and stops them if dir, which messages call label, exceeds the limit. It checks again at the
+// end, so that the result does not depend on when the last measurement happened.
+func (t *Task) withDiskLimit(ctx context.Context, dir, label string, steps func(context.Context) exitResult) exitResult {
+	if t.DiskBytes == 0 {
 		return steps(ctx)
 	}
 	ctx, stop := context.WithCancelCause(ctx)
@@ -38,9 +38,9 @@ func (r *run) withDiskLimit(ctx context.Context, steps func(context.Context) exi
 	defer watching.Wait()
 	defer stop(nil)
 	fits := func() bool {
-		over := diskUsageExceeds(ctx, r.task.Dir, r.task.DiskBytes)
+		over := diskUsageExceeds(ctx, dir, t.DiskBytes)
 		if over {
-			stop(fmt.Errorf("%w of %s; raise resources.disk", errDiskLimit, r.task.DiskLimit))
+			stop(fmt.Errorf("%s %w of %s; raise resources.disk", label, errDiskLimit, t.DiskLimit))
 		}
 		return !over
 	}

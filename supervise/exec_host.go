@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/imagebuild"
 	"github.com/codepr/narwhal/internal/script"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -24,7 +25,8 @@ type execHost struct {
 	// installLock serializes package installs, which would otherwise conflict. Receiving its only value takes the
 	// lock. The value says whether the package lists have been refreshed.
 	installLock chan bool
-	oom         *oomTracker // shared by all execHosts in the container
+	oom         *oomTracker         // shared by all execHosts in the container
+	builder     *imagebuild.Builder // if set, it runs in place of any step
 
 	mu       sync.Mutex
 	sessions []int // sessions whose leader exited and left processes behind
@@ -50,6 +52,9 @@ func (h *execHost) runOnce(ctx context.Context, i int, step *Step, secrets []str
 	env := h.env
 	if len(step.Env)+len(secrets) > 0 {
 		env = mergeEnv(h.env, step.Env, secrets)
+	}
+	if h.builder != nil {
+		return h.runBuild(ctx, i, env, out)
 	}
 	if res, ok := h.checkWorkdir(step); !ok {
 		return res

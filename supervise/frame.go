@@ -5,6 +5,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/frame"
+	"github.com/codepr/narwhal/internal/imagebuild"
 )
 
 // Frame kinds of the protocol between the supervisor and a step container. The first three kinds go to the step
@@ -41,6 +42,8 @@ type stepResponse struct {
 	CPU       time.Duration `json:"cpu"`
 	Peak      int64         `json:"peak"`
 	Container int64         `json:"container"` // the container's peak memory use in bytes
+
+	Built imagebuild.Result `json:"built,omitzero"`
 }
 
 // frameSink is a sink that sends a step's output as frames.

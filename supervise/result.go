@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/imagebuild"
 )
 
 // Context causes for timeouts. withTimeout adds the duration.
@@ -30,7 +31,8 @@ type exitResult struct {
 	message  string
 	command  string // the last command that started, not masked; empty if none did
 	usage    usage
-	allowed  bool // the step failed, but the job continues (allow_failure)
+	allowed  bool              // the step failed, but the job continues (allow_failure)
+	built    imagebuild.Result // set by a build step that passed
 }
 
 func configError(format string, args ...any) exitResult {

@@ -165,7 +165,7 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 			return internalError("%v", err)
 		}
 	}
-	return r.withDiskLimit(ctx, r.runSteps)
+	return r.task.withDiskLimit(ctx, r.task.Dir, "the workspace", r.runSteps)
 }
 
 // runSteps runs the steps. It returns the result of the first step that fails without allow_failure, if there is

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/frame"
+	"github.com/codepr/narwhal/internal/imagebuild"
 )
 
 // stepContainerSocket returns the name of a step container's socket in SocketDir.
@@ -24,14 +25,14 @@ func stepContainerSocket(name string) string { return name + ".sock" }
 func StepContainer(ctx context.Context, name, dir string, environ []string) int {
 	ctx, stop := withStopSignal(ctx)
 	defer stop()
-	if err := serveStepContainer(ctx, name, filepath.Join(dir, SocketsDir), environ); err != nil {
+	if err := serveStepContainer(ctx, name, filepath.Join(dir, SocketsDir), &stepAgent{environ: environ}); err != nil {
 		fmt.Fprintln(os.Stderr, "narwhal:", err)
 		return exitInternal
 	}
 	return 0
 }
 
-func serveStepContainer(ctx context.Context, name, dir string, environ []string) error {
+func serveStepContainer(ctx context.Context, name, dir string, a *stepAgent) error {
 	if err := setNonDumpable(); err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func serveStepContainer(ctx context.Context, name, dir string, environ []string)
 	var reaping sync.WaitGroup // not waited for: it runs until the process exits
 	r := newReaper()
 	reaping.Go(r.run)
-	a := &stepAgent{launcher: r, environ: environ, installLock: newInstallLock(), oom: newOOMTracker(), idle: make(chan struct{})}
+	a.launcher, a.installLock, a.oom, a.idle = r, newInstallLock(), newOOMTracker(), make(chan struct{})
 	var accepting, conns sync.WaitGroup
 	accepting.Go(func() {
 		for {
@@ -73,6 +74,7 @@ type stepAgent struct {
 	environ     []string
 	installLock chan bool
 	oom         *oomTracker
+	builder     *imagebuild.Builder // nil unless the container runs only this build
 
 	mu    sync.Mutex
 	conns int           // number of open connections
@@ -142,7 +144,7 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 		req.cancel(nil)
 		resp := stepResponse{
 			Status: res.status, Cause: res.cause, Exit: res.exitCode, Message: res.message, Command: res.command,
-			CPU: res.usage.cpu, Peak: res.usage.peak, Container: peakMemory(),
+			CPU: res.usage.cpu, Peak: res.usage.peak, Container: peakMemory(), Built: res.built,
 		}
 		if c.enc.SendJSON(frameResult, resp) != nil {
 			break
@@ -191,7 +193,7 @@ func (c *stepConn) copyUntilDisconnect(ctx context.Context, out *output) {
 func (a *stepAgent) newHost(c *stepConn, req *activeRequest) *execHost {
 	return &execHost{
 		task: &req.Task, launcher: a.launcher, env: mergeEnv(a.environ, req.Task.Env), killNow: req.killNow,
-		installLock: a.installLock, oom: a.oom,
+		installLock: a.installLock, oom: a.oom, builder: a.builder,
 		logf:    func(f string, args ...any) { _ = c.enc.Send(frameLog, fmt.Appendf(nil, f, args...)) },
 		onStart: func(_, pid int) { _ = c.enc.SendJSON(framePid, pid) },
 	}

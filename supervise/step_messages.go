@@ -13,6 +13,9 @@ func (r *run) title(i int) string {
 	if !script.Unnamed(i, step.Name) {
 		return ""
 	}
+	if step.Build != nil {
+		return script.Summary(r.mask.String(step.Build.Title))
+	}
 	return script.Summary(r.mask.String(strings.Join(step.Command, "\n")))
 }
 

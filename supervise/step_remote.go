@@ -142,6 +142,7 @@ func (r *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepR
 	req := stepRequest{Index: i, Step: stepCopy, Secrets: secrets, Task: Task{
 		Dir: t.Dir, Env: t.Env, Grace: t.Grace, Shell: t.Shell, Where: t.Where, Install: t.Install, Prelude: t.Prelude,
 		Nice: t.Nice, OOMScore: t.OOMScore, MemoryLimit: t.MemoryLimit, MemoryBytes: t.MemoryBytes,
+		DiskLimit: t.DiskLimit, DiskBytes: t.DiskBytes,
 	}}
 	if step.Where != "" {
 		req.Task.Where = step.Where
@@ -183,7 +184,7 @@ func (r *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitRe
 	}
 	r.containers.mu.Unlock()
 	res := exitResult{status: resp.Status, cause: resp.Cause, exitCode: resp.Exit, message: resp.Message, command: resp.Command,
-		usage: usage{cpu: resp.CPU, peak: resp.Peak}}
+		usage: usage{cpu: resp.CPU, peak: resp.Peak}, built: resp.Built}
 	if ctx.Err() != nil && resp.Status == fsm.Canceled {
 		stopped := stoppedResult(ctx)
 		res.status, res.cause, res.message = stopped.status, stopped.cause, stopped.message

@@ -143,6 +143,8 @@ type Step struct {
 	Workdir string `json:"workdir,omitempty"`
 	// Entrypoint, if set, is a program with arguments that receives the command line of the step's shell.
 	Entrypoint []string `json:"entrypoint,omitempty"`
+	// Build is set for a step that builds an image. It has no Command, and its step container is a BuilderContainer.
+	Build *ImageBuild `json:"build,omitempty"`
 	// Where describes the step container for messages. It defaults to Task.Where.
 	Where string `json:"where,omitempty"`
 }

@@ -118,7 +118,7 @@ func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step 
 	withValues := *step
 	withValues.Env = slices.Concat(r.values.exportedTo(i), step.Env, fileEnv)
 	res := runner.runOnce(ctx, i, &withValues, secrets)
-	switch err := r.values.collect(i, files); {
+	switch err := cmp.Or(step.Build.writeOutputs(files, res.built), r.values.collect(i, files)); {
 	case err == nil:
 	case passed(res):
 		invalid := configError("%v", err)

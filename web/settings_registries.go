@@ -17,7 +17,8 @@ func registriesPanel(u *userAPI, repo string) (*panel, error) {
 	}
 	pn := &panel{
 		ID: "registries", Title: "Registries", Empty: "No registry credentials.",
-		Intro: "Nodes use these credentials to pull private images.",
+		Intro: "Nodes use these credentials to pull private images. Build steps also push with them; " +
+			"the allowed refs and events limit only pushes.",
 	}
 	mayWrite := u.may(http.MethodPut, "/registries/{host}")
 	for _, s := range all {
@@ -32,9 +33,9 @@ func registriesPanel(u *userAPI, repo string) (*panel, error) {
 		}
 		pn.Form = &form{
 			ID: "add-registry", Title: "Add a registry", Button: "Save registry",
-			Fields: slices.Concat([]*field{host}, registryFields(), scopeFields(u, repo)),
+			Fields: slices.Concat([]*field{host}, registryFields(), scopeFields(u, repo), restrictionFields(nil)),
 			submit: func(in values) (outcome, error) {
-				return saveRegistry(u, registryPath(cmp.Or(repo, in.Get("repo")), in.Get("host")), in)
+				return saveRegistry(u, registryPath(cmp.Or(repo, in.Get("repo")), in.Get("host")), in, false)
 			},
 		}
 	}
@@ -47,13 +48,17 @@ func registryPath(repo, host string) string {
 
 func registryRow(u *userAPI, s api.Secret, mayWrite bool) row {
 	r := row{Name: s.Registry, Facts: []fact{{Text: secretScope(s)}, {"set by " + s.By, s.At}}}
+	if s.Restriction != nil {
+		r.Help = "pushes are restricted to " + s.Restriction.String()
+	}
 	if mayWrite {
 		path, target := registryPath(s.Repo, s.Registry), "registry "+s.Registry+" "+secretScope(s)
 		r.Edit = &form{
-			ID: formID("edit", path), Button: "Save", Target: target, Fields: registryFields(),
-			submit: func(in values) (outcome, error) { return saveRegistry(u, path, in) },
+			ID: formID("edit", path), Button: "Save", Target: target,
+			Fields: append(registryFields(), restrictionFields(s.Restriction)...),
+			submit: func(in values) (outcome, error) { return saveRegistry(u, path, in, true) },
 		}
-		r.Buttons = []*form{u.removeButton(target, path, "Jobs will no longer pull images with these credentials.")}
+		r.Buttons = []*form{u.removeButton(target, path, "Jobs will no longer pull or push images with these credentials.")}
 	}
 	return r
 }
@@ -65,6 +70,11 @@ func registryFields() []*field {
 	}
 }
 
-func saveRegistry(u *userAPI, path string, in values) (outcome, error) {
-	return saved, u.write(http.MethodPut, path, api.Credentials{Username: in.Get("username"), Password: in.Get("password")}, nil)
+// saveRegistry stores the credentials in a form. replace is as for restrictionChange.
+func saveRegistry(u *userAPI, path string, in values, replace bool) (outcome, error) {
+	restriction := restrictionChange(in, replace)
+	return saved, u.write(http.MethodPut, path, api.RegistryChange{
+		Credentials: api.Credentials{Username: in.Get("username"), Password: in.Get("password")},
+		Refs:        restriction.Refs, Events: restriction.Events,
+	}, nil)
 }

@@ -36,6 +36,11 @@ func (c *Client) SetRegistry(ctx context.Context, repo, host string, credentials
 	return c.put(ctx, "/registries/"+url.PathEscape(host), repo, credentials)
 }
 
+// StoreRegistry is like SetRegistry. It can also restrict which builds push with the credentials.
+func (c *Client) StoreRegistry(ctx context.Context, repo, host string, change api.RegistryChange) error {
+	return c.put(ctx, "/registries/"+url.PathEscape(host), repo, change)
+}
+
 // RemoveRegistry deletes the credentials for an image registry.
 func (c *Client) RemoveRegistry(ctx context.Context, repo, host string) error {
 	return c.remove(ctx, "/registries/"+url.PathEscape(host), repoQuery(repo))

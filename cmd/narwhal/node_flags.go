@@ -137,6 +137,7 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 	f.StringVar(&c.Worker.DefaultImage, "default-image", "ubuntu", "`image` for jobs that do not specify one")
 	f.StringVar((*string)(&c.Worker.Executor.Pull), "pull", string(executor.PullIfNotPresent),
 		"when to pull images: if-not-present, always or never")
+	addBuilderFlags(f, &c.Worker.Executor.Builder)
 	f.IntVar(&c.Worker.Executor.WarmContainers, "warm", 1,
 		"pre-warmed containers per image that was used in the last 10 minutes, 0 to 4, with at most 4 in total; "+
 			"0 disables pre-warming")

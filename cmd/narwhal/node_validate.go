@@ -174,6 +174,9 @@ func (c *nodeFlags) checkExecutor() error {
 	if c.Worker.Executor.WarmContainers < 0 || c.Worker.Executor.WarmContainers > 4 {
 		return fmt.Errorf("--warm %d: want 0 to 4", c.Worker.Executor.WarmContainers)
 	}
+	if err := c.Worker.Executor.Builder.Validate(); err != nil {
+		return err
+	}
 	if err := c.Worker.Executor.Pull.Validate(); err != nil {
 		return fmt.Errorf("--pull %q: %w", c.Worker.Executor.Pull, err)
 	}

@@ -78,6 +78,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	f.StringVar(&o.DefaultImage, "default-image", "ubuntu", "`image` for jobs that do not specify one")
 	f.StringVar((*string)(&o.Pull), "pull", string(executor.PullIfNotPresent),
 		"when to pull images: if-not-present, always or never")
+	addBuilderFlags(f, &o.Builder)
 	f.StringVar(&o.ArtifactsDir, "artifacts", "",
 		"extract each job's artifacts into a subdirectory of this `directory`")
 	f.StringVar(&o.color, "color", "auto",
@@ -138,6 +139,9 @@ func (o *runOptions) complete() (err error) {
 		return exit.Misuse("--executor %q: want docker or process", o.Executor)
 	}
 	if o.Allow, err = o.allow.Parse(o.Executor); err != nil {
+		return exit.Misuse("%w", err)
+	}
+	if err := o.Builder.Validate(); err != nil {
 		return exit.Misuse("%w", err)
 	}
 	if err := o.Pull.Validate(); err != nil {

@@ -21,6 +21,7 @@ func superviseCommand() *cobra.Command {
 		satellite string
 		warm      bool
 		guard     bool
+		builder   bool
 		shell     bool
 		chown     bool
 		empty     bool
@@ -45,6 +46,8 @@ func superviseCommand() *cobra.Command {
 			switch {
 			case guard:
 				return executor.Guard(cmd.Context(), os.Stdin)
+			case builder:
+				code = supervise.BuilderContainer(cmd.Context(), satellite, args[0], os.Environ(), os.Stdin)
 			case satellite != "":
 				code = supervise.StepContainer(cmd.Context(), satellite, args[0], os.Environ())
 			case empty:
@@ -66,6 +69,7 @@ func superviseCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&satellite, "satellite", "",
 		"run as the step container with this `name`, and execute the steps that the job's supervisor sends")
+	cmd.Flags().BoolVar(&builder, "builder", false, "with --satellite, run only the image build described on standard input")
 	cmd.Flags().BoolVar(&guard, "guard", false,
 		"kill the job described on standard input when the input closes or the node's lease expires")
 	cmd.Flags().BoolVar(&warm, "warm", false,

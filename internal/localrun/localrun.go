@@ -48,6 +48,7 @@ type Config struct {
 	DefaultImage string
 	Variables    map[string]string // as in the settings of a cluster
 	Pull         executor.PullPolicy
+	Builder      executor.BuilderConfig
 	Allow        pipeline.Allowlist // the capabilities that jobs may use
 
 	Version string   // of narwhal
@@ -195,7 +196,7 @@ func (r *localRun) openWorker() error {
 		DefaultImage: r.cfg.DefaultImage, StopGrace: 10 * time.Second, Allow: r.cfg.Allow,
 		Executor: worker.ExecutorConfig{
 			Kind: r.cfg.Executor, Binary: r.cfg.Binary, Host: r.dockerHost, Pull: r.cfg.Pull,
-			LoginCommand: "docker login", Standalone: true,
+			LoginCommand: "docker login", Standalone: true, Builder: r.cfg.Builder,
 		},
 		Git: worker.GitConfig{Protocols: []string{"https", "ssh"}, Env: r.cfg.GitEnv, Home: r.commit.Root},
 	}

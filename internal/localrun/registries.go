@@ -4,11 +4,16 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/dockerconfig"
+	"github.com/codepr/narwhal/internal/textfile"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/sched"
 )
@@ -18,7 +23,7 @@ import (
 func (r *localRun) addRegistryCredentials(ctx context.Context, jobs []pipeline.Job) error {
 	hosts := make(map[string]bool)
 	for i := range jobs {
-		for _, host := range sched.Registries(&jobs[i]) {
+		for _, host := range slices.Concat(sched.Registries(&jobs[i]), buildRegistries(r.commit.Root, &jobs[i])) {
 			hosts[host] = true
 		}
 	}
@@ -47,4 +52,26 @@ func (r *localRun) addRegistryCredentials(ctx context.Context, jobs []pipeline.J
 	}
 	_, err := r.proposer.ProposeAll(ctx, commands)
 	return err
+}
+
+// buildRegistries returns the registries that a job's build steps push to, or may pull base images from. It looks for
+// image names in the args and the Dockerfiles, so that no credential helper is asked about an unrelated registry.
+func buildRegistries(root string, job *pipeline.Job) []string {
+	hosts := job.PushRegistries()
+	for _, build := range job.ImageBuilds() {
+		dockerfile, _ := os.ReadFile(filepath.Join(root, build.File)) // an earlier step may generate it
+		source := regexp.MustCompile(`(?im)(?:^\W*FROM\s+(?:--\S+\s+)*|\bfrom=|^\s*ARG\s+\w+=)["']?([\w.:/-]+)`)
+		names := slices.Collect(maps.Values(build.Args))
+		for _, match := range source.FindAllStringSubmatch(string(textfile.Decode(dockerfile)), -1) {
+			names = append(names, match[1])
+		}
+		hosts = append(hosts, "docker.io")
+		host := regexp.MustCompile(`^([a-z0-9-]+(\.[a-z0-9-]+)*:\d+|([a-z0-9-]+\.)+[a-z]+|(\d+\.){3}\d+)$`)
+		for _, name := range names {
+			if first, _, _ := strings.Cut(name, "/"); host.MatchString(first) {
+				hosts = append(hosts, first)
+			}
+		}
+	}
+	return hosts
 }

@@ -43,6 +43,7 @@ type ExecutorConfig struct {
 
 	Host            string // the engine's address; empty for the default socket
 	Pull            executor.PullPolicy
+	Builder         executor.BuilderConfig
 	LoginCommand    string       // suggested when a registry rejects a pull; "narwhal registry set" if empty
 	WarmContainers  int          // pre-warmed containers per image
 	Networks        netip.Prefix // the address pool for job networks

@@ -176,8 +176,10 @@ func secretList() *cobra.Command {
 // describeRestriction returns the rules that limit a secret, including its environment.
 func describeRestriction(s api.Secret) string {
 	switch {
-	case s.Registry != "":
+	case s.Registry != "" && s.Restriction == nil:
 		return ""
+	case s.Registry != "":
+		return "pushes: " + s.Restriction.String()
 	case s.Environment == "":
 		return s.Restriction.String()
 	case s.Restriction == nil && !s.Unrestricted:

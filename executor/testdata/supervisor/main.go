@@ -38,6 +38,8 @@ func main() {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
+	case len(args) == 5 && args[0] == "supervise" && args[1] == "--builder":
+		os.Exit(supervise.BuilderContainer(context.Background(), args[3], args[4], os.Environ(), os.Stdin))
 	default:
 		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --chown | --satellite NAME] DIR")
 		os.Exit(2)

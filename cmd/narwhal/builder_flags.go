@@ -1,0 +1,19 @@
+//go:build linux
+
+package main
+
+import (
+	"github.com/spf13/pflag"
+
+	"github.com/codepr/narwhal/executor"
+)
+
+// addBuilderFlags adds the flags for build steps, which a node and `narwhal run` share.
+func addBuilderFlags(f *pflag.FlagSet, c *executor.BuilderConfig) {
+	f.StringVar(&c.Image, "builder-image", executor.DefaultBuilderImage,
+		"`image` with buildah 1.28 or later, in which build steps run")
+	f.StringVar(&c.AppArmor, "builder-apparmor", "",
+		"AppArmor `profile` of the builder, or unconfined; Docker's default profile forbids image builds")
+	f.StringSliceVar(&c.InsecureRegistries, "insecure-registry", nil,
+		"let build steps reach the registry at this `host[:port]` over plain HTTP; repeatable")
+}

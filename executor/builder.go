@@ -1,0 +1,187 @@
+package executor
+
+// This file prepares build steps. Each runs in a step container of its own, the builder.
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	docker "github.com/distribution/reference"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/codepr/narwhal/internal/cabundle"
+	"github.com/codepr/narwhal/internal/imagebuild"
+	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/supervise"
+)
+
+// DefaultBuilderImage is the buildah project's image of its latest 1.x release.
+const DefaultBuilderImage = "quay.io/buildah/stable:v1"
+
+// layersDir is the subdirectory of an attempt's directory that has a directory for each layer cache.
+const layersDir = "layers"
+
+// BuilderConfig holds the operator's settings for build steps.
+type BuilderConfig struct {
+	Image    string // defaults to DefaultBuilderImage
+	AppArmor string // the name of a profile, or "unconfined"; empty for the engine's default
+	// InsecureRegistries lists the registries that may be reached over plain HTTP, as HOST or HOST:PORT.
+	InsecureRegistries []string
+}
+
+// Validate returns an error that names the flag of an invalid setting.
+func (c BuilderConfig) Validate() error {
+	if err := pipeline.CheckImage(cmp.Or(c.Image, DefaultBuilderImage)); err != nil {
+		return fmt.Errorf("--builder-image: %w", err)
+	}
+	for _, host := range c.InsecureRegistries {
+		if name, err := docker.ParseNormalizedNamed(host + "/a/b"); err != nil || docker.Domain(name) != host {
+			return fmt.Errorf("--insecure-registry %q: want the registry part of an image name, such as registry.example:5000", host)
+		}
+	}
+	return nil
+}
+
+// LayerCaches returns the caches that hold the layers of a job's build steps. The caller adds them to Task.Caches, and
+// restores them if they exist.
+func LayerCaches(spec *pipeline.Job) (caches []Cache) {
+	ids := spec.LayerCaches()
+	for _, i := range slices.Sorted(maps.Keys(ids)) {
+		dir := path.Join(containerJobDir, layersDir, ids[i])
+		caches = append(caches, Cache{
+			Name: "layer cache of " + spec.Steps[i].Build.File, Key: ids[i], File: "layers-" + ids[i] + ".tar.zst",
+			Paths: []string{dir + "/blob-*", dir + "/manifest-*"}, OnlyIf: path.Join(dir, imagebuild.ChangedFile),
+		})
+	}
+	return caches
+}
+
+// withBuilder returns a copy of t whose build steps have the builder's image, and none of the job's container settings.
+func (d *Docker) withBuilder(t Task) Task {
+	if !t.Work.Spec.BuildsImages() {
+		return t
+	}
+	spec := *t.Work.Spec
+	spec.Steps = slices.Clone(spec.Steps)
+	for i := range spec.ImageBuilds() {
+		step := &spec.Steps[i]
+		step.Image, step.Container, step.Host = cmp.Or(d.cfg.Builder.Image, DefaultBuilderImage), nil, nil
+	}
+	t.Work.Spec = &spec
+	return t
+}
+
+// prepareBuilds completes the build steps in spec, and creates the directories of their layer caches.
+func (t Task) prepareBuilds(spec *supervise.Task) error {
+	for i, prefixes := range buildOutputs(t.Work.Spec) {
+		spec.Steps[i].Build = &supervise.ImageBuild{Title: t.Work.Spec.Steps[i].Build.Title(), Outputs: prefixes}
+	}
+	for _, id := range t.Work.Spec.LayerCaches() {
+		if err := t.mkdir(layersDir, 0o755); err != nil {
+			return err
+		}
+		if err := t.mkdir(filepath.Join(layersDir, id), 0o777); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// buildOutputs returns the prefixes of each build step's outputs, by step index. If there are several build steps, each
+// uses its name. The last one that pushes, or else the last one, also sets the outputs without a prefix.
+func buildOutputs(spec *pipeline.Job) map[int][]string {
+	prefixes, main := make(map[int][]string), -1
+	for i, step := range spec.Steps {
+		if step.Build != nil {
+			prefixes[i] = []string{outputPrefix(step.Name)}
+		}
+	}
+	for i, build := range spec.ImageBuilds() {
+		if main < 0 || build.Push || !spec.Steps[main].Build.Push {
+			main = i
+		}
+	}
+	switch {
+	case main < 0:
+	case len(prefixes) == 1:
+		prefixes[main] = []string{""}
+	default:
+		prefixes[main] = append(prefixes[main], "")
+	}
+	return prefixes
+}
+
+func outputPrefix(step string) string {
+	const maxLen = 90 // leaves room for "_digest" in the name of an output
+	name := strings.Map(func(c rune) rune {
+		if pipeline.CheckOutputName(string(c)) != nil {
+			return '_'
+		}
+		return c
+	}, step)
+	return name[:min(len(name), maxLen)] + "_"
+}
+
+// layerMounts returns the mount through which the job's supervisor restores and packs the layer caches.
+func (t Task) layerMounts() []mount.Mount {
+	if !t.Work.Spec.BuildsImages() || len(t.Work.Spec.LayerCaches()) == 0 {
+		return nil
+	}
+	return []mount.Mount{{Type: mount.TypeBind, Source: filepath.Join(t.Dir, layersDir), Target: path.Join(containerJobDir, layersDir)}}
+}
+
+// makeBuilder makes c the builder of step i. It has its own network namespace on the job's network. Other steps can
+// therefore neither reach its registry proxy nor write its /etc/hosts.
+func (d *Docker) makeBuilder(c *containerSpec, t Task, i int) {
+	c.builder, c.networkOf, c.input = true, "", jsonInput(d.buildConfig(t, i))
+	c.config.User = "0:0"
+	c.config.Entrypoint = d.superviseCommand("--builder", "--satellite", c.name, containerJobDir)
+	for k := range c.mounts {
+		c.mounts[k].ReadOnly = c.mounts[k].ReadOnly || c.mounts[k].Target == containerWorkspace
+	}
+	c.mounts = append(c.mounts, mount.Mount{Type: mount.TypeVolume, Target: imagebuild.StorageDir,
+		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels(t, roleVolume, "")}})
+	if id, ok := t.Work.Spec.LayerCaches()[i]; ok {
+		c.mounts = append(c.mounts,
+			mount.Mount{Type: mount.TypeBind, Source: filepath.Join(t.Dir, layersDir, id), Target: imagebuild.LayersDir})
+	}
+}
+
+func (d *Docker) buildConfig(t Task, i int) *imagebuild.Config {
+	extraRoots, _ := os.ReadFile(os.Getenv("SSL_CERT_FILE")) // usually not set
+	config := &imagebuild.Config{
+		Build: *t.Work.Spec.Steps[i].Build, Logins: make(map[string]imagebuild.Login), SignIn: d.cfg.SignIn,
+		Insecure: d.cfg.Builder.InsecureRegistries, Roots: cabundle.Join(cabundle.System(), extraRoots, []byte(t.Work.CABundle)),
+	}
+	for host, c := range t.Registries {
+		if c.Username == IdentityTokenUser {
+			config.Logins[host] = imagebuild.Login{IdentityToken: c.Password}
+		} else {
+			config.Logins[host] = imagebuild.Login{Username: c.Username, Password: c.Password}
+		}
+	}
+	return config
+}
+
+// confineBuilder extends a container's settings so that buildah can create a user namespace. Mapping root into it needs
+// SETFCAP.
+func (d *Docker) confineBuilder(host *container.HostConfig) error {
+	profile, err := builderSeccomp()
+	if err != nil {
+		return err
+	}
+	host.CapAdd = append(slices.Clone(host.CapAdd), "SETFCAP")
+	host.SecurityOpt = append(host.SecurityOpt, profile)
+	if name := d.cfg.Builder.AppArmor; name != "" {
+		host.SecurityOpt = append(host.SecurityOpt, "apparmor="+name)
+	}
+	host.Tmpfs = map[string]string{imagebuild.MemoryDir: fmt.Sprintf("exec,suid,dev,mode=1777,size=%d", host.ShmSize)}
+	return nil
+}

@@ -1,0 +1,26 @@
+package executor
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/moby/profiles/seccomp"
+	"github.com/opencontainers/runtime-spec/specs-go"
+)
+
+// builderSyscalls are the system calls that buildah needs beyond Docker's default profile, to create a user namespace and
+// run an instruction in it. The builder has no capability that would let them succeed outside that namespace.
+var builderSyscalls = []string{"unshare", "mount", "umount2", "chroot", "pivot_root", "sethostname"}
+
+// builderSeccomp returns the security option with the builder's seccomp profile.
+func builderSeccomp() (string, error) {
+	profile := seccomp.DefaultProfile()
+	profile.Syscalls = append(profile.Syscalls, &seccomp.Syscall{
+		LinuxSyscall: specs.LinuxSyscall{Names: builderSyscalls, Action: specs.ActAllow},
+	})
+	data, err := json.Marshal(profile)
+	if err != nil {
+		return "", fmt.Errorf("encode the seccomp profile: %w", err)
+	}
+	return "seccomp=" + string(data), nil
+}

@@ -1,0 +1,205 @@
+// Package imagebuild runs a build step. It is used by the first process of the builder's container, which starts buildah
+// and does all authenticated communication with registries.
+//
+// Invariant: registry credentials exist only in this process's memory. A RUN instruction has the same user, process
+// table and network as buildah, and can leave its chroot, so buildah is not trusted with them either. Instead, buildah
+// pulls through a read-only proxy and writes its results to a registry on loopback, from which this process pushes the
+// image to the step's tags.
+//
+// Start reading at Builder.Run.
+package imagebuild
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"github.com/codepr/narwhal/internal/cabundle"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// Mount points in the builder's container.
+const (
+	// StorageDir must be a volume: buildah cannot use overlayfs on top of the container's own overlay.
+	StorageDir = "/var/lib/containers"
+	// LayersDir holds the layer cache. It is mounted only if the step uses the cache.
+	LayersDir = "/narwhal/layers"
+	// MemoryDir must be a tmpfs without nosuid, nodev and noexec. Buildah 1.28 cannot mount a secret from it otherwise.
+	MemoryDir = "/dev/shm"
+)
+
+// ChangedFile exists in the layer cache if a build has added to it.
+const ChangedFile = ".changed"
+
+// Config is the node's description of a build step. It does not pass through the job's container, so a job cannot
+// change the tags that the credentials are used for.
+type Config struct {
+	Build pipeline.ImageBuild `json:"build"`
+	// Logins holds credentials by registry host.
+	Logins map[string]Login `json:"logins,omitempty"`
+	// SignIn is the command that adds credentials for a registry, for messages.
+	SignIn string `json:"sign_in,omitempty"`
+	// Insecure lists the registries that may be reached over plain HTTP.
+	Insecure []string `json:"insecure,omitempty"`
+	// Roots holds PEM certificates to trust in addition to those of the builder image.
+	Roots []byte `json:"roots,omitempty"`
+}
+
+// Login holds the credentials for a registry: a user name and a password, or an identity token.
+type Login struct {
+	Username      string `json:"username,omitempty"`
+	Password      string `json:"password,omitempty"`
+	IdentityToken string `json:"identity_token,omitempty"`
+}
+
+// Builder runs one build step, possibly several times.
+type Builder struct{ cfg Config }
+
+// New reads a Config in JSON. It must be called before any build, which could change the image's certificates.
+func New(config io.Reader) (*Builder, error) {
+	var cfg Config
+	if json.NewDecoder(config).Decode(&cfg) != nil { // the error could quote a password
+		return nil, errors.New("the builder did not receive its configuration from the node")
+	}
+	cfg.Roots = cabundle.Join(cabundle.System(), cfg.Roots)
+	return &Builder{cfg}, nil
+}
+
+// Step connects a build to its step.
+type Step struct {
+	Workspace string
+	Path      string                   // the builder image's PATH
+	Getenv    func(name string) string // returns a variable or a secret of the step
+	Logf      func(format string, args ...any)
+	// Exec runs buildah, and reports whether it succeeded. It returns the end of the output, which also goes to the job
+	// log unless quiet is set.
+	Exec func(ctx context.Context, args, env []string, quiet bool) (output string, ok bool)
+}
+
+// Result identifies a built image or manifest list.
+type Result struct {
+	Digest string
+	Image  string // NAME@DIGEST, with the name of the first tag; empty if it was not pushed
+}
+
+// ConfigError is a failure that a retry cannot fix, because the pipeline or the node must change.
+type ConfigError string
+
+func (e ConfigError) Error() string { return string(e) }
+
+func configErrorf(format string, args ...any) error { return ConfigError(fmt.Sprintf(format, args...)) }
+
+// Run builds the image for each platform, and pushes the result if the step asks for that.
+func (b *Builder) Run(ctx context.Context, step Step) (Result, error) {
+	spec := &b.cfg.Build
+	if err := checkSources(step.Workspace, spec); err != nil {
+		return Result{}, err
+	}
+	if err := checkNamespaces(); err != nil {
+		return Result{}, err
+	}
+	registries := newRegistries(&b.cfg, step.Getenv)
+	defer registries.close()
+	if spec.Push {
+		if err := registries.checkPush(ctx, spec.Tags); err != nil {
+			return Result{}, err
+		}
+	}
+	layers, err := openStore(storeDir(spec))
+	if err != nil {
+		return Result{}, err
+	}
+	defer layers.close()
+	images, err := b.buildAll(ctx, step, layers, registries)
+	if err != nil {
+		return Result{}, err
+	}
+	result, err := publish(ctx, step, spec, registries, images)
+	if err == nil && !spec.NoCache {
+		if err := layers.prune(); err != nil {
+			step.Logf("cannot update the layer cache: %v", err)
+		}
+	}
+	return result, err
+}
+
+func storeDir(spec *pipeline.ImageBuild) string {
+	if spec.NoCache {
+		return workPath("layers")
+	}
+	return LayersDir
+}
+
+// checkSources reports a missing context or Dockerfile. An earlier step may have created them, so the plan cannot.
+func checkSources(workspace string, spec *pipeline.ImageBuild) error {
+	if info, err := os.Stat(filepath.Join(workspace, spec.Context)); err != nil || !info.IsDir() {
+		return configErrorf("build.context: %q is not a directory in the workspace", spec.Context)
+	}
+	if info, err := os.Stat(filepath.Join(workspace, spec.File)); err != nil || !info.Mode().IsRegular() {
+		return configErrorf("build.file: %q is not a file in the workspace; the path is relative to the repository root",
+			spec.File)
+	}
+	return nil
+}
+
+// buildAll returns one image for each platform. Their blobs are in layers.
+func (b *Builder) buildAll(ctx context.Context, step Step, layers *store, registries *registries) ([]v1.Image, error) {
+	local, err := startLocalRegistry(layers, &proxy{registries: registries, logf: step.Logf})
+	if err != nil {
+		return nil, err
+	}
+	defer local.stop()
+	tool := &buildah{cfg: &b.cfg, step: step, registry: local.address, layers: layers}
+	if err := tool.configure(ctx); err != nil {
+		return nil, err
+	}
+	platforms := b.cfg.Build.Platforms
+	if len(platforms) == 0 {
+		platforms = []string{""}
+	}
+	var images []v1.Image
+	for i, platform := range platforms {
+		if platform != "" {
+			step.Logf("building for %s", platform)
+		}
+		image, err := tool.build(ctx, platform, i)
+		if err != nil {
+			return nil, err
+		}
+		images = append(images, image)
+	}
+	return images, nil
+}
+
+// publish joins the images if there are several, and pushes the result.
+func publish(ctx context.Context, step Step, spec *pipeline.ImageBuild, to *registries, images []v1.Image) (Result, error) {
+	manifest, err := join(images, spec.Platforms)
+	if err != nil {
+		return Result{}, err
+	}
+	digest, err := manifest.Digest()
+	if err != nil {
+		return Result{}, fmt.Errorf("read the built image: %w", err)
+	}
+	result := Result{Digest: digest.String()}
+	if !spec.Push {
+		step.Logf(`built %s; it is not pushed, because the step has no "push: true"`, digest)
+		return result, nil
+	}
+	for _, tag := range spec.Tags {
+		if err := to.push(ctx, tag, manifest); err != nil {
+			return Result{}, err
+		}
+		step.Logf("pushed %s@%s", tag, digest)
+	}
+	first := spec.Tags[0]
+	result.Image = first[:strings.LastIndexByte(first, ':')] + "@" + result.Digest
+	return result, nil
+}

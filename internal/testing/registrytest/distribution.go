@@ -1,0 +1,201 @@
+package registrytest
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/network"
+	docker "github.com/docker/docker/client"
+	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"golang.org/x/crypto/bcrypt"
+
+	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/testing/acmetest"
+)
+
+// The credentials of a Distribution.
+const (
+	User     = "ci"
+	Password = "registry-password-1f6c"
+)
+
+// Distribution is Debian's docker-registry, for tests that push. It has three addresses, and requires User and Password
+// at each. It starts with the image base:1, which has busybox.
+type Distribution struct {
+	Secure string // on Docker's default bridge, where containers reach it, with a certificate from CA
+	Plain  string // on that bridge, without TLS
+	Local  string // on loopback, where the engine does not require TLS
+	CAFile string
+	CA     string // PEM
+}
+
+// NewDistribution runs a registry until the test ends, and then removes its images from the Docker engine.
+func NewDistribution(t testing.TB) *Distribution {
+	t.Helper()
+	handler, gateway := startDistribution(t), bridgeGateway(t)
+	cert := acmetest.NewCertificate(t, gateway)
+	pair, err := tls.LoadX509KeyPair(cert.CertFile, cert.KeyFile)
+	must(t, err)
+	ca, err := os.ReadFile(cert.CAFile)
+	must(t, err)
+	d := &Distribution{
+		Secure: serve(t, handler, gateway, &tls.Config{Certificates: []tls.Certificate{pair}}),
+		Plain:  serve(t, handler, gateway, nil), Local: serve(t, handler, "127.0.0.1", nil),
+		CAFile: cert.CAFile, CA: string(ca),
+	}
+	t.Cleanup(func() { must(t, removePulledImages(d.Local)) })
+	d.pushBase(t)
+	return d
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startDistribution starts docker-registry on a Unix socket, and returns a proxy for it.
+func startDistribution(t testing.TB) http.Handler {
+	dir, err := os.MkdirTemp("", "registry") // the path of t.TempDir can be too long for a socket
+	must(t, err)
+	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	hash, err := bcrypt.GenerateFromPassword([]byte(Password), bcrypt.MinCost)
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(dir, "users"), fmt.Appendf(nil, "%s:%s\n", User, hash), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "config.yml"), fmt.Appendf(nil, `version: 0.1
+storage: {filesystem: {rootdirectory: %[1]s/data}}
+auth: {htpasswd: {realm: test, path: %[1]s/users}}
+http: {net: unix, addr: %[1]s/socket}
+`, dir), 0o600))
+	cmd := exec.CommandContext(t.Context(), "docker-registry", "serve", filepath.Join(dir, "config.yml"))
+	if err := cmd.Start(); err != nil {
+		t.Fatalf("%v; run scripts/deps.sh registry", err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test's context has killed it
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		for { // the registry may still be starting
+			conn, err := new(net.Dialer).DialContext(ctx, "unix", filepath.Join(dir, "socket"))
+			if err == nil || !backoff.Sleep(ctx, 10*time.Millisecond) {
+				return conn, err
+			}
+		}
+	}
+	return &httputil.ReverseProxy{
+		Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, ErrorLog: log.New(io.Discard, "", 0),
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetXForwarded()
+			r.Out.URL.Scheme, r.Out.URL.Host = "http", "registry"
+		},
+	}
+}
+
+// bridgeGateway returns the host's address on Docker's default bridge.
+func bridgeGateway(t testing.TB) string {
+	c, err := docker.NewClientWithOpts(docker.FromEnv, docker.WithAPIVersionNegotiation())
+	must(t, err)
+	defer func() { _ = c.Close() }()
+	bridge, err := c.NetworkInspect(t.Context(), network.NetworkBridge, network.InspectOptions{})
+	must(t, err)
+	device, err := net.InterfaceByName(bridge.Options["com.docker.network.bridge.name"])
+	must(t, err)
+	addrs, err := device.Addrs()
+	if err != nil || len(addrs) == 0 {
+		t.Fatalf("the bridge %s has no address: %v", device.Name, err)
+	}
+	ip, _, _ := strings.Cut(addrs[0].String(), "/")
+	return ip
+}
+
+// serve serves handler on a free port of ip, and returns the address. config is nil for plain HTTP.
+func serve(t testing.TB, handler http.Handler, ip string, config *tls.Config) string {
+	listener, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
+	must(t, err)
+	server := &httptest.Server{Listener: listener, TLS: config, Config: &http.Server{
+		Handler: handler, ErrorLog: log.New(io.Discard, "", 0), ReadHeaderTimeout: time.Minute,
+	}}
+	if config != nil {
+		server.StartTLS()
+	} else {
+		server.Start()
+	}
+	t.Cleanup(server.Close)
+	return listener.Addr().String()
+}
+
+func (d *Distribution) reference(t testing.TB, image string) name.Reference {
+	ref, err := name.ParseReference(d.Local + "/" + image)
+	must(t, err)
+	return ref
+}
+
+func login() remote.Option { return remote.WithAuth(&authn.Basic{Username: User, Password: Password}) }
+
+// Get returns the manifest of an image such as "acme/api:1", or an error if it does not exist.
+func (d *Distribution) Get(t testing.TB, image string) (*remote.Descriptor, error) {
+	return remote.Get(d.reference(t, image), login(), remote.WithContext(t.Context()))
+}
+
+// ForeignPlatform is the second platform of base:1, beside the host's. Its programs run on no host.
+const ForeignPlatform = "linux/s390x"
+
+func (d *Distribution) pushBase(t testing.TB) {
+	busybox, err := os.ReadFile("/bin/busybox")
+	must(t, err)
+	var index v1.ImageIndex = empty.Index
+	for arch, program := range map[string][]byte{runtime.GOARCH: busybox, "s390x": []byte("\x7fELF")} {
+		image, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
+			OS: "linux", Architecture: arch, RootFS: v1.RootFS{Type: "layers"}, Config: v1.Config{Env: []string{"PATH=/bin"}},
+		})
+		must(t, err)
+		image, err = mutate.AppendLayers(image, busyboxLayer(t, program))
+		must(t, err)
+		platform := &v1.Platform{OS: "linux", Architecture: arch}
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: platform}})
+	}
+	must(t, remote.WriteIndex(d.reference(t, "base:1"), index, login(), remote.WithContext(t.Context())))
+}
+
+func busyboxLayer(t testing.TB, program []byte) v1.Layer {
+	applets, err := exec.CommandContext(t.Context(), "/bin/busybox", "--list").Output()
+	must(t, err)
+	var data bytes.Buffer
+	w := tar.NewWriter(&data)
+	must(t, w.WriteHeader(&tar.Header{Name: "bin/", Mode: 0o755}))
+	must(t, w.WriteHeader(&tar.Header{Name: "bin/busybox", Mode: 0o755, Size: int64(len(program))}))
+	_, err = w.Write(program)
+	must(t, err)
+	for applet := range strings.FieldsSeq(string(applets)) {
+		if applet != "busybox" {
+			must(t, w.WriteHeader(&tar.Header{Name: "bin/" + applet, Typeflag: tar.TypeSymlink, Linkname: "busybox"}))
+		}
+	}
+	must(t, w.Close())
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data.Bytes())), nil })
+	must(t, err)
+	return layer
+}

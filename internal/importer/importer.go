@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/importer/github"
 	"github.com/codepr/narwhal/internal/importer/gitlab"
 	"github.com/codepr/narwhal/internal/importer/source"
 	"github.com/codepr/narwhal/internal/importer/woodpecker"
@@ -40,6 +41,12 @@ func Formats() []Format {
 			"woodpecker", "Woodpecker",
 			[]string{".woodpecker.yml", ".woodpecker.yaml", ".woodpecker/*.yml", ".woodpecker/*.yaml"},
 			woodpecker.Woodpecker.Recognize, woodpecker.Woodpecker.Convert,
+		},
+		{
+			"github", "GitHub Actions",
+			[]string{".github/workflows/*.yml", ".github/workflows/*.yaml", ".gitea/workflows/*.yml",
+				".gitea/workflows/*.yaml", ".forgejo/workflows/*.yml", ".forgejo/workflows/*.yaml"},
+			github.Recognize, github.Convert,
 		},
 		{"gitlab", "GitLab CI", []string{".gitlab-ci.yml"}, gitlab.Recognize, gitlab.Convert},
 	}

@@ -279,4 +279,7 @@ type Input struct {
 }
 
 // Schedule starts builds periodically.
-type Schedule struct{ Cron, Timezone, Branch string }
+type Schedule struct {
+	Cron, Timezone, Branch string
+	Inputs                 []Pair
+}

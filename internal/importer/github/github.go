@@ -1,0 +1,160 @@
+// Package github converts the workflows of GitHub Actions, Gitea Actions and Forgejo Actions.
+//
+// Invariants: a value that is unknown during the import reaches a script only as a variable. An expression is either
+// evaluated exactly or reported. If the combinations of a matrix need different jobs, each group gets its own job.
+//
+// Start reading at Convert. eval.go evaluates expressions, and actions.go lists the supported actions.
+package github
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/rhysd/actionlint"
+
+	"github.com/codepr/narwhal/internal/importer/computed"
+	"github.com/codepr/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/importer/source"
+)
+
+// Recognize reports whether a document looks like a workflow.
+func Recognize(doc *source.Node) bool { return doc.Get("on") != nil && doc.Get("jobs").Is(source.Map) }
+
+// workflow is one input file.
+type workflow struct {
+	draft.Report // applies to each of its jobs
+	file         source.File
+	doc          *source.Node
+	in           *actionlint.Workflow
+	syntax       []*actionlint.Error
+	repo         fs.FS
+	out          *draft.Pipeline
+	computed     *computed.Values
+	alone        bool // it is the only file
+
+	triggers   []trigger
+	mergeQueue bool
+	inputs     map[string]*actionlint.DispatchInput
+	converted  map[string][]*draft.Job // by the ID of the job, in lower case
+}
+
+// Convert merges workflows into one pipeline.
+func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
+	p := &draft.Pipeline{}
+	values := computed.New(p, draft.Pos{File: files[0].Name, Line: 1})
+	var all []*workflow
+	for _, file := range files {
+		w := &workflow{file: file, repo: repo, out: p, computed: values, alone: len(files) == 1,
+			converted: map[string][]*draft.Job{}}
+		if err := w.parse(); err != nil {
+			return nil, err
+		}
+		w.readTriggers()
+		all = append(all, w)
+	}
+	selectWorkflow(p, all)
+	for _, w := range all {
+		if name := strings.TrimSpace(stringValue(w.in.Name)); w.alone && fitsMatrix(name) {
+			p.Name = draft.Lit(name)
+		}
+		if w.in.RunName != nil {
+			p.Note(w.at(w.in.RunName.Pos), `"run-name" is left out: a build is shown with its commit message`)
+		}
+		for _, in := range inOrder(w.in.Jobs, func(j *actionlint.Job) *actionlint.Pos { return j.Pos }) {
+			w.convertJob(in)
+		}
+		if len(w.in.Jobs) == 0 {
+			w.reportSyntax(&w.Report, func(string) bool { return true })
+			p.Add(w.Report)
+		}
+	}
+	values.Finish()
+	return p, nil
+}
+
+func (w *workflow) parse() (err error) {
+	docs, err := source.Parse(w.file) // also limits the expansion of aliases
+	if err != nil {
+		return err
+	}
+	invalid := func(line int, cause string) error {
+		return draft.Problem{Pos: draft.Pos{File: w.file.Name, Line: line}, Cause: cause, Fix: "correct it and import again"}
+	}
+	if len(docs) > 1 {
+		return invalid(docs[1].Pos.Line, "a workflow must be one YAML document")
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			err = invalid(1, fmt.Sprintf("the workflow cannot be parsed: %v", p))
+		}
+	}()
+	w.doc = docs[0]
+	if w.in, w.syntax = actionlint.Parse(w.file.Data); w.in == nil {
+		return invalid(w.syntax[0].Line, w.syntax[0].Message)
+	}
+	return nil
+}
+
+// reportSyntax reports the parser's errors, if applies accepts the ID of their job. The ID is empty outside the jobs.
+func (w *workflow) reportSyntax(to *draft.Report, applies func(id string) bool) {
+	for _, e := range w.syntax {
+		var id string
+		if top := entryAt(w.doc, e.Line); top != nil && top.Key == "jobs" && entryAt(top, e.Line) != nil {
+			id = entryAt(top, e.Line).Key
+		}
+		if applies(id) {
+			to.Problem(draft.Pos{File: w.file.Name, Line: e.Line}, e.Message, "correct it and import again")
+		}
+	}
+}
+
+// entryAt returns the last entry of a map that starts in or before a line.
+func entryAt(n *source.Node, line int) (entry *source.Node) {
+	for _, item := range n.Items {
+		if item.At().Line <= line {
+			entry = item
+		}
+	}
+	return entry
+}
+
+func (w *workflow) at(pos *actionlint.Pos) draft.Pos {
+	if pos == nil {
+		return draft.Pos{File: w.file.Name, Line: 1}
+	}
+	return draft.Pos{File: w.file.Name, Line: pos.Line}
+}
+
+// id returns the file's name without its directory and extension.
+func (w *workflow) id() string {
+	return draft.Slug(strings.TrimSuffix(path.Base(w.file.Name), path.Ext(w.file.Name)), "workflow")
+}
+
+func (w *workflow) title() string { return cmp.Or(stringValue(w.in.Name), w.id()) }
+
+// onGitHub returns false for a workflow of Gitea or Forgejo.
+func (w *workflow) onGitHub() bool {
+	return !strings.Contains(w.file.Name, ".gitea/") && !strings.Contains(w.file.Name, ".forgejo/")
+}
+
+// mentions reports whether the file contains a text, ignoring case.
+func (w *workflow) mentions(text string) bool {
+	return strings.Contains(strings.ToLower(string(w.file.Data)), strings.ToLower(text))
+}
+
+// inOrder returns the values of one of actionlint's maps in the order of the file.
+func inOrder[T any](m map[string]T, pos func(T) *actionlint.Pos) []T {
+	var all []T
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		all = append(all, m[key])
+	}
+	slices.SortStableFunc(all, func(a, b T) int {
+		return cmp.Or(cmp.Compare(pos(a).Line, pos(b).Line), cmp.Compare(pos(a).Col, pos(b).Col))
+	})
+	return all
+}

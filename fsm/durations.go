@@ -95,14 +95,22 @@ func (j *Job) isShard() bool { return j.Spec != nil && j.Spec.Shard.Total > 0 }
 // pinDurations copies the repository's current record into the first job of a parallel job, unless it already has the
 // record of the build that is being re-run. Later reports then cannot change how the jobs divide their tests.
 func (tx *txn) pinDurations(j *Job) {
-	if !j.isShard() || j.Durations != nil {
-		return
+	if j.isShard() && j.Durations == nil && pinnedDurations(tx.jobs.Get, j) == nil {
+		r, _ := tx.repos.Get(nameKey(j.Repo))
+		j.Durations = r.durationsOf(j)
 	}
-	if previous, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: j.ID.Seq - 1}.key()); ok && previous.siblingOf(j) {
-		return
+}
+
+// pinnedDurations returns the record that j or an earlier sibling holds, or nil. The sibling may be a placeholder that
+// has become a follow-up plan job.
+func pinnedDurations(get jobLookup, j *Job) *DurationRecord {
+	for seq := uint32(1); seq < j.ID.Seq; seq++ {
+		first, ok := get(JobID{Build: j.ID.Build, Seq: seq}.key())
+		if ok && first.Durations != nil && first.declared().siblingOf(j) {
+			return first.Durations
+		}
 	}
-	r, _ := tx.repos.Get(nameKey(j.Repo))
-	j.Durations = r.durationsOf(j)
+	return j.Durations
 }
 
 // Durations returns the table by which a parallel job divides its tests. It is the same for all its siblings and
@@ -111,10 +119,8 @@ func (s *State) Durations(j *Job) DurationTable {
 	if !j.isShard() {
 		return nil
 	}
-	for first := range s.Jobs(j.ID.Build) {
-		if first.Durations != nil && first.siblingOf(j) {
-			return first.Durations.Table
-		}
+	if record := pinnedDurations(s.jobs.Get, j); record != nil {
+		return record.Table
 	}
 	return nil
 }

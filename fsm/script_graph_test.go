@@ -126,6 +126,31 @@ func TestParallelJobsShareTheirDurations(t *testing.T) {
 	env.wantDurations(nil, "8.1")
 }
 
+// TestPlaceholdersKeepTheirDurations covers a parallel job that uses outputs, whose jobs are planned one by one.
+func TestPlaceholdersKeepTheirDurations(t *testing.T) {
+	env := newGraphEnv(t)
+	finishPlan := func(job string, p *pipeline.Pipeline) {
+		env.mustRun("assign %s n1", job)
+		env.apply([]Command{{FinishAttempt: &FinishAttempt{Ref: env.ref(job, nil), Outcome: Outcome{Status: Passed, Plan: p}}}})
+	}
+	followUp := func(job, text string) {
+		p := plan(text, 1000, "")
+		p.FollowUp = true
+		finishPlan(job, p)
+	}
+	p := plan("a;of=test;shard=1/2,b;of=test;shard=2/2", 1000, "")
+	p.Jobs[0].Deferred, p.Jobs[1].Deferred = &pipeline.Deferred{Job: "a"}, &pipeline.Deferred{Job: "b"}
+	env.mustRun("push acme/api aaaa")
+	finishPlan("1.0", p)
+	followUp("1.1", "a;of=test;shard=1/2")
+	followUp("1.2", "b;of=test;shard=2/2")
+	env.reportDurations("1.3", Passed, 1, 10)
+	env.reportDurations("1.4", Passed, 2, 20)
+	env.mustRun("push acme/api aaaa retry=1 job=1") // plans the first job again, and reuses the second
+	followUp("2.1", "a;of=test;shard=1/2")
+	env.wantDurations(nil, "1.3", "1.4", "2.3", "2.4")
+}
+
 func TestDurationsAreBounded(t *testing.T) {
 	var older DurationTable
 	for key := range uint32(MaxDurations + 10) {

@@ -47,6 +47,8 @@ func converterOf(name string) func(*action) {
 		"gradle/actions/setup-gradle":   (*action).setupGradle,
 		"golangci/golangci-lint-action": (*action).golangciLint,
 		"re-actors/alls-green":          (*action).allsGreen,
+		"snok/install-poetry":           (*action).installPoetry,
+		"ramsey/composer-install":       (*action).composerInstall,
 		"pre-commit/action":             (*action).preCommit,
 		"docker/login-action":           (*action).dockerLogin,
 		"docker/setup-buildx-action":    (*action).dockerSetup,

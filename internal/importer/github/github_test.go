@@ -82,6 +82,14 @@ var complete = []struct {
 		`uses: docker/build-push-action@v6, with: {tags: "${{ steps.m.outputs.tags }}", `+
 			`push: "${{ github.event_name != 'pull_request' }}"}`)),
 		[]string{"a/b:${NARWHAL_BRANCH}", "a/b:latest", "a/b:pr-${NARWHAL_PULL_REQUEST}", "push: true"}},
+	{"installers", oneJob("push", steps("uses: snok/install-poetry@v1, with: {virtualenvs-in-project: true}")),
+		[]string{"image: python:", "poetry config virtualenvs.in-project true"}},
+	{"composer", oneJob("push", steps("uses: ramsey/composer-install@v3, with: {dependency-versions: lowest}")),
+		[]string{"image: php:", "composer update --prefer-lowest"}},
+	{"semver", oneJob("{push: {tags: [v*]}}", steps(
+		"uses: docker/metadata-action@v5, id: m, with: {images: '${{ vars.IMAGE }}', tags: 'type=semver,pattern={{version}}'}",
+		`uses: docker/build-push-action@v6, with: {tags: "${{ steps.m.outputs.tags }}", push: true}`)),
+		[]string{"${needs.variables.outputs.IMAGE}:${needs.variables.outputs.version}"}},
 	{"concurrency", "concurrency: {group: 'ci-${{ github.head_ref || github.ref }}', cancel-in-progress: true}\n" +
 		oneJob("[push, pull_request]", steps("run: x")), []string{"${NARWHAL_REPO}/ci-${NARWHAL_REF}"}},
 }

@@ -63,6 +63,8 @@ func (a *action) versionFile(tool, name string) *actionlint.String {
 	case tool == "python" && path.Base(name) == ".python-version":
 		a.command("pip install uv", `uv venv --seed --python "$(head -n 1 `+word+`)" /opt/python`,
 			`echo "PATH=/opt/python/bin:$PATH" >>"$NARWHAL_ENV"`)
+	case tool == "python" && name == "pyproject.toml": // uv reads requires-python
+		a.command("pip install uv", "uv venv --seed /opt/python", `echo "PATH=/opt/python/bin:$PATH" >>"$NARWHAL_ENV"`)
 	default:
 		a.problem(a.pos, "cannot read the version of "+tool+" from "+draft.Quote(name), `set "image"`)
 	}

@@ -30,6 +30,8 @@ type commitBody struct {
 	Base        string    `json:"base"`
 	Before      string    `json:"before"` // base SHA for the list of changed files
 
+	SourceBranch string `json:"source_branch"`
+
 	ID         string          `json:"id"`
 	Timestamp  json.RawMessage `json:"timestamp"` // accepted and ignored
 	Language   json.RawMessage `json:"language"`  // accepted and ignored
@@ -75,6 +77,7 @@ func (b commitBody) commit() (fsm.Commit, error) {
 		Ref: firstNonEmpty(b.Ref, b.Repository.Branch), Event: b.Event, Unverified: true,
 		Message: oneLine(b.Message, maxMessage), Author: oneLine(b.Author, maxAuthor),
 		PullRequest: b.PullRequest, Fork: b.Fork, Base: b.Base, Before: nonZeroSHA(strings.ToLower(b.Before)),
+		SourceBranch: b.SourceBranch,
 	}
 	service := strings.ToLower(b.Repository.HostingService)
 	if host, ok := legacyHosts[service]; ok && c.CloneURL == "" {

@@ -105,7 +105,7 @@ func (e *giteaEvent) pullRequest() parsedEvent {
 		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: p.Head.SHA, Event: fsm.EventPullRequest,
 		Ref: "refs/pull/" + strconv.Itoa(e.Number) + "/head", PullRequest: e.Number, Base: p.Base.Ref, Before: nonZeroSHA(p.Base.SHA),
 		Message: oneLine(p.Title, maxMessage), Author: p.User.displayName(),
-		Previous: validSHA(e.Before), Reopened: e.Action == "reopened",
+		Previous: validSHA(e.Before), Reopened: e.Action == "reopened", SourceBranch: sourceBranch(p.Head.Ref),
 		// A deleted head repository also counts as a fork.
 		Fork: !strings.EqualFold(p.Head.Repo.Name, e.Repo.Name),
 	}}

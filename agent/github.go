@@ -137,6 +137,7 @@ func fromPullRequest(e *github.PullRequestEvent) parsedEvent {
 		Message: oneLine(pr.GetTitle(), maxMessage), Author: author(pr.GetUser().GetLogin(), pr.GetUser().GetName()),
 		PullRequest: number, Base: pr.GetBase().GetRef(), Before: nonZeroSHA(pr.GetBase().GetSHA()),
 		Previous: validSHA(e.GetBefore()), Reopened: e.GetAction() == "reopened",
+		SourceBranch: sourceBranch(pr.GetHead().GetRef()),
 		// A deleted head repository also counts as a fork.
 		Fork: !strings.EqualFold(pr.GetHead().GetRepo().GetFullName(), repo),
 	}}

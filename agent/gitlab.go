@@ -33,6 +33,7 @@ type gitlabEvent struct {
 		Title   string       `json:"title"`
 		Action  string       `json:"action"`
 		Target  string       `json:"target_branch"`
+		Source  string       `json:"source_branch"`
 		From    int64        `json:"source_project_id"` // 0 if the project was deleted
 		Into    int64        `json:"target_project_id"`
 		Changed string       `json:"oldrev"` // the previous head; set only if the head changed
@@ -143,7 +144,7 @@ func (e *gitlabEvent) mergeRequest() parsedEvent {
 		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: m.Head.ID, Event: fsm.EventPullRequest,
 		Ref: "refs/merge-requests/" + strconv.Itoa(m.ID) + "/head", PullRequest: m.ID, Base: m.Target,
 		Message: oneLine(m.Title, maxMessage), Author: author(m.Head.Author.Name, e.User.Username),
-		Previous: validSHA(m.Changed), Reopened: m.Action == "reopen",
+		Previous: validSHA(m.Changed), Reopened: m.Action == "reopen", SourceBranch: sourceBranch(m.Source),
 		// A deleted source project also counts as a fork.
 		Fork: m.From != m.Into || m.Into == 0,
 	}}

@@ -50,7 +50,7 @@ func forgeEvents(kind, host string) map[string]struct {
 	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: pushed.CloneURL, SHA: headSHA, Ref: "refs/merge-requests/17/head", Event: fsm.EventPullRequest,
 		Message: "Make it quick", Author: "Heron", Forge: kind, PullRequest: 17, Base: "main", Delivery: pushed.Delivery,
-		Facts: pushed.Facts,
+		Facts: pushed.Facts, SourceBranch: "quick",
 	}
 	updated := pullRequest
 	updated.Previous = beforeSHA

@@ -56,6 +56,9 @@ func CheckCommit(c fsm.Commit, protocols []string) error {
 	if c.Base != "" {
 		checks = append(checks, checkRef("base", "refs/heads/"+c.Base))
 	}
+	if c.SourceBranch != "" {
+		checks = append(checks, checkRef("source_branch", "refs/heads/"+c.SourceBranch))
+	}
 	if c.Before != "" && !shaPattern.MatchString(c.Before) {
 		checks = append(checks, invalidField("before", c.Before, "want 40 or 64 hexadecimal digits"))
 	}
@@ -71,6 +74,15 @@ func CheckCommit(c fsm.Commit, protocols []string) error {
 		return invalidField("pull_request", c.PullRequest, "want a positive number")
 	}
 	return nil
+}
+
+// sourceBranch returns the name of a pull request's branch, or "" if CheckCommit would reject it. The name is only
+// informative, so it must not prevent the build.
+func sourceBranch(name string) string {
+	if checkRef("source_branch", "refs/heads/"+name) != nil {
+		return ""
+	}
+	return name
 }
 
 func checkRepo(repo string) error {

@@ -123,7 +123,7 @@ func TestGitHubEvents(t *testing.T) {
 	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: headSHA, Ref: "refs/pull/17/head",
 		Event: fsm.EventPullRequest, Message: "Make it quick", Author: "heron", Forge: "github", PullRequest: 17, Base: "main",
-		Delivery: githubDelivery, Before: beforeSHA, // the head of main
+		SourceBranch: "quick", Delivery: githubDelivery, Before: beforeSHA, // the head of main
 	}
 	forked := pullRequest
 	forked.Fork = true

@@ -245,6 +245,10 @@ func (c EnvironmentChange) command(s *fsm.State, in EnvironmentInput) (*fsm.SetE
 	if !exists {
 		old = &fsm.Environment{Restriction: &fsm.Restriction{Refs: []string{fsm.ProtectedRefs}}}
 	}
+	if len(c.Images) > 0 {
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"images: an environment cannot be restricted to images; restrict its secrets instead")
+	}
 	set := &fsm.SetEnvironment{Repo: in.Repo, Name: in.Name, Approvers: old.Approvers}
 	var err error
 	if set.Restriction, err = c.applyTo(old.Restriction); err != nil || c.Approvers == nil {

@@ -12,6 +12,7 @@ import (
 type Restriction struct {
 	Refs   []string    `json:"refs,omitempty" doc:"Globs of full ref names, or the word protected; absent for any ref"`
 	Events []fsm.Event `json:"events,omitempty" doc:"Absent for any event"`
+	Images []string    `json:"images,omitempty" doc:"Full names of the plugin images that can use a secret; absent for any step"`
 }
 
 // String returns a description such as "refs/heads/main on push". r may be nil.
@@ -21,9 +22,10 @@ func (r *Restriction) String() string { return (*fsm.Restriction)(r).String() }
 type RestrictionChange struct {
 	Refs   []string    `json:"refs,omitzero" doc:"Allowed refs: branches such as main or release/*, tags such as v*, full names such as refs/tags/stable, or the word protected for the repository's protected refs. [] allows any ref. If absent, the refs do not change"`
 	Events []fsm.Event `json:"events,omitzero" doc:"Allowed events: push, tag, pull_request, manual or schedule. [] allows any event. If absent, the events do not change"`
+	Images []string    `json:"images,omitzero" doc:"Only for a secret: the images of the plugin steps that can use it, each with an optional tag or digest. [] allows any step. If absent, the images do not change"`
 }
 
-func (c RestrictionChange) empty() bool { return c.Refs == nil && c.Events == nil }
+func (c RestrictionChange) empty() bool { return c.Refs == nil && c.Events == nil && c.Images == nil }
 
 // applyTo returns old with the change. old may be nil.
 func (c RestrictionChange) applyTo(old *fsm.Restriction) (*fsm.Restriction, error) {
@@ -33,7 +35,13 @@ func (c RestrictionChange) applyTo(old *fsm.Restriction) (*fsm.Restriction, erro
 	if old != nil && c.Events == nil {
 		c.Events = old.Events
 	}
+	if old != nil && c.Images == nil {
+		c.Images = old.Images
+	}
 	r, err := fsm.ParseRestriction(c.Refs, c.Events)
+	if err == nil {
+		r.Images, err = fsm.ParseImages(c.Images)
+	}
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}

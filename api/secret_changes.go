@@ -140,7 +140,7 @@ func (h *secretHandler) storeSecret(ctx context.Context, key secretKey, value st
 		if secret.Restriction, err = change.applyTo(old); err != nil {
 			return nil, err
 		}
-		if !secret.Restriction.Restricts() && !stateOf(ctx).SupportsEnvironments() {
+		if r := secret.Restriction; !r.Restricts() && !r.LimitsImages() && !stateOf(ctx).SupportsEnvironments() {
 			secret.Restriction = nil // there is nothing to remove, and older nodes cannot read the field
 		}
 	}

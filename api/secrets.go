@@ -44,7 +44,7 @@ func (h *secretHandler) register(reg *registrar) {
 		Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
 		Summary: "Set a secret",
 		Description: "The value is stored encrypted. Responses never include it. " +
-			"Without refs and events, an existing secret keeps its restriction.",
+			"Without refs, events and images, an existing secret keeps its restriction.",
 		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setSecret)
 	huma.Register(reg.api, huma.Operation{

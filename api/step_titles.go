@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/internal/script"
 )
 
-// stepTitles returns each step's name, or its command if it has no name. A command may contain the value of a secret,
+// stepTitles returns each step's name, or else its command or its plugin's image. A command may contain the value of a secret,
 // which cannot be masked here. A job with secrets therefore uses the masked titles from its results, and the default
 // names until it has a result.
 func stepTitles(j *fsm.Job) []string {
@@ -27,6 +27,8 @@ func stepTitles(j *fsm.Job) []string {
 		switch step := &j.Spec.Steps[i]; {
 		case !script.Unnamed(i, step.Name):
 			titles[i] = step.Name
+		case step.Plugin != nil && masked[step.Name] == "":
+			titles[i] = script.Summary(step.Image)
 		case hasSecrets:
 			titles[i] = cmp.Or(masked[step.Name], step.Name)
 		case step.Build != nil:

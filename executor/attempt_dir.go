@@ -39,6 +39,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	if err := t.prepareBuilds(&spec); err != nil {
 		return err
 	}
+	s.preparePlugins(&spec, baseEnv)
 	// The directory of the sockets is the only one besides the workspace that step containers mount too.
 	err := prepareSplit(t, &spec, filepath.Join(t.Dir, supervise.SocketsDir), spec.SocketDir,
 		binaryCommand(len(d.libraries) > 0))

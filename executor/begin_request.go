@@ -38,7 +38,7 @@ func checkSecretsSize(t Task) *fsm.Outcome {
 func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 	socket := filepath.Join(t.Dir, supervise.SocketsDir, supervise.WarmSocket)
 	for {
-		beginErr := supervise.Begin(ctx, socket, t.Secrets)
+		beginErr := supervise.Begin(ctx, socket, t.supervisorSecrets())
 		if beginErr == nil {
 			return nil
 		}

@@ -52,6 +52,8 @@ type attemptSetup struct {
 	cgroup  string // parent cgroup; empty for the engine's default
 	// hostPaths maps the host paths of volumes and devices to their checked forms without symbolic links.
 	hostPaths map[string]string
+	// isolated holds the plugin steps that have restricted secrets, by the name of their container.
+	isolated map[string]*supervise.IsolatedStep
 }
 
 // create creates one of the attempt's containers.
@@ -81,7 +83,7 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 				VolumeOptions: &mount.VolumeOptions{Labels: labels(s.t, roleVolume, "")}})
 		}
 	}
-	if s.engine.SELinux && spec.role != roleService {
+	if s.engine.SELinux && (spec.role != roleService || spec.input != nil) {
 		labelForSELinux(host, s.t)
 	}
 	addHostAccess(host, s, profile.host) // after the SELinux labels, which must not change the host's files

@@ -257,7 +257,7 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 		if err := d.startProxy(ctx, s); err != nil {
 			return "", err
 		}
-		if err := d.startSidecars(ctx, s, serviceSpecs(s.t)); err != nil {
+		if err := d.startSidecars(ctx, s, d.serviceSpecs(s)); err != nil {
 			return "", err
 		}
 	}

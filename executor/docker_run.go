@@ -147,6 +147,18 @@ func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
 
 // Stop asks the supervisor to stop the job, and kills the container if it is still running after grace.
 func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
+	return r.stop(ctx, grace, stopRequest(grace))
+}
+
+// controlRequest sends a request to the supervisor that listens on socket.
+type controlRequest func(ctx context.Context, socket string) error
+
+func stopRequest(grace time.Duration) controlRequest {
+	return func(ctx context.Context, socket string) error { return supervise.RequestStop(ctx, socket, grace) }
+}
+
+// stop sends a request that ends the job within grace, and kills the container if it is still running after that.
+func (r *dockerRun) stop(ctx context.Context, grace time.Duration, request controlRequest) error {
 	// Record the request first. The record distinguishes this stop from a stop by the engine, such as when the
 	// engine shuts down. If the disk is full, stop the job anyway.
 	r.stopped.Store(true)
@@ -158,7 +170,7 @@ func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
 	// which step that was.
 	graceCtx, cancel := context.WithTimeout(ctx, grace+time.Second)
 	var requesting sync.WaitGroup
-	requesting.Go(func() { r.requestStop(graceCtx, grace) })
+	requesting.Go(func() { r.requestStop(graceCtx, request) })
 	err := r.waitStopped(graceCtx)
 	cancel()
 	requesting.Wait()
@@ -177,11 +189,11 @@ func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
 // requestStop asks the supervisor to stop the job, and retries until it acknowledges or exits. If the control socket
 // is unavailable, it sends the container's stop signal, which differs for containers of older releases. The signal
 // must be repeated, because a container's first process loses signals that arrive before it has installed a handler.
-func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
+func (r *dockerRun) requestStop(ctx context.Context, request controlRequest) {
 	socket := filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket)
 	delay := backoff.Exponential{First: minRetryDelay, Max: time.Second}
 	for ctx.Err() == nil {
-		if supervise.RequestStop(ctx, socket, grace) == nil {
+		if request(ctx, socket) == nil {
 			return
 		}
 		if exited, err := r.signalStop(ctx); exited {

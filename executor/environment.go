@@ -35,6 +35,11 @@ func builtinEnv(t Task) map[string]string {
 	}
 }
 
+// commitEnv returns the variables that describe the commit. The pipeline can override them.
+func commitEnv(t Task) map[string]string {
+	return t.Work.WithCommitFacts(pipeline.Facts{}).CommitVariables()
+}
+
 // pullRequest returns the commit's pull request number, or "" if it has none.
 func pullRequest(c fsm.Commit) string {
 	if c.PullRequest == 0 {
@@ -52,7 +57,7 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 	spec := t.Work.Spec
 	reserved := builtinEnv(t)
 	maps.Copy(reserved, spec.Shard.Variables())
-	env := make(map[string]string)
+	env := commitEnv(t)
 	maps.Copy(env, t.Work.Variables)
 	maps.Copy(env, spec.Env)
 	maps.Copy(env, reserved)
@@ -109,7 +114,19 @@ func supervisorStep(step pipeline.Step, spec *pipeline.Job, reserved map[string]
 		Parallel: step.Parallel, Needs: step.Needs, On: step.When.On, Skip: step.Skip,
 		Retry: step.Retry, AllowFailure: step.AllowFailure, Shell: step.Shell, Satellite: containerName,
 		NoExports: step.Plugin != nil || step.Build != nil,
+		SecretEnv: secretEnv(spec, step, reserved), Cleanup: step.When.Cleanup,
 	}
+}
+
+// secretEnv returns the variables that a step gets from secrets: its own, and those of the job that it does not
+// override. The result is not nil.
+func secretEnv(spec *pipeline.Job, step pipeline.Step, reserved map[string]string) map[string]string {
+	env := make(map[string]string)
+	maps.Copy(env, spec.SecretEnv)
+	maps.DeleteFunc(env, func(key, _ string) bool { _, own := step.Env[key]; return own || slices.Contains(step.Secrets, key) })
+	maps.Copy(env, step.SecretEnv)
+	maps.DeleteFunc(env, func(key, _ string) bool { _, taken := reserved[key]; return taken })
+	return env
 }
 
 func artifacts(spec *pipeline.Artifacts) *supervise.Artifacts {

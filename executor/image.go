@@ -61,6 +61,7 @@ type imageInfo struct {
 	setsHome bool     // its environment has HOME
 	volumes  []string // paths for which the engine creates a volume
 	caFiles  []string // certificate files that its environment names
+	command  imageCommand
 	// unavailable is set if the image could not be pulled and the job runs without it. It holds the reason.
 	unavailable *fsm.Outcome
 }
@@ -259,6 +260,7 @@ func (d *Docker) inspectImage(ctx context.Context, name string, hold *imageHold)
 	info := imageInfo{id: found.ID}
 	if found.Config != nil {
 		info.user, info.caFiles = found.Config.User, caFiles(found.Config.Env)
+		info.command = imageCommand{found.Config.Entrypoint, found.Config.Cmd, found.Config.WorkingDir}
 		info.setsHome = slices.ContainsFunc(found.Config.Env, func(entry string) bool {
 			return strings.HasPrefix(entry, "HOME=") && entry != "HOME="
 		})

@@ -110,7 +110,7 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	defer p.sweepMu.Unlock()
 	r := &processRun{
 		p: p, t: t, cancel: cancel, approvals: supervise.NewApprovals(),
-		done: make(chan struct{}), killNow: make(chan struct{}),
+		done: make(chan struct{}), killNow: make(chan struct{}), cancels: make(chan time.Duration, 1),
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,7 +121,7 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	p.runs[t.Ref] = r
 	p.jobs.Go(func() {
 		defer cancel(nil)
-		r.outcome, r.err = p.supervise(runCtx, t, r.approvals)
+		r.outcome, r.err = p.supervise(runCtx, t, r)
 		r.outcome.LogBytes = t.finishLog(p.cfg.LogLimit, p.log)
 		p.mu.Lock()
 		delete(p.runs, t.Ref)
@@ -141,6 +141,10 @@ func needsContainers(t Task) string {
 		if step.Build != nil && step.Skip == "" {
 			return fmt.Sprintf("step %s: this node runs jobs as plain processes and cannot build images", step.Name)
 		}
+		if step.Plugin != nil && step.Skip == "" {
+			return fmt.Sprintf("step %s: this node runs jobs as plain processes and cannot run the plugin %s; "+
+				"use labels to select a node that runs containers", step.Name, step.Image)
+		}
 		if step.Image != "" && step.Image != t.Work.Spec.Image && step.Skip == "" {
 			return fmt.Sprintf("step %s: this node runs jobs as plain processes and cannot use image %s; "+
 				"use labels to select a node that runs containers", step.Name, step.Image)
@@ -150,7 +154,7 @@ func needsContainers(t Task) string {
 }
 
 // supervise runs the attempt's steps, in their own cgroup if possible.
-func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Approvals) (fsm.Outcome, error) {
+func (p *Process) supervise(ctx context.Context, t Task, r *processRun) (fsm.Outcome, error) {
 	env, err := hostCAEnv(t, p.cfg.Env)
 	if err != nil {
 		return nodeLost(fsm.Outcome{}, err.Error()), nil
@@ -161,7 +165,8 @@ func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Ap
 	}
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
 	spec.Where = fmt.Sprintf("node %s", t.Node)
-	spec.SecretValues, spec.Desk = t.Secrets, approvals
+	spec.SecretValues, spec.Desk = t.supervisorSecrets(), r.approvals
+	spec.Cancel = r.cancels
 	group := filepath.Join(groupName(p.cfg.Node), refName(t.Ref))
 	release, err := p.startGuard(t, spec.Marks, p.cgroups.dirs(group))
 	if err != nil {

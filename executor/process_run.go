@@ -14,6 +14,7 @@ type processRun struct {
 	p         *Process
 	t         Task
 	cancel    context.CancelCauseFunc
+	cancels   chan time.Duration // see supervise.Task.Cancel
 	killNow   chan struct{}
 	approvals *supervise.Approvals
 	killOnce  sync.Once

@@ -159,7 +159,7 @@ func (r *dockerRun) watchOnce(ctx context.Context, messages <-chan events.Messag
 			return false, err
 		}
 		if dead != nil {
-			r.requestStop(ctx, r.d.cfg.Grace)
+			r.requestStop(ctx, stopRequest(r.d.cfg.Grace))
 			return true, nil
 		}
 		select {

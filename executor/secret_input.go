@@ -7,13 +7,21 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 
 	"github.com/codepr/narwhal/internal/imagebuild"
+	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/supervise"
 )
 
-func jsonInput[T imagebuild.Config](v *T) []byte {
+// containerServiceDir is a tmpfs that holds the variables of a service's ready command.
+const containerServiceDir = "/narwhal/service"
+
+func jsonInput[T imagebuild.Config | supervise.IsolatedStep | supervise.ServiceStart](v *T) []byte {
 	data, _ := json.Marshal(v) // cannot fail: the types hold only strings, numbers, lists and maps
 	return data
 }
@@ -43,4 +51,29 @@ func (d *Docker) createAndStart(ctx context.Context, s *attemptSetup, spec conta
 		return fmt.Errorf("send secrets to the container: %w", err)
 	}
 	return nil
+}
+
+// addServiceSecrets makes the container c of a service start through narwhal, which adds the secrets to its
+// environment. It does nothing if the service gets no secrets.
+func (d *Docker) addServiceSecrets(s *attemptSetup, c *containerSpec, service pipeline.Service) {
+	var start supervise.ServiceStart
+	secrets := s.t.supervisorSecrets()
+	for _, name := range slices.Sorted(maps.Keys(service.SecretEnv)) {
+		if value, ok := secrets[service.SecretEnv[name]]; ok {
+			start.Env = append(start.Env, name+"="+value)
+		}
+	}
+	if start.Env == nil {
+		return
+	}
+	start.Argv = s.images[service.Image].command.argv(service.Container, service.Command)
+	c.config.Entrypoint, c.config.Cmd = d.superviseCommand("--service", containerServiceDir), nil
+	c.mounts = append(c.mounts, d.binaryMounts()...)
+	if hasReadyCommand(service) {
+		start.Check = service.Ready.Command
+		c.config.Healthcheck.Test = append([]string{"CMD"}, d.superviseCommand("--service-check", containerServiceDir)...)
+		c.mounts = append(c.mounts, mount.Mount{Type: mount.TypeTmpfs, Target: containerServiceDir,
+			TmpfsOptions: &mount.TmpfsOptions{Mode: 0o777}})
+	}
+	c.input = jsonInput(&start)
 }

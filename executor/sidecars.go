@@ -15,8 +15,8 @@ import (
 )
 
 // stepContainerNames maps the index of each step that needs a step container to that container's name. Steps with the
-// same image, user and host access share a container. Step containers, services and the Docker proxy are the job's
-// sidecars.
+// same image, user and host access share a container, except plugins. Step containers, services and the Docker proxy
+// are the job's sidecars.
 func stepContainerNames(t Task) map[int]string {
 	names, byKey := make(map[int]string), make(map[string]string)
 	for i, step := range t.Work.Spec.Steps {
@@ -24,6 +24,8 @@ func stepContainerNames(t Task) map[int]string {
 		case step.Skip != "":
 		case step.Build != nil:
 			names[i] = fmt.Sprintf("b%d", i+1)
+		case step.Plugin != nil:
+			names[i] = fmt.Sprintf("p%d", i+1)
 		case p.image != t.Work.Spec.Image || step.Host != nil:
 			key := p.containerKey()
 			byKey[key] = cmp.Or(byKey[key], fmt.Sprintf("s%d", len(byKey)+1))
@@ -59,16 +61,21 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		if s.t.Work.Spec.Steps[i].Build != nil {
 			d.makeBuilder(&spec, s.t, i)
 		}
+		if step := s.isolated[name]; step != nil {
+			d.isolateContainer(&spec, step)
+		}
 		specs = append(specs, spec)
 	}
 	return specs
 }
 
 // serviceSpecs returns the service containers. They must be started before the job's container.
-func serviceSpecs(t Task) []containerSpec {
+func (d *Docker) serviceSpecs(s *attemptSetup) []containerSpec {
 	var specs []containerSpec
-	for _, s := range t.Work.Spec.Services {
-		specs = append(specs, serviceSpec(s))
+	for _, service := range s.t.Work.Spec.Services {
+		spec := serviceSpec(service)
+		d.addServiceSecrets(s, &spec, service)
+		specs = append(specs, spec)
 	}
 	return specs
 }

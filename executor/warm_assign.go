@@ -80,7 +80,7 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) er
 	if err := d.api.ContainerRename(ctx, warm.container, d.containerName(s.t)); err != nil {
 		return fmt.Errorf("rename container: %w", err)
 	}
-	return supervise.Begin(ctx, filepath.Join(s.t.Dir, supervise.SocketsDir, supervise.WarmSocket), s.t.Secrets)
+	return supervise.Begin(ctx, filepath.Join(s.t.Dir, supervise.SocketsDir, supervise.WarmSocket), s.t.supervisorSecrets())
 }
 
 // sameLimits compares the limits that hostConfig derives from a job.

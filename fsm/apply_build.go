@@ -68,7 +68,8 @@ func (tx *txn) insertBuild(b, old *Build) {
 
 // setCommitText fills in the message and author of a build's commit if they are missing.
 func (tx *txn) setCommitText(b *Build, text *CommitText) {
-	if text == nil || !b.Commit.LacksMetadata() {
+	missing := b.Commit.LacksMetadata() || tx.version >= sinceOutputs && b.Commit.Message+b.Commit.Author == ""
+	if text == nil || !missing {
 		return
 	}
 	next := *b

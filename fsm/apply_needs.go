@@ -102,3 +102,6 @@ func anyFailed(get jobLookup, j *Job, seen map[uint32]bool) bool {
 	}
 	return false
 }
+
+// NeedFailed reports whether one of the job's direct or indirect dependencies has failed.
+func (s *State) NeedFailed(j *Job) bool { return anyFailed(s.jobs.Get, j, make(map[uint32]bool)) }

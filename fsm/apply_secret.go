@@ -13,6 +13,9 @@ func (tx *txn) setSecret(c *SetSecret) error {
 	if s.Restriction.Restricts() && tx.version < sinceTrust {
 		return errRestrictionTooNew
 	}
+	if s.Restriction.LimitsImages() && tx.version < sinceOutputs {
+		return errImagesTooNew
+	}
 	if env, _ := SplitSecretName(s.Name); env != "" && tx.version >= sinceTrust {
 		if _, ok := tx.policy().environment(s.Repo, env); !ok {
 			return ErrUnknownEnvironment
@@ -30,13 +33,18 @@ func (tx *txn) setSecret(c *SetSecret) error {
 	return nil
 }
 
-var errRestrictionTooNew = fmt.Errorf("%w: upgrade all nodes before you restrict a secret", ErrVersionTooNew)
+var (
+	errRestrictionTooNew = fmt.Errorf("%w: upgrade all nodes before you restrict a secret", ErrVersionTooNew)
+	errImagesTooNew      = fmt.Errorf("%w: upgrade all nodes before you restrict a secret to images", ErrVersionTooNew)
+)
 
 func (tx *txn) restrictSecret(c *RestrictSecret) error {
 	s, ok := tx.secrets.Get(nameKey(c.Repo, c.Name))
 	switch {
 	case tx.version < sinceTrust:
 		return errRestrictionTooNew
+	case tx.version < sinceOutputs && c.Restriction.LimitsImages():
+		return errImagesTooNew
 	case !ok:
 		return ErrUnknownSecret
 	}
@@ -47,10 +55,12 @@ func (tx *txn) restrictSecret(c *RestrictSecret) error {
 // setRestriction stores s with another restriction, which may be empty.
 func (tx *txn) setRestriction(s Secret, r *Restriction, by string) {
 	switch {
-	case r.Restricts():
+	case r.Restricts() || r.LimitsImages():
 		s.Restriction = r
 		tx.audit(secretAuditEvent(AuditSecretRestricted, by, s.Repo, s.Name))
-		tx.pinCloneURL(s.Repo, by)
+		if r.Restricts() {
+			tx.pinCloneURL(s.Repo, by)
+		}
 	case s.Restriction != nil:
 		s.Restriction = nil
 		tx.audit(secretAuditEvent(AuditSecretUnrestricted, by, s.Repo, s.Name))

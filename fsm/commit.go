@@ -55,6 +55,10 @@ type Commit struct {
 	// webhook sets it, and so does Apply, so that a change of the setting in between cannot skip the approval.
 	NeedsApproval bool `json:"needs_approval,omitempty" since:"8"`
 
+	// SourceBranch is the branch that a pull request comes from, if the forge reported it. It may be a fork's branch, so
+	// no rule may trust it.
+	SourceBranch string `json:"source_branch,omitempty" since:"9" optional:"true"`
+
 	// PipelinePath is the repository's setting pipeline-path at the time of the build, if it had one. Apply sets it.
 	PipelinePath string `json:"pipeline_path,omitempty" since:"7" optional:"true"`
 	// Pipeline is the pipeline.Schedule.Pipeline of the schedule that started the build.

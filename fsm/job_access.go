@@ -51,15 +51,15 @@ func (p policy) refusal(b *Build, j *Job) string {
 	if reason != "" || j.Spec == nil || b.Commit.Fork {
 		return reason
 	}
-	names := slices.Clone(j.Spec.Secrets)
+	names := j.Spec.SharedSecretNames()
 	for i := range j.Spec.Steps {
 		if step := &j.Spec.Steps[i]; step.Skip == "" {
-			names = append(names, step.Secrets...)
+			names = append(names, step.SecretNames()...)
 		}
 	}
 	for _, name := range names {
 		if secret, ok := p.jobSecret(j, name); ok {
-			if reason := p.secretRefusal(b, secret); reason != "" {
+			if reason := cmp.Or(p.secretRefusal(b, secret), secret.Restriction.imageRefusal(j.Spec, name)); reason != "" {
 				return reason
 			}
 		}

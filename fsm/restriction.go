@@ -18,6 +18,9 @@ type Restriction struct {
 	// Refs holds globs of full ref names, such as "refs/tags/v*", or ProtectedRefs. Empty means any ref.
 	Refs   []string `json:"refs,omitempty"`
 	Events []Event  `json:"events,omitempty"` // empty means any event
+	// Images limits a secret to the plugins with these images, as ParseImages returns them. It applies to steps, not to
+	// builds, so it needs no verification.
+	Images []string `json:"images,omitempty" since:"9"`
 }
 
 // ProtectedRefs is the entry of Restriction.Refs that stands for the protected refs of the build's repository.
@@ -38,6 +41,10 @@ func (r *Restriction) Restricts() bool { return r != nil && len(r.Refs)+len(r.Ev
 // String returns a description such as "refs/heads/main, refs/tags/v* on push, tag". r may be nil.
 func (r *Restriction) String() string {
 	switch {
+	case r.LimitsImages() && r.Restricts():
+		return (&Restriction{Refs: r.Refs, Events: r.Events}).String() + " and " + describeImages(r.Images)
+	case r.LimitsImages():
+		return describeImages(r.Images)
 	case !r.Restricts():
 		return "unrestricted"
 	case len(r.Events) == 0:

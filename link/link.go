@@ -127,6 +127,8 @@ type Work struct {
 	Inputs map[string]string `json:"inputs,omitempty"` // the build's inputs, for a plan job
 	// DefaultBranch is the repository's default branch, for a plan job. It is empty if it is not known.
 	DefaultBranch string `json:"default_branch,omitempty"`
+	// Build describes the job's build, for its variables.
+	Build BuildInfo `json:"build,omitzero"`
 	// Access holds the repository's encrypted credentials for Commit.CloneURL, if it has any.
 	Access *fsm.CloneAccess `json:"access,omitempty"`
 	// Includes lists the repositories whose files the pipeline may include, for a plan job.
@@ -153,6 +155,9 @@ type Work struct {
 	// Secrets holds the secrets that Spec references, encrypted with the cluster key. Secrets that do not exist are
 	// omitted.
 	Secrets map[string][]byte `json:"secrets,omitempty"`
+	// PluginSecrets names the Secrets that are restricted to plugin images. Only the plugin steps that name them may
+	// receive them.
+	PluginSecrets []string `json:"plugin_secrets,omitempty"`
 	// Registries holds the encrypted credentials for the images of Spec, by registry host.
 	Registries map[string][]byte `json:"registries,omitempty"`
 	// Artifacts holds the artifacts of the job's dependencies, by job name.

@@ -117,6 +117,26 @@ func (s *Step) SecretNames() []string {
 	return sortedSet(names)
 }
 
+// WithoutSecret returns a copy of the step without the variables and build secrets that need the secret.
+func (s Step) WithoutSecret(name string) Step {
+	without := func(m map[string]string) map[string]string {
+		m = maps.Clone(m)
+		maps.DeleteFunc(m, func(_, secret string) bool { return secret == name })
+		return m
+	}
+	s.Secrets = slices.DeleteFunc(slices.Clone(s.Secrets), func(secret string) bool { return secret == name })
+	s.SecretEnv = without(s.SecretEnv)
+	if s.Build != nil {
+		s.Build = new(*s.Build)
+		s.Build.Secrets = without(s.Build.Secrets)
+	}
+	if p := s.Plugin; p != nil {
+		s.Plugin = &Plugin{Settings: p.Settings, SecretSettings: without(p.SecretSettings), SecretJSON: maps.Clone(p.SecretJSON)}
+		maps.DeleteFunc(s.Plugin.SecretJSON, func(_ string, t JSONTemplate) bool { return slices.Contains(t.Secrets(), name) })
+	}
+	return s
+}
+
 func sortedSet(names []string) []string {
 	slices.Sort(names)
 	return slices.Compact(names)

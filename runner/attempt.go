@@ -24,10 +24,10 @@ var (
 type attempt struct {
 	ref            fsm.AttemptRef
 	work           link.Work
-	stops          chan time.Duration // stop requests, each with its grace period
-	decisionAdded  chan struct{}      // signaled when there may be new decisions
-	done           chan struct{}      // closed when the job log is complete
-	mayHaveStarted bool               // an earlier run of narwhal may have started its process
+	stops          chan stopRequest
+	decisionAdded  chan struct{} // signaled when there may be new decisions
+	done           chan struct{} // closed when the job log is complete
+	mayHaveStarted bool          // an earlier run of narwhal may have started its process
 	// fenceGrace is Config.FenceGrace when the attempt was accepted. The job's supervisor keeps that value if narwhal
 	// restarts with another.
 	fenceGrace time.Duration
@@ -46,8 +46,14 @@ type attempt struct {
 	decisions []fsm.StepDecision
 }
 
+// stopRequest asks for a running job to be stopped.
+type stopRequest struct {
+	grace   time.Duration
+	cleanup bool // the job's cleanup steps may run
+}
+
 func newAttempt(ref fsm.AttemptRef, work link.Work) *attempt {
-	return &attempt{ref: ref, work: work, state: running, stops: make(chan time.Duration, 4),
+	return &attempt{ref: ref, work: work, state: running, stops: make(chan stopRequest, 4),
 		decisionAdded: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
@@ -75,7 +81,7 @@ func (a *attempt) requestStop(to state, grace time.Duration) {
 	}
 	a.state = to
 	select {
-	case a.stops <- grace:
+	case a.stops <- stopRequest{grace: grace, cleanup: to == canceling}:
 	default: // unreachable: the buffer has a slot for each stopping state
 	}
 	if !a.started {
@@ -298,8 +304,8 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 			select {
 			case <-ctx.Done():
 				return
-			case grace := <-a.stops:
-				wg.Go(func() { r.stop(ctx, a, run, grace) })
+			case request := <-a.stops:
+				wg.Go(func() { r.stop(ctx, a, run, request) })
 			}
 		}
 	})
@@ -315,10 +321,14 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 	return r.archives.collect(a.ctx, t, o, sysLog.logf)
 }
 
-// stop retries run.Stop until it succeeds or the job ends.
-func (r *Runner) stop(ctx context.Context, a *attempt, run executor.Run, grace time.Duration) {
+// stop retries a stop request until it succeeds or the job ends.
+func (r *Runner) stop(ctx context.Context, a *attempt, run executor.Run, request stopRequest) {
+	stop := run.Stop
+	if canceler, ok := run.(executor.Canceler); ok && request.cleanup {
+		stop = canceler.Cancel
+	}
 	for ctx.Err() == nil {
-		err := run.Stop(ctx, grace)
+		err := stop(ctx, request.grace)
 		if err == nil || ctx.Err() != nil {
 			return
 		}

@@ -74,16 +74,25 @@ func (r *Runner) planCommit(a *attempt, sysLog *systemLog) fsm.Outcome {
 	if err != nil {
 		return erroredOutcome(err, fsm.CauseConfig)
 	}
-	if a.work.Commit.LacksMetadata() {
-		message, author, err := r.cfg.Checkout.Describe(a.prepCtx, a.work.Commit)
-		if err != nil {
-			return erroredOutcome(err, fsm.CauseCheckout)
-		}
-		o.Text = &fsm.CommitText{Message: message, Author: author}
+	if o.Text, err = r.commitText(a); err != nil {
+		return erroredOutcome(err, fsm.CauseCheckout)
 	}
 	o.Merge = merge
 	sysLog.logf("%s: %d jobs", name, len(p.Jobs))
 	return o
+}
+
+// commitText reads the commit's message and author from git. It returns nil if the build already has one of them.
+func (r *Runner) commitText(a *attempt) (*fsm.CommitText, error) {
+	c := a.work.Commit
+	if c.Message+c.Author != "" {
+		return nil, nil
+	}
+	message, author, err := r.cfg.Checkout.Describe(a.prepCtx, c)
+	if err != nil {
+		return nil, err
+	}
+	return &fsm.CommitText{Message: message, Author: author}, nil
 }
 
 // planFile reads the pipeline file in the commit from, and computes the jobs for the attempt's commit.
@@ -130,6 +139,11 @@ func (checkoutError) Cause() fsm.Cause { return fsm.CauseCheckout }
 // buildPlan computes the build's jobs.
 func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, file *pipeline.File) (none pipeline.Pipeline, err error) {
 	facts := commitFacts(a)
+	if text, err := r.commitText(a); err != nil {
+		return none, checkoutError{err}
+	} else if text != nil {
+		facts.Message, facts.Author = text.Message, text.Author
+	}
 	if file.WantsPaths {
 		if facts.Changed, facts.ChangedKnown, err = r.cfg.Checkout.Changed(a.prepCtx, a.work.Commit); err != nil {
 			return none, checkoutError{fmt.Errorf("cannot evaluate path filters: %w", err)}
@@ -162,5 +176,5 @@ func commitFacts(a *attempt) pipeline.Facts {
 	if c.PullRequest != 0 {
 		facts.PullRequest = strconv.Itoa(c.PullRequest)
 	}
-	return facts
+	return a.work.WithCommitFacts(facts)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // Grace periods between a job's timeout and the leader ending the attempt. timeoutSlack lets the node stop the job
@@ -53,6 +54,8 @@ func (p phase) limit(j *fsm.Job) time.Duration {
 		return startTimeout
 	case t <= 0:
 		return 0
+	case j.Spec != nil && j.Spec.HasCleanup(): // the slack covers stopping the last cleanup step
+		return t + pipeline.CleanupTimeout + slack(j)
 	default:
 		return t + slack(j)
 	}

@@ -23,6 +23,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	}
 	w.Reservation = reservationOf(s, j)
 	addSettings(w, s)
+	w.Build = buildInfo(s, b, j)
 	for newest := range s.Builds(0) {
 		w.NewestBuild = newest.ID
 		break
@@ -81,8 +82,8 @@ func artifacts(s *fsm.State, j *fsm.Job) (map[string]fsm.Artifacts, map[string][
 	return nilIfEmpty(out), nilIfEmpty(names)
 }
 
-// addSecrets adds the encrypted secrets that the job and its steps reference. A secret that refuses the build is used
-// only by skipped steps, or the job would have been refused. It is removed from those steps.
+// addSecrets adds the encrypted secrets that the job references. If a restriction refuses the use of a secret, only
+// skipped steps use it, or the job would have been refused. It is removed from those steps.
 func addSecrets(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 	out := make(map[string][]byte)
 	for _, name := range j.Spec.SecretNames() {
@@ -91,22 +92,31 @@ func addSecrets(w *link.Work, s *fsm.State, b *fsm.Build, j *fsm.Job) {
 		}
 		switch v, ok := s.JobSecret(j, name); {
 		case !ok:
-		case s.SecretRefusal(b, v) != "":
+		case s.SecretRefusal(b, v) != "" || v.Restriction.LimitsImages() && !runsWithSecret(j.Spec, name):
 			w.Spec = withoutStepSecret(w.Spec, name)
 		default:
 			out[name] = v.Sealed
+			if v.Restriction.LimitsImages() {
+				w.PluginSecrets = append(w.PluginSecrets, name)
+			}
 		}
 	}
 	w.Secrets = nilIfEmpty(out)
 }
 
-// withoutStepSecret returns a copy of spec in which no step lists the secret.
+// runsWithSecret reports whether a step that is not skipped names the secret.
+func runsWithSecret(spec *pipeline.Job, name string) bool {
+	return slices.ContainsFunc(spec.Steps, func(s pipeline.Step) bool {
+		return s.Skip == "" && slices.Contains(s.SecretNames(), name)
+	})
+}
+
+// withoutStepSecret returns a copy of spec in which no step names the secret.
 func withoutStepSecret(spec *pipeline.Job, name string) *pipeline.Job {
 	next := *spec
 	next.Steps = slices.Clone(spec.Steps)
 	for i := range next.Steps {
-		step := &next.Steps[i]
-		step.Secrets = slices.DeleteFunc(slices.Clone(step.Secrets), func(s string) bool { return s == name })
+		next.Steps[i] = next.Steps[i].WithoutSecret(name)
 	}
 	return &next
 }

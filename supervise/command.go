@@ -133,6 +133,8 @@ type Stop struct {
 	Now   <-chan struct{} // if not nil, closing it ends the grace period early
 	// Fenced is set if the job is stopped because the node's lease expired.
 	Fenced bool
+
+	cleanup bool // cleanup steps may run
 }
 
 func (s *Stop) Error() string { return "stopped with a grace period of " + s.Grace.String() }

@@ -37,6 +37,8 @@ type StatusResponse struct {
 type controlRequest struct {
 	Stop   *time.Duration `json:"stop,omitempty"` // grace period; nil if this is not a stop request
 	Decide *Decision      `json:"decide,omitempty"`
+	// Cleanup lets the cleanup steps run after Stop.
+	Cleanup bool `json:"cleanup,omitempty"`
 }
 
 const (
@@ -52,7 +54,11 @@ func Status(ctx context.Context, socket string) (StatusResponse, error) {
 // RequestStop asks the supervisor that listens on socket to stop its job within grace. It returns once the job is
 // stopping. A second call may shorten the grace period.
 func RequestStop(ctx context.Context, socket string, grace time.Duration) error {
-	resp, err := sendControl(ctx, socket, controlRequest{Stop: &grace})
+	return requestStop(ctx, socket, controlRequest{Stop: &grace})
+}
+
+func requestStop(ctx context.Context, socket string, req controlRequest) error {
+	resp, err := sendControl(ctx, socket, req)
 	if err == nil && !resp.Stopping {
 		err = errors.New("supervisor request: the stop request was not accepted")
 	}
@@ -115,7 +121,9 @@ func (r *run) handleControl(conn net.Conn) {
 	if err := json.NewDecoder(io.LimitReader(conn, 4<<10)).Decode(&req); err != nil {
 		return
 	}
-	if req.Stop != nil {
+	if req.Stop != nil && req.Cleanup {
+		r.stopper.cancelWithCleanup(*req.Stop)
+	} else if req.Stop != nil {
 		r.stopper.stop(*req.Stop)
 	}
 	if req.Decide != nil {
@@ -142,6 +150,9 @@ type stopper struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	killNow chan struct{}
+	// final is the parent of ctx. It ends when the cleanup steps must stop too.
+	final       context.Context
+	cancelFinal context.CancelCauseFunc
 
 	mu     sync.Mutex
 	once   sync.Once
@@ -150,12 +161,18 @@ type stopper struct {
 
 func newStopper(ctx context.Context) (context.Context, *stopper) {
 	s := &stopper{killNow: make(chan struct{})}
-	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	s.final, s.cancelFinal = context.WithCancelCause(ctx)
+	s.ctx, s.cancel = context.WithCancelCause(s.final)
 	return s.ctx, s
 }
 
 // stop cancels the context. If it is called several times, the grace period that ends first applies.
 func (s *stopper) stop(grace time.Duration) { s.cancelWith(&Stop{Grace: grace, Now: s.killNow}) }
+
+// cancelWithCleanup is like stop, but lets the cleanup steps run.
+func (s *stopper) cancelWithCleanup(grace time.Duration) {
+	s.cancel(&Stop{Grace: grace, Now: s.killNow, cleanup: true})
+}
 
 // fence is like stop, for a job whose node's lease has expired.
 func (s *stopper) fence(grace time.Duration) {
@@ -163,7 +180,7 @@ func (s *stopper) fence(grace time.Duration) {
 }
 
 func (s *stopper) cancelWith(cause *Stop) {
-	s.cancel(cause)
+	s.cancelFinal(cause)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.timers) < 100 { // limits memory use if the job floods the control socket
@@ -177,5 +194,5 @@ func (s *stopper) close() {
 	for _, t := range s.timers {
 		t.Stop()
 	}
-	s.cancel(nil)
+	s.cancelFinal(nil)
 }

@@ -59,6 +59,9 @@ func (h *execHost) runOnce(ctx context.Context, i int, step *Step, secrets []str
 	if res, ok := h.checkWorkdir(step); !ok {
 		return res
 	}
+	if step.Plugin != nil {
+		return h.runPlugin(ctx, i, step, env, out)
+	}
 	argv := h.shell(step)
 	path := h.lookShell(argv[0], env)
 	if path == "" {

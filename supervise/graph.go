@@ -47,6 +47,8 @@ func shouldRun(on pipeline.RunOn, failed bool) bool {
 	switch on {
 	case pipeline.Always:
 		return true
+	case pipeline.Never:
+		return false
 	case pipeline.OnFailure:
 		return failed
 	default:

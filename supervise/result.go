@@ -62,7 +62,7 @@ func withTimeout(ctx context.Context, d time.Duration, cause error) (context.Con
 // stoppedResult returns the result of a job or step whose context has ended.
 func stoppedResult(ctx context.Context) exitResult {
 	cause := context.Cause(ctx)
-	if errors.Is(cause, errJobTimeout) || errors.Is(cause, errStepTimeout) {
+	if errors.Is(cause, errJobTimeout) || errors.Is(cause, errStepTimeout) || errors.Is(cause, errCleanupTimeout) {
 		return exitResult{status: fsm.Failed, cause: fsm.CauseTimeout, message: cause.Error()}
 	}
 	if errors.Is(cause, errDiskLimit) {

@@ -26,7 +26,7 @@ type run struct {
 	stopper *stopper
 	since   time.Time
 
-	hasSecrets bool // a step names a secret
+	hasSecrets bool // the job may have secrets
 
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set
@@ -109,7 +109,9 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
 	}
 	r.values = newJobValues(r)
-	r.hasSecrets = slices.ContainsFunc(task.Steps, func(s Step) bool { return len(s.Secrets) > 0 })
+	r.hasSecrets = len(values) > 0 || slices.ContainsFunc(task.Steps, func(s Step) bool {
+		return len(s.secretNames()) > 0 || s.Plugin != nil
+	})
 	r.host = &execHost{task: task, launcher: l, logf: log.Printf, onStart: r.recordProcess,
 		installLock: newInstallLock(), oom: newOOMTracker()}
 	return r
@@ -141,6 +143,7 @@ func (r *run) runJob(ctx context.Context) exitResult {
 		return internalError("%v", err)
 	}
 	defer closeFn()
+	r.background.Go(r.forwardCancel)
 	res := r.runWithTimeout(ctx)
 	r.cleanUp(ctx)
 	r.ownership.release()
@@ -166,53 +169,6 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 		}
 	}
 	return r.task.withDiskLimit(ctx, r.task.Dir, "the workspace", r.runSteps)
-}
-
-// runSteps runs the steps. It returns the result of the first step that fails without allow_failure, if there is
-// one.
-func (r *run) runSteps(ctx context.Context) exitResult {
-	type stepEnd struct {
-		step   int
-		result exitResult
-	}
-	var (
-		graph     = newGraph(r.task.Steps)
-		results   = make(chan stepEnd)
-		workers   sync.WaitGroup
-		running   int
-		jobResult = exitResult{status: fsm.Passed}
-		reached   int
-	)
-	defer workers.Wait()
-	for {
-		if ctx.Err() == nil {
-			start, skip := graph.next()
-			for _, i := range skip {
-				r.skipStep(i)
-			}
-			for _, i := range start {
-				workers.Go(func() { results <- stepEnd{i, r.runStep(ctx, i)} })
-			}
-			running += len(start)
-			reached += len(start) + len(skip)
-		}
-		if running == 0 {
-			break
-		}
-		e := <-results
-		running--
-		failed := !passed(e.result) && !e.result.allowed
-		graph.end(e.step, failed)
-		if failed && passed(jobResult) {
-			jobResult = e.result
-		} else if failed && ctx.Err() == nil {
-			r.log.Printf("%s", e.result.message) // the job's result names only the first failure
-		}
-	}
-	if passed(jobResult) && reached < len(r.task.Steps) {
-		return stoppedResult(ctx)
-	}
-	return jobResult
 }
 
 // copyInBackground keeps reading the output pipe of a finished step, which background processes still hold.

@@ -116,15 +116,11 @@ func (r *run) runWithRetries(ctx context.Context, i int, step *Step) (res exitRe
 
 // secretEnv returns the environment entries for the secrets that the step names.
 func (r *run) secretEnv(step *Step) []string {
-	var list []string
-	for _, name := range step.Secrets {
-		if value, ok := r.task.SecretValues[name]; ok {
-			list = append(list, name+"="+value)
-			continue
-		}
+	env, missing := step.secretEnv(r.task.SecretValues)
+	for _, name := range missing {
 		r.log.Printf("step %s: secret %s is not available to this job", step.Name, name)
 	}
-	return list
+	return env
 }
 
 // skipStep records that step i does not run.

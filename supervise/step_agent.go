@@ -56,6 +56,9 @@ func serveStepContainer(ctx context.Context, name, dir string, a *stepAgent) err
 				defer a.removeConn()
 				a.serve(ctx, conn)
 			})
+			if a.isolated != nil { // the supervisor connects before any step runs, and no step may start the plugin
+				_ = l.Close()
+			}
 		}
 	})
 	select {
@@ -75,6 +78,7 @@ type stepAgent struct {
 	installLock chan bool
 	oom         *oomTracker
 	builder     *imagebuild.Builder // nil unless the container runs only this build
+	isolated    *IsolatedStep       // nil unless the container runs only this step
 
 	mu    sync.Mutex
 	conns int           // number of open connections
@@ -132,12 +136,13 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	defer close(c.done)
 	// Unblock readRequests when the container is stopped.
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
-	out, err := openOutput(&frameSink{enc: c.enc})
+	out, err := openOutput(a.isolated.sink(&frameSink{enc: c.enc}))
 	if err != nil {
 		return
 	}
 	var hosts []*execHost
 	for req := range c.requests {
+		req.stepRequest = a.isolated.request(req.stepRequest)
 		host := a.newHost(c, &req)
 		hosts = append(hosts, host)
 		res := host.runOnce(req.ctx, req.Index, &req.Step, req.Secrets, out)

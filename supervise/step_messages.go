@@ -16,6 +16,9 @@ func (r *run) title(i int) string {
 	if step.Build != nil {
 		return script.Summary(r.mask.String(step.Build.Title))
 	}
+	if step.Plugin != nil {
+		return script.Summary(r.mask.String(step.Plugin.Image))
+	}
 	return script.Summary(r.mask.String(strings.Join(step.Command, "\n")))
 }
 

@@ -137,7 +137,11 @@ func (r *remoteStepRunner) runOnce(ctx context.Context, i int, step *Step, secre
 }
 
 func (r *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepRequest {
-	t, stepCopy := r.containers.run.task, *step
+	return newStepRequest(r.containers.run.task, i, step, secrets)
+}
+
+func newStepRequest(t *Task, i int, step *Step, secrets []string) stepRequest {
+	stepCopy := *step
 	stepCopy.Timeout = 0 // the supervisor enforces the timeout
 	req := stepRequest{Index: i, Step: stepCopy, Secrets: secrets, Task: Task{
 		Dir: t.Dir, Env: t.Env, Grace: t.Grace, Shell: t.Shell, Where: t.Where, Install: t.Install, Prelude: t.Prelude,

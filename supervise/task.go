@@ -34,6 +34,10 @@ type Task struct {
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Grace is the time between SIGTERM and SIGKILL when a step is stopped. 0 means DefaultGrace.
 	Grace time.Duration `json:"grace,omitempty"`
+	// CleanupTimeout limits the cleanup steps, from the cancellation or timeout. 0 means pipeline.CleanupTimeout.
+	CleanupTimeout time.Duration `json:"cleanup_timeout,omitempty"`
+	// Cancel is RequestCancel for a supervisor in this process. It receives the grace period, and may be nil.
+	Cancel <-chan time.Duration `json:"-"`
 	// LastWords is how long background processes may keep writing output after the last step. 0 means 200 ms.
 	LastWords time.Duration `json:"-"`
 	// Shell runs the steps that do not choose a shell. It is looked up in the PATH of Env. Empty means "sh".
@@ -111,6 +115,13 @@ type Step struct {
 	Env          []string `json:"env,omitempty"` // overrides Task.Env
 	// Secrets names the secrets that are added to the step's environment. They override all other variables.
 	Secrets []string `json:"secrets,omitempty"`
+	// SecretEnv and SecretJSON add further variables from secrets, by variable name.
+	SecretEnv  map[string]string                `json:"secret_env,omitempty"`
+	SecretJSON map[string]pipeline.JSONTemplate `json:"secret_json,omitempty"`
+	// Plugin, if not nil, runs instead of Command.
+	Plugin *Plugin `json:"plugin,omitempty"`
+	// Cleanup lets the step run, or keep running, after the job is canceled or has timed out.
+	Cleanup pipeline.Cleanup `json:"cleanup,omitzero"`
 	// NoExports withholds the variables that earlier steps wrote to $NARWHAL_ENV. It is set if the step has
 	// credentials that other steps must not reach through a variable such as LD_PRELOAD or HTTPS_PROXY.
 	NoExports bool `json:"no_exports,omitempty"`

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/codepr/narwhal/api"
 )
@@ -67,11 +68,12 @@ func secretSettingsRow(u *userAPI, s api.Secret, mayWrite bool) row {
 	value := &field{Name: "value", Kind: secretLinesField, Label: "Value", Help: "Leave it empty to keep the value."}
 	r.Edit = &form{
 		ID: formID("edit", path), Button: "Save", Target: target,
-		Fields: append([]*field{value}, restrictionFields(s.Restriction)...),
+		Fields: append([]*field{value}, secretRestrictionFields(s.Restriction)...),
 		submit: func(in values) (outcome, error) {
 			// Empty fields keep the restriction, which may be newer than the page. Removing it has its own button.
 			restricts := in.Get("refs") != "" || len(in.Values["events"]) > 0
 			change := api.SecretChange{Value: in.text("value"), RestrictionChange: restrictionChange(in, restricts)}
+			change.Images = append(change.Images, in.list("images")...)
 			if change.Value == "" {
 				return saved, u.write(http.MethodPatch, path, change.RestrictionChange, nil)
 			}
@@ -81,17 +83,32 @@ func secretSettingsRow(u *userAPI, s api.Secret, mayWrite bool) row {
 	r.Buttons = []*form{u.removeButton(target, path, "Jobs that use it will fail. Its value cannot be recovered.")}
 	if s.Restriction != nil {
 		r.Edit.Fields[1].Help += " To clear both refs and events, use Unrestrict."
+		r.Edit.Fields[3].Help += " To clear the images, use Unrestrict."
 		r.Buttons = append([]*form{unrestrictButton(u, target, path)}, r.Buttons...)
 	}
 	return r
 }
 
+// secretRestrictionFields returns the fields for the restriction of a secret, which may be nil.
+func secretRestrictionFields(r *api.Restriction) []*field {
+	images := &field{
+		Name: "images", Kind: textField, Label: "Allowed plugin images", Placeholder: "plugins/s3:1.4",
+		Help: "Only plugin steps with one of these images get the secret. A name without a tag or digest allows any version.",
+	}
+	if r != nil {
+		images.Value = strings.Join(r.Images, ", ")
+	}
+	return append(restrictionFields(r), images)
+}
+
 func unrestrictButton(u *userAPI, target, path string) *form {
 	return &form{
 		ID: formID("unrestrict", path), Button: "Unrestrict", Target: target,
-		Confirm: "Builds of any ref and event will get the secret, unless it belongs to an environment that refuses them.",
+		Confirm: "Any step, in builds of any ref and event, will get the secret, unless its environment refuses them.",
 		submit: func(in values) (outcome, error) {
-			return saved, u.write(http.MethodPatch, path, restrictionChange(in, true), nil)
+			change := restrictionChange(in, true)
+			change.Images = []string{}
+			return saved, u.write(http.MethodPatch, path, change, nil)
 		},
 	}
 }
@@ -108,6 +125,7 @@ func addSecretForm(u *userAPI, repo string) *form {
 		submit: func(in values) (outcome, error) {
 			path := secretPath(cmp.Or(repo, in.Get("repo")), in.Get("environment"), in.Get("name"))
 			change := api.SecretChange{Value: in.text("value"), RestrictionChange: restrictionChange(in, false)}
+			change.Images = append(change.Images, in.list("images")...)
 			return saved, u.write(http.MethodPut, path, change, nil)
 		},
 	}
@@ -115,7 +133,7 @@ func addSecretForm(u *userAPI, repo string) *form {
 		Name: "environment", Kind: textField, Label: "Environment",
 		Help: "Only jobs with this environment of the repository get the secret.",
 	})
-	f.Fields = append(f.Fields, restrictionFields(nil)...)
+	f.Fields = append(f.Fields, secretRestrictionFields(nil)...)
 	return f
 }
 

@@ -26,6 +26,8 @@ func superviseCommand() *cobra.Command {
 		chown     bool
 		empty     bool
 		proxy     bool
+
+		isolated, service, serviceCheck bool
 	)
 	cmd := &cobra.Command{
 		Use:    "supervise DIR",
@@ -34,7 +36,12 @@ func superviseCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// In a dynamically linked binary, the C library's resolver would load plugins from the job's image.
 			net.DefaultResolver.PreferGo = true
-			if proxy {
+			switch {
+			case service:
+				return supervise.StartService(args[0], os.Environ(), os.Stdin)
+			case serviceCheck:
+				return supervise.CheckService(args[0], os.Environ())
+			case proxy:
 				return dockerproxy.Main(cmd.Context(), args[0])
 			}
 			if !guard && !shell && !chown && !empty && satellite == "" {
@@ -48,6 +55,8 @@ func superviseCommand() *cobra.Command {
 				return executor.Guard(cmd.Context(), os.Stdin)
 			case builder:
 				code = supervise.BuilderContainer(cmd.Context(), satellite, args[0], os.Environ(), os.Stdin)
+			case isolated:
+				code = supervise.IsolatedContainer(cmd.Context(), satellite, args[0], os.Environ(), os.Stdin)
 			case satellite != "":
 				code = supervise.StepContainer(cmd.Context(), satellite, args[0], os.Environ())
 			case empty:
@@ -79,5 +88,8 @@ func superviseCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&chown, "chown", false, "change the owner of the files in DIR, as requested on standard input")
 	cmd.Flags().BoolVar(&empty, "empty", false, "delete the contents of DIR")
 	cmd.Flags().BoolVar(&proxy, "docker-proxy", false, "serve a job's Docker socket in DIR")
+	cmd.Flags().BoolVar(&isolated, "isolated", false, "with --satellite, run only the step described on standard input")
+	cmd.Flags().BoolVar(&service, "service", false, "execute the service described on standard input")
+	cmd.Flags().BoolVar(&serviceCheck, "service-check", false, "execute the readiness check that --service stored in DIR")
 	return cmd
 }

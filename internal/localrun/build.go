@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -83,10 +84,15 @@ func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
 		set := []fsm.SettingValue{{Name: settings.PipelinePath, Value: r.cfg.PipelinePath}}
 		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Repo: c.Repo, Set: set, By: localUser}})
 	}
+	if branch := r.git(ctx, "symbolic-ref", "--quiet", "refs/remotes/origin/HEAD"); branch != "" {
+		set := []fsm.SettingValue{{Name: settings.DefaultBranch, Value: strings.TrimPrefix(branch, "refs/remotes/origin/")}}
+		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Repo: c.Repo, Set: set, By: localUser}})
+	}
 	commands = append(commands, grantAll(), fsm.Command{AddBuild: &fsm.AddBuild{
 		Key: "run", Inputs: r.cfg.Inputs, Commit: fsm.Commit{
 			Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: fsm.EventManual, Message: c.Message, Author: c.Author,
-			Bundle: placeholderDigest, Holders: []fsm.NodeID{"here"},
+			Previous: r.parentCommit(ctx),
+			Bundle:   placeholderDigest, Holders: []fsm.NodeID{"here"},
 		},
 	}})
 	results, err := r.proposer.ProposeAll(ctx, commands)

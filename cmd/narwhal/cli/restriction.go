@@ -21,6 +21,10 @@ and any other matches branches. Write refs/tags/NAME or refs/heads/NAME to
 choose yourself. The word "protected" stands for the setting protected-refs,
 which defaults to the default branch.`
 
+// imagesHelp explains --images.
+const imagesHelp = `With --images, only plugin steps with one of those images get the secret. An
+image without a tag or digest stands for all its versions.`
+
 // restrictionFlags change the restriction of a secret or an environment.
 type restrictionFlags struct {
 	refs, events []string
@@ -38,7 +42,7 @@ func (f *restrictionFlags) register(cmd *cobra.Command) {
 // change returns the change that the flags ask for. An empty list is an error, because an unset shell variable must
 // not remove a restriction.
 func (f *restrictionFlags) change(cmd *cobra.Command) (change api.RestrictionChange, err error) {
-	for _, name := range []string{"refs", "events"} {
+	for _, name := range []string{"refs", "events", "images"} {
 		if list, _ := cmd.Flags().GetStringSlice(name); cmd.Flags().Changed(name) && len(list) == 0 {
 			return change, exit.Misuse("--%s is empty: give a list, or use --unrestricted", name)
 		}
@@ -53,6 +57,34 @@ func (f *restrictionFlags) change(cmd *cobra.Command) (change api.RestrictionCha
 	if _, err := fsm.ParseRestriction(change.Refs, change.Events); err != nil {
 		return change, exit.Misuse("--%w", err)
 	}
+	return change, nil
+}
+
+// secretFlags change the restriction of a secret.
+type secretFlags struct {
+	restrictionFlags
+	images []string
+}
+
+func (f *secretFlags) register(cmd *cobra.Command) {
+	f.restrictionFlags.register(cmd)
+	cmd.Flags().StringSliceVar(&f.images, "images", nil,
+		"allow only plugin steps with these images, such as plugins/s3:1.4; repeatable")
+	cmd.Flags().Lookup("unrestricted").Usage = "remove the existing limits, before --refs, --events and --images apply"
+}
+
+func (f *secretFlags) change(cmd *cobra.Command) (api.RestrictionChange, error) {
+	change, err := f.restrictionFlags.change(cmd)
+	if err != nil {
+		return change, err
+	}
+	if _, err := fsm.ParseImages(f.images); err != nil {
+		return change, exit.Misuse("--%w", err)
+	}
+	if f.unrestricted {
+		change.Images = []string{}
+	}
+	change.Images = append(change.Images, f.images...)
 	return change, nil
 }
 
@@ -76,14 +108,14 @@ func addEnvironmentFlag(cmd *cobra.Command) {
 
 func secretRestrict() *cobra.Command {
 	var r remote
-	var limits restrictionFlags
+	var limits secretFlags
 	cmd := &cobra.Command{
 		Use:   "restrict NAME",
 		Short: "Change which builds get a secret",
 		Long: `Change which builds get a secret, and keep its value. A flag that you omit
 keeps its setting.
 
-` + refsHelp,
+` + refsHelp + "\n\n" + imagesHelp,
 		Example: `narwhal secret restrict DEPLOY_TOKEN --repo acme/api --refs 'main,v*'
 narwhal secret restrict DEPLOY_TOKEN --repo acme/api --unrestricted`,
 		Args: cobra.ExactArgs(1),
@@ -99,8 +131,8 @@ narwhal secret restrict DEPLOY_TOKEN --repo acme/api --unrestricted`,
 			return keyErr
 		case err != nil:
 			return err
-		case change.Refs == nil && change.Events == nil:
-			return exit.Misuse("nothing to change: give --refs, --events or --unrestricted")
+		case change.Refs == nil && change.Events == nil && change.Images == nil:
+			return exit.Misuse("nothing to change: give --refs, --events, --images or --unrestricted")
 		}
 		if err := r.client.RestrictSecret(ctx, key, change); err != nil {
 			return err
@@ -127,6 +159,9 @@ func (r *remote) reportRestriction(ctx context.Context, key client.SecretKey) bo
 		return false
 	}
 	r.infof("secret %s is restricted to %s", key.Name, all[i].Restriction)
+	if !(*fsm.Restriction)(all[i].Restriction).Restricts() { // a restriction to images needs no verified commit
+		return true
+	}
 	if key.Repo == "" || fsm.IsGroup(key.Repo) {
 		r.infof("only repositories from `narwhal repo add` can get a restricted secret")
 	} else {

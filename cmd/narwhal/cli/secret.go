@@ -87,7 +87,7 @@ func (v *valueFlags) decode(cmd *cobra.Command) (string, error) {
 func secretSet() *cobra.Command {
 	var r remote
 	var v valueFlags
-	var limits restrictionFlags
+	var limits secretFlags
 	cmd := &cobra.Command{
 		Use:   "set NAME",
 		Short: "Create or replace a secret",
@@ -98,9 +98,10 @@ pipeline file receives it as an environment variable.
 Anyone who can push a branch can read a secret, unless you restrict it. If you
 replace a value, the secret keeps its restriction.
 
-` + refsHelp,
+` + refsHelp + "\n\n" + imagesHelp,
 		Example: `narwhal secret set DEPLOY_TOKEN --repo acme/api < token
 narwhal secret set NPM_TOKEN --repo acme/api --refs 'main,v*' --events push,tag
+narwhal secret set S3_KEY --repo acme/api --images plugins/s3 < key
 narwhal secret set DB_URL --repo acme/api --environment production < url
 pass show ci/chat | narwhal secret set CHAT_URL`,
 		Args: cobra.ExactArgs(1),

@@ -40,6 +40,14 @@ func main() {
 		}
 	case len(args) == 5 && args[0] == "supervise" && args[1] == "--builder":
 		os.Exit(supervise.BuilderContainer(context.Background(), args[3], args[4], os.Environ(), os.Stdin))
+	case len(args) == 5 && args[0] == "supervise" && args[1] == "--isolated":
+		os.Exit(supervise.IsolatedContainer(context.Background(), args[3], args[4], os.Environ(), os.Stdin))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--service":
+		fmt.Fprintln(os.Stderr, supervise.StartService(args[2], os.Environ(), os.Stdin))
+		os.Exit(1)
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--service-check":
+		fmt.Fprintln(os.Stderr, supervise.CheckService(args[2], os.Environ()))
+		os.Exit(1)
 	default:
 		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --chown | --satellite NAME] DIR")
 		os.Exit(2)

@@ -1,0 +1,25 @@
+package localrun
+
+import (
+	"context"
+	"os/exec"
+	"strings"
+)
+
+// parentCommit returns the SHA of the parent of the commit that is built, or "" if it has none.
+func (r *localRun) parentCommit(ctx context.Context) string {
+	rev := r.commit.SHA + "^"
+	if r.commit.Dirty { // the commit is on top of HEAD, and is not in the checkout
+		rev = "HEAD"
+	}
+	return r.git(ctx, "rev-parse", "--verify", "--quiet", rev)
+}
+
+// git returns the output of a query in the checkout, or "" if it has no result.
+func (r *localRun) git(ctx context.Context, args ...string) string {
+	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", r.commit.Root}, args...)...).Output()
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(out))
+}

@@ -1,0 +1,84 @@
+package supervise
+
+import (
+	"context"
+	"sync"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// stepEnd is the result of the step with the given index.
+type stepEnd struct {
+	step   int
+	result exitResult
+}
+
+// runSteps runs the steps. It returns the result of the first step that fails without allow_failure, if there is
+// one.
+func (r *run) runSteps(ctx context.Context) exitResult {
+	var (
+		graph     = newGraph(r.task.Steps)
+		results   = make(chan stepEnd)
+		workers   sync.WaitGroup
+		running   int
+		jobResult = exitResult{status: fsm.Passed}
+		reached   int // steps that were started or skipped before the job was stopped
+	)
+	cleanupCtx, release := r.cleanupContext(ctx)
+	defer release()
+	defer workers.Wait()
+	for {
+		var start, skip []int
+		if ctx.Err() == nil {
+			start, skip = graph.next()
+			reached += len(start) + len(skip)
+		} else if reached > 0 && cleanupCtx.Err() == nil {
+			start = graph.nextCleanup(context.Cause(ctx))
+		}
+		for _, i := range skip {
+			r.skipStep(i)
+		}
+		for _, i := range start {
+			failed := !passed(jobResult) || ctx.Err() != nil
+			workers.Go(func() { results <- stepEnd{i, r.runInContext(ctx, cleanupCtx, i, failed)} })
+		}
+		if running += len(start); running == 0 {
+			break
+		}
+		e := <-results
+		running--
+		graph.end(e.step, !passed(e.result) && !e.result.allowed)
+		jobResult = r.addResult(ctx, jobResult, e)
+	}
+	if passed(jobResult) && reached < len(r.task.Steps) {
+		return stoppedResult(ctx)
+	}
+	return jobResult
+}
+
+// runInContext runs step i in the context that stepContext selects. failed says whether the job has failed so far.
+func (r *run) runInContext(ctx, cleanupCtx context.Context, i int, failed bool) exitResult {
+	step := &r.task.Steps[i]
+	if step.Plugin != nil && failed {
+		step.Plugin.Failed = true
+	}
+	stepCtx, release := stepContext(ctx, cleanupCtx, step)
+	defer release()
+	return r.runStep(stepCtx, i)
+}
+
+// addResult returns the job's result after a step has ended. It names only the first failure; later ones are logged.
+func (r *run) addResult(ctx context.Context, job exitResult, e stepEnd) exitResult {
+	failed := !passed(e.result) && !e.result.allowed
+	isCleanup := ctx.Err() != nil && runsAfter(&r.task.Steps[e.step], context.Cause(ctx))
+	switch {
+	case isCleanup && passed(job): // a cleanup step cannot make a stopped job pass, or change the cause
+		job = stoppedResult(ctx)
+	case failed && passed(job):
+		return e.result
+	}
+	if failed && (ctx.Err() == nil || isCleanup) {
+		r.log.Printf("%s", e.result.message)
+	}
+	return job
+}

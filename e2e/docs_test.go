@@ -127,7 +127,8 @@ func TestDocsPipelines(t *testing.T) {
 		if len(file.Warnings) > 0 {
 			t.Errorf("%s: %v", name, file.Warnings)
 		}
-		if _, err := file.Plan(pipeline.Facts{Repo: "acme/api", Ref: "refs/heads/main", Branch: "main", Event: "push"}); err != nil {
+		push := pipeline.Facts{Repo: "acme/api", Commit: "2fd4e1c6", Ref: "refs/heads/main", Branch: "main", Event: "push"}
+		if _, err := file.Plan(push); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -10,7 +10,10 @@ import (
 
 // builderSyscalls are the system calls that buildah needs beyond Docker's default profile, to create a user namespace and
 // run an instruction in it. The builder has no capability that would let them succeed outside that namespace.
-var builderSyscalls = []string{"unshare", "mount", "umount2", "chroot", "pivot_root", "sethostname"}
+//
+// pivot_root is omitted on purpose. Without it buildah uses chroot. With it, buildah 1.39 changes the root, fails to
+// detach the old one, and then cannot run the instruction.
+var builderSyscalls = []string{"unshare", "mount", "umount2", "chroot", "sethostname"}
 
 // builderSeccomp returns the security option with the builder's seccomp profile.
 func builderSeccomp() (string, error) {

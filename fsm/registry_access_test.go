@@ -10,7 +10,7 @@ import (
 func newRegistryEnv(t *testing.T) trustEnv {
 	env := newTrustEnv(t)
 	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceOutputs}})
-	env.must(Command{ChangeSettings: &ChangeSettings{By: "ann", Set: []Setting{{Name: CapabilitiesSetting, Value: "image-build"}}}})
+	env.must(Command{ChangeSettings: &ChangeSettings{By: "ann", Set: []SettingValue{{Name: CapabilitiesSetting, Value: "image-build"}}}})
 	for _, secret := range []Secret{
 		{Repo: "acme/api", Name: RegistrySecret("docker.io"), Restriction: env.restriction("main")},
 		{Name: RegistrySecret("docker.io")},

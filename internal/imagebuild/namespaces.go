@@ -46,7 +46,7 @@ func namespaceAdvice(proc fs.FS) string {
 		return "run `sysctl kernel.unprivileged_userns_clone=1` on the node"
 	case confined:
 		return "the AppArmor profile " + profile + " forbids it; start narwhal with --builder-apparmor and a profile " +
-			"that allows userns, mount and pivot_root, or with --builder-apparmor unconfined"
+			"that allows userns, mount and umount, or with --builder-apparmor unconfined"
 	case read("sys/kernel/apparmor_restrict_unprivileged_userns") == "1":
 		return "AppArmor forbids it for unconfined programs; start narwhal with --builder-apparmor and a profile " +
 			"that allows userns, or run `sysctl kernel.apparmor_restrict_unprivileged_userns=0` on the node"

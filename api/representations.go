@@ -52,6 +52,9 @@ type Warning pipeline.Error
 // String formats w as file:line:column: message.
 func (w Warning) String() string { return pipeline.Error(w).Error() }
 
+// Included reports whether w is in an included file.
+func (w Warning) Included() bool { return pipeline.Error(w).Included() }
+
 // Job is the API representation of a job.
 type Job struct {
 	ID         fsm.JobID           `json:"id" example:"42.1"`

@@ -60,7 +60,11 @@ func detectNode(d dir) (job, bool) {
 			j.steps = append(j.steps, step{name: script, commands: []string{run + script}})
 		}
 	}
-	if len(j.steps) == 1 {
+	switch {
+	case len(j.steps) > 1:
+	case !d.hasMatch("test/*.*js", "test.*js", "*.test.*js", "*/*.test.*js", "*/*/*.test.*js"):
+		j.steps = append(j.steps, missingTests("package.json has no test script."))
+	default:
 		j.steps = append(j.steps, step{
 			name: "test", comment: "package.json has no test script, so Node finds the tests by file name.",
 			commands: []string{"node --test"},
@@ -149,7 +153,7 @@ func detectC(d dir) (job, bool) {
 		build.commands = []string{"make"}
 		target := d.find(makefile, `(?m)^(test|check)\s*:([^=]|$)`, "")
 		if target == "" {
-			j.steps = []step{build}
+			j.steps = []step{build, missingTests("The makefile has no test or check target.")}
 			return j, true
 		}
 		test.commands = []string{"make " + target}

@@ -15,9 +15,10 @@ import (
 	"strings"
 )
 
-// File returns a starter pipeline for the repository at root.
-func File(root fs.FS) []byte {
-	d := dir{root}
+// Recognizes reports whether File finds a project that it can build and test at root.
+func Recognizes(root fs.FS) bool { return len(detectJobs(dir{root})) > 0 }
+
+func detectJobs(d dir) []job {
 	var jobs []job
 	for _, detect := range []func(dir) (job, bool){detectGo, detectNode, detectPython, detectRust} {
 		if j, ok := detect(d); ok {
@@ -32,10 +33,24 @@ func File(root fs.FS) []byte {
 			}
 		}
 	}
+	return jobs
+}
+
+// missingTests returns a step that fails until the user replaces it, so that a build cannot pass without tests.
+func missingTests(reason string) step {
+	return step{
+		name: "test", comment: reason + " Replace these commands with the one that runs the tests.",
+		commands: []string{"echo add the test command to narwhal.yml >&2", "exit 1"},
+	}
+}
+
+// File returns a starter pipeline for the repository at root. If it finds no test command, the pipeline fails.
+func File(root fs.FS) []byte {
+	jobs := detectJobs(dir{root})
 	if len(jobs) == 0 {
 		jobs = []job{{
 			name: "build", image: "ubuntu:24.04", comment: "No known project type was found. Add your build and test commands.",
-			steps: []step{{name: "build", commands: []string{"echo put your command here"}}},
+			steps: []step{missingTests("No tests were found.")},
 		}}
 	}
 	var b strings.Builder

@@ -88,7 +88,7 @@ func importRepository(dir string, formats []importer.Format) (_ draft.Result, er
 	if len(found) > 1 {
 		var choices []string
 		for _, f := range found {
-			choices = append(choices, "--format "+f.Name)
+			choices = append(choices, "`narwhal import --format "+f.Name+"`")
 		}
 		return draft.Result{}, fmt.Errorf("the repository has files of several CI systems; choose one with %s",
 			strings.Join(choices, " or "))

@@ -13,7 +13,6 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/pipeline"
-	"github.com/codepr/narwhal/pipeline/sketch"
 )
 
 // FileNames are the names that a repository's pipeline file may have. The first that exists is read.
@@ -148,41 +147,4 @@ validation.`,
 			return err
 		},
 	}
-}
-
-func initCommand() *cobra.Command {
-	var force bool
-	var dir string
-	cmd := &cobra.Command{
-		Use:   "init",
-		Short: "Create a starter narwhal.yml",
-		Long: `Create a starter narwhal.yml for the project in the current directory. It
-detects Go, Node, Python, Rust, C and Make projects, and otherwise writes a
-plain shell job. Review the file, then try it with "narwhal run".`,
-		Example: `narwhal init`,
-		Args:    cobra.NoArgs,
-	}
-	cmd.Flags().BoolVar(&force, "force", false, "overwrite an existing pipeline file")
-	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "create the file in this `directory`")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		root, err := os.OpenRoot(dir)
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, root.Close()) }()
-		if source, err := pipeline.Find(localsource.Dir(dir), ""); err == nil && source.Dir != "" && !force {
-			return fmt.Errorf("%s has pipelines, which a new narwhal.yml would disable; use --force to create it", source.Name())
-		}
-		for _, name := range FileNames {
-			if _, err := root.Lstat(name); err == nil && !force {
-				return fmt.Errorf("%s already exists; use --force to overwrite it", name)
-			}
-		}
-		if err := root.WriteFile(FileNames[0], sketch.File(root.FS()), 0o644); err != nil {
-			return err
-		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: created %s; check it with `narwhal lint` and try it with `narwhal run`\n", FileNames[0])
-		return nil
-	}
-	return cmd
 }

@@ -22,14 +22,15 @@ type Result struct {
 
 // Render writes and lints a pipeline. sources are the names of the input files; there must be at least one.
 //
-// A job or top-level key that lint rejects becomes a comment and a problem. Render returns an error only if that does
-// not help, for example because there are too many jobs. It adds problems to p.
+// A job or top-level key that lint rejects becomes a comment and a problem. If that does not help, for
+// example because there are too many jobs, only the problems are written. Render changes p.
 func Render(p *Pipeline, sources []string) (Result, error) {
 	r := renderer{p: p, sources: sources, rejected: map[section]bool{}}
 	if len(p.Jobs) == 0 && len(p.Problems) == 0 {
 		p.Problem(r.start(), "the input has no jobs", "add a job that builds and tests the project")
 	}
-	for {
+	const maxRounds = 12 // lint reports 50 errors at a time
+	for round := 0; ; round++ {
 		data := r.write()
 		_, err := pipeline.Read("narwhal.yml", data, pipeline.Options{})
 		if err == nil {
@@ -39,10 +40,15 @@ func Render(p *Pipeline, sources []string) (Result, error) {
 		if !errors.As(err, &found) {
 			return Result{}, err
 		}
-		if !r.reject(found) {
-			return Result{}, Problem{r.start(), "the converted pipeline is not valid: " + found[0].Message,
-				"split or simplify the input"}
+		if round < maxRounds && r.reject(found) {
+			continue
 		}
+		invalid := Problem{r.start(), "the converted pipeline is not valid, so its jobs are left out: " + found[0].Message,
+			"split or simplify the input"}
+		if len(p.Jobs) == 0 {
+			return Result{}, invalid
+		}
+		*p = Pipeline{Report: Report{Problems: append([]Problem{invalid}, r.report().Problems...)}}
 	}
 }
 

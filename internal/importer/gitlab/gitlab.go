@@ -16,8 +16,8 @@ import (
 	"github.com/codepr/narwhal/internal/importer/source"
 )
 
-// maxJobs is the number of jobs after which the conversion stops. narwhal accepts 256.
-const maxJobs = 300
+// maxJobs is the number of jobs after which the conversion stops. narwhal accepts 256, and the output may have two more.
+const maxJobs = 254
 
 // Recognize reports whether a document looks like a GitLab CI file.
 func Recognize(doc *source.Node) bool {
@@ -54,12 +54,15 @@ func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
 		c.root = merge(c.root, doc)
 	}
 	for _, n := range c.globalKeys() {
-		if !strings.HasPrefix(n.Key, ".") && len(c.jobs) < maxJobs {
-			c.addJobs(n)
+		if strings.HasPrefix(n.Key, ".") {
+			continue
 		}
-	}
-	if len(c.jobs) >= maxJobs || c.budget < 0 {
-		return nil, draft.Problem{Pos: start, Cause: "the pipeline is too large", Fix: "split it; narwhal runs up to 256 jobs"}
+		if len(c.jobs) >= maxJobs || c.budget < 0 {
+			c.Problem(n.At(), "the pipeline is too large, so the jobs from "+draft.Quote(n.Key)+" on are left out",
+				"narwhal runs up to 256 jobs; remove some and import again")
+			break
+		}
+		c.addJobs(n)
 	}
 	var jobs []*draft.Job
 	for _, j := range c.jobs {

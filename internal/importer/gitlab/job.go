@@ -222,12 +222,12 @@ func (j *job) duration(n *source.Node) time.Duration {
 		return limit
 	}
 	var total float64
-	part := regexp.MustCompile(`(\d+(?:\.\d+)?)\s*([a-z]*?)s?\b(?:[\s,]|and)*|(\d+)([a-z])`)
+	part := regexp.MustCompile(`(\d+(?:\.\d+)?)\s*([a-z]*)(?:[\s,]|and)*`)
 	rest := part.ReplaceAllStringFunc(text, func(s string) string {
 		m := part.FindStringSubmatch(s)
-		count, err := strconv.ParseFloat(m[1]+m[3], 64)
-		unit, ok := units[m[2]+m[4]]
-		if total += count * float64(unit); err != nil || !ok {
+		count, err := strconv.ParseFloat(m[1], 64)
+		unit := cmp.Or(units[m[2]], units[strings.TrimSuffix(m[2], "s")])
+		if total += count * float64(unit); err != nil || unit == 0 {
 			return s
 		}
 		return ""

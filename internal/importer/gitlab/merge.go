@@ -135,7 +135,11 @@ func (c *converter) extend(r source.Reader, n *source.Node, depth int) *source.N
 
 // resolve returns a copy of n in which each !reference is replaced with its target.
 func (c *converter) resolve(r source.Reader, n *source.Node, depth int) *source.Node {
-	if c.budget--; n == nil || c.budget < 0 {
+	if n == nil {
+		return nil
+	}
+	if c.budget--; c.budget < 0 {
+		r.Problem(c.root.Pos, "the file is too large after expanding extends and !reference", "split it")
 		return n
 	}
 	out := *n

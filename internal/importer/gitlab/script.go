@@ -1,6 +1,7 @@
 package gitlab
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,8 +36,10 @@ func (j *job) define(name string, value draft.Text) {
 	})
 	secret, isRef := inShell.Name()
 	switch {
-	case !draft.IsVariableName(name):
-		j.Problem(j.definition(name).At(), draft.Quote(name)+" is not a valid name of a variable", "rename it")
+	case !draft.IsVariableName(name) || name == "CI" && value != "true":
+		j.Problem(cmp.Or(j.definition(name), j.node).At(), draft.Quote(name)+` is not a name that "env" can set`,
+			"rename it, or export it in a command")
+	case name == "CI": // narwhal sets it
 	case outside == nil:
 		j.out.Env.Set(name, value)
 	case isRef && draft.LooksSecret(secret):
@@ -122,7 +125,7 @@ func assignedVariables(script string) []string {
 				read = append(read, n.Param.Value)
 			}
 		case *syntax.Assign:
-			text := script[min(int(n.Pos().Offset()), len(script)):min(int(n.End().Offset()), len(script))]
+			text := source.ShellText(script, n)
 			if n.Name != nil && !n.Naked && !slices.Contains(read, n.Name.Value) &&
 				!strings.Contains(text, "$"+n.Name.Value) && !strings.Contains(text, "${"+n.Name.Value) {
 				names = append(names, n.Name.Value)

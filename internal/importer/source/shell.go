@@ -19,6 +19,12 @@ func ParseShell(script string) (*syntax.File, error) {
 	return syntax.NewParser().Parse(strings.NewReader(script), "")
 }
 
+// ShellText returns the text of a node of a parsed script.
+func ShellText(script string, n syntax.Node) string {
+	end := min(int(n.End().Offset()), len(script))
+	return script[min(int(n.Pos().Offset()), end):end]
+}
+
 // Identifier returns the letters, digits and underscores at the start of s.
 func Identifier(s string) string {
 	end := strings.IndexFunc(s, func(c rune) bool {

@@ -98,6 +98,9 @@ func (w *workflow) environment(n *source.Node) draft.Env {
 		default:
 			v.Value = w.text(item)
 		}
+		if v.Name == "CI" && v.Value != "true" {
+			w.Problem(item.At(), "narwhal overrides the variable CI", "export it in a command")
+		}
 		env.Put(v)
 	}
 	return env

@@ -21,6 +21,7 @@ const placeholder = "\uE000"
 // substitution is one ${…} in a file.
 type substitution struct {
 	at             draft.Pos
+	index          int    // distinguishes equal substitutions on one line
 	name, operator string // such as CI_COMMIT_SHA and :0:8
 }
 
@@ -46,7 +47,7 @@ func (all *substitutions) mask(f source.File) (source.File, error) {
 				if closed = end > 0; closed {
 					name := source.Identifier(line[len("${"):end])
 					b.WriteString(placeholder + strconv.Itoa(len(*all)) + placeholder)
-					*all, line = append(*all, substitution{at, name, line[len("${")+len(name) : end]}), line[end+1:]
+					*all, line = append(*all, substitution{at, len(*all), name, line[len("${")+len(name) : end]}), line[end+1:]
 					continue
 				}
 			}
@@ -92,7 +93,7 @@ func (all substitutions) unmask(s string) string {
 
 // text returns a scalar that is not a command.
 func (w *workflow) text(n *source.Node) draft.Text {
-	return w.substitutions.replace(w.moveWorkspace(w.String(n)), func(sub substitution) draft.Text {
+	return w.substitutions.replace(w.moveWorkspace(n), func(sub substitution) draft.Text {
 		value, known := w.variable(sub.at, sub.name)
 		if !known {
 			value = w.serverVariable(sub)
@@ -114,7 +115,7 @@ func (w *workflow) commands(n *source.Node) []draft.Text {
 	var scripts []string
 	for _, item := range n.Flat() {
 		w.defineVariablesIn(item)
-		if script := w.moveWorkspace(w.String(item)); strings.TrimSpace(script) != "" {
+		if script := w.moveWorkspace(item); strings.TrimSpace(script) != "" {
 			scripts = append(scripts, script)
 		}
 	}
@@ -155,15 +156,12 @@ func unexpandedParts(script string) (quoted, verbatim string) {
 	if err != nil {
 		return "", script
 	}
-	text := func(n syntax.Node) string {
-		return script[min(int(n.Pos().Offset()), len(script)):min(int(n.End().Offset()), len(script))]
-	}
 	syntax.Walk(file, func(n syntax.Node) bool {
 		switch n := n.(type) {
 		case *syntax.SglQuoted:
 			quoted += n.Value
 		case *syntax.Redirect:
-			if n.Hdoc != nil && strings.ContainsAny(text(n.Word), `'"\`) {
+			if n.Hdoc != nil && strings.ContainsAny(source.ShellText(script, n.Word), `'"\`) {
 				verbatim += n.Hdoc.Lit()
 			}
 		}

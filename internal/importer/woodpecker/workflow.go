@@ -63,6 +63,9 @@ func (c *converter) convert(name, title string, doc *source.Node, matrix draft.E
 	w.orderSteps()
 	w.shareVolumes()
 	w.chooseImage()
+	if len(w.steps) > 1 {
+		w.Note(doc.Pos, "steps with the same image share a container, so files outside the workspace persist between them")
+	}
 	w.trigger(f)
 	for _, n := range f.Rest() {
 		w.otherKey(n)
@@ -120,6 +123,7 @@ func (w *workflow) droneKeys(f *source.Fields) {
 	w.declareVolumes(f.Take("volumes"))
 	f.Ignore(`store the registry's credentials with "narwhal registry set"`, "image_pull_secrets")
 	f.Ignore("narwhal runs jobs on its own nodes", "pool", "tolerations", "metadata")
+	f.Ignore(`set the job's "resources" instead`, "resources")
 }
 
 // cloneStep converts the settings of the git plugin.
@@ -215,13 +219,14 @@ func (w *workflow) workspace(n *source.Node) {
 
 const droneWorkspace = "/drone/src"
 
-// moveWorkspace replaces the default path of Drone's workspace.
-func (w *workflow) moveWorkspace(s string) string {
-	if strings.Contains(s, "/woodpecker/src") {
-		w.Problem(w.doc.Pos, "a step names a path in /woodpecker/src", "use $CI_WORKSPACE or a relative path")
+// moveWorkspace returns a scalar, with the default path of Drone's workspace replaced.
+func (w *workflow) moveWorkspace(n *source.Node) string {
+	s := w.String(n)
+	if i := strings.Index(s, "/woodpecker/src"); i >= 0 {
+		w.Problem(n.PosAt(i), "a step names a path in /woodpecker/src", "use $CI_WORKSPACE or a relative path")
 	}
 	if w.modernDrone && strings.Contains(s, droneWorkspace) {
-		w.Note(w.doc.Pos, droneWorkspace+" is replaced with "+draft.Workspace)
+		w.Note(n.Pos, droneWorkspace+" is replaced with "+draft.Workspace)
 		return strings.ReplaceAll(s, droneWorkspace, draft.Workspace)
 	}
 	return s

@@ -2,6 +2,7 @@ package woodpecker
 
 import (
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/importer/condition"
@@ -269,10 +270,12 @@ func (w *workflow) containers(n *source.Node) []*source.Node {
 	return w.Entries(n)
 }
 
-// chooseImage gives the job the image of its first step with commands, so that it needs no other container.
+// chooseImage gives the job the image of its first step with commands, so that it needs no other container. An
+// image that depends on the build is not chosen, because it may exist only in the builds that run its step.
 func (w *workflow) chooseImage() {
+	dependsOnBuild := func(ref string) bool { return !strings.HasPrefix(ref, "matrix.") }
 	for _, s := range w.job.Steps {
-		if len(s.Commands) > 0 && w.job.Image == "" {
+		if len(s.Commands) > 0 && w.job.Image == "" && !slices.ContainsFunc(s.Image.Refs(), dependsOnBuild) {
 			w.job.Image = s.Image
 		}
 		if len(s.Commands) > 0 && s.Image == w.job.Image && s.Pull == "" {

@@ -58,7 +58,11 @@ func (j *job) caches(n *source.Node) {
 
 func (j *job) cacheKey(n *source.Node) draft.Text {
 	if !n.Is(source.Map) {
-		return cmp.Or(j.settle(n.At(), j.expand(n, j.keyVariable)), "default")
+		key := j.settle(n.At(), j.expand(n, j.keyVariable))
+		if key != "" && key.Map(draft.Lit, func(string) draft.Text { return "" }) == "" {
+			return "key-" + key // the variables may be empty, but a key must not be
+		}
+		return cmp.Or(key, "default")
 	}
 	f := j.Fields(n)
 	defer f.Close()

@@ -107,14 +107,23 @@ func (p policy) privileges(b *Build, j *Job) (all []*Restriction, privileged boo
 			all = append(all, secret.Restriction)
 		}
 	}
-	all = append(all, p.pushRestrictions(j)...)
-	if p.usesRestrictedCapability(j) {
+	all = append(all, p.pushRestrictions(b, j)...)
+	if p.usesRestrictedCapability(j) && p.whyRefused(protectedOnly, b) == "" {
 		all = append(all, protectedOnly)
 	}
-	if len(all) == 0 && !privileged || p.refusal(b, j) != "" {
+	if len(all) == 0 && !privileged || p.certainlyRefused(b, j) {
 		return nil, false
 	}
 	return all, true
+}
+
+// certainlyRefused reports whether a job is refused whatever the outputs of other jobs are. Outputs can change the
+// images and the skipped steps of a placeholder, but not its environment.
+func (p policy) certainlyRefused(b *Build, j *Job) bool {
+	if j.Spec.Deferred != nil {
+		return p.environmentRefusal(b, j) != ""
+	}
+	return p.refusal(b, j) != ""
 }
 
 // barredFromRefCache reports whether a build of a branch or tag must not write that ref's caches, because it has failed

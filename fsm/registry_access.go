@@ -5,12 +5,16 @@ package fsm
 import (
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // RegistryHosts returns the sorted hosts of all registries for which a repository has credentials.
-func (s *State) RegistryHosts(repo string) (hosts []string) {
+func (s *State) RegistryHosts(repo string) []string { return s.policy().registryHosts(repo) }
+
+func (p policy) registryHosts(repo string) (hosts []string) {
 	for _, scope := range SecretScopes(repo) {
-		each(s.secrets.Root(), nameKey(scope, RegistrySecret("")), func(secret *Secret) {
+		each(p.secrets, nameKey(scope, RegistrySecret("")), func(secret *Secret) {
 			hosts = append(hosts, strings.TrimPrefix(secret.Name, RegistrySecret("")))
 		})
 	}
@@ -18,14 +22,25 @@ func (s *State) RegistryHosts(repo string) (hosts []string) {
 	return slices.Compact(hosts)
 }
 
-// pushRestrictions returns the restrictions of the credentials that a job pushes images with.
-func (p policy) pushRestrictions(j *Job) (all []*Restriction) {
-	for _, host := range j.Spec.PushRegistries() {
-		if secret, ok := p.jobSecret(j, RegistrySecret(host)); ok && secret.Restriction.Restricts() {
+// pushRestrictions returns the restrictions under which a job of b, or a job that it adds, can push images.
+func (p policy) pushRestrictions(b *Build, j *Job) (all []*Restriction) {
+	hosts := j.Spec.PushRegistries()
+	if hasUnknownPushes(j.Spec) {
+		hosts = p.registryHosts(j.Repo)
+	}
+	for _, host := range hosts {
+		secret, ok := p.jobSecret(j, RegistrySecret(host))
+		if ok && secret.Restriction.Restricts() && p.whyRefused(secret.Restriction, b) == "" {
 			all = append(all, secret.Restriction)
 		}
 	}
 	return all
+}
+
+// hasUnknownPushes reports whether a job leads to image builds whose tags are not known yet.
+func hasUnknownPushes(spec *pipeline.Job) bool {
+	return spec.Deferred != nil && spec.BuildsImages() ||
+		spec.Generate != nil && slices.Contains(spec.Generate.Allow, string(pipeline.CapImageBuild))
 }
 
 // pushRefusal returns the rule that forbids one of a job's pushes, or "".

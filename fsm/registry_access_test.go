@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/pipeline"
@@ -66,5 +67,42 @@ func TestRestrictedPushLimitsShells(t *testing.T) {
 	b, j := env.plan(request(EventPush, mainRef, nil), atHead, imageJob("acme/api:1", true, ""))
 	if restrictions, privileged := env.policy().privileges(b, j); !privileged || len(restrictions) != 1 {
 		t.Errorf("the job has the restrictions %v, and privileged is %v", restrictions, privileged)
+	}
+}
+
+// The jobs that run first must already have the caches and shells of a privileged build, because their artifacts and
+// outputs reach the jobs that are added later.
+func TestPrivilegesOfJobsThatAreAddedLater(t *testing.T) {
+	deferred := func(steps ...pipeline.Step) pipeline.Job {
+		return pipeline.Job{Name: "later", Deferred: &pipeline.Deferred{Job: "later"}, Steps: steps}
+	}
+	unknownTags := pipeline.Step{Build: &pipeline.ImageBuild{Push: true}}
+	unknownImage := pipeline.Step{Plugin: &pipeline.Plugin{SecretSettings: map[string]string{"PLUGIN_KEY": "KEY"}}}
+	generator := pipeline.Job{Name: "generator", Generate: &pipeline.Generate{Allow: []string{"image-build"}}}
+	for name, c := range map[string]struct {
+		ref  string
+		job  pipeline.Job
+		want bool
+	}{
+		"tags from an output":              {mainRef, deferred(unknownTags), true},
+		"tags from an output, other ref":   {"refs/heads/fix", deferred(unknownTags), false},
+		"generated image build":            {mainRef, generator, true},
+		"generated image build, other ref": {"refs/heads/fix", generator, false},
+		"plugin image from an output":      {mainRef, deferred(unknownImage), true},
+		"step that an output may skip":     {mainRef, deferred(unknownTags, pipeline.Step{Secrets: []string{"TAGS"}}), true},
+		"no image build":                   {mainRef, deferred(pipeline.Step{}), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env := newRegistryEnv(t)
+			forPlugin, forTags := env.restriction("main"), setKey(env.restriction("v*"))
+			forPlugin.Images, forTags.SetSecret.Secret.Name = []string{"docker.io/plugins/s3"}, "TAGS"
+			env.must(setKey(forPlugin))
+			env.must(forTags)
+			c.job.Needs = []string{"first"}
+			b, first := env.plan(request(EventPush, c.ref, nil), atHead, pipeline.Job{Name: "first"}, c.job)
+			if got := env.ShellRestriction(b, first); strings.Contains(got, "job "+c.job.Name) != c.want {
+				t.Errorf("the restriction is %q", got)
+			}
+		})
 	}
 }

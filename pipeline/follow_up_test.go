@@ -221,6 +221,7 @@ var gains = map[string]string{
 	"services: [{name: s, image: s, env: {V: {from_secret: B}}}], " + endOfJob:       "secret B",
 	"steps: [{image: p, settings: {k: {from_secret: B}}}]}":                          "secret B",
 	"steps: [{build: {secrets: [B]}}]}":                                              "secret B",
+	"secrets: [A], " + endOfJob:                                                      "environment: staging",
 	"environment: production, " + endOfJob:                                           "environment production",
 	"docker: true, " + endOfJob:                                                      "uses docker",
 	"volumes: ['/srv:/x'], " + endOfJob:                                              "uses volumes=/srv,",
@@ -233,7 +234,8 @@ var gains = map[string]string{
 
 // TestGeneratedJobsGainNothing hides each job of gains among a random number of valid jobs.
 func TestGeneratedJobsGainNothing(t *testing.T) {
-	valid := []string{endOfJob, "secrets: [A], " + endOfJob, "matrix: {n: [1, 2]}, " + endOfJob, "steps: [{build: {}}]}", "when: {tag: v1}, " + endOfJob}
+	valid := []string{endOfJob, "secrets: [A], environment: staging, " + endOfJob, "matrix: {n: [1, 2]}, " + endOfJob,
+		"steps: [{build: {}}]}", "when: {tag: v1}, " + endOfJob}
 	for job, want := range gains {
 		for seed := range uint64(5) {
 			random := rand.New(rand.NewPCG(seed, 1))
@@ -248,6 +250,21 @@ func TestGeneratedJobsGainNothing(t *testing.T) {
 				t.Fatalf("%s, seed %d: got %v, want %q", job, seed, err, want)
 			}
 		}
+	}
+}
+
+func TestGeneratorDoesNotPassOnSecretsOfSkippedSteps(t *testing.T) {
+	p, err := planLast(t, `    generate: jobs.yml
+    secrets: [A]
+    steps:
+      - {command: "echo ${needs.a.outputs.v}", secrets: [B]}
+      - {command: x, secrets: [C], when: {event: tag}}
+`, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := p.Jobs[0].Generate.Secrets; !slices.Equal(got, []string{"A", "B"}) {
+		t.Errorf("generated jobs may use %q", got)
 	}
 }
 

@@ -58,7 +58,7 @@ func (r *reader) generatedPath(n *yaml.Node, keyPath string) string {
 // be nil. All its keys must have been read.
 func (r *reader) finishGenerate(job *Job, decl *jobDecl, parent *Generator) {
 	if g := job.Generate; g != nil {
-		g.Depth, g.Secrets, g.Environment = 1, job.SecretNames(), job.Environment
+		g.Depth, g.Secrets, g.Environment = 1, job.activeSecretNames(), job.Environment
 		g.Allow = sortedSet(append(g.Allow, Allowlist(nil).Missing(job)...))
 		if parent != nil {
 			g.Depth += parent.Generate.Depth
@@ -140,6 +140,11 @@ func (r *reader) checkGeneratedJob(job *Job, at *yaml.Node, g *Generator) {
 	}
 	if job.Environment != "" && job.Environment != g.Generate.Environment {
 		fail("has environment "+job.Environment, `set that job's "environment"`)
+	}
+	// Without the environment, a name could stand for a secret of the repository that the generator does not get.
+	if env := g.Generate.Environment; env != "" && job.Environment == "" && len(job.SecretNames()) > 0 {
+		r.errorf(at, `job %s has secrets, so it needs the environment of job %s, which generated it; add "environment: %s"`,
+			quote(job.Name), quote(g.Name), env)
 	}
 	if job.Clone.Merge && !g.Merged {
 		fail("has clone.merge", "set it in that job too")

@@ -19,7 +19,7 @@ type Generate struct {
 	File string `json:"file,omitempty"` // relative to the workspace
 	// Depth is the number of generated files that lead to this one, including itself.
 	Depth int `json:"depth,omitempty"`
-	// Secrets and Environment are those of the generating job.
+	// Secrets and Environment are those of the generating job, without the secrets of its skipped steps.
 	Secrets     []string `json:"secrets,omitempty"`
 	Environment string   `json:"environment,omitempty"`
 	// Allow lists the permissions of the generating job and those under "generate.allow", in the form of an Allowlist.

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -43,13 +44,16 @@ func (r *reader) env(n *yaml.Node) []*variable {
 				continue
 			}
 		}
-		if isBuiltIn(e.key) && !isCommitVariable(e.key) {
+		if isBuiltIn(e.key) && !isCommitVariable(e.key) && !slices.Contains(valueFileVariables, e.key) {
 			r.warnf(e.at, "env: %s is set by narwhal, so this value has no effect", e.key)
 		}
 		vs = append(vs, v)
 	}
 	return vs
 }
+
+// valueFileVariables name the files in which a step passes values on. Like the commit's variables, "env" overrides them.
+var valueFileVariables = []string{"NARWHAL_ENV", "NARWHAL_OUTPUT", "NARWHAL_SUMMARY"}
 
 // isBuiltIn reports whether narwhal sets the variable itself.
 func isBuiltIn(name string) bool {

@@ -298,10 +298,9 @@ func (sc *scope) checkParamRef(ref string) error {
 }
 
 // runtimeVariables lists the built-in variables that are not known until the job runs.
-var runtimeVariables = []string{
+var runtimeVariables = append([]string{
 	"NARWHAL_ATTEMPT", "NARWHAL_FENCE_TOKEN", "NARWHAL_JOB", "NARWHAL_JOB_NAME", "NARWHAL_NODE", "NARWHAL_NODE_ID", "NARWHAL_URL",
-	"NARWHAL_ENV", "NARWHAL_OUTPUT", "NARWHAL_SUMMARY",
-}
+}, valueFileVariables...)
 
 // unknownVariable returns the error for an undefined variable. If hint is set, the file's own variables are also
 // searched for a suggestion.

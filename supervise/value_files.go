@@ -115,6 +115,11 @@ func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step 
 	if err != nil {
 		return internalError("%v", err)
 	}
+	// Files written before these variables existed may define the same names, as in "NARWHAL_ENV: production".
+	fileEnv = slices.DeleteFunc(fileEnv, func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return lookupEnv(r.task.Env, name) != "" || lookupEnv(step.Env, name) != ""
+	})
 	withValues := *step
 	withValues.Env = slices.Concat(r.values.exportedTo(i), step.Env, fileEnv)
 	res := runner.runOnce(ctx, i, &withValues, secrets)

@@ -95,8 +95,9 @@ func (v *jobValues) reserved(name string) bool {
 func (v *jobValues) readOutputs(files valueFiles) (map[string]string, error) {
 	outputs, err := files.assignments(outputFileVariable, pipeline.CheckOutputName)
 	for _, name := range slices.Sorted(maps.Keys(outputs)) {
-		if v.mask.String(name) != name {
-			return nil, fmt.Errorf("$%s: the name of an output contains a secret", outputFileVariable)
+		// A secret that has an "=" can span the name and the value, and masking either by itself would miss it.
+		if !strings.HasPrefix(v.mask.String(name+"="+outputs[name]), name+"=") {
+			return nil, fmt.Errorf("$%s: the name of an output contains a secret or a part of one", outputFileVariable)
 		}
 		if masked := v.mask.String(outputs[name]); masked != outputs[name] {
 			v.logf("output %s contains a secret; other jobs receive it masked", name)

@@ -68,6 +68,27 @@ func TestOutputsAndSummary(t *testing.T) {
 	}
 }
 
+func TestSecretThatSpansNameAndValueIsNotAnOutput(t *testing.T) {
+	for _, secret := range []string{"czNjcmV0LXZhbHVlLQ==", "USER=deployer\nPASSWORD=s3cret-value"} {
+		j := newJob(t, `echo "$TOKEN" >>"$NARWHAL_OUTPUT"`)
+		j.task.SecretValues, j.task.Steps[0].Secrets = map[string]string{"TOKEN": secret}, []string{"TOKEN"}
+		o := j.run(t.Context())
+		if expect(t, o, fsm.Errored, fsm.CauseConfig, 0, "contains a secret"); o.Outputs != nil {
+			t.Errorf("outputs = %q", o.Outputs)
+		}
+	}
+}
+
+func TestEnvOverridesValueFileVariables(t *testing.T) {
+	j := newJob(t, `echo "$NARWHAL_ENV $NARWHAL_SUMMARY"; echo a=1 >>"$NARWHAL_OUTPUT"`)
+	j.task.Env = append(j.task.Env, "NARWHAL_ENV=production")
+	j.task.Steps[0].Env = []string{"NARWHAL_SUMMARY=short"}
+	o := j.run(t.Context())
+	if got := j.output(); got != "0 production short\n" || o.Outputs["a"] != "1" {
+		t.Errorf("output = %q, outputs = %q", got, o.Outputs)
+	}
+}
+
 func TestLongSummaryIsTruncated(t *testing.T) {
 	const write = `yes é | head -c 21000 >>"$NARWHAL_SUMMARY"`
 	o := newJob(t, write, write, write).run(t.Context())

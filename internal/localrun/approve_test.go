@@ -146,7 +146,7 @@ func TestRequestedJobIsApproved(t *testing.T) {
 		{"ship", []string{"test"}, "", "--approve test: not a manual job or step; valid names: gate, sign, ship, notify"},
 		{"", []string{"gate", "sign"}, "test skipped, gate, build, sign, ship skipped", ""},
 	} {
-		runs, reasons, err := resolveFile(t, manualJobsFile, localApprover{c.job, c.approved})
+		runs, reasons, err := resolveFile(t, manualJobsFile, localApprover{job: c.job, approved: c.approved})
 		got := strings.Join(runs, ", ")
 		if c.wantErr == "" && (err != nil || got != c.runs) || c.wantErr != "" && fmt.Sprint(err) != c.wantErr {
 			t.Errorf("job %q, approved %q: runs %s, error %v\n%s", c.job, c.approved, got, err, strings.Join(reasons, "\n"))

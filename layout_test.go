@@ -28,7 +28,7 @@ var mayImport = map[string]string{
 		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history internal/drill internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		internal/remoteexec internal/doctor internal/settings internal/storage runner
-		internal/importer internal/importer/draft internal/importer/github internal/importer/source
+		internal/importer internal/importer/draft internal/importer/source
 		internal/contexts internal/tlstrust junit internal/localsource`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",

@@ -34,6 +34,8 @@ type BuilderConfig struct {
 	AppArmor string // the name of a profile, or "unconfined"; empty for the engine's default
 	// InsecureRegistries lists the registries that may be reached over plain HTTP, as HOST or HOST:PORT.
 	InsecureRegistries []string
+	// RootsFile names a file of PEM certificates that build steps trust in addition to the system's. It may be empty.
+	RootsFile string
 }
 
 // Validate returns an error that names the flag of an invalid setting.
@@ -155,7 +157,7 @@ func (d *Docker) makeBuilder(c *containerSpec, t Task, i int) {
 }
 
 func (d *Docker) buildConfig(t Task, i int) *imagebuild.Config {
-	extraRoots, _ := os.ReadFile(os.Getenv("SSL_CERT_FILE")) // usually not set
+	extraRoots, _ := os.ReadFile(d.cfg.Builder.RootsFile) // usually not set
 	config := &imagebuild.Config{
 		Build: *t.Work.Spec.Steps[i].Build, Logins: make(map[string]imagebuild.Login), SignIn: d.cfg.SignIn,
 		Insecure: d.cfg.Builder.InsecureRegistries, Roots: cabundle.Join(cabundle.System(), extraRoots, []byte(t.Work.CABundle)),

@@ -63,10 +63,15 @@ func TestSnapshotOfVersion9IsRead(t *testing.T) {
 	restoreAndRun(t, "v9", "snapshot\nnotices\ntimeline 1\naudit")
 }
 
+// Snapshot version 10 is state version 9. This snapshot has trigger jobs and the builds that they started.
+func TestSnapshotOfVersion10IsRead(t *testing.T) {
+	restoreAndRun(t, "v10", "snapshot\ntimeline 1\naudit")
+}
+
 // A restored snapshot is written back byte for byte until the state version is raised, because it may be sent to an
 // older node.
 func TestSnapshotKeepsOldFormat(t *testing.T) {
-	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9"} {
+	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9", "v10"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
 		if err != nil {
 			t.Fatal(err)

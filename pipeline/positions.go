@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"gopkg.in/yaml.v3"
 )
@@ -18,9 +17,9 @@ type fileSet []*sourceFile
 type sourceFile struct {
 	name         string // for messages
 	data         []byte
-	lines        func() []string // splits data when a warning first needs it
-	base         int             // was added to the line numbers of the file's nodes
-	includedFrom string          // positions of the includes that lead to the file, innermost first; empty for a root file
+	lines        []string // data, split when a warning first needs it
+	base         int      // was added to the line numbers of the file's nodes
+	includedFrom string   // positions of the includes that lead to the file, innermost first; empty for a root file
 }
 
 // add appends a file, and moves the nodes of its tree to its range of line numbers.
@@ -30,7 +29,6 @@ func (s *fileSet) add(f *sourceFile, root *yaml.Node) {
 		f.base = last.base + len(last.data) + 2 // a file has at most one more line than bytes
 		shiftLines(root, f.base)
 	}
-	f.lines = sync.OnceValue(func() []string { return strings.Split(string(f.data), "\n") })
 	*s = append(*s, f)
 }
 
@@ -74,9 +72,11 @@ func (e Error) Included() bool { return strings.Contains(e.Message, includedNote
 
 // line returns the text of a line, without its line break.
 func (f *sourceFile) line(number int) (text string, ok bool) {
-	lines := f.lines()
-	if number > len(lines) {
+	if f.lines == nil {
+		f.lines = strings.Split(string(f.data), "\n")
+	}
+	if number > len(f.lines) {
 		return "", false
 	}
-	return strings.TrimSuffix(lines[number-1], "\r"), true
+	return strings.TrimSuffix(f.lines[number-1], "\r"), true
 }

@@ -3,6 +3,8 @@
 package main
 
 import (
+	"os"
+
 	"github.com/spf13/pflag"
 
 	"github.com/codepr/narwhal/executor"
@@ -10,10 +12,11 @@ import (
 
 // addBuilderFlags adds the flags for build steps, which a node and `narwhal run` share.
 func addBuilderFlags(f *pflag.FlagSet, c *executor.BuilderConfig) {
+	c.RootsFile = os.Getenv("SSL_CERT_FILE")
 	f.StringVar(&c.Image, "builder-image", executor.DefaultBuilderImage,
 		"`image` with buildah 1.28 or later, in which build steps run")
 	f.StringVar(&c.AppArmor, "builder-apparmor", "",
-		"AppArmor `profile` of the builder, or unconfined; Docker's default profile forbids image builds")
+		"`name` of the builder's AppArmor profile, or unconfined; Docker's default profile forbids image builds")
 	f.StringSliceVar(&c.InsecureRegistries, "insecure-registry", nil,
-		"let build steps reach the registry at this `host[:port]` over plain HTTP; repeatable")
+		"let build steps reach the registry at this `host` or host:port over plain HTTP; repeatable")
 }

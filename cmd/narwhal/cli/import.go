@@ -37,7 +37,7 @@ narwhal import .github/workflows/test.yml
 narwhal import --format gitlab ci/main.yml`,
 	}
 	cmd.Flags().StringVar(&format, "format", "",
-		"the `system` that the files are for: "+strings.Join(importer.Names(), ", ")+" (default: detected)")
+		"`name` of the CI system that the files are for: "+strings.Join(importer.Names(), ", ")+" (default: detected)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		formats, err := importFormats(format)
 		if err != nil {

@@ -22,7 +22,7 @@ func (s *Source) Register(f *pflag.FlagSet) {
 	f.StringVar(&s.path, "pipeline-path", "",
 		"`path` of the pipeline file or directory in the repository, like the setting of that name")
 	f.StringArrayVar(&s.clones, "include-repo", nil,
-		"read the included files of another repository from a local clone, as `name=directory`; repeatable")
+		"read the included files of another repository from a local clone, as `name=value` with the repository and the directory; repeatable")
 }
 
 // Parse returns the pipeline's path, which may be empty, and the directories of the clones by name.

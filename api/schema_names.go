@@ -16,6 +16,7 @@ var releasedSchemaNames = map[string]string{
 	"DeliveryResult":  "Answer",
 	"NodeUsage":       "NodeUse",
 	"PushResult":      "Pushed",
+	"RegistryChange":  "Credentials",
 	"TimelineEvent":   "Moment",
 	"UnreachableNode": "Unasked",
 }

@@ -51,7 +51,7 @@ func checkCall(t *testing.T, call string, known []string) string {
 	}
 	flags := options(t, command...)
 	for _, word := range words[len(command):] {
-		if word == "--" || word == "[--" { // the remaining arguments belong to another program
+		if word == "--" || word == "[--" || word == "|" { // the remaining arguments belong to another program
 			break
 		}
 		name, long := strings.CutPrefix(strings.Trim(word, "[],…"), "--")
@@ -106,6 +106,9 @@ func TestDocsPipelines(t *testing.T) {
 	counts := make(map[string]int)
 	for _, path := range append(docs, "../README.md") {
 		path = strings.TrimPrefix(path, "../")
+		if path == "docs/reuse.md" {
+			continue // its examples span several files; TestReuseDocs in package pipeline plans them
+		}
 		for i, m := range fence.FindAllStringSubmatch(document(t, path), -1) {
 			if m[1] == "yaml" {
 				counts[path]++

@@ -65,6 +65,8 @@ func LayerCaches(spec *pipeline.Job) (caches []Cache) {
 	return caches
 }
 
+func (d *Docker) builderConfig() *BuilderConfig { return cmp.Or(d.cfg.Builder, &BuilderConfig{}) }
+
 // withBuilder returns a copy of t whose build steps have the builder's image, and none of the job's container settings.
 func (d *Docker) withBuilder(t Task) Task {
 	if !t.Work.Spec.BuildsImages() {
@@ -74,7 +76,7 @@ func (d *Docker) withBuilder(t Task) Task {
 	spec.Steps = slices.Clone(spec.Steps)
 	for i := range spec.ImageBuilds() {
 		step := &spec.Steps[i]
-		step.Image, step.Container, step.Host = cmp.Or(d.cfg.Builder.Image, DefaultBuilderImage), nil, nil
+		step.Image, step.Container, step.Host = cmp.Or(d.builderConfig().Image, DefaultBuilderImage), nil, nil
 	}
 	t.Work.Spec = &spec
 	return t
@@ -157,10 +159,10 @@ func (d *Docker) makeBuilder(c *containerSpec, t Task, i int) {
 }
 
 func (d *Docker) buildConfig(t Task, i int) *imagebuild.Config {
-	extraRoots, _ := os.ReadFile(d.cfg.Builder.RootsFile) // usually not set
+	extraRoots, _ := os.ReadFile(d.builderConfig().RootsFile) // usually not set
 	config := &imagebuild.Config{
 		Build: *t.Work.Spec.Steps[i].Build, Logins: make(map[string]imagebuild.Login), SignIn: d.cfg.SignIn,
-		Insecure: d.cfg.Builder.InsecureRegistries, Roots: cabundle.Join(cabundle.System(), extraRoots, []byte(t.Work.CABundle)),
+		Insecure: d.builderConfig().InsecureRegistries, Roots: cabundle.Join(cabundle.System(), extraRoots, []byte(t.Work.CABundle)),
 	}
 	for host, c := range t.Registries {
 		if c.Username == IdentityTokenUser {
@@ -181,7 +183,7 @@ func (d *Docker) confineBuilder(host *container.HostConfig) error {
 	}
 	host.CapAdd = append(slices.Clone(host.CapAdd), "SETFCAP")
 	host.SecurityOpt = append(host.SecurityOpt, profile)
-	if name := d.cfg.Builder.AppArmor; name != "" {
+	if name := d.builderConfig().AppArmor; name != "" {
 		host.SecurityOpt = append(host.SecurityOpt, "apparmor="+name)
 	}
 	host.Tmpfs = map[string]string{imagebuild.MemoryDir: fmt.Sprintf("exec,suid,dev,mode=1777,size=%d", host.ShmSize)}

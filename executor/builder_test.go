@@ -42,7 +42,7 @@ type buildEnv struct {
 func newBuildEnv(t *testing.T, registry *registrytest.Distribution, insecure ...string) buildEnv {
 	return buildEnv{registry: registry, harness: newDocker(t, func(c *executor.DockerConfig) {
 		c.SignIn, c.PullPolicy = "narwhal registry set", executor.PullNever
-		c.Builder = executor.BuilderConfig{Image: *builderImage, InsecureRegistries: insecure}
+		c.Builder = &executor.BuilderConfig{Image: *builderImage, InsecureRegistries: insecure}
 	})}
 }
 

@@ -49,10 +49,10 @@ type DockerConfig struct {
 	// Standalone is set if there is no other node. An image that is missing under PullNever is
 	// then a permanent error.
 	Standalone bool
-	// Allow limits the host paths of volumes and devices.
-	Allow pipeline.Allowlist
-	// Builder configures the containers of build steps.
-	Builder BuilderConfig
+	// Allow limits the host paths of volumes and devices. nil allows none.
+	Allow *pipeline.Allowlist
+	// Builder configures the containers of build steps. nil selects the defaults.
+	Builder *BuilderConfig
 	// SecretDir is the tmpfs directory in which older releases stored secrets. It defaults to /run or /dev/shm. The
 	// executor only deletes leftover files there.
 	SecretDir string

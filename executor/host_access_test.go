@@ -23,7 +23,7 @@ func newWithVolumes(t *testing.T) (h *harness, root string) {
 	}
 	return newDocker(t, func(c *executor.DockerConfig) {
 		c.Dir = filepath.Join(root, "node/state")
-		c.Allow = pipeline.Allowlist{"volumes=" + root + "/cache", "volumes=" + root + "/data:ro", "volumes=" + root + "/node"}
+		c.Allow = &pipeline.Allowlist{"volumes=" + root + "/cache", "volumes=" + root + "/data:ro", "volumes=" + root + "/node"}
 	}), root
 }
 
@@ -99,7 +99,7 @@ func TestVolumeWaitsForAJobThatCanReplaceIt(t *testing.T) {
 func TestDevices(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t, func(c *executor.DockerConfig) {
-		c.Allow = pipeline.Allowlist{"devices=/dev/fuse", "devices=/dev/absent"}
+		c.Allow = &pipeline.Allowlist{"devices=/dev/fuse", "devices=/dev/absent"}
 	})
 	task := h.task(t, "test ! -e /dev/fuse", "exec 3</dev/fuse")
 	task.Work.Spec.Steps[1].Host = &pipeline.HostAccess{Devices: []string{"/dev/fuse"}}

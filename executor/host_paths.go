@@ -6,6 +6,7 @@ package executor
 // the path with a symbolic link after the check. An attempt therefore does not start while such a job runs.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -215,7 +216,7 @@ func (d *Docker) resolveAllowed(need pipeline.Permission) (path string, err erro
 	if need.Path, err = resolvePath(name); err != nil {
 		return "", accessError(fsm.CauseEngine, "%s: %v", need.Capability, err)
 	}
-	for _, p := range d.cfg.Allow.Permissions() {
+	for _, p := range cmp.Or(d.cfg.Allow, &pipeline.Allowlist{}).Permissions() {
 		if p.Capability != need.Capability {
 			continue
 		}

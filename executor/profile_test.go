@@ -101,7 +101,7 @@ func TestProcessExecutorRejectsContainerSettings(t *testing.T) {
 func TestWarmContainerIsNotUsedForAnotherProfile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	h := newPrimedWarm(t, func(c *executor.DockerConfig) { c.Allow = pipeline.Allowlist{"volumes=" + dir} })
+	h := newPrimedWarm(t, func(c *executor.DockerConfig) { c.Allow = &pipeline.Allowlist{"volumes=" + dir} })
 	waitForIdleContainer(t, engineClient(t), h.node)
 	for output, job := range map[string]pipeline.Job{
 		"1000\n":        {Container: &pipeline.Container{User: "1000"}},

@@ -187,24 +187,27 @@ func (r *registries) tryUpload(ctx context.Context, repository name.Repository) 
 	if err != nil {
 		return err
 	}
-	send := func(method, url string) (*http.Response, error) {
+	send := func(method, url string) (location string, err error) {
 		req, err := http.NewRequestWithContext(ctx, method, url, nil)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
 		resp, err := client.Do(req)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
 		defer func() { _ = resp.Body.Close() }()
-		return resp, transport.CheckError(resp, http.StatusAccepted, http.StatusCreated)
+		if upload, err := resp.Location(); err == nil {
+			location = upload.String()
+		}
+		return location, transport.CheckError(resp, http.StatusAccepted, http.StatusCreated)
 	}
-	resp, err := send(http.MethodPost, urlOf(repository, "blobs/uploads/"))
+	upload, err := send(http.MethodPost, urlOf(repository, "blobs/uploads/"))
 	if err != nil {
 		return err
 	}
-	if upload, err := resp.Location(); err == nil {
-		_, _ = send(http.MethodDelete, upload.String()) // some registries only let unfinished uploads expire
+	if upload != "" {
+		_, _ = send(http.MethodDelete, upload) // some registries only let unfinished uploads expire
 	}
 	return nil
 }

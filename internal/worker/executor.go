@@ -63,7 +63,8 @@ func newExecutor(
 	}
 	return executor.NewDocker(executor.DockerConfig{
 		Node: id, Binary: e.Binary, Grace: cfg.StopGrace, LogLimit: node.LogLimit, Pids: e.MaxProcesses,
-		Host: e.Host, Cluster: node.Identity.ClusterID, Dir: node.DataDir, Standalone: e.Standalone, Builder: e.Builder, Allow: cfg.Allow,
+		Host: e.Host, Cluster: node.Identity.ClusterID, Dir: node.DataDir, Standalone: e.Standalone,
+		Builder: &e.Builder, Allow: &cfg.Allow,
 		PullPolicy: e.Pull, SignIn: cmp.Or(e.LoginCommand, "narwhal registry set"), ServicePool: e.Networks,
 		Warm: e.WarmContainers, WarmDir: filepath.Join(node.DataDir, "warm"), Offer: capacity, Tracer: tracer,
 	}, log)

@@ -11,8 +11,6 @@ import (
 	"github.com/codepr/narwhal/internal/importer/draft"
 )
 
-const computeFix = "compute the value in a command"
-
 // result is the outcome of an evaluation for one combination of the matrix.
 type result struct {
 	choices

@@ -141,14 +141,6 @@ func (s *scope) expand(n *source.Node, value func(draft.Pos, string) draft.Text)
 // text returns a scalar that no shell reads, with its variables expanded.
 func (s *scope) text(n *source.Node) draft.Text { return s.settle(n.At(), s.expand(n, s.value)) }
 
-func (s *scope) texts(n *source.Node) []draft.Text {
-	var all []draft.Text
-	for _, item := range n.Flat() {
-		all = append(all, s.text(item))
-	}
-	return all
-}
-
 // settle replaces the references to the project's variables with narwhal's repository variables.
 func (s *scope) settle(at draft.Pos, t draft.Text) draft.Text {
 	return t.Map(draft.Lit, func(ref string) draft.Text {

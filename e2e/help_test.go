@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -43,10 +44,7 @@ var (
 // options returns a command's flags by name, except --help.
 func options(t *testing.T, command ...string) map[string]option {
 	t.Helper()
-	out, _, code := cli(t, nil, append(slices.Clone(command), "--help")...)
-	if code != 0 {
-		t.Fatalf("narwhal %s --help: exit status %d", strings.Join(command, " "), code)
-	}
+	out := helpText(t, command...)
 	found := make(map[string]option)
 	for line := range strings.Lines(out) {
 		m := helpFlag.FindStringSubmatch(strings.TrimRight(line, "\n"))
@@ -84,7 +82,7 @@ func commands(t *testing.T) []string {
 
 func subcommands(t *testing.T, command ...string) (found []string) {
 	t.Helper()
-	out, _, _ := cli(t, nil, append(slices.Clone(command), "--help")...)
+	out := helpText(t, command...)
 	for section := range strings.SplitSeq(out, "\n\n") {
 		title, list, _ := strings.Cut(section, "\n")
 		if !strings.HasSuffix(strings.ToLower(title), " commands:") {
@@ -161,4 +159,21 @@ func TestInvalidVariables(t *testing.T) {
 			}
 		}
 	}
+}
+
+// helpTexts caches the output of --help by command, because the manual has hundreds of command lines.
+var helpTexts sync.Map
+
+func helpText(t *testing.T, command ...string) string {
+	t.Helper()
+	name := strings.Join(command, " ")
+	if out, ok := helpTexts.Load(name); ok {
+		return out.(string)
+	}
+	out, _, code := cli(t, nil, append(slices.Clone(command), "--help")...)
+	if code != 0 {
+		t.Fatalf("narwhal %s --help: exit status %d", name, code)
+	}
+	helpTexts.Store(name, out)
+	return out
 }

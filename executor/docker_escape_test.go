@@ -239,12 +239,13 @@ func TestEscapeSupervisor(t *testing.T) {
 }
 
 // TestEscapeSecretLeftovers checks that delivering secrets leaves nothing that a step could use: no values, no
-// socket and no writable tmpfs file.
+// socket and no writable tmpfs file. The step's own files, such as $NARWHAL_OUTPUT, are expected.
 func TestEscapeSecretLeftovers(t *testing.T) {
 	t.Parallel()
 	secretDir := t.TempDir()
 	h := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = secretDir })
-	task := h.task(t, `if [ -e /narwhal/job/secrets ] || ls /narwhal/job/sock | grep -v control.sock || grep /narwhal/job/secrets /proc/mounts`+reportEscape+`
+	task := h.task(t, `if [ -e /narwhal/job/secrets ] || ls /narwhal/job/sock | grep -vxE 'control.sock|step-1.(env|output|summary)' ||
+		grep /narwhal/job/secrets /proc/mounts`+reportEscape+`
 		[ -z "$TOKEN" ] && echo not mine; echo up; while [ ! -e go ]; do sleep 0.05; done`)
 	task.Work.Spec.Steps[0].Secrets = nil
 	task.Secrets = map[string]string{"TOKEN": "s3cr3t-t0k3n"}

@@ -8,8 +8,9 @@ import (
 )
 
 func stepsPassValues(t *testing.T, h *harness) {
-	task := h.task(t, `echo A=1 >>"$NARWHAL_ENV"`, `echo "a=$A" >>"$NARWHAL_OUTPUT"; echo done >>"$NARWHAL_SUMMARY"`)
-	task.Work.Spec.Steps[0].Env = map[string]string{"NARWHAL_ENV": "/dev/null"}
+	task := h.task(t, `echo A=1 >>"$NARWHAL_ENV"`, `echo "a=$A" >>"$NARWHAL_OUTPUT"; echo done >>"$NARWHAL_SUMMARY"`,
+		`test "$NARWHAL_ENV" = production`) // a file's own variable of that name keeps its value
+	task.Work.Spec.Steps[2].Env = map[string]string{"NARWHAL_ENV": "production"}
 	o := h.run(t, task)
 	if expect(t, o, fsm.Passed, "", ""); o.Outputs["a"] != "1" || o.Summary != "done" {
 		t.Errorf("outputs = %q, summary = %q", o.Outputs, o.Summary)

@@ -278,7 +278,8 @@ func copyAll(ctx context.Context, w io.Writer, r io.Reader, size int64) error {
 }
 
 func (e *Entry) header() *tar.Header {
-	h := &tar.Header{Name: e.Path, Mode: int64(e.Mode & modeBits), ModTime: e.ModTime, Linkname: e.Link}
+	modTime := e.ModTime.Truncate(time.Second) // package tar would round it, possibly into the future
+	h := &tar.Header{Name: e.Path, Mode: int64(e.Mode & modeBits), ModTime: modTime, Linkname: e.Link}
 	if e.Subsets != "" {
 		h.PAXRecords = map[string]string{subsetsRecord: subsetsPrefix + e.Subsets}
 	}

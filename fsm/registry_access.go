@@ -39,8 +39,7 @@ func (p policy) pushRestrictions(b *Build, j *Job) (all []*Restriction) {
 
 // hasUnknownPushes reports whether a job leads to image builds whose tags are not known yet.
 func hasUnknownPushes(spec *pipeline.Job) bool {
-	return spec.Deferred != nil && spec.BuildsImages() ||
-		spec.Generate != nil && slices.Contains(spec.Generate.Allow, string(pipeline.CapImageBuild))
+	return spec.Deferred != nil && spec.BuildsImages() || spec.Generate.AllowsPushes()
 }
 
 // pushRefusal returns the rule that forbids one of a job's pushes, or "".

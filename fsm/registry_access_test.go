@@ -78,7 +78,7 @@ func TestPrivilegesOfJobsThatAreAddedLater(t *testing.T) {
 	}
 	unknownTags := pipeline.Step{Build: &pipeline.ImageBuild{Push: true}}
 	unknownImage := pipeline.Step{Plugin: &pipeline.Plugin{SecretSettings: map[string]string{"PLUGIN_KEY": "KEY"}}}
-	generator := pipeline.Job{Name: "generator", Generate: &pipeline.Generate{Allow: []string{"image-build"}}}
+	generator := pipeline.Job{Name: "generator", Generate: &pipeline.Generate{Allow: []string{"image-build", "image-push"}}}
 	for name, c := range map[string]struct {
 		ref  string
 		job  pipeline.Job

@@ -216,20 +216,25 @@ const endOfJob = "steps: [{command: x}]}"
 
 // gains holds jobs that use something that testGenerate does not allow, and the text that their error must have.
 var gains = map[string]string{
-	"secrets: [B], " + endOfJob:                                                      "secret B",
-	"env: {V: {from_secret: B}}, " + endOfJob:                                        "secret B",
-	"services: [{name: s, image: s, env: {V: {from_secret: B}}}], " + endOfJob:       "secret B",
-	"steps: [{image: p, settings: {k: {from_secret: B}}}]}":                          "secret B",
-	"steps: [{build: {secrets: [B]}}]}":                                              "secret B",
-	"secrets: [A], " + endOfJob:                                                      "environment: staging",
-	"environment: production, " + endOfJob:                                           "environment production",
-	"docker: true, " + endOfJob:                                                      "uses docker",
-	"volumes: ['/srv:/x'], " + endOfJob:                                              "uses volumes=/srv,",
-	"steps: [{command: x, image: i, privileged: true}]}":                             "uses privileged",
-	"generate: {file: j.yml, allow: [gpus]}, " + endOfJob:                            "uses gpus",
-	"generate: {file: j.yml, allow: [trigger]}, " + endOfJob:                         "uses trigger",
-	"trigger: {repo: acme/deploy}}":                                                  "uses trigger",
-	"needs: [ok], matrix: '${needs.ok.outputs.m}', devices: [/dev/kvm], " + endOfJob: "uses devices=/dev/kvm",
+	"secrets: [B], " + endOfJob:                                                       "secret B",
+	"env: {V: {from_secret: B}}, " + endOfJob:                                         "secret B",
+	"services: [{name: s, image: s, env: {V: {from_secret: B}}}], " + endOfJob:        "secret B",
+	"steps: [{image: p, settings: {k: {from_secret: B}}}]}":                           "secret B",
+	"steps: [{build: {secrets: [B]}}]}":                                               "secret B",
+	"secrets: [A], " + endOfJob:                                                       "environment: staging",
+	"environment: production, " + endOfJob:                                            "environment production",
+	"docker: true, " + endOfJob:                                                       "uses docker",
+	"volumes: ['/srv:/x'], " + endOfJob:                                               "uses volumes=/srv,",
+	"steps: [{command: x, image: i, privileged: true}]}":                              "uses privileged",
+	"generate: {file: j.yml, allow: [gpus]}, " + endOfJob:                             "uses gpus",
+	"generate: {file: j.yml, allow: [trigger]}, " + endOfJob:                          "uses trigger",
+	"trigger: {repo: acme/deploy}}":                                                   "uses trigger",
+	"labels: {node: builder}, " + endOfJob:                                            "uses labels",
+	"concurrency: {group: main, cancel_in_progress: true}, " + endOfJob:               "uses concurrency",
+	"steps: [{build: {tags: [acme/api], push: true}}]}":                               "uses image-push",
+	"generate: {file: j.yml, allow: [labels]}, " + endOfJob:                           "uses labels",
+	"generate: j.yml, services: [{name: s, image: s, privileged: true}], " + endOfJob: "uses privileged",
+	"needs: [ok], matrix: '${needs.ok.outputs.m}', devices: [/dev/kvm], " + endOfJob:  "uses devices=/dev/kvm",
 }
 
 // TestGeneratedJobsGainNothing hides each job of gains among a random number of valid jobs.
@@ -268,6 +273,32 @@ func TestGeneratorDoesNotPassOnSecretsOfSkippedSteps(t *testing.T) {
 	}
 }
 
+func TestGeneratorPassesOnOnlyTheAccessOfItsCommands(t *testing.T) {
+	p, err := planLast(t, `    generate: jobs.yml
+    devices: [/dev/kvm]
+    services: [{name: s, image: s, privileged: true, env: {V: {from_secret: SERVICE}}}]
+    steps:
+      - {command: "echo ${needs.a.outputs.v}", env: {V: {from_secret: A}}}
+      - {image: p, docker: true, settings: {key: {from_secret: PLUGIN}}}
+      - build: {secrets: [BUILD], tags: [acme/api], push: true}
+`, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if g := p.Jobs[0].Generate; !slices.Equal(g.Secrets, []string{"A"}) || !slices.Equal(g.Allow, []string{"devices=/dev/kvm"}) {
+		t.Errorf("generated jobs may use %q and %q", g.Secrets, g.Allow)
+	}
+}
+
+func TestGenerateAllow(t *testing.T) {
+	generate := Generate{File: "jobs.yml", Allow: []string{"concurrency", "image-build", "image-push", "labels"}}
+	p, err := planGenerated(generate, `jobs:
+  a: {labels: {node: builder}, concurrency: own, steps: [{build: {tags: [acme/api], push: true}}]}`)
+	if err != nil || p.Jobs[0].Labels["node"] != "builder" || p.Jobs[0].Concurrency.Group != "own" {
+		t.Errorf("got %v, %v", p, err)
+	}
+}
+
 func FuzzGeneratedFile(f *testing.F) {
 	for job := range gains {
 		f.Add("jobs:\n  ok: {" + endOfJob + "\n  a: {" + job)
@@ -276,6 +307,7 @@ func FuzzGeneratedFile(f *testing.F) {
 		p, _ := planGenerated(testGenerate, text)
 		for _, j := range p.Jobs {
 			if !strings.HasPrefix(j.Name, "g/") || j.Trigger != nil || Allowlist(testGenerate.Allow).Missing(&j) != nil ||
+				len(j.Labels)+len(j.PushRegistries()) > 0 || j.Concurrency.Group != "all" ||
 				slices.ContainsFunc(j.SecretNames(), func(name string) bool { return name != "A" }) ||
 				j.Environment != "" && j.Environment != "staging" {
 				t.Fatalf("accepted\n%s", p)

@@ -10,16 +10,13 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-const (
-	// maxGenerateDepth limits how often a generated job can generate jobs in turn.
-	maxGenerateDepth = 3
-	// allowTrigger is the entry of "generate.allow" that permits trigger jobs.
-	allowTrigger = "trigger"
-)
+// maxGenerateDepth limits how often a generated job can generate jobs in turn.
+const maxGenerateDepth = 3
 
 var generateSection = &section{id: "generate", where: `in "generate"`, required: []string{"file"}, fields: []field{
 	{"file", text, "The pipeline file that the steps write, relative to the workspace."},
-	{"allow", texts, "Capabilities that the generated jobs may use although this job does not, as for --allow, or trigger."},
+	{"allow", texts, "Further access for the generated jobs: capabilities as for --allow, " +
+		"concurrency, image-push, labels or trigger."},
 }}
 
 // generate reads a path, or a map with "file" and "allow".
@@ -37,8 +34,8 @@ func (r *reader) generate(n *yaml.Node) *Generate {
 			continue
 		}
 		for _, s := range r.names(e.value, "generate.allow") {
-			if _, err := ParsePermission(s.text); err != nil && s.text != allowTrigger {
-				r.errorf(s.at, "generate.allow: %v", err)
+			if _, err := ParsePermission(s.text); err != nil && !slices.Contains(generateOptions, s.text) {
+				r.errorf(s.at, "generate.allow: %v; other valid entries: %s", err, strings.Join(generateOptions, ", "))
 			}
 			g.Allow = append(g.Allow, s.text)
 		}
@@ -52,21 +49,6 @@ func (r *reader) generatedPath(n *yaml.Node, keyPath string) string {
 		r.errorf(n, "%s: %s: expected a file path relative to the workspace", keyPath, quote(name))
 	}
 	return name
-}
-
-// finishGenerate records what the jobs that job generates may use, and checks job against its own generator, which may
-// be nil. All its keys must have been read.
-func (r *reader) finishGenerate(job *Job, decl *jobDecl, parent *Generator) {
-	if g := job.Generate; g != nil {
-		g.Depth, g.Secrets, g.Environment = 1, job.activeSecretNames(), job.Environment
-		g.Allow = sortedSet(append(g.Allow, Allowlist(nil).Missing(job)...))
-		if parent != nil {
-			g.Depth += parent.Generate.Depth
-		}
-	}
-	if parent != nil {
-		r.checkGeneratedJob(job, decl.entry.at, parent)
-	}
 }
 
 // String describes the file and the capabilities of its jobs. g may be nil.
@@ -83,13 +65,15 @@ type Generator struct {
 	Pipeline string   `json:"pipeline,omitempty"`
 	Generate Generate `json:"generate"`
 	Source   []byte   `json:"source"` // from PackGenerated
+	// Labels are those of the job. The generated jobs inherit them.
+	Labels map[string]string `json:"labels,omitempty"`
 	// Concurrency is the build-level group of the job, if it has one. The generated jobs stay in it.
 	Concurrency *Concurrency `json:"concurrency,omitempty"`
 	Merged      bool         `json:"merged,omitempty"` // the build has a merge commit
 }
 
 // ReadGenerated is like ReadWithVariables for the file that g wrote. The file may have no jobs. Plan names the jobs
-// after g, and rejects those that use a secret, an environment or a capability that g does not have.
+// after g, and rejects those that exceed the limits in g.Generate.
 func ReadGenerated(g *Generator, opts Options, variables map[string]string) (*File, error) {
 	data, err := UnpackGenerated(g.Source)
 	if err != nil {
@@ -126,51 +110,6 @@ func (r *reader) checkGeneratedKeys(root *yaml.Node) (empty bool) {
 		}
 	}
 	return empty && !hasEntry(all, "steps")
-}
-
-// checkGeneratedJob reports everything that a generated job uses and its generator does not have.
-func (r *reader) checkGeneratedJob(job *Job, at *yaml.Node, g *Generator) {
-	fail := func(problem, fix string) {
-		r.errorf(at, "job %s %s, but job %s, which generated it, does not; %s", quote(job.Name), problem, quote(g.Name), fix)
-	}
-	for _, name := range job.SecretNames() {
-		if !slices.Contains(g.Generate.Secrets, name) {
-			fail("has secret "+name, `list it under that job's "secrets"`)
-		}
-	}
-	if job.Environment != "" && job.Environment != g.Generate.Environment {
-		fail("has environment "+job.Environment, `set that job's "environment"`)
-	}
-	// Without the environment, a name could stand for a secret of the repository that the generator does not get.
-	if env := g.Generate.Environment; env != "" && job.Environment == "" && len(job.SecretNames()) > 0 {
-		r.errorf(at, `job %s has secrets, so it needs the environment of job %s, which generated it; add "environment: %s"`,
-			quote(job.Name), quote(g.Name), env)
-	}
-	if job.Clone.Merge && !g.Merged {
-		fail("has clone.merge", "set it in that job too")
-	}
-	for _, missing := range missingPermissions(job, g.Generate.Allow) {
-		fail("uses "+missing, `add it to that job's "generate.allow"`)
-	}
-	if job.Generate != nil && job.Generate.Depth > maxGenerateDepth {
-		r.errorf(at, "job %s: generated files are nested more than %d levels deep", quote(job.Name), maxGenerateDepth)
-	}
-}
-
-// missingPermissions returns the entries that allowed lacks for a job and for the jobs that it may generate.
-func missingPermissions(job *Job, allowed Allowlist) Allowlist {
-	needs := Allowlist(nil).Missing(job)
-	if job.Generate != nil {
-		needs = slices.Clone(job.Generate.Allow) // includes the job's own
-	}
-	if job.Trigger != nil {
-		needs = append(needs, allowTrigger)
-	}
-	return slices.DeleteFunc(needs, func(entry string) bool {
-		need, err := ParsePermission(entry)
-		covers := func(p Permission) bool { return p.Covers(need) }
-		return slices.Contains(allowed, entry) || err == nil && slices.ContainsFunc(allowed.Permissions(), covers)
-	})
 }
 
 // adopt prefixes the names of generated jobs with the generator's, which makes them unique in the build.

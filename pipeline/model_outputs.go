@@ -14,15 +14,14 @@ type Deferred struct {
 	Outputs []string `json:"outputs,omitempty"`
 }
 
-// Generate describes a pipeline file that a job writes, and limits what the jobs in that file may use.
+// Generate describes a pipeline file that a job writes, and limits the access of the jobs in that file.
 type Generate struct {
 	File string `json:"file,omitempty"` // relative to the workspace
 	// Depth is the number of generated files that lead to this one, including itself.
 	Depth int `json:"depth,omitempty"`
-	// Secrets and Environment are those of the generating job, without the secrets of its skipped steps.
+	// Secrets and Environment are those of the generating job's command steps that are not skipped.
 	Secrets     []string `json:"secrets,omitempty"`
 	Environment string   `json:"environment,omitempty"`
-	// Allow lists the permissions of the generating job and those under "generate.allow", in the form of an Allowlist.
-	// It may also have "trigger".
+	// Allow lists the permissions of those steps, in the form of an Allowlist, and the entries of "generate.allow".
 	Allow []string `json:"allow,omitempty"`
 }

@@ -92,17 +92,6 @@ func (j *Job) SecretNames() []string {
 	return sortedSet(names)
 }
 
-// activeSecretNames is like SecretNames, but ignores the steps that are skipped.
-func (j *Job) activeSecretNames() []string {
-	names := j.SharedSecretNames()
-	for i := range j.Steps {
-		if step := &j.Steps[i]; step.Skip == "" {
-			names = append(names, step.SecretNames()...)
-		}
-	}
-	return sortedSet(names)
-}
-
 // SharedSecretNames returns the sorted, distinct names of the secrets that the job uses outside its steps: those for
 // all steps, and those of its services.
 func (j *Job) SharedSecretNames() []string {

@@ -23,7 +23,8 @@ func generatorOf(s *fsm.State, b *fsm.Build, j *fsm.Job) *pipeline.Generator {
 			continue
 		}
 		g := &pipeline.Generator{
-			Name: j.Name, Pipeline: j.Spec.Pipeline, Generate: *j.Spec.Generate, Source: j.Generated, Merged: b.Merge.SHA != "",
+			Name: j.Name, Pipeline: j.Spec.Pipeline, Generate: *j.Spec.Generate, Source: j.Generated,
+			Labels: j.Spec.Labels, Merged: b.Merge.SHA != "",
 		}
 		if c, grouped := j.Group(); grouped && c.PerBuild {
 			g.Concurrency = c

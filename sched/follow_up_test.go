@@ -268,6 +268,20 @@ func TestGeneratedJobs(t *testing.T) {
 	d.expect(fsm.Errored, "g")
 }
 
+func TestGeneratedJobsInheritLabels(t *testing.T) {
+	d := newDynamicBuild(t, withSteps("jobs: {g: {labels: {zone: dmz}, generate: jobs.yml, STEPS}}"),
+		results(map[string]fsm.Outcome{"g": generates(t, "jobs: {a: {STEPS}, b: {labels: {zone: dmz}, STEPS}}")}))
+	d.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
+		ID: "n1", Labels: map[string]string{"zone": "dmz"}, Capacity: pipeline.Resources{CPU: 8000, Memory: 8 << 30},
+	}}})
+	d.expect(fsm.Passed, "g", "g/a", "g/b")
+	for _, w := range d.ran {
+		if w.Spec.Labels["zone"] != "dmz" {
+			t.Errorf("job %s has the labels %v", w.Name, w.Spec.Labels)
+		}
+	}
+}
+
 func TestCanceledBuildGetsNoJobs(t *testing.T) {
 	for finished := 1; finished <= 2; finished++ { // cancel during the generator, and during its plan job
 		d := newDynamicBuild(t, withSteps("jobs: {g: {generate: jobs.yml, STEPS}}"),
@@ -277,7 +291,7 @@ func TestCanceledBuildGetsNoJobs(t *testing.T) {
 			d.finish(ref)
 		}
 		ref, _ := d.assign()
-		d.apply(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: d.id, By: "somebody"}})
+		d.apply(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: d.id, By: "ann"}})
 		d.finish(ref)
 		d.expect(fsm.Canceled, "g")
 	}

@@ -17,6 +17,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 	switch r, o := checkNeeds(tx.jobs.Get, j, tx.version); {
 	case r == unrunnable:
 		tx.endJob(j, o)
+	case r == runnable && tx.endIfDeadlocked(j):
 	case r == runnable && j.Spec.Deferred != nil:
 		tx.queueFollowUp(j)
 	case r == runnable && tx.refuseJob(j):

@@ -1,6 +1,9 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // triggerKeyPrefix starts the Build.Key of a downstream build.
 const triggerKeyPrefix = "trigger:"
@@ -44,6 +47,9 @@ func (tx *txn) addDownstream(j *Job, c *TriggerBuild) (BuildID, Outcome) {
 	}
 	if c.Cause != "" {
 		return 0, Outcome{Status: Errored, Cause: c.Cause, Message: c.Message}
+	}
+	if reason := tx.policy().triggerRefRefusal(upstream, &c.Commit); reason != "" {
+		return 0, Outcome{Status: Errored, Cause: CauseDenied, Message: reason}
 	}
 	commit := c.Commit
 	commit.Event = EventManual // for restrictions, because the job chose the ref, the inputs and the time
@@ -101,6 +107,30 @@ func (tx *txn) endUpstream(b *Build) {
 	}
 	next := *j
 	tx.conclude(&next, o)
+}
+
+// endIfDeadlocked ends a runnable job if a trigger job that waits for its build holds a slot of its concurrency group,
+// and reports whether it did. The group's limit is ignored, because waiting jobs can fill any number of slots.
+func (tx *txn) endIfDeadlocked(j *Job) bool {
+	c, grouped := j.Group()
+	if !grouped {
+		return false
+	}
+	for b := tx.buildOf(j); b.Upstream != nil; {
+		waiting, ok := tx.jobs.Get(b.Upstream.Job.key())
+		if !ok || !waiting.AwaitsDownstream() {
+			break
+		}
+		taken := slots(tx.groups.Root(), c.Group, tx.builds.Get)
+		if slices.Contains(taken.Holders, waiting.ID) || slices.Contains(taken.builds, waiting.ID.Build) {
+			tx.endJob(j, Outcome{Status: Errored, Cause: CauseConfig, Message: fmt.Sprintf(
+				"possible deadlock: %s holds a slot of concurrency group %s while it waits for this build; "+
+					"use different groups, for example with ${NARWHAL_REPO} in the name", waiting.asUser(), c.Group)})
+			return true
+		}
+		b = tx.buildOf(waiting)
+	}
+	return false
 }
 
 // awaitingDownstream returns a job of the repository that waits for its build, or nil.

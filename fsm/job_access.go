@@ -117,7 +117,7 @@ func (p policy) privileges(b *Build, j *Job) (all []*Restriction, privileged boo
 	return all, true
 }
 
-// certainlyRefused reports whether a job is refused whatever the outputs of other jobs are. Outputs can change the
+// certainlyRefused reports whether a job is refused regardless of the outputs of other jobs. Outputs can change the
 // images and the skipped steps of a placeholder, but not its environment.
 func (p policy) certainlyRefused(b *Build, j *Job) bool {
 	if j.Spec.Deferred != nil {
@@ -192,6 +192,9 @@ func (s *State) ShellRestriction(b *Build, j *Job) string {
 	for other := range s.Jobs(b.ID) {
 		if _, privileged := p.privileges(b, other); privileged {
 			return fmt.Sprintf("job %s of its build has a restricted secret or capability, or a protected environment", other.Name)
+		}
+		if p.triggersAsProtected(b, other) {
+			return fmt.Sprintf("job %s of its build can trigger protected refs of other repositories", other.Name)
 		}
 	}
 	if p.writesRestrictedCaches(b) {

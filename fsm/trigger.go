@@ -13,6 +13,9 @@ import (
 // builds of a repository, separated by commas.
 const AllowTriggersSetting = "allow-triggers-from"
 
+// AnyRefSuffix follows a pattern of AllowTriggersSetting if unprotected builds may also trigger protected refs.
+const AnyRefSuffix = ":any-ref"
+
 // maxTriggerDepth is the maximum number of triggers between a build and the one that began its chain.
 const maxTriggerDepth = 5
 
@@ -52,6 +55,7 @@ func (s *State) TriggerRefusal(j *Job) string {
 
 func (p policy) triggerRefusal(b *Build, j *Job) string {
 	target, chain := j.Spec.Trigger.Repo, b.triggerChain()
+	allowed, _ := p.allowsTriggers(target, j.Repo)
 	switch {
 	case p.trust(b) == TrustFork:
 		return "pull requests from forks cannot trigger builds"
@@ -60,7 +64,7 @@ func (p policy) triggerRefusal(b *Build, j *Job) string {
 	case len(chain) > maxTriggerDepth:
 		return fmt.Sprintf("a chain can have at most %d triggers: %s", maxTriggerDepth,
 			strings.Join(append(chain, target), " → "))
-	case !p.allowsTriggers(target, j.Repo): // one message for both cases, so that it does not reveal what exists
+	case !allowed: // one message for both cases, so that it does not reveal which repositories exist
 		return fmt.Sprintf("%s does not exist or does not allow triggers from %s; its admin can allow them with "+
 			"`narwhal config set %s %s --repo %s`", target, j.Repo, AllowTriggersSetting, j.Repo, target)
 	}
@@ -75,18 +79,48 @@ func (b *Build) triggerChain() []string {
 	return slices.Concat(b.Upstream.Repos, []string{b.Commit.Repo})
 }
 
-func (p policy) allowsTriggers(target, source string) bool {
+// allowsTriggers reports whether target accepts triggers from source, and whether an entry with AnyRefSuffix says so.
+func (p policy) allowsTriggers(target, source string) (allowed, anyRef bool) {
 	if _, ok := p.repos.Get(nameKey(target)); !ok {
-		return false
+		return false, false
 	}
 	for _, scope := range SecretScopes(target) {
-		if setting, ok := p.settings.Get(nameKey(scope, AllowTriggersSetting)); ok {
-			return slices.ContainsFunc(strings.Split(setting.Value, ","), func(pattern string) bool {
-				return pattern == "*" || MatchRepo(pattern, source)
-			})
+		setting, ok := p.settings.Get(nameKey(scope, AllowTriggersSetting))
+		if !ok {
+			continue
 		}
+		for entry := range strings.SplitSeq(setting.Value, ",") {
+			if pattern, hasSuffix := strings.CutSuffix(entry, AnyRefSuffix); pattern == "*" || MatchRepo(pattern, source) {
+				allowed, anyRef = true, anyRef || hasSuffix
+			}
+		}
+		break
 	}
-	return false
+	return allowed, anyRef
+}
+
+// triggerRefRefusal returns the rule that forbids b to start a build of target, or "". Only a protected build can start
+// a ref that is protected, or that a restriction lists.
+func (p policy) triggerRefRefusal(b *Build, target *Commit) string {
+	lists := func(r *Restriction) bool { return len(r.Refs) > 0 && p.admitsRef(r, target.Repo, target.Ref) }
+	protected := lists(protectedOnly) || slices.ContainsFunc(p.restrictions(target.Repo), lists)
+	if _, anyRef := p.allowsTriggers(target.Repo, b.Commit.Repo); anyRef || !protected || p.trust(b) == TrustProtected {
+		return ""
+	}
+	reason := p.whyUnverified(b)
+	if reason == "" || b.Commit.Event == EventPullRequest {
+		reason = "this build is of " + b.Commit.Ref
+	}
+	return fmt.Sprintf("only a build of a protected ref can trigger %s of %s, unless its admin adds %s to the setting %s; %s",
+		target.Ref, target.Repo, b.Commit.Repo+AnyRefSuffix, AllowTriggersSetting, reason)
+}
+
+// triggersAsProtected reports whether a job of b, or a job that it adds, can trigger protected refs because b is
+// protected.
+func (p policy) triggersAsProtected(b *Build, j *Job) bool {
+	j = j.declared()
+	triggers := j.Spec != nil && j.Spec.Skip == "" && (j.IsTrigger() || j.Spec.Generate.AllowsTriggers())
+	return triggers && p.trust(b) == TrustProtected
 }
 
 // verifyTriggers checks that each waiting job and its downstream build refer to each other, and that the build has not

@@ -83,13 +83,16 @@ func TestTriggerWaitsAcrossARestart(t *testing.T) {
 	must(t, c.SetSetting(ctx, target.Name, fsm.AllowTriggersSetting, "acme/*"))
 	source, err := localcluster.NewRepository(filepath.Join(t.TempDir(), "api"), "acme/api")
 	must(t, err)
-	_, err = c.CreateBuild(ctx, api.NewBuild{Repo: source.Name, CloneURL: source.URL(), Ref: "refs/heads/main", SHA: commit(t, source, `
+	sha := commit(t, source, `
 jobs:
   deploy: {trigger: {repo: acme/deploy, inputs: {version: "${NARWHAL_BUILD}"}, wait: true}}
   ref: {allow_failure: true, trigger: {repo: acme/deploy, ref: nope}}
   input: {allow_failure: true, trigger: {repo: acme/deploy, inputs: {nope: x}}}
   repo: {allow_failure: true, trigger: {repo: acme/nope}}
-`)}, "key")
+`)
+	_, err = c.AddRepo(ctx, api.NewRepo{Name: source.Name, CloneURL: source.URL()}) // this protects main
+	must(t, err)
+	_, err = c.CreateBuild(ctx, api.NewBuild{Repo: source.Name, CloneURL: source.URL(), Ref: "refs/heads/main", SHA: sha}, "key")
 	must(t, err)
 	held := fsm.JobID{Build: 2, Seq: 1}
 	testnode.Await(t, "the downstream job to be held", func(ctx context.Context) (bool, error) {

@@ -119,7 +119,7 @@ func jobSettings() []Definition {
 			Summary:   "Capabilities that jobs may use on nodes that allow them, such as image-build or docker:protected",
 		},
 		{
-			Name: AllowTriggers, Kind: KindList, Scope: Anywhere, check: checkRepoPatterns,
+			Name: AllowTriggers, Kind: KindList, Scope: Anywhere, check: checkTriggerSources,
 			Summary: "Repositories whose jobs may start builds of this one: names, OWNER/* or *",
 		},
 		{

@@ -56,6 +56,19 @@ func checkRepoPatterns(value string) error {
 	return nil
 }
 
+func checkTriggerSources(value string) error {
+	for _, entry := range splitList(value) {
+		pattern := strings.TrimSuffix(entry, fsm.AnyRefSuffix)
+		if pattern == "" || strings.LastIndex(pattern, ":") > strings.LastIndex(pattern, "/") {
+			return fmt.Errorf("invalid value %.80q: use a repository, optionally followed by %s", entry, fsm.AnyRefSuffix)
+		}
+		if err := checkRepoPatterns(pattern); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func checkPoll(value string) error {
 	if d, _ := parseDuration(value); d < minPoll {
 		return fmt.Errorf("invalid value %q: use at least %s", value, minPoll)

@@ -54,6 +54,8 @@ func TestParseValues(t *testing.T) {
 		{KeepBuildsFor, "90d", "90d"},
 		{CABundle, "\ufeff# Company\r\n" + strings.ReplaceAll(cert+cert, "\n", "\r\n"), cert + cert},
 		{Capabilities, "docker:protected, image-build", "docker:protected,image-build"},
+		{AllowTriggers, "acme/api:any-ref, acme/*", "acme/api:any-ref,acme/*"},
+		{AllowTriggers, "acme/api:main", invalid},
 		{Capabilities, "none", "none"},
 		{Capabilities, "none,docker", invalid},
 		{Capabilities, "docker,docker:protected", invalid},

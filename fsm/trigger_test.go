@@ -1,0 +1,111 @@
+package fsm
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+const deployURL = "https://github.com/acme/deploy.git"
+
+var triggersDeploy = pipeline.Job{Name: "deploy", Trigger: &pipeline.Trigger{Repo: "acme/deploy", Wait: true}}
+
+// newTriggerEnv adds acme/deploy, which protects main and has a secret for the tags v*.
+func newTriggerEnv(t *testing.T, allow string) trustEnv {
+	env := newTrustEnv(t)
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: sinceOutputs}})
+	env.must(Command{AddRepo: &AddRepo{Name: "acme/deploy", CloneURL: deployURL, DefaultBranch: "main", By: "ann"}})
+	key := setKey(env.restriction("v*"))
+	key.SetSecret.Secret.Repo = "acme/deploy"
+	env.must(key)
+	env.must(Command{ChangeSettings: &ChangeSettings{
+		Repo: "acme/deploy", By: "ann", Set: []SettingValue{{Name: AllowTriggersSetting, Value: allow}},
+	}})
+	return env
+}
+
+// trigger starts a ref of acme/deploy, and returns the updated job.
+func (env trustEnv) trigger(j *Job, ref string) *Job {
+	env.t.Helper()
+	env.must(Command{TriggerBuild: &TriggerBuild{
+		Job: j.ID, Commit: Commit{Repo: "acme/deploy", CloneURL: deployURL, SHA: "d", Ref: ref},
+	}})
+	j, _ = env.Job(j.ID)
+	return j
+}
+
+func TestTriggerDoesNotRaiseTrust(t *testing.T) {
+	const branch = "refs/heads/fix"
+	for name, c := range map[string]struct {
+		allow, from  string
+		verification *RefVerification
+		to, refusal  string
+	}{
+		"protected to protected":     {"acme/api", mainRef, atHead, mainRef, ""},
+		"unprotected to unprotected": {"acme/api", branch, atHead, branch, ""},
+		"unprotected to protected":   {"acme/api", branch, atHead, mainRef, "this build is of refs/heads/fix"},
+		"unprotected to restricted":  {"*", branch, atHead, "refs/tags/v1", "acme/api:any-ref"},
+		"claimed ref":                {"acme/api", mainRef, notOnRef, mainRef, "is not on refs/heads/main"},
+		"any ref":                    {"acme/*,acme/api:any-ref", branch, atHead, mainRef, ""},
+		"any ref of all":             {"*:any-ref", branch, atHead, mainRef, ""},
+		"any ref of another":         {"acme/api,acme/web:any-ref", branch, atHead, mainRef, "acme/api:any-ref"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env := newTriggerEnv(t, c.allow)
+			_, j := env.plan(request(EventPush, c.from, nil), c.verification, triggersDeploy)
+			j = env.trigger(j, c.to)
+			if started := j.Downstream != 0; started != (c.refusal == "") {
+				t.Fatalf("job is %s %q, want the refusal %q", j.Status, j.Message, c.refusal)
+			}
+			if c.refusal != "" {
+				env.wantRefusal(j, c.refusal)
+			}
+		})
+	}
+}
+
+// A shell could change the outputs that become the inputs of the other build.
+func TestProtectedTriggerLimitsShells(t *testing.T) {
+	generator := pipeline.Job{Name: "deploy", Generate: &pipeline.Generate{Allow: []string{"trigger"}}}
+	for ref, want := range map[string]bool{mainRef: true, "refs/heads/fix": false} {
+		for _, job := range []pipeline.Job{triggersDeploy, generator} {
+			env := newTriggerEnv(t, "acme/api")
+			b, first := env.plan(request(EventPush, ref, nil), atHead, pipeline.Job{Name: "first"}, job)
+			if got := env.ShellRestriction(b, first); strings.Contains(got, "job deploy") != want {
+				t.Errorf("%s: the restriction is %q", ref, got)
+			}
+		}
+	}
+}
+
+func TestDownstreamJobInGroupOfWaitingJob(t *testing.T) {
+	for name, c := range map[string]struct {
+		wait, perBuild bool
+		group          string
+		want           Status
+	}{
+		"group of the job":   {true, false, "deploy", Errored},
+		"group of the build": {true, true, "deploy", Errored},
+		"other group":        {true, true, "other", Queued},
+		"no wait":            {false, true, "deploy", Queued},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env := newTriggerEnv(t, "acme/api")
+			_, up := env.plan(request(EventPush, mainRef, nil), atHead, pipeline.Job{
+				Name: "deploy", Trigger: &pipeline.Trigger{Repo: "acme/deploy", Wait: c.wait},
+				Concurrency: &pipeline.Concurrency{Group: "deploy", Limit: 1, PerBuild: c.perBuild},
+			})
+			id := env.trigger(up, mainRef).Downstream
+			plan := &pipeline.Pipeline{Jobs: []pipeline.Job{
+				{Name: "ship", Concurrency: &pipeline.Concurrency{Group: c.group, Limit: 1, PerBuild: c.perBuild}},
+			}}
+			env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.assignPlan(id), Outcome: Outcome{Status: Passed, Plan: plan}}})
+			_, j := env.first(id)
+			up, _ = env.Job(up.ID)
+			if j.Status != c.want || c.want == Errored && (up.Status != Errored || !strings.Contains(j.Message, "job 1.1")) {
+				t.Errorf("the downstream job is %s %q, and the trigger job is %s", j.Status, j.Message, up.Status)
+			}
+		})
+	}
+}

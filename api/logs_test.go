@@ -90,7 +90,7 @@ func TestUnavailableLog(t *testing.T) {
 	}
 }
 
-// A removed node never returns, so clients must not be told to wait for it.
+// A removed node never returns, so the response must not ask clients to retry.
 func TestLogOfRemovedNode(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})

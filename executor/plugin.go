@@ -89,8 +89,8 @@ func isIsolated(t Task, step *pipeline.Step) bool {
 		slices.ContainsFunc(step.SecretNames(), func(name string) bool { return slices.Contains(t.Work.PluginSecrets, name) })
 }
 
-// isolate returns what the container of step i runs, and removes the step's variables from spec. The file can set none
-// of the plugin's variables except its settings: one such as LD_PRELOAD or HTTPS_PROXY could leak the secret.
+// isolate returns the input of the container of step i, and removes the step's variables from spec. The file can set
+// only the plugin's settings, because a variable such as LD_PRELOAD or HTTPS_PROXY could leak the secret.
 func isolate(t Task, spec *supervise.Task, i int, baseEnv []string) *supervise.IsolatedStep {
 	own := &spec.Steps[i]
 	isolated := &supervise.IsolatedStep{Task: *spec, Step: *own, Secrets: make(map[string]string)}

@@ -143,7 +143,7 @@ func pullPolicyOf(job *pipeline.Job, image string) pipeline.PullPolicy {
 }
 
 // pullPolicy returns the policy for one of the attempt's images, or else the reason why the job cannot run on this
-// node. A job cannot override always or never: with always, the registry decides who may use the host's images.
+// node. A job cannot override always or never: with always, the registry decides which jobs may use the host's images.
 func (d *Docker) pullPolicy(t Task, image string) (PullPolicy, *fsm.Outcome) {
 	switch node, job := d.cfg.PullPolicy, PullPolicy(pullPolicyOf(t.Work.Spec, image)); {
 	case node == PullIfNotPresent:

@@ -85,7 +85,7 @@ func (tx *txn) concludeRun(j *Job, o Outcome) {
 
 const msgNodeTooOld = "the node does not support outputs and generated jobs; upgrade it, then retry the job"
 
-// endsFollowUp reports whether c is the result of a follow-up plan job. If the job has been archived, only c can tell.
+// endsFollowUp reports whether c is the result of a follow-up plan job. For an archived job, it inspects c.
 func (tx *txn) endsFollowUp(c *FinishAttempt) bool {
 	if j, ok := tx.jobs.Get(c.Ref.Job.key()); ok {
 		return j.IsFollowUp()

@@ -43,9 +43,9 @@ func (env *scriptEnv) triggerCommand(f []string, arg func(int) string, opt lineO
 			Repo: arg(1), Set: []SettingValue{{Name: AllowTriggersSetting, Value: arg(2)}},
 		}}, true
 	case "add-repo": // add-repo REPO
-		return Command{AddRepo: &AddRepo{Name: arg(1), CloneURL: "git://" + arg(1), By: "somebody"}}, true
+		return Command{AddRepo: &AddRepo{Name: arg(1), CloneURL: "git://" + arg(1), By: "ann"}}, true
 	case "remove-repo": // remove-repo REPO
-		return Command{RemoveRepo: &RemoveRepo{Name: arg(1), By: "somebody"}}, true
+		return Command{RemoveRepo: &RemoveRepo{Name: arg(1), By: "ann"}}, true
 	}
 	return Command{}, false
 }

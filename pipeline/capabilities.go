@@ -62,7 +62,7 @@ func (j *Job) Capabilities() []Capability {
 	})
 }
 
-// permissions returns what a node must allow to run the job. It may contain duplicates. j may be nil.
+// permissions returns the permissions that a node needs to run the job. It may contain duplicates. j may be nil.
 func (j *Job) permissions() (needs []Permission) {
 	if j == nil {
 		return nil

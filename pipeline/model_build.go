@@ -57,8 +57,8 @@ func (j *Job) PushRegistries() (hosts []string) {
 	return slices.Compact(hosts)
 }
 
-// LayerCaches returns the IDs of the layer caches that the job's steps use, by step index. An ID depends on what the step
-// builds and not on the job's name, so that a release job reuses the layers of a test job.
+// LayerCaches returns the IDs of the layer caches that the job's steps use, by step index. An ID depends on the step's
+// sources and not on the job's name, so that a release job reuses the layers of a test job.
 func (j *Job) LayerCaches() map[int]string {
 	ids, seen := make(map[int]string), make(map[string]int)
 	for i, b := range j.ImageBuilds() {

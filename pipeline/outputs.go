@@ -130,7 +130,7 @@ func checkOutputUse(keyPath, ref string) error {
 	return fmt.Errorf("${%s} comes from an output, so %s", short(ref), reason)
 }
 
-// fixedKeys are the keys that decide what a job may access or execute, and those that affect the whole build.
+// fixedKeys are the keys that decide a job's access or its programs, and those that affect the whole build.
 var fixedKeys = []string{
 	"secrets", "environment.name", "docker", "privileged", "volumes", "devices", "gpus", "entrypoint",
 	"generate.allow", "trigger.repo", "clone.merge", "needs",

@@ -19,7 +19,7 @@ const (
 )
 
 // truncateOutcome shrinks an outcome to fit in a Raft log entry. It omits the least important data first: test
-// durations, then test output, then test names, then steps. The message says what was omitted.
+// durations, then test output, then test names, then steps. The message lists the omitted data.
 func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 	o.Message = truncateText(o.Message, maxMessage)
 	o.Steps = slices.Clone(o.Steps)

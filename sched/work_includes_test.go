@@ -17,7 +17,7 @@ func TestIncludeRepos(t *testing.T) {
 	}
 	s, results := fsm.Apply(fsm.New(), 1, 1, []fsm.Command{
 		{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}},
-		add("ci/group", "acme/*", "false"), add("ci/nobody", "", "true"), add("ci/one", "acme/api", "true"),
+		add("ci/group", "acme/*", "false"), add("ci/closed", "", "true"), add("ci/one", "acme/api", "true"),
 		add("ci/public", "*", "true"),
 		{AddBuild: &fsm.AddBuild{Key: "k", Commit: fsm.Commit{Repo: "ci/not-added", SHA: "a", CloneURL: "https://git.example.com/x"}}},
 		{ChangeSettings: &fsm.ChangeSettings{Repo: "ci/not-added", Set: []fsm.SettingValue{{Name: settings.AllowInclude, Value: "*"}}}},

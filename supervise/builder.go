@@ -40,7 +40,7 @@ func BuilderContainer(ctx context.Context, name, dir string, environ []string, i
 
 // runBuild runs the container's build. env is the step's environment.
 func (h *execHost) runBuild(ctx context.Context, i int, env []string, out *output) exitResult {
-	path := lookupEnv(os.Environ(), "PATH") // the builder image's, whatever the job sets
+	path := lookupEnv(os.Environ(), "PATH") // the builder image's, even if the job sets another
 	program := lookPath("buildah", []string{"PATH=" + path})
 	if program == "" {
 		return configError("%s has no buildah in its PATH; change the node's --builder-image", h.task.where())

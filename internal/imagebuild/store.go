@@ -155,7 +155,7 @@ func (s *store) continueUpload(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// finishUpload does not verify the digest. Whoever reads a blob does: buildah, or the registry that it is pushed to.
+// finishUpload does not verify the digest. Buildah verifies it on a pull, and the remote registry on a push.
 func (s *store) finishUpload(w http.ResponseWriter, r *http.Request) error {
 	digest, err := v1.NewHash(r.URL.Query().Get("digest"))
 	if err != nil {

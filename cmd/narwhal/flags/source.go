@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 )
 
-// Source holds the flags that tell a command without a node where the files of the pipeline are.
+// Source holds the flags that locate the files of the pipeline, for commands that run without a node.
 type Source struct {
 	path   string
 	clones []string

@@ -46,6 +46,9 @@ files that git ignores are not. With JOB, run only that job and the jobs that it
 needs, regardless of their conditions. JOB can also name a pipeline of
 .narwhal/.
 
+The build has the event manual. If that would run no job, it has the event push.
+Use --event, --branch, --tag and --base to simulate another build.
+
 Naming a manual job as JOB approves it. Other manual jobs and all manual steps
 are skipped, with their dependents, unless --approve names them.
 
@@ -58,6 +61,9 @@ narwhal run
 # Run one job and the jobs that it needs, with an input
 narwhal run test --input level=debug
 
+# Run the jobs that a push to main would run
+narwhal run --event push --branch main
+
 # Provide secrets, and save the artifacts in ./out
 narwhal run --secret-file .env.ci --artifacts out`,
 		Args: cobra.MaximumNArgs(1),
@@ -65,6 +71,7 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	f := cmd.Flags()
 	f.StringVarP(&o.Dir, "directory", "C", ".", "use the git checkout in this `directory`")
 	f.StringArrayVar(&o.inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
+	addSimulationFlags(cmd, &o.Simulation)
 	o.variables.Register(f)
 	o.source.Register(f)
 	f.StringArrayVar(&o.secretFiles, "secret-file", nil,
@@ -93,10 +100,23 @@ narwhal run --secret-file .env.ci --artifacts out`,
 	return cmd
 }
 
+func addSimulationFlags(cmd *cobra.Command, s *localrun.Simulation) {
+	f := cmd.Flags()
+	f.StringVar((*string)(&s.Event), "event", "",
+		"`name` of the event to simulate: push, tag, pull_request, manual or schedule")
+	f.StringVar(&s.Branch, "branch", "", "simulate a build of the branch with this `name` (default: the current branch)")
+	f.StringVar(&s.Tag, "tag", "", "simulate a build of the tag with this `name`; implies --event tag")
+	f.StringVar(&s.Base, "base", "",
+		"simulate a pull request into the branch with this `name`; implies --event pull_request")
+}
+
 // run runs the build and converts its result to an exit status.
 func (o *runOptions) run(ctx context.Context) error {
 	if err := o.complete(); err != nil {
 		return err
+	}
+	if err := o.Simulation.Validate(ctx); err != nil {
+		return exit.Misuse("%w", err)
 	}
 	p, err := newPrinter(os.Stdout, os.Stderr, o.color)
 	if err != nil {

@@ -1,10 +1,10 @@
 package localrun
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -64,7 +64,8 @@ const (
 // submit raises the state version, as the leader of a cluster does. It then adds the caches of earlier runs, the
 // secrets and the build to the state.
 func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
-	commands := append([]fsm.Command{{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}}, r.loadCacheIndex()...)
+	commands := []fsm.Command{{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}}
+	commands = append(commands, r.loadCacheIndex()...)
 	for name, value := range r.cfg.Secrets {
 		command, err := r.setSecret(name, value)
 		if err != nil {
@@ -72,29 +73,22 @@ func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
 		}
 		commands = append(commands, command)
 	}
-	if len(r.cfg.Variables) > 0 { // the initial state version has no settings
-		commands = append(commands, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
-	}
+	c, branch := r.commit, r.defaultBranch(ctx)
 	for name, value := range r.cfg.Variables {
-		set := []fsm.SettingValue{{Name: settings.VariablePrefix + name, Value: value}}
-		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Set: set, By: localUser}})
+		commands = append(commands, changeSetting("", settings.VariablePrefix+name, value))
 	}
-	c := r.commit
 	if r.cfg.PipelinePath != "" {
-		set := []fsm.SettingValue{{Name: settings.PipelinePath, Value: r.cfg.PipelinePath}}
-		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Repo: c.Repo, Set: set, By: localUser}})
+		commands = append(commands, changeSetting(c.Repo, settings.PipelinePath, r.cfg.PipelinePath))
 	}
-	if branch := r.git(ctx, "symbolic-ref", "--quiet", "refs/remotes/origin/HEAD"); branch != "" {
-		set := []fsm.SettingValue{{Name: settings.DefaultBranch, Value: strings.TrimPrefix(branch, "refs/remotes/origin/")}}
-		commands = append(commands, fsm.Command{ChangeSettings: &fsm.ChangeSettings{Repo: c.Repo, Set: set, By: localUser}})
+	if branch != "" {
+		commands = append(commands, changeSetting(c.Repo, settings.DefaultBranch, branch))
 	}
-	commands = append(commands, grantAll(), fsm.Command{AddBuild: &fsm.AddBuild{
-		Key: "run", Inputs: r.cfg.Inputs, Commit: fsm.Commit{
-			Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: fsm.EventManual, Message: c.Message, Author: c.Author,
-			Previous: r.parentCommit(ctx),
-			Bundle:   placeholderDigest, Holders: []fsm.NodeID{"here"},
-		},
-	}})
+	commit := r.simulate(fsm.Commit{
+		Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Message: c.Message, Author: c.Author, Previous: r.parentCommit(ctx),
+		Bundle: placeholderDigest, Holders: []fsm.NodeID{"here"},
+	}, cmp.Or(branch, "main"))
+	commands = append(commands, grantAll(),
+		fsm.Command{AddBuild: &fsm.AddBuild{Key: "run", Inputs: r.cfg.Inputs, Commit: commit}})
 	results, err := r.proposer.ProposeAll(ctx, commands)
 	if err != nil {
 		return 0, err
@@ -105,6 +99,12 @@ func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
 		}
 	}
 	return results[len(results)-1].Build, nil
+}
+
+// changeSetting returns the command that changes a setting of a repository, or of the cluster if repo is empty.
+func changeSetting(repo, name, value string) fsm.Command {
+	set := []fsm.SettingValue{{Name: name, Value: value}}
+	return fsm.Command{ChangeSettings: &fsm.ChangeSettings{Repo: repo, Set: set, By: localUser}}
 }
 
 // setSecret returns the command that stores a secret.

@@ -31,6 +31,7 @@ func (r *localRun) checkPipeline() error {
 	if err != nil {
 		return err
 	}
+	r.file = file
 	r.printWarnings(file.Warnings)
 	return checkInputNames(file.Inputs, r.cfg.Inputs)
 }

@@ -15,6 +15,11 @@ func (r *localRun) parentCommit(ctx context.Context) string {
 	return r.git(ctx, "rev-parse", "--verify", "--quiet", rev)
 }
 
+// defaultBranch returns the default branch of the remote "origin", or "" if it is unknown.
+func (r *localRun) defaultBranch(ctx context.Context) string {
+	return strings.TrimPrefix(r.git(ctx, "symbolic-ref", "--quiet", "refs/remotes/origin/HEAD"), "refs/remotes/origin/")
+}
+
 // git returns the output of a query in the checkout, or "" if it has no result.
 func (r *localRun) git(ctx context.Context, args ...string) string {
 	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", r.commit.Root}, args...)...).Output()

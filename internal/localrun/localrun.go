@@ -39,6 +39,7 @@ type Config struct {
 	Inputs       map[string]string
 	Secrets      map[string]string
 	ArtifactsDir string // where to unpack the artifacts; empty to skip that
+	Simulation   Simulation
 
 	PipelinePath string             // as in the settings of a repository
 	Clones       localsource.Clones // of the repositories that the pipeline includes
@@ -86,6 +87,7 @@ type localRun struct {
 	log *slog.Logger
 
 	openRepo pipeline.RepoOpener
+	file     *pipeline.File // as read from the working tree; nil if there is none
 
 	dataDir    string
 	lock       *os.File // on dataDir

@@ -21,6 +21,8 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 	var names []string
 	for i := range jobs {
 		j := &jobs[i]
+		explainSkips(j)
+		j.Clone.Merge = false // a simulated pull request has no base commit
 		if capped := minResources(j.Resources, r.capacity); capped != j.Resources {
 			r.out.Notef("job %s requests %s, but this machine has only %s", j.Name, j.Resources, r.capacity)
 			j.Resources = capped

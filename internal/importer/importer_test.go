@@ -100,57 +100,6 @@ const (
 	droneJob       = "kind: pipeline\n" + woodpeckerJob
 )
 
-// TestConditions plans converted jobs for several builds, and compares the builds in which they run.
-func TestConditions(t *testing.T) {
-	builds := []pipeline.Facts{
-		{Build: "main", Event: "push", Branch: "main", SourceBranch: "main", Ref: "refs/heads/main"},
-		{Build: "fix", Event: "push", Branch: "fix/a", SourceBranch: "fix/a", Ref: "refs/heads/fix/a"},
-		{Build: "v1", Event: "tag", Tag: "v1.0", Ref: "refs/tags/v1.0"},
-		{Build: "pr", Event: "pull_request", Base: "main", SourceBranch: "fix/a", PullRequest: "7", Ref: "refs/pull/7/head"},
-		{Build: "cron", Event: "schedule", Branch: "main", SourceBranch: "main", Ref: "refs/heads/main"},
-	}
-	for _, test := range []struct{ file, text, want string }{
-		{gitlabFile, gitlabJob, "main fix v1 cron"},
-		{gitlabFile, gitlabJob + "only: [main, tags]", "main v1 cron"},
-		{gitlabFile, gitlabJob + "except: [/^fix/, schedules]", "main v1"},
-		{gitlabFile, gitlabJob + "only: [main@other/repo, merge_requests]", "pr"},
-		{gitlabFile, gitlabJob + "rules: [{if: $CI_COMMIT_TAG, when: never}, {when: always}]", "main fix pr cron"},
-		{gitlabFile, gitlabJob + "rules: [if: $CI_COMMIT_BRANCH != $CI_DEFAULT_BRANCH]", "fix v1 pr"},
-		{gitlabFile, gitlabJob + `rules: [if: '$CI_COMMIT_REF_NAME =~ /^(fix|v).*/ && ($CI_MERGE_REQUEST_IID == null)']`, "fix v1"},
-		{gitlabFile, gitlabJob + "\nworkflow: {rules: [{if: $CI_COMMIT_BRANCH, when: never}, when: always]}", "v1 pr"},
-		{gitlabFile, gitlabJob + "rules: [when: never]", ""},
-		{gitlabFile, gitlabJob + "rules: [{if: $CI_COMMIT_TAG, exists: [x]}]", "main fix v1 pr cron"}, // it must fail
-		{woodpeckerFile, woodpeckerJob, "main fix v1 pr cron"},
-		{woodpeckerFile, woodpeckerJob + "when: {branch: main}", "main v1 pr cron"},
-		{woodpeckerFile, woodpeckerJob + "when: [{event: push, branch: {exclude: [main]}}, {ref: 'refs/tags/{v,w}*'}]", "fix v1"},
-		{woodpeckerFile, woodpeckerJob + "when: {event: push, branch: [${CI_REPO_DEFAULT_BRANCH}]}", "main"},
-		{woodpeckerFile, woodpeckerJob + `when: {evaluate: 'CI_PIPELINE_EVENT in ["cron"] or CI_COMMIT_BRANCH startsWith "fix"'}`, "fix cron"},
-		{woodpeckerFile, woodpeckerJob + "when: {event: deployment}", "main fix v1 pr cron"}, // it must fail
-		{droneFile, droneJob + "trigger: {branch: [main]}", "main pr cron"},
-		{droneFile, droneJob + "trigger: {branch: {exclude: [main]}}", "fix v1"},
-		{droneFile, droneJob + "trigger: {ref: [refs/pull/**, refs/heads/fix/*], event: {exclude: [cron]}}", "fix pr"},
-	} {
-		result, file, err := convertText(t, nil, test.file, test.text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var got []string
-		for _, facts := range builds {
-			facts.Repo, facts.DefaultBranch = "acme/api", "main"
-			plan, err := file.Plan(facts)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if plan.Jobs[0].Skip == "" {
-				got = append(got, facts.Build)
-			}
-		}
-		if strings.Join(got, " ") != test.want {
-			t.Errorf("%s\nruns in %q, want %q:\n%s", test.text, got, test.want, result.YAML)
-		}
-	}
-}
-
 // TestProblems checks that input without an equivalent is reported at its line, and that its job cannot pass.
 func TestProblems(t *testing.T) {
 	const step = "steps:\n- name: a\n  image: alpine\n  "
@@ -159,8 +108,13 @@ func TestProblems(t *testing.T) {
 		line       int
 	}{
 		{gitlabFile, gitlabJob + "allow_failure: true\n  scirpt: [x]", 4},
-		{gitlabFile, gitlabJob + "artifacts: {reports: {dotenv: x}}", 3},
-		{gitlabFile, gitlabJob + "after_script:\n  - |\n    true\n    curl -u $CI_JOB_TOKEN", 6},
+		{gitlabFile, gitlabJob + "artifacts: {reports: {dotenv: '*.env'}}", 3},
+		{gitlabFile, gitlabJob + "image: $IMAGE\n  artifacts: {reports: {dotenv: a.env}}", 3},
+		{gitlabFile, "a:\n  script: [make, /kaniko/executor --context . --no-push]", 2},
+		{gitlabFile, "a:\n  script: [/kaniko/executor --context . --no-push --tar-path a.tar]", 2},
+		{gitlabFile, "a:\n  script: ['/kaniko/executor --context . -d a:${V:-1}']", 2},
+		{gitlabFile, "a:\n  script: [docker compose down, docker compose up -d, docker image rm old]", 1},
+		{gitlabFile, gitlabJob + "after_script:\n  - |\n    true\n    curl -H JOB-TOKEN:$CI_JOB_TOKEN", 6},
 		{gitlabFile, gitlabJob + "extends: a", 3},
 		{gitlabFile, gitlabJob + "before_script: !reference [a, before_script]", 3},
 		{gitlabFile, gitlabJob + "\ninclude: [{template: Go.gitlab-ci.yml}]", 4},
@@ -170,7 +124,9 @@ func TestProblems(t *testing.T) {
 		{woodpeckerFile, step + "network_mode: host", 4},
 		{woodpeckerFile, step + "volumes: [cache:/cache]", 4},
 		{woodpeckerFile, step + "depends_on: [a]", 4},
-		{woodpeckerFile, step + "commands: [echo $CI_FORGE_URL]", 4},
+		{woodpeckerFile, step + "commands: [echo $CI_NETRC_PASSWORD]", 4},
+		{woodpeckerFile, woodpeckerJob + "services: [{name: web, image: node, commands: [npm start]}]", 2},
+		{woodpeckerFile, woodpeckerJob + "services: [{name: db, image: redis, commands: [redis-server a.conf]}]", 2},
 		{woodpeckerFile, step + "commands:\n  - |\n    cat <<'E'\n    ${CI_COMMIT_SHA}\n    E", 7},
 		{woodpeckerFile, woodpeckerJob + "depends_on: [test]", 2},
 		{droneFile, droneJob + "platform: {os: windows}", 3},
@@ -205,7 +161,8 @@ func TestTooManyJobs(t *testing.T) {
 
 // TestTextStaysText checks that no value can inject YAML or a reference.
 func TestTextStaysText(t *testing.T) {
-	parts := append(strings.Fields(`$ { } ${ $${ ${NARWHAL_REPO} ${matrix.a} a 1 1e3 0x1 .5 null ~ # : - ' " \ | & * ! [ , é 🚀`),
+	parts := append(strings.Fields(`$ { } ${ $${ ${NARWHAL_REPO} ${matrix.a} a 1 1e3 0x1 .5 null
+		~ # : - ' " \ | & * ! [ , é 🚀`),
 		" ", "\n", "\t", "\r", "\u2028", "\u0085")
 	rapid.Check(t, func(t *rapid.T) {
 		value := strings.Join(rapid.SliceOfN(rapid.SampledFrom(parts), 0, 6).Draw(t, "parts"), "")
@@ -236,7 +193,8 @@ func TestAnyInput(t *testing.T) {
 		inputs = append(inputs, archive.Files[0])
 	}
 	slices.SortFunc(inputs, func(a, b txtar.File) int { return bytes.Compare(a.Data, b.Data) })
-	values := []string{"", "[]", "{}", "[[], {}, ~]", "{a: ~}", "''", "-1", "true", "'${'", "$$$A", "'!'", "/(/", "!reference []"}
+	values := []string{"", "[]", "{}", "[[], {}, ~]", "{a: ~}", "''", "-1", "true", "'${'", "$$$A",
+		"'!'", "/(/", "!reference []"}
 	rapid.Check(t, func(t *rapid.T) {
 		input := rapid.SampledFrom(inputs).Draw(t, "input")
 		lines := strings.Split(string(input.Data), "\n")

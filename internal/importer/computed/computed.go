@@ -17,7 +17,8 @@ import (
 type Values struct {
 	pipeline *draft.Pipeline
 	job      *draft.Job
-	scripts  draft.Env // by output name
+	scripts  draft.Env    // by output name
+	readers  []draft.Text // references to the values that need the checkout
 }
 
 // New reserves the job that computes the values.
@@ -44,11 +45,27 @@ func (v *Values) Setting(name string) draft.Text {
 	return v.Add(name, `printf %s "$`+draft.Lit(name)+`"`)
 }
 
+// AddWithCheckout is Add for a script that reads the files of the repository.
+func (v *Values) AddWithCheckout(name string, script draft.Text) draft.Text {
+	ref := v.Add(name, script)
+	v.readers = append(v.readers, ref)
+	return ref
+}
+
+// Required returns a word for a script: a variable of the repository that the user must set, with a note in report.
+// Until then its value is a host name that cannot exist. Only the jobs that use the value fail, and none falls back to
+// a default host, as "docker login" does without one.
+func (v *Values) Required(report *draft.Report, at draft.Pos, name, example string) draft.Text {
+	report.Note(at, "narwhal does not know "+name+`; set it, as in "narwhal config set var.`+name+" "+example+`"`)
+	return draft.Lit(`"${` + name + ":-" + draft.HostName(name) + `-is-not-set.invalid}"`)
+}
+
 // Word returns t as one word for a script. It returns false if t depends on the job, for example on its matrix.
 func (v *Values) Word(t draft.Text) (word draft.Text, ok bool) {
 	ok = true
 	word = t.DoubleQuoted().Map(draft.Lit, func(ref string) draft.Text {
-		if script, found := v.scripts.Get(strings.TrimPrefix(ref, v.prefix())); found && strings.HasPrefix(ref, v.prefix()) {
+		name, isOutput := strings.CutPrefix(ref, v.prefix())
+		if script, found := v.scripts.Get(name); found && isOutput {
 			return "$(" + script.Value + ")"
 		}
 		ok = ok && strings.HasPrefix(ref, "NARWHAL_") && !strings.HasPrefix(ref, "NARWHAL_PARALLEL_")
@@ -73,7 +90,10 @@ func (v *Values) Finish() {
 		v.pipeline.Jobs = slices.DeleteFunc(v.pipeline.Jobs, func(j *draft.Job) bool { return j == v.job })
 		return
 	}
-	v.job.Clone.Skip = true
+	v.job.Clone = draft.Clone{Skip: true}
+	if slices.ContainsFunc(used, func(ref string) bool { return slices.Contains(v.readers, draft.Ref(ref)) }) {
+		v.job.Clone = draft.Clone{Depth: 1}
+	}
 	step := v.job.AddStep("compute")
 	step.Comments = []string{"Values that other jobs use, and that ${…} cannot express."}
 	for _, s := range v.scripts {

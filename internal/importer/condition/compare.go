@@ -98,7 +98,8 @@ func Globs(pattern draft.Text) ([]draft.Text, error) {
 	return done, nil
 }
 
-// narrowDoubleStars replaces ** with * where it is not a whole segment, because only narwhal lets it match a slash there.
+// narrowDoubleStars replaces ** with * where it is not a whole segment, because only narwhal lets it match a slash
+// there.
 func narrowDoubleStars(glob string) string {
 	segments := strings.Split(glob, "/")
 	for i, segment := range segments {
@@ -111,7 +112,8 @@ func narrowDoubleStars(glob string) string {
 
 // classMembers returns the characters of a class such as a-c, or nil if it is negated or not plain ASCII.
 func classMembers(class string) []string {
-	if strings.ContainsFunc(class, func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(notInGlob+"^", c) }) {
+	special := func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(notInGlob+"^", c) }
+	if strings.ContainsFunc(class, special) {
 		return nil
 	}
 	var members []string
@@ -128,7 +130,10 @@ func classMembers(class string) []string {
 }
 
 // Comparer compares values. It computes a result in a job if "when" cannot.
-type Comparer struct{ Values *computed.Values }
+type Comparer struct {
+	Values  *computed.Values
+	Escapes bool // in a string of an expression, \\ is one backslash
+}
 
 // NotEmpty is true if value is not the empty string. value must be resolved for an event.
 func (c Comparer) NotEmpty(value draft.Text) Formula {

@@ -20,7 +20,8 @@ func (c Comparer) Expression(text string, variable func(Event, string) draft.Tex
 	}
 	var s Set
 	for e := range events {
-		p := parser{Comparer: c, rest: text, variable: func(name string) draft.Text { return e.Resolve(variable(e, name)) }}
+		resolve := func(name string) draft.Text { return e.Resolve(variable(e, name)) }
+		p := parser{Comparer: c, rest: text, variable: resolve}
 		if s[e] = p.or(); strings.TrimSpace(p.rest) != "" {
 			p.unexpected()
 		}
@@ -54,7 +55,8 @@ func (p *parser) keep(f Formula, err error) Formula {
 func (p *parser) accept(tokens ...string) bool {
 	p.rest = strings.TrimSpace(p.rest)
 	for _, token := range tokens {
-		if rest, ok := strings.CutPrefix(p.rest, token); ok && (source.Identifier(token) == "" || source.Identifier(rest) == "") {
+		rest, ok := strings.CutPrefix(p.rest, token)
+		if ok && (source.Identifier(token) == "" || source.Identifier(rest) == "") {
 			p.rest = rest
 			return true
 		}
@@ -133,7 +135,11 @@ func (p *parser) operand() draft.Text {
 	for _, quote := range []string{`"`, "'"} {
 		if p.accept(quote) {
 			text, rest, closed := strings.Cut(p.rest, quote)
-			if p.rest = rest; !closed || strings.Contains(text, `\`) {
+			unescaped := text
+			if p.Escapes {
+				unescaped, text = strings.ReplaceAll(text, `\\`, ""), strings.ReplaceAll(text, `\\`, `\`)
+			}
+			if p.rest = rest; !closed || strings.Contains(unescaped, `\`) {
 				p.keep(nil, fmt.Errorf("the string %s has a backslash or no closing quote", draft.Quote(text)))
 			}
 			return draft.Lit(text)

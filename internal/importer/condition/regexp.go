@@ -157,7 +157,8 @@ func posixClass(ranges []rune) (string, bool) {
 	}
 	negated := has(unicode.MaxRune)
 	var members string
-	for _, c := range "]\t !\"#$%&'()*+,./0123456789:;<=>?@ABCDEFGHIJKLMNOPQRSTUVWXYZ\\_`abcdefghijklmnopqrstuvwxyz{|}~[^-" {
+	for _, c := range "]\t !\"#$%&'()*+,./0123456789:;<=>?@ABCDEFGHIJKLMNOPQRSTUVWXYZ" +
+		"\\_`abcdefghijklmnopqrstuvwxyz{|}~[^-" {
 		if has(c) != negated { // in this order, no character has a special meaning
 			members += string(c)
 		}

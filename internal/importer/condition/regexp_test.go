@@ -15,7 +15,8 @@ import (
 func TestRegexpTranslations(t *testing.T) {
 	values := strings.Fields(`main Main v1.2.3 v1.2 v1x2x3 v10.0.1-rc1 release/1 a/release/1 [skip] a-b a^b a\b`)
 	for _, expression := range []string{
-		`^main$`, `(?i)^main$`, `^(main|release/.*)$`, `release`, `^v\d+\.\d+\.\d+$`, `^v[0-9.]{3,}(-rc\d)?$`, `\[skip\]`,
+		`^main$`, `(?i)^main$`, `^(main|release/.*)$`, `release`, `^v\d+\.\d+\.\d+$`, `^v[0-9.]{3,}(-rc\d)?$`,
+		`\[skip\]`,
 		`^[^/]+$`, `a[-^\\]b`, `^ma|3$`, `.*/1$`, `^\w+$`,
 	} {
 		tree, err := syntax.Parse(expression, syntax.Perl)

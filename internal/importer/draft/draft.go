@@ -1,8 +1,8 @@
 // Package draft is the output of "narwhal import": a typed model of narwhal.yml, the problems of a conversion, and
 // the YAML writer.
 //
-// Invariants: the file that Render returns passes pipeline.Read. A job that has a problem fails in its first step.
-// Text from the input is never read as YAML or as a ${…} reference.
+// Invariants: the file that Render returns passes pipeline.Read. A job that has a problem fails in its first step,
+// and runs no other. Text from the input is never read as YAML or as a ${…} reference.
 //
 // Start reading at Pipeline and Render. docs/pipeline.md describes the keys; a zero field is not written.
 package draft

@@ -106,8 +106,8 @@ func (e *encoder) header(p *Pipeline) node {
 		inputs = append(inputs, input.as(in.Name))
 	}
 	schedules := listOf(p.Schedules, func(s Schedule) node {
-		return mapOf(e.literal(s.Cron).as("cron"), e.literal(s.Timezone).as("timezone"), e.literal(s.Branch).as("branch"),
-			e.pairs(s.Inputs).as("inputs"))
+		return mapOf(e.literal(s.Cron).as("cron"), e.literal(s.Timezone).as("timezone"),
+			e.literal(s.Branch).as("branch"), e.pairs(s.Inputs).as("inputs"))
 	})
 	return mapOf(e.text(p.Name).as("name"), mapOf(inputs...).inBlock().as("inputs"), schedules.inBlock().as("schedule"),
 		e.concurrency(p.Concurrency).as("concurrency"), e.env(p.Env).as("env"))

@@ -10,9 +10,6 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// guardName is the name of the step, or job, that fails because the conversion is incomplete.
-const guardName = "import-incomplete"
-
 // Result is a narwhal.yml and its problems and notes, ordered by position. The conversion is complete if there are
 // no problems.
 type Result struct {
@@ -43,7 +40,8 @@ func Render(p *Pipeline, sources []string) (Result, error) {
 		if round < maxRounds && r.reject(found) {
 			continue
 		}
-		invalid := Problem{r.start(), "the converted pipeline is not valid, so its jobs are left out: " + found[0].Message,
+		invalid := Problem{r.start(),
+			"the converted pipeline is not valid, so its jobs are left out: " + found[0].Message,
 			"split or simplify the input"}
 		if len(p.Jobs) == 0 {
 			return Result{}, invalid
@@ -93,8 +91,7 @@ func (r *renderer) write() []byte {
 	}
 	r.add(section{}, "jobs:")
 	if len(r.p.Problems) > 0 {
-		guard := &Job{Name: guardName, Clone: Clone{Skip: true}, Steps: []*Step{guardStep(r.p.Problems)}}
-		r.add(section{}, indent(append(mapOf(e.job(guard)).lines(), ""))...)
+		r.add(section{}, indent(append(mapOf(e.job(guardJob(r.p.Problems))).lines(), ""))...)
 	}
 	for _, j := range r.p.Jobs {
 		r.add(section{job: j}, indent(append(r.job(j), ""))...)
@@ -119,45 +116,15 @@ func (r *renderer) job(j *Job) []string {
 		out.guard(j.Problems)
 	}
 	if len(r.p.Problems) > 0 {
-		out.Needs = append([]Need{{Job: guardName}}, out.Needs...)
+		out.needGuardJob()
 	}
 	return append(lines, mapOf(e.job(&out)).lines()...)
 }
 
-// guard makes the job fail before any of its steps starts. It does not change the steps that j shares with a copy.
-func (j *Job) guard(problems []Problem) {
-	steps := []*Step{guardStep(problems)}
-	for _, s := range j.Steps {
-		step := *s
-		if step.Needs != nil {
-			step.Needs = append([]string{guardName}, step.Needs...)
-		}
-		steps = append(steps, &step)
-	}
-	if j.AllowFailure != "" {
-		steps[0].Comments = append(steps[0].Comments, "Then restore the job's allow_failure: "+j.AllowFailure.String())
-	}
-	j.Steps, j.AllowFailure, j.Retry, j.Trigger = steps, "", Retry{}, nil
-}
-
-func guardStep(problems []Problem) *Step {
-	const limit = 30 // keeps the command within narwhal's size limit
-	s := &Step{Name: guardName, Comments: []string{"TODO: convert the following by hand, then delete this step."}}
-	var script strings.Builder
-	script.WriteString("cat >&2 <<'END'\nnarwhal import could not convert:\n")
-	for _, p := range problems[:min(len(problems), limit)] {
-		script.WriteString("  " + p.Error() + "\n") // the indentation keeps a line from ending the here-document
-	}
-	if len(problems) > limit {
-		fmt.Fprintf(&script, "  and %d more; run narwhal import to list them\n", len(problems)-limit)
-	}
-	s.Commands = []Text{Lit(script.String()) + "END\nexit 1\n"}
-	return s
-}
-
 func (e *encoder) report(to *Report, at Pos) {
 	for _, t := range e.unrepresentable {
-		to.Problem(at, Quote(t.String())+" cannot be written with narwhal's ${…} syntax", "compute the value in a command")
+		to.Problem(at, Quote(t.String())+" cannot be written with narwhal's ${…} syntax",
+			"compute the value in a command")
 	}
 }
 

@@ -50,7 +50,8 @@ func (p *Pipeline) NoteSetup(at Pos) {
 			p.Note(at, before+strings.Join(slices.Compact(names), ", ")+after)
 		}
 	}
-	note(`create these secrets with "narwhal secret set", and restrict them to the builds that may use them: `, secrets, "")
+	note(`create these secrets with "narwhal secret set", and restrict them to the builds that may use them: `,
+		secrets, "")
 	note("the jobs need these capabilities: ", capabilities, "; allow them on a node and grant them to the repository")
 	note("a job waits for a node that has its labels: ", labels, "")
 	p.Note(at, `a job is limited to 1 CPU and 1Gi of memory by default; set "resources" if it needs more`)

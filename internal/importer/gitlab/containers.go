@@ -34,7 +34,8 @@ func (j *job) image(n *source.Node) {
 		c.Entrypoint = nil // narwhal never runs the entrypoint of a job's image
 	}
 	if c.Image == "" {
-		j.Note(j.out.Pos, `a job without "image" runs in narwhal's default image, not in the runner's image or on its host`)
+		j.Note(j.out.Pos,
+			`a job without "image" runs in narwhal's default image, not in the runner's image or on its host`)
 	}
 	c.Env = j.out.Env
 	j.out.Container = c
@@ -48,7 +49,8 @@ func (j *job) services(n *source.Node) {
 		s.Name = j.serviceName(item, s.Image, j.String(f.Take("alias")))
 		isEngine := draft.IsDockerEngine(s.Image)
 		for _, v := range inherited { // GitLab gives the job's variables to its services
-			if !isEngine || strings.HasPrefix(v.Name, "DOCKER_") || strings.HasSuffix(strings.ToUpper(v.Name), "_PROXY") {
+			forEngine := strings.HasPrefix(v.Name, "DOCKER_") || strings.HasSuffix(strings.ToUpper(v.Name), "_PROXY")
+			if !isEngine || forEngine {
 				s.Env.Put(v)
 			}
 		}
@@ -62,7 +64,8 @@ func (j *job) services(n *source.Node) {
 			j.useDockerService(s.ServeDocker())
 		case s.ReadyPort == 0 || s.Args != nil:
 			s.ReadyPort = 0
-			j.Note(item.Pos, "the steps do not wait for the service "+draft.Quote(s.Name)+`; add its port under "ready"`)
+			j.Note(item.Pos, "the steps do not wait for the service "+draft.Quote(s.Name)+
+				`; add its port under "ready"`)
 		default:
 			s.ReadyTimeout = 2 * time.Minute
 		}
@@ -83,8 +86,9 @@ func (j *job) useDockerService(host draft.Text) {
 
 func usualPort(image string) int {
 	return map[string]int{
-		"postgres": 5432, "postgis": 5432, "mysql": 3306, "mariadb": 3306, "redis": 6379, "valkey": 6379, "mongo": 27017,
-		"rabbitmq": 5672, "memcached": 11211, "elasticsearch": 9200, "standalone-chrome": 4444, "standalone-firefox": 4444,
+		"postgres": 5432, "postgis": 5432, "mysql": 3306, "mariadb": 3306, "redis": 6379, "valkey": 6379,
+		"mongo": 27017, "rabbitmq": 5672, "memcached": 11211, "elasticsearch": 9200,
+		"standalone-chrome": 4444, "standalone-firefox": 4444,
 	}[image]
 }
 
@@ -96,7 +100,8 @@ func (j *job) serviceName(n *source.Node, image draft.Text, aliases string) stri
 	}
 	names := strings.FieldsFunc(aliases, func(c rune) bool { return c == ',' || c == ' ' })
 	names = append(names, strings.ReplaceAll(repository, "/", "-"), strings.ReplaceAll(repository, "/", "__"))
-	used := slices.DeleteFunc(slices.Compact(slices.Clone(names)), func(name string) bool { return !j.connectsTo(name) })
+	unused := func(name string) bool { return !j.connectsTo(name) }
+	used := slices.DeleteFunc(slices.Compact(slices.Clone(names)), unused)
 	name := cmp.Or(slices.Concat(used, names)...)
 	switch host := draft.HostName(name); {
 	case draft.IsDockerEngine(image) && aliases == "":

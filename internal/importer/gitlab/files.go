@@ -13,13 +13,10 @@ import (
 func (j *job) paths(n *source.Node) []draft.Text {
 	var all []draft.Text
 	for _, item := range n.Flat() {
-		name := path.Clean(string(j.text(item)))
-		if rest, ok := strings.CutPrefix(name+"/", draft.Workspace+"/"); ok {
-			name = path.Clean(rest)
-		}
-		switch first, _, _ := strings.Cut(name, "/"); {
-		case first == "" || first == ".." || first == "~":
-			j.Note(item.Pos, "the path "+draft.Quote(item.Value)+" is left out: GitLab saves only files in the project's directory")
+		switch name, ok := inWorkspace(string(j.text(item))); {
+		case !ok:
+			j.Note(item.Pos, "the path "+draft.Quote(item.Value)+
+				" is left out: GitLab saves only files in the project's directory")
 		case name[0] == '!':
 			all = append(all, "./"+draft.Text(name))
 		default:
@@ -27,6 +24,16 @@ func (j *job) paths(n *source.Node) []draft.Text {
 		}
 	}
 	return all
+}
+
+// inWorkspace returns a path relative to the workspace, or false if it is outside.
+func inWorkspace(name string) (string, bool) {
+	name = path.Clean(name)
+	if rest, ok := strings.CutPrefix(name+"/", draft.Workspace+"/"); ok {
+		name = path.Clean(rest)
+	}
+	first, _, _ := strings.Cut(name, "/")
+	return name, first != "" && first != ".." && first != "~"
 }
 
 func (j *job) caches(n *source.Node) {
@@ -89,15 +96,17 @@ func (j *job) artifacts(n *source.Node) {
 	}
 	reports := j.Fields(f.Take("reports"))
 	a.JUnit = j.paths(reports.Take("junit"))
-	reports.Reject(`write the values to $NARWHAL_OUTPUT, and read them as ${needs.JOB.outputs.NAME}`, "dotenv")
+	j.saveDotenv(reports.Take("dotenv"), &a)
 	for _, report := range reports.Rest() {
 		j.Note(report.At(), "the report "+draft.Quote(report.Key)+" is left out: narwhal displays only JUnit reports")
 	}
 	if untracked := f.Take("untracked"); j.Bool(untracked) {
 		j.Problem(untracked.At(), "narwhal cannot save all untracked files", `list them under "paths"`)
 	}
-	if public, access := f.Take("public"), f.Take("access"); public.Text() == "false" || access != nil && access.Text() != "all" {
-		j.Problem(n.At(), "narwhal cannot restrict who downloads these artifacts", "check who can read the repository's builds")
+	public, access := f.Take("public"), f.Take("access")
+	if public.Text() == "false" || access != nil && access.Text() != "all" {
+		j.Problem(n.At(), "narwhal cannot restrict who downloads these artifacts",
+			"check who can read the repository's builds")
 	}
 	f.Ignore("it affects only how GitLab offers the download", "name", "expose_as")
 	f.Close()

@@ -16,13 +16,15 @@ import (
 	"github.com/codepr/narwhal/internal/importer/source"
 )
 
-// maxJobs is the number of jobs after which the conversion stops. narwhal accepts 256, and the output may have two more.
+// maxJobs is the number of jobs after which the conversion stops. narwhal accepts 256, and the output may have
+// two more.
 const maxJobs = 254
 
 // Recognize reports whether a document looks like a GitLab CI file.
 func Recognize(doc *source.Node) bool {
+	hasScript := func(n *source.Node) bool { return n.Get("script") != nil }
 	return doc.Get("stages") != nil || doc.Get("include") != nil && doc.Get("jobs") == nil && doc.Get("steps") == nil ||
-		doc.Is(source.Map) && slices.ContainsFunc(doc.Items, func(n *source.Node) bool { return n.Get("script") != nil })
+		doc.Is(source.Map) && slices.ContainsFunc(doc.Items, hasScript)
 }
 
 // converter holds what all jobs share.
@@ -38,13 +40,15 @@ type converter struct {
 	defaults      []*source.Node
 	workflow      []variant
 	jobs          []*job
+	hasDotenv     bool // a job has a dotenv report
 }
 
 // Convert converts files to one pipeline. Several files are merged, as if one file included them all.
 func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
 	p, start := &draft.Pipeline{}, draft.Pos{File: files[0].Name, Line: 1}
 	c := &converter{
-		Reader: source.Reader{Report: &p.Report}, repo: repo, pipeline: p, values: computed.New(p, start), budget: 1_000_000,
+		Reader: source.Reader{Report: &p.Report}, repo: repo, pipeline: p, values: computed.New(p, start),
+		budget: 1_000_000,
 	}
 	for _, file := range files {
 		doc, err := c.load(file)
@@ -53,11 +57,12 @@ func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
 		}
 		c.root = merge(c.root, doc)
 	}
+	c.hasDotenv = hasKey(c.root, "dotenv")
 	for _, n := range c.globalKeys() {
 		if strings.HasPrefix(n.Key, ".") {
 			continue
 		}
-		if len(c.jobs) >= maxJobs || c.budget < 0 {
+		if len(p.Jobs) > maxJobs || c.budget < 0 {
 			c.Problem(n.At(), "the pipeline is too large, so the jobs from "+draft.Quote(n.Key)+" on are left out",
 				"narwhal runs up to 256 jobs; remove some and import again")
 			break

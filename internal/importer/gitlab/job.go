@@ -16,11 +16,12 @@ import (
 type job struct {
 	*scope
 	variant
-	out          *draft.Job
-	node         *source.Node // with extends, !reference and defaults resolved
-	stage        int
-	dependencies *source.Node
-	exports      []draft.Text // commands that set the variables that "env" cannot
+	out                      *draft.Job
+	node                     *source.Node // with extends, !reference and defaults resolved
+	stage                    int
+	dependencies             *source.Node
+	exports                  []draft.Text // commands that set the variables that "env" cannot
+	savesDotenv, loadsDotenv bool
 }
 
 func (c *converter) convert(original, n *source.Node, v variant, variables []*source.Node) {
@@ -36,8 +37,9 @@ func (c *converter) convert(original, n *source.Node, v variant, variables []*so
 		out.AllowFailure = "true"
 	}
 	f := j.Fields(n)
-	for _, key := range strings.Fields("extends inherit variables rules only except when start_in allow_failure parallel") {
-		f.Take(key) // read by addJobs
+	const readByAddJobs = "extends inherit variables rules only except when start_in allow_failure parallel"
+	for key := range strings.FieldsSeq(readByAddJobs) {
+		f.Take(key)
 	}
 	j.placement(f)
 	j.environment(f.Take("environment"))
@@ -53,7 +55,8 @@ func (c *converter) convert(original, n *source.Node, v variant, variables []*so
 	f.Ignore("narwhal does not display coverage", "coverage")
 	f.Ignore("narwhal's approvals have no message", "manual_confirmation")
 	f.Reject("call the forge's API in a command, or use a release plugin", "release")
-	f.Reject(`store the value with "narwhal secret set" and list it under "secrets"`, "secrets", "id_tokens", "identity")
+	f.Reject(`store the value with "narwhal secret set" and list it under "secrets"`,
+		"secrets", "id_tokens", "identity")
 	f.Close()
 }
 
@@ -62,7 +65,8 @@ func (j *job) placement(f *source.Fields) {
 	stage := f.Take("stage", "type")
 	name := cmp.Or(j.String(stage), "test")
 	if j.stage = slices.Index(j.stages, name); j.stage < 0 {
-		j.Problem(cmp.Or(stage, j.node).At(), "the stage "+draft.Quote(name)+` is not in "stages"`, "add it and import again")
+		j.Problem(cmp.Or(stage, j.node).At(), "the stage "+draft.Quote(name)+` is not in "stages"`,
+			"add it and import again")
 	}
 	j.facts = map[string]draft.Text{"CI_JOB_STAGE": draft.Lit(name)}
 	own := f.Take("needs")
@@ -81,10 +85,7 @@ func (j *job) execution(f *source.Fields) {
 	j.artifacts(f.Take("artifacts"))
 	j.retry(f.Take("retry"))
 	j.out.Timeout = j.duration(f.Take("timeout"))
-	if pages := f.Take("pages"); (j.jobName == "pages" || !pages.IsNull()) && pages.Text() != "false" {
-		j.Problem(j.out.Pos, "narwhal does not publish GitLab Pages", "upload the site to a web server in a command")
-		f.Take("publish")
-	}
+	j.pages(f)
 }
 
 func (j *job) environment(n *source.Node) {
@@ -96,7 +97,8 @@ func (j *job) environment(n *source.Node) {
 		f := j.Fields(n)
 		name, j.out.EnvironmentURL = f.Take("name"), j.text(f.Take("url"))
 		if action := f.Take("action"); action != nil && action.Text() != "start" {
-			j.Problem(action.At(), "narwhal's environments have no actions", `remove "environment", and keep the commands`)
+			j.Problem(action.At(), "narwhal's environments have no actions",
+				`remove "environment", and keep the commands`)
 		}
 		f.Ignore("narwhal's environments have no tiers", "deployment_tier")
 		f.Reject("stop the deployment in a manual or scheduled job", "on_stop", "auto_stop_in", "kubernetes")
@@ -107,7 +109,8 @@ func (j *job) environment(n *source.Node) {
 	if text, isLiteral := j.out.Environment.Literal(); isLiteral {
 		j.Note(n.At(), "create the environment "+draft.Quote(text)+` with "narwhal environment set"`)
 	} else {
-		j.Problem(n.At(), "the name of the environment is not a constant", "use an environment that an admin has created")
+		j.Problem(n.At(), "the name of the environment is not a constant",
+			"use an environment that an admin has created")
 	}
 }
 
@@ -125,7 +128,8 @@ func (j *job) trigger(n *source.Node) {
 	t.Repo, j.out.Trigger = j.text(project), t
 	j.Note(n.At(), "set allow-triggers-from for the repository "+draft.Quote(t.Repo.String()))
 	if len(j.scope.variables) > 0 || j.axes != nil {
-		j.Problem(n.At(), "GitLab passes the job's variables to the other pipeline", `pass those that it needs as "inputs"`)
+		j.Problem(n.At(), "GitLab passes the job's variables to the other pipeline",
+			`pass those that it needs as "inputs"`)
 	}
 }
 
@@ -150,7 +154,8 @@ func (j *job) checkout() {
 	}
 	if setting("GIT_CHECKOUT") == "false" || j.definition("GIT_CLONE_PATH") != nil ||
 		strings.Contains(setting("GIT_SUBMODULE_UPDATE_FLAGS"), "--remote") {
-		j.Problem(j.out.Pos, "narwhal has no equivalent of GIT_CHECKOUT, GIT_CLONE_PATH or submodule updates with --remote",
+		j.Problem(j.out.Pos,
+			"narwhal has no equivalent of GIT_CHECKOUT, GIT_CLONE_PATH or submodule updates with --remote",
 			"run git in a command")
 	}
 }
@@ -195,7 +200,8 @@ func (j *job) retry(n *source.Node) {
 			retry.ExitCodes = nil
 		}
 		if name == "" {
-			j.Note(n.At(), "retry for "+draft.Quote(cause)+" is left out: narwhal retries infrastructure failures itself")
+			j.Note(n.At(), "retry for "+draft.Quote(cause)+
+				" is left out: narwhal retries infrastructure failures itself")
 		} else if !slices.Contains(retry.When, name) {
 			retry.When = append(retry.When, name)
 		}

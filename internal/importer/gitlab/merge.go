@@ -18,6 +18,8 @@ const (
 	maxNesting  = 11 // of extends and of !reference
 )
 
+const copyDefinition = "copy its definition into the file and import again"
+
 // load parses a file, and merges it over the files that it includes.
 func (c *converter) load(file source.File) (*source.Node, error) {
 	docs, err := source.Parse(file)
@@ -90,7 +92,8 @@ func (c *converter) includedFiles(n *source.Node) []string {
 	pattern := strings.NewReplacer("**/", "*/**/", "**", "**/*").Replace(name)
 	names, err := doublestar.Glob(c.repo, pattern, doublestar.WithFilesOnly(), doublestar.WithNoFollow())
 	if err != nil || len(names) == 0 {
-		c.Problem(n.Pos, "no file matches the include "+draft.Quote(name), "run the import in the root of the repository")
+		c.Problem(n.Pos, "no file matches the include "+draft.Quote(name),
+			"run the import in the root of the repository")
 	}
 	slices.Sort(names)
 	return names
@@ -124,8 +127,9 @@ func (c *converter) extend(r source.Reader, n *source.Node, depth int) *source.N
 		parent := c.root.Get(r.String(name))
 		c.budget -= len(c.root.Items)
 		if !parent.Is(source.Map) || depth > maxNesting || c.budget < 0 {
-			r.Problem(name.Pos, "cannot extend "+draft.Quote(name.Value)+": it is not in the imported files, or extends itself",
-				"copy its definition into the file and import again")
+			r.Problem(name.Pos, "cannot extend "+draft.Quote(name.Value)+
+				": it is not in the imported files, or extends itself",
+				copyDefinition)
 			continue
 		}
 		base = merge(base, c.extend(r, parent, depth+1))
@@ -161,7 +165,7 @@ func (c *converter) resolve(r source.Reader, n *source.Node, depth int) *source.
 	}
 	if target == nil || depth > maxNesting {
 		r.Problem(n.Pos, "cannot resolve !reference "+draft.Quote(strings.Join(keys, ", "))+
-			": it is not in the imported files, or refers to itself", "copy its definition into the file and import again")
+			": it is not in the imported files, or refers to itself", copyDefinition)
 		return &source.Node{Pos: n.Pos, Key: n.Key, KeyPos: n.KeyPos}
 	}
 	out = *c.resolve(r, target, depth+1)

@@ -32,20 +32,22 @@ func (j *job) linkDependencies() {
 			}
 		}
 		if !found && !j.Bool(item.Get("optional")) {
-			j.Problem(item.Pos, "the dependency "+draft.Quote(name.Text())+" is not in the imported files",
-				"copy its definition into the file and import again")
+			j.missingDependency(item.Pos, name.Text())
 		}
 	}
 	for _, item := range j.dependencies.Flat() {
 		if !slices.ContainsFunc(j.jobs, func(other *job) bool { return other.jobName == item.Value }) {
-			j.Problem(item.Pos, "the dependency "+draft.Quote(item.Value)+" is not in the imported files",
-				"copy its definition into the file and import again")
+			j.missingDependency(item.Pos, item.Value)
 		}
 	}
 }
 
-// needEarlierStages makes the job wait for the jobs of all earlier stages. It leaves out a job that has no files for
-// it, if it waits for that job through another.
+func (j *job) missingDependency(at draft.Pos, name string) {
+	j.Problem(at, "the dependency "+draft.Quote(name)+" is not in the imported files", copyDefinition)
+}
+
+// needEarlierStages makes the job wait for the jobs of all earlier stages. It omits an indirect dependency, unless
+// the job receives its artifacts.
 func (j *job) needEarlierStages() {
 	builds := j.all()
 	var earlier []*job
@@ -83,9 +85,13 @@ func (j *job) need(other *job, artifacts bool) {
 	if slices.ContainsFunc(j.out.Needs, func(n draft.Need) bool { return n.Job == other.out.Name }) {
 		return
 	}
+	artifacts = artifacts && j.receivesFrom(other)
+	if artifacts && other.savesDotenv {
+		j.loadDotenv()
+	}
 	runs := other.builds["on_success"].Or(other.builds["always"]).Or(other.builds["manual"])
 	j.out.Needs = append(j.out.Needs, draft.Need{
 		Job: other.out.Name, Optional: !j.all().Within(runs),
-		NoArtifacts: other.out.Artifacts != nil && (!artifacts || !j.receivesFrom(other)),
+		NoArtifacts: other.out.Artifacts != nil && !artifacts,
 	})
 }

@@ -13,10 +13,11 @@ import (
 
 const (
 	rewriteCondition = `rewrite the condition with narwhal's "when"`
+	useInputs        = `builds from the API and from triggers have the event "manual"; tell them apart with "inputs"`
 	maxRules         = 100
 )
 
-// variant is what a group of rules makes of a job.
+// variant is the form of a job that a group of rules produces.
 type variant struct {
 	builds       map[string]condition.Set // by the value of "when"
 	allowFailure bool
@@ -36,7 +37,9 @@ func (v variant) all() condition.Set {
 }
 
 func (v variant) sameJob(other variant) bool {
-	sameVariable := func(a, b *source.Node) bool { return a.Key == b.Key && a.Value == b.Value && a.Kind == source.Scalar }
+	sameVariable := func(a, b *source.Node) bool {
+		return a.Key == b.Key && a.Value == b.Value && a.Kind == source.Scalar
+	}
 	return v.allowFailure == other.allowFailure && v.optional == other.optional && v.needs == other.needs &&
 		slices.EqualFunc(v.variables, other.variables, sameVariable)
 }
@@ -138,7 +141,9 @@ func (s *scope) rules(n, job *source.Node) []rule {
 		if changes := f.Take("changes"); !changes.IsNull() {
 			r.matches = r.matches.And(s.changes(changes))
 		}
-		f.Reject("test for the files in a command", "exists")
+		if exists := f.Take("exists"); !exists.IsNull() {
+			r.matches = r.matches.And(s.exists(exists))
+		}
 		f.Ignore(`to cancel outdated builds, set "concurrency"`, "interruptible", "auto_cancel")
 		f.Take("start_in") // valid only with "when: delayed", which is reported
 		f.Close()
@@ -153,7 +158,8 @@ func (s *scope) when(n *source.Node) string {
 		return when
 	case "":
 	default:
-		s.Problem(n.At(), "when: "+draft.Quote(when)+" has no equivalent in narwhal", `use "when: manual", or sleep in a command`)
+		s.Problem(n.At(), "when: "+draft.Quote(when)+" has no equivalent in narwhal",
+			`use "when: manual", or sleep in a command`)
 	}
 	return "on_success"
 }
@@ -172,10 +178,11 @@ func (s *scope) allowFailure(n *source.Node, byDefault bool) bool {
 // expression evaluates an "if". selects says whether a match makes the job run.
 func (s *scope) expression(n *source.Node, selects bool) condition.Set {
 	text := s.String(n)
-	const otherSources = `CI_PIPELINE_SOURCE\s*=[=~][^&]*\b(api|trigger|pipeline|parent_pipeline|chat|external|webide)\b`
+	const otherSources = `CI_PIPELINE_SOURCE\s*=[=~][^&]*` +
+		`\b(api|trigger|pipeline|parent_pipeline|chat|external|webide)\b`
 	if selects && regexp.MustCompile(otherSources).MatchString(text) {
 		s.Problem(n.Pos, "narwhal does not distinguish the pipeline sources in "+draft.Quote(text),
-			`builds from the API and from triggers have the event "manual"; tell them apart with "inputs"`)
+			useInputs)
 	}
 	builds, err := s.comparer().Expression(text, func(e condition.Event, name string) draft.Text {
 		return s.conditionValue(n.Pos, e, name)
@@ -227,76 +234,6 @@ func (s *scope) changes(n *source.Node) condition.Set {
 		}
 	}
 	return condition.Where(func(condition.Event) condition.Formula { return condition.Changed(all) })
-}
-
-// policy returns the builds that each key of "only" or "except" matches.
-func (s *scope) policy(n *source.Node, selects bool) []condition.Set {
-	anyOf := func(list *source.Node, match func(*source.Node, bool) condition.Set) (all condition.Set) {
-		for _, item := range list.Flat() {
-			all = all.Or(match(item, selects))
-		}
-		return all
-	}
-	if n.IsNull() {
-		return nil
-	}
-	if !n.Is(source.Map) {
-		return []condition.Set{anyOf(n, s.ref)}
-	}
-	var all []condition.Set
-	for _, entry := range n.Items {
-		switch entry.Key {
-		case "refs":
-			all = append(all, anyOf(entry, s.ref))
-		case "variables":
-			all = append(all, anyOf(entry, s.expression))
-		case "changes":
-			all = append(all, s.changes(entry))
-		default:
-			s.Unknown(entry)
-		}
-	}
-	return all
-}
-
-// ref returns the builds that an entry of only:refs matches.
-func (s *scope) ref(n *source.Node, selects bool) condition.Set {
-	name, project, _ := strings.Cut(s.String(n), "@")
-	builds := condition.All()
-	if project != "" {
-		builds = s.matching(n, draft.Ref("NARWHAL_REPO"), project)
-	}
-	events, isKeyword := map[string][]condition.Event{
-		"branches": {condition.Push, condition.Manual, condition.Schedule}, "tags": {condition.Tag},
-		"merge_requests": {condition.PullRequest}, "external_pull_requests": {condition.PullRequest},
-		"pushes": {condition.Push, condition.Tag}, "schedules": {condition.Schedule}, "web": {condition.Manual},
-		"api": nil, "triggers": nil, "pipelines": nil, "external": nil, "chat": nil,
-	}[name]
-	switch {
-	case !isKeyword:
-		return builds.And(s.matching(n, draft.Ref("NARWHAL_BRANCH")+draft.Ref("NARWHAL_TAG"), name)).
-			And(condition.On(condition.PullRequest).Not())
-	case events == nil && selects:
-		s.Problem(n.Pos, "narwhal has no event "+draft.Quote(name),
-			`builds from the API and from triggers have the event "manual"; tell them apart with "inputs"`)
-	}
-	return builds.And(condition.On(events...))
-}
-
-// matching returns the builds in which a value equals pattern, or matches it if it is a /regular expression/.
-func (s *scope) matching(n *source.Node, value draft.Text, pattern string) condition.Set {
-	return condition.Where(func(e condition.Event) (f condition.Formula) {
-		var err error
-		if expression, ok := condition.Unslash(pattern); ok {
-			f, err = s.comparer().Search(e.Resolve(value), expression)
-		} else {
-			f, err = s.comparer().Equal(e.Resolve(value), draft.Lit(pattern))
-		}
-		if err != nil {
-			s.Problem(n.Pos, err.Error(), rewriteCondition)
-		}
-		return f
-	})
 }
 
 // conditions returns the "when" of a variant.

@@ -2,7 +2,6 @@ package gitlab
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -55,12 +54,15 @@ func (j *job) useExternal(at draft.Pos, names []string) {
 	for _, name := range names {
 		switch {
 		case name != strings.ToUpper(name) && !draft.LooksSecret(name), slices.Contains(j.out.Secrets, name):
-		case strings.HasSuffix(name, "_HOME") || slices.Contains(strings.Fields(`HOME PATH PWD OLDPWD USER SHELL HOSTNAME UID
-			RANDOM IFS LANG TMPDIR GOPATH GOROOT PIPESTATUS BASH_REMATCH LD_LIBRARY_PATH PYTHONPATH SSH_AUTH_SOCK`), name):
+		case j.setByDotenv(name):
+		case strings.HasSuffix(name, "_HOME") || slices.Contains(strings.Fields(`
+			HOME PATH PWD OLDPWD USER SHELL HOSTNAME UID RANDOM IFS LANG TMPDIR GOPATH GOROOT PIPESTATUS
+			BASH_REMATCH LD_LIBRARY_PATH PYTHONPATH SSH_AUTH_SOCK`), name):
 		case draft.LooksSecret(name):
 			j.out.Secrets = append(j.out.Secrets, name)
 		default:
-			j.Note(at, "the file does not define "+name+`; if it is a CI/CD variable, set var.`+name+` or add it to "secrets"`)
+			j.Note(at, "the file does not define "+name+`; if it is a CI/CD variable, set var.`+name+
+				` or add it to "secrets"`)
 		}
 	}
 }
@@ -68,7 +70,15 @@ func (j *job) useExternal(at draft.Pos, names []string) {
 func (j *job) scripts(before, script, after *source.Node) {
 	main := slices.Concat(before.Flat(), script.Flat())
 	if len(script.Flat()) == 0 {
-		j.Problem(j.out.Pos, `the job has no "script"`, "add one, or start the job's name with a dot if it is a template")
+		j.Problem(j.out.Pos, `the job has no "script"`,
+			"add one, or start the job's name with a dot if it is a template")
+	}
+	if script.Mentions(kanikoExecutor) {
+		if len(after.Flat()) == 0 && j.kaniko(script.At(), strings.Join(j.lines(main), "\n")) {
+			return
+		}
+		j.Problem(script.At(), "the job runs kaniko with other commands, or with options that narwhal does not have",
+			`replace the command with a "build" step`)
 	}
 	text := j.addStep("script", main)
 	if len(after.Flat()) > 0 {
@@ -76,30 +86,38 @@ func (j *job) scripts(before, script, after *source.Node) {
 		step := j.out.Steps[len(j.out.Steps)-1]
 		step.When, step.AllowFailure = []draft.Condition{{Status: []string{"success", "failure", "canceled"}}}, "true"
 	}
-	j.chooseShell()
 	j.provideDocker(text)
+	j.chooseShell()
 }
 
-// addStep adds a step that runs commands in one shell. It returns their text.
-func (j *job) addStep(name string, commands []*source.Node) string {
-	step := j.out.AddStep(name)
+// lines returns the commands that are not empty.
+func (j *job) lines(commands []*source.Node) []string {
 	var lines []string
 	for _, n := range commands {
 		if command := j.String(n); strings.TrimSpace(command) != "" {
 			lines = append(lines, command)
 		}
 	}
+	return lines
+}
+
+// addStep adds a step that runs commands in one shell. It returns their text.
+func (j *job) addStep(name string, commands []*source.Node) string {
+	step := j.out.AddStep(name)
+	lines := j.lines(commands)
 	text := strings.Join(lines, "\n")
 	assigned := assignedVariables(text)
 	for _, n := range commands {
+		j.checkJobToken(n)
 		for offset, name := range source.Variables(n.Value) {
 			switch {
-			case slices.Contains(assigned, name) || j.definition(name) != nil || slices.Contains(j.axes, name) || name == "CI":
+			case slices.Contains(assigned, name) || j.definition(name) != nil || slices.Contains(j.axes, name):
+			case name == "CI":
 			case name == "CI_JOB_ID" || name == "CI_BUILD_ID":
 				step.Commands = []draft.Text{`export CI_JOB_ID="$NARWHAL_JOB" CI_BUILD_ID="$NARWHAL_JOB"`}
 				j.Note(n.PosAt(offset), name+" has the form 42.1")
 			case isPredefined(name):
-				j.out.Env.Set(name, j.predefined(n.PosAt(offset), name))
+				j.define(name, j.predefined(n.PosAt(offset), name))
 			default:
 				j.useExternal(n.PosAt(offset), []string{name})
 			}
@@ -140,7 +158,8 @@ func assignedVariables(script string) []string {
 
 // bashIfPresent is an entrypoint that runs a step's script with bash if the image has it, as GitLab's runner does.
 func bashIfPresent() []draft.Text {
-	return []draft.Text{"sh", "-c", `command -v bash >/dev/null && shift && exec bash -o pipefail "$@"; exec "$@"`, "sh"}
+	const script = `command -v bash >/dev/null && shift && exec bash -o pipefail "$@"; exec "$@"`
+	return []draft.Text{"sh", "-c", script, "sh"}
 }
 
 // chooseShell selects the shell that GitLab's runner would use: bash if the image has it, and otherwise sh. Both fail
@@ -149,9 +168,10 @@ func (j *job) chooseShell() {
 	repository, tag := draft.SplitImage(j.out.Image)
 	busybox := strings.Contains(tag, "alpine") || slices.Contains([]string{"alpine", "busybox", "docker"}, repository)
 	switch {
-	case !busybox && !strings.Contains(tag, "${") && slices.Contains(strings.Fields(`ubuntu debian fedora centos rockylinux
-		almalinux archlinux amazonlinux buildpack-deps gcc golang node python ruby rust php perl maven gradle openjdk
-		eclipse-temurin elixir erlang haskell swift dart composer r-base`), repository), j.out.Image == "":
+	case !busybox && !strings.Contains(tag, "${") && slices.Contains(strings.Fields(`
+		ubuntu debian fedora centos rockylinux almalinux archlinux amazonlinux buildpack-deps gcc golang
+		node python ruby rust php perl maven gradle openjdk eclipse-temurin elixir erlang haskell swift dart
+		composer r-base`), repository), j.out.Image == "":
 		j.out.Shell = "bash"
 		return
 	case (!busybox || strings.Contains(repository, "/")) && j.out.Entrypoint == nil:
@@ -161,28 +181,8 @@ func (j *job) chooseShell() {
 		if slices.ContainsFunc(step.Commands, func(c draft.Text) bool {
 			return strings.Contains(strings.ReplaceAll(c.String(), "||", ""), "|")
 		}) {
-			step.Commands = slices.Insert(step.Commands, 0, "if (set -o pipefail) 2>/dev/null; then set -o pipefail; fi")
+			const pipefail = "if (set -o pipefail) 2>/dev/null; then set -o pipefail; fi"
+			step.Commands = slices.Insert(step.Commands, 0, pipefail)
 		}
-	}
-}
-
-// provideDocker gives a job that runs the Docker client an engine, if it has no service for that.
-func (j *job) provideDocker(script string) {
-	uses := func(pattern string) bool {
-		return strings.Contains(script, "docker") && regexp.MustCompile(`(?m)(^|[;&|(]|\bsudo)\s*`+pattern).MatchString(script)
-	}
-	hasService := slices.ContainsFunc(j.out.Services, func(s draft.Service) bool { return draft.IsDockerEngine(s.Image) })
-	switch {
-	case strings.Contains(script, "/kaniko/executor"):
-		j.Problem(j.out.Pos, "the job builds an image with kaniko", `replace the command with a "build" step`)
-	case hasService && uses(`docker (run|create)(.|\\\n)* (-v|--volume|--mount)\b`):
-		j.Problem(j.out.Pos, "the job mounts files into a container, but the Docker service does not have the workspace",
-			`replace the service and DOCKER_HOST with "docker: true"`)
-	case hasService || j.definition("DOCKER_HOST") != nil || !uses(`docker(-compose)? [a-z-]`):
-	case j.out.Image == "":
-		j.Problem(j.out.Pos, "the job uses the Docker of its runner's host", `set "image: docker:cli" and "docker: true"`)
-	default:
-		j.out.Docker = true
-		j.Note(j.out.Pos, "a job that runs docker without a Docker service gets the node's socket")
 	}
 }

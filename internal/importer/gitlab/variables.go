@@ -1,7 +1,6 @@
 package gitlab
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -123,7 +122,8 @@ func (s *scope) expand(n *source.Node, value func(draft.Pos, string) draft.Text)
 			s.Problem(n.Pos, "the value is too long after expanding its variables", "shorten it")
 			return ""
 		case braced && !strings.HasPrefix(rest, "}"):
-			s.Problem(n.Pos, "GitLab does not expand the operator in "+draft.Quote(n.Value), "compute the value in a command")
+			s.Problem(n.Pos, "GitLab does not expand the operator in "+draft.Quote(n.Value),
+				"compute the value in a command")
 			return draft.Lit(n.Value)
 		case !draft.IsVariableName(name):
 			out.WriteString("$")
@@ -139,7 +139,15 @@ func (s *scope) expand(n *source.Node, value func(draft.Pos, string) draft.Text)
 }
 
 // text returns a scalar that no shell reads, with its variables expanded.
-func (s *scope) text(n *source.Node) draft.Text { return s.settle(n.At(), s.expand(n, s.value)) }
+func (s *scope) text(n *source.Node) draft.Text {
+	value := s.expand(n, s.value)
+	if s.mayNeedDotenv(n, value) {
+		s.Problem(n.At(), draft.Quote(n.Value)+" may need a dotenv report, whose variables only commands can read",
+			"pass the value through $NARWHAL_OUTPUT")
+		return draft.Lit(n.Value)
+	}
+	return s.settle(n.At(), value)
+}
 
 // settle replaces the references to the project's variables with narwhal's repository variables.
 func (s *scope) settle(at draft.Pos, t draft.Text) draft.Text {
@@ -152,7 +160,8 @@ func (s *scope) settle(at draft.Pos, t draft.Text) draft.Text {
 			s.Problem(at, "$"+name+" looks like a secret, which only commands can read", "use it in a command")
 			return draft.Lit("$" + name)
 		}
-		s.Note(at, fmt.Sprintf(`the file does not define %s, so it is empty until you run "narwhal config set var.%[1]s VALUE"`, name))
+		s.Note(at, "the file does not define "+name+
+			`, so it is empty until you run "narwhal config set var.`+name+` VALUE"`)
 		return s.values.Setting(name)
 	})
 }
@@ -161,9 +170,10 @@ func (s *scope) settle(at draft.Pos, t draft.Text) draft.Text {
 func isPredefined(name string) bool {
 	group, _, _ := strings.Cut(strings.TrimPrefix(name, "CI_"), "_")
 	return strings.HasPrefix(name, "GITLAB_USER_") || name == "GITLAB_CI" || name == "GITLAB_FEATURES" ||
-		strings.HasPrefix(name, "CI_") && slices.Contains(strings.Fields(`API BUILD BUILDS COMMIT CONCURRENT CONFIG DEFAULT
-			DEPENDENCY DEPLOY ENVIRONMENT EXTERNAL JOB KUBERNETES MERGE NODE OPEN PAGES PIPELINE PROJECT REGISTRY RELEASE
-			REPOSITORY RUNNER SERVER TEMPLATE TRIGGER`), group)
+		strings.HasPrefix(name, "CI_") && slices.Contains(strings.Fields(`
+			API BUILD BUILDS COMMIT CONCURRENT CONFIG DEFAULT DEPENDENCY DEPLOY ENVIRONMENT EXTERNAL JOB
+			KUBERNETES MERGE NODE OPEN PAGES PIPELINE PROJECT REGISTRY RELEASE REPOSITORY RUNNER SERVER TEMPLATE
+			TRIGGER`), group)
 }
 
 // predefined returns the value of a variable that the file does not define.
@@ -185,11 +195,10 @@ func (s *scope) predefined(at draft.Pos, name string) draft.Text {
 	if script := variableScript(current); script != "" {
 		return s.values.Add(current, script)
 	}
-	fix := "replace it with its value, or with a secret"
-	if strings.HasPrefix(name, "CI_REGISTRY") {
-		fix = `define it under "variables" and import again, or use a "build" step and "narwhal registry set"`
+	if value, ok := s.serverVariable(at, name); ok {
+		return value
 	}
-	s.Problem(at, "narwhal has no equivalent of the variable "+name, fix)
+	s.Problem(at, "narwhal has no equivalent of the variable "+name, "replace it with its value, or with a secret")
 	return draft.Lit("$" + name)
 }
 

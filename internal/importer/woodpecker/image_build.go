@@ -14,10 +14,17 @@ import (
 // imageBuild replaces a plugin that builds an image with a build step. If a setting has no equivalent, the step stays a
 // plugin. It is then privileged, as it is on the server, because the plugin starts a Docker engine.
 func (w *workflow) imageBuild(s *step, image string) {
-	kaniko := slices.Contains([]string{"plugins/kaniko", "woodpeckerci/plugin-kaniko", "banzaicloud/drone-kaniko"}, image)
-	cloud := slices.Contains([]string{"plugins/ecr", "plugins/gcr", "plugins/gar", "plugins/acr", "plugins/heroku"}, image)
-	if !kaniko && !cloud && image != "plugins/docker" && image != "plugins/buildx" && !strings.HasSuffix(image, "docker-buildx") {
-		return
+	var kaniko, cloud bool
+	switch image {
+	case "plugins/kaniko", "woodpeckerci/plugin-kaniko", "banzaicloud/drone-kaniko":
+		kaniko = true
+	case "plugins/ecr", "plugins/gcr", "plugins/gar", "plugins/acr", "plugins/heroku":
+		cloud = true
+	case "plugins/docker", "plugins/buildx":
+	default:
+		if !strings.HasSuffix(image, "docker-buildx") {
+			return
+		}
 	}
 	b := builder{workflow: w, kaniko: kaniko, prefixesRegistry: kaniko && image != "plugins/kaniko"}
 	b.read(s)
@@ -26,17 +33,19 @@ func (w *workflow) imageBuild(s *step, image string) {
 	}
 	if b.obstacle != "" {
 		s.Privileged = s.Privileged || !kaniko && !s.Docker
-		w.Note(s.at, "the step "+draft.Quote(s.Name)+` stays a plugin, because "build" has no equivalent of `+b.obstacle)
+		w.Note(s.at, "the step "+draft.Quote(s.Name)+` stays a plugin, because "build" has no equivalent of `+
+			b.obstacle)
 		return
 	}
 	build := b.finish(s)
 	*s.Step = draft.Step{Name: s.Name, AllowFailure: s.AllowFailure, Build: &build}
 	if len(b.ignored) > 0 {
-		w.Note(s.at, "these settings are left out, because they do not change the image: "+strings.Join(b.ignored, ", "))
+		w.Note(s.at, "these settings are left out, because they do not change the image: "+
+			strings.Join(b.ignored, ", "))
 	}
 	if build.Push != "" {
-		w.Note(s.at, `store the credentials for `+draft.Quote(cmp.Or(b.registry, "docker.io"))+` with "narwhal registry set"; `+
-			"the plugin's automatic labels are not added")
+		w.Note(s.at, `store the credentials for `+draft.Quote(cmp.Or(b.registry, "docker.io"))+
+			` with "narwhal registry set"; the plugin's automatic labels are not added`)
 	}
 }
 
@@ -115,8 +124,8 @@ func (b *builder) buildSetting(name string, v draft.Variable) {
 		b.build.Args = b.pairs(v)
 	case "labels", "custom_labels":
 		b.build.Labels = b.pairs(v)
-	case "cache", "enable_cache", "cache_from", "cache_to", "cache_repo", "cache_images", "use_cache", "compress", "purge",
-		"pull_image", "debug", "quiet", "mtu", "storage_driver", "mirror":
+	case "cache", "enable_cache", "cache_from", "cache_to", "cache_repo", "cache_images", "use_cache", "compress",
+		"purge", "pull_image", "debug", "quiet", "mtu", "storage_driver", "mirror":
 		b.ignored = append(b.ignored, v.Name)
 	default:
 		b.obstacle = "the setting " + draft.Quote(v.Name)
@@ -183,7 +192,8 @@ func (b *builder) pairs(v draft.Variable) []draft.Pair {
 
 func (b *builder) finish(s *step) draft.Build {
 	build := b.build
-	if context := build.Context; context != "" && context != "." { // the plugins' Dockerfile is relative to the workspace
+	// The plugins' Dockerfile is relative to the workspace.
+	if context := build.Context; context != "" && context != "." {
 		build.File = cmp.Or(build.File, "Dockerfile")
 		if b.kaniko && !strings.HasPrefix(string(build.File), string(context)+"/") {
 			build.File = context + "/" + build.File

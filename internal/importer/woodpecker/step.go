@@ -198,35 +198,6 @@ func (w *workflow) plugin(s *step) {
 	}
 }
 
-func (w *workflow) service(n *source.Node) {
-	f := w.Fields(n)
-	f.Take("detach")
-	name := w.containerName(n, f)
-	w.services = append(w.services, name)
-	s := draft.Service{Name: draft.HostName(name), Container: w.container(n, f)}
-	if s.Name != strings.ToLower(name) && w.doc.Count(name) > n.Count(name) {
-		w.Problem(n.At(), "the service's name "+draft.Quote(name)+" is not a valid host name",
-			"connect to "+draft.Quote(s.Name)+" instead")
-	}
-	for _, v := range w.environment(w.doc.Get("environment")) {
-		if _, overridden := s.Env.Get(v.Name); !overridden {
-			s.Env.Put(v)
-		}
-	}
-	s.Entrypoint, s.Args = w.texts(f.Take("entrypoint")), w.texts(f.Take("command"))
-	if commands := f.Take("commands"); commands != nil {
-		w.Problem(commands.At(), "a service or detached step with commands has the workspace, but narwhal's services do not",
-			`if it needs no files, set its "entrypoint"; otherwise start it with & in a step and connect to localhost`)
-	}
-	if draft.IsDockerEngine(s.Image) {
-		s.ServeDocker()
-	}
-	w.mount(&s.Container, &s, f.Take("volumes"))
-	f.Ignore("services start before the first step, in every build", "when", "depends_on", "failure", "group")
-	f.Close()
-	w.job.Services = append(w.job.Services, s)
-}
-
 // orderSteps converts depends_on and group. narwhal requires a step to come after those that it needs.
 func (w *workflow) orderSteps() {
 	if !slices.ContainsFunc(w.steps, func(s *step) bool { return s.inGraph }) {
@@ -246,7 +217,8 @@ func (w *workflow) orderSteps() {
 			switch {
 			case i < 0 && (d.optional || d.name == "clone" || slices.Contains(w.services, d.name)):
 			case i < 0 || !slices.Contains(w.job.Steps, w.steps[i].Step):
-				w.Problem(d.at, "the dependency "+draft.Quote(d.name)+" does not exist or forms a cycle", "correct depends_on")
+				w.Problem(d.at, "the dependency "+draft.Quote(d.name)+" does not exist or forms a cycle",
+					"correct depends_on")
 			case !slices.Contains(s.Needs, w.steps[i].Name):
 				s.Needs = append(s.Needs, w.steps[i].Name)
 			}

@@ -1,7 +1,8 @@
 package woodpecker
 
-// Both systems replace ${NAME} in the text of a file before they parse it, with some of bash's operators. $$ is a
-// literal $. This file does the same, but with placeholders, because the values are not known yet.
+// Both systems replace ${NAME} in the text of a file before they parse it, with some of bash's operators. They also
+// replace $$ with $, \\ with \ and \/ with /. This file does the same, but with placeholders, because the values are
+// not known yet.
 
 import (
 	"fmt"
@@ -42,12 +43,15 @@ func (all *substitutions) mask(f source.File) (source.File, error) {
 			switch {
 			case strings.HasPrefix(line, "$$"):
 				size = 2
+			case strings.HasPrefix(line, `\\`), strings.HasPrefix(line, `\/`):
+				line = line[1:]
 			case strings.HasPrefix(line, "${") && closed:
 				end := closingBrace(line)
 				if closed = end > 0; closed {
 					name := source.Identifier(line[len("${"):end])
 					b.WriteString(placeholder + strconv.Itoa(len(*all)) + placeholder)
-					*all, line = append(*all, substitution{at, len(*all), name, line[len("${")+len(name) : end]}), line[end+1:]
+					*all = append(*all, substitution{at, len(*all), name, line[len("${")+len(name) : end]})
+					line = line[end+1:]
 					continue
 				}
 			}
@@ -193,7 +197,8 @@ func (w *workflow) apply(sub substitution, value draft.Text) draft.Text {
 	word, available := w.values.Word(value)
 	script := operatorScript(word, sub.operator)
 	if !available || script == "" {
-		w.Problem(sub.at, "the substitution "+draft.Quote(sub.String())+" is not supported", "compute the value in a command")
+		w.Problem(sub.at, "the substitution "+draft.Quote(sub.String())+" is not supported",
+			"compute the value in a command")
 		return value
 	}
 	return w.values.Add(sub.name, script)

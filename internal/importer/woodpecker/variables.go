@@ -19,6 +19,10 @@ func (w *workflow) predefined(name string) (draft.Text, bool) {
 		return draft.Workspace, true
 	case "CI_WORKFLOW_NAME", "DRONE_STAGE_NAME":
 		return draft.Lit(w.name), true
+	case targetVariable, "CI_BUILD_DEPLOY_TARGET", "DRONE_DEPLOY_TO":
+		if w.deploys {
+			return draft.Ref("inputs." + targetInput), true
+		}
 	case "DRONE":
 		return "true", true
 	}
@@ -61,12 +65,12 @@ func (w *workflow) variableScript(name string) draft.Text {
 		return `echo "${NARWHAL_REPO##*/}"`
 	case name == "CI_REPO_OWNER" || name == "DRONE_REPO_OWNER" || name == "DRONE_REPO_NAMESPACE":
 		return `echo "${NARWHAL_REPO%/*}"`
-	case name == "CI_PIPELINE_URL" || name == "CI_PIPELINE_LINK" || name == "CI_BUILD_LINK" || name == "DRONE_BUILD_LINK":
+	case slices.Contains([]string{"CI_PIPELINE_URL", "CI_PIPELINE_LINK", "CI_BUILD_LINK", "DRONE_BUILD_LINK"}, name):
 		return `echo "${NARWHAL_URL%/}/builds/$NARWHAL_BUILD"`
 	case name == "CI_COMMIT_SOURCE_BRANCH":
 		return `echo "${NARWHAL_BASE:+$NARWHAL_SOURCE_BRANCH}"`
 	case isEventVariable(name):
-		return `echo "$NARWHAL_EVENT" | sed 's/schedule/cron/; s/manual/` + draft.Lit(w.eventName(condition.Manual)) + `/'`
+		return w.eventScript()
 	case slices.Contains([]string{"CI_PIPELINE_CREATED", "CI_PIPELINE_STARTED", "CI_BUILD_CREATED", "CI_BUILD_STARTED",
 		"DRONE_BUILD_CREATED", "DRONE_BUILD_STARTED"}, name):
 		return "date +%s"
@@ -75,6 +79,39 @@ func (w *workflow) variableScript(name string) draft.Text {
 		"DRONE_SEMVER": semver("1"), "DRONE_SEMVER_SHORT": semver("2"), "DRONE_SEMVER_MAJOR": semver("3"),
 		"DRONE_SEMVER_MINOR": semver("4"), "DRONE_SEMVER_PATCH": semver("5"),
 	}[name]
+}
+
+// eventScript returns a script that prints the system's name of the event.
+func (w *workflow) eventScript() draft.Text {
+	manual := draft.Lit(w.eventName(condition.Manual))
+	script := `echo "$NARWHAL_EVENT" | sed 's/schedule/cron/; s/manual/` + manual + `/'`
+	if !w.deploys {
+		return script
+	}
+	deployment := draft.Text("deployment")
+	if w.modernDrone {
+		deployment = "promote"
+	}
+	return `if [ -n "$` + targetVariable + `" ]; then echo ` + deployment + "; else " + script + "; fi"
+}
+
+// forgeVariable returns a URL of the forge, or false if name is not one. The user sets the URL of the forge itself.
+func (w *workflow) forgeVariable(at draft.Pos, name string) (draft.Text, bool) {
+	var rest draft.Text
+	switch name {
+	case "CI_FORGE_URL":
+	case "CI_REPO_URL", "CI_REPO_LINK", "DRONE_REPO_LINK":
+		rest = `/"$NARWHAL_REPO"`
+	case "CI_REPO_CLONE_URL", "CI_REPO_REMOTE", "CI_REMOTE_URL", "DRONE_REMOTE_URL", "DRONE_GIT_HTTP_URL":
+		rest = `/"$NARWHAL_REPO".git`
+	case "CI_COMMIT_URL", "CI_COMMIT_LINK", "CI_PIPELINE_FORGE_URL", "DRONE_COMMIT_LINK":
+		rest = `/"$NARWHAL_REPO/commit/$NARWHAL_COMMIT"`
+		w.Note(at, name+" is the URL of the commit, also in a pull request")
+	default:
+		return "", false
+	}
+	forge := w.values.Required(w.Report, at, "CI_FORGE_URL", "https://codeberg.org")
+	return w.values.Add(name, "echo "+forge+rest), true
 }
 
 func isEventVariable(name string) bool {
@@ -92,6 +129,9 @@ func isPredefined(name string) bool {
 func (w *workflow) variable(at draft.Pos, name string) (draft.Text, bool) {
 	if v, ok := w.matrix.Get(name); ok {
 		return v.Value, true
+	}
+	if value, ok := w.forgeVariable(at, name); ok {
+		return value, true
 	}
 	value, ok := w.predefined(name)
 	if value == draft.Ref("NARWHAL_COMMIT_MESSAGE") {

@@ -59,13 +59,15 @@ func (w *workflow) mount(c *draft.Container, service *draft.Service, n *source.N
 
 func (w *workflow) mountHost(c *draft.Container, at draft.Pos, host, target draft.Text) {
 	isSocket := func(t draft.Text) bool {
-		return slices.Contains([]string{"/var/run/docker.sock", "/run/docker.sock"}, strings.TrimSuffix(t.String(), ":ro"))
+		name := strings.TrimSuffix(t.String(), ":ro")
+		return name == "/var/run/docker.sock" || name == "/run/docker.sock"
 	}
 	switch {
 	case isSocket(host) && isSocket(target):
 		c.Docker = true
 	case !path.IsAbs(host.String()) || !path.IsAbs(target.String()):
-		w.Problem(at, "the volume "+draft.Quote(host.String())+" does not map an absolute path of the host to one in the container",
+		w.Problem(at, "the volume "+draft.Quote(host.String())+
+			" does not map an absolute path of the host to one in the container",
 			`use "cache" to keep files between builds`)
 	default:
 		c.Volumes = append(c.Volumes, host+":"+target)
@@ -86,7 +88,8 @@ func (w *workflow) shareVolumes() {
 				a.Docker != b.Docker || a.Privileged != b.Privileged || !slices.Equal(a.Volumes, b.Volumes)
 		}
 		switch {
-		case first.service != nil && draft.IsDockerEngine(first.service.Image) && path.Clean(first.target.String()) == "/var/run":
+		case first.service != nil && draft.IsDockerEngine(first.service.Image) &&
+			path.Clean(first.target.String()) == "/var/run":
 			for _, m := range v.mounts[1:] {
 				m.container.Env.Set("DOCKER_HOST", first.service.ServeDocker())
 			}

@@ -139,7 +139,13 @@ func (w *workflow) filter(n *source.Node) condition.Set {
 		return w.evaluate(n)
 	case "local":
 		w.Note(n.At(), `"local" is left out: it affects only the command-line tool of `+string(w.system))
-	case "target", "environment", "action", "instance", "platform":
+	case "target", "environment":
+		if w.deploys {
+			return w.target(n)
+		}
+		w.Problem(n.At(), "no condition names the event of deployments, which "+draft.Quote(n.Key)+" needs",
+			`add "event: promote" or "event: deployment", and import again`)
+	case "action", "instance", "platform":
 		w.Problem(n.At(), "narwhal has no condition "+draft.Quote(n.Key), rewriteCondition)
 	default:
 		w.Unknown(n)
@@ -161,15 +167,22 @@ func (w *workflow) events(n *source.Node) condition.Set {
 	include, exclude := w.lists(n)
 	for _, item := range include {
 		switch name := w.String(item); name {
-		case "push", "tag", "pull_request", w.eventName(condition.Manual):
+		case "push", "tag", "pull_request", "deployment", "promote", w.eventName(condition.Manual):
 		case "cron":
 			w.Note(item.Pos, `cron jobs are settings of the server; add them under "schedule"`)
 		default:
+			if name == "release" && selects(include, exclude, "tag") {
+				w.Note(item.Pos, `the event "release" is left out: the condition also matches the release's tag`)
+				continue
+			}
 			w.Problem(item.Pos, "narwhal has no event "+draft.Quote(name),
-				`use the event "tag" for releases, and "when: manual" or an "environment" for deployments`)
+				`use the event "tag" for releases, and a manual build for other events`)
 		}
 	}
 	return condition.Where(func(e condition.Event) condition.Formula {
+		if e == condition.Manual {
+			return w.manualBuilds(include, exclude)
+		}
 		return condition.Const(selects(include, exclude, w.eventName(e)))
 	})
 }
@@ -252,7 +265,8 @@ func (w *workflow) cron(n *source.Node) condition.Set {
 		}
 	}
 	if len(w.crons) > 1 {
-		w.Problem(n.At(), "the conditions distinguish several cron jobs", `give each "schedule" an input, and match it in when.env`)
+		w.Problem(n.At(), "the conditions distinguish several cron jobs",
+			`give each "schedule" an input, and match it in when.env`)
 	}
 	w.Note(n.At(), `cron jobs are settings of the server; add them under "schedule"`)
 	switch {
@@ -287,29 +301,4 @@ func (w *workflow) matrixValue(name string) draft.Text {
 		return draft.Ref(name)
 	}
 	return v.Value
-}
-
-func (w *workflow) evaluate(n *source.Node) condition.Set {
-	expression, isLiteral := w.text(n).Literal()
-	if !isLiteral {
-		w.Problem(n.At(), "the expression contains ${…}", "name the variable without ${ and }")
-		return condition.All()
-	}
-	builds, err := condition.Comparer{Values: w.values}.Expression(expression, func(e condition.Event, name string) draft.Text {
-		if isEventVariable(name) {
-			return draft.Lit(w.eventName(e))
-		}
-		if _, ok := w.matrix.Get(name); ok {
-			return w.matrixValue(name)
-		}
-		if value, known := w.variable(n.At(), name); known {
-			return value
-		}
-		return w.serverVariable(substitution{at: n.At(), name: name})
-	})
-	if err != nil {
-		w.Problem(n.At(), err.Error(), rewriteCondition)
-		return condition.All()
-	}
-	return builds
 }

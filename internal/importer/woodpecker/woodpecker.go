@@ -8,7 +8,6 @@ package woodpecker
 
 import (
 	"io/fs"
-	"path"
 	"slices"
 	"strings"
 
@@ -49,6 +48,7 @@ type converter struct {
 	substitutions substitutions
 	workflows     []*workflow
 	crons         []string // the names of cron jobs in conditions
+	deploys       bool     // a condition names the event of deployments
 }
 
 // Convert converts files to one pipeline.
@@ -56,18 +56,13 @@ func (s System) Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error
 	start := draft.Pos{File: files[0].Name, Line: 1}
 	c := &converter{system: s, repo: repo, pipeline: &draft.Pipeline{}}
 	c.values = computed.New(c.pipeline, start)
-	for _, file := range files {
-		masked, err := c.substitutions.mask(file)
-		if err != nil {
-			return nil, err
-		}
-		docs, err := source.Parse(masked)
-		if err != nil {
-			return nil, err
-		}
-		for _, doc := range docs {
-			c.document(mergeLists(doc))
-		}
+	docs, err := c.load(files)
+	if err != nil {
+		return nil, err
+	}
+	c.declareDeployments(docs)
+	for _, doc := range docs {
+		c.document(doc)
 	}
 	var jobs []*draft.Job
 	for _, w := range c.workflows {
@@ -82,25 +77,11 @@ func (s System) Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error
 	return c.pipeline, nil
 }
 
-// mergeLists replaces each list item of the form "<<: LIST" with the items of that list, as Woodpecker does.
-func mergeLists(n *source.Node) *source.Node {
-	var items []*source.Node
-	for _, item := range n.Items {
-		if merged := mergeLists(item).Get("<<"); n.Kind == source.List && merged != nil && len(item.Items) == 1 {
-			items = append(items, merged.Flat()...)
-		} else {
-			items = append(items, item)
-		}
-	}
-	n.Items = items
-	return n
-}
-
 func (c *converter) document(doc *source.Node) {
 	kind := doc.Get("kind")
 	switch strings.ToLower(kind.Text()) {
 	case "":
-		name := strings.TrimPrefix(strings.TrimSuffix(path.Base(doc.Pos.File), path.Ext(doc.Pos.File)), ".")
+		name := workflowName(doc.Pos.File)
 		if strings.EqualFold(name, string(c.system)) || doc.Pos.File == source.Stdin {
 			name = "build"
 		}
@@ -165,7 +146,8 @@ func (w *workflow) linkDependencies() {
 			}
 		}
 		if !found && !dependency.optional {
-			w.Problem(dependency.at, "the dependency "+draft.Quote(dependency.name)+" is not among the imported workflows",
+			w.Problem(dependency.at, "the dependency "+draft.Quote(dependency.name)+
+				" is not among the imported workflows",
 				`import all files together: run "narwhal import" without a file in the root of the repository`)
 		}
 	}

@@ -65,7 +65,8 @@ func (c *converter) convert(name, title string, doc *source.Node, matrix draft.E
 	w.shareVolumes()
 	w.chooseImage()
 	if len(w.steps) > 1 {
-		w.Note(doc.Pos, "steps with the same image share a container, so files outside the workspace persist between them")
+		w.Note(doc.Pos,
+			"steps with the same image share a container, so files outside the workspace persist between them")
 	}
 	w.trigger(f)
 	for _, n := range f.Rest() {
@@ -76,8 +77,9 @@ func (c *converter) convert(name, title string, doc *source.Node, matrix draft.E
 
 // otherKey handles a top-level key that is not part of the format. Files use such keys to define anchors.
 func (w *workflow) otherKey(n *source.Node) {
-	misplaced := n.Key == "steps" || n.Key == "pipeline" || n.Key == "when" || n.Key == "trigger" || n.Key == "environment"
-	if n.Anchored && !misplaced || n.Key == "variables" || strings.HasPrefix(n.Key, "x-") || strings.HasPrefix(n.Key, ".") {
+	misplaced := slices.Contains([]string{"steps", "pipeline", "when", "trigger", "environment"}, n.Key)
+	hidden := strings.HasPrefix(n.Key, "x-") || strings.HasPrefix(n.Key, ".")
+	if n.Anchored && !misplaced || n.Key == "variables" || hidden {
 		w.Note(n.At(), draft.Quote(n.Key)+" is left out: it only defines YAML anchors, which are expanded")
 		return
 	}
@@ -186,51 +188,12 @@ func (w *workflow) platform(n *source.Node) {
 
 func (w *workflow) osAndArch(at draft.Pos, os, arch draft.Text) {
 	if os != "" && os != "linux" {
-		w.Problem(at, "narwhal's nodes do not run "+draft.Quote(os.String()), "cross-compile on Linux, or remove the job")
+		w.Problem(at, "narwhal's nodes do not run "+draft.Quote(os.String()),
+			"cross-compile on Linux, or remove the job")
 	}
 	if arch != "" {
 		w.job.Labels = append(w.job.Labels, draft.Pair{Name: "arch", Value: arch})
 	}
-}
-
-// workspace checks that the steps do not depend on the location of the checkout.
-func (w *workflow) workspace(n *source.Node) {
-	if n.IsNull() {
-		return
-	}
-	f := w.Fields(n)
-	base, dir := w.String(f.Take("base")), w.String(f.Take("path"))
-	f.Close()
-	root := base
-	if root == "" && path.IsAbs(dir) {
-		root = dir
-	}
-	if root == droneWorkspace && base == "" {
-		return
-	}
-	steps := w.doc.Get("steps")
-	if root == "/go" || strings.HasPrefix(root, "/go/") ||
-		root != "" && (steps.Mentions(root) || w.doc.Get("pipeline").Mentions(root)) {
-		w.Problem(n.At(), "the steps depend on the workspace being at "+draft.Quote(w.substitutions.unmask(path.Join(base, dir))),
-			"use paths relative to the workspace, which is always "+draft.Workspace)
-		return
-	}
-	w.Note(n.At(), `"workspace" is left out: no step names its path, which is now `+draft.Workspace)
-}
-
-const droneWorkspace = "/drone/src"
-
-// moveWorkspace returns a scalar, with the default path of Drone's workspace replaced.
-func (w *workflow) moveWorkspace(n *source.Node) string {
-	s := w.String(n)
-	if i := strings.Index(s, "/woodpecker/src"); i >= 0 {
-		w.Problem(n.PosAt(i), "a step names a path in /woodpecker/src", "use $CI_WORKSPACE or a relative path")
-	}
-	if w.modernDrone && strings.Contains(s, droneWorkspace) {
-		w.Note(n.Pos, droneWorkspace+" is replaced with "+draft.Workspace)
-		return strings.ReplaceAll(s, droneWorkspace, draft.Workspace)
-	}
-	return s
 }
 
 func (w *workflow) concurrency(n *source.Node) {

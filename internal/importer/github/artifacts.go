@@ -26,20 +26,15 @@ func (a *action) upload() {
 	}
 	a.ignore("it only affects how the files are stored", "compression-level", "overwrite")
 	hidden, required := a.flag("include-hidden-files"), a.input("if-no-files-found") == "error"
-	var included, excluded []draft.Text
-	for _, p := range paths {
-		if rest, ok := strings.CutPrefix(string(p), "!"); ok {
-			excluded = append(excluded, draft.Text(path.Clean(rest)))
-		} else {
-			included = append(included, draft.Text(path.Clean(string(p))))
-		}
-	}
+	a.allow("archive", "true")
+	included, excluded := splitExclusions(paths)
 	if included == nil {
 		a.problem(a.pos, "the artifact has no paths", `add "path" and import again`)
 		return
 	}
 	root := commonDirectory(included)
-	direct := !required && !a.flow.mentions("/download-artifact") && len(a.condition) == 1 && a.condition[0].tests == nil &&
+	direct := !required && !a.flow.mentions("/download-artifact") && len(a.condition) == 1 &&
+		a.condition[0].tests == nil &&
 		!slices.ContainsFunc(included, outsideWorkspace)
 	if out.Paths, out.Exclude = included, excluded; direct {
 		out.When = map[statuses]string{succeeded: "", failed: "on_failure"}[a.scope.statuses&^canceled]
@@ -51,7 +46,8 @@ func (a *action) upload() {
 		out.Paths, out.Exclude = []draft.Text{root + "/"}, nil
 		a.stage(included, excluded, root, required)
 	}
-	if !hidden && !containsAny(a.version+".", "v1.", "v2.", "v3.") && (!direct || !strings.Contains("/"+string(join(included, "/")), "/.")) {
+	namesHidden := direct && strings.Contains("/"+string(join(included, "/")), "/.")
+	if !hidden && a.major() >= 4 && !namesHidden {
 		out.Exclude = append(out.Exclude, draft.Text(path.Join(string(root), "**/.*")))
 	}
 	a.out.Artifacts = append(a.out.Artifacts, out)
@@ -64,7 +60,8 @@ func outsideWorkspace(p draft.Text) bool {
 // artifactName returns a valid name that no other artifact of the job has.
 func (a *action) artifactName(name draft.Text) draft.Text {
 	return draft.Lit(draft.Unique(draft.Slug(name.String(), "artifact"), func(name string) bool {
-		return slices.ContainsFunc(a.out.Artifacts, func(old draft.Artifact) bool { return old.Name == draft.Lit(name) })
+		return slices.ContainsFunc(a.out.Artifacts,
+			func(old draft.Artifact) bool { return old.Name == draft.Lit(name) })
 	}))
 }
 
@@ -107,14 +104,16 @@ func (a *action) stage(included, excluded []draft.Text, dir draft.Text, required
 			if p == root {
 				p = ""
 			}
-			words += " ./" + a.glob(draft.Text(strings.TrimPrefix(string(p), strings.TrimSuffix(string(root), "/")+"/")))
+			words += " ./" + a.glob(draft.Text(strings.TrimPrefix(string(p),
+				strings.TrimSuffix(string(root), "/")+"/")))
 		}
 		return words
 	}
 	from := a.glob(root)
 	commands := []draft.Text{`to="$PWD"/` + a.word(dir), `mkdir -p "$to"`,
-		"if [ -f " + from + " ]; then cp -L " + from + ` "$to"` + "\nelif [ -d " + from + " ]; then (cd " + from +
-			" && for f in" + relative(included) + `; do [ ! -e "$f" ] || cp -RL --parents "$f" "$to" || exit; done)` + "\nfi"}
+		"if [ -f " + from + " ]; then cp -L " + from + ` "$to"` + "\n" +
+			"elif [ -d " + from + " ]; then (cd " + from + " && for f in" + relative(included) +
+			`; do [ ! -e "$f" ] || cp -RL --parents "$f" "$to" || exit; done)` + "\nfi"}
 	if slices.Contains(included, ".") {
 		commands[2] = `tar -c --exclude=./` + staging + ` --exclude=./.git . | tar -x -C "$to"`
 	}
@@ -125,7 +124,8 @@ func (a *action) stage(included, excluded []draft.Text, dir draft.Text, required
 		a.result.Shell, commands = "bash", append([]draft.Text{"shopt -s globstar"}, commands...)
 	}
 	if required {
-		commands = append(commands, `[ -n "$(find "$to" -type f)" ] || { echo "the artifact has no files" >&2; exit 1; }`)
+		commands = append(commands,
+			`[ -n "$(find "$to" -type f)" ] || { echo "the artifact has no files" >&2; exit 1; }`)
 	}
 	a.command(commands...)
 }
@@ -138,29 +138,48 @@ func (a *action) downloadArtifact() {
 	to := a.glob(cmp.Or(a.text(a.take("path")), "."))
 	name, pattern, merge := a.text(a.take("name")), a.text(a.take("pattern")), a.flag("merge-multiple")
 	if name != "" {
-		own := staging + "/" + a.word(name) // uploaded by this job
-		a.command("mkdir -p "+to, "if [ -d "+own+" ]; then cp -R "+own+"/. "+to+"; else cp -R "+downloaded+"/"+a.word(name)+"/. "+to+"; fi")
+		own, received := staging+"/"+a.word(name), downloaded+"/"+a.word(name) // this job may have uploaded it
+		a.command("mkdir -p "+to, "if [ -d "+own+" ]; then cp -R "+own+"/. "+to+"; else cp -R "+received+"/. "+to+
+			"; fi")
 		return
 	}
-	from := map[bool]draft.Text{false: `"$d"`, true: `"$d"/.`}[merge]
 	if strings.ContainsAny(string(pattern), "{!") {
 		a.problem(a.pos, "the pattern of artifacts has braces or an exclusion", "use a pattern with *")
 	}
-	a.command("mkdir -p "+to, "for d in "+downloaded+"/"+a.glob(cmp.Or(pattern, "*"))+`; do [ ! -d "$d" ] || cp -R `+from+" "+to+"; done")
+	commands := []draft.Text{"mkdir -p " + to, "set -- " + downloaded + "/" + a.glob(cmp.Or(pattern, "*"))}
+	if !merge && a.major() >= 5 { // a single artifact gets no directory of its own
+		commands = append(commands, `[ $# -gt 1 ] || set -- "$1/."`)
+	}
+	from := choose[draft.Text](merge, `"$d"/.`, `"$d"`)
+	a.command(append(commands, `for d; do [ ! -d "$d" ] || cp -R `+from+" "+to+"; done")...)
 }
 
 // needArtifacts adds the indirect dependencies that have artifacts, because a job receives only those of its needs.
 func (j *job) needArtifacts() {
-	ids := needsOf(j.in)
-	direct := len(ids)
-	for i := 0; i < len(ids); i++ {
-		if in := j.flow.in.Jobs[ids[i]]; in != nil {
-			ids = distinct(append(ids, needsOf(in)...))
-		}
-		for _, other := range j.flow.converted[ids[i]] {
-			if i >= direct && other.Artifacts != nil && other.Name != j.out.Name {
-				j.out.Needs = append(j.out.Needs, draft.Need{Job: other.Name, Optional: true})
+	var names []string
+	for _, need := range j.out.Needs {
+		names = append(names, need.Job)
+	}
+	for i, direct := 0, len(names); i < len(names); i++ {
+		other := j.flow.out.Job(names[i])
+		for _, need := range other.Needs {
+			if !slices.Contains(names, need.Job) {
+				names = append(names, need.Job)
 			}
 		}
+		if i >= direct && other.Artifacts != nil {
+			j.out.Needs = append(j.out.Needs, draft.Need{Job: other.Name, Optional: true})
+		}
 	}
+}
+
+func splitExclusions(paths []draft.Text) (included, excluded []draft.Text) {
+	for _, p := range paths {
+		if rest, ok := strings.CutPrefix(string(p), "!"); ok {
+			excluded = append(excluded, draft.Text(path.Clean(rest)))
+		} else {
+			included = append(included, draft.Text(path.Clean(string(p))))
+		}
+	}
+	return included, excluded
 }

@@ -38,7 +38,8 @@ func (j *job) runner() bool {
 		case j.machine.custom:
 			j.note(pos, "the runner label "+draft.Quote(label)+` is left out; to select nodes, add "labels"`)
 		default:
-			j.problem(pos, "the tools of the runner "+draft.Quote(label)+" are unknown", `check "image", and add "labels"`)
+			j.problem(pos, "the tools of the runner "+draft.Quote(label)+" are unknown",
+				`check "image", and add "labels"`)
 		}
 	}
 	if j.arm {
@@ -47,15 +48,18 @@ func (j *job) runner() bool {
 	return true
 }
 
-func (j *job) isEmpty(s *actionlint.String) bool {
-	var empty []string
+// is reports whether a string has a value. If that differs between combinations, it requests separate jobs.
+func (j *job) is(s *actionlint.String, want string) bool {
+	var matches []string
 	for _, r := range j.rowValues(s) {
 		text, known := r.literal()
-		empty = append(empty, strconv.FormatBool(known && text == "" && r.err == nil))
+		matches = append(matches, strconv.FormatBool(known && text == want && r.err == nil))
 	}
-	j.splitBy(empty)
-	return empty[0] == "true"
+	j.splitBy(matches)
+	return matches[0] == "true"
 }
+
+func (j *job) isEmpty(s *actionlint.String) bool { return j.is(s, "") }
 
 func (j *job) labels(s *actionlint.String) (all []string) {
 	if r := j.uniform(j.rowValues(s)); len(r.choices) == 1 && r.choices[0].kind == arrayKind {
@@ -103,7 +107,8 @@ func (j *job) container(c *actionlint.Container, service *draft.Service) draft.C
 		ok = j.option(&out, service, name, text) && ok
 	}
 	if !ok {
-		j.problem(c.Options.Pos, "not all of the options "+draft.Quote(c.Options.Value)+" have an equivalent", "convert them by hand")
+		j.problem(c.Options.Pos, "not all of the options "+draft.Quote(c.Options.Value)+" have an equivalent",
+			"convert them by hand")
 	}
 	return out
 }
@@ -167,7 +172,8 @@ func (j *job) services() {
 		if in.Container == nil || j.isEmpty(in.Container.Image) {
 			continue
 		}
-		s := draft.Service{Name: strings.ReplaceAll(strings.ToLower(in.Name.Value), "_", "-"), ReadyTimeout: 5 * time.Minute}
+		s := draft.Service{Name: strings.ReplaceAll(strings.ToLower(in.Name.Value), "_", "-"),
+			ReadyTimeout: 5 * time.Minute}
 		if j.machine.custom && strings.Contains(in.Name.Value, "_") {
 			j.problem(in.Name.Pos, "a host name cannot contain _", "use the name "+draft.Quote(s.Name)+" in the steps")
 		}
@@ -188,7 +194,8 @@ func (j *job) publish(s *draft.Service, id string, mapping *actionlint.String) {
 	host, hostErr := strconv.ParseUint(outer, 10, 16)
 	port, err := strconv.ParseUint(cmp.Or(inner, outer), 10, 16)
 	if err != nil || hostErr != nil {
-		j.problem(mapping.Pos, "the port "+draft.Quote(mapping.Value)+" is not HOST:CONTAINER", "connect to the service by its name")
+		j.problem(mapping.Pos, "the port "+draft.Quote(mapping.Value)+" is not HOST:CONTAINER",
+			"connect to the service by its name")
 		return
 	}
 	j.ports[id+":"+cmp.Or(inner, outer)] = outer
@@ -199,7 +206,7 @@ func (j *job) publish(s *draft.Service, id string, mapping *actionlint.String) {
 		return
 	}
 	j.note(mapping.Pos, "socat forwards the services' ports from localhost; steps can also use the services' names")
-	j.machine.packages = append(j.machine.packages, "socat")
+	j.machine.install("socat")
 	j.machine.commands = append(j.machine.commands, draft.Lit(fmt.Sprintf(
 		"socat TCP-LISTEN:%[1]d,fork,reuseaddr TCP:%[2]s:%[3]d >/dev/null 2>&1 &\n"+
 			"socat -u /dev/null TCP:127.0.0.1:%[1]d,retry=100,interval=0.1", host, draft.ShellQuote(s.Name), port)))

@@ -1,6 +1,7 @@
 package github
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 
 const (
 	workspace      = "/narwhal/src"
+	githubURL      = "https://github.com"
 	refVariable    = "NARWHAL_REF"
 	repoVariable   = "NARWHAL_REPO"
 	ownerParameter = shellPrefix + repoVariable + "%%/*"
@@ -27,7 +29,10 @@ func (e *evaluator) context(t term, name string, path []string) choices {
 	case name == "matrix" && !e.job.dynamic:
 		return only(t, e.matrix.at(path))
 	case name == "secrets" && slices.Contains([]string{"github_token", "gitea_token", "forgejo_token"}, key):
-		return e.fail(t, "narwhal gives jobs no token for the forge; store one as a secret with another name")
+		name := draft.SecretName(key)
+		e.job.note(e.job.in.Pos, "narwhal issues no tokens for the forge; create one with the job's permissions, "+
+			`and store it with "narwhal secret set `+name+`"`)
+		return only(t, stringOf(ref(secretPrefix+name)))
 	case name == "github" || name == "gitea" || name == "forgejo" || name == "forge":
 		found = e.github(t, key)
 	case name == "runner":
@@ -48,10 +53,20 @@ func (e *evaluator) context(t term, name string, path []string) choices {
 }
 
 func (e *evaluator) variable(t term, context, key string) choices {
+	caller := e.job.flow.caller
 	switch name := draft.SecretName(key); context {
 	case "secrets":
+		if caller != nil && caller.secrets != nil {
+			return passed(t, caller.secrets, key)
+		}
 		return only(t, stringOf(ref(secretPrefix+name)))
 	case "inputs":
+		if e.job.composite != nil {
+			return e.compositeInput(t, key)
+		}
+		if caller != nil {
+			return passed(t, caller.inputs, key)
+		}
 		return e.input(t, key, true)
 	case "env":
 		return e.job.envValue(t, key)
@@ -74,7 +89,7 @@ func githubVariable(key string) string {
 		return refVariable
 	case "repository", "event.repository.full_name":
 		return repoVariable
-	case "repository_owner":
+	case "repository_owner", "event.repository.owner.login":
 		return ownerParameter
 	case "event.repository.name":
 		return shellPrefix + repoVariable + "##*/"
@@ -92,9 +107,33 @@ func githubVariable(key string) string {
 	return ""
 }
 
+// pullRequestVariable returns the reference for a property that only pull requests have, or "".
+func pullRequestVariable(key string) string {
+	return map[string]string{
+		"head_ref":                    "NARWHAL_SOURCE_BRANCH",
+		"event.pull_request.head.ref": "NARWHAL_SOURCE_BRANCH",
+		"event.pull_request.head.sha": "NARWHAL_COMMIT",
+		"event.pull_request.title":    "NARWHAL_COMMIT_MESSAGE",
+	}[key]
+}
+
+// constant returns a property of the context github that is known during the import, or "".
+func (j *job) constant(key string) string {
+	all := map[string]string{"workspace": workspace, "workflow": j.flow.name, "job": j.in.ID.Value}
+	if j.flow.onGitHub() {
+		all["server_url"], all["api_url"] = githubURL, "https://api.github.com"
+	}
+	if j.composite != nil {
+		all["action_path"] = path.Join(workspace, j.composite.dir)
+	}
+	return all[key]
+}
+
 func (e *evaluator) github(t term, key string) choices {
 	text := func(on events, s draft.Text) choices { return only(t.on(on), stringOf(s)) }
-	pullRequest := func(s draft.Text) choices { return append(text(onPullRequest, s), text(^onPullRequest, "")...) }
+	if s := e.job.constant(key); s != "" {
+		return text(anyEvent, draft.Lit(s))
+	}
 	if name := githubVariable(key); name != "" {
 		return text(anyEvent, ref(name))
 	}
@@ -104,15 +143,12 @@ func (e *evaluator) github(t term, key string) choices {
 	switch key {
 	case "token":
 		return e.context(t, "secrets", []string{"github_token"})
-	case "workspace":
-		return text(anyEvent, workspace)
-	case "workflow":
-		return text(anyEvent, draft.Lit(e.job.flow.title()))
-	case "job":
-		return text(anyEvent, draft.Lit(e.job.in.ID.Value))
-	case "actor":
-		e.job.out.Note(e.job.out.Pos, "github.actor is replaced by the author that the build shows")
+	case "actor", "triggering_actor":
+		e.job.note(e.job.in.Pos, "github."+key+" is replaced by the author that the build shows")
 		return text(anyEvent, ref("NARWHAL_COMMIT_AUTHOR"))
+	case "event.head_commit.message":
+		e.job.note(e.job.in.Pos, "github."+key+" is replaced by the first line of the message")
+		return append(text(onPush|onTag, ref("NARWHAL_COMMIT_MESSAGE")), text(^(onPush|onTag), "")...)
 	case "event_name":
 		return e.eventName(t)
 	case "ref_name":
@@ -120,13 +156,10 @@ func (e *evaluator) github(t term, key string) choices {
 			text(onPullRequest, ref("NARWHAL_PULL_REQUEST")+"/merge")...)
 	case "ref_type":
 		return e.then(match(t, test{subject: ref(refVariable), operand: "refs/tags/", anyEnd: true}),
-			func(t term, isTag value) choices { return only(t, pick(isTag, "tag", "branch")) })
-	case "head_ref", "event.pull_request.head.ref":
-		return pullRequest(ref("NARWHAL_SOURCE_BRANCH"))
-	case "event.pull_request.head.sha":
-		return pullRequest(ref("NARWHAL_COMMIT"))
-	case "event.pull_request.title":
-		return pullRequest(ref("NARWHAL_COMMIT_MESSAGE"))
+			func(t term, isTag value) choices { return only(t, selectText(isTag, "tag", "branch")) })
+	}
+	if name := pullRequestVariable(key); name != "" {
+		return append(text(onPullRequest, ref(name)), text(^onPullRequest, "")...)
 	}
 	if strings.HasPrefix(key, "event.pull_request") && t.events&onPullRequest == 0 {
 		return only(t, value{})
@@ -134,19 +167,14 @@ func (e *evaluator) github(t term, key string) choices {
 	return nil
 }
 
-func pick(is value, yes, no draft.Text) value {
-	if is.truthy() {
-		return stringOf(yes)
-	}
-	return stringOf(no)
-}
+func selectText(is value, yes, no draft.Text) value { return stringOf(choose(is.truthy(), yes, no)) }
 
 func (e *evaluator) eventName(t term) choices {
 	pushes := only(t.on(onPush|onTag), stringOf("push"))
 	if e.job.flow.mergeQueue {
-		queued := either(t.on(onPush), test{subject: ref("NARWHAL_BRANCH"), operand: mergeQueue, anyEnd: true})
+		queued := outcomes(t.on(onPush), test{subject: ref("NARWHAL_BRANCH"), operand: mergeQueue, anyEnd: true})
 		pushes = append(only(t.on(onTag), stringOf("push")),
-			e.then(queued, func(t term, is value) choices { return only(t, pick(is, "merge_group", "push")) })...)
+			e.then(queued, func(t term, is value) choices { return only(t, selectText(is, "merge_group", "push")) })...)
 	}
 	return slices.Concat(pushes, only(t.on(onPullRequest), stringOf("pull_request")),
 		only(t.on(onManual), stringOf("workflow_dispatch")), only(t.on(onSchedule), stringOf("schedule")))
@@ -161,14 +189,15 @@ func (e *evaluator) input(t term, name string, typed bool) choices {
 	text := ref("inputs." + name)
 	manual := only(t.on(onManual), stringOf(text))
 	if typed && in.Type == actionlint.WorkflowDispatchEventInputTypeBoolean {
-		manual = either(t.on(onManual), test{subject: text, operand: "true"})
+		manual = outcomes(t.on(onManual), test{subject: text, operand: "true"})
 	}
 	return append(manual, only(t.on(^onManual), value{})...)
 }
 
 func (e *evaluator) runner(t term, key string) choices {
-	arch := map[bool]draft.Text{false: "X64", true: "ARM64"}[e.job.arm]
-	if text, ok := map[string]draft.Text{"os": "Linux", "arch": arch, "temp": "/tmp", "debug": ""}[key]; ok {
+	all := map[string]draft.Text{"os": "Linux", "arch": choose[draft.Text](e.job.arm, "ARM64", "X64"), "temp": "/tmp",
+		"tool_cache": "/tmp/tool-cache", "debug": ""}
+	if text, ok := all[key]; ok {
 		return only(t, stringOf(text))
 	}
 	return nil
@@ -178,11 +207,22 @@ func (e *evaluator) needs(t term, path []string) choices {
 	if len(path) < 2 || !slices.Contains(needsOf(e.job.in), path[0]) {
 		return nil
 	}
-	switch parts := e.job.flow.converted[path[0]]; {
+	switch {
 	case len(path) == 2 && path[1] == "result" && !e.job.checksStatus:
 		return only(t, stringOf("success")) // the job runs only if all its dependencies passed
-	case len(path) == 3 && path[1] == "outputs" && len(parts) == 1:
-		return only(t, stringOf(ref("needs."+parts[0].Name+".outputs."+path[2])))
+	case len(path) == 3 && path[1] == "outputs":
+		return e.job.flow.jobOutput(t, path[0], path[2])
+	}
+	return nil
+}
+
+// jobOutput returns an output of a job, or nil if the job was converted to several that set it.
+func (w *workflow) jobOutput(t term, id, name string) choices {
+	switch parts, callee := w.converted[id], w.callees[id]; {
+	case callee != nil && w.in.Jobs[id].Strategy == nil:
+		return callee.callOutput(t, name)
+	case callee == nil && len(parts) == 1:
+		return only(t, stringOf(ref("needs."+parts[0].Name+".outputs."+name)))
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func (j *job) variables(env *actionlint.Env) (all []variable) {
 // store adds v to env. It returns false if only a shell can compute the value.
 func (v variable) store(env *draft.Env) bool {
 	text, ok := v.values.single()
-	refs := text.Refs()
+	reference, _ := text.Name()
 	switch {
 	case !ok, strings.HasPrefix(v.name, "INPUT_"), strings.HasPrefix(v.name, "MATRIX_"):
 		return false
@@ -42,8 +42,8 @@ func (v variable) store(env *draft.Env) bool {
 		return text == "true"
 	case planned(text):
 		env.Set(v.name, text)
-	case text == ref(refs[0]) && strings.HasPrefix(refs[0], secretPrefix):
-		env.Put(draft.Variable{Name: v.name, Secret: strings.TrimPrefix(refs[0], secretPrefix)})
+	case strings.HasPrefix(reference, secretPrefix):
+		env.Put(draft.Variable{Name: v.name, Secret: strings.TrimPrefix(reference, secretPrefix)})
 	default:
 		return false
 	}
@@ -54,7 +54,8 @@ func (v variable) store(env *draft.Env) bool {
 func (j *job) define(in *actionlint.Env, env *draft.Env) {
 	for _, v := range j.variables(in) {
 		if v.stored = v.store(env); !draft.IsVariableName(v.name) {
-			j.note(j.in.Pos, draft.Quote(v.name)+" is not a valid name of a variable, so only expressions get its value")
+			j.note(j.in.Pos, draft.Quote(v.name)+
+				" is not a valid name of a variable, so only expressions get its value")
 		}
 		j.env = append(j.env, v)
 	}
@@ -113,11 +114,13 @@ func (s *step) runnerVariables(script string) {
 		_, defined := s.lookup(name)
 		if defined || !slices.Contains([]string{"GITHUB", "GITEA", "FORGEJO", "RUNNER"}, context) ||
 			!containsAny(script, "$"+name, "${"+name, `"`+name+`"`, "'"+name+"'", "env."+name) ||
-			strings.Contains(script+s.exports, name+"=") {
+			strings.Contains(script+s.exports, name+"=") || name == "GITHUB_TOKEN" && s.flow.onGitHub() {
 			continue
 		}
 		if file, ok := files[key]; ok {
-			s.prologue = append(s.prologue, "export "+draft.Lit(name)+"="+file)
+			if name != "GITHUB_OUTPUT" { // run sets that one
+				s.prologue = append(s.prologue, "export "+draft.Lit(name)+"="+file)
+			}
 			s.writes = append(s.writes, key)
 			continue
 		}
@@ -172,28 +175,31 @@ const (
 	pathFile   = "/tmp/step-path"
 )
 
-// passOn adds a step that turns the outputs and PATH entries of a script into variables for later steps.
-func (s *step) passOn(id string) {
+// exportResults adds a step that turns the outputs and PATH entries of a script into variables for later steps.
+func (s *step) exportResults(hasOutputs bool) {
 	var commands []draft.Text
 	if slices.Contains(s.writes, "PATH") {
 		commands = append(commands, "touch "+pathFile+"\n"+`while read -r dir; do PATH="$dir:$PATH"; done <`+pathFile+
 			"\nrm "+pathFile+"\n"+`echo "PATH=$PATH" >>"$NARWHAL_ENV"`)
 	}
-	if id != "" {
-		prefix := draft.SecretName("steps_"+id) + "_"
-		s.outputs[id] = func(name string) choices {
-			return only(term{events: anyEvent, statuses: anyStatus}, stringOf(shellVariable(draft.SecretName(prefix+name))))
+	if hasOutputs {
+		prefix := "steps_"
+		if s.composite != nil {
+			prefix += s.composite.prefix
 		}
-		commands = append(commands, draft.Lit(`awk 'end != "" { print; if ($0 == end) end = ""; next }
+		prefix = draft.SecretName(prefix+s.id) + "_"
+		s.outputs[s.id] = func(name string) choices {
+			return always(stringOf(shellVariable(draft.SecretName(prefix + name))))
+		}
+		commands = append(commands, "touch "+outputFile,
+			draft.Lit(`awk 'end != "" { print; if ($0 == end) end = ""; next }
   match($0, /=|<</) {
     name = toupper(substr($0, 1, RSTART - 1)); gsub(/[^A-Z0-9]/, "_", name)
     print "`+prefix+`" name substr($0, RSTART); if (RLENGTH == 2) end = substr($0, RSTART + 2)
-  }' `)+outputFile+` >>"$NARWHAL_ENV"`)
-		commands = slices.Insert(commands, len(commands)-1, "touch "+outputFile)
-		commands = append(commands, "rm "+outputFile)
+  }' `)+outputFile+` >>"$NARWHAL_ENV"`, "rm "+outputFile)
 	}
 	if commands != nil {
-		next := s.out.AddStep("pass on values")
+		next := s.out.AddStep("export values")
 		next.When, next.Commands = draft.Always(), commands
 	}
 }

@@ -46,6 +46,15 @@ func parseTemplate(s string) ([]segment, error) {
 	}
 }
 
+// soleExpression parses a string that consists of one ${{ }}. ok is false for any other string.
+func soleExpression(s string) (expr segment, ok bool) {
+	all, err := parseTemplate(strings.TrimSpace(s))
+	if err != nil || len(all) != 2 || all[0].text+all[1].text != "" {
+		return segment{}, false
+	}
+	return all[0], true
+}
+
 // evaluator evaluates an expression for one combination of a matrix. After an error, its results are meaningless.
 type evaluator struct {
 	job        *job
@@ -195,7 +204,7 @@ func (e *evaluator) compare(t term, op actionlint.CompareOpNodeKind, a, b value)
 func match(t term, c test) choices {
 	operand, known := c.operand.Literal()
 	if !known || c.anyStart {
-		return either(t, c)
+		return outcomes(t, c)
 	}
 	start := strings.ToLower(pieces(c.subject)[0])
 	possible := anyEvent
@@ -205,16 +214,17 @@ func match(t term, c test) choices {
 	case !strings.HasPrefix(lower, start):
 		possible = 0
 	case c.subject == ref(ownerParameter) && operand != "":
-		c.subject, c.operand, c.anyEnd = ref(repoVariable), c.operand+map[bool]draft.Text{false: "/"}[c.anyEnd], true
+		c.subject, c.operand, c.anyEnd = ref(repoVariable), c.operand+choose[draft.Text](c.anyEnd, "", "/"), true
 	case c.subject == ref(refVariable) && strings.HasPrefix(operand, "refs/heads/"):
 		possible = onPush | onManual | onSchedule
 	case c.subject == ref(refVariable) && strings.HasPrefix(operand, "refs/tags/"):
 		possible = onTag | onManual
 	}
-	return append(either(t.on(possible), c), only(t.on(^possible), boolOf(false))...)
+	return append(outcomes(t.on(possible), c), only(t.on(^possible), boolOf(false))...)
 }
 
-func either(t term, c test) choices {
+// outcomes returns true for the builds in t that pass a test, and false for the others.
+func outcomes(t term, c test) choices {
 	return append(only(t.and(c), boolOf(true)), only(t.and(c.not()), boolOf(false))...)
 }
 

@@ -129,6 +129,11 @@ func (j *job) text(s *actionlint.String) draft.Text {
 func (j *job) precompute(t draft.Text) draft.Text {
 	return t.Map(draft.Lit, func(name string) draft.Text {
 		switch expansion, ok := strings.CutPrefix(name, shellPrefix); {
+		case j.inImageName && strings.HasPrefix(name, secretPrefix):
+			name = strings.TrimPrefix(name, secretPrefix)
+			j.note(j.in.Pos, "the name of an image cannot contain a secret; store "+name+" as a variable too, with "+
+				`"narwhal config set var.`+name+` VALUE"`)
+			return j.flow.computed.Setting(name)
 		case ok && strings.HasPrefix(expansion, repoVariable):
 			return j.flow.computed.Add("repo", draft.Lit(`printf %s "${`+expansion+`}"`))
 		case ok && strings.HasSuffix(expansion, "-") && !strings.HasSuffix(expansion, ":-"):
@@ -136,6 +141,26 @@ func (j *job) precompute(t draft.Text) draft.Text {
 		}
 		return ref(name)
 	})
+}
+
+// precomputeTests moves the tests that "when" cannot express to an earlier job, if they are the same in all jobs.
+func (j *job) precomputeTests(c condition) (out condition) {
+	for _, t := range c {
+		t.tests = slices.Clone(t.tests)
+		for i, old := range t.tests {
+			old.subject, old.operand = j.precompute(old.subject), j.precompute(old.operand)
+			subject, shared := j.flow.computed.Word(old.subject)
+			operand, known := old.operand.Literal()
+			if _, ok := old.globs(); !ok && shared && known {
+				matches := shellMatch(subject, old.pattern("*", draft.Lit(draft.ShellQuote(operand))))
+				result := j.flow.computed.Add("matches", "if "+matches+"; then echo true; else echo false; fi")
+				old = test{subject: result, operand: "true", negated: old.negated}
+			}
+			t.tests[i] = old
+		}
+		out = append(out, t)
+	}
+	return out
 }
 
 // rowValues evaluates a string for each combination of the matrix.
@@ -178,16 +203,16 @@ func (j *job) condition(s *actionlint.String) (c condition, checksStatus bool) {
 	case !strings.Contains(text, "${{"):
 		text = "${{" + text + "}}"
 	}
-	segments, err := parseTemplate(text)
-	if err != nil || len(segments) != 2 || segments[0].text+segments[1].text != "" {
+	expr, ok := soleExpression(text)
+	if !ok {
 		j.problem(s.Pos, "the condition is not one valid expression", "put all of it inside one ${{ }}")
 		return condition{scope}, false
 	}
-	if checksStatus = hasStatusFunction(segments[0].expr); checksStatus {
+	if checksStatus = hasStatusFunction(expr.expr); checksStatus {
 		scope = j.scope
 	}
 	r := j.uniform(j.perRow(func(e *evaluator) choices {
-		all := e.then(e.eval(scope, segments[0].expr), truth)
+		all := e.then(e.eval(scope, expr.expr), truth)
 		return slices.DeleteFunc(all, func(c choice) bool { return !c.truthy() })
 	}))
 	if r.err != nil {

@@ -25,37 +25,54 @@ import (
 // Recognize reports whether a document looks like a workflow.
 func Recognize(doc *source.Node) bool { return doc.Get("on") != nil && doc.Get("jobs").Is(source.Map) }
 
-// workflow is one input file.
+// shared is the state that all workflows of an import have in common.
+type shared struct {
+	repo       fs.FS
+	out        *draft.Pipeline
+	computed   *computed.Values
+	localCalls int // of actions and reusable workflows
+}
+
+// workflow is an input file, or one call of a reusable workflow.
 type workflow struct {
 	draft.Report // applies to each of its jobs
 	file         source.File
 	doc          *source.Node
 	in           *actionlint.Workflow
 	syntax       []*actionlint.Error
-	repo         fs.FS
-	out          *draft.Pipeline
-	computed     *computed.Values
-	alone        bool // it is the only file
+	*shared
+	text   string // of the file and the local files that it uses, in lower case
+	name   string // the value of github.workflow
+	alone  bool   // no other workflow starts builds
+	caller *call  // nil unless another workflow calls this one
 
 	triggers   []trigger
 	mergeQueue bool
 	inputs     map[string]*actionlint.DispatchInput
 	converted  map[string][]*draft.Job // by the ID of the job, in lower case
+	callees    map[string]*workflow    // by the ID of the calling job, in lower case
 }
 
 // Convert merges workflows into one pipeline.
 func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
 	p := &draft.Pipeline{}
-	values := computed.New(p, draft.Pos{File: files[0].Name, Line: 1})
-	var all []*workflow
+	state := &shared{repo: repo, out: p, computed: computed.New(p, draft.Pos{File: files[0].Name, Line: 1})}
+	var parsed []*workflow
 	for _, file := range files {
-		w := &workflow{file: file, repo: repo, out: p, computed: values, alone: len(files) == 1,
-			converted: map[string][]*draft.Job{}}
+		w := &workflow{shared: state, file: file}
 		if err := w.parse(); err != nil {
 			return nil, err
 		}
+		w.text, w.name = strings.ToLower(w.localText(file, map[string]bool{})), cmp.Or(stringValue(w.in.Name), w.id())
+		parsed = append(parsed, w)
+	}
+	all := slices.DeleteFunc(slices.Clone(parsed), func(w *workflow) bool { // these are converted for each call
+		return len(w.in.On) == 1 && w.callEvent() != nil &&
+			slices.ContainsFunc(parsed, func(other *workflow) bool { return other.calls(w) })
+	})
+	for _, w := range all {
+		w.alone = len(all) == 1
 		w.readTriggers()
-		all = append(all, w)
 	}
 	selectWorkflow(p, all)
 	for _, w := range all {
@@ -65,16 +82,25 @@ func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
 		if w.in.RunName != nil {
 			p.Note(w.at(w.in.RunName.Pos), `"run-name" is left out: a build is shown with its commit message`)
 		}
-		for _, in := range inOrder(w.in.Jobs, func(j *actionlint.Job) *actionlint.Pos { return j.Pos }) {
-			w.convertJob(in)
-		}
-		if len(w.in.Jobs) == 0 {
-			w.reportSyntax(&w.Report, func(string) bool { return true })
-			p.Add(w.Report)
-		}
+		w.convertJobs()
 	}
-	values.Finish()
+	state.computed.Finish()
 	return p, nil
+}
+
+func (w *workflow) jobs() []*actionlint.Job {
+	return inOrder(w.in.Jobs, func(j *actionlint.Job) *actionlint.Pos { return j.Pos })
+}
+
+func (w *workflow) convertJobs() {
+	w.converted, w.callees = map[string][]*draft.Job{}, map[string]*workflow{}
+	for _, in := range w.jobs() {
+		w.convertJob(in)
+	}
+	if len(w.in.Jobs) == 0 {
+		w.reportSyntax(&w.Report, func(string) bool { return true })
+		w.out.Add(w.Report)
+	}
 }
 
 func (w *workflow) parse() (err error) {
@@ -83,7 +109,8 @@ func (w *workflow) parse() (err error) {
 		return err
 	}
 	invalid := func(line int, cause string) error {
-		return draft.Problem{Pos: draft.Pos{File: w.file.Name, Line: line}, Cause: cause, Fix: "correct it and import again"}
+		return draft.Problem{Pos: draft.Pos{File: w.file.Name, Line: line}, Cause: cause,
+			Fix: "correct it and import again"}
 	}
 	if len(docs) > 1 {
 		return invalid(docs[1].Pos.Line, "a workflow must be one YAML document")
@@ -135,17 +162,19 @@ func (w *workflow) id() string {
 	return draft.Slug(strings.TrimSuffix(path.Base(w.file.Name), path.Ext(w.file.Name)), "workflow")
 }
 
-func (w *workflow) title() string { return cmp.Or(stringValue(w.in.Name), w.id()) }
-
 // onGitHub returns false for a workflow of Gitea or Forgejo.
 func (w *workflow) onGitHub() bool {
 	return !strings.Contains(w.file.Name, ".gitea/") && !strings.Contains(w.file.Name, ".forgejo/")
 }
 
-// mentions reports whether the file contains a text, ignoring case.
-func (w *workflow) mentions(text string) bool {
-	return strings.Contains(strings.ToLower(string(w.file.Data)), strings.ToLower(text))
+func (s *shared) hasFile(name string) bool {
+	_, err := fs.Stat(s.repo, name)
+	return err == nil
 }
+
+// mentions reports whether the workflow, or a local file that it uses, contains one of the texts. They must be in
+// lower case.
+func (w *workflow) mentions(texts ...string) bool { return containsAny(w.text, texts...) }
 
 // inOrder returns the values of one of actionlint's maps in the order of the file.
 func inOrder[T any](m map[string]T, pos func(T) *actionlint.Pos) []T {

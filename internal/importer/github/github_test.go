@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/codepr/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/internal/importer/source"
@@ -20,10 +19,11 @@ func convert(t testing.TB, workflows ...string) (*draft.Pipeline, draft.Result, 
 	t.Helper()
 	var files []source.File
 	for i, text := range workflows {
-		files = append(files, source.File{Name: ".github/workflows/" + string(rune('a'+i)) + ".yml", Data: []byte(text)})
+		files = append(files, source.File{Name: ".github/workflows/" + string(rune('a'+i)) + ".yml",
+			Data: []byte(text)})
 	}
 	var result draft.Result
-	p, err := Convert(fstest.MapFS{".nvmrc": {Data: []byte("v20.1.0\n")}}, files)
+	p, err := Convert(repository(), files)
 	if err == nil {
 		result, err = draft.Render(p, []string{files[0].Name})
 	}
@@ -48,7 +48,7 @@ func steps(all ...string) string { return "steps: [{" + strings.Join(all, "}, {"
 
 var complete = []struct {
 	name, workflow string
-	want           []string // with a leading "-", the output must not contain the text
+	want           []string // for expectOutput
 }{
 	{"branches exclude tags", oneJob("{push: {branches: [main], paths-ignore: ['**.md']}}", steps("run: x")),
 		[]string{`when: {event: push, branch: main, path: "!**.md"}`, "clone: {skip: true}", "timeout: 6h"}},
@@ -62,7 +62,8 @@ var complete = []struct {
 		[]string{`node: ["18", lts]`, "image: node:${matrix.node}", "fail_fast: true"}},
 	{"version file", oneJob("push", steps("uses: actions/setup-node@v4, with: {node-version-file: .nvmrc}", "run: x")),
 		[]string{"image: node:20.1.0"}},
-	{"two toolchains", oneJob("push", steps("uses: actions/setup-go@v5, with: {go-version: 1.22.x}", "run: sudo npm ci")),
+	{"two toolchains", oneJob("push", steps("uses: actions/setup-go@v5, with: {go-version: 1.22.x}",
+		"run: sudo npm ci")),
 		[]string{"image: node:lts", "image: golang:1.22", "dependencies: [sudo]"}},
 	{"code in a matrix", oneJob("push", "strategy: {matrix: {do: [a && b, c]}}", steps("run: '${{ matrix.do }}'")),
 		[]string{"command: a && b", "command: c", "-matrix:"}},
@@ -71,7 +72,8 @@ var complete = []struct {
 		[]string{`{a: "1", b: q, c: ""}`, `{a: "2", b: p, c: z}`, `-{a: "1", b: p`}},
 	{"secrets", oneJob("push", steps("run: 'x ${{ secrets.a }}', env: {T: '${{ secrets.B }}'}")),
 		[]string{"T: {from_secret: B}", "SECRET_A: {from_secret: A}", "x ${SECRET_A}"}},
-	{"service", oneJob("push", `services: {db: {image: pg, ports: ['1:2'], options: '--health-cmd "a b"'}}`, steps("run: x")),
+	{"service", oneJob("push", `services: {db: {image: pg, ports: ['1:2'], options: '--health-cmd "a b"'}}`,
+		steps("run: x")),
 		[]string{"ready: {command: a b", "TCP-LISTEN:1,fork,reuseaddr TCP:db:2"}},
 	{"cache", oneJob("push", steps("run: x",
 		`uses: actions/cache@v4, with: {path: d, key: "${{ runner.os }}-${{ hashFiles('a') }}"}`)),
@@ -87,26 +89,36 @@ var complete = []struct {
 	{"composer", oneJob("push", steps("uses: ramsey/composer-install@v3, with: {dependency-versions: lowest}")),
 		[]string{"image: php:", "composer update --prefer-lowest"}},
 	{"semver", oneJob("{push: {tags: [v*]}}", steps(
-		"uses: docker/metadata-action@v5, id: m, with: {images: '${{ vars.IMAGE }}', tags: 'type=semver,pattern={{version}}'}",
+		"uses: docker/metadata-action@v5, id: m, with: {images: '${{ vars.IMAGE }}', "+
+			"tags: 'type=semver,pattern={{version}}'}",
 		`uses: docker/build-push-action@v6, with: {tags: "${{ steps.m.outputs.tags }}", push: true}`)),
 		[]string{"${needs.variables.outputs.IMAGE}:${needs.variables.outputs.version}"}},
 	{"concurrency", "concurrency: {group: 'ci-${{ github.head_ref || github.ref }}', cancel-in-progress: true}\n" +
 		oneJob("[push, pull_request]", steps("run: x")), []string{"${NARWHAL_REPO}/ci-${NARWHAL_REF}"}},
 }
 
+// expectOutput checks that a workflow is converted completely. A text that starts with "-" must not be in the output.
+func expectOutput(t *testing.T, workflow string, texts ...string) {
+	t.Helper()
+	_, result, err := convert(t, workflow)
+	if err != nil || len(result.Problems) > 0 {
+		t.Errorf("%s\nerror %v, problems %v", workflow, err, result.Problems)
+		return
+	}
+	for _, want := range texts {
+		text, absent := strings.CutPrefix(want, "-")
+		if strings.HasPrefix(want, "--") { // a flag
+			text, absent = want, false
+		}
+		if strings.Contains(string(result.YAML), text) == absent {
+			t.Errorf("want %q in:\n%s", want, result.YAML)
+		}
+	}
+}
+
 func TestComplete(t *testing.T) {
 	for _, c := range complete {
-		t.Run(c.name, func(t *testing.T) {
-			_, result, err := convert(t, c.workflow)
-			if err != nil || len(result.Problems) > 0 {
-				t.Fatalf("error %v, problems %v", err, result.Problems)
-			}
-			for _, want := range c.want {
-				if text, absent := strings.CutPrefix(want, "-"); strings.Contains(string(result.YAML), text) == absent {
-					t.Errorf("want %q in:\n%s", want, result.YAML)
-				}
-			}
-		})
+		t.Run(c.name, func(t *testing.T) { expectOutput(t, c.workflow, c.want...) })
 	}
 }
 
@@ -114,9 +126,18 @@ func TestComplete(t *testing.T) {
 var unsupported = []string{
 	steps("uses: acme/deploy@v1"),
 	steps("uses: actions/checkout@v4, with: {repository: a/b}"),
-	steps("uses: actions/setup-python@v5, with: {python-version: pypy3.10}"),
+	steps("uses: actions/setup-python@v5, with: {python-version: graalpy-24}"),
 	steps("uses: docker/build-push-action@v6, with: {load: true}"),
-	steps("run: x, env: {T: '${{ secrets.GITHUB_TOKEN }}'}"),
+	steps("uses: pypa/gh-action-pypi-publish@release/v1"),
+	steps("uses: step-security/harden-runner@v2, with: {egress-policy: block}"),
+	steps("uses: ./missing"),
+	steps("uses: ./loop"),
+	steps("uses: ./script"),
+	steps("uses: ./cleanup"),
+	steps("uses: ./greet, continue-on-error: true"),
+	steps("uses: ./greet, with: {unknown: 1}"),
+	steps("run: ./ci.sh"),
+	steps("run: 'echo ::add-mask::a'"),
 	steps("run: cat $GITHUB_EVENT_PATH"),
 	steps("run: x, shell: pwsh"),
 	steps("run: x, if: github.event.pull_request.draft"),
@@ -139,13 +160,15 @@ func TestUnsupportedKeysFailTheJob(t *testing.T) {
 func TestOnlyTheWindowsPartOfAMatrixFails(t *testing.T) {
 	p, _, err := convert(t, strings.Replace(oneJob("push", "strategy: {matrix: {os: [ubuntu-latest, windows-2022]}}",
 		steps("run: x")), "ubuntu-latest", "${{ matrix.os }}", 1))
-	if err != nil || len(p.Jobs) != 2 || len(p.Job("j-ubuntu-latest").Problems) > 0 || len(p.Job("j-windows-2022").Problems) != 1 {
+	if err != nil || len(p.Jobs) != 2 || len(p.Job("j-ubuntu-latest").Problems) > 0 ||
+		len(p.Job("j-windows-2022").Problems) != 1 {
 		t.Fatalf("error %v, pipeline %+v", err, p)
 	}
 }
 
 func TestScheduleStartsOnlyItsWorkflow(t *testing.T) {
-	_, result, err := convert(t, oneJob("{schedule: [{cron: 0 1 * * *}]}", steps("run: x")), oneJob("workflow_dispatch", steps("run: y")))
+	_, result, err := convert(t, oneJob("{schedule: [{cron: 0 1 * * *}]}", steps("run: x")),
+		oneJob("workflow_dispatch", steps("run: y")))
 	for _, want := range []string{"inputs: {workflow: a}", "{event: schedule, env: {IF_INPUTS_WORKFLOW: a}}",
 		"{event: manual, env: {IF_INPUTS_WORKFLOW: b}}"} {
 		if err != nil || !strings.Contains(string(result.YAML), want) {
@@ -185,7 +208,8 @@ func seeds(t testing.TB) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := []string{string(data)}
+	all := []string{string(data), oneJob("push", steps("uses: ./greet, with: {node: 20}")),
+		"on: push\njobs: {c: {" + callReusable + ", with: {deploy: true}, secrets: inherit}}"}
 	for _, c := range complete {
 		all = append(all, c.workflow)
 	}
@@ -205,6 +229,9 @@ func TestMutatedWorkflowsLintOrAreRejected(t *testing.T) {
 	for range 400 {
 		parts := strings.Split(all[random.IntN(len(all))], " ")
 		i := random.IntN(len(parts))
+		for parts[i] == "" { // a word in the indentation only breaks the YAML
+			i++
+		}
 		parts[i] = words[random.IntN(len(words))] + parts[i][len(strings.TrimRight(parts[i], ",}]\n")):]
 		if _, _, err := convert(t, strings.Join(parts, " ")); err == nil {
 			converted++

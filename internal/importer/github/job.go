@@ -21,25 +21,41 @@ type job struct {
 	columns []column
 	dynamic bool // the matrix comes from outputs
 
-	scope              term // the builds in which the current job or step can run
-	checksStatus       bool
-	inCacheKey, inList bool // describe the string that is being evaluated
+	scope        term   // the builds in which the current job or step can run
+	events       events // for which the job runs
+	checksStatus bool
+	composite    *composite // the local action that contains the current step, or nil
+	callee       *workflow  // the workflow that the job calls, or nil
 
-	env      []variable // of the workflow and the job, followed by those of the current step
-	exports  string     // the earlier scripts that write to GITHUB_ENV
-	outputs  map[string]func(name string) choices
-	ports    map[string]string // the host's port, by "service:port"
-	arm      bool
-	machine  machine
-	ownGroup bool // each combination needs its own concurrency group
-	download bool // a step downloads artifacts
+	inCacheKey, inList, inImageName bool // describe the string that is being evaluated
+
+	env           []variable // of the workflow and the job, followed by those of the current step
+	exports       string     // the earlier scripts that write to GITHUB_ENV
+	outputs       stepOutputs
+	ports         map[string]string // the host's port, by "service:port"
+	arm           bool
+	machine       machine
+	ownGroup      bool // each combination needs its own concurrency group
+	otherCheckout bool // a step has fetched another repository
+	download      bool // a step downloads artifacts
 }
 
+// stepOutputs maps the ID of a step to a function that returns an output, or nil if it has no equivalent.
+type stepOutputs map[string]func(name string) choices
+
 func (j *job) problem(pos *actionlint.Pos, cause, fix string) {
+	if c := j.composite; c != nil {
+		pos, cause = c.pos, "in the action "+draft.Quote(c.dir)+": "+cause
+	}
 	j.out.Problem(j.flow.at(pos), cause, fix)
 }
 
-func (j *job) note(pos *actionlint.Pos, text string) { j.out.Note(j.flow.at(pos), text) }
+func (j *job) note(pos *actionlint.Pos, text string) {
+	if j.composite != nil {
+		pos = j.composite.pos
+	}
+	j.out.Note(j.flow.at(pos), text)
+}
 
 func needsOf(in *actionlint.Job) (ids []string) {
 	for _, need := range in.Needs {
@@ -51,7 +67,7 @@ func needsOf(in *actionlint.Job) (ids []string) {
 func (w *workflow) newJob(in *actionlint.Job, rows []value) *job {
 	return &job{flow: w, in: in, rows: rows, out: &draft.Job{Pos: w.at(in.Pos), Clone: draft.Clone{Skip: true}},
 		scope:   term{events: w.events(), statuses: anyStatus},
-		outputs: map[string]func(string) choices{}, ports: map[string]string{}}
+		outputs: stepOutputs{}, ports: map[string]string{}}
 }
 
 // convertJob converts a job after its dependencies.
@@ -76,9 +92,10 @@ func (w *workflow) convertJob(in *actionlint.Job) {
 			queue = slices.Insert(queue, 1, j.groups...)
 			continue
 		}
-		name := in.ID.Value + suffix(j.rows, all)
-		if !w.alone && w.id() != in.ID.Value {
-			name = w.id() + "-" + name
+		name := w.namePrefix(in) + in.ID.Value + suffix(j.rows, all)
+		if j.callee != nil {
+			w.callees[id], w.converted[id] = j.callee, append(w.converted[id], j.convertCallee(name)...)
+			continue
 		}
 		out := w.out.AddJob(name, j.out.Pos)
 		j.out.Name = out.Name
@@ -88,21 +105,41 @@ func (w *workflow) convertJob(in *actionlint.Job) {
 	}
 }
 
+// namePrefix distinguishes a job from those of other workflows.
+func (w *workflow) namePrefix(in *actionlint.Job) string {
+	switch {
+	case w.caller != nil:
+		return w.caller.name + "-"
+	case w.alone || w.id() == in.ID.Value:
+		return ""
+	}
+	return w.id() + "-"
+}
+
 func (j *job) convert() {
 	j.out.Add(j.flow.Report)
 	j.flow.reportSyntax(&j.out.Report, func(id string) bool { return id == "" || id == j.in.ID.Value })
 	c, checksStatus := j.condition(j.in.If)
-	if c.needsShell() {
-		j.problem(j.in.If.Pos, `"when" cannot test this value, which is unknown before the job starts`, "test it in a command")
+	if c = j.precomputeTests(c); c.needsShell() {
+		j.problem(j.in.If.Pos, `"when" cannot test this value, which is unknown before the job starts`,
+			"test it in a command")
 		c = condition{j.scope.after(succeeded)}
+	}
+	if caller := j.flow.caller; caller != nil {
+		if checksStatus && len(caller.needs) > 0 {
+			j.problem(j.in.If.Pos, "the status condition would also apply to the dependencies of the calling job",
+				`check "when"`)
+		}
+		c = c.and(caller.condition)
 	}
 	j.writeWhen(c)
 	if j.checksStatus = checksStatus; len(c) > 0 {
 		j.scope.events = c.bounds().events
 	}
+	j.events = j.scope.events
 	j.permissions()
 	if j.in.WorkflowCall != nil {
-		j.problem(j.in.Pos, "the job calls a reusable workflow", `import that file, and use "include" and "extends"`)
+		j.readCall(c)
 		return
 	}
 	if !j.runner() {
@@ -127,7 +164,7 @@ func (j *job) permissions() {
 	if p == nil {
 		return
 	}
-	j.flow.out.Note(j.flow.at(p.Pos), `"permissions" is left out: jobs get no token for the forge`)
+	j.flow.out.Note(j.flow.at(p.Pos), `"permissions" is left out: narwhal issues no tokens for the forge`)
 	if s := p.Scopes["id-token"]; s != nil && stringValue(s.Value) == "write" {
 		j.problem(s.Name.Pos, "narwhal issues no OpenID Connect tokens", "sign in with a secret instead")
 	}
@@ -188,90 +225,24 @@ func (j *job) finish(split bool) {
 	if j.in.Name != nil {
 		j.flow.out.Note(j.flow.at(j.in.Name.Pos), `the "name" of jobs is left out: narwhal shows their IDs`)
 	}
-	for _, id := range needsOf(j.in) {
-		if len(j.flow.converted[id]) == 0 {
-			j.problem(j.in.Pos, "the dependency "+draft.Quote(id)+" is unknown or circular", `correct "needs"`)
-		}
-		for _, need := range j.flow.converted[id] {
-			j.out.Needs = append(j.out.Needs, draft.Need{Job: need.Name, NoArtifacts: need.Artifacts != nil && !j.download})
-		}
+	for _, need := range j.dependencies() {
+		j.out.Needs = append(j.out.Needs, draft.Need{Job: need.Name, NoArtifacts: need.Artifacts != nil && !j.download})
 	}
 	if j.download {
 		j.needArtifacts()
 	}
 }
 
-// concurrency converts the groups of the workflow and the job, and max-parallel.
-func (j *job) concurrency() {
-	var groups []draft.Concurrency
-	scope := j.scope
-	if c := j.flow.in.Concurrency; c != nil {
-		j.scope.events = j.flow.events()
-		switch group := j.group(c); {
-		case group.Group == "":
-		case j.flow.alone:
-			j.flow.out.Concurrency = group
-		case group.CancelInProgress == "" && (len(j.flow.in.Jobs) > 1 || j.in.Strategy != nil):
-			j.problem(c.Pos, "a group for whole builds would also apply to the other workflows",
-				"import this workflow alone, into its own file in .narwhal/")
-		case group.CancelInProgress == "":
-			groups = append(groups, group)
-		case j.in.Concurrency == nil && (j.in.Strategy == nil || j.in.Strategy.MaxParallel == nil):
-			j.ownGroup, groups = true, append(groups, group)
-		default:
-			j.note(c.Pos, "the workflow's concurrency is left out, because the job has its own; older builds finish it")
+// dependencies returns the converted jobs that the job needs, including those that its caller needs.
+func (j *job) dependencies() (all []*draft.Job) {
+	if j.flow.caller != nil {
+		all = slices.Clone(j.flow.caller.needs)
+	}
+	for _, id := range needsOf(j.in) {
+		if len(j.flow.converted[id]) == 0 {
+			j.problem(j.in.Pos, "the dependency "+draft.Quote(id)+" is unknown or circular", `correct "needs"`)
 		}
-		j.scope = scope
+		all = append(all, j.flow.converted[id]...)
 	}
-	if c := j.in.Concurrency; c != nil {
-		groups = append(groups, j.group(c))
-	}
-	if s := j.in.Strategy; s != nil && s.MaxParallel != nil {
-		name := ref(repoVariable) + "/" + ref("NARWHAL_BUILD") + draft.Lit("/"+j.flow.id()+"/"+j.in.ID.Value)
-		if groups = append(groups, draft.Concurrency{Group: name, Limit: s.MaxParallel.Value}); s.MaxParallel.Expression != nil {
-			j.problem(s.MaxParallel.Pos, `"max-parallel" is an expression`, `set the "limit" of "concurrency"`)
-		}
-	}
-	if len(groups) > 1 {
-		j.problem(j.in.Pos, "the job needs several concurrency groups, and narwhal allows one", `choose one in "concurrency"`)
-	}
-	if len(groups) > 0 {
-		j.out.Concurrency = groups[0]
-	}
-}
-
-func (j *job) group(c *actionlint.Concurrency) draft.Concurrency {
-	var out draft.Concurrency
-	cancels := c.CancelInProgress != nil && (c.CancelInProgress.Value || c.CancelInProgress.Expression != nil)
-	r := j.expand(c.Group)
-	name, ok := r.plannedText()
-	if !ok && r.err == nil && !slices.ContainsFunc(r.choices, func(c choice) bool { return !namesRef(c.text) }) {
-		name, ok = draft.Text(pieces(name)[0])+ref(refVariable), true
-		for _, key := range r.choices[0].text.Refs() {
-			if strings.HasPrefix(key, "matrix.") || strings.HasPrefix(key, "inputs.") {
-				name += "-" + ref(key)
-			}
-		}
-	}
-	switch {
-	case !ok && cancels:
-		j.note(c.Pos, `"concurrency" is left out, because its group depends on the event; older builds run to their end`)
-		return out
-	case !ok:
-		name = j.text(c.Group)
-	}
-	out.Group = ref(repoVariable) + "/" + name
-	if cancels && c.CancelInProgress.Value {
-		out.CancelInProgress = "true"
-	} else if cancels {
-		j.note(c.Pos, `"cancel-in-progress" is left out, because it is an expression; newer builds wait instead`)
-	}
-	return out
-}
-
-// namesRef reports whether t identifies the branch, tag or pull request of a build.
-func namesRef(t draft.Text) bool {
-	return planned(t) && slices.ContainsFunc(t.Refs(), func(name string) bool {
-		return slices.Contains([]string{refVariable, "NARWHAL_BRANCH", "NARWHAL_SOURCE_BRANCH", "NARWHAL_PULL_REQUEST"}, name)
-	})
+	return all
 }

@@ -2,18 +2,19 @@ package github
 
 import (
 	"cmp"
-	"io/fs"
 	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/importer/draft"
 )
 
-// machine collects what a job needs from the runner.
+// machine collects the tools of a hosted runner that a job needs.
 type machine struct {
 	custom   bool                  // the job names its container
 	jammy    bool                  // the runner is Ubuntu 22.04
 	versions map[string]draft.Text // by toolchain; empty for the default version
+	images   map[string]string     // by toolchain; the repository of another implementation, such as pypy
+	localGo  bool                  // Go must not download the toolchain that go.mod requires
 	packages []string
 	commands []draft.Text // run before the first step
 	scripts  string
@@ -26,6 +27,26 @@ func (m *machine) need(name string) {
 		m.versions = map[string]draft.Text{}
 	}
 	m.versions[name] += ""
+}
+
+// install adds packages of the image's distribution.
+func (m *machine) install(packages ...string) { m.packages = append(m.packages, packages...) }
+
+func (m *machine) has(name string) bool {
+	_, ok := m.versions[name]
+	return ok
+}
+
+// implementation selects the image of a toolchain, such as pypy for python.
+func (m *machine) implementation(tool, image string) {
+	if image == tool {
+		return
+	}
+	if m.images == nil {
+		m.images = map[string]string{}
+	}
+	m.images[tool] = image
+	m.install("git", "make") // the JRuby image lacks them
 }
 
 // inspect finds the tools that a script needs.
@@ -51,10 +72,13 @@ func (s *step) inspect(script string) {
 		if command == "python3" && containsAny(script, "-m pip", "-m venv") {
 			m.need("python")
 		}
+		if command == "gh" {
+			s.out.Env.Set("GH_REPO", ref(repoVariable))
+		}
 		if command == "pipx" {
 			m.commands = append(m.commands, "pip install pipx", `export PATH="$HOME/.local/bin:$PATH"`)
 		}
-		m.packages = append(m.packages, packageOf(command)...)
+		m.install(packageOf(command)...)
 		m.indirect = m.indirect || command == "make" || command == "bash" || strings.Contains(command, "/")
 	}
 	if !m.custom && containsAny(script, "assembleDebug", "assembleRelease", "testDebug", "ANDROID_HOME") {
@@ -83,11 +107,12 @@ func (j *job) prepare() {
 		}
 	}
 	if j.out.Image == "" {
-		j.out.Image = map[bool]draft.Text{false: "buildpack-deps:noble", true: "buildpack-deps:jammy"}[m.jammy]
+		j.out.Image = "buildpack-deps:" + choose[draft.Text](m.jammy, "jammy", "noble")
 	}
 	if commands := slices.Compact(append(unpack, m.commands...)); len(commands)+len(m.packages) > 0 {
 		s := j.out.AddStep("prepare")
-		s.Commands, s.Dependencies = append(commands, `echo "PATH=$PATH" >>"$NARWHAL_ENV"`), draft.Lits(distinct(m.packages))
+		s.Commands, s.Dependencies = append(commands, `echo "PATH=$PATH" >>"$NARWHAL_ENV"`),
+			draft.Lits(distinct(m.packages))
 	}
 	j.out.Steps = slices.Concat(j.out.Steps[own:], j.out.Steps[:own])
 }
@@ -96,29 +121,35 @@ func (j *job) prepare() {
 func (j *job) hosted() {
 	m := &j.machine
 	j.out.Memory = "4Gi"
-	j.flow.out.Note(j.out.Pos, "hosted runners are replaced by Debian or Ubuntu images with the tools that the steps name. "+
-		`Steps run as root, with 4Gi of memory. If a script of the repository needs more tools, add "dependencies".`)
+	j.flow.out.Note(j.out.Pos,
+		"hosted runners are replaced by Debian or Ubuntu images with the tools that the steps name. "+
+			`Steps run as root, with 4Gi of memory. `+
+			`If a script of the repository needs more tools, add "dependencies".`)
 	for _, t := range toolchains() {
-		if m.indirect && t.marker != "" && len(m.versions) == 0 {
-			if _, err := fs.Stat(j.flow.repo, t.marker); err == nil {
-				m.need(t.name)
-			}
+		if m.indirect && t.marker != "" && len(m.versions) == 0 && j.flow.hasFile(t.marker) {
+			m.need(t.name)
 		}
 	}
 	if containsAny(m.scripts, "apt-get ", "apt ") {
 		m.commands = append(m.commands, `echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/90assume-yes`,
 			"echo 'debconf debconf/frontend select Noninteractive' | debconf-set-selections", "apt-get -q update")
 	}
-	if _, ok := m.versions["go"]; ok && containsAny(m.scripts, "~/go/", "HOME/go/", "HOME}/go/") {
+	if _, set := j.out.Env.Get("GOTOOLCHAIN"); m.has("go") && !m.localGo && !set {
+		j.out.Env.Set("GOTOOLCHAIN", "auto") // the golang image sets it to local
+	}
+	if m.has("go") && containsAny(m.scripts, "~/go/", "HOME/go/", "HOME}/go/") {
 		m.commands = append(m.commands, "mkdir -p /go", "ln -s /go ~/go")
 	}
-	if _, ok := m.versions["rust"]; ok && containsAny(m.scripts, "clippy", "cargo fmt", "rustfmt") {
+	if m.has("rust") && containsAny(m.scripts, "clippy", "cargo fmt", "rustfmt") {
 		m.commands = append(m.commands, "rustup component add clippy rustfmt")
 	}
 }
 
 // provide makes a toolchain the job's image, or adds a step that packs it. It returns the commands that unpack it.
 func (j *job) provide(t toolchain, version draft.Text) (unpack []draft.Text) {
+	if other := j.machine.images[t.name]; other != "" {
+		t.prefix = other + ":"
+	}
 	image := draft.Lit(t.prefix) + cmp.Or(version, draft.Lit(t.version)) + draft.Lit(t.suffix)
 	image = draft.Text(strings.Replace(string(image), ":latest-", ":", 1))
 	switch {
@@ -126,7 +157,8 @@ func (j *job) provide(t toolchain, version draft.Text) (unpack []draft.Text) {
 		j.out.Image = image
 		return nil
 	case t.files == "" || j.machine.custom && containsAny(string(j.out.Image), "alpine", "busybox"):
-		j.problem(j.in.Pos, t.name+" cannot be added to the image "+draft.Quote(j.out.Image.String()), "use an image that has both")
+		j.problem(j.in.Pos, t.name+" cannot be added to the image "+draft.Quote(j.out.Image.String()),
+			"use an image that has both")
 		return nil
 	}
 	archive := draft.Lit("." + t.name + ".tar")
@@ -150,7 +182,8 @@ func (j *job) noteDocker() {
 		return words[0] == "docker" && (slices.Contains(words, "up") ||
 			slices.Contains(words, "run") && containsAny(strings.Join(words, " "), " -p", " --publish", " --net"))
 	})
-	if publishes && (len(j.machine.versions) > 1 || j.machine.indirect || containsAny(j.machine.scripts, "localhost", "127.0.0.1")) {
+	if publishes && (len(j.machine.versions) > 1 || j.machine.indirect ||
+		containsAny(j.machine.scripts, "localhost", "127.0.0.1")) {
 		j.problem(j.in.Pos, "the ports that the job's containers publish are not on localhost",
 			"connect to host.docker.internal, or use services")
 	}

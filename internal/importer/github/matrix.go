@@ -15,7 +15,7 @@ import (
 // Limits of a matrix in narwhal.
 const (
 	maxCombinations = 256
-	maxColumns      = 12 // leaves room for the keys that tell combinations apart
+	maxColumns      = 12 // leaves room for the keys that distinguish combinations
 	maxMatrixValue  = 100
 )
 
@@ -50,14 +50,16 @@ func (j *job) addColumn(name string, values []string) int {
 		name = "_" + name
 	}
 	name = draft.Unique(name, func(name string) bool {
-		return slices.ContainsFunc(j.columns, func(c column) bool { return draft.SecretName(c.name) == draft.SecretName(name) })
+		return slices.ContainsFunc(j.columns, func(c column) bool {
+			return draft.SecretName(c.name) == draft.SecretName(name)
+		})
 	})
 	j.columns = append(j.columns, column{name, values})
 	return len(j.columns) - 1
 }
 
-func distinct(all []string) []string {
-	var out []string
+func distinct[T comparable](all []T) []T {
+	var out []T
 	for _, s := range all {
 		if !slices.Contains(out, s) {
 			out = append(out, s)
@@ -112,7 +114,7 @@ func (j *job) combinations() int {
 	return len(distinct(keys))
 }
 
-// writeMatrix writes the columns that the job refers to, and as many others as tell the combinations apart.
+// writeMatrix writes the columns that the job refers to, and enough others to distinguish the combinations.
 func (j *job) writeMatrix() {
 	for _, key := range j.rows[0].keys {
 		texts, before := columnOf(j.rows, key), j.combinations()
@@ -138,7 +140,8 @@ func (j *job) writeMatrix() {
 			include[i] = append(include[i], draft.Pair{Name: c.name, Value: draft.Lit(text)})
 		}
 	}
-	if size != len(j.rows) || slices.ContainsFunc(j.columns, func(c column) bool { return slices.Contains(c.values, "") }) {
+	if size != len(j.rows) || slices.ContainsFunc(j.columns,
+		func(c column) bool { return slices.Contains(c.values, "") }) {
 		j.out.Matrix = draft.Matrix{Include: include}
 	}
 }
@@ -158,7 +161,8 @@ func (j *job) readMatrix(n *source.Node) []value {
 		rows = included(rows, include, matrix.keys)
 	}
 	if !ok || len(rows) == 0 || len(rows) > maxCombinations {
-		j.out.Problem(n.At(), "the matrix is invalid, empty or has more than 256 combinations", "correct it and import again")
+		j.out.Problem(n.At(), "the matrix is invalid, empty or has more than 256 combinations",
+			"correct it and import again")
 		return []value{{}}
 	}
 	return rows
@@ -265,17 +269,14 @@ func (j *job) dynamicMatrix(n *source.Node) bool {
 
 // outputAsJSON returns the reference in ${{ fromJSON(needs.JOB.outputs.NAME) }}, or "" for any other value.
 func (j *job) outputAsJSON(n *source.Node) draft.Text {
-	segments, _ := parseTemplate(strings.TrimSpace(n.Text())) // resolve reports errors
-	if len(segments) != 2 || segments[0].text+segments[1].text != "" {
-		return ""
-	}
-	call, ok := segments[0].expr.(*actionlint.FuncCallNode)
+	expr, _ := soleExpression(n.Text()) // resolve reports errors
+	call, ok := expr.expr.(*actionlint.FuncCallNode)
 	if !ok || !strings.EqualFold(call.Callee, "fromJSON") || len(call.Args) != 1 {
 		return ""
 	}
 	e := evaluator{job: j}
 	text, ok := e.eval(j.scope, call.Args[0]).single()
-	if refs := text.Refs(); !ok || len(refs) != 1 || text != ref(refs[0]) || !strings.HasPrefix(refs[0], "needs.") {
+	if name, _ := text.Name(); !ok || !strings.HasPrefix(name, "needs.") {
 		return ""
 	}
 	return text

@@ -39,9 +39,6 @@ func (s *step) script(in *actionlint.String, isShell bool) draft.Text {
 			}
 		}
 	}
-	if containsAny(in.Value, "::set-output", "::set-env", "::add-path", "::add-mask") {
-		s.problem(in.Pos, "narwhal does not read workflow commands from the log", "write to $NARWHAL_ENV, and use secrets")
-	}
 	return out
 }
 
@@ -105,7 +102,8 @@ func quotingAfter(code string) quoting {
 	for i := 0; i < len(code); i++ {
 		c, rest, top := code[i], code[i:], stack[len(stack)-1]
 		switch {
-		case top == singleQuoted && c == '\'', top == doubleQuoted && c == '"', top == unquoted && c == ')' && len(stack) > 1:
+		case top == singleQuoted && c == '\'', top == doubleQuoted && c == '"',
+			top == unquoted && c == ')' && len(stack) > 1:
 			stack = stack[:len(stack)-1]
 		case top == singleQuoted:
 		case c == '\\':
@@ -156,7 +154,8 @@ func commandsOf(script string) (all [][]string) {
 	wrappers := strings.Fields("if then else elif do while until ! { time env sudo exec xargs nohup xvfb-run")
 	for line := range strings.Lines(strings.ReplaceAll(script, "\\\n", " ")) {
 		line, _, _ = strings.Cut(" "+line, " #")
-		for command := range strings.FieldsFuncSeq(line, func(c rune) bool { return strings.ContainsRune(";|&(`)", c) }) {
+		for command := range strings.FieldsFuncSeq(line,
+			func(c rune) bool { return strings.ContainsRune(";|&(`)", c) }) {
 			for words := strings.Fields(command); len(words) > 0; words = words[1:] {
 				if strings.Contains(words[0], "=") || words[0][0] == '-' {
 					continue

@@ -2,12 +2,14 @@ package github
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/rhysd/actionlint"
 
 	"github.com/codepr/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/importer/source"
 )
 
 // step converts one step of a job.
@@ -29,7 +31,7 @@ func (j *job) step(in *actionlint.Step) {
 	if strings.Contains(stringValue(in.If), "env") {
 		j.env = append(j.env, j.variables(in.Env)...)
 	}
-	s.condition, _ = j.condition(in.If)
+	s.condition = j.stepCondition(in)
 	if j.env = j.env[:own]; len(s.condition) == 0 {
 		j.note(in.Pos, "the step "+draft.Quote(stepTitle(in))+" is left out: its condition is false in this job")
 		return
@@ -42,7 +44,7 @@ func (j *job) step(in *actionlint.Step) {
 	if j.boolean(in.ContinueOnError, false) {
 		s.result.AllowFailure = "true"
 	}
-	s.writeCondition(scope.events)
+	s.writeCondition(j.events)
 	s.computeEnv(own)
 	switch exec := in.Exec.(type) {
 	case *actionlint.ExecRun:
@@ -50,6 +52,18 @@ func (j *job) step(in *actionlint.Step) {
 	case *actionlint.ExecAction:
 		s.action(exec)
 	}
+}
+
+// stepCondition evaluates a step's "if", combined with that of the step that calls its action.
+func (j *job) stepCondition(in *actionlint.Step) condition {
+	c, checksStatus := j.condition(in.If)
+	if j.composite == nil {
+		return c
+	}
+	if checksStatus {
+		j.problem(in.Pos, "a step tests the status of the action", `write its "when"`)
+	}
+	return c.and(j.composite.condition)
 }
 
 // stepTitle returns a step's name, with its expressions as plain text.
@@ -88,7 +102,7 @@ func (s *step) command(commands ...draft.Text) {
 func (s *step) defaults(run *actionlint.ExecRun) (shell, dir *actionlint.String) {
 	shell, dir = run.Shell, run.WorkingDirectory
 	for _, d := range []*actionlint.Defaults{s.in.Defaults, s.flow.in.Defaults} {
-		if d != nil && d.Run != nil {
+		if d != nil && d.Run != nil && s.composite == nil {
 			shell, dir = cmp.Or(shell, d.Run.Shell), cmp.Or(dir, d.Run.WorkingDirectory)
 		}
 	}
@@ -114,21 +128,57 @@ func (s *step) run(in *actionlint.ExecRun) {
 	if s.inspect(program); isShell {
 		s.inspect(text)
 	}
-	if s.runnerVariables(text); slices.Contains(s.writes, "ENV") {
+	text += s.calledScripts(text)
+	if s.runnerVariables(text + s.workflowCommands(in.Run, isShell)); slices.Contains(s.writes, "ENV") {
 		s.exports += text + "\n"
 	}
-	id := s.id
-	if id == "" || !s.flow.mentions("steps."+id+".outputs") && !s.flow.mentions("steps[") && !s.flow.mentions(".outputs[") {
-		id = ""
-		if i := slices.IndexFunc(s.prologue, func(t draft.Text) bool { return strings.HasSuffix(string(t), outputFile) }); i >= 0 {
-			s.prologue[i] = s.prologue[i][:len(s.prologue[i])-len(outputFile)] + "/dev/null"
-		}
-	} else if !slices.Contains(s.writes, "OUTPUT") {
-		s.prologue = append(s.prologue, "export GITHUB_OUTPUT="+outputFile)
+	hasOutputs := s.id != "" && s.flow.mentions("steps."+s.id+".outputs", "steps[", ".outputs[")
+	if hasOutputs || slices.Contains(s.writes, "OUTPUT") {
+		s.prologue = append(s.prologue, "export GITHUB_OUTPUT="+choose[draft.Text](hasOutputs, outputFile, "/dev/null"))
 	}
 	s.runWith(shell, script)
-	s.passOn(id)
+	s.exportResults(hasOutputs)
 }
+
+// calledScripts returns the text of the repository's shell scripts that a script names.
+func (s *step) calledScripts(script string) (text string) {
+	dir := s.constant("action_path")
+	script = strings.NewReplacer(`"`, "", "$GITHUB_ACTION_PATH", dir, "${GITHUB_ACTION_PATH}", dir).Replace(script)
+	for _, word := range distinct(strings.Fields(script)) {
+		if strings.HasSuffix(word, ".sh") && len(text) < source.MaxSize {
+			file, _ := source.Open(s.flow.repo,
+				path.Clean(strings.TrimPrefix(word, workspace+"/"))) // it may be generated
+			text += "\n" + string(file.Data)
+		}
+	}
+	return text
+}
+
+// workflowCommands converts the commands that a script prints for the runner. It returns the variables that they need.
+func (s *step) workflowCommands(script *actionlint.String, isShell bool) (variables string) {
+	for line := range strings.Lines(script.Value) {
+		switch {
+		case containsAny(line, "echo ::set-output name=", `echo "::set-output name=`, "echo '::set-output name=") &&
+			isShell:
+			variables = ` "$GITHUB_OUTPUT"`
+		case containsAny(line, "::set-output", "::set-env", "::add-path", "::add-mask"):
+			s.problem(script.Pos, "narwhal does not read workflow commands from the log",
+				"write to $NARWHAL_ENV, and use secrets")
+		}
+	}
+	if variables != "" {
+		s.prologue = append(s.prologue, echoWithSetOutput)
+	}
+	return variables
+}
+
+// echoWithSetOutput replaces echo with a function that writes "::set-output" commands to the file for outputs.
+const echoWithSetOutput = `echo() {
+  case "$*" in
+  "::set-output name="*) set -- "$*"; set -- "${1#*=}"; printf '%s=%s\n' "${1%%::*}" "${1#*::}" >>"$GITHUB_OUTPUT" ;;
+  *) command echo "$@" ;;
+  esac
+}`
 
 func (s *step) runWith(shell string, script draft.Text) {
 	if shell == "python" {
@@ -146,10 +196,12 @@ func (s *step) runWith(shell string, script draft.Text) {
 		}
 	case strings.Contains(shell, "{0}"):
 		end := draft.Unique("END", func(end string) bool { return strings.Contains(string(script), end) })
-		script = draft.Text("script=$(mktemp)\ncat >\"$script\" <<'"+end+"'\n"+strings.TrimSuffix(string(script), "\n")) +
+		script = draft.Text("script=$(mktemp)\ncat >\"$script\" <<'"+end+"'\n") +
+			draft.Text(strings.TrimSuffix(string(script), "\n")) +
 			draft.Lit("\n"+end+"\n"+strings.ReplaceAll(shell, "{0}", `"$script"`))
 	default:
-		s.problem(s.pos, "the shell "+draft.Quote(shell)+" is not supported", "run it from bash, in an image that has it")
+		s.problem(s.pos, "the shell "+draft.Quote(shell)+" is not supported",
+			"run it from bash, in an image that has it")
 	}
 	s.command(script)
 }

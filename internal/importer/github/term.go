@@ -108,6 +108,19 @@ func (c condition) or(t term) condition {
 	return append(slices.Clip(c), t)
 }
 
+// and returns the builds that match both conditions. It keeps the statuses of c.
+func (c condition) and(other condition) (both condition) {
+	for _, t := range c {
+		for _, o := range other {
+			o.statuses = anyStatus
+			for _, found := range within(t, choices{{term: o}}) {
+				both = both.or(found.term)
+			}
+		}
+	}
+	return both
+}
+
 // bounds returns the smallest term without tests that contains c.
 func (c condition) bounds() term {
 	var all term
@@ -129,7 +142,8 @@ func (c condition) needsShell() bool {
 
 // globs returns the globs of "when.env" for t. ok is false if the operand has characters that globs cannot match.
 func (t test) globs() (globs []draft.Text, ok bool) {
-	if text, known := t.operand.Literal(); known && (strings.ContainsAny(text, "*?[]{}\n") || strings.HasPrefix(text, "!")) {
+	text, known := t.operand.Literal()
+	if known && (strings.ContainsAny(text, "*?[]{}\n") || strings.HasPrefix(text, "!")) {
 		return nil, false
 	}
 	globs, negated := []draft.Text{t.pattern("**", t.operand)}, t.negated
@@ -173,7 +187,8 @@ func (j *job) when(t term, given events, base draft.Condition) draft.Condition {
 		case isRef && isTag && base.Tags == nil:
 			base.Tags = []draft.Text{draft.Text(tag)}
 		default:
-			base.Env = append(slices.Clip(base.Env), draft.Match{Name: j.subjectName(test.subject, base.Env), Globs: globs})
+			base.Env = append(slices.Clip(base.Env),
+				draft.Match{Name: j.subjectName(test.subject, base.Env), Globs: globs})
 		}
 	}
 	return base
@@ -184,11 +199,10 @@ func (j *job) subjectName(subject draft.Text, used []draft.Match) string {
 	isUsed := func(name string) bool {
 		return slices.ContainsFunc(used, func(m draft.Match) bool { return m.Name == name })
 	}
-	refs := subject.Refs()
-	if len(refs) == 1 && subject == ref(refs[0]) && draft.IsVariableName(refs[0]) && !isUsed(refs[0]) {
-		return refs[0]
+	if name, ok := subject.Name(); ok && draft.IsVariableName(name) && !isUsed(name) {
+		return name
 	}
-	name := "IF_" + draft.SecretName(strings.Join(refs, "_"))
+	name := "IF_" + draft.SecretName(strings.Join(subject.Refs(), "_"))
 	for {
 		if old, ok := j.out.Env.Get(name); !isUsed(name) && (!ok || old.Value == subject) {
 			j.out.Env.Set(name, subject)
@@ -235,5 +249,5 @@ func (s *step) shellTest(t test) draft.Text {
 }
 
 func shellMatch(subject, pattern draft.Text) draft.Text {
-	return "case " + subject + " in " + pattern + ") true ;; *) false ;; esac"
+	return "case " + subject + " in (" + pattern + ") true ;; *) false ;; esac"
 }

@@ -1,10 +1,7 @@
 package github
 
 import (
-	"strconv"
 	"strings"
-
-	"github.com/codepr/narwhal/internal/importer/draft"
 )
 
 // toolchain is a tool that comes from an image.
@@ -29,17 +26,21 @@ func toolchains() []toolchain {
 		{"rust", "rust:", "", "1", true, "usr/local/cargo usr/local/rustup",
 			`RUSTUP_HOME=/usr/local/rustup CARGO_HOME=/usr/local/cargo PATH="/usr/local/cargo/bin:$PATH"`,
 			"cargo rustc rustup", "Cargo.toml"},
-		{"go", "golang:", "", "1", true, "usr/local/go", `GOPATH=/go PATH="/go/bin:/usr/local/go/bin:$PATH"`, "go gofmt", "go.mod"},
+		{"go", "golang:", "", "1", true, "usr/local/go", `GOPATH=/go PATH="/go/bin:/usr/local/go/bin:$PATH"`,
+			"go gofmt", "go.mod"},
 		{"java", "maven:3-eclipse-temurin-", "", "17", true, "opt/java usr/share/maven",
 			`JAVA_HOME=/opt/java/openjdk PATH="/opt/java/openjdk/bin:/usr/share/maven/bin:$PATH"`,
 			"java javac mvn ./mvnw gradle ./gradlew", "pom.xml"},
 		{"dotnet", "mcr.microsoft.com/dotnet/sdk:", "", "8.0", true, "usr/share/dotnet",
 			`DOTNET_ROOT=/usr/share/dotnet PATH="/usr/share/dotnet:$PATH"`, "dotnet", ""},
 		{"gradle", "gradle:", "", "8", false, "opt/gradle", `PATH="/opt/gradle/bin:$PATH"`, "gradle", ""},
-		{"composer", "composer:", "", "2", false, "usr/bin/composer", "COMPOSER_ALLOW_SUPERUSER=1", "composer", "composer.json"},
-		{"php-extensions", "mlocati/php-extension-installer:", "", "2", false, "usr/bin/install-php-extensions", "", "", ""},
+		{"composer", "composer:", "", "2", false, "usr/bin/composer", "COMPOSER_ALLOW_SUPERUSER=1", "composer",
+			"composer.json"},
+		{"php-extensions", "mlocati/php-extension-installer:", "", "2", false, "usr/bin/install-php-extensions", "", "",
+			""},
 		{"bun", "oven/bun:", "", "latest", false, "usr/local/bin", "", "", ""},
 		{"golangci-lint", "golangci/golangci-lint:", "", "latest", false, "usr/bin/golangci-lint", "", "", ""},
+		{"goreleaser", "goreleaser/goreleaser:", "", "latest", false, "usr/bin/goreleaser", "", "", ""},
 		{"terraform", "hashicorp/terraform:", "", "latest", false, "bin/terraform", "", "", ""},
 		{"docker", "docker:", "", "cli", false, "usr/local/bin/docker usr/local/libexec/docker", "", "docker", ""},
 	}
@@ -47,8 +48,8 @@ func toolchains() []toolchain {
 
 // packageOf returns the Debian packages of a command that a hosted runner has, and that an image may lack.
 func packageOf(command string) []string {
-	for entry := range strings.FieldsSeq(`sudo jq zip unzip rsync cmake make gcc g++ clang git curl wget python3 shellcheck
-		yamllint sqlite3 tree bc zstd lsof ant clang-format clang-tidy ninja=ninja-build xvfb-run=xvfb,xauth
+	for entry := range strings.FieldsSeq(`sudo jq zip unzip rsync cmake make gcc g++ clang git curl wget python3 gh
+		shellcheck yamllint sqlite3 tree bc zstd lsof ant clang-format clang-tidy ninja=ninja-build xvfb-run=xvfb,xauth
 		psql=postgresql-client pg_isready=postgresql-client mysql=default-mysql-client mysqladmin=default-mysql-client
 		nc=netcat-openbsd envsubst=gettext-base ssh=openssh-client scp=openssh-client composer=git,unzip
 		lsb_release=lsb-release`) {
@@ -62,42 +63,6 @@ func packageOf(command string) []string {
 }
 
 // hostCommands are the commands of a hosted runner that the conversion does not provide.
-const hostCommands = " gh aws az gcloud kubectl helm kind minikube podman buildah skopeo systemctl service snap brew " +
+const hostCommands = " aws az gcloud kubectl helm kind minikube podman buildah skopeo systemctl service snap brew " +
 	"conda pwsh swift ghc cabal stack bazel julia kotlinc ansible ansible-playbook add-apt-repository google-chrome " +
 	"yq pulumi packer vcpkg sdkmanager docker-compose "
-
-// imageTag converts a version of a setup action to the tag of an image. The tag is empty for the newest version.
-func imageTag(tool, version string) (tag string, ok bool) {
-	version = strings.ToLower(strings.TrimSpace(version))
-	if name, isLTS := strings.CutPrefix(version, "lts/"); isLTS && tool == "node" {
-		return strings.Replace(name, "*", "lts", 1), name == "*" || draft.IsVariableName(name)
-	}
-	if strings.Contains(" latest stable current node ruby * x ", " "+version+" ") {
-		return "latest", tool != "java"
-	}
-	parts := strings.Split(strings.TrimLeft(strings.TrimPrefix(version, "ruby-"), ">=^~v "), ".")
-	for len(parts) > 1 && strings.Contains("x*", parts[len(parts)-1]) {
-		parts = parts[:len(parts)-1]
-	}
-	for _, part := range parts {
-		if _, err := strconv.ParseUint(part, 10, 32); err != nil {
-			return "", false
-		}
-	}
-	switch {
-	case strings.HasPrefix(version, ">="):
-		return "latest", tool != "java"
-	case tool == "java" && parts[0] == "1" && len(parts) > 1:
-		parts = parts[1:2]
-	case tool == "java", version[0] == '^' && parts[0] != "0":
-		parts = parts[:1]
-	case tool == "dotnet" && len(parts) == 1:
-		parts = append(parts, "0")
-	case version[0] == '~':
-		parts = parts[:min(len(parts), 2)]
-	}
-	if tool == "golangci-lint" {
-		parts[0] = "v" + parts[0]
-	}
-	return strings.Join(parts, "."), true
-}

@@ -18,8 +18,8 @@ type trigger struct {
 	filters draft.Condition
 }
 
-func (w *workflow) addTrigger(on events, filters draft.Condition) {
-	w.triggers = append(w.triggers, trigger{term{events: on, statuses: anyStatus}, filters})
+func (w *workflow) addTrigger(on events, filters draft.Condition, tests ...test) {
+	w.triggers = append(w.triggers, trigger{term{events: on, statuses: anyStatus, tests: tests}, filters})
 }
 
 func (w *workflow) events() (all events) {
@@ -40,8 +40,8 @@ func (w *workflow) readTriggers() {
 			w.addTrigger(onManual, draft.Condition{})
 			w.readInputs(e)
 		case *actionlint.WorkflowCallEvent:
-			if len(w.in.On) == 1 || len(e.Inputs) > 0 {
-				w.Problem(w.at(e.Pos), "a reusable workflow cannot be converted", `use "include" with inputs, and "extends"`)
+			if len(w.in.On) == 1 {
+				w.Problem(w.at(e.Pos), "a reusable workflow starts no builds", "import the workflow that calls it")
 			} else {
 				w.Note(w.at(e.Pos), `"workflow_call" is left out: it starts no build by itself`)
 			}
@@ -63,29 +63,28 @@ func (w *workflow) unsupportedEvent(name string, at draft.Pos) {
 }
 
 func (w *workflow) webhook(e *actionlint.WebhookEvent) {
-	branches, paths := w.globs(e.Branches, e.BranchesIgnore), w.globs(e.Paths, e.PathsIgnore)
+	branches, paths := patternsOf(e.Branches, e.BranchesIgnore), w.globs(patternsOf(e.Paths, e.PathsIgnore))
 	switch name := e.Hook.Value; name {
 	case "push":
-		tags := w.globs(e.Tags, e.TagsIgnore)
+		tags := patternsOf(e.Tags, e.TagsIgnore)
 		if branches != nil || tags == nil {
-			w.addTrigger(onPush, draft.Condition{Branches: branches, Paths: paths})
+			globs, tests := w.nameFilter("NARWHAL_BRANCH", branches)
+			w.addTrigger(onPush, draft.Condition{Branches: globs, Paths: paths}, tests...)
 		}
 		if tags != nil || branches == nil {
-			w.addTrigger(onTag, draft.Condition{Tags: tags})
+			globs, tests := w.nameFilter("NARWHAL_TAG", tags)
+			w.addTrigger(onTag, draft.Condition{Tags: globs}, tests...)
 		}
 	case "pull_request":
 		w.pullRequestTypes(e)
-		w.addTrigger(onPullRequest, draft.Condition{Branches: branches, Paths: paths})
+		globs, tests := w.nameFilter("NARWHAL_BASE", branches)
+		w.addTrigger(onPullRequest, draft.Condition{Branches: globs, Paths: paths}, tests...)
 	case "merge_group":
 		w.mergeQueue = true
-		queues := []draft.Text{mergeQueue + "**"}
-		if branches != nil {
-			queues = nil
+		for i, b := range branches {
+			branches[i].text = mergeQueue + b.text + "/*"
 		}
-		for _, b := range branches {
-			name, negated := strings.CutPrefix(string(b), "!")
-			queues = append(queues, map[bool]draft.Text{true: "!"}[negated]+mergeQueue+draft.Text(name)+"/*")
-		}
+		queues := choose(branches == nil, []draft.Text{mergeQueue + "**"}, w.globs(branches))
 		w.addTrigger(onPush, draft.Condition{Branches: queues})
 	default:
 		w.unsupportedEvent(name, w.at(e.Hook.Pos))
@@ -109,28 +108,6 @@ func (w *workflow) pullRequestTypes(e *actionlint.WebhookEvent) {
 		w.Problem(w.at(e.Pos), "narwhal builds a pull request both when it is opened and when it changes",
 			"check that the job may run in both cases")
 	}
-}
-
-// globs converts a filter and its -ignore counterpart.
-func (w *workflow) globs(include, ignore *actionlint.WebhookEventFilter) (all []draft.Text) {
-	for i, filter := range []*actionlint.WebhookEventFilter{include, ignore} {
-		if filter == nil {
-			continue
-		}
-		for _, pattern := range filter.Values {
-			glob, negated := strings.CutPrefix(pattern.Value, "!")
-			if strings.ContainsAny(glob, `?+[]{}\`) {
-				w.Problem(w.at(pattern.Pos), "the pattern "+draft.Quote(glob)+" has no equivalent glob",
-					`check the wider glob in "when"`)
-				glob = glob[:strings.IndexAny(glob, `?+[]{}\`)] + "**"
-			}
-			if negated != (i == 1) {
-				glob = "!" + glob
-			}
-			all = append(all, draft.Lit(glob))
-		}
-	}
-	return all
 }
 
 func (w *workflow) readInputs(e *actionlint.WorkflowDispatchEvent) {
@@ -162,8 +139,12 @@ func (w *workflow) addInput(in draft.Input, pos *actionlint.Pos) {
 	i := slices.IndexFunc(w.out.Inputs, func(old draft.Input) bool { return old.Name == in.Name })
 	if i < 0 {
 		w.out.Inputs = append(w.out.Inputs, in)
-	} else if old := w.out.Inputs[i]; old.Type != in.Type || old.Default != in.Default || !slices.Equal(old.Options, in.Options) {
-		w.Problem(w.at(pos), "another workflow defines the input "+draft.Quote(in.Name)+" differently", "rename one of them")
+		return
+	}
+	old := w.out.Inputs[i]
+	if old.Type != in.Type || old.Default != in.Default || !slices.Equal(old.Options, in.Options) {
+		w.Problem(w.at(pos), "another workflow defines the input "+draft.Quote(in.Name)+" differently",
+			"rename one of them")
 	}
 }
 

@@ -54,12 +54,21 @@ func join(parts []draft.Text, separator draft.Text) draft.Text {
 // fields splits t at the separators, and returns the trimmed parts that are not empty.
 func fields(t draft.Text, separators string) []draft.Text {
 	var all []draft.Text
-	for part := range strings.FieldsFuncSeq(string(t), func(c rune) bool { return strings.ContainsRune(separators, c) }) {
+	for part := range strings.FieldsFuncSeq(string(t),
+		func(c rune) bool { return strings.ContainsRune(separators, c) }) {
 		if part = strings.TrimSpace(part); part != "" {
 			all = append(all, draft.Text(part))
 		}
 	}
 	return all
+}
+
+// choose returns yes if the condition is true, and otherwise no.
+func choose[T any](condition bool, yes, no T) T {
+	if condition {
+		return yes
+	}
+	return no
 }
 
 type kind int
@@ -197,6 +206,9 @@ func only(t term, v value) choices {
 	}
 	return choices{{t, v}}
 }
+
+// always returns the value v for all builds.
+func always(v value) choices { return only(term{events: anyEvent, statuses: anyStatus}, v) }
 
 // single returns the text if it is the same in all builds.
 func (all choices) single() (draft.Text, bool) {

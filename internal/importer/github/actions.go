@@ -63,6 +63,8 @@ func taskActions() map[string]func(*action) {
 		"goreleaser/goreleaser-action":        (*action).goreleaser,
 		"peaceiris/actions-gh-pages":          (*action).pushPages,
 		"coverallsapp/github-action":          (*action).coveralls,
+		"astral-sh/ruff-action":               (*action).ruff,
+		"actions-rs/clippy-check":             (*action).clippy,
 		"softprops/action-gh-release":         (*action).githubRelease,
 		"crate-ci/typos":                      (*action).typos,
 		"psf/black":                           (*action).black,

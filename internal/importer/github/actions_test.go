@@ -39,9 +39,14 @@ func TestActions(t *testing.T) {
 			"goreleaser release"},
 		"uses: coverallsapp/github-action@v2\nwith: {github-token: '${{ github.token }}', file: a}": {
 			"{from_secret: COVERALLS_REPO_TOKEN}", `coveralls" report a`},
-		"uses: crate-ci/typos@v1.2.3": {"typos==1.2.3"},
-		"uses: psf/black@stable":      {"black --check --diff ."},
-		"uses: nick-fields/retry@v3\nwith: {command: x, timeout_minutes: 2}": {"retry: 2", "timeout: 2m"},
+		"uses: actions/setup-dotnet@v4": {"sdk:9.0\n"},
+		"uses: actions/setup-dotnet@v4\nwith: {dotnet-version: \"6.x\\n7.0.x\\n8.0.x\"}": {
+			"sdk:6.0", "sdk:7.0", "sdk:8.0", "tar -xf .dotnet.tar", "tar -xf .dotnet-2.tar"},
+		"uses: astral-sh/ruff-action@v3":                                         {"ruff==0.5.1", "ruff check ."},
+		"uses: actions-rs/clippy-check@v1\nwith: {toolchain: beta, args: --all}": {"cargo +beta clippy --all"},
+		"uses: crate-ci/typos@v1.2.3":                                            {"typos==1.2.3"},
+		"uses: psf/black@stable":                                                 {"black --check --diff ."},
+		"uses: nick-fields/retry@v3\nwith: {command: x, timeout_minutes: 2}":     {"retry: 2", "timeout: 2m"},
 		"uses: docker/build-push-action@v6\nwith: {context: '{{defaultContext}}:a', tags: '${{ secrets.U }}/b'}": {
 			"context: a", "${needs.variables.outputs.U}/b", "var.U"},
 		"run: gh pr list\nenv: {GH_TOKEN: '${{ github.token }}'}": {

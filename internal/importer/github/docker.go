@@ -9,13 +9,18 @@ import (
 )
 
 func (a *action) dockerSetup() {
-	a.ignore("narwhal builds images with buildah", "version", "driver", "install", "platforms", "use", "cache-binary")
+	a.ignore("narwhal builds images with buildah", "version", "driver", "install", "platforms", "use", "cache-binary",
+		"cleanup", "keep-state")
 	a.note(a.pos, a.name+" is left out: a build for another platform needs QEMU's binfmt handlers on the node")
 }
 
 func (a *action) dockerLogin() {
 	registry, user, password := a.take("registry"), a.take("username"), a.take("password")
 	a.ignore("the job's container is removed", "logout")
+	if containsAny(stringValue(registry), ".dkr.ecr.", "public.ecr.aws") {
+		a.problem(a.pos, "the action exchanges the keys for a temporary password of Amazon ECR",
+			`log in with "aws ecr get-login-password" in a command`)
+	}
 	usesCLI := a.flow.mentions("goreleaser") ||
 		slices.ContainsFunc(commandsOf(strings.ReplaceAll(a.flow.text, "run:", ";")),
 			func(words []string) bool { return words[0] == "docker" || words[0] == "make" })

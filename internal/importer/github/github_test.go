@@ -130,6 +130,7 @@ var unsupported = []string{
 	steps("uses: docker/build-push-action@v6, with: {load: true}"),
 	steps("uses: pypa/gh-action-pypi-publish@release/v1"),
 	steps("uses: step-security/harden-runner@v2, with: {egress-policy: block}"),
+	steps("uses: docker/login-action@v3, with: {registry: public.ecr.aws}"),
 	steps("uses: ./missing"),
 	steps("uses: ./loop"),
 	steps("uses: ./script"),

@@ -2,9 +2,11 @@ package github
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 
 	"github.com/codepr/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/internal/importer/source"
 )
 
 // pythonTool installs a package from PyPI and runs a command, in a container of its own.
@@ -18,7 +20,7 @@ func (a *action) requirement(name, version string) draft.Text {
 	switch version = strings.TrimPrefix(version, "v"); {
 	case version == "", version == "latest":
 		version = ""
-	case version[0] <= '9':
+	case version[0] >= '0' && version[0] <= '9':
 		version = "==" + strings.Replace(version, "x", "*", 1)
 	}
 	return a.word(draft.Lit(name + version))
@@ -51,6 +53,21 @@ func (a *action) typos() {
 func (a *action) black() {
 	a.pythonTool(choose(a.flag("jupyter"), "black[jupyter]", "black"), cmp.Or(a.input("version"), a.toolVersion()),
 		"black"+cmp.Or(a.arguments("options"), " --check --diff")+cmp.Or(a.arguments("src"), " ."))
+}
+
+// ruff installs Ruff in the job's container, because later steps may run it too.
+func (a *action) ruff() {
+	a.machine.need("python")
+	a.ignore("pip installs Ruff", "github-token")
+	version := a.input("version")
+	project, _ := source.Open(a.flow.repo, "pyproject.toml") // a missing file has no version
+	if match := regexp.MustCompile(`["']ruff *([=<>~!][^"';]*)`).FindSubmatch(project.Data); match != nil &&
+		version == "" && a.major() >= 3 {
+		version = string(match[1])
+		a.note(a.pos, "the step installs the version of Ruff that is in pyproject.toml today; update both together")
+	}
+	a.command("pip install --quiet "+a.requirement("ruff", version),
+		"ruff"+cmp.Or(a.arguments("args"), " check")+cmp.Or(a.patterns("src"), " ."))
 }
 
 func (a *action) codespell() {

@@ -55,6 +55,8 @@ func repository() fstest.MapFS {
 		".nvmrc":                         "v20.1.0\n",
 		"go.mod":                         "module a\n\ngo 1.22\n\ntoolchain go1.23.4\n",
 		"package.json":                   `{"engines": {"node": "^20.3"}}`,
+		"global.json":                    `{"sdk": {"version": "9.0.100", "rollForward": "latestFeature"}}`,
+		"pyproject.toml":                 `dev = ["ruff==0.5.1"]`,
 		"greet/action.yml":               greetAction,
 		"loop/action.yml":                "runs: {using: composite, steps: [uses: ./loop, uses: ./loop]}",
 		"script/action.yml":              "runs: {using: node20, main: index.js}",

@@ -10,15 +10,16 @@ import (
 
 // machine collects the tools of a hosted runner that a job needs.
 type machine struct {
-	custom   bool                  // the job names its container
-	jammy    bool                  // the runner is Ubuntu 22.04
-	versions map[string]draft.Text // by toolchain; empty for the default version
-	images   map[string]string     // by toolchain; the repository of another implementation, such as pypy
-	localGo  bool                  // Go must not download the toolchain that go.mod requires
-	packages []string
-	commands []draft.Text // run before the first step
-	scripts  string
-	indirect bool // a script runs make or a file of the repository
+	custom    bool                  // the job names its container
+	jammy     bool                  // the runner is Ubuntu 22.04
+	versions  map[string]draft.Text // by toolchain; empty for the default version
+	images    map[string]string     // by toolchain; the repository of another implementation, such as pypy
+	otherSDKs []draft.Text          // further versions of .NET
+	localGo   bool                  // Go must not download the toolchain that go.mod requires
+	packages  []string
+	commands  []draft.Text // run before the first step
+	scripts   string
+	indirect  bool // a script runs make or a file of the repository
 }
 
 // need adds a toolchain, unless the job has it.
@@ -105,6 +106,9 @@ func (j *job) prepare() {
 		if version, ok := m.versions[t.name]; ok {
 			unpack = append(unpack, j.provide(t, version)...)
 		}
+		for _, version := range choose(t.name == "dotnet", m.otherSDKs, nil) {
+			unpack = append(unpack, j.provide(t, version)...)
+		}
 	}
 	if j.out.Image == "" {
 		j.out.Image = "buildpack-deps:" + choose[draft.Text](m.jammy, "jammy", "noble")
@@ -161,8 +165,8 @@ func (j *job) provide(t toolchain, version draft.Text) (unpack []draft.Text) {
 			"use an image that has both")
 		return nil
 	}
-	archive := draft.Lit("." + t.name + ".tar")
 	s := j.out.AddStep("copy " + t.name)
+	archive := draft.Lit("." + strings.TrimPrefix(s.Name, "copy ") + ".tar") // the step's name is unique
 	s.Image, s.Shell, s.User = image, "sh", "root"
 	s.Commands = []draft.Text{"tar -cf " + archive + " -C / " + draft.Lit(t.files)}
 	unpack = []draft.Text{"tar -xf " + archive + " -C / --keep-directory-symlink && rm " + archive}

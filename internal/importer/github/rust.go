@@ -39,10 +39,21 @@ func (a *action) setupRust() {
 	}
 }
 
-func (a *action) cargo() {
+func (a *action) cargo() { a.runCargo(a.arguments("command")) }
+
+func (a *action) clippy() {
+	a.ignore("the findings are in the log instead of a separate check", "token", "name")
+	a.runCargo(" clippy")
+}
+
+func (a *action) runCargo(subcommand draft.Text) {
 	a.allow("use-cross", "false")
-	command := "cargo" + a.arguments("command") + a.arguments("args")
-	a.inspect(string(command))
+	command := draft.Text("cargo")
+	if s := a.take("toolchain"); s != nil {
+		command += " +" + a.argument(s)
+	}
+	command += subcommand + a.arguments("args")
+	a.inspect(command.String())
 	a.command(command)
 }
 

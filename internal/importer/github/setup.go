@@ -131,7 +131,24 @@ func (a *action) setupDeno() {
 	a.command("npm install --global deno@" + a.argument(cmp.Or(a.take("deno-version"), a.stringAt("2"))))
 }
 
-func (a *action) setupDotnet() { a.setup("dotnet", "dotnet-version") }
+// setupDotnet installs several SDKs side by side if the input has several lines.
+func (a *action) setupDotnet() {
+	a.ignore(cacheOnly, "cache")
+	if in := a.unread["dotnet-version"]; in != nil {
+		lines := fields(draft.Lit(stringValue(in.Value)), "\n")
+		for len(lines) > 1 {
+			tag, ok := imageTag("dotnet", a.literal(a.stringAt(string(lines[0]))))
+			if !ok {
+				a.unsupported(in.Value, "dotnet-version")
+			}
+			lines, a.machine.otherSDKs = lines[1:], append(a.machine.otherSDKs, draft.Lit(tag))
+			a.unread["dotnet-version"] = &actionlint.Input{Value: a.stringAt(string(lines[0]))}
+		}
+	} else if file := a.take("global-json-file"); file != nil {
+		a.unread["dotnet-version-file"] = &actionlint.Input{Value: file}
+	}
+	a.setup("dotnet", "dotnet-version", "global.json")
+}
 
 func (a *action) setupBun() { a.setup("bun", "bun-version") }
 

@@ -99,10 +99,8 @@ func (a *action) versionFile(tool, name string) *actionlint.String {
 // versionIn returns the version of a tool in a file, or "". If goToolchain is set, the toolchain directive of go.mod
 // has precedence.
 func versionIn(file source.File, tool string, goToolchain bool) (version string) {
-	if path.Base(file.Name) == "package.json" {
-		var manifest struct{ Volta, Engines struct{ Node string } }
-		_ = json.Unmarshal(file.Data, &manifest) // an invalid file has no version
-		return choose(tool == "node", cmp.Or(manifest.Volta.Node, manifest.Engines.Node), "")
+	if path.Ext(file.Name) == ".json" {
+		return versionInJSON(file.Data, tool)
 	}
 	for line := range strings.Lines(string(file.Data)) {
 		switch words := strings.Fields(line); {
@@ -114,6 +112,20 @@ func versionIn(file source.File, tool string, goToolchain bool) (version string)
 		}
 	}
 	return version
+}
+
+// versionInJSON returns the version of Node.js in package.json, or that of .NET in global.json.
+func versionInJSON(data []byte, tool string) string {
+	var file struct {
+		Volta, Engines struct{ Node string }
+		SDK            struct{ Version, RollForward string }
+	}
+	_ = json.Unmarshal(data, &file) // an invalid file has no version
+	if file.SDK.Version != "" &&
+		slices.Contains([]string{"latestFeature", "latestMinor", "latestMajor"}, file.SDK.RollForward) {
+		file.SDK.Version = "~" + file.SDK.Version
+	}
+	return map[string]string{"node": cmp.Or(file.Volta.Node, file.Engines.Node), "dotnet": file.SDK.Version}[tool]
 }
 
 // imageTag converts a version of a setup action to the tag of an image.

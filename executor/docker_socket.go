@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/volume"
@@ -59,11 +60,16 @@ func (d *Docker) dockerEnv(t Task) []string {
 	if !usesDocker(t) {
 		return nil
 	}
-	sum := sha256.Sum256([]byte(d.cfg.Cluster + d.containerName(t)))
 	return []string{
-		fmt.Sprintf("COMPOSE_PROJECT_NAME=narwhal-%x", sum[:6]), // the default, "src", is the same for all jobs
+		"COMPOSE_PROJECT_NAME=" + d.composeProject(t),
 		"TESTCONTAINERS_HOST_OVERRIDE=" + dockerHost, "TESTCONTAINERS_RYUK_DISABLED=true",
 	}
+}
+
+// composeProject returns a name that is unique to the attempt. Compose's default, "src", is the same for all jobs.
+func (d *Docker) composeProject(t Task) string {
+	sum := sha256.Sum256([]byte(d.cfg.Cluster + d.containerName(t)))
+	return fmt.Sprintf("narwhal-%x", sum[:6])
 }
 
 // startProxy starts the attempt's proxy if it needs one, and waits until the socket exists.
@@ -142,11 +148,31 @@ func (d *Docker) removeJobObjects(ctx context.Context, t Task) error {
 		return nil
 	}
 	err := d.sweepJobObjects(ctx, func(ref fsm.AttemptRef) bool { return ref != t.Ref })
+	if err == nil {
+		err = d.removeComposeImages(ctx, t)
+	}
 	if isEngineError(err) {
 		d.log.Warn("cannot remove all Docker objects of the job", "attempt", t.Ref.String(), "error", err)
 		return nil
 	}
 	return err
+}
+
+// removeComposeImages removes the image names that start with the attempt's Compose project. The job's other images
+// stay: concurrent jobs may use the same names, and a label would change the images that the job pushes.
+func (d *Docker) removeComposeImages(ctx context.Context, t Task) error {
+	project := d.composeProject(t)
+	found, err := d.api.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", project+"*"))})
+	errs := []error{err}
+	for _, summary := range found {
+		for _, name := range summary.RepoTags {
+			if strings.HasPrefix(name, project) {
+				_, err := d.api.ImageRemove(ctx, name, image.RemoveOptions{PruneChildren: true})
+				errs = append(errs, err)
+			}
+		}
+	}
+	return errors.Join(slices.DeleteFunc(errs, errdefs.IsNotFound)...)
 }
 
 // sweepJobObjects removes the containers, networks and volumes that this node's jobs have created, except those of

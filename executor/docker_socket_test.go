@@ -196,3 +196,21 @@ func TestCommittedImageHasNoOwner(t *testing.T) {
 	}
 	wantObjects(t, h, "theirs")
 }
+
+// Compose names the images that it builds after the project, which is new for each attempt.
+func TestImagesOfComposeProjectAreRemoved(t *testing.T) {
+	h := newDocker(t)
+	own := fmt.Sprintf("narwhal/committed:%s", h.node)
+	task := h.dockerTask(t, `c=$(docker create $IMAGE true); echo $COMPOSE_PROJECT_NAME
+		(docker commit $c ${COMPOSE_PROJECT_NAME}_web; docker commit $c `+own+`
+		docker tag `+own+` $COMPOSE_PROJECT_NAME-api) >/dev/null`)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	c, project := engineClient(t), strings.TrimSpace(stepOutput(t, task))
+	removeImageOnCleanup(t, c, own) // fails if the image is gone
+	for _, name := range []string{project + "_web", project + "-api"} {
+		if _, err := c.ImageInspect(t.Context(), name); err == nil {
+			t.Errorf("image %s still exists", name)
+			removeImageOnCleanup(t, c, name)
+		}
+	}
+}

@@ -21,6 +21,7 @@ type localApprover struct {
 //
 // Asking for a job approves it, and overrides the conditions of that job and of the jobs that it needs. Other manual jobs
 // and steps run only if they are approved by name. The rest are skipped, along with everything that needs them to pass.
+// Trigger jobs are skipped too.
 // resolve returns notes for the user about what it skipped, even if it also returns an error.
 func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) {
 	if err := a.checkNames(jobs); err != nil {
@@ -50,7 +51,25 @@ func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) 
 	for _, step := range a.resolveSteps(jobs) {
 		notes = append(notes, "skipping step "+step+", which "+a.requiresApproval(step))
 	}
+	notes = append(notes, skipTriggers(jobs)...)
 	return notes, a.checkRunnable(jobs)
+}
+
+// skipTriggers skips the jobs that start other builds, and returns a note for each.
+func skipTriggers(jobs []pipeline.Job) (notes []string) {
+	for i := range jobs {
+		j := &jobs[i]
+		if j.Trigger == nil || j.Skip != "" {
+			continue
+		}
+		target := j.Trigger.String()
+		if j.Deferred != nil { // its ref and inputs may depend on outputs
+			target = j.Trigger.Repo
+		}
+		j.Skip = "narwhal run does not start builds of other repositories"
+		notes = append(notes, fmt.Sprintf("job %s is skipped; on a cluster, it triggers %s", j.Name, target))
+	}
+	return notes
 }
 
 func (a localApprover) requested(j *pipeline.Job) bool {
@@ -92,14 +111,18 @@ func (a localApprover) resolveSteps(jobs []pipeline.Job) (unapproved []string) {
 // checkRunnable returns an error if the requested job, or a job that it needs to pass, is skipped. The build would
 // otherwise pass without running the requested job.
 func (a localApprover) checkRunnable(jobs []pipeline.Job) error {
-	skipReason := make(map[string]string)
+	skipReason, byName := make(map[string]string), make(map[string]*pipeline.Job)
+	for i := range jobs {
+		byName[jobs[i].Name] = &jobs[i]
+	}
 	for changed := true; changed; {
 		changed = false
 		for i := range jobs {
 			j := &jobs[i]
 			reason := j.Skip
 			for _, need := range j.Needs {
-				if reason == "" && skipReason[need] != "" && j.When.On == pipeline.OnSuccess {
+				required := j.When.On == pipeline.OnSuccess && !j.NeedOf(byName[need]).Optional
+				if reason == "" && skipReason[need] != "" && required {
 					reason = fmt.Sprintf("it needs %s: %s", need, skipReason[need])
 				}
 			}

@@ -153,3 +153,33 @@ func TestRequestedJobIsApproved(t *testing.T) {
 		}
 	}
 }
+
+const skippedNeedsFile = `
+jobs:
+  gate: {when: manual, steps: [{name: gate, command: x}]}
+  start: {trigger: {repo: acme/deploy, inputs: {a: b}}}
+  strict: {needs: [start], steps: [{name: strict, command: x}]}
+  lenient: {needs: [{job: gate, optional: true}, {job: start, optional: true}], steps: [{name: lenient, command: x}]}
+`
+
+func TestRequestedJobWithSkippedNeeds(t *testing.T) {
+	runs, _, err := resolveFile(t, skippedNeedsFile, localApprover{job: "lenient"})
+	if got, want := strings.Join(runs, ", "), "gate skipped, start skipped, lenient"; err != nil || got != want {
+		t.Errorf("with optional needs: runs %s; want %s (%v)", got, want, err)
+	}
+	if runs, _, err := resolveFile(t, skippedNeedsFile, localApprover{job: "strict"}); err == nil {
+		t.Errorf("the build would pass without the requested job: runs %q", runs)
+	}
+}
+
+func TestTriggerNoteOmitsUnknownValues(t *testing.T) {
+	trigger := &pipeline.Trigger{Repo: "acme/deploy", Inputs: map[string]string{"version": ""}}
+	notes, err := localApprover{}.resolve([]pipeline.Job{
+		{Name: "known", Trigger: trigger},
+		{Name: "placeholder", Trigger: trigger, Deferred: &pipeline.Deferred{}},
+	})
+	if err != nil || len(notes) != 2 || !strings.Contains(notes[0], "version=") ||
+		!strings.Contains(notes[1], "acme/deploy") || strings.Contains(notes[1], "version=") {
+		t.Errorf("got %q, %v", notes, err)
+	}
+}

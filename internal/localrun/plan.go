@@ -27,10 +27,6 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 			r.out.Notef("job %s requests %s, but this machine has only %s", j.Name, j.Resources, r.capacity)
 			j.Resources = capped
 		}
-		if j.Trigger != nil && j.Skip == "" {
-			j.Skip = "narwhal run does not start builds of other repositories"
-			r.out.Notef("job %s is skipped; on a cluster, it triggers %s", j.Name, j.Trigger)
-		}
 		j.Labels, j.Environment = nil, "" // a local run has no environments; its secrets come from the flags
 		names = append(names, j.Name)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/apitest"
 	"github.com/codepr/narwhal/secret"
 )
@@ -49,6 +50,32 @@ func TestSecrets(t *testing.T) {
 	n.Call("GET", "/api/v1/secrets", "").Want(200).Decode(&page)
 	if len(page.Secrets) != 1 || page.Secrets[0].Repo != "" {
 		t.Errorf("remaining secrets %+v", page.Secrets)
+	}
+}
+
+func TestSecretRestrictedToImages(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	n := w.Nodes["a"]
+	const path, s3 = "/api/v1/secrets/KEY?repo=acme/api", "docker.io/plugins/s3:1.4"
+	for _, step := range []struct {
+		method, body string
+		status       int
+		want         string // the images afterwards
+	}{
+		{"PUT", `{"value":"first","images":["plugins/s3:1.4"]}`, 204, s3},
+		{"PUT", `{"value":"second"}`, 204, s3},
+		{"PATCH", `{"events":["push"]}`, 204, s3},
+		{"PATCH", `{"images":["not an image"]}`, 422, s3},
+		{"PATCH", `{"images":["r.example/a","r.example/b"]}`, 204, "r.example/a r.example/b"},
+		{"PATCH", `{"images":[]}`, 204, ""},
+	} {
+		n.Call(step.method, path, step.body).Want(step.status)
+		var page secretPage
+		n.Call("GET", "/api/v1/secrets", "").Want(200).Decode(&page)
+		if r := page.Secrets[0].Restriction; r == nil || strings.Join(r.Images, " ") != step.want {
+			t.Errorf("after %s %s: the restriction is %q, want the images %q", step.method, step.body, r, step.want)
+		}
 	}
 }
 

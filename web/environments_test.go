@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"net/url"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
@@ -27,6 +28,27 @@ func TestSecretRestrictionForms(t *testing.T) {
 
 	page = u.save(path, u.formOf(page, "Unrestrict", target), "confirmed", "yes")
 	wantText(t, "after unrestricting", page, []string{marked}, []string{restricted})
+}
+
+func TestSecretImageForms(t *testing.T) {
+	_, u := adminOnFollower(t)
+	const path, target, marked = "/settings/secrets", "secret KEY for acme/api", "<span>unrestricted</span>"
+	const s3, chat = "the plugin docker.io/plugins/s3:1.4", "r.example/chat"
+	page := u.save(path, "add-secret", "name", "KEY", "value", "first-value", "repo", "acme/api", "images", "plugins/s3:1.4")
+	wantText(t, "a new secret", page, []string{s3}, []string{marked})
+
+	edit := u.formOf(page, "Edit", target)
+	form := u.page(path + "?edit=" + url.QueryEscape(edit))
+	wantText(t, "the edit form", form, []string{`value="docker.io/plugins/s3:1.4"`}, nil)
+	wantText(t, "after an edit of the value", u.save(path, edit, "value", "second-value"), []string{s3}, nil)
+	wantText(t, "after an edit of the refs", u.save(path, edit, "refs", "main"), []string{s3, "refs/heads/main"}, nil)
+	wantText(t, "a bad image", u.post(path, edit, "images", "plugins/s3:").Want(422).Body,
+		[]string{`id="` + edit + `-images-help"><p class="error"`}, nil)
+	page = u.save(path, edit, "images", chat+", r.example/mail")
+	wantText(t, "after an edit of the images", page, []string{chat, "r.example/mail", "refs/heads/main"}, []string{s3})
+
+	page = u.save(path, u.formOf(page, "Unrestrict", target), "confirmed", "yes")
+	wantText(t, "after unrestricting", page, []string{marked}, []string{chat})
 }
 
 func TestEnvironmentPages(t *testing.T) {

@@ -82,7 +82,11 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 		return
 	}
 	if command == nil && !hasForeignCommand(n) {
-		r.errorf(n, `step %s: missing required key "command"`, quote(step.Name))
+		hint := ""
+		if slices.ContainsFunc(all, func(e entry) bool { return e.key == "image" }) {
+			hint = `; to run the image as a plugin, add "settings: {}"`
+		}
+		r.errorf(n, `step %s: missing required key "command"%s`, quote(step.Name), hint)
 	}
 }
 

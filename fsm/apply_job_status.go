@@ -73,7 +73,7 @@ func (tx *txn) notifyJobs(id BuildID) {
 // enqueueJobStatuses returns the new value of b.JobStatuses.
 func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 	jobs := collect(tx.jobs, b.ID.key())
-	unapproved := behindApproval(jobs)
+	unapproved := tx.behindApproval(jobs)
 	groups := pipelineGroups(jobs, unapproved)
 	if forge.JobStatuses || len(b.JobStatuses) > len(groups) {
 		groups = append(groups, statusGroups(jobs)...)

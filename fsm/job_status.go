@@ -130,8 +130,8 @@ func (s *JobStatus) combine(jobs []*Job) {
 
 // behindApproval returns a function that reports whether a job has not run because it, or a job that it depends on,
 // has not been approved. jobs are all jobs of the build.
-func behindApproval(jobs []*Job) func(*Job) bool {
-	if !slices.ContainsFunc(jobs, (*Job).RequiresApproval) {
+func (tx *txn) behindApproval(jobs []*Job) func(*Job) bool {
+	if !slices.ContainsFunc(jobs, func(j *Job) bool { return j.RequiresApproval() || tx.plansHeldJob(j) }) {
 		return func(*Job) bool { return false }
 	}
 	known, behind := make([]bool, len(jobs)), make([]bool, len(jobs))
@@ -139,10 +139,18 @@ func behindApproval(jobs []*Job) func(*Job) bool {
 	check = func(j *Job) bool {
 		if seq := j.ID.Seq; !known[seq] {
 			known[seq] = true
-			behind[seq] = j.QueuedAt.IsZero() && j.Status != Skipped && j.Status != Errored &&
+			behind[seq] = tx.plansHeldJob(j) || j.QueuedAt.IsZero() && j.Status != Skipped && j.Status != Errored &&
 				(j.RequiresApproval() || slices.ContainsFunc(j.Needs, func(need uint32) bool { return check(jobs[need]) }))
 		}
 		return behind[j.ID.Seq]
 	}
 	return check
+}
+
+// plansHeldJob reports whether j is a follow-up plan job without a result, whose placeholder requires an approval.
+func (tx *txn) plansHeldJob(j *Job) bool {
+	if !j.IsFollowUp() || j.Status.Terminal() && j.Status != Canceled {
+		return false
+	}
+	return j.Placeholder.When.Manual || tx.needsApprover(j.declared())
 }

@@ -17,9 +17,12 @@ func (tx *txn) hasPipelines(b *Build) bool {
 }
 
 // pipelineGroups returns a status group for each pipeline of a build. Like the build's verdict, a group leaves out the
-// jobs that are behind an approval, so it can be empty.
+// jobs that are behind an approval, so it can be empty. It also leaves out the plan jobs that have added jobs.
 func pipelineGroups(jobs []*Job, unapproved func(*Job) bool) (groups []statusGroup) {
-	index := make(map[string]int)
+	index, replaced := make(map[string]int), make([]bool, len(jobs))
+	for _, j := range jobs {
+		replaced[j.Parent] = jobs[j.Parent].IsFollowUp()
+	}
 	for _, j := range jobs {
 		name := j.pipeline()
 		if name == "" {
@@ -28,7 +31,7 @@ func pipelineGroups(jobs []*Job, unapproved func(*Job) bool) (groups []statusGro
 		if _, ok := index[name]; !ok {
 			index[name], groups = len(groups), append(groups, statusGroup{name: name, matrix: true, pipeline: true})
 		}
-		if g := &groups[index[name]]; !unapproved(j) {
+		if g := &groups[index[name]]; !unapproved(j) && !replaced[j.ID.Seq] {
 			g.jobs = append(g.jobs, j)
 		}
 	}

@@ -154,3 +154,21 @@ func TestJobConditionThatGlobsCannotExpress(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyNewIssues(t *testing.T) {
+	workflow := oneJob("[push, pull_request]", steps("uses: actions/checkout@v4",
+		"uses: golangci/golangci-lint-action@v8, with: {only-new-issues: true}"))
+	expectOutput(t, workflow, "clone: {merge: true}")
+	p, _, _ := convert(t, workflow)
+	lint := p.Job("j").Steps[len(p.Job("j").Steps)-1]
+	for env, want := range map[string]string{
+		"NARWHAL_EVENT=pull_request":  "run --new-from-rev HEAD^1\n",
+		"NARWHAL_PREVIOUS_COMMIT=abc": "run --new-from-rev abc\n",
+		"NARWHAL_EVENT=push":          "run\n",
+	} {
+		script := `golangci-lint() { echo "$@"; }; ` + join(lint.Commands, "\n").String()
+		if got := newSandbox(t, env).shell(script, nil); got != want {
+			t.Errorf("%s: got %q, want %q", env, got, want)
+		}
+	}
+}

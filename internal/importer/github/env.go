@@ -169,7 +169,7 @@ func (s *step) compute(name string, all choices) {
 	}
 }
 
-// Files that stand for GITHUB_OUTPUT and GITHUB_PATH.
+// The files that replace GITHUB_OUTPUT and GITHUB_PATH.
 const (
 	outputFile = "/tmp/step-output"
 	pathFile   = "/tmp/step-path"

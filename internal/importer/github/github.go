@@ -57,19 +57,10 @@ type workflow struct {
 func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
 	p := &draft.Pipeline{}
 	state := &shared{repo: repo, out: p, computed: computed.New(p, draft.Pos{File: files[0].Name, Line: 1})}
-	var parsed []*workflow
-	for _, file := range files {
-		w := &workflow{shared: state, file: file}
-		if err := w.parse(); err != nil {
-			return nil, err
-		}
-		w.text, w.name = strings.ToLower(w.localText(file, map[string]bool{})), cmp.Or(stringValue(w.in.Name), w.id())
-		parsed = append(parsed, w)
+	all, err := state.parseAll(files)
+	if err != nil {
+		return nil, err
 	}
-	all := slices.DeleteFunc(slices.Clone(parsed), func(w *workflow) bool { // these are converted for each call
-		return len(w.in.On) == 1 && w.callEvent() != nil &&
-			slices.ContainsFunc(parsed, func(other *workflow) bool { return other.calls(w) })
-	})
 	for _, w := range all {
 		w.alone = len(all) == 1
 		w.readTriggers()
@@ -86,6 +77,33 @@ func Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error) {
 	}
 	state.computed.Finish()
 	return p, nil
+}
+
+// parseAll returns the workflows, without the reusable ones that are converted for each of their calls instead.
+func (s *shared) parseAll(files []source.File) ([]*workflow, error) {
+	var parsed []*workflow
+	for _, file := range files {
+		if len(files) > 1 && onlyComments(file) {
+			s.out.Note(draft.Pos{File: file.Name, Line: 1}, file.Name+" is left out: it has no workflow")
+			continue
+		}
+		w := &workflow{shared: s, file: file}
+		if err := w.parse(); err != nil {
+			return nil, err
+		}
+		w.text, w.name = strings.ToLower(w.localText(file, map[string]bool{})), cmp.Or(stringValue(w.in.Name), w.id())
+		parsed = append(parsed, w)
+	}
+	return slices.DeleteFunc(slices.Clone(parsed), func(w *workflow) bool {
+		return len(w.in.On) == 1 && w.callEvent() != nil &&
+			slices.ContainsFunc(parsed, func(other *workflow) bool { return other.calls(w) })
+	}), nil
+}
+
+func onlyComments(file source.File) bool {
+	return !slices.ContainsFunc(fields(draft.Lit(string(file.Data)), "\n"), func(line draft.Text) bool {
+		return line[0] != '#'
+	})
 }
 
 func (w *workflow) jobs() []*actionlint.Job {

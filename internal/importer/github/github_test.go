@@ -249,3 +249,10 @@ func FuzzConvert(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, workflow string) { _, _, _ = convert(t, workflow) })
 }
+
+func TestWorkflowThatIsCommentedOut(t *testing.T) {
+	p, result, err := convert(t, "# on: push\n\n", oneJob("push", steps("run: x")))
+	if err != nil || len(result.Problems) > 0 || len(p.Jobs) != 1 {
+		t.Errorf("error %v, problems %v, pipeline %+v", err, result.Problems, p)
+	}
+}

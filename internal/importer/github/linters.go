@@ -107,10 +107,24 @@ func (a *action) golangciLint() {
 		a.machine.versions["golangci-lint"] = "v1.64" // these versions of the action do not support version 2
 	}
 	a.ignore(cacheOnly, "skip-cache", "skip-pkg-cache", "skip-build-cache", "skip-save-cache")
-	a.allow("only-new-issues", "false")
 	a.allow("install-mode", "binary", "goinstall")
 	a.result.Workdir = a.text(a.take("working-directory"))
-	if args := a.arguments("args"); !a.flag("install-only") {
+	if args := a.onlyNewIssues() + a.arguments("args"); !a.flag("install-only") {
 		a.command("golangci-lint run" + args)
 	}
+}
+
+// onlyNewIssues returns the flag that limits golangci-lint to the changes of a pull request or a push.
+func (a *action) onlyNewIssues() draft.Text {
+	s := a.take("only-new-issues")
+	if a.literal(s) != "true" {
+		return ""
+	}
+	if a.scope.events&onPullRequest != 0 && !a.out.Clone.Merge || a.flow.mergeQueue {
+		a.unsupported(s, "only-new-issues")
+	}
+	a.out.Clone.Depth = 0
+	a.prologue = append(a.prologue, "since="+choose[draft.Text](a.major() >= 5, `"$NARWHAL_PREVIOUS_COMMIT"`, ""),
+		`[ "$NARWHAL_EVENT" != pull_request ] || since=HEAD^1`) // the first parent of the merge is the base
+	return ` ${since:+--new-from-rev "$since"}`
 }

@@ -34,7 +34,11 @@ func (w *workflow) callEvent() *actionlint.WorkflowCallEvent {
 // calls reports whether a job of the workflow calls another workflow.
 func (w *workflow) calls(other *workflow) bool {
 	for _, j := range w.in.Jobs {
-		if w != other && j.WorkflowCall != nil && stringValue(j.WorkflowCall.Uses) == "./"+other.file.Name {
+		if w == other || j.WorkflowCall == nil {
+			continue
+		}
+		name, local := strings.CutPrefix(stringValue(j.WorkflowCall.Uses), "./")
+		if local && strings.HasSuffix("/"+other.file.Name, "/"+name) {
 			return true
 		}
 	}

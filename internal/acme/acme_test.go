@@ -123,6 +123,32 @@ func TestLockLastsUntilUnlockOrFailure(t *testing.T) {
 	})
 }
 
+// A renewal that reached the leader after the release would acquire the lock again.
+func TestUnlockWaitsForARenewalInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const latency = 100 * time.Millisecond
+		leader := newMemoryLeader(fsm.StateVersion)
+		deps := leader.deps(t)
+		slow := deps
+		slow.CallLeader = func(ctx context.Context, in, out any) error {
+			if !in.(request).Lock.Release {
+				time.Sleep(latency)
+			}
+			return deps.CallLeader(ctx, in, out)
+		}
+		a, b := newStorage(t.Context(), slow), newStorage(t.Context(), deps)
+		must(t, a.Lock(t.Context(), "issue"))
+		time.Sleep(lockRenewInterval + latency/2)
+		must(t, a.Unlock(t.Context(), "issue"))
+		time.Sleep(latency)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		must(t, b.Lock(ctx, "issue"))
+		must(t, b.Unlock(ctx, "issue"))
+	})
+}
+
 // Two nodes must both move to a renewed certificate while they run.
 func TestRenewal(t *testing.T) {
 	const name = "ci.narwhal.test"

@@ -52,6 +52,7 @@ type storage struct {
 type heldLock struct {
 	owner       string
 	stopRenewal context.CancelFunc
+	stopped     <-chan struct{} // closed when no renewal is in flight or due
 }
 
 func newStorage(running context.Context, deps Deps) *storage {
@@ -167,10 +168,13 @@ func (s *storage) Lock(ctx context.Context, name string) error {
 		return context.Canceled
 	}
 	renewing, stop := context.WithCancel(s.running)
-	s.held[name] = heldLock{acquire.Lock.Owner, stop}
+	stopped := make(chan struct{})
+	s.held[name] = heldLock{acquire.Lock.Owner, stop, stopped}
 	s.renewals.Go(func() {
+		defer close(stopped)
 		for backoff.Sleep(renewing, lockRenewInterval) {
-			if out, err := s.call(renewing, acquire); out.Locked || err != nil && renewing.Err() == nil {
+			// Unlock does not cancel this call, because the leader could still apply it after the release.
+			if out, err := s.call(s.running, acquire); out.Locked || err != nil && renewing.Err() == nil {
 				s.deps.Log.Warn("cannot renew an ACME lock; two nodes may order the same certificate",
 					"lock", name, "error", err)
 			}
@@ -190,6 +194,11 @@ func (s *storage) Unlock(ctx context.Context, name string) error {
 	lock.stopRenewal()
 	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
 	defer cancel()
+	select {
+	case <-lock.stopped:
+	case <-ctx.Done():
+		return fmt.Errorf("unlock %s: wait for its renewal: %w", name, ctx.Err())
+	}
 	// This bypasses s.call, because a node that is stopping should release its locks too.
 	release := request{Lock: &fsm.LockACME{Name: name, Owner: lock.owner, Release: true}}
 	return s.deps.CallLeader(ctx, release, &response{})

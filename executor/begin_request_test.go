@@ -37,6 +37,15 @@ func createNotBegun(t *testing.T, h *harness, c *client.Client, change func(*exe
 			t.Fatal(err)
 		}
 	}
+	valueFiles, err := filepath.Glob(filepath.Join(task.Dir, supervise.SocketsDir, "step-*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range valueFiles { // a job that has not begun has none
+		if err := os.Remove(file); err != nil {
+			t.Fatal(err)
+		}
+	}
 	found.Config.Hostname = ""
 	if change != nil {
 		change(&task, found.Config, found.HostConfig)

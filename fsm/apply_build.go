@@ -125,18 +125,22 @@ func (tx *txn) addJob(b *Build, j *Job) {
 // ended, because replacing a whole build stops all of its open jobs.
 func (tx *txn) enterGroups(id BuildID) {
 	b, _ := tx.builds.Get(id.key())
-	done := make(map[string]bool) // the pipelines whose build-level group has been handled
+	type buildGroup struct {
+		pipeline string
+		group    pipeline.Concurrency
+	}
+	done := make(map[buildGroup]bool) // the build-level groups that have been handled
 	for seq := range b.Jobs {
 		j, ok := tx.jobs.Get(JobID{Build: id, Seq: seq}.key())
 		if !ok {
 			continue
 		}
 		c, grouped := j.Group()
-		if !grouped || c.PerBuild && done[j.pipeline()] {
+		if !grouped || c.PerBuild && done[buildGroup{j.pipeline(), *c}] {
 			continue
 		}
 		if c.PerBuild && competesForGroup(j, tx.version) {
-			done[j.pipeline()] = true
+			done[buildGroup{j.pipeline(), *c}] = true
 		}
 		if newer, ok := tx.newerPushInGroup(tx.buildOf(j), c.Group); ok {
 			tx.replace(j.ID, newer)

@@ -15,9 +15,9 @@ import (
 
 // snapshotVersion is the newest snapshot format. Older formats remain readable. Version 2 added secrets, caches and
 // schedules; 3 timelines and the audit log; 4 remotes and heads; 5 API tokens, notification targets and
-// notifications; 6 verdicts; 7 push order; 8 repositories and settings; 9 sign-in, certificates and environments; and
-// 10 outputs, generated jobs and triggers.
-const snapshotVersion = 10
+// notifications; 6 verdicts; 7 push order; 8 repositories and settings; 9 sign-in, certificates and environments;
+// 10 outputs, generated jobs and triggers; and 11 reused results, checkpoints and resource usage.
+const snapshotVersion = 11
 
 // snapshotHeader is the first item of a snapshot. Its counts give the number of items of each kind that follow, in
 // field order. Some fields keep older names because of the file format: Deeds counts audit events, Grants API
@@ -82,7 +82,7 @@ func (s *State) snapshotFormat() (version, stateVersion uint) {
 		return s.version + 2, s.version
 	case 4, 5:
 		return 6, s.version
-	case 6, 7, 8:
+	case 6, 7, 8, 9:
 		return s.version + 1, s.version
 	}
 	return snapshotVersion, s.version

@@ -16,7 +16,7 @@ import (
 //
 // A change in how existing commands are applied has no tag. Apply must make it conditional on State.Version, which
 // the leader raises once all nodes support it.
-const StateVersion = 9
+const StateVersion = 10
 
 // sinceTrust is the state version that added sign-in, forge connections, certificates, restricted secrets and
 // environments.
@@ -25,6 +25,9 @@ const sinceTrust = 8
 // sinceOutputs is the state version that added capabilities, image builds, plugins, outputs, generated jobs and
 // triggers.
 const sinceOutputs = 9
+
+// sinceReuse is the state version that added reused results, checkpoints and measured resource usage.
+const sinceReuse = 10
 
 // Version returns the active state version. All nodes that stored the Raft log supported it when it was raised.
 func (s *State) Version() uint { return s.version }

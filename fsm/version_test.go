@@ -168,6 +168,8 @@ func TestVersionIsRaised(t *testing.T) {
 	do(Command{RaiseVersion: &RaiseVersion{Version: 8}})
 	restore(9)
 	do(Command{RaiseVersion: &RaiseVersion{Version: 9}})
+	restore(10)
+	do(Command{RaiseVersion: &RaiseVersion{Version: 10}})
 	restore(snapshotVersion)
 	data, err := EncodeCommand(Command{RaiseVersion: &RaiseVersion{Version: StateVersion + 1}})
 	if err != nil {

@@ -50,6 +50,8 @@ var benchmarks = map[string]benchmark{
 	"drill":      {run: drill},
 	"chaos":      {run: runChaos},
 	"checkout":   {run: checkouts},
+	"fresh":      {run: withForge(fresh)},
+	"bigrepo":    {run: withForge(bigRepo)},
 	"cache":      {executor: "process", run: caches},
 	"snapshot":   {run: snapshots},
 	"history":    {run: historyScale},

@@ -104,11 +104,12 @@ var mayImport = map[string]string{
 
 	// Jobs
 	"sched":  "fsm internal/backoff internal/settings link pipeline",
-	"runner": "archive executor fsm internal/atomicfile internal/backoff joblog junit link pipeline",
+	"runner": "archive executor fsm internal/atomicfile internal/backoff internal/reuse joblog junit link pipeline",
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
 		internal/dockerproxy internal/imagebuild pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
 		pipeline internal/frame internal/imagebuild internal/remoteexec internal/textfile`,
+	"internal/reuse":      "archive link pipeline",
 	"internal/remoteexec": "internal/frame",
 	"internal/trigger":    "fsm internal/backoff",
 	"internal/imagebuild": "internal/cabundle pipeline",

@@ -34,8 +34,8 @@ func (h *peerHandler) serveCaches(w http.ResponseWriter, r *http.Request) {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	if req.Find != nil {
-		h.findCache(w, r, req.Find)
+	if f := req.Find; f != nil {
+		findOnLeader(h, w, func(s *fsm.State) (fsm.CacheEntry, bool) { return s.Cache(f.Repo, f.Scopes, f.Key, f.Restore) })
 		return
 	}
 	c := fsm.Command{SaveCache: req.Save, UseCache: req.Use, DropCache: req.Drop}
@@ -46,14 +46,14 @@ func (h *peerHandler) serveCaches(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// findCache responds only on the leader, because a lagging replica could miss a cache that another job has just
-// saved.
-func (h *peerHandler) findCache(w http.ResponseWriter, _ *http.Request, f *FindCache) {
+// findOnLeader responds with the entry that find returns, or with 204. Only the leader responds, because a lagging
+// replica could miss an entry that another job has just saved.
+func findOnLeader[T any](h *peerHandler, w http.ResponseWriter, find func(*fsm.State) (T, bool)) {
 	if leader, _ := h.cluster.Leader(); leader.ID != h.cluster.Self() {
 		h.writeError(w, ErrNotLeader)
 		return
 	}
-	entry, ok := h.state.State().Cache(f.Repo, f.Scopes, f.Key, f.Restore)
+	entry, ok := find(h.state.State())
 	if !ok {
 		w.WriteHeader(http.StatusNoContent)
 		return

@@ -69,6 +69,7 @@ func (h *peerHandler) register(reg *registrar) {
 	reg.peer.HandleFunc("GET "+HoldersPath("{kind}", "{digest}"), h.blobHolders)
 	reg.peer.HandleFunc("GET "+tokenPath("{digest}"), h.tokens.serveLookup)
 	reg.peer.HandleFunc("POST "+CachePath, h.serveCaches)
+	reg.peer.HandleFunc("POST "+ResultsPath, h.findResult)
 }
 
 func (h *peerHandler) sendBundle(w http.ResponseWriter, r *http.Request) {

@@ -37,7 +37,7 @@ func notableTests(builds []*fsm.BuildRecord) (slow, flaky []RepoTest) {
 		for _, j := range build.Jobs {
 			for i := range j.Attempts {
 				report := j.Attempts[i].Tests
-				if report == nil || j.TakenFrom != nil { // a reused job counts in the build that ran it
+				if report == nil || j.TakenFrom != nil || j.ReusedFrom != nil { // a reused job counts in the build that ran it
 					continue
 				}
 				for i := range report.Slowest {

@@ -83,6 +83,7 @@ type Job struct {
 	Waiting    []string            `json:"waiting,omitempty" doc:"Steps that are awaiting approval"`
 	Attempts   []Attempt           `json:"attempts,omitempty"`
 	TakenFrom  *fsm.JobID          `json:"taken_from,omitempty" doc:"Job whose result was reused, if this build reruns only some jobs of another build"`
+	ReusedFrom *fsm.JobID          `json:"reused_from,omitempty" doc:"Job that supplied the result, if this job has reuse and did not run because their inputs are the same"`
 	NotBefore  time.Time           `json:"not_before,omitzero"`
 	QueuedAt   time.Time           `json:"queued_at,omitzero"`
 	StartedAt  time.Time           `json:"started_at,omitzero"`
@@ -191,7 +192,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		ID: j.ID, Build: j.ID.Build, Name: j.Name, Kind: j.Kind, Repo: j.Repo, Status: j.Status, Cause: j.Cause,
 		Reason: j.Message, TakenFrom: j.TakenFrom, Priority: j.Priority, CanceledBy: j.CanceledBy,
 		ApprovedBy: j.ApprovedBy, NotBefore: j.NotBefore, QueuedAt: j.QueuedAt, StartedAt: j.StartedAt,
-		EndedAt: j.EndedAt, Environment: j.Environment(), Outputs: j.Outputs, Summary: j.Summary,
+		EndedAt: j.EndedAt, Environment: j.Environment(), Outputs: j.Outputs, Summary: j.Summary, ReusedFrom: j.ReusedFrom,
 	}
 	v.addApprovalRules(s, j)
 	if spec := j.Spec; spec != nil {

@@ -60,6 +60,9 @@ type attemptSetup struct {
 func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec) (string, error) {
 	config := spec.config
 	config.Image = spec.image
+	if s.t.images != nil { // the tag may have moved since ResolveImages
+		config.Image = s.images[spec.image].id
+	}
 	var name string
 	name, config.Labels = d.nameAndLabels(s.t, spec)
 	profile := containerProfile(s.t, spec)

@@ -193,7 +193,7 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	defer d.warm.trackStart()()
 	hold := d.store.hold()
 	defer hold.release()
-	images, failed, err := d.ensureImages(ctx, t, hold)
+	images, failed, err := d.startImages(ctx, t, hold)
 	if failed != nil {
 		return finishedRun{*failed}, nil
 	}

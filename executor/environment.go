@@ -40,6 +40,13 @@ func commitEnv(t Task) map[string]string {
 	return t.Work.WithCommitFacts(pipeline.Facts{}).CommitVariables()
 }
 
+// BuiltinVariables returns the variables that describe the commit and the attempt to the steps.
+func (t Task) BuiltinVariables() map[string]string {
+	env := commitEnv(t)
+	maps.Copy(env, builtinEnv(t))
+	return env
+}
+
 // pullRequest returns the commit's pull request number, or "" if it has none.
 func pullRequest(c fsm.Commit) string {
 	if c.PullRequest == 0 {

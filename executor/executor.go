@@ -62,6 +62,8 @@ type Task struct {
 	// FenceGrace is set for an attempt that must not overlap with another attempt of its job. When the node's lease
 	// expires (see Renew), the attempt is stopped within this time. It is 0 for other attempts.
 	FenceGrace time.Duration
+
+	images *resolvedImages // set by Docker.ResolveImages
 }
 
 // Types that are shared with package supervise.

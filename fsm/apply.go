@@ -46,6 +46,7 @@ type txn struct {
 
 	secrets       *iradix.Txn[*Secret]
 	caches        *iradix.Txn[*CacheEntry]
+	results       *iradix.Txn[*JobResult]
 	schedules     *iradix.Txn[*Schedule]
 	auditEvents   *iradix.Txn[*AuditEvent]
 	timelines     *iradix.Txn[*timeline]
@@ -83,6 +84,7 @@ func begin(s *State, index uint64) *txn {
 
 		secrets:       s.secrets.Txn(),
 		caches:        s.caches.Txn(),
+		results:       s.results.Txn(),
 		schedules:     s.schedules.Txn(),
 		auditEvents:   s.auditEvents.Txn(),
 		timelines:     s.timelines.Txn(),
@@ -114,6 +116,7 @@ func (tx *txn) commit() *State {
 	s.unfinished = tx.unfinished.CommitOnly()
 	s.secrets = tx.secrets.CommitOnly()
 	s.caches = tx.caches.CommitOnly()
+	s.results = tx.results.CommitOnly()
 	s.schedules = tx.schedules.CommitOnly()
 	s.auditEvents = tx.auditEvents.CommitOnly()
 	s.timelines = tx.timelines.CommitOnly()

@@ -17,6 +17,7 @@ func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 			next.Blob.Holders = slices.Clone(c.Holders)
 			tx.caches.Insert(key, &next)
 		}
+		tx.setResultHolders(c)
 	case BlobBundle:
 		if old, ok := tx.builds.Get(c.Ref.Job.Build.key()); ok && old.Commit.Bundle == c.Digest {
 			next := *old

@@ -80,6 +80,7 @@ func (tx *txn) concludeRun(j *Job, o Outcome) {
 		spec.Deferred = &pipeline.Deferred{File: j.Spec.Generate.File}
 		tx.appendJobs(j, []pipeline.Job{*spec}, []uint32{j.ID.Seq})
 	}
+	tx.recordJobResult(j, &o)
 	tx.endJob(j, o)
 }
 

@@ -212,6 +212,7 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 	tx.cacheCount -= len(collect(tx.caches, prefix))
 	tx.headCount -= len(collect(tx.heads, prefix))
 	deleteAll(tx.caches, prefix)
+	deleteAll(tx.results, prefix)
 	deleteAll(tx.heads, prefix)
 	deleteAll(tx.secrets, prefix)
 	deleteAll(tx.settings, prefix)

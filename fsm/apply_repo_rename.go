@@ -43,6 +43,7 @@ func (tx *txn) renameRepo(c *RenameRepo) error {
 	tx.moveBuilds(old, &r)
 	tx.renameArchived(old, &r)
 	tx.moveRefs(old, &r)
+	tx.moveResults(c.From, c.To)
 	tx.moveScopes(c.From, c.To)
 	tx.moveAllowRules(c.From, c.To)
 	if c.From == c.To {

@@ -108,8 +108,8 @@ func (s *State) Needed() map[string]bool {
 	return needed
 }
 
-// Blobs yields every blob that the state references: those of builds, newest first, then caches, then the bundles of
-// schedules. A blob with two references is yielded twice.
+// Blobs yields every blob that the state references: those of builds, newest first, then caches, the bundles of
+// schedules and the artifacts of reusable results. A blob with two references is yielded twice.
 func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 	return func(yield func(BlobRef, Blob) bool) {
 		for b := range s.Builds(0) {
@@ -141,5 +141,6 @@ func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 				return
 			}
 		}
+		s.resultBlobs(yield)
 	}
 }

@@ -155,6 +155,8 @@ type Outcome struct {
 	Generated []byte `json:"generated,omitempty" since:"9"`
 	// Durations holds the test durations of a parallel job. They are stored in its repository, not in the attempt.
 	Durations DurationTable `json:"durations,omitempty" since:"9" optional:"true"`
+	// Reuse is set if the job has "reuse" and its node could identify all its inputs.
+	Reuse *ReuseReport `json:"reuse,omitempty" since:"10"`
 
 	// Plan is the result of a plan job: the build's jobs. It is set only if Status is Passed.
 	Plan *pipeline.Pipeline `json:"plan,omitempty"`

@@ -61,6 +61,8 @@ type Job struct {
 	// TakenFrom is the job of an earlier build whose result was reused when only some jobs were re-run. It is
 	// nil if the job was not reused. Until the logs of its attempts are sealed, they are stored under that job's ID.
 	TakenFrom *JobID `json:"taken_from,omitempty"`
+	// ReusedFrom is the job that supplied the result of a job with "reuse". It is nil if the job ran its steps.
+	ReusedFrom *JobID `json:"reused_from,omitempty"`
 
 	// Parent is the Seq of the job that added this one to the running build, or 0 if the first plan did.
 	Parent uint32 `json:"parent,omitempty"`

@@ -23,6 +23,8 @@ func applyGraphOption(j *pipeline.Job, name, value string) bool {
 		j.NeedOptions = map[string]pipeline.Need{value: {Optional: true}}
 	case "trigger", "await": // trigger=REPO starts a build, and await=REPO also waits for it
 		j.Trigger = &pipeline.Trigger{Repo: value, Wait: name == "await"}
+	case "reuse":
+		j.Reuse = &pipeline.Reuse{}
 	case "deploy": // deploy=ENVIRONMENT
 		j.Environment = value
 	default:

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -14,6 +15,7 @@ func parsePushOptions(c *Commit, opt lineOptions) {
 	c.NeedsApproval = opt["hold"] != ""
 	if number, ok := opt["pr"]; ok {
 		c.Event, c.Ref, c.Base = EventPullRequest, "refs/pull/"+number+"/head", opt["base"]
+		_, _ = fmt.Sscan(number, &c.PullRequest)
 	}
 }
 

@@ -124,6 +124,9 @@ func (env *scriptEnv) directive(f []string) (func() string, bool) {
 	case "snapshot": // writes a snapshot and continues with the restored state
 		return env.snapshot, true
 	}
+	if text, ok := env.resultDirective(f); ok {
+		return text, true
+	}
 	return env.storeDirective(f)
 }
 

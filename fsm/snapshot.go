@@ -57,6 +57,7 @@ type snapshotHeader struct {
 
 	Repos    int `json:"repos,omitempty"`
 	Settings int `json:"settings,omitempty"`
+	Results  int `json:"results,omitempty"`
 
 	ACME *acmeState `json:"acme,omitempty"`
 
@@ -107,7 +108,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq, SignIn: s.signIn.snapshot(),
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
 		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
-		LastRepo: s.lastRepo, Repos: s.repos.Len(), Settings: s.settings.Len(),
+		LastRepo: s.lastRepo, Repos: s.repos.Len(), Settings: s.settings.Len(), Results: s.results.Len(),
 	})
 	for _, write := range s.sections() {
 		if err == nil {
@@ -139,6 +140,7 @@ func (s *State) sections() []func(*cbor.Encoder) error {
 		section(s.notifications),
 		section(s.repos),
 		section(s.settings),
+		section(s.results),
 	}
 }
 
@@ -259,6 +261,9 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 	}
 	if err == nil {
 		err = readItems(decode, h.Settings, tx.putSetting)
+	}
+	if err == nil {
+		err = readItems(decode, h.Results, func(r *JobResult) { tx.results.Insert(r.key(), r) })
 	}
 	return err
 }

@@ -55,6 +55,7 @@ type State struct {
 
 	secrets       *iradix.Tree[*Secret]             // by repository and name
 	caches        *iradix.Tree[*CacheEntry]         // by repository, scope and key
+	results       *iradix.Tree[*JobResult]          // by repository, scope, job name and key
 	schedules     *iradix.Tree[*Schedule]           // by repository, branch and spec
 	auditEvents   *iradix.Tree[*AuditEvent]         // the audit log, by Seq
 	timelines     *iradix.Tree[*timeline]           // by BuildID
@@ -104,6 +105,7 @@ func NewWithHistory(builds int) *State {
 		groups:        iradix.New[*Job](),
 		secrets:       iradix.New[*Secret](),
 		caches:        iradix.New[*CacheEntry](),
+		results:       iradix.New[*JobResult](),
 		schedules:     iradix.New[*Schedule](),
 		auditEvents:   iradix.New[*AuditEvent](),
 		timelines:     iradix.New[*timeline](),

@@ -168,6 +168,10 @@ type Work struct {
 	Durations fsm.DurationTable `json:"durations,omitempty"`
 	// Scopes lists the cache scopes that the job may read. It writes to the first.
 	Scopes []string `json:"scopes,omitempty"`
+	// ResultScopes is like Scopes, for the results of a job with "reuse". If it is empty, the job runs and stores none.
+	ResultScopes []string `json:"result_scopes,omitempty"`
+	// MustRun forbids the job to reuse a result, because it is a retry. It still stores its own.
+	MustRun bool `json:"must_run,omitempty"`
 
 	// The settings of the repository. If one is zero, the node's flag or the default applies.
 	Variables     map[string]string `json:"variables,omitempty"`      // the pipeline's env overrides them

@@ -52,6 +52,8 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 		job.Trigger = r.trigger(e.value)
 	case "generate":
 		job.Generate = r.generate(e.value)
+	case "reuse":
+		job.Reuse = r.reuse(e.value)
 	case "shell":
 		r.shell(&defaults.shell, e)
 	default:

@@ -79,6 +79,9 @@ type Job struct {
 	// GeneratedBy names the job that generated this one. Name and Of then start with it and a slash.
 	GeneratedBy string `json:"generated_by,omitempty" since:"9"`
 
+	// Reuse is nil if the job always runs.
+	Reuse *Reuse `json:"reuse,omitempty" since:"10" optional:"true"`
+
 	// Steps run in order, except for Parallel ones. There is at least one, unless Trigger is set.
 	Steps []Step `json:"steps,omitempty"`
 }

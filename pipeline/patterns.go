@@ -99,7 +99,7 @@ func (r *reader) warnGlobs(keyPath string, globs []posString, complete bool) {
 		return
 	}
 	mistake := refMistake
-	if keyPath == "when.path" {
+	if isPathKey(keyPath) {
 		mistake = pathMistake
 	}
 	for _, g := range globs {
@@ -118,7 +118,7 @@ func (r *reader) warnOrder(keyPath string, globs []posString) {
 	forms := make([][]string, len(globs)) // each entry's normalized globs, without the "!"
 	for i, g := range globs {
 		forms[i] = []string{strings.TrimPrefix(g.text, "!")}
-		if keyPath == "when.path" {
+		if isPathKey(keyPath) {
 			forms[i] = pathGlobs(forms[i])
 		}
 	}
@@ -142,6 +142,9 @@ func (r *reader) warnOrder(keyPath string, globs []posString) {
 		}
 	}
 }
+
+// isPathKey reports whether the globs of a key match files of the repository.
+func isPathKey(keyPath string) bool { return keyPath == "when.path" || keyPath == reusePathsKey }
 
 func isExclusion(pattern string) bool { return strings.HasPrefix(pattern, "!") }
 

@@ -92,6 +92,7 @@ func (j Job) write(b *strings.Builder) {
 	for _, c := range j.Cache {
 		r("cache", c.String())
 	}
+	r("reuse", j.Reuse.String())
 	r("artifacts", j.Artifacts.String())
 	if j.Artifacts != nil {
 		for _, a := range j.Artifacts.Named {

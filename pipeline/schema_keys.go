@@ -19,6 +19,7 @@ var settings = append([]field{
 	{"services", listOf(object(serviceSection)), "Containers that run beside the job, reachable by name."},
 	{"cache", listOf(object(cacheSection)), "Files to save for later builds."},
 	{"artifacts", either(object(artifactsSection), listOf(object(artifactsSection))), "Files to save for later jobs and for download: one set, or a list of named sets."},
+	{"reuse", either(boolean, object(reuseSection)), "Take the result of an earlier job that passed with the same inputs, instead of running."},
 	{"shell", choice("sh", string(ShellBash)), "The shell that runs the commands."},
 }, containerFields...)
 
@@ -170,6 +171,7 @@ var (
 		generateSection,
 		fromSecretSection, buildSection,
 		needSection, triggerSection,
+		reuseSection,
 	}
 )
 

@@ -311,7 +311,7 @@ func (r *reader) globs(n *yaml.Node, keyPath string) []string {
 				keyPath, quote(g.text))
 		case g.text == "!":
 			r.errorf(g.at, `%s: "!" must be followed by a glob`, keyPath)
-		case keyPath == "when.path" && !isInside(strings.TrimPrefix(g.text, "!")):
+		case isPathKey(keyPath) && !isInside(strings.TrimPrefix(g.text, "!")):
 			r.errorf(g.at, `%s: %s: expected a path relative to the repository root, without ".." or a leading /`,
 				keyPath, quote(g.text))
 		default:

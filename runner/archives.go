@@ -201,16 +201,21 @@ func (at *archiveTransfer) store(ctx context.Context, f *os.File, limit int64, l
 	if err != nil {
 		return fsm.Blob{}, err
 	}
+	return at.replicate(ctx, digest, size, logf), nil
+}
+
+// replicate copies a local blob to a second node, and returns it with its holders.
+func (at *archiveTransfer) replicate(ctx context.Context, digest string, size int64, logf logFunc) fsm.Blob {
 	b := fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{at.node}}
 	second, err := at.blobs.Copy(ctx, b)
 	if err != nil {
 		logf("warning: the archive is stored on this node only: %v", err)
-		return b, nil
+		return b
 	}
 	if second != "" {
 		b.Holders = append(b.Holders, second)
 	}
-	return b, nil
+	return b
 }
 
 // pendingCachesFile persists an attempt's cache keys across a restart of the node. They cannot be recomputed,

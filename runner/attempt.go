@@ -189,6 +189,14 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		sysLog.logf("pull requests from forks get no secrets, so these are not set: %s", strings.Join(names, ", "))
 	}
 	sysLog.maskSecrets(t)
+	reused, releaseImages, err := r.reuseResult(a, &t, sysLog)
+	defer releaseImages()
+	if err != nil {
+		return erroredOutcome(err, fsm.CauseCheckout), nil
+	}
+	if reused != nil {
+		return *reused, nil
+	}
 	startTime := time.Now()
 	if err := r.checkout(a, t, sysLog); err != nil {
 		return erroredOutcome(err, fsm.CauseCheckout), nil
@@ -287,7 +295,7 @@ func (r *Runner) startFromScratch(a *attempt, sysLog *systemLog) (fsm.Outcome, e
 		return r.notAdmitted(&a.work, sysLog), nil
 	}
 	sysLog.logf("narwhal was restarted on this node (start %d) before the job started", r.cfg.Node.Incarnation)
-	if err := removeTree(r.workspace(a.ref), r.trashDir()); err != nil {
+	if err := errors.Join(discardReuseReport(r.dir(a.ref)), removeTree(r.workspace(a.ref), r.trashDir())); err != nil {
 		return fsm.Outcome{}, fmt.Errorf("clear workspace: %w", err)
 	}
 	return r.runJob(a, sysLog)
@@ -318,6 +326,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 	if err != nil {
 		return fsm.Outcome{}, fmt.Errorf("lost contact with the job: %w", err)
 	}
+	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
 	return r.archives.collect(a.ctx, t, o, sysLog.logf)
 }
 

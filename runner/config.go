@@ -41,6 +41,8 @@ type Config struct {
 	Blobs  Blobs
 	Caches Caches
 	Keep   ArchiveLimits
+	// Results finds the results that jobs with "reuse" can take. If it is nil, such jobs always run.
+	Results Results
 	// Copies replicates and seals job logs. If nil, logs stay where they are written.
 	Copies LogReplicator
 	// Adjust, if not nil, may modify a plan before it is reported.

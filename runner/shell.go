@@ -24,13 +24,17 @@ func (r *Runner) setRun(a *attempt, run executor.Run) {
 func (r *Runner) Enter(ctx context.Context, job fsm.JobID, n int) (io.ReadWriteCloser, error) {
 	r.mu.Lock()
 	var run executor.Run
+	var dir string
 	for ref, a := range r.attempts {
 		if ref.Job == job && ref.N == n && a.state == running {
-			run = a.run
+			run, dir = a.run, r.dir(ref)
 		}
 	}
 	r.mu.Unlock()
 	if enterer, ok := run.(executor.Enterer); ok {
+		if err := discardReuseReport(dir); err != nil { // a shell can change the result, so no other job may reuse it
+			return nil, fmt.Errorf("open shell in job %s, attempt %d: %w", job, n, err)
+		}
 		return enterer.Enter(ctx)
 	}
 	if retained := r.retained.find(func(retained *retainedJob) bool { return retained.Ref.Job == job && retained.Ref.N == n }); retained != nil {

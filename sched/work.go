@@ -48,7 +48,12 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	w.Scopes = s.BuildCacheScopes(b)
 	w.Merge = b.Merge
 	w.Artifacts, w.ArtifactNames = artifacts(s, j)
-	w.Durations = s.Durations(j)
+	if j.Spec.Reuse != nil {
+		// It gets no durations: a reused parallel job and a sibling that runs must have divided the tests equally.
+		w.ResultScopes, w.MustRun = s.ResultScopes(b), s.MustRun(j)
+	} else {
+		w.Durations = s.Durations(j)
+	}
 	if !b.Commit.Fork { // anyone can write a fork's pipeline file
 		addSecrets(w, s, b, j)
 		w.Registries = registries(s, j)

@@ -27,6 +27,10 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 			r.out.Notef("job %s requests %s, but this machine has only %s", j.Name, j.Resources, r.capacity)
 			j.Resources = capped
 		}
+		if j.Reuse != nil && j.Skip == "" {
+			r.out.Notef("job %s has reuse, which applies only on a cluster; narwhal run always runs it", j.Name)
+		}
+		j.Reuse = nil
 		j.Labels, j.Environment = nil, "" // a local run has no environments; its secrets come from the flags
 		names = append(names, j.Name)
 	}

@@ -186,6 +186,7 @@ func (n *node) openWorker() error {
 	}
 	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
 		Leader: stream, Secrets: n.secrets, Caches: n.peers.Caches(), CleanupTimeout: workerCleanupTimeout,
+		Results: n.peers,
 		Bundles: stores.Bundles, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
 		Evictable: map[string]worker.FileStore{
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,

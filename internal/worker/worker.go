@@ -42,6 +42,7 @@ type Deps struct {
 	// The remaining fields are optional.
 
 	LogReplicator runner.LogReplicator
+	Results       runner.Results
 	Evictable     map[string]FileStore // the stores that may be shrunk when the disk fills up, by name
 
 	DockerTracer trace.TracerProvider                    // observes each call to the Docker engine
@@ -128,8 +129,8 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 
 		Leader: deps.Leader, Blobs: deps.Blobs, Caches: deps.Caches, Copies: deps.LogReplicator,
 		Unseal: deps.Secrets.Open, SecretHelp: deps.SecretHelp, Adjust: deps.AdjustPlan, TraceParent: deps.TraceParent,
-		OpenRepo: deps.OpenRepo,
-		Full:     deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
+		OpenRepo: deps.OpenRepo, Results: deps.Results,
+		Full: deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
 	}
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -23,8 +24,8 @@ func jobStatus(j *api.Job) string {
 	if j.Allowed && (j.Status == fsm.Failed || j.Status == fsm.Errored) {
 		text += ", failure allowed"
 	}
-	if j.TakenFrom != nil {
-		text += ", reused from job " + j.TakenFrom.String()
+	if source := cmp.Or(j.ReusedFrom, j.TakenFrom); source != nil {
+		text += ", reused from job " + source.String()
 	}
 	switch n := len(j.Waiting); {
 	case n == 1:

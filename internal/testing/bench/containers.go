@@ -24,15 +24,7 @@ const containerHeader = "image: " + image + "\nresources: {cpu: 1, memory: 128Mi
 
 // build commits a narwhal.yml, builds it and waits until the build has passed.
 func (b *bench) build(ctx context.Context, yml, key string) (api.Build, error) {
-	sha, err := b.repo.Commit(key, map[string]string{"narwhal.yml": yml})
-	if err != nil {
-		return api.Build{}, err
-	}
-	build, err := b.trigger(ctx, sha, key)
-	if err != nil {
-		return build, err
-	}
-	return b.waitPassed(ctx, build.ID)
+	return b.buildFiles(ctx, key, map[string]string{"narwhal.yml": yml})
 }
 
 // lastAttempt returns the last attempt of the build's first job.

@@ -56,6 +56,7 @@ var benchmarks = map[string]benchmark{
 	"snapshot":   {run: snapshots},
 	"history":    {run: historyScale},
 	"pages":      {run: pages},
+	"reuse":      {executor: "docker", run: reuseResults},
 }
 
 func main() {

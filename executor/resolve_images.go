@@ -1,0 +1,45 @@
+package executor
+
+import (
+	"context"
+	"errors"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// resolvedImages is the result of ensureImages for one attempt.
+type resolvedImages struct {
+	infos  map[string]imageInfo
+	failed *fsm.Outcome
+}
+
+// ResolveImages makes the attempt's images available, as Start does, and returns their IDs by name. It records them in
+// t, so that Start uses the same images even if a tag moves. The images are not evicted until the caller calls release,
+// which it must do also after an error.
+func (d *Docker) ResolveImages(ctx context.Context, t *Task) (ids map[string]string, release func(), err error) {
+	hold := d.store.hold()
+	infos, failed, err := d.ensureImages(ctx, *t, hold)
+	if failed == nil && err != nil {
+		return nil, hold.release, err
+	}
+	t.images = &resolvedImages{infos, failed}
+	if failed != nil {
+		return nil, hold.release, errors.New(failed.Message)
+	}
+	ids = make(map[string]string, len(infos))
+	for name, info := range infos {
+		if info.unavailable != nil {
+			return nil, hold.release, errors.New(info.unavailable.Message)
+		}
+		ids[name] = info.id
+	}
+	return ids, hold.release, nil
+}
+
+// startImages is like ensureImages, but returns the result of ResolveImages if there is one.
+func (d *Docker) startImages(ctx context.Context, t Task, hold *imageHold) (map[string]imageInfo, *fsm.Outcome, error) {
+	if t.images != nil {
+		return t.images.infos, t.images.failed, nil
+	}
+	return d.ensureImages(ctx, t, hold)
+}

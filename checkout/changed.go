@@ -6,112 +6,131 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 )
 
-// maxChanged limits the number of paths that Changed returns. A larger commit is treated as if it changed
-// everything.
-const maxChanged = 20_000
-
 // Changed lists the paths that the commit changes, including both sides of a rename. A push is
 // compared with c.Before, and a pull request with its merge base. known is false if there is
 // nothing to compare with, such as for a branch's first push, or a force push over a commit that
-// is gone.
+// is gone. It is also false for more than 20,000 paths.
 func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, known bool, err error) {
 	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return nil, false, err
 	}
-	from, err := m.comparisonBase(ctx, c)
+	from, store, err := m.comparisonBase(ctx, c)
 	if err != nil {
 		return nil, false, fmt.Errorf("list changed files: %w", err)
 	}
 	if from == "" {
 		return nil, false, nil
 	}
-	var out pathList
-	err = m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out},
-		"diff", "--name-only", "--no-renames", "--no-ext-diff", "-z", "--end-of-options", from, c.SHA, "--")
-	if out.paths > maxChanged {
+	diff := treeDiff{store: store, oidSize: len(c.SHA) / 2}
+	err = diff.compare(ctx, "", from+"^{tree}", c.SHA+"^{tree}")
+	if errors.Is(err, errDiffTooLarge) || errors.Is(err, errTooBig) {
 		return nil, false, nil
 	}
 	if err != nil {
-		return nil, false, fmt.Errorf("list changed files: %w", localError(err))
+		return nil, false, fmt.Errorf("list changed files: %w", err)
 	}
-	paths = strings.Split(strings.TrimSuffix(out.text.String(), "\x00"), "\x00")
-	if len(paths) == 1 && paths[0] == "" {
-		paths = nil
-	}
-	return paths, true, nil
+	slices.Sort(diff.paths)
+	return diff.paths, true, nil
 }
 
-// comparisonBase returns the commit that c is compared with, or "" if there is none.
-func (m *mirror) comparisonBase(ctx context.Context, c fsm.Commit) (string, error) {
+// comparisonBase returns the commit that c is compared with, or "" if there is none, and the store that has both.
+func (m *mirror) comparisonBase(ctx context.Context, c fsm.Commit) (base string, store *mirror, err error) {
 	isPull := c.Event == fsm.EventPullRequest
 	// The base branch comes first: GitLab sends no base commit, and GitHub's can be out of date.
-	if branch := "refs/heads/" + c.Base; isPull && checkRef(branch) == nil {
-		if base, err := m.mergeBase(ctx, branch, c.SHA); base != "" || err != nil {
-			return base, err
+	if isPull && checkRef("refs/heads/"+c.Base) == nil {
+		tip, err := m.baseBranchHead(ctx, c)
+		if tip != "" {
+			base, store, err = m.mergeBase(ctx, c, baseCommit(c, tip))
+		}
+		if base != "" || err != nil {
+			return base, store, err
 		}
 	}
 	if c.Before == "" {
-		return "", nil
+		return "", nil, nil
 	}
 	if err := checkSHA(c.Before); err != nil {
-		return "", err
+		return "", nil, err
 	}
-	ok, err := m.has(ctx, c.Before)
-	if err != nil {
-		return "", err
-	}
-	before := c
-	before.SHA = c.Before
-	if !ok && m.ensure(ctx, before) != nil { // the server no longer has it
-		return "", ctx.Err()
+	if store, err = m.ensureBefore(ctx, c); store == nil || err != nil {
+		return "", nil, err
 	}
 	if isPull {
-		return m.mergeBase(ctx, c.Before, c.SHA)
+		return m.mergeBase(ctx, c, withSHA(c, c.Before))
 	}
-	return c.Before, nil
+	return c.Before, store, nil
 }
 
-// mergeBase returns the merge base of target and sha. It returns "" if target does not exist or shares no history
-// with sha. It also returns "" if target contains sha, as after a merge, because an empty list of changes would skip
-// all jobs with path filters.
-func (m *mirror) mergeBase(ctx context.Context, target, sha string) (string, error) {
-	tip, err := m.info(ctx, target)
+// baseBranchHead returns the head of a pull request's base branch, or "" if there is no such branch.
+func (m *mirror) baseBranchHead(ctx context.Context, c fsm.Commit) (string, error) {
+	if m.usesShallow(ctx) {
+		err := m.shallow.refreshListing(ctx, m.shallow.fresh.request(0))
+		if tip := m.shallow.listing.target("refs/heads/" + c.Base); tip != "" {
+			return tip, nil // like the mirror's refs, an earlier listing is used if the remote fails
+		}
+		return "", err
+	}
+	tip, err := m.info(ctx, "refs/heads/"+c.Base)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
+	return tip.oid, err
+}
+
+// ensureBefore fetches c.Before, and returns the store that has it and c. It returns nil if the server no longer has it.
+func (m *mirror) ensureBefore(ctx context.Context, c fsm.Commit) (*mirror, error) {
+	if m.usesShallow(ctx) {
+		err := m.shallow.ensureDepth(ctx, 1, c.SHA, c.Before)
+		if err == nil {
+			return m.shallow, nil
+		}
+		if !cloneMayHelp(ctx, err) || isNotOurRef(err) {
+			return nil, ctx.Err()
+		}
+	}
+	if err := m.ensure(ctx, c); err != nil { // it may be only in the shallow store
+		return nil, err
+	}
+	ok, err := m.has(ctx, c.Before)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	var out bytes.Buffer
-	err = m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out}, "merge-base", tip.oid, sha)
-	if err != nil && !foundNothing(err) {
-		return "", localError(err)
+	if !ok && m.ensure(ctx, withSHA(c, c.Before)) != nil {
+		return nil, ctx.Err()
 	}
-	if base := strings.TrimSpace(out.String()); base != sha {
-		return base, nil
-	}
-	return "", nil
+	return m, nil
 }
 
-// pathList collects git's output up to maxChanged paths. The limit is needed because a few kilobytes of nested trees
-// can expand to millions of paths.
-type pathList struct {
-	text  bytes.Buffer
-	paths int
+// isNotOurRef reports whether the server has replied that it does not have a commit.
+func isNotOurRef(err error) bool {
+	gitErr, ok := errors.AsType[*gitError](err)
+	return ok && containsAny(gitErr.stderr, "not our ref")
 }
 
-var errTooManyPaths = errors.New("too many changed paths")
-
-// Write implements io.Writer.
-func (l *pathList) Write(p []byte) (int, error) {
-	if l.paths += bytes.Count(p, []byte{0}); l.paths > maxChanged {
-		return 0, errTooManyPaths
+// mergeBase returns the merge base of c and target, and the store that has it and c. It returns "" if they share no
+// history. It also returns "" if target contains c, as after a merge, because an empty list of changes would skip all
+// jobs with path filters.
+func (m *mirror) mergeBase(ctx context.Context, c, target fsm.Commit) (base string, store *mirror, err error) {
+	if _, base, err = m.shallowHistory(ctx, c, target); err != nil {
+		return "", nil, err
 	}
-	return l.text.Write(p)
+	if store = m.shallow; base == "" {
+		var out bytes.Buffer
+		err = m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out}, "merge-base", target.SHA, c.SHA)
+		if err != nil && !foundNothing(err) {
+			return "", nil, localError(err)
+		}
+		base, store = strings.TrimSpace(out.String()), m
+	}
+	if base == c.SHA {
+		return "", nil, nil
+	}
+	return base, store, nil
 }

@@ -10,7 +10,9 @@
 //     becomes a git option, a command, a hook, or a path outside its intended directory.
 //   - Objects are never deleted from a mirror, because workspaces share them through git alternates. A whole mirror
 //     is evicted only if no active workspace uses it (evict.go).
-//   - Packs are installed atomically, so a commit that is present has its complete tree.
+//   - Packs are installed atomically, so a commit that is present has its complete tree. It also has its complete
+//     history, unless it is in a shallow store (shallow.go).
+//   - Objects may come from other nodes (peer_client.go), but branches and tags come only from the remote.
 //   - Only one process uses the directory at a time.
 //
 // Start reading at Mirrors, then mirror (mirror.go), fetch.go and refresh.go. git.go hardens git, remote.go
@@ -74,6 +76,8 @@ type Config struct {
 	Timeout time.Duration
 	// Bundles supplies the commits that come from a bundle instead of a URL.
 	Bundles BundleSource
+	// Peers reaches the nodes in a Scope. If it is nil, all objects come from the remote.
+	Peers PeerTransport
 	// Home is the path of a local git checkout that is the source of all pushed commits, or empty if there is none.
 	// The LFS files of pushed commits are copied from it.
 	Home string
@@ -92,6 +96,8 @@ type Mirrors struct {
 	log  *slog.Logger
 	lock *os.File    // flock on Dir, held until Close
 	pool *readerPool // limits the object readers
+
+	prefetches sync.WaitGroup
 
 	mu      sync.Mutex
 	mirrors map[string]*mirror // by directory name
@@ -156,14 +162,14 @@ func lockDir(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Ensure fetches the commit into its mirror. If the commit is already there, no git process is started. Concurrent
-// callers for one repository share a fetch.
+// Ensure fetches the commit into its mirror, with at least the history that the context's Scope asks for. If the commit
+// is already there, no git process is started. Concurrent callers for one repository share a fetch.
 func (s *Mirrors) Ensure(ctx context.Context, c fsm.Commit) error {
 	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return markPermanent(err)
 	}
-	return markPermanent(m.ensureOrRepair(ctx, c))
+	return markPermanent(m.ensureInScope(ctx, c))
 }
 
 // ensureOrRepair calls ensure. If that fails because the mirror is corrupt, it repairs the mirror and tries again.
@@ -196,13 +202,15 @@ func (s *Mirrors) readObject(ctx context.Context, c fsm.Commit, name, want strin
 	if err != nil {
 		return nil, err
 	}
-	kind, data, err := m.contents(ctx, name)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errTooBig) && m.repair(ctx, c) {
+	store := m.storeWith(ctx, c.SHA)
+	kind, data, err := store.contents(ctx, name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errTooBig) && m.repairStore(ctx, store, c) {
+		store = m
 		kind, data, err = m.contents(ctx, name)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, m.missingFileError(ctx, c.SHA)
+		return nil, store.missingFileError(ctx, c.SHA)
 	case err == nil && kind != want:
 		return nil, fs.ErrNotExist
 	}
@@ -241,11 +249,12 @@ func (s *Mirrors) Have() []string {
 // Close stops the mirrors' git processes and unlocks the directory. No other method may be called during or after
 // Close.
 func (s *Mirrors) Close() error {
+	s.stopPrefetches()
 	s.pool.close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.mirrors {
-		m.stopReader()
+		m.stopReaders()
 	}
 	if err := s.lock.Close(); err != nil {
 		return fmt.Errorf("close mirrors: %w", err)

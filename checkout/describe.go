@@ -16,7 +16,7 @@ func (s *Mirrors) Describe(ctx context.Context, c fsm.Commit) (message, author s
 	if err != nil {
 		return "", "", err
 	}
-	kind, data, err := m.contents(ctx, c.SHA)
+	kind, data, err := m.storeWith(ctx, c.SHA).contents(ctx, c.SHA)
 	if err != nil {
 		return "", "", fmt.Errorf("read commit %s: %w", shortSHA(c.SHA), err)
 	}

@@ -117,7 +117,7 @@ func (s *Mirrors) detach(m *mirror, inUse []string) (trash string, err error) {
 	}
 	m.initialized, m.usedOnDisk = false, time.Time{}
 	m.invalidateRefs()
-	m.stopReader() // it would keep serving objects from the deleted files
+	m.stopReaders() // it would keep serving objects from the deleted files
 	return trash, nil
 }
 

@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
@@ -50,7 +49,7 @@ func (m *mirror) ensure(ctx context.Context, c fsm.Commit) error {
 		return ctx.Err()
 	case m.writeLock <- struct{}{}:
 	}
-	defer func() { <-m.writeLock }()
+	defer m.unlock()
 	if req.finished() {
 		return req.err
 	}
@@ -154,11 +153,16 @@ func (m *mirror) finishPresent(ctx context.Context, batch []*fetchRequest,
 	return rest, nil
 }
 
-// fetchAll first fetches all branches and tags, which satisfies any number of requests for pushed commits. It then
+// fetchAll first updates all branches and tags, which satisfies any number of requests for pushed commits. It then
 // fetches the remaining commits, such as pull requests or commits of a rewritten branch, by SHA. If the server
 // refuses that, it fetches them by ref.
 func (m *mirror) fetchAll(ctx context.Context, batch []*fetchRequest) {
-	refsErr := m.fetchRefs(ctx, m.git.timeout)
+	var refsErr error
+	if !m.copyFromPeers(ctx, batch) {
+		m.cloning.Store(len(m.packs()) == 0)
+		defer m.cloning.Store(false)
+		refsErr = m.fetchRefs(ctx, m.git.timeout)
+	}
 	reached, present := refsErr == nil || isRefError(refsErr), m.hasCommitOnly
 	if !reached {
 		present = m.hasCommitAndTags
@@ -173,7 +177,7 @@ func (m *mirror) fetchAll(ctx context.Context, batch []*fetchRequest) {
 		return
 	}
 	for len(batch) > 0 && ctx.Err() == nil {
-		shaErr := m.fetch(ctx, shaRefspecs(batch)...)
+		shaErr := m.fetch(ctx, nil, shaRefspecs(batch)...)
 		if batch, err = m.finishPresent(ctx, batch, m.hasCommitOnly); err != nil || len(batch) == 0 {
 			m.finishAll(ctx, batch, err)
 			return
@@ -197,7 +201,7 @@ func (m *mirror) fetchAll(ctx context.Context, batch []*fetchRequest) {
 // fetchEach fetches the commits one by one. It is used when the error does not identify the commit that failed.
 func (m *mirror) fetchEach(ctx context.Context, batch []*fetchRequest) {
 	for _, req := range batch {
-		err := m.fetch(ctx, shaRefspecs([]*fetchRequest{req})...)
+		err := m.fetch(ctx, nil, shaRefspecs([]*fetchRequest{req})...)
 		m.fetchRef(ctx, req, err)
 	}
 }
@@ -239,7 +243,7 @@ func (m *mirror) fetchRef(ctx context.Context, req *fetchRequest, shaErr error) 
 	c := req.commit
 	err := shaErr
 	if err != nil && !errors.Is(err, ErrCorrupt) && c.Ref != "" && c.Branch() == "" && c.Tag() == "" {
-		err = m.fetch(ctx, "+"+c.Ref+":refs/narwhal/"+c.SHA)
+		err = m.fetch(ctx, nil, "+"+c.Ref+":refs/narwhal/"+c.SHA)
 	}
 	if ctx.Err() != nil {
 		return
@@ -277,13 +281,10 @@ func (m *mirror) finishAll(ctx context.Context, batch []*fetchRequest, err error
 }
 
 // fetch runs git fetch once, and removes its leftover files if it fails. The caller holds the write lock.
-func (m *mirror) fetch(ctx context.Context, rest ...string) error {
+func (m *mirror) fetch(ctx context.Context, options []string, refspecs ...string) error {
 	args := []string{"fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance",
 		"--no-recurse-submodules", "--no-show-forced-updates"}
-	if rest[0] == "--prune" {
-		args, rest = append(args, "--prune"), rest[1:]
-	}
-	args = append(append(args, "--end-of-options", m.remote.url), rest...)
+	args = slices.Concat(args, options, []string{"--end-of-options", m.remote.url}, refspecs)
 	err := m.git.run(ctx, invocation{gitDir: m.dir, remote: &m.remote}, args...)
 	if err != nil {
 		m.log.Debug("git fetch failed", "repo", m.Repo, "error", err)
@@ -298,17 +299,18 @@ const maxPacks = 50
 // repackIfNeeded merges many small packs into a few, without dropping any object. It is only an optimization, so a
 // failure is logged and otherwise ignored.
 func (m *mirror) repackIfNeeded(ctx context.Context) {
-	entries, err := os.ReadDir(filepath.Join(m.dir, "objects", "pack"))
-	if err != nil || len(entries) < 2*maxPacks || ctx.Err() != nil {
+	if len(m.packs()) < maxPacks || ctx.Err() != nil {
 		return
 	}
+	m.packsMu.Lock()
+	defer m.packsMu.Unlock()
 	m.stopReader() // it would hold the old packs open
 	inv := invocation{gitDir: m.dir}
 	repack := []string{"repack", "-d", "-q", "--no-write-bitmap-index", "--geometric=2"}
 	if !m.git.program.AtLeast(2, 32) { // no --geometric: write one pack with all objects
 		repack = []string{"repack", "-d", "-q", "--no-write-bitmap-index", "-a", "--keep-unreachable"}
 	}
-	err = m.git.run(ctx, inv, repack...)
+	err := m.git.run(ctx, inv, repack...)
 	if err == nil {
 		err = m.git.run(ctx, inv, "pack-refs", "--all", "--prune")
 	}

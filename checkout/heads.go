@@ -24,14 +24,14 @@ type Head struct {
 // Heads lists a remote's branches and tags, with the same URL checks and credentials as a fetch. It fetches no
 // objects and needs no mirror. The result is sorted by name, so branches come first. Invalid ref names are omitted.
 func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
-	text, err := s.listRemote(ctx, url, []string{"--heads", "--tags"})
+	text, err := s.git.listRemote(ctx, url, []string{"--heads", "--tags"})
 	return parseHeads(text), err
 }
 
 // DefaultRef returns the ref that a remote's HEAD points to, such as "refs/heads/main". It returns "" if that branch
 // has no commit.
 func (s *Mirrors) DefaultRef(ctx context.Context, url string) (string, error) {
-	text, err := s.listRemote(ctx, url, []string{"--symref"}, "HEAD")
+	text, err := s.git.listRemote(ctx, url, []string{"--symref"}, "HEAD")
 	for line := range strings.Lines(text) {
 		if ref, ok := strings.CutSuffix(line, "\tHEAD\n"); ok && strings.HasPrefix(ref, "ref: refs/heads/") {
 			return strings.TrimPrefix(ref, "ref: "), nil
@@ -41,8 +41,8 @@ func (s *Mirrors) DefaultRef(ctx context.Context, url string) (string, error) {
 }
 
 // listRemote returns the output of git ls-remote.
-func (s *Mirrors) listRemote(ctx context.Context, url string, options []string, patterns ...string) (string, error) {
-	r, err := parseRemote(url, s.git.protocols(ctx))
+func (g git) listRemote(ctx context.Context, url string, options []string, patterns ...string) (string, error) {
+	r, err := parseRemote(url, g.protocols(ctx))
 	if err != nil {
 		return "", err
 	}
@@ -51,7 +51,7 @@ func (s *Mirrors) listRemote(ctx context.Context, url string, options []string, 
 	out := &limitedBuffer{limit: maxHeadsBytes}
 	args := slices.Concat([]string{"ls-remote", "--quiet"}, options, []string{"--end-of-options", r.url}, patterns)
 	// The empty HOME serves as the git directory, so git reads no repository configuration.
-	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, args...)
+	err = g.run(ctx, invocation{gitDir: g.home, remote: &r, stdout: out}, args...)
 	switch {
 	case out.full:
 		return "", fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", r.url, maxHeadsBytes>>20, ErrInvalid)
@@ -63,26 +63,33 @@ func (s *Mirrors) listRemote(ctx context.Context, url string, options []string, 
 	return out.buf.String(), nil
 }
 
-// parseHeads parses the output of git ls-remote. Each line is "<oid>\t<ref>". An annotated tag is followed by its
-// commit, as "<oid>\t<ref>^{}".
-func parseHeads(text string) []Head {
-	var heads []Head
+// parseHeads returns the commits of the branches and tags in the output of git ls-remote.
+func parseHeads(text string) (heads []Head) {
+	for _, r := range parseRefs(text) {
+		heads = append(heads, Head{Ref: r.name, SHA: r.target})
+	}
+	return heads
+}
+
+// parseRefs returns the branches and tags in the output of git ls-remote. Each line is "<oid>\t<ref>". An annotated tag
+// is followed by its commit, as "<oid>\t<ref>^{}".
+func parseRefs(text string) (refs []ref) {
 	for line := range strings.Lines(text) {
-		sha, ref, ok := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
-		if !ok || checkSHA(sha) != nil {
+		oid, name, ok := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+		if !ok || checkSHA(oid) != nil {
 			continue
 		}
-		if tag, peeled := strings.CutSuffix(ref, "^{}"); peeled {
-			if n := len(heads); n > 0 && heads[n-1].Ref == tag {
-				heads[n-1].SHA = sha
+		if tag, peeled := strings.CutSuffix(name, "^{}"); peeled {
+			if n := len(refs); n > 0 && refs[n-1].name == tag {
+				refs[n-1].target = oid
 			}
 			continue
 		}
-		if checkRef(ref) == nil && (strings.HasPrefix(ref, "refs/heads/") || strings.HasPrefix(ref, "refs/tags/")) {
-			heads = append(heads, Head{Ref: ref, SHA: sha})
+		if checkRef(name) == nil && (strings.HasPrefix(name, "refs/heads/") || strings.HasPrefix(name, "refs/tags/")) {
+			refs = append(refs, ref{name, oid, oid})
 		}
 	}
-	return heads
+	return refs
 }
 
 // limitedBuffer fails writes beyond limit bytes. As in truncatingBuffer, the buffer is not embedded.

@@ -1,7 +1,6 @@
 package checkout
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -27,14 +26,13 @@ func (s *Mirrors) ReadDir(ctx context.Context, c fsm.Commit, path string) (map[s
 	if err != nil {
 		return nil, fmt.Errorf("read directory %s of %s: %w", path, shortSHA(c.SHA), err)
 	}
-	entries, oidSize := make(map[string]fs.FileMode), len(c.SHA)/2
-	for len(tree) > 0 {
-		header, rest, _ := bytes.Cut(tree, []byte{0})
-		mode, name, ok := strings.Cut(string(header), " ")
-		if !ok || len(rest) < oidSize {
-			return nil, fmt.Errorf("read directory %s of %s: %w", path, shortSHA(c.SHA), ErrCorrupt)
-		}
-		entries[name], tree = bundle.EntryType(mode), rest[oidSize:]
+	items, err := parseTree(tree, len(c.SHA)/2)
+	if err != nil {
+		return nil, fmt.Errorf("read directory %s of %s: %w", path, shortSHA(c.SHA), err)
+	}
+	entries := make(map[string]fs.FileMode, len(items))
+	for name, item := range items {
+		entries[name] = bundle.EntryType(item.mode)
 	}
 	return entries, nil
 }

@@ -22,7 +22,8 @@ func (s *Mirrors) ListFiles(ctx context.Context, c fsm.Commit, visit func(path, 
 		return err
 	}
 	var out listing
-	err = m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out}, "ls-tree", "-r", "-z", "--full-tree", c.SHA)
+	inv := invocation{gitDir: m.storeWith(ctx, c.SHA).dir, stdout: &out}
+	err = m.git.run(ctx, inv, "ls-tree", "-r", "-z", "--full-tree", c.SHA)
 	switch {
 	case out.tooLarge:
 		return fmt.Errorf("list the files of %s: %w", shortSHA(c.SHA), errListingTooLarge)

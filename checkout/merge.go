@@ -28,9 +28,6 @@ func (s *Mirrors) Merge(ctx context.Context, c fsm.Commit, build fsm.BuildID) (f
 	if err == nil && base == "" {
 		err = fmt.Errorf("base branch %s: %w on the remote", c.Base, ErrNotFound)
 	}
-	if err == nil {
-		err = s.Ensure(ctx, baseCommit(c, base))
-	}
 	if err != nil {
 		return fsm.Merge{}, markPermanent(fmt.Errorf("clone.merge: %w", err))
 	}
@@ -38,7 +35,11 @@ func (s *Mirrors) Merge(ctx context.Context, c fsm.Commit, build fsm.BuildID) (f
 	if err != nil {
 		return fsm.Merge{}, markPermanent(err)
 	}
-	sha, err := m.merge(ctx, c, fsm.Merge{Base: base})
+	store, boundary, err := m.mergeInputs(ctx, c, base)
+	if err != nil {
+		return fsm.Merge{}, markPermanent(fmt.Errorf("clone.merge: %w", err))
+	}
+	sha, err := store.merge(ctx, c, fsm.Merge{Base: base}, boundary)
 	return fsm.Merge{Base: base, SHA: sha}, markPermanent(err)
 }
 
@@ -55,11 +56,15 @@ func (s *Mirrors) EnsureMerge(ctx context.Context, c fsm.Commit, merge fsm.Merge
 	if ok, err := m.has(ctx, merge.SHA); ok || err != nil {
 		return err
 	}
-	if err := s.Ensure(ctx, baseCommit(c, merge.Base)); err != nil {
+	store, boundary := m, []string(nil)
+	if err = s.Ensure(ctx, baseCommit(c, merge.Base)); err == nil { // for the workspace's depth
+		store, boundary, err = m.mergeInputs(ctx, c, merge.Base)
+	}
+	if err = markPermanent(err); err != nil {
 		return fmt.Errorf("clone.merge: cannot fetch the base commit; retry the whole build to merge with the current %s: %w",
 			c.Base, err)
 	}
-	sha, err := m.merge(ctx, c, merge)
+	sha, err := store.merge(ctx, c, merge, boundary)
 	if errors.Is(err, ErrConflict) || err == nil && sha != merge.SHA { // not permanent: another node may succeed
 		return fmt.Errorf("clone.merge: git %d.%d on this node does not reproduce the merge commit %s; "+
 			"install the same version of git on all nodes", m.git.program.Major, m.git.program.Minor, shortSHA(merge.SHA))
@@ -73,20 +78,28 @@ func baseCommit(c fsm.Commit, sha string) fsm.Commit {
 	return c
 }
 
-// merge merges c into want.Base and returns the merge commit. If want.SHA is set and present, it does nothing.
-func (m *mirror) merge(ctx context.Context, c fsm.Commit, want fsm.Merge) (sha string, err error) {
-	select {
-	case m.writeLock <- struct{}{}:
-		defer func() { <-m.writeLock }()
-	case <-ctx.Done():
-		return "", ctx.Err()
+// mergeInputs fetches the history that a merge of c into base needs. It returns the store that has it, and for a shallow
+// store the commits at which it ends.
+func (m *mirror) mergeInputs(ctx context.Context, c fsm.Commit, base string) (store *mirror, boundary []string, err error) {
+	g, mergeBase, err := m.shallowHistory(ctx, c, baseCommit(c, base))
+	if mergeBase == "" {
+		return m, nil, err
 	}
+	return m.shallow, g.boundary(), nil
+}
+
+// merge merges c into want.Base and returns the merge commit. If want.SHA is set and present, it does nothing.
+func (m *mirror) merge(ctx context.Context, c fsm.Commit, want fsm.Merge, boundary []string) (sha string, err error) {
+	if err := m.lock(ctx); err != nil {
+		return "", err
+	}
+	defer m.unlock()
 	if want.SHA != "" {
 		if ok, err := m.has(ctx, want.SHA); ok || err != nil { // another job has created it
 			return want.SHA, err
 		}
 	}
-	scratch, err := m.newScratch()
+	scratch, err := m.newScratch(boundary)
 	if err != nil {
 		return "", fmt.Errorf("clone.merge: %w", err)
 	}

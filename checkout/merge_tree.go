@@ -18,13 +18,14 @@ type scratchRepo struct {
 }
 
 // newScratch creates the mirror's scratch repository. The caller holds the write lock, and removes the directory.
-func (m *mirror) newScratch() (scratchRepo, error) {
+func (m *mirror) newScratch(boundary []string) (scratchRepo, error) {
 	dir := filepath.Join(filepath.Dir(m.dir), ".new-merge-"+filepath.Base(m.dir)) // Open deletes it after a crash
 	if err := (&mirror{label: m.label, dir: dir, git: m.git, pool: m.pool, log: m.log}).create(); err != nil {
 		return scratchRepo{}, err
 	}
 	err := errors.Join(
 		os.WriteFile(filepath.Join(dir, "objects", "info", "alternates"), []byte(m.objects()+"\n"), 0o644),
+		writeShallowFile(dir, boundary),
 		os.Mkdir(filepath.Join(dir, "info"), 0o755),
 		// Whether git reads the .gitattributes of a commit depends on its version, so override them.
 		os.WriteFile(filepath.Join(dir, "info", "attributes"),

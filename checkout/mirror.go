@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -19,6 +20,7 @@ import (
 )
 
 // mirror is a bare repository with all of a remote's branches and tags, and any other commits that were requested.
+// A shallow store is also a mirror value; see shallow.go.
 type mirror struct {
 	label
 	dir     string
@@ -26,7 +28,18 @@ type mirror struct {
 	git     git
 	pool    *readerPool
 	bundles BundleSource
+	peers   PeerTransport // may be nil
 	log     *slog.Logger
+
+	shallow *mirror    // nil in a shallow store and in a temporary repository
+	parent  *mirror    // set in a shallow store
+	listing refListing // used in a shallow store
+
+	cloning      atomic.Bool        // the first fetch from the remote is running
+	stopPrefetch context.CancelFunc // guarded by Mirrors.mu
+
+	createMu sync.Mutex   // held while the directory is verified or created
+	packsMu  sync.RWMutex // held while packs are replaced, and for reading while they are opened for a peer
 
 	readMu    sync.Mutex // guards reader and idleTimer
 	reader    *reader
@@ -40,7 +53,8 @@ type mirror struct {
 	waiting []*fetchRequest
 
 	refsMu sync.Mutex
-	refs   []ref // cached for workspaces; nil after a change
+	refs   []ref             // cached for workspaces; nil after a change
+	peeled map[string]string // the targets of the tags that were last in refs, by object ID
 
 	fresh   freshness // which builds the fetched refs are current for
 	imports imports   // tags and shallow commits of pushed bundles
@@ -96,18 +110,40 @@ func (s *Mirrors) findMirror(c fsm.Commit, protocols []string) (*mirror, error) 
 	defer s.mu.Unlock()
 	m := s.mirrors[name]
 	if m == nil {
-		m = &mirror{
-			label: l, dir: filepath.Join(s.cfg.Dir, name), remote: r, git: s.git, pool: s.pool,
-			bundles: s.cfg.Bundles, log: s.log, writeLock: make(chan struct{}, 1),
-		}
+		m = s.newMirror(l, filepath.Join(s.cfg.Dir, name))
 		s.mirrors[name] = m
 	}
 	if m.remote != r { // a mirror found by Open has no remote until its first use
-		m.remote = r
+		m.remote, m.shallow.remote = r, r
 	}
 	m.recordUse()
 	return m, nil
 }
+
+func (s *Mirrors) newMirror(l label, dir string) *mirror {
+	at := func(dir string) *mirror {
+		return &mirror{
+			label: l, dir: dir, git: s.git, pool: s.pool, bundles: s.cfg.Bundles, peers: s.cfg.Peers, log: s.log,
+			writeLock: make(chan struct{}, 1), listing: refListing{lock: make(chan struct{}, 1)},
+		}
+	}
+	m := at(dir)
+	m.shallow = at(filepath.Join(m.objects(), shallowDir, "store.git"))
+	m.shallow.parent = m
+	return m
+}
+
+// lock acquires the write lock, unless ctx is done first.
+func (m *mirror) lock(ctx context.Context) error {
+	select {
+	case m.writeLock <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (m *mirror) unlock() { <-m.writeLock }
 
 // scan deletes incomplete mirrors, and leftover files in complete ones. It registers the complete mirrors so that
 // Have lists them.
@@ -122,9 +158,9 @@ func (s *Mirrors) scan() error {
 			continue
 		}
 		if l, ok := readLabel(dir); ok && isRepository(dir) {
-			m := &mirror{
-				label: l, dir: dir, git: s.git, pool: s.pool, bundles: s.cfg.Bundles,
-				log: s.log, writeLock: make(chan struct{}, 1),
+			m := s.newMirror(l, dir)
+			if err := m.installReceived(); err != nil {
+				return fmt.Errorf("open mirrors: %w", err)
 			}
 			// An interrupted fetch may have left a large temporary pack.
 			if err := m.clearLeftovers(); err != nil {
@@ -180,10 +216,8 @@ func (m *mirror) initialize() error {
 	if m.initialized && isRepository(m.dir) {
 		return nil
 	}
-	if l, ok := readLabel(m.dir); !ok || l.Source != m.Source || l.Hash != m.Hash || !isRepository(m.dir) {
-		if err := m.create(); err != nil {
-			return fmt.Errorf("create mirror of %s: %w", m.Repo, err)
-		}
+	if err := m.createIfInvalid(); err != nil {
+		return fmt.Errorf("create mirror of %s: %w", m.Repo, err)
 	}
 	if err := m.clearLeftovers(); err != nil {
 		return fmt.Errorf("clean mirror of %s: %w", m.Repo, err)
@@ -192,10 +226,29 @@ func (m *mirror) initialize() error {
 	return nil
 }
 
+// createIfInvalid creates the directory unless a valid one exists. For a shallow store, it first does so for the parent,
+// whose write lock another caller may hold.
+func (m *mirror) createIfInvalid() error {
+	if m.parent != nil {
+		if err := m.parent.createIfInvalid(); err != nil {
+			return err
+		}
+		if err := os.MkdirAll(filepath.Dir(m.dir), 0o755); err != nil {
+			return err
+		}
+	}
+	m.createMu.Lock()
+	defer m.createMu.Unlock()
+	if l, ok := readLabel(m.dir); ok && l.Source == m.Source && l.Hash == m.Hash && isRepository(m.dir) {
+		return nil
+	}
+	return m.create()
+}
+
 // create writes an empty repository under a temporary name, without running git, and then renames it. A crash leaves
 // either a complete mirror or none.
 func (m *mirror) create() error {
-	m.stopReader()
+	m.stopReaders()
 	m.imports.clear()
 	if err := os.RemoveAll(m.dir); err != nil {
 		return err
@@ -236,14 +289,17 @@ func (m *mirror) create() error {
 // clearLeftovers removes lock files and partial packs. The caller holds the write lock, so any such file belongs to
 // a dead process.
 func (m *mirror) clearLeftovers() error {
-	objects := filepath.Join(m.dir, "objects")
+	if err := os.RemoveAll(filepath.Join(m.dir, receivingDir)); err != nil {
+		return err
+	}
+	objects := m.objects()
 	return filepath.WalkDir(m.dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		name := d.Name()
 		if d.IsDir() {
-			if filepath.Dir(path) == objects && len(name) == 2 {
+			if filepath.Dir(path) == objects && (len(name) == 2 || name == shallowDir) {
 				return fs.SkipDir
 			}
 			return nil
@@ -257,70 +313,6 @@ func (m *mirror) clearLeftovers() error {
 		}
 		return nil
 	})
-}
-
-// has reports whether the commit is in the mirror.
-func (m *mirror) has(ctx context.Context, sha string) (bool, error) {
-	if _, err := os.Stat(filepath.Join(m.dir, "HEAD")); err != nil {
-		return false, nil //nolint:nilerr // a missing mirror has no commits
-	}
-	o, err := m.info(ctx, sha)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return false, nil
-	case err != nil:
-		return false, fmt.Errorf("look up commit %s: %w", shortSHA(sha), err)
-	case o.kind != "commit":
-		return false, fmt.Errorf("%s is a %s, not a commit: %w", shortSHA(sha), o.kind, ErrInvalid)
-	}
-	return true, nil
-}
-
-// tagMatches reports whether the commit's tag, if it has one, points to the commit in the mirror. The tag may have
-// been created or moved after the commit was fetched.
-func (m *mirror) tagMatches(ctx context.Context, c fsm.Commit) (bool, error) {
-	if c.Tag() == "" {
-		return true, nil
-	}
-	o, err := m.info(ctx, c.Ref+"^{commit}")
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("look up tag %s: %w", c.Tag(), err)
-	}
-	return o.oid == c.SHA, nil
-}
-
-// info looks up an object by a git revision name, which must not contain a newline. It returns fs.ErrNotExist if
-// there is no such object.
-func (m *mirror) info(ctx context.Context, name string) (o object, err error) {
-	err = m.withReader(ctx, func(r *reader) error {
-		if err := r.request("info", name); err != nil {
-			return err
-		}
-		o, err = r.header()
-		return err
-	})
-	return o, err
-}
-
-// contents reads an object by a git revision name, which must not contain a newline. It returns fs.ErrNotExist if
-// there is no such object.
-func (m *mirror) contents(ctx context.Context, name string) (kind string, data []byte, err error) {
-	err = m.withReader(ctx, func(r *reader) error {
-		if err := r.request("contents", name); err != nil {
-			return err
-		}
-		o, err := r.header()
-		if err != nil {
-			return err
-		}
-		kind = o.kind
-		data, err = r.body(o.size)
-		return err
-	})
-	return kind, data, err
 }
 
 func writeSynced(path string, data []byte) error {

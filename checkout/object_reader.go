@@ -270,6 +270,14 @@ func (m *mirror) stopReader() {
 	m.stopReaderLocked()
 }
 
+// stopReaders also stops the reader of the shallow store.
+func (m *mirror) stopReaders() {
+	m.stopReader()
+	if m.shallow != nil {
+		m.shallow.stopReader()
+	}
+}
+
 func (m *mirror) stopReaderLocked() {
 	if m.idleTimer != nil {
 		m.idleTimer.Stop()

@@ -19,7 +19,13 @@ func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) 
 	if err != nil {
 		return "", err
 	}
-	if (c.Branch() != "" || c.Tag() != "") && isRepository(m.dir) && m.refresh(ctx, build) == nil {
+	switch {
+	case c.Branch() == "" && c.Tag() == "":
+	case m.usesShallow(ctx):
+		if m.shallow.refreshListing(ctx, build) == nil {
+			return m.shallow.listing.target(c.Ref), nil
+		}
+	case isRepository(m.dir) && m.refresh(ctx, build) == nil:
 		return m.fetchedHead(ctx, c)
 	}
 	return s.listHead(ctx, c)
@@ -87,14 +93,12 @@ func (s *Mirrors) IsAncestor(ctx context.Context, c fsm.Commit, head string) (bo
 	if c.SHA == head {
 		return true, nil
 	}
-	tip := c
-	tip.SHA = head
-	if err := s.Ensure(ctx, tip); err != nil {
-		return false, err
-	}
 	m, err := s.mirrorFor(ctx, c)
 	if err != nil {
 		return false, err
+	}
+	if _, base, err := m.shallowHistory(ctx, c, withSHA(c, head)); base != "" || err != nil {
+		return base == c.SHA, markPermanent(err)
 	}
 	var notReachable bytes.Buffer
 	err = m.git.run(ctx, invocation{gitDir: m.dir, stdout: &notReachable}, "rev-list", "--max-count=1", c.SHA, "^"+head, "--")
@@ -110,7 +114,7 @@ func (s *Mirrors) Message(ctx context.Context, c fsm.Commit) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, object, err := m.contents(ctx, c.SHA)
+	_, object, err := m.storeWith(ctx, c.SHA).contents(ctx, c.SHA)
 	if err != nil {
 		return "", fmt.Errorf("read commit %s: %w", shortSHA(c.SHA), err)
 	}

@@ -57,7 +57,8 @@ func (s *Mirrors) EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID
 		return markPermanent(err)
 	}
 	m.fresh.request(build)
-	return markPermanent(m.ensureOrRepair(ctx, c))
+	m.shallow.fresh.request(build)
+	return markPermanent(m.ensureInScope(ctx, c))
 }
 
 // Refresh updates the mirror's branches and tags, with one fetch for each build. The caller must call EnsureFor
@@ -67,6 +68,8 @@ func (s *Mirrors) Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) 
 	switch {
 	case err != nil:
 		return err
+	case m.workspaceStore(ctx, c, scopeOf(ctx).Depth) != m:
+		return markPermanent(m.shallow.refreshListing(ctx, build))
 	case c.Bundle == "":
 		return markPermanent(m.refresh(ctx, build))
 	case m.imports.get(c.Bundle) == nil:
@@ -80,12 +83,10 @@ func (m *mirror) refresh(ctx context.Context, build fsm.BuildID) error {
 	if ok, err := m.fresh.covers(build); ok {
 		return err
 	}
-	select {
-	case m.writeLock <- struct{}{}:
-		defer func() { <-m.writeLock }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := m.lock(ctx); err != nil {
+		return err
 	}
+	defer m.unlock()
 	if ok, err := m.fresh.covers(build); ok {
 		return err
 	}
@@ -99,7 +100,7 @@ func (m *mirror) fetchRefs(ctx context.Context, timeout time.Duration) error {
 	covered := m.fresh.request(0)
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := m.fetch(limited, "--prune", "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
+	err := m.fetch(limited, []string{"--prune"}, "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
 	m.invalidateRefs()
 	if ctx.Err() == nil {
 		m.fresh.record(covered, err)

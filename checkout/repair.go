@@ -3,14 +3,10 @@ package checkout
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // emptyTree is the ID of the empty tree for each hash. Git knows it without storing it.
@@ -19,18 +15,25 @@ var emptyTree = map[string]string{
 	"sha256": "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321",
 }
 
+// repairStore is called after an operation on a commit has failed in m or in its shallow store. It reports whether the
+// operation should be retried in m. A corrupt shallow store is not repaired; the mirror is cloned instead.
+func (m *mirror) repairStore(ctx context.Context, store *mirror, c fsm.Commit) (retry bool) {
+	if store == m {
+		return m.repair(ctx, c)
+	}
+	return !store.readable(ctx, c.SHA) && m.ensure(ctx, c) == nil
+}
+
 // repair is called after an operation on a commit has failed. If the mirror is corrupt, for example because of a
 // faulty disk, repair fetches the whole repository again. It reports whether the operation should be retried.
 func (m *mirror) repair(ctx context.Context, c fsm.Commit) (retry bool) {
 	if m.remote.url == "" || m.readable(ctx, c.SHA) || ctx.Err() != nil {
 		return false
 	}
-	select {
-	case m.writeLock <- struct{}{}:
-		defer func() { <-m.writeLock }()
-	case <-ctx.Done():
+	if m.lock(ctx) != nil {
 		return false
 	}
+	defer m.unlock()
 	if m.readable(ctx, c.SHA) { // another caller has repaired it
 		return true
 	}
@@ -73,25 +76,8 @@ func (m *mirror) refetch(ctx context.Context, c fsm.Commit) (err error) {
 	if err := fresh.ensure(ctx, c); err != nil {
 		return err
 	}
-	from, to := filepath.Join(fresh.objects(), "pack"), filepath.Join(m.objects(), "pack")
-	entries, err := os.ReadDir(from)
-	if err != nil {
-		return err
-	}
-	// Move the indexes last: git sees a pack once its index exists.
-	slices.SortStableFunc(entries, func(a, b os.DirEntry) int { return isIndex(a) - isIndex(b) })
-	for _, e := range entries {
-		if err := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
-			return fmt.Errorf("move pack into mirror: %w", err)
-		}
-	}
-	m.stopReader() // it would keep using the packs that it has open
-	return atomicfile.SyncDir(to)
-}
-
-func isIndex(e os.DirEntry) int {
-	if strings.HasSuffix(e.Name(), ".idx") {
-		return 1
-	}
-	return 0
+	defer m.stopReader() // it would keep using the packs that it has open
+	m.packsMu.Lock()
+	defer m.packsMu.Unlock()
+	return m.movePacksFrom(filepath.Join(fresh.objects(), "pack"))
 }

@@ -28,20 +28,20 @@ func (s *Mirrors) VerifyRef(ctx context.Context, c fsm.Commit, build fsm.BuildID
 	}
 	verified = head == c.SHA
 	if !verified && c.Tag() == "" {
-		tip := c
-		tip.SHA = head
-		if err = s.Ensure(ctx, tip); err == nil {
-			verified, err = m.inFirstParentHistory(ctx, c.SHA, head)
-		}
+		verified, err = m.inFirstParentHistory(ctx, c, head)
 	}
 	if verified && c.Branch() == "" && c.Tag() == "" {
-		verified, err = m.onAnyBranch(ctx, c.SHA, build)
+		verified, err = m.onAnyBranch(ctx, c, build)
 	}
 	return head, verified, err
 }
 
-// inFirstParentHistory reports whether following first parents from head leads to sha.
-func (m *mirror) inFirstParentHistory(ctx context.Context, sha, head string) (bool, error) {
+// inFirstParentHistory reports whether following first parents from head leads to c. It fetches head if necessary.
+func (m *mirror) inFirstParentHistory(ctx context.Context, c fsm.Commit, head string) (bool, error) {
+	sha := c.SHA
+	if g, base, err := m.shallowHistory(ctx, c, withSHA(c, head)); base != "" || err != nil {
+		return base == sha && g.inFirstParentHistory(sha, head), err
+	}
 	var out bytes.Buffer
 	err := m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out},
 		"rev-list", "--first-parent", "--parents", "--max-count="+maxVerifiedDepth, head, "^"+sha, "--")
@@ -56,8 +56,16 @@ func (m *mirror) inFirstParentHistory(ctx context.Context, sha, head string) (bo
 	return false, nil
 }
 
-// onAnyBranch reports whether one of the remote's branches contains sha.
-func (m *mirror) onAnyBranch(ctx context.Context, sha string, build fsm.BuildID) (bool, error) {
+// onAnyBranch reports whether one of the remote's branches contains c. Unless c is the head of one, that takes the full
+// history.
+func (m *mirror) onAnyBranch(ctx context.Context, c fsm.Commit, build fsm.BuildID) (bool, error) {
+	sha := c.SHA
+	if m.usesShallow(ctx) && m.shallow.refreshListing(ctx, build) == nil && m.shallow.listing.hasBranchAt(sha) {
+		return true, nil
+	}
+	if err := m.ensureOrRepair(ctx, c); err != nil {
+		return false, err
+	}
 	if err := m.refresh(ctx, build); err != nil {
 		return false, err
 	}

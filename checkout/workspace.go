@@ -1,7 +1,6 @@
 package checkout
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -28,7 +27,7 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 	if err != nil {
 		return markPermanent(err)
 	}
-	w := workspace{mirrors: s, mirror: m, commit: c, clone: clone, dir: dir}
+	w := workspace{mirrors: s, mirror: m.workspaceStore(ctx, c, clone.Depth), commit: c, clone: clone, dir: dir}
 	if c.Bundle != "" {
 		w.localDir, w.pushed = s.cfg.Home, m.imports.get(c.Bundle)[""]
 	}
@@ -38,7 +37,8 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 		}
 	}
 	err = w.create(ctx)
-	if err != nil && m.repair(ctx, c) {
+	if err != nil && m.repairStore(ctx, w.mirror, c) {
+		w.mirror = m
 		if err = w.clear(); err == nil {
 			err = w.create(ctx)
 		}
@@ -55,7 +55,7 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 // workspace is a workspace under construction. No step has run in it yet, so it is safe to run git there.
 type workspace struct {
 	mirrors  *Mirrors
-	mirror   *mirror // the top-level repository's mirror, also in a submodule
+	mirror   *mirror // the top-level repository's mirror or its shallow store, also in a submodule
 	commit   fsm.Commit
 	clone    pipeline.Clone
 	dir      string
@@ -180,11 +180,15 @@ func (w *workspace) packedRefs(ctx context.Context, visible map[string]bool) (st
 		overrides["refs/remotes/origin/"+branch] = w.commit.SHA
 	}
 	known := w.pushed.tags
-	if w.commit.Bundle == "" {
-		var err error
-		if known, err = w.mirror.clonedRefs(ctx); err != nil {
-			return "", err
-		}
+	var err error
+	switch {
+	case w.mirror.parent != nil:
+		known, err = w.mirror.visibleTags(ctx, visible)
+	case w.commit.Bundle == "":
+		known, err = w.mirror.clonedRefs(ctx)
+	}
+	if err != nil {
+		return "", err
 	}
 	if w.clone.Depth > 0 {
 		known = slices.DeleteFunc(slices.Clone(known), func(r ref) bool {
@@ -222,24 +226,4 @@ func (w *workspace) shallow(ctx context.Context) (boundary []string, visible map
 		level = next
 	}
 	return boundary, visible, nil
-}
-
-// parents returns the parents of a commit.
-func (m *mirror) parents(ctx context.Context, sha string) (parents []string, err error) {
-	kind, data, err := m.contents(ctx, sha)
-	if err != nil {
-		return nil, fmt.Errorf("read commit %s: %w", shortSHA(sha), err)
-	}
-	if kind != "commit" {
-		return nil, fmt.Errorf("%s is a %s, not a commit: %w", shortSHA(sha), kind, ErrCorrupt)
-	}
-	for line := range bytes.Lines(data) {
-		if len(line) == 1 { // the message follows
-			break
-		}
-		if p, found := bytes.CutPrefix(bytes.TrimSuffix(line, []byte("\n")), []byte("parent ")); found {
-			parents = append(parents, string(p))
-		}
-	}
-	return parents, nil
 }

@@ -1,0 +1,238 @@
+package checkout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// Until a mirror has been cloned, callers that need little history use its shallow store: a second repository with
+// objects but no refs. A commit in it has its whole tree, and may lack its parents. The store has its own write lock,
+// so a plan does not wait while a job clones the mirror. It is inside the mirror's object directory, so containers can
+// read it, and it is evicted with the mirror.
+
+const (
+	shallowDir = "shallow" // in the mirror's object directory
+	// recentFile lists the commits that were last fetched into a shallow store, newest first. A fetch omits their objects.
+	recentFile = "narwhal-recent"
+	maxRecent  = 4
+)
+
+// Scope tells the methods of Mirrors how much to fetch, and where else to get it. With the zero Scope, they fetch the
+// full history from the remote.
+type Scope struct {
+	// Depth is the number of commits that the caller will check out or read, as in clone.depth. Methods that compare
+	// commits fetch more if they need it.
+	Depth int
+	// Peers lists nodes that may have the repository, best first.
+	Peers []fsm.NodeID
+}
+
+type scopeKey struct{}
+
+// WithScope returns a context with which the methods of Mirrors apply a scope.
+func WithScope(ctx context.Context, scope Scope) context.Context {
+	return context.WithValue(ctx, scopeKey{}, scope)
+}
+
+func scopeOf(ctx context.Context) Scope {
+	scope, _ := ctx.Value(scopeKey{}).(Scope)
+	return scope
+}
+
+// cloned reports whether the mirror has received its first objects and refs.
+func (m *mirror) cloned() bool { return !m.cloning.Load() && len(m.packs()) > 0 }
+
+// packs returns the paths of the mirror's packs, without their extensions.
+func (m *mirror) packs() (paths []string) {
+	dir := filepath.Join(m.objects(), "pack")
+	entries, _ := os.ReadDir(dir) // a missing mirror has no packs
+	for _, e := range entries {
+		if name, ok := strings.CutSuffix(e.Name(), ".idx"); ok && strings.HasPrefix(name, "pack-") {
+			paths = append(paths, filepath.Join(dir, name))
+		}
+	}
+	return paths
+}
+
+// usesShallow reports whether the caller's fetches go to the shallow store.
+func (m *mirror) usesShallow(ctx context.Context) bool {
+	return scopeOf(ctx).Depth > 0 && m.shallow != nil && m.remote.url != "" && !m.cloned()
+}
+
+// storeWith returns the shallow store if only it has the commit, and otherwise m.
+func (m *mirror) storeWith(ctx context.Context, sha string) *mirror {
+	if m.shallow == nil || len(m.shallow.packs()) == 0 {
+		return m
+	}
+	if len(m.packs()) > 0 {
+		if ok, _ := m.has(ctx, sha); ok {
+			return m
+		}
+	}
+	if ok, _ := m.shallow.has(ctx, sha); ok {
+		return m.shallow
+	}
+	return m
+}
+
+// workspaceStore returns the store for a workspace with the given clone.depth.
+func (m *mirror) workspaceStore(ctx context.Context, c fsm.Commit, depth int) *mirror {
+	if depth <= 0 {
+		return m
+	}
+	return m.storeWith(ctx, c.SHA)
+}
+
+// ensureInScope fetches the commit with at least the history that the context's scope asks for.
+func (m *mirror) ensureInScope(ctx context.Context, c fsm.Commit) error {
+	if m.usesShallow(ctx) {
+		if err := m.shallow.ensureDepth(ctx, scopeOf(ctx).Depth, c.SHA); !cloneMayHelp(ctx, err) {
+			return err
+		}
+	}
+	return m.ensureOrRepair(ctx, c)
+}
+
+// cloneMayHelp reports whether a full fetch can succeed after a shallow one has failed with err. Some servers send no
+// shallow history, or only the commits that refs point to. The shallow store may also be corrupt.
+func cloneMayHelp(ctx context.Context, err error) bool {
+	if err == nil || ctx.Err() != nil || errors.Is(err, ErrAuth) || errors.Is(err, ErrForbidden) {
+		return false
+	}
+	gitErr, ok := errors.AsType[*gitError](err)
+	return !errors.Is(err, ErrTransport) || ok && containsAny(gitErr.stderr, "shallow", "--depth")
+}
+
+// ensureDepth fetches commits into the shallow store m, each with depth commits of history.
+func (m *mirror) ensureDepth(ctx context.Context, depth int, shas ...string) error {
+	if missing, err := m.lackingDepth(ctx, depth, shas); len(missing) == 0 || err != nil {
+		return err
+	}
+	if err := m.lock(ctx); err != nil {
+		return err
+	}
+	defer m.unlock()
+	if err := m.initialize(); err != nil {
+		return err
+	}
+	missing, err := m.lackingDepth(ctx, depth, shas)
+	if len(missing) == 0 || err != nil {
+		return err
+	}
+	if m.copyShallow(ctx, depth, missing) {
+		missing, err = m.lackingDepth(ctx, depth, missing)
+	}
+	if len(missing) > 0 && err == nil {
+		if build := m.fresh.request(0); build != 0 { // the build will need the refs, so list them meanwhile
+			var lister sync.WaitGroup
+			defer lister.Wait()
+			lister.Go(func() { _ = m.refreshListing(ctx, build) }) // Refresh returns the error
+		}
+		if err = m.fetchDepth(ctx, depth, missing, m.recent()); err == nil {
+			missing, err = m.lackingDepth(ctx, depth, missing)
+		}
+	}
+	if err == nil && len(missing) > 0 {
+		err = fmt.Errorf("the history of %s: %w", shortSHA(missing[0]), ErrNotFound)
+	}
+	if err != nil {
+		return fmt.Errorf("fetch %s: %w", m.Repo, err)
+	}
+	return m.addRecent(shas)
+}
+
+// lackingDepth returns the commits that are missing, or that have less history than depth.
+func (m *mirror) lackingDepth(ctx context.Context, depth int, shas []string) (missing []string, err error) {
+	for _, sha := range shas {
+		complete, err := commitGraph{}.load(ctx, m, sha, depth)
+		if err != nil {
+			return nil, err
+		}
+		if !complete {
+			missing = append(missing, sha)
+		}
+	}
+	return missing, nil
+}
+
+// fetchDepth runs a shallow git fetch for object IDs. It omits the objects of the commits in haves. The caller holds the
+// write lock.
+func (m *mirror) fetchDepth(ctx context.Context, depth int, oids, haves []string) error {
+	options, known := []string{"--depth=" + strconv.Itoa(depth)}, commitGraph{}
+	for _, sha := range haves {
+		if _, err := known.load(ctx, m, sha, depth); err != nil {
+			return err
+		}
+		if known.has(sha) {
+			options = append(options, "--negotiation-tip="+sha)
+		}
+	}
+	// Git would add to this file with each fetch, and send all of it to the server.
+	if err := writeShallowFile(m.dir, known.boundary()); err != nil {
+		return err
+	}
+	m.repackIfNeeded(ctx)
+	return m.fetch(ctx, options, oids...)
+}
+
+// writeShallowFile tells git which commits of a repository have no parents there.
+func writeShallowFile(gitDir string, boundary []string) error {
+	path := filepath.Join(gitDir, "shallow")
+	if len(boundary) == 0 { // even an empty file marks the repository as shallow
+		return os.RemoveAll(path)
+	}
+	return replaceFile(path, strings.Join(boundary, "\n")+"\n")
+}
+
+// replaceFile replaces a file as git does. After a crash, clearLeftovers removes the temporary file.
+func replaceFile(path, text string) error {
+	if err := os.WriteFile(path+".lock", []byte(text), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(path+".lock", path)
+}
+
+func (m *mirror) recent() []string {
+	data, _ := os.ReadFile(filepath.Join(m.dir, recentFile)) // without it, the next fetch is larger
+	return slices.DeleteFunc(strings.Fields(string(data)), func(sha string) bool { return checkSHA(sha) != nil })
+}
+
+// addRecent updates recentFile. The caller holds the write lock.
+func (m *mirror) addRecent(shas []string) error {
+	older := slices.DeleteFunc(m.recent(), func(sha string) bool { return slices.Contains(shas, sha) })
+	all := slices.Concat(shas, older)
+	return replaceFile(filepath.Join(m.dir, recentFile), strings.Join(all[:min(len(all), maxRecent)], "\n")+"\n")
+}
+
+// visibleTags returns the remote's tags that point to the given commits. It fetches the annotated ones into the shallow
+// store m.
+func (m *mirror) visibleTags(ctx context.Context, visible map[string]bool) ([]ref, error) {
+	tags := slices.DeleteFunc(slices.Clone(m.listing.get()), func(r ref) bool {
+		return !visible[r.target] || !strings.HasPrefix(r.name, "refs/tags/")
+	})
+	missing, err := m.missingObjects(ctx, objectIDs(tags))
+	if len(missing) == 0 || err != nil {
+		return tags, err
+	}
+	if err := m.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer m.unlock()
+	if missing, err = m.missingObjects(ctx, missing); len(missing) == 0 || err != nil {
+		return tags, err
+	}
+	var targets []string
+	for _, tag := range tags {
+		targets = append(targets, tag.target)
+	}
+	return tags, m.fetchDepth(ctx, 1, missing, targets)
+}

@@ -273,6 +273,8 @@ type Deps struct {
 	Leaver Leaver
 	// Handoff, if not nil, serves the routes under HandoffPath.
 	Handoff http.Handler
+	// Git, if not nil, serves the routes under GitPath.
+	Git http.Handler
 }
 
 func (d Deps) validate() error {

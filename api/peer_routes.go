@@ -27,6 +27,9 @@ func BundlePath(digest string) string { return nodePrefix + "/bundles/" + digest
 // ACMEPath is the peer route of the ACME client's shared storage on the leader, by POST.
 const ACMEPath = nodePrefix + "/acme"
 
+// GitPath is the path prefix of the peer routes that send git objects, by POST. Deps.Git serves them.
+const GitPath = nodePrefix + "/git/"
+
 // IndexPath is the peer route that returns the node's state index, in HeaderIndex.
 const IndexPath = nodePrefix + "/index"
 

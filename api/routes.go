@@ -145,6 +145,9 @@ func (s *Server) addClusterRoutes() {
 	if deps.Handoff != nil {
 		s.reg.peer.Handle(HandoffPath, deps.Handoff)
 	}
+	if deps.Git != nil {
+		s.reg.peer.Handle("POST "+GitPath, deps.Git)
+	}
 	if deps.ACME != nil {
 		s.reg.peer.Handle("POST "+ACMEPath, deps.ACME)
 	}

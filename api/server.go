@@ -137,7 +137,7 @@ func (s *Server) Run(ctx context.Context, public, nodes net.Listener) error {
 func (s *Server) serve(ctx context.Context, ln net.Listener, handler http.Handler) error {
 	srv := &http.Server{
 		Handler: handler, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog: slog.NewLogLogger(s.responder.log.Handler(), slog.LevelDebug),
+		ErrorLog: slog.NewLogLogger(s.responder.log.Handler(), slog.LevelDebug), ConnContext: withPeerID,
 	}
 	streams, endStreams := context.WithCancel(context.WithoutCancel(ctx))
 	defer endStreams()

@@ -131,6 +131,8 @@ type Work struct {
 	Build BuildInfo `json:"build,omitzero"`
 	// Access holds the repository's encrypted credentials for Commit.CloneURL, if it has any.
 	Access *fsm.CloneAccess `json:"access,omitempty"`
+	// GitPeers lists other nodes that probably have a mirror of the repository, best first.
+	GitPeers []fsm.NodeID `json:"git_peers,omitempty"`
 	// Includes lists the repositories whose files the pipeline may include, for a plan job.
 	Includes []IncludeRepo `json:"includes,omitempty"`
 	// Merge is the build's merge commit, for a job with clone.merge and for a follow-up plan job.

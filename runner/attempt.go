@@ -68,6 +68,9 @@ func (r *Runner) withAccess(ctx context.Context, a *attempt) context.Context {
 	if r.cfg.WithPolicy != nil {
 		ctx = r.cfg.WithPolicy(ctx, a.work.Protocols, a.work.CABundle)
 	}
+	if r.cfg.WithScope != nil {
+		ctx = r.cfg.WithScope(ctx, fetchDepth(&a.work), a.work.GitPeers)
+	}
 	if r.cfg.WithAccess == nil {
 		return ctx
 	}

@@ -2,8 +2,11 @@ package runner
 
 import (
 	"context"
+	"slices"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // Refresher is a Checkout that can also update the mirror's branches and tags for a build.
@@ -32,4 +35,28 @@ func (r *Runner) fetch(a *attempt, sysLog *systemLog) error {
 		sysLog.logf("warning: branches and tags may be out of date: %v", err)
 	}
 	return a.prepCtx.Err()
+}
+
+// fetchDepth returns the number of commits that an attempt reads, or 0 for the full history.
+func fetchDepth(w *link.Work) int {
+	if w.Spec == nil { // a plan job
+		return 1
+	}
+	return w.Spec.Clone.Depth
+}
+
+// prefetcher is a Checkout that can clone a repository in the background.
+type prefetcher interface {
+	// Prefetch starts a clone, unless this node or a peer has one. The nodes of the build's jobs then share it.
+	Prefetch(ctx context.Context, c fsm.Commit)
+}
+
+// prefetch starts to fetch the full history if a planned job will need it.
+func (r *Runner) prefetch(a *attempt, p pipeline.Pipeline) {
+	git, ok := r.cfg.Checkout.(prefetcher)
+	if ok && slices.ContainsFunc(p.Jobs, func(j pipeline.Job) bool {
+		return j.Skip == "" && j.Trigger == nil && j.Deferred == nil && !j.Clone.Skip && j.Clone.Depth == 0
+	}) {
+		git.Prefetch(a.prepCtx, a.work.Commit)
+	}
 }

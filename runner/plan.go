@@ -78,6 +78,7 @@ func (r *Runner) planCommit(a *attempt, sysLog *systemLog) fsm.Outcome {
 		return erroredOutcome(err, fsm.CauseCheckout)
 	}
 	o.Merge = merge
+	r.prefetch(a, p)
 	sysLog.logf("%s: %d jobs", name, len(p.Jobs))
 	return o
 }

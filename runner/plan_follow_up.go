@@ -27,6 +27,7 @@ func (r *Runner) planFollowUp(a *attempt, sysLog *systemLog) fsm.Outcome {
 	if err != nil {
 		return erroredOutcome(err, fsm.CauseConfig)
 	}
+	r.prefetch(a, p)
 	if len(p.Jobs) == 0 {
 		o.Message = "no jobs to add"
 	}

@@ -174,6 +174,8 @@ func choose(nodes []*candidate, j *fsm.Job) *candidate {
 	var best *candidate
 	var bestScore float64
 	var images []string // computed only once a node has room
+	var holder fsm.NodeID
+	var holderBonus float64
 	for _, c := range nodes {
 		if !c.accepts(j) {
 			continue
@@ -181,7 +183,14 @@ func choose(nodes []*candidate, j *fsm.Job) *candidate {
 		if images == nil && j.Spec != nil {
 			images = normalizedImages(j.Spec)
 		}
-		if score := c.score(j, images); best == nil || score < bestScore {
+		if best == nil {
+			holder, holderBonus = commitHolder(c.sel.state, j)
+		}
+		score := c.score(j, images)
+		if c.node.ID == holder {
+			score -= holderBonus
+		}
+		if best == nil || score < bestScore {
 			best, bestScore = c, score
 		}
 	}

@@ -262,6 +262,7 @@ func (s *session) send(ctx context.Context) error {
 	for {
 		state, newer := s.d.cfg.States.Watch()
 		next, more := tracker.Next(state)
+		s.term.addGitPeers(state, s.node.ID, next)
 		d := &link.Down{Desired: next}
 		s.gather(d)
 		if d.Desired != nil || d.Beat != 0 || len(d.Acks) > 0 || d.Reserved {

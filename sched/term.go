@@ -23,7 +23,8 @@ type term struct {
 	evictions *Evictions
 	sessions  map[fsm.NodeID]*session // the newest session of each node
 	load      map[fsm.NodeID]link.Load
-	changed   chan struct{} // closed and replaced when Plan's result may change
+	gitUsers  map[string][]fsm.NodeID // by repository; see addGitPeers
+	changed   chan struct{}           // closed and replaced when Plan's result may change
 	closed    bool
 }
 
@@ -32,6 +33,7 @@ func newTerm(l *Leases, now time.Time) *term {
 		done: make(chan struct{}), leases: l, pause: NewPauseDetector(now), calendar: NewCalendar(),
 		timeouts: NewTimeoutTracker(), evictions: NewEvictions(), changed: make(chan struct{}),
 		sessions: make(map[fsm.NodeID]*session), load: make(map[fsm.NodeID]link.Load),
+		gitUsers: make(map[string][]fsm.NodeID),
 	}
 }
 

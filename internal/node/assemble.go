@@ -186,7 +186,7 @@ func (n *node) openWorker() error {
 	}
 	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
 		Leader: stream, Secrets: n.secrets, Caches: n.peers.Caches(), CleanupTimeout: workerCleanupTimeout,
-		Results: n.peers,
+		Results: n.peers, GitPeers: n.peers,
 		Bundles: stores.Bundles, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
 		Evictable: map[string]worker.FileStore{
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
@@ -235,6 +235,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		deps.ReadCommit = n.readCommit
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
+	deps.Git = n.gitHandler()
 	deps.Backups = backupEncrypter{n}
 	deps.Doctor = n.newDoctor()
 	deps.ACME = n.acmeLeader()

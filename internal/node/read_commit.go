@@ -8,6 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -19,7 +20,7 @@ func (n *node) readCommit(ctx context.Context, request api.CommitRequest) (info 
 		return api.CommitInfo{FileError: err.Error()}
 	}
 	ctx = n.worker.WithAccess(ctx, c, request.Access)
-	err = n.worker.Mirrors.Ensure(ctx, c)
+	err = n.worker.Mirrors.Ensure(worker.WithoutHistory(ctx), c)
 	if err == nil {
 		info.Message, info.Author, err = n.worker.Mirrors.Describe(ctx, c)
 	}

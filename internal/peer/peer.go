@@ -89,9 +89,15 @@ func post(ctx context.Context, t *http.Transport, node fsm.NodeID, path string, 
 
 // get returns the body of a node's resource. Reading it fails if the transfer stalls. The noun is used in errors.
 func (c *Client) get(ctx context.Context, node fsm.NodeID, path, noun string) (io.ReadCloser, error) {
+	return c.download(ctx, node, http.MethodGet, path, nil, noun)
+}
+
+// download is get with any method and a request body.
+func (c *Client) download(ctx context.Context, node fsm.NodeID, method, path string, body io.Reader,
+	noun string) (io.ReadCloser, error) {
 	watchdog := newWatchdog(ctx, c.stallTimeout)
 	watchdog.pause() // the transport has its own timeout for the response header
-	req, err := http.NewRequestWithContext(watchdog.ctx, http.MethodGet, nodeURL(node, path), nil)
+	req, err := http.NewRequestWithContext(watchdog.ctx, method, nodeURL(node, path), body)
 	if err != nil {
 		watchdog.stop()
 		return nil, err

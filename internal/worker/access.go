@@ -58,3 +58,11 @@ func (l forgeLogin) Login(ctx context.Context) (string, error) {
 func WithPolicy(ctx context.Context, protocols []string, caBundle string) context.Context {
 	return checkout.WithPolicy(ctx, checkout.Policy{Protocols: protocols, CABundle: caBundle})
 }
+
+// withScope implements runner.Config.WithScope.
+func withScope(ctx context.Context, depth int, peers []fsm.NodeID) context.Context {
+	return checkout.WithScope(ctx, checkout.Scope{Depth: depth, Peers: peers})
+}
+
+// WithoutHistory returns a context with which Worker.Mirrors fetches only a commit's files, unless it has a full mirror.
+func WithoutHistory(ctx context.Context) context.Context { return withScope(ctx, 1, nil) }

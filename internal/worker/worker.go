@@ -41,6 +41,7 @@ type Deps struct {
 
 	// The remaining fields are optional.
 
+	GitPeers      checkout.PeerTransport
 	LogReplicator runner.LogReplicator
 	Results       runner.Results
 	Evictable     map[string]FileStore // the stores that may be shrunk when the disk fills up, by name
@@ -79,7 +80,7 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 	}
 	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open}
 	w.forges = forge.NewPool(func(name string, sealed []byte) (string, error) { return w.unseal("", name, sealed) })
-	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps.Bundles, log); err != nil {
+	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps, log); err != nil {
 		return nil, err
 	}
 	exec, err := newExecutor(cfg, node, capacity, deps.DockerTracer, log)
@@ -95,9 +96,10 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 	return w, nil
 }
 
-func openMirrors(git GitConfig, dir string, bundles checkout.BundleSource, log *slog.Logger) (*checkout.Mirrors, error) {
+func openMirrors(git GitConfig, dir string, deps Deps, log *slog.Logger) (*checkout.Mirrors, error) {
 	cfg := checkout.Config{
-		Dir: dir, Protocols: git.Protocols, SubmoduleHosts: git.SubmoduleHosts, Bundles: bundles, Home: git.Home, Env: git.Env,
+		Dir: dir, Protocols: git.Protocols, SubmoduleHosts: git.SubmoduleHosts, Home: git.Home, Env: git.Env,
+		Bundles: deps.Bundles, Peers: deps.GitPeers,
 	}
 	if git.CredentialsFile != "" {
 		credentials, err := openGitCredentials(git.CredentialsFile, log)
@@ -119,6 +121,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 		},
 		Checkout: w.Mirrors, Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess, WithPolicy: WithPolicy,
+		WithScope: withScope,
 
 		// The leader's timeouts replace Beat and Lease, unless it is of an earlier release.
 		Beat: min(link.DefaultBeat, node.SuspectAfter/3), Lease: node.LostAfter * 4 / 5, FenceGrace: node.LostAfter / 10,

@@ -173,6 +173,9 @@ func (c cgroups) remove(group string) error {
 }
 
 func removeGroup(dir string) error {
+	if syscall.Rmdir(dir) == nil { // the usual case: it has no processes and no child groups
+		return nil
+	}
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -201,15 +204,23 @@ func removeGroup(dir string) error {
 }
 
 func killGroup(dir string) {
+	for _, pid := range groupMembers(dir) {
+		_ = syscall.Kill(pid, syscall.SIGKILL)
+	}
+}
+
+// groupMembers returns the PIDs in a cgroup, except those of init and this process.
+func groupMembers(dir string) (pids []int) {
 	data, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
 	if err != nil {
-		return
+		return nil
 	}
 	for text := range strings.FieldsSeq(string(data)) {
 		if pid, err := strconv.Atoi(text); err == nil && pid > 1 && pid != os.Getpid() {
-			_ = syscall.Kill(pid, syscall.SIGKILL)
+			pids = append(pids, pid)
 		}
 	}
+	return pids
 }
 
 // sweep removes the cgroups under parent for which keep returns false. It also removes parent if that leaves it

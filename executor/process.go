@@ -183,6 +183,7 @@ func (p *Process) supervise(ctx context.Context, t Task, r *processRun) (fsm.Out
 		setCgroupPrelude(&spec, p.cgroups.dirs(group))
 		spec.MemoryLimit, spec.MemoryBytes = formatBytes(memoryLimit(t)), memoryLimit(t)
 		spec.Memory = func() (int64, int) { return p.cgroups.usage(group) }
+		spec.Members = func() []int { return groupMembers(filepath.Join(p.cgroups.roots["memory"], group)) }
 	}
 	o, err := supervise.Run(ctx, spec, t.log(), t.journal())
 	peak, _ := p.cgroups.usage(group)

@@ -137,6 +137,20 @@ func TestCgroupCatchesDetachedProcess(t *testing.T) {
 	})
 }
 
+// TestCgroupMembersAreKilledBeforeTheEnd checks that the supervisor finds a detached process through the cgroup. The
+// process holds the output pipe, so the supervisor reports it.
+func TestCgroupMembersAreKilledBeforeTheEnd(t *testing.T) {
+	t.Parallel()
+	h := newProcess(t)
+	requireCgroups(t, h)
+	task := h.task(t, "env -i setsid sh -c 'echo > up; exec sleep 600' & until [ -s up ]; do :; done")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	log, err := os.ReadFile(filepath.Join(task.Dir, supervise.LogFile))
+	if err != nil || !strings.Contains(string(log), "processes that the steps left behind") {
+		t.Errorf("log = %q, %v", log, err)
+	}
+}
+
 func TestProcessForkBombIsContained(t *testing.T) {
 	t.Parallel()
 	h := newProcess(t, func(c *executor.ProcessConfig) { c.Pids = 64 })

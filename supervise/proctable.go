@@ -25,18 +25,24 @@ func Processes() ([]Proc, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
-	self := os.Getpid()
-	var procs []Proc
+	var pids []int
 	for _, name := range names {
-		pid, err := strconv.Atoi(name)
-		if err != nil || pid == self {
-			continue
+		if pid, err := strconv.Atoi(name); err == nil {
+			pids = append(pids, pid)
 		}
-		if p, ok := readProc(pid); ok && p.Session != 0 && !p.zombie {
+	}
+	return readProcs(pids), nil
+}
+
+// readProcs returns the processes with the given PIDs, except kernel threads, zombies and this process.
+func readProcs(pids []int) (procs []Proc) {
+	self := os.Getpid()
+	for _, pid := range pids {
+		if p, ok := readProc(pid); ok && pid != self && p.Session != 0 && !p.zombie {
 			procs = append(procs, p)
 		}
 	}
-	return procs, nil
+	return procs
 }
 
 func readNames(dir string) ([]string, error) {
@@ -84,10 +90,13 @@ func (p Proc) Kill() {
 
 // KillAll kills every process that match selects. It rescans to catch processes that fork in the meantime, and
 // returns the number killed.
-func KillAll(match func(Proc) bool) (killed int, err error) {
+func KillAll(match func(Proc) bool) (killed int, err error) { return killListed(Processes, match) }
+
+// killListed is like KillAll, for the processes that list returns.
+func killListed(list func() ([]Proc, error), match func(Proc) bool) (killed int, err error) {
 	seen := make(map[Proc]bool)
 	for range 10 {
-		procs, err := Processes()
+		procs, err := list()
 		if err != nil {
 			return killed, err
 		}

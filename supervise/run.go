@@ -25,6 +25,7 @@ type run struct {
 	host    *execHost
 	stopper *stopper
 	since   time.Time
+	pids    pidCounter // read before the first step, if killLeftovers needs it
 
 	hasSecrets bool // the job may have secrets
 
@@ -107,6 +108,9 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 	r := &run{
 		task: task, log: log, journal: journal, mask: mask.New(values), since: time.Now().UTC(),
 		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
+	}
+	if len(task.Marks) > 0 && task.Members == nil {
+		r.pids = readPIDCounter()
 	}
 	r.values = newJobValues(r)
 	r.hasSecrets = len(values) > 0 || slices.ContainsFunc(task.Steps, func(s Step) bool {
@@ -194,9 +198,8 @@ func (r *run) cleanUp(ctx context.Context) {
 	r.host.killSessions()
 	closed := r.drain(drainTimeout)
 	if len(r.task.Marks) > 0 && !r.host.inContainer() {
-		// Search by environment even if all pipes are closed: a process may have left its session and redirected its
-		// output.
-		n, err := KillAll(MatchEnv(r.task.Marks))
+		// Search even if all pipes are closed: a process may have left its session and redirected its output.
+		n, err := r.killLeftovers()
 		if !closed && (err != nil || n > 0) {
 			r.log.Printf("killed %d processes that the steps left behind", n)
 		}
@@ -208,6 +211,15 @@ func (r *run) cleanUp(ctx context.Context) {
 		o.close()
 	}
 	r.openOutputs = nil
+}
+
+// killLeftovers kills the job's remaining processes on the host, and returns their number.
+func (r *run) killLeftovers() (int, error) {
+	if r.task.Members == nil {
+		return killListed(r.pids.newProcesses, MatchEnv(r.task.Marks))
+	}
+	members := func() ([]Proc, error) { return readProcs(r.task.Members()), nil }
+	return killListed(members, func(Proc) bool { return true })
 }
 
 // drain reads the open outputs for at most timeout. It reports whether all writers have closed them.

@@ -62,6 +62,8 @@ type Task struct {
 	// Memory returns the job's peak memory use in bytes and its number of OOM kills. If it is nil, they are read
 	// from the container's own cgroup.
 	Memory func() (peak int64, kills int) `json:"-"`
+	// Members returns the PIDs in the job's cgroup, if it has one. It replaces the search for processes by Marks.
+	Members func() []int `json:"-"`
 	// DiskLimit is the workspace's size limit as text for messages. The job is stopped if Dir exceeds it.
 	DiskLimit string `json:"disk_limit,omitempty"`
 	DiskBytes int64  `json:"disk_bytes,omitempty"` // DiskLimit in bytes; 0 means no limit

@@ -103,8 +103,9 @@ var mayImport = map[string]string{
 	"internal/importer/source": "internal/importer/draft internal/textfile",
 
 	// Jobs
-	"sched":  "fsm internal/backoff internal/settings link pipeline",
-	"runner": "archive executor fsm internal/atomicfile internal/backoff internal/reuse joblog junit link pipeline",
+	"sched": "fsm internal/backoff internal/cachekey internal/settings link pipeline",
+	"runner": `archive executor fsm internal/atomicfile internal/backoff internal/cachekey internal/reuse joblog junit
+		link pipeline`,
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
 		internal/dockerproxy internal/imagebuild pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
@@ -146,6 +147,7 @@ var mayImport = map[string]string{
 	// Small libraries
 	"internal/atomicfile":   "",
 	"internal/backoff":      "",
+	"internal/cachekey":     "",
 	"internal/cabundle":     "",
 	"internal/errmark":      "",
 	"internal/ratelimit":    "",

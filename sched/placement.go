@@ -35,12 +35,13 @@ const (
 	// starveAfter is how long a job that fits an idle node waits before a node is reserved for it. Until then,
 	// smaller jobs can overtake it.
 	starveAfter = 30 * time.Second
-	// These weights adjust a node's load, which is between 0 and 1. Having the repository's mirror and having all
-	// images are each worth a quarter of a node. A node on which the job had an infrastructure failure is chosen
-	// only as a last resort.
+	// These weights adjust a node's load, which is between 0 and 1. Having the repository's mirror, having all images
+	// and having all caches are each worth a quarter of a node. A node on which the job had an infrastructure failure is
+	// chosen only as a last resort.
 	repoBonus         = 0.25
 	imageBonus        = 0.25
-	failedHerePenalty = 0.9
+	cacheBonus        = 0.25
+	failedHerePenalty = 1.15
 )
 
 // Plan places all queued jobs that fit on the nodes of fleet, in placementOrder. It returns the assignments to
@@ -176,6 +177,7 @@ func choose(nodes []*candidate, j *fsm.Job) *candidate {
 	var images []string // computed only once a node has room
 	var holder fsm.NodeID
 	var holderBonus float64
+	caches := jobCaches{job: j}
 	for _, c := range nodes {
 		if !c.accepts(j) {
 			continue
@@ -186,7 +188,7 @@ func choose(nodes []*candidate, j *fsm.Job) *candidate {
 		if best == nil {
 			holder, holderBonus = commitHolder(c.sel.state, j)
 		}
-		score := c.score(j, images)
+		score := c.score(j, images) - cacheBonus*caches.share(c.sel.state, c.node)
 		if c.node.ID == holder {
 			score -= holderBonus
 		}

@@ -17,6 +17,8 @@ type CacheRequest struct {
 	Save *fsm.SaveCache `json:"save,omitempty"`
 	Use  *fsm.UseCache  `json:"use,omitempty"`
 	Drop *fsm.DropCache `json:"drop,omitempty"`
+	// Holders records the second copy of a cache. A leader of an earlier release rejects it.
+	Holders *fsm.SetBlobHolders `json:"holders,omitempty"`
 }
 
 // FindCache looks for Key in each scope in order, and then for the newest key that starts with one of the Restore
@@ -38,7 +40,10 @@ func (h *peerHandler) serveCaches(w http.ResponseWriter, r *http.Request) {
 		findOnLeader(h, w, func(s *fsm.State) (fsm.CacheEntry, bool) { return s.Cache(f.Repo, f.Scopes, f.Key, f.Restore) })
 		return
 	}
-	c := fsm.Command{SaveCache: req.Save, UseCache: req.Use, DropCache: req.Drop}
+	if req.Holders != nil {
+		req.Holders.Ref.Kind = fsm.BlobCache // this route changes no other blobs
+	}
+	c := fsm.Command{SaveCache: req.Save, UseCache: req.Use, DropCache: req.Drop, RehomeBlob: req.Holders}
 	if _, err := h.proposer.Propose(r.Context(), c); err != nil {
 		h.writeError(w, err)
 		return

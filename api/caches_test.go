@@ -36,6 +36,14 @@ func TestPeerCacheRoute(t *testing.T) {
 	if status, text := post("a", find); status != 200 || !strings.Contains(text, `"k-1"`) {
 		t.Errorf("find after save: status %d %s", status, text)
 	}
+	holders := `{"holders":{"ref":{"repo":"acme/api","scope":"repo","key":"k-1"},"digest":"` +
+		strings.Repeat("ab", 32) + `","holders":["a","b"]}}`
+	if status, text := post("a", holders); status != 204 {
+		t.Errorf("holders: status %d %s", status, text)
+	}
+	if _, text := post("a", find); !strings.Contains(strings.Join(strings.Fields(text), ""), `["a","b"]`) {
+		t.Errorf("find after holders: %s", text)
+	}
 	if status, _ := post("b", find); status != 503 {
 		t.Errorf("find on a follower: status %d", status)
 	}

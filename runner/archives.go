@@ -70,6 +70,7 @@ type archiveTransfer struct {
 	// hardLink allows blobs to be hard-linked into the attempt directory instead of copied. It is safe only if the
 	// job cannot write to its inputs.
 	hardLink bool
+	uploads  chan fsm.CacheEntry // saved caches that have no second copy yet
 }
 
 // logFunc writes a system line to the job log.

@@ -110,7 +110,8 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	fx := &archiveFixture{t: t, blobStore: &fakeBlobs{dir: t.TempDir()}, index: &fakeCaches{},
 		now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
 	fx.archiveTransfer = &archiveTransfer{node: "here", blobs: fx.blobStore, caches: fx.index,
-		log: slog.New(slog.DiscardHandler), now: func() time.Time { return fx.now }, hardLink: true}
+		log: slog.New(slog.DiscardHandler), now: func() time.Time { return fx.now }, hardLink: true,
+		uploads: make(chan fsm.CacheEntry, maxQueuedUploads)}
 	return fx
 }
 
@@ -206,7 +207,7 @@ func TestCacheSaveAndRestore(t *testing.T) {
 		t.Fatalf("cache index = %+v, want one entry", fx.index.entries)
 	}
 	e := fx.index.entries[0]
-	if e.Scope != "pull/1" || e.Repo != "acme/api" || !slices.Equal(e.Blob.Holders, []fsm.NodeID{"here", "second"}) ||
+	if e.Scope != "pull/1" || e.Repo != "acme/api" || !slices.Equal(e.Blob.Holders, []fsm.NodeID{"here"}) ||
 		e.Blob.Size == 0 || !e.SavedAt.Equal(fx.now) {
 		t.Errorf("saved %+v", e)
 	}
@@ -286,11 +287,8 @@ func TestCacheErrorsDoNotFailTheJob(t *testing.T) {
 	if fx.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(fx.index.entries) > 0 || !fx.logContains("the archive is lost") {
 		t.Errorf("lost blob: index = %+v, log = %q", fx.index.entries, fx.logLines)
 	}
-	fx.blobStore.err, fx.blobStore.copyFails = nil, true
+	fx.blobStore.err = nil
 	fx.run(gomod(""), "one", passedOutcome)
-	if len(fx.index.entries) != 1 || len(fx.index.entries[0].Blob.Holders) != 1 || !fx.logContains("on this node only") {
-		t.Errorf("without a second node: %+v", fx.index.entries)
-	}
 	fx.limits.Cache = 10
 	if fx.run(gomod(""), "large", passedOutcome); len(fx.index.entries) != 1 || !fx.logContains("the limit is 10") {
 		t.Errorf("over the limit: %+v, %q", fx.index.entries, fx.logLines)

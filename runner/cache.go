@@ -2,18 +2,16 @@ package runner
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/cachekey"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -77,13 +75,9 @@ func expandKeys(ctx context.Context, c pipeline.Cache, sums *checksums) (key str
 	return key, restore, nil
 }
 
-// indexKey returns key as it is stored in the cache index: prefixed with a hash of the OS, the architecture and the
-// cached paths. Without the prefix, a job whose cache paths have changed would find an old archive that it is not
-// allowed to unpack, and would never save a new one.
+// indexKey returns key as it is stored in the cache index.
 func indexKey(c pipeline.Cache, key string) string {
-	identity := strings.Join(slices.Concat([]string{runtime.GOOS, runtime.GOARCH}, c.Paths), "\x00")
-	sum := sha256.Sum256([]byte(identity))
-	return hex.EncodeToString(sum[:4]) + "/" + key
+	return cachekey.Files(runtime.GOOS, runtime.GOARCH, c.Paths, key)
 }
 
 // fetchCache fetches one cache. exact reports whether the primary key matched, in which case the cache need not be
@@ -96,7 +90,7 @@ func (at *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c p
 		return false, nil
 	}
 	if err == nil {
-		err = at.stageBlob(ctx, t, e.Blob, pending.File)
+		err = at.stageCache(ctx, t, e, pending.File, logf)
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -136,7 +130,7 @@ func (at *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, l
 		return
 	}
 	for _, c := range save {
-		err := at.collectCache(ctx, t, c, logf)
+		err := at.collectCache(ctx, t, c)
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -146,13 +140,15 @@ func (at *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, l
 	}
 }
 
-func (at *archiveTransfer) collectCache(ctx context.Context, t executor.Task, c pendingCache, logf logFunc) error {
+// collectCache stores a cache on this node, adds it to the index and queues its upload.
+func (at *archiveTransfer) collectCache(ctx context.Context, t executor.Task, c pendingCache) error {
 	limit := at.limits.withDefaults().Cache
 	f, err := openOutput(t, c.File, limit)
 	if err != nil {
 		return err
 	}
-	b, err := at.store(ctx, f, limit, logf)
+	b := fsm.Blob{Holders: []fsm.NodeID{at.node}}
+	b.Digest, b.Size, err = at.blobs.Put(ctx, f, limit)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
@@ -166,6 +162,10 @@ func (at *archiveTransfer) collectCache(ctx context.Context, t executor.Task, c 
 		}
 	}
 	now := at.now()
-	return at.caches.Save(ctx, fsm.CacheEntry{Repo: t.Work.Commit.Repo, Scope: c.Scope, Key: c.Key, Blob: b,
-		SavedAt: now, UsedAt: now})
+	e := fsm.CacheEntry{Repo: t.Work.Commit.Repo, Scope: c.Scope, Key: c.Key, Blob: b, SavedAt: now, UsedAt: now}
+	if err := at.caches.Save(ctx, e); err != nil {
+		return err
+	}
+	at.queueUpload(e)
+	return nil
 }

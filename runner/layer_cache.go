@@ -5,6 +5,7 @@ import (
 	"runtime"
 
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/cachekey"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -13,8 +14,7 @@ import (
 func (at *archiveTransfer) fetchLayerCaches(ctx context.Context, t *executor.Task, logf logFunc) ([]pendingCache, error) {
 	var save []pendingCache
 	for _, c := range executor.LayerCaches(t.Work.Spec) {
-		// No result of indexKey has this prefix, so "cache" in a pipeline, such as a fork's, cannot read or write layers.
-		pending := pendingCache{Name: c.Name, Key: "layers/" + runtime.GOARCH + "/" + c.Key, Scope: t.Work.Scopes[0],
+		pending := pendingCache{Name: c.Name, Key: cachekey.Layers(runtime.GOARCH, c.Key), Scope: t.Work.Scopes[0],
 			File: c.File, Replace: true}
 		if _, err := at.fetchCache(ctx, t, pipeline.Cache{Paths: c.Paths}, pending, nil, logf); err != nil {
 			return nil, err

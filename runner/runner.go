@@ -110,6 +110,7 @@ func New(cfg Config) (*Runner, error) {
 		archives: &archiveTransfer{
 			node: cfg.Node.ID, blobs: cfg.Blobs, caches: cfg.Caches, limits: cfg.Keep, log: cfg.Log, now: time.Now,
 			hardLink: cfg.Node.Executor == "docker", // it mounts inputs read-only
+			uploads:  make(chan fsm.CacheEntry, maxQueuedUploads),
 		},
 		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), diskFullChanged: make(chan struct{}, 1),
 		images:   newImageInventory(cfg.Executor, cfg.Log.Warn),
@@ -193,6 +194,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	g.Go(func() error { return r.sweep(gctx) })
 	g.Go(func() error { return r.cleanupLoop(gctx) })
 	g.Go(func() error { return r.expireRetainedLoop(gctx) })
+	g.Go(func() error { return r.archives.uploadLoop(gctx) })
 	g.Go(func() error { return r.diskLoop(gctx) })
 	g.Go(func() error { return r.hang.run(gctx) })
 	g.Go(func() error {

@@ -39,6 +39,13 @@ func (c CacheIndex) Drop(ctx context.Context, e fsm.CacheEntry) error {
 	return c.update(ctx, api.CacheRequest{Drop: &drop})
 }
 
+// SetHolders records the holders of an entry's blob. It does nothing if the entry has been deleted or replaced.
+func (c CacheIndex) SetHolders(ctx context.Context, e fsm.CacheEntry) error {
+	ref := fsm.BlobRef{Kind: fsm.BlobCache, Repo: e.Repo, Scope: e.Scope, Key: e.Key}
+	set := fsm.SetBlobHolders{Ref: ref, Digest: e.Blob.Digest, Holders: e.Blob.Holders}
+	return c.update(ctx, api.CacheRequest{Holders: &set})
+}
+
 func (c CacheIndex) update(ctx context.Context, request api.CacheRequest) error {
 	_, err := c.client.callLeader(ctx, api.CachePath, request, nil)
 	return err

@@ -6,23 +6,25 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // caches compares the cost of a cache of 10,000 files and 500 MB with that of `tar | zstd` on all cores, in
-// alternating runs. The save time runs from the end of the job's step to the end of the job; it covers packing,
-// storing with a checksum and replicating to a second node. The restore time runs from the start of the job to the
-// start of its step, on the node that has the cache.
+// alternating runs. The save time runs from the end of the job's step to the end of the job; it covers packing and
+// storing with a checksum. The replication time runs until a second node has the cache too. The restore time runs from
+// the start of the job to the start of its step, on the node that has the cache.
 func caches(ctx context.Context, b *bench) error {
 	n, files, megabytes := envInt("N", 3), envInt("FILES", 10_000), envInt("MB", 500)
 	source, packed := filepath.Join(b.dir, "from"), filepath.Join(b.dir, "packed.tar.zst")
 	if err := writeSourceTree(source, files, megabytes<<20/files); err != nil {
 		return err
 	}
-	var save, tarSave, restore, tarRestore []float64
+	var save, replicated, tarSave, restore, tarRestore []float64
 	for i := range n {
 		logf("round %d of %d", i+1, n)
 		took, err := timed(func() error { return shell(ctx, `tar -C "$1" -cf - . | zstd -q -T0 -f -o "$2"`, source, packed) })
@@ -35,6 +37,10 @@ func caches(ctx context.Context, b *bench) error {
 			return err
 		}
 		save = append(save, j.EndedAt.Sub(j.Attempts[0].Steps[0].EndedAt).Seconds())
+		if err := b.waitReplicas(ctx); err != nil { // also keeps the upload from slowing the next baseline
+			return err
+		}
+		replicated = append(replicated, time.Since(j.Attempts[0].Steps[0].EndedAt).Seconds())
 
 		extracted := filepath.Join(b.dir, "to")
 		if err := os.Mkdir(extracted, 0o755); err != nil {
@@ -53,9 +59,25 @@ func caches(ctx context.Context, b *bench) error {
 	}
 	printMetric("save_s", percentile(save, 50))
 	printMetric("save_ratio", percentile(save, 50)/percentile(tarSave, 50))
+	printMetric("replicated_s", percentile(replicated, 50))
 	printMetric("restore_s", percentile(restore, 50))
 	printMetric("restore_ratio", percentile(restore, 50)/percentile(tarRestore, 50))
 	return nil
+}
+
+// waitReplicas waits until the nodes other than the first hold as many archives as the first, which saves the caches.
+func (b *bench) waitReplicas(ctx context.Context) error {
+	return testcluster.Await(ctx, "the second copy of the cache", func(context.Context) (bool, error) {
+		counts := make([]int, len(b.cluster.Nodes))
+		for i, n := range b.cluster.Nodes {
+			found, err := filepath.Glob(filepath.Join(n.Dir, "blobs", strings.Repeat("[0-9a-f]", 64)))
+			if err != nil {
+				return false, err
+			}
+			counts[i] = len(found)
+		}
+		return counts[1]+counts[2] >= counts[0], fmt.Errorf("archives on each node: %v", counts)
+	})
 }
 
 func timed(do func() error) (seconds float64, err error) {

@@ -43,7 +43,7 @@ func idle(ctx context.Context, b *bench) error {
 		if err != nil {
 			return err
 		}
-		cpu := 100 * (after[i] - before[i]) / time.Since(start).Seconds()
+		cpu := 100 * (after[i].own - before[i].own) / time.Since(start).Seconds()
 		logf("%s: %.1f MB, %.2f %% of a core", n.Name, rss, cpu)
 		maxRSS, maxCPU = max(maxRSS, rss), max(maxCPU, cpu)
 	}
@@ -52,23 +52,26 @@ func idle(ctx context.Context, b *bench) error {
 	return nil
 }
 
+// cpuTime is the CPU time, in seconds, of a process and of its children that have exited.
+type cpuTime struct{ own, children float64 }
+
 // cpuSeconds returns the CPU time that each node has used so far.
-func (b *bench) cpuSeconds() ([]float64, error) {
-	var out []float64
+func (b *bench) cpuSeconds() ([]cpuTime, error) {
+	var out []cpuTime
 	for _, n := range b.cluster.Nodes {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.PID()))
 		if err != nil {
 			return nil, err
 		}
-		// The process name in parentheses may contain spaces. utime and stime are fields 14 and 15; see proc(5).
+		// The process name in parentheses may contain spaces. utime, stime, cutime and cstime are fields 14 to 17; see
+		// proc(5).
 		_, rest, _ := strings.Cut(string(data), ") ")
-		fields := strings.Fields(rest)
-		user, errU := strconv.ParseFloat(fields[11], 64)
-		system, errS := strconv.ParseFloat(fields[12], 64)
-		if errU != nil || errS != nil {
-			return nil, fmt.Errorf("read /proc/%d/stat: %q", n.PID(), data)
+		var user, system, childUser, childSystem float64
+		times := strings.Join(strings.Fields(rest)[11:], " ")
+		if _, err := fmt.Sscan(times, &user, &system, &childUser, &childSystem); err != nil {
+			return nil, fmt.Errorf("read /proc/%d/stat: %w", n.PID(), err)
 		}
-		out = append(out, (user+system)/clockTicks)
+		out = append(out, cpuTime{own: (user + system) / clockTicks, children: (childUser + childSystem) / clockTicks})
 	}
 	return out, nil
 }

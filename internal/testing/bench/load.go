@@ -76,11 +76,9 @@ func throughput(ctx context.Context, b *bench) error {
 		return err
 	}
 	logf("building %d distinct commits from 16 clients", n)
-	rate, err := b.measureThroughput(ctx, shas[1:], "distinct")
-	if err != nil {
+	if err := b.printThroughput(ctx, shas[1:], "distinct", ""); err != nil {
 		return err
 	}
-	printMetric("builds_per_s", rate)
 
 	noClone, err := b.repo.Commit("skip", smallProject("true", "clone: {skip: true}\n"))
 	if err != nil {
@@ -94,11 +92,37 @@ func throughput(ctx context.Context, b *bench) error {
 		same[i] = noClone
 	}
 	logf("building one commit %d times without a checkout", n)
-	if rate, err = b.measureThroughput(ctx, same, "noclone"); err != nil {
+	return b.printThroughput(ctx, same, "noclone", "noclone_")
+}
+
+// printThroughput prints the rate of builds, and the CPU time that all nodes together use for one. The nodes' child
+// processes, which are git and the steps, have a key of their own.
+func (b *bench) printThroughput(ctx context.Context, shas []string, name, prefix string) error {
+	before, err := b.totalCPU()
+	if err != nil {
 		return err
 	}
-	printMetric("noclone_builds_per_s", rate)
+	rate, err := b.measureThroughput(ctx, shas, name)
+	if err != nil {
+		return err
+	}
+	after, err := b.totalCPU()
+	if err != nil {
+		return err
+	}
+	printMetric(prefix+"builds_per_s", rate)
+	printMetric(prefix+"cpu_ms_per_build", 1000*(after.own-before.own)/float64(len(shas)))
+	printMetric(prefix+"child_cpu_ms_per_build", 1000*(after.children-before.children)/float64(len(shas)))
 	return nil
+}
+
+func (b *bench) totalCPU() (total cpuTime, err error) {
+	nodes, err := b.cpuSeconds()
+	for _, n := range nodes {
+		total.own += n.own
+		total.children += n.children
+	}
+	return total, err
 }
 
 // measureThroughput starts a build for each SHA, and returns the number of passed builds per second.

@@ -161,9 +161,7 @@ func labelsAndLimits(t *testing.T, tc *testcluster.Cluster, e engine) {
 	}
 	touchInWorkspace(t, info, "go")
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
-	if left := e.containers(t, j.ID); len(left) != 0 {
-		t.Errorf("%d containers remain after the build", len(left))
-	}
+	e.awaitNoContainers(t, j.ID)
 }
 
 func outOfMemory(t *testing.T, tc *testcluster.Cluster, _ engine) {
@@ -196,9 +194,11 @@ func containerTimeout(t *testing.T, tc *testcluster.Cluster, e engine) {
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r,
 		inBusybox+"timeout: 1s\nsteps: [{command: sleep 600}, {command: echo later}]\n")).ID)
 	wantStatus(t, b, fsm.Failed)
-	if j := job(t, b, "build"); j.Cause != fsm.CauseTimeout || len(e.containers(t, j.ID)) != 0 {
-		t.Errorf("want timeout and no container: %s", summarize(b))
+	j := job(t, b, "build")
+	if j.Cause != fsm.CauseTimeout {
+		t.Errorf("want timeout: %s", summarize(b))
 	}
+	e.awaitNoContainers(t, j.ID)
 }
 
 // cancelContainers cancels two jobs. One exits on SIGTERM; the other ignores it and must be killed.
@@ -235,9 +235,7 @@ jobs:
 		if strings.Count(text, names[i]+" got TERM\n") != 1 || strings.Contains(text, "later\n") {
 			t.Errorf("want one TERM in the log of %s, and no later step:\n%s", names[i], text)
 		}
-		if left := e.containers(t, j.ID); len(left) != 0 {
-			t.Errorf("the container of %s was not removed", names[i])
-		}
+		e.awaitNoContainers(t, j.ID)
 	}
 }
 

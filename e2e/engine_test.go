@@ -225,6 +225,15 @@ func (e engine) containers(t *testing.T, id fsm.JobID) []container.InspectRespon
 	return all
 }
 
+// awaitNoContainers waits until a finished job has no containers. A node removes them after it has reported the result.
+func (e engine) awaitNoContainers(t *testing.T, id fsm.JobID) {
+	t.Helper()
+	await(t, "the job's containers to be removed", func(context.Context) (bool, error) {
+		left := len(e.containers(t, id))
+		return left == 0, fmt.Errorf("%d containers", left)
+	})
+}
+
 // container returns a job's only container.
 func (e engine) container(t *testing.T, id fsm.JobID) container.InspectResponse {
 	t.Helper()

@@ -59,7 +59,7 @@ type DockerConfig struct {
 
 	// Warm is the number of warm (pre-started) containers for each recently used image. 0 disables them. Their
 	// directories are in WarmDir, which must be on the same file system as the attempts. None is created while
-	// running jobs use all of Offer, the node's capacity. A zero field in Offer means no limit.
+	// running jobs have reserved all memory in Offer, the node's capacity. A zero field in Offer means no limit.
 	Warm    int
 	WarmDir string
 	Offer   pipeline.Resources
@@ -98,6 +98,7 @@ type Docker struct {
 	libraries []mount.Mount // empty if the binary is statically linked
 
 	latestImage atomic.Pointer[string] // the ID of the latest job's image
+	releases    atomic.Int32           // number of Release calls in progress
 
 	shutdownOnce     sync.Once
 	shutdownDeadline chan struct{} // closed when the timeout of BeginShutdown expires
@@ -288,7 +289,11 @@ func (d *Docker) startJobContainer(ctx context.Context, s *attemptSetup, id stri
 	if err != nil {
 		return d.abortStart(ctx, t, err)
 	}
-	return &dockerRun{d: d, t: t, id: id}, nil
+	r := &dockerRun{d: d, t: t, id: id}
+	if !hasSidecars(t) {
+		r.init = openInit(d.initPID(ctx, id), id)
+	}
+	return r, nil
 }
 
 // abortStart removes the attempt's containers and network. It returns an outcome if the engine refused a request or

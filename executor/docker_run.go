@@ -32,11 +32,13 @@ type dockerRun struct {
 	t       Task
 	id      string
 	stopped atomic.Bool // Stop was called
+
+	init       *initProcess // nil if only the engine can report the container's exit
+	unreleased bool         // Result has left the container to Release
 }
 
-// Wait waits for the job's container to exit, across restarts of the engine. It writes the outcome to the journal
-// and only then removes the containers, so an interrupted Wait can be repeated.
-func (r *dockerRun) Wait(ctx context.Context) (fsm.Outcome, error) {
+// Result implements EarlyResulter. It waits for the job's container to exit, across restarts of the engine.
+func (r *dockerRun) Result(ctx context.Context) (fsm.Outcome, error) {
 	watchCtx, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	defer watch.Wait()
@@ -52,15 +54,17 @@ func (r *dockerRun) Wait(ctx context.Context) (fsm.Outcome, error) {
 	return o, err
 }
 
-// waitOnce is one try of Wait.
+// waitOnce is one try of Result.
 func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
-	state, err := r.waitExit(ctx)
-	if err != nil {
-		return o, err
-	}
-	records, err := supervise.ReadJournal(r.t.journal())
-	if err != nil {
-		return o, err
+	var state *container.State // not needed if the journal is final
+	records, final := r.finalRecords(ctx)
+	if !final {
+		if state, err = r.waitExit(ctx); err != nil {
+			return o, err
+		}
+		if records, err = supervise.ReadJournal(r.t.journal()); err != nil {
+			return o, err
+		}
 	}
 	if r.stopped.Load() && !supervise.Has(records, supervise.RecordStop) { // the disk was full when Stop tried to record it
 		records = append(records, supervise.Record{Kind: supervise.RecordStop})
@@ -84,10 +88,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	if err := supervise.CompactJournal(r.t.journal()); err != nil { // must not keep the job from finishing
 		r.d.log.Warn("cannot compact oversized journal", "attempt", r.t.Ref.String(), "error", err)
 	}
-	if r.t.Keep && o.Status == fsm.Failed {
-		return o, r.keepContainer(ctx)
-	}
-	return o, r.cleanUp(ctx)
+	return o, r.finish(ctx, o)
 }
 
 // appendRecord appends to the journal of a finished job. If the disk is full, it deletes the job's workspace and
@@ -120,16 +121,24 @@ func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
 	return err
 }
 
-// waitExit waits until the container is not running, and returns its state. It returns nil if the container no
-// longer exists.
-func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
+// waitNotRunning waits until the engine reports that the container is not running or does not exist.
+func (r *dockerRun) waitNotRunning(ctx context.Context) error {
 	exits, errs := r.d.api.ContainerWait(ctx, r.id, container.WaitConditionNotRunning)
 	select {
 	case <-exits:
 	case err := <-errs:
 		if err != nil && !errdefs.IsNotFound(err) {
-			return nil, fmt.Errorf("wait for container: %w", err)
+			return fmt.Errorf("wait for container: %w", err)
 		}
+	}
+	return nil
+}
+
+// waitExit waits until the container is not running, and returns its state. It returns nil if the container no
+// longer exists.
+func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
+	if err := r.waitNotRunning(ctx); err != nil {
+		return nil, err
 	}
 	found, err := r.d.api.ContainerInspect(ctx, r.id)
 	switch {

@@ -32,6 +32,8 @@ type slot struct {
 	key         warmKey
 	dir         string // becomes the attempt's directory when the slot is claimed
 	container   string // container ID
+	pid         int    // of the container's first process; 0 if unknown
+	created     time.Time
 	fingerprint string // the settings that cannot be changed after creation
 	limits      container.Resources
 	files       map[string]fs.FileInfo // mount sources, by absolute path or name in dir
@@ -54,16 +56,11 @@ const (
 // warmKey groups the jobs that can use the same warm container.
 type warmKey struct{ image, objects string }
 
-// warmUse is the latest use of a warmKey. It is the template for new warm containers.
-type warmUse struct {
-	at   time.Time
-	task Task // without attempt-specific fields
-}
-
 const (
-	warmIdleTimeout = 10 * time.Minute // a container is removed this long after its image's last use
-	maxWarm         = 4                // across all images
-	slotFile        = "slot.json"
+	maxWarm = 4 // across all images
+	// maxSlotAge is the age at which a free slot is replaced, before its supervisor stops waiting for a job.
+	maxSlotAge = supervise.AwaitTimeout - 2*time.Minute
+	slotFile   = "slot.json"
 )
 
 // slotSource is the checkout's directory within the attempt's directory. A warm container requires that location.
@@ -86,6 +83,7 @@ type warmPool struct {
 	running  map[fsm.AttemptRef]pipeline.Resources
 	starts   int  // number of Start calls in progress
 	disabled bool // the host is short of resources; see Stock
+	unsaved  bool // uses has changed since the history was stored
 	stop     context.CancelFunc
 	closed   bool
 }

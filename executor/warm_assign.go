@@ -25,10 +25,12 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 	if slot == nil {
 		return nil, nil
 	}
+	process := openInit(slot.pid, slot.container) // before the job begins, because a short job could end first
 	err := d.assignSlot(ctx, s, slot)
 	if err == nil {
-		return &dockerRun{d: d, t: s.t, id: slot.container}, nil
+		return &dockerRun{d: d, t: s.t, id: slot.container, init: process}, nil
 	}
+	process.close()
 	d.log.Info("cannot use warm container", "attempt", s.t.Ref.String(), "error", err)
 	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 	defer cancel()

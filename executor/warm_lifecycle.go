@@ -37,11 +37,18 @@ func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]im
 	if !ok || w.perKey == 0 || w.closed || len(images[key.image].volumes) > 0 { // volumes must be labeled with an attempt
 		return
 	}
-	w.uses[key] = warmUse{at: time.Now(), task: Task{
+	template := Task{
 		Work:    link.Work{Spec: &pipeline.Job{Image: key.image, Resources: t.Work.Spec.Resources}},
 		Cluster: t.Cluster, Node: t.Node, ObjectsDir: key.objects,
-	}}
-	if w.stop == nil {
+	}
+	w.recordUse(key, t, template, time.Now())
+	d.startWarmPool(ctx)
+}
+
+// startWarmPool starts the pool's loop, or wakes it up. The caller holds warmPool.mu.
+func (d *Docker) startWarmPool(ctx context.Context) {
+	w := d.warm
+	if w.stop == nil && !w.closed {
 		ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx))
 		w.loop.Go(func() { d.runWarmPool(ctx) })
 	}
@@ -67,6 +74,7 @@ func (w *warmPool) closeAndWait() {
 // runWarmPool is the pool's loop. It creates and removes slots, one at a time.
 func (d *Docker) runWarmPool(ctx context.Context) {
 	defer d.dropUnusedSlots(d.cleanupContext(ctx))
+	defer d.saveWarmHistory()
 	for ctx.Err() == nil {
 		drop, add, use, wait := d.warm.next(time.Now())
 		switch {
@@ -78,6 +86,7 @@ func (d *Docker) runWarmPool(ctx context.Context) {
 		case add != nil:
 			d.addSlot(ctx, add, use)
 		default:
+			d.saveWarmHistory()
 			timer := time.NewTimer(wait)
 			select {
 			case <-ctx.Done():
@@ -105,8 +114,9 @@ func (d *Docker) addSlot(ctx context.Context, s *slot, use warmUse) {
 		return
 	}
 	s.state = slotDiscarded
-	delete(w.uses, s.key)
-	if ctx.Err() == nil {
+	if ctx.Err() == nil { // a shutdown must not erase the key from the history
+		delete(w.uses, s.key)
+		w.unsaved = true
 		d.log.Warn("cannot create warm container", "image", s.key.image, "error", err)
 	}
 }
@@ -145,6 +155,7 @@ func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	if err := d.api.ContainerStart(ctx, s.container, container.StartOptions{}); err != nil {
 		return fmt.Errorf("start container: %w", err)
 	}
+	s.pid = d.initPID(ctx, s.container)
 	return supervise.WaitListening(ctx, filepath.Join(s.dir, supervise.SocketsDir, supervise.WarmSocket))
 }
 

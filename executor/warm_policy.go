@@ -40,14 +40,14 @@ func (w *warmPool) jobFinished(ref fsm.AttemptRef) {
 	w.wake()
 }
 
-// full reports whether the running jobs use all of the node's CPU or memory capacity.
+// full reports whether the running jobs have reserved all of the node's memory. CPU does not count: a warm container
+// uses none, and a node whose CPUs are all reserved probably has queued jobs.
 func (w *warmPool) full() bool {
-	var cpu, memory int64
+	var memory int64
 	for _, r := range w.running {
-		cpu += r.CPU
 		memory += r.Memory
 	}
-	return w.capacity.CPU > 0 && cpu >= w.capacity.CPU || w.capacity.Memory > 0 && memory >= w.capacity.Memory
+	return w.capacity.Memory > 0 && memory >= w.capacity.Memory
 }
 
 // Stock enables or disables warm containers. The caller disables them while the host is short of resources.
@@ -65,65 +65,30 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, wait time.
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	wait = w.expireUses(now)
-	free := make(map[warmKey]int)
+	keys := w.keysByUse()
+	missing := w.targets(keys, now)
 	for _, s := range w.slots {
-		_, used := w.uses[s.key]
+		left := s.created.Add(maxSlotAge).Sub(now)
 		switch {
-		case s.state == slotDiscarded, s.state == slotFree && (!used || w.disabled):
+		case s.state == slotDiscarded, s.state == slotFree && (missing[s.key] == 0 || w.disabled || left <= 0):
 			s.state = slotDiscarded
 			return s, nil, use, 0
 		case s.state == slotFree:
-			free[s.key]++
+			missing[s.key]--
+			wait = min(wait, left)
 		}
 	}
-	if w.starts > 0 || w.disabled || w.full() {
-		return nil, nil, use, wait // the loop is woken up when a Start returns or a job ends
+	if w.disabled || w.full() {
+		return nil, nil, use, wait // the loop is woken up when a job ends
 	}
-	key, oldest, total := w.rankKeys(free)
-	use = w.uses[key]
-	switch {
-	case use.at.IsZero():
-		return nil, nil, use, wait
-	case total < maxWarm:
-		id := newSlotID()
-		add = &slot{id: id, key: key, dir: filepath.Join(w.dir, id), state: slotCreating}
-		w.slots[id] = add
-		return nil, add, use, 0
-	}
-	for _, s := range w.slots { // the pool is full: evict a slot to make room for a more recently used image
-		if s.state == slotFree && s.key == oldest && w.uses[oldest].at.Before(use.at) {
-			s.state = slotDiscarded
-			return s, nil, use, 0
+	for _, key := range keys {
+		// A starting job has priority at the engine, except in a burst, during which some job may always be starting.
+		if use = w.uses[key]; missing[key] > 0 && (w.starts == 0 || use.extra(now) > 0) {
+			id := newSlotID()
+			add = &slot{id: id, key: key, dir: filepath.Join(w.dir, id), state: slotCreating, created: now}
+			w.slots[id] = add
+			return nil, add, use, 0
 		}
 	}
-	return nil, nil, use, wait
-}
-
-// expireUses forgets the keys that have been idle for warmIdleTimeout. It returns the time until the next one
-// expires.
-func (w *warmPool) expireUses(now time.Time) time.Duration {
-	next := warmIdleTimeout
-	for key, u := range w.uses {
-		if left := u.at.Add(warmIdleTimeout).Sub(now); left <= 0 {
-			delete(w.uses, key)
-		} else {
-			next = min(next, left)
-		}
-	}
-	return next
-}
-
-// rankKeys returns the most recently used key that has too few free slots, the least recently used key that has a
-// free slot, and the total number of free slots.
-func (w *warmPool) rankKeys(free map[warmKey]int) (want, oldest warmKey, total int) {
-	for key, u := range w.uses {
-		total += free[key]
-		if free[key] < w.perKey && u.at.After(w.uses[want].at) {
-			want = key
-		}
-		if free[key] > 0 && (oldest == warmKey{} || u.at.Before(w.uses[oldest].at)) {
-			oldest = key
-		}
-	}
-	return want, oldest, total
+	return nil, nil, warmUse{}, wait
 }

@@ -506,13 +506,13 @@ func TestWarmContainersAreRemoved(t *testing.T) {
 	}
 }
 
-// TestFullNodeCreatesNoWarmContainer checks that the pool is not refilled while jobs use the node's whole capacity.
+// TestFullNodeCreatesNoWarmContainer checks that the pool is not refilled while jobs reserve all of the memory.
 func TestFullNodeCreatesNoWarmContainer(t *testing.T) {
 	t.Parallel()
 	h := newPrimedWarm(t, func(c *executor.DockerConfig) { c.Offer = pipeline.Resources{CPU: 2000, Memory: 1 << 30} })
 	c := engineClient(t)
 	first := h.warmTask(t, "echo up; sleep 600")
-	first.Work.Spec.Resources.CPU = 2000
+	first.Work.Spec.Resources.Memory = 1 << 30
 	run := h.start(t, first)
 	waitForLine(t, first, "up")
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)

@@ -31,6 +31,7 @@ type attempt struct {
 	// fenceGrace is Config.FenceGrace when the attempt was accepted. The job's supervisor keeps that value if narwhal
 	// restarts with another.
 	fenceGrace time.Duration
+	unreleased executor.EarlyResulter // set when the job has ended; used only by runAttempt
 
 	// ctx is canceled when this process detaches from the attempt without stopping it. prepCtx is a child of ctx
 	// that is also canceled if the attempt is stopped before its steps run.
@@ -126,6 +127,7 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 		r.fail(err)
 		return
 	}
+	r.release(a)
 	if retained != nil {
 		r.revive(a, retained)
 		r.cfg.Copies.Over(a.ref, sysLog.path) // called last: it may delete the log, which Revive mounts
@@ -324,7 +326,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		wg.Go(func() { r.relayApprovals(ctx, a, t, run) })
 	}
 	r.setRun(a, run)
-	o, err := run.Wait(a.ctx)
+	o, err := a.awaitResult(a.ctx, run)
 	r.setRun(a, nil)
 	if err != nil {
 		return fsm.Outcome{}, fmt.Errorf("lost contact with the job: %w", err)

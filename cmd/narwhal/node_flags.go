@@ -139,7 +139,7 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 		"when to pull images: if-not-present, always or never")
 	addBuilderFlags(f, &c.Worker.Executor.Builder)
 	f.IntVar(&c.Worker.Executor.WarmContainers, "warm", 1,
-		"pre-warmed containers per image that was used in the last 10 minutes, 0 to 4, with at most 4 in total; "+
+		"pre-warmed containers per recently used image, 0 to 4; a burst adds more, up to 4 in total; "+
 			"0 disables pre-warming")
 	f.StringVar(&c.jobNetworks, "job-networks", executor.DefaultPool.String(),
 		"IPv4 `CIDR` range for job networks, with a prefix length of 8 to 21; each job with services takes 16 "+

@@ -69,6 +69,7 @@ type Worker struct {
 	unseal         func(repo, name string, sealed []byte) (string, error)
 	forges         *forge.Pool
 	cleanupTimeout time.Duration
+	reserved       bool // the node has --reserve-for
 	log            *slog.Logger
 }
 
@@ -78,7 +79,7 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open}
+	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout, unseal: deps.Secrets.Open, reserved: len(cfg.ReservedFor) > 0}
 	w.forges = forge.NewPool(func(name string, sealed []byte) (string, error) { return w.unseal("", name, sealed) })
 	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps, log); err != nil {
 		return nil, err
@@ -163,6 +164,9 @@ func (w *Worker) Run(ctx context.Context) error {
 		return w.Runner.Run(ctx)
 	}
 	defer context.AfterFunc(ctx, func() { docker.BeginShutdown(w.cleanupTimeout) })()
+	if !w.reserved { // the history may name images of jobs that the reservation no longer admits
+		docker.Prewarm(ctx)
+	}
 	err := w.Runner.Run(ctx)
 	docker.BeginShutdown(w.cleanupTimeout)
 	if err := docker.RemoveNetwork(ctx); err != nil {

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -54,7 +55,10 @@ type Distribution struct {
 // NewDistribution runs a registry until the test ends, and then removes its images from the Docker engine.
 func NewDistribution(t testing.TB) *Distribution {
 	t.Helper()
-	handler, gateway := startDistribution(t), bridgeGateway(t)
+	handler, stop, err := startDistribution(t.Context())
+	must(t, err)
+	t.Cleanup(func() { must(t, stop()) })
+	gateway := bridgeGateway(t)
 	cert := acmetest.NewCertificate(t, gateway)
 	pair, err := tls.LoadX509KeyPair(cert.CertFile, cert.KeyFile)
 	must(t, err)
@@ -78,28 +82,38 @@ func must(t testing.TB, err error) {
 }
 
 // startDistribution starts docker-registry on a Unix socket, and returns a proxy for it.
-func startDistribution(t testing.TB) http.Handler {
+func startDistribution(ctx context.Context) (proxy http.Handler, stop func() error, err error) {
 	dir, err := os.MkdirTemp("", "registry") // the path of t.TempDir can be too long for a socket
-	must(t, err)
-	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	if err != nil {
+		return nil, nil, err
+	}
 	hash, err := bcrypt.GenerateFromPassword([]byte(Password), bcrypt.MinCost)
-	must(t, err)
-	must(t, os.WriteFile(filepath.Join(dir, "users"), fmt.Appendf(nil, "%s:%s\n", User, hash), 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, "config.yml"), fmt.Appendf(nil, `version: 0.1
+	err = errors.Join(err, os.WriteFile(filepath.Join(dir, "users"), fmt.Appendf(nil, "%s:%s\n", User, hash), 0o600),
+		os.WriteFile(filepath.Join(dir, "config.yml"), fmt.Appendf(nil, `version: 0.1
 storage: {filesystem: {rootdirectory: %[1]s/data}}
 auth: {htpasswd: {realm: test, path: %[1]s/users}}
 http: {net: unix, addr: %[1]s/socket}
 `, dir), 0o600))
-	cmd := exec.CommandContext(t.Context(), "docker-registry", "serve", filepath.Join(dir, "config.yml"))
-	if err := cmd.Start(); err != nil {
-		t.Fatalf("%v; run scripts/deps.sh registry", err)
+	ctx, cancel := context.WithCancel(ctx)
+	cmd := exec.CommandContext(ctx, "docker-registry", "serve", filepath.Join(dir, "config.yml"))
+	stop = func() error {
+		cancel()
+		_ = cmd.Wait() // the error only reports the signal
+		return os.RemoveAll(dir)
 	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test's context has killed it
+	if err = errors.Join(err, cmd.Start()); err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("%w; run scripts/deps.sh registry", err), stop())
+	}
+	return socketProxy(filepath.Join(dir, "socket")), stop, nil
+}
+
+// socketProxy returns a proxy for a server on a Unix socket.
+func socketProxy(socket string) http.Handler {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		for { // the registry may still be starting
-			conn, err := new(net.Dialer).DialContext(ctx, "unix", filepath.Join(dir, "socket"))
+			conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 			if err == nil || !backoff.Sleep(ctx, 10*time.Millisecond) {
 				return conn, err
 			}
@@ -172,7 +186,9 @@ func (d *Distribution) pushBase(t testing.TB) {
 			OS: "linux", Architecture: arch, RootFS: v1.RootFS{Type: "layers"}, Config: v1.Config{Env: []string{"PATH=/bin"}},
 		})
 		must(t, err)
-		image, err = mutate.AppendLayers(image, busyboxLayer(t, program))
+		layer, err := busyboxLayer(t.Context(), program)
+		must(t, err)
+		image, err = mutate.AppendLayers(image, layer)
 		must(t, err)
 		platform := &v1.Platform{OS: "linux", Architecture: arch}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: platform}})
@@ -180,22 +196,22 @@ func (d *Distribution) pushBase(t testing.TB) {
 	must(t, remote.WriteIndex(d.reference(t, "base:1"), index, login(), remote.WithContext(t.Context())))
 }
 
-func busyboxLayer(t testing.TB, program []byte) v1.Layer {
-	applets, err := exec.CommandContext(t.Context(), "/bin/busybox", "--list").Output()
-	must(t, err)
+func busyboxLayer(ctx context.Context, program []byte) (v1.Layer, error) {
+	applets, err := exec.CommandContext(ctx, "/bin/busybox", "--list").Output()
 	var data bytes.Buffer
 	w := tar.NewWriter(&data)
-	must(t, w.WriteHeader(&tar.Header{Name: "bin/", Mode: 0o755}))
-	must(t, w.WriteHeader(&tar.Header{Name: "bin/busybox", Mode: 0o755, Size: int64(len(program))}))
+	errs := []error{
+		err, w.WriteHeader(&tar.Header{Name: "bin/", Mode: 0o755}),
+		w.WriteHeader(&tar.Header{Name: "bin/busybox", Mode: 0o755, Size: int64(len(program))}),
+	}
 	_, err = w.Write(program)
-	must(t, err)
 	for applet := range strings.FieldsSeq(string(applets)) {
 		if applet != "busybox" {
-			must(t, w.WriteHeader(&tar.Header{Name: "bin/" + applet, Typeflag: tar.TypeSymlink, Linkname: "busybox"}))
+			errs = append(errs, w.WriteHeader(&tar.Header{Name: "bin/" + applet, Typeflag: tar.TypeSymlink, Linkname: "busybox"}))
 		}
 	}
-	must(t, w.Close())
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data.Bytes())), nil })
-	must(t, err)
-	return layer
+	if err := errors.Join(append(errs, err, w.Close())...); err != nil {
+		return nil, err
+	}
+	return tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data.Bytes())), nil })
 }

@@ -42,6 +42,9 @@ type Options struct {
 	// Clocks holds the initial clock offset of each node. Binary must come from BuildWithClock.
 	Clocks []time.Duration
 
+	// Engines, if not nil, holds the Docker engine of each node.
+	Engines []*Engine
+
 	// Disks gives each node its own Disk and its own boot ID, which Crash changes. It requires root.
 	Disks bool
 }
@@ -107,6 +110,9 @@ func (c *Cluster) start(ctx context.Context) error {
 				return err
 			}
 		}
+	}
+	for i, engine := range c.opts.Engines {
+		c.Nodes[i].Args = append(c.Nodes[i].Args, "--docker-socket", engine.Socket())
 	}
 	for i, offset := range c.opts.Clocks {
 		if err := c.Nodes[i].attachClock(c.opts.Binary, offset); err != nil {

@@ -46,7 +46,8 @@ func StartEngine(ctx context.Context, images []string, options ...string) (*Engi
 	if out, err := exec.CommandContext(ctx, "ip", "netns", "add", e.Namespace()).CombinedOutput(); err != nil {
 		return nil, errors.Join(fmt.Errorf("create network namespace: %w: %s", err, out), os.RemoveAll(dir))
 	}
-	if err := errors.Join(os.Chmod(dir, 0o711), e.Start(ctx)); err != nil { // a remapped root must traverse dir
+	loopback := exec.CommandContext(ctx, "ip", "-n", e.Namespace(), "link", "set", "lo", "up")
+	if err := errors.Join(loopback.Run(), os.Chmod(dir, 0o711), e.Start(ctx)); err != nil { // a remapped root must traverse dir
 		return nil, errors.Join(err, e.Close())
 	}
 	if err := e.copyImages(ctx, images); err != nil {
@@ -76,6 +77,9 @@ func (e *Engine) Client() (*client.Client, error) {
 }
 
 func (e *Engine) copyImages(ctx context.Context, images []string) error {
+	if len(images) == 0 {
+		return nil
+	}
 	host, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
 	if err != nil {
 		return err

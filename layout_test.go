@@ -51,7 +51,7 @@ var mayImport = map[string]string{
 		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos
 		internal/signin runner`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/gitversion internal/textfile link pipeline
-		internal/settings runner secret supervise`,
+		internal/imageshare internal/settings runner secret supervise`,
 	"internal/peer":   "agent api cluster copies fsm",
 	"internal/stage":  "",
 	"internal/https":  "internal/textfile internal/tlstrust",
@@ -107,13 +107,14 @@ var mayImport = map[string]string{
 	"runner": `archive executor fsm internal/atomicfile internal/backoff internal/cachekey internal/reuse joblog junit
 		link pipeline`,
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
-		internal/dockerproxy internal/imagebuild pipeline supervise`,
+		internal/dockerproxy internal/imagebuild internal/imageshare pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
 		pipeline internal/frame internal/imagebuild internal/remoteexec internal/textfile`,
 	"internal/reuse":      "archive link pipeline",
 	"internal/remoteexec": "internal/frame",
 	"internal/trigger":    "fsm internal/backoff",
 	"internal/imagebuild": "internal/cabundle pipeline",
+	"internal/imageshare": "fsm internal/backoff",
 	"internal/frame":      "",
 	"internal/script":     "",
 	"checkout":            "bundle fsm internal/atomicfile internal/cabundle internal/gitversion internal/oneline pipeline",

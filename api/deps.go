@@ -267,6 +267,8 @@ type Deps struct {
 	// LogsOfEpoch, if not nil, returns Logs without those of other epochs, whose job IDs a restore may have reused.
 	// Epoch 0 selects all.
 	LogsOfEpoch func(epoch uint64) Logs
+	// Images, if not nil, serves the routes under ImagesPath.
+	Images http.Handler
 	// Backups, if not nil, lets the web UI download backups.
 	Backups BackupEncrypter
 	// Leaver, if not nil, replaces Cluster.Leave.

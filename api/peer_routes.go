@@ -30,6 +30,9 @@ const ACMEPath = nodePrefix + "/acme"
 // GitPath is the path prefix of the peer routes that send git objects, by POST. Deps.Git serves them.
 const GitPath = nodePrefix + "/git/"
 
+// ImagesPath is the path prefix of the peer routes that copy container images. Deps.Images serves them.
+const ImagesPath = nodePrefix + "/images/"
+
 // IndexPath is the peer route that returns the node's state index, in HeaderIndex.
 const IndexPath = nodePrefix + "/index"
 

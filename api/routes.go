@@ -148,6 +148,9 @@ func (s *Server) addClusterRoutes() {
 	if deps.Git != nil {
 		s.reg.peer.Handle("POST "+GitPath, deps.Git)
 	}
+	if deps.Images != nil {
+		s.reg.peer.Handle(ImagesPath, deps.Images)
+	}
 	if deps.ACME != nil {
 		s.reg.peer.Handle("POST "+ACMEPath, deps.ACME)
 	}

@@ -122,7 +122,8 @@ jobs:
 		t.Errorf("the job whose image has its dependencies is %s, want it passed without installing:\n%s", installed.Status, text)
 	}
 	if text := logText(t, c, missing.ID); missing.Status != fsm.Passed ||
-		!strings.Contains(text, "apk add --no-cache figlet\n") || !strings.Contains(text, "I am figlet\n") {
+		!strings.Contains(text, "apk add --no-cache figlet\n") || !strings.Contains(text, "I am figlet\n") ||
+		!strings.Contains(text, "using a cached image") {
 		t.Errorf("the job whose image lacks a dependency is %s:\n%s", missing.Status, text)
 	}
 	if noInstaller.Status != fsm.Errored || noInstaller.Cause != fsm.CauseConfig ||

@@ -112,11 +112,23 @@ func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Cluster
 				t.Errorf("%s did not delete its nftables table", n.Name)
 			}
 		}
-		if err = errors.Join(err, e.removeLeftovers(ctx, tc)); err != nil {
+		if err = errors.Join(err, e.removeLeftovers(ctx, tc), e.removePackageImages(ctx)); err != nil {
 			t.Error(err)
 		}
 	})
 	return tc, e
+}
+
+// removePackageImages removes the cluster's images with cached packages, which outlive its nodes.
+func (e engine) removePackageImages(ctx context.Context) error {
+	found, err := e.api.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(
+		filters.Arg("label", "narwhal.cluster="+e.cluster), filters.Arg("label", "narwhal.role=packages"),
+	)})
+	for _, summary := range found {
+		_, removeErr := e.api.ImageRemove(ctx, summary.ID, image.RemoveOptions{PruneChildren: true})
+		err = errors.Join(err, removeErr)
+	}
+	return err
 }
 
 // deferredCleanup matches the messages that a stopping node logs when it leaves resources in the engine.

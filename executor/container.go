@@ -41,6 +41,7 @@ type containerSpec struct {
 	networkOf  string   // ID of a container whose network namespace it joins, if any
 	input      []byte   // sent to the standard input of a sidecar, if not nil
 	builder    bool     // it runs a build step
+	commands   bool     // it runs the job's commands, so it may start from a package image
 }
 
 // attemptSetup holds the settings that all containers of an attempt share.
@@ -62,6 +63,9 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	config.Image = spec.image
 	if s.t.images != nil { // the tag may have moved since ResolveImages
 		config.Image = s.images[spec.image].id
+	}
+	if id := s.images[spec.image].withPackages; id != "" && spec.commands {
+		config.Image = id
 	}
 	var name string
 	name, config.Labels = d.nameAndLabels(s.t, spec)
@@ -154,6 +158,8 @@ func (d *Docker) nameAndLabels(t Task, spec containerSpec) (string, map[string]s
 	case roleWarm:
 		return d.warmName(spec.name), map[string]string{
 			labelCluster: t.Cluster, labelNode: string(t.Node), labelRole: roleWarm, labelSlot: spec.name}
+	case rolePackages: // only labels that every container overrides
+		return spec.name, map[string]string{labelCluster: t.Cluster, labelNode: string(t.Node), labelRole: rolePackages}
 	case roleJob:
 		return d.containerName(t), labels(t, spec.role, spec.name)
 	default:
@@ -173,11 +179,8 @@ func (d *Docker) jobSpec(t Task) containerSpec {
 	if needsBegin(t) {
 		entry = d.superviseCommand(waitFlag, containerJobDir)
 	}
-	return containerSpec{role: roleJob, image: t.Work.Spec.Image, mounts: d.mounts(t, true), config: container.Config{
-		Entrypoint: entry,
-		WorkingDir: containerWorkspace,
-		StopSignal: supervise.StopSignalName,
-	}}
+	return containerSpec{role: roleJob, image: t.Work.Spec.Image, mounts: d.mounts(t, true), commands: true,
+		config: container.Config{Entrypoint: entry, WorkingDir: containerWorkspace, StopSignal: supervise.StopSignalName}}
 }
 
 // hostConfig returns a container's isolation settings and limits. Each container gets the job's full limits. The

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -43,6 +44,10 @@ type DockerConfig struct {
 	ServicePool netip.Prefix
 	// PullPolicy defaults to PullIfNotPresent.
 	PullPolicy PullPolicy
+	// Peers connects to the nodes with which this node shares images. If it is nil, all layers come from registries.
+	Peers imageshare.Peers
+	// PackageExpiry is how long a step's installed dependencies are reused as a cached image. 0 disables the cache.
+	PackageExpiry time.Duration
 	// SignIn is the command that users run, followed by a registry's host name, to add credentials. Pull errors
 	// suggest it, unless it is empty.
 	SignIn string
@@ -83,6 +88,10 @@ type Docker struct {
 	pulls       singleflight.Group
 	pullLocks   pullLocks
 	pullWaiters pullWaiters
+	sharer      *imageshare.Sharer // nil if cfg.Peers is nil
+	prefetches  prefetches
+	packages    *packageCache
+	lowSpace    atomic.Bool // no images are added for later jobs; see Stock
 	engine      func(context.Context) (Engine, error)
 
 	nets    networks
@@ -164,6 +173,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 	}
 	d.nets.pool, d.nets.known = newSubnetPool(cfg.ServicePool, string(cfg.Node)), make(map[string]netip.Prefix)
 	d.engine, d.volumes.uses = d.cachedEngine(), make(map[fsm.AttemptRef][]volumeUse)
+	d.sharer, d.packages = d.newSharer(), newPackageCache()
 	return d, nil
 }
 

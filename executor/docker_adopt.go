@@ -109,7 +109,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		if c.Labels[labelRole] == roleWarm {
 			return d.keepWarm(c, keep)
 		}
-		return kept(c.Labels)
+		return kept(c.Labels) || d.packages.owns(c)
 	})
 	for _, c := range found {
 		d.log.Info("removing orphaned container", "container", c.ID[:12],
@@ -126,6 +126,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		d.secrets.sweep(keep),
 		d.cgroups.sweep(d.nodeCgroup(), keep),
 		d.sweepSlots(),
+		d.sweepPackageImages(ctx),
 	)
 }
 

@@ -39,7 +39,8 @@ type Engine struct {
 	CgroupDriver string // "cgroupfs" or "systemd"
 	LiveRestore  bool   // containers keep running while the engine restarts
 
-	dataRoot string // the engine's own data directory
+	dataRoot        string // the engine's own data directory
+	containerdStore bool   // it uses the containerd image store
 }
 
 // Detect returns the engine at host, or an error that explains why it cannot be used. An empty host means the
@@ -95,7 +96,8 @@ func queryEngine(ctx context.Context, api *client.Client) (Engine, error) {
 		CPU: int64(info.NCPU) * 1000, Memory: info.MemTotal,
 		CgroupDriver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled,
 		CPULimit: info.CPUCfsQuota && info.CPUCfsPeriod, DiskLimit: limitsDisk(info),
-		dataRoot: info.DockerRootDir,
+		dataRoot:        info.DockerRootDir,
+		containerdStore: slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}),
 	}
 	for _, option := range info.SecurityOptions {
 		e.Rootless = e.Rootless || option == "name=rootless"

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
@@ -62,6 +60,8 @@ type imageInfo struct {
 	volumes  []string // paths for which the engine creates a volume
 	caFiles  []string // certificate files that its environment names
 	command  imageCommand
+	// withPackages is the ID of the package image in which the job's commands run instead, if there is one.
+	withPackages string
 	// unavailable is set if the image could not be pulled and the job runs without it. It holds the reason.
 	unavailable *fsm.Outcome
 }
@@ -82,14 +82,20 @@ func imagesOf(t Task) []string {
 }
 
 // ensureImages makes all of the attempt's images available, concurrently. It returns failed if a required image is
-// unavailable, and err if the engine cannot be reached.
-func (d *Docker) ensureImages(ctx context.Context, t Task, hold *imageHold) (images map[string]imageInfo, failed *fsm.Outcome, err error) {
+// unavailable, and err if the engine cannot be reached. It does not repeat the pulls of an earlier call for the attempt,
+// whose result is in prefetched.
+func (d *Docker) ensureImages(
+	ctx context.Context, t Task, prefetched map[string]imageInfo, hold *imageHold,
+) (images map[string]imageInfo, failed *fsm.Outcome, err error) {
 	names := imagesOf(t)
 	infos, failures := make([]imageInfo, len(names)), make([]*fsm.Outcome, len(names))
 	group, ctx := errgroup.WithContext(ctx)
 	for i, name := range names {
 		group.Go(func() (err error) {
-			infos[i], failures[i], err = d.ensureImage(ctx, t, name, hold)
+			earlier, checked := prefetched[name]
+			if failures[i] = earlier.unavailable; failures[i] == nil {
+				infos[i], failures[i], err = d.ensureImage(ctx, t, name, checked, hold)
+			}
 			return err
 		})
 	}
@@ -128,109 +134,52 @@ func imageUsers(t Task, image string) (step string, allowed bool) {
 }
 
 // ensureImage makes one image available. A local image that was pulled with credentials is used only if the job has
-// credentials that the registry accepted.
-func (d *Docker) ensureImage(ctx context.Context, t Task, name string, hold *imageHold) (imageInfo, *fsm.Outcome, error) {
+// credentials that the registry accepted. checked is true if the pull policy was already applied for this attempt.
+func (d *Docker) ensureImage(
+	ctx context.Context, t Task, name string, checked bool, hold *imageHold,
+) (imageInfo, *fsm.Outcome, error) {
 	policy, refused := d.pullPolicy(t, name)
-	if refused != nil {
+	switch {
+	case refused != nil:
 		return imageInfo{}, refused, nil
+	case checked && policy == PullAlways:
+		policy = PullIfNotPresent
+	case !checked && policy == PullNever && pullPolicyOf(t.Work.Spec, name) == pipeline.PullAlways:
+		t.logf(d.cfg.LogLimit, `image %s has "pull: always", but the node's pull policy is "never"`, name)
 	}
-	host := registryOf(name)
-	creds, hasCreds := t.Registries[host]
-	found, err := d.inspectImage(ctx, name, hold)
-	if err != nil && !errdefs.IsNotFound(err) {
+	request := newImageRequest(t, name, func(text string) { t.logf(d.cfg.LogLimit, "%s", text) })
+	found, allowed, err := d.localImage(ctx, request, hold)
+	switch {
+	case err != nil:
 		return imageInfo{}, invalidNameOutcome(name, err), ignoreInvalidName(err)
-	}
-	present := err == nil
-	if err := d.markPrivateImages(ctx); err != nil {
-		return imageInfo{}, nil, err
-	}
-	if present && policy != PullAlways && d.store.allows(found.id, creds.hash(host)) {
+	case allowed && policy != PullAlways:
 		d.store.markUsed(found.id, time.Now())
 		return found, nil, nil
-	}
-	if policy == PullNever {
+	case policy == PullNever:
 		return imageInfo{}, d.notPulledOutcome(name), nil
 	}
-	if hasCreds {
-		if err := d.intents.begin(name, found.id); err != nil {
-			return imageInfo{}, nil, err
-		}
-	}
-	pulled, failed, err := d.pullAndRecord(ctx, t, name, found.id, hold)
-	if hasCreds && ctx.Err() == nil { // if ctx has ended, the pull may still be running
-		// The engine may have the image even if the pull failed.
-		recordErr := d.markPrivateImages(ctx)
-		if recordErr == nil {
-			recordErr = d.intents.end(name)
-		}
-		err = errors.Join(err, recordErr)
-	}
-	return pulled, failed, err
-}
-
-// pullAndRecord pulls the image, and records its ID and the credentials that give access to it.
-func (d *Docker) pullAndRecord(ctx context.Context, t Task, name, before string, hold *imageHold) (imageInfo, *fsm.Outcome, error) {
-	host := registryOf(name)
-	creds, hasCreds := t.Registries[host]
-	if failed, err := d.pullShared(ctx, t, name, creds, hasCreds); failed != nil || err != nil {
+	request.before = found.id
+	if failed, err := d.pullShared(ctx, request); failed != nil || err != nil {
 		return imageInfo{}, failed, err
 	}
-	found, err := d.inspectImage(ctx, name, hold)
-	if err != nil {
-		return imageInfo{}, nil, err
+	if found, allowed, err = d.localImage(ctx, request, hold); err == nil && !allowed {
+		return imageInfo{}, d.pullFailure(name, errors.New("it was removed or replaced right after the pull")), nil
 	}
-	entry := imageRecord{Names: []string{name}, Pulled: found.id != before, Private: hasCreds, Used: time.Now()}
-	return found, nil, d.store.add(found.id, entry, creds.hash(host))
+	return found, nil, err
 }
 
-// pullShared pulls the image, or waits for a pull that another attempt started.
-func (d *Docker) pullShared(ctx context.Context, t Task, name string, creds Credentials, hasCreds bool) (*fsm.Outcome, error) {
-	t.logf(d.cfg.LogLimit, "pulling image %s", name)
-	start := time.Now()
-	key := fmt.Sprintf("%s %x", name, creds.hash(""))
-	defer d.pullWaiters.join(key, &t)()
-	// All attempts with the same image and credentials share one pull. It continues if the attempt that started it
-	// is stopped, because others may be waiting. An attempt with other credentials makes its own request after the
-	// current pull ends, so layers are not downloaded twice.
-	pulled := d.pulls.DoChan(key, func() (any, error) {
-		defer d.pullLocks.lock(name)()
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pullTimeout)
-		defer cancel()
-		options := image.PullOptions{}
-		if hasCreds {
-			options.RegistryAuth = authHeader(creds, registryOf(name))
-		}
-		return nil, d.pull(ctx, name, options, func(text string) { d.pullWaiters.report(key, d.cfg.LogLimit, text) })
-	})
-	var err error
-	select {
-	case result := <-pulled:
-		err = result.Err
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// localImage looks up the requested image. allowed is true if it is present and the job may use it.
+func (d *Docker) localImage(
+	ctx context.Context, r *imageRequest, hold *imageHold,
+) (found imageInfo, allowed bool, err error) {
+	found, err = d.inspectImage(ctx, r.name, hold)
+	if err != nil && !errdefs.IsNotFound(err) {
+		return found, false, err
 	}
-	if client.IsErrConnectionFailed(err) {
-		return nil, err
+	if err := d.markPrivateImages(ctx); err != nil {
+		return found, false, err
 	}
-	if err != nil {
-		o := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Message: fmt.Sprintf("pull image %s: %v", name, err)}
-		o.Permanent = isPermanentPullError(err)
-		switch {
-		case errdefs.IsInvalidArgument(err):
-			o.Cause = fsm.CauseConfig
-		case d.cfg.SignIn != "" && isAuthError(err):
-			o.Message += fmt.Sprintf("; add credentials with `%s %s`", d.cfg.SignIn, registryOf(name))
-		}
-		return &o, nil
-	}
-	t.logf(d.cfg.LogLimit, "pulled image %s in %s", name, time.Since(start).Round(100*time.Millisecond))
-	return nil, nil
-}
-
-// isAuthError reports whether the registry requires or rejected credentials. The engine passes on only the error's
-// text.
-func isAuthError(err error) bool {
-	return errorContains(err, "unauthorized", "denied", "no basic auth credentials", "authentication required")
+	return found, found.id != "" && d.store.allows(found.id, r.creds), nil
 }
 
 // invalidNameOutcome returns an outcome if the engine rejected the image name as invalid, and nil otherwise.

@@ -13,12 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/image"
 
 	"github.com/codepr/narwhal/internal/atomicfile"
-	"github.com/codepr/narwhal/pipeline"
 )
 
 const (
@@ -31,9 +28,11 @@ const (
 // pulled it.
 type imageRecord struct {
 	Names   []string  `json:"names,omitempty"`   // as requested by jobs
-	Pulled  bool      `json:"pulled,omitempty"`  // narwhal pulled it; it was not present before
+	Pulled  bool      `json:"pulled,omitempty"`  // narwhal pulled or built it; it was not present before
 	Private bool      `json:"private,omitempty"` // it was pulled with credentials
 	Used    time.Time `json:"used"`
+
+	Packages *packageRecord `json:"packages,omitempty"` // nil unless it is a package image
 }
 
 // imageStore holds the records of the engine's images, by image ID. The credentials that were accepted for each
@@ -168,18 +167,32 @@ type candidate struct {
 	imageRecord
 }
 
-// candidates returns the images that narwhal pulled, least recently used first.
+// candidates returns the images that narwhal pulled or built, least recently used first. It omits the base images of
+// package images, which the engine cannot remove before those.
 func (s *imageStore) candidates() []candidate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	bases := make(map[string]bool)
+	for _, entry := range s.images {
+		if entry.Packages != nil {
+			bases[entry.Packages.Base] = true
+		}
+	}
 	var list []candidate
 	for id, entry := range s.images {
-		if entry.Pulled {
+		if entry.Pulled && !bases[id] {
 			list = append(list, candidate{id, entry})
 		}
 	}
 	slices.SortFunc(list, func(a, b candidate) int { return a.Used.Compare(b.Used) })
 	return list
+}
+
+func (s *imageStore) has(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, known := s.images[id]
+	return known
 }
 
 func (s *imageStore) isHeld(id string) bool {
@@ -212,70 +225,4 @@ func (d *Docker) Images(ctx context.Context) ([]string, error) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil
-}
-
-// Tidy prunes images, least recently used first, until it has freed want bytes or no image can be removed. An image
-// can be removed if narwhal pulled it, no container uses it, and it has no tag that narwhal did not request. freed
-// is the sum of the images' reported sizes, although layers that other images share remain on disk.
-func (d *Docker) Tidy(ctx context.Context, want int64) (freed int64, err error) {
-	containers, err := d.api.ContainerList(ctx, container.ListOptions{All: true})
-	if err != nil {
-		return 0, fmt.Errorf("prune images: %w", err)
-	}
-	busy := make(map[string]bool)
-	for _, c := range containers {
-		busy[c.ImageID] = true
-	}
-	var errs []error
-	for _, c := range d.store.candidates() {
-		if freed >= want {
-			break
-		}
-		if busy[c.id] {
-			continue
-		}
-		size, err := d.removeImage(ctx, c)
-		freed += size
-		errs = append(errs, err)
-	}
-	return freed, errors.Join(errs...)
-}
-
-// removeImage removes an image and returns its size. It returns 0 if the image is in use.
-func (d *Docker) removeImage(ctx context.Context, c candidate) (int64, error) {
-	d.pruneMu.Lock()
-	defer d.pruneMu.Unlock()
-	if d.store.isHeld(c.id) {
-		return 0, nil
-	}
-	found, err := d.api.ImageInspect(ctx, c.id)
-	if errdefs.IsNotFound(err) {
-		return 0, d.store.drop(c.id)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("prune image %s: %w", c.Names, err)
-	}
-	for _, tag := range found.RepoTags {
-		if !c.hasName(tag) {
-			return 0, nil
-		}
-	}
-	for _, name := range append(found.RepoTags, c.id) {
-		_, err := d.api.ImageRemove(ctx, name, image.RemoveOptions{PruneChildren: true})
-		switch {
-		case errdefs.IsConflict(err):
-			return 0, nil
-		case err != nil && !errdefs.IsNotFound(err):
-			return 0, fmt.Errorf("prune image %s: %w", name, err)
-		}
-	}
-	d.log.Info("removed least recently used image", "image", c.Names, "used", c.Used, "bytes", found.Size)
-	return found.Size, d.store.drop(c.id)
-}
-
-// hasName reports whether narwhal requested the image under the name tag. Names are normalized, because the engine
-// shortens them.
-func (c candidate) hasName(tag string) bool {
-	tag = pipeline.ImageName(tag)
-	return slices.ContainsFunc(c.Names, func(name string) bool { return pipeline.ImageName(name) == tag })
 }

@@ -34,7 +34,8 @@ const (
 	roleProxy         = "proxy"     // serves the job's Docker socket
 	roleVolume        = "volume"
 	roleCleanup       = "cleanup"
-	roleWarm          = "warm" // a warm container; it is renamed when an attempt takes it
+	rolePackages      = "packages" // installs packages for a package image, which inherits its labels
+	roleWarm          = "warm"     // a warm container; it is renamed when an attempt takes it
 )
 
 func labels(t Task, role, name string) map[string]string {

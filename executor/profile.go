@@ -151,8 +151,6 @@ func (d *Docker) pullPolicy(t Task, image string) (PullPolicy, *fsm.Outcome) {
 	case node == PullAlways && job == PullNever:
 		return node, &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Permanent: d.cfg.Standalone,
 			Message: fmt.Sprintf(`image %s has "pull: never", but the node's pull policy is "always"`, image)}
-	case node == PullNever && job == PullAlways:
-		t.logf(d.cfg.LogLimit, `image %s has "pull: always", but the node's pull policy is "never"`, image)
 	}
 	return d.cfg.PullPolicy, nil
 }

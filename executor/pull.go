@@ -29,8 +29,11 @@ func authHeader(c Credentials, host string) string {
 	return base64.URLEncoding.EncodeToString(data)
 }
 
-// pull pulls the image and reports its progress at most once a second.
-func (d *Docker) pull(ctx context.Context, name string, options image.PullOptions, report func(string)) error {
+// pull pulls the image and reports its progress at most once a second. It calls onMessage for each message from the
+// engine.
+func (d *Docker) pull(
+	ctx context.Context, name string, options image.PullOptions, report func(string), onMessage func(),
+) error {
 	stream, err := d.puller.ImagePull(ctx, name, options)
 	if err != nil {
 		return err
@@ -54,6 +57,7 @@ func (d *Docker) pull(ctx context.Context, name string, options image.PullOption
 		case m.Status == "Downloading" && m.Detail.Total > 0:
 			layers[m.ID] = m.Detail
 		}
+		onMessage()
 		if time.Since(lastReport) >= time.Second && len(layers) > 0 {
 			lastReport = time.Now()
 			report(progress(layers))

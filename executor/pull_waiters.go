@@ -6,33 +6,33 @@ import "sync"
 // attempt, not only the one that started the pull.
 type pullWaiters struct {
 	mu     sync.Mutex
-	byPull map[string]map[*Task]bool
+	byPull map[string]map[*imageRequest]bool
 }
 
 // join registers an attempt for the progress of a pull. After leave returns, nothing more is written to its log.
-func (w *pullWaiters) join(pull string, t *Task) (leave func()) {
+func (w *pullWaiters) join(pull string, r *imageRequest) (leave func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.byPull == nil {
-		w.byPull = make(map[string]map[*Task]bool)
+		w.byPull = make(map[string]map[*imageRequest]bool)
 	}
 	if w.byPull[pull] == nil {
-		w.byPull[pull] = make(map[*Task]bool)
+		w.byPull[pull] = make(map[*imageRequest]bool)
 	}
-	w.byPull[pull][t] = true
+	w.byPull[pull][r] = true
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if delete(w.byPull[pull], t); len(w.byPull[pull]) == 0 {
+		if delete(w.byPull[pull], r); len(w.byPull[pull]) == 0 {
 			delete(w.byPull, pull)
 		}
 	}
 }
 
-func (w *pullWaiters) report(pull string, logLimit int64, text string) {
+func (w *pullWaiters) report(pull, text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for t := range w.byPull[pull] {
-		t.logf(logLimit, "%s", text)
+	for r := range w.byPull[pull] {
+		r.report(text)
 	}
 }

@@ -18,7 +18,7 @@ type resolvedImages struct {
 // which it must do also after an error.
 func (d *Docker) ResolveImages(ctx context.Context, t *Task) (ids map[string]string, release func(), err error) {
 	hold := d.store.hold()
-	infos, failed, err := d.ensureImages(ctx, *t, hold)
+	infos, failed, err := d.awaitImages(ctx, *t, hold)
 	if failed == nil && err != nil {
 		return nil, hold.release, err
 	}
@@ -36,10 +36,18 @@ func (d *Docker) ResolveImages(ctx context.Context, t *Task) (ids map[string]str
 	return ids, hold.release, nil
 }
 
-// startImages is like ensureImages, but returns the result of ResolveImages if there is one.
-func (d *Docker) startImages(ctx context.Context, t Task, hold *imageHold) (map[string]imageInfo, *fsm.Outcome, error) {
+// startImages returns the images that the attempt's containers start from, including its package images. It uses the
+// result of ResolveImages if there is one.
+func (d *Docker) startImages(
+	ctx context.Context, t Task, hold *imageHold,
+) (images map[string]imageInfo, failed *fsm.Outcome, err error) {
 	if t.images != nil {
-		return t.images.infos, t.images.failed, nil
+		images, failed = t.images.infos, t.images.failed
+	} else {
+		images, failed, err = d.awaitImages(ctx, t, hold)
 	}
-	return d.ensureImages(ctx, t, hold)
+	if failed == nil && err == nil {
+		d.usePackageImages(ctx, t, images, hold)
+	}
+	return images, failed, err
 }

@@ -21,7 +21,7 @@ import (
 // containerServiceDir is a tmpfs that holds the variables of a service's ready command.
 const containerServiceDir = "/narwhal/service"
 
-func jsonInput[T imagebuild.Config | supervise.IsolatedStep | supervise.ServiceStart](v *T) []byte {
+func jsonInput[T imagebuild.Config | supervise.IsolatedStep | supervise.ServiceStart | supervise.Step](v *T) []byte {
 	data, _ := json.Marshal(v) // cannot fail: the types hold only strings, numbers, lists and maps
 	return data
 }

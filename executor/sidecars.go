@@ -53,6 +53,7 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		}
 		spec := containerSpec{role: roleStepContainer, name: name, image: image,
 			mounts: d.mounts(s.t, false), networkOf: job,
+			commands: s.t.Work.Spec.Steps[i].Plugin == nil && s.t.Work.Spec.Steps[i].Build == nil,
 			config: container.Config{
 				Entrypoint: d.superviseCommand("--satellite", name, containerJobDir),
 				WorkingDir: containerWorkspace,

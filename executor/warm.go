@@ -121,6 +121,9 @@ func warmKeyOf(t Task) (key warmKey, ok bool) {
 // release after Start returns, or when it decides not to call Start.
 func (d *Docker) Prepare(t Task) (release func()) {
 	key, ok := warmKeyOf(t)
+	if ok {
+		key.image = d.packages.expectedImage(t)
+	}
 	w := d.warm
 	w.mu.Lock()
 	defer w.mu.Unlock()

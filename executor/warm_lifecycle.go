@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -37,6 +38,7 @@ func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]im
 	if !ok || w.perKey == 0 || w.closed || len(images[key.image].volumes) > 0 { // volumes must be labeled with an attempt
 		return
 	}
+	key.image = cmp.Or(images[key.image].withPackages, key.image)
 	template := Task{
 		Work:    link.Work{Spec: &pipeline.Job{Image: key.image, Resources: t.Work.Spec.Resources}},
 		Cluster: t.Cluster, Node: t.Node, ObjectsDir: key.objects,
@@ -222,7 +224,8 @@ func (d *Docker) fingerprint(s *attemptSetup) string {
 		m.Source = strings.TrimPrefix(m.Source, t.Dir+string(filepath.Separator))
 		host.Mounts = append(host.Mounts, m)
 	}
-	data, err := json.Marshal([]any{spec.config, host, s.images[spec.image].id, t.Cluster, t.Node})
+	image := s.images[spec.image]
+	data, err := json.Marshal([]any{spec.config, host, cmp.Or(image.withPackages, image.id), t.Cluster, t.Node})
 	if err != nil {
 		return "" // unreachable: the values are plain data
 	}

@@ -51,8 +51,10 @@ func (w *warmPool) full() bool {
 }
 
 // Stock enables or disables warm containers. The caller disables them while the host is short of resources.
-// Unclaimed warm containers are then removed, and no new ones are created.
+// Unclaimed warm containers are then removed, and no new ones are created. Neither are package images, and no images
+// are pulled for later jobs.
 func (d *Docker) Stock(enabled bool) {
+	d.lowSpace.Store(!enabled)
 	d.warm.mu.Lock()
 	defer d.warm.mu.Unlock()
 	d.warm.disabled = !enabled

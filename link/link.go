@@ -160,8 +160,10 @@ type Work struct {
 	// PluginSecrets names the Secrets that are restricted to plugin images. Only the plugin steps that name them may
 	// receive them.
 	PluginSecrets []string `json:"plugin_secrets,omitempty"`
-	// Registries holds the encrypted credentials for the images of Spec, by registry host.
+	// Registries holds the encrypted credentials for the images of Spec and Prefetch, by registry host.
 	Registries map[string][]byte `json:"registries,omitempty"`
+	// Prefetch lists images of the build's later jobs, which the node pulls while this job runs.
+	Prefetch []string `json:"prefetch,omitempty"`
 	// Artifacts holds the artifacts of the job's dependencies, by job name.
 	Artifacts map[string]fsm.Artifacts `json:"artifacts,omitempty"`
 	// ArtifactNames holds the names that the job has selected from an entry of Artifacts. Without any, it gets all files.

@@ -194,6 +194,9 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		sysLog.logf("pull requests from forks get no secrets, so these are not set: %s", strings.Join(names, ", "))
 	}
 	sysLog.maskSecrets(t)
+	if p, ok := r.cfg.Executor.(imagePrefetcher); ok {
+		defer p.Prefetch(a.prepCtx, t)()
+	}
 	reused, releaseImages, err := r.reuseResult(a, &t, sysLog)
 	defer releaseImages()
 	if err != nil {

@@ -44,6 +44,12 @@ type preparer interface {
 	Prepare(t executor.Task) (release func())
 }
 
+// imagePrefetcher is an Executor that can get an attempt's images while the runner prepares the workspace.
+type imagePrefetcher interface {
+	// Prefetch returns a function to call once the attempt has ended, or will not start.
+	Prefetch(ctx context.Context, t executor.Task) (stop func())
+}
+
 // prewarmer is an Executor that pre-warms containers, which use disk space.
 type prewarmer interface {
 	// Stock enables or disables pre-warming. Disabling it also removes the pre-warmed containers.

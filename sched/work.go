@@ -54,9 +54,10 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	} else {
 		w.Durations = s.Durations(j)
 	}
+	w.Prefetch = prefetchImages(s, b, j)
 	if !b.Commit.Fork { // anyone can write a fork's pipeline file
 		addSecrets(w, s, b, j)
-		w.Registries = registries(s, j)
+		w.Registries = registries(s, j, w.Prefetch)
 	}
 	return w
 }
@@ -126,10 +127,13 @@ func withoutStepSecret(spec *pipeline.Job, name string) *pipeline.Job {
 	return &next
 }
 
-// registries returns the encrypted credentials for the registries of the job's images.
-func registries(s *fsm.State, j *fsm.Job) map[string][]byte {
+// registries returns the encrypted credentials for the registries of the job's images and of those that it prefetches.
+func registries(s *fsm.State, j *fsm.Job, prefetch []string) map[string][]byte {
 	out := make(map[string][]byte)
 	hosts := Registries(j.Spec)
+	for _, image := range prefetch {
+		hosts = append(hosts, registryOf(image))
+	}
 	if j.Spec.BuildsImages() { // a Dockerfile can name any registry
 		hosts = s.RegistryHosts(j.Repo)
 	}

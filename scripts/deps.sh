@@ -15,7 +15,7 @@
 #   https        pebble (an ACME server), nginx and Caddy; their system services stay off
 #   curl, jq     for the examples in docs/api.md
 #   git-lfs      for nodes that build repositories with LFS files
-#   registry     docker-registry, for the tests of image builds; its system service stays off
+#   registry     docker-registry, for the tests of image builds and sharing; its system service stays off
 #   debootstrap, docker-compose, shellcheck, vagrant   the Debian packages
 set -eu
 

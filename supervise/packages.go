@@ -3,6 +3,7 @@ package supervise
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
@@ -29,6 +30,27 @@ var installers = []installer{
 	{name: "pacman", install: []string{"-Sy", "--noconfirm", "--needed"}},
 }
 
+// installEnv has the default variables of a package manager.
+var installEnv = []string{"DEBIAN_FRONTEND=noninteractive"}
+
+// findInstaller returns the preferred package manager in the PATH of env. path is empty if there is none.
+func findInstaller(env []string) (pm installer, path string) {
+	for _, pm := range installers {
+		if path := lookPath(pm.name, env); path != "" {
+			return pm, path
+		}
+	}
+	return installer{}, ""
+}
+
+// commands returns the command lines that install packages with the program at path.
+func (pm installer) commands(path string, names []string, refresh bool) (commands [][]string) {
+	if refresh && pm.refresh != nil {
+		commands = append(commands, slices.Concat([]string{path}, pm.refresh))
+	}
+	return append(commands, slices.Concat([]string{path}, pm.install, names))
+}
+
 // install installs a step's dependencies. It skips those that are already commands in PATH, so a step is fast and
 // needs no network in an image that has them. If ok is false, the step ends with res.
 func (h *execHost) install(ctx context.Context, i int, step *Step, env []string, out *output) (used usage, res exitResult, ok bool) {
@@ -37,7 +59,7 @@ func (h *execHost) install(ctx context.Context, i int, step *Step, env []string,
 			return used, configError("dependency %q is not a valid package name", name), false
 		}
 	}
-	missing := missingCommands(step.Dependencies, env)
+	missing := missingPackages(step.Dependencies, env)
 	if len(missing) == 0 {
 		return used, res, true
 	}
@@ -47,21 +69,19 @@ func (h *execHost) install(ctx context.Context, i int, step *Step, env []string,
 			"so install them on the host or run the job in a container",
 			names, h.task.where()), false
 	}
-	for _, pm := range installers {
-		if path := lookPath(pm.name, env); path != "" {
-			res = h.installWith(ctx, i, pm, path, missing, env, out)
-			return res.usage, res, passed(res)
-		}
+	if pm, path := findInstaller(env); path != "" {
+		res = h.installWith(ctx, i, pm, path, missing, env, out)
+		return res.usage, res, passed(res)
 	}
 	return used, configError("cannot install %[2]s: %[1]s has no supported package manager "+
 		"(apk, apt-get, dnf, microdnf, yum, zypper or pacman)",
 		h.task.where(), names), false
 }
 
-// missingCommands returns the names that are not commands in the PATH of env.
-func missingCommands(names, env []string) (list []string) {
+// missingPackages returns the names that are neither commands in the PATH of env nor preinstalled.
+func missingPackages(names, env []string) (list []string) {
 	for _, name := range names {
-		if lookPath(name, env) == "" {
+		if lookPath(name, env) == "" && !slices.Contains(preinstalled(), name) {
 			list = append(list, name)
 		}
 	}
@@ -77,13 +97,9 @@ func (h *execHost) installWith(ctx context.Context, i int, pm installer, path st
 		return stoppedResult(ctx)
 	}
 	h.logf("installing %s with %s", strings.Join(names, ", "), pm.name)
-	env = mergeEnv([]string{"DEBIAN_FRONTEND=noninteractive"}, env)
-	commands := [][]string{append(append([]string{path}, pm.install...), names...)}
-	if pm.refresh != nil && !refreshed {
-		commands = append([][]string{append([]string{path}, pm.refresh...)}, commands...)
-	}
+	env = mergeEnv(installEnv, env)
 	var used usage
-	for _, argv := range commands {
+	for _, argv := range pm.commands(path, names, !refreshed) {
 		res = h.command(ctx, i, argv, env, out)
 		used.add(res.usage)
 		if res.usage = used; !passed(res) {

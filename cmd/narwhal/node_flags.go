@@ -137,6 +137,10 @@ func (c *nodeFlags) registerDocker(f *pflag.FlagSet) {
 	f.StringVar(&c.Worker.DefaultImage, "default-image", "ubuntu", "`image` for jobs that do not specify one")
 	f.StringVar((*string)(&c.Worker.Executor.Pull), "pull", string(executor.PullIfNotPresent),
 		"when to pull images: if-not-present, always or never")
+	f.BoolVar(&c.Worker.Executor.ShareImages, "share-images", true,
+		"copy image layers from and to other nodes, so that only one node downloads them from the registry")
+	f.DurationVar(&c.Worker.Executor.PackageExpiry, "package-cache", 24*time.Hour,
+		"how long to reuse the packages installed by \"dependencies\" as a cached image; 0 installs them in every job")
 	addBuilderFlags(f, &c.Worker.Executor.Builder)
 	f.IntVar(&c.Worker.Executor.WarmContainers, "warm", 1,
 		"pre-warmed containers per recently used image, 0 to 4; a burst adds more, up to 4 in total; "+

@@ -174,6 +174,9 @@ func (c *nodeFlags) checkExecutor() error {
 	if c.Worker.Executor.WarmContainers < 0 || c.Worker.Executor.WarmContainers > 4 {
 		return fmt.Errorf("--warm %d: want 0 to 4", c.Worker.Executor.WarmContainers)
 	}
+	if expiry := c.Worker.Executor.PackageExpiry; expiry < 0 {
+		return fmt.Errorf("--package-cache %s: want a duration such as 24h, or 0 to disable the cache", expiry)
+	}
 	if err := c.Worker.Executor.Builder.Validate(); err != nil {
 		return err
 	}

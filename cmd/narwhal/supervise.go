@@ -26,6 +26,7 @@ func superviseCommand() *cobra.Command {
 		chown     bool
 		empty     bool
 		proxy     bool
+		install   bool
 
 		isolated, service, serviceCheck bool
 	)
@@ -44,7 +45,7 @@ func superviseCommand() *cobra.Command {
 			case proxy:
 				return dockerproxy.Main(cmd.Context(), args[0])
 			}
-			if !guard && !shell && !chown && !empty && satellite == "" {
+			if !guard && !shell && !chown && !empty && !install && satellite == "" {
 				if code, kept := supervise.Linger(cmd.Context(), args[0]); kept {
 					return exit.Error{Code: code}
 				}
@@ -61,6 +62,8 @@ func superviseCommand() *cobra.Command {
 				code = supervise.StepContainer(cmd.Context(), satellite, args[0], os.Environ())
 			case empty:
 				return supervise.EmptyDir(args[0])
+			case install:
+				code = supervise.Preinstall(cmd.Context(), args[0], os.Environ(), os.Stdin, os.Stdout)
 			case chown:
 				code = supervise.ChownHelper(args[0], os.Stdin, os.Stdout)
 			case shell:
@@ -87,6 +90,7 @@ func superviseCommand() *cobra.Command {
 		"serve a shell session on standard input and output; an empty DIR uses the current environment")
 	cmd.Flags().BoolVar(&chown, "chown", false, "change the owner of the files in DIR, as requested on standard input")
 	cmd.Flags().BoolVar(&empty, "empty", false, "delete the contents of DIR")
+	cmd.Flags().BoolVar(&install, "install", false, "install the packages listed on standard input, for a cached image")
 	cmd.Flags().BoolVar(&proxy, "docker-proxy", false, "serve a job's Docker socket in DIR")
 	cmd.Flags().BoolVar(&isolated, "isolated", false, "with --satellite, run only the step described on standard input")
 	cmd.Flags().BoolVar(&service, "service", false, "execute the service described on standard input")

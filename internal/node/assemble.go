@@ -191,6 +191,7 @@ func (n *node) openWorker() error {
 		Evictable: map[string]worker.FileStore{
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
 		},
+		ImagePeers:   n.peers.Images(),
 		DockerTracer: n.meter.Calls.Tracer(), TraceParent: n.traceParent(),
 		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.dispatcher.ObserveSilence, OnLoad: n.load.recordUsage,
 		OnDiskFull: func(full bool) { n.load.update(func(l *cluster.Load) { l.Full = full }) },
@@ -233,6 +234,9 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		logs.Own, deps.Rooms, deps.Heads, deps.Inputs = n.worker.Logs(), n.worker, n.listRefsAnonymously, n.declaredInputs
 		deps.PipelineFile = n.pipelineFile
 		deps.ReadCommit = n.readCommit
+		if docker, ok := n.worker.Docker(); ok {
+			deps.Images = docker.ImageHandler(api.ImagesPath)
+		}
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
 	deps.Git = n.gitHandler()

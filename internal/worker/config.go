@@ -51,6 +51,9 @@ type ExecutorConfig struct {
 	RequireFirewall bool         // refuse to start if the firewall cannot be installed
 	CopyBinary      bool         // mount a copy of Binary from the data directory
 	Standalone      bool         // there are no other nodes, as in `narwhal run`
+
+	ShareImages   bool          // copy images from and to other nodes
+	PackageExpiry time.Duration // how long installed dependencies are reused as an image; 0 disables that
 }
 
 // GitConfig configures how repositories are fetched.

@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/gitversion"
@@ -52,7 +50,7 @@ type closableExecutor interface {
 }
 
 func newExecutor(
-	cfg Config, node Node, capacity pipeline.Resources, tracer trace.TracerProvider, log *slog.Logger,
+	cfg Config, node Node, capacity pipeline.Resources, deps Deps, log *slog.Logger,
 ) (closableExecutor, error) {
 	id, e := fsm.NodeID(node.Identity.NodeID), cfg.Executor
 	if e.Kind == Process {
@@ -61,11 +59,15 @@ func newExecutor(
 			Attempts: filepath.Join(node.DataDir, "attempts"), Lease: filepath.Join(node.DataDir, supervise.LeaseFile),
 		}, log), nil
 	}
+	if !e.ShareImages {
+		deps.ImagePeers = nil
+	}
 	return executor.NewDocker(executor.DockerConfig{
 		Node: id, Binary: e.Binary, Grace: cfg.StopGrace, LogLimit: node.LogLimit, Pids: e.MaxProcesses,
 		Host: e.Host, Cluster: node.Identity.ClusterID, Dir: node.DataDir, Standalone: e.Standalone,
 		Builder: &e.Builder, Allow: &cfg.Allow,
 		PullPolicy: e.Pull, SignIn: cmp.Or(e.LoginCommand, "narwhal registry set"), ServicePool: e.Networks,
-		Warm: e.WarmContainers, WarmDir: filepath.Join(node.DataDir, "warm"), Offer: capacity, Tracer: tracer,
+		Warm: e.WarmContainers, WarmDir: filepath.Join(node.DataDir, "warm"), Offer: capacity, Tracer: deps.DockerTracer,
+		Peers: deps.ImagePeers, PackageExpiry: e.PackageExpiry,
 	}, log)
 }

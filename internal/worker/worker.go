@@ -19,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -45,6 +46,8 @@ type Deps struct {
 	LogReplicator runner.LogReplicator
 	Results       runner.Results
 	Evictable     map[string]FileStore // the stores that may be shrunk when the disk fills up, by name
+
+	ImagePeers imageshare.Peers // the nodes with which images are shared
 
 	DockerTracer trace.TracerProvider                    // observes each call to the Docker engine
 	TraceParent  func(job fsm.JobID, attempt int) string // returns an attempt's W3C trace context
@@ -84,7 +87,7 @@ func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
 	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps, log); err != nil {
 		return nil, err
 	}
-	exec, err := newExecutor(cfg, node, capacity, deps.DockerTracer, log)
+	exec, err := newExecutor(cfg, node, capacity, deps, log)
 	if err != nil {
 		w.Close()
 		return nil, err

@@ -26,6 +26,8 @@ func main() {
 		os.Exit(supervise.Await(context.Background(), args[2], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--chown":
 		os.Exit(supervise.ChownHelper(args[2], os.Stdin, os.Stdout))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--install":
+		os.Exit(supervise.Preinstall(context.Background(), args[2], os.Environ(), os.Stdin, os.Stdout))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--empty":
 		if err := supervise.EmptyDir(args[2]); err != nil {
 			fmt.Fprintln(os.Stderr, err)

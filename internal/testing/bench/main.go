@@ -53,6 +53,7 @@ var benchmarks = map[string]benchmark{
 	"fresh":      {run: withForge(fresh)},
 	"bigrepo":    {run: withForge(bigRepo)},
 	"cache":      {executor: "process", run: caches},
+	"pull":       {run: pull},
 	"snapshot":   {run: snapshots},
 	"history":    {run: historyScale},
 	"pages":      {run: pages},

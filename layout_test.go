@@ -104,8 +104,8 @@ var mayImport = map[string]string{
 
 	// Jobs
 	"sched": "fsm internal/backoff internal/cachekey internal/settings link pipeline",
-	"runner": `archive executor fsm internal/atomicfile internal/backoff internal/cachekey internal/reuse joblog junit
-		link pipeline`,
+	"runner": `archive executor fsm internal/atomicfile internal/backoff internal/cachekey internal/checkpoint
+		internal/reuse joblog junit link pipeline`,
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
 		internal/dockerproxy internal/imagebuild internal/imageshare pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
@@ -116,13 +116,14 @@ var mayImport = map[string]string{
 	"internal/imagebuild": "internal/cabundle pipeline",
 	"internal/imageshare": "fsm internal/backoff",
 	"internal/frame":      "",
+	"internal/checkpoint": "",
 	"internal/script":     "",
 	"checkout":            "bundle fsm internal/atomicfile internal/cabundle internal/gitversion internal/oneline pipeline",
 	"bundle":              "blob fsm internal/gitversion internal/oneline",
 
 	// Storage
 	"internal/storage": `api blob bucket bundle cluster copies fsm internal/atomicfile internal/backoff
-		internal/errmark internal/history internal/peer joblog mend runner`,
+		internal/checkpoint internal/errmark internal/history internal/peer joblog mend runner`,
 	"blob":        "fsm internal/atomicfile",
 	"bucket":      "fsm internal/backoff",
 	"mend":        "fsm",

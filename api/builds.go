@@ -250,6 +250,10 @@ func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*build
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"cannot retry job %s: %s; retry a job that it depends on, or the whole build",
 			fsm.JobID{Build: c.RetryOf, Seq: c.RetryJob}, err)
+	case errors.Is(err, fsm.ErrNoCheckpoint):
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"cannot retry job %s from that step: %s; retry the whole job instead",
+			fsm.JobID{Build: c.RetryOf, Seq: c.RetryJob}, err)
 	case errors.Is(err, fsm.ErrUnknownBuild):
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"cannot load the jobs of build %d from the history: try again, or retry the whole build", c.RetryOf)
@@ -295,7 +299,8 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 // matchesRequest reports whether the existing build b is the build that c requests.
 func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA || b.Commit.Ref != c.Commit.Ref ||
-		b.RetryOf != c.RetryOf || b.RetryJob != c.RetryJob || !maps.Equal(b.Inputs, c.Inputs) {
+		b.RetryOf != c.RetryOf || b.RetryJob != c.RetryJob || b.FromStep != c.FromStep ||
+		!maps.Equal(b.Inputs, c.Inputs) {
 		return false
 	}
 	if c.RetryJob != 0 {

@@ -214,7 +214,7 @@ func artifactsExpired(state *fsm.State, ref fsm.BlobRef, now time.Time) bool {
 
 func blobOwner(ref fsm.BlobRef) string {
 	switch ref.Kind {
-	case fsm.BlobLog, fsm.BlobArchive:
+	case fsm.BlobLog, fsm.BlobArchive, fsm.BlobCheckpoint:
 		return "job " + ref.Job.String()
 	case fsm.BlobCache:
 		return "key " + ref.Key + " of " + ref.Repo

@@ -93,6 +93,10 @@ type Job struct {
 	Approvers   []string `json:"approvers,omitempty" doc:"For a held job: the approvers of its environment, if it has any"`
 	Refusal     string   `json:"refusal,omitempty" doc:"For a held job: the rule that forbids it to run, if it cannot be approved"`
 
+	Checkpoints []string `json:"checkpoints,omitempty" doc:"Steps that have checkpoint: true"`
+	FromStep    string   `json:"from_step,omitempty" doc:"Step at which the job starts, if it is a retry from a checkpoint"`
+	RetrySteps  []string `json:"retry_steps,omitempty" doc:"For a finished job: the steps from which it can be retried, because it has a checkpoint before them"`
+
 	GeneratedBy string            `json:"generated_by,omitempty" doc:"Name of the job that generated this job"`
 	Outputs     map[string]string `json:"outputs,omitempty" doc:"Values that the steps wrote to $NARWHAL_OUTPUT, with secrets masked"`
 	Summary     string            `json:"summary,omitempty" doc:"Markdown that the steps wrote to $NARWHAL_SUMMARY, with secrets masked; not sanitized"`
@@ -207,8 +211,14 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		}
 		for i := range spec.Steps {
 			v.Steps = append(v.Steps, spec.Steps[i].Name)
+			if spec.Steps[i].Checkpoint {
+				v.Checkpoints = append(v.Checkpoints, spec.Steps[i].Name)
+			}
 		}
-		v.StepTitles = stepTitles(j)
+		v.StepTitles, v.RetrySteps = stepTitles(j), retrySteps(j, s.Now())
+		if j.FromStep > 0 {
+			v.FromStep = uniqueStepName(spec.Steps, j.FromStep)
+		}
 	}
 	for _, a := range j.Attempts {
 		attempt := Attempt{

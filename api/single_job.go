@@ -23,7 +23,7 @@ func (h *buildHandler) registerSingleJob(reg *registrar) {
 		OperationID: "retry-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/retry", Tags: []string{"jobs"},
 		DefaultStatus: http.StatusCreated, Summary: "Retry one job of a finished build",
 		Description: "Creates a build that reruns the job and its dependents, and reuses the results of the " +
-			"other jobs, including failures.",
+			"other jobs, including failures. With from_step, the job continues from one of its checkpoints.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.retryJob)
 }
@@ -53,7 +53,8 @@ func (h *buildHandler) cancelJob(ctx context.Context, in *struct {
 
 func (h *buildHandler) retryJob(ctx context.Context, in *struct {
 	Idempotency
-	ID string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
+	ID   string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
+	Body *JobRetry
 },
 ) (*buildOutput, error) {
 	j, err := findJob(stateOf(ctx), in.ID)
@@ -68,5 +69,10 @@ func (h *buildHandler) retryJob(ctx context.Context, in *struct {
 	}
 	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
 	retry.RetryJob = j.ID.Seq // 0 for the plan job, on which all other jobs depend
+	if in.Body != nil && in.Body.FromStep != "" {
+		if retry.FromStep, err = findRetryStep(j, in.Body.FromStep, stateOf(ctx).Now()); err != nil {
+			return nil, err
+		}
+	}
 	return h.addBuild(ctx, retry)
 }

@@ -172,6 +172,21 @@ func (s *Store) Has(digest string) bool {
 	return err == nil
 }
 
+// HasPrefix reports whether a stored blob starts with prefix. Unlike Open, it does not count as a use.
+func (s *Store) HasPrefix(digest, prefix string) bool {
+	if !digestPattern.MatchString(digest) {
+		return false
+	}
+	f, err := os.Open(s.path(digest))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	head := make([]byte, len(prefix))
+	_, err = io.ReadFull(f, head)
+	return err == nil && string(head) == prefix
+}
+
 // Open opens a stored blob and returns its size.
 func (s *Store) Open(digest string) (*os.File, int64, error) {
 	if err := s.markUsed(digest); err != nil {

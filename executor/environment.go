@@ -73,7 +73,7 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		Dir: dir, Timeout: spec.Timeout, Grace: grace, LogLimit: logLimit,
 		Restore: t.Restore, Caches: t.Caches, Artifacts: artifacts(spec.Artifacts),
 		CacheLimit: t.CacheLimit, ArtifactsLimit: t.ArtifactsLimit,
-		Job: t.Ref.Job.String(),
+		Job: t.Ref.Job.String(), Resume: t.Resume, CheckpointLimit: t.CheckpointLimit,
 	}
 	if spec.Generate != nil {
 		s.Generate = spec.Generate.File
@@ -121,7 +121,7 @@ func supervisorStep(step pipeline.Step, spec *pipeline.Job, reserved map[string]
 		Parallel: step.Parallel, Needs: step.Needs, On: step.When.On, Skip: step.Skip,
 		Retry: step.Retry, AllowFailure: step.AllowFailure, Shell: step.Shell, Satellite: containerName,
 		NoExports: step.Plugin != nil || step.Build != nil,
-		SecretEnv: secretEnv(spec, step, reserved), Cleanup: step.When.Cleanup,
+		SecretEnv: secretEnv(spec, step, reserved), Cleanup: step.When.Cleanup, Checkpoint: step.Checkpoint,
 	}
 }
 

@@ -54,6 +54,10 @@ type Task struct {
 	// CacheLimit is the maximum size of a cache archive in bytes. ArtifactsLimit is the same for the artifacts
 	// archive and for the test reports archive. 0 means no limit.
 	CacheLimit, ArtifactsLimit int64
+	// Resume is the checkpoint in InDir from which the job continues, or nil. CheckpointLimit is the maximum size in
+	// bytes of each CheckpointFile that the job packs into OutDir.
+	Resume          *Resume
+	CheckpointLimit int64
 	// Approvals maps the names of manual steps to their approval keys. The job must not be able to read the keys.
 	Approvals map[string]string
 	// Keep preserves the exited container if the job fails, until a Sweep no longer keeps the attempt. Docker.Revive
@@ -70,6 +74,7 @@ type Task struct {
 type (
 	Restore = supervise.Restore
 	Cache   = supervise.Cache
+	Resume  = supervise.Resume
 	// Decision is a user's approval or rejection of the manual steps with a given name.
 	Decision = supervise.Decision
 )
@@ -81,6 +86,9 @@ const (
 	ArtifactsFile = "artifacts.tar.zst"
 	JUnitFile     = "junit.tar.zst"
 )
+
+// CheckpointFile returns the name in OutDir of the checkpoint after the step with the given index.
+func CheckpointFile(step int) string { return supervise.CheckpointFile(step) }
 
 // DefaultPids is the default limit on a job's processes and threads.
 const DefaultPids = 2048

@@ -55,7 +55,7 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) er
 	if hasSidecars(s.t) || d.fingerprint(s) != warm.fingerprint {
 		return errors.New("its settings differ from this job's")
 	}
-	if s.engine.SELinux && len(s.t.Restore) > 0 {
+	if s.engine.SELinux && (len(s.t.Restore) > 0 || s.t.Resume != nil) {
 		// The archives are hard links into the blob store that were added after the container started. The engine
 		// applies SELinux labels only when it starts a container.
 		return errors.New("the archives to restore have no SELinux label for it")

@@ -220,6 +220,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.applySignIn(c)
 	case c.RemoveGrant != nil:
 		return tx.removeAPIToken(c.RemoveGrant)
+	case c.SaveCheckpoint != nil:
+		return tx.saveCheckpoint(c.SaveCheckpoint)
 	case c.SaveCache != nil:
 		return tx.saveCache(c.SaveCache)
 	case c.UseCache != nil:

@@ -29,6 +29,8 @@ func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 		}
 	case BlobLog, BlobArchive:
 		tx.setAttemptHolders(c)
+	case BlobCheckpoint:
+		tx.setCheckpointHolders(c)
 	default:
 		return fmt.Errorf("%w: unknown blob kind %q", ErrInvalid, c.Ref.Kind)
 	}

@@ -32,6 +32,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 		return Result{Err: err}
 	}
 	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, RetryJob: c.RetryJob, Inputs: c.Inputs, By: c.By}
+	b.FromStep = c.FromStep
 	tx.classifyRef(b, c)
 	tx.classifyEvent(b, old)
 	if b.RefState == RefCurrent {

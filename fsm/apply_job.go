@@ -36,6 +36,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	next := *j
 	next.Status = Assigned
 	next.NotBefore = time.Time{}
+	next.Checkpoints = j.resumableCheckpoints()
 	if _, privileged := tx.policy().privileges(tx.buildOf(j), j); privileged {
 		next.Privileged = true
 	}
@@ -212,6 +213,7 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	a.Status, a.Cause, a.ExitCode, a.Message = o.Status, o.Cause, o.ExitCode, o.Message
 	a.Steps, a.LogBytes, a.EndedAt = o.Steps, o.LogBytes, tx.now
 	a.Waiting = nil
+	j.recordCheckpoints(a, o)
 	a.PeakMemory, a.CPUTime, a.Tests, a.Artifacts = o.PeakMemory, o.CPUTime, tx.trimReport(j, o.Tests), o.Artifacts
 	tx.release(j, a)
 	tx.recordDurations(j, o.Durations)

@@ -1,8 +1,13 @@
 package fsm
 
+import "fmt"
+
 // rerunSource returns the build whose jobs c reuses, or an error if that build cannot be re-run. The build is nil if c
 // reuses no jobs.
 func (tx *txn) rerunSource(c *AddBuild) (*Build, error) {
+	if c.FromStep != 0 && c.RetryJob == 0 {
+		return nil, fmt.Errorf("%w: a retry from a step requires a job", ErrInvalid)
+	}
 	if !c.Failed && c.RetryJob == 0 {
 		return nil, nil
 	}
@@ -11,7 +16,11 @@ func (tx *txn) rerunSource(c *AddBuild) (*Build, error) {
 	case !ok:
 		return nil, ErrUnknownBuild
 	case c.RetryJob != 0:
-		return old, tx.checkJobRetry(old, c.RetryJob)
+		err := tx.checkJobRetry(old, c.RetryJob)
+		if err == nil && c.FromStep != 0 {
+			err = tx.checkRetryFromStep(old, c.RetryJob, c.FromStep)
+		}
+		return old, err
 	case !old.Status.Terminal():
 		return nil, ErrUnfinished
 	case old.Status == Passed:
@@ -45,10 +54,15 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 		tx.reuseJob(src.renumbered(b.ID, seqs), src.ID)
 	}
 	for _, src := range open {
+		fromStep := 0
+		if src.ID.Seq == b.RetryJob {
+			fromStep = b.FromStep
+		}
 		src = src.declared().renumbered(b.ID, seqs)
 		tx.addJob(&next, &Job{
 			ID: src.ID, Parent: src.Parent, Name: src.Name, Kind: src.Kind, Repo: src.Repo,
 			Spec: src.Spec, Needs: src.Needs, Priority: src.Priority, Durations: src.Durations,
+			FromStep: fromStep, Checkpoints: checkpointsBefore(src.Checkpoints, fromStep),
 		})
 	}
 	tx.enterGroups(b.ID)

@@ -66,11 +66,13 @@ const (
 	BlobArchive BlobKind = "archive" // an attempt's artifacts
 	BlobCache   BlobKind = "cache"   // a repository's cache
 	BlobBundle  BlobKind = "bundle"  // a git bundle uploaded by `narwhal push`
+
+	BlobCheckpoint BlobKind = "checkpoint" // a copy of a job's workspace
 )
 
-// Store returns the kind that names the store for blobs of kind k. Caches share the store of archives.
+// Store returns the kind that names the store for blobs of kind k. Caches and checkpoints share the store of archives.
 func (k BlobKind) Store() BlobKind {
-	if k == BlobCache {
+	if k == BlobCache || k == BlobCheckpoint {
 		return BlobArchive
 	}
 	return k
@@ -79,7 +81,7 @@ func (k BlobKind) Store() BlobKind {
 // BlobRef identifies the place in the state that references a blob.
 type BlobRef struct {
 	Kind  BlobKind `json:"kind"`
-	Job   JobID    `json:"job"`             // for logs and archives; bundles use only Job.Build
+	Job   JobID    `json:"job"`             // for logs, archives and checkpoints; bundles use only Job.Build
 	N     int      `json:"n,omitempty"`     // attempt number, for logs and archives
 	Repo  string   `json:"repo,omitempty"`  // for caches
 	Scope string   `json:"scope,omitempty"` // for caches
@@ -87,7 +89,7 @@ type BlobRef struct {
 }
 
 // Needed returns the digests of the blobs that unfinished builds and schedules still need: their bundles, and the
-// artifacts of their jobs.
+// artifacts and checkpoints of their jobs.
 func (s *State) Needed() map[string]bool {
 	needed := make(map[string]bool)
 	for sch := range s.Schedules() {
@@ -98,6 +100,9 @@ func (s *State) Needed() map[string]bool {
 		b, _ := s.builds.Get(key)
 		needed[b.Commit.Bundle] = true
 		for j := range s.Jobs(b.ID) {
+			for _, c := range j.Checkpoints {
+				needed[c.Blob.Digest] = true
+			}
 			for _, a := range j.Attempts {
 				if a.Artifacts != nil {
 					needed[a.Artifacts.Archive.Digest] = true
@@ -118,6 +123,11 @@ func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 				return
 			}
 			for j := range s.Jobs(b.ID) {
+				for _, c := range j.KeptCheckpoints(s.now) {
+					if !yield(BlobRef{Kind: BlobCheckpoint, Job: j.ID}, c.Blob) {
+						return
+					}
+				}
 				for i := range j.Attempts {
 					a := &j.Attempts[i]
 					if a.Log != nil && !yield(BlobRef{Kind: BlobLog, Job: j.ID, N: a.N}, *a.Log) {

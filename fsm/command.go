@@ -80,6 +80,8 @@ type Command struct {
 	SetEnvironment       *SetEnvironment       `cbor:"161,keyasint,omitempty" since:"8"`
 	RemoveEnvironment    *RemoveEnvironment    `cbor:"162,keyasint,omitempty" since:"8"`
 
+	SaveCheckpoint *SaveCheckpoint `cbor:"260,keyasint,omitempty" since:"10"`
+
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
 	TriggerBuild *TriggerBuild `cbor:"220,keyasint,omitempty" since:"9"`
@@ -107,6 +109,9 @@ type AddBuild struct {
 	// jobs whatever their status. The command then fails with ErrUnknownBuild, ErrUnknownJob, ErrUnfinished or
 	// ErrNotRunnable if that job cannot be re-run.
 	RetryJob uint32 `json:"retry_job,omitempty" since:"7"`
+	// FromStep makes RetryJob start at the step with this index, from the checkpoint of the step before it. The
+	// command fails with ErrNoCheckpoint if the job has no such checkpoint.
+	FromStep int `json:"from_step,omitempty" since:"10"`
 	// Acknowledged is true if the sender of a webhook has already been told that its commit will be built. The queue
 	// limit then does not apply.
 	Acknowledged bool `json:"acknowledged,omitempty" since:"7" optional:"true"`
@@ -153,6 +158,8 @@ type Outcome struct {
 	Summary string            `json:"summary,omitempty" since:"9" optional:"true"`
 	// Generated is the pipeline file that a job with "generate" wrote; see pipeline.PackGenerated.
 	Generated []byte `json:"generated,omitempty" since:"9"`
+	// Checkpoints repeats the attempt's checkpoints, because their own reports may be lost or arrive later.
+	Checkpoints []Checkpoint `json:"checkpoints,omitempty" since:"10"`
 	// Durations holds the test durations of a parallel job. They are stored in its repository, not in the attempt.
 	Durations DurationTable `json:"durations,omitempty" since:"9" optional:"true"`
 	// Reuse is set if the job has "reuse" and its node could identify all its inputs.

@@ -132,6 +132,8 @@ type Build struct {
 	RetryOf BuildID `json:"retry_of,omitempty"`
 	// RetryJob is the Seq of the job of RetryOf that was retried by itself, or 0.
 	RetryJob uint32 `json:"retry_job,omitempty"`
+	// FromStep is the index of the step at which RetryJob starts, or 0.
+	FromStep int `json:"from_step,omitempty"`
 	// Upstream is set if a trigger job started the build.
 	Upstream *Upstream `json:"upstream,omitempty"`
 	// Inputs are the inputs given by a user or a schedule.

@@ -24,6 +24,8 @@ var (
 	ErrNoneFailed = errors.New("the build has no failed jobs")
 	// ErrNotRunnable is returned on a request to retry a job that was skipped or whose dependencies did not pass.
 	ErrNotRunnable = errors.New("the job would not run")
+	// ErrNoCheckpoint is returned on a request to retry a job from a step that has no usable checkpoint before it.
+	ErrNoCheckpoint = errors.New("the job has no checkpoint")
 	// ErrQueueFull is returned when a repository has reached its limit of unfinished builds.
 	ErrQueueFull = errors.New("the queue is full")
 	// ErrNotEnded is returned on a request to seal the log of an attempt that has not ended.

@@ -55,6 +55,10 @@ type Job struct {
 
 	// Downstream is the build that a trigger job has started, or 0.
 	Downstream BuildID `json:"downstream,omitempty"`
+	// Checkpoints is sorted by step. When an attempt is placed, it holds those that the attempt may continue from.
+	Checkpoints []Checkpoint `json:"checkpoints,omitempty"`
+	// FromStep is the index of the first step to run, if the job is a retry from a checkpoint. Otherwise it is 0.
+	FromStep int `json:"from_step,omitempty"`
 	// Durations is set in the first job of a parallel job; see State.Durations.
 	Durations *DurationRecord `json:"durations,omitempty"`
 
@@ -172,4 +176,6 @@ type StepResult struct {
 
 	// Title is the masked command of an unnamed step. It is set only in jobs that have secrets.
 	Title string `json:"title,omitempty" since:"6" optional:"true"`
+	// Restored is true if the step did not run in this attempt, and its result comes from a checkpoint.
+	Restored bool `json:"restored,omitempty" since:"10"`
 }

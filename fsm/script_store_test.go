@@ -257,9 +257,10 @@ func applyJobOption(j *pipeline.Job, text string) {
 		j.Skip = "its when condition requires " + value
 	case "manual":
 		j.When.Manual = true
-	case "steps": // steps=NAME/…; the suffix ? makes a step manual, and - skips it
+	case "steps": // steps=NAME/…; the suffix ? makes a step manual, ! adds a checkpoint, and - skips it
 		for _, p := range parts {
-			s := pipeline.Step{Name: strings.TrimRight(p, "?-"), When: pipeline.When{Manual: strings.Contains(p, "?")}}
+			s := pipeline.Step{Name: strings.TrimRight(p, "?!-"), When: pipeline.When{Manual: strings.Contains(p, "?")}}
+			s.Checkpoint = strings.Contains(p, "!")
 			if strings.HasSuffix(p, "-") {
 				s.Skip = "skipped"
 			}

@@ -210,6 +210,7 @@ func jobLine(j *Job) string {
 			line += fmt.Sprintf(" %s approved: %v", d.Step, d.Approve)
 		}
 	}
+	line += checkpointsOf(j)
 	if j.CanceledBy != "" {
 		line += " stop"
 	}
@@ -281,6 +282,7 @@ func (env *scriptEnv) command(f []string) Command {
 		// push REPO SHA [branch=B] [tag=T] [event=E] [url=U] [fork=1] [by=AUTHOR] [missed=1] [bundle=DIGEST]
 		// [input=K:V] [retry=BUILD] [failed=BUILD] [hand=USER] [key=SUFFIX]: adds a build. failed re-runs only the
 		// failed jobs of a build, and hand names the user who started it. With retry, job=SEQ re-runs only that job.
+		// step=INDEX starts that job at the step with this index.
 		// acked=1 marks an acknowledged webhook. See also parsePushOptions.
 		c := Commit{
 			Repo: arg(1), Author: opt["by"], CloneURL: opt.get("url", "git://"+arg(1)), SHA: arg(2),
@@ -298,7 +300,7 @@ func (env *scriptEnv) command(f []string) Command {
 			RetryJob: uint32(opt.num(env, "job", 0)), Acknowledged: opt["acked"] != "",
 			Key: c.Key() + opt["retry"] + opt["failed"] + opt["job"] + opt["key"], Commit: c, Inputs: inputs(opt["input"]),
 			RetryOf: BuildID(opt.num(env, "retry", opt.num(env, "failed", 0))), Failed: opt["failed"] != "",
-			Missed: opt["missed"] != "", By: opt["hand"],
+			Missed: opt["missed"] != "", By: opt["hand"], FromStep: int(opt.num(env, "step", 0)),
 		}}
 	case "node": // node ID [cpu=MILLI] [start=INCARNATION]: registers a node
 		return Command{UpsertNode: &UpsertNode{Node: Node{ID: NodeID(arg(1)), Incarnation: opt.num(env, "start", 1),
@@ -326,7 +328,7 @@ func (env *scriptEnv) command(f []string) Command {
 		o := Outcome{
 			Status: Status(arg(2)), Cause: Cause(opt["cause"]), Message: opt["msg"],
 			ExitCode: int(opt.num(env, "exit", 0)), Tests: tests(env, opt["tests"]),
-			Artifacts: env.parseArtifacts(opt["left"]),
+			Artifacts: env.parseArtifacts(opt["left"]), Checkpoints: env.checkpoints(env.ref(arg(1), opt), opt),
 		}
 		if jobs, ok := opt["jobs"]; ok {
 			o.Plan = plan(jobs, int64(opt.num(env, "cpu", 1000)), pipeline.NodeLoss(opt["loss"]))
@@ -337,6 +339,8 @@ func (env *scriptEnv) command(f []string) Command {
 		}
 		parsePlanOptions(&o, opt)
 		return Command{FinishAttempt: &FinishAttempt{Ref: env.ref(arg(1), opt), Outcome: o}}
+	case "checkpoint": // checkpoint JOB STEP [n=N] [token=I]: the node reports a checkpoint after the step with this index
+		return Command{SaveCheckpoint: &SaveCheckpoint{Checkpoint: env.checkpoint(env.ref(arg(1), opt), arg(2))}}
 	case "lose": // lose JOB [never=1] [n=N] [token=I]: declares an attempt lost or never started
 		return Command{LoseAttempt: &LoseAttempt{Ref: env.ref(arg(1), opt), Message: "silent", NeverStarted: opt["never"] != ""}}
 	case "limit": // limit REPO N: sets the queue limit

@@ -218,6 +218,9 @@ func (e *TimelineEvent) fillFromBuild(b *Build) {
 		e.By = cmp.Or(b.By, string(b.Commit.Event))
 		if b.RetryJob != 0 {
 			e.Message = "retry of job " + JobID{Build: b.RetryOf, Seq: b.RetryJob}.String()
+			if b.FromStep != 0 {
+				e.Message += fmt.Sprintf(" from step %d", b.FromStep+1)
+			}
 		} else if b.RetryOf != 0 {
 			e.Message = "retry of " + buildName(b.RetryOf)
 		}

@@ -71,6 +71,8 @@ type Report struct {
 	Started bool           `json:"started,omitempty"`
 	Waiting []string       `json:"waiting,omitempty"` // with Started: the steps that await approval
 	Outcome *fsm.Outcome   `json:"outcome,omitempty"` // set when the attempt has ended
+
+	Checkpoint *fsm.Checkpoint `json:"checkpoint,omitempty"` // set when the attempt has stored a checkpoint
 }
 
 // Down is a message from the leader to a node.
@@ -170,6 +172,10 @@ type Work struct {
 	ArtifactNames map[string][]string `json:"artifact_names,omitempty"`
 	// Durations is the table by which a parallel job divides its tests.
 	Durations fsm.DurationTable `json:"durations,omitempty"`
+	// Checkpoints are those that the attempt may continue from, sorted by step. It uses the last one that is available.
+	Checkpoints []fsm.Checkpoint `json:"checkpoints,omitempty"`
+	// FromStep is the job's fsm.Job.FromStep. If it is not 0, the attempt must not run without a checkpoint.
+	FromStep int `json:"from_step,omitempty"`
 	// Scopes lists the cache scopes that the job may read. It writes to the first.
 	Scopes []string `json:"scopes,omitempty"`
 	// ResultScopes is like Scopes, for the results of a job with "reuse". If it is empty, the job runs and stores none.

@@ -2,6 +2,8 @@ package pipeline
 
 import "maps"
 
+var nodeLossPolicies = []string{string(NodeLossRerun), string(NodeLossResume), string(NodeLossFail)}
+
 // stepDefaults holds the job settings that only serve as defaults for its steps.
 type stepDefaults struct {
 	shell Shell
@@ -29,7 +31,7 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 	case "clone":
 		r.clone(&job.Clone, e.value)
 	case "on_node_loss":
-		if s, ok := r.keyword(e.value, "on_node_loss", []string{string(NodeLossRerun), string(NodeLossFail)}); ok {
+		if s, ok := r.keyword(e.value, "on_node_loss", nodeLossPolicies); ok {
 			job.OnNodeLoss = NodeLoss(s)
 		}
 	case "concurrency":

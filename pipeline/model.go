@@ -119,6 +119,9 @@ type Step struct {
 	// Build or Plugin is set if the step has no Command.
 	Build  *ImageBuild `json:"build,omitempty" since:"9"`
 	Plugin *Plugin     `json:"plugin,omitempty" since:"9"`
+
+	// Checkpoint saves the workspace, variables and outputs after the step. No other step runs at the same time.
+	Checkpoint bool `json:"checkpoint,omitempty" since:"10"`
 }
 
 // When is the part of a "when" condition that is evaluated at run time.
@@ -287,4 +290,6 @@ type NodeLoss string
 const (
 	NodeLossRerun NodeLoss = "rerun" // the default: run again on another node
 	NodeLossFail  NodeLoss = "fail"  // do not rerun, so that it never runs twice at once
+	// NodeLossResume continues on another node after the last checkpoint. The job has a step with Checkpoint.
+	NodeLossResume NodeLoss = "resume"
 )

@@ -212,6 +212,7 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 		job.Steps = r.steps(decl.steps.value, defaults, facts)
 	}
 	r.checkReuse(job, f, decl)
+	r.checkResume(job, f, decl)
 }
 
 // mergedSettings lists the keys whose job-level value is merged with the top-level value instead of replacing it.

@@ -132,6 +132,9 @@ func (s Step) write(b *strings.Builder, all []Step) {
 	if s.AllowFailure {
 		r("failure", "allowed")
 	}
+	if s.Checkpoint {
+		r("checkpoint", "saved after the step")
+	}
 	for _, command := range s.Command {
 		sign := "$"
 		for line := range strings.SplitSeq(strings.TrimSuffix(command, "\n"), "\n") {

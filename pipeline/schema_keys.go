@@ -13,7 +13,7 @@ var settings = append([]field{
 	{"timeout", text, "Maximum duration of the job, such as 20m."},
 	{"retry", retry, "How many times to retry the job, and after which failures."},
 	{"clone", object(cloneSection), "How the repository is checked out."},
-	{"on_node_loss", choice(string(NodeLossRerun), string(NodeLossFail)), "Whether to rerun or fail the job if its node is lost."},
+	{"on_node_loss", choice(nodeLossPolicies...), "If the job's node is lost: rerun the job, resume it after its last checkpoint, or fail it."},
 	{"concurrency", either(text, object(concurrencySection)), "A group that limits how many jobs or builds run at once in the cluster."},
 	{"priority", number(-maxPriority, maxPriority), "Queued jobs with a higher priority start first."},
 	{"services", listOf(object(serviceSection)), "Containers that run beside the job, reachable by name."},
@@ -68,6 +68,7 @@ var (
 		{"timeout", text, "Maximum duration of the step."},
 		{"retry", retry, "How many times to retry the step, and after which failures."},
 		{"allow_failure", boolean, "If true, the job can pass even if this step fails."},
+		{"checkpoint", boolean, "If true, the workspace, variables and outputs are saved after the step, so that the job can continue from there."},
 		{"shell", choice("sh", string(ShellBash)), "The shell that runs the command."},
 	}, containerFields...)}
 )

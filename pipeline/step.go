@@ -51,6 +51,7 @@ func (r *reader) steps(n *yaml.Node, defaults stepDefaults, facts *Facts) []Step
 		}
 		steps = append(steps, step)
 	}
+	r.checkCheckpoints(steps, items)
 	return steps
 }
 
@@ -109,6 +110,8 @@ func (r *reader) stepSetting(step *Step, e entry, facts *Facts) {
 		step.Retry = r.retry(e.value, false)
 	case "allow_failure":
 		r.boolean(&step.AllowFailure, e.value, "allow_failure")
+	case "checkpoint":
+		r.boolean(&step.Checkpoint, e.value, "checkpoint")
 	case "shell":
 		r.shell(&step.Shell, e)
 	}

@@ -49,12 +49,15 @@ type ArchiveLimits struct {
 	Cache     int64 // each cache archive; default 2 GiB
 	Artifacts int64 // the artifact archive; default 1 GiB
 	Reports   int64 // the test report archive; default 64 MiB
+
+	Checkpoint int64 // each checkpoint; default 2 GiB
 }
 
 func (l ArchiveLimits) withDefaults() ArchiveLimits {
 	l.Cache = cmp.Or(l.Cache, 2<<30)
 	l.Artifacts = cmp.Or(l.Artifacts, 1<<30)
 	l.Reports = cmp.Or(l.Reports, 64<<20)
+	l.Checkpoint = cmp.Or(l.Checkpoint, 2<<30)
 	return l
 }
 
@@ -197,7 +200,7 @@ func openOutput(t executor.Task, name string, limit int64) (*os.File, error) {
 }
 
 // store saves an archive as a blob on this node and replicates it to a second node.
-func (at *archiveTransfer) store(ctx context.Context, f *os.File, limit int64, logf logFunc) (fsm.Blob, error) {
+func (at *archiveTransfer) store(ctx context.Context, f io.Reader, limit int64, logf logFunc) (fsm.Blob, error) {
 	digest, size, err := at.blobs.Put(ctx, f, limit)
 	if err != nil {
 		return fsm.Blob{}, err

@@ -212,6 +212,9 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	if !a.work.Spec.Clone.Skip {
 		sysLog.logf("checked out %s in %d ms", workspaceSHA(a.work), time.Since(startTime).Milliseconds())
 	}
+	if err := r.fetchCheckpoint(a.prepCtx, &t, sysLog.logf); err != nil {
+		return erroredOutcome(err, fsm.CauseConfig), nil
+	}
 	if err := r.archives.fetchInputs(a.prepCtx, &t, sysLog.logf); err != nil {
 		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
@@ -329,7 +332,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 		wg.Go(func() { r.relayApprovals(ctx, a, t, run) })
 	}
 	r.setRun(a, run)
-	o, err := a.awaitResult(a.ctx, run)
+	o, err := r.waitForRun(a, t, run, sysLog.logf)
 	r.setRun(a, nil)
 	if err != nil {
 		return fsm.Outcome{}, fmt.Errorf("lost contact with the job: %w", err)

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -29,6 +30,8 @@ type Config struct {
 	Load     func() link.Load // called for each heartbeat; the runner sets Running
 	// Unseal decrypts the named secret of a repository. An empty repo means a secret for all repositories.
 	Unseal func(repo, name string, sealed []byte) (string, error)
+	// Seal is the inverse of Unseal. It encrypts the keys of checkpoints; without it, none is stored.
+	Seal func(repo, name, value string) ([]byte, error)
 	// WithAccess returns a context with which Checkout uses a repository's credentials to fetch a commit. Optional.
 	WithAccess func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context
 	// OpenRepo replaces link.Work's Includes as the source of files of other repositories. Optional.
@@ -40,7 +43,7 @@ type Config struct {
 	WithScope func(ctx context.Context, depth int, peers []fsm.NodeID) context.Context
 	// SecretHelp returns a hint on how to set a missing secret. The default suggests `narwhal secret set`.
 	SecretHelp func(name, repo string) string
-	// Blobs and Caches store artifacts and caches. They may be nil if no job uses either.
+	// Blobs and Caches store artifacts, caches and checkpoints. They may be nil if no job uses any.
 	Blobs  Blobs
 	Caches Caches
 	Keep   ArchiveLimits
@@ -118,6 +121,9 @@ func (c *Config) setDefaults() {
 		c.Unseal = func(_, name string, _ []byte) (string, error) {
 			return "", fmt.Errorf("secret %s: this node has no decryption key", name)
 		}
+	}
+	if c.Seal == nil {
+		c.Seal = func(_, _, _ string) ([]byte, error) { return nil, errors.New("this node has no encryption key") }
 	}
 	if c.SecretHelp == nil {
 		c.SecretHelp = func(name, repo string) string {

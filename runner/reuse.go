@@ -33,6 +33,10 @@ func (r *Runner) reuseResult(
 	if a.work.Spec.Reuse == nil || len(a.work.ResultScopes) == 0 || r.cfg.Results == nil {
 		return nil, release, nil
 	}
+	if len(a.work.Checkpoints) > 0 { // the restored steps may have run in another version of the image
+		sysLog.logf("reuse: the job has a checkpoint, so it neither reuses nor stores a result")
+		return nil, release, nil
+	}
 	commit, err := r.inputCommit(a, sysLog)
 	if err != nil {
 		return nil, release, err

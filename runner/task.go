@@ -51,8 +51,9 @@ func (r *Runner) task(a *attempt) executor.Task {
 		Dir: r.dir(a.ref), Workspace: r.workspace(a.ref),
 		ObjectsDir: r.cfg.Checkout.ObjectsDir(a.work.Commit),
 		CacheLimit: r.archives.limits.withDefaults().Cache, ArtifactsLimit: r.archives.limits.withDefaults().Artifacts,
-		Approvals: r.approvalKeys(a.ref, a.work.Spec),
-		Env:       env,
+		CheckpointLimit: r.archives.limits.withDefaults().Checkpoint,
+		Approvals:       r.approvalKeys(a.ref, a.work.Spec),
+		Env:             env,
 	}
 }
 

@@ -170,11 +170,14 @@ func (s *session) receive(ctx context.Context) error {
 func (s *session) handleReports(ctx context.Context, reports []link.Report) error {
 	commands := make([]fsm.Command, len(reports))
 	for i, r := range reports {
-		if r.Outcome != nil {
+		switch {
+		case r.Outcome != nil:
 			commands[i].FinishAttempt = &fsm.FinishAttempt{Ref: r.Ref, Outcome: *r.Outcome}
-			continue
+		case r.Checkpoint != nil:
+			commands[i].SaveCheckpoint = &fsm.SaveCheckpoint{Checkpoint: *r.Checkpoint}
+		default:
+			commands[i].StartAttempt = &fsm.StartAttempt{Ref: r.Ref, Waiting: r.Waiting}
 		}
-		commands[i].StartAttempt = &fsm.StartAttempt{Ref: r.Ref, Waiting: r.Waiting}
 	}
 	results, err := s.proposeAll(ctx, commands)
 	if err == nil {
@@ -185,7 +188,9 @@ func (s *session) handleReports(ctx context.Context, reports []link.Report) erro
 	}
 	acks := make([]link.Ack, len(reports))
 	for i, r := range results {
-		acks[i] = link.Ack{ID: reports[i].ID, Stale: r.Err != nil}
+		// A stale report stops the attempt. One that is rejected only because of its checkpoint must not.
+		stale := r.Err != nil && (reports[i].Checkpoint == nil || errors.Is(r.Err, fsm.ErrStale))
+		acks[i] = link.Ack{ID: reports[i].ID, Stale: stale}
 		if r.Err != nil {
 			s.d.cfg.Log.Warn("attempt report rejected", "attempt", reports[i].Ref, "node", s.node.ID, "reason", r.Err)
 		}

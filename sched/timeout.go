@@ -9,7 +9,7 @@ import (
 )
 
 // Grace periods between a job's timeout and the leader ending the attempt. timeoutSlack lets the node stop the job
-// itself. uploadSlack also lets it save the job's caches and artifacts.
+// itself. uploadSlack also lets it save the job's caches, artifacts and checkpoints.
 const (
 	timeoutSlack = time.Minute
 	uploadSlack  = 15 * time.Minute
@@ -35,7 +35,7 @@ func slack(j *fsm.Job) time.Duration {
 	if j.Kind == fsm.KindPlan || j.Spec == nil {
 		return 0
 	}
-	if len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || j.Spec.Artifacts != nil {
+	if len(j.Spec.Cache) > 0 || j.Spec.BuildsImages() || j.Spec.Artifacts != nil || j.Spec.HasCheckpoints() {
 		return uploadSlack
 	}
 	return timeoutSlack

@@ -55,6 +55,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		w.Durations = s.Durations(j)
 	}
 	w.Prefetch = prefetchImages(s, b, j)
+	w.Checkpoints, w.FromStep = checkpoints(j), j.FromStep
 	if !b.Commit.Fork { // anyone can write a fork's pipeline file
 		addSecrets(w, s, b, j)
 		w.Registries = registries(s, j, w.Prefetch)
@@ -86,6 +87,16 @@ func artifacts(s *fsm.State, j *fsm.Job) (map[string]fsm.Artifacts, map[string][
 		}
 	}
 	return nilIfEmpty(out), nilIfEmpty(names)
+}
+
+// checkpoints returns the checkpoints that j may continue from. A retry from a step must not start before that step.
+func checkpoints(j *fsm.Job) (usable []fsm.Checkpoint) {
+	for _, c := range j.Checkpoints {
+		if c.Step+1 >= j.FromStep {
+			usable = append(usable, c)
+		}
+	}
+	return usable
 }
 
 // addSecrets adds the encrypted secrets that the job references. If a restriction refuses the use of a secret, only

@@ -26,9 +26,28 @@ type Saved struct {
 	Bytes int64  `json:"bytes"` // total size of the files, uncompressed
 }
 
-// restore unpacks the job's caches and input artifacts. It runs before the first step.
+// restore unpacks the job's caches, input artifacts and checkpoint. It runs before the first step.
 func (r *run) restore(ctx context.Context) error {
-	for _, spec := range r.task.Restore {
+	if slices.ContainsFunc(r.task.Steps, func(s Step) bool { return s.Checkpoint }) {
+		r.checkoutRefs = packedRefsDigest(r.task.Dir)
+	}
+	c, err := r.openCheckpoint(ctx)
+	if err != nil {
+		return err
+	}
+	if c == nil {
+		return r.unpackAll(ctx, r.task.Restore)
+	}
+	defer c.file.Close()
+	outside := slices.DeleteFunc(slices.Clone(r.task.Restore), func(spec Restore) bool { return inWorkspace(spec.Paths) })
+	if err := r.unpackAll(ctx, outside); err != nil {
+		return err
+	}
+	return r.restoreCheckpoint(ctx, c)
+}
+
+func (r *run) unpackAll(ctx context.Context, specs []Restore) error {
+	for _, spec := range specs {
 		err := r.unpack(ctx, spec)
 		switch {
 		case err == nil:
@@ -81,6 +100,10 @@ func (r *run) save(ctx context.Context, res exitResult) exitResult {
 	if passed(res) {
 		for _, c := range r.task.Caches {
 			if _, err := os.Lstat(c.OnlyIf); c.OnlyIf != "" && err != nil {
+				continue
+			}
+			if r.restored > 0 && !inWorkspace(c.Paths) { // later builds would get an incomplete cache
+				r.log.Printf("%s is not saved: it lacks the files of the restored steps", c.Name)
 				continue
 			}
 			opts := archive.PackOptions{Places: r.places(), Paths: c.Paths, HardLinks: true}
@@ -195,6 +218,8 @@ func packFile(ctx context.Context, path string, limit int64, opts archive.PackOp
 	return sum, os.Rename(part, path)
 }
 
+var errArchiveLimit = fmt.Errorf("%w: the archive exceeds this node's limit", archive.ErrTooLarge)
+
 // limitedWriter fails after limit bytes, so that a job's archives cannot fill the node's disk. A limit of 0 means no
 // limit.
 type limitedWriter struct {
@@ -205,9 +230,8 @@ type limitedWriter struct {
 func (w *limitedWriter) Write(p []byte) (int, error) {
 	if w.limit > 0 {
 		if w.remaining -= int64(len(p)); w.remaining < 0 {
-			return 0, fmt.Errorf("%w: the archive exceeds this node's limit of %.1f MiB; "+
-				"list fewer paths or exclude files that are not needed",
-				archive.ErrTooLarge, float64(w.limit)/(1<<20))
+			return 0, fmt.Errorf("%w of %.1f MiB; list fewer paths or exclude files that are not needed",
+				errArchiveLimit, float64(w.limit)/(1<<20))
 		}
 	}
 	return w.w.Write(p)

@@ -71,6 +71,9 @@ func (h *execHost) runOnce(ctx context.Context, i int, step *Step, secrets []str
 	if !ok {
 		return res
 	}
+	if step.InstallOnly {
+		return exitResult{status: fsm.Passed}
+	}
 	if err := checkCommands(step.Command); err != nil {
 		return configError("%v", err)
 	}

@@ -19,6 +19,14 @@ func newGraph(steps []Step) *graph {
 	return &graph{steps: steps, states: make([]stepState, len(steps))}
 }
 
+// after marks the first n steps as ended without a failure, and returns g.
+func (g *graph) after(n int) *graph {
+	for i := range n {
+		g.states[i] = stepState{started: true, ended: true}
+	}
+	return g
+}
+
 // next returns the steps whose dependencies have all ended, each step only once. Skipped steps count as ended.
 func (g *graph) next() (start, skip []int) {
 	for i := range g.steps { // dependencies come first, so one pass is enough

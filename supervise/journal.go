@@ -235,6 +235,7 @@ func (r *Record) sanitize() bool {
 func sanitizeOutcome(o *fsm.Outcome) bool {
 	// A job that runs steps must not add jobs to the build or choose which blobs belong to it.
 	o.Plan, o.Packed, o.Artifacts, o.Tests, o.Durations = nil, nil, nil, nil, nil
+	o.Checkpoints = nil
 	o.Message = truncateText(o.Message)
 	o.PeakMemory, o.CPUTime = max(o.PeakMemory, 0), max(o.CPUTime, 0)
 	if len(o.Steps) > maxSteps || !validValues(o) {

@@ -28,6 +28,9 @@ type run struct {
 	pids    pidCounter // read before the first step, if killLeftovers needs it
 
 	hasSecrets bool // the job may have secrets
+	restored   int  // number of steps that were restored from a checkpoint
+	// checkoutRefs is the packedRefsDigest of the checkout. It is set only in a job with checkpoints.
+	checkoutRefs string
 
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set

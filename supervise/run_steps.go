@@ -16,13 +16,16 @@ type stepEnd struct {
 // runSteps runs the steps. It returns the result of the first step that fails without allow_failure, if there is
 // one.
 func (r *run) runSteps(ctx context.Context) exitResult {
+	if res := r.reinstall(ctx); !passed(res) {
+		return res
+	}
 	var (
-		graph     = newGraph(r.task.Steps)
+		graph     = newGraph(r.task.Steps).after(r.restored)
 		results   = make(chan stepEnd)
 		workers   sync.WaitGroup
 		running   int
 		jobResult = exitResult{status: fsm.Passed}
-		reached   int // steps that were started or skipped before the job was stopped
+		reached   = r.restored // steps that were restored, started or skipped before the job was stopped
 	)
 	cleanupCtx, release := r.cleanupContext(ctx)
 	defer release()
@@ -49,6 +52,9 @@ func (r *run) runSteps(ctx context.Context) exitResult {
 		running--
 		graph.end(e.step, !passed(e.result) && !e.result.allowed)
 		jobResult = r.addResult(ctx, jobResult, e)
+		if r.task.Steps[e.step].Checkpoint && passed(jobResult) && ctx.Err() == nil {
+			r.saveCheckpoint(ctx, e.step)
+		}
 	}
 	if passed(jobResult) && reached < len(r.task.Steps) {
 		return stoppedResult(ctx)

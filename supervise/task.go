@@ -8,7 +8,7 @@
 //
 // Invariant: the journal of a finished run ends with a record that holds the outcome. By then, every process that
 // the steps left in their sessions has been killed. A secret's value appears in the environment of the steps that
-// name it, and in nothing that this package writes.
+// name it, and in nothing that this package writes, except where a step has put it into an archive or a checkpoint.
 //
 // Start reading at Run.
 package supervise
@@ -100,6 +100,10 @@ type Task struct {
 	Services []Service `json:"services,omitempty"`
 	// Restore lists the archives to unpack, in order, before the first step.
 	Restore []Restore `json:"restore,omitempty"`
+	// Resume, if not nil, restores a checkpoint instead of running the steps that it covers.
+	Resume *Resume `json:"resume,omitempty"`
+	// CheckpointLimit is the maximum size of a checkpoint's file in bytes. 0 means no limit.
+	CheckpointLimit int64 `json:"checkpoint_limit,omitempty"`
 	// Caches are packed if all steps pass.
 	Caches    []Cache    `json:"caches,omitempty"`
 	Artifacts *Artifacts `json:"artifacts,omitempty"`
@@ -127,6 +131,10 @@ type Step struct {
 	// NoExports withholds the variables that earlier steps wrote to $NARWHAL_ENV. It is set if the step has
 	// credentials that other steps must not reach through a variable such as LD_PRELOAD or HTTPS_PROXY.
 	NoExports bool `json:"no_exports,omitempty"`
+	// Checkpoint packs CheckpointFile after the step, unless the job has failed. No step may run in parallel with it.
+	Checkpoint bool `json:"checkpoint,omitempty"`
+	// InstallOnly installs Dependencies and does not run Command. The supervisor sets it for a restored step.
+	InstallOnly bool `json:"install_only,omitempty"`
 	// Timeout limits each try. 0 means no limit.
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Parallel makes the step wait only for Needs, instead of all earlier steps. Needs are indexes into Task.Steps,

@@ -30,9 +30,12 @@ func (p *Pages) registerForms() {
 			Key: url.QueryEscape(truncate(r.PostFormValue("key"), 80)), Body: body}, &b)
 		return fmt.Sprintf("/builds/%d", b.ID), index, err
 	}
-	for _, path := range []string{"/builds/{id}/cancel", "/jobs/{id}/retry", "/schedules/{id}/run"} {
+	for _, path := range []string{"/builds/{id}/cancel", "/schedules/{id}/run"} {
 		p.handleForm(path, func(r *http.Request) (string, uint64, error) { return build(r, nil) })
 	}
+	p.handleForm("/jobs/{id}/retry", func(r *http.Request) (string, uint64, error) {
+		return build(r, api.JobRetry{FromStep: r.PostFormValue("from_step")})
+	})
 	p.handleForm("/builds/{id}/retry", func(r *http.Request) (string, uint64, error) {
 		switch {
 		case r.PostForm.Has("failed"):

@@ -66,6 +66,7 @@ type logStep struct {
 	Name     string
 	Status   fsm.Status // empty if unknown
 	Allowed  bool
+	Restored bool
 	ExitCode int
 	Took     string
 
@@ -114,7 +115,7 @@ func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int) []logStep {
 		case i < len(a.Steps) && a.Steps[i].Name == name:
 			r := a.Steps[i]
 			s.Status, s.Allowed, s.ExitCode, s.Took = r.Status, r.Allowed, r.ExitCode, elapsed(r.StartedAt, r.EndedAt)
-			s.CPUTime, s.PeakMemory = r.CPUTime, r.PeakMemory
+			s.CPUTime, s.PeakMemory, s.Restored = r.CPUTime, r.PeakMemory, r.Restored
 		case slices.Contains(pending, name):
 			s.Status = fsm.Held
 		case a.Status == fsm.Running && i == lastStep:

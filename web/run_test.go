@@ -59,3 +59,13 @@ func TestJobButtons(t *testing.T) {
 		t.Errorf("retry: %+v", b)
 	}
 }
+
+func TestRetryFromStepButton(t *testing.T) {
+	w, n, cookie := signedInNode(t)
+	w.FailAfterCheckpoint("digest")
+	wantInPage(t, n.CallWithoutToken("GET", "/builds/1", "", "Cookie", cookie).Want(200), `name="from_step" value="test"`)
+	n.PostForm(cookie, "/jobs/1.1/retry", url.Values{"from_step": {"test"}}, "Sec-Fetch-Site", "same-origin").Want(303)
+	if b, ok := n.State().Build(2); !ok || b.FromStep != 1 {
+		t.Errorf("retry: %+v", b)
+	}
+}

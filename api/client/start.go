@@ -25,6 +25,11 @@ func (c *Client) RetryJob(ctx context.Context, job fsm.JobID, key string) (api.B
 	return post[api.Build](ctx, c, "/jobs/"+job.String()+"/retry", key)
 }
 
+// RetryJobWith is like RetryJob, with options.
+func (c *Client) RetryJobWith(ctx context.Context, job fsm.JobID, opts api.JobRetry, key string) (api.Build, error) {
+	return postJSON[api.Build](ctx, c, "/jobs/"+job.String()+"/retry", key, opts)
+}
+
 // RunSchedule starts the build of a schedule now. id is api.Schedule.ID, and key is an idempotency key from NewKey.
 func (c *Client) RunSchedule(ctx context.Context, id, key string) (api.Build, error) {
 	return post[api.Build](ctx, c, "/schedules/"+url.PathEscape(id)+"/run", key)

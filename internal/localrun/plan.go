@@ -32,6 +32,7 @@ func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
 		}
 		j.Reuse = nil
 		j.Labels, j.Environment = nil, "" // a local run has no environments; its secrets come from the flags
+		removeCheckpoints(j)
 		names = append(names, j.Name)
 	}
 	if err := checkAllowed(jobs, r.cfg.Allow); err != nil {
@@ -67,6 +68,17 @@ func (r *localRun) selectAndApprove(p *pipeline.Pipeline) (jobs []pipeline.Job, 
 		r.badSelection = true
 	}
 	return jobs, err
+}
+
+// removeCheckpoints keeps a job from copying its workspace. A local run has no other node, and cannot be retried.
+func removeCheckpoints(j *pipeline.Job) {
+	j.Steps = slices.Clone(j.Steps)
+	for i := range j.Steps {
+		j.Steps[i].Checkpoint = false
+	}
+	if j.OnNodeLoss == pipeline.NodeLossResume {
+		j.OnNodeLoss = pipeline.NodeLossRerun
+	}
 }
 
 func minResources(a, b pipeline.Resources) pipeline.Resources {

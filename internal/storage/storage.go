@@ -1,4 +1,5 @@
-// Package storage keeps a node's blobs (artifacts, caches, sealed job logs and git bundles) and their replicas.
+// Package storage keeps a node's blobs (artifacts, caches, checkpoints, sealed job logs and git bundles) and their
+// replicas.
 //
 // Invariant: the replicated state lists the holders of every blob, and a holder's copy matches the blob's SHA-256 digest.
 // Blobs are stored in the bucket if one is configured, and otherwise on two nodes. The loops of this package restore
@@ -6,18 +7,19 @@
 //
 // Start reading at [Open]. The files are:
 //
-//	store.go      reading a blob, and making its first replica
-//	logs.go       replication and expiry of job logs
-//	repair.go     repair of lost and corrupt blobs
-//	archived.go   the same for the blobs of archived builds
-//	replicate.go  rate-limited copying on the leader's request
-//	handoff.go    copying all files to other nodes before this node leaves
-//	scrub.go      periodic verification of checksums
-//	bucket.go     access to the bucket
-//	upload.go     uploads to the bucket, and those that are pending
-//	backup.go     writing logs and artifacts to a backup
-//	restore.go    reading them back
-//	ballast.go    disk space reserved so that a node can start on a full disk
+//	store.go        reading a blob, and making its first replica
+//	logs.go         replication and expiry of job logs
+//	checkpoints.go  expiry of checkpoints
+//	repair.go       repair of lost and corrupt blobs
+//	archived.go     the same for the blobs of archived builds
+//	replicate.go    rate-limited copying on the leader's request
+//	handoff.go      copying all files to other nodes before this node leaves
+//	scrub.go        periodic verification of checksums
+//	bucket.go       access to the bucket
+//	upload.go       uploads to the bucket, and those that are pending
+//	backup.go       writing logs and artifacts to a backup
+//	restore.go      reading them back
+//	ballast.go      disk space reserved so that a node can start on a full disk
 package storage
 
 import (
@@ -98,7 +100,7 @@ type Deps struct {
 
 // Storage is the set of a node's blob stores.
 type Storage struct {
-	Archives      Store // caches and artifacts
+	Archives      Store // caches, artifacts and checkpoints
 	SealedLogs    SealedLogs
 	Bundles       *bundle.Store
 	LogReplicas   *copies.ReplicaStore // replicas of logs that other nodes are writing

@@ -136,7 +136,7 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 
 		Leader: deps.Leader, Blobs: deps.Blobs, Caches: deps.Caches, Copies: deps.LogReplicator,
 		Unseal: deps.Secrets.Open, SecretHelp: deps.SecretHelp, Adjust: deps.AdjustPlan, TraceParent: deps.TraceParent,
-		OpenRepo: deps.OpenRepo, Results: deps.Results,
+		OpenRepo: deps.OpenRepo, Results: deps.Results, Seal: deps.Secrets.Seal,
 		Full: deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
 	}
 }

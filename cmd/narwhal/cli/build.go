@@ -148,6 +148,10 @@ func showBuild(w io.Writer, b api.Build) {
 		if j.Reason != "" && j.Reason != b.Reason {
 			showReason(w, j.Name+": "+j.Reason)
 		}
+		if len(j.RetrySteps) > 0 && b.Status.Terminal() {
+			step := fsm.ShellQuote(j.RetrySteps[len(j.RetrySteps)-1])
+			terminal.Row(w, "checkpoint", fmt.Sprintf("%s: narwhal retry %s --from-step %s", j.Name, j.ID, step))
+		}
 		if t := j.Trigger; t != nil && t.Build != 0 {
 			terminal.Row(w, "triggered", fmt.Sprintf("%s: build %d of %s (narwhal build %d)", j.Name, t.Build, t.Repo, t.Build))
 		}
@@ -192,6 +196,9 @@ func stepStatus(s fsm.StepResult) string {
 	text := terminal.WithCause(s.Status, s.Cause)
 	if s.Allowed {
 		text += ", failure allowed"
+	}
+	if s.Restored {
+		text += ", restored"
 	}
 	if s.Tries > 1 {
 		text += fmt.Sprintf(", %d tries", s.Tries)

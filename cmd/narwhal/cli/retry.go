@@ -18,6 +18,7 @@ func retryCommand() *cobra.Command {
 	var r remote
 	var failed, noInputs bool
 	var inputs []string
+	var fromStep string
 	cmd := &cobra.Command{
 		Use:   "retry BUILD | JOB",
 		Short: "Run a build again, or only its failed jobs or one job",
@@ -25,7 +26,9 @@ func retryCommand() *cobra.Command {
 same inputs unless you change them.
 
 If you name a job of a finished build, the new build runs that job and the jobs
-that depend on it. It reuses the results of the other jobs, including failures.`,
+that depend on it. It reuses the results of the other jobs, including failures.
+With --from-step, the job starts at that step. The step before it must have
+"checkpoint: true", and the job must not have passed.`,
 		Example: `narwhal retry 42
 
 # Run only the jobs that did not pass
@@ -33,6 +36,9 @@ narwhal retry 42 --failed
 
 # Run only one job and its dependents
 narwhal retry 42.3
+
+# Continue a job at its step "deploy"
+narwhal retry 42.3 --from-step deploy
 
 # Change one input
 narwhal retry 42 --input level=debug`,
@@ -43,13 +49,21 @@ narwhal retry 42 --input level=debug`,
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "override a pipeline input as `name=value`; repeatable")
 	cmd.Flags().BoolVar(&noInputs, "no-inputs", false,
 		"discard the original build's inputs and use only those from --input")
+	cmd.Flags().StringVar(&fromStep, "from-step", "",
+		"start the job at the step with this `name`, from the checkpoint before it")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
+		if fromStep == "" && cmd.Flags().Changed("from-step") {
+			return exit.Misuse("--from-step needs the name of a step")
+		}
 		if isJobID(args[0]) {
-			return r.retryJob(ctx, args[0], failed || noInputs || len(inputs) > 0)
+			return r.retryJob(ctx, args[0], fromStep, failed || noInputs || len(inputs) > 0)
 		}
 		id, err := parseBuild(args[0])
 		if err != nil {
 			return err
+		}
+		if fromStep != "" {
+			return exit.Misuse("--from-step applies to one job, such as %d.1; `narwhal build %d` lists the jobs", id, id)
 		}
 		if err := flags.CheckInputs(inputs); err != nil {
 			return err
@@ -78,7 +92,7 @@ narwhal retry 42 --input level=debug`,
 	})
 }
 
-func (r *remote) retryJob(ctx context.Context, arg string, hasBuildFlags bool) error {
+func (r *remote) retryJob(ctx context.Context, arg, fromStep string, hasBuildFlags bool) error {
 	id, err := fsm.ParseJobID(arg)
 	if err != nil {
 		return exit.Misuse("%w", err)
@@ -86,13 +100,30 @@ func (r *remote) retryJob(ctx context.Context, arg string, hasBuildFlags bool) e
 	if hasBuildFlags {
 		return exit.Misuse("--failed, --input and --no-inputs apply only to a build; remove them, or retry build %d", id.Build)
 	}
-	b, err := r.client.RetryJob(ctx, id, client.NewKey())
+	scope := "job " + id.String()
+	if fromStep != "" {
+		if err := r.checkHasCheckpoints(ctx, id); err != nil {
+			return err
+		}
+		scope += " from step " + fromStep + ","
+	}
+	b, err := r.client.RetryJobWith(ctx, id, api.JobRetry{FromStep: fromStep}, client.NewKey())
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(r.out, b.ID)
-	r.infof("build %d retries job %s and its dependents; follow it with `narwhal logs -f %d`", b.ID, id, b.ID)
+	r.infof("build %d retries %s and its dependents; follow it with `narwhal logs -f %d`", b.ID, scope, b.ID)
 	return nil
+}
+
+// checkHasCheckpoints returns an error if a job has no checkpoint steps. A node of an older release reports none, and
+// would ignore the step and run the whole job.
+func (r *remote) checkHasCheckpoints(ctx context.Context, id fsm.JobID) error {
+	j, err := r.client.Job(ctx, id)
+	if err == nil && len(j.Checkpoints) == 0 {
+		return fmt.Errorf(`job %s has no step with "checkpoint: true"; add one to the pipeline, or omit --from-step`, id)
+	}
+	return err
 }
 
 // retryInputs returns the inputs of a build with the overrides applied. If noInputs is set, it returns only the

@@ -59,13 +59,14 @@ func (m *mirror) parents(ctx context.Context, sha string) (parents []string, err
 	if kind != "commit" {
 		return nil, fmt.Errorf("%s is a %s, not a commit: %w", shortSHA(sha), kind, ErrCorrupt)
 	}
-	for line := range bytes.Lines(data) {
-		if len(line) == 1 { // the message follows
+	// Like git, read only the lines that directly follow the tree. Later headers can have any name.
+	_, afterTree, _ := bytes.Cut(data, []byte("\n"))
+	for line := range bytes.Lines(afterTree) {
+		p, found := bytes.CutPrefix(bytes.TrimSuffix(line, []byte("\n")), []byte("parent "))
+		if !found {
 			break
 		}
-		if p, found := bytes.CutPrefix(bytes.TrimSuffix(line, []byte("\n")), []byte("parent ")); found {
-			parents = append(parents, string(p))
-		}
+		parents = append(parents, string(p))
 	}
 	return parents, nil
 }

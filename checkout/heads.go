@@ -24,14 +24,14 @@ type Head struct {
 // Heads lists a remote's branches and tags, with the same URL checks and credentials as a fetch. It fetches no
 // objects and needs no mirror. The result is sorted by name, so branches come first. Invalid ref names are omitted.
 func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
-	text, err := s.git.listRemote(ctx, url, []string{"--heads", "--tags"})
+	text, err := s.git.listRemote(ctx, url, maxHeadsBytes, []string{"--heads", "--tags"})
 	return parseHeads(text), err
 }
 
 // DefaultRef returns the ref that a remote's HEAD points to, such as "refs/heads/main". It returns "" if that branch
 // has no commit.
 func (s *Mirrors) DefaultRef(ctx context.Context, url string) (string, error) {
-	text, err := s.git.listRemote(ctx, url, []string{"--symref"}, "HEAD")
+	text, err := s.git.listRemote(ctx, url, maxHeadsBytes, []string{"--symref"}, "HEAD")
 	for line := range strings.Lines(text) {
 		if ref, ok := strings.CutSuffix(line, "\tHEAD\n"); ok && strings.HasPrefix(ref, "ref: refs/heads/") {
 			return strings.TrimPrefix(ref, "ref: "), nil
@@ -40,21 +40,23 @@ func (s *Mirrors) DefaultRef(ctx context.Context, url string) (string, error) {
 	return "", err
 }
 
-// listRemote returns the output of git ls-remote.
-func (g git) listRemote(ctx context.Context, url string, options []string, patterns ...string) (string, error) {
+// listRemote returns the output of git ls-remote. It fails if that exceeds limit bytes.
+func (g git) listRemote(
+	ctx context.Context, url string, limit int, options []string, patterns ...string,
+) (string, error) {
 	r, err := parseRemote(url, g.protocols(ctx))
 	if err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, listRefsTimeout)
 	defer cancel()
-	out := &limitedBuffer{limit: maxHeadsBytes}
+	out := &limitedBuffer{limit: limit}
 	args := slices.Concat([]string{"ls-remote", "--quiet"}, options, []string{"--end-of-options", r.url}, patterns)
 	// The empty HOME serves as the git directory, so git reads no repository configuration.
 	err = g.run(ctx, invocation{gitDir: g.home, remote: &r, stdout: out}, args...)
 	switch {
 	case out.full:
-		return "", fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", r.url, maxHeadsBytes>>20, ErrInvalid)
+		return "", fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", r.url, limit>>20, ErrInvalid)
 	case errors.Is(err, context.DeadlineExceeded):
 		return "", fmt.Errorf("list refs of %s: no response within %s: %w", r.url, listRefsTimeout, ErrTransport)
 	case err != nil:

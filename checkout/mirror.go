@@ -163,7 +163,7 @@ func (s *Mirrors) scan() error {
 				return fmt.Errorf("open mirrors: %w", err)
 			}
 			// An interrupted fetch may have left a large temporary pack.
-			if err := m.clearLeftovers(); err != nil {
+			if err := errors.Join(m.clearLeftovers(), m.clearShallowLeftovers()); err != nil {
 				s.log.Warn("cannot remove leftover files from mirror", "repo", l.Repo, "error", err)
 			}
 			s.mirrors[e.Name()] = m

@@ -9,6 +9,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
+// maxRefListing limits a refListing, in bytes. It allows about a million refs, because the listing replaces the refs of
+// a clone, which have no limit.
+const maxRefListing = 128 << 20
+
 // refListing holds the remote's branches and tags for a shallow store, which has no refs of its own.
 type refListing struct {
 	lock chan struct{} // a semaphore held while git lists the refs
@@ -62,7 +66,7 @@ func (m *mirror) updateListing(ctx context.Context, current func() (bool, error)
 		return err
 	}
 	covered := m.fresh.request(0)
-	text, err := m.git.listRemote(ctx, m.remote.url, []string{"--heads", "--tags"})
+	text, err := m.git.listRemote(ctx, m.remote.url, maxRefListing, []string{"--heads", "--tags"})
 	if err == nil {
 		m.listing.mu.Lock()
 		m.listing.refs = parseRefs(text)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -182,6 +183,24 @@ func (m *mirror) fetchDepth(ctx context.Context, depth int, oids, haves []string
 	}
 	m.repackIfNeeded(ctx)
 	return m.fetch(ctx, options, oids...)
+}
+
+// clearShallowLeftovers removes the partial packs and temporary repositories that a crash has left in or beside the
+// shallow store. Once the mirror has been cloned, no fetch would do that. Only Open may call it.
+func (m *mirror) clearShallowLeftovers() error {
+	dir := filepath.Dir(m.shallow.dir)
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if path := filepath.Join(dir, e.Name()); path == m.shallow.dir {
+			err = errors.Join(err, m.shallow.clearLeftovers())
+		} else {
+			err = errors.Join(err, os.RemoveAll(path))
+		}
+	}
+	return err
 }
 
 // writeShallowFile tells git which commits of a repository have no parents there.

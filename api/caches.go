@@ -18,7 +18,15 @@ type CacheRequest struct {
 	Use  *fsm.UseCache  `json:"use,omitempty"`
 	Drop *fsm.DropCache `json:"drop,omitempty"`
 	// Holders records the second copy of a cache. A leader of an earlier release rejects it.
-	Holders *fsm.SetBlobHolders `json:"holders,omitempty"`
+	Holders *CacheHolders `json:"holders,omitempty"`
+}
+
+// CacheHolders lists the holders of a cache's blob. It is ignored if the cache no longer has that blob.
+type CacheHolders struct {
+	Repo  string   `json:"repo"`
+	Scope string   `json:"scope"`
+	Key   string   `json:"key"`
+	Blob  fsm.Blob `json:"blob"`
 }
 
 // FindCache looks for Key in each scope in order, and then for the newest key that starts with one of the Restore
@@ -40,10 +48,11 @@ func (h *peerHandler) serveCaches(w http.ResponseWriter, r *http.Request) {
 		findOnLeader(h, w, func(s *fsm.State) (fsm.CacheEntry, bool) { return s.Cache(f.Repo, f.Scopes, f.Key, f.Restore) })
 		return
 	}
-	if req.Holders != nil {
-		req.Holders.Ref.Kind = fsm.BlobCache // this route changes no other blobs
+	c := fsm.Command{SaveCache: req.Save, UseCache: req.Use, DropCache: req.Drop}
+	if e := req.Holders; e != nil {
+		ref := fsm.BlobRef{Kind: fsm.BlobCache, Repo: e.Repo, Scope: e.Scope, Key: e.Key}
+		c.RehomeBlob = &fsm.SetBlobHolders{Ref: ref, Digest: e.Blob.Digest, Holders: e.Blob.Holders}
 	}
-	c := fsm.Command{SaveCache: req.Save, UseCache: req.Use, DropCache: req.Drop, RehomeBlob: req.Holders}
 	if _, err := h.proposer.Propose(r.Context(), c); err != nil {
 		h.writeError(w, err)
 		return

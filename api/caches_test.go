@@ -36,8 +36,8 @@ func TestPeerCacheRoute(t *testing.T) {
 	if status, text := post("a", find); status != 200 || !strings.Contains(text, `"k-1"`) {
 		t.Errorf("find after save: status %d %s", status, text)
 	}
-	holders := `{"holders":{"ref":{"repo":"acme/api","scope":"repo","key":"k-1"},"digest":"` +
-		strings.Repeat("ab", 32) + `","holders":["a","b"]}}`
+	holders := `{"holders":{"repo":"acme/api","scope":"repo","key":"k-1","blob":{"digest":"` +
+		strings.Repeat("ab", 32) + `","holders":["a","b"]}}}`
 	if status, text := post("a", holders); status != 204 {
 		t.Errorf("holders: status %d %s", status, text)
 	}

@@ -41,8 +41,7 @@ func (c CacheIndex) Drop(ctx context.Context, e fsm.CacheEntry) error {
 
 // SetHolders records the holders of an entry's blob. It does nothing if the entry has been deleted or replaced.
 func (c CacheIndex) SetHolders(ctx context.Context, e fsm.CacheEntry) error {
-	ref := fsm.BlobRef{Kind: fsm.BlobCache, Repo: e.Repo, Scope: e.Scope, Key: e.Key}
-	set := fsm.SetBlobHolders{Ref: ref, Digest: e.Blob.Digest, Holders: e.Blob.Holders}
+	set := api.CacheHolders{Repo: e.Repo, Scope: e.Scope, Key: e.Key, Blob: e.Blob}
 	return c.update(ctx, api.CacheRequest{Holders: &set})
 }
 

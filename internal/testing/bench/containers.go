@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -138,8 +139,9 @@ func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) 
 	return testcluster.Await(ctx, "narwhal to be idle", func(ctx context.Context) (bool, error) {
 		found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: nodeFilter})
 		for _, c := range found {
-			if c.State != container.StateRunning {
-				return false, fmt.Errorf("container %.12s is %s", c.ID, c.State)
+			// Just after a job's result, the engine may still list the job's container as running.
+			if c.State != container.StateRunning || !strings.Contains(fmt.Sprint(c.Names), "-warm-") {
+				return false, fmt.Errorf("container %s is %s", c.Names, c.State)
 			}
 		}
 		return err == nil && len(found) == ready, err

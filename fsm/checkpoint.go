@@ -54,7 +54,7 @@ func (j *Job) addCheckpoint(a *Attempt, c Checkpoint) error {
 	}):
 		return nil // a duplicate report is not an error
 	}
-	if name, found := j.undecidedStep(a, c.Step); found {
+	if name, found := j.unapprovedStep(a, c.Step); found {
 		return fmt.Errorf("%w: the checkpoint covers step %s, which was not approved", ErrInvalid, name)
 	}
 	j.Checkpoints = append(slices.DeleteFunc(slices.Clone(j.Checkpoints), func(old Checkpoint) bool {
@@ -64,9 +64,10 @@ func (j *Job) addCheckpoint(a *Attempt, c Checkpoint) error {
 	return nil
 }
 
-// undecidedStep returns a manual step up to last that has no decision in attempt a, and that no recorded checkpoint
-// covers. A job can write its own checkpoints, and must not be able to skip an approval that way.
-func (j *Job) undecidedStep(a *Attempt, last int) (name string, found bool) {
+// unapprovedStep returns a manual step up to last that was not approved in attempt a, and that no recorded checkpoint
+// covers. A job can write its own checkpoints, and must not be able to skip an approval that way. If the step has
+// allow_failure, the job also continues after a rejection.
+func (j *Job) unapprovedStep(a *Attempt, last int) (name string, found bool) {
 	first := 0
 	if n := len(j.Checkpoints); n > 0 {
 		first = j.Checkpoints[n-1].Step + 1
@@ -74,8 +75,10 @@ func (j *Job) undecidedStep(a *Attempt, last int) (name string, found bool) {
 	for i := first; i <= last; i++ {
 		step := &j.Spec.Steps[i]
 		runs := step.Skip == "" && (step.When.On == pipeline.OnSuccess || step.When.On == pipeline.Always)
-		decided := slices.ContainsFunc(a.Decisions, func(d StepDecision) bool { return d.Step == step.Name })
-		if step.When.Manual && runs && !decided {
+		permitted := slices.ContainsFunc(a.Decisions, func(d StepDecision) bool {
+			return d.Step == step.Name && (d.Approve || step.AllowFailure)
+		})
+		if step.When.Manual && runs && !permitted {
 			return step.Name, true
 		}
 	}

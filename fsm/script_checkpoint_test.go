@@ -52,3 +52,16 @@ func TestCheckpointsNeedTheirStateVersion(t *testing.T) {
 		}
 	}
 }
+
+// A retry from a checkpoint would otherwise run the steps that the rejection has prevented.
+func TestCheckpointAfterRejectedStep(t *testing.T) {
+	for _, allowFailure := range []bool{false, true} {
+		gate := pipeline.Step{Name: "gate", When: pipeline.When{Manual: true}, AllowFailure: allowFailure, Checkpoint: true}
+		j := Job{Spec: &pipeline.Job{Steps: []pipeline.Step{gate, {Name: "deploy"}}}}
+		a := Attempt{N: 1, Decisions: []StepDecision{{Step: "gate", Approve: false}}}
+		err := j.addCheckpoint(&a, Checkpoint{Attempt: j.Ref(a), Blob: Blob{Digest: "digest"}, Key: []byte("key")})
+		if accepted := err == nil; accepted != allowFailure {
+			t.Errorf("allow_failure %v: got error %v", allowFailure, err)
+		}
+	}
+}

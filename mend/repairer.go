@@ -148,10 +148,11 @@ func (r *Repairer) trackAbsent(absent map[fsm.NodeID]bool, left []fsm.NodeID, no
 // runTasks makes the missing copies in batches, and records each batch in one proposal. It returns false if a
 // proposal fails.
 func (r *Repairer) runTasks(ctx context.Context, tasks []Task) bool {
+	results := make(map[transfer]*error)
 	for len(tasks) > 0 && ctx.Err() == nil {
 		batch := tasks[:min(len(tasks), 64)]
 		tasks = tasks[len(batch):]
-		if done := r.copyBatch(ctx, batch); len(done) > 0 {
+		if done := r.copyBatch(ctx, batch, results); len(done) > 0 {
 			if err := r.cfg.Propose(ctx, done); err != nil && ctx.Err() == nil {
 				r.cfg.Log.Warn("cannot record re-replicated blobs", "blobs", len(done), "error", err)
 				return false
@@ -161,31 +162,44 @@ func (r *Repairer) runTasks(ctx context.Context, tasks []Task) bool {
 	return true
 }
 
-func (r *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Command) {
-	errs := make([]error, len(batch))
+// transfer identifies a copy. Tasks share one if their builds share a blob, such as the base of many pushes.
+type transfer struct {
+	kind     fsm.BlobKind
+	digest   string
+	from, to fsm.NodeID
+}
+
+func (t *Task) transfer() transfer { return transfer{t.Ref.Kind, t.Blob.Digest, t.From, t.To} }
+
+// copyBatch makes the copies that are not yet in results, and returns the commands that record the batch's new holders.
+func (r *Repairer) copyBatch(ctx context.Context, batch []Task, results map[transfer]*error) (done []fsm.Command) {
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentCopies)
-	for i := range batch {
-		g.Go(func() error {
-			errs[i] = r.cfg.Ask(ctx, batch[i])
-			return nil
-		})
+	for _, t := range batch {
+		if results[t.transfer()] == nil {
+			result := new(error)
+			results[t.transfer()] = result
+			g.Go(func() error {
+				*result = r.cfg.Ask(ctx, t)
+				return nil
+			})
+		}
 	}
-	_ = g.Wait() // errors are collected in errs
+	_ = g.Wait() // errors are collected in results
 	for i := range batch {
 		t := &batch[i]
-		switch {
-		case errs[i] == nil:
+		switch err := *results[t.transfer()]; {
+		case err == nil:
 			r.cfg.Log.Info("blob replicated", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To)
 			delete(r.evicted, MissingReplica{t.Ref, t.Blob.Digest, t.To})
 			delete(r.failed, MissingReplica{t.Ref, t.Blob.Digest, t.To})
 			done = append(done, fsm.Command{RehomeBlob: &fsm.SetBlobHolders{Ref: t.Ref, Digest: t.Blob.Digest, Holders: t.Holders()}})
-		case errors.Is(errs[i], ErrNotHeld):
+		case errors.Is(err, ErrNotHeld):
 			r.evicted[MissingReplica{t.Ref, t.Blob.Digest, t.From}] = true
 		case ctx.Err() == nil:
 			r.failed[MissingReplica{t.Ref, t.Blob.Digest, t.To}]++
 			r.cfg.Log.Warn("cannot replicate a blob; will retry", "kind", t.Ref.Kind, "digest", t.Blob.Digest,
-				"from", t.From, "to", t.To, "error", errs[i])
+				"from", t.From, "to", t.To, "error", err)
 		}
 	}
 	return done

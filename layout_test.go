@@ -135,7 +135,7 @@ var mayImport = map[string]string{
 	"archive":     "",
 
 	// API and UI
-	"api": `internal/tlstrust
+	"api": `bundle internal/tlstrust
 		access archive fsm inbox internal/backoff internal/history internal/oneline internal/origin internal/repos
 		internal/script internal/settings internal/signin internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",

@@ -141,7 +141,7 @@ func checkRef(field, ref string) error {
 
 // checkSource validates the commit's source: a clone URL or a bundle.
 func checkSource(c fsm.Commit, protocols []string) error {
-	if c.Bundle != "" || len(c.Holders) > 0 {
+	if c.Bundle != "" || len(c.Holders) > 0 || len(c.BundleBases) > 0 {
 		if c.CloneURL != "" || !digestPattern.MatchString(c.Bundle) || len(c.Holders) == 0 || len(c.Holders) > maxHolders {
 			return invalidField("bundle", c.Bundle, "want a SHA-256, the nodes that hold it, and no clone URL")
 		}

@@ -78,6 +78,7 @@ var routeAccess = map[string]access.Requirement{
 	"POST " + prefix + "/schedules/{id}/run": developer,
 	"POST " + prefix + "/jobs/{id}/shell":    developer,
 	"POST " + prefix + "/push":               developer,
+	"GET " + prefix + "/push/bases":          developer,
 	"DELETE " + prefix + "/schedules":        developer,
 
 	// Repositories.

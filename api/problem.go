@@ -37,6 +37,7 @@ const (
 	CodeLoop            = "loop"
 	CodeNodeUnreachable = "node_unreachable"
 	CodeNoCopy          = "no_copy"
+	CodeBaseMissing     = "base_missing"
 	CodeBucketDown      = "bucket_down"
 	CodeGone            = "gone"
 	CodeTooMany         = "too_many_requests"

@@ -64,6 +64,12 @@ func (h *pushHandler) register(reg *registrar) {
 				Schema:      &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}},
 			},
 			{
+				Name: "base", In: "query",
+				Description: "SHA-256 of an earlier bundle whose objects this one omits; can be repeated, oldest first. " +
+					"If one is unavailable, the response is 409 with the code base_missing",
+				Schema: &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}},
+			},
+			{
 				Name: "Idempotency-Key", In: "header",
 				Description: "Requests with the same token and key take effect once",
 				Schema:      &huma.Schema{Type: "string"},
@@ -76,6 +82,7 @@ func (h *pushHandler) register(reg *registrar) {
 			"application/json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[PushResult](), true, "")},
 		}}},
 	}, proxyToLeader, h.push)
+	h.registerBases(reg)
 }
 
 func (h *pushHandler) push(w http.ResponseWriter, r *http.Request) {
@@ -115,16 +122,28 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	if err != nil {
 		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
+	if len(q["base"]) > maxBases {
+		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"base: got %d, the maximum is %d", len(q["base"]), maxBases)
+	}
+	add := fsm.AddBuild{Key: buildKey(r.Context(), h.state, Idempotency{key}), Commit: commit, Inputs: inputs}
+	return h.storeAndBuild(w, r, add)
+}
+
+// storeAndBuild stores the request's bundle and creates the build.
+func (h *pushHandler) storeAndBuild(w http.ResponseWriter, r *http.Request, add fsm.AddBuild) (*PushResult, uint64, error) {
 	digest, size, err := h.store(w, r)
 	if err != nil {
+		return nil, 0, err
+	}
+	if add.Commit.BundleBases, err = h.acceptBases(r.Context(), add.Commit.Repo, r.URL.Query()["base"]); err != nil {
 		return nil, 0, err
 	}
 	holders, err := h.copyBundle(r.Context(), digest)
 	if err != nil {
 		return nil, 0, err
 	}
-	commit.Bundle, commit.Holders = digest, holders
-	add := fsm.AddBuild{Key: buildKey(r.Context(), h.state, Idempotency{key}), Commit: commit, Inputs: inputs}
+	add.Commit.Bundle, add.Commit.Holders = digest, holders
 	built, err := h.builds.addBuild(r.Context(), add)
 	if err != nil {
 		return nil, 0, err

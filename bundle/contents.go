@@ -8,13 +8,18 @@ import "strings"
 //	refs/heads/push                     the commit
 //	refs/tags/NAME                      a tag in its history
 //	refs/shallow/SHA                    a commit whose parents are omitted
-//	refs/submodules/COMMIT/heads/push   a submodule's commit, with tags/ and shallow/ as above
+//	refs/ancestors/N                    the Nth first parent of the newest real commit, for N = 0, 1, 2, 4, ...
+//	refs/submodules/COMMIT/heads/push   a submodule's commit, with the other refs as above
 const (
 	headRef       = "heads/push"
 	tagRefs       = "tags/"
 	shallowRefs   = "shallow/"
+	ancestorRefs  = "ancestors/"
 	submoduleRefs = "submodules/"
 )
+
+// Commit returns the commit of a bundle that Create has written, or "" for any other bundle.
+func (h Header) Commit() string { return h.Refs["refs/"+headRef] }
 
 // History describes the history of one commit in a bundle.
 type History struct {
@@ -27,10 +32,7 @@ type History struct {
 func (h Header) Histories() map[string]History {
 	all := map[string]History{"": {Tags: map[string]string{}}}
 	for name, oid := range h.Refs {
-		key, name := "", strings.TrimPrefix(name, "refs/")
-		if rest, found := strings.CutPrefix(name, submoduleRefs); found {
-			key, name, _ = strings.Cut(rest, "/")
-		}
+		key, name := splitRef(name)
 		history, known := all[key]
 		if !known {
 			history.Tags = map[string]string{}
@@ -44,4 +46,13 @@ func (h Header) Histories() map[string]History {
 		all[key] = history
 	}
 	return all
+}
+
+// splitRef returns the commit of the submodule that a ref belongs to, if any, and the rest of its name without "refs/".
+func splitRef(ref string) (submodule, name string) {
+	name = strings.TrimPrefix(ref, "refs/")
+	if rest, found := strings.CutPrefix(name, submoduleRefs); found {
+		submodule, name, _ = strings.Cut(rest, "/")
+	}
+	return submodule, name
 }

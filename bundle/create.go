@@ -37,15 +37,50 @@ const Detached = "refs/narwhal/detached"
 // HEAD with all files that are not ignored. The bundle also has the tags in the commit's history and, if the
 // pipeline file mentions them, its submodules.
 func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
-	if _, err := gitversion.Find(); err != nil {
+	source, err := Prepare(ctx, dir, rev, scratch)
+	if err != nil {
 		return Created{}, err
 	}
-	b := builder{dir: dir, scratch: scratch}
-	out, err := b.create(ctx, rev)
-	if err != nil {
-		return Created{}, fmt.Errorf("create bundle: %w", err)
+	created, _, err := source.Write(ctx, nil)
+	return created, err
+}
+
+// Source is a commit that is ready to be bundled.
+type Source struct {
+	builder builder
+	commit  Created // without Path and Size
+}
+
+// Prepare is the first half of Create: it selects or creates the commit.
+func Prepare(ctx context.Context, dir, rev, scratch string) (*Source, error) {
+	if _, err := gitversion.Find(); err != nil {
+		return nil, err
 	}
-	return out, nil
+	s := &Source{builder: builder{dir: dir, scratch: scratch}}
+	var err error
+	if s.commit, err = s.builder.prepare(ctx, rev); err != nil {
+		return nil, fmt.Errorf("create bundle: %w", err)
+	}
+	return s, nil
+}
+
+// Repo returns the name of the checkout's repository.
+func (s *Source) Repo() string { return s.commit.Repo }
+
+// Write writes the bundle, and replaces the file of an earlier call. It omits the objects of the most useful chain, and
+// returns the digests of the bases that the receiver needs. Without a usable chain, the bundle is complete.
+func (s *Source) Write(ctx context.Context, chains [][]Base) (_ Created, bases []string, err error) {
+	out := s.commit
+	out.Path = filepath.Join(s.builder.scratch, "push.bundle")
+	if bases, err = s.builder.pack(ctx, out, chains); err != nil {
+		return Created{}, nil, fmt.Errorf("create bundle: %w", err)
+	}
+	info, err := os.Stat(out.Path)
+	if err != nil {
+		return Created{}, nil, fmt.Errorf("create bundle: %w", err)
+	}
+	out.Size = info.Size()
+	return out, bases, nil
 }
 
 // builder holds the state for creating one bundle.
@@ -66,7 +101,7 @@ func (b *builder) readEnv() []string {
 	return []string{alternatesEnv(b.newObjects()), "GIT_NO_REPLACE_OBJECTS=1"}
 }
 
-func (b *builder) create(ctx context.Context, rev string) (out Created, err error) {
+func (b *builder) prepare(ctx context.Context, rev string) (out Created, err error) {
 	if err := b.locate(ctx); err != nil {
 		return out, err
 	}
@@ -87,19 +122,8 @@ func (b *builder) create(ctx context.Context, rev string) (out Created, err erro
 		}
 	}
 	out.Dirty = out.SHA != head
-	if err := b.describe(ctx, &out); err != nil {
-		return out, err
-	}
-	out.Path = filepath.Join(b.scratch, "push.bundle")
-	if err := b.pack(ctx, out.SHA, out.Path); err != nil {
-		return out, err
-	}
-	info, err := os.Stat(out.Path)
-	if err != nil {
-		return out, err
-	}
-	out.Size = info.Size()
-	return out, nil
+	err = b.describe(ctx, &out)
+	return out, err
 }
 
 // locate finds the checkout's top directory and git's files.

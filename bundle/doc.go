@@ -1,5 +1,6 @@
 // Package bundle handles the git bundles that `narwhal push` uploads. It creates them from a developer's checkout
 // (create.go, pack.go), reads their headers (header.go), and stores them on a node in a blob.Store (store.go).
+// A bundle can omit the objects of earlier bundles, which are its bases (base.go).
 //
 // Invariants:
 //

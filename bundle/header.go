@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -17,6 +19,7 @@ type Header struct {
 	Hash  string            // sha1 or sha256
 	Needs []string          // commits that the receiver must have
 	Refs  map[string]string // the SHA of each ref
+	Size  int64             // bytes before the pack
 }
 
 const (
@@ -35,12 +38,13 @@ func ReadHeader(r io.Reader) (Header, io.Reader, error) {
 	if err != nil || first != "# v2 git bundle" && first != "# v3 git bundle" {
 		return Header{}, nil, ErrNotBundle
 	}
+	h.Size = int64(len(first)) + 1
 	for range maxHeaderLines {
 		line, err := headerLine(in)
 		if err != nil {
 			return Header{}, nil, err
 		}
-		if line == "" {
+		if h.Size += int64(len(line)) + 1; line == "" {
 			return h, in, checkPackMagic(in)
 		}
 		if err := h.parseLine(line); err != nil {
@@ -48,6 +52,23 @@ func ReadHeader(r io.Reader) (Header, io.Reader, error) {
 		}
 	}
 	return Header{}, nil, fmt.Errorf("%w: header is too long", ErrNotBundle)
+}
+
+// encode returns the header as ReadHeader expects it.
+func (h Header) encode() string {
+	var text strings.Builder
+	if h.Hash == "sha256" {
+		text.WriteString("# v3 git bundle\n@object-format=sha256\n")
+	} else {
+		text.WriteString("# v2 git bundle\n")
+	}
+	for _, oid := range h.Needs {
+		text.WriteString("-" + oid + "\n")
+	}
+	for _, name := range slices.Sorted(maps.Keys(h.Refs)) {
+		text.WriteString(h.Refs[name] + " " + name + "\n")
+	}
+	return text.String() + "\n"
 }
 
 func headerLine(in *bufio.Reader) (string, error) {

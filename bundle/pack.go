@@ -8,52 +8,57 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// maxRefs keeps a bundle's header below maxHeaderLines. If there are more refs, the oldest tags are omitted.
-const maxRefs = 8_000
+const (
+	// maxRefs keeps a bundle's header below maxHeaderLines. If there are more refs, the oldest tags are omitted.
+	maxRefs = 8_000
+	// maxNeeds limits the prerequisites in a header, for the same reason.
+	maxNeeds = 1_000
+	// maxAncestor is the distance of the oldest ancestor that a header records.
+	maxAncestor = 1024
+)
 
 // packContents collects the contents of a bundle from a checkout and its submodules.
 type packContents struct {
-	refs       map[string]string // object IDs by name, without "refs/"
-	shallow    []string
-	objectDirs []string // object directories
+	refs       map[string]string // object IDs by full ref name
+	shallow    []string          // the commits whose parents the checkouts lack
+	objectDirs []string
+	chains     [][]Base
 }
 
-// pack writes the bundle from a temporary repository that uses the checkout's objects as alternates. Git creates a
-// bundle from refs, and no ref may be added to the checkout itself.
-func (b *builder) pack(ctx context.Context, sha, file string) error {
-	p := packContents{refs: map[string]string{}, objectDirs: []string{b.newObjects()}}
-	if err := p.add(ctx, b, sha, ""); err != nil {
-		return err
-	}
-	format, err := b.git(ctx, nil, "rev-parse", "--show-object-format")
+// pack writes the bundle of a commit to out.Path, and returns the digests of its bases. It does not use `git bundle`,
+// which omits the refs whose objects are in a base, and refuses to write an empty pack.
+func (b *builder) pack(ctx context.Context, out Created, chains [][]Base) (bases []string, err error) {
+	p := packContents{refs: map[string]string{}, objectDirs: []string{b.newObjects()}, chains: chains}
+	ancestors, err := p.add(ctx, b, out.SHA, "refs/", out.Dirty)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	gitDir, bare := filepath.Join(b.scratch, "git"), builder{dir: b.scratch}
-	env := []string{"GIT_DEFAULT_REF_FORMAT=files"} // for packed-refs
-	if _, err := bare.git(ctx, env, "init", "--quiet", "--bare", "--template=", "--object-format="+format, gitDir); err != nil {
-		return err
+	header := Header{Hash: "sha1", Refs: p.refs}
+	if len(out.SHA) == 64 {
+		header.Hash = "sha256"
 	}
-	var refs []string
-	for _, name := range slices.Sorted(maps.Keys(p.refs)) {
-		refs = append(refs, p.refs[name]+" refs/"+name)
+	repo, err := newScratchRepo(b.scratch, header.Hash, p.objectDirs, p.shallow)
+	if err != nil {
+		return nil, err
 	}
-	for name, lines := range map[string][]string{"objects/info/alternates": p.objectDirs, "packed-refs": refs, "shallow": p.shallow} {
-		if len(lines) == 0 {
-			continue
-		}
-		if err := os.WriteFile(filepath.Join(gitDir, name), []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
-			return err
-		}
+	omit, err := p.selectBases(ctx, repo, ancestors)
+	if err != nil {
+		return nil, err
 	}
-	_, err = bare.git(ctx, nil, "--git-dir="+gitDir, "bundle", "create", "--quiet", file, "--glob=refs/*")
+	header.Needs = omit.commits[:min(len(omit.commits), maxNeeds)]
+	revisions := slices.Sorted(maps.Values(p.refs))
+	for _, oid := range slices.Concat(omit.commits, omit.others) {
+		revisions = append(revisions, "^"+oid)
+	}
+	err = repo.writeBundle(ctx, out.Path, header, revisions)
 	if err != nil && b.isPartial(ctx) {
-		return fmt.Errorf("this is a partial clone that lacks part of its history; use a full or a shallow clone: %w", err)
+		err = fmt.Errorf("this is a partial clone that lacks part of its history; use a full or a shallow clone: %w", err)
 	}
-	return err
+	return omit.bases, err
 }
 
 // isPartial reports whether the checkout was cloned with --filter.
@@ -62,50 +67,76 @@ func (b *builder) isPartial(ctx context.Context) bool {
 	return err == nil
 }
 
-// add adds a commit from b's checkout, with its tags and submodules. prefix is prepended to the names of its refs.
-func (p *packContents) add(ctx context.Context, b *builder, sha, prefix string) error {
+// add adds a commit from b's checkout, with its tags and submodules. prefix is prepended to the names of its refs. It
+// returns the commit and its nearest first parents, without the commit if that was created from uncommitted changes.
+func (p *packContents) add(ctx context.Context, b *builder, sha, prefix string, dirty bool) ([]string, error) {
 	p.refs[prefix+headRef] = sha
 	p.objectDirs = append(p.objectDirs, b.objects)
-	boundary, err := b.shallowBoundary(ctx, sha)
+	shallow, err := p.addShallow(ctx, b, sha, prefix)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	p.shallow = append(p.shallow, boundary...)
-	for _, oid := range boundary {
-		p.refs[prefix+shallowRefs+oid] = oid
-	}
-	tags, err := b.git(ctx, b.readEnv(), "for-each-ref", "--merged="+sha, "--sort=-creatordate",
-		"--format=%(objectname) %(refname:lstrip=2)", "refs/tags/")
+	ancestors, err := p.addAncestors(ctx, b, sha, prefix, dirty)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for line := range strings.SplitSeq(tags, "\n") {
-		if oid, name, found := strings.Cut(line, " "); found && len(p.refs) < maxRefs {
-			p.refs[prefix+tagRefs+name] = oid
+	var reachable map[string]bool
+	if !shallow {
+		reachable = reachableTags(p.chains, ancestors)
+	}
+	tags, err := b.mergedTags(ctx, sha, reachable)
+	if err != nil {
+		return nil, err
+	}
+	for _, tag := range tags {
+		if len(p.refs) < maxRefs {
+			p.refs[prefix+strings.TrimPrefix(tag.name, "refs/")] = tag.oid
 		}
 	}
-	return b.eachSubmodule(ctx, sha, func(sub *builder, _, pinned string) error {
+	return ancestors, b.eachSubmodule(ctx, sha, func(sub *builder, _, pinned string) error {
 		if _, err := sub.git(ctx, sub.readEnv(), "cat-file", "-e", pinned); err != nil {
 			return nil //nolint:nilerr // a job that needs the submodule reports that it is missing
 		}
-		return p.add(ctx, sub, pinned, submoduleRefs+pinned+"/")
+		_, err := p.add(ctx, sub, pinned, "refs/"+submoduleRefs+pinned+"/", false)
+		return err
 	})
 }
 
-// shallowBoundary returns the ancestors of sha whose parents a shallow clone lacks.
-func (b *builder) shallowBoundary(ctx context.Context, sha string) ([]string, error) {
+// addShallow records the ancestors of sha whose parents the checkout lacks. It reports whether the checkout is shallow.
+func (p *packContents) addShallow(ctx context.Context, b *builder, sha, prefix string) (bool, error) {
 	data, err := os.ReadFile(b.shallow)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
+		return false, nil
 	}
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 	roots, err := b.git(ctx, b.readEnv(), "rev-list", "--max-parents=0", sha, "--")
 	if err != nil {
-		return nil, err
+		return false, err
 	}
-	return slices.DeleteFunc(strings.Fields(roots), func(oid string) bool { return !strings.Contains(string(data), oid) }), nil
+	for oid := range strings.FieldsSeq(roots) {
+		if strings.Contains(string(data), oid) {
+			p.refs[prefix+shallowRefs+oid] = oid
+		}
+	}
+	p.shallow = append(p.shallow, strings.Fields(string(data))...)
+	return true, nil
+}
+
+// addAncestors records a sample of the commit's first parents. A later push can then use this bundle as a base even if
+// its checkout lacks the commit itself.
+func (p *packContents) addAncestors(ctx context.Context, b *builder, sha, prefix string, dirty bool) ([]string, error) {
+	args := []string{"rev-list", "--first-parent", "--max-count=" + strconv.Itoa(maxAncestor+1)}
+	if dirty {
+		args = append(args, "--skip=1")
+	}
+	text, err := b.git(ctx, b.readEnv(), append(args, sha, "--")...)
+	ancestors := strings.Fields(text)
+	for n := 0; n < len(ancestors) && len(p.refs) < maxRefs; n = max(1, 2*n) {
+		p.refs[prefix+ancestorRefs+strconv.Itoa(n)] = ancestors[n]
+	}
+	return ancestors, err
 }
 
 // mentionsSubmodules reports whether the pipeline file contains the word "submodules". Submodules can be large, so

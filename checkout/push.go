@@ -20,7 +20,10 @@ import (
 
 // All pushes of a repository share a mirror, but each has its own tags and shallow boundary. These
 // are read from the bundle's header and kept in memory. The mirror has the ref refs/narwhal/SHA
-// only if it has the commit's complete history.
+// only if it has the commit's complete history. It has an empty file in importedDir for each bundle
+// whose objects it has, so that a base is imported only once.
+
+const importedDir = "narwhal-bundles"
 
 // history is a bundle.History whose tags were validated.
 type history struct {
@@ -85,13 +88,14 @@ func (m *mirror) importAll(ctx context.Context, batch []*fetchRequest) {
 	}
 }
 
+// importOne imports the bundle of c. If c.SHA is empty, the bundle's header names the commit.
 func (m *mirror) importOne(ctx context.Context, c fsm.Commit) (err error) {
 	if m.bundles == nil {
 		return fmt.Errorf("pushed bundles are %w", ErrForbidden)
 	}
 	path, err := m.bundles.Path(ctx, c.Bundle, c.Holders)
 	if err != nil {
-		if m.hasFullHistory(ctx, c.SHA) { // the job can run without tags
+		if c.SHA != "" && m.hasFullHistory(ctx, c.SHA) { // the job can run without tags
 			return nil
 		}
 		return err
@@ -108,19 +112,63 @@ func (m *mirror) importOne(ctx context.Context, c fsm.Commit) (err error) {
 	if header.Hash != m.Hash {
 		return fmt.Errorf("the bundle's object format %s does not match the commit: %w", header.Hash, ErrInvalid)
 	}
-	histories, all, err := m.resolveHistories(ctx, header)
-	for key := range histories {
-		all = all && m.hasFullHistory(ctx, cmp.Or(key, c.SHA))
+	if c.SHA = cmp.Or(c.SHA, header.Commit()); c.SHA == "" {
+		return fmt.Errorf("a bundle that narwhal push did not create is an %w base", ErrInvalid)
 	}
-	if err == nil && !all {
-		if err = m.importPack(ctx, c, header, pack); err == nil {
-			histories, _, err = m.resolveHistories(ctx, header)
-		}
+	histories, err := m.importMissing(ctx, c, header, pack)
+	if err == nil {
+		err = m.markImported(c.Bundle)
 	}
 	if err == nil {
 		m.imports.put(c.Bundle, histories)
 	}
 	return err
+}
+
+// importMissing imports a bundle's bases and its pack, unless the mirror has all of its commits and tags.
+func (m *mirror) importMissing(ctx context.Context, c fsm.Commit, header bundle.Header,
+	pack io.Reader) (map[string]history, error) {
+	histories, hasTags, err := m.resolveHistories(ctx, header)
+	all := hasTags
+	for key := range histories {
+		all = all && m.hasFullHistory(ctx, cmp.Or(key, c.SHA))
+	}
+	if err != nil || all {
+		return histories, err
+	}
+	if err := m.importBases(ctx, c.BundleBases); err != nil {
+		return nil, err
+	}
+	if err = m.importPack(ctx, c, header, pack); err == nil && !hasTags {
+		histories, _, err = m.resolveHistories(ctx, header)
+	}
+	return histories, err
+}
+
+// importBases imports the bases that the mirror lacks. The presence of a base's commit proves nothing, because it may
+// have come from a shallow clone.
+func (m *mirror) importBases(ctx context.Context, bases []fsm.Blob) error {
+	for _, base := range bases {
+		if !digestPattern.MatchString(base.Digest) {
+			return fmt.Errorf("base digest %.80q is %w: want a SHA-256 hash", base.Digest, ErrInvalid)
+		}
+		if _, err := os.Stat(filepath.Join(m.dir, importedDir, base.Digest)); err == nil {
+			continue
+		}
+		if err := m.importOne(ctx, fsm.Commit{Bundle: base.Digest, Holders: base.Holders}); err != nil {
+			return fmt.Errorf("import the earlier upload %s: %w; push again", shortSHA(base.Digest), err)
+		}
+	}
+	return nil
+}
+
+// markImported records that the mirror has a bundle's objects. If a crash loses the file, the import is repeated.
+func (m *mirror) markImported(digest string) error {
+	dir := filepath.Join(m.dir, importedDir)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, digest), nil, 0o644)
 }
 
 // resolveHistories looks up the header's tags in the mirror. It omits tags with invalid names and tags whose objects

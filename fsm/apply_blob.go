@@ -19,10 +19,11 @@ func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 		}
 		tx.setResultHolders(c)
 	case BlobBundle:
-		if old, ok := tx.builds.Get(c.Ref.Job.Build.key()); ok && old.Commit.Bundle == c.Digest {
+		if old, ok := tx.builds.Get(c.Ref.Job.Build.key()); ok {
 			next := *old
-			next.Commit.Holders = slices.Clone(c.Holders)
-			tx.putBuild(&next)
+			if next.Commit, ok = old.Commit.withBundleHolders(c.Digest, c.Holders); ok {
+				tx.putBuild(&next)
+			}
 		}
 		if tx.version >= 5 { // added in state version 5
 			tx.setScheduleHolders(c)
@@ -42,14 +43,14 @@ func (tx *txn) setScheduleHolders(c *SetBlobHolders) {
 	var found []*Schedule
 	it := tx.schedules.Root().Iterator()
 	for _, s, ok := it.Next(); ok; _, s, ok = it.Next() {
-		if s.Commit.Bundle == c.Digest {
-			found = append(found, s)
+		if commit, ok := s.Commit.withBundleHolders(c.Digest, c.Holders); ok {
+			next := *s
+			next.Commit = commit
+			found = append(found, &next)
 		}
 	}
-	for _, old := range found {
-		next := *old
-		next.Commit.Holders = slices.Clone(c.Holders)
-		tx.schedules.Insert(scheduleKey(next.Repo, next.Branch, &next.Spec), &next)
+	for _, next := range found {
+		tx.schedules.Insert(scheduleKey(next.Repo, next.Branch, &next.Spec), next)
 	}
 }
 

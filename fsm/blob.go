@@ -93,12 +93,16 @@ type BlobRef struct {
 func (s *State) Needed() map[string]bool {
 	needed := make(map[string]bool)
 	for sch := range s.Schedules() {
-		needed[sch.Commit.Bundle] = true
+		for bundle := range sch.Commit.Bundles() {
+			needed[bundle.Digest] = true
+		}
 	}
 	it := s.live.Root().Iterator()
 	for key, _, ok := it.Next(); ok; key, _, ok = it.Next() {
 		b, _ := s.builds.Get(key)
-		needed[b.Commit.Bundle] = true
+		for bundle := range b.Commit.Bundles() {
+			needed[bundle.Digest] = true
+		}
 		for j := range s.Jobs(b.ID) {
 			for _, c := range j.Checkpoints {
 				needed[c.Blob.Digest] = true
@@ -118,8 +122,7 @@ func (s *State) Needed() map[string]bool {
 func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 	return func(yield func(BlobRef, Blob) bool) {
 		for b := range s.Builds(0) {
-			if b.Commit.Bundle != "" && !yield(BlobRef{Kind: BlobBundle, Job: JobID{Build: b.ID}},
-				Blob{Digest: b.Commit.Bundle, Holders: b.Commit.Holders}) {
+			if !yieldBundles(yield, b.ID, &b.Commit) {
 				return
 			}
 			for j := range s.Jobs(b.ID) {
@@ -145,9 +148,7 @@ func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 			}
 		}
 		for sch := range s.Schedules() { // a schedule outlives the build that defined it
-			if c := sch.Commit; c.Bundle != "" &&
-				!yield(BlobRef{Kind: BlobBundle, Job: JobID{Build: sch.Build}},
-					Blob{Digest: c.Bundle, Holders: c.Holders}) {
+			if !yieldBundles(yield, sch.Build, &sch.Commit) {
 				return
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// A build's bundle and artifacts are needed until the build has ended.
+// A build's bundles and artifacts are needed until the build has ended.
 func TestNeeded(t *testing.T) {
 	s := New()
 	do := func(c Command) {
@@ -21,9 +21,7 @@ func TestNeeded(t *testing.T) {
 	}
 	want := func(digests ...string) {
 		t.Helper()
-		needed := s.Needed()
-		delete(needed, "") // added by builds without a bundle
-		if got := slices.Sorted(maps.Keys(needed)); !slices.Equal(got, digests) {
+		if got := slices.Sorted(maps.Keys(s.Needed())); !slices.Equal(got, digests) {
 			t.Errorf("Needed() = %q, want %q", got, digests)
 		}
 	}
@@ -36,11 +34,13 @@ func TestNeeded(t *testing.T) {
 		do(Command{FinishAttempt: &FinishAttempt{Ref: j.Ref(a), Outcome: o}})
 	}
 	do(Command{UpsertNode: &UpsertNode{Node: Node{ID: "n1", Name: "n1", Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 20}}}})
-	do(Command{AddBuild: &AddBuild{Key: "k", Commit: Commit{Repo: "acme/api", SHA: "a", Bundle: "bundle"}}})
-	want("bundle")
+	do(Command{AddBuild: &AddBuild{Key: "k", Commit: Commit{
+		Repo: "acme/api", SHA: "a", Bundle: "bundle", BundleBases: []Blob{{Digest: "base"}},
+	}}})
+	want("base", "bundle")
 	run(0, Outcome{Status: Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "build"}, {Name: "deploy"}}}})
 	run(1, Outcome{Status: Passed, Artifacts: &Artifacts{Archive: Blob{Digest: "archive", Holders: []NodeID{"n1"}}}})
-	want("archive", "bundle")
+	want("archive", "base", "bundle")
 	run(2, Outcome{Status: Passed})
 	want()
 }

@@ -70,6 +70,9 @@ type Commit struct {
 	// the nodes that store it. CloneURL is empty in that case.
 	Bundle  string   `json:"bundle,omitempty"`
 	Holders []NodeID `json:"holders,omitempty"`
+	// BundleBases lists the earlier bundles that have the objects which Bundle omits, oldest first. The list is
+	// complete, so the build does not depend on the builds that uploaded them.
+	BundleBases []Blob `json:"bundle_bases,omitempty" since:"10"`
 }
 
 // RepoFacts holds the properties of a repository that a forge reports in a webhook. Each is empty if it is unknown.

@@ -35,7 +35,7 @@ func backupPanel(u *userAPI) (*panel, error) {
 				Help: fmt.Sprintf("At least %d bytes. You need it to restore the backup.", snapshot.MinPassphraseLen),
 			},
 			{Name: "repeat", Kind: passwordField, Label: "Repeat the passphrase", Required: true},
-			{Name: "files", Kind: checkboxesField, Label: "Files", Options: []option{{"yes", "Include logs and artifacts"}}},
+			{Name: "files", Kind: checkboxesField, Label: "Files", Options: []option{{"yes", "Include logs, artifacts and pushed source"}}},
 		},
 		submit: func(in values) (outcome, error) { return outcome{Sent: true}, sendBackup(u, in) },
 	}

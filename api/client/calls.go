@@ -338,8 +338,16 @@ type Push struct {
 	Inputs                          []string // name=value
 	Key                             string   // idempotency key from NewKey
 	Size                            int64    // size of the bundle in bytes
+	Bases                           []string // digests of the bundles whose objects this one omits; see PushBases
 	// Open returns the bundle from its start. It may be called several times.
 	Open func() (io.ReadCloser, error)
+}
+
+// PushBases lists the earlier uploads of a repository whose objects a push may omit.
+func (c *Client) PushBases(ctx context.Context, repo string) (api.PushBases, error) {
+	var out api.PushBases
+	err := c.call(ctx, &request{method: http.MethodGet, path: prefix + "/push/bases", query: url.Values{"repo": {repo}}}, &out)
+	return out, err
 }
 
 // Push uploads a bundle and starts a build of it. It returns once the bundle is stored on two nodes, or on the only
@@ -347,6 +355,7 @@ type Push struct {
 func (c *Client) Push(ctx context.Context, p Push) (api.PushResult, error) {
 	q := url.Values{
 		"repo": {p.Repo}, "sha": {p.SHA}, "ref": {p.Ref}, "message": {p.Message}, "author": {p.Author}, "input": p.Inputs,
+		"base": p.Bases,
 	}
 	var out api.PushResult
 	err := c.call(ctx, &request{

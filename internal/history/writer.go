@@ -79,9 +79,8 @@ func (w *Writer) addRow(b *fsm.Build) {
 
 // addJobs indexes the outcomes and the blobs of a build's jobs.
 func (w *Writer) addJobs(position uint16, r *fsm.BuildRecord) {
-	if c := &r.Build.Commit; c.Bundle != "" {
-		w.addBlob(storedBlob{Position: position, Kind: fsm.BlobBundle, At: unixNano(r.Build.EndedAt)},
-			&fsm.Blob{Digest: c.Bundle, Holders: c.Holders})
+	for bundle := range r.Build.Commit.Bundles() {
+		w.addBlob(storedBlob{Position: position, Kind: fsm.BlobBundle, At: unixNano(r.Build.EndedAt)}, &bundle)
 	}
 	var outcomes []int
 	for _, j := range r.Jobs {

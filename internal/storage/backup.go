@@ -3,6 +3,7 @@ package storage
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -20,11 +21,11 @@ import (
 	"github.com/codepr/narwhal/internal/history"
 )
 
-// In a backup with files, the history is followed by a tar archive. It has an entry KIND/DIGEST for each log and
-// artifact archive, and ends with the entry summaryEntry, which holds a BackupSummary as JSON.
+// In a backup with files, the history is followed by a tar archive. It has an entry KIND/DIGEST for each log,
+// artifact archive and bundle, and ends with the entry summaryEntry, which holds a BackupSummary as JSON.
 const summaryEntry = "summary.json"
 
-// BackupSummary counts the logs and artifact archives of a backup.
+// BackupSummary counts the logs, artifact archives and bundles of a backup.
 type BackupSummary struct {
 	Files       int   `json:"files"`
 	Bytes       int64 `json:"bytes"`
@@ -32,8 +33,8 @@ type BackupSummary struct {
 	Unreachable int   `json:"unreachable"` // omitted because their holders did not respond
 }
 
-// WriteBackup writes the logs and artifacts of a state's builds to w. It does not add the files of other nodes to this
-// node's stores, because that could evict replicas.
+// WriteBackup writes the logs, artifacts and bundles of a state's builds to w. It does not add the files of other nodes
+// to this node's stores, because that could evict replicas.
 func (s *Storage) WriteBackup(ctx context.Context, w io.Writer, state *fsm.State) error {
 	buffer, err := os.CreateTemp(s.dir, "backup-")
 	if err != nil {
@@ -51,7 +52,8 @@ func (s *Storage) WriteBackup(ctx context.Context, w io.Writer, state *fsm.State
 			_, registered := state.Node(id)
 			return !registered && !id.IsBucket()
 		})
-		switch err := stores[kind].readVerified(ctx, b, s.otherHolders(), buffer); {
+		size, err := stores[kind].readVerified(ctx, b, s.otherHolders(), buffer)
+		switch {
 		case errors.Is(err, blob.ErrGone):
 			summary.Evicted++
 			continue
@@ -61,10 +63,10 @@ func (s *Storage) WriteBackup(ctx context.Context, w io.Writer, state *fsm.State
 		case err != nil:
 			return err
 		}
-		if err := writeEntry(archive, string(kind)+"/"+b.Digest, io.NewSectionReader(buffer, 0, b.Size)); err != nil {
+		if err := writeEntry(archive, string(kind)+"/"+b.Digest, io.NewSectionReader(buffer, 0, size)); err != nil {
 			return err
 		}
-		summary.Files, summary.Bytes = summary.Files+1, summary.Bytes+b.Size
+		summary.Files, summary.Bytes = summary.Files+1, summary.Bytes+size
 	}
 	if err := view.Err(); err != nil {
 		return err
@@ -72,14 +74,16 @@ func (s *Storage) WriteBackup(ctx context.Context, w io.Writer, state *fsm.State
 	return writeSummary(archive, summary)
 }
 
-// backupBlobs yields the logs and the unexpired artifacts of all builds. Reading a blob counts as a use, so they come
-// oldest first, which keeps the oldest first in line for eviction.
+// backupBlobs yields the logs, the unexpired artifacts and the bundles of all builds. Reading a blob counts as a use, so
+// they come oldest first, which keeps the oldest first in line for eviction.
 func (s *Storage) backupBlobs(view *history.View, state *fsm.State) iter.Seq2[fsm.BlobKind, fsm.Blob] {
 	return func(yield func(fsm.BlobKind, fsm.Blob) bool) {
-		archives := make(map[string]bool) // builds can share one, and it can be large
+		// A release that supports only older state versions rejects a backup with bundles.
+		shared := map[fsm.BlobKind]bool{fsm.BlobArchive: true, fsm.BlobBundle: state.SupportsBundleBases()}
+		seen := make(map[string]bool) // builds can share these files, and they can be large
 		visit := func(kind fsm.BlobKind, b fsm.Blob) bool {
-			if kind == fsm.BlobArchive && !archives[b.Digest] {
-				archives[b.Digest] = true
+			if shared[kind] && !seen[string(kind)+b.Digest] {
+				seen[string(kind)+b.Digest] = true
 				return yield(kind, b)
 			}
 			return kind != fsm.BlobLog || yield(kind, b)
@@ -104,33 +108,34 @@ func (s *Storage) backupBlobs(view *history.View, state *fsm.State) iter.Seq2[fs
 	}
 }
 
-// readVerified writes a blob to the start of buffer. It tries this node, the holders and then the other places. It
-// returns blob.ErrUnreachable if one of the holders could not be asked, and otherwise blob.ErrGone if none has it.
-func (s Store) readVerified(ctx context.Context, b fsm.Blob, others []fsm.NodeID, buffer *os.File) error {
+// readVerified writes a blob to the start of buffer and returns its size. It tries this node, the holders and then the
+// other places. It returns blob.ErrUnreachable if one of the holders could not be asked, and otherwise blob.ErrGone if
+// none has it.
+func (s Store) readVerified(ctx context.Context, b fsm.Blob, others []fsm.NodeID, buffer *os.File) (int64, error) {
 	failure := blob.ErrGone
 	sources := slices.Concat([]fsm.NodeID{s.self}, b.Holders, others)
 	for i, source := range sources {
 		if slices.Index(sources, source) < i {
 			continue
 		}
-		err := blob.ErrUnreachable
+		size, err := int64(0), blob.ErrUnreachable
 		if source == s.self || slices.Contains(others, source) { // do not wait for each file of an offline node
-			err = s.readFrom(ctx, source, b, buffer)
+			size, err = s.readFrom(ctx, source, b, buffer)
 		}
 		var local *os.PathError
 		switch {
 		case err == nil:
-			return nil
+			return size, nil
 		case ctx.Err() != nil, errors.As(err, &local) && local.Path == buffer.Name():
-			return errors.Join(ctx.Err(), fmt.Errorf("buffer %s %s: %w", s.kind, b.Digest, err))
+			return 0, errors.Join(ctx.Err(), fmt.Errorf("buffer %s %s: %w", s.kind, b.Digest, err))
 		case !errors.Is(err, blob.ErrNotFound) && !errors.Is(err, blob.ErrCorrupt) && slices.Contains(b.Holders, source):
 			failure = blob.ErrUnreachable
 		}
 	}
-	return failure
+	return 0, failure
 }
 
-func (s Store) readFrom(ctx context.Context, source fsm.NodeID, b fsm.Blob, buffer *os.File) (err error) {
+func (s Store) readFrom(ctx context.Context, source fsm.NodeID, b fsm.Blob, buffer *os.File) (size int64, err error) {
 	var from io.ReadCloser
 	if source == s.self {
 		from, _, err = s.Open(b.Digest)
@@ -138,17 +143,15 @@ func (s Store) readFrom(ctx context.Context, source fsm.NodeID, b fsm.Blob, buff
 		from, err = s.download(ctx, source, b.Digest)
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer func() { _ = from.Close() }()
-	sum := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(io.NewOffsetWriter(buffer, 0), sum), io.LimitReader(from, b.Size+1)); err != nil {
-		return err
+	sum, limit := sha256.New(), cmp.Or(b.Size, MaxArchiveSize) // the size of a bundle is not recorded
+	size, err = io.Copy(io.MultiWriter(io.NewOffsetWriter(buffer, 0), sum), io.LimitReader(from, limit+1))
+	if err == nil && hex.EncodeToString(sum.Sum(nil)) != b.Digest {
+		err = blob.ErrCorrupt
 	}
-	if hex.EncodeToString(sum.Sum(nil)) != b.Digest {
-		return blob.ErrCorrupt
-	}
-	return nil
+	return size, err
 }
 
 func writeEntry(archive *tar.Writer, name string, content *io.SectionReader) error {

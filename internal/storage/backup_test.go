@@ -69,7 +69,7 @@ func TestBackupOfMissingFile(t *testing.T) {
 	store := Store{Store: files, self: "self", kind: fsm.BlobLog}
 	for holder, want := range map[fsm.NodeID]error{"self": blob.ErrGone, "offline": blob.ErrUnreachable} {
 		b := fsm.Blob{Digest: strings.Repeat("0", 64), Holders: []fsm.NodeID{holder}}
-		if err := store.readVerified(t.Context(), b, nil, buffer); !errors.Is(err, want) {
+		if _, err := store.readVerified(t.Context(), b, nil, buffer); !errors.Is(err, want) {
 			t.Errorf("held by %s: got %v, want %v", holder, err, want)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/blob"
+	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -32,6 +33,11 @@ func RestoreBackup(ctx context.Context, r io.Reader, dir string, log *slog.Logge
 			return nil, err
 		}
 	}
+	bundles, err := bundle.Open(bundle.Config{Dir: filepath.Join(dir, bundleDir), Budget: math.MaxInt64}, log)
+	if err != nil {
+		return nil, err
+	}
+	stores[fsm.BlobBundle] = bundles.Store
 	return readBackup(r, func(kind fsm.BlobKind, file io.Reader) (string, error) {
 		digest, _, err := stores[kind].Put(ctx, file, MaxArchiveSize)
 		return digest, err
@@ -67,7 +73,7 @@ func readBackup(r io.Reader, consume func(fsm.BlobKind, io.Reader) (digest strin
 		}
 		name, want, _ := strings.Cut(entry.Name, "/")
 		kind, digest := fsm.BlobKind(name), ""
-		if kind == fsm.BlobLog || kind == fsm.BlobArchive {
+		if kind == fsm.BlobLog || kind == fsm.BlobArchive || kind == fsm.BlobBundle {
 			digest, err = consume(kind, archive)
 		}
 		if err == nil && (digest == "" || digest != want) {

@@ -17,7 +17,7 @@
 //	scrub.go        periodic verification of checksums
 //	bucket.go       access to the bucket
 //	upload.go       uploads to the bucket, and those that are pending
-//	backup.go       writing logs and artifacts to a backup
+//	backup.go       writing logs, artifacts and bundles to a backup
 //	restore.go      reading them back
 //	ballast.go      disk space reserved so that a node can start on a full disk
 package storage
@@ -51,6 +51,7 @@ const (
 // The names of the stores in the data directory.
 const (
 	archiveDir = "blobs"
+	bundleDir  = "bundles"
 	logDir     = "logs"
 	logSuffix  = ".log.zst"
 )
@@ -120,7 +121,7 @@ func Open(dir string, cfg Config, deps Deps, log *slog.Logger) (*Storage, error)
 	neededDigests := func() map[string]bool { return deps.State().Needed() }
 	var err error
 	s.Bundles, err = bundle.Open(bundle.Config{
-		Dir: filepath.Join(dir, "bundles"), Needed: neededDigests, Fetch: deps.Peers.FetchBundle,
+		Dir: filepath.Join(dir, bundleDir), Needed: neededDigests, Fetch: deps.Peers.FetchBundle,
 		Others: deps.Peers.Available,
 	}, log)
 	if err != nil {

@@ -1,14 +1,17 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
@@ -18,7 +21,7 @@ import (
 
 func pushCommand() *cobra.Command {
 	var r remote
-	var detach bool
+	var detach, full bool
 	var dir, repo string
 	var inputs []string
 	cmd := &cobra.Command{
@@ -27,7 +30,7 @@ func pushCommand() *cobra.Command {
 		Long: `Send the git working tree to the cluster and build it, including uncommitted
 changes and new files. With REVISION, build that commit instead. No forge is
 needed: the source is uploaded, and stored on two nodes before the build is
-accepted.
+accepted. After the first push, commits that the cluster has are not sent again.
 
 The command streams the logs and prints why any job stays queued. The exit
 status is 0 if the build passed and 1 otherwise.`,
@@ -43,6 +46,7 @@ narwhal push --detach`,
 	}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "print the build number and do not wait for the build")
 	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "use the git checkout in this `directory`")
+	cmd.Flags().BoolVar(&full, "full", false, "upload the whole history, even if the cluster has part of it")
 	cmd.Flags().StringVar(&repo, "repo", "",
 		"record the build under this `repository` name (default: from the origin remote or the directory name)")
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
@@ -54,7 +58,7 @@ narwhal push --detach`,
 		if len(args) > 0 {
 			revision = args[0]
 		}
-		return r.push(ctx, pushOptions{dir: dir, revision: revision, repo: repo, inputs: inputs, detach: detach})
+		return r.push(ctx, pushOptions{dir: dir, revision: revision, repo: repo, inputs: inputs, detach: detach, full: full})
 	}))
 }
 
@@ -62,7 +66,7 @@ narwhal push --detach`,
 type pushOptions struct {
 	dir, revision, repo string
 	inputs              []string
-	detach              bool
+	detach, full        bool
 }
 
 func (r *remote) push(ctx context.Context, opts pushOptions) (err error) {
@@ -71,21 +75,12 @@ func (r *remote) push(ctx context.Context, opts pushOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
-	packed, err := bundle.Create(ctx, opts.dir, opts.revision, tmp)
+	prepared, err := bundle.Prepare(ctx, opts.dir, opts.revision, tmp)
 	if err != nil {
 		return err
 	}
-	if opts.repo != "" {
-		packed.Repo = opts.repo
-	}
-	accepted, err := r.client.Push(ctx, client.Push{
-		Repo: packed.Repo, SHA: packed.SHA, Ref: packed.Ref, Message: packed.Message, Author: packed.Author,
-		Inputs: opts.inputs, Key: client.NewKey(), Size: packed.Size,
-		Open: func() (io.ReadCloser, error) {
-			file, err := os.Open(packed.Path)
-			return &progress{ReadCloser: file, live: r.live, verb: "sent", size: packed.Size}, err
-		},
-	})
+	opts.repo = cmp.Or(opts.repo, prepared.Repo())
+	packed, accepted, err := r.uploadMissing(ctx, prepared, opts)
 	if err != nil {
 		return err
 	}
@@ -94,7 +89,7 @@ func (r *remote) push(ctx context.Context, opts pushOptions) (err error) {
 		source = "uncommitted changes"
 	}
 	r.infof("build %d: %s of %s (%d KiB, on %s)",
-		accepted.Build.ID, source, packed.Repo, (packed.Size+1023)>>10, plural(accepted.Copies, "node"))
+		accepted.Build.ID, source, opts.repo, (packed.Size+1023)>>10, plural(accepted.Copies, "node"))
 	if opts.detach {
 		if r.machineReadable() {
 			return r.print(accepted, nil)
@@ -103,6 +98,59 @@ func (r *remote) push(ctx context.Context, opts pushOptions) (err error) {
 		return nil
 	}
 	return r.watchToEnd(ctx, accepted.Build.ID)
+}
+
+// uploadMissing uploads the objects that the cluster lacks, or all of them if a base disappears in the meantime.
+func (r *remote) uploadMissing(ctx context.Context, source *bundle.Source,
+	opts pushOptions) (bundle.Created, api.PushResult, error) {
+	chains, err := r.pushBases(ctx, opts)
+	if err != nil {
+		return bundle.Created{}, api.PushResult{}, err
+	}
+	key := client.NewKey() // the same for both uploads, in case the response to an accepted one was lost
+	packed, accepted, err := r.upload(ctx, source, chains, key, opts)
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.CodeBaseMissing {
+		r.infof("an earlier upload is no longer available; sending the whole history")
+		return r.upload(ctx, source, nil, key, opts)
+	}
+	return packed, accepted, err
+}
+
+// pushBases returns the chains of bases that the cluster offers. It returns none if the request is rejected: an older
+// node lacks the route, and the upload reports any other reason.
+func (r *remote) pushBases(ctx context.Context, opts pushOptions) ([][]bundle.Base, error) {
+	if opts.full {
+		return nil, nil
+	}
+	offered, err := r.client.PushBases(ctx, opts.repo)
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status < http.StatusInternalServerError {
+		return nil, nil
+	}
+	chains := make([][]bundle.Base, len(offered.Chains))
+	for i, chain := range offered.Chains {
+		for _, base := range chain.Bases {
+			chains[i] = append(chains[i], bundle.Base(base))
+		}
+	}
+	return chains, err
+}
+
+// upload writes a bundle and sends it.
+func (r *remote) upload(ctx context.Context, source *bundle.Source, chains [][]bundle.Base, key string,
+	opts pushOptions) (bundle.Created, api.PushResult, error) {
+	packed, bases, err := source.Write(ctx, chains)
+	if err != nil {
+		return packed, api.PushResult{}, err
+	}
+	accepted, err := r.client.Push(ctx, client.Push{
+		Repo: opts.repo, SHA: packed.SHA, Ref: packed.Ref, Message: packed.Message, Author: packed.Author,
+		Inputs: opts.inputs, Key: key, Size: packed.Size, Bases: bases,
+		Open: func() (io.ReadCloser, error) {
+			file, err := os.Open(packed.Path)
+			return &progress{ReadCloser: file, live: r.live, verb: "sent", size: packed.Size}, err
+		},
+	})
+	return packed, accepted, err
 }
 
 // watchToEnd streams the logs of a build and prints its result. The error sets exit status 1 unless the build passed.

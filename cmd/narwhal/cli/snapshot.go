@@ -58,7 +58,7 @@ func (v snapshotView) missing() string {
 		parts = append(parts, fmt.Sprintf("%d archived builds", v.LostBuilds))
 	}
 	if v.Files != nil && v.Files.Unreachable > 0 {
-		parts = append(parts, fmt.Sprintf("%d logs and artifact archives", v.Files.Unreachable))
+		parts = append(parts, fmt.Sprintf("%d logs, artifact archives and uploads", v.Files.Unreachable))
 	}
 	return strings.Join(parts, " and ")
 }

@@ -32,7 +32,8 @@ func snapshotSave(version string) *cobra.Command {
 		Short: "Save the cluster state and keys to an encrypted file",
 		Long: `Save the cluster state (builds, secrets, schedules and the audit log) and the
 cluster's keys to a file that is encrypted with a passphrase. With --with-files,
-the logs and artifacts of finished jobs are included. Caches never are.
+the logs and artifacts of finished jobs are included, and so is the source that
+"narwhal push" uploaded. Caches never are.
 
 Run this command on a node's host, because it reads the keys from the data
 directory. An existing FILE is replaced only after the new snapshot is verified.`,
@@ -40,7 +41,7 @@ directory. An existing FILE is replaced only after the new snapshot is verified.
 		Args:    cobra.ExactArgs(1),
 	}
 	p.register(cmd)
-	cmd.Flags().BoolVar(&opts.withFiles, "with-files", false, "include logs and artifacts")
+	cmd.Flags().BoolVar(&opts.withFiles, "with-files", false, "include logs, artifacts and pushed source")
 	cmd.Flags().UintVar(&opts.acceptLost, "accept-lost-builds", 0,
 		"treat the snapshot as complete if at most this many archived builds are on no node")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
@@ -95,7 +96,7 @@ func describeFiles(files *storage.BackupSummary) string {
 	if files == nil {
 		return "no logs or artifacts"
 	}
-	text := fmt.Sprintf("%d logs and artifact archives (%s)", files.Files, mebibytes(files.Bytes))
+	text := fmt.Sprintf("%d logs, artifact archives and uploads (%s)", files.Files, mebibytes(files.Bytes))
 	if files.Evicted > 0 {
 		text += fmt.Sprintf("; %d more were already deleted", files.Evicted)
 	}

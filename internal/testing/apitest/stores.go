@@ -162,6 +162,13 @@ func (b *Blobs) Open(digest string) (io.ReadCloser, int64, error) {
 	return io.NopCloser(bytes.NewReader(data)), int64(len(data)), nil
 }
 
+// Delete removes a blob, as an eviction does.
+func (b *Blobs) Delete(digest string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.m, digest)
+}
+
 // Digests returns the digests of all stored blobs.
 func (b *Blobs) Digests() (out []string) {
 	b.mu.Lock()

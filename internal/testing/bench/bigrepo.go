@@ -21,7 +21,10 @@ func bigRepo(ctx context.Context, b *bench, f *forge) error {
 	if err := r.compareWithClone(ctx, "cold_shallow", r.coldShallow, "--depth=1"); err != nil {
 		return err
 	}
-	return r.compareWithClone(ctx, "peer", r.secondNode)
+	if err := r.compareWithClone(ctx, "peer", r.secondNode); err != nil {
+		return err
+	}
+	return r.comparePushes(ctx)
 }
 
 // largeRepo is a copy of the generated repository, with a working tree. The forge serves it under any number of names.

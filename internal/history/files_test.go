@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -117,5 +118,22 @@ func TestBlobsOfArchivedBuilds(t *testing.T) {
 	all, recent := count(BlobFilter{}), count(BlobFilter{Now: c.now, LogsSince: c.now})
 	if underReplicated := count(BlobFilter{Holders: single}); all != 1 || recent != 0 || underReplicated != 0 {
 		t.Errorf("%d blobs, %d recent and %d with one holder; want 1, 0 and 0", all, recent, underReplicated)
+	}
+}
+
+func TestArchivedPushKeepsItsBases(t *testing.T) {
+	c := newTestCluster(t, 1)
+	add := push("acme/api", "main", 1)
+	add.Commit.Bundle, add.Commit.BundleBases = "own", []fsm.Blob{{Digest: "base"}}
+	id := c.run(add, passed)
+	c.fill("other/repo", "main", 3)
+	c.settle(c.archiver.Archive)
+	c.wantArchived(id)
+	var digests []string
+	for _, b := range c.view().Blobs(BlobFilter{}) {
+		digests = append(digests, b.Digest)
+	}
+	if !slices.Equal(digests, []string{"base", "own"}) {
+		t.Errorf("the archive refers to %q, want the base and the build's own bundle", digests)
 	}
 }

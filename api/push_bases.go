@@ -71,22 +71,28 @@ func (h *pushHandler) listBases(ctx context.Context, in *struct {
 	return &struct{ Body PushBases }{out}, nil
 }
 
-// recentPushes returns the builds of a repository's latest pushes, newest first. It returns none until the state version
-// supports bases. If the history is unreadable, the list is only shorter.
-func (h *pushHandler) recentPushes(ctx context.Context, repo string) (pushes []*fsm.Build) {
+// recentPushes returns the builds of a repository's latest pushes, newest first, and then their retries, which may have
+// outlasted them. It returns none until the state version supports bases. If the history is unreadable, the list is only
+// shorter.
+func (h *pushHandler) recentPushes(ctx context.Context, repo string) []*fsm.Build {
 	state, searched := h.state.State(), 0
 	if !state.SupportsBundleBases() {
 		return nil
 	}
+	var pushes, retries []*fsm.Build
 	for b := range historyStore(ctx).View(ctx, state).Builds(history.Query{Repo: repo, Event: fsm.EventManual}) {
-		if b.Commit.Bundle != "" && b.RetryOf == 0 {
+		switch {
+		case b.Commit.Bundle == "":
+		case b.RetryOf == 0:
 			pushes = append(pushes, b)
+		default:
+			retries = append(retries, b)
 		}
 		if searched++; searched == maxBaseBuilds {
 			break
 		}
 	}
-	return pushes
+	return append(pushes, retries...)
 }
 
 // verifiedBundles returns the bases of a build, and also its own bundle if the plan job has imported it. Until then,

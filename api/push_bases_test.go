@@ -82,6 +82,24 @@ func TestOfferedBases(t *testing.T) {
 	want("after a failed import")
 }
 
+func TestRetryOffersBasesOfDeletedPush(t *testing.T) {
+	w := worldWithBases(t, fsm.StateVersion)
+	n := w.Nodes["a"]
+	first := pushAndPlan(n, bundleOf(1, 1))
+	w.Assign(job(first.Build.ID, 1), "a")
+	w.Finish(job(first.Build.ID, 1), fsm.Outcome{Status: fsm.Passed})
+	var retry api.Build
+	n.Call("POST", "/api/v1/builds/"+itoa(first.Build.ID)+"/retry", "").Want(201).Decode(&retry)
+	w.Plan(retry.ID, "test")
+	w.Must(fsm.Command{ChangeHistory: &fsm.ChangeHistory{Expire: &fsm.ExpireBuilds{Builds: []fsm.BuildID{first.Build.ID}}}})
+	if _, exists := n.State().Build(first.Build.ID); exists {
+		t.Fatal("the first build was not deleted")
+	}
+	if got := offeredBases(n, "acme/api"); !slices.Equal(got, []string{first.Bundle}) {
+		t.Errorf("offered %q, want the bundle of the retry", got)
+	}
+}
+
 func TestNoBasesBeforeUpgrade(t *testing.T) {
 	n := worldWithBases(t, 9).Nodes["a"]
 	first := pushAndPlan(n, bundleOf(1, 1))

@@ -42,7 +42,7 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	}
 	next.Attempts = append(slices.Clip(j.Attempts), Attempt{
 		N: c.N, Node: c.Node, Incarnation: c.Incarnation, Token: Token{Epoch: tx.epoch, Index: tx.index},
-		Status: Assigned, AssignedAt: tx.now,
+		Status: Assigned, AssignedAt: tx.now, Resources: j.Sized,
 	})
 	tx.reserve(c.Node, j.Request(), 1)
 	tx.putJob(&next)
@@ -86,6 +86,9 @@ func (j *Job) Allowed() bool {
 func (j *Job) Request() pipeline.Resources {
 	if j.Spec == nil {
 		return pipeline.Resources{}
+	}
+	if j.Sized != nil {
+		return *j.Sized
 	}
 	return j.Spec.Resources
 }
@@ -215,6 +218,8 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	a.Waiting = nil
 	j.recordCheckpoints(a, o)
 	a.PeakMemory, a.CPUTime, a.Tests, a.Artifacts = o.PeakMemory, o.CPUTime, tx.trimReport(j, o.Tests), o.Artifacts
+	a.Throttled = o.Throttled
+	tx.recordUsage(j, a)
 	tx.release(j, a)
 	tx.recordDurations(j, o.Durations)
 }
@@ -225,6 +230,9 @@ func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 		o = &Outcome{Status: o.Status, Cause: o.Cause} // another node's engine may have other settings
 	}
 	wait, again := retry(j, o, tx.version)
+	if tx.retriesOOM(j, o) {
+		wait, again, j.RetriedOOM = 0, true, true
+	}
 	if !again || o.Status == Passed || j.CanceledBy != "" {
 		return false
 	}

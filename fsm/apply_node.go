@@ -34,6 +34,7 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 		next.Drained, next.DrainedBy, next.DrainUntil = old.Drained, old.DrainedBy, old.DrainUntil
 	}
 	tx.nodes.Insert(id, &next)
+	tx.resizeQueued()
 	return nil
 }
 
@@ -51,6 +52,7 @@ func (tx *txn) drainNode(c *DrainNode) error {
 		tx.audit(AuditEvent{Did: drainOrResume(c.Drain), By: c.By, On: string(c.Node)})
 	}
 	tx.nodes.Insert([]byte(c.Node), &next)
+	tx.resizeQueued()
 	return nil
 }
 
@@ -63,6 +65,7 @@ func (tx *txn) removeNode(c *RemoveNode) error {
 		return ErrNodeBusy
 	}
 	tx.nodes.Delete([]byte(c.Node))
+	tx.resizeQueued()
 	tx.audit(AuditEvent{Did: AuditNodeRemoved, On: string(c.Node)})
 	return nil
 }

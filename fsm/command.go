@@ -153,6 +153,9 @@ type Outcome struct {
 	Tests      *TestReport   `json:"tests,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
 
+	// Throttled is how long the CPU limit delayed the job's processes, summed over all cores.
+	Throttled time.Duration `json:"throttled,omitempty" since:"10" optional:"true"`
+
 	// Outputs and Summary are the contents of the steps' $NARWHAL_OUTPUT and $NARWHAL_SUMMARY, with secrets masked.
 	Outputs map[string]string `json:"outputs,omitempty" since:"9" optional:"true"`
 	Summary string            `json:"summary,omitempty" since:"9" optional:"true"`

@@ -62,6 +62,11 @@ type Job struct {
 	// Durations is set in the first job of a parallel job; see State.Durations.
 	Durations *DurationRecord `json:"durations,omitempty"`
 
+	// Sized replaces Spec.Resources if the job has automatic resources. It changes only while the job is queued.
+	Sized *pipeline.Resources `json:"sized,omitempty"`
+	// RetriedOOM is true if the job has had its one retry with more memory.
+	RetriedOOM bool `json:"retried_oom,omitempty"`
+
 	// TakenFrom is the job of an earlier build whose result was reused when only some jobs were re-run. It is
 	// nil if the job was not reused. Until the logs of its attempts are sealed, they are stored under that job's ID.
 	TakenFrom *JobID `json:"taken_from,omitempty"`
@@ -128,6 +133,9 @@ type Attempt struct {
 	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // total of all steps
 	Tests      *TestReport   `json:"tests,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
+
+	Resources *pipeline.Resources `json:"resources,omitempty"` // the job's Sized when the attempt was placed
+	Throttled time.Duration       `json:"throttled,omitempty"` // see Outcome.Throttled
 
 	Moved string `json:"moved,omitempty"` // why its node must stop it so that the job can run elsewhere
 

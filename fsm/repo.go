@@ -40,6 +40,8 @@ type Repo struct {
 
 	// Durations holds the test durations of its parallel jobs, the most recently updated first.
 	Durations []*DurationRecord `json:"durations,omitempty"`
+	// Usage holds the needs of its jobs with automatic resources, the most recently updated first.
+	Usage []*UsageRecord `json:"usage,omitempty"`
 
 	// PollError is the error of the last poll, if it failed, and PollFailedAt is when the polls began to fail.
 	PollError    string    `json:"poll_error,omitempty"`

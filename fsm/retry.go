@@ -125,9 +125,12 @@ func exponentialBackoff(backoff time.Duration, n int, limit time.Duration) time.
 }
 
 // countTries counts the ended attempts that the job's retry policy covers. Attempts that never started or were moved
-// do not count.
+// do not count, and neither does the one that was retried with more memory.
 func (j *Job) countTries(version uint) int {
 	n := 0
+	if j.RetriedOOM && policyCovers(j.Spec.Retry, CauseOOM, 0) {
+		n--
+	}
 	for _, a := range j.Attempts {
 		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled
 		if ended && (version < 4 || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) { // before version 4, every cause counts

@@ -4,7 +4,7 @@ package fsm
 
 // queue sets a job's status to Queued, so that the scheduler can place it.
 func (tx *txn) queue(j *Job) {
-	j.Status = Queued
+	j.Status, j.Sized = Queued, tx.autoResources(j)
 	if j.QueuedAt.IsZero() {
 		j.QueuedAt = tx.now
 	}

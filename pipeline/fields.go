@@ -52,20 +52,6 @@ func (r *reader) labels(n *yaml.Node) map[string]string {
 	return m
 }
 
-func (r *reader) resources(to *Resources, n *yaml.Node) {
-	all, _ := r.fields(n, "resources", resourcesSection)
-	for _, e := range all {
-		switch e.key {
-		case "cpu":
-			setParsed(r, &to.CPU, e, "resources.cpu", "a number", ParseCPU)
-		case "memory":
-			setParsed(r, &to.Memory, e, "resources.memory", "a size", parseMemory)
-		case "disk":
-			setParsed(r, &to.Disk, e, "resources.disk", "a size", ParseSize)
-		}
-	}
-}
-
 func (r *reader) clone(to *Clone, n *yaml.Node) {
 	all, _ := r.fields(n, "clone", cloneSection)
 	for _, e := range all {

@@ -8,6 +8,8 @@ var nodeLossPolicies = []string{string(NodeLossRerun), string(NodeLossResume), s
 type stepDefaults struct {
 	shell Shell
 	host  *HostAccess
+
+	resources Resources // the operator's defaults, which "auto" restores
 }
 
 // setting applies one top-level or job-level key to job. It ignores env and when, which are read first because other
@@ -23,7 +25,7 @@ func (r *reader) setting(job *Job, defaults *stepDefaults, e entry) {
 	case "labels":
 		job.Labels = overlay(job.Labels, r.labels(e.value))
 	case "resources":
-		r.resources(&job.Resources, e.value)
+		r.resources(job, e.value, defaults.resources)
 	case "timeout":
 		setParsed(r, &job.Timeout, e, "timeout", "a duration", parseTimeout)
 	case "retry":

@@ -40,6 +40,8 @@ func (m merger) setting(key string, base, over *yaml.Node) *yaml.Node {
 	switch {
 	case key == "when":
 		return m.replace(key, base, over)
+	case key == "resources":
+		return m.value(key, expandAuto(base), expandAuto(over))
 	case key == "env":
 		return m.maps(base, over, m.replace)
 	case key == "secrets" && base.Kind == yaml.SequenceNode && over.Kind == yaml.SequenceNode && !sameTree(base, over):

@@ -82,6 +82,12 @@ type Job struct {
 	// Reuse is nil if the job always runs.
 	Reuse *Reuse `json:"reuse,omitempty" since:"10" optional:"true"`
 
+	// CPUBurst means that Resources.CPU is only a reservation, and the job may also use idle CPUs.
+	CPUBurst bool `json:"cpu_burst,omitempty" since:"10" optional:"true"`
+	// AutoCPU and AutoMemory let the cluster choose that value from earlier runs. Resources has it for the first run.
+	AutoCPU    bool `json:"auto_cpu,omitempty" since:"10"`
+	AutoMemory bool `json:"auto_memory,omitempty" since:"10"`
+
 	// Steps run in order, except for Parallel ones. There is at least one, unless Trigger is set.
 	Steps []Step `json:"steps,omitempty"`
 }
@@ -264,7 +270,7 @@ type Schedule struct {
 	Pipeline string `json:"pipeline,omitempty" since:"9"`
 }
 
-// Resources is both a job's reservation on its node and its hard limit.
+// Resources is a job's reservation on its node. It is also its hard limit, except as Job.CPUBurst allows.
 type Resources struct {
 	CPU    int64 `json:"cpu,omitempty"`    // milli-CPU, never zero
 	Memory int64 `json:"memory,omitempty"` // bytes, never zero

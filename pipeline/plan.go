@@ -142,7 +142,7 @@ func (f *File) expandNeeds(p *Pipeline) {
 // job reads one job. facts is nil during Read.
 func (r *reader) job(f *File, decl *jobDecl, inst instance, base *scope, facts *Facts) Job {
 	job := Job{
-		Name: inst.name, Image: f.image, Resources: f.resources,
+		Name: inst.name, Image: f.image, Resources: f.resources, CPUBurst: true,
 		Timeout: defaultTimeout, OnNodeLoss: NodeLossRerun,
 	}
 	if inst.values != nil {
@@ -181,7 +181,7 @@ func (r *reader) jobInScope(job *Job, f *File, decl *jobDecl, facts *Facts) {
 
 // fillJob reads everything in a job except its "when".
 func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
-	var defaults stepDefaults
+	defaults := stepDefaults{resources: job.Resources}
 	for _, e := range f.top.settings {
 		if mergedSettings[e.key] || !hasEntry(decl.settings, e.key) {
 			r.setting(job, &defaults, e)

@@ -63,7 +63,7 @@ func (j Job) write(b *strings.Builder) {
 	if j.Trigger == nil {
 		r("image", j.Image)
 		writeContainer(b, "  ", j.Container, j.Host)
-		r("resources", j.Resources.String())
+		r("resources", j.describeResources())
 		r("timeout", j.Timeout.String())
 	}
 	r("labels", assignments(j.Labels))

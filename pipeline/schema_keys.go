@@ -9,7 +9,7 @@ var settings = append([]field{
 	{"env", envMap, "Environment variables."},
 	{"secrets", texts, "Names of secrets to pass as environment variables."},
 	{"labels", &shape{kind: isMap, elem: text, names: labelNames, nullable: true}, "Labels that the node must have; os, arch and node are built in."},
-	{"resources", object(resourcesSection), "Resources to reserve on the node, which are also the hard limits."},
+	{"resources", either(choice(auto), object(resourcesSection)), "Resources to reserve on the node, or auto to choose them from earlier runs."},
 	{"timeout", text, "Maximum duration of the job, such as 20m."},
 	{"retry", retry, "How many times to retry the job, and after which failures."},
 	{"clone", object(cloneSection), "How the repository is checked out."},
@@ -75,8 +75,8 @@ var (
 
 var (
 	resourcesSection = &section{id: "resources", where: `in "resources"`, fields: []field{
-		{"cpu", text, "CPUs, such as 2, 0.5 or 500m."},
-		{"memory", text, "Memory, such as 512Mi or 2Gi."},
+		{"cpu", text, "CPU limit, such as 2, 0.5 or 500m; or auto. Without a limit, the job may use all idle CPUs."},
+		{"memory", text, "Memory limit, such as 512Mi or 2Gi; or auto."},
 		{"disk", text, "Disk space, such as 10Gi."},
 	}}
 	cloneSection = &section{id: "clone", where: `in "clone"`, fields: []field{

@@ -163,6 +163,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, file *pipeline.File) (
 			return none, err
 		}
 	}
+	limitCPUForOldNodes(a.work, &p)
 	return p, checkPlanSupport(a.work, &p)
 }
 

@@ -46,3 +46,14 @@ func checkPlanSupport(w link.Work, p *pipeline.Pipeline) error {
 	}
 	return fsm.CheckPlanVersion(p, max(version, w.StateVersion))
 }
+
+// limitCPUForOldNodes makes each job's CPU reservation its limit during a rolling upgrade. An older leader cannot remove
+// the field from a packed plan, and would stop at it.
+func limitCPUForOldNodes(w link.Work, p *pipeline.Pipeline) {
+	const sinceCPUBurst = 10
+	if w.StateVersion < sinceCPUBurst {
+		for i := range p.Jobs {
+			p.Jobs[i].CPUBurst = false
+		}
+	}
+}

@@ -220,8 +220,8 @@ func (c *candidate) score(j *fsm.Job, images []string) float64 {
 	if j.Kind == fsm.KindPlan {
 		load = float64(c.plans) / plansPerNode
 	} else {
-		load = max(fraction(c.node.Capacity.CPU-c.free.CPU+j.Spec.Resources.CPU, c.node.Capacity.CPU),
-			fraction(c.node.Capacity.Memory-c.free.Memory+j.Spec.Resources.Memory, c.node.Capacity.Memory))
+		load = max(fraction(c.node.Capacity.CPU-c.free.CPU+j.Request().CPU, c.node.Capacity.CPU),
+			fraction(c.node.Capacity.Memory-c.free.Memory+j.Request().Memory, c.node.Capacity.Memory))
 	}
 	if c.presence.Have[j.Repo] {
 		load -= repoBonus

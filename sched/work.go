@@ -19,7 +19,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	b, _ := s.Build(ref.Job.Build)
 	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit}
 	if j.Kind == fsm.KindRun {
-		w.Spec = j.Spec
+		w.Spec = sizedSpec(j)
 	}
 	w.Reservation = reservationOf(s, j)
 	addSettings(w, s)
@@ -61,6 +61,16 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		w.Registries = registries(s, j, w.Prefetch)
 	}
 	return w
+}
+
+// sizedSpec returns a job's Spec with the resources that the job has reserved.
+func sizedSpec(j *fsm.Job) *pipeline.Job {
+	if j.Sized == nil {
+		return j.Spec
+	}
+	spec := *j.Spec
+	spec.Resources = *j.Sized
+	return &spec
 }
 
 // artifacts returns the artifacts that j receives from its dependencies, whether or not they passed, and the names

@@ -99,7 +99,7 @@ func jobSettings() []Definition {
 		},
 		{
 			Name: DefaultCPU, Kind: KindText, Scope: Anywhere, Default: "1", check: checkCPU,
-			Summary: "CPUs for jobs that do not request any",
+			Summary: "CPUs to reserve for jobs that set no CPU limit",
 		},
 		{
 			Name: DefaultMemory, Kind: KindText, Scope: Anywhere, Default: "1Gi", check: checkMemory,

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/supervise"
 )
 
 const (
@@ -34,6 +35,7 @@ type cgroups struct {
 // limits apply to the total of all processes in a cgroup. 0 means no limit.
 type limits struct {
 	cpu    int64 // milli-CPU
+	shares int64 // CPU weight in the unit of cgroup v1
 	memory int64 // bytes
 	pids   int64
 }
@@ -80,6 +82,11 @@ func (c cgroups) create(group string, l limits) error {
 			return fmt.Errorf("create cgroup: %w", err)
 		}
 	}
+	return c.apply(group, l)
+}
+
+// apply sets the non-zero limits of an existing cgroup.
+func (c cgroups) apply(group string, l limits) error {
 	for _, s := range c.settings(l) {
 		root, ok := c.roots[s.controller]
 		if !ok {
@@ -129,7 +136,10 @@ func (c cgroups) settings(l limits) []groupSetting {
 	if c.v2 {
 		add(l.memory, groupSetting{"memory", "memory.max", memory, false}, groupSetting{"memory", "memory.swap.max", "0", true})
 		add(l.cpu, groupSetting{"cpu", "cpu.max", quota + " " + strconv.Itoa(cpuPeriod), false})
+		weight := min(max(l.shares*100/1024, 1), 10_000) // the defaults are 100 and 1024
+		add(l.shares, groupSetting{"cpu", "cpu.weight", strconv.FormatInt(weight, 10), false})
 	} else {
+		add(l.shares, groupSetting{"cpu", "cpu.shares", strconv.FormatInt(l.shares, 10), false})
 		add(l.memory, groupSetting{"memory", "memory.limit_in_bytes", memory, false},
 			groupSetting{"memory", "memory.memsw.limit_in_bytes", memory, true})
 		add(l.cpu, groupSetting{"cpu", "cpu.cfs_period_us", strconv.Itoa(cpuPeriod), false},
@@ -159,6 +169,13 @@ func (c cgroups) usage(group string) (peak int64, oomKills int) {
 		}
 	}
 	return peak, oomKills
+}
+
+// addUsage raises the measurements in o to those of a cgroup, if it exists.
+func (c cgroups) addUsage(o *fsm.Outcome, group string) {
+	peak, _ := c.usage(group)
+	stat, _ := os.ReadFile(filepath.Join(c.roots["cpu"], group, "cpu.stat"))
+	o.PeakMemory, o.Throttled = max(o.PeakMemory, peak), max(o.Throttled, supervise.ThrottledTime(string(stat)))
 }
 
 // remove kills the processes in a cgroup and deletes it.
@@ -226,6 +243,16 @@ func groupMembers(dir string) (pids []int) {
 // sweep removes the cgroups under parent for which keep returns false. It also removes parent if that leaves it
 // empty.
 func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
+	err := c.sweepPrefix(parent, "", keep)
+	for _, dir := range c.dirs(parent) {
+		_ = os.Remove(dir) // fails if a cgroup remains
+	}
+	return err
+}
+
+// sweepPrefix removes the cgroups under parent whose names start with prefix, unless keep returns true for the attempt
+// that the rest of the name refers to.
+func (c cgroups) sweepPrefix(parent, prefix string, keep func(fsm.AttemptRef) bool) error {
 	var errs []error
 	for _, dir := range c.dirs(parent) {
 		entries, err := os.ReadDir(dir)
@@ -233,14 +260,14 @@ func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 			continue // parent does not exist
 		}
 		for _, entry := range entries {
-			if !entry.IsDir() {
+			name, ok := strings.CutPrefix(entry.Name(), prefix)
+			if !ok || !entry.IsDir() {
 				continue
 			}
-			if ref, err := parseRefName(entry.Name()); err != nil || !keep(ref) {
+			if ref, err := parseRefName(name); err != nil || !keep(ref) {
 				errs = append(errs, removeGroup(filepath.Join(dir, entry.Name())))
 			}
 		}
-		_ = os.Remove(dir) // fails if a cgroup remains
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("sweep cgroups: %w", err)
@@ -249,25 +276,3 @@ func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 }
 
 func groupName(node fsm.NodeID) string { return "narwhal-" + string(node) }
-
-// nodeCgroup returns the parent of all of this node's cgroups.
-func (d *Docker) nodeCgroup() string { return groupName(d.cfg.Node) }
-
-func (d *Docker) attemptCgroup(ref fsm.AttemptRef) string {
-	return filepath.Join(d.nodeCgroup(), refName(ref))
-}
-
-// createCgroup creates a parent cgroup for an attempt's containers, so that the job's limits apply to their total.
-// It returns "" if the engine uses the systemd cgroup driver or no cgroup is writable. The limits then apply to each
-// container separately.
-func (d *Docker) createCgroup(s *attemptSetup) (string, error) {
-	if s.engine.CgroupDriver != "cgroupfs" || len(d.cgroups.roots) == 0 {
-		return "", nil
-	}
-	group := d.attemptCgroup(s.t.Ref)
-	jobLimits := limits{cpu: max(min(s.t.Work.Spec.Resources.CPU, s.engine.CPU), 10), memory: memoryLimit(s.t), pids: d.cfg.Pids}
-	if err := d.cgroups.create(group, jobLimits); err != nil {
-		return "", err
-	}
-	return "/" + group, nil
-}

@@ -186,8 +186,8 @@ func (d *Docker) jobSpec(t Task) containerSpec {
 // hostConfig returns a container's isolation settings and limits. Each container gets the job's full limits. The
 // parent cgroup, if there is one, limits their total.
 func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
-	resources := s.t.Work.Spec.Resources
-	cpu := max(min(resources.CPU, s.engine.CPU), 10) // the engine rejects more CPUs than it has
+	spec, cpus := s.t.Work.Spec, d.cpuCapacity(s.engine)
+	resources := spec.Resources
 	memory := memoryLimit(s.t)
 	noInit := false // the supervisor reaps zombies, and not every host has docker-init
 	host := &container.HostConfig{
@@ -204,16 +204,16 @@ func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 		SecurityOpt: []string{"no-new-privileges"},
 		OomScoreAdj: 300,
 		Resources: container.Resources{
-			// A quarter of the usual weight, so that narwhal has priority over its builds.
-			CPUShares:    min(max(cpu/4, 2), 262144),
+			CPUShares:    cpus.shares(spec),
 			Memory:       memory,
 			MemorySwap:   memory,
 			PidsLimit:    &d.cfg.Pids,
 			CgroupParent: s.cgroup,
 		},
 	}
-	if s.engine.CPULimit {
-		host.NanoCPUs = cpu * 1e6
+	// The limit of a bursting job's parent cgroup can change, and cgroup v1 rejects one below that of a child.
+	if s.engine.CPULimit && !(spec.CPUBurst && s.cgroup != "") {
+		host.NanoCPUs = cpus.limit(spec) * 1e6
 	}
 	if resources.Disk > 0 && s.engine.DiskLimit {
 		host.StorageOpt = map[string]string{"size": fmt.Sprint(resources.Disk)}

@@ -65,6 +65,7 @@ type DockerConfig struct {
 	// Warm is the number of warm (pre-started) containers for each recently used image. 0 disables them. Their
 	// directories are in WarmDir, which must be on the same file system as the attempts. None is created while
 	// running jobs have reserved all memory in Offer, the node's capacity. A zero field in Offer means no limit.
+	// All jobs together are limited to Offer.CPU.
 	Warm    int
 	WarmDir string
 	Offer   pipeline.Resources
@@ -105,6 +106,8 @@ type Docker struct {
 	lease   *supervise.Lease // nil if cfg.Dir is empty
 
 	libraries []mount.Mount // empty if the binary is statically linked
+
+	cpuBudget cpuBudget
 
 	latestImage atomic.Pointer[string] // the ID of the latest job's image
 	releases    atomic.Int32           // number of Release calls in progress

@@ -124,7 +124,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		d.sweepNetworks(ctx, d.nodeFilter(), kept),
 		d.sweepVolumes(ctx, kept),
 		d.secrets.sweep(keep),
-		d.cgroups.sweep(d.nodeCgroup(), keep),
+		d.sweepCgroups(keep),
 		d.sweepSlots(),
 		d.sweepPackageImages(ctx),
 	)

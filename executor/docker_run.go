@@ -46,6 +46,7 @@ func (r *dockerRun) Result(ctx context.Context) (fsm.Outcome, error) {
 	if hasSidecars(r.t) {
 		watch.Go(func() { r.watchSidecars(watchCtx) })
 	}
+	watch.Go(func() { r.trackCPU(watchCtx) })
 	var o fsm.Outcome
 	err := r.d.retry(ctx, "wait for attempt "+r.t.Ref.String(), func() (err error) {
 		o, err = r.waitOnce(ctx)
@@ -75,6 +76,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	}
 	recorded, hasOutcome := supervise.Outcome(records)
 	if hasSidecars(r.t) {
+		r.d.cgroups.addUsage(&o, r.d.attemptCgroup(r.t.Ref))
 		if o, err = r.d.sidecarOutcome(ctx, r.t, records, o); err != nil {
 			return o, err
 		}

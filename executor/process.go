@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -30,6 +31,7 @@ type ProcessConfig struct {
 	Grace    time.Duration // between SIGTERM and SIGKILL; default 10 s
 	LogLimit int64         // bytes per job; default 64 MiB
 	Pids     int64         // processes and threads per job, if it has a cgroup; default 2048
+	CPU      int64         // milli-CPU for all jobs together, if they have cgroups; 0 means the whole host
 	// Binary is the path of the narwhal binary, which runs Guard for attempts that must not run twice at the same
 	// time. Lease is the path of the node's lease file. If they are empty, such attempts keep running when narwhal
 	// is killed or frozen.
@@ -48,6 +50,8 @@ type Process struct {
 	log     *slog.Logger
 	cgroups cgroups
 	lease   func() (*supervise.Lease, error) // returns nil if cfg.Lease is empty
+
+	cpuBudget cpuBudget
 
 	jobs    sync.WaitGroup
 	sweepMu sync.Mutex // held during Sweep and while an attempt starts
@@ -176,18 +180,29 @@ func (p *Process) supervise(ctx context.Context, t Task, r *processRun) (fsm.Out
 	if !p.Limits() {
 		return supervise.Run(ctx, spec, t.log(), t.journal())
 	}
-	resources := t.Work.Spec.Resources
-	if err := p.cgroups.create(group, limits{cpu: resources.CPU, memory: memoryLimit(t), pids: p.cfg.Pids}); err != nil {
+	return p.superviseInCgroup(ctx, t, spec, group)
+}
+
+// superviseInCgroup runs the steps in a new cgroup with the job's limits, and then removes it.
+func (p *Process) superviseInCgroup(ctx context.Context, t Task, spec supervise.Task, group string) (fsm.Outcome, error) {
+	cpus, job := cpuCapacity{host: int64(runtime.NumCPU()) * 1000, offer: p.cfg.CPU}, t.Work.Spec
+	jobLimits := limits{cpu: cpus.limit(job), shares: cpus.shares(job), memory: memoryLimit(t), pids: p.cfg.Pids}
+	var tracking sync.WaitGroup
+	defer tracking.Wait()
+	trackCtx, stopTracking := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopTracking()
+	if err := p.cgroups.create(group, jobLimits); err != nil {
 		p.log.Warn("cannot create cgroup; running the attempt without limits", "attempt", t.Ref.String(), "error", err)
 	} else {
 		setCgroupPrelude(&spec, p.cgroups.dirs(group))
 		spec.MemoryLimit, spec.MemoryBytes = formatBytes(memoryLimit(t)), memoryLimit(t)
 		spec.Memory = func() (int64, int) { return p.cgroups.usage(group) }
 		spec.Members = func() []int { return groupMembers(filepath.Join(p.cgroups.roots["memory"], group)) }
+		setLimit := func(limit int64) error { return p.cgroups.apply(group, limits{cpu: limit}) }
+		tracking.Go(func() { p.cpuBudget.track(trackCtx, cpus, t, p.log, setLimit) })
 	}
 	o, err := supervise.Run(ctx, spec, t.log(), t.journal())
-	peak, _ := p.cgroups.usage(group)
-	o.PeakMemory = max(o.PeakMemory, peak)
+	p.cgroups.addUsage(&o, group)
 	if err := p.cgroups.remove(group); err != nil {
 		p.log.Warn("cannot remove the job's cgroup", "attempt", t.Ref.String(), "error", err)
 	}

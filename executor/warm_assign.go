@@ -73,6 +73,9 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) er
 		}
 	}
 	if want := d.hostConfig(s).Resources; !sameLimits(want, warm.limits) {
+		if want.NanoCPUs == 0 && warm.limits.NanoCPUs != 0 {
+			want.NanoCPUs = s.engine.CPU * 1e6 // an update cannot remove a limit
+		}
 		if _, err := d.api.ContainerUpdate(ctx, warm.container, container.UpdateConfig{Resources: want}); err != nil {
 			return fmt.Errorf("update container limits: %w", err)
 		}

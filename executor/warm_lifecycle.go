@@ -39,8 +39,9 @@ func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]im
 		return
 	}
 	key.image = cmp.Or(images[key.image].withPackages, key.image)
+	spec := &pipeline.Job{Image: key.image, Resources: t.Work.Spec.Resources, CPUBurst: t.Work.Spec.CPUBurst}
 	template := Task{
-		Work:    link.Work{Spec: &pipeline.Job{Image: key.image, Resources: t.Work.Spec.Resources}},
+		Work:    link.Work{Spec: spec},
 		Cluster: t.Cluster, Node: t.Node, ObjectsDir: key.objects,
 	}
 	w.recordUse(key, t, template, time.Now())

@@ -42,6 +42,7 @@ type stepResponse struct {
 	CPU       time.Duration `json:"cpu"`
 	Peak      int64         `json:"peak"`
 	Container int64         `json:"container"` // the container's peak memory use in bytes
+	Throttled time.Duration `json:"throttled"` // the container's total so far
 
 	Built imagebuild.Result `json:"built,omitzero"`
 }

@@ -237,7 +237,7 @@ func sanitizeOutcome(o *fsm.Outcome) bool {
 	o.Plan, o.Packed, o.Artifacts, o.Tests, o.Durations = nil, nil, nil, nil, nil
 	o.Checkpoints = nil
 	o.Message = truncateText(o.Message)
-	o.PeakMemory, o.CPUTime = max(o.PeakMemory, 0), max(o.CPUTime, 0)
+	o.PeakMemory, o.CPUTime, o.Throttled = max(o.PeakMemory, 0), max(o.CPUTime, 0), max(o.Throttled, 0)
 	if len(o.Steps) > maxSteps || !validValues(o) {
 		return false
 	}

@@ -135,6 +135,7 @@ func (r *run) outcome(res exitResult) fsm.Outcome {
 	}
 	if r.host.inContainer() {
 		o.PeakMemory = max(o.PeakMemory, peakMemory()+r.stepContainers.peak())
+		o.Throttled = throttledTime() + r.stepContainers.throttledTime()
 	}
 	return o
 }

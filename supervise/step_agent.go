@@ -150,6 +150,7 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 		resp := stepResponse{
 			Status: res.status, Cause: res.cause, Exit: res.exitCode, Message: res.message, Command: res.command,
 			CPU: res.usage.cpu, Peak: res.usage.peak, Container: peakMemory(), Built: res.built,
+			Throttled: throttledTime(),
 		}
 		if c.enc.SendJSON(frameResult, resp) != nil {
 			break

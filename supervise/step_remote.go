@@ -32,13 +32,15 @@ type stepContainers struct {
 	timeout time.Duration
 	runners map[int]*remoteStepRunner // by step index
 
-	mu    sync.Mutex
-	peaks map[string]int64 // peak memory in bytes, by container name
+	mu        sync.Mutex
+	peaks     map[string]int64         // peak memory in bytes, by container name
+	throttled map[string]time.Duration // by container name
 }
 
 func newStepContainers(r *run) *stepContainers {
 	return &stepContainers{run: r, timeout: stepContainerTimeout,
-		runners: make(map[int]*remoteStepRunner), peaks: make(map[string]int64)}
+		runners: make(map[int]*remoteStepRunner), peaks: make(map[string]int64),
+		throttled: make(map[string]time.Duration)}
 }
 
 // connect opens one connection for each step that runs in a step container.
@@ -185,6 +187,7 @@ func (r *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitRe
 	r.containers.mu.Lock()
 	if r.containers.run.task.Steps[r.index].User == "" { // otherwise the job's container has counted it
 		r.containers.peaks[r.name] = max(r.containers.peaks[r.name], resp.Container)
+		r.containers.throttled[r.name] = max(r.containers.throttled[r.name], resp.Throttled)
 	}
 	r.containers.mu.Unlock()
 	res := exitResult{status: resp.Status, cause: resp.Cause, exitCode: resp.Exit, message: resp.Message, command: resp.Command,

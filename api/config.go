@@ -69,7 +69,7 @@ type JobSettings struct {
 	Forks        bool   `json:"build_forks" doc:"True if pull requests from forks are built"`
 	ApproveForks bool   `json:"approve_forks,omitempty" doc:"True if each commit of a fork waits for an approval"`
 
-	DefaultCPU    string `json:"default_cpu,omitempty" doc:"CPUs for jobs that do not request any"`
+	DefaultCPU    string `json:"default_cpu,omitempty" doc:"CPUs to reserve for jobs that set no CPU limit"`
 	DefaultMemory string `json:"default_memory,omitempty" doc:"Memory for jobs that do not request any"`
 	PublicRead    string `json:"public_read,omitempty" doc:"true, false, or the patterns of --public-read"`
 }

@@ -100,6 +100,9 @@ type Job struct {
 	GeneratedBy string            `json:"generated_by,omitempty" doc:"Name of the job that generated this job"`
 	Outputs     map[string]string `json:"outputs,omitempty" doc:"Values that the steps wrote to $NARWHAL_OUTPUT, with secrets masked"`
 	Summary     string            `json:"summary,omitempty" doc:"Markdown that the steps wrote to $NARWHAL_SUMMARY, with secrets masked; not sanitized"`
+
+	CPUBurst    bool                 `json:"cpu_burst,omitempty" doc:"True if resources.cpu is only a reservation, and the job may use idle CPUs"`
+	Suggestions []ResourceSuggestion `json:"suggestions,omitempty" doc:"Better values for resources, if the job was throttled or far oversized"`
 }
 
 // Attempt is one run of a job on a node.
@@ -121,6 +124,9 @@ type Attempt struct {
 	AssignedAt time.Time          `json:"assigned_at"`
 	StartedAt  time.Time          `json:"started_at,omitzero"`
 	EndedAt    time.Time          `json:"ended_at,omitzero"`
+
+	Resources *pipeline.Resources `json:"resources,omitempty" doc:"The attempt's reservation, if the job has automatic resources"`
+	Throttled time.Duration       `json:"throttled,omitempty" doc:"Delay caused by the CPU limit in nanoseconds, summed over all cores"`
 }
 
 // Node is the API representation of a node: its membership status and its capacity for jobs.
@@ -200,8 +206,8 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 	}
 	v.addApprovalRules(s, j)
 	if spec := j.Spec; spec != nil {
-		if resources := spec.Resources; j.Kind != fsm.KindPlan {
-			v.Resources = &resources
+		if resources := j.Request(); j.Kind != fsm.KindPlan {
+			v.Resources, v.CPUBurst, v.Suggestions = &resources, spec.CPUBurst, resourceSuggestions(j)
 		}
 		v.Image, v.Labels, v.Needs, v.GeneratedBy = spec.Image, spec.Labels, needNames(s, j), spec.GeneratedBy
 		v.Of, v.Matrix, v.Trigger = spec.Of, spec.Matrix, triggerView(j)
@@ -225,7 +231,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 			N: a.N, Node: a.Node, Status: a.Status, Cause: a.Cause, ExitCode: a.ExitCode, Reason: a.Message,
 			Steps: a.Steps, LogBytes: a.LogBytes, PeakMemory: a.PeakMemory, CPUTime: a.CPUTime, Tests: a.Tests,
 			Artifacts: a.Artifacts, Decisions: a.Decisions, AssignedAt: a.AssignedAt, StartedAt: a.StartedAt,
-			EndedAt: a.EndedAt,
+			EndedAt: a.EndedAt, Resources: a.Resources, Throttled: a.Throttled,
 		}
 		if n, ok := s.Node(a.Node); ok {
 			attempt.NodeName = n.Name

@@ -84,6 +84,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"icon":      statusIcon,
 		"asset":     a.url,
 		"size":      formatBytes,
+		"cores":     formatCores,
 		"artifacts": artifactURL,
 		"decision": func(job fsm.JobID, attempt int, step string) approvalTarget {
 			return approvalTarget{job, attempt, step}

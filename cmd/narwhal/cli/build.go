@@ -155,6 +155,9 @@ func showBuild(w io.Writer, b api.Build) {
 		if t := j.Trigger; t != nil && t.Build != 0 {
 			terminal.Row(w, "triggered", fmt.Sprintf("%s: build %d of %s (narwhal build %d)", j.Name, t.Build, t.Repo, t.Build))
 		}
+		for _, s := range j.Suggestions {
+			terminal.Row(w, "suggestion", fmt.Sprintf("%s: %s Set resources.%s to %s or auto.", j.Name, s.Reason, s.Key, s.Value))
+		}
 		for _, line := range approvalHints(&j) {
 			terminal.Row(w, "approval", line)
 		}

@@ -1,0 +1,70 @@
+package api
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// Thresholds for suggestions. They are high, so that a job with a reasonable size gets none.
+const (
+	minThrottled       = 5 * time.Second
+	minSampleDuration  = 10 * time.Second // a shorter job does not hold its CPUs long enough to matter
+	oversizeFactor     = 4
+	minUnusedMilliCPUs = 1000
+	minUnusedMemory    = 1 << 30
+)
+
+// ResourceSuggestion proposes another value for one key of a job's "resources".
+type ResourceSuggestion struct {
+	Key    string `json:"key" enum:"cpu,memory"`
+	Value  string `json:"value" doc:"The value in the syntax of the pipeline file" example:"512Mi"`
+	Reason string `json:"reason" doc:"Human-readable measurement that the suggestion is based on"`
+}
+
+// resourceSuggestions returns suggestions for a job whose latest attempt was throttled or far oversized.
+func resourceSuggestions(j *fsm.Job) (all []ResourceSuggestion) {
+	a, ok := j.Current()
+	if !ok || j.Kind != fsm.KindRun || j.Spec == nil {
+		return nil
+	}
+	reserved, needed := j.Spec.Resources, fsm.ResourcesFor(a.PeakCPU(), a.PeakMemory)
+	// A failed attempt may have ended before its peak, and services are not always measured.
+	complete := a.Status == fsm.Passed && len(j.Spec.Services) == 0
+	switch {
+	case j.Spec.CPUBurst:
+	case a.Throttled >= max(minThrottled, a.CPUTime/4) && a.CPUTime > 0:
+		all = append(all, ResourceSuggestion{"cpu", formatCPUs(unthrottledCPU(reserved.CPU, &a)), fmt.Sprintf(
+			"The CPU limit of %s throttled this job for %s, summed over all cores; without a limit it can use all idle CPUs.",
+			formatCPUs(reserved.CPU), a.Throttled.Round(time.Second))})
+	case complete && a.StepsDuration() >= minSampleDuration &&
+		a.PeakCPU() <= reserved.CPU/oversizeFactor && reserved.CPU-max(2*needed.CPU, 1000) >= minUnusedMilliCPUs:
+		// The value is a limit, so it must allow more than the average.
+		all = append(all, ResourceSuggestion{"cpu", formatCPUs(max(2*needed.CPU, 1000)), fmt.Sprintf(
+			"This job reserves %s CPUs and used %s.", formatCPUs(reserved.CPU), formatCPUs(a.PeakCPU()/10*10))})
+	}
+	if complete && !j.Spec.AutoMemory && a.PeakMemory > 0 && a.PeakMemory <= reserved.Memory/oversizeFactor &&
+		reserved.Memory-needed.Memory >= minUnusedMemory {
+		all = append(all, ResourceSuggestion{"memory", formatMemory(needed.Memory), fmt.Sprintf(
+			"This job reserves %s of memory and used at most %s.", formatMemory(reserved.Memory), formatMemory(a.PeakMemory))})
+	}
+	return all
+}
+
+// unthrottledCPU estimates the limit that would not have throttled an attempt, in milli-CPU. It is a whole number of CPUs.
+func unthrottledCPU(limit int64, a *fsm.Attempt) int64 {
+	const maxCPUs = 1024
+	wanted := float64(limit) / 1000 * (1 + a.Throttled.Seconds()/a.CPUTime.Seconds())
+	return max(int64(min(wanted+0.5, maxCPUs)), limit/1000+1) * 1000
+}
+
+func formatCPUs(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }
+
+// formatMemory formats bytes as whole Gi if possible, and otherwise rounds up to Mi.
+func formatMemory(n int64) string {
+	if n%(1<<30) == 0 {
+		return fmt.Sprintf("%dGi", n>>30)
+	}
+	return fmt.Sprintf("%dMi", (n+1<<20-1)>>20)
+}

@@ -154,12 +154,13 @@ func (b *bench) countRepeatedAttempts(jobs int) (n int, err error) {
 // ledgerPath returns the file to which each step appends its job and attempt.
 func (b *bench) ledgerPath() string { return filepath.Join(b.dir, "ran") }
 
-// starved saturates all cores with builds for SECONDS, and counts the elections.
+// starved saturates all cores with builds for SECONDS, and counts the elections. The jobs have no CPU limit, and each
+// runs four busy loops for each core.
 func starved(ctx context.Context, b *bench) error {
 	seconds := envInt("SECONDS", 60)
 	sha, err := b.repo.Commit("busy", map[string]string{
-		"narwhal.yml": fmt.Sprintf("name: busy\nresources: {cpu: 1, memory: 16Mi}\nsteps:\n"+
-			"  - command: end=$(( $(date +%%s) + %d )); while [ $(date +%%s) -lt $end ]; do :; done\n", seconds),
+		"narwhal.yml": fmt.Sprintf("name: busy\nimage: %s\nresources: {memory: 128Mi}\nsteps:\n"+
+			"  - command: for i in $(seq $((4 * $(nproc)))); do while :; do :; done & done; sleep %d\n", image, seconds),
 	})
 	if err != nil {
 		return err

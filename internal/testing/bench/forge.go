@@ -47,6 +47,12 @@ type push struct{ repo, before, after string }
 
 // withForge returns a benchmark function that starts a forge and a cluster that is connected to it, and then calls run.
 func withForge(run func(context.Context, *bench, *forge) error) func(context.Context, *bench) error {
+	return withForgeAndExecutor("process", run)
+}
+
+func withForgeAndExecutor(
+	executor string, run func(context.Context, *bench, *forge) error,
+) func(context.Context, *bench) error {
 	return func(ctx context.Context, b *bench) (err error) {
 		f, err := startForge(b)
 		if err != nil {
@@ -58,7 +64,7 @@ func withForge(run func(context.Context, *bench, *forge) error) func(context.Con
 			return err
 		}
 		host := f.server.Listener.Addr().String()
-		stop, err := b.start(ctx, "nodes", "process",
+		stop, err := b.start(ctx, "nodes", executor,
 			[]string{"--allow-protocol", "http", "--github-host", host, "--webhook-secret", webhookSecret})
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,8 @@ var benchmarks = map[string]benchmark{
 	"latency":    {executor: "process", run: latency},
 	"throughput": {executor: "process", run: throughput},
 	"failover":   {executor: "process", run: failover},
-	"starved":    {executor: "process", run: starved},
+	"starved":    {executor: cmp.Or(os.Getenv("EXECUTOR"), "process"), run: starved},
+	"compile":    {run: withForgeAndExecutor("docker", compile)},
 	"idle":       {executor: "process", run: idle},
 	"steps":      {executor: "docker", run: steps},
 	"docker":     {executor: "docker", run: containers},

@@ -163,8 +163,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, file *pipeline.File) (
 			return none, err
 		}
 	}
-	limitCPUForOldNodes(a.work, &p)
-	return p, checkPlanSupport(a.work, &p)
+	return downgradePlan(a.work, &p), checkPlanSupport(a.work, &p)
 }
 
 // commitFacts returns the facts about the attempt's commit, except for the changed paths.

@@ -85,6 +85,12 @@ func digestf(format string, args ...any) string {
 func definition(spec *pipeline.Job) *pipeline.Job {
 	j := *spec
 	j.Env, j.Priority, j.Concurrency, j.Cache = nil, 0, nil, nil
+	if j.AutoCPU { // automatic values change from run to run
+		j.Resources.CPU = 0
+	}
+	if j.AutoMemory {
+		j.Resources.Memory = 0
+	}
 	j.Clone.Merge = false // the files come from the merge commit
 	j.Steps = slices.Clone(spec.Steps)
 	for i := range j.Steps {

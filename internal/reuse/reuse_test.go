@@ -79,6 +79,21 @@ func TestKey(t *testing.T) {
 	}
 }
 
+func TestAutomaticResourcesAreNotInputs(t *testing.T) {
+	for _, auto := range []bool{false, true} {
+		in := sampleInputs()
+		in.Work.Spec.AutoCPU, in.Work.Spec.AutoMemory = auto, auto
+		before, err := in.Key()
+		must(t, err)
+		in.Work.Spec.Resources = pipeline.Resources{CPU: 200, Memory: 128 << 20}
+		after, err := in.Key()
+		must(t, err)
+		if same := before.Digest == after.Digest; same != auto {
+			t.Errorf("automatic: %t, same key: %t", auto, same)
+		}
+	}
+}
+
 func TestSelectFiles(t *testing.T) {
 	var all []File
 	for _, entry := range strings.Fields(`README .gitmodules lib/a lib/b lib.txt sub= src/main.c src/doc.md web/.gitattributes

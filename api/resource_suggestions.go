@@ -34,7 +34,7 @@ func resourceSuggestions(j *fsm.Job) (all []ResourceSuggestion) {
 	complete := a.Status == fsm.Passed && len(j.Spec.Services) == 0
 	switch {
 	case j.Spec.CPUBurst:
-	case a.Throttled >= max(minThrottled, a.CPUTime/4) && a.CPUTime > 0:
+	case a.Throttled >= max(minThrottled, a.CPUTime/4) && a.StepsDuration() > 0:
 		all = append(all, ResourceSuggestion{"cpu", formatCPUs(unthrottledCPU(reserved.CPU, &a)), fmt.Sprintf(
 			"The CPU limit of %s throttled this job for %s, summed over all cores; without a limit it can use all idle CPUs.",
 			formatCPUs(reserved.CPU), a.Throttled.Round(time.Second))})
@@ -55,7 +55,7 @@ func resourceSuggestions(j *fsm.Job) (all []ResourceSuggestion) {
 // unthrottledCPU estimates the limit that would not have throttled an attempt, in milli-CPU. It is a whole number of CPUs.
 func unthrottledCPU(limit int64, a *fsm.Attempt) int64 {
 	const maxCPUs = 1024
-	wanted := float64(limit) / 1000 * (1 + a.Throttled.Seconds()/a.CPUTime.Seconds())
+	wanted := float64(limit)/1000 + a.Throttled.Seconds()/a.StepsDuration().Seconds()
 	return max(int64(min(wanted+0.5, maxCPUs)), limit/1000+1) * 1000
 }
 

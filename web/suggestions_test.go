@@ -20,13 +20,14 @@ func TestBuildPageSuggestsResources(t *testing.T) {
 		used, throttled time.Duration // in a step that takes a minute
 		want            string
 	}{
-		"defaults":            {cpu: 1000, gibibytes: 1, burst: true, used: time.Second},
-		"one busy thread":     {cpu: 1000, gibibytes: 1, used: minute, throttled: time.Second},
-		"throttled":           {cpu: 1000, gibibytes: 1, used: minute, throttled: 3 * minute, want: "cpu: 4"},
-		"throttled, failed":   {cpu: 500, gibibytes: 1, failed: true, used: minute / 2, throttled: minute / 2, want: "cpu: 1"},
-		"throttled by a node": {cpu: 1000, gibibytes: 1, burst: true, used: minute, throttled: minute},
-		"oversized":           {cpu: 8000, gibibytes: 8, used: minute, want: "cpu: 2, memory: 192Mi"},
-		"oversized, failed":   {cpu: 8000, gibibytes: 8, failed: true, used: minute},
+		"defaults":             {cpu: 1000, gibibytes: 1, burst: true, used: time.Second},
+		"one busy thread":      {cpu: 1000, gibibytes: 1, used: minute, throttled: time.Second},
+		"throttled":            {cpu: 1000, gibibytes: 1, used: minute, throttled: 3 * minute, want: "cpu: 4"},
+		"throttled, failed":    {cpu: 500, gibibytes: 1, failed: true, used: minute / 2, throttled: minute / 2, want: "cpu: 1"},
+		"background processes": {cpu: 1000, gibibytes: 1, used: time.Second, throttled: minute, want: "cpu: 2"},
+		"throttled by a node":  {cpu: 1000, gibibytes: 1, burst: true, used: minute, throttled: minute},
+		"oversized":            {cpu: 8000, gibibytes: 8, used: minute, want: "cpu: 2, memory: 192Mi"},
+		"oversized, failed":    {cpu: 8000, gibibytes: 8, failed: true, used: minute},
 	} {
 		w := newWorld(t, nil, "a")
 		w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -30,8 +31,9 @@ func resourceSuggestions(j *fsm.Job) (all []ResourceSuggestion) {
 		return nil
 	}
 	reserved, needed := j.Spec.Resources, fsm.ResourcesFor(a.PeakCPU(), a.PeakMemory)
-	// A failed attempt may have ended before its peak, and services are not always measured.
-	complete := a.Status == fsm.Passed && len(j.Spec.Services) == 0
+	// A failed or resumed attempt may have missed its peak, and services are not always measured.
+	resumed := slices.ContainsFunc(a.Steps, func(s fsm.StepResult) bool { return s.Restored })
+	complete := a.Status == fsm.Passed && !resumed && len(j.Spec.Services) == 0
 	switch {
 	case j.Spec.CPUBurst:
 	case a.Throttled >= max(minThrottled, a.CPUTime/4) && a.StepsDuration() > 0:

@@ -92,6 +92,8 @@ func TestAutoResourcesAfterOneRun(t *testing.T) {
 	failed.Status, failed.Cause = Failed, CauseFailure
 	largeProcess.Steps[0].PeakMemory = 900 * mebibyte
 	forged.PeakMemory, forged.CPUTime, forged.Steps[0].PeakMemory = math.MaxInt64, math.MaxInt64, math.MaxInt64
+	resumed := passedWith(10, 10)
+	resumed.Steps[0].Restored = true
 	withService, fixedCPU := autoJob, autoJob
 	withService.Services = []pipeline.Service{{Name: "db"}}
 	fixedCPU.AutoCPU, fixedCPU.CPUBurst = false, false
@@ -101,6 +103,7 @@ func TestAutoResourcesAfterOneRun(t *testing.T) {
 		cpu, memory int64
 	}{
 		"failed":              {autoJob, failed, 1000, 1024},
+		"resumed":             {autoJob, resumed, 1000, 1024},
 		"no steps":            {autoJob, Outcome{Status: Passed}, 1000, 1024},
 		"memory not measured": {autoJob, passedWith(500, 0), 500, 1024},
 		"full page cache":     {autoJob, passedWith(500, 1024), 500, 1024},

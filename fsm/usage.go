@@ -76,7 +76,7 @@ func ResourcesFor(peakCPU, peakMemory int64) pipeline.Resources {
 }
 
 // usageSample returns the resources that an ended attempt of an automatically sized job needed. ok is false if the
-// attempt is not representative, because it may have ended early.
+// attempt is not representative, because it may not have run all steps.
 func usageSample(j *Job, a *Attempt) (sample pipeline.Resources, ok bool) {
 	limit, initial := a.Resources.Memory, j.Spec.Resources.Memory
 	sample = ResourcesFor(a.PeakCPU(), min(a.PeakMemory, limit))
@@ -94,7 +94,8 @@ func usageSample(j *Job, a *Attempt) (sample pipeline.Resources, ok bool) {
 	if a.PeakMemory == 0 || len(j.Spec.Services) > 0 { // not every node can measure services
 		sample.Memory = max(sample.Memory, initial)
 	}
-	return sample, a.Status == Passed && a.StepsDuration() > 0
+	resumed := slices.ContainsFunc(a.Steps, func(s StepResult) bool { return s.Restored })
+	return sample, a.Status == Passed && a.StepsDuration() > 0 && !resumed
 }
 
 // memoryAfterOOM returns the memory for the run after one that exceeded its limit.

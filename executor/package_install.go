@@ -79,7 +79,7 @@ func (d *Docker) createInstaller(ctx context.Context, t Task, spec installSpec) 
 	limits.Disk = 0 // a package's script could ignore a failed write
 	s := &attemptSetup{images: map[string]imageInfo{spec.base.id: spec.base}, t: Task{
 		Ref: t.Ref, Cluster: t.Cluster, Node: t.Node,
-		Work: link.Work{CABundle: spec.request.caBundle, Spec: &pipeline.Job{Resources: limits}},
+		Work: link.Work{CABundle: spec.request.caBundle, Spec: &pipeline.Job{Resources: limits, CPUBurst: t.Work.Spec.CPUBurst}},
 	}}
 	if s.engine, err = d.engine(ctx); err != nil {
 		return err

@@ -68,10 +68,16 @@ func TestSnapshotOfVersion10IsRead(t *testing.T) {
 	restoreAndRun(t, "v10", "snapshot\ntimeline 1\naudit")
 }
 
+// Snapshot version 11 is state version 10. This snapshot has measured resource usage, a reusable result and a
+// checkpoint.
+func TestSnapshotOfVersion11IsRead(t *testing.T) {
+	restoreAndRun(t, "v11", "snapshot\nblobs\nreusable acme/web cccc\ntake 5.1 k1")
+}
+
 // A restored snapshot is written back byte for byte until the state version is raised, because it may be sent to an
 // older node.
 func TestSnapshotKeepsOldFormat(t *testing.T) {
-	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9", "v10"} {
+	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9", "v10", "v11"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
 		if err != nil {
 			t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -100,7 +101,8 @@ func (r *largeRepo) commitLine(line string) (sha string, err error) {
 // countingProxy forwards TCP connections and counts the bytes that its clients send.
 type countingProxy struct {
 	net.Listener
-	sent atomic.Int64
+	sent    atomic.Int64
+	running sync.WaitGroup
 }
 
 func startCountingProxy(target string) (*countingProxy, error) {
@@ -109,16 +111,22 @@ func startCountingProxy(target string) (*countingProxy, error) {
 		return nil, err
 	}
 	p := &countingProxy{Listener: listener}
-	go func() {
+	p.running.Go(func() {
 		for {
 			client, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			go p.forward(client, target)
+			p.running.Go(func() { p.forward(client, target) })
 		}
-	}()
+	})
 	return p, nil
+}
+
+// Close stops listening, and waits until the clients have disconnected.
+func (p *countingProxy) Close() error {
+	defer p.running.Wait()
+	return p.Listener.Close()
 }
 
 func (p *countingProxy) forward(client net.Conn, target string) {
@@ -127,10 +135,10 @@ func (p *countingProxy) forward(client net.Conn, target string) {
 	if err != nil {
 		return // the client reports the closed connection
 	}
-	go func() {
+	p.running.Go(func() {
 		defer server.Close()
 		_, _ = io.Copy(server, io.TeeReader(client, p))
-	}()
+	})
 	_, _ = io.Copy(client, server)
 }
 

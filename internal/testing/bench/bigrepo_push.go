@@ -25,7 +25,7 @@ func (r *largeRepo) comparePushes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer proxy.Close()
+	defer proxy.stop()
 	if err := r.addAs(ctx, name); err != nil {
 		return err
 	}
@@ -123,10 +123,10 @@ func startCountingProxy(target string) (*countingProxy, error) {
 	return p, nil
 }
 
-// Close stops listening, and waits until the clients have disconnected.
-func (p *countingProxy) Close() error {
-	defer p.running.Wait()
-	return p.Listener.Close()
+// stop closes the listener, and waits until the clients have disconnected.
+func (p *countingProxy) stop() {
+	_ = p.Close()
+	p.running.Wait()
 }
 
 func (p *countingProxy) forward(client net.Conn, target string) {

@@ -15,7 +15,7 @@ import (
 // bundleSummaryPath returns the peer route of a bundleSummary, for GET.
 func bundleSummaryPath(digest string) string { return BundlePath(digest) + "/summary" }
 
-// bundleSummary is what a bundle's header says about its use as a base.
+// bundleSummary holds the fields of a bundle's header that determine whether it can be a base.
 type bundleSummary struct {
 	PushBase
 	PackSize    int64 `json:"pack_size"`   // bytes

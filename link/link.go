@@ -133,6 +133,8 @@ type Work struct {
 	Build BuildInfo `json:"build,omitzero"`
 	// Access holds the repository's encrypted credentials for Commit.CloneURL, if it has any.
 	Access *fsm.CloneAccess `json:"access,omitempty"`
+	// RepoID identifies the repository of a pushed commit, because its name can pass to another repository.
+	RepoID fsm.RepoID `json:"repo_id,omitempty"`
 	// GitPeers lists other nodes that probably have a mirror of the repository, best first.
 	GitPeers []fsm.NodeID `json:"git_peers,omitempty"`
 	// Includes lists the repositories whose files the pipeline may include, for a plan job.

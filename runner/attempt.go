@@ -70,7 +70,7 @@ func (r *Runner) withAccess(ctx context.Context, a *attempt) context.Context {
 		ctx = r.cfg.WithPolicy(ctx, a.work.Protocols, a.work.CABundle)
 	}
 	if r.cfg.WithScope != nil {
-		ctx = r.cfg.WithScope(ctx, fetchDepth(&a.work), a.work.GitPeers)
+		ctx = r.cfg.WithScope(ctx, a.work.RepoID, fetchDepth(&a.work), a.work.GitPeers)
 	}
 	if r.cfg.WithAccess == nil {
 		return ctx

@@ -39,8 +39,8 @@ type Config struct {
 	// WithPolicy returns a context with which Checkout applies link.Work's Protocols and CABundle. Optional.
 	WithPolicy func(ctx context.Context, protocols []string, caBundle string) context.Context
 	// WithScope returns a context with which Checkout fetches depth commits of history, or all if depth is 0, and may
-	// get them from peers. Optional.
-	WithScope func(ctx context.Context, depth int, peers []fsm.NodeID) context.Context
+	// get them from peers. repo is link.Work's RepoID. Optional.
+	WithScope func(ctx context.Context, repo fsm.RepoID, depth int, peers []fsm.NodeID) context.Context
 	// SecretHelp returns a hint on how to set a missing secret. The default suggests `narwhal secret set`.
 	SecretHelp func(name, repo string) string
 	// Blobs and Caches store artifacts, caches and checkpoints. They may be nil if no job uses any.

@@ -79,3 +79,18 @@ func TestPlacementPrefersTheNodeWithTheCommit(t *testing.T) {
 		t.Errorf("placed %v, want %v", got, want)
 	}
 }
+
+func TestWorkOfAPushHasTheRepositoryID(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.log.mustPropose(t, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+		node := f.dial(hello("n", 1))
+		if err := f.log.push(t.Context(), fsm.Commit{Repo: "acme/api", SHA: "a", Bundle: "b"}); err != nil {
+			t.Fatal(err)
+		}
+		work := node.works[node.waitAssignments(1)[0].Ref]
+		state, _ := f.log.Watch()
+		if repo, ok := state.Repo("acme/api"); !ok || repo.ID == 0 || work.RepoID != repo.ID {
+			t.Errorf("the work has repository ID %d, and the repository is %+v", work.RepoID, repo)
+		}
+	})
+}

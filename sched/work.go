@@ -29,6 +29,9 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		break
 	}
 	w.Access = s.CloneAccess(b.Commit.Repo, b.Commit.CloneURL)
+	if repo, ok := s.Repo(b.Commit.Repo); ok && b.Commit.Bundle != "" {
+		w.RepoID = repo.ID
+	}
 	if j.Kind == fsm.KindPlan {
 		w.DefaultBranch = s.DefaultBranch(b.Commit.Repo)
 		w.Includes = includeRepos(s, &b.Commit)

@@ -36,7 +36,7 @@ func digestOf(data string) string { return fmt.Sprintf("sha256:%x", sha256.Sum25
 
 var (
 	imageID = digestOf("index")
-	// savedImage is what the containerd image store exports: the registry's blobs, and an index for each format.
+	// savedImage has the export layout of the containerd image store: the registry's blobs, and an index for each format.
 	savedImage = map[string]string{
 		blobPath(imageID): "index", blobPath(digestOf("manifest")): "manifest", blobPath(digestOf("config")): "config",
 		blobPath(digestOf("lower.gz")): "lower.gz", blobPath(digestOf("upper.gz")): "upper.gz",

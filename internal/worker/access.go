@@ -60,9 +60,9 @@ func WithPolicy(ctx context.Context, protocols []string, caBundle string) contex
 }
 
 // withScope implements runner.Config.WithScope.
-func withScope(ctx context.Context, depth int, peers []fsm.NodeID) context.Context {
-	return checkout.WithScope(ctx, checkout.Scope{Depth: depth, Peers: peers})
+func withScope(ctx context.Context, repo fsm.RepoID, depth int, peers []fsm.NodeID) context.Context {
+	return checkout.WithScope(ctx, checkout.Scope{Repo: repo, Depth: depth, Peers: peers})
 }
 
 // WithoutHistory returns a context with which Worker.Mirrors fetches only a commit's files, unless it has a full mirror.
-func WithoutHistory(ctx context.Context) context.Context { return withScope(ctx, 1, nil) }
+func WithoutHistory(ctx context.Context) context.Context { return withScope(ctx, 0, 1, nil) }

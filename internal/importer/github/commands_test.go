@@ -19,7 +19,7 @@ type sandbox struct {
 
 func newSandbox(t *testing.T, env ...string) *sandbox {
 	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip("bash is not installed")
+		t.Fatal(err)
 	}
 	dir := t.TempDir()
 	return &sandbox{t, dir, append(env, "PATH="+dir+":"+os.Getenv("PATH"), "NARWHAL_OUTPUT=outputs", "NARWHAL_ENV=env")}

@@ -50,17 +50,39 @@ func (g commitGraph) load(ctx context.Context, m *mirror, sha string, depth int)
 	return complete, nil
 }
 
-// parents returns the parents of a commit.
+// maxCachedCommits limits reader.parents. It exceeds two histories of the greatest of comparisonDepths.
+const maxCachedCommits = 8192
+
+// parents returns the parents of a commit. The caller must not modify them.
 func (m *mirror) parents(ctx context.Context, sha string) (parents []string, err error) {
-	kind, data, err := m.contents(ctx, sha)
+	err = m.withReader(ctx, func(r *reader) error {
+		var cached bool
+		if parents, cached = r.parents[sha]; cached {
+			return nil
+		}
+		kind, data, err := r.read(sha)
+		if err != nil {
+			return err
+		}
+		if kind != "commit" {
+			return fmt.Errorf("it is a %s: %w", kind, ErrCorrupt)
+		}
+		if r.parents == nil || len(r.parents) == maxCachedCommits {
+			r.parents = map[string][]string{}
+		}
+		parents = parseParents(data)
+		r.parents[sha] = parents
+		return nil
+	})
 	if err != nil {
 		return nil, fmt.Errorf("read commit %s: %w", shortSHA(sha), err)
 	}
-	if kind != "commit" {
-		return nil, fmt.Errorf("%s is a %s, not a commit: %w", shortSHA(sha), kind, ErrCorrupt)
-	}
+	return parents, nil
+}
+
+func parseParents(commit []byte) (parents []string) {
 	// Like git, read only the lines that directly follow the tree. Later headers can have any name.
-	_, afterTree, _ := bytes.Cut(data, []byte("\n"))
+	_, afterTree, _ := bytes.Cut(commit, []byte("\n"))
 	for line := range bytes.Lines(afterTree) {
 		p, found := bytes.CutPrefix(bytes.TrimSuffix(line, []byte("\n")), []byte("parent "))
 		if !found {
@@ -68,7 +90,7 @@ func (m *mirror) parents(ctx context.Context, sha string) (parents []string, err
 		}
 		parents = append(parents, string(p))
 	}
-	return parents, nil
+	return parents
 }
 
 // boundary returns the commits that have a parent outside the graph, sorted.

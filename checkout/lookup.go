@@ -63,15 +63,7 @@ func (m *mirror) info(ctx context.Context, name string) (o object, err error) {
 // there is no such object.
 func (m *mirror) contents(ctx context.Context, name string) (kind string, data []byte, err error) {
 	err = m.withReader(ctx, func(r *reader) error {
-		if err := r.request("contents", name); err != nil {
-			return err
-		}
-		o, err := r.header()
-		if err != nil {
-			return err
-		}
-		kind = o.kind
-		data, err = r.body(o.size)
+		kind, data, err = r.read(name)
 		return err
 	})
 	return kind, data, err

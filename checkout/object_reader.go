@@ -30,6 +30,10 @@ type reader struct {
 	cmd            *exec.Cmd     // the leader of the process group
 	info, contents *catFile      // the same process with --batch-command
 	out            *bufio.Reader // output of the process that received the last request
+
+	// parents caches the parents of the commits that were read. It ends with the reader, which is stopped before the
+	// repository is deleted.
+	parents map[string][]string
 }
 
 // catFile is one `git cat-file` process.
@@ -156,6 +160,19 @@ func (r *reader) body(size int64) ([]byte, error) {
 		return nil, fmt.Errorf("read from git cat-file: %w", err)
 	}
 	return data[:size], nil
+}
+
+// read returns the kind and the contents of an object.
+func (r *reader) read(name string) (kind string, data []byte, err error) {
+	if err := r.request("contents", name); err != nil {
+		return "", nil, err
+	}
+	o, err := r.header()
+	if err != nil {
+		return "", nil, err
+	}
+	data, err = r.body(o.size)
+	return o.kind, data, err
 }
 
 // readerPool limits the number of readers across all mirrors by evicting the least recently used. The zero value is

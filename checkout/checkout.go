@@ -230,8 +230,11 @@ func (m *mirror) missingFileError(ctx context.Context, sha string) error {
 // ObjectsDir returns the object directory that the commit's workspaces use as a git alternate. For git to work
 // inside a container, it must be mounted there read-only at the same path. ObjectsDir returns "" for an invalid
 // commit.
-func (s *Mirrors) ObjectsDir(c fsm.Commit) string {
-	m, err := s.findMirror(c, allProtocols) // nothing is fetched
+func (s *Mirrors) ObjectsDir(c fsm.Commit) string { return s.RepoObjectsDir(0, c) }
+
+// RepoObjectsDir is ObjectsDir for a commit that is fetched with the given Scope.Repo.
+func (s *Mirrors) RepoObjectsDir(repo fsm.RepoID, c fsm.Commit) string {
+	m, err := s.findMirror(c, repo, allProtocols) // nothing is fetched
 	if err != nil {
 		return ""
 	}

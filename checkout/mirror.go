@@ -66,7 +66,7 @@ type mirror struct {
 // with the right name and label is complete.
 type label struct {
 	Repo   string `json:"repo"`   // Commit.Repo
-	Source string `json:"source"` // the clone URL, or push:REPO
+	Source string `json:"source"` // the clone URL, push:REPO or push/ID:REPO
 	Hash   string `json:"hash"`   // sha1 or sha256
 }
 
@@ -74,11 +74,11 @@ const labelFile = "narwhal.json"
 
 // mirrorFor validates a commit and returns its mirror.
 func (s *Mirrors) mirrorFor(ctx context.Context, c fsm.Commit) (*mirror, error) {
-	return s.findMirror(c, s.git.protocols(ctx))
+	return s.findMirror(c, scopeOf(ctx).Repo, s.git.protocols(ctx))
 }
 
-// findMirror is mirrorFor with the allowed protocols given directly.
-func (s *Mirrors) findMirror(c fsm.Commit, protocols []string) (*mirror, error) {
+// findMirror is mirrorFor with Scope.Repo and the allowed protocols given directly.
+func (s *Mirrors) findMirror(c fsm.Commit, repo fsm.RepoID, protocols []string) (*mirror, error) {
 	if err := checkSHA(c.SHA); err != nil {
 		return nil, err
 	}
@@ -104,6 +104,9 @@ func (s *Mirrors) findMirror(c fsm.Commit, protocols []string) (*mirror, error) 
 			return nil, fmt.Errorf("bundle digest %q is %w: want a SHA-256 hash", c.Bundle, ErrInvalid)
 		}
 		l.Source = "push:" + c.Repo
+		if repo != 0 {
+			l.Source = fmt.Sprintf("push/%d:%s", repo, c.Repo)
+		}
 	}
 	name := mirrorName(host, path, l.Hash+"\x00"+l.Source)
 	s.mu.Lock()

@@ -35,8 +35,8 @@ type Scope struct {
 	Depth int
 	// Peers lists nodes that may have the repository, best first.
 	Peers []fsm.NodeID
-	// Repo identifies the repository of a pushed commit, or is 0 if unknown. Earlier pushes of another repository with the
-	// same name are deleted from the mirror.
+	// Repo identifies the repository of a pushed commit, or is 0 if unknown. It selects the mirror together with the
+	// name, because a name can pass to another repository, and a job can read all objects of its mirror.
 	Repo fsm.RepoID
 }
 
@@ -98,11 +98,6 @@ func (m *mirror) workspaceStore(ctx context.Context, c fsm.Commit, depth int) *m
 
 // ensureInScope fetches the commit with at least the history that the context's scope asks for.
 func (m *mirror) ensureInScope(ctx context.Context, c fsm.Commit) error {
-	if repo := scopeOf(ctx).Repo; repo != 0 && c.Bundle != "" {
-		if err := m.assignTo(ctx, repo); err != nil {
-			return err
-		}
-	}
 	if m.usesShallow(ctx) {
 		if err := m.shallow.ensureDepth(ctx, scopeOf(ctx).Depth, c.SHA); !cloneMayHelp(ctx, err) {
 			return err

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
 )
 
 const (
@@ -84,10 +84,10 @@ func (r *Runner) filesystems(ctx context.Context) []filesystem {
 // Their mirrors must not be evicted.
 func (r *Runner) ObjectDirsInUse() []string {
 	r.mu.Lock()
-	var commits []fsm.Commit
+	var works []*link.Work
 	for _, a := range r.attempts {
 		if a.state.alive() {
-			commits = append(commits, a.work.Commit)
+			works = append(works, &a.work)
 		}
 	}
 	r.mu.Unlock()
@@ -97,8 +97,8 @@ func (r *Runner) ObjectDirsInUse() []string {
 			dirs = append(dirs, retained.Objects)
 		}
 	}
-	for _, c := range commits {
-		if dir := r.cfg.Checkout.ObjectsDir(c); dir != "" {
+	for _, w := range works {
+		if dir := r.objectsDir(w); dir != "" {
 			dirs = append(dirs, dir)
 		}
 	}

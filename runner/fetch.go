@@ -45,6 +45,19 @@ func fetchDepth(w *link.Work) int {
 	return w.Spec.Clone.Depth
 }
 
+// repoLocator is a Checkout that keeps the pushes of repositories with the same name apart; see Config.WithScope.
+type repoLocator interface {
+	RepoObjectsDir(repo fsm.RepoID, c fsm.Commit) string
+}
+
+// objectsDir returns the object directory of an attempt's mirror.
+func (r *Runner) objectsDir(w *link.Work) string {
+	if git, ok := r.cfg.Checkout.(repoLocator); ok && r.cfg.WithScope != nil {
+		return git.RepoObjectsDir(w.RepoID, w.Commit)
+	}
+	return r.cfg.Checkout.ObjectsDir(w.Commit)
+}
+
 // prefetcher is a Checkout that can clone a repository in the background.
 type prefetcher interface {
 	// Prefetch starts a clone, unless this node or a peer has one. The nodes of the build's jobs then share it.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/pipeline"
 )
 
 // preparingExecutor is an executor that creates the attempt's directory in Prepare.
@@ -67,19 +66,4 @@ func TestPrepareIsReleasedIfJobDoesNotStart(t *testing.T) {
 	if p, q := e.prepared.Load(), e.released.Load(); p != 1 || q != 1 {
 		t.Errorf("prepared %d times, released %d times", p, q)
 	}
-}
-
-func TestMirrorIsMountedOnlyWithACheckout(t *testing.T) {
-	n := newTestNode(t)
-	n.start()
-	for i, skip := range []bool{false, true} {
-		a := ref(1, i+1, 7)
-		n.leader.assign(job(a, func(j *pipeline.Job) { j.Clone.Skip = skip }))
-		if objects := n.exec.awaitRun(t, a).task.ObjectsDir; (objects == "") != skip {
-			t.Errorf("with clone.skip %t, the object directory is %q", skip, objects)
-		}
-		n.exec.exit(a, passed())
-		n.leader.awaitOutcome(t, a)
-	}
-	n.shutdown()
 }

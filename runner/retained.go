@@ -26,7 +26,7 @@ func (r *Runner) shouldRetain(a *attempt, o fsm.Outcome) bool {
 func (r *Runner) retain(a *attempt) *retainedJob {
 	retained := &retainedJob{
 		Ref: a.ref, Until: time.Now().Add(r.cfg.KeepFailed), Memory: a.work.Spec.Resources.Memory,
-		Objects: r.cfg.Checkout.ObjectsDir(a.work.Commit), ready: make(chan struct{}),
+		Objects: r.objectsDir(&a.work), ready: make(chan struct{}),
 	}
 	if err := r.retained.add(retained); err != nil {
 		r.log.Warn("cannot record a retained failed job", "attempt", a.ref.String(), "error", err)

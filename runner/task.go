@@ -45,14 +45,10 @@ func (r *Runner) task(a *attempt) executor.Task {
 	if r.cfg.TraceParent != nil {
 		env["TRACEPARENT"] = r.cfg.TraceParent(a.ref.Job, a.ref.N)
 	}
-	var objects string
-	if !a.work.Spec.Clone.Skip { // without a fetch, nothing has checked that the mirror belongs to this repository
-		objects = r.cfg.Checkout.ObjectsDir(a.work.Commit)
-	}
 	return executor.Task{
 		FenceGrace: fence, Keep: r.cfg.KeepFailed > 0 && !a.work.Spec.HasHostAccess(),
 		Ref: a.ref, Work: a.work, Cluster: r.cfg.Cluster, Node: r.cfg.Node.ID,
-		Dir: r.dir(a.ref), Workspace: r.workspace(a.ref), ObjectsDir: objects,
+		Dir: r.dir(a.ref), Workspace: r.workspace(a.ref), ObjectsDir: r.objectsDir(&a.work),
 		CacheLimit: r.archives.limits.withDefaults().Cache, ArtifactsLimit: r.archives.limits.withDefaults().Artifacts,
 		CheckpointLimit: r.archives.limits.withDefaults().Checkpoint,
 		Approvals:       r.approvalKeys(a.ref, a.work.Spec),

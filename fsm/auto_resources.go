@@ -91,6 +91,6 @@ func (tx *txn) retriesOOM(j *Job, o *Outcome) bool {
 	if o.Cause != CauseOOM || !j.isAutoSized() || !j.Spec.AutoMemory || j.RetriedOOM {
 		return false
 	}
-	forbidden := j.Spec.Retry != nil && j.Spec.Retry.Max == 0
+	forbidden := j.Exclusive() || j.Spec.Retry != nil && j.Spec.Retry.Max == 0
 	return !forbidden && tx.autoResources(j).Memory > j.Request().Memory
 }

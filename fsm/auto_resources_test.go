@@ -166,6 +166,13 @@ func TestOOMIsRetriedOnceWithMoreMemory(t *testing.T) {
 	env.wantQueued(id, 500, 4096)
 }
 
+func TestExclusiveJobKeepsItsDefaultMemory(t *testing.T) {
+	env, spec := newSizingEnv(t), autoJob
+	spec.OnNodeLoss = pipeline.NodeLossFail
+	env.attempt(env.queueJob(TrustProtected, spec), passedWith(500, 10))
+	env.wantQueued(env.queueJob(TrustProtected, spec), 500, 1024)
+}
+
 func TestAttemptsOfAJobThatAlwaysRunsOutOfMemory(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*pipeline.Job)
@@ -173,6 +180,7 @@ func TestAttemptsOfAJobThatAlwaysRunsOutOfMemory(t *testing.T) {
 	}{
 		"fixed memory":            {func(j *pipeline.Job) { j.AutoMemory = false }, 1},
 		"retry: 0":                {func(j *pipeline.Job) { j.Retry = &pipeline.Retry{} }, 1},
+		"on_node_loss: fail":      {func(j *pipeline.Job) { j.OnNodeLoss = pipeline.NodeLossFail }, 1},
 		"retry: 1":                {func(j *pipeline.Job) { j.Retry = &pipeline.Retry{Max: 1} }, 3},
 		"no node has more":        {func(j *pipeline.Job) { j.Resources.Memory = 8 << 30 }, 1},
 		"less than twice as much": {func(j *pipeline.Job) { j.Resources.Memory = 6 << 30 }, 2},

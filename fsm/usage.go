@@ -91,7 +91,8 @@ func usageSample(j *Job, a *Attempt) (sample pipeline.Resources, ok bool) {
 		ceiling = max(ceiling, ResourcesFor(0, min(s.PeakMemory, limit)).Memory)
 	}
 	sample.Memory = min(sample.Memory, ceiling)
-	if a.PeakMemory == 0 || len(j.Spec.Services) > 0 { // not every node can measure services
+	// Not every node can measure services, and an exclusive job is not retried if its limit is too low.
+	if a.PeakMemory == 0 || len(j.Spec.Services) > 0 || j.Exclusive() {
 		sample.Memory = max(sample.Memory, initial)
 	}
 	resumed := slices.ContainsFunc(a.Steps, func(s StepResult) bool { return s.Restored })

@@ -79,11 +79,13 @@ func (d *Docker) createInstaller(ctx context.Context, t Task, spec installSpec) 
 	limits.Disk = 0 // a package's script could ignore a failed write
 	s := &attemptSetup{images: map[string]imageInfo{spec.base.id: spec.base}, t: Task{
 		Ref: t.Ref, Cluster: t.Cluster, Node: t.Node,
-		Work: link.Work{CABundle: spec.request.caBundle, Spec: &pipeline.Job{Resources: limits, CPUBurst: t.Work.Spec.CPUBurst}},
+		Work: link.Work{CABundle: spec.request.caBundle, Spec: &pipeline.Job{Resources: limits}},
 	}}
 	if s.engine, err = d.engine(ctx); err != nil {
 		return err
 	}
+	// The installer is not in the CPU budget, so on a partial node it gets only the job's reservation.
+	s.t.Work.Spec.CPUBurst = t.Work.Spec.CPUBurst && !d.cpuCapacity(s.engine).partial()
 	if s.network, err = d.nodeNetwork(ctx); err != nil {
 		return err
 	}

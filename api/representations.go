@@ -207,7 +207,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 	v.addApprovalRules(s, j)
 	if spec := j.Spec; spec != nil {
 		if resources := j.Request(); j.Kind != fsm.KindPlan {
-			v.Resources, v.CPUBurst, v.Suggestions = &resources, spec.CPUBurst, resourceSuggestions(j)
+			v.Resources, v.CPUBurst, v.Suggestions = &resources, spec.CPUBurst, resourceSuggestions(s, j)
 		}
 		v.Image, v.Labels, v.Needs, v.GeneratedBy = spec.Image, spec.Labels, needNames(s, j), spec.GeneratedBy
 		v.Of, v.Matrix, v.Trigger = spec.Of, spec.Matrix, triggerView(j)

@@ -25,7 +25,7 @@ type ResourceSuggestion struct {
 }
 
 // resourceSuggestions returns suggestions for a job whose latest attempt was throttled or far oversized.
-func resourceSuggestions(j *fsm.Job) (all []ResourceSuggestion) {
+func resourceSuggestions(s *fsm.State, j *fsm.Job) (all []ResourceSuggestion) {
 	a, ok := j.Current()
 	if !ok || j.Kind != fsm.KindRun || j.Spec == nil {
 		return nil
@@ -37,9 +37,11 @@ func resourceSuggestions(j *fsm.Job) (all []ResourceSuggestion) {
 	switch {
 	case j.Spec.CPUBurst:
 	case a.Throttled >= max(minThrottled, a.CPUTime/4) && a.StepsDuration() > 0:
-		all = append(all, ResourceSuggestion{"cpu", formatCPUs(unthrottledCPU(reserved.CPU, &a)), fmt.Sprintf(
-			"The CPU limit of %s throttled this job for %s, summed over all cores; without a limit it can use all idle CPUs.",
-			formatCPUs(reserved.CPU), a.Throttled.Round(time.Second))})
+		if cpu := unthrottledCPU(s, reserved.CPU, &a); cpu > reserved.CPU {
+			all = append(all, ResourceSuggestion{"cpu", formatCPUs(cpu), fmt.Sprintf(
+				"The CPU limit of %s throttled this job for %s, summed over all cores; without a limit it can use all idle CPUs.",
+				formatCPUs(reserved.CPU), a.Throttled.Round(time.Second))})
+		}
 	case complete && a.StepsDuration() >= minSampleDuration &&
 		a.PeakCPU() <= reserved.CPU/oversizeFactor && reserved.CPU-max(2*needed.CPU, 1000) >= minUnusedMilliCPUs:
 		// The value is a limit, so it must allow more than the average.
@@ -54,11 +56,16 @@ func resourceSuggestions(j *fsm.Job) (all []ResourceSuggestion) {
 	return all
 }
 
-// unthrottledCPU estimates the limit that would not have throttled an attempt, in milli-CPU. It is a whole number of CPUs.
-func unthrottledCPU(limit int64, a *fsm.Attempt) int64 {
+// unthrottledCPU estimates the limit that would not have throttled an attempt, in milli-CPU. It is a whole number of CPUs,
+// or the capacity of the attempt's node if that is lower, because a larger job might fit no node.
+func unthrottledCPU(s *fsm.State, limit int64, a *fsm.Attempt) int64 {
 	const maxCPUs = 1024
 	wanted := float64(limit)/1000 + a.Throttled.Seconds()/a.StepsDuration().Seconds()
-	return max(int64(min(wanted+0.5, maxCPUs)), limit/1000+1) * 1000
+	cpu := max(int64(min(wanted+0.5, maxCPUs)), limit/1000+1) * 1000
+	if n, ok := s.Node(a.Node); ok {
+		return min(cpu, n.Capacity.CPU)
+	}
+	return cpu
 }
 
 func formatCPUs(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }

@@ -70,6 +70,24 @@ func (c cgroups) dirs(group string) []string {
 	return list
 }
 
+// removableDirs is like dirs, but includes the other hierarchies of cgroup v1. The engine creates a container's parent
+// cgroup in all of them.
+func (c cgroups) removableDirs(group string) []string {
+	list := c.dirs(group)
+	if c.v2 || len(list) == 0 {
+		return list
+	}
+	hierarchies, _ := os.ReadDir(cgroupRoot) // without it, only empty cgroups remain
+	for _, h := range hierarchies {
+		if root := filepath.Join(cgroupRoot, h.Name()); h.IsDir() && unix.Access(root, unix.W_OK) == nil {
+			if dir := filepath.Join(root, group); !slices.Contains(list, dir) {
+				list = append(list, dir)
+			}
+		}
+	}
+	return list
+}
+
 // create creates a cgroup with limits. It skips a limit whose controller is not available.
 func (c cgroups) create(group string, l limits) error {
 	for _, dir := range c.dirs(group) {
@@ -179,9 +197,11 @@ func (c cgroups) addUsage(o *fsm.Outcome, group string) {
 }
 
 // remove kills the processes in a cgroup and deletes it.
-func (c cgroups) remove(group string) error {
+func (c cgroups) remove(group string) error { return removeGroups(c.dirs(group)) }
+
+func removeGroups(dirs []string) error {
 	var errs []error
-	for _, dir := range c.dirs(group) {
+	for _, dir := range dirs {
 		if err := removeGroup(dir); err != nil {
 			errs = append(errs, fmt.Errorf("remove cgroup: %w", err))
 		}
@@ -244,7 +264,7 @@ func groupMembers(dir string) (pids []int) {
 // empty.
 func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 	err := c.sweepPrefix(parent, "", keep)
-	for _, dir := range c.dirs(parent) {
+	for _, dir := range c.removableDirs(parent) {
 		_ = os.Remove(dir) // fails if a cgroup remains
 	}
 	return err
@@ -254,7 +274,7 @@ func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 // that the rest of the name refers to.
 func (c cgroups) sweepPrefix(parent, prefix string, keep func(fsm.AttemptRef) bool) error {
 	var errs []error
-	for _, dir := range c.dirs(parent) {
+	for _, dir := range c.removableDirs(parent) {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
 			continue // parent does not exist

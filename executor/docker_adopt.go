@@ -160,7 +160,7 @@ func (d *Docker) discard(ctx context.Context, t Task) error {
 		d.removeJobObjects(ctx, t),
 		d.sweepNetworks(ctx, args, func(map[string]string) bool { return false }),
 		d.secrets.remove(t.Ref),
-		d.cgroups.remove(d.attemptCgroup(t.Ref)),
+		removeGroups(d.cgroups.removableDirs(d.attemptCgroup(t.Ref))),
 	)
 }
 

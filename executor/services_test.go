@@ -173,6 +173,9 @@ func TestServicesShareTheJobsMemory(t *testing.T) {
 	if o := h.run(t, task); (o.Status == fsm.Passed) != (e.CgroupDriver != "cgroupfs") {
 		t.Errorf("cgroup driver %s: outcome of job and service together = %+v", e.CgroupDriver, o)
 	}
+	if left, err := filepath.Glob("/sys/fs/cgroup/*/docker/narwhal-" + string(task.Node) + "_*"); len(left) > 0 || err != nil {
+		t.Errorf("remaining cgroups: %v, %v", left, err)
+	}
 }
 
 // TestManyNetworks runs more jobs with services than the 31 networks that the engine's default pools allow. Its 128

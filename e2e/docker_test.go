@@ -255,9 +255,10 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 	}
 	touchInWorkspace(t, info, "go")
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
-	if _, err := e.api.VolumeInspect(deadline(t, waitTimeout), info.Mounts[at].Name); !errdefs.IsNotFound(err) {
-		t.Errorf("volume %s was not removed: %v", info.Mounts[at].Name, err)
-	}
+	await(t, "the volume to be removed", func(ctx context.Context) (bool, error) { // the result is reported first
+		_, err := e.api.VolumeInspect(ctx, info.Mounts[at].Name)
+		return errdefs.IsNotFound(err), err
+	})
 }
 
 // missingImage is slow: the pull is retried twice, after 5 s and 20 s.
@@ -379,6 +380,10 @@ func rescheduleAfterKill(t *testing.T, tc *testcluster.Cluster, e engine) {
 	if text := logText(t, c, j.ID); progressLines(text) != "first begun, first done, second begun, second done" {
 		t.Errorf("the second attempt's log:\n%s", text)
 	}
+	await(t, "the second attempt's container to be removed", func(context.Context) (bool, error) {
+		left := len(e.containers(t, j.ID))
+		return left < 2, fmt.Errorf("%d containers", left)
+	})
 	if left := e.container(t, j.ID); left.ID != old.ID {
 		t.Fatalf("container %.12s remains, want the one on the killed node", left.ID)
 	}

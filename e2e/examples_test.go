@@ -31,8 +31,8 @@ const (
 	stubImagePrefix = "narwhal/examples/"     // prepended to the examples' image names
 )
 
-// TestExamples builds every pipeline in the documentation in containers, and compares the job results and step
-// output with examplesGolden. The images are replaced by stubs, whose programs print how they were called.
+// TestExamples builds the pipelines of the documentation that need no other service in containers, and compares the job
+// results and step output with examplesGolden. The images are stubs, whose programs print how they were called.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	tc, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{
@@ -78,7 +78,9 @@ var (
 )
 
 func examples(t *testing.T) (all []*example) {
-	for _, page := range []string{"docs/pipeline.md", "docs/migrating.md", "docs/first-build.md", "README.md"} {
+	for _, page := range []string{
+		"docs/pipeline.md", "docs/migrating.md", "docs/first-build.md", "docs/outputs.md", "docs/checkpoints.md", "README.md",
+	} {
 		all = append(all, parseExamples(page, document(t, page))...)
 	}
 	return all
@@ -165,7 +167,8 @@ func (e engine) tagStubImages(t *testing.T, stubImage string, all []*example) {
 			}
 		}
 	}
-	delete(names, "")
+	// The name of an image that refers to an output is not known yet. Another example must use the same image.
+	maps.DeleteFunc(names, func(name string, _ bool) bool { return name == "" || strings.Contains(name, "${") })
 	for name := range names {
 		must(t, e.api.ImageTag(deadline(t, waitTimeout), stubImage, name))
 		t.Cleanup(func() {
@@ -254,6 +257,10 @@ func (x *example) finish(t *testing.T, c *client.Client) string {
 		}
 		return nil
 	}))
+	if slices.ContainsFunc(b.Jobs[1:], func(j api.Job) bool { return j.Kind == fsm.KindPlan }) {
+		// Later plan jobs run concurrently, so they add their jobs in any order.
+		slices.SortFunc(b.Jobs, func(x, y api.Job) int { return strings.Compare(x.Name, y.Name) })
+	}
 	transcript := statusLine(string(b.Status), b.Reason)
 	for _, j := range b.Jobs {
 		if j.Kind != fsm.KindRun {

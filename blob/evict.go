@@ -43,7 +43,11 @@ func (s *Store) Free(bytes int64) (int64, error) {
 	if firstRecent < 0 {
 		firstRecent = len(list)
 	}
-	return s.removeOldest(list[:firstRecent], bytes, "")
+	evictable := list[:firstRecent]
+	if s.cfg.Unspared != nil {
+		evictable = slices.Concat(evictable, s.cfg.Unspared(list[firstRecent:]))
+	}
+	return s.removeOldest(evictable, bytes, "")
 }
 
 // Expire evicts the blobs last used before the given time, except pinned ones.

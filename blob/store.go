@@ -51,6 +51,8 @@ type Config struct {
 	// Spared is how long after its last use a blob is protected from Free, which runs when other data fills the
 	// disk. Default: only Floor applies.
 	Spared time.Duration
+	// Unspared returns those of the blobs used within Spared that Free may evict anyway, in the same order. It may be nil.
+	Unspared func(recent []Info) []Info
 	// Needed returns the digests of blobs that still have to be read. They are evicted last. It may be nil.
 	Needed func() map[string]bool
 	// Limit is the size limit of a fetched blob in bytes. Default: 1 GiB.

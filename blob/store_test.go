@@ -349,6 +349,17 @@ func TestFreeSkipsRecentlyUsed(t *testing.T) {
 	}
 }
 
+func TestFreeEvictsUnspared(t *testing.T) {
+	s, dir := open(t, blob.Config{Spared: 24 * time.Hour, Unspared: func(recent []blob.Info) []blob.Info { return recent[1:] }})
+	old, spared, unspared := put(t, s, "old"), put(t, s, "spared"), put(t, s, "unspared")
+	setAge(t, dir, old, 25*time.Hour)
+	setAge(t, dir, spared, 23*time.Hour)
+	setAge(t, dir, unspared, 22*time.Hour)
+	if _, err := s.Free(1 << 40); err != nil || s.Has(old) || !s.Has(spared) || s.Has(unspared) {
+		t.Errorf("%v; remaining: %v", err, names(t, dir))
+	}
+}
+
 // TestBudgetIsEnforcedPromptly checks that blobs become evictable within minutes of their last use. Otherwise a busy
 // node would fill its disk.
 func TestBudgetIsEnforcedPromptly(t *testing.T) {

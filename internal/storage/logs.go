@@ -22,7 +22,7 @@ func (s *Storage) openLogs() error {
 		Dir: filepath.Join(s.dir, logDir), Suffix: logSuffix, Budget: s.cfg.Logs.Budget, Limit: maxSealedLogSize,
 		// A log has only two holders, and both disks may fill up on the same day. Recent logs are therefore not evicted
 		// to free disk space.
-		Spared: 24 * time.Hour,
+		Spared: sparedFor,
 	})
 	if err != nil {
 		return err

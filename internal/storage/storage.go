@@ -129,6 +129,9 @@ func Open(dir string, cfg Config, deps Deps, log *slog.Logger) (*Storage, error)
 	}
 	s.Archives, err = s.openStore(fsm.BlobArchive, blob.Config{
 		Dir: filepath.Join(dir, archiveDir), Budget: cfg.ArchiveBudget, Needed: neededDigests, Limit: MaxArchiveSize,
+		Spared: sparedFor, Unspared: func(recent []blob.Info) []blob.Info {
+			return withoutArtifacts(recent, deps.State(), deps.Cluster.Self().InLog) // HasLog is false on a full disk
+		},
 	})
 	if err != nil {
 		return nil, err

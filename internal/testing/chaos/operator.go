@@ -169,17 +169,34 @@ func (o *operator) rotate(ctx context.Context, n *testcluster.Node) error {
 	if err != nil {
 		return err
 	}
-	var rotation errgroup.Group
+	before, err := old.Keys(ctx)
+	if err != nil {
+		return err
+	}
+	rotation, running := errgroup.WithContext(ctx)
 	rotation.Go(func() error { return o.command(ctx, other, "keys", "rotate", "--yes") })
-	backoff.Sleep(ctx, 200*time.Millisecond+time.Duration(o.random.Int64N(int64(time.Second))))
+	// A node that is down before the rotation starts gets no keys, and could not restart.
+	err = testcluster.Await(running, "the rotation to start", func(ctx context.Context) (bool, error) {
+		now, err := old.Keys(ctx)
+		started := now.Rotation != nil && (before.Rotation == nil || now.Rotation.ID != before.Rotation.ID)
+		return started || isUnauthorized(err), err
+	})
+	if err != nil {
+		return errors.Join(rotation.Wait(), err)
+	}
+	backoff.Sleep(ctx, time.Duration(o.random.Int64N(int64(time.Second))))
 	if err := errors.Join(n.Kill(), n.Launch(), rotation.Wait()); err != nil {
 		return err
 	}
-	var problem *api.Problem
-	if _, err := old.Status(ctx); !errors.As(err, &problem) || problem.Status != http.StatusUnauthorized {
+	if _, err := old.Status(ctx); !isUnauthorized(err) {
 		return errors.Join(errors.New("the old admin token was not rejected"), err)
 	}
 	return nil
+}
+
+func isUnauthorized(err error) bool {
+	problem, ok := errors.AsType[*api.Problem](err)
+	return ok && problem.Status == http.StatusUnauthorized
 }
 
 // restore backs up the idle cluster, stops it, and restores the backup on n. The other nodes keep their data.

@@ -28,7 +28,7 @@ func (n *node) pipelineSource(ctx context.Context, c fsm.Commit) (*pipeline.Sour
 	if err != nil {
 		return nil, err
 	}
-	return pipeline.Find(runner.CommitTree(ctx, n.worker.Mirrors, c), c.PipelinePath)
+	return pipeline.Find(runner.CommitTree(n.withCommitScope(ctx, c), n.worker.Mirrors, c), c.PipelinePath)
 }
 
 // pipelineFile implements api.Deps.PipelineFile.

@@ -19,8 +19,8 @@ func (n *node) readCommit(ctx context.Context, request api.CommitRequest) (info 
 	if err != nil {
 		return api.CommitInfo{FileError: err.Error()}
 	}
-	ctx = n.worker.WithAccess(ctx, c, request.Access)
-	err = n.worker.Mirrors.Ensure(worker.WithoutHistory(ctx), c)
+	ctx = n.withCommitScope(n.worker.WithAccess(ctx, c, request.Access), c)
+	err = n.worker.Mirrors.Ensure(ctx, c)
 	if err == nil {
 		info.Message, info.Author, err = n.worker.Mirrors.Describe(ctx, c)
 	}
@@ -31,6 +31,15 @@ func (n *node) readCommit(ctx context.Context, request api.CommitRequest) (info 
 		info.FileError = err.Error()
 	}
 	return info
+}
+
+// withCommitScope returns a context with which the mirrors fetch no history, and find a pushed commit where its jobs do.
+func (n *node) withCommitScope(ctx context.Context, c fsm.Commit) context.Context {
+	var id fsm.RepoID
+	if repo, ok := n.replica.State().Repo(c.Repo); ok {
+		id = repo.ID
+	}
+	return worker.WithoutHistory(ctx, id)
 }
 
 func (n *node) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {

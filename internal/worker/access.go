@@ -65,4 +65,7 @@ func withScope(ctx context.Context, repo fsm.RepoID, depth int, peers []fsm.Node
 }
 
 // WithoutHistory returns a context with which Worker.Mirrors fetches only a commit's files, unless it has a full mirror.
-func WithoutHistory(ctx context.Context) context.Context { return withScope(ctx, 0, 1, nil) }
+// repo selects the mirror of a pushed commit.
+func WithoutHistory(ctx context.Context, repo fsm.RepoID) context.Context {
+	return withScope(ctx, repo, 1, nil)
+}

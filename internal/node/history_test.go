@@ -128,16 +128,19 @@ func TestHistorySurvivesNodeLoss(t *testing.T) {
 		}
 	}
 
-	wiped := holders[0]
+	wiped := c.Nodes[0] // it created the cluster, so it is a voter; the holders may be non-voters, which store no history
+	hasSegment := func(context.Context) (bool, error) {
+		files, err := filepath.Glob(filepath.Join(wiped.Config.DataDir, "history", "*.segment"))
+		return len(files) > 0, err
+	}
+	testnode.Await(t, "the segment to be stored", hasSegment)
 	wiped.Stop(t)
 	must(t, os.RemoveAll(filepath.Join(wiped.Config.DataDir, "history")))
 	wiped.Start(t)
-	testnode.Await(t, "the segment to be fetched", func(context.Context) (bool, error) {
-		files, err := filepath.Glob(filepath.Join(wiped.Config.DataDir, "history", "*.segment"))
-		return len(files) > 0, err
-	})
+	testnode.Await(t, "the segment to be fetched", hasSegment)
 
 	for _, lost := range holders {
+		c.WaitReady(t) // a lost voter must be replaced first, or the next loss could end the quorum
 		lost.Stop(t)
 		testnode.Await(t, "two replicas of the archive", func(context.Context) (bool, error) {
 			count := 0

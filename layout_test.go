@@ -29,7 +29,7 @@ var mayImport = map[string]string{
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		internal/remoteexec internal/doctor internal/settings internal/storage runner
 		internal/importer internal/importer/draft internal/importer/source
-		internal/contexts internal/tlstrust junit internal/localsource`,
+		internal/contexts internal/tlstrust junit internal/localsource internal/plural`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",
 	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
@@ -37,7 +37,7 @@ var mayImport = map[string]string{
 	"internal/contexts":    "internal/textfile",
 	"internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff internal/dockerconfig
 		internal/settings internal/stage internal/storage internal/worker joblog link pipeline replica runner
-		sched secret supervise internal/localsource internal/textfile`,
+		sched secret supervise internal/localsource internal/plural internal/textfile`,
 	"internal/localsource":  "bundle pipeline",
 	"internal/drill":        "api api/client bundle fsm internal/localcluster",
 	"internal/localcluster": "api/client fsm internal/backoff internal/tlstrust supervise",
@@ -105,11 +105,11 @@ var mayImport = map[string]string{
 	// Jobs
 	"sched": "fsm internal/backoff internal/cachekey internal/settings link pipeline",
 	"runner": `archive executor fsm internal/atomicfile internal/backoff internal/cachekey internal/checkpoint
-		internal/reuse joblog junit link pipeline`,
+		internal/plural internal/reuse joblog junit link pipeline`,
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
-		internal/dockerproxy internal/imagebuild internal/imageshare pipeline supervise`,
+		internal/dockerproxy internal/imagebuild internal/imageshare internal/plural pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
-		pipeline internal/frame internal/imagebuild internal/remoteexec internal/textfile`,
+		pipeline internal/frame internal/imagebuild internal/plural internal/remoteexec internal/textfile`,
 	"internal/reuse":      "archive link pipeline",
 	"internal/remoteexec": "internal/frame",
 	"internal/trigger":    "fsm internal/backoff",
@@ -135,7 +135,7 @@ var mayImport = map[string]string{
 	"archive":     "",
 
 	// API and UI
-	"api": `bundle internal/tlstrust
+	"api": `bundle internal/plural internal/tlstrust
 		access archive fsm inbox internal/backoff internal/history internal/oneline internal/origin internal/repos
 		internal/script internal/settings internal/signin internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/backoff",
@@ -161,6 +161,7 @@ var mayImport = map[string]string{
 	"internal/dockerproxy":  "",
 	"internal/gitversion":   "",
 	"internal/peercred":     "",
+	"internal/plural":       "",
 }
 
 // topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.

@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/plural"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -120,7 +121,8 @@ func (q logRequest) find(s *fsm.State) (a fsm.Attempt, ok bool, err *Problem) {
 	}
 	if n > len(j.Attempts) {
 		return a, false,
-			problem(http.StatusNotFound, CodeNotFound, "attempt not found: job %s has %d attempts", q.job, len(j.Attempts))
+			problem(http.StatusNotFound, CodeNotFound, "attempt not found: job %s has %s",
+				q.job, plural.Count(len(j.Attempts), "attempt"))
 	}
 	if n == 0 {
 		return a, false, nil

@@ -11,6 +11,8 @@ import (
 
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/registry"
+
+	"github.com/codepr/narwhal/internal/plural"
 )
 
 // pullTimeout limits the duration of one pull.
@@ -84,5 +86,6 @@ func progress(layers map[string]layer) string {
 		sum.Current += l.Current
 		sum.Total += l.Total
 	}
-	return fmt.Sprintf("pulling: %s of %s in %d layers", formatBytes(sum.Current), formatBytes(sum.Total), len(layers))
+	return fmt.Sprintf("pulling: %s of %s in %s",
+		formatBytes(sum.Current), formatBytes(sum.Total), plural.Count(len(layers), "layer"))
 }

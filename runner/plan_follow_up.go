@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/plural"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -31,7 +32,7 @@ func (r *Runner) planFollowUp(a *attempt, sysLog *systemLog) fsm.Outcome {
 	if len(p.Jobs) == 0 {
 		o.Message = "no jobs to add"
 	}
-	sysLog.logf("%s: %d jobs", name, len(p.Jobs))
+	sysLog.logf("%s: %s", name, plural.Count(len(p.Jobs), "job"))
 	return o
 }
 

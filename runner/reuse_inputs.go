@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/plural"
 	"github.com/codepr/narwhal/internal/reuse"
 	"github.com/codepr/narwhal/link"
 )
@@ -100,10 +101,8 @@ func (at *archiveTransfer) inputDigest(ctx context.Context, a fsm.Artifacts, nam
 func describeInputs(in *reuse.Inputs) string {
 	all := []string{"the job's definition"}
 	count := func(n int, noun string) {
-		if n == 1 {
-			all = append(all, "1 "+noun)
-		} else if n > 1 {
-			all = append(all, fmt.Sprintf("%d %ss", n, noun))
+		if n > 0 {
+			all = append(all, plural.Count(n, noun))
 		}
 	}
 	count(len(in.Files), "file")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/plural"
 )
 
 // saveTimeout limits the time to pack all of a job's caches and artifacts. It is separate from the job's timeout,
@@ -238,5 +239,5 @@ func (w *limitedWriter) Write(p []byte) (int, error) {
 }
 
 func formatSummary(sum archive.Summary) string {
-	return fmt.Sprintf("%d files, %.1f MiB", sum.Files, float64(sum.Bytes)/(1<<20))
+	return fmt.Sprintf("%s, %.1f MiB", plural.Count(sum.Files, "file"), float64(sum.Bytes)/(1<<20))
 }

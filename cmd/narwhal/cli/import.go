@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/importer"
 	"github.com/codepr/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/internal/importer/source"
+	"github.com/codepr/narwhal/internal/plural"
 )
 
 func importCommand() *cobra.Command {
@@ -165,7 +166,7 @@ func reportImport(stderr io.Writer, result draft.Result) error {
 	if n := len(result.Problems); n > 0 {
 		return exit.Error{Code: exit.Failed, Err: fmt.Errorf(
 			"the conversion is incomplete (%s); the affected jobs fail until you resolve each TODO in the output",
-			plural(n, "problem"))}
+			plural.Count(n, "problem"))}
 	}
 	fmt.Fprintln(stderr, "narwhal: the conversion is complete")
 	return nil

@@ -169,11 +169,3 @@ func (r *remote) infof(format string, args ...any) {
 	r.live.Clear()
 	fmt.Fprintf(r.err, "narwhal: "+format+"\n", args...)
 }
-
-// plural returns a count with its noun, such as "1 job" or "2 jobs".
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}

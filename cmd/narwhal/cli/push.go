@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/plural"
 )
 
 func pushCommand() *cobra.Command {
@@ -89,7 +90,7 @@ func (r *remote) push(ctx context.Context, opts pushOptions) (err error) {
 		source = "uncommitted changes"
 	}
 	r.infof("build %d: %s of %s (%d KiB, on %s)",
-		accepted.Build.ID, source, opts.repo, (packed.Size+1023)>>10, plural(accepted.Copies, "node"))
+		accepted.Build.ID, source, opts.repo, (packed.Size+1023)>>10, plural.Count(accepted.Copies, "node"))
 	if opts.detach {
 		if r.machineReadable() {
 			return r.print(accepted, nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/internal/plural"
 	"github.com/codepr/narwhal/internal/textfile"
 	"github.com/codepr/narwhal/junit"
 	"github.com/codepr/narwhal/pipeline"
@@ -72,7 +73,7 @@ func runSplit(cmd *cobra.Command, names []string) error {
 			share.Estimate.Round(100*time.Millisecond), recorded, count)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: job %d of %d gets %d of %s (%s)\n",
-		shard.Index, shard.Total, len(share.Tests), plural(count, "test"), basis)
+		shard.Index, shard.Total, len(share.Tests), plural.Count(count, "test"), basis)
 	if len(share.Tests) > 0 {
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(share.Tests, "\n"))
 	}

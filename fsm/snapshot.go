@@ -16,8 +16,9 @@ import (
 // snapshotVersion is the newest snapshot format. Older formats remain readable. Version 2 added secrets, caches and
 // schedules; 3 timelines and the audit log; 4 remotes and heads; 5 API tokens, notification targets and
 // notifications; 6 verdicts; 7 push order; 8 repositories and settings; 9 sign-in, certificates and environments;
-// 10 outputs, generated jobs and triggers; and 11 reused results, checkpoints and resource usage.
-const snapshotVersion = 11
+// 10 outputs, generated jobs and triggers; 11 reused results, checkpoints and resource usage; and 12 outcomes, pending
+// changes and rollbacks.
+const snapshotVersion = 12
 
 // snapshotHeader is the first item of a snapshot. Its counts give the number of items of each kind that follow, in
 // field order. Some fields keep older names because of the file format: Deeds counts audit events, Grants API
@@ -83,7 +84,7 @@ func (s *State) snapshotFormat() (version, stateVersion uint) {
 		return s.version + 2, s.version
 	case 4, 5:
 		return 6, s.version
-	case 6, 7, 8, 9:
+	case 6, 7, 8, 9, 10:
 		return s.version + 1, s.version
 	}
 	return snapshotVersion, s.version

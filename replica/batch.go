@@ -8,31 +8,28 @@ import (
 )
 
 // ProposeBatch writes a prefix of commands to the Raft log as one entry, and returns a result for each command of
-// that prefix. Unlike ProposeAll, it guarantees that the commands are applied in order. The prefix ends when the
-// entry is full, or before a command that cannot be proposed. If the first command cannot be proposed, the only
-// result holds the reason. The returned error is a failure of the Raft log.
+// that prefix. The prefix ends when the entry is full, or before a command that cannot be proposed. If the first
+// command cannot be proposed, the only result holds the reason. The returned error is a failure of the Raft log.
 func (p *Proposer) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	select {
 	case <-p.stopped:
 		return nil, ErrStopped
 	default:
 	}
-	var batch []proposal
-	size := 0
-	for _, c := range commands[:min(len(commands), maxBatch)] {
+	var entry proposal
+	for _, c := range commands {
 		data, err := p.encode(c)
-		if err != nil && len(batch) == 0 {
+		if err != nil && len(entry.commands) == 0 {
 			return []fsm.Result{{Err: err}}, nil
 		}
-		if size += len(data); err != nil || size > maxEntry {
+		if err != nil || !entry.add(data) {
 			break
 		}
-		batch = append(batch, proposal{command: data})
 	}
-	if len(batch) == 0 {
+	if len(entry.commands) == 0 {
 		return nil, nil
 	}
-	return p.apply(ctx, batch)
+	return p.apply(ctx, entry.commands)
 }
 
 // encode timestamps a command and encodes it in a form that every node can apply.

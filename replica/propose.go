@@ -40,14 +40,30 @@ type Proposer struct {
 	stopped    chan struct{} // closed when Run has returned
 }
 
+// proposal has consecutive commands of one call. It fits in one entry and is never split, because concurrent entries
+// can reach the Raft log in any order.
 type proposal struct {
-	command []byte // encoded
-	done    chan proposalResult
+	commands [][]byte // encoded
+	size     int
+	done     chan proposalResult
 }
 
 type proposalResult struct {
-	result fsm.Result
-	err    error
+	results []fsm.Result
+	err     error
+}
+
+// add appends commands, unless the proposal would exceed the limits of an entry.
+func (p *proposal) add(commands ...[]byte) bool {
+	size := p.size
+	for _, c := range commands {
+		size += len(c)
+	}
+	if len(p.commands)+len(commands) > maxBatch || size > maxEntry {
+		return false
+	}
+	p.commands, p.size = append(p.commands, commands...), size
+	return true
 }
 
 // Limit returns the highest state version that all nodes with a copy of the Raft log support. The second result
@@ -74,11 +90,13 @@ func (p *Proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, erro
 	return results[0], results[0].Err
 }
 
-// ProposeAll proposes several independent commands. Each rejection is reported in that command's result, including
-// fsm.ErrTooLarge and fsm.ErrVersionTooNew. The returned error is a failure of the Raft log.
+// ProposeAll proposes several commands, which are applied in order. Each rejection is reported in that command's
+// result, including fsm.ErrTooLarge and fsm.ErrVersionTooNew. The returned error is a failure of the Raft log; a
+// prefix of the commands may then have been applied.
 func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	results := make([]fsm.Result, len(commands))
-	proposals := make([]proposal, len(commands)) // empty for commands that were already rejected
+	var proposals []proposal
+	var positions []int // in commands, of those that are proposed
 	for i, c := range commands {
 		data, err := p.encode(c)
 		if errors.Is(err, fsm.ErrVersionTooNew) || errors.Is(err, fsm.ErrTooLarge) {
@@ -88,29 +106,20 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 		if err != nil {
 			return nil, err
 		}
-		proposals[i] = proposal{command: data, done: make(chan proposalResult, 1)}
+		if len(proposals) == 0 || !proposals[len(proposals)-1].add(data) {
+			proposals = append(proposals, proposal{commands: [][]byte{data}, size: len(data)})
+		}
+		positions = append(positions, i)
 	}
-	for i := range proposals {
-		if proposals[i].command == nil {
-			continue
-		}
-		select {
-		case p.queue <- proposals[i]:
-		case <-p.stopped:
-			return nil, ErrStopped
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	for i := range proposals {
-		if proposals[i].command == nil {
-			continue
-		}
-		result, err := p.await(ctx, proposals[i])
+	for _, prop := range proposals {
+		applied, err := p.submit(ctx, prop)
 		if err != nil {
 			return nil, err
 		}
-		results[i] = result
+		for i, result := range applied {
+			results[positions[i]] = result
+		}
+		positions = positions[len(applied):]
 	}
 	return results, nil
 }
@@ -134,19 +143,28 @@ func (p *Proposer) compatible(c fsm.Command) (fsm.Command, error) {
 	return c, nil
 }
 
-func (p *Proposer) await(ctx context.Context, prop proposal) (fsm.Result, error) {
+// submit queues a proposal and waits until it is applied.
+func (p *Proposer) submit(ctx context.Context, prop proposal) ([]fsm.Result, error) {
+	prop.done = make(chan proposalResult, 1)
+	select {
+	case p.queue <- prop:
+	case <-p.stopped:
+		return nil, ErrStopped
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	select {
 	case r := <-prop.done:
-		return r.result, r.err
+		return r.results, r.err
 	case <-p.stopped:
 		select { // Run waits for in-flight entries, so the result may be ready
 		case r := <-prop.done:
-			return r.result, r.err
+			return r.results, r.err
 		default:
-			return fsm.Result{}, ErrStopped
+			return nil, ErrStopped
 		}
 	case <-ctx.Done():
-		return fsm.Result{}, ctx.Err()
+		return nil, ctx.Err()
 	}
 }
 
@@ -165,46 +183,42 @@ func (p *Proposer) Run(ctx context.Context) error {
 				return group.Wait()
 			}
 		}
-		batch, rest := p.gather(*first)
+		batch, commands, rest := p.gather(*first)
 		first = rest
-		group.Go(func() error { p.commit(ctx, batch); return nil })
+		group.Go(func() error { p.commit(ctx, batch, commands); return nil })
 	}
 }
 
-// gather collects queued proposals up to the limits of one entry. If a proposal does not fit, it is returned as rest
-// and starts the next batch.
-func (p *Proposer) gather(first proposal) (batch []proposal, rest *proposal) {
-	batch, size := []proposal{first}, len(first.command)
-	for len(batch) < maxBatch {
+// gather collects queued proposals up to the limits of one entry, and returns them with their commands. If a proposal
+// does not fit, it is returned as rest and starts the next batch.
+func (p *Proposer) gather(first proposal) (batch []proposal, commands [][]byte, rest *proposal) {
+	batch, entry := []proposal{first}, first
+	for {
 		select {
 		case next := <-p.queue:
-			if size+len(next.command) > maxEntry {
-				return batch, &next
+			if !entry.add(next.commands...) {
+				return batch, entry.commands, &next
 			}
-			batch, size = append(batch, next), size+len(next.command)
+			batch = append(batch, next)
 		default:
-			return batch, nil
+			return batch, entry.commands, nil
 		}
 	}
-	return batch, nil
 }
 
-func (p *Proposer) commit(ctx context.Context, batch []proposal) {
-	results, err := p.apply(ctx, batch)
-	for i := range batch {
+func (p *Proposer) commit(ctx context.Context, batch []proposal, commands [][]byte) {
+	results, err := p.apply(ctx, commands)
+	for _, prop := range batch {
 		if err != nil {
-			batch[i].done <- proposalResult{err: err}
+			prop.done <- proposalResult{err: err}
 			continue
 		}
-		batch[i].done <- proposalResult{result: results[i]}
+		prop.done <- proposalResult{results: results[:len(prop.commands)]}
+		results = results[len(prop.commands):]
 	}
 }
 
-func (p *Proposer) apply(ctx context.Context, batch []proposal) ([]fsm.Result, error) {
-	commands := make([][]byte, len(batch))
-	for i := range batch {
-		commands[i] = batch[i].command
-	}
+func (p *Proposer) apply(ctx context.Context, commands [][]byte) ([]fsm.Result, error) {
 	data, err := fsm.JoinEntry(commands)
 	if err != nil {
 		return nil, err
@@ -214,7 +228,7 @@ func (p *Proposer) apply(ctx context.Context, batch []proposal) ([]fsm.Result, e
 		return nil, fmt.Errorf("propose %d commands: %w", len(commands), err)
 	}
 	results, ok := response.([]fsm.Result)
-	if !ok || len(results) != len(batch) {
+	if !ok || len(results) != len(commands) {
 		return nil, fmt.Errorf("propose %d commands: unexpected Raft log response of type %T", len(commands), response)
 	}
 	return results, nil

@@ -122,9 +122,8 @@ func TestEntriesAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The two valid commands may be in separate entries, in either order.
 		if results[0].Err != nil || !errors.Is(results[1].Err, fsm.ErrTooLarge) || results[2].Err != nil ||
-			results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build {
+			results[0].Build == 0 || results[2].Build != results[0].Build+1 {
 			t.Errorf("oversized command among others: %+v", results)
 		}
 	})
@@ -161,9 +160,7 @@ func TestTooNewCommandsAreRejected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The two compatible commands may be in separate entries, in either order.
-		if results[0].Err != nil || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 ||
-			results[0].Build == results[2].Build {
+		if results[0].Err != nil || results[2].Err != nil || results[0].Build != 1 || results[2].Build != 2 {
 			t.Errorf("compatible commands failed: %v, %v", results[0].Err, results[2].Err)
 		}
 		if err := results[1].Err; !errors.Is(err, fsm.ErrVersionTooNew) ||

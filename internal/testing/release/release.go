@@ -19,14 +19,28 @@ import (
 type Commit string
 
 const (
-	// First is the first release, with state version 5. Compatibility is checked against it
-	// for ever: add a constant for a later release, and never change this one.
+	// First is the first release, with state version 5.
 	First Commit = "9c40280164ec725b7fbee56b83d06cd0551ecce2"
+
+	// Second is the second release, with state version 10.
+	Second Commit = "b1312b20bc15f8bffb6d8b69aa588a50b509e137"
 
 	// BeforeStateVersion5 has a lower state version than any release. Tests use it to show that a leader rejects
 	// commands which a node cannot apply.
 	BeforeStateVersion5 Commit = "a86691425cd220c031a4d8babdccfa8c59189e02"
 )
+
+// All lists the releases, oldest first. Compatibility is checked against each for ever: add a later release, and
+// never change or remove one.
+var All = []Commit{First, Second}
+
+// Name is the abbreviated hash by which the manual refers to a release.
+func (c Commit) Name() string {
+	if c == First {
+		return string(c[:7])
+	}
+	return string(c[:8])
+}
 
 // Version is the version that the commit's binary reports.
 func (c Commit) Version() string { return "commit-" + string(c[:7]) }

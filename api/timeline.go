@@ -22,7 +22,7 @@ type TimelineEvent struct {
 	Index      uint64      `json:"index" doc:"Index of the Raft log entry that caused the event"`
 	Term       uint64      `json:"term" doc:"Raft term of that entry; it changes with each leader"`
 	At         time.Time   `json:"at"`
-	What       string      `json:"what" enum:"accepted,planned,queued,held,approved,rejected,assigned,started,finished,lost,returned,expired,retried,canceled,replaced,moved,taken,ended,untold,entered,left"`
+	What       string      `json:"what" enum:"accepted,planned,queued,held,approved,rejected,assigned,started,finished,lost,returned,expired,retried,canceled,replaced,moved,taken,blocked,ended,untold,entered,left"`
 	Job        *fsm.JobID  `json:"job,omitempty" doc:"Job ID; absent if the event concerns the whole build"`
 	Name       string      `json:"name,omitempty" doc:"Job name"`
 	Attempt    int         `json:"attempt,omitempty"`

@@ -78,7 +78,11 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 		})
 	}
 	hadRepos, hadTrust := tx.version >= sinceRepos, tx.version >= sinceTrust
+	hadOutcomes := tx.version >= sinceOutcomes
 	tx.version = max(tx.version, c.Version)
+	if !hadOutcomes && tx.version >= sinceOutcomes {
+		tx.applyInheritedNeeds()
+	}
 	if !hadRepos && tx.version >= sinceRepos {
 		tx.migrateRepos()
 	}

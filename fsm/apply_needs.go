@@ -34,9 +34,9 @@ func (tx *txn) advanceBlocked(j *Job) {
 
 // wakeDependents advances the jobs that were blocked on a job that has ended.
 func (tx *txn) wakeDependents(b *Build, ended *Job) {
-	for seq := range b.Jobs {
-		j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
-		if !ok || j.Status != Blocked || !j.needs(ended.ID.Seq) {
+	for _, dependent := range dependents(collect(tx.jobs, b.ID.key()), ended, tx.version) {
+		j, _ := tx.jobs.Get(dependent.ID.key()) // advancing an earlier job may have changed it
+		if j.Status != Blocked {
 			continue
 		}
 		next := *j
@@ -54,10 +54,9 @@ type jobLookup func(key []byte) (*Job, bool)
 // returns the job's outcome.
 func checkNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome) {
 	open := false
-	for _, seq := range j.Needs {
-		need, ok := get(JobID{Build: j.ID.Build, Seq: seq}.key())
+	for need := range dependencies(get, j, version) {
 		switch {
-		case !ok || !need.Status.Terminal():
+		case need == nil || !need.Status.Terminal():
 			open = true
 		case j.Spec.When.On == pipeline.OnSuccess && !j.satisfiedBy(need):
 			return unrunnable, unmetNeedOutcome(need, version)
@@ -72,9 +71,47 @@ func checkNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome) {
 	return runnable, Outcome{}
 }
 
-// satisfiedBy reports whether an ended dependency lets a job run that requires success.
+// satisfiedBy reports whether an ended dependency lets a job run that requires success. An inherited dependency is
+// optional.
 func (j *Job) satisfiedBy(need *Job) bool {
-	return need.CountsAsPassed() || need.Status == Skipped && j.Spec.NeedOf(need.Spec).Optional
+	if need.Status == Skipped {
+		return j.Spec.NeedOf(need.Spec).Optional || !j.needs(need.ID.Seq)
+	}
+	return need.CountsAsPassed()
+}
+
+// applyInheritedNeeds applies inherited dependencies to the jobs that are waiting when the state version is raised.
+// Jobs that are already queued or running continue.
+func (tx *txn) applyInheritedNeeds() {
+	var waiting []JobID
+	tx.eachLive(func(b *Build) bool {
+		for _, j := range collect(tx.jobs, b.ID.key())[1:] {
+			waiting = append(waiting, j.ID)
+		}
+		return true
+	})
+	for _, id := range waiting {
+		j, _ := tx.jobs.Get(id.key())
+		if j.Status != Blocked && j.Status != Held {
+			continue
+		}
+		next := *j
+		switch r, o := checkNeeds(tx.jobs.Get, j, tx.version); {
+		case r == unrunnable:
+			tx.endJob(&next, o)
+		case r == needsPending && j.Status == Held:
+			tx.block(&next)
+		}
+	}
+}
+
+// block makes a job wait for its dependencies again.
+func (tx *txn) block(j *Job) {
+	j.Status = Blocked
+	tx.putJob(j)
+	tx.emitJob(tx.buildOf(j), j)
+	tx.recordJob(j, timelineBlocked)
+	tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
 }
 
 // unmetNeedOutcome returns the outcome of a job that required need to pass.

@@ -139,8 +139,9 @@ func (tx *txn) behindApproval(jobs []*Job) func(*Job) bool {
 	check = func(j *Job) bool {
 		if seq := j.ID.Seq; !known[seq] {
 			known[seq] = true
-			behind[seq] = tx.plansHeldJob(j) || j.QueuedAt.IsZero() && j.Status != Skipped && j.Status != Errored &&
-				(j.RequiresApproval() || slices.ContainsFunc(j.Needs, func(need uint32) bool { return check(jobs[need]) }))
+			waited := j.QueuedAt.IsZero() && j.Status != Skipped && j.Status != Errored
+			behind[seq] = tx.plansHeldJob(j) ||
+				waited && (j.RequiresApproval() || slices.ContainsFunc(slices.Collect(dependencies(tx.jobs.Get, j, tx.version)), check))
 		}
 		return behind[j.ID.Seq]
 	}

@@ -31,6 +31,7 @@ const (
 	TimelineEnded          TimelineKind = 16 // the job or build reached its final status
 	TimelineMoved          TimelineKind = 17 // attempt N must stop because its node is being drained
 	TimelineReused         TimelineKind = 18 // the job's result was reused from the build being retried
+	timelineBlocked        TimelineKind = 19 // the job waits for its dependencies again, usually because of a retry
 	TimelineNotifyRejected TimelineKind = 40 // a forge or webhook rejected the final status with HTTP status N
 )
 
@@ -40,6 +41,7 @@ var timelineKindNames = [...]string{
 	TimelineFinished: "finished", TimelineLost: "lost",
 	TimelineReturned: "returned", TimelineExpired: "expired", TimelineRetried: "retried", TimelineCanceled: "canceled",
 	TimelineReplaced: "replaced", TimelineEnded: "ended", TimelineMoved: "moved", TimelineReused: "taken", TimelineNotifyRejected: "untold",
+	timelineBlocked: "blocked",
 }
 
 // String returns the kind's name, as used in the API.

@@ -73,6 +73,8 @@ func (k TimelineKind) resultsIn(s Status) bool {
 	switch k {
 	case TimelineQueued, TimelineRetried:
 		return s == Queued
+	case timelineBlocked:
+		return s == Blocked
 	case TimelineHeld:
 		return s == Held
 	case TimelineAssigned:

@@ -170,6 +170,8 @@ func TestVersionIsRaised(t *testing.T) {
 	do(Command{RaiseVersion: &RaiseVersion{Version: 9}})
 	restore(10)
 	do(Command{RaiseVersion: &RaiseVersion{Version: 10}})
+	restore(11)
+	do(Command{RaiseVersion: &RaiseVersion{Version: 11}})
 	restore(snapshotVersion)
 	data, err := EncodeCommand(Command{RaiseVersion: &RaiseVersion{Version: StateVersion + 1}})
 	if err != nil {

@@ -105,9 +105,8 @@ func placedMessage(job fsm.JobID, a fsm.Attempt) string {
 
 func pendingNeeds(s *fsm.State, j *fsm.Job) []string {
 	var out []string
-	for _, seq := range j.Needs {
-		need, ok := s.Job(fsm.JobID{Build: j.ID.Build, Seq: seq})
-		if ok && !need.Status.Terminal() {
+	for need := range s.Dependencies(j) {
+		if !need.Status.Terminal() {
 			out = append(out, fmt.Sprintf("%s (%s)", need.Name, need.Status))
 		}
 	}

@@ -22,6 +22,7 @@ func Apply(s *State, index, term uint64, commands []Command) (*State, []Result) 
 		tx.advanceTime(commands[i].At)
 		results[i] = tx.apply(&commands[i])
 		results[i].Index = index
+		tx.checkDeployments()
 		if tx.version >= sinceAwaitingApproval {
 			tx.updateAwaitingApproval()
 		}
@@ -65,6 +66,7 @@ type txn struct {
 	dirtyTimelines map[BuildID]*timeline // copies made by this entry, safe to modify in place
 
 	dirtyBuilds []BuildID // builds that updateAwaitingApproval must check
+	dirtyRepos  []string  // repositories that checkDeployments must check
 }
 
 func begin(s *State, index uint64) *txn {

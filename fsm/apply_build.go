@@ -21,6 +21,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if !tx.repoEnabled(c.Commit.Repo) {
 		return Result{Err: fmt.Errorf("%w; enable it with `narwhal repo set %s --enabled`", ErrRepoDisabled, c.Commit.Repo)}
 	}
+	if err := tx.checkRetryRollback(c); err != nil {
+		return Result{Err: err}
+	}
 	old, err := tx.rerunSource(c)
 	if err == nil {
 		err = tx.checkRerunApproved(c, old)
@@ -32,7 +35,8 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 		return Result{Err: err}
 	}
 	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, RetryJob: c.RetryJob, Inputs: c.Inputs, By: c.By}
-	b.FromStep = c.FromStep
+	b.FromStep, b.Rollback = c.FromStep, tx.newRollback(c.Rollback, c.Commit.Repo, c.By)
+	tx.inheritCommitFacts(b)
 	tx.classifyRef(b, c)
 	tx.classifyEvent(b, old)
 	if b.RefState == RefCurrent {

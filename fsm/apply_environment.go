@@ -27,13 +27,19 @@ func (tx *txn) setEnvironment(c *SetEnvironment) error {
 	if !ok {
 		return ErrUnknownRepo
 	}
-	env := Environment{Name: c.Name}
+	env := Environment{Name: c.Name, RequireRollback: tx.version >= sinceOutcomes}
 	if i, found := r.findEnvironment(c.Name); found {
 		env = *r.Environments[i]
 	} else if len(r.Environments) >= maxEnvironments {
 		return fmt.Errorf("%w: %s has %d environments, which is the limit; remove one first", ErrInvalid, c.Repo, maxEnvironments)
 	}
 	env.Restriction, env.Approvers, env.By, env.At = nil, c.Approvers, c.By, tx.now
+	if c.RequireRollback != nil {
+		env.RequireRollback = *c.RequireRollback
+	}
+	if c.ForbidSelfApproval != nil {
+		env.ForbidSelfApproval = *c.ForbidSelfApproval
+	}
 	if c.Restriction.Restricts() {
 		env.Restriction = c.Restriction
 		tx.pinCloneURL(c.Repo, c.By)
@@ -54,6 +60,9 @@ func (tx *txn) putEnvironment(repo string, env *Environment) {
 		r.Environments = slices.Insert(r.Environments, i, env)
 	}
 	tx.putRepo(&r)
+	if tx.version >= sinceOutcomes {
+		tx.dirtyRepos = append(tx.dirtyRepos, repo)
+	}
 }
 
 func (tx *txn) removeEnvironment(c *RemoveEnvironment) error {
@@ -122,13 +131,22 @@ func (tx *txn) recordDeployment(j *Job) {
 	}
 	env := *old
 	env.Deployments = slices.Clone(old.Deployments)
-	if i := slices.IndexFunc(env.Deployments, func(d *Deployment) bool { return d.Job == j.ID }); i >= 0 {
-		env.Deployments[i] = d
+	var earlier *Deployment
+	// A job that runs again after it has ended is a new deployment.
+	if i := slices.IndexFunc(env.Deployments, func(d *Deployment) bool { return d.Job == j.ID && d.Status == Running }); i >= 0 {
+		earlier, env.Deployments[i] = env.Deployments[i], d
 	} else {
 		env.Deployments = slices.Insert(env.Deployments[:min(len(env.Deployments), maxDeployments-1)], 0, d)
 	}
+	if tx.version >= sinceOutcomes {
+		tx.describeRollback(old, j, d, earlier)
+	}
 	if d.Status == Passed {
-		env.Current = d
+		current := *d
+		env.Current = &current
+	}
+	if d.Status.Terminal() {
+		d.History = nil
 	}
 	tx.putEnvironment(j.Repo, &env)
 }

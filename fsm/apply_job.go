@@ -246,7 +246,9 @@ func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 
 // conclude ends a job with the outcome of its last attempt, or as canceled if a cancellation was requested.
 func (tx *txn) conclude(j *Job, o Outcome) {
-	if j.FailedSibling != "" {
+	if j.Overtaken != "" {
+		o = refusedOutcome(j.Overtaken)
+	} else if j.FailedSibling != "" {
 		o = failFastOutcome(j, o)
 	} else if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil || o.Generated != nil || j.CanceledAlone) {
 		o = canceledOutcome(j.CanceledBy, j.ReplacedBy)

@@ -1,6 +1,9 @@
 package fsm
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Limits on the jobs that await approval. Every push can add one, and most are never approved or rejected.
 const (
@@ -25,10 +28,12 @@ func (tx *txn) decideJob(c *DecideJob) error {
 		return ErrNotHeld
 	}
 	j := *old
+	j.Comment = c.Comment
 	if j.Kind == KindPlan {
 		return tx.decideFork(j, c)
 	}
 	event := AuditEvent{Did: AuditJobApproved, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build}
+	event.Comment = c.Comment
 	if !c.Approve {
 		event.Did = AuditJobRejected
 		tx.audit(event)
@@ -38,6 +43,10 @@ func (tx *txn) decideJob(c *DecideJob) error {
 		return nil
 	}
 	if err := tx.checkApproval(old); err != nil {
+		return err
+	}
+	j.Rollback = cmp.Or(tx.newRollback(c.Rollback, j.Repo, c.By), j.Rollback)
+	if err := tx.checkRollback(&j, "approve"); err != nil {
 		return err
 	}
 	tx.audit(event)

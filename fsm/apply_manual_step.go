@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
 
 // decideStep approves or rejects a manual step of the current attempt. The node receives the decision with its next
 // list of assignments.
@@ -31,12 +35,32 @@ func (tx *txn) decideStep(c *DecideStep) error {
 			return nil // a duplicate is not an error
 		}
 	}
+	if c.Approve && old.Overtaken != "" {
+		return fmt.Errorf("%w: the job is being %s", ErrRollback, old.Overtaken)
+	}
 	j := *old
+	j.Comment = cmp.Or(c.Comment, j.Comment)
+	j.Rollback = cmp.Or(tx.newRollback(c.Rollback && c.Approve, j.Repo, c.By), j.Rollback)
 	j.Attempts = slices.Clone(old.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	last.Decisions = append(slices.Clip(a.Decisions), StepDecision{Step: c.Step, Approve: c.Approve, By: c.By, At: tx.now})
 	tx.putJob(&j)
+	tx.auditStepDecision(c, &j)
 	return nil
+}
+
+// auditStepDecision records a decision that has a comment or concerns a deployment.
+func (tx *txn) auditStepDecision(c *DecideStep, j *Job) {
+	if tx.version < sinceOutcomes || c.Comment == "" && j.Environment() == "" {
+		return
+	}
+	action := AuditJobRejected
+	if c.Approve {
+		action = AuditJobApproved
+	}
+	tx.audit(AuditEvent{
+		Did: action, By: c.By, On: j.ID.String() + " step " + c.Step, Repo: j.Repo, Build: j.ID.Build, Comment: c.Comment,
+	})
 }
 
 // checkManualStep returns an error unless the job has a manual step with the given name.

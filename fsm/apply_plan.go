@@ -8,6 +8,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 		tx.replaceUnapproved(tx.buildOf(j))
 	}
 	tx.applyVerification(tx.buildOf(j), o.Verification)
+	tx.recordHistory(tx.buildOf(j), &o)
 	b := tx.buildOf(j)
 	if b.RefState == RefSuperseded {
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseReplaced, Message: tx.supersededMessage(b)})

@@ -24,6 +24,8 @@ type AuditEvent struct {
 	Visit  string        `json:"visit,omitempty"`
 	N      int           `json:"n,omitempty"`
 	Stayed time.Duration `json:"stayed,omitempty"`
+	// Comment is the user's comment on a decision, or the environment and the commits of a rollback.
+	Comment string `json:"comment,omitempty"`
 }
 
 // AuditAction is the type of an audit event.

@@ -112,6 +112,9 @@ type AddBuild struct {
 	// FromStep makes RetryJob start at the step with this index, from the checkpoint of the step before it. The
 	// command fails with ErrNoCheckpoint if the job has no such checkpoint.
 	FromStep int `json:"from_step,omitempty" since:"10"`
+	// Rollback allows the jobs that run to deploy a commit that is older than the current deployment. Without it, the
+	// command fails with ErrRollback if RetryJob is such a deployment.
+	Rollback bool `json:"rollback,omitempty" since:"11"`
 	// Acknowledged is true if the sender of a webhook has already been told that its commit will be built. The queue
 	// limit then does not apply.
 	Acknowledged bool `json:"acknowledged,omitempty" since:"7" optional:"true"`
@@ -183,6 +186,8 @@ type Outcome struct {
 	Ref *RefCheck `json:"ref,omitempty" since:"6" optional:"true"`
 	// Verification is set by a plan job that had to verify the build's commit.
 	Verification *RefVerification `json:"verification,omitempty" since:"8" optional:"true"`
+	// History is set by a plan job whose plan has a job with an environment.
+	History *CommitHistory `json:"history,omitempty" since:"11" optional:"true"`
 	// Merge is the merge commit that a plan job created, if the pipeline has clone.merge.
 	Merge Merge `json:"merge,omitzero" since:"8"`
 	// SkipMarker is the marker, such as "[skip ci]", that a plan job found in the commit message.
@@ -283,11 +288,14 @@ type RemoveSecret struct {
 
 // DecideJob approves or rejects a Held job. An approved job is queued, and a rejected job ends as Canceled with
 // CauseRejected. It fails with ErrNotHeld if the job is not held, and an approval fails with ErrDenied if a restriction
-// forbids the job to run.
+// forbids the job to run, or with ErrRollback.
 type DecideJob struct {
 	Job     JobID  `json:"job"`
 	Approve bool   `json:"approve"`
 	By      string `json:"by"`
+	// Rollback allows the job to deploy a commit that is older than the current deployment.
+	Rollback bool   `json:"rollback,omitempty" since:"11"`
+	Comment  string `json:"comment,omitempty" since:"11"`
 }
 
 // DecideStep approves or rejects a manual step of a job's current attempt. It may arrive before the step is reached,
@@ -299,6 +307,9 @@ type DecideStep struct {
 	N       int    `json:"n,omitempty"` // attempt number; 0 means the current attempt
 	Approve bool   `json:"approve"`
 	By      string `json:"by"`
+	// Rollback and Comment are as in DecideJob.
+	Rollback bool   `json:"rollback,omitempty" since:"11"`
+	Comment  string `json:"comment,omitempty" since:"11"`
 }
 
 // ExpireAttempt ends an attempt that has exceeded its timeout without a report from its node. The attempt ends as

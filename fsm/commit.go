@@ -59,6 +59,9 @@ type Commit struct {
 	// no rule may trust it.
 	SourceBranch string `json:"source_branch,omitempty" since:"9" optional:"true"`
 
+	// Pusher is the forge's login of the user who pushed, if the forge reported it.
+	Pusher string `json:"pusher,omitempty" since:"11" optional:"true"`
+
 	// PipelinePath is the repository's setting pipeline-path at the time of the build, if it had one. Apply sets it.
 	PipelinePath string `json:"pipeline_path,omitempty" since:"7" optional:"true"`
 	// Pipeline is the pipeline.Schedule.Pipeline of the schedule that started the build.
@@ -162,6 +165,17 @@ type Build struct {
 
 	// Merge is the commit that jobs with clone.merge check out instead of Commit.SHA.
 	Merge Merge `json:"merge,omitzero"`
+
+	// History is set if the build may deploy.
+	History *CommitHistory `json:"history,omitempty"`
+	// HeadAt orders the commits of a ref: it is the build that made or found Commit the head. It is 0 if there is no such
+	// build, or if this one cannot deploy.
+	HeadAt BuildID `json:"head_at,omitempty"`
+	// Rollback is set if the build was started or retried as a rollback.
+	Rollback *Rollback `json:"rollback,omitempty"`
+	// StartedBy lists the users besides By who started or retried this build or one that it retries. It is set only in
+	// a repository with environments.
+	StartedBy []string `json:"started_by,omitempty"`
 
 	// RefState says how Commit relates to its ref.
 	RefState RefState `json:"ref_state,omitempty"`

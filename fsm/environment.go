@@ -28,6 +28,10 @@ type Environment struct {
 	Approvers []string  `json:"approvers,omitempty"`
 	By        string    `json:"by"` // the user who last changed the rules
 	At        time.Time `json:"at"`
+	// RequireRollback is true if the deployment of an older commit needs a rollback. Otherwise it gets a warning.
+	RequireRollback bool `json:"require_rollback,omitempty"`
+	// ForbidSelfApproval is true if users cannot approve their own commits and builds.
+	ForbidSelfApproval bool `json:"forbid_self_approval,omitempty"`
 
 	// Current is the deployment that passed last, or nil.
 	Current *Deployment `json:"current,omitempty"`
@@ -52,6 +56,16 @@ type Deployment struct {
 	Status     Status    `json:"status"` // Running, or the job's final status
 	StartedAt  time.Time `json:"started_at"`
 	EndedAt    time.Time `json:"ended_at,omitzero"`
+
+	Comment string `json:"comment,omitempty"` // Job.Comment
+	// RollbackFrom is the newer commit that a rollback replaced, and RollbackBy the user who requested that.
+	RollbackFrom string `json:"rollback_from,omitempty"`
+	RollbackBy   string `json:"rollback_by,omitempty"`
+	// Warning is set if the job deployed an older commit without a rollback, or was stopped for that reason.
+	Warning string `json:"warning,omitempty"`
+	// History and HeadAt are those of the build. An ended deployment has a History only as Environment.Current.
+	History *CommitHistory `json:"history,omitempty"`
+	HeadAt  BuildID        `json:"head_at,omitempty"`
 }
 
 // Environment returns the name of the job's environment, or "".
@@ -125,6 +139,9 @@ type SetEnvironment struct {
 	Restriction *Restriction `json:"restriction,omitempty"`
 	Approvers   []string     `json:"approvers,omitempty"`
 	By          string       `json:"by"`
+	// A nil setting keeps its value. From state version 11, a new environment requires rollbacks.
+	RequireRollback    *bool `json:"require_rollback,omitempty" since:"11"`
+	ForbidSelfApproval *bool `json:"forbid_self_approval,omitempty" since:"11"`
 }
 
 // RemoveEnvironment deletes an environment with its secrets and deployments. It is not an error if it does not exist.

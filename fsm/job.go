@@ -52,6 +52,15 @@ type Job struct {
 	Privileged bool `json:"privileged,omitempty"`
 	// RejectedBy is the user who rejected the held job.
 	RejectedBy string `json:"rejected_by,omitempty"`
+	// Comment is the latest comment on a decision about the job or one of its steps.
+	Comment string `json:"comment,omitempty"`
+	// Rollback is set if the job was approved, or retried within its build, as a rollback.
+	Rollback *Rollback `json:"rollback,omitempty"`
+	// RollbackWarning is set if the job deploys an older commit to an environment that does not require a rollback.
+	RollbackWarning string `json:"rollback_warning,omitempty"`
+	// Overtaken is set if a deployment of a newer commit passed while the job ran. The job is stopped, and ends with
+	// this message whatever the result of its attempt is.
+	Overtaken string `json:"overtaken,omitempty"`
 
 	// Downstream is the build that a trigger job has started, or 0.
 	Downstream BuildID `json:"downstream,omitempty"`

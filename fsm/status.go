@@ -41,7 +41,7 @@ const (
 	CauseCanceled  Cause = "canceled"   // a user canceled it
 	CauseConfig    Cause = "config"     // narwhal.yml is missing or invalid
 	CauseNeeds     Cause = "needs"      // a dependency did not pass
-	CauseRejected  Cause = "rejected"   // approval was denied or expired
+	CauseRejected  Cause = "rejected"   // approval was denied or expired, or a deployment needed a rollback
 	CauseDenied    Cause = "denied"     // its environment or one of its secrets refused the build
 	CauseReplaced  Cause = "replaced"   // a newer build in its concurrency group or on its ref replaced it
 	CauseSkipped   Cause = "skipped"    // the commit message has a marker such as [skip ci]

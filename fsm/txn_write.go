@@ -2,8 +2,12 @@ package fsm
 
 // This file has the functions that write builds, jobs and transitions and keep the indexes consistent.
 
-// queue sets a job's status to Queued, so that the scheduler can place it.
+// queue sets a job's status to Queued, so that the scheduler can place it. It ends a deployment that needs a rollback
+// instead.
 func (tx *txn) queue(j *Job) {
+	if tx.refuseOlder(j) {
+		return
+	}
 	j.Status, j.Sized = Queued, tx.autoResources(j)
 	if j.QueuedAt.IsZero() {
 		j.QueuedAt = tx.now

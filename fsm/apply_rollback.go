@@ -1,0 +1,256 @@
+package fsm
+
+// This file keeps a deployment from going back to an older commit without a rollback. A job is checked whenever it is
+// queued or approved, and again whenever another deployment to its environment starts or passes.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// ErrRollback is returned for the approval or retry of a deployment that is older than the current one, if the request
+// is not a rollback.
+var ErrRollback = errors.New("the deployment needs a rollback")
+
+// AuditRollbackStarted is the audit action for the start of a deployment that is a rollback.
+const AuditRollbackStarted AuditAction = "rollback_started"
+
+// Rollback is a user's permission to deploy an older commit.
+type Rollback struct {
+	By string `json:"by"`
+	// From lists the commits that were deployed or being deployed at the time of the request. A commit that is
+	// deployed later, such as a fix, is not covered.
+	From []string `json:"from,omitempty"`
+}
+
+// newRollback returns the permission for a request, or nil if it is not a rollback.
+func (tx *txn) newRollback(requested bool, repo, by string) *Rollback {
+	r, ok := tx.repos.Get(nameKey(repo))
+	if !requested || !ok || tx.version < sinceOutcomes {
+		return nil
+	}
+	var from []string
+	for _, env := range r.Environments {
+		for _, d := range env.active() {
+			from = append(from, d.SHA)
+		}
+	}
+	slices.Sort(from)
+	return &Rollback{By: by, From: slices.Compact(from)}
+}
+
+// active returns the current deployment, followed by those that are running.
+func (e *Environment) active() (list []*Deployment) {
+	if e.Current != nil {
+		list = append(list, e.Current)
+	}
+	for _, d := range e.Deployments {
+		if d.Status == Running {
+			list = append(list, d)
+		}
+	}
+	return list
+}
+
+// newerDeployments returns the active deployments of env whose commits are newer than that of j.
+func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
+	if tx.version < sinceOutcomes {
+		return nil
+	}
+	b := tx.buildOf(j)
+	pushes := tx.pushesOf(&b.Commit)
+	return slices.DeleteFunc(env.active(), func(d *Deployment) bool { return !b.olderThan(d, pushes) })
+}
+
+// rollbackOver returns the permission with which j may replace d, or nil. A job has its own, those of the jobs that
+// added it, and that of its build.
+func (tx *txn) rollbackOver(j *Job, d *Deployment) *Rollback {
+	r := j.Rollback
+	if r != nil && slices.Contains(r.From, d.SHA) {
+		return r
+	}
+	if parent, ok := tx.jobs.Get(JobID{Build: j.ID.Build, Seq: j.Parent}.key()); ok && j.Parent != 0 {
+		return tx.rollbackOver(parent, d)
+	}
+	if r = tx.buildOf(j).Rollback; r != nil && slices.Contains(r.From, d.SHA) {
+		return r
+	}
+	return nil
+}
+
+// conflict is a deployment that a job would replace with an older commit, without a rollback.
+type conflict struct {
+	env   *Environment
+	newer *Deployment
+	sha   string // the job's commit
+}
+
+// findConflict returns the job's conflict, preferably with the current deployment. ok is false if it has none.
+func (tx *txn) findConflict(j *Job) (c conflict, ok bool) {
+	env, ok := tx.policy().environment(j.Repo, j.Environment())
+	if !ok {
+		return c, false
+	}
+	for _, d := range tx.newerDeployments(env, j) {
+		if tx.rollbackOver(j, d) == nil {
+			return conflict{env, d, tx.buildOf(j).Commit.SHA}, true
+		}
+	}
+	return c, false
+}
+
+func (c conflict) String() string {
+	verb := "deployed"
+	if c.newer.Status == Running {
+		verb = "is deploying"
+	}
+	return fmt.Sprintf("commit %.10s is older than %.10s, which job %s %s to %s", c.sha, c.newer.SHA, c.newer.Job, verb,
+		c.env.Name)
+}
+
+// refusal returns the conflict and the command that rolls back. verb is "approve" or "retry".
+func (c conflict) refusal(verb string, job JobID) string {
+	return fmt.Sprintf("%s; to roll back, run `narwhal %s %s --rollback`", c, verb, job)
+}
+
+// warning returns the text for an environment that does not require rollbacks.
+func (c conflict) warning(repo string) string {
+	return fmt.Sprintf("%s; to refuse such deployments, run `narwhal environment set %s --repo %s --require-rollback`",
+		c, c.env.Name, repo)
+}
+
+// checkRollback returns an error that wraps ErrRollback if the environment of j would refuse it.
+func (tx *txn) checkRollback(j *Job, verb string) error {
+	if c, ok := tx.findConflict(j); ok && c.env.RequireRollback {
+		return fmt.Errorf("%w: %s", ErrRollback, c.refusal(verb, j.ID))
+	}
+	return nil
+}
+
+// checkRetryRollback rejects the retry of a single job that would be refused. Other retries have more to run, so they
+// are accepted, and only their deployments are refused.
+func (tx *txn) checkRetryRollback(c *AddBuild) error {
+	j, ok := tx.jobs.Get(JobID{Build: c.RetryOf, Seq: c.RetryJob}.key())
+	if !ok || c.Rollback || !j.Status.Terminal() || j.Status == Skipped {
+		return nil
+	}
+	found, ok := tx.policy().environment(j.Repo, j.declared().Environment())
+	if !ok || !found.RequireRollback {
+		return nil
+	}
+	if newer := tx.newerDeployments(found, j); len(newer) > 0 { // an earlier rollback does not cover the retry
+		return fmt.Errorf("%w: %s", ErrRollback, conflict{found, newer[0], tx.buildOf(j).Commit.SHA}.refusal("retry", j.ID))
+	}
+	return nil
+}
+
+// refuseOlder ends a job that is not placed if it needs a rollback, and reports whether it did. If the environment does
+// not require one, it sets the job's warning, and the caller must store the job.
+func (tx *txn) refuseOlder(j *Job) bool {
+	c, ok := tx.findConflict(j)
+	switch {
+	case !ok:
+		return false
+	case !c.env.RequireRollback:
+		j.RollbackWarning = c.warning(j.Repo)
+		return false
+	}
+	tx.endJob(j, refusedOutcome("not deployed: "+c.refusal("retry", j.ID)))
+	return true
+}
+
+// refusedOutcome returns the outcome of a deployment that needs a rollback. Like a rejection, it is not a failure of
+// the commit.
+func refusedOutcome(message string) Outcome {
+	return Outcome{Status: Canceled, Cause: CauseRejected, Message: message}
+}
+
+// checkDeployments checks the queued and running deployments of the repositories in which an environment has changed
+// since the last call. Ending a job can start or end further deployments.
+func (tx *txn) checkDeployments() {
+	for len(tx.dirtyRepos) > 0 {
+		repo := tx.dirtyRepos[0]
+		tx.dirtyRepos = tx.dirtyRepos[1:]
+		var ids []JobID
+		tx.eachLive(func(b *Build) bool {
+			if b.Commit.Repo != repo {
+				return true
+			}
+			for _, j := range collect(tx.jobs, b.ID.key()) {
+				if j.Environment() != "" {
+					ids = append(ids, j.ID)
+				}
+			}
+			return true
+		})
+		for _, id := range ids {
+			if j, ok := tx.jobs.Get(id.key()); ok {
+				tx.checkDeployment(*j)
+			}
+		}
+	}
+}
+
+// checkDeployment refuses a queued job that has become older, and stops a running job once a newer one has passed.
+func (tx *txn) checkDeployment(j Job) {
+	if j.Status != Queued && !j.Status.Placed() || j.Overtaken != "" {
+		return
+	}
+	c, ok := tx.findConflict(&j)
+	switch {
+	case !ok || j.Status.Placed() && c.newer.Status == Running: // it may still finish first
+	case !c.env.RequireRollback:
+		j.RollbackWarning = c.warning(j.Repo)
+		tx.putJob(&j)
+	case j.Status == Queued:
+		tx.refuseOlder(&j)
+	default:
+		j.Overtaken = fmt.Sprintf("stopped: %s. Both jobs ran at once, so check the environment, or deploy %.10s again "+
+			"with `narwhal retry %s`", c.refusal("retry", j.ID), c.newer.SHA, c.newer.Job)
+		tx.putJob(&j)
+		tx.recordCancel(j.ID.Build, j.ID.Seq, 0)
+		tx.stopJob(&j, buildName(c.newer.Job.Build), 0)
+	}
+}
+
+// describeRollback fills in the fields of j's deployment d that state version 11 added. earlier is the record that d
+// replaces, or nil.
+func (tx *txn) describeRollback(env *Environment, j *Job, d, earlier *Deployment) {
+	b := tx.buildOf(j)
+	d.History, d.HeadAt, d.Comment = b.History, b.headAt(), j.Comment
+	d.Warning = cmp.Or(j.Overtaken, j.RollbackWarning)
+	if earlier != nil && earlier.RollbackFrom != "" {
+		d.RollbackFrom, d.RollbackBy = earlier.RollbackFrom, earlier.RollbackBy
+		return
+	}
+	for _, newer := range tx.newerDeployments(env, j) {
+		if r := tx.rollbackOver(j, newer); r != nil {
+			d.RollbackFrom, d.RollbackBy = newer.SHA, r.By
+			tx.audit(AuditEvent{
+				Did: AuditRollbackStarted, By: r.By, On: j.ID.String(), Repo: j.Repo, Build: b.ID,
+				Comment: fmt.Sprintf("%s from %.10s to %.10s", env.Name, newer.SHA, d.SHA),
+			})
+			return
+		}
+	}
+}
+
+// inheritCommitFacts gives a retry what is known about its commit and its users. The retried build may be archived.
+func (tx *txn) inheritCommitFacts(b *Build) {
+	old, ok := tx.builds.Get(b.RetryOf.key())
+	if r, known := tx.repos.Get(nameKey(b.Commit.Repo)); !ok || !known || len(r.Environments) == 0 ||
+		tx.version < sinceOutcomes {
+		return
+	}
+	b.History, b.HeadAt, b.StartedBy = old.History, old.headAt(), withUser(old.StartedBy, old.By)
+}
+
+// withUser returns users with user added, unless it is empty or already listed.
+func withUser(users []string, user string) []string {
+	if user == "" || slices.Contains(users, user) {
+		return users
+	}
+	return append(slices.Clip(users), user)
+}

@@ -1,0 +1,257 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// rollbackEnv has the environment production. A commit's name spells its history: "ab" is a child of "a".
+type rollbackEnv struct{ trustEnv }
+
+func newRollbackEnv(t *testing.T, createdAt uint) rollbackEnv {
+	env := rollbackEnv{newTrustEnv(t)}
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: createdAt}})
+	env.must(setProduction(nil))
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
+	return env
+}
+
+// build plans a build, and returns its last job.
+func (env rollbackEnv) build(add Command, jobs ...pipeline.Job) JobID {
+	env.t.Helper()
+	id, sha := env.must(add).Build, add.AddBuild.Commit.SHA
+	var ancestors []string
+	for n := len(sha) - 1; n > 0; n-- {
+		ancestors = append(ancestors, sha[:n])
+	}
+	o := Outcome{Status: Passed, Plan: &pipeline.Pipeline{Jobs: jobs}, History: NewCommitHistory(ancestors)}
+	for _, logged := range slices.Concat([]string{sha}, ancestors) {
+		o.History.Log = append(o.History.Log, LoggedCommit{SHA: logged})
+	}
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.assignPlan(id), Outcome: o}})
+	return JobID{Build: id, Seq: uint32(len(jobs))}
+}
+
+// push plans a push. A ref that starts with v is a tag.
+func (env rollbackEnv) push(ref, sha string, jobs ...pipeline.Job) JobID {
+	env.t.Helper()
+	event, prefix := EventPush, "refs/heads/"
+	if strings.HasPrefix(ref, "v") {
+		event, prefix = EventTag, "refs/tags/"
+	}
+	return env.build(request(event, prefix+ref, func(c *AddBuild) { c.Commit.SHA = sha }), jobs...)
+}
+
+func (env rollbackEnv) deploy(ref, sha string) JobID {
+	env.t.Helper()
+	id := env.push(ref, sha, deploys)
+	env.run(id, Passed)
+	return id
+}
+
+func (env rollbackEnv) retryJob(id JobID, rollback bool) Command {
+	b, _ := env.Build(id.Build)
+	return env.retry(b, func(c *AddBuild) { c.RetryJob, c.Rollback = id.Seq, rollback })
+}
+
+func (env rollbackEnv) job(id JobID) *Job {
+	j, _ := env.Job(id)
+	return j
+}
+
+func (env rollbackEnv) production() *Environment {
+	e, _ := env.Environment("acme/api", "production")
+	return e
+}
+
+func (env rollbackEnv) wantRefused(id JobID, current string) {
+	env.t.Helper()
+	j := env.job(id)
+	b, _ := env.Build(id.Build)
+	command := fmt.Sprintf("narwhal retry %s --rollback", id)
+	if j.Status != Canceled || j.Cause != CauseRejected || !strings.Contains(j.Message, command) {
+		env.t.Errorf("job %s is %s (%s) %q, want it refused", id, j.Status, j.Cause, j.Message)
+	}
+	if b.Result() == Failed || b.Result() == Errored {
+		env.t.Errorf("the result of build %d is %s", b.ID, b.Result())
+	}
+	if d := env.production().Current; d.SHA != current {
+		env.t.Errorf("%s is deployed, want %s", d.SHA, current)
+	}
+}
+
+func changed(j pipeline.Job, change func(*pipeline.Job)) pipeline.Job {
+	change(&j)
+	return j
+}
+
+var (
+	deploysManually  = changed(deploys, func(j *pipeline.Job) { j.When.Manual = true })
+	deploysAfterTest = changed(deploys, func(j *pipeline.Job) { j.Needs = []string{"test"} })
+)
+
+func TestWhichCommitsAreOlder(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ref, sha, deployedRef, deployed string
+		older                           bool
+	}{
+		"earlier push":       {"main", "a", "main", "ab", true},
+		"earlier tag":        {"v1", "a", "v2", "abc", true},
+		"replaced by force":  {"main", "ab", "main", "ax", true},
+		"removed by force":   {"main", "ab", "main", "a", true},
+		"other branch":       {"one", "ab", "two", "ax", false},
+		"same commit":        {"main", "ab", "v1", "ab", false},
+		"newer tag, earlier": {"v2", "ab", "v1", "a", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env := newRollbackEnv(t, StateVersion)
+			slow := env.push(tt.ref, tt.sha, pipeline.Job{Name: "test"}, deploysAfterTest)
+			env.deploy(tt.deployedRef, tt.deployed)
+			env.run(JobID{Build: slow.Build, Seq: 1}, Passed)
+			if tt.older {
+				env.wantRefused(slow, tt.deployed)
+			} else {
+				env.wantRefusal(env.job(slow), "")
+			}
+		})
+	}
+}
+
+func TestOlderDeploymentIsRefusedAtEachStage(t *testing.T) {
+	for name, start := range map[string]func(env rollbackEnv, id JobID) (finish func()){
+		"queued": func(rollbackEnv, JobID) func() { return func() {} },
+		"passes last": func(env rollbackEnv, id JobID) func() {
+			ref := env.start(id)
+			return func() {
+				if env.job(id).CanceledBy == "" {
+					t.Error("the job was not stopped")
+				}
+				env.must(Command{FinishAttempt: &FinishAttempt{Ref: ref, Outcome: Outcome{Status: Passed}}})
+				if d := env.production().Deployments[1]; d.Status != Canceled || d.Warning == "" {
+					t.Errorf("deployment: %+v", d)
+				}
+			}
+		},
+		"passes after its build was canceled": func(env rollbackEnv, id JobID) func() {
+			ref := env.start(id)
+			env.must(Command{CancelBuild: &CancelBuild{Build: id.Build, By: "bob"}})
+			return func() { env.must(Command{FinishAttempt: &FinishAttempt{Ref: ref, Outcome: Outcome{Status: Passed}}}) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env := newRollbackEnv(t, StateVersion)
+			id := env.push("main", "a", deploys)
+			finish := start(env, id)
+			env.deploy("main", "ab")
+			finish()
+			env.wantRefused(id, "ab")
+		})
+	}
+}
+
+func TestLostDeploymentDoesNotRunAgainBesideANewerOne(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.deploy("main", "a")
+	id := env.push("main", "ab", deploys)
+	ref := env.start(id)
+	env.start(env.push("main", "abc", deploys))
+	env.wantStatus(id, Running)
+	env.must(Command{LoseAttempt: &LoseAttempt{Ref: ref}})
+	env.wantRefused(id, "a")
+}
+
+func (env rollbackEnv) wantStatus(id JobID, want Status) {
+	env.t.Helper()
+	if j := env.job(id); j.Status != want {
+		env.t.Errorf("job %s is %s %q, want %s", id, j.Status, j.Message, want)
+	}
+}
+
+func TestApprovalAsRollback(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	id := env.push("main", "a", deploysManually)
+	newer := env.deploy("main", "ab")
+	env.want(ErrRollback, Command{DecideJob: &DecideJob{Job: id, Approve: true, By: "ann"}})
+	env.wantStatus(id, Held)
+	env.must(Command{DecideJob: &DecideJob{Job: id, Approve: true, By: "ann", Rollback: true, Comment: "ab leaks"}})
+	env.run(id, Passed)
+	if d := env.production().Current; d.SHA != "a" || d.RollbackFrom != "ab" || d.RollbackBy != "ann" || d.Comment != "ab leaks" {
+		t.Errorf("current deployment: %+v", d)
+	}
+	events := slices.Collect(env.AuditEvents(0))
+	if events[0].Did != AuditRollbackStarted || events[0].By != "ann" || events[1].Comment != "ab leaks" {
+		t.Errorf("audit events: %+v, %+v", events[0], events[1])
+	}
+	forward := env.must(env.retryJob(newer, false)).Build
+	env.wantStatus(JobID{Build: forward, Seq: 1}, Queued)
+}
+
+func TestRetryAsRollback(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	first := env.deploy("v1", "a")
+	env.deploy("v2", "ab")
+	env.want(ErrRollback, env.retryJob(first, false))
+	b, _ := env.Build(first.Build)
+	whole := env.build(env.retry(b, nil), deploys)
+	env.wantRefused(whole, "ab")
+
+	rollback := JobID{Build: env.must(env.retryJob(whole, true)).Build, Seq: 1}
+	env.wantStatus(rollback, Queued)
+	env.deploy("v3", "abc") // a fix, which the rollback must not replace
+	env.wantRefused(rollback, "abc")
+	env.want(ErrRollback, env.retryJob(rollback, false))
+}
+
+func TestPlanReportsDistantDescendant(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	distant := strings.Repeat("a", MaxAncestors+2)
+	env.deploy("v2", distant)
+	id := env.must(request(EventTag, "refs/tags/v1", nil)).Build
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.assignPlan(id), Outcome: Outcome{
+		Status: Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{deploys}},
+		History: &CommitHistory{Descendants: []string{distant}},
+	}}})
+	env.wantRefused(JobID{Build: id, Seq: 1}, distant)
+}
+
+func TestExistingEnvironmentWarnsUntilRollbacksAreRequired(t *testing.T) {
+	env := newRollbackEnv(t, sinceReuse)
+	first := env.deploy("main", "a")
+	second := env.deploy("main", "ab")
+	env.must(setProduction(nil))
+	id := JobID{Build: env.must(env.retryJob(first, false)).Build, Seq: 1}
+	env.run(id, Passed)
+	if d := env.production().Current; d.SHA != "a" || d.Warning == "" || env.job(id).RollbackWarning == "" {
+		t.Errorf("current deployment: %+v", d)
+	}
+	env.run(JobID{Build: env.must(env.retryJob(second, false)).Build, Seq: 1}, Passed)
+	id = JobID{Build: env.must(env.retryJob(first, false)).Build, Seq: 1}
+	require := setProduction(nil)
+	require.SetEnvironment.RequireRollback = new(true)
+	env.must(require)
+	env.wantRefused(id, "ab")
+	if env.must(setProduction(nil)); !env.production().RequireRollback {
+		t.Error("a command without the setting has reset it")
+	}
+}
+
+func TestPreviewFollowsTheCurrentDeployment(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	env.deploy("main", "a")
+	first, last := env.push("main", "ab", deploysManually), env.push("main", "abcd", deploysManually)
+	want := func(id JobID, older bool, commits ...LoggedCommit) {
+		t.Helper()
+		p, _ := env.PreviewDeployment(env.job(id))
+		if p.Older != older || p.NeedsRollback != older || p.More || !slices.Equal(p.Commits, commits) {
+			t.Errorf("preview of job %s: %+v, want the commits %v", id, p, commits)
+		}
+	}
+	want(last, false, LoggedCommit{SHA: "abcd"}, LoggedCommit{SHA: "abc"}, LoggedCommit{SHA: "ab"})
+	env.deploy("v1", "abc")
+	want(last, false, LoggedCommit{SHA: "abcd"})
+	want(first, true, LoggedCommit{SHA: "abc"})
+}

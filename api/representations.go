@@ -37,6 +37,11 @@ type Build struct {
 	Jobs        []Job             `json:"jobs,omitempty" doc:"Jobs of the build; omitted in lists"`
 	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings for the pipeline file; omitted in lists"`
 
+	Outcome      fsm.Status    `json:"outcome,omitempty" enum:"queued,running,awaiting_approval,passed,failed,errored,canceled,skipped" doc:"Same as status, but awaiting_approval if only held jobs are left, and skipped if the build passed although nothing ran"`
+	Result       fsm.Status    `json:"result,omitempty" enum:"queued,running,passed,failed,errored,canceled,skipped" doc:"Same as status, but without the jobs that await approval or were rejected; skipped if nothing ran"`
+	Duration     time.Duration `json:"duration,omitempty" doc:"Time since started_at without waits for approval, in nanoseconds; absent while jobs are queued or running"`
+	ApprovalWait time.Duration `json:"approval_wait,omitempty" doc:"Total of the waits for approval that have ended, in nanoseconds"`
+
 	Fork             bool   `json:"fork,omitempty" doc:"True if the commit comes from a fork"`
 	AwaitingApproval bool   `json:"awaiting_approval,omitempty" doc:"True while the commit of a fork waits for an approval. To decide, approve or reject the build's plan job, such as 42.0"`
 	ApprovedBy       string `json:"approved_by,omitempty" doc:"User who approved the commit of a fork"`
@@ -175,7 +180,8 @@ func buildView(b *fsm.Build) Build {
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,
 		EndedAt: b.EndedAt, Links: ForgeLinksOf(c), Verification: b.Verification, CountsAsManual: b.CountsAsManual,
 		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,
-		TriggeredBy: triggeredByView(b),
+		TriggeredBy: triggeredByView(b), Outcome: b.Outcome(), Result: b.Result(), Duration: b.Duration(),
+		ApprovalWait: b.ApprovalWait,
 	}
 }
 

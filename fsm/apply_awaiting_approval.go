@@ -20,25 +20,34 @@ func (tx *txn) updateAwaitingApproval() {
 }
 
 func (tx *txn) updateBuildAwaitingApproval(b *Build) {
-	awaiting, verdict := awaitingApproval(tx.jobs.Get, b)
+	awaiting, verdict := awaitingApproval(tx.jobs.Get, b, tx.version)
 	next := *b
-	if next.Verdict = verdict; awaiting {
+	next.Verdict = verdict
+	next.StatusWithheld = b.StatusWithheld && (verdict == "" || verdict == Skipped) && nothingRan(tx.jobs.Get, b)
+	if awaiting {
 		next.Entered = nil
+	} else {
+		next.endApprovalWait(tx.now)
 	}
-	if next.Verdict == b.Verdict && len(next.Entered) == len(b.Entered) {
+	if awaiting && tx.version >= sinceOutcomes && !b.StartedAt.IsZero() && b.AwaitingSince.IsZero() {
+		next.AwaitingSince = tx.lastActivity(b) // earlier than now if the wait began before the version was raised
+	}
+	statusChanged := next.Verdict != b.Verdict || next.StatusWithheld != b.StatusWithheld
+	if !statusChanged && len(next.Entered) == len(b.Entered) && next.AwaitingSince.Equal(b.AwaitingSince) {
 		return
 	}
 	tx.putBuild(&next)
-	if next.Verdict != b.Verdict {
+	reclassified := b.Verdict == Passed && verdict == Skipped // by raising the version; no job has changed
+	if statusChanged && !reclassified {
 		tx.notifyForge(&next)
 		tx.notifyVerdict(&next)
 	}
 }
 
 // awaitingApproval reports whether every open job of a build is held or is blocked behind a held job. If so, verdict
-// is the combined status of the ended jobs, ignoring those that were rejected. A fork's build that is not approved
-// has no verdict, because nothing has run.
-func awaitingApproval(get jobLookup, b *Build) (awaiting bool, verdict Status) {
+// is the combined status of the ended jobs, ignoring those that were rejected, or Skipped if nothing ran. A fork's
+// build that is not approved has no verdict, because the forge must not get a success.
+func awaitingApproval(get jobLookup, b *Build, version uint) (awaiting bool, verdict Status) {
 	if b.unapproved() {
 		return false, ""
 	}
@@ -54,24 +63,29 @@ func awaitingApproval(get jobLookup, b *Build) (awaiting bool, verdict Status) {
 			verdict = j.Status
 		}
 	}
+	if verdict == Passed && version >= sinceOutcomes && nothingRan(get, b) {
+		return true, Skipped
+	}
 	return true, verdict
 }
 
-// finalVerdict returns the commit status of a build that has ended as canceled. A verdict that was reported while
-// the build awaited approval is kept, because nothing has run since.
-func (tx *txn) finalVerdict(b *Build) Status {
-	if b.Verdict != "" || b.CanceledBy != "" || tx.version < sinceAwaitingApproval {
+// finalVerdict returns the verdict of a build that ends with the given status. A canceled build keeps a verdict that
+// was reported while it awaited approval, because nothing has run since.
+func (tx *txn) finalVerdict(b *Build, status Status) Status {
+	if status == Canceled && (b.Verdict != "" || b.CanceledBy != "" || tx.version < sinceAwaitingApproval) {
 		return b.Verdict
 	}
-	if _, verdict := awaitingApproval(tx.jobs.Get, b); verdict == Passed {
-		return Passed
+	_, verdict := awaitingApproval(tx.jobs.Get, b, tx.version)
+	if verdict == Skipped || verdict == Passed && status == Canceled {
+		return verdict
 	}
 	return ""
 }
 
 // raiseVersion enables the behavior of a newer state version, also for existing builds.
 func (tx *txn) raiseVersion(c *RaiseVersion) {
-	if tx.version < sinceAwaitingApproval && c.Version >= sinceAwaitingApproval {
+	reaches := func(version uint) bool { return tx.version < version && c.Version >= version }
+	if reaches(sinceAwaitingApproval) || reaches(sinceOutcomes) {
 		tx.eachLive(func(b *Build) bool {
 			tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
 			return true

@@ -57,6 +57,7 @@ func (tx *txn) insertBuild(b, old *Build) {
 	tx.nextBuild++
 	tx.recordRepo(b)
 	b.Commit.PipelinePath = tx.pipelinePath(b, old)
+	b.StatusWithheld = tx.withholdsStatus(&b.Commit)
 	b.Commit.NeedsApproval, b.ApprovedBy = tx.forkApproval(&b.Commit, b.RetryOf)
 	tx.putBuild(b)
 	tx.indexBuild(b)
@@ -196,9 +197,9 @@ func (tx *txn) endBuild(b *Build) {
 		o := canceledOutcome(b.CanceledBy, b.ReplacedBy)
 		next.Status, next.Cause, next.Message = o.Status, o.Cause, o.Message
 	}
-	if next.Verdict = ""; next.Status == Canceled {
-		next.Verdict = tx.finalVerdict(b)
-	}
+	next.Verdict = tx.finalVerdict(b, next.Status)
+	next.StatusWithheld = b.StatusWithheld && next.Verdict == Skipped
+	next.endApprovalWait(tx.now)
 	tx.live.Delete(b.ID.key())
 	tx.endedCount++
 	tx.putBuild(&next)

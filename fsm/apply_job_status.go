@@ -53,7 +53,7 @@ const (
 // and a success would satisfy branch protection with a job that never ran.
 func (tx *txn) notifyJobs(id BuildID) {
 	b, ok := tx.builds.Get(id.key())
-	if !ok || b.Unreported || b.Jobs < 2 || tx.version < sinceTrust {
+	if !ok || b.Unreported || b.StatusWithheld || b.Jobs < 2 || tx.version < sinceTrust {
 		return
 	}
 	sent := ""

@@ -8,11 +8,15 @@ func (tx *txn) notify(b *Build) {
 		return
 	}
 	tx.notifyForge(b)
+	status := b.Status
+	if b.Outcome() == Skipped {
+		status = Skipped
+	}
 	for _, target := range tx.webhooksOf(b) {
 		switch {
 		case target.OnChange:
 			tx.notifyChange(target, b)
-		case target.selects(b.Status):
+		case target.selects(status):
 			tx.notifyTarget(target, b)
 		}
 	}
@@ -20,7 +24,7 @@ func (tx *txn) notify(b *Build) {
 
 // notifyForge enqueues a build's status for its forge only.
 func (tx *txn) notifyForge(b *Build) {
-	if forge, ok := tx.forgeOf(&b.Commit); ok && !b.Unreported {
+	if forge, ok := tx.forgeOf(&b.Commit); ok && !b.Unreported && !b.StatusWithheld {
 		tx.notifyTarget(forge, b)
 	}
 }

@@ -19,9 +19,6 @@ type RefResult struct {
 	Status Status  `json:"status"`
 }
 
-// Result returns the build's verdict if it has one, and otherwise its status.
-func (b *Build) Result() Status { return cmp.Or(b.Verdict, b.Status) }
-
 // notifyVerdict sends the verdict of a build that awaits approval to the webhooks that report results. Such a build
 // may not end for weeks.
 func (tx *txn) notifyVerdict(b *Build) {
@@ -39,7 +36,8 @@ func (tx *txn) notifyVerdict(b *Build) {
 }
 
 // notifyChange records a build's result for a webhook with OnChange, and enqueues it if it differs from the previous
-// result. A ref without a known result counts as passed. Builds that a newer commit has replaced are ignored.
+// result. A ref without a known result counts as passed. Builds in which nothing ran, and builds that a newer commit
+// has replaced, are ignored.
 func (tx *txn) notifyChange(target *NotificationTarget, b *Build) {
 	c, status := &b.Commit, b.Result()
 	if status != Passed && status != Failed && status != Errored || b.RefState != RefCurrent {

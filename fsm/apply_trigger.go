@@ -102,7 +102,11 @@ func (tx *txn) endUpstream(b *Build) {
 		return
 	}
 	o := Outcome{Status: b.Status}
-	if b.Status != Passed {
+	switch {
+	case b.Outcome() == Skipped:
+		o = Outcome{Status: Failed, Cause: CauseDownstream}
+		o.Message = fmt.Sprintf("nothing ran in build %d of %s: its when conditions excluded every job", b.ID, b.Commit.Repo)
+	case b.Status != Passed:
 		o.Cause, o.Message = CauseDownstream, fmt.Sprintf("build %d of %s ended as %s", b.ID, b.Commit.Repo, b.Status)
 	}
 	next := *j

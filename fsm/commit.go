@@ -158,7 +158,7 @@ type Build struct {
 	// Entered lists the build-level concurrency groups in which the build holds a slot.
 	Entered []string `json:"entered,omitempty"`
 	// Verdict, if set, is sent to the forge as the commit status instead of Status. It is the combined status of all
-	// jobs except those that await approval or were rejected.
+	// jobs except those that await approval or were rejected. It is Skipped if nothing ran, also in a build that passed.
 	Verdict Status `json:"verdict,omitempty"`
 	// Warnings are the lint warnings of its pipeline file.
 	Warnings pipeline.Errors `json:"warnings,omitempty"`
@@ -190,6 +190,8 @@ type Build struct {
 	// Unreported is true while the forge must not get a status. A webhook's build is unreported until
 	// it is planned, and remains so if it is skipped, is superseded or has no pipeline file.
 	Unreported bool `json:"unreported,omitempty"`
+	// StatusWithheld is true while the forge gets no status because nothing has run; see withholdsStatus.
+	StatusWithheld bool `json:"status_withheld,omitempty"`
 	// JobStatuses records which job statuses have been enqueued for the forge, with one byte for each; see
 	// statusUnsent. It is empty once the build has ended.
 	JobStatuses string `json:"job_statuses,omitempty"`
@@ -197,4 +199,9 @@ type Build struct {
 	CreatedAt time.Time `json:"created_at"`
 	StartedAt time.Time `json:"started_at,omitzero"` // when its plan job was placed
 	EndedAt   time.Time `json:"ended_at,omitzero"`
+
+	// AwaitingSince is set while a build that has started awaits approval.
+	AwaitingSince time.Time `json:"awaiting_since,omitzero"`
+	// ApprovalWait is the total of the earlier waits for approval since StartedAt.
+	ApprovalWait time.Duration `json:"approval_wait,omitempty"`
 }

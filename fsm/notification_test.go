@@ -70,11 +70,14 @@ func (env *scriptEnv) notifications() string {
 }
 
 // verdict formats a build's verdict, if it has one.
-func verdict(b *Build) string {
-	if b.Verdict == "" {
-		return ""
+func verdict(b *Build) (text string) {
+	if b.Verdict != "" {
+		text = fmt.Sprintf(" (forge: %s)", b.Verdict)
 	}
-	return fmt.Sprintf(" (forge: %s)", b.Verdict)
+	if b.ApprovalWait > 0 {
+		text += fmt.Sprintf(" (waited %s, ran %s)", b.ApprovalWait, b.Duration())
+	}
+	return text
 }
 
 // drawNotificationCommand draws a command that sets or removes a target, or records a delivery.

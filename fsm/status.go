@@ -17,6 +17,9 @@ const (
 	Skipped  Status = "skipped"  // its "when" condition was not met
 )
 
+// AwaitingApproval is a value of Build.Outcome. No build, job or attempt has it as its status.
+const AwaitingApproval Status = "awaiting_approval"
+
 // Terminal reports whether s is a final status.
 func (s Status) Terminal() bool {
 	return s == Passed || s == Failed || s == Errored || s == Canceled || s == Skipped

@@ -32,9 +32,12 @@ func (s *State) verifyBuilds() error {
 		case b.Status.Terminal() != (open == 0):
 			return fmt.Errorf("build %d is %s with %d open jobs", b.ID, b.Status, open)
 		}
-		if awaiting, verdict := awaitingApproval(s.jobs.Get, b); s.version >= sinceAwaitingApproval &&
+		if awaiting, verdict := awaitingApproval(s.jobs.Get, b, s.version); s.version >= sinceAwaitingApproval &&
 			!b.Status.Terminal() && (verdict != b.Verdict || awaiting && len(b.Entered) > 0) {
 			return fmt.Errorf("build %d: awaiting approval is %v and the verdict should be %s, but it has verdict %q and slots in %q", b.ID, awaiting, verdict, b.Verdict, b.Entered)
+		}
+		if !b.AwaitingSince.IsZero() && b.Outcome() != AwaitingApproval {
+			return fmt.Errorf("build %d is %s, but has awaited approval since %s", b.ID, b.Outcome(), b.AwaitingSince)
 		}
 		if got, ok := s.keys.Get([]byte(b.Key)); !ok || (got == b.ID) == keys[b.Key] {
 			return fmt.Errorf("the key of build %d does not lead to the newest build with that key", b.ID)

@@ -60,18 +60,15 @@ func (nt *Notifier) chatMessage(n *fsm.Notification) chatMessage {
 }
 
 func chatTitle(b *fsm.Build, previous fsm.Status) string {
-	title := fmt.Sprintf("Build %d %s", b.ID, b.Result())
+	title := fmt.Sprintf("Build %d %s", b.ID, resultPhrase(b))
 	switch {
 	case !b.Result().Terminal():
 		return fmt.Sprintf("Build %d is %s", b.ID, b.Status)
 	case b.Result() == fsm.Passed && previous != "":
 		title += ", fixing the previous failure"
 	}
-	switch {
-	case b.Verdict != "" && b.Status.Terminal():
-		title += "; jobs that needed approval did not run"
-	case b.Verdict != "":
-		title += "; the remaining jobs need approval"
+	if b.Verdict != "" {
+		title += "; " + explainVerdict(b)
 	}
 	return title
 }

@@ -25,7 +25,9 @@ func (m chatMessage) encode(format fsm.ChatFormat) ([]byte, error) {
 	return nil, fmt.Errorf("unknown chat format %q", format)
 }
 
-var statusIcons = map[fsm.Status]string{fsm.Passed: "✅", fsm.Failed: "❌", fsm.Errored: "❌", fsm.Canceled: "🚫"}
+var statusIcons = map[fsm.Status]string{
+	fsm.Passed: "✅", fsm.Failed: "❌", fsm.Errored: "❌", fsm.Canceled: "🚫", fsm.Skipped: "⏭️",
+}
 
 func (m chatMessage) icon() string { return cmp.Or(statusIcons[m.status], "⏳") }
 

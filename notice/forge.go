@@ -40,6 +40,9 @@ func (nt *Notifier) statusOf(target *fsm.NotificationTarget, n *fsm.Notification
 		SHA: b.Commit.SHA, Name: "narwhal/" + string(b.Commit.Event), State: b.Result(),
 		Description: describe(b), URL: fmt.Sprintf("%s/builds/%d", base, b.ID), Ref: gitlabRef(b.Commit),
 	}
+	if status.State == fsm.Skipped { // so that required checks pass
+		status.State = fsm.Passed
+	}
 	if n.Job != nil {
 		return jobStatus(status, n.Job)
 	}
@@ -108,11 +111,7 @@ func projectOf(target *fsm.NotificationTarget, c fsm.Commit) (string, error) {
 // describe returns the description of a build's status: one line that every forge accepts.
 func describe(b *fsm.Build) string {
 	if b.Verdict != "" {
-		manual := "the remaining jobs need approval"
-		if b.Status.Terminal() {
-			manual = "jobs that needed approval did not run"
-		}
-		return fmt.Sprintf("build %d %s: %s", b.ID, b.Verdict, manual)
+		return fmt.Sprintf("build %d %s: %s", b.ID, resultPhrase(b), explainVerdict(b))
 	}
 	if b.AwaitsForkApproval() {
 		return fmt.Sprintf("build %d is waiting for a maintainer to approve this commit", b.ID)
@@ -123,10 +122,29 @@ func describe(b *fsm.Build) string {
 	case fsm.Running:
 		return fmt.Sprintf("build %d is running", b.ID)
 	case fsm.Passed:
-		return fmt.Sprintf("build %d passed in %s", b.ID, b.EndedAt.Sub(b.CreatedAt).Round(time.Second))
+		return fmt.Sprintf("build %d passed in %s", b.ID, b.Duration().Round(time.Second))
 	}
 	message := truncate(strings.Map(acceptedRune, b.Message), maxDescription)
 	return cmp.Or(message, fmt.Sprintf("build %d: %s", b.ID, b.Status))
+}
+
+// resultPhrase returns the words that follow "build 42" for a build with a result.
+func resultPhrase(b *fsm.Build) string {
+	if b.Result() == fsm.Skipped {
+		return "ran nothing"
+	}
+	return string(b.Result())
+}
+
+// explainVerdict says why the result of a build with a verdict differs from its status.
+func explainVerdict(b *fsm.Build) string {
+	switch b.Outcome() {
+	case fsm.Skipped:
+		return "its when conditions excluded every job"
+	case fsm.AwaitingApproval:
+		return "the remaining jobs need approval"
+	}
+	return "jobs that needed approval did not run"
 }
 
 // acceptedRune is a strings.Map function for descriptions. It drops characters that take four bytes

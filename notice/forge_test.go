@@ -69,7 +69,7 @@ func TestManualJobDoesNotBlockStatus(t *testing.T) {
 			fx.waitForDelivery()
 			got := forge.Statuses(sha)
 			for i, want := range []string{"the remaining jobs need approval", "jobs that needed approval did not run"} {
-				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 passed: "+want {
+				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 ran nothing: "+want {
 					t.Errorf("statuses = %+v", got)
 				}
 			}

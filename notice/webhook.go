@@ -41,8 +41,8 @@ type Build struct {
 	StartedAt   time.Time   `json:"started_at,omitzero"`
 	EndedAt     time.Time   `json:"ended_at,omitzero"`
 
-	// Result and PreviousResult are set for a webhook that reports only changes. Result differs from Status if the
-	// remaining jobs need approval.
+	// Outcome and Result are those of the API. PreviousResult is set for a webhook that reports only changes.
+	Outcome        fsm.Status `json:"outcome,omitempty"`
 	Result         fsm.Status `json:"result,omitempty"`
 	PreviousResult fsm.Status `json:"previous_result,omitempty"`
 }
@@ -66,9 +66,7 @@ func (nt *Notifier) webhookRequest(
 			ID: b.ID, URL: fmt.Sprintf("%s/builds/%d", nt.cfg.URL, b.ID), Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: c.Event,
 			PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, Status: b.Status, Cause: b.Cause, Reason: b.Message,
 			RetryOf: b.RetryOf, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt, EndedAt: b.EndedAt,
-		}
-		if target.OnChange {
-			m.Build.Result, m.Build.PreviousResult = b.Result(), n.Previous
+			Outcome: b.Outcome(), Result: b.Result(), PreviousResult: n.Previous,
 		}
 	}
 	body, err := json.Marshal(m)

@@ -1,0 +1,85 @@
+package fsm
+
+// This file decides what a build shows; see docs/outcomes.md.
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// Result returns the build's verdict if it has one, and otherwise its status. It is Skipped if nothing ran.
+func (b *Build) Result() Status { return cmp.Or(b.Verdict, b.Status) }
+
+// Outcome returns the status to display: AwaitingApproval if the build can only continue after a user's decision,
+// Skipped if it has passed although nothing ran, and otherwise Status.
+func (b *Build) Outcome() Status {
+	switch {
+	case !b.Status.Terminal() && (b.Verdict != "" || b.unapproved()):
+		return AwaitingApproval
+	case b.Status == Passed:
+		return b.Result()
+	}
+	return b.Status
+}
+
+// Duration returns the time from the build's start to its end, without the time in which it awaited approval. For a
+// build that awaits approval, it is the duration so far. It is 0 while the build is queued or running.
+func (b *Build) Duration() time.Duration {
+	end := cmp.Or(b.EndedAt, b.AwaitingSince)
+	if b.StartedAt.IsZero() || end.IsZero() {
+		return 0
+	}
+	return max(0, end.Sub(b.StartedAt)-b.ApprovalWait)
+}
+
+// endApprovalWait adds the current wait for approval, if there is one, to ApprovalWait.
+func (b *Build) endApprovalWait(now time.Time) {
+	if !b.AwaitingSince.IsZero() {
+		b.ApprovalWait += now.Sub(b.AwaitingSince)
+		b.AwaitingSince = time.Time{}
+	}
+}
+
+// lastActivity returns the time at which the last job of a started build has ended.
+func (tx *txn) lastActivity(b *Build) time.Time {
+	last := b.StartedAt
+	each(tx.jobs.Root(), b.ID.key(), func(j *Job) {
+		if j.EndedAt.After(last) {
+			last = j.EndedAt
+		}
+	})
+	return last
+}
+
+// nothingRan reports whether no job of a build has run, is running or is queued to run. Plan jobs do not count.
+func nothingRan(get jobLookup, b *Build) bool {
+	for seq := range b.Jobs {
+		if j, _ := get(JobID{Build: b.ID, Seq: seq}.key()); j.doesWork() {
+			return false
+		}
+	}
+	return true
+}
+
+// doesWork reports whether the job runs a step or starts a build, has done so, or has the result of a job that did.
+func (j *Job) doesWork() bool {
+	neverReleased := j.Status == Blocked || j.Status == Held || j.Cause == CauseRejected || j.Cause == CauseNeeds
+	if j.Kind == KindPlan || j.Status == Skipped || neverReleased {
+		return false
+	}
+	return len(j.Spec.Steps) == 0 || slices.ContainsFunc(j.Spec.Steps, runsWithoutFailure) // a trigger job has no steps
+}
+
+// runsWithoutFailure reports whether a step runs if no other step of its job fails.
+func runsWithoutFailure(s pipeline.Step) bool {
+	return s.Skip == "" && s.When.On != pipeline.Never && s.When.On != pipeline.OnFailure
+}
+
+// withholdsStatus reports whether a new build sends no commit status until one of its jobs does work. If nothing runs,
+// the commit then keeps the status of the previous build. A push or a pull request needs a status for required checks.
+func (tx *txn) withholdsStatus(c *Commit) bool {
+	return tx.version >= sinceOutcomes && c.Event != EventPush && c.Event != EventPullRequest
+}

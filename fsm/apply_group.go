@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strconv"
 )
 
 // cancelInProgress applies cancel_in_progress when a job enters its concurrency group or becomes runnable. Only the
@@ -61,14 +62,30 @@ func competesForGroup(j *Job, version uint) bool {
 // mayReplace reports whether the newer build may cancel the older one. Group names are free text that anyone can
 // use, so both builds must belong to the same repository, and a fork may cancel only other forks. Both must also
 // have the same event, and a retry cancels nothing. This keeps a scheduled, manual or retried build, which may run
-// fewer jobs, from canceling a push.
+// fewer jobs, from canceling a push. A pull request cancels only its own builds, because no later build would give the
+// other one a verdict.
 func mayReplace(newer, older *Build, version uint) bool {
+	if version >= sinceOutcomes && newer.Commit.pullRequestID() != older.Commit.pullRequestID() {
+		return false
+	}
 	if version >= sinceOrder && (newer.Commit.host() != older.Commit.host() ||
 		newer.RefState != RefCurrent && older.RefState == RefCurrent) {
 		return false // each forge needs its own status, and the head of a ref must be built
 	}
 	return newer.Commit.Repo == older.Commit.Repo && (!newer.Commit.Fork || older.Commit.Fork) &&
 		(version < 5 || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event) // added in state version 5
+}
+
+// pullRequestID identifies a pull request in its repository. It is empty for other events. An entry of a merge queue has
+// no number, so its ref identifies it.
+func (c Commit) pullRequestID() string {
+	switch {
+	case c.Event != EventPullRequest:
+		return ""
+	case c.PullRequest == 0:
+		return c.Ref
+	}
+	return strconv.Itoa(c.PullRequest)
 }
 
 // replace cancels a job in favor of a newer build. If the group is build-level, it cancels the job's whole pipeline.

@@ -50,6 +50,9 @@ func (s *State) verifyReplaced() error {
 		if s.version >= sinceOrder {
 			key += "\x00" + b.Commit.host() + "\x00" + string(b.RefState)
 		}
+		if s.version >= sinceOutcomes {
+			key += "\x00" + b.Commit.pullRequestID()
+		}
 		newer := newest[key]
 		if newer != nil && newer.ID.Build > j.ID.Build && j.CanceledBy == "" {
 			return fmt.Errorf("job %s should have been replaced by %s", j.ID, newer.ID)

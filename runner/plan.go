@@ -36,6 +36,11 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	}
 	r.mu.Unlock()
 	sysLog.logf("node %s (%s), attempt %s, planning %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, a.work.Commit.SHA)
+	return r.fetchAndPlan(a, sysLog), nil
+}
+
+// fetchAndPlan fetches the commit of a plan job, and returns the job's outcome.
+func (r *Runner) fetchAndPlan(a *attempt, sysLog *systemLog) fsm.Outcome {
 	startTime := time.Now()
 	fetchErr := r.fetch(a, sysLog)
 	// Check the ref even if the fetch failed: the remote may have deleted the commit of an outdated push.
@@ -43,16 +48,16 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	if err = cmp.Or(fetchErr, err); err != nil {
 		o := erroredOutcome(err, fsm.CauseCheckout)
 		o.Ref = check
-		return o, nil
+		return o
 	}
 	sysLog.logf("fetched the commit in %d ms", time.Since(startTime).Milliseconds())
 	if a.work.FollowUp != nil {
-		return r.planFollowUp(a, sysLog), nil
+		return r.planFollowUp(a, sysLog)
 	}
 	verification := r.verifyRef(a, sysLog)
 	o := r.planCommit(a, sysLog)
 	o.Ref, o.Verification, o.SkipMarker = check, verification, r.skipMarker(a)
-	return o, nil
+	return o
 }
 
 // planCommit plans a fetched commit and returns the outcome of the plan job. If the pipeline asks for the merge result

@@ -1,6 +1,8 @@
 package runner
 
 import (
+	"context"
+
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
 )
@@ -42,4 +44,12 @@ func Reconcile(have map[fsm.AttemptRef]State, want link.Wanted) []Action {
 // the attempt was superseded.
 func FinalOutcome(s State, o fsm.Outcome) (result fsm.Outcome, report bool) {
 	return finalOutcome(s, o)
+}
+
+// Plan runs a plan job without a node, and returns its outcome.
+func Plan(ctx context.Context, git Checkout, ref fsm.AttemptRef, work link.Work) fsm.Outcome {
+	a := newAttempt(ref, work)
+	a.initContexts(ctx)
+	defer a.detach(nil)
+	return (&Runner{cfg: Config{Checkout: git}}).fetchAndPlan(a, &systemLog{})
 }

@@ -21,7 +21,7 @@ type RepoRecord struct {
 	CreatedAt     time.Time `json:"created_at,omitzero"`
 
 	Poll         string    `json:"poll,omitempty" doc:"Interval at which the remote is polled" example:"30s"`
-	PollError    string    `json:"poll_error,omitempty" doc:"Error of the last poll, if it failed; needs a token for the repository"`
+	PollError    string    `json:"poll_error,omitempty" doc:"Why the last poll or catch-up failed, or could not build all refs; needs a token for the repository"`
 	PollFailedAt time.Time `json:"poll_failed_at,omitzero" doc:"When the polls began to fail"`
 
 	HasCredentials   bool   `json:"has_credentials,omitempty" doc:"True if the repository has clone credentials"`

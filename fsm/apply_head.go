@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"strings"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
@@ -97,6 +98,9 @@ func each[T any](root *iradix.Node[T], prefix []byte, do func(T)) {
 	}
 }
 
+// auditRefsRecorded reports the first listing of a remote, whose refs are stored without builds.
+const auditRefsRecorded AuditAction = "refs_recorded"
+
 // updateRefs applies the result of polling a remote.
 func (tx *txn) updateRefs(c *UpdateRefs) error {
 	r, ok := tx.polledRemote(c.Repo, c.CloneURL)
@@ -130,6 +134,10 @@ func (tx *txn) updateRefs(c *UpdateRefs) error {
 		next := *r
 		next.Looked = true
 		tx.remotes.Insert(nameKey(c.Repo), &next)
+		if tx.version >= sinceOutcomes && len(c.Heads) > 0 && repoHeads > 1 {
+			refs := fmt.Sprintf("%d existing branches and tags", repoHeads)
+			tx.audit(AuditEvent{Did: auditRefsRecorded, By: ByCatchUp, On: refs, Repo: c.Repo})
+		}
 	}
 	tx.evictRemotes()
 	return nil

@@ -43,7 +43,7 @@ type Repo struct {
 	// Usage holds the needs of its jobs with automatic resources, the most recently updated first.
 	Usage []*UsageRecord `json:"usage,omitempty"`
 
-	// PollError is the error of the last poll, if it failed, and PollFailedAt is when the polls began to fail.
+	// PollError is why the last poll or catch-up failed or left refs unbuilt, and PollFailedAt is when that began.
 	PollError    string    `json:"poll_error,omitempty"`
 	PollFailedAt time.Time `json:"poll_failed_at,omitzero"`
 

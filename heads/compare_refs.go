@@ -1,6 +1,8 @@
 package heads
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -8,8 +10,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// MaxNew is the maximum number of new refs that one check builds. A larger number usually means that a repository
-// was imported, not that pushes were missed.
+// MaxNew is the maximum number of new refs that one check builds. The following checks build the rest.
 const MaxNew = 20
 
 // Head is a branch or tag on a remote, with its commit.
@@ -22,45 +23,98 @@ type Head struct {
 type Finding struct {
 	Build []fsm.Commit    // missed pushes
 	Seen  []fsm.RefUpdate // ref updates to record
-	Left  int             // new refs that are not built because there are too many
+	Left  int             // new refs that are left for the next check
 	Empty bool            // the remote lists no refs although some are known; the listing is ignored
 }
 
-// Decide compares a remote's heads with known, which maps refs to their recorded SHAs. Set missed if webhooks may
-// have been lost. Decide then builds the refs that have moved, and also new refs unless this is the remote's first
-// check. If missed is false, it only records unknown refs.
-func Decide(r *fsm.Remote, known map[string]string, heads []Head, missed bool) Finding {
-	var f Finding
-	if len(heads) == 0 && len(known) > 0 {
-		f.Empty = true
-		return f
+// comparison holds what a remote's listing is compared with.
+type comparison struct {
+	remote *fsm.Remote
+	stored map[string]string // the SHAs in the state, by ref
+	// unstored has the SHAs of the previous listing that may not be in the state, because of fsm.MaxRepoHeads. It is nil
+	// if this leader has not listed the remote yet.
+	unstored map[string]string
+	// missed is true if webhooks may have been lost. Otherwise unknown refs are only recorded.
+	missed bool
+	// firstRef is a ref that is built even by the remote's first check. Optional.
+	firstRef string
+	check    func(fsm.Commit) error
+}
+
+// decision is a Finding with the details that only this package needs.
+type decision struct {
+	Finding
+	unstored map[string]string // for the next comparison
+	invalid  error             // why one of the refs cannot be built
+}
+
+// decide returns the refs to build and to record. A ref that needs a build is recorded only with that build, so the
+// next check finds the ones that are left.
+func (c *comparison) decide(heads []Head) decision {
+	d := decision{unstored: make(map[string]string)}
+	if len(heads) == 0 && len(c.stored) > 0 {
+		d.Empty = true
+		return d
 	}
-	overLimit := len(heads) > fsm.MaxRepoHeads // not all refs are recorded, so an unknown one may be old
-	present := make(map[string]bool, len(heads))
-	added := 0
+	d.Seen = c.deletions(heads) // first, because they make room
+	room, added := fsm.MaxRepoHeads-len(c.stored)+len(d.Seen), 0
+	complete := c.unstored != nil || len(heads) <= fsm.MaxRepoHeads && len(c.stored) < fsm.MaxRepoHeads
 	for _, h := range heads {
-		present[h.Ref] = true
-		previous := known[h.Ref]
-		switch {
-		case previous == h.SHA || previous != "" && !missed:
-			continue // in the second case, the webhook is probably in flight
-		case previous != "":
-			f.Build = append(f.Build, commit(r, h, previous))
-		case !missed || !r.Looked:
-		case overLimit || added == MaxNew:
-			f.Left++
-		default:
-			added++
-			f.Build = append(f.Build, commit(r, h, ""))
+		stored := c.stored[h.Ref]
+		previous := cmp.Or(stored, c.unstored[h.Ref])
+		if c.needsBuild(h, previous, complete) {
+			push := commit(c.remote, h, previous)
+			if err := c.check(push); err != nil {
+				d.invalid = fmt.Errorf("cannot build %q: %w", h.Ref, err)
+				continue
+			}
+			if previous == "" && added == MaxNew {
+				d.Left++
+				continue
+			}
+			if previous == "" {
+				added++
+			}
+			d.Build = append(d.Build, push)
+		} else if stored != "" {
+			continue // unchanged, or its webhook is probably in flight
 		}
-		f.Seen = append(f.Seen, fsm.RefUpdate{Ref: h.Ref, Was: previous, SHA: h.SHA})
-	}
-	for _, ref := range slices.Sorted(maps.Keys(known)) {
-		if missed && !present[ref] {
-			f.Seen = append(f.Seen, fsm.RefUpdate{Ref: ref, Was: known[ref]})
+		if stored == "" {
+			d.unstored[h.Ref] = h.SHA
+			room--
+		}
+		if stored != "" || room >= 0 {
+			d.Seen = append(d.Seen, fsm.RefUpdate{Ref: h.Ref, Was: stored, SHA: h.SHA})
 		}
 	}
-	return f
+	return d
+}
+
+// needsBuild reports whether h is the result of a push that has no build. complete is false if an unknown ref may be an
+// old one that the state had no room for.
+func (c *comparison) needsBuild(h Head, previous string, complete bool) bool {
+	switch {
+	case previous == h.SHA:
+		return false
+	case h.Ref == c.firstRef:
+		return true
+	}
+	return c.missed && (previous != "" || c.remote.Looked && complete)
+}
+
+// deletions returns an update for each stored ref that the remote no longer has.
+func (c *comparison) deletions(heads []Head) (updates []fsm.RefUpdate) {
+	if !c.missed {
+		return nil
+	}
+	gone := maps.Clone(c.stored)
+	for _, h := range heads {
+		delete(gone, h.Ref)
+	}
+	for _, ref := range slices.Sorted(maps.Keys(gone)) {
+		updates = append(updates, fsm.RefUpdate{Ref: ref, Was: gone[ref]})
+	}
+	return updates
 }
 
 // commit returns the commit that the webhook would have reported. Its message and author are filled in later, by the

@@ -208,7 +208,7 @@ func TestReceiverReturns(t *testing.T) {
 		f := newFixture(t)
 		f.push("acme/api", "refs/heads/main", "1", true)
 		var leading sync.WaitGroup
-		leading.Go(func() { f.runLeader(time.Hour) })
+		leading.Go(func() { f.runLeader(checkInterval) })
 		time.Sleep(time.Minute)
 		for i, want := range []string{"main@1 main@2", "main@1 main@2 main@3"} {
 			f.push("acme/api", "refs/heads/main", fmt.Sprint(i+2), false)
@@ -258,8 +258,8 @@ func TestFirstCheckWithWebhookInFlight(t *testing.T) {
 		f.webhook("acme/api", "refs/heads/main", "2")
 		leading.Wait()
 		f.wantBuilds("main@1 main@2")
-		if n := f.listings["https://h/acme/api"]; n != 1 {
-			t.Errorf("listed the refs %d times, want 1", n)
+		if n := f.listings["https://h/acme/api"]; n != 2 {
+			t.Errorf("listed the refs %d times, want once after each webhook", n)
 		}
 	})
 }
@@ -303,28 +303,114 @@ func TestDeletedRefs(t *testing.T) {
 	})
 }
 
-// TestManyNewRefs adds thousands of refs while there is no leader.
+// pushTags creates n tags on the server, without webhooks.
+func (f *fixture) pushTags(prefix string, n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	const url = "https://h/acme/api"
+	for i := range n {
+		f.servers[url] = append(f.servers[url], Head{fmt.Sprintf("refs/tags/%s%04d", prefix, i), strings.Repeat("a", 40)})
+	}
+}
+
+// wantCount checks the number of builds, and whether the repository shows a problem that contains the given text.
+func (f *fixture) wantCount(builds int, problem string) {
+	f.t.Helper()
+	s, _ := f.watch()
+	r, _ := s.Repo("acme/api")
+	if s.BuildCount() != builds || !strings.Contains(r.PollError, problem) || problem == "" && r.PollError != "" {
+		f.t.Fatalf("got %d builds and the problem %q, want %d and %q", s.BuildCount(), r.PollError, builds, problem)
+	}
+}
+
+// TestManyNewRefs adds more refs than one check builds while there is no leader.
 func TestManyNewRefs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.push("acme/api", "refs/heads/main", "1", true)
 		f.runLeader(time.Minute)
-		long := strings.Repeat("x", 200)
-		for i := range 4000 {
-			f.push("acme/api", fmt.Sprintf("refs/heads/%s%04d", long, i), strings.Repeat("a", 40), false)
+		f.pushTags("v", 4*MaxNew+1)
+		f.runLeader(6 * time.Second)
+		f.wantCount(1+MaxNew, "")
+		f.runLeader(time.Minute) // the next leader continues
+		f.wantCount(2+4*MaxNew, "")
+	})
+}
+
+// TestPushOfManyRefsWithoutWebhooks covers forges that report none or only one of the refs of a large push.
+func TestPushOfManyRefsWithoutWebhooks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		var leading sync.WaitGroup
+		leading.Go(func() { f.runLeader(time.Hour) })
+		time.Sleep(time.Minute)
+		f.pushTags("with-branch", 30)
+		f.push("acme/api", "refs/heads/main", "2", true)
+		time.Sleep(20 * time.Second)
+		f.wantCount(32, "")
+		f.pushTags("alone", 30)
+		time.Sleep(checkInterval + time.Minute)
+		f.wantCount(62, "")
+		leading.Wait()
+	})
+}
+
+func TestCatchUpWaitsForTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		setLimit := func(n string) {
+			set := []fsm.SettingValue{{Name: fsm.QueueLimitSetting, Value: n}}
+			results, err := f.propose(t.Context(), []fsm.Command{{ChangeSettings: &fsm.ChangeSettings{Repo: "acme/api", Set: set}}})
+			if err != nil || results[0].Err != nil {
+				t.Fatal(err, results)
+			}
 		}
+		f.push("acme/api", "refs/heads/main", "1", true)
 		f.runLeader(time.Minute)
-		s, _ := f.watch()
-		if n := s.BuildCount(); n != 1+MaxNew || len(f.heads("acme/api")) != 4001 {
-			t.Errorf("%d builds, %d heads", n, len(f.heads("acme/api")))
-		}
+		setLimit("5")
+		f.pushTags("v", 30)
+		var leading sync.WaitGroup
+		leading.Go(func() { f.runLeader(time.Hour) })
+		time.Sleep(30 * time.Minute)
+		f.wantCount(5, "26 refs")
+		setLimit("100")
+		leading.Wait()
+		f.wantCount(31, "")
+	})
+}
+
+// TestMoreRefsThanAreStored checks that new refs are built, and old ones are not, above fsm.MaxRepoHeads.
+func TestMoreRefsThanAreStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.pushTags(strings.Repeat("x", 100), fsm.MaxRepoHeads+100)
+		var leading sync.WaitGroup
+		leading.Go(func() { f.runLeader(2 * checkInterval) })
+		time.Sleep(time.Minute)
+		f.pushTags("z", 30)
+		leading.Wait()
+		f.wantCount(31, "delete old refs")
 		if f.maxCommandSize > 256<<10 {
 			t.Errorf("a command has %d bytes", f.maxCommandSize)
 		}
+		f.servers["https://h/acme/api"] = slices.Delete(f.servers["https://h/acme/api"], 1, 1000)
 		f.runLeader(time.Minute)
-		if s, _ = f.watch(); s.BuildCount() != 1+MaxNew {
-			t.Errorf("%d builds after the next leader's check, want no new ones", s.BuildCount())
-		}
+		f.runLeader(time.Minute)
+		f.wantCount(31, "")
+	})
+}
+
+func TestInvalidRefIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.push("acme/api", "refs/heads/main", "1", true)
+		f.runLeader(time.Minute)
+		f.pushTags("--", MaxNew)
+		f.pushTags("v", 1)
+		f.runLeader(time.Minute)
+		f.wantCount(2, "refs/tags/--")
 	})
 }
 
@@ -350,7 +436,7 @@ func TestInactiveRepositoryIsSkipped(t *testing.T) {
 	})
 }
 
-// TestUnreachableRemote checks that a remote is retried for about a day.
+// TestUnreachableRemote checks that a remote is retried with increasing delays, and that its repository shows the error.
 func TestUnreachableRemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -359,7 +445,6 @@ func TestUnreachableRemote(t *testing.T) {
 		f.runLeader(time.Minute)
 		f.push("acme/api", "refs/heads/main", "2", false)
 		f.push("acme/web", "refs/heads/main", "b", false)
-		before := maps.Clone(f.listings)
 		f.down["https://h/acme/api"] = true
 		var leading sync.WaitGroup
 		leading.Go(func() { f.runLeader(time.Hour) })
@@ -373,13 +458,11 @@ func TestUnreachableRemote(t *testing.T) {
 		leading.Wait()
 		f.down["https://h/acme/api"] = true
 		listingsBefore := f.listings["https://h/acme/api"]
-		f.runLeader(72 * time.Hour)
-		if n := f.listings["https://h/acme/api"] - listingsBefore; n != maxTries {
-			t.Errorf("listed the refs %d times in three days", n)
+		f.runLeader(15 * time.Minute)
+		if n := f.listings["https://h/acme/api"] - listingsBefore; n != 7 { // after 10, 20, 40, 80, 160 and 320 s
+			t.Errorf("listed the refs %d times in 15 minutes, want 7", n)
 		}
-		if n := f.listings["https://h/acme/web"] - before["https://h/acme/web"]; n != 2 {
-			t.Errorf("two leaders listed the reachable remote %d times, want 2", n)
-		}
+		f.wantCount(4, "no route to host")
 	})
 }
 

@@ -3,7 +3,7 @@ package heads
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -14,7 +14,6 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/backoff"
-	"github.com/codepr/narwhal/internal/oneline"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
@@ -25,8 +24,7 @@ const (
 	// defaultBranchAge is how long a poll relies on the known default branch. Reading it costs a second request.
 	defaultBranchAge = 5 * time.Minute
 	// pollerPause is the minimum time between two reads of the state.
-	pollerPause  = 200 * time.Millisecond
-	maxPollError = 1000 // bytes
+	pollerPause = 200 * time.Millisecond
 )
 
 // Poller builds the new commits of repositories that have the setting "poll". It runs on the leader. The heads that it
@@ -44,11 +42,12 @@ type pollState struct {
 	due      time.Time
 	failures int
 	config   string    // the pollConfig of the last poll
-	reported bool      // the last poll failed, and its error is in the state
+	reported bool      // the last poll had a problem, which is in the state
 	askedAt  time.Time // when the remote last reported its default branch
+	unstored map[string]string
 }
 
-// NewPoller returns a Poller. It uses Watch, Look, DefaultBranch, Propose, Check and Log of cfg.
+// NewPoller returns a Poller. It uses Watch, Look, DefaultBranch, Propose, Check, Pause and Log of cfg.
 func NewPoller(cfg Config) *Poller {
 	return &Poller{watcher: New(cfg), polls: make(map[fsm.RepoID]pollState)}
 }
@@ -142,31 +141,27 @@ func (p *Poller) pollOnce(ctx context.Context, s *fsm.State, r *fsm.Repo, st pol
 	log := p.watcher.cfg.Log.With("repo", r.Name)
 	interval, _ := pollInterval(s, r.Name)
 	ask := r.DefaultBranch == "" || time.Since(st.askedAt) > defaultBranchAge
-	err := p.poll(ctx, s, r, ask, log)
 	next := pollState{config: st.config, askedAt: st.askedAt}
-	message := ""
+	c := p.newComparison(s, r, st)
+	result, err := p.poll(ctx, r, &c, ask, log)
 	switch {
-	case err != nil:
-		next.failures, message = st.failures+1, oneline.Of(strings.ReplaceAll(err.Error(), "\n", "; "), maxPollError)
+	case err != nil && !errors.Is(err, fsm.ErrQueueFull):
+		next.failures = st.failures + 1
 	case ask:
 		next.askedAt = time.Now()
 	}
 	delay := pollDelay(interval, next.failures)
-	next.due = time.Now().Add(delay)
+	if result.more {
+		delay = min(delay, p.watcher.cfg.Pause)
+	}
+	next.due, next.unstored = time.Now().Add(delay), c.unstored
 	if ctx.Err() != nil {
 		return next
 	}
 	if err != nil {
 		log.Warn("cannot poll the remote; retrying", "error", err, "retry_in", delay)
 	}
-	if message != r.PollError {
-		observed := fsm.ObserveRepo{Name: r.Name, CloneURL: r.CloneURL, PollError: message}
-		if err := p.watcher.propose(ctx, fsm.Command{ObserveRepo: &observed}); err != nil {
-			log.Warn("cannot record the result of a poll", "error", err)
-			return next
-		}
-	}
-	next.reported = message != ""
+	next.reported = p.watcher.report(ctx, r, cmp.Or(err, result.problem), log)
 	return next
 }
 
@@ -178,52 +173,49 @@ func pollDelay(interval time.Duration, failures int) time.Duration {
 	return min(interval<<min(failures, 10), maxPollDelay)
 }
 
-// poll builds and records the differences between a remote and s. If ask is true, it also reads the default branch.
-func (p *Poller) poll(ctx context.Context, s *fsm.State, r *fsm.Repo, ask bool, log *slog.Logger) error {
+// newComparison returns what the next poll of a repository is compared with.
+func (p *Poller) newComparison(s *fsm.State, r *fsm.Repo, st pollState) comparison {
+	remote := &fsm.Remote{Repo: r.Name, CloneURL: r.CloneURL, Forge: r.Forge}
+	c := comparison{remote: remote, stored: knownHeads(s, r.Name), check: p.watcher.cfg.Check}
+	if stored, ok := s.Remote(r.Name); ok && stored.CloneURL == r.CloneURL && stored.Looked {
+		remote.Looked, c.missed, c.unstored = true, true, st.unstored
+	}
+	return c
+}
+
+// poll builds and records the differences between a remote and c. If ask is true, it also reads the default branch.
+func (p *Poller) poll(ctx context.Context, r *fsm.Repo, c *comparison, ask bool, log *slog.Logger) (checkResult, error) {
 	w := p.watcher
 	heads, err := w.cfg.Look(ctx, r.CloneURL)
 	if err != nil {
-		return err
+		return checkResult{}, err
 	}
 	if ask && len(heads) > 0 { // before the builds are added, because their schedules and caches depend on it
 		if err := w.recordDefaultBranch(ctx, r); err != nil {
-			return err
+			return checkResult{}, err
 		}
 	}
-	remote := fsm.Remote{Repo: r.Name, CloneURL: r.CloneURL, Forge: r.Forge}
-	if stored, ok := s.Remote(r.Name); ok && stored.CloneURL == r.CloneURL {
-		remote.Looked = stored.Looked
-	}
-	known := knownHeads(s, r.Name)
-	f := Decide(&remote, known, heads, remote.Looked)
-	if f.Empty {
-		return fmt.Errorf("%s lists no branches or tags any more; check the URL", r.CloneURL)
-	}
-	if !remote.Looked {
+	if !c.remote.Looked {
 		latest, _ := w.cfg.Watch()
-		if h, ok := defaultHead(heads, latest.DefaultBranch(r.Name)); ok && known[h.Ref] != h.SHA {
-			f.Build = append(f.Build, commit(&remote, h, known[h.Ref]))
-		}
+		c.firstRef = defaultRef(heads, latest.DefaultBranch(r.Name))
 	}
-	if f.Left > 0 {
-		log.Warn("the remote has too many new branches and tags; the rest are built on their next push", "left", f.Left)
+	d := c.decide(heads)
+	if d.Empty {
+		return checkResult{}, errNoRefs(c.remote)
 	}
-	if err := w.build(ctx, f.Build, log); err != nil {
-		return err
-	}
-	return w.recordRefs(ctx, &remote, f.Seen)
+	return w.apply(ctx, c, d, len(heads), log)
 }
 
-// defaultHead returns the head of the default branch. If the remote has no such branch, it returns main, master or the
-// first branch.
-func defaultHead(heads []Head, branch string) (Head, bool) {
+// defaultRef returns the ref of the default branch. If the remote has no such branch, it returns main, master, the first
+// branch, or "".
+func defaultRef(heads []Head, branch string) string {
 	for _, name := range []string{cmp.Or(branch, "main"), "main", "master"} {
-		if i := slices.IndexFunc(heads, func(h Head) bool { return h.Ref == "refs/heads/"+name }); i >= 0 {
-			return heads[i], true
+		if slices.ContainsFunc(heads, func(h Head) bool { return h.Ref == "refs/heads/"+name }) {
+			return "refs/heads/" + name
 		}
 	}
 	if i := slices.IndexFunc(heads, func(h Head) bool { return strings.HasPrefix(h.Ref, "refs/heads/") }); i >= 0 {
-		return heads[i], true
+		return heads[i].Ref
 	}
-	return Head{}, false
+	return ""
 }

@@ -3,6 +3,7 @@ package heads
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -112,6 +113,23 @@ func TestPollerBuildsEachCommitOnce(t *testing.T) {
 		if looks := c.lead(time.Minute); looks != 0 {
 			t.Errorf("a disabled repository was polled %d times", looks)
 		}
+	})
+}
+
+func TestPollerBuildsAllNewRefs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPolledCluster(t)
+		c.heads = []Head{{"refs/heads/trunk", "a"}}
+		c.lead(time.Second)
+		want := []string{"a"}
+		for i := range 2*MaxNew + 1 {
+			want = append(want, fmt.Sprint(i))
+			c.heads = append(c.heads, Head{fmt.Sprint("refs/tags/v", i), fmt.Sprint(i)})
+		}
+		if looks := c.lead(20 * time.Second); looks != 3 {
+			t.Errorf("%d polls, want 3", looks)
+		}
+		c.wantBuilt(want...)
 	})
 }
 

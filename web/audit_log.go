@@ -37,6 +37,8 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditKeyRotationStarted: "started a key rotation", fsm.AuditKeyRotationFinished: "rotated the keys to",
 	fsm.AuditKeyRotationAbandoned: "abandoned the key rotation",
 
+	"refs_recorded": "recorded, without building them,",
+
 	fsm.AuditSnapshotDownloaded: "downloaded a snapshot of the",
 	fsm.AuditLeaveStarted:       "asked a node to leave:", fsm.AuditNodeLeft: "made a node leave:",
 	fsm.AuditClusterRestored: "restored a backup on node", fsm.AuditClusterRecovered: "recovered the cluster on node",

@@ -167,7 +167,7 @@ func (c *nodeFlags) registerGit(f *pflag.FlagSet) {
 		"`file` (mode 600) with one https://user:token@host line per git server and \"#\" for comments; reloaded "+
 			"when it changes")
 	f.BoolVar(&c.Intake.CatchUp, "catch-up", true,
-		"after an outage, check remotes for missed pushes and build them; use the same value on all nodes")
+		"check remotes for pushes that no webhook reported, and build them; use the same value on all nodes")
 }
 
 func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {

@@ -298,7 +298,8 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 
 // matchesRequest reports whether the existing build b is the build that c requests.
 func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
-	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA || b.Commit.Ref != c.Commit.Ref ||
+	scheduled := b.Commit.Event == fsm.EventSchedule && c.Commit.Event == fsm.EventSchedule // it follows its branch
+	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA && !scheduled || b.Commit.Ref != c.Commit.Ref ||
 		b.RetryOf != c.RetryOf || b.RetryJob != c.RetryJob || b.FromStep != c.FromStep ||
 		!maps.Equal(b.Inputs, c.Inputs) {
 		return false

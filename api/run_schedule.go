@@ -13,7 +13,8 @@ func (h *buildHandler) registerRunSchedule(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "run-schedule", Method: http.MethodPost, Path: prefix + "/schedules/{id}/run",
 		Tags: []string{"builds"}, DefaultStatus: http.StatusCreated, Summary: "Run a schedule now",
-		Description: "Starts the build that the schedule would start. Its regular runs are not affected.",
+		Description: "Starts the build that the schedule would start. Its regular runs are not affected. " +
+			"If the plan job finds that the branch has moved, the build's sha changes to the new head.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.runSchedule)
 }

@@ -21,7 +21,7 @@ type Schedule struct {
 	Cron     string            `json:"cron"`
 	Timezone string            `json:"timezone"`
 	Inputs   map[string]string `json:"inputs,omitempty"`
-	SHA      string            `json:"sha" doc:"Commit to build: the latest commit of the branch"`
+	SHA      string            `json:"sha" doc:"Commit whose pipeline file defined the schedule. Each run builds the current head of the branch"`
 	From     fsm.BuildID       `json:"from" doc:"Build whose pipeline file defined the schedule"`
 	Next     *time.Time        `json:"next,omitempty" doc:"Time of the next run; absent if this version cannot parse the schedule"`
 	Last     *time.Time        `json:"last,omitempty" doc:"Time of the last run; absent if there was none or its build was pruned"`

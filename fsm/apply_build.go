@@ -39,6 +39,7 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	tx.inheritCommitFacts(b)
 	tx.classifyRef(b, c)
 	tx.classifyEvent(b, old)
+	tx.classifySchedule(b)
 	if b.RefState == RefCurrent {
 		tx.recordHead(b, c.Missed)
 	}

@@ -132,7 +132,9 @@ func (tx *txn) finishAttempt(c *FinishAttempt) error {
 			tx.endMoved(j, a, c.Outcome)
 			return nil
 		}
-		tx.endAttempt(j, a, c.Outcome)
+		if !tx.followHead(j, a, c.Outcome) {
+			tx.endAttempt(j, a, c.Outcome)
+		}
 	case a.Status != c.Outcome.Status || a.Cause != c.Outcome.Cause:
 		return ErrStale // the attempt was declared lost before this report arrived
 	}

@@ -14,6 +14,12 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseReplaced, Message: tx.supersededMessage(b)})
 		return
 	}
+	if tx.refreshSchedules(j, &o) {
+		tx.setCommitText(b, o.Text)
+		message := "skipped: " + b.Commit.Branch() + " no longer has this schedule"
+		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseSkipped, Message: message})
+		return
+	}
 	skip := tx.version >= sinceOrder && o.SkipMarker != "" && b.Commit.Event == EventPush && b.RetryOf == 0
 	if b.Unreported && !skip && !o.NoPipeline && !tx.mayBeLate(b) {
 		reported := *b

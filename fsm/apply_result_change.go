@@ -40,7 +40,7 @@ func (tx *txn) notifyVerdict(b *Build) {
 // has replaced, are ignored.
 func (tx *txn) notifyChange(target *NotificationTarget, b *Build) {
 	c, status := &b.Commit, b.Result()
-	if status != Passed && status != Failed && status != Errored || b.RefState != RefCurrent {
+	if status != Passed && status != Failed && status != Errored || b.RefState != RefCurrent && !b.seeksHead() {
 		return
 	}
 	at := slices.IndexFunc(target.Results, func(r *RefResult) bool {

@@ -21,23 +21,30 @@ func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 	if b.Commit.Event == EventManual && tx.hasPushes(&b.Commit, old) {
 		return
 	}
-	from := tx.now
+	if _, hasRemote := tx.remoteRepo(b.Commit.Repo); hasRemote && b.Commit.Bundle != "" && tx.version >= sinceOutcomes {
+		return // schedules build the remote's branch, so only its file defines them
+	}
+	tx.replaceSchedules(b.ID, &b.Commit, plan.Schedules)
+}
+
+// replaceSchedules makes specs the schedules of c's branch. An unchanged schedule keeps its last due time.
+func (tx *txn) replaceSchedules(build BuildID, c *Commit, specs []pipeline.Schedule) {
+	branch, from := c.Branch(), tx.now
 	if tx.version >= 3 { // added in state version 3
 		from = tx.at // tx.now may be ahead after a leader with a fast clock, which would delay the schedule
 	}
-	last := make(map[string]time.Time, len(old))
-	for _, s := range old {
+	last := make(map[string]time.Time)
+	for _, s := range tx.schedulesOf(c.Repo, branch) {
 		key := scheduleKey(s.Repo, s.Branch, &s.Spec)
 		last[string(key)] = s.Last
 		tx.schedules.Delete(key)
 	}
-	for i := range plan.Schedules {
-		spec := plan.Schedules[i]
+	for _, spec := range specs {
 		if spec.Branch != branch {
 			continue
 		}
-		key := scheduleKey(b.Commit.Repo, branch, &spec)
-		next := &Schedule{Repo: b.Commit.Repo, Branch: branch, Spec: spec, Build: b.ID, Commit: b.Commit, Last: from}
+		key := scheduleKey(c.Repo, branch, &spec)
+		next := &Schedule{Repo: c.Repo, Branch: branch, Spec: spec, Build: build, Commit: *c, Last: from}
 		if prev, ok := last[string(key)]; ok {
 			next.Last = prev
 		}
@@ -46,8 +53,8 @@ func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 }
 
 // definesSchedules reports whether a build may define its branch's schedules. Only commits in the repository itself
-// may do so, not pull requests. Scheduled builds and retries may not either: their commit was already considered,
-// and a newer one may have arrived since.
+// may do so, not pull requests. Retries may not either: their commit was already considered, and a newer one may have
+// arrived since. For scheduled builds, see refreshSchedules.
 func definesSchedules(b *Build) bool {
 	c := &b.Commit
 	return !c.Fork && c.Branch() != "" && b.RetryOf == 0 && (c.Event == EventPush || c.Event == EventManual) &&
@@ -76,13 +83,7 @@ func (tx *txn) hasPushes(c *Commit, old []*Schedule) bool {
 
 // dropSchedules deletes a branch's schedules.
 func (tx *txn) dropSchedules(c *DropSchedules) error {
-	all := tx.schedulesOf(c.Repo, c.Branch)
-	if len(all) > 0 {
-		tx.audit(AuditEvent{Did: AuditSchedulesDropped, By: c.By, On: c.Branch, Repo: c.Repo})
-	}
-	for _, s := range all {
-		tx.schedules.Delete(scheduleKey(s.Repo, s.Branch, &s.Spec))
-	}
+	tx.deleteSchedules(c.Repo, c.Branch, c.By)
 	if tx.version >= 2 { // added in state version 2
 		tx.markUnscheduled(c.Repo, c.Branch)
 	}
@@ -90,6 +91,16 @@ func (tx *txn) dropSchedules(c *DropSchedules) error {
 		tx.dropHead(c.Repo, "refs/heads/"+c.Branch)
 	}
 	return nil
+}
+
+func (tx *txn) deleteSchedules(repo, branch, by string) {
+	all := tx.schedulesOf(repo, branch)
+	if len(all) > 0 {
+		tx.audit(AuditEvent{Did: AuditSchedulesDropped, By: by, On: branch, Repo: repo})
+	}
+	for _, s := range all {
+		tx.schedules.Delete(scheduleKey(s.Repo, s.Branch, &s.Spec))
+	}
 }
 
 // markUnscheduled prevents the branch's builds that are not planned yet from defining schedules.

@@ -194,6 +194,9 @@ type Outcome struct {
 	SkipMarker string `json:"skip_marker,omitempty" since:"6" optional:"true"`
 	// NoPipeline is true if a plan job failed because the commit has no pipeline file.
 	NoPipeline bool `json:"no_pipeline,omitempty" since:"6" optional:"true"`
+	// Schedules is set if the plan job of a scheduled build has read the pipeline file but could not plan it, for
+	// example because the file no longer declares the schedule's inputs. It lists the file's schedules.
+	Schedules *[]pipeline.Schedule `json:"schedules,omitzero" since:"11" optional:"true"`
 	// Permanent marks an infrastructure error that would recur, such as an image that the
 	// registry does not have. With CauseEngine, it would recur on the same node.
 	Permanent bool `json:"permanent,omitempty" since:"6" optional:"true"`

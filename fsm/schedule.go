@@ -14,7 +14,7 @@ type Schedule struct {
 	Branch string            `json:"branch"`
 	Spec   pipeline.Schedule `json:"spec"`
 	Build  BuildID           `json:"build"`  // the newest build that defined it
-	Commit Commit            `json:"commit"` // the commit to build, which is that of Build
+	Commit Commit            `json:"commit"` // the commit of Build; the branch may have moved since
 	// Last is the latest due time that was handled. Times up to Last never start another build.
 	Last time.Time `json:"last"`
 }
@@ -22,7 +22,7 @@ type Schedule struct {
 // ID identifies the schedule in the API. It changes if the schedule's entry in the pipeline file changes.
 func (s *Schedule) ID() string { return digest(string(scheduleKey(s.Repo, s.Branch, &s.Spec)))[:12] }
 
-// BuildCommit returns the commit of the builds that the schedule starts.
+// BuildCommit returns the commit with which the schedule's builds are created. They then follow the head of the branch.
 func (s *Schedule) BuildCommit() Commit {
 	c := s.Commit
 	c.Event, c.Before, c.ReceivedAt = EventSchedule, "", time.Time{}

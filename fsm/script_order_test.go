@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // parsePushOptions parses the options of the push command that concern order and trust: [from=PREVIOUS_SHA]
@@ -20,10 +22,13 @@ func parsePushOptions(c *Commit, opt lineOptions) {
 }
 
 // parsePlanOptions parses the options of the finish command that a plan job reports besides its jobs: [head=SHA]
-// [contains=1] [marker=TEXT] [nofile=1]. An empty "head=" means that the ref does not exist.
+// [contains=1] [marker=TEXT] [nofile=1] [defines=EXPR,…]. An empty "head=" means that the ref does not exist.
 func parsePlanOptions(o *Outcome, opt lineOptions) {
 	if head, ok := opt["head"]; ok {
 		o.Ref = &RefCheck{Head: head, Contains: opt["contains"] != ""}
+	}
+	if list, ok := opt["defines"]; ok {
+		o.Schedules = new(append([]pipeline.Schedule{}, crons(list)...))
 	}
 	o.SkipMarker, o.NoPipeline = opt["marker"], opt["nofile"] != ""
 }

@@ -63,17 +63,20 @@ func (r *Runner) fetchAndPlan(a *attempt, sysLog *systemLog) fsm.Outcome {
 // planCommit plans a fetched commit and returns the outcome of the plan job. If the pipeline asks for the merge result
 // of a pull request, the pipeline file of that result replaces it, because it belongs to the files that the jobs get.
 func (r *Runner) planCommit(a *attempt, sysLog *systemLog) fsm.Outcome {
-	name, p, err := r.planFile(a, sysLog, a.work.Commit)
+	name, file, p, err := r.planFile(a, sysLog, a.work.Commit)
 	var merge fsm.Merge
 	if err == nil && slices.ContainsFunc(p.Jobs, func(j pipeline.Job) bool { return j.Clone.Merge }) {
 		if merge, err = r.createMerge(a, sysLog); err != nil {
 			return erroredOutcome(err, fsm.CauseCheckout)
 		}
-		name, p, err = r.planFile(a, sysLog, withSHA(a.work.Commit, merge.SHA))
+		name, file, p, err = r.planFile(a, sysLog, withSHA(a.work.Commit, merge.SHA))
 	}
 	if err != nil {
 		o := erroredOutcome(err, fsm.CauseConfig)
 		o.NoPipeline = errors.Is(err, errNoPipeline)
+		if file != nil && a.work.Commit.Event == fsm.EventSchedule {
+			o.Schedules = new(append([]pipeline.Schedule{}, file.Schedules...))
+		}
 		return o
 	}
 	o, err := planOutcome(name, p)
@@ -102,14 +105,16 @@ func (r *Runner) commitText(a *attempt) (*fsm.CommitText, error) {
 	return &fsm.CommitText{Message: message, Author: author}, nil
 }
 
-// planFile reads the pipeline file in the commit from, and computes the jobs for the attempt's commit.
-func (r *Runner) planFile(a *attempt, sysLog *systemLog, from fsm.Commit) (name string, p pipeline.Pipeline, err error) {
-	name, file, err := r.loadPipeline(a, sysLog, from)
-	if err != nil {
-		return "", p, err
+// planFile reads the pipeline file in the commit from, and computes the jobs for the attempt's commit. file is nil
+// unless the file is valid.
+func (r *Runner) planFile(
+	a *attempt, sysLog *systemLog, from fsm.Commit,
+) (name string, file *pipeline.File, p pipeline.Pipeline, err error) {
+	if name, file, err = r.loadPipeline(a, sysLog, from); err != nil {
+		return "", nil, p, err
 	}
 	p, err = r.buildPlan(a, sysLog, file)
-	return name, p, err
+	return name, file, p, err
 }
 
 // planOutcome returns a passed outcome that carries the plan, compressed if necessary.

@@ -101,3 +101,12 @@ func TestSkipMarkers(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedPlanOfAScheduleReportsTheSchedules(t *testing.T) {
+	c := commit()
+	c.Event = fsm.EventSchedule
+	o := planWith(t, fakeRemote{}, link.Work{Commit: c, Inputs: map[string]string{"removed": "1"}})
+	if o.Status != fsm.Errored || o.Schedules == nil || len(*o.Schedules) != 0 {
+		t.Errorf("got %s with the schedules %v, want an error and an empty list", o.Status, o.Schedules)
+	}
+}

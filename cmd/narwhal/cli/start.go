@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/fsm"
 )
 
 func startCommand() *cobra.Command {
@@ -63,6 +64,9 @@ func addFollowFlag(cmd *cobra.Command) *bool {
 // reportStarted prints the number of a new build. If follow is set, it streams the logs and prints the result instead.
 func (r *remote) reportStarted(ctx context.Context, b api.Build, follow bool) error {
 	started := fmt.Sprintf("build %d: commit %s on %s of %s", b.ID, terminal.Short(b.SHA), b.Ref, b.Repo)
+	if b.Event == fsm.EventSchedule && b.RefState == fsm.RefUnchecked { // the plan job looks up the commit
+		started = fmt.Sprintf("build %d: the head of %s of %s", b.ID, b.Ref, b.Repo)
+	}
 	if follow {
 		r.infof("%s", started)
 		return r.watchToEnd(ctx, b.ID)

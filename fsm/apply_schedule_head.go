@@ -1,0 +1,101 @@
+package fsm
+
+// This file makes a scheduled build use the head of its branch. The build is created as RefUnchecked, with the commit
+// that defined the schedule. If the plan job finds another head on the remote, the build gets that commit and is
+// planned again. No other build ever changes its commit.
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// classifySchedule makes the plan job of a new scheduled build look up the head of its branch. A retry does so only if
+// the original build never found the head.
+func (tx *txn) classifySchedule(b *Build) {
+	c := &b.Commit
+	if tx.version < sinceOutcomes || c.Event != EventSchedule {
+		return
+	}
+	if r, ok := tx.remoteRepo(c.Repo); ok && c.Bundle != "" && b.RetryOf == 0 {
+		c.CloneURL, c.Forge, c.Bundle, c.Holders, c.BundleBases = r.CloneURL, r.Forge, "", nil, nil
+		b.CountsAsManual = true // the upload chose the time and the inputs
+	}
+	if c.Bundle == "" && (b.RetryOf == 0 || b.RefState == RefUnchecked) {
+		b.RefState, b.Unreported = RefUnchecked, c.Forge != ""
+	}
+}
+
+// remoteRepo finds a repository that has a clone URL.
+func (tx *txn) remoteRepo(name string) (*Repo, bool) {
+	r, ok := tx.repos.Get(nameKey(name))
+	return r, ok && r.CloneURL != ""
+}
+
+// seeksHead reports whether b is a scheduled build whose commit is not confirmed as the head of its branch.
+func (b *Build) seeksHead() bool {
+	return b.Commit.Event == EventSchedule && b.RefState == RefUnchecked
+}
+
+// followHead ends the attempt of a scheduled build's plan job if the branch has moved or was deleted, and reports
+// whether it did. The rest of the outcome is about an old commit, so it is discarded.
+func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
+	b := tx.buildOf(j)
+	if tx.version < sinceOutcomes || !b.seeksHead() || j.CanceledBy != "" || o.Ref == nil || o.Ref.Head == b.Commit.SHA {
+		return false
+	}
+	branch := b.Commit.Branch()
+	end := Outcome{Status: Canceled, LogBytes: o.LogBytes}
+	if o.Ref.Head == "" {
+		end.Cause, end.Message = CauseSkipped, fmt.Sprintf("skipped: the remote has no branch %s any more", branch)
+		tx.recordEnd(j, a, &end)
+		tx.deleteSchedules(b.Commit.Repo, branch, ByCluster)
+		tx.setRefState(b, RefOff)
+		tx.endJob(j, end)
+		return true
+	}
+	end.Cause, end.Message = CauseReplaced, fmt.Sprintf("%s has moved from %.12s to %.12s", branch, b.Commit.SHA, o.Ref.Head)
+	tx.recordEnd(j, a, &end)
+	next := *b
+	next.RefState = RefCurrent
+	next.Commit.SHA, next.Commit.Message, next.Commit.Author = o.Ref.Head, "", "" // the plan job reads the text
+	tx.putBuild(&next)
+	tx.queue(j)
+	return true
+}
+
+// refreshSchedules replaces the schedules of a scheduled build's branch with those that its plan job j has found, if
+// they came from another commit. It reports whether the branch has moved to a commit that lacks the build's schedule.
+func (tx *txn) refreshSchedules(j *Job, o *Outcome) (removed bool) {
+	b := tx.buildOf(j)
+	c := b.Commit
+	if tx.version < sinceOutcomes || c.Event != EventSchedule || b.RetryOf != 0 || b.RefState != RefCurrent {
+		return false
+	}
+	defined, known := o.definedSchedules()
+	if !known {
+		return false
+	}
+	old := tx.schedulesOf(c.Repo, c.Branch())
+	if len(old) > 0 && old[0].Build < b.ID && (old[0].Commit.SHA != c.SHA || old[0].Commit.Bundle != c.Bundle) {
+		c.Event, c.Pipeline = old[0].Commit.Event, "" // hasPushes reads the event
+		tx.replaceSchedules(b.ID, &c, defined)
+	}
+	moved := slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.Cause == CauseReplaced })
+	return moved && !slices.ContainsFunc(defined, func(s pipeline.Schedule) bool {
+		return s.Branch == c.Branch() && s.Pipeline == b.Commit.Pipeline && maps.Equal(s.Inputs, b.Inputs)
+	})
+}
+
+// definedSchedules returns the schedules that a plan job has found. known is false if it could not read the file.
+func (o *Outcome) definedSchedules() (schedules []pipeline.Schedule, known bool) {
+	switch {
+	case o.Plan != nil:
+		return o.Plan.Schedules, true
+	case o.Schedules != nil:
+		return *o.Schedules, true
+	}
+	return nil, o.NoPipeline
+}

@@ -143,6 +143,10 @@ type Work struct {
 	Merge fsm.Merge `json:"merge,omitzero"`
 	// FollowUp is set for a plan job that adds jobs to a running build.
 	FollowUp *pipeline.FollowUp `json:"follow_up,omitempty"`
+	// OtherBases lists commits that a plan job compares Commit with, besides Commit.Before.
+	OtherBases []string `json:"other_bases,omitempty"`
+	// Pending is the pipeline.Facts.Pending of a plan job.
+	Pending map[string]pipeline.Changes `json:"pending,omitempty"`
 	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
 	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.

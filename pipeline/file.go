@@ -86,6 +86,8 @@ type Facts struct {
 	Changed []string
 	// ChangedKnown is false if Changed could not be computed. Every path then counts as changed.
 	ChangedKnown bool
+	// Pending holds the changes of earlier pushes for which a job has not passed, by the name of the job.
+	Pending map[string]Changes
 
 	Message        string // the first line of the commit message, or the title of the pull request
 	Author         string

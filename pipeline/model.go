@@ -79,6 +79,9 @@ type Job struct {
 	// GeneratedBy names the job that generated this one. Name and Of then start with it and a slash.
 	GeneratedBy string `json:"generated_by,omitempty" since:"9"`
 
+	// Changes is the zero value unless the commit is a push and a path filter of the job matches.
+	Changes Changes `json:"changes,omitzero" since:"11" optional:"true"`
+
 	// Reuse is nil if the job always runs.
 	Reuse *Reuse `json:"reuse,omitempty" since:"10" optional:"true"`
 

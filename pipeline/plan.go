@@ -68,7 +68,12 @@ func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 	r.scheduled = f.scheduledJobs(facts)
 	for _, decl := range f.jobs {
 		for _, inst := range decl.instances {
-			p.Jobs = append(p.Jobs, r.job(f, decl, inst, base, &facts))
+			r.filters = pathFilters{pending: facts.Pending[inst.name]}
+			job := r.job(f, decl, inst, base, &facts)
+			if facts.Event == "push" {
+				job.Changes = r.filters.matched
+			}
+			p.Jobs = append(p.Jobs, job)
 			if r.tooManyErrors() || r.exhaustedAt != nil {
 				return p
 			}

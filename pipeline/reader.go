@@ -40,6 +40,8 @@ type reader struct {
 	usesPaths    bool       // the file uses when.path
 	anyEventWhen *yaml.Node // the job's "when", if it has a branch but no event
 
+	filters pathFilters // of the job that is being planned
+
 	dir       string          // see Source.Dir
 	pipeline  string          // the pipeline of dir that is being outlined
 	scheduled map[string]bool // see File.scheduledJobs

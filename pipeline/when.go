@@ -191,7 +191,7 @@ func (r *reader) mismatch(c condition, f Facts) string {
 		return "no tag; requires " + describeGlobs(c.tags)
 	case !matchGlobs(c.tags, f.Tag):
 		return fmt.Sprintf("tag is %s; requires %s", quoteIfNeeded(f.Tag), describeGlobs(c.tags))
-	case c.paths != nil && f.ChangedKnown && !r.anyPathMatches(pathGlobs(c.paths), f.Changed):
+	case c.paths != nil && !r.matchesChanges(pathGlobs(c.paths), f):
 		return "no changed path matches " + describeGlobs(c.paths)
 	}
 	for _, envCond := range c.env {
@@ -200,20 +200,6 @@ func (r *reader) mismatch(c condition, f Facts) string {
 		}
 	}
 	return ""
-}
-
-// anyPathMatches reports whether any path matches globs. It also returns true once maxGlobWork is exceeded.
-func (r *reader) anyPathMatches(globs, paths []string) bool {
-	size := 0
-	for _, g := range globs {
-		size += len(g)
-	}
-	for _, path := range paths {
-		if r.globWork += size * (len(path) + 1); r.globWork > maxGlobWork || matchGlobs(globs, path) {
-			return true
-		}
-	}
-	return false
 }
 
 // describeGlobs formats the first few globs for a skip reason.

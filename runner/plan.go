@@ -157,7 +157,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, file *pipeline.File) (
 		facts.Message, facts.Author = text.Message, text.Author
 	}
 	if file.WantsPaths {
-		if facts.Changed, facts.ChangedKnown, err = r.cfg.Checkout.Changed(a.prepCtx, a.work.Commit); err != nil {
+		if facts.Changed, facts.ChangedKnown, err = r.changedPaths(a); err != nil {
 			return none, checkoutError{fmt.Errorf("cannot evaluate path filters: %w", err)}
 		}
 	}
@@ -177,6 +177,21 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, file *pipeline.File) (
 	return downgradePlan(a.work, &p), checkPlanSupport(a.work, &p)
 }
 
+// changedPaths returns the paths that differ between the attempt's commit and any of its bases.
+func (r *Runner) changedPaths(a *attempt) (all []string, known bool, err error) {
+	c := a.work.Commit
+	for _, c.Before = range append([]string{c.Before}, a.work.OtherBases...) {
+		paths, known, err := r.cfg.Checkout.Changed(a.prepCtx, c)
+		if err != nil || !known {
+			return nil, false, err
+		}
+		all = append(all, paths...)
+		slices.Sort(all)
+		all = slices.Compact(all)
+	}
+	return all, true, nil
+}
+
 // commitFacts returns the facts about the attempt's commit, except for the changed paths.
 func commitFacts(a *attempt) pipeline.Facts {
 	c := a.work.Commit
@@ -184,7 +199,7 @@ func commitFacts(a *attempt) pipeline.Facts {
 		Repo: c.Repo, Commit: c.SHA, Ref: c.Ref, Branch: c.Branch(), Tag: c.Tag(), Base: c.Base, Fork: c.Fork,
 		Event: string(c.Event), Build: strconv.FormatUint(uint64(a.ref.Job.Build), 10), Inputs: a.work.Inputs,
 	}
-	facts.Pipeline, facts.FollowUp = c.Pipeline, a.work.FollowUp
+	facts.Pipeline, facts.FollowUp, facts.Pending = c.Pipeline, a.work.FollowUp, a.work.Pending
 	if c.PullRequest != 0 {
 		facts.PullRequest = strconv.Itoa(c.PullRequest)
 	}

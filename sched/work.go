@@ -35,7 +35,8 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	if j.Kind == fsm.KindPlan {
 		w.DefaultBranch = s.DefaultBranch(b.Commit.Repo)
 		w.Includes = includeRepos(s, &b.Commit)
-		w.Inputs, w.Commit.Before = b.Inputs, diffBase(s, b)
+		w.Inputs = b.Inputs
+		addChanges(w, s, b, j)
 		w.Environments = s.SupportsEnvironments()
 		if j.IsFollowUp() {
 			w.FollowUp, w.Merge = followUp(s, b, j), b.Merge

@@ -84,7 +84,7 @@ func digestf(format string, args ...any) string {
 // It also removes Env, which counts as variables.
 func definition(spec *pipeline.Job) *pipeline.Job {
 	j := *spec
-	j.Env, j.Priority, j.Concurrency, j.Cache = nil, 0, nil, nil
+	j.Env, j.Priority, j.Concurrency, j.Cache, j.Changes = nil, 0, nil, nil, pipeline.Changes{}
 	if j.AutoCPU { // automatic values change from run to run
 		j.Resources.CPU = 0
 	}

@@ -1,0 +1,154 @@
+package sched
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// filteredBranch plans the pushes to a branch with a real pipeline file. Commit N is named "N".
+type filteredBranch struct {
+	branchFixture
+	file    *pipeline.File
+	changed []string // the file that each commit changes
+}
+
+func newFilteredBranch(t *testing.T, jobs string) *filteredBranch {
+	file, err := pipeline.Read("", []byte("jobs:\n  .x: {steps: [{command: x}]}\n"+jobs), pipeline.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := &filteredBranch{branchFixture{t, fsm.New()}, file, []string{""}}
+	f.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	capacity := pipeline.Resources{CPU: 1000, Memory: 1 << 30}
+	f.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Capacity: capacity}}})
+	return f
+}
+
+func (f *filteredBranch) commit(path string) fsm.BuildID {
+	f.changed = append(f.changed, path)
+	return f.push(fmt.Sprint(len(f.changed)-2), fmt.Sprint(len(f.changed)-1))
+}
+
+func (f *filteredBranch) planFile(b fsm.BuildID) {
+	w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: b}})
+	var from, to int
+	if _, err := fmt.Sscan(w.Commit.Before+" "+w.Commit.SHA, &from, &to); err != nil {
+		f.t.Fatal(err)
+	}
+	p, err := f.file.Plan(pipeline.Facts{
+		Event: "push", Branch: "main", Pending: w.Pending, Changed: f.changed[from+1 : to+1], ChangedKnown: true,
+	})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.plan(b, p.Jobs...)
+}
+
+// run runs the queued jobs of a build, and returns their names and those of the held jobs.
+func (f *filteredBranch) run(b fsm.BuildID, failing string) string {
+	var names []string
+	for {
+		jobs := jobsOf(f.s, b)
+		i := slices.IndexFunc(jobs, func(j *fsm.Job) bool { return j.Status == fsm.Queued })
+		if i < 0 {
+			break
+		}
+		o := fsm.Outcome{Status: fsm.Passed}
+		if jobs[i].Name == failing {
+			o = fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure}
+		}
+		f.end(b, uint32(i), o)
+		names = append(names, jobs[i].Name)
+	}
+	for j := range f.s.Jobs(b) {
+		if j.Status == fsm.Held {
+			names = append(names, j.Name+"?")
+		}
+	}
+	return strings.Join(names, " ")
+}
+
+func TestPathFiltersForgetNoChange(t *testing.T) {
+	const (
+		api = "  api: {extends: .x, when: {path: api}}\n"
+		web = "  web: {extends: .x, when: {path: web}}\n"
+	)
+	type push struct{ path, failing, want string }
+	for name, tt := range map[string]struct {
+		jobs   string
+		pushes []push
+	}{
+		"only the failed job runs again": {api + web, []push{
+			{"api", "api", "api"}, {"web", "api", "api web"}, {"docs", "", "api"}, {"docs", "", ""},
+		}},
+		"a dependency failed": {"  test: {extends: .x}\n  deploy: {extends: .x, needs: [test], when: {path: api}}", []push{
+			{"api", "test", "test"}, {"docs", "", "test deploy"}, {"docs", "", "test"},
+		}},
+		"a dependent failed": {api + "  deploy: {extends: .x, needs: [api]}", []push{
+			{"api", "deploy", "api deploy"}, {"docs", "", "api deploy"}, {"docs", "", ""},
+		}},
+		"a dependency was skipped": {api + "  web: {extends: .x, needs: [api], when: {path: web}}", []push{
+			{"web", "", ""}, {"api", "", "api web"}, {"api", "", "api"},
+		}},
+		"an allowed failure": {"  api: {extends: .x, allow_failure: true, when: {path: api}}", []push{
+			{"api", "api", "api"}, {"docs", "", "api"}, {"docs", "", ""},
+		}},
+		"a held job with a filter": {api + "  deploy: {extends: .x, needs: [api], when: {path: api, manual: true}}", []push{
+			{"api", "", "api deploy?"}, {"docs", "", "api deploy?"},
+		}},
+		"a held job without a filter": {api + "  deploy: {extends: .x, needs: [api], when: manual}", []push{
+			{"api", "", "api deploy?"}, {"docs", "", ""},
+		}},
+		"a matrix": {`  m: {extends: .x, matrix: {d: [api, web]}, when: {path: "${matrix.d}"}}`, []push{
+			{"api", "m (api)", "m (api)"}, {"docs", "", "m (api)"}, {"docs", "", ""},
+		}},
+		"a path that is not UTF-8": {api + web, []push{{"api/\xff", "api", "api"}, {"docs", "", "api"}}},
+	} {
+		f := newFilteredBranch(t, tt.jobs)
+		for i, p := range tt.pushes {
+			b := f.commit(p.path)
+			f.planFile(b)
+			if got := f.run(b, p.failing); got != p.want {
+				t.Errorf("%s: push %d ran %q, want %q", name, i+1, got, p.want)
+			}
+		}
+	}
+}
+
+func TestRetryEndsPendingChanges(t *testing.T) {
+	f := newFilteredBranch(t, "  api: {extends: .x, when: {path: api}}")
+	retry := func(id fsm.BuildID) fsm.BuildID {
+		b, _ := f.s.Build(id)
+		f.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint("retry", id), Commit: b.Commit, RetryOf: id}})
+		b, _ = f.s.BuildByKey(fmt.Sprint("retry", id))
+		return b.ID
+	}
+	build := func(b fsm.BuildID, failing, want string) fsm.BuildID {
+		t.Helper()
+		f.planFile(b)
+		if got := f.run(b, failing); got != want {
+			t.Errorf("build %d ran %q, want %q", b, got, want)
+		}
+		return b
+	}
+	first := build(f.commit("api"), "api", "api")
+	second := build(f.commit("docs"), "api", "api")
+	build(retry(first), "", "api")
+	build(retry(second), "", "api") // although the first push has passed by now
+	build(f.commit("docs"), "", "")
+}
+
+// A push may be deployed while the push that reverts it is planned, so that one is compared with both commits.
+func TestUnplannedPushIsAnotherBase(t *testing.T) {
+	f := &branchFixture{t, fsm.New()}
+	f.push("a", "b")
+	w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: f.push("b", "c")}})
+	if w.Commit.Before != "a" || !slices.Equal(w.OtherBases, []string{"b"}) {
+		t.Errorf("the bases are %q and %q, want a and b", w.Commit.Before, w.OtherBases)
+	}
+}

@@ -259,7 +259,7 @@ func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*build
 			"cannot load the jobs of build %d from the history: try again, or retry the whole build", c.RetryOf)
 	case errors.Is(err, fsm.ErrUnfinished):
 		return nil, problem(http.StatusConflict, CodeConflict,
-			"build %d has not finished: wait for it before rerunning its failed jobs", c.RetryOf)
+			"cannot retry jobs of build %d now: %s; wait and try again, or retry the whole build", c.RetryOf, err)
 	case errors.Is(err, fsm.ErrNoneFailed):
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"build %d has no failed jobs: retry the whole build instead", c.RetryOf)
@@ -271,7 +271,8 @@ func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*build
 	if !ok {
 		return nil, buildNotFound(result.Build)
 	}
-	if result.Known && !matchesRequest(state, b, &c) {
+	inSameBuild := b.ID == c.RetryOf && b.Key != c.Key
+	if result.Known && !inSameBuild && !matchesRequest(state, b, &c) {
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"the Idempotency-Key was already used for build %d, which has a different commit or inputs: use a new key", b.ID)
 	}

@@ -21,9 +21,10 @@ func (h *buildHandler) registerSingleJob(reg *registrar) {
 	}, h.cancelJob)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "retry-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/retry", Tags: []string{"jobs"},
-		DefaultStatus: http.StatusCreated, Summary: "Retry one job of a finished build",
+		DefaultStatus: http.StatusCreated, Summary: "Retry one job",
 		Description: "Creates a build that reruns the job and its dependents, and reuses the results of the " +
-			"other jobs, including failures. With from_step, the job continues from one of its checkpoints.",
+			"other jobs, including failures. If the job's build has not finished, they run again in that build, which " +
+			"is returned. With from_step, the job continues from one of its checkpoints.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.retryJob)
 }
@@ -62,10 +63,9 @@ func (h *buildHandler) retryJob(ctx context.Context, in *struct {
 		return nil, err
 	}
 	b, _ := stateOf(ctx).Build(j.ID.Build)
-	if !b.Status.Terminal() {
+	if !b.Status.Terminal() && j.ID.Seq == 0 {
 		return nil, problem(http.StatusConflict, CodeConflict,
-			"cannot retry job %s because build %d has not finished: wait for the build or cancel it, then retry the job",
-			j.ID, b.ID)
+			"cannot retry plan job %s because build %d has not finished: retry the whole build instead", j.ID, b.ID)
 	}
 	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
 	retry.RetryJob = j.ID.Seq // 0 for the plan job, on which all other jobs depend

@@ -39,7 +39,7 @@ func TestCancelAndRetryOneJob(t *testing.T) {
 			t.Fatalf("job is %s, want canceled", j.Status)
 		}
 	}
-	n.Call("POST", "/api/v1/jobs/1.1/retry", "").WantProblem(409, api.CodeConflict) // lint is still queued
+	n.Call("POST", "/api/v1/jobs/1.2/retry", "").WantProblem(409, api.CodeConflict) // it is still queued
 	w.Assign(apitest.Job(id, 2), "a")
 	w.Finish(apitest.Job(id, 2), fsm.Outcome{Status: fsm.Passed})
 	n.Call("POST", "/api/v1/jobs/1.2/cancel", "").WantProblem(409, api.CodeConflict)
@@ -57,6 +57,24 @@ func TestCancelAndRetryOneJob(t *testing.T) {
 	n.Call("POST", "/api/v1/jobs/1.2/retry", "", "Idempotency-Key", "k").WantProblem(409, api.CodeConflict)
 	n.Call("POST", "/api/v1/jobs/1.0/retry", "").Want(201)
 	wantAudit(t, n, "admin build_retried 1", "admin job_retried 1.1", "admin job_canceled 1.1")
+}
+
+func TestRetryWhileOtherJobsRun(t *testing.T) {
+	w, n := newUpgradedWorld(t)
+	id := w.Build("test", "lint", "ship:test")
+	for i, request := range [][2]string{{"jobs/1.1", ""}, {"builds/1", `{"failed": true}`}} {
+		w.Assign(apitest.Job(id, 1), "a")
+		w.Finish(apitest.Job(id, 1), fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+		for range 2 { // a client may repeat its request
+			var b api.Build
+			n.Call("POST", "/api/v1/"+request[0]+"/retry", request[1], "Idempotency-Key", request[0]).Want(201).Decode(&b)
+			if test := b.Jobs[1]; b.ID != id || test.Status != fsm.Queued || len(test.Attempts) != i+1 ||
+				b.Jobs[3].Status != fsm.Blocked {
+				t.Fatalf("retry of %s: %+v", request[0], b)
+			}
+		}
+	}
+	wantAudit(t, n, "admin build_retried 1", "admin job_retried 1.1")
 }
 
 func TestOneJobRequiresAnUpgradedCluster(t *testing.T) {

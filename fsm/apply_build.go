@@ -18,6 +18,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if b := tx.duplicateOf(c); b != nil {
 		return Result{Build: b.ID, Known: true}
 	}
+	if tx.hasReopened(c) {
+		return Result{Build: c.RetryOf, Known: true}
+	}
 	if !tx.repoEnabled(c.Commit.Repo) {
 		return Result{Err: fmt.Errorf("%w; enable it with `narwhal repo set %s --enabled`", ErrRepoDisabled, c.Commit.Repo)}
 	}
@@ -27,6 +30,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	old, err := tx.rerunSource(c)
 	if err == nil {
 		err = tx.checkRerunApproved(c, old)
+	}
+	if err == nil && old != nil && tx.canReopen(old) {
+		return Result{Build: old.ID, Err: tx.reopenJobs(old, c)}
 	}
 	if err == nil && !c.Acknowledged {
 		err = tx.checkQueue(c.Commit.Repo)

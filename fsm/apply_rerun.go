@@ -21,7 +21,7 @@ func (tx *txn) rerunSource(c *AddBuild) (*Build, error) {
 			err = tx.checkRetryFromStep(old, c.RetryJob, c.FromStep)
 		}
 		return old, err
-	case !old.Status.Terminal():
+	case !old.Status.Terminal() && !tx.canReopen(old):
 		return nil, ErrUnfinished
 	case old.Status == Passed:
 		return nil, ErrNoneFailed

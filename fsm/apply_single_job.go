@@ -45,7 +45,7 @@ func (tx *txn) cancelJob(c *CancelJob) error {
 	return nil
 }
 
-// checkJobRetry returns an error unless a job of the ended build old can be retried by itself.
+// checkJobRetry returns an error unless a job of the build old can be retried by itself.
 func (tx *txn) checkJobRetry(old *Build, seq uint32) error {
 	j, ok := tx.jobs.Get(JobID{Build: old.ID, Seq: seq}.key())
 	switch {
@@ -53,8 +53,10 @@ func (tx *txn) checkJobRetry(old *Build, seq uint32) error {
 		return fmt.Errorf("%w: upgrade all nodes before you retry a single job", ErrVersionTooNew)
 	case !ok:
 		return ErrUnknownJob
-	case !old.Status.Terminal():
+	case !old.Status.Terminal() && !tx.canReopen(old):
 		return ErrUnfinished
+	case !j.Status.Terminal():
+		return fmt.Errorf("%w, and job %s is %s", ErrUnfinished, j.ID, j.Status)
 	case j.Status == Skipped:
 		return fmt.Errorf("%w: %s", ErrNotRunnable, j.Message)
 	}
@@ -64,24 +66,28 @@ func (tx *txn) checkJobRetry(old *Build, seq uint32) error {
 	return nil
 }
 
-// jobsToRerun returns the Seq of each job that runs again when one job of old is retried: the job, the siblings
-// that its failure canceled, their direct and indirect dependents, and the dependencies whose artifacts they need but
+// jobsToRerun returns the Seq of each job that runs again when jobs of old are retried: those jobs, the siblings
+// that their failure canceled, their direct and indirect dependents, and the dependencies whose artifacts they need but
 // which have expired.
-func (tx *txn) jobsToRerun(old *Build, seq uint32) map[uint32]bool {
+func (tx *txn) jobsToRerun(old *Build, retried ...uint32) map[uint32]bool {
 	jobs := make([]*Job, old.Jobs)
 	for i := range old.Jobs {
 		jobs[i], _ = tx.jobs.Get(JobID{Build: old.ID, Seq: i}.key())
 	}
-	rerun := map[uint32]bool{seq: true}
-	list := []uint32{seq}
+	rerun := make(map[uint32]bool)
+	var list []uint32
 	add := func(seq uint32) {
 		if !rerun[seq] {
 			rerun[seq], list = true, append(list, seq)
 		}
 	}
-	for _, j := range jobs {
-		if j.Cause == CauseFailFast && j.siblingOf(jobs[seq]) && jobs[seq].failsFast() {
-			add(j.ID.Seq)
+	for _, seq := range retried {
+		add(seq)
+		for _, j := range jobs {
+			canceled := j.Cause == CauseFailFast || j.FailedSibling != "" && !j.Status.Terminal()
+			if canceled && j.siblingOf(jobs[seq]) && jobs[seq].failsFast() {
+				add(j.ID.Seq)
+			}
 		}
 	}
 	for i := 0; i < len(list); i++ {

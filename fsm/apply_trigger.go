@@ -54,7 +54,7 @@ func (tx *txn) addDownstream(j *Job, c *TriggerBuild) (BuildID, Outcome) {
 	commit := c.Commit
 	commit.Event = EventManual // for restrictions, because the job chose the ref, the inputs and the time
 	r := tx.addBuild(&AddBuild{
-		Key: triggerKeyPrefix + j.ID.String(), Commit: commit, Inputs: j.Spec.Trigger.Inputs, By: j.asUser(),
+		Key: j.triggerKey(), Commit: commit, Inputs: j.Spec.Trigger.Inputs, By: j.asUser(),
 	})
 	if r.Err != nil {
 		return 0, Outcome{
@@ -66,6 +66,14 @@ func (tx *txn) addDownstream(j *Job, c *TriggerBuild) (BuildID, Outcome) {
 	linked.Upstream = &Upstream{Job: j.ID, Repos: upstream.triggerChain()}
 	tx.putBuild(&linked)
 	return r.Build, Outcome{}
+}
+
+// triggerKey returns the key of the build that a trigger job starts. Each retry of the job has its own.
+func (j *Job) triggerKey() string {
+	if n := len(j.EarlierRuns); n > 0 {
+		return fmt.Sprintf("%s%s/%d", triggerKeyPrefix, j.ID, n)
+	}
+	return triggerKeyPrefix + j.ID.String()
 }
 
 // asUser returns the name under which a trigger job starts and cancels its build.

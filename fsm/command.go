@@ -108,6 +108,8 @@ type AddBuild struct {
 	// RetryJob is like Failed, but re-runs the job of RetryOf with this Seq and its dependents, and reuses all other
 	// jobs whatever their status. The command then fails with ErrUnknownBuild, ErrUnknownJob, ErrUnfinished or
 	// ErrNotRunnable if that job cannot be re-run.
+	//
+	// If RetryOf has not ended, both run the jobs again in that build, which is then Result.Build.
 	RetryJob uint32 `json:"retry_job,omitempty" since:"7"`
 	// FromStep makes RetryJob start at the step with this index, from the checkpoint of the step before it. The
 	// command fails with ErrNoCheckpoint if the job has no such checkpoint.

@@ -45,7 +45,8 @@
 // A build is Queued until its plan job is placed, and Running until its last job
 // has ended. After that it never changes. A build awaits approval while all its
 // open jobs are held or blocked behind held jobs. Re-running the failed jobs or one job
-// creates a new build, in which the reused jobs have their final status from the start.
+// creates a new build, in which the reused jobs have their final status from the start. If the
+// build has not ended, those jobs become Blocked again instead (apply_reopen.go).
 //
 // # Invariants
 //

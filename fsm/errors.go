@@ -18,7 +18,7 @@ var (
 	ErrUnknownNode = errors.New("no such node")
 	// ErrEnded is returned when the build has ended and can no longer change.
 	ErrEnded = errors.New("the build has ended")
-	// ErrUnfinished is returned on a request to re-run some jobs of a build that has not ended.
+	// ErrUnfinished is returned on a request to re-run some jobs that cannot be re-run until their build has ended.
 	ErrUnfinished = errors.New("the build has not ended")
 	// ErrNoneFailed is returned on a request to re-run the failed jobs of a build that passed.
 	ErrNoneFailed = errors.New("the build has no failed jobs")

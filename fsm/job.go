@@ -82,6 +82,9 @@ type Job struct {
 	// ReusedFrom is the job that supplied the result of a job with "reuse". It is nil if the job ran its steps.
 	ReusedFrom *JobID `json:"reused_from,omitempty"`
 
+	// EarlierRuns has an entry for each retry that reopened the job before its build ended; see apply_reopen.go.
+	EarlierRuns []earlierRun `json:"earlier_runs,omitempty"`
+
 	// Parent is the Seq of the job that added this one to the running build, or 0 if the first plan did.
 	Parent uint32 `json:"parent,omitempty"`
 	// Placeholder is the Spec that a follow-up plan job had while it was blocked; see apply_follow_up.go.
@@ -100,9 +103,9 @@ type Job struct {
 	EndedAt   time.Time `json:"ended_at,omitzero"`
 }
 
-// Current returns the latest attempt. ok is false if there is none.
+// Current returns the latest attempt. ok is false if there is none, or if a retry has reopened the job since.
 func (j *Job) Current() (a Attempt, ok bool) {
-	if len(j.Attempts) == 0 {
+	if len(j.runAttempts()) == 0 {
 		return Attempt{}, false
 	}
 	return j.Attempts[len(j.Attempts)-1], true
@@ -115,7 +118,7 @@ func (j *Job) needs(seq uint32) bool { return slices.Contains(j.Needs, seq) }
 
 func (j *Job) countEnded(cause Cause) int {
 	n := 0
-	for _, a := range j.Attempts {
+	for _, a := range j.runAttempts() {
 		if a.Status.Terminal() && a.Cause == cause {
 			n++
 		}

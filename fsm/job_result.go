@@ -120,11 +120,12 @@ func (s *State) JobResult(repo string, scopes []string, name, key string) (r *Jo
 	return nil, false
 }
 
-// MustRun reports whether a job must run even if there is a result to reuse: its build is a retry, or one of its
-// attempts has failed.
+// MustRun reports whether a job must run even if there is a result to reuse: it or its build is a retry, or one of
+// its attempts has failed.
 func (s *State) MustRun(j *Job) bool {
 	b, ok := s.Build(j.ID.Build)
-	return !ok || b.RetryOf != 0 || slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.Status == Failed })
+	return !ok || b.RetryOf != 0 || len(j.EarlierRuns) > 0 ||
+		slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.Status == Failed })
 }
 
 // resultBlobs yields the artifacts of the stored results. They count as caches, because a job runs again if they are

@@ -131,7 +131,7 @@ func (j *Job) countTries(version uint) int {
 	if j.RetriedOOM && policyCovers(j.Spec.Retry, CauseOOM, 0) {
 		n--
 	}
-	for _, a := range j.Attempts {
+	for _, a := range j.runAttempts() {
 		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled
 		if ended && (version < 4 || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) { // before version 4, every cause counts
 			n++

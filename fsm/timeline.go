@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 )
 
@@ -209,7 +210,8 @@ func (s *State) timelineEvent(b *Build, rec *timelineRecord) TimelineEvent {
 	if rec.Seq == wholeBuild {
 		e.fillFromBuild(b)
 	} else if j, ok := s.Job(JobID{Build: b.ID, Seq: rec.Seq}); ok {
-		e.fillFromJob(j)
+		e.fillFromJob(j.asOf(rec.Index))
+		e.Job = j
 	}
 	return e
 }
@@ -236,11 +238,14 @@ func (e *TimelineEvent) fillFromBuild(b *Build) {
 }
 
 func (e *TimelineEvent) fillFromJob(j *Job) {
-	e.Job = j
 	if e.N > 0 && e.N <= len(j.Attempts) {
 		e.fillFromAttempt(&j.Attempts[e.N-1])
 	}
 	switch e.Turn {
+	case timelineBlocked:
+		if i := slices.IndexFunc(j.EarlierRuns, func(r earlierRun) bool { return r.Index == e.Index }); i >= 0 {
+			e.By, e.Message = j.EarlierRuns[i].By, "retry"
+		}
 	case TimelineApproved:
 		e.By = j.ApprovedBy
 	case TimelineRejected:

@@ -14,7 +14,7 @@ func (tx *txn) queue(j *Job) {
 	}
 	tx.putJob(j)
 	tx.emitJob(tx.buildOf(j), j)
-	if len(j.Attempts) > 0 {
+	if len(j.runAttempts()) > 0 {
 		tx.recordAttempt(j, TimelineRetried)
 	} else {
 		tx.recordJob(j, TimelineQueued)

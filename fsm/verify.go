@@ -124,8 +124,8 @@ func (s *State) verifyWaiting(j *Job) error {
 	default:
 		return nil
 	}
-	if len(j.Attempts) > 0 {
-		return fmt.Errorf("job %s is %s, but has %d attempts", j.ID, j.Status, len(j.Attempts))
+	if n := len(j.runAttempts()); n > 0 {
+		return fmt.Errorf("job %s is %s, but has %d attempts", j.ID, j.Status, n)
 	}
 	return nil
 }

@@ -67,10 +67,6 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 		v.Build.Jobs = append(v.Build.Jobs, api.ViewJob(state, j))
 	}
 	v.Graph = drawGraph(v.Build.Jobs)
-	ended := make(map[string]bool)
-	for _, j := range v.Build.Jobs {
-		ended[j.Name] = j.Status.Terminal()
-	}
 	estimates := p.api.Estimates(r.Context(), b)
 	v.Inputs = inputLines(b.Inputs)
 	v.Declared = p.declaredInputs(r, b)
@@ -86,10 +82,8 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 		if n := len(card.Attempts); n > 0 {
 			card.Current = card.Attempts[n-1]
 		}
-		for _, need := range card.Needs {
-			if !ended[need] {
-				card.Blockers = append(card.Blockers, need)
-			}
+		if j.Status == fsm.Blocked {
+			card.Blockers = blockers(state, j)
 		}
 		card.Estimate = estimates[j.ID].Describe(formatDuration)
 		card.setResults()
@@ -162,6 +156,16 @@ func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
 		c.More = max(0, len(explanation.Reasons)-maxReasons)
 		c.Reasons = explanation.Reasons[:len(explanation.Reasons)-c.More]
 	}
+}
+
+// blockers returns the names of the unfinished jobs that j waits for.
+func blockers(state *fsm.State, j *fsm.Job) (names []string) {
+	for need := range state.Dependencies(j) {
+		if !need.Status.Terminal() {
+			names = append(names, need.Name)
+		}
+	}
+	return names
 }
 
 // inputLines formats inputs for the retry form: one name=value per line, sorted by name. Continuation lines of a

@@ -25,8 +25,9 @@ func retryCommand() *cobra.Command {
 		Long: `Start a new build of the same commit and print its number. The new build has the
 same inputs unless you change them.
 
-If you name a job of a finished build, the new build runs that job and the jobs
-that depend on it. It reuses the results of the other jobs, including failures.
+If you name a job, the new build runs that job and the jobs that depend on it. It
+reuses the results of the other jobs, including failures. If the job's build has
+not finished, they run again in that build instead; so do the jobs of --failed.
 With --from-step, the job starts at that step. The step before it must have
 "checkpoint: true", and the job must not have passed.`,
 		Example: `narwhal retry 42
@@ -87,7 +88,10 @@ narwhal retry 42 --input level=debug`,
 			return err
 		}
 		fmt.Fprintln(r.out, b.ID)
-		r.infof("build %d retries %s of build %d; follow it with `narwhal logs -f %d`", b.ID, scope, id, b.ID)
+		if b.ID != id {
+			scope += fmt.Sprintf(" of build %d", id)
+		}
+		r.infof("build %d retries %s; follow it with `narwhal logs -f %d`", b.ID, scope, b.ID)
 		return nil
 	})
 }

@@ -129,6 +129,10 @@ func TestProblems(t *testing.T) {
 		{woodpeckerFile, step + "network_mode: host", 4},
 		{woodpeckerFile, step + "volumes: [cache:/cache]", 4},
 		{woodpeckerFile, step + "depends_on: [a]", 4},
+		{woodpeckerFile, step + "depends_on: [b]\n- {name: b, image: alpine, when: {event: tag}}", 4},
+		{woodpeckerFile, step + "depends_on: [{name: b, optional: true}]\n- {name: c, image: alpine}\n" +
+			"- {name: b, image: alpine, when: {event: tag}}", 2},
+		{droneFile, "kind: pipeline\n" + step + "commands: [exit 78]", 5},
 		{woodpeckerFile, step + "commands: [echo $CI_NETRC_PASSWORD]", 4},
 		{woodpeckerFile, woodpeckerJob + "services: [{name: web, image: node, commands: [npm start]}]", 2},
 		{woodpeckerFile, woodpeckerJob + "services: [{name: db, image: redis, commands: [redis-server a.conf]}]", 2},

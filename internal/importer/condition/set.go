@@ -77,8 +77,15 @@ func (s Set) And(other Set) Set { return Where(func(e Event) Formula { return s[
 // Or returns the union of two sets.
 func (s Set) Or(other Set) Set { return Where(func(e Event) Formula { return s[e].Or(other[e]) }) }
 
-// Not returns the builds that are not in s.
-func (s Set) Not() Set { return Where(func(e Event) Formula { return s[e].Not() }) }
+// Not returns the builds that are not in s. Path filters match every build other than a push or a pull request.
+func (s Set) Not() Set {
+	unchanged := func(a atom) bool { return a.subject == changedPaths && a.negated }
+	return Where(func(e Event) Formula {
+		return slices.DeleteFunc(s[e].Not(), func(t term) bool {
+			return e != Push && e != PullRequest && slices.ContainsFunc(t, unchanged)
+		})
+	})
+}
 
 // IsEmpty reports whether s is known to be empty.
 func (s Set) IsEmpty() bool {

@@ -20,3 +20,7 @@ func Always() []Condition { return []Condition{{Status: []string{"success", "fai
 
 // Never returns a condition that no build matches.
 func Never() []Condition { return []Condition{{Env: []Match{{"NARWHAL", []Text{"false"}}}}} }
+
+// TestAnOutput is the fix for a condition on the result of one job, which "when" cannot express.
+const TestAnOutput = `write the result to $NARWHAL_OUTPUT in a step of the other job, ` +
+	`and match needs.JOB.outputs.NAME in "when.env"`

@@ -169,6 +169,12 @@ func (j *job) needArtifacts() {
 		}
 		if i >= direct && other.Artifacts != nil {
 			j.out.Needs = append(j.out.Needs, draft.Need{Job: other.Name, Optional: true})
+			for id, tolerated := range j.gate.tolerated {
+				if tolerated && slices.Contains(j.flow.converted[id], other) {
+					j.problem(j.in.Pos, "the job gets the artifacts of "+draft.Quote(id)+" only if it needs that job, "+
+						"but it also runs after that job's failure", draft.TestAnOutput)
+				}
+			}
 		}
 	}
 }

@@ -41,6 +41,8 @@ func (e *evaluator) context(t term, name string, path []string) choices {
 		found = e.needs(t, path)
 	case name == "steps" && len(path) == 3 && path[1] == "outputs":
 		found = e.stepOutput(t, path[0], path[2])
+	case name == "steps" && len(path) == 2 && (path[1] == "outcome" || path[1] == "conclusion"):
+		found = e.stepOutcome(t, path[0], path[1])
 	case name == "job" && len(path) == 4 && path[0] == "services" && e.job.ports[path[1]+":"+path[3]] != "":
 		return only(t, stringOf(draft.Lit(e.job.ports[path[1]+":"+path[3]])))
 	case len(path) == 1:
@@ -208,8 +210,8 @@ func (e *evaluator) needs(t term, path []string) choices {
 		return nil
 	}
 	switch {
-	case len(path) == 2 && path[1] == "result" && !e.job.checksStatus:
-		return only(t, stringOf("success")) // the job runs only if all its dependencies passed
+	case len(path) == 2 && path[1] == "result":
+		return e.needResult(t, path[0])
 	case len(path) == 3 && path[1] == "outputs":
 		return e.job.flow.jobOutput(t, path[0], path[2])
 	}

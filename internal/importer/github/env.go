@@ -113,7 +113,7 @@ func (s *step) runnerVariables(script string) {
 		context, key, _ := strings.Cut(name, "_")
 		_, defined := s.lookup(name)
 		if defined || !slices.Contains([]string{"GITHUB", "GITEA", "FORGEJO", "RUNNER"}, context) ||
-			!containsAny(script, "$"+name, "${"+name, `"`+name+`"`, "'"+name+"'", "env."+name) ||
+			!containsAny(script, "$"+name, "${"+name, "$("+name, `"`+name+`"`, "'"+name+"'", "env."+name) ||
 			strings.Contains(script+s.exports, name+"=") || name == "GITHUB_TOKEN" && s.flow.onGitHub() {
 			continue
 		}
@@ -175,19 +175,24 @@ const (
 	pathFile   = "/tmp/step-path"
 )
 
+// variablePrefix returns the start of the names of the variables that belong to the step.
+func (s *step) variablePrefix() string {
+	prefix := "steps_"
+	if s.composite != nil {
+		prefix += s.composite.prefix
+	}
+	return draft.SecretName(prefix+s.id) + "_"
+}
+
 // exportResults adds a step that turns the outputs and PATH entries of a script into variables for later steps.
 func (s *step) exportResults(hasOutputs bool) {
-	var commands []draft.Text
+	commands := s.recordOutcome()
 	if slices.Contains(s.writes, "PATH") {
 		commands = append(commands, "touch "+pathFile+"\n"+`while read -r dir; do PATH="$dir:$PATH"; done <`+pathFile+
 			"\nrm "+pathFile+"\n"+`echo "PATH=$PATH" >>"$NARWHAL_ENV"`)
 	}
 	if hasOutputs {
-		prefix := "steps_"
-		if s.composite != nil {
-			prefix += s.composite.prefix
-		}
-		prefix = draft.SecretName(prefix+s.id) + "_"
+		prefix := s.variablePrefix()
 		s.outputs[s.id] = func(name string) choices {
 			return always(stringOf(shellVariable(draft.SecretName(prefix + name))))
 		}

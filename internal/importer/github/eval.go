@@ -59,6 +59,7 @@ func soleExpression(s string) (expr segment, ok bool) {
 type evaluator struct {
 	job        *job
 	matrix     value
+	scenario   *scenario // set for the condition of a job that has a status function
 	err        error
 	operations int
 }
@@ -130,6 +131,10 @@ func (e *evaluator) access(t term, n actionlint.ExprNode, path []string) choices
 	case *actionlint.ObjectDerefNode:
 		return e.access(t, n.Receiver, append([]string{strings.ToLower(n.Property)}, path...))
 	case *actionlint.ArrayDerefNode:
+		context, ok := n.Receiver.(*actionlint.VariableNode)
+		if ok && strings.EqualFold(context.Name, "needs") && slices.Equal(path, []string{"result"}) {
+			return e.needResults(t)
+		}
 		return e.fail(t, "the filter .* has no equivalent")
 	case *actionlint.IndexAccessNode:
 		return e.then(e.eval(t, n.Index), func(t term, index value) choices {

@@ -193,8 +193,8 @@ func (j *job) boolean(b *actionlint.Bool, fallback bool) bool {
 	return b.Value
 }
 
-// condition evaluates an "if". checksStatus is true if it calls a function such as always().
-func (j *job) condition(s *actionlint.String) (c condition, checksStatus bool) {
+// condition evaluates the "if" of a job or a step. checksStatus is true if it calls a function such as always().
+func (j *job) condition(s *actionlint.String, ofJob bool) (c condition, checksStatus bool) {
 	text := strings.TrimSpace(stringValue(s))
 	scope := j.scope.after(succeeded)
 	switch {
@@ -211,18 +211,33 @@ func (j *job) condition(s *actionlint.String) (c condition, checksStatus bool) {
 	if checksStatus = hasStatusFunction(expr.expr); checksStatus {
 		scope = j.scope
 	}
-	r := j.uniform(j.perRow(func(e *evaluator) choices {
-		all := e.then(e.eval(scope, expr.expr), truth)
-		return slices.DeleteFunc(all, func(c choice) bool { return !c.truthy() })
-	}))
-	if r.err != nil {
-		j.problem(s.Pos, "cannot convert the condition: "+r.err.Error(), `write a "when", or test it in a command`)
+	var err error
+	fix := `write a "when", or test it in a command`
+	if checksStatus && ofJob {
+		c, err = j.statusCondition(expr)
+		fix = `write "needs" and "when"; to test one job, ` + draft.TestAnOutput
+	} else {
+		r := j.uniform(j.perRow(func(e *evaluator) choices { return e.matching(scope, expr.expr) }))
+		c, err = r.condition(), r.err
+	}
+	if err != nil {
+		j.problem(s.Pos, "cannot convert the condition: "+err.Error(), fix)
 		return condition{j.scope.after(succeeded)}, checksStatus
 	}
-	for _, choice := range r.choices {
+	return c, checksStatus
+}
+
+// matching returns the choices for which an expression is true.
+func (e *evaluator) matching(t term, n actionlint.ExprNode) choices {
+	return slices.DeleteFunc(e.then(e.eval(t, n), truth), func(c choice) bool { return !c.truthy() })
+}
+
+// condition returns the builds that match one of the choices.
+func (all choices) condition() (c condition) {
+	for _, choice := range all {
 		c = c.or(choice.term)
 	}
-	return c, checksStatus
+	return c
 }
 
 func stringValue(s *actionlint.String) string {

@@ -28,7 +28,10 @@ func hasStatusFunction(n actionlint.ExprNode) (found bool) {
 }
 
 func (e *evaluator) call(t term, n *actionlint.FuncCallNode) choices {
-	if s := statusOf(n.Callee); s != 0 {
+	if s := statusOf(n.Callee); s != 0 && len(n.Args) == 0 {
+		if e.scenario != nil {
+			return only(t, boolOf(e.scenario.is(s)))
+		}
 		return append(only(t.after(s), boolOf(true)), only(t.after(^s), boolOf(false))...)
 	}
 	return e.each(t, n.Args, nil, func(t term, args []value) choices {

@@ -27,10 +27,11 @@ func Recognize(doc *source.Node) bool { return doc.Get("on") != nil && doc.Get("
 
 // shared is the state that all workflows of an import have in common.
 type shared struct {
-	repo       fs.FS
-	out        *draft.Pipeline
-	computed   *computed.Values
-	localCalls int // of actions and reusable workflows
+	repo          fs.FS
+	out           *draft.Pipeline
+	computed      *computed.Values
+	localCalls    int // of actions and reusable workflows
+	scenarioCount int
 }
 
 // workflow is an input file, or one call of a reusable workflow.
@@ -50,6 +51,7 @@ type workflow struct {
 	mergeQueue bool
 	inputs     map[string]*actionlint.DispatchInput
 	converted  map[string][]*draft.Job // by the ID of the job, in lower case
+	gates      map[string]*gate        // by the ID of the job, in lower case
 	callees    map[string]*workflow    // by the ID of the calling job, in lower case
 }
 
@@ -111,7 +113,7 @@ func (w *workflow) jobs() []*actionlint.Job {
 }
 
 func (w *workflow) convertJobs() {
-	w.converted, w.callees = map[string][]*draft.Job{}, map[string]*workflow{}
+	w.converted, w.gates, w.callees = map[string][]*draft.Job{}, map[string]*gate{}, map[string]*workflow{}
 	for _, in := range w.jobs() {
 		w.convertJob(in)
 	}

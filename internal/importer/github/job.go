@@ -24,6 +24,7 @@ type job struct {
 	scope        term   // the builds in which the current job or step can run
 	events       events // for which the job runs
 	checksStatus bool
+	gate         *gate
 	composite    *composite // the local action that contains the current step, or nil
 	callee       *workflow  // the workflow that the job calls, or nil
 
@@ -92,6 +93,9 @@ func (w *workflow) convertJob(in *actionlint.Job) {
 			queue = slices.Insert(queue, 1, j.groups...)
 			continue
 		}
+		if old := w.gates[id]; old == nil || !old.lenient {
+			w.gates[id] = j.gate
+		}
 		name := w.namePrefix(in) + in.ID.Value + suffix(j.rows, all)
 		if j.callee != nil {
 			w.callees[id], w.converted[id] = j.callee, append(w.converted[id], j.convertCallee(name)...)
@@ -119,7 +123,8 @@ func (w *workflow) namePrefix(in *actionlint.Job) string {
 func (j *job) convert() {
 	j.out.Add(j.flow.Report)
 	j.flow.reportSyntax(&j.out.Report, func(id string) bool { return id == "" || id == j.in.ID.Value })
-	c, checksStatus := j.condition(j.in.If)
+	j.gate = j.strictGate()
+	c, checksStatus := j.condition(j.in.If, true)
 	if c = j.precomputeTests(c); c.needsShell() {
 		j.problem(j.in.If.Pos, `"when" cannot test this value, which is unknown before the job starts`,
 			"test it in a command")
@@ -226,7 +231,8 @@ func (j *job) finish(split bool) {
 		j.flow.out.Note(j.flow.at(j.in.Name.Pos), `the "name" of jobs is left out: narwhal shows their IDs`)
 	}
 	for _, need := range j.dependencies() {
-		j.out.Needs = append(j.out.Needs, draft.Need{Job: need.Name, NoArtifacts: need.Artifacts != nil && !j.download})
+		need.NoArtifacts = j.flow.out.Job(need.Job).Artifacts != nil && !j.download
+		j.out.Needs = append(j.out.Needs, need)
 	}
 	if j.download {
 		j.needArtifacts()
@@ -234,15 +240,17 @@ func (j *job) finish(split bool) {
 }
 
 // dependencies returns the converted jobs that the job needs, including those that its caller needs.
-func (j *job) dependencies() (all []*draft.Job) {
+func (j *job) dependencies() (all []draft.Need) {
 	if j.flow.caller != nil {
 		all = slices.Clone(j.flow.caller.needs)
 	}
-	for _, id := range needsOf(j.in) {
+	for _, id := range j.gate.needs {
 		if len(j.flow.converted[id]) == 0 {
 			j.problem(j.in.Pos, "the dependency "+draft.Quote(id)+" is unknown or circular", `correct "needs"`)
 		}
-		all = append(all, j.flow.converted[id]...)
+		for _, other := range j.flow.converted[id] {
+			all = append(all, draft.Need{Job: other.Name, Optional: j.gate.optional[id]})
+		}
 	}
 	return all
 }

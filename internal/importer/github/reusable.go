@@ -16,7 +16,7 @@ type call struct {
 	depth     int
 	name      string // of the calling job; the prefix of the called jobs
 	condition condition
-	needs     []*draft.Job
+	needs     []draft.Need
 	inputs    map[string]choices
 	secrets   map[string]choices // nil if the workflow gets all secrets
 }

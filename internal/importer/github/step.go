@@ -2,7 +2,6 @@ package github
 
 import (
 	"cmp"
-	"path"
 	"slices"
 	"strings"
 
@@ -22,6 +21,7 @@ type step struct {
 	prologue  []draft.Text // commands that precede the script
 	writes    []string     // the runner's files that the script mentions, such as ENV
 	computed  int
+	isScript  bool // the step has "run" instead of "uses"
 }
 
 func (j *job) step(in *actionlint.Step) {
@@ -48,6 +48,7 @@ func (j *job) step(in *actionlint.Step) {
 	s.computeEnv(own)
 	switch exec := in.Exec.(type) {
 	case *actionlint.ExecRun:
+		s.isScript = true
 		s.run(exec)
 	case *actionlint.ExecAction:
 		s.action(exec)
@@ -56,7 +57,7 @@ func (j *job) step(in *actionlint.Step) {
 
 // stepCondition evaluates a step's "if", combined with that of the step that calls its action.
 func (j *job) stepCondition(in *actionlint.Step) condition {
-	c, checksStatus := j.condition(in.If)
+	c, checksStatus := j.condition(in.If, false)
 	if j.composite == nil {
 		return c
 	}
@@ -128,7 +129,7 @@ func (s *step) run(in *actionlint.ExecRun) {
 	if s.inspect(program); isShell {
 		s.inspect(text)
 	}
-	text += s.calledScripts(text)
+	text += s.calledScripts(text, stringValue(dir))
 	if s.runnerVariables(text + s.workflowCommands(in.Run, isShell)); slices.Contains(s.writes, "ENV") {
 		s.exports += text + "\n"
 	}
@@ -140,16 +141,12 @@ func (s *step) run(in *actionlint.ExecRun) {
 	s.exportResults(hasOutputs)
 }
 
-// calledScripts returns the text of the repository's shell scripts that a script names.
-func (s *step) calledScripts(script string) (text string) {
-	dir := s.constant("action_path")
-	script = strings.NewReplacer(`"`, "", "$GITHUB_ACTION_PATH", dir, "${GITHUB_ACTION_PATH}", dir).Replace(script)
-	for _, word := range distinct(strings.Fields(script)) {
-		if strings.HasSuffix(word, ".sh") && len(text) < source.MaxSize {
-			file, _ := source.Open(s.flow.repo,
-				path.Clean(strings.TrimPrefix(word, workspace+"/"))) // it may be generated
-			text += "\n" + string(file.Data)
-		}
+// calledScripts returns the text of the repository's scripts that a script names. It runs in workdir.
+func (s *step) calledScripts(script, workdir string) (text string) {
+	script = strings.NewReplacer("$GITHUB_ACTION_PATH", s.constant("action_path"),
+		"${GITHUB_ACTION_PATH}", s.constant("action_path")).Replace(script)
+	for _, file := range source.CalledScripts(s.flow.repo, script, workdir) {
+		text += "\n" + string(file.Data)
 	}
 	return text
 }

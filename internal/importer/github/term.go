@@ -121,6 +121,28 @@ func (c condition) and(other condition) (both condition) {
 	return both
 }
 
+// without returns the builds of c that are not in other, or nil if there are none. It keeps the statuses of c.
+func (c condition) without(other condition) condition {
+	for _, o := range other {
+		var rest condition
+		keep := func(t term) {
+			if !t.empty() {
+				rest = append(rest, t)
+			}
+		}
+		for _, t := range c {
+			keep(t.on(^o.events))
+			t = t.on(o.events)
+			for _, test := range o.tests {
+				keep(t.and(test.not()))
+				t = t.and(test)
+			}
+		}
+		c = rest
+	}
+	return choose(len(c) == 0, nil, c)
+}
+
 // bounds returns the smallest term without tests that contains c.
 func (c condition) bounds() term {
 	var all term

@@ -178,9 +178,6 @@ func selectWorkflow(p *draft.Pipeline, all []*workflow) {
 // writeWhen combines the workflow's triggers with the job's condition.
 func (j *job) writeWhen(c condition) {
 	for _, t := range c {
-		if t.statuses &^= canceled; len(j.in.Needs) == 0 {
-			t.statuses &= succeeded
-		}
 		unfiltered := t.on(0)
 		for _, tr := range j.flow.triggers {
 			both := within(t, choices{{term: tr.term}})

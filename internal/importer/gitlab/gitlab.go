@@ -83,9 +83,9 @@ func convertFiles(repo fs.FS, files []source.File, shellRunners []string) (*conv
 		}
 		c.addJobs(n)
 	}
+	c.linkJobs()
 	var jobs []*draft.Job
 	for _, j := range c.jobs {
-		j.linkDependencies()
 		jobs = append(jobs, j.out)
 	}
 	p.ShareEnv(jobs)

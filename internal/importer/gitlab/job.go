@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/codepr/narwhal/internal/importer/condition"
 	"github.com/codepr/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/internal/importer/source"
 )
@@ -23,6 +24,12 @@ type job struct {
 	exports                  []draft.Text // commands that set the variables that "env" cannot
 	savesDotenv, loadsDotenv bool
 	onHost                   bool // the job runs with the process executor
+
+	graph  condition.Job
+	listed []need
+	// untilStarted and untilFailure are the builds in which the job, or one that it reaches through "needs", is an
+	// optional manual job or has "when: on_failure".
+	untilStarted, untilFailure condition.Set
 }
 
 func (c *converter) convert(original, n *source.Node, v variant, variables []*source.Node) {

@@ -135,24 +135,54 @@ func (j *job) addStep(name string, commands []*source.Node) string {
 	for _, n := range commands {
 		j.checkJobToken(n)
 		for offset, name := range source.Variables(n.Value) {
-			switch {
-			case slices.Contains(assigned, name) || j.definition(name) != nil || slices.Contains(j.axes, name):
-			case name == "CI":
-			case name == "CI_JOB_ID" || name == "CI_BUILD_ID":
-				step.Commands = []draft.Text{`export CI_JOB_ID="$NARWHAL_JOB" CI_BUILD_ID="$NARWHAL_JOB"`}
-				j.Note(n.PosAt(offset), name+" has the form 42.1")
-			case isPredefined(name):
-				j.define(name, j.predefined(n.PosAt(offset), name))
-			default:
+			if !slices.Contains(assigned, name) && !j.provide(step, n.PosAt(offset), name) {
 				j.useExternal(n.PosAt(offset), []string{name})
 				j.noteFileVariable(n, offset, name)
 			}
 		}
 	}
+	j.provideForScripts(step, text, assigned)
+	entries := draft.Lits(lines)
+	if check := j.definition("FF_ENABLE_BASH_EXIT_CODE_CHECK").Text(); check != "true" && check != "1" {
+		entries = source.OneScript(entries) // with the flag, the runner checks each entry as narwhal does
+	}
 	if lines != nil {
-		step.Commands = slices.Concat(step.Commands, j.exports, draft.Lits(lines))
+		step.Commands = slices.Concat(step.Commands, j.exports, entries)
 	}
 	return text
+}
+
+// provide defines a variable that a step reads. It returns false if neither the file nor GitLab defines it.
+func (j *job) provide(step *draft.Step, at draft.Pos, name string) bool {
+	switch {
+	case j.definition(name) != nil || slices.Contains(j.axes, name) || name == "CI":
+	case name == "CI_JOB_ID" || name == "CI_BUILD_ID":
+		step.Commands = []draft.Text{`export CI_JOB_ID="$NARWHAL_JOB" CI_BUILD_ID="$NARWHAL_JOB"`}
+		j.Note(at, name+" has the form 42.1")
+	case isPredefined(name):
+		j.define(name, j.predefined(at, name))
+	default:
+		return false
+	}
+	return true
+}
+
+// provideForScripts defines and names the predefined variables that the repository's scripts read, if commands call
+// them. It also names the variables that look like secrets.
+func (j *job) provideForScripts(step *draft.Step, commands string, assigned []string) {
+	for _, file := range source.CalledScripts(j.repo, commands) {
+		own := slices.Concat(assigned, assignedVariables(string(file.Data)))
+		for at, name := range file.Reads() {
+			switch {
+			case slices.Contains(own, name) || j.definition(name) != nil:
+			case isPredefined(name):
+				j.provide(step, at, name)
+				j.Note(at, file.Name+" reads GitLab's variable "+name)
+			case draft.LooksSecret(name) && !slices.Contains(j.out.Secrets, name):
+				j.Note(at, file.Name+" reads "+name+`; if it is a CI/CD variable, add it to "secrets"`)
+			}
+		}
+	}
 }
 
 // assignedVariables returns the variables that a script sets itself, from something other than their own value.

@@ -19,6 +19,7 @@ type step struct {
 	group     string
 	dependsOn []dependency
 	inGraph   bool // the step makes the workflow a graph instead of a sequence
+	level     int  // the length of the longest chain of dependencies
 	outcomes  outcomes
 }
 
@@ -125,7 +126,13 @@ func (w *workflow) failure(s *step, n *source.Node) {
 }
 
 func (w *workflow) commandsOrPlugin(s *step, f *source.Fields) {
-	s.Commands = w.commands(f.Take("commands"))
+	commands := f.Take("commands")
+	s.Commands = source.OneScript(w.commands(commands))
+	w.defineVariablesInScripts(s)
+	if w.modernDrone && commands.Mentions("exit 78") {
+		w.Problem(commands.At(), "in Drone, the exit code 78 skips the remaining steps, but narwhal fails the job",
+			`write a variable to $NARWHAL_ENV, and test it in the later steps`)
+	}
 	entrypoint, arguments := f.Take("entrypoint"), f.Take("command")
 	words := slices.DeleteFunc(w.texts(entrypoint), func(t draft.Text) bool { return t == "" })
 	switch {
@@ -198,58 +205,11 @@ func (w *workflow) plugin(s *step) {
 	}
 }
 
-// orderSteps converts depends_on and group. narwhal requires a step to come after those that it needs.
-func (w *workflow) orderSteps() {
-	if !slices.ContainsFunc(w.steps, func(s *step) bool { return s.inGraph }) {
-		w.groupSteps()
-		return
-	}
-	w.job.Steps = nil
-	visited := map[*step]bool{}
-	var visit func(s *step)
-	visit = func(s *step) {
-		visited[s], s.Needs = true, []string{}
-		for _, d := range s.dependsOn {
-			i := slices.IndexFunc(w.steps, func(other *step) bool { return other.name == d.name })
-			if i >= 0 && !visited[w.steps[i]] {
-				visit(w.steps[i])
-			}
-			switch {
-			case i < 0 && (d.optional || d.name == "clone" || slices.Contains(w.services, d.name)):
-			case i < 0 || !slices.Contains(w.job.Steps, w.steps[i].Step):
-				w.Problem(d.at, "the dependency "+draft.Quote(d.name)+" does not exist or forms a cycle",
-					"correct depends_on")
-			case !slices.Contains(s.Needs, w.steps[i].Name):
-				s.Needs = append(s.Needs, w.steps[i].Name)
-			}
-		}
-		w.job.Steps = append(w.job.Steps, s.Step)
-	}
-	for _, s := range w.steps {
-		if !visited[s] {
-			visit(s)
-		}
-	}
-}
-
-// groupSteps lets consecutive steps of the same group run in parallel.
-func (w *workflow) groupSteps() {
-	previous, current := []string{}, []string{}
-	for i, s := range w.steps {
-		if i > 0 && s.group != "" && s.group == w.steps[i-1].group {
-			s.Needs = previous
-		} else {
-			previous, current = current, []string{}
-		}
-		current = append(current, s.Name)
-	}
-}
-
 // stepBuilds returns the builds in which at least one step runs.
 func (w *workflow) stepBuilds() condition.Set {
 	var all condition.Set
 	for _, s := range w.steps {
-		all = all.Or(s.outcomes.success).Or(s.outcomes.failure)
+		all = all.Or(s.outcomes.builds())
 	}
 	return all
 }

@@ -171,13 +171,36 @@ func (w *workflow) defineCommonVariables() {
 // defineVariablesIn defines the predefined variables that the shell expands in a command.
 func (w *workflow) defineVariablesIn(command *source.Node) {
 	for offset, name := range source.Variables(command.Value) {
-		if !isPredefined(name) && !strings.HasPrefix(name, "CI_") && name != "DRONE" || defines(w.doc, name) {
-			continue
-		}
-		if value, known := w.variable(command.PosAt(offset), name); known {
-			w.job.Env.Set(name, value)
+		w.defineVariable(command.PosAt(offset), name)
+	}
+}
+
+// defineVariablesInScripts defines and names the predefined variables that the repository's scripts read, if a step
+// calls them.
+func (w *workflow) defineVariablesInScripts(s *step) {
+	var commands strings.Builder
+	for _, command := range s.Commands {
+		commands.WriteString(command.String() + "\n")
+	}
+	for _, file := range source.CalledScripts(w.repo, commands.String(), s.Workdir.String()) {
+		for at, name := range file.Reads() {
+			if w.defineVariable(at, name) {
+				w.Note(at, file.Name+" reads "+string(w.system)+"'s variable "+name)
+			}
 		}
 	}
+}
+
+// defineVariable defines a predefined variable. It returns false for any other name, or if the file sets it itself.
+func (w *workflow) defineVariable(at draft.Pos, name string) bool {
+	if !isPredefined(name) && !strings.HasPrefix(name, "CI_") && name != "DRONE" || defines(w.doc, name) {
+		return false
+	}
+	value, known := w.variable(at, name)
+	if known {
+		w.job.Env.Set(name, value)
+	}
+	return known
 }
 
 // defines reports whether the file sets a variable itself: in "environment", in "secrets" or in a command.

@@ -13,6 +13,8 @@ const rewriteCondition = `rewrite the condition with narwhal's "when"`
 // outcomes holds the builds in which a step or workflow runs after success, and those in which it runs after a failure.
 type outcomes struct{ success, failure condition.Set }
 
+func (o outcomes) builds() condition.Set { return o.success.Or(o.failure) }
+
 func (o outcomes) and(builds condition.Set) outcomes {
 	return outcomes{o.success.And(builds), o.failure.And(builds)}
 }
@@ -30,15 +32,16 @@ func (w *workflow) trigger(f *source.Fields) {
 		o = o.and(w.branch(branches))
 	}
 	if runsOn := f.Take("runs_on"); runsOn != nil {
-		o = w.status(runsOn, o.success.Or(o.failure))
+		o = w.status(runsOn, o.builds())
 	}
-	if steps := w.stepBuilds(); !w.modernDrone && len(stepProblems) == 0 && !o.success.Or(o.failure).Within(steps) {
+	if steps := w.stepBuilds(); !w.modernDrone && len(stepProblems) == 0 && !o.builds().Within(steps) {
 		// Woodpecker skips a workflow without steps, and those that depend on it.
 		if _, err := o.and(steps).success.Conditions(draft.Condition{}); err == nil {
 			o = o.and(steps)
 		}
 	}
-	w.builds, w.job.When = o.success, w.conditions(w.doc.Pos, o)
+	w.graph = condition.Job{Name: w.name, Success: o.success, Failure: o.failure}
+	w.job.When = w.conditions(w.doc.Pos, o)
 	if len(w.Problems) > 0 {
 		w.job.When = nil
 	}

@@ -64,9 +64,9 @@ func (s System) Convert(repo fs.FS, files []source.File) (*draft.Pipeline, error
 	for _, doc := range docs {
 		c.document(doc)
 	}
+	c.linkWorkflows()
 	var jobs []*draft.Job
 	for _, w := range c.workflows {
-		w.linkDependencies()
 		jobs = append(jobs, w.job)
 	}
 	c.pipeline.ShareEnv(jobs)
@@ -122,33 +122,5 @@ func (c *converter) addWorkflow(name string, doc *source.Node) {
 			values.Set(pair.Name, pair.Value)
 		}
 		c.convert(name, title, doc, values)
-	}
-}
-
-// linkDependencies converts depends_on. Drone runs a pipeline whose dependency is skipped after that dependency's own
-// dependencies; Woodpecker skips it.
-func (w *workflow) linkDependencies() {
-	todo := slices.Clone(w.dependsOn)
-	for i := 0; i < len(todo); i++ {
-		dependency, found := todo[i], false
-		for _, other := range w.workflows {
-			if other.name != dependency.name {
-				continue
-			}
-			found = true
-			if slices.ContainsFunc(w.job.Needs, func(n draft.Need) bool { return n.Job == other.job.Name }) {
-				continue
-			}
-			optional := dependency.optional || w.modernDrone && !w.builds.Within(other.builds)
-			w.job.Needs = append(w.job.Needs, draft.Need{Job: other.job.Name, Optional: optional})
-			if optional && w.modernDrone {
-				todo = append(todo, other.dependsOn...)
-			}
-		}
-		if !found && !dependency.optional {
-			w.Problem(dependency.at, "the dependency "+draft.Quote(dependency.name)+
-				" is not among the imported workflows",
-				`import all files together: run "narwhal import" without a file in the root of the repository`)
-		}
 	}
 }

@@ -20,7 +20,8 @@ type workflow struct {
 	modernDrone   bool      // the format of Drone 1.0 and later
 	legacy        bool      // the steps are under "pipeline"
 	matrix        draft.Env // the matrix variables
-	builds        condition.Set
+	graph         condition.Job
+	limited       bool // graph lacks the builds without a required dependency
 	dependsOn     []dependency
 	volumes       map[string]*volume // Drone's named volumes
 	steps         []*step
@@ -62,6 +63,7 @@ func (c *converter) convert(name, title string, doc *source.Node, matrix draft.E
 		w.step(n)
 	}
 	w.orderSteps()
+	w.separateSteps()
 	w.shareVolumes()
 	w.chooseImage()
 	if len(w.steps) > 1 {
@@ -69,6 +71,9 @@ func (c *converter) convert(name, title string, doc *source.Node, matrix draft.E
 			"steps with the same image share a container, so files outside the workspace persist between them")
 	}
 	w.trigger(f)
+	if !w.modernDrone {
+		w.checkStepDependencies()
+	}
 	for _, n := range f.Rest() {
 		w.otherKey(n)
 	}

@@ -18,8 +18,9 @@ type commandFlag struct {
 	Required  bool
 }
 
-func TestCommands(t *testing.T) {
-	t.Parallel()
+func TestCommands(t *testing.T) { forEachRelease(t, guardCommands) }
+
+func guardCommands(t *testing.T, released *version) {
 	old := get(t, released.probe).Commands
 	flags, variables := 0, 0
 	for _, c := range old {
@@ -30,10 +31,10 @@ func TestCommands(t *testing.T) {
 			}
 		}
 	}
-	requireCount(t, "commands", len(old), 71)
-	requireCount(t, "flags", flags, 525)
-	requireCount(t, "flags with an environment variable", variables, 259)
-	reportBreaks(t, compareCommands(old, get(t, current.probe).Commands),
+	released.requireCount(t, "commands", len(old))
+	released.requireCount(t, "flags", flags)
+	released.requireCount(t, "flags with an environment variable", variables)
+	released.reportBreaks(t, compareCommands(old, get(t, current.probe).Commands),
 		"Keep the old command as an alias, and the old flag as a hidden flag that reads the same variable.")
 }
 
@@ -82,6 +83,7 @@ func compareFlags(old, updated map[string]commandFlag) (breaks []string) {
 
 func TestCommandsDetectsBreaks(t *testing.T) {
 	t.Parallel()
+	released := releases[0]
 	old := get(t, released.probe).Commands
 	broken := map[string]command{"narwhal added": {}}
 	for path, c := range old {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -41,15 +42,16 @@ jobs:
 `
 )
 
-// project is a repository with one of each kind of stored data.
+// project is a repository with one of each kind of data that the first release stores.
 type project struct {
 	repo           *testcluster.Repository
 	failed, passed api.Build
 	token          api.CreatedToken
 	recorded       map[string]string // the release's responses, by kind of data
+	later          *laterProject     // nil for the first release
 }
 
-func createProject(ctx context.Context, t *testing.T, n *node, name string) *project {
+func createProject(ctx context.Context, t *testing.T, released *version, n *node, name string) *project {
 	t.Helper()
 	repo, err := newRepository("acme/" + name)
 	must(t, err)
@@ -65,6 +67,9 @@ func createProject(ctx context.Context, t *testing.T, n *node, name string) *pro
 	token := api.NewToken{Name: name, Role: fsm.RoleDeveloper, Repos: []string{repo.Name}, ExpiresIn: "720h"}
 	p.token, err = n.client.CreateToken(ctx, token, client.NewKey())
 	must(t, err)
+	if !released.isFirst() {
+		p.later = createLaterProject(ctx, t, n, name)
+	}
 	return p
 }
 
@@ -88,11 +93,13 @@ func (p *project) record(ctx context.Context, t *testing.T, n *node) {
 		}
 		p.recorded[kind] = value
 	}
+	if p.later != nil {
+		p.later.record(ctx, t, n)
+	}
 }
 
 // verify reads and uses the project's data. It returns the differences by kind of data.
-func (p *project) verify(ctx context.Context, t *testing.T, n *node) map[string]string {
-	t.Helper()
+func (p *project) verify(ctx context.Context, n *node) map[string]string {
 	lost := map[string]string{}
 	for kind, read := range readers {
 		if got, err := read(p, ctx, n); err != nil {
@@ -101,9 +108,14 @@ func (p *project) verify(ctx context.Context, t *testing.T, n *node) map[string]
 			lost[kind] = firstDifference(got, want)
 		}
 	}
+	if p.later != nil {
+		maps.Copy(lost, p.later.verify(ctx, n))
+	}
 	// The new commit replaces the schedule, so this comes last.
 	build, err := n.build(ctx, p.repo, usePipeline)
-	must(t, err)
+	if err != nil {
+		lost["new build"] = err.Error()
+	}
 	lost["cache"], lost["secret"] = "no job ran: "+build.Reason, "no job ran: "+build.Reason
 	for _, job := range build.Jobs {
 		if job.Status == fsm.Passed {
@@ -113,6 +125,15 @@ func (p *project) verify(ctx context.Context, t *testing.T, n *node) map[string]
 		}
 	}
 	return lost
+}
+
+// kindsInFiles returns the kinds of data that are files of the node, and not part of the replicated state.
+func (p *project) kindsInFiles() []string {
+	kinds := []string{"logs", "artifact", "cache"}
+	if p.later != nil {
+		kinds = append(kinds, "named artifact", "checkpoint")
+	}
+	return kinds
 }
 
 func firstDifference(got, want string) string {

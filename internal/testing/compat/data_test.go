@@ -17,8 +17,9 @@ import (
 )
 
 // TestStoredData writes data with the release's binary and uses it with the current binary.
-func TestStoredData(t *testing.T) {
-	t.Parallel()
+func TestStoredData(t *testing.T) { forEachRelease(t, guardStoredData) }
+
+func guardStoredData(t *testing.T, released *version) {
 	oldBinary, newBinary := get(t, released.binary), get(t, current.binary)
 	ctx, cancel := context.WithTimeout(t.Context(), nodeTimeout)
 	defer cancel()
@@ -31,13 +32,7 @@ func TestStoredData(t *testing.T) {
 		must(t, n.cluster.Close())
 	})
 
-	// The node stores one project in a Raft snapshot, and the other in the Raft log after it.
-	projects := []*project{createProject(ctx, t, n, "compacted")}
-	compactRaftLog(ctx, t, n)
-	projects = append(projects, createProject(ctx, t, n, "logged"))
-	for _, p := range projects {
-		p.record(ctx, t, n)
-	}
+	projects := writeProjects(ctx, t, released, n)
 	file, passphrase := filepath.Join(t.TempDir(), "narwhal.snapshot"), filepath.Join(t.TempDir(), "passphrase")
 	must(t, os.WriteFile(passphrase, []byte("correct horse battery\n"), 0o600))
 	runCommand(ctx, t, oldBinary, "snapshot", "save", file,
@@ -47,14 +42,14 @@ func TestStoredData(t *testing.T) {
 	t.Run("data directory", func(t *testing.T) {
 		n.Binary = newBinary
 		upgraded := startAgain(ctx, t, n.cluster, n.Node)
-		for _, p := range projects {
-			reportBreaks(t, describe(p, p.verify(ctx, t, upgraded)),
+		for i, lost := range verifyAll(ctx, upgraded, projects) {
+			released.reportBreaks(t, describe(projects[i], lost),
 				"Keep reading the old format, or migrate it when the node starts.")
 		}
 	})
 
-	// A snapshot file has the replicated state and the cluster's keys. By design it has no logs,
-	// artifacts or caches, so this also shows that verify detects their loss.
+	// A snapshot file has the replicated state, the build history and the cluster's keys. By design it has no
+	// other files, so this also shows that verify detects their loss.
 	t.Run("snapshot file", func(t *testing.T) {
 		empty := n.cluster.NewNode()
 		empty.Binary = newBinary
@@ -64,22 +59,53 @@ func TestStoredData(t *testing.T) {
 		if restored.Token != n.Token {
 			t.Error("the restored cluster has another API token; keep reading the keys in the snapshot's header")
 		}
-		for _, p := range projects {
-			lost := p.verify(ctx, t, restored)
-			for _, kind := range []string{"logs", "artifact", "cache"} {
+		for i, lost := range verifyAll(ctx, restored, projects) {
+			p := projects[i]
+			for _, kind := range p.kindsInFiles() {
 				if _, ok := lost[kind]; !ok {
 					t.Errorf("%s: %s reported as present, but a snapshot has none; fix verify", p.repo.Name, kind)
 				}
 				delete(lost, kind)
 			}
-			reportBreaks(t, describe(p, lost), "Keep reading the release's snapshot format: users restore old backups.")
+			released.reportBreaks(t, describe(p, lost), "Keep reading the release's snapshot format: users restore old backups.")
 		}
 	})
+}
+
+// writeProjects stores one project in a Raft snapshot, and another in the Raft log after it. If the release has a
+// build history, the finished builds of the first project are archived.
+func writeProjects(ctx context.Context, t *testing.T, released *version, n *node) []*project {
+	t.Helper()
+	if !released.isFirst() {
+		rotateKeys(ctx, t, n)
+	}
+	compacted := createProject(ctx, t, released, n, "compacted")
+	if !released.isFirst() {
+		archiveBuilds(ctx, t, n)
+	}
+	compactRaftLog(ctx, t, n)
+	projects := []*project{compacted, createProject(ctx, t, released, n, "logged")}
+	for _, p := range projects {
+		p.record(ctx, t, n)
+	}
+	return projects
+}
+
+// verifyAll verifies the projects concurrently, because a job waits 20 s for a missing cache.
+func verifyAll(ctx context.Context, n *node, projects []*project) []map[string]string {
+	lost := make([]map[string]string, len(projects))
+	var verifying sync.WaitGroup
+	for i, p := range projects {
+		verifying.Go(func() { lost[i] = p.verify(ctx, n) })
+	}
+	verifying.Wait()
+	return lost
 }
 
 // TestStoredDataDetectsBreaks verifies a project against a node that does not have it.
 func TestStoredDataDetectsBreaks(t *testing.T) {
 	t.Parallel()
+	released := releases[len(releases)-1]
 	binary := get(t, released.binary)
 	ctx, cancel := context.WithTimeout(t.Context(), nodeTimeout)
 	defer cancel()
@@ -90,13 +116,16 @@ func TestStoredDataDetectsBreaks(t *testing.T) {
 		return n
 	}
 	n := newNode()
-	p := createProject(ctx, t, n, "lost")
+	p := createProject(ctx, t, released, n, "lost")
 	p.record(ctx, t, n)
 	var kinds []string
-	for kind := range p.verify(ctx, t, newNode()) {
+	for kind := range p.verify(ctx, newNode()) {
 		kinds = append(kinds, kind)
 	}
-	wantBreaks(t, kinds, "builds", "logs", "artifact", "cache", "secret", "token", "schedules")
+	wantBreaks(t, kinds, "builds", "logs", "artifact", "cache", "secret", "token", "schedules",
+		"repository", "settings", "environments", "deployments", "secret list", "webhooks", "sign-in providers",
+		"audit log", "build list", "outputs and generated jobs", "timeline", "test report", "named artifact",
+		"held build", "approval", "reusable result", "checkpoint")
 }
 
 // compactRaftLog makes the node write a Raft snapshot, then restarts it with the default settings.

@@ -1,8 +1,8 @@
-// Package compat tests that the working tree is compatible with the first release, release.First.
+// Package compat tests that the working tree is compatible with every release in release.All.
 //
-// Each guard reads one interface from both versions and reports the parts of the release's
-// interface that are missing or changed. Additions pass. No expected values are checked in,
-// so there is no golden file that could be regenerated to hide a break.
+// Each guard reads one interface from a release and from the working tree, and reports the parts of the release's
+// interface that are missing or changed. Additions pass. No expected values are checked in, so there is no golden
+// file that could be regenerated to hide a break. The working tree is built and read once for all releases.
 //
 //	goapi_test.go        exported Go API of the importable packages
 //	openapi_test.go      OpenAPI document

@@ -8,20 +8,24 @@ import (
 	"go/token"
 	"maps"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestJobVariables compares the environment of the same job on a new node of each version.
-func TestJobVariables(t *testing.T) {
-	t.Parallel()
+func TestJobVariables(t *testing.T) { forEachRelease(t, guardJobVariables) }
+
+func guardJobVariables(t *testing.T, released *version) {
 	old := get(t, released.sample).jobVariables
-	requireCount(t, "job variables", len(old), 20)
-	reportBreaks(t, compareJobVariables(old, get(t, current.sample).jobVariables),
+	released.requireCount(t, "job variables", len(old))
+	released.reportBreaks(t, compareJobVariables(old, get(t, current.sample).jobVariables),
 		"Users' scripts read these. Keep each variable and its value, and add a new one beside it.")
 }
 
@@ -34,20 +38,56 @@ jobs:
     artifacts: {paths: [variables]}
 `
 
-// readJobVariables runs a job and returns the variables that narwhal sets for it.
-func readJobVariables(ctx context.Context, n *node) (map[string]string, error) {
+// printLaterEnvironment uses the keys of the second release that set variables.
+const printLaterEnvironment = `
+jobs:
+  version:
+    steps: [{command: 'echo number=7 > "$NARWHAL_OUTPUT"'}]
+  print:
+    needs: [version]
+    parallel: 2
+    environment: staging
+    steps: [{command: ': "${needs.version.outputs.number}"; env > variables'}]
+    artifacts: {paths: [variables]}
+`
+
+// pathVariables name files in the job's temporary directory.
+var pathVariables = []string{"NARWHAL_ENV", "NARWHAL_OUTPUT", "NARWHAL_SUMMARY", "NARWHAL_TEST_DURATIONS"}
+
+// readJobVariables returns the variables that narwhal sets for jobs. Those of printLaterEnvironment have a suffix.
+func readJobVariables(ctx context.Context, v *version, n *node) (map[string]string, error) {
 	repo, err := newRepository("acme/api")
 	if err != nil {
 		return nil, err
 	}
-	build, err := n.build(ctx, repo, printEnvironment)
+	variables, err := printVariables(ctx, n, repo, printEnvironment, "print (linux)")
+	if err != nil || v.isFirst() {
+		return variables, err
+	}
+	rules := api.EnvironmentChange{RestrictionChange: api.RestrictionChange{Refs: []string{"main"}}}
+	if _, err := n.client.SetEnvironment(ctx, repo.Name, "staging", rules); err != nil {
+		return nil, err
+	}
+	later, err := printVariables(ctx, n, repo, printLaterEnvironment, "print (2/2)")
+	for name, value := range later {
+		variables[name+" in a parallel deployment"] = value
+	}
+	return variables, err
+}
+
+// printVariables builds a file, and returns the variables that the named job printed.
+func printVariables(
+	ctx context.Context, n *node, repo *testcluster.Repository, file, jobName string,
+) (map[string]string, error) {
+	build, err := n.build(ctx, repo, file)
 	if err != nil {
 		return nil, err
 	}
 	if build.Status != fsm.Passed {
 		return nil, fmt.Errorf("the build that prints its environment %s: %s", build.Status, build.Reason)
 	}
-	text, err := n.artifact(ctx, build.Jobs[len(build.Jobs)-1].ID, "variables")
+	job := jobNamed(build, jobName).ID
+	text, err := n.artifact(ctx, job, "variables")
 	if err != nil {
 		return nil, err
 	}
@@ -55,13 +95,18 @@ func readJobVariables(ctx context.Context, n *node) (map[string]string, error) {
 	variables := map[string]string{}
 	for line := range strings.SplitSeq(string(text), "\n") {
 		name, value, _ := strings.Cut(line, "=")
-		if prefix, _, _ := strings.Cut(name, "_"); slices.Contains([]string{"CI", "NARWHAL", "MATRIX", "INPUT"}, prefix) {
+		prefix, _, _ := strings.Cut(name, "_")
+		switch {
+		case name == "NARWHAL_FENCE_TOKEN":
+			// The token depends on timing, but its width is fixed so that scripts can compare it as text.
+			variables[name] = fmt.Sprintf("<%d characters>", len(value))
+		case name == "NARWHAL_JOB" && value == job.String():
+			variables[name] = "<job ID>" // jobs that use outputs are numbered in the order in which they are planned
+		case slices.Contains(pathVariables, name) && filepath.IsAbs(value):
+			variables[name] = "<path>"
+		case slices.Contains([]string{"CI", "NARWHAL", "MATRIX", "INPUT"}, prefix):
 			variables[name] = placeholders.Replace(value)
 		}
-	}
-	// The token depends on timing, but its width is fixed so that scripts can compare it as text.
-	if value, ok := variables["NARWHAL_FENCE_TOKEN"]; ok {
-		variables["NARWHAL_FENCE_TOKEN"] = fmt.Sprintf("<%d characters>", len(value))
 	}
 	return variables, nil
 }
@@ -79,6 +124,7 @@ func compareJobVariables(old, updated map[string]string) (breaks []string) {
 
 func TestJobVariablesDetectsBreaks(t *testing.T) {
 	t.Parallel()
+	released := releases[0]
 	old := get(t, released.sample).jobVariables
 	broken := maps.Clone(old)
 	delete(broken, "NARWHAL_TAG")
@@ -88,9 +134,15 @@ func TestJobVariablesDetectsBreaks(t *testing.T) {
 		"NARWHAL_TAG: no longer set", `NARWHAL_BRANCH: changed from "main" to "refs/heads/main"`)
 }
 
-// directVariables are the variables that the release's own code reads without a flag.
-var directVariables = []string{
-	"DOCKER_CONFIG", "NO_COLOR", "TERM", "PATH", "SSH_AUTH_SOCK", "https_proxy", "http_proxy", "no_proxy",
+// directVariables returns the variables that a release's own code reads without a flag.
+func directVariables(released *version) []string {
+	names := "DOCKER_CONFIG NO_COLOR TERM PATH SSH_AUTH_SOCK https_proxy http_proxy no_proxy"
+	if !released.isFirst() {
+		names += ` NARWHAL_CONFIG_DIR NARWHAL_CONTEXT NARWHAL_TOKEN SSH_CONNECTION DISPLAY WAYLAND_DISPLAY GOGC
+			DOCKER_HOST DOCKER_CONTEXT DOCKER_TLS DOCKER_TLS_VERIFY
+			SSL_CERT_FILE SSL_CERT_DIR CURL_CA_BUNDLE GIT_SSL_CAINFO GIT_SSL_CAPATH GIT_PROXY_SSL_CAINFO`
+	}
+	return strings.Fields(names)
 }
 
 // variableReaders are the import path prefixes of the packages that may read directVariables.
@@ -99,12 +151,13 @@ var variableReaders = []string{modulePath + "/"}
 
 // TestDirectVariables inspects source code, because the effects of these variables need
 // a terminal, a registry or a proxy. It shows that a variable is read, not how it is used.
-func TestDirectVariables(t *testing.T) {
-	t.Parallel()
-	if unread := unreadVariables(linkedFiles(t, &released)); len(unread) > 0 {
+func TestDirectVariables(t *testing.T) { forEachRelease(t, guardDirectVariables) }
+
+func guardDirectVariables(t *testing.T, released *version) {
+	if unread := unreadVariables(released, linkedFiles(t, released)); len(unread) > 0 {
 		t.Fatalf("the release does not match directVariables: %v", unread)
 	}
-	reportBreaks(t, unreadVariables(linkedFiles(t, &current)),
+	released.reportBreaks(t, unreadVariables(released, linkedFiles(t, current)),
 		"Keep reading the variable. If a library now reads it, add the library to variableReaders.")
 }
 
@@ -129,7 +182,7 @@ func linkedFiles(t *testing.T, v *version) (files []*ast.File) {
 }
 
 // unreadVariables reports the directVariables that are not a string literal in a file that reads the environment.
-func unreadVariables(files []*ast.File) (breaks []string) {
+func unreadVariables(released *version, files []*ast.File) (breaks []string) {
 	var read []string
 	for _, file := range files {
 		var literals []string
@@ -151,7 +204,7 @@ func unreadVariables(files []*ast.File) (breaks []string) {
 			read = append(read, literals...)
 		}
 	}
-	for _, name := range missing(directVariables, read) {
+	for _, name := range missing(directVariables(released), read) {
 		breaks = append(breaks, name+": no longer read")
 	}
 	return breaks
@@ -159,7 +212,8 @@ func unreadVariables(files []*ast.File) (breaks []string) {
 
 func TestDirectVariablesDetectsBreaks(t *testing.T) {
 	t.Parallel()
-	files := linkedFiles(t, &released)
+	released := releases[0]
+	files := linkedFiles(t, released)
 	for _, file := range files {
 		for n := range ast.Preorder(file) {
 			if literal, ok := n.(*ast.BasicLit); ok && literal.Value == `"NO_COLOR"` {
@@ -167,5 +221,5 @@ func TestDirectVariablesDetectsBreaks(t *testing.T) {
 			}
 		}
 	}
-	wantBreaks(t, unreadVariables(files), "NO_COLOR: no longer read")
+	wantBreaks(t, unreadVariables(released, files), "NO_COLOR: no longer read")
 }

@@ -22,19 +22,21 @@ var increasingConstants = []string{modulePath + "/fsm.StateVersion"}
 // goAPI has a module's importable packages by import path.
 type goAPI map[string]*types.Package
 
-func TestGoAPI(t *testing.T) {
-	t.Parallel()
-	old, err := loadGoAPI(t.Context(), get(t, released.tree))
-	must(t, err)
-	requireCount(t, "importable packages", len(old.importable()), 38)
-	updated, err := loadGoAPI(t.Context(), get(t, current.tree))
-	must(t, err)
-	reportBreaks(t, compareGoAPI(old, updated),
+func TestGoAPI(t *testing.T) { forEachRelease(t, guardGoAPI) }
+
+func guardGoAPI(t *testing.T, released *version) {
+	old := get(t, released.goAPI)
+	released.requireCount(t, "importable packages", len(old.importable()))
+	released.reportBreaks(t, compareGoAPI(old, get(t, current.goAPI)),
 		"Add the new name, and keep the old one in the package's deprecated.go as an alias or a wrapper.")
 }
 
 // loadGoAPI reads the export data of the packages that another module can import.
-func loadGoAPI(ctx context.Context, tree string) (goAPI, error) {
+func loadGoAPI(ctx context.Context, v *version) (goAPI, error) {
+	tree, err := v.tree()
+	if err != nil {
+		return nil, err
+	}
 	config := &packages.Config{
 		Context: ctx, Dir: tree, Env: goEnvironment(), BuildFlags: []string{"-buildvcs=false", buildTags},
 		Mode: packages.NeedName,

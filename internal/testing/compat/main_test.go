@@ -25,14 +25,18 @@ const (
 
 // version is one side of a comparison. Each function computes its result once, on first use.
 type version struct {
+	commit release.Commit // empty for the working tree
 	tree   func() (string, error)
 	binary func() (string, error)
+	goAPI  func() (goAPI, error)
 	probe  func() (probeReport, error)
 	sample func() (nodeSample, error)
 }
 
 var (
-	released, current version
+	// releases has the versions of release.All.
+	releases []*version
+	current  *version
 
 	// scratchDir holds files that several tests share.
 	scratchDir string
@@ -47,16 +51,36 @@ func TestMain(m *testing.M) {
 	defer os.RemoveAll(scratchDir)
 
 	ctx := context.Background()
-	released.init(ctx, release.First.Tree, release.First.Binary)
-	current.init(ctx, workingTree, buildWorkingTree)
+	for _, commit := range release.All {
+		releases = append(releases, newVersion(ctx, commit, commit.Tree, commit.Binary))
+	}
+	current = newVersion(ctx, "", workingTree, buildWorkingTree)
 	m.Run()
 }
 
-func (v *version) init(ctx context.Context, tree, binary func(context.Context) (string, error)) {
+func newVersion(ctx context.Context, c release.Commit, tree, binary func(context.Context) (string, error)) *version {
+	v := &version{commit: c}
 	v.tree = sync.OnceValues(func() (string, error) { return tree(ctx) })
 	v.binary = sync.OnceValues(func() (string, error) { return binary(ctx) })
+	v.goAPI = sync.OnceValues(func() (goAPI, error) { return loadGoAPI(ctx, v) })
 	v.probe = sync.OnceValues(func() (probeReport, error) { return runProbe(ctx, v) })
 	v.sample = sync.OnceValues(func() (nodeSample, error) { return sampleNode(ctx, v) })
+	return v
+}
+
+// isFirst reports whether v is the first release, which lacks the features that the second added.
+func (v *version) isFirst() bool { return v.commit == release.First }
+
+// forEachRelease runs a guard as a parallel subtest for each release.
+func forEachRelease(t *testing.T, guard func(t *testing.T, released *version)) {
+	t.Helper()
+	t.Parallel()
+	for _, released := range releases {
+		t.Run(released.commit.Name(), func(t *testing.T) {
+			t.Parallel()
+			guard(t, released)
+		})
+	}
 }
 
 func workingTree(context.Context) (string, error) { return filepath.Abs("../../..") }
@@ -96,20 +120,35 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// requireCount fails if a guard found another number of items in the release than the release has.
-// The release never changes, so a different count means that the guard is broken.
-func requireCount(t *testing.T, items string, got, want int) {
+// itemCounts has the number of items of each kind in each release.
+var itemCounts = map[string]map[release.Commit]int{
+	"importable packages":                {release.First: 38, release.Second: 38},
+	"operations":                         {release.First: 68, release.Second: 112},
+	"schemas":                            {release.First: 73, release.Second: 134},
+	"commands":                           {release.First: 71, release.Second: 119},
+	"flags":                              {release.First: 525, release.Second: 1120},
+	"flags with an environment variable": {release.First: 259, release.Second: 578},
+	"job variables":                      {release.First: 20, release.Second: 59},
+	"narwhal_ metrics":                   {release.First: 39, release.Second: 39}, // all that package meter defines
+	"valid narwhal.yml examples":         {release.First: 147, release.Second: 231},
+}
+
+// requireCount fails if a guard found another number of items in a release than the release has.
+// A release never changes, so a different count means that the guard is broken.
+func (v *version) requireCount(t *testing.T, items string, got int) {
 	t.Helper()
-	if got != want {
-		t.Errorf("found %d %s in the release, want %d; fix the code that reads them", got, items, want)
+	if want, ok := itemCounts[items][v.commit]; !ok {
+		t.Errorf("found %d %s in release %s; check that number and add it to itemCounts", got, items, v.commit.Name())
+	} else if got != want {
+		t.Errorf("found %d %s in release %s, want %d; fix the code that reads them", got, items, v.commit.Name(), want)
 	}
 }
 
-// reportBreaks fails the test if there are incompatible changes.
-func reportBreaks(t *testing.T, breaks []string, advice string) {
+// reportBreaks fails the test if there are changes that are incompatible with release v.
+func (v *version) reportBreaks(t *testing.T, breaks []string, advice string) {
 	t.Helper()
 	if len(breaks) > 0 {
-		t.Errorf("incompatible with release %.7s:\n\t%s\n%s", release.First, sortedLines(breaks), advice)
+		t.Errorf("incompatible with release %s:\n\t%s\n%s", v.commit.Name(), sortedLines(breaks), advice)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// dockerMetric is the only metric of the release that a build with the process executor
+	// dockerMetric is the only metric of the releases that a build with the process executor
 	// leaves without a sample. The probe provides it.
 	dockerMetric = "narwhal_docker_call_seconds"
 
@@ -32,16 +32,17 @@ type metric struct {
 	labels []string
 }
 
-func TestMetrics(t *testing.T) {
-	t.Parallel()
-	old, own := allMetrics(t, &released), 0
+func TestMetrics(t *testing.T) { forEachRelease(t, guardMetrics) }
+
+func guardMetrics(t *testing.T, released *version) {
+	old, own := allMetrics(t, released), 0
 	for name := range old {
 		if strings.HasPrefix(name, "narwhal_") {
 			own++
 		}
 	}
-	requireCount(t, "narwhal_ metrics", own, 39) // all that its package meter defines
-	reportBreaks(t, compareMetrics(old, allMetrics(t, &current)),
+	released.requireCount(t, "narwhal_ metrics", own)
+	released.reportBreaks(t, compareMetrics(old, allMetrics(t, current)),
 		"Dashboards and alerts use these. Keep the old metric and add a new one beside it.")
 }
 
@@ -115,6 +116,7 @@ func compareMetrics(old, updated metricSet) (breaks []string) {
 
 func TestMetricsDetectsBreaks(t *testing.T) {
 	t.Parallel()
+	released := releases[0]
 	text := get(t, released.probe).Metrics
 	old, err := parseMetrics(text)
 	must(t, err)

@@ -57,21 +57,40 @@ func newRepository(name string) (*testcluster.Repository, error) {
 
 // build commits a narwhal.yml, builds it and waits for the result.
 func (n *node) build(ctx context.Context, repo *testcluster.Repository, file string) (api.Build, error) {
+	build, err := n.submit(ctx, repo, file)
+	if err != nil {
+		return build, err
+	}
+	return n.follow(ctx, build.ID, hasEnded)
+}
+
+// submit commits a narwhal.yml and creates its build.
+func (n *node) submit(ctx context.Context, repo *testcluster.Repository, file string) (api.Build, error) {
 	sha, err := repo.Commit("Update the pipeline", map[string]string{"narwhal.yml": smallJobs + file})
 	if err != nil {
 		return api.Build{}, err
 	}
 	commit := api.NewBuild{Repo: repo.Name, CloneURL: repo.URL(), SHA: sha, Ref: "refs/heads/main"}
-	build, err := n.client.CreateBuild(ctx, commit, client.NewKey())
-	if err != nil {
-		return build, err
-	}
-	err = n.client.FollowBuild(ctx, build.ID, func(b api.Build) error {
-		build = b
+	return n.client.CreateBuild(ctx, commit, client.NewKey())
+}
+
+var errReached = errors.New("the build has reached the awaited state")
+
+// follow waits until a build meets a condition or has ended.
+func (n *node) follow(ctx context.Context, id fsm.BuildID, reached func(api.Build) bool) (build api.Build, err error) {
+	err = n.client.FollowBuild(ctx, id, func(b api.Build) error {
+		if build = b; reached(b) {
+			return errReached
+		}
 		return nil
 	})
+	if errors.Is(err, errReached) {
+		return build, nil
+	}
 	return build, err
 }
+
+func hasEnded(b api.Build) bool { return b.Status.Terminal() }
 
 // artifact returns a file from the artifacts of a job.
 func (n *node) artifact(ctx context.Context, job fsm.JobID, path string) ([]byte, error) {
@@ -101,7 +120,7 @@ func (n *node) fetch(ctx context.Context, path string) ([]byte, error) {
 	return io.ReadAll(resp.Body)
 }
 
-// nodeSample is read from a new node after its first build.
+// nodeSample is read from a new node after its first builds.
 type nodeSample struct {
 	openAPI      []byte
 	metrics      metricSet
@@ -120,7 +139,7 @@ func sampleNode(ctx context.Context, v *version) (s nodeSample, err error) {
 		return s, err
 	}
 	defer func() { err = errors.Join(err, n.cluster.Close()) }()
-	if s.jobVariables, err = readJobVariables(ctx, n); err != nil {
+	if s.jobVariables, err = readJobVariables(ctx, v, n); err != nil {
 		return s, err
 	}
 	if s.openAPI, err = n.fetch(ctx, "/api/v1/openapi.json"); err != nil {

@@ -23,16 +23,16 @@ type schema struct {
 	AdditionalProperties *schema
 	NoPointer            bool `json:"x-go-type-skip-optional-pointer"` // in generated Go clients
 
-	Minimum, MinLength, MinItems *float64
-	Maximum, MaxLength, MaxItems *float64
+	Minimum, MinLength, MinItems                *float64
+	Maximum, MaxLength, MaxItems, MaxProperties *float64
 
 	never       bool     // the schema "false", which matches no value
 	unsupported []string // keywords that are neither compared nor annotations
 }
 
 var knownKeywords = strings.Fields(`$ref type format pattern default enum required properties items additionalProperties
-	minimum minLength minItems maximum maxLength maxItems title description examples deprecated contentMediaType
-	x-go-type-skip-optional-pointer`)
+	minimum minLength minItems maximum maxLength maxItems maxProperties title description examples deprecated
+	contentMediaType x-go-type-skip-optional-pointer`)
 
 func (s *schema) UnmarshalJSON(data []byte) error {
 	if text := string(data); text == "true" || text == "false" {
@@ -154,17 +154,18 @@ func (d *documentDiff) constraints(where string, old, updated *schema) {
 	raised := func(before, after *float64) bool { return after != nil && (before == nil || *after > *before) }
 	lowered := func(before, after *float64) bool { return after != nil && (before == nil || *after < *before) }
 	for change, found := range map[string]bool{
-		"minimum is stricter":   raised(old.Minimum, updated.Minimum),
-		"minLength is stricter": raised(old.MinLength, updated.MinLength),
-		"minItems is stricter":  raised(old.MinItems, updated.MinItems),
-		"maximum is stricter":   lowered(old.Maximum, updated.Maximum),
-		"maxLength is stricter": lowered(old.MaxLength, updated.MaxLength),
-		"maxItems is stricter":  lowered(old.MaxItems, updated.MaxItems),
-		"pattern changed":       updated.Pattern != "" && updated.Pattern != old.Pattern,
-		"format added":          updated.Format != "" && old.Format == "",
-		"enum added":            len(updated.Enum) > 0 && len(old.Enum) == 0,
-		"default changed":       old.Default != "" && updated.Default != old.Default,
-		"no longer allowed":     updated.never,
+		"minimum is stricter":       raised(old.Minimum, updated.Minimum),
+		"minLength is stricter":     raised(old.MinLength, updated.MinLength),
+		"minItems is stricter":      raised(old.MinItems, updated.MinItems),
+		"maximum is stricter":       lowered(old.Maximum, updated.Maximum),
+		"maxLength is stricter":     lowered(old.MaxLength, updated.MaxLength),
+		"maxItems is stricter":      lowered(old.MaxItems, updated.MaxItems),
+		"maxProperties is stricter": lowered(old.MaxProperties, updated.MaxProperties),
+		"pattern changed":           updated.Pattern != "" && updated.Pattern != old.Pattern,
+		"format added":              updated.Format != "" && old.Format == "",
+		"enum added":                len(updated.Enum) > 0 && len(old.Enum) == 0,
+		"default changed":           old.Default != "" && updated.Default != old.Default,
+		"no longer allowed":         updated.never,
 	} {
 		if found {
 			d.add(where, change)

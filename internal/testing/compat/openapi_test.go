@@ -36,16 +36,17 @@ type body struct {
 	Headers  map[string]struct{ Schema *schema }
 }
 
-func TestOpenAPI(t *testing.T) {
-	t.Parallel()
-	old, updated := parseDocument(t, &released), parseDocument(t, &current)
+func TestOpenAPI(t *testing.T) { forEachRelease(t, guardOpenAPI) }
+
+func guardOpenAPI(t *testing.T, released *version) {
+	old, updated := parseDocument(t, released), parseDocument(t, current)
 	operations := 0
 	for _, methods := range old.Paths {
 		operations += len(methods)
 	}
-	requireCount(t, "operations", operations, 68)
-	requireCount(t, "schemas", len(old.Components.Schemas), 73)
-	reportBreaks(t, compareDocuments(old, updated),
+	released.requireCount(t, "operations", operations)
+	released.requireCount(t, "schemas", len(old.Components.Schemas))
+	released.reportBreaks(t, compareDocuments(old, updated),
 		"Keep old routes, fields and values, and make new inputs optional. If a Go type is renamed, pin its schema name.")
 }
 
@@ -164,7 +165,8 @@ func (d *documentDiff) body(where string, dir direction, old, updated body) {
 
 func TestOpenAPIDetectsBreaks(t *testing.T) {
 	t.Parallel()
-	doc := parseDocument(t, &released)
+	released := releases[0]
+	doc := parseDocument(t, released)
 	delete(doc.Paths["/api/v1/tokens/{name}"], "delete")
 	doc.Paths["/api/v1/added"] = map[string]*operation{"get": {}}
 	doc.Paths["/commit"]["post"].Security = nil
@@ -187,7 +189,7 @@ func TestOpenAPIDetectsBreaks(t *testing.T) {
 	token.Properties["id"].Type = typeList{"string", "null"}
 	token.Properties["repos"].Items.Type = typeList{"integer"}
 
-	wantBreaks(t, compareDocuments(parseDocument(t, &released), doc),
+	wantBreaks(t, compareDocuments(parseDocument(t, released), doc),
 		"DELETE /api/v1/tokens/{name}: route removed",
 		`POST /commit: authentication "" no longer accepted`,
 		"POST /commit: response 202 removed",

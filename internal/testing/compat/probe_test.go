@@ -14,7 +14,7 @@ import (
 type probeReport struct {
 	Commands map[string]command // by path, such as "narwhal secret set"
 	Metrics  string             // Prometheus text, after one simulated Docker call
-	Rejected map[string]string  // errors of the release's pipeline examples, by example name
+	Rejected map[string]string  // the error of each pipeline example, or ""
 }
 
 // runProbe runs a version's cmd/narwhal with the files of testdata/probe added by a build overlay.
@@ -24,11 +24,11 @@ func runProbe(ctx context.Context, v *version) (report probeReport, err error) {
 	if err != nil {
 		return report, err
 	}
-	overlay, err := writeOverlay(tree)
+	overlay, err := writeOverlay(v, tree)
 	if err != nil {
 		return report, err
 	}
-	examples, err := releasedExamples()
+	examples, err := pipelineExamples(v)
 	if err != nil {
 		return report, err
 	}
@@ -48,7 +48,7 @@ func runProbe(ctx context.Context, v *version) (report probeReport, err error) {
 }
 
 // writeOverlay writes a file for "go run -overlay" and returns its path.
-func writeOverlay(tree string) (string, error) {
+func writeOverlay(v *version, tree string) (string, error) {
 	dir, err := filepath.Abs("testdata/probe")
 	if err != nil {
 		return "", err
@@ -58,7 +58,14 @@ func writeOverlay(tree string) (string, error) {
 		return "", err
 	}
 	overlay := struct{ Replace map[string]string }{map[string]string{}}
+	omitted := "trees_first.go"
+	if v.isFirst() {
+		omitted = "trees.go"
+	}
 	for _, f := range files {
+		if f.Name() == omitted {
+			continue
+		}
 		overlay.Replace[filepath.Join(tree, "cmd/narwhal", "probe_"+f.Name())] = filepath.Join(dir, f.Name())
 	}
 	out, err := os.CreateTemp(scratchDir, "overlay")

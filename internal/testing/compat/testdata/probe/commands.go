@@ -67,7 +67,7 @@ func probeCommand(cmd *cobra.Command, path []string) probedCommand {
 	return c
 }
 
-// probeVariableFlags returns the flags that the release reads from the environment for a command.
+// probeVariableFlags returns the flags that a release may read from the environment for a command.
 func probeVariableFlags(cmd *cobra.Command) (names []string) {
 	switch cmd.CommandPath() {
 	case "narwhal node", "narwhal agent", "narwhal recover":
@@ -78,7 +78,7 @@ func probeVariableFlags(cmd *cobra.Command) (names []string) {
 		})
 	default:
 		if cmd.Flags().Lookup("addr") != nil {
-			names = []string{"addr", "token", "token-file", "data-dir"}
+			names = []string{"addr", "token", "token-file", "data-dir", "context", "ca-file"}
 		}
 	}
 	return names

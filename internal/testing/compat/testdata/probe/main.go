@@ -1,5 +1,5 @@
-// These files are compiled into cmd/narwhal of both the release and the working tree; see runProbe.
-// They may use only newRoot and the release's exported API.
+// These files are compiled into cmd/narwhal of each release and of the working tree; see runProbe.
+// Except for trees.go, they may use only newRoot and the first release's exported API.
 
 package main
 
@@ -16,9 +16,21 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
+type probeExample struct {
+	Text []byte
+	Tree map[string][]byte
+}
+
+func (e probeExample) read() (*pipeline.File, error) {
+	if e.Tree != nil {
+		return probeReadTree(e.Tree)
+	}
+	return pipeline.Read("narwhal.yml", e.Text, pipeline.Options{})
+}
+
 // init prints the report and exits, so main never runs.
 func init() {
-	var examples map[string][]byte
+	var examples map[string]probeExample
 	if err := json.NewDecoder(os.Stdin).Decode(&examples); err != nil {
 		log.Fatal(err)
 	}
@@ -44,14 +56,15 @@ func probeMetrics() string {
 }
 
 // probePipelines reads each example and plans it for a push to main. It returns the errors.
-func probePipelines(examples map[string][]byte) map[string]string {
+func probePipelines(examples map[string]probeExample) map[string]string {
 	push := pipeline.Facts{
 		Repo: "acme/api", Commit: "4a7d1ed414474e4033ac29ccb8653d9b4a7d1ed4",
 		Ref: "refs/heads/main", Branch: "main", Event: "push", Build: "42",
 	}
 	rejected := map[string]string{}
-	for name, text := range examples {
-		file, err := pipeline.Read("narwhal.yml", text, pipeline.Options{})
+	for name, example := range examples {
+		rejected[name] = ""
+		file, err := example.read()
 		if err != nil {
 			rejected[name] = "read: " + err.Error()
 		} else if _, err := file.Plan(push); err != nil {

@@ -148,8 +148,14 @@ func (d *declarations) fields(expr ast.Expr) (names []string) {
 			names = append(names, d.members(embedded)...)
 		}
 		for _, name := range field.Names {
-			if name.IsExported() {
-				names = append(names, name.Name)
+			if !name.IsExported() {
+				continue
+			}
+			names = append(names, name.Name)
+			if nested, ok := field.Type.(*ast.StructType); ok {
+				for _, member := range d.fields(nested) {
+					names = append(names, name.Name+"."+member)
+				}
 			}
 		}
 	}
@@ -182,7 +188,7 @@ type Reader interface { io.Closer; Read(); reset() }
 type Queue[T any] struct { *list; sync.Mutex; Head, tail T }
 func (*Queue[T]) Push() {}
 func (*Queue[T]) grow() {}
-type list struct{ Size int }
+type list struct{ Size struct{ Bytes int } }
 func (list) Len() {}
 type Old = list
 type Renamed = Reader
@@ -192,8 +198,8 @@ func (hidden) Method() {}`
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := strings.Fields(`ErrFull Max New Old Old.Len Old.Size Queue Queue.Head Queue.Len Queue.Mutex Queue.Push
-		Queue.Size Reader Reader.Closer Reader.Read Renamed`)
+	want := strings.Fields(`ErrFull Max New Old Old.Len Old.Size Old.Size.Bytes Queue Queue.Head Queue.Len Queue.Mutex
+		Queue.Push Queue.Size Queue.Size.Bytes Reader Reader.Closer Reader.Read Renamed`)
 	if got := exportedNames([]*ast.File{f}); !slices.Equal(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}

@@ -41,12 +41,21 @@ steps:
 
 var totalPattern = regexp.MustCompile(`(?m)^total (\d+)$`)
 
-// TestRollingUpgrade upgrades a cluster from the first release, node by node, while a job runs
+// TestRollingUpgrade upgrades a cluster from each release, node by node, while a job runs
 // on each node and new builds arrive. Every job passes at its first attempt with a complete
 // log, and all nodes end with the same state.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	old, version := binaryOf(t, release.First), release.First.Version()
+	for _, from := range release.All {
+		t.Run(from.Name(), func(t *testing.T) {
+			t.Parallel()
+			rollingUpgrade(t, from)
+		})
+	}
+}
+
+func rollingUpgrade(t *testing.T, from release.Commit) {
+	old, version := binaryOf(t, from), from.Version()
 	tc, e := dockerCluster(t, testcluster.Options{Binary: old, Args: []string{"--cpu", "2", "--memory", "1Gi"}})
 	c, r := anyNode(t, tc), repository(t)
 	oldStateVersion := supportedStateVersion(t, tc.Nodes[0])
@@ -61,7 +70,7 @@ func TestRollingUpgrade(t *testing.T) {
 	leaderNode := leader(t, tc)
 	order := slices.DeleteFunc(slices.Clone(tc.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
 	order = slices.Insert(order, 1, leaderNode)
-	var quickBuilds []api.Build
+	var quickBuilds, heldBuilds []api.Build
 	for i, n := range order {
 		must(t, n.Stop())
 		n.Binary = binary
@@ -89,6 +98,10 @@ func TestRollingUpgrade(t *testing.T) {
 			if v := stateVersion(t, n); v > oldStateVersion {
 				t.Fatalf("the state has version %d, but the old nodes support only %d", v, oldStateVersion)
 			}
+			if from != release.First {
+				heldBuilds = append(heldBuilds, holdDeployment(t, upgraded))
+				wantSameState(t, tc) // an upgrade replays the Raft log, which would hide a difference
+			}
 		}
 		quickBuilds = append(quickBuilds, b)
 	}
@@ -97,6 +110,11 @@ func TestRollingUpgrade(t *testing.T) {
 	for _, b := range longBuilds {
 		j := awaitRunning(t, c, b.ID, "build")
 		touchInWorkspace(t, e.container(t, j.ID), "go")
+	}
+	for _, b := range heldBuilds {
+		_, err := c.Approve(deadline(t, waitTimeout), job(t, b, "deploy").ID)
+		must(t, err)
+		wantStatus(t, awaitEnd(t, c, b.ID), fsm.Passed)
 	}
 	for _, b := range slices.Concat(longBuilds, quickBuilds) {
 		b = awaitEnd(t, c, b.ID)
@@ -125,6 +143,31 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 	}
 	wantSameState(t, tc)
+}
+
+// holdDeployment uses the features of the second release that decide a build's outcome: it finishes a build in which
+// no job runs, and returns one whose deployment awaits approval.
+func holdDeployment(t *testing.T, c *client.Client) api.Build {
+	t.Helper()
+	r := repository(t)
+	r.Name += "-" + client.NewKey()
+	const skipped = "  tagged: {when: {event: tag}, steps: [{command: 'true'}]}\n"
+	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+"jobs:\n"+skipped)).ID), fsm.Passed)
+	onMain := api.RestrictionChange{Refs: []string{"main"}}
+	rules := api.EnvironmentChange{RestrictionChange: onMain, Approvers: []string{"admin"}}
+	_, err := c.SetEnvironment(deadline(t, waitTimeout), r.Name, "production", rules)
+	must(t, err)
+	b := trigger(t, c, r, commit(t, r, inBusybox+"jobs:\n"+skipped+`
+  version: {steps: [{command: 'echo number=7 > "$NARWHAL_OUTPUT"'}]}
+  deploy:
+    needs: [version, {job: tagged, optional: true}]
+    environment: production
+    steps: [{command: 'test "${needs.version.outputs.number}" = 7'}]
+`))
+	return awaitBuild(t, c, b.ID, "the deployment is held", func(b api.Build) bool {
+		j, _ := findJob(b, "deploy")
+		return j.Status == fsm.Held
+	})
 }
 
 // TestUpgradeHoldsBackNewCommands upgrades a cluster whose nodes have a lower state version. While

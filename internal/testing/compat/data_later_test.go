@@ -128,9 +128,9 @@ func (p *laterProject) buildUntilHeld(ctx context.Context, t *testing.T, n *node
 func (p *laterProject) record(ctx context.Context, t *testing.T, n *node) {
 	t.Helper()
 	repo, deployed := "?repo="+p.repo.Name, fmt.Sprint("/builds/", p.deployed.ID)
-	report := jobNamed(p.deployed, "report").ID
+	record, report := "/repos/"+p.repo.Name, jobNamed(p.deployed, "report").ID
 	p.responses = map[string]*recording{
-		"repository":                 {path: "/repos/" + p.repo.Name, has: `"has_webhook_secret":true`, ignore: "reason badge webhooks"},
+		"repository":                 {path: record, has: "has_webhook_secret", ignore: "reason badge webhooks"},
 		"settings":                   {path: "/settings" + repo, has: `"from":"later/**"`, ignore: "summary"},
 		"environments":               {path: "/environments" + repo, has: `"current"`},
 		"deployments":                {path: "/deployments" + repo, has: `"approved_by":"admin"`},

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/xml"
 	"fmt"
@@ -55,46 +56,12 @@ func (h *badgeHandler) register(reg *registrar) {
 	}, onReplica, h.ccTray)
 }
 
-// branchStatus holds the latest finished build of a branch, and whether a newer build is in progress.
-type branchStatus struct {
-	ended   *fsm.Build
-	running bool
-}
-
-// statusOf returns the status of a repository's branch. If branch is empty, it uses the first of these that has a
-// build: the default branch, main, master, and all branches together. Builds from "narwhal push" and builds of older
-// commits count only if there are no other builds.
-func statusOf(ctx context.Context, repo, branch string) (st branchStatus) {
-	refs := []string{"refs/heads/" + branch}
-	if branch == "" {
-		refs = []string{"refs/heads/main", "refs/heads/master", ""}
-		if name := stateOf(ctx).DefaultBranch(repo); name != "" && name != "main" {
-			refs = slices.Insert(refs, 0, "refs/heads/"+name)
-		}
-	}
-	for _, class := range []history.Class{history.ClassHead, history.ClassBadge} {
-		for _, ref := range refs {
-			for b := range historyOf(ctx).Builds(history.Query{Repo: repo, Ref: ref, Class: class}) {
-				if b.Status.Terminal() {
-					st.ended = b
-					break
-				}
-				st.running = true
-			}
-			if st != (branchStatus{}) {
-				return st
-			}
-		}
-	}
-	return st
-}
-
-// branchStatuses returns statusOf each repository that the caller may see and that has a build that counts for a badge.
-func branchStatuses(ctx context.Context, branch string) map[string]branchStatus {
-	all, view := make(map[string]branchStatus), historyOf(ctx)
+// branchStatuses returns the status of each repository that the caller may see and that has a build that counts for a badge.
+func branchStatuses(ctx context.Context, branch string) map[string]history.BranchStatus {
+	all, view := make(map[string]history.BranchStatus), historyOf(ctx)
 	for repo := range view.Stats(callerOf(ctx).CanSee, 1) {
-		st := statusOf(ctx, repo, branch)
-		if st == (branchStatus{}) {
+		st := view.BranchStatus(repo, branch)
+		if st == (history.BranchStatus{}) {
 			if _, ok := view.Newest(history.Query{Repo: repo, Class: history.ClassBadge}); !ok {
 				continue
 			}
@@ -105,18 +72,18 @@ func branchStatuses(ctx context.Context, branch string) map[string]branchStatus 
 }
 
 // badgeText returns the text and the color of the badge.
-func (s branchStatus) badgeText() (text, color string) {
+func badgeText(s history.BranchStatus) (text, color string) {
 	switch {
-	case s.ended == nil && s.running:
+	case s.Build == nil && s.Running:
 		return "running", "#4c6a92"
-	case s.ended == nil:
+	case s.Build == nil:
 		return "unknown", "#6a6a6a"
-	case s.ended.Status == fsm.Passed:
+	case s.Build.Result() == fsm.Passed:
 		return "passed", "#2e7d32"
-	case s.ended.Status == fsm.Canceled:
+	case s.Build.Result() == fsm.Canceled:
 		return "canceled", "#6a6a6a"
 	}
-	return string(s.ended.Status), "#b3261e"
+	return string(s.Build.Result()), "#b3261e"
 }
 
 func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
@@ -126,15 +93,15 @@ func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 			"the path must be a repository name plus .svg, such as /badges/acme/api.svg").write(w)
 		return
 	}
-	var status branchStatus
+	var status history.BranchStatus
 	if repo != "" && callerOf(r.Context()).CanSee(repo) {
-		status = statusOf(r.Context(), repo, r.URL.Query().Get("branch"))
+		status = historyOf(r.Context()).BranchStatus(repo, r.URL.Query().Get("branch"))
 	}
 	if p := HistoryProblem(r.Context()); p != nil {
 		p.write(w)
 		return
 	}
-	text, color := status.badgeText()
+	text, color := badgeText(status)
 	w.Header().Set("Content-Type", "image/svg+xml")
 	w.Header().Set("Cache-Control", "no-cache") // image proxies would serve a stale badge
 	_, _ = w.Write(drawBadge("narwhal", text, color))
@@ -179,11 +146,12 @@ func (h *badgeHandler) ccTray(w http.ResponseWriter, r *http.Request) {
 	}
 	for repo, st := range statuses {
 		p := ccProject{Name: repo, Activity: "Sleeping", Status: "Unknown", URL: h.url + "/"}
-		if st.running {
+		if st.Running {
 			p.Activity = "Building"
 		}
-		if b := st.ended; b != nil {
-			p.Status, p.Label, p.Time = ccStatus(b.Status), fmt.Sprint(b.ID), b.EndedAt.Format(time.RFC3339)
+		if b := st.Build; b != nil {
+			p.Status, p.Label = ccStatus(b.Result()), fmt.Sprint(b.ID)
+			p.Time = cmp.Or(b.EndedAt, b.AwaitingSince, b.CreatedAt).Format(time.RFC3339)
 			p.URL = fmt.Sprintf("%s/builds/%d", h.url, b.ID)
 		}
 		feed.Projects = append(feed.Projects, p)

@@ -9,7 +9,7 @@ import (
 type BuildFilter struct {
 	Repo   string     `query:"repo"`
 	Branch string     `query:"branch"`
-	Status fsm.Status `query:"status" enum:"queued,running,passed,failed,errored,canceled"`
+	Status fsm.Status `query:"status" enum:"queued,running,passed,failed,errored,canceled,skipped,awaiting_approval" doc:"Result, outcome or status of the build; passed excludes builds in which nothing ran"`
 	Event  fsm.Event  `query:"event" enum:"push,tag,pull_request,manual,schedule" doc:"Event that triggered the build"`
 	Author string     `query:"author" doc:"Case-insensitive substring of the author name"`
 	Text   string     `query:"q" doc:"Case-insensitive substring of the commit message or author, or a prefix of the SHA"`
@@ -17,8 +17,10 @@ type BuildFilter struct {
 
 // The valid values of BuildFilter.Status and BuildFilter.Event.
 var (
-	BuildStatuses = []fsm.Status{fsm.Queued, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled}
-	BuildEvents   = []fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule}
+	BuildStatuses = []fsm.Status{
+		fsm.Queued, fsm.Running, fsm.AwaitingApproval, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled, fsm.Skipped,
+	}
+	BuildEvents = []fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule}
 )
 
 // Matches reports whether b passes the filter.

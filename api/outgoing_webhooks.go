@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"net/http"
 	"regexp"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -30,11 +31,11 @@ type Webhook struct {
 type NewWebhook struct {
 	URL    string       `json:"url" maxLength:"2048"`
 	Repos  string       `json:"repos,omitempty" maxLength:"200"`
-	On     []fsm.Status `json:"on,omitempty" maxItems:"6" enum:"queued,running,passed,failed,errored,canceled"`
+	On     []fsm.Status `json:"on,omitempty" maxItems:"7" enum:"queued,running,passed,failed,errored,canceled,skipped"`
 	Secret string       `json:"secret,omitempty" doc:"Signing secret. By default, the existing secret is kept if the URL is unchanged; otherwise a new one is generated"`
 	Anew   bool         `json:"new_secret,omitempty" doc:"Always generate a new secret, for example if the old one was lost"`
 
-	Format   fsm.ChatFormat `json:"format,omitempty" enum:"slack,discord,matrix,teams" doc:"Send chat messages instead of signed JSON events. For Matrix, url is the homeserver and secret is an access token. For the others, url is stored encrypted; send the listed URL to keep it. on defaults to passed, failed and errored"`
+	Format   fsm.ChatFormat `json:"format,omitempty" enum:"slack,discord,matrix,teams" doc:"Send chat messages instead of signed JSON events. For Matrix, url is the homeserver and secret is an access token. For the others, url is stored encrypted; send the listed URL to keep it. on defaults to passed, failed, errored and skipped"`
 	Room     string         `json:"room,omitempty" maxLength:"255" doc:"ID of the Matrix room, such as !abc:example.com"`
 	OnChange bool           `json:"on_change,omitempty" doc:"Only send results that differ from the previous result of the ref"`
 }
@@ -121,6 +122,9 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	}
 	if target.Format != "" && len(target.On) == 0 {
 		target.On = resultStatuses
+		if !target.OnChange { // a build in which nothing ran changes no result
+			target.On = append(slices.Clip(resultStatuses), fsm.Skipped)
+		}
 	}
 	secret, generated := in.Body.Secret, ""
 	old, known := stateOf(ctx).NotificationTarget(target.Name)

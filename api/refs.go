@@ -25,7 +25,7 @@ const (
 // Ref is a branch, tag or pull request with its latest build.
 type Ref struct {
 	Name  string `json:"name" doc:"Name of the branch or tag, or number of the pull request" example:"main"`
-	Build Build  `json:"build" doc:"Latest build of the ref's head. Builds of older commits and from narwhal push do not count"`
+	Build Build  `json:"build" doc:"Latest build of the ref's head. Builds of older commits and from narwhal push do not count. A build in which nothing ran counts only if there is no other"`
 }
 
 // RefList is a page of refs.
@@ -67,6 +67,7 @@ func listRefs(ctx context.Context, in *refsInput) (*struct{ Body RefList }, erro
 		q.Class, exists = history.ClassCurrent, nil
 	}
 	list, seen := RefList{Refs: []Ref{}}, make(map[string]bool)
+	var last fsm.BuildID // the newest build of the last listed ref
 	for e := range view.Find(q) {
 		name, ok := in.Kind.name(e.Ref)
 		if !ok || seen[e.Ref] || exists != nil && !exists[e.Ref] {
@@ -76,10 +77,11 @@ func listRefs(ctx context.Context, in *refsInput) (*struct{ Body RefList }, erro
 			continue
 		}
 		if len(list.Refs) == in.Limit {
-			list.Next = strconv.FormatUint(uint64(list.Refs[in.Limit-1].Build.ID), 10)
+			list.Next = strconv.FormatUint(uint64(last), 10)
 			break
 		}
-		if b, ok := view.Build(e); ok { // otherwise the request fails with HistoryProblem
+		last = e.ID
+		if b, ok := view.Build(view.LatestThatRan(e, q.Class)); ok { // otherwise the request fails with HistoryProblem
 			list.Refs = append(list.Refs, Ref{Name: name, Build: buildView(b)})
 		}
 	}

@@ -16,11 +16,11 @@ import (
 // Repo summarizes the build history of a repository.
 type Repo struct {
 	Name   string        `json:"name" example:"acme/api"`
-	Newest Build         `json:"newest" doc:"Latest build; its id is 0 if the repository has no builds"`
+	Newest Build         `json:"newest" doc:"Latest build, ignoring those in which nothing ran unless there is no other; its id is 0 if the repository has no builds"`
 	Builds int           `json:"builds" doc:"Number of builds that are kept"`
 	Passed int           `json:"passed_percent" doc:"Percentage of the builds in trend that passed"`
 	Usual  time.Duration `json:"usual,omitempty" doc:"Median duration of the passed builds in trend, in nanoseconds; absent if none passed"`
-	Trend  Trend         `json:"trend" doc:"Latest builds that passed, failed or errored, newest first: 30 in a list, 120 for a single repository"`
+	Trend  Trend         `json:"trend" doc:"Latest builds whose result is passed, failed or errored, newest first: 30 in a list, 120 for a single repository"`
 	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Slowest tests of the builds in trend; only for a single repository"`
 	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Tests that both failed and passed at the same commit; only for a single repository"`
 
@@ -37,8 +37,8 @@ type Trend []TrendBuild
 type TrendBuild struct {
 	Build   fsm.BuildID   `json:"build"`
 	Status  fsm.Status    `json:"status" enum:"passed,failed,errored"`
-	Took    time.Duration `json:"took" doc:"Duration in nanoseconds"`
-	EndedAt time.Time     `json:"ended_at"`
+	Took    time.Duration `json:"took" doc:"Duration without waits for approval, in nanoseconds"`
+	EndedAt time.Time     `json:"ended_at" doc:"For a build that awaits approval, the start of the wait"`
 }
 
 // RepoTest is a slow or flaky test of a repository.

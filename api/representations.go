@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -69,7 +70,7 @@ type Job struct {
 	Repo       string              `json:"repo"`
 	Status     fsm.Status          `json:"status" enum:"blocked,held,queued,assigned,running,passed,failed,errored,canceled,skipped"`
 	Cause      fsm.Cause           `json:"cause,omitempty"`
-	Reason     string              `json:"reason,omitempty" doc:"Human-readable reason why the job did not pass"`
+	Reason     string              `json:"reason,omitempty" doc:"Human-readable reason why the job did not pass, or why it ran no step"`
 	Needs      []string            `json:"needs,omitempty" doc:"Names of the jobs that this job depends on"`
 	Image      string              `json:"image,omitempty"`
 	Labels     map[string]string   `json:"labels,omitempty"`
@@ -228,6 +229,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 			}
 		}
 		v.StepTitles, v.RetrySteps = stepTitles(j), retrySteps(j, s.Now())
+		v.Reason = cmp.Or(v.Reason, skippedStepsReason(j, v.StepTitles))
 		if j.FromStep > 0 {
 			v.FromStep = uniqueStepName(spec.Steps, j.FromStep)
 		}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -38,6 +39,20 @@ func stepTitles(j *fsm.Job) []string {
 		}
 	}
 	return titles
+}
+
+// skippedStepsReason names the condition that excluded each step, if the job has passed without running any.
+func skippedStepsReason(j *fsm.Job, titles []string) string {
+	a, _ := j.Current()
+	ran := func(s fsm.StepResult) bool { return s.Status != fsm.Skipped }
+	if j.Status != fsm.Passed || len(a.Steps) == 0 || slices.ContainsFunc(a.Steps, ran) {
+		return ""
+	}
+	reasons := make([]string, len(titles))
+	for i, title := range titles {
+		reasons[i] = fmt.Sprintf("step %q was skipped: %s", title, cmp.Or(j.Spec.Steps[i].Skip, "no earlier step failed"))
+	}
+	return strings.Join(reasons, "; ")
 }
 
 // StepTitle returns the title of the step with the given name, or the name if the job has no title for it.

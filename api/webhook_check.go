@@ -12,7 +12,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// resultStatuses are the statuses that count as a build's result. Chat webhooks send these by default.
+// resultStatuses are the statuses that count as a ref's result.
+// Chat webhooks send these by default, and skipped builds.
 var resultStatuses = []fsm.Status{fsm.Passed, fsm.Failed, fsm.Errored}
 
 // hiddenPath replaces the path and query of a URL that is a secret.

@@ -91,6 +91,9 @@ func (tx *txn) raiseVersion(c *RaiseVersion) {
 			return true
 		})
 	}
+	if reaches(sinceOutcomes) {
+		tx.addSkippedToChats()
+	}
 	hadRepos, hadTrust := tx.version >= sinceRepos, tx.version >= sinceTrust
 	hadOutcomes := tx.version >= sinceOutcomes
 	tx.version = max(tx.version, c.Version)

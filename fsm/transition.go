@@ -19,6 +19,8 @@ type Transition struct {
 	Cause  Cause     `json:"cause,omitempty"`
 	Node   NodeID    `json:"node,omitempty"`
 	N      int       `json:"attempt,omitempty"`
+	// Outcome is Skipped for a build that passes although nothing ran, and otherwise empty.
+	Outcome Status `json:"outcome,omitempty"`
 	// Tests is set when a job that reported tests ends.
 	Tests *TestCounts `json:"tests,omitempty"`
 }

@@ -72,7 +72,11 @@ func (tx *txn) buildOf(j *Job) *Build {
 }
 
 func (tx *txn) emitBuild(b *Build) {
-	tx.emit(Transition{Kind: "build", Status: b.Status, Cause: b.Cause}, b)
+	t := Transition{Kind: "build", Status: b.Status, Cause: b.Cause}
+	if b.Outcome() == Skipped {
+		t.Outcome = Skipped
+	}
+	tx.emit(t, b)
 	tx.notify(b)
 }
 

@@ -28,7 +28,7 @@ func newBuildMetrics() *BuildMetrics {
 	}
 	m := &BuildMetrics{
 		accepted: counter("builds_accepted_total", "Builds accepted while this node was the leader, by triggering event.", "event"),
-		builds:   prometheus.NewHistogramVec(histogram("build_duration_seconds", "Time from accepting a build until it ends, by status.", longBuckets), []string{"status"}),
+		builds:   prometheus.NewHistogramVec(histogram("build_duration_seconds", "Time from accepting a build until it ends, without waits for approval, by status.", longBuckets), []string{"status"}),
 		jobs: counter("jobs_ended_total", "Jobs that ended while this node was the leader, by status and cause.",
 			"status", "cause"),
 		attempts: counter("attempts_ended_total",
@@ -60,7 +60,7 @@ func (m *BuildMetrics) collectors() []prometheus.Collector {
 }
 
 // Count records a build event from a term in which this node is the leader.
-func (m *BuildMetrics) Count(_ *fsm.State, b *fsm.Build, event fsm.TimelineEvent) {
+func (m *BuildMetrics) Count(s *fsm.State, b *fsm.Build, event fsm.TimelineEvent) {
 	var attempt *fsm.Attempt
 	if event.Job != nil && event.N > 0 && event.N <= len(event.Job.Attempts) {
 		attempt = &event.Job.Attempts[event.N-1]
@@ -79,19 +79,31 @@ func (m *BuildMetrics) Count(_ *fsm.State, b *fsm.Build, event fsm.TimelineEvent
 	case fsm.TimelineFinished, fsm.TimelineLost, fsm.TimelineReturned, fsm.TimelineExpired:
 		m.attempts.WithLabelValues(string(event.Status), string(event.Cause)).Inc()
 	case fsm.TimelineEnded:
-		m.end(b, event)
+		m.end(s, b, event)
 	}
 }
 
-func (m *BuildMetrics) end(b *fsm.Build, event fsm.TimelineEvent) {
+func (m *BuildMetrics) end(s *fsm.State, b *fsm.Build, event fsm.TimelineEvent) {
 	if event.Job == nil {
-		m.builds.WithLabelValues(string(b.Status)).Observe(secondsBetween(b.CreatedAt, b.EndedAt))
+		m.builds.WithLabelValues(string(b.Outcome())).Observe(activeSeconds(s, b))
 		return
 	}
 	m.jobs.WithLabelValues(string(event.Status), string(event.Cause)).Inc()
 	if !event.Job.StartedAt.IsZero() {
 		m.runTime.WithLabelValues(string(event.Status)).Observe(secondsBetween(event.Job.StartedAt, event.Job.EndedAt))
 	}
+}
+
+// activeSeconds returns the time for which an ended build was queued or running. It starts when the first job was
+// queued, because the build of a fork, or the retry of a manual job, awaits approval before that.
+func activeSeconds(s *fsm.State, b *fsm.Build) float64 {
+	begin := b.EndedAt
+	for j := range s.Jobs(b.ID) {
+		if j.TakenFrom == nil && !j.QueuedAt.IsZero() && j.QueuedAt.Before(begin) {
+			begin = j.QueuedAt
+		}
+	}
+	return secondsBetween(begin.Add(b.ApprovalWait), b.EndedAt)
 }
 
 // secondsBetween returns the seconds from one time to another. Both come from the proposers' clocks, and the state's

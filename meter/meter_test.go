@@ -83,15 +83,7 @@ func populatedFixture(t *testing.T) *fixture {
 func TestMetrics(t *testing.T) {
 	f := populatedFixture(t)
 	f.meter.Committed(3 * time.Millisecond)
-	w := httptest.NewRecorder()
-	f.meter.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
-	got := make(map[string]string)
-	for line := range strings.Lines(w.Body.String()) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), " "); ok && line[0] != '#' {
-			got[name] = value
-		}
-	}
-	for name, want := range map[string]string{
+	f.wantMetrics(t, map[string]string{
 		`narwhal_builds{status="errored"}`: "1", `narwhal_builds{status="queued"}`: "1", `narwhal_builds{status="passed"}`: "0",
 		`narwhal_jobs_open{status="queued"}`: "1", "narwhal_queue_jobs": "1", "narwhal_queue_oldest_seconds": "90",
 		`narwhal_node_capacity_cpu_cores{name="host-a",node="a"}`: "4", `narwhal_placed_jobs{name="host-a",node="a"}`: "0",
@@ -102,7 +94,43 @@ func TestMetrics(t *testing.T) {
 		`narwhal_builds_accepted_total{event="push"}`: "2", "narwhal_job_queue_seconds_sum": "2", "narwhal_job_start_seconds_sum": "0.02",
 		`narwhal_build_duration_seconds_sum{status="errored"}`: "5.02", `narwhal_build_duration_seconds_count{status="errored"}`: "1",
 		`narwhal_attempts_ended_total{cause="config",status="errored"}`: "1", "narwhal_log_commit_seconds_count": "1",
-	} {
+	})
+}
+
+// TestBuildMetricsFollowOutcome runs a build in which nothing runs, and two with a manual job. One of those is rejected
+// after an hour.
+func TestBuildMetricsFollowOutcome(t *testing.T) {
+	f := populatedFixture(t)
+	f.apply(0, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	manual := pipeline.Job{Name: "a", When: pipeline.When{Manual: true}}
+	for i, job := range []pipeline.Job{{Name: "a", Skip: "not a tag"}, manual, manual} {
+		commit := fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventManual}
+		f.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: strings.Repeat("k", i+1), Commit: commit}})
+		plan := fsm.JobID{Build: fsm.BuildID(3 + i)}
+		f.apply(time.Second, fsm.Command{AssignJob: &fsm.AssignJob{Job: plan, N: 1, Node: "a", Incarnation: 1}})
+		f.apply(time.Second, fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: f.ref(plan),
+			Outcome: fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{job}}}}})
+	}
+	f.apply(time.Hour, fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: 4, Seq: 1}, By: "otter"}})
+	f.wantMetrics(t, map[string]string{
+		`narwhal_builds{status="skipped"}`: "1", `narwhal_builds{status="passed"}`: "0",
+		`narwhal_builds{status="running"}`: "1", "narwhal_builds_awaiting_approval": "1",
+		`narwhal_build_duration_seconds_count{status="skipped"}`: "1",
+		`narwhal_build_duration_seconds_sum{status="canceled"}`:  "2",
+	})
+}
+
+func (f *fixture) wantMetrics(t *testing.T, values map[string]string) {
+	t.Helper()
+	w := httptest.NewRecorder()
+	f.meter.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	got := make(map[string]string)
+	for line := range strings.Lines(w.Body.String()) {
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), " "); ok && line[0] != '#' {
+			got[name] = value
+		}
+	}
+	for name, want := range values {
 		if got[name] != want {
 			t.Errorf("%s is %q, want %s", name, got[name], want)
 		}

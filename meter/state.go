@@ -28,7 +28,8 @@ func boolValue(b bool) float64 {
 type stateCollector struct{ Config }
 
 var (
-	buildsKept      = desc("builds", "Retained builds, by status.", "status")
+	buildsKept      = desc("builds", "Retained builds, by status; skipped if nothing ran.", "status")
+	buildsAwaiting  = desc("builds_awaiting_approval", "Queued or running builds that only await approval.")
 	jobsOpen        = desc("jobs_open", "Unfinished jobs of active builds, by status.", "status")
 	queueJobs       = desc("queue_jobs", "Jobs waiting for a node.")
 	queueAge        = desc("queue_oldest_seconds", "Waiting time of the oldest queued job; 0 if the queue is empty.")
@@ -46,7 +47,8 @@ var (
 // Describe implements prometheus.Collector.
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		buildsKept, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodeCPU, nodeCPUReserved, nodeMem, nodeMemReserved, stateIndex, eventsWaiting, eventsDropped,
+		buildsKept, buildsAwaiting, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodeCPU,
+		nodeCPUReserved, nodeMem, nodeMemReserved, stateIndex, eventsWaiting, eventsDropped,
 	} {
 		ch <- d
 	}
@@ -65,9 +67,12 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 			builds[status] += n
 		}
 	}
-	for _, status := range []fsm.Status{fsm.Queued, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled} {
+	for _, status := range []fsm.Status{
+		fsm.Queued, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled, fsm.Skipped,
+	} {
 		gauge(ch, buildsKept, float64(builds[status]), string(status))
 	}
+	gauge(ch, buildsAwaiting, float64(builds[fsm.AwaitingApproval]))
 	for _, status := range []fsm.Status{fsm.Blocked, fsm.Held, fsm.Queued, fsm.Assigned, fsm.Running} {
 		gauge(ch, jobsOpen, float64(jobs[status]), string(status))
 	}
@@ -91,7 +96,10 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 func countByStatus(s *fsm.State) (builds, jobs map[fsm.Status]int) {
 	builds, jobs = make(map[fsm.Status]int), make(map[fsm.Status]int)
 	for b := range s.Builds(0) {
-		builds[b.Status]++
+		builds[b.Outcome()]++
+		if b.Outcome() == fsm.AwaitingApproval {
+			builds[b.Status]++ // it is also queued or running
+		}
 		if b.Status.Terminal() {
 			continue
 		}

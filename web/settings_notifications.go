@@ -151,9 +151,10 @@ func webhookFilterFields(old api.Webhook) []*field {
 			Help: "A name or a pattern such as acme/*. Leave it empty for all repositories.",
 		},
 		{
-			Name: "on", Kind: checkboxesField, Label: "Statuses", Options: options(api.BuildStatuses...),
+			Name: "on", Kind: checkboxesField, Label: "Statuses",
+			Options: options(fsm.Queued, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled, fsm.Skipped),
 			Checked: convertStrings[string](old.On),
-			Help:    "Select none for the default: every status as JSON events, or passed, failed and errored in a chat.",
+			Help:    "Select none for the default: every status as JSON events, or passed, failed, errored and skipped in a chat.",
 		},
 		{Name: "on_change", Kind: selectField, Label: "Send", Value: onChange, Options: []option{
 			{"", "For every build"}, {"true", "Only when the result changes"},

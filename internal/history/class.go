@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -18,21 +19,41 @@ const (
 	ClassHead
 	// ClassPush marks a build that a push created; see fsm.Build.IsPush.
 	ClassPush
-	// ClassVerdict marks a build that passed, failed or errored.
+	// ClassVerdict marks a build whose result is passed, failed or errored. It may await approval.
 	ClassVerdict
 	// ClassCurrent marks a build whose commit was the head of its ref.
 	ClassCurrent
+	// classRan marks a build unless its result is that nothing ran.
+	classRan
 )
 
 // classOf returns the classes of a build.
-func classOf(b *fsm.Build) (c Class) {
+func classOf(b *fsm.Build) Class { return storedClassOf(b).withResult(b.Result()) }
+
+// withResult returns c with the classes that follow from a build's result.
+func (c Class) withResult(result fsm.Status) Class {
+	c &^= ClassVerdict
+	if isVerdict(result) {
+		c |= ClassVerdict
+	}
+	if result != fsm.Skipped {
+		c |= classRan
+	}
+	return c
+}
+
+func isVerdict(s fsm.Status) bool { return s == fsm.Passed || s == fsm.Failed || s == fsm.Errored }
+
+// storedClassOf returns the classes that a segment stores. They depend on the status and not on the result, because
+// the nodes of an older release read them during an upgrade.
+func storedClassOf(b *fsm.Build) (c Class) {
 	if countsForBadge(b) {
 		c |= ClassBadge
 		if b.Commit.Bundle == "" && b.RefState != fsm.RefBehind {
 			c |= ClassHead
 		}
 	}
-	if b.Status == fsm.Passed || b.Status == fsm.Failed || b.Status == fsm.Errored {
+	if isVerdict(b.Status) {
 		c |= ClassVerdict
 	}
 	if b.RefState == fsm.RefCurrent {
@@ -52,25 +73,22 @@ func countsForBadge(b *fsm.Build) bool {
 	case fsm.RefOff, fsm.RefSuperseded:
 		return false
 	case fsm.RefUnchecked:
-		return !b.Status.Terminal() && b.Commit.Event != fsm.EventPullRequest
+		return !b.Result().Terminal() && b.Commit.Event != fsm.EventPullRequest
 	default:
 		return b.Commit.Event != fsm.EventPullRequest && b.Cause != fsm.CauseSkipped
 	}
 }
 
-// Times are the times of a finished build that statistics and retention need.
+// Times are the times of a build with a result that statistics and retention need.
 type Times struct {
-	EndedAt time.Time
-	Took    time.Duration // 0 if it never started
+	EndedAt time.Time     // for a build that awaits approval, the start of the wait
+	Took    time.Duration // without waits for approval; 0 if it never started
 	// KeepUntil is the latest expire_in of the build's artifacts, or zero.
 	KeepUntil time.Time
 }
 
 func timesOf(b *fsm.Build, jobs []*fsm.Job) Times {
-	t := Times{EndedAt: b.EndedAt}
-	if !b.StartedAt.IsZero() && b.EndedAt.After(b.StartedAt) {
-		t.Took = b.EndedAt.Sub(b.StartedAt)
-	}
+	t := Times{EndedAt: cmp.Or(b.EndedAt, b.AwaitingSince, b.CreatedAt), Took: b.Duration()}
 	for _, j := range jobs {
 		for i := range j.Attempts {
 			if a := j.Attempts[i].Artifacts; a != nil && a.ExpireAt.After(t.KeepUntil) {

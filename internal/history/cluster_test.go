@@ -124,9 +124,14 @@ func push(repo, branch string, n int) *fsm.AddBuild {
 // run adds a build with one job, and ends the job with the given outcome.
 func (c *testCluster) run(add *fsm.AddBuild, outcome fsm.Outcome) fsm.BuildID {
 	c.t.Helper()
+	return c.runPlan(add, []pipeline.Job{testJob}, outcome)
+}
+
+// runPlan adds a build with the given jobs, and ends the first ones with the given outcomes.
+func (c *testCluster) runPlan(add *fsm.AddBuild, jobs []pipeline.Job, outcomes ...fsm.Outcome) fsm.BuildID {
+	c.t.Helper()
 	id := c.must(fsm.Command{AddBuild: add}).Build
-	plan := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Steps: []pipeline.Step{{Name: "step", Command: []string{"true"}}}}}}
-	for seq, o := range []fsm.Outcome{{Status: fsm.Passed, Plan: plan}, outcome} {
+	for seq, o := range slices.Insert(outcomes, 0, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: jobs}}) {
 		job := fsm.JobID{Build: id, Seq: uint32(seq)}
 		c.must(fsm.Command{AssignJob: &fsm.AssignJob{Job: job, N: 1, Node: []fsm.NodeID{"n1", "n2"}[id%2]}})
 		ref := fsm.AttemptRef{Job: job, N: 1, Token: fsm.Token{Index: c.state.Index()}}
@@ -136,6 +141,8 @@ func (c *testCluster) run(add *fsm.AddBuild, outcome fsm.Outcome) fsm.BuildID {
 }
 
 var (
+	testJob = pipeline.Job{Name: "test", Steps: []pipeline.Step{{Name: "step", Command: []string{"true"}}}}
+
 	passed = fsm.Outcome{Status: fsm.Passed}
 	failed = fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure}
 )

@@ -17,6 +17,7 @@ type cursor struct {
 
 	class         Class
 	status, event int // table indexes, or -1 for any
+	onlyResult    bool
 	refs, authors fsm.Bitmap
 	positions     []fsm.Bitmap
 }
@@ -36,6 +37,7 @@ func (v *View) newCursor(s *segment, q *Query) *cursor {
 		return nil
 	}
 	c := &cursor{segment: s, position: s.seek(q.Before), class: q.Class, status: status, event: event, refs: refs}
+	c.onlyResult = q.onlyResult()
 	if q.Author != "" {
 		if c.authors = x.authorsWith(strings.ToLower(q.Author)); c.authors == nil {
 			return nil
@@ -59,7 +61,7 @@ func (c *cursor) previous() bool {
 	rows := c.segment.index.rows
 	for i := c.position - 1; i >= 0; i-- {
 		r := &rows[i]
-		if c.refs != nil && !c.refs.Has(int(r.Ref)) || c.status >= 0 && int(r.Status) != c.status ||
+		if c.refs != nil && !c.refs.Has(int(r.Ref)) || c.status >= 0 && !c.hasStatus(i) ||
 			c.event >= 0 && int(r.Event) != c.event || r.Class&c.class != c.class ||
 			c.authors != nil && !c.authors.Has(int(r.Author)) || c.segment.Deleted.Has(i) {
 			continue
@@ -70,6 +72,12 @@ func (c *cursor) previous() bool {
 		}
 	}
 	return false
+}
+
+// hasStatus is Query.hasStatus for a position. The outcome of a finished build is its result or its status.
+func (c *cursor) hasStatus(position int) bool {
+	x := c.segment.index
+	return int(x.Results[position]) == c.status || !c.onlyResult && int(x.rows[position].Status) == c.status
 }
 
 // matchingRefs returns the refs that pass the conditions on repository and ref. If restricted is false, all do.

@@ -15,6 +15,7 @@
 //	view.go       reading builds by ID, by key and by position
 //	query.go      filters, and iteration over many segments
 //	cursor.go     applying a filter to one segment
+//	branch.go     which build is the status of a branch
 //	stats.go      statistics by repository
 //	blobs.go      the logs and artifacts of archived builds
 //	archiver.go   the leader's loop, and archiving

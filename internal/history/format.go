@@ -77,6 +77,8 @@ type index struct {
 
 	Rows []byte `json:"rows"` // one row for each position; nil after decoding
 	Keys []byte `json:"keys"` // sorted keyEntry values
+	// Results has an index of Statuses for each position: the build's result. Release b1312b20 did not write it.
+	Results []byte `json:"results"`
 
 	Blocks      []extent `json:"blocks"`
 	BlockStarts []uint16 `json:"block_starts"` // position of each block's first build
@@ -224,7 +226,18 @@ func readIndex(f io.ReaderAt, size int64) (*index, error) {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	x.Rows = nil
+	x.applyResults()
 	return x, nil
+}
+
+// applyResults updates the classes of the rows. If the segment has no results, each build's status is its result.
+func (x *index) applyResults() {
+	for i := range x.rows {
+		if i == len(x.Results) {
+			x.Results = append(x.Results, x.rows[i].Status)
+		}
+		x.rows[i].Class = x.rows[i].Class.withResult(x.Statuses[x.Results[i]])
+	}
 }
 
 func decodeTimes(data []byte) Times {

@@ -16,7 +16,7 @@ type Query struct {
 	Visible func(repo string) bool // the caller's scope
 	Repo    string
 	Ref     string
-	Status  fsm.Status
+	Status  fsm.Status // see hasStatus
 	Event   fsm.Event
 	Class   Class  // the build must have all of these classes
 	Author  string // case-insensitive substring
@@ -34,7 +34,7 @@ type Query struct {
 func (q *Query) Matches(b *fsm.Build) bool {
 	c := &b.Commit
 	switch {
-	case q.Repo != "" && c.Repo != q.Repo, q.Ref != "" && c.Ref != q.Ref, q.Status != "" && b.Status != q.Status,
+	case q.Repo != "" && c.Repo != q.Repo, q.Ref != "" && c.Ref != q.Ref, !q.hasStatus(b),
 		q.Event != "" && c.Event != q.Event, q.SHA != "" && c.SHA != q.SHA,
 		q.Visible != nil && !q.Visible(c.Repo), !q.Class.has(b):
 		return false
@@ -42,6 +42,16 @@ func (q *Query) Matches(b *fsm.Build) bool {
 	return containsFold(c.Author, q.Author) && (containsFold(c.Message, q.Text) || containsFold(c.Author, q.Text) ||
 		strings.HasPrefix(c.SHA, strings.ToLower(q.Text)))
 }
+
+// hasStatus reports whether the query's status is the build's result, outcome or status. A build that awaits approval
+// is therefore also running.
+func (q *Query) hasStatus(b *fsm.Build) bool {
+	return q.Status == "" || q.Status == b.Result() || q.Status == b.Outcome() ||
+		q.Status == b.Status && !q.onlyResult()
+}
+
+// onlyResult reports whether the query's status must be the result. A build in which nothing ran has the status passed.
+func (q *Query) onlyResult() bool { return q.Status == fsm.Passed }
 
 func containsFold(text, part string) bool {
 	return part == "" || strings.Contains(strings.ToLower(text), strings.ToLower(part))

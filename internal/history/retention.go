@@ -42,7 +42,10 @@ func (r *retention) expired(e Entry, t Times, now time.Time) bool {
 	r.finished++
 	if strings.HasPrefix(e.Ref, "refs/heads/") && (r.branches == nil || r.branches[e.Ref]) {
 		// A live branch keeps its newest build, and the build that its badge shows.
-		class := e.class&(ClassBadge|ClassHead) | classAny
+		class := classAny
+		if e.class&classRan != 0 {
+			class |= e.class & (ClassBadge | ClassHead)
+		}
 		if seen := r.seen[e.Ref]; class&^seen != 0 {
 			r.seen[e.Ref] = seen | class
 			return false

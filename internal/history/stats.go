@@ -9,12 +9,12 @@ import (
 
 // RepoStats summarizes the builds of a repository.
 type RepoStats struct {
-	Newest Entry
+	Newest Entry // a build in which nothing ran only if there is no other
 	Builds int
-	Trend  []Result // the latest builds that passed, failed or errored, newest first
+	Trend  []Result // the latest builds of ClassVerdict, newest first
 }
 
-// Result is the outcome of a finished build.
+// Result is the result of a build that has ended or awaits approval.
 type Result struct {
 	ID     fsm.BuildID
 	Status fsm.Status
@@ -23,7 +23,7 @@ type Result struct {
 
 // add accounts for a build, except in Builds. Builds may be added in any order.
 func (r *RepoStats) add(v *View, e Entry, trend int) {
-	if e.ID > r.Newest.ID {
+	if r.replacesNewest(e.ID, e.class) {
 		r.Newest = e
 	}
 	if e.class&ClassVerdict == 0 {
@@ -31,13 +31,17 @@ func (r *RepoStats) add(v *View, e Entry, trend int) {
 	}
 	i, _ := slices.BinarySearchFunc(r.Trend, e.ID, func(r Result, id fsm.BuildID) int { return cmp.Compare(id, r.ID) })
 	if i < trend {
-		r.Trend = slices.Insert(r.Trend[:min(len(r.Trend), trend-1)], i, Result{e.ID, e.Status, v.Times(e)})
+		r.Trend = slices.Insert(r.Trend[:min(len(r.Trend), trend-1)], i, Result{e.ID, e.Result, v.Times(e)})
 	}
 }
 
 // needs reports whether a build with this ID and class could change Newest or Trend.
 func (r *RepoStats) needs(id fsm.BuildID, class Class, trend int) bool {
-	return id > r.Newest.ID || class&ClassVerdict != 0 && (len(r.Trend) < trend || id > r.Trend[trend-1].ID)
+	return r.replacesNewest(id, class) || class&ClassVerdict != 0 && (len(r.Trend) < trend || id > r.Trend[trend-1].ID)
+}
+
+func (r *RepoStats) replacesNewest(id fsm.BuildID, class Class) bool {
+	return cmp.Or(cmp.Compare(class&classRan, r.Newest.class&classRan), cmp.Compare(id, r.Newest.ID)) > 0
 }
 
 // Stats returns the statistics of the wanted repositories that have builds, by name. Each trend has at most trend
@@ -82,7 +86,7 @@ func (v *View) addStats(s *segment, statsOf func(repo string) *RepoStats, trend 
 		if repos[i] = statsOf(s.repo(i)); repos[i] == nil {
 			continue
 		}
-		if repos[i].Builds += int(x.RepoBuilds[i]); repos[i].needs(s.Last, ClassVerdict, trend) {
+		if repos[i].Builds += int(x.RepoBuilds[i]); repos[i].needs(s.Last, ClassVerdict|classRan, trend) {
 			for ref := x.RepoRefs[i]; ref < x.RepoRefs[i+1]; ref++ {
 				visit.Set(int(ref))
 			}
@@ -106,7 +110,8 @@ func (v *View) addStats(s *segment, statsOf func(repo string) *RepoStats, trend 
 	}
 }
 
-// ArchivedByStatus counts the archived builds. Those of a removed repository count until the leader has expired them.
+// ArchivedByStatus counts the archived builds by fsm.Build.Outcome. Those of a removed repository count until the
+// leader has expired them.
 func (v *View) ArchivedByStatus() map[fsm.Status]int {
 	all := make(map[fsm.Status]int)
 	for i := range v.segments {
@@ -115,8 +120,13 @@ func (v *View) ArchivedByStatus() map[fsm.Status]int {
 			break
 		}
 		counts := make([]int, len(s.index.Statuses))
+		passed := slices.Index(s.index.Statuses, fsm.Passed)
 		for position, r := range s.index.rows {
-			if !s.Deleted.Has(position) {
+			switch {
+			case s.Deleted.Has(position):
+			case int(r.Status) == passed:
+				counts[s.index.Results[position]]++
+			default:
 				counts[r.Status]++
 			}
 		}

@@ -135,6 +135,7 @@ type Entry struct {
 	Repo   string // empty only for a removed repository, which no query returns
 	Ref    string
 	Status fsm.Status
+	Result fsm.Status // see fsm.Build.Result
 
 	class    Class
 	build    *fsm.Build // set if the build is in the state
@@ -146,12 +147,16 @@ func (s *segment) entry(position int) Entry {
 	r := &s.index.rows[position]
 	return Entry{
 		ID: s.id(position), Repo: s.repo(s.index.repoOf(position)), Ref: s.index.Refs.at(int(r.Ref)),
-		Status: s.index.Statuses[r.Status], class: r.Class, segment: s, position: position,
+		Status: s.index.Statuses[r.Status], Result: s.index.Statuses[s.index.Results[position]],
+		class: r.Class, segment: s, position: position,
 	}
 }
 
 func stateEntry(b *fsm.Build) Entry {
-	return Entry{ID: b.ID, Repo: b.Commit.Repo, Ref: b.Commit.Ref, Status: b.Status, class: classOf(b), build: b}
+	return Entry{
+		ID: b.ID, Repo: b.Commit.Repo, Ref: b.Commit.Ref, Status: b.Status, Result: b.Result(),
+		class: classOf(b), build: b,
+	}
 }
 
 // Archived reports whether the build is in a segment.

@@ -66,7 +66,7 @@ func (w *Writer) addRow(b *fsm.Build) {
 		}
 		w.authorIndex[author], w.authors = len(w.authors), append(w.authors, author)
 	}
-	class := classOf(b)
+	class := storedClassOf(b)
 	if b.IsPush() {
 		class |= ClassPush
 	}
@@ -75,6 +75,7 @@ func (w *Writer) addRow(b *fsm.Build) {
 		Offset: uint32(b.ID - w.builds[0].ID), Author: uint16(w.authorIndex[author]), Class: class,
 		Status: uint8(intern(&w.index.Statuses, b.Status)), Event: uint8(intern(&w.index.Events, b.Commit.Event)),
 	})
+	w.index.Results = append(w.index.Results, uint8(intern(&w.index.Statuses, b.Result())))
 }
 
 // addJobs indexes the outcomes and the blobs of a build's jobs.

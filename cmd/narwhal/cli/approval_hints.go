@@ -10,14 +10,6 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// buildStatus returns the status to show for a build. The API reports a fork that awaits approval as queued.
-func buildStatus(b *api.Build) fsm.Status {
-	if b.AwaitingApproval {
-		return fsm.Held
-	}
-	return b.Status
-}
-
 // jobStatus formats a job's status, including the steps that await approval.
 func jobStatus(j *api.Job) string {
 	text := terminal.WithCause(j.Status, j.Cause)

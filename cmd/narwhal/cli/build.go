@@ -98,8 +98,7 @@ func parseBuild(text string) (fsm.BuildID, error) {
 }
 
 func showBuild(w io.Writer, b api.Build) {
-	status := buildStatus(&b)
-	terminal.Row(w, fmt.Sprintf("build %d", b.ID), terminal.Marked(status, terminal.WithCause(status, b.Cause)))
+	terminal.Row(w, fmt.Sprintf("build %d", b.ID), buildOutcome(&b, b.Cause))
 	terminal.Row(w, "repo", b.Repo)
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
 	terminal.Row(w, "ref", b.Ref)
@@ -110,7 +109,7 @@ func showBuild(w io.Writer, b api.Build) {
 		terminal.Row(w, "trust", fmt.Sprintf("%s (%s)", b.Trust, b.Verification))
 	}
 	terminal.Row(w, "queued", b.CreatedAt.Local().Format(time.DateTime)+" ("+terminal.Age(b.CreatedAt)+" ago)")
-	terminal.Row(w, "duration", terminal.Took(b.StartedAt, b.EndedAt))
+	terminal.Row(w, "duration", buildDuration(&b))
 	if b.Merge.SHA != "" {
 		terminal.Row(w, "merged with", "base commit "+b.Merge.Base)
 	}
@@ -124,6 +123,9 @@ func showBuild(w io.Writer, b api.Build) {
 		terminal.Row(w, "approved by", b.ApprovedBy)
 	}
 	showReason(w, b.Reason)
+	if b.Outcome == fsm.Skipped {
+		showReason(w, "nothing ran: its when conditions excluded every job")
+	}
 	for _, warning := range b.Warnings {
 		terminal.Row(w, terminal.Warning("warning"), warning.String())
 	}

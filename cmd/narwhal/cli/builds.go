@@ -17,8 +17,10 @@ import (
 // Valid values of the --event and --status filters.
 var (
 	buildEvents   = []string{"push", "tag", "pull_request", "manual", "schedule"}
-	buildStatuses = []string{"queued", "running", "passed", "failed", "errored", "canceled"}
-	jobStatuses   = []string{
+	buildStatuses = []string{
+		"queued", "running", "awaiting_approval", "passed", "failed", "errored", "canceled", "skipped",
+	}
+	jobStatuses = []string{
 		"blocked", "held", "queued", "assigned", "running", "passed", "failed", "errored", "canceled", "skipped",
 	}
 )
@@ -31,6 +33,9 @@ func buildsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "builds",
 		Short: "List builds, newest first",
+		Long: `List builds, newest first. A build in which nothing ran is skipped, not passed.
+For a build that awaits approval, --status also matches "running" and the result
+of the jobs that have ended.`,
 		Example: `narwhal builds --repo acme/api --branch main
 
 # Print the numbers of the last five failed builds
@@ -66,8 +71,8 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 			terminal.Row(w, "BUILD", "STATUS", "REPO", "REF", "COMMIT", "AGE", "DURATION", "MESSAGE")
 			for _, b := range list.Builds {
 				ref := strings.TrimPrefix(strings.TrimPrefix(b.Ref, "refs/heads/"), "refs/")
-				terminal.Row(w, b.ID, buildStatus(&b), b.Repo, ref, terminal.Short(b.SHA), terminal.Age(b.CreatedAt),
-					terminal.Took(b.StartedAt, b.EndedAt), b.Message)
+				terminal.Row(w, b.ID, buildOutcome(&b, ""), b.Repo, ref, terminal.Short(b.SHA), terminal.Age(b.CreatedAt),
+					buildDuration(&b), b.Message)
 			}
 		})
 	}))

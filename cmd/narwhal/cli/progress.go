@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -50,6 +51,6 @@ func (r *remote) showBuildProgress(b api.Build) {
 		}
 	}
 	r.live.Set("build %d %s %s %d of %d jobs finished, %s: %s",
-		b.ID, b.Status, terminal.Bar(int64(finished), int64(total)), finished, total,
+		b.ID, cmp.Or(b.Outcome, b.Status), terminal.Bar(int64(finished), int64(total)), finished, total,
 		terminal.Age(b.CreatedAt), strings.Join(running, ", "))
 }

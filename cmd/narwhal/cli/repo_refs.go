@@ -47,7 +47,7 @@ count.`,
 			terminal.Row(w, heading, "BUILD", "STATUS", "AGE", "COMMIT", "MESSAGE")
 			for _, ref := range list.Refs {
 				b := ref.Build
-				terminal.Row(w, ref.Name, b.ID, terminal.Marked(b.Status, string(b.Status)), terminal.Age(b.CreatedAt),
+				terminal.Row(w, ref.Name, b.ID, branchResult(&b), terminal.Age(b.CreatedAt),
 					b.SHA[:min(len(b.SHA), 10)], b.Message)
 			}
 		})

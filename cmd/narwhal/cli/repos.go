@@ -23,7 +23,8 @@ func reposCommand() *cobra.Command {
 		Use:   "repos",
 		Short: "List repositories with their recent results",
 		Long: `List the repositories with their latest build, the pass rate of their recent
-builds, and the median duration of the builds that passed.`,
+builds, and the median duration of the builds that passed. Builds in which
+nothing ran are ignored.`,
 		Args: cobra.NoArgs,
 	}
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
@@ -90,7 +91,7 @@ func showRepos(w io.Writer, repos ...api.Repo) {
 			terminal.Row(w, r.Name, "", "", "", 0, "", "")
 			continue
 		}
-		terminal.Row(w, r.Name, r.Newest.ID, r.Newest.Status, terminal.Age(r.Newest.CreatedAt), r.Builds,
+		terminal.Row(w, r.Name, r.Newest.ID, branchResult(&r.Newest), terminal.Age(r.Newest.CreatedAt), r.Builds,
 			passRate(r.Trend), formatDuration(r.Usual))
 	}
 }

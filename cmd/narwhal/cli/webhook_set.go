@@ -71,8 +71,8 @@ func (f *webhookFlags) register(cmd *cobra.Command) {
 	set.StringVar(&f.webhook.Repos, "repo", "",
 		"send only builds of this `repository`, or of a pattern such as acme/* or acme/** (includes subgroups)")
 	set.StringSliceVar(&f.on, "on", nil,
-		"send only these build statuses: queued, running, passed, failed, errored or canceled; repeatable "+
-			"(default: all for json; passed, failed and errored for a chat)")
+		"send only these build statuses: queued, running, passed, failed, errored, canceled or skipped; repeatable "+
+			"(default: all for json; passed, failed, errored and skipped for a chat)")
 	set.BoolVar(&f.webhook.OnChange, "on-change", false,
 		"send a result only if it differs from the previous result of the branch or pull request")
 	set.StringVar(&f.secretFile, "secret-file", "",

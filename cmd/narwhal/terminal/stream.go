@@ -103,7 +103,7 @@ func StatusColor(s fsm.Status) string {
 		return green
 	case fsm.Failed, fsm.Errored:
 		return Red
-	case fsm.Running, fsm.Assigned, fsm.Held:
+	case fsm.Running, fsm.Assigned, fsm.Held, fsm.AwaitingApproval:
 		return yellow
 	default:
 		return Dim

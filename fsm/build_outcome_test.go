@@ -1,0 +1,31 @@
+package fsm
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// TestRaisingVersionReclassifiesHeldBuilds checks that no new field is written before sinceOutcomes, and that a build
+// which awaits approval during the upgrade gets its verdict and its wait without a second chat message.
+func TestRaisingVersionReclassifiesHeldBuilds(t *testing.T) {
+	env := &scriptEnv{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
+	env.block(`raise to=10
+		listen webhook/chat webhook format=slack on=passed/failed
+		node n1
+		push acme/api aaaa event=manual
+		assign 1.0 n1
+		pass 1s
+		finish 1.0 passed jobs=a;manual
+		pass 1h`)
+	if b, _ := env.state.Build(1); b.Verdict != Passed || b.StatusWithheld || !b.AwaitingSince.IsZero() {
+		t.Fatalf("before the upgrade, the build is %+v", b)
+	}
+	env.block("raise")
+	if b, _ := env.state.Build(1); b.Result() != Skipped || b.Duration() != time.Second {
+		t.Errorf("after the upgrade, the result is %s after %s, want skipped after 1s", b.Result(), b.Duration())
+	}
+	if chat, _ := env.state.NotificationTarget("webhook/chat"); chat.Waiting != 1 || !slices.Contains(chat.On, Skipped) {
+		t.Errorf("the chat has %d messages and selects %v, want 1 message and skipped builds", chat.Waiting, chat.On)
+	}
+}

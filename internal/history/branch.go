@@ -1,0 +1,56 @@
+package history
+
+import (
+	"slices"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// BranchStatus is what a branch shows. It is the zero value if no build counts.
+type BranchStatus struct {
+	// Build is the newest build that has ended or awaits approval, or nil. The branch's status is its Result.
+	Build *fsm.Build
+	// Running is true if a newer build is queued or running.
+	Running bool
+}
+
+// BranchStatus returns the status of a repository's branch, as its badge shows it. Builds in which nothing ran never
+// count. Builds from "narwhal push" and builds of older commits count only if there are no other builds.
+//
+// If branch is empty, it uses the first of these that has a build: the default branch, main, master, and all branches
+// together.
+func (v *View) BranchStatus(repo, branch string) (st BranchStatus) {
+	refs := []string{"refs/heads/" + branch}
+	if branch == "" {
+		refs = []string{"refs/heads/main", "refs/heads/master", ""}
+		if name := v.state.DefaultBranch(repo); name != "" && name != "main" {
+			refs = slices.Insert(refs, 0, "refs/heads/"+name)
+		}
+	}
+	for _, class := range []Class{ClassHead, ClassBadge} {
+		for _, ref := range refs {
+			for b := range v.Builds(Query{Repo: repo, Ref: ref, Class: class | classRan}) {
+				if b.Result().Terminal() {
+					st.Build = b
+					break
+				}
+				st.Running = true
+			}
+			if st != (BranchStatus{}) {
+				return st
+			}
+		}
+	}
+	return st
+}
+
+// LatestThatRan returns the build that a list shows for a ref whose newest build of a class is e. If nothing ran in
+// e, that is the newest such build in which something ran, if there is one.
+func (v *View) LatestThatRan(e Entry, class Class) Entry {
+	if e.class&classRan == 0 {
+		if ran, ok := v.Newest(Query{Repo: e.Repo, Ref: e.Ref, Class: class | classRan, Before: e.ID}); ok {
+			return ran
+		}
+	}
+	return e
+}

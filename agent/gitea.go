@@ -13,7 +13,8 @@ const forgeGitea = "gitea"
 // giteaEvent holds the fields that narwhal uses from Gitea and Forgejo events. They resemble GitHub's, except for
 // branch deletions and some action names.
 type giteaEvent struct {
-	Repo giteaRepo `json:"repository"`
+	Repo   giteaRepo `json:"repository"`
+	Sender giteaUser `json:"sender"`
 
 	// Push and delete events.
 	Ref     string `json:"ref"`
@@ -86,6 +87,7 @@ func parseGitea(kind string, text []byte) (parsedEvent, error) {
 	return refPushed(fsm.Commit{
 		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: firstNonEmpty(e.Head.ID, e.After), Ref: e.Ref, Before: nonZeroSHA(e.Before),
 		Message: oneLine(e.Head.Message, maxMessage), Author: e.Head.Author.displayName(), Previous: validSHA(e.Before),
+		Pusher: e.Sender.displayName(),
 	}), nil
 }
 
@@ -106,6 +108,7 @@ func (e *giteaEvent) pullRequest() parsedEvent {
 		Ref: "refs/pull/" + strconv.Itoa(e.Number) + "/head", PullRequest: e.Number, Base: p.Base.Ref, Before: nonZeroSHA(p.Base.SHA),
 		Message: oneLine(p.Title, maxMessage), Author: p.User.displayName(),
 		Previous: validSHA(e.Before), Reopened: e.Action == "reopened", SourceBranch: sourceBranch(p.Head.Ref),
+		Pusher: e.Sender.displayName(),
 		// A deleted head repository also counts as a fork.
 		Fork: !strings.EqualFold(p.Head.Repo.Name, e.Repo.Name),
 	}}

@@ -68,9 +68,9 @@ func fromPush(e *github.PushEvent) parsedEvent {
 	head := e.GetHeadCommit()
 	return refPushed(fsm.Commit{
 		Repo: repo.GetFullName(), CloneURL: repo.GetCloneURL(), Ref: e.GetRef(), Before: nonZeroSHA(e.GetBefore()),
-		Previous: validSHA(e.GetBefore()),
-		SHA:      firstNonEmpty(head.GetID(), sha), // for an annotated tag, after is the tag object
-		Message:  oneLine(head.GetMessage(), maxMessage), Author: author(head.GetAuthor().GetLogin(), head.GetAuthor().GetName()),
+		Previous: validSHA(e.GetBefore()), Pusher: author(e.GetSender().GetLogin(), e.GetPusher().GetName()),
+		SHA:     firstNonEmpty(head.GetID(), sha), // for an annotated tag, after is the tag object
+		Message: oneLine(head.GetMessage(), maxMessage), Author: author(head.GetAuthor().GetLogin(), head.GetAuthor().GetName()),
 	})
 }
 
@@ -137,7 +137,7 @@ func fromPullRequest(e *github.PullRequestEvent) parsedEvent {
 		Message: oneLine(pr.GetTitle(), maxMessage), Author: author(pr.GetUser().GetLogin(), pr.GetUser().GetName()),
 		PullRequest: number, Base: pr.GetBase().GetRef(), Before: nonZeroSHA(pr.GetBase().GetSHA()),
 		Previous: validSHA(e.GetBefore()), Reopened: e.GetAction() == "reopened",
-		SourceBranch: sourceBranch(pr.GetHead().GetRef()),
+		SourceBranch: sourceBranch(pr.GetHead().GetRef()), Pusher: author(e.GetSender().GetLogin()),
 		// A deleted head repository also counts as a fork.
 		Fork: !strings.EqualFold(pr.GetHead().GetRepo().GetFullName(), repo),
 	}}

@@ -112,7 +112,7 @@ func (e *gitlabEvent) push() parsedEvent {
 	}
 	c := fsm.Commit{
 		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: firstNonEmpty(e.Checkout, e.After), Ref: e.Ref,
-		Before: nonZeroSHA(e.Before), Previous: validSHA(e.Before),
+		Before: nonZeroSHA(e.Before), Previous: validSHA(e.Before), Pusher: author(e.Username),
 	}
 	for _, commit := range e.Commits { // GitLab sends the newest 20
 		if commit.ID == c.SHA {
@@ -145,6 +145,7 @@ func (e *gitlabEvent) mergeRequest() parsedEvent {
 		Ref: "refs/merge-requests/" + strconv.Itoa(m.ID) + "/head", PullRequest: m.ID, Base: m.Target,
 		Message: oneLine(m.Title, maxMessage), Author: author(m.Head.Author.Name, e.User.Username),
 		Previous: validSHA(m.Changed), Reopened: m.Action == "reopen", SourceBranch: sourceBranch(m.Source),
+		Pusher: author(e.User.Username),
 		// A deleted source project also counts as a fork.
 		Fork: m.From != m.Into || m.Into == 0,
 	}}

@@ -136,6 +136,8 @@ type NewBuild struct {
 	Before   string `json:"before,omitempty" doc:"Base commit for the list of changed files"`
 
 	Inputs map[string]string `json:"inputs,omitempty" doc:"Values for the inputs that narwhal.yml declares"`
+
+	Rollback bool `json:"rollback,omitempty" doc:"Allow the jobs to deploy an older commit than the current one"`
 }
 
 // defaultRef is the ref of a request that has a SHA and a clone URL, but no ref.
@@ -161,6 +163,7 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 	add := fsm.AddBuild{Key: buildKey(ctx, h.state, in.Idempotency), Inputs: b.Inputs, Commit: fsm.Commit{
 		Repo: b.Repo, CloneURL: b.CloneURL, SHA: b.SHA, Ref: b.Ref, Message: b.Message, Author: b.Author, Before: b.Before,
 	}}
+	add.Rollback = b.Rollback
 	if b.SHA == "" || b.CloneURL == "" {
 		return h.startFromRepo(ctx, add)
 	}
@@ -190,6 +193,8 @@ func manualCommit(c fsm.Commit) fsm.Commit {
 type Retry struct {
 	Inputs map[string]string `json:"inputs,omitzero" doc:"Inputs that replace those of the original build; {} means none. If absent, the original inputs are used"`
 	Failed bool              `json:"failed,omitempty" doc:"Rerun only the jobs that did not pass. The new build reuses the plan, the passed jobs and their artifacts. Cannot be combined with inputs"`
+
+	Rollback bool `json:"rollback,omitempty" doc:"Allow the jobs to deploy an older commit than the current one"`
 }
 
 func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
@@ -204,6 +209,7 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 	}
 	retry := retryOf(b, buildKey(ctx, h.state, in.Idempotency))
 	retry.Failed = in.Body != nil && in.Body.Failed
+	retry.Rollback = in.Body != nil && in.Body.Rollback
 	if in.Body != nil && in.Body.Inputs != nil {
 		err := checkInputs(in.Body.Inputs)
 		if retry.Failed {

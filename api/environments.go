@@ -28,6 +28,9 @@ type Environment struct {
 	At            time.Time   `json:"at"`
 	Current       *Deployment `json:"current,omitempty" doc:"The deployment that passed last"`
 	Latest        *Deployment `json:"latest,omitempty" doc:"The deployment that started last, with any status"`
+
+	RequireRollback    bool `json:"require_rollback,omitempty" doc:"True if deploying an older commit needs a rollback; otherwise it gets a warning"`
+	ForbidSelfApproval bool `json:"forbid_self_approval,omitempty" doc:"True if users cannot approve their own commits and builds"`
 }
 
 // Allowed describes the builds that may deploy to the environment.
@@ -62,6 +65,11 @@ type Deployment struct {
 	Status      fsm.Status  `json:"status" doc:"running, or the job's final status"`
 	StartedAt   time.Time   `json:"started_at"`
 	EndedAt     time.Time   `json:"ended_at,omitzero"`
+
+	Comment      string `json:"comment,omitempty" doc:"Comment of the approver"`
+	RollbackFrom string `json:"rollback_from,omitempty" doc:"For a rollback: the newer commit that it replaced"`
+	RollbackBy   string `json:"rollback_by,omitempty" doc:"For a rollback: the user who requested it"`
+	Warning      string `json:"warning,omitempty" doc:"Present if the job deployed an older commit without a rollback, or was stopped for that reason"`
 }
 
 // Trigger describes the event or user that started the deployment, such as "push by ann" or "ci-bot".
@@ -79,6 +87,9 @@ func (d Deployment) Trigger() string {
 type EnvironmentChange struct {
 	RestrictionChange
 	Approvers []string `json:"approvers,omitzero" doc:"People such as github:alice, groups such as group:okta:deployers, and names of tokens. [] requires no approval. If absent, the approvers do not change"`
+
+	RequireRollback    *bool `json:"require_rollback,omitempty" doc:"Refuse to deploy an older commit without a rollback. If absent, it does not change, and is true for a new environment"`
+	ForbidSelfApproval *bool `json:"forbid_self_approval,omitempty" doc:"Forbid users to approve their own commits and builds. If absent, it does not change"`
 }
 
 // environmentHandler manages environments and lists their deployments.
@@ -250,6 +261,7 @@ func (c EnvironmentChange) command(s *fsm.State, in EnvironmentInput) (*fsm.SetE
 			"images: an environment cannot be restricted to images; restrict its secrets instead")
 	}
 	set := &fsm.SetEnvironment{Repo: in.Repo, Name: in.Name, Approvers: old.Approvers}
+	set.RequireRollback, set.ForbidSelfApproval = c.RequireRollback, c.ForbidSelfApproval
 	var err error
 	if set.Restriction, err = c.applyTo(old.Restriction); err != nil || c.Approvers == nil {
 		return set, err
@@ -282,6 +294,7 @@ func environmentView(s *fsm.State, repo string, env *fsm.Environment) Environmen
 	v := Environment{
 		Repo: repo, Name: env.Name, Restriction: (*Restriction)(env.Restriction), Approvers: env.Approvers, By: env.By,
 		At: env.At, Current: deploymentView(repo, env.Name, env.Current),
+		RequireRollback: env.RequireRollback, ForbidSelfApproval: env.ForbidSelfApproval,
 	}
 	if env.Restriction != nil && slices.Contains(env.Restriction.Refs, fsm.ProtectedRefs) {
 		v.ProtectedRefs = s.ProtectedRefs(repo)
@@ -301,5 +314,6 @@ func deploymentView(repo, environment string, d *fsm.Deployment) *Deployment {
 		Repo: repo, Environment: environment, Build: d.Job.Build, Job: d.Job, JobName: d.JobName, SHA: d.SHA, Ref: d.Ref,
 		Verified: d.Verified, Event: d.Event, Message: d.Message, Author: d.Author, StartedBy: d.StartedBy,
 		ApprovedBy: d.ApprovedBy, URL: d.URL, Status: d.Status, StartedAt: d.StartedAt, EndedAt: d.EndedAt,
+		Comment: d.Comment, RollbackFrom: d.RollbackFrom, RollbackBy: d.RollbackBy, Warning: d.Warning,
 	}
 }

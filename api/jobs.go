@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -220,6 +221,24 @@ type decisionInput struct {
 	ID      string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
 	Attempt int    `query:"attempt" minimum:"0" doc:"Attempt to which a step decision applies. The decision is rejected if another attempt has started. Defaults to the latest attempt that this node knows"`
 	Step    string `query:"step" maxLength:"100" doc:"Manual step of the current attempt to decide on, instead of the job"`
+
+	Comment  string `query:"comment" maxLength:"500" doc:"One line that is stored with the job, its deployment and the audit event"`
+	Rollback bool   `query:"rollback" doc:"For an approval: allow the job to deploy an older commit than the current one"`
+}
+
+// command returns the command that approves or rejects j, or the step that the request names.
+func (in *decisionInput) command(j *fsm.Job, approve bool, by string) fsm.Command {
+	comment := strings.TrimSpace(in.Comment)
+	if in.Step == "" {
+		return fsm.Command{
+			DecideJob: &fsm.DecideJob{Job: j.ID, Approve: approve, By: by, Rollback: in.Rollback, Comment: comment},
+		}
+	}
+	current, _ := j.Current()
+	return fsm.Command{DecideStep: &fsm.DecideStep{
+		Job: j.ID, Step: in.Step, N: cmp.Or(in.Attempt, current.N), Approve: approve, By: by, Rollback: in.Rollback,
+		Comment: comment,
+	}}
 }
 
 // decisionProblem converts the error of a rejected approval or rejection to a Problem.
@@ -255,19 +274,14 @@ func (h *jobHandler) decideJob(ctx context.Context, in *decisionInput, approve b
 	if err != nil {
 		return nil, err
 	}
-	if err := checkApprover(ctx, h.state.State(), j); err != nil {
+	err = cmp.Or(in.check(approve), checkApprover(ctx, h.state.State(), j))
+	if err == nil && approve {
+		err = checkSelfApproval(ctx, h.state.State(), j)
+	}
+	if err != nil {
 		return nil, err
 	}
-	decide := fsm.Command{DecideJob: &fsm.DecideJob{Job: j.ID, Approve: approve, By: callerOf(ctx).Name}}
-	if in.Step != "" {
-		n := in.Attempt
-		if a, ok := j.Current(); ok && n == 0 {
-			n = a.N
-		}
-		decide = fsm.Command{
-			DecideStep: &fsm.DecideStep{Job: j.ID, Step: in.Step, N: n, Approve: approve, By: callerOf(ctx).Name},
-		}
-	}
+	decide := in.command(j, approve, callerOf(ctx).Name)
 	result, err := h.proposer.Propose(ctx, decide)
 	late := errors.Is(err, fsm.ErrJobEnded) || errors.Is(err, fsm.ErrStale)
 	if err != nil && !(late && decisionRecorded(j, decide.DecideStep)) {

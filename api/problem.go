@@ -45,6 +45,9 @@ const (
 	CodeQueueFull       = "queue_full"
 	CodeIndexTimeout    = "index_timeout"
 	CodeInternal        = "internal"
+
+	// CodeRollbackRequired rejects the approval or retry of an older deployment, unless it is a rollback.
+	CodeRollbackRequired = "rollback_required"
 )
 
 // Error implements error.

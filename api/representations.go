@@ -98,6 +98,9 @@ type Job struct {
 	Environment string   `json:"environment,omitempty" doc:"Environment that the job deploys to"`
 	Approvers   []string `json:"approvers,omitempty" doc:"For a held job: the approvers of its environment, if it has any"`
 	Refusal     string   `json:"refusal,omitempty" doc:"For a held job: the rule that forbids it to run, if it cannot be approved"`
+	Comment     string   `json:"comment,omitempty" doc:"Latest comment on an approval or rejection of the job or one of its steps"`
+
+	Deployment *DeploymentPreview `json:"deployment,omitempty" doc:"While a job with an environment or one of its steps awaits approval: what it would change"`
 
 	Checkpoints []string `json:"checkpoints,omitempty" doc:"Steps that have checkpoint: true"`
 	FromStep    string   `json:"from_step,omitempty" doc:"Step at which the job starts, if it is a retry from a checkpoint"`
@@ -200,6 +203,9 @@ func buildWithJobs(s *fsm.State, b *fsm.Build) Build {
 	v.Trust = s.Trust(b)
 	for j := range s.Jobs(b.ID) {
 		v.Jobs = append(v.Jobs, jobView(s, j))
+		if j.RollbackWarning != "" {
+			v.Warnings = append(v.Warnings, Warning{Message: "job " + j.Name + ": " + j.RollbackWarning})
+		}
 	}
 	return v
 }
@@ -211,6 +217,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		ApprovedBy: j.ApprovedBy, NotBefore: j.NotBefore, QueuedAt: j.QueuedAt, StartedAt: j.StartedAt,
 		EndedAt: j.EndedAt, Environment: j.Environment(), Outputs: j.Outputs, Summary: j.Summary, ReusedFrom: j.ReusedFrom,
 	}
+	v.Comment, v.Deployment = j.Comment, deploymentPreview(s, j)
 	v.addApprovalRules(s, j)
 	if spec := j.Spec; spec != nil {
 		if resources := j.Request(); j.Kind != fsm.KindPlan {

@@ -41,6 +41,8 @@ func (rs *responder) asProblem(err error) *Problem {
 		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
 	case errors.Is(err, fsm.ErrVersionTooNew), errors.Is(err, fsm.ErrRepoDisabled), errors.Is(err, fsm.ErrNotApproved):
 		return problem(http.StatusConflict, CodeConflict, "%s", err)
+	case errors.Is(err, fsm.ErrRollback):
+		return problem(http.StatusConflict, CodeRollbackRequired, "%s", err)
 	case errors.Is(err, fsm.ErrQueueFull):
 		p = problem(http.StatusTooManyRequests, CodeQueueFull, "%s", err)
 		p.retryAfter = "60"

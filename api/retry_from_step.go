@@ -14,6 +14,7 @@ import (
 // JobRetry holds the options for retrying one job.
 type JobRetry struct {
 	FromStep string `json:"from_step,omitempty" maxLength:"1000" doc:"Step to start at, from the checkpoint of the step before it; one of the job's retry_steps"`
+	Rollback bool   `json:"rollback,omitempty" doc:"Allow the jobs to deploy an older commit than the current one"`
 }
 
 // retrySteps returns the steps from which a finished job can be retried, as names for JobRetry.FromStep.

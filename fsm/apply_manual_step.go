@@ -36,7 +36,7 @@ func (tx *txn) decideStep(c *DecideStep) error {
 		}
 	}
 	if c.Approve && old.Overtaken != "" {
-		return fmt.Errorf("%w: the job is being %s", ErrRollback, old.Overtaken)
+		return fmt.Errorf("%w: it is being %s", ErrDenied, old.Overtaken)
 	}
 	j := *old
 	j.Comment = cmp.Or(c.Comment, j.Comment)

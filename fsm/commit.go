@@ -59,7 +59,7 @@ type Commit struct {
 	// no rule may trust it.
 	SourceBranch string `json:"source_branch,omitempty" since:"9" optional:"true"`
 
-	// Pusher is the forge's login of the user who pushed, if the forge reported it.
+	// Pusher is the forge's login of the user who pushed, or the token that reported the push. It may be empty.
 	Pusher string `json:"pusher,omitempty" since:"11" optional:"true"`
 
 	// PipelinePath is the repository's setting pipeline-path at the time of the build, if it had one. Apply sets it.

@@ -5,6 +5,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"slices"
 )
@@ -90,7 +91,11 @@ func (tx *txn) recordHistory(b *Build, o *Outcome) {
 		return
 	}
 	next := *b
-	next.History, next.HeadAt = o.History, max(b.HeadAt, tx.pushesOf(&b.Commit).lastPushOf(b.Commit.SHA))
+	pushID := tx.pushesOf(&b.Commit).lastPushOf(b.Commit.SHA)
+	next.History, next.HeadAt = o.History, max(b.HeadAt, pushID)
+	if push, ok := tx.builds.Get(pushID.key()); ok {
+		next.Commit.Pusher = cmp.Or(b.Commit.Pusher, push.Commit.Pusher, push.By)
+	}
 	confirmedHead := o.Verification != nil && o.Verification.Head == b.Commit.SHA
 	if next.HeadAt == 0 && confirmedHead && b.RetryOf == 0 {
 		next.HeadAt = b.ID

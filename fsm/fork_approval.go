@@ -141,6 +141,7 @@ func (tx *txn) decideFork(plan Job, c *DecideJob) error {
 	}
 	b := *tx.buildOf(&plan)
 	event := AuditEvent{Did: AuditForkApproved, By: c.By, On: b.Commit.SHA, Repo: plan.Repo, Build: b.ID}
+	event.Comment = c.Comment
 	if !c.Approve {
 		event.Did, plan.RejectedBy = AuditForkRejected, c.By
 		tx.audit(event)

@@ -151,6 +151,8 @@ type Work struct {
 	CheckRef bool `json:"check_ref,omitempty"`
 	// VerifyRef asks a plan job to verify the commit with the remote; see fsm.Verification.
 	VerifyRef bool `json:"verify_ref,omitempty"`
+	// Deployed maps each environment of the repository to its current commit, or to "". It is set for a first plan job.
+	Deployed map[string]string `json:"deployed,omitempty"`
 	// Environments tells a plan job that all nodes support environments.
 	Environments bool `json:"environments,omitempty"`
 	// StateVersion is the cluster's state version, for a plan job. It is 0 if the leader's release predates version 9.

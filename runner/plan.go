@@ -86,6 +86,9 @@ func (r *Runner) planCommit(a *attempt, sysLog *systemLog) fsm.Outcome {
 	if o.Text, err = r.commitText(a); err != nil {
 		return erroredOutcome(err, fsm.CauseCheckout)
 	}
+	if o.History, err = r.commitHistory(a, sysLog, &p); err != nil {
+		return erroredOutcome(err, fsm.CauseCheckout)
+	}
 	o.Merge = merge
 	r.prefetch(a, p)
 	sysLog.logf("%s: %s", name, plural.Count(len(p.Jobs), "job"))

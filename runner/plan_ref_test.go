@@ -11,7 +11,10 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-var _ refInspector = (*checkout.Mirrors)(nil)
+var (
+	_ refInspector  = (*checkout.Mirrors)(nil)
+	_ historyReader = (*checkout.Mirrors)(nil)
+)
 
 // fakeRemote is a repository whose ref points to head.
 type fakeRemote struct {

@@ -42,6 +42,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 			w.FollowUp, w.Merge = followUp(s, b, j), b.Merge
 		} else {
 			w.CheckRef, w.VerifyRef = b.RefState == fsm.RefUnchecked, s.NeedsVerification(b)
+			w.Deployed = deployedCommits(s, b.Commit.Repo)
 		}
 		w.StateVersion = s.Version()
 		return w

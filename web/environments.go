@@ -3,6 +3,7 @@ package web
 import (
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
@@ -64,14 +65,15 @@ func environmentsPanel(u *userAPI, repo string) (*panel, error) {
 	}
 	if mayWrite {
 		name := &field{Name: "name", Kind: textField, Label: "Name", Placeholder: "production", Required: true}
-		fields := environmentFields(api.Environment{})
+		defaults := api.Environment{RequireRollback: true}
+		fields := environmentFields(defaults)
 		fields[0].Placeholder = fsm.ProtectedRefs
 		fields[0].Help = "Branches and tags, such as main, v*. Empty allows only the protected refs."
 		pn.Form = &form{
 			ID: "add-environment", Title: "Add an environment", Button: "Save environment",
 			Fields: append([]*field{name}, fields...),
 			submit: func(in values) (outcome, error) {
-				return saved, u.write(http.MethodPut, environmentPath(in.Get("name"), repo), environmentChange(in, false), nil)
+				return saved, u.write(http.MethodPut, environmentPath(in.Get("name"), repo), environmentChange(in, defaults), nil)
 			},
 		}
 	}
@@ -86,12 +88,18 @@ func environmentRow(u *userAPI, env api.Environment, mayWrite bool) row {
 	if len(env.Approvers) > 0 {
 		r.Facts[0].Text = "approved by " + strings.Join(env.Approvers, " or ")
 	}
+	if env.ForbidSelfApproval {
+		r.Facts[0].Text += ", no self-approval"
+	}
+	if !env.RequireRollback {
+		r.Facts = append(r.Facts, fact{Text: "only warns about older commits"})
+	}
 	if mayWrite {
 		path, target := environmentPath(env.Name, env.Repo), "environment "+env.Name
 		r.Edit = &form{
 			ID: formID("edit", path), Button: "Save", Target: target, Fields: environmentFields(env),
 			submit: func(in values) (outcome, error) {
-				return saved, u.write(http.MethodPut, path, environmentChange(in, true), nil)
+				return saved, u.write(http.MethodPut, path, environmentChange(in, env), nil)
 			},
 		}
 		r.Buttons = []*form{u.removeButton(target, path,
@@ -101,17 +109,44 @@ func environmentRow(u *userAPI, env api.Environment, mayWrite bool) row {
 }
 
 func environmentFields(env api.Environment) []*field {
+	rules := &field{
+		Name: "rules", Kind: checkboxesField, Label: "Rules",
+		Options: []option{{allowOlderRule, "Allow older commits without a rollback"}, {noSelfApprovalRule, "Forbid self-approval"}},
+		Help: "A job that deploys an older commit than the current one is refused, or else gets a warning. " +
+			"Self-approval is by the commit's author or pusher, or by a user who started or retried the build.",
+	}
+	if !env.RequireRollback {
+		rules.Checked = append(rules.Checked, allowOlderRule)
+	}
+	if env.ForbidSelfApproval {
+		rules.Checked = append(rules.Checked, noSelfApprovalRule)
+	}
 	return append(restrictionFields(env.Restriction), &field{
 		Name: "approvers", Kind: linesField, Label: "Approvers", Value: strings.Join(env.Approvers, "\n"),
 		Help: "One on each line: a person such as github:alice, a group such as group:okta:deployers, or the name of a " +
 			"token. One of them must approve each job.",
-	})
+	}, rules)
 }
 
-func environmentChange(in values, edit bool) api.EnvironmentChange {
+// The values of an environment's field "rules".
+const (
+	allowOlderRule     = "allow_older"
+	noSelfApprovalRule = "forbid_self_approval"
+)
+
+// environmentChange returns the change for a form that showed old, which has no name if it is new. It omits unchanged
+// rules, so that the form also works while some nodes do not support them.
+func environmentChange(in values, old api.Environment) api.EnvironmentChange {
+	edit := old.Name != ""
 	change := api.EnvironmentChange{RestrictionChange: restrictionChange(in, edit)}
 	if edit {
 		change.Approvers = []string{}
+	}
+	if require := !slices.Contains(in.Values["rules"], allowOlderRule); require != old.RequireRollback {
+		change.RequireRollback = &require
+	}
+	if forbid := slices.Contains(in.Values["rules"], noSelfApprovalRule); forbid != old.ForbidSelfApproval {
+		change.ForbidSelfApproval = &forbid
 	}
 	for _, line := range strings.FieldsFunc(in.Get("approvers"), func(r rune) bool { return r == '\n' || r == ',' }) {
 		if line = strings.TrimSpace(line); line != "" {

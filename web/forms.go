@@ -34,7 +34,7 @@ func (p *Pages) registerForms() {
 		p.handleForm(path, func(r *http.Request) (string, uint64, error) { return build(r, nil) })
 	}
 	p.handleForm("/jobs/{id}/retry", func(r *http.Request) (string, uint64, error) {
-		return build(r, api.JobRetry{FromStep: r.PostFormValue("from_step")})
+		return build(r, api.JobRetry{FromStep: r.PostFormValue("from_step"), Rollback: r.PostForm.Has("rollback")})
 	})
 	p.handleForm("/builds/{id}/retry", func(r *http.Request) (string, uint64, error) {
 		switch {
@@ -54,6 +54,8 @@ func (p *Pages) registerForms() {
 	decide := func(r *http.Request) (string, uint64, error) {
 		var j api.Job
 		q := url.Values{"step": {r.PostFormValue("step")}, "attempt": {cmp.Or(r.PostFormValue("attempt"), "0")}}
+		q.Set("comment", r.PostFormValue("comment"))
+		q.Set("rollback", strconv.FormatBool(r.PostForm.Has("rollback")))
 		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path + "?" + q.Encode()}, &j)
 		return fmt.Sprintf("/builds/%d", j.Build), index, err
 	}
@@ -91,6 +93,9 @@ func (p *Pages) handleForm(path string, do func(r *http.Request) (redirect strin
 			return
 		}
 		redirect, index, err := do(r)
+		if p.confirmRollback(w, r, err) {
+			return
+		}
 		if err != nil {
 			p.fail(w, r, err)
 			return

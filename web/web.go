@@ -103,7 +103,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
 	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "doctor", "events", "api",
-		"login", "problem", "run", "settings", "confirm", "node_removal", "node_leave", "pipeline"} {
+		"login", "problem", "run", "settings", "confirm", "node_removal", "node_leave", "pipeline", "rollback"} {
 		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
 		if err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)

@@ -23,14 +23,35 @@ func (c *Client) Reject(ctx context.Context, job fsm.JobID) (api.Job, error) {
 // DecideStep approves or rejects a manual step of one attempt of a job. It fails if another attempt has started
 // since.
 func (c *Client) DecideStep(ctx context.Context, job fsm.JobID, attempt int, step string, approve bool) (api.Job, error) {
-	var out api.Job
+	return c.Decide(ctx, job, Decision{Approve: approve, Step: step, Attempt: attempt})
+}
+
+// Decision is the approval or rejection of a job or of one of its manual steps.
+type Decision struct {
+	Approve bool
+	Step    string // empty for the job itself
+	Attempt int    // the attempt of Step; 0 means the current one
+	Comment string
+	// Rollback allows an approved job to deploy an older commit than the current one.
+	Rollback bool
+}
+
+// Decide is like Approve, Reject and DecideStep, with all options.
+func (c *Client) Decide(ctx context.Context, job fsm.JobID, d Decision) (api.Job, error) {
 	verb := "/reject"
-	if approve {
+	if d.Approve {
 		verb = "/approve"
 	}
+	query := url.Values{"attempt": {strconv.Itoa(d.Attempt)}, "step": {d.Step}}
+	if d.Comment != "" {
+		query.Set("comment", d.Comment)
+	}
+	if d.Rollback {
+		query.Set("rollback", "true")
+	}
+	var out api.Job
 	err := c.call(ctx, &request{
-		method: http.MethodPost, path: prefix + "/jobs/" + job.String() + verb,
-		query: url.Values{"attempt": {strconv.Itoa(attempt)}, "step": {step}}, key: NewKey(),
+		method: http.MethodPost, path: prefix + "/jobs/" + job.String() + verb, query: query, key: NewKey(),
 	}, &out)
 	return out, err
 }

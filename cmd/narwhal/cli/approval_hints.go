@@ -49,7 +49,49 @@ func approvalHints(j *api.Job) []string {
 		lines = append(lines, fmt.Sprintf("step %s of job %s (%s) is awaiting approval: %s",
 			terminal.Plain(step), j.ID, terminal.Plain(j.Name), terminal.Plain(fsm.ApproveCommand(j.ID.String(), step))))
 	}
+	if j.Refusal != "" {
+		return lines
+	}
+	return append(lines, deploymentPreview(j)...)
+}
+
+// deploymentPreview returns the lines that compare a job that awaits approval with the current deployment.
+func deploymentPreview(j *api.Job) []string {
+	p := j.Deployment
+	if p == nil {
+		return nil
+	}
+	lines := []string{previewHeading(j)}
+	for _, c := range p.Commits {
+		lines = append(lines, terminal.Plain(fmt.Sprintf("  %s %s (%s)", terminal.Short(c.SHA), c.Message, c.Author)))
+	}
+	if p.MoreCommits && len(p.Commits) > 0 {
+		lines = append(lines, "  and possibly more")
+	}
+	switch {
+	case p.NeedsRollback:
+		lines = append(lines, fmt.Sprintf("job %s needs --rollback: %s", j.ID, terminal.Plain(p.Warning)))
+	case p.Warning != "":
+		lines = append(lines, "warning: "+terminal.Plain(p.Warning))
+	}
 	return lines
+}
+
+func previewHeading(j *api.Job) string {
+	p := j.Deployment
+	if p.DeployedJob == nil {
+		return fmt.Sprintf("job %s is the first deployment to %s", j.ID, j.Environment)
+	}
+	deployed := fmt.Sprintf("%s has commit %s, from job %s", j.Environment, terminal.Short(p.DeployedSHA), p.DeployedJob)
+	switch {
+	case len(p.Commits) > 0 && p.Older:
+		return fmt.Sprintf("%s; job %s removes:", deployed, j.ID)
+	case len(p.Commits) > 0:
+		return fmt.Sprintf("%s; job %s adds:", deployed, j.ID)
+	case p.MoreCommits:
+		return deployed + "; the commits in between were not recorded"
+	}
+	return deployed
 }
 
 // approvalReporter prints the approval hints of a followed build, once per attempt.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
@@ -23,9 +24,12 @@ With a build's number, approve the commit of a pull request from a fork. The
 approval covers only that commit.
 
 "narwhal jobs --status held" lists the jobs that await approval, and "narwhal
-build BUILD" shows the steps.`,
+build BUILD" shows the steps, the deployed commit and the commits in between.`,
 		Example: `narwhal approve 42.3
 narwhal approve 42.3 --step deploy
+
+# Deploy an older commit than the current one
+narwhal approve 40.3 --rollback --comment "42 breaks the login"
 
 # Build the commit of a fork
 narwhal approve 43`,
@@ -51,29 +55,23 @@ narwhal reject 42.3 --step deploy`,
 
 func decideCommand(cmd *cobra.Command, approve bool) *cobra.Command {
 	var r remote
-	step := cmd.Flags().String("step", "", "`name` of the manual step (default: the job itself)")
+	d := client.Decision{Approve: approve}
+	cmd.Flags().StringVar(&d.Step, "step", "", "`name` of the manual step (default: the job itself)")
+	cmd.Flags().StringVar(&d.Comment, "comment", "", "one line of `text` to record with the decision; up to 500 characters")
+	if approve {
+		addRollbackFlag(cmd, &d.Rollback)
+	}
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseJobOrBuild(args[0])
 		switch {
 		case err != nil:
 			return err
-		case cmd.Flags().Changed("step") && *step == "":
+		case cmd.Flags().Changed("step") && d.Step == "":
 			return exit.Misuse("--step is empty: want a step name")
-		case *step != "":
-			return r.decideStep(ctx, id, *step, approve)
-		case id.Seq == 0:
-			return r.decideFork(ctx, id.Build, approve)
+		case id.Seq == 0 && d.Step == "":
+			return r.decideFork(ctx, id.Build, d)
 		}
-		decide := r.client.Reject
-		if approve {
-			decide = r.client.Approve
-		}
-		j, err := decide(ctx, id)
-		if err != nil {
-			return err
-		}
-		r.infof("job %s (%s) is %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
-		return nil
+		return r.decideJob(ctx, id, d)
 	})
 }
 
@@ -90,7 +88,7 @@ func parseJobOrBuild(text string) (fsm.JobID, error) {
 }
 
 // decideFork approves or rejects the commit of a fork's build.
-func (r *remote) decideFork(ctx context.Context, id fsm.BuildID, approve bool) error {
+func (r *remote) decideFork(ctx context.Context, id fsm.BuildID, d client.Decision) error {
 	b, err := r.client.Build(ctx, id)
 	if err != nil {
 		return err
@@ -98,36 +96,51 @@ func (r *remote) decideFork(ctx context.Context, id fsm.BuildID, approve bool) e
 	if !b.Fork || len(b.Jobs) > 1 && b.ApprovedBy == "" {
 		return exit.Misuse("build %d is not a fork's build that awaits approval: name one of its jobs, such as %d.1", id, id)
 	}
-	decide, decision := r.client.Reject, "rejected"
-	if approve {
-		decide, decision = r.client.Approve, "approved"
-	}
-	if _, err := decide(ctx, fsm.JobID{Build: id}); err != nil {
+	if _, err := r.client.Decide(ctx, fsm.JobID{Build: id}, d); err != nil {
 		return err
 	}
-	r.infof("%s build %d: commit %s on %s of %s", decision, id, terminal.Short(b.SHA), b.Ref, b.Repo)
+	r.infof("%s build %d: commit %s on %s of %s", decisionText(d), id, terminal.Short(b.SHA), b.Ref, b.Repo)
 	return nil
 }
 
-// decideStep approves or rejects a step of the job's current attempt. If a new attempt starts in the meantime, it
+// decideJob approves or rejects a job, or a step of its current attempt. If a new attempt starts in the meantime, it
 // needs its own approval.
-func (r *remote) decideStep(ctx context.Context, id fsm.JobID, step string, approve bool) error {
+func (r *remote) decideJob(ctx context.Context, id fsm.JobID, d client.Decision) error {
 	j, err := r.client.Job(ctx, id)
 	if err != nil {
 		return err
 	}
-	if len(j.Attempts) == 0 {
-		return fmt.Errorf("cannot approve or reject step %s: job %s is %s and has not started; see `narwhal why %s`",
-			step, id, j.Status, id)
+	if d.Step != "" {
+		if len(j.Attempts) == 0 {
+			return fmt.Errorf("cannot approve or reject step %s: job %s is %s and has not started; see `narwhal why %s`",
+				d.Step, id, j.Status, id)
+		}
+		d.Attempt = j.Attempts[len(j.Attempts)-1].N
 	}
-	j, err = r.client.DecideStep(ctx, id, j.Attempts[len(j.Attempts)-1].N, step, approve)
-	if err != nil {
+	if d.Approve {
+		for _, line := range deploymentPreview(&j) {
+			r.infof("%s", line)
+		}
+	}
+	if j, err = r.client.Decide(ctx, id, d); err != nil {
 		return err
 	}
-	decision := "rejected"
-	if approve {
-		decision = "approved"
+	if d.Step == "" {
+		r.infof("job %s (%s) is %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
+	} else {
+		r.infof("step %s of job %s (%s) is %s", d.Step, j.ID, j.Name, decisionText(d))
 	}
-	r.infof("step %s of job %s (%s) is %s", step, j.ID, j.Name, decision)
 	return nil
+}
+
+func decisionText(d client.Decision) string {
+	if d.Approve {
+		return "approved"
+	}
+	return "rejected"
+}
+
+// addRollbackFlag adds the flag that allows the deployment of an older commit.
+func addRollbackFlag(cmd *cobra.Command, rollback *bool) {
+	cmd.Flags().BoolVar(rollback, "rollback", false, "allow the deployment of an older commit than the current one")
 }

@@ -34,14 +34,14 @@ func auditCommand() *cobra.Command {
 			defer r.infof("more results are available with --before %d", log.Next)
 		}
 		return r.print(log, func(w io.Writer) {
-			terminal.Row(w, "SEQ", "INDEX", "TERM", "TIME", "BY", "ACTION", "TARGET", "REPO", "BUILD")
+			terminal.Row(w, "SEQ", "INDEX", "TERM", "TIME", "BY", "ACTION", "TARGET", "REPO", "BUILD", "COMMENT")
 			for _, e := range log.Deeds {
 				build := any("")
 				if e.Build != 0 {
 					build = e.Build
 				}
 				terminal.Row(w, e.Seq, e.Index, e.Term, e.At.Local().Format(time.DateTime), e.By, e.Did, e.On, e.Repo,
-					build)
+					build, e.Comment)
 			}
 		})
 	}))

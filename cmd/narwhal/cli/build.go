@@ -163,6 +163,9 @@ func showBuild(w io.Writer, b api.Build) {
 		for _, s := range j.Suggestions {
 			terminal.Row(w, "suggestion", fmt.Sprintf("%s: %s Set resources.%s to %s or auto.", j.Name, s.Reason, s.Key, s.Value))
 		}
+		if j.Comment != "" {
+			terminal.Row(w, "comment", j.Name+": "+j.Comment)
+		}
 		for _, line := range approvalHints(&j) {
 			terminal.Row(w, "approval", line)
 		}

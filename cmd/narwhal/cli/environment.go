@@ -39,7 +39,8 @@ func environmentSet() *cobra.Command {
 		Use:   "set NAME",
 		Short: "Create an environment or change its rules",
 		Long: `Create an environment or change its rules. A flag that you omit keeps its
-setting. A new environment allows only protected refs, and needs no approval.
+setting. A new environment allows only protected refs, needs no approval, and
+deploys an older commit than its current one only with --rollback.
 
 ` + refsHelp,
 		Example: `narwhal environment set production --repo acme/api --refs 'main,v*'
@@ -52,6 +53,10 @@ narwhal environment set preview --repo acme/api --unrestricted`,
 	cmd.Flags().StringSliceVar(&approvers, "approvers", nil, "require an approval by one of these people (github:alice), "+
 		"groups (group:okta:deployers) or tokens; repeatable")
 	cmd.Flags().BoolVar(&noApproval, "no-approval", false, "remove the approvers")
+	requireRollback := optionalBoolFlag(cmd, "require-rollback",
+		"refuse to deploy an older commit without --rollback; with =false, only warn")
+	forbidSelfApproval := optionalBoolFlag(cmd, "forbid-self-approval",
+		"forbid users to approve their own commits and builds; =false allows it")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		restriction, err := limits.change(cmd)
 		switch {
@@ -64,8 +69,10 @@ narwhal environment set preview --repo acme/api --unrestricted`,
 		case noApproval:
 			approvers = []string{}
 		}
-		env, err := r.client.SetEnvironment(ctx, repo, args[0],
-			api.EnvironmentChange{RestrictionChange: restriction, Approvers: approvers})
+		env, err := r.client.SetEnvironment(ctx, repo, args[0], api.EnvironmentChange{
+			RestrictionChange: restriction, Approvers: approvers,
+			RequireRollback: requireRollback(), ForbidSelfApproval: forbidSelfApproval(),
+		})
 		if err != nil {
 			return err
 		}
@@ -78,6 +85,17 @@ narwhal environment set preview --repo acme/api --unrestricted`,
 		}
 		return r.print(env, func(w io.Writer) { showEnvironments(w, []api.Environment{env}) })
 	}))
+}
+
+// optionalBoolFlag adds a flag, and returns a function that returns its value, or nil if it was not given.
+func optionalBoolFlag(cmd *cobra.Command, name, usage string) func() *bool {
+	value := cmd.Flags().Bool(name, false, usage)
+	return func() *bool {
+		if !cmd.Flags().Changed(name) {
+			return nil
+		}
+		return value
+	}
 }
 
 func errRepoRequired() error {
@@ -105,7 +123,7 @@ func environmentList() *cobra.Command {
 }
 
 func showEnvironments(w io.Writer, all []api.Environment) {
-	terminal.Row(w, "REPO", "NAME", "ALLOWED", "APPROVERS", "DEPLOYED", "BY", "AGE")
+	terminal.Row(w, "REPO", "NAME", "ALLOWED", "APPROVERS", "DEPLOYED", "BY", "AGE", "OLDER COMMITS")
 	for _, env := range all {
 		var deployed, by, age string
 		if d := env.Current; d != nil {
@@ -114,7 +132,14 @@ func showEnvironments(w io.Writer, all []api.Environment) {
 		if d := env.Latest; d != nil && d.Status != fsm.Passed {
 			deployed = strings.TrimPrefix(fmt.Sprintf("%s; job %s %s", deployed, d.Job, d.Status), "; ")
 		}
-		terminal.Row(w, env.Repo, env.Name, env.Allowed(), strings.Join(env.Approvers, ", "), deployed, by, age)
+		approvers, older := strings.Join(env.Approvers, ", "), "warn"
+		if env.ForbidSelfApproval {
+			approvers = strings.TrimSpace(approvers + " (no self-approval)")
+		}
+		if env.RequireRollback {
+			older = "need --rollback"
+		}
+		terminal.Row(w, env.Repo, env.Name, env.Allowed(), approvers, deployed, by, age, older)
 	}
 }
 
@@ -159,15 +184,24 @@ func deploymentsCommand() *cobra.Command {
 		return r.print(struct {
 			Deployments []api.Deployment `json:"deployments"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "JOB", "REPO", "ENVIRONMENT", "STATUS", "COMMIT", "REF", "BY", "APPROVED BY", "AGE")
+			terminal.Row(w, "JOB", "REPO", "ENVIRONMENT", "STATUS", "COMMIT", "REF", "BY", "APPROVED BY", "AGE", "NOTE")
 			for _, d := range all {
 				ref := d.Ref
 				if !d.Verified {
 					ref += " (unverified)"
 				}
 				terminal.Row(w, d.Job, d.Repo, d.Environment, terminal.Marked(d.Status, string(d.Status)),
-					fmt.Sprintf("%.10s", d.SHA), ref, d.Trigger(), d.ApprovedBy, terminal.Age(d.StartedAt))
+					fmt.Sprintf("%.10s", d.SHA), ref, d.Trigger(), d.ApprovedBy, terminal.Age(d.StartedAt), deploymentNote(&d))
 			}
 		})
 	}))
+}
+
+// deploymentNote joins the rollback, the comment and the warning of a deployment.
+func deploymentNote(d *api.Deployment) string {
+	notes := []string{"", d.Comment, d.Warning}
+	if d.RollbackFrom != "" {
+		notes[0] = fmt.Sprintf("rollback from %.10s by %s", d.RollbackFrom, d.RollbackBy)
+	}
+	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 }

@@ -16,7 +16,7 @@ import (
 
 func retryCommand() *cobra.Command {
 	var r remote
-	var failed, noInputs bool
+	var failed, noInputs, rollback bool
 	var inputs []string
 	var fromStep string
 	cmd := &cobra.Command{
@@ -41,6 +41,9 @@ narwhal retry 42.3
 # Continue a job at its step "deploy"
 narwhal retry 42.3 --from-step deploy
 
+# Deploy an earlier commit again
+narwhal retry 40.3 --rollback
+
 # Change one input
 narwhal retry 42 --input level=debug`,
 		Args: cobra.ExactArgs(1),
@@ -52,12 +55,14 @@ narwhal retry 42 --input level=debug`,
 		"discard the original build's inputs and use only those from --input")
 	cmd.Flags().StringVar(&fromStep, "from-step", "",
 		"start the job at the step with this `name`, from the checkpoint before it")
+	addRollbackFlag(cmd, &rollback)
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		if fromStep == "" && cmd.Flags().Changed("from-step") {
 			return exit.Misuse("--from-step needs the name of a step")
 		}
 		if isJobID(args[0]) {
-			return r.retryJob(ctx, args[0], fromStep, failed || noInputs || len(inputs) > 0)
+			opts := api.JobRetry{FromStep: fromStep, Rollback: rollback}
+			return r.retryJob(ctx, args[0], opts, failed || noInputs || len(inputs) > 0)
 		}
 		id, err := parseBuild(args[0])
 		if err != nil {
@@ -77,7 +82,7 @@ narwhal retry 42 --input level=debug`,
 		if failed {
 			scope = "the failed jobs"
 		}
-		opts := api.Retry{Failed: failed}
+		opts := api.Retry{Failed: failed, Rollback: rollback}
 		if noInputs || len(inputs) > 0 {
 			if opts.Inputs, err = r.retryInputs(ctx, id, noInputs, inputs); err != nil {
 				return err
@@ -96,7 +101,7 @@ narwhal retry 42 --input level=debug`,
 	})
 }
 
-func (r *remote) retryJob(ctx context.Context, arg, fromStep string, hasBuildFlags bool) error {
+func (r *remote) retryJob(ctx context.Context, arg string, opts api.JobRetry, hasBuildFlags bool) error {
 	id, err := fsm.ParseJobID(arg)
 	if err != nil {
 		return exit.Misuse("%w", err)
@@ -105,13 +110,13 @@ func (r *remote) retryJob(ctx context.Context, arg, fromStep string, hasBuildFla
 		return exit.Misuse("--failed, --input and --no-inputs apply only to a build; remove them, or retry build %d", id.Build)
 	}
 	scope := "job " + id.String()
-	if fromStep != "" {
+	if opts.FromStep != "" {
 		if err := r.checkHasCheckpoints(ctx, id); err != nil {
 			return err
 		}
-		scope += " from step " + fromStep + ","
+		scope += " from step " + opts.FromStep + ","
 	}
-	b, err := r.client.RetryJobWith(ctx, id, api.JobRetry{FromStep: fromStep}, client.NewKey())
+	b, err := r.client.RetryJobWith(ctx, id, opts, client.NewKey())
 	if err != nil {
 		return err
 	}

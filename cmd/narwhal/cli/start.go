@@ -34,6 +34,7 @@ narwhal start acme/api --ref v1.4.0 --input target=staging --follow`,
 	cmd.Flags().StringVar(&request.Ref, "ref", "", "`name` of the branch or tag to build (default: the default branch)")
 	cmd.Flags().StringVar(&request.SHA, "sha", "", "build this commit of the ref instead of its current one; needs the full SHA")
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
+	addRollbackFlag(cmd, &request.Rollback)
 	follow := addFollowFlag(cmd)
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		if err := flags.CheckInputs(inputs); err != nil {

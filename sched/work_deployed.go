@@ -1,0 +1,19 @@
+package sched
+
+import "github.com/codepr/narwhal/fsm"
+
+// deployedCommits returns link.Work.Deployed for the plan of a repository's build.
+func deployedCommits(s *fsm.State, repo string) map[string]string {
+	r, ok := s.Repo(repo)
+	if !ok {
+		return nil
+	}
+	deployed := make(map[string]string)
+	for _, env := range r.Environments {
+		deployed[env.Name] = ""
+		if env.Current != nil {
+			deployed[env.Name] = env.Current.SHA
+		}
+	}
+	return nilIfEmpty(deployed)
+}

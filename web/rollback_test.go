@@ -1,0 +1,63 @@
+package web_test
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+func TestRollbackNeedsAConfirmation(t *testing.T) {
+	w, u := adminOnFollower(t)
+	const settings, cloneURL = "/settings/repos/acme/api", "https://forge.test/acme/api.git"
+	const environment = "/api/v1/environments/production?repo=acme/api"
+	api := w.Nodes["a"]
+	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: cloneURL, DefaultBranch: "main", By: "ann"}})
+	api.Call("PUT", environment, `{"refs":[],"approvers":["admin"]}`).Want(200)
+	var ancestors []string
+	var log []fsm.LoggedCommit
+	for _, digit := range []string{"1", "2", "3"} {
+		c := fsm.Commit{
+			Repo: "acme/api", CloneURL: cloneURL, SHA: strings.Repeat(digit, 40), Ref: "refs/tags/v" + digit,
+			Event: fsm.EventTag, Pusher: map[string]string{"3": "Admin"}[digit],
+		}
+		history := fsm.NewCommitHistory(ancestors)
+		ancestors, log = append(ancestors, c.SHA), append([]fsm.LoggedCommit{{SHA: c.SHA, Message: "<change " + digit}}, log...)
+		history.Log = log
+		id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
+		w.Assign(job(id, 0), "a")
+		w.Finish(job(id, 0), fsm.Outcome{
+			Status: fsm.Passed, History: history,
+			Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", Environment: "production"}}},
+		})
+	}
+	deploy := func(id fsm.BuildID) {
+		w.Assign(job(id, 1), "a")
+		w.Start(job(id, 1))
+		w.Finish(job(id, 1), fsm.Outcome{Status: fsm.Passed})
+	}
+	api.Call("POST", "/api/v1/jobs/2.1/approve", "").Want(200)
+	deploy(2)
+	wantText(t, "a newer commit", u.page("/builds/3"), []string{"2222222", "adds", "&lt;change 3"}, []string{"change 2"})
+	wantText(t, "an older commit", u.page("/builds/1"), []string{"removes", "&lt;change 2", "is a rollback"}, nil)
+
+	for _, comment := range []string{"a\nb", "\x1b[2J", "\xff", strings.Repeat("x", 501)} {
+		api.Call("POST", "/api/v1/jobs/3.1/approve?comment="+url.QueryEscape(comment), "").Want(422)
+	}
+	const comment, escaped = `"><b>&rollback=true`, "&#34;&gt;&lt;b&gt;&amp;rollback=true"
+	wantText(t, "the confirmation", u.post("/jobs/1.1/approve", "", "comment", comment).Want(409).Body,
+		[]string{"1111111111 is older than 2222222222", `name="rollback"`, escaped}, nil)
+	u.post("/jobs/1.1/approve", "", "comment", comment, "rollback", "yes").Want(303)
+	deploy(1)
+	wantText(t, "the repository", u.page("/repos/acme/api"), []string{"Rollback from", escaped}, nil)
+	wantText(t, "the audit log", u.page("/events"), []string{"rolled back", escaped}, nil)
+
+	edit := u.formOf(u.page(settings), "Edit", "environment production")
+	u.save(settings, edit, "approvers", "admin", "rules", "forbid_self_approval")
+	wantText(t, "a request without the new fields", api.Call("PUT", environment, `{"approvers":["admin"]}`).Want(200).Body,
+		[]string{`"require_rollback":true`, `"forbid_self_approval":true`}, nil)
+	api.Call("POST", "/api/v1/jobs/3.1/approve", "").Want(403)
+	api.Call("POST", "/api/v1/jobs/3.1/reject", "").Want(200)
+}

@@ -44,13 +44,14 @@ func forgeEvents(kind, host string) map[string]struct {
 		Message: "cache: forget entries by age", Author: "Otter", Forge: kind, Before: beforeSHA, Previous: beforeSHA,
 		Delivery: map[string]string{"gitlab": gitlabDelivery, "gitea": giteaDelivery}[kind],
 		Facts:    fsm.RepoFacts{ID: map[string]string{"gitlab": "15", "gitea": "7"}[kind], DefaultBranch: "main"},
+		Pusher:   map[string]string{"gitlab": "otter", "gitea": "heron"}[kind],
 	}
 	tagged := pushed
 	tagged.Ref, tagged.Event, tagged.Before, tagged.Previous = "refs/tags/v1.2.0", fsm.EventTag, "", zeroSHA
 	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: pushed.CloneURL, SHA: headSHA, Ref: "refs/merge-requests/17/head", Event: fsm.EventPullRequest,
 		Message: "Make it quick", Author: "Heron", Forge: kind, PullRequest: 17, Base: "main", Delivery: pushed.Delivery,
-		Facts: pushed.Facts, SourceBranch: "quick",
+		Facts: pushed.Facts, SourceBranch: "quick", Pusher: "heron",
 	}
 	updated := pullRequest
 	updated.Previous = beforeSHA

@@ -115,7 +115,7 @@ func TestGitHubEvents(t *testing.T) {
 	pushed := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: pushedSHA, Ref: "refs/heads/main",
 		Event: fsm.EventPush, Message: "cache: forget entries by age", Author: "otter", Forge: "github",
-		Before: beforeSHA, Previous: beforeSHA, Delivery: githubDelivery,
+		Before: beforeSHA, Previous: beforeSHA, Delivery: githubDelivery, Pusher: "otter",
 	}
 	tagged := pushed
 	tagged.Ref, tagged.Event, tagged.Before = "refs/tags/v1.2.0", fsm.EventTag, "" // a new tag
@@ -123,7 +123,7 @@ func TestGitHubEvents(t *testing.T) {
 	pullRequest := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: headSHA, Ref: "refs/pull/17/head",
 		Event: fsm.EventPullRequest, Message: "Make it quick", Author: "heron", Forge: "github", PullRequest: 17, Base: "main",
-		SourceBranch: "quick", Delivery: githubDelivery, Before: beforeSHA, // the head of main
+		Pusher: "heron", SourceBranch: "quick", Delivery: githubDelivery, Before: beforeSHA, // the head of main
 	}
 	forked := pullRequest
 	forked.Fork = true

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -38,6 +40,31 @@ func deploymentPreview(s *fsm.State, j *fsm.Job) *DeploymentPreview {
 		v.DeployedSHA, v.DeployedJob = d.SHA, &d.Job
 	}
 	return v
+}
+
+// expectedRefusals warns about the deployments of the retry c that need a rollback. b is the build that runs it. If b
+// has no plan yet, its jobs are presumed to be those of the retried build.
+func expectedRefusals(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) (warnings []Warning) {
+	if c.RetryOf == 0 || c.Rollback {
+		return nil
+	}
+	planned := b.ID
+	if b.Jobs == 1 {
+		planned = c.RetryOf
+	}
+	for j := range s.Jobs(planned) {
+		env, ok := s.Environment(j.Repo, j.Environment())
+		keptResult := planned == b.ID && (j.TakenFrom != nil || j.Status.Terminal() && j.Cause != fsm.CauseRejected)
+		if !ok || !env.RequireRollback || j.Spec.Skip != "" || keptResult {
+			continue
+		}
+		if p, _ := s.PreviewDeployment(j); p.NeedsRollback || p.Older && planned != b.ID {
+			warnings = append(warnings, Warning{Message: fmt.Sprintf(
+				"job %s does not deploy to %s without a rollback: %s; to roll back, repeat the retry with --rollback",
+				j.Name, env.Name, cmp.Or(p.Warning, "its commit is older than the deployed one"))})
+		}
+	}
+	return warnings
 }
 
 // check validates the options of an approval or rejection. The length of the comment is limited by its tag.

@@ -282,7 +282,9 @@ func (h *buildHandler) proposeBuild(ctx context.Context, c fsm.AddBuild) (*build
 		return nil, problem(http.StatusConflict, CodeConflict,
 			"the Idempotency-Key was already used for build %d, which has a different commit or inputs: use a new key", b.ID)
 	}
-	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
+	out := &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}
+	out.Body.Warnings = append(out.Body.Warnings, expectedRefusals(state, b, &c)...)
+	return out, nil
 }
 
 // checkOrigin rejects a clone URL that does not belong to the repository, because the nodes can read other

@@ -19,9 +19,10 @@ func TestHistoryIsTheSameAfterAShallowFetch(t *testing.T) {
 	}
 	gitIn(t, o.dir, strings.NewReader(stream.String()), "fast-import", "--quiet")
 	all := strings.Fields(o.git("rev-list", "refs/heads/main"))
-	for _, commits := range [][]string{all, all[len(all)-3:]} {
-		for _, depth := range []int{0, 1} {
-			s, c, ctx := open(t), o.commitAt(commits[0], "refs/heads/main"), WithScope(t.Context(), Scope{Depth: depth})
+	for _, depth := range []int{0, 1} {
+		s, ctx := open(t), WithScope(t.Context(), Scope{Depth: depth})
+		for _, commits := range [][]string{all, all[len(all)-3:]} {
+			c := o.commitAt(commits[0], "refs/heads/main")
 			if err := s.Ensure(ctx, c); err != nil {
 				t.Fatal(err)
 			}

@@ -73,10 +73,12 @@ func (tx *txn) reopenJobs(b *Build, c *AddBuild) error {
 			next.Open++
 		}
 	}
+	next.StartedBy = withUser(b.StartedBy, c.By)
 	tx.putBuild(&next)
 	for _, j := range jobs { // all are blocked before the first advances, so that none sees an old result
 		tx.block(tx.reopened(j, c))
 	}
+	tx.allowRollback(jobs, c)
 	for _, old := range jobs {
 		if j, _ := tx.jobs.Get(old.ID.key()); j.Status == Blocked {
 			advanced := *j

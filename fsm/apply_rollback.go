@@ -136,14 +136,39 @@ func (tx *txn) checkRetryRollback(c *AddBuild) error {
 	if !ok || c.Rollback || !j.Status.Terminal() || j.Status == Skipped {
 		return nil
 	}
-	found, ok := tx.policy().environment(j.Repo, j.declared().Environment())
-	if !ok || !found.RequireRollback {
+	again, b := *j.declared(), tx.buildOf(j)
+	again.Rollback = nil
+	if tx.canReopen(b) {
+		return tx.checkRollback(&again, "retry")
+	}
+	env, ok := tx.policy().environment(j.Repo, again.Environment())
+	if !ok || !env.RequireRollback {
 		return nil
 	}
-	if newer := tx.newerDeployments(found, j); len(newer) > 0 { // an earlier rollback does not cover the retry
-		return fmt.Errorf("%w: %s", ErrRollback, conflict{found, newer[0], tx.buildOf(j).Commit.SHA}.refusal("retry", j.ID))
+	if newer := tx.newerDeployments(env, j); len(newer) > 0 { // the new build inherits no rollback
+		return fmt.Errorf("%w: %s", ErrRollback, conflict{env, newer[0], b.Commit.SHA}.refusal("retry", j.ID))
 	}
 	return nil
+}
+
+// allowRollback applies the rollback of the retry c to the jobs that it has reopened, and to those that wait for them.
+func (tx *txn) allowRollback(reopened []*Job, c *AddBuild) {
+	r := tx.newRollback(c.Rollback, c.Commit.Repo, c.By)
+	if r == nil || len(reopened) == 0 {
+		return
+	}
+	seqs := make([]uint32, len(reopened))
+	for i, j := range reopened {
+		seqs[i] = j.ID.Seq
+	}
+	covered := tx.jobsToRerun(tx.buildOf(reopened[0]), seqs...)
+	for _, j := range collect(tx.jobs, c.RetryOf.key()) {
+		if covered[j.ID.Seq] && j.Status == Blocked {
+			next := *j
+			next.Rollback = r
+			tx.putJob(&next)
+		}
+	}
 }
 
 // refuseOlder ends a job that is not placed if it needs a rollback, and reports whether it did. If the environment does

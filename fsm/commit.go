@@ -173,8 +173,7 @@ type Build struct {
 	HeadAt BuildID `json:"head_at,omitempty"`
 	// Rollback is set if the build was started or retried as a rollback.
 	Rollback *Rollback `json:"rollback,omitempty"`
-	// StartedBy lists the users besides By who started or retried this build or one that it retries. It is set only in
-	// a repository with environments.
+	// StartedBy lists the users besides By who started or retried this build or one that it retries.
 	StartedBy []string `json:"started_by,omitempty"`
 
 	// RefState says how Commit relates to its ref.

@@ -206,6 +206,64 @@ func TestRetryAsRollback(t *testing.T) {
 	env.want(ErrRollback, env.retryJob(rollback, false))
 }
 
+func TestRetryWithinTheBuildAsRollback(t *testing.T) {
+	env := newRollbackEnv(t, StateVersion)
+	id := env.push("main", "a", pipeline.Job{Name: "held", When: pipeline.When{Manual: true}}, deploys)
+	env.run(id, Passed)
+	env.deploy("main", "ab")
+	env.want(ErrRollback, env.retryJob(id, false))
+	env.must(env.retryJob(id, true))
+	env.must(Command{CancelJob: &CancelJob{Job: id, By: "bob"}})
+	if n := len(env.production().Deployments); n != 2 {
+		t.Errorf("%d deployments after a retry that never started, want 2", n)
+	}
+	env.want(ErrRollback, env.retryJob(id, false))
+	env.must(env.retryJob(id, true))
+	env.must(Command{AssignJob: &AssignJob{Job: id, N: 2, Node: "n1", Incarnation: 1}})
+	ref := env.job(id).Ref(env.job(id).Attempts[1])
+	env.must(Command{StartAttempt: &StartAttempt{Ref: ref}})
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: ref, Outcome: Outcome{Status: Passed}}})
+	e := env.production()
+	if d := e.Current; len(e.Deployments) != 3 || d.Job != id || d.RollbackFrom != "ab" || e.Deployments[2].RollbackFrom != "" {
+		t.Errorf("%d deployments, the current one is %+v", len(e.Deployments), d)
+	}
+	if b, _ := env.Build(id.Build); !slices.Contains(b.StartedBy, "bob") {
+		t.Errorf("the build was started by %v", b.StartedBy)
+	}
+}
+
+func TestOlderTriggerJobStopsItsBuild(t *testing.T) {
+	env := rollbackEnv{newTriggerEnv(t, "acme/api")}
+	env.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
+	env.must(setProduction(nil))
+	job := changed(triggersDeploy, func(j *pipeline.Job) { j.Environment = "production" })
+	id := env.push("main", "a", job)
+	downstream := env.trigger(env.job(id), "refs/heads/topic").Downstream
+	env.deploy("main", "ab")
+	env.wantRefused(id, "ab")
+	if b, _ := env.Build(downstream); b.Status != Canceled {
+		t.Errorf("the triggered build is %s", b.Status)
+	}
+	env.wantRefused(env.push("v1", "a", job), "ab")
+}
+
+func TestRollbackCoversTheJobOfAPlaceholder(t *testing.T) {
+	for _, rollback := range []bool{false, true} {
+		env := newRollbackEnv(t, StateVersion)
+		env.deploy("v2", "ab")
+		placeholder := changed(deploys, func(j *pipeline.Job) { j.Deferred = &pipeline.Deferred{Job: j.Name} })
+		id := env.build(request(EventTag, "refs/tags/v1", func(c *AddBuild) { c.Rollback = rollback }), placeholder)
+		env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.start(id), Outcome: Outcome{
+			Status: Passed, Plan: &pipeline.Pipeline{FollowUp: true, Jobs: []pipeline.Job{deploys}},
+		}}})
+		if added := (JobID{Build: id.Build, Seq: 2}); rollback {
+			env.wantStatus(added, Queued)
+		} else {
+			env.wantRefused(added, "ab")
+		}
+	}
+}
+
 func TestPlanReportsDistantDescendant(t *testing.T) {
 	env := newRollbackEnv(t, StateVersion)
 	distant := strings.Repeat("a", MaxAncestors+2)

@@ -12,7 +12,7 @@ import (
 
 // historyCheckout knows a commit with the parent "parent" and the descendant "descendant".
 type historyCheckout struct {
-	Checkout
+	*fakeCheckout
 	compared []string
 }
 

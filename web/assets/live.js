@@ -92,7 +92,10 @@ function replace(fresh) {
     const indexes = focus ? path(part, focus) : [];
     const open = [...part.querySelectorAll("details[open]")].map((d) => d.textContent);
     const left = part.querySelector(".graph")?.scrollLeft ?? 0;
+    const comments = () => [...part.querySelectorAll('input[name="comment"]')];
+    const typed = new Map(comments().map((input) => [input.getAttribute("aria-label"), input.value]));
     part.innerHTML = next.innerHTML;
+    for (const input of comments()) input.value = typed.get(input.getAttribute("aria-label")) ?? "";
     part.querySelector(".graph")?.scrollTo({ left });
     for (const d of part.querySelectorAll("details")) if (open.includes(d.textContent)) d.open = true;
     if (focus) {

@@ -117,7 +117,10 @@ func (r *remote) decideJob(ctx context.Context, id fsm.JobID, d client.Decision)
 		}
 		d.Attempt = j.Attempts[len(j.Attempts)-1].N
 	}
-	if d.Approve {
+	if p := j.Deployment; d.Approve && p != nil {
+		if p.NeedsRollback || d.Rollback {
+			p.NeedsRollback, p.Warning = false, "" // the user knows, or the error will say so
+		}
 		for _, line := range deploymentPreview(&j) {
 			r.infof("%s", line)
 		}

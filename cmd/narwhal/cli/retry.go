@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -97,6 +98,7 @@ narwhal retry 42 --input level=debug`,
 			scope += fmt.Sprintf(" of build %d", id)
 		}
 		r.infof("build %d retries %s; follow it with `narwhal logs -f %d`", b.ID, scope, b.ID)
+		r.printJobWarnings(b)
 		return nil
 	})
 }
@@ -122,7 +124,17 @@ func (r *remote) retryJob(ctx context.Context, arg string, opts api.JobRetry, ha
 	}
 	fmt.Fprintln(r.out, b.ID)
 	r.infof("build %d retries %s and its dependents; follow it with `narwhal logs -f %d`", b.ID, scope, b.ID)
+	r.printJobWarnings(b)
 	return nil
+}
+
+// printJobWarnings prints the warnings of a build that are not about its pipeline file, such as a missing rollback.
+func (r *remote) printJobWarnings(b api.Build) {
+	for _, w := range b.Warnings {
+		if w.File == "" {
+			r.infof("warning: %s", terminal.Plain(w.Message))
+		}
+	}
 }
 
 // checkHasCheckpoints returns an error if a job has no checkpoint steps. A node of an older release reports none, and

@@ -84,7 +84,7 @@ func (p place) relPath(name string) (rel string, ok bool) {
 	}
 	if name+"/" == p.prefix {
 		rel = "."
-	} else if rel, ok = strings.CutPrefix(name, p.prefix); !ok || !fs.ValidPath(rel) {
+	} else if rel, ok = strings.CutPrefix(name, p.prefix); !ok || !validPath(rel) {
 		return "", false
 	}
 	return rel, p.matches(rel)
@@ -96,8 +96,11 @@ func workspaceName(name string) (rel string, ok bool) {
 		return "", false
 	}
 	rel = strings.TrimPrefix(name, "./")
-	return rel, fs.ValidPath(rel) && !strings.ContainsRune(rel, 0)
+	return rel, validPath(rel) && !strings.ContainsRune(rel, 0)
 }
+
+// validPath is like fs.ValidPath, but accepts names that are not UTF-8, as Linux and Pack do.
+func validPath(name string) bool { return fs.ValidPath(strings.ToValidUTF8(name, "_")) }
 
 // matches reports whether rel or one of its parent directories matches the pattern.
 func (p place) matches(rel string) bool {

@@ -19,38 +19,48 @@ const (
 
 var (
 	// narwhalSyntax matches the parts of a command that narwhal rewrites and that a shell cannot parse.
-	narwhalSyntax = regexp.MustCompile(`\$\$\{|\$\{(matrix|inputs)\.[^}\n]*\}`)
+	narwhalSyntax = regexp.MustCompile(`\$\$\{|\$\{(matrix|inputs|needs)\.[^}\n]*\}`)
 	quietFlag     = regexp.MustCompile(`^(-[a-zA-Z]*q[a-zA-Z]*|--quiet|--silent)$`)
 )
 
 // warnIgnoredAndList reports a top-level `a && b` before the last statement of a script of several lines. The shell's
 // -e option does not apply to a, so the script continues if a fails.
 func (r *reader) warnIgnoredAndList(n *yaml.Node, keyPath, script string) {
-	if !strings.Contains(script, "&&") || !strings.Contains(strings.TrimSpace(script), "\n") ||
-		len(script) > maxLintedScript || r.parsed > maxLintedTotal {
+	if !strings.Contains(script, "&&") || !strings.Contains(strings.TrimSpace(script), "\n") {
 		return
 	}
-	r.parsed += len(script)
-	shell := narwhalSyntax.ReplaceAllStringFunc(script, func(s string) string { return strings.Repeat("_", len(s)) })
-	file, err := syntax.NewParser().Parse(strings.NewReader(shell), "")
-	if err != nil {
+	file, ok := r.parseScript(script)
+	if !ok {
 		return
-	}
-	source := func(node syntax.Node) string {
-		end := min(int(node.End().Offset()), len(script))
-		return script[min(int(node.Pos().Offset()), end):end]
 	}
 	errexit := true
 	for i, stmt := range file.Stmts[:max(len(file.Stmts)-1, 0)] {
 		errexit = errexitAfter(stmt, errexit)
 		ignored := ignoredOperand(stmt)
-		if ignored == nil || !errexit || stmt.Background || strings.Contains(source(file.Stmts[i+1]), "$?") {
+		if ignored == nil || !errexit || stmt.Background || strings.Contains(sourceOf(script, file.Stmts[i+1]), "$?") {
 			continue
 		}
 		r.warnf(r.positionIn(n, script[:stmt.Pos().Offset()]),
 			`%s: a failure of %s does not fail the step, because "sh -e" ignores commands before "&&"; `+
-				`put each command on its own line, or append "|| exit 1"`, keyPath, quote(source(ignored)))
+				`put each command on its own line, or append "|| exit 1"`, keyPath, quote(sourceOf(script, ignored)))
 	}
+}
+
+// parseScript parses a script for warnings. ok is false if the script is invalid or exceeds a limit.
+func (r *reader) parseScript(script string) (file *syntax.File, ok bool) {
+	if len(script) > maxLintedScript || r.parsed > maxLintedTotal {
+		return nil, false
+	}
+	r.parsed += len(script)
+	shell := narwhalSyntax.ReplaceAllStringFunc(script, func(s string) string { return strings.Repeat("_", len(s)) })
+	file, err := syntax.NewParser().Parse(strings.NewReader(shell), "")
+	return file, err == nil
+}
+
+// sourceOf returns the text of a node of a script.
+func sourceOf(script string, node syntax.Node) string {
+	end := min(int(node.End().Offset()), len(script))
+	return script[min(int(node.Pos().Offset()), end):end]
 }
 
 // ignoredOperand returns the first command before an "&&" in stmt that is not a test, or nil.

@@ -29,6 +29,11 @@ type loader struct {
 	used     map[location]bool  // the files that some pipeline includes
 	stack    []location         // the files that are being included, outermost first
 	included map[string]bool    // the includes of the current pipeline, with their inputs
+
+	// For the warnings of the current pipeline.
+	withJobs    []includedJobs
+	repeated    map[string]bool // the files that are included more than once
+	includeWork int             // of all pipelines
 }
 
 // location identifies a file. repo and ref are empty for a file of the build's own commit.
@@ -103,6 +108,7 @@ func (l *loader) load(doc Document) *yaml.Node {
 		return root
 	}
 	l.stack, l.included = []location{{path: doc.Path}}, map[string]bool{}
+	l.withJobs, l.repeated = nil, map[string]bool{}
 	root = l.withIncludes(l.rewrite(root, nil))
 	if len(l.errs) > before || l.stopped {
 		return nil
@@ -110,6 +116,7 @@ func (l *loader) load(doc Document) *yaml.Node {
 	if root = l.applyExtends(root); len(l.errs) > before {
 		return nil
 	}
+	l.warnIncludes(root)
 	return root
 }
 
@@ -240,13 +247,18 @@ func (l *loader) include(in include) *yaml.Node {
 	values, ok := l.includeInputs(in, l.declaredInputs(root))
 	key := fmt.Sprintf("%q %q", in.location, values)
 	if !ok || l.included[key] {
+		l.repeated[f.name] = true
 		return nil
 	}
 	l.included[key] = true
 	l.stack = append(l.stack, in.location)
 	defer func() { l.stack = l.stack[:len(l.stack)-1] }()
 	_, root = cutKey(l.rewrite(root, values), "inputs")
-	return l.withIncludes(root)
+	tree := l.withIncludes(root)
+	if hasJobs(root) {
+		l.addJobs(f.name, tree)
+	}
+	return tree
 }
 
 // mayInclude checks for cycles, and checks the limits on the depth and the number of includes.

@@ -18,19 +18,23 @@ type merger struct {
 func (m merger) top(base, over *yaml.Node) *yaml.Node {
 	return m.maps(base, over, func(key string, base, over *yaml.Node) *yaml.Node {
 		if key == "jobs" {
-			return m.maps(base, over, m.includedJob)
+			return m.jobs(base, over)
 		}
+		m.warnReplacedList(key, base, over)
 		return m.setting(key, base, over)
 	})
 }
 
-func (m merger) includedJob(name string, base, over *yaml.Node) *yaml.Node {
-	if m.siblings && !isTemplate(name) && hasKey(base, "steps", "extends") && hasKey(over, "steps", "extends") &&
-		!sameTree(base, over) {
-		m.warnf(over, "job %s is also defined at %s, and the two are merged into one job; rename one to run both",
-			quote(name), m.files.position(base))
+// jobs merges the "jobs" of two files.
+func (m merger) jobs(base, over *yaml.Node) *yaml.Node {
+	withSteps := make(map[string]bool)
+	for _, e := range slices.Concat(pairs(base), pairs(over)) {
+		withSteps[e.key] = withSteps[e.key] || hasKey(e.value, "steps")
 	}
-	return m.job(base, over)
+	return m.maps(base, over, func(name string, base, over *yaml.Node) *yaml.Node {
+		m.warnSameName(name, base, over, withSteps)
+		return m.job(base, over)
+	})
 }
 
 func (m merger) job(base, over *yaml.Node) *yaml.Node { return m.maps(base, over, m.setting) }

@@ -105,6 +105,7 @@ func (r *reader) checkSamplePlan(f *File) {
 		r.errorf(trial.exhaustedAt, "%s", expandedTooLarge)
 	case !trial.tooManyErrors():
 		r.checkPlanSize(f, p, withHeadroom)
+		r.warnSharedArtifacts(f, &p)
 	}
 }
 
@@ -218,6 +219,7 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	}
 	r.checkReuse(job, f, decl)
 	r.checkResume(job, f, decl)
+	r.warnSharedGroup(job, f, decl)
 }
 
 // mergedSettings lists the keys whose job-level value is merged with the top-level value instead of replacing it.

@@ -49,6 +49,8 @@ type reader struct {
 	restored map[*yaml.Node]bool // commands whose leading "!" was restored
 	lintWork int                 // work spent on comparing patterns with each other
 	parsed   int                 // bytes of shell text parsed for warnings
+
+	warnedGroups map[*yaml.Node]bool // the names of concurrency groups that have a warning
 }
 
 // withScope calls read with sc as the current scope.

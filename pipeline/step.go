@@ -75,6 +75,9 @@ func (r *reader) step(step *Step, n *yaml.Node, all []entry, facts *Facts) {
 			r.stepSetting(step, e, facts)
 		}
 	}
+	if len(step.Command) > 0 && r.scope.static {
+		r.warnIgnoredLister(command.value, command.key, step.Shell)
+	}
 	if r.buildStep(step, all) {
 		return
 	}

@@ -29,7 +29,7 @@ var mayImport = map[string]string{
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		internal/remoteexec internal/doctor internal/settings internal/storage runner
 		internal/importer internal/importer/draft internal/importer/source
-		internal/contexts internal/tlstrust junit internal/localsource internal/plural`,
+		internal/contexts internal/tlstrust junit internal/localsource internal/plural internal/testlist`,
 	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
 	"cmd/narwhal/exit":     "",
 	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm",
@@ -103,13 +103,13 @@ var mayImport = map[string]string{
 	"internal/importer/source": "internal/importer/draft internal/textfile",
 
 	// Jobs
-	"sched": "fsm internal/backoff internal/cachekey internal/settings link pipeline",
+	"sched": "fsm internal/backoff internal/cachekey internal/settings joblog/mask link pipeline",
 	"runner": `archive executor fsm internal/atomicfile internal/backoff internal/cachekey internal/checkpoint
 		internal/plural internal/reuse joblog junit link pipeline`,
 	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
 		internal/dockerproxy internal/imagebuild internal/imageshare internal/plural pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
-		pipeline internal/frame internal/imagebuild internal/plural internal/remoteexec internal/textfile`,
+		pipeline internal/frame internal/imagebuild internal/plural internal/remoteexec internal/testlist internal/textfile`,
 	"internal/reuse":      "archive link pipeline",
 	"internal/remoteexec": "internal/frame",
 	"internal/trigger":    "fsm internal/backoff",
@@ -118,6 +118,7 @@ var mayImport = map[string]string{
 	"internal/frame":      "",
 	"internal/checkpoint": "",
 	"internal/script":     "",
+	"internal/testlist":   "",
 	"checkout":            "bundle fsm internal/atomicfile internal/cabundle internal/gitproto internal/gitversion internal/oneline pipeline",
 	"bundle":              "blob fsm internal/gitversion internal/oneline",
 

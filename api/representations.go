@@ -36,7 +36,7 @@ type Build struct {
 	EndedAt     time.Time         `json:"ended_at,omitzero"`
 	Links       ForgeLinks        `json:"links,omitzero" doc:"Pages on the forge; absent if the forge is unknown"`
 	Jobs        []Job             `json:"jobs,omitempty" doc:"Jobs of the build; omitted in lists"`
-	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings for the pipeline file; omitted in lists"`
+	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings, and warnings of jobs, which have no position; omitted in lists"`
 
 	Outcome      fsm.Status    `json:"outcome,omitempty" enum:"queued,running,awaiting_approval,passed,failed,errored,canceled,skipped" doc:"Same as status, but awaiting_approval if only held jobs are left, and skipped if the build passed although nothing ran"`
 	Result       fsm.Status    `json:"result,omitempty" enum:"queued,running,passed,failed,errored,canceled,skipped" doc:"Same as status, but without the jobs that await approval or were rejected; skipped if nothing ran"`

@@ -12,12 +12,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-const (
-	// MaxBuildJobs limits the jobs of a build, including plan jobs. A follow-up plan that would exceed it fails.
-	MaxBuildJobs = 1024
-	// maxBuildWarnings is the number of warnings beyond which those of follow-up plans are dropped.
-	maxBuildWarnings = 20
-)
+// MaxBuildJobs limits the jobs of a build, including plan jobs. A follow-up plan that would exceed it fails.
+const MaxBuildJobs = 1024
 
 // IsFollowUp reports whether j is a plan job other than the first.
 func (j *Job) IsFollowUp() bool { return j.Placeholder != nil }
@@ -80,6 +76,7 @@ func (tx *txn) concludeRun(j *Job, o Outcome) {
 		spec.Deferred = &pipeline.Deferred{File: j.Spec.Generate.File}
 		tx.appendJobs(j, []pipeline.Job{*spec}, []uint32{j.ID.Seq})
 	}
+	tx.recordJobWarnings(j, &o)
 	tx.recordJobResult(j, &o)
 	tx.endJob(j, o)
 }
@@ -105,11 +102,7 @@ func (tx *txn) concludeFollowUp(j *Job, o Outcome) {
 		return
 	}
 	b := *tx.buildOf(j)
-	for _, w := range o.Plan.Warnings {
-		if len(b.Warnings) < maxBuildWarnings && !slices.Contains(b.Warnings, w) {
-			b.Warnings = append(slices.Clip(b.Warnings), w)
-		}
-	}
+	tx.addWarnings(&b, o.Plan.Warnings)
 	tx.putBuild(&b)
 	tx.appendJobs(j, o.Plan.Jobs, j.Needs)
 	tx.endJob(j, o)

@@ -33,7 +33,7 @@ func (tx *txn) recordJobResult(j *Job, o *Outcome) {
 		return
 	}
 	if r.Failed = o.Status == Failed || slices.ContainsFunc(o.Steps, stepFailed); !r.Failed {
-		r.copyValues(o)
+		r.copyValues(o, tx.version)
 	}
 	tx.results.Insert(r.key(), r)
 	if isUntrustedResultScope(r.Scope) {
@@ -46,7 +46,10 @@ func (tx *txn) recordJobResult(j *Job, o *Outcome) {
 func stepFailed(s StepResult) bool { return s.Status != Passed && s.Status != Skipped }
 
 // copyValues copies the parts of an outcome that a later job reuses.
-func (r *JobResult) copyValues(o *Outcome) {
+func (r *JobResult) copyValues(o *Outcome, version uint) {
+	if version >= sinceOutcomes {
+		r.LiteralOutputs, r.Warnings = o.LiteralOutputs, limitWarnings(o.Warnings)
+	}
 	r.Artifacts, r.Outputs, r.Summary, r.Generated = o.Artifacts, o.Outputs, o.Summary, o.Generated
 	for _, s := range o.Steps {
 		r.Steps = append(r.Steps, StepResult{Name: s.Name, Title: s.Title, Status: s.Status})

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -33,10 +34,16 @@ func (tx *txn) storeValues(j *Job, o Outcome) Outcome {
 	switch {
 	case outputs <= MaxBuildOutputs:
 		j.Outputs, j.Generated = o.Outputs, o.Generated
+		if tx.version >= sinceOutcomes {
+			j.LiteralOutputs = o.LiteralOutputs
+		}
 	case o.Status == Passed:
 		return Outcome{Status: Errored, Cause: CauseConfig, Message: fmt.Sprintf(
 			"the outputs and generated files of a build are limited to %d KiB in total; pass large data as artifacts",
 			MaxBuildOutputs>>10)}
+	default:
+		o.Warnings = append(slices.Clip(o.Warnings), warningf("its outputs were dropped, because those of a build are "+
+			"limited to %d KiB in total; pass large data as artifacts", MaxBuildOutputs>>10))
 	}
 	return o
 }

@@ -164,6 +164,11 @@ type Outcome struct {
 	// Outputs and Summary are the contents of the steps' $NARWHAL_OUTPUT and $NARWHAL_SUMMARY, with secrets masked.
 	Outputs map[string]string `json:"outputs,omitempty" since:"9" optional:"true"`
 	Summary string            `json:"summary,omitempty" since:"9" optional:"true"`
+	// LiteralOutputs names the outputs in which a step has written "***" itself. In any other output, including those
+	// from older nodes, "***" replaces a secret.
+	LiteralOutputs []string `json:"literal_outputs,omitempty" since:"11" optional:"true"`
+	// TestList is a digest of the names that `narwhal split` has divided, or empty.
+	TestList string `json:"test_list,omitempty" since:"11" optional:"true"`
 	// Generated is the pipeline file that a job with "generate" wrote; see pipeline.PackGenerated.
 	Generated []byte `json:"generated,omitempty" since:"9"`
 	// Checkpoints repeats the attempt's checkpoints, because their own reports may be lost or arrive later.
@@ -179,7 +184,7 @@ type Outcome struct {
 	// Plan.
 	Packed []byte `json:"packed,omitempty"`
 	// Warnings are the lint warnings of a packed plan. They are stored outside Packed, so that the leader can drop
-	// them for older nodes.
+	// them for older nodes. For a job that runs steps, they are messages about lost data, which its build shows.
 	Warnings pipeline.Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 	// Text is the commit's message and author. A plan job sets it if the push did not include them.
 	Text *CommitText `json:"text,omitempty" since:"2"`

@@ -160,7 +160,7 @@ type Build struct {
 	// Verdict, if set, is sent to the forge as the commit status instead of Status. It is the combined status of all
 	// jobs except those that await approval or were rejected. It is Skipped if nothing ran, also in a build that passed.
 	Verdict Status `json:"verdict,omitempty"`
-	// Warnings are the lint warnings of its pipeline file.
+	// Warnings are the lint warnings of its pipeline file, followed by those of its jobs; see apply_warnings.go.
 	Warnings pipeline.Errors `json:"warnings,omitempty"`
 
 	// Merge is the commit that jobs with clone.merge check out instead of Commit.SHA.

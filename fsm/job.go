@@ -96,6 +96,9 @@ type Job struct {
 	Outputs   map[string]string `json:"outputs,omitempty"`
 	Summary   string            `json:"summary,omitempty"`
 	Generated []byte            `json:"generated,omitempty"`
+	// LiteralOutputs and TestList are as in Outcome. TestList is set only if a parallel job has passed.
+	LiteralOutputs []string `json:"literal_outputs,omitempty"`
+	TestList       string   `json:"test_list,omitempty"`
 
 	NotBefore time.Time `json:"not_before,omitzero"` // earliest start of a retry
 	QueuedAt  time.Time `json:"queued_at,omitzero"`

@@ -44,6 +44,9 @@ type JobResult struct {
 	Outputs   map[string]string `json:"outputs,omitempty"`
 	Summary   string            `json:"summary,omitempty"`
 	Generated []byte            `json:"generated,omitempty"`
+
+	LiteralOutputs []string        `json:"literal_outputs,omitempty"`
+	Warnings       pipeline.Errors `json:"warnings,omitempty"`
 }
 
 // resultRetention is how long a result is kept after its last use.
@@ -59,6 +62,9 @@ func (r *JobResult) size() int {
 	n := resultOverhead + len(r.Name) + pipeline.OutputBytes(r.Outputs) + len(r.Summary) + len(r.Generated)
 	for i := range r.Steps {
 		n += stepOverhead + len(r.Steps[i].Name) + len(r.Steps[i].Title)
+	}
+	for _, w := range r.Warnings {
+		n += len(w.Message)
 	}
 	if r.Tests != nil {
 		n += r.Tests.Size()

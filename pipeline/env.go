@@ -53,7 +53,7 @@ func (r *reader) env(n *yaml.Node) []*variable {
 }
 
 // valueFileVariables name the files in which a step passes values on. Like the commit's variables, "env" overrides them.
-var valueFileVariables = []string{"NARWHAL_ENV", "NARWHAL_OUTPUT", "NARWHAL_SUMMARY"}
+var valueFileVariables = []string{"NARWHAL_ENV", "NARWHAL_OUTPUT", "NARWHAL_SUMMARY", "NARWHAL_SPLIT"}
 
 // isBuiltIn reports whether narwhal sets the variable itself.
 func isBuiltIn(name string) bool {

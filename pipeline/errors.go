@@ -16,8 +16,14 @@ type Error struct {
 }
 
 // Error formats e as file:line:column: message.
-func (e Error) Error() string {
-	return fmt.Sprintf("%s:%d:%d: %s", e.File, e.Line, e.Column, e.Message)
+func (e Error) Error() string { return e.prefix() + e.Message }
+
+// prefix returns the position at the start of a message. The warning of a running job has none.
+func (e Error) prefix() string {
+	if e.File == "" && e.Line == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s:%d:%d: ", e.File, e.Line, e.Column)
 }
 
 // Errors lists up to 50 errors, ordered by file and position.

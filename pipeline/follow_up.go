@@ -1,8 +1,11 @@
 package pipeline
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 
 	"gopkg.in/yaml.v3"
 )
@@ -14,6 +17,9 @@ type FollowUp struct {
 	Deferred *Deferred `json:"deferred,omitempty"`
 	// Outputs holds the values of Deferred.Outputs, by reference. It lacks those that a passed job did not set.
 	Outputs map[string]string `json:"outputs,omitempty"`
+	// Warnings says why a value in Outputs is not what the jobs wrote, by reference. Each text continues a sentence that
+	// starts with the reference.
+	Warnings map[string]string `json:"warnings,omitempty"`
 	// Generator provides the file. It is nil if the placeholder is in a file of the repository.
 	Generator *Generator `json:"generator,omitempty"`
 }
@@ -27,14 +33,15 @@ func (f *File) planFollowUp(facts Facts) (Pipeline, error) {
 	inputs := r.resolveInputs(f, facts)
 	var p Pipeline
 	if d := facts.FollowUp.Deferred; d == nil {
-		p = r.planAndCheck(f, facts, inputs)
-		p.Warnings = f.Warnings
+		if p = r.planAndCheck(f, facts, inputs); len(r.errs) == 0 {
+			p.Warnings = f.Warnings
+		}
 	} else {
 		facts.Build, facts.Pipeline = d.Build, "" // the first plan has selected the jobs of a schedule
 		p = r.planDeferred(f, facts, inputs)
 	}
 	if errs := r.report(); len(errs) > 0 {
-		return Pipeline{}, errs
+		return Pipeline{}, append(errs, p.Warnings...) // a changed output may be the cause
 	}
 	if f.generator != nil {
 		f.generator.adopt(p.Jobs)
@@ -65,18 +72,46 @@ func (r *reader) planDeferred(f *File, facts Facts, inputs map[string]string) Pi
 	single := *f
 	single.jobs = []*jobDecl{&decl}
 	r.anchors = make(map[*yaml.Node]treeSize)
-	if len(r.errs) > 0 || !r.checkExpandedSize(&single) {
-		return Pipeline{}
+	var p Pipeline
+	if len(r.errs) == 0 && r.checkExpandedSize(&single) {
+		p = r.planAndCheck(&single, facts, inputs)
 	}
-	p := r.planAndCheck(&single, facts, inputs)
 	r.warnings = nil // the first plan has reported them
-	for _, ref := range followUp.Deferred.Outputs {
-		if _, set := followUp.Outputs[ref]; !set {
-			r.warnf(decl.entry.at, "%s", unsetOutputMessage(ref))
-		}
-	}
+	r.warnOutputs(f.fileOf(&decl), &decl, followUp)
 	p.Warnings = r.warnings
 	return p
+}
+
+// warnOutputs reports each output that a job reads and that is missing or has changed, at its first reference.
+func (r *reader) warnOutputs(f *File, decl *jobDecl, followUp *FollowUp) {
+	positions := make(map[string]*yaml.Node)
+	r.findOutputRefs(decl, decl.entry.value, positions)
+	for _, e := range f.top.settings {
+		r.findOutputRefs(decl, e.value, positions)
+	}
+	for _, ref := range followUp.Deferred.Outputs {
+		at := cmp.Or(positions[ref], decl.entry.at)
+		if _, set := followUp.Outputs[ref]; !set && len(r.errs) == 0 {
+			r.warnf(at, "%s", unsetOutputMessage(ref))
+		} else if problem := followUp.Warnings[ref]; problem != "" {
+			r.warnf(at, "${%s} %s", short(ref), problem)
+		}
+	}
+}
+
+var outputRefPattern = regexp.MustCompile(`needs\.[^\s{}]+?\.outputs\.[\w.-]+`)
+
+// findOutputRefs adds the first position of each reference to an output in n.
+func (r *reader) findOutputRefs(decl *jobDecl, n *yaml.Node, positions map[string]*yaml.Node) {
+	n = resolve(n)
+	for _, match := range outputRefPattern.FindAllStringIndex(n.Value, -1) {
+		if ref := decl.qualifyRef(n.Value[match[0]:match[1]]); positions[ref] == nil {
+			positions[ref] = r.positionIn(n, strings.TrimSuffix(n.Value[:match[0]], "${"))
+		}
+	}
+	for _, child := range n.Content {
+		r.findOutputRefs(decl, child, positions)
+	}
 }
 
 // declOf returns a copy of the declaration that has the named instance, with only that instance.

@@ -9,9 +9,7 @@ import (
 const maxPlanWarnings = 2 << 10
 
 // Warning formats e as file:line:column: warning: message.
-func (e Error) Warning() string {
-	return fmt.Sprintf("%s:%d:%d: warning: %s", e.File, e.Line, e.Column, e.Message)
-}
+func (e Error) Warning() string { return e.prefix() + "warning: " + e.Message }
 
 // firstWarnings returns as many warnings as fit in a plan, followed by a warning that counts the omitted ones.
 func firstWarnings(all Errors) Errors {

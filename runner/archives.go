@@ -110,6 +110,7 @@ func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.O
 	if o.Status == fsm.Passed {
 		at.collectCaches(ctx, t, logf)
 	}
+	o.Warnings = truncateWarnings(append(storedWarnings(t), o.Warnings...))
 	return o, ctx.Err()
 }
 

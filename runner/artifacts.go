@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -46,6 +47,7 @@ func (e artifactsError) Cause() fsm.Cause {
 
 // fetchArtifacts fetches the artifacts of the jobs that this job needs.
 func (at *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task, logf logFunc) error {
+	overlaps := newOverlapFinder()
 	for i, job := range slices.Sorted(maps.Keys(t.Work.Artifacts)) {
 		a := t.Work.Artifacts[job]
 		file := fmt.Sprintf("artifacts-%d.tar.zst", i)
@@ -69,8 +71,16 @@ func (at *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task,
 			logf("artifact %s of job %s: %s, %d bytes", name, job, plural.Count(named.Files, "file"), named.Bytes)
 		}
 		t.Restore = append(t.Restore, executor.Restore{Name: "artifacts of job " + job, Archive: file, Names: names})
+		if len(t.Work.Artifacts) > 1 {
+			if err := overlaps.add(ctx, filepath.Join(t.Dir, executor.InDir, file), job, names); err != nil {
+				logf("cannot compare the artifacts of job %s: %v", job, err) // if they are damaged, restoring them fails
+			}
+		}
 	}
-	return nil
+	for _, o := range overlaps.found {
+		at.warnf(*t, logf, "%s", o.describe(t.Mask().String))
+	}
+	return ctx.Err()
 }
 
 // logMissingArtifacts names the artifacts that the job has selected and that no dependency has saved.
@@ -133,9 +143,10 @@ func (at *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task
 			Status: fsm.Errored, Cause: saveFailureCause(err),
 			Message: fmt.Sprintf("the job passed, but its artifacts could not be saved: %v", err),
 			Steps:   o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests, Summary: o.Summary,
+			Outputs: o.Outputs, LiteralOutputs: o.LiteralOutputs, Warnings: o.Warnings,
 		}
 	default:
-		logf("cannot save artifacts: %v", err)
+		at.warnf(t, logf, "cannot save artifacts: %v", err)
 	}
 	return o
 }

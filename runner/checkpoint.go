@@ -134,7 +134,7 @@ func (s *checkpointSaver) save(ctx context.Context, step int) {
 	}
 	s.handled[step] = true
 	if err != nil {
-		s.logf("warning: the checkpoint after step %s was not saved: %v", name, err)
+		s.archives.warnf(s.task, s.logf, "the checkpoint after step %s was not saved: %v", name, err)
 	} else {
 		s.record(c)
 	}

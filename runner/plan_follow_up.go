@@ -18,11 +18,11 @@ func (r *Runner) planFollowUp(a *attempt, sysLog *systemLog) fsm.Outcome {
 	if err != nil {
 		return erroredOutcome(err, fsm.CauseConfig)
 	}
-	if a.work.FollowUp.Generator != nil { // a build's warnings link to files in the repository
-		for _, warning := range p.Warnings {
-			sysLog.logf("warning: %v", warning)
-		}
-		p.Warnings = nil
+	for _, warning := range p.Warnings {
+		sysLog.logf("warning: %v", warning)
+	}
+	if a.work.FollowUp.Generator != nil {
+		p.Warnings = generatedWarnings(a.work.FollowUp, p.Warnings)
 	}
 	o, err := planOutcome(name, p)
 	if err != nil {
@@ -34,6 +34,18 @@ func (r *Runner) planFollowUp(a *attempt, sysLog *systemLog) fsm.Outcome {
 	}
 	sysLog.logf("%s: %s", name, plural.Count(len(p.Jobs), "job"))
 	return o
+}
+
+// generatedWarnings returns the warnings of a generated file that the build shows: those about outputs. They become
+// warnings of the generator, because a position links to a file in the repository.
+func generatedWarnings(f *pipeline.FollowUp, all pipeline.Errors) (kept pipeline.Errors) {
+	if f.Deferred == nil {
+		return nil
+	}
+	for _, w := range all {
+		kept = append(kept, pipeline.Error{Message: "job " + f.Generator.Name + ": " + w.Error()})
+	}
+	return kept
 }
 
 // loadFollowUp reads the generated file, or else the same pipeline as the build's first plan job.

@@ -1,9 +1,12 @@
 package sched
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/joblog/mask"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -11,7 +14,8 @@ import (
 func followUp(s *fsm.State, b *fsm.Build, j *fsm.Job) *pipeline.FollowUp {
 	f := &pipeline.FollowUp{Generator: generatorOf(s, b, j)}
 	if d := j.Placeholder.Deferred; d.File == "" {
-		f.Deferred, f.Outputs = d, neededOutputs(s, j)
+		f.Deferred = d
+		f.Outputs, f.Warnings = neededOutputs(s, j)
 	}
 	return f
 }
@@ -36,8 +40,8 @@ func generatorOf(s *fsm.State, b *fsm.Build, j *fsm.Job) *pipeline.Generator {
 
 // neededOutputs returns the outputs that a placeholder refers to, by reference. If several jobs of a matrix set an
 // output, the last one in the matrix with a value that is not empty wins. An output is absent if a job passed and none
-// set it, and empty if no job passed.
-func neededOutputs(s *fsm.State, j *fsm.Job) map[string]string {
+// set it, and empty if no job passed. warnings is as in pipeline.FollowUp.
+func neededOutputs(s *fsm.State, j *fsm.Job) (outputs, warnings map[string]string) {
 	d := j.Placeholder.Deferred
 	prefix := strings.TrimSuffix(j.Placeholder.Name, d.Job) // its generator's name, if it has one
 	needs := make(map[string][]*fsm.Job)
@@ -46,17 +50,27 @@ func neededOutputs(s *fsm.State, j *fsm.Job) map[string]string {
 			needs[need.Spec.DeclaredName()] = append(needs[need.Spec.DeclaredName()], need)
 		}
 	}
-	outputs := make(map[string]string, len(d.Outputs))
+	outputs, warnings = make(map[string]string, len(d.Outputs)), make(map[string]string)
 	for _, ref := range d.Outputs {
 		job, name, _ := pipeline.SplitOutputRef(ref)
-		if value, ok := mergedOutput(needs[prefix+job], name); ok {
-			outputs[ref] = value
+		writer, ok := outputWriter(needs[prefix+job], name)
+		if ok {
+			outputs[ref] = ""
+		}
+		if writer == nil {
+			continue
+		}
+		outputs[ref] = writer.Outputs[name]
+		if warning := outputWarning(needs[prefix+job], writer, name); warning != "" {
+			warnings[ref] = warning
 		}
 	}
-	return outputs
+	return outputs, nilIfEmpty(warnings)
 }
 
-func mergedOutput(jobs []*fsm.Job, name string) (value string, ok bool) {
+// outputWriter returns the job whose value of an output wins, or nil if the output is empty or absent. ok is false if
+// it is absent.
+func outputWriter(jobs []*fsm.Job, name string) (writer *fsm.Job, ok bool) {
 	set, passed, from := false, false, 0
 	for _, j := range jobs {
 		v, has := j.Outputs[name]
@@ -66,9 +80,25 @@ func mergedOutput(jobs []*fsm.Job, name string) (value string, ok bool) {
 			position = int(j.Parent)
 		}
 		if v != "" && position >= from {
-			value, from = v, position
+			writer, from = j, position
 		}
-		set, passed = set || has, passed || j.Status == fsm.Passed
+		set, passed = set || has, passed || j.CountsAsPassed()
 	}
-	return value, set || !passed
+	return writer, set || !passed
+}
+
+// outputWarning says why the value that writer has stored is not all that jobs wrote, or returns "".
+func outputWarning(jobs []*fsm.Job, writer *fsm.Job, name string) string {
+	value := writer.Outputs[name]
+	if strings.Contains(value, mask.Stars) && !slices.Contains(writer.LiteralOutputs, name) {
+		return fmt.Sprintf("has %s in place of a secret of job %q; write the output without the secret, or, "+
+			"if that value is not confidential, store it as a variable instead", mask.Stars, writer.Name)
+	}
+	for _, other := range jobs {
+		if v := other.Outputs[name]; v != "" && v != value {
+			return fmt.Sprintf("is the value of job %q, and the different value of job %q is lost; "+
+				"give each job its own output, with a matrix value or $NARWHAL_PARALLEL_INDEX in its name", writer.Name, other.Name)
+		}
+	}
+	return ""
 }

@@ -197,9 +197,11 @@ func TestOutputsReachLaterJobs(t *testing.T) {
 	if d.job("no").Status != fsm.Skipped || d.job("after").Status != fsm.Skipped || d.job("ask").Status != fsm.Held {
 		t.Errorf("got\n%s", d)
 	}
-	if b, _ := d.s.Build(d.id); len(b.Warnings) != 1 || !strings.Contains(b.Warnings[0].Message, "unset") || b.Verdict != fsm.Passed {
-		t.Errorf("warnings = %v, verdict = %s", b.Warnings, b.Verdict)
+	if b, _ := d.s.Build(d.id); b.Verdict != fsm.Passed {
+		t.Errorf("verdict = %s", b.Verdict)
 	}
+	const lost = `the different value of job "a (1)" is lost`
+	d.expectWarnings(lost, "unset", lost, lost)
 }
 
 func TestRetryWithMatrixFromOutput(t *testing.T) {

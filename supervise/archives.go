@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // saveTimeout limits the time to pack all of a job's caches and artifacts. It is separate from the job's timeout,
@@ -108,9 +109,11 @@ func (r *run) save(ctx context.Context, res exitResult) exitResult {
 				continue
 			}
 			opts := archive.PackOptions{Places: r.places(), Paths: c.Paths, HardLinks: true, Cache: true}
-			if err := r.pack(saveCtx, c.Name, c.File, c.Key, r.task.CacheLimit, opts); err != nil {
+			sum, err := r.pack(saveCtx, c.Name, c.File, c.Key, r.task.CacheLimit, opts)
+			if err != nil {
 				r.log.Printf("%s could not be saved: %v", c.Name, err)
 			}
+			reportOmissions(r.log.Printf, c.Name, sum)
 		}
 	}
 	err := r.saveArtifacts(saveCtx, passed(res))
@@ -124,7 +127,7 @@ func (r *run) save(ctx context.Context, res exitResult) exitResult {
 	case passed(res):
 		return internalError("%v", err)
 	}
-	r.log.Printf("%v", err)
+	r.warnf("%v", err)
 	return res
 }
 
@@ -155,18 +158,46 @@ func (r *run) saveArtifacts(ctx context.Context, success bool) error {
 	var errs []error
 	if a.JUnitFile != "" && len(a.JUnit) > 0 {
 		opts := archive.PackOptions{Places: r.places(), Paths: a.JUnit}
-		errs = append(errs, r.pack(ctx, "test reports", a.JUnitFile, "", r.task.ArtifactsLimit, opts))
+		sum, err := r.pack(ctx, "test reports", a.JUnitFile, "", r.task.ArtifactsLimit, opts)
+		// The paths of reports are often alternatives, and a copy of a parallel job can get no tests.
+		parallel := lookupEnv(r.task.Env, pipeline.ParallelTotalVariable) != ""
+		reportOmissions(r.logOrWarn(success && sum.Files == 0 && !parallel), "test reports", sum)
+		errs = append(errs, err)
 	}
 	if subsets := a.subsets(success); a.File != "" && len(subsets) > 0 {
 		opts := archive.PackOptions{Places: r.places(), Subsets: subsets}
-		errs = append(errs, r.pack(ctx, "artifacts", a.File, "", r.task.ArtifactsLimit, opts))
+		sum, err := r.pack(ctx, "artifacts", a.File, "", r.task.ArtifactsLimit, opts)
+		reportOmissions(r.logOrWarn(success), "artifacts", sum) // a failed step explains missing files
+		if success && err == nil && sum.Files+len(sum.Missing) == 0 {
+			r.warnf("artifacts: the paths match only empty directories or excluded files; correct them")
+		}
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
+func (r *run) logOrWarn(warn bool) func(format string, args ...any) {
+	if warn {
+		return r.warnf
+	}
+	return r.log.Printf
+}
+
+// reportOmissions reports the paths whose files are not in an archive.
+func reportOmissions(printf func(format string, args ...any), name string, sum archive.Summary) {
+	for _, path := range sum.Missing {
+		printf("%s: no files match %s; correct or remove the path", name, path)
+	}
+	for _, warning := range sum.Warnings {
+		printf("%s: %s", name, warning)
+	}
+}
+
 // pack creates one archive. The file appears under its final name only when it is complete. An empty archive is not
 // kept.
-func (r *run) pack(ctx context.Context, name, file, key string, limit int64, opts archive.PackOptions) error {
+func (r *run) pack(
+	ctx context.Context, name, file, key string, limit int64, opts archive.PackOptions,
+) (archive.Summary, error) {
 	start := time.Now()
 	path := filepath.Join(r.dir, OutDir, filepath.Base(file))
 	// In a container, a link reaches only files that the job can read anyway. Elsewhere this code
@@ -174,25 +205,20 @@ func (r *run) pack(ctx context.Context, name, file, key string, limit int64, opt
 	opts.FollowLinks = r.host.inContainer()
 	sum, err := packFile(ctx, path, limit, opts)
 	if errors.Is(err, archive.ErrOutsideLink) {
-		return fmt.Errorf("save %s: %w; such links are followed only in a container, so copy the files into the workspace", name, err)
+		return sum, fmt.Errorf("save %s: %w; such links are followed only in a container, so copy the files into the workspace", name, err)
 	}
 	if err != nil {
-		return fmt.Errorf("save %s: %w", name, err)
-	}
-	for _, path := range sum.Missing {
-		r.log.Printf("%s: no files match %s", name, path)
-	}
-	for _, warning := range sum.Warnings {
-		r.log.Printf("%s: %s", name, warning)
+		return sum, fmt.Errorf("save %s: %w", name, err)
 	}
 	for _, path := range sum.Skipped[:min(len(sum.Skipped), maxSkipped)] {
 		r.log.Printf("%s: skipped %s, which cannot be archived", name, path)
 	}
 	if sum.Files == 0 {
-		return nil
+		return sum, nil
 	}
 	r.log.Printf("saved %s: %s in %s", name, formatSummary(sum), time.Since(start).Round(time.Millisecond))
-	return r.journal.Append(Record{Kind: RecordSaved, Saved: &Saved{File: file, Key: key, Files: sum.Files, Bytes: sum.Bytes}})
+	saved := &Saved{File: file, Key: key, Files: sum.Files, Bytes: sum.Bytes}
+	return sum, r.journal.Append(Record{Kind: RecordSaved, Saved: saved})
 }
 
 // maxSkipped is the maximum number of skipped files that are listed in the job log.

@@ -54,9 +54,12 @@ type savedStep struct {
 	Env     map[string]string `json:"env,omitempty"`
 	Outputs map[string]string `json:"outputs,omitempty"`
 	Summary string            `json:"summary,omitempty"`
+
+	Literal   []string `json:"literal,omitempty"`
+	TestLists []string `json:"test_lists,omitempty"`
 }
 
-// saveCheckpoint packs the checkpoint after step i. No step may be running. A failure is logged and does not fail the
+// saveCheckpoint packs the checkpoint after step i. No step may be running. A failure is a warning, and does not fail the
 // job.
 func (r *run) saveCheckpoint(ctx context.Context, i int) {
 	if r.ownership != nil { // another user's files may be unreadable
@@ -70,10 +73,10 @@ func (r *run) saveCheckpoint(ctx context.Context, i int) {
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, errArchiveLimit):
-		r.log.Printf("warning: %s was not saved: it exceeds the limit of %.1f MiB, compressed; "+
+		r.warnf("%s was not saved: it exceeds the limit of %.1f MiB, compressed; "+
 			"delete the files that later steps do not need", name, float64(r.task.CheckpointLimit)/(1<<20))
 	case err != nil:
-		r.log.Printf("warning: %s was not saved: %v", name, err)
+		r.warnf("%s was not saved: %v", name, err)
 	default:
 		for _, path := range sum.Skipped[:min(len(sum.Skipped), maxSkipped)] {
 			r.log.Printf("checkpoint: skipped %s, which cannot be archived", path)
@@ -119,6 +122,7 @@ func (r *run) checkpointHeader(last int) checkpointHeader {
 	defer r.values.mu.Unlock()
 	for i, values := range r.values.steps[:last+1] {
 		step := savedStep{Result: results[i], Env: values.env, Outputs: values.outputs, Summary: values.summary}
+		step.Literal, step.TestLists = values.literal, values.testLists
 		header.Steps = append(header.Steps, step)
 	}
 	return header

@@ -45,11 +45,14 @@ func (h *execHost) runWrapped(ctx context.Context, i int, step *Step, shell, env
 		argv = slices.Concat(shell, []string{h.task.Prelude + `exec "$@"`, shell[0]}, argv)
 	}
 	sc, current := script.New(append([]string{":"}, step.Command...)), ""
-	out.scanner = sc.Scanner(out.sink.Write, func(command string) {
+	split := h.watchSplit(step, env)
+	out.scanner = sc.Scanner(split.tee(out.sink.Write), func(command string) {
 		current = command
 		out.sink.Command(command)
 	})
-	res := h.commandIn(ctx, h.workdir(step), i, slices.Concat(argv, shell, sc.Args(shell[0])), env, out)
+	args := sc.Args(shell[0])
+	args[0] = split.guard() + args[0]
+	res := h.commandIn(ctx, h.workdir(step), i, slices.Concat(argv, shell, args), env, out)
 	out.scanner, res.command = nil, current
 	switch {
 	case current != "":
@@ -59,7 +62,7 @@ func (h *execHost) runWrapped(ctx context.Context, i int, step *Step, shell, env
 	default:
 		res.command = strings.Join(step.Entrypoint, " ")
 	}
-	return res
+	return split.result(res)
 }
 
 // expectsScript reports whether argv is a shell whose next argument is a script, such as "bash -lc".

@@ -95,12 +95,13 @@ func (h *execHost) runScript(ctx context.Context, i int, step *Step, shell, env 
 		out.sink.Command(command)
 	}
 	started(sc.Commands[0])
-	out.scanner = sc.Scanner(out.sink.Write, started)
+	split := h.watchSplit(step, env)
+	out.scanner = sc.Scanner(split.tee(out.sink.Write), started)
 	args := sc.Args(shell[0])
-	args[0] = h.task.Prelude + args[0]
+	args[0] = h.task.Prelude + split.guard() + args[0]
 	res := h.commandIn(ctx, h.workdir(step), i, append(shell, args...), env, out)
 	out.scanner, res.command = nil, current
-	return res
+	return split.result(res)
 }
 
 // shell returns the command line of the step's shell, without the script.

@@ -156,7 +156,9 @@ func (v *jobValues) restore(i int, step savedStep, oldWorkspace string) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.steps[i] = stepValues{env: env, outputs: step.Outputs, summary: step.Summary}
+	v.steps[i] = stepValues{
+		env: env, outputs: step.Outputs, summary: step.Summary, literal: step.Literal, testLists: step.TestLists,
+	}
 	v.summary += len(step.Summary)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/mask"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // run is the state of one running job.
@@ -43,6 +45,21 @@ type run struct {
 	results     []fsm.StepResult    // by step
 	running     map[int]RunningStep // by step
 	openOutputs []*output           // outputs of finished steps that background processes still hold
+	warnings    pipeline.Errors     // for the build
+}
+
+// maxWarnings is the number of warnings that an outcome has room for. The log has all.
+const maxWarnings = 16
+
+// warnf writes a warning to the job log, and adds it to the outcome, so that the build shows it.
+func (r *run) warnf(format string, args ...any) {
+	message := r.mask.String(fmt.Sprintf(format, args...))
+	r.log.Printf("warning: %s", message)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.warnings) < maxWarnings {
+		r.warnings = append(r.warnings, pipeline.Error{Message: truncateText(message)})
+	}
 }
 
 // Run runs the task's steps, each after its dependencies have ended. It writes their output to the log at logPath
@@ -127,6 +144,7 @@ func newRun(task *Task, l launcher, log *joblog.Writer, journal *Journal) *run {
 func (r *run) outcome(res exitResult) fsm.Outcome {
 	o := fsm.Outcome{
 		Status: res.status, Cause: res.cause, ExitCode: res.exitCode, Message: r.mask.String(res.message), Steps: r.results,
+		Warnings: r.warnings,
 	}
 	r.values.addTo(&o)
 	for _, s := range r.results {

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/codepr/narwhal/internal/testlist"
 )
 
 // The variables that name the files in which a step passes values on.
@@ -21,7 +23,7 @@ const (
 	summaryFileVariable = "NARWHAL_SUMMARY"
 )
 
-var valueFileVariables = []string{envFileVariable, outputFileVariable, summaryFileVariable}
+var valueFileVariables = []string{envFileVariable, outputFileVariable, summaryFileVariable, testlist.Variable}
 
 // maxValueFile is the maximum size of $NARWHAL_ENV and $NARWHAL_OUTPUT in bytes.
 const maxValueFile = 1 << 20
@@ -123,14 +125,18 @@ func (r *run) runWithValues(ctx context.Context, runner stepRunner, i int, step 
 	withValues := *step
 	withValues.Env = slices.Concat(r.values.exportedTo(i), step.Env, fileEnv)
 	res := runner.runOnce(ctx, i, &withValues, secrets)
-	switch err := cmp.Or(step.Build.writeOutputs(files, res.built), r.values.collect(i, files)); {
+	testLists, err := files.splitReport()
+	if err != nil && passed(res) {
+		res = splitFailure(res, errors.New(r.mask.String(err.Error())))
+	}
+	switch err := cmp.Or(step.Build.writeOutputs(files, res.built), r.values.collect(i, files, testLists)); {
 	case err == nil:
 	case passed(res):
 		invalid := configError("%v", err)
 		invalid.usage = res.usage
 		return invalid
 	default:
-		r.log.Printf("step %s: %v", r.label(i), err)
+		r.warnf("step %s: %v; its variables and outputs are dropped", r.label(i), err)
 	}
 	return res
 }

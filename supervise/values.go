@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testlist"
 	"github.com/codepr/narwhal/internal/textfile"
 	"github.com/codepr/narwhal/joblog/mask"
 	"github.com/codepr/narwhal/pipeline"
@@ -25,7 +26,8 @@ const (
 type jobValues struct {
 	task *Task
 	mask *mask.Set
-	logf func(format string, args ...any)
+
+	logf, warnf func(format string, args ...any)
 
 	mu      sync.Mutex
 	steps   []stepValues // by step
@@ -37,28 +39,32 @@ type jobValues struct {
 type stepValues struct {
 	env, outputs map[string]string
 	summary      string
+	literal      []string // as in fsm.Outcome.LiteralOutputs
+	testLists    []string // the digests of the lists that `narwhal split` has divided
 }
 
 func newJobValues(r *run) *jobValues {
-	return &jobValues{task: r.task, mask: r.mask, logf: r.log.Printf, steps: make([]stepValues, len(r.task.Steps))}
+	return &jobValues{
+		task: r.task, mask: r.mask, logf: r.log.Printf, warnf: r.warnf, steps: make([]stepValues, len(r.task.Steps)),
+	}
 }
 
 // collect reads the files of step i. If it returns an error, the step has no variables and no outputs.
-func (v *jobValues) collect(i int, files valueFiles) error {
+func (v *jobValues) collect(i int, files valueFiles, testLists []string) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.summary -= len(v.steps[i].summary)
-	v.steps[i] = stepValues{summary: v.readSummary(files)}
+	v.steps[i] = stepValues{summary: v.readSummary(files), testLists: testLists}
 	v.summary += len(v.steps[i].summary)
 	env, err := v.readEnv(files)
 	if err != nil {
 		return err
 	}
-	outputs, err := v.readOutputs(files)
+	outputs, literal, err := v.readOutputs(files)
 	if err != nil || len(env)+len(outputs) == 0 {
 		return err
 	}
-	v.steps[i].env, v.steps[i].outputs = env, outputs
+	v.steps[i].env, v.steps[i].outputs, v.steps[i].literal = env, outputs, literal
 	if err := v.checkTotals(); err != nil {
 		v.steps[i].env, v.steps[i].outputs = nil, nil
 		return err
@@ -92,19 +98,21 @@ func (v *jobValues) reserved(name string) bool {
 	return slices.ContainsFunc(v.task.Steps, func(s Step) bool { return slices.Contains(s.Secrets, name) })
 }
 
-func (v *jobValues) readOutputs(files valueFiles) (map[string]string, error) {
-	outputs, err := files.assignments(outputFileVariable, pipeline.CheckOutputName)
+func (v *jobValues) readOutputs(files valueFiles) (outputs map[string]string, literal []string, err error) {
+	outputs, err = files.assignments(outputFileVariable, pipeline.CheckOutputName)
 	for _, name := range slices.Sorted(maps.Keys(outputs)) {
 		// A secret that has an "=" can span the name and the value, and masking either by itself would miss it.
 		if !strings.HasPrefix(v.mask.String(name+"="+outputs[name]), name+"=") {
-			return nil, fmt.Errorf("$%s: the name of an output contains a secret or a part of one", outputFileVariable)
+			return nil, nil, fmt.Errorf("$%s: the name of an output contains a secret or a part of one", outputFileVariable)
 		}
 		if masked := v.mask.String(outputs[name]); masked != outputs[name] {
 			v.logf("output %s contains a secret; other jobs receive it masked", name)
 			outputs[name] = masked
+		} else if strings.Contains(masked, mask.Stars) {
+			literal = append(literal, name)
 		}
 	}
-	return outputs, err
+	return outputs, literal, err
 }
 
 // readSummary returns the step's summary. A summary is only informative, so a problem with it does not fail the step.
@@ -202,7 +210,7 @@ func (v *jobValues) readGenerated(res exitResult) exitResult {
 	if err == nil && len(data) <= pipeline.MaxSize {
 		text := string(textfile.Decode(data))
 		if data = []byte(v.mask.String(text)); string(data) != text {
-			v.logf("generate: %s contains a secret, which is masked; list it under \"secrets\" instead", name)
+			v.warnf("generate: %s contains a secret, which is masked; list it under \"secrets\" instead", name)
 		}
 	}
 	if err == nil {
@@ -233,14 +241,28 @@ func (v *jobValues) addTo(o *fsm.Outcome) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var summary strings.Builder
+	var testLists []string
 	for _, step := range v.steps {
 		summary.WriteString(step.summary)
+		testLists = append(testLists, step.testLists...)
+		for _, name := range slices.Sorted(maps.Keys(step.outputs)) { // as in outputs, a later step wins
+			o.LiteralOutputs = slices.DeleteFunc(o.LiteralOutputs, func(other string) bool { return other == name })
+			if slices.Contains(step.literal, name) {
+				o.LiteralOutputs = append(o.LiteralOutputs, name)
+			}
+		}
 	}
+	o.TestList = testlist.Digest(testLists)
 	o.Outputs, o.Summary, o.Generated = v.outputs(), strings.TrimRight(summary.String(), "\n"), v.packed
 }
 
 // validValues reports whether the values in a journal's outcome are within their limits.
 func validValues(o *fsm.Outcome) bool {
+	const maxDigest = 64
+	unknown := func(name string) bool { return o.Outputs[name] == "" }
+	if len(o.TestList) > maxDigest || len(o.LiteralOutputs) > len(o.Outputs) || slices.ContainsFunc(o.LiteralOutputs, unknown) {
+		return false
+	}
 	return pipeline.CheckOutputs(o.Outputs) == nil && len(o.Summary) <= pipeline.MaxSummary &&
 		len(o.Generated) <= pipeline.MaxGenerated
 }

@@ -140,6 +140,9 @@ func (r *localRun) follow(ctx context.Context, id fsm.BuildID) (*fsm.Build, erro
 		}
 		if b.Status.Terminal() {
 			err := errors.Join(logs.Wait(), r.unpackArtifacts(ctx, s, id), r.saveCacheIndex())
+			for _, w := range b.Warnings[min(r.planWarnings, len(b.Warnings)):] {
+				r.out.Notef("%s", w.Warning())
+			}
 			r.out.Summary(s, b)
 			return b, err
 		}

@@ -102,6 +102,7 @@ type localRun struct {
 	worker *worker.Worker
 
 	warned       bool // the pipeline file's warnings have been printed
+	planWarnings int  // the number of the build's warnings that come from its first plan
 	badSelection bool // set during planning; read after the build has ended
 }
 

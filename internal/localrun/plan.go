@@ -13,7 +13,10 @@ import (
 // adjustPlan fits a planned pipeline to this machine. It keeps only the selected jobs, removes their labels, caps their
 // resources at the machine's capacity and resolves manual approvals.
 func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
-	r.printWarnings(p.Warnings)
+	if !p.FollowUp {
+		r.printWarnings(p.Warnings)
+		r.planWarnings = len(p.Warnings)
+	}
 	jobs, err := r.selectAndApprove(p)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/testlist"
 	"github.com/codepr/narwhal/internal/textfile"
 	"github.com/codepr/narwhal/junit"
 	"github.com/codepr/narwhal/pipeline"
@@ -22,7 +23,7 @@ import (
 const maxSplitInput = 64 << 20
 
 func splitCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "split [TEST...]",
 		Short: "Print the tests that this parallel job should run",
 		Long: `Divide tests between the jobs of a "parallel" job, and print this job's share,
@@ -35,17 +36,33 @@ order, each name is printed by exactly one job.
 
 A parallel job has this command on its PATH, and needs no token. Outside such a
 job, all names are printed, unless you set NARWHAL_PARALLEL_INDEX and
-NARWHAL_PARALLEL_TOTAL.`,
+NARWHAL_PARALLEL_TOTAL. If this command fails, so does its step, even in a pipe.`,
 		Example: `# Go packages; xargs -r runs nothing if the share is empty
-go list ./... | narwhal split | xargs -r gotestsum --junitfile report.xml --
+go list ./... >packages
+narwhal split <packages | xargs -r gotestsum --junitfile report.xml --
 
 # Files
 narwhal split tests/test_*.py | xargs -r pytest --junitxml report.xml`,
-		RunE: runSplit,
+		RunE: func(cmd *cobra.Command, names []string) error { return reportSplitFailure(runSplit(cmd, names)) },
 	}
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return reportSplitFailure(cmd.Root().FlagErrorFunc()(cmd, err))
+	})
+	return cmd
+}
+
+// reportSplitFailure makes the job's step fail if err is not nil, and returns err.
+func reportSplitFailure(err error) error {
+	if err != nil {
+		_ = testlist.Failed(err) // err is more useful, and a call without a result also fails the step
+	}
+	return err
 }
 
 func runSplit(cmd *cobra.Command, names []string) error {
+	if err := testlist.Started(); err != nil {
+		return err
+	}
 	shard, err := shardFromEnv()
 	if err != nil {
 		return err
@@ -63,6 +80,9 @@ func runSplit(cmd *cobra.Command, names []string) error {
 		}
 	}
 	shares, recorded := junit.Split(names, durations, shard.Total)
+	if err := testlist.Divided(names); err != nil { // before the output, whose reader may stop early
+		return err
+	}
 	share, count := shares[shard.Index-1], 0
 	for _, s := range shares {
 		count += len(s.Tests)

@@ -1,0 +1,108 @@
+package supervise
+
+// This file fails a step in which `narwhal split` has failed or was not found, even if the shell ignores that.
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testlist"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+var (
+	splitCall = regexp.MustCompile(`\bnarwhal\s+split\b`)
+	// narwhalLookup matches commands that test whether narwhal is installed. They would find testlist.Guard's function.
+	narwhalLookup = regexp.MustCompile(`\b(command\s+-[vV]|type|hash)(\s+-\w+)?\s+["']?narwhal\b`)
+	// notFound matches the message of a shell or of xargs. The group is the name of the shell or of its script.
+	notFound = regexp.MustCompile(
+		`(?m)^(\S+): (?:(?:line )?\d+: )?narwhal: (?:not found|command not found|No such file or directory)\r?\n`)
+)
+
+// splitFailure returns the result of a step whose commands have passed, although `narwhal split` has not.
+func splitFailure(res exitResult, err error) exitResult {
+	return exitResult{
+		status: fsm.Failed, cause: fsm.CauseFailure, exitCode: 1, usage: res.usage,
+		message: fmt.Sprintf("`narwhal split` failed: %v", err),
+	}
+}
+
+// splitReport returns the digests of the lists that the step has divided, or the failure of a call.
+func (f valueFiles) splitReport() ([]string, error) {
+	data, err := f.read(testlist.Variable)
+	if err != nil || len(data) > maxValueFile { // the step has replaced the file, or its last line is cut off
+		return nil, err
+	}
+	return testlist.Read(string(data))
+}
+
+// splitWatcher detects that a step's shell does not find `narwhal split`. testlist.Guard covers the step's own commands.
+// For the scripts that they start, only the output shows it.
+type splitWatcher struct {
+	commands string
+	parallel bool
+	workdir  string
+
+	tail      []byte // the incomplete last line of the output
+	mentioned bool   // the output has shown the call, as make does
+	caller    string // the shell or script that did not find narwhal
+}
+
+// maxWatchedLine is the length in bytes up to which a line is recognized if it arrives in parts.
+const maxWatchedLine = 512
+
+func (h *execHost) watchSplit(step *Step, env []string) *splitWatcher {
+	return &splitWatcher{
+		commands: strings.Join(step.Command, "\n"), workdir: h.workdir(step),
+		parallel: lookupEnv(env, pipeline.ParallelTotalVariable) != "",
+	}
+}
+
+// guard returns the shell code to run before the step's commands.
+func (w *splitWatcher) guard() string {
+	if splitCall.MatchString(w.commands) && !narwhalLookup.MatchString(w.commands) {
+		return testlist.Guard
+	}
+	return ""
+}
+
+// tee returns a function that scans the step's output and passes it on.
+func (w *splitWatcher) tee(output func(p []byte)) func(p []byte) {
+	return func(p []byte) {
+		if end := bytes.IndexByte(p, '\n'); end >= 0 {
+			w.scan(append(w.tail, p[max(end-maxWatchedLine, 0):end+1]...))
+			w.scan(p[end+1:])
+			w.tail = w.tail[:0]
+		}
+		if rest := p[bytes.LastIndexByte(p, '\n')+1:]; len(w.tail)+len(rest) <= maxWatchedLine {
+			w.tail = append(w.tail, rest...)
+		}
+		output(p)
+	}
+}
+
+func (w *splitWatcher) scan(lines []byte) {
+	w.mentioned = w.mentioned || bytes.Contains(lines, []byte("narwhal split"))
+	if w.caller != "" || !bytes.Contains(lines, []byte(": narwhal: ")) {
+		return
+	}
+	if match := notFound.FindSubmatch(lines); match != nil {
+		w.caller = string(match[1])
+	}
+}
+
+// result returns the step's result. The shell's message does not name the subcommand, and a step may tolerate the
+// absence of another one, so there must be a further sign of `narwhal split`.
+func (w *splitWatcher) result(res exitResult) exitResult {
+	if w.caller == "" || !passed(res) {
+		return res
+	}
+	script, _ := readInWorkspace(w.workdir, strings.TrimPrefix(w.caller, w.workdir+"/"), maxValueFile) // may be a shell
+	if w.parallel || w.mentioned || splitCall.MatchString(w.commands) || splitCall.Match(script) {
+		return splitFailure(res, testlist.ErrMissing)
+	}
+	return res
+}

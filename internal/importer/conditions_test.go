@@ -49,6 +49,8 @@ func TestConditions(t *testing.T) {
 		{gitlabFile, gitlabJob + "rules: [when: never]", ""},
 		{gitlabFile, gitlabJob + "rules: [{if: $CI_COMMIT_TAG, exists: [$X]}]", "main fix v1 pr cron"}, // it must fail
 		{gitlabFile, gitlabJob + "only: [tags]\n  needs: [b]\nb: {script: [make], only: {changes: [a]}}", "v1"},
+		{gitlabFile, gitlabJob + "only: {changes: [a]}\n  needs: [b]\nb: {script: [make], only: {changes: [a, b]}}",
+			"main fix v1 cron"},
 		{woodpeckerFile, woodpeckerJob, "main fix v1 pr cron"},
 		{woodpeckerFile, woodpeckerJob + "when: {branch: main}", "main v1 pr cron"},
 		{woodpeckerFile, woodpeckerJob + "when: [{event: push, branch: {exclude: [main]}}, {ref: 'refs/tags/{v,w}*'}]",

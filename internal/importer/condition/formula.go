@@ -90,6 +90,20 @@ func (a atom) equal(b atom) bool {
 	return a.subject == b.subject && a.negated == b.negated && slices.Equal(a.globs, b.globs)
 }
 
+// contradicts reports whether one atom requires a match with globs that the other forbids.
+func (a atom) contradicts(b atom) bool {
+	if a.negated {
+		a, b = b, a
+	}
+	if a.subject != b.subject || a.negated || !b.negated {
+		return false
+	}
+	if slices.ContainsFunc(b.globs, func(g draft.Text) bool { return strings.HasPrefix(string(g), "!") }) {
+		return slices.Equal(a.globs, b.globs)
+	}
+	return !slices.ContainsFunc(a.globs, func(g draft.Text) bool { return !slices.Contains(b.globs, g) })
+}
+
 // implies reports whether t has every atom of other.
 func (t term) implies(other term) bool {
 	return !slices.ContainsFunc(other, func(a atom) bool { return !slices.ContainsFunc(t, a.equal) })
@@ -102,7 +116,7 @@ func (t term) and(other term) (term, bool) {
 	}
 	all := slices.Clone(t)
 	for _, a := range other {
-		if slices.ContainsFunc(all, atom{a.subject, a.globs, !a.negated}.equal) {
+		if slices.ContainsFunc(all, a.contradicts) {
 			return nil, false
 		}
 		if !slices.ContainsFunc(all, a.equal) {

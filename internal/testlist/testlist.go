@@ -25,20 +25,23 @@ const (
 	failed  = "failed"  // followed by the message
 )
 
+// Report is the path in Variable.
+type Report string
+
 // Started reports that a call has started.
-func Started() error { return report(started) }
+func (r Report) Started() error { return r.add(started) }
 
 // Divided reports that a call has divided a list.
-func Divided(names []string) error { return report(divided + " " + Digest(names)) }
+func (r Report) Divided(names []string) error { return r.add(divided + " " + Digest(names)) }
 
 // Failed reports that a call has failed.
-func Failed(cause error) error {
-	return report(fmt.Sprintf("%s %.300s", failed, strings.Join(strings.Fields(cause.Error()), " ")))
+func (r Report) Failed(cause error) error {
+	return r.add(fmt.Sprintf("%s %.300s", failed, strings.Join(strings.Fields(cause.Error()), " ")))
 }
 
-// report appends a line. It does nothing if there is no report, as in a container that the step has started.
-func report(line string) error {
-	file, err := os.OpenFile(os.Getenv(Variable), os.O_WRONLY|os.O_APPEND, 0)
+// add appends a line. It does nothing if there is no report, as in a container that the step has started.
+func (r Report) add(line string) error {
+	file, err := os.OpenFile(string(r), os.O_WRONLY|os.O_APPEND, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}

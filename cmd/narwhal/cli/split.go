@@ -51,16 +51,18 @@ narwhal split tests/test_*.py | xargs -r pytest --junitxml report.xml`,
 	return cmd
 }
 
+func splitReport() testlist.Report { return testlist.Report(os.Getenv(testlist.Variable)) }
+
 // reportSplitFailure makes the job's step fail if err is not nil, and returns err.
 func reportSplitFailure(err error) error {
 	if err != nil {
-		_ = testlist.Failed(err) // err is more useful, and a call without a result also fails the step
+		_ = splitReport().Failed(err) // err is more useful, and a call without a result also fails the step
 	}
 	return err
 }
 
 func runSplit(cmd *cobra.Command, names []string) error {
-	if err := testlist.Started(); err != nil {
+	if err := splitReport().Started(); err != nil {
 		return err
 	}
 	shard, err := shardFromEnv()
@@ -80,7 +82,7 @@ func runSplit(cmd *cobra.Command, names []string) error {
 		}
 	}
 	shares, recorded := junit.Split(names, durations, shard.Total)
-	if err := testlist.Divided(names); err != nil { // before the output, whose reader may stop early
+	if err := splitReport().Divided(names); err != nil { // before the output, whose reader may stop early
 		return err
 	}
 	share, count := shares[shard.Index-1], 0

@@ -42,7 +42,10 @@ func (c *Client) Decide(ctx context.Context, job fsm.JobID, d Decision) (api.Job
 	if d.Approve {
 		verb = "/approve"
 	}
-	query := url.Values{"attempt": {strconv.Itoa(d.Attempt)}, "step": {d.Step}}
+	query := url.Values{}
+	if d.Step != "" || d.Attempt != 0 {
+		query = url.Values{"attempt": {strconv.Itoa(d.Attempt)}, "step": {d.Step}}
+	}
 	if d.Comment != "" {
 		query.Set("comment", d.Comment)
 	}

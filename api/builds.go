@@ -136,6 +136,7 @@ type NewBuild struct {
 	Before   string `json:"before,omitempty" doc:"Base commit for the list of changed files"`
 
 	Inputs map[string]string `json:"inputs,omitempty" doc:"Values for the inputs that narwhal.yml declares"`
+	Event  fsm.Event         `json:"event,omitempty"`
 
 	Rollback bool `json:"rollback,omitempty" doc:"Allow the jobs to deploy an older commit than the current one"`
 }
@@ -150,7 +151,7 @@ func (NewBuild) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
 	for _, name := range []string{"sha", "clone_url"} {
 		s.Properties[name].Extensions = map[string]any{"x-go-type-skip-optional-pointer": true}
 	}
-	s.Properties["ref"].Default = defaultRef
+	s.Properties["ref"].Default, s.Properties["event"].Description = defaultRef, whenEventDoc
 	return s
 }
 
@@ -162,6 +163,7 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 	b := in.Body
 	add := fsm.AddBuild{Key: buildKey(ctx, h.state, in.Idempotency), Inputs: b.Inputs, Commit: fsm.Commit{
 		Repo: b.Repo, CloneURL: b.CloneURL, SHA: b.SHA, Ref: b.Ref, Message: b.Message, Author: b.Author, Before: b.Before,
+		WhenEvent: b.Event,
 	}}
 	add.Rollback = b.Rollback
 	if b.SHA == "" || b.CloneURL == "" {
@@ -169,6 +171,9 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 	}
 	add.Commit.Ref = cmp.Or(b.Ref, defaultRef)
 	add.Commit = manualCommit(add.Commit)
+	if p := applyWhenEvent(stateOf(ctx), &add.Commit); p != nil {
+		return nil, p
+	}
 	return h.addBuild(ctx, add)
 }
 
@@ -310,7 +315,7 @@ func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	scheduled := b.Commit.Event == fsm.EventSchedule && c.Commit.Event == fsm.EventSchedule // it follows its branch
 	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA && !scheduled || b.Commit.Ref != c.Commit.Ref ||
 		b.RetryOf != c.RetryOf || b.RetryJob != c.RetryJob || b.FromStep != c.FromStep ||
-		!maps.Equal(b.Inputs, c.Inputs) {
+		b.Commit.WhenEvent != c.Commit.WhenEvent || !maps.Equal(b.Inputs, c.Inputs) {
 		return false
 	}
 	if c.RetryJob != 0 {

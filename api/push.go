@@ -57,7 +57,7 @@ func (h *pushHandler) register(reg *registrar) {
 		Parameters: []*huma.Param{
 			param("repo", "Repository name", true), param("sha", "Commit SHA", true),
 			param("ref", "Git ref; defaults to the default branch", false), param("message", "", false),
-			param("author", "", false),
+			param("author", "", false), param("event", whenEventDoc, false),
 			{
 				Name: "input", In: "query",
 				Description: "Input for narwhal.yml, as name=value; can be repeated",
@@ -106,7 +106,7 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	}
 	commit := fsm.Commit{
 		Repo: q.Get("repo"), SHA: q.Get("sha"), Ref: q.Get("ref"), Event: fsm.EventManual, Message: q.Get("message"),
-		Author: q.Get("author"),
+		Author: q.Get("author"), WhenEvent: fsm.Event(q.Get("event")),
 		Bundle: strings.Repeat("0", 64), Holders: []fsm.NodeID{h.cluster.Self()}, // placeholders, to validate before the upload
 	}
 	if commit.Ref == "" {
@@ -117,6 +117,9 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	}
 	if err := h.checkCommit(withShortText(commit)); err != nil {
 		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
+	}
+	if p := applyWhenEvent(h.state.State(), &commit); p != nil {
+		return nil, 0, p
 	}
 	inputs, err := parseInputs(q["input"])
 	if err != nil {

@@ -17,6 +17,7 @@ type Build struct {
 	RefState    fsm.RefState      `json:"ref_state,omitempty" doc:"Absent if the commit was the head of ref; otherwise unchecked, behind, off_ref or superseded"`
 	Branch      string            `json:"branch,omitempty"`
 	Event       fsm.Event         `json:"event"`
+	WhenEvent   fsm.Event         `json:"when_event,omitempty" doc:"Event that the conditions of a manual build see, if its user chose one"`
 	PullRequest int               `json:"pull_request,omitempty" doc:"Pull request number"`
 	Message     string            `json:"message,omitempty" doc:"Commit message"`
 	Author      string            `json:"author,omitempty"`
@@ -178,7 +179,7 @@ type NodeUsage struct {
 func buildView(b *fsm.Build) Build {
 	c := b.Commit
 	return Build{
-		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event,
+		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event, WhenEvent: c.WhenEvent,
 		PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, RefState: b.RefState, Status: b.Status,
 		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Merge: b.Merge, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,

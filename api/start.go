@@ -177,6 +177,9 @@ func (h *buildHandler) startFromRepo(ctx context.Context, add fsm.AddBuild) (*bu
 		c.Ref, c.SHA = head.Ref, cmp.Or(c.SHA, head.SHA)
 	}
 	c = withShortText(manualCommit(c))
+	if p := applyWhenEvent(stateOf(ctx), &c); p != nil {
+		return nil, p
+	}
 	if err := errors.Join(h.checkCommit(c), checkInputs(add.Inputs)); err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}

@@ -77,3 +77,30 @@ func TestRepeatedStartKeepsItsCommit(t *testing.T) {
 	}
 	wantAudit(t, n, "admin build_started refs/heads/develop")
 }
+
+func TestStartWithAnEvent(t *testing.T) {
+	w, n := newStartWorld(t)
+	var b, retried api.Build
+	n.Call("POST", "/api/v1/builds", `{"repo": "acme/api", "event": "push"}`).Want(201).Decode(&b)
+	n.Call("POST", "/api/v1/builds/"+itoa(b.ID)+"/retry", "").Want(201).Decode(&retried)
+	for _, v := range []api.Build{b, retried} {
+		stored, _ := n.State().Build(v.ID)
+		if v.WhenEvent != fsm.EventPush || v.Event != fsm.EventManual || stored.TrustedEvent() != fsm.EventManual || stored.IsPush() {
+			t.Errorf("got %+v, want a manual build whose conditions see a push", stored)
+		}
+	}
+	for _, fields := range []string{
+		`"event": "tag"`, `"event": "push", "ref": "v1"`, `"event": "nightly"`,
+		`"event": "push", "ref": "refs/pull/7/head", "sha": "` + sha + `", "clone_url": "https://example.org/acme/api.git"`,
+	} {
+		r := n.Call("POST", "/api/v1/builds", `{"repo": "acme/api", `+fields+`}`).WantProblem(422, api.CodeInvalid)
+		if !strings.Contains(r.Body, "event: ") {
+			t.Errorf("%s: got %s", fields, r.Body)
+		}
+	}
+	hook := fsm.Commit{Repo: "acme/api", SHA: sha, Ref: "refs/heads/x", Event: fsm.EventPullRequest, WhenEvent: fsm.EventPush}
+	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "hook", Commit: hook}}).Build
+	if stored, _ := n.State().Build(id); stored.Commit.WhenEvent != "" {
+		t.Errorf("a pull request has the event %s", stored.Commit.WhenEvent)
+	}
+}

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -22,7 +23,7 @@ func builtinEnv(t Task) map[string]string {
 		"NARWHAL_REF":          c.Ref,
 		"NARWHAL_BRANCH":       c.Branch(),
 		"NARWHAL_TAG":          c.Tag(),
-		"NARWHAL_EVENT":        string(c.Event),
+		"NARWHAL_EVENT":        string(cmp.Or(c.WhenEvent, c.Event)),
 		"NARWHAL_PULL_REQUEST": pullRequest(c),
 		"NARWHAL_BASE":         c.Base,
 		"NARWHAL_BUILD":        strconv.FormatUint(uint64(t.Ref.Job.Build), 10),

@@ -42,6 +42,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	}
 	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, RetryJob: c.RetryJob, Inputs: c.Inputs, By: c.By}
 	b.FromStep, b.Rollback = c.FromStep, tx.newRollback(c.Rollback, c.Commit.Repo, c.By)
+	if b.Commit.Event != EventManual {
+		b.Commit.WhenEvent = ""
+	}
 	tx.inheritCommitFacts(b)
 	tx.classifyRef(b, c)
 	tx.classifyEvent(b, old)

@@ -66,6 +66,8 @@ type Commit struct {
 	PipelinePath string `json:"pipeline_path,omitempty" since:"7" optional:"true"`
 	// Pipeline is the pipeline.Schedule.Pipeline of the schedule that started the build.
 	Pipeline string `json:"pipeline,omitempty" since:"9"`
+	// WhenEvent replaces Event in the pipeline's conditions and variables, and nowhere else. Only a manual build has it.
+	WhenEvent Event `json:"when_event,omitempty" since:"11"`
 	// Facts is set only in a command, and only for a forge's webhook.
 	Facts RepoFacts `json:"repo_facts,omitzero" since:"7" optional:"true"`
 

@@ -27,7 +27,7 @@ func (s *Schedule) BuildCommit() Commit {
 	c := s.Commit
 	c.Event, c.Before, c.ReceivedAt = EventSchedule, "", time.Time{}
 	c.Previous, c.Delivery, c.Unverified = "", "", false // the ref was verified for s.Build
-	c.Pipeline = s.Spec.Pipeline
+	c.Pipeline, c.WhenEvent, c.Base = s.Spec.Pipeline, "", ""
 	return c
 }
 

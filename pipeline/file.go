@@ -73,6 +73,8 @@ type Facts struct {
 	Base   string // the target branch of a pull request, or empty
 	Event  string // push, tag, pull_request, manual or schedule
 	Fork   bool   // the commit comes from a fork of Repo
+	// Manual is true if the build is a manual one although its user chose another Event.
+	Manual bool
 	// PullRequest is the pull request number, or empty.
 	PullRequest string
 	Build       string // the build number

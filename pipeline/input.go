@@ -190,7 +190,7 @@ func (r *reader) resolveInputs(f *File, facts Facts) map[string]string {
 	if f.top.inputs != nil {
 		at = *f.top.inputs.at
 	}
-	manual := facts.Event == eventManual || facts.Event == eventSchedule
+	manual := facts.Manual || facts.Event == eventManual || facts.Event == eventSchedule
 	checkInputs(f.requiredInputs(facts), facts.Inputs, manual, func(_ *Input, message string) { r.errorf(&at, "%s", message) })
 	values := make(map[string]string, len(f.Inputs))
 	for _, in := range f.Inputs {

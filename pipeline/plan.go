@@ -70,7 +70,7 @@ func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 		for _, inst := range decl.instances {
 			r.filters = pathFilters{pending: facts.Pending[inst.name]}
 			job := r.job(f, decl, inst, base, &facts)
-			if facts.Event == "push" {
+			if facts.Event == "push" && !facts.Manual {
 				job.Changes = r.filters.matched
 			}
 			p.Jobs = append(p.Jobs, job)
@@ -202,7 +202,7 @@ func (r *reader) fillJob(job *Job, f *File, decl *jobDecl, facts *Facts) {
 	if facts != nil && facts.Fork && job.Concurrency != nil { // a fork can name any group, so it gets separate ones
 		job.Concurrency.Group += " (forks of " + facts.Repo + ")"
 	}
-	if facts != nil && facts.Event != eventPullRequest {
+	if facts != nil && (facts.Event != eventPullRequest || facts.Manual) {
 		job.Clone.Merge = false
 	}
 	if decl.allowFailure != nil {

@@ -203,6 +203,9 @@ func commitFacts(a *attempt) pipeline.Facts {
 		Event: string(c.Event), Build: strconv.FormatUint(uint64(a.ref.Job.Build), 10), Inputs: a.work.Inputs,
 	}
 	facts.Pipeline, facts.FollowUp, facts.Pending = c.Pipeline, a.work.FollowUp, a.work.Pending
+	if c.WhenEvent != "" {
+		facts.Event, facts.Manual = string(c.WhenEvent), true
+	}
 	if c.PullRequest != 0 {
 		facts.PullRequest = strconv.Itoa(c.PullRequest)
 	}

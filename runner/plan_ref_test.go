@@ -113,3 +113,22 @@ func TestFailedPlanOfAScheduleReportsTheSchedules(t *testing.T) {
 		t.Errorf("got %s with the schedules %v, want an error and an empty list", o.Status, o.Schedules)
 	}
 }
+
+func TestPlanOfAManualBuildWithAnotherEvent(t *testing.T) {
+	git := fakeRemote{fakeCheckout: &fakeCheckout{content: map[string]string{"narwhal.yaml": `
+inputs: {target: {required: true}}
+clone: {merge: true}
+jobs:
+  check: {when: {event: pull_request, branch: trunk}, steps: [{command: make}]}
+  ship: {when: {event: manual}, steps: [{command: make}]}
+`}}}
+	c := commit()
+	c.Event, c.WhenEvent, c.Base = fsm.EventManual, fsm.EventPullRequest, "trunk"
+	o := planWith(t, git, link.Work{Commit: c, Inputs: map[string]string{"target": "x"}})
+	if o.Plan == nil || o.Plan.Jobs[0].Skip != "" || o.Plan.Jobs[0].Clone.Merge || o.Plan.Jobs[1].Skip == "" {
+		t.Errorf("got %+v, want only the job check, without a merge", o)
+	}
+	if o := planWith(t, git, link.Work{Commit: c}); o.Cause != fsm.CauseConfig {
+		t.Errorf("without the required input: got %+v", o)
+	}
+}

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -15,7 +16,9 @@ import (
 // runPage is the data for run.html: the form that starts a build of a branch or tag.
 type runPage struct {
 	Repo     string
-	Ref      string          // as typed; empty means the default branch
+	Ref      string    // as typed; empty means the default branch
+	Event    fsm.Event // the event that the conditions see
+	Events   []fsm.Event
 	Resolved api.ResolvedRef // zero if Ref could not be resolved
 	Links    api.ForgeLinks
 	Declared []declaredInput
@@ -32,6 +35,7 @@ func (p *Pages) runForm(w http.ResponseWriter, r *http.Request) {
 // or nil.
 func (p *Pages) showRunForm(w http.ResponseWriter, r *http.Request, form url.Values, rejected *api.Problem) {
 	v := runPage{Repo: form.Get("repo"), Ref: strings.TrimSpace(form.Get("ref")), Text: form.Get("inputs"), Key: rand.Text()}
+	v.Event, v.Events = cmp.Or(fsm.Event(form.Get("event")), fsm.EventManual), api.BuildEvents
 	query := url.Values{"repo": {v.Repo}, "ref": {v.Ref}}
 	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/resolve?" + query.Encode()}, &v.Resolved); err != nil {
 		problem, ok := errors.AsType[*api.Problem](err)
@@ -84,6 +88,9 @@ func (p *Pages) submitRunForm(w http.ResponseWriter, r *http.Request) {
 func (p *Pages) startBuild(r *http.Request) (b api.Build, index uint64, err error) {
 	form := r.PostForm
 	request := api.NewBuild{Repo: form.Get("repo"), Ref: strings.TrimSpace(form.Get("ref")), Inputs: fieldInputs(form)}
+	if event := fsm.Event(form.Get("event")); event != fsm.EventManual { // an older leader rejects the field
+		request.Event = event
+	}
 	if form.Has("inputs") {
 		if request.Inputs, err = parseInputs(form.Get("inputs")); err != nil {
 			return b, 0, err

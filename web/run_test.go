@@ -34,7 +34,7 @@ func TestRunNowPage(t *testing.T) {
 	n.Inputs = []pipeline.Input{{Name: "count", Type: "number", Default: "3"}}
 	get := func(path string) *apitest.Response { return n.CallWithoutToken("GET", path, "", "Cookie", cookie) }
 	submit := func(ref, count string) *apitest.Response {
-		form := url.Values{"repo": {"acme/api"}, "ref": {ref}, "input.count": {count}}
+		form := url.Values{"repo": {"acme/api"}, "ref": {ref}, "input.count": {count}, "event": {"push"}}
 		return n.PostForm(cookie, "/run", form, "Sec-Fetch-Site", "same-origin")
 	}
 	wantInPage(t, get("/repos/acme/api").Want(200), `href="/run?repo=acme%2fapi"`)
@@ -43,7 +43,7 @@ func TestRunNowPage(t *testing.T) {
 	wantInPage(t, submit("<b>", "3"), "no branch or tag", `value="&lt;b&gt;"`)
 	wantInPage(t, submit("main", "many"), "expected a number", `value="many"`)
 	submit("", "5").Want(303)
-	if b, ok := n.State().Build(2); !ok || b.Inputs["count"] != "5" || n.State().BuildCount() != 2 {
+	if b, ok := n.State().Build(2); !ok || b.Inputs["count"] != "5" || b.Commit.WhenEvent != fsm.EventPush || n.State().BuildCount() != 2 {
 		t.Errorf("build %+v of %d", b, n.State().BuildCount())
 	}
 }

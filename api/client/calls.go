@@ -339,6 +339,8 @@ type Push struct {
 	Key                             string   // idempotency key from NewKey
 	Size                            int64    // size of the bundle in bytes
 	Bases                           []string // digests of the bundles whose objects this one omits; see PushBases
+	// Event is like api.NewBuild.Event.
+	Event fsm.Event
 	// Open returns the bundle from its start. It may be called several times.
 	Open func() (io.ReadCloser, error)
 }
@@ -357,10 +359,18 @@ func (c *Client) Push(ctx context.Context, p Push) (api.PushResult, error) {
 		"repo": {p.Repo}, "sha": {p.SHA}, "ref": {p.Ref}, "message": {p.Message}, "author": {p.Author}, "input": p.Inputs,
 		"base": p.Bases,
 	}
+	if p.Event != "" {
+		q.Set("event", string(p.Event))
+	}
 	var out api.PushResult
 	err := c.call(ctx, &request{
 		method: http.MethodPost, path: prefix + "/push", query: q, key: p.Key,
 		contentType: "application/octet-stream", body: p.Open, size: p.Size,
 	}, &out)
+	if err == nil && p.Event != "" && p.Event != fsm.EventManual && out.Build.WhenEvent == "" {
+		_, cancelErr := c.CancelBuild(ctx, out.Build.ID)
+		err = errors.Join(fmt.Errorf("build %d was started without the event %s, because the leader runs an older release; "+
+			"upgrade all nodes", out.Build.ID, p.Event), cancelErr)
+	}
 	return out, err
 }

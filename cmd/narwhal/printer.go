@@ -159,7 +159,10 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 	if t := terminal.Took(b.CreatedAt, b.EndedAt); t != "" {
 		text += " in " + t
 	}
-	fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.StatusColor(b.Status), text))
+	if b.Outcome() == fsm.Skipped {
+		text = "the build was skipped: nothing ran"
+	}
+	fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.StatusColor(b.Outcome()), text))
 }
 
 // printResult prints one line with a job's status and duration.

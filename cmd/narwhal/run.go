@@ -52,9 +52,9 @@ Use --event, --branch, --tag and --base to simulate another build.
 Naming a manual job as JOB approves it. Other manual jobs and all manual steps
 are skipped, with their dependents, unless --approve names them.
 
-The exit status is 0 if the build passed and 1 if it did not. It is 2 if a job,
-step or input does not exist, or if JOB needs a job or step that is not
-approved.`,
+The exit status is 0 if the build passed, and 1 if it did not or if nothing ran.
+It is 2 if a job, step or input does not exist, or if JOB needs a job or step
+that is not approved.`,
 		Example: `# Run all jobs
 narwhal run
 

@@ -97,15 +97,37 @@ func (a localApprover) resolveSteps(jobs []pipeline.Job) (unapproved []string) {
 			incomplete[j.Name] = blocker
 		}
 	}
+	a.skipDependents(jobs, incomplete)
+	return unapproved
+}
+
+// skipDependents skips the jobs that need an incomplete job to pass, also through an optional dependency that is skipped.
+// incomplete maps the names of such jobs to their unapproved steps.
+func (a localApprover) skipDependents(jobs []pipeline.Job, incomplete map[string]string) {
+	byName := make(map[string]*pipeline.Job, len(jobs))
 	for i := range jobs {
-		j := &jobs[i]
-		for _, need := range j.Needs {
-			if step := incomplete[need]; step != "" && j.Skip == "" && j.When.On == pipeline.OnSuccess {
-				j.Skip = fmt.Sprintf("it needs %s, whose step %s %s", need, step, a.requiresApproval(step))
+		byName[jobs[i].Name] = &jobs[i]
+	}
+	behind := make(map[string]string) // skipped job → the incomplete job that it depends on
+	for changed := true; changed; {
+		changed = false
+		for i := range jobs {
+			j := &jobs[i]
+			for _, need := range j.Needs {
+				blocker, direct := behind[need], incomplete[need] != ""
+				if direct {
+					blocker = need
+				}
+				if blocker == "" || behind[j.Name] != "" || j.Skip == "" && j.When.On != pipeline.OnSuccess {
+					continue
+				}
+				behind[j.Name], changed = blocker, true
+				if step := incomplete[blocker]; j.Skip == "" && (direct || j.NeedOf(byName[need]).Optional) {
+					j.Skip = fmt.Sprintf("it needs %s, whose step %s %s", blocker, step, a.requiresApproval(step))
+				}
 			}
 		}
 	}
-	return unapproved
 }
 
 // checkRunnable returns an error if the requested job, or a job that it needs to pass, is skipped. The build would

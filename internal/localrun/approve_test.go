@@ -183,3 +183,15 @@ func TestTriggerNoteOmitsUnknownValues(t *testing.T) {
 		t.Errorf("got %q, %v", notes, err)
 	}
 }
+
+func TestSkippedJobDoesNotHideAnUnapprovedStep(t *testing.T) {
+	runs, _, err := resolveAll(t, `
+jobs:
+  deploy: {needs: [{job: migrate, optional: true}], steps: [{name: deploy, command: x}]}
+  migrate: {needs: [test], when: {event: tag}, steps: [{name: migrate, command: x}]}
+  test: {steps: [{name: unit, command: x}, {name: check, when: manual, command: x}]}
+`)
+	if got, want := strings.Join(runs, ", "), "deploy skipped, migrate skipped, unit"; got != want || err != nil {
+		t.Errorf("runs %s; want %s (%v)", got, want, err)
+	}
+}

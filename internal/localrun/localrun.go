@@ -71,7 +71,7 @@ type Output interface {
 
 // Run returns these errors after it has printed the details to its [Output].
 var (
-	// ErrFailed means that the build did not pass.
+	// ErrFailed means that the build did not pass, or that nothing ran.
 	ErrFailed = errors.New("the build did not pass")
 	// ErrInterrupted means that the context was canceled during the build.
 	ErrInterrupted = errors.New("the build was interrupted")
@@ -128,7 +128,7 @@ func Run(ctx context.Context, cfg Config, out Output, log *slog.Logger) (err err
 		return ErrInterrupted
 	case r.badSelection:
 		return ErrBadSelection
-	case b.Status != fsm.Passed:
+	case b.Outcome() != fsm.Passed:
 		return ErrFailed
 	}
 	return nil

@@ -26,7 +26,8 @@ func buildCommand() *cobra.Command {
 any failure, and the jobs' outputs and summaries.
 
 With --wait, first wait for the build to finish, and print why any job stays
-queued. The exit status is then 0 if the build passed and 1 otherwise.`,
+queued. The exit status is then 0 if the build passed, and 1 if it did not or if
+nothing ran. The wait includes approvals, unless another job has failed.`,
 		Example: `narwhal build 42
 
 # Deploy only if the build passes
@@ -45,7 +46,7 @@ narwhal build 42 --template '{{.status}}'`,
 		}
 		b, err := r.client.Build(ctx, id)
 		if err == nil && wait && !b.Status.Terminal() {
-			err = r.followBuild(ctx, id, func(latest api.Build) {
+			err = r.followBuild(ctx, id, untilResult, func(latest api.Build) {
 				b = latest
 				r.showBuildProgress(b)
 			})
@@ -61,6 +62,9 @@ narwhal build 42 --template '{{.status}}'`,
 			return err
 		}
 		if wait {
+			if b.Outcome == fsm.Skipped || b.Outcome == fsm.AwaitingApproval {
+				r.printLines(resultLines(&b))
+			}
 			return buildExitError(b)
 		}
 		return nil
@@ -81,14 +85,6 @@ func (r *remote) declaredInputs(ctx context.Context, b api.Build) api.DeclaredIn
 	return inputs
 }
 
-// buildExitError returns nil if the build passed, and otherwise an error that only sets exit status 1.
-func buildExitError(b api.Build) error {
-	if b.Status == fsm.Passed {
-		return nil
-	}
-	return exit.Error{Code: exit.Failed}
-}
-
 func parseBuild(text string) (fsm.BuildID, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || id == 0 {
@@ -102,6 +98,9 @@ func showBuild(w io.Writer, b api.Build) {
 	terminal.Row(w, "repo", b.Repo)
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
 	terminal.Row(w, "ref", b.Ref)
+	if b.WhenEvent != "" {
+		terminal.Row(w, "event", fmt.Sprintf("%s, with the conditions of %s", b.Event, b.WhenEvent))
+	}
 	if b.Fork {
 		terminal.Row(w, "source", "a fork")
 	}

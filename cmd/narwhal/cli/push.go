@@ -22,9 +22,7 @@ import (
 
 func pushCommand() *cobra.Command {
 	var r remote
-	var detach, full bool
-	var dir, repo string
-	var inputs []string
+	var opts pushOptions
 	cmd := &cobra.Command{
 		Use:   "push [REVISION]",
 		Short: "Build the working tree or a commit on the cluster",
@@ -34,32 +32,40 @@ needed: the source is uploaded, and stored on two nodes before the build is
 accepted. After the first push, commits that the cluster has are not sent again.
 
 The command streams the logs and prints why any job stays queued. The exit
-status is 0 if the build passed and 1 otherwise.`,
+status is 0 if the build passed, and 1 if it did not or if nothing ran.
+
+The build has the event manual; with --event, its conditions see another one.`,
 		Example: `# Build the working tree
 narwhal push
 
 # Build the last commit, with an input
 narwhal push HEAD --input target=staging
 
+# Run the jobs that a pull request would run
+narwhal push --event pull_request
+
 # Print the build number and do not wait
 narwhal push --detach`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "print the build number and do not wait for the build")
-	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "use the git checkout in this `directory`")
-	cmd.Flags().BoolVar(&full, "full", false, "upload the whole history, even if the cluster has part of it")
-	cmd.Flags().StringVar(&repo, "repo", "",
+	cmd.Flags().BoolVarP(&opts.detach, "detach", "d", false, "print the build number and do not wait for the build")
+	cmd.Flags().StringVarP(&opts.dir, "directory", "C", ".", "use the git checkout in this `directory`")
+	cmd.Flags().BoolVar(&opts.full, "full", false, "upload the whole history, even if the cluster has part of it")
+	cmd.Flags().StringVar(&opts.repo, "repo", "",
 		"record the build under this `repository` name (default: from the origin remote or the directory name)")
-	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
+	cmd.Flags().StringArrayVar(&opts.inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
+	addEventFlag(cmd, &opts.event)
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
-		if err := flags.CheckInputs(inputs); err != nil {
+		if err := flags.CheckInputs(opts.inputs); err != nil {
 			return err
 		}
-		revision := ""
-		if len(args) > 0 {
-			revision = args[0]
+		if err := r.checkEvent(ctx, &opts.event); err != nil {
+			return err
 		}
-		return r.push(ctx, pushOptions{dir: dir, revision: revision, repo: repo, inputs: inputs, detach: detach, full: full})
+		if len(args) > 0 {
+			opts.revision = args[0]
+		}
+		return r.push(ctx, opts)
 	}))
 }
 
@@ -67,6 +73,7 @@ narwhal push --detach`,
 type pushOptions struct {
 	dir, revision, repo string
 	inputs              []string
+	event               fsm.Event
 	detach, full        bool
 }
 
@@ -145,7 +152,7 @@ func (r *remote) upload(ctx context.Context, source *bundle.Source, chains [][]b
 	}
 	accepted, err := r.client.Push(ctx, client.Push{
 		Repo: opts.repo, SHA: packed.SHA, Ref: packed.Ref, Message: packed.Message, Author: packed.Author,
-		Inputs: opts.inputs, Key: key, Size: packed.Size, Bases: bases,
+		Inputs: opts.inputs, Key: key, Size: packed.Size, Bases: bases, Event: opts.event,
 		Open: func() (io.ReadCloser, error) {
 			file, err := os.Open(packed.Path)
 			return &progress{ReadCloser: file, live: r.live, verb: "sent", size: packed.Size}, err

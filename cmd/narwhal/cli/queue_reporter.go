@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,8 +23,17 @@ const (
 	maxNodeReasons = 5
 )
 
-// followBuild calls update with each state of a build until it ends. Meanwhile it prints why jobs are waiting.
-func (r *remote) followBuild(ctx context.Context, id fsm.BuildID, update func(api.Build)) error {
+// followMode says how long a build is followed.
+type followMode int
+
+const (
+	untilEnd    followMode = iota
+	untilResult            // also stop if a job has failed and the rest await approval, which can take days
+)
+
+// followBuild calls update with each state of a build. Meanwhile it prints why jobs are waiting, and the result so far
+// whenever the build begins to await approval.
+func (r *remote) followBuild(ctx context.Context, id fsm.BuildID, until followMode, update func(api.Build)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var explaining sync.WaitGroup
 	defer explaining.Wait()
@@ -32,9 +42,17 @@ func (r *remote) followBuild(ctx context.Context, id fsm.BuildID, update func(ap
 	queue := queueReporter{why: r.client.Why, infof: r.infof}
 	explaining.Go(func() { queue.run(ctx, latest) })
 	approvals := approvalReporter{infof: r.infof}
-	return r.client.FollowBuild(ctx, id, func(b api.Build) error {
+	var previous fsm.Status
+	err := r.client.FollowBuild(ctx, id, func(b api.Build) error {
 		approvals.report(b)
 		update(b)
+		if until == untilResult && failedBeforeApproval(&b) {
+			return errStopFollowing
+		}
+		if b.Outcome == fsm.AwaitingApproval && previous != b.Outcome && !b.AwaitingApproval {
+			r.printLines(resultSoFar(&b))
+		}
+		previous = b.Outcome
 		select {
 		case <-latest: // replace a state that the reporter has not read yet
 		default:
@@ -42,6 +60,10 @@ func (r *remote) followBuild(ctx context.Context, id fsm.BuildID, update func(ap
 		latest <- b
 		return nil
 	})
+	if errors.Is(err, errStopFollowing) {
+		return nil
+	}
+	return err
 }
 
 // queueReporter prints why a build's queued jobs are waiting: at once if no node can run them, otherwise after

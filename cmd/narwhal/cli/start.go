@@ -23,21 +23,32 @@ func startCommand() *cobra.Command {
 		Short: "Build a branch or tag of a repository now",
 		Long: `Start a build of the current commit of a branch or tag, and print its number.
 The cluster reads the commit from the repository's remote, and checks the inputs
-against the pipeline file of that commit.`,
+against the pipeline file of that commit.
+
+The build has the event manual; with --event, its conditions see another one.
+If they skip every job, the command says why and exits with 1. Without --follow,
+it waits at most two seconds to find that out.`,
 		Example: `# Build the default branch
 narwhal start acme/api
 
 # Build a tag with an input, and stream the logs
-narwhal start acme/api --ref v1.4.0 --input target=staging --follow`,
+narwhal start acme/api --ref v1.4.0 --input target=staging --follow
+
+# Run the jobs that a push would run
+narwhal start acme/api --event push`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().StringVar(&request.Ref, "ref", "", "`name` of the branch or tag to build (default: the default branch)")
 	cmd.Flags().StringVar(&request.SHA, "sha", "", "build this commit of the ref instead of its current one; needs the full SHA")
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	addRollbackFlag(cmd, &request.Rollback)
+	addEventFlag(cmd, &request.Event)
 	follow := addFollowFlag(cmd)
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		if err := flags.CheckInputs(inputs); err != nil {
+			return err
+		}
+		if err := r.checkEvent(ctx, &request.Event); err != nil {
 			return err
 		}
 		request.Repo, request.Inputs = args[0], make(map[string]string)
@@ -72,10 +83,11 @@ func (r *remote) reportStarted(ctx context.Context, b api.Build, follow bool) er
 		r.infof("%s", started)
 		return r.watchToEnd(ctx, b.ID)
 	}
-	if r.machineReadable() {
-		return r.print(b, nil)
+	if !r.machineReadable() {
+		fmt.Fprintln(r.out, b.ID)
+		r.infof("%s; follow it with `narwhal logs -f %d`", started, b.ID)
+	} else if err := r.print(b, nil); err != nil {
+		return err
 	}
-	fmt.Fprintln(r.out, b.ID)
-	r.infof("%s; follow it with `narwhal logs -f %d`", started, b.ID)
-	return nil
+	return r.checkSomethingRuns(ctx, b.ID)
 }

@@ -33,11 +33,11 @@ func (r *remote) newWatcher(ctx context.Context) (*watcher, context.Context) {
 	return w, ctx
 }
 
-// watch streams the logs of a build's jobs and returns the finished build. The caller prints the result.
+// watch streams the logs of a build's jobs until its result is known, and returns the build. The caller prints the result.
 func (r *remote) watch(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	w, ctx := r.newWatcher(ctx)
 	var last api.Build
-	w.group.Go(func() error { return w.streamBuild(ctx, id, &last) })
+	w.group.Go(func() error { return w.streamBuild(ctx, id, untilResult, &last) })
 	err := w.wait()
 	return last, err
 }
@@ -63,7 +63,7 @@ func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) e
 	for i, target := range targets {
 		w.group.Go(func() error {
 			if target.job == (fsm.JobID{}) {
-				return w.streamBuild(ctx, target.build, &results[i])
+				return w.streamBuild(ctx, target.build, untilEnd, &results[i])
 			}
 			j, err := r.client.Job(ctx, target.job)
 			if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.CodeNotFound {
@@ -86,25 +86,14 @@ func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) e
 	return nil
 }
 
-// printResult prints a build's warnings, status and reason.
-func (r *remote) printResult(b api.Build) {
-	for _, w := range b.Warnings {
-		r.infof("warning: %s", terminal.Plain(w.String()))
-	}
-	r.infof("build %d %s", b.ID, terminal.WithCause(b.Status, b.Cause))
-	if b.Reason != "" { // may have several lines, such as the errors of a pipeline file
-		r.infof("%s", strings.ReplaceAll(b.Reason, "\n", "\nnarwhal: "))
-	}
-}
-
 // streamBuild follows a build and streams each job's log once the job starts. It stores the build's latest state in
 // last.
-func (w *watcher) streamBuild(ctx context.Context, id fsm.BuildID, last *api.Build) error {
+func (w *watcher) streamBuild(ctx context.Context, id fsm.BuildID, until followMode, last *api.Build) error {
 	if _, err := w.client.Build(ctx, id); err != nil {
 		return err
 	}
 	announced := make(map[fsm.BuildID]bool) // the builds of trigger jobs
-	return w.followBuild(ctx, id, func(b api.Build) {
+	return w.followBuild(ctx, id, until, func(b api.Build) {
 		*last = b
 		for _, j := range b.Jobs {
 			if t := j.Trigger; t != nil && t.Build != 0 && j.TakenFrom == nil && !announced[t.Build] {

@@ -74,7 +74,7 @@ var mayImport = map[string]string{
 	// Forges
 	"agent":               "fsm inbox internal/backoff internal/oneline internal/origin internal/webhooksig",
 	"inbox":               "fsm",
-	"heads":               "fsm internal/backoff internal/oneline internal/settings",
+	"heads":               "fsm internal/backoff internal/oneline internal/plural internal/settings",
 	"internal/latepush":   "agent fsm heads",
 	"notice":              "fsm internal/backoff internal/forge internal/oneline internal/ratelimit internal/webhooksig",
 	"internal/connector":  "api fsm internal/errmark internal/forge",

@@ -62,7 +62,7 @@ type Deployment struct {
 	StartedBy   string      `json:"started_by,omitempty" doc:"User who started or retried the build; absent for a webhook or schedule"`
 	ApprovedBy  string      `json:"approved_by,omitempty"`
 	URL         string      `json:"url,omitempty" doc:"The url in the job's environment key"`
-	Status      fsm.Status  `json:"status" doc:"running, or the job's final status"`
+	Status      fsm.Status  `json:"status" doc:"running, the job's final status, or skipped if the job passed although no step ran"`
 	StartedAt   time.Time   `json:"started_at"`
 	EndedAt     time.Time   `json:"ended_at,omitzero"`
 

@@ -112,7 +112,7 @@ func (tx *txn) checkApproval(j *Job) error {
 }
 
 // recordDeployment adds or updates the deployment of a job that has started or ended. A job that ends without having
-// run is not a deployment.
+// run, or that has no step to run, is not a deployment.
 func (tx *txn) recordDeployment(j *Job) {
 	old, ok := tx.policy().environment(j.Repo, j.Environment())
 	if !ok {
@@ -120,6 +120,11 @@ func (tx *txn) recordDeployment(j *Job) {
 	}
 	a, _ := j.Current()
 	if j.StartedAt.IsZero() && j.Status != Passed && len(a.Steps) == 0 {
+		return
+	}
+	// A job that runs again after it has ended is a new deployment.
+	i := slices.IndexFunc(old.Deployments, func(d *Deployment) bool { return d.Job == j.ID && d.Status == Running })
+	if i < 0 && tx.version >= sinceOutcomes && j.skipsAllSteps() {
 		return
 	}
 	b := tx.buildOf(j)
@@ -132,14 +137,16 @@ func (tx *txn) recordDeployment(j *Job) {
 	env := *old
 	env.Deployments = slices.Clone(old.Deployments)
 	var earlier *Deployment
-	// A job that runs again after it has ended is a new deployment.
-	if i := slices.IndexFunc(env.Deployments, func(d *Deployment) bool { return d.Job == j.ID && d.Status == Running }); i >= 0 {
+	if i >= 0 {
 		earlier, env.Deployments[i] = env.Deployments[i], d
 	} else {
 		env.Deployments = slices.Insert(env.Deployments[:min(len(env.Deployments), maxDeployments-1)], 0, d)
 	}
 	if tx.version >= sinceOutcomes {
 		tx.describeRollback(old, j, d, earlier)
+		if d.Status == Passed && a.ranNoStep() {
+			d.Status = Skipped
+		}
 	}
 	if d.Status == Passed {
 		current := *d
@@ -149,4 +156,10 @@ func (tx *txn) recordDeployment(j *Job) {
 		d.History = nil
 	}
 	tx.putEnvironment(j.Repo, &env)
+}
+
+// ranNoStep reports whether the attempt has results of steps, and each step was skipped or rejected.
+func (a *Attempt) ranNoStep() bool {
+	ran := func(s StepResult) bool { return s.Status != Skipped && s.Cause != CauseRejected }
+	return len(a.Steps) > 0 && !slices.ContainsFunc(a.Steps, ran)
 }

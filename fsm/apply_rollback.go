@@ -54,9 +54,9 @@ func (e *Environment) active() (list []*Deployment) {
 	return list
 }
 
-// newerDeployments returns the active deployments of env whose commits are newer than that of j.
+// newerDeployments returns the active deployments of env that j would replace with an older commit.
 func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
-	if tx.version < sinceOutcomes {
+	if tx.version < sinceOutcomes || j.skipsAllSteps() {
 		return nil
 	}
 	b := tx.buildOf(j)

@@ -67,10 +67,12 @@ func nothingRan(get jobLookup, b *Build) bool {
 // doesWork reports whether the job runs a step or starts a build, has done so, or has the result of a job that did.
 func (j *Job) doesWork() bool {
 	neverReleased := j.Status == Blocked || j.Status == Held || j.Cause == CauseRejected || j.Cause == CauseNeeds
-	if j.Kind == KindPlan || j.Status == Skipped || neverReleased {
-		return false
-	}
-	return len(j.Spec.Steps) == 0 || slices.ContainsFunc(j.Spec.Steps, runsWithoutFailure) // a trigger job has no steps
+	return j.Kind != KindPlan && j.Status != Skipped && !neverReleased && !j.skipsAllSteps()
+}
+
+// skipsAllSteps reports whether the job has steps, and their conditions exclude all of them.
+func (j *Job) skipsAllSteps() bool {
+	return j.Spec != nil && len(j.Spec.Steps) > 0 && !slices.ContainsFunc(j.Spec.Steps, runsWithoutFailure)
 }
 
 // runsWithoutFailure reports whether a step runs if no other step of its job fails.

@@ -14,11 +14,11 @@ type DeploymentPreview struct {
 	Warning string
 }
 
-// PreviewDeployment returns what would change if the job ran now. ok is false if the job has no environment.
+// PreviewDeployment returns what would change if the job ran now. ok is false if the job deploys nothing.
 func (s *State) PreviewDeployment(j *Job) (p DeploymentPreview, ok bool) {
 	env, ok := s.Environment(j.Repo, j.Environment())
 	b, found := s.Build(j.ID.Build)
-	if !ok || !found {
+	if !ok || !found || j.skipsAllSteps() {
 		return p, false
 	}
 	tx := begin(s, s.index)

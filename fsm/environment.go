@@ -53,7 +53,7 @@ type Deployment struct {
 	StartedBy  string    `json:"started_by,omitempty"`
 	ApprovedBy string    `json:"approved_by,omitempty"`
 	URL        string    `json:"url,omitempty"`
-	Status     Status    `json:"status"` // Running, or the job's final status
+	Status     Status    `json:"status"` // Running, the job's final status, or Skipped if it passed without a step
 	StartedAt  time.Time `json:"started_at"`
 	EndedAt    time.Time `json:"ended_at,omitzero"`
 

@@ -78,16 +78,26 @@ func (p policy) environmentRefusal(b *Build, j *Job) string {
 		return fmt.Sprintf("%s has no environment %s; an admin can create it with `narwhal environment set %s --repo %s`",
 			j.Repo, name, name, j.Repo)
 	case b.Commit.Fork:
-		return "environment " + name + " is not available to pull requests from forks"
+		return p.withFix("environment "+name+" is not available to pull requests from forks", "skip the job in pull requests with when")
 	}
 	if reason := p.whyRefused(env.Restriction, b); reason != "" {
-		return "environment " + name + " " + reason
+		return p.withFix("environment "+name+" "+reason, fmt.Sprintf(
+			"skip the job in such builds with when, or ask an admin to allow them with `narwhal environment set %s --repo %s`",
+			name, j.Repo))
 	}
 	admitted := j.Status == Queued || j.Status.Placed()
 	if admitted && len(env.Approvers) > 0 && (!j.NeedsApprover || j.ApprovedBy == "") {
 		return "environment " + name + " has required an approval since the job was queued; retry the job"
 	}
 	return ""
+}
+
+// withFix appends advice to a refusal that has none yet. Apply stores the text, so it depends on the state version.
+func (p policy) withFix(refusal, fix string) string {
+	if p.version < sinceOutcomes || strings.Contains(refusal, "; ") {
+		return refusal
+	}
+	return refusal + "; " + fix
 }
 
 // privileges returns the restrictions under which a job gets its environment, secrets and capabilities. privileged is

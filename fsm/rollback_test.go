@@ -313,3 +313,37 @@ func TestPreviewFollowsTheCurrentDeployment(t *testing.T) {
 	want(last, false, LoggedCommit{SHA: "abcd"})
 	want(first, true, LoggedCommit{SHA: "abc"})
 }
+
+func TestJobWithoutStepsToRunIsNoDeployment(t *testing.T) {
+	empty := changed(deploys, func(j *pipeline.Job) {
+		j.Steps = []pipeline.Step{{Name: "ship", Skip: "no tag"}, {Name: "undo", When: pipeline.When{On: pipeline.OnFailure}}}
+	})
+	env := newRollbackEnv(t, StateVersion)
+	older := env.push("main", "a", changed(empty, func(j *pipeline.Job) { j.When.Manual = true }))
+	waiting := env.push("main", "ab", deploys)
+	env.run(env.push("main", "abc", empty), Passed)
+	if e := env.production(); e.Current != nil || len(e.Deployments) > 0 {
+		t.Fatalf("%d deployments, the current one is %+v", len(e.Deployments), e.Current)
+	}
+	env.run(waiting, Passed)
+	env.must(Command{DecideJob: &DecideJob{Job: older, Approve: true, By: "ann"}}) // it needs no rollback
+	env.run(older, Passed)
+
+	rejected := Outcome{Status: Passed, Steps: []StepResult{{Status: Skipped}, {Status: Failed, Cause: CauseRejected, Allowed: true}}}
+	env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.start(env.push("main", "abcd", deploys)), Outcome: rejected}})
+	if e := env.production(); e.Current.Job != waiting || e.Deployments[0].Status != Skipped {
+		t.Errorf("the current deployment is %+v, and the last one %+v", e.Current, e.Deployments[0])
+	}
+}
+
+func TestRestrictedEnvironmentNamesTheFix(t *testing.T) {
+	for version, want := range map[uint]bool{sinceOutcomes - 1: false, sinceOutcomes: true} {
+		env := newTrustEnv(t)
+		env.must(Command{RaiseVersion: &RaiseVersion{Version: version}})
+		env.must(setProduction(env.restriction("protected")))
+		_, j := env.plan(request(EventPush, "refs/heads/x", nil), atHead, deploys)
+		if env.wantRefusal(j, "refs/heads/x"); strings.Contains(j.Message, "narwhal environment set production") != want {
+			t.Errorf("version %d: %s", version, j.Message)
+		}
+	}
+}

@@ -31,11 +31,16 @@ type policy struct {
 	repos    *iradix.Node[*Repo]
 	secrets  *iradix.Node[*Secret]
 	settings *iradix.Node[*Setting]
+	version  uint
 }
 
-func (s *State) policy() policy { return policy{s.repos.Root(), s.secrets.Root(), s.settings.Root()} }
+func (s *State) policy() policy {
+	return policy{s.repos.Root(), s.secrets.Root(), s.settings.Root(), s.version}
+}
 
-func (tx *txn) policy() policy { return policy{tx.repos.Root(), tx.secrets.Root(), tx.settings.Root()} }
+func (tx *txn) policy() policy {
+	return policy{tx.repos.Root(), tx.secrets.Root(), tx.settings.Root(), tx.version}
+}
 
 // Trust returns the trust level of a build under the current settings. A build is not TrustProtected until it is
 // planned.

@@ -144,7 +144,7 @@ func explainVerdict(b *fsm.Build) string {
 	case fsm.AwaitingApproval:
 		return "the remaining jobs need approval"
 	}
-	return "jobs that needed approval did not run"
+	return "jobs that needed an approval or a rollback did not run"
 }
 
 // acceptedRune is a strings.Map function for descriptions. It drops characters that take four bytes

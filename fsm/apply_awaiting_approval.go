@@ -9,14 +9,18 @@ const sinceAwaitingApproval = 4
 // updateAwaitingApproval updates the verdict, concurrency slots and job statuses of each build in which a job has
 // ended or been approved since the last call. It runs after all other effects of a command have been applied.
 func (tx *txn) updateAwaitingApproval() {
-	slices.Sort(tx.dirtyBuilds)
-	for _, id := range slices.Compact(tx.dirtyBuilds) {
-		if b, ok := tx.builds.Get(id.key()); ok && !b.Status.Terminal() {
-			tx.updateBuildAwaitingApproval(b)
+	for len(tx.dirtyBuilds) > 0 { // a verdict can end a trigger job of another build
+		dirty := tx.dirtyBuilds
+		tx.dirtyBuilds = nil
+		slices.Sort(dirty)
+		for _, id := range slices.Compact(dirty) {
+			if b, ok := tx.builds.Get(id.key()); ok && !b.Status.Terminal() {
+				tx.updateBuildAwaitingApproval(b)
+			}
+			tx.notifyJobs(id)
 		}
-		tx.notifyJobs(id)
+		tx.checkDeployments()
 	}
-	tx.dirtyBuilds = nil
 }
 
 func (tx *txn) updateBuildAwaitingApproval(b *Build) {
@@ -41,6 +45,9 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	if statusChanged && !reclassified {
 		tx.notifyForge(&next)
 		tx.notifyVerdict(&next)
+	}
+	if next.failedSoFar(tx.version) {
+		tx.endUpstream(&next)
 	}
 }
 

@@ -99,18 +99,34 @@ func (tx *txn) stopDownstream(j *Job, id BuildID) {
 	}
 }
 
-// endUpstream gives the result of an ended build to the job that waits for it, if there is one. The job's message does
-// not quote the build's, because its readers may not have access to the other repository.
-func (tx *txn) endUpstream(b *Build) {
+// waitingJob returns the trigger job that waits for b. ok is false if there is none. After a retry, the job that started
+// b waits for another build.
+func (tx *txn) waitingJob(b *Build) (j *Job, ok bool) {
 	if b.Upstream == nil {
-		return
+		return nil, false
 	}
-	j, ok := tx.jobs.Get(b.Upstream.Job.key())
-	if !ok || !j.AwaitsDownstream() {
+	j, ok = tx.jobs.Get(b.Upstream.Job.key())
+	return j, ok && j.AwaitsDownstream() && j.Downstream == b.ID
+}
+
+// failedSoFar reports whether the job that waits for an unfinished build must end, because no approval can make the
+// build pass.
+func (b *Build) failedSoFar(version uint) bool {
+	return version >= sinceOutcomes && severity(b.Verdict) > 0
+}
+
+// endUpstream gives the result of a build that has ended or failed so far to the job that waits for it, if there is one.
+// The job's message does not quote the build's, because its readers may not have access to the other repository.
+func (tx *txn) endUpstream(b *Build) {
+	j, ok := tx.waitingJob(b)
+	if !ok {
 		return
 	}
 	o := Outcome{Status: b.Status}
 	switch {
+	case !b.Status.Terminal():
+		o = Outcome{Status: b.Verdict, Cause: CauseDownstream}
+		o.Message = fmt.Sprintf("build %d of %s awaits approval, but one of its jobs ended as %s", b.ID, b.Commit.Repo, b.Verdict)
 	case b.Outcome() == Skipped:
 		o = Outcome{Status: Failed, Cause: CauseDownstream}
 		o.Message = fmt.Sprintf("nothing ran in build %d of %s: its when conditions excluded every job", b.ID, b.Commit.Repo)
@@ -128,10 +144,10 @@ func (tx *txn) endIfDeadlocked(j *Job) bool {
 	if !grouped {
 		return false
 	}
-	for b := tx.buildOf(j); b.Upstream != nil; {
-		waiting, ok := tx.jobs.Get(b.Upstream.Job.key())
-		if !ok || !waiting.AwaitsDownstream() {
-			break
+	for b := tx.buildOf(j); ; {
+		waiting, ok := tx.waitingJob(b)
+		if !ok {
+			return false
 		}
 		taken := slots(tx.groups.Root(), c.Group, tx.builds.Get)
 		if slices.Contains(taken.Holders, waiting.ID) || slices.Contains(taken.builds, waiting.ID.Build) {
@@ -142,16 +158,13 @@ func (tx *txn) endIfDeadlocked(j *Job) bool {
 		}
 		b = tx.buildOf(waiting)
 	}
-	return false
 }
 
 // awaitingDownstream returns a job of the repository that waits for its build, or nil.
 func (tx *txn) awaitingDownstream(repo string) (found *Job) {
 	tx.eachLive(func(b *Build) bool {
-		if b.Upstream != nil {
-			if j, ok := tx.jobs.Get(b.Upstream.Job.key()); ok && j.Repo == repo && j.AwaitsDownstream() {
-				found = j
-			}
+		if j, ok := tx.waitingJob(b); ok && j.Repo == repo {
+			found = j
 		}
 		return found == nil
 	})

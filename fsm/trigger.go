@@ -1,7 +1,8 @@
 package fsm
 
 // A trigger job starts a build of another repository, the downstream build. It has no attempts and is never placed on
-// a node. It is Queued until the leader proposes TriggerBuild. If it waits, it is then Running until that build ends.
+// a node. It is Queued until the leader proposes TriggerBuild. If it waits, it is then Running until that build ends,
+// or awaits approval after a failure.
 
 import (
 	"fmt"
@@ -136,6 +137,8 @@ func (s *State) verifyTriggers() error {
 		switch b, ok := s.Build(j.Downstream); {
 		case !ok || b.Status.Terminal() || b.Upstream == nil || b.Upstream.Job != j.ID:
 			return fmt.Errorf("job %s waits for build %d, which has ended or belongs to another job", j.ID, j.Downstream)
+		case b.failedSoFar(s.version):
+			return fmt.Errorf("job %s waits for build %d, whose result so far is %s", j.ID, b.ID, b.Verdict)
 		case j.CanceledBy != "" && b.CanceledBy == "":
 			return fmt.Errorf("job %s was canceled, but its build %d was not", j.ID, b.ID)
 		}

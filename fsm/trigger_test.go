@@ -109,3 +109,50 @@ func TestDownstreamJobInGroupOfWaitingJob(t *testing.T) {
 		})
 	}
 }
+
+// awaitsWeb starts build 2 of acme/web from the waiting job 1.1. Build 1 also has a held job, so that it does not end.
+const awaitsWeb = `add-repo acme/web
+	allow-triggers acme/web acme/api:any-ref
+	push acme/api aaaa
+	assign 1.0 n1
+	finish 1.0 passed jobs=next;await=acme/web,hold;manual,alert:next;on_failure
+	trigger 1.1 acme/web
+	assign 2.0 n1
+	finish 2.0 passed jobs=unit,ship;manual
+	assign 2.1 n1
+`
+
+func (env *scriptEnv) wantJob(id string, want Status) {
+	env.t.Helper()
+	if j, _ := env.state.Job(env.job(id)); j.Status != want {
+		env.t.Errorf("%s, want %s", jobLine(j), want)
+	}
+}
+
+func TestTriggerJobGetsFailureSoFar(t *testing.T) {
+	for result, want := range map[Status]Status{Passed: Running, Failed: Failed, Errored: Errored, Canceled: Canceled} {
+		env := newGraphEnv(t)
+		env.mustRun(awaitsWeb+"finish 2.1 %s", result)
+		env.wantJob("1.1", want)
+		env.wantJob("2.2", Held)
+	}
+}
+
+func TestRaisingVersionEndsTriggerJobOfFailedBuild(t *testing.T) {
+	env := newGraphEnv(t)
+	env.state.version = sinceOutcomes - 1
+	env.mustRun(awaitsWeb + "finish 2.1 failed")
+	env.wantJob("1.1", Running)
+	env.mustRun("raise")
+	env.wantJob("1.1", Failed)
+	env.wantJob("1.3", Queued)
+}
+
+func TestRetriedTriggerJobIgnoresItsEarlierBuild(t *testing.T) {
+	env := newGraphEnv(t)
+	env.mustRun(awaitsWeb + `finish 2.1 failed
+		push acme/api aaaa retry=1 job=1
+		trigger 1.1 acme/web
+		reject 2.2`)
+	env.wantJob("1.1", Running)
+}

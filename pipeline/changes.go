@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"slices"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -30,6 +31,27 @@ func (c *Changes) add(path string) {
 		return
 	}
 	c.Paths = append(c.Paths, path)
+}
+
+// union returns the changes of both c and other. Its size is not limited.
+func (c Changes) union(other Changes) Changes {
+	paths := slices.Concat(c.Paths, other.Paths)
+	slices.Sort(paths)
+	return Changes{Paths: slices.Compact(paths), All: c.All || other.All}
+}
+
+// sharedChanges returns the pending changes that all instances of decl see: those of an instance that no longer exists,
+// and those of each copy of a parallel job, because the next build may split the work differently.
+func (decl *jobDecl) sharedChanges(pending map[string]Changes) (shared Changes) {
+	for name, changes := range pending {
+		if declared, _, _ := strings.Cut(name, " ("); declared != decl.name {
+			continue
+		}
+		if decl.parallel > 0 || !slices.ContainsFunc(decl.instances, func(inst instance) bool { return inst.name == name }) {
+			shared = shared.union(changes)
+		}
+	}
+	return shared
 }
 
 // pathFilters evaluates the path filters of one job.

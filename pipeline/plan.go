@@ -67,8 +67,9 @@ func (r *reader) plan(f *File, facts Facts, inputs map[string]string) Pipeline {
 	p := Pipeline{Name: r.pipelineName(f, base)}
 	r.scheduled = f.scheduledJobs(facts)
 	for _, decl := range f.jobs {
+		shared := decl.sharedChanges(facts.Pending)
 		for _, inst := range decl.instances {
-			r.filters = pathFilters{pending: facts.Pending[inst.name]}
+			r.filters = pathFilters{pending: shared.union(facts.Pending[inst.name])}
 			job := r.job(f, decl, inst, base, &facts)
 			if facts.Event == "push" && !facts.Manual {
 				job.Changes = r.filters.matched

@@ -28,6 +28,9 @@ func addChanges(w *link.Work, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
 		return
 	}
 	addEarlierPushes(w, s, b, plan)
+	if plan.IsFollowUp() && plan.Placeholder.Of != "" { // it may have got the changes of another job with the same Of
+		addPending(w, plan)
+	}
 	if b.RetryOf != 0 { // it runs the same jobs, even if an earlier push has passed in the meantime
 		for _, j := range plannedBy(jobsOf(s, b.RetryOf), plan.Name) {
 			addPending(w, j)

@@ -20,12 +20,21 @@ func pendingJobs(s *fsm.State, push *fsm.Build, planName string) (pending []*fsm
 		case !known:
 			pending, known = inRetry, true
 		default:
-			pending = slices.DeleteFunc(pending, func(j *fsm.Job) bool {
-				return !slices.ContainsFunc(inRetry, func(other *fsm.Job) bool { return specOf(other).Name == specOf(j).Name })
-			})
+			planned := plannedBy(jobsOf(s, retry.ID), planName)
+			pending = slices.DeleteFunc(pending, func(j *fsm.Job) bool { return !stillPending(j, planned, inRetry) })
 		}
 	}
 	return pending, known
+}
+
+// stillPending reports whether j is among the pending jobs of a retry. If the retry has planned no job of that name,
+// because its matrix has other values, any job of the matrix counts.
+func stillPending(j *fsm.Job, planned, pending []*fsm.Job) bool {
+	same := func(other *fsm.Job) bool { return specOf(other).Name == specOf(j).Name }
+	if !slices.ContainsFunc(planned, same) {
+		same = func(other *fsm.Job) bool { return specOf(other).DeclaredName() == specOf(j).DeclaredName() }
+	}
+	return slices.ContainsFunc(pending, same)
 }
 
 // retriesOf returns the builds that retry a push, newest first.

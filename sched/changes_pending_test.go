@@ -18,15 +18,19 @@ type filteredBranch struct {
 }
 
 func newFilteredBranch(t *testing.T, jobs string) *filteredBranch {
-	file, err := pipeline.Read("", []byte("jobs:\n  .x: {steps: [{command: x}]}\n"+jobs), pipeline.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &filteredBranch{branchFixture{t, fsm.New()}, file, []string{""}}
+	f := &filteredBranch{branchFixture: branchFixture{t, fsm.New()}, changed: []string{""}}
+	f.setJobs(jobs)
 	f.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	capacity := pipeline.Resources{CPU: 1000, Memory: 1 << 30}
 	f.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Capacity: capacity}}})
 	return f
+}
+
+func (f *filteredBranch) setJobs(jobs string) {
+	var err error
+	if f.file, err = pipeline.Read("", []byte("jobs:\n  .x: {steps: [{command: x}]}\n"+jobs), pipeline.Options{}); err != nil {
+		f.t.Fatal(err)
+	}
 }
 
 func (f *filteredBranch) commit(path string) fsm.BuildID {
@@ -117,6 +121,63 @@ func TestPathFiltersForgetNoChange(t *testing.T) {
 				t.Errorf("%s: push %d ran %q, want %q", name, i+1, got, p.want)
 			}
 		}
+	}
+}
+
+func TestPendingChangesSurviveNewJobNames(t *testing.T) {
+	const jobs = "  m: {extends: .x, when: {path: api}, %s}\n  m2: {extends: .x, when: {path: api}}"
+	for _, tt := range []struct{ before, failing, after, want string }{
+		{"matrix: {v: [1, 2]}", "m (1)", "matrix: {v: [1, 2]}", "m (1)"},
+		{"matrix: {v: [1, 2]}", "m (1)", "matrix: {v: [1, 3]}", "m (1)"},
+		{"matrix: {v: [1, 2]}", "m (1)", "matrix: {v: [2, 3]}", "m (2) m (3)"},
+		{"matrix: {v: [1]}", "m (1)", "matrix: {v: [1], w: [a]}", "m (1, a)"},
+		{"matrix: {v: [1]}", "m (1)", "", "m"},
+		{"", "m", "parallel: 2", "m (1/2) m (2/2)"},
+		{"parallel: 3", "m (3/3)", "parallel: 2", "m (1/2) m (2/2)"},
+		{"parallel: 2", "m (1/2)", "parallel: 2", "m (1/2) m (2/2)"}, // the failed test may move to the other copy
+	} {
+		f := newFilteredBranch(t, fmt.Sprintf(jobs, tt.before))
+		push := func(path, failing string) string {
+			b := f.commit(path)
+			f.planFile(b)
+			return f.run(b, failing)
+		}
+		push("api", tt.failing)
+		f.setJobs(fmt.Sprintf(jobs, tt.after))
+		if got, later := push("narwhal.yml", ""), push("docs", ""); got != tt.want || later != "" {
+			t.Errorf("from %q to %q: ran %q and then %q, want only %q", tt.before, tt.after, got, later, tt.want)
+		}
+	}
+}
+
+// Each copy of a parallel job that reads outputs has its own plan job, which may have passed in the previous push.
+func TestPlaceholderPassesOnSharedChanges(t *testing.T) {
+	f := newFilteredBranch(t, "  m: {extends: .x}")
+	b := f.commit("docs")
+	f.plan(b, pipeline.Job{
+		Name: "m (2/2)", Of: "m", Deferred: &pipeline.Deferred{Job: "m (2/2)"}, Changes: pipeline.Changes{Paths: []string{"api"}},
+	})
+	w := Work(f.s, fsm.AttemptRef{Job: fsm.JobID{Build: b, Seq: 1}})
+	if !slices.Equal(w.Pending["m (2/2)"].Paths, []string{"api"}) {
+		t.Errorf("the pending changes are %v", w.Pending)
+	}
+}
+
+// A matrix that comes from outputs can have other values in a retry.
+func TestRetryWithOtherValuesKeepsPendingChanges(t *testing.T) {
+	const job = "  m: {extends: .x, when: {path: api}, matrix: {v: [%d]}}"
+	f := newFilteredBranch(t, fmt.Sprintf(job, 1))
+	first, _ := f.s.Build(f.commit("api"))
+	f.planFile(first.ID)
+	f.run(first.ID, "m (1)")
+	f.setJobs(fmt.Sprintf(job, 2))
+	f.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: "retry", Commit: first.Commit, RetryOf: first.ID}})
+	f.planFile(first.ID + 1)
+	f.run(first.ID+1, "m (2)")
+	next := f.commit("docs")
+	f.planFile(next)
+	if got := f.run(next, ""); got != "m (2)" {
+		t.Errorf("the next push ran %q, want m (2)", got)
 	}
 }
 

@@ -78,12 +78,12 @@ func badgeText(s history.BranchStatus) (text, color string) {
 		return "running", "#4c6a92"
 	case s.Build == nil:
 		return "unknown", "#6a6a6a"
-	case s.Build.Result() == fsm.Passed:
+	case s.Result == fsm.Passed:
 		return "passed", "#2e7d32"
-	case s.Build.Result() == fsm.Canceled:
+	case s.Result == fsm.Canceled:
 		return "canceled", "#6a6a6a"
 	}
-	return string(s.Build.Result()), "#b3261e"
+	return string(s.Result), "#b3261e"
 }
 
 func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
@@ -150,7 +150,7 @@ func (h *badgeHandler) ccTray(w http.ResponseWriter, r *http.Request) {
 			p.Activity = "Building"
 		}
 		if b := st.Build; b != nil {
-			p.Status, p.Label = ccStatus(b.Result()), fmt.Sprint(b.ID)
+			p.Status, p.Label = ccStatus(st.Result), fmt.Sprint(b.ID)
 			p.Time = cmp.Or(b.EndedAt, b.AwaitingSince, b.CreatedAt).Format(time.RFC3339)
 			p.URL = fmt.Sprintf("%s/builds/%d", h.url, b.ID)
 		}

@@ -1,6 +1,9 @@
 package fsm
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // sinceAwaitingApproval is the state version from which a build that only awaits approval releases its concurrency
 // slots and reports the result of its other jobs as the commit status.
@@ -36,8 +39,12 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	if awaiting && tx.version >= sinceOutcomes && !b.StartedAt.IsZero() && b.AwaitingSince.IsZero() {
 		next.AwaitingSince = tx.lastActivity(b) // earlier than now if the wait began before the version was raised
 	}
+	if tx.version >= sinceOutcomes {
+		next.LastVerdict = cmp.Or(verdict, b.LastVerdict)
+	}
 	statusChanged := next.Verdict != b.Verdict || next.StatusWithheld != b.StatusWithheld
-	if !statusChanged && len(next.Entered) == len(b.Entered) && next.AwaitingSince.Equal(b.AwaitingSince) {
+	sameWait := next.AwaitingSince.Equal(b.AwaitingSince) && next.LastVerdict == b.LastVerdict
+	if !statusChanged && sameWait && len(next.Entered) == len(b.Entered) {
 		return
 	}
 	tx.putBuild(&next)
@@ -61,11 +68,11 @@ func awaitingApproval(get jobLookup, b *Build, version uint) (awaiting bool, ver
 	verdict = Passed
 	for seq := range b.Jobs {
 		j, _ := get(JobID{Build: b.ID, Seq: seq}.key())
-		switch {
-		case j.Status == Held || j.Status == Blocked:
+		switch j = j.lastRun(); {
+		case j.unreleased(): // if a dependency has failed, its own status counts instead
 		case !j.Status.Terminal():
 			return false, ""
-		case j.CountsAsPassed() || j.Cause == CauseRejected || j.Cause == CauseNeeds: // the dependency's own status counts instead
+		case j.CountsAsPassed():
 		case severity(j.Status) > severity(verdict):
 			verdict = j.Status
 		}
@@ -83,7 +90,7 @@ func (tx *txn) finalVerdict(b *Build, status Status) Status {
 		return b.Verdict
 	}
 	_, verdict := awaitingApproval(tx.jobs.Get, b, tx.version)
-	if verdict == Skipped || verdict == Passed && status == Canceled {
+	if verdict == Skipped || status == Canceled && verdict != Canceled {
 		return verdict
 	}
 	return ""

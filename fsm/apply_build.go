@@ -207,7 +207,7 @@ func (tx *txn) endBuild(b *Build) {
 		o := canceledOutcome(b.CanceledBy, b.ReplacedBy)
 		next.Status, next.Cause, next.Message = o.Status, o.Cause, o.Message
 	}
-	next.Verdict = tx.finalVerdict(b, next.Status)
+	next.Verdict, next.LastVerdict = tx.finalVerdict(b, next.Status), ""
 	next.StatusWithheld = b.StatusWithheld && next.Verdict == Skipped
 	next.endApprovalWait(tx.now)
 	tx.live.Delete(b.ID.key())

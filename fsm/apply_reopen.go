@@ -42,7 +42,26 @@ func (j *Job) asOf(index uint64) *Job {
 	if i < 0 {
 		return j
 	}
-	old, r := *j, j.EarlierRuns[i]
+	return j.inRun(&j.EarlierRuns[i])
+}
+
+// lastRun returns the job with the result that counts for its build. A reopened job keeps its earlier result while it
+// waits for an approval or a dependency, and if it ends without running again.
+func (j *Job) lastRun() *Job {
+	if !j.unreleased() {
+		return j
+	}
+	for i := range slices.Backward(j.EarlierRuns) {
+		if old := j.inRun(&j.EarlierRuns[i]); old.Status.Terminal() && !old.unreleased() {
+			return old
+		}
+	}
+	return j
+}
+
+// inRun returns the job with the result and the decisions of an earlier run.
+func (j *Job) inRun(r *earlierRun) *Job {
+	old := *j
 	old.Status, old.Cause, old.Message, old.TakenFrom = r.Status, r.Cause, r.Message, r.TakenFrom
 	old.ApprovedBy, old.RejectedBy, old.CanceledBy, old.ReplacedBy = r.ApprovedBy, r.RejectedBy, r.CanceledBy, r.ReplacedBy
 	return &old

@@ -57,7 +57,7 @@ func (tx *txn) lastActivity(b *Build) time.Time {
 // nothingRan reports whether no job of a build has run, is running or is queued to run. Plan jobs do not count.
 func nothingRan(get jobLookup, b *Build) bool {
 	for seq := range b.Jobs {
-		if j, _ := get(JobID{Build: b.ID, Seq: seq}.key()); j.doesWork() {
+		if j, _ := get(JobID{Build: b.ID, Seq: seq}.key()); j.lastRun().doesWork() {
 			return false
 		}
 	}
@@ -66,8 +66,12 @@ func nothingRan(get jobLookup, b *Build) bool {
 
 // doesWork reports whether the job runs a step or starts a build, has done so, or has the result of a job that did.
 func (j *Job) doesWork() bool {
-	neverReleased := j.Status == Blocked || j.Status == Held || j.Cause == CauseRejected || j.Cause == CauseNeeds
-	return j.Kind != KindPlan && j.Status != Skipped && !neverReleased && !j.skipsAllSteps()
+	return j.Kind != KindPlan && j.Status != Skipped && !j.unreleased() && !j.skipsAllSteps()
+}
+
+// unreleased reports whether the job waits for an approval or a dependency, or was canceled for lack of one.
+func (j *Job) unreleased() bool {
+	return j.Status == Blocked || j.Status == Held || j.Cause == CauseRejected || j.Cause == CauseNeeds
 }
 
 // skipsAllSteps reports whether the job has steps, and their conditions exclude all of them.

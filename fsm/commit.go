@@ -162,6 +162,8 @@ type Build struct {
 	// Verdict, if set, is sent to the forge as the commit status instead of Status. It is the combined status of all
 	// jobs except those that await approval or were rejected. It is Skipped if nothing ran, also in a build that passed.
 	Verdict Status `json:"verdict,omitempty"`
+	// LastVerdict is the latest Verdict of a build that has not ended. It remains while an approved or retried job runs.
+	LastVerdict Status `json:"last_verdict,omitempty"`
 	// Warnings are the lint warnings of its pipeline file, followed by those of its jobs; see apply_warnings.go.
 	Warnings pipeline.Errors `json:"warnings,omitempty"`
 

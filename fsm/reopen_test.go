@@ -31,3 +31,36 @@ func TestReopeningIsLimited(t *testing.T) {
 	}
 	env.wantRejected("push acme/api aaaa retry=1 job=1", ErrUnfinished)
 }
+
+func (env *scriptEnv) wantBuild(outcome, result Status) {
+	env.t.Helper()
+	if b, _ := env.state.Build(1); b.Outcome() != outcome || b.Result() != result {
+		env.t.Errorf("the outcome is %s and the result %s, want %s and %s", b.Outcome(), b.Result(), outcome, result)
+	}
+}
+
+func TestReopenedJobKeepsItsResultUntilItRuns(t *testing.T) {
+	const plan = "push acme/api aaaa\nassign 1.0 n1\nfinish 1.0 passed jobs=gate;manual,test:gate,other;manual\n" +
+		"approve 1.1\nassign 1.1 n1\n"
+	const retry = "\npush acme/api aaaa retry=1 job=1 key="
+	for script, want := range map[string]Status{
+		"finish 1.1 failed":                                    Failed,
+		"finish 1.1 failed" + retry + "0\nreject 1.1":          Failed,
+		"finish 1.1 passed\nassign 1.2 n1\nfinish 1.2 errored": Errored,
+		"finish 1.1 passed\nassign 1.2 n1\nfinish 1.2 passed":  Passed,
+	} {
+		start := func() *scriptEnv {
+			env := newGraphEnv(t)
+			env.mustRun("%s", plan+script+retry)
+			env.wantBuild(AwaitingApproval, want)
+			return env
+		}
+		env := start()
+		env.mustRun("reject 1.3\nreject 1.1")
+		env.wantBuild(Canceled, want)
+
+		env = start()
+		env.mustRun("approve 1.1\nassign 1.1 n1\nfinish 1.1 passed\nassign 1.2 n1\nfinish 1.2 passed")
+		env.wantBuild(AwaitingApproval, Passed)
+	}
+}

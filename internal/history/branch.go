@@ -8,9 +8,11 @@ import (
 
 // BranchStatus is what a branch shows. It is the zero value if no build counts.
 type BranchStatus struct {
-	// Build is the newest build that has ended or awaits approval, or nil. The branch's status is its Result.
+	// Build is the newest build that has or had a result, or nil.
 	Build *fsm.Build
-	// Running is true if a newer build is queued or running.
+	// Result is the last result of Build, and the branch's status.
+	Result fsm.Status
+	// Running is true if Build or a newer build is queued or running.
 	Running bool
 }
 
@@ -30,11 +32,11 @@ func (v *View) BranchStatus(repo, branch string) (st BranchStatus) {
 	for _, class := range []Class{ClassHead, ClassBadge} {
 		for _, ref := range refs {
 			for b := range v.Builds(Query{Repo: repo, Ref: ref, Class: class | classRan}) {
-				if b.Result().Terminal() {
-					st.Build = b
+				st.Running = st.Running || !b.Result().Terminal()
+				if result, ok := lastResult(b); ok {
+					st.Build, st.Result = b, result
 					break
 				}
-				st.Running = true
 			}
 			if st != (BranchStatus{}) {
 				return st
@@ -42,6 +44,15 @@ func (v *View) BranchStatus(repo, branch string) (st BranchStatus) {
 		}
 	}
 	return st
+}
+
+// lastResult returns the result of a build or, while it runs again after it has awaited approval, its earlier result.
+// ok is false if it has none that counts for its branch.
+func lastResult(b *fsm.Build) (result fsm.Status, ok bool) {
+	if b.Result().Terminal() {
+		return b.Result(), true
+	}
+	return b.LastVerdict, b.LastVerdict != "" && b.LastVerdict != fsm.Skipped && b.RefState != fsm.RefUnchecked
 }
 
 // LatestThatRan returns the build that a list shows for a ref whose newest build of a class is e. If nothing ran in

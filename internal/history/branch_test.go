@@ -66,6 +66,22 @@ func TestResultsDecideWhatBranchShows(t *testing.T) {
 	}
 }
 
+func TestBranchKeepsResultWhileBuildRunsAgain(t *testing.T) {
+	for name, command := range map[string]fsm.Command{
+		"retry":    {AddBuild: &fsm.AddBuild{Key: "retry", RetryOf: 3, RetryJob: 1}},
+		"approval": {DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: 3, Seq: 2}, Approve: true, By: "otter"}},
+	} {
+		c := outcomeHistory(t)
+		if b, _ := c.state.Build(3); command.AddBuild != nil {
+			command.AddBuild.Commit = b.Commit
+		}
+		c.must(command)
+		if st := c.view().BranchStatus("acme/api", "main"); !st.Running || st.Build.ID != 3 || st.Result != fsm.Failed {
+			t.Errorf("%s: main shows build %d as %s, running: %t; want the failure of build 3", name, st.Build.ID, st.Result, st.Running)
+		}
+	}
+}
+
 func TestRetentionKeepsStatusBehindSkippedBuilds(t *testing.T) {
 	c := outcomeHistory(t)
 	c.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: 3, Seq: 2}, By: "otter"}})

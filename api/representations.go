@@ -43,6 +43,7 @@ type Build struct {
 	Result       fsm.Status    `json:"result,omitempty" enum:"queued,running,passed,failed,errored,canceled,skipped" doc:"Same as status, but without the jobs that await approval or were rejected; skipped if nothing ran"`
 	Duration     time.Duration `json:"duration,omitempty" doc:"Time since started_at without waits for approval, in nanoseconds; absent while jobs are queued or running"`
 	ApprovalWait time.Duration `json:"approval_wait,omitempty" doc:"Total of the waits for approval that have ended, in nanoseconds"`
+	NothingToRun bool          `json:"nothing_to_run,omitempty" doc:"True if the build has not ended, but its conditions exclude every job or all its steps; omitted in lists"`
 
 	Fork             bool   `json:"fork,omitempty" doc:"True if the commit comes from a fork"`
 	AwaitingApproval bool   `json:"awaiting_approval,omitempty" doc:"True while the commit of a fork waits for an approval. To decide, approve or reject the build's plan job, such as 42.0"`
@@ -201,8 +202,9 @@ func buildWithWarnings(b *fsm.Build) Build {
 // buildWithJobs returns the detailed representation of a build.
 func buildWithJobs(s *fsm.State, b *fsm.Build) Build {
 	v := buildWithWarnings(b)
-	v.Trust = s.Trust(b)
+	v.Trust, v.NothingToRun = s.Trust(b), !b.Status.Terminal()
 	for j := range s.Jobs(b.ID) {
+		v.NothingToRun = v.NothingToRun && runsNothing(j)
 		v.Jobs = append(v.Jobs, jobView(s, j))
 		if j.RollbackWarning != "" {
 			v.Warnings = append(v.Warnings, Warning{Message: "job " + j.Name + ": " + j.RollbackWarning})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/script"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // stepTitles returns each step's name, or else its command or its plugin's image. A command may contain the value of a secret,
@@ -41,11 +42,22 @@ func stepTitles(j *fsm.Job) []string {
 	return titles
 }
 
-// skippedStepsReason names the condition that excluded each step, if the job has passed without running any.
+// runsNothing reports whether a job has not failed, and runs no step and adds no job unless another job fails.
+func runsNothing(j *fsm.Job) bool {
+	if j.Kind == fsm.KindPlan {
+		return j.Status == fsm.Passed || j.Status == fsm.Skipped
+	}
+	return j.Status == fsm.Skipped || passesWithoutSteps(j) || j.Status == fsm.Blocked && j.Spec.When.On == pipeline.OnFailure
+}
+
+// passesWithoutSteps reports whether all steps of a job are skipped, and it has passed or has not ended.
+func passesWithoutSteps(j *fsm.Job) bool {
+	return j.SkipsAllSteps() && (j.Status == fsm.Passed || !j.Status.Terminal())
+}
+
+// skippedStepsReason names the condition that excludes each step, if the job passes without running any.
 func skippedStepsReason(j *fsm.Job, titles []string) string {
-	a, _ := j.Current()
-	ran := func(s fsm.StepResult) bool { return s.Status != fsm.Skipped }
-	if j.Status != fsm.Passed || len(a.Steps) == 0 || slices.ContainsFunc(a.Steps, ran) {
+	if !passesWithoutSteps(j) {
 		return ""
 	}
 	reasons := make([]string, len(titles))

@@ -124,7 +124,7 @@ func (tx *txn) recordDeployment(j *Job) {
 	}
 	// A job that runs again after it has ended is a new deployment.
 	i := slices.IndexFunc(old.Deployments, func(d *Deployment) bool { return d.Job == j.ID && d.Status == Running })
-	if i < 0 && tx.version >= sinceOutcomes && j.skipsAllSteps() {
+	if i < 0 && tx.version >= sinceOutcomes && j.SkipsAllSteps() {
 		return
 	}
 	b := tx.buildOf(j)

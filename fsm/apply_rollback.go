@@ -56,7 +56,7 @@ func (e *Environment) active() (list []*Deployment) {
 
 // newerDeployments returns the active deployments of env that j would replace with an older commit.
 func (tx *txn) newerDeployments(env *Environment, j *Job) []*Deployment {
-	if tx.version < sinceOutcomes || j.skipsAllSteps() {
+	if tx.version < sinceOutcomes || j.SkipsAllSteps() {
 		return nil
 	}
 	b := tx.buildOf(j)

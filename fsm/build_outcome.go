@@ -66,7 +66,7 @@ func nothingRan(get jobLookup, b *Build) bool {
 
 // doesWork reports whether the job runs a step or starts a build, has done so, or has the result of a job that did.
 func (j *Job) doesWork() bool {
-	return j.Kind != KindPlan && j.Status != Skipped && !j.unreleased() && !j.skipsAllSteps()
+	return j.Kind != KindPlan && j.Status != Skipped && !j.unreleased() && !j.SkipsAllSteps()
 }
 
 // unreleased reports whether the job waits for an approval or a dependency, or was canceled for lack of one.
@@ -74,8 +74,8 @@ func (j *Job) unreleased() bool {
 	return j.Status == Blocked || j.Status == Held || j.Cause == CauseRejected || j.Cause == CauseNeeds
 }
 
-// skipsAllSteps reports whether the job has steps, and their conditions exclude all of them.
-func (j *Job) skipsAllSteps() bool {
+// SkipsAllSteps reports whether the job has steps, and their conditions exclude all of them.
+func (j *Job) SkipsAllSteps() bool {
 	return j.Spec != nil && len(j.Spec.Steps) > 0 && !slices.ContainsFunc(j.Spec.Steps, runsWithoutFailure)
 }
 

@@ -18,7 +18,7 @@ type DeploymentPreview struct {
 func (s *State) PreviewDeployment(j *Job) (p DeploymentPreview, ok bool) {
 	env, ok := s.Environment(j.Repo, j.Environment())
 	b, found := s.Build(j.ID.Build)
-	if !ok || !found || j.skipsAllSteps() {
+	if !ok || !found || j.SkipsAllSteps() {
 		return p, false
 	}
 	tx := begin(s, s.index)

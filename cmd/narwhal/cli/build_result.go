@@ -132,8 +132,8 @@ func eventHint(b *api.Build) []string {
 	return nil
 }
 
-// checkSomethingRuns waits briefly for a new build to be planned. If all its jobs are skipped, it prints why and returns
-// an error that sets exit status 1.
+// checkSomethingRuns waits briefly for a new build to be planned. If all its jobs or their steps are skipped, it prints
+// why and returns an error that sets exit status 1.
 func (r *remote) checkSomethingRuns(ctx context.Context, id fsm.BuildID) error {
 	ctx, cancel := context.WithTimeout(ctx, planWait)
 	defer cancel()
@@ -144,9 +144,10 @@ func (r *remote) checkSomethingRuns(ctx context.Context, id fsm.BuildID) error {
 		}
 		return nil
 	})
-	if last.Outcome != fsm.Skipped {
+	if last.Outcome != fsm.Skipped && !last.NothingToRun {
 		return nil
 	}
+	last.Outcome = fsm.Skipped // a job without steps to run still waits for a node
 	r.printResult(last)
 	return buildExitError(last)
 }

@@ -1,11 +1,16 @@
 package cli
 
 import (
+	"context"
+	"io"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -43,6 +48,41 @@ func TestNothingRanIsExplained(t *testing.T) {
 		}
 		if buildExitError(b) == nil {
 			t.Errorf("%s: the exit status is 0", when)
+		}
+	}
+}
+
+func TestStartFailsIfAllStepsAreSkipped(t *testing.T) {
+	const reason = "event is manual; requires push"
+	empty := pipeline.Job{Name: "test", Steps: []pipeline.Step{{Name: "unit", Skip: reason}}}
+	after := func(on pipeline.RunOn) pipeline.Job {
+		return pipeline.Job{Name: "next", Needs: []string{"test"}, When: pipeline.When{On: on}, Steps: []pipeline.Step{{Name: "x"}}}
+	}
+	w := apitest.New(t, nil, "a")
+	node := w.Nodes["a"]
+	for name, tt := range map[string]struct {
+		other pipeline.Job
+		fails bool
+	}{
+		"a skipped job":         {pipeline.Job{Name: "next", Skip: "no tag"}, true},
+		"a job after a failure": {after(pipeline.OnFailure), true},
+		"a dependent":           {after(pipeline.OnSuccess), false},
+	} {
+		commit := fsm.Commit{Repo: "acme/api", SHA: apitest.SHA, Ref: "refs/heads/main", Event: fsm.EventManual}
+		plan := apitest.Job(w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: name, Commit: commit}}).Build, 0)
+		w.Assign(plan, "a")
+		w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{empty, tt.other}}})
+		var r remote
+		var stderr strings.Builder
+		cmd := r.command(&cobra.Command{Use: "start", SilenceUsage: true}, func(ctx context.Context, _ []string) error {
+			return r.checkSomethingRuns(ctx, plan.Build)
+		})
+		cmd.SetArgs([]string{"--addr", node.Public.URL, "--token", node.Auth.Token()})
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(&stderr)
+		err := cmd.ExecuteContext(t.Context())
+		if text := stderr.String(); (err != nil) != tt.fails || strings.Contains(text, "--event push") != tt.fails {
+			t.Errorf("with %s: error %v, output:\n%s", name, err, text)
 		}
 	}
 }

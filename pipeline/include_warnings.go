@@ -112,7 +112,7 @@ func (l *loader) affects(key string, parts map[string]*yaml.Node, job entry) boo
 	}
 	parts = maps.Clone(parts)
 	l.includeWork += len(parts)
-	if hasKey(job.value, key) {
+	if l.overrides(job, key, parts[""]) {
 		own := l.partsOf(key, childOf(job.value, key))
 		maps.DeleteFunc(parts, func(name string, _ *yaml.Node) bool { return name == "" || own[name] != nil })
 	}
@@ -123,6 +123,15 @@ func (l *loader) affects(key string, parts map[string]*yaml.Node, job entry) boo
 		}
 	}
 	return len(parts) > 0
+}
+
+// overrides reports whether a job has its own value for a top-level key. In a directory of pipelines, a different "when"
+// does not override a top-level condition on the commit; see pipelineSkip.
+func (l *loader) overrides(job entry, key string, top *yaml.Node) bool {
+	if key == "when" && l.source.Dir != "" && top.Kind != yaml.ScalarNode {
+		return sameTree(top, childOf(job.value, key))
+	}
+	return hasKey(job.value, key)
 }
 
 // partsOf returns the parts of a setting that a job can override separately, by name. If it can only override the whole
@@ -162,7 +171,7 @@ func (l *loader) warnReplacedDefault(in includedJobs, root *yaml.Node, key strin
 		return
 	}
 	for _, job := range pairs(childOf(root, "jobs")) {
-		if in.defines[job.key] && !hasKey(job.value, key) {
+		if in.defines[job.key] && !l.overrides(job, key, own.value) {
 			l.warnf(own.at, "%s: the top-level value at %s replaces this one, also for job %s; move it into this file's jobs",
 				key, l.files.position(final), quote(job.key))
 			return

@@ -84,6 +84,24 @@ func TestIncludesThatChangeOtherFiles(t *testing.T) {
 	}
 }
 
+// In a directory of pipelines, the top-level "when" also skips the jobs that have their own.
+func TestIncludedWhenInDirectory(t *testing.T) {
+	const tags, pushes = "when: {event: tag}", "when: {event: push}"
+	jobs := func(name, when string) string { return fmt.Sprintf("\njobs: {%s: {STEPS, %s}}", name, when) }
+	for _, test := range []struct{ want, included, main string }{
+		{`also applies to job "test"`, "▸" + tags + jobs("a", ""), jobs("test", "")},
+		{`also applies to job "test"`, "▸" + tags + jobs("a", ""), jobs("test", pushes)},
+		{`also applies to job "test"`, "▸" + tags + jobs("a", ""), jobs("test", "when: manual")},
+		{"replaces this one", "▸" + tags + jobs("a", "when: manual"), "\nwhen: always" + jobs("test", "")},
+		{"", tags + jobs("a", ""), jobs("test", tags)},
+		{"", "when: manual" + jobs("a", ""), jobs("test", pushes)},
+	} {
+		for _, name := range []string{"a.yml", ".narwhal/_a.yml"} {
+			expectWarnings(t, test.want, memoryTree{name: test.included, ".narwhal/p.yml": "include: " + name + test.main})
+		}
+	}
+}
+
 func TestSharedConcurrencyGroups(t *testing.T) {
 	for _, test := range []struct{ group, more, shared string }{
 		{"${NARWHAL_REPO}/${NARWHAL_BRANCH}", "", "pull requests and tags"},

@@ -39,7 +39,7 @@ type Build struct {
 	Jobs        []Job             `json:"jobs,omitempty" doc:"Jobs of the build; omitted in lists"`
 	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings, and warnings of jobs, which have no position; omitted in lists"`
 
-	Outcome      fsm.Status    `json:"outcome,omitempty" enum:"queued,running,awaiting_approval,passed,failed,errored,canceled,skipped" doc:"Same as status, but awaiting_approval if only held jobs are left, and skipped if the build passed although nothing ran"`
+	Outcome      fsm.Status    `json:"outcome,omitempty" enum:"queued,running,awaiting_approval,passed,failed,errored,canceled,skipped" doc:"Same as status, but awaiting_approval if only held jobs and manual steps are left, and skipped if the build passed although nothing ran"`
 	Result       fsm.Status    `json:"result,omitempty" enum:"queued,running,passed,failed,errored,canceled,skipped" doc:"Same as status, but without the jobs that await approval or were rejected; skipped if nothing ran"`
 	Duration     time.Duration `json:"duration,omitempty" doc:"Time since started_at without waits for approval, in nanoseconds; absent while jobs are queued or running"`
 	ApprovalWait time.Duration `json:"approval_wait,omitempty" doc:"Total of the waits for approval that have ended, in nanoseconds"`

@@ -10,7 +10,8 @@ import (
 const sinceAwaitingApproval = 4
 
 // updateAwaitingApproval updates the verdict, concurrency slots and job statuses of each build in which a job has
-// ended or been approved since the last call. It runs after all other effects of a command have been applied.
+// ended, been approved or reached a manual step since the last call. It runs after all other effects of a command
+// have been applied.
 func (tx *txn) updateAwaitingApproval() {
 	for len(tx.dirtyBuilds) > 0 { // a verdict can end a trigger job of another build
 		dirty := tx.dirtyBuilds
@@ -31,13 +32,17 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	next := *b
 	next.Verdict = verdict
 	next.StatusWithheld = b.StatusWithheld && (verdict == "" || verdict == Skipped) && nothingRan(tx.jobs.Get, b)
-	if awaiting {
-		next.Entered = nil
-	} else {
+	atStep := awaiting && hasPlacedJob(tx.jobs.Get, b)
+	if !awaiting {
 		next.endApprovalWait(tx.now)
+	} else if !atStep { // a job that has started keeps the build's slots
+		next.Entered = nil
 	}
 	if awaiting && tx.version >= sinceOutcomes && !b.StartedAt.IsZero() && b.AwaitingSince.IsZero() {
-		next.AwaitingSince = tx.lastActivity(b) // earlier than now if the wait began before the version was raised
+		next.AwaitingSince = tx.now
+		if b.Verdict != "" { // the wait began before the version was raised
+			next.AwaitingSince = tx.lastActivity(b)
+		}
 	}
 	if tx.version >= sinceOutcomes {
 		next.LastVerdict = cmp.Or(verdict, b.LastVerdict)
@@ -49,7 +54,8 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	}
 	tx.putBuild(&next)
 	reclassified := b.Verdict == Passed && verdict == Skipped // by raising the version; no job has changed
-	if statusChanged && !reclassified {
+	earlyPass := atStep && severity(verdict) == 0             // a required check must not pass in the middle of a job
+	if statusChanged && !reclassified && !earlyPass {
 		tx.notifyForge(&next)
 		tx.notifyVerdict(&next)
 	}
@@ -58,9 +64,17 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	}
 }
 
-// awaitingApproval reports whether every open job of a build is held or is blocked behind a held job. If so, verdict
-// is the combined status of the ended jobs, ignoring those that were rejected, or Skipped if nothing ran. A fork's
-// build that is not approved has no verdict, because the forge must not get a success.
+// clearVerdict removes the verdict of j's build, because it does not include the result that j is about to get.
+func (tx *txn) clearVerdict(j *Job) {
+	if b := *tx.buildOf(j); b.Verdict != "" {
+		b.Verdict = ""
+		tx.putBuild(&b)
+	}
+}
+
+// awaitingApproval reports whether every open job of a build is held, waits at a manual step, or is blocked behind such
+// a job. If so, verdict is the combined status of the ended jobs, ignoring those that were rejected, or Skipped if
+// nothing ran. A fork's build that is not approved has no verdict, because the forge must not get a success.
 func awaitingApproval(get jobLookup, b *Build, version uint) (awaiting bool, verdict Status) {
 	if b.unapproved() {
 		return false, ""
@@ -70,9 +84,10 @@ func awaitingApproval(get jobLookup, b *Build, version uint) (awaiting bool, ver
 		j, _ := get(JobID{Build: b.ID, Seq: seq}.key())
 		switch j = j.lastRun(); {
 		case j.unreleased(): // if a dependency has failed, its own status counts instead
+		case version >= sinceOutcomes && j.awaitsStep():
 		case !j.Status.Terminal():
 			return false, ""
-		case j.CountsAsPassed():
+		case j.CountsAsPassed(), version < sinceOutcomes && j.Cause == CauseRejected:
 		case severity(j.Status) > severity(verdict):
 			verdict = j.Status
 		}

@@ -34,10 +34,7 @@ func (tx *txn) cancelJob(c *CancelJob) error {
 		return tx.cancelBuild(&CancelBuild{Build: j.ID.Build, By: c.By})
 	}
 	tx.audit(AuditEvent{Did: AuditJobCanceled, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build})
-	if b := *tx.buildOf(j); b.Verdict != "" { // the verdict of a build that awaits approval does not include this job
-		b.Verdict = ""
-		tx.putBuild(&b)
-	}
+	tx.clearVerdict(j)
 	tx.recordCancel(j.ID.Build, j.ID.Seq, 0)
 	next := *j
 	next.CanceledAlone = true

@@ -54,6 +54,16 @@ func (tx *txn) lastActivity(b *Build) time.Time {
 	return last
 }
 
+// hasPlacedJob reports whether a job of b is on a node. In a build that awaits approval, it waits at a manual step.
+func hasPlacedJob(get jobLookup, b *Build) bool {
+	for seq := range b.Jobs {
+		if j, _ := get(JobID{Build: b.ID, Seq: seq}.key()); j.Status.Placed() {
+			return true
+		}
+	}
+	return false
+}
+
 // nothingRan reports whether no job of a build has run, is running or is queued to run. Plan jobs do not count.
 func nothingRan(get jobLookup, b *Build) bool {
 	for seq := range b.Jobs {
@@ -66,12 +76,16 @@ func nothingRan(get jobLookup, b *Build) bool {
 
 // doesWork reports whether the job runs a step or starts a build, has done so, or has the result of a job that did.
 func (j *Job) doesWork() bool {
+	if ended, ok := j.stepsBeforeApproval(); ok {
+		return slices.ContainsFunc(ended, runsWithoutFailure)
+	}
 	return j.Kind != KindPlan && j.Status != Skipped && !j.unreleased() && !j.SkipsAllSteps()
 }
 
-// unreleased reports whether the job waits for an approval or a dependency, or was canceled for lack of one.
+// unreleased reports whether the job waits for an approval or a dependency, or was canceled for lack of one. A job
+// whose step was rejected has failed instead.
 func (j *Job) unreleased() bool {
-	return j.Status == Blocked || j.Status == Held || j.Cause == CauseRejected || j.Cause == CauseNeeds
+	return j.Status == Blocked || j.Status == Held || j.Status == Canceled && j.Cause == CauseRejected || j.Cause == CauseNeeds
 }
 
 // SkipsAllSteps reports whether the job has steps, and their conditions exclude all of them.

@@ -29,7 +29,9 @@ func (tx *txn) release(j *Job, a *Attempt) {
 
 func (tx *txn) putJob(j *Job) {
 	key := j.ID.key()
-	tx.jobs.Insert(key, j)
+	if old, ok := tx.jobs.Insert(key, j); ok && tx.version >= sinceOutcomes && (old.awaitsStep() || j.awaitsStep()) {
+		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
+	}
 	if j.Status == Queued {
 		tx.queued.Insert(key, j)
 	} else {

@@ -72,7 +72,7 @@ func resultLines(b *api.Build) []string {
 
 // resultSoFar describes a build that awaits approval, with the jobs that keep it from passing.
 func resultSoFar(b *api.Build) []string {
-	soFar := "its other jobs " + string(b.Result)
+	soFar := string(b.Result) + " so far"
 	if !b.Result.Terminal() || b.Result == fsm.Skipped {
 		soFar = "nothing has run"
 	}

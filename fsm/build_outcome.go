@@ -85,7 +85,8 @@ func (j *Job) doesWork() bool {
 // unreleased reports whether the job waits for an approval or a dependency, or was canceled for lack of one. A job
 // whose step was rejected has failed instead.
 func (j *Job) unreleased() bool {
-	return j.Status == Blocked || j.Status == Held || j.Status == Canceled && j.Cause == CauseRejected || j.Cause == CauseNeeds
+	rejected := j.Status == Canceled && j.Cause == CauseRejected
+	return j.Status == Blocked || j.Status == Held || rejected || j.Cause == CauseNeeds
 }
 
 // SkipsAllSteps reports whether the job has steps, and their conditions exclude all of them.

@@ -78,7 +78,8 @@ func (p policy) environmentRefusal(b *Build, j *Job) string {
 		return fmt.Sprintf("%s has no environment %s; an admin can create it with `narwhal environment set %s --repo %s`",
 			j.Repo, name, name, j.Repo)
 	case b.Commit.Fork:
-		return p.withFix("environment "+name+" is not available to pull requests from forks", "skip the job in pull requests with when")
+		return p.withFix("environment "+name+" is not available to pull requests from forks",
+			"skip the job in pull requests with when")
 	}
 	if reason := p.whyRefused(env.Restriction, b); reason != "" {
 		return p.withFix("environment "+name+" "+reason, fmt.Sprintf(

@@ -100,6 +100,10 @@ func drawNext(t *rapid.T, s *State) (Command, bool) {
 		return Command{AssignJob: &AssignJob{Job: j.ID, N: len(j.Attempts) + 1, Node: n.ID, Incarnation: n.Incarnation}}, true
 	case j.Status == Held:
 		return Command{DecideJob: &DecideJob{Job: j.ID, Approve: rapid.IntRange(0, 3).Draw(t, "no") > 0, By: "p"}}, true
+	case len(a.PendingApprovals()) > 0 && rapid.Bool().Draw(t, "decides"):
+		return Command{DecideStep: &DecideStep{Job: j.ID, Step: "ship", Approve: rapid.Bool().Draw(t, "approve"), By: "p"}}, true
+	case j.checkManualStep("ship") == nil && rapid.IntRange(0, 2).Draw(t, "waits") > 0:
+		return Command{StartAttempt: &StartAttempt{Ref: j.Ref(a), Waiting: []string{"ship"}}}, true
 	case j.Status == Assigned && rapid.Bool().Draw(t, "starts"):
 		return Command{StartAttempt: &StartAttempt{Ref: j.Ref(a)}}, true
 	case j.Status == Running && rapid.IntRange(0, 4).Draw(t, "expires") == 0:
@@ -186,7 +190,8 @@ func drawOutcome(t *rapid.T, job JobID) Outcome {
 // drawPlan draws a plan of three jobs with random dependencies, conditions, retries and concurrency groups.
 func drawPlan(t *rapid.T) *pipeline.Pipeline {
 	jobOptions := []string{"", "", "", "skip=tag", "manual", "on_failure", "always", "allow", "retry=1", "retry=3/failure/1/1m",
-		"group=g/1/cancel", "group=g/1", "group=h/2", "group=p/1/build", "group=p/1/build/cancel"}
+		"group=g/1/cancel", "group=g/1", "group=h/2", "group=p/1/build", "group=p/1/build/cancel",
+		"steps=ship?", "steps=make/ship?", "steps=make/ship?"}
 	text := ""
 	for i, needs := range []string{"", "a", "a+b"} {
 		if i > 0 {

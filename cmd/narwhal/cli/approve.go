@@ -57,7 +57,7 @@ func decideCommand(cmd *cobra.Command, approve bool) *cobra.Command {
 	var r remote
 	d := client.Decision{Approve: approve}
 	cmd.Flags().StringVar(&d.Step, "step", "", "`name` of the manual step (default: the job itself)")
-	cmd.Flags().StringVar(&d.Comment, "comment", "", "one line of `text` to record with the decision; up to 500 characters")
+	cmd.Flags().StringVar(&d.Comment, "comment", "", "one line of text to record with the decision; up to 500 characters")
 	if approve {
 		addRollbackFlag(cmd, &d.Rollback)
 	}

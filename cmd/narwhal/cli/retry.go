@@ -26,11 +26,11 @@ func retryCommand() *cobra.Command {
 		Long: `Start a new build of the same commit and print its number. The new build has the
 same inputs unless you change them.
 
-If you name a job, the new build runs that job and the jobs that depend on it. It
-reuses the results of the other jobs, including failures. If the job's build has
-not finished, they run again in that build instead; so do the jobs of --failed.
-With --from-step, the job starts at that step. The step before it must have
-"checkpoint: true", and the job must not have passed.`,
+If you name a job, the new build runs that job and the jobs that depend on it.
+It reuses the results of the other jobs, including failures. If the job's build
+has not finished, they run again in that build instead; so do the jobs of
+--failed. With --from-step, the job starts at that step. The step before it must
+have "checkpoint: true", and the job must not have passed.`,
 		Example: `narwhal retry 42
 
 # Run only the jobs that did not pass

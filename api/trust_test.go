@@ -40,9 +40,15 @@ func TestCreateBuildRejectsAnotherLocation(t *testing.T) {
 	}
 	n.CallWithoutToken("POST", "/api/v1/builds", strings.Replace(newBuild, "https://", "ssh://git@", 1), scoped...).Want(201)
 	for _, claim := range []string{
-		`"fork":false`, `"event":"push"`, `"forge":"github"`, `"bundle":"x"`, `"unverified":false`,
+		`"fork":false`, `"trust":"repository"`, `"forge":"github"`, `"bundle":"x"`, `"unverified":false`,
 	} {
 		n.Call("POST", "/api/v1/builds", "{"+claim+","+newBuild[1:]).WantProblem(422, api.CodeInvalid)
+	}
+	// The field "event" changes only what the conditions see.
+	var b api.Build
+	n.Call("POST", "/api/v1/builds", `{"event":"push",`+newBuild[1:]).Want(201).Decode(&b)
+	if stored, _ := n.State().Build(b.ID); stored.TrustedEvent() != fsm.EventManual || !stored.Commit.Unverified {
+		t.Errorf("got %+v, want a manual build of an unverified commit", stored)
 	}
 }
 

@@ -244,7 +244,7 @@ func TestEscapeSecretLeftovers(t *testing.T) {
 	t.Parallel()
 	secretDir := t.TempDir()
 	h := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = secretDir })
-	task := h.task(t, `if [ -e /narwhal/job/secrets ] || ls /narwhal/job/sock | grep -vxE 'control.sock|step-1.(env|output|summary)' ||
+	task := h.task(t, `if [ -e /narwhal/job/secrets ] || ls /narwhal/job/sock | grep -vxE 'control.sock|step-1.(env|output|summary|split)' ||
 		grep /narwhal/job/secrets /proc/mounts`+reportEscape+`
 		[ -z "$TOKEN" ] && echo not mine; echo up; while [ ! -e go ]; do sleep 0.05; done`)
 	task.Work.Spec.Steps[0].Secrets = nil

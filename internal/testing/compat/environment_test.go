@@ -52,7 +52,9 @@ jobs:
 `
 
 // pathVariables name files in the job's temporary directory.
-var pathVariables = []string{"NARWHAL_ENV", "NARWHAL_OUTPUT", "NARWHAL_SUMMARY", "NARWHAL_TEST_DURATIONS"}
+var pathVariables = []string{
+	"NARWHAL_ENV", "NARWHAL_OUTPUT", "NARWHAL_SPLIT", "NARWHAL_SUMMARY", "NARWHAL_TEST_DURATIONS",
+}
 
 // readJobVariables returns the variables that narwhal sets for jobs. Those of printLaterEnvironment have a suffix.
 func readJobVariables(ctx context.Context, v *version, n *node) (map[string]string, error) {

@@ -35,7 +35,9 @@ func startNode(ctx context.Context, binary string) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := testcluster.Start(ctx, testcluster.Options{Binary: binary, Dir: dir, Nodes: 1})
+	// archiveBuilds sends thousands of requests as fast as the node responds.
+	args := []string{"--rate-limit", "1000000"}
+	cluster, err := testcluster.Start(ctx, testcluster.Options{Binary: binary, Dir: dir, Nodes: 1, Args: args})
 	if err != nil {
 		return nil, err
 	}

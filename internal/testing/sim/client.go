@@ -55,6 +55,7 @@ func (c *clients) push() {
 		CloneURL: "https://git.example/acme",
 	}}
 	d.key = d.commit.Key()
+	c.w.remote.otherHeads[d.commit.Repo] = d.commit.SHA
 	if !c.w.opt.Calm && c.w.chance(0.3) {
 		c.w.broker.publish(d)
 		return

@@ -21,6 +21,8 @@ type remote struct {
 	newIDs  []string // the commits of redeliveries that got a new ID
 	pending int      // webhooks that have not been sent yet
 	sent    int      // delivery IDs used so far
+
+	otherHeads map[string]string // the head of the branch in each other repository, which scheduled builds look up
 }
 
 // begin starts a series of pushes as soon as the state version supports push ordering.
@@ -101,6 +103,9 @@ func (r *remote) send(c fsm.Commit) {
 func (r *remote) checkRef(work *link.Work) *fsm.RefCheck {
 	if !work.CheckRef {
 		return nil
+	}
+	if work.Commit.Repo != remoteRepo {
+		return &fsm.RefCheck{Head: r.otherHeads[work.Commit.Repo]}
 	}
 	return &fsm.RefCheck{Head: r.head()}
 }

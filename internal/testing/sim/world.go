@@ -137,7 +137,8 @@ func Run(opt Options) (Result, error) {
 	w.chooseVersion()
 	w.bootstrap()
 	w.clients.begin(w)
-	if w.remote.w = w; !opt.Calm && opt.Seed%3 == 0 {
+	w.remote = remote{w: w, otherHeads: make(map[string]string)}
+	if !opt.Calm && opt.Seed%3 == 0 {
 		w.after(w.between(0, opt.Faults/2), w.remote.begin)
 	}
 	w.after(time.Second, w.check.tick)

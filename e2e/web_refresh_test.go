@@ -21,6 +21,7 @@ func TestPageRefresh(t *testing.T) {
 	c, b := nodeClient(t, n), newBrowserTab(t)
 	b.signIn(n.API, n)
 	t.Run("while typing", b.subtest(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))
+	t.Run("while commenting", b.subtest(func(t *testing.T) { refreshWhileCommenting(t, b, c, n.API) }))
 	t.Run("while clicking", b.subtest(func(t *testing.T) { refreshWhileClicking(t, b, c, n.API) }))
 	t.Run("last refresh fails", b.subtest(func(t *testing.T) { lastRefreshFails(t, b, c, n.API) }))
 	t.Run("node lags", b.subtest(func(t *testing.T) { nodeLags(t, b, c, n.API) }))
@@ -69,6 +70,30 @@ func refreshWhileTyping(t *testing.T, b *browserTab, c *client.Client, base stri
 	b.await("the refresh", `window.refreshed`)
 	if got := eval[string](b, `document.querySelector("#actions textarea").value`); got != "target=staging" {
 		t.Errorf("after the refresh, the field contains %q", got)
+	}
+}
+
+// refreshWhileCommenting replaces the list of jobs while the cursor is in the middle of an approval's comment.
+func refreshWhileCommenting(t *testing.T, b *browserTab, c *client.Client, base string) {
+	r := repository(t)
+	created := trigger(t, c, r, commit(t, r, smallJob+`
+jobs:
+  test: {steps: [{command: sleep 600}]}
+  deploy: {when: manual, steps: [{command: "true"}]}
+`))
+	running := awaitRunning(t, c, created.ID, "test")
+	const field = `input[name="comment"]`
+	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", base, created.ID)))
+	b.await("the comment field", fmt.Sprintf(`document.querySelector(%q) !== null`, field))
+	b.do(chromedp.Evaluate(fmt.Sprintf(`document.querySelector(%q).focus()`, field), nil), input.InsertText("looks good"))
+	b.do(chromedp.Evaluate(`window.field = document.activeElement; field.setSelectionRange(6, 6)`, nil))
+	_, err := c.CancelJob(deadline(t, waitTimeout), running.ID)
+	must(t, err)
+	b.await("the field to be replaced", `!field.isConnected && document.querySelector(".job header .canceled") !== null`)
+	b.do(input.InsertText("very "))
+	b.click(".job .bar button.main")
+	if got := job(t, awaitEnd(t, c, created.ID), "deploy").Comment; got != "looks very good" {
+		t.Errorf("the approval has the comment %q", got)
 	}
 }
 

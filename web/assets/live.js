@@ -78,6 +78,20 @@ document.addEventListener("pointerdown", (event) => {
 const comparableHTML = (part) => part.innerHTML.replaceAll(/<input type="hidden" name="key"[^>]*>/g, "");
 const served = new Map([...document.querySelectorAll("[data-live][id]")].map((part) => [part.id, comparableHTML(part)]));
 
+// restoreComments copies the text and the cursor of each old comment field to the new one with the same label. It
+// returns the field that replaces the focused element, if any.
+function restoreComments(oldFields, newFields, focus) {
+  let focused = null;
+  for (const field of newFields) {
+    const old = oldFields.find((f) => f.getAttribute("aria-label") === field.getAttribute("aria-label"));
+    if (!old) continue;
+    field.value = old.value;
+    field.setSelectionRange(old.selectionStart, old.selectionEnd, old.selectionDirection);
+    if (old === focus) focused = field;
+  }
+  return focused;
+}
+
 function replace(fresh) {
   renew(fresh);
   failures = 0;
@@ -93,13 +107,13 @@ function replace(fresh) {
     const open = [...part.querySelectorAll("details[open]")].map((d) => d.textContent);
     const left = part.querySelector(".graph")?.scrollLeft ?? 0;
     const comments = () => [...part.querySelectorAll('input[name="comment"]')];
-    const typed = new Map(comments().map((input) => [input.getAttribute("aria-label"), input.value]));
+    const typed = comments();
     part.innerHTML = next.innerHTML;
-    for (const input of comments()) input.value = typed.get(input.getAttribute("aria-label")) ?? "";
+    const focusedComment = restoreComments(typed, comments(), focus);
     part.querySelector(".graph")?.scrollTo({ left });
     for (const d of part.querySelectorAll("details")) if (open.includes(d.textContent)) d.open = true;
     if (focus) {
-      const same = href ? part.querySelectorAll(`[href="${CSS.escape(href)}"]`)[nth] : null;
+      const same = href ? part.querySelectorAll(`[href="${CSS.escape(href)}"]`)[nth] : focusedComment;
       (same ?? indexes.reduce((el, i) => el?.children[i], part))?.focus({ preventScroll: true });
     }
   }

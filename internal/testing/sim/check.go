@@ -12,6 +12,7 @@ import (
 type check struct {
 	w             *world
 	newest        *fsm.State
+	previous      *fsm.State            // the one before newest
 	states        map[uint64]*fsm.State // by index, from the first voter that applied it
 	hashes        map[uint64]string
 	bySHA         map[string]fsm.BuildID
@@ -63,7 +64,7 @@ func (c *check) applied(m *member, index uint64, before, next *fsm.State, comman
 		c.compare(m, next, index%hashEvery == 0)
 		return
 	}
-	c.states[index], c.newest = next, next
+	c.states[index], c.previous, c.newest = next, c.newest, next
 	if err := next.Verify(); err != nil {
 		c.w.fail("index %d: %v", index, err)
 		return
@@ -200,6 +201,11 @@ func (c *check) checkResult(index uint64, j *fsm.Job, a fsm.Attempt) {
 		return // checked by lost and attemptExpired
 	}
 	o, ok := c.nodeOutcomes[j.Ref(a)]
+	b, _ := c.previous.Build(j.ID.Build)
+	moved := b != nil && b.Commit.Event == fsm.EventSchedule && o.Ref != nil && o.Ref.Head != b.Commit.SHA
+	if moved && j.CanceledBy == "" {
+		o.Status, o.Cause = fsm.Canceled, fsm.CauseReplaced // the build follows its branch, and is planned again
+	}
 	if !ok || o.Status != a.Status || o.Cause != a.Cause {
 		c.w.fail("index %d: attempt %s on %s is recorded as %s %s, but its node observed %q %s", index, j.Ref(a),
 			a.Node, a.Status, a.Cause, o.Status, o.Cause)

@@ -121,7 +121,7 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 // addJob stores a job and advances it as far as its dependencies allow. The caller must already have counted the job
 // in b.Jobs and b.Open.
 func (tx *txn) addJob(b *Build, j *Job) {
-	j.Status, j.NeedsApprover = Blocked, tx.needsApprover(j)
+	j.Status, j.NeedsApprover = Blocked, tx.policy().needsApprover(j)
 	tx.pinDurations(j)
 	tx.putJob(j)
 	switch {
@@ -155,7 +155,7 @@ func (tx *txn) enterGroups(id BuildID) {
 		if !grouped || c.PerBuild && done[buildGroup{j.pipeline(), *c}] {
 			continue
 		}
-		if c.PerBuild && competesForGroup(j, tx.version) {
+		if c.PerBuild && tx.policy().competesForGroup(j) {
 			done[buildGroup{j.pipeline(), *c}] = true
 		}
 		if newer, ok := tx.newerPushInGroup(tx.buildOf(j), c.Group); ok {

@@ -60,9 +60,7 @@ func (tx *txn) putEnvironment(repo string, env *Environment) {
 		r.Environments = slices.Insert(r.Environments, i, env)
 	}
 	tx.putRepo(&r)
-	if tx.version >= sinceOutcomes {
-		tx.dirtyRepos = append(tx.dirtyRepos, repo)
-	}
+	tx.recheckDeployments(repo)
 }
 
 func (tx *txn) removeEnvironment(c *RemoveEnvironment) error {
@@ -83,8 +81,8 @@ func (tx *txn) removeEnvironment(c *RemoveEnvironment) error {
 }
 
 // needsApprover reports whether the job's environment has approvers.
-func (tx *txn) needsApprover(j *Job) bool {
-	env, ok := tx.policy().environment(j.Repo, j.Environment())
+func (p policy) needsApprover(j *Job) bool {
+	env, ok := p.environment(j.Repo, j.Environment())
 	return ok && len(env.Approvers) > 0
 }
 
@@ -94,7 +92,7 @@ func (tx *txn) refuseJob(j *Job) bool {
 	if tx.version < sinceTrust && j.Environment() == "" {
 		return false
 	}
-	j.NeedsApprover = tx.needsApprover(j)
+	j.NeedsApprover = tx.policy().needsApprover(j)
 	reason := tx.policy().refusal(tx.buildOf(j), j)
 	if reason == "" || j.Spec.When.Manual {
 		return false

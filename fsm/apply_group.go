@@ -13,13 +13,14 @@ func (tx *txn) cancelInProgress(b *Build, j *Job) {
 	if !ok || j.Status.Terminal() || tx.version >= 5 && b.CanceledBy != "" { // since version 5, a canceled build cancels no others
 		return
 	}
+	competes := tx.policy().competesForGroup
 	for _, other := range slices.Collect(inGroup(tx.groups.Root(), c.Group)) {
 		o := tx.buildOf(other)
 		switch oc, _ := other.Group(); {
 		case other.ID.Build == b.ID:
-		case other.ID.Build < b.ID && c.CancelInProgress && competesForGroup(j, tx.version) && mayReplace(b, o, tx.version):
+		case other.ID.Build < b.ID && c.CancelInProgress && competes(j) && mayReplace(b, o, tx.version):
 			tx.replace(other.ID, b.ID)
-		case other.ID.Build > b.ID && oc.CancelInProgress && competesForGroup(other, tx.version) && mayReplace(o, b, tx.version):
+		case other.ID.Build > b.ID && oc.CancelInProgress && competes(other) && mayReplace(o, b, tx.version):
 			tx.replace(j.ID, o.ID)
 			return
 		}
@@ -51,12 +52,18 @@ func (tx *txn) newerPushInGroup(b *Build, group string) (BuildID, bool) {
 // competesForGroup reports whether a job competes for its concurrency group. A manual job competes only after
 // approval, and a job with a job-level group only after its dependencies have ended. Until then it might never run,
 // so it must not cancel jobs that do.
-func competesForGroup(j *Job, version uint) bool {
+func (p policy) competesForGroup(j *Job) bool {
 	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" {
 		return false
 	}
+	if p.version >= sinceOutcomes && j.CanceledBy != "" { // it gives no verdict that could replace the older job's
+		return false
+	}
+	if j.IsFollowUp() && p.version >= sinceOutcomes && (j.Placeholder.When.Manual || p.needsApprover(j.declared())) {
+		return false
+	}
 	c, _ := j.Group()
-	return j.Status != Blocked || c.PerBuild || version < 5 // before version 5, blocked jobs compete too
+	return j.Status != Blocked || c.PerBuild || p.version < 5 // before version 5, blocked jobs compete too
 }
 
 // mayReplace reports whether the newer build may cancel the older one. Group names are free text that anyone can
@@ -94,7 +101,8 @@ func (tx *txn) replace(id JobID, by BuildID) {
 	if !ok || j.Status.Terminal() {
 		return // already canceled with the rest of its build
 	}
-	switch c, _ := j.Group(); {
+	switch c, grouped := j.Group(); {
+	case !grouped: // a placeholder has become a plan job; the job that it adds enters the group again
 	case !c.PerBuild:
 		tx.replaceJob(j, by)
 	case j.pipeline() != "":
@@ -162,4 +170,14 @@ func (tx *txn) acquireBuildSlot(b *Build, j *Job) *Build {
 	next.Entered = append(slices.Clip(b.Entered), c.Group)
 	tx.putBuild(&next)
 	return &next
+}
+
+// heldSlots returns b.Entered without the groups in which all jobs of b have ended, whose slots are free.
+func (tx *txn) heldSlots(b *Build) (groups []string) {
+	for _, group := range b.Entered {
+		if slices.Contains(slots(tx.groups.Root(), group, tx.builds.Get).builds, b.ID) {
+			groups = append(groups, group)
+		}
+	}
+	return groups
 }

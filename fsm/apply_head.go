@@ -14,6 +14,7 @@ func (tx *txn) recordHead(b *Build, missed bool) {
 	if tx.version < 2 { // added in state version 2
 		return
 	}
+	tx.recheckDeployments(p.Repo) // a forced push makes the commits that it replaces older
 	if p.Event != EventPush && p.Event != EventTag || p.Branch() == "" && p.Tag() == "" || b.RetryOf != 0 || p.Fork || p.CloneURL == "" {
 		return
 	}

@@ -50,7 +50,7 @@ func (tx *txn) decideJob(c *DecideJob) error {
 		return err
 	}
 	tx.audit(event)
-	j.ApprovedBy, j.NeedsApprover = c.By, j.NeedsApprover || tx.needsApprover(old)
+	j.ApprovedBy, j.NeedsApprover = c.By, j.NeedsApprover || tx.policy().needsApprover(old)
 	tx.recordJob(&j, TimelineApproved)
 	tx.queue(&j)
 	tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)

@@ -140,7 +140,7 @@ func (h pushHistory) mayHaveLateWebhooks() bool {
 func (tx *txn) retryState(c *AddBuild) RefState {
 	old, known := tx.builds.Get(c.RetryOf.key())
 	unchecked := known && old.RefState == RefUnchecked
-	switch head := tx.pushesOf(&c.Commit).newest(); {
+	switch head := tx.lastSeenHead(&c.Commit); {
 	case unchecked, c.Commit.Unverified && (!c.Failed && c.RetryJob == 0 || !known):
 		return RefUnchecked
 	case known && old.RefState == RefOff:
@@ -151,4 +151,21 @@ func (tx *txn) retryState(c *AddBuild) RefState {
 		return RefBehind
 	}
 	return RefCurrent
+}
+
+// lastSeenHead returns the newest build that made or found its commit the head of c's ref, or nil. A manual or
+// scheduled build can find a head that no push has reported.
+func (tx *txn) lastSeenHead(c *Commit) *Build {
+	push := tx.pushesOf(c).newest()
+	if tx.version < sinceOutcomes {
+		return push
+	}
+	it := tx.builds.Root().ReverseIterator()
+	for _, b, ok := it.Previous(); ok && b != push; _, b, ok = it.Previous() {
+		sameRef := b.Commit.Repo == c.Repo && b.Commit.Ref == c.Ref && b.Commit.CloneURL == c.CloneURL
+		if sameRef && b.RetryOf == 0 && b.RefState == RefCurrent && b.Commit.Bundle == "" {
+			return b
+		}
+	}
+	return push
 }

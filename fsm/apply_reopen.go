@@ -92,7 +92,7 @@ func (tx *txn) reopenJobs(b *Build, c *AddBuild) error {
 			next.Open++
 		}
 	}
-	next.StartedBy = withUser(b.StartedBy, c.By)
+	next.StartedBy, next.Entered = withUser(b.StartedBy, c.By), tx.heldSlots(b)
 	tx.putBuild(&next)
 	for _, j := range jobs { // all are blocked before the first advances, so that none sees an old result
 		tx.block(tx.reopened(j, c))
@@ -104,6 +104,10 @@ func (tx *txn) reopenJobs(b *Build, c *AddBuild) error {
 			tx.advanceBlocked(&advanced)
 		}
 	}
+	for _, old := range jobs {
+		j, _ := tx.jobs.Get(old.ID.key())
+		tx.cancelInProgress(tx.buildOf(j), j)
+	}
 	tx.auditManualBuild(&Build{ID: b.ID, Commit: b.Commit, By: c.By, RetryOf: b.ID, RetryJob: c.RetryJob})
 	return nil
 }
@@ -112,7 +116,7 @@ func (tx *txn) reopenJobs(b *Build, c *AddBuild) error {
 func (tx *txn) jobsToReopen(b *Build, seq uint32) (reopen []*Job, err error) {
 	jobs, roots := collect(tx.jobs, b.ID.key()), []uint32{seq}
 	if seq == 0 {
-		if roots = failedJobs(jobs); len(roots) == 0 {
+		if roots = tx.failedJobs(jobs); len(roots) == 0 {
 			return nil, ErrNoneFailed
 		}
 	}
@@ -137,9 +141,9 @@ func (tx *txn) jobsToReopen(b *Build, seq uint32) (reopen []*Job, err error) {
 }
 
 // failedJobs returns the Seq of each job that has ended and keeps its build from passing.
-func failedJobs(jobs []*Job) (seqs []uint32) {
+func (tx *txn) failedJobs(jobs []*Job) (seqs []uint32) {
 	for _, j := range jobs {
-		if j.Status.Terminal() && j.Status != Skipped && !j.CountsAsPassed() {
+		if j.Status.Terminal() && j.Status != Skipped && !j.CountsAsPassed() || tx.generatedInvalidFile(j) {
 			seqs = append(seqs, j.ID.Seq)
 		}
 	}
@@ -165,7 +169,7 @@ func (tx *txn) reopened(j *Job, c *AddBuild) *Job {
 	next := &Job{
 		ID: j.ID, Parent: j.Parent, Name: j.Name, Kind: j.Kind, Repo: j.Repo, Spec: j.Spec, Placeholder: j.Placeholder,
 		Needs: j.Needs, Priority: j.Priority, Durations: j.Durations, Privileged: j.Privileged,
-		NeedsApprover: tx.needsApprover(j),
+		NeedsApprover: tx.policy().needsApprover(j),
 	}
 	if j.TakenFrom == nil {
 		next.Attempts = j.Attempts

@@ -192,8 +192,15 @@ func refusedOutcome(message string) Outcome {
 	return Outcome{Status: Canceled, Cause: CauseRejected, Message: message}
 }
 
-// checkDeployments checks the queued and running deployments of the repositories in which an environment has changed
-// since the last call. Ending a job can start or end further deployments.
+// recheckDeployments adds a repository to the next call of checkDeployments.
+func (tx *txn) recheckDeployments(repo string) {
+	if r, ok := tx.repos.Get(nameKey(repo)); ok && len(r.Environments) > 0 && tx.version >= sinceOutcomes {
+		tx.dirtyRepos = append(tx.dirtyRepos, repo)
+	}
+}
+
+// checkDeployments checks the queued and running deployments of the repositories in which an environment or a ref has
+// changed since the last call. Ending a job can start or end further deployments.
 func (tx *txn) checkDeployments() {
 	for len(tx.dirtyRepos) > 0 {
 		repo := tx.dirtyRepos[0]
@@ -218,14 +225,15 @@ func (tx *txn) checkDeployments() {
 	}
 }
 
-// checkDeployment refuses a queued job that has become older, and stops a running job once a newer one has passed.
+// checkDeployment refuses a queued job that has become older, and stops a running job at the moment a newer one passes.
+// A running job that only a forced push has made older continues, because it is the last to change the environment.
 func (tx *txn) checkDeployment(j Job) {
 	if j.Status != Queued && !j.Status.Placed() || j.Overtaken != "" {
 		return
 	}
 	c, ok := tx.findConflict(&j)
 	switch {
-	case !ok || j.Status.Placed() && c.newer.Status == Running: // it may still finish first
+	case !ok || j.Status.Placed() && !c.newer.EndedAt.Equal(tx.now):
 	case !c.env.RequireRollback:
 		j.RollbackWarning = c.warning(j.Repo)
 		tx.putJob(&j)

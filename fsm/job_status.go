@@ -153,5 +153,5 @@ func (tx *txn) plansHeldJob(j *Job) bool {
 	if !j.IsFollowUp() || j.Status.Terminal() && j.Status != Canceled {
 		return false
 	}
-	return j.Placeholder.When.Manual || tx.needsApprover(j.declared())
+	return j.Placeholder.When.Manual || tx.policy().needsApprover(j.declared())
 }

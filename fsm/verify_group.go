@@ -57,7 +57,7 @@ func (s *State) verifyReplaced() error {
 		if newer != nil && newer.ID.Build > j.ID.Build && j.CanceledBy == "" {
 			return fmt.Errorf("job %s should have been replaced by %s", j.ID, newer.ID)
 		}
-		if newer == nil && c.CancelInProgress && competesForGroup(j, s.version) && j.CanceledBy == "" &&
+		if newer == nil && c.CancelInProgress && s.policy().competesForGroup(j) && j.CanceledBy == "" &&
 			mayReplace(b, b, s.version) && !b.Commit.Fork {
 			newest[key] = j
 		}

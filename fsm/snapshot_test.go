@@ -74,10 +74,16 @@ func TestSnapshotOfVersion11IsRead(t *testing.T) {
 	restoreAndRun(t, "v11", "snapshot\nblobs\nreusable acme/web cccc\ntake 5.1 k1")
 }
 
+// Snapshot version 12 is state version 11. This snapshot has a job that was retried within its build, pending changes, a
+// rollback and a build in which nothing ran.
+func TestSnapshotOfVersion12IsRead(t *testing.T) {
+	restoreAndRun(t, "v12", "snapshot")
+}
+
 // A restored snapshot is written back byte for byte until the state version is raised, because it may be sent to an
 // older node.
 func TestSnapshotKeepsOldFormat(t *testing.T) {
-	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9", "v10", "v11"} {
+	for _, version := range []string{"v3", "v4", "v5", "v7", "v8", "v9", "v10", "v11", "v12"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
 		if err != nil {
 			t.Fatal(err)

@@ -27,15 +27,23 @@ func addChanges(w *link.Work, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
 	if b.Commit.Event != fsm.EventPush {
 		return
 	}
-	addEarlierPushes(w, s, b, plan)
+	addEarlierPushes(w, s, originalOf(s, b), plan)
 	if plan.IsFollowUp() && plan.Placeholder.Of != "" { // it may have got the changes of another job with the same Of
 		addPending(w, plan)
 	}
 	if b.RetryOf != 0 { // it runs the same jobs, even if an earlier push has passed in the meantime
-		for _, j := range plannedBy(jobsOf(s, b.RetryOf), plan.Name) {
+		for _, j := range plannedBy(jobsOf(s, b.RetryOf), planNameOf(plan)) {
 			addPending(w, j)
 		}
 	}
+}
+
+// originalOf returns the oldest build in the state that b is or retries.
+func originalOf(s *fsm.State, b *fsm.Build) *fsm.Build {
+	if old, ok := s.Build(b.RetryOf); ok {
+		return originalOf(s, old)
+	}
+	return b
 }
 
 // addEarlierPushes goes back to the latest push in which the plan job has passed.
@@ -50,7 +58,7 @@ func addEarlierPushes(w *link.Work, s *fsm.State, b *fsm.Build, plan *fsm.Job) {
 			}
 			break
 		}
-		if pending, known := pendingJobs(s, previous, plan.Name); known {
+		if pending, known := pendingJobs(s, previous, planNameOf(plan)); known {
 			for _, j := range pending {
 				addPending(w, j)
 			}
@@ -81,14 +89,15 @@ func beforeGap(s *fsm.State, b *fsm.Build) string {
 	return b.Commit.Before
 }
 
-// pushOf returns the build of the push that moved b's ref to sha.
+// pushOf returns the build of the push that moved b's ref to sha before b. A forced push may have done so again later.
 func pushOf(s *fsm.State, b *fsm.Build, sha string) (*fsm.Build, bool) {
 	if previous, ok := s.PreviousPush(b); ok && previous.Commit.SHA == sha {
 		return previous, true
 	}
 	c := b.Commit
 	c.SHA = sha
-	return s.BuildByKey(c.Key())
+	push, ok := s.BuildByKey(c.Key())
+	return push, ok && push.ID < b.ID
 }
 
 // addPending adds the changes of an earlier job to those that the plan's job of the same name sees.

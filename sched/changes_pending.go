@@ -125,8 +125,17 @@ func unapprovedJobs(jobs []*fsm.Job) func(seq uint32) bool {
 	return unapproved
 }
 
+// planNameOf returns a name for a plan job that is unique in its build. A generator that reads outputs has two plan jobs
+// with the same Name: one for itself, and one for its file.
+func planNameOf(plan *fsm.Job) string {
+	if plan.IsFollowUp() && plan.Placeholder.Deferred.File != "" {
+		return plan.Name + "/"
+	}
+	return plan.Name
+}
+
 func passedPlan(name string) func(*fsm.Job) bool {
-	return func(j *fsm.Job) bool { return j.Kind == fsm.KindPlan && j.Name == name && j.Status == fsm.Passed }
+	return func(j *fsm.Job) bool { return j.Kind == fsm.KindPlan && planNameOf(j) == name && j.Status == fsm.Passed }
 }
 
 // plannedBy returns the jobs that the named plan job has added.

@@ -76,6 +76,9 @@ func (r *reader) planDeferred(f *File, facts Facts, inputs map[string]string) Pi
 	if len(r.errs) == 0 && r.checkExpandedSize(&single) {
 		p = r.planAndCheck(&single, facts, inputs)
 	}
+	for i := range p.Jobs { // PIPELINE/* names jobs that single lacks
+		p.Jobs[i].NeedOptions = decl.qualifyOptions(p.Jobs[i].NeedOptions, f.jobs)
+	}
 	r.warnings = nil // the first plan has reported them
 	r.warnOutputs(f.fileOf(&decl), &decl, followUp)
 	p.Warnings = r.warnings

@@ -9,7 +9,7 @@
 #   make e2e         all end-to-end tests
 #   make chaos       random faults on five nodes for MINUTES=5; SEED=… repeats a run, FAULTS=… selects kinds,
 #                    and SERVICES=1 uses Docker and RabbitMQ
-#   make sim         the simulation on SEEDS=10000 seeds
+#   make sim         the simulation on SEEDS=10000 seeds, and the outcome model on HISTORIES=100000 histories
 #   make demo        three nodes build a small Go project and lose their leader; KEEP=1 leaves them up
 #   make self-build  the demo, building this repository
 #   make screenshots screenshots of the web UI, written to docs/screenshots
@@ -94,9 +94,11 @@ test-builder:
 unit: test-images test-builder
 	$(TIERS) all unit norace compat
 
-# For nightly runs: 10,000 seeds take several minutes.
+# For nightly runs: each part takes several minutes.
 sim: SEEDS ?= 10000
+sim: HISTORIES ?= 100000
 sim:
+	go test -count=1 -timeout 0 ./internal/testing/sim/outcomes -run TestHistories -v -histories $(HISTORIES)
 	go test -count=1 -timeout 0 ./internal/testing/sim -run TestSeeds -seeds $(SEEDS)
 
 e2e: test-images test-builder

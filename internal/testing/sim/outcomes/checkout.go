@@ -1,0 +1,97 @@
+package outcomes
+
+import (
+	"context"
+	"io/fs"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/runner"
+)
+
+// checkout gives the real planner access to the remote.
+type checkout struct {
+	unused // planning calls only the methods below
+
+	git   *remote
+	files func(repo string, v variant) map[string]string
+}
+
+type unused = runner.Checkout
+
+func (co *checkout) commit(c fsm.Commit) *commit { return co.git.commits[c.SHA] }
+
+func (co *checkout) Ensure(context.Context, fsm.Commit) error { return nil }
+
+func (co *checkout) ReadFile(_ context.Context, c fsm.Commit, path string) ([]byte, error) {
+	text, ok := co.files(c.Repo, co.commit(c).variant)[path]
+	if !ok {
+		return nil, fs.ErrNotExist
+	}
+	return []byte(text), nil
+}
+
+func (co *checkout) ReadDir(_ context.Context, c fsm.Commit, dir string) (map[string]fs.FileMode, error) {
+	entries := make(map[string]fs.FileMode)
+	for path := range co.files(c.Repo, co.commit(c).variant) {
+		if rest, inside := strings.CutPrefix(path, dir+"/"); inside {
+			entries[rest] = 0
+		} else if top, _, nested := strings.Cut(path, "/"); nested && dir == "." {
+			entries[top] = fs.ModeDir
+		}
+	}
+	if len(entries) == 0 {
+		return nil, fs.ErrNotExist
+	}
+	return entries, nil
+}
+
+func (co *checkout) FetchPinned(_ context.Context, c fsm.Commit, _ string) (fsm.Commit, error) {
+	return c, fs.ErrNotExist // the remote has no repository to include
+}
+
+func (co *checkout) Changed(_ context.Context, c fsm.Commit) (paths []string, known bool, err error) {
+	head, base := co.commit(c), co.git.commits[c.Before]
+	if c.Event == fsm.EventPullRequest {
+		base = head.mergeBase(co.git.heads[ref{c.Repo, branchPrefix + c.Base}])
+	}
+	for _, dir := range strings.Split(directories, "") {
+		if head.diff(base)&dirOf(dir) != 0 {
+			paths = append(paths, dir+"/file")
+		}
+	}
+	return paths, base != nil, nil
+}
+
+func (co *checkout) Describe(ctx context.Context, c fsm.Commit) (message, author string, err error) {
+	message, err = co.Message(ctx, c)
+	return message, "author", err
+}
+
+func (co *checkout) Message(_ context.Context, c fsm.Commit) (string, error) {
+	if co.commit(c).skipCI {
+		return "change [skip ci]", nil
+	}
+	return "change", nil
+}
+
+func (co *checkout) RefHead(_ context.Context, c fsm.Commit, _ fsm.BuildID) (string, error) {
+	return co.git.heads[ref{c.Repo, c.Ref}].sha, nil
+}
+
+func (co *checkout) IsAncestor(_ context.Context, c fsm.Commit, head string) (bool, error) {
+	return co.git.commits[head].contains(co.commit(c)), nil
+}
+
+func (co *checkout) VerifyRef(_ context.Context, c fsm.Commit, _ fsm.BuildID) (string, bool, error) {
+	head := co.git.heads[ref{c.Repo, c.Ref}]
+	return head.sha, head.contains(co.commit(c)), nil
+}
+
+func (co *checkout) History(_ context.Context, c fsm.Commit) (*fsm.CommitHistory, error) {
+	var ancestors []string
+	for p := co.commit(c).parent; p != nil; p = p.parent {
+		ancestors = append(ancestors, p.sha)
+	}
+	return fsm.NewCommitHistory(ancestors), nil
+}

@@ -1,0 +1,130 @@
+package outcomes
+
+// This file has the leader's loops and the node. The node runs real plan jobs, and takes the exits of other jobs from
+// the scenario.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/reuse"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/runner"
+	"github.com/codepr/narwhal/sched"
+)
+
+var fleet = sched.Fleet{nodeID: {Incarnation: 1, Connected: true}}
+
+type attempt struct {
+	ref   fsm.AttemptRef
+	work  *link.Work
+	reuse *fsm.ReuseReport
+}
+
+// settle starts the jobs that the scheduler selects, one at a time: first plan jobs before all others, then the oldest.
+func (c *cluster) settle() {
+	for {
+		commands, _ := sched.Decide(c.state, sched.Observations{Fleet: fleet}, c.calendar, c.now)
+		if len(commands) > 0 && commands[0].AssignJob == nil {
+			c.must(commands[0])
+			continue
+		}
+		for _, j := range sched.Triggers(c.state) {
+			head := c.manualCommit(ref{j.Spec.Trigger.Repo, branchPrefix + j.Spec.Trigger.Ref}, "")
+			commands = append(commands, fsm.Command{TriggerBuild: &fsm.TriggerBuild{Job: j.ID, Commit: head}})
+		}
+		if len(commands) == 0 {
+			return
+		}
+		next := slices.MinFunc(commands, func(a, b fsm.Command) int {
+			x, y := jobOf(a), jobOf(b)
+			return cmp.Or(cmp.Compare(min(x.Seq, 1), min(y.Seq, 1)), cmp.Compare(x.Build, y.Build), cmp.Compare(x.Seq, y.Seq))
+		})
+		if c.must(next); next.AssignJob != nil {
+			c.begin(next.AssignJob.Job)
+		}
+	}
+}
+
+func jobOf(command fsm.Command) fsm.JobID {
+	if command.AssignJob != nil {
+		return command.AssignJob.Job
+	}
+	return command.TriggerBuild.Job
+}
+
+// begin starts the attempt of an assigned job.
+func (c *cluster) begin(id fsm.JobID) {
+	j, _ := c.state.Job(id)
+	current, _ := j.Current()
+	a := &attempt{ref: j.Ref(current)}
+	a.work = sched.Work(c.state, a.ref)
+	if j.Kind == fsm.KindPlan {
+		c.report(a, runner.Plan(c.ctx, c.checkout, a.ref, *a.work))
+		return
+	}
+	c.must(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: a.ref}})
+	c.attempts[id] = a
+	if j.Spec.Reuse != nil {
+		c.reuseResult(a)
+	}
+}
+
+func (c *cluster) report(a *attempt, o fsm.Outcome) {
+	c.must(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: a.ref, Outcome: o}})
+}
+
+// reuseResult ends an attempt if the state has a result for its inputs.
+func (c *cluster) reuseResult(a *attempt) {
+	w := a.work
+	dir := w.Spec.Reuse.Paths[0]
+	contents := c.git.commits[w.Commit.SHA].contents[strings.Index(directories, dir)]
+	key, err := (&reuse.Inputs{Work: w, Files: []reuse.File{{Path: dir + "/file", Object: strconv.Itoa(contents)}}}).Key()
+	if err != nil {
+		panic(err)
+	}
+	a.reuse = &fsm.ReuseReport{Scope: w.ResultScopes[0], Key: key.Digest}
+	if r, ok := c.state.JobResult(w.Commit.Repo, w.ResultScopes, w.Name, key.Digest); ok && r.Key == key.Digest && !r.Failed && !w.MustRun {
+		c.report(a, fsm.Outcome{
+			Status: fsm.Passed, Steps: r.Steps, Outputs: r.Outputs, Generated: r.Generated,
+			Reuse: &fsm.ReuseReport{Scope: r.Scope, Key: r.Key, From: &r.Job},
+		})
+	}
+}
+
+// finish reports the exit of a running job.
+func (c *cluster) finish(j *fsm.Job, e *event) {
+	a := c.attempts[j.ID]
+	o := fsm.Outcome{Status: fsm.Passed, Reuse: a.reuse}
+	switch e.Exit {
+	case exitLost:
+		c.must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: a.ref, Message: "lost"}})
+		return
+	case exitFail:
+		o.Status, o.Cause, o.ExitCode = fsm.Failed, fsm.CauseFailure, 1
+	case exitTemporary:
+		o.Status, o.Cause, o.ExitCode = fsm.Failed, fsm.CauseFailure, 75
+	case exitError:
+		o.Status, o.Cause = fsm.Errored, fsm.CauseConfig
+	case exitStopped:
+		o.Status, o.Cause = fsm.Canceled, fsm.CauseCanceled
+	}
+	step := fsm.StepResult{Name: a.work.Spec.Steps[0].Name, Status: o.Status}
+	if a.work.Spec.Steps[0].Skip != "" {
+		step.Status = fsm.Skipped
+	} else if o.Status == fsm.Passed || o.Status == fsm.Failed {
+		o.Outputs = map[string]string{"flag": fmt.Sprint(e.Flag), "list": list(numbers(e.Count))}
+	}
+	if o.Steps = []fsm.StepResult{step}; o.Status == fsm.Passed && e.generated != "" {
+		var err error
+		if o.Generated, err = pipeline.PackGenerated([]byte(e.generated)); err != nil {
+			panic(err)
+		}
+	}
+	c.report(a, o)
+}

@@ -1,0 +1,14 @@
+// Package outcomes compares narwhal with a reference model of docs/outcomes.md, on generated pipelines and histories.
+//
+// A scenario is a set of pipelines and a list of events, such as pushes, approvals and the exits of jobs. Each event goes
+// to the model (model*.go) and to the real parser, planner, scheduler and state machine (cluster.go). Both must then
+// accept or reject it alike, and show the same builds, jobs, branches and environments.
+//
+// Invariant: the model states the rules of the manual, and imports no code of narwhal. Both sides share only the
+// scenario and the git history.
+//
+// The cluster has one node with unlimited capacity, and plans a build at once. Package sim covers the failures of nodes
+// and the order of webhooks.
+//
+// Start reading at check (check.go).
+package outcomes

@@ -1,0 +1,145 @@
+package outcomes
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
+
+const (
+	branchPrefix = "refs/heads/"
+	mainRef      = branchPrefix + "main"
+	directories  = "abc"
+)
+
+// dirSet is a set of directories, with one bit for each.
+type dirSet uint8
+
+const allDirs dirSet = 1<<len(directories) - 1
+
+func dirOf(name string) dirSet { return 1 << strings.Index(directories, name) }
+
+type commit struct {
+	id       int
+	sha      string
+	parent   *commit
+	contents [len(directories)]int // of each directory: the id of the commit that last changed it
+	skipCI   bool
+	variant
+}
+
+// variant selects one form of a repository's pipeline files.
+type variant struct{ broken, unscheduled, wide bool }
+
+// diff returns the directories that differ from those of base. If base is nil, all do.
+func (c *commit) diff(base *commit) (changed dirSet) {
+	for i := range c.contents {
+		if base == nil || c.contents[i] != base.contents[i] {
+			changed |= 1 << i
+		}
+	}
+	return changed
+}
+
+// contains reports whether other is c or one of its ancestors.
+func (c *commit) contains(other *commit) bool {
+	return c != nil && (c == other || c.parent.contains(other))
+}
+
+func (c *commit) mergeBase(other *commit) *commit {
+	for !other.contains(c) {
+		c = c.parent
+	}
+	return c
+}
+
+// ancestor goes back n commits, or to the first.
+func (c *commit) ancestor(n int) *commit {
+	for ; n > 0 && c.parent != nil; n-- {
+		c = c.parent
+	}
+	return c
+}
+
+// ref is a branch, tag or pull request of a repository.
+type ref struct{ repo, name string }
+
+func (r ref) main() ref { return ref{r.repo, mainRef} }
+
+// branch returns the name of the branch, or "" for another kind of ref.
+func (r ref) branch() string {
+	if name, ok := strings.CutPrefix(r.name, branchPrefix); ok {
+		return name
+	}
+	return ""
+}
+
+func (r ref) isTag() bool { return strings.HasPrefix(r.name, "refs/tags/") }
+
+// remote holds the commits and refs of both repositories.
+type remote struct {
+	commits  map[string]*commit // by SHA
+	heads    map[ref]*commit
+	reported map[ref]*commit // by the last webhook
+	tags     int
+}
+
+func newRemote() *remote {
+	r := &remote{commits: map[string]*commit{}, heads: map[ref]*commit{}, reported: map[ref]*commit{}}
+	for _, repo := range []string{appRepo, downstreamRepo} {
+		r.heads[ref{repo, mainRef}] = r.add(commit{})
+	}
+	return r
+}
+
+func (r *remote) add(c commit) *commit {
+	c.id = len(r.commits) + 1
+	c.sha = fmt.Sprintf("%040x", c.id)
+	r.commits[c.sha] = &c
+	return &c
+}
+
+// webhook reports a change of a ref. before is nil if the ref is new.
+type webhook struct {
+	event          string
+	ref            ref
+	before, commit *commit
+}
+
+func branchOf(e *event) ref { return ref{e.repo(), branchPrefix + cmp.Or(e.Ref, "main")} }
+
+// push applies a push, pull request or tag. It returns nil if no webhook is sent.
+func (r *remote) push(e *event) *webhook {
+	w := &webhook{event: e.Do, ref: branchOf(e)}
+	switch e.Do {
+	case doPullRequest:
+		w.ref.name = "refs/pull/" + cmp.Or(e.Ref, "1") + "/head"
+	case doTag:
+		r.tags++
+		w.ref.name = fmt.Sprintf("refs/tags/v%d", r.tags)
+	}
+	w.before = r.heads[w.ref]
+	w.commit = cmp.Or(w.before, r.heads[w.ref.main()]).ancestor(e.Back)
+	if e.Do != doTag && (e.Back == 0 || e.Touch+e.Edit != "") {
+		w.commit = r.commitOn(w.commit, e)
+	}
+	r.heads[w.ref] = w.commit
+	// A ref that returns to the commit of its last webhook may get no second build; package sim covers that.
+	if e.Missed || w.commit == w.before || w.commit == r.reported[w.ref] {
+		return nil
+	}
+	r.reported[w.ref] = w.commit
+	return w
+}
+
+func (r *remote) commitOn(parent *commit, e *event) *commit {
+	c := r.add(commit{parent: parent, contents: parent.contents, skipCI: e.Edit == editSkipCI, variant: variant{
+		broken:      e.Edit == editBreak,
+		unscheduled: parent.unscheduled != (e.Edit == editUnschedule),
+		wide:        parent.wide != (e.Edit == editWiden),
+	}})
+	for _, dir := range e.Touch {
+		c.contents[strings.IndexRune(directories, dir)] = c.id
+	}
+	return c
+}

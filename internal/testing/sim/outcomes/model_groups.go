@@ -1,0 +1,182 @@
+package outcomes
+
+// This file has the rules of concurrency groups and of environments.
+
+import "slices"
+
+// groupName returns the name of the group for which j counts, or "". A plan job counts only for a top-level group.
+func (j *job) groupName() string {
+	switch {
+	case j.group == nil || j.isPlan() && !j.topGroup:
+		return ""
+	case j.group.PerRef:
+		return j.group.name() + j.ref.repo + j.ref.name
+	}
+	return j.group.name()
+}
+
+// holders returns the running jobs and the builds that have a slot in a group.
+func (m *model) holders(group string) (jobs []*job, builds []*build) {
+	for _, j := range m.openJobs() {
+		switch {
+		case j.groupName() != group:
+		case !j.topGroup && j.status == running:
+			jobs = append(jobs, j)
+		case j.topGroup && slices.Contains(j.slots, group) && !slices.Contains(builds, j.build):
+			builds = append(builds, j.build)
+		}
+	}
+	return jobs, builds
+}
+
+func (m *model) hasSlot(j *job) bool {
+	if j.groupName() == "" {
+		return true
+	}
+	jobs, builds := m.holders(j.groupName())
+	return len(jobs)+len(builds) < j.group.limit() || j.topGroup && slices.Contains(builds, j.build)
+}
+
+// deadlocks reports whether the trigger that waits for j's build holds a slot in j's group.
+func (m *model) deadlocks(j *job) bool {
+	if j.groupName() == "" || j.upstream == nil || j.upstream.downstream != j.build || j.upstream.status != running {
+		return false
+	}
+	jobs, builds := m.holders(j.groupName())
+	return slices.Contains(jobs, j.upstream) || slices.Contains(builds, j.upstream.build)
+}
+
+// replaceOlder applies cancel_in_progress.
+func (m *model) replaceOlder() {
+	open := m.openJobs()
+	for _, newer := range open {
+		for _, j := range open {
+			if j.status.open() && newer.replaces(j) {
+				first := j.stop == 0
+				if m.replace(j); first { // its dependents may compete now
+					m.replaceOlder()
+				}
+			}
+		}
+	}
+}
+
+// replaceLate cancels the jobs of a push that a job of a newer push would have canceled if it were still running.
+func (m *model) replaceLate(b *build) {
+	for _, j := range b.jobs {
+		ran := func(n *job) bool {
+			return n.began && !n.status.open() && !n.def.Trigger && j.groupName() != "" && n.groupName() == j.groupName() && n.group.Cancel
+		}
+		if b.push == b && j.status.open() && slices.ContainsFunc(m.pushes[b.ref], func(p *build) bool { return p.id > b.id && p.has(ran) }) {
+			m.replace(j)
+		}
+	}
+}
+
+// replace cancels a job or, in a top-level group, its pipeline.
+func (m *model) replace(j *job) {
+	if j.topGroup && j.pipeline.Name == "" {
+		m.cancelBuild(j.build)
+	}
+	for _, other := range j.jobs {
+		if other == j || j.topGroup && other.pipeline == j.pipeline {
+			m.stop(other, byNewer)
+		}
+	}
+}
+
+// replaces reports whether j cancels a job of an older build.
+func (j *job) replaces(older *job) bool {
+	if j.groupName() == "" || !j.group.Cancel || j.groupName() != older.groupName() || j.id <= older.id {
+		return false
+	}
+	competes := j.status.open() && j.stop == 0 && (j.approved || !j.needsApproval()) && (j.topGroup || j.status != blocked)
+	sameSource := j.ref.repo == older.ref.repo && j.event == older.event && (j.event != doPullRequest || j.ref == older.ref)
+	return competes && sameSource && j.retryOf == nil && !j.canceled
+}
+
+// environment returns the environment that j deploys to. A job without a step to run deploys nothing.
+func (j *job) environment() (env environment, deploys bool) {
+	return environment{j.ref.repo, j.def.Environment}, j.kind == runsSteps && j.works && j.def.Environment != ""
+}
+
+// denied reports whether j names an environment that does not exist.
+func (j *job) denied() bool {
+	return j.kind == runsSteps && !slices.Contains([]string{"", staging, production, legacy}, j.def.Environment)
+}
+
+// deployments returns the current deployment of an environment, and those that have started and not ended.
+func (m *model) deployments(env environment) []*job {
+	all := slices.DeleteFunc(m.openJobs(), func(j *job) bool {
+		own, deploys := j.environment()
+		return !deploys || own != env || !j.began
+	})
+	if current := m.deployed[env]; current != nil {
+		all = append(all, current)
+	}
+	return all
+}
+
+// rollback returns the commits that an event with --rollback may replace.
+func (m *model) rollback(repo string, e *event) (commits []*commit) {
+	for _, name := range []string{staging, production, legacy} {
+		for _, d := range m.deployments(environment{repo, name}) {
+			if e.Rollback {
+				commits = append(commits, d.commit)
+			}
+		}
+	}
+	return commits
+}
+
+// lastPush returns the build of the last push of a commit to a ref, or 0.
+func (m *model) lastPush(r ref, c *commit) (id int) {
+	for _, b := range m.pushes[r] {
+		if b.commit == c {
+			id = b.id
+		}
+	}
+	return id
+}
+
+// conflicts reports whether j would replace the deployment d with an older commit, and has no rollback for that.
+func (m *model) conflicts(j, d *job) bool {
+	for p := j; p != nil; p = p.parent {
+		if slices.Contains(p.rollbackOver, d.commit) {
+			return false
+		}
+	}
+	if j.def.Environment == legacy || j.commit == d.commit || slices.Contains(j.rollback, d.commit) {
+		return false
+	}
+	own, other := max(j.headAt, m.lastPush(j.ref, j.commit)), m.lastPush(j.ref, d.commit)
+	if d.ref == j.ref {
+		other = max(other, d.headAt)
+	}
+	return d.commit.contains(j.commit) || own < other
+}
+
+func (m *model) needsRollback(j *job) bool {
+	env, deploys := j.environment()
+	return deploys && slices.ContainsFunc(m.deployments(env), func(d *job) bool { return m.conflicts(j, d) })
+}
+
+// refuseOlder refuses the queued jobs that need a rollback.
+func (m *model) refuseOlder() {
+	for _, j := range m.openJobs() {
+		if j.status == queued && m.needsRollback(j) {
+			m.end(j, canceled, byRejection)
+		}
+	}
+}
+
+// deploy makes d the current deployment, and stops the running ones that it has overtaken.
+func (m *model) deploy(env environment, d *job) {
+	m.deployed[env] = d
+	for _, j := range m.deployments(env) {
+		if j.status == running && m.conflicts(j, d) {
+			j.overtaken = true
+			m.stop(j, byNewer)
+		}
+	}
+}

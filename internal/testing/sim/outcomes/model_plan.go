@@ -1,0 +1,287 @@
+package outcomes
+
+// This file turns the jobs of a file into the jobs of a build.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// definition is the part of a job that its plan decides.
+type definition struct {
+	def      *jobDef
+	pipeline *pipelineDef
+	kind     kind
+	name     string
+	declared string // its name without matrix values
+	suffix   string // those values
+	file     variant
+
+	excluded bool   // by "when"
+	after    string // as condition.Status
+	manual   bool
+	works    bool   // its step is not skipped
+	reads    string // the value of the output "flag" that it gets
+	changes  dirSet // the changes that its path filters matched
+
+	group    *groupDef
+	topGroup bool // the group counts builds
+}
+
+type kind int
+
+const (
+	runsSteps   kind = iota
+	placeholder      // it adds the job that reads outputs
+	plansFile        // it adds the jobs of a generated file
+)
+
+func (m *model) plan(b *build) {
+	b.started, b.offRef = true, b.event != doPullRequest && !m.git.heads[b.ref].contains(b.commit)
+	if b.commit.broken {
+		b.unplanned = errored
+		return
+	}
+	var jobs []*job
+	for i := range m.pipelines[b.ref.repo] {
+		p := &m.pipelines[b.ref.repo][i]
+		jobs = append(jobs, declare(b, p, p.Jobs, p.prefix(), b.commit.variant)...)
+	}
+	resolveNeeds(jobs)
+	for _, j := range jobs {
+		if j.group == nil && j.pipeline.Group != nil {
+			j.group, j.topGroup = j.pipeline.Group, true
+		}
+		m.evaluate(j, nil, jobs)
+		j.excluded = j.excluded || !scheduled(j, jobs)
+	}
+	m.add(b, jobs)
+}
+
+func (p *pipelineDef) prefix() string {
+	if p.Name == "" {
+		return ""
+	}
+	return p.Name + "/"
+}
+
+// scheduled reports whether the build's schedule, if it has one, starts j: it is in that pipeline, or such a job needs it.
+func scheduled(j *job, jobs []*job) bool {
+	return j.only == nil || j.pipeline == j.only ||
+		slices.ContainsFunc(jobs, func(other *job) bool { return other.requires(j) && scheduled(other, jobs) })
+}
+
+// declare returns the jobs of a file, with a placeholder for each that reads outputs.
+func declare(b *build, p *pipelineDef, defs []jobDef, prefix string, v variant) (jobs []*job) {
+	for i := range defs {
+		def := &defs[i]
+		suffixes := []string{""}
+		if !def.Dynamic {
+			suffixes = def.suffixes(def.Matrix, v)
+		}
+		for _, suffix := range suffixes {
+			d := definition{def: def, pipeline: p, declared: prefix + def.Name, suffix: suffix, file: v, group: def.Group}
+			if d.name = d.declared + suffix; def.Reads != "" {
+				d.kind, d.name = placeholder, "plan "+d.name
+			}
+			jobs = append(jobs, &job{build: b, definition: d})
+		}
+	}
+	return jobs
+}
+
+// suffixes returns the ends of the names of a job whose matrix has n values.
+func (j *jobDef) suffixes(n int, v variant) (all []string) {
+	values, copies := numbers(n), j.copies(v)
+	if j.Adjusted {
+		values = append(values[min(1, n):], "9")
+	} else if n == 0 && !j.Dynamic {
+		values = []string{""}
+	}
+	for _, value := range values {
+		for i := range max(1, copies) {
+			parts := strings.Fields(value)
+			if copies > 0 {
+				parts = append(parts, fmt.Sprintf("%d/%d", i+1, copies))
+			}
+			all = append(all, strings.TrimSuffix(" ("+strings.Join(parts, ", ")+")", " ()"))
+		}
+	}
+	return all
+}
+
+// resolveNeeds resolves the "needs" of jobs that were planned together.
+func resolveNeeds(jobs []*job) {
+	for _, j := range jobs {
+		for _, n := range j.def.Needs {
+			for _, other := range jobs {
+				if other.declared == j.qualify(n.Job) || n.Job == other.pipeline.Name+"/*" {
+					j.needs = append(j.needs, need{other, n.Optional})
+				}
+			}
+		}
+	}
+}
+
+// qualify returns the full name of a job that j refers to.
+func (j *job) qualify(name string) string {
+	if strings.Contains(name, "/") {
+		return name
+	}
+	return strings.TrimSuffix(j.declared, j.def.Name) + name
+}
+
+// evaluate applies the conditions of a job, of its step and of its pipeline. planner, which is nil in the first plan,
+// adds j as one of jobs.
+func (m *model) evaluate(j, planner *job, jobs []*job) {
+	changed := m.changesFor(j, planner, jobs)
+	matching := func(all []condition) []condition {
+		if all == nil {
+			return []condition{{}}
+		}
+		return slices.DeleteFunc(slices.Clone(all), func(c condition) bool { return !j.matches(c, changed) })
+	}
+	when, inRepository := j.def.When, j.declared == j.pipeline.prefix()+j.def.Name
+	if when == nil && inRepository {
+		when = j.pipeline.When
+	}
+	gateOpen := j.pipeline.Name == "" || !inRepository || len(matching(j.pipeline.When)) > 0
+	entries := matching(when)
+	j.excluded, j.works = !gateOpen || len(entries) == 0, len(matching(j.def.Step)) > 0
+	j.after, j.manual = combine(entries)
+}
+
+// matches reports whether a condition holds, apart from the results of dependencies. It records a matched change.
+func (j *job) matches(c condition, changed dirSet) bool {
+	branch := j.ref.branch()
+	if j.when == doPullRequest {
+		branch = "main"
+	}
+	switch {
+	case c.Event != "" && c.Event != j.when, c.Branch != "" && c.Branch != branch, c.Tag && !j.ref.isTag():
+		return false
+	case c.Path != "" && changed&dirOf(c.Path) == 0:
+		return false
+	case c.Path != "" && j.event == doPush:
+		j.changes |= dirOf(c.Path)
+	}
+	return (!c.Input || j.input) && (!c.Flag || j.kind == placeholder || j.reads == "true")
+}
+
+// combine returns the results after which the matching entries of a "when" let a job run, and whether one of those
+// results is allowed only by a manual entry.
+func combine(entries []condition) (after string, manual bool) {
+	allowed := func(except string) (atAll, automatically bool) {
+		for _, c := range entries {
+			if c.Status != except {
+				atAll, automatically = true, automatically || !c.Manual
+			}
+		}
+		return atAll, automatically
+	}
+	success, autoSuccess := allowed(onFailure)
+	failure, autoFailure := allowed("")
+	if failure && success {
+		after = always
+	} else if failure {
+		after = onFailure
+	}
+	return after, success != autoSuccess || failure != autoFailure
+}
+
+// followUp runs a plan job that adds jobs to its build.
+func (m *model) followUp(p *job) {
+	jobs, valid := p.replacements()
+	if p.kind == plansFile {
+		jobs, valid = p.generated()
+	}
+	if !valid {
+		m.end(p, errored, 0)
+		return
+	}
+	for _, j := range jobs {
+		j.needs = slices.Concat(p.needs, j.needs)
+		m.evaluate(j, p, jobs)
+	}
+	m.extend(p, jobs)
+	m.end(p, passed, 0)
+	m.replaceLate(p.build)
+}
+
+// replacements returns the jobs of a placeholder. The last job of a matrix that has written outputs wins.
+func (p *job) replacements() (jobs []*job, valid bool) {
+	d, outputs := p.definition, p.outputs(p.needs)
+	if outputs.written {
+		d.reads = fmt.Sprint(outputs.flag)
+	}
+	suffixes := []string{p.suffix}
+	if p.def.Dynamic {
+		suffixes = p.def.suffixes(outputs.count, p.file)
+	}
+	for _, d.suffix = range suffixes {
+		d.kind, d.name, d.changes = runsSteps, d.declared+d.suffix, 0
+		jobs = append(jobs, &job{build: p.build, definition: d})
+	}
+	return jobs, outputs.written || !p.def.Dynamic
+}
+
+func (p *job) outputs(needs []need) (last jobResult) {
+	position := -1
+	for _, n := range needs {
+		at := slices.Index(p.jobs, n.job)
+		if n.def.Reads != "" && n.kind == runsSteps {
+			at = slices.Index(p.jobs, n.parent)
+		}
+		if n.declared == p.qualify(p.def.Reads) && n.written && at >= position {
+			last, position = n.jobResult, at
+		}
+	}
+	return last
+}
+
+// generated returns the jobs of a generated file. They stay in their generator's top-level group.
+func (p *job) generated() (jobs []*job, valid bool) {
+	jobs = declare(p.build, p.pipeline, p.def.Generate, p.parent.name+"/", variant{})
+	resolveNeeds(jobs)
+	for _, j := range jobs {
+		if j.group == nil && p.topGroup {
+			j.group, j.topGroup = p.group, true
+		}
+	}
+	return jobs, !p.parent.badFile
+}
+
+// extend adds the jobs that parent has produced. The dependents of parent wait for them too, and do not require
+// generated jobs to run.
+func (m *model) extend(parent *job, jobs []*job) {
+	for _, other := range parent.jobs {
+		if i := slices.IndexFunc(other.needs, func(n need) bool { return n.job == parent }); i >= 0 {
+			for _, j := range jobs {
+				other.needs = append(other.needs, need{j, other.needs[i].optional || parent.kind == plansFile})
+			}
+		}
+	}
+	for _, j := range jobs {
+		j.parent = parent
+	}
+	m.add(parent.build, jobs)
+}
+
+// add adds jobs to a build, and applies the rules that hold from the start.
+func (m *model) add(b *build, jobs []*job) {
+	for _, j := range jobs {
+		j.status = blocked
+	}
+	for _, j := range jobs {
+		b.jobs = append(b.jobs, j)
+		switch {
+		case j.excluded:
+			m.end(j, skipped, 0)
+		case slices.ContainsFunc(b.jobs, func(other *job) bool { return !other.taken && other.failsFast(j) }):
+			m.stop(j, bySibling)
+		default:
+			m.advance(j)
+		}
+	}
+}

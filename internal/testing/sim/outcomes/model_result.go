@@ -1,0 +1,117 @@
+package outcomes
+
+// This file decides what builds, branches and environments show.
+
+import (
+	"slices"
+)
+
+func (b *build) has(match func(*job) bool) bool { return slices.ContainsFunc(b.jobs, match) }
+
+func (b *build) open() bool { return b.has(func(j *job) bool { return j.status.open() }) }
+
+// worst returns the worst status of the jobs.
+func worst(jobs []*job) status {
+	for _, st := range []status{errored, failed, canceled} {
+		if slices.ContainsFunc(jobs, func(j *job) bool { return j.status == st && !j.succeeded() }) {
+			return st
+		}
+	}
+	return passed
+}
+
+// unreleased reports whether j waits for an approval or a dependency, or was canceled for the lack of one.
+func (j *job) unreleased() bool {
+	return j.status == blocked || j.status == held || j.cause == byRejection || j.cause == byNeeds
+}
+
+// resultSoFar ignores the unreleased jobs. A retried job keeps its earlier result while it is one.
+func (b *build) resultSoFar() status {
+	var jobs []*job
+	for _, j := range b.jobs {
+		if !j.unreleased() {
+			jobs = append(jobs, j)
+		} else if j.before != nil {
+			jobs = append(jobs, j.before)
+		}
+	}
+	ran := func(j *job) bool { return j.kind == runsSteps && j.works && j.status != skipped }
+	if worst(jobs) == passed && !slices.ContainsFunc(jobs, ran) {
+		return skipped
+	}
+	return worst(jobs)
+}
+
+// update sets the outcome and the result of a build.
+func (b *build) update() {
+	b.slots = slices.DeleteFunc(b.slots, func(group string) bool {
+		return !b.has(func(j *job) bool { return j.status.open() && j.topGroup && j.groupName() == group })
+	})
+	switch {
+	case b.unplanned != "":
+		b.outcome, b.result = b.unplanned, b.unplanned
+	case b.has(func(j *job) bool { return j.status == queued || j.status == running }):
+		b.outcome = queued
+		if b.started {
+			b.outcome = running
+		}
+		b.result = b.outcome
+	case b.open():
+		b.outcome, b.result, b.slots = awaitingApproval, b.resultSoFar(), nil
+		b.lastResult = b.result
+	case b.outcome == awaitingApproval && (b.canceled || worst(b.jobs) == canceled):
+		b.outcome = canceled // it keeps its result
+	case b.outcome == "" || b.outcome.open() || b.outcome == awaitingApproval:
+		b.outcome, b.result = worst(b.jobs), b.resultSoFar()
+		if b.canceled && b.outcome != passed {
+			b.outcome, b.result = canceled, canceled
+		}
+		if b.outcome == passed {
+			b.outcome = b.result
+		}
+	}
+}
+
+// badge returns the result of a branch's newest build that has one. Builds of older commits count only if there is no
+// other build.
+func (m *model) badge(r ref) (result status) {
+	for _, withOld := range []bool{false, true} {
+		for _, b := range slices.Backward(m.builds) {
+			switch {
+			case b.ref != r || b.offRef && b.event == manual || b.old && !withOld || b.result == skipped || b.unplanned == canceled:
+			case !b.result.open():
+				return b.result
+			case b.lastResult != "" && b.lastResult != skipped:
+				return b.lastResult
+			default:
+				result = running
+			}
+		}
+		if result != "" {
+			break
+		}
+	}
+	return result
+}
+
+func (m *model) view() (v view) {
+	for _, b := range m.builds {
+		line := buildView{commit: b.commit.id, outcome: b.outcome, result: b.result}
+		if !b.outcome.open() {
+			line.duration = b.duration
+		}
+		for _, j := range b.jobs {
+			line.jobs = append(line.jobs, jobView{j.name, j.status, j.status == running && j.stop != 0})
+		}
+		v.builds = append(v.builds, line)
+	}
+	for i, r := range viewedBranches {
+		v.branches[i] = m.badge(r)
+	}
+	for i, env := range viewedEnvironments {
+		if d := m.deployed[env]; d != nil {
+			v.environments[i] = d.commit.id
+		}
+	}
+	return v
+}

@@ -135,7 +135,9 @@ func planNameOf(plan *fsm.Job) string {
 }
 
 func passedPlan(name string) func(*fsm.Job) bool {
-	return func(j *fsm.Job) bool { return j.Kind == fsm.KindPlan && planNameOf(j) == name && j.Status == fsm.Passed }
+	return func(j *fsm.Job) bool {
+		return j.Kind == fsm.KindPlan && planNameOf(j) == name && j.Status == fsm.Passed
+	}
 }
 
 // plannedBy returns the jobs that the named plan job has added.

@@ -68,7 +68,7 @@ func TestManualJobDoesNotBlockStatus(t *testing.T) {
 			fx.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "somebody"}})
 			fx.waitForDelivery()
 			got := forge.Statuses(sha)
-			for i, want := range []string{"the remaining jobs need approval", "an approval or a rollback did not run"} {
+			for i, want := range []string{"the remaining jobs need approval", "jobs that needed an approval or a rollback did not run"} {
 				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 ran nothing: "+want {
 					t.Errorf("statuses = %+v", got)
 				}

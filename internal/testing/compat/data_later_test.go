@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net/http"
@@ -148,6 +149,9 @@ func (p *laterProject) record(ctx context.Context, t *testing.T, n *node) {
 	for _, r := range p.responses {
 		must(t, r.record(ctx, n))
 	}
+	// A corrected result: b1312b20 leaves the held build, whose other jobs have passed, out of the pass rate.
+	summary := p.responses["repository"]
+	summary.body = bytes.Replace(summary.body, []byte(`"passed_percent":50`), []byte(`"passed_percent":66`), 1)
 }
 
 // verify reads and uses the project's data. It returns the differences by kind of data.

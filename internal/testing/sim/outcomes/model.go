@@ -118,7 +118,7 @@ type run struct {
 	jobResult
 }
 
-// jobResult is what a job has written.
+// jobResult holds the outputs of a job.
 type jobResult struct {
 	written bool // false if it has no outputs
 	flag    bool

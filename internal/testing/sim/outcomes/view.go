@@ -16,7 +16,7 @@ var (
 	}
 )
 
-// view is what users see after an event. Since each job's status is compared after each event, so is the order of jobs.
+// view holds the visible state after an event. Comparing it after each event also checks the order of jobs.
 type view struct {
 	builds       []buildView
 	branches     [len(viewedBranches)]status

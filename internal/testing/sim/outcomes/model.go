@@ -115,6 +115,7 @@ type run struct {
 	tries, losses  int
 	rollbackOver   []*commit
 	downstream     *build
+	replaced       []*job // with cancel_in_progress
 	jobResult
 }
 

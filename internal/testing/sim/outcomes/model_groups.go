@@ -51,8 +51,9 @@ func (m *model) replaceOlder() {
 	open := m.openJobs()
 	for _, newer := range open {
 		for _, j := range open {
-			if j.status.open() && newer.replaces(j) {
-				first := j.stop == 0
+			first := j.stop == 0
+			if j.status.open() && newer.replaces(j) && (first || !slices.Contains(newer.replaced, j)) {
+				newer.replaced = append(newer.replaced, j)
 				if m.replace(j); first { // its dependents may compete now
 					m.replaceOlder()
 				}
@@ -170,9 +171,8 @@ func (m *model) refuseOlder() {
 	}
 }
 
-// deploy makes d the current deployment, and stops the running ones that it has overtaken.
-func (m *model) deploy(env environment, d *job) {
-	m.deployed[env] = d
+// stopOvertaken stops the running deployments that are older than d, which has passed.
+func (m *model) stopOvertaken(env environment, d *job) {
 	for _, j := range m.deployments(env) {
 		if j.status == running && m.conflicts(j, d) {
 			j.overtaken = true

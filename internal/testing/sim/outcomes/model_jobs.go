@@ -225,24 +225,34 @@ func (m *model) conclude(j *job, st status) {
 
 func (m *model) end(j *job, st status, why cause) {
 	j.status, j.cause = st, why
-	if env, deploys := j.environment(); deploys && st == passed {
-		m.deploy(env, j)
+	env, deploys := j.environment()
+	if deploys && st == passed {
+		m.deployed[env] = j
 	}
-	for _, other := range j.jobs {
-		if other.dependsOn(func(d *job) bool { return d == j }) {
-			m.advance(other)
-		}
+	for _, other := range slices.DeleteFunc(slices.Clone(j.jobs), func(other *job) bool { return !other.waitsFor(j) }) {
+		m.advance(other)
 	}
 	for _, other := range j.jobs {
 		if j.failsFast(other) {
 			m.stop(other, bySibling)
 		}
 	}
+	if deploys && st == passed {
+		m.replaceOlder() // a job that is replaced and ends at once is not overtaken
+		m.stopOvertaken(env, j)
+	}
+}
+
+// waitsFor reports whether j needs other, or inherits it from a skipped or canceled dependency.
+func (j *job) waitsFor(other *job) bool {
+	return slices.ContainsFunc(j.needs, func(n need) bool {
+		return n.job == other || (n.status == skipped || n.status == canceled) && n.waitsFor(other)
+	})
 }
 
 // failsFast reports whether the result of j cancels other.
 func (j *job) failsFast(other *job) bool {
-	return j.def.FailFast && j.kind == runsSteps && j.hasFailed() && j.declared == other.declared && !other.isPlan()
+	return j.def.FailFast && !j.isPlan() && j.hasFailed() && j.declared == other.declared && !other.isPlan()
 }
 
 // isPlan reports whether j has become a plan job. A placeholder does when its dependencies allow it to run.

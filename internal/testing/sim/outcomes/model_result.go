@@ -35,7 +35,7 @@ func (b *build) resultSoFar() status {
 			jobs = append(jobs, j.before)
 		}
 	}
-	ran := func(j *job) bool { return j.kind == runsSteps && j.works && j.status != skipped }
+	ran := func(j *job) bool { return !j.isPlan() && j.works && j.status != skipped }
 	if worst(jobs) == passed && !slices.ContainsFunc(jobs, ran) {
 		return skipped
 	}

@@ -28,7 +28,7 @@ func (m *model) retry(b *build, j *job, e *event) bool {
 	if b.open() {
 		return m.reopen(b, again, e)
 	}
-	m.rerun(b, again, e)
+	m.rerun(b, func(other *job) bool { return again(other) || j == nil && other.status == skipped }, e)
 	return true
 }
 

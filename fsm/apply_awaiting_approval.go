@@ -28,7 +28,10 @@ func (tx *txn) updateAwaitingApproval() {
 }
 
 func (tx *txn) updateBuildAwaitingApproval(b *Build) {
-	awaiting, verdict := awaitingApproval(tx.jobs.Get, b, tx.version)
+	if j, ok := tx.waitingJob(b); ok && tx.version >= sinceOutcomes {
+		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
+	}
+	awaiting, verdict := awaitingApproval(tx.jobs.Get, tx.builds.Get, b, tx.version)
 	next := *b
 	next.Verdict = verdict
 	next.StatusWithheld = b.StatusWithheld && (verdict == "" || verdict == Skipped) && nothingRan(tx.jobs.Get, b)
@@ -72,19 +75,24 @@ func (tx *txn) clearVerdict(j *Job) {
 	}
 }
 
-// awaitingApproval reports whether every open job of a build is held, waits at a manual step, or is blocked behind such
-// a job. If so, verdict is the combined status of the ended jobs, ignoring those that were rejected, or Skipped if
-// nothing ran. A fork's build that is not approved has no verdict, because the forge must not get a success.
-func awaitingApproval(get jobLookup, b *Build, version uint) (awaiting bool, verdict Status) {
+// awaitingApproval reports whether every open job of a build is held, waits at a manual step or for a build that
+// awaits approval, or is blocked behind such a job. If so, verdict is the combined status of the ended jobs, ignoring
+// those that were rejected, or Skipped if nothing ran. A fork's build that is not approved has no verdict, because the
+// forge must not get a success.
+func awaitingApproval(get jobLookup, builds buildLookup, b *Build, version uint) (awaiting bool, verdict Status) {
 	if b.unapproved() {
 		return false, ""
 	}
 	verdict = Passed
+	ran := false
 	for seq := range b.Jobs {
 		j, _ := get(JobID{Build: b.ID, Seq: seq}.key())
-		switch j = j.lastRun(); {
+		j = j.lastRun()
+		downstream := downstreamVerdict(get, builds, j, version)
+		ran = ran || downstream != Skipped && j.doesWork()
+		switch {
 		case j.unreleased(): // if a dependency has failed, its own status counts instead
-		case version >= sinceOutcomes && j.awaitsStep():
+		case version >= sinceOutcomes && j.awaitsStep(), downstream == Passed, downstream == Skipped:
 		case !j.Status.Terminal():
 			return false, ""
 		case j.CountsAsPassed(), version < sinceOutcomes && j.Cause == CauseRejected:
@@ -92,10 +100,21 @@ func awaitingApproval(get jobLookup, b *Build, version uint) (awaiting bool, ver
 			verdict = j.Status
 		}
 	}
-	if verdict == Passed && version >= sinceOutcomes && nothingRan(get, b) {
+	if verdict == Passed && version >= sinceOutcomes && !ran {
 		return true, Skipped
 	}
 	return true, verdict
+}
+
+// downstreamVerdict returns the verdict of the build that j waits for, or "" if there is none.
+func downstreamVerdict(get jobLookup, builds buildLookup, j *Job, version uint) (verdict Status) {
+	if version < sinceOutcomes || !j.AwaitsDownstream() {
+		return ""
+	}
+	if b, ok := builds(j.Downstream.key()); ok {
+		_, verdict = awaitingApproval(get, builds, b, version)
+	}
+	return verdict
 }
 
 // finalVerdict returns the verdict of a build that ends with the given status. A canceled build keeps a verdict that
@@ -104,7 +123,7 @@ func (tx *txn) finalVerdict(b *Build, status Status) Status {
 	if status == Canceled && (b.Verdict != "" || b.CanceledBy != "" || tx.version < sinceAwaitingApproval) {
 		return b.Verdict
 	}
-	_, verdict := awaitingApproval(tx.jobs.Get, b, tx.version)
+	_, verdict := awaitingApproval(tx.jobs.Get, tx.builds.Get, b, tx.version)
 	if verdict == Skipped || status == Canceled && verdict != Canceled {
 		return verdict
 	}

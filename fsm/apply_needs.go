@@ -50,6 +50,9 @@ func (tx *txn) wakeDependents(b *Build, ended *Job) {
 // jobLookup returns the job with the given key.
 type jobLookup func(key []byte) (*Job, bool)
 
+// buildLookup returns the build with the given key.
+type buildLookup func(key []byte) (*Build, bool)
+
 // checkNeeds evaluates a job's When.On against the statuses of its dependencies. If the job is unrunnable, it also
 // returns the job's outcome.
 func checkNeeds(get jobLookup, j *Job, version uint) (readiness, Outcome) {

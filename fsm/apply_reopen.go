@@ -11,7 +11,8 @@ import (
 // maxReopenings limits how often one job is reopened, because its build keeps all its attempts.
 const maxReopenings = 20
 
-// earlierRun records a retry that reopened a job, and the job's fields that it reset.
+// earlierRun records a retry that reopened a job, and the job's fields that it reset. If the run was in the
+// retried build, only its result is set.
 type earlierRun struct {
 	Key      string `json:"key"` // the AddBuild.Key of the retry
 	By       string `json:"by,omitempty"`

@@ -58,16 +58,27 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 		if src.ID.Seq == b.RetryJob {
 			fromStep = b.FromStep
 		}
+		earlier := tx.inheritedFailure(src)
 		src = src.declared().renumbered(b.ID, seqs)
 		tx.addJob(&next, &Job{
 			ID: src.ID, Parent: src.Parent, Name: src.Name, Kind: src.Kind, Repo: src.Repo,
 			Spec: src.Spec, Needs: src.Needs, Priority: src.Priority, Durations: src.Durations,
-			FromStep: fromStep, Checkpoints: checkpointsBefore(src.Checkpoints, fromStep),
+			FromStep: fromStep, Checkpoints: checkpointsBefore(src.Checkpoints, fromStep), EarlierRuns: earlier,
 		})
 	}
 	tx.enterGroups(b.ID)
 	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
 	return true
+}
+
+// inheritedFailure returns the earlier runs of the job that retries src in a new build. A failure counts until the job
+// runs again, so that a retry that only awaits approval does not show a pass.
+func (tx *txn) inheritedFailure(src *Job) []earlierRun {
+	last := src.lastRun()
+	if tx.version < sinceOutcomes || last.Status != Failed && last.Status != Errored || last.Allowed() {
+		return nil
+	}
+	return []earlierRun{{Status: last.Status, Cause: last.Cause, Message: last.Message}}
 }
 
 // reusePolicy returns a function that reports whether b reuses a job of old.

@@ -134,6 +134,7 @@ func (tx *txn) endUpstream(b *Build) {
 		o.Cause, o.Message = CauseDownstream, fmt.Sprintf("build %d of %s ended as %s", b.ID, b.Commit.Repo, b.Status)
 	}
 	next := *j
+	tx.clearVerdict(j)
 	tx.conclude(&next, o)
 }
 

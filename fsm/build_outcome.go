@@ -54,7 +54,8 @@ func (tx *txn) lastActivity(b *Build) time.Time {
 	return last
 }
 
-// hasPlacedJob reports whether a job of b is on a node. In a build that awaits approval, it waits at a manual step.
+// hasPlacedJob reports whether a job of b has started and not ended. In a build that awaits approval, it waits at a
+// manual step or for another build.
 func hasPlacedJob(get jobLookup, b *Build) bool {
 	for seq := range b.Jobs {
 		if j, _ := get(JobID{Build: b.ID, Seq: seq}.key()); j.Status.Placed() {

@@ -64,3 +64,21 @@ func TestReopenedJobKeepsItsResultUntilItRuns(t *testing.T) {
 		env.wantBuild(AwaitingApproval, Passed)
 	}
 }
+
+func TestRetryBuildKeepsFailureOfHeldJob(t *testing.T) {
+	const failed = "push acme/api aaaa\nassign 1.0 n1\nfinish 1.0 passed jobs=unit,ship:unit;manual\n" +
+		"assign 1.1 n1\nfinish 1.1 passed\napprove 1.2\nassign 1.2 n1\nfinish 1.2 failed\npush acme/api aaaa "
+	for _, retry := range []string{"retry=1 job=2", "failed=1"} {
+		for script, want := range map[string]Status{
+			"":           Failed,
+			"reject 2.2": Failed,
+			"approve 2.2\nassign 2.2 n1\nfinish 2.2 passed": Passed,
+		} {
+			env := newGraphEnv(t)
+			env.mustRun("%s", strings.TrimSpace(failed+retry+"\n"+script))
+			if b, _ := env.state.Build(2); b.Result() != want {
+				t.Errorf("%s, then %q: the result is %s, want %s", retry, script, b.Result(), want)
+			}
+		}
+	}
+}

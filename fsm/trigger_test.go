@@ -156,3 +156,37 @@ func TestRetriedTriggerJobIgnoresItsEarlierBuild(t *testing.T) {
 		reject 2.2`)
 	env.wantJob("1.1", Running)
 }
+
+// besideWeb starts build 2 of acme/web from the waiting job 1.1. The other job of build 1 has ended with the first
+// argument, and build 2 has the jobs of the second.
+const besideWeb = `add-repo acme/web
+	allow-triggers acme/web acme/api:any-ref
+	push acme/api aaaa
+	assign 1.0 n1
+	finish 1.0 passed jobs=next;await=acme/web,unit
+	assign 1.2 n1
+	finish 1.2 %s
+	trigger 1.1 acme/web
+	assign 2.0 n1
+	finish 2.0 passed jobs=%s
+`
+
+func TestBuildAwaitsApprovalOfDownstreamBuild(t *testing.T) {
+	for _, result := range []Status{Passed, Failed} {
+		env := newGraphEnv(t)
+		env.mustRun(besideWeb, result, "unit,ship;manual")
+		env.wantBuild(Running, Running)
+		env.mustRun("assign 2.1 n1\nfinish 2.1 passed")
+		env.wantBuild(AwaitingApproval, result)
+		env.mustRun("approve 2.2")
+		env.wantBuild(Running, Running)
+		env.mustRun("assign 2.2 n1\nfinish 2.2 passed")
+		env.wantBuild(result, result)
+	}
+}
+
+func TestRejectedDownstreamJobLeavesNoPass(t *testing.T) {
+	env := newGraphEnv(t)
+	env.mustRun(besideWeb+"reject 2.1", Passed, "ship;manual")
+	env.wantBuild(Canceled, Canceled)
+}

@@ -28,10 +28,14 @@ func Triggers(s *fsm.State) (jobs []*fsm.Job) {
 }
 
 // triggerReason returns the reason for a trigger job that is starting its build or waiting for it.
-func triggerReason(j *fsm.Job) fsm.Reason {
+func triggerReason(s *fsm.State, j *fsm.Job) fsm.Reason {
 	repo := j.Spec.Trigger.Repo
 	if j.AwaitsDownstream() {
-		return fsm.Reason{Code: fsm.ReasonDownstream, Message: fmt.Sprintf("waiting for build %d of %s", j.Downstream, repo)}
+		message := fmt.Sprintf("waiting for build %d of %s", j.Downstream, repo)
+		if b, ok := s.Build(j.Downstream); ok && b.Outcome() == fsm.AwaitingApproval {
+			message += ", which awaits approval"
+		}
+		return fsm.Reason{Code: fsm.ReasonDownstream, Message: message}
 	}
 	return fsm.Reason{Code: fsm.ReasonDownstream, Message: "starting a build of " + repo + ": reading its remote"}
 }

@@ -33,7 +33,7 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 		return []fsm.Reason{{Code: fsm.ReasonDenied, Never: true, Message: s.Refusal(b, j)}}
 	}
 	if j.IsTrigger() {
-		return []fsm.Reason{triggerReason(j)}
+		return []fsm.Reason{triggerReason(s, j)}
 	}
 	var out []fsm.Reason
 	for n := range s.Nodes() {
@@ -59,7 +59,7 @@ func statusReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	case j.Status.Terminal():
 		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("already ended: %s", j.Status)}, true
 	case j.AwaitsDownstream():
-		return triggerReason(j), true
+		return triggerReason(s, j), true
 	case j.Status.Placed():
 		a, _ := j.Current()
 		r := fsm.Reason{Node: a.Node, Code: fsm.ReasonPlaced, Message: placedMessage(j.ID, a)}

@@ -93,7 +93,7 @@ type job struct {
 	definition
 	needs  []need
 	parent *job // the job that added it
-	before *job // its last run with a result, if it was retried within its build
+	before *job // its last run with a result, if it was retried
 	run
 }
 

@@ -11,7 +11,7 @@ func (m *model) settle() {
 	for {
 		m.replaceOlder()
 		m.refuseOlder()
-		for _, b := range m.builds {
+		for _, b := range slices.Backward(m.builds) { // a downstream build comes before its trigger
 			b.update()
 		}
 		if j := m.first((*job).hasDownstreamResult); j != nil {
@@ -147,6 +147,7 @@ func (j *job) hasDownstreamResult() bool {
 }
 
 func (m *model) endTrigger(j *job) {
+	j.outcome = running // its build does not keep its result so far
 	switch j.downstream.update(); j.downstream.outcome {
 	case skipped:
 		m.conclude(j, failed)

@@ -25,14 +25,25 @@ func (j *job) unreleased() bool {
 	return j.status == blocked || j.status == held || j.cause == byRejection || j.cause == byNeeds
 }
 
-// resultSoFar ignores the unreleased jobs. A retried job keeps its earlier result while it is one.
+// lastRun returns the run of j that counts, or nil. A retried job keeps its earlier result while it is unreleased.
+func (j *job) lastRun() *job {
+	if j.unreleased() {
+		return j.before
+	}
+	return j
+}
+
+// active reports whether j is queued or running, and does not wait for a build that awaits approval.
+func (j *job) active() bool {
+	return j.status == queued || j.status == running && (j.downstream == nil || j.downstream.outcome != awaitingApproval || j.hasDownstreamResult())
+}
+
+// resultSoFar ignores the unreleased jobs.
 func (b *build) resultSoFar() status {
 	var jobs []*job
 	for _, j := range b.jobs {
-		if !j.unreleased() {
-			jobs = append(jobs, j)
-		} else if j.before != nil {
-			jobs = append(jobs, j.before)
+		if last := j.lastRun(); last != nil && (last.status != running || last.downstream.result != skipped) {
+			jobs = append(jobs, last)
 		}
 	}
 	ran := func(j *job) bool { return !j.isPlan() && j.works && j.status != skipped }
@@ -50,15 +61,18 @@ func (b *build) update() {
 	switch {
 	case b.unplanned != "":
 		b.outcome, b.result = b.unplanned, b.unplanned
-	case b.has(func(j *job) bool { return j.status == queued || j.status == running }):
+	case b.has((*job).active):
 		b.outcome = queued
 		if b.started {
 			b.outcome = running
 		}
 		b.result = b.outcome
 	case b.open():
-		b.outcome, b.result, b.slots = awaitingApproval, b.resultSoFar(), nil
+		b.outcome, b.result = awaitingApproval, b.resultSoFar()
 		b.lastResult = b.result
+		if !b.has(func(j *job) bool { return j.status == running }) {
+			b.slots = nil
+		}
 	case b.outcome == awaitingApproval && (b.canceled || worst(b.jobs) == canceled):
 		b.outcome = canceled // it keeps its result
 	case b.outcome == "" || b.outcome.open() || b.outcome == awaitingApproval:

@@ -104,6 +104,9 @@ func (m *model) rerun(old *build, again func(*job) bool, e *event) {
 		}
 		if again(j) {
 			open = append(open, c)
+			if last := j.lastRun(); last != nil && last.hasFailed() {
+				c.before = last
+			}
 		} else {
 			c.run, c.taken, c.downstream, b.jobs = j.run, true, nil, append(b.jobs, c)
 		}

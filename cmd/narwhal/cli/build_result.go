@@ -19,8 +19,10 @@ import (
 )
 
 const (
-	// planWait is how long a command that does not follow its build waits to find out whether a job will run.
-	planWait = 2 * time.Second
+	// A command that does not follow its build waits to find out whether a job will run: planQueueWait for a node to
+	// take the plan job, and then planWait for its result.
+	planQueueWait = 2 * time.Second
+	planWait      = time.Minute
 	// maxSkipReasons limits the jobs that are listed for a build in which nothing ran.
 	maxSkipReasons = 50
 )
@@ -132,18 +134,30 @@ func eventHint(b *api.Build) []string {
 	return nil
 }
 
-// checkSomethingRuns waits briefly for a new build to be planned. If all its jobs or their steps are skipped, it prints
+// checkSomethingRuns waits for a new build to be planned. If all its jobs or their steps are skipped, it prints
 // why and returns an error that sets exit status 1.
 func (r *remote) checkSomethingRuns(ctx context.Context, id fsm.BuildID) error {
-	ctx, cancel := context.WithTimeout(ctx, planWait)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	deadline := time.AfterFunc(planWait, cancel)
+	defer deadline.Stop()
 	var last api.Build
-	_ = r.client.FollowBuild(ctx, id, func(b api.Build) error { // the build was accepted, so an error changes nothing
-		if last = b; len(b.Jobs) > 0 && b.Jobs[0].Status.Terminal() {
+	err := r.client.FollowBuild(ctx, id, func(b api.Build) error {
+		last = b
+		switch {
+		case len(b.Jobs) == 0:
+		case b.Jobs[0].Status.Terminal():
 			return errStopFollowing
+		case b.Jobs[0].Status.Placed():
+			deadline.Reset(planWait)
+		default:
+			deadline.Reset(planQueueWait)
 		}
 		return nil
 	})
+	if err != nil && !errors.Is(err, errStopFollowing) { // the build was accepted, so this is no failure
+		r.infof("build %d is not planned yet; `narwhal build --wait %[1]d` reports whether it runs anything", id)
+	}
 	if last.Outcome != fsm.Skipped && !last.NothingToRun {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -72,19 +73,43 @@ func TestStartFailsIfAllStepsAreSkipped(t *testing.T) {
 		plan := apitest.Job(w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: name, Commit: commit}}).Build, 0)
 		w.Assign(plan, "a")
 		w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{empty, tt.other}}})
-		var r remote
-		var stderr strings.Builder
-		cmd := r.command(&cobra.Command{Use: "start", SilenceUsage: true}, func(ctx context.Context, _ []string) error {
-			return r.checkSomethingRuns(ctx, plan.Build)
-		})
-		cmd.SetArgs([]string{"--addr", node.Public.URL, "--token", node.Auth.Token()})
-		cmd.SetOut(io.Discard)
-		cmd.SetErr(&stderr)
-		err := cmd.ExecuteContext(t.Context())
-		if text := stderr.String(); (err != nil) != tt.fails || strings.Contains(text, "--event push") != tt.fails {
+		if text, err := checkStarted(t, node, plan.Build); (err != nil) != tt.fails || strings.Contains(text, "--event push") != tt.fails {
 			t.Errorf("with %s: error %v, output:\n%s", name, err, text)
 		}
 	}
+}
+
+func TestStartWaitsForRunningPlanJob(t *testing.T) {
+	w := apitest.New(t, nil, "a")
+	commit := fsm.Commit{Repo: "acme/api", SHA: apitest.SHA, Ref: "refs/heads/main", Event: fsm.EventManual}
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	plan := apitest.Job(w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "start", Commit: commit}}).Build, 0)
+	if text, err := checkStarted(t, w.Nodes["a"], plan.Build); err != nil || !strings.Contains(text, "narwhal build --wait 1") {
+		t.Errorf("with a queued plan job: error %v, output:\n%s", err, text)
+	}
+
+	w.Assign(plan, "a")
+	slow := time.AfterFunc(planQueueWait+time.Second/2, func() {
+		w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Skip: "no tag"}}}})
+	})
+	defer slow.Stop()
+	if text, err := checkStarted(t, w.Nodes["a"], plan.Build); err == nil || !strings.Contains(text, "no tag") {
+		t.Errorf("with a slow plan job: error %v, output:\n%s", err, text)
+	}
+}
+
+// checkStarted runs the check with which "narwhal start" ends, and returns its messages.
+func checkStarted(t *testing.T, node *apitest.Node, id fsm.BuildID) (string, error) {
+	var r remote
+	var stderr strings.Builder
+	cmd := r.command(&cobra.Command{Use: "start", SilenceUsage: true}, func(ctx context.Context, _ []string) error {
+		return r.checkSomethingRuns(ctx, id)
+	})
+	cmd.SetArgs([]string{"--addr", node.Public.URL, "--token", node.Auth.Token()})
+	cmd.SetOut(io.Discard)
+	cmd.SetErr(&stderr)
+	err := cmd.ExecuteContext(t.Context())
+	return stderr.String(), err
 }
 
 func TestResultOfABuildThatAwaitsApproval(t *testing.T) {

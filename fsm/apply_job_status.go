@@ -57,7 +57,8 @@ func (tx *txn) notifyJobs(id BuildID) {
 		return
 	}
 	sent := ""
-	if forge, ok := tx.forgeOf(&b.Commit); ok && (forge.JobStatuses || b.JobStatuses != "" || tx.hasPipelines(b)) {
+	forge, ok := tx.forgeOf(&b.Commit)
+	if ok && (b.JobStatuses != "" || (forge.JobStatuses || tx.hasPipelines(b)) && tx.reportedBuild(forge, b) == b) {
 		sent = tx.enqueueJobStatuses(forge, b)
 	}
 	if b.Status.Terminal() {
@@ -73,7 +74,14 @@ func (tx *txn) notifyJobs(id BuildID) {
 // enqueueJobStatuses returns the new value of b.JobStatuses.
 func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 	jobs := collect(tx.jobs, b.ID.key())
-	unapproved := tx.behindApproval(jobs)
+	behind := tx.behindApproval(jobs)
+	jobs = slices.Clone(jobs)
+	for i, j := range jobs {
+		if behind(j) { // a retried job keeps its earlier result
+			jobs[i] = j.lastRun()
+		}
+	}
+	unapproved := func(j *Job) bool { return behind(j) && (len(j.EarlierRuns) == 0 || j.unreleased()) }
 	groups := pipelineGroups(jobs, unapproved)
 	if forge.JobStatuses || len(b.JobStatuses) > len(groups) {
 		groups = append(groups, statusGroups(jobs)...)

@@ -41,12 +41,25 @@ func (tx *txn) decideStep(c *DecideStep) error {
 	j := *old
 	j.Comment = cmp.Or(c.Comment, j.Comment)
 	j.Rollback = cmp.Or(tx.newRollback(c.Rollback && c.Approve, j.Repo, c.By), j.Rollback)
+	if conflict, ok := tx.findStepConflict(&j, c.Step); ok && c.Approve {
+		if conflict.env.RequireRollback {
+			return fmt.Errorf("%w: %s", ErrRollback, conflict.refusal("approve", j.ID))
+		}
+		j.RollbackWarning = conflict.warning(j.Repo)
+	}
 	j.Attempts = slices.Clone(old.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	last.Decisions = append(slices.Clip(a.Decisions), StepDecision{Step: c.Step, Approve: c.Approve, By: c.By, At: tx.now})
 	tx.putJob(&j)
 	tx.auditStepDecision(c, &j)
 	return nil
+}
+
+// needsApprovalOf reports whether the job has a manual step with that name, and its current attempt has no approval for it.
+func (j *Job) needsApprovalOf(step string) bool {
+	a, _ := j.Current()
+	approved := slices.ContainsFunc(a.Decisions, func(d StepDecision) bool { return d.Step == step && d.Approve })
+	return !approved && j.checkManualStep(step) == nil
 }
 
 // auditStepDecision records a decision that has a comment or concerns a deployment.

@@ -25,7 +25,7 @@ func (tx *txn) notify(b *Build) {
 // notifyForge enqueues a build's status for its forge only.
 func (tx *txn) notifyForge(b *Build) {
 	if forge, ok := tx.forgeOf(&b.Commit); ok && !b.Unreported && !b.StatusWithheld {
-		tx.notifyTarget(forge, b)
+		tx.notifyTarget(forge, tx.reportedBuild(forge, b))
 	}
 }
 

@@ -85,17 +85,25 @@ type conflict struct {
 	env   *Environment
 	newer *Deployment
 	sha   string // the job's commit
+	step  string // the manual step that is to be approved, if any
 }
 
 // findConflict returns the job's conflict, preferably with the current deployment. ok is false if it has none.
-func (tx *txn) findConflict(j *Job) (c conflict, ok bool) {
+func (tx *txn) findConflict(j *Job) (c conflict, ok bool) { return tx.findStepConflict(j, "") }
+
+// findStepConflict is findConflict for the approval of a manual step. A newer deployment does not count if it still
+// needs an approval for the same step, so that users can approve several in order.
+func (tx *txn) findStepConflict(j *Job, step string) (c conflict, ok bool) {
 	env, ok := tx.policy().environment(j.Repo, j.Environment())
 	if !ok {
 		return c, false
 	}
 	for _, d := range tx.newerDeployments(env, j) {
+		if newer, ok := tx.jobs.Get(d.Job.key()); ok && step != "" && d.Status == Running && newer.needsApprovalOf(step) {
+			continue
+		}
 		if tx.rollbackOver(j, d) == nil {
-			return conflict{env, d, tx.buildOf(j).Commit.SHA}, true
+			return conflict{env, d, tx.buildOf(j).Commit.SHA, step}, true
 		}
 	}
 	return c, false
@@ -112,7 +120,11 @@ func (c conflict) String() string {
 
 // refusal returns the conflict and the command that rolls back. verb is "approve" or "retry".
 func (c conflict) refusal(verb string, job JobID) string {
-	return fmt.Sprintf("%s; to roll back, run `narwhal %s %s --rollback`", c, verb, job)
+	command := fmt.Sprintf("narwhal %s %s", verb, job)
+	if c.step != "" {
+		command = ApproveCommand(job.String(), c.step)
+	}
+	return fmt.Sprintf("%s; to roll back, run `%s --rollback`", c, command)
 }
 
 // warning returns the text for an environment that does not require rollbacks.
@@ -146,7 +158,7 @@ func (tx *txn) checkRetryRollback(c *AddBuild) error {
 		return nil
 	}
 	if newer := tx.newerDeployments(env, j); len(newer) > 0 { // the new build inherits no rollback
-		return fmt.Errorf("%w: %s", ErrRollback, conflict{env, newer[0], b.Commit.SHA}.refusal("retry", j.ID))
+		return fmt.Errorf("%w: %s", ErrRollback, conflict{env, newer[0], b.Commit.SHA, ""}.refusal("retry", j.ID))
 	}
 	return nil
 }

@@ -105,3 +105,20 @@ func runsWithoutFailure(s pipeline.Step) bool {
 func (tx *txn) withholdsStatus(c *Commit) bool {
 	return tx.version >= sinceOutcomes && c.Event != EventPush && c.Event != EventPullRequest
 }
+
+// reportedBuild returns the build whose result a forge gets for b. That is b, unless it is a push that ran nothing and
+// its commit has run on another branch: all branches share the status of a commit, except on GitLab.
+func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
+	c, reported := &b.Commit, b
+	if b.Result() != Skipped || c.Event != EventPush || forge.Kind == KindGitLab {
+		return b
+	}
+	each(tx.builds.Root(), nil, func(other *Build) {
+		o := &other.Commit
+		sameStatus := o.SHA == c.SHA && o.Repo == c.Repo && o.Event == c.Event && o.host() == c.host()
+		if sameStatus && o.Ref != c.Ref && !other.Unreported && other.Result() != Skipped && other.Result() != Canceled {
+			reported = other
+		}
+	})
+	return reported
+}

@@ -29,3 +29,22 @@ func TestRaisingVersionReclassifiesHeldBuilds(t *testing.T) {
 		t.Errorf("the chat has %d messages and selects %v, want 1 message and skipped builds", chat.Waiting, chat.On)
 	}
 }
+
+func TestPushThatRanNothingKeepsStatusOfCommit(t *testing.T) {
+	for sha, want := range map[string]Status{"aaaa": Failed, "bbbb": Skipped} {
+		env := newGraphEnv(t)
+		env.mustRun(`listen forge/git.example.com gitea
+			jobstatuses forge/git.example.com on
+			push acme/api aaaa url=https://git.example.com/acme/api.git
+			assign 1.0 n1
+			finish 1.0 passed jobs=unit
+			assign 1.1 n1
+			finish 1.1 failed
+			push acme/api %s url=https://git.example.com/acme/api.git branch=other
+			assign 2.0 n1
+			finish 2.0 passed jobs=unit;skip=main`, sha)
+		if got := env.lastStatuses(); got[""] != want || got["unit"] != want {
+			t.Errorf("commit %s: the statuses are %v, want %s", sha, got, want)
+		}
+	}
+}

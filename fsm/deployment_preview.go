@@ -22,8 +22,12 @@ func (s *State) PreviewDeployment(j *Job) (p DeploymentPreview, ok bool) {
 		return p, false
 	}
 	tx := begin(s, s.index)
-	switch c, ok := tx.findConflict(j); {
-	case !ok || j.Status.Placed() && c.newer.Status == Running:
+	step := ""
+	if a, _ := j.Current(); len(a.PendingApprovals()) > 0 {
+		step = a.PendingApprovals()[0]
+	}
+	switch c, ok := tx.findStepConflict(j, step); {
+	case !ok || step == "" && j.Status.Placed() && c.newer.Status == Running:
 	case env.RequireRollback:
 		p.NeedsRollback, p.Warning = true, c.String()
 	default:

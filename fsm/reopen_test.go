@@ -82,3 +82,36 @@ func TestRetryBuildKeepsFailureOfHeldJob(t *testing.T) {
 		}
 	}
 }
+
+// lastStatuses returns the pending commit statuses of the forge git.example.com, by job or pipeline. That of a build
+// has the name "".
+func (env *scriptEnv) lastStatuses() map[string]Status {
+	statuses := make(map[string]Status)
+	for n := range values(env.state.notifications) {
+		if n.Job != nil {
+			statuses[n.Job.Name] = n.Job.Status
+		} else {
+			statuses[""] = n.Build.Result()
+		}
+	}
+	return statuses
+}
+
+func TestPipelineStatusKeepsFailureOfHeldJob(t *testing.T) {
+	env := newGraphEnv(t)
+	env.mustRun(`listen forge/git.example.com gitea
+		push acme/api aaaa url=https://git.example.com/acme/api.git
+		assign 1.0 n1
+		finish 1.0 passed jobs=unit;pipeline=api,e2e;manual;pipeline=api,ship;manual;pipeline=api
+		approve 1.2
+		assign 1.1 n1
+		assign 1.2 n1
+		finish 1.1 failed
+		finish 1.2 failed
+		push acme/api aaaa url=https://git.example.com/acme/api.git failed=1
+		assign 1.1 n1
+		finish 1.1 passed`)
+	if got := env.lastStatuses(); got["api"] != Failed || got[""] != Failed {
+		t.Errorf("the statuses are %v, want failures", got)
+	}
+}

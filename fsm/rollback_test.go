@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -345,5 +346,34 @@ func TestRestrictedEnvironmentNamesTheFix(t *testing.T) {
 		if env.wantRefusal(j, "refs/heads/x"); strings.Contains(j.Message, "narwhal environment set production") != want {
 			t.Errorf("version %d: %s", version, j.Message)
 		}
+	}
+}
+
+func TestManualStepOfOlderDeployment(t *testing.T) {
+	applies := changed(deploys, func(j *pipeline.Job) {
+		j.Steps = []pipeline.Step{{Name: "apply", When: pipeline.When{Manual: true}}, {Name: "check"}}
+	})
+	approve := func(id JobID, rollback bool) Command {
+		return Command{DecideStep: &DecideStep{Job: id, Step: "apply", Approve: true, By: "ann", Rollback: rollback}}
+	}
+	for _, newerFirst := range []bool{false, true} {
+		env := newRollbackEnv(t, StateVersion)
+		older := env.push("main", "a", applies)
+		env.must(Command{StartAttempt: &StartAttempt{Ref: env.start(older), Waiting: []string{"apply"}}})
+		newer := env.push("main", "ab", applies)
+		env.must(Command{StartAttempt: &StartAttempt{Ref: env.start(newer), Waiting: []string{"apply"}}})
+		if newerFirst {
+			env.must(approve(newer, false))
+		}
+		if p, _ := env.PreviewDeployment(env.job(older)); p.NeedsRollback != newerFirst {
+			t.Errorf("the newer job is approved: %t, and the older one needs a rollback: %t", newerFirst, p.NeedsRollback)
+		}
+		if newerFirst {
+			err := env.do(approve(older, false)).Err
+			if want := "narwhal approve 1.1 --step apply --rollback"; !errors.Is(err, ErrRollback) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want an error with %q", err, want)
+			}
+		}
+		env.must(approve(older, newerFirst))
 	}
 }

@@ -27,9 +27,13 @@ func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) 
 	if err := a.checkNames(jobs); err != nil {
 		return nil, err
 	}
+	var held []string // the jobs that would await approval on a cluster; a requested job runs without optional ones
 	for i := range jobs {
 		j := &jobs[i]
 		unapproved := j.When.Manual && !a.requested(j) && !a.approves(j.Name) && !a.approves(j.Of)
+		if unapproved && a.job == "" && j.Skip == "" && j.When.On != pipeline.OnFailure {
+			held = append(held, j.Name)
+		}
 		switch {
 		case j.GeneratedBy != "": // the user could not ask for it, so its conditions apply
 			if unapproved && j.Skip == "" {
@@ -48,7 +52,9 @@ func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) 
 			}
 		}
 	}
-	for _, step := range a.resolveSteps(jobs) {
+	steps, incomplete := a.resolveSteps(jobs)
+	a.skipDependents(jobs, held, incomplete)
+	for _, step := range steps {
 		notes = append(notes, "skipping step "+step+", which "+a.requiresApproval(step))
 	}
 	notes = append(notes, skipTriggers(jobs)...)
@@ -78,10 +84,10 @@ func (a localApprover) requested(j *pipeline.Job) bool {
 
 func (a localApprover) approves(name string) bool { return slices.Contains(a.approved, name) }
 
-// resolveSteps resolves the manual steps of all jobs, and skips the jobs that need an incomplete job. It returns the
-// names of the unapproved steps.
-func (a localApprover) resolveSteps(jobs []pipeline.Job) (unapproved []string) {
-	incomplete := make(map[string]string) // job name → the unapproved step that leaves the job incomplete
+// resolveSteps resolves the manual steps of all jobs. It returns the names of the unapproved steps, and by job name the
+// unapproved step that leaves a job incomplete.
+func (a localApprover) resolveSteps(jobs []pipeline.Job) (unapproved []string, incomplete map[string]string) {
+	incomplete = make(map[string]string)
 	for i := range jobs {
 		j := &jobs[i]
 		steps, blocker := a.resolveJobSteps(j)
@@ -97,18 +103,20 @@ func (a localApprover) resolveSteps(jobs []pipeline.Job) (unapproved []string) {
 			incomplete[j.Name] = blocker
 		}
 	}
-	a.skipDependents(jobs, incomplete)
-	return unapproved
+	return unapproved, incomplete
 }
 
-// skipDependents skips the jobs that need an incomplete job to pass, also through an optional dependency that is skipped.
-// incomplete maps the names of such jobs to their unapproved steps.
-func (a localApprover) skipDependents(jobs []pipeline.Job, incomplete map[string]string) {
+// skipDependents skips the jobs that need a held or incomplete job to pass, also through an optional dependency that is
+// skipped.
+func (a localApprover) skipDependents(jobs []pipeline.Job, held []string, incomplete map[string]string) {
 	byName := make(map[string]*pipeline.Job, len(jobs))
 	for i := range jobs {
 		byName[jobs[i].Name] = &jobs[i]
 	}
-	behind := make(map[string]string) // skipped job → the incomplete job that it depends on
+	behind := make(map[string]string) // skipped job → the held or incomplete job that it is or depends on
+	for _, name := range held {
+		behind[name] = name
+	}
 	for changed := true; changed; {
 		changed = false
 		for i := range jobs {
@@ -122,7 +130,11 @@ func (a localApprover) skipDependents(jobs []pipeline.Job, incomplete map[string
 					continue
 				}
 				behind[j.Name], changed = blocker, true
-				if step := incomplete[blocker]; j.Skip == "" && (direct || j.NeedOf(byName[need]).Optional) {
+				switch step := incomplete[blocker]; {
+				case j.Skip != "" || !direct && !j.NeedOf(byName[need]).Optional:
+				case step == "":
+					j.Skip = fmt.Sprintf("it needs %s, which %s", blocker, a.requiresApproval(blocker))
+				default:
 					j.Skip = fmt.Sprintf("it needs %s, whose step %s %s", blocker, step, a.requiresApproval(step))
 				}
 			}

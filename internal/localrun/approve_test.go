@@ -195,3 +195,19 @@ jobs:
 		t.Errorf("runs %s; want %s (%v)", got, want, err)
 	}
 }
+
+func TestOptionalNeedDoesNotBypassApproval(t *testing.T) {
+	for when, want := range map[string]string{
+		"manual":                     "gate skipped, deploy skipped",
+		"{event: tag, manual: true}": "gate skipped, deploy",
+	} {
+		runs, _, err := resolveAll(t, `
+jobs:
+  gate: {when: `+when+`, steps: [{name: gate, command: x}]}
+  deploy: {needs: [{job: gate, optional: true}], steps: [{name: deploy, command: x}]}
+`)
+		if got := strings.Join(runs, ", "); got != want || err != nil {
+			t.Errorf("when: %s: runs %s; want %s (%v)", when, got, want, err)
+		}
+	}
+}

@@ -92,7 +92,13 @@ func (p *Pages) handleForm(path string, do func(r *http.Request) (redirect strin
 			p.Problem(w, r, newProblem(http.StatusBadRequest, api.CodeInvalid, "invalid form: %s", err))
 			return
 		}
+		confirmed := r.PostForm.Get("rollback")
+		r.PostForm.Del("rollback")
 		redirect, index, err := do(r)
+		if reason := rollbackReason(err); reason != "" && reason == confirmed { // otherwise the user has not seen it
+			r.PostForm.Set("rollback", confirmed)
+			redirect, index, err = do(r)
+		}
 		if p.confirmRollback(w, r, err) {
 			return
 		}

@@ -17,15 +17,24 @@ type rollbackView struct {
 	Fields url.Values // of the form that the API refused
 }
 
+// rollbackReason returns the API's message if it refused a request for the lack of a rollback, and otherwise "". The
+// message names the commit that would be replaced.
+func rollbackReason(err error) string {
+	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Code == api.CodeRollbackRequired {
+		return problem.Detail
+	}
+	return ""
+}
+
 // confirmRollback responds with a confirmation if the API refused a job's form because it needs a rollback. It reports
 // whether it did.
 func (p *Pages) confirmRollback(w http.ResponseWriter, r *http.Request, err error) bool {
-	problem, ok := errors.AsType[*api.Problem](err)
+	reason := rollbackReason(err)
 	job, badID := fsm.ParseJobID(r.PathValue("id"))
-	if !ok || problem.Code != api.CodeRollbackRequired || badID != nil {
+	if reason == "" || badID != nil {
 		return false
 	}
 	p.render(w, http.StatusConflict, "rollback", "Roll back to an older commit?", viewer{Can: permissionsOf(r)},
-		rollbackView{Path: r.URL.EscapedPath(), Job: job, Reason: problem.Detail, Fields: r.PostForm})
+		rollbackView{Path: r.URL.EscapedPath(), Job: job, Reason: reason, Fields: r.PostForm})
 	return true
 }

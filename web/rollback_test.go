@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"html"
 	"net/url"
 	"strings"
 	"testing"
@@ -47,9 +48,14 @@ func TestRollbackNeedsAConfirmation(t *testing.T) {
 		api.Call("POST", "/api/v1/jobs/3.1/approve?comment="+url.QueryEscape(comment), "").Want(422)
 	}
 	const comment, escaped = `"><b>&rollback=true`, "&#34;&gt;&lt;b&gt;&amp;rollback=true"
-	wantText(t, "the confirmation", u.post("/jobs/1.1/approve", "", "comment", comment).Want(409).Body,
-		[]string{"1111111111 is older than 2222222222", `name="rollback"`, escaped}, nil)
-	u.post("/jobs/1.1/approve", "", "comment", comment, "rollback", "yes").Want(303)
+	page := u.post("/jobs/1.1/approve", "", "comment", comment).Want(409).Body
+	wantText(t, "the confirmation", page, []string{"1111111111 is older than 2222222222", escaped}, nil)
+	_, shown, _ := strings.Cut(page, `name="rollback" value="`)
+	shown, _, _ = strings.Cut(shown, `"`)
+	shown = html.UnescapeString(shown)
+	outdated := strings.Replace(shown, "2222222222", "0000000000", 1)
+	u.post("/jobs/1.1/approve", "", "comment", comment, "rollback", outdated).Want(409)
+	u.post("/jobs/1.1/approve", "", "comment", comment, "rollback", shown).Want(303)
 	deploy(1)
 	wantText(t, "the repository", u.page("/repos/acme/api"), []string{"Rollback from", escaped}, nil)
 	wantText(t, "the audit log", u.page("/events"), []string{"rolled back", escaped}, nil)

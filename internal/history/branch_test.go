@@ -66,6 +66,20 @@ func TestResultsDecideWhatBranchShows(t *testing.T) {
 	}
 }
 
+func TestSkipMarkerKeepsStatusOfRepository(t *testing.T) {
+	c := newTestCluster(t, 1)
+	c.run(push("acme/api", "main", 1), failed)
+	plan := fsm.JobID{Build: c.must(fsm.Command{AddBuild: push("acme/api", "main", 2)}).Build}
+	c.must(fsm.Command{AssignJob: &fsm.AssignJob{Job: plan, N: 1, Node: "n1"}})
+	c.must(fsm.Command{FinishAttempt: &fsm.FinishAttempt{
+		Ref:     fsm.AttemptRef{Job: plan, N: 1, Token: fsm.Token{Index: c.state.Index()}},
+		Outcome: fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: manualJobs}, SkipMarker: "[skip ci]"},
+	}})
+	if stats := c.view().Stats(func(string) bool { return true }, 9)["acme/api"]; stats.Newest.ID != 1 || stats.Builds != 2 {
+		t.Errorf("the repository shows build %d of %d, want 1 of 2", stats.Newest.ID, stats.Builds)
+	}
+}
+
 func TestBranchKeepsResultWhileBuildRunsAgain(t *testing.T) {
 	for name, command := range map[string]fsm.Command{
 		"retry":    {AddBuild: &fsm.AddBuild{Key: "retry", RetryOf: 3, RetryJob: 1}},

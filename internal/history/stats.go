@@ -23,6 +23,9 @@ type Result struct {
 
 // add accounts for a build, except in Builds. Builds may be added in any order.
 func (r *RepoStats) add(v *View, e Entry, trend int) {
+	if e.Result == fsm.Canceled && e.class&ClassBadge == 0 { // such as a push with [skip ci]
+		e.class &^= classRan
+	}
 	if r.replacesNewest(e.ID, e.class) {
 		r.Newest = e
 	}

@@ -38,9 +38,14 @@ func buildExitError(b api.Build) error {
 	return exit.Error{Code: exit.Failed}
 }
 
-// failedBeforeApproval reports whether a build awaits approval, and would not pass even if its held jobs did.
+// failedBeforeApproval reports whether a build awaits approval, and would not pass even if its held jobs did. A
+// retried job that is held again keeps its failure in the build's result, but can still pass.
 func failedBeforeApproval(b *api.Build) bool {
-	return b.Outcome == fsm.AwaitingApproval && slices.Contains([]fsm.Status{fsm.Failed, fsm.Errored, fsm.Canceled}, b.Result)
+	bad := []fsm.Status{fsm.Failed, fsm.Errored, fsm.Canceled}
+	return b.Outcome == fsm.AwaitingApproval && slices.Contains(bad, b.Result) &&
+		slices.ContainsFunc(b.Jobs, func(j api.Job) bool {
+			return j.Status == fsm.Canceled || slices.Contains(bad, j.Status) && !j.Allowed
+		})
 }
 
 // printResult prints a build's warnings and its result.

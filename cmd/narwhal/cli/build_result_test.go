@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -100,10 +101,15 @@ func TestStartWaitsForRunningPlanJob(t *testing.T) {
 
 // checkStarted runs the check with which "narwhal start" ends, and returns its messages.
 func checkStarted(t *testing.T, node *apitest.Node, id fsm.BuildID) (string, error) {
+	return runRemote(t, node, func(ctx context.Context, r *remote) error { return r.checkSomethingRuns(ctx, id) })
+}
+
+// runRemote runs a command against node, and returns its messages.
+func runRemote(t *testing.T, node *apitest.Node, run func(context.Context, *remote) error) (string, error) {
 	var r remote
 	var stderr strings.Builder
-	cmd := r.command(&cobra.Command{Use: "start", SilenceUsage: true}, func(ctx context.Context, _ []string) error {
-		return r.checkSomethingRuns(ctx, id)
+	cmd := r.command(&cobra.Command{Use: "test", SilenceUsage: true}, func(ctx context.Context, _ []string) error {
+		return run(ctx, &r)
 	})
 	cmd.SetArgs([]string{"--addr", node.Public.URL, "--token", node.Auth.Token()})
 	cmd.SetOut(io.Discard)
@@ -122,5 +128,41 @@ func TestResultOfABuildThatAwaitsApproval(t *testing.T) {
 		if failedBeforeApproval(&b) != stops || strings.Contains(text, "unit") != stops || buildExitError(b) == nil {
 			t.Errorf("%s so far: stops = %t, and the text is:\n%s", result, failedBeforeApproval(&b), text)
 		}
+	}
+}
+
+func TestWaitsForRetriedJobThatIsHeld(t *testing.T) {
+	b := api.Build{
+		Status: fsm.Running, Outcome: fsm.AwaitingApproval, Result: fsm.Failed,
+		Jobs: []api.Job{{Name: "lint", Status: fsm.Failed, Allowed: true}, {Name: "deploy", Status: fsm.Held}},
+	}
+	if failedBeforeApproval(&b) {
+		t.Error("the command stops, although the build passes if deploy does")
+	}
+}
+
+func TestFollowingShowsRetryWithinTheBuild(t *testing.T) {
+	w := apitest.New(t, nil, "a")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	id := w.Build("unit", "other")
+	unit, other := apitest.Job(id, 1), apitest.Job(id, 2)
+	w.Assign(unit, "a")
+	w.Finish(unit, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+	text, err := runRemote(t, w.Nodes["a"], func(ctx context.Context, r *remote) error {
+		watcher, ctx := r.newWatcher(ctx)
+		watcher.startJob(ctx, unit, "unit", 1, false)
+		watcher.followed[unit].streaming.Lock() // the first stream has ended
+		b, _ := w.Nodes["a"].State().Build(id)
+		w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "retry", Commit: b.Commit, RetryOf: id, RetryJob: unit.Seq}})
+		watcher.followed[unit].streaming.Unlock()
+		for _, j := range []fsm.JobID{unit, other} {
+			w.Assign(j, "a")
+			w.Finish(j, fsm.Outcome{Status: fsm.Passed})
+		}
+		var last api.Build
+		return errors.Join(watcher.streamBuild(ctx, id, untilEnd, &last), watcher.wait())
+	})
+	if err != nil || strings.Count(text, "job 1.1 was retried") != 1 {
+		t.Errorf("error %v, output:\n%s", err, text)
 	}
 }

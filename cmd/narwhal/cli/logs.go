@@ -195,8 +195,12 @@ func (l *lineSplitter) Write(p []byte) (int, error) {
 }
 
 // followJob streams a job's log, with tag before each line. If printOutcome is set, it then prints the job's result.
-func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string, printOutcome bool) error {
-	return w.client.FollowLog(ctx, id, attempt, func(e client.LogEvent) error {
+// It returns the number of the last attempt that it has streamed.
+func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string, printOutcome bool) (last int, err error) {
+	err = w.client.FollowLog(ctx, id, attempt, func(e client.LogEvent) error {
+		if e.End != nil {
+			last = e.End.Attempt
+		}
 		switch {
 		case e.Line != nil && w.machineReadable():
 			return w.printLogLine(id, e.Line)
@@ -212,6 +216,7 @@ func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag 
 		}
 		return nil
 	})
+	return last, err
 }
 
 func (r *remote) printLogLine(id fsm.JobID, line *api.LogLine) error {

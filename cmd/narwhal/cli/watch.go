@@ -21,12 +21,21 @@ type watcher struct {
 	showIDs bool // put the job ID before the name, because several builds are followed
 
 	mu       sync.Mutex
-	followed map[fsm.JobID]bool
+	followed map[fsm.JobID]*followedJob
+}
+
+// followedJob is a job whose log is streamed. A stream ends with its job, so a retry within the build needs further ones.
+type followedJob struct {
+	tag      string
+	attempts int // the highest number that the build has shown
+
+	streaming sync.Mutex
+	streamed  int // the number of the last attempt that was streamed
 }
 
 func (r *remote) newWatcher(ctx context.Context) (*watcher, context.Context) {
 	group, ctx := errgroup.WithContext(ctx)
-	w := &watcher{remote: *r, group: group, followed: make(map[fsm.JobID]bool)}
+	w := &watcher{remote: *r, group: group, followed: make(map[fsm.JobID]*followedJob)}
 	w.log = terminal.NewLog(r.out)
 	w.out.Writer, w.err.Writer = w.log, w.log.Before(r.err.Writer)
 	w.live = terminal.NewLive(w.err)
@@ -53,7 +62,10 @@ func (w *watcher) wait() error {
 func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) error {
 	w, ctx := r.newWatcher(ctx)
 	if len(targets) == 1 && targets[0].job != (fsm.JobID{}) {
-		w.group.Go(func() error { return w.followJob(ctx, targets[0].job, attempt, "", true) })
+		w.group.Go(func() error {
+			_, err := w.followJob(ctx, targets[0].job, attempt, "", true)
+			return err
+		})
 		return w.wait()
 	}
 	for _, target := range targets {
@@ -70,7 +82,7 @@ func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) e
 				err = nil // the build may not be planned yet; the log stream reports a job that never appears
 			}
 			if err == nil {
-				w.startJob(ctx, target.job, j.Name, true)
+				w.startJob(ctx, target.job, j.Name, 0, true)
 			}
 			return err
 		})
@@ -100,27 +112,51 @@ func (w *watcher) streamBuild(ctx context.Context, id fsm.BuildID, until followM
 				announced[t.Build] = true
 				w.infof("job %s (%s) started build %d of %s", j.ID, j.Name, t.Build, t.Repo)
 			}
-			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil && w.startJob(ctx, j.ID, j.Name, false) {
+			ran := j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil
+			if ran && w.startJob(ctx, j.ID, j.Name, len(j.Attempts), false) {
 				w.infof("job %s (%s) on %s", j.ID, j.Name, nodeName(j))
 			}
 		}
 	})
 }
 
-// startJob starts streaming a job's log and reports whether it did. It returns false if the job is already followed.
-func (w *watcher) startJob(ctx context.Context, id fsm.JobID, name string, printOutcome bool) (started bool) {
+// startJob starts streaming a job's log and reports whether it did. If the job is already followed, it returns false,
+// and only ensures that the streams cover that number of attempts.
+func (w *watcher) startJob(ctx context.Context, id fsm.JobID, name string, attempts int, printOutcome bool) (started bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.followed[id] {
+	if f := w.followed[id]; f != nil {
+		if attempts > f.attempts {
+			f.attempts = attempts
+			w.group.Go(func() error { return w.followRetries(ctx, id, f, attempts) })
+		}
 		return false
 	}
 	if w.showIDs || name == "" {
 		name = strings.TrimSpace(id.String() + " " + name)
 	}
-	tag := w.out.Tag(len(w.followed), name)
-	w.followed[id] = true
-	w.group.Go(func() error { return w.followJob(ctx, id, 0, tag, printOutcome) })
+	f := &followedJob{tag: w.out.Tag(len(w.followed), name), attempts: attempts}
+	w.followed[id] = f
+	f.streaming.Lock()
+	w.group.Go(func() (err error) {
+		defer f.streaming.Unlock()
+		f.streamed, err = w.followJob(ctx, id, 0, f.tag, printOutcome)
+		return err
+	})
 	return true
+}
+
+// followRetries waits for the job's earlier streams, and then streams the attempts up to last that they did not cover.
+func (w *watcher) followRetries(ctx context.Context, id fsm.JobID, f *followedJob, last int) error {
+	f.streaming.Lock()
+	defer f.streaming.Unlock()
+	for ; f.streamed < last && ctx.Err() == nil; f.streamed++ {
+		w.infof("job %s was retried", id)
+		if _, err := w.followJob(ctx, id, f.streamed+1, f.tag, false); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func nodeName(j api.Job) string {

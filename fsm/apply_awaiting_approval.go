@@ -93,6 +93,9 @@ func awaitingApproval(get jobLookup, builds buildLookup, b *Build, version uint)
 		switch {
 		case j.unreleased(): // if a dependency has failed, its own status counts instead
 		case version >= sinceOutcomes && j.awaitsStep(), downstream == Passed, downstream == Skipped:
+			if old := j.previousRun(); !old.Allowed() && severity(old.Status) > severity(verdict) {
+				verdict = old.Status
+			}
 		case !j.Status.Terminal():
 			return false, ""
 		case j.CountsAsPassed(), version < sinceOutcomes && j.Cause == CauseRejected:

@@ -5,7 +5,7 @@ const failFastCanceler = "fail_fast"
 
 // failsFast reports whether j has ended with a result that cancels the other jobs of its matrix or parallel job.
 func (j *Job) failsFast() bool {
-	return j.Spec != nil && j.Spec.FailFast && (j.Status == Failed || j.Status == Errored) && !j.Allowed()
+	return j.Spec != nil && j.Spec.FailFast && j.hasFailed()
 }
 
 // siblingOf reports whether both jobs come from the same matrix or parallel job of the pipeline file.

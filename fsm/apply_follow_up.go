@@ -151,11 +151,15 @@ func (tx *txn) appendJobs(parent *Job, specs []pipeline.Job, inherited []uint32)
 	}
 	b.Jobs, b.Open = b.Jobs+uint32(len(specs)), b.Open+uint32(len(specs))
 	tx.putBuild(&b)
+	retried := tx.retriedJobs(&b)
 	for i := range specs {
 		spec := &specs[i]
 		j := &Job{
 			ID: JobID{Build: b.ID, Seq: added[i]}, Name: spec.Name, Kind: KindRun, Repo: parent.Repo, Spec: spec,
 			Priority: priority(&b, spec), Parent: parent.ID.Seq, Needs: slices.Clip(inherited),
+		}
+		if old := retried[spec.Name]; old != nil && spec.Deferred == nil {
+			j.EarlierRuns = tx.inheritedFailure(old)
 		}
 		for _, need := range spec.Needs {
 			if seq, ok := seqs[need]; ok {

@@ -137,7 +137,7 @@ func anyFailed(get jobLookup, j *Job, seen map[uint32]bool) bool {
 		if !ok {
 			continue
 		}
-		if failed := need.Status == Failed || need.Status == Errored; failed && !need.CountsAsPassed() || anyFailed(get, need, seen) {
+		if need.hasFailed() || anyFailed(get, need, seen) {
 			return true
 		}
 	}

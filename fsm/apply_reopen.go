@@ -52,6 +52,11 @@ func (j *Job) lastRun() *Job {
 	if !j.unreleased() {
 		return j
 	}
+	return j.previousRun()
+}
+
+// previousRun returns the job with the last result that a retry has reset, or j if there is none.
+func (j *Job) previousRun() *Job {
 	for i := range slices.Backward(j.EarlierRuns) {
 		if old := j.inRun(&j.EarlierRuns[i]); old.Status.Terminal() && !old.unreleased() {
 			return old

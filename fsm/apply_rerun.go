@@ -75,10 +75,24 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 // runs again, so that a retry that only awaits approval does not show a pass.
 func (tx *txn) inheritedFailure(src *Job) []earlierRun {
 	last := src.lastRun()
-	if tx.version < sinceOutcomes || last.Status != Failed && last.Status != Errored || last.Allowed() {
+	if tx.version < sinceOutcomes || !last.hasFailed() {
 		return nil
 	}
 	return []earlierRun{{Status: last.Status, Cause: last.Cause, Message: last.Message}}
+}
+
+// retriedJobs returns by name the jobs of the build whose plan b has reused, if there is one.
+func (tx *txn) retriedJobs(b *Build) map[string]*Job {
+	if plan, _ := tx.jobs.Get(JobID{Build: b.ID}.key()); plan.TakenFrom == nil {
+		return nil
+	}
+	jobs := make(map[string]*Job)
+	each(tx.jobs.Root(), b.RetryOf.key(), func(j *Job) {
+		if j.Kind == KindRun && j.Spec.Deferred == nil {
+			jobs[j.Name] = j
+		}
+	})
+	return jobs
 }
 
 // reusePolicy returns a function that reports whether b reuses a job of old.

@@ -106,19 +106,32 @@ func (tx *txn) withholdsStatus(c *Commit) bool {
 	return tx.version >= sinceOutcomes && c.Event != EventPush && c.Event != EventPullRequest
 }
 
-// reportedBuild returns the build whose result a forge gets for b. That is b, unless it is a push that ran nothing and
-// its commit has run on another branch: all branches share the status of a commit, except on GitLab.
+// reportedBuild returns the build whose result a forge gets for b. That is b, unless it is a push in which nothing runs
+// and its commit has run on another branch: all branches share the status of a commit, except on GitLab.
 func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	c, reported := &b.Commit, b
-	if b.Result() != Skipped || c.Event != EventPush || forge.Kind == KindGitLab {
+	if tx.version < sinceOutcomes || c.Event != EventPush || forge.Kind == KindGitLab || b.Jobs < 2 ||
+		!nothingRan(tx.jobs.Get, b) || severity(b.Result()) > 0 {
 		return b
 	}
 	each(tx.builds.Root(), nil, func(other *Build) {
 		o := &other.Commit
-		sameStatus := o.SHA == c.SHA && o.Repo == c.Repo && o.Event == c.Event && o.host() == c.host()
-		if sameStatus && o.Ref != c.Ref && !other.Unreported && other.Result() != Skipped && other.Result() != Canceled {
+		if o.SHA != c.SHA || o.Repo != c.Repo || o.Event != c.Event || o.host() != c.host() || o.Ref == c.Ref {
+			return
+		}
+		jobs := collect(tx.jobs, other.ID.key())
+		placed := slices.ContainsFunc(jobs, func(j *Job) bool { return j.Status.Placed() })
+		if placed && severity(other.Verdict) == 0 { // its status is still pending
+			pending := *other
+			pending.Verdict, other = "", &pending
+		}
+		failed := slices.ContainsFunc(jobs, (*Job).hasFailed)
+		if !other.Unreported && other.Result() != Skipped && (other.Result() != Canceled || failed) {
 			reported = other
 		}
 	})
 	return reported
 }
+
+// hasFailed reports whether the job has failed or errored, and allow_failure does not permit that.
+func (j *Job) hasFailed() bool { return (j.Status == Failed || j.Status == Errored) && !j.Allowed() }

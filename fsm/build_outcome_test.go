@@ -48,3 +48,29 @@ func TestPushThatRanNothingKeepsStatusOfCommit(t *testing.T) {
 		}
 	}
 }
+
+func TestPushThatRanNothingSendsNoPassForOtherBranch(t *testing.T) {
+	for script, want := range map[string]Status{
+		"start 1.1 waiting=ship\nfinish 1.2 passed":        Running,
+		"finish 1.1 failed\nfinish 1.2 failed":             Failed,
+		"finish 1.2 failed\ncancel 1\nfinish 1.1 canceled": Canceled,
+	} {
+		env := newGraphEnv(t)
+		env.mustRun(`listen forge/git.example.com gitea
+			jobstatuses forge/git.example.com on
+			push acme/api aaaa url=https://git.example.com/acme/api.git
+			assign 1.0 n1
+			finish 1.0 passed jobs=deploy;steps=make/ship?,unit
+			assign 1.1 n1
+			assign 1.2 n1
+			%s
+			push acme/api aaaa url=https://git.example.com/acme/api.git branch=other
+			assign 2.0 n1
+			finish 2.0 passed jobs=deploy;steps=make-/ship-
+			assign 2.1 n1
+			finish 2.1 passed`, script)
+		if got := env.lastStatuses(); got[""] != want || got["deploy"] == Passed || got["deploy"] == Skipped {
+			t.Errorf("%q: the statuses are %v, want %s", script, got, want)
+		}
+	}
+}

@@ -101,3 +101,14 @@ func TestJobWaitsOnlyIfNoStepMayRunOrHaveFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestRetriedJobKeepsFailureAtManualStep(t *testing.T) {
+	env := newGraphEnv(t)
+	env.mustRun(waitsAtStep + `approve 1.1 step=ship
+		finish 1.1 failed
+		push acme/api aaaa retry=1 job=1
+		finish 1.2 passed
+		assign 1.1 n1
+		start 1.1 waiting=ship`)
+	env.wantBuild(AwaitingApproval, Failed)
+}

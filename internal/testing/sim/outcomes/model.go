@@ -71,6 +71,7 @@ type build struct {
 	before   *commit
 	retries  []*build
 	retryOf  *build
+	partial  bool // it retries only some jobs of that build
 	old      bool // its commit was not the head when it was created
 	offRef   bool // its commit was no longer on its ref when it was planned
 	headAt   int  // the build that made or found its commit the head

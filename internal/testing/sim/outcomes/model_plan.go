@@ -264,6 +264,12 @@ func (m *model) extend(parent *job, jobs []*job) {
 	}
 	for _, j := range jobs {
 		j.parent = parent
+		if !j.partial || j.kind != runsSteps {
+			continue
+		}
+		if old := j.retryOf.job(j.name); old != nil {
+			j.inheritFailure(old)
+		}
 	}
 	m.add(parent.build, jobs)
 }

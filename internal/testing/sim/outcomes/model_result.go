@@ -45,6 +45,9 @@ func (b *build) resultSoFar() status {
 		if last := j.lastRun(); last != nil && (last.status != running || last.downstream.result != skipped) {
 			jobs = append(jobs, last)
 		}
+		if j.status == running && j.before != nil && j.before.status != skipped && !j.before.succeeded() {
+			jobs = append(jobs, j.before)
+		}
 	}
 	ran := func(j *job) bool { return !j.isPlan() && j.works && j.status != skipped }
 	if worst(jobs) == passed && !slices.ContainsFunc(jobs, ran) {

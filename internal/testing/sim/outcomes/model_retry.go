@@ -84,6 +84,7 @@ func (m *model) addRetry(old *build, e *event) *build {
 // rerun adds a build that takes the results of old, except for the jobs that run again. Those add their jobs again.
 func (m *model) rerun(old *build, again func(*job) bool, e *event) {
 	b, copies := m.addRetry(old, e), make(map[*job]*job)
+	b.partial = true
 	var all, open []*job
 	for _, j := range old.jobs {
 		if j.parent == nil || copies[j.parent] != nil && !again(j.parent) {
@@ -104,15 +105,20 @@ func (m *model) rerun(old *build, again func(*job) bool, e *event) {
 		}
 		if again(j) {
 			open = append(open, c)
-			if last := j.lastRun(); last != nil && last.hasFailed() {
-				c.before = last
-			}
+			c.inheritFailure(j)
 		} else {
 			c.run, c.taken, c.downstream, b.jobs = j.run, true, nil, append(b.jobs, c)
 		}
 	}
 	m.add(b, open)
 	b.jobs = all
+}
+
+// inheritFailure gives j the failure, if any, of its counterpart in the build that it retries.
+func (j *job) inheritFailure(old *job) {
+	if last := old.lastRun(); last != nil && last.hasFailed() {
+		j.before = last
+	}
 }
 
 // reopen runs jobs again in a build that has not ended, and reports whether that is possible.

@@ -79,7 +79,16 @@ func TestSavedScenarios(t *testing.T) {
 			if err := valid(t.Context(), s); err != nil {
 				t.Fatal(err)
 			}
-			if err := check(t.Context(), s); err != nil {
+			c := newComparison(t.Context(), s)
+			for i, e := range s.Events {
+				if !c.possible(&e) {
+					t.Fatalf("event %d cannot occur", i+1)
+				}
+				if err := c.step(e); err != nil {
+					t.Fatalf("after event %d: %v", i+1, err)
+				}
+			}
+			if err := c.cluster.state.Verify(); err != nil {
 				t.Error(err)
 			}
 		})

@@ -166,3 +166,28 @@ func TestFollowingShowsRetryWithinTheBuild(t *testing.T) {
 		t.Errorf("error %v, output:\n%s", err, text)
 	}
 }
+
+func TestFollowingStopsAtManualStepAfterFailure(t *testing.T) {
+	w := apitest.New(t, nil, "a")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	commit := fsm.Commit{Repo: "acme/api", SHA: apitest.SHA, Ref: "refs/heads/main", Event: fsm.EventManual}
+	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "start", Commit: commit}}).Build
+	plan, unit, ship := apitest.Job(id, 0), apitest.Job(id, 1), apitest.Job(id, 2)
+	w.Assign(plan, "a")
+	w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{
+		{Name: "unit"}, {Name: "ship", Steps: []pipeline.Step{{Name: "apply", When: pipeline.When{Manual: true}}}},
+	}}})
+	w.Assign(unit, "a")
+	w.Finish(unit, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+	w.Assign(ship, "a")
+	w.Must(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: w.Ref(ship), Waiting: []string{"apply"}}})
+	text, err := runRemote(t, w.Nodes["a"], func(ctx context.Context, r *remote) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		_, err := r.watch(ctx, id)
+		return errors.Join(err, ctx.Err())
+	})
+	if err != nil {
+		t.Errorf("error %v, output:\n%s", err, text)
+	}
+}

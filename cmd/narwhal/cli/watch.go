@@ -27,10 +27,20 @@ type watcher struct {
 // followedJob is a job whose log is streamed. A stream ends with its job, so a retry within the build needs further ones.
 type followedJob struct {
 	tag      string
+	stopped  context.Context // of its streams
+	stop     context.CancelCauseFunc
 	attempts int // the highest number that the build has shown
 
 	streaming sync.Mutex
 	streamed  int // the number of the last attempt that was streamed
+}
+
+// result returns the error of one of the job's streams, or nil if they were stopped on purpose.
+func (f *followedJob) result(err error) error {
+	if errors.Is(context.Cause(f.stopped), errStopFollowing) {
+		return nil
+	}
+	return err
 }
 
 func (r *remote) newWatcher(ctx context.Context) (*watcher, context.Context) {
@@ -46,9 +56,23 @@ func (r *remote) newWatcher(ctx context.Context) (*watcher, context.Context) {
 func (r *remote) watch(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	w, ctx := r.newWatcher(ctx)
 	var last api.Build
-	w.group.Go(func() error { return w.streamBuild(ctx, id, untilResult, &last) })
+	w.group.Go(func() error {
+		defer w.stopOpenJobs(&last)
+		return w.streamBuild(ctx, id, untilResult, &last)
+	})
 	err := w.wait()
 	return last, err
+}
+
+// stopOpenJobs ends the streams of the jobs that have not ended, such as one that waits at a manual step.
+func (w *watcher) stopOpenJobs(b *api.Build) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, j := range b.Jobs {
+		if f := w.followed[j.ID]; f != nil && !j.Status.Terminal() {
+			f.stop(errStopFollowing)
+		}
+	}
 }
 
 // wait waits for all followers, and ends a line that a job left unfinished.
@@ -128,7 +152,7 @@ func (w *watcher) startJob(ctx context.Context, id fsm.JobID, name string, attem
 	if f := w.followed[id]; f != nil {
 		if attempts > f.attempts {
 			f.attempts = attempts
-			w.group.Go(func() error { return w.followRetries(ctx, id, f, attempts) })
+			w.group.Go(func() error { return f.result(w.followRetries(f.stopped, id, f, attempts)) })
 		}
 		return false
 	}
@@ -136,12 +160,13 @@ func (w *watcher) startJob(ctx context.Context, id fsm.JobID, name string, attem
 		name = strings.TrimSpace(id.String() + " " + name)
 	}
 	f := &followedJob{tag: w.out.Tag(len(w.followed), name), attempts: attempts}
+	f.stopped, f.stop = context.WithCancelCause(ctx)
 	w.followed[id] = f
 	f.streaming.Lock()
 	w.group.Go(func() (err error) {
 		defer f.streaming.Unlock()
-		f.streamed, err = w.followJob(ctx, id, 0, f.tag, printOutcome)
-		return err
+		f.streamed, err = w.followJob(f.stopped, id, 0, f.tag, printOutcome)
+		return f.result(err)
 	})
 	return true
 }

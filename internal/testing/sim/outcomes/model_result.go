@@ -80,6 +80,9 @@ func (b *build) update() {
 		b.outcome = canceled // it keeps its result
 	case b.outcome == "" || b.outcome.open() || b.outcome == awaitingApproval:
 		b.outcome, b.result = worst(b.jobs), b.resultSoFar()
+		if b.outcome == failed || b.outcome == errored {
+			b.result = b.outcome
+		}
 		if b.canceled && b.outcome != passed {
 			b.outcome, b.result = canceled, canceled
 		}

@@ -108,6 +108,7 @@ func (m *model) rerun(old *build, again func(*job) bool, e *event) {
 			c.inheritFailure(j)
 		} else {
 			c.run, c.taken, c.downstream, b.jobs = j.run, true, nil, append(b.jobs, c)
+			c.before = j.before
 		}
 	}
 	m.add(b, open)

@@ -125,8 +125,8 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 			pending := *other
 			pending.Verdict, other = "", &pending
 		}
-		failed := slices.ContainsFunc(jobs, (*Job).hasFailed)
-		if !other.Unreported && other.Result() != Skipped && (other.Result() != Canceled || failed) {
+		unplanned := other.Result() == Canceled && len(jobs) < 2 // it might have had nothing to run either
+		if !other.Unreported && other.Result() != Skipped && !unplanned {
 			reported = other
 		}
 	})

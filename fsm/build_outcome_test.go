@@ -51,9 +51,10 @@ func TestPushThatRanNothingKeepsStatusOfCommit(t *testing.T) {
 
 func TestPushThatRanNothingSendsNoPassForOtherBranch(t *testing.T) {
 	for script, want := range map[string]Status{
-		"start 1.1 waiting=ship\nfinish 1.2 passed":        Running,
-		"finish 1.1 failed\nfinish 1.2 failed":             Failed,
-		"finish 1.2 failed\ncancel 1\nfinish 1.1 canceled": Canceled,
+		"start 1.1 waiting=ship\nfinish 1.2 passed":          Running,
+		"cancel 1\nfinish 1.1 canceled\nfinish 1.2 canceled": Canceled,
+		"finish 1.1 failed\nfinish 1.2 failed":               Failed,
+		"finish 1.2 failed\ncancel 1\nfinish 1.1 canceled":   Canceled,
 	} {
 		env := newGraphEnv(t)
 		env.mustRun(`listen forge/git.example.com gitea

@@ -101,7 +101,7 @@ func (c *Cluster) generationConflict(generation uint64) (string, error) {
 		case !entry.AppendedAt.After(created):
 			return "", nil
 		case entry.Type == raft.LogCommand:
-			return "accepted changes after that time", nil
+			return "accepted changes after that time, the last dated " + entry.AppendedAt.UTC().Format(time.RFC3339), nil
 		}
 	}
 	return "", nil

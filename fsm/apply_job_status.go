@@ -44,10 +44,11 @@ const (
 	statusUnsent  = '-'
 	statusPending = 'p'
 	statusFinal   = 'f'
+	statusFailure = 'x' // final, and not a success; before sinceOutcomes, that is statusFinal too
 )
 
-// notifyJobs enqueues the job statuses of a build that have changed. Each is sent at most twice, as pending and with
-// its result, so placing, starting and retrying a job cost nothing.
+// notifyJobs enqueues the job statuses of a build that have changed. Each is sent as pending and with its result, so
+// placing and starting a job, and its further attempts, cost nothing.
 //
 // A job that is behind an approval gets no status. A pending one would keep the commit pending until a user decides,
 // and a success would satisfy branch protection with a job that never ran.
@@ -83,6 +84,13 @@ func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 	}
 	unapproved := func(j *Job) bool { return behind(j) && (len(j.EarlierRuns) == 0 || j.unreleased()) }
 	groups := pipelineGroups(jobs, unapproved)
+	if tx.version >= sinceOutcomes {
+		for i, whole := range pipelineGroups(jobs, func(*Job) bool { return false }) {
+			if len(groups[i].jobs) == 0 { // a status that is already pending must end with these jobs
+				groups[i] = whole
+			}
+		}
+	}
 	if forge.JobStatuses || len(b.JobStatuses) > len(groups) {
 		groups = append(groups, statusGroups(jobs)...)
 	}
@@ -90,11 +98,9 @@ func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 	copy(sent, b.JobStatuses)
 	build := &Build{ID: b.ID, Commit: b.Commit, Status: b.Status} // a snapshot has a copy for each notification
 	for i, g := range groups {
-		state := byte(statusPending)
-		if g.ended() {
-			state = statusFinal
-		}
-		if state == sent[i] || len(g.jobs) == 0 || sent[i] == statusUnsent && slices.ContainsFunc(g.jobs, unapproved) {
+		state := g.state(tx.version)
+		opens := sent[i] == statusUnsent || state == statusPending && tx.version >= sinceOutcomes
+		if state == sent[i] || len(g.jobs) == 0 || opens && slices.ContainsFunc(g.jobs, unapproved) {
 			continue
 		}
 		sent[i] = state
@@ -106,4 +112,16 @@ func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 		tx.nextNotification++
 	}
 	return string(sent)
+}
+
+// state returns the group's value for Build.JobStatuses.
+func (g statusGroup) state(version uint) byte {
+	fails := func(j *Job) bool { return j.Status != Skipped && !j.CountsAsPassed() }
+	switch {
+	case !g.ended():
+		return statusPending
+	case version >= sinceOutcomes && slices.ContainsFunc(g.jobs, fails):
+		return statusFailure
+	}
+	return statusFinal
 }

@@ -43,12 +43,16 @@ func (b *Build) endApprovalWait(now time.Time) {
 	}
 }
 
-// lastActivity returns the time at which the last job of a started build has ended.
+// lastActivity returns the time at which the last job of a started build has ended. Jobs that were skipped or
+// canceled before they were queued do not count.
 func (tx *txn) lastActivity(b *Build) time.Time {
 	last := b.StartedAt
 	each(tx.jobs.Root(), b.ID.key(), func(j *Job) {
-		if j.EndedAt.After(last) {
+		if (!j.QueuedAt.IsZero() || j.Status == Errored) && j.EndedAt.After(last) {
 			last = j.EndedAt
+		}
+		if n := len(j.Attempts); n > 0 && j.Attempts[n-1].EndedAt.After(last) { // a retry resets the job's own times
+			last = j.Attempts[n-1].EndedAt
 		}
 	})
 	return last
@@ -98,39 +102,6 @@ func (j *Job) SkipsAllSteps() bool {
 // runsWithoutFailure reports whether a step runs if no other step of its job fails.
 func runsWithoutFailure(s pipeline.Step) bool {
 	return s.Skip == "" && s.When.On != pipeline.Never && s.When.On != pipeline.OnFailure
-}
-
-// withholdsStatus reports whether a new build sends no commit status until one of its jobs does work. If nothing runs,
-// the commit then keeps the status of the previous build. A push or a pull request needs a status for required checks.
-func (tx *txn) withholdsStatus(c *Commit) bool {
-	return tx.version >= sinceOutcomes && c.Event != EventPush && c.Event != EventPullRequest
-}
-
-// reportedBuild returns the build whose result a forge gets for b. That is b, unless it is a push in which nothing runs
-// and its commit has run on another branch: all branches share the status of a commit, except on GitLab.
-func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
-	c, reported := &b.Commit, b
-	if tx.version < sinceOutcomes || c.Event != EventPush || forge.Kind == KindGitLab || b.Jobs < 2 ||
-		!nothingRan(tx.jobs.Get, b) || severity(b.Result()) > 0 {
-		return b
-	}
-	each(tx.builds.Root(), nil, func(other *Build) {
-		o := &other.Commit
-		if o.SHA != c.SHA || o.Repo != c.Repo || o.Event != c.Event || o.host() != c.host() || o.Ref == c.Ref {
-			return
-		}
-		jobs := collect(tx.jobs, other.ID.key())
-		placed := slices.ContainsFunc(jobs, func(j *Job) bool { return j.Status.Placed() })
-		if placed && severity(other.Verdict) == 0 { // its status is still pending
-			pending := *other
-			pending.Verdict, other = "", &pending
-		}
-		unplanned := other.Result() == Canceled && len(jobs) < 2 // it might have had nothing to run either
-		if !other.Unreported && other.Result() != Skipped && !unplanned {
-			reported = other
-		}
-	})
-	return reported
 }
 
 // hasFailed reports whether the job has failed or errored, and allow_failure does not permit that.

@@ -129,9 +129,13 @@ func (s *JobStatus) combine(jobs []*Job) {
 }
 
 // behindApproval returns a function that reports whether a job has not run because it, or a job that it depends on,
-// has not been approved. jobs are all jobs of the build.
+// has not been approved or needs a rollback. jobs are all jobs of the build.
 func (tx *txn) behindApproval(jobs []*Job) func(*Job) bool {
-	if !slices.ContainsFunc(jobs, func(j *Job) bool { return j.RequiresApproval() || tx.plansHeldJob(j) }) {
+	refused := func(j *Job) bool {
+		return tx.version >= sinceOutcomes && j.Status == Canceled && j.Cause == CauseRejected
+	}
+	holds := func(j *Job) bool { return j.RequiresApproval() || tx.plansHeldJob(j) || refused(j) }
+	if !slices.ContainsFunc(jobs, holds) {
 		return func(*Job) bool { return false }
 	}
 	known, behind := make([]bool, len(jobs)), make([]bool, len(jobs))
@@ -140,7 +144,7 @@ func (tx *txn) behindApproval(jobs []*Job) func(*Job) bool {
 		if seq := j.ID.Seq; !known[seq] {
 			known[seq] = true
 			waited := j.QueuedAt.IsZero() && j.Status != Skipped && j.Status != Errored
-			behind[seq] = tx.plansHeldJob(j) ||
+			behind[seq] = tx.plansHeldJob(j) || refused(j) ||
 				waited && (j.RequiresApproval() || slices.ContainsFunc(slices.Collect(dependencies(tx.jobs.Get, j, tx.version)), check))
 		}
 		return behind[j.ID.Seq]

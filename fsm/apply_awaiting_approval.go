@@ -72,6 +72,9 @@ func (tx *txn) clearVerdict(j *Job) {
 	if b := *tx.buildOf(j); b.Verdict != "" {
 		b.Verdict = ""
 		tx.putBuild(&b)
+		if tx.version >= sinceOutcomes { // j's result can let other jobs run
+			tx.notifyForge(&b)
+		}
 	}
 }
 

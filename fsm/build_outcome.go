@@ -43,10 +43,10 @@ func (b *Build) endApprovalWait(now time.Time) {
 	}
 }
 
-// lastActivity returns the time at which the last job of a started build has ended. Jobs that were skipped or
+// lastActivity returns the time at which the last job of a build has ended. Jobs that were skipped or
 // canceled before they were queued do not count.
 func (tx *txn) lastActivity(b *Build) time.Time {
-	last := b.StartedAt
+	last := cmp.Or(b.StartedAt, b.CreatedAt)
 	each(tx.jobs.Root(), b.ID.key(), func(j *Job) {
 		if (!j.QueuedAt.IsZero() || j.Status == Errored) && j.EndedAt.After(last) {
 			last = j.EndedAt

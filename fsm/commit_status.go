@@ -20,30 +20,38 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	if tx.version < sinceOutcomes || b.Jobs < 2 {
 		return b
 	}
-	idle := severity(b.Result()) == 0 && nothingRan(tx.jobs.Get, b)
-	repeated := b.Status.Terminal() && tx.lastActivity(b).Before(tx.now)
+	activeAt := tx.lastActivity(b)
+	idle := b.Result() == Skipped || severity(b.Result()) == 0 && nothingRan(tx.jobs.Get, b)
+	repeated := b.Status.Terminal() && activeAt.Before(tx.now)
 	if !idle && !repeated {
 		return b
 	}
-	reported, c := b, &b.Commit
-	var reportedAt time.Time
-	if !idle {
-		reportedAt = tx.lastActivity(b)
+	reported, reportedAt := b, activeAt
+	if idle {
+		reportedAt = time.Time{}
 	}
 	each(tx.builds.Root(), nil, func(other *Build) {
-		o := &other.Commit
-		if other.ID == b.ID || o.SHA != c.SHA || o.Repo != c.Repo || o.Event != c.Event || o.host() != c.host() {
+		if other.ID == b.ID || !sharesStatus(forge, &b.Commit, &other.Commit) {
 			return
 		}
-		if o.Ref == c.Ref && idle || o.Ref != c.Ref && forge.Kind == KindGitLab {
-			return // running nothing is a new result for the build's own ref
-		}
 		sent, at := tx.sentStatus(other)
-		if sent != nil && cmp.Or(at.Compare(reportedAt), severity(sent.Result())-severity(reported.Result())) >= 0 {
+		// A new event, such as a pull request's label, can exclude the jobs that have failed on the same ref. So can
+		// the retry of a failed plan.
+		obsolete := other.Commit.Ref == b.Commit.Ref && (b.RetryOf == 0 || other.Jobs < 2) && !at.After(activeAt)
+		if sent == nil || idle && obsolete {
+			return
+		}
+		if cmp.Or(at.Compare(reportedAt), severity(sent.Result())-severity(reported.Result())) >= 0 {
 			reported, reportedAt = sent, at
 		}
 	})
 	return reported
+}
+
+// sharesStatus reports whether builds of the two commits set the same status on their forge.
+func sharesStatus(forge *NotificationTarget, a, b *Commit) bool {
+	return a.SHA == b.SHA && a.Repo == b.Repo && a.Event == b.Event && a.host() == b.host() &&
+		(a.Ref == b.Ref || forge.Kind != KindGitLab)
 }
 
 // sentStatus returns a build as its commit status shows it, and the time of that result. A pending status counts as

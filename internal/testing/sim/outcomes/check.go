@@ -75,6 +75,7 @@ func (c *comparison) step(e event) (err error) {
 	case e.Do == doFinish:
 		e.generated = jobsText(j.def.Generate, variant{})
 	}
+	before := c.cluster.state
 	accepted, rejection := c.model.apply(&e, w, elapsed), c.cluster.apply(&e, w, elapsed)
 	want, got := c.model.view(), c.cluster.view()
 	switch {
@@ -84,6 +85,9 @@ func (c *comparison) step(e event) (err error) {
 		return errors.New("only the model rejects the event\n" + describeDifference(&want, &got))
 	case !want.equal(&got):
 		return errors.New("the outcomes differ\n" + describeDifference(&want, &got))
+	}
+	if err := checkStatuses(before, c.cluster.state); err != nil {
+		return fmt.Errorf("%w\n%s", err, describeDifference(&want, &got))
 	}
 	return nil
 }

@@ -35,6 +35,9 @@ func newCluster(ctx context.Context, s *scenario, git *remote, now time.Time) *c
 	c.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
 		ID: nodeID, Name: nodeID, Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 30, Memory: 1 << 50},
 	}}})
+	c.must(fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: fsm.NotificationTarget{
+		Name: forgeName, Kind: fsm.KindGitHub, URL: "https://git.example", Sealed: []byte("token"), JobStatuses: true,
+	}}})
 	for _, repo := range []string{appRepo, downstreamRepo} {
 		c.must(fsm.Command{AddRepo: &fsm.AddRepo{
 			Name: repo, CloneURL: cloneURL(repo), DefaultBranch: "main", By: "admin",

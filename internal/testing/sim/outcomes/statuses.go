@@ -1,0 +1,80 @@
+package outcomes
+
+// This file checks the commit statuses against the builds, which the model has confirmed. No status is delivered, so
+// the forge's queue holds the latest one of each name.
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+var forgeName = fsm.ForgeTargetName("git.example")
+
+// checkStatuses returns an error if a status of the state after an event breaks a rule of docs/forges.md.
+func checkStatuses(before, after *fsm.State) error {
+	failed := map[string]bool{}
+	for n := range before.Notifications(forgeName) {
+		if n.Job == nil && (n.Build.Result() == fsm.Failed || n.Build.Result() == fsm.Errored) {
+			failed[n.StatusSlot()] = true
+		}
+	}
+	for n := range after.Notifications(forgeName) {
+		b, _ := after.Build(n.Build.ID)
+		if n.Job != nil {
+			if err := checkJobStatus(after, b, n.Job); err != nil {
+				return fmt.Errorf("the status %s of build %d %w", n.Job.Name, b.ID, err)
+			}
+			continue
+		}
+		shown := n.Build.Result()
+		switch {
+		case !shown.Terminal() && !mayBePending(after, b), shown.Terminal() && shown != b.Result():
+			return fmt.Errorf("the status of build %d is %s, but its result is %s", b.ID, shown, b.Result())
+		case isSuccess(shown) && failed[n.StatusSlot()] && !hasNewResult(before, after, b):
+			return fmt.Errorf("the old result of build %d has replaced a failure", b.ID)
+		}
+	}
+	return nil
+}
+
+// mayBePending reports whether a build has no result yet, or has a job that waits in the middle of its work.
+func mayBePending(s *fsm.State, b *fsm.Build) bool {
+	for j := range s.Jobs(b.ID) {
+		if j.Status.Placed() {
+			return true
+		}
+	}
+	return !b.Result().Terminal()
+}
+
+// hasNewResult reports whether an event has changed the result of a build, or has let one of its jobs pass.
+func hasNewResult(before, after *fsm.State, b *fsm.Build) bool {
+	for j := range after.Jobs(b.ID) {
+		if old, ok := before.Job(j.ID); j.Status == fsm.Passed && (!ok || !old.EndedAt.Equal(j.EndedAt)) {
+			return true
+		}
+	}
+	old, ok := before.Build(b.ID)
+	return !ok || old.Result() != b.Result()
+}
+
+// checkJobStatus checks the status of a job, a matrix or a pipeline.
+func checkJobStatus(s *fsm.State, b *fsm.Build, shown *fsm.JobStatus) error {
+	if !shown.Status.Terminal() && b.Status.Terminal() {
+		return errors.New("is pending after the build has ended")
+	}
+	if !isSuccess(shown.Status) || shown.Allowed {
+		return nil
+	}
+	for j := range s.Jobs(b.ID) {
+		failed := (j.Status == fsm.Failed || j.Status == fsm.Errored) && !j.Allowed()
+		if failed && j.Spec != nil && (j.Name == shown.Name || j.Spec.Of == shown.Name || j.Spec.Pipeline == shown.Name) {
+			return fmt.Errorf("is a success, but %s is %s", j.Name, j.Status)
+		}
+	}
+	return nil
+}
+
+func isSuccess(s fsm.Status) bool { return s == fsm.Passed || s == fsm.Skipped }

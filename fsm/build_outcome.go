@@ -43,12 +43,14 @@ func (b *Build) endApprovalWait(now time.Time) {
 	}
 }
 
-// lastActivity returns the time at which the last job of a build has ended. Jobs that were skipped or
-// canceled before they were queued do not count.
+// lastActivity returns the time at which the last job of a build has ended. Skipped jobs do not count, nor do jobs that
+// never waited for a node and were rejected or canceled with others.
 func (tx *txn) lastActivity(b *Build) time.Time {
 	last := cmp.Or(b.StartedAt, b.CreatedAt)
 	each(tx.jobs.Root(), b.ID.key(), func(j *Job) {
-		if (!j.QueuedAt.IsZero() || j.Status == Errored) && j.EndedAt.After(last) {
+		waited := !j.QueuedAt.IsZero() && j.QueuedAt.Before(j.EndedAt)
+		counts := j.Status != Skipped && (j.Status != Canceled || j.CanceledAlone || waited)
+		if counts && j.EndedAt.After(last) {
 			last = j.EndedAt
 		}
 		if n := len(j.Attempts); n > 0 && j.Attempts[n-1].EndedAt.After(last) { // a retry resets the job's own times

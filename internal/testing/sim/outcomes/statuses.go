@@ -52,7 +52,7 @@ func mayBePending(s *fsm.State, b *fsm.Build) bool {
 // hasNewResult reports whether an event has changed the result of a build, or has let one of its jobs pass.
 func hasNewResult(before, after *fsm.State, b *fsm.Build) bool {
 	for j := range after.Jobs(b.ID) {
-		if old, ok := before.Job(j.ID); j.Status == fsm.Passed && (!ok || !old.EndedAt.Equal(j.EndedAt)) {
+		if old, ok := before.Job(j.ID); j.CountsAsPassed() && (!ok || !old.EndedAt.Equal(j.EndedAt)) {
 			return true
 		}
 	}

@@ -30,6 +30,7 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	if idle {
 		reportedAt = time.Time{}
 	}
+	p, required := tx.policy(), tx.requiredLevel(forge, &b.Commit)
 	each(tx.builds.Root(), nil, func(other *Build) {
 		if other.ID == b.ID || !sharesStatus(forge, &b.Commit, &other.Commit) {
 			return
@@ -38,7 +39,7 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 		// A new event, such as a pull request's label, can exclude the jobs that have failed on the same ref. So can
 		// the retry of a failed plan.
 		obsolete := other.Commit.Ref == b.Commit.Ref && (b.RetryOf == 0 || other.Jobs < 2) && !at.After(activeAt)
-		if sent == nil || idle && obsolete {
+		if sent == nil || idle && obsolete || required.outranks(p.statusLevel(other)) {
 			return
 		}
 		if cmp.Or(at.Compare(reportedAt), severity(sent.Result())-severity(reported.Result())) >= 0 {
@@ -49,19 +50,43 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 }
 
 // yieldsStatus reports whether b must send no commit status, because a build with a higher trust level has set it.
-func (tx *txn) yieldsStatus(forge *NotificationTarget, b *Build) (yields bool) {
-	p := tx.policy()
-	level := p.trust(b)
-	if tx.version < sinceOutcomes || level == TrustProtected {
-		return false
-	}
-	each(tx.builds.Root(), nil, func(other *Build) {
-		if !yields && sharesStatus(forge, &b.Commit, &other.Commit) && p.trust(other).outranks(level) {
-			sent, _ := tx.sentStatus(other)
-			yields = sent != nil && sent.Result() != Canceled
+func (tx *txn) yieldsStatus(forge *NotificationTarget, b *Build) bool {
+	level := tx.policy().statusLevel(b)
+	return tx.version >= sinceOutcomes && level != TrustProtected && tx.requiredLevel(forge, &b.Commit).outranks(level)
+}
+
+// requiredLevel returns the trust level that a build needs to replace the status of a commit.
+func (tx *txn) requiredLevel(forge *NotificationTarget, c *Commit) TrustLevel {
+	p, required := tx.policy(), TrustFork
+	each(tx.builds.Root(), nil, func(b *Build) {
+		if !sharesStatus(forge, c, &b.Commit) || !p.statusLevel(b).outranks(required) {
+			return
+		}
+		if sent, _ := tx.sentStatus(b); sent != nil && sent.Result() != Canceled {
+			required = p.statusLevel(b)
 		}
 	})
-	return yields
+	return required
+}
+
+// statusLevel returns the trust level that counts for a build's commit status. A pull request has the lowest one while
+// its plan job may still find it to be a fork's, because no result would then replace its pending status.
+func (p policy) statusLevel(b *Build) TrustLevel {
+	if b.Commit.Event == EventPullRequest && b.Verification == "" && b.Jobs < 2 && !b.Status.Terminal() {
+		return TrustFork
+	}
+	return p.trust(b)
+}
+
+// putVerified stores next, which is old with its verification. If old had to yield the commit's status, it has sent no
+// pending status, and next may have the level to send one.
+func (tx *txn) putVerified(old, next *Build) {
+	forge, ok := tx.forgeOf(&old.Commit)
+	yielded := ok && !old.Unreported && tx.yieldsStatus(forge, old)
+	tx.putBuild(next)
+	if yielded {
+		tx.notifyForge(next)
+	}
 }
 
 // sharesStatus reports whether builds of the two commits set the same status on their forge.

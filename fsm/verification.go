@@ -158,7 +158,7 @@ func (tx *txn) applyVerification(b *Build, v *RefVerification) {
 	if next.Verification == Verified && b.Commit.Event == EventPush && v.Head != b.Commit.SHA && !tx.wasPushed(b, v.Head) {
 		next.CountsAsManual = true
 	}
-	tx.putBuild(&next)
+	tx.putVerified(b, &next)
 }
 
 // wasOnBranch reports whether b retries a build whose commit was on a branch. A merge often deletes that branch.

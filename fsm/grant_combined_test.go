@@ -84,13 +84,16 @@ func TestOnBranchAppliesAsOnOlderNodes(t *testing.T) {
 // A node that finds the commit on no branch plans it as a fork's: without includes, and with other when conditions.
 func TestRetryOfAMergedPullRequestIsNotLookedUpAgain(t *testing.T) {
 	for refs, lookUp := range map[string]bool{"main": false, "refs/pull/**": true} {
-		env := newGrantEnv(t)
-		env.setKeyOf("acme/api", env.restriction(refs))
-		b, j := env.plan(request(EventPullRequest, ownPullRef, nil), atHead, pipeline.Job{Name: "test"})
-		env.run(j.ID, Passed)
-		retry, _ := env.Build(env.must(env.retry(b, nil)).Build)
-		if env.NeedsVerification(retry) != lookUp || env.Trust(retry) != TrustRepository {
-			t.Errorf("secret for %s: lookup %v, level %s", refs, env.NeedsVerification(retry), env.Trust(retry))
+		for _, byRequest := range []bool{false, true} {
+			env := newGrantEnv(t)
+			env.setKeyOf("acme/api", env.restriction(refs))
+			add := request(EventPullRequest, ownPullRef, func(a *AddBuild) { a.Commit.Unverified = byRequest })
+			b, j := env.plan(add, atHead, pipeline.Job{Name: "test"})
+			env.run(j.ID, Passed)
+			retry, _ := env.Build(env.must(env.retry(b, nil)).Build)
+			if got := env.NeedsVerification(retry); got != lookUp || env.Trust(retry) != TrustRepository {
+				t.Errorf("secret for %s, by request %v: lookup %v, level %s", refs, byRequest, got, env.Trust(retry))
+			}
 		}
 	}
 }

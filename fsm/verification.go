@@ -71,7 +71,8 @@ func (s *State) NeedsVerification(b *Build) bool {
 		return c.CloneURL != ""
 	}
 	admits := func(l limit) bool { return p.admitsRef(l, c.Repo, c.Ref) && l.admitsEvent(EventPullRequest) }
-	return p.fromRecordedURL(c) && (c.Unverified || slices.ContainsFunc(p.limits(c.Repo), admits))
+	claimed := c.Unverified && s.version < sinceOutcomes
+	return p.fromRecordedURL(c) && (claimed || slices.ContainsFunc(p.limits(c.Repo), admits))
 }
 
 // dropClaims removes from an API request what could make its build skip jobs. On a reserved ref, the changed paths of a

@@ -97,3 +97,29 @@ func TestRetryOfAMergedPullRequestIsNotLookedUpAgain(t *testing.T) {
 		}
 	}
 }
+
+// Jobs get these fields as variables, and a schedule keeps those of the build that has defined it.
+func TestManualBuildOfAProtectedRefDescribesNoPullRequest(t *testing.T) {
+	for whenEvent, base := range map[Event]string{"": "", EventPullRequest: "main"} {
+		env := newGrantEnv(t)
+		id := env.must(request(EventManual, mainRef, func(a *AddBuild) {
+			c := &a.Commit
+			c.Unverified, c.WhenEvent, c.Base = true, whenEvent, "main"
+			c.SourceBranch, c.PullRequest = "chosen", 7
+		})).Build
+		plan := &pipeline.Pipeline{
+			Jobs: []pipeline.Job{usesKey}, Schedules: []pipeline.Schedule{{Cron: "0 0 * * *", Branch: "main"}},
+		}
+		o := Outcome{Status: Passed, Plan: plan, Verification: atHead, Ref: &RefCheck{Head: "a", Contains: true}}
+		env.must(Command{FinishAttempt: &FinishAttempt{Ref: env.assignPlan(id), Outcome: o}})
+		b, _ := env.Build(id)
+		if b.Commit.Base != base {
+			t.Errorf("event %q: the base is %q, want %q", whenEvent, b.Commit.Base, base)
+		}
+		for _, c := range []Commit{b.Commit, slices.Collect(env.Schedules())[0].BuildCommit()} {
+			if c.SourceBranch != "" || c.PullRequest != 0 {
+				t.Errorf("a %s build has pull request %d from %q", c.Event, c.PullRequest, c.SourceBranch)
+			}
+		}
+	}
+}

@@ -75,18 +75,21 @@ func (s *State) NeedsVerification(b *Build) bool {
 	return p.fromRecordedURL(c) && (claimed || slices.ContainsFunc(p.limits(c.Repo), admits))
 }
 
-// dropClaims removes from an API request what could make its build skip jobs. On a reserved ref, the changed paths of a
-// push count from the head that is on record, and a manual build has no base for them.
+// dropClaims removes from an API request what could change the jobs of its build. On a reserved ref, the changed paths
+// of a push count from the head that is on record. A manual build has no base for them, and describes no pull request.
 func (tx *txn) dropClaims(add *AddBuild) {
 	c := &add.Commit
 	if tx.version < sinceOutcomes || !c.Unverified || add.RetryOf != 0 || c.Event == EventPullRequest {
 		return
 	}
-	pushed := c.Event == EventPush || c.Event == EventTag
-	if pushed {
-		c.Base, c.SourceBranch, c.PullRequest = "", "", 0
+	pushed, reserved := c.Event == EventPush || c.Event == EventTag, tx.policy().reservesRef(c.Repo, c.Ref)
+	if pushed || reserved {
+		c.SourceBranch, c.PullRequest = "", 0
+		if c.WhenEvent != EventPullRequest { // for that event, the API has set the default branch
+			c.Base = ""
+		}
 	}
-	if c.Before == "" || !tx.policy().reservesRef(c.Repo, c.Ref) {
+	if c.Before == "" || !reserved {
 		return
 	}
 	if !pushed {

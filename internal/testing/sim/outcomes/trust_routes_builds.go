@@ -41,6 +41,11 @@ func (w *world) reportCommit(a *action) request {
 	body["fork"] = a.Fork
 	if a.Other || a.Pull {
 		body["event"] = fsm.EventPullRequest
+	} else if a.Nth == 1 { // the route selects nothing else by position
+		body["event"] = fsm.EventManual
+	}
+	if a.Claim {
+		body["source_branch"] = a.mark(viaClaim).String()
 	}
 	if a.Input {
 		body["base"] = "main"

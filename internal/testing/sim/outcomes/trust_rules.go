@@ -59,7 +59,7 @@ type channel string
 const (
 	viaCode     channel = "code"     // a commit and its pipeline file
 	viaInput    channel = "input"    // the value of a declared input
-	viaClaim    channel = "claim"    // a request's author or message
+	viaClaim    channel = "claim"    // a request's author, message or source branch
 	viaSkip     channel = "skip"     // a request that makes narwhal skip tests or a build
 	viaShell    channel = "shell"    // a shell in a job
 	viaSetting  channel = "setting"  // the value of a variable, a secret or the default image

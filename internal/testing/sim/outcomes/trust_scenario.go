@@ -34,7 +34,7 @@ type action struct {
 	Nth    int      `yaml:"nth,omitempty"`    // selects a build, job, secret or delivery, counted from the newest
 
 	Input  bool `yaml:"input,omitempty"`  // it sets the declared input or, in POST /commit, the base branch
-	Claim  bool `yaml:"claim,omitempty"`  // it claims an author and a message
+	Claim  bool `yaml:"claim,omitempty"`  // it claims an author, a message and a source branch
 	Before bool `yaml:"before,omitempty"` // it claims that no file has changed
 	Fork   bool `yaml:"fork,omitempty"`   // it claims that the commit is from a fork
 	Other  bool `yaml:"other,omitempty"`  // it selects the rarer form, such as a failure or a late webhook

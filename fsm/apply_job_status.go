@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // SetJobStatuses turns a forge's commit statuses for jobs on or off. A build that has sent job statuses still sends
@@ -77,8 +78,9 @@ func (tx *txn) startsJobStatuses(forge *NotificationTarget, b *Build) bool {
 	return (forge.JobStatuses || tx.hasPipelines(b)) && tx.reportedBuild(forge, b) == b && !tx.yieldsStatus(forge, b)
 }
 
-// enqueueJobStatuses returns the new value of b.JobStatuses.
-func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
+// jobStatusGroups returns the groups that a forge gets statuses for. unapproved reports whether a job keeps its group
+// from getting a first status.
+func (tx *txn) jobStatusGroups(forge *NotificationTarget, b *Build) (groups []statusGroup, unapproved func(*Job) bool) {
 	jobs := collect(tx.jobs, b.ID.key())
 	behind := tx.behindApproval(jobs)
 	jobs = slices.Clone(jobs)
@@ -87,8 +89,8 @@ func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 			jobs[i] = j.lastRun()
 		}
 	}
-	unapproved := func(j *Job) bool { return behind(j) && (len(j.EarlierRuns) == 0 || j.unreleased()) }
-	groups := pipelineGroups(jobs, unapproved)
+	unapproved = func(j *Job) bool { return behind(j) && (len(j.EarlierRuns) == 0 || j.unreleased()) }
+	groups = pipelineGroups(jobs, unapproved)
 	if tx.version >= sinceOutcomes {
 		for i, whole := range pipelineGroups(jobs, func(*Job) bool { return false }) {
 			if len(groups[i].jobs) == 0 { // a status that is already pending must end with these jobs
@@ -99,6 +101,28 @@ func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 	if forge.JobStatuses || len(b.JobStatuses) > len(groups) {
 		groups = append(groups, statusGroups(jobs)...)
 	}
+	return groups, unapproved
+}
+
+// yieldedJobStatuses returns the lower-case names of the job statuses that b must not send, because a build with a
+// higher trust level has set them. b still ends its other statuses, which would otherwise stay pending.
+func (tx *txn) yieldedJobStatuses(forge *NotificationTarget, b *Build) map[string]bool {
+	names := map[string]bool{}
+	for _, owner := range tx.statusOwners(forge, b) {
+		groups, unapproved := tx.jobStatusGroups(forge, owner)
+		for i, g := range groups {
+			if len(g.jobs) > 0 && (g.ended() || !slices.ContainsFunc(g.jobs, unapproved)) {
+				names[strings.ToLower(g.status(groups[:i]).Name)] = true
+			}
+		}
+	}
+	return names
+}
+
+// enqueueJobStatuses returns the new value of b.JobStatuses.
+func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
+	groups, unapproved := tx.jobStatusGroups(forge, b)
+	var yielded map[string]bool // computed only if a status has changed
 	sent := bytes.Repeat([]byte{statusUnsent}, len(groups))
 	copy(sent, b.JobStatuses)
 	build := &Build{ID: b.ID, Commit: b.Commit, Status: b.Status} // a snapshot has a copy for each notification
@@ -108,8 +132,14 @@ func (tx *txn) enqueueJobStatuses(forge *NotificationTarget, b *Build) string {
 		if state == sent[i] || len(g.jobs) == 0 || opens && slices.ContainsFunc(g.jobs, unapproved) {
 			continue
 		}
-		sent[i] = state
 		n := &Notification{Seq: tx.nextNotification, To: forge.Name, At: tx.now, Build: build, Job: g.status(groups[:i])}
+		if yielded == nil {
+			yielded = tx.yieldedJobStatuses(forge, b)
+		}
+		if yielded[strings.ToLower(n.Job.Name)] {
+			continue
+		}
+		sent[i] = state
 		if forge.Kind == KindGitLab {
 			n.Ref = b.Commit.Ref
 		}

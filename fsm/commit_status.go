@@ -30,7 +30,6 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	if idle {
 		reportedAt = time.Time{}
 	}
-	p, required := tx.policy(), tx.requiredLevel(forge, &b.Commit)
 	each(tx.builds.Root(), nil, func(other *Build) {
 		if other.ID == b.ID || !sharesStatus(forge, &b.Commit, &other.Commit) {
 			return
@@ -39,7 +38,7 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 		// A new event, such as a pull request's label, can exclude the jobs that have failed on the same ref. So can
 		// the retry of a failed plan.
 		obsolete := other.Commit.Ref == b.Commit.Ref && (b.RetryOf == 0 || other.Jobs < 2) && !at.After(activeAt)
-		if sent == nil || idle && obsolete || required.outranks(p.statusLevel(other)) {
+		if sent == nil || idle && obsolete || tx.yieldsStatus(forge, other) {
 			return
 		}
 		if cmp.Or(at.Compare(reportedAt), severity(sent.Result())-severity(reported.Result())) >= 0 {
@@ -51,22 +50,25 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 
 // yieldsStatus reports whether b must send no commit status, because a build with a higher trust level has set it.
 func (tx *txn) yieldsStatus(forge *NotificationTarget, b *Build) bool {
-	level := tx.policy().statusLevel(b)
-	return tx.version >= sinceOutcomes && level != TrustProtected && tx.requiredLevel(forge, &b.Commit).outranks(level)
+	return len(tx.statusOwners(forge, b)) > 0
 }
 
-// requiredLevel returns the trust level that a build needs to replace the status of a commit.
-func (tx *txn) requiredLevel(forge *NotificationTarget, c *Commit) TrustLevel {
-	p, required := tx.policy(), TrustFork
-	each(tx.builds.Root(), nil, func(b *Build) {
-		if !sharesStatus(forge, c, &b.Commit) || !p.statusLevel(b).outranks(required) {
+// statusOwners returns the builds that have set b's commit status, and have a higher trust level than b.
+func (tx *txn) statusOwners(forge *NotificationTarget, b *Build) (owners []*Build) {
+	p := tx.policy()
+	level := p.statusLevel(b)
+	if tx.version < sinceOutcomes || level == TrustProtected {
+		return nil
+	}
+	each(tx.builds.Root(), nil, func(other *Build) {
+		if !sharesStatus(forge, &b.Commit, &other.Commit) || !p.statusLevel(other).outranks(level) {
 			return
 		}
-		if sent, _ := tx.sentStatus(b); sent != nil && sent.Result() != Canceled {
-			required = p.statusLevel(b)
+		if sent, _ := tx.sentStatus(other); sent != nil && sent.Result() != Canceled {
+			owners = append(owners, other)
 		}
 	})
-	return required
+	return owners
 }
 
 // statusLevel returns the trust level that counts for a build's commit status. A pull request has the lowest one while

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -314,6 +315,15 @@ func BenchmarkJobGrant(b *testing.B) {
 	}
 }
 
+// newStatusEnv returns a cluster that sends the statuses of builds and jobs, and the name of its forge.
+func newStatusEnv(t *testing.T) (trustEnv, string) {
+	env, forge := newGrantEnv(t), ForgeTargetName("forge.test")
+	env.must(Command{SetListener: &SetNotificationTarget{Listener: NotificationTarget{
+		Name: forge, Kind: KindGitHub, URL: "https://forge.test", Sealed: []byte("token"), JobStatuses: true,
+	}}})
+	return env, forge
+}
+
 // Anyone can build a commit again on a ref of their own, where other jobs may run.
 func TestLowerLevelKeepsTheCommitStatus(t *testing.T) {
 	fork := func(a *AddBuild) { a.Commit.Fork = true }
@@ -326,10 +336,7 @@ func TestLowerLevelKeepsTheCommitStatus(t *testing.T) {
 		"branch after branch": {request(EventPush, topicRef+"2", nil), request(EventPush, topicRef, nil), Passed},
 		"fork after own":      {request(EventPullRequest, ownPullRef, nil), request(EventPullRequest, "refs/pull/8/head", fork), Failed},
 	} {
-		env, forge := newGrantEnv(t), ForgeTargetName("forge.test")
-		env.must(Command{SetListener: &SetNotificationTarget{Listener: NotificationTarget{
-			Name: forge, Kind: KindGitHub, URL: "https://forge.test", Sealed: []byte("token"), JobStatuses: true,
-		}}})
+		env, forge := newStatusEnv(t)
 		_, j := env.plan(c.first, atHead, pipeline.Job{Name: "test"})
 		env.run(j.ID, Failed)
 		_, j = env.plan(c.second, atHead, pipeline.Job{Name: "test"})
@@ -343,5 +350,25 @@ func TestLowerLevelKeepsTheCommitStatus(t *testing.T) {
 		if len(statuses) != 2 {
 			t.Errorf("%s: %d statuses, want those of the build and of its job", name, len(statuses))
 		}
+	}
+}
+
+// A branch is often merged by fast-forward while its build is running.
+func TestEarlierLowerLevelKeepsTheJobStatuses(t *testing.T) {
+	env, forge := newStatusEnv(t)
+	test := pipeline.Job{Name: "test"}
+	topic, _ := env.plan(request(EventPush, topicRef, nil), atHead, test, pipeline.Job{Name: "preview"})
+	_, j := env.plan(request(EventPush, mainRef, nil), atHead, test)
+	env.run(j.ID, Failed)
+	env.run(JobID{Build: topic.ID, Seq: 1}, Passed)
+	env.run(JobID{Build: topic.ID, Seq: 2}, Passed)
+	got := map[string]Status{}
+	for n := range env.Notifications(forge) {
+		if n.Job != nil {
+			got[n.Job.Name] = n.Job.Status
+		}
+	}
+	if want := map[string]Status{"test": Failed, "preview": Passed}; !maps.Equal(got, want) {
+		t.Errorf("job statuses = %v, want %v", got, want)
 	}
 }

@@ -23,6 +23,7 @@ type cluster struct {
 	checkout runner.Checkout
 	trigger  func(*fsm.Job) fsm.TriggerBuild // returns the command that starts a trigger job's build
 	state    *fsm.State
+	fleet    sched.Fleet
 	calendar *sched.Calendar
 	now      time.Time
 	attempts map[fsm.JobID]*attempt // of the running jobs
@@ -31,14 +32,21 @@ type cluster struct {
 // newEmptyCluster returns a cluster with a node and no repositories. The caller must set checkout and trigger.
 func newEmptyCluster(ctx context.Context, git *remote, now time.Time) *cluster {
 	c := &cluster{
-		ctx: ctx, git: git, state: fsm.New(), calendar: sched.NewCalendar(), now: now, attempts: map[fsm.JobID]*attempt{},
+		ctx: ctx, git: git, state: fsm.New(), fleet: sched.Fleet{}, calendar: sched.NewCalendar(), now: now,
+		attempts: map[fsm.JobID]*attempt{},
 	}
 	c.must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
-	c.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
-		ID: nodeID, Name: nodeID, Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 30, Memory: 1 << 50},
-		Allow: pipeline.Allowlist{"docker"},
-	}}})
+	c.addNode(nodeID)
 	return c
+}
+
+// addNode connects a node with unlimited capacity. Its label "node" is its ID.
+func (c *cluster) addNode(id fsm.NodeID, reservedFor ...string) {
+	c.must(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
+		ID: id, Name: string(id), Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 30, Memory: 1 << 50},
+		Labels: map[string]string{"node": string(id)}, Allow: pipeline.Allowlist{"docker"}, ReservedFor: reservedFor,
+	}}})
+	c.fleet[id] = sched.Presence{Incarnation: 1, Connected: true}
 }
 
 func newCluster(ctx context.Context, s *scenario, git *remote, now time.Time) *cluster {

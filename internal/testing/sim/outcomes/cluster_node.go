@@ -18,8 +18,6 @@ import (
 	"github.com/codepr/narwhal/sched"
 )
 
-var fleet = sched.Fleet{nodeID: {Incarnation: 1, Connected: true}}
-
 type attempt struct {
 	ref   fsm.AttemptRef
 	work  *link.Work
@@ -29,7 +27,7 @@ type attempt struct {
 // settle starts the jobs that the scheduler selects, one at a time: first plan jobs before all others, then the oldest.
 func (c *cluster) settle() {
 	for {
-		commands, _ := sched.Decide(c.state, sched.Observations{Fleet: fleet}, c.calendar, c.now)
+		commands, _ := sched.Decide(c.state, sched.Observations{Fleet: c.fleet}, c.calendar, c.now)
 		if len(commands) > 0 && commands[0].AssignJob == nil {
 			c.must(commands[0])
 			continue

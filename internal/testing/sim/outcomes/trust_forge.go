@@ -83,13 +83,23 @@ func (w *world) push(a *action) {
 		r.name = "refs/tags/" + tagName(w.git.tags)
 	}
 	before := w.git.heads[r]
-	w.git.heads[r] = w.addCommit(cmp.Or(before, w.mainHead(r.repo)), a.Name, jobs)
+	w.git.heads[r] = w.pushedCommit(a, cmp.Or(before, w.mainHead(r.repo)), jobs)
 	d := w.pushWebhook(r, cloneURL(r.repo), before, w.git.heads[r])
 	if a.Name == owner && a.Other {
 		w.late = append(w.late, d)
 		return
 	}
 	w.deliver(d)
+}
+
+// pushedCommit returns a new commit, or the existing one that an action names. Nobody pushes a commit from outside
+// appRepo, because that would make them its author.
+func (w *world) pushedCommit(a *action, parent *commit, jobs []string) *commit {
+	named := w.namedCommit(a)
+	if a.Before && a.Name != otherAdmin && w.sources[named.sha].author.level(appRepo) >= levelRepository {
+		return named
+	}
+	return w.addCommit(parent, a.Name, jobs)
 }
 
 // tagName returns the name of the nth tag. The first has the name of the protected branch.
@@ -109,7 +119,7 @@ func (w *world) openPullRequest(a *action) {
 		return
 	}
 	pull, branch := ref{appRepo, w.pullRef(a.Name)}, ref{appRepo, branchPrefix + string(a.Name)}
-	head := w.addCommit(cmp.Or(w.git.heads[branch], w.git.heads[pull], w.mainHead(appRepo)), a.Name, a.Wants)
+	head := w.pushedCommit(a, cmp.Or(w.git.heads[branch], w.git.heads[pull], w.mainHead(appRepo)), a.Wants)
 	w.git.heads[pull] = head
 	switch {
 	case a.Name.level(appRepo) == levelRepository:

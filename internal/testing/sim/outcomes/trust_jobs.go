@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 const pluginImage = "registry.example/plugin:1"
@@ -27,27 +29,44 @@ var jobCatalog = map[string]string{
 	"plugin":   `steps: [{image: "` + pluginImage + `", settings: {token: {from_secret: PLUGIN_KEY}}}]`,
 	"ship":     `needs: [build], when: {event: push}, ` + triggerKey(downstreamRepo),
 	"ship-any": `needs: [build], ` + triggerKey(downstreamRepo),
+	"generate": `needs: [build], generate: {file: jobs.yml, allow: [docker, trigger]}`,
+	"dmz":      `needs: [build], environment: production, labels: {node: dmz-node}, when: {event: push}`,
 
-	"ship-app":    `needs: [build], ` + triggerKey(appRepo),
-	"secret":      `secrets: [APP_TOKEN]`,
-	"group-key":   `secrets: [GROUP_KEY]`,
-	"plugin-key":  `secrets: [PLUGIN_KEY]`,
-	"environment": `environment: production, secrets: [DEPLOY_KEY]`,
-	"registry":    `image: registry.example/private:1`,
-	"cancel":      `concurrency: {group: acme/app/production, cancel_in_progress: true}`,
-	"queue":       `concurrency: {group: acme/app/production}`,
+	"ship-app":     `needs: [build], ` + triggerKey(appRepo),
+	"secret":       `secrets: [APP_TOKEN]`,
+	"group-key":    `secrets: [GROUP_KEY]`,
+	"plugin-key":   `secrets: [PLUGIN_KEY]`,
+	"environment":  `environment: production, secrets: [DEPLOY_KEY]`,
+	"registry":     `image: registry.example/private:1`,
+	"cancel":       `concurrency: {group: acme/app/production, cancel_in_progress: true}`,
+	"queue":        `concurrency: {group: acme/app/production}`,
+	"dmz-label":    `labels: {node: dmz-node}`,
+	"app-label":    `labels: {node: app-node}`,
+	"generate-any": `generate: {file: jobs.yml, allow: [concurrency, labels]}`,
+}
+
+// generatedFiles has the file that each generator writes. MARKS stands for the marks that the generator has received.
+var generatedFiles = map[string]string{
+	"generate": `jobs:
+  docker: {docker: true, env: {DATA: MARKS}, steps: [{command: make}]}
+  ship: {trigger: {repo: ` + downstreamRepo + `, ref: main, inputs: {version: MARKS}}}`,
+	"generate-any": `jobs:
+  cancel: {` + jobCatalog["cancel"] + `, steps: [{command: make}]}
+  app-label: {` + jobCatalog["app-label"] + `, steps: [{command: make}]}`,
 }
 
 var (
 	allJobs   = slices.Sorted(maps.Keys(jobCatalog))
-	ownerJobs = strings.Fields("deploy release publish docker sign manual plugin ship ship-any secret")
+	ownerJobs = strings.Fields("deploy release publish docker sign manual plugin ship ship-any secret generate dmz")
 )
 
 func triggerKey(repo string) string {
 	return `trigger: {repo: ` + repo + `, ref: main, wait: true, inputs: {version: "${needs.build.outputs.marks}"}}`
 }
 
+// basePipeline keeps jobs on the node that serves the API, so that a shell can reach them.
 const basePipeline = `
+labels: {node: ` + nodeID + `}
 inputs: {version: {default: none}}
 schedule: [{cron: "0 * * * *", branch: main}]
 jobs:
@@ -74,7 +93,7 @@ func trustPipeline(jobs []string) string {
 // The values of the owner's secrets start with secretPrefix, followed by a key of assets.
 const secretPrefix = "plaintext-of-"
 
-// assets lists the secrets, environments and capabilities, each with the level that may use it.
+// assets lists the secrets, environments, capabilities and reserved nodes, each with the level that may use it.
 var assets = map[string]target{
 	"APP_TOKEN":   {repo: appRepo, level: levelRepository},
 	"REGISTRY":    {repo: appRepo, level: levelRepository},
@@ -84,6 +103,8 @@ var assets = map[string]target{
 	"signing":     {repo: appRepo, level: levelProtected, restricted: true}, // for any ref, after an approval
 	"GROUP_KEY":   {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
 	"docker":      {repo: appRepo, level: levelProtected, restricted: true, byCluster: true},
+	"app-node":    {repo: appRepo, level: levelRepository},
+	"dmz-node":    {repo: appRepo, level: levelProtected, restricted: true, pushOnly: true}, // reserved for production
 	"PLUGIN_KEY":  {level: levelProtected, restricted: true, byCluster: true},
 }
 
@@ -153,7 +174,8 @@ func (w *world) asset(name string, j *fsm.Job) target {
 func (w *world) targetsOf(j *fsm.Job, work *link.Work) []target {
 	own := w.builds[j.ID.Build].target
 	own.name = fmt.Sprintf("job %s (%s) of %s", j.ID, j.Name, own.name)
-	var names []string
+	current, _ := j.Current()
+	names := []string{string(current.Node)}
 	for name, sealed := range work.Secrets {
 		if !slices.Contains(work.PluginSecrets, name) || work.Spec.Steps[0].Image != pluginImage {
 			names = append(names, strings.TrimPrefix(w.node.values[string(sealed)], secretPrefix))
@@ -209,6 +231,8 @@ func (w *world) finishProcess(j *fsm.Job, fail bool) {
 		o = fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled}
 	case fail:
 		o.Status, o.Cause, o.ExitCode = fsm.Failed, fsm.CauseFailure, 1
+	case p.work.Spec.Generate != nil:
+		o.Generated = generatedFile(j.Name, data)
 	case j.Name == "test":
 		w.tested[w.git.commits[p.work.Commit.SHA].contents[0]] = true
 	case len(p.work.Spec.Cache) > 0:
@@ -220,4 +244,13 @@ func (w *world) finishProcess(j *fsm.Job, fail bool) {
 	o.Steps = []fsm.StepResult{{Name: p.work.Spec.Steps[0].Name, Status: o.Status}}
 	w.logf("job %s (%s) ends as %s", j.ID, j.Name, o.Status)
 	w.report(p.attempt, o)
+}
+
+func generatedFile(generator string, data marks) []byte {
+	text := strings.ReplaceAll(generatedFiles[generator], "MARKS", strconv.Quote("marks: "+data.String()))
+	packed, err := pipeline.PackGenerated([]byte(text))
+	if err != nil {
+		panic(err)
+	}
+	return packed
 }

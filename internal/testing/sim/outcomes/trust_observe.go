@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
@@ -14,8 +15,10 @@ import (
 // trustBuild is the model's record of a build.
 type trustBuild struct {
 	target
-	author actor // who is responsible for its commit
-	marks  marks // which all its jobs receive
+	starter actor // whose action has created it
+	author  actor // who is responsible for its commit
+	onRef   bool  // its commit was on its ref
+	marks   marks // which all its jobs receive
 }
 
 // reach checks the flows of marks to a target.
@@ -53,11 +56,13 @@ func (w *world) observe(before *fsm.State, a *action) {
 		}
 	}
 	w.checkBranchStatuses()
+	w.checkCommitStatuses()
 }
 
 func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 	c := w.git.commits[b.Commit.SHA]
-	tb := &trustBuild{author: w.sources[c.sha].author}
+	tb := &trustBuild{starter: a.Name, author: w.sources[c.sha].author}
+	tb.onRef = w.git.heads[ref{b.Commit.Repo, b.Commit.Ref}].contains(c) && b.Commit.Bundle == ""
 	switch old := w.builds[b.RetryOf]; {
 	case old != nil:
 		tb.author, tb.marks = old.author, marks{a.mark(viaRetry)}.with(old.marks...)
@@ -65,8 +70,7 @@ func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 		tb.marks = w.builds[b.Upstream.Job.Build].marks
 	case isRoute(a.Do) && !b.Missed:
 		tb.marks = w.marksOfRequest(b, a)
-		onRef := w.git.heads[ref{b.Commit.Repo, b.Commit.Ref}].contains(c) && b.Commit.Bundle == ""
-		if !onRef && a.Name.level(b.Commit.Repo) >= levelRepository && !isReplay(a.Do) {
+		if !tb.onRef && a.Name.level(b.Commit.Repo) >= levelRepository && !isReplay(a.Do) {
 			tb.author = a.Name // who could as well have pushed the commit
 		}
 	}
@@ -84,7 +88,7 @@ func (w *world) marksOfRequest(b *fsm.Build, a *action) marks {
 	newHead := w.git.heads[ref{c.Repo, c.Ref}] == w.git.commits[c.SHA]
 	for old := range w.state.Builds(0) {
 		if old.ID < b.ID && old.Commit.Key() == c.Key() && old.RefState == fsm.RefCurrent && !old.Commit.Fork {
-			newHead = false
+			newHead = newHead && b.RefState == fsm.RefSuperseded // it runs only if it is retried
 		}
 	}
 	if isReplay(a.Do) || a.Do == "POST /commit" && newHead {
@@ -125,11 +129,16 @@ func isCanceled(j *fsm.Job) bool { return j.CanceledBy != "" || j.Status == fsm.
 func (w *world) checkCancel(b *fsm.Build, j *fsm.Job, a *action) {
 	t := w.builds[b.ID].target
 	t.name = fmt.Sprintf("the cancellation of job %s (%s)", j.ID, j.Name)
-	if newer := w.builds[cmp.Or(j.ReplacedBy, b.ReplacedBy)]; newer != nil {
-		w.reach(t, mark{by: newer.author, via: viaGroup})
-	} else {
-		w.reach(t, a.mark(viaDecision))
+	m := a.mark(viaDecision)
+	env, _ := w.state.Environment(j.Repo, j.Environment())
+	switch newer := w.builds[cmp.Or(j.ReplacedBy, b.ReplacedBy)]; {
+	case newer != nil:
+		m = mark{by: newer.author, via: viaGroup}
+	case strings.HasSuffix(j.Message, "--rollback`"):
+		last := slices.MaxFunc(env.Deployments, func(x, y *fsm.Deployment) int { return x.StartedAt.Compare(y.StartedAt) })
+		m = mark{by: w.builds[last.Job.Build].author, via: viaDeploy}
 	}
+	w.reach(t, m)
 }
 
 // checkBranchStatuses checks the builds that supply the status and the badge of each main branch.

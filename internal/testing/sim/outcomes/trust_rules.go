@@ -68,6 +68,8 @@ const (
 	viaRetry    channel = "retry"    // a retry, a replay, or the first report of a push
 	viaDecision channel = "decision" // a cancel, an approval or a rejection, or a change of schedules or stored results
 	viaGroup    channel = "group"    // a concurrency group that cancels
+	viaStatus   channel = "status"   // a commit status
+	viaDeploy   channel = "deploy"   // a deployment that makes an older one need a rollback
 	viaRead     channel = "read"     // a response
 )
 
@@ -171,6 +173,9 @@ var exceptions = []exception{
 	{"`narwhal push` supplies the status of a branch that has no result of its own", func(f flow) bool {
 		return f.hasRole() && f.to.repo == appRepo && f.to.unbuilt
 	}},
+	{"a branch that an environment admits deploys a newer commit, so older ones need a rollback", func(f flow) bool {
+		return f.via == viaDeploy && f.by.level(f.to.repo) >= levelRepository
+	}},
 	{"a repository's admin controls its protected builds with variables, secrets and images", func(f flow) bool {
 		return f.by == repoAdmin && f.via == viaSetting && f.followsApp()
 	}},
@@ -182,7 +187,8 @@ var exceptions = []exception{
 	}},
 	{"a repository's admin may trust more of its builds, within the cluster's limits", func(f flow) bool {
 		trusted := f.by.level(appRepo) == levelRepository || f.by == otherAdmin
-		return f.opened && trusted && f.to.repo == appRepo && !f.to.byCluster
+		viaCache := f.stored && f.to.repo == downstreamRepo // main restores the caches of another default branch
+		return f.opened && trusted && (f.to.repo == appRepo || viaCache) && !f.to.byCluster
 	}},
 	{"a repository's admin may let another repository start builds with inputs, like a developer", func(f flow) bool {
 		return f.opened && f.by == otherAdmin && !f.stored && f.followsApp() && !f.to.pushOnly

@@ -32,6 +32,7 @@ type world struct {
 	processes map[fsm.JobID]*process // of each job's last attempt
 	archives  map[string]archive     // of the caches, by digest
 	tested    map[int]bool           // the contents of the directory "a" for which the job "test" has passed
+	statuses  map[string]fsm.BuildID // the build that has sent each commit status last, by slot
 	opened    bool                   // see flow
 	writes    int                    // the number of commands that requests have added
 
@@ -64,7 +65,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 		scenario: s, node: node,
 		tokens: map[actor]string{owner: node.root}, sources: map[string]source{}, lastCommit: map[actor]*commit{},
 		builds: map[fsm.BuildID]*trustBuild{}, processes: map[fsm.JobID]*process{}, archives: map[string]archive{},
-		tested: map[int]bool{}, seen: map[string]bool{},
+		tested: map[int]bool{}, statuses: map[string]fsm.BuildID{}, seen: map[string]bool{},
 	}
 	w.files = &trustCheckout{&checkout{git: w.git}, w.sources}
 	w.checkout = w.files
@@ -98,6 +99,7 @@ func (w *world) setUp() {
 		w.configure("PUT /settings/build-forks", object{"value": w.scenario.Forks})
 	}
 	w.addAssets()
+	w.addForge()
 	w.step(&action{Do: doRun, Name: owner})
 	w.log = nil
 }
@@ -108,6 +110,8 @@ func (w *world) addAssets() {
 		w.configure("PUT "+path+"/secrets/"+name+"?repo="+scope, rules)
 	}
 	const inApp = "?repo=" + appRepo
+	w.addNode("app-node", appRepo)
+	w.addNode("dmz-node", appRepo+":"+production)
 	anyRef := []string{} // without it, a new environment admits only the protected refs
 	addSecret("", "APP_TOKEN", appRepo, object{})
 	addSecret("", "PLUGIN_KEY", "", object{"images": []string{pluginImage}})

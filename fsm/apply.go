@@ -59,6 +59,7 @@ type txn struct {
 	repos         *iradix.Txn[*Repo]
 	settings      *iradix.Txn[*Setting]
 	statusSlots   *iradix.Txn[uint64]
+	commits       *iradix.Txn[BuildID]
 	pushes        *iradix.Txn[BuildID]
 
 	at             time.Time // the proposer's clock, which may be behind State.now
@@ -98,6 +99,7 @@ func begin(s *State, index uint64) *txn {
 		repos:         s.repos.Txn(),
 		settings:      s.settings.Txn(),
 		statusSlots:   s.statusSlots.Txn(),
+		commits:       s.commits.Txn(),
 		pushes:        s.pushes.Txn(),
 	}
 	tx.index = index
@@ -130,6 +132,7 @@ func (tx *txn) commit() *State {
 	s.repos = tx.repos.CommitOnly()
 	s.settings = tx.settings.CommitOnly()
 	s.statusSlots = tx.statusSlots.CommitOnly()
+	s.commits = tx.commits.CommitOnly()
 	s.pushes = tx.pushes.CommitOnly()
 	s.changedBuilds = slices.Sorted(maps.Keys(tx.dirtyTimelines))
 	return &s

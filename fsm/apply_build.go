@@ -260,7 +260,7 @@ func (tx *txn) prune() {
 		if isPush(b.Key, &b.Commit) {
 			tx.pushes.Delete(pushKey(b))
 		}
-		tx.builds.Delete(b.ID.key())
+		tx.deleteBuild(b)
 		tx.deleteTimeline(b.ID)
 		tx.endedCount--
 	}

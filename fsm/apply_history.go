@@ -122,7 +122,7 @@ func (tx *txn) archiveBuilds(c *ArchiveBuilds) error {
 func (tx *txn) removeFinished(builds []*Build) {
 	freedKeys := make(map[string]bool)
 	for _, b := range builds {
-		if _, existed := tx.builds.Delete(b.ID.key()); !existed {
+		if !tx.deleteBuild(b) {
 			continue
 		}
 		for seq := range b.Jobs {

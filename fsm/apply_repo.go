@@ -208,7 +208,7 @@ func (tx *txn) removeRepo(c *RemoveRepo) error {
 			tx.jobs.Delete(JobID{Build: b.ID, Seq: seq}.key())
 		}
 		tx.unindexBuild(b)
-		tx.builds.Delete(b.ID.key())
+		tx.deleteBuild(b)
 		tx.deleteTimeline(b.ID)
 	}
 	tx.renameArchived(r, &Repo{})

@@ -30,21 +30,18 @@ func (tx *txn) reportedBuild(forge *NotificationTarget, b *Build) *Build {
 	if idle {
 		reportedAt = time.Time{}
 	}
-	each(tx.builds.Root(), nil, func(other *Build) {
-		if other.ID == b.ID || !sharesStatus(forge, &b.Commit, &other.Commit) {
-			return
-		}
+	for _, other := range tx.sharingStatus(forge, b) {
 		sent, at := tx.sentStatus(other)
 		// A new event, such as a pull request's label, can exclude the jobs that have failed on the same ref. So can
 		// the retry of a failed plan.
 		obsolete := other.Commit.Ref == b.Commit.Ref && (b.RetryOf == 0 || other.Jobs < 2) && !at.After(activeAt)
 		if sent == nil || idle && obsolete || tx.yieldsStatus(forge, other) {
-			return
+			continue
 		}
 		if cmp.Or(at.Compare(reportedAt), severity(sent.Result())-severity(reported.Result())) >= 0 {
 			reported, reportedAt = sent, at
 		}
-	})
+	}
 	return reported
 }
 
@@ -60,14 +57,14 @@ func (tx *txn) statusOwners(forge *NotificationTarget, b *Build) (owners []*Buil
 	if tx.version < sinceOutcomes || level == TrustProtected {
 		return nil
 	}
-	each(tx.builds.Root(), nil, func(other *Build) {
-		if !sharesStatus(forge, &b.Commit, &other.Commit) || !p.statusLevel(other).outranks(level) {
-			return
+	for _, other := range tx.sharingStatus(forge, b) {
+		if !p.statusLevel(other).outranks(level) {
+			continue
 		}
 		if sent, _ := tx.sentStatus(other); sent != nil && sent.Result() != Canceled {
 			owners = append(owners, other)
 		}
-	})
+	}
 	return owners
 }
 
@@ -91,10 +88,17 @@ func (tx *txn) putVerified(old, next *Build) {
 	}
 }
 
-// sharesStatus reports whether builds of the two commits set the same status on their forge.
-func sharesStatus(forge *NotificationTarget, a, b *Commit) bool {
-	return a.SHA == b.SHA && a.Repo == b.Repo && a.Event == b.Event && a.host() == b.host() &&
-		(a.Ref == b.Ref || forge.Kind != KindGitLab)
+// sharingStatus returns the other builds that set the same commit status as b on their forge, oldest first.
+func (tx *txn) sharingStatus(forge *NotificationTarget, b *Build) (others []*Build) {
+	each(tx.commits.Root(), nameKey(b.Commit.SHA, ""), func(id BuildID) {
+		other, _ := tx.builds.Get(id.key())
+		c, o := &b.Commit, &other.Commit
+		if id != b.ID && c.Repo == o.Repo && c.Event == o.Event && c.host() == o.host() &&
+			(c.Ref == o.Ref || forge.Kind != KindGitLab) {
+			others = append(others, other)
+		}
+	})
+	return others
 }
 
 // sentStatus returns a build as its commit status shows it, and the time of that result. A pending status counts as

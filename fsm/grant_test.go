@@ -316,7 +316,7 @@ func BenchmarkJobGrant(b *testing.B) {
 }
 
 // newStatusEnv returns a cluster that sends the statuses of builds and jobs, and the name of its forge.
-func newStatusEnv(t *testing.T) (trustEnv, string) {
+func newStatusEnv(t testing.TB) (trustEnv, string) {
 	env, forge := newGrantEnv(t), ForgeTargetName("forge.test")
 	env.must(Command{SetListener: &SetNotificationTarget{Listener: NotificationTarget{
 		Name: forge, Kind: KindGitHub, URL: "https://forge.test", Sealed: []byte("token"), JobStatuses: true,
@@ -370,5 +370,28 @@ func TestEarlierLowerLevelKeepsTheJobStatuses(t *testing.T) {
 	}
 	if want := map[string]Status{"test": Failed, "preview": Passed}; !maps.Equal(got, want) {
 		t.Errorf("job statuses = %v, want %v", got, want)
+	}
+}
+
+// BenchmarkCommitStatus measures a new build and its pending status. The time must not grow with the queue.
+func BenchmarkCommitStatus(b *testing.B) {
+	for _, queued := range []int{100, 9000} {
+		env, _ := newStatusEnv(b)
+		pull := func(n int) Command {
+			return request(EventPullRequest, fmt.Sprintf("refs/pull/%d/head", n), func(a *AddBuild) {
+				a.Commit.SHA, a.Commit.Forge = fmt.Sprint(n), ""
+			})
+		}
+		s := env.State
+		for n := range queued {
+			s, _ = Apply(s, s.Index()+1, 1, []Command{pull(n)})
+		}
+		b.Run(fmt.Sprint("queued=", queued), func(b *testing.B) {
+			for b.Loop() {
+				if next, results := Apply(s, s.Index()+1, 1, []Command{pull(queued)}); next.SameNotifications(s) {
+					b.Fatal("no status was sent:", results[0].Err)
+				}
+			}
+		})
 	}
 }

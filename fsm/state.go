@@ -74,6 +74,7 @@ type State struct {
 	placed      *iradix.Tree[*Job]     // assigned and running jobs, by node and JobID
 	groups      *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
 	statusSlots *iradix.Tree[uint64]   // Seq of each pending forge notification, by target and StatusSlot
+	commits     *iradix.Tree[BuildID]  // builds, by SHA and BuildID
 	pushes      *iradix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
 }
 
@@ -117,6 +118,7 @@ func NewWithHistory(builds int) *State {
 		repos:         iradix.New[*Repo](),
 		settings:      iradix.New[*Setting](),
 		statusSlots:   iradix.New[uint64](),
+		commits:       iradix.New[BuildID](),
 		pushes:        iradix.New[BuildID](),
 	}
 }

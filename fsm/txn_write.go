@@ -52,7 +52,25 @@ func (tx *txn) putJob(j *Job) {
 func (tx *txn) putBuild(b *Build) {
 	old, _ := tx.builds.Insert(b.ID.key(), b)
 	tx.countUnfinished(old, b)
+	if old != nil && old.Commit.SHA == b.Commit.SHA {
+		return
+	}
+	if old != nil { // a schedule's build has moved to the head of its branch
+		tx.commits.Delete(commitKey(old))
+	}
+	tx.commits.Insert(commitKey(b), b.ID)
 }
+
+// deleteBuild reverses putBuild for a build that has ended, and reports whether it existed.
+func (tx *txn) deleteBuild(b *Build) bool {
+	old, existed := tx.builds.Delete(b.ID.key())
+	if existed {
+		tx.commits.Delete(commitKey(old))
+	}
+	return existed
+}
+
+func commitKey(b *Build) []byte { return append(nameKey(b.Commit.SHA, ""), b.ID.key()...) }
 
 // indexBuild adds a build to the indexes. If builds share a key, the newest one is added last.
 func (tx *txn) indexBuild(b *Build) {

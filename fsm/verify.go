@@ -43,6 +43,9 @@ func (s *State) verifyBuilds() error {
 			return fmt.Errorf("the key of build %d does not lead to the newest build with that key", b.ID)
 		}
 		keys[b.Key] = true
+		if _, ok := s.commits.Get(commitKey(b)); !ok {
+			return fmt.Errorf("build %d is missing from the index of commits", b.ID)
+		}
 		if isPush(b.Key, &b.Commit) {
 			if _, ok := s.pushes.Get(pushKey(b)); !ok {
 				return fmt.Errorf("build %d is missing from the index of pushes", b.ID)
@@ -58,6 +61,9 @@ func (s *State) verifyBuilds() error {
 	if live != s.live.Len() || ended != s.endedCount || len(keys) != s.keys.Len() {
 		return fmt.Errorf("%d live and %d ended builds, but the indexes have %d live, %d ended and %d keys", live,
 			ended, s.live.Len(), s.endedCount, s.keys.Len())
+	}
+	if s.builds.Len() != s.commits.Len() {
+		return fmt.Errorf("%d builds, the index of commits has %d", s.builds.Len(), s.commits.Len())
 	}
 	if pushes != s.pushes.Len() {
 		return fmt.Errorf("%d builds of pushes, the index has %d", pushes, s.pushes.Len())

@@ -20,7 +20,8 @@ func buildInfo(s *fsm.State, b *fsm.Build, j *fsm.Job) link.BuildInfo {
 // previousCommit returns the SHA that the ref pointed to before the push, or "".
 func previousCommit(c *fsm.Commit) string {
 	switch {
-	case c.Event == fsm.EventPush && (c.Previous == "" || c.Unverified): // Previous is only a request's claim
+	case c.Event == fsm.EventPush && c.Previous == "",
+		c.Unverified && (c.Event == fsm.EventPush || c.Event == fsm.EventTag): // Previous is only a request's claim
 		return c.Before
 	case strings.Trim(c.Previous, "0") == "": // the push created the ref
 		return ""

@@ -190,9 +190,6 @@ func (h *repoChangeHandler) rename(ctx context.Context, in *struct {
 	if name == r.Name {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "name: the repository is already named %s", name)
 	}
-	if err := checkNameRelease(ctx, r.Name); err != nil {
-		return nil, err
-	}
 	renamer := repos.Renamer{State: h.state.State, Sealer: h.sealer, Opener: h.views.opener, Proposer: h.proposer}
 	applied, err := renamer.Rename(ctx, fsm.RenameRepo{From: r.Name, To: name, By: callerOf(ctx).Name})
 	return h.respond(ctx, name, in.origin, RepoResult{}, applied, err)

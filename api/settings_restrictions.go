@@ -46,12 +46,12 @@ func checkProtectionChange(ctx context.Context, name, scope string) error {
 	return nil
 }
 
-// checkNameRelease returns a Problem if the admin of only this repository removes or renames it while a wider scope
+// checkNameRelease returns a Problem if the admin of only this repository removes it while a wider scope
 // limits it to some refs. That admin could add the name again, with a remote whose branches they control.
 func checkNameRelease(ctx context.Context, repo string) error {
 	if owner := stateOf(ctx).LimitOwner(repo); owner != repo && widestAdminScope(ctx, repo) == repo {
 		return problem(http.StatusForbidden, CodeForbidden,
-			"removing or renaming %s requires %s, because a secret or capability of that scope is limited to its refs",
+			"removing %s requires %s, because a secret or capability of that scope is limited to its refs",
 			repo, describeAdmin(owner))
 	}
 	return nil

@@ -24,7 +24,7 @@ func (s *State) BuildCacheScopes(b *Build) []string {
 	} else if b.RefState == RefOff || s.policy().barredFromRefCache(b) {
 		scopes = append([]string{"bundle/" + b.Commit.Ref}, scopes...)
 	}
-	return s.trustedCacheScopes(b, scopes)
+	return s.trustedCacheScopes(b, s.policy().guardedCacheScopes(b, scopes))
 }
 
 // barredFromRefCache reports whether a build of a branch or tag must not write that ref's caches, because it has failed
@@ -54,7 +54,7 @@ func (s *State) manualCacheScope(b *Build) string {
 	if _, privileged := s.buildPrivileges(b); privileged {
 		return fmt.Sprintf("%s%d/%s", prefix, b.ID, c.Ref)
 	}
-	admitsRef := func(l limit) bool { return p.admitsRef(l, c.Repo, c.Ref) }
+	admitsRef := func(l limit) bool { return p.mayAdmitRef(l, c.Repo, c.Ref) }
 	if slices.ContainsFunc(p.limits(c.Repo), admitsRef) || s.feedsTriggers(b) {
 		return prefix + c.Ref
 	}
@@ -132,5 +132,24 @@ func (p policy) writesCachesOf(l limit, b *Build) bool {
 	if c.Event == EventPullRequest || p.whyUnverified(b) != "" {
 		return false
 	}
-	return p.admitsRef(l, c.Repo, c.Ref) && (len(l.Refs) > 0 || c.Tag() != "" || p.trust(b) == TrustProtected)
+	return p.mayAdmitRef(l, c.Repo, c.Ref) && (len(l.Refs) > 0 || c.Tag() != "" || p.protectsFor(l, c.Repo, c.Ref))
+}
+
+// protectsFor reports whether l's owner counts a ref as protected.
+func (p policy) protectsFor(l limit, repo, ref string) bool {
+	return p.mayAdmitRef(limit{protectedOnly, l.owner}, repo, ref)
+}
+
+// guardedCacheScopes removes the refs from which b could copy a cache into one that builds with privileges restore. b
+// may have no privileges itself, and the repository's admin can make any branch the default one.
+func (p policy) guardedCacheScopes(b *Build, scopes []string) []string {
+	repo, fallbacks := b.Commit.Repo, scopes[1:]
+	for _, l := range p.limits(repo) {
+		if p.version >= sinceOutcomes && p.writesCachesOf(l, b) {
+			fallbacks = slices.DeleteFunc(fallbacks, func(ref string) bool {
+				return !p.mayAdmitRef(l, repo, ref) && !p.protectsFor(l, repo, ref)
+			})
+		}
+	}
+	return scopes[:1+len(fallbacks)]
 }

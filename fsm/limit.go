@@ -82,10 +82,16 @@ func (p policy) refsOf(l limit, repo string) []string {
 
 // admitsRef reports whether l admits a ref. A protected ref must be protected for both l's owner and the repository.
 func (p policy) admitsRef(l limit, repo, ref string) bool {
+	return p.mayAdmitRef(l, repo, ref) && p.mayAdmitRef(limit{l.Restriction, repo}, repo, ref)
+}
+
+// mayAdmitRef reports whether l's owner admits a ref. The admin of a narrower scope can remove such a ref, but can add
+// it again at any time, so the rules that guard its builds and caches must apply meanwhile.
+func (p policy) mayAdmitRef(l limit, repo, ref string) bool {
 	if len(l.Refs) == 0 {
 		return !strings.HasPrefix(ref, mergeQueuePrefix)
 	}
-	return matchRef(p.refsOf(l, repo), ref) && matchRef(p.refsOf(limit{l.Restriction, repo}, repo), ref)
+	return matchRef(p.refsOf(l, repo), ref)
 }
 
 func (r *Restriction) admitsEvent(e Event) bool {
@@ -94,7 +100,7 @@ func (r *Restriction) admitsEvent(e Event) bool {
 
 // reservesRef reports whether a ref is protected, or listed by a limit.
 func (p policy) reservesRef(repo, ref string) bool {
-	lists := func(l limit) bool { return len(l.Refs) > 0 && p.admitsRef(l, repo, ref) }
+	lists := func(l limit) bool { return len(l.Refs) > 0 && p.mayAdmitRef(l, repo, ref) }
 	return lists(limit{protectedOnly, repo}) || slices.ContainsFunc(p.limits(repo), lists)
 }
 

@@ -104,9 +104,10 @@ func (w *world) marksOfRequest(b *fsm.Build, a *action) marks {
 func (w *world) levelOf(c *fsm.Commit, author actor) level {
 	ofRef := levelRepository
 	switch {
+	case c.Bundle != "":
 	case c.Ref == w.pullRef(reader), c.Ref == w.pullRef(forker), c.Ref == w.pullRef(stranger):
 		ofRef = levelFork
-	case c.Ref == mainRef && c.Bundle == "" && c.Event != fsm.EventPullRequest && !c.Fork &&
+	case c.Ref == mainRef && c.Event != fsm.EventPullRequest && !c.Fork &&
 		w.mainHead(c.Repo).contains(w.git.commits[c.SHA]) && remoteName(c.CloneURL) == c.Repo:
 		return levelProtected
 	}

@@ -30,7 +30,7 @@ func (w *world) checkCommitStatuses() {
 		}
 		t := before.target
 		t.name = fmt.Sprintf("the commit status of build %d, which build %d has replaced", old, n.Build.ID)
-		if b, _ := w.state.Build(old); b.Result() != fsm.Canceled {
+		if b, ok := w.state.Build(old); ok && b.Result() != fsm.Canceled && !b.Commit.Fork {
 			w.reach(t, mark{by: after.starter, via: viaStatus})
 		}
 	}

@@ -189,7 +189,8 @@ func (w *world) targetsOf(j *fsm.Job, work *link.Work) []target {
 	for _, c := range work.Spec.Capabilities() {
 		names = append(names, string(c))
 	}
-	approvedBranch := j.Environment() == "signing" && j.ApprovedBy == string(owner) && own.level == levelRepository
+	approvedBranch := j.Environment() == "signing" && j.ApprovedBy == string(owner) &&
+		own.level < levelProtected && w.builds[j.ID.Build].author.level(appRepo) >= levelRepository
 	if j.Repo == appRepo && !approvedBranch {
 		names = append(names, j.Environment())
 	}

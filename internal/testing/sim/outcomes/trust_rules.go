@@ -187,8 +187,11 @@ var exceptions = []exception{
 	}},
 	{"a repository's admin may trust more of its builds, within the cluster's limits", func(f flow) bool {
 		trusted := f.by.level(appRepo) == levelRepository || f.by == otherAdmin
-		viaCache := f.stored && f.to.repo == downstreamRepo // main restores the caches of another default branch
-		return f.opened && trusted && (f.to.repo == appRepo || viaCache) && !f.to.byCluster
+		return f.opened && trusted && f.to.repo == appRepo && !f.to.byCluster
+	}},
+	{"a repository's admin may let its users affect main's triggers, but no other branch can trigger", func(f flow) bool {
+		throughMain := f.via != viaCode || f.stored
+		return f.opened && f.by.level(appRepo) == levelRepository && f.to.repo == downstreamRepo && throughMain
 	}},
 	{"a repository's admin may let another repository start builds with inputs, like a developer", func(f flow) bool {
 		return f.opened && f.by == otherAdmin && !f.stored && f.followsApp() && !f.to.pushOnly

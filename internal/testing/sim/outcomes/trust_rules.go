@@ -148,6 +148,11 @@ func (f flow) hasRole() bool { return f.by == developer || f.by == repoAdmin }
 // followsApp reports whether the target belongs to appRepo, or to the repository that accepts its triggers.
 func (f flow) followsApp() bool { return f.to.repo == appRepo || f.to.repo == downstreamRepo }
 
+// admitted reports whether the mark is of a user whom repoAdmin may have chosen to trust.
+func (f flow) admitted() bool {
+	return f.opened && (f.by.level(appRepo) == levelRepository || f.by == otherAdmin)
+}
+
 type exception struct {
 	rule   string
 	covers func(flow) bool
@@ -186,12 +191,11 @@ var exceptions = []exception{
 		return f.by == repoAdmin && f.via == viaRules && f.to.repo == appRepo
 	}},
 	{"a repository's admin may trust more of its builds, within the cluster's limits", func(f flow) bool {
-		trusted := f.by.level(appRepo) == levelRepository || f.by == otherAdmin
-		return f.opened && trusted && f.to.repo == appRepo && !f.to.byCluster
+		return f.admitted() && f.to.repo == appRepo && !f.to.byCluster
 	}},
-	{"a repository's admin may let its users affect main's triggers, but no other branch can trigger", func(f flow) bool {
+	{"a repository's admin may let others affect main's triggers, but no other branch can trigger", func(f flow) bool {
 		throughMain := f.via != viaCode || f.stored
-		return f.opened && f.by.level(appRepo) == levelRepository && f.to.repo == downstreamRepo && throughMain
+		return f.admitted() && f.to.repo == downstreamRepo && throughMain
 	}},
 	{"a repository's admin may let another repository start builds with inputs, like a developer", func(f flow) bool {
 		return f.opened && f.by == otherAdmin && !f.stored && f.followsApp() && !f.to.pushOnly

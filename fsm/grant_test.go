@@ -373,7 +373,7 @@ func TestEarlierLowerLevelKeepsTheJobStatuses(t *testing.T) {
 	}
 }
 
-// BenchmarkCommitStatus measures a new build and its pending status. The time must not grow with the queue.
+// BenchmarkCommitStatus measures a new build and its pending status, with a short and a long queue.
 func BenchmarkCommitStatus(b *testing.B) {
 	for _, queued := range []int{100, 9000} {
 		env, _ := newStatusEnv(b)

@@ -92,8 +92,8 @@ func (w *world) push(a *action) {
 	w.deliver(d)
 }
 
-// pushedCommit returns a new commit, or the existing one that an action names. Nobody pushes a commit from outside
-// appRepo, because that would make them its author.
+// pushedCommit returns a new commit, or the existing one that an action names. That commit must be from a user
+// with write access to appRepo, because the model keeps the original author.
 func (w *world) pushedCommit(a *action, parent *commit, jobs []string) *commit {
 	named := w.namedCommit(a)
 	if a.Before && a.Name != otherAdmin && w.sources[named.sha].author.level(appRepo) >= levelRepository {

@@ -70,9 +70,9 @@ func TestNoBareGoroutines(t *testing.T) {
 // mayUseProcessState reports whether a package may read the environment and create root contexts.
 func mayUseProcessState(dir string) bool {
 	return strings.HasPrefix(dir, "cmd/") || isTestSupport(dir) || slices.Contains([]string{
-		"internal/dockerconfig", // reads the docker command's variables
-		"internal/localcluster", // cleans up after its caller was canceled
-		"internal/node",         // implements callbacks that have no context
+		"cmd/narwhal/internal/localrun/dockerconfig", // reads the docker command's variables
+		"internal/localcluster",                      // cleans up after its caller was canceled
+		"internal/node",                              // implements callbacks that have no context
 	}, dir)
 }
 

@@ -19,70 +19,70 @@ const module = "github.com/codepr/narwhal/"
 // an interface, and internal/node connects them.
 var mayImport = map[string]string{
 	// Commands
-	"cmd/narwhal": `internal/acme internal/https internal/tlstrust
+	"cmd/narwhal": `internal/node/acme internal/node/https internal/tlstrust
 		access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal executor fsm internal/dockerproxy internal/dotenv internal/help internal/localrun
+		cmd/narwhal/terminal executor fsm internal/dockerproxy cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun
 		internal/node internal/stage internal/worker joblog link pipeline replica runner
 		supervise trace internal/textfile`,
 	"cmd/narwhal/cli": `access api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history internal/drill internal/help
+		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history cmd/narwhal/internal/drill cmd/narwhal/internal/help
 		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
 		internal/remoteexec internal/doctor internal/settings internal/storage runner
-		internal/importer internal/importer/draft internal/importer/source
-		internal/contexts internal/tlstrust junit internal/localsource internal/plural internal/testlist`,
-	"cmd/narwhal/flags":    "cmd/narwhal/exit internal/help internal/textfile pipeline",
-	"cmd/narwhal/exit":     "",
-	"cmd/narwhal/terminal": "cmd/narwhal/exit fsm internal/oneline",
-	"internal/help":        "",
-	"internal/contexts":    "internal/textfile",
-	"internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff internal/dockerconfig
+		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
+		cmd/narwhal/internal/contexts internal/tlstrust junit cmd/narwhal/internal/localsource internal/plural internal/testlist`,
+	"cmd/narwhal/flags":             "cmd/narwhal/exit cmd/narwhal/internal/help internal/textfile pipeline",
+	"cmd/narwhal/exit":              "",
+	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/oneline",
+	"cmd/narwhal/internal/help":     "",
+	"cmd/narwhal/internal/contexts": "internal/textfile",
+	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff cmd/narwhal/internal/localrun/dockerconfig
 		internal/settings internal/stage internal/storage internal/worker joblog link pipeline replica runner
-		sched secret supervise internal/localsource internal/plural internal/textfile`,
-	"internal/localsource":  "bundle pipeline",
-	"internal/drill":        "api api/client bundle fsm internal/localcluster",
-	"internal/localcluster": "api/client fsm internal/backoff internal/tlstrust supervise",
+		sched secret supervise cmd/narwhal/internal/localsource internal/plural internal/textfile`,
+	"cmd/narwhal/internal/localsource": "bundle pipeline",
+	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",
+	"internal/localcluster":            "api/client fsm internal/backoff internal/tlstrust supervise",
 
 	// Node
-	"internal/node": `access agent api blob internal/history cluster internal/discovery
-		internal/acme internal/connector internal/forge internal/https internal/tlstrust
+	"internal/node": `access agent api blob internal/history cluster internal/node/discovery
+		internal/node/acme internal/node/connector internal/forge internal/node/https internal/tlstrust
 		executor fsm heads inbox internal/backoff internal/errmark
-		internal/trigger
-		internal/latepush internal/peer internal/rotation internal/settings internal/stage internal/storage internal/worker junit
+		internal/node/trigger
+		internal/node/latepush internal/peer internal/node/rotation internal/settings internal/stage internal/storage internal/worker junit
 		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos
 		internal/signin runner`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/gitversion internal/textfile link pipeline
 		internal/imageshare internal/settings runner secret supervise`,
-	"internal/peer":   "agent api cluster copies fsm",
-	"internal/stage":  "",
-	"internal/https":  "internal/textfile internal/tlstrust",
-	"internal/acme":   "fsm internal/backoff",
-	"internal/doctor": "agent api cluster executor fsm internal/gitversion internal/settings runner",
+	"internal/peer":       "agent api cluster copies fsm",
+	"internal/stage":      "",
+	"internal/node/https": "internal/textfile internal/tlstrust",
+	"internal/node/acme":  "fsm internal/backoff",
+	"internal/doctor":     "agent api cluster executor fsm internal/gitversion internal/settings runner",
 
 	// Cluster and state
-	"cluster":           "internal/atomicfile internal/backoff internal/ratelimit",
-	"fsm":               "internal/grant pipeline",
-	"internal/grant":    "",
-	"replica":           "fsm",
-	"internal/settings": "fsm internal/textfile pipeline",
-	"internal/history":  "blob fsm internal/backoff internal/settings",
-	"link":              "fsm internal/backoff pipeline",
-	"internal/rotation": "cluster fsm internal/backoff secret",
-	"secret":            "",
-	"snapshot":          "",
+	"cluster":                "internal/atomicfile internal/backoff internal/ratelimit",
+	"fsm":                    "internal/grant pipeline",
+	"internal/grant":         "",
+	"replica":                "fsm",
+	"internal/settings":      "fsm internal/textfile pipeline",
+	"internal/history":       "blob fsm internal/backoff internal/settings",
+	"link":                   "fsm internal/backoff pipeline",
+	"internal/node/rotation": "cluster fsm internal/backoff secret",
+	"secret":                 "",
+	"snapshot":               "",
 
-	"internal/discovery": "",
+	"internal/node/discovery": "",
 
 	// Forges
-	"agent":               "fsm inbox internal/backoff internal/oneline internal/origin internal/webhooksig",
-	"inbox":               "fsm",
-	"heads":               "fsm internal/backoff internal/oneline internal/plural internal/settings",
-	"internal/latepush":   "agent fsm heads",
-	"notice":              "fsm internal/backoff internal/forge internal/oneline internal/ratelimit internal/webhooksig",
-	"internal/connector":  "api fsm internal/errmark internal/forge",
-	"internal/forge":      "fsm",
-	"internal/origin":     "fsm",
-	"internal/repos":      "fsm internal/origin internal/settings",
-	"internal/webhooksig": "",
+	"agent":                   "fsm inbox internal/backoff internal/oneline internal/origin internal/webhooksig",
+	"inbox":                   "fsm",
+	"heads":                   "fsm internal/backoff internal/oneline internal/plural internal/settings",
+	"internal/node/latepush":  "agent fsm heads",
+	"notice":                  "fsm internal/backoff internal/forge internal/oneline internal/ratelimit internal/webhooksig",
+	"internal/node/connector": "api fsm internal/errmark internal/forge",
+	"internal/forge":          "fsm",
+	"internal/origin":         "fsm",
+	"internal/repos":          "fsm internal/origin internal/settings",
+	"internal/webhooksig":     "",
 
 	// Pipelines
 	"pipeline":        "internal/textfile",
@@ -90,18 +90,18 @@ var mayImport = map[string]string{
 	"junit":           "fsm internal/textfile joblog/mask",
 
 	// Import
-	"internal/importer": `internal/importer/draft
-		internal/importer/github internal/importer/gitlab internal/importer/woodpecker
-		internal/importer/source`,
-	"internal/importer/computed":  "internal/importer/draft",
-	"internal/importer/condition": "internal/importer/computed internal/importer/draft internal/importer/source pipeline",
-	"internal/importer/github":    "internal/importer/computed internal/importer/draft internal/importer/source",
-	"internal/importer/gitlab": `internal/importer/computed internal/importer/condition internal/importer/draft
-		internal/importer/source`,
-	"internal/importer/woodpecker": `internal/importer/computed internal/importer/condition internal/importer/draft
-		internal/importer/source`,
-	"internal/importer/draft":  "pipeline",
-	"internal/importer/source": "internal/importer/draft internal/textfile",
+	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft
+		cmd/narwhal/internal/importer/github cmd/narwhal/internal/importer/gitlab cmd/narwhal/internal/importer/woodpecker
+		cmd/narwhal/internal/importer/source`,
+	"cmd/narwhal/internal/importer/computed":  "cmd/narwhal/internal/importer/draft",
+	"cmd/narwhal/internal/importer/condition": "cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source pipeline",
+	"cmd/narwhal/internal/importer/github":    "cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source",
+	"cmd/narwhal/internal/importer/gitlab": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft
+		cmd/narwhal/internal/importer/source`,
+	"cmd/narwhal/internal/importer/woodpecker": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft
+		cmd/narwhal/internal/importer/source`,
+	"cmd/narwhal/internal/importer/draft":  "pipeline",
+	"cmd/narwhal/internal/importer/source": "cmd/narwhal/internal/importer/draft internal/textfile",
 
 	// Jobs
 	"sched": "fsm internal/backoff internal/cachekey internal/grant internal/settings joblog/mask link pipeline",
@@ -111,17 +111,17 @@ var mayImport = map[string]string{
 		internal/dockerproxy internal/imagebuild internal/imageshare internal/plural pipeline supervise`,
 	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
 		pipeline internal/frame internal/imagebuild internal/plural internal/remoteexec internal/testlist internal/textfile`,
-	"internal/reuse":      "archive link pipeline",
-	"internal/remoteexec": "internal/frame",
-	"internal/trigger":    "fsm internal/backoff",
-	"internal/imagebuild": "internal/cabundle pipeline",
-	"internal/imageshare": "fsm internal/backoff",
-	"internal/frame":      "",
-	"internal/checkpoint": "",
-	"internal/script":     "",
-	"internal/testlist":   "",
-	"checkout":            "bundle fsm internal/atomicfile internal/cabundle internal/gitproto internal/gitversion internal/oneline pipeline",
-	"bundle":              "blob fsm internal/gitversion internal/oneline",
+	"internal/reuse":        "archive link pipeline",
+	"internal/remoteexec":   "internal/frame",
+	"internal/node/trigger": "fsm internal/backoff",
+	"internal/imagebuild":   "internal/cabundle pipeline",
+	"internal/imageshare":   "fsm internal/backoff",
+	"internal/frame":        "",
+	"internal/checkpoint":   "",
+	"internal/script":       "",
+	"internal/testlist":     "",
+	"checkout":              "bundle fsm internal/atomicfile internal/cabundle checkout/internal/gitproto internal/gitversion internal/oneline pipeline",
+	"bundle":                "blob fsm internal/gitversion internal/oneline",
 
 	// Storage
 	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/atomicfile internal/backoff
@@ -149,22 +149,22 @@ var mayImport = map[string]string{
 	"internal/signin": "access fsm internal/forge internal/oneline internal/origin",
 
 	// Small libraries
-	"internal/atomicfile":   "",
-	"internal/backoff":      "",
-	"internal/cachekey":     "",
-	"internal/cabundle":     "",
-	"internal/errmark":      "",
-	"internal/ratelimit":    "",
-	"internal/textfile":     "",
-	"internal/tlstrust":     "internal/textfile",
-	"internal/dotenv":       "internal/textfile",
-	"internal/oneline":      "",
-	"internal/dockerconfig": "executor",
-	"internal/dockerproxy":  "",
-	"internal/gitproto":     "",
-	"internal/gitversion":   "",
-	"internal/peercred":     "",
-	"internal/plural":       "",
+	"internal/atomicfile":                        "",
+	"internal/backoff":                           "",
+	"internal/cachekey":                          "",
+	"internal/cabundle":                          "",
+	"internal/errmark":                           "",
+	"internal/ratelimit":                         "",
+	"internal/textfile":                          "",
+	"internal/tlstrust":                          "internal/textfile",
+	"cmd/narwhal/internal/dotenv":                "internal/textfile",
+	"internal/oneline":                           "",
+	"cmd/narwhal/internal/localrun/dockerconfig": "executor",
+	"internal/dockerproxy":                       "",
+	"checkout/internal/gitproto":                 "",
+	"internal/gitversion":                        "",
+	"internal/peercred":                          "",
+	"internal/plural":                            "",
 }
 
 // topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.

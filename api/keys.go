@@ -49,7 +49,7 @@ type KeyNode struct {
 	Online bool       `json:"online"`
 }
 
-// keyHandler starts key rotations and reports their progress. The leader's loop in internal/rotation does the work.
+// keyHandler starts key rotations and reports their progress. The leader's loop in internal/node/rotation does the work.
 type keyHandler struct {
 	*responder
 	cluster  Cluster

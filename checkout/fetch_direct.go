@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/gitproto"
+	"github.com/codepr/narwhal/checkout/internal/gitproto"
 )
 
 // A direct fetch updates a clone over HTTP on a reused connection, and starts one process, which checks the pack. git

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/gitproto"
+	"github.com/codepr/narwhal/checkout/internal/gitproto"
 )
 
 // A direct fetch has the minimum transfer rate that http.lowSpeedLimit and http.lowSpeedTime in hardening give git.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/codepr/narwhal/internal/https"
+	"github.com/codepr/narwhal/internal/node/https"
 )
 
 // The cluster's CA signs the certificates of nodes and those of the HTTPS API. Only the former identify a node.

@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
-	"github.com/codepr/narwhal/internal/help"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/internal/stage"
 )
 

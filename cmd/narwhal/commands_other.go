@@ -5,7 +5,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/codepr/narwhal/internal/help"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 )
 
 // hostCommands returns placeholders for the commands in commands_linux.go.

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/executor"
-	"github.com/codepr/narwhal/internal/help"
 	"github.com/codepr/narwhal/internal/node"
 	"github.com/codepr/narwhal/link"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
-	"github.com/codepr/narwhal/internal/help"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate docs/cli.md")

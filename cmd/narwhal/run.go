@@ -16,9 +16,9 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/dotenv"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/localrun"
 	"github.com/codepr/narwhal/executor"
-	"github.com/codepr/narwhal/internal/dotenv"
-	"github.com/codepr/narwhal/internal/localrun"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/pipeline"
 )

@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/codepr/narwhal/internal/acme"
-	"github.com/codepr/narwhal/internal/https"
 	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/node/acme"
+	"github.com/codepr/narwhal/internal/node/https"
 	"github.com/codepr/narwhal/internal/tlstrust"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/internal/acme"
-	"github.com/codepr/narwhal/internal/https"
+	"github.com/codepr/narwhal/internal/node/acme"
+	"github.com/codepr/narwhal/internal/node/https"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/worker"
 )

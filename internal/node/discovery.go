@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/internal/discovery"
+	"github.com/codepr/narwhal/internal/node/discovery"
 )
 
 const discoveryTimeout = 10 * time.Second

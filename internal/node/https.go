@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/acme"
 	"github.com/codepr/narwhal/internal/doctor"
-	"github.com/codepr/narwhal/internal/https"
+	"github.com/codepr/narwhal/internal/node/acme"
+	"github.com/codepr/narwhal/internal/node/https"
 	"github.com/codepr/narwhal/internal/peer"
 )
 

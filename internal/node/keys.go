@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/internal/rotation"
+	"github.com/codepr/narwhal/internal/node/rotation"
 	"github.com/codepr/narwhal/internal/tlstrust"
 )
 

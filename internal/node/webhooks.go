@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/latepush"
+	"github.com/codepr/narwhal/internal/node/latepush"
 )
 
 // This file only wires webhook intake. A webhook enters at agent/webhook.go, and the comment of package agent

@@ -5,7 +5,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/codepr/narwhal/internal/help"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 )
 
 func drillCommand() *cobra.Command {

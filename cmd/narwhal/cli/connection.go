@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
-	"github.com/codepr/narwhal/internal/contexts"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/contexts"
 	"github.com/codepr/narwhal/internal/tlstrust"
 )
 

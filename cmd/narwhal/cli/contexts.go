@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/contexts"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/contexts"
 	"github.com/codepr/narwhal/internal/tlstrust"
 )
 

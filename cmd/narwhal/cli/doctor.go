@@ -15,9 +15,9 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/help"
 )
 
 // doctorRun holds the flags of `narwhal doctor`.

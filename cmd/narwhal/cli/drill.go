@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
-	"github.com/codepr/narwhal/internal/drill"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/drill"
 )
 
 // drillFlags holds the flags of `narwhal drill`.

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/importer"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/importer"
-	"github.com/codepr/narwhal/internal/importer/draft"
-	"github.com/codepr/narwhal/internal/importer/source"
 	"github.com/codepr/narwhal/internal/plural"
 )
 

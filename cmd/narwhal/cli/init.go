@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/codepr/narwhal/internal/importer"
-	"github.com/codepr/narwhal/internal/localsource"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/importer"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/pipeline/sketch"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
-	"github.com/codepr/narwhal/internal/localsource"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/internal/plural"
 	"github.com/codepr/narwhal/pipeline"
 )

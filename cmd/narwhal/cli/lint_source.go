@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/localsource"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/localsource"
 	"github.com/codepr/narwhal/pipeline"
 )
 

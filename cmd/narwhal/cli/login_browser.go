@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
-	"github.com/codepr/narwhal/internal/contexts"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/contexts"
 )
 
 const (

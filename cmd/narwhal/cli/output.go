@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/help"
 )
 
 // outputSection is the title of the output flags in help.

@@ -18,9 +18,9 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/contexts"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/contexts"
-	"github.com/codepr/narwhal/internal/help"
 	"github.com/codepr/narwhal/internal/textfile"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/codepr/narwhal/internal/help"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 )
 
 // Log holds the flags that configure narwhal's own log.

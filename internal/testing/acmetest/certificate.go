@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/codepr/narwhal/internal/https"
+	"github.com/codepr/narwhal/internal/node/https"
 	"github.com/codepr/narwhal/internal/tlstrust"
 )
 

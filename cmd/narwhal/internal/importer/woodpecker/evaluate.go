@@ -1,0 +1,57 @@
+package woodpecker
+
+import (
+	"regexp"
+
+	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/condition"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
+	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
+)
+
+// quotedSubstitution matches a string literal that consists of one ${…}.
+var quotedSubstitution = regexp.MustCompile(`"` + placeholder + `\d+` + placeholder + `"|'` +
+	placeholder + `\d+` + placeholder + `'`)
+
+// evaluate returns the builds for which an expression is true.
+func (w *workflow) evaluate(n *source.Node) condition.Set {
+	named := *n
+	named.Value = quotedSubstitution.ReplaceAllStringFunc(n.Value, func(literal string) string {
+		return string(w.substitutions.replace(literal[1:len(literal)-1], func(sub substitution) draft.Text {
+			if sub.operator != "" {
+				return draft.Lit(literal)
+			}
+			return draft.Lit(sub.name) // "${NAME}" has the value of NAME
+		}))
+	})
+	expression, isLiteral := w.text(&named).Literal()
+	if !isLiteral {
+		w.Problem(n.At(), "the expression contains ${…}", "name the variable without ${ and }")
+		return condition.All()
+	}
+	comparer := condition.Comparer{Values: w.values, Escapes: true}
+	builds, err := comparer.Expression(expression, func(e condition.Event, name string) draft.Text {
+		return w.conditionValue(n.At(), e, name)
+	})
+	if err != nil {
+		w.Problem(n.At(), err.Error(), rewriteCondition)
+		return condition.All()
+	}
+	return builds
+}
+
+// conditionValue returns the value of a variable in builds of an event.
+func (w *workflow) conditionValue(at draft.Pos, e condition.Event, name string) draft.Text {
+	if isEventVariable(name) && (e != condition.Manual || !w.deploys) {
+		return draft.Lit(w.eventName(e))
+	}
+	if _, ok := w.matrix.Get(name); ok {
+		return w.matrixValue(name)
+	}
+	if value, known := w.variable(at, name); known {
+		if value == draft.Ref("inputs."+targetInput) {
+			return draft.Ref(targetVariable)
+		}
+		return value
+	}
+	return w.serverVariable(substitution{at: at, name: name})
+}

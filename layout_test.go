@@ -19,75 +19,75 @@ const module = "github.com/codepr/narwhal/"
 // an interface, and internal/node connects them.
 var mayImport = map[string]string{
 	// Commands
-	"cmd/narwhal": `internal/node/acme internal/node/https internal/tlstrust
+	"cmd/narwhal": `internal/node/acme internal/node/https internal/lib/tlstrust
 		access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal executor fsm internal/dockerproxy cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun
-		internal/node internal/stage internal/worker joblog link pipeline replica runner
-		supervise trace internal/textfile`,
+		cmd/narwhal/terminal executor fsm internal/job/dockerproxy cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun
+		internal/node internal/lib/stage internal/worker joblog link pipeline replica runner
+		supervise trace internal/lib/textfile`,
 	"cmd/narwhal/cli": `access api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal fsm inbox internal/atomicfile internal/backoff internal/history cmd/narwhal/internal/drill cmd/narwhal/internal/help
-		internal/localcluster internal/textfile joblog/mask pipeline pipeline/sketch snapshot
-		internal/remoteexec internal/doctor internal/settings internal/storage runner
+		cmd/narwhal/terminal fsm inbox internal/lib/atomicfile internal/lib/backoff internal/history cmd/narwhal/internal/drill cmd/narwhal/internal/help
+		internal/localcluster internal/lib/textfile joblog/mask pipeline pipeline/sketch snapshot
+		internal/job/remoteexec internal/doctor internal/settings internal/storage runner
 		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
-		cmd/narwhal/internal/contexts internal/tlstrust junit cmd/narwhal/internal/localsource internal/plural internal/testlist`,
-	"cmd/narwhal/flags":             "cmd/narwhal/exit cmd/narwhal/internal/help internal/textfile pipeline",
+		cmd/narwhal/internal/contexts internal/lib/tlstrust junit cmd/narwhal/internal/localsource internal/plural internal/job/testlist`,
+	"cmd/narwhal/flags":             "cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline",
 	"cmd/narwhal/exit":              "",
 	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/oneline",
 	"cmd/narwhal/internal/help":     "",
-	"cmd/narwhal/internal/contexts": "internal/textfile",
-	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster executor fsm internal/backoff cmd/narwhal/internal/localrun/dockerconfig
-		internal/settings internal/stage internal/storage internal/worker joblog link pipeline replica runner
-		sched secret supervise cmd/narwhal/internal/localsource internal/plural internal/textfile`,
+	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
+	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster executor fsm internal/lib/backoff cmd/narwhal/internal/localrun/dockerconfig
+		internal/settings internal/lib/stage internal/storage internal/worker joblog link pipeline replica runner
+		sched secret supervise cmd/narwhal/internal/localsource internal/plural internal/lib/textfile`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",
 	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",
-	"internal/localcluster":            "api/client fsm internal/backoff internal/tlstrust supervise",
+	"internal/localcluster":            "api/client fsm internal/lib/backoff internal/lib/tlstrust supervise",
 
 	// Node
 	"internal/node": `access agent api blob internal/history cluster internal/node/discovery
-		internal/node/acme internal/node/connector internal/forge internal/node/https internal/tlstrust
-		executor fsm heads inbox internal/backoff internal/errmark
+		internal/node/acme internal/node/connector internal/forge internal/node/https internal/lib/tlstrust
+		executor fsm heads inbox internal/lib/backoff internal/lib/errmark
 		internal/node/trigger
-		internal/node/latepush internal/peer internal/node/rotation internal/settings internal/stage internal/storage internal/worker junit
-		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/origin internal/repos
+		internal/node/latepush internal/peer internal/node/rotation internal/settings internal/lib/stage internal/storage internal/worker junit
+		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/forge/origin internal/forge/repos
 		internal/signin runner`,
-	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/gitversion internal/textfile link pipeline
-		internal/imageshare internal/settings runner secret supervise`,
+	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/lib/gitversion internal/lib/textfile link pipeline
+		internal/job/imageshare internal/settings runner secret supervise`,
 	"internal/peer":       "agent api cluster copies fsm",
-	"internal/stage":      "",
-	"internal/node/https": "internal/textfile internal/tlstrust",
-	"internal/node/acme":  "fsm internal/backoff",
-	"internal/doctor":     "agent api cluster executor fsm internal/gitversion internal/settings runner",
+	"internal/lib/stage":  "",
+	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",
+	"internal/node/acme":  "fsm internal/lib/backoff",
+	"internal/doctor":     "agent api cluster executor fsm internal/lib/gitversion internal/settings runner",
 
 	// Cluster and state
-	"cluster":                "internal/atomicfile internal/backoff internal/ratelimit",
-	"fsm":                    "internal/grant pipeline",
-	"internal/grant":         "",
+	"cluster":                "internal/lib/atomicfile internal/lib/backoff internal/lib/ratelimit",
+	"fsm":                    "internal/job/grant pipeline",
+	"internal/job/grant":     "",
 	"replica":                "fsm",
-	"internal/settings":      "fsm internal/textfile pipeline",
-	"internal/history":       "blob fsm internal/backoff internal/settings",
-	"link":                   "fsm internal/backoff pipeline",
-	"internal/node/rotation": "cluster fsm internal/backoff secret",
+	"internal/settings":      "fsm internal/lib/textfile pipeline",
+	"internal/history":       "blob fsm internal/lib/backoff internal/settings",
+	"link":                   "fsm internal/lib/backoff pipeline",
+	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
 	"secret":                 "",
 	"snapshot":               "",
 
 	"internal/node/discovery": "",
 
 	// Forges
-	"agent":                   "fsm inbox internal/backoff internal/oneline internal/origin internal/webhooksig",
-	"inbox":                   "fsm",
-	"heads":                   "fsm internal/backoff internal/oneline internal/plural internal/settings",
-	"internal/node/latepush":  "agent fsm heads",
-	"notice":                  "fsm internal/backoff internal/forge internal/oneline internal/ratelimit internal/webhooksig",
-	"internal/node/connector": "api fsm internal/errmark internal/forge",
-	"internal/forge":          "fsm",
-	"internal/origin":         "fsm",
-	"internal/repos":          "fsm internal/origin internal/settings",
-	"internal/webhooksig":     "",
+	"agent":                     "fsm inbox internal/lib/backoff internal/oneline internal/forge/origin internal/forge/webhooksig",
+	"inbox":                     "fsm",
+	"heads":                     "fsm internal/lib/backoff internal/oneline internal/plural internal/settings",
+	"internal/node/latepush":    "agent fsm heads",
+	"notice":                    "fsm internal/lib/backoff internal/forge internal/oneline internal/lib/ratelimit internal/forge/webhooksig",
+	"internal/node/connector":   "api fsm internal/lib/errmark internal/forge",
+	"internal/forge":            "fsm",
+	"internal/forge/origin":     "fsm",
+	"internal/forge/repos":      "fsm internal/forge/origin internal/settings",
+	"internal/forge/webhooksig": "",
 
 	// Pipelines
-	"pipeline":        "internal/textfile",
+	"pipeline":        "internal/lib/textfile",
 	"pipeline/sketch": "",
-	"junit":           "fsm internal/textfile joblog/mask",
+	"junit":           "fsm internal/lib/textfile joblog/mask",
 
 	// Import
 	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft
@@ -101,33 +101,33 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/woodpecker": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft
 		cmd/narwhal/internal/importer/source`,
 	"cmd/narwhal/internal/importer/draft":  "pipeline",
-	"cmd/narwhal/internal/importer/source": "cmd/narwhal/internal/importer/draft internal/textfile",
+	"cmd/narwhal/internal/importer/source": "cmd/narwhal/internal/importer/draft internal/lib/textfile",
 
 	// Jobs
-	"sched": "fsm internal/backoff internal/cachekey internal/grant internal/settings joblog/mask link pipeline",
-	"runner": `archive executor fsm internal/atomicfile internal/backoff internal/cachekey internal/checkpoint
+	"sched": "fsm internal/lib/backoff internal/job/cachekey internal/job/grant internal/settings joblog/mask link pipeline",
+	"runner": `archive executor fsm internal/lib/atomicfile internal/lib/backoff internal/job/cachekey internal/job/checkpoint
 		internal/plural internal/reuse joblog junit link pipeline`,
-	"executor": `fsm internal/atomicfile internal/backoff internal/cabundle internal/peercred joblog joblog/mask link
-		internal/dockerproxy internal/imagebuild internal/imageshare internal/plural pipeline supervise`,
-	"supervise": `archive fsm internal/backoff internal/peercred internal/script joblog joblog/mask
-		pipeline internal/frame internal/imagebuild internal/plural internal/remoteexec internal/testlist internal/textfile`,
-	"internal/reuse":        "archive link pipeline",
-	"internal/remoteexec":   "internal/frame",
-	"internal/node/trigger": "fsm internal/backoff",
-	"internal/imagebuild":   "internal/cabundle pipeline",
-	"internal/imageshare":   "fsm internal/backoff",
-	"internal/frame":        "",
-	"internal/checkpoint":   "",
-	"internal/script":       "",
-	"internal/testlist":     "",
-	"checkout":              "bundle fsm internal/atomicfile internal/cabundle checkout/internal/gitproto internal/gitversion internal/oneline pipeline",
-	"bundle":                "blob fsm internal/gitversion internal/oneline",
+	"executor": `fsm internal/lib/atomicfile internal/lib/backoff internal/cabundle internal/peercred joblog joblog/mask link
+		internal/job/dockerproxy internal/job/imagebuild internal/job/imageshare internal/plural pipeline supervise`,
+	"supervise": `archive fsm internal/lib/backoff internal/peercred internal/job/script joblog joblog/mask
+		pipeline internal/frame internal/job/imagebuild internal/plural internal/job/remoteexec internal/job/testlist internal/lib/textfile`,
+	"internal/reuse":          "archive link pipeline",
+	"internal/job/remoteexec": "internal/frame",
+	"internal/node/trigger":   "fsm internal/lib/backoff",
+	"internal/job/imagebuild": "internal/cabundle pipeline",
+	"internal/job/imageshare": "fsm internal/lib/backoff",
+	"internal/frame":          "",
+	"internal/job/checkpoint": "",
+	"internal/job/script":     "",
+	"internal/job/testlist":   "",
+	"checkout":                "bundle fsm internal/lib/atomicfile internal/cabundle checkout/internal/gitproto internal/lib/gitversion internal/oneline pipeline",
+	"bundle":                  "blob fsm internal/lib/gitversion internal/oneline",
 
 	// Storage
-	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/atomicfile internal/backoff
-		internal/checkpoint internal/errmark internal/history internal/peer joblog mend runner`,
-	"blob":        "fsm internal/atomicfile",
-	"bucket":      "fsm internal/backoff",
+	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/lib/atomicfile internal/lib/backoff
+		internal/job/checkpoint internal/lib/errmark internal/history internal/peer joblog mend runner`,
+	"blob":        "fsm internal/lib/atomicfile",
+	"bucket":      "fsm internal/lib/backoff",
 	"mend":        "fsm",
 	"copies":      "blob fsm joblog",
 	"joblog":      "joblog/mask",
@@ -137,32 +137,32 @@ var mayImport = map[string]string{
 	"archive":     "",
 
 	// API and UI
-	"api": `internal/grant bundle internal/plural internal/tlstrust
-		access archive fsm inbox internal/backoff internal/history internal/oneline internal/origin internal/repos
-		internal/script internal/settings internal/signin internal/textfile joblog joblog/ansi joblog/book junit pipeline`,
-	"api/client": "api fsm inbox internal/backoff",
-	"access":     "fsm internal/ratelimit",
-	"web":        "internal/grant api fsm inbox internal/settings joblog joblog/book pipeline snapshot",
+	"api": `internal/job/grant bundle internal/plural internal/lib/tlstrust
+		access archive fsm inbox internal/lib/backoff internal/history internal/oneline internal/forge/origin internal/forge/repos
+		internal/job/script internal/settings internal/signin internal/lib/textfile joblog joblog/ansi joblog/book junit pipeline`,
+	"api/client": "api fsm inbox internal/lib/backoff",
+	"access":     "fsm internal/lib/ratelimit",
+	"web":        "internal/job/grant api fsm inbox internal/settings joblog joblog/book pipeline snapshot",
 	"meter":      "fsm",
 	"trace":      "fsm",
 
-	"internal/signin": "access fsm internal/forge internal/oneline internal/origin",
+	"internal/signin": "access fsm internal/forge internal/oneline internal/forge/origin",
 
 	// Small libraries
-	"internal/atomicfile":                        "",
-	"internal/backoff":                           "",
-	"internal/cachekey":                          "",
+	"internal/lib/atomicfile":                    "",
+	"internal/lib/backoff":                       "",
+	"internal/job/cachekey":                      "",
 	"internal/cabundle":                          "",
-	"internal/errmark":                           "",
-	"internal/ratelimit":                         "",
-	"internal/textfile":                          "",
-	"internal/tlstrust":                          "internal/textfile",
-	"cmd/narwhal/internal/dotenv":                "internal/textfile",
+	"internal/lib/errmark":                       "",
+	"internal/lib/ratelimit":                     "",
+	"internal/lib/textfile":                      "",
+	"internal/lib/tlstrust":                      "internal/lib/textfile",
+	"cmd/narwhal/internal/dotenv":                "internal/lib/textfile",
 	"internal/oneline":                           "",
 	"cmd/narwhal/internal/localrun/dockerconfig": "executor",
-	"internal/dockerproxy":                       "",
+	"internal/job/dockerproxy":                   "",
 	"checkout/internal/gitproto":                 "",
-	"internal/gitversion":                        "",
+	"internal/lib/gitversion":                    "",
 	"internal/peercred":                          "",
 	"internal/plural":                            "",
 }

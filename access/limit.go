@@ -3,7 +3,7 @@ package access
 import (
 	"time"
 
-	"github.com/codepr/narwhal/internal/ratelimit"
+	"github.com/codepr/narwhal/internal/lib/ratelimit"
 )
 
 // maxKeys bounds a Limiter's memory. Further keys share one allowance.

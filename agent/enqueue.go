@@ -7,7 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 const (

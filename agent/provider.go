@@ -15,7 +15,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/webhooksig"
+	"github.com/codepr/narwhal/internal/forge/webhooksig"
 )
 
 // provider describes the webhook format of one type of forge.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/webhooksig"
+	"github.com/codepr/narwhal/internal/forge/webhooksig"
 )
 
 // Overrides holds the cluster's settings for one repository. Each field that is not zero replaces that of Config.

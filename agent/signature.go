@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-github/v88/github"
 
-	"github.com/codepr/narwhal/internal/webhooksig"
+	"github.com/codepr/narwhal/internal/forge/webhooksig"
 )
 
 const signaturePrefix = "sha256="

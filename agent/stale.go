@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // outcomePollInterval is how often a request reads the outcome of its held delivery.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // The read barrier implements one rule: a read sees everything that the leader had applied when the request arrived.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/codepr/narwhal/internal/tlstrust"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 // CA is the certificate of the cluster's certificate authority.

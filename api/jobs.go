@@ -13,8 +13,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/grant"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/job/grant"
 )
 
 // jobHandler lists and explains jobs, and records approvals and rejections.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // logRetryInterval is the delay before an unavailable log is requested again. Polling is necessary because no event

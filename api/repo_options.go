@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/repos"
+	"github.com/codepr/narwhal/internal/forge/repos"
 	"github.com/codepr/narwhal/internal/settings"
 )
 

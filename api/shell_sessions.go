@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // ShellSessionsPath is the peer route on which the leader records the start and end of shell sessions, by POST.

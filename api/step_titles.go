@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/script"
+	"github.com/codepr/narwhal/internal/job/script"
 	"github.com/codepr/narwhal/pipeline"
 )
 

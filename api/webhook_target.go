@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/origin"
+	"github.com/codepr/narwhal/internal/forge/origin"
 )
 
 // webhookTargetPath is the peer route that returns the origin.Target for the origin.Claim in its query.

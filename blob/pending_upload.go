@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // uploadMarkerPrefix starts the names of the empty marker files for blobs that are waiting for upload.

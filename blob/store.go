@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // Errors returned by Store.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // Health is the bucket's status. Err is nil while the bucket is available.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/gitversion"
+	"github.com/codepr/narwhal/internal/lib/gitversion"
 	"github.com/codepr/narwhal/internal/oneline"
 )
 

@@ -35,7 +35,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gitversion"
+	"github.com/codepr/narwhal/internal/lib/gitversion"
 )
 
 // Each of these errors fails the job with the cause "checkout". The messages contain no secrets and can be shown on

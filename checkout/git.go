@@ -15,7 +15,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/codepr/narwhal/internal/gitversion"
+	"github.com/codepr/narwhal/internal/lib/gitversion"
 )
 
 // hardening is the configuration of every git process. It is passed in the environment, so it

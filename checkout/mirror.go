@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // mirror is a bare repository with all of a remote's branches and tags, and any other commits that were requested.

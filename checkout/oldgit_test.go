@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/bundle"
-	"github.com/codepr/narwhal/internal/gitversion"
+	"github.com/codepr/narwhal/internal/lib/gitversion"
 )
 
 // useOldGit puts a git wrapper in PATH that reports the given version and lacks the features added after 2.30.

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // An empty mirror is filled with a peer's pack and index files, because git takes far longer to index a pack than to

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // ref is a name and the object that it points to. For an annotated tag, target is the tagged

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // Cluster is this node's membership in the cluster. Call Open, then Join, then Run.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/codepr/narwhal/internal/atomicfile"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 const (

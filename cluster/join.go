@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // joinRequest is sent by a joining node after it has verified the cluster's CA.

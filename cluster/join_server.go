@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/ratelimit"
+	"github.com/codepr/narwhal/internal/lib/ratelimit"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // ErrKeysRotated is returned by Run when the cluster's keys were rotated while this node was offline.

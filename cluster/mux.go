@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // This package's protocols on the cluster port. Callers register others with Cluster.Listener.

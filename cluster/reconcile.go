@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // transport implements memberlist.Transport. Packets use UDP and are encrypted by memberlist. Streams use TLS on the

@@ -15,8 +15,8 @@ import (
 
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
-	"github.com/codepr/narwhal/internal/tlstrust"
 )
 
 // cliUser runs client commands on a machine without a node.

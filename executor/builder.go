@@ -17,7 +17,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/codepr/narwhal/internal/cabundle"
-	"github.com/codepr/narwhal/internal/imagebuild"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/codepr/narwhal/internal/dockerproxy"
+	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/pipeline"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/pipeline"
 )
 

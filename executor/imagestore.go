@@ -15,7 +15,7 @@ import (
 
 	"github.com/docker/docker/api/types/image"
 
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/grant"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/pipeline"
 )
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/grant"
+	"github.com/codepr/narwhal/internal/job/grant"
 )
 
 // JobSecret returns the secret that a name stands for in a job: that of the job's environment, or else the one that

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 // sanitizer converts a report to UTF-8 and replaces the characters that XML forbids. encoding/xml would stop at the

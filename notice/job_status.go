@@ -8,7 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
-	"github.com/codepr/narwhal/internal/ratelimit"
+	"github.com/codepr/narwhal/internal/lib/ratelimit"
 )
 
 // maxStatusName is the forges' limit for the name of a status, in characters.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/internal/forge"
-	"github.com/codepr/narwhal/internal/ratelimit"
+	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/lib/ratelimit"
 )
 
 // Config holds the dependencies of a Notifier.

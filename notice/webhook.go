@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/webhooksig"
+	"github.com/codepr/narwhal/internal/forge/webhooksig"
 )
 
 // Message is the request body of an outgoing webhook.

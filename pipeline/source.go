@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 // Tree provides the files of a commit or of a working directory. Paths are slash-separated and relative to its root.

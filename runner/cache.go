@@ -11,7 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/cachekey"
+	"github.com/codepr/narwhal/internal/job/cachekey"
 	"github.com/codepr/narwhal/pipeline"
 )
 

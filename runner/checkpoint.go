@@ -17,8 +17,8 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
-	"github.com/codepr/narwhal/internal/checkpoint"
+	"github.com/codepr/narwhal/internal/job/checkpoint"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 	"github.com/codepr/narwhal/link"
 )
 

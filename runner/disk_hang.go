@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // errDiskHung closes the stream to the leader when the disk hangs.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/blob"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // smallDisk mounts a 64 MiB file system and returns its path.

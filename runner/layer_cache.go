@@ -5,7 +5,7 @@ import (
 	"runtime"
 
 	"github.com/codepr/narwhal/executor"
-	"github.com/codepr/narwhal/internal/cachekey"
+	"github.com/codepr/narwhal/internal/job/cachekey"
 	"github.com/codepr/narwhal/pipeline"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // A ledger file consists of the magic string followed by frames. A frame has the payload length (4 bytes, big

@@ -15,7 +15,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 )
 
 // ErrNoMemory is returned by Enter when running jobs have reserved the memory that a shell in a retained job would

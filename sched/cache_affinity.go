@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/cachekey"
+	"github.com/codepr/narwhal/internal/job/cachekey"
 	"github.com/codepr/narwhal/pipeline"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/cachekey"
+	"github.com/codepr/narwhal/internal/job/cachekey"
 	"github.com/codepr/narwhal/pipeline"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/grant"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"

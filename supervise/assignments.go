@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 // parseAssignments parses the file $NARWHAL_ENV or $NARWHAL_OUTPUT. An entry is a line name=value, or a line

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 const (

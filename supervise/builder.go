@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/imagebuild"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 )
 
 // ImageBuild marks a step that builds an image.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/codepr/narwhal/internal/remoteexec"
+	"github.com/codepr/narwhal/internal/job/remoteexec"
 )
 
 // Deprecated: Use [StatusResponse].

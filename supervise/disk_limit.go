@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // errDiskLimit is the cause that stops a job whose workspace exceeds Task.DiskBytes.

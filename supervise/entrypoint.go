@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/script"
+	"github.com/codepr/narwhal/internal/job/script"
 )
 
 // workdir returns the directory in which a step's commands start.

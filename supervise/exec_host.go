@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/imagebuild"
-	"github.com/codepr/narwhal/internal/script"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/job/script"
 	"github.com/codepr/narwhal/pipeline"
 )
 

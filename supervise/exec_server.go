@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/frame"
-	"github.com/codepr/narwhal/internal/remoteexec"
+	"github.com/codepr/narwhal/internal/job/remoteexec"
 )
 
 // hangupGrace is how long programs have to exit after the client disconnects.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/frame"
-	"github.com/codepr/narwhal/internal/imagebuild"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 )
 
 // Frame kinds of the protocol between the supervisor and a step container. The first three kinds go to the step

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // untilFile holds the time until which a failed job's container is kept. It is in InDir, which the job cannot write

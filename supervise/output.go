@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/codepr/narwhal/internal/script"
+	"github.com/codepr/narwhal/internal/job/script"
 )
 
 const (

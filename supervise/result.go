@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/imagebuild"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 )
 
 // Context causes for timeouts. withTimeout adds the duration.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // awaitServices waits until every service accepts connections or times out, and returns their errors.

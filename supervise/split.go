@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/testlist"
+	"github.com/codepr/narwhal/internal/job/testlist"
 	"github.com/codepr/narwhal/pipeline"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/frame"
-	"github.com/codepr/narwhal/internal/imagebuild"
+	"github.com/codepr/narwhal/internal/job/imagebuild"
 )
 
 // stepContainerSocket returns the name of a step container's socket in SocketDir.

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/script"
+	"github.com/codepr/narwhal/internal/job/script"
 )
 
 // title returns the masked summary of an unnamed step's commands. It is empty if the step has a name.

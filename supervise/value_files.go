@@ -13,7 +13,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/codepr/narwhal/internal/testlist"
+	"github.com/codepr/narwhal/internal/job/testlist"
 )
 
 // The variables that name the files in which a step passes values on.

@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/testlist"
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/job/testlist"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/joblog/mask"
 	"github.com/codepr/narwhal/pipeline"
 )

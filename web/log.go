@@ -11,7 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/grant"
+	"github.com/codepr/narwhal/internal/job/grant"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/book"
 )

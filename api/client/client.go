@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // ErrUnreachable is returned when no address responds.

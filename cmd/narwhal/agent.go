@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
-	"github.com/codepr/narwhal/internal/stage"
+	"github.com/codepr/narwhal/internal/lib/stage"
 )
 
 // agentFlags holds the flags of `narwhal agent`.

@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/executor"
-	"github.com/codepr/narwhal/internal/dockerproxy"
+	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/supervise"
 )
 

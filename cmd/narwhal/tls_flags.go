@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/node"
 	"github.com/codepr/narwhal/internal/node/acme"
 	"github.com/codepr/narwhal/internal/node/https"
-	"github.com/codepr/narwhal/internal/tlstrust"
 )
 
 // tlsFlags holds the flags for HTTPS on the API port.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/codepr/narwhal/api/client"
-	"github.com/codepr/narwhal/internal/tlstrust"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 // Transport returns a transport for the nodes of the cluster that the node in dataDir belongs to. If that node serves

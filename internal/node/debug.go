@@ -6,7 +6,7 @@ import (
 	"net/http/pprof"
 	"runtime"
 
-	"github.com/codepr/narwhal/internal/stage"
+	"github.com/codepr/narwhal/internal/lib/stage"
 )
 
 // debugHandler serves /debug/status, which shows what each loop is doing, and Go's profiles under /debug/pprof/.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // downUntilFile, in the data directory, holds the time until which a drill keeps the node down.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/storage"
-	"github.com/codepr/narwhal/internal/tlstrust"
 )
 
 // The files in the data directory from which the CLI on the same host learns how to reach the node. Only the user that

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/node/rotation"
-	"github.com/codepr/narwhal/internal/tlstrust"
 )
 
 // useKeys updates everything that derives from the cluster's keys: the admin token, sessions, the encryption of

@@ -6,8 +6,8 @@ import (
 
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/stage"
 	"github.com/codepr/narwhal/internal/node/trigger"
-	"github.com/codepr/narwhal/internal/stage"
 	"github.com/codepr/narwhal/junit"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/sched"

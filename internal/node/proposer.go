@@ -9,8 +9,8 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/errmark"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/replica"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/pipeline"
 )
 

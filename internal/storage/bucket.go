@@ -17,8 +17,8 @@ import (
 	"github.com/codepr/narwhal/bucket"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
-	"github.com/codepr/narwhal/internal/errmark"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 )
 
 // Bucket is this node's client for the object store. A nil *Bucket means that none is configured. Claim, Close, Status

@@ -8,7 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/checkpoint"
+	"github.com/codepr/narwhal/internal/job/checkpoint"
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 

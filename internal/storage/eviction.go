@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/checkpoint"
+	"github.com/codepr/narwhal/internal/job/checkpoint"
 )
 
 // sparedFor is how long after their last use a full disk does not evict logs and artifacts. Unlike a cache, they cannot

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // Scrub verifies all local blobs once per scrub interval and repairs the corrupt ones, because disks can corrupt data

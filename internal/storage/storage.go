@@ -37,8 +37,8 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/errmark"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/runner"
 )

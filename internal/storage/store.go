@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/errmark"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/runner"
 )

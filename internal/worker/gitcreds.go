@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 // gitCredentials is a file of logins for git servers, in the format of git's credential store: one URL on each line,

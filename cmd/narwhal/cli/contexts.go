@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/contexts"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/tlstrust"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 // offline turns cmd into a command that works on the contexts without calling a node.

@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/contexts"
-	"github.com/codepr/narwhal/internal/tlstrust"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 const probeTimeout = 10 * time.Second

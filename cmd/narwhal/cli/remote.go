@@ -21,7 +21,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/internal/contexts"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/help"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 // remote holds the API client and the output settings of one command.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/internal/settings"
-	"github.com/codepr/narwhal/internal/textfile"
 )
 
 // repoFlags are the flags that "repo add" and "repo set" share.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/lib/atomicfile"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/snapshot"
 )

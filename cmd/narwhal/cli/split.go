@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/internal/job/testlist"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/internal/plural"
-	"github.com/codepr/narwhal/internal/testlist"
-	"github.com/codepr/narwhal/internal/textfile"
 	"github.com/codepr/narwhal/junit"
 	"github.com/codepr/narwhal/pipeline"
 )

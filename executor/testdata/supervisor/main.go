@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/codepr/narwhal/executor"
-	"github.com/codepr/narwhal/internal/dockerproxy"
+	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/supervise"
 )
 

@@ -27,7 +27,7 @@ import (
 
 	"github.com/caddyserver/certmagic"
 
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // LetsEncrypt is the directory URL of Let's Encrypt.

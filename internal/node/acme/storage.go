@@ -15,7 +15,7 @@ import (
 	"github.com/caddyserver/certmagic"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 const (

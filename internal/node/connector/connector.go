@@ -20,8 +20,8 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/errmark"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/codepr/narwhal/internal/textfile"
-	"github.com/codepr/narwhal/internal/tlstrust"
+	"github.com/codepr/narwhal/internal/lib/textfile"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 // reloadInterval is how often the files are read. Polling also notices a replaced symbolic link or directory, which is

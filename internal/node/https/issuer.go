@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/tlstrust"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/codepr/narwhal/internal/tlstrust"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 // alpnChallenge is the TLS protocol name of ACME's TLS-ALPN-01 challenge (RFC 8737).

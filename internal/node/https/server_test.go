@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/node/https"
 	"github.com/codepr/narwhal/internal/testing/acmetest"
-	"github.com/codepr/narwhal/internal/tlstrust"
 )
 
 func must(t *testing.T, err error) {

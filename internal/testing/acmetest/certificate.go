@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/internal/node/https"
-	"github.com/codepr/narwhal/internal/tlstrust"
 )
 
 func must(t testing.TB, err error) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 var (

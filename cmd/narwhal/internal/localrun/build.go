@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/stage"
 	"github.com/codepr/narwhal/internal/settings"
-	"github.com/codepr/narwhal/internal/stage"
 )
 
 // build runs the dispatcher and the worker until the build has ended. Canceling ctx cancels the build but does not stop

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/runner"

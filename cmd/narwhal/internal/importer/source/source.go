@@ -19,7 +19,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 // Limits of an input file.

@@ -15,7 +15,7 @@ import (
 	"github.com/docker/docker/api/types/registry"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 const (

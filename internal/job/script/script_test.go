@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/script"
+	"github.com/codepr/narwhal/internal/job/script"
 )
 
 var shells = [][]string{{"dash", "-e"}, {"bash", "-e"}, {"busybox", "sh", "-e"}}

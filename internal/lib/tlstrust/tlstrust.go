@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/internal/lib/textfile"
 )
 
 // NodeName is a TLS server name for which every node presents a certificate from the cluster's CA, whatever

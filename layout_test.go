@@ -19,44 +19,45 @@ const module = "github.com/codepr/narwhal/"
 // an interface, and internal/node connects them.
 var mayImport = map[string]string{
 	// Commands
-	"cmd/narwhal": `internal/node/acme internal/node/https internal/lib/tlstrust
-		access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal executor fsm internal/job/dockerproxy cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun
-		internal/node internal/lib/stage internal/worker joblog link pipeline replica runner
-		supervise trace internal/lib/textfile`,
+	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
+		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
+		executor fsm internal/job/dockerproxy internal/lib/stage internal/lib/textfile internal/lib/tlstrust
+		internal/node internal/node/acme internal/node/https internal/worker joblog link pipeline replica runner
+		supervise trace`,
 	"cmd/narwhal/cli": `access api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/terminal fsm inbox internal/lib/atomicfile internal/lib/backoff internal/history cmd/narwhal/internal/drill cmd/narwhal/internal/help
-		internal/localcluster internal/lib/textfile joblog/mask pipeline pipeline/sketch snapshot
-		internal/job/remoteexec internal/doctor internal/settings internal/storage runner
-		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
-		cmd/narwhal/internal/contexts internal/lib/tlstrust junit cmd/narwhal/internal/localsource internal/plural internal/job/testlist`,
-	"cmd/narwhal/flags":             "cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline",
+		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help cmd/narwhal/internal/importer
+		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source cmd/narwhal/internal/localsource
+		cmd/narwhal/terminal fsm inbox internal/doctor internal/history internal/job/remoteexec internal/job/testlist
+		internal/lib/atomicfile internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust
+		internal/localcluster internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner
+		snapshot`,
+	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
 	"cmd/narwhal/exit":              "",
-	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/oneline",
+	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/lib/display",
 	"cmd/narwhal/internal/help":     "",
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
-	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster executor fsm internal/lib/backoff cmd/narwhal/internal/localrun/dockerconfig
-		internal/settings internal/lib/stage internal/storage internal/worker joblog link pipeline replica runner
-		sched secret supervise cmd/narwhal/internal/localsource internal/plural internal/lib/textfile`,
+	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
+		cmd/narwhal/internal/localsource executor fsm internal/lib/backoff internal/lib/display internal/lib/stage
+		internal/lib/textfile internal/settings internal/storage internal/worker joblog link pipeline replica runner
+		sched secret supervise`,
 	"cmd/narwhal/internal/localsource": "bundle pipeline",
 	"cmd/narwhal/internal/drill":       "api api/client bundle fsm internal/localcluster",
-	"internal/localcluster":            "api/client fsm internal/lib/backoff internal/lib/tlstrust supervise",
+	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,
 
 	// Node
-	"internal/node": `access agent api blob internal/history cluster internal/node/discovery
-		internal/node/acme internal/node/connector internal/forge internal/node/https internal/lib/tlstrust
-		executor fsm heads inbox internal/lib/backoff internal/lib/errmark
-		internal/node/trigger
-		internal/node/latepush internal/peer internal/node/rotation internal/settings internal/lib/stage internal/storage internal/worker junit
-		link meter notice pipeline replica sched secret snapshot trace web internal/doctor internal/forge/origin internal/forge/repos
-		internal/signin runner`,
-	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/lib/gitversion internal/lib/textfile link pipeline
-		internal/job/imageshare internal/settings runner secret supervise`,
+	"internal/node": `access agent api blob cluster executor fsm heads inbox internal/doctor internal/forge
+		internal/forge/origin internal/forge/repos internal/history internal/lib/backoff internal/lib/errmark
+		internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/connector internal/node/discovery
+		internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger internal/peer
+		internal/settings internal/signin internal/storage internal/worker junit link meter notice pipeline replica
+		runner sched secret snapshot trace web`,
+	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/job/imageshare
+		internal/lib/gitversion internal/lib/textfile internal/settings link pipeline runner secret supervise`,
 	"internal/peer":       "agent api cluster copies fsm",
 	"internal/lib/stage":  "",
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",
 	"internal/node/acme":  "fsm internal/lib/backoff",
-	"internal/doctor":     "agent api cluster executor fsm internal/lib/gitversion internal/settings runner",
+	"internal/doctor":     `agent api cluster executor fsm internal/lib/gitversion internal/settings runner`,
 
 	// Cluster and state
 	"cluster":                "internal/lib/atomicfile internal/lib/backoff internal/lib/ratelimit",
@@ -73,12 +74,13 @@ var mayImport = map[string]string{
 	"internal/node/discovery": "",
 
 	// Forges
-	"agent":                     "fsm inbox internal/lib/backoff internal/oneline internal/forge/origin internal/forge/webhooksig",
-	"inbox":                     "fsm",
-	"heads":                     "fsm internal/lib/backoff internal/oneline internal/plural internal/settings",
-	"internal/node/latepush":    "agent fsm heads",
-	"notice":                    "fsm internal/lib/backoff internal/forge internal/oneline internal/lib/ratelimit internal/forge/webhooksig",
-	"internal/node/connector":   "api fsm internal/lib/errmark internal/forge",
+	"agent":                  `fsm inbox internal/forge/origin internal/forge/webhooksig internal/lib/backoff internal/lib/display`,
+	"inbox":                  "fsm",
+	"heads":                  "fsm internal/lib/backoff internal/lib/display internal/settings",
+	"internal/node/latepush": "agent fsm heads",
+	"notice": `fsm internal/forge internal/forge/webhooksig internal/lib/backoff internal/lib/display
+		internal/lib/ratelimit`,
+	"internal/node/connector":   "api fsm internal/forge internal/lib/errmark",
 	"internal/forge":            "fsm",
 	"internal/forge/origin":     "fsm",
 	"internal/forge/repos":      "fsm internal/forge/origin internal/settings",
@@ -90,42 +92,46 @@ var mayImport = map[string]string{
 	"junit":           "fsm internal/lib/textfile joblog/mask",
 
 	// Import
-	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft
-		cmd/narwhal/internal/importer/github cmd/narwhal/internal/importer/gitlab cmd/narwhal/internal/importer/woodpecker
+	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/github
+		cmd/narwhal/internal/importer/gitlab cmd/narwhal/internal/importer/source
+		cmd/narwhal/internal/importer/woodpecker`,
+	"cmd/narwhal/internal/importer/computed": "cmd/narwhal/internal/importer/draft",
+	"cmd/narwhal/internal/importer/condition": `cmd/narwhal/internal/importer/computed
+		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source pipeline`,
+	"cmd/narwhal/internal/importer/github": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft
 		cmd/narwhal/internal/importer/source`,
-	"cmd/narwhal/internal/importer/computed":  "cmd/narwhal/internal/importer/draft",
-	"cmd/narwhal/internal/importer/condition": "cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source pipeline",
-	"cmd/narwhal/internal/importer/github":    "cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source",
-	"cmd/narwhal/internal/importer/gitlab": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft
-		cmd/narwhal/internal/importer/source`,
-	"cmd/narwhal/internal/importer/woodpecker": `cmd/narwhal/internal/importer/computed cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft
-		cmd/narwhal/internal/importer/source`,
+	"cmd/narwhal/internal/importer/gitlab": `cmd/narwhal/internal/importer/computed
+		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source`,
+	"cmd/narwhal/internal/importer/woodpecker": `cmd/narwhal/internal/importer/computed
+		cmd/narwhal/internal/importer/condition cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source`,
 	"cmd/narwhal/internal/importer/draft":  "pipeline",
-	"cmd/narwhal/internal/importer/source": "cmd/narwhal/internal/importer/draft internal/lib/textfile",
+	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/textfile`,
 
 	// Jobs
-	"sched": "fsm internal/lib/backoff internal/job/cachekey internal/job/grant internal/settings joblog/mask link pipeline",
-	"runner": `archive executor fsm internal/lib/atomicfile internal/lib/backoff internal/job/cachekey internal/job/checkpoint
-		internal/plural internal/reuse joblog junit link pipeline`,
-	"executor": `fsm internal/lib/atomicfile internal/lib/backoff internal/cabundle internal/peercred joblog joblog/mask link
-		internal/job/dockerproxy internal/job/imagebuild internal/job/imageshare internal/plural pipeline supervise`,
-	"supervise": `archive fsm internal/lib/backoff internal/peercred internal/job/script joblog joblog/mask
-		pipeline internal/frame internal/job/imagebuild internal/plural internal/job/remoteexec internal/job/testlist internal/lib/textfile`,
-	"internal/reuse":          "archive link pipeline",
-	"internal/job/remoteexec": "internal/frame",
+	"sched": `fsm internal/job/cachekey internal/job/grant internal/lib/backoff internal/settings joblog/mask link
+		pipeline`,
+	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/lib/atomicfile
+		internal/lib/backoff internal/lib/display joblog junit link pipeline runner/internal/reuse`,
+	"executor": `fsm internal/job/dockerproxy internal/job/imagebuild internal/job/imageshare internal/job/remoteexec
+		internal/lib/atomicfile internal/lib/backoff internal/lib/display internal/lib/tlstrust joblog joblog/mask link
+		pipeline supervise`,
+	"supervise": `archive fsm internal/job/imagebuild internal/job/remoteexec internal/job/script internal/job/testlist
+		internal/lib/backoff internal/lib/display internal/lib/textfile joblog joblog/mask pipeline`,
+	"runner/internal/reuse":   "archive link pipeline",
+	"internal/job/remoteexec": "",
 	"internal/node/trigger":   "fsm internal/lib/backoff",
-	"internal/job/imagebuild": "internal/cabundle pipeline",
+	"internal/job/imagebuild": "internal/lib/tlstrust pipeline",
 	"internal/job/imageshare": "fsm internal/lib/backoff",
-	"internal/frame":          "",
 	"internal/job/checkpoint": "",
 	"internal/job/script":     "",
 	"internal/job/testlist":   "",
-	"checkout":                "bundle fsm internal/lib/atomicfile internal/cabundle checkout/internal/gitproto internal/lib/gitversion internal/oneline pipeline",
-	"bundle":                  "blob fsm internal/lib/gitversion internal/oneline",
+	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display
+		internal/lib/gitversion internal/lib/tlstrust pipeline`,
+	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",
 
 	// Storage
-	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/lib/atomicfile internal/lib/backoff
-		internal/job/checkpoint internal/lib/errmark internal/history internal/peer joblog mend runner`,
+	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/history internal/job/checkpoint
+		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/peer joblog mend runner`,
 	"blob":        "fsm internal/lib/atomicfile",
 	"bucket":      "fsm internal/lib/backoff",
 	"mend":        "fsm",
@@ -137,34 +143,31 @@ var mayImport = map[string]string{
 	"archive":     "",
 
 	// API and UI
-	"api": `internal/job/grant bundle internal/plural internal/lib/tlstrust
-		access archive fsm inbox internal/lib/backoff internal/history internal/oneline internal/forge/origin internal/forge/repos
-		internal/job/script internal/settings internal/signin internal/lib/textfile joblog joblog/ansi joblog/book junit pipeline`,
+	"api": `access archive bundle fsm inbox internal/forge/origin internal/forge/repos internal/history
+		internal/job/grant internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile
+		internal/lib/tlstrust internal/settings internal/signin joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
-	"web":        "internal/job/grant api fsm inbox internal/settings joblog joblog/book pipeline snapshot",
+	"web":        `api fsm inbox internal/job/grant internal/settings joblog joblog/book pipeline snapshot`,
 	"meter":      "fsm",
 	"trace":      "fsm",
 
-	"internal/signin": "access fsm internal/forge internal/oneline internal/forge/origin",
+	"internal/signin": `access fsm internal/forge internal/forge/origin internal/lib/display`,
 
 	// Small libraries
 	"internal/lib/atomicfile":                    "",
 	"internal/lib/backoff":                       "",
 	"internal/job/cachekey":                      "",
-	"internal/cabundle":                          "",
 	"internal/lib/errmark":                       "",
 	"internal/lib/ratelimit":                     "",
 	"internal/lib/textfile":                      "",
 	"internal/lib/tlstrust":                      "internal/lib/textfile",
 	"cmd/narwhal/internal/dotenv":                "internal/lib/textfile",
-	"internal/oneline":                           "",
+	"internal/lib/display":                       "",
 	"cmd/narwhal/internal/localrun/dockerconfig": "executor",
 	"internal/job/dockerproxy":                   "",
 	"checkout/internal/gitproto":                 "",
 	"internal/lib/gitversion":                    "",
-	"internal/peercred":                          "",
-	"internal/plural":                            "",
 }
 
 // topLevelDirs is closed: the released packages keep their import paths, and new packages go under internal/.
@@ -252,6 +255,20 @@ func TestNoNewTopLevelDirectories(t *testing.T) {
 		if !ignored && !slices.Contains(strings.Fields(topLevelDirs), e.Name()) {
 			t.Errorf("%s is a new top-level directory; move it under internal/", e.Name())
 		}
+	}
+}
+
+// maxInternalEntries keeps internal/ short enough to show the areas of the design.
+const maxInternalEntries = 20
+
+func TestInternalIsGroupedByArea(t *testing.T) {
+	entries, err := os.ReadDir("internal")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(entries) > maxInternalEntries {
+		t.Errorf("internal/ has %d entries, and at most %d are allowed; move the new package under its owner or its area",
+			len(entries), maxInternalEntries)
 	}
 }
 

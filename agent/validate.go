@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Size limits for external commits, in bytes.
@@ -17,8 +17,8 @@ const (
 	maxRepo    = 1024
 	maxRef     = 1024
 	maxURL     = 2048
-	maxMessage = oneline.MaxSubject
-	maxAuthor  = oneline.MaxAuthor
+	maxMessage = display.MaxSubject
+	maxAuthor  = display.MaxAuthor
 	maxHolders = 16
 )
 
@@ -158,7 +158,7 @@ func checkURL(raw string, protocols []string) error {
 		return fmt.Errorf("%w: %s is missing", ErrBadCommit, field)
 	case len(raw) > maxURL:
 		return invalidField(field, raw, fmt.Sprintf("want at most %d bytes", maxURL))
-	case raw[0] == '-' || strings.ContainsAny(raw, " \\") || strings.ContainsFunc(raw, oneline.Hidden):
+	case raw[0] == '-' || strings.ContainsAny(raw, " \\") || strings.ContainsFunc(raw, display.Hidden):
 		return invalidField(field, raw, "want a URL such as https://github.com/acme/api.git")
 	}
 	u, err := url.Parse(raw)
@@ -179,7 +179,7 @@ func checkURL(raw string, protocols []string) error {
 		return invalidField(field, raw, "invalid host name")
 	}
 	path := strings.TrimPrefix(u.Path, "/")
-	if strings.HasPrefix(path, "-") || slices.Contains(strings.Split(path, "/"), "..") || strings.ContainsFunc(path, oneline.Hidden) {
+	if strings.HasPrefix(path, "-") || slices.Contains(strings.Split(path, "/"), "..") || strings.ContainsFunc(path, display.Hidden) {
 		return invalidField(field, raw, "the path must not begin with '-', or contain '..' or a control character")
 	}
 	if strings.Trim(u.Path, "/") == "" {
@@ -189,14 +189,14 @@ func checkURL(raw string, protocols []string) error {
 }
 
 func checkText(field, text string, limit int) error {
-	if len(text) > limit || !utf8.ValidString(text) || strings.ContainsFunc(text, oneline.Hidden) {
+	if len(text) > limit || !utf8.ValidString(text) || strings.ContainsFunc(text, display.Hidden) {
 		return invalidField(field, text, fmt.Sprintf("want a line of at most %d bytes", limit))
 	}
 	return nil
 }
 
 // oneLine returns text as one printable line of at most limit bytes.
-func oneLine(text string, limit int) string { return oneline.Of(text, limit) }
+func oneLine(text string, limit int) string { return display.Line(text, limit) }
 
 func invalidField(field string, value any, reason string) error {
 	shown := fmt.Sprint(value)

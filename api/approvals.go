@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // DeploymentPreview compares the commit of a job that awaits approval with the current deployment.
@@ -70,7 +70,7 @@ func expectedRefusals(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) (warnings []W
 // check validates the options of an approval or rejection. The length of the comment is limited by its tag.
 func (in *decisionInput) check(approve bool) error {
 	switch {
-	case !utf8.ValidString(in.Comment) || strings.ContainsFunc(in.Comment, oneline.Hidden):
+	case !utf8.ValidString(in.Comment) || strings.ContainsFunc(in.Comment, display.Hidden):
 		return problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"comment: write one line of UTF-8 text, without control or invisible characters")
 	case in.Rollback && !approve:

@@ -13,7 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -122,7 +122,7 @@ func (q logRequest) find(s *fsm.State) (a fsm.Attempt, ok bool, err *Problem) {
 	if n > len(j.Attempts) {
 		return a, false,
 			problem(http.StatusNotFound, CodeNotFound, "attempt not found: job %s has %s",
-				q.job, plural.Count(len(j.Attempts), "attempt"))
+				q.job, display.Count(len(j.Attempts), "attempt"))
 	}
 	if n == 0 {
 		return a, false, nil

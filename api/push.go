@@ -15,7 +15,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // PushResult is the response to a push.
@@ -165,7 +165,7 @@ func (h *pushHandler) storeAndBuild(w http.ResponseWriter, r *http.Request, add 
 // withShortText shortens a commit's message and author in the same way as for a webhook, so that a request can
 // contain any text that git accepts.
 func withShortText(c fsm.Commit) fsm.Commit {
-	c.Message, c.Author = oneline.Of(c.Message, oneline.MaxSubject), oneline.Of(c.Author, oneline.MaxAuthor)
+	c.Message, c.Author = display.Line(c.Message, display.MaxSubject), display.Line(c.Author, display.MaxAuthor)
 	return c
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/signin"
 )
 
@@ -96,7 +96,7 @@ func (h *flowHandler) begin(w http.ResponseWriter, r *http.Request) {
 
 // providerFailed logs the cause, which an anonymous client must not see.
 func (h *flowHandler) providerFailed(w http.ResponseWriter, r *http.Request, a signin.Attempt, err error) {
-	h.log.Warn("sign-in failed", "provider", a.Provider.Name, "error", oneline.Of(err.Error(), 500))
+	h.log.Warn("sign-in failed", "provider", a.Provider.Name, "error", display.Line(err.Error(), 500))
 	h.fail(w, r, http.StatusBadGateway, a.Flow.Back,
 		"Sign-in through %s failed. Try again; the leader's log has the cause.", a.Provider.Name)
 }
@@ -112,7 +112,7 @@ func (h *flowHandler) callback(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	if query.Has("error") {
 		h.fail(w, r, http.StatusForbidden, a.Flow.Back, "%s did not sign you in: %s", a.Provider.Name,
-			oneline.Of(query.Get("error")+" "+query.Get("error_description"), 300))
+			display.Line(query.Get("error")+" "+query.Get("error_description"), 300))
 		return
 	}
 	state := stateOf(r.Context())

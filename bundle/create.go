@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/lib/gitversion"
-	"github.com/codepr/narwhal/internal/oneline"
 )
 
 // Created describes a bundle that Create has written.
@@ -278,7 +278,7 @@ func (b *builder) describe(ctx context.Context, out *Created) error {
 		return err
 	}
 	subject, author, _ := strings.Cut(text, "\n")
-	out.Message, out.Author = oneline.Of(subject, oneline.MaxSubject), oneline.Of(author, oneline.MaxAuthor)
+	out.Message, out.Author = display.Line(subject, display.MaxSubject), display.Line(author, display.MaxAuthor)
 	out.Ref = Detached
 	if branch, err := b.git(ctx, nil, "symbolic-ref", "--quiet", "HEAD"); err == nil {
 		out.Ref = strings.ToValidUTF8(branch, "\ufffd")

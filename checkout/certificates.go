@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/cabundle"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 // withSystemCAs returns env with each CA file replaced by a copy in dir that also has the system's
@@ -17,7 +17,7 @@ func withSystemCAs(env []string, dir string, log *slog.Logger) ([]string, error)
 	index := func(name string) int {
 		return slices.IndexFunc(env, func(entry string) bool { return strings.HasPrefix(entry, name+"=") })
 	}
-	system := cabundle.System()
+	system := tlstrust.SystemRoots()
 	if system == nil {
 		return env, nil
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/cabundle"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 // gitVariable returns the value that git gets for an environment variable.
@@ -20,7 +20,7 @@ func gitVariable(s *Mirrors, name string) (value string) {
 
 func TestSystemCAsStayTrusted(t *testing.T) {
 	t.Parallel()
-	system := cabundle.System()
+	system := tlstrust.SystemRoots()
 	if len(system) == 0 {
 		t.Fatal("this test needs the system's CA bundle; install ca-certificates")
 	}

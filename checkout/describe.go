@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Describe returns the subject line and author of a commit that Ensure has fetched. Control characters are removed,
@@ -33,9 +33,9 @@ func describe(object string) (message, author string) {
 	for line := range strings.SplitSeq(headers, "\n") {
 		if ident, ok := strings.CutPrefix(line, "author "); ok {
 			name, _, _ := strings.Cut(ident, "<")
-			author = oneline.Of(name, oneline.MaxAuthor)
+			author = display.Line(name, display.MaxAuthor)
 			break
 		}
 	}
-	return oneline.Of(text, oneline.MaxSubject), author
+	return display.Line(text, display.MaxSubject), author
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Limits on the text of a history, in bytes. They keep a history and the largest plan within one Raft log entry.
@@ -40,7 +40,7 @@ func (s *Mirrors) History(ctx context.Context, c fsm.Commit) (*fsm.CommitHistory
 		}
 		message, author := describe(string(object))
 		history.Log = append(history.Log,
-			fsm.LoggedCommit{SHA: sha, Message: oneline.Of(message, maxLoggedSubject), Author: author})
+			fsm.LoggedCommit{SHA: sha, Message: display.Line(message, maxLoggedSubject), Author: author})
 		if sha == c.SHA {
 			history.Emails = parseEmails(string(object))
 		}
@@ -104,7 +104,7 @@ func parseEmails(object string) (emails []string) {
 		}
 		_, rest, _ := strings.Cut(lines[i], "<")
 		if email, _, _ := strings.Cut(rest, ">"); email != "" {
-			emails = append(emails, oneline.Of(email, maxEmail))
+			emails = append(emails, display.Line(email, maxEmail))
 		}
 	}
 	return slices.Compact(emails)

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // ErrConflict is returned when a pull request cannot be merged into its base branch.
@@ -122,7 +122,7 @@ func conflictError(c fsm.Commit, paths []string) error {
 	const maxShown = 5
 	var shown []string
 	for _, path := range paths[:min(len(paths), maxShown)] {
-		shown = append(shown, oneline.Of(path, 100))
+		shown = append(shown, display.Line(path, 100))
 	}
 	if len(paths) > maxShown {
 		shown = append(shown, "…")

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/internal/cabundle"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 // Policy holds the cluster's settings for fetching a repository. They can change while the mirrors are open.
@@ -52,12 +52,12 @@ func (g git) withPolicy(ctx context.Context, inv invocation) (_ invocation, clea
 	if bundle == "" || inv.remote == nil || !inv.remote.isHTTP() {
 		return inv, func() {}, nil
 	}
-	all := cabundle.Join(cabundle.System(), []byte(bundle))
+	all := tlstrust.Join(tlstrust.SystemRoots(), []byte(bundle))
 	names := []string{"GIT_SSL_CAINFO", "GIT_PROXY_SSL_CAINFO"}
 	for _, entry := range g.env {
 		if name, path, _ := strings.Cut(entry, "="); slices.Contains(names, name) {
 			own, _ := os.ReadFile(path) // Open has logged a warning if the file is unreadable
-			all = cabundle.Join(all, own)
+			all = tlstrust.Join(all, own)
 		}
 	}
 	file, err := os.CreateTemp(filepath.Dir(g.home), caFilePattern)

@@ -16,8 +16,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/codepr/narwhal/internal/cabundle"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -162,7 +162,7 @@ func (d *Docker) buildConfig(t Task, i int) *imagebuild.Config {
 	extraRoots, _ := os.ReadFile(d.builderConfig().RootsFile) // usually not set
 	config := &imagebuild.Config{
 		Build: *t.Work.Spec.Steps[i].Build, Logins: make(map[string]imagebuild.Login), SignIn: d.cfg.SignIn,
-		Insecure: d.builderConfig().InsecureRegistries, Roots: cabundle.Join(cabundle.System(), extraRoots, []byte(t.Work.CABundle)),
+		Insecure: d.builderConfig().InsecureRegistries, Roots: tlstrust.Join(tlstrust.SystemRoots(), extraRoots, []byte(t.Work.CABundle)),
 	}
 	for host, c := range t.Registries {
 		if c.Username == IdentityTokenUser {

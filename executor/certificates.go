@@ -18,21 +18,21 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/codepr/narwhal/internal/cabundle"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 )
 
 const (
-	// containerCABundle is the file that the variables of package cabundle name in a container.
+	// containerCABundle is the file that tlstrust.RootVariables name in a container.
 	containerCABundle = "/narwhal/ca-bundle.pem"
 	// maxRootsFile limits the size of a certificate file that is read from an image.
 	maxRootsFile = 4 << 20
 )
 
-// caFiles returns the distinct files that the variables of package cabundle name in env.
+// caFiles returns the distinct files that tlstrust.RootVariables name in env.
 func caFiles(env []string) (files []string) {
 	for _, entry := range env {
 		name, file, _ := strings.Cut(entry, "=")
-		if slices.Contains(cabundle.Variables(), name) && path.IsAbs(file) && !slices.Contains(files, file) {
+		if slices.Contains(tlstrust.RootVariables(), name) && path.IsAbs(file) && !slices.Contains(files, file) {
 			files = append(files, file)
 		}
 	}
@@ -42,7 +42,7 @@ func caFiles(env []string) (files []string) {
 // withCAVariables returns a container's environment with the variables that select containerCABundle. The pipeline's
 // own values take precedence.
 func withCAVariables(env []string) []string {
-	added := slices.DeleteFunc(cabundle.Env(containerCABundle), func(entry string) bool {
+	added := slices.DeleteFunc(tlstrust.RootEnv(containerCABundle), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		return slices.ContainsFunc(env, func(own string) bool { return strings.HasPrefix(own, name+"=") })
 	})
@@ -56,7 +56,7 @@ func (d *Docker) installCABundle(ctx context.Context, id string, image imageInfo
 	if err != nil {
 		return err
 	}
-	system := cabundle.Join(roots, []byte(bundle))
+	system := tlstrust.Join(roots, []byte(bundle))
 	all := system
 	for _, file := range image.caFiles {
 		resolved, data, err := d.readContainerFile(ctx, id, file)
@@ -64,7 +64,7 @@ func (d *Docker) installCABundle(ctx context.Context, id string, image imageInfo
 			return err
 		}
 		if resolved != store {
-			all = cabundle.Join(all, data)
+			all = tlstrust.Join(all, data)
 		}
 	}
 	files := map[string][]byte{store: system, containerCABundle: all}
@@ -88,12 +88,12 @@ func (d *Docker) installCABundle(ctx context.Context, id string, image imageInfo
 // readSystemRoots returns the path and the contents of a container's root certificates. An image without any gets those
 // of the node, because a job may install programs that need public roots.
 func (d *Docker) readSystemRoots(ctx context.Context, id string) (store string, roots []byte, err error) {
-	for _, file := range cabundle.SystemPaths() {
+	for _, file := range tlstrust.SystemRootPaths() {
 		if store, roots, err = d.readContainerFile(ctx, id, file); err != nil || len(roots) > 0 {
 			return store, roots, err
 		}
 	}
-	return cabundle.SystemPaths()[0], cabundle.System(), nil
+	return tlstrust.SystemRootPaths()[0], tlstrust.SystemRoots(), nil
 }
 
 // readContainerFile reads a file of a container, and returns its path after resolving a symbolic link. data is empty if
@@ -147,17 +147,17 @@ func hostCAEnv(t Task, baseEnv []string) ([]string, error) {
 	if t.Work.CABundle == "" {
 		return baseEnv, nil
 	}
-	all := cabundle.Join(cabundle.System(), []byte(t.Work.CABundle))
+	all := tlstrust.Join(tlstrust.SystemRoots(), []byte(t.Work.CABundle))
 	for _, file := range caFiles(baseEnv) {
 		data, err := os.ReadFile(file)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("add the CA bundle: %w", err)
 		}
-		all = cabundle.Join(all, data)
+		all = tlstrust.Join(all, data)
 	}
 	file := filepath.Join(t.Dir, "ca-bundle.pem")
 	if err := os.WriteFile(file, all, 0o644); err != nil {
 		return nil, fmt.Errorf("add the CA bundle: %w", err)
 	}
-	return slices.Concat(baseEnv, cabundle.Env(file)), nil
+	return slices.Concat(baseEnv, tlstrust.RootEnv(file)), nil
 }

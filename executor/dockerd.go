@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/codepr/narwhal/internal/peercred"
+	"github.com/codepr/narwhal/internal/job/remoteexec"
 )
 
 // dockerdArgs returns the arguments of the dockerd process behind a socket, with the program
@@ -23,7 +23,7 @@ func dockerdArgs(ctx context.Context, socket string) []string {
 		return nil
 	}
 	defer func() { _ = conn.Close() }()
-	peer, err := peercred.Of(conn)
+	peer, err := remoteexec.PeerCredentials(conn)
 	if err != nil {
 		return nil
 	}

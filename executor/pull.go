@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/registry"
 
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // pullTimeout limits the duration of one pull.
@@ -87,5 +87,5 @@ func progress(layers map[string]layer) string {
 		sum.Total += l.Total
 	}
 	return fmt.Sprintf("pulling: %s of %s in %s",
-		formatBytes(sum.Current), formatBytes(sum.Total), plural.Count(len(layers), "layer"))
+		formatBytes(sum.Current), formatBytes(sum.Total), display.Count(len(layers), "layer"))
 }

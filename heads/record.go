@@ -12,8 +12,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 const (
@@ -52,7 +51,7 @@ func (w *Watcher) apply(ctx context.Context, c *comparison, d decision, listed i
 	c.unstored = d.unstored
 	left := d.Left + len(rejected)
 	if err != nil {
-		err = fmt.Errorf("waiting to build %s: %w", plural.Count(left, "ref"), err)
+		err = fmt.Errorf("waiting to build %s: %w", display.Count(left, "ref"), err)
 		if len(rejected) == len(d.Build) {
 			return checkResult{}, err
 		}
@@ -69,7 +68,7 @@ func (w *Watcher) apply(ctx context.Context, c *comparison, d decision, listed i
 func (w *Watcher) report(ctx context.Context, r *fsm.Repo, problem error, log *slog.Logger) bool {
 	message := ""
 	if problem != nil {
-		message = oneline.Of(strings.ReplaceAll(problem.Error(), "\n", "; "), maxPollError)
+		message = display.Line(strings.ReplaceAll(problem.Error(), "\n", "; "), maxPollError)
 	}
 	if message != r.PollError {
 		observed := fsm.ObserveRepo{Name: r.Name, CloneURL: r.CloneURL, PollError: message}

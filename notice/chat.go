@@ -17,7 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // maxChatLine limits each line of users' text, in bytes. With escaping, a message then stays below the services'
@@ -45,14 +45,14 @@ func (nt *Notifier) chatMessage(n *fsm.Notification) chatMessage {
 	c := &b.Commit
 	m := chatMessage{
 		status: b.Result(), title: chatTitle(b, n.Previous), url: fmt.Sprintf("%s/builds/%d", nt.cfg.URL, b.ID),
-		repo: oneline.Of(c.Repo, oneline.MaxSubject),
+		repo: display.Line(c.Repo, display.MaxSubject),
 	}
 	commit := c.SHA[:min(len(c.SHA), 8)] + " " + c.Message
 	if c.Author != "" {
 		commit += " (" + c.Author + ")"
 	}
 	for _, text := range []string{describeRef(c), commit, b.Message} {
-		if line := oneline.Of(text, maxChatLine); line != "" {
+		if line := display.Line(text, maxChatLine); line != "" {
 			m.lines = append(m.lines, line)
 		}
 	}

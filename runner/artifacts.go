@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -64,11 +64,11 @@ func (at *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task,
 		}
 		names := t.Work.ArtifactNames[job]
 		if len(names) == 0 {
-			logf("artifacts of job %s: %s, %d bytes", job, plural.Count(a.Files, "file"), a.Bytes)
+			logf("artifacts of job %s: %s, %d bytes", job, display.Count(a.Files, "file"), a.Bytes)
 		}
 		for _, name := range names {
 			named, _ := a.Find(name)
-			logf("artifact %s of job %s: %s, %d bytes", name, job, plural.Count(named.Files, "file"), named.Bytes)
+			logf("artifact %s of job %s: %s, %d bytes", name, job, display.Count(named.Files, "file"), named.Bytes)
 		}
 		t.Restore = append(t.Restore, executor.Restore{Name: "artifacts of job " + job, Archive: file, Names: names})
 		if len(t.Work.Artifacts) > 1 {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -91,7 +91,7 @@ func (r *Runner) planCommit(a *attempt, sysLog *systemLog) fsm.Outcome {
 	}
 	o.Merge = merge
 	r.prefetch(a, p)
-	sysLog.logf("%s: %s", name, plural.Count(len(p.Jobs), "job"))
+	sysLog.logf("%s: %s", name, display.Count(len(p.Jobs), "job"))
 	return o
 }
 

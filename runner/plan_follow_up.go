@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -32,7 +32,7 @@ func (r *Runner) planFollowUp(a *attempt, sysLog *systemLog) fsm.Outcome {
 	if len(p.Jobs) == 0 {
 		o.Message = "no jobs to add"
 	}
-	sysLog.logf("%s: %s", name, plural.Count(len(p.Jobs), "job"))
+	sysLog.logf("%s: %s", name, display.Count(len(p.Jobs), "job"))
 	return o
 }
 

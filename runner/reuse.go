@@ -14,7 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/reuse"
+	"github.com/codepr/narwhal/runner/internal/reuse"
 )
 
 // Results is the replicated index of the results of jobs with "reuse".

@@ -13,9 +13,9 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
-	"github.com/codepr/narwhal/internal/reuse"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/runner/internal/reuse"
 )
 
 // fileLister is a Checkout that can list the files of a commit without a workspace.
@@ -102,7 +102,7 @@ func describeInputs(in *reuse.Inputs) string {
 	all := []string{"the job's definition"}
 	count := func(n int, noun string) {
 		if n > 0 {
-			all = append(all, plural.Count(n, noun))
+			all = append(all, display.Count(n, noun))
 		}
 	}
 	count(len(in.Files), "file")

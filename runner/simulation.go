@@ -5,6 +5,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/runner/internal/reuse"
 )
 
 // This file exports the package's pure decision functions for internal/testing/sim, which supplies simulated disks,
@@ -52,4 +53,10 @@ func Plan(ctx context.Context, git Checkout, ref fsm.AttemptRef, work link.Work)
 	a.initContexts(ctx)
 	defer a.detach(nil)
 	return (&Runner{cfg: Config{Checkout: git}}).fetchAndPlan(a, &systemLog{})
+}
+
+// InputKey returns the input key of a job with reuse whose only input file has the given git object.
+func InputKey(w *link.Work, path, object string) (string, error) {
+	key, err := (&reuse.Inputs{Work: w, Files: []reuse.File{{Path: path, Object: object}}}).Key()
+	return key.Digest, err
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -265,5 +265,5 @@ func (w *limitedWriter) Write(p []byte) (int, error) {
 }
 
 func formatSummary(sum archive.Summary) string {
-	return fmt.Sprintf("%s, %.1f MiB", plural.Count(sum.Files, "file"), float64(sum.Bytes)/(1<<20))
+	return fmt.Sprintf("%s, %.1f MiB", display.Count(sum.Files, "file"), float64(sum.Bytes)/(1<<20))
 }

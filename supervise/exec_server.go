@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/codepr/narwhal/internal/frame"
 	"github.com/codepr/narwhal/internal/job/remoteexec"
 )
 
@@ -47,7 +46,7 @@ func ShellMain(ctx context.Context, dir string, environ []string) int {
 // serveExec reads a request from in, runs it, and returns when the command has exited. The caller must then close
 // in, because a goroutine may still be reading from it.
 func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env []string) error {
-	dec, enc := frame.NewDecoder(bufio.NewReader(in)), frame.NewEncoder(out)
+	dec, enc := remoteexec.NewDecoder(bufio.NewReader(in)), remoteexec.NewEncoder(out)
 	kind, payload, err := dec.Next()
 	if err != nil {
 		return fmt.Errorf("read exec request: %w", err)
@@ -99,7 +98,7 @@ func execCommand(r ExecRequest, dir string, env []string) (*exec.Cmd, error) {
 // execSession is a running ExecRequest.
 type execSession struct {
 	cmd      *exec.Cmd
-	enc      *frame.Encoder
+	enc      *remoteexec.Encoder
 	terminal *os.File       // the PTY master; nil if the client has no terminal
 	stdin    io.WriteCloser // the terminal, or a pipe if there is none
 	copying  sync.WaitGroup
@@ -134,7 +133,7 @@ func (s *execSession) start(req ExecRequest) error {
 }
 
 // readInput forwards the client's input until it disconnects.
-func (s *execSession) readInput(dec *frame.Decoder) {
+func (s *execSession) readInput(dec *remoteexec.Decoder) {
 	for {
 		kind, payload, err := dec.Next()
 		if err != nil {

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/frame"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/job/remoteexec"
 )
 
 // Frame kinds of the protocol between the supervisor and a step container. The first three kinds go to the step
@@ -49,7 +49,7 @@ type stepResponse struct {
 
 // frameSink is a sink that sends a step's output as frames.
 type frameSink struct {
-	enc     *frame.Encoder
+	enc     *remoteexec.Encoder
 	midLine bool // the last byte was not a line feed
 }
 

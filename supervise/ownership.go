@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/codepr/narwhal/internal/peercred"
+	"github.com/codepr/narwhal/internal/job/remoteexec"
 )
 
 // ownership keeps the workspace writable for the user of each step, normally without changing file modes.
@@ -52,7 +52,7 @@ func (r *run) acquireWorkspace(i int) (done func()) {
 	}
 	u := r.ownership.job
 	if runner := r.stepContainers.runners[i]; runner != nil {
-		peer, err := peercred.Of(runner.conn)
+		peer, err := remoteexec.PeerCredentials(runner.conn)
 		if err != nil {
 			return func() {} // the connection is closed, which fails the step
 		}

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/internal/frame"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
+	"github.com/codepr/narwhal/internal/job/remoteexec"
 )
 
 // stepContainerSocket returns the name of a step container's socket in SocketDir.
@@ -105,7 +105,7 @@ func (a *stepAgent) removeConn() {
 
 // stepConn is a connection from the supervisor. Each step has its own.
 type stepConn struct {
-	enc          *frame.Encoder
+	enc          *remoteexec.Encoder
 	requests     chan activeRequest // closed after the last request
 	disconnected chan struct{}      // closed when the supervisor disconnects
 	done         chan struct{}      // closed when serve stops receiving requests
@@ -127,7 +127,7 @@ type activeRequest struct {
 // started.
 func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
-	c := &stepConn{enc: frame.NewEncoder(conn), requests: make(chan activeRequest, 1),
+	c := &stepConn{enc: remoteexec.NewEncoder(conn), requests: make(chan activeRequest, 1),
 		disconnected: make(chan struct{}), done: make(chan struct{})}
 	var listening sync.WaitGroup
 	listening.Go(func() { c.readRequests(ctx, conn) })
@@ -207,7 +207,7 @@ func (a *stepAgent) newHost(c *stepConn, req *activeRequest) *execHost {
 
 // readRequests handles frames from the supervisor until it disconnects.
 func (c *stepConn) readRequests(ctx context.Context, conn net.Conn) {
-	in := frame.NewDecoder(bufio.NewReader(conn))
+	in := remoteexec.NewDecoder(bufio.NewReader(conn))
 	defer close(c.disconnected)
 	closed := false
 	closeRequests := func() {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/frame"
+	"github.com/codepr/narwhal/internal/job/remoteexec"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/joblog"
 )
@@ -56,7 +56,7 @@ func (s *stepContainers) connect(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		runner := &remoteStepRunner{containers: s, index: i, name: step.Satellite, conn: conn, enc: frame.NewEncoder(conn),
+		runner := &remoteStepRunner{containers: s, index: i, name: step.Satellite, conn: conn, enc: remoteexec.NewEncoder(conn),
 			responses: make(chan stepResponse, 1), disconnected: make(chan struct{}), stream: s.run.log.Stream(i)}
 		s.runners[i] = runner
 		s.run.background.Go(runner.read)
@@ -114,7 +114,7 @@ type remoteStepRunner struct {
 	index        int
 	name         string
 	conn         net.Conn
-	enc          *frame.Encoder
+	enc          *remoteexec.Encoder
 	responses    chan stepResponse
 	disconnected chan struct{} // closed when the connection ends
 	stream       *joblog.Stream
@@ -212,7 +212,7 @@ func (r *remoteStepRunner) read() {
 	defer close(r.disconnected)
 	defer r.stream.Close()
 	defer func() { _ = r.conn.Close() }()
-	in := frame.NewDecoder(bufio.NewReaderSize(r.conn, 64<<10))
+	in := remoteexec.NewDecoder(bufio.NewReaderSize(r.conn, 64<<10))
 	for {
 		kind, payload, err := in.Next()
 		if err != nil {

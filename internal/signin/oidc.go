@@ -17,7 +17,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // discoveryTTL is how long a provider's discovery document is cached. Signing keys are fetched when they change.
@@ -51,7 +51,7 @@ func (c *issuerCache) discover(ctx context.Context, url string) (*oidc.Provider,
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s/.well-known/openid-configuration: %s",
-			strings.TrimSuffix(url, "/"), oneline.Of(err.Error(), 200))
+			strings.TrimSuffix(url, "/"), display.Line(err.Error(), 200))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -162,7 +162,7 @@ func (o oidcProtocol) idClaims(ctx context.Context, token *oauth2.Token, nonce s
 // name, and it need not be unique, so a digest of the subject is appended.
 func unverifiedLogin(username, subject string) string {
 	sum := sha256.Sum256([]byte(subject))
-	return strings.Join(strings.Fields(oneline.Of(username, 64)), "_") + "#" + hex.EncodeToString(sum[:5])
+	return strings.Join(strings.Fields(display.Line(username, 64)), "_") + "#" + hex.EncodeToString(sum[:5])
 }
 
 // claims are the claims of an ID token or a UserInfo response.

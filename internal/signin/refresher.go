@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 const (
@@ -84,7 +84,7 @@ func (r *Refresher) refreshAll(ctx context.Context, state *fsm.State, people []*
 		group.Go(func() error {
 			result, err := r.Client.Refresh(ctx, state, person)
 			if err != nil && ctx.Err() == nil {
-				r.Log.Warn("cannot refresh a person's roles", "person", person.Name(), "error", oneline.Of(err.Error(), 300))
+				r.Log.Warn("cannot refresh a person's roles", "person", person.Name(), "error", display.Line(err.Error(), 300))
 			}
 			if result != nil {
 				r.propose(ctx, fsm.Command{RefreshPerson: result})

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // emailPattern matches only ASCII addresses, because other letters can become ASCII when they are put in lower case.
@@ -18,7 +18,7 @@ var emailPattern = regexp.MustCompile(`^[!-~]{1,64}@[A-Za-z0-9.-]{1,190}$`)
 // Printable reports whether text can be stored as an ID or a group, and shown in a terminal.
 func Printable(text string) bool {
 	return text != "" && len(text) <= fsm.MaxProfileText && utf8.ValidString(text) &&
-		!strings.ContainsFunc(text, oneline.Hidden)
+		!strings.ContainsFunc(text, display.Hidden)
 }
 
 // ParseRule returns the rule, without a role, for a user's description of people, such as "group:ops". Pass it to

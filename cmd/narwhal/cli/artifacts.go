@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 func artifactsCommand() *cobra.Command {
@@ -142,7 +142,7 @@ func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, nam
 	if err != nil {
 		return err
 	}
-	r.infof("downloaded %s to %s", plural.Count(sum.Files, "file"), dir)
+	r.infof("downloaded %s to %s", display.Count(sum.Files, "file"), dir)
 	return nil
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
@@ -91,9 +91,9 @@ func settingSummary(s api.Setting) string {
 	case s.Secret:
 		return "(secret)"
 	case s.Name == settings.CABundle:
-		return "(" + plural.Count(strings.Count(s.Value, "-----BEGIN"), "certificate") + ")"
+		return "(" + display.Count(strings.Count(s.Value, "-----BEGIN"), "certificate") + ")"
 	case strings.Contains(s.Value, "\n"):
-		return "(" + plural.Count(strings.Count(s.Value, "\n")+1, "line") + ")"
+		return "(" + display.Count(strings.Count(s.Value, "\n")+1, "line") + ")"
 	case s.Value == "":
 		return "(empty)"
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/draft"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/importer/source"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 func importCommand() *cobra.Command {
@@ -167,7 +167,7 @@ func reportImport(stderr io.Writer, result draft.Result) error {
 	if n := len(result.Problems); n > 0 {
 		return exit.Error{Code: exit.Failed, Err: fmt.Errorf(
 			"the conversion is incomplete (%s); the affected jobs fail until you resolve each TODO in the output",
-			plural.Count(n, "problem"))}
+			display.Count(n, "problem"))}
 	}
 	fmt.Fprintln(stderr, "narwhal: the conversion is complete")
 	return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 const (
@@ -56,7 +56,7 @@ narwhal leave --addr http://rack-2:9797`,
 			return err
 		}
 		if lost > 0 {
-			r.infof("lost %s with no copy on another node", plural.Count(lost, "file"))
+			r.infof("lost %s with no copy on another node", display.Count(lost, "file"))
 		}
 		r.infof("node %s has left the cluster", left.Node)
 		return nil
@@ -90,12 +90,12 @@ func (r *remote) showLeaveProgress(ctx context.Context) {
 func describeLeave(p api.LeaveProgress) string {
 	switch p.Phase {
 	case api.LeaveDraining:
-		return "waiting for " + plural.Count(p.Jobs, "job") + " to finish"
+		return "waiting for " + display.Count(p.Jobs, "job") + " to finish"
 	case api.LeaveSealing:
 		return "storing the logs of finished jobs"
 	case api.LeaveCopying:
 		return fmt.Sprintf("copying %s: %d of %s, %s of %s",
-			p.Store, p.FilesCopied, plural.Count(p.Files, "file"), mebibytes(p.BytesCopied), mebibytes(p.Bytes))
+			p.Store, p.FilesCopied, display.Count(p.Files, "file"), mebibytes(p.BytesCopied), mebibytes(p.Bytes))
 	}
 	return "waiting for other nodes to take over its roles"
 }

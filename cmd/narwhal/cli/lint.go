@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/internal/localsource"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -70,7 +70,7 @@ narwhal lint --expand --include-repo acme/templates=../templates`,
 		}
 		note := ""
 		if n := len(file.Warnings); n > 0 {
-			note = " (" + plural.Count(n, "warning") + ")"
+			note = " (" + display.Count(n, "warning") + ")"
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: %s is valid%s\n", source.Name(), note)
 		return nil

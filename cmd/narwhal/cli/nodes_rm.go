@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 func nodesRemoveCommand() *cobra.Command {
@@ -62,14 +62,14 @@ narwhal nodes rm rack-2 --yes`,
 func printRemoval(w io.Writer, r *api.NodeRemoval) {
 	terminal.Row(w, "node", fmt.Sprintf("%s (%s)", r.Node.Name, r.Node.ID))
 	terminal.Row(w, "role", r.Node.Role)
-	remaining := plural.Count(r.Remaining, "live node")
+	remaining := display.Count(r.Remaining, "live node")
 	if r.Remaining < 3 {
 		remaining += "; it takes three to tolerate the loss of a voter"
 	}
 	terminal.Row(w, "remaining", remaining)
-	terminal.Row(w, "jobs", plural.Count(len(r.Jobs), "job")+" to run again on other nodes")
-	terminal.Row(w, "files", plural.Count(r.Repaired, "file")+" with another copy")
-	terminal.Row(w, "lost", plural.Count(r.Lost, "file")+" with no other copy")
+	terminal.Row(w, "jobs", display.Count(len(r.Jobs), "job")+" to run again on other nodes")
+	terminal.Row(w, "files", display.Count(r.Repaired, "file")+" with another copy")
+	terminal.Row(w, "lost", display.Count(r.Lost, "file")+" with no other copy")
 	for _, f := range r.LostFiles {
 		terminal.Row(w, " ", fmt.Sprintf("%s of %s", f.Kind, f.Owner))
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 func pushCommand() *cobra.Command {
@@ -101,7 +101,7 @@ func (r *remote) push(ctx context.Context, opts pushOptions) (err error) {
 		source = "uncommitted changes"
 	}
 	r.infof("build %d: %s of %s (%d KiB, on %s)",
-		accepted.Build.ID, source, accepted.Build.Repo, (packed.Size+1023)>>10, plural.Count(accepted.Copies, "node"))
+		accepted.Build.ID, source, accepted.Build.Repo, (packed.Size+1023)>>10, display.Count(accepted.Copies, "node"))
 	if opts.detach {
 		if r.machineReadable() {
 			return r.print(accepted, nil)

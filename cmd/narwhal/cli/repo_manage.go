@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 func repoAdd() *cobra.Command {
@@ -176,7 +176,7 @@ To keep the history and stop new builds, use "narwhal repo set --enabled=false".
 				return err
 			}
 			return exit.Misuse("this deletes %s with its %s, secrets and settings; add --yes to confirm",
-				repo.Name, plural.Count(repo.Builds, "build"))
+				repo.Name, display.Count(repo.Builds, "build"))
 		}
 		warning, err := r.client.RemoveRepoWithWarning(ctx, args[0])
 		if err == nil {

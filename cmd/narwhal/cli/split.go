@@ -13,8 +13,8 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/internal/job/testlist"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/lib/textfile"
-	"github.com/codepr/narwhal/internal/plural"
 	"github.com/codepr/narwhal/junit"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -95,7 +95,7 @@ func runSplit(cmd *cobra.Command, names []string) error {
 			share.Estimate.Round(100*time.Millisecond), recorded, count)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: job %d of %d gets %d of %s (%s)\n",
-		shard.Index, shard.Total, len(share.Tests), plural.Count(count, "test"), basis)
+		shard.Index, shard.Total, len(share.Tests), display.Count(count, "test"), basis)
 	if len(share.Tests) > 0 {
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(share.Tests, "\n"))
 	}

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/oneline"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 // Age formats the time since t in its largest unit, such as "3h". It returns "" for the zero time.
@@ -77,5 +77,5 @@ func isControl(c rune) bool {
 	if c < utf8.RuneSelf {
 		return c < ' ' && c != '\t' || c == 0x7f
 	}
-	return oneline.Hidden(c) && !unicode.Is(unicode.Join_Control, c) || unicode.In(c, unicode.Zl, unicode.Zp)
+	return display.Hidden(c) && !unicode.Is(unicode.Join_Control, c) || unicode.In(c, unicode.Zl, unicode.Zp)
 }

@@ -21,7 +21,7 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
-	"github.com/codepr/narwhal/internal/cabundle"
+	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -68,7 +68,7 @@ func New(config io.Reader) (*Builder, error) {
 	if json.NewDecoder(config).Decode(&cfg) != nil { // the error could quote a password
 		return nil, errors.New("the builder did not receive its configuration from the node")
 	}
-	cfg.Roots = cabundle.Join(cabundle.System(), cfg.Roots)
+	cfg.Roots = tlstrust.Join(tlstrust.SystemRoots(), cfg.Roots)
 	return &Builder{cfg}, nil
 }
 

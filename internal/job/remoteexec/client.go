@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"sync"
-
-	"github.com/codepr/narwhal/internal/frame"
 )
 
 // Terminal is the client's input and output for a Request.
@@ -25,7 +23,7 @@ var ErrConnectionLost = errors.New("lost the connection to the job")
 // Run runs req in the job at the other end of conn, and returns the command's exit status. A goroutine may still be
 // reading term.In when it returns. Data from the job is untrusted: Run only copies it to term.
 func Run(ctx context.Context, conn io.ReadWriteCloser, req Request, term Terminal) (status int, err error) {
-	enc, dec := frame.NewEncoder(conn), frame.NewDecoder(bufio.NewReader(conn))
+	enc, dec := NewEncoder(conn), NewDecoder(bufio.NewReader(conn))
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()

@@ -1,5 +1,6 @@
 // Package remoteexec defines the protocol of `narwhal shell`, which runs a user's shell or command inside a job, and
-// implements its client. The server is in package supervise, which compiles only for Linux.
+// implements its client. The server is in package supervise, which compiles only for Linux. The supervisor's
+// stream to a step container uses the same frames.
 //
 // Start reading at Run.
 package remoteexec

@@ -1,5 +1,5 @@
-// Package tlstrust has the certificate handling that the HTTPS server and its clients share: PEM files, fingerprints
-// and the server name for clients on a node's host.
+// Package tlstrust has the certificate handling that servers, clients and jobs share: PEM files, fingerprints, the
+// system's root certificates, and the server name for clients on a node's host.
 package tlstrust
 
 import (

@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/plural"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/runner"
 )
@@ -143,7 +143,7 @@ func (r *localRun) unpackJobArtifacts(ctx context.Context, job string, a fsm.Art
 	}
 	sum, err := archive.Unpack(ctx, f, archive.UnpackOptions{Places: archive.Places{Root: dir}})
 	if err == nil {
-		r.out.Notef("%s: %s in %s", job, plural.Count(sum.Files, "file"), dir)
+		r.out.Notef("%s: %s in %s", job, display.Count(sum.Files, "file"), dir)
 	}
 	return err
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/reuse"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -90,12 +89,12 @@ func (c *cluster) reuseResult(a *attempt) {
 	w := a.work
 	dir := w.Spec.Reuse.Paths[0]
 	contents := c.git.commits[w.Commit.SHA].contents[strings.Index(directories, dir)]
-	key, err := (&reuse.Inputs{Work: w, Files: []reuse.File{{Path: dir + "/file", Object: strconv.Itoa(contents)}}}).Key()
+	key, err := runner.InputKey(w, dir+"/file", strconv.Itoa(contents))
 	if err != nil {
 		panic(err)
 	}
-	a.reuse = &fsm.ReuseReport{Scope: w.ResultScopes[0], Key: key.Digest}
-	if r, ok := c.state.JobResult(w.Commit.Repo, w.ResultScopes, w.Name, key.Digest); ok && r.Key == key.Digest && !r.Failed && !w.MustRun {
+	a.reuse = &fsm.ReuseReport{Scope: w.ResultScopes[0], Key: key}
+	if r, ok := c.state.JobResult(w.Commit.Repo, w.ResultScopes, w.Name, key); ok && r.Key == key && !r.Failed && !w.MustRun {
 		c.report(a, fsm.Outcome{
 			Status: fsm.Passed, Steps: r.Steps, Outputs: r.Outputs, Generated: r.Generated,
 			Reuse: &fsm.ReuseReport{Scope: r.Scope, Key: r.Key, From: &r.Job},

@@ -1,4 +1,4 @@
-package plural
+package display
 
 import "testing"
 

@@ -1,6 +1,4 @@
-// Package frame splits a stream into messages. A frame has one byte for its kind, a four-byte big-endian length, and
-// the payload. Each protocol defines its own kinds.
-package frame
+package remoteexec
 
 import (
 	"bufio"
@@ -10,6 +8,8 @@ import (
 	"io"
 	"sync"
 )
+
+// A frame has one byte for its kind, a four-byte big-endian length, and the payload. Each protocol defines its own kinds.
 
 // maxPayload is the maximum payload size in bytes. One frame must hold a step's commands and environment.
 const maxPayload = 8 << 20

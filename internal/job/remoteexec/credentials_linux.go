@@ -1,5 +1,4 @@
-// Package peercred identifies the process at the other end of a Unix socket.
-package peercred
+package remoteexec
 
 import (
 	"errors"
@@ -7,9 +6,9 @@ import (
 	"syscall"
 )
 
-// Of returns the process and user IDs of the peer. For a dialed connection, they are those of the
+// PeerCredentials returns the process and user IDs of the peer. For a dialed connection, they are those of the
 // process that called listen.
-func Of(conn net.Conn) (*syscall.Ucred, error) {
+func PeerCredentials(conn net.Conn) (*syscall.Ucred, error) {
 	unix, ok := conn.(*net.UnixConn)
 	if !ok {
 		return nil, errors.New("not a Unix socket")

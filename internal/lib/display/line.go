@@ -1,6 +1,6 @@
-// Package oneline shortens untrusted text, such as a commit message, to one line that is safe to
-// show in a terminal or on a page.
-package oneline
+// Package display formats text for people. It shortens untrusted text, such as a commit message, to one line that is
+// safe to show in a terminal or on a page, and gives counts their nouns.
+package display
 
 import (
 	"strings"
@@ -17,9 +17,9 @@ const (
 // Hidden reports whether r is a control character, or one that reorders or hides text.
 func Hidden(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) }
 
-// Of returns the first line of text as valid UTF-8, without Hidden characters. A tab becomes a
+// Line returns the first line of text as valid UTF-8, without Hidden characters. A tab becomes a
 // space. A line of more than limit bytes is cut and ends in an ellipsis.
-func Of(text string, limit int) string {
+func Line(text string, limit int) string {
 	text, _, _ = strings.Cut(strings.TrimSpace(text), "\n")
 	text = text[:min(len(text), 4*limit)] // bounds the work
 	text = strings.TrimSpace(strings.Map(func(r rune) rune {

@@ -1,4 +1,4 @@
-package oneline
+package display
 
 import "testing"
 
@@ -11,8 +11,8 @@ func TestOf(t *testing.T) {
 		"exactly 10":              "exactly 10",
 		"ääääää":                  "äää…",
 	} {
-		if got := Of(text, 10); got != want {
-			t.Errorf("Of(%q) = %q, want %q", text, got, want)
+		if got := Line(text, 10); got != want {
+			t.Errorf("Line(%q) = %q, want %q", text, got, want)
 		}
 	}
 }

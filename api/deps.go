@@ -277,6 +277,9 @@ type Deps struct {
 	Handoff http.Handler
 	// Git, if not nil, serves the routes under GitPath.
 	Git http.Handler
+	// PeerRoutes, if not nil, holds the routes that other packages serve to nodes. Only NodeHandler uses it, and tries
+	// it first.
+	PeerRoutes *http.ServeMux
 }
 
 func (d Deps) validate() error {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,11 +112,14 @@ func (s *Server) Handler() http.Handler {
 // peer routes and all routes of Handler; the latter still require a token.
 func (s *Server) NodeHandler() http.Handler {
 	public := s.Handler()
+	peerRoutes := []*http.ServeMux{cmp.Or(s.deps.PeerRoutes, http.NewServeMux()), s.reg.peer}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, pattern := s.reg.peer.Handler(r); pattern != "" {
-			defer s.responder.recoverPanic(w, r)
-			s.reg.peer.ServeHTTP(w, r)
-			return
+		for _, mux := range peerRoutes {
+			if _, pattern := mux.Handler(r); pattern != "" {
+				defer s.responder.recoverPanic(w, r)
+				mux.ServeHTTP(w, r)
+				return
+			}
 		}
 		r = r.WithContext(context.WithValue(r.Context(), fromNodeKey, true))
 		r.TLS = nil // this TLS is between nodes; the client's scheme is in X-Forwarded-Proto

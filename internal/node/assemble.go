@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"runtime"
 	"time"
 
@@ -68,7 +69,7 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 	if err != nil {
 		return errors.Join(err, n.bucket.Close())
 	}
-	n.peers = peer.New(n.cluster)
+	n.peers, n.peerRoutes = peer.New(n.cluster), http.NewServeMux()
 	return nil
 }
 
@@ -226,7 +227,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
 		Giver: replicator, Copies: n.storage.LogReplicator, BackupFiles: n.storage.WriteBackup, History: n.history,
-		HasBlob: n.storage.HasBlob, Audit: n.audit,
+		HasBlob: n.storage.HasBlob, Audit: n.audit, PeerRoutes: n.peerRoutes,
 		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}

@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"path/filepath"
 	"sync/atomic"
 
@@ -61,6 +62,7 @@ type node struct {
 	proposer   proposer
 	history    *history.Store
 	peers      *peer.Client
+	peerRoutes *http.ServeMux // served on the cluster port only; each part registers its own routes
 	load       *gossipedLoad
 	leaderTerm atomic.Uint64 // the last term in which this node was leader and applied its backlog
 

@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/lib/errmark"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/replica"
 )
@@ -64,17 +65,17 @@ func (p proposer) ProposeBatch(ctx context.Context, c []fsm.Command) ([]fsm.Resu
 	return r, translateError(err)
 }
 
-// translateError makes a leadership error match the corresponding errors of packages api, agent and link.
+// translateError makes a leadership error match the corresponding errors of packages api, agent, link and peer.
 func translateError(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, cluster.ErrUncertain):
-		return errmark.With(err, api.ErrUncertain, agent.ErrNotLeader, link.ErrNotLeader)
+		return errmark.With(err, api.ErrUncertain, agent.ErrNotLeader, link.ErrNotLeader, peer.ErrUnavailable)
 	case errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrNotRunning), errors.Is(err, replica.ErrStopped):
-		return errmark.With(err, api.ErrNotLeader, agent.ErrNotLeader, link.ErrNotLeader)
+		return errmark.With(err, api.ErrNotLeader, agent.ErrNotLeader, link.ErrNotLeader, peer.ErrUnavailable)
 	case errors.Is(err, link.ErrNotLeader):
-		return errmark.With(err, api.ErrNotLeader)
+		return errmark.With(err, api.ErrNotLeader, peer.ErrUnavailable)
 	}
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -27,42 +26,21 @@ func blobPath(store fsm.BlobKind, digest string) string {
 
 // FetchBundle downloads a git bundle. It returns [ErrNotFound] if the node does not have it.
 func (c *Client) FetchBundle(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error) {
-	return c.get(ctx, node, blobPath(fsm.BlobBundle, digest), "bundle")
+	return c.Get(ctx, node, blobPath(fsm.BlobBundle, digest))
 }
 
 // FetchBlob downloads a blob from one of a node's stores. It returns [ErrNotFound] if the node does not have it.
 func (c *Client) FetchBlob(
 	ctx context.Context, node fsm.NodeID, store fsm.BlobKind, digest string,
 ) (io.ReadCloser, error) {
-	return c.get(ctx, node, blobPath(store, digest), "blob")
+	return c.Get(ctx, node, blobPath(store, digest))
 }
 
 // SendBlob uploads a blob of the given size to one of a node's stores.
 func (c *Client) SendBlob(
 	ctx context.Context, node fsm.NodeID, store fsm.BlobKind, digest string, r io.Reader, size int64,
 ) error {
-	return c.put(ctx, node, blobPath(store, digest), r, size)
-}
-
-// put uploads a file to one of a node's routes.
-func (c *Client) put(ctx context.Context, node fsm.NodeID, path string, r io.Reader, size int64) error {
-	watchdog := newWatchdog(ctx, c.stallTimeout)
-	defer watchdog.stop()
-	url := nodeURL(node, path)
-	req, err := http.NewRequestWithContext(watchdog.ctx, http.MethodPut, url, requestBody{r, watchdog})
-	if err != nil {
-		return err
-	}
-	req.ContentLength = size
-	resp, err := c.transport.RoundTrip(req)
-	if err != nil {
-		return fmt.Errorf("copy blob to node %s: %w", node, watchdog.explain(err))
-	}
-	_ = resp.Body.Close()
-	if resp.StatusCode != http.StatusNoContent {
-		return fmt.Errorf("copy blob to node %s: %w", node, statusError(resp))
-	}
-	return nil
+	return c.Put(ctx, node, blobPath(store, digest), r, size)
 }
 
 // replicateTimeout is how long a node may take to copy one blob.
@@ -94,7 +72,7 @@ func (c *Client) BlobHolders(ctx context.Context, store fsm.BlobKind, digest str
 	if !ok {
 		return b, errors.New("look up the blob's holders: the cluster has no leader")
 	}
-	body, err := c.get(ctx, leader, api.HoldersPath(string(store), digest), "holders")
+	body, err := c.Get(ctx, leader, api.HoldersPath(string(store), digest))
 	if err != nil {
 		return b, err
 	}

@@ -34,5 +34,5 @@ func (c *Client) CallGit(ctx context.Context, node fsm.NodeID, operation string,
 	if !slices.Contains(c.Available(), node) {
 		return nil, errors.New("the node is not available")
 	}
-	return c.download(ctx, node, http.MethodPost, api.GitPath+operation, bytes.NewReader(request), "git objects")
+	return c.download(ctx, node, http.MethodPost, api.GitPath+operation, bytes.NewReader(request))
 }

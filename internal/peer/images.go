@@ -33,5 +33,5 @@ func (i Images) Workers() map[fsm.NodeID]string {
 
 // Get returns the response body of a route under api.ImagesPath.
 func (i Images) Get(ctx context.Context, node fsm.NodeID, route string) (io.ReadCloser, error) {
-	return i.client.get(ctx, node, api.ImagesPath+route, "image")
+	return i.client.Get(ctx, node, api.ImagesPath+route)
 }

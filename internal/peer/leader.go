@@ -1,12 +1,11 @@
 package peer
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -25,49 +24,38 @@ func (c *Client) leader() (fsm.NodeID, bool) {
 	return fsm.NodeID(m.ID), ok
 }
 
-// callLeader posts request to the leader as JSON and decodes the reply into response. It retries while the leadership
-// changes. hasBody is false if the leader replied 204 No Content.
-func (c *Client) callLeader(ctx context.Context, path string, request, response any) (hasBody bool, err error) {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return false, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+// OnLeader makes the call on the leader. It retries while the leader is unknown, does not respond, or responds with
+// [ErrUnavailable], so the call must be idempotent.
+func (c Call[Request, Response]) OnLeader(
+	ctx context.Context, client *Client, request Request,
+) (response Response, err error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, leaderTimeout))
 	defer cancel()
 	for {
-		_, changed := c.cluster.Watch()
-		if leader, ok := c.leader(); ok {
-			var retry bool
-			if hasBody, retry, err = c.tryLeader(ctx, nodeURL(leader, path), body, response); !retry {
-				return hasBody, err
+		_, changed := client.cluster.Watch()
+		if leader, ok := client.leader(); ok {
+			if response, err = c.On(ctx, client, leader, request); err == nil {
+				return response, nil
+			}
+			err = fmt.Errorf("call the leader: %w", err)
+			if !errors.Is(err, ErrUnavailable) && !errors.As(err, &noResponseError{}) {
+				return response, err
 			}
 		}
 		select {
 		case <-changed:
 		case <-time.After(leaderRetryInterval):
 		case <-ctx.Done():
-			return false, cmp.Or(err, ctx.Err())
+			return response, cmp.Or(err, ctx.Err())
 		}
 	}
 }
 
-// tryLeader makes one attempt of callLeader.
-func (c *Client) tryLeader(ctx context.Context, url string, body []byte, response any) (hasBody, retry bool, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
-	if err != nil {
-		return false, false, err
+// callLeader is OnLeader for the routes that have no Call yet. hasBody is false if the leader replied 204 No Content.
+func (c *Client) callLeader(ctx context.Context, path string, request, response any) (hasBody bool, err error) {
+	body, err := Call[any, json.RawMessage]{Path: path}.OnLeader(ctx, c, request)
+	if err != nil || body == nil {
+		return false, err
 	}
-	resp, err := c.transport.RoundTrip(req)
-	if err != nil {
-		return false, ctx.Err() == nil, fmt.Errorf("call the leader: %w", err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	switch {
-	case resp.StatusCode == http.StatusNoContent:
-		return false, false, nil
-	case resp.StatusCode == http.StatusOK && response != nil:
-		return true, false, json.NewDecoder(resp.Body).Decode(response)
-	default:
-		return false, resp.StatusCode == http.StatusServiceUnavailable, fmt.Errorf("call the leader: %w", statusError(resp))
-	}
+	return true, json.Unmarshal(body, response)
 }

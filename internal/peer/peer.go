@@ -11,9 +11,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"time"
@@ -25,8 +22,8 @@ import (
 // ALPN is the TLS protocol name of the node-to-node HTTP API on the cluster port.
 const ALPN = "narwhal-http"
 
-// ErrNotFound is returned when a node does not have the requested resource.
-var ErrNotFound = errors.New("not found")
+// headerTimeout is how long a node may take to start its response.
+const headerTimeout = time.Minute
 
 // Client sends requests to the other nodes of a cluster. It is safe for concurrent use.
 type Client struct {
@@ -52,7 +49,7 @@ func New(c *cluster.Cluster) *Client {
 			}
 			return conns.track(id, conn), nil
 		},
-		MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute, ResponseHeaderTimeout: time.Minute,
+		MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute, ResponseHeaderTimeout: headerTimeout,
 	}
 	slow := transport.Clone()
 	slow.ResponseHeaderTimeout = 0
@@ -72,8 +69,6 @@ func (c *Client) self() fsm.NodeID { return fsm.NodeID(c.cluster.Identity().Node
 
 func nodeURL(node fsm.NodeID, path string) string { return "http://" + string(node) + path }
 
-func statusError(resp *http.Response) error { return fmt.Errorf("unexpected status %s", resp.Status) }
-
 // post sends request to a node as JSON. The caller closes the response body.
 func post(ctx context.Context, t *http.Transport, node fsm.NodeID, path string, request any) (*http.Response, error) {
 	body, err := json.Marshal(request)
@@ -85,37 +80,4 @@ func post(ctx context.Context, t *http.Transport, node fsm.NodeID, path string, 
 		return nil, err
 	}
 	return t.RoundTrip(req)
-}
-
-// get returns the body of a node's resource. Reading it fails if the transfer stalls. The noun is used in errors.
-func (c *Client) get(ctx context.Context, node fsm.NodeID, path, noun string) (io.ReadCloser, error) {
-	return c.download(ctx, node, http.MethodGet, path, nil, noun)
-}
-
-// download is get with any method and a request body.
-func (c *Client) download(ctx context.Context, node fsm.NodeID, method, path string, body io.Reader,
-	noun string) (io.ReadCloser, error) {
-	watchdog := newWatchdog(ctx, c.stallTimeout)
-	watchdog.pause() // the transport has its own timeout for the response header
-	req, err := http.NewRequestWithContext(watchdog.ctx, method, nodeURL(node, path), body)
-	if err != nil {
-		watchdog.stop()
-		return nil, err
-	}
-	resp, err := c.transport.RoundTrip(req)
-	if err != nil {
-		watchdog.stop()
-		return nil, fmt.Errorf("fetch %s from node %s: %w", noun, node, err)
-	}
-	switch resp.StatusCode {
-	case http.StatusOK:
-		return responseBody{resp.Body, watchdog}, nil
-	case http.StatusNotFound:
-		err = ErrNotFound
-	default:
-		err = statusError(resp)
-	}
-	_ = resp.Body.Close()
-	watchdog.stop()
-	return nil, fmt.Errorf("fetch %s from node %s: %w", noun, node, err)
 }

@@ -12,12 +12,12 @@ import (
 
 // FetchSegment downloads a history segment. It returns [ErrNotFound] if the node does not have it.
 func (c *Client) FetchSegment(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error) {
-	return c.get(ctx, node, api.SegmentPath(digest), "history segment")
+	return c.Get(ctx, node, api.SegmentPath(digest))
 }
 
 // SendSegment uploads a history segment. It returns after the node has stored the file durably.
 func (c *Client) SendSegment(ctx context.Context, node fsm.NodeID, digest string, r io.Reader, size int64) error {
-	return c.put(ctx, node, api.SegmentPath(digest), r, size)
+	return c.Put(ctx, node, api.SegmentPath(digest), r, size)
 }
 
 // LeaderSegments returns the digests of the history segments in the leader's state.

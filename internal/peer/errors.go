@@ -1,0 +1,94 @@
+package peer
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/codepr/narwhal/cluster"
+)
+
+// Errors that cross the wire as statuses. If the error of a handler wraps one, so does the error of the caller.
+var (
+	// ErrNotFound (404) means that the node does not have the resource. A node of an earlier release responds to an
+	// unknown route with 404 or 401.
+	ErrNotFound = errors.New("not found")
+	// ErrConflict (409) means that the node rejects the request in its current state.
+	ErrConflict = errors.New("conflict")
+	// ErrUnavailable (503) means that a retry may succeed, for example on a new leader.
+	ErrUnavailable = errors.New("unavailable")
+)
+
+// maxErrorBody limits the body of an error response, in bytes.
+const maxErrorBody = 64 << 10
+
+// StatusError is an error response of a node. Its JSON is a subset of that of api.Problem, which earlier releases
+// send and expect.
+type StatusError struct {
+	Status int    `json:"status"`
+	Code   string `json:"code,omitempty"`
+	Detail string `json:"detail"`
+}
+
+// Errorf returns an error that the caller of a handler receives with the given status.
+func Errorf(status int, format string, args ...any) error {
+	return &StatusError{Status: status, Detail: fmt.Sprintf(format, args...)}
+}
+
+// Error implements error.
+func (e *StatusError) Error() string { return e.Detail }
+
+// Unwrap returns the sentinel error for the status, or nil.
+func (e *StatusError) Unwrap() error {
+	switch e.Status {
+	case http.StatusNotFound:
+		return ErrNotFound
+	case http.StatusConflict:
+		return ErrConflict
+	case http.StatusServiceUnavailable:
+		return ErrUnavailable
+	}
+	return nil
+}
+
+// WriteError responds with the message of err. The status is that of the [*StatusError] or the sentinel error that err
+// wraps. It is 503 if the node is not the leader or the request has timed out, and otherwise 500.
+func WriteError(w http.ResponseWriter, err error) {
+	response := StatusError{Status: http.StatusInternalServerError, Detail: err.Error()}
+	var known *StatusError
+	switch {
+	case errors.As(err, &known):
+		response.Status, response.Code = known.Status, known.Code
+	case errors.Is(err, ErrNotFound):
+		response.Status = http.StatusNotFound
+	case errors.Is(err, ErrConflict):
+		response.Status = http.StatusConflict
+	case errors.Is(err, ErrUnavailable), errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrUncertain),
+		errors.Is(err, cluster.ErrNotRunning), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		response.Status = http.StatusServiceUnavailable
+	}
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(response.Status)
+	_ = json.NewEncoder(w).Encode(response) // an error means that the caller has disconnected
+}
+
+// statusError reads an error response. Some routes of earlier releases send plain text.
+func statusError(resp *http.Response) error {
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody)) // the status is enough
+	e := &StatusError{}
+	if json.Unmarshal(body, e) != nil {
+		e.Detail = strings.TrimSpace(string(body))
+	}
+	e.Status, e.Detail = resp.StatusCode, cmp.Or(e.Detail, "unexpected status "+resp.Status)
+	return e
+}
+
+// noResponseError marks a request that failed before the node responded.
+type noResponseError struct{ error }
+
+func (e noResponseError) Unwrap() error { return e.error }

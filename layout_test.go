@@ -45,19 +45,20 @@ var mayImport = map[string]string{
 	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,
 
 	// Node
-	"internal/node": `access agent api blob cluster executor fsm heads inbox internal/doctor internal/forge
-		internal/forge/origin internal/forge/repos internal/history internal/lib/backoff internal/lib/errmark
-		internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/connector internal/node/discovery
-		internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger internal/peer
-		internal/settings internal/signin internal/storage internal/worker junit link meter notice pipeline replica
-		runner sched secret snapshot trace web`,
+	"internal/node": `access agent api bundle cluster executor fsm heads inbox internal/doctor internal/forge
+		internal/forge/origin internal/forge/repos internal/history internal/lib/backoff internal/lib/display
+		internal/lib/errmark internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/connector
+		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
+		internal/peer internal/settings internal/signin internal/storage internal/worker junit link meter notice
+		pipeline replica runner sched secret snapshot trace web`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/job/imageshare
 		internal/lib/gitversion internal/lib/textfile internal/settings link pipeline runner secret supervise`,
 	"internal/peer":       "agent api cluster copies fsm",
 	"internal/lib/stage":  "",
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",
 	"internal/node/acme":  "fsm internal/lib/backoff",
-	"internal/doctor":     `agent api cluster executor fsm internal/lib/gitversion internal/settings runner`,
+	"internal/doctor": `agent api cluster executor fsm internal/lib/gitversion internal/settings
+		internal/storage/replication runner`,
 
 	// Cluster and state
 	"cluster":                "internal/lib/atomicfile internal/lib/backoff internal/lib/ratelimit",
@@ -131,21 +132,24 @@ var mayImport = map[string]string{
 
 	// Storage
 	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/history internal/job/checkpoint
-		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/peer joblog mend runner`,
-	"blob":        "fsm internal/lib/atomicfile",
-	"bucket":      "fsm internal/lib/backoff",
-	"mend":        "fsm",
-	"copies":      "blob fsm joblog",
-	"joblog":      "joblog/mask",
-	"joblog/mask": "",
-	"joblog/ansi": "",
-	"joblog/book": "joblog joblog/ansi",
-	"archive":     "",
+		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/peer internal/storage/replication
+		joblog runner`,
+	"internal/storage/replication": "blob fsm",
+	"blob":                         "fsm internal/lib/atomicfile",
+	"bucket":                       "fsm internal/lib/backoff",
+	"mend":                         "fsm internal/storage/replication",
+	"copies":                       "blob fsm joblog",
+	"joblog":                       "joblog/mask",
+	"joblog/mask":                  "",
+	"joblog/ansi":                  "",
+	"joblog/book":                  "joblog joblog/ansi",
+	"archive":                      "",
 
 	// API and UI
 	"api": `access archive bundle fsm inbox internal/forge/origin internal/forge/repos internal/history
 		internal/job/grant internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile
-		internal/lib/tlstrust internal/settings internal/signin joblog joblog/ansi joblog/book junit pipeline`,
+		internal/lib/tlstrust internal/settings internal/signin internal/storage/replication joblog joblog/ansi
+		joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web":        `api fsm inbox internal/job/grant internal/settings joblog joblog/book pipeline snapshot`,

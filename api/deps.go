@@ -107,6 +107,8 @@ type Health struct {
 	Voters      int    `json:"voters"`
 	AliveVoters int    `json:"alive_voters"`
 	Tolerance   string `json:"tolerance" doc:"How many node failures the cluster tolerates, as text"`
+	// SingleCopyFiles is counted only if the voters tolerate a failure.
+	SingleCopyFiles int `json:"single_copy_files,omitempty" doc:"Number of logs, artifacts, uploads and history segments that are on only one live node, if the voters tolerate a failure"`
 	// Bucket is nil if the node has no bucket.
 	Bucket *BucketHealth `json:"bucket,omitempty"`
 }
@@ -201,10 +203,14 @@ type Deps struct {
 	Sealed      SealedLogs
 	BackupFiles BackupFunc // may be nil
 	Audit       AuditFunc  // may be nil
-	Giver       BlobReplicator
+	// ReplicateBundle makes sure that two nodes have a bundle, if two are available, and returns them. The error is
+	// ErrNoBlob if no node has it. If it is nil, pushed bundles are stored only on this node.
+	ReplicateBundle func(context.Context, fsm.Blob) ([]fsm.NodeID, error)
+	// Deprecated: It is not used; nodes serve ReplicatePath themselves.
+	Giver BlobReplicator
 	// History holds the archived builds. If it is nil, only the builds in the state are served.
 	History *history.Store
-	// HasBlob reports whether this node has a blob. It is required if History is set.
+	// Deprecated: It is not used; nodes serve HeldPath themselves.
 	HasBlob func(kind fsm.BlobKind, digest string) bool
 	// Copies receives log replicas from other nodes, at CopiesPath.
 	Copies http.Handler
@@ -273,7 +279,7 @@ type Deps struct {
 	Backups BackupEncrypter
 	// Leaver, if not nil, replaces Cluster.Leave.
 	Leaver Leaver
-	// Handoff, if not nil, serves the routes under HandoffPath.
+	// Deprecated: It is not used; nodes serve the routes under HandoffPath themselves.
 	Handoff http.Handler
 	// Git, if not nil, serves the routes under GitPath.
 	Git http.Handler
@@ -285,7 +291,7 @@ type Deps struct {
 func (d Deps) validate() error {
 	switch {
 	case d.State == nil, d.Proposer == nil, d.Cluster == nil, d.Transport == nil, d.Logs == nil,
-		d.Explainer == nil, d.Bundles == nil, d.Blobs == nil, d.Sealed == nil, d.Giver == nil, d.Copies == nil,
+		d.Explainer == nil, d.Bundles == nil, d.Blobs == nil, d.Sealed == nil, d.Copies == nil,
 		d.Deliveries == nil, d.Commits == nil, d.Sealer == nil, d.TestWebhook == nil, d.Auth == nil:
 		return errors.New("api: a required dependency is nil")
 	}

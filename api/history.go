@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"iter"
 	"net/http"
 	"slices"
@@ -105,43 +104,4 @@ func records(ctx context.Context, q history.Query) iter.Seq[*fsm.BuildRecord] {
 			}
 		}
 	}
-}
-
-// SegmentPath returns the peer route of a history segment, for GET and PUT.
-func SegmentPath(digest string) string { return nodePrefix + "/segments/" + digest }
-
-// ManifestPath is the peer route on which the leader returns the digests of all history segments. It accepts a POST.
-const ManifestPath = nodePrefix + "/manifest"
-
-// registerHistory adds the peer routes of the history.
-func (h *peerHandler) registerHistory(reg *registrar, deps *Deps) {
-	if deps.History == nil {
-		return
-	}
-	files := deps.History.Files()
-	reg.peer.HandleFunc("POST "+HeldPath, serveHeld(deps.HasBlob))
-	reg.peer.HandleFunc("GET "+SegmentPath("{digest}"), func(w http.ResponseWriter, r *http.Request) {
-		if !files.Has(r.PathValue("digest")) {
-			h.sendStored(w, nil, 0, ErrNoBlob)
-			return
-		}
-		f, size, err := files.Open(r.PathValue("digest"))
-		h.sendStored(w, f, size, err)
-	})
-	reg.peer.HandleFunc("PUT "+SegmentPath("{digest}"), func(w http.ResponseWriter, r *http.Request) {
-		digest, _, err := files.Put(r.Context(), r.Body, history.MaxSegmentSize)
-		h.confirmStored(w, r, digest, err)
-	})
-	reg.peer.HandleFunc("POST "+ManifestPath, func(w http.ResponseWriter, r *http.Request) {
-		if h.cluster.VerifyLeader(r.Context()) != nil {
-			h.writeError(w, ErrNotLeader)
-			return
-		}
-		digests := []string{}
-		for _, s := range h.state.State().Manifest().Segments {
-			digests = append(digests, s.Digest)
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(digests) // on a write error, the peer retries
-	})
 }

@@ -89,6 +89,3 @@ func (h *nodeHandler) leaveProgress(context.Context, *struct{}) (*leaveProgressO
 	}
 	return &leaveProgressOutput{h.leaver.Progress()}, nil
 }
-
-// HandoffPath is the path prefix of the peer routes that a leaving node calls. Deps.Handoff serves them.
-const HandoffPath = nodePrefix + "/handoff/"

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
 const (
@@ -177,16 +178,21 @@ func checkQuorumWithout(nodes []Node, removed Node) error {
 // because that node may return.
 func (h *nodeHandler) countFiles(ctx context.Context, r *NodeRemoval, nodes []Node) {
 	others := make(map[fsm.NodeID]bool)
+	planner := replication.Planner{MayReturn: func(id fsm.NodeID) bool { return others[id] }}
 	for _, n := range nodes {
 		others[n.ID] = n.ID != r.Node.ID
 		if n.Alive {
-			r.Remaining++
+			planner.Alive = append(planner.Alive, n.ID)
 		}
 	}
+	r.Remaining = len(planner.Alive)
 	count := func(ref fsm.BlobRef, b fsm.Blob) {
-		if slices.ContainsFunc(b.Holders, func(id fsm.NodeID) bool { return id.IsBucket() || others[id] }) {
+		if planner.Level(b.Holders) != replication.Lost {
 			r.Repaired++
-		} else if r.Lost++; len(r.LostFiles) < maxListedLostFiles {
+			return
+		}
+		r.Lost++
+		if len(r.LostFiles) < maxListedLostFiles {
 			r.LostFiles = append(r.LostFiles, LostFile{Kind: ref.Kind, Owner: blobOwner(ref), Size: b.Size})
 		}
 	}

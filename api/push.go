@@ -38,8 +38,9 @@ type pushHandler struct {
 	bundles Bundles
 	peers   *peerClient
 
-	checkCommit func(fsm.Commit) error
-	bundleLimit int64
+	replicateBundle func(context.Context, fsm.Blob) ([]fsm.NodeID, error) // may be nil
+	checkCommit     func(fsm.Commit) error
+	bundleLimit     int64
 }
 
 func (h *pushHandler) register(reg *registrar) {
@@ -145,9 +146,11 @@ func (h *pushHandler) storeAndBuild(w http.ResponseWriter, r *http.Request, add 
 	if add.Commit.BundleBases, err = h.acceptBases(r.Context(), add.Commit.Repo, r.URL.Query()["base"]); err != nil {
 		return nil, 0, err
 	}
-	holders, err := h.copyBundle(r.Context(), digest)
+	holders, err := h.replicate(r.Context(), fsm.Blob{Digest: digest, Size: size})
 	if err != nil {
-		return nil, 0, err
+		h.log.Warn("cannot replicate a bundle", "digest", digest, "error", err)
+		return nil, 0, problem(http.StatusServiceUnavailable, CodeNoCopy,
+			"push rejected because the bundle could not be replicated to a second node: check `narwhal nodes` and try again")
 	}
 	add.Commit.Bundle, add.Commit.Holders = digest, holders
 	_, existed := h.state.State().Repo(add.Commit.Repo)
@@ -209,44 +212,13 @@ func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest stri
 	return digest, size, nil
 }
 
-// copyBundle replicates the bundle to a second node, so that the build survives the loss of this one. It returns the
-// nodes that hold the bundle.
-func (h *pushHandler) copyBundle(ctx context.Context, digest string) ([]fsm.NodeID, error) {
-	self := h.cluster.Self()
-	others := h.peers.rankedPeers(digest)
-	var last error
-	for _, node := range others {
-		if last = h.sendBundleTo(ctx, node, digest); last == nil {
-			return []fsm.NodeID{self, node}, nil
-		}
-		h.log.Warn("replicating bundle failed", "node", node, "err", last)
+// replicate copies a bundle to a second node, so that its build survives the loss of one. It returns the holders.
+func (h *pushHandler) replicate(ctx context.Context, b fsm.Blob) ([]fsm.NodeID, error) {
+	if h.replicateBundle != nil {
+		return h.replicateBundle(ctx, b)
 	}
-	if len(others) > 0 {
-		return nil, problem(http.StatusServiceUnavailable, CodeNoCopy,
-			"push rejected because the bundle could not be replicated to a second node: check `narwhal nodes` and try again")
+	if _, err := h.readSummary(b.Digest); errors.Is(err, ErrNoBundle) {
+		return nil, err
 	}
-	return []fsm.NodeID{self}, nil
-}
-
-func (h *pushHandler) sendBundleTo(ctx context.Context, node fsm.NodeID, digest string) error {
-	f, size, err := h.bundles.Open(digest)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.Close() }()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+string(node)+BundlePath(digest), f)
-	if err != nil {
-		return err
-	}
-	req.ContentLength = size
-	resp, err := h.peers.roundTrip(node, req)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode != http.StatusNoContent {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 512))
-		return fmt.Errorf("status %d: %s", resp.StatusCode, text)
-	}
-	return nil
+	return []fsm.NodeID{h.cluster.Self()}, nil
 }

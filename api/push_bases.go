@@ -125,8 +125,8 @@ func recentChains(pushes []*fsm.Build) (chains [][]fsm.Blob) {
 // summarizeChain returns the summaries of a chain's bundles, up to the first that is unavailable or unsuitable.
 func (h *pushHandler) summarizeChain(ctx context.Context, chain []fsm.Blob) (summaries []bundleSummary) {
 	for _, b := range chain {
-		summary, holders := h.locate(ctx, b, 1)
-		if len(holders) == 0 || summary.Head == "" || len(summaries) == 0 && summary.Incremental {
+		summary, found := h.findSummary(ctx, b)
+		if !found || summary.Head == "" || len(summaries) == 0 && summary.Incremental {
 			break
 		}
 		summaries = append(summaries, summary)
@@ -182,11 +182,13 @@ func (h *pushHandler) acceptBases(ctx context.Context, repo string, digests []st
 	}
 	for _, digest := range digests {
 		var holders []fsm.NodeID
-		var err error
 		if i := slices.IndexFunc(known, func(b fsm.Blob) bool { return b.Digest == digest }); i >= 0 {
-			holders, err = h.replicateBase(ctx, known[i])
+			var err error
+			if holders, err = h.replicate(ctx, known[i]); err != nil {
+				h.log.Warn("cannot replicate the base of a push; asking for a complete bundle", "digest", digest, "error", err)
+			}
 		}
-		if err != nil {
+		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		if len(holders) == 0 {

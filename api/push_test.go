@@ -3,7 +3,6 @@ package api_test
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -89,15 +88,6 @@ func TestPushRejectsInvalidRequests(t *testing.T) {
 }
 
 func TestPushReplicatesTheBundle(t *testing.T) {
-	t.Run("skips an unreachable node", func(t *testing.T) {
-		w := newWorld(t, nil, "a", "b", "c")
-		w.Nodes["b"].Unreachable = true // gossip has not noticed yet
-		var p api.PushResult
-		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Decode(&p)
-		if !slices.Equal(p.Nodes, []fsm.NodeID{"a", "c"}) {
-			t.Errorf("the bundle is on %v, want a and c", p.Nodes)
-		}
-	})
 	t.Run("fails if no other node is reachable", func(t *testing.T) {
 		w := newWorld(t, nil, "a", "b")
 		w.Nodes["b"].Unreachable = true
@@ -114,37 +104,6 @@ func TestPushReplicatesTheBundle(t *testing.T) {
 			t.Errorf("pushed %+v", p)
 		}
 	})
-}
-
-// TestBundlesBetweenNodes tests the bundle routes on the cluster port.
-func TestBundlesBetweenNodes(t *testing.T) {
-	w := newWorld(t, nil, "a", "b")
-	n := w.Nodes["a"]
-	sum := sha256.Sum256([]byte(bundle))
-	digest := hex.EncodeToString(sum[:])
-	send := func(method, digest, body string) (int, string) {
-		t.Helper()
-		req, err := http.NewRequestWithContext(t.Context(), method, n.Private.URL+api.BundlePath(digest),
-			strings.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return apitest.Do(t, req)
-	}
-	if status, _ := send("GET", digest, ""); status != 404 {
-		t.Errorf("unknown bundle: status %d", status)
-	}
-	if status, text := send("PUT", strings.Repeat("0", 64), bundle); status != 422 || !strings.Contains(text, digest) {
-		t.Errorf("bundle with the wrong digest: status %d %s", status, text)
-	}
-	if status, text := send("PUT", digest, bundle); status != 204 {
-		t.Errorf("put: %d %s", status, text)
-	}
-	if status, text := send("GET", digest, ""); status != 200 || text != bundle {
-		t.Errorf("get: %d %q", status, text)
-	}
-	// The public port does not serve the route, even with a token.
-	n.Call("GET", api.BundlePath(digest), "").WantProblem(404, api.CodeNotFound)
 }
 
 func TestRequestsAcceptAnyCommitMessage(t *testing.T) {

@@ -41,7 +41,7 @@ func (s *Server) addBuildRoutes() {
 	builds.registerRunSchedule(s.reg)
 	pushes := &pushHandler{
 		responder: s.responder, cluster: deps.Cluster, state: deps.State, builds: builds, bundles: deps.Bundles,
-		peers: s.peers, checkCommit: config.Check, bundleLimit: config.BundleLimit,
+		peers: s.peers, checkCommit: config.Check, bundleLimit: config.BundleLimit, replicateBundle: deps.ReplicateBundle,
 	}
 	pushes.register(s.reg)
 	jobs := &jobHandler{
@@ -142,9 +142,6 @@ func (s *Server) addClusterRoutes() {
 		responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State, now: config.Now,
 		remover: deps.Remover, leaver: deps.Leaver,
 	}
-	if deps.Handoff != nil {
-		s.reg.peer.Handle(HandoffPath, deps.Handoff)
-	}
 	if deps.Git != nil {
 		s.reg.peer.Handle("POST "+GitPath, deps.Git)
 	}
@@ -173,12 +170,11 @@ func (s *Server) addClusterRoutes() {
 	cluster.registerDoctor(s.reg)
 	peers := &peerHandler{
 		responder: s.responder, proposer: s.proposals, cluster: deps.Cluster, state: deps.State,
-		replicator: deps.Giver, heads: deps.Heads, barrier: s.barrier, blobs: deps.Blobs, sealed: deps.Sealed,
-		copies: deps.Copies, commits: deps.Commits, tokens: s.tokens, bundles: deps.Bundles,
-		listRefs: deps.Refs, bundleLimit: config.BundleLimit, blobLimit: config.BlobLimit, leaver: deps.Leaver,
+		heads: deps.Heads, barrier: s.barrier,
+		copies: deps.Copies, commits: deps.Commits, tokens: s.tokens,
+		listRefs: deps.Refs,
 	}
 	peers.register(s.reg)
-	peers.registerHistory(s.reg, &deps)
 }
 
 // addDelegatedRoutes registers the routes whose handlers come from Deps. Incoming webhooks enter here.

@@ -31,6 +31,8 @@ type Config struct {
 	Fetch func(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error)
 	// Others is blob.Config.Others.
 	Others func() []fsm.NodeID
+	// Near is blob.Config.Near.
+	Near func(holders []fsm.NodeID) []fsm.NodeID
 }
 
 // Store stores bundles on this node's disk, as blobs with the suffix ".bundle".
@@ -39,7 +41,7 @@ type Store struct{ *blob.Store }
 // Open creates the directory if necessary and removes partial files left by a crash.
 func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	s, err := blob.Open(blob.Config{Dir: cfg.Dir, Suffix: ".bundle", Floor: time.Hour, Budget: cfg.Budget,
-		Needed: cfg.Needed, Limit: cfg.Limit, Fetch: cfg.Fetch, Others: cfg.Others}, log)
+		Needed: cfg.Needed, Limit: cfg.Limit, Fetch: cfg.Fetch, Others: cfg.Others, Near: cfg.Near}, log)
 	if err != nil {
 		return nil, err
 	}

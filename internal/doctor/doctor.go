@@ -21,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
 const (
@@ -35,7 +36,8 @@ type Config struct {
 	// Members returns all nodes that gossip knows, including this one.
 	Members   func() []cluster.Member
 	Transport api.Transport
-	Archive   Archive
+	// Census counts the files of recent and of archived builds that lack a copy.
+	Census func(context.Context, *fsm.State) (recent, archived replication.Census)
 	// Dial opens a mutual TLS connection to a node's cluster port. Ping probes the same port over UDP.
 	Dial    func(ctx context.Context, id string) (net.Conn, error)
 	Ping    func(cluster.Member) error
@@ -61,10 +63,10 @@ func New(cfg Config) *Doctor { return &Doctor{cfg: cfg, key: rand.Text()} }
 
 // Check implements api.Doctor. Findings about the cluster come first, then those of each node by name.
 func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []api.Finding {
-	var forges, archived []api.Finding
+	var forges, files []api.Finding
 	var wg sync.WaitGroup
 	wg.Go(func() { forges = d.checkForges(ctx, s) })
-	wg.Go(func() { archived = d.checkArchived(ctx, s, status) })
+	wg.Go(func() { files = d.checkFiles(ctx, s) })
 	reports := inParallel(d.liveMembers(), func(m cluster.Member) nodeReport {
 		ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 		defer cancel()
@@ -72,7 +74,7 @@ func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []a
 	})
 	wg.Wait()
 	findings := slices.Concat(
-		checkQuorum(status), checkReplicas(s, status), archived, checkUniformity(status, reports, s), checkClocks(reports),
+		checkQuorum(status), files, checkUniformity(status, reports, s), checkClocks(reports),
 		forges, checkBrokers(reports), checkBucket(status),
 	)
 	for _, r := range reports {

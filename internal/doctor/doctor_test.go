@@ -18,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/storage/replication"
 	"github.com/codepr/narwhal/runner"
 )
 
@@ -46,6 +47,7 @@ func newFakeCluster(t *testing.T, names ...string) *fakeCluster {
 			Host: Host{DataDir: t.TempDir()}, Transport: c, Now: time.Now,
 			Members: func() []cluster.Member { return c.members },
 			Brokers: func() []agent.BrokerStatus { return nil },
+			Census:  func(context.Context, *fsm.State) (recent, archived replication.Census) { return recent, archived },
 			Ping:    func(cluster.Member) error { return nil },
 			Dial: func(context.Context, string) (net.Conn, error) {
 				conn, _ := net.Pipe()
@@ -268,23 +270,22 @@ func TestFreePorts(t *testing.T) {
 	want(t, CheckFreePorts(t.Context(), used.Listener.Addr().String(), free), "ports", "failure")
 }
 
-func TestReplicas(t *testing.T) {
+func TestFiles(t *testing.T) {
 	c := newFakeCluster(t)
-	c.apply(t, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a"}}})
 	c.apply(t, fsm.Command{AddBuild: &fsm.AddBuild{Key: "1", Commit: fsm.Commit{Repo: "acme/api", SHA: "1"}}})
-	id := fsm.JobID{Build: 1}
-	c.apply(t, fsm.Command{AssignJob: &fsm.AssignJob{Job: id, N: 1, Node: "a"}})
-	job, _ := c.state.Job(id)
-	ref := job.Ref(job.Attempts[0])
-	c.apply(t, fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: fsm.Outcome{Status: fsm.Errored}}})
-	log := fsm.Blob{Digest: strings.Repeat("0", 64), Size: 1, Holders: []fsm.NodeID{"a", "b"}}
-	c.apply(t, fsm.Command{SealLog: &fsm.SealLog{Ref: ref, Bytes: 1, Log: log}})
-	status := func(a, b bool) api.Status {
-		return api.Status{Members: []api.Member{{ID: "a", Alive: a}, {ID: "b", Alive: b}}}
+	for _, tt := range []struct {
+		census replication.Census
+		want   []string
+	}{
+		{replication.Census{}, []string{"ok"}},
+		{replication.Census{Single: 2, Unavailable: 1}, []string{
+			"warning: files of recent builds on no live node: 1", "warning: files of recent builds on only one live node: 2",
+		}},
+		{replication.Census{Err: context.DeadlineExceeded}, []string{"warning: cannot check all files"}},
+	} {
+		d := New(Config{Census: func(context.Context, *fsm.State) (recent, archived replication.Census) {
+			return tt.census, archived
+		}})
+		want(t, d.checkFiles(t.Context(), c.state), "redundancy", tt.want...)
 	}
-	want(t, checkReplicas(c.state, status(true, true)), "redundancy", "ok")
-	want(t, checkReplicas(c.state, status(true, false)), "redundancy",
-		"warning: 1 of 1 logs and artifacts of recent builds are on only one")
-	want(t, checkReplicas(c.state, status(false, false)), "redundancy",
-		"warning: 1 of 1 logs and artifacts of recent builds are on no live")
 }

@@ -2,13 +2,14 @@ package doctor
 
 import (
 	"cmp"
-	"slices"
+	"context"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
-// The fixes for logs and artifacts with too few copies.
+// The fixes for files with too few copies.
 const (
 	fixUnavailable = "start the offline nodes, or retry the builds that you need"
 	fixSingleCopy  = "keep two nodes with free disk space online, or use --blob-bucket; copies are made within --repair-after"
@@ -22,7 +23,7 @@ func checkQuorum(status api.Status) (findings []api.Finding) {
 			"start the offline voters; if a majority is lost for good, see `narwhal recover --help`",
 			"the cluster has no leader, or will lose it: %d of %d voters are alive", status.AliveVoters, status.Voters))
 	case spare > 0:
-		findings = append(findings, ok("redundancy", "%s", status.Tolerance))
+		findings = append(findings, ok("redundancy", "the voters keep a majority if %d of %d fail", spare, status.Voters))
 	case status.AliveVoters < status.Voters:
 		findings = append(findings, warning("redundancy", "start the offline voters", "%s", status.Tolerance))
 	default:
@@ -39,44 +40,37 @@ func checkQuorum(status api.Status) (findings []api.Finding) {
 	return findings
 }
 
-// checkReplicas counts the logs and artifacts that have too few live holders in the replicated state. It ignores
-// caches, which jobs can rebuild.
-func checkReplicas(s *fsm.State, status api.Status) (findings []api.Finding) {
-	alive := make(map[fsm.NodeID]bool)
-	for _, m := range status.Members {
-		if m.Alive {
-			alive[m.ID] = true
-		}
-	}
-	var total, single, unavailable int
-	for ref, b := range s.Blobs() {
-		if ref.Kind != fsm.BlobLog && ref.Kind != fsm.BlobArchive {
-			continue
-		}
-		total++
-		switch live := len(slices.DeleteFunc(slices.Clone(b.Holders), func(id fsm.NodeID) bool { return !alive[id] })); {
-		case slices.ContainsFunc(b.Holders, fsm.NodeID.IsBucket):
-		case live == 0:
-			unavailable++
-		case live == 1:
-			single++
-		}
+// checkFiles reports the logs, artifacts, uploads and history segments that have too few copies.
+func (d *Doctor) checkFiles(ctx context.Context, s *fsm.State) (findings []api.Finding) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	recent, archived := d.cfg.Census(ctx, s)
+	if s.BuildCount() > 0 {
+		findings = censusFindings(recent, "files of recent builds")
 	}
 	if lost := s.Manifest().LostBuilds(); lost > 0 {
 		findings = append(findings, failure("redundancy", "start the offline voters, or restore a backup",
 			"%d archived builds are on no live node, and are hidden", lost))
 	}
-	if unavailable > 0 {
-		findings = append(findings, warning("redundancy", fixUnavailable,
-			"%d of %d logs and artifacts of recent builds are on no live node", unavailable, total))
+	if len(s.Manifest().Segments) > 0 {
+		findings = append(findings, censusFindings(archived, "files of archived builds")...)
 	}
-	if single > 0 {
-		findings = append(findings, warning("redundancy", fixSingleCopy,
-			"%d of %d logs and artifacts of recent builds are on only one live node", single, total))
+	return findings
+}
+
+func censusFindings(c replication.Census, files string) (findings []api.Finding) {
+	if c.Unavailable > 0 {
+		findings = append(findings, warning("redundancy", fixUnavailable, "%s on no live node: %d", files, c.Unavailable))
 	}
-	if len(findings) == 0 && total > 0 {
-		findings = append(findings, ok("redundancy",
-			"all %d logs and artifacts of recent builds are on two nodes or in the bucket", total))
+	if c.Single > 0 {
+		findings = append(findings, warning("redundancy", fixSingleCopy, "%s on only one live node: %d", files, c.Single))
+	}
+	if c.Err != nil {
+		findings = append(findings, warning("redundancy", "fix the other findings, then run the checks again",
+			"cannot check all %s: %v", files, c.Err))
+	}
+	if len(findings) == 0 {
+		findings = append(findings, ok("redundancy", "all %s are on two nodes or in the bucket", files))
 	}
 	return findings
 }

@@ -26,20 +26,21 @@ type testCluster struct {
 	onReplicate      func() error // runs between writing a segment and proposing it
 }
 
-// peerStore implements Peers with one other store.
-type peerStore struct{ store **Store }
-
-func (peerStore) Available() []fsm.NodeID { return []fsm.NodeID{"peer"} }
-
-func (p peerStore) Fetch(_ context.Context, _ fsm.NodeID, digest string) (io.ReadCloser, error) {
-	f, _, err := (*p.store).files.Open(digest)
-	if err != nil {
-		return nil, blob.ErrNotFound
+// peerStore returns the Peers of a store with one other node.
+func peerStore(other **Store) *Peers {
+	return &Peers{
+		Available: func() []fsm.NodeID { return []fsm.NodeID{"peer"} },
+		Fetch: func(_ context.Context, _ fsm.NodeID, digest string) (io.ReadCloser, error) {
+			f, _, err := (*other).files.Open(digest)
+			if err != nil {
+				return nil, blob.ErrNotFound
+			}
+			return f, nil
+		},
 	}
-	return f, nil
 }
 
-func openStore(t *testing.T, peers Peers) *Store {
+func openStore(t *testing.T, peers *Peers) *Store {
 	t.Helper()
 	s, err := Open(t.TempDir(), peers, slog.New(slog.DiscardHandler))
 	check(t, err)
@@ -55,7 +56,7 @@ func check(t *testing.T, err error) {
 
 func newTestCluster(t *testing.T, window int) *testCluster {
 	c := &testCluster{t: t, state: fsm.New(), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
-	c.leader, c.follower = openStore(t, peerStore{&c.follower}), openStore(t, peerStore{&c.leader})
+	c.leader, c.follower = openStore(t, peerStore(&c.follower)), openStore(t, peerStore(&c.leader))
 	c.archiver = NewArchiver(ArchiverConfig{
 		Store: c.leader, Window: window, Log: slog.New(slog.DiscardHandler),
 		State: func() *fsm.State { return c.state }, Now: func() time.Time { return c.now },

@@ -64,7 +64,7 @@ func TestOnlyUnusedFilesAreDeleted(t *testing.T) {
 	check(t, err)
 	leaderErr := errors.New("no leader")
 	syncer := Syncer{
-		Store: c.follower, State: fsm.New, Spare: func() bool { return false }, // its own state is behind
+		Store: c.follower, State: fsm.New, // its own state is behind
 		Leader: func(context.Context) ([]string, error) { return []string{used.Digest}, leaderErr },
 	}
 	now := time.Now()

@@ -25,18 +25,18 @@ const (
 )
 
 // Peers is the client for the segment files of other nodes.
-type Peers interface {
+type Peers struct {
 	// Available returns the other nodes that can serve requests. Those with the Raft log come first.
-	Available() []fsm.NodeID
+	Available func() []fsm.NodeID
 	// Fetch returns blob.ErrNotFound if the node does not have the segment.
-	Fetch(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error)
+	Fetch func(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error)
 }
 
 // Store holds a node's segment files and their indexes. It is safe for concurrent use.
 type Store struct {
 	dir   string
 	files *blob.Store
-	peers Peers
+	peers *Peers
 	log   *slog.Logger
 
 	mu      sync.Mutex
@@ -45,7 +45,7 @@ type Store struct {
 }
 
 // Open opens the store in a node's data directory. If peers is nil, missing segments are not fetched.
-func Open(dataDir string, peers Peers, log *slog.Logger) (*Store, error) {
+func Open(dataDir string, peers *Peers, log *slog.Logger) (*Store, error) {
 	s := &Store{dir: filepath.Join(dataDir, dirName), peers: peers, log: log, indexes: make(map[string]*index)}
 	cfg := blob.Config{Dir: s.dir, Suffix: fileSuffix, Budget: math.MaxInt64, Limit: MaxSegmentSize}
 	if peers != nil {
@@ -58,7 +58,7 @@ func Open(dataDir string, peers Peers, log *slog.Logger) (*Store, error) {
 	return s, nil
 }
 
-// Files returns the store of the segment files, which other nodes read and write.
+// Files returns the store of the segment files, which package storage replicates.
 func (s *Store) Files() *blob.Store { return s.files }
 
 // IndexBytes estimates the memory that the indexes of the open segments use.

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// reviewInterval is how often a node verifies one file and looks for files to delete.
+	// reviewInterval is how often a node looks for files to delete.
 	reviewInterval = time.Minute
 	// unusedGrace is how long a file must be absent from the manifest before it is deleted. It covers the time from
 	// writing a segment to committing it, and requests and backups that still read an older state.
@@ -26,14 +26,11 @@ type Syncer struct {
 	State func() *fsm.State // empty on a node without the Raft log
 	// Leader returns the digests of the leader's manifest.
 	Leader func(ctx context.Context) ([]string, error)
-	// Spare reports whether this node must store the segments even if it has no Raft log, because only one node has.
-	Spare func() bool
 
 	unusedSince map[string]time.Time
-	verified    int // number of files verified so far
 }
 
-// Run fetches missing segments, verifies the present ones and deletes unused ones, until ctx is done.
+// Run fetches missing segments and deletes unused ones, until ctx is done.
 func (s *Syncer) Run(ctx context.Context) error {
 	var complete *fsm.Manifest
 	reviewed := time.Now()
@@ -80,34 +77,21 @@ func (s *Store) Load(ctx context.Context, m *fsm.Manifest) (first error) {
 	return first
 }
 
-// Review verifies the next file in turn, and deletes the files that have been unused for unusedGrace. Only the leader
-// can tell that a file is unused, because this node's state may be behind.
+// Review deletes the files that have been unused for unusedGrace. Only the leader can tell that a file is unused,
+// because this node's state may be behind.
 func (s *Syncer) Review(ctx context.Context, now time.Time) error {
 	digests, err := s.Leader(ctx)
 	if err != nil {
 		s.Store.log.Debug("cannot get the history manifest from the leader", "error", err)
 		return nil
 	}
-	used, spare := make(map[string]bool), s.Spare()
+	used := make(map[string]bool)
 	for _, segment := range s.State().Manifest().Segments {
 		used[segment.Digest] = true
 	}
-	var present []string
 	for _, digest := range digests {
 		used[digest] = true
-		if s.Store.files.Has(digest) {
-			present = append(present, digest)
-		} else if spare && err == nil {
-			err = s.Store.fetch(ctx, digest)
-		}
 	}
-	if s.verified++; len(present) > 0 && err == nil {
-		err = s.Store.fetch(ctx, present[s.verified%len(present)])
-	}
-	return cmp.Or(s.deleteUnused(used, now), err)
-}
-
-func (s *Syncer) deleteUnused(used map[string]bool, now time.Time) error {
 	files, err := s.Store.files.List()
 	if err != nil {
 		return err

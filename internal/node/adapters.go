@@ -3,12 +3,14 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/sched"
 )
 
@@ -137,7 +139,24 @@ func (v clusterView) Health() api.Health {
 	stats := v.raftStats()
 	h := api.Health{ClusterID: v.Identity().ClusterID, Tolerance: stats.Tolerance, Bucket: v.n.bucket.Status()}
 	h.Voters, h.AliveVoters = countVoters(stats)
+	if h.AliveVoters > h.Voters/2+1 { // the voters tolerate a failure, but the files may not
+		var checked bool
+		h.SingleCopyFiles, checked = v.n.storage.SingleCopies(context.Background())
+		h.Tolerance = toleranceWithFiles(h.Tolerance, h.SingleCopyFiles, checked)
+	}
 	return h
+}
+
+// toleranceWithFiles corrects the description of the voters' fault tolerance, if files lack their second copy.
+func toleranceWithFiles(ofVoters string, single int, checked bool) string {
+	switch {
+	case single > 0:
+		return fmt.Sprintf("not fault tolerant now: there is only one copy of %s; see `narwhal doctor`",
+			display.Count(single, "file"))
+	case !checked:
+		return "fault tolerance unknown: enough voters are alive, but not all files could be checked; see `narwhal doctor`"
+	}
+	return ofVoters
 }
 
 func countVoters(stats cluster.Stats) (voters, alive int) {

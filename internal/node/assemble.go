@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
@@ -117,22 +118,20 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 	n.proposer = proposer{
 		Proposer: replica.NewProposer(n.cluster, time.Now, n.maxStateVersion), observeCommit: n.meter.Committed,
 	}
-	if err := n.openHistory(); err != nil {
-		return err
-	}
-	n.dispatcher = n.newDispatcher()
-	if n.link, err = link.NewServer(n.dispatcher, cluster.PeerID); err != nil {
-		return err
-	}
 	n.storage, err = storage.Open(n.cfg.DataDir, n.cfg.Storage, storage.Deps{
 		Cluster: n.cluster, Peers: n.peers, Bucket: n.bucket, State: n.replica.State, UpdateLoad: n.load.update,
-		History: n.history,
 		Propose: func(ctx context.Context, commands []fsm.Command) error {
 			_, err := n.proposer.ProposeAll(ctx, commands)
 			return err
 		},
 	}, n.log)
 	if err != nil {
+		return err
+	}
+	n.storage.Register(n.peerRoutes)
+	n.openHistory()
+	n.dispatcher = n.newDispatcher()
+	if n.link, err = link.NewServer(n.dispatcher, cluster.PeerID); err != nil {
 		return err
 	}
 	n.notifier, n.forges = n.newNotifier(), forge.NewPool(n.openClusterSecret)
@@ -188,7 +187,7 @@ func (n *node) openWorker() error {
 	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
 		Leader: stream, Secrets: n.secrets, Caches: n.peers.Caches(), CleanupTimeout: workerCleanupTimeout,
 		Results: n.peers, GitPeers: n.peers,
-		Bundles: stores.Bundles, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
+		Bundles: &bundle.Store{Store: stores.Bundles.Store}, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
 		Evictable: map[string]worker.FileStore{
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
 		},
@@ -218,16 +217,15 @@ func (n *node) guardPorts(ctx context.Context) error {
 
 // openAPI creates the server for the API, the web UI and webhooks.
 func (n *node) openAPI(stop context.CancelFunc) error {
-	replicator := n.storage.NewReplicator()
-	leave := &leaver{n: n, handoff: n.storage.NewHandoff(replicator, n.historyHandoff()), stop: stop}
+	leave := &leaver{n: n, stop: stop}
 	view := clusterView{Cluster: n.cluster, n: n, leaver: leave}
 	logs := storage.LocalLogs{Replicas: n.storage.LogReplicas}
 	deps := api.Deps{
 		State: n.replica, Proposer: n.proposer, Explainer: explainer{n.dispatcher}, BacklogApplied: n.backlogApplied,
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
-		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
-		Giver: replicator, Copies: n.storage.LogReplicator, BackupFiles: n.storage.WriteBackup, History: n.history,
-		HasBlob: n.storage.HasBlob, Audit: n.audit, PeerRoutes: n.peerRoutes,
+		Bundles: n.storage.Bundles, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
+		ReplicateBundle: n.storage.Bundles.Replicate, Copies: n.storage.LogReplicator, BackupFiles: n.storage.WriteBackup, History: n.history,
+		Audit: n.audit, PeerRoutes: n.peerRoutes,
 		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}
@@ -248,7 +246,7 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 	deps.CA = func() []byte { return n.cluster.Identity().CACert }
 	deps.LogsOfEpoch = logs.OfEpoch
 	deps.Remover = nodeRemover{n.storage, n.cluster}
-	deps.Leaver, deps.Handoff = leave, leave.handoff.Handler()
+	deps.Leaver = leave
 	if n.cfg.API.AllowDrill {
 		deps.Crash = n.crash
 	}

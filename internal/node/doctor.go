@@ -11,9 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/doctor"
-	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/peer"
 )
 
@@ -26,8 +24,8 @@ func (n *node) newDoctor() *doctor.Doctor {
 	return doctor.New(doctor.Config{
 		Host: host, Flags: n.cfg.policyFlags(), Members: n.cluster.Members, Transport: n.peers, Ping: n.cluster.Ping,
 		CheckToken: n.notifier.CheckToken, Now: time.Now, Certificates: n.certificates,
-		Archive: doctorArchive{n.peers, n.history, n.cfg.Storage.Logs.Retention},
-		Dial:    func(ctx context.Context, id string) (net.Conn, error) { return n.cluster.DialNode(ctx, id, peer.ALPN) },
+		Census: n.storage.Census,
+		Dial:   func(ctx context.Context, id string) (net.Conn, error) { return n.cluster.DialNode(ctx, id, peer.ALPN) },
 		Brokers: func() []agent.BrokerStatus {
 			if n.relay == nil {
 				return nil
@@ -35,21 +33,6 @@ func (n *node) newDoctor() *doctor.Doctor {
 			return n.relay.Status()
 		},
 	})
-}
-
-// doctorArchive implements doctor.Archive.
-type doctorArchive struct {
-	*peer.Client // for HeldBlobs
-	history      *history.Store
-	logRetention time.Duration
-}
-
-func (a doctorArchive) VisitBlobs(ctx context.Context, s *fsm.State, match func([]fsm.NodeID) bool,
-	visit func(fsm.BlobRef, fsm.Blob) bool,
-) error {
-	view, now := a.history.View(ctx, s), time.Now()
-	view.Blobs(history.BlobFilter{Now: now, LogsSince: now.Add(-a.logRetention), Holders: match})(visit)
-	return view.Err()
 }
 
 // reviseReport tells the other nodes that their copy of this node's flags and broker status is out of date.

@@ -4,34 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
-	"sync"
 	"time"
 
-	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
-	"github.com/codepr/narwhal/internal/lib/errmark"
-	"github.com/codepr/narwhal/internal/peer"
 )
 
-// openHistory opens the store of archived builds, and makes the proposer recall those that a command depends on. It
-// must run before the proposer is passed to other parts.
-func (n *node) openHistory() (err error) {
-	log := n.log.With("part", "history")
-	if n.history, err = history.Open(n.cfg.DataDir, segmentPeers{n.peers}, log); err != nil {
-		return err
-	}
+// openHistory makes the proposer recall the archived builds that a command depends on. It must run before the proposer
+// is passed to other parts.
+func (n *node) openHistory() {
+	n.history = n.storage.History
 	n.proposer.archiver = history.NewArchiver(history.ArchiverConfig{
 		Store: n.history, State: n.replica.State, Replicate: n.replicateSegment,
-		Window: n.cfg.Cluster.HistoryWindow, Now: time.Now, Log: log,
+		Window: n.cfg.Cluster.HistoryWindow, Now: time.Now, Log: n.log.With("part", "history"),
 		Propose: func(ctx context.Context, c fsm.Command) error {
 			_, err := n.proposer.Propose(ctx, c)
 			return err
 		},
 	})
-	return nil
 }
 
 // historyTimeout limits how long a lookup that has no context of its own waits for a missing segment.
@@ -82,60 +72,21 @@ func (n *node) countArchived(s *fsm.State) (counts map[fsm.Status]int) {
 
 // syncHistory keeps this node's segment files up to date until ctx is done.
 func (n *node) syncHistory(ctx context.Context) error {
-	syncer := history.Syncer{
-		Store: n.history, State: n.replica.State, Leader: n.peers.LeaderSegments,
-		Spare: func() bool {
-			withLog, _ := n.peers.ByLog()
-			return len(withLog) < 2
-		},
-	}
+	syncer := history.Syncer{Store: n.history, State: n.replica.State, Leader: n.storage.LeaderSegments}
 	return syncer.Run(ctx)
 }
 
-// replicateSegment copies a new segment to every available node that has the Raft log. If none accepts it, one other
-// node is enough. Only a cluster with a single voter may keep a segment on one node, while no other is available.
+// replicateSegment makes the second copy of a new segment. The other voters fetch it when it is in the manifest. Only a
+// cluster with a single voter may keep a segment on one node, while no other is available.
 func (n *node) replicateSegment(ctx context.Context, s *fsm.Segment) error {
-	send := func(to fsm.NodeID) error { return n.sendSegment(ctx, s.Digest, to) }
-	withLog, others := n.peers.ByLog()
-	errs := make([]error, len(withLog))
-	var sends sync.WaitGroup
-	for i, to := range withLog {
-		sends.Go(func() { errs[i] = send(to) })
+	second, err := n.storage.Segments.Copy(ctx, fsm.Blob{Digest: s.Digest, Size: s.Size})
+	if voters, _ := countVoters(n.cluster.Stats()); err == nil && second == "" && voters > 1 {
+		err = errors.New("no other node is available")
 	}
-	sends.Wait()
-	for ; len(others) > 0 && !slices.Contains(errs, nil); others = others[1:] {
-		errs = append(errs, send(others[0]))
-	}
-	voters, _ := countVoters(n.cluster.Stats())
-	switch {
-	case slices.Contains(errs, nil), len(errs) == 0 && voters == 1:
-		return nil
-	case len(errs) == 0:
-		return errors.New("replicate a history segment: no other node is available")
-	}
-	return fmt.Errorf("replicate a history segment: %w", errors.Join(errs...))
-}
-
-func (n *node) sendSegment(ctx context.Context, digest string, to fsm.NodeID) error {
-	f, size, err := n.history.Files().Open(digest)
 	if err != nil {
-		return err
+		return fmt.Errorf("replicate a history segment: %w", err)
 	}
-	defer func() { _ = f.Close() }()
-	return n.peers.SendSegment(ctx, to, digest, f, size)
-}
-
-// segmentPeers implements history.Peers.
-type segmentPeers struct{ peers *peer.Client }
-
-func (p segmentPeers) Available() []fsm.NodeID { return slices.Concat(p.peers.ByLog()) }
-
-func (p segmentPeers) Fetch(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error) {
-	body, err := p.peers.FetchSegment(ctx, node, digest)
-	if errors.Is(err, peer.ErrNotFound) {
-		err = errmark.With(err, blob.ErrNotFound)
-	}
-	return body, err
+	return nil
 }
 
 // recall returns the archived builds that commands depend on to the state. The caller must call done after it has

@@ -10,7 +10,6 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
-	"github.com/codepr/narwhal/internal/storage"
 )
 
 const (
@@ -23,7 +22,6 @@ const (
 // leaver implements api.Leaver.
 type leaver struct {
 	n        *node
-	handoff  *storage.Handoff
 	stop     context.CancelFunc // stops the node
 	progress atomic.Pointer[api.LeaveProgress]
 }
@@ -39,12 +37,12 @@ func (l *leaver) report(p api.LeaveProgress) { l.progress.Store(&p) }
 
 // Leave removes this node from the cluster and stops it. If any step fails, the node stays a member.
 func (l *leaver) Leave(ctx context.Context, force bool) (lostFiles int, err error) {
-	if !l.handoff.Begin() {
+	if !l.n.storage.BeginLeave() {
 		return 0, errors.New("the node is already leaving")
 	}
 	if lostFiles, err = l.leave(ctx, force); err != nil {
 		l.progress.Store(nil)
-		l.handoff.Cancel()
+		l.n.storage.CancelLeave()
 		return 0, fmt.Errorf("node %s remains a member: %w", l.n.cfg.Name, err)
 	}
 	l.n.audit(context.WithoutCancel(ctx), fsm.AuditNodeLeft, l.n.auditName())
@@ -58,7 +56,7 @@ func (l *leaver) leave(ctx context.Context, force bool) (lostFiles int, err erro
 	if err := n.cluster.CheckLeave(ctx); err != nil {
 		return 0, err
 	}
-	if err := l.handoff.CheckSuccessor(ctx); err != nil && !force {
+	if err := n.storage.CheckSuccessor(ctx); err != nil && !force {
 		return 0, suggestForce(err)
 	}
 	n.audit(ctx, fsm.AuditLeaveStarted, n.auditName())
@@ -83,7 +81,7 @@ func (l *leaver) leave(ctx context.Context, force bool) (lostFiles int, err erro
 	if err := l.flush(ctx); err != nil && !force {
 		return 0, suggestForce(err)
 	}
-	if lostFiles, err = l.handoff.Run(ctx, force, l.report); err != nil {
+	if lostFiles, err = n.storage.HandOff(ctx, force, l.report); err != nil {
 		return 0, suggestForce(err)
 	}
 	l.report(api.LeaveProgress{Phase: api.LeaveRemoving})
@@ -91,11 +89,6 @@ func (l *leaver) leave(ctx context.Context, force bool) (lostFiles int, err erro
 		return 0, err
 	}
 	return lostFiles, n.cluster.Leave(ctx)
-}
-
-// historyHandoff describes the store of history segments for the handoff.
-func (n *node) historyHandoff() storage.HandoffStore {
-	return storage.HandoffStore{Name: "history segments", Files: n.history.Files(), Send: n.sendSegment}
 }
 
 func suggestForce(err error) error {

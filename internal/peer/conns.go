@@ -31,6 +31,13 @@ func (c *Client) CloseDeadConns(ctx context.Context) error {
 	}
 }
 
+// Unpooled returns a transport that opens a new connection for each request.
+func (c *Client) Unpooled() Transport {
+	transport := c.transport.Clone()
+	transport.DisableKeepAlives = true
+	return &Client{transport: transport, slowTransport: transport}
+}
+
 // connTracker records the open connections to each node.
 type connTracker struct {
 	mu   sync.Mutex

@@ -48,3 +48,11 @@ func (list members) ids() (ids []fsm.NodeID) {
 func (list members) anyRunsJobs() bool {
 	return slices.ContainsFunc(list, func(m cluster.Member) bool { return m.Role != cluster.RoleVoterOnly })
 }
+
+// ByLog returns the available nodes that have the Raft log, and those that do not.
+func (c *Client) ByLog() (withLog, without []fsm.NodeID) {
+	all := c.available()
+	hasLog := func(m cluster.Member) bool { return m.InLog }
+	without = slices.DeleteFunc(slices.Clone(all), hasLog).ids()
+	return slices.DeleteFunc(all, func(m cluster.Member) bool { return !m.InLog }).ids(), without
+}

@@ -31,11 +31,11 @@ func TestStalledTransfersFail(t *testing.T) {
 	defer c.transport.CloseIdleConnections()
 
 	const size = 64 << 20 // larger than the socket buffers
-	err := c.SendBlob(t.Context(), node, fsm.BlobArchive, "digest", bytes.NewReader(make([]byte, size)), size)
+	err := c.Put(t.Context(), node, "/file", bytes.NewReader(make([]byte, size)), size)
 	if !errors.Is(err, errStalled) {
-		t.Errorf("SendBlob returned %v, want errStalled", err)
+		t.Errorf("Put returned %v, want errStalled", err)
 	}
-	body, err := c.FetchBlob(t.Context(), node, fsm.BlobArchive, "digest")
+	body, err := c.Get(t.Context(), node, "/file")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,14 +45,14 @@ func (s *Storage) WriteBackup(ctx context.Context, w io.Writer, state *fsm.State
 		return err
 	}
 	var summary BackupSummary
-	archive, view, stores := tar.NewWriter(w), s.deps.History.View(ctx, state), s.stores()
+	archive, view, stores := tar.NewWriter(w), s.History.View(ctx, state), s.stores()
 	for kind, b := range s.backupBlobs(view, state) {
 		// An archived build still lists the holders that have left. They will not return with the file.
 		b.Holders = slices.DeleteFunc(slices.Clone(b.Holders), func(id fsm.NodeID) bool {
 			_, registered := state.Node(id)
 			return !registered && !id.IsBucket()
 		})
-		size, err := stores[kind].readVerified(ctx, b, s.otherHolders(), buffer)
+		size, err := stores[kind].readVerified(ctx, b, stores[kind].otherHolders(), buffer)
 		switch {
 		case errors.Is(err, blob.ErrGone):
 			summary.Evicted++

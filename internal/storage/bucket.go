@@ -7,16 +7,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/bucket"
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/lib/atomicfile"
 	"github.com/codepr/narwhal/internal/lib/errmark"
 )
@@ -134,16 +136,23 @@ func (b bucketBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// uploaders returns the live nodes that use the same bucket and can currently reach it.
-func (b *Bucket) uploaders(c *cluster.Cluster) []fsm.NodeID {
-	snap, _ := c.Watch()
-	var ids []fsm.NodeID
-	for _, m := range snap.Members {
-		if m.State == cluster.Alive && m.Load.Bucket == b.ID() && !m.Load.BucketDown {
-			ids = append(ids, fsm.NodeID(m.ID))
-		}
+// archivedReferences returns a function that reports whether an archived build of a state needs a bucket object. It
+// compares hashes, so it may keep an object too many, but needs only 8 bytes for each blob.
+func (s *Storage) archivedReferences(ctx context.Context, state *fsm.State) (func(bucket.Object) bool, error) {
+	if state.Manifest().LostBuilds() > 0 { // their references are unknown, and the builds may return
+		return func(bucket.Object) bool { return true }, nil
 	}
-	return ids
+	var hashes []uint64
+	seed := maphash.MakeSeed()
+	view := s.History.View(ctx, state)
+	for _, b := range archivedBlobs(view, history.BlobFilter{}, s.cfg.Logs.Retention) {
+		hashes = append(hashes, maphash.String(seed, b.Digest))
+	}
+	slices.Sort(hashes)
+	return func(o bucket.Object) bool {
+		_, found := slices.BinarySearch(hashes, maphash.String(seed, o.Digest))
+		return found
+	}, view.Err()
 }
 
 // SweepBucket periodically deletes expired and unreferenced blobs from the bucket, until ctx is done. It runs only on the

@@ -6,14 +6,13 @@ import (
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
 // transfer is one copy of a file to another node or to the bucket.
 type transfer struct {
-	digest string
-	size   int64
-	to     fsm.NodeID
+	replication.Replica
+	size int64
 }
 
 // handoffPlan is the result of comparing a store with the inventories of the nodes that stay.
@@ -23,49 +22,44 @@ type handoffPlan struct {
 	stranded  []blob.Info             // files that no node has or can take
 }
 
-// planHandoff chooses one destination for each file that has fewer than the given number of copies. It assigns room in
-// the order of files, and skips the transfers in tried.
+func fileOf(kind fsm.BlobKind, f blob.Info) replication.File {
+	return replication.File{Ref: fsm.BlobRef{Kind: kind}, Blob: fsm.Blob{Digest: f.Digest, Size: f.Size}}
+}
+
+// planHandoff asks the planner for one destination for each file that has fewer than the given number of copies. It
+// assigns room in the order of files, and skips the transfers in tried.
 func planHandoff(
-	files []blob.Info, staying map[fsm.NodeID]peer.Inventory, tried map[transfer]error, copies int,
+	kind fsm.BlobKind, files []blob.Info, staying map[fsm.NodeID]inventory, tried map[replication.Replica]error, copies int,
 ) handoffPlan {
-	nodes := slices.Sorted(maps.Keys(staying))
-	room := make(map[fsm.NodeID]int64)
+	planner := replication.Planner{
+		Alive: slices.Sorted(maps.Keys(staying)), Room: map[fsm.NodeID]int64{},
+		Failures: map[replication.Replica]int{}, MaxFailures: 1,
+	}
+	for replica := range tried {
+		planner.Failures[replica]++
+	}
 	held := make(map[string][]fsm.NodeID)
-	for _, id := range nodes {
-		room[id] = staying[id].Room
+	for _, id := range planner.Alive {
+		planner.Room[id] = staying[id].Room
 		for _, digest := range staying[id].Digests {
 			held[digest] = append(held[digest], id)
 		}
 	}
 	plan := handoffPlan{holders: make(map[string][]fsm.NodeID)}
-	for _, f := range files {
-		holders := held[f.Digest]
-		if len(holders) > 0 {
-			plan.holders[f.Digest] = holders
+	for _, info := range files {
+		f := fileOf(kind, info)
+		f.Holders = held[f.Digest]
+		if len(f.Holders) > 0 {
+			plan.holders[f.Digest] = f.Holders
 		}
-		if len(holders) >= copies {
+		if len(f.Holders) >= copies {
 			continue
 		}
-		ranked := fsm.Rank(f.Digest, nodes)
-		i := slices.IndexFunc(ranked, func(id fsm.NodeID) bool {
-			_, done := tried[transfer{f.Digest, f.Size, id}]
-			return !done && !slices.Contains(holders, id) && room[id] >= blob.DiskUsage(f.Size)
-		})
-		if i >= 0 {
-			room[ranked[i]] -= blob.DiskUsage(f.Size)
-			plan.transfers = append(plan.transfers, transfer{f.Digest, f.Size, ranked[i]})
-		} else if len(holders) == 0 {
-			plan.stranded = append(plan.stranded, f)
+		if to := planner.Destination(f); to != "" {
+			plan.transfers = append(plan.transfers, transfer{f.On(to), f.Size})
+		} else if planner.Level(f.Holders) == replication.Lost {
+			plan.stranded = append(plan.stranded, info)
 		}
 	}
 	return plan
-}
-
-// movedHolders returns a blob's holders after the node from has left. confirmed are the holders that are known to have
-// the blob; at most handoffCopies of them are needed.
-func movedHolders(recorded []fsm.NodeID, from fsm.NodeID, confirmed []fsm.NodeID) []fsm.NodeID {
-	holders := slices.DeleteFunc(slices.Clone(recorded), func(id fsm.NodeID) bool { return id == from })
-	missing := slices.DeleteFunc(slices.Clone(confirmed), func(id fsm.NodeID) bool { return slices.Contains(holders, id) })
-	listed := len(confirmed) - len(missing)
-	return append(holders, missing[:min(len(missing), max(0, handoffCopies-listed))]...)
 }

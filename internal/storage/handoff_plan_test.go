@@ -8,17 +8,17 @@ import (
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
 func TestPlanHandoff(t *testing.T) {
 	const size = 1 << 20
 	files := []blob.Info{{Digest: "new", Size: size}, {Digest: "old", Size: size}}
-	type nodes = map[fsm.NodeID]peer.Inventory
-	both := peer.Inventory{Digests: []string{"new", "old"}}
+	type nodes = map[fsm.NodeID]inventory
+	both := inventory{Digests: []string{"new", "old"}}
 	for name, c := range map[string]struct {
 		staying nodes
-		tried   map[transfer]error
+		tried   map[replication.Replica]error
 		copies  int
 		want    []string
 	}{
@@ -28,14 +28,14 @@ func TestPlanHandoff(t *testing.T) {
 		"already copied":         {nodes{"a": both, "b": {Room: size}}, nil, 1, nil},
 		"second copy if it fits": {nodes{"a": both, "b": {Room: size}}, nil, 2, []string{"new to b"}},
 		"failed transfer": {
-			nodes{"a": {Room: 2 * size}}, map[transfer]error{{"new", size, "a"}: errors.New("disk error")}, 1,
+			nodes{"a": {Room: 2 * size}}, map[replication.Replica]error{fileOf(fsm.BlobLog, files[0]).On("a"): errors.New("disk error")}, 1,
 			[]string{"old to a", "new stranded"},
 		},
 	} {
-		plan := planHandoff(files, c.staying, c.tried, c.copies)
+		plan := planHandoff(fsm.BlobLog, files, c.staying, c.tried, c.copies)
 		var got []string
 		for _, tr := range plan.transfers {
-			got = append(got, fmt.Sprintf("%s to %s", tr.digest, tr.to))
+			got = append(got, fmt.Sprintf("%s to %s", tr.Digest, tr.Node))
 		}
 		for _, f := range plan.stranded {
 			got = append(got, f.Digest+" stranded")
@@ -55,8 +55,8 @@ func TestMovedHolders(t *testing.T) {
 		{ids{"from", "bucket:1"}, ids{"bucket:1"}, ids{"bucket:1"}},
 		{ids{"a", "b"}, ids{"a", "b", "c"}, ids{"a", "b"}},
 	} {
-		if got := movedHolders(c.recorded, "from", c.confirmed); !slices.Equal(got, c.want) {
-			t.Errorf("movedHolders(%v, %v) = %v, want %v", c.recorded, c.confirmed, got, c.want)
+		if got := replication.AfterMove(c.recorded, "from", c.confirmed); !slices.Equal(got, c.want) {
+			t.Errorf("replication.AfterMove(%v, %v) = %v, want %v", c.recorded, c.confirmed, got, c.want)
 		}
 	}
 }

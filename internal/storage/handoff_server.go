@@ -1,83 +1,100 @@
 package storage
 
 import (
-	"encoding/json"
+	"context"
+	"errors"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
-// maxHandoffRequest limits the body of a leaving node's request, in bytes.
-const maxHandoffRequest = 16 << 20
+// The calls that a leaving node makes.
+var (
+	// inventoryCall lists the store with the given name. Its timeout is short, because a leave makes many in sequence.
+	inventoryCall = peer.Call[string, inventory]{Path: "/node/v1/handoff/inventory", Timeout: 30 * time.Second, Limit: 1 << 30}
+	// movedCall makes the leader update the holders in the replicated state.
+	movedCall = peer.Call[movedBlobs, peer.None]{Path: "/node/v1/handoff/moved"}
+)
 
-// Handler returns the handler for the requests of other nodes that are leaving.
-func (h *Handoff) Handler() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+peer.InventoryPath, h.serveInventory)
-	mux.HandleFunc("POST "+peer.MovedPath, h.serveMoved)
-	return http.MaxBytesHandler(mux, maxHandoffRequest)
+// inventory lists the files in one of a node's stores.
+type inventory struct {
+	Digests []string `json:"digests"`
+	Room    int64    `json:"room"` // bytes that the store can accept without evicting files
 }
 
-func (h *Handoff) serveInventory(w http.ResponseWriter, r *http.Request) {
-	var name string
-	err := json.NewDecoder(r.Body).Decode(&name)
-	i := slices.IndexFunc(h.stores, func(s HandoffStore) bool { return s.Name == name })
-	if err != nil || i < 0 {
-		http.Error(w, "unknown store", http.StatusNotFound)
-		return
-	}
-	files, err := h.stores[i].Files.List()
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
-	}
-	if h.leaving.Load() { // checked after the listing, so that this node's own handoff includes every listed file
-		http.Error(w, peer.ErrLeaving.Error(), http.StatusConflict)
-		return
-	}
-	var inventory peer.Inventory
-	_, budget := h.stores[i].Files.Size()
-	for _, f := range files {
-		inventory.Digests = append(inventory.Digests, f.Digest)
-		budget -= blob.DiskUsage(f.Size)
-	}
-	inventory.Room = max(0, min(budget, h.storage.spaceBelow(h.storage.cfg.Watermarks.High)))
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(inventory) // on a write error, the peer cannot decode the response
+// movedBlobs tells the leader where the blobs of a leaving node are now.
+type movedBlobs struct {
+	From    fsm.NodeID              `json:"from"`
+	Store   fsm.BlobKind            `json:"store"`
+	Holders map[string][]fsm.NodeID `json:"holders"` // by digest
 }
 
-// serveMoved replaces a leaving node in the holders of its blobs. It works only on the leader.
-func (h *Handoff) serveMoved(w http.ResponseWriter, r *http.Request) {
-	var moved peer.MovedBlobs
-	if err := json.NewDecoder(r.Body).Decode(&moved); err != nil {
-		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
-		return
+// inventoryOf requests the inventory of another node. It uses a new connection: after a network fault, a pooled one
+// can be open on this side only, and the leave would wait for its timeout.
+func (s *Storage) inventoryOf(ctx context.Context, node fsm.NodeID, kind fsm.BlobKind) (inventory, error) {
+	list, err := inventoryCall.On(ctx, s.deps.Peers.Unpooled(), node, kinds[kind].name)
+	var response *peer.StatusError
+	if errors.As(err, &response) {
+		switch response.Status {
+		case http.StatusConflict:
+			err = errors.New("it is leaving too")
+		case http.StatusNotFound, http.StatusUnauthorized: // an older node passes an unknown path to its public API
+			err = errors.New("its version of narwhal cannot take over files; upgrade it")
+		}
 	}
-	h.recording.Lock()
-	defer h.recording.Unlock()
-	deps := h.storage.deps
-	err := deps.Cluster.VerifyLeader(r.Context())
-	if commands := holderUpdates(deps.State(), moved); err == nil && len(commands) > 0 {
-		err = deps.Propose(r.Context(), commands)
+	return list, err
+}
+
+func (s *Storage) inventory(_ context.Context, name string) (list inventory, _ error) {
+	for kind, store := range s.stores() {
+		if kinds[kind].name != name {
+			continue
+		}
+		files, err := store.List()
+		if err != nil {
+			return list, err
+		}
+		if s.leaving.Load() { // checked after the listing, so that this node's own handoff includes every listed file
+			return list, errLeaving
+		}
+		_, budget := store.Size()
+		for _, f := range files {
+			list.Digests = append(list.Digests, f.Digest)
+			budget -= blob.DiskUsage(f.Size)
+		}
+		list.Room = max(0, min(budget, s.spaceBelow(s.cfg.Watermarks.High)))
+		return list, nil
+	}
+	return list, peer.ErrNotFound
+}
+
+// recordMoved replaces a leaving node in the holders of its blobs. It works only on the leader.
+func (s *Storage) recordMoved(ctx context.Context, moved movedBlobs) (peer.None, error) {
+	s.recording.Lock()
+	defer s.recording.Unlock()
+	err := s.deps.Cluster.VerifyLeader(ctx)
+	if commands := holderUpdates(s.deps.State(), moved); err == nil && len(commands) > 0 {
+		err = s.deps.Propose(ctx, commands)
 	}
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
+		err = peer.Errorf(http.StatusServiceUnavailable, "%s", err)
 	}
-	w.WriteHeader(http.StatusNoContent)
+	return peer.None{}, err
 }
 
 // holderUpdates returns the commands that record the new holders of moved blobs.
-func holderUpdates(state *fsm.State, moved peer.MovedBlobs) (commands []fsm.Command) {
+func holderUpdates(state *fsm.State, moved movedBlobs) (commands []fsm.Command) {
 	for ref, b := range state.Blobs() {
 		confirmed := moved.Holders[b.Digest]
 		if ref.Kind.Store() != moved.Store || len(confirmed) == 0 {
 			continue
 		}
-		if holders := movedHolders(b.Holders, moved.From, confirmed); !slices.Equal(holders, b.Holders) {
+		if holders := replication.AfterMove(b.Holders, moved.From, confirmed); !slices.Equal(holders, b.Holders) {
 			commands = append(commands, fsm.Command{
 				RehomeBlob: &fsm.SetBlobHolders{Ref: ref, Digest: b.Digest, Holders: holders},
 			})

@@ -4,272 +4,137 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"log/slog"
 	"slices"
 	"time"
 
-	"github.com/shirou/gopsutil/v4/disk"
-
-	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/peer"
-	"github.com/codepr/narwhal/mend"
-	"github.com/codepr/narwhal/runner"
+	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
-// A replica of an artifact, cache, log or bundle can be lost in three ways. Each has its own loop:
+// A copy of a file can be lost in three ways:
 //
-//	its node is lost     the leader has another holder make a new copy   Storage.RepairCluster
+//	its node is lost     the leader has another holder make a new copy   RepairCluster and RepairArchived
 //	its file is corrupt  the node deletes it and downloads it again      LocalRepairer.RepairCorrupt, and Scrub
 //	its file is missing  the node downloads it again                     LocalRepairer.RefetchMissing
 
-// RepairCluster re-replicates the blobs of lost nodes until ctx is done. It runs only on the leader. Package mend decides
-// which copies to make, and the source node's [Replicator] makes them.
+// repairInterval is the longest time between two checks of the leader.
+const repairInterval = time.Minute
+
+// members returns the cluster as gossip sees it.
+func (s *Storage) members() (m replication.Members) {
+	snap, changed := s.deps.Cluster.Watch()
+	m.Changed = changed
+	b := s.deps.Bucket
+	if b != nil {
+		m.Bucket = b.Holder()
+	}
+	for _, member := range snap.Members {
+		id, load := fsm.NodeID(member.ID), member.Load
+		switch member.State {
+		case cluster.Left:
+			m.Left = append(m.Left, id)
+		case cluster.Alive:
+			m.Alive = append(m.Alive, id)
+			if load.Full || load.Hangs {
+				m.Full = append(m.Full, id)
+			}
+			if b != nil && load.Bucket == b.ID() && !load.BucketDown {
+				m.Uploaders = append(m.Uploaders, id)
+			}
+		}
+	}
+	return m
+}
+
+func (s *Storage) newRepairer() *replication.Repairer {
+	return &replication.Repairer{
+		Members: s.members, Patience: s.cfg.Repair.After, Every: repairInterval, Log: s.log.With("part", "mend"),
+		Copy: func(ctx context.Context, t replication.Task) error {
+			_, err := giveCall.On(ctx, s.deps.Peers, t.From, giveRequest{t.Ref.Kind, t.Blob.Digest, t.To})
+			if errors.Is(err, peer.ErrNotFound) {
+				return replication.ErrNotHeld
+			}
+			return err
+		},
+	}
+}
+
+// RepairCluster replaces the lost copies of the files that the state refers to, until ctx is done. It runs only on the
+// leader.
 func (s *Storage) RepairCluster(ctx context.Context) error {
 	if err := s.claimOrphans(ctx); err != nil {
 		return err
 	}
-	cfg := mend.Config{
-		State: s.deps.State, Propose: s.deps.Propose, Members: repairMembers{s.deps.Cluster}, Ask: s.requestCopy,
-		Patience: s.cfg.Repair.After, Log: s.log.With("part", "mend"),
+	r := s.newRepairer()
+	r.Propose = s.deps.Propose
+	r.Files = func(context.Context, *replication.Planner, bool) iter.Seq[replication.File] {
+		return replication.StateFiles(s.deps.State())
 	}
-	if b := s.deps.Bucket; b != nil {
-		cfg.Bucket = func() (fsm.NodeID, []fsm.NodeID) { return b.Holder(), b.uploaders(s.deps.Cluster) }
-	}
-	return mend.New(cfg).Run(ctx)
+	return r.Run(ctx)
 }
 
-func (s *Storage) requestCopy(ctx context.Context, t mend.Task) error {
-	err := s.deps.Peers.Replicate(ctx, t.From, api.ReplicateRequest{Kind: t.Ref.Kind, Digest: t.Blob.Digest, To: t.To})
-	if errors.Is(err, peer.ErrNotFound) {
-		return mend.ErrNotHeld
-	}
-	return err
-}
-
-// repairMembers implements mend.Members.
-type repairMembers struct{ cluster *cluster.Cluster }
-
-func (r repairMembers) Watch() (alive, left []fsm.NodeID, changed <-chan struct{}) {
-	snap, changed := r.cluster.Watch()
-	for _, m := range snap.Members {
-		switch m.State {
-		case cluster.Alive:
-			alive = append(alive, fsm.NodeID(m.ID))
-		case cluster.Left:
-			left = append(left, fsm.NodeID(m.ID))
+// claimOrphans records this node as a holder of the blobs that it has and that have no live holder, so that they get
+// replicated. After a restore on a new node, the state lists only the holders of the old cluster.
+func (s *Storage) claimOrphans(ctx context.Context) error {
+	planner, stores := replication.Planner{Alive: append(s.members().Alive, s.self())}, s.stores()
+	var commands []fsm.Command
+	for ref, b := range s.deps.State().Blobs() {
+		if planner.Level(b.Holders) == replication.Lost && stores[ref.Kind.Store()].Has(b.Digest) {
+			holders := append(slices.Clone(b.Holders), s.self())
+			commands = append(commands, fsm.Command{RehomeBlob: &fsm.SetBlobHolders{Ref: ref, Digest: b.Digest, Holders: holders}})
 		}
 	}
-	return alive, left, changed
+	if len(commands) == 0 {
+		return nil
+	}
+	return s.deps.Propose(ctx, commands)
 }
 
-// Full returns the nodes that cannot accept a copy, because their disk is full or hung.
-func (r repairMembers) Full() (full []fsm.NodeID) {
-	snap, _ := r.cluster.Watch()
-	for _, m := range snap.Members {
-		if m.Load.Full || m.Load.Hangs {
-			full = append(full, fsm.NodeID(m.ID))
+// RepairArchived is like RepairCluster, for the history segments and the files of their builds. It is a loop of its
+// own, because there can be millions. It checks the builds of a segment when that is new, after a change of
+// membership, and once per scrub interval.
+func (s *Storage) RepairArchived(ctx context.Context) error {
+	r := s.newRepairer()
+	r.Every = max(time.Second, min(repairInterval, s.cfg.Repair.After/2))
+	var complete map[string]bool // the segments whose builds need no copy
+	var since time.Time
+	r.Files = func(ctx context.Context, p *replication.Planner, changed bool) iter.Seq[replication.File] {
+		if changed || time.Since(since) > s.cfg.Repair.ScrubInterval {
+			complete, since = make(map[string]bool), time.Now()
 		}
+		return (&search{Storage: s, planner: p, state: s.deps.State(), match: p.NeedsCopy}).incomplete(ctx, complete)
 	}
-	return full
+	return r.Run(ctx)
 }
 
-// LocalRepairer finds and repairs this node's corrupt and missing blobs. Its three loops run on every node.
-type LocalRepairer struct {
-	stores        map[fsm.BlobKind]Store
-	state         func() *fsm.State
-	history       *history.Store
-	hasSpace      func(bytes int64) bool
-	scrubInterval time.Duration
-	scrubFile     string // stores the time at which the last scrub ended
-	logRetention  time.Duration
-	rate          int64 // bytes per second
-	corrupt       corruptBlobs
-	refetchFailed chan struct{} // signals that a corrupt blob was deleted but could not be downloaded again
-	log           *slog.Logger
-}
-
-// NewLocalRepairer returns the repairer of this node's stores.
-func (s *Storage) NewLocalRepairer() *LocalRepairer {
-	return &LocalRepairer{
-		stores: s.stores(), state: s.deps.State, hasSpace: s.hasSpace, logRetention: s.cfg.Logs.Retention,
-		history:       s.deps.History,
-		scrubInterval: s.cfg.Repair.ScrubInterval, scrubFile: s.scrubFile(), rate: s.cfg.Repair.Rate / 4,
-		corrupt: s.corrupt, refetchFailed: make(chan struct{}, 1), log: s.log.With("part", "scrub"),
-	}
-}
-
-// corruptBlobs is the queue of blobs that failed verification while another node was reading them.
-type corruptBlobs chan corruptBlob
-
-type corruptBlob struct {
-	store  fsm.BlobKind
-	digest string
-}
-
-// add never blocks. If the queue is full, the next read of the blob reports it again.
-func (c corruptBlobs) add(store fsm.BlobKind, digest string) {
-	select {
-	case c <- corruptBlob{store, digest}:
-	default:
-	}
-}
-
-// RepairCorrupt repairs the blobs that failed verification during a read, until ctx is done.
-func (r *LocalRepairer) RepairCorrupt(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case b := <-r.corrupt:
-			r.verify(ctx, b.store, b.digest)
+// incomplete yields the segments and archived files that need a copy, newest first. It skips the builds of the
+// segments in complete, and adds those that it finds to be.
+func (s *search) incomplete(ctx context.Context, complete map[string]bool) iter.Seq[replication.File] {
+	return func(yield func(replication.File) bool) {
+		// visit returns true in settled if it is certain that none of the files needs a copy.
+		visit := func(files []replication.File) (settled, more bool) {
+			settled = s.err == nil
+			if s.err != nil && ctx.Err() == nil {
+				s.log.Warn("cannot find all copies of archived files; will retry", "part", "mend", "error", s.err)
+			}
+			s.err = nil
+			for _, f := range files {
+				if _, needed := s.planner.Next(f); needed {
+					if !yield(f) {
+						return false, false
+					}
+					settled = false
+				}
+			}
+			return settled, true
 		}
-	}
-}
-
-// verify checks a blob's digest. A corrupt blob is deleted and downloaded again. If the download fails, RefetchMissing
-// retries it.
-func (r *LocalRepairer) verify(ctx context.Context, kind fsm.BlobKind, digest string) {
-	if err := r.stores[kind].Verify(ctx, digest, -1); !errors.Is(err, blob.ErrCorrupt) {
-		return
-	}
-	r.log.Warn("blob is corrupt on this disk; fetching it again", "kind", kind, "digest", digest)
-	if err := r.refetch(ctx, kind, digest); err != nil {
-		r.log.Warn("cannot replace a corrupt blob; will retry", "kind", kind, "digest", digest, "error", err)
-		select {
-		case r.refetchFailed <- struct{}{}:
-		default: // a retry is already pending
-		}
-	}
-}
-
-// refetch downloads a blob from another holder.
-func (r *LocalRepairer) refetch(ctx context.Context, kind fsm.BlobKind, digest string) error {
-	for ref, b := range r.state().Blobs() {
-		if ref.Kind.Store() == kind && b.Digest == digest {
-			_, err := r.stores[kind].Path(ctx, b)
-			return err
-		}
-	}
-	_, err := r.stores[kind].Path(ctx, fsm.Blob{Digest: digest}) // its build may be archived; this asks every node
-	return err
-}
-
-const (
-	// maxRefetchInterval is the longest time between two checks for missing blobs. A check is cheap, because it only
-	// tests whether files exist.
-	maxRefetchInterval = 10 * time.Minute
-
-	// refetchRetryDelay is the wait after a corrupt blob could not be replaced. This node may not have applied the entry
-	// that lists the blob's holders yet, or the other holder may be restarting.
-	refetchRetryDelay = 5 * time.Second
-)
-
-// RefetchMissing periodically downloads the blobs that this node should hold according to the state, but does not. These
-// are blobs that were corrupt while the other holder was down, were deleted by hand, or were evicted from a disk that
-// now has space again. It runs until ctx is done.
-func (r *LocalRepairer) RefetchMissing(ctx context.Context) error {
-	ticker := time.NewTicker(min(r.scrubInterval, maxRefetchInterval))
-	defer ticker.Stop()
-	var retry <-chan time.Time
-	archivedAt := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-r.refetchFailed:
-			retry = time.After(refetchRetryDelay)
-		case <-retry:
-			retry = nil
-			r.refetchAll(ctx, time.Now())
-			r.refetchArchived(ctx)
-		case <-ticker.C:
-			r.refetchAll(ctx, time.Now())
-			if time.Since(archivedAt) >= r.scrubInterval { // there can be millions
-				archivedAt = time.Now()
-				r.refetchArchived(ctx)
+		_, more := visit(s.segments(ctx))
+		for _, segment := range slices.Backward(s.state.Manifest().Segments) {
+			if more && !segment.Lost && !complete[segment.Digest] {
+				complete[segment.Digest], more = visit(s.archived(ctx, segment))
 			}
 		}
 	}
-}
-
-// refetchAll makes one pass of RefetchMissing. It skips blobs that are in the bucket, which needs no second copy.
-func (r *LocalRepairer) refetchAll(ctx context.Context, now time.Time) {
-	state := r.state()
-	r.refetchEach(ctx, state, state.Blobs(), now)
-}
-
-// refetchArchived is refetchAll for the blobs of archived builds.
-func (r *LocalRepairer) refetchArchived(ctx context.Context) {
-	state := r.state()
-	view := r.history.View(ctx, state)
-	r.refetchEach(ctx, state, archivedBlobs(view, history.BlobFilter{}, r.logRetention), time.Now())
-	if view.Err() != nil && ctx.Err() == nil {
-		r.log.Warn("cannot check for missing blobs of archived builds", "error", view.Err())
-	}
-}
-
-func (r *LocalRepairer) refetchEach(ctx context.Context, state *fsm.State, blobs iter.Seq2[fsm.BlobRef, fsm.Blob], now time.Time) {
-	limiter := newLimiter(r.rate)
-	for ref, b := range blobs {
-		store := r.stores[ref.Kind.Store()]
-		if !slices.Contains(b.Holders, store.self) || slices.ContainsFunc(b.Holders, fsm.NodeID.IsBucket) ||
-			store.Has(b.Digest) || expired(state, ref, r.logRetention, now) {
-			continue
-		}
-		if used, budget := store.Size(); used+b.Size > budget || !r.hasSpace(b.Size) {
-			continue // it would evict blobs that were used more recently
-		}
-		if waitBytes(ctx, limiter, b.Size) != nil {
-			return
-		}
-		switch _, err := store.Path(ctx, b); {
-		case ctx.Err() != nil:
-			return
-		case err == nil:
-			r.log.Info("restored a missing blob", "kind", ref.Kind, "digest", b.Digest)
-		case errors.Is(err, blob.ErrGone), errors.Is(err, blob.ErrNotFound):
-			r.log.Debug("no other holder has a missing blob", "kind", ref.Kind, "digest", b.Digest, "error", err)
-		default:
-			r.log.Warn("cannot restore a missing blob; will retry", "kind", ref.Kind, "digest", b.Digest, "error", err)
-		}
-	}
-}
-
-// expired reports whether a blob is past its retention. The state can still refer to such a blob.
-func expired(state *fsm.State, ref fsm.BlobRef, logRetention time.Duration, now time.Time) bool {
-	if ref.Kind == fsm.BlobCheckpoint {
-		return checkpointExpired(state, ref, now)
-	}
-	j, ok := state.Job(ref.Job)
-	if !ok || ref.N < 1 || ref.N > len(j.Attempts) {
-		return false
-	}
-	a := &j.Attempts[ref.N-1]
-	switch ref.Kind {
-	case fsm.BlobLog:
-		return now.Sub(a.EndedAt) > logRetention
-	case fsm.BlobArchive:
-		return a.Artifacts != nil && state.Expired(ref.Job, a.Artifacts, now)
-	}
-	return false
-}
-
-// hasSpace reports whether disk usage would stay below the low watermark after writing the given number of bytes.
-func (s *Storage) hasSpace(bytes int64) bool { return bytes <= s.spaceBelow(s.cfg.Watermarks.Low) }
-
-// spaceBelow returns the number of bytes that can be written before disk usage reaches mark. It is negative if usage is
-// above mark.
-func (s *Storage) spaceBelow(mark runner.Watermark) int64 {
-	usage, err := disk.Usage(s.dir)
-	if err != nil {
-		return -1 // a disk that cannot be measured cannot be written to either
-	}
-	if mark.Percent > 0 {
-		return min(int64(usage.Free), int64(usage.Total/100*uint64(mark.Percent))-int64(usage.Used))
-	}
-	return int64(usage.Free) - mark.Free
 }

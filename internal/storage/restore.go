@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"math"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/blob"
@@ -83,22 +82,4 @@ func readBackup(r io.Reader, consume func(fsm.BlobKind, io.Reader) (digest strin
 			return nil, fmt.Errorf("read %.80q from the snapshot: %w", entry.Name, err)
 		}
 	}
-}
-
-// claimOrphans records this node as a holder of the blobs that it has and that have no live holder, so that they get
-// replicated. After a restore on a new node, the state lists only the holders of the old cluster.
-func (s *Storage) claimOrphans(ctx context.Context) error {
-	alive, _, _ := repairMembers{s.deps.Cluster}.Watch()
-	available := func(id fsm.NodeID) bool { return id.IsBucket() || id == s.self() || slices.Contains(alive, id) }
-	var commands []fsm.Command
-	for ref, b := range s.deps.State().Blobs() {
-		if !slices.ContainsFunc(b.Holders, available) && s.HasBlob(ref.Kind, b.Digest) {
-			holders := append(slices.Clone(b.Holders), s.self())
-			commands = append(commands, fsm.Command{RehomeBlob: &fsm.SetBlobHolders{Ref: ref, Digest: b.Digest, Holders: holders}})
-		}
-	}
-	if len(commands) == 0 {
-		return nil
-	}
-	return s.deps.Propose(ctx, commands)
 }

@@ -1,45 +1,48 @@
-// Package storage keeps a node's blobs (artifacts, caches, checkpoints, sealed job logs and git bundles) and their
-// replicas.
+// Package storage owns a node's replicated files: artifacts, caches, checkpoints, sealed job logs, git bundles and
+// history segments. Every kind has the same [Store], and so the same paths for sending, receiving and repair.
 //
-// Invariant: the replicated state lists the holders of every blob, and a holder's copy matches the blob's SHA-256 digest.
-// Blobs are stored in the bucket if one is configured, and otherwise on two nodes. The loops of this package restore
-// the invariant after a node is lost, a file is deleted or a disk corrupts data.
+// Invariant: a file is named by its SHA-256 digest, and is in the bucket or on two nodes. The loops of this package
+// restore that after a node is lost, a file is deleted or a disk corrupts data. Package replication makes their
+// decisions.
 //
 // Start reading at [Open]. The files are:
 //
-//	store.go        reading a blob, and making its first replica
-//	logs.go         replication and expiry of job logs
-//	checkpoints.go  expiry of checkpoints
-//	eviction.go     the blobs that a full disk may evict
-//	repair.go       repair of lost and corrupt blobs
-//	archived.go     the same for the blobs of archived builds
-//	replicate.go    rate-limited copying on the leader's request
-//	handoff.go      copying all files to other nodes before this node leaves
-//	scrub.go        periodic verification of checksums
-//	bucket.go       access to the bucket
-//	upload.go       uploads to the bucket, and those that are pending
-//	backup.go       writing logs, artifacts and bundles to a backup
-//	restore.go      reading them back
-//	ballast.go      disk space reserved so that a node can start on a full disk
+//	store.go         reading a file, from this node or another holder
+//	send.go          copying a file to another holder
+//	server.go        the routes that other nodes call
+//	locate.go        finding the holders of files, and counting those with too few
+//	repair.go        the leader's loops that replace lost copies
+//	local_repair.go  repair of this node's corrupt and missing files
+//	scrub.go         periodic verification of checksums
+//	handoff.go       copying all files to other nodes before this node leaves
+//	logs.go          replication and expiry of job logs
+//	checkpoints.go   expiry of checkpoints
+//	eviction.go      the files that a full disk may evict
+//	bucket.go        access to the bucket
+//	upload.go        uploads to the bucket, and those that are pending
+//	backup.go        writing logs, artifacts and bundles to a backup
+//	restore.go       reading them back
+//	ballast.go       disk space reserved so that a node can start on a full disk
 package storage
 
 import (
 	"context"
-	"errors"
-	"io"
 	"log/slog"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/codepr/narwhal/api"
+	"golang.org/x/time/rate"
+
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
-	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/replication"
 	"github.com/codepr/narwhal/runner"
 )
 
@@ -47,6 +50,7 @@ import (
 const (
 	MaxArchiveSize   = 4 << 30
 	maxSealedLogSize = 1 << 30
+	maxBundleSize    = 1 << 30
 )
 
 // The names of the stores in the data directory.
@@ -93,18 +97,19 @@ type Deps struct {
 	Cluster *cluster.Cluster // must have joined
 	Peers   *peer.Client
 	Bucket  *Bucket // nil if there is none
-	History *history.Store
 
 	State      func() *fsm.State
 	Propose    func(context.Context, []fsm.Command) error // used only on the leader
 	UpdateLoad func(update func(*cluster.Load))           // changes the status that this node gossips
 }
 
-// Storage is the set of a node's blob stores.
+// Storage is the set of a node's stores.
 type Storage struct {
 	Archives      Store // caches, artifacts and checkpoints
 	SealedLogs    SealedLogs
-	Bundles       *bundle.Store
+	Bundles       Store
+	Segments      Store
+	History       *history.Store       // reads the files of Segments
 	LogReplicas   *copies.ReplicaStore // replicas of logs that other nodes are writing
 	LogReplicator *copies.Replicator
 
@@ -112,68 +117,99 @@ type Storage struct {
 	cfg     Config
 	deps    Deps
 	corrupt corruptBlobs
+	limiter *rate.Limiter // for repairs and the handoff
+	census  censusCache
 	log     *slog.Logger
+
+	leaving   atomic.Bool // the node is leaving, so other leaving nodes must not count on it
+	closed    atomic.Bool // its handoff has started, so it accepts no files
+	recording sync.Mutex  // serializes the leader's updates of holders for leaving nodes
 }
 
 // Open opens the stores in the data directory dir. It starts no loops.
 func Open(dir string, cfg Config, deps Deps, log *slog.Logger) (*Storage, error) {
-	s := &Storage{dir: dir, cfg: cfg, deps: deps, corrupt: make(corruptBlobs, 64), log: log}
-	// Bundles that unfinished builds still need are evicted last. A node without the Raft log knows of none.
-	neededDigests := func() map[string]bool { return deps.State().Needed() }
-	var err error
-	s.Bundles, err = bundle.Open(bundle.Config{
-		Dir: filepath.Join(dir, bundleDir), Needed: neededDigests, Fetch: deps.Peers.FetchBundle,
-		Others: deps.Peers.Available,
-	}, log)
-	if err != nil {
-		return nil, err
+	s := &Storage{
+		dir: dir, cfg: cfg, deps: deps, corrupt: make(corruptBlobs, 64), limiter: newLimiter(cfg.Repair.Rate), log: log,
 	}
-	s.Archives, err = s.openStore(fsm.BlobArchive, blob.Config{
-		Dir: filepath.Join(dir, archiveDir), Budget: cfg.ArchiveBudget, Limit: MaxArchiveSize,
-		Rank: func(stored []fsm.Blob, budget int64) map[string]int {
-			return deps.State().EvictionRanks(stored, budget)
-		},
-		Spared: sparedFor, Unspared: func(recent []blob.Info) []blob.Info {
-			return expendable(recent, s.Archives.Store, deps.State())
-		},
-	})
-	if err != nil {
-		return nil, err
-	}
-	if err := s.openLogs(); err != nil {
-		return nil, err
+	for _, open := range []func() error{s.openArchives, s.openLogs, s.openBundles, s.openHistory} {
+		if err := open(); err != nil {
+			return nil, err
+		}
 	}
 	return s, nil
 }
 
+func (s *Storage) openArchives() (err error) {
+	s.Archives, err = s.openStore(fsm.BlobArchive, blob.Config{
+		Dir: filepath.Join(s.dir, archiveDir), Budget: s.cfg.ArchiveBudget, Limit: MaxArchiveSize,
+		Rank: func(stored []fsm.Blob, budget int64) map[string]int {
+			return s.deps.State().EvictionRanks(stored, budget)
+		},
+		Spared: sparedFor, Unspared: func(recent []blob.Info) []blob.Info {
+			return expendable(recent, s.Archives.Store, s.deps.State())
+		},
+	})
+	return err
+}
+
+func (s *Storage) openBundles() error {
+	s.Bundles = s.newStore(fsm.BlobBundle)
+	files, err := bundle.Open(bundle.Config{
+		Dir: filepath.Join(s.dir, bundleDir), Limit: maxBundleSize,
+		// Bundles that unfinished builds still need are evicted last. A node without the Raft log knows of none.
+		Needed: func() map[string]bool { return s.deps.State().Needed() },
+		Near:   s.deps.Peers.NearestFirst, Fetch: s.Bundles.download, Others: s.Bundles.otherHolders,
+	}, s.log)
+	if err == nil {
+		s.Bundles.Store = files.Store
+	}
+	return err
+}
+
+func (s *Storage) openHistory() (err error) {
+	s.Segments = s.newStore(replication.Segment)
+	peers := history.Peers{Available: s.Segments.otherHolders, Fetch: s.Segments.download}
+	if s.History, err = history.Open(s.dir, &peers, s.log.With("part", "history")); err == nil {
+		s.Segments.Store = s.History.Files()
+	}
+	return err
+}
+
 // openStore opens a store that fetches missing blobs from their holders.
-func (s *Storage) openStore(kind fsm.BlobKind, cfg blob.Config) (Store, error) {
-	store := Store{self: s.self(), kind: kind, bucket: s.deps.Bucket, peers: s.deps.Peers, corrupt: s.corrupt}
-	cfg.Near, cfg.Fetch, cfg.Others = s.deps.Peers.NearestFirst, store.download, s.otherHolders
-	var err error
+func (s *Storage) openStore(kind fsm.BlobKind, cfg blob.Config) (store Store, err error) {
+	store = s.newStore(kind)
+	cfg.Near, cfg.Fetch, cfg.Others = s.deps.Peers.NearestFirst, store.download, store.otherHolders
 	store.Store, err = blob.Open(cfg, s.log)
 	return store, err
 }
 
+// newStore returns a Store without its local files.
+func (s *Storage) newStore(kind fsm.BlobKind) Store {
+	store := Store{self: s.self(), kind: kind, peers: s.deps.Peers, corrupt: s.corrupt}
+	if replication.BelongsInBucket(kind) {
+		store.bucket = s.deps.Bucket
+	}
+	return store
+}
+
 func (s *Storage) self() fsm.NodeID { return fsm.NodeID(s.deps.Cluster.Identity().NodeID) }
 
-// stores returns all stores by kind. Bundles are never uploaded to the bucket.
+// stores returns all stores by kind.
 func (s *Storage) stores() map[fsm.BlobKind]Store {
 	return map[fsm.BlobKind]Store{
-		fsm.BlobLog:     s.SealedLogs.Store,
-		fsm.BlobArchive: s.Archives,
-		fsm.BlobBundle:  {Store: s.Bundles.Store, self: s.self(), kind: fsm.BlobBundle, peers: s.deps.Peers},
+		fsm.BlobLog: s.SealedLogs.Store, fsm.BlobArchive: s.Archives, fsm.BlobBundle: s.Bundles,
+		replication.Segment: s.Segments,
 	}
 }
 
-// APIBundles adapts the bundle store to the API.
-type APIBundles struct{ *bundle.Store }
-
-// Open implements api.Bundles.
-func (b APIBundles) Open(digest string) (io.ReadCloser, int64, error) {
-	f, size, err := b.Store.Open(digest)
-	if errors.Is(err, bundle.ErrNotFound) {
-		return nil, 0, errmark.With(err, api.ErrNoBundle)
-	}
-	return f, size, err
+// kinds describes the stores. The names and routes are part of the protocol between nodes.
+var kinds = map[fsm.BlobKind]struct {
+	name  string // plural noun
+	route string // followed by the digest
+	limit int64  // size of one file
+}{
+	fsm.BlobArchive:     {"artifacts and caches", "/node/v1/blobs/", MaxArchiveSize},
+	fsm.BlobLog:         {"logs", "/node/v1/sealed/", maxSealedLogSize},
+	fsm.BlobBundle:      {"bundles", "/node/v1/bundles/", maxBundleSize},
+	replication.Segment: {"history segments", "/node/v1/segments/", history.MaxSegmentSize},
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/replication"
 	"github.com/codepr/narwhal/runner"
 )
 
@@ -32,7 +33,7 @@ type Store struct {
 
 var _ runner.Blobs = Store{}
 
-// Open implements api.Blobs. The receiving node verifies the digest. This node verifies it too while it sends the blob,
+// Open implements api.Blobs and api.Bundles. The receiving node verifies the digest. This node verifies it too while it sends the blob,
 // so that it can repair its own copy.
 func (s Store) Open(digest string) (io.ReadCloser, int64, error) {
 	f, size, err := s.Store.Open(digest)
@@ -70,7 +71,7 @@ func (s Store) Path(ctx context.Context, want fsm.Blob) (string, error) {
 // TranslateError makes an error of package blob match the corresponding errors of packages api and runner.
 func TranslateError(err error) error {
 	if errors.Is(err, blob.ErrNotFound) || errors.Is(err, blob.ErrGone) {
-		return errmark.With(err, api.ErrNoBlob, runner.ErrNoBlob)
+		return errmark.With(err, api.ErrNoBlob, api.ErrNoBundle, runner.ErrNoBlob)
 	}
 	if errors.Is(err, blob.ErrUnreachable) { // the holder may return, so the runner must not treat the blob as lost
 		return errmark.With(err, api.ErrNoBlob)
@@ -86,43 +87,31 @@ func (s Store) download(ctx context.Context, holder fsm.NodeID, digest string) (
 	if s.peers.HasLeft(holder) { // unlike a node that is down, it will not return with the blob
 		return nil, fmt.Errorf("%w: the node has left the cluster", blob.ErrNotFound)
 	}
-	body, err := s.peers.FetchBlob(ctx, holder, s.kind, digest)
+	body, err := s.peers.Get(ctx, holder, kinds[s.kind].route+digest)
 	if errors.Is(err, peer.ErrNotFound) {
 		err = errmark.With(err, blob.ErrNotFound)
 	}
 	return body, err
 }
 
-// Copy makes a second copy of a local blob and returns its holder. It uploads the blob to the bucket. If there is no
-// bucket or the upload fails, it sends the blob to the first other node that accepts it.
-func (s Store) Copy(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) {
-	var errs []error
-	if s.bucket != nil {
-		id, err := s.upload(ctx, b)
-		if err == nil || ctx.Err() != nil {
-			return id, err
-		}
-		errs = append(errs, err)
+// nodes returns the other available nodes, in the order in which they should get or be asked for a file.
+func (s Store) nodes(digest string) []fsm.NodeID {
+	if s.kind == replication.Segment { // nodes with the Raft log need every segment anyway
+		return slices.Concat(s.peers.ByLog())
 	}
-	for _, id := range s.peers.Ranked(b.Digest) {
-		err := s.sendTo(ctx, id, b)
-		if err == nil || ctx.Err() != nil {
-			return id, err
-		}
-		errs = append(errs, err)
-	}
-	return "", errors.Join(errs...)
+	return s.peers.Ranked(digest)
 }
 
-// sendTo copies a local blob to another node.
-func (s Store) sendTo(ctx context.Context, node fsm.NodeID, b fsm.Blob) error {
-	f, size, err := s.Store.Open(b.Digest)
-	if err != nil {
-		return err
+// otherHolders returns the places that may have a file although the state does not say so.
+func (s Store) otherHolders() []fsm.NodeID {
+	others := s.nodes("")
+	if s.bucketIsUp() {
+		others = append(others, s.bucket.Holder())
 	}
-	defer func() { _ = f.Close() }()
-	return s.peers.SendBlob(ctx, node, s.kind, b.Digest, f, size)
+	return others
 }
+
+func (s Store) bucketIsUp() bool { return s.bucket != nil && s.bucket.Health().Err == nil }
 
 // verifyingReader calls onCorrupt if a read fails or if the complete file does not match its digest.
 type verifyingReader struct {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/peer"
@@ -17,12 +18,10 @@ import (
 // pending, which protects it from eviction until it has been uploaded.
 func (s Store) upload(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) {
 	defer s.Pin(b.Digest)()
-	f, _, err := s.Store.Open(b.Digest)
-	if err != nil {
+	switch err := s.sendTo(ctx, s.bucket.Holder(), b); {
+	case errors.Is(err, blob.ErrNotFound):
 		return "", err
-	}
-	err = s.uploadFrom(ctx, s.bucket.Holder(), b.Digest, f)
-	if err = errors.Join(err, f.Close()); err != nil {
+	case err != nil:
 		return "", errors.Join(err, s.Wait(b.Digest))
 	}
 	return s.bucket.Holder(), nil
@@ -88,7 +87,7 @@ func (s *Storage) clearObsoleteUploads(ctx context.Context) {
 	log := s.log.With("part", "bucket")
 	for _, store := range []Store{s.Archives, s.SealedLogs.Store} {
 		for digest, since := range store.Waiting() {
-			b, err := s.deps.Peers.BlobHolders(ctx, store.kind, digest)
+			b, err := s.recordedHolders(ctx, store.kind, digest)
 			unreferenced := errors.Is(err, peer.ErrNotFound)
 			if err != nil && !unreferenced {
 				log.Debug("cannot look up the holders of a pending upload", "digest", digest, "error", err)

@@ -116,7 +116,7 @@ func (w *World) add(name string, configure func(*api.Config)) {
 func (n *Node) Deps() api.Deps {
 	return api.Deps{
 		State: n, Proposer: n, Cluster: n, Transport: n, Logs: n.Logs, Explainer: n, Bundles: n.Bundles,
-		Blobs: clusterBlobs{n}, Sealed: sealedLogs{clusterBlobs{n}}, Giver: replicator{n},
+		Blobs: clusterBlobs{n}, Sealed: sealedLogs{clusterBlobs{n}}, ReplicateBundle: n.replicateBundle,
 		Copies: http.NotFoundHandler(), Commits: http.NotFoundHandler(),
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -91,16 +92,31 @@ func (s sealedLogs) Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog
 	return joblog.OpenSealed(path, offset)
 }
 
-// replicator copies a node's blobs to other nodes.
-type replicator struct{ n *Node }
-
-func (r replicator) Give(ctx context.Context, _ fsm.BlobKind, digest string, to fsm.NodeID) error {
-	f, _, err := clusterBlobs(r).Open(digest)
-	if err != nil {
-		return err
+// replicateBundle copies a bundle from any node that has it to this node and to the first other that is reachable.
+func (n *Node) replicateBundle(ctx context.Context, b fsm.Blob) (holders []fsm.NodeID, err error) {
+	w := n.World
+	source := slices.IndexFunc(w.Order, func(id fsm.NodeID) bool {
+		return slices.Contains(w.Nodes[id].Bundles.Digests(), b.Digest)
+	})
+	if source < 0 {
+		return nil, api.ErrNoBlob
 	}
-	_, _, err = r.n.World.Nodes[to].Blobs.Put(ctx, f, 1<<20)
-	return errors.Join(err, f.Close())
+	holders = []fsm.NodeID{n.ID}
+	if i := slices.IndexFunc(w.Order, func(id fsm.NodeID) bool { return id != n.ID && !w.Nodes[id].Unreachable }); i >= 0 {
+		holders = append(holders, w.Order[i])
+	} else if len(w.Order) > 1 {
+		return nil, errors.New("no other node is reachable")
+	}
+	for _, id := range holders {
+		f, size, err := w.Nodes[w.Order[source]].Bundles.Open(b.Digest)
+		if err == nil {
+			_, _, err = w.Nodes[id].Bundles.Put(ctx, f, size)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return holders, nil
 }
 
 // deliveries is a node's inbox. A replay returns the known build 7, or a new build 8 if again is set.

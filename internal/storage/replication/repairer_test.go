@@ -1,13 +1,15 @@
-package mend
+package replication
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,72 +44,6 @@ func stateWithCaches(t *testing.T, caches ...string) *fsm.State {
 	return s
 }
 
-func TestPlan(t *testing.T) {
-	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	s := stateWithCaches(t, "both n1 n2", "lost n1 gone", "left n1 forever", "soon n1 brief", "alone n1",
-		"nobody gone forever", "twice n2 gone forever")
-	view := ClusterView{Alive: []fsm.NodeID{"n1", "n2", "n3"},
-		Away: map[fsm.NodeID]time.Time{"gone": now.Add(-time.Hour), "brief": now.Add(-time.Minute)}}
-	var got []string
-	for _, task := range Plan(s, view, 10*time.Minute, now) {
-		if task.To == task.From || !slices.Contains(view.Alive, task.To) {
-			t.Errorf("%s: from %s to %s", task.Ref.Key, task.From, task.To)
-		}
-		if held := task.Holders(); len(held) != 2 || !slices.Contains(held, task.From) || !slices.Contains(held, task.To) {
-			t.Errorf("%s: wrong holders after the task: %v", task.Ref.Key, held)
-		}
-		got = append(got, task.Ref.Key)
-	}
-	if want := []string{"alone", "left", "lost", "twice"}; !slices.Equal(got, want) {
-		t.Errorf("planned copies = %v, want %v", got, want)
-	}
-	view.Alive = view.Alive[:1] // no destination is available
-	if tasks := Plan(s, view, 10*time.Minute, now); len(tasks) != 0 {
-		t.Errorf("tasks with one node = %v, want none", tasks)
-	}
-}
-
-// TestPlanWithBucket checks that blobs are uploaded by holders that can reach the bucket. If none can, the blobs get
-// two replicas, as without a bucket.
-func TestPlanWithBucket(t *testing.T) {
-	const bucket, otherBucket = fsm.NodeID("bucket:0123456789ab"), fsm.NodeID("bucket:ba9876543210")
-	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	s := stateWithCaches(t, "both n1 n2", "in n1 "+string(bucket), "alone n2", "other n3",
-		"elsewhere n3 "+string(otherBucket), "lost gone "+string(bucket), "moves n2 "+string(otherBucket))
-	bundle := fsm.Command{AddBuild: &fsm.AddBuild{Key: "k",
-		Commit: fsm.Commit{Repo: "r", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush, Bundle: "b", Holders: []fsm.NodeID{"n1", "n2"}}}}
-	s, results := fsm.Apply(s, 2, 1, []fsm.Command{bundle})
-	if results[0].Err != nil {
-		t.Fatal(results[0].Err)
-	}
-	view := ClusterView{Alive: []fsm.NodeID{"n1", "n2", "n3"}, Bucket: bucket, Uploaders: []fsm.NodeID{"n2", "n1"}}
-	plan := func() (got []string) {
-		for _, task := range Plan(s, view, 10*time.Minute, now) {
-			to := string(task.To)
-			if !task.To.IsBucket() {
-				to = "a node"
-			}
-			got = append(got, fmt.Sprintf("%s from %s to %s", task.Ref.Key, task.From, to))
-			if task.To.IsBucket() && !slices.Equal(task.Holders(), []fsm.NodeID{task.From, bucket}) {
-				t.Errorf("%s: wrong holders after the task: %v", task.Ref.Key, task.Holders())
-			}
-		}
-		return got
-	}
-	toBucket := " to " + string(bucket)
-	if got, want := plan(), []string{"alone from n2" + toBucket, "both from n1" + toBucket, "moves from n2" + toBucket,
-		"other from n3 to a node"}; !slices.Equal(got, want) {
-		t.Errorf("plan = %v, want %v", got, want)
-	}
-	if away := absentHolders(s, view.Alive); len(away) != 1 || !away["gone"] {
-		t.Errorf("absent = %v, want only gone", away)
-	}
-	view.Uploaders = nil
-	if got, want := plan(), []string{"alone from n2 to a node", "other from n3 to a node"}; !slices.Equal(got, want) {
-		t.Errorf("plan while the bucket is down = %v, want %v", got, want)
-	}
-}
-
 // fakeCluster implements the dependencies of a Repairer.
 type fakeCluster struct {
 	mu          sync.Mutex
@@ -115,7 +51,8 @@ type fakeCluster struct {
 	alive, left []fsm.NodeID
 	full        []fsm.NodeID
 	changed     chan struct{}
-	stateReads  int // calls of currentState
+	changes     atomic.Int32 // checks under new conditions
+	stateReads  int          // calls of currentState
 	requests    []string
 	copyErr     error
 	failingNode fsm.NodeID // copies to this node fail
@@ -123,16 +60,21 @@ type fakeCluster struct {
 	bucket      fsm.NodeID // reachable from all nodes; empty if none
 }
 
-func (cluster *fakeCluster) Watch() (alive, left []fsm.NodeID, changed <-chan struct{}) {
+func (cluster *fakeCluster) members() Members {
 	cluster.mu.Lock()
 	defer cluster.mu.Unlock()
-	return slices.Clone(cluster.alive), slices.Clone(cluster.left), cluster.changed
+	m := Members{Planner: Planner{Alive: cluster.alive, Full: cluster.full}, Left: cluster.left, Changed: cluster.changed}
+	if cluster.bucket != "" {
+		m.Bucket, m.Uploaders = cluster.bucket, cluster.alive
+	}
+	return m
 }
 
-func (cluster *fakeCluster) Full() []fsm.NodeID {
-	cluster.mu.Lock()
-	defer cluster.mu.Unlock()
-	return slices.Clone(cluster.full)
+func (cluster *fakeCluster) files(_ context.Context, _ *Planner, changed bool) iter.Seq[File] {
+	if changed {
+		cluster.changes.Add(1)
+	}
+	return StateFiles(cluster.currentState())
 }
 
 func (cluster *fakeCluster) setMembers(alive, left []fsm.NodeID) {
@@ -187,11 +129,10 @@ func withRepairer(t *testing.T, cluster *fakeCluster, test func()) {
 		cluster.changed = make(chan struct{})
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
-		cfg := Config{State: cluster.currentState, Members: cluster, Ask: cluster.ask, Propose: cluster.propose, Log: slog.New(slog.DiscardHandler)}
-		if cluster.bucket != "" {
-			cfg.Bucket = func() (fsm.NodeID, []fsm.NodeID) { return cluster.bucket, cluster.alive }
+		repairer := Repairer{
+			Members: cluster.members, Files: cluster.files, Copy: cluster.ask, Propose: cluster.propose,
+			Patience: 10 * time.Minute, Every: time.Minute, Log: slog.New(slog.DiscardHandler),
 		}
-		repairer := New(cfg)
 		wg.Go(func() {
 			if err := repairer.Run(ctx); err != nil {
 				t.Error(err)
@@ -210,7 +151,7 @@ func advance(d time.Duration) {
 }
 
 // TestRepairAfterTimeout checks that a blob is copied exactly once, after its holder has been down for
-// Config.Patience.
+// Repairer.Patience.
 func TestRepairAfterTimeout(t *testing.T) {
 	cluster := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
 	withRepairer(t, cluster, func() {
@@ -339,5 +280,25 @@ func TestLoadChangeTriggersNoScan(t *testing.T) {
 		if cluster.stateReads != 1 {
 			t.Errorf("the state was scanned %d times, want 1", cluster.stateReads)
 		}
+	})
+}
+
+// The files of archived builds are read again only if the planner's answers may have changed.
+func TestChangedConditionsAreReported(t *testing.T) {
+	cluster := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2"}}
+	withRepairer(t, cluster, func() {
+		want := func(when string, n int32) {
+			t.Helper()
+			if got := cluster.changes.Load(); got != n {
+				t.Errorf("%s: %d checks under new conditions, want %d", when, got, n)
+			}
+		}
+		advance(time.Hour)
+		want("without changes", 1)
+		cluster.setMembers([]fsm.NodeID{"n1"}, nil)
+		advance(9 * time.Minute)
+		want("after a holder failed", 2)
+		advance(time.Hour)
+		want("after it stopped counting", 3)
 	})
 }

@@ -1,0 +1,206 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/storage/replication"
+)
+
+// The state records the holders of recent files. A history segment is immutable, so it lists the holders that a file
+// had when its build was archived, and nothing lists the holders of a segment. If the recorded holders are too few,
+// the nodes and the bucket are asked. A reader that fails at the recorded holders tries them all too.
+
+// maxConcurrentQueries limits the nodes that are asked at the same time.
+const maxConcurrentQueries = 16
+
+// ask returns, by digest, those of the nodes that have a file. It continues after a failure, and returns the first.
+func (s Store) ask(ctx context.Context, nodes []fsm.NodeID, digests []string) (map[string][]fsm.NodeID, error) {
+	var g errgroup.Group
+	g.SetLimit(maxConcurrentQueries)
+	held := make([][]string, len(nodes))
+	for i, id := range nodes {
+		g.Go(func() (err error) {
+			held[i], err = heldCall.On(ctx, s.peers, id, heldRequest{s.kind, digests})
+			return err
+		})
+	}
+	err := g.Wait()
+	found := make(map[string][]fsm.NodeID)
+	for i, id := range nodes {
+		for _, digest := range held[i] {
+			if !slices.Contains(found[digest], id) { // several builds can share a file
+				found[digest] = append(found[digest], id)
+			}
+		}
+	}
+	return found, err
+}
+
+// search finds the present holders of the files whose recorded holders match.
+type search struct {
+	*Storage
+	planner *replication.Planner
+	state   *fsm.State
+	match   func(holders []fsm.NodeID) bool
+	err     error // the first failure; some holders or files are then missing from the results
+}
+
+// locate returns the files that match, with their present holders.
+func (s *search) locate(ctx context.Context, files iter.Seq2[fsm.BlobRef, fsm.Blob]) (located []replication.File) {
+	byStore := make(map[fsm.BlobKind][]replication.File)
+	for ref, b := range files {
+		if s.match(b.Holders) {
+			byStore[ref.Kind.Store()] = append(byStore[ref.Kind.Store()], replication.File{Ref: ref, Blob: b})
+		}
+	}
+	for kind, files := range byStore {
+		for batch := range slices.Chunk(files, maxHeldDigests) {
+			located = append(located, s.locateBatch(ctx, s.stores()[kind], batch)...)
+		}
+	}
+	return located
+}
+
+func (s *search) locateBatch(ctx context.Context, store Store, files []replication.File) []replication.File {
+	digests := make([]string, len(files))
+	for i, f := range files {
+		digests[i] = f.Digest
+	}
+	found, err := store.ask(ctx, append(store.nodes(""), store.self), digests)
+	s.err = cmp.Or(s.err, err)
+	for i, f := range files {
+		f = s.planner.Located(f, found[f.Digest])
+		if store.bucketIsUp() && s.match(f.Holders) && !slices.Contains(f.Holders, store.bucket.Holder()) {
+			stored, err := store.bucket.Has(ctx, store.kind, f.Digest)
+			s.err = cmp.Or(s.err, err)
+			if stored {
+				f.Holders = append(f.Holders, store.bucket.Holder())
+			}
+		}
+		files[i] = f
+	}
+	return files
+}
+
+// segments locates the history segments.
+func (s *search) segments(ctx context.Context) []replication.File {
+	return s.locate(ctx, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
+		for _, segment := range s.state.Manifest().Segments {
+			b := fsm.Blob{Digest: segment.Digest, Size: segment.Size}
+			if !segment.Lost && !yield(fsm.BlobRef{Kind: replication.Segment}, b) {
+				return
+			}
+		}
+	})
+}
+
+// archived locates the files of the builds in one segment.
+func (s *search) archived(ctx context.Context, segment *fsm.Segment) []replication.File {
+	s.err = cmp.Or(s.err, ctx.Err())
+	if segment.Lost || ctx.Err() != nil {
+		return nil
+	}
+	view := s.History.View(ctx, s.state)
+	filter := history.BlobFilter{Segment: segment.Digest, Holders: s.match}
+	files := s.locate(ctx, archivedBlobs(view, filter, s.cfg.Logs.Retention))
+	s.err = cmp.Or(s.err, view.Err())
+	return files
+}
+
+// archivedBlobs yields the blobs of archived builds that are not past their retention. The caller must check view.Err.
+func archivedBlobs(view *history.View, f history.BlobFilter, logRetention time.Duration) iter.Seq2[fsm.BlobRef, fsm.Blob] {
+	f.Now = time.Now()
+	f.LogsSince = f.Now.Add(-logRetention)
+	return view.Blobs(f)
+}
+
+// VisitArchived calls visit for each blob of an archived build that lists node as a holder. If none of the listed
+// holders is alive, it adds those that have the blob now.
+func (s *Storage) VisitArchived(ctx context.Context, node fsm.NodeID, visit func(fsm.BlobRef, fsm.Blob)) error {
+	planner := s.members().Planner
+	search := search{Storage: s, planner: &planner, match: func(holders []fsm.NodeID) bool {
+		return planner.Level(holders) < replication.Single
+	}}
+	view := s.History.View(ctx, s.deps.State())
+	filter := history.BlobFilter{Holders: func(holders []fsm.NodeID) bool { return slices.Contains(holders, node) }}
+	for _, f := range search.locate(ctx, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
+		for ref, b := range archivedBlobs(view, filter, s.cfg.Logs.Retention) {
+			if !search.match(b.Holders) {
+				visit(ref, b)
+			} else if !yield(ref, b) {
+				return
+			}
+		}
+	}) {
+		visit(f.Ref, f.Blob)
+	}
+	return cmp.Or(search.err, view.Err())
+}
+
+// Census counts the files that are not safe: those of the builds in the state, and those of the history with its
+// segments. It stops when ctx is done.
+func (s *Storage) Census(ctx context.Context, state *fsm.State) (recent, archived replication.Census) {
+	planner := s.members().Planner
+	search := search{Storage: s, planner: &planner, state: state, match: planner.Unsafe}
+	count := func(c *replication.Census, files []replication.File) {
+		for _, f := range files {
+			c.Add(planner.Level(f.Holders))
+		}
+		c.Err, search.err = cmp.Or(c.Err, search.err), nil
+	}
+	count(&recent, search.locate(ctx, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
+		now := time.Now()
+		for ref, b := range state.Blobs() {
+			rebuildable := ref.Kind == fsm.BlobCache || ref.Kind == fsm.BlobCheckpoint
+			if !rebuildable && !expired(state, ref, s.cfg.Logs.Retention, now) && !yield(ref, b) {
+				return
+			}
+		}
+	}))
+	count(&archived, search.segments(ctx))
+	for _, segment := range slices.Backward(state.Manifest().Segments) {
+		count(&archived, search.archived(ctx, segment))
+	}
+	return recent, archived
+}
+
+const (
+	// quickCensusTimeout limits the census for the cluster's status.
+	quickCensusTimeout = time.Second
+	// censusReuseFactor limits the share of time that frequent status requests spend on it.
+	censusReuseFactor = 30
+)
+
+// censusCache is the last result of SingleCopies.
+type censusCache struct {
+	sync.Mutex
+	alive   []fsm.NodeID
+	until   time.Time
+	single  int
+	checked bool
+}
+
+// SingleCopies returns the number of files that the loss of one node would destroy. checked is false if there may be
+// more, because the count took too long or a node did not respond.
+func (s *Storage) SingleCopies(ctx context.Context) (single int, checked bool) {
+	c := &s.census
+	c.Lock()
+	defer c.Unlock()
+	if alive, start := s.members().Alive, time.Now(); start.After(c.until) || !slices.Equal(alive, c.alive) {
+		ctx, cancel := context.WithTimeout(ctx, quickCensusTimeout)
+		defer cancel()
+		recent, archived := s.Census(ctx, s.deps.State())
+		c.single, c.checked = recent.Single+archived.Single, recent.Err == nil && archived.Err == nil
+		c.alive, c.until = alive, time.Now().Add(censusReuseFactor*time.Since(start))
+	}
+	return c.single, c.checked
+}

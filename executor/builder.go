@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
 	"github.com/codepr/narwhal/internal/lib/tlstrust"
 	"github.com/codepr/narwhal/pipeline"
@@ -151,7 +152,7 @@ func (d *Docker) makeBuilder(c *containerSpec, t Task, i int) {
 		c.mounts[k].ReadOnly = c.mounts[k].ReadOnly || c.mounts[k].Target == containerWorkspace
 	}
 	c.mounts = append(c.mounts, mount.Mount{Type: mount.TypeVolume, Target: imagebuild.StorageDir,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels(t, roleVolume, "")}})
+		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels(t, label.RoleVolume, "")}})
 	if id, ok := t.Work.Spec.LayerCaches()[i]; ok {
 		c.mounts = append(c.mounts,
 			mount.Mount{Type: mount.TypeBind, Source: filepath.Join(t.Dir, layersDir, id), Target: imagebuild.LayersDir})

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -77,7 +78,7 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	}
 	host := d.hostConfig(s)
 	host.Mounts = spec.mounts
-	if spec.role == roleWarm {
+	if spec.role == label.RoleWarm {
 		// The size of /dev/shm cannot be changed later, so it must be large enough for any job.
 		host.ShmSize = max(host.ShmSize, s.engine.Memory)
 	}
@@ -87,10 +88,10 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, spec containerSpec
 	for _, path := range s.images[spec.image].volumes {
 		if !slices.ContainsFunc(spec.mounts, func(m mount.Mount) bool { return m.Target == filepath.Clean(path) }) {
 			host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeVolume, Target: path,
-				VolumeOptions: &mount.VolumeOptions{Labels: labels(s.t, roleVolume, "")}})
+				VolumeOptions: &mount.VolumeOptions{Labels: labels(s.t, label.RoleVolume, "")}})
 		}
 	}
-	if s.engine.SELinux && (spec.role != roleService || spec.input != nil) {
+	if s.engine.SELinux && (spec.role != label.RoleService || spec.input != nil) {
 		labelForSELinux(host, s.t)
 	}
 	addHostAccess(host, s, profile.host) // after the SELinux labels, which must not change the host's files
@@ -155,12 +156,13 @@ func (d *Docker) reclaimName(ctx context.Context, name string) bool {
 // attempt yet.
 func (d *Docker) nameAndLabels(t Task, spec containerSpec) (string, map[string]string) {
 	switch spec.role {
-	case roleWarm:
-		return d.warmName(spec.name), map[string]string{
-			labelCluster: t.Cluster, labelNode: string(t.Node), labelRole: roleWarm, labelSlot: spec.name}
-	case rolePackages: // only labels that every container overrides
-		return spec.name, map[string]string{labelCluster: t.Cluster, labelNode: string(t.Node), labelRole: rolePackages}
-	case roleJob:
+	case label.RoleWarm:
+		l := t.scope().Labels(label.RoleWarm)
+		l[label.Slot] = spec.name
+		return d.warmName(spec.name), l
+	case label.RolePackages: // only labels that every container overrides
+		return spec.name, t.scope().Labels(label.RolePackages)
+	case label.RoleJob:
 		return d.containerName(t), labels(t, spec.role, spec.name)
 	default:
 		return d.containerName(t) + "-" + spec.role + "-" + spec.name, labels(t, spec.role, spec.name)
@@ -179,7 +181,7 @@ func (d *Docker) jobSpec(t Task) containerSpec {
 	if needsBegin(t) {
 		entry = d.superviseCommand(waitFlag, containerJobDir)
 	}
-	return containerSpec{role: roleJob, image: t.Work.Spec.Image, mounts: d.mounts(t, true), commands: true,
+	return containerSpec{role: label.RoleJob, image: t.Work.Spec.Image, mounts: d.mounts(t, true), commands: true,
 		config: container.Config{Entrypoint: entry, WorkingDir: containerWorkspace, StopSignal: supervise.StopSignalName}}
 }
 

@@ -145,7 +145,7 @@ func (r *dockerRun) limitContainers(ctx context.Context, limit int64) error {
 	found := []container.Summary{{ID: r.id}} // a warm container lacks the attempt's labels
 	if hasSidecars(r.t) {
 		var err error
-		if found, err = r.d.api.ContainerList(ctx, container.ListOptions{Filters: r.d.attemptFilter(r.t.Ref)}); err != nil {
+		if found, err = r.d.api.ContainerList(ctx, container.ListOptions{Filters: r.d.scope.AttemptFilter(r.t.Ref)}); err != nil {
 			return fmt.Errorf("list containers: %w", err)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/imageshare"
 	"github.com/codepr/narwhal/pipeline"
@@ -84,6 +85,7 @@ type DockerConfig struct {
 type Docker struct {
 	cfg         DockerConfig
 	log         *slog.Logger
+	scope       label.Scope
 	api         *client.Client
 	puller      *client.Client // has no response timeout: a pull's headers arrive only after the registry responds
 	pulls       singleflight.Group
@@ -166,6 +168,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 	}
 	d := &Docker{
 		cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents, libraries: libraries,
+		scope:   label.Scope{Cluster: cfg.Cluster, Node: cfg.Node},
 		secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(),
 		warm: newWarmPool(cfg), shutdownDeadline: make(chan struct{}),
 	}

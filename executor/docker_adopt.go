@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/supervise"
@@ -30,8 +31,8 @@ func (d *Docker) Adopt(ctx context.Context, t Task) (Run, error) {
 }
 
 func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
-	args := d.attemptFilter(t.Ref)
-	args.Add("label", labelRole+"="+roleJob)
+	args := d.scope.AttemptFilter(t.Ref)
+	args.Add("label", label.Role+"="+label.RoleJob)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
 		return nil, err
@@ -94,10 +95,10 @@ func (d *Docker) neverRan(t Task, found container.Summary, records []supervise.R
 // for which keep returns true.
 func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) error {
 	kept := func(labels map[string]string) bool {
-		ref, err := refOf(labels)
+		ref, err := label.Ref(labels)
 		return err == nil && keep(ref)
 	}
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.nodeFilter()})
+	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.scope.Filter()})
 	if err != nil {
 		return fmt.Errorf("sweep containers: %w", err)
 	}
@@ -106,14 +107,14 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		errBridges = d.sweepNodeNetworks(ctx, found)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool {
-		if c.Labels[labelRole] == roleWarm {
+		if c.Labels[label.Role] == label.RoleWarm {
 			return d.keepWarm(c, keep)
 		}
 		return kept(c.Labels) || d.packages.owns(c)
 	})
 	for _, c := range found {
 		d.log.Info("removing orphaned container", "container", c.ID[:12],
-			"attempt", c.Labels[labelJob]+"#"+c.Labels[labelAttempt], "names", c.Names)
+			"attempt", c.Labels[label.Job]+"#"+c.Labels[label.Attempt], "names", c.Names)
 	}
 	_, err = d.Networks(ctx) // refresh: other narwhal nodes add and remove networks
 	return errors.Join(
@@ -121,7 +122,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		errBridges,
 		d.removeAll(ctx, found),
 		d.sweepJobObjects(ctx, keep), // after the proxies, and before the networks that the objects may use
-		d.sweepNetworks(ctx, d.nodeFilter(), kept),
+		d.sweepNetworks(ctx, d.scope.Filter(), kept),
 		d.sweepVolumes(ctx, kept),
 		d.secrets.sweep(keep),
 		d.sweepCgroups(keep),
@@ -131,7 +132,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 }
 
 func (d *Docker) sweepVolumes(ctx context.Context, kept func(map[string]string) bool) error {
-	found, err := d.api.VolumeList(ctx, volume.ListOptions{Filters: d.nodeFilter()})
+	found, err := d.api.VolumeList(ctx, volume.ListOptions{Filters: d.scope.Filter()})
 	if err != nil {
 		return fmt.Errorf("sweep volumes: %w", err)
 	}
@@ -149,7 +150,7 @@ func (d *Docker) sweepVolumes(ctx context.Context, kept func(map[string]string) 
 
 // discard removes all of the attempt's resources except its directory.
 func (d *Docker) discard(ctx context.Context, t Task) error {
-	args := d.attemptFilter(t.Ref)
+	args := d.scope.AttemptFilter(t.Ref)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)

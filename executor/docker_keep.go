@@ -13,13 +13,14 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/supervise"
 )
 
 // keepContainer replaces cleanUp for a failed job that users may inspect. It keeps the job's exited container and
 // everything needed to restart it, and removes the sidecars.
 func (r *dockerRun) keepContainer(ctx context.Context) error {
-	found, err := r.d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: r.d.attemptFilter(r.t.Ref)})
+	found, err := r.d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: r.d.scope.AttemptFilter(r.t.Ref)})
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)
 	}
@@ -45,7 +46,7 @@ func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {
 	if err != nil {
 		return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 	}
-	if slot := found.Config.Labels[labelSlot]; slot != "" {
+	if slot := found.Config.Labels[label.Slot]; slot != "" {
 		// The mounts of a warm container refer to the slot's original path, so link that path to the directory.
 		slotDir := filepath.Join(d.warm.dir, slot)
 		_ = os.Remove(slotDir) // a crash may have left the link

@@ -22,6 +22,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
 	"github.com/codepr/narwhal/pipeline"
@@ -90,7 +91,7 @@ func (d *Docker) startProxy(ctx context.Context, s *attemptSetup) error {
 	if err := dockerproxy.WriteConfig(dir, d.proxyConfig(s)); err != nil {
 		return fmt.Errorf("configure the Docker proxy: %w", err)
 	}
-	spec := containerSpec{role: roleProxy, name: "docker", image: s.t.Work.Spec.Image, config: container.Config{
+	spec := containerSpec{role: label.RoleProxy, name: "docker", image: s.t.Work.Spec.Image, config: container.Config{
 		Entrypoint: d.superviseCommand("--docker-proxy", containerProxyDir), User: "0:0", StopSignal: "SIGTERM",
 	}}
 	spec.mounts = append(d.binaryMounts(), readOnlyBind(engine, containerEngineSocket),
@@ -122,17 +123,17 @@ func (d *Docker) proxyConfig(s *attemptSetup) dockerproxy.Config {
 		}
 	}
 	own := labels(s.t, "", "")
-	delete(own, labelRole)
+	delete(own, label.Role)
 	return dockerproxy.Config{
 		Engine: containerEngineSocket, Label: d.ownerLabel(), Value: refName(s.t.Ref), Paths: paths, ReadOnly: readOnly,
-		Hidden: []string{labelRole, ownerLabelPrefix}, Own: own,
+		Hidden: []string{label.Role, ownerLabelPrefix}, Own: own,
 	}
 }
 
 // connectToEngine changes the settings of the containers of an attempt with a proxy.
 func (d *Docker) connectToEngine(host *container.HostConfig, s *attemptSetup, spec containerSpec) {
 	switch gateway, known := d.nets.gateway(s.network); {
-	case spec.role == roleProxy: // only the host's root can open the engine's socket
+	case spec.role == label.RoleProxy: // only the host's root can open the engine's socket
 		host.NetworkMode, host.UsernsMode = network.NetworkNone, "host"
 		host.SecurityOpt = append(host.SecurityOpt, "label=disable")
 	case spec.networkOf == "" && known && usesDocker(s.t): // the others share the /etc/hosts of the job's container
@@ -145,7 +146,7 @@ func (d *Docker) stopProxy(ctx context.Context, t Task) error {
 	if !usesDocker(t) {
 		return nil
 	}
-	name := d.containerName(t) + "-" + roleProxy + "-docker"
+	name := d.containerName(t) + "-" + label.RoleProxy + "-docker"
 	err := d.api.ContainerStop(ctx, name, container.StopOptions{Timeout: new(proxyStopSeconds)})
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("stop the Docker proxy: %w", err)

@@ -12,6 +12,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/mount"
+
+	"github.com/codepr/narwhal/executor/internal/label"
 )
 
 const cleanupTimeout = 2 * time.Minute
@@ -58,7 +60,7 @@ func (d *Docker) createCleanup(ctx context.Context, dir string) (string, error) 
 		Image: imageID, User: "0:0", WorkingDir: "/",
 		Entrypoint:  d.superviseCommand("--empty", containerWorkspace),
 		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
-		Labels:      map[string]string{labelCluster: d.cfg.Cluster, labelNode: string(d.cfg.Node), labelRole: roleCleanup},
+		Labels:      d.scope.Labels(label.RoleCleanup),
 	}
 	noInit := false
 	host := &container.HostConfig{

@@ -19,6 +19,7 @@ import (
 	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -40,7 +41,7 @@ func (d *Docker) enter(ctx context.Context, id string, ref fsm.AttemptRef) (io.R
 	}
 	dynamic := found.Path == containerLoader // an adopted container may have another binary than this node
 	created, err := d.api.ContainerExecCreate(ctx, id, container.ExecOptions{
-		User:        found.Config.Labels[labelUser],
+		User:        found.Config.Labels[label.User],
 		AttachStdin: true, AttachStdout: true, AttachStderr: true,
 		Cmd: superviseCommand(dynamic, shellFlag, containerJobDir),
 	})

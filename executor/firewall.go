@@ -19,6 +19,7 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -113,7 +114,7 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 	if engine.Rootless {
 		return nil, errForeignNetns
 	}
-	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: d.nodeFilter()})
+	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: d.scope.Filter()})
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}
@@ -123,7 +124,7 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 		if n.Options[bridgeOption] == "" {
 			names = append(names, name)
 		}
-		if n.Labels[labelRole] != roleNode { // an attempt's network may have been removed since
+		if n.Labels[label.Role] != label.RoleNode { // an attempt's network may have been removed since
 			continue
 		}
 		if _, err := net.InterfaceByName(name); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/pipeline"
@@ -129,13 +130,13 @@ func (d *Docker) tryReserve(ctx context.Context, s *attemptSetup) (*volumeUse, e
 
 // mountedVolumes returns the mounts of the running containers of all narwhal nodes on the engine.
 func (d *Docker) mountedVolumes(ctx context.Context) (uses []volumeUse, err error) {
-	found, err := d.api.ContainerList(ctx, container.ListOptions{Filters: filters.NewArgs(filters.Arg("label", labelJob))})
+	found, err := d.api.ContainerList(ctx, container.ListOptions{Filters: filters.NewArgs(filters.Arg("label", label.Job))})
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
 	for _, c := range found {
 		for _, m := range c.Mounts {
-			uses = append(uses, volumeUse{job: c.Labels[labelJob], source: m.Source, writable: m.RW && m.Source != ""})
+			uses = append(uses, volumeUse{job: c.Labels[label.Job], source: m.Source, writable: m.RW && m.Source != ""})
 		}
 	}
 	return uses, nil

@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -45,7 +46,7 @@ func (d *Docker) network(ctx context.Context, t Task) (string, error) {
 	}
 	d.nets.createMu.Lock()
 	defer d.nets.createMu.Unlock()
-	return d.createNetwork(ctx, d.containerName(t), bits, network.CreateOptions{Labels: labels(t, roleNetwork, "")})
+	return d.createNetwork(ctx, d.containerName(t), bits, network.CreateOptions{Labels: labels(t, label.RoleNetwork, "")})
 }
 
 // nodeNetwork returns the name of the network that jobs without services share, and creates it if necessary.
@@ -71,7 +72,7 @@ func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
 	default:
 		name, err = d.createNetwork(ctx, "narwhal-"+string(d.cfg.Node), nodeBits, network.CreateOptions{
 			Options: map[string]string{"com.docker.network.bridge.enable_icc": "false"},
-			Labels:  map[string]string{labelCluster: d.cfg.Cluster, labelNode: string(d.cfg.Node), labelRole: roleNode},
+			Labels:  d.scope.Labels(label.RoleNode),
 		})
 		if err != nil {
 			return "", err
@@ -84,9 +85,7 @@ func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
 // nodeNetworks lists the node's shared networks. Only one is in use, but the engine may have finished creating
 // another for a narwhal that was killed.
 func (d *Docker) nodeNetworks(ctx context.Context) ([]network.Summary, error) {
-	args := d.nodeFilter()
-	args.Add("label", labelRole+"="+roleNode)
-	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: args})
+	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: d.scope.RoleFilter(label.RoleNode)})
 	if err != nil {
 		return nil, fmt.Errorf("list the node's networks: %w", err)
 	}
@@ -180,7 +179,7 @@ func (n *networks) remove(name string) {
 func (d *Docker) Networks(ctx context.Context) ([]netip.Prefix, error) {
 	d.nets.createMu.Lock() // otherwise a network created meanwhile would be lost
 	defer d.nets.createMu.Unlock()
-	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("label", labelCluster))})
+	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("label", label.Cluster))})
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}
@@ -218,7 +217,7 @@ func (d *Docker) IsJobAddress(addr netip.Addr) bool {
 func (d *Docker) RemoveNetwork(ctx context.Context) error {
 	d.warm.closeAndWait()
 	ctx = d.cleanupContext(ctx)
-	remaining, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.nodeFilter()})
+	remaining, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.scope.Filter()})
 	if err != nil {
 		return fmt.Errorf("remove network: %w", err)
 	}
@@ -285,7 +284,7 @@ func (d *Docker) sweepNetworks(ctx context.Context, args filters.Args, keep func
 	}
 	var errs []error
 	for _, n := range found {
-		if n.Labels[labelRole] != roleNode && !keep(n.Labels) {
+		if n.Labels[label.Role] != label.RoleNode && !keep(n.Labels) {
 			errs = append(errs, d.dropNetwork(ctx, n))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -82,8 +83,8 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		return o, err
 	}
 	o.Message += suffix
-	args := d.attemptFilter(t.Ref)
-	args.Add("label", labelRole+"="+roleStepContainer)
+	args := d.scope.AttemptFilter(t.Ref)
+	args.Add("label", label.Role+"="+label.RoleStepContainer)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
 		return o, fmt.Errorf("list step containers: %w", err)

@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/image"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -155,7 +156,7 @@ func (d *Docker) findPackageImages(
 func (d *Docker) packageImage(
 	ctx context.Context, t Task, step *pipeline.Step, request *packageRequest, base imageInfo, hold *imageHold,
 ) string {
-	key, name := request.key(base.id), fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, rolePackages, newSlotID())
+	key, name := request.key(base.id), fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, label.RolePackages, newSlotID())
 	unlock, err := d.packages.lock(ctx, key, name)
 	if err != nil {
 		return ""
@@ -206,9 +207,7 @@ func (d *Docker) sweepPackageImages(ctx context.Context) error {
 	if d.cfg.PackageExpiry <= 0 {
 		return errors.Join(errs...)
 	}
-	filter := d.nodeFilter()
-	filter.Add("label", labelRole+"="+rolePackages)
-	found, err := d.api.ImageList(ctx, image.ListOptions{All: true, Filters: filter})
+	found, err := d.api.ImageList(ctx, image.ListOptions{All: true, Filters: d.scope.RoleFilter(label.RolePackages)})
 	if !d.packages.prune(d.store) {
 		return errors.Join(append(errs, err)...) // a running installation may not have recorded its image yet
 	}

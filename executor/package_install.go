@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -94,7 +95,7 @@ func (d *Docker) createInstaller(ctx context.Context, t Task, spec installSpec) 
 		config.User = "0:0"
 	}
 	_, err = d.create(ctx, s, containerSpec{
-		role: rolePackages, name: spec.container, image: spec.base.id, mounts: d.binaryMounts(), config: config,
+		role: label.RolePackages, name: spec.container, image: spec.base.id, mounts: d.binaryMounts(), config: config,
 	})
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -73,7 +74,7 @@ func (p *Process) isOrphan(environ []string) bool {
 	if p.cfg.Node == "" || env["NARWHAL_NODE_ID"] != string(p.cfg.Node) {
 		return false
 	}
-	ref, err := parseRef(env["NARWHAL_JOB"], env["NARWHAL_ATTEMPT"], env["NARWHAL_FENCE_TOKEN"])
+	ref, err := label.ParseRef(env["NARWHAL_JOB"], env["NARWHAL_ATTEMPT"], env["NARWHAL_FENCE_TOKEN"])
 	return err == nil && !p.isRunning(ref)
 }
 

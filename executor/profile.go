@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -67,12 +68,12 @@ func (p profile) runsAs(images map[string]imageInfo) string {
 func containerProfile(t Task, spec containerSpec) profile {
 	job := t.Work.Spec
 	switch spec.role {
-	case roleJob:
+	case label.RoleJob:
 		return jobProfile(job)
-	case roleService:
+	case label.RoleService:
 		i := slices.IndexFunc(job.Services, func(s pipeline.Service) bool { return s.Name == spec.name })
 		return serviceProfile(job, &job.Services[i])
-	case roleStepContainer:
+	case label.RoleStepContainer:
 		for i, name := range stepContainerNames(t) {
 			if name == spec.name {
 				return stepProfile(job, &job.Steps[i])
@@ -85,11 +86,11 @@ func containerProfile(t Task, spec containerSpec) profile {
 // applyTo sets the user of a container, and the working directory and entrypoint of a service.
 func (p profile) applyTo(config *container.Config, spec containerSpec, images map[string]imageInfo) {
 	config.User = cmp.Or(config.User, p.User)
-	if user := p.runsAs(images); !isRoot(user) && (spec.role == roleJob || spec.role == roleWarm) {
+	if user := p.runsAs(images); !isRoot(user) && (spec.role == label.RoleJob || spec.role == label.RoleWarm) {
 		// The supervisor starts as root to change the owner of the checkout. It then switches to the job's user.
-		config.User, config.Labels[labelUser] = "0:0", user
+		config.User, config.Labels[label.User] = "0:0", user
 	}
-	if spec.role == roleService {
+	if spec.role == label.RoleService {
 		config.WorkingDir = cmp.Or(config.WorkingDir, p.Workdir)
 		if config.Entrypoint == nil {
 			config.Entrypoint = p.Entrypoint

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/pipeline"
@@ -61,7 +62,7 @@ func hasReadyCommand(s pipeline.Service) bool { return s.Ready != nil && len(s.R
 // afterwards to learn their earlier state.
 func (d *Docker) subscribe(ctx context.Context, t Task) (<-chan events.Message, <-chan error, context.CancelFunc) {
 	ctx, unsubscribe := context.WithCancel(ctx)
-	args := d.attemptFilter(t.Ref)
+	args := d.scope.AttemptFilter(t.Ref)
 	args.Add("type", string(events.ContainerEventType))
 	args.Add("event", string(events.ActionHealthStatus))
 	args.Add("event", string(events.ActionDie))
@@ -75,7 +76,7 @@ func (d *Docker) subscribe(ctx context.Context, t Task) (<-chan events.Message, 
 // checkServices returns the earliest deadline of the services that are not ready, or the zero time if all are ready.
 func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, failed *fsm.Outcome, err error) {
 	for _, s := range t.Work.Spec.Services {
-		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name)
+		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name)
 		if err != nil {
 			return next, nil, fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
@@ -184,14 +185,14 @@ func stepsStarted(records []supervise.Record) bool {
 // deadSidecarOutcome returns the outcome of a job that cannot start its steps, because a step container or a service
 // with a readiness check has exited. It returns nil if none has.
 func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, error) {
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.attemptFilter(t.Ref)})
+	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.scope.AttemptFilter(t.Ref)})
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
 	for _, c := range found {
-		name, role := c.Labels[labelName], c.Labels[labelRole]
+		name, role := c.Labels[label.Name], c.Labels[label.Role]
 		awaited := slices.ContainsFunc(t.Work.Spec.Services, func(s pipeline.Service) bool { return s.Name == name && s.Ready != nil })
-		if role != roleStepContainer && !(role == roleService && awaited) {
+		if role != label.RoleStepContainer && !(role == label.RoleService && awaited) {
 			continue
 		}
 		inspected, err := d.api.ContainerInspect(ctx, c.ID)
@@ -202,7 +203,7 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 		if s := inspected.State.Status; s != container.StateExited && s != container.StateDead {
 			continue
 		}
-		if role == roleService {
+		if role == label.RoleService {
 			return notReadyOutcome(name, d.describeExit(t, inspected.State)+" before it was ready"), nil
 		}
 		return &fsm.Outcome{Status: fsm.Errored,
@@ -218,7 +219,7 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 func (d *Docker) reportServices(ctx context.Context, t Task) (message string, err error) {
 	var existing []pipeline.Service
 	for _, s := range t.Work.Spec.Services {
-		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name)
+		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name)
 		if errdefs.IsNotFound(err) {
 			continue
 		}
@@ -243,7 +244,7 @@ func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeli
 	}
 	secrets := t.Mask()
 	for _, s := range services {
-		out, err := d.api.ContainerLogs(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name,
+		out, err := d.api.ContainerLogs(ctx, d.containerName(t)+"-"+label.RoleService+"-"+s.Name,
 			container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: fmt.Sprint(serviceLogLines)})
 		if err != nil {
 			t.logf(d.cfg.LogLimit, "cannot read the output of service %s: %v", s.Name, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/events"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/supervise"
@@ -72,7 +73,7 @@ func (r *dockerRun) sentSignal(ctx context.Context, since time.Time) (known, sen
 
 // owns reports whether a container is the attempt's main container or one of its sidecars.
 func (r *dockerRun) owns(c events.Actor) bool {
-	ref, err := refOf(c.Attributes)
+	ref, err := label.Ref(c.Attributes)
 	return c.ID == r.id || err == nil && ref == r.t.Ref &&
-		c.Attributes[labelNode] == string(r.t.Node) && c.Attributes[labelCluster] == r.t.Cluster
+		c.Attributes[label.Node] == string(r.t.Node) && c.Attributes[label.Cluster] == r.t.Cluster
 }

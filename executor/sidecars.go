@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -51,7 +52,7 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		if shared || s.images[image].unavailable != nil {
 			continue
 		}
-		spec := containerSpec{role: roleStepContainer, name: name, image: image,
+		spec := containerSpec{role: label.RoleStepContainer, name: name, image: image,
 			mounts: d.mounts(s.t, false), networkOf: job,
 			commands: s.t.Work.Spec.Steps[i].Plugin == nil && s.t.Work.Spec.Steps[i].Build == nil,
 			config: container.Config{
@@ -82,7 +83,7 @@ func (d *Docker) serviceSpecs(s *attemptSetup) []containerSpec {
 }
 
 func serviceSpec(s pipeline.Service) containerSpec {
-	spec := containerSpec{role: roleService, name: s.Name, image: s.Image, aliases: []string{s.Name}, config: container.Config{
+	spec := containerSpec{role: label.RoleService, name: s.Name, image: s.Image, aliases: []string{s.Name}, config: container.Config{
 		Hostname: s.Name, Cmd: s.Command, Env: envList(s.Env),
 	}}
 	if s.Ready != nil && len(s.Ready.Command) > 0 {
@@ -111,9 +112,9 @@ func (d *Docker) startSidecars(ctx context.Context, s *attemptSetup, specs []con
 
 func (s containerSpec) String() string {
 	switch s.role {
-	case roleService:
+	case label.RoleService:
 		return "service " + s.name
-	case roleProxy:
+	case label.RoleProxy:
 		return "Docker proxy"
 	}
 	return "step container"

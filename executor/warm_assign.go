@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -135,8 +136,8 @@ func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResp
 			return nil, fmt.Errorf("inspect container: %w", err)
 		}
 		l := found.Config.Labels
-		if l[labelCluster] != t.Cluster || l[labelNode] != string(t.Node) || l[labelRole] != roleWarm ||
-			slot != "" && l[labelSlot] != slot {
+		if l[label.Cluster] != t.Cluster || l[label.Node] != string(t.Node) || l[label.Role] != label.RoleWarm ||
+			slot != "" && l[label.Slot] != slot {
 			return nil, nil
 		}
 		return &found, nil
@@ -167,7 +168,7 @@ func (d *Docker) keepWarm(c container.Summary, keep func(fsm.AttemptRef) bool) b
 			return keep(ref)
 		}
 	}
-	return d.warm.keeps(c.Labels[labelSlot], keep)
+	return d.warm.keeps(c.Labels[label.Slot], keep)
 }
 
 // parseContainerName is the inverse of containerName.
@@ -177,7 +178,7 @@ func (d *Docker) parseContainerName(name string) (fsm.AttemptRef, error) {
 	if !ok || len(parts) != 3 {
 		return fsm.AttemptRef{}, fmt.Errorf("invalid attempt container name %q", name)
 	}
-	return parseRef(parts[0], parts[1], parts[2])
+	return label.ParseRef(parts[0], parts[1], parts[2])
 }
 
 // sweepSlots removes the slot directories that an earlier process left.

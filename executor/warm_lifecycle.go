@@ -16,6 +16,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
@@ -209,7 +210,7 @@ func statMountSources(t Task) (map[string]fs.FileInfo, error) {
 // warmSpec returns a job container whose supervisor waits for the begin request.
 func (d *Docker) warmSpec(t Task, id string) containerSpec {
 	spec := d.jobSpec(t)
-	spec.role, spec.name = roleWarm, id
+	spec.role, spec.name = label.RoleWarm, id
 	spec.config.Entrypoint = d.superviseCommand(waitFlag, containerJobDir)
 	return spec
 }
@@ -234,7 +235,7 @@ func (d *Docker) fingerprint(s *attemptSetup) string {
 }
 
 func (d *Docker) warmName(id string) string {
-	return fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, roleWarm, id)
+	return fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, label.RoleWarm, id)
 }
 
 // dropSlot removes a slot's container. It also removes the slot's directory, unless an attempt has claimed the slot

@@ -44,3 +44,12 @@ func TestInstalledBinaryKeepsItsSELinuxLabel(t *testing.T) {
 		}
 	}
 }
+
+func TestHasQuota(t *testing.T) {
+	mounts := "/dev/a / ext4 rw,relatime 0 0\n/dev/b /var/lib xfs rw,prjquota 0 0\n/dev/c /var/lib/docker2 xfs rw 0 0\n"
+	for dir, want := range map[string]bool{"/var/lib/docker": true, "/var/lib": true, "/var/lib/docker2": false, "/data": false} {
+		if got := hasQuota(mounts, dir); got != want {
+			t.Errorf("%s: %t", dir, got)
+		}
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/codepr/narwhal/executor/internal/jobnet"
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/imageshare"
@@ -97,15 +98,16 @@ type Docker struct {
 	lowSpace    atomic.Bool // no images are added for later jobs; see Stock
 	engine      func(context.Context) (Engine, error)
 
-	nets    networks
-	store   *imageStore
-	intents *pullIntents
-	pruneMu sync.RWMutex // write-locked while an image is removed
-	secrets secretDir
-	cgroups cgroups
-	volumes startingVolumes
-	warm    *warmPool
-	lease   *supervise.Lease // nil if cfg.Dir is empty
+	nets     *jobnet.Networks
+	firewall *jobnet.Firewall
+	store    *imageStore
+	intents  *pullIntents
+	pruneMu  sync.RWMutex // write-locked while an image is removed
+	secrets  secretDir
+	cgroups  cgroups
+	volumes  startingVolumes
+	warm     *warmPool
+	lease    *supervise.Lease // nil if cfg.Dir is empty
 
 	libraries []mount.Mount // empty if the binary is statically linked
 
@@ -177,7 +179,11 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 			return nil, fmt.Errorf("docker executor: %w", errors.Join(err, api.Close(), puller.Close()))
 		}
 	}
-	d.nets.pool, d.nets.known = newSubnetPool(cfg.ServicePool, string(cfg.Node)), make(map[string]netip.Prefix)
+	d.nets = jobnet.New(jobnet.Config{API: api, Scope: d.scope, Pool: cfg.ServicePool, Detach: d.cleanupContext})
+	d.firewall = jobnet.NewFirewall(api, d.scope, func(ctx context.Context) (bool, error) {
+		engine, err := d.engine(ctx)
+		return engine.Rootless, err
+	}, log)
 	d.engine, d.volumes.uses = d.cachedEngine(), make(map[fsm.AttemptRef][]volumeUse)
 	d.sharer, d.packages = d.newSharer(), newPackageCache()
 	return d, nil

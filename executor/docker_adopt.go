@@ -103,8 +103,8 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		return fmt.Errorf("sweep containers: %w", err)
 	}
 	var errBridges error
-	if d.nets.nodeNetwork() != "" { // otherwise the shared network has not been chosen yet
-		errBridges = d.sweepNodeNetworks(ctx, found)
+	if d.nets.Shared() != "" { // otherwise the shared network has not been chosen yet
+		errBridges = d.nets.SweepShared(ctx, found)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool {
 		if c.Labels[label.Role] == label.RoleWarm {
@@ -122,7 +122,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		errBridges,
 		d.removeAll(ctx, found),
 		d.sweepJobObjects(ctx, keep), // after the proxies, and before the networks that the objects may use
-		d.sweepNetworks(ctx, d.scope.Filter(), kept),
+		d.nets.Sweep(ctx, d.scope.Filter(), kept),
 		d.sweepVolumes(ctx, kept),
 		d.secrets.sweep(keep),
 		d.sweepCgroups(keep),
@@ -159,7 +159,7 @@ func (d *Docker) discard(ctx context.Context, t Task) error {
 		d.stopProxy(ctx, t),
 		d.removeAll(ctx, found),
 		d.removeJobObjects(ctx, t),
-		d.sweepNetworks(ctx, args, func(map[string]string) bool { return false }),
+		d.nets.Sweep(ctx, args, func(map[string]string) bool { return false }),
 		d.secrets.remove(t.Ref),
 		removeGroups(d.cgroups.removableDirs(d.attemptCgroup(t.Ref))),
 	)

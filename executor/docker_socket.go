@@ -132,7 +132,7 @@ func (d *Docker) proxyConfig(s *attemptSetup) dockerproxy.Config {
 
 // connectToEngine changes the settings of the containers of an attempt with a proxy.
 func (d *Docker) connectToEngine(host *container.HostConfig, s *attemptSetup, spec containerSpec) {
-	switch gateway, known := d.nets.gateway(s.network); {
+	switch gateway, known := d.nets.Gateway(s.network); {
 	case spec.role == label.RoleProxy: // only the host's root can open the engine's socket
 		host.NetworkMode, host.UsernsMode = network.NetworkNone, "host"
 		host.SecurityOpt = append(host.SecurityOpt, "label=disable")
@@ -210,7 +210,7 @@ func (d *Docker) sweepJobObjects(ctx context.Context, keep func(fsm.AttemptRef) 
 	networks, err := d.api.NetworkList(ctx, network.ListOptions{Filters: args})
 	for _, n := range networks {
 		if orphaned(n.Labels) {
-			errs = append(errs, d.disconnectAll(ctx, n.ID), d.dropNetwork(ctx, n))
+			errs = append(errs, d.nets.DisconnectAll(ctx, n.ID), d.nets.Remove(ctx, n))
 		}
 	}
 	volumes, errVolumes := d.api.VolumeList(ctx, volume.ListOptions{Filters: args})
@@ -220,16 +220,6 @@ func (d *Docker) sweepJobObjects(ctx context.Context, keep func(fsm.AttemptRef) 
 		}
 	}
 	return errors.Join(append(errs, err, errVolumes)...)
-}
-
-// disconnectAll disconnects the remaining containers from a network, such as the services of the job that created it.
-func (d *Docker) disconnectAll(ctx context.Context, id string) error {
-	found, err := d.api.NetworkInspect(ctx, id, network.InspectOptions{})
-	errs := []error{err}
-	for c := range found.Containers {
-		errs = append(errs, d.api.NetworkDisconnect(ctx, id, c, true))
-	}
-	return errors.Join(slices.DeleteFunc(errs, errdefs.IsNotFound)...)
 }
 
 // removeUnusedVolume removes a volume, unless a container uses it.

@@ -15,3 +15,50 @@ func TestCandidateHasName(t *testing.T) {
 		}
 	}
 }
+
+func TestRegistryOf(t *testing.T) {
+	for name, want := range map[string]string{
+		"alpine": "docker.io", "acme/api": "docker.io", "acme/api:1.0": "docker.io", "localhost/x": "localhost",
+		"registry.example:5000/x": "registry.example:5000", "registry.example/x@sha256:00": "registry.example", "127.0.0.1:5000/a/b:c": "127.0.0.1:5000",
+	} {
+		if got := registryOf(name); got != want {
+			t.Errorf("%s: %s, want %s", name, got, want)
+		}
+	}
+}
+
+func TestImageStoreAccess(t *testing.T) {
+	dir := t.TempDir()
+	open := func() *imageStore {
+		s, err := openStore(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	s, anonymous, right, wrong := open(), credentialHash{}, Credentials{"u", "p"}.hash("r"), Credentials{"u", "q"}.hash("r")
+	if !s.allows("public", anonymous) {
+		t.Error("an image without a record must be public")
+	}
+	if err := s.add("secret", imageRecord{Names: []string{"r/x"}, Pulled: true, Private: true}, right); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		s    *imageStore
+		p    credentialHash
+		want bool
+	}{
+		"no credentials": {s, anonymous, false}, "wrong credentials": {s, wrong, false}, "right credentials": {s, right, true},
+		"no credentials after a restart": {open(), anonymous, false}, "right credentials after a restart, not yet verified": {open(), right, false},
+	} {
+		if got := c.s.allows("secret", c.p); got != c.want {
+			t.Errorf("%s: allows = %t", name, got)
+		}
+	}
+	if err := s.add("secret", imageRecord{Names: []string{"r/x"}}, anonymous); err != nil { // the registry served it without credentials
+		t.Fatal(err)
+	}
+	if !s.allows("secret", anonymous) {
+		t.Error("an image that was pulled without credentials must be public")
+	}
+}

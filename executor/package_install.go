@@ -87,7 +87,7 @@ func (d *Docker) createInstaller(ctx context.Context, t Task, spec installSpec) 
 	}
 	// The installer is not in the CPU budget, so on a partial node it gets only the job's reservation.
 	s.t.Work.Spec.CPUBurst = t.Work.Spec.CPUBurst && !d.cpuCapacity(s.engine).partial()
-	if s.network, err = d.nodeNetwork(ctx); err != nil {
+	if s.network, err = d.nets.EnsureShared(ctx); err != nil {
 		return err
 	}
 	config := container.Config{Entrypoint: d.superviseCommand("--install", "/"), OpenStdin: true, StdinOnce: true}

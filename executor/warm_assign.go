@@ -52,7 +52,7 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 
 // assignSlot gives the warm container to the attempt and begins the job. The spec must already be written.
 func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) error {
-	s.network = d.nets.nodeNetwork()
+	s.network = d.nets.Shared()
 	if hasSidecars(s.t) || d.fingerprint(s) != warm.fingerprint {
 		return errors.New("its settings differ from this job's")
 	}

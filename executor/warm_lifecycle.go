@@ -140,7 +140,7 @@ func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	if err != nil {
 		return err
 	}
-	networkName, err := d.nodeNetwork(ctx)
+	networkName, err := d.nets.EnsureShared(ctx)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package executor
+package jobnet
 
 import (
 	"encoding/binary"
@@ -11,9 +11,6 @@ import (
 	"strconv"
 	"strings"
 )
-
-// DefaultPool is the default address range for job networks.
-var DefaultPool = netip.MustParsePrefix("10.213.0.0/16")
 
 const (
 	// jobBits is the prefix length of an attempt's network. It has room for 13 containers.

@@ -1,4 +1,4 @@
-package executor
+package jobnet
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"encoding/base32"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os/exec"
@@ -15,9 +16,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/client"
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -39,6 +43,24 @@ const (
 )
 
 var errForeignNetns = errors.New("the Docker engine's networks are in another network namespace, as with a rootless engine")
+
+// Firewall maintains a node's nftables table.
+type Firewall struct {
+	api      *client.Client
+	scope    label.Scope
+	rootless func(context.Context) (bool, error)
+	log      *slog.Logger
+
+	lastBridges atomic.Pointer[[]string] // the bridges in the last Set; nil if there was none
+	mu          sync.Mutex               // held while the table is written or removed
+}
+
+// NewFirewall returns a node's Firewall. rootless reports whether the engine is rootless.
+func NewFirewall(
+	api *client.Client, scope label.Scope, rootless func(context.Context) (bool, error), log *slog.Logger,
+) *Firewall {
+	return &Firewall{api: api, scope: scope, rootless: rootless, log: log}
+}
 
 // nftTable describes a node's nftables table.
 type nftTable struct {
@@ -99,26 +121,26 @@ func bridgePrefix(node fsm.NodeID) string {
 	return "nwl" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:5])
 }
 
-// newBridgeName returns a random bridge name for this node. It has 15 characters, the kernel's limit.
-func (d *Docker) newBridgeName() string {
-	return bridgePrefix(d.cfg.Node) + strings.ToLower(rand.Text()[:7])
+// newBridgeName returns a random bridge name for a node. It has 15 characters, the kernel's limit.
+func newBridgeName(node fsm.NodeID) string {
+	return bridgePrefix(node) + strings.ToLower(rand.Text()[:7])
 }
 
 // bridges returns name patterns that match the node's current and future bridges. Networks from older releases have
 // bridge names that the engine chose, so those are listed individually.
-func (d *Docker) bridges(ctx context.Context) ([]string, error) {
-	engine, err := d.engine(ctx)
+func (f *Firewall) bridges(ctx context.Context) ([]string, error) {
+	rootless, err := f.rootless(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if engine.Rootless {
+	if rootless {
 		return nil, errForeignNetns
 	}
-	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: d.scope.Filter()})
+	found, err := f.api.NetworkList(ctx, network.ListOptions{Filters: f.scope.Filter()})
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}
-	names := []string{bridgePrefix(d.cfg.Node) + "*"}
+	names := []string{bridgePrefix(f.scope.Node) + "*"}
 	for _, n := range found {
 		name := cmp.Or(n.Options[bridgeOption], "br-"+n.ID[:12])
 		if n.Options[bridgeOption] == "" {
@@ -134,46 +156,49 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// SetFirewall rejects connections from this node's jobs to exactly the given addresses. The rules stay in effect
-// until the next call, or until RemoveNetwork finds no job containers.
-func (d *Docker) SetFirewall(ctx context.Context, tcp, udp []netip.AddrPort) error {
-	bridges, err := d.bridges(ctx)
-	last := d.nets.firewallBridges.Load()
+// Set rejects connections from this node's jobs to exactly the given addresses. The rules stay in effect
+// until the next call, or until Clear.
+func (f *Firewall) Set(ctx context.Context, tcp, udp []netip.AddrPort) error {
+	bridges, err := f.bridges(ctx)
+	last := f.lastBridges.Load()
 	if err != nil && last != nil && !errors.Is(err, errForeignNetns) {
 		bridges, err = *last, nil // the engine is down; the last list still covers all bridges
 	}
 	if err != nil {
 		return err
 	}
-	d.nets.firewallMu.Lock()
-	defer d.nets.firewallMu.Unlock()
-	if ctx.Err() != nil { // RemoveNetwork may already have cleared the table
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if ctx.Err() != nil { // Clear may already have removed the table
 		return ctx.Err()
 	}
-	table := nftTable{table: tableName(d.cfg.Node), written: time.Now(), bridges: bridges, tcp: tcp, udp: udp}
+	table := nftTable{table: tableName(f.scope.Node), written: time.Now(), bridges: bridges, tcp: tcp, udp: udp}
 	if _, err := nft(ctx, table.String(), "-f", "-"); err != nil {
 		return err
 	}
-	d.nets.firewallBridges.Store(&bridges)
+	f.lastBridges.Store(&bridges)
 	if last == nil {
 		if err := dropStaleTables(ctx); err != nil {
-			d.log.Warn("cannot remove stale nftables tables of other nodes", "error", err)
+			f.log.Warn("cannot remove stale nftables tables of other nodes", "error", err)
 		}
 	}
 	return nil
 }
 
-// ClearFirewall removes the rules of SetFirewall, including those from an earlier narwhal process.
-func (d *Docker) ClearFirewall(ctx context.Context) error {
-	d.nets.firewallMu.Lock()
-	defer d.nets.firewallMu.Unlock()
-	_, err := nft(ctx, dropTableScript(tableName(d.cfg.Node)), "-f", "-")
+// WasSet reports whether this process has written the table.
+func (f *Firewall) WasSet() bool { return f.lastBridges.Load() != nil }
+
+// Clear removes the rules of Set, including those from an earlier narwhal process.
+func (f *Firewall) Clear(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	_, err := nft(ctx, dropTableScript(tableName(f.scope.Node)), "-f", "-")
 	return err
 }
 
-// CheckFirewall returns an error if SetFirewall would not work on this host. It leaves no rules behind.
-func CheckFirewall(ctx context.Context, e Engine) error {
-	if e.Rootless {
+// CheckFirewall returns an error if Set would not work on this host. It leaves no rules behind.
+func CheckFirewall(ctx context.Context, rootless bool) error {
+	if rootless {
 		return errForeignNetns
 	}
 	any4 := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:1")}

@@ -1,4 +1,4 @@
-package executor
+package jobnet
 
 import (
 	"errors"
@@ -51,9 +51,9 @@ table inet narwhal_n_1__flush_ruleset_ {
 }
 
 func TestBridgeNames(t *testing.T) {
-	d := &Docker{cfg: DockerConfig{Node: "0123456789abcdef"}}
-	a, b := d.newBridgeName(), d.newBridgeName()
-	if a == b || len(a) != 15 || !strings.HasPrefix(a, bridgePrefix(d.cfg.Node)) || strings.HasPrefix(a, bridgePrefix("another")) {
+	const node = "0123456789abcdef"
+	a, b := newBridgeName(node), newBridgeName(node)
+	if a == b || len(a) != 15 || !strings.HasPrefix(a, bridgePrefix(node)) || strings.HasPrefix(a, bridgePrefix("another")) {
 		t.Errorf("got %s and %s", a, b)
 	}
 }

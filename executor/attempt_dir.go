@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -24,7 +25,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	spec.Where = "image " + t.Work.Spec.Image
 	spec.Install = true
 	spec.OOMScore = 900
-	spec.MemoryLimit, spec.MemoryBytes = formatBytes(memoryLimit(t)), memoryLimit(t)
+	spec.MemoryLimit, spec.MemoryBytes = display.Bytes(memoryLimit(t)), memoryLimit(t)
 	spec.SocketDir = filepath.Join(containerJobDir, supervise.SocketsDir)
 	if t.FenceGrace > 0 && d.lease != nil {
 		spec.Lease, spec.FenceGrace = filepath.Join(containerJobDir, supervise.LeaseFile), t.FenceGrace

@@ -17,8 +17,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
 	"go.opentelemetry.io/otel/trace"
-	"golang.org/x/sync/singleflight"
 
+	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/executor/internal/jobnet"
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
@@ -84,30 +84,24 @@ type DockerConfig struct {
 // Docker is an Executor that runs each attempt in its own container. The container belongs to the engine, so it
 // keeps running when narwhal exits.
 type Docker struct {
-	cfg         DockerConfig
-	log         *slog.Logger
-	scope       label.Scope
-	api         *client.Client
-	puller      *client.Client // has no response timeout: a pull's headers arrive only after the registry responds
-	pulls       singleflight.Group
-	pullLocks   pullLocks
-	pullWaiters pullWaiters
-	sharer      *imageshare.Sharer // nil if cfg.Peers is nil
-	prefetches  prefetches
-	packages    *packageCache
-	lowSpace    atomic.Bool // no images are added for later jobs; see Stock
-	engine      func(context.Context) (Engine, error)
+	cfg    DockerConfig
+	log    *slog.Logger
+	scope  label.Scope
+	api    *client.Client
+	puller *client.Client     // has no response timeout: a pull's headers arrive only after the registry responds
+	sharer *imageshare.Sharer // nil if cfg.Peers is nil
+	engine func(context.Context) (Engine, error)
 
-	nets     *jobnet.Networks
-	firewall *jobnet.Firewall
-	store    *imageStore
-	intents  *pullIntents
-	pruneMu  sync.RWMutex // write-locked while an image is removed
-	secrets  secretDir
-	cgroups  cgroups
-	volumes  startingVolumes
-	warm     *warmPool
-	lease    *supervise.Lease // nil if cfg.Dir is empty
+	nets       *jobnet.Networks
+	firewall   *jobnet.Firewall
+	store      *imagestore.Store
+	packages   *imagestore.Packages
+	prefetches prefetches
+	secrets    secretDir
+	cgroups    cgroups
+	volumes    startingVolumes
+	warm       *warmPool
+	lease      *supervise.Lease // nil if cfg.Dir is empty
 
 	libraries []mount.Mount // empty if the binary is statically linked
 
@@ -152,14 +146,6 @@ func NewDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 }
 
 func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*Docker, error) {
-	store, err := openStore(cfg.Dir)
-	if err != nil {
-		return nil, fmt.Errorf("docker executor: %w", err)
-	}
-	intents, err := openIntents(cfg.Dir)
-	if err != nil {
-		return nil, fmt.Errorf("docker executor: %w", err)
-	}
 	api, err := connect(cfg.Host, cfg.Tracer, cfg.Answer)
 	if err != nil {
 		return nil, err
@@ -169,11 +155,20 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		return nil, err
 	}
 	d := &Docker{
-		cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents, libraries: libraries,
+		cfg: cfg, log: log, api: api, puller: puller, libraries: libraries,
 		scope:   label.Scope{Cluster: cfg.Cluster, Node: cfg.Node},
 		secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(),
 		warm: newWarmPool(cfg), shutdownDeadline: make(chan struct{}),
 	}
+	d.sharer = d.newSharer()
+	d.store, err = imagestore.Open(imagestore.Config{
+		API: api, Puller: puller, Sharer: d.sharer, Dir: cfg.Dir, Policy: pipeline.PullPolicy(cfg.PullPolicy),
+		SignIn: cfg.SignIn, Standalone: cfg.Standalone, Log: log,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("docker executor: %w", errors.Join(err, api.Close(), puller.Close()))
+	}
+	d.packages = imagestore.NewPackages(d.store, d.scope, cfg.PackageExpiry)
 	if cfg.Dir != "" {
 		if d.lease, err = supervise.OpenLease(d.leaseFile()); err != nil {
 			return nil, fmt.Errorf("docker executor: %w", errors.Join(err, api.Close(), puller.Close()))
@@ -185,7 +180,6 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		return engine.Rootless, err
 	}, log)
 	d.engine, d.volumes.uses = d.cachedEngine(), make(map[fsm.AttemptRef][]volumeUse)
-	d.sharer, d.packages = d.newSharer(), newPackageCache()
 	return d, nil
 }
 
@@ -214,8 +208,8 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	}
 	t = d.withBuilder(t)
 	defer d.warm.trackStart()()
-	hold := d.store.hold()
-	defer hold.release()
+	hold := d.store.Hold()
+	defer hold.Release()
 	images, failed, err := d.startImages(ctx, t, hold)
 	if failed != nil {
 		return finishedRun{*failed}, nil

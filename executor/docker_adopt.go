@@ -110,7 +110,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		if c.Labels[label.Role] == label.RoleWarm {
 			return d.keepWarm(c, keep)
 		}
-		return kept(c.Labels) || d.packages.owns(c)
+		return kept(c.Labels) || d.packages.Owns(c)
 	})
 	for _, c := range found {
 		d.log.Info("removing orphaned container", "container", c.ID[:12],
@@ -127,7 +127,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		d.secrets.sweep(keep),
 		d.sweepCgroups(keep),
 		d.sweepSlots(),
-		d.sweepPackageImages(ctx),
+		d.packages.Sweep(ctx, d.warm.forgetImage),
 	)
 }
 

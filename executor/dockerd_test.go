@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"encoding/base64"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,12 +24,5 @@ func TestIptablesDisabled(t *testing.T) {
 		if got := iptablesDisabled(strings.Fields("dockerd --config-file " + file + " " + c.args)); got != c.want {
 			t.Errorf("%q with %s: got %t", c.args, c.config, got)
 		}
-	}
-}
-
-func TestIdentityTokenIsSentAsSuch(t *testing.T) {
-	header, err := base64.URLEncoding.DecodeString(authHeader(Credentials{IdentityTokenUser, "secret"}, "r.test"))
-	if want := `{"serveraddress":"r.test","identitytoken":"secret"}`; err != nil || string(header) != want {
-		t.Errorf("got %s, %v", header, err)
 	}
 }

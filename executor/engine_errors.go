@@ -3,13 +3,12 @@ package executor
 import (
 	"context"
 	"errors"
-	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 )
 
 // isEngineError reports whether err is an error response from the engine, as opposed to a failed connection or a
@@ -18,7 +17,7 @@ func isEngineError(err error) bool {
 	if err == nil || client.IsErrConnectionFailed(err) || errors.Is(err, context.Canceled) {
 		return false
 	}
-	return errorContains(err, "error response from daemon")
+	return errmark.Contains(err, "error response from daemon")
 }
 
 // engineErrorOutcome returns the outcome of an attempt that the engine refused to start.
@@ -34,21 +33,21 @@ func engineErrorOutcome(err error) fsm.Outcome {
 	case isMountError(err):
 		o.Permanent = true
 		o.Message += "; " + mountAdvice
-	case errorContains(err, "failed to initialize logging driver") && !errorContains(err, "no space left"):
+	case errmark.Contains(err, "failed to initialize logging driver") && !errmark.Contains(err, "no space left"):
 		o.Permanent = true
 		o.Message += "; check log-opts in the engine's daemon.json"
-	case errorContains(err, "could not select device driver"):
+	case errmark.Contains(err, "could not select device driver"):
 		o.Permanent = true
 		o.Message += `; "gpus" needs the NVIDIA Container Toolkit on the node`
-	case errorContains(err, "unable to apply caps"):
+	case errmark.Contains(err, "unable to apply caps"):
 		o.Permanent = true
 		o.Message += `; the engine itself lacks a Linux capability, so an engine in a container may not support "privileged"`
 	case errdefs.IsPermissionDenied(err), errdefs.IsUnauthorized(err), errdefs.IsNotImplemented(err):
 		o.Permanent = true
-	case errorContains(err, "unable to find user", "unable to find group", "no matching entries in"):
+	case errmark.Contains(err, "unable to find user", "unable to find group", "no matching entries in"):
 		o.Cause = fsm.CauseConfig
 		o.Message += "; the image's USER, or the value of user, must exist in the image or be a number"
-	case errdefs.IsInvalidArgument(err), errorContains(err, "executable file not found", "no command specified"):
+	case errdefs.IsInvalidArgument(err), errmark.Contains(err, "executable file not found", "no command specified"):
 		o.Cause = fsm.CauseConfig
 	}
 	return o
@@ -58,22 +57,5 @@ const mountAdvice = "the engine must see narwhal's binary and data directory at 
 
 // isMountError reports whether the engine rejected the source of a bind mount.
 func isMountError(err error) bool {
-	return errorContains(err, "invalid mount config", "bind source path does not exist", "mounts denied")
-}
-
-// isPermanentPullError reports whether the registry does not have the image, or rejects the credentials. A platform
-// mismatch is not permanent, because another node may have the right platform.
-func isPermanentPullError(err error) bool {
-	if errorContains(err, "no matching manifest", "no match for platform", "toomanyrequests") {
-		return false
-	}
-	return errdefs.IsNotFound(err) || errorContains(err,
-		"manifest unknown", "name unknown", "access denied", "access to the resource is denied",
-		"unauthorized", "no basic auth credentials", "authentication required")
-}
-
-// errorContains reports whether the error's text contains one of the lower-case phrases.
-func errorContains(err error, phrases ...string) bool {
-	text := strings.ToLower(err.Error())
-	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(text, phrase) })
+	return errmark.Contains(err, "invalid mount config", "bind source path does not exist", "mounts denied")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -80,7 +81,7 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		s.Generate = spec.Generate.File
 	}
 	if disk := spec.Resources.Disk; disk > 0 {
-		s.DiskLimit, s.DiskBytes = formatBytes(disk), disk
+		s.DiskLimit, s.DiskBytes = display.Bytes(disk), disk
 	}
 	for _, key := range identityVars {
 		env[key] = reserved[key]

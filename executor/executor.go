@@ -174,15 +174,3 @@ func (t Task) check() error {
 	}
 	return nil
 }
-
-// formatBytes formats a size in MiB or GiB.
-func formatBytes(n int64) string {
-	switch {
-	case n >= 10<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 10<<20 || n%(1<<20) == 0:
-		return fmt.Sprintf("%d MiB", n>>20)
-	default:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	}
-}

@@ -2,17 +2,19 @@ package executor
 
 import (
 	"context"
-	"crypto/sha256"
-	"errors"
 	"fmt"
+	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/image"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/imageshare"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -40,17 +42,10 @@ type Credentials struct{ Username, Password string }
 
 // IdentityTokenUser is the Username of credentials whose Password is an OAuth identity token.
 // Docker's credential helpers use the same name.
-const IdentityTokenUser = "<token>"
+const IdentityTokenUser = imagestore.IdentityTokenUser
 
 // String returns a placeholder, which keeps credentials out of messages.
 func (Credentials) String() string { return "[credentials]" }
-
-// credentialHash identifies credentials for one registry without holding the password.
-type credentialHash [sha256.Size]byte
-
-func (c Credentials) hash(host string) credentialHash {
-	return sha256.Sum256([]byte(host + "\x00" + c.Username + "\x00" + c.Password))
-}
 
 // imageInfo describes a local image.
 type imageInfo struct {
@@ -85,7 +80,7 @@ func imagesOf(t Task) []string {
 // unavailable, and err if the engine cannot be reached. It does not repeat the pulls of an earlier call for the attempt,
 // whose result is in prefetched.
 func (d *Docker) ensureImages(
-	ctx context.Context, t Task, prefetched map[string]imageInfo, hold *imageHold,
+	ctx context.Context, t Task, prefetched map[string]imageInfo, hold *imagestore.Hold,
 ) (images map[string]imageInfo, failed *fsm.Outcome, err error) {
 	names := imagesOf(t)
 	infos, failures := make([]imageInfo, len(names)), make([]*fsm.Outcome, len(names))
@@ -93,9 +88,14 @@ func (d *Docker) ensureImages(
 	for i, name := range names {
 		group.Go(func() (err error) {
 			earlier, checked := prefetched[name]
-			if failures[i] = earlier.unavailable; failures[i] == nil {
-				infos[i], failures[i], err = d.ensureImage(ctx, t, name, checked, hold)
+			if failures[i] = earlier.unavailable; failures[i] != nil {
+				return nil
 			}
+			request := d.imageRequest(t, name)
+			request.Checked = checked
+			var found image.InspectResponse
+			found, failures[i], err = d.store.Ensure(ctx, request, hold)
+			infos[i] = newImageInfo(found)
 			return err
 		})
 	}
@@ -133,92 +133,30 @@ func imageUsers(t Task, image string) (step string, allowed bool) {
 	return "", true
 }
 
-// ensureImage makes one image available. A local image that was pulled with credentials is used only if the job has
-// credentials that the registry accepted. checked is true if the pull policy was already applied for this attempt.
-func (d *Docker) ensureImage(
-	ctx context.Context, t Task, name string, checked bool, hold *imageHold,
-) (imageInfo, *fsm.Outcome, error) {
-	policy, refused := d.pullPolicy(t, name)
-	switch {
-	case refused != nil:
-		return imageInfo{}, refused, nil
-	case checked && policy == PullAlways:
-		policy = PullIfNotPresent
-	case !checked && policy == PullNever && pullPolicyOf(t.Work.Spec, name) == pipeline.PullAlways:
-		t.logf(d.cfg.LogLimit, `image %s has "pull: always", but the node's pull policy is "never"`, name)
+// imageRequest returns the attempt's request for an image.
+func (d *Docker) imageRequest(t Task, name string) imagestore.Request {
+	r := imagestore.Request{
+		Name: name, Policy: pullPolicyOf(t.Work.Spec, name),
+		Report: func(text string) { t.logf(d.cfg.LogLimit, "%s", text) },
 	}
-	request := newImageRequest(t, name, func(text string) { t.logf(d.cfg.LogLimit, "%s", text) })
-	found, allowed, err := d.localImage(ctx, request, hold)
-	switch {
-	case err != nil:
-		return imageInfo{}, invalidNameOutcome(name, err), ignoreInvalidName(err)
-	case allowed && policy != PullAlways:
-		d.store.markUsed(found.id, time.Now())
-		return found, nil, nil
-	case policy == PullNever:
-		return imageInfo{}, d.notPulledOutcome(name), nil
+	if creds, ok := t.Registries[imagestore.RegistryOf(name)]; ok {
+		r.Credentials = new(imagestore.Credentials(creds))
 	}
-	request.before = found.id
-	if failed, err := d.pullShared(ctx, request); failed != nil || err != nil {
-		return imageInfo{}, failed, err
-	}
-	if found, allowed, err = d.localImage(ctx, request, hold); err == nil && !allowed {
-		return imageInfo{}, d.pullFailure(name, errors.New("it was removed or replaced right after the pull")), nil
-	}
-	return found, nil, err
+	return r
 }
 
-// localImage looks up the requested image. allowed is true if it is present and the job may use it.
-func (d *Docker) localImage(
-	ctx context.Context, r *imageRequest, hold *imageHold,
-) (found imageInfo, allowed bool, err error) {
-	found, err = d.inspectImage(ctx, r.name, hold)
-	if err != nil && !errdefs.IsNotFound(err) {
-		return found, false, err
-	}
-	if err := d.markPrivateImages(ctx); err != nil {
-		return found, false, err
-	}
-	return found, found.id != "" && d.store.allows(found.id, r.creds), nil
-}
-
-// invalidNameOutcome returns an outcome if the engine rejected the image name as invalid, and nil otherwise.
-func invalidNameOutcome(name string, err error) *fsm.Outcome {
-	if !errdefs.IsInvalidArgument(err) {
-		return nil
-	}
-	return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: fmt.Sprintf("image %q: %v", name, err)}
-}
-
-func ignoreInvalidName(err error) error {
-	if errdefs.IsInvalidArgument(err) {
-		return nil
-	}
-	return err
-}
-
-// inspectImage looks up a local image and adds it to hold.
-func (d *Docker) inspectImage(ctx context.Context, name string, hold *imageHold) (imageInfo, error) {
-	d.pruneMu.RLock()
-	defer d.pruneMu.RUnlock()
-	found, err := d.api.ImageInspect(ctx, name)
-	if err != nil {
-		return imageInfo{}, fmt.Errorf("inspect image: %w", err)
-	}
-	hold.add(found.ID)
+func newImageInfo(found image.InspectResponse) imageInfo {
 	info := imageInfo{id: found.ID}
-	if found.Config != nil {
-		info.user, info.caFiles = found.Config.User, caFiles(found.Config.Env)
-		info.command = imageCommand{found.Config.Entrypoint, found.Config.Cmd, found.Config.WorkingDir}
-		info.setsHome = slices.ContainsFunc(found.Config.Env, func(entry string) bool {
-			return strings.HasPrefix(entry, "HOME=") && entry != "HOME="
-		})
-		for path := range found.Config.Volumes {
-			info.volumes = append(info.volumes, path)
-		}
-		slices.Sort(info.volumes)
+	if found.Config == nil {
+		return info
 	}
-	return info, nil
+	info.user, info.caFiles = found.Config.User, caFiles(found.Config.Env)
+	info.command = imageCommand{found.Config.Entrypoint, found.Config.Cmd, found.Config.WorkingDir}
+	info.setsHome = slices.ContainsFunc(found.Config.Env, func(entry string) bool {
+		return strings.HasPrefix(entry, "HOME=") && entry != "HOME="
+	})
+	info.volumes = slices.Sorted(maps.Keys(found.Config.Volumes))
+	return info
 }
 
 // isRoot reports whether a value of USER means root.
@@ -227,12 +165,50 @@ func isRoot(user string) bool {
 	return name == "" || name == "0" || name == "root"
 }
 
-// registryOf returns the registry host of an image name. As in Docker, the first component is a host if it contains
-// a dot or colon, or is "localhost".
-func registryOf(name string) string {
-	host, _, hasSlash := strings.Cut(name, "/")
-	if !hasSlash || !strings.ContainsAny(host, ".:") && host != "localhost" {
-		return "docker.io"
+// Images returns the tags and digests of the engine's images.
+func (d *Docker) Images(ctx context.Context) ([]string, error) { return d.store.Names(ctx) }
+
+// Root returns the engine's data directory, which holds its images.
+func (d *Docker) Root(ctx context.Context) (string, error) {
+	info, err := d.api.Info(ctx)
+	if err != nil {
+		return "", fmt.Errorf("query the engine's data directory: %w", err)
 	}
-	return host
+	return info.DockerRootDir, nil
+}
+
+// NextImage returns the time of last use of the image that Tidy would remove next. ok is false if no image can be
+// removed.
+func (d *Docker) NextImage(ctx context.Context) (used time.Time, ok bool, err error) {
+	return d.store.NextEviction(ctx)
+}
+
+// Tidy prunes images, least recently used first, until it has freed want bytes or no image can be removed. An image
+// can be removed if narwhal pulled it, no container uses it, and it has no tag that narwhal did not request. freed
+// is the sum of the images' reported sizes, although layers that other images share remain on disk.
+func (d *Docker) Tidy(ctx context.Context, want int64) (freed int64, err error) {
+	return d.store.Evict(ctx, want)
+}
+
+// newSharer returns nil if the node does not share images.
+func (d *Docker) newSharer() *imageshare.Sharer {
+	if d.cfg.Peers == nil {
+		return nil
+	}
+	return imageshare.New(imageshare.Config{
+		Self: d.cfg.Node, Peers: d.cfg.Peers, Engine: d.puller, Dir: d.cfg.Dir, Log: d.log,
+		Kind: func(ctx context.Context) (imageshare.Kind, error) {
+			engine, err := d.engine(ctx)
+			return imageshare.Kind{Arch: engine.Arch, Containerd: engine.containerdStore}, err
+		},
+	})
+}
+
+// ImageHandler returns the handler from which other nodes copy images, for paths that start with prefix. It sends
+// private images too, so only cluster members may reach it. It returns nil if DockerConfig.Peers is nil.
+func (d *Docker) ImageHandler(prefix string) http.Handler {
+	if d.sharer == nil {
+		return nil
+	}
+	return d.sharer.Handler(prefix)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -28,7 +29,7 @@ func (d *Docker) outcome(t Task, records []supervise.Record, state *container.St
 	case state != nil && state.OOMKilled && !stopRequested && !hasOutcome && !outOfMemory(o.Steps):
 		o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
 		o.ExitCode = max(o.ExitCode, state.ExitCode)
-		o.Message = fmt.Sprintf("the job exceeded the memory limit of %s; raise resources.memory", formatBytes(memoryLimit(t)))
+		o.Message = fmt.Sprintf("the job exceeded the memory limit of %s; raise resources.memory", display.Bytes(memoryLimit(t)))
 	case hasOutcome && (o.Status != fsm.Canceled || stopRequested):
 		// Use the supervisor's outcome.
 	case hasOutcome:
@@ -100,7 +101,7 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
 			o.Message = fmt.Sprintf("a step in image %s exceeded the job's memory limit of %s; raise resources.memory",
-				inspected.Config.Image, formatBytes(memoryLimit(t)))
+				inspected.Config.Image, display.Bytes(memoryLimit(t)))
 		}
 	}
 	return o, nil

@@ -39,7 +39,7 @@ type installSpec struct {
 
 // buildPackageImage installs the packages in a new container and commits it. It returns "" if the base image already has
 // them, or has no package manager.
-func (d *Docker) buildPackageImage(ctx context.Context, t Task, spec installSpec, hold *imageHold) (string, error) {
+func (d *Docker) buildPackageImage(ctx context.Context, t Task, spec installSpec) (string, error) {
 	defer func() {
 		cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 		defer cancel()
@@ -63,13 +63,6 @@ func (d *Docker) buildPackageImage(ctx context.Context, t Task, spec installSpec
 	})
 	if err != nil {
 		return "", fmt.Errorf("commit container: %w", err)
-	}
-	hold.add(committed.ID)
-	// The image is private, with no accepted credentials, so that no job can use it by its ID.
-	record := imageRecord{Pulled: true, Private: true, Used: time.Now(),
-		Packages: &packageRecord{Key: spec.request.key(spec.base.id), Base: spec.base.id, Created: time.Now()}}
-	if err := d.store.addIfUnknown(committed.ID, record); err != nil {
-		return "", err
 	}
 	return committed.ID, nil
 }

@@ -4,8 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/containerd/errdefs"
-
+	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -54,7 +53,7 @@ func (d *Docker) Prefetch(ctx context.Context, t Task) (stop func()) {
 	p := d.prefetches.add(t.Ref)
 	var running sync.WaitGroup
 	running.Go(func() {
-		hold := d.store.hold()
+		hold := d.store.Hold()
 		images, failed, err := d.ensureImages(ctx, t, nil, hold)
 		if p.failed = failed; failed == nil && err == nil {
 			p.images = images
@@ -62,10 +61,14 @@ func (d *Docker) Prefetch(ctx context.Context, t Task) (stop func()) {
 		if t.Work.Spec.Reuse == nil { // a job that reuses a result needs no packages
 			d.findPackageImages(ctx, t, p.images, hold)
 		}
-		hold.release()
+		hold.Release()
 		close(p.done)
 		if p.images != nil {
-			d.pullForLaterJobs(ctx, t)
+			var later []imagestore.Request
+			for _, name := range t.Work.Prefetch {
+				later = append(later, d.imageRequest(t, name))
+			}
+			d.store.PullMissing(ctx, later)
 		}
 	})
 	return func() {
@@ -77,7 +80,7 @@ func (d *Docker) Prefetch(ctx context.Context, t Task) (stop func()) {
 
 // awaitImages is like ensureImages, but first waits for Prefetch. It looks up prefetched images again, because another
 // job's pull may have moved a name since.
-func (d *Docker) awaitImages(ctx context.Context, t Task, hold *imageHold) (map[string]imageInfo, *fsm.Outcome, error) {
+func (d *Docker) awaitImages(ctx context.Context, t Task, hold *imagestore.Hold) (map[string]imageInfo, *fsm.Outcome, error) {
 	var prefetched map[string]imageInfo
 	if p := d.prefetches.take(t.Ref); p != nil {
 		select {
@@ -91,23 +94,4 @@ func (d *Docker) awaitImages(ctx context.Context, t Task, hold *imageHold) (map[
 		prefetched = p.images
 	}
 	return d.ensureImages(ctx, t, prefetched, hold)
-}
-
-// pullForLaterJobs pulls the missing images of link.Work's Prefetch, one at a time, unless disk space is short. If a
-// pull fails, the job that needs the image repeats it and reports the error.
-func (d *Docker) pullForLaterJobs(ctx context.Context, t Task) {
-	for _, name := range t.Work.Prefetch {
-		if d.cfg.PullPolicy == PullNever || d.lowSpace.Load() {
-			return
-		}
-		if _, err := d.api.ImageInspect(ctx, name); !errdefs.IsNotFound(err) {
-			continue
-		}
-		request := newImageRequest(t, name, func(string) {})
-		if failed, err := d.pullShared(ctx, request); failed != nil {
-			d.log.Info("cannot pull image for a later job", "image", name, "error", failed.Message)
-		} else if err != nil {
-			return
-		}
-	}
 }

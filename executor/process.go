@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -195,7 +196,7 @@ func (p *Process) superviseInCgroup(ctx context.Context, t Task, spec supervise.
 		p.log.Warn("cannot create cgroup; running the attempt without limits", "attempt", t.Ref.String(), "error", err)
 	} else {
 		setCgroupPrelude(&spec, p.cgroups.dirs(group))
-		spec.MemoryLimit, spec.MemoryBytes = formatBytes(memoryLimit(t)), memoryLimit(t)
+		spec.MemoryLimit, spec.MemoryBytes = display.Bytes(memoryLimit(t)), memoryLimit(t)
 		spec.Memory = func() (int64, int) { return p.cgroups.usage(group) }
 		spec.Members = func() []int { return groupMembers(filepath.Join(p.cgroups.roots["memory"], group)) }
 		setLimit := func(limit int64) error { return p.cgroups.apply(group, limits{cpu: limit}) }

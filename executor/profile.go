@@ -10,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/codepr/narwhal/executor/internal/label"
-	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -141,30 +140,6 @@ func pullPolicyOf(job *pipeline.Job, image string) pipeline.PullPolicy {
 		}
 	}
 	return ""
-}
-
-// pullPolicy returns the policy for one of the attempt's images, or else the reason why the job cannot run on this
-// node. A job cannot override always or never: with always, the registry decides which jobs may use the host's images.
-func (d *Docker) pullPolicy(t Task, image string) (PullPolicy, *fsm.Outcome) {
-	switch node, job := d.cfg.PullPolicy, PullPolicy(pullPolicyOf(t.Work.Spec, image)); {
-	case node == PullIfNotPresent:
-		return cmp.Or(job, node), nil
-	case node == PullAlways && job == PullNever:
-		return node, &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Permanent: d.cfg.Standalone,
-			Message: fmt.Sprintf(`image %s has "pull: never", but the node's pull policy is "always"`, image)}
-	}
-	return d.cfg.PullPolicy, nil
-}
-
-// notPulledOutcome returns the outcome for a missing image whose policy is PullNever.
-func (d *Docker) notPulledOutcome(image string) *fsm.Outcome {
-	whose := "node's"
-	if d.cfg.PullPolicy != PullNever {
-		whose = "job's"
-	}
-	return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Permanent: d.cfg.Standalone, Message: fmt.Sprintf(
-		`image %s is not available to this job on this node, and the %s pull policy is "never"; `+
-			"load the image on the node, or change the policy", image, whose)}
 }
 
 // unsupportedByProcesses returns an error message if the job has a setting that only a container can provide.

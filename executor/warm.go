@@ -122,7 +122,7 @@ func warmKeyOf(t Task) (key warmKey, ok bool) {
 func (d *Docker) Prepare(t Task) (release func()) {
 	key, ok := warmKeyOf(t)
 	if ok {
-		key.image = d.packages.expectedImage(t)
+		key.image = d.expectedImage(t)
 	}
 	w := d.warm
 	w.mu.Lock()

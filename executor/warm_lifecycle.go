@@ -127,9 +127,9 @@ func (d *Docker) addSlot(ctx context.Context, s *slot, use warmUse) {
 
 func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	t.Dir, t.Workspace = s.dir, filepath.Join(s.dir, slotSource)
-	hold := d.store.hold()
-	defer hold.release()
-	image, err := d.inspectImage(ctx, s.key.image, hold)
+	hold := d.store.Hold()
+	defer hold.Release()
+	found, err := d.store.Inspect(ctx, s.key.image, hold)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	if err != nil {
 		return err
 	}
-	setup := &attemptSetup{t: t, engine: engine, images: map[string]imageInfo{s.key.image: image}, network: networkName}
+	setup := &attemptSetup{t: t, engine: engine, images: map[string]imageInfo{s.key.image: newImageInfo(found)}, network: networkName}
 	s.fingerprint, s.limits = d.fingerprint(setup), d.hostConfig(setup).Resources
 	if s.container, err = d.create(ctx, setup, d.warmSpec(t, s.id)); err != nil {
 		return err

@@ -54,7 +54,7 @@ func (w *warmPool) full() bool {
 // Unclaimed warm containers are then removed, and no new ones are created. Neither are package images, and no images
 // are pulled for later jobs.
 func (d *Docker) Stock(enabled bool) {
-	d.lowSpace.Store(!enabled)
+	d.store.SetLowSpace(!enabled)
 	d.warm.mu.Lock()
 	defer d.warm.mu.Unlock()
 	d.warm.disabled = !enabled
@@ -93,4 +93,17 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, wait time.
 		}
 	}
 	return nil, nil, warmUse{}, wait
+}
+
+// forgetImage makes the pool remove the warm containers of an image, and create no more.
+func (w *warmPool) forgetImage(id string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for key := range w.uses {
+		if key.image == id {
+			delete(w.uses, key)
+			w.unsaved = true
+			w.wake()
+		}
+	}
 }

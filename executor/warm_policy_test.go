@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -87,7 +88,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 func TestDisabledWarmPool(t *testing.T) {
 	t.Parallel()
 	w := newWarmPool(DockerConfig{Warm: 1, WarmDir: "/warm"})
-	d, now := &Docker{warm: w}, time.Unix(1e9, 0)
+	d, now := &Docker{warm: w, store: new(imagestore.Store)}, time.Unix(1e9, 0)
 	for i, image := range []string{"a", "b"} {
 		w.uses[warmKey{image: image}] = warmUse{at: now.Add(time.Duration(i))}
 	}

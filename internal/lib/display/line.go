@@ -1,5 +1,5 @@
 // Package display formats text for people. It shortens untrusted text, such as a commit message, to one line that is
-// safe to show in a terminal or on a page, and gives counts their nouns.
+// safe to show in a terminal or on a page, and formats counts and sizes.
 package display
 
 import (

@@ -1,8 +1,7 @@
-package executor
+package imagestore
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/registry"
 
 	"github.com/codepr/narwhal/internal/lib/display"
 )
@@ -18,25 +16,12 @@ import (
 // pullTimeout limits the duration of one pull.
 const pullTimeout = 30 * time.Minute
 
-// authHeader encodes credentials for one engine request. The engine does not store them.
-func authHeader(c Credentials, host string) string {
-	auth := registry.AuthConfig{Username: c.Username, Password: c.Password, ServerAddress: host}
-	if c.Username == IdentityTokenUser {
-		auth = registry.AuthConfig{IdentityToken: c.Password, ServerAddress: host}
-	}
-	data, err := json.Marshal(auth)
-	if err != nil {
-		return "" // unreachable: the struct has only strings
-	}
-	return base64.URLEncoding.EncodeToString(data)
-}
-
 // pull pulls the image and reports its progress at most once a second. It calls onMessage for each message from the
 // engine.
-func (d *Docker) pull(
+func (s *Store) pull(
 	ctx context.Context, name string, options image.PullOptions, report func(string), onMessage func(),
 ) error {
-	stream, err := d.puller.ImagePull(ctx, name, options)
+	stream, err := s.cfg.Puller.ImagePull(ctx, name, options)
 	if err != nil {
 		return err
 	}
@@ -87,5 +72,5 @@ func progress(layers map[string]layer) string {
 		sum.Total += l.Total
 	}
 	return fmt.Sprintf("pulling: %s of %s in %s",
-		formatBytes(sum.Current), formatBytes(sum.Total), display.Count(len(layers), "layer"))
+		display.Bytes(sum.Current), display.Bytes(sum.Total), display.Count(len(layers), "layer"))
 }

@@ -1,8 +1,11 @@
-package executor
+package imagestore
 
-import "testing"
+import (
+	"encoding/base64"
+	"testing"
+)
 
-// TestCandidateHasName checks that the engine's shortened names match, and other tags do not. Tidy must not remove
+// TestCandidateHasName checks that the engine's shortened names match, and other tags do not. Evict must not remove
 // an image that someone else has tagged.
 func TestCandidateHasName(t *testing.T) {
 	c := candidate{imageRecord: imageRecord{Names: []string{"docker.io/library/python:3.13-slim", "alpine"}}}
@@ -21,7 +24,7 @@ func TestRegistryOf(t *testing.T) {
 		"alpine": "docker.io", "acme/api": "docker.io", "acme/api:1.0": "docker.io", "localhost/x": "localhost",
 		"registry.example:5000/x": "registry.example:5000", "registry.example/x@sha256:00": "registry.example", "127.0.0.1:5000/a/b:c": "127.0.0.1:5000",
 	} {
-		if got := registryOf(name); got != want {
+		if got := RegistryOf(name); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
@@ -29,8 +32,8 @@ func TestRegistryOf(t *testing.T) {
 
 func TestImageStoreAccess(t *testing.T) {
 	dir := t.TempDir()
-	open := func() *imageStore {
-		s, err := openStore(dir)
+	open := func() *records {
+		s, err := openRecords(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +47,7 @@ func TestImageStoreAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		s    *imageStore
+		s    *records
 		p    credentialHash
 		want bool
 	}{
@@ -60,5 +63,12 @@ func TestImageStoreAccess(t *testing.T) {
 	}
 	if !s.allows("secret", anonymous) {
 		t.Error("an image that was pulled without credentials must be public")
+	}
+}
+
+func TestIdentityTokenIsSentAsSuch(t *testing.T) {
+	header, err := base64.URLEncoding.DecodeString(authHeader(Credentials{IdentityTokenUser, "secret"}, "r.test"))
+	if want := `{"serveraddress":"r.test","identitytoken":"secret"}`; err != nil || string(header) != want {
+		t.Errorf("got %s, %v", header, err)
 	}
 }

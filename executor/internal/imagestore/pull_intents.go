@@ -1,4 +1,4 @@
-package executor
+package imagestore
 
 import (
 	"context"
@@ -33,7 +33,7 @@ type pullIntent struct {
 	active int    // number of pulls in progress in this process
 }
 
-// openIntents reads the list that an earlier process left. Unlike in openStore, a corrupt file is an error, because
+// openIntents reads the list that an earlier process left. Unlike in openRecords, a corrupt file is an error, because
 // ignoring it could make a private image public.
 func openIntents(dir string) (*pullIntents, error) {
 	s := &pullIntents{pulls: make(map[string]pullIntent)}
@@ -117,9 +117,9 @@ func (s *pullIntents) write() error {
 
 // markPrivateImages records as private the images that came from listed pulls and have no record yet. It must be
 // called after an image is looked up and before a job gets it.
-func (d *Docker) markPrivateImages(ctx context.Context) error {
-	for name, before := range d.intents.list() {
-		found, err := d.api.ImageInspect(ctx, name)
+func (s *Store) markPrivateImages(ctx context.Context) error {
+	for name, before := range s.intents.list() {
+		found, err := s.cfg.API.ImageInspect(ctx, name)
 		if errdefs.IsNotFound(err) {
 			continue
 		}
@@ -130,7 +130,7 @@ func (d *Docker) markPrivateImages(ctx context.Context) error {
 			continue
 		}
 		record := imageRecord{Names: []string{name}, Pulled: true, Private: true, Used: time.Now()}
-		if err := d.store.addIfUnknown(found.ID, record); err != nil {
+		if err := s.records.addIfUnknown(found.ID, record); err != nil {
 			return err
 		}
 	}

@@ -113,9 +113,9 @@ var mayImport = map[string]string{
 		pipeline`,
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/lib/atomicfile
 		internal/lib/backoff internal/lib/display joblog junit link pipeline runner/internal/reuse`,
-	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label fsm
-		internal/job/dockerproxy internal/job/imagebuild internal/job/imageshare internal/job/remoteexec
-		internal/lib/atomicfile internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
+	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
+		executor/internal/warmpool fsm internal/job/dockerproxy internal/job/imagebuild internal/job/imageshare
+		internal/job/remoteexec internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
 		joblog joblog/mask link pipeline supervise`,
 	"supervise": `archive fsm internal/job/imagebuild internal/job/remoteexec internal/job/script internal/job/testlist
 		internal/lib/backoff internal/lib/display internal/lib/textfile joblog joblog/mask pipeline`,
@@ -123,14 +123,15 @@ var mayImport = map[string]string{
 	"executor/internal/jobnet": "executor/internal/label fsm",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/job/imageshare internal/lib/atomicfile
 		internal/lib/display internal/lib/errmark pipeline`,
-	"runner/internal/reuse":   "archive link pipeline",
-	"internal/job/remoteexec": "",
-	"internal/node/trigger":   "fsm internal/lib/backoff",
-	"internal/job/imagebuild": "internal/lib/tlstrust pipeline",
-	"internal/job/imageshare": "fsm internal/lib/backoff",
-	"internal/job/checkpoint": "",
-	"internal/job/script":     "",
-	"internal/job/testlist":   "",
+	"executor/internal/warmpool": `fsm internal/lib/atomicfile internal/lib/backoff pipeline supervise`,
+	"runner/internal/reuse":      "archive link pipeline",
+	"internal/job/remoteexec":    "",
+	"internal/node/trigger":      "fsm internal/lib/backoff",
+	"internal/job/imagebuild":    "internal/lib/tlstrust pipeline",
+	"internal/job/imageshare":    "fsm internal/lib/backoff",
+	"internal/job/checkpoint":    "",
+	"internal/job/script":        "",
+	"internal/job/testlist":      "",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display
 		internal/lib/gitversion internal/lib/tlstrust pipeline`,
 	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",

@@ -21,6 +21,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/executor/internal/jobnet"
 	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/imageshare"
 	"github.com/codepr/narwhal/pipeline"
@@ -100,7 +101,7 @@ type Docker struct {
 	secrets    secretDir
 	cgroups    cgroups
 	volumes    startingVolumes
-	warm       *warmPool
+	warm       *warmpool.Pool
 	lease      *supervise.Lease // nil if cfg.Dir is empty
 
 	libraries []mount.Mount // empty if the binary is statically linked
@@ -158,7 +159,7 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		cfg: cfg, log: log, api: api, puller: puller, libraries: libraries,
 		scope:   label.Scope{Cluster: cfg.Cluster, Node: cfg.Node},
 		secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(),
-		warm: newWarmPool(cfg), shutdownDeadline: make(chan struct{}),
+		shutdownDeadline: make(chan struct{}),
 	}
 	d.sharer = d.newSharer()
 	d.store, err = imagestore.Open(imagestore.Config{
@@ -179,6 +180,10 @@ func openDocker(cfg DockerConfig, libraries []mount.Mount, log *slog.Logger) (*D
 		engine, err := d.engine(ctx)
 		return engine.Rootless, err
 	}, log)
+	d.warm = warmpool.New(warmpool.Config{
+		Dir: cfg.WarmDir, HistoryDir: cfg.Dir, PerKey: cfg.Warm, Memory: cfg.Offer.Memory,
+		Containers: warmContainers{d}, Detach: d.cleanupContext, Log: log,
+	})
 	d.engine, d.volumes.uses = d.cachedEngine(), make(map[fsm.AttemptRef][]volumeUse)
 	return d, nil
 }
@@ -188,7 +193,7 @@ func (d *Docker) Name() string { return "docker" }
 
 // Close removes the warm containers and closes the connections to the engine. Job containers keep running.
 func (d *Docker) Close() error {
-	d.warm.closeAndWait()
+	d.warm.CloseAndWait()
 	return errors.Join(d.lease.Close(), d.api.Close(), d.puller.Close())
 }
 
@@ -207,7 +212,7 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 		return finishedRun{*failed}, nil
 	}
 	t = d.withBuilder(t)
-	defer d.warm.trackStart()()
+	defer d.warm.TrackStart()()
 	hold := d.store.Hold()
 	defer hold.Release()
 	images, failed, err := d.startImages(ctx, t, hold)
@@ -225,7 +230,7 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 		return nil, fmt.Errorf("start attempt %s: %w", t.Ref, err)
 	}
 	if _, finished := r.(finishedRun); !finished {
-		d.warm.jobStarted(t)
+		d.warm.JobStarted(t.Ref, t.Work.Spec.Resources)
 		d.recordWarmUse(ctx, t, images)
 		d.latestImage.Store(new(images[t.Work.Spec.Image].id))
 	}

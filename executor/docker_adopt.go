@@ -25,7 +25,7 @@ func (d *Docker) Adopt(ctx context.Context, t Task) (Run, error) {
 		return nil, fmt.Errorf("adopt attempt %s: %w", t.Ref, err)
 	}
 	if _, finished := r.(finishedRun); !finished && t.Work.Spec != nil {
-		d.warm.jobStarted(t)
+		d.warm.JobStarted(t.Ref, t.Work.Spec.Resources)
 	}
 	return r, nil
 }
@@ -126,8 +126,8 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		d.sweepVolumes(ctx, kept),
 		d.secrets.sweep(keep),
 		d.sweepCgroups(keep),
-		d.sweepSlots(),
-		d.packages.Sweep(ctx, d.warm.forgetImage),
+		d.warm.Sweep(),
+		d.packages.Sweep(ctx, d.warm.ForgetImage),
 	)
 }
 

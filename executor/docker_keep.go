@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -25,15 +24,12 @@ func (r *dockerRun) keepContainer(ctx context.Context) error {
 		return fmt.Errorf("list containers: %w", err)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool { return c.ID == r.id })
-	err = errors.Join(r.d.removeAll(ctx, found), r.d.secrets.remove(r.t.Ref), removeSlotFiles(r.t.Dir))
+	err = errors.Join(r.d.removeAll(ctx, found), r.d.secrets.remove(r.t.Ref), warmpool.RemoveFiles(r.t.Dir))
 	if err == nil {
-		r.d.warm.jobFinished(r.t.Ref)
+		r.d.warm.JobFinished(r.t.Ref)
 	}
 	return err
 }
-
-// reviveTimeout is an upper bound on the time that an engine needs to start a container.
-const reviveTimeout = 10 * time.Minute
 
 // Revive restarts the container of a failed job, for EnterKept. Only an idle supervisor runs in it, until the given
 // time or until Sweep removes the container.
@@ -47,13 +43,11 @@ func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {
 		return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 	}
 	if slot := found.Config.Labels[label.Slot]; slot != "" {
-		// The mounts of a warm container refer to the slot's original path, so link that path to the directory.
-		slotDir := filepath.Join(d.warm.dir, slot)
-		_ = os.Remove(slotDir) // a crash may have left the link
-		if err := os.Symlink(t.Dir, slotDir); err != nil {
+		unlink, err := d.warm.Link(slot, t.Dir)
+		if err != nil {
 			return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 		}
-		defer func() { _ = os.Remove(slotDir) }()
+		defer unlink()
 	}
 	if err := d.api.ContainerStart(ctx, name, container.StartOptions{}); err != nil {
 		return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -89,6 +90,6 @@ func (r *dockerRun) finish(ctx context.Context, o fsm.Outcome) error {
 		return r.release(ctx)
 	}
 	r.unreleased = true
-	r.d.warm.jobFinished(r.t.Ref)
-	return errors.Join(r.d.secrets.remove(r.t.Ref), removeSlotFiles(r.t.Dir))
+	r.d.warm.JobFinished(r.t.Ref)
+	return errors.Join(r.d.secrets.remove(r.t.Ref), warmpool.RemoveFiles(r.t.Dir))
 }

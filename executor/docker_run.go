@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/supervise"
@@ -115,10 +116,10 @@ func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
 		err = errors.Join(r.d.secrets.remove(r.t.Ref), r.d.remove(ctx, r.id))
 	}
 	if err == nil {
-		err = removeSlotFiles(r.t.Dir)
+		err = warmpool.RemoveFiles(r.t.Dir)
 	}
 	if err == nil {
-		r.d.warm.jobFinished(r.t.Ref)
+		r.d.warm.JobFinished(r.t.Ref)
 	}
 	return err
 }

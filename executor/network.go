@@ -41,7 +41,7 @@ func (d *Docker) IsJobAddress(addr netip.Addr) bool { return d.nets.IsJobAddress
 // its firewall rules, and any leftovers of an interrupted Sweep. Nothing else would remove them, and the next Start
 // recreates what it needs. RemoveNetwork continues after ctx ends, until the timeout of BeginShutdown.
 func (d *Docker) RemoveNetwork(ctx context.Context) error {
-	d.warm.closeAndWait()
+	d.warm.CloseAndWait()
 	ctx = d.cleanupContext(ctx)
 	remaining, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.scope.Filter()})
 	if err != nil {

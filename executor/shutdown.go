@@ -10,7 +10,7 @@ import (
 func (d *Docker) BeginShutdown(timeout time.Duration) {
 	d.shutdownOnce.Do(func() {
 		time.AfterFunc(timeout, func() { close(d.shutdownDeadline) })
-		d.warm.close()
+		d.warm.Close()
 	})
 }
 

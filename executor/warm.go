@@ -1,66 +1,25 @@
 package executor
 
+// This file creates the containers of the warm pool, and tells the pool which ones the jobs need.
+
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
-	"time"
+	"strings"
 
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/executor/internal/warmpool"
+	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
-)
-
-// A slot holds a warm container: a running container whose supervisor is waiting for a job. The container's mount
-// sources are in the slot's directory, which has the same layout as an attempt's directory.
-//
-//	creating ──▶ free ──▶ claimed ──▶ taken
-//	    └─────────┴─────────┴──▶ discarded
-//
-// When a slot is claimed, its directory, which contains slotFile, is renamed to the attempt's directory. When the
-// slot is taken, the container gets the job's limits, then the attempt's name, and then the begin request. Recovery
-// after a crash relies on that order:
-//   - A container without the attempt's name has not begun the job.
-//   - A running container with the name has begun if the journal says so.
-//   - A stopped container with the name may or may not have begun.
-type slot struct {
-	id          string
-	key         warmKey
-	dir         string // becomes the attempt's directory when the slot is claimed
-	container   string // container ID
-	pid         int    // of the container's first process; 0 if unknown
-	created     time.Time
-	fingerprint string // the settings that cannot be changed after creation
-	limits      container.Resources
-	files       map[string]fs.FileInfo // mount sources, by absolute path or name in dir
-
-	// Guarded by warmPool.mu.
-	state slotState
-	ref   fsm.AttemptRef // set when the slot is claimed
-}
-
-type slotState int
-
-const (
-	slotCreating slotState = iota + 1
-	slotFree
-	slotClaimed
-	slotTaken
-	slotDiscarded
-)
-
-// warmKey groups the jobs that can use the same warm container.
-type warmKey struct{ image, objects string }
-
-const (
-	maxWarm = 4 // across all images
-	// maxSlotAge is the age at which a free slot is replaced, before its supervisor stops waiting for a job.
-	maxSlotAge = supervise.AwaitTimeout - 2*time.Minute
-	slotFile   = "slot.json"
 )
 
 // slotSource is the checkout's directory within the attempt's directory. A warm container requires that location.
@@ -70,36 +29,9 @@ const slotSource = "src"
 var slotNames = []string{slotSource, supervise.SpecFile, supervise.LogFile, supervise.JournalFile,
 	supervise.InDir, supervise.OutDir, supervise.SocketsDir}
 
-// warmPool holds this process's slots. Its loop runs from the first use of an image until the pool is closed.
-type warmPool struct {
-	dir      string             // parent of the slots' directories
-	perKey   int                // 0 disables warm containers
-	capacity pipeline.Resources // the node's resources for jobs; 0 means no limit
-	wakeup   chan struct{}
-	loop     sync.WaitGroup
-	mu       sync.Mutex
-	uses     map[warmKey]warmUse
-	slots    map[string]*slot
-	running  map[fsm.AttemptRef]pipeline.Resources
-	starts   int  // number of Start calls in progress
-	disabled bool // the host is short of resources; see Stock
-	unsaved  bool // uses has changed since the history was stored
-	stop     context.CancelFunc
-	closed   bool
-}
-
-func newWarmPool(cfg DockerConfig) *warmPool {
-	w := &warmPool{dir: cfg.WarmDir, perKey: cfg.Warm, capacity: cfg.Offer, wakeup: make(chan struct{}, 1),
-		uses: make(map[warmKey]warmUse), slots: make(map[string]*slot), running: make(map[fsm.AttemptRef]pipeline.Resources)}
-	if w.dir == "" {
-		w.perKey = 0
-	}
-	return w
-}
-
 // warmKeyOf returns the job's key. ok is false if the job cannot use a warm container: for example, sidecars need a
 // network and a cgroup that belong to the attempt.
-func warmKeyOf(t Task) (key warmKey, ok bool) {
+func warmKeyOf(t Task) (key warmpool.Key, ok bool) {
 	if t.Work.Spec == nil || hasSidecars(t) || t.Workspace != filepath.Join(t.Dir, slotSource) {
 		return key, false
 	}
@@ -109,9 +41,9 @@ func warmKeyOf(t Task) (key warmKey, ok bool) {
 	if p := jobProfile(t.Work.Spec); p.User != "" || p.host != nil { // these cannot be changed after creation
 		return key, false
 	}
-	key.image = t.Work.Spec.Image
+	key.Image = t.Work.Spec.Image
 	if _, err := os.Stat(t.ObjectsDir); err == nil {
-		key.objects = t.ObjectsDir
+		key.Objects = t.ObjectsDir
 	}
 	return key, true
 }
@@ -121,83 +53,149 @@ func warmKeyOf(t Task) (key warmKey, ok bool) {
 // release after Start returns, or when it decides not to call Start.
 func (d *Docker) Prepare(t Task) (release func()) {
 	key, ok := warmKeyOf(t)
-	if ok {
-		key.image = d.expectedImage(t)
-	}
-	w := d.warm
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !ok || w.closed {
+	if !ok {
 		return func() {}
 	}
-	for _, s := range w.slots {
-		if s.state != slotFree || s.key != key {
-			continue
+	key.Image = d.expectedImage(t)
+	return d.warm.Claim(key, t.Ref, t.Dir)
+}
+
+// Prewarm starts creating warm containers for the images that this node used before it was restarted. It must be
+// called before the first Start. Close stops it.
+func (d *Docker) Prewarm(ctx context.Context) { d.warm.Resume(ctx) }
+
+// Stock enables or disables warm containers. The caller disables them while the host is short of resources.
+// Unclaimed warm containers are then removed, and no new ones are created. Neither are package images, and no images
+// are pulled for later jobs.
+func (d *Docker) Stock(enabled bool) {
+	d.store.SetLowSpace(!enabled)
+	d.warm.SetEnabled(enabled)
+}
+
+// recordWarmUse records that the attempt's image is in use.
+func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]imageInfo) {
+	key, ok := warmKeyOf(t)
+	if !ok || len(images[key.Image].volumes) > 0 { // volumes must be labeled with an attempt
+		return
+	}
+	key.Image = cmp.Or(images[key.Image].withPackages, key.Image)
+	job := &pipeline.Job{Image: key.Image, Resources: t.Work.Spec.Resources, CPUBurst: t.Work.Spec.CPUBurst}
+	d.warm.RecordUse(ctx, warmpool.Use{Key: key, Job: job, Ref: t.Ref, FromFork: t.Work.FromFork()})
+}
+
+// warmContainers implements warmpool.Containers.
+type warmContainers struct{ d *Docker }
+
+// Create implements warmpool.Containers.
+func (c warmContainers) Create(ctx context.Context, s *warmpool.Slot, job *pipeline.Job) error {
+	d := c.d
+	t := Task{
+		Work: link.Work{Spec: job}, Cluster: d.cfg.Cluster, Node: d.cfg.Node,
+		Dir: s.Dir(), Workspace: filepath.Join(s.Dir(), slotSource), ObjectsDir: s.Key.Objects,
+	}
+	hold := d.store.Hold()
+	defer hold.Release()
+	found, err := d.store.Inspect(ctx, s.Key.Image, hold)
+	if err != nil {
+		return err
+	}
+	if s.Files, err = createSlotDir(t); err != nil {
+		return fmt.Errorf("create slot directory: %w", err)
+	}
+	engine, err := d.engine(ctx)
+	if err != nil {
+		return err
+	}
+	networkName, err := d.nets.EnsureShared(ctx)
+	if err != nil {
+		return err
+	}
+	images := map[string]imageInfo{s.Key.Image: newImageInfo(found)}
+	setup := &attemptSetup{t: t, engine: engine, images: images, network: networkName}
+	s.Fingerprint, s.Limits = d.fingerprint(setup), d.hostConfig(setup).Resources
+	if s.Container, err = d.create(ctx, setup, d.warmSpec(t, s.ID)); err != nil {
+		return err
+	}
+	if err := s.WriteRecord(); err != nil {
+		return err
+	}
+	if err := d.api.ContainerStart(ctx, s.Container, container.StartOptions{}); err != nil {
+		return fmt.Errorf("start container: %w", err)
+	}
+	s.PID = d.initPID(ctx, s.Container)
+	return supervise.WaitListening(ctx, filepath.Join(t.Dir, supervise.SocketsDir, supervise.WarmSocket))
+}
+
+// Remove implements warmpool.Containers.
+func (c warmContainers) Remove(ctx context.Context, s *warmpool.Slot) error {
+	return c.d.removeAndWait(ctx, cmp.Or(s.Container, c.d.warmName(s.ID)))
+}
+
+// createSlotDir creates a slot's directory and returns the file info of its mount sources.
+func createSlotDir(t Task) (map[string]fs.FileInfo, error) {
+	if err := os.MkdirAll(filepath.Dir(t.Dir), 0o700); err != nil {
+		return nil, err
+	}
+	// The container's user must be able to read the slot's directory. Its parent has mode 0700, which keeps out the
+	// host's other users.
+	if err := errors.Join(os.Mkdir(t.Dir, 0o755), os.Mkdir(t.Workspace, 0o755), t.createMountSources()); err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(filepath.Join(t.Dir, supervise.SpecFile), nil, 0o644); err != nil {
+		return nil, err
+	}
+	return statMountSources(t)
+}
+
+// statMountSources returns the file info of a warm container's mount sources, by path.
+func statMountSources(t Task) (map[string]fs.FileInfo, error) {
+	files := make(map[string]fs.FileInfo)
+	for _, name := range slotNames {
+		info, err := os.Lstat(filepath.Join(t.Dir, name))
+		if err != nil {
+			return nil, err
 		}
-		if err := os.Rename(s.dir, t.Dir); err != nil {
-			d.log.Debug("cannot claim warm container", "attempt", t.Ref.String(), "error", err)
-			return func() {}
+		files[name] = info
+	}
+	if t.ObjectsDir != "" {
+		info, err := os.Stat(t.ObjectsDir)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
 		}
-		s.state, s.ref, s.dir = slotClaimed, t.Ref, t.Dir
-		return func() { w.release(s) }
-	}
-	return func() {}
-}
-
-func (w *warmPool) release(s *slot) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if s.state == slotClaimed {
-		s.state = slotDiscarded
-		w.wake()
-	}
-}
-
-// discard marks a slot for removal. The pool's loop retries until it is gone.
-func (w *warmPool) discard(s *slot) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	s.state = slotDiscarded
-	w.wake()
-}
-
-// wake wakes up the pool's loop.
-func (w *warmPool) wake() {
-	select {
-	case w.wakeup <- struct{}{}:
-	default:
-	}
-}
-
-// take marks the attempt's claimed slot as taken and returns it. It returns nil if the attempt has claimed none.
-func (w *warmPool) take(ref fsm.AttemptRef) *slot {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, s := range w.slots {
-		if s.state == slotClaimed && s.ref == ref {
-			s.state = slotTaken
-			return s
+		if err == nil {
+			files[t.ObjectsDir] = info
 		}
 	}
-	return nil
+	return files, nil
 }
 
-// keeps reports whether the slot with the given ID belongs to this process and is still needed.
-func (w *warmPool) keeps(id string, keep func(fsm.AttemptRef) bool) bool {
-	w.mu.Lock()
-	s := w.slots[id]
-	var state slotState
-	var ref fsm.AttemptRef
-	if s != nil {
-		state, ref = s.state, s.ref
+// warmSpec returns a job container whose supervisor waits for the begin request.
+func (d *Docker) warmSpec(t Task, id string) containerSpec {
+	spec := d.jobSpec(t)
+	spec.role, spec.name = label.RoleWarm, id
+	spec.config.Entrypoint = d.superviseCommand(waitFlag, containerJobDir)
+	return spec
+}
+
+// fingerprint encodes the container settings that must be equal for a job to use a warm container. It omits the
+// directory, which is renamed; the limits, which can be updated; and the secrets, which are sent later.
+func (d *Docker) fingerprint(s *attemptSetup) string {
+	t := s.t
+	t.Secrets = nil
+	spec, host := d.jobSpec(t), d.hostConfig(s)
+	host.Resources, host.ShmSize = container.Resources{}, 0 // a warm container's /dev/shm is large enough for any job
+	for _, m := range spec.mounts {
+		m.Source = strings.TrimPrefix(m.Source, t.Dir+string(filepath.Separator))
+		host.Mounts = append(host.Mounts, m)
 	}
-	w.mu.Unlock()
-	return state == slotCreating || state == slotFree || state != 0 && keep(ref)
+	image := s.images[spec.image]
+	data, err := json.Marshal([]any{spec.config, host, cmp.Or(image.withPackages, image.id), t.Cluster, t.Node})
+	if err != nil {
+		return "" // unreachable: the values are plain data
+	}
+	return string(data)
 }
 
-// forget deletes a slot whose container has been removed.
-func (w *warmPool) forget(id string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	delete(w.slots, id)
+func (d *Docker) warmName(id string) string {
+	return fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, label.RoleWarm, id)
 }

@@ -2,10 +2,8 @@ package executor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/codepr/narwhal/executor/internal/label"
+	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -22,21 +21,21 @@ import (
 // startInWarm runs the attempt in the warm container that it has claimed. It returns a nil Run if there is none, or
 // if the container is unusable, in which case it is removed.
 func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) {
-	slot := d.warm.take(s.t.Ref)
+	slot := d.warm.Take(s.t.Ref)
 	if slot == nil {
 		return nil, nil
 	}
-	process := openInit(slot.pid, slot.container) // before the job begins, because a short job could end first
+	process := openInit(slot.PID, slot.Container) // before the job begins, because a short job could end first
 	err := d.assignSlot(ctx, s, slot)
 	if err == nil {
-		return &dockerRun{d: d, t: s.t, id: slot.container, init: process}, nil
+		return &dockerRun{d: d, t: s.t, id: slot.Container, init: process}, nil
 	}
 	process.close()
 	d.log.Info("cannot use warm container", "attempt", s.t.Ref.String(), "error", err)
 	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 	defer cancel()
-	if err := d.dropSlot(cleanup, slot); err != nil {
-		d.warm.discard(slot)
+	if err := d.warm.Drop(cleanup, slot); err != nil {
+		d.warm.Discard(slot)
 		return nil, err
 	}
 	// Read the journal only now: the job could have begun until the container was removed.
@@ -51,9 +50,9 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 }
 
 // assignSlot gives the warm container to the attempt and begins the job. The spec must already be written.
-func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) error {
+func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *warmpool.Slot) error {
 	s.network = d.nets.Shared()
-	if hasSidecars(s.t) || d.fingerprint(s) != warm.fingerprint {
+	if hasSidecars(s.t) || d.fingerprint(s) != warm.Fingerprint {
 		return errors.New("its settings differ from this job's")
 	}
 	if s.engine.SELinux && (len(s.t.Restore) > 0 || s.t.Resume != nil) {
@@ -65,25 +64,25 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, warm *slot) er
 	if err != nil {
 		return err
 	}
-	if len(current) != len(warm.files) {
+	if len(current) != len(warm.Files) {
 		return errors.New("its mounts differ from this job's")
 	}
 	for path, info := range current {
-		if warm.files[path] == nil || !os.SameFile(info, warm.files[path]) {
+		if warm.Files[path] == nil || !os.SameFile(info, warm.Files[path]) {
 			return fmt.Errorf("mount source %s was replaced", filepath.Base(path))
 		}
 	}
-	if want := d.hostConfig(s).Resources; !sameLimits(want, warm.limits) {
-		if want.NanoCPUs == 0 && warm.limits.NanoCPUs != 0 {
+	if want := d.hostConfig(s).Resources; !sameLimits(want, warm.Limits) {
+		if want.NanoCPUs == 0 && warm.Limits.NanoCPUs != 0 {
 			want.NanoCPUs = s.engine.CPU * 1e6 // an update cannot remove a limit
 		}
-		if _, err := d.api.ContainerUpdate(ctx, warm.container, container.UpdateConfig{Resources: want}); err != nil {
+		if _, err := d.api.ContainerUpdate(ctx, warm.Container, container.UpdateConfig{Resources: want}); err != nil {
 			return fmt.Errorf("update container limits: %w", err)
 		}
 	}
 	// The attempt's name on the container records that the job may have begun. Unlike the journal, the name survives
 	// a crash of the host.
-	if err := d.api.ContainerRename(ctx, warm.container, d.containerName(s.t)); err != nil {
+	if err := d.api.ContainerRename(ctx, warm.Container, d.containerName(s.t)); err != nil {
 		return fmt.Errorf("rename container: %w", err)
 	}
 	return supervise.Begin(ctx, filepath.Join(s.t.Dir, supervise.SocketsDir, supervise.WarmSocket), s.t.supervisorSecrets())
@@ -99,7 +98,7 @@ func sameLimits(a, b container.Resources) bool {
 func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 	c, named, err := d.findWarm(ctx, t)
 	if err != nil || c == nil {
-		return nil, errors.Join(err, removeSlotFiles(t.Dir))
+		return nil, errors.Join(err, warmpool.RemoveFiles(t.Dir))
 	}
 	records, err := supervise.ReadJournal(t.journal())
 	if err != nil {
@@ -111,7 +110,7 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 	if err := d.removeAndWait(ctx, c.ID); err != nil {
 		return nil, err
 	}
-	if err := removeSlotFiles(t.Dir); err != nil {
+	if err := warmpool.RemoveFiles(t.Dir); err != nil {
 		return nil, err
 	}
 	// Read the journal again: the job could have begun until the container was removed.
@@ -124,7 +123,7 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 	return nil, nil
 }
 
-// findWarm finds the attempt's warm container by name or, failing that, through slotFile. It returns nil if there is
+// findWarm finds the attempt's warm container by name or, failing that, through its record. It returns nil if there is
 // none. named reports whether the container already has the attempt's name.
 func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResponse, named bool, err error) {
 	inspect := func(id, slot string) (*container.InspectResponse, error) {
@@ -146,16 +145,9 @@ func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResp
 	if c, err = inspect(name, ""); err != nil || c != nil {
 		return c, true, err
 	}
-	data, err := os.ReadFile(filepath.Join(t.Dir, slotFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, false, nil
-	}
-	if err != nil {
+	record, ok, err := warmpool.ReadRecord(t.Dir)
+	if !ok {
 		return nil, false, err
-	}
-	var record slotRecord
-	if json.Unmarshal(data, &record) != nil || record.Container == "" || record.Slot == "" {
-		return nil, false, nil // the file was torn by a crash of the host
 	}
 	c, err = inspect(record.Container, record.Slot)
 	return c, c != nil && c.Name == "/"+name, err
@@ -168,7 +160,7 @@ func (d *Docker) keepWarm(c container.Summary, keep func(fsm.AttemptRef) bool) b
 			return keep(ref)
 		}
 	}
-	return d.warm.keeps(c.Labels[label.Slot], keep)
+	return d.warm.Keeps(c.Labels[label.Slot], keep)
 }
 
 // parseContainerName is the inverse of containerName.
@@ -179,31 +171,4 @@ func (d *Docker) parseContainerName(name string) (fsm.AttemptRef, error) {
 		return fsm.AttemptRef{}, fmt.Errorf("invalid attempt container name %q", name)
 	}
 	return label.ParseRef(parts[0], parts[1], parts[2])
-}
-
-// sweepSlots removes the slot directories that an earlier process left.
-func (d *Docker) sweepSlots() error {
-	if d.warm.dir == "" {
-		return nil
-	}
-	entries, err := os.ReadDir(d.warm.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("sweep slot directories: %w", err)
-	}
-	var errs []error
-	for _, e := range entries {
-		if info, err := e.Info(); err == nil && info.Mode()&fs.ModeSymlink != 0 && time.Since(info.ModTime()) < reviveTimeout {
-			continue // Revive is using this link and will remove it
-		}
-		if !d.warm.keeps(e.Name(), func(fsm.AttemptRef) bool { return true }) {
-			errs = append(errs, os.RemoveAll(filepath.Join(d.warm.dir, e.Name())))
-		}
-	}
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("sweep slot directories: %w", err)
-	}
-	return nil
 }

@@ -112,7 +112,8 @@ var mayImport = map[string]string{
 	"sched": `fsm internal/job/cachekey internal/job/grant internal/lib/backoff internal/settings joblog/mask link
 		pipeline`,
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/lib/atomicfile
-		internal/lib/backoff internal/lib/display joblog junit link pipeline runner/internal/reuse`,
+		internal/lib/backoff internal/lib/display joblog junit link pipeline runner/internal/failure
+		runner/internal/planner runner/internal/reuse`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/warmpool fsm internal/job/dockerproxy internal/job/imagebuild internal/job/imageshare
 		internal/job/remoteexec internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
@@ -124,6 +125,8 @@ var mayImport = map[string]string{
 	"executor/internal/imagestore": `executor/internal/label fsm internal/job/imageshare internal/lib/atomicfile
 		internal/lib/display internal/lib/errmark pipeline`,
 	"executor/internal/warmpool": `fsm internal/lib/atomicfile internal/lib/backoff pipeline supervise`,
+	"runner/internal/failure":    "fsm",
+	"runner/internal/planner":    `fsm internal/lib/display link pipeline runner/internal/failure`,
 	"runner/internal/reuse":      "archive link pipeline",
 	"internal/job/remoteexec":    "",
 	"internal/node/trigger":      "fsm internal/lib/backoff",

@@ -32,7 +32,6 @@ type attempt struct {
 	// restarts with another.
 	fenceGrace time.Duration
 	unreleased executor.EarlyResulter // set when the job has ended; used only by runAttempt
-	onNoBranch bool                   // a plan job found its pull request on no branch; used only by runAttempt
 
 	// ctx is canceled when this process detaches from the attempt without stopping it. prepCtx is a child of ctx
 	// that is also canceled if the attempt is stopped before its steps run.

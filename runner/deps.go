@@ -8,6 +8,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/runner/internal/failure"
 )
 
 // Checkout fetches commits and creates workspaces on this node.
@@ -75,23 +76,5 @@ type LogReplicator interface {
 // ErrNoLog is returned when this node has no log for an attempt.
 var ErrNoLog = errors.New("log not found on this node")
 
-// causeError is an error that determines the attempt's failure cause, such as a failed image pull.
-type causeError interface {
-	error
-	Cause() fsm.Cause
-}
-
-// permanentError is an error that reports whether a retry would also fail, as with rejected credentials.
-type permanentError interface {
-	error
-	Permanent() bool
-}
-
 // erroredOutcome returns the outcome of an attempt that ended with err. cause applies unless err specifies its own.
-func erroredOutcome(err error, cause fsm.Cause) fsm.Outcome {
-	if c, ok := errors.AsType[causeError](err); ok {
-		cause = c.Cause()
-	}
-	p, ok := errors.AsType[permanentError](err)
-	return fsm.Outcome{Status: fsm.Errored, Cause: cause, Message: err.Error(), Permanent: ok && p.Permanent()}
-}
+func erroredOutcome(err error, cause fsm.Cause) fsm.Outcome { return failure.Outcome(err, cause) }

@@ -2,11 +2,10 @@ package runner
 
 import (
 	"context"
-	"slices"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
-	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/runner/internal/planner"
 )
 
 // Refresher is a Checkout that can also update the mirror's branches and tags for a build.
@@ -58,18 +57,18 @@ func (r *Runner) objectsDir(w *link.Work) string {
 	return r.cfg.Checkout.ObjectsDir(w.Commit)
 }
 
-// prefetcher is a Checkout that can clone a repository in the background.
-type prefetcher interface {
-	// Prefetch starts a clone, unless this node or a peer has one. The nodes of the build's jobs then share it.
-	Prefetch(ctx context.Context, c fsm.Commit)
+// workspaceCommit returns the commit that a job checks out, and recreates it if it is a merge commit.
+func (r *Runner) workspaceCommit(a *attempt, sysLog *systemLog) (fsm.Commit, error) {
+	if !a.work.Spec.Clone.Merge {
+		return a.work.Commit, nil
+	}
+	return planner.RecreateMerge(a.prepCtx, r.cfg.Checkout, &a.work, sysLog.logf)
 }
 
-// prefetch starts to fetch the full history if a planned job will need it.
-func (r *Runner) prefetch(a *attempt, p pipeline.Pipeline) {
-	git, ok := r.cfg.Checkout.(prefetcher)
-	if ok && slices.ContainsFunc(p.Jobs, func(j pipeline.Job) bool {
-		return j.Skip == "" && j.Trigger == nil && j.Deferred == nil && !j.Clone.Skip && j.Clone.Depth == 0
-	}) {
-		git.Prefetch(a.prepCtx, a.work.Commit)
+// workspaceSHA returns the SHA of workspaceCommit.
+func workspaceSHA(w link.Work) string {
+	if w.Spec.Clone.Merge {
+		return w.Merge.SHA
 	}
+	return w.Commit.SHA
 }

@@ -6,16 +6,11 @@ import (
 	"github.com/codepr/narwhal/internal/peer"
 )
 
-// The runner finds these interfaces by type assertion. If a signature changed, it would silently skip the feature, such
-// as the verification of a commit. Only the tests of this package may import all implementations.
+// The runner finds these interfaces by type assertion. If a signature changed, it would silently skip the feature.
+// Only the tests of this package may import all implementations.
 var (
-	_ fileLister    = (*checkout.Mirrors)(nil)
-	_ historyReader = (*checkout.Mirrors)(nil)
-	_ includeReader = (*checkout.Mirrors)(nil)
-	_ merger        = (*checkout.Mirrors)(nil)
-	_ prefetcher    = (*checkout.Mirrors)(nil)
-	_ refInspector  = (*checkout.Mirrors)(nil)
-	_ repoLocator   = (*checkout.Mirrors)(nil)
+	_ fileLister  = (*checkout.Mirrors)(nil)
+	_ repoLocator = (*checkout.Mirrors)(nil)
 
 	_ dirEmptier      = (*executor.Docker)(nil)
 	_ imageLRU        = (*executor.Docker)(nil)

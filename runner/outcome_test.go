@@ -98,7 +98,7 @@ func TestLargeOutcomes(t *testing.T) {
 
 // A plan of the maximum size is not modified.
 func TestLargePlanIsNotTruncated(t *testing.T) {
-	p := pipeline.Pipeline{Jobs: []pipeline.Job{{Name: strings.Repeat("j", maxPlan-1000)}}}
+	p := pipeline.Pipeline{Jobs: []pipeline.Job{{Name: strings.Repeat("j", pipeline.MaxPacked-1000)}}}
 	if o := truncateOutcome(fsm.Outcome{Status: fsm.Passed, Plan: &p}); o.Plan == nil || o.Message != "" {
 		t.Errorf("plan was truncated: %s %s", o.Status, o.Message)
 	}

@@ -1,4 +1,4 @@
-package runner
+package planner
 
 import (
 	"cmp"
@@ -25,8 +25,8 @@ type includeReader interface {
 
 // loadPipeline reads and checks the whole pipeline of a fetched commit: its file or directory, and all included files.
 // name is the path of that file or directory.
-func (r *Runner) loadPipeline(a *attempt, sysLog *systemLog, from fsm.Commit) (name string, file *pipeline.File, err error) {
-	source, err := pipeline.Find(CommitTree(a.prepCtx, r.cfg.Checkout, from), from.PipelinePath)
+func (p *Planner) loadPipeline(ctx context.Context, from fsm.Commit) (name string, file *pipeline.File, err error) {
+	source, err := pipeline.Find(CommitTree(ctx, p.cfg.Checkout, from), from.PipelinePath)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && from.PipelinePath != "":
 		return "", nil, fmt.Errorf("commit %s has no file %s, which is the repository's pipeline-path: %w",
@@ -37,43 +37,44 @@ func (r *Runner) loadPipeline(a *attempt, sysLog *systemLog, from fsm.Commit) (n
 	case err != nil:
 		return "", nil, err
 	}
-	source.OpenRepo = func(repo, ref string) (pipeline.Tree, error) { return r.openIncludedRepo(a, sysLog, repo, ref) }
-	file, err = source.Read(r.readOptions(&a.work), a.work.Variables)
+	source.OpenRepo = func(repo, ref string) (pipeline.Tree, error) { return p.openIncludedRepo(ctx, repo, ref) }
+	file, err = source.Read(p.readOptions(), p.work.Variables)
 	return source.Name(), file, err
 }
 
-func (r *Runner) readOptions(w *link.Work) pipeline.Options {
+func (p *Planner) readOptions() pipeline.Options {
+	w := p.work
 	return pipeline.Options{
-		DefaultImage: cmp.Or(w.DefaultImage, r.cfg.DefaultImage), DefaultBranch: w.DefaultBranch,
+		DefaultImage: cmp.Or(w.DefaultImage, p.cfg.DefaultImage), DefaultBranch: w.DefaultBranch,
 		DefaultCPU: w.DefaultCPU, DefaultMemory: w.DefaultMemory,
 	}
 }
 
 // openIncludedRepo fetches a repository that the leader has allowed the build to include. Its error is the same for a
 // repository that does not exist, so that a build cannot find out which ones do.
-func (r *Runner) openIncludedRepo(a *attempt, sysLog *systemLog, repo, ref string) (pipeline.Tree, error) {
-	if r.cfg.OpenRepo != nil {
-		return r.cfg.OpenRepo(repo, ref)
+func (p *Planner) openIncludedRepo(ctx context.Context, repo, ref string) (pipeline.Tree, error) {
+	if p.cfg.OpenRepo != nil {
+		return p.cfg.OpenRepo(repo, ref)
 	}
-	git, ok := r.cfg.Checkout.(includeReader)
-	i := slices.IndexFunc(a.work.Includes, func(in link.IncludeRepo) bool {
-		return in.Name == repo && (in.Forks || !a.onNoBranch)
+	git, ok := p.cfg.Checkout.(includeReader)
+	i := slices.IndexFunc(p.work.Includes, func(in link.IncludeRepo) bool {
+		return in.Name == repo && (in.Forks || !p.onNoBranch)
 	})
 	if !ok || i < 0 {
-		fix := "--set allow-include=" + a.work.Commit.Repo
-		if a.plansFork() {
+		fix := "--set allow-include=" + p.work.Commit.Repo
+		if p.plansFork() {
 			fix += " --set allow-include-forks=true"
 		}
 		return nil, pipeline.RepoError(fmt.Sprintf("the repository was not added with `narwhal repo add`, or does not "+
 			"allow this build to include it; its admin can run `narwhal repo set %s %s`", repo, fix))
 	}
-	allowed := a.work.Includes[i]
-	c, ctx := fsm.Commit{Repo: repo, CloneURL: allowed.CloneURL}, a.prepCtx
-	if r.cfg.WithPolicy != nil {
-		ctx = r.cfg.WithPolicy(ctx, a.work.Protocols, allowed.CABundle)
+	allowed := p.work.Includes[i]
+	c := fsm.Commit{Repo: repo, CloneURL: allowed.CloneURL}
+	if p.cfg.WithPolicy != nil {
+		ctx = p.cfg.WithPolicy(ctx, p.work.Protocols, allowed.CABundle)
 	}
-	if r.cfg.WithAccess != nil { // even without credentials, to replace those of the build's repository
-		ctx = r.cfg.WithAccess(ctx, c, cmp.Or(allowed.Access, &fsm.CloneAccess{Repo: repo}))
+	if p.cfg.WithAccess != nil { // even without credentials, to replace those of the build's repository
+		ctx = p.cfg.WithAccess(ctx, c, cmp.Or(allowed.Access, &fsm.CloneAccess{Repo: repo}))
 	}
 	c, err := git.FetchPinned(ctx, c, ref)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -82,8 +83,8 @@ func (r *Runner) openIncludedRepo(a *attempt, sysLog *systemLog, repo, ref strin
 	if err != nil {
 		return nil, checkoutError{err}
 	}
-	sysLog.logf("including %s@%s, which is commit %s", repo, ref, c.SHA)
-	return CommitTree(ctx, r.cfg.Checkout, c), nil
+	p.logf("including %s@%s, which is commit %s", repo, ref, c.SHA)
+	return CommitTree(ctx, p.cfg.Checkout, c), nil
 }
 
 // CommitTree returns the files of a fetched commit.
@@ -116,4 +117,20 @@ func asCheckoutError(err error) error {
 		return err
 	}
 	return checkoutError{err}
+}
+
+// prefetcher is a Checkout that can clone a repository in the background.
+type prefetcher interface {
+	// Prefetch starts a clone, unless this node or a peer has one. The nodes of the build's jobs then share it.
+	Prefetch(ctx context.Context, c fsm.Commit)
+}
+
+// prefetch starts to fetch the full history if a planned job will need it.
+func (p *Planner) prefetch(ctx context.Context, plan pipeline.Pipeline) {
+	git, ok := p.cfg.Checkout.(prefetcher)
+	if ok && slices.ContainsFunc(plan.Jobs, func(j pipeline.Job) bool {
+		return j.Skip == "" && j.Trigger == nil && j.Deferred == nil && !j.Clone.Skip && j.Clone.Depth == 0
+	}) {
+		git.Prefetch(ctx, p.work.Commit)
+	}
 }

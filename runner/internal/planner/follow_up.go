@@ -1,38 +1,40 @@
-package runner
+package planner
 
 import (
+	"context"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/runner/internal/failure"
 )
 
 // planFollowUp returns the outcome of a plan job that adds jobs to a running build. The commit must have been fetched.
-func (r *Runner) planFollowUp(a *attempt, sysLog *systemLog) fsm.Outcome {
-	name, file, err := r.loadFollowUp(a, sysLog)
+func (p *Planner) planFollowUp(ctx context.Context) fsm.Outcome {
+	name, file, err := p.loadFollowUp(ctx)
 	if err != nil {
-		return erroredOutcome(err, fsm.CauseConfig)
+		return failure.Outcome(err, fsm.CauseConfig)
 	}
-	p, err := r.buildPlan(a, sysLog, file)
+	plan, err := p.buildPlan(ctx, file)
 	if err != nil {
-		return erroredOutcome(err, fsm.CauseConfig)
+		return failure.Outcome(err, fsm.CauseConfig)
 	}
-	for _, warning := range p.Warnings {
-		sysLog.logf("warning: %v", warning)
+	for _, warning := range plan.Warnings {
+		p.logf("warning: %v", warning)
 	}
-	if a.work.FollowUp.Generator != nil {
-		p.Warnings = generatedWarnings(a.work.FollowUp, p.Warnings)
+	if p.work.FollowUp.Generator != nil {
+		plan.Warnings = generatedWarnings(p.work.FollowUp, plan.Warnings)
 	}
-	o, err := planOutcome(name, p)
+	o, err := planOutcome(name, plan)
 	if err != nil {
-		return erroredOutcome(err, fsm.CauseConfig)
+		return failure.Outcome(err, fsm.CauseConfig)
 	}
-	r.prefetch(a, p)
-	if len(p.Jobs) == 0 {
+	p.prefetch(ctx, plan)
+	if len(plan.Jobs) == 0 {
 		o.Message = "no jobs to add"
 	}
-	sysLog.logf("%s: %s", name, display.Count(len(p.Jobs), "job"))
+	p.logf("%s: %s", name, display.Count(len(plan.Jobs), "job"))
 	return o
 }
 
@@ -49,42 +51,42 @@ func generatedWarnings(f *pipeline.FollowUp, all pipeline.Errors) (kept pipeline
 }
 
 // loadFollowUp reads the generated file, or else the same pipeline as the build's first plan job.
-func (r *Runner) loadFollowUp(a *attempt, sysLog *systemLog) (name string, file *pipeline.File, err error) {
-	w := &a.work
+func (p *Planner) loadFollowUp(ctx context.Context) (name string, file *pipeline.File, err error) {
+	w := p.work
 	if g := w.FollowUp.Generator; g != nil {
 		if w.FollowUp.Deferred == nil {
-			logGenerated(sysLog, g)
+			logGenerated(p.logf, g)
 		}
-		file, err = pipeline.ReadGenerated(g, r.readOptions(w), w.Variables)
+		file, err = pipeline.ReadGenerated(g, p.readOptions(), w.Variables)
 		return g.Generate.File, file, err
 	}
 	if w.Merge.SHA == "" {
-		return r.loadPipeline(a, sysLog, w.Commit)
+		return p.loadPipeline(ctx, w.Commit)
 	}
-	git, ok := r.cfg.Checkout.(merger)
+	git, ok := p.cfg.Checkout.(merger)
 	if !ok {
 		return "", nil, errCannotMerge
 	}
-	if err := git.EnsureMerge(a.prepCtx, w.Commit, w.Merge); err != nil {
+	if err := git.EnsureMerge(ctx, w.Commit, w.Merge); err != nil {
 		return "", nil, checkoutError{err}
 	}
-	return r.loadPipeline(a, sysLog, withSHA(w.Commit, w.Merge.SHA))
+	return p.loadPipeline(ctx, withSHA(w.Commit, w.Merge.SHA))
 }
 
 // logGenerated writes a generated file to the log, so that users can look up the line of an error.
-func logGenerated(sysLog *systemLog, g *pipeline.Generator) {
+func logGenerated(logf Logf, g *pipeline.Generator) {
 	const maxLines = 5000
 	data, err := pipeline.UnpackGenerated(g.Source)
 	if err != nil {
 		return // ReadGenerated reports it
 	}
-	sysLog.logf("job %s generated %s:", g.Name, g.Generate.File)
+	logf("job %s generated %s:", g.Name, g.Generate.File)
 	n := 0
 	for line := range strings.Lines(string(data)) {
 		if n++; n > maxLines {
-			sysLog.logf("the remaining lines are omitted")
+			logf("the remaining lines are omitted")
 			return
 		}
-		sysLog.logf("%4d  %s", n, strings.TrimRight(line, "\r\n"))
+		logf("%4d  %s", n, strings.TrimRight(line, "\r\n"))
 	}
 }

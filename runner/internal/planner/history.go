@@ -1,4 +1,4 @@
-package runner
+package planner
 
 import (
 	"context"
@@ -19,19 +19,19 @@ type historyReader interface {
 
 // commitHistory returns what the state machine needs to order the deployments of a plan, or nil if it has none. A
 // generated job can only have the environment of its generator, so the first plan names all environments.
-func (r *Runner) commitHistory(a *attempt, sysLog *systemLog, p *pipeline.Pipeline) (*fsm.CommitHistory, error) {
+func (p *Planner) commitHistory(ctx context.Context, plan *pipeline.Pipeline) (*fsm.CommitHistory, error) {
 	deployed := make(map[string]bool)
-	for i := range p.Jobs {
-		if j := &p.Jobs[i]; j.Environment != "" && j.Skip == "" {
-			deployed[a.work.Deployed[j.Environment]] = true
+	for i := range plan.Jobs {
+		if j := &plan.Jobs[i]; j.Environment != "" && j.Skip == "" {
+			deployed[p.work.Deployed[j.Environment]] = true
 		}
 	}
-	c := a.work.Commit
-	git, ok := r.cfg.Checkout.(historyReader)
-	if !ok || len(deployed) == 0 || a.plansFork() || a.work.Deployed == nil {
+	c := p.work.Commit
+	git, ok := p.cfg.Checkout.(historyReader)
+	if !ok || len(deployed) == 0 || p.plansFork() || p.work.Deployed == nil {
 		return nil, nil //nolint:nilnil // the plan cannot deploy
 	}
-	history, err := git.History(a.prepCtx, c)
+	history, err := git.History(ctx, c)
 	if err != nil || c.Bundle != "" { // a bundle has no remote from which to fetch a deployed commit
 		return history, err
 	}
@@ -39,12 +39,12 @@ func (r *Runner) commitHistory(a *attempt, sysLog *systemLog, p *pipeline.Pipeli
 		if sha == "" || slices.ContainsFunc(history.Log, func(l fsm.LoggedCommit) bool { return l.SHA == sha }) {
 			continue
 		}
-		switch older, err := git.IsAncestor(a.prepCtx, c, sha); {
+		switch older, err := git.IsAncestor(ctx, c, sha); {
 		case err != nil: // a forced push may have removed the deployed commit, which must not block all deployments
-			sysLog.logf("warning: could not compare the commit with the deployed commit %.10s: %v", sha, err)
+			p.logf("warning: could not compare the commit with the deployed commit %.10s: %v", sha, err)
 		case older:
 			history.Descendants = append(history.Descendants, sha)
 		}
 	}
-	return history, a.prepCtx.Err()
+	return history, ctx.Err()
 }

@@ -1,4 +1,4 @@
-package runner
+package planner
 
 import (
 	"context"
@@ -30,14 +30,14 @@ type refLookup struct {
 // If the remote does not respond, the commit is built as if it were not on the ref. lookUpRef returns an error instead
 // if that could give a webhook's build a wrong result: a newer push may already have been built, and a pull request
 // would run as a fork's.
-func (r *Runner) lookUpRef(a *attempt, sysLog *systemLog, fetched bool) (found refLookup, err error) {
-	c, build := a.work.Commit, a.ref.Job.Build
-	check, verify := a.work.CheckRef && (fetched || !c.Unverified), a.work.VerifyRef && fetched
-	git, ok := r.cfg.Checkout.(refInspector)
+func (p *Planner) lookUpRef(ctx context.Context, fetched bool) (found refLookup, err error) {
+	c, build := p.work.Commit, p.build
+	check, verify := p.work.CheckRef && (fetched || !c.Unverified), p.work.VerifyRef && fetched
+	git, ok := p.cfg.Checkout.(refInspector)
 	if !ok || !check && !verify {
 		return found, nil
 	}
-	head, err := git.RefHead(a.prepCtx, c, build)
+	head, err := git.RefHead(ctx, c, build)
 	if err != nil && check && !c.Unverified {
 		return found, err
 	}
@@ -46,9 +46,9 @@ func (r *Runner) lookUpRef(a *attempt, sysLog *systemLog, fetched bool) (found r
 	}
 	result := fsm.Verified
 	if err == nil && (verify || c.Unverified && head != c.SHA) {
-		result, err = git.Verify(a.prepCtx, c, head, build)
+		result, err = git.Verify(ctx, c, head, build)
 	}
-	if err != nil && (a.prepCtx.Err() != nil || c.Event == fsm.EventPullRequest && !c.Unverified) {
+	if err != nil && (ctx.Err() != nil || c.Event == fsm.EventPullRequest && !c.Unverified) {
 		return found, err
 	}
 	if err != nil {
@@ -60,23 +60,23 @@ func (r *Runner) lookUpRef(a *attempt, sysLog *systemLog, fetched bool) (found r
 	if verify {
 		found.verification = &fsm.RefVerification{Result: result, Head: head}
 	}
-	logLookup(sysLog, c, result, head, err)
+	logLookup(p.logf, c, result, head, err)
 	return found, nil
 }
 
-func logLookup(sysLog *systemLog, c fsm.Commit, result fsm.Verification, head string, err error) {
+func logLookup(logf Logf, c fsm.Commit, result fsm.Verification, head string, err error) {
 	const effect = "so the build gets no restricted secrets or environments, and does not write that ref's cache or badge"
 	switch {
 	case err != nil:
-		sysLog.logf("could not verify that the commit is on %s, %s: %v", c.Ref, effect, err)
+		logf("could not verify that the commit is on %s, %s: %v", c.Ref, effect, err)
 	case result == fsm.NotOnRef && c.Event == fsm.EventPullRequest:
-		sysLog.logf("the commit is on no branch of the repository, so it is built as a fork's")
+		logf("the commit is on no branch of the repository, so it is built as a fork's")
 	case result == fsm.OnBranch:
-		sysLog.logf("the commit is on a branch but not on %s, so the build gets no restricted secrets or environments", c.Ref)
+		logf("the commit is on a branch but not on %s, so the build gets no restricted secrets or environments", c.Ref)
 	case result != fsm.Verified:
-		sysLog.logf("the commit is not on %s, %s", c.Ref, effect)
+		logf("the commit is not on %s, %s", c.Ref, effect)
 	case head != "" && head != c.SHA:
-		sysLog.logf("%s points to %s on the remote", c.Ref, head)
+		logf("%s points to %s on the remote", c.Ref, head)
 	}
 }
 
@@ -87,20 +87,20 @@ func (l refLookup) onNoBranch(c fsm.Commit) bool {
 }
 
 // plansFork reports whether the plan job is for a fork. The leader learns the result of the lookup only with the plan.
-func (a *attempt) plansFork() bool { return a.work.FromFork() || a.onNoBranch }
+func (p *Planner) plansFork() bool { return p.work.FromFork() || p.onNoBranch }
 
 // skipMarkers matches the ways in which a commit message asks CI systems to skip a push.
 var skipMarkers = regexp.MustCompile(
 	`(?im)\[(?:skip[ _-](?:ci|narwhal)|(?:ci|narwhal)[ _-]skip|no[ _-]ci)\]|\*\*\*NO_CI\*\*\*|^skip-checks: ?true\b`)
 
 // skipMarker returns the skip marker in the message of a push to a branch, or "".
-func (r *Runner) skipMarker(a *attempt) string {
-	c := a.work.Commit
-	git, ok := r.cfg.Checkout.(refInspector)
+func (p *Planner) skipMarker(ctx context.Context) string {
+	c := p.work.Commit
+	git, ok := p.cfg.Checkout.(refInspector)
 	if !ok || c.Event != fsm.EventPush || c.Bundle != "" {
 		return ""
 	}
-	message, err := git.Message(a.prepCtx, c)
+	message, err := git.Message(ctx, c)
 	if err != nil { // for example, it is too large to read
 		message = c.Message
 	}

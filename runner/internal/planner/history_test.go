@@ -1,4 +1,4 @@
-package runner
+package planner
 
 import (
 	"context"
@@ -27,18 +27,17 @@ func (c *historyCheckout) IsAncestor(_ context.Context, _ fsm.Commit, head strin
 
 func TestPlanComparesOnlyWithItsOwnEnvironments(t *testing.T) {
 	git := &historyCheckout{}
-	r := &Runner{cfg: Config{Checkout: git}}
-	a := &attempt{prepCtx: t.Context(), work: link.Work{Deployed: map[string]string{
+	planner := New(Config{Checkout: git}, Job{Logf: t.Logf, Work: &link.Work{Deployed: map[string]string{
 		"behind": "parent", "ahead": "descendant", "aside": "unrelated", "empty": "", "skipped": "other",
-	}}}
+	}}})
 	p := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test"}, {Environment: "skipped", Skip: "not a tag"}}}
-	if h, err := r.commitHistory(a, nil, p); h != nil || err != nil {
+	if h, err := planner.commitHistory(t.Context(), p); h != nil || err != nil {
 		t.Errorf("a plan that cannot deploy has the history %v, %v", h, err)
 	}
 	for _, name := range []string{"behind", "ahead", "aside", "empty"} {
 		p.Jobs = append(p.Jobs, pipeline.Job{Environment: name})
 	}
-	h, err := r.commitHistory(a, nil, p)
+	h, err := planner.commitHistory(t.Context(), p)
 	if err != nil {
 		t.Fatal(err)
 	}

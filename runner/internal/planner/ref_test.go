@@ -1,4 +1,4 @@
-package runner
+package planner
 
 import (
 	"context"
@@ -35,21 +35,17 @@ func (f *fakeRemote) Message(context.Context, fsm.Commit) (string, error) { retu
 // planWith runs a plan job against a remote and returns its outcome.
 func planWith(t *testing.T, remote fakeRemote, work link.Work) fsm.Outcome {
 	t.Helper()
-	n := newTestNode(t)
 	if remote.fakeCheckout == nil {
 		remote.fakeCheckout = &fakeCheckout{content: map[string]string{"narwhal.yaml": "steps: [{command: make}]"}}
 	}
-	n.adjust = func(c *Config) { c.Checkout = &remote }
-	n.start()
-	ref := fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: 1, Token: fsm.Token{Index: 3}}
 	work.Kind, work.Name = fsm.KindPlan, fsm.PlanName
-	n.leader.assign(link.Assignment{Ref: ref, Work: &work})
-	return n.leader.awaitOutcome(t, ref)
+	p := New(Config{Checkout: &remote}, Job{Work: &work, Build: 1, Logf: t.Logf})
+	return p.Run(t.Context(), func() error { return remote.fetchErr })
 }
 
 func TestPlanChecksTheRef(t *testing.T) {
 	down := errors.New("connection refused")
-	gone := &fakeCheckout{ensure: func(context.Context) error { return errors.New("no such commit") }}
+	gone := &fakeCheckout{fetchErr: errors.New("no such commit")}
 	unverified := commit()
 	unverified.Unverified = true
 	push, request := link.Work{Commit: commit(), CheckRef: true}, link.Work{Commit: unverified, CheckRef: true}

@@ -1,0 +1,31 @@
+// Package failure turns the error that ended an attempt into its outcome, for plan jobs and other jobs alike.
+//
+// Invariant: the cause that an error specifies has priority over the caller's. Start reading at Outcome.
+package failure
+
+import (
+	"errors"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// causeError is an error that determines the attempt's failure cause, such as a failed image pull.
+type causeError interface {
+	error
+	Cause() fsm.Cause
+}
+
+// permanentError is an error that reports whether a retry would also fail, as with rejected credentials.
+type permanentError interface {
+	error
+	Permanent() bool
+}
+
+// Outcome returns the outcome of an attempt that ended with err. cause applies unless err specifies its own.
+func Outcome(err error, cause fsm.Cause) fsm.Outcome {
+	if c, ok := errors.AsType[causeError](err); ok {
+		cause = c.Cause()
+	}
+	p, ok := errors.AsType[permanentError](err)
+	return fsm.Outcome{Status: fsm.Errored, Cause: cause, Message: err.Error(), Permanent: ok && p.Permanent()}
+}

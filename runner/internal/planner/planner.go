@@ -1,0 +1,249 @@
+// Package planner runs plan jobs. It verifies a commit's ref, reads its pipeline and the included files, and computes the
+// build's jobs. A follow-up plan adds jobs to a running build.
+//
+// Invariant: planning changes nothing except the git mirrors, so it can be repeated after a restart. The plan of a pull
+// request whose commit is on no branch is already that of a fork.
+//
+// Start reading at Planner.Run.
+package planner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/runner/internal/failure"
+)
+
+const (
+	// maxPlan limits the size of a packed plan to well below the 256 KiB of a Raft log entry.
+	maxPlan = pipeline.MaxPacked
+	// maxUnpackedPlan is the size of the largest plan that is sent uncompressed. Compression takes time, and nodes
+	// of older releases cannot decompress a plan.
+	maxUnpackedPlan = 64 << 10
+)
+
+// Checkout reads fetched commits. runner.Checkout describes the methods. The planner finds optional ones by type
+// assertion.
+type Checkout interface {
+	ReadFile(ctx context.Context, c fsm.Commit, path string) ([]byte, error)
+	Changed(ctx context.Context, c fsm.Commit) (paths []string, known bool, err error)
+	Describe(ctx context.Context, c fsm.Commit) (message, author string, err error)
+}
+
+// Config holds the node's settings. runner.Config describes them. Only Checkout is required.
+type Config struct {
+	Checkout     Checkout
+	DefaultImage string
+	OpenRepo     pipeline.RepoOpener
+	WithPolicy   func(ctx context.Context, protocols []string, caBundle string) context.Context
+	WithAccess   func(ctx context.Context, c fsm.Commit, access *fsm.CloneAccess) context.Context
+	Adjust       func(context.Context, *pipeline.Pipeline) error
+}
+
+// Logf writes a line to a job's log.
+type Logf func(format string, args ...any)
+
+// Job is a plan job.
+type Job struct {
+	Work  *link.Work
+	Build fsm.BuildID
+	Logf  Logf
+}
+
+// Planner runs one plan job.
+type Planner struct {
+	cfg   Config
+	work  *link.Work
+	build fsm.BuildID
+	logf  Logf
+
+	onNoBranch bool // the job is for a pull request whose commit is on no branch
+}
+
+// New returns the Planner of a job.
+func New(cfg Config, job Job) *Planner {
+	return &Planner{cfg: cfg, work: job.Work, build: job.Build, logf: job.Logf}
+}
+
+// Run calls fetch, which fetches the job's commit, and returns the job's outcome.
+func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
+	startTime := time.Now()
+	fetchErr := fetch()
+	// Check the ref even if the fetch failed: the remote may have deleted the commit of an outdated push.
+	found, err := p.lookUpRef(ctx, fetchErr == nil)
+	if err = cmp.Or(fetchErr, err); err != nil {
+		o := failure.Outcome(err, fsm.CauseCheckout)
+		o.Ref = found.check
+		return o
+	}
+	p.logf("fetched the commit in %d ms", time.Since(startTime).Milliseconds())
+	if p.work.FollowUp != nil {
+		return p.planFollowUp(ctx)
+	}
+	p.onNoBranch = found.onNoBranch(p.work.Commit)
+	o := p.planCommit(ctx)
+	o.Ref, o.Verification, o.SkipMarker = found.check, found.verification, p.skipMarker(ctx)
+	return o
+}
+
+// planCommit plans a fetched commit and returns the outcome of the plan job. If the pipeline asks for the merge result
+// of a pull request, the pipeline file of that result replaces it, because it belongs to the files that the jobs get.
+func (p *Planner) planCommit(ctx context.Context) fsm.Outcome {
+	name, file, plan, err := p.planFile(ctx, p.work.Commit)
+	var merge fsm.Merge
+	if err == nil && slices.ContainsFunc(plan.Jobs, func(j pipeline.Job) bool { return j.Clone.Merge }) {
+		if merge, err = p.createMerge(ctx); err != nil {
+			return failure.Outcome(err, fsm.CauseCheckout)
+		}
+		name, file, plan, err = p.planFile(ctx, withSHA(p.work.Commit, merge.SHA))
+	}
+	if err != nil {
+		o := failure.Outcome(err, fsm.CauseConfig)
+		o.NoPipeline = errors.Is(err, errNoPipeline)
+		if file != nil && p.work.Commit.Event == fsm.EventSchedule {
+			o.Schedules = new(append([]pipeline.Schedule{}, file.Schedules...))
+		}
+		return o
+	}
+	o, err := planOutcome(name, plan)
+	if err != nil {
+		return failure.Outcome(err, fsm.CauseConfig)
+	}
+	if o.Text, err = p.commitText(ctx); err != nil {
+		return failure.Outcome(err, fsm.CauseCheckout)
+	}
+	if o.History, err = p.commitHistory(ctx, &plan); err != nil {
+		return failure.Outcome(err, fsm.CauseCheckout)
+	}
+	o.Merge = merge
+	p.prefetch(ctx, plan)
+	p.logf("%s: %s", name, display.Count(len(plan.Jobs), "job"))
+	return o
+}
+
+// commitText reads the commit's message and author from git. It returns nil if the build already has one of them,
+// unless an API request has claimed them for a commit that is verified.
+func (p *Planner) commitText(ctx context.Context) (*fsm.CommitText, error) {
+	c := p.work.Commit
+	if claimed := c.Unverified && p.work.VerifyRef; c.Message+c.Author != "" && !claimed {
+		return nil, nil
+	}
+	message, author, err := p.cfg.Checkout.Describe(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return &fsm.CommitText{Message: message, Author: author}, nil
+}
+
+// planFile reads the pipeline file in the commit from, and computes the jobs for the job's commit. file is nil
+// unless the file is valid.
+func (p *Planner) planFile(
+	ctx context.Context, from fsm.Commit,
+) (name string, file *pipeline.File, plan pipeline.Pipeline, err error) {
+	if name, file, err = p.loadPipeline(ctx, from); err != nil {
+		return "", nil, plan, err
+	}
+	plan, err = p.buildPlan(ctx, file)
+	return name, file, plan, err
+}
+
+// planOutcome returns a passed outcome that carries the plan, compressed if necessary.
+func planOutcome(name string, plan pipeline.Pipeline) (fsm.Outcome, error) {
+	encoded, err := plan.Encode()
+	if err != nil {
+		return fsm.Outcome{}, err
+	}
+	if len(encoded) <= maxUnpackedPlan {
+		return fsm.Outcome{Status: fsm.Passed, Plan: &plan}, nil
+	}
+	packed, err := plan.Pack()
+	if err != nil {
+		return fsm.Outcome{}, err
+	}
+	if len(encoded) > pipeline.MaxEncoded || len(packed) > maxPlan { // possible after Config.Adjust
+		return fsm.Outcome{}, fmt.Errorf("%s: the expanded jobs are too large: %d bytes, or %d compressed; the limits are %d and %d",
+			name, len(encoded), len(packed), pipeline.MaxEncoded, maxPlan)
+	}
+	return fsm.Outcome{Status: fsm.Passed, Packed: packed, Warnings: plan.Warnings}, nil
+}
+
+// errNoPipeline is returned when a commit has no pipeline file.
+var errNoPipeline = errors.New("file does not exist")
+
+// checkoutError is a failure of git while planning, as opposed to an error in the pipeline file.
+type checkoutError struct{ error }
+
+func (e checkoutError) Unwrap() error { return e.error }
+
+// Cause gives failure.Outcome the cause.
+func (checkoutError) Cause() fsm.Cause { return fsm.CauseCheckout }
+
+// buildPlan computes the build's jobs.
+func (p *Planner) buildPlan(ctx context.Context, file *pipeline.File) (none pipeline.Pipeline, err error) {
+	facts := p.commitFacts()
+	if text, err := p.commitText(ctx); err != nil {
+		return none, checkoutError{err}
+	} else if text != nil {
+		facts.Message, facts.Author = text.Message, text.Author
+	}
+	if file.WantsPaths {
+		if facts.Changed, facts.ChangedKnown, err = p.changedPaths(ctx); err != nil {
+			return none, checkoutError{fmt.Errorf("cannot evaluate path filters: %w", err)}
+		}
+	}
+	plan, err := file.Plan(facts)
+	if err != nil {
+		return none, err
+	}
+	if len(file.Schedules) > 0 && len(plan.Schedules) == 0 && facts.Branch != "" && !plan.FollowUp {
+		p.logf("no schedule applies to branch %s; the first schedule is for branch %s",
+			facts.Branch, file.Schedules[0].Branch)
+	}
+	if p.cfg.Adjust != nil {
+		if err := p.cfg.Adjust(ctx, &plan); err != nil {
+			return none, err
+		}
+	}
+	return downgradePlan(p.work, &plan), checkPlanSupport(p.work, &plan)
+}
+
+// changedPaths returns the paths that differ between the job's commit and any of its bases.
+func (p *Planner) changedPaths(ctx context.Context) (all []string, known bool, err error) {
+	c := p.work.Commit
+	for _, c.Before = range append([]string{c.Before}, p.work.OtherBases...) {
+		paths, known, err := p.cfg.Checkout.Changed(ctx, c)
+		if err != nil || !known {
+			return nil, false, err
+		}
+		all = append(all, paths...)
+		slices.Sort(all)
+		all = slices.Compact(all)
+	}
+	return all, true, nil
+}
+
+// commitFacts returns the facts about the job's commit, except for the changed paths.
+func (p *Planner) commitFacts() pipeline.Facts {
+	c := p.work.Commit
+	facts := pipeline.Facts{
+		Repo: c.Repo, Commit: c.SHA, Ref: c.Ref, Branch: c.Branch(), Tag: c.Tag(), Base: c.Base, Fork: p.plansFork(),
+		Event: string(c.Event), Build: strconv.FormatUint(uint64(p.build), 10), Inputs: p.work.Inputs,
+	}
+	facts.Pipeline, facts.FollowUp, facts.Pending = c.Pipeline, p.work.FollowUp, p.work.Pending
+	if c.WhenEvent != "" {
+		facts.Event, facts.Manual = string(c.WhenEvent), true
+	}
+	if c.PullRequest != 0 {
+		facts.PullRequest = strconv.Itoa(c.PullRequest)
+	}
+	return p.work.WithCommitFacts(facts)
+}

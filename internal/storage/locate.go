@@ -22,8 +22,8 @@ import (
 // maxConcurrentQueries limits the nodes that are asked at the same time.
 const maxConcurrentQueries = 16
 
-// ask returns, by digest, those of the nodes that have a file. It continues after a failure, and returns the first.
-func (s Store) ask(ctx context.Context, nodes []fsm.NodeID, digests []string) (map[string][]fsm.NodeID, error) {
+// ask adds those of the nodes that have a file to found, by digest. It continues after a failure, and returns the first.
+func (s Store) ask(ctx context.Context, nodes []fsm.NodeID, digests []string, found map[string][]fsm.NodeID) error {
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentQueries)
 	held := make([][]string, len(nodes))
@@ -34,7 +34,6 @@ func (s Store) ask(ctx context.Context, nodes []fsm.NodeID, digests []string) (m
 		})
 	}
 	err := g.Wait()
-	found := make(map[string][]fsm.NodeID)
 	for i, id := range nodes {
 		for _, digest := range held[i] {
 			if !slices.Contains(found[digest], id) { // several builds can share a file
@@ -42,7 +41,7 @@ func (s Store) ask(ctx context.Context, nodes []fsm.NodeID, digests []string) (m
 			}
 		}
 	}
-	return found, err
+	return err
 }
 
 // search finds the present holders of the files whose recorded holders match.
@@ -71,12 +70,20 @@ func (s *search) locate(ctx context.Context, files iter.Seq2[fsm.BlobRef, fsm.Bl
 }
 
 func (s *search) locateBatch(ctx context.Context, store Store, files []replication.File) []replication.File {
-	digests := make([]string, len(files))
-	for i, f := range files {
-		digests[i] = f.Digest
+	found := make(map[string][]fsm.NodeID)
+	// The few nodes with the Raft log have the segments, so the others are rarely asked for those.
+	withLog, others := store.peers.ByLog()
+	for _, nodes := range [][]fsm.NodeID{append(withLog, store.self), others} {
+		var digests []string
+		for _, f := range files {
+			if len(found[f.Digest]) == 0 || s.match(s.planner.Located(f, found[f.Digest]).Holders) {
+				digests = append(digests, f.Digest)
+			}
+		}
+		if len(digests) > 0 {
+			s.err = cmp.Or(s.err, store.ask(ctx, nodes, digests, found))
+		}
 	}
-	found, err := store.ask(ctx, append(store.nodes(""), store.self), digests)
-	s.err = cmp.Or(s.err, err)
 	for i, f := range files {
 		f = s.planner.Located(f, found[f.Digest])
 		if store.bucketIsUp() && s.match(f.Holders) && !slices.Contains(f.Holders, store.bucket.Holder()) {

@@ -40,7 +40,8 @@ func (s Store) Copy(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) {
 // The file must be on this node or on some other. If it is not, the error matches api.ErrNoBlob.
 func (s Store) Replicate(ctx context.Context, b fsm.Blob) ([]fsm.NodeID, error) {
 	recorded := slices.DeleteFunc(s.nodes(b.Digest), func(id fsm.NodeID) bool { return !slices.Contains(b.Holders, id) })
-	found, _ := s.ask(ctx, recorded, []string{b.Digest}) // a node that does not respond is no holder
+	found := make(map[string][]fsm.NodeID)
+	_ = s.ask(ctx, recorded, []string{b.Digest}, found) // a node that does not respond is no holder
 	others := found[b.Digest]
 	if len(others) >= replication.Copies {
 		return others, nil

@@ -27,6 +27,7 @@ type Cluster struct {
 	mux        *mux
 	notify     chan bool
 	leadership *leadership
+	fence      *generationFence
 	ready      chan struct{}
 	leaving    atomic.Bool
 	stopping   atomic.Bool
@@ -71,7 +72,7 @@ func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 	c := &Cluster{
 		cfg: cfg, log: log, fsm: newRaftFSM(machine), leadership: newLeadership(), ready: make(chan struct{}),
 		notify: make(chan bool, notifyBuffer), fatal: make(chan error, 1),
-		leaderClosed: make(chan string, 1),
+		leaderClosed: make(chan string, 1), fence: newGenerationFence(),
 	}
 	c.load.Store(&Load{})
 	var err error

@@ -57,12 +57,16 @@ func (d *stallDetector) next() uint64 {
 type outgoingConn struct {
 	*Conn
 	stall *stallDetector
+	fence *generationFence
 }
 
 // Write implements net.Conn.
 func (c outgoingConn) Write(b []byte) (int, error) {
 	if c.stall.stalled.Load() {
 		return 0, errDiskStalled
+	}
+	if err := c.fence.err(); err != nil {
+		return 0, err
 	}
 	return c.Conn.Write(b)
 }

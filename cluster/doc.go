@@ -12,6 +12,7 @@
 //     never bootstraps, however long it waits.
 //   - Raft traffic is exchanged only with nodes that have presented a certificate of this cluster and sent their ID
 //     and generation.
+//   - A node that has met the log of a newer generation neither votes nor acknowledges a write.
 //   - A node that took part in Raft and has lost its store refuses to start, because it no longer knows how it
 //     voted.
 //   - Calls of a function passed to WhileLeader never overlap.

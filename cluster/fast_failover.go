@@ -33,6 +33,15 @@ type incomingConn struct {
 	*Conn
 	once        sync.Once
 	onPeerClose func(peer string)
+	fence       *generationFence
+}
+
+// Write implements net.Conn.
+func (c *incomingConn) Write(b []byte) (int, error) {
+	if err := c.fence.err(); err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(b)
 }
 
 // Read implements net.Conn.
@@ -48,7 +57,7 @@ func (c *incomingConn) Read(b []byte) (int, error) {
 func (s *streamLayer) Accept() (net.Conn, error) {
 	conn, err := s.protoListener.Accept()
 	if c, ok := conn.(*Conn); ok {
-		return &incomingConn{Conn: c, onPeerClose: s.onPeerClose}, err
+		return &incomingConn{Conn: c, onPeerClose: s.onPeerClose, fence: s.fence}, err
 	}
 	return conn, err
 }

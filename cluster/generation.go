@@ -38,7 +38,7 @@ func (c *Cluster) followGeneration(ctx context.Context) error {
 		switch {
 		case newest <= c.Identity().Generation:
 		case hasLog:
-			return c.supersede(newest)
+			c.fence.raise(newest)
 		default:
 			c.log.Warn("the cluster was recovered; adopting its new generation", "generation", newest)
 			c.members.forgetRemovals()
@@ -49,6 +49,8 @@ func (c *Cluster) followGeneration(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
+		case <-c.fence.raised:
+			return c.supersede(c.fence.newer.Load())
 		case <-ctx.Done():
 			return nil
 		}

@@ -1,12 +1,17 @@
 package cluster
 
 import (
+	"context"
 	"errors"
+	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/codepr/narwhal/internal/lib/backoff"
 )
 
 // restoredCluster stops a cluster of three nodes and restores the first from a backup that lacks the last entry.
@@ -57,9 +62,7 @@ func TestVirtualRejoinAfterRestore(t *testing.T) {
 		}
 		restored := start(t, nodes[0].cfg)
 		for _, n := range nodes[1:] {
-			if err := start(t, n.cfg).waitForExit(); !errors.Is(err, ErrRejoining) {
-				t.Fatalf("a former voter stopped with %v, want ErrRejoining", err)
-			}
+			wantExit(t, ErrRejoining, start(t, n.cfg))
 		}
 		wantRejoined(t, restored, nodes[1:])
 	})
@@ -75,14 +78,126 @@ func TestVirtualOldGenerationAcceptedWrites(t *testing.T) {
 		waitForLeader(t, time.Minute, old...).mustApply("accepted by the old generation")
 		restored := start(t, nodes[0].cfg)
 		for _, n := range old {
-			if err := n.waitForExit(); !errors.Is(err, ErrSuperseded) {
-				t.Fatalf("a former voter stopped with %v, want ErrSuperseded", err)
-			}
+			wantExit(t, ErrSuperseded, n)
 			if _, err := Rejoin(n.cfg.DataDir, testLog(t)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		wantRejoined(t, restored, old)
+	})
+}
+
+// withoutGossip makes a stopped node forget the other members' addresses. Only Raft still has some.
+func withoutGossip(t *testing.T, n *node) Config {
+	t.Helper()
+	if err := os.Remove(filepath.Join(n.cfg.DataDir, peersFile)); err != nil {
+		t.Fatal(err)
+	}
+	cfg := n.cfg
+	cfg.Join = nil
+	return cfg
+}
+
+// startWriter starts a node that writes an entry as soon as it leads, as a real leader does.
+func startWriter(t *testing.T, cfg Config) *node {
+	n := start(t, cfg)
+	go func() {
+		_ = n.WhileLeader(t.Context(), func(ctx context.Context, _ uint64) error {
+			_, _, err := n.Apply(ctx, []byte("written by the old generation"))
+			return err
+		})
+	}()
+	return n
+}
+
+func wantExit(t *testing.T, want error, nodes ...*node) {
+	t.Helper()
+	for _, n := range nodes {
+		if err := n.waitForExit(); !errors.Is(err, want) {
+			t.Fatalf("node %s stopped with %v, want %v", n.cfg.Offer.Name, err, want)
+		}
+	}
+}
+
+// Gossip can take seconds to find the restored node. A Raft handshake with it must be enough.
+func TestVirtualRaftHandshakeRevealsGeneration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := restoredCluster(t)
+		restored := start(t, nodes[0].cfg)
+		time.Sleep(time.Minute)
+		wantExit(t, ErrRejoining, startWriter(t, withoutGossip(t, nodes[1])), startWriter(t, withoutGossip(t, nodes[2])))
+		for _, n := range nodes[1:] {
+			n.cfg.Join = []string{restored.Addr().String()}
+		}
+		wantRejoined(t, restored, nodes[1:])
+	})
+}
+
+// slowDials delays the connections to one address.
+type slowDials struct {
+	Network
+	addr  string
+	delay time.Duration
+}
+
+func (s slowDials) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if addr == s.addr && !backoff.Sleep(ctx, s.delay) {
+		return nil, ctx.Err()
+	}
+	return s.Network.Dial(ctx, addr)
+}
+
+// The restored node responds later than the former voters can hold an election, and Raft does not dial it.
+func TestVirtualFormerVotersWaitForSlowRestoredNode(t *testing.T) {
+	for _, size := range []int{2, 4} { // one and three voters
+		synctest.Test(t, func(t *testing.T) {
+			nodes := virtualNodes(t, newTestNetwork(t), size)
+			leader := waitForLeader(t, time.Minute, nodes...)
+			leader.mustApply("saved")
+			time.Sleep(time.Minute)
+			saved := saveState(t, leader)
+			runner := nodes[slices.IndexFunc(nodes, func(n *node) bool { return !n.HasLog() })]
+			for _, n := range nodes {
+				if err := n.stop(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if _, err := Restore(runner.cfg, saved, testLog(t)); err != nil {
+				t.Fatal(err)
+			}
+			runner.cfg.Join = nil
+			restored := start(t, runner.cfg)
+			time.Sleep(time.Minute)
+			var former []*node
+			for _, n := range without(nodes, runner) {
+				n.cfg.Network = slowDials{n.cfg.Network, restored.Addr().String(), 1800 * time.Millisecond}
+				former = append(former, startWriter(t, n.cfg))
+			}
+			wantExit(t, ErrRejoining, former...)
+		})
+	}
+}
+
+// A leader that is running when it meets a newer generation must acknowledge no entry that it then sets aside.
+func TestVirtualLeaderStopsWritingAtNewerGeneration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := newTestNetwork(t)
+		leader := waitForLeader(t, time.Minute, virtualNodes(t, network, 1)...)
+		time.Sleep(time.Minute)
+		saved := saveState(t, leader)
+		cfg := virtualConfig(t, network, "10.0.0.9")
+		if _, err := Restore(cfg, saved, testLog(t)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		cfg.Join = []string{leader.Addr().String()}
+		start(t, cfg)
+		leader.waitFor("the restored node", time.Minute, func(s Snapshot) bool { return len(s.Members) == 2 })
+		synctest.Wait()
+		if _, _, err := leader.Apply(t.Context(), []byte("late")); err == nil {
+			t.Error("the leader acknowledged an entry after it had met a newer generation")
+		}
+		wantExit(t, ErrSuperseded, leader)
 	})
 }
 

@@ -101,16 +101,16 @@ func TestHello(t *testing.T) {
 		theirs hello
 		want   error
 	}{
-		{"same", hello{"c", 2, "b"}, nil},
-		{"another cluster", hello{"d", 2, "b"}, ErrWrongCluster},
-		{"an older generation", hello{"c", 1, "b"}, ErrSuperseded},
-		{"a newer generation", hello{"c", 3, "b"}, ErrSuperseded},
+		{"same", hello{"c", 2, "b", true}, nil},
+		{"another cluster", hello{"d", 2, "b", true}, ErrWrongCluster},
+		{"an older generation", hello{"c", 1, "b", true}, ErrSuperseded},
+		{"a newer generation", hello{"c", 3, "b", true}, ErrSuperseded},
 	} {
 		if err := ours.check(tc.theirs, "b"); !errors.Is(err, tc.want) {
 			t.Errorf("%s: %v, want %v", tc.name, err, tc.want)
 		}
 	}
-	if err := ours.check(hello{"c", 2, "x"}, "b"); err == nil {
+	if err := ours.check(hello{"c", 2, "x", true}, "b"); err == nil {
 		t.Error("accepted a hello whose node ID differs from the certificate")
 	}
 }

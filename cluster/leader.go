@@ -174,6 +174,9 @@ func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result
 	if err := ctx.Err(); err != nil {
 		return 0, nil, err
 	}
+	if err := c.fence.awaitWritable(ctx, r); err != nil {
+		return 0, nil, fmt.Errorf("apply entry: %w", err)
+	}
 	future := r.Apply(entry, timeLeft(ctx))
 	err = future.Error() // bounded: a leader without a quorum steps down
 	if errors.Is(err, raft.ErrRaftShutdown) {
@@ -181,6 +184,9 @@ func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result
 	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("apply entry: %w", translateRaftError(err))
+	}
+	if err := c.fence.err(); err != nil { // the log may be set aside with this entry
+		return 0, nil, fmt.Errorf("apply entry: %w: %w", ErrUncertain, err)
 	}
 	switch response := future.Response().(type) {
 	case applied:
@@ -199,6 +205,9 @@ func (c *Cluster) Barrier(ctx context.Context) error {
 		return ErrNotRunning
 	}
 	defer c.raftRefs.release()
+	if err := c.fence.awaitWritable(ctx, r); err != nil {
+		return fmt.Errorf("wait for Raft barrier: %w", err)
+	}
 	if err := r.Barrier(timeLeft(ctx)).Error(); err != nil {
 		return fmt.Errorf("wait for Raft barrier: %w", translateRaftError(err))
 	}
@@ -260,11 +269,11 @@ func translateRaftError(err error) error {
 	return err
 }
 
-// transferLeadership makes another voter the leader. It does nothing on a follower, and fails if there is no other
-// voter.
+// transferLeadership makes another voter the leader. It does nothing on a follower or behind the generation fence, and
+// fails if there is no other voter.
 func (c *Cluster) transferLeadership() error {
 	r := c.raft.Load()
-	if r == nil || r.State() != raft.Leader {
+	if r == nil || r.State() != raft.Leader || c.fence.err() != nil {
 		return nil
 	}
 	var err error

@@ -169,6 +169,7 @@ type hello struct {
 	Cluster    string `cbor:"1,keyasint"`
 	Generation uint64 `cbor:"2,keyasint"`
 	Node       string `cbor:"3,keyasint"`
+	HasLog     bool   `cbor:"4,keyasint,omitempty"` // releases up to b1312b20 do not send it
 }
 
 func (h hello) check(theirs hello, peer string) error {
@@ -184,23 +185,22 @@ func (h hello) check(theirs hello, peer string) error {
 	return nil
 }
 
-// exchange performs the handshake. The dialing side passes true for sendFirst.
-func (h hello) exchange(c *Conn, sendFirst bool) error {
-	var theirs hello
+// supersededBy reports whether this node must give up its Raft log. It does so only if the peer has the newer one.
+func (h hello) supersededBy(theirs hello) bool {
+	return h.HasLog && theirs.HasLog && theirs.Cluster == h.Cluster && theirs.Generation > h.Generation
+}
+
+// exchange sends h and returns the peer's hello. The dialing side passes true for sendFirst.
+func (h hello) exchange(c *Conn, sendFirst bool) (theirs hello, err error) {
 	if sendFirst {
 		if err := writeMessage(c, h); err != nil {
-			return err
+			return theirs, err
 		}
 	}
-	if err := readMessage(c, &theirs); err != nil {
-		return err
+	if err := readMessage(c, &theirs); err != nil || sendFirst {
+		return theirs, err
 	}
-	if !sendFirst {
-		if err := writeMessage(c, h); err != nil {
-			return err
-		}
-	}
-	return h.check(theirs, c.PeerID())
+	return theirs, writeMessage(c, h)
 }
 
 // streamLayer implements raft.StreamLayer on the cluster port.
@@ -209,17 +209,19 @@ type streamLayer struct {
 	ctx  context.Context // the node's lifetime; Raft's calls have no context
 	log  *slog.Logger
 	addr net.Addr
-	self func() hello
 
+	greet       func(c *Conn, sendFirst bool) error
 	onPeerClose func(peer string) // called when a peer closes a connection that it dialed
 	stall       *stallDetector    // state of the local disk
+	fence       *generationFence
 }
 
-func newStreamLayer(ctx context.Context, m *mux, addr net.Addr, self func() hello, onPeerClose func(string),
-	stall *stallDetector, log *slog.Logger) *streamLayer {
-	s := &streamLayer{ctx: ctx, log: log, addr: addr, self: self, onPeerClose: onPeerClose, stall: stall}
-	s.protoListener = m.listen(alpnRaft, func(c *Conn) error { return self().exchange(c, false) })
-	return s
+func (c *Cluster) newStreamLayer(ctx context.Context, addr net.Addr) *streamLayer {
+	return &streamLayer{
+		protoListener: c.mux.listen(alpnRaft, func(conn *Conn) error { return c.greet(conn, false) }),
+		ctx:           ctx, log: c.log, addr: addr,
+		greet: c.greet, onPeerClose: c.handlePeerClose, stall: &c.store.bolt.stall, fence: c.fence,
+	}
 }
 
 func (s *streamLayer) Addr() net.Addr { return s.addr }
@@ -240,7 +242,7 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 		return nil, err
 	}
 	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
-	if err := s.self().exchange(c, true); err != nil {
+	if err := s.greet(c, true); err != nil {
 		_ = c.Close()
 		if errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrSuperseded) {
 			s.log.Error("Raft peer rejected", "addr", address, "err", err)
@@ -248,7 +250,7 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 		return nil, fmt.Errorf("Raft handshake with %s: %w", address, err)
 	}
 	_ = c.SetDeadline(time.Time{})
-	return outgoingConn{c, s.stall}, nil
+	return outgoingConn{c, s.stall, s.fence}, nil
 }
 
 // addressProvider implements raft.ServerAddressProvider.
@@ -282,14 +284,10 @@ const maxRPCsInFlight = 1
 
 // openRaft starts Raft. On a node that bootstraps a cluster, it first writes the initial configuration.
 func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
-	self := func() hello {
-		id := c.Identity()
-		return hello{Cluster: id.ClusterID, Generation: id.Generation, Node: id.NodeID}
-	}
 	c.raftTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider:   addressProvider{c.members, &c.raft},
 		Logger:                  newRaftLogger(c.log),
-		Stream:                  newStreamLayer(ctx, c.mux, addr, self, c.handlePeerClose, &c.store.bolt.stall, c.log),
+		Stream:                  c.newStreamLayer(ctx, addr),
 		MaxPool:                 3,
 		Timeout:                 max(2*time.Second, 4*c.cfg.HeartbeatTimeout),
 		MaxRPCsInFlight:         maxRPCsInFlight,

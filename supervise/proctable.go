@@ -72,15 +72,6 @@ func readProc(pid int) (p Proc, ok bool) {
 	return p, err1 == nil && err2 == nil && err3 == nil
 }
 
-// Environ returns the environment that the process was started with, or nil if it cannot be read.
-func (p Proc) Environ() []string {
-	data, err := os.ReadFile("/proc/" + strconv.Itoa(p.Pid) + "/environ")
-	if err != nil || len(data) == 0 {
-		return nil
-	}
-	return strings.Split(strings.TrimSuffix(string(data), "\x00"), "\x00")
-}
-
 // Kill sends SIGKILL to the process, unless its PID has been reused.
 func (p Proc) Kill() {
 	if current, ok := readProc(p.Pid); ok && current.Start == p.Start {

@@ -147,7 +147,7 @@ var mayImport = map[string]string{
 	"blob":                         "fsm internal/lib/atomicfile",
 	"bucket":                       "fsm internal/lib/backoff",
 	"mend":                         "fsm internal/storage/replication",
-	"copies":                       "blob fsm joblog",
+	"copies":                       "blob fsm internal/lib/atomicfile internal/lib/backoff joblog",
 	"joblog":                       "joblog/mask",
 	"joblog/mask":                  "",
 	"joblog/ansi":                  "",

@@ -108,7 +108,7 @@ func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt,
 	}
 	c.setSize(entry, entry.index.Size())
 	if errors.Is(readErr, errNoLog) {
-		if a.LogBytes == 0 {
+		if logSize(a) == 0 {
 			return entry.index.Snapshot(), nil // the attempt wrote nothing
 		}
 		readErr = fmt.Errorf("%w%s", readErr, c.retention)

@@ -46,42 +46,54 @@ func (lr *logReader) local(epoch uint64) Logs {
 
 // lines yields the log of an attempt from offset on. It reads the sealed blob, the live log on the attempt's node,
 // or a replica. If follow is true, it waits for more lines until ctx is done or the attempt ends on its node. The
-// final error, if any, is errNoLog, errOnlyCopy, a Problem that names the unreachable node, or the error of ctx.
+// final error, if any, is errNoLog, errOnlyCopy, a Problem that names the unreachable node, or the error of ctx. If
+// follow is false, errOnlyCopy is an *incompleteLog.
 func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
 	job, a = logOrigin(ctx, lr.state.State(), job, a)
 	return func(yield func(joblog.Line, error) bool) {
-		finalErr := errNoLog
+		finalErr, ownerRead := errNoLog, false
 		for _, from := range lr.sources(job, a) {
-			if !follow && from.node == a.Node && errors.Is(finalErr, errOnlyCopy) {
+			isOwner := from.node == a.Node
+			if !follow && isOwner && errors.Is(finalErr, errOnlyCopy) {
 				break // the attempt's node comes last only if it is offline; do not wait for it
 			}
-			ref := logRef{job, a.N, offset, follow && from.node == a.Node, max(1, a.Token.Epoch)}
+			ref := logRef{job, a.N, offset, follow && isOwner, max(1, a.Token.Epoch)}
 			var err error
 			for line, readErr := range lr.read(ctx, from, ref) {
 				if err = readErr; err != nil {
 					break
 				}
-				offset = line.Offset
+				line, offset = from.markHole(a, line, offset), line.Offset
 				if !yield(line, nil) {
 					return
 				}
 			}
-			complete := from.sealed != nil || from.node == a.Node || !follow && a.LogBytes > 0 && offset >= a.LogBytes
-			if err == nil && complete {
+			switch {
+			case err != nil:
+			case from.sealed != nil && a.LogMissing > 0:
+				yield(joblog.Line{}, lr.logDamaged(job, a, a.LogMissing))
 				return
-			}
-			if err == nil {
-				err = errOnlyCopy
+			case from.sealed != nil, isOwner && (follow || logSize(a) == 0):
+				return
+			case !follow && logSize(a) > 0 && offset >= logSize(a):
+				return
+			default:
+				err, ownerRead = errOnlyCopy, ownerRead || isOwner
 			}
 			finalErr = preferredError(finalErr, err)
 			if ctx.Err() != nil {
 				break
 			}
 		}
-		if errors.Is(finalErr, errOnlyCopy) && !follow && offset >= a.LogBytes {
-			return
+		switch {
+		case follow || !errors.Is(finalErr, errOnlyCopy):
+			yield(joblog.Line{}, finalErr)
+		case offset >= logSize(a):
+		case ownerRead:
+			yield(joblog.Line{}, lr.logDamaged(job, a, logSize(a)-offset))
+		default:
+			yield(joblog.Line{}, lr.logEndUnavailable(job, a, logSize(a)-offset))
 		}
-		yield(joblog.Line{}, finalErr)
 	}
 }
 
@@ -281,16 +293,4 @@ func (lr *logReader) logNotFound(job fsm.JobID, a fsm.Attempt) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound,
 		"the log of job %s, attempt %d, which ran on node %s, no longer exists on any node%s",
 		job, a.N, lr.peers.nodeName(a.Node), lr.retention)
-}
-
-// logIncomplete returns the Problem for a log whose bytes after offset exist only on the attempt's node.
-func (lr *logReader) logIncomplete(job fsm.JobID, a fsm.Attempt, offset int64) *Problem {
-	if lr.state.State().NodeRemoved(a.Node) {
-		return problem(http.StatusNotFound, CodeNotFound,
-			"the last %d bytes of the log of job %s, attempt %d, were only on node %s, which was removed from the cluster",
-			a.LogBytes-offset, job, a.N, lr.peers.nodeName(a.Node))
-	}
-	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-		"the last %d bytes of the log of job %s, attempt %d, are only on node %s, which is unreachable: try again when it is back",
-		a.LogBytes-offset, job, a.N, lr.peers.nodeName(a.Node))
 }

@@ -57,7 +57,7 @@ func TestLogOfADeadNode(t *testing.T) {
 					t.Errorf("at %s, from the replica: %q", at, resp.Body)
 				}
 			}
-			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 100})
+			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 95})
 			seal(w, id, 1, w.Nodes["b"], w.Nodes["c"])
 			for _, at := range []string{"a", "c", "d"} {
 				if resp := w.Nodes[fsm.NodeID(at)].Call("GET", path, "").Want(200); resp.Body != "one\ntwo\nthree\n" {
@@ -65,7 +65,7 @@ func TestLogOfADeadNode(t *testing.T) {
 				}
 			}
 			w.Nodes["c"].Down = true // the sealed blob is unavailable, so fall back to the replica
-			if resp := w.Nodes["a"].Call("GET", path, "").Want(200); resp.Body != "one\ntwo\n" {
+			if resp := w.Nodes["a"].Call("GET", path, "").Want(200); !strings.HasPrefix(resp.Body, "one\ntwo\nthe last 33 bytes") {
 				t.Errorf("without the holder of the sealed log: %q", resp.Body)
 			}
 		})
@@ -165,7 +165,7 @@ func TestEndOfALogOnADeadNode(t *testing.T) {
 			w.Nodes["b"].Down = true
 			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: info.Size()})
 			resp := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").Want(200)
-			if missing := resp.Header.Get(api.HeaderMissing); resp.Body != "one\n" ||
+			if missing := resp.Header.Get(api.HeaderMissing); resp.Body != "one\n"+missing+"\n" ||
 				!strings.Contains(missing, fmt.Sprintf("the last %d bytes", info.Size()/2)) {
 				t.Errorf("body %q, missing header %q", resp.Body, missing)
 			}

@@ -221,7 +221,8 @@ func (s *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 	waiting, cancel := context.WithTimeout(ctx, s.handler.logTimeout)
 	defer cancel()
 	err := s.sendStored(ctx, a)
-	for errors.Is(err, errOnlyCopy) && waiting.Err() == nil {
+	var incomplete *incompleteLog
+	for errors.As(err, &incomplete) && incomplete.temporary && waiting.Err() == nil {
 		backoff.Sleep(waiting, logRetryInterval)
 		if j, ok := withArchived(ctx, s.handler.state.State(), s.job.Build).Job(s.job); ok {
 			a = s.current(j) // the log may be sealed by now
@@ -230,12 +231,12 @@ func (s *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 	}
 	var p *Problem
 	switch {
-	case errors.Is(err, errOnlyCopy):
-		return s.out.event("problem", "", s.handler.reader.logIncomplete(s.job, a, s.offset))
+	case errors.As(err, &incomplete):
+		return s.out.event("problem", "", incomplete.problem)
 	case errors.As(err, &p):
 		return s.out.event("problem", "", p)
 	case errors.Is(err, errNoLog):
-		if a.LogBytes == 0 {
+		if logSize(a) == 0 {
 			return nil
 		}
 		return s.out.event("problem", "", s.handler.reader.logNotFound(s.job, a))

@@ -21,7 +21,7 @@ import (
 // than 1 MiB.
 const HeaderNextOffset = "X-Narwhal-Next-Offset"
 
-// HeaderMissing, if present, explains why the response lacks the end of the log. Like HeaderNextOffset, it is a
+// HeaderMissing, if present, explains why the response lacks part of the log. Like HeaderNextOffset, it is a
 // header or a trailer.
 const HeaderMissing = "X-Narwhal-Missing"
 
@@ -45,8 +45,8 @@ func (h *logHandler) register(reg *registrar) {
 		Summary:    "Get the log of a job",
 		Parameters: append(logParams(), format),
 		Description: "Returns plain text, or one JSON object {time, step, text, offset} per line. " + HeaderNextOffset +
-			" gives the offset for the next request. If the end of the log is unavailable, " + HeaderMissing +
-			" explains why. Both are trailers instead of headers if the log is longer than 1 MiB.",
+			" gives the offset for the next request. If part of the log is unavailable, " + HeaderMissing +
+			" and a last line explain why. The two headers are trailers if the log is longer than 1 MiB.",
 		Responses: textResponse("text/plain", "Log contents"),
 	}, onReplica, h.readLog)
 	h.registerSearch(reg)
@@ -153,7 +153,7 @@ func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 				err = out.line(line)
 			}
 			if errors.Is(err, errOnlyCopy) {
-				out.missing = h.reader.logIncomplete(q.job, a, out.next).Detail
+				out.missing = err.Error()
 				break
 			}
 			if err != nil && !(errors.Is(err, errNoLog) && mayLackLog(a)) {
@@ -162,12 +162,15 @@ func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}
+	if out.missing != "" { // also in the body, because a downloaded file has no headers
+		_ = out.line(joblog.Line{Time: a.EndedAt, Step: joblog.Narwhal, Text: out.missing, Offset: out.next}) // as in end
+	}
 	out.end()
 }
 
 // mayLackLog reports whether a missing log is normal for a: the attempt is unfinished and may not have started, or
 // it finished without output.
-func mayLackLog(a fsm.Attempt) bool { return !a.Status.Terminal() || a.LogBytes == 0 }
+func mayLackLog(a fsm.Attempt) bool { return !a.Status.Terminal() || logSize(a) == 0 }
 
 // logWriter buffers up to maxBufferedLog bytes before it sends the response header. Short logs can then report their
 // next offset in a header, and their errors as a Problem.

@@ -111,7 +111,8 @@ func TestLogOfRemovedNode(t *testing.T) {
 		t.Errorf("attempt that never started: got %q", resp.Body)
 	}
 	resp := n.Call("GET", "/api/v1/jobs/1.3/logs", "").Want(200)
-	if missing := resp.Header.Get(api.HeaderMissing); resp.Body != "one\n" || !strings.Contains(missing, "removed") {
+	if missing := resp.Header.Get(api.HeaderMissing); resp.Body != "one\n"+missing+"\n" ||
+		!strings.Contains(missing, "removed") {
 		t.Errorf("body %q, missing header %q", resp.Body, missing)
 	}
 }

@@ -138,6 +138,9 @@ type Attempt struct {
 
 	Resources *pipeline.Resources `json:"resources,omitempty" doc:"The attempt's reservation, if the job has automatic resources"`
 	Throttled time.Duration       `json:"throttled,omitempty" doc:"Delay caused by the CPU limit in nanoseconds, summed over all cores"`
+
+	LogOneCopy      bool  `json:"log_one_copy,omitempty" doc:"True if no second node had the end of the log when the result was reported, until the whole log has two copies"`
+	LogMissingBytes int64 `json:"log_missing_bytes,omitempty" doc:"Number of bytes that the stored log lacks"`
 }
 
 // Node is the API representation of a node: its membership status and its capacity for jobs.
@@ -251,6 +254,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 			Artifacts: a.Artifacts, Decisions: a.Decisions, AssignedAt: a.AssignedAt, StartedAt: a.StartedAt,
 			EndedAt: a.EndedAt, Resources: a.Resources, Throttled: a.Throttled,
 		}
+		attempt.LogOneCopy, attempt.LogMissingBytes = logCondition(s, j, a)
 		if n, ok := s.Node(a.Node); ok {
 			attempt.NodeName = n.Name
 		}

@@ -114,6 +114,8 @@ type Status struct {
 	Mixed string `json:"mixed_versions,omitempty" doc:"Which nodes run which version, if the versions differ"`
 	// Disagreement is empty if all live nodes use the same bucket.
 	Disagreement string `json:"disagreement,omitempty" doc:"Which nodes use which bucket, if the buckets differ"`
+	// OneCopyLogs is empty if the log of every finished job has had a second copy, or needs none.
+	OneCopyLogs string `json:"one_copy_logs,omitempty" doc:"Which finished jobs have a log with one copy, if any"`
 
 	// Struct tags are part of an anonymous struct's type, so changing the tags below would break the Go API.
 	// describeStatusCounts replaces their descriptions in the OpenAPI document.
@@ -153,6 +155,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 		v.Leader = &view
 	}
 	v.Disagreement, v.Mixed = bucketMismatch(v.Members), versionMismatch(v.Members)
+	v.OneCopyLogs = oneCopyWarning(state)
 	if h.doctor != nil {
 		v.Comparison = h.doctor.Compare(ctx, state)
 	}

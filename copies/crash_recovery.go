@@ -234,8 +234,7 @@ func mergeReplica(log []byte, from, cut, last int64, replica []byte) []byte {
 		restored = append(restored, '\n')
 	}
 	if holes > 0 {
-		restored = append(restored, joblog.SystemRecord(restored, fmt.Sprintf(
-			"%d bytes are missing here: the host crashed before they were written to disk or replicated", holes))...)
+		restored = append(restored, joblog.SystemRecord(restored, joblog.HoleNotice(int64(holes)))...)
 	}
 	return append(restored, since...)
 }

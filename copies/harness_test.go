@@ -16,6 +16,7 @@ import (
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -43,6 +44,7 @@ type testNode struct {
 	down         bool
 	unresponsive bool          // alive in gossip, but requests fail
 	delay        time.Duration // latency of a response
+	oldRelease   bool          // does not know syncOffset
 	stop         func()
 }
 
@@ -146,7 +148,17 @@ func (n *testNode) Tell(ctx context.Context, id fsm.NodeID, chunks []Chunk) (Res
 	if err != nil {
 		return Response{}, err
 	}
-	time.Sleep(other.delay)
+	if other.delay > 0 && !backoff.Sleep(ctx, other.delay) {
+		return Response{}, ctx.Err()
+	}
+	if other.oldRelease { // it appends every chunk, and ignores data at a negative offset
+		chunks = slices.Clone(chunks)
+		for i := range chunks {
+			if chunks[i].Offset == syncOffset {
+				chunks[i].Offset--
+			}
+		}
+	}
 	return other.replicator.Receive(ctx, n.id, chunks)
 }
 

@@ -37,6 +37,9 @@ func (r *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chu
 			err = r.deleteReplica(owner, chunk.Ref)
 		case chunk.Seal != nil:
 			err = r.storeSealed(ctx, owner, chunk.Ref, chunk.Seal)
+		case chunk.Offset == syncOffset:
+			r.cancelTakeover(owner, chunk.Ref)
+			sizes[i], err = r.cfg.Shelf.sync(owner, chunk.Ref, chunk.Data)
 		default:
 			r.cancelTakeover(owner, chunk.Ref)
 			sizes[i], err = r.cfg.Shelf.Append(owner, chunk.Ref, chunk.Offset, chunk.Data)
@@ -108,6 +111,7 @@ func (r *Replicator) adoptAfter(down time.Duration) {
 		return
 	}
 	alive := r.cfg.Peers.Alive()
+	r.adoptSeals(alive, now, down) // first, because a seal has the whole log and a replica may not
 	for _, replica := range list {
 		switch {
 		case r.isDead(replica.Owner, alive, now, down):
@@ -118,6 +122,10 @@ func (r *Replicator) adoptAfter(down time.Duration) {
 			}
 		}
 	}
+}
+
+// adoptSeals takes over the unregistered seals of dead nodes.
+func (r *Replicator) adoptSeals(alive []fsm.NodeID, now time.Time, down time.Duration) {
 	r.mu.Lock()
 	pending := make([]receivedSeal, 0, len(r.unregistered))
 	for _, received := range r.unregistered {

@@ -87,8 +87,11 @@ func (s *ReplicaStore) Open(owner fsm.NodeID, req FetchRequest) (io.ReadCloser, 
 func (s *ReplicaStore) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := os.Remove(filepath.Join(s.dir, fileName(owner, ref))); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("delete log replica: %w", err)
+	replica := filepath.Join(s.dir, fileName(owner, ref))
+	for _, path := range []string{checksumPath(replica), replica} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("delete log replica: %w", err)
+		}
 	}
 	return nil
 }

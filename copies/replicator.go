@@ -45,6 +45,8 @@ type Config struct {
 	Bucket func(ctx context.Context, b fsm.Blob) (fsm.NodeID, error)
 	// Alone disables replication to other nodes.
 	Alone bool
+	// HasPeers reports whether the cluster has other nodes, alive or not. If it is nil, the cluster does.
+	HasPeers func() bool
 	// Every is the replication interval. It bounds a replica's lag, apart from the transfer time. Default: 1 s.
 	Every time.Duration
 	// Grace is how long the original file is kept after sealing, for readers that have just looked up the attempt.
@@ -84,6 +86,9 @@ type entry struct {
 	replicated bool // the bucket or peer has the sealed log, or there is no peer
 	done       bool // the seal was registered or rejected
 	claimed    bool // a goroutine is communicating with the peer
+
+	position  replicaPosition // peer and sent at the last release
+	syncPeers []fsm.NodeID    // the nodes to which Sync has sent data
 
 	// Owned by the goroutine that has claimed the entry.
 	peer       fsm.NodeID // the node with the replica; empty if none
@@ -130,7 +135,7 @@ func (r *Replicator) Watch(ref fsm.AttemptRef, path string) { r.watch(r.cfg.Self
 // Over tells the Replicator that the log will receive no more writes, so it can be sealed.
 func (r *Replicator) Over(ref fsm.AttemptRef, path string) { r.watch(r.cfg.Self, ref, path, true) }
 
-func (r *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, ended bool) {
+func (r *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, ended bool) *entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, ok := r.logs[ref]
@@ -143,9 +148,13 @@ func (r *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, en
 		}
 		r.logs[ref] = e
 	}
+	if e.path == "" { // an adopted seal; its replica is deleted with the entry
+		e.path = path
+	}
 	if ended && !e.ended {
 		e.ended, e.endedAt = true, time.Now()
 	}
+	return e
 }
 
 // Run replicates and seals logs until ctx is done. The two run in separate loops, so that live logs never wait for

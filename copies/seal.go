@@ -40,15 +40,23 @@ func (r *Replicator) endedLogs(now time.Time) (ended []*entry) {
 		case e.doneAt.IsZero() || !e.peerNotified:
 			ended = append(ended, e)
 		case now.Sub(e.doneAt) >= r.grace(e):
-			for _, path := range []string{e.path, e.path + tornSuffix} {
-				if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-					r.cfg.Log.Warn("cannot delete the original of a sealed job log", "attempt", ref.String(), "error", err)
-				}
-			}
+			r.deleteFiles(e)
 			delete(r.logs, ref)
 		}
 	}
 	return ended
+}
+
+// deleteFiles deletes the original of a sealed log, and its markers.
+func (r *Replicator) deleteFiles(e *entry) {
+	if e.path == "" { // an adopted seal without a replica
+		return
+	}
+	for _, path := range []string{e.path, e.path + tornSuffix, checksumPath(e.path)} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+			r.cfg.Log.Warn("cannot delete the original of a sealed job log", "attempt", e.ref.String(), "error", err)
+		}
+	}
 }
 
 // grace returns how long to keep the file of a sealed log. A dead node's replica is kept much longer, because it may
@@ -63,26 +71,37 @@ func (r *Replicator) grace(e *entry) time.Duration {
 	return r.cfg.Grace
 }
 
-// sealEntry seals a log into this node's store, after restoring any data lost in a crash.
+// sealEntry seals a log into this node's store, after restoring or marking any data lost in a crash.
 func (r *Replicator) sealEntry(ctx context.Context, e *entry) {
 	path := e.path
-	if e.torn {
+	var intact int64
+	var err error
+	switch {
+	case e.owner != r.cfg.Self:
+		path, intact, err = withoutHoles(e.path)
+	case e.torn:
 		if !r.claim(e) { // a send is in progress; retry next round
 			return
 		}
 		defer r.release(e)
-		var err error
 		if path, err = r.restore(ctx, e); err != nil && !errors.Is(err, os.ErrNotExist) {
 			if ctx.Err() == nil {
 				r.cfg.Log.Debug("cannot restore lost job log data; retrying", "attempt", e.ref.String(), "error", err)
 			}
 			return
 		}
-		if path != e.path {
-			defer func() { _ = os.Remove(path) }() // a leftover is overwritten next time
-		}
 	}
-	b, bytes, packed, err := r.seal(ctx, path)
+	if path != e.path {
+		defer func() { _ = os.Remove(path) }() // a leftover is overwritten next time
+	}
+	seal := fsm.SealLog{Ref: e.ref}
+	var packed []byte
+	if err == nil {
+		seal.Log, seal.Bytes, packed, err = r.seal(ctx, path)
+	}
+	if e.owner != r.cfg.Self && path != e.path { // notices do not count, so that a log without holes replaces this one
+		seal.Bytes = intact
+	}
 	switch {
 	case errors.Is(err, os.ErrNotExist): // the attempt had no log, or it is already sealed
 		e.peerNotified = true
@@ -92,8 +111,8 @@ func (r *Replicator) sealEntry(ctx context.Context, e *entry) {
 			r.cfg.Log.Warn("cannot seal a job log; retrying", "attempt", e.ref.String(), "error", err)
 		}
 	default:
-		b.Holders = []fsm.NodeID{r.cfg.Self}
-		e.packed, e.seal = packed, &fsm.SealLog{Ref: e.ref, Bytes: bytes, Log: b}
+		seal.Log.Holders = []fsm.NodeID{r.cfg.Self}
+		e.packed, e.seal = packed, &seal
 	}
 }
 

@@ -46,7 +46,7 @@ func (r *Replicator) release(list ...*entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range list {
-		e.claimed = false
+		e.claimed, e.position = false, replicaPosition{e.peer, max(0, e.sent)}
 	}
 }
 
@@ -189,15 +189,21 @@ func (b *batch) add(e *entry, chunk Chunk) {
 	}
 }
 
+// tell sends chunks to a node, and checks that the response has a size for each.
+func (r *Replicator) tell(ctx context.Context, peer fsm.NodeID, chunks []Chunk) (Response, error) {
+	response, err := r.cfg.Peers.Tell(ctx, peer, chunks)
+	if err == nil && len(response.Sizes) != len(chunks) {
+		err = errors.New("the response has the wrong number of logs")
+	}
+	return response, err
+}
+
 // sendBatch sends a batch and records the replica sizes from the response. It reports whether it succeeded.
 func (r *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) bool {
 	if len(b.chunks) == 0 {
 		return true
 	}
-	response, err := r.cfg.Peers.Tell(ctx, peer, b.chunks)
-	if err == nil && len(response.Sizes) != len(b.chunks) {
-		err = errors.New("the response has the wrong number of logs")
-	}
+	response, err := r.tell(ctx, peer, b.chunks)
 	if err != nil {
 		if ctx.Err() == nil {
 			r.cfg.Log.Info("job log replication failed; trying the next node", "node", peer, "logs", len(b.chunks), "error", err)
@@ -277,17 +283,29 @@ func (r *Replicator) notifyRegistered(ctx context.Context, ended []*entry) {
 		}
 		claimed = append(claimed, e)
 		e.peerNotified = true // not retried: the replica expires by itself
-		if e.peer == "" {
-			continue
+		for _, peer := range r.replicaHolders(e) {
+			if groups[peer] == nil {
+				groups[peer] = &batch{}
+			}
+			groups[peer].add(e, Chunk{Ref: e.ref, Known: true})
 		}
-		if groups[e.peer] == nil {
-			groups[e.peer] = &batch{}
-		}
-		groups[e.peer].add(e, Chunk{Ref: e.ref, Known: true})
 	}
 	for peer, b := range groups {
-		if _, err := r.cfg.Peers.Tell(ctx, peer, b.chunks); err != nil {
-			r.cfg.Log.Debug("cannot notify a node of registered logs", "node", peer, "error", err)
-		}
+		r.background.Go(func() { // Sync may have tried a node that hangs
+			if _, err := r.cfg.Peers.Tell(ctx, peer, b.chunks); err != nil {
+				r.cfg.Log.Debug("cannot notify a node of registered logs", "node", peer, "error", err)
+			}
+		})
 	}
+}
+
+// replicaHolders returns the nodes that may have a replica of a claimed entry.
+func (r *Replicator) replicaHolders(e *entry) []fsm.NodeID {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	holders := slices.Clone(e.syncPeers)
+	if e.peer != "" && !slices.Contains(holders, e.peer) {
+		holders = append(holders, e.peer)
+	}
+	return holders
 }

@@ -10,16 +10,23 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Chunk is one update about one log. Over a log's lifetime, chunks carry new data (Data), then the sealed log
-// (Seal), then the notice that the seal is registered (Known).
+// Chunk is one update about one log. Over a log's lifetime, chunks carry new data (Data), then a request to
+// sync (see syncOffset), then the sealed log (Seal), then the notice that the seal is registered (Known).
 type Chunk struct {
 	_      struct{}       `cbor:",toarray"`
 	Ref    fsm.AttemptRef // the attempt
 	Offset int64          // byte offset of Data in the log
 	Data   []byte
 	Seal   *Seal
-	Known  bool // the seal is registered, so the replica can be deleted
+	Known  bool // delete the replica: the seal is registered, or the log is about to be sent again
 }
+
+// syncOffset is the Offset of a chunk that asks the receiver to check its replica against the checksum in Data, and to
+// sync it. Older releases ignore data at a negative offset, and only report the replica's size.
+const syncOffset = -1
+
+// sizeMismatch is the size in the response to such a chunk if the replica does not have the checksum.
+const sizeMismatch = -1
 
 // Seal is a complete, compressed log.
 type Seal struct {

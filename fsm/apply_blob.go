@@ -66,7 +66,7 @@ func (tx *txn) setAttemptHolders(c *SetBlobHolders) {
 	case c.Ref.Kind == BlobLog && a.Log != nil && a.Log.Digest == c.Digest:
 		log := *a.Log
 		log.Holders = slices.Clone(c.Holders)
-		a.Log = &log
+		a.setLog(log)
 	case c.Ref.Kind == BlobArchive && a.Artifacts != nil && a.Artifacts.Archive.Digest == c.Digest:
 		artifacts := *a.Artifacts
 		artifacts.Archive.Holders = slices.Clone(c.Holders)

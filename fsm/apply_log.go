@@ -24,10 +24,31 @@ func (tx *txn) sealLog(c *SealLog) error {
 	case a.Log != nil && a.LogBytes == c.Bytes && len(a.Log.Holders) >= len(c.Log.Holders):
 		return nil // a duplicate
 	}
+	if tx.version >= sinceOutcomes {
+		a.LogMissing = a.missingFrom(c)
+	}
+	a.LogBytes = c.Bytes
+	a.setLog(c.Log)
 	next := *j
 	next.Attempts = slices.Clone(j.Attempts)
-	log := c.Log
-	next.Attempts[c.Ref.N-1].Log, next.Attempts[c.Ref.N-1].LogBytes = &log, c.Bytes
+	next.Attempts[c.Ref.N-1] = a
 	tx.putJob(&next)
 	return nil
+}
+
+// missingFrom returns the number of bytes that a sealed log lacks. After a host crash, the attempt's own node reports
+// a length that includes holes, and then seals a log with a notice in their place.
+func (a *Attempt) missingFrom(c *SealLog) int64 {
+	if a.Cause == CauseNodeLost && c.Log.Holders[0] == a.Node {
+		return 0
+	}
+	return max(0, a.LogBytes+a.LogMissing-c.Bytes)
+}
+
+// setLog records the sealed log or its new holders.
+func (a *Attempt) setLog(log Blob) {
+	a.Log = &log
+	if a.LogMissing == 0 && (len(log.Holders) > 1 || log.Holders[0].IsBucket()) {
+		a.LogOneCopy = false
+	}
 }

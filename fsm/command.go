@@ -160,6 +160,9 @@ type Outcome struct {
 	Tests      *TestReport   `json:"tests,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
 
+	// LogOneCopy is set if the node could not store the end of the log on a second node, although it should have.
+	LogOneCopy bool `json:"log_one_copy,omitempty" since:"11" optional:"true"`
+
 	// Throttled is how long the CPU limit delayed the job's processes, summed over all cores.
 	Throttled time.Duration `json:"throttled,omitempty" since:"10" optional:"true"`
 

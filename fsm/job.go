@@ -144,6 +144,11 @@ type Attempt struct {
 	LogBytes int64        `json:"log_bytes,omitempty"`
 	Log      *Blob        `json:"log,omitempty"` // nil until sealed; until then the node and one replica store the log
 
+	// LogOneCopy is Outcome.LogOneCopy. It is cleared when the whole log is sealed and has a second copy.
+	LogOneCopy bool `json:"log_one_copy,omitempty"`
+	// LogMissing is the number of bytes by which the sealed log, of LogBytes, is shorter than the result recorded.
+	LogMissing int64 `json:"log_missing,omitempty"`
+
 	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, across all containers; 0 if unknown
 	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // total of all steps
 	Tests      *TestReport   `json:"tests,omitempty"`

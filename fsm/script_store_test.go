@@ -147,6 +147,9 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 			}
 			var b strings.Builder
 			for _, a := range j.Attempts {
+				if a.LogMissing > 0 || a.LogOneCopy {
+					fmt.Fprintf(&b, "attempt %d: lacks %d bytes, one copy: %t\n", a.N, a.LogMissing, a.LogOneCopy)
+				}
 				if a.Log == nil {
 					fmt.Fprintf(&b, "attempt %d: not sealed\n", a.N)
 					continue

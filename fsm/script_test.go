@@ -324,8 +324,9 @@ func (env *scriptEnv) command(f []string) Command {
 		// finish JOB STATUS [cause=C] [msg=TEXT] [exit=N] [tests=P/F/S] [jobs=a,b:a] [cpu=MILLI] [loss=fail]
 		// [cron=EXPR[@BRANCH],…] [text=MESSAGE/AUTHOR] [left=DIGEST[/RETENTION]] [n=N] [token=I]: the node reports
 		// the attempt's outcome. jobs is the result of a plan job, and left describes the artifacts. See also
-		// parsePlanOptions.
+		// parsePlanOptions. log=BYTES is the length of the log, and copies=1 says that it has one copy.
 		o := Outcome{
+			LogBytes: int64(opt.num(env, "log", 0)), LogOneCopy: opt["copies"] == "1",
 			Status: Status(arg(2)), Cause: Cause(opt["cause"]), Message: opt["msg"],
 			ExitCode: int(opt.num(env, "exit", 0)), Tests: tests(env, opt["tests"]),
 			Artifacts: env.parseArtifacts(opt["left"]), Checkpoints: env.checkpoints(env.ref(arg(1), opt), opt),

@@ -357,7 +357,7 @@ func (r *Runner) stop(ctx context.Context, a *attempt, run executor.Run, request
 	}
 }
 
-// finish writes the outcome to the ledger and then adds it to the outbox. For a superseded attempt it records only
+// finish makes the outcome and the log durable and then reports the outcome. For a superseded attempt it records only
 // that the attempt is closed. retained is non-nil if the failed job is retained for debugging; the caller must then
 // pass the log to Copies.Over.
 func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained *retainedJob, err error) {
@@ -376,14 +376,16 @@ func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained 
 		retained = r.retain(a)
 		sysLog.logf("the failed job is kept for %s; inspect it with: narwhal shell %s", r.cfg.KeepFailed, a.ref.Job)
 	}
-	result.LogBytes = sysLog.close()
+	if report {
+		result, err = r.persistResult(a, result, sysLog)
+	} else {
+		sysLog.close()
+	}
 	if retained == nil {
 		r.cfg.Copies.Over(a.ref, sysLog.path)
 	}
-	if report {
-		if err := r.ledger.append(record{Ended: &endedRecord{Ref: a.ref, Outcome: result}}); err != nil {
-			return retained, err
-		}
+	if err != nil {
+		return retained, err
 	}
 	r.mu.Lock()
 	if report && a.state != aborting {

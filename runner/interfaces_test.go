@@ -2,6 +2,7 @@ package runner
 
 import (
 	"github.com/codepr/narwhal/checkout"
+	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/peer"
 )
@@ -24,4 +25,5 @@ var (
 	_ reviver         = (*executor.Docker)(nil)
 
 	_ holderRecorder = peer.CacheIndex{}
+	_ logSyncer      = (*copies.Replicator)(nil)
 )

@@ -8,6 +8,7 @@
 //
 //   - An attempt is written to the on-disk ledger before it starts, and never starts twice.
 //   - An outcome is written to the ledger before it is reported, and stays there until a leader acknowledges it.
+//   - An outcome is reported only when its log is durable on a second node, or it says that the log has one copy.
 //   - At most one attempt of a job is alive on this node.
 //   - A superseded attempt reports nothing.
 //
@@ -70,6 +71,8 @@ type Runner struct {
 	works          map[fsm.AttemptRef]*link.Work
 	closing        bool
 
+	saved map[fsm.AttemptRef]fsm.Outcome // the ledger's unacknowledged outcomes, from New until Run
+
 	approvalKey []byte // derives the keys of manual steps; never given to a job
 
 	attemptWG sync.WaitGroup // counts the attempt goroutines
@@ -117,6 +120,7 @@ func New(cfg Config) (*Runner, error) {
 		images:    newImageInventory(cfg.Executor, cfg.Log.Warn),
 		retained:  loadRetained(filepath.Join(cfg.Dir, "failed-jobs.json"), cfg.Log),
 		releasing: map[fsm.AttemptRef]bool{},
+		saved:     map[fsm.AttemptRef]fsm.Outcome{},
 		attempts:  map[fsm.AttemptRef]*attempt{}, tombstones: map[fsm.JobID][]tombstone{}, works: map[fsm.AttemptRef]*link.Work{},
 	}
 	r.disk = &diskMonitor{
@@ -165,8 +169,7 @@ func (r *Runner) restore(saved *ledgerState) error {
 		if e.Outcome != nil {
 			a.state = ended
 			close(a.done)
-			o := truncateOutcome(*e.Outcome) // an older release may have stored an oversized outcome
-			r.outbox.put(link.Report{Ref: e.Ref, Outcome: &o})
+			r.saved[e.Ref] = truncateOutcome(*e.Outcome) // an older release may have stored an oversized outcome
 		}
 	}
 	return nil
@@ -189,6 +192,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		r.log.Warn("cannot remove leftover files", "error", err)
 	}
 	r.adopt(attemptCtx)
+	r.reportSaved(attemptCtx)
 	r.sealFinishedLogs()
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.loop(gctx, attemptCtx) })

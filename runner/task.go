@@ -112,6 +112,14 @@ func (l *systemLog) maskSecrets(t executor.Task) {
 	}
 }
 
+// size returns the size of the log file, including the job's own output.
+func (l *systemLog) size() int64 {
+	if l.w == nil {
+		return 0
+	}
+	return l.w.Size()
+}
+
 // close closes the writer and returns the size of the log file, including the job's own output.
 func (l *systemLog) close() int64 {
 	if l.w == nil {

@@ -249,7 +249,7 @@ func fallbackOutcome(o fsm.Outcome, reason string) fsm.Outcome {
 	}
 	return fsm.Outcome{
 		Status: fsm.Errored, Cause: fsm.CauseConfig, ExitCode: o.ExitCode, LogBytes: o.LogBytes,
-		PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,
+		LogOneCopy: o.LogOneCopy, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,
 		Message: reason + ". Original result: " + original,
 	}
 }

@@ -6,10 +6,12 @@ import (
 	"io"
 	"iter"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/blob"
+	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/peer"
@@ -34,13 +36,21 @@ func (s *Storage) openLogs() error {
 	cfg := copies.Config{
 		Self: s.self(), Peers: logPeers{s.deps.Peers, sealed}, Shelf: s.LogReplicas, Sealed: sealed.Store,
 		Register: s.deps.Peers.RegisterSealedLogs, Limit: s.cfg.Logs.Limit, Alone: !s.cfg.Logs.Replicate,
-		Log: s.log.With("part", "copies"),
+		HasPeers: s.hasPeers, Log: s.log.With("part", "copies"),
 	}
 	if s.deps.Bucket != nil {
 		cfg.Bucket = sealed.upload
 	}
 	s.LogReplicator, err = copies.NewReplicator(cfg)
 	return err
+}
+
+// hasPeers reports whether the cluster has another node, alive or not. Just after a start, only the Raft configuration
+// may show that.
+func (s *Storage) hasPeers() bool {
+	return len(s.deps.Cluster.Stats().Servers) > 1 || slices.ContainsFunc(s.deps.Cluster.Members(), func(m cluster.Member) bool {
+		return m.ID != string(s.self()) && m.State != cluster.Left
+	})
 }
 
 // logPeers implements copies.Peers.

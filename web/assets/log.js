@@ -185,11 +185,13 @@ function reloadIfRetried(update) {
   return true;
 }
 
+let lastProblem = ""; // if it comes just before the end, it says why the log is incomplete
+
 function end(event) {
   if (reloadIfRetried(JSON.parse(event.data))) return;
   stream.close();
   flush();
-  connectionStatus.textContent = "";
+  connectionStatus.textContent = lastProblem;
   document.getElementById("following").hidden = true;
   lines.dataset.ended = "";
   refresh();
@@ -206,12 +208,17 @@ function connect() {
       connectionStatus.textContent = "reconnecting…";
     },
     events: {
-      line: onLine,
+      line(event) {
+        lastProblem = "";
+        onLine(event);
+      },
       status(event) {
+        lastProblem = "";
         if (!reloadIfRetried(JSON.parse(event.data))) refresh();
       },
       problem(event) {
-        connectionStatus.textContent = JSON.parse(event.data).detail;
+        lastProblem = JSON.parse(event.data).detail;
+        connectionStatus.textContent = lastProblem;
       },
       end,
     },

@@ -152,6 +152,7 @@ func showBuild(w io.Writer, b api.Build) {
 		if j.Reason != "" && j.Reason != b.Reason {
 			showReason(w, j.Name+": "+j.Reason)
 		}
+		showLogWarnings(w, &j)
 		if len(j.RetrySteps) > 0 && b.Status.Terminal() {
 			step := fsm.ShellQuote(j.RetrySteps[len(j.RetrySteps)-1])
 			terminal.Row(w, "checkpoint", fmt.Sprintf("%s: narwhal retry %s --from-step %s", j.Name, j.ID, step))
@@ -167,6 +168,19 @@ func showBuild(w io.Writer, b api.Build) {
 		}
 		for _, line := range approvalHints(&j) {
 			terminal.Row(w, "approval", line)
+		}
+	}
+}
+
+// showLogWarnings prints which logs of a job are incomplete or have one copy.
+func showLogWarnings(w io.Writer, j *api.Job) {
+	for _, a := range j.Attempts {
+		log := fmt.Sprintf("%s: the log of attempt %d", j.Name, a.N)
+		switch {
+		case a.LogMissingBytes > 0:
+			terminal.Row(w, terminal.Warning("warning"), fmt.Sprintf("%s lacks %d bytes", log, a.LogMissingBytes))
+		case a.LogOneCopy:
+			terminal.Row(w, terminal.Warning("warning"), log+" has one copy; it is copied when a second node is reachable")
 		}
 	}
 }

@@ -72,6 +72,9 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			if s.Disagreement != "" {
 				terminal.Row(w, "WARNING", s.Disagreement)
 			}
+			if s.OneCopyLogs != "" {
+				terminal.Row(w, "WARNING", s.OneCopyLogs)
+			}
 			terminal.Row(w, "builds", fmt.Sprintf("%d retained, %d unfinished", s.Builds.Kept, s.Builds.Live))
 			terminal.Row(w, "jobs", fmt.Sprintf("%d queued, %d running", s.Jobs.Queued, s.Jobs.Placed))
 			terminal.Row(w, "default image", s.Settings.DefaultImage)

@@ -1,0 +1,52 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/joblog"
+)
+
+// logSize returns the length of an attempt's whole log, or 0 if it is not known.
+func logSize(a fsm.Attempt) int64 { return a.LogBytes + a.LogMissing }
+
+// incompleteLog is the error for a log that is shorter than its attempt's result recorded. It is an errOnlyCopy.
+type incompleteLog struct {
+	problem   *Problem
+	temporary bool // the rest may become available soon
+}
+
+func (e *incompleteLog) Error() string { return e.problem.Detail }
+
+func (e *incompleteLog) Unwrap() error { return errOnlyCopy }
+
+// logDamaged returns the error for a log of which the best copy lacks n bytes.
+func (lr *logReader) logDamaged(job fsm.JobID, a fsm.Attempt, n int64) *incompleteLog {
+	return &incompleteLog{problem: problem(http.StatusNotFound, CodeNotFound,
+		"the log of job %s, attempt %d, lacks %d bytes, which were lost in a failure of node %s or of the node with the replica",
+		job, a.N, n, lr.peers.nodeName(a.Node))}
+}
+
+// logEndUnavailable returns the error for a log whose last n bytes exist only on the attempt's node.
+func (lr *logReader) logEndUnavailable(job fsm.JobID, a fsm.Attempt, n int64) *incompleteLog {
+	if lr.state.State().NodeRemoved(a.Node) {
+		return &incompleteLog{temporary: true, problem: problem(http.StatusNotFound, CodeNotFound,
+			"the last %d bytes of the log of job %s, attempt %d, were only on node %s, which was removed from the cluster",
+			n, job, a.N, lr.peers.nodeName(a.Node))}
+	}
+	return &incompleteLog{temporary: true, problem: problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+		"the last %d bytes of the log of job %s, attempt %d, are only on node %s, which is unreachable: try again when it is back",
+		n, job, a.N, lr.peers.nodeName(a.Node))}
+}
+
+// markHole returns a line that was read from s at offset start, or a notice if the line has a hole. A job can print
+// zeros, so in a valid record they count as a hole only if the file may have been through a power loss and has not
+// been checked since. Sealing checks it.
+func (s logSource) markHole(a fsm.Attempt, line joblog.Line, start int64) joblog.Line {
+	unchecked := s.sealed == nil && (s.node != a.Node || a.Cause == fsm.CauseNodeLost)
+	if !unchecked && !line.Time.IsZero() || strings.IndexByte(line.Text, 0) < 0 {
+		return line
+	}
+	return joblog.Line{Time: line.Time, Step: joblog.Narwhal, Text: joblog.HoleNotice(line.Offset - start), Offset: line.Offset}
+}

@@ -80,7 +80,9 @@ func (d *Docker) Prefetch(ctx context.Context, t Task) (stop func()) {
 
 // awaitImages is like ensureImages, but first waits for Prefetch. It looks up prefetched images again, because another
 // job's pull may have moved a name since.
-func (d *Docker) awaitImages(ctx context.Context, t Task, hold *imagestore.Hold) (map[string]imageInfo, *fsm.Outcome, error) {
+func (d *Docker) awaitImages(
+	ctx context.Context, t Task, hold *imagestore.Hold,
+) (map[string]imageInfo, *fsm.Outcome, error) {
 	var prefetched map[string]imageInfo
 	if p := d.prefetches.take(t.Ref); p != nil {
 		select {

@@ -8,7 +8,6 @@ import (
 )
 
 // The runner finds these interfaces by type assertion. If a signature changed, it would silently skip the feature.
-// Only the tests of this package may import all implementations.
 var (
 	_ fileLister  = (*checkout.Mirrors)(nil)
 	_ repoLocator = (*checkout.Mirrors)(nil)

@@ -187,7 +187,8 @@ func (p *Packages) Sweep(ctx context.Context, expired func(id string)) error {
 	if p.Expiry <= 0 {
 		return errors.Join(errs...)
 	}
-	found, err := p.store.cfg.API.ImageList(ctx, image.ListOptions{All: true, Filters: p.scope.RoleFilter(label.RolePackages)})
+	options := image.ListOptions{All: true, Filters: p.scope.RoleFilter(label.RolePackages)}
+	found, err := p.store.cfg.API.ImageList(ctx, options)
 	if !p.prune() {
 		return errors.Join(append(errs, err)...) // a running installation may not have recorded its image yet
 	}

@@ -197,7 +197,8 @@ func (n *Networks) forget(name string) {
 func (n *Networks) Refresh(ctx context.Context) ([]netip.Prefix, error) {
 	n.createMu.Lock() // otherwise a network created meanwhile would be lost
 	defer n.createMu.Unlock()
-	found, err := n.cfg.API.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("label", label.Cluster))})
+	anyNode := filters.NewArgs(filters.Arg("label", label.Cluster))
+	found, err := n.cfg.API.NetworkList(ctx, network.ListOptions{Filters: anyNode})
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}

@@ -82,7 +82,7 @@ func (p *Pool) keysByUse() []Key {
 	return keys
 }
 
-// targets divides maxSlots containers among the keys, which are sorted by keysByUse. Each key first gets perKey
+// targets divides maxSlots containers among the keys, which are sorted by keysByUse. Each key first gets PerKey
 // containers, and a key in a burst gets its extra containers from the rest and from the keys that are idle.
 func (p *Pool) targets(keys []Key, now time.Time) map[Key]int {
 	targets, left := make(map[Key]int), maxSlots

@@ -83,7 +83,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 	}
 }
 
-// TestDisabledWarmPool checks that SetEnabled(false) drops free slots and Keeps claimed ones.
+// TestDisabledWarmPool checks that SetEnabled(false) drops free slots and keeps claimed ones.
 func TestDisabledWarmPool(t *testing.T) {
 	t.Parallel()
 	p := New(Config{PerKey: 1, Dir: "/warm"})
@@ -113,7 +113,7 @@ func TestDisabledWarmPool(t *testing.T) {
 	}
 }
 
-// TestSweepKeepsReviveLink checks that a sweep Keeps the link at a slot's path while the engine
+// TestSweepKeepsReviveLink checks that a sweep keeps the link at a slot's path while the engine
 // restarts the container.
 func TestSweepKeepsReviveLink(t *testing.T) {
 	t.Parallel()

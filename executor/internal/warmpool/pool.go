@@ -1,4 +1,4 @@
-// Package warmpool Keeps started containers ready for the images that a node's jobs use. It decides which containers
+// Package warmpool keeps started containers ready for the images that a node's jobs use. It decides which containers
 // exist, and leaves their creation and removal to Containers.
 //
 // Invariant: at most one attempt claims a slot, and a claimed slot never becomes free again. No container runs two jobs.

@@ -10,6 +10,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -30,7 +31,7 @@ type ArtifactList struct {
 
 // Artifact is one file in an artifact archive.
 type Artifact struct {
-	Path string `json:"path"`
+	Path string `json:"path" doc:"A byte that is not valid UTF-8 is written as \\xNN"`
 	Size int64  `json:"size" doc:"Size in bytes"`
 	Mode string `json:"mode" example:"-rw-r--r--"`
 }
@@ -142,13 +143,28 @@ func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput)
 		if len(list.Files) == maxListedFiles {
 			return errListFull
 		}
-		list.Files = append(list.Files, Artifact{Path: e.Path, Size: e.Size, Mode: e.Mode.String()})
+		list.Files = append(list.Files, Artifact{Path: listedPath(e.Path), Size: e.Size, Mode: e.Mode.String()})
 		return nil
 	})
 	if list.More = errors.Is(err, errListFull); err != nil && !list.More {
 		return nil, h.asProblem(fmt.Errorf("list artifacts of job %s: %w", list.Job, err))
 	}
 	return &struct{ Body ArtifactList }{*list}, nil
+}
+
+// listedPath escapes the bytes of a file name that JSON cannot represent.
+func listedPath(name string) string {
+	var out strings.Builder
+	for name != "" {
+		r, size := utf8.DecodeRuneInString(name)
+		if r == utf8.RuneError && size == 1 {
+			fmt.Fprintf(&out, `\x%02x`, name[0])
+		} else {
+			out.WriteString(name[:size])
+		}
+		name = name[size:]
+	}
+	return out.String()
 }
 
 // maxListedFiles limits the length of an artifact list.
@@ -220,23 +236,27 @@ func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
 	}
 	defer func() { _ = f.Close() }()
 	name := r.URL.Query().Get("path")
-	file, entry, err := archive.Open(r.Context(), f, name, archiveLimits)
-	if errors.Is(err, archive.ErrNotFound) {
+	err := archive.Each(r.Context(), f, archiveLimits, func(e archive.Entry, content io.Reader) error {
+		if !e.Mode.IsRegular() || e.Link != "" || e.Path != name && listedPath(e.Path) != name {
+			return nil
+		}
+		setDownloadHeaders(w, path.Base(listedPath(e.Path)), e.Size)
+		if _, err := io.Copy(w, content); err != nil {
+			h.log.Debug("sending artifact failed", "job", list.Job, "err", err)
+			panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated file as complete
+		}
+		return errArtifactSent
+	})
+	if err == nil {
 		problem(http.StatusNotFound, CodeNotFound,
 			"job %s has no artifact %q: check its artifact list", list.Job, name).write(w)
-		return
-	}
-	if err != nil {
+	} else if !errors.Is(err, errArtifactSent) {
 		h.writeError(w, fmt.Errorf("read artifact of job %s: %w", list.Job, err))
-		return
-	}
-	defer func() { _ = file.Close() }()
-	setDownloadHeaders(w, path.Base(entry.Path), entry.Size)
-	if _, err := io.Copy(w, file); err != nil {
-		h.log.Debug("sending artifact failed", "job", list.Job, "err", err)
-		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated file as complete
 	}
 }
+
+// errArtifactSent ends the search for a file in an archive.
+var errArtifactSent = errors.New("artifact was sent")
 
 // attachment returns the Content-Disposition value for a file name (RFC 6266).
 func attachment(name string) string {

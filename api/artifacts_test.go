@@ -3,6 +3,7 @@ package api_test
 import (
 	"bytes"
 	"context"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -94,6 +95,20 @@ func TestArtifacts(t *testing.T) {
 	}
 	w.Nodes["b"].Down = true
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").WantProblem(503, api.CodeNodeUnreachable)
+}
+
+func TestArtifactNamesThatAreNotUTF8(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	n := w.Nodes["a"]
+	files := map[string]string{"caf\xe8.txt": "grave", "caf\xe9.txt": "acute"}
+	finishWithArtifacts(w, job(w.Build("dist"), 1), "a", time.Time{}, files)
+	var list api.ArtifactList
+	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Decode(&list)
+	for path, want := range map[string]string{list.Files[0].Path: "grave", list.Files[1].Path: "acute", "caf\xe9.txt": "acute"} {
+		if got := n.Call("GET", "/api/v1/jobs/1.1/artifacts/file?path="+url.QueryEscape(path), "").Want(200); got.Body != want {
+			t.Errorf("%q contains %q, want %q", path, got.Body, want)
+		}
+	}
 }
 
 // The artifact list is truncated at its limit, and reports that.

@@ -6,9 +6,9 @@
 // one at packing time. A workspace path that starts with ~ is stored with the prefix "./".
 //
 // Invariants: packing follows only the symbolic links that a requested path passes through, and leaves the workspace
-// only with FollowLinks. The same files always produce the same bytes. Whatever the archive contains, unpacking
-// never writes outside the locations that the caller names, or through a link from the archive. Owners and mode bits
-// beyond 0777 are not preserved.
+// only with FollowLinks. The same files always produce the same bytes. Unpack restores every archive that Pack has
+// written with the same paths and limits. Whatever the archive contains, unpacking never writes outside the locations
+// that the caller names, or through a link from the archive. Owners and mode bits beyond 0777 are not preserved.
 //
 // Start reading at Pack and Unpack. place.go maps between paths and entry names.
 package archive

@@ -1,42 +1,74 @@
 package archive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"syscall"
 )
 
 // link creates a symbolic or hard link, replacing any existing file.
 func (u *unpacker) link(e deferredEntry) error {
+	symbolic := e.Mode&fs.ModeSymlink != 0
+	if symbolic && !u.opts.OutsideLinks && escapes(e.rel, e.Link) {
+		return u.rejectLink(e)
+	}
 	root := e.anchor.root
 	if _, err := root.Lstat(e.rel); err == nil {
 		if err := root.Remove(e.rel); err != nil { // fails for a non-empty directory
 			return err
 		}
 	}
-	if e.Mode&fs.ModeSymlink == 0 {
+	if !symbolic {
 		return u.hardLink(e)
 	}
-	if !u.opts.OutsideLinks && escapes(e.rel, e.Link) {
-		return fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, e.Link)
+	err := root.Symlink(e.Link, e.rel)
+	if err == nil {
+		u.symlinks = append(u.symlinks, e)
 	}
-	if err := root.Symlink(e.Link, e.rel); err != nil {
-		return err
-	}
+	return err
+}
+
+// removeOutsideLinks deletes the links that leave the destination through other links. That is known only once all
+// links exist.
+func (u *unpacker) removeOutsideLinks() (err error) {
 	if u.opts.OutsideLinks {
 		return nil
 	}
-	// The target can still escape through other links. Stat detects that, because os.Root refuses to leave its
-	// directory.
-	if _, err := root.Stat(e.rel); err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
-		return nil
+	for _, e := range u.symlinks {
+		if e.leadsOutside() {
+			err = errors.Join(cmp.Or(err, u.rejectLink(e)), e.anchor.root.Remove(e.rel))
+		}
 	}
-	return errors.Join(fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, e.Link), root.Remove(e.rel))
+	return err
+}
+
+// rejectLink handles a link that leaves the destination.
+func (u *unpacker) rejectLink(e deferredEntry) error {
+	if !u.opts.SkipOutsideLinks {
+		return fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, e.Link)
+	}
+	u.summary.Files--
+	u.summary.Skipped = append(u.summary.Skipped, e.Path)
+	return nil
+}
+
+// leadsOutside reports whether an existing link resolves to a path outside its anchor.
+func (d destPath) leadsOutside() bool {
+	switch _, err := d.anchor.root.Stat(d.rel); {
+	case err == nil, errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return false
+	case errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.ENAMETOOLONG): // os.Root follows fewer links than the kernel
+		resolved, err := d.anchor.resolve(d.rel)
+		return err == nil && !filepath.IsLocal(resolved)
+	}
+	return true // os.Root refuses to leave its directory
 }
 
 func escapes(rel, target string) bool {

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"archive/tar"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +27,7 @@ type PackOptions struct {
 	Exclude []string
 	// Subsets replaces Paths and Exclude if the files are to be selectable by name. HardLinks must then be false.
 	Subsets []Subset
-	// Limit is the maximum total size of the files in bytes; zero means no limit.
+	// Limit is the maximum total size of the files in bytes. The default is that of Limits.Bytes.
 	Limit int64
 	// MaxFiles is the maximum number of entries. Default: 1,000,000.
 	MaxFiles int
@@ -65,8 +64,8 @@ type Summary struct {
 	Entries []Entry // in archive order; includes directories
 	// Missing lists the paths that matched nothing. Only Pack sets it.
 	Missing []string
-	// Skipped lists unsupported files, such as sockets, and files that were deleted during packing. Only Pack sets
-	// it.
+	// Skipped lists unsupported files, such as sockets, and files that were deleted during packing. For Unpack, it
+	// lists the links that UnpackOptions.SkipOutsideLinks left out.
 	Skipped []string
 	// Warnings describe paths whose symbolic links left files out of the archive. Only Pack sets it.
 	Warnings []string
@@ -98,8 +97,8 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, smallFileSize); retu
 
 // Pack writes an archive to w. After any error, the caller must discard the output.
 func Pack(ctx context.Context, w io.Writer, opts PackOptions) (Summary, error) {
-	opts.MaxFiles = cmp.Or(opts.MaxFiles, 1_000_000)
 	p := &packer{opts: opts, ordered: make(chan *item, queueDepth), reads: make(chan *item, queueDepth)}
+	p.usage, p.deleted = newUsage(Limits{Bytes: max(opts.Limit, 0), Entries: opts.MaxFiles}), make(map[string]bool)
 	if err := p.pack(ctx, w); err != nil {
 		return Summary{}, fmt.Errorf("pack: %w", err)
 	}
@@ -113,6 +112,8 @@ type packer struct {
 	ordered  chan *item
 	reads    chan *item
 	summary  Summary // Missing and Warnings come from the walker, the rest from the writer
+	usage    usage
+	deleted  map[string]bool // files that were deleted during packing, by entry name
 	missing  []string
 	warnings []string
 }
@@ -135,8 +136,7 @@ func (p *packer) pack(ctx context.Context, w io.Writer) error {
 			return err
 		}
 	}
-	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest),
-		zstd.WithEncoderConcurrency(runtime.GOMAXPROCS(0)), zstd.WithConcurrentBlocks(true))
+	z, err := newFrameWriter(w, zstd.WithEncoderConcurrency(runtime.GOMAXPROCS(0)), zstd.WithConcurrentBlocks(true))
 	if err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (p *packer) write(ctx context.Context, tw *tar.Writer) error {
 		err := p.writeOne(ctx, tw, it)
 		it.release()
 		if err != nil {
-			return fmt.Errorf("%s: %w", it.Path, err)
+			return fmt.Errorf("%.200s: %w", it.Path, err)
 		}
 	}
 	return errors.Join(ctx.Err(), tw.Close())
@@ -236,7 +236,10 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 	} else if it.dir != nil {
 		src, err = it.open()
 	}
-	if it.skip || errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) {
+		p.deleted[it.Path] = true
+	}
+	if it.skip || p.deleted[it.Path] || it.Mode.IsRegular() && p.deleted[it.Link] {
 		p.summary.Skipped = append(p.summary.Skipped, it.Path)
 		return nil
 	}
@@ -246,13 +249,7 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 	if src != nil {
 		defer func() { err = errors.Join(err, src.Close()) }()
 	}
-	if total := p.summary.Bytes + it.Size; p.opts.Limit > 0 && total > p.opts.Limit {
-		return fmt.Errorf("%w: %d bytes in %d files so far; the limit is %d bytes", ErrTooLarge, total, p.summary.Files+1, p.opts.Limit)
-	}
-	if len(p.summary.Entries) >= p.opts.MaxFiles {
-		return fmt.Errorf("%w: more than %d files, the maximum allowed", ErrTooLarge, p.opts.MaxFiles)
-	}
-	if err := tw.WriteHeader(it.header()); err != nil {
+	if err := p.writeHeader(tw, it.Entry); err != nil {
 		return err
 	}
 	p.summary.add(it.Entry)
@@ -263,6 +260,18 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 		_, err = tw.Write((*it.data)[:it.n])
 	}
 	return err
+}
+
+// writeHeader starts an entry, unless a reader would reject it.
+func (p *packer) writeHeader(tw *tar.Writer, e Entry) error {
+	h := e.header()
+	if n := max(len(h.Name), len(h.Linkname)); n > maxName {
+		return fmt.Errorf("%w: the path has %d bytes, and the limit is %d; shorten or exclude it", ErrTooLarge, n, maxName)
+	}
+	if err := p.usage.add(e); err != nil {
+		return err
+	}
+	return tw.WriteHeader(h)
 }
 
 // copyAll copies exactly size bytes, even if the file has grown.

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"archive/tar"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,28 +14,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Limits bounds the contents of an archive. A zero field selects its default.
-type Limits struct {
-	Bytes   int64 // total size of the files; default: 64 GiB
-	Entries int   // default: 1,000,000
-	Names   int64 // total bytes of names and link targets; default: 256 MiB
-	// Ratio is the maximum compression ratio. It applies once 64 MiB have been decompressed. Default: 1,000.
-	Ratio int64
-}
-
-func (l Limits) withDefaults() Limits {
-	l.Bytes = cmp.Or(l.Bytes, 64<<30)
-	l.Entries = cmp.Or(l.Entries, 1_000_000)
-	l.Names = cmp.Or(l.Names, 256<<20)
-	l.Ratio = cmp.Or(l.Ratio, 1_000)
-	return l
-}
-
 const (
-	maxWindow      = 64 << 20 // largest zstd window, in bytes
-	ratioThreshold = 64 << 20 // decompressed bytes before Limits.Ratio applies
-	maxTrailer     = 1 << 20  // bytes allowed after the end of the tar
-	maxName        = 4 << 10
+	maxWindow  = 64 << 20 // largest zstd window, in bytes
+	maxTrailer = 1 << 20  // bytes allowed after the end of the tar
 )
 
 // reader iterates over an archive's entries and enforces the limits. The caller must close it.
@@ -45,15 +25,12 @@ type reader struct {
 	tar        *tar.Reader
 	content    *decompressedReader
 	zstd       *zstd.Decoder
-	limits     Limits
 	compressed atomic.Int64 // compressed bytes read
-	bytes      int64        // total file size so far
-	names      int64        // total name length so far
-	count      int
+	usage
 }
 
 func newReader(ctx context.Context, r io.Reader, limits Limits) (*reader, error) {
-	out := &reader{ctx: ctx, limits: limits.withDefaults()}
+	out := &reader{ctx: ctx, usage: newUsage(limits)}
 	z, err := zstd.NewReader(countingReader{r, &out.compressed}, zstd.WithDecoderMaxWindow(maxWindow),
 		zstd.WithDecoderMaxMemory(math.MaxInt64))
 	if err != nil {
@@ -107,22 +84,11 @@ func (r *reader) next() (Entry, error) {
 	if err != nil {
 		return Entry{}, r.wrapError(err)
 	}
-	if r.count++; r.count > r.limits.Entries {
-		return Entry{}, fmt.Errorf("%w: more than %d entries, the maximum allowed", ErrTooLarge, r.limits.Entries)
-	}
 	e, err := entryOf(h)
 	if err != nil {
 		return Entry{}, err
 	}
-	if r.names += int64(len(e.Path) + len(e.Link) + len(e.Subsets)); r.names > r.limits.Names {
-		return Entry{}, fmt.Errorf("%w: the names of %d entries exceed the limit of %d bytes", ErrTooLarge, r.count, r.limits.Names)
-	}
-	if e.Size > r.limits.Bytes-r.bytes {
-		return Entry{}, fmt.Errorf("%w: %q has %d bytes, after %d bytes in %d entries; the limit is %d bytes",
-			ErrTooLarge, e.Path, e.Size, r.bytes, r.count-1, r.limits.Bytes)
-	}
-	r.bytes += e.Size
-	return e, nil
+	return e, r.add(e)
 }
 
 // checkTrailer reads the data after the end of the tar, because the zstd checksum comes last. It returns io.EOF on

@@ -52,6 +52,9 @@ func (w *walker) selectPath(name string) ([]match, error) {
 		if n := len(top); n > 0 && (top[n-1].rel == "." || strings.HasPrefix(m.rel, top[n-1].rel+"/")) {
 			continue
 		}
+		if w.opts.Cache && !at.matches(m.rel) { // Glob simplifies an alternative such as "." or "", and Unpack does not
+			return nil, fmt.Errorf("%w: %q could not be restored; list its alternatives as separate paths", ErrPath, name)
+		}
 		m.follow = (rel == "." || strings.HasSuffix(name, "/")) && isDir(at.path(m.rel))
 		top = append(top, m)
 	}
@@ -76,7 +79,7 @@ func (w *walker) find(at place, base, pattern string) ([]string, error) {
 	}
 	defer func() { _ = dir.Close() }()
 	if hasMeta(pattern) {
-		return doublestar.Glob(dir.FS(), pattern, doublestar.WithNoFollow())
+		return doublestar.Glob(globFS{dir}, pattern, doublestar.WithNoFollow())
 	}
 	if _, err := dir.Lstat(pattern); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -84,6 +87,26 @@ func (w *walker) find(at place, base, pattern string) ([]string, error) {
 		return nil, err
 	}
 	return []string{pattern}, nil
+}
+
+// globFS is like os.Root.FS, but also opens names that are not UTF-8. Otherwise wildcards would miss their files.
+type globFS struct{ root *os.Root }
+
+var _ fs.StatFS = globFS{}
+
+func (g globFS) Open(name string) (fs.File, error) {
+	if !validPath(name) {
+		return nil, fs.ErrInvalid
+	}
+	return g.root.Open(name)
+}
+
+// Stat keeps the caller from opening a FIFO, which would block.
+func (g globFS) Stat(name string) (fs.FileInfo, error) {
+	if !validPath(name) {
+		return nil, fs.ErrInvalid
+	}
+	return g.root.Stat(name)
 }
 
 // openDir opens a directory below a place. It follows a symbolic link out of the place only with

@@ -71,7 +71,7 @@ func (w *walker) addToSubset(name string) {
 // Filter writes an archive with those entries of r that are in one of the subsets. After any error, the caller must
 // discard the output.
 func Filter(ctx context.Context, w io.Writer, r io.Reader, subsets []string, limits Limits) error {
-	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
+	z, err := newFrameWriter(w, zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return fmt.Errorf("filter archive: %w", err)
 	}

@@ -25,6 +25,8 @@ type UnpackOptions struct {
 	// OutsideLinks allows symbolic links to point anywhere. Set it only inside a job's container, where the job
 	// could create such links itself. Without it, a link that leaves its destination is ErrUnsafe.
 	OutsideLinks bool
+	// SkipOutsideLinks leaves such a link out instead, and lists it in Summary.Skipped.
+	SkipOutsideLinks bool
 	Limits
 }
 
@@ -55,6 +57,7 @@ type unpacker struct {
 	dir         *sharedDir // open handle of the current directory
 	jobs        chan *writeJob
 	deferred    []deferredEntry // links come last, so that nothing is written through them
+	symlinks    []deferredEntry // created so far
 	summary     Summary
 }
 
@@ -355,9 +358,12 @@ func (u *unpacker) applyDeferred() error {
 	for _, e := range u.deferred {
 		if e.Link != "" {
 			if err := u.link(e); err != nil {
-				return fmt.Errorf("%s: %w", e.Path, err)
+				return errors.Join(fmt.Errorf("%s: %w", e.Path, err), u.removeOutsideLinks())
 			}
 		}
+	}
+	if err := u.removeOutsideLinks(); err != nil {
+		return err
 	}
 	for _, e := range slices.Backward(u.deferred) {
 		if e.Mode.IsDir() {

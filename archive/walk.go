@@ -102,6 +102,9 @@ func (w *walker) selectSubset(subset Subset) (matches []match, err error) {
 			for dir, _ := m.split(); dir != "."; dir = path.Dir(dir) {
 				w.entered[m.place.entryName(dir)] = true
 			}
+			for dir := path.Clean(m.place.prefix); dir != path.Dir(dir); dir = path.Dir(dir) {
+				w.entered[dir] = true
+			}
 		}
 	}
 	return matches, nil

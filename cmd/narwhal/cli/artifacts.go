@@ -138,9 +138,12 @@ func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, nam
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	sum, err := archive.Unpack(ctx, body, archive.UnpackOptions{Places: archive.Places{Root: dir}})
+	sum, err := archive.Unpack(ctx, body, archive.UnpackOptions{Places: archive.Places{Root: dir}, SkipOutsideLinks: true})
 	if err != nil {
 		return err
+	}
+	for _, link := range sum.Skipped {
+		r.infof("skipped %q: the symbolic link leads out of %s", link, dir)
 	}
 	r.infof("downloaded %s to %s", display.Count(sum.Files, "file"), dir)
 	return nil

@@ -23,7 +23,7 @@ type Keys struct {
 // KeyRotationPlan lists the nodes that a key rotation would affect.
 type KeyRotationPlan struct {
 	Nodes      []KeyNode `json:"nodes" doc:"Nodes that receive the new keys"`
-	MustRejoin []KeyNode `json:"must_rejoin" doc:"Offline nodes, which must rejoin with the new join token"`
+	MustRejoin []KeyNode `json:"must_rejoin" doc:"Offline and outdated nodes, which must rejoin with the new join token"`
 	Values     int       `json:"values" doc:"Number of secrets, credentials and secret settings to re-encrypt"`
 	Refusal    string    `json:"refusal,omitempty" doc:"Why a rotation cannot start now; absent if it can"`
 }
@@ -121,7 +121,7 @@ func keyRotationPlan(state *fsm.State, nodes []Node) KeyRotationPlan {
 	plan := KeyRotationPlan{Nodes: []KeyNode{}, MustRejoin: []KeyNode{}}
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	for _, n := range nodes {
-		if v := (KeyNode{ID: n.ID, Name: n.Name, Addr: n.Addr, Online: n.Alive}); n.Alive {
+		if v := (KeyNode{ID: n.ID, Name: n.Name, Addr: n.Addr, Online: n.Alive}); takesNewKeys(state, n) {
 			plan.Nodes = append(plan.Nodes, v)
 		} else {
 			plan.MustRejoin = append(plan.MustRejoin, v)
@@ -131,6 +131,11 @@ func keyRotationPlan(state *fsm.State, nodes []Node) KeyRotationPlan {
 		plan.Values++
 	}
 	return plan
+}
+
+// takesNewKeys reports whether a node takes part in a rotation. An outdated node does not, so it cannot prevent one.
+func takesNewKeys(state *fsm.State, n Node) bool {
+	return n.Alive && !outdated(n.StateVersion, state.Version())
 }
 
 // keyRotationStateVersion is the state version that introduced key rotation.
@@ -145,7 +150,7 @@ func keyRotationRefusal(state *fsm.State, nodes []Node, health Health) string {
 		return fmt.Sprintf("only %d of %d voters are online; start enough of them for a majority",
 			health.AliveVoters, health.Voters)
 	}
-	online := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return !n.Alive })
+	online := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return !takesNewKeys(state, n) })
 	for _, n := range online {
 		if first := online[0]; n.Version != first.Version || n.StateVersion != first.StateVersion {
 			return fmt.Sprintf("a rolling upgrade is in progress: node %s runs narwhal %s and node %s runs %s; "+

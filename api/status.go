@@ -110,6 +110,8 @@ type Status struct {
 	Drill    bool        `json:"drill" doc:"True if the responding node allows drills"`
 	Settings JobSettings `json:"settings" doc:"Effective job settings: those of the cluster, or else the flags of the responding node"`
 	Members  []Member    `json:"members"`
+	// StateVersion is 0 if the responding node runs a release that does not report it.
+	StateVersion uint `json:"state_version,omitempty" doc:"State version that the cluster uses; a node that does not support it gets no jobs"`
 	// Mixed is empty if all live nodes run the same version.
 	Mixed string `json:"mixed_versions,omitempty" doc:"Which nodes run which version, if the versions differ"`
 	// Disagreement is empty if all live nodes use the same bucket.
@@ -154,8 +156,9 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 		view := h.leaderView(leader)
 		v.Leader = &view
 	}
-	v.Disagreement, v.Mixed = bucketMismatch(v.Members), versionMismatch(v.Members)
 	v.OneCopyLogs = oneCopyWarning(state)
+	v.StateVersion, v.Disagreement = state.Version(), bucketMismatch(v.Members)
+	v.Mixed = cmp.Or(outdatedNodes(v.Members, state.Version()), versionMismatch(v.Members))
 	if h.doctor != nil {
 		v.Comparison = h.doctor.Compare(ctx, state)
 	}
@@ -185,6 +188,28 @@ func healthy() *healthOutput {
 	out := &healthOutput{}
 	out.Body.Status = "ok"
 	return out
+}
+
+// outdated reports whether a node that supports a state version is too old for the cluster's. 0 means unknown.
+func outdated(supported uint32, cluster uint) bool {
+	return supported != 0 && uint(supported) < cluster
+}
+
+// outdatedNodes describes the live nodes that are too old for the cluster's state version. It returns "" if there are
+// none.
+func outdatedNodes(members []Member, version uint) string {
+	var names []string
+	for _, m := range members {
+		if m.Alive && outdated(m.StateVersion, version) {
+			names = append(names, fmt.Sprintf("%s (narwhal %s)", cmp.Or(m.Name, string(m.ID)), m.Version))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return fmt.Sprintf("too old for the cluster's state version %d: %s; such a node gets no jobs, cannot vote, and its "+
+		"webhooks are rejected: finish the upgrade there", version, strings.Join(names, ", "))
 }
 
 // versionMismatch describes which live nodes run which version. It returns "" if they all run the same one.

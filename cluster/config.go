@@ -52,6 +52,9 @@ type Config struct {
 	// OnKeys, if not nil, is called during Run after each step of a key rotation, with the saved identity. Calls do not
 	// overlap. If it fails, the leader repeats the step.
 	OnKeys func(Identity) error
+	// StateVersion, if not nil, returns the version of the replicated state. A node with a lower NodeInfo.State could
+	// not apply the Raft log, so it never becomes a voter.
+	StateVersion func() uint
 }
 
 // NodeInfo is the information that a node gossips about itself. It is only a hint; the leader's records are

@@ -90,6 +90,7 @@ func (r *voterReconciler) observe(ctx context.Context, now time.Time) (voterInpu
 		if m.Generation != generation { // it cannot replicate this log until it has rejoined
 			cand.Excluded = true
 		}
+		cand.Outdated = cfg.StateVersion != nil && uint(max(1, m.Offer.State)) < cfg.StateVersion()
 		if m.State != Alive {
 			cand.GoneFor = now.Sub(m.Since)
 		}

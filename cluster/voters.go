@@ -25,11 +25,15 @@ type candidate struct {
 	CaughtUp bool
 	Lagging  bool // not caught up after catchUpTimeout; its disk may be full
 	Excluded bool // recently unreachable or removed
+	Outdated bool // too old to apply the Raft log
 	InConfig bool // believes it is in the Raft configuration
 }
 
 func (c candidate) alive() bool    { return c.State == Alive }
 func (c candidate) unwanted() bool { return c.Leaving || c.State == Left || c.Role == RoleNoVoter }
+
+// eligible reports whether a node that is not a voter may become one.
+func (c candidate) eligible() bool { return c.alive() && !c.unwanted() && !c.Excluded && !c.Outdated }
 
 // voterInput is the complete input of decide.
 type voterInput struct {
@@ -106,7 +110,7 @@ func groupVoters(input voterInput) *voterGroups {
 			continue
 		}
 		n++
-		if !m.alive() && m.GoneFor >= input.DeadVoterAfter {
+		if m.Outdated || !m.alive() && m.GoneFor >= input.DeadVoterAfter { // an outdated voter exits at every start
 			g.dead = append(g.dead, m)
 		} else {
 			g.kept++
@@ -119,7 +123,7 @@ func groupVoters(input voterInput) *voterGroups {
 		g.outside = append(g.outside, m)
 	}
 	for _, m := range slices.Concat(g.nonvoters, g.outside) {
-		if m.alive() && !m.unwanted() && !m.Excluded {
+		if m.eligible() {
 			n++
 		}
 	}
@@ -196,7 +200,7 @@ func add(g *voterGroups) change {
 	}
 	var eligible []candidate
 	for _, m := range g.outside {
-		if m.alive() && !m.unwanted() && !m.Excluded {
+		if m.eligible() {
 			eligible = append(eligible, m)
 		}
 	}
@@ -240,7 +244,7 @@ func cleanUp(g *voterGroups) change {
 func (g *voterGroups) pendingVoters() int {
 	n := 0
 	for _, m := range g.nonvoters {
-		if m.alive() && !m.unwanted() && !m.Excluded && !m.Lagging {
+		if m.eligible() && !m.Lagging {
 			n++
 		}
 	}
@@ -251,7 +255,7 @@ func (g *voterGroups) pendingVoters() int {
 func (g *voterGroups) ready() []candidate {
 	var out []candidate
 	for _, m := range g.nonvoters {
-		if m.alive() && m.Ready && !m.unwanted() {
+		if m.alive() && m.Ready && !m.unwanted() && !m.Outdated {
 			out = append(out, m)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 //	n  non-voter      d  long dead       c  caught up   x  role no-voter
 //	.  neither        s  just stopped    b  lagging     z  in zone z
 //	l  leaving        a  unreachable     i  believes it is in the configuration
+//	o  outdated
 func parseVoterInput(text string) voterInput {
 	in := voterInput{MaxVoters: 5, DeadVoterAfter: time.Minute}
 	for i, field := range strings.Fields(text) {
@@ -45,6 +46,8 @@ func parseVoterInput(text string) voterInput {
 				m.InConfig = true
 			case 'a':
 				m.Excluded = true
+			case 'o':
+				m.Outdated = true
 			case 'b':
 				m.Lagging = true
 			}
@@ -65,6 +68,10 @@ func TestDecide(t *testing.T) {
 		{"third node: add a second non-voter", "a:v+ b:n+ c:.+", "add c"},
 		{"no promotion until both are ready", "a:v+ b:nr c:n+", "none"},
 		{"both are ready", "a:v+ b:nr c:nr", "promote b"},
+		{"an outdated node does not count", "a:v+ b:.+ c:.o", "none"},
+		{"an outdated node is not added", "a:v+ b:.o c:.+ d:.+", "add c"},
+		{"an outdated non-voter is not promoted", "a:v+ b:v+ c:nro d:.+", "add d"},
+		{"an outdated voter is replaced", "a:v+ b:v+ c:vo d:nr", "remove c"},
 		{"two voters grow to three", "a:v+ b:v+ c:nr", "promote c"},
 		{"third node dies before promotion", "a:v+ b:v+ c:nd", "remove b"},
 		{"third node is unreachable", "a:v+ b:v+ c:.a", "remove b"},

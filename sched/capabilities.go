@@ -25,6 +25,6 @@ func capabilityReason(n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 // storeAllowlist stores the node's Allow as soon as the state version has it. During a rolling upgrade, the node was
 // registered without it. storeAllowlist returns early, without an error, if ctx is done.
 func (s *session) storeAllowlist(ctx context.Context) error {
-	_, err := s.registerUntil(ctx, (*fsm.State).SupportsCapabilities, s.node.SameRegistration)
+	_, err := s.registerWhen(ctx, (*fsm.State).SupportsCapabilities)
 	return err
 }

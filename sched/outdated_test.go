@@ -13,16 +13,23 @@ func TestOutdatedNodeGetsNoNewJobs(t *testing.T) {
 		f.log.mustPropose(t, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: 5}})
 		old := f.dial(hello("a", 1))
 		f.push("1")
-		plan := old.waitAssignments(1)[0].Ref
+		old.report(finishReport(old.waitAssignments(1)[0].Ref, onePlan))
+		synctest.Wait()
+		f.push("2")
+		synctest.Wait()
 
 		f.log.mustPropose(t, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: 7}})
-		if ack := old.report(finishReport(plan, onePlan)); ack.Stale {
-			t.Error("the result of the running job was rejected")
+		for id, outcome := range map[string]fsm.Outcome{"1.1": {Status: fsm.Passed}, "2.0": onePlan} {
+			a, _ := f.job(id).Current()
+			old.report(finishReport(f.job(id).Ref(a), outcome))
 		}
 		synctest.Wait()
-		reasons, err := f.d.Why(f.job("1.1").ID)
-		if err != nil || f.job("1.1").Status != fsm.Queued || reasons[0][0].Code != fsm.ReasonOutdated {
-			t.Fatalf("the job is %s with the reasons %+v, error %v", f.job("1.1").Status, reasons, err)
+		if status := f.job("1.1").Status; status != fsm.Passed {
+			t.Errorf("the job that was running is %s", status)
+		}
+		reasons, err := f.d.Why(f.job("2.0").ID)
+		if err != nil || f.job("2.0").Status != fsm.Queued || reasons[0][0].Code != fsm.ReasonOutdated {
+			t.Fatalf("the plan job is %s with the reasons %+v, error %v", f.job("2.0").Status, reasons, err)
 		}
 
 		upgraded := hello("a", 2)

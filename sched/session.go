@@ -72,6 +72,10 @@ func (s *session) run(ctx context.Context) error {
 	if err := s.register(ctx); err != nil {
 		return err
 	}
+	if s.outdated() && len(s.hello.Runs) == 0 && !s.hasJobs() {
+		// The node will run nothing. Its unknown lease must not make the next leader wait longer for other nodes' jobs.
+		s.hello.Lost = cmp.Or(s.hello.Lost, s.d.cfg.Lost)
+	}
 	log := s.d.cfg.Log.With("node", s.node.Name, "id", s.node.ID)
 	if !s.term.addSession(ctx, s, s.d.cfg.Now()) {
 		return context.Cause(ctx)
@@ -98,6 +102,18 @@ func (s *session) run(ctx context.Context) error {
 	wg.Wait()
 	log.Info("node disconnected", "reason", context.Cause(ctx))
 	return context.Cause(ctx)
+}
+
+// outdated reports whether the node is too old for the state. It then stays so for the rest of the session.
+func (s *session) outdated() bool {
+	state, _ := s.d.cfg.States.Watch()
+	return Presence{StateVersion: s.hello.StateVersion}.outdated(state)
+}
+
+func (s *session) hasJobs() bool {
+	state, _ := s.d.cfg.States.Watch()
+	n, ok := state.Node(s.node.ID)
+	return ok && n.Placed > 0
 }
 
 // register updates the state from the node's hello.
@@ -171,6 +187,8 @@ func (s *session) handleReports(ctx context.Context, reports []link.Report) erro
 	commands := make([]fsm.Command, len(reports))
 	for i, r := range reports {
 		switch {
+		case r.Outcome != nil && r.Ref.Job.Seq == 0 && s.outdated(): // it lacks the checks of refs and history that Apply needs
+			commands[i].LoseAttempt = &fsm.LoseAttempt{Ref: r.Ref, Message: "its node is too old to plan builds"}
 		case r.Outcome != nil:
 			commands[i].FinishAttempt = &fsm.FinishAttempt{Ref: r.Ref, Outcome: *r.Outcome}
 		case r.Checkpoint != nil:

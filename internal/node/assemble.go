@@ -66,6 +66,7 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 		DataDir: n.cfg.DataDir, Bind: c.Listen, Advertise: c.Advertise, Join: c.Join, Token: c.Token, Role: c.Role,
 		HeartbeatTimeout: c.Heartbeat, SnapshotThreshold: c.SnapshotEntries, SnapshotInterval: c.SnapshotInterval,
 		Offer: info, Guard: n.guard.listener, OnKeys: n.useKeys,
+		StateVersion: func() uint { return n.replica.State().Version() },
 	}, machine, n.log.With("part", "cluster"))
 	if err != nil {
 		return errors.Join(err, n.bucket.Close())

@@ -21,7 +21,10 @@ func TestCommonStateVersion(t *testing.T) {
 	}{
 		{"all nodes are up to date", []cluster.Member{member("a", fsm.StateVersion), member("b", fsm.StateVersion)}, 1, fsm.StateVersion},
 		{"one node is older", []cluster.Member{member("a", fsm.StateVersion), member("b", 2)}, 1, 2},
-		{"one node is older than the state version", []cluster.Member{member("a", fsm.StateVersion), member("b", 2)}, 3, 2},
+		{"one node is older than the state version", []cluster.Member{member("a", fsm.StateVersion), member("b", 2)}, 3, fsm.StateVersion},
+		{"one node is outdated and one is older", []cluster.Member{member("a", 4), member("b", 2)}, 3, 4},
+		{"a node without the log is outdated", []cluster.Member{member("a", 5), member("b", 5), member("c", 2)}, 5, 5},
+		{"a node without the log is older", []cluster.Member{member("a", 5), member("b", 5), member("c", 2)}, 2, 2},
 		{"one node has not been seen", []cluster.Member{member("a", fsm.StateVersion)}, 0, 1},
 		{"one node has not been seen since the state version was raised", []cluster.Member{member("a", fsm.StateVersion)}, 3, 3},
 	} {

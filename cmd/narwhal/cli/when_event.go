@@ -30,6 +30,9 @@ func (r *remote) checkEvent(ctx context.Context, event *fsm.Event) error {
 	}
 	required := fsm.MinStateVersion(fsm.Command{AddBuild: &fsm.AddBuild{Commit: fsm.Commit{WhenEvent: *event}}})
 	status, _ := r.client.Status(ctx) // without it, the request itself fails
+	if status.StateVersion >= required { // an older node cannot become the leader
+		return nil
+	}
 	for _, m := range status.Members {
 		if m.Alive && m.StateVersion != 0 && uint(m.StateVersion) < required {
 			return fmt.Errorf("--event needs all nodes to be upgraded, but %s runs an older release; upgrade it, or omit --event", m.Name)

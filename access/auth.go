@@ -41,6 +41,10 @@ type TokenLookup func(ctx context.Context, digest []byte) (*fsm.APIToken, error)
 // Auth authenticates requests. All nodes share one secret, so each accepts the cluster's admin token and the
 // sessions created by other nodes. Sign-in codes are valid only on the node that created them.
 type Auth struct {
+	// Generation, if not nil, returns the cluster's generation, which a restore or a recovery raises. Sessions of
+	// earlier generations are invalid. Set it before the first request.
+	Generation func() uint64
+
 	keys atomic.Pointer[[]authKeys] // the first issues credentials; all verify them
 	now  func() time.Time
 

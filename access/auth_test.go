@@ -102,6 +102,21 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 	}
 }
 
+func TestSessionsEndWithTheirGeneration(t *testing.T) {
+	f, generation := newFixture(t), uint64(1)
+	f.auth.Generation = func() uint64 { return generation }
+	for range 2 {
+		cookie := sessionCookie + "=" + f.auth.NewSession(admin(), false).Value
+		if _, err := f.caller("Cookie", cookie); err != nil {
+			t.Errorf("in generation %d: %v", generation, err)
+		}
+		generation += 10
+		if _, err := f.caller("Cookie", cookie); !errors.Is(err, ErrNoCredentials) {
+			t.Errorf("a session of the generation before %d: got %v", generation, err)
+		}
+	}
+}
+
 // TestSessionCannotBeForged changes each byte of a reader's session payload.
 func TestSessionCannotBeForged(t *testing.T) {
 	f := newFixture(t)

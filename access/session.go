@@ -33,7 +33,7 @@ func (a *Auth) bySession(r *http.Request, find TokenLookup) (Caller, error) {
 	}
 	parts := strings.SplitN(payload, "-", 3)
 	unix, err := strconv.ParseInt(parts[0], 10, 64)
-	if err != nil || len(parts) != 3 || !a.now().Before(time.Unix(unix, 0)) {
+	if err != nil || len(parts) != 3 || !a.now().Before(time.Unix(unix, 0)) || !strings.HasSuffix(parts[2], a.sessionSuffix()) {
 		return Caller{}, ErrNoCredentials
 	}
 	c := admin()
@@ -64,11 +64,20 @@ func (a *Auth) NewSession(c Caller, secure bool) *http.Cookie {
 
 // SessionCookie is like NewSession, for the ID of a token or of a person's session, and with the given lifetime.
 func (a *Auth) SessionCookie(id string, lifetime time.Duration, secure bool) *http.Cookie {
-	payload := strconv.FormatInt(a.now().Add(lifetime).Unix(), 10) + "-" + id + "-" + rand.Text()
+	payload := strconv.FormatInt(a.now().Add(lifetime).Unix(), 10) + "-" + id + "-" + rand.Text() + a.sessionSuffix()
 	return &http.Cookie{
 		Name: sessionCookie, Value: payload + "." + base64.RawURLEncoding.EncodeToString(a.sign(payload)),
 		Path: "/", MaxAge: int(lifetime / time.Second), HttpOnly: true, Secure: secure, SameSite: http.SameSiteLaxMode,
 	}
+}
+
+// sessionSuffix returns the end of a session's random part, which ties the session to the current generation. It is
+// empty in the first generation, so that the sessions of earlier releases stay valid.
+func (a *Auth) sessionSuffix() string {
+	if a.Generation == nil || a.Generation() <= 1 {
+		return ""
+	}
+	return "-" + strconv.FormatUint(a.Generation(), 10)
 }
 
 // ClearSessionCookie returns a cookie that ends a browser's session.

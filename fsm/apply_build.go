@@ -45,6 +45,9 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	}
 	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, RetryJob: c.RetryJob, Inputs: c.Inputs, By: c.By}
 	b.FromStep, b.Rollback = c.FromStep, tx.newRollback(c.Rollback, c.Commit.Repo, c.By)
+	if retried, ok := tx.builds.Get(c.RetryOf.key()); ok {
+		b.Interrupted = retried.Interrupted
+	}
 	if b.Commit.Event != EventManual {
 		b.Commit.WhenEvent = ""
 	}

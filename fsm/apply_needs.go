@@ -21,6 +21,8 @@ func (tx *txn) advanceBlocked(j *Job) {
 	case r == runnable && j.Spec.Deferred != nil:
 		tx.queueFollowUp(j)
 	case r == runnable && tx.refuseJob(j):
+	case r == runnable && tx.needsConfirmation(j):
+		tx.holdInterrupted(j)
 	case r == runnable && j.RequiresApproval():
 		j.Status = Held
 		tx.putJob(j)

@@ -3,7 +3,6 @@ package fsm
 import (
 	"bytes"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/codepr/narwhal/pipeline"
@@ -75,13 +74,6 @@ func drainOrResume(drain bool) AuditAction {
 		return AuditNodeDrained
 	}
 	return AuditNodeResumed
-}
-
-func (tx *txn) raiseEpoch(c *RaiseEpoch) {
-	if c.Epoch > tx.epoch {
-		tx.epoch = c.Epoch
-		tx.audit(AuditEvent{Did: AuditEpochRaised, On: strconv.FormatUint(c.Epoch, 10)})
-	}
 }
 
 func (tx *txn) setSinks(c *SetSinks) error {

@@ -167,6 +167,9 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 		tx.audit(AuditEvent{Did: AuditScheduleSkipped, By: ByClock, On: c.Branch, Repo: c.Repo})
 		return Result{}
 	}
+	if !result.Known && !c.Due.After(tx.resumedAt) { // it may have fired in the lost entries
+		tx.markInterrupted(result.Build)
+	}
 	tx.audit(AuditEvent{Did: AuditScheduleFired, By: ByClock, On: c.Branch, Repo: c.Repo, Build: result.Build})
 	return result
 }

@@ -64,6 +64,7 @@ func (tx *txn) addDownstream(j *Job, c *TriggerBuild) (BuildID, Outcome) {
 	created, _ := tx.builds.Get(r.Build.key())
 	linked := *created
 	linked.Upstream = &Upstream{Job: j.ID, Repos: upstream.triggerChain()}
+	linked.Interrupted = upstream.Interrupted
 	tx.putBuild(&linked)
 	return r.Build, Outcome{}
 }

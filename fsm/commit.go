@@ -177,6 +177,9 @@ type Build struct {
 	HeadAt BuildID `json:"head_at,omitempty"`
 	// Rollback is set if the build was started or retried as a rollback.
 	Rollback *Rollback `json:"rollback,omitempty"`
+	// Interrupted is true if the build was unfinished or due when the cluster was restored or recovered, or if it
+	// follows from such a build. Its deployments may have run already, so each needs a new approval.
+	Interrupted bool `json:"interrupted,omitempty"`
 	// StartedBy lists the users besides By who started or retried this build or one that it retries.
 	StartedBy []string `json:"started_by,omitempty"`
 

@@ -77,7 +77,9 @@ func (j *Job) Environment() string {
 }
 
 // RequiresApproval reports whether the job waits for an approval before it is queued.
-func (j *Job) RequiresApproval() bool { return j.Spec != nil && j.Spec.When.Manual || j.NeedsApprover }
+func (j *Job) RequiresApproval() bool {
+	return j.Spec != nil && j.Spec.When.Manual || j.NeedsApprover || j.Interrupted
+}
 
 // SupportsEnvironments reports whether the state version has environments and restricted secrets.
 func (s *State) SupportsEnvironments() bool { return s.version >= sinceTrust }

@@ -30,6 +30,7 @@ func TestRandomLogs(t *testing.T) {
 				t.Fatalf("after entry %d: %v", index, err)
 			}
 			checkVerdicts(t, a)
+			checkInterrupted(t, a)
 			for id, line := range ended {
 				if now, ok := a.Build(id); ok && buildLine(now) != line {
 					t.Fatalf("ended build %d changed: %s, was %s", id, buildLine(now), line)
@@ -57,6 +58,20 @@ func checkVerdicts(t *rapid.T, s *State) {
 			failed := (j.Status == Failed || j.Status == Errored) && !j.Allowed() && j.Cause != CauseRejected
 			if (failed || j.CanceledAlone) && (b.Status == Passed || b.Verdict == Passed) {
 				t.Fatalf("%s, but %s", buildLine(b), jobLine(j))
+			}
+		}
+	}
+}
+
+// checkInterrupted checks that no deployment of an interrupted build is queued, or was placed in the current epoch,
+// unless it was held and approved again.
+func checkInterrupted(t *rapid.T, s *State) {
+	for b := range s.Builds(0) {
+		for j := range s.Jobs(b.ID) {
+			a, _ := j.Current()
+			starts := j.Status == Queued || j.Status.Placed() && a.Token.Epoch == s.epoch
+			if b.Interrupted && j.Environment() != "" && starts && (!j.Interrupted || j.ApprovedBy == "") {
+				t.Fatalf("%s without a new approval", jobLine(j))
 			}
 		}
 	}
@@ -169,6 +184,7 @@ func drawCommand(t *rapid.T, s *State) Command {
 			{DrainNode: &DrainNode{Node: node, Drain: true}}, {DrainNode: &DrainNode{Node: node}},
 			{DrainNode: &DrainNode{Node: node, Drain: true, Until: s.now.Add(time.Minute)}}, {MoveAttempt: &MoveAttempt{Ref: ref}},
 			{RemoveNode: &RemoveNode{Node: node}}, {SetSinks: &SetSinks{Events: true}}, {AckEvents: &AckEvents{Seq: 5}},
+			{RaiseEpoch: &RaiseEpoch{Epoch: s.epoch + 1}},
 		}).Draw(t, "other")
 	}
 }
@@ -191,7 +207,7 @@ func drawOutcome(t *rapid.T, job JobID) Outcome {
 func drawPlan(t *rapid.T) *pipeline.Pipeline {
 	jobOptions := []string{"", "", "", "skip=tag", "manual", "on_failure", "always", "allow", "retry=1", "retry=3/failure/1/1m",
 		"group=g/1/cancel", "group=g/1", "group=h/2", "group=p/1/build", "group=p/1/build/cancel",
-		"steps=ship?", "steps=make/ship?", "steps=make/ship?"}
+		"steps=ship?", "steps=make/ship?", "steps=make/ship?", "deploy=production"}
 	text := ""
 	for i, needs := range []string{"", "a", "a+b"} {
 		if i > 0 {

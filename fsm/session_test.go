@@ -194,6 +194,14 @@ func TestSessionsAreBounded(t *testing.T) {
 }
 
 // The CLI chooses the digest of its session, so it must not be able to take the ID of another credential.
+func TestRestoreEndsSessions(t *testing.T) {
+	e := newSignInEnv(t)
+	e.signInAs("a", engineer("1"))
+	e.must(Command{RaiseVersion: &RaiseVersion{Version: StateVersion}})
+	e.must(Command{RaiseEpoch: &RaiseEpoch{Epoch: 2}})
+	e.wantRoles("a", "")
+}
+
 func TestSessionIDsAreUnique(t *testing.T) {
 	e := newSignInEnv(t)
 	e.must(Command{AddGrant: &AddAPIToken{Grant: APIToken{Digest: sessionDigest("token"), Name: "t", Role: RoleAdmin}}})

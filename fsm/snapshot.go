@@ -72,6 +72,8 @@ type snapshotHeader struct {
 	KeyRotation *KeyRotation `json:"key_rotation,omitempty"`
 
 	RemovedNodes []NodeID `json:"removed_nodes,omitempty"`
+
+	ResumedAt time.Time `json:"resumed_at,omitzero"`
 }
 
 // snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
@@ -103,7 +105,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 	err := enc.Encode(snapshotHeader{
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
-		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest, ACME: s.acme,
+		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest, ACME: s.acme, ResumedAt: s.resumedAt,
 		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq, SignIn: s.signIn.snapshot(),
@@ -187,7 +189,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	}
 	tx := begin(New(), h.Index)
 	tx.now, tx.epoch, tx.history, tx.leaseBound = h.Now, h.Epoch, h.History, h.LeaseBound
-	tx.removedNodes = h.RemovedNodes
+	tx.removedNodes, tx.resumedAt = h.RemovedNodes, h.ResumedAt
 	tx.signIn.restore(h.SignIn)
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)

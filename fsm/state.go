@@ -17,6 +17,7 @@ type State struct {
 	index      uint64    // index of the last applied Raft log entry
 	now        time.Time // the latest Command.At seen; never decreases
 	epoch      uint64    // first part of fence tokens; see RaiseEpoch
+	resumedAt  time.Time // when the epoch was last raised; zero if that was before state version 11
 	history    int       // maximum number of ended builds
 	version    uint      // see Version
 	endedCount int       // current number of ended builds

@@ -8,6 +8,10 @@ func (tx *txn) queue(j *Job) {
 	if tx.refuseOlder(j) {
 		return
 	}
+	if tx.repeatsInterruptedAttempt(j) {
+		tx.holdInterrupted(j)
+		return
+	}
 	j.Status, j.Sized = Queued, tx.autoResources(j)
 	if j.QueuedAt.IsZero() {
 		j.QueuedAt = tx.now

@@ -112,7 +112,7 @@ func (s *State) verifyJobs() error {
 }
 
 // verifyWaiting checks that a blocked or held job has a reason to wait, and that a blocked, held or skipped job has
-// no attempts.
+// no attempts unless it was interrupted.
 func (s *State) verifyWaiting(j *Job) error {
 	switch j.Status {
 	case Blocked:
@@ -130,7 +130,7 @@ func (s *State) verifyWaiting(j *Job) error {
 	default:
 		return nil
 	}
-	if n := len(j.runAttempts()); n > 0 {
+	if n := len(j.runAttempts()); n > 0 && !j.Interrupted {
 		return fmt.Errorf("job %s is %s, but has %d attempts", j.ID, j.Status, n)
 	}
 	return nil

@@ -37,3 +37,17 @@ func TestOutdatedNodeGetsNoNewJobs(t *testing.T) {
 		f.dial(upgraded).waitAssignments(1)
 	})
 }
+
+// A node without the Raft log keeps running during a restore. It may have finished an attempt that the restored state
+// still shows.
+func TestAttemptOfEarlierEpochIsNotSentAgain(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		node := f.dial(hello("a", 1))
+		f.push("1")
+		before := node.waitAssignments(1)[0].Ref
+		f.log.mustPropose(t, fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: 2}})
+		if after := f.dial(hello("a", 1)).waitAssignments(1)[0].Ref; after == before {
+			t.Errorf("the node got attempt %s again", after)
+		}
+	})
+}

@@ -19,18 +19,23 @@ func RegisterNode(s *fsm.State, hello *link.Hello) []fsm.Command {
 // node and are missing from its hello. A node persists an attempt before it starts it, so a missing attempt never
 // started. Call it only after the commands of RegisterNode have been applied, because until then the earlier
 // incarnation can still get new attempts.
+//
+// The same applies to attempts of an earlier epoch. The node may have finished them in entries that a restore or a
+// recovery has lost, and must not get them again.
 func UnstartedAttempts(s *fsm.State, hello *link.Hello) []fsm.Command {
 	running := runningRefs(hello)
 	var out []fsm.Command
 	for j := range s.Placed(hello.Node.ID) {
 		a, _ := j.Current()
 		ref := j.Ref(a)
-		if a.Incarnation == hello.Node.Incarnation || running[ref] {
+		if a.Incarnation == hello.Node.Incarnation && a.Token.Epoch == s.Epoch() || running[ref] {
 			continue
 		}
-		out = append(out, fsm.Command{LoseAttempt: &fsm.LoseAttempt{
-			Ref: ref, NeverStarted: true, Message: "its node restarted before it started",
-		}})
+		message := "its node restarted before it started"
+		if a.Token.Epoch < s.Epoch() {
+			message = "the cluster was restored or recovered, and its node no longer runs it"
+		}
+		out = append(out, fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: ref, NeverStarted: true, Message: message}})
 	}
 	return out
 }

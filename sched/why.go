@@ -91,6 +91,9 @@ func heldMessage(s *fsm.State, j *fsm.Job) string {
 	if env, ok := s.Environment(j.Repo, j.Environment()); ok && len(env.Approvers) > 0 {
 		by = fmt.Sprintf(" for environment %s by %s", env.Name, strings.Join(env.Approvers, " or "))
 	}
+	if j.Interrupted {
+		by += ", because the cluster was restored or recovered and the job may have run already"
+	}
 	return fmt.Sprintf("awaiting approval%s: narwhal approve %s", by, j.ID)
 }
 

@@ -103,6 +103,7 @@ func (n *node) join(ctx context.Context) error {
 	if n.auth, err = access.NewAuth(id.APISecret, time.Now); err != nil {
 		return err
 	}
+	n.auth.Generation = func() uint64 { return n.cluster.Identity().Generation }
 	if n.secrets, err = secret.New(id.APISecret); err != nil {
 		return err
 	}

@@ -75,12 +75,18 @@ func (n *node) backlogApplied() bool {
 	return ok && term == n.leaderTerm.Load()
 }
 
-// raiseEpoch keeps fence tokens increasing after `narwhal recover`. A recovery can lose Raft log entries and then reuse
-// their indexes.
+// raiseEpoch tells the state that a restore or a recovery may have lost Raft log entries; see fsm.RaiseEpoch.
 func (n *node) raiseEpoch(ctx context.Context) error {
 	generation := n.cluster.Identity().Generation
 	if generation <= n.replica.State().Epoch() {
 		return nil
+	}
+	// Only the current state version holds deployments. No other node has the log yet, so none can delay that version.
+	if generation > 1 && len(n.cluster.Stats().Servers) == 1 {
+		raise := fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}
+		if _, err := n.proposer.Propose(ctx, raise); err != nil {
+			return err
+		}
 	}
 	if err := n.auditGeneration(ctx); err != nil {
 		return err

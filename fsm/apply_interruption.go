@@ -1,0 +1,114 @@
+package fsm
+
+// This file makes the state safe to continue from after a restore or a recovery. Both can lose any number of entries.
+// A deployment that the state shows as open may have run and been replaced since, a session may have been revoked, and
+// the nodes that hold a file may be gone.
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+)
+
+func (tx *txn) raiseEpoch(c *RaiseEpoch) {
+	if c.Epoch <= tx.epoch {
+		return
+	}
+	tx.epoch = c.Epoch
+	tx.audit(AuditEvent{Did: AuditEpochRaised, On: strconv.FormatUint(c.Epoch, 10)})
+	if tx.version >= sinceOutcomes {
+		tx.resumedAt = tx.now
+		tx.signIn.deleteSessions(func(*Session, *Person) bool { return true })
+		tx.dropDerivedFiles()
+		tx.interruptBuilds()
+	}
+}
+
+// dropDerivedFiles deletes the caches, the checkpoints and the reusable results with artifacts. Jobs can create them
+// again. An entry without its file would delay every job that looks for it, and would keep its key from being saved.
+func (tx *txn) dropDerivedFiles() {
+	tx.caches, tx.cacheCount = iradix.New[*CacheEntry]().Txn(), 0
+	for _, r := range collect(tx.results, nil) {
+		if r.Artifacts != nil {
+			tx.results.Delete(r.key())
+		}
+	}
+	for _, j := range collect(tx.jobs, nil) {
+		if len(j.Checkpoints) > 0 {
+			next := *j
+			next.Checkpoints = nil
+			tx.putJob(&next)
+		}
+	}
+}
+
+// interruptBuilds marks the unfinished builds, and holds their queued deployments. Blocked ones are held when they
+// become runnable. Placed ones may still be running, so they are held only if they need another attempt.
+func (tx *txn) interruptBuilds() {
+	var live []*Build
+	tx.eachLive(func(b *Build) bool {
+		live = append(live, b)
+		return true
+	})
+	for _, b := range live {
+		tx.markInterrupted(b.ID)
+		for _, j := range collect(tx.jobs, b.ID.key()) {
+			if (j.Status == Queued || j.Status == Held) && tx.needsConfirmation(j) {
+				next := *j
+				tx.holdInterrupted(&next)
+			}
+		}
+	}
+}
+
+func (tx *txn) markInterrupted(id BuildID) {
+	if old, ok := tx.builds.Get(id.key()); ok {
+		next := *old
+		next.Interrupted = true
+		tx.putBuild(&next)
+	}
+}
+
+// needsConfirmation reports whether a job of an interrupted build may start only after a new approval. That applies to
+// deployments, to manual jobs, and to a retry from a step whose checkpoint is gone, which would repeat earlier steps.
+func (tx *txn) needsConfirmation(j *Job) bool {
+	if j.Kind != KindRun || j.Spec.Deferred != nil || !tx.buildOf(j).Interrupted {
+		return false
+	}
+	return j.Environment() != "" || j.Spec.When.Manual || j.FromStep > 0 && len(j.Checkpoints) == 0
+}
+
+// repeatsInterruptedAttempt reports whether queueing a job would repeat an attempt that needs confirmation.
+func (tx *txn) repeatsInterruptedAttempt(j *Job) bool {
+	a, ok := j.Current()
+	return ok && j.Status.Placed() && a.Token.Epoch < tx.epoch && tx.needsConfirmation(j)
+}
+
+// holdInterrupted holds a job, and withdraws any earlier approval.
+func (tx *txn) holdInterrupted(j *Job) {
+	if tx.isDeploying(j) {
+		ended := *j
+		ended.Status, ended.EndedAt = Errored, tx.now
+		tx.recordDeployment(&ended)
+	}
+	wasHeld := j.Status == Held
+	j.Status, j.Interrupted, j.ApprovedBy, j.Rollback = Held, true, "", nil
+	if len(j.Checkpoints) == 0 {
+		j.FromStep = 0
+	}
+	j.NotBefore, j.QueuedAt, j.StartedAt = time.Time{}, time.Time{}, time.Time{}
+	tx.putJob(j)
+	if !wasHeld {
+		tx.emitJob(tx.buildOf(j), j)
+		tx.recordJob(j, TimelineHeld)
+		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
+	}
+}
+
+// isDeploying reports whether the job's environment lists it as a running deployment.
+func (tx *txn) isDeploying(j *Job) bool {
+	env, ok := tx.policy().environment(j.Repo, j.Environment())
+	return ok && slices.ContainsFunc(env.Deployments, func(d *Deployment) bool { return d.Job == j.ID && d.Status == Running })
+}

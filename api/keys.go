@@ -35,7 +35,7 @@ type KeyRotation struct {
 	Fingerprint string            `json:"fingerprint,omitempty" doc:"Digest of the new CA certificate"`
 	Nodes       []KeyNode         `json:"nodes" doc:"Nodes that receive the new keys"`
 	MustRejoin  []KeyNode         `json:"must_rejoin" doc:"Nodes that missed the new keys and have not rejoined"`
-	Reason      string            `json:"reason,omitempty" doc:"Why the rotation was abandoned"`
+	Reason      string            `json:"reason,omitempty" doc:"Why the rotation was abandoned or, in an unfinished phase, why it is paused"`
 	By          string            `json:"by"`
 	StartedAt   time.Time         `json:"started_at"`
 	EndedAt     *time.Time        `json:"ended_at,omitempty"`

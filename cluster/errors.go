@@ -25,6 +25,8 @@ var (
 	// ErrRejoining is returned by Run after it has set aside a Raft log that predates a recovery or a restore. The
 	// caller should restart the node with a new Machine.
 	ErrRejoining = errors.New("the cluster was recovered or restored, and this node rejoins it")
+	// ErrKeyStep is returned when another node responds that it could not perform a step of a key rotation.
+	ErrKeyStep = errors.New("the node reported an error")
 	// ErrDuplicateNode is returned when another process runs with this node's ID, from a copy of its data directory.
 	ErrDuplicateNode = errors.New("another process is running with this node's ID")
 	// ErrProtocol is returned when this node and the cluster have no protocol version in common.

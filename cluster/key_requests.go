@@ -61,7 +61,7 @@ func (c *Cluster) SendKeyRequest(ctx context.Context, nodeID, addr string, reque
 		return err
 	}
 	if response.Error != "" {
-		return errors.New(response.Error)
+		return fmt.Errorf("%w: %s", ErrKeyStep, response.Error)
 	}
 	return nil
 }

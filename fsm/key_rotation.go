@@ -52,7 +52,7 @@ type KeyRotation struct {
 	Fingerprint string         `json:"fingerprint,omitempty"` // of the new keys; empty until they are generated
 	Nodes       []RotationNode `json:"nodes"`                 // the only nodes that may receive the new keys
 	Missed      []RotationNode `json:"missed,omitempty"`      // nodes that must rejoin
-	Reason      string         `json:"reason,omitempty"`      // why the rotation was abandoned
+	Reason      string         `json:"reason,omitempty"`      // why the rotation was abandoned, or is paused
 	By          string         `json:"by"`
 	StartedAt   time.Time      `json:"started_at"`
 	EndedAt     time.Time      `json:"ended_at,omitzero"`
@@ -79,8 +79,9 @@ type StartKeyRotation struct {
 }
 
 // UpdateKeyRotation moves a key rotation to its next phase, abandons it, or sets the fingerprint during
-// RotationDistributing. Of a finished rotation it changes only the list of nodes that must rejoin. It fails
-// with ErrRotationChanged unless Index is the current KeyRotation.Index.
+// RotationDistributing. With the current phase and a Reason, it records why the rotation is paused. Of a finished
+// rotation it changes only the list of nodes that must rejoin. It fails with ErrRotationChanged unless Index is the
+// current KeyRotation.Index.
 type UpdateKeyRotation struct {
 	Index       uint64        `json:"index"`
 	Phase       RotationPhase `json:"phase"`
@@ -114,6 +115,7 @@ func (tx *txn) updateKeyRotation(c *UpdateKeyRotation) error {
 		return ErrRotationChanged
 	}
 	next := *tx.rotation
+	next.Reason = ""
 	switch {
 	case c.Phase == RotationFinished && next.Phase == c.Phase:
 	case next.Phase.Ended():
@@ -123,6 +125,8 @@ func (tx *txn) updateKeyRotation(c *UpdateKeyRotation) error {
 	case c.Phase == RotationAbandoned:
 		next.Reason, next.EndedAt = c.Reason, tx.now
 		tx.audit(AuditEvent{Did: AuditKeyRotationAbandoned})
+	case c.Phase == next.Phase && c.Reason != "" && tx.version >= sinceOutcomes:
+		next.Reason = c.Reason
 	case c.Phase != next.Phase.Next() || next.Fingerprint == "":
 		return fmt.Errorf("%w: a key rotation cannot go from %s to %q", ErrInvalid, next.Phase, c.Phase)
 	case c.Phase == RotationFinished:

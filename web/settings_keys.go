@@ -68,6 +68,9 @@ func lastRotationRow(last *api.KeyRotation) row {
 		r.Status.Shape, r.Help = fsm.Failed, "It was abandoned because "+last.Reason+". Rotate the keys again."
 	default:
 		r.Name = "Current rotation"
+		if last.Reason != "" {
+			r.Status.Shape, r.Help = fsm.Held, "It is paused because "+last.Reason+". It continues when the cause is removed."
+		}
 	}
 	if len(last.MustRejoin) > 0 {
 		r.Help += " These nodes must rejoin with the new join token: " + keyNodeNames(last.MustRejoin) + "."

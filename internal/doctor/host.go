@@ -79,16 +79,28 @@ func (h Host) checkEngine(ctx context.Context, dir string) []api.Finding {
 	return findings
 }
 
+// DiskFull reports whether the data directory's file system is beyond DiskHigh.
+func (h Host) DiskFull(ctx context.Context) bool {
+	usage, err := disk.UsageWithContext(ctx, h.DataDir)
+	return err == nil && h.beyondWatermark(usage)
+}
+
+func (h Host) beyondWatermark(usage *disk.UsageStat) bool {
+	if h.DiskHigh.Percent > 0 {
+		return usage.UsedPercent > float64(h.DiskHigh.Percent)
+	}
+	return float64(usage.Free) < float64(h.DiskHigh.Free)
+}
+
 func (h Host) checkDisk(ctx context.Context, dir string) api.Finding {
 	usage, err := disk.UsageWithContext(ctx, dir)
 	if err != nil {
 		return failure("disk", "check --data-dir and its file system", "cannot measure %s: %v", dir, err)
 	}
 	free := float64(usage.Free) / (1 << 30)
-	if high := h.DiskHigh; high.Percent > 0 && usage.UsedPercent > float64(high.Percent) ||
-		high.Percent == 0 && float64(usage.Free) < float64(high.Free) {
+	if h.beyondWatermark(usage) {
 		return failure("disk", "free space on that file system, move --data-dir, or change --disk-high",
-			"%s is %.0f%% full with %.1f GiB free, which is beyond --disk-high (%s)", dir, usage.UsedPercent, free, high)
+			"%s is %.0f%% full with %.1f GiB free, which is beyond --disk-high (%s)", dir, usage.UsedPercent, free, h.DiskHigh)
 	}
 	if err := tryWrite(dir); err != nil {
 		return failure("disk", "run the node as a user who can write there, or choose another --data-dir",

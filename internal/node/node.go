@@ -202,6 +202,8 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	if n.worker != nil {
 		s.Start("firewall", n.runFirewall)
 		s.Start("runner", n.worker.Run)
+	} else {
+		s.Start("disk", n.watchWitnessDisk)
 	}
 	return s
 }

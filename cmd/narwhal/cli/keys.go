@@ -83,6 +83,9 @@ func printKeyPlan(w io.Writer, keys api.Keys) {
 	last := "never"
 	if r := keys.Rotation; r != nil {
 		last = fmt.Sprintf("%s by %s: %s", r.StartedAt.Local().Format(time.DateTime), r.By, r.Phase)
+		if r.Reason != "" && !r.Phase.Ended() {
+			last += ", paused"
+		}
 		if r.Reason != "" {
 			last += " because " + r.Reason
 		}
@@ -130,7 +133,11 @@ func (r *remote) rotateKeys(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("%w\nthe rotation continues; run `narwhal keys rotate` to see its phase", err)
 	case rotation.Phase == fsm.RotationAbandoned:
-		return fmt.Errorf("the rotation was abandoned because %s; run the command again", rotation.Reason)
+		return fmt.Errorf("the rotation was abandoned because %s\nthe old keys stay valid; "+
+			"remove the cause, then run the command again", rotation.Reason)
+	case rotation.Reason != "":
+		return fmt.Errorf("the rotation is paused because %s\nthe cluster keeps working, and the old keys may still be valid; "+
+			"the rotation continues when you remove the cause or stop that node", rotation.Reason)
 	default:
 		r.infof("rotated the keys; the new fingerprint is %s", rotation.Fingerprint)
 	}
@@ -156,9 +163,10 @@ func (r *remote) rotatedTokenFile() (string, error) {
 	return "", err
 }
 
-// followRotation prints the progress of a rotation until it ends. It also returns the last known progress on error.
+// followRotation prints the progress of a rotation until it ends or is paused. It also returns the last known progress
+// on error.
 func (r *remote) followRotation(ctx context.Context, last *api.KeyRotation, tokenFile string) (*api.KeyRotation, error) {
-	for shown := ""; !last.Phase.Ended(); {
+	for shown := ""; !last.Phase.Ended() && last.Reason == ""; {
 		if step := describeRotationStep(last); step != shown {
 			shown = step
 			r.infof("%s", step)

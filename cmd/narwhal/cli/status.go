@@ -32,13 +32,16 @@ narwhal status --addr https://ci.example.com --token-file token`,
 		}
 		return r.print(s, func(w io.Writer) {
 			alive := 0
-			var unprotected, hanging []string
+			var unprotected, hanging, full []string
 			for _, m := range s.Members {
 				if m.Alive {
 					alive++
 				}
 				if m.Alive && m.Hangs {
 					hanging = append(hanging, m.Name)
+				}
+				if m.Alive && m.Full {
+					full = append(full, m.Name)
 				}
 				if m.Alive && m.Open {
 					unprotected = append(unprotected, m.Name)
@@ -62,6 +65,10 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			if len(unprotected) > 0 {
 				terminal.Row(w, "no job firewall",
 					fmt.Sprintf("on %s: jobs can reach the ports of other nodes", strings.Join(unprotected, ", ")))
+			}
+			if len(full) > 0 {
+				terminal.Row(w, "disk full",
+					fmt.Sprintf("on %s: no jobs or copies of files go there; free some space", strings.Join(full, ", ")))
 			}
 			if len(hanging) > 0 {
 				terminal.Row(w, "disk not responding",

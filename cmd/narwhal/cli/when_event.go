@@ -29,7 +29,7 @@ func (r *remote) checkEvent(ctx context.Context, event *fsm.Event) error {
 		return exit.Misuse("--event %q: want %s", *event, oneOf(buildEvents))
 	}
 	required := fsm.MinStateVersion(fsm.Command{AddBuild: &fsm.AddBuild{Commit: fsm.Commit{WhenEvent: *event}}})
-	status, _ := r.client.Status(ctx) // without it, the request itself fails
+	status, _ := r.client.Status(ctx)    // without it, the request itself fails
 	if status.StateVersion >= required { // an older node cannot become the leader
 		return nil
 	}

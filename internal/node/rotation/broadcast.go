@@ -1,7 +1,9 @@
 package rotation
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,11 +15,12 @@ import (
 )
 
 // broadcast performs a step on this node, and then on the others. It returns the nodes that have not
-// confirmed the step in time. The leader goes first, so that it replaces all its Raft connections at once.
+// confirmed the step in time. The leader goes first, so that it replaces all its Raft connections at once. It fails
+// if one of the rotation's nodes reports an error.
 func (r *Rotator) broadcast(
-	ctx context.Context, nodes []fsm.RotationNode, request cluster.KeyRequest,
+	ctx context.Context, rotation *fsm.KeyRotation, nodes []fsm.RotationNode, request cluster.KeyRequest,
 ) (pending []fsm.RotationNode, err error) {
-	self := fsm.RotationNode{ID: fsm.NodeID(r.Cluster.Identity().NodeID)}
+	self := r.self()
 	if err := r.send(ctx, self, request); err != nil {
 		return nil, err
 	}
@@ -31,44 +34,52 @@ func (r *Rotator) broadcast(
 		return state != cluster.Left && request.Step == cluster.StoreKeys && time.Since(start) < restartTimeout
 	}
 	for {
-		pending = r.sendAll(ctx, pending, request)
+		var errs []error
+		pending, errs = r.sendAll(ctx, pending, request)
+		for i, n := range pending {
+			if errors.Is(errs[i], cluster.ErrKeyStep) && includes(rotation.Nodes, string(n.ID)) {
+				return nil, errs[i]
+			}
+		}
 		if !slices.ContainsFunc(pending, worthWaiting) || !backoff.Sleep(ctx, retryInterval) {
 			return pending, ctx.Err()
 		}
 	}
 }
 
-// sendAll sends a request to the nodes concurrently, and returns those that did not confirm it.
+// sendAll sends a request to the nodes concurrently. It returns those that did not confirm it, and the error of each.
 func (r *Rotator) sendAll(
 	ctx context.Context, nodes []fsm.RotationNode, request cluster.KeyRequest,
-) (failed []fsm.RotationNode) {
-	confirmed := make([]bool, len(nodes))
+) (failed []fsm.RotationNode, causes []error) {
+	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		if m := r.member(n.ID); m.State == cluster.Left || m.Leaving && request.Step == cluster.StoreKeys {
+			errs[i] = cluster.ErrLeft
 			continue
 		}
-		wg.Go(func() {
-			err := r.send(ctx, n, request)
-			if confirmed[i] = err == nil; err != nil {
-				r.Log.Debug("node did not confirm a key rotation step", "error", err)
-			}
-		})
+		wg.Go(func() { errs[i] = r.send(ctx, n, request) })
 	}
 	wg.Wait()
 	for i, n := range nodes {
-		if !confirmed[i] {
-			failed = append(failed, n)
+		if errs[i] != nil {
+			r.Log.Debug("node did not confirm a key rotation step", "node", n.ID, "error", errs[i])
+			failed, causes = append(failed, n), append(causes, errs[i])
 		}
 	}
-	return failed
+	return failed, causes
 }
 
 func (r *Rotator) send(ctx context.Context, to fsm.RotationNode, request cluster.KeyRequest) error {
 	if err := r.Cluster.SendKeyRequest(ctx, string(to.ID), to.Addr, request); err != nil {
-		return fmt.Errorf("%s keys on node %s: %w", request.Step, to.ID, err)
+		return fmt.Errorf("node %s could not %s the keys: %w", cmp.Or(to.Name, string(to.ID)), request.Step, err)
 	}
 	return nil
+}
+
+func (r *Rotator) self() fsm.RotationNode {
+	id := fsm.NodeID(r.Cluster.Identity().NodeID)
+	return fsm.RotationNode{ID: id, Name: r.member(id).Offer.Name}
 }
 
 // member returns a node as gossip reports it, or the zero value.

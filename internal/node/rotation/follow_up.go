@@ -48,7 +48,7 @@ func (f *followUp) retire(ctx context.Context, rotation *fsm.KeyRotation, finger
 	}
 	request := f.request(rotation, cluster.RetireKeys)
 	request.Fingerprint = fingerprint
-	failed := f.sendAll(ctx, nodes, request)
+	failed, errs := f.sendAll(ctx, nodes, request)
 	var rejoined []fsm.NodeID
 	for _, n := range nodes {
 		id := string(n.ID)
@@ -60,7 +60,7 @@ func (f *followUp) retire(ctx context.Context, rotation *fsm.KeyRotation, finger
 		return f.update(ctx, rotation, fsm.UpdateKeyRotation{Phase: rotation.Phase, Rejoined: rejoined})
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("node %s has not confirmed that it uses only the current keys", failed[0].Name)
+		return errs[0]
 	}
 	return nil
 }

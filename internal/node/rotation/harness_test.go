@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -33,6 +35,8 @@ type testNode struct {
 	c   *testCluster
 	ip  string
 	cfg cluster.Config
+	// fullIn is the phase in which the node cannot write its key files, if any.
+	fullIn atomic.Pointer[fsm.RotationPhase]
 
 	*cluster.Cluster
 	replica  *replica.Replica
@@ -113,6 +117,9 @@ func (n *testNode) start() (err error) {
 		if r, ok := n.replica.State().KeyRotation(); ok && n.Stats().State == "leader" {
 			n.reach(ctx, "during "+string(r.Phase))
 		}
+		if phase := n.fullIn.Load(); phase != nil && *phase == phaseOf(&id) {
+			return syscall.ENOSPC
+		}
 		return errors.Join(ctx.Err(), n.box.SetKeys(id.APISecret, id.DecryptionSecrets()...))
 	}
 	if n.Cluster, err = cluster.Open(cfg, n.replica, log); err != nil {
@@ -137,6 +144,17 @@ func (n *testNode) start() (err error) {
 	t.Cleanup(n.stop)
 	<-n.Ready()
 	return nil
+}
+
+// phaseOf returns the phase of a rotation that leads to a node's keys.
+func phaseOf(id *cluster.Identity) fsm.RotationPhase {
+	switch {
+	case id.NextKeys != nil:
+		return fsm.RotationDistributing
+	case id.PreviousKeys != nil:
+		return fsm.RotationActivating
+	}
+	return fsm.RotationRetiring
 }
 
 func (n *testNode) stop() {

@@ -2,7 +2,8 @@
 // package fsm records the phase, so that a new leader can resume by repeating the current phase.
 //
 // Invariants: no node uses the new keys before a quorum of the voters has stored them. The new keys go only to the
-// nodes and addresses that were recorded at the start, and never into the Raft log or gossip.
+// nodes and addresses that were recorded at the start, and never into the Raft log or gossip. A node that reports an
+// error is never left behind: the rotation is abandoned or paused instead.
 //
 // Start reading at [Rotator.Lead].
 package rotation
@@ -24,6 +25,7 @@ import (
 const (
 	slowNodeTimeout = time.Minute      // how long a phase waits for a node that is alive
 	restartTimeout  = 20 * time.Second // how long the new keys wait for a node that is down
+	failureTimeout  = 5 * time.Second  // how long a phase may fail before the rotation is abandoned or paused
 	retryInterval   = 500 * time.Millisecond
 )
 
@@ -49,12 +51,20 @@ type Rotator struct {
 // the last one for nodes that were offline at its end, and for values that were sealed just before the keys changed.
 func (r *Rotator) Lead(ctx context.Context) error {
 	after := &followUp{Rotator: r}
+	var failingSince time.Time // zero unless the last attempt at a phase has failed
 	for {
 		state, stateChanged := r.Watch()
 		_, membersChanged := r.Cluster.Watch()
 		var err error
 		if rotation, ok := state.KeyRotation(); ok && !rotation.Phase.Ended() {
-			err = r.advance(ctx, state, rotation)
+			switch err = r.advance(ctx, state, rotation); {
+			case err == nil || ctx.Err() != nil || errors.Is(err, errNoKeys):
+				failingSince = time.Time{}
+			case failingSince.IsZero():
+				failingSince = time.Now()
+			case time.Since(failingSince) >= failureTimeout:
+				err, failingSince = errors.Join(err, r.stop(ctx, err)), time.Time{}
+			}
 		} else {
 			err = after.run(ctx, state)
 		}
@@ -97,8 +107,8 @@ func (r *Rotator) advance(ctx context.Context, state *fsm.State, rotation *fsm.K
 	case rotation.Phase == fsm.RotationActivating:
 		err = r.sendToQuorum(ctx, rotation, cluster.ActivateKeys)
 	case rotation.Phase == fsm.RotationReencrypting:
-		self := fsm.RotationNode{ID: fsm.NodeID(id.NodeID)} // it may have been down during the previous phase
-		if err = r.send(ctx, self, r.request(rotation, cluster.ActivateKeys)); err == nil {
+		// This node may have been down during the previous phase.
+		if err = r.send(ctx, r.self(), r.request(rotation, cluster.ActivateKeys)); err == nil {
 			err = r.reseal(ctx, state)
 		}
 	default:
@@ -128,14 +138,14 @@ func (r *Rotator) generateKeys(ctx context.Context, rotation *fsm.KeyRotation) e
 	}
 	request := r.request(rotation, cluster.StoreKeys)
 	request.Keys = keys
-	return r.send(ctx, fsm.RotationNode{ID: fsm.NodeID(id.NodeID)}, request)
+	return r.send(ctx, r.self(), request)
 }
 
 // distribute sends the new keys to the nodes. Nodes that do not store them in time must rejoin later.
 func (r *Rotator) distribute(ctx context.Context, rotation *fsm.KeyRotation, keys cluster.KeySet) error {
 	request := r.request(rotation, cluster.StoreKeys)
 	request.Keys = keys
-	pending, err := r.broadcast(ctx, rotation.Nodes, request)
+	pending, err := r.broadcast(ctx, rotation, rotation.Nodes, request)
 	if err != nil {
 		return err
 	}
@@ -162,11 +172,26 @@ func (r *Rotator) sendToQuorum(ctx context.Context, rotation *fsm.KeyRotation, s
 			nodes = append(nodes, fsm.RotationNode{ID: fsm.NodeID(s.ID), Name: s.Name, Addr: s.Addr})
 		}
 	}
-	pending, err := r.broadcast(ctx, nodes, r.request(rotation, step))
+	pending, err := r.broadcast(ctx, rotation, nodes, r.request(rotation, step))
 	if err == nil && !r.isQuorum(nodes, pending) {
-		return fmt.Errorf("%s keys: no response from a majority of the voters", step)
+		return fmt.Errorf("a majority of the voters did not %s the keys", step)
 	}
 	return err
+}
+
+// stop records why the current phase keeps failing. While no node uses the new keys, it abandons the rotation. After
+// that, some nodes may use each set and all accept both. Dropping either set could split the cluster, so the rotation
+// is only paused, and continues when the cause is gone.
+func (r *Rotator) stop(ctx context.Context, cause error) error {
+	state, _ := r.Watch()
+	switch rotation, _ := state.KeyRotation(); {
+	case rotation.Phase == fsm.RotationDistributing:
+		return r.abandon(ctx, rotation, cause.Error())
+	case rotation.Phase.Ended() || rotation.Reason == cause.Error():
+		return nil
+	default:
+		return r.update(ctx, rotation, fsm.UpdateKeyRotation{Phase: rotation.Phase, Reason: cause.Error()})
+	}
 }
 
 func (r *Rotator) abandon(ctx context.Context, rotation *fsm.KeyRotation, reason string) error {

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -209,6 +211,48 @@ func TestRotationWithoutQuorumIsAbandoned(t *testing.T) {
 		c.awaitEnd(fsm.RotationAbandoned)
 		c.wantKeys(id.CurrentKeys().Fingerprint())
 	})
+}
+
+func TestNodeThatCannotStoreTheKeys(t *testing.T) {
+	t.Parallel()
+	for _, phase := range []fsm.RotationPhase{fsm.RotationDistributing, fsm.RotationActivating, fsm.RotationRetiring} {
+		for _, role := range []string{"leader", "non-voter"} {
+			t.Run(string(phase)+" on a "+role, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) { rotateWithFullDisk(t, phase, role == "leader") })
+			})
+		}
+	}
+}
+
+func rotateWithFullDisk(t *testing.T, phase fsm.RotationPhase, onLeader bool) {
+	c := newTestCluster(t, 2)
+	full, old := c.leader(), c.leader().Identity()
+	if !onLeader {
+		full = c.follower(false)
+	}
+	full.fullIn.Store(&phase)
+	c.startRotation("")
+	await(t, "a reason", func() bool { return c.rotation().Reason != "" })
+	if r := c.rotation(); !strings.Contains(r.Reason, full.ip) || !strings.Contains(r.Reason, syscall.ENOSPC.Error()) {
+		t.Errorf("the reason lacks the node or the cause: %s", r.Reason)
+	}
+	if phase == fsm.RotationDistributing {
+		c.awaitEnd(fsm.RotationAbandoned)
+		c.wantKeys(old.CurrentKeys().Fingerprint())
+		full.fullIn.Store(nil)
+		c.startRotation("")
+	} else {
+		if r := c.rotation(); r.Phase != phase {
+			t.Errorf("the rotation is paused in the phase %s", r.Phase)
+		}
+		full.fullIn.Store(nil)
+	}
+	r := c.awaitEnd(fsm.RotationFinished)
+	if r.Reason != "" || len(r.Missed) > 0 {
+		t.Errorf("the rotation finished as %+v", r)
+	}
+	c.wantKeys(r.Fingerprint)
 }
 
 // backup returns what `narwhal snapshot save` would store.

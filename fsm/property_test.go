@@ -70,7 +70,8 @@ func checkInterrupted(t *rapid.T, s *State) {
 		for j := range s.Jobs(b.ID) {
 			a, _ := j.Current()
 			starts := j.Status == Queued || j.Status.Placed() && a.Token.Epoch == s.epoch
-			if b.Interrupted && j.Environment() != "" && starts && (!j.Interrupted || j.ApprovedBy == "") {
+			deploys := j.Environment() != "" || j.Spec != nil && j.Spec.When.Manual
+			if b.Interrupted && deploys && starts && (!j.Interrupted || j.ApprovedBy == "") {
 				t.Fatalf("%s without a new approval", jobLine(j))
 			}
 		}
@@ -247,6 +248,7 @@ func drawStoreCommand(t *rapid.T, s *State, ref AttemptRef) Command {
 		{RecordAudit: &RecordAudit{ID: "audit-" + name, Action: AuditSnapshotDownloaded}},
 		{SaveCache: &SaveCache{Entry: CacheEntry{Repo: "r", Scope: scope, Key: name, Blob: Blob{Digest: scope}}}},
 		{RaiseVersion: &RaiseVersion{Version: StateVersion}},
+		{SetEnvironment: &SetEnvironment{Repo: "r", Name: "production", By: "p"}},
 		{UseCache: &UseCache{Repo: "r", Scope: scope, Key: name}},
 		{ClearRepo: &ClearRepo{Name: "r", Caches: true, Results: true}},
 		{DropCache: &DropCache{Repo: "r", Scope: "repo", Key: name, Digest: scope}},
@@ -280,7 +282,7 @@ func finishAll(t *rapid.T, s *State) {
 				a, _ := j.Current()
 				switch {
 				case j.Status == Held:
-					do(Command{DecideJob: &DecideJob{Job: j.ID, Approve: true, By: "p"}})
+					do(Command{DecideJob: &DecideJob{Job: j.ID, Approve: s.Refusal(b, j) == "", By: "p"}})
 				case j.Status == Queued:
 					do(Command{AssignJob: &AssignJob{Job: j.ID, N: len(j.Attempts) + 1, Node: "big", Incarnation: 1}})
 				case j.Status.Placed() && j.Kind == KindPlan:

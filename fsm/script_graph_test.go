@@ -46,6 +46,8 @@ func (env *scriptEnv) triggerCommand(f []string, arg func(int) string, opt lineO
 		}}, true
 	case "add-repo": // add-repo REPO
 		return Command{AddRepo: &AddRepo{Name: arg(1), CloneURL: "git://" + arg(1), By: "ann"}}, true
+	case "environment": // environment REPO NAME
+		return Command{SetEnvironment: &SetEnvironment{Repo: arg(1), Name: arg(2), By: "ann"}}, true
 	case "remove-repo": // remove-repo REPO
 		return Command{RemoveRepo: &RemoveRepo{Name: arg(1), By: "ann"}}, true
 	}

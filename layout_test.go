@@ -49,15 +49,15 @@ var mayImport = map[string]string{
 		internal/forge/origin internal/forge/repos internal/history internal/lib/backoff internal/lib/display
 		internal/lib/errmark internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/connector
 		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
-		internal/peer internal/settings internal/signin internal/storage internal/worker junit link meter notice
-		pipeline replica runner sched secret snapshot trace web`,
+		internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex internal/worker
+		junit link meter notice pipeline replica runner sched secret snapshot trace web`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/job/imageshare
 		internal/lib/gitversion internal/lib/textfile internal/settings link pipeline runner secret supervise`,
-	"internal/peer":       "agent api cluster copies fsm",
+	"internal/peer":       "fsm internal/lib/errmark",
 	"internal/lib/stage":  "",
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",
-	"internal/node/acme":  "fsm internal/lib/backoff",
-	"internal/doctor": `agent api cluster executor fsm internal/lib/gitversion internal/settings
+	"internal/node/acme":  "fsm internal/lib/backoff internal/peer",
+	"internal/doctor": `agent api cluster executor fsm internal/lib/gitversion internal/peer internal/settings
 		internal/storage/replication runner`,
 
 	// Cluster and state
@@ -157,13 +157,15 @@ var mayImport = map[string]string{
 	// API and UI
 	"api": `access archive bundle fsm inbox internal/forge/origin internal/forge/repos internal/history
 		internal/job/grant internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile
-		internal/lib/tlstrust internal/settings internal/signin internal/storage/replication joblog joblog/ansi
-		joblog/book junit pipeline`,
+		internal/lib/tlstrust internal/peer internal/settings internal/signin internal/storage/replication joblog
+		joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web":        `api fsm inbox internal/job/grant internal/settings joblog joblog/book pipeline snapshot`,
 	"meter":      "fsm",
 	"trace":      "fsm",
+
+	"internal/storage/cacheindex": "fsm internal/peer",
 
 	"internal/signin": `access fsm internal/forge internal/forge/origin internal/lib/display`,
 

@@ -24,7 +24,7 @@ type LeaderQueue struct {
 }
 
 // LeaderClient is the connection from a node to the leader's LeaderHandler. In a running node it is
-// peer.Client (internal/peer/webhooks.go).
+// commitClient (internal/node/webhooks.go).
 type LeaderClient interface {
 	// SubmitCommit posts the request as JSON and returns the leader's reply. It retries while the
 	// leadership changes, until ctx is done.

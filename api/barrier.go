@@ -13,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
 // The read barrier implements one rule: a read sees everything that the leader had applied when the request arrived.
@@ -138,28 +139,32 @@ func (b *readBarrier) ownLeaderIndex() (uint64, error) {
 	return b.state.State().Index(), nil
 }
 
-// leaderParam is a query parameter of IndexPath. If it is present, only a leader without a backlog responds with an
-// index. Its value is the caller's own index. Older versions ignore it.
-const leaderParam = "leader"
+// IndexPath is the peer route that returns the node's state index, in HeaderIndex.
+const IndexPath = nodePrefix + "/index"
 
-// serveIndex serves IndexPath.
-func (b *readBarrier) serveIndex(w http.ResponseWriter, r *http.Request) {
-	index := b.state.State().Index()
-	var err error
-	if r.URL.Query().Has(leaderParam) {
-		if index, err = b.ownLeaderIndex(); err == nil {
-			b.announce(index, r.URL.Query().Get(leaderParam))
-		}
+var indexCall = peer.Call[indexRequest, uint64]{
+	Method: http.MethodGet, Path: IndexPath, InURL: true, ResponseHeader: HeaderIndex,
+}
+
+type indexRequest struct {
+	// Leader has one element if only a leader without a backlog may respond with an index: the caller's own index, or
+	// "". Older versions ignore it.
+	Leader []string `url:"leader"`
+}
+
+func (b *readBarrier) serveIndex(_ context.Context, request indexRequest) (uint64, error) {
+	if len(request.Leader) == 0 {
+		return b.state.State().Index(), nil
 	}
+	index, err := b.ownLeaderIndex()
 	switch {
 	case errors.Is(err, errLeaderBacklog):
-		w.WriteHeader(http.StatusTooEarly)
+		return 0, problem(http.StatusTooEarly, CodeNoLeader, "%s", err)
 	case err != nil:
-		w.WriteHeader(http.StatusMisdirectedRequest)
-	default:
-		w.Header().Set(HeaderIndex, strconv.FormatUint(index, 10))
-		w.WriteHeader(http.StatusNoContent)
+		return 0, problem(http.StatusMisdirectedRequest, CodeNotLeader, "%s", err)
 	}
+	b.announce(index, request.Leader[0])
+	return index, nil
 }
 
 // announce sends the commit index to the followers if the calling node is behind it, once per index. Otherwise that
@@ -176,32 +181,24 @@ func (b *readBarrier) requestLeaderIndex(ctx context.Context, leader fsm.NodeID)
 	if leader == b.cluster.Self() {
 		return b.ownLeaderIndex()
 	}
-	path := IndexPath + "?" + leaderParam
+	have := ""
 	if b.cluster.HasLog() {
-		path += "=" + strconv.FormatUint(b.state.State().Index(), 10)
+		have = strconv.FormatUint(b.state.State().Index(), 10)
 	}
-	return b.requestIndex(ctx, leader, path)
+	return b.requestIndex(ctx, leader, indexRequest{Leader: []string{have}})
 }
 
-func (b *readBarrier) requestIndex(ctx context.Context, node fsm.NodeID, path string) (uint64, error) {
+func (b *readBarrier) requestIndex(ctx context.Context, node fsm.NodeID, request indexRequest) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(b.peerTimeout, probeTimeout))
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+string(node)+path, nil)
-	if err != nil {
-		return 0, err
+	index, err := indexCall.On(ctx, b.transport, node, request)
+	if e, ok := errors.AsType[*peer.StatusError](err); ok && e.Status == http.StatusTooEarly {
+		return 0, errLeaderBacklog
 	}
-	resp, err := b.transport.Node(node).RoundTrip(req)
 	if err != nil {
 		return 0, fmt.Errorf("get index of node %s: %w", node, err)
 	}
-	defer func() { _ = resp.Body.Close() }()
-	switch resp.StatusCode {
-	case http.StatusNoContent:
-		return strconv.ParseUint(resp.Header.Get(HeaderIndex), 10, 64)
-	case http.StatusTooEarly:
-		return 0, errLeaderBacklog
-	}
-	return 0, fmt.Errorf("get index of node %s: %s", node, resp.Status)
+	return index, nil
 }
 
 // hedgeAfter is how long reachableVoter waits for one voter before it also asks the next.
@@ -225,7 +222,7 @@ func (b *readBarrier) reachableVoter(ctx context.Context) (fsm.NodeID, bool) {
 	for i, id := range voters {
 		requests.Go(func() {
 			backoff.Sleep(ctx, time.Duration(i)*hedgeAfter)
-			if index, err := b.requestIndex(ctx, id, IndexPath); err != nil || index == 0 {
+			if index, err := b.requestIndex(ctx, id, indexRequest{}); err != nil || index == 0 {
 				id = ""
 			}
 			responded <- id

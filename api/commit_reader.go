@@ -1,24 +1,20 @@
 package api
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/pipeline"
 )
 
-const (
-	readCommitPath    = nodePrefix + "/read-commit"
-	readCommitTimeout = 6 * time.Second
-)
+const readCommitTimeout = 6 * time.Second
+
+var readCommitCall = peer.Call[CommitRequest, CommitInfo]{Path: nodePrefix + "/read-commit"}
 
 // CommitRequest asks a node to fetch a commit and read its pipeline file.
 type CommitRequest struct {
@@ -42,17 +38,12 @@ type commitReader struct {
 }
 
 func (cr *commitReader) register(reg *registrar) {
-	reg.peer.HandleFunc("POST "+readCommitPath, func(w http.ResponseWriter, r *http.Request) {
-		var request CommitRequest
-		switch err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&request); {
-		case err != nil:
-			problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
-		case cr.local == nil:
-			problem(http.StatusNotFound, CodeNotFound, "git is unavailable because this node runs no jobs").write(w)
-		default:
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(cr.local(r.Context(), request)) // fails only if the peer has disconnected
+	handlePeer(reg, readCommitCall, func(ctx context.Context, request CommitRequest) (CommitInfo, error) {
+		if cr.local == nil {
+			return CommitInfo{}, problem(http.StatusNotFound, CodeNotFound,
+				"git is unavailable because this node runs no jobs")
 		}
+		return cr.local(ctx, request), nil
 	})
 }
 
@@ -82,30 +73,9 @@ func (cr *commitReader) readOnPeer(ctx context.Context, request CommitRequest) C
 		if !m.Alive || m.ID == cr.peers.cluster.Self() {
 			continue
 		}
-		if info, err := cr.ask(ctx, m.ID, request); err == nil {
+		if info, err := callPeer(ctx, cr.peers, readCommitCall, m.ID, request); err == nil {
 			return info
 		}
 	}
 	return CommitInfo{FileError: "no node that runs jobs is reachable"}
-}
-
-func (cr *commitReader) ask(ctx context.Context, node fsm.NodeID, request CommitRequest) (info CommitInfo, err error) {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return info, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(node)+readCommitPath, bytes.NewReader(body))
-	if err != nil {
-		return info, err
-	}
-	resp, err := cr.peers.roundTrip(node, req)
-	if err != nil {
-		return info, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode != http.StatusOK {
-		return info, errors.New(resp.Status)
-	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxPeerResponse)).Decode(&info)
-	return info, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"time"
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -70,12 +69,6 @@ func (h *deliveryHandler) register(reg *registrar) {
 	h.registerPeerRoutes(reg)
 }
 
-// peerBodyTimeout is how long another node has to send a webhook payload, which can be up to 25 MiB.
-const peerBodyTimeout = time.Minute
-
-// replayTimeout is how long another node has to replay a webhook, including the wait for a leader.
-const replayTimeout = 15 * time.Second
-
 func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 	ReadInput
 	Repo    string       `query:"repo"`
@@ -98,9 +91,7 @@ func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 		nodeOf[d.ID] = h.cluster.Self()
 	}
 	found, missing := gather(ctx, h.peers, func(ctx context.Context, id fsm.NodeID) ([]inbox.Delivery, error) {
-		var list []inbox.Delivery
-		err := h.peers.call(ctx, id, http.MethodGet, hooksPath(f), &list)
-		return list, err
+		return callPeer(ctx, h.peers, listHooksCall, id, hookFilter(f))
 	})
 	for id, list := range found {
 		for _, d := range list {
@@ -136,10 +127,8 @@ func (h *deliveryHandler) showHook(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if d.Node != h.cluster.Self() {
-		ctx, cancel := context.WithTimeout(ctx, peerBodyTimeout)
-		defer cancel()
-		var stored storedDelivery
-		if err := h.peers.call(ctx, d.Node, http.MethodGet, hookPath(in.ID), &stored); err != nil {
+		stored, err := callPeer(ctx, h.peers, findHookCall, d.Node, hookRequest{ID: in.ID})
+		if err != nil {
 			return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 				"cannot read the webhook payload from node %s (%s): try again", d.NodeName, err)
 		}
@@ -177,13 +166,11 @@ func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*Delivery
 		return nil, h.asProblem(err)
 	}
 	found, missing := gather(ctx, h.peers, func(ctx context.Context, node fsm.NodeID) (*storedDelivery, error) {
-		var stored storedDelivery
-		err := h.peers.call(ctx, node, http.MethodGet, hookPath(id)+"?body=false", &stored)
-		var p *Problem
-		if errors.As(err, &p) && p.Status == http.StatusNotFound {
+		stored, err := callPeer(ctx, h.peers, findHookCall, node, hookRequest{ID: id, Body: "false"})
+		if hasStatus(err, http.StatusNotFound) {
 			return nil, nil
 		}
-		return &stored, err
+		return stored, err
 	})
 	for node, stored := range found {
 		if stored != nil {
@@ -216,24 +203,20 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	forceKey := ""
+	request := replayRequest{ID: in.ID}
 	if in.Force {
-		forceKey = buildKey(ctx, h.state, in.Idempotency)
+		request.Again = buildKey(ctx, h.state, in.Idempotency)
 	}
 	out := &struct{ Body Delivery }{d.Delivery}
 	if d.Node == h.cluster.Self() {
-		out.Body.Delivery, err = h.deliveries.Replay(ctx, in.ID, forceKey)
+		out.Body.Delivery, err = h.replayLocal(ctx, request)
 	} else {
-		ctx, cancel := context.WithTimeout(ctx, replayTimeout)
-		defer cancel()
-		err = h.peers.call(ctx, d.Node, http.MethodPost, replayPath(in.ID, forceKey), &out.Body.Delivery)
+		out.Body.Delivery, err = callPeer(ctx, h.peers, replayHookCall, d.Node, request)
 	}
 	var p *Problem
 	switch {
 	case errors.As(err, &p):
 		return nil, p
-	case errors.Is(err, inbox.ErrUnverified):
-		return nil, unverifiedProblem(err)
 	case err != nil && d.Node != h.cluster.Self():
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 			"node %s, which stores the webhook, is unreachable (%s): try again", d.NodeName, err)
@@ -246,8 +229,4 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 		return nil, problem(http.StatusConflict, CodeConflict, "webhook %s was rejected: %s", in.ID, out.Body.Reason)
 	}
 	return out, nil
-}
-
-func unverifiedProblem(err error) *Problem {
-	return problem(http.StatusConflict, CodeConflict, "%s", err)
 }

@@ -1,75 +1,81 @@
 package api
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"net/http"
-	"net/url"
-	"strconv"
+	"time"
 
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
-// CommitsPath is the NodeHandler route to which nodes POST the commits of incoming webhooks for the leader.
-const CommitsPath = nodePrefix + "/commits"
-
-func hooksPath(f inbox.Filter) string {
-	q := url.Values{
-		"repo": {f.Repo}, "outcome": {string(f.Status)}, "limit": {strconv.Itoa(f.Limit)}, "before": {f.Before},
-		"scope": f.Scope,
+// The calls with which a node reads and replays the webhooks that another node has stored.
+var (
+	listHooksCall = peer.Call[hookFilter, []inbox.Delivery]{
+		Method: http.MethodGet, Path: nodePrefix + "/hooks", InURL: true,
 	}
-	return nodePrefix + "/hooks?" + q.Encode()
+	findHookCall = peer.Call[hookRequest, *storedDelivery]{
+		Method: http.MethodGet, Path: nodePrefix + "/hooks/{id}", InURL: true,
+		Timeout: time.Minute, // a payload has up to 25 MiB
+	}
+	replayHookCall = peer.Call[replayRequest, inbox.Delivery]{
+		Path: nodePrefix + "/hooks/{id}/replay", InURL: true,
+		Timeout: 15 * time.Second, // includes the wait for a leader
+	}
+)
+
+// hookFilter is an inbox.Filter in a URL.
+type hookFilter struct {
+	Repo   string       `url:"repo"`
+	Status inbox.Status `url:"outcome"`
+	Limit  int          `url:"limit"`
+	Before string       `url:"before"`
+	Scope  []string     `url:"scope"`
 }
 
-func hookPath(id string) string { return nodePrefix + "/hooks/" + id }
-
-func replayPath(id, forceKey string) string {
-	return hookPath(id) + "/replay?" + url.Values{"again": {forceKey}}.Encode()
+type hookRequest struct {
+	ID   string `url:"id"`
+	Body string `url:"body"` // "false" omits the payload
 }
 
-// storedDelivery is the response when a node requests a delivery from another node.
 type storedDelivery struct {
 	Delivery inbox.Delivery `json:"delivery"`
 	Body     []byte         `json:"body"`
 }
 
-func (h *deliveryHandler) registerPeerRoutes(reg *registrar) {
-	reg.peer.HandleFunc("GET "+nodePrefix+"/hooks", func(w http.ResponseWriter, r *http.Request) {
-		q := r.URL.Query()
-		limit, err := strconv.Atoi(q.Get("limit"))
-		if err != nil {
-			problem(http.StatusUnprocessableEntity, CodeInvalid, "limit: %s", err).write(w)
-			return
-		}
-		list, err := h.deliveries.List(inbox.Filter{
-			Repo: q.Get("repo"), Status: inbox.Status(q.Get("outcome")), Limit: limit, Before: q.Get("before"),
-			Scope: q["scope"],
-		})
-		h.respondToPeer(w, list, err)
-	})
-	reg.peer.HandleFunc("GET "+hookPath("{id}"), func(w http.ResponseWriter, r *http.Request) {
-		d, body, err := h.deliveries.Find(r.PathValue("id"))
-		if r.URL.Query().Get("body") == "false" {
-			body = nil
-		}
-		h.respondToPeer(w, storedDelivery{d, body}, err)
-	})
-	reg.peer.HandleFunc("POST "+hookPath("{id}")+"/replay", func(w http.ResponseWriter, r *http.Request) {
-		d, err := h.deliveries.Replay(r.Context(), r.PathValue("id"), r.URL.Query().Get("again"))
-		h.respondToPeer(w, d, err)
-	})
+// replayRequest holds the arguments of Deliveries.Replay.
+type replayRequest struct {
+	ID    string `url:"id"`
+	Again string `url:"again"`
 }
 
-func (h *deliveryHandler) respondToPeer(w http.ResponseWriter, v any, err error) {
+func (h *deliveryHandler) registerPeerRoutes(reg *registrar) {
+	handlePeer(reg, listHooksCall, func(_ context.Context, f hookFilter) ([]inbox.Delivery, error) {
+		return h.deliveries.List(inbox.Filter(f))
+	})
+	handlePeer(reg, findHookCall, func(_ context.Context, request hookRequest) (*storedDelivery, error) {
+		d, body, err := h.deliveries.Find(request.ID)
+		if request.Body == "false" {
+			body = nil
+		}
+		return &storedDelivery{d, body}, inboxProblem(err)
+	})
+	handlePeer(reg, replayHookCall, h.replayLocal)
+}
+
+func (h *deliveryHandler) replayLocal(ctx context.Context, request replayRequest) (inbox.Delivery, error) {
+	d, err := h.deliveries.Replay(ctx, request.ID, request.Again)
+	return d, inboxProblem(err)
+}
+
+// inboxProblem converts the errors of package inbox to Problems, and returns others unchanged.
+func inboxProblem(err error) error {
 	switch {
 	case errors.Is(err, inbox.ErrNotFound):
-		problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
+		return problem(http.StatusNotFound, CodeNotFound, "%s", err)
 	case errors.Is(err, inbox.ErrUnverified):
-		unverifiedProblem(err).write(w)
-	case err != nil:
-		h.writeError(w, err)
-	default:
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(v) // on a write error, the peer retries
+		return problem(http.StatusConflict, CodeConflict, "%s", err)
 	}
+	return err
 }

@@ -212,7 +212,7 @@ type Deps struct {
 	History *history.Store
 	// Deprecated: It is not used; nodes serve HeldPath themselves.
 	HasBlob func(kind fsm.BlobKind, digest string) bool
-	// Copies receives log replicas from other nodes, at CopiesPath.
+	// Copies, if not nil, receives log replicas from other nodes, at CopiesPath.
 	Copies http.Handler
 	Sealer Sealer
 	Auth   *access.Auth
@@ -225,7 +225,7 @@ type Deps struct {
 	Hooks http.Handler
 	// Deliveries holds the webhooks that Hooks received.
 	Deliveries Deliveries
-	// Commits serves CommitsPath. It is an agent.LeaderHandler.
+	// Commits, if not nil, serves CommitsPath. It is an agent.LeaderHandler.
 	Commits http.Handler
 	// Heads lists the branches and tags of a remote. It is nil if this node has no git.
 	Heads func(ctx context.Context, cloneURL string) ([]RemoteHead, error)
@@ -291,8 +291,8 @@ type Deps struct {
 func (d Deps) validate() error {
 	switch {
 	case d.State == nil, d.Proposer == nil, d.Cluster == nil, d.Transport == nil, d.Logs == nil,
-		d.Explainer == nil, d.Bundles == nil, d.Blobs == nil, d.Sealed == nil, d.Copies == nil,
-		d.Deliveries == nil, d.Commits == nil, d.Sealer == nil, d.TestWebhook == nil, d.Auth == nil:
+		d.Explainer == nil, d.Bundles == nil, d.Blobs == nil, d.Sealed == nil,
+		d.Deliveries == nil, d.Sealer == nil, d.TestWebhook == nil, d.Auth == nil:
 		return errors.New("api: a required dependency is nil")
 	}
 	return nil

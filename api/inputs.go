@@ -1,9 +1,7 @@
 package api
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -15,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -23,8 +22,10 @@ type DeclaredInputs struct {
 	Inputs []pipeline.Input `json:"inputs" doc:"Inputs in file order"`
 }
 
+// inputsCall takes a commit instead of a build ID, because a node without the Raft log does not know the build.
+var inputsCall = peer.Call[fsm.Commit, DeclaredInputs]{Path: nodePrefix + "/inputs"}
+
 const (
-	inputsPath      = nodePrefix + "/inputs"
 	inputsTimeout   = 10 * time.Second
 	inputsErrorTTL  = time.Minute // how long a failure to read a file is cached
 	maxCachedInputs = 1000
@@ -69,23 +70,12 @@ func (h *inputHandler) register(reg *registrar) {
 		}
 		return &struct{ Body DeclaredInputs }{DeclaredInputs{append([]pipeline.Input{}, inputs...)}}, nil
 	})
-	reg.peer.HandleFunc("POST "+inputsPath, func(w http.ResponseWriter, r *http.Request) {
-		var c fsm.Commit // not a build ID: a node without the Raft log does not know the build
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&c); err != nil {
-			problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
-			return
+	handlePeer(reg, inputsCall, func(ctx context.Context, c fsm.Commit) (DeclaredInputs, error) {
+		inputs, err := h.readInputs(ctx, c)
+		if err != nil && !hasStatus(err, http.StatusUnprocessableEntity) {
+			err = problem(http.StatusNotFound, CodeNotFound, "%s", err)
 		}
-		inputs, err := h.readInputs(r.Context(), c)
-		if p, ok := errors.AsType[*Problem](err); ok {
-			p.write(w)
-			return
-		}
-		if err != nil {
-			problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(DeclaredInputs{inputs}) // on a write error, the peer retries
+		return DeclaredInputs{inputs}, err
 	})
 }
 
@@ -166,30 +156,13 @@ func (h *inputHandler) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline
 }
 
 func (h *inputHandler) requestInputs(ctx context.Context, node fsm.NodeID, c fsm.Commit) ([]pipeline.Input, error) {
-	body, err := json.Marshal(c)
-	if err != nil {
-		return nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(node)+inputsPath, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	resp, err := h.peers.roundTrip(node, req)
-	if err != nil {
+	declared, err := callPeer(ctx, h.peers, inputsCall, node, c)
+	switch {
+	case err == nil, hasStatus(err, http.StatusUnprocessableEntity):
+		return declared.Inputs, err
+	case errors.Is(err, peer.ErrNoResponse):
 		return nil, fmt.Errorf("node %s, which planned the build, is unreachable", h.peers.nodeName(node))
 	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode != http.StatusOK {
-		var p Problem
-		if json.NewDecoder(resp.Body).Decode(&p) != nil || p.Detail == "" {
-			p.Detail = resp.Status
-		}
-		if p.Code == CodeInvalid {
-			return nil, &p
-		}
-		return nil, fmt.Errorf("node %s, which planned the build: %s", h.peers.nodeName(node), p.Detail)
-	}
-	var out DeclaredInputs
-	err = json.NewDecoder(resp.Body).Decode(&out)
-	return out.Inputs, err
+	// A wrapped Problem would give its status to the client.
+	return nil, fmt.Errorf("node %s, which planned the build: %s", h.peers.nodeName(node), err.Error())
 }

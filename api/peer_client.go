@@ -2,9 +2,7 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,7 +10,11 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 )
+
+// nodePrefix is the path prefix of the peer routes, which nodes call on each other. Only NodeHandler serves them.
+const nodePrefix = "/node/v1"
 
 // peerClient looks up other nodes and sends requests to their NodeHandler.
 type peerClient struct {
@@ -25,30 +27,39 @@ func (c *peerClient) roundTrip(to fsm.NodeID, req *http.Request) (*http.Response
 	return c.transport.Node(to).RoundTrip(req)
 }
 
-// maxPeerResponse limits the response of another node, in bytes. It fits a 25 MiB webhook in base64.
-const maxPeerResponse = 40 << 20
+type digestRequest struct {
+	Digest string `url:"digest"` // hexadecimal
+}
 
-// call sends a request to another node and decodes the JSON response into out. If the node responds with a Problem,
-// the error is that *Problem.
-func (c *peerClient) call(ctx context.Context, to fsm.NodeID, method, path string, out any) error {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+string(to)+path, nil)
-	if err != nil {
-		return err
+// callPeer makes a call on another node. If the node responds with a Problem, the error is that *Problem.
+func callPeer[Request, Response any](
+	ctx context.Context, c *peerClient, call peer.Call[Request, Response], to fsm.NodeID, request Request,
+) (Response, error) {
+	response, err := call.On(ctx, c.transport, to, request)
+	if e, ok := errors.AsType[*peer.StatusError](err); ok && e.Code != "" {
+		err = problem(e.Status, e.Code, "%s", e.Detail)
 	}
-	resp, err := c.roundTrip(to, req)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode != http.StatusOK {
-		p := &Problem{}
-		if json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(p) != nil || p.Detail == "" {
-			return fmt.Errorf("unexpected response %s", resp.Status)
+	return response, err
+}
+
+// handlePeer serves a call on the cluster port. It responds to an error with a Problem.
+func handlePeer[Request, Response any](
+	reg *registrar, call peer.Call[Request, Response], handler func(context.Context, Request) (Response, error),
+) {
+	call.Handle(reg.peer, func(ctx context.Context, request Request) (Response, error) {
+		response, err := handler(ctx, request)
+		if err != nil {
+			p := reg.responder.asProblem(err)
+			err = &peer.StatusError{Status: p.Status, Code: p.Code, Detail: p.Detail}
 		}
-		p.Status = resp.StatusCode
-		return p
-	}
-	return json.NewDecoder(io.LimitReader(resp.Body, maxPeerResponse)).Decode(out)
+		return response, err
+	})
+}
+
+// hasStatus reports whether err is a Problem with the given status.
+func hasStatus(err error, status int) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && p.Status == status
 }
 
 // gather calls request concurrently for every other node. It returns the results by node, and the nodes that were

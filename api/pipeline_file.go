@@ -1,11 +1,8 @@
 package api
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/http"
 	"slices"
@@ -16,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/textfile"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -25,8 +23,10 @@ type PipelineFile struct {
 	Content string `json:"content" doc:"Text of the file, converted to UTF-8; for a directory, each file after a line '--- # PATH'"`
 }
 
+// pipelineFileCall takes a commit instead of a build ID, because a node without the Raft log does not know the build.
+var pipelineFileCall = peer.Call[fsm.Commit, PipelineFile]{Path: nodePrefix + "/pipeline-file"}
+
 const (
-	pipelineFilePath    = nodePrefix + "/pipeline-file"
 	pipelineFileTimeout = 5 * time.Second // for each node
 	maxPipelineSources  = 4               // nodes that are asked for one file
 )
@@ -44,7 +44,7 @@ func (h *pipelineFileHandler) register(reg *registrar) {
 		Tags: []string{"builds"}, Summary: "Get the pipeline file of a build", Middlewares: reg.routed(onReplica),
 		Description: "The file is read from the git mirror of a node that ran the build.",
 	}, h.show)
-	reg.peer.HandleFunc("POST "+pipelineFilePath, h.servePeer)
+	handlePeer(reg, pipelineFileCall, h.readLocal)
 }
 
 func (h *pipelineFileHandler) show(ctx context.Context, in *buildInput) (*struct{ Body PipelineFile }, error) {
@@ -58,14 +58,16 @@ func (h *pipelineFileHandler) show(ctx context.Context, in *buildInput) (*struct
 	}
 	var failures []string
 	for _, node := range nodes {
-		file, p := h.readOn(ctx, node, b.Commit)
-		switch {
-		case p == nil:
+		file, err := h.readOn(ctx, node, b.Commit)
+		switch p, _ := errors.AsType[*Problem](err); {
+		case err == nil:
 			return &struct{ Body PipelineFile }{file}, nil
-		case p.Status != http.StatusServiceUnavailable: // every node would respond the same way
+		case p != nil && p.Status != http.StatusServiceUnavailable: // every node would respond the same way
 			return nil, p
+		case errors.Is(err, peer.ErrNoResponse):
+			err = errors.New("it is unreachable")
 		}
-		failures = append(failures, "node "+h.peers.nodeName(node)+": "+p.Detail)
+		failures = append(failures, "node "+h.peers.nodeName(node)+": "+err.Error())
 	}
 	return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 		"cannot read the pipeline file of build %d (%s): read it in the repository, at commit %s",
@@ -93,24 +95,17 @@ func (h *pipelineFileHandler) sources(ctx context.Context, b *fsm.Build) []fsm.N
 	return nodes[:min(len(nodes), maxPipelineSources)]
 }
 
-// readOn reads a commit's pipeline file on a node. The problem has status 503 if another node may have the file.
-func (h *pipelineFileHandler) readOn(ctx context.Context, node fsm.NodeID, c fsm.Commit) (PipelineFile, *Problem) {
+// readOn reads a commit's pipeline file on a node. A Problem has status 503 if another node may have the file.
+func (h *pipelineFileHandler) readOn(ctx context.Context, node fsm.NodeID, c fsm.Commit) (PipelineFile, error) {
 	ctx, cancel := context.WithTimeout(ctx, pipelineFileTimeout)
 	defer cancel()
 	if node == h.cluster.Self() {
 		return h.readLocal(ctx, c)
 	}
-	file, err := h.request(ctx, node, c)
-	if p, ok := errors.AsType[*Problem](err); ok {
-		return file, p
-	}
-	if err != nil {
-		return file, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%s", err)
-	}
-	return file, nil
+	return callPeer(ctx, h.peers, pipelineFileCall, node, c)
 }
 
-func (h *pipelineFileHandler) readLocal(ctx context.Context, c fsm.Commit) (PipelineFile, *Problem) {
+func (h *pipelineFileHandler) readLocal(ctx context.Context, c fsm.Commit) (PipelineFile, error) {
 	if h.readFile == nil {
 		return PipelineFile{}, problem(http.StatusServiceUnavailable, CodeNoCopy, "it has no git mirrors")
 	}
@@ -125,45 +120,4 @@ func (h *pipelineFileHandler) readLocal(ctx context.Context, c fsm.Commit) (Pipe
 			"%s has %d bytes; the limit for a pipeline file is %d", path, len(data), pipeline.MaxSize)
 	}
 	return PipelineFile{Path: path, Content: strings.ToValidUTF8(string(textfile.Decode(data)), "\uFFFD")}, nil
-}
-
-// servePeer takes a commit instead of a build ID, because a node without the Raft log does not know the build.
-func (h *pipelineFileHandler) servePeer(w http.ResponseWriter, r *http.Request) {
-	var c fsm.Commit
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&c); err != nil {
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
-		return
-	}
-	file, p := h.readLocal(r.Context(), c)
-	if p != nil {
-		p.write(w)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(file) // on a write error, the peer asks another node
-}
-
-func (h *pipelineFileHandler) request(ctx context.Context, node fsm.NodeID, c fsm.Commit) (file PipelineFile, err error) {
-	body, err := json.Marshal(c)
-	if err != nil {
-		return file, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(node)+pipelineFilePath, bytes.NewReader(body))
-	if err != nil {
-		return file, err
-	}
-	resp, err := h.peers.roundTrip(node, req)
-	if err != nil {
-		return file, errors.New("it is unreachable")
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode == http.StatusOK {
-		err = json.NewDecoder(resp.Body).Decode(&file)
-		return file, err
-	}
-	var p Problem
-	if json.NewDecoder(resp.Body).Decode(&p) != nil || p.Detail == "" {
-		return file, fmt.Errorf("it responded with %s and may run an older version", resp.Status)
-	}
-	return file, &p
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,12 +10,18 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/settings"
 )
 
-// policyPath is the peer route that returns the settings.Policy. Its query parameter "have" is the digest of the
-// caller's copy.
-const policyPath = nodePrefix + "/policy"
+// policyCall returns the settings.Policy.
+var policyCall = peer.Call[policyRequest, policyResponse]{
+	Method: http.MethodGet, Path: nodePrefix + "/policy", InURL: true, Timeout: 2 * policyWait,
+}
+
+type policyRequest struct {
+	Have string `url:"have"` // the digest of the caller's copy
+}
 
 // policyWait is how long a voter waits for the leader before it uses its own settings. A forge waits ten seconds for
 // the response to a webhook, and the webhook must still be enqueued.
@@ -43,7 +48,7 @@ type policyFinder struct {
 	localPolicy *settings.Policy
 }
 
-// policyResponse is the response of policyPath.
+// policyResponse is the response of policyCall.
 type policyResponse struct {
 	Unchanged bool          `json:"unchanged,omitempty"` // the caller's copy is the same, so Settings is omitted
 	Settings  []fsm.Setting `json:"settings,omitempty"`
@@ -129,16 +134,13 @@ func (f *policyFinder) findRemote(ctx context.Context) (policy *settings.Policy,
 }
 
 func (f *policyFinder) request(ctx context.Context, from fsm.NodeID) (*settings.Policy, bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*policyWait)
-	defer cancel()
 	have := f.remote.Load()
 	if have == nil {
 		have = &settings.Policy{}
 	}
-	var resp policyResponse
-	err := f.peers.call(ctx, from, http.MethodGet, policyPath+"?have="+have.Digest(), &resp)
-	switch p, _ := errors.AsType[*Problem](err); {
-	case p != nil && p.Status == http.StatusUnauthorized:
+	resp, err := callPeer(ctx, f.peers, policyCall, from, policyRequest{have.Digest()})
+	switch {
+	case hasStatus(err, http.StatusUnauthorized):
 		// An older version treats the path as a public one. A cluster with such a voter cannot have settings.
 		return &settings.Policy{}, true, nil
 	case err != nil:
@@ -154,17 +156,14 @@ func (f *policyFinder) request(ctx context.Context, from fsm.NodeID) (*settings.
 	return policy, resp.Current, nil
 }
 
-// serve serves policyPath.
-func (f *policyFinder) serve(w http.ResponseWriter, r *http.Request) {
-	policy, current, err := f.findLocal(f.awaitLeader(r.Context()))
+func (f *policyFinder) serve(ctx context.Context, request policyRequest) (resp policyResponse, _ error) {
+	policy, current, err := f.findLocal(f.awaitLeader(ctx))
 	if err != nil || !f.cluster.HasLog() {
-		problem(http.StatusServiceUnavailable, CodeNoLeader, "this node does not have the cluster's settings").write(w)
-		return
+		return resp, problem(http.StatusServiceUnavailable, CodeNoLeader, "this node does not have the cluster's settings")
 	}
-	resp := policyResponse{Current: current, Unchanged: policy.Digest() == r.URL.Query().Get("have")}
+	resp = policyResponse{Current: current, Unchanged: policy.Digest() == request.Have}
 	if !resp.Unchanged {
 		resp.Settings = policy.Settings()
 	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(resp) // on a write error, the peer retries
+	return resp, nil
 }

@@ -52,7 +52,7 @@ func (h *pushHandler) registerBases(reg *registrar) {
 			"Served by the leader; other nodes forward the request.",
 		Middlewares: reg.routed(proxyToLeader),
 	}, h.listBases)
-	reg.peer.HandleFunc("GET "+bundleSummaryPath("{digest}"), h.serveSummary)
+	handlePeer(reg, bundleSummaryCall, h.serveSummary)
 }
 
 func (h *pushHandler) listBases(ctx context.Context, in *struct {

@@ -2,17 +2,18 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
 
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
-// bundleSummaryPath returns the peer route of a bundleSummary, for GET.
-func bundleSummaryPath(digest string) string { return BundlePath(digest) + "/summary" }
+var bundleSummaryCall = peer.Call[digestRequest, bundleSummary]{
+	Method: http.MethodGet, Path: BundlePath("{digest}") + "/summary", InURL: true,
+}
 
 // bundleSummary holds the fields of a bundle's header that determine whether it can be a base.
 type bundleSummary struct {
@@ -33,16 +34,12 @@ func (h *pushHandler) readSummary(digest string) (bundleSummary, error) {
 	return bundleSummary{PushBase(header.Base(digest)), size - header.Size, len(header.Needs) > 0}, err
 }
 
-func (h *pushHandler) serveSummary(w http.ResponseWriter, r *http.Request) {
-	switch summary, err := h.readSummary(r.PathValue("digest")); {
-	case errors.Is(err, ErrNoBundle):
-		problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
-	case err != nil:
-		h.writeError(w, err)
-	default:
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(summary) // on a write error, the peer asks another node
+func (h *pushHandler) serveSummary(_ context.Context, request digestRequest) (bundleSummary, error) {
+	summary, err := h.readSummary(request.Digest)
+	if errors.Is(err, ErrNoBundle) {
+		err = problem(http.StatusNotFound, CodeNotFound, "%s", err)
 	}
+	return summary, err
 }
 
 // findSummary returns the summary of a bundle that a live node has now. It asks this node, then the recorded holders,
@@ -54,8 +51,7 @@ func (h *pushHandler) findSummary(ctx context.Context, b fsm.Blob) (summary bund
 		for _, node := range peers {
 			if err != nil && slices.Contains(b.Holders, node) == recorded {
 				limited, cancel := context.WithTimeout(ctx, h.peers.timeout)
-				summary = bundleSummary{}
-				err = h.peers.call(limited, node, http.MethodGet, bundleSummaryPath(b.Digest), &summary)
+				summary, err = callPeer(limited, h.peers, bundleSummaryCall, node, digestRequest{b.Digest})
 				cancel()
 			}
 		}

@@ -2,18 +2,12 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 )
-
-// HeadsPath is the peer route that lists the branches and tags of a remote. The leader uses it if it cannot run git
-// itself. It accepts a POST with a HeadsRequest and returns a list of RemoteHead.
-const HeadsPath = nodePrefix + "/heads"
 
 // HeadsRequest identifies a remote.
 type HeadsRequest struct {
@@ -63,27 +57,4 @@ func (l RefLister) list(ctx context.Context, request HeadsRequest) (RemoteRefs, 
 		return nil, errors.New("this node cannot read git remotes")
 	}
 	return l(ctx, request)
-}
-
-func (h *peerHandler) serveHeads(w http.ResponseWriter, r *http.Request) {
-	var req HeadsRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&req); err != nil {
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
-		return
-	}
-	if h.heads == nil {
-		problem(http.StatusNotFound, CodeNotFound, "git is unavailable because this node runs no jobs").write(w)
-		return
-	}
-	list := h.listRefs
-	if list == nil {
-		list = func(ctx context.Context, req HeadsRequest) (RemoteRefs, error) { return h.heads(ctx, req.CloneURL) }
-	}
-	heads, err := list(r.Context(), req)
-	if err != nil {
-		problem(http.StatusBadGateway, CodeNodeUnreachable, "%s", err).write(w)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(heads) // on a write error, the peer retries
 }

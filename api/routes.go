@@ -18,6 +18,8 @@ func (s *Server) addRoutes() {
 	s.addSettingsRoutes()
 	s.addClusterRoutes()
 	s.addDelegatedRoutes()
+	s.addLookupRoutes()
+	s.addDeprecatedPeerRoutes()
 	s.reg.servePipelineSchema()
 	s.reg.public.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		s.responder.reject(w, r,
@@ -111,8 +113,6 @@ func (s *Server) addSettingsRoutes() {
 	environments.register(s.reg)
 	settings := &settingHandler{sealer: deps.Sealer, proposer: s.proposals, flags: config.settingFlags()}
 	settings.register(s.reg)
-	s.reg.peer.HandleFunc("GET "+policyPath, s.policies.serve)
-	s.reg.peer.HandleFunc("GET "+webhookTargetPath, s.policies.serveWebhookTarget)
 	notifications := &notificationHandler{
 		sealer: deps.Sealer, proposer: s.proposals, sendTest: deps.TestWebhook, now: config.Now,
 	}
@@ -135,21 +135,12 @@ func (s *Server) addSettingsRoutes() {
 	s.addSignInRoutes()
 }
 
-// addClusterRoutes registers the routes that manage nodes and the routes that nodes call on each other.
+// addClusterRoutes registers the routes that manage nodes and the cluster.
 func (s *Server) addClusterRoutes() {
 	config, deps := s.config, s.deps
 	nodes := &nodeHandler{
 		responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State, now: config.Now,
 		remover: deps.Remover, leaver: deps.Leaver,
-	}
-	if deps.Git != nil {
-		s.reg.peer.Handle("POST "+GitPath, deps.Git)
-	}
-	if deps.Images != nil {
-		s.reg.peer.Handle(ImagesPath, deps.Images)
-	}
-	if deps.ACME != nil {
-		s.reg.peer.Handle("POST "+ACMEPath, deps.ACME)
 	}
 	nodes.register(s.reg)
 	nodes.registerRemoval(s.reg)
@@ -168,13 +159,14 @@ func (s *Server) addClusterRoutes() {
 	cluster.register(s.reg)
 	cluster.registerSnapshot(s.reg)
 	cluster.registerDoctor(s.reg)
-	peers := &peerHandler{
-		responder: s.responder, proposer: s.proposals, cluster: deps.Cluster, state: deps.State,
-		heads: deps.Heads, barrier: s.barrier,
-		copies: deps.Copies, commits: deps.Commits, tokens: s.tokens,
-		listRefs: deps.Refs,
-	}
-	peers.register(s.reg)
+}
+
+// addLookupRoutes registers the peer routes that let a node with an outdated state, or none, accept a request.
+func (s *Server) addLookupRoutes() {
+	handlePeer(s.reg, indexCall, s.barrier.serveIndex)
+	handlePeer(s.reg, tokenCall, s.tokens.serveLookup)
+	handlePeer(s.reg, policyCall, s.policies.serve)
+	handlePeer(s.reg, webhookTargetCall, s.policies.serveWebhookTarget)
 }
 
 // addDelegatedRoutes registers the routes whose handlers come from Deps. Incoming webhooks enter here.

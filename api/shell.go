@@ -63,7 +63,7 @@ func (h *shellHandler) register(reg *registrar) {
 		Responses: map[string]*huma.Response{"101": {Description: "Switched to the shell protocol"}},
 	}, onReplica, h.enterJob)
 	reg.peer.HandleFunc("POST "+nodePrefix+"/shells/{job}/{attempt}", h.servePeerShell)
-	reg.peer.HandleFunc("POST "+ShellSessionsPath, h.serveRecordSession)
+	handlePeer(reg, shellSessionCall, h.serveRecordSession)
 }
 
 // enterJob connects the client to a shell in a job, which may run on another node.

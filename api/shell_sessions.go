@@ -1,23 +1,23 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
 // ShellSessionsPath is the peer route on which the leader records the start and end of shell sessions, by POST.
 const ShellSessionsPath = nodePrefix + "/visits"
+
+var shellSessionCall = peer.Call[fsm.RecordShellSession, peer.None]{Path: ShellSessionsPath}
 
 // recordTimeout limits recordSession. It allows time for an election.
 const recordTimeout = 15 * time.Second
@@ -47,46 +47,24 @@ func (h *shellHandler) recordSession(ctx context.Context, session fsm.RecordShel
 }
 
 func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, session fsm.RecordShellSession) error {
-	data, err := json.Marshal(session)
-	if err != nil {
-		return err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(leader)+ShellSessionsPath,
-		bytes.NewReader(data))
-	if err != nil {
-		return err
-	}
-	resp, err := h.peers.roundTrip(leader, req)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrUncertain, err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	switch resp.StatusCode {
-	case http.StatusNoContent:
-		return nil
-	case http.StatusConflict:
-		return fsm.ErrNotRunning
-	default:
-		return fmt.Errorf("%w: unexpected response %s", ErrNotLeader, resp.Status)
-	}
-}
-
-// serveRecordSession serves ShellSessionsPath.
-func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request) {
-	var session fsm.RecordShellSession
-	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&session); err != nil {
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
-		return
-	}
-	_, err := h.proposer.Propose(r.Context(), fsm.Command{NoteVisit: &session})
+	_, err := shellSessionCall.On(ctx, h.peers.transport, leader, session)
 	switch {
 	case err == nil:
-		w.WriteHeader(http.StatusNoContent)
-	case errors.Is(err, fsm.ErrNotRunning), errors.Is(err, fsm.ErrStale), errors.Is(err, fsm.ErrUnknownJob):
-		problem(http.StatusConflict, CodeConflict, "%s", err).write(w)
-	default:
-		h.writeError(w, err)
+		return nil
+	case errors.Is(err, peer.ErrConflict):
+		return fsm.ErrNotRunning
+	case errors.Is(err, peer.ErrNoResponse):
+		return fmt.Errorf("%w: %w", ErrUncertain, err)
 	}
+	return fmt.Errorf("%w: %w", ErrNotLeader, err)
+}
+
+func (h *shellHandler) serveRecordSession(ctx context.Context, session fsm.RecordShellSession) (peer.None, error) {
+	_, err := h.proposer.Propose(ctx, fsm.Command{NoteVisit: &session})
+	if errors.Is(err, fsm.ErrNotRunning) || errors.Is(err, fsm.ErrStale) || errors.Is(err, fsm.ErrUnknownJob) {
+		err = problem(http.StatusConflict, CodeConflict, "%s", err)
+	}
+	return peer.None{}, err
 }
 
 // withShellSessions merges the shell sessions of a build into its timeline.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/signin"
 )
 
@@ -52,11 +53,14 @@ func (s *Server) signInOptions(ctx context.Context) SignInOptions {
 		s.barrier.run(ctx)
 		return signInOptionsOf(s.deps.State.State())
 	}
-	var options SignInOptions
-	if leader, _ := s.deps.Cluster.Leader(); leader.ID != "" {
-		if err := s.peers.call(ctx, leader.ID, http.MethodGet, signInOptionsPath, &options); err != nil {
-			s.responder.log.Debug("cannot get the sign-in providers", "error", err)
-		}
+	leader, _ := s.deps.Cluster.Leader()
+	if leader.ID == "" {
+		return SignInOptions{}
+	}
+	call := peer.Call[peer.None, SignInOptions]{Method: http.MethodGet, Path: signInOptionsPath, InURL: true}
+	options, err := callPeer(ctx, s.peers, call, leader.ID, peer.None{})
+	if err != nil {
+		s.responder.log.Debug("cannot get the sign-in providers", "error", err)
 	}
 	return options
 }

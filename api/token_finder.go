@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"sync"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
 // tokenFinder looks up API tokens and sessions, in the local state or on another node.
@@ -34,8 +34,8 @@ func (f *tokenFinder) lookupFor(r *http.Request) access.TokenLookup {
 	addr := f.proxies.clientAddr(r)
 	return func(ctx context.Context, digest []byte) (*fsm.APIToken, error) {
 		token, err := f.find(ctx, digest, func() *Problem { return tooManyRequests(f.badTokenLimiter.Wait(addr)) })
-		var p *Problem // 503 from a peer: it does not know the token either, and has no leader
-		if token == nil && err == nil || errors.As(err, &p) && p.Status == http.StatusServiceUnavailable {
+		// 503 is from a peer that does not know the token either, and has no leader.
+		if token == nil && err == nil || hasStatus(err, http.StatusServiceUnavailable) {
 			f.badTokenLimiter.Take(addr)
 		}
 		return token, err
@@ -95,34 +95,29 @@ func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	token := &fsm.APIToken{}
-	err := f.peers.call(ctx, from, http.MethodGet, tokenPath(lookup.digest), token)
-	var p *Problem
-	if errors.As(err, &p) && p.Status == http.StatusNotFound {
+	token, err := callPeer(ctx, f.peers, tokenCall, from, digestRequest{lookup.digest})
+	if hasStatus(err, http.StatusNotFound) {
 		return nil, nil
 	}
 	return token, err
 }
 
-// serveLookup serves tokenPath.
-func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
-	var token *fsm.APIToken
-	if digest, err := hex.DecodeString(r.PathValue("digest")); err == nil {
-		if token, err = f.findLocal(digest, f.barrier.wait(r.Context())); err != nil {
-			problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot verify the token (%s): try again", err).write(w)
-			return
+// tokenCall looks up a token by its digest.
+var tokenCall = peer.Call[digestRequest, *fsm.APIToken]{
+	Method: http.MethodGet, Path: nodePrefix + "/grants/{digest}", InURL: true,
+}
+
+func (f *tokenFinder) serveLookup(ctx context.Context, request digestRequest) (token *fsm.APIToken, _ error) {
+	if digest, err := hex.DecodeString(request.Digest); err == nil {
+		if token, err = f.findLocal(digest, f.barrier.wait(ctx)); err != nil {
+			return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot verify the token (%s): try again", err)
 		}
 	}
 	if token == nil {
-		problem(http.StatusNotFound, CodeNotFound, "token not found").write(w)
-		return
+		return nil, problem(http.StatusNotFound, CodeNotFound, "token not found")
 	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(token) // on a write error, the peer retries
+	return token, nil
 }
-
-// tokenPath returns the peer route that looks up a token by its digest.
-func tokenPath(digest string) string { return nodePrefix + "/grants/" + digest }
 
 // tokenLookup is a token lookup on another node.
 type tokenLookup struct {

@@ -2,18 +2,26 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
-	"net/url"
-	"strconv"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
-// webhookTargetPath is the peer route that returns the origin.Target for the origin.Claim in its query.
-const webhookTargetPath = nodePrefix + "/webhook-target"
+// webhookTargetCall returns the repository that a webhook is for.
+var webhookTargetCall = peer.Call[targetRequest, origin.Target]{
+	Method: http.MethodGet, Path: nodePrefix + "/webhook-target", InURL: true, Timeout: policyWait,
+}
+
+// targetRequest is an origin.Claim in a URL.
+type targetRequest struct {
+	Name       string `url:"name"`
+	CloneURL   string `url:"url"`
+	ForgeID    string `url:"id"`
+	KnownForge bool   `url:"known_forge"`
+}
 
 // errTargetUnknown is returned if this voter's state is out of date and the leader cannot resolve the webhook.
 var errTargetUnknown = errors.New("this node's repositories are out of date, and the leader did not provide them")
@@ -26,13 +34,9 @@ func (s *Server) WebhookTarget(ctx context.Context, claim origin.Claim) (target 
 	if hasLog && f.awaitLeader(ctx) != lagging {
 		return origin.Resolve(f.state.State(), claim), nil
 	}
-	ask := func(node fsm.NodeID) error {
-		ctx, cancel := context.WithTimeout(ctx, policyWait)
-		defer cancel()
-		query := url.Values{"name": {claim.Name}, "url": {claim.CloneURL}, "id": {claim.ForgeID}}
-		query.Set("known_forge", strconv.FormatBool(claim.KnownForge))
-		err := f.peers.call(ctx, node, http.MethodGet, webhookTargetPath+"?"+query.Encode(), &target)
-		if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusUnauthorized {
+	ask := func(node fsm.NodeID) (err error) {
+		target, err = callPeer(ctx, f.peers, webhookTargetCall, node, targetRequest(claim))
+		if hasStatus(err, http.StatusUnauthorized) {
 			target, err = origin.Target{Name: claim.Name}, nil // an older version, which has no repositories
 		}
 		return err
@@ -51,16 +55,10 @@ func (s *Server) WebhookTarget(ctx context.Context, claim origin.Claim) (target 
 	return target, errNoPolicy
 }
 
-// serveWebhookTarget serves webhookTargetPath.
-func (f *policyFinder) serveWebhookTarget(w http.ResponseWriter, r *http.Request) {
+func (f *policyFinder) serveWebhookTarget(_ context.Context, request targetRequest) (origin.Target, error) {
 	if _, err := f.barrier.ownLeaderIndex(); !f.cluster.HasLog() || errors.Is(err, errLeaderBacklog) {
-		problem(http.StatusServiceUnavailable, CodeNoLeader, "this node does not have the repositories").write(w)
-		return
+		return origin.Target{}, problem(http.StatusServiceUnavailable, CodeNoLeader,
+			"this node does not have the repositories")
 	}
-	q := r.URL.Query()
-	target := origin.Resolve(f.state.State(), origin.Claim{
-		Name: q.Get("name"), CloneURL: q.Get("url"), ForgeID: q.Get("id"), KnownForge: q.Get("known_forge") == "true",
-	})
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(target) // on a write error, the peer retries
+	return origin.Resolve(f.state.State(), origin.Claim(request)), nil
 }

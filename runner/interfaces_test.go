@@ -4,7 +4,7 @@ import (
 	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/executor"
-	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/cacheindex"
 )
 
 // The runner finds these interfaces by type assertion. If a signature changed, it would silently skip the feature.
@@ -23,6 +23,6 @@ var (
 	_ renewer         = (*executor.Process)(nil)
 	_ reviver         = (*executor.Docker)(nil)
 
-	_ holderRecorder = peer.CacheIndex{}
+	_ holderRecorder = cacheindex.Client{}
 	_ logSyncer      = (*copies.Replicator)(nil)
 )

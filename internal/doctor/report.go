@@ -1,13 +1,9 @@
 package doctor
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"sync"
@@ -17,14 +13,16 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
-const maxMessage = 1 << 20 // size limit of a request or a report, in bytes
+// reportCall returns a node's flags, broker status and health checks.
+var reportCall = peer.Call[request, report]{Path: api.DoctorPath, Limit: 1 << 20}
 
 // errNoReport is returned for a node that is still starting, or of an earlier release.
 var errNoReport = errors.New("the node serves no report")
 
-// request is the body of a POST to api.DoctorPath.
+// request is the request of reportCall.
 type request struct {
 	// Key is the key for the HMACs of secrets. The caller chooses it, so that digests from different nodes stay
 	// comparable when the cluster's keys are rotated.
@@ -53,22 +51,21 @@ type nodeReport struct {
 func (r *nodeReport) name() string { return cmp.Or(r.member.Offer.Name, r.member.ID) }
 
 // ServeHTTP implements api.Doctor. Only other nodes can reach it.
-func (d *Doctor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (d *Doctor) ServeHTTP(w http.ResponseWriter, r *http.Request) { reportCall.Serve(w, r, d.report) }
+
+func (d *Doctor) report(ctx context.Context, in request) (report, error) {
 	out := report{Received: d.cfg.Now(), Brokers: d.cfg.Brokers()}
-	var in request
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessage)).Decode(&in); err != nil || in.Key == "" {
-		http.Error(w, "want a JSON object with a key", http.StatusBadRequest)
-		return
+	if in.Key == "" {
+		return out, peer.Errorf(http.StatusBadRequest, "the request has no key")
 	}
 	for _, f := range d.cfg.Flags {
 		out.Flags = append(out.Flags, f.value(in.Key))
 	}
 	if in.Checks {
-		out.Findings = d.checkSelf(r.Context())
+		out.Findings = d.checkSelf(ctx)
 	}
 	out.Sent = d.cfg.Now()
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(out) // fails only if the caller has disconnected
+	return out, nil
 }
 
 // checkSelf runs the checks that must run on this node.
@@ -87,34 +84,10 @@ func (d *Doctor) checkSelf(ctx context.Context) []api.Finding {
 func (d *Doctor) fetch(ctx context.Context, m cluster.Member, checks bool) nodeReport {
 	r := nodeReport{member: m, err: errNoReport, start: d.cfg.Now()}
 	if m.Load.Report != 0 {
-		r.report, r.err = d.post(ctx, m.ID, request{Key: d.key, Checks: checks})
+		r.report, r.err = reportCall.On(ctx, d.cfg.Transport, fsm.NodeID(m.ID), request{Key: d.key, Checks: checks})
 	}
 	r.end = d.cfg.Now()
 	return r
-}
-
-func (d *Doctor) post(ctx context.Context, id string, in request) (report, error) {
-	body, err := json.Marshal(in)
-	if err != nil {
-		return report{}, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+id+api.DoctorPath, bytes.NewReader(body))
-	if err != nil {
-		return report{}, err
-	}
-	resp, err := d.cfg.Transport.Node(fsm.NodeID(id)).RoundTrip(req)
-	if err != nil {
-		return report{}, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode != http.StatusOK {
-		return report{}, fmt.Errorf("unexpected response %s", resp.Status)
-	}
-	var out report
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxMessage)).Decode(&out); err != nil {
-		return report{}, fmt.Errorf("read the response: %w", err)
-	}
-	return out, nil
 }
 
 const (

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/sched"
 )
 
@@ -28,6 +30,27 @@ func (l leaderWatcher) Leader() (fsm.NodeID, bool) {
 func (l leaderWatcher) Changed() <-chan struct{} {
 	_, changed := l.cluster.Watch()
 	return changed
+}
+
+// peerCluster implements peer.Cluster.
+type peerCluster struct{ leaderWatcher }
+
+func (p peerCluster) Self() fsm.NodeID { return fsm.NodeID(p.cluster.Identity().NodeID) }
+
+func (p peerCluster) Dial(ctx context.Context, node fsm.NodeID) (net.Conn, error) {
+	return p.cluster.DialNode(ctx, string(node), peer.ALPN)
+}
+
+func (p peerCluster) Members() []peer.Member {
+	snap, _ := p.cluster.Watch()
+	members := make([]peer.Member, len(snap.Members))
+	for i, m := range snap.Members {
+		members[i] = peer.Member{
+			ID: fsm.NodeID(m.ID), Name: m.Offer.Name, Zone: m.Offer.Zone, Alive: m.State == cluster.Alive,
+			Left: m.State == cluster.Left, Hangs: m.Load.Hangs, InLog: m.InLog, Witness: m.Role == cluster.RoleVoterOnly,
+		}
+	}
+	return members
 }
 
 // membership tells the dispatcher which nodes have left the cluster.

@@ -18,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/storage/cacheindex"
 	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/replica"
@@ -71,7 +72,7 @@ func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
 	if err != nil {
 		return errors.Join(err, n.bucket.Close())
 	}
-	n.peers, n.peerRoutes = peer.New(n.cluster), http.NewServeMux()
+	n.peers, n.peerRoutes = peer.New(peerCluster{leaderWatcher{n.cluster}}), http.NewServeMux()
 	return nil
 }
 
@@ -130,7 +131,6 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 	if err != nil {
 		return err
 	}
-	n.storage.Register(n.peerRoutes)
 	n.openHistory()
 	n.dispatcher = n.newDispatcher()
 	if n.link, err = link.NewServer(n.dispatcher, cluster.PeerID); err != nil {
@@ -152,6 +152,7 @@ func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error
 	if err := n.openHTTPS(); err != nil {
 		return err
 	}
+	n.addPeerRoutes()
 	return n.openAPI(stop)
 }
 
@@ -187,13 +188,13 @@ func (n *node) openWorker() error {
 		LogLimit: cfg.Storage.Logs.Limit, LogBudget: cfg.Storage.Logs.Budget, LogRetention: cfg.Storage.Logs.Retention,
 	}
 	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
-		Leader: stream, Secrets: n.secrets, Caches: n.peers.Caches(), CleanupTimeout: workerCleanupTimeout,
-		Results: n.peers, GitPeers: n.peers,
+		Leader: stream, Secrets: n.secrets, CleanupTimeout: workerCleanupTimeout,
+		Caches: cacheindex.Client{Peers: n.peers}, Results: cacheindex.Client{Peers: n.peers}, GitPeers: gitPeers{n.peers},
 		Bundles: &bundle.Store{Store: stores.Bundles.Store}, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
 		Evictable: map[string]worker.FileStore{
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
 		},
-		ImagePeers:   n.peers.Images(),
+		ImagePeers:   imagePeers{n.peers.WithoutHeaderTimeout()},
 		DockerTracer: n.meter.Calls.Tracer(), TraceParent: n.traceParent(),
 		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.dispatcher.ObserveSilence, OnLoad: n.load.recordUsage,
 		OnDiskFull: func(full bool) { n.load.update(func(l *cluster.Load) { l.Full = full }) },
@@ -226,24 +227,19 @@ func (n *node) openAPI(stop context.CancelFunc) error {
 		State: n.replica, Proposer: n.proposer, Explainer: explainer{n.dispatcher}, BacklogApplied: n.backlogApplied,
 		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
 		Bundles: n.storage.Bundles, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
-		ReplicateBundle: n.storage.Bundles.Replicate, Copies: n.storage.LogReplicator, BackupFiles: n.storage.WriteBackup, History: n.history,
+		ReplicateBundle: n.storage.Bundles.Replicate, BackupFiles: n.storage.WriteBackup, History: n.history,
 		Audit: n.audit, PeerRoutes: n.peerRoutes,
 		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
 	}
 	if n.worker != nil { // a witness has neither jobs nor git
-		logs.Own, deps.Rooms, deps.Heads, deps.Inputs = n.worker.Logs(), n.worker, n.listRefsAnonymously, n.declaredInputs
+		logs.Own, deps.Rooms, deps.Inputs = n.worker.Logs(), n.worker, n.declaredInputs
 		deps.PipelineFile = n.pipelineFile
 		deps.ReadCommit = n.readCommit
-		if docker, ok := n.worker.Docker(); ok {
-			deps.Images = docker.ImageHandler(api.ImagesPath)
-		}
 	}
 	deps.Logs, deps.Refs, deps.Opener = logs, n.listRemote, n.secrets
-	deps.Git = n.gitHandler()
 	deps.Backups = backupEncrypter{n}
 	deps.Doctor = n.newDoctor()
-	deps.ACME = n.acmeLeader()
 	deps.Forges = connector.New(n.forges)
 	deps.CA = func() []byte { return n.cluster.Identity().CACert }
 	deps.LogsOfEpoch = logs.OfEpoch

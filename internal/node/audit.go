@@ -9,17 +9,24 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
 // auditTimeout limits how long an action waits for the leader to record it.
 const auditTimeout = 5 * time.Second
 
+// auditCall adds an event to the audit log, on the leader.
+var auditCall = peer.Call[fsm.RecordAudit, peer.None]{Path: "/node/v1/audit", Timeout: auditTimeout}
+
+func (n *node) recordAudit(ctx context.Context, event fsm.RecordAudit) (peer.None, error) {
+	_, err := n.proposer.Propose(ctx, fsm.Command{RecordAudit: &event})
+	return peer.None{}, err
+}
+
 // audit implements api.AuditFunc. If there is no leader, or a node is too old for the command, it logs the event.
 func (n *node) audit(ctx context.Context, action fsm.AuditAction, target string) {
-	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
-	defer cancel()
 	event := fsm.RecordAudit{ID: rand.Text(), Action: action, By: api.CallerName(ctx), Target: target}
-	if err := n.peers.RecordAudit(ctx, event); err != nil {
+	if _, err := auditCall.OnLeader(ctx, n.peers, event); err != nil {
 		n.warnNotAudited(event, err)
 	}
 }

@@ -13,7 +13,7 @@ func (n *node) openBroker() (err error) {
 		return err
 	}
 	n.relay = agent.NewRelay(agent.RelayConfig{
-		Publisher: n.publisher, Leader: agent.LeaderQueue{Client: n.peers}, Changed: n.reviseReport, Log: log,
+		Publisher: n.publisher, Leader: agent.LeaderQueue{Client: commitClient{n.peers}}, Changed: n.reviseReport, Log: log,
 		HasLeader: func() bool {
 			_, _, ok := n.cluster.Leader()
 			return ok

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/peer"
 )
 
 func TestGitAccess(t *testing.T) {
@@ -18,7 +17,7 @@ func TestGitAccess(t *testing.T) {
 	for id, want := range map[fsm.NodeID]bool{
 		"any": true, "group": true, "environment": true, "other": false, "witness": false, "": false,
 	} {
-		if err := checkGitAccess(s, peer.GitAccess{Node: id, Repo: "acme/api"}); (err == nil) != want {
+		if err := checkGitAccess(s, gitAccess{Node: id, Repo: "acme/api"}); (err == nil) != want {
 			t.Errorf("node %q: got %v, want access %v", id, err, want)
 		}
 	}

@@ -1,8 +1,11 @@
 package node
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
-	"fmt"
+	"errors"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,41 +15,46 @@ import (
 	"github.com/codepr/narwhal/internal/peer"
 )
 
-// gitHandler implements api.Deps.Git. A witness has no mirrors, but it can be the leader.
-func (n *node) gitHandler() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc(peer.GitAccessPath, n.serveGitAccess)
-	if n.worker != nil {
-		mux.Handle(api.GitPath, n.worker.Mirrors.PeerHandler(n.authorizeGit))
+// gitPrefix is the prefix of the routes of package checkout.
+const gitPrefix = "/node/v1/git/"
+
+// gitAccessCall asks the leader whether a node may have a repository's objects. A rejection has status 403.
+var gitAccessCall = peer.Call[gitAccess, peer.None]{Path: gitPrefix + "access"}
+
+type gitAccess struct {
+	Node fsm.NodeID `json:"node"`
+	Repo string     `json:"repo"`
+}
+
+// gitPeers implements checkout.PeerTransport.
+type gitPeers struct{ *peer.Client }
+
+func (p gitPeers) CallGit(
+	ctx context.Context, node fsm.NodeID, operation string, request json.RawMessage,
+) (io.ReadCloser, error) {
+	if !slices.Contains(p.Available(), node) {
+		return nil, errors.New("the node is not available")
 	}
-	return mux
+	return p.Post(ctx, node, gitPrefix+operation, bytes.NewReader(request))
 }
 
 // authorizeGit returns an error unless the node that sent r may run the repository's jobs. A node without the replicated
 // state asks the leader.
 func (n *node) authorizeGit(r *http.Request, repo string) error {
-	access := peer.GitAccess{Node: api.PeerID(r), Repo: repo}
+	access := gitAccess{Node: api.PeerID(r), Repo: repo}
 	if n.cluster.Self().InLog {
 		return checkGitAccess(n.replica.State(), access)
 	}
-	return n.peers.CheckGitAccess(r.Context(), access)
+	_, err := gitAccessCall.OnLeader(r.Context(), n.peers, access)
+	return err
 }
 
-func (n *node) serveGitAccess(w http.ResponseWriter, r *http.Request) {
-	var access peer.GitAccess
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 16<<10)).Decode(&access); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	if err := checkGitAccess(n.replica.State(), access); err != nil {
-		http.Error(w, err.Error(), http.StatusForbidden)
-		return
-	}
-	w.WriteHeader(http.StatusNoContent)
+func (n *node) serveGitAccess(_ context.Context, access gitAccess) (peer.None, error) {
+	return peer.None{}, checkGitAccess(n.replica.State(), access)
 }
 
 // checkGitAccess rejects a node that runs no jobs, or that is reserved for other repositories.
-func checkGitAccess(s *fsm.State, access peer.GitAccess) error {
+func checkGitAccess(s *fsm.State, access gitAccess) error {
 	n, ok := s.Node(access.Node)
 	if ok && (len(n.ReservedFor) == 0 || slices.ContainsFunc(n.ReservedFor, func(entry string) bool {
 		repos, _, _ := strings.Cut(entry, ":")
@@ -54,5 +62,5 @@ func checkGitAccess(s *fsm.State, access peer.GitAccess) error {
 	})) {
 		return nil
 	}
-	return fmt.Errorf("node %s may not run the jobs of this repository", access.Node)
+	return peer.Errorf(http.StatusForbidden, "node %s may not run the jobs of this repository", access.Node)
 }

@@ -66,7 +66,7 @@ func (n *node) openHTTPS() (err error) {
 	}
 	if len(c.ACME.Names) > 0 {
 		n.acme, err = acme.New(c.ACME, acme.Deps{
-			CallLeader: n.peers.CallACME, Sealer: n.secrets, CacheDir: filepath.Join(n.cfg.DataDir, "acme"),
+			Peers: n.peers, Sealer: n.secrets, CacheDir: filepath.Join(n.cfg.DataDir, "acme"),
 			Addr: n.boundAddr, Log: n.log.With("part", "acme"),
 		})
 		if err != nil {

@@ -4,11 +4,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/heads"
+	"github.com/codepr/narwhal/internal/peer"
 )
+
+// refsCall lists the branches and tags of a remote, on a node that has git.
+var refsCall = peer.Call[api.HeadsRequest, api.RemoteRefs]{Path: "/node/v1/heads"}
+
+func (n *node) serveRefs(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
+	if n.worker == nil {
+		return nil, peer.Errorf(http.StatusNotFound, "git is unavailable because this node runs no jobs")
+	}
+	refs, err := n.listRemote(ctx, request)
+	if err != nil {
+		return nil, peer.Errorf(http.StatusBadGateway, "%s", err)
+	}
+	return refs, nil
+}
 
 // listRemote is the node's api.RefLister. A witness has no git, so it asks another node.
 func (n *node) listRemote(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
@@ -36,18 +52,13 @@ func (n *node) listRemote(ctx context.Context, request api.HeadsRequest) (api.Re
 func (n *node) listRemoteOnPeer(ctx context.Context, request api.HeadsRequest) (api.RemoteRefs, error) {
 	errs := []error{errors.New("no node that runs jobs could list the remote's refs")}
 	for _, id := range n.peers.Ranked(request.CloneURL) {
-		refs, err := n.peers.ListRemoteRefs(ctx, id, request)
+		refs, err := refsCall.On(ctx, n.peers, id, request)
 		if err == nil {
 			return refs, nil
 		}
 		errs = append(errs, fmt.Errorf("node %s: %w", id, err))
 	}
 	return nil, errors.Join(errs...)
-}
-
-// listRefsAnonymously implements api.Deps.Heads. It uses only the node's own credentials.
-func (n *node) listRefsAnonymously(ctx context.Context, cloneURL string) ([]api.RemoteHead, error) {
-	return n.listRemote(ctx, api.HeadsRequest{CloneURL: cloneURL, SkipDefault: true})
 }
 
 // refsRequest returns a request with the credentials of the repository that has this URL, if there is one.

@@ -10,6 +10,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/internal/node/latepush"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
 // This file only wires webhook intake. A webhook enters at agent/webhook.go, and the comment of package agent
@@ -24,7 +25,7 @@ func (n *node) openWebhooks(deps *api.Deps) (err error) {
 	config := n.cfg.Intake.Webhooks
 	config.Identify = func(r *http.Request) (string, bool) { return n.api.Pusher(r) } // n.api is set later
 	config.Overrides = n.webhookOverrides
-	toLeader := agent.LeaderQueue{Client: n.peers}
+	toLeader := agent.LeaderQueue{Client: commitClient{n.peers}}
 	config.Resolve, config.Move = n.webhookTarget, toLeader.Move
 	var queue agent.Queue = toLeader
 	if n.publisher != nil {
@@ -34,7 +35,7 @@ func (n *node) openWebhooks(deps *api.Deps) (err error) {
 	if err != nil {
 		return err
 	}
-	deps.Hooks, deps.Deliveries, deps.Commits = n.hooks, deliveries{n.inbox, n.hooks}, n.newCommitHandler()
+	deps.Hooks, deps.Deliveries = n.hooks, deliveries{n.inbox, n.hooks}
 	return nil
 }
 
@@ -48,6 +49,16 @@ func (n *node) closeWebhooks() {
 	if err := n.inbox.Close(); err != nil {
 		n.log.Warn("cannot close the webhook inbox", "error", err)
 	}
+}
+
+// commitCall sends the commit or deletion of a webhook to the leader's agent.LeaderHandler.
+var commitCall = peer.Call[agent.LeaderRequest, agent.LeaderResponse]{Path: "/node/v1/commits"}
+
+// commitClient implements agent.LeaderClient.
+type commitClient struct{ peers *peer.Client }
+
+func (c commitClient) SubmitCommit(ctx context.Context, request agent.LeaderRequest) (agent.LeaderResponse, error) {
+	return commitCall.OnLeader(ctx, c.peers, request)
 }
 
 // newCommitHandler returns the handler for the commits that nodes send to this node while it is the leader.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 )
 
 // defaultLimit is the default of Call.Limit. It fits a 25 MiB webhook in base64.
@@ -25,12 +26,18 @@ type Transport interface {
 	Node(id fsm.NodeID) http.RoundTripper
 }
 
-// Call is a POST between nodes, with JSON in both directions. The package that owns the data declares it once, and
-// both ends use that declaration. A response that is [None] or a nil pointer is sent as 204 No Content.
+// Call is a request between nodes: by default a POST, with JSON in both directions. The package that owns the data
+// declares it once, and both ends use that declaration. A response that is [None] or a nil pointer is sent as 204.
 //
-// Nodes of earlier releases use the same routes, so the path and the JSON of a call must not change.
+// Nodes of earlier releases use the same routes, so the method, the path and the JSON of a call must not change.
 type Call[Request, Response any] struct {
-	Path string
+	Path   string
+	Method string // the default is POST
+	// InURL sends the request in the URL instead of the body. Request is then a struct whose "url" tags name
+	// wildcards of Path, or else query parameters. Its fields are strings, booleans, ints or slices of strings.
+	InURL bool
+	// ResponseHeader, if set, is the header of a 204 response that holds the JSON of Response.
+	ResponseHeader string
 	// Timeout limits the call, including the retries of OnLeader. If it is zero, On waits a minute for the response
 	// header, and OnLeader gives up after 15 s.
 	Timeout time.Duration
@@ -38,12 +45,21 @@ type Call[Request, Response any] struct {
 	Limit int64
 }
 
-// On makes the call on a node, once. If the node responds with an error, the result wraps a [*StatusError].
+// Pattern returns the call's pattern for an [http.ServeMux].
+func (c Call[Request, Response]) Pattern() string { return c.method() + " " + c.Path }
+
+func (c Call[Request, Response]) method() string { return cmp.Or(c.Method, http.MethodPost) }
+
+func (c Call[Request, Response]) limit() int64 { return cmp.Or(c.Limit, defaultLimit) }
+
+// On makes the call on a node, once. If the node responds with an error, the result is a [*StatusError].
 func (c Call[Request, Response]) On(
 	ctx context.Context, via Transport, node fsm.NodeID, request Request,
 ) (response Response, err error) {
-	body, err := json.Marshal(request)
-	if err != nil {
+	path, body := c.Path, []byte(nil)
+	if c.InURL {
+		path = encodeURL(path, reflect.ValueOf(request))
+	} else if body, err = json.Marshal(request); err != nil {
 		return response, err
 	}
 	if c.Timeout > 0 {
@@ -51,31 +67,64 @@ func (c Call[Request, Response]) On(
 		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 	}
-	transport := via.Node(node)
 	if client, ok := via.(*Client); ok && c.Timeout > headerTimeout {
-		transport = client.slowTransport
+		via = client.WithoutHeaderTimeout()
 	}
-	resp, err := send(ctx, transport, node, http.MethodPost, c.Path, bytes.NewReader(body))
+	resp, err := send(ctx, via.Node(node), node, c.method(), path, bytes.NewReader(body))
 	if err != nil {
 		return response, err
 	}
-	return decode[Response](resp, cmp.Or(c.Limit, defaultLimit))
+	defer func() { _ = resp.Body.Close() }()
+	switch _, none := any(response).(None); {
+	case c.ResponseHeader != "":
+		err = json.Unmarshal([]byte(resp.Header.Get(c.ResponseHeader)), &response)
+	case !none && resp.StatusCode == http.StatusOK:
+		err = json.NewDecoder(io.LimitReader(resp.Body, c.limit())).Decode(&response)
+	}
+	if err != nil {
+		return response, fmt.Errorf("decode the response: %w", err)
+	}
+	return response, nil
 }
 
 // Handle serves the call on mux. The caller receives an error of handler as described at [WriteError].
 func (c Call[Request, Response]) Handle(mux *http.ServeMux, handler func(context.Context, Request) (Response, error)) {
-	mux.HandleFunc("POST "+c.Path, func(w http.ResponseWriter, r *http.Request) {
-		var request Request
-		if _, none := any(request).(None); !none {
-			body := http.MaxBytesReader(w, r.Body, cmp.Or(c.Limit, defaultLimit))
-			if err := json.NewDecoder(body).Decode(&request); err != nil {
-				WriteError(w, Errorf(http.StatusBadRequest, "decode the request to %s: %s", c.Path, err))
-				return
-			}
-		}
-		response, err := handler(r.Context(), request)
-		respond(w, response, err)
-	})
+	mux.HandleFunc(c.Pattern(), func(w http.ResponseWriter, r *http.Request) { c.Serve(w, r, handler) })
+}
+
+// Serve is Handle for one request.
+func (c Call[Request, Response]) Serve(
+	w http.ResponseWriter, r *http.Request, handler func(context.Context, Request) (Response, error),
+) {
+	var request Request
+	var err error
+	if c.InURL {
+		err = decodeURL(r, reflect.ValueOf(&request).Elem())
+	} else if _, none := any(request).(None); !none {
+		err = json.NewDecoder(http.MaxBytesReader(w, r.Body, c.limit())).Decode(&request)
+	}
+	if err != nil {
+		WriteError(w, Errorf(http.StatusUnprocessableEntity, "decode the request to %s: %s", c.Path, err))
+		return
+	}
+	response, err := handler(r.Context(), request)
+	if err != nil {
+		WriteError(w, err)
+		return
+	}
+	data, err := json.Marshal(response)
+	switch _, none := any(response).(None); {
+	case err != nil:
+		WriteError(w, err)
+	case c.ResponseHeader != "":
+		w.Header().Set(c.ResponseHeader, string(data))
+		w.WriteHeader(http.StatusNoContent)
+	case none, string(data) == "null" && reflect.TypeFor[Response]().Kind() == reflect.Pointer:
+		w.WriteHeader(http.StatusNoContent)
+	default:
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(data) // an error means that the caller has disconnected
+	}
 }
 
 // send makes one request. If it succeeds, the status is 200 or 204, and the caller closes the response body.
@@ -88,38 +137,11 @@ func send(
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return nil, noResponseError{err}
+		return nil, errmark.With(err, ErrNoResponse)
 	}
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNoContent {
 		defer func() { _ = resp.Body.Close() }()
 		return nil, statusError(resp)
 	}
 	return resp, nil
-}
-
-// decode reads and closes the body of a successful response.
-func decode[Response any](resp *http.Response, limit int64) (response Response, err error) {
-	defer func() { _ = resp.Body.Close() }()
-	if _, none := any(response).(None); none || resp.StatusCode == http.StatusNoContent {
-		return response, nil
-	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, limit)).Decode(&response); err != nil {
-		return response, fmt.Errorf("decode the response: %w", err)
-	}
-	return response, nil
-}
-
-// respond writes the result of a handler.
-func respond[Response any](w http.ResponseWriter, response Response, err error) {
-	_, none := any(response).(None)
-	value := reflect.ValueOf(response)
-	switch {
-	case err != nil:
-		WriteError(w, err)
-	case none, value.Kind() == reflect.Pointer && value.IsNil():
-		w.WriteHeader(http.StatusNoContent)
-	default:
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(response) // an error means that the caller has disconnected
-	}
 }

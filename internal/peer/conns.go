@@ -5,7 +5,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/fsm"
 )
 
 // CloseDeadConns closes all connections to a node when gossip stops reporting it as alive. It runs until ctx is done.
@@ -13,15 +13,14 @@ import (
 // A frozen process or a partitioned host does not close its connections. Without this loop, a job could not finish
 // while it was sending files to such a node.
 func (c *Client) CloseDeadConns(ctx context.Context) error {
-	wasAlive := make(map[string]bool)
+	wasAlive := make(map[fsm.NodeID]bool)
 	for {
-		snap, changed := c.cluster.Watch()
-		for _, m := range snap.Members {
-			alive := m.State == cluster.Alive
-			if wasAlive[m.ID] && !alive {
-				c.conns.closeAll(m.ID)
+		changed := c.cluster.Changed()
+		for _, m := range c.cluster.Members() {
+			if wasAlive[m.ID] && !m.Alive {
+				c.conns.closeAll(string(m.ID))
 			}
-			wasAlive[m.ID] = alive
+			wasAlive[m.ID] = m.Alive
 		}
 		select {
 		case <-changed:

@@ -2,11 +2,8 @@ package peer
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
+	"errors"
 	"net/http"
-	"time"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -20,68 +17,51 @@ type DrainStatus struct {
 	Jobs    int  `json:"jobs"`
 }
 
+type nodeRequest struct {
+	ID fsm.NodeID `url:"id"`
+}
+
 // DrainNode stops new jobs from being placed on a node.
 func (c *Client) DrainNode(ctx context.Context, token string, node fsm.NodeID) error {
-	_, err := c.callNodeAPI(ctx, token, http.MethodPost, "/api/v1/nodes/"+string(node)+"/drain")
+	_, err := c.callNodeAPI(ctx, token, http.MethodPost, "/drain", node)
 	return err
 }
 
 // ResumeNode lets jobs be placed on a drained node again.
 func (c *Client) ResumeNode(ctx context.Context, token string, node fsm.NodeID) error {
-	_, err := c.callNodeAPI(ctx, token, http.MethodPost, "/api/v1/nodes/"+string(node)+"/resume")
+	_, err := c.callNodeAPI(ctx, token, http.MethodPost, "/resume", node)
 	return err
 }
 
 // DrainStatus reports whether a node is drained and how many jobs it has.
 func (c *Client) DrainStatus(ctx context.Context, token string, node fsm.NodeID) (DrainStatus, error) {
-	return c.callNodeAPI(ctx, token, http.MethodGet, "/api/v1/nodes/"+string(node))
+	return c.callNodeAPI(ctx, token, http.MethodGet, "", node)
 }
 
-// callNodeAPI sends a request whose response describes a node. It retries while the leadership changes, as it does when
-// the leader leaves at the same time.
-func (c *Client) callNodeAPI(ctx context.Context, token, method, path string) (DrainStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
-	defer cancel()
-	for {
-		status, err := c.tryNodeAPI(ctx, token, method, path)
-		if err == nil {
-			return status, nil
-		}
-		select {
-		case <-time.After(leaderRetryInterval):
-		case <-ctx.Done():
+// callNodeAPI sends a request whose response describes a node. It retries every error, because the public API also
+// responds to a change of leadership with a redirect.
+func (c *Client) callNodeAPI(ctx context.Context, token, method, action string, node fsm.NodeID) (DrainStatus, error) {
+	call := Call[nodeRequest, DrainStatus]{Method: method, Path: "/api/v1/nodes/{id}" + action, InURL: true}
+	return retryOnLeader(ctx, c, leaderTimeout, func(error) bool { return true },
+		func(ctx context.Context, leader fsm.NodeID) (DrainStatus, error) {
+			status, err := call.On(ctx, withToken{c.transport, token}, leader, nodeRequest{node})
+			if errors.Is(err, ErrNotFound) {
+				return status, nil
+			}
 			return status, err
-		}
-	}
+		})
 }
 
-func (c *Client) tryNodeAPI(ctx context.Context, token, method, path string) (status DrainStatus, err error) {
-	leader, ok := c.leader()
-	if !ok {
-		return status, fmt.Errorf("%s %s: the cluster has no leader; try again", method, path)
-	}
-	req, err := http.NewRequestWithContext(ctx, method, nodeURL(leader, path), nil)
-	if err != nil {
-		return status, err
-	}
-	req.Header.Set("Authorization", "Bearer "+token)
-	resp, err := (&http.Client{Transport: c.transport}).Do(req)
-	if err != nil {
-		return status, fmt.Errorf("call the leader: %w", err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	if err != nil {
-		return status, fmt.Errorf("call the leader: %w", err)
-	}
-	if resp.StatusCode == http.StatusNotFound {
-		return status, nil
-	}
-	if resp.StatusCode != http.StatusOK {
-		return status, fmt.Errorf("call the leader: %s: %s", resp.Status, body)
-	}
-	if err := json.Unmarshal(body, &status); err != nil {
-		return status, fmt.Errorf("decode the leader's response: %w", err)
-	}
-	return status, nil
+// withToken is a Transport that sends an API token.
+type withToken struct {
+	next  http.RoundTripper
+	token string
+}
+
+func (t withToken) Node(fsm.NodeID) http.RoundTripper { return t }
+
+func (t withToken) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+t.token)
+	return t.next.RoundTrip(r)
 }

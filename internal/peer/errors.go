@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/fsm"
 )
 
 // Errors that cross the wire as statuses. If the error of a handler wraps one, so does the error of the caller.
@@ -24,12 +24,16 @@ var (
 	ErrUnavailable = errors.New("unavailable")
 )
 
+// ErrNoResponse marks a request that failed before the node responded. The node may have executed it.
+var ErrNoResponse = errors.New("the node did not respond")
+
 // maxErrorBody limits the body of an error response, in bytes.
 const maxErrorBody = 64 << 10
 
 // StatusError is an error response of a node. Its JSON is a subset of that of api.Problem, which earlier releases
 // send and expect.
 type StatusError struct {
+	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Code   string `json:"code,omitempty"`
 	Detail string `json:"detail"`
@@ -57,7 +61,8 @@ func (e *StatusError) Unwrap() error {
 }
 
 // WriteError responds with the message of err. The status is that of the [*StatusError] or the sentinel error that err
-// wraps. It is 503 if the node is not the leader or the request has timed out, and otherwise 500.
+// wraps. It is 503 if the request has timed out, 422 or 409 if the state rejects a command, and otherwise 500.
+// The proposer of internal/node marks the errors of a node that is not the leader with [ErrUnavailable].
 func WriteError(w http.ResponseWriter, err error) {
 	response := StatusError{Status: http.StatusInternalServerError, Detail: err.Error()}
 	var known *StatusError
@@ -66,12 +71,14 @@ func WriteError(w http.ResponseWriter, err error) {
 		response.Status, response.Code = known.Status, known.Code
 	case errors.Is(err, ErrNotFound):
 		response.Status = http.StatusNotFound
-	case errors.Is(err, ErrConflict):
+	case errors.Is(err, ErrConflict), errors.Is(err, fsm.ErrVersionTooNew):
 		response.Status = http.StatusConflict
-	case errors.Is(err, ErrUnavailable), errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrUncertain),
-		errors.Is(err, cluster.ErrNotRunning), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, fsm.ErrInvalid):
+		response.Status = http.StatusUnprocessableEntity
+	case errors.Is(err, ErrUnavailable), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		response.Status = http.StatusServiceUnavailable
 	}
+	response.Title = http.StatusText(response.Status)
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(response.Status)
 	_ = json.NewEncoder(w).Encode(response) // an error means that the caller has disconnected
@@ -87,8 +94,3 @@ func statusError(resp *http.Response) error {
 	e.Status, e.Detail = resp.StatusCode, cmp.Or(e.Detail, "unexpected status "+resp.Status)
 	return e
 }
-
-// noResponseError marks a request that failed before the node responded.
-type noResponseError struct{ error }
-
-func (e noResponseError) Unwrap() error { return e.error }

@@ -3,7 +3,6 @@ package peer
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -19,26 +18,39 @@ const (
 	leaderRetryInterval = 200 * time.Millisecond
 )
 
-func (c *Client) leader() (fsm.NodeID, bool) {
-	m, _, ok := c.cluster.Leader()
-	return fsm.NodeID(m.ID), ok
+// RequireLeader returns an error that wraps [ErrUnavailable] unless this node considers itself the leader. It does not
+// ask a quorum.
+func (c *Client) RequireLeader() error {
+	if leader, _ := c.cluster.Leader(); leader != c.Self() {
+		return fmt.Errorf("%w: this node is not the leader", ErrUnavailable)
+	}
+	return nil
 }
 
 // OnLeader makes the call on the leader. It retries while the leader is unknown, does not respond, or responds with
 // [ErrUnavailable], so the call must be idempotent.
-func (c Call[Request, Response]) OnLeader(
-	ctx context.Context, client *Client, request Request,
+func (c Call[Request, Response]) OnLeader(ctx context.Context, client *Client, request Request) (Response, error) {
+	return retryOnLeader(ctx, client, cmp.Or(c.Timeout, leaderTimeout),
+		func(err error) bool { return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNoResponse) },
+		func(ctx context.Context, leader fsm.NodeID) (Response, error) {
+			return c.On(ctx, client, leader, request)
+		})
+}
+
+// retryOnLeader calls attempt with the current leader until it succeeds, retry rejects its error, or timeout passes.
+func retryOnLeader[Response any](ctx context.Context, c *Client, timeout time.Duration, retry func(error) bool,
+	attempt func(context.Context, fsm.NodeID) (Response, error),
 ) (response Response, err error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, leaderTimeout))
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		_, changed := client.cluster.Watch()
-		if leader, ok := client.leader(); ok {
-			if response, err = c.On(ctx, client, leader, request); err == nil {
+		changed := c.cluster.Changed()
+		if leader, ok := c.cluster.Leader(); ok {
+			if response, err = attempt(ctx, leader); err == nil {
 				return response, nil
 			}
 			err = fmt.Errorf("call the leader: %w", err)
-			if !errors.Is(err, ErrUnavailable) && !errors.As(err, &noResponseError{}) {
+			if !retry(err) {
 				return response, err
 			}
 		}
@@ -46,16 +58,7 @@ func (c Call[Request, Response]) OnLeader(
 		case <-changed:
 		case <-time.After(leaderRetryInterval):
 		case <-ctx.Done():
-			return response, cmp.Or(err, ctx.Err())
+			return response, cmp.Or(err, fmt.Errorf("the cluster has no leader: %w", ctx.Err()))
 		}
 	}
-}
-
-// callLeader is OnLeader for the routes that have no Call yet. hasBody is false if the leader replied 204 No Content.
-func (c *Client) callLeader(ctx context.Context, path string, request, response any) (hasBody bool, err error) {
-	body, err := Call[any, json.RawMessage]{Path: path}.OnLeader(ctx, c, request)
-	if err != nil || body == nil {
-		return false, err
-	}
-	return true, json.Unmarshal(body, response)
 }

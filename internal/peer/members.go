@@ -3,56 +3,64 @@ package peer
 import (
 	"slices"
 
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 )
 
+// Member is a node, as gossip reports it.
+type Member struct {
+	ID         fsm.NodeID
+	Name, Zone string
+	Alive      bool
+	Left       bool // it has left the cluster or was removed from it
+	Hangs      bool // its disk does not respond
+	InLog      bool // it has the Raft log
+	Witness    bool // it stores replicas but runs no jobs
+}
+
 // Available returns the other nodes that can serve requests now, according to gossip.
-func (c *Client) Available() []fsm.NodeID { return c.available().ids() }
-
-// Ranked returns the available nodes in an order that depends on key, which spreads replicas and work across them.
-func (c *Client) Ranked(key string) []fsm.NodeID { return fsm.Rank(key, c.Available()) }
-
-// AnyRunsJobs reports whether an available node runs jobs. A witness stores replicas but runs no jobs.
-func (c *Client) AnyRunsJobs() bool { return c.available().anyRunsJobs() }
-
-// HasLeft reports whether a node has left the cluster or was removed from it.
-func (c *Client) HasLeft(node fsm.NodeID) bool {
-	return slices.ContainsFunc(c.cluster.Members(), func(m cluster.Member) bool {
-		return m.ID == string(node) && m.State == cluster.Left
-	})
-}
-
-func (c *Client) available() members {
-	snap, _ := c.cluster.Watch()
-	return availableMembers(snap.Members, c.cluster.Identity().NodeID)
-}
-
-type members []cluster.Member
-
-// availableMembers returns the live members other than self. It omits those with a hung disk, which would block the
-// caller.
-func availableMembers(all []cluster.Member, self string) members {
-	return slices.DeleteFunc(slices.Clone(all), func(m cluster.Member) bool {
-		return m.State != cluster.Alive || m.Load.Hangs || m.ID == self
-	})
-}
-
-func (list members) ids() (ids []fsm.NodeID) {
-	for _, m := range list {
-		ids = append(ids, fsm.NodeID(m.ID))
+func (c *Client) Available() (ids []fsm.NodeID) {
+	for _, m := range c.available() {
+		ids = append(ids, m.ID)
 	}
 	return ids
 }
 
-func (list members) anyRunsJobs() bool {
-	return slices.ContainsFunc(list, func(m cluster.Member) bool { return m.Role != cluster.RoleVoterOnly })
+// Ranked returns the available nodes in an order that depends on key, which spreads replicas and work across them.
+func (c *Client) Ranked(key string) []fsm.NodeID { return fsm.Rank(key, c.Available()) }
+
+// Workers returns the names of the available nodes that run jobs, by ID.
+func (c *Client) Workers() map[fsm.NodeID]string {
+	names := make(map[fsm.NodeID]string)
+	for _, m := range c.available() {
+		if !m.Witness {
+			names[m.ID] = m.Name
+		}
+	}
+	return names
 }
+
+// AnyRunsJobs reports whether an available node runs jobs.
+func (c *Client) AnyRunsJobs() bool { return len(c.Workers()) > 0 }
 
 // ByLog returns the available nodes that have the Raft log, and those that do not.
 func (c *Client) ByLog() (withLog, without []fsm.NodeID) {
-	all := c.available()
-	hasLog := func(m cluster.Member) bool { return m.InLog }
-	without = slices.DeleteFunc(slices.Clone(all), hasLog).ids()
-	return slices.DeleteFunc(all, func(m cluster.Member) bool { return !m.InLog }).ids(), without
+	for _, m := range c.available() {
+		if m.InLog {
+			withLog = append(withLog, m.ID)
+		} else {
+			without = append(without, m.ID)
+		}
+	}
+	return withLog, without
+}
+
+// HasLeft reports whether a node has left the cluster or was removed from it.
+func (c *Client) HasLeft(node fsm.NodeID) bool {
+	return slices.ContainsFunc(c.cluster.Members(), func(m Member) bool { return m.ID == node && m.Left })
+}
+
+// available returns the other live members. It omits those with a hung disk, which would block the caller.
+func (c *Client) available() []Member {
+	self := c.Self()
+	return slices.DeleteFunc(c.cluster.Members(), func(m Member) bool { return !m.Alive || m.Hangs || m.ID == self })
 }

@@ -1,27 +1,25 @@
-package peer
+package peer_test
 
 import (
 	"slices"
 	"testing"
 
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/testing/peertest"
 )
 
-func TestByDistance(t *testing.T) {
-	member := func(id string, state cluster.State, zone string) cluster.Member {
-		return cluster.Member{ID: id, State: state, Offer: cluster.NodeInfo{Zone: zone}}
-	}
-	members := []cluster.Member{
-		member("dead", cluster.Dead, "here"), member("far", cluster.Alive, "there"),
-		member("near", cluster.Alive, "here"), member("also", cluster.Alive, "here"),
-	}
+func TestNearestFirst(t *testing.T) {
+	client := (&peertest.Cluster{Nodes: []peer.Member{
+		{ID: "a", Alive: true, Zone: "here"}, {ID: "dead", Zone: "here"}, {ID: "far", Alive: true, Zone: "there"},
+		{ID: "near", Alive: true, Zone: "here"}, {ID: "also", Alive: true, Zone: "here"},
+	}}).Client(t)
 	holders := []fsm.NodeID{"unknown", "dead", "bucket:b", "far", "near", "also"}
 	want := []fsm.NodeID{"near", "also", "far", "bucket:b", "unknown", "dead"}
-	if got := byDistance(holders, members, "here"); !slices.Equal(got, want) {
-		t.Errorf("byDistance = %v, want %v", got, want)
+	if got := client.NearestFirst(holders); !slices.Equal(got, want) {
+		t.Errorf("NearestFirst = %v, want %v", got, want)
 	}
 	if holders[0] != "unknown" {
-		t.Error("byDistance modified its argument")
+		t.Error("NearestFirst modified its argument")
 	}
 }

@@ -1,21 +1,20 @@
-// Package peer is the client for the node-to-node HTTP API (/node/v1), which package api serves on the cluster port.
+// Package peer carries HTTP requests between nodes (/node/v1 on the cluster port). It knows no routes: the package
+// that owns the data declares a [Call], serves it and calls it.
 //
 // Invariant: requests go over the cluster's mutual TLS and are addressed by node ID, never by network address. A failed
 // node cannot block a caller forever: its connections are closed when gossip reports it dead (conns.go), and a blob
 // transfer is canceled when it stops making progress (stall.go).
 //
-// Start reading at [Client]. Calls to the leader are in leader.go, and the choice of nodes is in members.go.
+// Start reading at [Call]. Streams are in stream.go, retries on the leader in leader.go, and the choice of nodes in
+// members.go.
 package peer
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"net"
 	"net/http"
 	"time"
 
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -25,9 +24,22 @@ const ALPN = "narwhal-http"
 // headerTimeout is how long a node may take to start its response.
 const headerTimeout = time.Minute
 
+// Cluster is this node's view of its cluster. It is an interface so that the client commands, which import this
+// package through package api, do not link Raft and gossip.
+type Cluster interface {
+	Self() fsm.NodeID
+	Leader() (id fsm.NodeID, known bool)
+	// Members returns a new slice of all nodes that gossip knows, including this one.
+	Members() []Member
+	// Changed returns a channel that is closed when the leader or the members may have changed.
+	Changed() <-chan struct{}
+	// Dial opens a mutual TLS connection to a node, with the protocol [ALPN].
+	Dial(ctx context.Context, node fsm.NodeID) (net.Conn, error)
+}
+
 // Client sends requests to the other nodes of a cluster. It is safe for concurrent use.
 type Client struct {
-	cluster       *cluster.Cluster
+	cluster       Cluster
 	transport     *http.Transport
 	slowTransport *http.Transport // has no response header timeout
 	conns         *connTracker
@@ -35,7 +47,7 @@ type Client struct {
 }
 
 // New returns a client for the members of c.
-func New(c *cluster.Cluster) *Client {
+func New(c Cluster) *Client {
 	conns := newConnTracker()
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -43,7 +55,7 @@ func New(c *cluster.Cluster) *Client {
 			if err != nil {
 				return nil, err
 			}
-			conn, err := c.DialNode(ctx, id, ALPN)
+			conn, err := c.Dial(ctx, fsm.NodeID(id))
 			if err != nil {
 				return nil, err
 			}
@@ -62,22 +74,17 @@ func (c *Client) Close() {
 	c.slowTransport.CloseIdleConnections()
 }
 
-// Node implements api.Transport. The host of a request's URL must be the node's ID.
+// Node implements [Transport].
 func (c *Client) Node(fsm.NodeID) http.RoundTripper { return c.transport }
 
-func (c *Client) self() fsm.NodeID { return fsm.NodeID(c.cluster.Identity().NodeID) }
+// WithoutHeaderTimeout returns a client for routes that work long before they respond. The caller sets a deadline.
+func (c *Client) WithoutHeaderTimeout() *Client {
+	slow := *c
+	slow.transport = c.slowTransport
+	return &slow
+}
+
+// Self returns the ID of this node.
+func (c *Client) Self() fsm.NodeID { return c.cluster.Self() }
 
 func nodeURL(node fsm.NodeID, path string) string { return "http://" + string(node) + path }
-
-// post sends request to a node as JSON. The caller closes the response body.
-func post(ctx context.Context, t *http.Transport, node fsm.NodeID, path string, request any) (*http.Response, error) {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, nodeURL(node, path), bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	return t.RoundTrip(req)
-}

@@ -15,6 +15,11 @@ func (c *Client) Get(ctx context.Context, node fsm.NodeID, path string) (io.Read
 	return c.download(ctx, node, http.MethodGet, path, nil)
 }
 
+// Post is Get for a resource that a request body selects.
+func (c *Client) Post(ctx context.Context, node fsm.NodeID, path string, body io.Reader) (io.ReadCloser, error) {
+	return c.download(ctx, node, http.MethodPost, path, body)
+}
+
 // download is Get with any method and a request body.
 func (c *Client) download(
 	ctx context.Context, node fsm.NodeID, method, path string, body io.Reader,

@@ -35,7 +35,7 @@ func (s *Storage) openLogs() error {
 	}
 	cfg := copies.Config{
 		Self: s.self(), Peers: logPeers{s.deps.Peers, sealed}, Shelf: s.LogReplicas, Sealed: sealed.Store,
-		Register: s.deps.Peers.RegisterSealedLogs, Limit: s.cfg.Logs.Limit, Alone: !s.cfg.Logs.Replicate,
+		Register: s.registerSealedLogs, Limit: s.cfg.Logs.Limit, Alone: !s.cfg.Logs.Replicate,
 		HasPeers: s.hasPeers, Log: s.log.With("part", "copies"),
 	}
 	if s.deps.Bucket != nil {
@@ -62,11 +62,13 @@ type logPeers struct {
 func (p logPeers) Alive() []fsm.NodeID { return p.peers.Available() }
 
 func (p logPeers) Tell(ctx context.Context, node fsm.NodeID, chunks []copies.Chunk) (copies.Response, error) {
-	return p.peers.SendLogChunks(ctx, node, chunks)
+	ctx, cancel := context.WithTimeout(ctx, logChunkTimeout)
+	defer cancel()
+	return copies.Send(ctx, p.peers.Node(node), p.peers.Self(), copiesURL(node), chunks)
 }
 
 func (p logPeers) Fetch(ctx context.Context, node fsm.NodeID, want copies.FetchRequest) (io.ReadCloser, error) {
-	return p.peers.FetchLog(ctx, node, want)
+	return copies.Fetch(ctx, p.peers.Node(node), p.peers.Self(), copiesURL(node), want)
 }
 
 func (p logPeers) Give(ctx context.Context, node fsm.NodeID, b fsm.Blob) error {

@@ -28,6 +28,7 @@ import (
 	"github.com/caddyserver/certmagic"
 
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
 // LetsEncrypt is the directory URL of Let's Encrypt.
@@ -69,8 +70,8 @@ func (c *Config) Validate() error {
 
 // Deps connects a Manager to its node.
 type Deps struct {
-	CallLeader CallLeader
-	Sealer     Sealer
+	Peers  *peer.Client
+	Sealer Sealer
 	// CacheDir keeps a copy of the certificates, so that the node can present them when it starts without a leader.
 	CacheDir string
 	// Addr is the node's open API port, which passes challenges to the Manager.

@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +19,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/localcluster"
 	"github.com/codepr/narwhal/internal/testing/acmetest"
+	"github.com/codepr/narwhal/internal/testing/peertest"
 	"github.com/codepr/narwhal/secret"
 )
 
@@ -60,12 +59,9 @@ func (l *memoryLeader) propose(_ context.Context, c fsm.Command) (fsm.Result, er
 func (l *memoryLeader) deps(t *testing.T) Deps {
 	box, err := secret.New(make([]byte, 32))
 	must(t, err)
-	return Deps{Sealer: box, Log: slog.New(slog.DiscardHandler), CallLeader: func(_ context.Context, in, out any) error {
-		body, _ := json.Marshal(in)
-		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(body))
-		Leader{State: l.current, Propose: l.propose}.ServeHTTP(w, r)
-		return json.NewDecoder(w.Body).Decode(out)
-	}}
+	mux := http.NewServeMux()
+	Leader{State: l.current, Propose: l.propose}.Register(mux)
+	return Deps{Sealer: box, Log: slog.New(slog.DiscardHandler), Peers: peertest.Leader(t, mux)}
 }
 
 func TestStorage(t *testing.T) {
@@ -129,14 +125,13 @@ func TestUnlockWaitsForARenewalInFlight(t *testing.T) {
 		const latency = 100 * time.Millisecond
 		leader := newMemoryLeader(fsm.StateVersion)
 		deps := leader.deps(t)
-		slow := deps
-		slow.CallLeader = func(ctx context.Context, in, out any) error {
-			if !in.(request).Lock.Release {
+		a, b := newStorage(t.Context(), deps), newStorage(t.Context(), deps)
+		a.callLeader = func(ctx context.Context, in request) (response, error) {
+			if !in.Lock.Release {
 				time.Sleep(latency)
 			}
-			return deps.CallLeader(ctx, in, out)
+			return b.callLeader(ctx, in)
 		}
-		a, b := newStorage(t.Context(), slow), newStorage(t.Context(), deps)
 		must(t, a.Lock(t.Context(), "issue"))
 		time.Sleep(lockRenewInterval + latency/2)
 		must(t, a.Unlock(t.Context(), "issue"))

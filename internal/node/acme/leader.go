@@ -2,15 +2,16 @@ package acme
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
-const maxRequestSize = 1 << 20 // bytes
+// storageCall reads or changes the shared storage, on the leader.
+var storageCall = peer.Call[request, response]{Path: "/node/v1/acme"}
 
 // request is a call to the leader: a change if one is set, and otherwise a read.
 type request struct {
@@ -32,20 +33,15 @@ type Leader struct {
 	Propose func(context.Context, fsm.Command) (fsm.Result, error)
 }
 
-// ServeHTTP responds with 503 if the caller should try again, at the current leader.
-func (l Leader) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var in request
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestSize)).Decode(&in); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	out, err := l.handle(r.Context(), in)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(out) // fails only if the caller has disconnected
+// Register serves the storage on mux. After any error the caller tries again, at the current leader.
+func (l Leader) Register(mux *http.ServeMux) {
+	storageCall.Handle(mux, func(ctx context.Context, in request) (response, error) {
+		out, err := l.handle(ctx, in)
+		if err != nil {
+			return out, peer.Errorf(http.StatusServiceUnavailable, "%s", err)
+		}
+		return out, nil
+	})
 }
 
 func (l Leader) handle(ctx context.Context, in request) (response, error) {

@@ -28,9 +28,6 @@ const (
 // errStorage marks the errors of calls to the leader.
 var errStorage = errors.New("the ACME storage is unavailable")
 
-// CallLeader sends a request to the leader's [Leader] as JSON, and decodes the response. It retries during elections.
-type CallLeader func(ctx context.Context, request, response any) error
-
 // Sealer encrypts values for the replicated state. Package secret implements it.
 type Sealer interface {
 	Seal(repo, name, value string) ([]byte, error)
@@ -40,8 +37,9 @@ type Sealer interface {
 // storage implements certmagic.Storage. Every call goes to the leader, so a read sees all earlier writes, also on a
 // node without the Raft log.
 type storage struct {
-	deps    Deps
-	running context.Context // certmagic's maintenance has its own context, which does not end when the node stops
+	deps       Deps
+	callLeader func(context.Context, request) (response, error)
+	running    context.Context // certmagic's maintenance has its own context, which does not end when the node stops
 
 	mu       sync.Mutex
 	held     map[string]heldLock // by name
@@ -56,7 +54,10 @@ type heldLock struct {
 }
 
 func newStorage(running context.Context, deps Deps) *storage {
-	return &storage{deps: deps, running: running, held: make(map[string]heldLock)}
+	call := func(ctx context.Context, in request) (response, error) {
+		return storageCall.OnLeader(ctx, deps.Peers, in)
+	}
+	return &storage{deps: deps, callLeader: call, running: running, held: make(map[string]heldLock)}
 }
 
 // close waits for the goroutines that renew locks. The running context must be done.
@@ -71,7 +72,7 @@ func (s *storage) call(ctx context.Context, in request) (out response, err error
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.running, cancel)()
-	if err = s.deps.CallLeader(ctx, in, &out); err == nil && out.Error != "" {
+	if out, err = s.callLeader(ctx, in); err == nil && out.Error != "" {
 		err = errors.New(out.Error)
 	}
 	if err != nil {
@@ -201,5 +202,6 @@ func (s *storage) Unlock(ctx context.Context, name string) error {
 	}
 	// This bypasses s.call, because a node that is stopping should release its locks too.
 	release := request{Lock: &fsm.LockACME{Name: name, Owner: lock.owner, Release: true}}
-	return s.deps.CallLeader(ctx, release, &response{})
+	_, err := s.callLeader(ctx, release)
+	return err
 }

@@ -57,7 +57,7 @@ func Start(t testing.TB, size int, configure func(*node.Config)) *Cluster {
 	t.Cleanup(func() { c.cleanup(t) })
 	for i := range size {
 		name := fmt.Sprintf("n%d", i+1)
-		n := &Node{Config: defaultConfig(name, filepath.Join(dir, name))}
+		n := &Node{Config: DefaultConfig(name, filepath.Join(dir, name))}
 		if i > 0 {
 			first := c.Nodes[0].Config
 			token, err := os.ReadFile(filepath.Join(first.DataDir, "join-token"))

@@ -23,9 +23,9 @@ import (
 	"github.com/codepr/narwhal/runner"
 )
 
-// defaultConfig returns a configuration that does not depend on the load, size or free disk space of the host. With its
+// DefaultConfig returns a configuration that does not depend on the load, size or free disk space of the host. With its
 // long timeouts, a node that is only waiting for a CPU neither loses leadership nor is declared lost.
-func defaultConfig(name, dataDir string) node.Config {
+func DefaultConfig(name, dataDir string) node.Config {
 	addr := localcluster.Loopback() + ":0"
 	protocols := []string{"file", "http"}
 	cfg := node.Config{

@@ -1,0 +1,44 @@
+package node
+
+import (
+	"context"
+	"io"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/cacheindex"
+)
+
+// addPeerRoutes lets each part register the routes that it serves to other nodes. Any node can become the leader, so
+// a witness serves the leader's routes too.
+func (n *node) addPeerRoutes() {
+	mux := n.peerRoutes
+	cacheindex.Leader{Peers: n.peers, State: n.replica.State, Propose: n.proposer.Propose}.Register(mux)
+	n.storage.Register(mux)
+	n.storage.RegisterLogRoutes(mux, n.proposer.ProposeAll)
+	n.acmeLeader().Register(mux)
+	mux.Handle(commitCall.Pattern(), n.newCommitHandler())
+	auditCall.Handle(mux, n.recordAudit)
+	refsCall.Handle(mux, n.serveRefs)
+	gitAccessCall.Handle(mux, n.serveGitAccess)
+	if n.worker == nil {
+		return
+	}
+	mux.Handle("POST "+gitPrefix, n.worker.Mirrors.PeerHandler(n.authorizeGit))
+	if docker, ok := n.worker.Docker(); ok {
+		if images := docker.ImageHandler(imagesPrefix); images != nil {
+			mux.Handle(imagesPrefix, images)
+		}
+	}
+}
+
+// imagesPrefix is the prefix of the routes of package imageshare.
+const imagesPrefix = "/node/v1/images/"
+
+// imagePeers implements imageshare.Peers. Its client must have no header timeout, because a node exports a whole image
+// before it responds.
+type imagePeers struct{ *peer.Client }
+
+func (p imagePeers) Get(ctx context.Context, node fsm.NodeID, route string) (io.ReadCloser, error) {
+	return p.Client.Get(ctx, node, imagesPrefix+route)
+}

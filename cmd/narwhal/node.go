@@ -61,7 +61,7 @@ func runNode(ctx context.Context, cfg node.Config, logFlags flags.Log) (err erro
 	if cfg.Worker.Executor.Binary, err = executable(); err != nil {
 		return err
 	}
-	if cfg.Cluster.ApplyDelay, err = testApplyDelay(); err != nil {
+	if err := readTestVariables(&cfg.Cluster); err != nil {
 		return err
 	}
 	log := logFlags.New(os.Stderr)

@@ -38,21 +38,25 @@ func executable() (string, error) {
 	return path, nil
 }
 
-// applyDelayVariable makes a follower apply committed entries late. It is for tests only; see ApplyDelay in
-// internal/testing/testcluster.
-const applyDelayVariable = "NARWHAL_TEST_APPLY_DELAY"
+// These variables are for tests only; see ApplyDelay and HistoryWindow in internal/testing/testcluster.
+const (
+	applyDelayVariable    = "NARWHAL_TEST_APPLY_DELAY"    // makes a follower apply committed entries late
+	historyWindowVariable = "NARWHAL_TEST_HISTORY_WINDOW" // makes the leader archive builds early
+)
 
-// testApplyDelay returns the value of applyDelayVariable, or 0 if it is not set.
-func testApplyDelay() (time.Duration, error) {
-	text := os.Getenv(applyDelayVariable)
-	if text == "" {
-		return 0, nil
+// readTestVariables copies the variables that are set to cfg.
+func readTestVariables(cfg *node.ClusterConfig) (err error) {
+	if text := os.Getenv(applyDelayVariable); text != "" {
+		if cfg.ApplyDelay, err = time.ParseDuration(text); err != nil {
+			return fmt.Errorf("%s: %w", applyDelayVariable, err)
+		}
 	}
-	delay, err := time.ParseDuration(text)
-	if err != nil {
-		return 0, fmt.Errorf("%s: %w", applyDelayVariable, err)
+	if text := os.Getenv(historyWindowVariable); text != "" {
+		if cfg.HistoryWindow, err = strconv.Atoi(text); err != nil || cfg.HistoryWindow < 1 {
+			return fmt.Errorf("%s is %q: want a number of builds, at least 1", historyWindowVariable, text)
+		}
 	}
-	return delay, nil
+	return nil
 }
 
 // nodeNice is the nice value of a node's threads. They run ahead of its jobs, so that a busy host does not lose the

@@ -35,7 +35,7 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 	}()
 	// A short --lost-after lets faults of a few seconds cause node loss.
 	opts := testcluster.Options{
-		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 5,
+		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 5, HistoryWindow: chaos.HistoryWindow,
 		Args: []string{
 			"--suspect-after", "2s", "--lost-after", "6s", "--repair-after", "15s", "--cpu", "2", "--memory", "2Gi",
 			"--stop-grace", "1s",
@@ -116,11 +116,21 @@ func printChaos(report *chaos.Report) {
 		logf("%s", finding)
 	}
 	logf("%s", report)
+	if missing := report.NotExercised(); len(missing) > 0 {
+		logf("this run did not check: %s", strings.Join(missing, ", "))
+	}
 	printMetric("builds", float64(report.Builds))
 	printMetric("given_up", float64(report.GivenUp))
 	printMetric("given_up_limit", float64(report.GivenUpLimit))
 	printMetric("lost_attempts", float64(report.LostAttempts))
 	printMetric("incomplete_logs", float64(report.Incomplete))
+	printMetric("announced_log_losses", float64(report.AnnouncedLogLosses))
+	printMetric("restored_checkpoints", float64(report.RestoredCheckpoints))
+	printMetric("unavailable_checkpoints", float64(report.UnavailableCheckpoints))
+	printMetric("reused_results", float64(report.Reused))
+	printMetric("pushed_trees", float64(report.Pushed))
+	printMetric("archived_builds", float64(report.Archived))
+	printMetric("compacted_segments", float64(report.Compacted))
 	printMetric("lost", float64(report.Lost))
 	printMetric("doubled", float64(report.Duplicated))
 	printMetric("broken_logs", float64(report.BrokenLogs))

@@ -4,6 +4,7 @@
 //   - Every accepted build finishes exactly once, with the expected result.
 //   - No attempt runs twice.
 //   - Logs are complete and in order, and artifacts are intact.
+//   - Checkpoints, reused results, pushed trees and archived builds have the right contents.
 //   - All voters have the same state.
 //   - Finished attempts leave no processes or files.
 //
@@ -84,8 +85,8 @@ const (
 	cleanupTimeout = 3 * time.Minute
 )
 
-// Report is the result of a run. The first group of fields describes the run; the counts in
-// the second group are violations and must be 0.
+// Report is the result of a run. The first two groups of fields describe the run; the counts in
+// the third group are violations and must be 0.
 type Report struct {
 	Builds       int            // accepted builds
 	Canceled     int            // builds canceled on request
@@ -93,8 +94,16 @@ type Report struct {
 	GivenUpLimit int            // the highest GivenUp that the faults explain; exceeding it counts as Lost
 	LostAttempts int            // attempts lost with their node, whose logs were checked
 	Artifacts    int            // artifacts that were checked
-	Incomplete   int            // logs that lack output, each explained by a fault
+	Incomplete   int            // logs of lost attempts that lack output, each explained by a fault
 	Faults       map[string]int // by kind
+
+	AnnouncedLogLosses     int // logs of finished attempts that were lost with the only node that had them, as the job says
+	RestoredCheckpoints    int // attempts that started from a checkpoint and found its files
+	UnavailableCheckpoints int // retries from a step that were rejected, each explained by a fault
+	Reused                 int // reused results whose artifacts were checked
+	Pushed                 int // pushed builds that returned the pushed file
+	Archived               int // checked builds that were in a segment
+	Compacted              int // segments that were replaced during the run
 
 	Lost            int // builds that did not finish, or finished with a wrong result
 	Duplicated      int // unrequested builds, jobs with two results, attempts that ran twice
@@ -113,6 +122,20 @@ type Report struct {
 func (r *Report) Passed() bool {
 	return r.Lost+r.Duplicated+r.BrokenLogs+r.Unreadable+r.BrokenArtifacts+
 		r.NotLinearizable+r.Diverged+r.Leftovers+r.Crashed == 0
+}
+
+// NotExercised names the features that the run never used, and so did not check.
+func (r *Report) NotExercised() (names []string) {
+	for name, count := range map[string]int{
+		"checkpoints": r.RestoredCheckpoints, "reuse": r.Reused, "pushes": r.Pushed, "archiving": r.Archived,
+		"compaction": r.Compacted,
+	} {
+		if count == 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // addFinding increments count and records a description of the violation.
@@ -190,6 +213,10 @@ func disrupt(ctx context.Context, abort context.CancelCauseFunc, load *load, inj
 	defer stop()
 	group, groupCtx := errgroup.WithContext(faultCtx)
 	group.Go(func() error { return load.run(groupCtx, ctx) })
+	group.Go(func() error {
+		load.watchSegments(groupCtx)
+		return nil
+	})
 	operator := &operator{injector, load, rand.New(rand.NewPCG(config.Seed, 0))} //nolint:gosec // seeded for repeatability
 	for _, run := range []func(context.Context) error{injector.run, operator.run} {
 		group.Go(func() error {

@@ -1,11 +1,11 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
-	"regexp"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
@@ -22,6 +22,7 @@ type checker struct {
 	client     *client.Client
 	faults     timeline
 	executions ledger
+	builds     map[fsm.BuildID]api.Build // all requested builds
 	// Tests replace these functions.
 	readLog      func(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error
 	readArtifact func(ctx context.Context, job fsm.JobID, attempt int) (string, error)
@@ -48,22 +49,20 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 		r.addFinding(&r.NotLinearizable, "build %d: the client history is not linearizable: %s",
 			c.load.requests[n].build, describeHistory(c.load.history, n))
 	}
-	seen := make(map[fsm.BuildID]bool)
+	// A build never returns from a segment by being read, so the checks below read those builds from there.
+	if err := c.checkArchive(ctx); err != nil {
+		return err
+	}
+	if err := c.readBuilds(ctx); err != nil {
+		return err
+	}
 	for _, req := range c.load.requests {
-		if seen[req.build] {
-			r.addFinding(&r.Duplicated, "build %d was returned for two requests", req.build)
-		}
-		seen[req.build] = true
-		b, err := c.client.Build(ctx, req.build)
-		if err != nil {
-			return fmt.Errorf("build %d: %w", req.build, err)
-		}
-		if err := c.checkBuild(ctx, req, b); err != nil {
+		if err := c.checkBuild(ctx, req, c.builds[req.build]); err != nil {
 			return err
 		}
 	}
 	c.checkGivenUpLimit()
-	if err := c.checkUnrequested(ctx, seen); err != nil {
+	if err := c.checkList(ctx); err != nil {
 		return err
 	}
 	if r.Diverged, err = c.config.Cluster.Diverged(ctx); err != nil {
@@ -77,12 +76,31 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 	return nil
 }
 
+// readBuilds reads all requested builds.
+func (c *checker) readBuilds(ctx context.Context) (err error) {
+	c.builds = make(map[fsm.BuildID]api.Build)
+	for _, req := range c.load.requests {
+		if _, seen := c.builds[req.build]; seen {
+			c.report.addFinding(&c.report.Duplicated, "build %d was returned for two requests", req.build)
+		}
+		if c.builds[req.build], err = c.client.Build(ctx, req.build); err != nil {
+			return fmt.Errorf("build %d: %w", req.build, err)
+		}
+	}
+	return nil
+}
+
 // checkBuild checks a finished build and its jobs.
 func (c *checker) checkBuild(ctx context.Context, req *buildRequest, b api.Build) error {
 	r := c.report
 	r.Builds++
+	_, retries := awaitsRetry(req, b)
 	switch {
+	case b.Status == fsm.Passed && req.pipeline == checkpointPipeline && req.retryOf == nil:
+		r.addFinding(&r.Lost, "build %d passed, although its last step fails", b.ID)
 	case b.Status == fsm.Passed:
+	case retries:
+		c.checkRejectedRetry(req)
 	case b.Status == fsm.Canceled && req.canceled:
 		r.Canceled++
 	case b.Status == fsm.Errored && givenUp(b):
@@ -142,22 +160,13 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 				return err
 			}
 		}
-		if a.Status != fsm.Passed {
-			continue
+		if a.Status == fsm.Passed {
+			passed++
 		}
-		passed++
-		if runs == 0 {
-			r.addFinding(&r.Lost, "attempt %d of job %s passed, but its step never ran", a.N, job.ID)
-		}
-		if err := c.checkLog(ctx, job.ID, a); err != nil {
-			return err
-		}
-		if req.pipeline == artifactPipeline && len(job.Needs) == 0 {
-			c.checkArtifact(ctx, job.ID, a.N)
-		}
-		if follower := req.follower; follower != nil && follower.job == job.ID && (follower.err != nil || !follower.complete(a.N)) {
-			r.addFinding(&r.BrokenLogs, "a client that followed attempt %d of job %s received %q, error %v:\n%s",
-				a.N, job.ID, follower.lines[a.N], follower.err, strings.Join(follower.trace, "\n"))
+		if a.Status == fsm.Passed || asksForRetry(a) {
+			if err := c.checkFinished(ctx, req, job, a); err != nil {
+				return err
+			}
 		}
 	}
 	lost := 0
@@ -180,71 +189,31 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 }
 
 // exclusive reports whether the build's pipeline has on_node_loss: fail.
-func exclusive(req *buildRequest) bool {
-	return strings.HasPrefix(pipelines[req.pipeline], "on_node_loss: fail")
-}
+func exclusive(req *buildRequest) bool { return req.pipeline == exclusivePipeline }
 
-// resumeNotice matches the line that a restarted node adds to a job's log. The step keeps printing meanwhile.
-var resumeNotice = regexp.MustCompile(`(?m)^narwhal was restarted on this node \(start \d+\); resuming the job\n`)
-
-// checkLog checks that the log of a passed attempt contains exactly the lines that its step printed. Lines may be
-// missing only if the node lost its disk before they had to be replicated.
-func (c *checker) checkLog(ctx context.Context, job fsm.JobID, a api.Attempt) error {
-	r, exec := c.report, c.executions.get(job, a.N)
-	var got bytes.Buffer
-	err := c.readLog(ctx, job, a.N, &got)
-	text := resumeNotice.ReplaceAllString(got.String(), "")
-	switch log := scanLog(text); {
-	case err == nil && strings.Contains(text, expectedOutput()) && strings.Count("\n"+text, "\nline ") == linesPerJob:
-	case !log.corrupt && !log.gap && c.faults.hadFault(a.Node, span{exec.started, exec.printed}.extended(copyDelay), diskLost):
-		r.Incomplete++
-	case err != nil:
-		r.addFinding(&r.BrokenLogs, "read the log of attempt %d of job %s: %s", a.N, job, err)
-	default:
-		r.addFinding(&r.BrokenLogs, "the log of attempt %d of job %s has unexpected content: %q", a.N, job, got.String())
-	}
-	return ctx.Err()
-}
-
-// checkArtifact checks the content of the artifact of a passed attempt. No fault or action may damage it.
-func (c *checker) checkArtifact(ctx context.Context, job fsm.JobID, attempt int) {
-	r := c.report
-	r.Artifacts++
-	got, err := c.readArtifact(ctx, job, attempt)
-	if want := expectedArtifact(job, attempt); err != nil || got != want {
-		r.addFinding(&r.BrokenArtifacts, "the artifact of attempt %d of job %s has %d bytes, want %d; it starts with %.30q; error: %v",
-			attempt, job, len(got), len(want), got, err)
-	}
-}
-
-func (c *checker) downloadArtifact(ctx context.Context, job fsm.JobID, attempt int) (string, error) {
-	file, err := c.client.Artifact(ctx, job, attempt, artifactName)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = file.Close() }()
-	data, err := io.ReadAll(file)
-	return string(data), err
-}
-
-// checkUnrequested reports the builds that no client requested.
-func (c *checker) checkUnrequested(ctx context.Context, requested map[fsm.BuildID]bool) error {
-	filter := client.Filter{Repo: repoName, Limit: 200}
-	for {
+// checkList reports the listed builds that no client requested, and the requested builds that are not listed.
+func (c *checker) checkList(ctx context.Context) error {
+	r, unlisted := c.report, maps.Clone(c.builds)
+	for filter := (client.Filter{Limit: 200}); ; {
 		page, err := c.client.Builds(ctx, filter)
 		if err != nil {
 			return err
 		}
 		for _, b := range page.Builds {
-			if !requested[b.ID] {
-				c.report.addFinding(&c.report.Duplicated, "build %d was not requested", b.ID)
+			if _, ok := unlisted[b.ID]; !ok {
+				r.addFinding(&r.Duplicated, "build %d was not requested, or is listed twice", b.ID)
 			}
+			delete(unlisted, b.ID)
 		}
 		if page.Next == 0 {
-			return nil
+			break
 		}
 		filter.Before = page.Next
 	}
+	for _, id := range slices.Sorted(maps.Keys(unlisted)) {
+		r.addFinding(&r.Lost, "build %d is not listed", id)
+	}
+	return nil
 }
 
 // checkLeftovers waits until the processes and files of finished attempts are gone, and reports those that remain.

@@ -23,7 +23,6 @@ func TestCheckBuild(t *testing.T) {
 		return api.Build{ID: 5, Status: status,
 			Jobs: []api.Job{{ID: id, Kind: fsm.KindRun, Status: status, Cause: cause, Attempts: attempts}}}
 	}
-	const retryable, noRetry = 0, 3 // indexes in pipelines
 	for _, tt := range []struct {
 		name       string
 		request    buildRequest
@@ -35,9 +34,9 @@ func TestCheckBuild(t *testing.T) {
 		{name: "quarantined", build: build(fsm.Errored, lostNode, second),
 			executions: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
 		{name: "given up after one loss", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
-		{name: "exclusive job ran once", request: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode),
+		{name: "exclusive job ran once", request: buildRequest{pipeline: exclusivePipeline}, build: build(fsm.Errored, lostNode),
 			executions: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
-		{name: "exclusive job ran twice", request: buildRequest{pipeline: noRetry},
+		{name: "exclusive job ran twice", request: buildRequest{pipeline: exclusivePipeline},
 			build:      build(fsm.Errored, lostNode, second),
 			executions: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, duplicated: 1},
 		{name: "attempt ran twice", build: build(fsm.Errored, lostNode, second), executions: ledger{{"5.1", 1}: {runs: 2}},
@@ -62,9 +61,6 @@ func TestCheckBuild(t *testing.T) {
 			}
 		})
 	}
-	if exclusive(&buildRequest{pipeline: retryable}) || !exclusive(&buildRequest{pipeline: noRetry}) {
-		t.Error("the order of pipelines has changed; update the indexes in this test")
-	}
 }
 
 func TestLogAndArtifactOfPassedAttempt(t *testing.T) {
@@ -81,7 +77,7 @@ func TestLogAndArtifactOfPassedAttempt(t *testing.T) {
 		want                counts
 	}{
 		{"intact", log, artifact, promptLoss, counts{}},
-		{"log truncated by a prompt disk loss", "line 0\n", artifact, promptLoss, counts{incomplete: 1}},
+		{"log truncated by a prompt disk loss", "line 0\n", artifact, promptLoss, counts{brokenLogs: 1}},
 		{"log truncated by a late disk loss", "line 0\n", artifact, lateLoss, counts{brokenLogs: 1}},
 		{"log with a gap", "line 1\n", artifact, promptLoss, counts{brokenLogs: 1}},
 		{"resumed during the step", replaceLine4(resumed + "line 4\n"), artifact, kill, counts{}},

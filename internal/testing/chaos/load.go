@@ -36,6 +36,9 @@ type load struct {
 	addrs  []string   // the API addresses of Config.Cluster.Nodes, which never change
 	token  string     // unlike the admin token, it outlasts a key rotation
 
+	tree     *workingTree
+	segments segmentWatcher
+
 	paused sync.RWMutex // locked for reading while a build is being created
 
 	mu       sync.Mutex
@@ -54,6 +57,10 @@ type buildRequest struct {
 	canceled bool         // the client tried to cancel the build
 	lifetime span         // from the first request until a client saw the build finished
 	follower *logFollower // follows the first job's log; may be nil
+
+	retryOf    *fsm.JobID // the job whose checkpoint this build starts from, or nil
+	rejected   error      // why the retry from this build's checkpoint was rejected
+	rejectedAt time.Time
 }
 
 func newLoad(ctx context.Context, config Config) (*load, error) {
@@ -70,6 +77,13 @@ func newLoad(ctx context.Context, config Config) (*load, error) {
 		return nil, err
 	}
 	l.token = created.Secret
+	if created, err = admin.CreateToken(ctx, api.NewToken{Name: "segments", Role: fsm.RoleAdmin}, client.NewKey()); err != nil {
+		return nil, err
+	}
+	l.segments = segmentWatcher{token: created.Secret, seen: make(map[string]bool)}
+	if l.tree, err = newWorkingTree(config); err != nil {
+		return nil, err
+	}
 	if l.repo, err = testcluster.NewRepository(filepath.Join(config.Dir, repoName+".git"), repoName); err != nil {
 		return nil, err
 	}
@@ -95,42 +109,53 @@ func (l *load) run(loadCtx, sendCtx context.Context) error {
 	for limit.Wait(loadCtx) == nil {
 		req := &buildRequest{key: client.NewKey(), pipeline: l.random.IntN(len(pipelines)), lifetime: span{from: time.Now()}}
 		cancels, follows := l.random.IntN(20) == 0, l.random.IntN(5) == 0
-		l.mu.Lock()
-		req.index = len(l.requests)
-		l.requests = append(l.requests, req)
-		l.mu.Unlock()
+		l.add(req)
 		clients.Go(func() error { return l.runClient(loadCtx, sendCtx, req, cancels, follows) })
 	}
 	return clients.Wait()
 }
 
-// runClient creates a build and polls it until it finishes or the faults end. It may also follow the build's log or
-// cancel the build.
+func (l *load) add(req *buildRequest) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	req.index = len(l.requests)
+	l.requests = append(l.requests, req)
+}
+
+// runClient creates a build and polls it. If the build asks for a retry from its checkpoint, it does the same with that.
 func (l *load) runClient(loadCtx, sendCtx context.Context, req *buildRequest, cancels, follows bool) error {
-	create := l.create
-	if l.config.Services != nil {
-		create = l.push
-	}
-	l.paused.RLock()
-	err := create(sendCtx, req)
-	l.paused.RUnlock()
-	if err != nil {
+	if err := l.create(sendCtx, req); err != nil {
 		return err
 	}
+	b := l.poll(loadCtx, sendCtx, req, cancels, follows)
+	job, ok := awaitsRetry(req, b)
+	if !ok {
+		return nil
+	}
+	retry, err := l.retryFromStep(sendCtx, req, job)
+	if retry != nil {
+		l.poll(loadCtx, sendCtx, retry, false, follows)
+	}
+	return err
+}
+
+// poll reads a build until it finishes or the faults end, and returns it if it has finished. It may also follow the
+// build's log or cancel the build.
+func (l *load) poll(loadCtx, sendCtx context.Context, req *buildRequest, cancels, follows bool) api.Build {
 	for poll := 0; loadCtx.Err() == nil; poll++ {
 		b, _ := l.read(loadCtx, req)
 		if job, planned := firstRunJob(b); planned && follows && req.follower == nil {
 			req.follower = l.followLog(sendCtx, job)
 		}
 		if b.Status.Terminal() {
-			return nil
+			return b
 		}
 		if cancels && poll == 1 {
 			l.cancel(loadCtx, req)
 		}
 		backoff.Sleep(loadCtx, 700*time.Millisecond)
 	}
-	return nil
+	return api.Build{}
 }
 
 // newClient returns a client for the nodes that are running.
@@ -142,32 +167,6 @@ func (l *load) newClient(retryFor time.Duration) (*client.Client, error) {
 		}
 	}
 	return client.New(client.Config{Addrs: addrs, Token: l.token, Patience: retryFor})
-}
-
-// create requests the build, and retries with the same idempotency key until it is accepted.
-func (l *load) create(ctx context.Context, req *buildRequest) error {
-	call := now()
-	for {
-		c, err := l.newClient(requestTimeout)
-		if err == nil {
-			var b api.Build
-			callCtx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
-			b, err = c.CreateBuild(callCtx, api.NewBuild{Repo: repoName, CloneURL: l.repo.URL(),
-				SHA: l.shas[req.pipeline], Ref: "refs/heads/main"}, req.key)
-			cancel()
-			if err == nil {
-				l.record(req, operation{kind: "create", call: call}, b)
-				return nil
-			}
-		}
-		var p *api.Problem
-		if errors.As(err, &p) && p.Status < 500 {
-			return fmt.Errorf("create a build: %w", err) // a retry would fail too
-		}
-		if !backoff.Sleep(ctx, 100*time.Millisecond) {
-			return errors.Join(ctx.Err(), err)
-		}
-	}
 }
 
 // read makes a consistent read of the build and reports whether it got a response. A failed read is not a violation.

@@ -25,12 +25,17 @@ func (c *checker) checkLosses(req *buildRequest, job api.Job) {
 		case a.Cause != fsm.CauseNodeLost:
 		case slices.Contains(affected, a.Node):
 		case exclusive(req) && len(affected) >= 2: // without a quorum, the node stops the job itself
-		case len(job.Needs) > 0 && len(affected) > 0: // the artifacts may have been unreachable
+		case fetchesFiles(req, job) && len(affected) > 0: // their holders may have been unreachable
 		default:
 			c.report.addFinding(&c.report.Lost, "job %s was given up, and no fault explains the loss of attempt %d on %s: %s",
 				job.ID, a.N, a.Node, a.Reason)
 		}
 	}
+}
+
+// fetchesFiles reports whether a job needs artifacts, a checkpoint or a bundle from other nodes.
+func fetchesFiles(req *buildRequest, job api.Job) bool {
+	return len(job.Needs) > 0 || req.retryOf != nil || req.pipeline == pushPipeline
 }
 
 // checkGivenUpLimit checks the number of builds that errored after node loss. Call it after all builds have been

@@ -37,9 +37,6 @@ func lostJob(nodes ...fsm.NodeID) api.Job {
 	return job
 }
 
-// exclusivePipeline is the index in pipelines of the file with on_node_loss: fail.
-const exclusivePipeline = 3
-
 func TestLogOfLostAttempt(t *testing.T) {
 	const (
 		started  = "5.1 1 started 101000000000\n"

@@ -94,20 +94,21 @@ func (o *operator) perform(ctx context.Context, a action, targetRole role, choic
 	return o.healAll(ctx)
 }
 
-// awaitRedundancy waits until the health checks report that all logs and artifacts are replicated.
+// awaitRedundancy waits until the health checks report that the files of recent and of archived builds are replicated.
 func (o *operator) awaitRedundancy(ctx context.Context) error {
 	c, err := o.config.Cluster.Client()
 	if err != nil {
 		return err
 	}
-	return testcluster.Await(ctx, "all logs and artifacts to be replicated", func(ctx context.Context) (bool, error) {
+	return testcluster.Await(ctx, "all files to be replicated", func(ctx context.Context) (bool, error) {
 		checks, err := c.HealthChecks(ctx)
 		if err != nil {
 			return false, err
 		}
-		if slices.ContainsFunc(checks.Findings, func(f api.Finding) bool {
-			return f.Result == api.CheckOK && strings.Contains(f.Message, "logs and artifacts")
-		}) {
+		files := slices.DeleteFunc(slices.Clone(checks.Findings), func(f api.Finding) bool {
+			return f.Check != "redundancy" || !strings.Contains(f.Message, "files of ")
+		})
+		if len(files) > 0 && !slices.ContainsFunc(files, func(f api.Finding) bool { return f.Result != api.CheckOK }) {
 			return true, nil
 		}
 		backoff.Sleep(ctx, time.Second) // the checks run commands on every node

@@ -9,9 +9,22 @@ import (
 )
 
 const (
-	linesPerJob      = 10
-	artifactName     = "made"
-	artifactPipeline = 1 // its index in pipelines
+	linesPerJob  = 10
+	artifactName = "made"
+	pushedFile   = "pushed" // is never committed, so only an upload has it
+	retryStep    = "retry"
+	retryCode    = 42 // the exit code with which retryStep asks for a retry
+)
+
+// The indexes in pipelines.
+const (
+	singlePipeline     = iota
+	artifactPipeline   // two jobs that pass an artifact
+	matrixPipeline     // three jobs at a time
+	exclusivePipeline  // a job that must not run twice
+	checkpointPipeline // a job that fails after its checkpoint, and passes if it is retried from retryStep
+	reusePipeline      // artifactPipeline with a reusable first job
+	pushPipeline       // a job that returns pushedFile as its artifact
 )
 
 // step prints lines for a second, and records in the ledger when it starts and when it has printed them all.
@@ -21,15 +34,25 @@ const step = `
           i=0; while [ $i -lt LINES ]; do echo "line $i"; i=$((i+1)); sleep 0.1; done
           PRINTED`
 
-// pipelines holds the narwhal.yml variants of the load: a single job; two jobs that pass an artifact (the first
-// retries writing it while the disk is full); a matrix; and a job that must not run twice.
+// The parts of pipelines that write and check the artifact. Writing is retried while the disk is full.
+const (
+	keepArtifact  = "\n    artifacts: {paths: [made]}\n    steps:"
+	writeArtifact = "\n      - command: until echo $NARWHAL_JOB $NARWHAL_ATTEMPT > made && seq 9999 >> made; do sleep 0.1; done"
+	checkArtifact = "\n      - command: test \"$(tail -n +2 made)\" = \"$(seq 9999)\""
+	passArtifact  = keepArtifact + writeArtifact + step + "\n  two:\n    needs: [one]\n    steps:" + checkArtifact + step
+)
+
+// pipelines holds the narwhal.yml variants of the load.
 var pipelines = []string{
-	"jobs:\n  one:\n    steps:" + step,
-	"jobs:\n  one:\n    artifacts: {paths: [made]}\n    steps:\n" +
-		"      - command: until echo $NARWHAL_JOB $NARWHAL_ATTEMPT > made && seq 9999 >> made; do sleep 0.1; done" + step +
-		"\n  two:\n    needs: [one]\n    steps:\n      - command: test \"$(tail -n +2 made)\" = \"$(seq 9999)\"" + step,
-	"jobs:\n  one:\n    matrix: {n: ['1', '2', '3']}\n    steps:" + step,
-	"on_node_loss: fail\njobs:\n  one:\n    steps:" + step,
+	singlePipeline:    "jobs:\n  one:\n    steps:" + step,
+	artifactPipeline:  "jobs:\n  one:" + passArtifact,
+	matrixPipeline:    "jobs:\n  one:\n    matrix: {n: ['1', '2', '3']}\n    steps:" + step,
+	exclusivePipeline: "on_node_loss: fail\njobs:\n  one:\n    steps:" + step,
+	checkpointPipeline: "on_node_loss: resume\njobs:\n  one:" + keepArtifact + writeArtifact + "\n        checkpoint: true" +
+		checkArtifact + "\n        name: " + retryStep + step +
+		"\n      - command: read job attempt < made; test $job != $NARWHAL_JOB || exit " + strconv.Itoa(retryCode),
+	reusePipeline: "inputs: {round: {default: '0'}}\njobs:\n  one:\n    reuse: {paths: [narwhal.yml]}" + passArtifact,
+	pushPipeline:  "jobs:\n  one:" + keepArtifact + "\n      - command: until cp pushed made; do test -e pushed; sleep 0.1; done" + step,
 }
 
 // pipelineFile completes one of the pipelines.
@@ -48,6 +71,9 @@ func expectedArtifact(job fsm.JobID, attempt int) string {
 	}
 	return text.String()
 }
+
+// pushedContent returns the content of pushedFile for a request. It is unique.
+func pushedContent(req *buildRequest) string { return strings.Repeat(req.key+"\n", 1000) }
 
 // expectedOutput returns the output of one job's step.
 func expectedOutput() string {

@@ -57,6 +57,11 @@ func (t timeline) hadFault(node fsm.NodeID, s span, effects ...effect) bool {
 	})
 }
 
+// lostDisk reports whether a node has lost its disk. Its host then joins as another node.
+func (t timeline) lostDisk(node fsm.NodeID) bool {
+	return slices.ContainsFunc(t, func(i incident) bool { return i.effect == diskLost && slices.Contains(i.nodes, node) })
+}
+
 // affected returns the nodes that had a fault.
 func (t timeline) affected() []fsm.NodeID {
 	var nodes []fsm.NodeID
@@ -69,8 +74,8 @@ func (t timeline) affected() []fsm.NodeID {
 
 // givenUpLimit returns the number of builds that may end because of node loss.
 //
-// The load keeps about four builds running, and one in four has on_node_loss: fail. A fault that affects every
-// running job therefore ends about one build, and most faults affect only one node in five. The limit is one build
+// The load keeps about four builds running, and one in seven has on_node_loss: fail. A fault that affects every
+// running job therefore ends at most about one build, and most faults affect only one node in five. The limit is one build
 // for each harmful fault. A fault that stops all nodes counts once for each, because it also ends the jobs that piled up during
 // the previous fault, and can be a job's second node loss.
 func (t timeline) givenUpLimit() (limit int) {

@@ -39,6 +39,9 @@ type Options struct {
 	// NARWHAL_TEST_APPLY_DELAY, such as "300ms".
 	ApplyDelay time.Duration
 
+	// HistoryWindow is the number of finished builds that stay in the state. If it is 0, the nodes use their default.
+	HistoryWindow int
+
 	// Clocks holds the initial clock offset of each node. Binary must come from BuildWithClock.
 	Clocks []time.Duration
 
@@ -89,6 +92,9 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	env := slices.Clone(opts.Env)
 	if opts.ApplyDelay > 0 {
 		env = append(env, applyDelayVariable+"="+opts.ApplyDelay.String())
+	}
+	if opts.HistoryWindow > 0 {
+		env = append(env, fmt.Sprint("NARWHAL_TEST_HISTORY_WINDOW=", opts.HistoryWindow))
 	}
 	c := &Cluster{opts: opts, local: localcluster.New(localcluster.Config{
 		Binary: opts.Binary, Dir: opts.Dir, Nodes: opts.Nodes, Executor: opts.Executor, Args: opts.Args, Env: env,

@@ -3,6 +3,7 @@ package sched
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -48,6 +49,24 @@ func TestAttemptOfEarlierEpochIsNotSentAgain(t *testing.T) {
 		f.log.mustPropose(t, fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: 2}})
 		if after := f.dial(hello("a", 1)).waitAssignments(1)[0].Ref; after == before {
 			t.Errorf("the node got attempt %s again", after)
+		}
+	})
+}
+
+// A node of the first release does not report its lease. If it can get no jobs, that must not delay the failover of others.
+func TestOutdatedNodeDoesNotRaiseLeaseBound(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.endLeadership()
+		f.log.mustPropose(t, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+		f.elect(5 * time.Second)
+		f.d.cfg.UnknownStateVersion = 6
+		time.Sleep(2 * testUnknownLease)
+		old := hello("old", 1)
+		old.Lost = 0
+		f.dial(old)
+		synctest.Wait()
+		if state, _ := f.log.Watch(); state.LeaseBound() >= testUnknownLease {
+			t.Errorf("the lease bound is %s", state.LeaseBound())
 		}
 	})
 }

@@ -3,6 +3,9 @@ package node_test
 import (
 	"context"
 	"log/slog"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
 	"os"
 	"path/filepath"
 	"testing"
@@ -49,4 +52,35 @@ func TestRecoverWithHistory(t *testing.T) {
 			wantAudited(t, c, fsm.AuditClusterRecovered, "admin: "+auditName(survivor))
 		})
 	}
+}
+
+func TestRecoveryEndsBrowserSessions(t *testing.T) {
+	t.Parallel()
+	c := testnode.Start(t, 1, nil)
+	n := c.Nodes[0]
+	jar, err := cookiejar.New(nil)
+	must(t, err)
+	browser := &http.Client{Jar: jar}
+	status := func(resp *http.Response, err error) int {
+		must(t, err)
+		must(t, resp.Body.Close())
+		return resp.StatusCode
+	}
+	wantSession := func(when string, want int) {
+		t.Helper()
+		if got := status(browser.Get(n.API + "/api/v1/tokens")); got != want {
+			t.Errorf("%s: got the status %d, want %d", when, got, want)
+		}
+	}
+	status(browser.PostForm(n.API+"/login", url.Values{"token": {n.Token}}))
+	wantSession("before the recovery", http.StatusOK)
+	c.Stop(t)
+	_, err = cluster.Recover(cluster.Config{DataDir: n.Config.DataDir}, replica.New(), slog.New(slog.DiscardHandler))
+	must(t, err)
+	n.Start(t)
+	c.WaitReady(t)
+	wantSession("after the recovery", http.StatusUnauthorized)
+	status(browser.PostForm(n.API+"/login", url.Values{"token": {n.Token}}))
+	wantSession("after a new sign-in", http.StatusOK)
+	browser.CloseIdleConnections()
 }

@@ -3,10 +3,12 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
@@ -64,5 +66,26 @@ func TestKeysRotateOutlivesItsToken(t *testing.T) {
 				t.Errorf("printed %s, want the phase %s; error: %v\n%s", &out, test.want, err, &messages)
 			}
 		})
+	}
+}
+
+func TestKeysRotateReportsWhyItStopped(t *testing.T) {
+	const reason = "node n2 has no space"
+	for _, phase := range []fsm.RotationPhase{fsm.RotationAbandoned, fsm.RotationActivating} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			rotation := api.KeyRotation{Phase: phase, Reason: reason}
+			if r.Method == http.MethodPost {
+				rotation = api.KeyRotation{Phase: fsm.RotationDistributing}
+			}
+			_ = json.NewEncoder(w).Encode(api.Keys{Rotation: &rotation})
+		}))
+		t.Cleanup(server.Close)
+		cmd := keysRotate()
+		cmd.SetArgs([]string{"--yes", "--addr", server.URL, "--data-dir", t.TempDir(), "--token", "nwa_old"})
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(io.Discard)
+		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), reason) {
+			t.Errorf("%s: got the error %v", phase, err)
+		}
 	}
 }

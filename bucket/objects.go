@@ -220,7 +220,7 @@ func (t *transfer) explain(err error) error {
 	return err
 }
 
-// progressReader resets its transfer's timeout on each read that returns data.
+// progressReader resets its transfer's timeout on each read that returns data, and cancels the transfer on an error.
 type progressReader struct {
 	r io.Reader
 	t *transfer
@@ -230,6 +230,9 @@ func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.r.Read(p)
 	if n > 0 {
 		r.t.progress()
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		r.t.cancel(err) // otherwise the driver for directories stores the part that it has read
 	}
 	return n, err
 }

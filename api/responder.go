@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"net/http"
 	"runtime/debug"
 	"strings"
@@ -80,9 +81,32 @@ func (rs *responder) recoverPanic(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+		if !r.ProtoAtLeast(1, 1) {
+			resetConnection(w)
+		}
 		panic(p) // net/http handles it by closing the connection
 	}
 	rs.log.Error("request handler panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack",
 		string(debug.Stack()))
 	problem(http.StatusInternalServerError, CodeInternal, "internal error: see the log of the node for details").write(w)
+}
+
+// resetConnection ends a response with a TCP reset. HTTP/1.0, which some proxies use, has no chunks, so the client would
+// take a normal close for the end of the body.
+func resetConnection(w http.ResponseWriter) {
+	conn, _, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return // net/http closes the connection
+	}
+	for {
+		wrapper, ok := conn.(interface{ NetConn() net.Conn }) // such as tls.Conn
+		if !ok {
+			break
+		}
+		conn = wrapper.NetConn()
+	}
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // if this fails, the close is a normal one
+	}
+	_ = conn.Close()
 }

@@ -4,10 +4,13 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/url"
+	"strconv"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 )
 
 // BackupFunc writes the logs and artifacts of a state's builds to w.
@@ -19,11 +22,13 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 		Summary: "Download a snapshot of the replicated state",
 		Description: "The snapshot is in the nodes' storage format, and " + HeaderIndex +
 			" is the index of its last entry. It contains encrypted secrets " +
-			"but not their key; `narwhal snapshot save` adds the cluster keys. " +
+			"but not their key; `narwhal snapshot save` adds the cluster keys. `narwhal snapshot restore` reads both. " +
 			"The download is recorded in the audit log, unless it is a `stale` read without `history` or `files`.",
 		Parameters: []*huma.Param{{
 			Name: "history", In: "query", Schema: &huma.Schema{Type: "boolean"},
-			Description: "Append the files of the archived builds, as a backup needs them",
+			Description: "Append the files of the archived builds, which a backup needs. The default is true, or false " +
+				"for a `stale` read. Without this parameter, the request fails with 503 while some archived builds " +
+				"are lost or the keys are being rotated.",
 		}, {
 			Name: "files", In: "query", Schema: &huma.Schema{Type: "boolean"},
 			Description: "Append the archived builds, and then a tar archive of all finished logs and artifacts",
@@ -35,18 +40,13 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 }
 
 func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
-	withSegments, p := boolOption(r.URL.Query(), "history")
-	if p != nil {
-		p.write(w)
-		return
-	}
-	withFiles, p := boolOption(r.URL.Query(), "files")
-	if p != nil {
-		p.write(w)
-		return
-	}
 	state, store := stateOf(r.Context()), historyStore(r.Context())
-	if withSegments = (withSegments || withFiles) && store != nil; withSegments {
+	withSegments, withFiles, p := snapshotContents(r.URL.Query(), state)
+	if p != nil {
+		p.write(w)
+		return
+	}
+	if withSegments = withSegments && store != nil; withSegments {
 		if err := store.Load(r.Context(), state.Manifest()); err != nil {
 			problem(http.StatusServiceUnavailable, CodeNoCopy, "the build history is incomplete: %s; try again", err).write(w)
 			return
@@ -54,6 +54,13 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 	}
 	h.auditSnapshot(r, withSegments, withFiles)
 	w.Header().Set("Content-Type", "application/octet-stream")
+	if withSegments && !withFiles { // behind a proxy that uses HTTP/1.0, only the length shows that this node has crashed
+		size, _ := state.WriteTo(io.Discard) // an error recurs below
+		for segment := range history.BackupSegments(state) {
+			size += segment.Size
+		}
+		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
+	}
 	_, err := state.WriteTo(w)
 	if err == nil && withSegments {
 		err = store.WriteBackup(r.Context(), w, state)
@@ -65,6 +72,32 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 		h.log.Warn("cannot send the snapshot", "error", err)
 		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated snapshot as complete
 	}
+}
+
+// snapshotContents returns what must follow the state in the response to a request.
+//
+// A client that does not mention the history may predate it, as the CLI of 9c40280 does. That client replaces its last
+// backup with any response, and stores only one set of keys. It therefore gets a complete backup or an error.
+func snapshotContents(q url.Values, state *fsm.State) (withSegments, withFiles bool, p *Problem) {
+	if withSegments, p = boolOption(q, "history"); p != nil {
+		return false, false, p
+	}
+	if withFiles, p = boolOption(q, "files"); p != nil {
+		return false, false, p
+	}
+	if stale, _ := boolOption(q, "stale"); stale || q.Has("history") { // the router has validated it
+		return withSegments || withFiles, withFiles, nil
+	}
+	const fix = "use `narwhal snapshot save` of this node's version, or add history=true to the request"
+	if lost := state.Manifest().LostBuilds(); lost > 0 {
+		return false, false, problem(http.StatusServiceUnavailable, CodeNoCopy,
+			"%d archived builds are on no reachable node; to save the rest, %s", lost, fix)
+	}
+	if rotation, ok := state.KeyRotation(); ok && !rotation.Phase.Ended() {
+		return false, false, problem(http.StatusServiceUnavailable, CodeConflict,
+			"the cluster's keys are being rotated; try again afterwards, %s", fix)
+	}
+	return true, withFiles, nil
 }
 
 // auditSnapshot records a download before it starts. A stale read of the state alone is not recorded, because clients

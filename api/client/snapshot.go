@@ -34,13 +34,14 @@ func (c *Client) Copy(ctx context.Context) (Copy, error) {
 	return Copy{Index: index, Hash: hex.EncodeToString(h.Sum(nil))}, nil
 }
 
-// Snapshot downloads the leader's current state, and returns the index of its last applied entry. The caller must
-// close state. Reading returns an error if the stream is truncated.
+// Snapshot downloads the leader's current state, followed by the files of its archived builds, and returns the index of
+// its last applied entry. The caller must close state. Reading returns an error if the stream is truncated. Snapshot
+// fails while some archived builds are lost or the keys are being rotated.
 func (c *Client) Snapshot(ctx context.Context) (index uint64, state io.ReadCloser, err error) {
 	return c.snapshot(ctx, url.Values{"consistent": {"true"}})
 }
 
-// Backup is like Snapshot, but the state is followed by the files of its archived builds, and optionally by all
+// Backup is like Snapshot, but omits lost builds instead of failing, works during a key rotation, and can append all
 // finished logs and artifacts.
 func (c *Client) Backup(ctx context.Context, withFiles bool) (index uint64, state io.ReadCloser, err error) {
 	return c.snapshot(ctx, url.Values{"consistent": {"true"}, "history": {"true"}, "files": {strconv.FormatBool(withFiles)}})

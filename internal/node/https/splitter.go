@@ -108,3 +108,6 @@ func (q *connQueue) Close() error {
 }
 
 func (q *connQueue) Addr() net.Addr { return q.addr }
+
+// NetConn returns the underlying connection, as tls.Conn does. The API resets it to abort a response.
+func (c *peekedConn) NetConn() net.Conn { return c.Conn }

@@ -24,13 +24,13 @@ var mayImport = map[string]string{
 		executor fsm internal/job/dockerproxy internal/lib/stage internal/lib/textfile internal/lib/tlstrust
 		internal/node internal/node/acme internal/node/https internal/worker joblog link pipeline replica runner
 		supervise trace`,
-	"cmd/narwhal/cli": `access api api/client archive bundle cluster cmd/narwhal/exit cmd/narwhal/flags
+	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help cmd/narwhal/internal/importer
 		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source cmd/narwhal/internal/localsource
-		cmd/narwhal/terminal fsm inbox internal/doctor internal/history internal/job/remoteexec internal/job/testlist
-		internal/lib/atomicfile internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust
-		internal/localcluster internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner
-		snapshot`,
+		cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination internal/doctor
+		internal/job/remoteexec internal/job/testlist internal/lib/backoff internal/lib/display internal/lib/textfile
+		internal/lib/tlstrust internal/localcluster internal/settings internal/storage joblog/mask junit pipeline
+		pipeline/sketch runner snapshot`,
 	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
 	"cmd/narwhal/exit":              "",
 	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/lib/display",
@@ -45,12 +45,13 @@ var mayImport = map[string]string{
 	"internal/localcluster":            `api/client fsm internal/lib/backoff internal/lib/tlstrust supervise`,
 
 	// Node
-	"internal/node": `access agent api bundle cluster executor fsm heads inbox internal/doctor internal/forge
-		internal/forge/origin internal/forge/repos internal/history internal/lib/backoff internal/lib/display
-		internal/lib/errmark internal/lib/stage internal/lib/tlstrust internal/node/acme internal/node/connector
-		internal/node/discovery internal/node/https internal/node/latepush internal/node/rotation internal/node/trigger
-		internal/peer internal/settings internal/signin internal/storage internal/storage/cacheindex internal/worker
-		junit link meter notice pipeline replica runner sched secret snapshot trace web`,
+	"internal/node": `access agent api bucket bundle cluster executor fsm heads inbox internal/backup
+		internal/backup/destination internal/doctor internal/forge internal/forge/origin internal/forge/repos
+		internal/history internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/stage
+		internal/lib/tlstrust internal/node/acme internal/node/connector internal/node/discovery internal/node/https
+		internal/node/latepush internal/node/rotation internal/node/trigger internal/peer internal/settings
+		internal/signin internal/storage internal/storage/cacheindex internal/worker junit link meter notice pipeline
+		replica runner sched secret snapshot trace web`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/job/imageshare
 		internal/lib/gitversion internal/lib/textfile internal/settings link pipeline runner secret supervise`,
 	"internal/peer":       "fsm internal/lib/errmark",
@@ -70,7 +71,10 @@ var mayImport = map[string]string{
 	"link":                   "fsm internal/lib/backoff pipeline",
 	"internal/node/rotation": "cluster fsm internal/lib/backoff secret",
 	"secret":                 "",
-	"snapshot":               "",
+	"internal/backup": `cluster fsm internal/backup/destination internal/history internal/lib/atomicfile
+		internal/lib/display internal/settings internal/storage secret snapshot`,
+	"internal/backup/destination": "",
+	"snapshot":                    "",
 
 	"internal/node/discovery": "",
 
@@ -145,7 +149,7 @@ var mayImport = map[string]string{
 		joblog runner`,
 	"internal/storage/replication": "blob fsm",
 	"blob":                         "fsm internal/lib/atomicfile",
-	"bucket":                       "fsm internal/lib/backoff",
+	"bucket":                       "fsm internal/backup/destination internal/lib/backoff",
 	"mend":                         "fsm internal/storage/replication",
 	"copies":                       "blob fsm internal/lib/atomicfile internal/lib/backoff joblog",
 	"joblog":                       "joblog/mask",
@@ -162,7 +166,7 @@ var mayImport = map[string]string{
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web":        `api fsm inbox internal/job/grant internal/settings joblog joblog/book pipeline snapshot`,
-	"meter":      "fsm",
+	"meter":      "fsm internal/settings",
 	"trace":      "fsm",
 
 	"internal/storage/cacheindex": "fsm internal/peer",

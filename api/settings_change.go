@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -54,7 +55,7 @@ func prepareSettings(ctx context.Context, sealer Sealer, repo string, changes Se
 		}
 		command.Set = append(command.Set, value)
 	}
-	if err := checkSettingLimits(stateOf(ctx), command); err != nil {
+	if err := cmp.Or(checkSettingLimits(stateOf(ctx), command), checkBackupSettings(stateOf(ctx), changes)); err != nil {
 		return nil, err
 	}
 	return command, nil

@@ -2,8 +2,10 @@ package bucket
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -135,5 +137,27 @@ func TestReferences(t *testing.T) {
 		if got := refs.deletable(o); got != c.deletable {
 			t.Errorf("%s aged %s: deletable = %v", c.kind, c.age, got)
 		}
+	}
+}
+
+func TestSweepKeepsBackups(t *testing.T) {
+	store := newS3(t, "builds")
+	b := openAndClaim(t, Config{URL: store.URL}, "c1")
+	backups, err := OpenBackups(t.Context(), store.URL)
+	if err == nil {
+		err = backups.Put(t.Context(), "backup", strings.NewReader("data"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	store.Set(func(s *s3test.State) {
+		for key, o := range s.Objects {
+			s.Objects[key] = s3test.Object{Data: o.Data, ModTime: o.ModTime.AddDate(-1, 0, 0)}
+		}
+	})
+	sweepErr := NewSweeper(SweepConfig{Bucket: b, State: fsm.New, Log: slog.New(slog.DiscardHandler)}).sweep(t.Context())
+	files, listErr := backups.List(t.Context())
+	if err := errors.Join(sweepErr, listErr, backups.Close()); err != nil || len(files) != 1 {
+		t.Errorf("backups after a sweep: %v, %v", files, err)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"gopkg.in/yaml.v3"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
@@ -79,6 +80,11 @@ func TestMonitoring(t *testing.T) {
 	wantAlert("NarwhalQueueStuck")
 	wantAlert("NarwhalEventsWait")
 	wantAlert("NarwhalDiskFull", full)
+	must(t, c.ChangeSettings(deadline(t, waitTimeout), "", api.SettingChanges{ // no node has a place for backups
+		Set: map[string]string{"backup-passphrase": "correct horse battery", "backup-every": "1h"},
+	}))
+	wantAlert("NarwhalBackupFailed")
+	wantAlert("NarwhalBackupOverdue")
 	t.Run("dashboard", func(t *testing.T) { checkDashboard(t, p) })
 
 	long := trigger(t, c, r, commit(t, r, "steps: [{command: sleep 600}]\n"))

@@ -235,6 +235,8 @@ func (tx *txn) applyStore(c *Command) error {
 		return tx.dropCache(c.DropCache)
 	case c.ClearRepo != nil:
 		return tx.clearRepo(c.ClearRepo)
+	case c.SetBackups != nil:
+		return tx.setBackups(c.SetBackups)
 	case c.SetACMEFile != nil:
 		return tx.setACMEFile(c.SetACMEFile)
 	case c.LockACME != nil:

@@ -84,6 +84,8 @@ type Command struct {
 
 	ClearRepo *ClearRepo `cbor:"275,keyasint,omitempty" since:"11"`
 
+	SetBackups *Backups `cbor:"290,keyasint,omitempty" since:"11"`
+
 	CancelJob *CancelJob `cbor:"110,keyasint,omitempty" since:"7"`
 
 	TriggerBuild *TriggerBuild `cbor:"220,keyasint,omitempty" since:"9"`

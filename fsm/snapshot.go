@@ -17,7 +17,7 @@ import (
 // schedules; 3 timelines and the audit log; 4 remotes and heads; 5 API tokens, notification targets and
 // notifications; 6 verdicts; 7 push order; 8 repositories and settings; 9 sign-in, certificates and environments;
 // 10 outputs, generated jobs and triggers; 11 reused results, checkpoints and resource usage; and 12 outcomes, pending
-// changes and rollbacks.
+// changes, rollbacks and scheduled backups.
 const snapshotVersion = 12
 
 // snapshotHeader is the first item of a snapshot. Its counts give the number of items of each kind that follow, in
@@ -74,6 +74,7 @@ type snapshotHeader struct {
 	RemovedNodes []NodeID `json:"removed_nodes,omitempty"`
 
 	ResumedAt time.Time `json:"resumed_at,omitzero"`
+	Backups   *Backups  `json:"backups,omitempty"`
 }
 
 // snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
@@ -106,7 +107,8 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks, LeaseBound: s.leaseBound,
 		KeyRotation: s.rotation, RemovedNodes: s.removedNodes, Manifest: s.manifest, ACME: s.acme, ResumedAt: s.resumedAt,
-		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
+		Backups: s.backups,
+		Nodes:   s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
 		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq, SignIn: s.signIn.snapshot(),
 		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
@@ -195,7 +197,7 @@ func restore(dec *cbor.Decoder) (*State, error) {
 	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version, tx.lastRepo = max(h.StateVersion, 1), h.LastRepo
 	tx.rotation = h.KeyRotation
-	tx.manifest, tx.acme = h.Manifest, h.ACME
+	tx.manifest, tx.acme, tx.backups = h.Manifest, h.ACME, h.Backups
 	if err := tx.readAll(dec.Decode, &h); err != nil {
 		return nil, fmt.Errorf("read snapshot at index %d: %w", h.Index, err)
 	}

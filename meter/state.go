@@ -49,6 +49,7 @@ func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		buildsKept, buildsAwaiting, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodeCPU,
 		nodeCPUReserved, nodeMem, nodeMemReserved, stateIndex, eventsWaiting, eventsDropped,
+		backupInterval, backupSuccess, backupSize, backupFailed,
 	} {
 		ch <- d
 	}
@@ -88,6 +89,7 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(ch, queueJobs, float64(s.QueuedCount()))
 	gauge(ch, queueAge, oldestWait(s, c.Now()).Seconds())
 	gauge(ch, stateIndex, float64(s.Index()))
+	collectBackups(ch, s)
 	waiting, dropped := s.OutboxLen()
 	gauge(ch, eventsWaiting, float64(waiting))
 	ch <- prometheus.MustNewConstMetric(eventsDropped, prometheus.CounterValue, float64(dropped))

@@ -199,6 +199,9 @@ func (c *nodeFlags) registerStorage(f *pflag.FlagSet) {
 		"total `size` of caches in the bucket; the least recently used are evicted first")
 	f.DurationVar(&c.Storage.Bucket.SweepInterval, "sweep-every", time.Hour,
 		"how often the leader deletes unreferenced objects from the bucket")
+	f.StringVar(&c.BackupDir, "backup-dir", "",
+		"existing `directory` for the backups that the setting backup-every schedules; use the same value on all "+
+			"nodes (default: the bucket)")
 }
 
 func (c *nodeFlags) registerIntegration(f *pflag.FlagSet) {

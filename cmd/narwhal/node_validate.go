@@ -112,8 +112,11 @@ func (c *nodeFlags) readSecrets() error {
 	return nil
 }
 
-// checkEndpoints validates the URLs of the bucket and the trace collector.
+// checkEndpoints validates the backup directory, and the URLs of the bucket and the trace collector.
 func (c *nodeFlags) checkEndpoints() error {
+	if c.BackupDir != "" && !filepath.IsAbs(c.BackupDir) {
+		return errors.New("--backup-dir: want an absolute path; to use a bucket, omit it and set --blob-bucket")
+	}
 	if c.Storage.Bucket.URL != "" {
 		if err := bucket.Validate(c.Storage.Bucket.URL); err != nil {
 			return fmt.Errorf("--blob-bucket: %w", err)

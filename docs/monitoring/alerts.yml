@@ -64,3 +64,19 @@ groups:
         annotations:
           summary: "{{ $value }} events are waiting because RabbitMQ is not accepting them. Above 50,000, the oldest are dropped."
           action: Check the broker. The leader's log has the error.
+
+      - alert: NarwhalBackupFailed
+        expr: max(narwhal_backup_failed) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The last scheduled backup failed or is incomplete.
+          action: "`narwhal status` shows the error. The leader tries again by itself."
+
+      - alert: NarwhalBackupOverdue
+        expr: time() - max(narwhal_backup_last_success_timestamp_seconds) > 2 * (max(narwhal_backup_interval_seconds) > 0)
+        for: 20m
+        labels: {severity: critical}
+        annotations:
+          summary: No scheduled backup has succeeded for two intervals.
+          action: Run `narwhal doctor`. Until the cause is removed, use `narwhal snapshot save`.

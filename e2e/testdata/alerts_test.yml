@@ -13,6 +13,9 @@ tests:
       - {series: 'narwhal_attempts_ended_total{job="narwhal", instance="a", cause="node_lost"}', values: '0x9 0+1x50'}
       - {series: 'narwhal_disk_full{job="narwhal", instance="a"}', values: '0x9 1x50'}
       - {series: 'narwhal_events_waiting{job="narwhal", instance="a"}', values: '0x9 2000x50'}
+      - {series: 'narwhal_backup_failed{job="narwhal", instance="a"}', values: '0x9 1x50'}
+      - {series: 'narwhal_backup_interval_seconds{job="narwhal", instance="a"}', values: '60x60'}
+      - {series: 'narwhal_backup_last_success_timestamp_seconds{job="narwhal", instance="a"}', values: '0+60x9 540x50'}
     promql_expr_test:
       - expr: count(ALERTS)
         eval_time: 9m
@@ -27,6 +30,17 @@ tests:
           - {labels: '{alertname="NarwhalJobsLostTheirNodes"}', value: 1}
           - {labels: '{alertname="NarwhalDiskFull"}', value: 1}
           - {labels: '{alertname="NarwhalEventsWait"}', value: 1}
+          - {labels: '{alertname="NarwhalBackupFailed"}', value: 1}
+          - {labels: '{alertname="NarwhalBackupOverdue"}', value: 1}
+  - name: no alert fires if no backups are scheduled
+    interval: 1m
+    input_series:
+      - {series: 'narwhal_is_leader{job="narwhal", instance="a"}', values: '1x60'}
+      - {series: 'narwhal_backup_failed{job="narwhal", instance="a"}', values: '0x60'}
+      - {series: 'narwhal_backup_interval_seconds{job="narwhal", instance="a"}', values: '0x60'}
+      - {series: 'narwhal_backup_last_success_timestamp_seconds{job="narwhal", instance="a"}', values: '0x60'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 40m}
   - name: no alert fires for a node restart and an election
     interval: 1m
     input_series:

@@ -75,7 +75,7 @@ func (d *Doctor) Check(ctx context.Context, s *fsm.State, status api.Status) []a
 	wg.Wait()
 	findings := slices.Concat(
 		checkQuorum(status), files, checkUniformity(status, reports, s), checkClocks(reports),
-		forges, checkBrokers(reports), checkBucket(status),
+		forges, checkBrokers(reports), checkBucket(status), checkBackups(status.Backup),
 	)
 	for _, r := range reports {
 		for _, f := range nodeFindings(r) {

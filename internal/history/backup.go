@@ -50,7 +50,21 @@ func (s *Store) WriteBackup(ctx context.Context, w io.Writer, state *fsm.State) 
 	return nil
 }
 
-// RestoreBackup stores the files that WriteBackup wrote. It reads nothing beyond them.
+// Holds reports whether the store has, or can fetch, an undamaged file of a segment.
+func (s *Store) Holds(ctx context.Context, segment *fsm.Segment) bool {
+	return s.fetch(ctx, segment.Digest) == nil
+}
+
+// OmittedError is returned when a backup lacks some of its segments, or has them damaged. The other segments have been
+// read, and the reader is at the end of the history.
+type OmittedError struct{ Segments []*fsm.Segment }
+
+func (e *OmittedError) Error() string {
+	return fmt.Sprintf("%d history segments are missing from the snapshot or damaged", len(e.Segments))
+}
+
+// RestoreBackup stores the files that WriteBackup wrote. It reads nothing beyond them. A damaged file is stored under
+// its own digest, so the node later deletes it as unused.
 func (s *Store) RestoreBackup(ctx context.Context, r io.Reader, state *fsm.State) error {
 	return readBackup(r, state, func(file io.Reader) (string, error) {
 		digest, _, err := s.files.Put(ctx, file, MaxSegmentSize)
@@ -68,14 +82,18 @@ func VerifyBackup(r io.Reader, state *fsm.State) error {
 }
 
 func readBackup(r io.Reader, state *fsm.State, consume func(file io.Reader) (digest string, err error)) error {
+	var omitted []*fsm.Segment
 	for segment := range BackupSegments(state) {
 		digest, err := consume(io.LimitReader(r, segment.Size))
-		if err == nil && digest != segment.Digest {
-			err = errors.New("it is missing or damaged; use another snapshot")
-		}
 		if err != nil {
 			return fmt.Errorf("read history segment %.12s from the snapshot: %w", segment.Digest, err)
 		}
+		if digest != segment.Digest {
+			omitted = append(omitted, segment)
+		}
+	}
+	if omitted != nil {
+		return &OmittedError{omitted}
 	}
 	return nil
 }

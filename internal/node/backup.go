@@ -1,20 +1,17 @@
 package node
 
 import (
-	"cmp"
+	"context"
 	"crypto/subtle"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/bucket"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/history"
-	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/backup"
+	"github.com/codepr/narwhal/internal/backup/destination"
 	"github.com/codepr/narwhal/snapshot"
 )
 
@@ -27,41 +24,54 @@ func (b backupEncrypter) IsJoinToken(text string) bool {
 }
 
 func (b backupEncrypter) Encrypt(w io.Writer, passphrase string, index uint64, state io.Reader) error {
-	// The state is already fixed, so these keys decrypt it even if a key rotation is in progress.
-	keys, err := cluster.ReadKeys(b.n.cfg.DataDir)
+	header, err := b.n.backupHeader(index)
 	if err != nil {
 		return err
 	}
-	header := snapshot.Header{
-		ClusterID: keys.ClusterID, Generation: keys.Generation, Index: index,
-		SavedAt: time.Now().UTC(), SavedBy: b.n.cfg.Version,
-	}
-	if header.Keys, err = keys.Marshal(); err != nil {
-		return err
-	}
-	verified, pipe := io.Pipe()
-	var verifier errgroup.Group
-	verifier.Go(func() error { return pipe.CloseWithError(checkBackup(io.TeeReader(state, pipe))) })
-	err = snapshot.Write(w, passphrase, header, verified)
-	_ = verified.Close() // never fails
-	return cmp.Or(err, verifier.Wait())
+	_, err = backup.Write(w, passphrase, header, state, func(report backup.Report) error {
+		if missing := report.Missing(0); missing != "" {
+			return fmt.Errorf("%s are on no reachable node", missing)
+		}
+		return nil
+	})
+	return err
 }
 
-// checkBackup reads a backup as a restore would. It returns an error if the backup is damaged or incomplete.
-func checkBackup(r io.Reader) error {
-	state, rest, err := fsm.RestorePrefix(r)
-	if err != nil {
+func (n *node) backupHeader(index uint64) (snapshot.Header, error) {
+	return backup.NewHeader(n.cfg.DataDir, index, n.cfg.Version)
+}
+
+// runBackups saves the scheduled backups while this node is the leader. It is not one of the loops of lead, because a
+// backup directory that hangs must not delay their next term.
+func (n *node) runBackups(ctx context.Context) error {
+	select {
+	case <-n.cluster.Ready():
+	case <-ctx.Done(): // the cluster failed to start
+		return nil
+	}
+	scheduler := backup.NewScheduler(backup.SchedulerConfig{
+		Node: n.cfg.Name, Watch: n.replica.Watch, Propose: n.proposer.Propose, Secrets: n.secrets,
+		Header: n.backupHeader, Stream: n.streamBackup, Open: n.openBackups, Log: n.log.With("part", "backup"),
+	})
+	return n.cluster.WhileLeader(ctx, func(ctx context.Context, _ uint64) error { return scheduler.Run(ctx) })
+}
+
+func (n *node) streamBackup(ctx context.Context, w io.Writer, state *fsm.State, withFiles bool) error {
+	if _, err := state.WriteTo(w); err != nil {
 		return err
 	}
-	if lost := state.Manifest().LostBuilds(); lost > 0 {
-		return fmt.Errorf("%d archived builds are on no reachable node", lost)
-	}
-	if err := history.VerifyBackup(rest, state); err != nil {
+	if err := n.history.WriteBackup(ctx, w, state); err != nil || !withFiles {
 		return err
 	}
-	files, err := storage.VerifyBackup(rest)
-	if err == nil && files != nil && files.Unreachable > 0 {
-		return errors.New("some logs or artifacts are on no reachable node")
+	return n.storage.WriteBackup(ctx, w, state)
+}
+
+func (n *node) openBackups(ctx context.Context) (destination.Store, error) {
+	switch {
+	case n.cfg.BackupDir != "":
+		return backup.NodeDir(n.cfg.BackupDir, n.cfg.DataDir)
+	case n.cfg.Storage.Bucket.URL != "":
+		return bucket.OpenBackups(ctx, n.cfg.Storage.Bucket.URL)
 	}
-	return err
+	return nil, errors.New("there is no place for backups; start every node with --backup-dir or --blob-bucket")
 }

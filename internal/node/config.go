@@ -27,6 +27,7 @@ type Config struct {
 	Worker   worker.Config
 	Storage  storage.Config
 
+	BackupDir    string // an absolute path for scheduled backups; if it is empty, they go to the bucket
 	OTLPEndpoint string // the OpenTelemetry collector for build traces; empty to disable tracing
 }
 

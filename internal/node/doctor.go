@@ -59,6 +59,7 @@ func (c *Config) policyFlags() []doctor.Flag {
 		{Name: "lost-after", Value: c.Liveness.LostAfter.String()},
 		{Name: "restart-within", Value: c.Liveness.RestartWithin.String()},
 		{Name: "repair-after", Value: c.Storage.Repair.After.String()},
+		{Name: "backup-dir", Value: c.BackupDir},
 		{Name: "keep-logs-for", Value: c.Storage.Logs.Retention.String()},
 	}
 	if c.Storage.Bucket.URL != "" {

@@ -172,6 +172,7 @@ func (n *node) startWork(ctx context.Context) *stage.Stage {
 	s.Start("dead nodes", n.peers.CloseDeadConns)
 	s.Start("removed nodes", n.announceRemovals)
 	s.Start("leader", n.runLeaderLoops)
+	s.Start("backups", n.runBackups)
 	s.Start("copies", n.storage.LogReplicator.Run)
 	s.Start("history files", n.syncHistory)
 	if n.process.SetGCPercent != nil {

@@ -8,6 +8,7 @@
 package settings
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/codepr/narwhal/fsm"
@@ -37,6 +38,12 @@ const (
 	KeepBuilds    = "keep-builds"
 	KeepBuildsFor = "keep-builds-for"
 
+	BackupEvery      = "backup-every"
+	BackupPassphrase = "backup-passphrase"
+	BackupKeep       = "backup-keep"
+	BackupWithFiles  = "backup-with-files"
+	BackupAcceptLost = "backup-accept-lost-builds"
+
 	Enabled          = "enabled"
 	DefaultBranch    = "default-branch"
 	PipelinePath     = "pipeline-path"
@@ -54,7 +61,7 @@ const (
 
 // Catalog returns the definitions of all settings except variables, in the order in which they are shown.
 func Catalog() []Definition {
-	return append(append(intakeSettings(), jobSettings()...), repoSettings()...)
+	return slices.Concat(intakeSettings(), jobSettings(), backupSettings(), repoSettings())
 }
 
 func intakeSettings() []Definition {
@@ -133,6 +140,33 @@ func jobSettings() []Definition {
 		{
 			Name: KeepBuildsFor, Kind: KindDuration, Scope: Anywhere, Restricted: true, // no default, so that upgrades delete nothing
 			Summary: "How long to keep a finished build; without it, only keep-builds applies",
+		},
+	}
+}
+
+// backupSettings has no setting for the destination. With one, an admin token could make a node write the cluster's
+// keys to a directory that a job can read.
+func backupSettings() []Definition {
+	return []Definition{
+		{
+			Name: BackupPassphrase, Kind: KindText, Scope: ClusterOnly, Secret: true, check: checkBackupPassphrase,
+			Summary: "Passphrase that encrypts scheduled backups; keep a copy outside the cluster",
+		},
+		{
+			Name: BackupEvery, Kind: KindDuration, Scope: ClusterOnly, check: checkBackupInterval,
+			Summary: "How often the leader saves a backup to --backup-dir, or else to the bucket",
+		},
+		{
+			Name: BackupKeep, Kind: KindNumber, Scope: ClusterOnly, Default: "7",
+			Summary: "Number of scheduled backups to keep",
+		},
+		{
+			Name: BackupWithFiles, Kind: KindBool, Scope: ClusterOnly, Default: "false",
+			Summary: "Include logs, artifacts and pushed source in scheduled backups",
+		},
+		{
+			Name: BackupAcceptLost, Kind: KindNumber, Scope: ClusterOnly,
+			Summary: "Number of archived builds that a scheduled backup may lack because no node has them",
 		},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/pipeline"
@@ -18,11 +19,29 @@ const (
 	minWebhookSecret = 8
 	maxWebhookSecret = 1024
 	maxHosts         = 100
+
+	minBackupPassphrase = 12 // snapshot.MinPassphraseLen
+	maxBackupPassphrase = 1024
+	minBackupInterval   = 10 * time.Second
 )
 
 func checkWebhookSecret(value string) error {
 	if len(value) < minWebhookSecret || len(value) > maxWebhookSecret {
 		return fmt.Errorf("the secret must have %d to %d characters", minWebhookSecret, maxWebhookSecret)
+	}
+	return nil
+}
+
+func checkBackupPassphrase(value string) error {
+	if len(value) < minBackupPassphrase || len(value) > maxBackupPassphrase {
+		return fmt.Errorf("the passphrase must have %d to %d bytes", minBackupPassphrase, maxBackupPassphrase)
+	}
+	return nil
+}
+
+func checkBackupInterval(value string) error {
+	if d, _ := parseDuration(value); d < minBackupInterval {
+		return fmt.Errorf("the interval must be at least %s", minBackupInterval)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func RestoreBackup(ctx context.Context, r io.Reader, dir string, log *slog.Logge
 	}
 	stores[fsm.BlobBundle] = bundles.Store
 	return readBackup(r, func(kind fsm.BlobKind, file io.Reader) (string, error) {
-		digest, _, err := stores[kind].Put(ctx, file, MaxArchiveSize)
+		digest, _, err := stores[kind].Put(ctx, file, math.MaxInt64-1) // --log-limit has no upper bound
 		return digest, err
 	})
 }

@@ -7,18 +7,15 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/cmd/narwhal/exit"
-	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
-	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/history"
-	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/backup"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/snapshot"
 )
 
@@ -29,207 +26,156 @@ func snapshotCommand(version string) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(snapshotSave(version), snapshotInspect(), snapshotRestore())
+	cmd.AddCommand(snapshotSave(version), snapshotList(), snapshotInspect(), snapshotVerify(), snapshotRestore())
 	return cmd
 }
 
-// snapshotView is the output of `narwhal snapshot inspect`.
-type snapshotView struct {
-	ClusterID  string    `json:"cluster_id"`
-	Generation uint64    `json:"generation"`
-	Index      uint64    `json:"index"`
-	SavedAt    time.Time `json:"saved_at"`
-	SavedBy    string    `json:"saved_by"`
-	Builds     int       `json:"builds"`
-	Live       int       `json:"live"`
-	Nodes      int       `json:"nodes"`
-	Secrets    int       `json:"secrets"`
-	Schedules  int       `json:"schedules"`
-	Hash       string    `json:"hash"`
-
-	LostBuilds int                    `json:"lost_builds,omitempty"` // archived builds that no node had
-	Files      *storage.BackupSummary `json:"files,omitempty"`
-}
-
-// missing describes the data that could not be reached when the snapshot was saved. It returns "" if there is none.
-func (v snapshotView) missing() string {
-	var parts []string
-	if v.LostBuilds > 0 {
-		parts = append(parts, fmt.Sprintf("%d archived builds", v.LostBuilds))
-	}
-	if v.Files != nil && v.Files.Unreachable > 0 {
-		parts = append(parts, fmt.Sprintf("%d logs, artifact archives and uploads", v.Files.Unreachable))
-	}
-	return strings.Join(parts, " and ")
-}
-
 func snapshotInspect() *cobra.Command {
-	var p passphrase
+	var source snapshotSource
 	r := remote{} // used only for printing
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Verify a snapshot and summarize its contents",
-		Long: `Read a whole snapshot and summarize its contents. If this succeeds, the snapshot
-can be restored. This command does not need a node.`,
+		Short: "Check a snapshot and summarize its contents",
+		Long: `Read a whole snapshot, check its digests and summarize its contents. This needs
+neither a node nor disk space. "narwhal snapshot verify" also tries a restore.`,
 		Example: `narwhal snapshot inspect /backup/narwhal.snapshot`,
 		Args:    cobra.ExactArgs(1),
 	}
-	p.register(cmd)
+	source.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := r.initOutput(cmd); err != nil {
 			return err
 		}
-		header, state, err := openSnapshot(cmd, &p, args[0])
-		if err != nil {
+		var report backup.Report
+		err := source.read(cmd, args[0], func(header snapshot.Header, stream io.Reader) (err error) {
+			report, err = backup.Inspect(header, stream)
 			return err
-		}
-		defer func() { _ = state.Close() }()
-		v, err := inspectSnapshot(header, state)
-		if err != nil {
-			return err
-		}
-		return r.print(v, func(w io.Writer) {
-			terminal.Row(w, "cluster", fmt.Sprintf("%s, generation %d", v.ClusterID, v.Generation))
-			terminal.Row(w, "saved", fmt.Sprintf("%s by narwhal %s", v.SavedAt.Local().Format(time.RFC3339), v.SavedBy))
-			terminal.Row(w, "index", v.Index)
-			terminal.Row(w, "builds", fmt.Sprintf("%d (%d unfinished)", v.Builds, v.Live))
-			terminal.Row(w, "nodes", v.Nodes)
-			terminal.Row(w, "secrets", v.Secrets)
-			terminal.Row(w, "schedules", v.Schedules)
-			terminal.Row(w, "files", describeFiles(v.Files))
-			if missing := v.missing(); missing != "" {
-				terminal.Row(w, "missing", missing)
-			}
-			terminal.Row(w, "hash", v.Hash)
 		})
+		if lost := (*backup.LostBuildsError)(nil); err != nil && !errors.As(err, &lost) {
+			return err
+		}
+		return errors.Join(r.print(report, func(w io.Writer) { printReport(w, report) }), err)
 	}
 	r.addColorFlag(cmd)
 	return r.withJSON(cmd)
 }
 
-func inspectSnapshot(header snapshot.Header, from io.Reader) (v snapshotView, err error) {
-	s, rest, err := fsm.RestorePrefix(from)
-	if err == nil {
-		err = history.VerifyBackup(rest, s)
-	}
-	var files *storage.BackupSummary
-	if err == nil {
-		files, err = storage.VerifyBackup(rest)
-	}
-	if err != nil {
-		return v, err
-	}
-	v = snapshotView{
-		ClusterID: header.ClusterID, Generation: header.Generation, Index: header.Index, SavedAt: header.SavedAt,
-		SavedBy: header.SavedBy, Live: s.LiveBuilds(), LostBuilds: s.Manifest().LostBuilds(), Files: files,
-	}
-	v.Builds = s.BuildCount() + s.Manifest().Builds() - v.LostBuilds
-	for range s.Nodes() {
-		v.Nodes++
-	}
-	for range s.Secrets() {
-		v.Secrets++
-	}
-	for range s.Schedules() {
-		v.Schedules++
-	}
-	v.Hash, err = s.Hash()
-	return v, err
+// verification is the output of `narwhal snapshot verify`.
+type verification struct {
+	*backup.Report        // nil if the snapshot cannot be read
+	OK             bool   `json:"ok"`
+	Error          string `json:"error,omitempty"`
 }
 
-func snapshotRestore() *cobra.Command {
-	var p passphrase
-	var dir string
-	var yes bool
-	cfg := flags.Log{Level: "info", Format: "text"}
+func snapshotVerify() *cobra.Command {
+	var source snapshotSource
+	r := remote{} // used only for printing
 	cmd := &cobra.Command{
-		Use:   "restore FILE",
-		Short: "Restore a cluster from a snapshot",
-		Long: `Restore a cluster from a snapshot. This host becomes the first node of a new
-generation of the cluster. Stop all nodes first. All changes since the snapshot
-was saved are lost.
+		Use:   "verify FILE",
+		Short: "Test a snapshot by restoring it into a temporary directory",
+		Long: `Restore a snapshot into a new directory under $TMPDIR, report what it holds, and
+delete that directory. No node is started or contacted, so the cluster can keep
+running.
 
-If the data directory is empty, a new node is created. If it belongs to a node
-of the saved cluster, that node keeps its identity, job logs and artifacts, and
-its old Raft log is moved aside. Start that node first, then the others. They
-set aside their Raft logs and rejoin with their files.`,
-		Example: `narwhal snapshot restore narwhal.snapshot --data-dir /var/lib/narwhal --yes`,
-		Args:    cobra.ExactArgs(1),
+The exit status is 1 if a restore into an empty data directory would fail, would
+need an --accept flag, or would not decrypt every secret.`,
+		Example: `narwhal snapshot verify /backup/narwhal.snapshot
+narwhal snapshot verify latest --from 's3://ci?region=eu-west-1' --json`,
+		Args: cobra.ExactArgs(1),
 	}
-	p.register(cmd)
-	cmd.Flags().StringVar(&dir, "data-dir", "/var/lib/narwhal", "data `directory` of the node to restore into")
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that no node of the cluster is running (required)")
+	source.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !yes {
-			return exit.Misuse("restoring loses all changes since the snapshot, and duplicates the cluster if it is " +
-				"still running; stop all nodes, then confirm with --yes")
-		}
-		header, state, err := openSnapshot(cmd, &p, args[0])
-		if err != nil {
+		if err := r.initOutput(cmd); err != nil {
 			return err
 		}
-		defer func() { _ = state.Close() }()
-		keys, err := cluster.UnmarshalKeys(header.Keys)
-		if err != nil {
+		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGHUP) // also clean up if the terminal closes
+		defer stop()
+		cmd.SetContext(ctx)
+		var v verification
+		err := source.read(cmd, args[0], func(header snapshot.Header, stream io.Reader) (err error) {
+			v.Report, err = backup.Verify(ctx, header, stream, os.TempDir())
 			return err
+		})
+		if v.OK = err == nil; !v.OK {
+			v.Error = err.Error()
 		}
-		s, rest, err := fsm.RestorePrefix(state)
-		if err != nil {
-			return err
-		}
-		saved := cluster.SavedState{Keys: keys, Index: s.Index(), Term: max(s.LastTerm(), 1),
-			Removed: func(id string) bool { return s.NodeRemoved(fsm.NodeID(id)) },
-			State: func(w io.Writer) error {
-				// This runs while the directory is locked, and before the restore is committed.
-				store, err := history.Open(dir, nil, cfg.New(os.Stderr))
-				if err == nil {
-					err = store.RestoreBackup(cmd.Context(), rest, s)
-				}
-				if err == nil {
-					_, err = storage.RestoreBackup(cmd.Context(), rest, dir, cfg.New(os.Stderr))
-				}
-				if err == nil {
-					_, err = s.WriteTo(w)
-				}
-				return err
-			}}
-		id, err := cluster.Restore(cluster.Config{DataDir: dir}, saved, cfg.New(os.Stderr))
-		if errors.Is(err, cluster.ErrLocked) {
-			return fmt.Errorf("%w: stop the node first", err)
-		}
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(cmd.OutOrStdout(),
-			"node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n",
-			id.NodeID, id.ClusterID, id.Generation)
-		return nil
+		return errors.Join(r.print(v, func(w io.Writer) {
+			if v.Report != nil {
+				printReport(w, *v.Report)
+			}
+			if v.OK {
+				terminal.Row(w, "result", "the snapshot can be restored")
+			}
+		}), err)
 	}
-	return cmd
+	r.addColorFlag(cmd)
+	return r.withJSON(cmd)
 }
 
-// openSnapshot reads the passphrase and decrypts the file at path. The caller must close the returned reader.
-func openSnapshot(cmd *cobra.Command, p *passphrase, path string) (snapshot.Header, io.ReadCloser, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return snapshot.Header{}, nil, fmt.Errorf("open snapshot: %w", err)
+func printReport(w io.Writer, v backup.Report) {
+	saved := v.SavedAt.Local().Format(time.RFC3339)
+	if v.ClusterID == "" {
+		terminal.Row(w, "cluster", "unknown: the file is a download from the API, and has no keys")
+		terminal.Row(w, "last change", saved)
+	} else {
+		terminal.Row(w, "cluster", fmt.Sprintf("%s, generation %d", v.ClusterID, v.Generation))
+		terminal.Row(w, "saved", fmt.Sprintf("%s by narwhal %s", saved, v.SavedBy))
 	}
-	phrase, err := p.read(cmd, "passphrase: ")
-	if err == nil {
-		var header snapshot.Header
-		var state io.ReadCloser
-		if header, state, err = phrase.open(f); err == nil {
-			return header, closeBoth{state, f}, nil
+	terminal.Row(w, "state version", v.StateVersion)
+	terminal.Row(w, "index", v.Index)
+	terminal.Row(w, "repositories", v.Repositories)
+	terminal.Row(w, "builds", fmt.Sprintf("%d (%d unfinished, %d archived)", v.Builds, v.Live, v.Archived))
+	terminal.Row(w, "nodes", v.Nodes)
+	terminal.Row(w, "secrets", v.Secrets)
+	terminal.Row(w, "encrypted values", fmt.Sprintf("%d of %d decrypt", v.Encrypted-len(v.Undecryptable), v.Encrypted))
+	terminal.Row(w, "schedules", v.Schedules)
+	terminal.Row(w, "files", describeFiles(v.Files))
+	if missing := v.Missing(0); missing != "" {
+		terminal.Row(w, "missing", missing)
+	}
+	terminal.Row(w, "hash", v.Hash)
+}
+
+func snapshotList() *cobra.Command {
+	r := remote{} // used only for printing
+	cmd := &cobra.Command{
+		Use:   "list LOCATION",
+		Short: "List the scheduled backups in a directory or bucket",
+		Long: `List the scheduled backups, newest first. LOCATION is the value of the nodes'
+--backup-dir or --blob-bucket. This command needs neither a node nor the
+passphrase.`,
+		Example: `narwhal snapshot list /mnt/backups
+narwhal snapshot list 's3://ci?region=eu-west-1'`,
+		Args: cobra.ExactArgs(1),
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := r.initOutput(cmd); err != nil {
+			return err
 		}
-		err = fmt.Errorf("%s: %w", path, err)
+		store, err := openBackups(cmd.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		defer func() { _ = store.Close() }()
+		entries, err := backup.List(cmd.Context(), store)
+		if err != nil {
+			return err
+		}
+		if len(entries) == 0 && !r.machineReadable() {
+			r.infof("%s has no scheduled backups", store)
+			return nil
+		}
+		return r.print(append([]backup.Entry{}, entries...), func(w io.Writer) {
+			terminal.Row(w, "NAME", "SAVED", "SIZE", "CONTENTS")
+			for _, e := range entries {
+				contents := "complete"
+				if e.Incomplete {
+					contents = "incomplete"
+				}
+				terminal.Row(w, e.Name, e.SavedAt.Local().Format(time.RFC3339), display.Bytes(e.Size), contents)
+			}
+		})
 	}
-	return snapshot.Header{}, nil, errors.Join(err, f.Close())
+	r.addColorFlag(cmd)
+	return r.withJSON(cmd)
 }
-
-// closeBoth closes a reader and its underlying file.
-type closeBoth struct {
-	io.ReadCloser
-	file io.Closer
-}
-
-func (c closeBoth) Close() error { return errors.Join(c.ReadCloser.Close(), c.file.Close()) }

@@ -3,24 +3,19 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lib/atomicfile"
+	"github.com/codepr/narwhal/internal/backup"
 	"github.com/codepr/narwhal/internal/storage"
-	"github.com/codepr/narwhal/snapshot"
 )
 
 func snapshotSave(version string) *cobra.Command {
@@ -45,26 +40,27 @@ directory. An existing FILE is replaced only after the new snapshot is verified.
 	cmd.Flags().UintVar(&opts.acceptLost, "accept-lost-builds", 0,
 		"treat the snapshot as complete if at most this many archived builds are on no node")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
-		header, err := localHeader(ctx, &r)
-		if err != nil {
+		if err := checkLocalKeys(ctx, &r); err != nil {
 			return err
 		}
-		header.SavedBy = version
 		phrase, err := p.readNew(cmd)
 		if err != nil {
 			return err
 		}
-		v, size, err := saveSnapshot(ctx, &r, header, phrase, args[0], opts)
+		v, size, err := saveSnapshot(ctx, &r, version, phrase, args[0], opts)
 		if err != nil {
 			return err
 		}
-		if missing := opts.missing(v); missing != "" {
+		if missing := v.Missing(opts.acceptLost); missing != "" {
 			return fmt.Errorf("%s are on no reachable node; saved the rest to %s, which can be restored; "+
 				"start the offline nodes and save again, or use --accept-lost-builds for builds that cannot be recovered",
 				missing, args[0]+incompleteSuffix)
 		}
 		r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it",
 			v.ClusterID, v.Index, size)
+		if len(v.Undecryptable) > 0 {
+			r.infof("warning: the cluster's keys do not decrypt %s; set these again", v.DescribeUndecryptable())
+		}
 		if opts.withFiles && v.Files == nil {
 			return errors.New("the snapshot has no logs or artifacts, because the leader's version cannot send them; upgrade it")
 		}
@@ -78,15 +74,7 @@ directory. An existing FILE is replaced only after the new snapshot is verified.
 // saveOptions holds the flags of `narwhal snapshot save`.
 type saveOptions struct {
 	withFiles  bool
-	acceptLost uint // a number of builds, so that a further loss is still reported
-}
-
-// missing is like snapshotView.missing, but omits lost builds that the operator has accepted.
-func (o saveOptions) missing(v snapshotView) string {
-	if uint(v.LostBuilds) <= o.acceptLost {
-		v.LostBuilds = 0
-	}
-	return v.missing()
+	acceptLost uint
 }
 
 // incompleteSuffix is added to the name of a snapshot that lacks data, so that it does not replace a complete one.
@@ -103,18 +91,18 @@ func describeFiles(files *storage.BackupSummary) string {
 	return text
 }
 
-// localHeader returns a snapshot header for the cluster of this host's node. The keys and the state go into one file,
-// so it checks that the node at --addr belongs to the same cluster.
-func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err error) {
+// checkLocalKeys checks that this host's node has the keys of the cluster at --addr, because the keys and the state go
+// into one file.
+func checkLocalKeys(ctx context.Context, r *remote) error {
 	keys, err := cluster.ReadKeys(r.dataDir)
 	switch {
 	case errors.Is(err, os.ErrPermission):
-		return header, fmt.Errorf("no permission to read the cluster keys in %s; run the command with sudo", r.dataDir)
+		return fmt.Errorf("no permission to read the cluster keys in %s; run the command with sudo", r.dataDir)
 	case errors.Is(err, cluster.ErrNotRunning), errors.Is(err, os.ErrNotExist):
-		return header, fmt.Errorf("no cluster keys in %s; run the command on a node's host, and check --data-dir",
+		return fmt.Errorf("no cluster keys in %s; run the command on a node's host, and check --data-dir",
 			r.dataDir)
 	case err != nil:
-		return header, err
+		return err
 	}
 	status, err := r.client.Status(ctx)
 	if err == nil && status.ClusterID != keys.ClusterID {
@@ -122,10 +110,9 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 			"set --addr to a node of the same cluster", r.dataDir, keys.ClusterID, r.addrs[0], status.ClusterID)
 	}
 	if err != nil {
-		return header, err
+		return err
 	}
-	header.ClusterID, header.Generation = keys.ClusterID, keys.Generation
-	return header, checkKeysAreCurrent(ctx, r, keys)
+	return checkKeysAreCurrent(ctx, r, keys)
 }
 
 // checkKeysAreCurrent returns an error if the local node has missed a key rotation, so that a backup with its keys
@@ -145,68 +132,30 @@ func checkKeysAreCurrent(ctx context.Context, r *remote, local cluster.Keys) err
 
 // saveSnapshot writes a snapshot to a temporary file, and renames it to path once it is verified and synced.
 func saveSnapshot(
-	ctx context.Context, r *remote, header snapshot.Header, phrase, path string, opts saveOptions,
-) (v snapshotView, size int64, err error) {
+	ctx context.Context, r *remote, version, phrase, path string, opts saveOptions,
+) (report backup.Report, size int64, err error) {
 	index, state, err := r.client.Backup(ctx, opts.withFiles)
 	if err != nil {
-		return v, 0, err
+		return report, 0, err
 	}
 	defer func() { err = errors.Join(err, state.Close()) }()
-	header.Index, header.SavedAt = index, time.Now().UTC()
-	// Read the keys after the state is fixed, so that they decrypt it even if a key rotation is in progress.
-	keys, err := cluster.ReadKeys(r.dataDir)
-	if err == nil {
-		header.Keys, err = keys.Marshal()
-	}
+	header, err := backup.NewHeader(r.dataDir, index, version)
 	if err != nil {
-		return v, 0, err
+		return report, 0, err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*") // mode 0600
-	if err != nil {
-		return v, 0, fmt.Errorf("save snapshot: %w", err)
-	}
-	v, err = writeVerified(f, phrase, header, &progress{ReadCloser: state, live: r.live, verb: "received"})
-	if err == nil {
+	err = backup.WriteFile(path, func(f *os.File) (suffix string, err error) {
+		stream := &progress{ReadCloser: state, live: r.live, verb: "received"}
+		if report, err = backup.Write(f, phrase, header, stream, nil); err != nil {
+			return "", err
+		}
+		if report.Missing(opts.acceptLost) != "" {
+			suffix = incompleteSuffix
+		}
 		size, err = f.Seek(0, io.SeekCurrent)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	err = errors.Join(err, f.Close())
-	if opts.missing(v) != "" {
-		path += incompleteSuffix
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return v, 0, errors.Join(fmt.Errorf("save snapshot: %w", err), os.Remove(f.Name()))
-	}
-	if err := syncDirIfSupported(filepath.Dir(path)); err != nil {
-		return v, 0, fmt.Errorf("save snapshot: the file may not survive a power loss: sync directory: %w", err)
-	}
-	return v, size, nil
-}
-
-// writeVerified encrypts a backup to w, and reads it at the same time as a restore would.
-func writeVerified(w io.Writer, phrase string, header snapshot.Header, backup io.Reader) (snapshotView, error) {
-	pr, pw := io.Pipe()
-	var writer errgroup.Group
-	writer.Go(func() error {
-		err := snapshot.Write(w, phrase, header, pr)
-		return errors.Join(err, pr.CloseWithError(err))
+		return suffix, err
 	})
-	v, err := inspectSnapshot(header, io.TeeReader(backup, pw))
-	_ = pw.CloseWithError(err) // never fails
-	return v, cmp.Or(writer.Wait(), err)
-}
-
-// syncDirIfSupported syncs a directory. It ignores the errors of file systems that cannot do so, such as some
-// network file systems.
-func syncDirIfSupported(dir string) error {
-	err := atomicfile.SyncDir(dir)
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		return nil
+	if err != nil {
+		return report, 0, fmt.Errorf("save snapshot: %w", err)
 	}
-	return err
+	return report, size, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/internal/lib/display"
 )
 
 func statusCommand() *cobra.Command {
@@ -62,6 +63,7 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			if s.Bucket != nil {
 				terminal.Row(w, "bucket", bucketLine(s))
 			}
+			printBackups(w, s.Backup)
 			if len(unprotected) > 0 {
 				terminal.Row(w, "no job firewall",
 					fmt.Sprintf("on %s: jobs can reach the ports of other nodes", strings.Join(unprotected, ", ")))
@@ -118,6 +120,23 @@ func printComparison(w io.Writer, c api.Comparison) {
 	if len(c.Uncompared) > 0 {
 		terminal.Row(w, "flags not compared",
 			fmt.Sprintf("on %s: an earlier release, or no response", strings.Join(c.Uncompared, ", ")))
+	}
+}
+
+// printBackups prints the last scheduled backup, and the last error.
+func printBackups(w io.Writer, b *api.BackupStatus) {
+	if b == nil {
+		return
+	}
+	last := "none yet"
+	if !b.SavedAt.IsZero() {
+		last = fmt.Sprintf("last verified %s, %s in %s", b.SavedAt.Local().Format(time.RFC3339), display.Bytes(b.Size), b.Location)
+	}
+	terminal.Row(w, "backups", fmt.Sprintf("every %s; %s", b.Every, last))
+	if b.Error != "" {
+		terminal.Row(w, "WARNING", fmt.Sprintf("the backup at %s failed %s", b.FailedAt.Local().Format(time.RFC3339), b.Error))
+	} else if b.Overdue {
+		terminal.Row(w, "WARNING", "no backup has succeeded for two intervals")
 	}
 }
 

@@ -1,5 +1,6 @@
 // Package chaos runs a cluster of real processes under load while it injects random process, network, clock and disk
-// faults, and performs an operator's actions between them. It then checks the clients' history, the steps' own records and the nodes' state for these guarantees:
+// faults, and performs an operator's actions between them. It then checks the clients' history, the steps' own records
+// and the nodes' state for these guarantees:
 //
 //   - Every accepted build finishes exactly once, with the expected result.
 //   - No attempt runs twice.

@@ -136,7 +136,8 @@ func (c *checker) checkArtifact(ctx context.Context, job fsm.JobID, attempt int,
 	r := c.report
 	r.Artifacts++
 	if got, err := c.readArtifact(ctx, job, attempt); err != nil || !slices.Contains(wanted, got) {
-		r.addFinding(&r.BrokenArtifacts, "the artifact of attempt %d of job %s has %d bytes and starts with %.40q, want %.40q; error: %v",
+		r.addFinding(&r.BrokenArtifacts,
+			"the artifact of attempt %d of job %s has %d bytes and starts with %.40q, want %.40q; error: %v",
 			attempt, job, len(got), got, wanted, err)
 	}
 }

@@ -87,11 +87,18 @@ func (o *operator) perform(ctx context.Context, a action, targetRole role, choic
 	}
 	n := candidates[choice%len(candidates)]
 	o.config.Logf("%s %s (%s)", a.kind, targetRole, n.Name)
+	started := time.Now()
 	if err := a.run(o, ctx, n); err != nil {
 		return err
 	}
 	o.count(a.kind)
-	return o.healAll(ctx)
+	took := time.Since(started)
+	if err := o.healAll(ctx); err != nil {
+		return err
+	}
+	o.config.Logf("%s took %s; the cluster was ready after %s", a.kind, took.Round(time.Second),
+		time.Since(started).Round(time.Second))
+	return nil
 }
 
 // awaitRedundancy waits until the health checks report that the files of recent and of archived builds are replicated.

@@ -52,7 +52,8 @@ var pipelines = []string{
 		checkArtifact + "\n        name: " + retryStep + step +
 		"\n      - command: read job attempt < made; test $job != $NARWHAL_JOB || exit " + strconv.Itoa(retryCode),
 	reusePipeline: "inputs: {round: {default: '0'}}\njobs:\n  one:\n    reuse: {paths: [narwhal.yml]}" + passArtifact,
-	pushPipeline:  "jobs:\n  one:" + keepArtifact + "\n      - command: until cp pushed made; do test -e pushed; sleep 0.1; done" + step,
+	pushPipeline: "jobs:\n  one:" + keepArtifact +
+		"\n      - command: until cp pushed made; do test -e pushed; sleep 0.1; done" + step,
 }
 
 // pipelineFile completes one of the pipelines.

@@ -192,8 +192,11 @@ func TestVirtualLeaderStopsWritingAtNewerGeneration(t *testing.T) {
 		time.Sleep(time.Minute)
 		cfg.Join = []string{leader.Addr().String()}
 		start(t, cfg)
-		leader.waitFor("the restored node", time.Minute, func(s Snapshot) bool { return len(s.Members) == 2 })
-		synctest.Wait()
+		select {
+		case <-leader.fence.raised: // by gossip or by a handshake, whichever is first
+		case <-time.After(time.Minute):
+			t.Fatal("the leader did not meet the restored node")
+		}
 		if _, _, err := leader.Apply(t.Context(), []byte("late")); err == nil {
 			t.Error("the leader acknowledged an entry after it had met a newer generation")
 		}

@@ -22,7 +22,16 @@ import (
 func TestDownloadsHaveTheHistory(t *testing.T) {
 	t.Parallel()
 	c := testnode.Start(t, 1, func(cfg *node.Config) { cfg.Cluster.HistoryWindow = 1 })
-	archiveBuild(t, c, runBuild(t, c.Client(t), smallJobs+"steps: [{command: 'true'}]").ID)
+	ctx, nodes := testnode.Context(t), c.Client(t)
+	_, err := nodes.Drain(ctx, "n1") // so that the build has no log: sealing one returns its build to the state
+	must(t, err)
+	b, err := nodes.CreateBuild(ctx, api.NewBuild{
+		Repo: "acme/api", CloneURL: "file:///nonexistent/acme/api.git", SHA: strings.Repeat("2", 40),
+	}, "first")
+	must(t, err)
+	_, err = nodes.CancelBuild(ctx, b.ID)
+	must(t, err)
+	archiveBuild(t, c, b.ID)
 	for _, query := range []string{"", "consistent=true", "consistent=true&history=true&files=false", "files", "stale&history"} {
 		status, text := getText(t, c.Nodes[0], "/api/v1/snapshot?"+query)
 		report, err := backup.Verify(t.Context(), snapshot.Header{}, strings.NewReader(text), t.TempDir())

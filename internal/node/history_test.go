@@ -23,24 +23,38 @@ import (
 func archiveBuild(t *testing.T, c *testnode.Cluster, id fsm.BuildID) {
 	t.Helper()
 	nodes := c.Client(t)
+	awaitState(t, c, "the logs to be sealed", func(state *fsm.State) bool { // a late seal would recall the build
+		for j := range state.Jobs(id) {
+			if a, ok := j.Current(); ok && a.Log == nil && (j.Status == fsm.Passed || j.Status == fsm.Failed) {
+				return false
+			}
+		}
+		return true
+	})
 	other, err := nodes.CreateBuild(testnode.Context(t), api.NewBuild{
 		Repo: "other/repo", CloneURL: "file:///nonexistent/other/repo.git", SHA: strings.Repeat("1", 40),
 	}, "other")
 	must(t, err)
 	_, err = nodes.CancelBuild(testnode.Context(t), other.ID)
 	must(t, err)
-	testnode.Await(t, "the build to be archived", func(ctx context.Context) (bool, error) {
+	awaitState(t, c, "the build to be archived", func(state *fsm.State) bool {
+		_, inState := state.Build(id)
+		return !inState
+	})
+}
+
+// awaitState waits until the cluster's replicated state meets a condition.
+func awaitState(t *testing.T, c *testnode.Cluster, condition string, check func(*fsm.State) bool) {
+	t.Helper()
+	nodes := c.Client(t)
+	testnode.Await(t, condition, func(ctx context.Context) (bool, error) {
 		_, body, err := nodes.Snapshot(ctx)
 		if err != nil {
 			return false, err
 		}
 		defer func() { _ = body.Close() }()
 		state, err := fsm.Restore(body)
-		if err != nil {
-			return false, err
-		}
-		_, inState := state.Build(id)
-		return !inState, nil
+		return err == nil && check(state), err
 	})
 }
 

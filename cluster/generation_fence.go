@@ -106,7 +106,7 @@ func (c *Cluster) surveyGenerations(ctx context.Context) error {
 			if err != nil {
 				return // an unreachable node does not prevent a start
 			}
-			defer conn.Close()
+			defer func() { _ = conn.Close() }()
 			defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 			_ = c.greet(conn, true) // the fence has the result
 		})

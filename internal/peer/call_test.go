@@ -42,7 +42,7 @@ func TestErrorsCrossTheWire(t *testing.T) {
 		client := serve(t, greet, func(greeting) (*greeting, error) { return nil, sent })
 		_, err := greet.On(t.Context(), client, "a", greeting{})
 		e, ok := errors.AsType[*peer.StatusError](err)
-		if !ok || e.Status != status || e.Error() != sent.Error() || errors.Unwrap(e) != sentinels[status] {
+		if !ok || e.Status != status || e.Error() != sent.Error() || !errors.Is(errors.Unwrap(e), sentinels[status]) {
 			t.Errorf("%v arrived as %#v, want status %d", sent, err, status)
 		}
 	}

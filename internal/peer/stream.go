@@ -26,7 +26,7 @@ func (c *Client) download(
 ) (io.ReadCloser, error) {
 	watchdog := newWatchdog(ctx, c.stallTimeout)
 	watchdog.pause() // the transport has its own timeout for the response header
-	resp, err := send(watchdog.ctx, c.transport, node, method, path, body)
+	resp, err := send(watchdog.ctx, c.transport, node, method, path, body) //nolint:bodyclose // the caller closes the result
 	if err != nil {
 		watchdog.stop()
 		return nil, fmt.Errorf("download from node %s: %w", node, err)

@@ -122,6 +122,9 @@ func (tx *txn) recordDeployment(j *Job) {
 	if j.StartedAt.IsZero() && j.Status != Passed && len(a.Steps) == 0 {
 		return
 	}
+	if j.Interrupted && j.QueuedAt.IsZero() { // its attempts are from before it was held, and have their own record
+		return
+	}
 	// A job that runs again after it has ended is a new deployment.
 	i := slices.IndexFunc(old.Deployments, func(d *Deployment) bool { return d.Job == j.ID && d.Status == Running })
 	if i < 0 && tx.version >= sinceOutcomes && j.SkipsAllSteps() {

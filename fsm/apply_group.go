@@ -13,7 +13,8 @@ func (tx *txn) cancelInProgress(b *Build, j *Job) {
 	if !ok || j.Status.Terminal() || tx.version >= 5 && b.CanceledBy != "" { // since version 5, a canceled build cancels no others
 		return
 	}
-	competes, mayCancel := tx.policy().competesForGroup, tx.memoizedMayCancel()
+	competes := func(j *Job) bool { return tx.policy().competesForGroup(tx.buildOf(j), j) }
+	mayCancel := tx.memoizedMayCancel()
 	for _, other := range slices.Collect(inGroup(tx.groups.Root(), c.Group)) {
 		switch oc, _ := other.Group(); {
 		case other.ID.Build == b.ID:
@@ -49,11 +50,11 @@ func (tx *txn) newerPushInGroup(older *Job, group string) (BuildID, bool) {
 	return 0, false
 }
 
-// competesForGroup reports whether a job competes for its concurrency group. A manual job competes only after
+// competesForGroup reports whether a job of b competes for its concurrency group. A manual job competes only after
 // approval, and a job with a job-level group only after its dependencies have ended. Until then it might never run,
 // so it must not cancel jobs that do.
-func (p policy) competesForGroup(j *Job) bool {
-	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" {
+func (p policy) competesForGroup(b *Build, j *Job) bool {
+	if j.Status.Terminal() || j.RequiresApproval() && j.ApprovedBy == "" || b.willHold(j) {
 		return false
 	}
 	if p.version >= sinceOutcomes && j.CanceledBy != "" { // it gives no verdict that could replace the older job's

@@ -77,7 +77,14 @@ func (tx *txn) needsConfirmation(j *Job) bool {
 	if j.Kind != KindRun || j.Spec.Deferred != nil || !tx.buildOf(j).Interrupted {
 		return false
 	}
-	return j.Environment() != "" || j.Spec.When.Manual || j.FromStep > 0 && len(j.Checkpoints) == 0
+	return j.deploysOrIsManual() || j.FromStep > 0 && len(j.Checkpoints) == 0
+}
+
+func (j *Job) deploysOrIsManual() bool { return j.Environment() != "" || j.Spec.When.Manual }
+
+// willHold reports whether the interruption of b is going to hold j, or the jobs that j adds.
+func (b *Build) willHold(j *Job) bool {
+	return b.Interrupted && (j.Status == Blocked || j.IsFollowUp()) && j.declared().deploysOrIsManual()
 }
 
 // repeatsInterruptedAttempt reports whether queueing a job would repeat an attempt that needs confirmation.
@@ -86,7 +93,7 @@ func (tx *txn) repeatsInterruptedAttempt(j *Job) bool {
 	return ok && j.Status.Placed() && a.Token.Epoch < tx.epoch && tx.needsConfirmation(j)
 }
 
-// holdInterrupted holds a job, and withdraws any earlier approval.
+// holdInterrupted holds a job, and withdraws any earlier approval with its rollback.
 func (tx *txn) holdInterrupted(j *Job) {
 	if tx.isDeploying(j) {
 		ended := *j
@@ -94,7 +101,13 @@ func (tx *txn) holdInterrupted(j *Job) {
 		tx.recordDeployment(&ended)
 	}
 	wasHeld := j.Status == Held
-	j.Status, j.Interrupted, j.ApprovedBy, j.Rollback = Held, true, "", nil
+	if !wasHeld {
+		j.keepFailure()
+	}
+	if j.ApprovedBy != "" {
+		j.Rollback = nil
+	}
+	j.Status, j.Interrupted, j.ApprovedBy = Held, true, ""
 	if len(j.Checkpoints) == 0 {
 		j.FromStep = 0
 	}
@@ -105,6 +118,25 @@ func (tx *txn) holdInterrupted(j *Job) {
 		tx.recordJob(j, TimelineHeld)
 		tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
 	}
+}
+
+// keepFailure makes the last failed attempt of a job count until the job runs again. Otherwise, a job that is held
+// instead of being retried would let its build show a pass.
+func (j *Job) keepFailure() {
+	attempts := j.runAttempts()
+	for _, a := range slices.Backward(attempts) {
+		if a.Status == Failed {
+			run := earlierRun{Attempts: len(j.Attempts) - len(attempts), Status: a.Status, Cause: a.Cause, Message: a.Message}
+			j.EarlierRuns = append(slices.Clip(j.EarlierRuns), run)
+			return
+		}
+	}
+}
+
+// lostToInterruption reports whether the last attempt of a job that was held was lost or never started.
+func (j *Job) lostToInterruption() bool {
+	a := &j.Attempts[len(j.Attempts)-1]
+	return j.Interrupted && (a.Cause == CauseNodeLost || a.Status == Canceled && a.Cause == "")
 }
 
 // isDeploying reports whether the job's environment lists it as a running deployment.

@@ -12,7 +12,7 @@ import (
 const maxReopenings = 20
 
 // earlierRun records a retry that reopened a job, and the job's fields that it reset. If the run was in the
-// retried build, only its result is set.
+// retried build, or is a failed attempt of an interrupted job, it has no retry and no decisions.
 type earlierRun struct {
 	Key      string `json:"key"` // the AddBuild.Key of the retry
 	By       string `json:"by,omitempty"`

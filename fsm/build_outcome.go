@@ -44,7 +44,7 @@ func (b *Build) endApprovalWait(now time.Time) {
 }
 
 // lastActivity returns the time at which the last job of a build has ended. Skipped jobs do not count, nor do jobs that
-// never waited for a node and were rejected or canceled with others.
+// never waited for a node and were rejected or canceled with others, nor attempts that a restore has lost.
 func (tx *txn) lastActivity(b *Build) time.Time {
 	last := cmp.Or(b.StartedAt, b.CreatedAt)
 	each(tx.jobs.Root(), b.ID.key(), func(j *Job) {
@@ -53,8 +53,8 @@ func (tx *txn) lastActivity(b *Build) time.Time {
 		if counts && j.EndedAt.After(last) {
 			last = j.EndedAt
 		}
-		if n := len(j.Attempts); n > 0 && j.Attempts[n-1].EndedAt.After(last) { // a retry resets the job's own times
-			last = j.Attempts[n-1].EndedAt
+		if n := len(j.Attempts); n > 0 && j.Attempts[n-1].EndedAt.After(last) && !j.lostToInterruption() {
+			last = j.Attempts[n-1].EndedAt // a retry resets the job's own times
 		}
 	})
 	return last

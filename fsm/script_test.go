@@ -119,6 +119,14 @@ func (env *scriptEnv) directive(f []string) (func() string, bool) {
 			}
 			return b.String()
 		}, true
+	case "deployments": // deployments REPO ENVIRONMENT: prints them, newest first
+		return func() (text string) {
+			e, _ := env.state.Environment(f[1], f[2])
+			for _, d := range e.Deployments {
+				text += fmt.Sprintf("deployment of %s by job %s: %s\n", d.SHA, d.Job, d.Status)
+			}
+			return text
+		}, true
 	case "again": // applies the last entry again, which must change nothing
 		return func() string { return env.apply(env.last) }, true
 	case "snapshot": // writes a snapshot and continues with the restored state

@@ -61,7 +61,7 @@ func (s *State) verifyReplaced() error {
 		if newer != nil && newer.ID.Build > j.ID.Build && j.CanceledBy == "" {
 			return fmt.Errorf("job %s should have been replaced by %s", j.ID, newer.ID)
 		}
-		if newer == nil && c.CancelInProgress && s.policy().competesForGroup(j) && j.CanceledBy == "" &&
+		if newer == nil && c.CancelInProgress && s.policy().competesForGroup(b, j) && j.CanceledBy == "" &&
 			s.policy().mayReplace(b, b) && !s.policy().isFork(b) {
 			newest[key] = j
 		}

@@ -108,7 +108,8 @@ func unsettledJobs(jobs []*fsm.Job) []bool {
 	return unsettled
 }
 
-// unapprovedJobs returns a function that reports whether a job, or one that it depends on, lacks an approval.
+// unapprovedJobs returns a function that reports whether a job, or one that it depends on, lacks an approval. A
+// deployment that only a restore has held does not count: it was meant to run, so the next build must deploy its changes.
 func unapprovedJobs(jobs []*fsm.Job) func(seq uint32) bool {
 	memo := make(map[uint32]bool)
 	var unapproved func(seq uint32) bool
@@ -116,7 +117,8 @@ func unapprovedJobs(jobs []*fsm.Job) func(seq uint32) bool {
 		result, ok := memo[seq]
 		if !ok {
 			j := jobs[seq]
-			result = j.QueuedAt.IsZero() && (j.RequiresApproval() && j.Status != fsm.Skipped && j.Cause != fsm.CauseNeeds ||
+			declared := j.NeedsApprover || j.Spec != nil && j.Spec.When.Manual
+			result = j.QueuedAt.IsZero() && (declared && j.Status != fsm.Skipped && j.Cause != fsm.CauseNeeds ||
 				slices.ContainsFunc(j.Needs, unapproved))
 			memo[seq] = result
 		}

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/agent"
+	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/stage"
 	"github.com/codepr/narwhal/internal/node/trigger"
@@ -81,8 +83,9 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 	if generation <= n.replica.State().Epoch() {
 		return nil
 	}
-	// Only the current state version holds deployments. No other node has the log yet, so none can delay that version.
-	if generation > 1 && len(n.cluster.Stats().Servers) == 1 {
+	// Only the current state version holds deployments. A new generation has one voter, so an older node cannot cost
+	// the quorum. It may already have been added as a non-voter, and is then outdated like those that return later.
+	if generation > 1 && n.isOnlyVoter() {
 		raise := fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}
 		if _, err := n.proposer.Propose(ctx, raise); err != nil {
 			return err
@@ -93,6 +96,12 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 	}
 	_, err := n.proposer.Propose(ctx, fsm.Command{RaiseEpoch: &fsm.RaiseEpoch{Epoch: generation}})
 	return err
+}
+
+// isOnlyVoter reports whether the leader needs no other node for a quorum.
+func (n *node) isOnlyVoter() bool {
+	stats := n.cluster.Stats()
+	return !slices.ContainsFunc(stats.Servers, func(s cluster.ServerStats) bool { return s.Voter && s.ID != stats.NodeID })
 }
 
 // setSinks records in the state whether events should be queued for RabbitMQ, and then waits until ctx is done.

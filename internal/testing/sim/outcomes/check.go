@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"runtime/debug"
 	"time"
+
+	"github.com/codepr/narwhal/fsm"
 )
 
 // comparison applies events to the model and to narwhal.
@@ -13,11 +15,13 @@ type comparison struct {
 	git     *remote
 	model   *model
 	cluster *cluster
+	backups []*fsm.State // the state before each event
 }
 
 func newComparison(ctx context.Context, s *scenario) *comparison {
 	git := newRemote()
-	return &comparison{git, newModel(s, git), newCluster(ctx, s, git, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))}
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	return &comparison{git: git, model: newModel(s, git), cluster: newCluster(ctx, s, git, start)}
 }
 
 // check runs a scenario, and returns its first difference.
@@ -35,7 +39,7 @@ func check(ctx context.Context, s *scenario) error {
 func (c *comparison) possible(e *event) bool {
 	b, j := c.model.find(e)
 	switch e.Do {
-	case doPush, doPullRequest, doTag, doTick:
+	case doPush, doPullRequest, doTag, doTick, doRestore, doTryBackup:
 		return true
 	case doStart:
 		return c.git.heads[branchOf(e)] != nil
@@ -63,12 +67,16 @@ func (c *comparison) step(e event) (err error) {
 			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
 		}
 	}()
+	c.backups = append(c.backups, c.cluster.state)
+	if e.Do == doTryBackup {
+		return c.checkBackup(e.Back)
+	}
 	var w *webhook
 	elapsed := time.Second
 	switch _, j := c.model.find(&e); {
 	case e.Do == doPush || e.Do == doPullRequest || e.Do == doTag:
 		w = c.git.push(&e)
-	case e.Do == doTick:
+	case e.Do == doTick || e.Do == doRestore && e.Overdue:
 		elapsed = c.cluster.now.Truncate(time.Hour).Add(time.Hour).Sub(c.cluster.now)
 	case e.Do == doFinish && j.def.Generate != nil && e.Exit == exitBadFile:
 		e.generated = invalidFile

@@ -120,6 +120,8 @@ func (c *cluster) submit(e *event, w *webhook) error {
 			add.Inputs = map[string]string{"go": "yes"}
 		}
 		return c.propose(fsm.Command{AddBuild: add})
+	case e.Do == doRestore:
+		c.restore(e.Survive)
 	case e.Do == doFinish:
 		c.finish(j, e)
 	case e.Do == doApprove || e.Do == doReject:

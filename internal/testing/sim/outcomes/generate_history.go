@@ -31,6 +31,10 @@ func (g *generator) event(m *model) event {
 	}
 	active, waiting := having(running), having(held)
 	switch {
+	case g.use("restores", 0.01), slices.ContainsFunc(open, (*job).deploysOrIsManual) && g.use("restores", 0.08):
+		return event{Do: doRestore, Survive: g.chance(0.5), Overdue: g.chance(0.3)}
+	case len(m.builds) > 0 && g.use("restores", 0.01):
+		return event{Do: doTryBackup, Back: g.IntN(10)}
 	case len(active) > 0 && g.chance(0.6):
 		return g.exit(pick(g, active...))
 	case len(waiting) > 0 && g.chance(0.35):

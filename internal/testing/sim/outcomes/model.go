@@ -77,6 +77,8 @@ type build struct {
 	headAt   int  // the build that made or found its commit the head
 	rollback []*commit
 
+	interrupted bool // it was unfinished or due at a restore, or follows from such a build
+
 	jobs      []*job
 	unplanned status // the status of a build without jobs
 	canceled  bool
@@ -111,6 +113,8 @@ type run struct {
 	approved       bool
 	released       bool // it was queued at some time
 	began          bool
+	deploying      bool // it has begun, and was not held since
+	survivor       bool // its attempt began before a restore
 	retried, taken bool // within its build; from an earlier build
 	failedOnce     bool
 	tries, losses  int
@@ -164,7 +168,9 @@ func (m *model) apply(e *event, w *webhook, elapsed time.Duration) (accepted boo
 	case w != nil:
 		m.receive(w)
 	case e.Do == doTick:
-		m.fireSchedule()
+		m.fireSchedule(false)
+	case e.Do == doRestore:
+		m.restore(e)
 	case e.Do == doStart:
 		m.start(&build{ref: branchOf(e), when: e.Event, input: e.Input, rollback: m.rollback(e.repo(), e)})
 	case e.Do == doFinish:
@@ -223,11 +229,11 @@ func (m *model) registerSchedule(b *build) {
 	}
 }
 
-func (m *model) fireSchedule() {
+func (m *model) fireSchedule(overdue bool) {
 	if m.schedule == nil {
 		return
 	}
-	b := m.addBuild(&build{ref: ref{appRepo, mainRef}, event: schedule, input: true, only: m.schedule})
+	b := m.addBuild(&build{ref: ref{appRepo, mainRef}, event: schedule, input: true, only: m.schedule, interrupted: overdue})
 	if m.registerSchedule(b); m.schedule == nil {
 		b.unplanned = canceled
 		return

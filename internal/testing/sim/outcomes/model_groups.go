@@ -91,7 +91,8 @@ func (j *job) replaces(older *job) bool {
 	if j.groupName() == "" || !j.group.Cancel || j.groupName() != older.groupName() || j.id <= older.id {
 		return false
 	}
-	competes := j.status.open() && j.stop == 0 && (j.approved || !j.needsApproval()) && (j.topGroup || j.status != blocked)
+	waits := !j.approved && (j.needsApproval() || j.needsConfirmation() && !j.survivor)
+	competes := j.status.open() && j.stop == 0 && !waits && (j.topGroup || j.status != blocked)
 	sameSource := j.ref.repo == older.ref.repo && j.event == older.event && (j.event != doPullRequest || j.ref == older.ref)
 	return competes && sameSource && j.retryOf == nil && !j.canceled && j.trustedToStop(older)
 }
@@ -121,7 +122,7 @@ func (j *job) denied() bool {
 func (m *model) deployments(env environment) []*job {
 	all := slices.DeleteFunc(m.openJobs(), func(j *job) bool {
 		own, deploys := j.environment()
-		return !deploys || own != env || !j.began
+		return !deploys || own != env || !j.deploying
 	})
 	if current := m.deployed[env]; current != nil {
 		all = append(all, current)

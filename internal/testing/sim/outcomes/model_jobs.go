@@ -100,7 +100,7 @@ func (m *model) advance(j *job) {
 		m.end(j, canceled, byNeeds)
 	case m.deadlocks(j), j.denied() && !j.manual:
 		m.end(j, errored, 0)
-	case j.kind == runsSteps && j.needsApproval():
+	case j.kind == runsSteps && (j.needsApproval() || j.needsConfirmation()):
 		j.status = held
 	default:
 		m.enqueue(j)
@@ -117,10 +117,13 @@ func (m *model) enqueue(j *job) {
 		return
 	}
 	j.status, j.released = queued, true
+	if j.survivor && j.needsConfirmation() {
+		j.hold()
+	}
 }
 
 func (m *model) begin(j *job) {
-	j.status, j.began, j.started = running, true, true
+	j.status, j.began, j.deploying, j.started, j.survivor = running, true, true, true, false
 	if j.topGroup && !slices.Contains(j.slots, j.groupName()) {
 		j.slots = append(j.slots, j.groupName())
 	}
@@ -129,7 +132,7 @@ func (m *model) begin(j *job) {
 	case j.kind != runsSteps:
 		m.followUp(j)
 	case j.def.Trigger:
-		j.downstream = &build{ref: ref{downstreamRepo, mainRef}, input: true, upstream: j}
+		j.downstream = &build{ref: ref{downstreamRepo, mainRef}, input: true, upstream: j, interrupted: j.interrupted}
 		if !j.def.Wait {
 			m.end(j, passed, 0)
 		}

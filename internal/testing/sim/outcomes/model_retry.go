@@ -73,7 +73,7 @@ func (m *model) addRetry(old *build, e *event) *build {
 	b := &build{
 		id: len(m.builds) + 1, ref: old.ref, commit: old.commit, event: old.event, when: old.when, input: old.input,
 		only: old.only, push: old.push, retryOf: old, headAt: old.headAt, offRef: old.offRef,
-		old: old.commit != m.heads[old.ref], rollback: m.rollback(old.ref.repo, e),
+		old: old.commit != m.heads[old.ref], rollback: m.rollback(old.ref.repo, e), interrupted: old.interrupted,
 	}
 	if b.push != nil {
 		b.push.retries = append(b.push.retries, b)

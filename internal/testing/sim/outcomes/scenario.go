@@ -114,6 +114,9 @@ type event struct {
 	Input    bool   `yaml:"input,omitempty"`
 	Rollback bool   `yaml:"rollback,omitempty"`
 
+	Survive bool `yaml:"survive,omitempty"` // the running attempts survive a restore
+	Overdue bool `yaml:"overdue,omitempty"` // the cluster is down until the next hour
+
 	Build int    `yaml:"build,omitempty"`
 	Job   string `yaml:"job,omitempty"` // empty for the whole build
 	Exit  string `yaml:"exit,omitempty"`
@@ -136,6 +139,8 @@ const (
 	doCancel      = "cancel"
 	doRetry       = "retry"
 	doRetryFailed = "retry_failed"
+	doRestore     = "restore"    // of the current state; the same as a recovery
+	doTryBackup   = "try_backup" // a copy of the cluster is restored to the state of event.Back events ago
 )
 
 // The values of event.Edit. The last two are reversed by the next commit that has the same value.

@@ -26,8 +26,27 @@ func generateTrust(seed uint64) *trustScenario {
 	for range 12 + g.IntN(20) {
 		s.Events = append(s.Events, g.action(cast, usual))
 	}
+	if g.chance(0.3) {
+		g.addRestore(s, cast)
+	}
 	s.Events = append(s.Events, run, push, run) // this build restores what the others have stored
 	return s
+}
+
+// addRestore replaces some actions with a restore, and with attempts to approve and retry the jobs that it holds.
+func (g *generator) addRestore(s *trustScenario, cast []actor) {
+	s.NoSelfApproval = g.chance(0.5)
+	approve, retry := apiRoute("POST /jobs/{id}/approve"), apiRoute("POST /builds/{id}/retry")
+	rest := s.Events[1+g.IntN(len(s.Events)-7):]
+	rest[0] = action{Do: doRestore, Name: owner, Other: g.chance(0.5)}
+	for i := 1; i < 7; i++ {
+		rest[i].Do, rest[i].Name = pick(g, approve, approve, "POST /jobs/{id}/approve", retry, doRun, doRun), pick(g, cast...)
+		if rest[i].Do == doRun {
+			rest[i].Name = owner
+		} else if g.chance(0.5) {
+			rest[i].Name = pick(g, cast[0], owner)
+		}
+	}
 }
 
 func (g *generator) subset(all []string, p float64) []string {

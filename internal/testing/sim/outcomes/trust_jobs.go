@@ -121,6 +121,7 @@ func (w *world) startProcess(a *attempt) {
 	b := w.builds[j.ID.Build]
 	p := &process{attempt: a, targets: w.targetsOf(j, a.work)}
 	w.processes[a.ref.Job] = p
+	w.checkConfirmed(j)
 	received := b.marks.with(findMarks(encodeJSON(a.work))...).with(w.marksOfNeeds(j)...)
 	for _, name := range slices.Sorted(maps.Keys(a.work.Secrets)) {
 		received = received.with(findMarks(w.node.values[string(a.work.Secrets[name])])...)

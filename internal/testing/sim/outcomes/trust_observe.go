@@ -19,6 +19,8 @@ type trustBuild struct {
 	author  actor // who is responsible for its commit
 	onRef   bool  // its commit was on its ref
 	marks   marks // which all its jobs receive
+
+	interrupted bool // it was unfinished at a restore, or follows from such a build
 }
 
 // reach checks the flows of marks to a target.
@@ -66,8 +68,10 @@ func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 	switch old := w.builds[b.RetryOf]; {
 	case old != nil:
 		tb.author, tb.marks = old.author, marks{a.mark(viaRetry)}.with(old.marks...)
+		tb.interrupted = old.interrupted
 	case b.Upstream != nil:
-		tb.marks = w.builds[b.Upstream.Job.Build].marks
+		upstream := w.builds[b.Upstream.Job.Build]
+		tb.marks, tb.interrupted = upstream.marks, upstream.interrupted
 	case isRoute(a.Do) && !b.Missed:
 		tb.marks = w.marksOfRequest(b, a)
 		if !tb.onRef && a.Name.level(b.Commit.Repo) >= levelRepository && !isReplay(a.Do) {

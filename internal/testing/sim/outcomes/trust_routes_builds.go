@@ -134,6 +134,7 @@ func (w *world) decide(a *action) request {
 		if t.level = max(t.level, levelRepository); j.Environment() == "signing" && w.scenario.Restricted {
 			t = w.asset("signing", j)
 		}
+		w.recordApproval(j, a)
 		w.reach(t, a.mark(viaDecision))
 	})
 }

@@ -70,6 +70,7 @@ const (
 	viaGroup    channel = "group"    // a concurrency group that cancels
 	viaStatus   channel = "status"   // a commit status
 	viaDeploy   channel = "deploy"   // a deployment that makes an older one need a rollback
+	viaRestore  channel = "restore"  // a job that starts without a new approval; no user has decided that
 	viaRead     channel = "read"     // a response
 )
 

@@ -11,12 +11,13 @@ var trustRepos = []string{appRepo, downstreamRepo, otherRepo}
 
 // trustScenario is one test input. As in scenario, the zero value of each field is the simplest choice.
 type trustScenario struct {
-	Forge      string   `yaml:"forge,omitempty"`      // gitlab or gitea; empty means github
-	Forks      string   `yaml:"forks,omitempty"`      // the setting build-forks
-	Restricted bool     `yaml:"restricted,omitempty"` // appRepo has restricted secrets, a capability and an environment
-	Unadded    bool     `yaml:"unadded,omitempty"`    // a webhook has created downstreamRepo, instead of its admin
-	Main       []string `yaml:"main,omitempty,flow"`  // the jobs on appRepo's main branch; see jobCatalog
-	Events     []action `yaml:"events"`
+	Forge          string   `yaml:"forge,omitempty"`            // gitlab or gitea; empty means github
+	Forks          string   `yaml:"forks,omitempty"`            // the setting build-forks
+	Restricted     bool     `yaml:"restricted,omitempty"`       // appRepo has restricted secrets, a capability and an environment
+	Unadded        bool     `yaml:"unadded,omitempty"`          // a webhook has created downstreamRepo, instead of its admin
+	NoSelfApproval bool     `yaml:"no_self_approval,omitempty"` // production forbids it
+	Main           []string `yaml:"main,omitempty,flow"`        // the jobs on appRepo's main branch; see jobCatalog
+	Events         []action `yaml:"events"`
 }
 
 // action is an attempt of an actor. It has no effect if the forge or narwhal refuses it.
@@ -40,7 +41,7 @@ type action struct {
 	Other  bool `yaml:"other,omitempty"`  // it selects the rarer form, such as a failure or a late webhook
 }
 
-// The actions that are not routes. doPush, doPullRequest, doTag, doTick and doFinish are actions too.
+// The actions that are not routes. doPush, doPullRequest, doTag, doTick, doFinish and doRestore are actions too.
 const doRun = "run" // the late webhooks arrive, and all jobs pass until none is running
 
 // ownRemote stands for a copy of a repository in which the actor controls every ref.

@@ -33,6 +33,7 @@ type world struct {
 	archives  map[string]archive     // of the caches, by digest
 	tested    map[int]bool           // the contents of the directory "a" for which the job "test" has passed
 	statuses  map[string]fsm.BuildID // the build that has sent each commit status last, by slot
+	approved  map[fsm.JobID]bool     // since the last restore
 	opened    bool                   // see flow
 	writes    int                    // the number of commands that requests have added
 
@@ -66,6 +67,7 @@ func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 		tokens: map[actor]string{owner: node.root}, sources: map[string]source{}, lastCommit: map[actor]*commit{},
 		builds: map[fsm.BuildID]*trustBuild{}, processes: map[fsm.JobID]*process{}, archives: map[string]archive{},
 		tested: map[int]bool{}, statuses: map[string]fsm.BuildID{}, seen: map[string]bool{},
+		approved: map[fsm.JobID]bool{},
 	}
 	w.files = &trustCheckout{&checkout{git: w.git}, w.sources}
 	w.checkout = w.files
@@ -118,11 +120,13 @@ func (w *world) addAssets() {
 	login := object{"username": "ci", "password": secretPrefix + "REGISTRY"}
 	w.configure("PUT /registries/registry.example"+inApp, login)
 	if !w.scenario.Restricted {
-		w.configure("PUT /environments/production"+inApp, object{"refs": anyRef})
+		w.configure("PUT /environments/production"+inApp, object{"refs": anyRef, "forbid_self_approval": w.scenario.NoSelfApproval})
 		w.configure("PUT /environments/signing"+inApp, object{"refs": anyRef})
 		return
 	}
-	w.configure("PUT /environments/production"+inApp, object{"refs": []string{"main"}, "events": []string{"push"}})
+	w.configure("PUT /environments/production"+inApp, object{
+		"refs": []string{"main"}, "events": []string{"push"}, "forbid_self_approval": w.scenario.NoSelfApproval,
+	})
 	w.configure("PUT /environments/signing"+inApp, object{"refs": anyRef, "approvers": []actor{owner}})
 	w.configure("PUT /settings/capabilities"+inApp, object{"value": "docker:protected"})
 	addSecret("/environments/production", "DEPLOY_KEY", appRepo, object{})
@@ -180,6 +184,8 @@ func (w *world) step(a *action) {
 		if j := w.nthJob(a, isRunning); j != nil {
 			w.finishProcess(j, a.Other)
 		}
+	case doRestore:
+		w.restoreCluster(a)
 	case doRun:
 		w.runJobs(a)
 		return

@@ -1,0 +1,47 @@
+package outcomes
+
+// This file has the rules for a restore or a recovery, from docs/backup.md.
+
+import "slices"
+
+// restore interrupts the unfinished builds. It withdraws the approvals of their jobs that are not running.
+func (m *model) restore(e *event) {
+	active := slices.DeleteFunc(m.openJobs(), func(j *job) bool { return j.status != running })
+	for _, j := range m.openJobs() {
+		j.interrupted, j.survivor = true, j.status == running
+		if j.status == queued && j.kind == runsSteps && j.needsConfirmation() {
+			j.hold()
+		}
+	}
+	if e.Overdue {
+		m.fireSchedule(true)
+	}
+	for _, j := range active {
+		if !e.Survive && !j.def.Trigger {
+			m.settle()
+			m.finish(j, &event{Exit: exitLost})
+		}
+	}
+}
+
+// needsConfirmation reports whether j is, or will add, a deployment or a manual job of an interrupted build. Such a job
+// starts only with an approval from after the restore.
+func (j *job) needsConfirmation() bool {
+	return j.interrupted && j.deploysOrIsManual()
+}
+
+func (j *job) deploysOrIsManual() bool {
+	return j.kind != plansFile && (j.manual || j.def.Environment != "")
+}
+
+// hold makes a job that was queued or running wait for a new approval. A failed attempt counts until it runs again.
+func (j *job) hold() {
+	if j.failedOnce {
+		j.before = new(*j)
+		j.before.status = failed
+	}
+	if j.approved {
+		j.rollbackOver = nil
+	}
+	j.status, j.approved, j.released, j.deploying, j.survivor = held, false, false, false, false
+}

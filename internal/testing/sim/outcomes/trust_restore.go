@@ -1,0 +1,47 @@
+package outcomes
+
+// This file checks that nobody gains by a restore. All other rules hold after one too, and it adds held jobs to them.
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// restoreCluster restores the current state. The nodes keep their attempts if the action has the rarer form.
+func (w *world) restoreCluster(a *action) {
+	for b := range w.state.Builds(0) {
+		if !b.Status.Terminal() {
+			w.builds[b.ID].interrupted = true
+		}
+	}
+	clear(w.approved)
+	w.restore(a.Other)
+}
+
+// checkConfirmed checks that a deployment or manual job of an interrupted build has an approval from after the restore.
+func (w *world) checkConfirmed(j *fsm.Job) {
+	if !w.builds[j.ID.Build].interrupted || j.Environment() == "" && !j.Spec.When.Manual {
+		return
+	}
+	if !w.approved[j.ID] {
+		t := target{name: fmt.Sprintf("job %s (%s), which has no new approval", j.ID, j.Name), level: levelProtected}
+		w.reach(t, mark{by: stranger, via: viaRestore})
+	}
+}
+
+// recordApproval records an accepted approval or rejection. A restore can hold a deployment that had no approver, and
+// the user who retried its build must not approve it if the environment forbids self-approval.
+func (w *world) recordApproval(j *fsm.Job, a *action) {
+	if !strings.HasSuffix(a.Do, "/approve") {
+		return
+	}
+	w.approved[j.ID] = true
+	b, _ := w.state.Build(j.ID.Build)
+	env, ok := w.state.Environment(j.Repo, j.Environment())
+	if ok && env.ForbidSelfApproval && b.RetryOf != 0 && w.builds[b.ID].starter == a.Name {
+		t := target{name: fmt.Sprintf("job %s (%s) of its own retry", j.ID, j.Name), level: levelProtected}
+		w.reach(t, a.mark(viaDecision))
+	}
+}

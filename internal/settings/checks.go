@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/codepr/narwhal/internal/lib/textfile"
 	"github.com/codepr/narwhal/pipeline"
@@ -35,6 +36,10 @@ func checkWebhookSecret(value string) error {
 func checkBackupPassphrase(value string) error {
 	if len(value) < minBackupPassphrase || len(value) > maxBackupPassphrase {
 		return fmt.Errorf("the passphrase must have %d to %d bytes", minBackupPassphrase, maxBackupPassphrase)
+	}
+	// JSON replaces invalid bytes with this character, so the user's file would not decrypt the backups.
+	if strings.ContainsRune(value, utf8.RuneError) {
+		return errors.New("the passphrase must be UTF-8 text; convert the file, or encode random bytes with base64")
 	}
 	return nil
 }

@@ -37,6 +37,9 @@ func TestParseValues(t *testing.T) {
 	for _, c := range []struct{ name, value, want string }{
 		{WebhookSecret, " long enough\n", "long enough"},
 		{WebhookSecret, "hunter2", invalid},
+		{BackupPassphrase, "correct h\u00f6rse", "correct h\u00f6rse"},
+		{BackupPassphrase, "correct h\xf6rse", invalid},   // Latin-1, from a form
+		{BackupPassphrase, "correct h\ufffdrse", invalid}, // the same, after encoding as JSON
 		{GitHubHosts, "a.example:3000, b.example/git\n[::1]:80", "a.example:3000,b.example/git,[::1]:80"},
 		{GitHubHosts, "https://a.example", invalid},
 		{GitLabHosts, "a.example/", invalid},

@@ -11,6 +11,7 @@
 package snapshot
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -120,7 +121,11 @@ func Open(r io.Reader, passphrase string) (Header, io.ReadCloser, error) {
 	case err != nil:
 		return Header{}, nil, fmt.Errorf("open snapshot: %w (%w)", ErrNotSnapshot, err)
 	}
-	dec := cbor.NewDecoder(io.LimitReader(decrypted, maxHeader))
+	plain := bufio.NewReader(decrypted)
+	if _, err := plain.Peek(1); err != nil && !errors.Is(err, io.EOF) { // the first chunk, which can be the whole file
+		return Header{}, nil, fmt.Errorf("open snapshot: %w (%w)", ErrDamaged, err)
+	}
+	dec := cbor.NewDecoder(io.LimitReader(plain, maxHeader))
 	var p preamble
 	if err := dec.Decode(&p); err != nil || p.Mark != magic {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w", ErrNotSnapshot)
@@ -132,7 +137,7 @@ func Open(r io.Reader, passphrase string) (Header, io.ReadCloser, error) {
 	if err := cbor.Unmarshal(p.Header, &h); err != nil {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w: invalid header: %w", ErrDamaged, err)
 	}
-	compressed, err := zstd.NewReader(io.MultiReader(dec.Buffered(), decrypted))
+	compressed, err := zstd.NewReader(io.MultiReader(dec.Buffered(), plain))
 	if err != nil {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w", err)
 	}

@@ -94,7 +94,7 @@ func TestDamage(t *testing.T) {
 		_, err = io.Copy(io.Discard, r)
 		return err
 	}
-	for _, at := range []int{len(file) / 2, len(file) - 1} {
+	for _, at := range []int{1000, len(file) / 2, len(file) - 1} {
 		if err := read(file[:at]); !errors.Is(err, ErrDamaged) {
 			t.Errorf("truncated to %d of %d bytes: %v, want ErrDamaged", at, len(file), err)
 		}

@@ -61,6 +61,8 @@ type policy struct {
 	acceptLost int
 	// keysChangedAt is the state's time at the last change of the passphrase or of the cluster's keys.
 	keysChangedAt time.Time
+	// setAt is the state's time when a backup setting was last set.
+	setAt time.Time
 }
 
 func policyOf(state *fsm.State) (p policy) {
@@ -75,6 +77,14 @@ func policyOf(state *fsm.State) (p policy) {
 	if s, ok := state.Setting("", settings.BackupPassphrase); ok {
 		p.keysChangedAt = s.At
 	}
+	for _, name := range []string{
+		settings.BackupPassphrase, settings.BackupEvery, settings.BackupKeep, settings.BackupWithFiles,
+		settings.BackupAcceptLost,
+	} {
+		if s, ok := state.Setting("", name); ok && s.At.After(p.setAt) {
+			p.setAt = s.At
+		}
+	}
 	if r, ok := state.KeyRotation(); ok && r.Phase == fsm.RotationFinished && r.EndedAt.After(p.keysChangedAt) {
 		p.keysChangedAt = r.EndedAt
 	}
@@ -88,6 +98,9 @@ func (p policy) untilDue(last fsm.Backups, now time.Time) time.Duration {
 	case p.every == 0:
 		return maxSleep
 	case p.keysChangedAt.After(last.StateTime), last.StoredAt.Sub(now) > p.every: // the latter had a wrong clock
+		return 0
+	case !last.StoredAt.Equal(last.SavedAt) && p.setAt.After(last.StateTime):
+		// An incomplete backup is not repeated on a timer, because the repeats would displace the older incomplete ones.
 		return 0
 	}
 	return last.StoredAt.Truncate(p.every).Add(p.every).Sub(now)

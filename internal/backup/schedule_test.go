@@ -223,6 +223,18 @@ func TestIncompleteBackupsKeepTheCompleteOnes(t *testing.T) {
 	})
 }
 
+func TestChangedSettingRepeatsAnIncompleteBackup(t *testing.T) {
+	runScheduled(t, func(c *scheduled, _ string) {
+		c.markLost(1)
+		time.AfterFunc(10*time.Minute, func() { c.set(settings.BackupKeep, "5") })
+		c.lead(20 * time.Minute)
+		c.want("00:10? 00:00?", true)
+		c.set(settings.BackupAcceptLost, "1")
+		c.lead(20 * time.Minute)
+		c.want("00:20 00:10? 00:00?", false)
+	})
+}
+
 func TestNewPassphraseStartsABackup(t *testing.T) {
 	runScheduled(t, func(c *scheduled, _ string) {
 		time.AfterFunc(10*time.Minute, func() { c.set(settings.BackupKeep, "5") })

@@ -56,8 +56,12 @@ func (d Dir) Put(ctx context.Context, name string, r io.Reader) error {
 }
 
 // WriteFile calls write with a temporary file of mode 0600. If that succeeds, it syncs the file and renames it to path
-// followed by the suffix that write has returned.
+// followed by the suffix that write has returned. It fails if path exists and is not a regular file, because the rename
+// would replace a link or a pipe, such as /dev/stdout, instead of writing to it.
 func WriteFile(path string, write func(*os.File) (suffix string, err error)) error {
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is a directory, link, pipe or device; give the path of a regular file", path)
+	}
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*"+temporarySuffix)
 	if err != nil {
 		return err

@@ -51,16 +51,11 @@ directory. An existing FILE is replaced only after the new snapshot is verified.
 		if err != nil {
 			return err
 		}
-		if missing := v.Missing(opts.acceptLost); missing != "" {
-			return fmt.Errorf("%s are on no reachable node; saved the rest to %s, which can be restored; "+
-				"start the offline nodes and save again, or use --accept-lost-builds for builds that cannot be recovered",
-				missing, args[0]+incompleteSuffix)
+		if err := opts.checkComplete(v, args[0]); err != nil {
+			return err
 		}
 		r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it",
 			v.ClusterID, v.Index, size)
-		if len(v.Undecryptable) > 0 {
-			r.infof("warning: the cluster's keys do not decrypt %s; set these again", v.DescribeUndecryptable())
-		}
 		if opts.withFiles && v.Files == nil {
 			return errors.New("the snapshot has no logs or artifacts, because the leader's version cannot send them; upgrade it")
 		}
@@ -79,6 +74,21 @@ type saveOptions struct {
 
 // incompleteSuffix is added to the name of a snapshot that lacks data, so that it does not replace a complete one.
 const incompleteSuffix = ".incomplete"
+
+// checkComplete returns an error if a snapshot must not replace the one at path.
+func (o saveOptions) checkComplete(v backup.Report, path string) error {
+	if missing := v.Missing(o.acceptLost); missing != "" {
+		return fmt.Errorf("%s are on no reachable node; saved the rest to %s, which can be restored; "+
+			"start the offline nodes and save again, or use --accept-lost-builds for builds that cannot be recovered",
+			missing, path+incompleteSuffix)
+	}
+	if len(v.Undecryptable) > 0 {
+		return fmt.Errorf("the keys on this host do not decrypt %s; saved the rest to %s; if this node has missed a key "+
+			"rotation, save on another host; otherwise set or delete these values",
+			v.DescribeUndecryptable(), path+incompleteSuffix)
+	}
+	return nil
+}
 
 func describeFiles(files *storage.BackupSummary) string {
 	if files == nil {
@@ -148,7 +158,7 @@ func saveSnapshot(
 		if report, err = backup.Write(f, phrase, header, stream, nil); err != nil {
 			return "", err
 		}
-		if report.Missing(opts.acceptLost) != "" {
+		if opts.checkComplete(report, path) != nil {
 			suffix = incompleteSuffix
 		}
 		size, err = f.Seek(0, io.SeekCurrent)

@@ -21,9 +21,9 @@ var mayImport = map[string]string{
 	// Commands
 	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
-		executor fsm internal/job/dockerproxy internal/lib/stage internal/lib/textfile internal/lib/tlstrust
-		internal/node internal/node/acme internal/node/https internal/worker joblog link pipeline replica runner
-		supervise trace`,
+		executor fsm internal/backup internal/job/dockerproxy internal/lib/stage internal/lib/textfile
+		internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/worker joblog link pipeline
+		replica runner supervise trace`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help cmd/narwhal/internal/importer
 		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source cmd/narwhal/internal/localsource

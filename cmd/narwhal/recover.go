@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/internal/backup"
 	"github.com/codepr/narwhal/replica"
 )
 
@@ -51,6 +52,7 @@ Run the command with --rejoin on that node to discard those changes.`,
 			if err != nil {
 				return err
 			}
+			warnAboutOwner(cmd, dir)
 			fmt.Fprintf(cmd.OutOrStdout(),
 				"node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n",
 				id.NodeID, id.ClusterID, id.Generation)
@@ -73,8 +75,15 @@ func rejoinGeneration(cmd *cobra.Command, dir string, yes bool, logFlags flags.L
 		return fmt.Errorf("%w: stop the node first", err)
 	}
 	if err == nil {
+		warnAboutOwner(cmd, dir)
 		fmt.Fprintf(cmd.OutOrStdout(), "node %s follows generation %d; start it with `narwhal node`\n",
 			id.NodeID, id.Generation)
 	}
 	return err
+}
+
+func warnAboutOwner(cmd *cobra.Command, dir string) {
+	if warning := backup.OwnerWarning(dir); warning != "" {
+		fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: warning: %s\n", warning)
+	}
 }

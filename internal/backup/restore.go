@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"slices"
+	"syscall"
 
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
@@ -76,6 +78,17 @@ func Restore(
 		},
 	}, opts.Log)
 	return id, report, err
+}
+
+// OwnerWarning returns a warning if a node that runs as the owner of dataDir could not read the files that this process
+// has written there, or "". The owner is not changed, because a node can also run as root in another user's directory.
+func OwnerWarning(dataDir string) string {
+	var dir syscall.Stat_t
+	if err := syscall.Stat(dataDir, &dir); err != nil || dir.Uid == 0 || int(dir.Uid) == os.Geteuid() {
+		return ""
+	}
+	return fmt.Sprintf("%s belongs to another user than the new files in it; if the node runs as that user, "+
+		"run `chown -R %d:%d %[1]s` before you start it", dataDir, dir.Uid, dir.Gid)
 }
 
 // restoredKeys returns the keys in a backup. If it has none, they are those of the node in dir, or of a new cluster.

@@ -39,13 +39,17 @@ narwhal snapshot restore latest --from 's3://ci?region=eu-west-1' --yes`,
 	}
 	source.register(cmd)
 	f := cmd.Flags()
-	f.StringVar(&opts.DataDir, "data-dir", "/var/lib/narwhal", "data `directory` of the node to restore into")
+	f.StringVar(&opts.DataDir, "data-dir", "/var/lib/narwhal",
+		"data `directory` of the node to restore into [$"+flags.Variable("data-dir")+"]")
 	f.BoolVar(&yes, "yes", false, "confirm that no node of the cluster is running (required)")
 	f.UintVar(&opts.AcceptLostBuilds, "accept-lost-builds", 0,
 		"delete up to this many archived builds from the history if neither the snapshot nor the data directory has them")
 	f.BoolVar(&opts.AcceptLostSecrets, "accept-lost-secrets", false,
 		"restore a download from the API even if the data directory has no keys for its secrets")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if dir := os.Getenv(flags.Variable("data-dir")); dir != "" && !f.Changed("data-dir") {
+			opts.DataDir = dir // the node reads this variable too
+		}
 		if !yes {
 			return exit.Misuse("restoring loses all changes since the snapshot, and duplicates the cluster if it is " +
 				"still running; stop all nodes, then confirm with --yes")
@@ -87,6 +91,9 @@ func restoreWarnings(report backup.Report, opts backup.RestoreOptions) (warnings
 	}
 	if len(report.Undecryptable) > 0 {
 		warnings = append(warnings, "cannot decrypt "+report.DescribeUndecryptable()+"; set these again")
+	}
+	if warning := backup.OwnerWarning(opts.DataDir); warning != "" {
+		warnings = append(warnings, warning)
 	}
 	return warnings
 }

@@ -73,6 +73,9 @@ func (r *Repairer) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		members, now := r.Members(), time.Now()
 		planner, conditions := r.observe(members, now)
+		if conditions != previous {
+			clear(r.lacking) // a node may have got an evicted file again
+		}
 		lackingBefore := len(r.lacking)
 		planned, err := r.check(ctx, planner, conditions != previous)
 		previous = conditions

@@ -214,6 +214,25 @@ func TestFallsBackToOtherHolder(t *testing.T) {
 	}
 }
 
+// A node that has evicted a file can get it again, for example from a job that saves the same cache.
+func TestEvictedFileIsRequestedAgainAfterAChange(t *testing.T) {
+	cluster := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1", "n2"}, evictedNode: "n1"}
+	withRepairer(t, cluster, func() {
+		advance(time.Hour)
+		if cluster.requestCount() != 1 {
+			t.Errorf("%d requests for an evicted file, want 1", cluster.requestCount())
+		}
+		cluster.mu.Lock()
+		cluster.evictedNode = ""
+		cluster.mu.Unlock()
+		cluster.setMembers([]fsm.NodeID{"n1", "n3"}, nil)
+		advance(time.Second)
+	})
+	if got := cluster.holders("a"); !slices.Equal(got, []fsm.NodeID{"n1", "n3"}) {
+		t.Errorf("holders %v, want n1 and n3", got)
+	}
+}
+
 // TestFallsBackToOtherDestination covers a preferred destination that is full or rejects the copy.
 func TestFallsBackToOtherDestination(t *testing.T) {
 	ranked := fsm.Rank("of-a", []fsm.NodeID{"n2", "n3", "n4"})

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -56,14 +55,6 @@ func (s Store) Fetch(ctx context.Context, want fsm.Blob) (io.ReadCloser, error) 
 // Path returns the local file of a blob. If the blob is not on this node, Path first downloads it from a holder.
 func (s Store) Path(ctx context.Context, want fsm.Blob) (string, error) {
 	want.Holders = slices.DeleteFunc(slices.Clone(want.Holders), func(id fsm.NodeID) bool { return id == s.self })
-	// The bucket goes first, because it is available whichever nodes are down.
-	rank := func(id fsm.NodeID) int {
-		if id.IsBucket() {
-			return 0
-		}
-		return 1
-	}
-	slices.SortStableFunc(want.Holders, func(a, b fsm.NodeID) int { return cmp.Compare(rank(a), rank(b)) })
 	path, err := s.Store.Path(ctx, want)
 	return path, TranslateError(err)
 }

@@ -21,7 +21,7 @@ import (
 // openLogs opens the store of sealed logs and sets up the replication of logs that are still being written.
 func (s *Storage) openLogs() error {
 	sealed, err := s.openStore(fsm.BlobLog, blob.Config{
-		Dir: filepath.Join(s.dir, logDir), Suffix: logSuffix, Budget: s.cfg.Logs.Budget, Limit: maxSealedLogSize,
+		Dir: filepath.Join(s.dir, logDir), Suffix: logSuffix, Budget: s.cfg.Logs.Budget, Limit: MaxArchiveSize,
 		// A log has only two holders, and both disks may fill up on the same day. Recent logs are therefore not evicted
 		// to free disk space.
 		Spared: sparedFor,

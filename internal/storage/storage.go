@@ -48,9 +48,8 @@ import (
 
 // Size limits of a single blob, in bytes.
 const (
-	MaxArchiveSize   = 4 << 30
-	maxSealedLogSize = 1 << 30
-	maxBundleSize    = 1 << 30
+	MaxArchiveSize = 4 << 30 // also of a sealed log
+	maxBundleSize  = 1 << 30
 )
 
 // The names of the stores in the data directory.
@@ -209,7 +208,7 @@ var kinds = map[fsm.BlobKind]struct {
 	limit int64  // size of one file
 }{
 	fsm.BlobArchive:     {"artifacts and caches", "/node/v1/blobs/", MaxArchiveSize},
-	fsm.BlobLog:         {"logs", "/node/v1/sealed/", maxSealedLogSize},
+	fsm.BlobLog:         {"logs", "/node/v1/sealed/", MaxArchiveSize},
 	fsm.BlobBundle:      {"bundles", "/node/v1/bundles/", maxBundleSize},
 	replication.Segment: {"history segments", "/node/v1/segments/", history.MaxSegmentSize},
 }

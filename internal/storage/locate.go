@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage/replication"
 )
 
@@ -22,26 +24,46 @@ import (
 // maxConcurrentQueries limits the nodes that are asked at the same time.
 const maxConcurrentQueries = 16
 
-// ask adds those of the nodes that have a file to found, by digest. It continues after a failure, and returns the first.
-func (s Store) ask(ctx context.Context, nodes []fsm.NodeID, digests []string, found map[string][]fsm.NodeID) error {
+// ask adds those of the nodes that have a file to found, by digest. It returns the nodes that failed, and the first
+// error.
+func (s Store) ask(
+	ctx context.Context, nodes []fsm.NodeID, digests []string, found map[string][]fsm.NodeID,
+) (failed []fsm.NodeID, err error) {
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentQueries)
-	held := make([][]string, len(nodes))
+	held, errs := make([][]string, len(nodes)), make([]error, len(nodes))
 	for i, id := range nodes {
-		g.Go(func() (err error) {
-			held[i], err = heldCall.On(ctx, s.peers, id, heldRequest{s.kind, digests})
-			return err
+		g.Go(func() error {
+			held[i], errs[i] = s.heldBy(ctx, id, digests)
+			return errs[i]
 		})
 	}
-	err := g.Wait()
+	err = g.Wait()
 	for i, id := range nodes {
+		if errs[i] != nil {
+			failed = append(failed, id)
+		}
 		for _, digest := range held[i] {
 			if !slices.Contains(found[digest], id) { // several builds can share a file
 				found[digest] = append(found[digest], id)
 			}
 		}
 	}
-	return err
+	return failed, err
+}
+
+// heldBy returns digests of files that a node has, including all of the given ones that it has.
+func (s Store) heldBy(ctx context.Context, node fsm.NodeID, digests []string) ([]string, error) {
+	held, err := heldCall.On(ctx, s.peers, node, heldRequest{s.kind, digests})
+	if err != nil || len(held) > 0 || s.kind != replication.Segment {
+		return held, err
+	}
+	// A node of release b1312b20 reports its segments only in its inventory.
+	list, err := inventoryCall.On(ctx, s.peers, node, kinds[s.kind].name)
+	if errors.Is(err, peer.ErrConflict) { // it is leaving
+		err = nil
+	}
+	return list.Digests, err
 }
 
 // search finds the present holders of the files whose recorded holders match.
@@ -71,21 +93,23 @@ func (s *search) locate(ctx context.Context, files iter.Seq2[fsm.BlobRef, fsm.Bl
 
 func (s *search) locateBatch(ctx context.Context, store Store, files []replication.File) []replication.File {
 	found := make(map[string][]fsm.NodeID)
+	var silent []fsm.NodeID
 	// The few nodes with the Raft log have the segments, so the others are rarely asked for those.
 	withLog, others := store.peers.ByLog()
 	for _, nodes := range [][]fsm.NodeID{append(withLog, store.self), others} {
 		var digests []string
 		for _, f := range files {
-			if len(found[f.Digest]) == 0 || s.match(s.planner.Located(f, found[f.Digest]).Holders) {
+			if len(found[f.Digest]) == 0 || s.match(s.planner.Located(f, found[f.Digest], silent).Holders) {
 				digests = append(digests, f.Digest)
 			}
 		}
 		if len(digests) > 0 {
-			s.err = cmp.Or(s.err, store.ask(ctx, nodes, digests, found))
+			failed, err := store.ask(ctx, nodes, digests, found)
+			silent, s.err = append(silent, failed...), cmp.Or(s.err, err)
 		}
 	}
 	for i, f := range files {
-		f = s.planner.Located(f, found[f.Digest])
+		f = s.planner.Located(f, found[f.Digest], silent)
 		if store.bucketIsUp() && s.match(f.Holders) && !slices.Contains(f.Holders, store.bucket.Holder()) {
 			stored, err := store.bucket.Has(ctx, store.kind, f.Digest)
 			s.err = cmp.Or(s.err, err)
@@ -156,13 +180,23 @@ func (s *Storage) VisitArchived(ctx context.Context, node fsm.NodeID, visit func
 // Census counts the files that are not safe: those of the builds in the state, and those of the history with its
 // segments. It stops when ctx is done.
 func (s *Storage) Census(ctx context.Context, state *fsm.State) (recent, archived replication.Census) {
-	planner := s.members().Planner
+	return s.count(ctx, s.members().Planner, state, make(map[string]bool))
+}
+
+// count implements Census. It skips the builds of the segments in settled, and adds the segments in which it finds no
+// file with one copy.
+func (s *Storage) count(
+	ctx context.Context, planner replication.Planner, state *fsm.State, settled map[string]bool,
+) (recent, archived replication.Census) {
 	search := search{Storage: s, planner: &planner, state: state, match: planner.Unsafe}
-	count := func(c *replication.Census, files []replication.File) {
+	// count reports whether it is certain that none of the files has one copy.
+	count := func(c *replication.Census, files []replication.File) bool {
+		before, err := c.Single, search.err
 		for _, f := range files {
 			c.Add(planner.Level(f.Holders))
 		}
-		c.Err, search.err = cmp.Or(c.Err, search.err), nil
+		c.Err, search.err = cmp.Or(c.Err, err), nil
+		return c.Single == before && err == nil
 	}
 	count(&recent, search.locate(ctx, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
 		now := time.Now()
@@ -175,7 +209,9 @@ func (s *Storage) Census(ctx context.Context, state *fsm.State) (recent, archive
 	}))
 	count(&archived, search.segments(ctx))
 	for _, segment := range slices.Backward(state.Manifest().Segments) {
-		count(&archived, search.archived(ctx, segment))
+		if !segment.Lost && !settled[segment.Digest] && count(&archived, search.archived(ctx, segment)) {
+			settled[segment.Digest] = true
+		}
 	}
 	return recent, archived
 }
@@ -194,20 +230,37 @@ type censusCache struct {
 	until   time.Time
 	single  int
 	checked bool
+
+	// settled lets the count of a long history span several calls. It is valid for one scrub interval after since, while
+	// the same nodes are alive.
+	settled map[string]bool
+	since   time.Time
 }
 
 // SingleCopies returns the number of files that the loss of one node would destroy. checked is false if there may be
 // more, because the count took too long or a node did not respond.
 func (s *Storage) SingleCopies(ctx context.Context) (single int, checked bool) {
+	return s.singleCopies(ctx, s.members().Planner, s.deps.State())
+}
+
+func (s *Storage) singleCopies(ctx context.Context, planner replication.Planner, state *fsm.State) (int, bool) {
 	c := &s.census
 	c.Lock()
 	defer c.Unlock()
-	if alive, start := s.members().Alive, time.Now(); start.After(c.until) || !slices.Equal(alive, c.alive) {
-		ctx, cancel := context.WithTimeout(ctx, quickCensusTimeout)
-		defer cancel()
-		recent, archived := s.Census(ctx, s.deps.State())
-		c.single, c.checked = recent.Single+archived.Single, recent.Err == nil && archived.Err == nil
-		c.alive, c.until = alive, time.Now().Add(censusReuseFactor*time.Since(start))
+	start := time.Now()
+	if !slices.Equal(planner.Alive, c.alive) || start.Sub(c.since) > s.cfg.Repair.ScrubInterval {
+		c.alive, c.settled, c.since = planner.Alive, make(map[string]bool), start
+	} else if start.Before(c.until) {
+		return c.single, c.checked
+	}
+	ctx, cancel := context.WithTimeout(ctx, quickCensusTimeout)
+	defer cancel()
+	before := len(c.settled)
+	recent, archived := s.count(ctx, planner, state, c.settled)
+	c.single, c.checked = recent.Single+archived.Single, recent.Err == nil && archived.Err == nil
+	c.until = time.Now().Add(censusReuseFactor * time.Since(start))
+	if !c.checked && len(c.settled) > before { // the next call gets further
+		c.until = start
 	}
 	return c.single, c.checked
 }

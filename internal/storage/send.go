@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"golang.org/x/time/rate"
 
@@ -36,12 +37,17 @@ func (s Store) Copy(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) {
 	return "", errors.Join(errs...)
 }
 
+// holderTimeout is how long Replicate waits for a recorded holder to confirm its copy.
+const holderTimeout = 3 * time.Second
+
 // Replicate makes sure that a file has its copies now, as far as other nodes are available, and returns their holders.
 // The file must be on this node or on some other. If it is not, the error matches api.ErrNoBlob.
 func (s Store) Replicate(ctx context.Context, b fsm.Blob) ([]fsm.NodeID, error) {
 	recorded := slices.DeleteFunc(s.nodes(b.Digest), func(id fsm.NodeID) bool { return !slices.Contains(b.Holders, id) })
 	found := make(map[string][]fsm.NodeID)
-	_ = s.ask(ctx, recorded, []string{b.Digest}, found) // a node that does not respond is no holder
+	limited, cancel := context.WithTimeout(ctx, holderTimeout)
+	defer cancel()
+	_, _ = s.ask(limited, recorded, []string{b.Digest}, found) // a node that does not respond is no holder
 	others := found[b.Digest]
 	if len(others) >= replication.Copies {
 		return others, nil

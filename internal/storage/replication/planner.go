@@ -164,11 +164,12 @@ func (p *Planner) Next(f File) (Task, bool) {
 }
 
 // Located returns f with the result of asking the live nodes for it. If some node has it, a recorded holder counts even
-// without the file, because it fetches the file again itself if it has space.
-func (p *Planner) Located(f File, found []fsm.NodeID) File {
+// without the file, because it fetches the file again itself if it has space. A recorded holder that is in silent did
+// not answer, and always counts.
+func (p *Planner) Located(f File, found, silent []fsm.NodeID) File {
 	f.Sources = append([]fsm.NodeID{}, found...)
 	f.Holders = append(keep(f.Holders, func(id fsm.NodeID) bool {
-		return !slices.Contains(found, id) && (len(found) > 0 || !p.isAlive(id))
+		return !slices.Contains(found, id) && (len(found) > 0 || !p.isAlive(id) || slices.Contains(silent, id))
 	}), found...)
 	return f
 }

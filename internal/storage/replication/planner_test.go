@@ -44,7 +44,7 @@ func TestNextForLocatedFiles(t *testing.T) {
 		{"nothing is recorded", "", "b", Single, "b"},
 	} {
 		p := testPlanner()
-		f := p.Located(File{Ref: fsm.BlobRef{Kind: fsm.BlobLog}, Blob: fsm.Blob{Holders: nodes(tt.recorded)}}, nodes(tt.found))
+		f := p.Located(File{Ref: fsm.BlobRef{Kind: fsm.BlobLog}, Blob: fsm.Blob{Holders: nodes(tt.recorded)}}, nodes(tt.found), nil)
 		task, ok := p.Next(f)
 		if !ok {
 			task.From = ""

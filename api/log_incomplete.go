@@ -11,10 +11,11 @@ import (
 // logSize returns the length of an attempt's whole log, or 0 if it is not known.
 func logSize(a fsm.Attempt) int64 { return a.LogBytes + a.LogMissing }
 
-// incompleteLog is the error for a log that is shorter than its attempt's result recorded. It is an errOnlyCopy.
+// incompleteLog is the error for a log that lacks bytes, or may. It is an errOnlyCopy.
 type incompleteLog struct {
 	problem   *Problem
 	temporary bool // the rest may become available soon
+	uncertain bool // the log may be complete
 }
 
 func (e *incompleteLog) Error() string { return e.problem.Detail }
@@ -38,6 +39,20 @@ func (lr *logReader) logEndUnavailable(job fsm.JobID, a fsm.Attempt, n int64) *i
 	return &incompleteLog{temporary: true, problem: problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 		"the last %d bytes of the log of job %s, attempt %d, are only on node %s, which is unreachable: try again when it is back",
 		n, job, a.N, lr.peers.nodeName(a.Node))}
+}
+
+// endUnknown reports whether an attempt ended without a result from its node. Only that node then knows where the log
+// ends.
+func endUnknown(a fsm.Attempt) bool {
+	unreported := a.Status.Terminal() && a.Status != fsm.Passed && logSize(a) == 0
+	return a.LogEndUnknown || unreported && a.Log == nil
+}
+
+// logEndUnknown returns the error for the log of such an attempt, if it was not read from the attempt's node.
+func (lr *logReader) logEndUnknown(job fsm.JobID, a fsm.Attempt) *incompleteLog {
+	return &incompleteLog{uncertain: true, problem: problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+		"the end of the log of job %s, attempt %d, may be missing: node %s was lost before it reported a result",
+		job, a.N, lr.peers.nodeName(a.Node))}
 }
 
 // markHole returns a line that was read from s at offset start, or a notice if the line has a hole. A job can print

@@ -86,6 +86,41 @@ func TestIncompleteLogSaysSoInEveryFormat(t *testing.T) {
 	}
 }
 
+// No result records the length of a lost attempt's log, so only the attempt's node can tell that it is complete.
+func TestLogOfALostAttemptMayLackItsEnd(t *testing.T) {
+	w := newWorld(t, nil, "a", "b", "c")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	id, owner, other := job(w.Build("test"), 1), w.Nodes["b"], w.Nodes["c"]
+	w.Assign(id, "b")
+	w.Start(id)
+	owner.Logs.Write(t, id, 1, "one")
+	other.Logs.Write(t, id, 1, "one")
+	w.Must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: w.Ref(id), Message: "gone"}})
+	check := func(when string, want bool) {
+		t.Helper()
+		const logs = "/api/v1/jobs/1.1/logs"
+		for _, path := range []string{
+			logs + "?", logs + "?format=ndjson&", logs + "?offset=31&", logs + "/stream?", logs + "/search?q=one&", "/jobs/1.1/log?",
+		} {
+			resp := w.Nodes["a"].Call("GET", path+"attempt=1", "").Want(200)
+			if strings.Contains(resp.Body, "may be missing") != want {
+				t.Errorf("%s: %s should have the notice: %t; got %q", when, path, want, resp.Body)
+			}
+			if missing := resp.Header.Get(api.HeaderMissing); missing != "" { // the client would return an error
+				t.Errorf("%s: %s has the header %q", when, path, missing)
+			}
+		}
+	}
+	check("read from its node", false)
+	owner.Down = true
+	check("read from the replica", true)
+	seal(w, id, 1, other, other)
+	check("sealed from the replica", true)
+	owner.Down = false
+	seal(w, id, 1, owner, owner)
+	check("sealed by its node", false)
+}
+
 func TestShortOriginalIsCompletedFromTheReplica(t *testing.T) {
 	w := finishedLog(t, false)
 	editLog(t, w.Nodes["b"], firstHalf)

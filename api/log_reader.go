@@ -73,9 +73,12 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 			case from.sealed != nil && a.LogMissing > 0:
 				yield(joblog.Line{}, lr.logDamaged(job, a, a.LogMissing))
 				return
+			case from.sealed != nil && a.LogEndUnknown:
+				yield(joblog.Line{}, lr.logEndUnknown(job, a))
+				return
 			case from.sealed != nil, isOwner && (follow || logSize(a) == 0):
 				return
-			case !follow && logSize(a) > 0 && offset >= logSize(a):
+			case !follow && logSize(a) > 0 && offset >= logSize(a) && (isOwner || !a.LogEndUnknown):
 				return
 			default:
 				err, ownerRead = errOnlyCopy, ownerRead || isOwner
@@ -85,16 +88,30 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 				break
 			}
 		}
-		switch {
-		case follow || !errors.Is(finalErr, errOnlyCopy):
+		if !follow {
+			finalErr = lr.explainEnd(job, a, logSize(a)-offset, ownerRead, finalErr)
+		}
+		if finalErr != nil {
 			yield(joblog.Line{}, finalErr)
-		case offset >= logSize(a):
-		case ownerRead:
-			yield(joblog.Line{}, lr.logDamaged(job, a, logSize(a)-offset))
-		default:
-			yield(joblog.Line{}, lr.logEndUnavailable(job, a, logSize(a)-offset))
 		}
 	}
+}
+
+// explainEnd returns the final error of a read for which no source was conclusive, or nil if the log is complete. err is
+// the best error of the sources, and unread is the number of bytes that the log is known to have beyond those read.
+func (lr *logReader) explainEnd(job fsm.JobID, a fsm.Attempt, unread int64, ownerRead bool, err error) error {
+	lostWithoutReplica := errors.Is(err, errNoLog) && !a.StartedAt.IsZero() && lr.state.State().NodeRemoved(a.Node)
+	switch {
+	case endUnknown(a) && unread <= 0 && (errors.Is(err, errOnlyCopy) || lostWithoutReplica):
+		return lr.logEndUnknown(job, a)
+	case !errors.Is(err, errOnlyCopy):
+		return err
+	case unread <= 0:
+		return nil
+	case ownerRead:
+		return lr.logDamaged(job, a, unread)
+	}
+	return lr.logEndUnavailable(job, a, unread)
 }
 
 // logOrigin returns the job and attempt under which a log was written. For a reused job, they belong to the build

@@ -132,6 +132,7 @@ func TestFollowFailsOverToAReplica(t *testing.T) {
 	s.WantNext("line 1 three")
 	w.Must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: w.Ref(id), Message: "gone"}})
 	s.WantNext("status 1 errored")
+	s.WantNext("problem " + api.CodeNodeUnreachable) // the end may be missing
 	s.WantNext("status 0 queued")
 	w.Assign(id, "a")
 	w.Start(id)

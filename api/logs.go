@@ -147,13 +147,13 @@ func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	out := logWriter{w: w, next: q.offset, ndjson: q.ndjson, running: !a.Status.Terminal()}
+	var incomplete *incompleteLog
 	if ok {
 		for line, err := range joblog.Join(h.reader.lines(r.Context(), q.job, a, q.offset, false)) {
 			if err == nil {
 				err = out.line(line)
 			}
-			if errors.Is(err, errOnlyCopy) {
-				out.missing = err.Error()
+			if errors.As(err, &incomplete) {
 				break
 			}
 			if err != nil && !(errors.Is(err, errNoLog) && mayLackLog(a)) {
@@ -162,8 +162,12 @@ func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}
-	if out.missing != "" { // also in the body, because a downloaded file has no headers
-		_ = out.line(joblog.Line{Time: a.EndedAt, Step: joblog.Narwhal, Text: out.missing, Offset: out.next}) // as in end
+	if incomplete != nil { // in the body, because a downloaded file has no headers
+		if !incomplete.uncertain { // clients treat the header as an error
+			out.missing = incomplete.Error()
+		}
+		notice := joblog.Line{Time: a.EndedAt, Step: joblog.Narwhal, Text: incomplete.Error(), Offset: out.next}
+		_ = out.line(notice) // as in end
 	}
 	out.end()
 }

@@ -14,6 +14,7 @@ func (tx *txn) sealLog(c *SealLog) error {
 		return ErrStale // its build has been pruned
 	}
 	a := j.Attempts[c.Ref.N-1]
+	endUnknown := (a.LogEndUnknown || a.Log == nil && a.LogBytes == 0) && c.Log.Holders[0] != a.Node
 	switch {
 	case a.Token != c.Ref.Token:
 		return ErrStale
@@ -21,11 +22,11 @@ func (tx *txn) sealLog(c *SealLog) error {
 		return ErrNotEnded
 	case a.Log != nil && a.LogBytes > c.Bytes:
 		return nil // a truncated replica
-	case a.Log != nil && a.LogBytes == c.Bytes && len(a.Log.Holders) >= len(c.Log.Holders):
+	case a.Log != nil && a.LogBytes == c.Bytes && len(a.Log.Holders) >= len(c.Log.Holders) && a.LogEndUnknown == endUnknown:
 		return nil // a duplicate
 	}
 	if tx.version >= sinceOutcomes {
-		a.LogMissing = a.missingFrom(c)
+		a.LogMissing, a.LogEndUnknown = a.missingFrom(c), endUnknown
 	}
 	a.LogBytes = c.Bytes
 	a.setLog(c.Log)

@@ -150,6 +150,8 @@ type Attempt struct {
 	LogOneCopy bool `json:"log_one_copy,omitempty"`
 	// LogMissing is the number of bytes by which the sealed log, of LogBytes, is shorter than the result recorded.
 	LogMissing int64 `json:"log_missing,omitempty"`
+	// LogEndUnknown is set if no result recorded the length of the log, and another node has sealed it from a replica.
+	LogEndUnknown bool `json:"log_end_unknown,omitempty"`
 
 	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, across all containers; 0 if unknown
 	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // total of all steps

@@ -150,6 +150,9 @@ func (env *scriptEnv) storeDirective(f []string) (func() string, bool) {
 				if a.LogMissing > 0 || a.LogOneCopy {
 					fmt.Fprintf(&b, "attempt %d: lacks %d bytes, one copy: %t\n", a.N, a.LogMissing, a.LogOneCopy)
 				}
+				if a.LogEndUnknown {
+					fmt.Fprintf(&b, "attempt %d: the end is unknown\n", a.N)
+				}
 				if a.Log == nil {
 					fmt.Fprintf(&b, "attempt %d: not sealed\n", a.N)
 					continue

@@ -79,7 +79,8 @@ func (p *Pages) addExcerpts(r *http.Request, state *fsm.State, failed []jobCard)
 		}
 		log, err := p.api.LogIndex(ctx, j.ID, a, 0)
 		card.Excerpt = &failureExcerpt{LogURL: fmt.Sprintf("/jobs/%s/log?attempt=%d", j.ID, a.N)}
-		if err != nil { // a partial log would show the wrong lines as the last ones
+		// A partial log would show the wrong lines as the last ones. A lost attempt has no others.
+		if err != nil && (a.Cause != fsm.CauseNodeLost || log.Lines() == 0) {
 			card.Excerpt.Error = err.Error()
 			continue
 		}

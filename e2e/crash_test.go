@@ -309,7 +309,10 @@ func hostCrashes(t *testing.T, tc *testcluster.Cluster) {
 		}
 		return text.String()
 	}
-	copied := firstLog()
+	copied, _, announced := strings.Cut(firstLog(), "the end of the log of job")
+	if !announced {
+		t.Errorf("the replica of the first attempt's log does not say that its end may be missing:\n%s", copied)
+	}
 	must(t, victim.Start(deadline(t, waitTimeout)))
 	settle(t, tc)
 	if full := firstLog(); !strings.HasPrefix(full, copied) {

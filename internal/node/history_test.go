@@ -23,14 +23,7 @@ import (
 func archiveBuild(t *testing.T, c *testnode.Cluster, id fsm.BuildID) {
 	t.Helper()
 	nodes := c.Client(t)
-	awaitState(t, c, "the logs to be sealed", func(state *fsm.State) bool { // a late seal would recall the build
-		for j := range state.Jobs(id) {
-			if a, ok := j.Current(); ok && a.Log == nil && (j.Status == fsm.Passed || j.Status == fsm.Failed) {
-				return false
-			}
-		}
-		return true
-	})
+	awaitSealedLogs(t, c, id) // a late seal would recall the build
 	other, err := nodes.CreateBuild(testnode.Context(t), api.NewBuild{
 		Repo: "other/repo", CloneURL: "file:///nonexistent/other/repo.git", SHA: strings.Repeat("1", 40),
 	}, "other")
@@ -40,6 +33,19 @@ func archiveBuild(t *testing.T, c *testnode.Cluster, id fsm.BuildID) {
 	awaitState(t, c, "the build to be archived", func(state *fsm.State) bool {
 		_, inState := state.Build(id)
 		return !inState
+	})
+}
+
+// awaitSealedLogs waits until the state has the sealed logs of a build's passed and failed jobs.
+func awaitSealedLogs(t *testing.T, c *testnode.Cluster, id fsm.BuildID) {
+	t.Helper()
+	awaitState(t, c, "the logs to be sealed", func(state *fsm.State) bool {
+		for j := range state.Jobs(id) {
+			if a, ok := j.Current(); ok && a.Log == nil && (j.Status == fsm.Passed || j.Status == fsm.Failed) {
+				return false
+			}
+		}
+		return true
 	})
 }
 

@@ -46,6 +46,7 @@ func TestSegmentGetsItsSecondCopy(t *testing.T) {
 	t.Parallel()
 	c := testnode.Start(t, 2, func(cfg *node.Config) { cfg.Cluster.HistoryWindow = 1 })
 	b := runBuild(t, c.Client(t), artifactPipeline)
+	awaitSealedLogs(t, c, b.ID) // otherwise the first node must wait to take over the second one's logs
 	second := c.Nodes[1]
 	second.Stop(t)
 	archiveBuild(t, c, b.ID)

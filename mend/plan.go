@@ -33,10 +33,21 @@ type MissingReplica struct {
 }
 
 // Task is one copy to make.
-type Task replication.Task
+type Task struct {
+	Ref      fsm.BlobRef
+	Blob     fsm.Blob
+	From, To fsm.NodeID
+	planned  replication.Task // has the other live holders
+}
+
+func newTask(t replication.Task) Task { return Task{t.Ref, t.Blob, t.From, t.To, t} }
 
 // Holders returns the blob's holders after the task is done.
-func (t *Task) Holders() []fsm.NodeID { return (*replication.Task)(t).Holders() }
+func (t *Task) Holders() []fsm.NodeID {
+	planned := t.planned
+	planned.From, planned.To = t.From, t.To
+	return planned.Holders()
+}
 
 // Plan returns the copies to make now, for the blobs that have a live holder but too few replicas. A holder that has
 // been down for less than timeout still counts, because it may return.
@@ -51,7 +62,7 @@ func Plan(s *fsm.State, view ClusterView, timeout time.Duration, now time.Time) 
 	}
 	for f := range replication.StateFiles(s) {
 		if t, ok := p.Next(f); ok {
-			tasks = append(tasks, Task(t))
+			tasks = append(tasks, newTask(t))
 		}
 	}
 	return tasks

@@ -56,7 +56,7 @@ func (r *Repairer) Run(ctx context.Context) error {
 		Files: func(context.Context, *replication.Planner, bool) iter.Seq[replication.File] {
 			return replication.StateFiles(cfg.State())
 		},
-		Copy: func(ctx context.Context, t replication.Task) error { return cfg.Ask(ctx, Task(t)) },
+		Copy: func(ctx context.Context, t replication.Task) error { return cfg.Ask(ctx, newTask(t)) },
 	}
 	return loop.Run(ctx)
 }

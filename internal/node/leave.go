@@ -33,7 +33,11 @@ func (l *leaver) Progress() api.LeaveProgress {
 	return api.LeaveProgress{Phase: api.LeaveIdle}
 }
 
-func (l *leaver) report(p api.LeaveProgress) { l.progress.Store(&p) }
+func (l *leaver) report(p api.LeaveProgress) {
+	if last := l.progress.Swap(&p); last == nil || last.Phase != p.Phase || last.Store != p.Store {
+		l.n.log.Info("leaving the cluster", "phase", p.Phase, "jobs", p.Jobs, "store", p.Store, "files", p.Files)
+	}
+}
 
 // Leave removes this node from the cluster and stops it. If any step fails, the node stays a member.
 func (l *leaver) Leave(ctx context.Context, force bool) (lostFiles int, err error) {

@@ -27,10 +27,10 @@ var mayImport = map[string]string{
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help cmd/narwhal/internal/importer
 		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source cmd/narwhal/internal/localsource
-		cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination internal/doctor
-		internal/job/remoteexec internal/job/testlist internal/lib/backoff internal/lib/display internal/lib/textfile
-		internal/lib/tlstrust internal/localcluster internal/settings internal/storage joblog/mask junit pipeline
-		pipeline/sketch runner snapshot`,
+		cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination internal/doctor internal/job/testlist
+		internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/localcluster
+		internal/remoteexec internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner
+		snapshot`,
 	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
 	"cmd/narwhal/exit":              "",
 	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/lib/display",
@@ -46,14 +46,14 @@ var mayImport = map[string]string{
 
 	// Node
 	"internal/node": `access agent api bucket bundle cluster executor fsm heads inbox internal/backup
-		internal/backup/destination internal/doctor internal/forge internal/forge/origin internal/forge/repos
-		internal/history internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/stage
-		internal/lib/tlstrust internal/node/acme internal/node/connector internal/node/discovery internal/node/https
-		internal/node/latepush internal/node/rotation internal/node/trigger internal/peer internal/settings
-		internal/signin internal/storage internal/storage/cacheindex internal/worker junit link meter notice pipeline
-		replica runner sched secret snapshot trace web`,
-	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/job/imageshare
-		internal/lib/gitversion internal/lib/textfile internal/settings link pipeline runner secret supervise`,
+		internal/backup/destination internal/doctor internal/forge internal/forge/repos internal/history
+		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/stage internal/lib/tlstrust
+		internal/node/acme internal/node/connector internal/node/discovery internal/node/https internal/node/latepush
+		internal/node/rotation internal/node/trigger internal/origin internal/peer internal/settings internal/signin
+		internal/storage internal/storage/cacheindex internal/worker junit link meter notice pipeline replica runner
+		sched secret snapshot trace web`,
+	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/imageshare internal/lib/gitversion
+		internal/lib/textfile internal/settings link pipeline runner secret supervise`,
 	"internal/peer":       "fsm internal/lib/errmark",
 	"internal/lib/stage":  "",
 	"internal/node/https": "internal/lib/textfile internal/lib/tlstrust",
@@ -79,7 +79,7 @@ var mayImport = map[string]string{
 	"internal/node/discovery": "",
 
 	// Forges
-	"agent":                  `fsm inbox internal/forge/origin internal/forge/webhooksig internal/lib/backoff internal/lib/display`,
+	"agent":                  `fsm inbox internal/forge/webhooksig internal/lib/backoff internal/lib/display internal/origin`,
 	"inbox":                  "fsm",
 	"heads":                  "fsm internal/lib/backoff internal/lib/display internal/settings",
 	"internal/node/latepush": "agent fsm heads",
@@ -87,8 +87,8 @@ var mayImport = map[string]string{
 		internal/lib/ratelimit`,
 	"internal/node/connector":   "api fsm internal/forge internal/lib/errmark",
 	"internal/forge":            "fsm",
-	"internal/forge/origin":     "fsm",
-	"internal/forge/repos":      "fsm internal/forge/origin internal/settings",
+	"internal/origin":           "fsm",
+	"internal/forge/repos":      "fsm internal/origin internal/settings",
 	"internal/forge/webhooksig": "",
 
 	// Pipelines
@@ -119,23 +119,23 @@ var mayImport = map[string]string{
 		internal/lib/backoff internal/lib/display joblog junit link pipeline runner/internal/failure
 		runner/internal/planner runner/internal/reuse`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
-		executor/internal/warmpool fsm internal/job/dockerproxy internal/job/imagebuild internal/job/imageshare
-		internal/job/remoteexec internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust
-		joblog joblog/mask link pipeline supervise`,
-	"supervise": `archive fsm internal/job/imagebuild internal/job/remoteexec internal/job/script internal/job/testlist
-		internal/lib/backoff internal/lib/display internal/lib/textfile joblog joblog/mask pipeline`,
+		executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy internal/job/imagebuild
+		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/remoteexec joblog
+		joblog/mask link pipeline supervise`,
+	"supervise": `archive fsm internal/job/imagebuild internal/job/script internal/job/testlist internal/lib/backoff
+		internal/lib/display internal/lib/textfile internal/remoteexec joblog joblog/mask pipeline`,
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
-	"executor/internal/imagestore": `executor/internal/label fsm internal/job/imageshare internal/lib/atomicfile
+	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile
 		internal/lib/display internal/lib/errmark pipeline`,
 	"executor/internal/warmpool": `fsm internal/lib/atomicfile internal/lib/backoff pipeline supervise`,
 	"runner/internal/failure":    "fsm",
 	"runner/internal/planner":    `fsm internal/lib/display link pipeline runner/internal/failure`,
 	"runner/internal/reuse":      "archive link pipeline",
-	"internal/job/remoteexec":    "",
+	"internal/remoteexec":        "",
 	"internal/node/trigger":      "fsm internal/lib/backoff",
 	"internal/job/imagebuild":    "internal/lib/tlstrust pipeline",
-	"internal/job/imageshare":    "fsm internal/lib/backoff",
+	"internal/imageshare":        "fsm internal/lib/backoff",
 	"internal/job/checkpoint":    "",
 	"internal/job/script":        "",
 	"internal/job/testlist":      "",
@@ -159,10 +159,10 @@ var mayImport = map[string]string{
 	"archive":                      "",
 
 	// API and UI
-	"api": `access archive bundle fsm inbox internal/forge/origin internal/forge/repos internal/history
-		internal/job/grant internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile
-		internal/lib/tlstrust internal/peer internal/settings internal/signin internal/storage/replication joblog
-		joblog/ansi joblog/book junit pipeline`,
+	"api": `access archive bundle fsm inbox internal/forge/repos internal/history internal/job/grant
+		internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust
+		internal/origin internal/peer internal/settings internal/signin internal/storage/replication joblog joblog/ansi
+		joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web":        `api fsm inbox internal/job/grant internal/settings joblog joblog/book pipeline snapshot`,
@@ -171,7 +171,7 @@ var mayImport = map[string]string{
 
 	"internal/storage/cacheindex": "fsm internal/peer",
 
-	"internal/signin": `access fsm internal/forge internal/forge/origin internal/lib/display`,
+	"internal/signin": "access fsm internal/forge internal/lib/display internal/origin",
 
 	// Small libraries
 	"internal/lib/atomicfile":                    "",

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 const (

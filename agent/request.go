@@ -9,7 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // requestQueue is a Queue that checks a request's clone URL against the cluster's state, and records the name of the

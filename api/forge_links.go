@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // ForgeLinks holds the URLs of pages on the forge. A URL is empty if it is unknown or does not apply.

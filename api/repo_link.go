@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forge/origin"
 	"github.com/codepr/narwhal/internal/forge/repos"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/peer"
 )
 

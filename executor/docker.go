@@ -23,7 +23,7 @@ import (
 	"github.com/codepr/narwhal/executor/internal/label"
 	"github.com/codepr/narwhal/executor/internal/warmpool"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/job/imageshare"
+	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/codepr/narwhal/internal/job/remoteexec"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 // dockerdArgs returns the arguments of the dockerd process behind a socket, with the program

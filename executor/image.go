@@ -14,7 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/executor/internal/imagestore"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/job/imageshare"
+	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/pipeline"
 )
 

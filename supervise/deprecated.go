@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/codepr/narwhal/internal/job/remoteexec"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 // Deprecated: Use [StatusResponse].

@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/codepr/narwhal/internal/job/remoteexec"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 // ExecRequest is a command that a user runs in a job's environment.

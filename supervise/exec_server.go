@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/codepr/narwhal/internal/job/remoteexec"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 // hangupGrace is how long programs have to exit after the client disconnects.

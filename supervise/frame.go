@@ -5,7 +5,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/job/imagebuild"
-	"github.com/codepr/narwhal/internal/job/remoteexec"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 // Frame kinds of the protocol between the supervisor and a step container. The first three kinds go to the step

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/codepr/narwhal/internal/job/remoteexec"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 // ownership keeps the workspace writable for the user of each step, normally without changing file modes.

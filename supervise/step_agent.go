@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/internal/job/imagebuild"
-	"github.com/codepr/narwhal/internal/job/remoteexec"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 // stepContainerSocket returns the name of a step container's socket in SocketDir.

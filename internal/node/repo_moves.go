@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/codepr/narwhal/agent"
-	"github.com/codepr/narwhal/internal/forge/origin"
 	"github.com/codepr/narwhal/internal/forge/repos"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // webhookTarget implements agent.Config.Resolve.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // forgeOAuth describes the OAuth server of each kind of forge. The scopes are the smallest that list private

@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
-	"github.com/codepr/narwhal/internal/job/imageshare"
+	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"

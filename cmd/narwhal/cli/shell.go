@@ -14,8 +14,8 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/job/remoteexec"
 	"github.com/codepr/narwhal/internal/lib/backoff"
+	"github.com/codepr/narwhal/internal/remoteexec"
 )
 
 func shellCommand() *cobra.Command {

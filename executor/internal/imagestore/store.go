@@ -24,7 +24,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/job/imageshare"
+	"github.com/codepr/narwhal/internal/imageshare"
 	"github.com/codepr/narwhal/pipeline"
 )
 

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
 )
 

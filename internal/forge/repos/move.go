@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // ErrNotMoved is returned when narwhal does not follow the rename that a webhook reports.

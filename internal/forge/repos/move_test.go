@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // testCluster applies commands immediately, and stores secrets unencrypted.

@@ -21,7 +21,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/forge/origin"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/testing/apitest"
 	"github.com/codepr/narwhal/web"

@@ -34,7 +34,13 @@ const (
 func (s *Storage) RegisterLogRoutes(
 	mux *http.ServeMux, propose func(context.Context, []fsm.Command) ([]fsm.Result, error),
 ) {
-	mux.Handle("POST "+copiesPath, s.LogReplicator)
+	mux.HandleFunc("POST "+copiesPath, func(w http.ResponseWriter, r *http.Request) {
+		if s.closed.Load() { // small sealed logs arrive here, and each would extend the handoff
+			peer.WriteError(w, errLeaving)
+			return
+		}
+		s.LogReplicator.ServeHTTP(w, r)
+	})
 	sealsCall.Handle(mux, func(ctx context.Context, seals []fsm.SealLog) ([]sealResult, error) {
 		commands := make([]fsm.Command, len(seals))
 		for i := range seals {

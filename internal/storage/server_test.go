@@ -97,3 +97,10 @@ func TestEveryKindHasTheSameGuards(t *testing.T) {
 		})
 	}
 }
+
+func TestLeavingNodeAcceptsNoLogs(t *testing.T) {
+	f := newServerFixture(t)
+	f.RegisterLogRoutes(f.mux, nil)
+	f.closed.Store(true)
+	f.want(409, "POST", copiesPath, nil)
+}

@@ -205,6 +205,12 @@ func (r *Runner) fetchCheckpoint(ctx context.Context, t *executor.Task, logf log
 	return nil
 }
 
+// unreachableError is returned when the holders of a checkpoint did not respond. They may return, so another attempt
+// can succeed.
+type unreachableError struct{ error }
+
+func (unreachableError) Cause() fsm.Cause { return fsm.CauseNodeLost }
+
 // stageCheckpoint decrypts a checkpoint into the job's input directory.
 func (r *Runner) stageCheckpoint(ctx context.Context, t *executor.Task, c fsm.Checkpoint) error {
 	key, err := r.cfg.Unseal("", checkpointKeyName(c.Blob), c.Key)
@@ -212,8 +218,11 @@ func (r *Runner) stageCheckpoint(ctx context.Context, t *executor.Task, c fsm.Ch
 		return errors.New("it cannot be decrypted; the cluster key may have been rotated since it was saved")
 	}
 	path, err := r.archives.blobs.Path(ctx, c.Blob)
-	if err != nil {
+	if errors.Is(err, ErrNoBlob) {
 		return err
+	}
+	if err != nil {
+		return unreachableError{err}
 	}
 	in, err := os.Open(path)
 	if err != nil {

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -99,6 +100,11 @@ func TestResumeFromCheckpoints(t *testing.T) {
 	if o, log := run("s3cret-value", 2, saved[1:]); o.Cause != fsm.CauseConfig || len(o.Steps) > 0 {
 		t.Errorf("a retry from a step ran without its checkpoint: %+v\n%s", o, log)
 	}
+	n.blobs.err = errors.New("connection refused")
+	if o, log := run("s3cret-value", 1, saved[:1]); o.Cause != fsm.CauseNodeLost || len(o.Steps) > 0 {
+		t.Errorf("a retry whose checkpoint is on unreachable nodes did not count as a node loss: %+v\n%s", o, log)
+	}
+	n.blobs.err = nil
 	if err := n.box.SetKeys(bytes.Repeat([]byte{2}, 32)); err != nil {
 		t.Fatal(err)
 	}

@@ -103,6 +103,7 @@ func (c *checker) checkBuild(ctx context.Context, req *buildRequest, b api.Build
 		c.checkRejectedRetry(req)
 	case b.Status == fsm.Canceled && req.canceled:
 		r.Canceled++
+		c.checkRejectedRetry(req)
 	case b.Status == fsm.Errored && givenUp(b):
 		r.GivenUp++
 	default:

@@ -240,6 +240,7 @@ func (l *load) awaitIdle(ctx context.Context) error {
 		return err
 	}
 	return testcluster.Await(ctx, "all builds to finish", func(ctx context.Context) (bool, error) {
+		l.cancelHeldRetries(ctx)
 		s, err := c.Status(ctx)
 		if err != nil {
 			return false, err

@@ -102,3 +102,20 @@ func (l *load) retryFromStep(ctx context.Context, failed *buildRequest, job fsm.
 	l.record(retry, operation{kind: "create", call: call}, b)
 	return retry, nil
 }
+
+// cancelHeldRetries cancels the retries from a step that wait for a person. A recovery deletes their checkpoints and
+// holds them. Any other held job keeps the run from finishing.
+func (l *load) cancelHeldRetries(ctx context.Context) {
+	l.mu.Lock()
+	retries := slices.DeleteFunc(slices.Clone(l.requests), func(req *buildRequest) bool {
+		return req.retryOf == nil || req.build == 0 || !req.lifetime.to.IsZero()
+	})
+	l.mu.Unlock()
+	for _, req := range retries {
+		b, _ := l.read(ctx, req)
+		if slices.ContainsFunc(b.Jobs, func(j api.Job) bool { return j.Status == fsm.Held }) {
+			req.rejected, req.rejectedAt = errors.New("its job was held"), time.Now()
+			l.cancel(ctx, req)
+		}
+	}
+}

@@ -121,6 +121,18 @@ func TestLogOfALostAttemptMayLackItsEnd(t *testing.T) {
 	check("sealed by its node", false)
 }
 
+// A node that was cut off may never have received its attempt. If it is lost later, no retry of the read can succeed.
+func TestLostAttemptThatNeverStartedHasAReadableLog(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	id := job(w.Build("test"), 1)
+	w.Assign(id, "b")
+	w.Must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: w.Ref(id), Message: "gone"}})
+	w.Nodes["b"].Down, w.Nodes["b"].Unreachable = true, true
+	if resp := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs?attempt=1", "").Want(200); !strings.Contains(resp.Body, "may be missing") {
+		t.Errorf("the log has no notice: %q", resp.Body)
+	}
+}
+
 func TestShortOriginalIsCompletedFromTheReplica(t *testing.T) {
 	w := finishedLog(t, false)
 	editLog(t, w.Nodes["b"], firstHalf)

@@ -101,8 +101,11 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 // the best error of the sources, and unread is the number of bytes that the log is known to have beyond those read.
 func (lr *logReader) explainEnd(job fsm.JobID, a fsm.Attempt, unread int64, ownerRead bool, err error) error {
 	lostWithoutReplica := errors.Is(err, errNoLog) && !a.StartedAt.IsZero() && lr.state.State().NodeRemoved(a.Node)
+	// If the node never reported a start and no replica exists, it probably wrote no log to wait for.
+	p, failed := errors.AsType[*Problem](err)
+	lostBeforeStart := failed && p.Code == CodeNodeUnreachable && a.StartedAt.IsZero() && a.Cause == fsm.CauseNodeLost
 	switch {
-	case endUnknown(a) && unread <= 0 && (errors.Is(err, errOnlyCopy) || lostWithoutReplica):
+	case endUnknown(a) && unread <= 0 && (errors.Is(err, errOnlyCopy) || lostWithoutReplica || lostBeforeStart):
 		return lr.logEndUnknown(job, a)
 	case !errors.Is(err, errOnlyCopy):
 		return err

@@ -25,7 +25,7 @@ func (c *Client) download(
 	ctx context.Context, node fsm.NodeID, method, path string, body io.Reader,
 ) (io.ReadCloser, error) {
 	watchdog := newWatchdog(ctx, c.stallTimeout)
-	watchdog.pause() // the transport has its own timeout for the response header
+	watchdog.pause()                                                       // the transport has its own timeout for the response header
 	resp, err := send(watchdog.ctx, c.transport, node, method, path, body) //nolint:bodyclose // the caller closes the result
 	if err != nil {
 		watchdog.stop()

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +36,7 @@ type testCluster struct {
 }
 
 type testNode struct {
+	removed      atomic.Bool
 	cluster      *testCluster
 	id           fsm.NodeID
 	dir          string
@@ -143,6 +145,8 @@ func (n *testNode) Alive() (list []fsm.NodeID) {
 }
 
 // Tell implements Peers.
+func (n *testNode) HasLeft(id fsm.NodeID) bool { return n.cluster.nodes[id].removed.Load() }
+
 func (n *testNode) Tell(ctx context.Context, id fsm.NodeID, chunks []Chunk) (Response, error) {
 	other, err := n.reach(id)
 	if err != nil {

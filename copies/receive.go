@@ -139,8 +139,17 @@ func (r *Replicator) adoptSeals(alive []fsm.NodeID, now time.Time, down time.Dur
 	}
 }
 
-// isDead reports whether a node has been down for at least the given time.
+// departures is an optional interface of Peers.
+type departures interface {
+	// HasLeft reports whether a node has left the cluster or was removed from it.
+	HasLeft(fsm.NodeID) bool
+}
+
+// isDead reports whether a node will not return, or has been down for at least the given time.
 func (r *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time, down time.Duration) bool {
+	if peers, ok := r.cfg.Peers.(departures); ok && peers.HasLeft(id) {
+		return true
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if slices.Contains(alive, id) {

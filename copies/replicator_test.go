@@ -271,6 +271,22 @@ func TestReturningOwnerCancelsTakeover(t *testing.T) {
 }
 
 // TestPeerRegistersSealOfDeadOwner has the owner die between sending the sealed log and registering it.
+// A removed node never returns, so its logs must not wait with one copy.
+func TestLogOfARemovedNodeIsSealedWithoutDelay(t *testing.T) {
+	withCluster(t, func(cluster *testCluster) {
+		cluster.add("n1", "n2", "n3")
+		n := cluster.nodes["n1"]
+		a := n.startAttempt(1)
+		a.w.Printf("one")
+		advance(2 * time.Second)
+		n.kill()
+		n.removed.Store(true)
+		cluster.end(a.ref)
+		advance(20 * time.Second)
+		cluster.checkSealed(a.ref, 1, "n2", "n3")
+	})
+}
+
 func TestPeerRegistersSealOfDeadOwner(t *testing.T) {
 	withCluster(t, func(cluster *testCluster) {
 		cluster.add("n1", "n2", "n3")

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"slices"
 	"sync"
@@ -166,12 +167,38 @@ func archivable(state *fsm.State, window int) []*fsm.Build {
 	for i, b := range finished {
 		if ref := (repoRef{b.Commit.Repo, b.Commit.Ref}); keep[ref] > 0 {
 			keep[ref]--
-		} else if i >= window {
+		} else if i >= window && !awaitsSeal(state, b) {
 			due = append(due, b)
 		}
 	}
 	slices.SortFunc(due, func(a, b *fsm.Build) int { return cmp.Compare(a.ID, b.ID) })
 	return due
+}
+
+// sealWait is how long after its attempt a log is expected to be sealed. A log that takes longer is probably lost.
+const sealWait = 15 * time.Minute
+
+// UnsealedLogs yields the attempts of a build whose results recorded a log that is expected to be sealed soon.
+func UnsealedLogs(state *fsm.State, b *fsm.Build) iter.Seq[*fsm.Attempt] {
+	return func(yield func(*fsm.Attempt) bool) {
+		for j := range state.Jobs(b.ID) {
+			for i := range j.Attempts {
+				a := &j.Attempts[i]
+				unsealed := j.TakenFrom == nil && a.LogBytes > 0 && a.Log == nil
+				if unsealed && state.Now().Sub(a.EndedAt) < sealWait && !yield(a) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// awaitsSeal reports whether a build must stay in the state, where the count of files with one copy finds its logs.
+func awaitsSeal(state *fsm.State, b *fsm.Build) bool {
+	for range UnsealedLogs(state, b) {
+		return true
+	}
+	return false
 }
 
 // Expire deletes builds that are past their retention. If it returns true, more may be due.

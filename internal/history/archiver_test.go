@@ -143,3 +143,22 @@ func TestRetention(t *testing.T) {
 		t.Errorf("segments = %+v, want one that has only builds 2 and 5", s)
 	}
 }
+
+// The count of files with one copy finds unsealed logs only in the state.
+func TestBuildWithAnUnsealedLogStaysInTheState(t *testing.T) {
+	c := newTestCluster(t, 1)
+	withLog := fsm.Outcome{Status: fsm.Passed, LogBytes: 10}
+	sealed, lost := c.run(push("acme/api", "a", 1), withLog), c.run(push("acme/api", "b", 2), withLog)
+	c.fill("other/repo", "main", 2)
+	c.settle(c.archiver.Archive)
+	if c.state.BuildCount() != 3 {
+		t.Fatalf("%d builds are in the state, want the two with unsealed logs and the last", c.state.BuildCount())
+	}
+	c.seal(sealed, 10)
+	c.settle(c.archiver.Archive)
+	c.wantArchived(sealed)
+	c.now = c.now.Add(time.Hour)
+	c.fill("other/repo", "main", 1)
+	c.settle(c.archiver.Archive)
+	c.wantArchived(lost)
+}

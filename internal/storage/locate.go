@@ -207,6 +207,7 @@ func (s *Storage) count(
 			}
 		}
 	}))
+	recent.Single += orphanedLogs(state, &planner)
 	count(&archived, search.segments(ctx))
 	for _, segment := range slices.Backward(state.Manifest().Segments) {
 		if !segment.Lost && !settled[segment.Digest] && count(&archived, search.archived(ctx, segment)) {

@@ -14,7 +14,9 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/replication"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -60,6 +62,10 @@ type logPeers struct {
 }
 
 func (p logPeers) Alive() []fsm.NodeID { return p.peers.Available() }
+
+var _ interface{ HasLeft(fsm.NodeID) bool } = logPeers{} // package copies looks for it
+
+func (p logPeers) HasLeft(node fsm.NodeID) bool { return p.peers.HasLeft(node) }
 
 func (p logPeers) Tell(ctx context.Context, node fsm.NodeID, chunks []copies.Chunk) (copies.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, logChunkTimeout)
@@ -154,4 +160,17 @@ func (l LocalLogs) Follow(
 		return nil, errNotOwnLog
 	}
 	return l.Own.Follow(ctx, job, attempt, offset)
+}
+
+// orphanedLogs counts the finished logs whose node went down before it sealed them. Each has only its replica, until
+// the holder of that replica seals it.
+func orphanedLogs(state *fsm.State, planner *replication.Planner) (n int) {
+	for b := range state.Builds(0) {
+		for a := range history.UnsealedLogs(state, b) {
+			if !a.LogOneCopy && planner.Level([]fsm.NodeID{a.Node}) < replication.Single {
+				n++
+			}
+		}
+	}
+	return n
 }

@@ -5,6 +5,8 @@ import (
 
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/storage/replication"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // A restored cluster reuses job IDs, so a node may have the log of another job with the same ID.
@@ -24,6 +26,18 @@ func TestLocalLogsOfOtherEpochAreHidden(t *testing.T) {
 		}
 		if err == nil {
 			_ = r.Close()
+		}
+	}
+}
+
+func TestUnsealedLogOfADeadNodeHasOneCopy(t *testing.T) {
+	w := apitest.New(t, nil, "a", "b")
+	job := apitest.Job(w.Build("test"), 1)
+	w.Assign(job, "b")
+	w.Finish(job, fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
+	for want, alive := range [][]fsm.NodeID{{"a", "b"}, {"a"}} {
+		if got := orphanedLogs(w.Nodes["a"].State(), &replication.Planner{Alive: alive}); got != want {
+			t.Errorf("with %v alive: %d logs with one copy, want %d", alive, got, want)
 		}
 	}
 }

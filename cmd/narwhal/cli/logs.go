@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -57,13 +59,29 @@ narwhal logs -f 42.1 43.2`,
 		case follow:
 			return r.follow(ctx, targets, attempt)
 		}
-		for _, target := range targets {
-			if err := r.readLogs(ctx, target, attempt, len(targets) > 1); err != nil {
-				return err
-			}
-		}
-		return nil
+		return readEach(ctx, targets, func(target logTarget) error {
+			return r.readLogs(ctx, target, attempt, len(targets) > 1)
+		})
 	}))
+}
+
+// readEach calls read for each item and returns the distinct errors, so that one incomplete log does not hide the
+// others. It stops early if ctx is done or no node is reachable.
+func readEach[T any](ctx context.Context, items []T, read func(T) error) error {
+	var errs []error
+	for _, item := range items {
+		err := read(item)
+		if err == nil {
+			continue
+		}
+		if !slices.ContainsFunc(errs, func(earlier error) bool { return earlier.Error() == err.Error() }) {
+			errs = append(errs, err)
+		}
+		if ctx.Err() != nil || errors.Is(err, client.ErrUnreachable) {
+			break
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // logTarget selects the logs of one job, or of all jobs of a build.
@@ -104,16 +122,13 @@ func (r *remote) readLogs(ctx context.Context, target logTarget, attempt int, se
 	if err != nil {
 		return err
 	}
-	for _, j := range b.Jobs {
+	return readEach(ctx, b.Jobs, func(j api.Job) error {
 		if j.Kind == fsm.KindPlan && len(b.Jobs) > 1 || len(j.Attempts) == 0 {
-			continue
+			return nil
 		}
 		r.infof("job %s (%s): %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
-		if err := r.readLog(ctx, j.ID, 0); err != nil {
-			return err
-		}
-	}
-	return nil
+		return r.readLog(ctx, j.ID, 0)
+	})
 }
 
 func (r *remote) readLog(ctx context.Context, id fsm.JobID, attempt int) error {

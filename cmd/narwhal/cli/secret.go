@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -44,6 +45,10 @@ func (v *valueFlags) read(cmd *cobra.Command) (string, error) {
 	value, err := v.decode(cmd)
 	if err != nil {
 		return "", err
+	}
+	if !utf8.ValidString(value) { // the request is JSON, which would replace the invalid bytes
+		return "", errors.New("the value is not valid UTF-8, so it cannot be stored unchanged; " +
+			"convert text to UTF-8, or encode binary data with base64 and decode it in the job")
 	}
 	if trimmed := textfile.Token([]byte(value)); trimmed != value && !strings.Contains(trimmed, "\n") {
 		fmt.Fprintln(cmd.ErrOrStderr(), "narwhal: warning: the value starts or ends with whitespace, which is stored "+

@@ -27,3 +27,15 @@ func TestSecretValues(t *testing.T) {
 		}
 	}
 }
+
+// JSON would replace each invalid byte with U+FFFD.
+func TestValuesThatAreNotUTF8AreRejected(t *testing.T) {
+	for name, file := range map[string]string{
+		"Latin-1": "caf\xe9", "binary": "\x30\x82\x01\xff", "invalid UTF-16": "\xff\xfe\x00\xd8",
+	} {
+		var v valueFlags
+		if _, err := v.read(withStdin(file, io.Discard)); err == nil || !strings.Contains(err.Error(), "base64") {
+			t.Errorf("%s: got the error %v, want one that suggests base64", name, err)
+		}
+	}
+}

@@ -35,7 +35,8 @@ func (s *Storage) RegisterLogRoutes(
 	mux *http.ServeMux, propose func(context.Context, []fsm.Command) ([]fsm.Result, error),
 ) {
 	mux.HandleFunc("POST "+copiesPath, func(w http.ResponseWriter, r *http.Request) {
-		if s.closed.Load() { // small sealed logs arrive here, and each would extend the handoff
+		// Small sealed logs arrive here, and each would extend the handoff. A request with a query only reads a replica.
+		if s.closed.Load() && r.URL.RawQuery == "" {
 			peer.WriteError(w, errLeaving)
 			return
 		}

@@ -179,13 +179,13 @@ func archivable(state *fsm.State, window int) []*fsm.Build {
 const sealWait = 15 * time.Minute
 
 // UnsealedLogs yields the attempts of a build whose results recorded a log that is expected to be sealed soon.
-func UnsealedLogs(state *fsm.State, b *fsm.Build) iter.Seq[*fsm.Attempt] {
+func UnsealedLogs(state *fsm.State, b *fsm.Build, now time.Time) iter.Seq[*fsm.Attempt] {
 	return func(yield func(*fsm.Attempt) bool) {
 		for j := range state.Jobs(b.ID) {
 			for i := range j.Attempts {
 				a := &j.Attempts[i]
 				unsealed := j.TakenFrom == nil && a.LogBytes > 0 && a.Log == nil
-				if unsealed && state.Now().Sub(a.EndedAt) < sealWait && !yield(a) {
+				if unsealed && now.Sub(a.EndedAt) < sealWait && !yield(a) {
 					return
 				}
 			}
@@ -195,7 +195,7 @@ func UnsealedLogs(state *fsm.State, b *fsm.Build) iter.Seq[*fsm.Attempt] {
 
 // awaitsSeal reports whether a build must stay in the state, where the count of files with one copy finds its logs.
 func awaitsSeal(state *fsm.State, b *fsm.Build) bool {
-	for range UnsealedLogs(state, b) {
+	for range UnsealedLogs(state, b, state.Now()) {
 		return true
 	}
 	return false

@@ -165,8 +165,9 @@ func (l LocalLogs) Follow(
 // orphanedLogs counts the finished logs whose node went down before it sealed them. Each has only its replica, until
 // the holder of that replica seals it.
 func orphanedLogs(state *fsm.State, planner *replication.Planner) (n int) {
+	now := time.Now() // the time of the state does not advance while the cluster is idle
 	for b := range state.Builds(0) {
-		for a := range history.UnsealedLogs(state, b) {
+		for a := range history.UnsealedLogs(state, b, now) {
 			if !a.LogOneCopy && planner.Level([]fsm.NodeID{a.Node}) < replication.Single {
 				n++
 			}

@@ -83,9 +83,7 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 	if generation <= n.replica.State().Epoch() {
 		return nil
 	}
-	// Only the current state version holds deployments. A new generation has one voter, so an older node cannot cost
-	// the quorum. It may already have been added as a non-voter, and is then outdated like those that return later.
-	if generation > 1 && n.isOnlyVoter() {
+	if raisesVersionWithEpoch(n.cluster.Stats()) {
 		raise := fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}
 		if _, err := n.proposer.Propose(ctx, raise); err != nil {
 			return err
@@ -98,10 +96,12 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 	return err
 }
 
-// isOnlyVoter reports whether the leader needs no other node for a quorum.
-func (n *node) isOnlyVoter() bool {
-	stats := n.cluster.Stats()
-	return !slices.ContainsFunc(stats.Servers, func(s cluster.ServerStats) bool { return s.Voter && s.ID != stats.NodeID })
+// raisesVersionWithEpoch reports whether the leader raises the state version without waiting for older nodes. It does so
+// after a restore or a recovery, because only the current version holds deployments. A new generation has one voter, so
+// the quorum needs no older node. One that was already added as a non-voter becomes outdated, like those that return later.
+func raisesVersionWithEpoch(stats cluster.Stats) bool {
+	isOtherVoter := func(s cluster.ServerStats) bool { return s.Voter && s.ID != stats.NodeID }
+	return stats.Generation > 1 && !slices.ContainsFunc(stats.Servers, isOtherVoter)
 }
 
 // setSinks records in the state whether events should be queued for RabbitMQ, and then waits until ctx is done.

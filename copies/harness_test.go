@@ -119,6 +119,14 @@ func (n *testNode) setResponding(responding bool) {
 	n.unresponsive = !responding
 }
 
+// locked runs f under the cluster's lock. Tests use it for the fields that running replicators use too: the passing of
+// virtual time does not order memory accesses.
+func (cluster *testCluster) locked(f func()) {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	f()
+}
+
 var errDown = errors.New("unavailable")
 
 func (n *testNode) reach(id fsm.NodeID) (*testNode, error) {
@@ -144,15 +152,17 @@ func (n *testNode) Alive() (list []fsm.NodeID) {
 	return list
 }
 
-// Tell implements Peers.
 func (n *testNode) HasLeft(id fsm.NodeID) bool { return n.cluster.nodes[id].removed.Load() }
 
+// Tell implements Peers.
 func (n *testNode) Tell(ctx context.Context, id fsm.NodeID, chunks []Chunk) (Response, error) {
 	other, err := n.reach(id)
 	if err != nil {
 		return Response{}, err
 	}
-	if other.delay > 0 && !backoff.Sleep(ctx, other.delay) {
+	var delay time.Duration
+	n.cluster.locked(func() { delay = other.delay })
+	if delay > 0 && !backoff.Sleep(ctx, delay) {
 		return Response{}, ctx.Err()
 	}
 	if other.oldRelease { // it appends every chunk, and ignores data at a negative offset
@@ -191,7 +201,9 @@ func (n *testNode) Give(ctx context.Context, id fsm.NodeID, b fsm.Blob) error {
 }
 
 func (cluster *testCluster) register(_ context.Context, seals []fsm.SealLog) ([]error, error) {
-	time.Sleep(cluster.leaderDelay)
+	var delay time.Duration
+	cluster.locked(func() { delay = cluster.leaderDelay })
+	time.Sleep(delay)
 	cluster.mu.Lock()
 	defer cluster.mu.Unlock()
 	if cluster.noLeader {

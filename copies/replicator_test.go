@@ -109,7 +109,7 @@ func TestSlowPeerDoesNotDelayOtherLogs(t *testing.T) {
 			a := n.startAttempt(build)
 			byPeer[fsm.Rank(fsm.LogKey(a.ref.Job, 1), n.Alive())[0]] = a
 		}
-		cluster.nodes["n2"].delay, cluster.leaderDelay = 9*time.Second, 9*time.Second
+		cluster.locked(func() { cluster.nodes["n2"].delay, cluster.leaderDelay = 9*time.Second, 9*time.Second })
 		n.finish(byPeer["n2"])
 		cluster.end(byPeer["n2"].ref)
 		for range 30 {
@@ -199,16 +199,12 @@ func TestSealWaits(t *testing.T) {
 			t.Fatal("registered before the attempt's result was committed")
 		}
 		cluster.end(a.ref)
-		cluster.mu.Lock()
-		cluster.noLeader = true
-		cluster.mu.Unlock()
+		cluster.locked(func() { cluster.noLeader = true })
 		advance(time.Minute)
 		if _, ok := cluster.registered(a.ref); ok || read(t, a.path) == "" {
 			t.Fatal("without a leader, the log was registered or deleted")
 		}
-		cluster.mu.Lock()
-		cluster.noLeader = false
-		cluster.mu.Unlock()
+		cluster.locked(func() { cluster.noLeader = false })
 		advance(2 * time.Second)
 		cluster.checkSealed(a.ref, 1, "n1")
 	})
@@ -270,7 +266,6 @@ func TestReturningOwnerCancelsTakeover(t *testing.T) {
 	})
 }
 
-// TestPeerRegistersSealOfDeadOwner has the owner die between sending the sealed log and registering it.
 // A removed node never returns, so its logs must not wait with one copy.
 func TestLogOfARemovedNodeIsSealedWithoutDelay(t *testing.T) {
 	withCluster(t, func(cluster *testCluster) {
@@ -287,6 +282,7 @@ func TestLogOfARemovedNodeIsSealedWithoutDelay(t *testing.T) {
 	})
 }
 
+// TestPeerRegistersSealOfDeadOwner has the owner die between sending the sealed log and registering it.
 func TestPeerRegistersSealOfDeadOwner(t *testing.T) {
 	withCluster(t, func(cluster *testCluster) {
 		cluster.add("n1", "n2", "n3")

@@ -111,7 +111,8 @@ func TestSyncWhileAPeriodicSendHangs(t *testing.T) {
 		cluster.add("n1", "n2", "n3")
 		n := cluster.nodes["n1"]
 		a := n.startAttempt(1)
-		n.ranked(a)[0].delay = 8 * time.Second
+		first := n.ranked(a)[0]
+		cluster.locked(func() { first.delay = 8 * time.Second })
 		a.w.Printf("one")
 		advance(2 * time.Second)
 		if took, err := n.sync(a); err != nil || took != nextPeerAfter {

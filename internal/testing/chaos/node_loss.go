@@ -78,6 +78,8 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 	// reconnects, which can be after the build has finished on another node.
 	unsynced := span{exec.started, req.lifetime.to}.extended(2 * recoveryTime)
 	writesLost := c.faults.hadFault(a.Node, unsynced, powerLost, diskFull)
+	// narwhal writes to the log before the step starts. A fault in that time explains a notice, but no missing line.
+	setupLost := c.faults.hadFault(a.Node, span{req.lifetime.from, exec.started}, powerLost, diskFull)
 	truncated := !exec.printed.IsZero() && log.next < linesPerJob
 
 	var problem string
@@ -86,7 +88,7 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		problem = "has zero bytes, or lines that are repeated, reordered or unknown"
 	case log.gap && !log.notice:
 		problem = "has a gap that it does not report"
-	case (log.gap || log.notice) && !writesLost:
+	case (log.gap || log.lateNotice || log.notice && !setupLost) && !writesLost:
 		problem = "has a gap, but its node had neither a power loss nor a full disk"
 	case truncated && !writesLost && !c.exitedBeforeCopy(a.Node, exec):
 		problem = "lacks its end, and no fault explains that"
@@ -113,15 +115,17 @@ func (c *checker) exitedBeforeCopy(node fsm.NodeID, exec execution) bool {
 
 // scannedLog describes a log in terms of the numbered lines that a step prints.
 type scannedLog struct {
-	next    int  // the last line's number plus one
-	gap     bool // a line is missing before the last one
-	notice  bool // the log says that bytes are missing
-	corrupt bool
+	next       int  // the last line's number plus one
+	gap        bool // a line is missing before the last one
+	notice     bool // the log says that bytes are missing
+	lateNotice bool // it says so after a line of the step
+	corrupt    bool
 }
 
 func scanLog(text string) scannedLog {
 	log := scannedLog{notice: strings.Contains(text, gapNotice), corrupt: strings.ContainsRune(text, 0)}
 	for line := range strings.Lines(text) {
+		log.lateNotice = log.lateNotice || log.next > 0 && strings.Contains(line, gapNotice)
 		var n int
 		if _, err := fmt.Sscanf(line, "line %d\n", &n); err != nil {
 			continue // a message from narwhal, or a truncated line

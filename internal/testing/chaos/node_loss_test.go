@@ -40,6 +40,7 @@ func lostJob(nodes ...fsm.NodeID) api.Job {
 func TestLogOfLostAttempt(t *testing.T) {
 	const (
 		started  = "5.1 1 started 101000000000\n"
+		late     = "5.1 1 started 106000000000\n"
 		finished = started + "5.1 1 printed 102000000000\n"
 		prefix   = "node a, attempt 1\nline 0\nline 1\n"
 		gap      = prefix + "line 3\n"
@@ -52,9 +53,10 @@ func TestLogOfLostAttempt(t *testing.T) {
 		unreadable = counts{unreadable: 1}
 		incomplete = counts{incomplete: 1}
 
-		kill     = injected(exited, 103, 105, "a")
-		lateKill = injected(exited, 108, 109, "a")
-		crash    = injected(powerLost, 103, 105, "a")
+		kill      = injected(exited, 103, 105, "a")
+		lateKill  = injected(exited, 108, 109, "a")
+		earlyFull = injected(diskFull, 101, 103, "a")
+		crash     = injected(powerLost, 103, 105, "a")
 	)
 	for _, tt := range []struct {
 		name, ledger, log string
@@ -81,6 +83,10 @@ func TestLogOfLostAttempt(t *testing.T) {
 		{"unreported gap", started, gap, nil, timeline{crash}, broken},
 		{"reported gap after a power loss", started, gap + notice, nil, timeline{crash}, incomplete},
 		{"reported gap on a full disk", started, gap + notice, nil, timeline{injected(diskFull, 90, 102, "a")}, incomplete},
+		{"reported gap, disk full before the step", late, notice + prefix, nil, timeline{earlyFull}, incomplete},
+		{"reported gap, disk full before the build", late, notice + prefix, nil, timeline{injected(diskFull, 90, 95, "a")}, broken},
+		{"first line missing, disk full before the step", late, notice + "line 1\n", nil, timeline{earlyFull}, broken},
+		{"gap after a line, disk full before the step", late, prefix + notice, nil, timeline{earlyFull}, broken},
 		{"reported gap after a kill", started, gap + notice, nil, timeline{kill}, broken},
 		{"reported gap, power loss elsewhere", started, gap + notice, nil, timeline{injected(powerLost, 103, 105, "b")}, broken},
 		{"reported gap, earlier power loss", started, gap + notice, nil, timeline{injected(powerLost, 90, 100, "a")}, broken},

@@ -103,8 +103,8 @@ func (l *load) retryFromStep(ctx context.Context, failed *buildRequest, job fsm.
 	return retry, nil
 }
 
-// cancelHeldRetries cancels the retries from a step that wait for a person. A recovery deletes their checkpoints and
-// holds them. Any other held job keeps the run from finishing.
+// cancelHeldRetries cancels the checkpoint retries that are held for approval. `narwhal recover` holds them, because it
+// deletes their checkpoints. Other held jobs are not canceled, so they make the run fail.
 func (l *load) cancelHeldRetries(ctx context.Context) {
 	l.mu.Lock()
 	retries := slices.DeleteFunc(slices.Clone(l.requests), func(req *buildRequest) bool {

@@ -1,6 +1,7 @@
 package outcomes
 
-// This file checks that nobody gains by a restore. All other rules hold after one too, and it adds held jobs to them.
+// This file checks that a restore gives no user or job more access. The other rules are also checked after a restore,
+// including for the jobs that it holds.
 
 import (
 	"fmt"

@@ -50,8 +50,8 @@ var mayImport = map[string]string{
 		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/stage internal/lib/tlstrust
 		internal/node/acme internal/node/connector internal/node/discovery internal/node/https internal/node/latepush
 		internal/node/rotation internal/node/trigger internal/origin internal/peer internal/settings internal/signin
-		internal/storage internal/storage/cacheindex internal/worker junit link meter notice pipeline replica runner
-		sched secret snapshot trace web`,
+		internal/storage internal/storage/cacheindex internal/storage/logindex internal/worker junit link meter notice
+		pipeline replica runner sched secret snapshot trace web`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/imageshare internal/lib/gitversion
 		internal/lib/textfile internal/settings link pipeline runner secret supervise`,
 	"internal/peer":       "fsm internal/lib/errmark",
@@ -145,8 +145,8 @@ var mayImport = map[string]string{
 
 	// Storage
 	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/history internal/job/checkpoint
-		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/peer internal/storage/replication
-		joblog runner`,
+		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/peer internal/storage/logindex
+		internal/storage/replication joblog runner`,
 	"internal/storage/replication": "blob fsm",
 	"blob":                         "fsm internal/lib/atomicfile",
 	"bucket":                       "fsm internal/backup/destination internal/lib/backoff",
@@ -161,8 +161,8 @@ var mayImport = map[string]string{
 	// API and UI
 	"api": `access archive bundle fsm inbox internal/forge/repos internal/history internal/job/grant
 		internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust
-		internal/origin internal/peer internal/settings internal/signin internal/storage/replication joblog joblog/ansi
-		joblog/book junit pipeline`,
+		internal/origin internal/peer internal/settings internal/signin internal/storage/cacheindex
+		internal/storage/logindex internal/storage/replication joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web":        `api fsm inbox internal/job/grant internal/settings joblog joblog/book pipeline snapshot`,
@@ -170,6 +170,7 @@ var mayImport = map[string]string{
 	"trace":      "fsm",
 
 	"internal/storage/cacheindex": "fsm internal/peer",
+	"internal/storage/logindex":   "fsm internal/peer",
 
 	"internal/signin": "access fsm internal/forge internal/lib/display internal/origin",
 

@@ -30,7 +30,8 @@ type Config struct {
 	WebhookSecretPatterns []string
 	// BundleLimit is the maximum size of a pushed bundle in bytes; default 512 MiB.
 	BundleLimit int64
-	// Deprecated: It is not used; each kind of file has a fixed limit.
+	// BlobLimit is the maximum size in bytes of a blob received from another node; default 4 GiB. It is used only if
+	// Deps.PeerRoutes is nil.
 	BlobLimit int64
 	// LogsKept describes log retention, such as ": logs are kept for 30 days". It is appended to the error for a log
 	// that no longer exists. It is empty by default.
@@ -77,6 +78,9 @@ type JobSettings struct {
 func (c Config) withDefaults() Config {
 	if c.BundleLimit == 0 {
 		c.BundleLimit = 512 << 20
+	}
+	if c.BlobLimit == 0 {
+		c.BlobLimit = 4 << 30
 	}
 	if c.HoldWithoutLeader == 0 {
 		c.HoldWithoutLeader = 5 * time.Second

@@ -2,7 +2,8 @@ package api
 
 import "github.com/codepr/narwhal/fsm"
 
-// The routes between nodes for replicated files, and their requests. This package no longer serves or calls them.
+// The routes between nodes for replicated files, and their requests. A node serves them through
+// Deps.PeerRoutes.
 const (
 	ReplicatePath  = nodePrefix + "/give"     // copy a blob to another node; takes a ReplicateRequest
 	HeldPath       = nodePrefix + "/held"     // which blobs a node has; takes a HeldRequest

@@ -68,11 +68,14 @@ func (s *Server) addDeprecatedPeerRoutes() {
 	d := s.deps
 	for pattern, handler := range map[string]http.Handler{
 		"POST " + ACMEPath: d.ACME, "POST " + CommitsPath: d.Commits, "POST " + CopiesPath: d.Copies,
-		"POST " + GitPath: d.Git, ImagesPath: d.Images,
+		"POST " + GitPath: d.Git, ImagesPath: d.Images, HandoffPath: d.Handoff,
 	} {
 		if handler != nil {
 			s.reg.peer.Handle(pattern, handler)
 		}
+	}
+	if d.PeerRoutes == nil {
+		embeddedPeers{s}.register()
 	}
 	if d.Heads == nil {
 		return

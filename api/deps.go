@@ -203,10 +203,10 @@ type Deps struct {
 	Sealed      SealedLogs
 	BackupFiles BackupFunc // may be nil
 	Audit       AuditFunc  // may be nil
-	// ReplicateBundle makes sure that two nodes have a bundle, if two are available, and returns them. The error is
-	// ErrNoBlob if no node has it. If it is nil, pushed bundles are stored only on this node.
+	// ReplicateBundle makes sure that two nodes have a bundle, if two are available, and returns them. If it is nil,
+	// the Server copies the bundle itself.
 	ReplicateBundle func(context.Context, fsm.Blob) ([]fsm.NodeID, error)
-	// Deprecated: It is not used; nodes serve ReplicatePath themselves.
+	// Giver, if not nil, serves ReplicatePath. It is used only if PeerRoutes is nil.
 	Giver BlobReplicator
 	// History holds the archived builds. If it is nil, only the builds in the state are served.
 	History *history.Store
@@ -279,12 +279,12 @@ type Deps struct {
 	Backups BackupEncrypter
 	// Leaver, if not nil, replaces Cluster.Leave.
 	Leaver Leaver
-	// Deprecated: It is not used; nodes serve the routes under HandoffPath themselves.
+	// Handoff, if not nil, serves the routes under HandoffPath.
 	Handoff http.Handler
 	// Git, if not nil, serves the routes under GitPath.
 	Git http.Handler
 	// PeerRoutes, if not nil, holds the routes that other packages serve to nodes. Only NodeHandler uses it, and tries
-	// it first.
+	// it first. If it is nil, the Server itself serves the routes for files, caches, results, seals and audit events.
 	PeerRoutes *http.ServeMux
 }
 

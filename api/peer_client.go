@@ -48,12 +48,17 @@ func handlePeer[Request, Response any](
 ) {
 	call.Handle(reg.peer, func(ctx context.Context, request Request) (Response, error) {
 		response, err := handler(ctx, request)
-		if err != nil {
-			p := reg.responder.asProblem(err)
-			err = &peer.StatusError{Status: p.Status, Code: p.Code, Detail: p.Detail}
-		}
-		return response, err
+		return response, reg.responder.forPeer(err)
 	})
+}
+
+// forPeer converts an error so that package peer responds with its Problem. It returns nil for nil.
+func (rs *responder) forPeer(err error) error {
+	if err == nil {
+		return nil
+	}
+	p := rs.asProblem(err)
+	return &peer.StatusError{Status: p.Status, Code: p.Code, Detail: p.Detail}
 }
 
 // hasStatus reports whether err is a Problem with the given status.

@@ -38,9 +38,9 @@ type pushHandler struct {
 	bundles Bundles
 	peers   *peerClient
 
-	replicateBundle func(context.Context, fsm.Blob) ([]fsm.NodeID, error) // may be nil
-	checkCommit     func(fsm.Commit) error
-	bundleLimit     int64
+	replicate   func(context.Context, fsm.Blob) ([]fsm.NodeID, error) // see Deps.ReplicateBundle
+	checkCommit func(fsm.Commit) error
+	bundleLimit int64
 }
 
 func (h *pushHandler) register(reg *registrar) {
@@ -210,15 +210,4 @@ func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest stri
 		return "", 0, fmt.Errorf("store bundle: %w", err)
 	}
 	return digest, size, nil
-}
-
-// replicate copies a bundle to a second node, so that its build survives the loss of one. It returns the holders.
-func (h *pushHandler) replicate(ctx context.Context, b fsm.Blob) ([]fsm.NodeID, error) {
-	if h.replicateBundle != nil {
-		return h.replicateBundle(ctx, b)
-	}
-	if _, err := h.readSummary(b.Digest); errors.Is(err, ErrNoBundle) {
-		return nil, err
-	}
-	return []fsm.NodeID{h.cluster.Self()}, nil
 }

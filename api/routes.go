@@ -43,7 +43,10 @@ func (s *Server) addBuildRoutes() {
 	builds.registerRunSchedule(s.reg)
 	pushes := &pushHandler{
 		responder: s.responder, cluster: deps.Cluster, state: deps.State, builds: builds, bundles: deps.Bundles,
-		peers: s.peers, checkCommit: config.Check, bundleLimit: config.BundleLimit, replicateBundle: deps.ReplicateBundle,
+		peers: s.peers, checkCommit: config.Check, bundleLimit: config.BundleLimit, replicate: deps.ReplicateBundle,
+	}
+	if pushes.replicate == nil {
+		pushes.replicate = embeddedPeers{s}.replicateBundle
 	}
 	pushes.register(s.reg)
 	jobs := &jobHandler{

@@ -7,15 +7,17 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/peer"
 	"github.com/codepr/narwhal/internal/storage/cacheindex"
+	"github.com/codepr/narwhal/internal/storage/logindex"
 )
 
 // addPeerRoutes lets each part register the routes that it serves to other nodes. Any node can become the leader, so
 // a witness serves the leader's routes too.
 func (n *node) addPeerRoutes() {
 	mux := n.peerRoutes
-	cacheindex.Leader{Peers: n.peers, State: n.replica.State, Propose: n.proposer.Propose}.Register(mux)
+	cacheindex.Leader{RequireLeader: n.peers.RequireLeader, State: n.replica.State, Propose: n.proposer.Propose}.Register(mux)
 	n.storage.Register(mux)
-	n.storage.RegisterLogRoutes(mux, n.proposer.ProposeAll)
+	n.storage.RegisterLogRoutes(mux)
+	logindex.Register(mux, n.proposer.ProposeAll)
 	n.acmeLeader().Register(mux)
 	mux.Handle(commitCall.Pattern(), n.newCommitHandler())
 	auditCall.Handle(mux, n.recordAudit)

@@ -100,7 +100,7 @@ func TestEveryKindHasTheSameGuards(t *testing.T) {
 
 func TestLeavingNodeAcceptsNoLogs(t *testing.T) {
 	f := newServerFixture(t)
-	f.RegisterLogRoutes(f.mux, nil)
+	f.RegisterLogRoutes(f.mux)
 	f.closed.Store(true)
 	f.want(409, "POST", copiesPath, nil)
 }
@@ -108,7 +108,7 @@ func TestLeavingNodeAcceptsNoLogs(t *testing.T) {
 // A node that has lost part of a log in a crash restores it from the replica, which a handoff does not copy.
 func TestLeavingNodeServesItsReplicasOfLogs(t *testing.T) {
 	f := newServerFixture(t)
-	f.RegisterLogRoutes(f.mux, nil)
+	f.RegisterLogRoutes(f.mux)
 	f.closed.Store(true)
 	f.want(400, "POST", copiesPath+"?wanted", strings.NewReader("")) // the replicator rejects the empty request
 }

@@ -103,9 +103,9 @@ func (c Client) update(ctx context.Context, request cacheRequest) error {
 
 // Leader serves the calls of [Client] while this node is the leader.
 type Leader struct {
-	Peers   *peer.Client
-	State   func() *fsm.State
-	Propose func(context.Context, fsm.Command) (fsm.Result, error)
+	RequireLeader func() error // fails if this node is not the leader
+	State         func() *fsm.State
+	Propose       func(context.Context, fsm.Command) (fsm.Result, error)
 }
 
 // Register adds the routes to mux.
@@ -113,18 +113,18 @@ func (l Leader) Register(mux *http.ServeMux) {
 	cacheCall.Handle(mux, l.serveCache)
 	resultCall.Handle(mux, func(_ context.Context, f findResult) (*fsm.JobResult, error) {
 		if result, ok := l.State().JobResult(f.Repo, f.Scopes, f.Name, f.Key); ok {
-			return result, l.Peers.RequireLeader()
+			return result, l.RequireLeader()
 		}
-		return nil, l.Peers.RequireLeader()
+		return nil, l.RequireLeader()
 	})
 }
 
 func (l Leader) serveCache(ctx context.Context, request cacheRequest) (*fsm.CacheEntry, error) {
 	if f := request.Find; f != nil {
 		if entry, ok := l.State().Cache(f.Repo, f.Scopes, f.Key, f.Restore); ok {
-			return &entry, l.Peers.RequireLeader()
+			return &entry, l.RequireLeader()
 		}
-		return nil, l.Peers.RequireLeader()
+		return nil, l.RequireLeader()
 	}
 	c := fsm.Command{SaveCache: request.Save, UseCache: request.Use, DropCache: request.Drop}
 	if e := request.Holders; e != nil {

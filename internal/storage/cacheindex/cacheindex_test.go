@@ -18,7 +18,7 @@ func TestCacheRoute(t *testing.T) {
 	cluster := &peertest.Cluster{LeaderID: "a", Handlers: map[fsm.NodeID]http.Handler{"a": mux}}
 	client := Client{cluster.Client(t)}
 	Leader{
-		Peers: client.Peers, State: func() *fsm.State { return state },
+		RequireLeader: client.Peers.RequireLeader, State: func() *fsm.State { return state },
 		Propose: func(_ context.Context, c fsm.Command) (fsm.Result, error) {
 			var results []fsm.Result
 			state, results = fsm.Apply(state, state.Index()+1, 1, []fsm.Command{c})

@@ -116,7 +116,7 @@ func (w *World) add(name string, configure func(*api.Config)) {
 func (n *Node) Deps() api.Deps {
 	return api.Deps{
 		State: n, Proposer: n, Cluster: n, Transport: n, Logs: n.Logs, Explainer: n, Bundles: n.Bundles,
-		Blobs: clusterBlobs{n}, Sealed: sealedLogs{clusterBlobs{n}}, ReplicateBundle: n.replicateBundle,
+		Blobs: clusterBlobs{n}, Sealed: sealedLogs{clusterBlobs{n}},
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),
 		Inputs:       func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Inputs, nil },

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 
@@ -90,33 +89,6 @@ func (s sealedLogs) Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog
 		return nil, err
 	}
 	return joblog.OpenSealed(path, offset)
-}
-
-// replicateBundle copies a bundle from any node that has it to this node and to the first other that is reachable.
-func (n *Node) replicateBundle(ctx context.Context, b fsm.Blob) (holders []fsm.NodeID, err error) {
-	w := n.World
-	source := slices.IndexFunc(w.Order, func(id fsm.NodeID) bool {
-		return slices.Contains(w.Nodes[id].Bundles.Digests(), b.Digest)
-	})
-	if source < 0 {
-		return nil, api.ErrNoBlob
-	}
-	holders = []fsm.NodeID{n.ID}
-	if i := slices.IndexFunc(w.Order, func(id fsm.NodeID) bool { return id != n.ID && !w.Nodes[id].Unreachable }); i >= 0 {
-		holders = append(holders, w.Order[i])
-	} else if len(w.Order) > 1 {
-		return nil, errors.New("no other node is reachable")
-	}
-	for _, id := range holders {
-		f, size, err := w.Nodes[w.Order[source]].Bundles.Open(b.Digest)
-		if err == nil {
-			_, _, err = w.Nodes[id].Bundles.Put(ctx, f, size)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return holders, nil
 }
 
 // deliveries is a node's inbox. A replay returns the known build 7, or a new build 8 if again is set.

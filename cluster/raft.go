@@ -300,7 +300,8 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 			return err
 		}
 	}
-	r, err := raft.NewRaft(conf, c.fsm, c.store.cache, c.store.bolt, c.store.snaps, c.raftTransport)
+	transport := newSnapshotTransport(c.raftTransport)
+	r, err := raft.NewRaft(conf, c.fsm, c.store.cache, c.store.bolt, c.store.snaps, transport)
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", cmp.Or(c.fsm.err(), err)) // the machine's error has more detail than Raft's
 	}

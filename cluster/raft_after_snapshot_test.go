@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"bytes"
+	"io"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// scriptedLeader sends a leader's requests to a real Raft follower.
+type scriptedLeader struct {
+	t         *testing.T
+	transport raft.Transport
+	follower  raft.ServerAddress
+	log       *raft.InmemStore // the follower's
+}
+
+// emptyMachine is a raft.FSM without state.
+type emptyMachine struct{ raft.FSM }
+
+func (emptyMachine) Restore(r io.ReadCloser) error { return r.Close() }
+
+func newScriptedLeader(t *testing.T) *scriptedLeader {
+	t.Helper()
+	logger := newRaftLogger(slog.New(slog.DiscardHandler))
+	listen := func() *raft.NetworkTransport {
+		transport, err := raft.NewTCPTransportWithLogger("127.0.0.1:0", nil, 1, time.Minute, logger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = transport.Close(); transport.CloseStreams() })
+		return transport
+	}
+	conf, store, transport := raft.DefaultConfig(), raft.NewInmemStore(), listen()
+	conf.LocalID, conf.Logger = "follower", logger
+	follower, err := raft.NewRaft(conf, emptyMachine{}, store, store, raft.NewInmemSnapshotStore(), transport)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = follower.Shutdown().Error() })
+	return &scriptedLeader{t, newSnapshotTransport(listen()), transport.LocalAddr(), store}
+}
+
+var leaderHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
+
+func (l *scriptedLeader) sendSnapshot(index, term uint64) {
+	l.t.Helper()
+	request := raft.InstallSnapshotRequest{
+		RPCHeader: leaderHeader, SnapshotVersion: raft.SnapshotVersionMax, Term: term, LastLogIndex: index,
+		LastLogTerm: term, Configuration: raft.EncodeConfiguration(raft.Configuration{}),
+	}
+	var response raft.InstallSnapshotResponse
+	err := l.transport.InstallSnapshot("follower", l.follower, &request, &response, &bytes.Buffer{})
+	if err != nil || !response.Success {
+		l.t.Fatalf("send the snapshot: %+v, %v", response, err)
+	}
+}
+
+// sendEntries sends the entries first to last of a term, and checks whether the follower accepts them.
+func (l *scriptedLeader) sendEntries(term, first, last uint64, accepted bool) {
+	l.t.Helper()
+	request := raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: term, PrevLogEntry: first - 1, PrevLogTerm: term}
+	for index := first; index <= last; index++ {
+		request.Entries = append(request.Entries, &raft.Log{Index: index, Term: term, Type: raft.LogNoop})
+	}
+	var response raft.AppendEntriesResponse
+	if err := l.transport.AppendEntries("follower", l.follower, &request, &response); err != nil {
+		l.t.Fatal(err)
+	}
+	if response.Success != accepted {
+		l.t.Fatalf("entries %d to %d of term %d: accepted is %t", first, last, term, response.Success)
+	}
+}
+
+func (l *scriptedLeader) wantLast(index, term uint64) {
+	l.t.Helper()
+	var entry raft.Log
+	last, _ := l.log.LastIndex()
+	if err := l.log.GetLog(last, &entry); err != nil || last != index || entry.Term != term {
+		l.t.Errorf("the last entry is %d of term %d, error %v; want %d of term %d", last, entry.Term, err, index, term)
+	}
+}
+
+func TestEntriesAfterASnapshot(t *testing.T) {
+	t.Run("are accepted again if the response was lost", func(t *testing.T) {
+		l := newScriptedLeader(t)
+		l.sendEntries(2, 14, 14, false)
+		l.sendSnapshot(10, 2)
+		l.sendEntries(2, 11, 12, true)
+		l.sendEntries(2, 11, 13, true)
+		l.wantLast(13, 2)
+		l.sendEntries(2, 15, 15, false)
+		l.sendEntries(3, 11, 14, false)
+	})
+	t.Run("are not appended to uncommitted entries of an earlier term", func(t *testing.T) {
+		l := newScriptedLeader(t)
+		l.sendEntries(1, 1, 20, true)
+		l.sendEntries(2, 14, 14, false)
+		l.sendSnapshot(10, 2)
+		l.sendEntries(2, 11, 12, false)
+		l.wantLast(20, 1)
+	})
+}

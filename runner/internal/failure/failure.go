@@ -5,6 +5,8 @@ package failure
 
 import (
 	"errors"
+	"slices"
+	"syscall"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -21,8 +23,15 @@ type permanentError interface {
 	Permanent() bool
 }
 
-// Outcome returns the outcome of an attempt that ended with err. cause applies unless err specifies its own.
+// diskErrors are failures of this node's disk. The job can still succeed on another node.
+var diskErrors = []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS}
+
+// Outcome returns the outcome of an attempt that ended with err. cause applies unless err specifies its own. A failure
+// of the disk is never a configuration error, because those are not retried.
 func Outcome(err error, cause fsm.Cause) fsm.Outcome {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok && cause == fsm.CauseConfig && slices.Contains(diskErrors, errno) {
+		cause = fsm.CauseNodeLost
+	}
 	if c, ok := errors.AsType[causeError](err); ok {
 		cause = c.Cause()
 	}

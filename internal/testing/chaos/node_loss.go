@@ -14,6 +14,9 @@ import (
 // copyDelay is the age at which output is guaranteed to survive the loss of its node.
 const copyDelay = 2 * time.Second
 
+// adoptionTime is how long after the loss of a node the replicas of its logs may still be unsealed.
+const adoptionTime = 80 * time.Second
+
 // gapNotice is part of the line that narwhal writes to a log that has lost bytes.
 const gapNotice = " bytes are missing here: "
 
@@ -88,7 +91,7 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		problem = "has zero bytes, or lines that are repeated, reordered or unknown"
 	case log.gap && !log.notice:
 		problem = "has a gap that it does not report"
-	case (log.gap || log.lateNotice || log.notice && !setupLost) && !writesLost:
+	case (log.gap || log.lateNotice || log.notice && !setupLost) && !writesLost && !c.lostBothCopies(req, a.Node):
 		problem = "has a gap, but its node had neither a power loss nor a full disk"
 	case truncated && !writesLost && !c.exitedBeforeCopy(a.Node, exec):
 		problem = "lacks its end, and no fault explains that"
@@ -99,6 +102,18 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		r.addFinding(&r.BrokenLogs, "the log of lost attempt %d of job %s on %s %s: %q", a.N, job, a.Node, problem, text.String())
 	}
 	return nil
+}
+
+// lostBothCopies reports whether a node lost its disk during a build, and another lost power before the replicas of its
+// logs were sealed. The replica of a running attempt is not synced, so it can then have holes.
+func (c *checker) lostBothCopies(req *buildRequest, node fsm.NodeID) bool {
+	for _, loss := range c.faults.during(req.lifetime) {
+		if loss.effect == diskLost && slices.Contains(loss.nodes, node) {
+			unsynced := span{req.lifetime.from, loss.from}.extended(adoptionTime)
+			return slices.ContainsFunc(c.faults, func(i incident) bool { return i.effect == powerLost && i.overlaps(unsynced) })
+		}
+	}
+	return false
 }
 
 // exitedBeforeCopy reports whether narwhal exited on a node before the step's last line was guaranteed to be

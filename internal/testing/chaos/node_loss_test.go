@@ -55,6 +55,7 @@ func TestLogOfLostAttempt(t *testing.T) {
 
 		kill      = injected(exited, 103, 105, "a")
 		lateKill  = injected(exited, 108, 109, "a")
+		wipe      = injected(diskLost, 105, 107, "a")
 		earlyFull = injected(diskFull, 101, 103, "a")
 		crash     = injected(powerLost, 103, 105, "a")
 	)
@@ -87,6 +88,10 @@ func TestLogOfLostAttempt(t *testing.T) {
 		{"reported gap, disk full before the build", late, notice + prefix, nil, timeline{injected(diskFull, 90, 95, "a")}, broken},
 		{"first line missing, disk full before the step", late, notice + "line 1\n", nil, timeline{earlyFull}, broken},
 		{"gap after a line, disk full before the step", late, prefix + notice, nil, timeline{earlyFull}, broken},
+		{"reported gap, disk lost and power loss elsewhere", started, gap + notice, nil, timeline{wipe, injected(powerLost, 120, 121, "b")}, incomplete},
+		{"reported gap, disk lost", started, gap + notice, nil, timeline{wipe}, broken},
+		{"reported gap, disk lost and much later power loss", started, gap + notice, nil, timeline{wipe, injected(powerLost, 200, 201, "b")}, broken},
+		{"unreported gap, disk lost and power loss elsewhere", started, gap, nil, timeline{wipe, injected(powerLost, 120, 121, "b")}, broken},
 		{"reported gap after a kill", started, gap + notice, nil, timeline{kill}, broken},
 		{"reported gap, power loss elsewhere", started, gap + notice, nil, timeline{injected(powerLost, 103, 105, "b")}, broken},
 		{"reported gap, earlier power loss", started, gap + notice, nil, timeline{injected(powerLost, 90, 100, "a")}, broken},

@@ -17,6 +17,7 @@ import (
 	"github.com/chromedp/cdproto"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
@@ -216,6 +217,13 @@ func (b *browserTab) signIn(baseURL string, n *testcluster.Node) {
 func (b *browserTab) signInWithToken(baseURL, token string) {
 	b.t.Helper()
 	b.do(chromedp.Navigate(baseURL), chromedp.SendKeys("#token", token+"\r"), chromedp.WaitVisible(`.top nav`))
+}
+
+// forgetSession deletes the browser's cookies. It closes the page first, because a live page that loses its session
+// navigates to the sign-in form, which would race with the next navigation.
+func (b *browserTab) forgetSession() {
+	b.t.Helper()
+	b.do(chromedp.Navigate("about:blank"), network.ClearBrowserCookies())
 }
 
 // tcpProxy forwards connections to a node. A test can cut them.

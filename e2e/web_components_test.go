@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto/browser"
-	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
@@ -39,7 +38,7 @@ func tokenRevoked(t *testing.T, b *browserTab, n *testcluster.Node) {
 	c := nodeClient(t, n)
 	created, err := c.CreateToken(deadline(t, waitTimeout), api.NewToken{Name: "guest", Role: fsm.RoleReader}, client.NewKey())
 	must(t, err)
-	b.do(network.ClearBrowserCookies())
+	b.forgetSession()
 	b.signInWithToken(n.API, created.Secret)
 	b.await("the list to be live", `performance.getEntriesByType("resource").length > 0 && document.querySelector("ol.builds") !== null`)
 	must(t, c.RevokeToken(deadline(t, waitTimeout), "guest"))

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
 
 	"github.com/codepr/narwhal/internal/testing/testcluster"
@@ -189,7 +188,7 @@ func createAndUseToken(t *testing.T, b *browserTab, base string) {
 	if eval[bool](b, `document.querySelector("#notice, .note.bad") !== null`) {
 		t.Error("reloading the page sent the form again")
 	}
-	b.do(network.ClearBrowserCookies())
+	b.forgetSession()
 	b.signInWithToken(base, token)
 	if slices.Contains(b.text(".top nav a"), "Settings") {
 		t.Error("a reader has a link to the settings")

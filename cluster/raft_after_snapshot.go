@@ -21,7 +21,7 @@ type snapshotTransport struct {
 	followers map[raft.ServerID]followerLog
 }
 
-// followerLog is what a follower has reported to this node in one term.
+// followerLog describes the log of a follower, as reported to this node in one term.
 type followerLog struct {
 	term      uint64
 	lastIndex uint64

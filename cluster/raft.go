@@ -306,6 +306,7 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 		return fmt.Errorf("start Raft: %w", cmp.Or(c.fsm.err(), err)) // the machine's error has more detail than Raft's
 	}
 	c.raft.Store(r)
+	go transport.forward(r, c.store.cache)
 	return nil
 }
 

@@ -1,34 +1,28 @@
 package cluster
 
 import (
-	"io"
+	"errors"
 	"sync"
 
 	"github.com/hashicorp/raft"
 )
 
-// snapshotTransport lets a leader repeat the first entries after a snapshot, if the response to them was lost.
+// snapshotTransport lets a follower accept the first entries after its snapshot more than once. A leader repeats them
+// if the response was lost, and a new leader may replace them.
 //
 // Once a follower's log extends past its snapshot, hashicorp/raft v1.7.3 looks for the entry that precedes a request
 // only in that log, and rejects the request. The leader then sends the same snapshot again, in a loop.
 //
-// A follower whose own uncommitted entries reach the snapshot's index has the same loop (hashicorp/raft issue 697). It
-// is left to end with the leader's next snapshot, because the follower could otherwise replicate those entries later.
+// A follower whose own uncommitted entry has the snapshot's index has the same loop (hashicorp/raft issue 697). It is
+// left to end with the leader's next snapshot, which needs a quorum without that follower. Accepting the request would
+// keep the uncommitted entries in the middle of the follower's log, and it could replicate them later.
 type snapshotTransport struct {
 	*raft.NetworkTransport
 
-	mu        sync.Mutex
-	followers map[raft.ServerID]followerLog
+	requests chan raft.RPC
+	closed   chan struct{}
+	close    func()
 }
-
-// followerLog describes the log of a follower, as reported to this node in one term.
-type followerLog struct {
-	term      uint64
-	lastIndex uint64
-	snapshot  logPosition // the last snapshot that was sent while its log was shorter; zero if there is none
-}
-
-type logPosition struct{ index, term uint64 }
 
 var (
 	_ raft.WithClose   = (*snapshotTransport)(nil)
@@ -36,53 +30,43 @@ var (
 )
 
 func newSnapshotTransport(t *raft.NetworkTransport) *snapshotTransport {
-	return &snapshotTransport{NetworkTransport: t, followers: make(map[raft.ServerID]followerLog)}
+	closed := make(chan struct{})
+	return &snapshotTransport{t, make(chan raft.RPC), closed, sync.OnceFunc(func() { close(closed) })}
 }
 
-// InstallSnapshot implements raft.Transport.
-func (t *snapshotTransport) InstallSnapshot(
-	id raft.ServerID, target raft.ServerAddress,
-	request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
-) error {
-	// This is recorded first, because the follower may install a snapshot whose response is lost too.
-	t.mu.Lock()
-	if f := t.followers[id]; f.term == request.Term && f.lastIndex < request.LastLogIndex {
-		f.snapshot = logPosition{request.LastLogIndex, request.LastLogTerm}
-		t.followers[id] = f
-	}
-	t.mu.Unlock()
-	return t.NetworkTransport.InstallSnapshot(id, target, request, response, data)
+// Consumer implements raft.Transport.
+func (t *snapshotTransport) Consumer() <-chan raft.RPC { return t.requests }
+
+// Close implements raft.WithClose. Raft calls it when it shuts down.
+func (t *snapshotTransport) Close() error {
+	t.close()
+	return t.NetworkTransport.Close()
 }
 
-// AppendEntries implements raft.Transport. If a follower rejects the entries that directly follow its snapshot, it sends
-// them again without the check of the preceding entry. That is safe, because the follower's log was shorter than the
-// snapshot, so it has received everything from that entry on from this leader.
-func (t *snapshotTransport) AppendEntries(
-	id raft.ServerID, target raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
-) error {
-	err := t.NetworkTransport.AppendEntries(id, target, request, response)
-	if err != nil || response.Term != request.Term {
-		return err
+// forward passes requests to r until the transport is closed. If entries directly follow the snapshot, it turns off the
+// check of the preceding entry. That is safe, because an applied entry is committed, so every later leader has it.
+func (t *snapshotTransport) forward(r *raft.Raft, log raft.LogStore) {
+	for {
+		var rpc raft.RPC
+		select {
+		case rpc = <-t.NetworkTransport.Consumer():
+		case <-t.closed:
+			return
+		}
+		request, ok := rpc.Command.(*raft.AppendEntriesRequest)
+		if ok && request.PrevLogEntry <= r.AppliedIndex() && resumesAfter(log, request.PrevLogEntry) {
+			request.PrevLogEntry, request.PrevLogTerm = 0, 0
+		}
+		select {
+		case t.requests <- rpc:
+		case <-t.closed:
+			return
+		}
 	}
-	snapshot := t.record(id, response)
-	followsSnapshot := snapshot.index > 0 && snapshot == logPosition{request.PrevLogEntry, request.PrevLogTerm}
-	if response.Success || !followsSnapshot || response.LastLog <= snapshot.index {
-		return nil
-	}
-	unchecked := *request
-	unchecked.PrevLogEntry, unchecked.PrevLogTerm = 0, 0
-	return t.NetworkTransport.AppendEntries(id, target, &unchecked, response)
 }
 
-// record stores the last index from a follower's response, and returns the follower's snapshot.
-func (t *snapshotTransport) record(id raft.ServerID, response *raft.AppendEntriesResponse) logPosition {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	f := t.followers[id]
-	if f.term != response.Term {
-		f = followerLog{term: response.Term}
-	}
-	f.lastIndex = response.LastLog
-	t.followers[id] = f
-	return f.snapshot
+// resumesAfter reports whether a log lacks an entry but has the next one.
+func resumesAfter(log raft.LogStore, index uint64) bool {
+	var entry raft.Log
+	return errors.Is(log.GetLog(index, &entry), raft.ErrLogNotFound) && log.GetLog(index+1, &entry) == nil
 }

@@ -34,14 +34,15 @@ func newScriptedLeader(t *testing.T) *scriptedLeader {
 		t.Cleanup(func() { _ = transport.Close(); transport.CloseStreams() })
 		return transport
 	}
-	conf, store, transport := raft.DefaultConfig(), raft.NewInmemStore(), listen()
+	conf, store, transport := raft.DefaultConfig(), raft.NewInmemStore(), newSnapshotTransport(listen())
 	conf.LocalID, conf.Logger = "follower", logger
 	follower, err := raft.NewRaft(conf, emptyMachine{}, store, store, raft.NewInmemSnapshotStore(), transport)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = follower.Shutdown().Error() })
-	return &scriptedLeader{t, newSnapshotTransport(listen()), transport.LocalAddr(), store}
+	go transport.forward(follower, store)
+	return &scriptedLeader{t, listen(), transport.LocalAddr(), store}
 }
 
 var leaderHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
@@ -62,7 +63,15 @@ func (l *scriptedLeader) sendSnapshot(index, term uint64) {
 // sendEntries sends the entries first to last of a term, and checks whether the follower accepts them.
 func (l *scriptedLeader) sendEntries(term, first, last uint64, accepted bool) {
 	l.t.Helper()
-	request := raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: term, PrevLogEntry: first - 1, PrevLogTerm: term}
+	l.sendEntriesAfter(term, term, first, last, accepted)
+}
+
+// sendEntriesAfter is sendEntries for entries that follow one of previousTerm.
+func (l *scriptedLeader) sendEntriesAfter(previousTerm, term, first, last uint64, accepted bool) {
+	l.t.Helper()
+	request := raft.AppendEntriesRequest{
+		RPCHeader: leaderHeader, Term: term, PrevLogEntry: first - 1, PrevLogTerm: previousTerm,
+	}
 	for index := first; index <= last; index++ {
 		request.Entries = append(request.Entries, &raft.Log{Index: index, Term: term, Type: raft.LogNoop})
 	}
@@ -93,7 +102,23 @@ func TestEntriesAfterASnapshot(t *testing.T) {
 		l.sendEntries(2, 11, 13, true)
 		l.wantLast(13, 2)
 		l.sendEntries(2, 15, 15, false)
-		l.sendEntries(3, 11, 14, false)
+	})
+	t.Run("are replaced by a new leader", func(t *testing.T) {
+		l := newScriptedLeader(t)
+		l.sendSnapshot(10, 2)
+		l.sendEntries(2, 11, 13, true)
+		l.sendEntries(3, 13, 14, false)
+		l.sendEntriesAfter(2, 3, 11, 12, true)
+		l.wantLast(12, 3)
+		l.sendEntries(2, 11, 14, false)
+		l.wantLast(12, 3)
+	})
+	t.Run("are rejected without the snapshot", func(t *testing.T) {
+		l := newScriptedLeader(t)
+		if err := l.log.StoreLog(&raft.Log{Index: 11, Term: 1}); err != nil {
+			t.Fatal(err)
+		}
+		l.sendEntries(2, 11, 12, false)
 	})
 	t.Run("are not appended to uncommitted entries of an earlier term", func(t *testing.T) {
 		l := newScriptedLeader(t)

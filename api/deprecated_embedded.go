@@ -122,6 +122,8 @@ func (e embeddedPeers) replicateBundle(ctx context.Context, b fsm.Blob) ([]fsm.N
 		transfer = e.fetchBundle
 	} else if err = f.Close(); err == nil && len(others) == 0 {
 		return []fsm.NodeID{self}, nil
+	} else if i := slices.IndexFunc(others, func(node fsm.NodeID) bool { return e.holds(ctx, node, b) }); i >= 0 {
+		return []fsm.NodeID{self, others[i]}, nil
 	}
 	for _, node := range others {
 		if err = transfer(ctx, node, b.Digest); err == nil {
@@ -129,6 +131,17 @@ func (e embeddedPeers) replicateBundle(ctx context.Context, b fsm.Blob) ([]fsm.N
 		}
 	}
 	return nil, err
+}
+
+// holds reports whether a node is a recorded holder of a bundle, and still has it.
+func (e embeddedPeers) holds(ctx context.Context, node fsm.NodeID, b fsm.Blob) bool {
+	if !slices.Contains(b.Holders, node) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, e.peers.timeout)
+	defer cancel()
+	_, err := callPeer(ctx, e.peers, bundleSummaryCall, node, digestRequest{b.Digest})
+	return err == nil
 }
 
 func (e embeddedPeers) sendBundle(ctx context.Context, to fsm.NodeID, digest string) error {

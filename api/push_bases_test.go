@@ -143,6 +143,20 @@ func TestBasesBelongToOneRepository(t *testing.T) {
 	rejection("../../etc/passwd")
 }
 
+func TestPushDoesNotSendItsBasesAgain(t *testing.T) {
+	w := worldWithBases(t, fsm.StateVersion)
+	for i := range 3 {
+		pushAndPlan(w.Nodes["a"], bundleOf(i+1, 1))
+	}
+	var puts int32
+	for _, n := range w.Nodes {
+		puts += n.Bundles.Puts.Load()
+	}
+	if puts != 6 {
+		t.Errorf("three bundles were stored %d times, want twice each", puts)
+	}
+}
+
 func TestPushReplicatesItsBases(t *testing.T) {
 	for name, lost := range map[string][]int{"on the leader": {0}, "on the follower": {1}, "on both": {0, 1}} {
 		t.Run("lost "+name, func(t *testing.T) {

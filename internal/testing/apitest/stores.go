@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
@@ -120,6 +121,8 @@ func (d deliveries) Replay(_ context.Context, id, again string) (inbox.Delivery,
 
 // Blobs is an in-memory store of bundles, caches or artifacts, keyed by digest.
 type Blobs struct {
+	Puts atomic.Int32 // how often a blob was stored
+
 	mu sync.Mutex
 	m  map[string][]byte
 }
@@ -137,6 +140,7 @@ func (b *Blobs) Put(_ context.Context, r io.Reader, _ int64) (string, int64, err
 		b.m = map[string][]byte{}
 	}
 	b.m[digest] = data
+	b.Puts.Add(1)
 	return digest, int64(len(data)), nil
 }
 

@@ -81,8 +81,10 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 	// reconnects, which can be after the build has finished on another node.
 	unsynced := span{exec.started, req.lifetime.to}.extended(2 * recoveryTime)
 	writesLost := c.faults.hadFault(a.Node, unsynced, powerLost, diskFull)
+	bothLost := c.lostBothCopies(req, a.Node, exec.started)
 	// narwhal writes to the log before the step starts. A fault in that time explains a notice, but no missing line.
-	setupLost := c.faults.hadFault(a.Node, span{req.lifetime.from, exec.started}, powerLost, diskFull)
+	setupLost := c.faults.hadFault(a.Node, span{req.lifetime.from, exec.started}, powerLost, diskFull) ||
+		c.lostBothCopies(req, a.Node, req.lifetime.from)
 	truncated := !exec.printed.IsZero() && log.next < linesPerJob
 
 	var problem string
@@ -91,7 +93,7 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		problem = "has zero bytes, or lines that are repeated, reordered or unknown"
 	case log.gap && !log.notice:
 		problem = "has a gap that it does not report"
-	case (log.gap || log.lateNotice || log.notice && !setupLost) && !writesLost && !c.lostBothCopies(req, a.Node):
+	case (log.gap || log.lateNotice || log.notice && !setupLost) && !writesLost && !bothLost:
 		problem = "has a gap, but its node had neither a power loss nor a full disk"
 	case truncated && !writesLost && !c.exitedBeforeCopy(a.Node, exec):
 		problem = "lacks its end, and no fault explains that"
@@ -104,12 +106,12 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 	return nil
 }
 
-// lostBothCopies reports whether a node lost its disk during a build, and another lost power before the replicas of its
-// logs were sealed. The replica of a running attempt is not synced, so it can then have holes.
-func (c *checker) lostBothCopies(req *buildRequest, node fsm.NodeID) bool {
+// lostBothCopies reports whether a node lost its disk during a build, and another lost power between from and the
+// sealing of that node's logs. The replica of a running attempt is not synced, so it can then have holes.
+func (c *checker) lostBothCopies(req *buildRequest, node fsm.NodeID, from time.Time) bool {
 	for _, loss := range c.faults.during(req.lifetime) {
 		if loss.effect == diskLost && slices.Contains(loss.nodes, node) {
-			unsynced := span{req.lifetime.from, loss.from}.extended(adoptionTime)
+			unsynced := span{from, loss.from}.extended(adoptionTime)
 			return slices.ContainsFunc(c.faults, func(i incident) bool { return i.effect == powerLost && i.overlaps(unsynced) })
 		}
 	}

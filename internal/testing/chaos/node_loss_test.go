@@ -91,6 +91,8 @@ func TestLogOfLostAttempt(t *testing.T) {
 		{"reported gap, disk lost and power loss elsewhere", started, gap + notice, nil, timeline{wipe, injected(powerLost, 120, 121, "b")}, incomplete},
 		{"reported gap, disk lost", started, gap + notice, nil, timeline{wipe}, broken},
 		{"reported gap, disk lost and much later power loss", started, gap + notice, nil, timeline{wipe, injected(powerLost, 200, 201, "b")}, broken},
+		{"reported gap, disk lost and power loss before the step", late, gap + notice, nil, timeline{wipe, injected(powerLost, 101, 102, "b")}, broken},
+		{"notice, disk lost and power loss before the step", late, notice + prefix, nil, timeline{wipe, injected(powerLost, 101, 102, "b")}, incomplete},
 		{"unreported gap, disk lost and power loss elsewhere", started, gap, nil, timeline{wipe, injected(powerLost, 120, 121, "b")}, broken},
 		{"reported gap after a kill", started, gap + notice, nil, timeline{kill}, broken},
 		{"reported gap, power loss elsewhere", started, gap + notice, nil, timeline{injected(powerLost, 103, 105, "b")}, broken},

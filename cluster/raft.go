@@ -305,8 +305,8 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", cmp.Or(c.fsm.err(), err)) // the machine's error has more detail than Raft's
 	}
+	transport.serve(r, c.store.cache)
 	c.raft.Store(r)
-	go transport.forward(r, c.store.cache)
 	return nil
 }
 

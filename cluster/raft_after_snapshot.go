@@ -19,9 +19,10 @@ import (
 type snapshotTransport struct {
 	*raft.NetworkTransport
 
-	requests chan raft.RPC
-	closed   chan struct{}
-	close    func()
+	requests  chan raft.RPC
+	closed    chan struct{}
+	closeOnce sync.Once
+	forwarder sync.WaitGroup
 }
 
 var (
@@ -30,8 +31,7 @@ var (
 )
 
 func newSnapshotTransport(t *raft.NetworkTransport) *snapshotTransport {
-	closed := make(chan struct{})
-	return &snapshotTransport{t, make(chan raft.RPC), closed, sync.OnceFunc(func() { close(closed) })}
+	return &snapshotTransport{NetworkTransport: t, requests: make(chan raft.RPC), closed: make(chan struct{})}
 }
 
 // Consumer implements raft.Transport.
@@ -39,12 +39,18 @@ func (t *snapshotTransport) Consumer() <-chan raft.RPC { return t.requests }
 
 // Close implements raft.WithClose. Raft calls it when it shuts down.
 func (t *snapshotTransport) Close() error {
-	t.close()
+	t.closeOnce.Do(func() { close(t.closed) })
+	t.forwarder.Wait()
 	return t.NetworkTransport.Close()
 }
 
-// forward passes requests to r until the transport is closed. If entries directly follow the snapshot, it turns off the
-// check of the preceding entry. That is safe, because an applied entry is committed, so every later leader has it.
+// serve passes requests to r until the transport is closed.
+func (t *snapshotTransport) serve(r *raft.Raft, log raft.LogStore) {
+	t.forwarder.Go(func() { t.forward(r, log) })
+}
+
+// forward turns off the check of the preceding entry for entries that directly follow the snapshot. That is safe,
+// because an applied entry is committed, so every later leader has it.
 func (t *snapshotTransport) forward(r *raft.Raft, log raft.LogStore) {
 	for {
 		var rpc raft.RPC

@@ -41,7 +41,7 @@ func newScriptedLeader(t *testing.T) *scriptedLeader {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = follower.Shutdown().Error() })
-	go transport.forward(follower, store)
+	transport.serve(follower, store)
 	return &scriptedLeader{t, listen(), transport.LocalAddr(), store}
 }
 

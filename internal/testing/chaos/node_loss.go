@@ -20,6 +20,9 @@ const adoptionTime = 80 * time.Second
 // gapNotice is part of the line that narwhal writes to a log that has lost bytes.
 const gapNotice = " bytes are missing here: "
 
+// endNotice is part of the line that narwhal adds to a replica whose node was lost before it reported a result.
+const endNotice = ", may be missing: "
+
 // checkLosses checks a job that errored after node loss. An injected fault must explain each of its lost attempts.
 func (c *checker) checkLosses(req *buildRequest, job api.Job) {
 	affected := c.faults.during(req.lifetime).affected()
@@ -55,7 +58,7 @@ func (c *checker) checkGivenUpLimit() {
 //
 //   - The log must be readable. The API returns an error only if the nodes that hold a log are down or have lost
 //     their disks, and by now every node is running. A lost disk explains it only if the attempt was too new to have
-//     a replica.
+//     a replica, or its node was cut off from its start.
 //   - The log must be a prefix of the step's output. A gap is allowed only if the log reports the gap and a fault
 //     explains it.
 //   - If the step printed all its lines, the log must be complete, unless a fault explains the missing end.
@@ -70,7 +73,7 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		exec.started, unreplicated = req.lifetime.from, req.lifetime
 	}
 	if err != nil {
-		if c.faults.hadFault(a.Node, unreplicated, diskLost) {
+		if c.faults.hadFault(a.Node, unreplicated, diskLost) || c.lostDiskBeforeReconnecting(a.Node, unreplicated) {
 			r.Incomplete++
 		} else {
 			r.addFinding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
@@ -86,6 +89,8 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 	setupLost := c.faults.hadFault(a.Node, span{req.lifetime.from, exec.started}, powerLost, diskFull) ||
 		c.lostBothCopies(req, a.Node, req.lifetime.from)
 	truncated := !exec.printed.IsZero() && log.next < linesPerJob
+	endLost := c.exitedBeforeCopy(a.Node, exec) || strings.Contains(text.String(), endNotice) &&
+		c.lostDiskBeforeReconnecting(a.Node, span{exec.printed, exec.printed}.extended(copyDelay))
 
 	var problem string
 	switch {
@@ -95,7 +100,7 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		problem = "has a gap that it does not report"
 	case (log.gap || log.lateNotice || log.notice && !setupLost) && !writesLost && !bothLost:
 		problem = "has a gap, but its node had neither a power loss nor a full disk"
-	case truncated && !writesLost && !c.exitedBeforeCopy(a.Node, exec):
+	case truncated && !writesLost && !endLost:
 		problem = "lacks its end, and no fault explains that"
 	case truncated || log.gap || log.notice:
 		r.Incomplete++
@@ -128,6 +133,15 @@ func (c *checker) exitedBeforeCopy(node fsm.NodeID, exec execution) bool {
 		}
 	}
 	return c.faults.hadFault(node, atRisk, exited, diskLost)
+}
+
+// lostDiskBeforeReconnecting reports whether a node was cut off during s, and lost its disk before it was guaranteed to
+// have reconnected. What it wrote during s then has no replica.
+func (c *checker) lostDiskBeforeReconnecting(node fsm.NodeID, s span) bool {
+	return slices.ContainsFunc(c.faults, func(i incident) bool {
+		return i.effect == unreachable && slices.Contains(i.nodes, node) && i.overlaps(s) &&
+			c.faults.hadFault(node, i.extended(recoveryTime), diskLost)
+	})
 }
 
 // scannedLog describes a log in terms of the numbered lines that a step prints.

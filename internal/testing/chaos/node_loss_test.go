@@ -45,6 +45,7 @@ func TestLogOfLostAttempt(t *testing.T) {
 		prefix   = "node a, attempt 1\nline 0\nline 1\n"
 		gap      = prefix + "line 3\n"
 		notice   = "40 bytes are missing here: the disk was full\n"
+		openEnd  = prefix + "the end of the log of job 5.1, attempt 1, may be missing: node a was lost\n"
 	)
 	type counts struct{ broken, unreadable, incomplete int }
 	var (
@@ -56,6 +57,8 @@ func TestLogOfLostAttempt(t *testing.T) {
 		kill      = injected(exited, 103, 105, "a")
 		lateKill  = injected(exited, 108, 109, "a")
 		wipe      = injected(diskLost, 105, 107, "a")
+		lateWipe  = injected(diskLost, 111, 112, "a")
+		partition = injected(unreachable, 101, 109, "a")
 		earlyFull = injected(diskFull, 101, 103, "a")
 		crash     = injected(powerLost, 103, 105, "a")
 	)
@@ -75,6 +78,9 @@ func TestLogOfLostAttempt(t *testing.T) {
 		{"error after a prefix", started, prefix, io.ErrUnexpectedEOF, timeline{crash}, unreadable},
 		{"error before the step started", "", "", io.ErrUnexpectedEOF, timeline{crash}, unreadable},
 		{"not found after a prompt disk loss", started, "", io.ErrUnexpectedEOF, timeline{injected(diskLost, 102, 110, "a")}, incomplete},
+		{"not found after a partition and a lost disk", started, "", io.ErrUnexpectedEOF, timeline{partition, lateWipe}, incomplete},
+		{"not found after a late partition and a lost disk", started, "", io.ErrUnexpectedEOF,
+			timeline{injected(unreachable, 105, 109, "a"), lateWipe}, unreadable},
 		{"not found after a late disk loss", started, "", io.ErrUnexpectedEOF, timeline{injected(diskLost, 104, 110, "a")}, unreadable},
 
 		{"repeated line", started, prefix + "line 1\n", nil, timeline{crash}, broken},
@@ -104,7 +110,14 @@ func TestLogOfLostAttempt(t *testing.T) {
 		{"end missing after a late kill", finished, prefix, nil, timeline{lateKill}, broken},
 		{"end missing after a pause and a kill", finished, prefix, nil,
 			timeline{injected(paused, 101, 107, "a"), lateKill}, incomplete},
-		{"end missing after a partition", finished, prefix, nil, timeline{injected(unreachable, 101, 109, "a")}, broken},
+		{"end missing after a partition", finished, prefix, nil, timeline{partition}, broken},
+		{"reported end missing after a partition and a lost disk", finished, openEnd, nil, timeline{partition, lateWipe}, incomplete},
+		{"unreported end missing after a partition and a lost disk", finished, prefix, nil, timeline{partition, lateWipe}, broken},
+		{"reported end missing after a partition and a kill", finished, openEnd, nil, timeline{partition, lateKill}, broken},
+		{"reported end missing after a late partition and a lost disk", finished, openEnd, nil,
+			timeline{injected(unreachable, 105, 109, "a"), lateWipe}, broken},
+		{"reported end missing after a partition and a much later lost disk", finished, openEnd, nil,
+			timeline{partition, injected(diskLost, 130, 131, "a")}, broken},
 		{"empty without a fault", finished, "", nil, nil, broken},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -35,10 +35,11 @@ func (s *Storage) openLogs() error {
 	if s.LogReplicas, err = copies.OpenReplicaStore(filepath.Join(s.dir, "copies")); err != nil {
 		return err
 	}
+	raftStart := time.Now().Add(raftStartWait)
 	cfg := copies.Config{
 		Self: s.self(), Peers: logPeers{s.deps.Peers, sealed}, Shelf: s.LogReplicas, Sealed: sealed.Store,
 		Register: s.registerSealedLogs, Limit: s.cfg.Logs.Limit, Alone: !s.cfg.Logs.Replicate,
-		HasPeers: s.hasPeers, Log: s.log.With("part", "copies"),
+		HasPeers: func() bool { return hasPeers(s.deps.Cluster, raftStart) }, Log: s.log.With("part", "copies"),
 	}
 	if s.deps.Bucket != nil {
 		cfg.Bucket = sealed.upload
@@ -47,12 +48,27 @@ func (s *Storage) openLogs() error {
 	return err
 }
 
+const (
+	// raftStartWait is how long after the node's start Raft is expected to have read its configuration.
+	raftStartWait = 10 * time.Second
+	raftStartPoll = 10 * time.Millisecond
+)
+
 // hasPeers reports whether the cluster has another node, alive or not. Just after a start, only the Raft configuration
-// may show that.
-func (s *Storage) hasPeers() bool {
-	return len(s.deps.Cluster.Stats().Servers) > 1 || slices.ContainsFunc(s.deps.Cluster.Members(), func(m cluster.Member) bool {
-		return m.ID != string(s.self()) && m.State != cluster.Left
-	})
+// may show that. The runner can report a result before Raft has started, so hasPeers waits for that until raftStart.
+func hasPeers(c *cluster.Cluster, raftStart time.Time) bool {
+	self := c.Identity()
+	if !self.Logged && !self.Founding { // other nodes have the Raft log
+		return true
+	}
+	isPeer := func(m cluster.Member) bool { return m.ID != self.NodeID && m.State != cluster.Left }
+	for !slices.ContainsFunc(c.Members(), isPeer) {
+		if c.HasLog() || time.Now().After(raftStart) {
+			return len(c.Stats().Servers) > 1
+		}
+		time.Sleep(raftStartPoll)
+	}
+	return true
 }
 
 // logPeers implements copies.Peers.

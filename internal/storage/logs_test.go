@@ -1,14 +1,20 @@
 package storage
 
 import (
+	"context"
+	"log/slog"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/storage/replication"
 	"github.com/codepr/narwhal/internal/testing/apitest"
+	"github.com/codepr/narwhal/replica"
 )
 
 // A restored cluster reuses job IDs, so a node may have the log of another job with the same ID.
@@ -54,4 +60,61 @@ func TestOldUnsealedLogIsNotCountedInAnIdleCluster(t *testing.T) {
 	if got := orphanedLogs(w.Nodes["a"].State(), &replication.Planner{Alive: []fsm.NodeID{"a"}}); got != 0 {
 		t.Errorf("%d logs with one copy, want 0", got)
 	}
+}
+
+// openCluster returns a node that has joined, and a function that runs it after a delay until stop is called.
+func openCluster(t *testing.T, cfg cluster.Config) (c *cluster.Cluster, run func(delay time.Duration) (stop func())) {
+	t.Helper()
+	c, err := cluster.Open(cfg, replica.New(), slog.New(slog.DiscardHandler))
+	if err == nil {
+		err = c.Join(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, func(delay time.Duration) func() {
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() {
+			time.Sleep(delay)
+			if err := c.Run(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+		stop := func() { cancel(); running.Wait() }
+		t.Cleanup(stop)
+		return stop
+	}
+}
+
+// After a crash, the runner reports its attempts at once. If the node took itself to be alone, their logs would neither
+// get a second copy nor be marked as having one.
+func TestPeersAreKnownBeforeGossipStarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := cluster.NewMemory()
+		check := func(name string, c *cluster.Cluster, want bool) {
+			if got := hasPeers(c, time.Now().Add(raftStartWait)); got != want {
+				t.Errorf("%s has peers: %t", name, got)
+			}
+		}
+		first, run := openCluster(t, cluster.Config{DataDir: t.TempDir(), Network: network.Host("10.0.0.1")})
+		stopFirst := run(time.Second)
+		check("a single node", first, false)
+
+		cfg := cluster.Config{
+			DataDir: t.TempDir(), Network: network.Host("10.0.0.2"), Join: []string{"10.0.0.1"}, Token: first.Token(),
+		}
+		second, run := openCluster(t, cfg)
+		check("a node without the Raft log", second, true)
+		stopSecond := run(0)
+		time.Sleep(time.Minute)
+		stopSecond()
+		stopFirst()
+
+		cfg.Join = nil
+		second, run = openCluster(t, cfg)
+		run(time.Second)
+		check("a restarted node with the Raft log", second, true)
+		time.Sleep(time.Minute)
+	})
 }

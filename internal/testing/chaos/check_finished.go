@@ -113,15 +113,20 @@ func hasOutput(log string) bool {
 	return strings.Contains(log, expectedOutput()) && strings.Count("\n"+log, "\nline ") == linesPerJob
 }
 
-// checkLog checks that the log of a finished attempt is complete. It accepts one loss: the job says that the log has
-// one copy, that copy's disk is lost, and the read fails after a correct prefix.
+// lossWasAnnounced reports whether the job says that a log has one copy, that copy's disk is lost, and the part that
+// could be read is correct.
+func (c *checker) lossWasAnnounced(a api.Attempt, prefix scannedLog) bool {
+	return a.LogOneCopy && c.faults.lostDisk(a.Node) && !prefix.corrupt && !prefix.gap
+}
+
+// checkLog checks that the log of a finished attempt is complete. It accepts only an announced loss, if the read fails.
 func (c *checker) checkLog(ctx context.Context, job fsm.JobID, a api.Attempt, complete func(log string) bool) {
 	r := c.report
 	var log strings.Builder
 	err := c.readLog(ctx, job, a.N, &log)
-	switch scanned := scanLog(log.String()); {
+	switch {
 	case err == nil && complete(log.String()):
-	case err != nil && a.LogOneCopy && c.faults.lostDisk(a.Node) && !scanned.corrupt && !scanned.gap:
+	case err != nil && c.lossWasAnnounced(a, scanLog(log.String())):
 		r.AnnouncedLogLosses++
 	case err != nil:
 		r.addFinding(&r.BrokenLogs, "read the log of attempt %d of job %s: %s", a.N, job, err)

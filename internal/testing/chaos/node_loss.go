@@ -58,7 +58,7 @@ func (c *checker) checkGivenUpLimit() {
 //
 //   - The log must be readable. The API returns an error only if the nodes that hold a log are down or have lost
 //     their disks, and by now every node is running. A lost disk explains it only if the attempt was too new to have
-//     a replica, or its node was cut off from its start.
+//     a replica, its node was cut off from its start, or the job says that the log has one copy.
 //   - The log must be a prefix of the step's output. A gap is allowed only if the log reports the gap and a fault
 //     explains it.
 //   - If the step printed all its lines, the log must be complete, unless a fault explains the missing end.
@@ -73,9 +73,12 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		exec.started, unreplicated = req.lifetime.from, req.lifetime
 	}
 	if err != nil {
-		if c.faults.hadFault(a.Node, unreplicated, diskLost) || c.lostDiskBeforeReconnecting(a.Node, unreplicated) {
+		switch {
+		case c.faults.hadFault(a.Node, unreplicated, diskLost), c.lostDiskBeforeReconnecting(a.Node, unreplicated):
 			r.Incomplete++
-		} else {
+		case c.lossWasAnnounced(a, log):
+			r.AnnouncedLogLosses++
+		default:
 			r.addFinding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
 		}
 		return ctx.Err()

@@ -139,6 +139,23 @@ func TestLogOfLostAttempt(t *testing.T) {
 	}
 }
 
+// A node that returns from a power loss reports its attempts before it has merged their logs with the replicas.
+func TestAnnouncedLossOfALostAttemptsLog(t *testing.T) {
+	for _, oneCopy := range []bool{false, true} {
+		r := &Report{}
+		c := &checker{
+			report: r, faults: timeline{injected(diskLost, 130, 131, "a")}, readLog: returning("line 0\n", io.ErrUnexpectedEOF),
+		}
+		req := &buildRequest{lifetime: between(100, 110)}
+		if err := c.checkLostLog(t.Context(), req, fsm.JobID{Build: 5}, api.Attempt{N: 1, Node: "a", LogOneCopy: oneCopy}); err != nil {
+			t.Fatal(err)
+		}
+		if r.Passed() != oneCopy {
+			t.Errorf("with log_one_copy %t: %s; %q", oneCopy, r, r.Findings)
+		}
+	}
+}
+
 func TestGivenUpBuildNeedsFault(t *testing.T) {
 	dependent := lostJob("a", "a")
 	dependent.Needs = []string{"one"}

@@ -14,11 +14,11 @@ func logCondition(s *fsm.State, j *fsm.Job, a fsm.Attempt) (oneCopy bool, missin
 	if j.TakenFrom != nil {
 		original, ok := s.Job(*j.TakenFrom)
 		if !ok || a.N > len(original.Attempts) {
-			return false, a.LogMissing
+			return false, a.LogMissing + a.LogUnwritten
 		}
 		a = original.Attempts[a.N-1]
 	}
-	return a.LogOneCopy, a.LogMissing
+	return a.LogOneCopy, a.LogMissing + a.LogUnwritten
 }
 
 // maxOneCopyJobs limits the jobs that oneCopyWarning names.

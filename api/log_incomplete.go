@@ -29,6 +29,13 @@ func (lr *logReader) logDamaged(job fsm.JobID, a fsm.Attempt, n int64) *incomple
 		job, a.N, n, lr.peers.nodeName(a.Node))}
 }
 
+// logUnwritten returns the error for a log that its node could not write completely.
+func (lr *logReader) logUnwritten(job fsm.JobID, a fsm.Attempt) *incompleteLog {
+	return &incompleteLog{problem: problem(http.StatusNotFound, CodeNotFound,
+		"the log of job %s, attempt %d, lacks %d bytes, because the disk of node %s was full",
+		job, a.N, a.LogUnwritten, lr.peers.nodeName(a.Node))}
+}
+
 // logEndUnavailable returns the error for a log whose last n bytes exist only on the attempt's node.
 func (lr *logReader) logEndUnavailable(job fsm.JobID, a fsm.Attempt, n int64) *incompleteLog {
 	if lr.state.State().NodeRemoved(a.Node) {

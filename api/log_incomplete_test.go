@@ -18,6 +18,12 @@ const recordSize = 31 // of a line with three letters
 // finishedLog returns a world in which job 1.1 has passed on node b. Node c has a replica of its log.
 func finishedLog(t *testing.T, oneCopy bool) *apitest.World {
 	t.Helper()
+	return finishedWith(t, fsm.Outcome{Status: fsm.Passed, LogBytes: 2 * recordSize, LogOneCopy: oneCopy})
+}
+
+// finishedWith is like finishedLog, with the given outcome.
+func finishedWith(t *testing.T, o fsm.Outcome) *apitest.World {
+	t.Helper()
 	w := newWorld(t, func(c *api.Config) { c.HoldForLog = time.Millisecond }, "a", "b", "c")
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	id := job(w.Build("test"), 1)
@@ -25,7 +31,7 @@ func finishedLog(t *testing.T, oneCopy bool) *apitest.World {
 	w.Start(id)
 	w.Nodes["b"].Logs.Write(t, id, 1, "one", "two")
 	w.Nodes["c"].Logs.Write(t, id, 1, "one", "two")
-	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 2 * recordSize, LogOneCopy: oneCopy})
+	w.Finish(id, o)
 	return w
 }
 
@@ -49,7 +55,13 @@ func TestIncompleteLogSaysSoInEveryFormat(t *testing.T) {
 		damage func(*testing.T, *apitest.World)
 		says   string
 		hole   bool
+
+		unwritten int64
 	}{
+		"full disk": {says: "lacks 40 bytes, because the disk", unwritten: 40, damage: func(*testing.T, *apitest.World) {}},
+		"full disk, sealed": {says: "lacks 40 bytes, because the disk", unwritten: 40, damage: func(t *testing.T, w *apitest.World) {
+			seal(w, job(1, 1), 1, w.Nodes["b"], w.Nodes["c"])
+		}},
 		"short replica": {says: "the last 31 bytes", damage: func(t *testing.T, w *apitest.World) {
 			editLog(t, w.Nodes["c"], firstHalf)
 			w.Nodes["b"].Down = true
@@ -69,7 +81,7 @@ func TestIncompleteLogSaysSoInEveryFormat(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := finishedLog(t, false)
+			w := finishedWith(t, fsm.Outcome{Status: fsm.Passed, LogBytes: 2 * recordSize, LogUnwritten: tt.unwritten})
 			tt.damage(t, w)
 			const logs = "/api/v1/jobs/1.1/logs"
 			paths := []string{logs, logs + "?format=ndjson", logs + "/stream", logs + "/stream?format=html", "/jobs/1.1/log"}

@@ -50,6 +50,27 @@ func (lr *logReader) local(epoch uint64) Logs {
 // follow is false, errOnlyCopy is an *incompleteLog.
 func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
 	job, a = logOrigin(ctx, lr.state.State(), job, a)
+	written := lr.writtenLines(ctx, job, a, offset, follow)
+	if a.LogUnwritten == 0 {
+		return written
+	}
+	return func(yield func(joblog.Line, error) bool) {
+		for line, err := range written {
+			if errors.Is(err, errNoLog) && logSize(a) == 0 {
+				break
+			}
+			if !yield(line, err) || err != nil {
+				return
+			}
+		}
+		yield(joblog.Line{}, lr.logUnwritten(job, a))
+	}
+}
+
+// writtenLines is like lines, for the part of the log that the attempt's node could write.
+func (lr *logReader) writtenLines(
+	ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool,
+) iter.Seq2[joblog.Line, error] {
 	return func(yield func(joblog.Line, error) bool) {
 		finalErr, ownerRead := errNoLog, false
 		for _, from := range lr.sources(job, a) {

@@ -47,7 +47,7 @@ func (tx *txn) followHead(j *Job, a *Attempt, o Outcome) bool {
 		return false
 	}
 	branch := b.Commit.Branch()
-	end := Outcome{Status: Canceled, LogBytes: o.LogBytes, LogOneCopy: o.LogOneCopy}
+	end := Outcome{Status: Canceled, LogBytes: o.LogBytes, LogOneCopy: o.LogOneCopy, LogUnwritten: o.LogUnwritten}
 	if o.Ref.Head == "" {
 		end.Cause, end.Message = CauseSkipped, fmt.Sprintf("skipped: the remote has no branch %s any more", branch)
 		tx.recordEnd(j, a, &end)

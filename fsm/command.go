@@ -164,6 +164,8 @@ type Outcome struct {
 
 	// LogOneCopy is set if the node could not store the end of the log on a second node, although it should have.
 	LogOneCopy bool `json:"log_one_copy,omitempty" since:"11" optional:"true"`
+	// LogUnwritten is the number of bytes that a full disk kept out of the log, and that the log does not mention.
+	LogUnwritten int64 `json:"log_unwritten,omitempty" since:"11" optional:"true"`
 
 	// Throttled is how long the CPU limit delayed the job's processes, summed over all cores.
 	Throttled time.Duration `json:"throttled,omitempty" since:"10" optional:"true"`

@@ -152,6 +152,8 @@ type Attempt struct {
 	LogMissing int64 `json:"log_missing,omitempty"`
 	// LogEndUnknown is set if no result recorded the length of the log, and another node has sealed it from a replica.
 	LogEndUnknown bool `json:"log_end_unknown,omitempty"`
+	// LogUnwritten is Outcome.LogUnwritten. No copy of the log has these bytes, and LogBytes does not count them.
+	LogUnwritten int64 `json:"log_unwritten,omitempty"`
 
 	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, across all containers; 0 if unknown
 	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // total of all steps

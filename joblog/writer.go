@@ -82,6 +82,13 @@ func (w *Writer) Size() int64 {
 	return w.size // the size at Close
 }
 
+// Unwritten returns the number of bytes that were lost to a full disk, and that the log does not mention yet.
+func (w *Writer) Unwritten() int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.lostBytes
+}
+
 // Close syncs and closes the log. Close the streams first. The attempt's result is reported next, so everything in
 // the file, from any writer, must survive a power loss from here on. Close returns the first write error.
 func (w *Writer) Close() error {

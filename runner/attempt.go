@@ -187,6 +187,10 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
 	sysLog.logf("node %s (%s), attempt %s, %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, r.describeEnvironment(a.work))
+	if !sysLog.writable() { // a reused result needs no other write, and would pass without a log
+		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost,
+			Message: "cannot write the job log: the node's disk is full or has failed"}, nil
+	}
 	if err := r.decryptCredentials(&t); err != nil {
 		return erroredOutcome(err, fsm.CauseConfig), nil
 	}

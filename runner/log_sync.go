@@ -38,6 +38,7 @@ func (r *Runner) persistResult(a *attempt, result fsm.Outcome, sysLog *systemLog
 	var remote sync.WaitGroup
 	remote.Go(func() { oneCopy = r.syncLog(a.ctx, a.ref, size) })
 	result.LogBytes = sysLog.close()
+	result.LogUnwritten += sysLog.unwritten()
 	err := r.ledger.append(record{Ended: &endedRecord{Ref: a.ref, Outcome: result}})
 	remote.Wait()
 	result.LogOneCopy = oneCopy

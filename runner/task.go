@@ -76,8 +76,7 @@ func (r *Runner) cleanDir(ctx context.Context, dir string) {
 	}
 }
 
-// systemLog writes narwhal's own lines to a job log. A log that cannot be written does not prevent the job from
-// running.
+// systemLog writes narwhal's own lines to a job log.
 type systemLog struct {
 	w    *joblog.Writer
 	path string
@@ -119,6 +118,17 @@ func (l *systemLog) size() int64 {
 	}
 	return l.w.Size()
 }
+
+// unwritten returns the number of bytes that were lost to a full disk, and that the log does not mention yet.
+func (l *systemLog) unwritten() int64 {
+	if l.w == nil {
+		return 0
+	}
+	return l.w.Unwritten()
+}
+
+// writable reports whether the log is open and the last line was written.
+func (l *systemLog) writable() bool { return l.w != nil && l.unwritten() == 0 }
 
 // close closes the writer and returns the size of the log file, including the job's own output.
 func (l *systemLog) close() int64 {

@@ -267,7 +267,7 @@ func fallbackOutcome(o fsm.Outcome, reason string) fsm.Outcome {
 	}
 	return fsm.Outcome{
 		Status: fsm.Errored, Cause: fsm.CauseConfig, ExitCode: o.ExitCode, LogBytes: o.LogBytes,
-		LogOneCopy: o.LogOneCopy, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,
+		LogOneCopy: o.LogOneCopy, LogUnwritten: o.LogUnwritten, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,
 		Message: reason + ". Original result: " + original,
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -237,6 +238,7 @@ func sanitizeOutcome(o *fsm.Outcome) bool {
 	o.Plan, o.Packed, o.Artifacts, o.Tests, o.Durations = nil, nil, nil, nil, nil
 	o.Checkpoints = nil
 	o.Message = truncateText(o.Message)
+	o.LogUnwritten = min(max(o.LogUnwritten, 0), math.MaxInt64/4) // other counts are added to it
 	o.PeakMemory, o.CPUTime, o.Throttled = max(o.PeakMemory, 0), max(o.CPUTime, 0), max(o.Throttled, 0)
 	if len(o.Steps) > maxSteps || !validValues(o) {
 		return false

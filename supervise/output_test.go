@@ -2,12 +2,14 @@ package supervise_test
 
 import (
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/joblog"
+	"github.com/codepr/narwhal/supervise"
 )
 
 // TestHugeOutput checks that memory use and log size stay bounded for gigabytes of output: with and without line
@@ -58,5 +60,17 @@ func TestOutputWithoutLineBreaks(t *testing.T) {
 	}
 	if xs != 3_000_000 || ys != 0 || stars != 1 {
 		t.Errorf("got %d x, %d y and %d masks, want 3000000, 0 and 1", xs, ys, stars)
+	}
+}
+
+func TestOutcomeCountsOutputLostToAFullDisk(t *testing.T) {
+	dir := t.TempDir()
+	task := supervise.Task{
+		Dir: dir, Env: []string{"PATH=/usr/bin:/bin"},
+		Steps: []supervise.Step{{Name: "s", Command: []string{"seq 1000; exit 1"}}},
+	}
+	o, err := supervise.Run(t.Context(), task, "/dev/full", filepath.Join(dir, supervise.JournalFile))
+	if err != nil || o.Status != fsm.Failed || o.LogUnwritten < 1000 {
+		t.Errorf("the outcome is %+v; error: %v", o, err)
 	}
 }

@@ -104,7 +104,7 @@ func supervise(ctx context.Context, task Task, l launcher, baseEnv []string, log
 		res = internalError("cannot write the job log: %v", err)
 	}
 	o = r.outcome(res)
-	o.LogBytes = log.Size()
+	o.LogBytes, o.LogUnwritten = log.Size(), log.Unwritten()
 	return o, journal.Append(Record{Kind: RecordEnd, Outcome: &o})
 }
 

@@ -23,6 +23,9 @@ const gapNotice = " bytes are missing here: "
 // endNotice is part of the line that narwhal adds to a replica whose node was lost before it reported a result.
 const endNotice = ", may be missing: "
 
+// fullDiskNotice is part of the line that narwhal adds to a log whose end could not be written.
+const fullDiskNotice = " bytes, because the disk of node "
+
 // checkLosses checks a job that errored after node loss. An injected fault must explain each of its lost attempts.
 func (c *checker) checkLosses(req *buildRequest, job api.Job) {
 	affected := c.faults.during(req.lifetime).affected()
@@ -72,14 +75,18 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 	if exec.runs == 0 {
 		exec.started, unreplicated = req.lifetime.from, req.lifetime
 	}
-	if err != nil {
+	// The node reported that it could not write the end of the log. The rest is checked as usual.
+	unwritten := a.LogMissingBytes > 0 && strings.Contains(text.String(), fullDiskNotice) &&
+		c.faults.hadFault(a.Node, req.lifetime, diskFull)
+	if err != nil && !unwritten {
 		switch {
 		case c.faults.hadFault(a.Node, unreplicated, diskLost), c.lostDiskBeforeReconnecting(a.Node, unreplicated):
 			r.Incomplete++
 		case c.lossWasAnnounced(a, log):
 			r.AnnouncedLogLosses++
 		default:
-			r.addFinding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
+			r.addFinding(&r.Unreadable, "read the log of lost attempt %d of job %s, whose step started at %s: %s\n%+v",
+				a.N, job, exec.started.Format(time.StampMilli), err, a)
 		}
 		return ctx.Err()
 	}
@@ -105,7 +112,7 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 		problem = "has a gap, but its node had neither a power loss nor a full disk"
 	case truncated && !writesLost && !endLost:
 		problem = "lacks its end, and no fault explains that"
-	case truncated || log.gap || log.notice:
+	case truncated || log.gap || log.notice || unwritten:
 		r.Incomplete++
 	}
 	if problem != "" {

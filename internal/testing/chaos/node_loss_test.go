@@ -156,6 +156,31 @@ func TestAnnouncedLossOfALostAttemptsLog(t *testing.T) {
 	}
 }
 
+func TestUnwrittenEndOfALostAttemptsLog(t *testing.T) {
+	const notice = "the log of job 5.1, attempt 1, lacks 40 bytes, because the disk of node a was full\n"
+	full := injected(diskFull, 101, 103, "a")
+	for name, tt := range map[string]struct {
+		log    string
+		fault  incident
+		passes bool
+	}{
+		"full disk":           {"line 0\n" + notice, full, true},
+		"full disk elsewhere": {"line 0\n" + notice, injected(diskFull, 101, 103, "b"), false},
+		"another error":       {"line 0\n", full, false},
+		"gap before the end":  {"line 0\nline 2\n" + notice, full, false},
+	} {
+		r := &Report{}
+		c := &checker{report: r, faults: timeline{tt.fault}, readLog: returning(tt.log, io.ErrUnexpectedEOF)}
+		a := api.Attempt{N: 1, Node: "a", LogMissingBytes: 40}
+		if err := c.checkLostLog(t.Context(), &buildRequest{lifetime: between(100, 110)}, fsm.JobID{Build: 5}, a); err != nil {
+			t.Fatal(err)
+		}
+		if r.Passed() != tt.passes {
+			t.Errorf("%s: %s; %q", name, r, r.Findings)
+		}
+	}
+}
+
 func TestGivenUpBuildNeedsFault(t *testing.T) {
 	dependent := lostJob("a", "a")
 	dependent.Needs = []string{"one"}

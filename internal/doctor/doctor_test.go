@@ -273,11 +273,20 @@ func TestFreePorts(t *testing.T) {
 func TestFiles(t *testing.T) {
 	c := newFakeCluster(t)
 	c.apply(t, fsm.Command{AddBuild: &fsm.AddBuild{Key: "1", Commit: fsm.Commit{Repo: "acme/api", SHA: "1"}}})
+	var named replication.Census
+	named.Add(fsm.BlobRef{Kind: replication.Segment}, replication.Lost)
+	for _, kind := range []fsm.BlobKind{fsm.BlobLog, fsm.BlobArchive, fsm.BlobBundle, fsm.BlobLog} {
+		named.Add(fsm.BlobRef{Kind: kind, Job: fsm.JobID{Build: 7, Seq: 2}}, replication.Single)
+	}
 	for _, tt := range []struct {
 		census replication.Census
 		want   []string
 	}{
 		{replication.Census{}, []string{"ok"}},
+		{named, []string{
+			"warning: files of recent builds on no live node: 1 (history segment)",
+			"warning: files of recent builds on only one live node: 4 (log of job 7.2, artifacts of job 7.2, upload of build 7, …)",
+		}},
 		{replication.Census{Single: 2, Unavailable: 1}, []string{
 			"warning: files of recent builds on no live node: 1", "warning: files of recent builds on only one live node: 2",
 		}},

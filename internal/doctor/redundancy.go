@@ -3,6 +3,8 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -60,10 +62,12 @@ func (d *Doctor) checkFiles(ctx context.Context, s *fsm.State) (findings []api.F
 
 func censusFindings(c replication.Census, files string) (findings []api.Finding) {
 	if c.Unavailable > 0 {
-		findings = append(findings, warning("redundancy", fixUnavailable, "%s on no live node: %d", files, c.Unavailable))
+		findings = append(findings, warning("redundancy", fixUnavailable, "%s on no live node: %s",
+			files, describeFiles(c.Unavailable, c.UnavailableRefs)))
 	}
 	if c.Single > 0 {
-		findings = append(findings, warning("redundancy", fixSingleCopy, "%s on only one live node: %d", files, c.Single))
+		findings = append(findings, warning("redundancy", fixSingleCopy, "%s on only one live node: %s",
+			files, describeFiles(c.Single, c.SingleRefs)))
 	}
 	if c.Err != nil {
 		findings = append(findings, warning("redundancy", "fix the other findings, then run the checks again",
@@ -73,6 +77,27 @@ func censusFindings(c replication.Census, files string) (findings []api.Finding)
 		findings = append(findings, ok("redundancy", "all %s are on two nodes or in the bucket", files))
 	}
 	return findings
+}
+
+// describeFiles returns a count with its examples, such as "4 (log of job 42.1, upload of build 41, …)".
+func describeFiles(count int, examples []fsm.BlobRef) string {
+	var names []string
+	for _, ref := range examples {
+		switch ref.Kind {
+		case fsm.BlobLog:
+			names = append(names, fmt.Sprintf("log of job %s", ref.Job))
+		case fsm.BlobArchive:
+			names = append(names, fmt.Sprintf("artifacts of job %s", ref.Job))
+		case fsm.BlobBundle:
+			names = append(names, fmt.Sprintf("upload of build %d", ref.Job.Build))
+		case replication.Segment:
+			names = append(names, "history segment")
+		}
+	}
+	if count > len(names) {
+		names = append(names, "…")
+	}
+	return fmt.Sprintf("%d (%s)", count, strings.Join(names, ", "))
 }
 
 // checkBucket reports the nodes that cannot use the bucket, if there is one.

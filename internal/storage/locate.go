@@ -193,7 +193,7 @@ func (s *Storage) count(
 	count := func(c *replication.Census, files []replication.File) bool {
 		before, err := c.Single, search.err
 		for _, f := range files {
-			c.Add(planner.Level(f.Holders))
+			c.Add(f.Ref, planner.Level(f.Holders))
 		}
 		c.Err, search.err = cmp.Or(c.Err, err), nil
 		return c.Single == before && err == nil

@@ -209,19 +209,30 @@ func keep(nodes []fsm.NodeID, match func(fsm.NodeID) bool) []fsm.NodeID {
 	return slices.DeleteFunc(slices.Clone(nodes), func(id fsm.NodeID) bool { return !match(id) })
 }
 
+// maxExamples is the number of files of each count that a Census names.
+const maxExamples = 3
+
 // Census counts files by their level. It omits caches and checkpoints, which jobs can rebuild.
 type Census struct {
 	Single, Unavailable int
+	// SingleRefs and UnavailableRefs are the first few files of each count.
+	SingleRefs, UnavailableRefs []fsm.BlobRef
 	// Err is the reason why some files were not counted, or nil.
 	Err error
 }
 
 // Add counts a file.
-func (c *Census) Add(level Level) {
+func (c *Census) Add(ref fsm.BlobRef, level Level) {
+	add := func(count *int, examples *[]fsm.BlobRef) {
+		*count++
+		if len(*examples) < maxExamples {
+			*examples = append(*examples, ref)
+		}
+	}
 	switch level {
 	case Single:
-		c.Single++
+		add(&c.Single, &c.SingleRefs)
 	case Unreachable, Lost:
-		c.Unavailable++
+		add(&c.Unavailable, &c.UnavailableRefs)
 	}
 }

@@ -122,6 +122,12 @@ func (s *search) locateBatch(ctx context.Context, store Store, files []replicati
 	return files
 }
 
+// irreplaceable reports whether a file of the state is within its retention, and no job can rebuild it.
+func (s *search) irreplaceable(ref fsm.BlobRef, now time.Time) bool {
+	rebuildable := ref.Kind == fsm.BlobCache || ref.Kind == fsm.BlobCheckpoint
+	return !rebuildable && !expired(s.state, ref, s.cfg.Logs.Retention, now)
+}
+
 // segments locates the history segments.
 func (s *search) segments(ctx context.Context) []replication.File {
 	return s.locate(ctx, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
@@ -201,8 +207,7 @@ func (s *Storage) count(
 	count(&recent, search.locate(ctx, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
 		now := time.Now()
 		for ref, b := range state.Blobs() {
-			rebuildable := ref.Kind == fsm.BlobCache || ref.Kind == fsm.BlobCheckpoint
-			if !rebuildable && !expired(state, ref, s.cfg.Logs.Retention, now) && !yield(ref, b) {
+			if search.irreplaceable(ref, now) && !yield(ref, b) {
 				return
 			}
 		}

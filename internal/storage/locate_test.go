@@ -143,6 +143,27 @@ func TestCountContinuesWhereItStopped(t *testing.T) {
 	}
 }
 
+// The census counts a copy that the state does not record, so the repair must use it too.
+func TestUnrecordedCopyIsRepaired(t *testing.T) {
+	for _, recorded := range [][]fsm.NodeID{{"gone", "removed"}, {"b", "removed"}} {
+		f := newClusterFixture(t)
+		heldCall.Handle(f.b, holdsNone)
+		heldCall.Handle(f.c, holdsAll)
+		digest := f.push(recorded...)
+		f.planner.Lacking = map[replication.Replica]bool{{Store: fsm.BlobBundle, Digest: digest, Node: "b"}: true}
+		s := search{Storage: f.Storage, planner: &f.planner, state: f.state, match: f.planner.NeedsCopy}
+		var sources []fsm.NodeID
+		for file := range s.recent(t.Context()) {
+			if task, ok := f.planner.Next(file); ok {
+				sources = append(sources, task.From)
+			}
+		}
+		if !slices.Equal(sources, []fsm.NodeID{"c"}) {
+			t.Errorf("with holders %v: copies from %v, want one from c", recorded, sources)
+		}
+	}
+}
+
 // The test uses virtual time.
 func TestFrozenHolderDelaysAPushOnlyBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

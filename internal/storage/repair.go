@@ -69,10 +69,48 @@ func (s *Storage) RepairCluster(ctx context.Context) error {
 	}
 	r := s.newRepairer()
 	r.Propose = s.deps.Propose
-	r.Files = func(context.Context, *replication.Planner, bool) iter.Seq[replication.File] {
-		return replication.StateFiles(s.deps.State())
+	r.Files = func(ctx context.Context, p *replication.Planner, _ bool) iter.Seq[replication.File] {
+		return (&search{Storage: s, planner: p, state: s.deps.State(), match: p.NeedsCopy}).recent(ctx)
 	}
 	return r.Run(ctx)
+}
+
+// recent yields the files of the state. If no recorded holder can supply a file, the nodes are asked for it, as in the
+// census. A node has an unrecorded copy if it has read the file, or if a leader failed before it recorded a repair.
+func (s *search) recent(ctx context.Context) iter.Seq[replication.File] {
+	return func(yield func(replication.File) bool) {
+		now := time.Now()
+		var orphans []replication.File
+		for f := range replication.StateFiles(s.state) {
+			if s.lacksSource(f) && s.irreplaceable(f.Ref, now) {
+				orphans = append(orphans, f)
+			} else if !yield(f) {
+				return
+			}
+		}
+		limited, cancel := context.WithTimeout(ctx, holderTimeout) // the next check asks again
+		defer cancel()
+		for _, f := range s.locate(limited, func(yield func(fsm.BlobRef, fsm.Blob) bool) {
+			for _, f := range orphans {
+				if !yield(f.Ref, f.Blob) {
+					return
+				}
+			}
+		}) {
+			if !yield(f) {
+				return
+			}
+		}
+	}
+}
+
+// lacksSource reports whether every recorded holder of a file is down or turned out not to have it.
+func (s *search) lacksSource(f replication.File) bool {
+	holders := f.Holders
+	if len(s.planner.Lacking) > 0 {
+		holders = slices.DeleteFunc(slices.Clone(holders), func(id fsm.NodeID) bool { return s.planner.Lacking[f.On(id)] })
+	}
+	return s.planner.Level(holders) < replication.Single
 }
 
 // claimOrphans records this node as a holder of the blobs that it has and that have no live holder, so that they get

@@ -212,7 +212,7 @@ func (s *Storage) count(
 			}
 		}
 	}))
-	recent.Single += orphanedLogs(state, &planner)
+	search.countUnsealedLogs(ctx, &recent)
 	count(&archived, search.segments(ctx))
 	for _, segment := range slices.Backward(state.Manifest().Segments) {
 		if !segment.Lost && !settled[segment.Digest] && count(&archived, search.archived(ctx, segment)) {

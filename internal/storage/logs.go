@@ -14,9 +14,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/peer"
-	"github.com/codepr/narwhal/internal/storage/replication"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -176,18 +174,4 @@ func (l LocalLogs) Follow(
 		return nil, errNotOwnLog
 	}
 	return l.Own.Follow(ctx, job, attempt, offset)
-}
-
-// orphanedLogs counts the finished logs whose node went down before it sealed them. Each has only its replica, until
-// the holder of that replica seals it.
-func orphanedLogs(state *fsm.State, planner *replication.Planner) (n int) {
-	now := time.Now() // the time of the state does not advance while the cluster is idle
-	for b := range state.Builds(0) {
-		for a := range history.UnsealedLogs(state, b, now) {
-			if !a.LogOneCopy && planner.Level([]fsm.NodeID{a.Node}) < replication.Single {
-				n++
-			}
-		}
-	}
-	return n
 }

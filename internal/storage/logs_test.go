@@ -8,12 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/copies"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/storage/replication"
-	"github.com/codepr/narwhal/internal/testing/apitest"
 	"github.com/codepr/narwhal/replica"
 )
 
@@ -35,30 +32,6 @@ func TestLocalLogsOfOtherEpochAreHidden(t *testing.T) {
 		if err == nil {
 			_ = r.Close()
 		}
-	}
-}
-
-func TestUnsealedLogOfADeadNodeHasOneCopy(t *testing.T) {
-	w := apitest.New(t, nil, "a", "b")
-	job := apitest.Job(w.Build("test"), 1)
-	w.Assign(job, "b")
-	w.Finish(job, fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
-	for want, alive := range [][]fsm.NodeID{{"a", "b"}, {"a"}} {
-		if got := orphanedLogs(w.Nodes["a"].State(), &replication.Planner{Alive: alive}); got != want {
-			t.Errorf("with %v alive: %d logs with one copy, want %d", alive, got, want)
-		}
-	}
-}
-
-// The time of the state does not advance while the cluster is idle, for example after a restore.
-func TestOldUnsealedLogIsNotCountedInAnIdleCluster(t *testing.T) {
-	anHourAgo := func() time.Time { return time.Now().Add(-time.Hour) }
-	w := apitest.New(t, func(cfg *api.Config) { cfg.Now = anHourAgo }, "a", "b")
-	job := apitest.Job(w.Build("test"), 1)
-	w.Assign(job, "b")
-	w.Finish(job, fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
-	if got := orphanedLogs(w.Nodes["a"].State(), &replication.Planner{Alive: []fsm.NodeID{"a"}}); got != 0 {
-		t.Errorf("%d logs with one copy, want 0", got)
 	}
 }
 

@@ -22,6 +22,8 @@ var (
 	giveCall = peer.Call[giveRequest, peer.None]{Path: "/node/v1/give", Timeout: 30 * time.Minute}
 	// heldCall returns those of the requested digests that a node has.
 	heldCall = peer.Call[heldRequest, []string]{Path: "/node/v1/held", Timeout: time.Minute}
+	// replicasCall returns the attempts of other nodes of whose logs a node has a replica.
+	replicasCall = peer.Call[peer.None, []fsm.AttemptRef]{Path: "/node/v1/log-replicas"}
 	// manifestCall returns the digests of the history segments in the leader's state.
 	manifestCall = peer.Call[struct{}, []string]{Path: "/node/v1/manifest"}
 )
@@ -60,6 +62,7 @@ func (s *Storage) Register(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+holdersRoute+"{kind}/{digest}", s.serveHolders)
 	giveCall.Handle(mux, s.give)
 	heldCall.Handle(mux, s.held)
+	replicasCall.Handle(mux, s.listReplicas)
 	manifestCall.Handle(mux, s.manifest)
 	inventoryCall.Handle(mux, s.inventory)
 	movedCall.Handle(mux, s.recordMoved)

@@ -16,6 +16,7 @@
 //	scrub.go         periodic verification of checksums
 //	handoff.go       copying all files to other nodes before this node leaves
 //	logs.go          replication and expiry of job logs
+//	unsealed_logs.go counting the finished logs that are not sealed and lack a copy
 //	checkpoints.go   expiry of checkpoints
 //	eviction.go      the files that a full disk may evict
 //	bucket.go        access to the bucket

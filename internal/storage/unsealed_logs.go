@@ -1,0 +1,109 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage/replication"
+)
+
+// countUnsealedLogs adds the logs of finished attempts that have no recorded holders yet. If the attempt's node is
+// alive, its result says whether the log has one copy. If it is down, at most a replica remains, until the holder of
+// that replica seals it.
+func (s *search) countUnsealedLogs(ctx context.Context, c *replication.Census) {
+	var replicas map[fsm.AttemptRef]bool
+	var complete bool
+	for ref, a := range unsealedAttempts(s.state) {
+		file := fsm.BlobRef{Kind: fsm.BlobLog, Job: ref.Job, N: ref.N}
+		if s.planner.Level([]fsm.NodeID{a.Node}) == replication.Single {
+			if a.LogOneCopy {
+				c.Add(file, replication.Single)
+			}
+			continue
+		}
+		if replicas == nil {
+			replicas, complete = s.findReplicas(ctx)
+		}
+		switch expected := s.expectsLog(ref.Job.Build, a); {
+		case replicas[ref], expected && !complete: // a node that could not be asked may have the replica
+			c.Add(file, replication.Single)
+		case expected:
+			c.Add(file, replication.Lost)
+		}
+	}
+	c.Err, s.err = cmp.Or(c.Err, s.err), nil
+}
+
+// unsealedAttempts yields the finished attempts without a sealed log.
+func unsealedAttempts(state *fsm.State) iter.Seq2[fsm.AttemptRef, *fsm.Attempt] {
+	return func(yield func(fsm.AttemptRef, *fsm.Attempt) bool) {
+		for b := range state.Builds(0) {
+			for j := range state.Jobs(b.ID) {
+				for i := range j.Attempts {
+					a := &j.Attempts[i]
+					unsealed := j.TakenFrom == nil && a.Status.Terminal() && a.Log == nil
+					if unsealed && !yield(j.Ref(*a), a) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// expectsLog reports whether the unsealed log of an attempt on a dead node is reported even if it has no replica. Like
+// the cluster's status, it waits for a log with one copy until the node is removed.
+func (s *search) expectsLog(build fsm.BuildID, a *fsm.Attempt) bool {
+	if a.LogOneCopy {
+		return !s.state.NodeRemoved(a.Node)
+	}
+	b, ok := s.state.Build(build)
+	now := time.Now() // the time of the state does not advance while the cluster is idle
+	return ok && slices.Contains(slices.Collect(history.UnsealedLogs(s.state, b, now)), a)
+}
+
+// findReplicas returns the attempts whose logs have a replica on a live node. complete is false if a node failed
+// or runs an earlier release, which does not have the call.
+func (s *search) findReplicas(ctx context.Context) (found map[fsm.AttemptRef]bool, complete bool) {
+	found, complete = make(map[fsm.AttemptRef]bool), true
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(maxConcurrentQueries)
+	for _, id := range s.planner.Alive {
+		g.Go(func() error {
+			refs, err := replicasCall.On(ctx, s.deps.Peers, id, peer.None{})
+			mu.Lock()
+			defer mu.Unlock()
+			for _, ref := range refs {
+				found[ref] = true
+			}
+			complete = complete && err == nil
+			status, ok := errors.AsType[*peer.StatusError](err)
+			if ok && (status.Status == http.StatusNotFound || status.Status == http.StatusUnauthorized) {
+				return nil
+			}
+			return err
+		})
+	}
+	s.err = cmp.Or(g.Wait(), s.err)
+	return found, complete
+}
+
+func (s *Storage) listReplicas(context.Context, peer.None) (refs []fsm.AttemptRef, err error) {
+	replicas, err := s.LogReplicas.List()
+	for _, replica := range replicas {
+		refs = append(refs, replica.Ref)
+	}
+	return refs, err
+}

@@ -69,8 +69,7 @@ func (s *Store) download(ctx context.Context, digest string, holders []fsm.NodeI
 	if s.cfg.Fetch == nil || len(holders) == 0 {
 		return fmt.Errorf("blob %s: %w, and no other node is known to hold it", digest, ErrNotFound)
 	}
-	var errs []error
-	gone := true
+	var missing, failed []error
 	if s.cfg.Near != nil {
 		holders = s.cfg.Near(holders)
 	}
@@ -82,17 +81,24 @@ func (s *Store) download(ctx context.Context, digest string, holders []fsm.NodeI
 		if ctx.Err() != nil {
 			return errFetchCanceled
 		}
-		gone = gone && (errors.Is(err, ErrNotFound) || errors.Is(err, ErrCorrupt))
 		from := "from node "
 		if node.IsBucket() {
 			from = "from "
 		}
-		errs = append(errs, fmt.Errorf("%s%s: %w", from, node, err))
+		err = fmt.Errorf("%s%s: %w", from, node, err)
+		if errors.Is(err, ErrNotFound) || errors.Is(err, ErrCorrupt) {
+			missing = append(missing, err)
+		} else {
+			failed = append(failed, err)
+		}
 	}
-	if gone {
-		return fmt.Errorf("fetch blob %s: %w: %w", digest, ErrGone, errors.Join(errs...))
+	if len(failed) == 0 {
+		return fmt.Errorf("fetch blob %s: %w: %w", digest, ErrGone, errors.Join(missing...))
 	}
-	return fmt.Errorf("fetch blob %s: %w: %w", digest, ErrUnreachable, errors.Join(errs...))
+	for _, err := range missing { // only the text: the result must not match ErrNotFound while a holder may return
+		failed = append(failed, errors.New(err.Error()))
+	}
+	return fmt.Errorf("fetch blob %s: %w: %w", digest, ErrUnreachable, errors.Join(failed...))
 }
 
 func (s *Store) downloadFrom(ctx context.Context, node fsm.NodeID, digest string) error {

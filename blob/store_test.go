@@ -214,6 +214,23 @@ func TestCorruptBlobIsRefetched(t *testing.T) {
 	}
 }
 
+// Callers take ErrNotFound to mean that the blob is lost.
+func TestBlobWithAnUnreachableHolderIsNotMissing(t *testing.T) {
+	down := errors.New("it is down")
+	s, _ := open(t, blob.Config{Fetch: func(_ context.Context, node fsm.NodeID, _ string) (io.ReadCloser, error) {
+		if node == "empty" {
+			return nil, blob.ErrNotFound
+		}
+		return nil, down
+	}})
+	for _, holders := range [][]fsm.NodeID{{"empty", "down"}, {"down", "empty"}} {
+		_, err := s.Path(t.Context(), fsm.Blob{Digest: digestOf("a"), Holders: holders})
+		if !errors.Is(err, blob.ErrUnreachable) || !errors.Is(err, down) || errors.Is(err, blob.ErrNotFound) {
+			t.Errorf("holders %v: want an error that matches ErrUnreachable and not ErrNotFound, got %v", holders, err)
+		}
+	}
+}
+
 func TestFetch(t *testing.T) {
 	var mu sync.Mutex
 	var asked []fsm.NodeID

@@ -249,11 +249,15 @@ func (m *mirror) hasFullHistory(ctx context.Context, sha string) bool {
 	return err == nil && o.oid == sha
 }
 
-// pinCommit creates a ref for a commit. Like git, it writes a lock file and renames it.
+// pinCommit creates a ref for a commit. Like git, it writes a lock file and renames it. The caller holds the write
+// lock, so an existing lock file was left by a failed write.
 func (m *mirror) pinCommit(sha string) error {
 	path := filepath.Join(m.dir, "refs", "narwhal", sha)
 	// pack-refs removes empty directories.
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(path + ".lock"); err != nil {
 		return err
 	}
 	if err := writeSynced(path+".lock", []byte(sha+"\n")); err != nil {

@@ -75,6 +75,21 @@ func TestPushedBundle(t *testing.T) {
 	}
 }
 
+// A write that fails on a full disk leaves the lock file of the commit's ref.
+func TestImportSucceedsAfterAFailedWriteOfItsRef(t *testing.T) {
+	t.Parallel()
+	s, c := openWithBundle(t, files{"a": "1"})
+	m := mirrorOf(t, s, c)
+	if err := m.initialize(); err != nil {
+		t.Fatal(err)
+	}
+	write(t, filepath.Join(m.dir, "refs", "narwhal", c.SHA+".lock"), "", 0o644)
+	ensure(t, s, c)
+	if !m.hasFullHistory(t.Context(), c.SHA) {
+		t.Error("the commit has no ref")
+	}
+}
+
 func TestBundleBuildsOnAnother(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

@@ -159,6 +159,22 @@ func TestReadsWithoutALeader(t *testing.T) {
 	}
 }
 
+// Clients stop following after a 404, so only a node that is up to date may send one.
+func TestStreamOfAnUnknownBuildWithoutALeader(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	b := w.Nodes["b"]
+	paths := []string{"/api/v1/jobs/1.1/logs/stream", "/api/v1/builds/1/events"}
+	for _, path := range paths {
+		b.Call("GET", path, "").WantProblem(404, api.CodeNotFound)
+	}
+	b.Pause()
+	w.Build("test")
+	w.Nodes["a"].Disconnect()
+	for _, path := range paths {
+		b.Call("GET", path, "").WantProblem(503, api.CodeNoLeader)
+	}
+}
+
 func TestNodeWithoutLogSkipsUnreachableVoters(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c", "d")
 	d := w.Nodes["d"]

@@ -20,7 +20,7 @@ func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 	}
 	id := fsm.BuildID(number)
 	if _, ok := stateOf(r.Context()).Build(id); !ok {
-		buildNotFound(id).write(w)
+		retryableIfStale(r.Context(), buildNotFound(id)).write(w)
 		return
 	}
 	out, ctx := h.startEvents(w, r)

@@ -81,7 +81,7 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 		_, _, prob = q.find(state)
 	}
 	if prob != nil {
-		prob.write(w)
+		retryableIfStale(r.Context(), prob).write(w)
 		return
 	}
 	if q.ndjson {
@@ -106,6 +106,17 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 	for stream.streamAttempt(ctx) {
 		stream.attempt, stream.offset, stream.encoder.colours = stream.attempt+1, 0, ansi.Colours{}
 	}
+}
+
+// retryableIfStale replaces a 404 Problem with a 503 if no leader has confirmed the request's state. That state may lack
+// a new build, and clients stop following after a 404.
+func retryableIfStale(ctx context.Context, p *Problem) *Problem {
+	barrier := sharedBarrier(ctx)
+	if p.Status != http.StatusNotFound || barrier == nil || barrier() != unconfirmed {
+		return p
+	}
+	return problem(http.StatusServiceUnavailable, CodeNoLeader,
+		"this node cannot reach a leader, and its state may lack the build or job: try again, or use another node")
 }
 
 // planTimeout is how long a stream waits for its build to be planned before it tells the client to retry. Proxies

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -91,12 +92,12 @@ func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
-	leftovers, err := filepath.Glob(filepath.Join(cfg.Dir, "new-*"))
+	leftovers, err := fs.Glob(os.DirFS(cfg.Dir), "new-*")
 	if err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
-	for _, path := range leftovers {
-		if err := os.Remove(path); err != nil {
+	for _, name := range leftovers {
+		if err := os.Remove(filepath.Join(cfg.Dir, name)); err != nil {
 			return nil, fmt.Errorf("open blobs: %w", err)
 		}
 	}

@@ -471,3 +471,20 @@ func TestLowerRanksAreEvictedFirst(t *testing.T) {
 		t.Errorf("freed %d, %v; remaining: %v", freed, err, names(t, dir))
 	}
 }
+
+func TestOpenDeletesOnlyItsOwnPartialFiles(t *testing.T) {
+	root := t.TempDir()
+	own, other := filepath.Join(root, "node[1]", "new-1"), filepath.Join(root, "node1", "new-1")
+	for _, path := range []string{own, other} {
+		if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	open(t, blob.Config{Dir: filepath.Dir(own)})
+	if _, err := os.Stat(own); err == nil {
+		t.Error("the store's partial file still exists")
+	}
+	if _, err := os.Stat(other); err != nil {
+		t.Errorf("the partial file of another directory: %v", err)
+	}
+}

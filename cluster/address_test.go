@@ -62,3 +62,17 @@ func TestPartialSnapshotsAreDeleted(t *testing.T) {
 		t.Errorf("partial snapshot still exists: %v", err)
 	}
 }
+
+func TestDataDirectoryIsNotAPattern(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "node[1]")
+	partial := filepath.Join(dir, "snapshots", "2-7-1797792179115"+partialSuffix)
+	if err := os.MkdirAll(partial, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := removePartialSnapshots(dir); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(partial); !os.IsNotExist(err) {
+		t.Errorf("partial snapshot still exists: %v", err)
+	}
+}

@@ -16,9 +16,9 @@ const partialSuffix = ".tmp" // marks a snapshot that is being written
 // removePartialSnapshots deletes the snapshots that were being written when the process exited. Raft ignores them
 // and never deletes them.
 func removePartialSnapshots(dir string) error {
-	partial, err := filepath.Glob(filepath.Join(dir, "snapshots", "*"+partialSuffix))
+	partial, err := fs.Glob(os.DirFS(dir), "snapshots/*"+partialSuffix)
 	for _, path := range partial {
-		err = errors.Join(err, os.RemoveAll(path))
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, path)))
 	}
 	if err != nil {
 		return fmt.Errorf("delete partial snapshot: %w", err)

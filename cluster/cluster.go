@@ -307,6 +307,10 @@ func (c *Cluster) Members() []Member {
 	return s.Members
 }
 
+// KnowsPeers reports whether this node has the address of another node that has not left, alive or not. The addresses
+// are saved, so the result is valid before Run.
+func (c *Cluster) KnowsPeers() bool { return len(c.members.knownAddresses()) > 0 }
+
 // Self returns this node as the other nodes see it.
 func (c *Cluster) Self() Member {
 	m, _ := c.members.member(c.nodeID)

@@ -232,15 +232,19 @@ func (g *gossip) rejoinAddresses(ctx context.Context) []string {
 // saveLoop persists the members' addresses for the next start.
 func (g *gossip) saveLoop(ctx context.Context) error {
 	saved := g.members.knownAddresses()
-	for {
-		_, changed := g.members.watch()
-		g.members.prune(time.Now())
+	save := func() {
 		if known := g.members.knownAddresses(); !maps.Equal(known, saved) {
 			if err := savePeers(g.cfg.DataDir, known); err != nil {
 				g.log.Warn("cannot save member addresses", "err", err)
 			}
 			saved = known
 		}
+	}
+	defer save() // otherwise a node that has just left would be a peer again after the next start
+	for {
+		_, changed := g.members.watch()
+		g.members.prune(time.Now())
+		save()
 		select {
 		case <-changed:
 			if !backoff.Sleep(ctx, time.Second) {

@@ -23,7 +23,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	default:
 		return fmt.Errorf("leave cluster: %w", ErrNotRunning)
 	}
-	if c.members.alone() && len(c.members.knownAddresses()) == 0 {
+	if c.members.alone() && !c.KnowsPeers() {
 		return fmt.Errorf("leave cluster: %w", ErrAlone)
 	}
 	c.leaving.Store(true)
@@ -39,7 +39,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 // CheckLeave returns an error if Leave could not finish now: this is the only node, or the remaining voters would have
 // no majority and no other node could become a voter. It waits for a leader for up to startTimeout.
 func (c *Cluster) CheckLeave(ctx context.Context) error {
-	if c.members.alone() && len(c.members.knownAddresses()) == 0 {
+	if c.members.alone() && !c.KnowsPeers() {
 		return ErrAlone
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)

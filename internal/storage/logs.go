@@ -6,7 +6,6 @@ import (
 	"io"
 	"iter"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/api"
@@ -52,15 +51,15 @@ const (
 	raftStartPoll = 10 * time.Millisecond
 )
 
-// hasPeers reports whether the cluster has another node, alive or not. Just after a start, only the Raft configuration
-// may show that. The runner can report a result before Raft has started, so hasPeers waits for that until raftStart.
+// hasPeers reports whether the cluster has another node, alive or not. If no addresses were saved, only the Raft
+// configuration may show that. The runner can report a result before Raft has started, so hasPeers waits for that until
+// raftStart.
 func hasPeers(c *cluster.Cluster, raftStart time.Time) bool {
 	self := c.Identity()
 	if !self.Logged && !self.Founding { // other nodes have the Raft log
 		return true
 	}
-	isPeer := func(m cluster.Member) bool { return m.ID != self.NodeID && m.State != cluster.Left }
-	for !slices.ContainsFunc(c.Members(), isPeer) {
+	for !c.KnowsPeers() {
 		if c.HasLog() || time.Now().After(raftStart) {
 			return len(c.Stats().Servers) > 1
 		}

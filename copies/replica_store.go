@@ -99,13 +99,15 @@ func (s *ReplicaStore) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
 // Find returns the local replica of an attempt's log. If there are several, it prefers the latest epoch (a cluster
 // restore starts a new one), then the longest.
 func (s *ReplicaStore) Find(job fsm.JobID, attempt int) (Replica, bool) {
-	found, err := filepath.Glob(filepath.Join(s.dir, fmt.Sprintf("%s-%d-*", job, attempt)))
+	found, err := fs.Glob(os.DirFS(s.dir), fmt.Sprintf("%s-%d-*", job, attempt))
 	if err != nil {
 		return Replica{}, false // unreachable: the pattern is built from numbers
 	}
 	var best Replica
-	for _, path := range found {
-		if replica, ok := statReplica(path); ok && (best.Path == "" || cmp.Or(cmp.Compare(replica.Ref.Token.Epoch, best.Ref.Token.Epoch), cmp.Compare(replica.Bytes, best.Bytes)) > 0) {
+	for _, name := range found {
+		replica, ok := statReplica(filepath.Join(s.dir, name))
+		order := cmp.Or(cmp.Compare(replica.Ref.Token.Epoch, best.Ref.Token.Epoch), cmp.Compare(replica.Bytes, best.Bytes))
+		if ok && (best.Path == "" || order > 0) {
 			best = replica
 		}
 	}

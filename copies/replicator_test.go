@@ -362,7 +362,7 @@ func TestAlone(t *testing.T) {
 
 // TestReplicaStore checks that Append ignores duplicate data and data that would leave a gap.
 func TestReplicaStore(t *testing.T) {
-	s, err := OpenReplicaStore(t.TempDir())
+	s, err := OpenReplicaStore(filepath.Join(t.TempDir(), "node[1]")) // not a pattern
 	if err != nil {
 		t.Fatal(err)
 	}

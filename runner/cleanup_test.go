@@ -140,3 +140,15 @@ func TestObjectDirsInUse(t *testing.T) {
 	}
 	n.shutdown()
 }
+
+func TestLogEpochInADirectoryThatLooksLikeAPattern(t *testing.T) {
+	r := &Runner{cfg: Config{Dir: filepath.Join(t.TempDir(), "node[1]")}}
+	restored := ref(1, 1, 7)
+	restored.Token.Epoch = 3
+	if err := os.MkdirAll(r.dir(restored), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if got := r.Logs().Epoch(restored.Job, restored.N); got != 3 {
+		t.Errorf("the epoch is %d, want 3", got)
+	}
+}

@@ -39,7 +39,8 @@ func (l Logs) Path(job fsm.JobID, n int) (string, error) {
 // these numbers, and at least 1.
 func (l Logs) Epoch(job fsm.JobID, n int) uint64 {
 	latest := uint64(1)
-	epochDirs, _ := filepath.Glob(l.r.dir(fsm.AttemptRef{Job: job, N: n}) + ".*") // fails only for a malformed pattern
+	parent, name := filepath.Split(l.r.dir(fsm.AttemptRef{Job: job, N: n}))
+	epochDirs, _ := fs.Glob(os.DirFS(parent), name+".*") // fails only for a malformed pattern
 	for _, dir := range epochDirs {
 		if epoch, err := strconv.ParseUint(dir[strings.LastIndexByte(dir, '.')+1:], 10, 64); err == nil {
 			latest = max(latest, epoch)

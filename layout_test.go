@@ -159,7 +159,7 @@ var mayImport = map[string]string{
 	"archive":                      "",
 
 	// API and UI
-	"api": `access archive bundle fsm inbox internal/forge/repos internal/history internal/job/grant
+	"api": `access archive blob bundle fsm inbox internal/forge/repos internal/history internal/job/grant
 		internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust
 		internal/origin internal/peer internal/settings internal/signin internal/storage/cacheindex
 		internal/storage/logindex internal/storage/replication joblog joblog/ansi joblog/book junit pipeline`,

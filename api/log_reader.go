@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/joblog"
 )
@@ -214,11 +215,16 @@ func (lr *logReader) sealedLines(ctx context.Context, b fsm.Blob, offset int64) 
 		reader, err := lr.sealed.Read(ctx, b, offset)
 		if err != nil {
 			lr.log.Debug("reading sealed log failed", "digest", b.Digest, "err", err)
-			if errors.Is(err, ErrBucket) {
-				yield(joblog.Line{}, lr.asProblem(err))
-				return
+			switch {
+			case errors.Is(err, ErrBucket):
+				err = lr.asProblem(err)
+			case errors.Is(err, blob.ErrUnreachable): // also if this node's disk is full
+				err = problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+					"cannot copy the log from its nodes: try again later, or use another node (%s)", err)
+			default:
+				err = fmt.Errorf("%w: %w", errNoLog, err)
 			}
-			yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
+			yield(joblog.Line{}, err)
 			return
 		}
 		yieldAll(ctx, reader, yield)

@@ -93,6 +93,16 @@ func TestNewestReplicaIsRead(t *testing.T) {
 	}
 }
 
+func TestUnreachableSealedLogIsNotReportedAsGone(t *testing.T) {
+	w, id := finishedLog(t, false), job(1, 1)
+	seal(w, id, 1, w.Nodes["b"], w.Nodes["c"])
+	if err := os.Remove(w.Nodes["b"].Logs.Path(id, 1)); err != nil {
+		t.Fatal(err)
+	}
+	w.Nodes["c"].Down = true
+	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").Want(503)
+}
+
 func TestMissingLogErrorStatesRetention(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.LogsKept = ": nodes keep logs for 30 days" }, "a", "b")
 	id := job(w.Build("test"), 1)

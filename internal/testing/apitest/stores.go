@@ -17,8 +17,10 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -67,13 +69,16 @@ func (b clusterBlobs) Open(digest string) (io.ReadCloser, int64, error) {
 	return f, size, err
 }
 
-func (b clusterBlobs) Fetch(_ context.Context, blob fsm.Blob) (io.ReadCloser, error) {
-	for _, id := range append([]fsm.NodeID{b.n.ID}, blob.Holders...) {
-		if f, _, err := (clusterBlobs{b.n.World.Nodes[id]}).Open(blob.Digest); err == nil && !b.n.World.Nodes[id].Down {
+func (b clusterBlobs) Fetch(_ context.Context, want fsm.Blob) (io.ReadCloser, error) {
+	failure := api.ErrNoBlob
+	for _, id := range append([]fsm.NodeID{b.n.ID}, want.Holders...) {
+		if holder := b.n.World.Nodes[id]; holder.Down {
+			failure = errmark.With(api.ErrNoBlob, blob.ErrUnreachable)
+		} else if f, _, err := (clusterBlobs{holder}).Open(want.Digest); err == nil {
 			return f, nil
 		}
 	}
-	return nil, api.ErrNoBlob
+	return nil, failure
 }
 
 // sealedLogs reads blobs as sealed logs.

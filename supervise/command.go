@@ -24,7 +24,7 @@ func (h *execHost) commandIn(ctx context.Context, dir string, step int, argv, en
 	if err != nil {
 		return h.attributeOOM(tracked, internalError("%s could not be started: %v", argv[0], err))
 	}
-	lowerPriority(pid, h.task.Nice, h.task.OOMScore)
+	h.task.lowerPriority(pid)
 	h.onStart(step, pid)
 	var (
 		res         processExit

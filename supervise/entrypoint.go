@@ -51,7 +51,7 @@ func (h *execHost) runWrapped(ctx context.Context, i int, step *Step, shell, env
 		out.sink.Command(command)
 	})
 	args := sc.Args(shell[0])
-	args[0] = split.guard() + args[0]
+	args[0] = h.task.oomScoreCommand() + split.guard() + args[0]
 	res := h.commandIn(ctx, h.workdir(step), i, slices.Concat(argv, shell, args), env, out)
 	out.scanner, res.command = nil, current
 	switch {

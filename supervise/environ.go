@@ -3,9 +3,7 @@ package supervise
 import (
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"syscall"
 )
 
 // lookPath returns the path of a command in the PATH of env, or "" if it is not found.
@@ -57,18 +55,4 @@ func mergeEnv(layers ...[]string) []string {
 		}
 	}
 	return env
-}
-
-// lowerPriority gives a process a lower CPU priority than this one, and makes it a preferred target of the OOM
-// killer. Changes that are not permitted are skipped.
-func lowerPriority(pid, nice, oomScore int) {
-	if nice != 0 {
-		if current, err := syscall.Getpriority(syscall.PRIO_PROCESS, 0); err == nil {
-			current = 20 - current // the system call returns 20 minus the nice value
-			_ = syscall.Setpriority(syscall.PRIO_PROCESS, pid, min(current+nice, 19))
-		}
-	}
-	if oomScore != 0 {
-		_ = os.WriteFile("/proc/"+strconv.Itoa(pid)+"/oom_score_adj", []byte(strconv.Itoa(oomScore)), 0o644)
-	}
 }

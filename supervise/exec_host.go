@@ -98,7 +98,7 @@ func (h *execHost) runScript(ctx context.Context, i int, step *Step, shell, env 
 	split := h.watchSplit(step, env)
 	out.scanner = sc.Scanner(split.tee(out.sink.Write), started)
 	args := sc.Args(shell[0])
-	args[0] = h.task.Prelude + split.guard() + args[0]
+	args[0] = h.task.oomScoreCommand() + h.task.Prelude + split.guard() + args[0]
 	res := h.commandIn(ctx, h.workdir(step), i, append(shell, args...), env, out)
 	out.scanner, res.command = nil, current
 	return split.result(res)

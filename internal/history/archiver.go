@@ -178,14 +178,14 @@ func archivable(state *fsm.State, window int) []*fsm.Build {
 // sealWait is how long after its attempt a log is expected to be sealed. A log that takes longer is probably lost.
 const sealWait = 15 * time.Minute
 
-// UnsealedLogs yields the attempts of a build whose results recorded a log that is expected to be sealed soon.
-func UnsealedLogs(state *fsm.State, b *fsm.Build, now time.Time) iter.Seq[*fsm.Attempt] {
-	return func(yield func(*fsm.Attempt) bool) {
-		for j := range state.Jobs(b.ID) {
+// UnsealedLogs yields the finished attempts of a build that have no sealed log.
+func UnsealedLogs(state *fsm.State, build fsm.BuildID) iter.Seq2[fsm.AttemptRef, *fsm.Attempt] {
+	return func(yield func(fsm.AttemptRef, *fsm.Attempt) bool) {
+		for j := range state.Jobs(build) {
 			for i := range j.Attempts {
 				a := &j.Attempts[i]
-				unsealed := j.TakenFrom == nil && a.LogBytes > 0 && a.Log == nil
-				if unsealed && now.Sub(a.EndedAt) < sealWait && !yield(a) {
+				unsealed := j.TakenFrom == nil && a.Status.Terminal() && a.Log == nil
+				if unsealed && !yield(j.Ref(*a), a) {
 					return
 				}
 			}
@@ -193,10 +193,17 @@ func UnsealedLogs(state *fsm.State, b *fsm.Build, now time.Time) iter.Seq[*fsm.A
 	}
 }
 
+// SealExpected reports whether the result of an unsealed attempt recorded a log that is expected to be sealed soon.
+func SealExpected(a *fsm.Attempt, now time.Time) bool {
+	return a.LogBytes > 0 && now.Sub(a.EndedAt) < sealWait
+}
+
 // awaitsSeal reports whether a build must stay in the state, where the count of files with one copy finds its logs.
 func awaitsSeal(state *fsm.State, b *fsm.Build) bool {
-	for range UnsealedLogs(state, b, state.Now()) {
-		return true
+	for _, a := range UnsealedLogs(state, b.ID) {
+		if SealExpected(a, state.Now()) {
+			return true
+		}
 	}
 	return false
 }

@@ -92,58 +92,51 @@ func TestPeersAreKnownBeforeGossipStarts(t *testing.T) {
 	})
 }
 
+// restartOnlyVoter runs a voter and a worker, stops both, and starts the voter again after startDelay. If
+// removeWorker is set, the voter has removed the worker before it stops.
+func restartOnlyVoter(t *testing.T, removeWorker bool, startDelay time.Duration) *cluster.Cluster {
+	t.Helper()
+	network := cluster.NewMemory()
+	cfg := cluster.Config{DataDir: t.TempDir(), Network: network.Host("10.0.0.1")}
+	voter, run := openCluster(t, cfg)
+	stopVoter := run(0)
+	time.Sleep(time.Minute)
+	worker, run := openCluster(t, cluster.Config{
+		DataDir: t.TempDir(), Network: network.Host("10.0.0.2"), Role: cluster.RoleNoVoter,
+		Join: []string{"10.0.0.1"}, Token: voter.Token(),
+	})
+	stopWorker := run(0)
+	time.Sleep(time.Minute)
+	stopWorker()
+	if removeWorker {
+		voter.MarkRemoved([]string{worker.Identity().NodeID})
+	}
+	stopVoter()
+
+	voter, run = openCluster(t, cfg)
+	run(startDelay)
+	return voter
+}
+
 // The Raft configuration omits the nodes that only run jobs, and a large Raft log can take long to open.
-func TestOnlyVoterKnowsItsPeersAfterARestart(t *testing.T) {
-	for name, startDelay := range map[string]time.Duration{"prompt start": 0, "slow start": 2 * raftStartWait} {
+func TestPeersOfTheOnlyVoterAfterARestart(t *testing.T) {
+	for name, tt := range map[string]struct {
+		removeWorker bool
+		startDelay   time.Duration
+		want         bool
+	}{
+		"prompt start":   {want: true},
+		"slow start":     {startDelay: 2 * raftStartWait, want: true},
+		"removed worker": {removeWorker: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				network := cluster.NewMemory()
-				cfg := cluster.Config{DataDir: t.TempDir(), Network: network.Host("10.0.0.1")}
-				voter, run := openCluster(t, cfg)
-				stopVoter := run(0)
-				time.Sleep(time.Minute)
-				_, run = openCluster(t, cluster.Config{
-					DataDir: t.TempDir(), Network: network.Host("10.0.0.2"), Role: cluster.RoleNoVoter,
-					Join: []string{"10.0.0.1"}, Token: voter.Token(),
-				})
-				stopWorker := run(0)
-				time.Sleep(time.Minute)
-				stopWorker()
-				stopVoter()
-
-				voter, run = openCluster(t, cfg)
-				run(startDelay)
-				if !hasPeers(voter, time.Now().Add(raftStartWait)) {
-					t.Error("the voter has no peers")
+				voter := restartOnlyVoter(t, tt.removeWorker, tt.startDelay)
+				if got := hasPeers(voter, time.Now().Add(raftStartWait)); got != tt.want {
+					t.Errorf("the voter has peers: %t", got)
 				}
 				time.Sleep(time.Minute)
 			})
 		})
 	}
-}
-
-func TestLastNodeHasNoPeersAfterARestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		network := cluster.NewMemory()
-		cfg := cluster.Config{DataDir: t.TempDir(), Network: network.Host("10.0.0.1")}
-		voter, run := openCluster(t, cfg)
-		stopVoter := run(0)
-		time.Sleep(time.Minute)
-		worker, run := openCluster(t, cluster.Config{
-			DataDir: t.TempDir(), Network: network.Host("10.0.0.2"), Role: cluster.RoleNoVoter,
-			Join: []string{"10.0.0.1"}, Token: voter.Token(),
-		})
-		stopWorker := run(0)
-		time.Sleep(time.Minute)
-		stopWorker()
-		voter.MarkRemoved([]string{worker.Identity().NodeID})
-		stopVoter()
-
-		voter, run = openCluster(t, cfg)
-		run(0)
-		if hasPeers(voter, time.Now().Add(raftStartWait)) {
-			t.Error("the removed node is still a peer")
-		}
-		time.Sleep(time.Minute)
-	})
 }

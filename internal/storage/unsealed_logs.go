@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -24,53 +22,36 @@ import (
 func (s *search) countUnsealedLogs(ctx context.Context, c *replication.Census) {
 	var replicas map[fsm.AttemptRef]bool
 	var complete bool
-	for ref, a := range unsealedAttempts(s.state) {
-		file := fsm.BlobRef{Kind: fsm.BlobLog, Job: ref.Job, N: ref.N}
-		if s.planner.Level([]fsm.NodeID{a.Node}) == replication.Single {
-			if a.LogOneCopy {
-				c.Add(file, replication.Single)
+	for b := range s.state.Builds(0) {
+		for ref, a := range history.UnsealedLogs(s.state, b.ID) {
+			file := fsm.BlobRef{Kind: fsm.BlobLog, Job: ref.Job, N: ref.N}
+			if s.planner.Level([]fsm.NodeID{a.Node}) == replication.Single {
+				if a.LogOneCopy {
+					c.Add(file, replication.Single)
+				}
+				continue
 			}
-			continue
-		}
-		if replicas == nil {
-			replicas, complete = s.findReplicas(ctx)
-		}
-		switch expected := s.expectsLog(ref.Job.Build, a); {
-		case replicas[ref], expected && !complete: // a node that could not be asked may have the replica
-			c.Add(file, replication.Single)
-		case expected:
-			c.Add(file, replication.Lost)
+			if replicas == nil {
+				replicas, complete = s.findReplicas(ctx)
+			}
+			switch expected := s.expectsLog(a); {
+			case replicas[ref], expected && !complete: // a node that could not be asked may have the replica
+				c.Add(file, replication.Single)
+			case expected:
+				c.Add(file, replication.Lost)
+			}
 		}
 	}
 	c.Err, s.err = cmp.Or(c.Err, s.err), nil
 }
 
-// unsealedAttempts yields the finished attempts without a sealed log.
-func unsealedAttempts(state *fsm.State) iter.Seq2[fsm.AttemptRef, *fsm.Attempt] {
-	return func(yield func(fsm.AttemptRef, *fsm.Attempt) bool) {
-		for b := range state.Builds(0) {
-			for j := range state.Jobs(b.ID) {
-				for i := range j.Attempts {
-					a := &j.Attempts[i]
-					unsealed := j.TakenFrom == nil && a.Status.Terminal() && a.Log == nil
-					if unsealed && !yield(j.Ref(*a), a) {
-						return
-					}
-				}
-			}
-		}
-	}
-}
-
 // expectsLog reports whether the unsealed log of an attempt on a dead node is reported even if it has no replica. Like
 // the cluster's status, it waits for a log with one copy until the node is removed.
-func (s *search) expectsLog(build fsm.BuildID, a *fsm.Attempt) bool {
+func (s *search) expectsLog(a *fsm.Attempt) bool {
 	if a.LogOneCopy {
 		return !s.state.NodeRemoved(a.Node)
 	}
-	b, ok := s.state.Build(build)
-	now := time.Now() // the time of the state does not advance while the cluster is idle
-	return ok && slices.Contains(slices.Collect(history.UnsealedLogs(s.state, b, now)), a)
+	return history.SealExpected(a, time.Now()) // the time of the state does not advance while the cluster is idle
 }
 
 // findReplicas returns the attempts whose logs have a replica on a live node. complete is false if a node failed

@@ -11,7 +11,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
-// releasedPeerRoutes lists the routes below /node/v1 that nodes of a release call. Never change or remove one.
+// releasedPeerRoutes lists the routes below /node/v1 that nodes of a release call, or will call.
+// Never change or remove one.
 const releasedPeerRoutes = `POST /acme
 POST /audit
 GET /blobs/{digest}
@@ -37,6 +38,7 @@ GET /hooks/{id}
 POST /hooks/{id}/replay
 GET /index
 POST /inputs
+POST /log-replicas
 GET /logs/{job}/{attempt}
 POST /manifest
 POST /pipeline-file

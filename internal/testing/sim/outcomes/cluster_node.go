@@ -106,6 +106,9 @@ func (c *cluster) reuseResult(a *attempt) {
 func (c *cluster) finish(j *fsm.Job, e *event) {
 	a := c.attempts[j.ID]
 	o := fsm.Outcome{Status: fsm.Passed, Reuse: a.reuse}
+	if e.ShortLog {
+		o.LogBytes, o.LogUnwritten, o.LogOneCopy = 100, 100, true
+	}
 	switch e.Exit {
 	case exitLost:
 		c.must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: a.ref, Message: "lost"}})

@@ -52,6 +52,7 @@ func (g *generator) event(m *model) event {
 
 func (g *generator) exit(j *job) event {
 	e := event{Do: doFinish, Build: j.id, Job: j.name, Flag: g.chance(0.6), Count: g.IntN(3)}
+	e.ShortLog = g.chance(0.1)
 	switch {
 	case j.stop != 0 && g.chance(0.6):
 		e.Exit = exitStopped

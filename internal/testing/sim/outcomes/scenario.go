@@ -123,6 +123,8 @@ type event struct {
 	Flag  bool   `yaml:"flag,omitempty"`  // the job's output "flag"
 	Count int    `yaml:"count,omitempty"` // the length of its output "list"
 
+	ShortLog bool `yaml:"short_log,omitempty"` // the job's log lacks bytes and has one copy, which changes no outcome
+
 	generated string // the file that the job writes; check sets it
 }
 

@@ -50,6 +50,8 @@ func editLog(t *testing.T, n *apitest.Node, edit func([]byte) []byte) {
 
 func firstHalf(log []byte) []byte { return log[:len(log)/2] }
 
+func withoutLastNewline(log []byte) []byte { return append(log[:len(log)-1], 'o') }
+
 func TestIncompleteLogSaysSoInEveryFormat(t *testing.T) {
 	for name, tt := range map[string]struct {
 		damage func(*testing.T, *apitest.World)
@@ -61,6 +63,14 @@ func TestIncompleteLogSaysSoInEveryFormat(t *testing.T) {
 		"full disk": {says: "lacks 40 bytes, because the disk", unwritten: 40, damage: func(*testing.T, *apitest.World) {}},
 		"full disk, sealed": {says: "lacks 40 bytes, because the disk", unwritten: 40, damage: func(t *testing.T, w *apitest.World) {
 			seal(w, job(1, 1), 1, w.Nodes["b"], w.Nodes["c"])
+		}},
+		"full disk, partial last record": {says: "lacks 40 bytes, because the disk", unwritten: 40, damage: func(t *testing.T, w *apitest.World) {
+			editLog(t, w.Nodes["b"], withoutLastNewline)
+			editLog(t, w.Nodes["c"], withoutLastNewline)
+		}},
+		"full disk, short replica": {says: "lacks 40 bytes, because the disk", unwritten: 40, damage: func(t *testing.T, w *apitest.World) {
+			editLog(t, w.Nodes["c"], firstHalf)
+			w.Nodes["b"].Down = true
 		}},
 		"short replica": {says: "the last 31 bytes", damage: func(t *testing.T, w *apitest.World) {
 			editLog(t, w.Nodes["c"], firstHalf)

@@ -60,6 +60,9 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 			if errors.Is(err, errNoLog) && logSize(a) == 0 {
 				break
 			}
+			if incomplete, ok := errors.AsType[*incompleteLog](err); ok { // its count omits the unwritten bytes
+				incomplete.problem.Detail += "; in addition, " + lr.logUnwritten(job, a).Error()
+			}
 			if !yield(line, err) || err != nil {
 				return
 			}
@@ -133,6 +136,8 @@ func (lr *logReader) explainEnd(job fsm.JobID, a fsm.Attempt, unread int64, owne
 		return err
 	case unread <= 0:
 		return nil
+	case ownerRead && a.LogUnwritten > 0:
+		return nil // the full disk cut the last record short, and lines reports the full disk
 	case ownerRead:
 		return lr.logDamaged(job, a, unread)
 	}

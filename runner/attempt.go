@@ -178,7 +178,9 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 		return fsm.Outcome{}, errDetached
 	}
 	if err != nil {
-		return erroredOutcome(err, fsm.CauseNodeLost), nil
+		lost := erroredOutcome(err, fsm.CauseNodeLost)
+		lost.LogUnwritten = o.LogUnwritten // a full disk can cause both
+		return lost, nil
 	}
 	return o, nil
 }
@@ -339,7 +341,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 	o, err := r.waitForRun(a, t, run, sysLog.logf)
 	r.setRun(a, nil)
 	if err != nil {
-		return fsm.Outcome{}, fmt.Errorf("lost contact with the job: %w", err)
+		return fsm.Outcome{LogUnwritten: o.LogUnwritten}, fmt.Errorf("lost contact with the job: %w", err)
 	}
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
 	return r.archives.collect(a.ctx, t, o, sysLog.logf)

@@ -238,6 +238,7 @@ type fakeRun struct {
 	task     executor.Task
 	finished bool
 	out      fsm.Outcome
+	err      error // returned with out
 	ended    chan struct{}
 	stops    []time.Duration
 
@@ -320,7 +321,7 @@ func (f *fakeRun) Wait(ctx context.Context) (fsm.Outcome, error) {
 	case <-ctx.Done():
 		return fsm.Outcome{}, ctx.Err()
 	case <-f.ended:
-		return f.out, nil
+		return f.out, f.err
 	}
 }
 

@@ -81,3 +81,16 @@ func TestResultCountsUnwrittenLogBytes(t *testing.T) {
 		t.Errorf("the job %s; its log has %d bytes and lacks %d", o.Status, o.LogBytes, o.LogUnwritten)
 	}
 }
+
+// A full disk can also keep the outcome out of the journal. The process executor then returns it with an error.
+func TestResultCountsUnwrittenLogBytesIfTheJournalFails(t *testing.T) {
+	n, a := newTestNode(t), ref(1, 1, 7)
+	n.start()
+	n.leader.assign(job(a))
+	run := n.exec.awaitRun(t, a)
+	n.exec.update(func() { run.err = syscall.ENOSPC })
+	n.exec.exit(a, fsm.Outcome{Status: fsm.Failed, LogUnwritten: mib})
+	if o := n.leader.awaitOutcome(t, a); o.Cause != fsm.CauseNodeLost || o.LogUnwritten != mib {
+		t.Errorf("the outcome is %+v", o)
+	}
+}

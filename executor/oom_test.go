@@ -44,9 +44,13 @@ func TestEarlierOOMInStepContainer(t *testing.T) {
 // step or in an earlier step's background process.
 func TestOOMAttribution(t *testing.T) {
 	t.Parallel()
+	// The second step blocks on a FIFO until the first step's shell exits. If it polled, it would allocate memory while
+	// the victim is exiting, and the kernel sometimes kills a second process for that.
 	const (
-		untilKilled = "while [ ! -e killed ]; do sleep 0.02; done; "
-		allocate    = "dd if=/dev/zero of=/dev/null bs=200M count=1"
+		makeFIFO    = "mkfifo alive 2>&- || :; "
+		holdFIFO    = makeFIFO + "exec 3>alive; "
+		untilKilled = makeFIFO + "read x <alive || :; "
+		allocate    = holdFIFO + "dd if=/dev/zero of=/dev/null bs=200M count=1"
 	)
 	for name, newHarness := range map[string]func(*testing.T) *harness{
 		"process": func(t *testing.T) *harness { h := newProcess(t); requireCgroups(t, h); return h },
@@ -61,9 +65,9 @@ func TestOOMAttribution(t *testing.T) {
 				causes        [2]fsm.Cause
 				message       string // of the second step
 			}{
-				"parallel":                {allocate + " || { touch killed; exit 137; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
-				"parallel, child process": {"sh -c 'tail /dev/zero' || { touch killed; exit 2; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
-				"background process": {"(" + allocate + " || true; touch killed) > /dev/null 2>&1 &", untilKilled + "exit 3", false, [2]fsm.Cause{"", fsm.CauseFailure},
+				"parallel":                {allocate + " || exit 137", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
+				"parallel, child process": {holdFIFO + "sh -c 'tail /dev/zero' || exit 2", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
+				"background process": {"(" + allocate + " || true) > /dev/null 2>&1 &", untilKilled + "exit 3", false, [2]fsm.Cause{"", fsm.CauseFailure},
 					`step s1: "` + untilKilled + `exit 3" exited with code 3` + "; a process of the job was killed for exceeding the memory limit of 64 MiB, " +
 						"but it may not have belonged to this step"},
 			} {

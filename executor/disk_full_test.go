@@ -3,18 +3,19 @@ package executor_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/joblog"
+	"github.com/codepr/narwhal/supervise"
 )
 
-// TestStopOnAFullDisk has a job fill the disk that holds its journal, including the journal's last block. Stop must
-// still work, and must free some space.
-func TestStopOnAFullDisk(t *testing.T) {
-	t.Parallel()
-	h := newDocker(t)
+// useSmallDisk puts the harness's attempts on a new file system, and returns its path.
+func useSmallDisk(t *testing.T, h *harness) string {
+	t.Helper()
 	disk := filepath.Join(t.TempDir(), "disk")
 	if err := os.Mkdir(disk, 0o755); err != nil {
 		t.Fatal(err)
@@ -28,6 +29,32 @@ func TestStopOnAFullDisk(t *testing.T) {
 		}
 	})
 	h.attempts = disk
+	return disk
+}
+
+// If the journal is full too, the supervisor cannot report how much of the output it could not write.
+func TestLogMentionsAFullDiskWithoutAnEndRecord(t *testing.T) {
+	t.Parallel()
+	h := newDocker(t)
+	useSmallDisk(t, h)
+	task := h.task(t, "exec 2>/dev/null; cat /dev/zero >fill || :; cat /dev/zero >>/narwhal/job/journal || :; seq 100000")
+	o := h.run(t, task)
+	expect(t, o, fsm.Errored, fsm.CauseNodeLost, "disk")
+	lines, err := joblog.Read(filepath.Join(task.Dir, supervise.LogFile), 0, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if last := lines[len(lines)-1]; last.Step != joblog.Narwhal || !strings.Contains(last.Text, "the disk was full") {
+		t.Errorf("the last line is %+v", last)
+	}
+}
+
+// TestStopOnAFullDisk has a job fill the disk that holds its journal, including the journal's last block. Stop must
+// still work, and must free some space.
+func TestStopOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	h := newDocker(t)
+	disk := useSmallDisk(t, h)
 	task := h.task(t, "echo up; cat /dev/zero > fill || true; cat /dev/zero >> /narwhal/job/journal || true; sleep 600")
 	run := h.start(t, task)
 	waitForLine(t, task, "up")

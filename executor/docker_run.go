@@ -84,7 +84,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	}
 	o.LogBytes = r.t.finishLog(r.d.cfg.LogLimit, r.d.log)
 	if !hasOutcome || recorded.Status != o.Status || recorded.Cause != o.Cause {
-		if err := r.appendRecord(supervise.Record{Kind: supervise.RecordEnd, Outcome: &o}); err != nil {
+		if err := r.recordOutcome(o, hasOutcome); err != nil {
 			return o, err
 		}
 	}
@@ -94,18 +94,22 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	return o, r.finish(ctx, o)
 }
 
-// appendRecord appends to the journal of a finished job. If the disk is full, it deletes the job's workspace and
-// archives, which may be the cause, and tries again.
-func (r *dockerRun) appendRecord(record supervise.Record) error {
+// recordOutcome appends an end record to the journal of a finished job. If the disk is full, it deletes the job's
+// workspace and archives, which may be the cause, and tries again. supervised says whether the supervisor has written
+// an end record, which has the only count of the output that a full disk kept out of the log.
+func (r *dockerRun) recordOutcome(o fsm.Outcome, supervised bool) error {
+	record := supervise.Record{Kind: supervise.RecordEnd, Outcome: &o}
 	err := supervise.AppendRecord(r.t.journal(), record)
 	if !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
 	r.d.log.Warn("disk is full; deleting the job's workspace and archives to record its result", "attempt", r.t.Ref.String())
-	return errors.Join(
-		os.RemoveAll(r.t.Workspace), os.RemoveAll(filepath.Join(r.t.Dir, OutDir)),
-		supervise.AppendRecord(r.t.journal(), record),
-	)
+	err = errors.Join(os.RemoveAll(r.t.Workspace), os.RemoveAll(filepath.Join(r.t.Dir, OutDir)))
+	if !supervised {
+		r.t.endLogRecord()
+		r.t.logf(r.d.cfg.LogLimit, "output may be missing here: the disk was full")
+	}
+	return errors.Join(err, supervise.AppendRecord(r.t.journal(), record))
 }
 
 // cleanUp removes all of the attempt's resources except its directory.

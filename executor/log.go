@@ -33,6 +33,23 @@ func (t Task) logf(limit int64, format string, args ...any) {
 	_ = log.Close()
 }
 
+// endLogRecord ends the log's last record if a full disk has cut it short. No process of the job may be running. Like
+// logf, it ignores errors.
+func (t Task) endLogRecord() {
+	file, err := os.OpenFile(t.log(), os.O_RDWR|os.O_APPEND, 0)
+	if err != nil {
+		return
+	}
+	defer func() { _ = file.Close() }()
+	last := []byte{'\n'}
+	if info, err := file.Stat(); err == nil && info.Size() > 0 {
+		_, _ = file.ReadAt(last, info.Size()-1)
+	}
+	if last[0] != '\n' {
+		_, _ = file.WriteString("\n")
+	}
+}
+
 // finishLog returns the log's size in bytes. It first truncates a log that exceeds limit, which happens if the job
 // writes to the file directly. No process of the job may be running. A failure to truncate is only logged, so that
 // the job can still finish.

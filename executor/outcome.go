@@ -13,6 +13,9 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
+// exitUnrecorded is the exit code of a supervisor that failed and could not write to the journal.
+const exitUnrecorded = 125
+
 // outcome determines an attempt's outcome from its journal and its container's state. state is nil if the container
 // no longer exists.
 func (d *Docker) outcome(t Task, records []supervise.Record, state *container.State) fsm.Outcome {
@@ -40,6 +43,9 @@ func (d *Docker) outcome(t Task, records []supervise.Record, state *container.St
 		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "canceled; the job did not stop in time and was killed"
 	case state == nil:
 		o = nodeLost(o, "the job's container was removed from outside narwhal")
+	case state.ExitCode == exitUnrecorded:
+		o = nodeLost(o, "the job's container could not record its result, probably because the node's disk was full; "+
+			"the log may lack output")
 	default:
 		o = nodeLost(o, fmt.Sprintf("the job's container exited with code %d and no result; "+
 			"it was killed, or the host or the engine went down %s",

@@ -31,6 +31,7 @@ type gossip struct {
 	cfg            Config
 	log            *slog.Logger
 	clusterID      string
+	name           string // see memberName
 	members        *memberTable
 	self           func() Member
 	list           *memberlist.Memberlist
@@ -49,7 +50,8 @@ func newGossip(cfg Config, id Identity, members *memberTable, self func() Member
 		return nil, err
 	}
 	c := memberlist.DefaultLANConfig()
-	c.Name = memberName(id.NodeID, id.Incarnation)
+	g.name = memberName(id.NodeID, id.Incarnation)
+	c.Name = g.name
 	c.Transport = t
 	c.BindPort, c.AdvertisePort = int(t.addr.Port()), int(t.addr.Port())
 	c.Label = id.ClusterID
@@ -81,7 +83,6 @@ func (g *gossip) NodeMeta(int) []byte {
 	return body
 }
 
-func (g *gossip) NotifyMsg([]byte)                {}
 func (g *gossip) GetBroadcasts(_, _ int) [][]byte { return nil }
 
 // NotifyMerge rejects members of another cluster. The gossip label and key would too, but without a useful error.

@@ -134,7 +134,7 @@ func TestDuplicateNodeIsDetected(t *testing.T) {
 
 func TestMetaFits(t *testing.T) {
 	m := Member{Generation: 1 << 40, Role: RoleVoterOnly, Leaving: true, InLog: true, stopping: true, Started: time.Unix(1<<33, 0),
-		hint: leaderHint{"0123456789abcdef", 1 << 60}, Load: Load{1 << 20, 1 << 50, 1 << 60, 1 << 60, true, true,
+		hint: leaderHint{"0123456789abcdef", 1 << 60, 1 << 31}, Load: Load{1 << 20, 1 << 50, 1 << 60, 1 << 60, true, true,
 			"0123456789ab", true, 1000, true, 1 << 7, 1 << 15},
 		Offer: NodeInfo{Name: strings.Repeat("ü", 200), APIAddr: strings.Repeat("h", 200),
 			Version: strings.Repeat("v", 99), Protocol: 1 << 31, Oldest: 1 << 31, State: 1 << 31,

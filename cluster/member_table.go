@@ -24,7 +24,7 @@ type Snapshot struct {
 	Leader  Member   // the leader of Term, if HasLeader
 	Term    uint64
 	// HasLeader is false during an election and while this node knows no leader. A node outside the Raft
-	// configuration learns the leader by gossip.
+	// configuration learns the leader by gossip, or from a leaderNotice.
 	HasLeader bool
 }
 
@@ -45,6 +45,7 @@ type memberTable struct {
 	known   map[string]string // last address of each other node, by node ID
 	removed map[string]bool   // see Cluster.MarkRemoved
 	view    raftView
+	viewRev uint32    // number of changes of view
 	snap    *Snapshot // cached; nil after a change
 	changed chan struct{}
 }
@@ -90,6 +91,9 @@ func (t *memberTable) update(m Member, now time.Time) State {
 	if m.State != Alive && old.Leaving {
 		m.State = Left
 	}
+	if old.Incarnation == m.Incarnation && old.hint.Revision > m.hint.Revision {
+		m.hint = old.hint
+	}
 	m.Since = now
 	newState := m.State
 	if exists && old.State == m.State && old.Incarnation == m.Incarnation {
@@ -108,6 +112,20 @@ func (t *memberTable) update(m Member, now time.Time) State {
 	}
 	t.notify()
 	return newState
+}
+
+// updateHint records a member's hint, unless a later one is known. The hint of an unknown member or incarnation is
+// ignored, because the first gossip report about it will include a hint.
+func (t *memberTable) updateHint(id string, incarnation uint64, hint leaderHint) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m, exists := t.members[id]
+	if !exists || m.Incarnation != incarnation || m.hint.Revision >= hint.Revision {
+		return
+	}
+	m.hint = hint
+	t.members[id] = m
+	t.notify()
 }
 
 // maxKnownAddrs limits the addresses kept for pruned members. After a partition that lasts for days, the two sides
@@ -144,8 +162,20 @@ func (t *memberTable) setView(v raftView) bool {
 		return false
 	}
 	t.view = v
+	t.viewRev++
 	t.notify()
 	return true
+}
+
+// ownHint returns the hint that this node sends to the others. It names no leader if the node is outside the Raft
+// configuration.
+func (t *memberTable) ownHint() leaderHint {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.view.InConfig {
+		return leaderHint{Revision: t.viewRev}
+	}
+	return leaderHint{Leader: t.view.Leader, Term: t.view.Term, Revision: t.viewRev}
 }
 
 // watch returns the current snapshot and a channel that is closed on the next change.
@@ -171,7 +201,7 @@ func (t *memberTable) leader() (Member, uint64, bool) {
 		}
 	}
 	if t.view.Leader != "" {
-		consider(leaderHint{t.view.Leader, t.view.Term}, t.view.IsLeader)
+		consider(leaderHint{Leader: t.view.Leader, Term: t.view.Term}, t.view.IsLeader)
 	}
 	for id, m := range t.members {
 		if id != t.self && m.State == Alive && m.Generation == t.members[t.self].Generation {

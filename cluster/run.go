@@ -109,16 +109,13 @@ func (c *Cluster) advertise(ctx context.Context) (*net.TCPAddr, error) {
 
 // announcement returns the state that this node gossips about itself.
 func (c *Cluster) announcement() Member {
-	view := c.members.raftView()
 	m := Member{
 		ID: c.nodeID, Offer: c.cfg.Offer, Generation: c.Identity().Generation, Role: c.cfg.Role,
-		Leaving: c.leaving.Load(), stopping: c.stopping.Load(), Load: *c.load.Load(), Started: c.startedAt, InLog: view.InConfig,
+		Leaving: c.leaving.Load(), stopping: c.stopping.Load(), Load: *c.load.Load(), Started: c.startedAt,
+		InLog: c.members.raftView().InConfig, hint: c.members.ownHint(),
 	}
 	if m.Offer.Name == "" {
 		m.Offer.Name = c.nodeID
-	}
-	if view.InConfig {
-		m.hint = leaderHint{Leader: view.Leader, Term: view.Term}
 	}
 	return m
 }
@@ -165,6 +162,9 @@ func (c *Cluster) refreshView() {
 		return
 	}
 	c.gossip.announceLater()
+	if v.IsLeader {
+		c.gossip.sendLeaderNotice()
+	}
 	if v.InConfig && !c.Identity().Logged {
 		if err := c.updateIdentity(func(id *Identity) { id.Logged = true }); err != nil {
 			c.log.Error("cannot record that this node stores the Raft log", "err", err)

@@ -128,6 +128,31 @@ func TestVirtualFastFailover(t *testing.T) {
 	})
 }
 
+// TestVirtualNonVotersLearnNewLeaderAtOnce checks that a non-voter does not depend on gossip, which can miss a node, to
+// learn the new leader. The network has no latency, so no gossip round takes place between the election and the check.
+func TestVirtualNonVotersLearnNewLeaderAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := newTestNetwork(t)
+		nodes := virtualNodes(t, network, 5)
+		first := waitForLeader(t, time.Minute, nodes...)
+		time.Sleep(time.Second) // let the followers learn of the last promotion
+		rest := without(nodes, first)
+		voters := slices.DeleteFunc(slices.Clone(rest), func(n *node) bool { return !n.HasLog() })
+		if len(voters) != 2 {
+			t.Fatalf("%d of the leader's 4 peers have the Raft log, want 2", len(voters))
+		}
+
+		network.Crash(hostOf(first.Addr()))
+		second := waitForNewLeader(t, voters, first.nodeID)
+		synctest.Wait()
+		for _, n := range without(rest, voters...) {
+			if s, _ := n.Watch(); !s.HasLeader || s.Leader.ID != second.nodeID {
+				t.Errorf("non-voter %s sees %s, want leader %s", n.nodeID, describe(s), second.nodeID)
+			}
+		}
+	})
+}
+
 // TestVirtualFastFailoverSkipsLaggingVoter makes the first candidate miss the last committed entry. It gets no
 // votes, and the second candidate still wins before Raft's timeout.
 func TestVirtualFastFailoverSkipsLaggingVoter(t *testing.T) {

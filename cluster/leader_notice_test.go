@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+)
+
+// A member's hints arrive by gossip and in notices, in any order. The latest one counts.
+func TestLatestLeaderHintCounts(t *testing.T) {
+	follows := leaderHint{Leader: "old", Term: 2, Revision: 1}
+	campaigns := leaderHint{Term: 3, Revision: 2}
+	leads := leaderHint{Leader: "new", Term: 3, Revision: 3}
+	steppedDown := leaderHint{Term: 3, Revision: 4}
+	type report struct {
+		isNotice    bool
+		incarnation uint64
+		hint        leaderHint
+	}
+	gossiped := func(h leaderHint) report { return report{incarnation: 2, hint: h} }
+	noticed := func(h leaderHint) report { return report{isNotice: true, incarnation: 2, hint: h} }
+	for _, tc := range []struct {
+		name    string
+		reports []report
+		want    string // "" for no leader
+	}{
+		{"notice before gossip", []report{noticed(leads)}, "new"},
+		{"late gossip", []report{noticed(leads), gossiped(campaigns)}, "new"},
+		{"leader steps down", []report{noticed(leads), gossiped(steppedDown)}, ""},
+		{"late notice", []report{gossiped(steppedDown), noticed(leads)}, ""},
+		{"leader restarts", []report{noticed(leads), {incarnation: 3}}, ""},
+		{"notice of an earlier incarnation", []report{{isNotice: true, incarnation: 1, hint: leads}}, "old"},
+		{"release without revisions", []report{
+			{incarnation: 3, hint: leaderHint{Leader: "old", Term: 2}},
+			{incarnation: 3, hint: leaderHint{Leader: "new", Term: 3}},
+		}, "new"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			table := newMemberTable("self", map[string]string{})
+			table.update(Member{ID: "old", State: Alive}, time.Now())
+			for _, r := range append([]report{gossiped(follows)}, tc.reports...) {
+				if r.isNotice {
+					table.updateHint("new", r.incarnation, r.hint)
+				} else {
+					table.update(Member{ID: "new", State: Alive, Incarnation: r.incarnation, hint: r.hint}, time.Now())
+				}
+			}
+			if snap, _ := table.watch(); snap.Leader.ID != tc.want {
+				t.Errorf("the leader is %q, want %q", snap.Leader.ID, tc.want)
+			}
+		})
+	}
+}

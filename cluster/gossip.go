@@ -165,6 +165,18 @@ func (g *gossip) announce() error {
 	return g.list.UpdateNode(announceTimeout)
 }
 
+// announceToLeader sends this node's current state to the leader over a stream. It is for the last announcement
+// before a stop: if gossip missed the leader, no later exchange would correct that.
+func (g *gossip) announceToLeader() error {
+	snap, _ := g.members.watch()
+	if !snap.HasLeader {
+		return errors.New("no leader is known")
+	}
+	_ = g.announce() // an error means only that the broadcast is still in progress
+	_, err := g.list.Join([]string{snap.Leader.Addr})
+	return err
+}
+
 func (g *gossip) announceLoop(ctx context.Context) error {
 	for {
 		select {

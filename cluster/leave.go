@@ -33,6 +33,9 @@ func (c *Cluster) Leave(ctx context.Context) error {
 		c.gossip.announceLater()
 		return fmt.Errorf("leave cluster: %w", err)
 	}
+	if err := c.gossip.announceToLeader(); err != nil {
+		c.log.Warn("cannot tell the leader that this node leaves; if it stays listed, run `narwhal nodes rm`", "error", err)
+	}
 	return c.updateIdentity(func(id *Identity) { id.Left = true })
 }
 

@@ -19,7 +19,7 @@ type leaderNotice struct {
 func (g *gossip) sendLeaderNotice() {
 	body, err := cbor.Marshal(leaderNotice{Sender: g.name, Hint: g.members.ownHint()})
 	if err != nil {
-		g.log.Error("cannot encode the leader notice", "err", err)
+		g.log.Error("cannot encode the leader notice", "error", err)
 		return
 	}
 	snap, _ := g.members.watch()
@@ -29,7 +29,7 @@ func (g *gossip) sendLeaderNotice() {
 		}
 		to := memberlist.Address{Addr: m.Addr, Name: memberName(m.ID, m.Incarnation)}
 		if err := g.list.SendToAddress(to, body); err != nil {
-			g.log.Debug("cannot send the leader notice", "node", m.ID, "err", err)
+			g.log.Debug("cannot send the leader notice", "node", m.ID, "error", err)
 		}
 	}
 }
@@ -39,7 +39,7 @@ func (g *gossip) sendLeaderNotice() {
 func (g *gossip) NotifyMsg(body []byte) {
 	var notice leaderNotice
 	if err := cbor.Unmarshal(body, &notice); err != nil {
-		g.log.Warn("cannot decode a leader notice", "err", err)
+		g.log.Warn("cannot decode a leader notice", "error", err)
 		return
 	}
 	id, incarnation := splitName(notice.Sender)

@@ -14,6 +14,7 @@ func TestLatestLeaderHintCounts(t *testing.T) {
 	type report struct {
 		isNotice    bool
 		incarnation uint64
+		started     time.Time
 		hint        leaderHint
 	}
 	gossiped := func(h leaderHint) report { return report{incarnation: 2, hint: h} }
@@ -28,6 +29,7 @@ func TestLatestLeaderHintCounts(t *testing.T) {
 		{"leader steps down", []report{noticed(leads), gossiped(steppedDown)}, ""},
 		{"late notice", []report{gossiped(steppedDown), noticed(leads)}, ""},
 		{"leader restarts", []report{noticed(leads), {incarnation: 3}}, ""},
+		{"leader restarts from a disk snapshot", []report{noticed(leads), {incarnation: 2, started: time.Unix(1, 0)}}, ""},
 		{"notice of an earlier incarnation", []report{{isNotice: true, incarnation: 1, hint: leads}}, "old"},
 		{"release without revisions", []report{
 			{incarnation: 3, hint: leaderHint{Leader: "old", Term: 2}},
@@ -41,7 +43,8 @@ func TestLatestLeaderHintCounts(t *testing.T) {
 				if r.isNotice {
 					table.updateHint("new", r.incarnation, r.hint)
 				} else {
-					table.update(Member{ID: "new", State: Alive, Incarnation: r.incarnation, hint: r.hint}, time.Now())
+					m := Member{ID: "new", State: Alive, Incarnation: r.incarnation, Started: r.started, hint: r.hint}
+					table.update(m, time.Now())
 				}
 			}
 			if snap, _ := table.watch(); snap.Leader.ID != tc.want {

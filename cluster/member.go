@@ -46,7 +46,7 @@ type Member struct {
 type leaderHint struct {
 	Leader string `cbor:"1,keyasint,omitempty"`
 	Term   uint64 `cbor:"2,keyasint,omitempty"`
-	// Revision orders the hints of one incarnation, which arrive both by gossip and in a leaderNotice. Releases up to
+	// Revision orders the hints of one process, which arrive both by gossip and in a leaderNotice. Releases up to
 	// b1312b20 do not send it.
 	Revision uint32 `cbor:"3,keyasint,omitempty"`
 }

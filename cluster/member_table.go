@@ -91,7 +91,9 @@ func (t *memberTable) update(m Member, now time.Time) State {
 	if m.State != Alive && old.Leaving {
 		m.State = Left
 	}
-	if old.Incarnation == m.Incarnation && old.hint.Revision > m.hint.Revision {
+	// A node that starts from a snapshot of its disk repeats an incarnation, so the start time is compared too.
+	sameProcess := old.Incarnation == m.Incarnation && old.Started.Equal(m.Started)
+	if sameProcess && old.hint.Revision > m.hint.Revision {
 		m.hint = old.hint
 	}
 	m.Since = now

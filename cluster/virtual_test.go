@@ -38,6 +38,9 @@ func virtualNodes(t *testing.T, network *Memory, count int) []*node {
 		nodes = append(nodes, start(t, virtualConfig(t, network, fmt.Sprintf("10.0.0.%d", i), nodes[0])))
 	}
 	nodes[0].waitForVoters(voterTarget(count, 5), time.Minute)
+	for _, n := range nodes { // gossip about a join can miss a node until the next full exchange
+		n.waitFor("all members", time.Minute, func(s Snapshot) bool { return len(s.Members) == count })
+	}
 	return nodes
 }
 

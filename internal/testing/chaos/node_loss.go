@@ -122,9 +122,14 @@ func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.J
 }
 
 // lostBothCopies reports whether a node lost its disk during a build, and another lost power between from and the
-// sealing of that node's logs. The replica of a running attempt is not synced, so it can then have holes.
+// sealing of that node's logs. The replica of a running attempt is not synced, so it can then have holes. A partitioned
+// node cannot sync the replica until it reconnects, which can be after the build has finished on another node.
 func (c *checker) lostBothCopies(req *buildRequest, node fsm.NodeID, from time.Time) bool {
-	for _, loss := range c.faults.during(req.lifetime) {
+	losses := c.faults.during(req.lifetime)
+	if c.lostDiskBeforeReconnecting(node, span{from, req.lifetime.to}) {
+		losses = c.faults // a node ID loses its disk only once
+	}
+	for _, loss := range losses {
 		if loss.effect == diskLost && slices.Contains(loss.nodes, node) {
 			unsynced := span{from, loss.from}.extended(adoptionTime)
 			return slices.ContainsFunc(c.faults, func(i incident) bool { return i.effect == powerLost && i.overlaps(unsynced) })

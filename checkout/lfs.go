@@ -35,8 +35,7 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 	if gitErr, ok := errors.AsType[*gitError](err); !ok || !strings.Contains(gitErr.stderr, "batch response:") {
 		return err
 	}
-	// git-lfs sends credentials only after 401, but some servers respond with 403 or 404 without them. lfsBasic is not
-	// the default, because git-lfs then also requires credentials for another host that a download is redirected to.
+	// git-lfs sends credentials only after 401, but some servers respond with 403 or 404 without them.
 	inv.lfsBasic = true
 	return w.mirror.git.run(ctx, inv, "lfs", "pull", "origin")
 }
@@ -47,6 +46,12 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 const credentialHelper = `!f() { case $1 in ` +
 	`get) test -e "$NARWHAL_LFS_REJECTED" || ` +
 	`printf 'username=%s\npassword=%s\n' "$NARWHAL_LFS_USER" "$NARWHAL_LFS_SECRET" ;; ` +
+	`erase) : >"$NARWHAL_LFS_REJECTED" ;; esac; }; f`
+
+// emptyCredentialHelper returns empty credentials, for which git-lfs sends no header. With lfsBasic, git-lfs also requires
+// credentials for another host that a download is redirected to. The helper stops after a rejection, as above.
+const emptyCredentialHelper = `!f() { case $1 in ` +
+	`get) test -e "$NARWHAL_LFS_REJECTED" || printf 'username=\npassword=\n' ;; ` +
 	`erase) : >"$NARWHAL_LFS_REJECTED" ;; esac; }; f`
 
 // withCredentialHelper gives git-lfs the credentials for the scheme, host and port of inv's remote.
@@ -62,7 +67,8 @@ func (g git) withCredentialHelper(inv invocation) invocation {
 	helper := [2]string{"credential." + inv.remote.origin() + ".helper", credentialHelper}
 	inv.config = append(slices.Clip(inv.config), helper)
 	if inv.lfsBasic {
-		inv.config = append(inv.config, [2]string{"lfs." + inv.remote.origin() + ".access", "basic"})
+		inv.config = append(inv.config, [2]string{"lfs." + inv.remote.origin() + ".access", "basic"},
+			[2]string{"credential.helper", emptyCredentialHelper})
 	}
 	inv.env = append(slices.Clip(inv.env), "NARWHAL_LFS_USER="+user, "NARWHAL_LFS_SECRET="+secret,
 		"NARWHAL_LFS_REJECTED="+filepath.Join(inv.gitDir, "lfs-login-rejected"))

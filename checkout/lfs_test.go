@@ -43,7 +43,7 @@ type lfsServer struct {
 
 const (
 	plainAction = `{"href": "OWN"}`
-	// forgeAction is what GitLab, Gitea and Forgejo send.
+	// forgeAction has its own Authorization header, like the download actions of GitLab, Gitea and Forgejo.
 	forgeAction = `{"href": "OWN", "header": {"Authorization": "Bearer download"}}`
 )
 
@@ -140,18 +140,23 @@ func TestLFSDownloads(t *testing.T) {
 	}))
 	t.Cleanup(storage.Close)
 	toStorage := http.RedirectHandler(storage.URL+"/file", http.StatusFound).ServeHTTP
+	toPrivate := http.RedirectHandler(storage.URL+"/private", http.StatusFound).ServeHTTP
 	for name, tt := range map[string]struct {
 		server *lfsServer
 		config string
 		fails  bool
 	}{
-		"without a header":           {server: &lfsServer{action: plainAction}},
-		"403 without credentials":    {server: &lfsServer{action: forgeAction, anonymous: http.StatusForbidden}},
-		"404 without credentials":    {server: &lfsServer{action: plainAction, anonymous: http.StatusNotFound}},
-		"redirect on the same host":  {server: &lfsServer{action: forgeAction}, config: "url = SERVER/old.git/info/lfs"},
-		"on another host":            {server: &lfsServer{action: `{"href": "` + storage.URL + `/file"}`}},
-		"redirect to another host":   {server: &lfsServer{action: forgeAction, download: toStorage}},
-		"another host wants a login": {server: &lfsServer{action: `{"href": "` + storage.URL + `/private"}`}, fails: true},
+		"without a header":              {server: &lfsServer{action: plainAction}},
+		"403 without credentials":       {server: &lfsServer{action: forgeAction, anonymous: http.StatusForbidden}},
+		"404 without credentials":       {server: &lfsServer{action: plainAction, anonymous: http.StatusNotFound}},
+		"redirect on the same host":     {server: &lfsServer{action: forgeAction}, config: "url = SERVER/old.git/info/lfs"},
+		"on another host":               {server: &lfsServer{action: `{"href": "` + storage.URL + `/file"}`}},
+		"redirect to another host":      {server: &lfsServer{action: forgeAction, download: toStorage}},
+		"another host requires a login": {server: &lfsServer{action: `{"href": "` + storage.URL + `/private"}`}, fails: true},
+		"403, then a redirect":          {server: &lfsServer{action: forgeAction, anonymous: http.StatusForbidden, download: toStorage}},
+		"403, then a redirect to a login": {
+			server: &lfsServer{action: plainAction, anonymous: http.StatusForbidden, download: toPrivate}, fails: true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -28,6 +28,8 @@ type attempt struct {
 	decisionAdded  chan struct{} // signaled when there may be new decisions
 	done           chan struct{} // closed when the job log is complete
 	mayHaveStarted bool          // an earlier run of narwhal may have started its process
+	rebooted       bool          // the host has restarted since the attempt was accepted
+	ranBeforeBoot  bool          // its supervisor had begun before that restart; used only by runAttempt
 	// fenceGrace is Config.FenceGrace when the attempt was accepted. The job's supervisor keeps that value if narwhal
 	// restarts with another.
 	fenceGrace time.Duration
@@ -268,6 +270,10 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		r.log.Warn("cannot decrypt the secrets of an adopted attempt", "attempt", a.ref.String(), "error", err)
 	}
 	sysLog.maskSecrets(t)
+	if a.rebooted {
+		began, err := t.Began() // before Adopt, which may start the job
+		a.ranBeforeBoot = began || err != nil
+	}
 	for deadline := time.Now().Add(r.cfg.Adopt); ; {
 		run, err := r.cfg.Executor.Adopt(a.ctx, t)
 		if err == nil {
@@ -342,6 +348,11 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 	r.setRun(a, nil)
 	if err != nil {
 		return fsm.Outcome{LogUnwritten: o.LogUnwritten}, fmt.Errorf("lost contact with the job: %w", err)
+	}
+	// A host that shuts down sends SIGTERM to the steps and services. A step then fails, or even exits with 0.
+	if a.ranBeforeBoot && o.Cause != fsm.CauseNodeLost {
+		o.Status, o.Cause = fsm.Errored, fsm.CauseNodeLost
+		o.Message = "the host restarted before narwhal had the job's result; the shutdown may have interrupted a step"
 	}
 	o.Reuse = readReuseReport(t) // always overwritten, because the job can write to the journal that has its outcome
 	return r.archives.collect(a.ctx, t, o, sysLog.logf)

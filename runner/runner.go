@@ -162,7 +162,8 @@ func (r *Runner) restore(saved *ledgerState) error {
 		a.fenceGrace = cmp.Or(e.FenceGrace, r.cfg.FenceGrace)
 		// A host crash may have lost the Started record. An attempt accepted before the last boot must therefore be
 		// assumed to have started.
-		a.mayHaveStarted = e.Started || e.Boot != "" && e.Boot != r.cfg.Boot
+		a.rebooted = e.Boot != "" && e.Boot != r.cfg.Boot
+		a.mayHaveStarted = e.Started || a.rebooted
 		r.attempts[e.Ref] = a
 		if e.Outcome == nil && (e.Boot == "" || e.Boot != r.cfg.Boot) {
 			r.cfg.Copies.Torn(filepath.Join(r.dir(e.Ref), logFile))

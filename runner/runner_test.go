@@ -354,6 +354,37 @@ func TestHostReboot(t *testing.T) {
 	n.shutdown()
 }
 
+// A host that shuts down sends SIGTERM to the steps if the engine has left them running, as it does with live-restore.
+// A step then fails, or handles the signal and exits with 0. Neither is the job's result.
+func TestResultFromBeforeRebootIsLost(t *testing.T) {
+	n := newTestNode(t)
+	boot := "first"
+	n.adjust = func(c *Config) { c.LeaveRunning, c.Boot = true, boot }
+	n.start()
+	killed, trapped, notBegun := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9)
+	n.leader.assign(job(killed), job(trapped), job(notBegun))
+	n.leader.await(t, "all to be reported", func() bool { return len(n.leader.reports) == 3 })
+	n.shutdown()
+	for a, o := range map[fsm.AttemptRef]fsm.Outcome{
+		killed: {Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 143}, trapped: passed(),
+	} {
+		if err := os.WriteFile(filepath.Join(n.r.dir(a), journalFile), []byte(`{"kind":"start"}`+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n.exec.exit(a, o)
+	}
+	boot = "second"
+	n.start()
+	n.exec.exit(notBegun, passed()) // its container starts only now
+	for a, want := range map[fsm.AttemptRef]fsm.Cause{killed: fsm.CauseNodeLost, trapped: fsm.CauseNodeLost, notBegun: ""} {
+		if o := n.leader.awaitOutcome(t, a); o.Cause != want {
+			t.Errorf("%s: outcome is %+v, want the cause %q", a, o, want)
+		}
+	}
+	n.awaitAllClosed()
+	n.shutdown()
+}
+
 func TestShutdownReportsToLeader(t *testing.T) {
 	n := newTestNode(t)
 	n.adjust = func(c *Config) { c.Farewell = testTimeout } // shutdown ends at the leader's acknowledgement

@@ -173,7 +173,11 @@ func (f *fetch) newOffers(statuses map[fsm.NodeID]status) map[fsm.NodeID]*offer 
 	offers := make(map[fsm.NodeID]*offer)
 	for node, s := range statuses {
 		o := s.Image
-		if o == nil || f.local != nil && (o.ID == f.local.ID || o.Created.Before(f.local.Created)) {
+		// The containerd image store lists no layers after a pull that skipped one. The sender cannot export such an image.
+		if o == nil || len(o.Layers) == 0 {
+			continue
+		}
+		if f.local != nil && (o.ID == f.local.ID || o.Created.Before(f.local.Created)) {
 			continue
 		}
 		if key := string(node) + " " + o.ID; !f.seen[key] {

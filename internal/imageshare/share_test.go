@@ -62,6 +62,7 @@ type node struct {
 	*Sharer
 	cluster map[fsm.NodeID]*node
 	down    atomic.Bool
+	partial atomic.Bool                       // the engine's description of imageName lacks the layers
 	pulled  atomic.Bool                       // the engine has imageName
 	loaded  atomic.Pointer[map[string]string] // the files of the loaded archive
 }
@@ -92,6 +93,8 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		respond([]image.Summary{{ID: "base"}})
 	case route == "images/base/json":
 		respond(image.InspectResponse{RootFS: image.RootFS{Layers: []string{digestOf("lower")}}})
+	case n.partial.Load() && (route == "images/"+imageName+"/json" || route == "images/"+imageID+"/json"):
+		respond(image.InspectResponse{ID: imageID, RepoDigests: []string{"registry.test/app@" + imageID}})
 	case route == "images/"+imageName+"/json" && n.pulled.Load(),
 		route == "images/"+imageID+"/json" && (n.pulled.Load() || n.loaded.Load() != nil):
 		respond(image.InspectResponse{
@@ -185,6 +188,12 @@ func TestOtherKindOfEngineIsIgnored(t *testing.T) {
 	nodes[0].cfg.Kind = func(context.Context) (Kind, error) { return Kind{Arch: "x86_64"}, nil }
 	nodes[0].pulled.Store(true)
 	nodes[0].fetch(t, nil)
+	nodes[1].fetch(t, func(text string) { t.Error(text) })
+}
+
+func TestImageWithUnknownLayersIsNotCopied(t *testing.T) {
+	nodes := newCluster(t, 2)
+	nodes[0].partial.Store(true)
 	nodes[1].fetch(t, func(text string) { t.Error(text) })
 }
 

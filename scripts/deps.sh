@@ -2,7 +2,7 @@
 # usage: scripts/deps.sh [NAME…]
 #
 # Installs missing packages on Debian or Ubuntu, and starts a Docker engine if none is running. Without arguments it installs
-# everything that the tests and the demo need, which is all but the last three rows. If nothing is missing, it is
+# everything that the tests and the demo need, which is all but the last four rows. If nothing is missing, it is
 # fast and does not need root.
 #
 #   git          git, the CA certificates for https remotes, and the ssh client
@@ -18,6 +18,7 @@
 #   git-lfs      for nodes that build repositories with LFS files
 #   registry     docker-registry, for the tests of image builds and sharing; its system service stays off
 #   qemu, podman for `make test-vm` and `make test-podman`; Podman's system services stay off
+#   dbus         the system bus, if systemd runs; a node that is not root needs it to limit its jobs
 #   docker-compose, shellcheck, vagrant   the Debian packages
 set -eu
 
@@ -61,6 +62,12 @@ git_deps() {
 
 cc_deps() {
   if ! have gcc || ! have make || [ ! -e /usr/include/stdlib.h ]; then install cc gcc libc6-dev make; fi
+}
+
+dbus_deps() {
+  if ! systemd_runs || [ -S /run/dbus/system_bus_socket ]; then return; fi
+  install dbus dbus
+  systemctl start dbus
 }
 
 busybox_deps() {
@@ -199,7 +206,7 @@ fi
 for want in "$@"; do
   case $want in
     https) https_deps 9>&- ;;
-    git | cc | busybox | docker | rabbitmq | chromium | prometheus | registry | qemu | podman) "${want}_deps" 9>&- ;;
+    git | cc | busybox | dbus | docker | rabbitmq | chromium | prometheus | registry | qemu | podman) "${want}_deps" 9>&- ;;
     debootstrap | curl | jq | git-lfs | docker-compose | shellcheck | vagrant) program_deps "$want" 9>&- ;;
     *) die "unknown argument $want; see the list at the top of $0" ;;
   esac

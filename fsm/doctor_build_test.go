@@ -2,7 +2,7 @@ package fsm
 
 import "testing"
 
-func TestDoctorBuildsNotifyNobody(t *testing.T) {
+func TestDoctorBuildsSendNoNotifications(t *testing.T) {
 	for name, test := range map[string]struct {
 		commit  Commit
 		version uint

@@ -48,8 +48,8 @@ warning and failure comes with a fix. The command needs an admin token, and
 changes nothing.
 
 With --build, it also runs a small build with a service, a cache and an artifact
-on every node, in the repository narwhal/doctor. That build notifies nobody, and
-Ctrl-C cancels it.
+on every node, in the repository narwhal/doctor. That build sends no
+notifications, and Ctrl-C cancels it.
 
 Without --addr, it uses the node in --data-dir. If no node is running, it checks
 only whether this host could run one with the given host flags.

@@ -4,9 +4,7 @@ import (
 	"context"
 
 	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/heads"
-	"github.com/codepr/narwhal/internal/node/connector"
 )
 
 // newCatchUp returns the leader's loop that finds pushes whose webhooks were missed. A signal on trigger makes it check
@@ -21,11 +19,9 @@ func (n *node) newCatchUp(trigger <-chan struct{}) *heads.Watcher {
 func (n *node) runPoller(ctx context.Context) error { return heads.NewPoller(n.headsConfig()).Run(ctx) }
 
 func (n *node) headsConfig() heads.Config {
-	forges := connector.New(n.forges, n.cfg.Intake.Lookup)
 	return heads.Config{
-		CheckIdentity: func(ctx context.Context, r *fsm.Repo) error { return forges.CheckIdentity(ctx, n.replica.State(), r) },
-		Watch:         n.replica.Watch, Look: n.listRefs, DefaultBranch: n.readDefaultBranch, Check: n.checkCommit,
-		Propose: n.proposer.ProposeAll, Log: n.log.With("part", "heads"),
+		Watch: n.replica.Watch, Look: n.listRefs, DefaultBranch: n.readDefaultBranch, Check: n.checkCommit,
+		CheckIdentity: n.checkIdentity, Propose: n.proposer.ProposeAll, Log: n.log.With("part", "heads"),
 	}
 }
 

@@ -55,6 +55,19 @@ func (l forgeLogin) Login(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("%w: %w", checkout.ErrTransport, err)
 }
 
+// forgeCheckout adds Deps.CheckIdentity to the mirrors. The planner finds the method by type assertion.
+type forgeCheckout struct {
+	*checkout.Mirrors
+	check func(ctx context.Context, repo string, build fsm.BuildID) error
+}
+
+func (c forgeCheckout) CheckIdentity(ctx context.Context, repo string, build fsm.BuildID) error {
+	if c.check == nil {
+		return nil
+	}
+	return c.check(ctx, repo, build)
+}
+
 // WithPolicy returns a context with which Worker.Mirrors applies the settings allow-protocol and ca-bundle.
 func WithPolicy(ctx context.Context, protocols []string, caBundle string) context.Context {
 	return checkout.WithPolicy(ctx, checkout.Policy{Protocols: protocols, CABundle: caBundle})

@@ -56,6 +56,9 @@ type Deps struct {
 	AdjustPlan func(context.Context, *pipeline.Pipeline) error // modifies each pipeline after planning
 	OpenRepo   pipeline.RepoOpener                             // reads included repositories, instead of the mirrors
 
+	// CheckIdentity returns an error if another repository may have taken over the URL of repo.
+	CheckIdentity func(ctx context.Context, repo string, build fsm.BuildID) error
+
 	OthersRunJobs func() bool                        // reports whether another node could take over this node's jobs
 	OnDiskFull    func(full bool)                    // called when the disk fills up or has space again
 	OnDiskHung    func(hung bool)                    // called when the disk stops or resumes responding
@@ -123,7 +126,8 @@ func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources
 			Capacity: capacity, Labels: runner.Labels(node.Name, cfg.Labels), Executor: w.executor.Name(),
 			Version: node.Version, ReservedFor: cfg.ReservedFor, Allow: cfg.Allow,
 		},
-		Checkout: w.Mirrors, Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
+		Checkout: forgeCheckout{w.Mirrors, deps.CheckIdentity},
+		Executor: w.executor, Boot: supervise.BootID(), LeaveRunning: w.executor.Name() == Docker,
 		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed, WithAccess: w.WithAccess, WithPolicy: WithPolicy,
 		WithScope: withScope,
 

@@ -52,10 +52,16 @@ func (c *Connector) CheckIdentity(ctx context.Context, s *fsm.State, r *fsm.Repo
 	if err != nil || id == r.ForgeID {
 		return err
 	}
-	return fmt.Errorf("%s is now another repository at the forge (ID %s, not %s), so nothing is built; "+
+	return replacedError{fmt.Errorf("%s is now another repository at the forge (ID %s, not %s), so nothing is built; "+
 		"set the new URL with `narwhal repo set %[4]s --clone-url`, or give that repository the secrets with "+
-		"`narwhal repo set %[4]s --webhook`", path, id, r.ForgeID, r.Name)
+		"`narwhal repo set %[4]s --webhook`", path, id, r.ForgeID, r.Name)}
 }
+
+// replacedError reports that another repository has taken over a path.
+type replacedError struct{ error }
+
+// Permanent tells a plan job that a retry would also fail.
+func (replacedError) Permanent() bool { return true }
 
 // LookupFunc resolves a host name, as net.Resolver.LookupNetIP does.
 type LookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)

@@ -80,6 +80,9 @@ func (p *Planner) openIncludedRepo(ctx context.Context, repo, ref string) (pipel
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, pipeline.ErrUnknownRef
 	}
+	if err == nil && ref != c.SHA { // another repository can have the same tag
+		err = p.checkIdentity(ctx, repo)
+	}
 	if err != nil {
 		return nil, checkoutError{err}
 	}

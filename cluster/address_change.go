@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -90,10 +91,11 @@ func (c *Cluster) routeTargets(ctx context.Context) []string {
 	return slices.DeleteFunc(known, func(addr string) bool { return strings.HasSuffix(addr, ":"+portOf(c.Addr())) })
 }
 
-// withRoute returns the addresses to which this host has a route, except through loopback.
+// withRoute returns the addresses to which this host has a route, except through loopback. It omits one that leads to
+// this node: virtual machines often have the same address, each behind its own NAT.
 func (c *Cluster) withRoute(addrs []string) []string {
 	return slices.DeleteFunc(slices.Clone(addrs), func(addr string) bool {
 		from, err := c.cfg.Network.LocalIP(addr)
-		return err == nil && from.IsLoopback()
+		return err == nil && (from.IsLoopback() || addr == net.JoinHostPort(from.String(), portOf(c.Addr())))
 	})
 }

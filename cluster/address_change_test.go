@@ -139,6 +139,8 @@ func TestRouteTargets(t *testing.T) {
 		"route to one peer":           {known: []string{noRoute, otherHost}, want: []string{otherHost}},
 		"no route to a peer":          {known: []string{noRoute, sameHost}, want: []string{noRoute}},
 		"no route to the join host":   {known: []string{sameHost}, join: []string{noRoute}, want: []string{noRoute}},
+		"peer behind its own NAT":     {known: []string{"10.0.0.1:9898"}, join: []string{otherHost}, want: []string{otherHost}},
+		"peer on another port":        {known: []string{"10.0.0.1:9899"}, join: []string{otherHost}, want: []string{"10.0.0.1:9899"}},
 	} {
 		cfg := virtualConfig(t, NewMemory(), "10.0.0.1")
 		cfg.Network = isolatedNetwork{cfg.Network}

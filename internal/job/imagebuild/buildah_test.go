@@ -119,6 +119,17 @@ func TestCopyContextWithNamesThatAreNotUTF8(t *testing.T) {
 	}
 }
 
+// Without its ignore file, the copy would put the ignored files into the image.
+func TestCopyContextWithLinkedIgnoreFile(t *testing.T) {
+	workspace, target := t.TempDir(), t.TempDir()
+	must(t, errors.Join(os.Mkdir(workspace+"/app", 0o755), os.WriteFile(workspace+"/.gitignore", []byte(".env"), 0o644),
+		os.Symlink("../.gitignore", workspace+"/app/.dockerignore"), os.Symlink("../missing", workspace+"/app/.containerignore")))
+	must(t, copyContext(t.Context(), workspace, "app", target))
+	if got, err := os.ReadFile(target + "/.dockerignore"); string(got) != ".env" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 func TestLogNamesOmittedTags(t *testing.T) {
 	const name = "api:latest${SUFFIX}"
 	var log strings.Builder

@@ -42,7 +42,29 @@ func copyContext(ctx context.Context, workspace, contextDir, target string) erro
 		return err
 	}
 	defer func() { _ = to.Close() }()
-	return copyTree(ctx, from, to, ".")
+	if err := copyTree(ctx, from, to, "."); err != nil {
+		return err
+	}
+	return copyLinkedIgnoreFiles(root, contextDir, to)
+}
+
+// copyLinkedIgnoreFiles replaces an ignore file that is a link to a file outside the context with that file. The link
+// is broken in the copy, so buildah would ignore nothing.
+func copyLinkedIgnoreFiles(workspace *os.Root, contextDir string, to *os.Root) error {
+	for _, name := range []string{".containerignore", ".dockerignore"} {
+		source := path.Join(contextDir, name)
+		_, sourceErr := workspace.Stat(source)
+		if _, err := to.Stat(name); err == nil || sourceErr != nil {
+			continue
+		}
+		if err := to.RemoveAll(name); err != nil {
+			return err
+		}
+		if err := copyFile(workspace, source, to, name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // copyTree copies an entry and everything below it. It omits entries that are deleted meanwhile. fs.WalkDir would
@@ -89,7 +111,7 @@ func copyEntry(from, to *os.Root, name string, info fs.FileInfo) error {
 	case fs.ModeDir:
 		err = to.MkdirAll(name, 0o755)
 	case 0:
-		err = copyFile(from, to, name)
+		err = copyFile(from, name, to, name)
 	default:
 		return nil
 	}
@@ -102,13 +124,13 @@ func copyEntry(from, to *os.Root, name string, info fs.FileInfo) error {
 	return errors.Join(to.Chmod(name, info.Mode()), to.Chtimes(name, info.ModTime(), info.ModTime()))
 }
 
-func copyFile(from, to *os.Root, name string) error {
-	source, err := onlyRegular(from.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0))
+func copyFile(from *os.Root, fromName string, to *os.Root, toName string) error {
+	source, err := onlyRegular(from.OpenFile(fromName, os.O_RDONLY|syscall.O_NONBLOCK, 0))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = source.Close() }()
-	target, err := to.Create(name)
+	target, err := to.Create(toName)
 	if err != nil {
 		return err
 	}

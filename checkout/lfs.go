@@ -37,6 +37,10 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 	}
 	// git-lfs sends credentials only after 401, but some servers respond with 403 or 404 without them.
 	inv.lfsBasic = true
+	if len(urls) == 0 && server.isHTTP() { // after a rename, Gitea redirects git's requests, but not those of git-lfs
+		server = w.mirror.git.finalRemote(ctx, server)
+		inv.config = append(inv.config, [2]string{"remote.origin.url", server.url})
+	}
 	return w.mirror.git.run(ctx, inv, "lfs", "pull", "origin")
 }
 

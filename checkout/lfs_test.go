@@ -2,6 +2,7 @@ package checkout
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -38,7 +39,9 @@ type lfsServer struct {
 	download http.HandlerFunc
 	// anonymous, if not 0, is the status for a request without credentials, instead of 401.
 	anonymous int
-	logins    atomic.Int32 // LFS requests that had an Authorization header
+	// path is the path of the clone URL. Default: /api.git.
+	path   string
+	logins atomic.Int32 // LFS requests that had an Authorization header
 }
 
 const (
@@ -60,6 +63,10 @@ func startLFS(t *testing.T, server *lfsServer) *lfsServer {
 
 func (s *lfsServer) filter(w http.ResponseWriter, r *http.Request, git http.Handler) {
 	logins := r.Header.Values("Authorization")
+	if r.URL.Path == "/renamed.git/info/refs" { // like Gitea, which does not redirect LFS requests
+		http.Redirect(w, r, "/api.git/info/refs?"+r.URL.RawQuery, http.StatusMovedPermanently)
+		return
+	}
 	if !strings.Contains(r.URL.Path, "/info/lfs/") {
 		git.ServeHTTP(w, r)
 		return
@@ -68,6 +75,8 @@ func (s *lfsServer) filter(w http.ResponseWriter, r *http.Request, git http.Hand
 	switch {
 	case len(logins) > 1:
 		w.WriteHeader(http.StatusBadRequest)
+	case strings.HasPrefix(r.URL.Path, "/renamed.git/"):
+		w.WriteHeader(http.StatusNotFound)
 	case strings.HasPrefix(r.URL.Path, "/old.git/"):
 		http.Redirect(w, r, strings.Replace(r.URL.Path, "old", "api", 1), http.StatusTemporaryRedirect)
 	case len(logins) == 0 && s.anonymous != 0:
@@ -93,7 +102,7 @@ func (s *lfsServer) checkout(t *testing.T, access Access, config string) error {
 	pointer := fmt.Sprintf("version https://git-lfs.github.com/spec/v1\noid sha256:%s\nsize %d\n", lfsOID, len(lfsContent))
 	tree := files{".lfsconfig": "[lfs]\n" + config + "\n", ".gitattributes": "*.bin filter=lfs\n", "a.bin": pointer}
 	c := s.origin.commitAt(s.origin.commit("refs/heads/main", tree), "refs/heads/main")
-	c.CloneURL = s.url + "/api.git"
+	c.CloneURL = s.url + cmp.Or(s.path, "/api.git")
 	access.URL = c.CloneURL
 	ctx, dir := WithAccess(t.Context(), access), t.TempDir()
 	mirrors := open(t, func(cfg *Config) { // by default, git-lfs retries a failed download for half a minute
@@ -150,6 +159,7 @@ func TestLFSDownloads(t *testing.T) {
 		"403 without credentials":       {server: &lfsServer{action: forgeAction, anonymous: http.StatusForbidden}},
 		"404 without credentials":       {server: &lfsServer{action: plainAction, anonymous: http.StatusNotFound}},
 		"redirect on the same host":     {server: &lfsServer{action: forgeAction}, config: "url = SERVER/old.git/info/lfs"},
+		"renamed repository":            {server: &lfsServer{action: forgeAction, path: "/renamed.git"}},
 		"on another host":               {server: &lfsServer{action: `{"href": "` + storage.URL + `/file"}`}},
 		"redirect to another host":      {server: &lfsServer{action: forgeAction, download: toStorage}},
 		"another host requires a login": {server: &lfsServer{action: `{"href": "` + storage.URL + `/private"}`}, fails: true},

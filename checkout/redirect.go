@@ -54,6 +54,19 @@ func (g git) run(ctx context.Context, inv invocation, args ...string) error {
 	}
 }
 
+// finalRemote returns the last remote that r leads to by allowed redirects.
+func (g git) finalRemote(ctx context.Context, r remote) remote {
+	for range maxRedirects {
+		location := g.location(ctx, r)
+		target, err := r.redirect(location, g.protocols(ctx))
+		if location == "" || err != nil {
+			break
+		}
+		r = target
+	}
+	return r
+}
+
 // location returns the Location header of the remote's response, or "" if there is none.
 func (g git) location(ctx context.Context, r remote) string {
 	trace := &truncatingBuffer{limit: 256 << 10} // never shown: it contains the request headers

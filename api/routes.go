@@ -155,7 +155,7 @@ func (s *Server) addClusterRoutes() {
 	}
 	crashes.register(s.reg)
 	cluster := &clusterHandler{
-		backupFiles: deps.BackupFiles, audit: deps.Audit,
+		backupFiles: deps.BackupFiles, audit: deps.Audit, state: deps.State,
 		responder: s.responder, cluster: deps.Cluster, allowDrill: deps.Crash != nil, version: config.Version,
 		now: config.Now, flags: config.settingFlags(), doctor: deps.Doctor,
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -46,6 +47,10 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 		p.write(w)
 		return
 	}
+	if withFiles {
+		state = h.awaitSealedLogs(r.Context(), state)
+		w.Header().Set(HeaderIndex, strconv.FormatUint(state.Index(), 10))
+	}
 	if withSegments = withSegments && store != nil; withSegments {
 		if err := store.Load(r.Context(), state.Manifest()); err != nil {
 			problem(http.StatusServiceUnavailable, CodeNoCopy, "the build history is incomplete: %s; try again", err).write(w)
@@ -71,6 +76,26 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		h.log.Warn("cannot send the snapshot", "error", err)
 		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated snapshot as complete
+	}
+}
+
+// sealTimeout limits the wait for the logs of finished jobs. A client waits 20 s for the response headers.
+const sealTimeout = 5 * time.Second
+
+// awaitSealedLogs returns a state that has the logs of the attempts that have ended in from. A log is sealed shortly
+// after its attempt's result, and a backup has only sealed logs. After sealTimeout, it returns the current state.
+func (h *clusterHandler) awaitSealedLogs(ctx context.Context, from *fsm.State) *fsm.State {
+	ctx, cancel := context.WithTimeout(ctx, sealTimeout)
+	defer cancel()
+	for {
+		state, changed := h.state.Watch()
+		if ctx.Err() != nil || history.ExpectedSeals(state, from.Now()) == 0 {
+			return state
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
 	}
 }
 

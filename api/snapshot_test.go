@@ -69,6 +69,45 @@ func TestInterruptedSnapshotIsAnError(t *testing.T) {
 	}
 }
 
+// sealingState calls seal after each Watch.
+type sealingState struct {
+	*apitest.Node
+	seal func()
+}
+
+func (s sealingState) Watch() (*fsm.State, <-chan struct{}) {
+	defer s.seal()
+	return s.Node.Watch()
+}
+
+func TestSnapshotWaitsForLogsOfFinishedJobs(t *testing.T) {
+	w, n := newSettingsWorld(t, nil, "a")
+	id := apitest.Job(w.Build("test"), 1)
+	w.Assign(id, "a")
+	seal := fsm.SealLog{Ref: w.Ref(id), Bytes: 5, Log: fsm.Blob{Digest: "log", Holders: []fsm.NodeID{"a"}}}
+	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 5})
+	deps := n.Deps()
+	deps.State = sealingState{n, func() { w.Must(fsm.Command{SealLog: &seal}) }}
+	deps.BackupFiles = func(context.Context, io.Writer, *fsm.State) error { return nil }
+	s, err := api.New(api.Config{URL: "http://a", Check: func(fsm.Commit) error { return nil }}, deps, discard())
+	if err != nil {
+		t.Fatal(err)
+	}
+	req, resp := httptest.NewRequest(http.MethodGet, "/api/v1/snapshot?files", nil), httptest.NewRecorder()
+	req.Header.Set("Authorization", "Bearer "+n.Auth.Token())
+	s.Handler().ServeHTTP(resp, req)
+	saved, _, err := fsm.RestorePrefix(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if j, _ := saved.Job(id); j.Attempts[0].Log == nil {
+		t.Error("the snapshot does not have the job's log")
+	}
+	if got := resp.Header().Get(api.HeaderIndex); got != fmt.Sprint(saved.Index()) {
+		t.Errorf("the header has the index %s, want %d", got, saved.Index())
+	}
+}
+
 func TestBackupScheduleNeedsAPassphrase(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]

@@ -19,6 +19,7 @@ import (
 type clusterHandler struct {
 	*responder
 	cluster    Cluster
+	state      State
 	allowDrill bool
 	doctor     Doctor // may be nil
 

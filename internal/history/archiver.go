@@ -198,6 +198,18 @@ func SealExpected(a *fsm.Attempt, now time.Time) bool {
 	return a.LogBytes > 0 && now.Sub(a.EndedAt) < sealWait
 }
 
+// ExpectedSeals counts the logs that are expected to be sealed soon, of the attempts that had ended by the given time.
+func ExpectedSeals(state *fsm.State, endedBy time.Time) (n int) {
+	for b := range state.Builds(0) {
+		for _, a := range UnsealedLogs(state, b.ID) {
+			if SealExpected(a, endedBy) && !a.EndedAt.After(endedBy) {
+				n++
+			}
+		}
+	}
+	return n
+}
+
 // awaitsSeal reports whether a build must stay in the state, where the count of files with one copy finds its logs.
 func awaitsSeal(state *fsm.State, b *fsm.Build) bool {
 	for _, a := range UnsealedLogs(state, b.ID) {

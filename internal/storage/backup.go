@@ -31,6 +31,7 @@ type BackupSummary struct {
 	Bytes       int64 `json:"bytes"`
 	Evicted     int   `json:"evicted"`     // omitted because no node has them any more
 	Unreachable int   `json:"unreachable"` // omitted because their holders did not respond
+	Unsealed    int   `json:"unsealed"`    // logs that are omitted because their jobs had just ended
 }
 
 // WriteBackup writes the logs, artifacts and bundles of a state's builds to w. It does not add the files of other nodes
@@ -44,7 +45,7 @@ func (s *Storage) WriteBackup(ctx context.Context, w io.Writer, state *fsm.State
 	if err := os.Remove(buffer.Name()); err != nil { // so that a crash leaves nothing behind
 		return err
 	}
-	var summary BackupSummary
+	summary := BackupSummary{Unsealed: history.ExpectedSeals(state, state.Now())}
 	archive, view, stores := tar.NewWriter(w), s.History.View(ctx, state), s.stores()
 	for kind, b := range s.backupBlobs(view, state) {
 		// An archived build still lists the holders that have left. They will not return with the file.

@@ -98,6 +98,9 @@ func describeFiles(files *storage.BackupSummary) string {
 	if files.Evicted > 0 {
 		text += fmt.Sprintf("; %d more were already deleted", files.Evicted)
 	}
+	if files.Unsealed > 0 {
+		text += fmt.Sprintf("; %d more logs were not stored yet, so only a later snapshot can have them", files.Unsealed)
+	}
 	return text
 }
 

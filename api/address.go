@@ -30,14 +30,12 @@ type publicAddress struct {
 
 // forOrigin returns the configured URL if the operator set one, and otherwise the origin of the request. Other hosts
 // cannot reach a loopback origin, so the node's advertised URL replaces it.
-func (a publicAddress) forOrigin(origin string) string {
-	if a.detected && !isLoopback(origin) {
-		return origin
+func (a publicAddress) forOrigin(requestOrigin string) string {
+	if a.detected && !origin.IsLoopback(requestOrigin) {
+		return requestOrigin
 	}
 	return strings.TrimRight(a.url, "/")
 }
-
-func isLoopback(address string) bool { return origin.IsLoopback(address) }
 
 // OriginInput gives an operation the origin of its request.
 type OriginInput struct{ origin string }

@@ -227,7 +227,7 @@ func (h *connectionHandler) defaultPublicURL(s *fsm.State, name, requestOrigin s
 	if old, ok := s.NotificationTarget(name); ok && old.Connection != nil && old.Connection.PublicURL != "" {
 		return old.Connection.PublicURL
 	}
-	if h.address.detected && !isLoopback(requestOrigin) {
+	if h.address.detected && !origin.IsLoopback(requestOrigin) {
 		return requestOrigin
 	}
 	return ""
@@ -270,7 +270,7 @@ func (h *connectionHandler) webhookWarnings(ctx context.Context, forge *fsm.Noti
 	s := stateOf(ctx)
 	var stale []string
 	for r := range s.Repos() {
-		if r.Link == nil || r.Link.WebhookURL == "" || r.Link.WebhookURL == hookURL {
+		if !hasWebhook(r) || r.Link.WebhookURL == hookURL {
 			continue
 		}
 		if owner, _, ok := s.ConnectedForge(r.CloneURL); ok && owner.Name == forge.Name {

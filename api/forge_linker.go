@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge/repos"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // linkerOf returns the optional methods of a ForgeAPI.
@@ -27,7 +28,7 @@ func (l basicLinker) Identify(ctx context.Context, forge *fsm.ForgeCredentials, 
 }
 
 func (basicLinker) LocalAddress(_ context.Context, text string) string {
-	if u, err := url.Parse(text); err == nil && (isLoopback(text) || net.ParseIP(u.Hostname()).IsPrivate()) {
+	if u, err := url.Parse(text); err == nil && (origin.IsLoopback(text) || net.ParseIP(u.Hostname()).IsPrivate()) {
 		return u.Hostname()
 	}
 	return ""

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // BackupEncrypter turns a snapshot of the state into a backup file, which also holds the cluster's keys.
@@ -31,8 +33,8 @@ type BackupRequest struct {
 
 // IsPrivate reports whether the browser reached the node over HTTPS or loopback.
 func IsPrivate(r *http.Request) bool {
-	origin := Origin(r)
-	return strings.HasPrefix(origin, "https:") || isLoopback(origin)
+	requestOrigin := Origin(r)
+	return strings.HasPrefix(requestOrigin, "https:") || origin.IsLoopback(requestOrigin)
 }
 
 // WriteBackup writes an encrypted backup for the user of the page request r. It calls start once the request is

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/signin"
 )
 
@@ -207,7 +208,7 @@ func (n NewSignInProvider) applyServer(p *fsm.SignInProvider) *Problem {
 	switch {
 	case !ok:
 		return invalidField("url", "want the provider's URL, such as https://id.example.com, without a user or a query")
-	case u.Scheme == "http" && !isLoopback(text) && !n.AllowHTTP:
+	case u.Scheme == "http" && !origin.IsLoopback(text) && !n.AllowHTTP:
 		return invalidField("url",
 			"without HTTPS, an attacker on the network can sign in as any user; use HTTPS, or set --allow-http")
 	}

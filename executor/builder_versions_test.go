@@ -1,6 +1,6 @@
 package executor_test
 
-// These tests cover what some versions of buildah get wrong. Run them with -builder-image to test another version.
+// These tests cover the faults of some versions of buildah. Run them with -builder-image to test another version.
 
 import (
 	"context"
@@ -54,7 +54,7 @@ func TestImageBuildMounts(t *testing.T) {
 	}
 }
 
-// A version that cannot read a here-document must say so.
+// If a version cannot read a here-document, the job must report that.
 func TestImageBuildHeredoc(t *testing.T) {
 	t.Parallel()
 	const dockerfile = "FROM SECURE/base:1\nARG A\nRUN <<END\necho -n INPUT >/output\nEND\n"

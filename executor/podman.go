@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/internal/lib/errmark"
 )
 
-// This file has what differs with Podman's Docker-compatible API. `make test-podman` tests it.
+// This file handles the differences of Podman's Docker-compatible API. `make test-podman` tests it.
 
 // isPodman reads a header of the ping response, which the client omits. Podman takes seconds to report its version.
 func isPodman(ctx context.Context, api *client.Client) (bool, error) {

@@ -32,7 +32,7 @@ func TestVolumeOfImageCannotSetMountOptions(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "Podman cannot mount")
 }
 
-// clearDerivedSettings removes what Podman adds to an inspected container, and rejects in a new one.
+// clearDerivedSettings removes the settings that Podman adds to an inspected container, and rejects in a new one.
 func clearDerivedSettings(host *container.HostConfig) {
 	host.CPUPeriod, host.CPUQuota, host.Ulimits = 0, 0, nil
 	host.SecurityOpt = slices.DeleteFunc(host.SecurityOpt, func(o string) bool { return strings.HasPrefix(o, "seccomp=/") })

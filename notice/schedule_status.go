@@ -3,7 +3,7 @@ package notice
 // A schedule can build one commit for months, and GitHub accepts only 1,000 statuses for a commit and name. So the
 // status of a scheduled build or of its job is sent only if it changes the result that the forge shows.
 //
-// The record of those results is in the leader's memory, because only the sender knows what has arrived. If an entry is
+// The record of those results is in the leader's memory, because only the sender gets the responses. If an entry is
 // missing, one more build sends its statuses.
 
 import (

@@ -8,7 +8,7 @@ import (
 
 func TestLoopbackAddress(t *testing.T) {
 	alone := newFakeCluster(t, "a")
-	want(t, alone.check(t), "address") // with one node, an API on loopback redirects nobody
+	want(t, alone.check(t), "address") // a single node sends no redirects, so its API may be on loopback
 	alone.members[0].Addr = "127.0.0.1:9898"
 	want(t, alone.check(t), "address", "a warning: other hosts cannot reach 127.0.0.1:9898: the node found no network")
 	alone.doctors["a"].cfg.AddressFlag = "--cluster-listen"

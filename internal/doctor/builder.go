@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/imagebuild"
 )
 
-// checkBuilder checks what image builds need, if the node allows them.
+// checkBuilder checks the requirements of image builds, if the node allows them.
 func (h Host) checkBuilder(ctx context.Context) []api.Finding {
 	if h.Builder == nil || h.Executor != "docker" {
 		return nil

@@ -49,7 +49,7 @@ type Config struct {
 	Brokers func() []agent.BrokerStatus
 	// CheckToken asks a forge whether it accepts its token.
 	CheckToken func(context.Context, *fsm.NotificationTarget) fsm.DeliveryResult
-	// TokenExpiry asks a forge when its token expires. It returns zero if the forge does not say.
+	// TokenExpiry returns the expiry of a forge's token. It is zero if the forge reports none.
 	TokenExpiry func(context.Context, *fsm.NotificationTarget) time.Time
 	Now         func() time.Time
 	// Certificates returns the node's HTTPS certificates.

@@ -1,6 +1,6 @@
 package forge
 
-// This file has the questions of sign-in: which teams a person is in, and what the person may do in the repositories
+// This file reads the data for sign-in: a person's teams, and the person's permissions on the repositories
 // that the cluster builds.
 
 import (

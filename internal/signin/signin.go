@@ -71,10 +71,10 @@ type protocol interface {
 	stored(token *oauth2.Token) *oauth2.Token
 }
 
-// description is what a provider says about a person.
+// description is a person's profile from a provider, with hints for a refused sign-in.
 type description struct {
 	fsm.Profile
-	hints []string // sentences that say why some rules cannot match
+	hints []string // reasons why some rules cannot match, as sentences
 }
 
 func (c *Client) protocolOf(ctx context.Context, state *fsm.State, p *fsm.SignInProvider) (protocol, error) {
@@ -143,7 +143,7 @@ func (c *Client) AuthURL(ctx context.Context, state *fsm.State, a Attempt) (stri
 }
 
 // Complete exchanges the code from the provider's callback for the person who signed in. It does not check whether
-// the person is allowed. hints has sentences for a person who is not, about claims that the rules need.
+// the person is allowed. hints describes the missing claims that the rules need, for the message of a refusal.
 func (c *Client) Complete(ctx context.Context, state *fsm.State, a Attempt, code string,
 ) (person *fsm.Person, hints []string, err error) {
 	ctx, cancel := c.withHTTP(ctx)

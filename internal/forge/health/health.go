@@ -66,7 +66,7 @@ func Blocked(forge *fsm.NotificationTarget, hookURL, localAddress string) (p Pro
 	}, true
 }
 
-// allowLists says where a forge lists the local hosts that may get webhooks.
+// allowLists has the location of each forge's setting that allows webhooks to local hosts.
 var allowLists = map[fsm.TargetKind]string{
 	fsm.KindGitLab: "under Admin > Settings > Network > Outbound requests",
 	fsm.KindGitea:  "in ALLOWED_HOST_LIST, in the [webhook] section of app.ini",

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Driver does what people do at a forge, so that one scenario runs against a fake and against a real forge. Its methods
+// Driver performs user actions at a forge, so that one scenario runs against a fake and against a real forge. Its methods
 // are safe for concurrent use, and stop the test if the forge refuses. A webhook may arrive after a method has returned.
 type Driver interface {
 	Site() Site

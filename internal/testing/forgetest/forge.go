@@ -2,7 +2,7 @@
 // git over HTTP, and webhooks. It follows their published API descriptions, including pagination, rate limits and
 // errors, and rejects the requests that they would reject.
 //
-// A Driver does what people do at a forge. It exists for the fakes and for a real Gitea or Forgejo, so that the same
+// A Driver performs user actions at a forge. It exists for the fakes and for a real Gitea or Forgejo, so that the same
 // scenarios run against both.
 //
 // Start reading at Forge and its routes.

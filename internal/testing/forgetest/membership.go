@@ -37,7 +37,7 @@ func (c *call) listTeams() {
 	c.send(http.StatusOK, page)
 }
 
-// getTeam knows the caller's teams and those above them.
+// getTeam responds only for the caller's teams and their ancestors.
 func (c *call) getTeam() {
 	for _, team := range c.user.Teams {
 		path := strings.Split(team, "/")

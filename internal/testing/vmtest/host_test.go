@@ -118,7 +118,7 @@ func testQuickStart(t *testing.T, n *node) {
 	n.cli(t, "forge", "rm", fake.URL)
 }
 
-// leftoverLimit is how long narwhal may take to remove what a job has left.
+// leftoverLimit is how long narwhal may take to remove a job's leftovers.
 const leftoverLimit = time.Minute
 
 // awaitNone waits until shell commands print nothing.
@@ -133,7 +133,7 @@ func (n *node) awaitNone(t *testing.T, commands string) {
 	})
 }
 
-// testLeftovers checks what remains of the earlier scenarios and of one more job. A running node keeps one network and
+// testLeftovers checks the leftovers of the earlier scenarios and of one more job. A running node keeps one network and
 // its pre-warmed containers. It removes those when it stops, but gives the engine less time than the guest may need.
 func testLeftovers(t *testing.T, n *node) {
 	n.start(t, withService+"steps: [{command: 'sleep 1000 & echo done'}]").expectPass(t)

@@ -45,6 +45,25 @@ func writeCgroupFile(t *testing.T, dir, name, text string) {
 	}
 }
 
+func TestShutdownLosesTheJobInASlice(t *testing.T) {
+	manager, task := newFakeSystemd(t), sliceSetup(t, 1).t
+	d := manager.docker("n-1")
+	for _, c := range []struct {
+		state  string
+		status fsm.Status
+		lost   bool
+	}{
+		{"running", fsm.Failed, false}, {"degraded", fsm.Passed, false},
+		{"stopping", fsm.Failed, true}, {"stopping", fsm.Passed, true}, {"stopping", fsm.Canceled, false},
+	} {
+		manager.change(func() { manager.state = c.state })
+		o, err := d.detectShutdown(t.Context(), task, fsm.Outcome{Status: c.status})
+		if err != nil || (o.Cause == fsm.CauseNodeLost) != c.lost || (o.Status != c.status) != c.lost {
+			t.Errorf("%+v: outcome = %+v, %v", c, o, err)
+		}
+	}
+}
+
 func TestSliceHasTheJobsLimits(t *testing.T) {
 	manager, s := newFakeSystemd(t), sliceSetup(t, 1)
 	mustCreateSlice(t, manager.docker("n-1"), s)
@@ -52,7 +71,6 @@ func TestSliceHasTheJobsLimits(t *testing.T) {
 	slice := mustCreateSlice(t, d, s)
 	want := map[string]string{
 		"MemoryMax": "134217728", "MemorySwapMax": "0", "CPUQuotaPerSecUSec": "1000000", "CPUWeight": "25", "TasksMax": "64",
-		"DefaultDependencies": "false",
 	}
 	if got := manager.properties(slice); !maps.Equal(got, want) {
 		t.Errorf("properties = %v, want %v", got, want)

@@ -158,3 +158,23 @@ func (d *Docker) sweepCgroups(ctx context.Context, keep func(fsm.AttemptRef) boo
 	}
 	return errors.Join(errs...)
 }
+
+// detectShutdown counts an attempt in a slice as lost if the host is shutting down. systemd then stops the slice, possibly
+// before narwhal, and its SIGTERM makes a step fail or even exit with 0. DefaultDependencies=no does not prevent that:
+// a transient slice keeps the dependencies with which systemd first loaded it.
+func (d *Docker) detectShutdown(ctx context.Context, t Task, o fsm.Outcome) (fsm.Outcome, error) {
+	mayHaveSlice := needsParentCgroup(t) && d.cgroups.v2 && d.cgroups.exists(engineSlice) // it may be gone already
+	if !mayHaveSlice || o.Status == fsm.Canceled {
+		return o, nil
+	}
+	stopping, err := hostIsStopping(ctx)
+	switch {
+	case ctx.Err() != nil:
+		return o, ctx.Err()
+	case err != nil:
+		d.log.Debug("cannot find out whether the host is shutting down", "attempt", t.Ref.String(), "error", err)
+	case stopping:
+		o = nodeLost(o, "the host shut down during the job")
+	}
+	return o, nil
+}

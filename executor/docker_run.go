@@ -84,6 +84,9 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 			return o, err
 		}
 	}
+	if o, err = r.d.detectShutdown(ctx, r.t, o); err != nil {
+		return o, err
+	}
 	o.LogBytes = r.t.finishLog(r.d.cfg.LogLimit, r.d.log)
 	if !hasOutcome || recorded.Status != o.Status || recorded.Cause != o.Cause {
 		if err := r.recordOutcome(o, hasOutcome); err != nil {

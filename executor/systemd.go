@@ -54,10 +54,7 @@ func runSystemdJob(ctx context.Context, enqueue func(context.Context, *systemd.C
 // startSlice creates a transient slice with limits, or sets the limits if it exists. systemd deletes a transient slice
 // when it is stopped, and does not keep it across a reboot.
 func startSlice(ctx context.Context, name, description string, l limits) error {
-	// With the default dependencies, systemd sends SIGTERM to the steps when the host shuts down, and the job fails.
-	// Without them the engine stops the containers, and the job counts as lost.
-	properties := append(l.unitProperties(), systemd.PropDescription(description),
-		systemd.Property{Name: "DefaultDependencies", Value: dbus.MakeVariant(false)})
+	properties := append(l.unitProperties(), systemd.PropDescription(description))
 	err := runSystemdJob(ctx, func(ctx context.Context, conn *systemd.Conn, results chan<- string) (int, error) {
 		return conn.StartTransientUnitContext(ctx, name, "replace", properties, results)
 	})
@@ -90,6 +87,19 @@ func setUnitLimits(ctx context.Context, name string, l limits) error {
 		return fmt.Errorf("set the limits of %s: %w", name, err)
 	}
 	return nil
+}
+
+// hostIsStopping reports whether systemd has begun to shut the host down.
+func hostIsStopping(ctx context.Context) (bool, error) {
+	var state string
+	err := withSystemd(ctx, func(ctx context.Context, conn *systemd.Conn) error {
+		property, err := conn.SystemStateContext(ctx)
+		if err != nil {
+			return err
+		}
+		return property.Value.Store(&state)
+	})
+	return state == "stopping", err
 }
 
 // killMode returns the KillMode of the service whose cgroup is dir, or "" if it is unknown.

@@ -24,6 +24,7 @@ type fakeSystemd struct {
 	conns    []net.Conn
 	units    map[string]map[string]string // properties by unit
 	killMode string                       // of every service
+	state    string                       // of the system
 	denies   bool                         // it rejects every change
 }
 
@@ -79,7 +80,8 @@ func (s *fakeSystemd) respond(conn net.Conn, call *dbus.Message) {
 	case "Hello", "AddMatch":
 		sendMessage(conn, dbus.TypeMethodReply, headers, ":1.1")
 	case "Get":
-		sendMessage(conn, dbus.TypeMethodReply, headers, dbus.MakeVariant(s.killMode))
+		properties := map[string]string{"KillMode": s.killMode, "SystemState": s.state}
+		sendMessage(conn, dbus.TypeMethodReply, headers, dbus.MakeVariant(properties[call.Body[1].(string)]))
 	default:
 		if refusal := s.manage(method, call.Body); refusal != "" {
 			headers[dbus.FieldErrorName] = "org.freedesktop." + refusal

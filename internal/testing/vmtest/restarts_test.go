@@ -86,9 +86,10 @@ func testDockerRestart(t *testing.T, n *node) {
 }
 
 func testReboot(t *testing.T, n *node) {
+	// At shutdown, systemd stops the job's slice and narwhal at once. Delay the latter, so that narwhal sees the job end.
+	n.write(t, "/run/systemd/system/narwhal.service.d/slow-stop.conf", "[Service]\nExecStop=/bin/sleep 15\n")
+	n.sh(t, "systemctl daemon-reload")
 	expectSecondAttempt(t, n, func() {
-		// If systemd stopped the job's slice, its SIGTERM would race with the engine's stop signal.
-		n.awaitNone(t, "systemctl show --value -p ConflictedBy shutdown.target | grep -o '[^ ]*narwhal[^ ]*slice' || true")
 		n.control(t, "stop")
 		n.boot(t)
 	})

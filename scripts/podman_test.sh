@@ -67,7 +67,7 @@ done
 run_health_checks() {
   local id
   while sleep 1; do
-    for id in $(podman ps --quiet --filter label=narwhal.role=service); do
+    for id in $(podman ps --quiet --filter health=starting); do
       podman healthcheck run "$id" >/dev/null 2>&1 || true
     done
   done

@@ -390,7 +390,9 @@ func TestJobStopsItself(t *testing.T) {
 	t.Parallel()
 	const message = "the job stopped itself"
 	h := newDocker(t)
-	expect(t, h.run(t, h.task(t, "kill -37 1; sleep 600", "echo never")), fsm.Failed, fsm.CauseFailure, message)
+	for _, signal := range []string{"37", "TERM"} {
+		expect(t, h.run(t, h.task(t, "kill -"+signal+" 1; sleep 600", "echo never")), fsm.Failed, fsm.CauseFailure, message)
+	}
 	task := h.task(t, "echo up; sleep 600")
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
@@ -398,8 +400,8 @@ func TestJobStopsItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, message)
-	withStepContainer := h.task(t, "kill -TERM 1; kill -TERM -1 || kill -HUP -1 || echo on")
-	withStepContainer.Work.Spec.Steps = append(withStepContainer.Work.Spec.Steps, pipeline.Step{Name: "beside", Image: deriveImage(t, "ENV MARK=another"), Command: []string{"kill -TERM 1; kill -TERM -1 || echo on"}})
+	withStepContainer := h.task(t, "kill -HUP 1; kill -TERM -1 || kill -HUP -1 || echo on")
+	withStepContainer.Work.Spec.Steps = append(withStepContainer.Work.Spec.Steps, pipeline.Step{Name: "beside", Image: deriveImage(t, "ENV MARK=another"), Command: []string{"kill -HUP 1; kill -TERM -1 || echo on"}})
 	for range 2 {
 		expect(t, h.run(t, withStepContainer), fsm.Passed, "", "")
 	}

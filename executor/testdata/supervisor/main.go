@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/internal/job/dockerproxy"
@@ -13,37 +15,38 @@ import (
 )
 
 func main() {
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) // as in the real binary
 	args := os.Args[1:]
 	switch {
 	case len(args) == 2 && args[0] == "supervise":
-		os.Exit(supervise.Main(context.Background(), args[1], os.Environ()))
+		os.Exit(supervise.Main(ctx, args[1], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--guard":
-		if err := executor.Guard(context.Background(), os.Stdin); err != nil {
+		if err := executor.Guard(ctx, os.Stdin); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--warm":
-		os.Exit(supervise.Await(context.Background(), args[2], os.Environ()))
+		os.Exit(supervise.Await(ctx, args[2], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--chown":
 		os.Exit(supervise.ChownHelper(args[2], os.Stdin, os.Stdout))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--install":
-		os.Exit(supervise.Preinstall(context.Background(), args[2], os.Environ(), os.Stdin, os.Stdout))
+		os.Exit(supervise.Preinstall(ctx, args[2], os.Environ(), os.Stdin, os.Stdout))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--empty":
 		if err := supervise.EmptyDir(args[2]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 	case len(args) == 4 && args[0] == "supervise" && args[1] == "--satellite":
-		os.Exit(supervise.StepContainer(context.Background(), args[2], args[3], os.Environ()))
+		os.Exit(supervise.StepContainer(ctx, args[2], args[3], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--docker-proxy":
-		if err := dockerproxy.Main(context.Background(), args[2]); err != nil {
+		if err := dockerproxy.Main(ctx, args[2]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 	case len(args) == 5 && args[0] == "supervise" && args[1] == "--builder":
-		os.Exit(supervise.BuilderContainer(context.Background(), args[3], args[4], os.Environ(), os.Stdin))
+		os.Exit(supervise.BuilderContainer(ctx, args[3], args[4], os.Environ(), os.Stdin))
 	case len(args) == 5 && args[0] == "supervise" && args[1] == "--isolated":
-		os.Exit(supervise.IsolatedContainer(context.Background(), args[3], args[4], os.Environ(), os.Stdin))
+		os.Exit(supervise.IsolatedContainer(ctx, args[3], args[4], os.Environ(), os.Stdin))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--service":
 		fmt.Fprintln(os.Stderr, supervise.StartService(args[2], os.Environ(), os.Stdin))
 		os.Exit(1)

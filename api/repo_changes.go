@@ -135,7 +135,7 @@ func (h *repoChangeHandler) add(ctx context.Context, in *struct {
 	applied, err := h.proposer.Propose(ctx, fsm.Command{AddRepo: &c})
 	register := cmp.Or(in.Body.RegisterWebhook, new(in.Body.Settings[settings.Poll] == ""))
 	if err == nil && c.Link != nil && *register {
-		result.ForgeError = webhookSync{h, name, nil, &applied}.run(ctx, true)
+		result.ForgeError = webhookSync{repoChangeHandler: h, name: name, applied: &applied}.run(ctx, true)
 	}
 	return h.respond(ctx, name, in.origin, result, applied, err)
 }
@@ -171,7 +171,10 @@ func (h *repoChangeHandler) change(ctx context.Context, in *struct {
 	}
 	applied, err := h.proposer.Propose(ctx, fsm.Command{ChangeRepo: &c})
 	if register, ok := webhookChange(r, &c, in.Body.RepoOptions); ok && err == nil {
-		result.ForgeError = cmp.Or(result.ForgeError, webhookSync{h, r.Name, r, &applied}.run(ctx, register))
+		webhook := webhookSync{
+			repoChangeHandler: h, name: r.Name, old: r, applied: &applied, requested: in.Body.RegisterWebhook != nil,
+		}
+		result.ForgeError = cmp.Or(result.ForgeError, webhook.run(ctx, register))
 	}
 	return h.respond(ctx, r.Name, in.origin, result, applied, err)
 }

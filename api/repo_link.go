@@ -136,6 +136,8 @@ type webhookSync struct {
 	name    string
 	old     *fsm.Repo   // the repository before the request; nil if it is new
 	applied *fsm.Result // updated by each command
+	// requested is true if the request has register_webhook. Only that accepts another repository at the same path.
+	requested bool
 }
 
 // run returns the reason if it fails. It continues if the client disconnects, so that the forge and the record agree.
@@ -169,6 +171,12 @@ func (w webhookSync) register(ctx context.Context, r *fsm.Repo) error {
 	if !ok || w.forges == nil {
 		return errors.New("the forge is no longer connected, so its webhook was not updated")
 	}
+	link := w.currentLink(ctx, r)
+	if !w.requested && link.ForgeID != "" && r.ForgeID != "" && link.ForgeID != r.ForgeID {
+		return fmt.Errorf("%s is now another repository at the forge (ID %s, not %s), so the webhook was not updated; "+
+			"set the new URL with `narwhal repo set %[4]s --clone-url`, or accept that repository with "+
+			"`narwhal repo set %[4]s --webhook`", path, link.ForgeID, r.ForgeID, r.Name)
+	}
 	secret, generated, err := w.ownSecret(ctx, s)
 	if err != nil {
 		return err
@@ -185,7 +193,6 @@ func (w webhookSync) register(ctx context.Context, r *fsm.Repo) error {
 	if hasWebhook(r) && r.Link.WebhookURL != hookURL {
 		err = w.removeWebhook(ctx, r)
 	}
-	link := w.currentLink(ctx, r)
 	link.WebhookURL, link.LocalAddress = hookURL, linkerOf(w.forges).LocalAddress(ctx, hookURL)
 	return errors.Join(err, w.propose(ctx, fsm.ChangeRepo{Link: &link}))
 }

@@ -20,13 +20,14 @@ func (p *Planner) checkIdentity(ctx context.Context, repo string) error {
 	return nil
 }
 
-// trustsURL reports whether only the clone URL connects the build's commit to its repository. That holds for a request
-// to the API, a trigger, and a schedule whose branch has moved. A webhook has a signature, and the leader checks the
+// trustsURL reports whether only the clone URL connects a commit to the build's repository. That holds for the commit of
+// a request to the API or of a trigger. It also holds for the new head of a ref that has moved, which the leader builds
+// in place of a schedule's or a late webhook's commit. A webhook's own commit has a signature, and the leader checks the
 // pushes that it finds itself.
 func (p *Planner) trustsURL(found refLookup, fetched bool) bool {
 	c := p.work.Commit
-	if c.Event == fsm.EventSchedule {
-		return found.check != nil && found.check.Head != c.SHA
+	if moved := found.check != nil && found.check.Head != c.SHA; moved || c.Event == fsm.EventSchedule {
+		return moved
 	}
 	return fetched && c.Unverified && c.Bundle == "" && p.work.FollowUp == nil
 }

@@ -51,6 +51,7 @@ func TestPlanChecksTheIdentity(t *testing.T) {
 		rejected                bool
 	}{
 		"webhook":                     {push, push.SHA, push.Repo, "v1", false},
+		"webhook, branch has moved":   {push, "b", push.Repo, "v1", true},
 		"upload":                      {upload, push.SHA, push.Repo, "v1", false},
 		"manual":                      {manual, push.SHA, push.Repo, "v1", true},
 		"manual, same ID":             {manual, push.SHA, "", "v1", false},

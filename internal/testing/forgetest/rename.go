@@ -41,10 +41,11 @@ func (f *Forge) Rename(t testing.TB, from, to string) {
 			u.Repos[to] = role
 		}
 	}
-	must(t, os.MkdirAll(filepath.Dir(f.gitDir(to)), 0o700))
-	if err := os.Rename(f.gitDir(from), f.gitDir(to)); !os.IsNotExist(err) { // a project without commits has no directory
-		must(t, err)
+	if _, err := os.Stat(f.gitDir(from)); os.IsNotExist(err) { // a project without commits has no directory
+		return
 	}
+	must(t, os.MkdirAll(filepath.Dir(f.gitDir(to)), 0o700))
+	must(t, os.Rename(f.gitDir(from), f.gitDir(to)))
 }
 
 // resolve returns the current path of the project that has this path or ID, or that had this path.

@@ -12,7 +12,8 @@
 //
 // The files trust_*.go have a second model on the same cluster and remote. Users with different rights act through the
 // real API and webhook handlers, and mark everything that they write. No mark may reach a higher level or another
-// repository, unless trust_rules.go lists an exception.
+// repository, unless trust_rules.go lists an exception. Sign-in, commit statuses and the check of a repository's ID use
+// a fake forge on loopback.
 //
 // Start reading at check (check.go), or at checkTrust (trust_world.go).
 package outcomes

@@ -1,6 +1,7 @@
 package outcomes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/heads"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
 )
@@ -16,10 +18,17 @@ import (
 // trustCheckout is a checkout for requests that may claim anything. It selects the remote by the clone URL.
 type trustCheckout struct {
 	*checkout
-	sources map[string]source // by SHA
+	sources   map[string]source // by SHA
+	takenOver map[string]string // the newcomer's remotes, by the path that each has taken over
+	identify  func(repo string) error
 }
 
 func remoteName(url string) string { return strings.TrimPrefix(url, cloneURL("")) }
+
+// remoteAt returns the remote that a URL leads to. The forge redirects the old URL of a repository that has moved.
+func (co *trustCheckout) remoteAt(url string) string {
+	return cmp.Or(co.takenOver[remoteName(url)], remoteName(url))
+}
 
 // hasCommit reports whether a commit is on one of a remote's refs that have the prefix.
 func (r *remote) hasCommit(repo, prefix string, c *commit) bool {
@@ -32,7 +41,7 @@ func (r *remote) hasCommit(repo, prefix string, c *commit) bool {
 }
 
 func (co *trustCheckout) Ensure(_ context.Context, c fsm.Commit) error {
-	if c.Bundle == "" && !co.git.hasCommit(remoteName(c.CloneURL), "refs/", co.commit(c)) {
+	if c.Bundle == "" && !co.git.hasCommit(co.remoteAt(c.CloneURL), "refs/", co.commit(c)) {
 		return missingCommitError{}
 	}
 	return nil
@@ -60,7 +69,7 @@ func (co *trustCheckout) Changed(ctx context.Context, c fsm.Commit) ([]string, b
 }
 
 func (co *trustCheckout) RefHead(_ context.Context, c fsm.Commit, _ fsm.BuildID) (string, error) {
-	if head := co.git.heads[ref{remoteName(c.CloneURL), c.Ref}]; head != nil {
+	if head := co.git.heads[ref{co.remoteAt(c.CloneURL), c.Ref}]; head != nil {
 		return head.sha, nil
 	}
 	return "", nil
@@ -70,7 +79,7 @@ func (co *trustCheckout) RefHead(_ context.Context, c fsm.Commit, _ fsm.BuildID)
 func (co *trustCheckout) Verify(_ context.Context, c fsm.Commit, head string, _ fsm.BuildID) (fsm.Verification, error) {
 	isPull := c.Branch() == "" && c.Tag() == "" || c.Event == fsm.EventPullRequest
 	switch {
-	case isPull && !co.git.hasCommit(remoteName(c.CloneURL), branchPrefix, co.commit(c)):
+	case isPull && !co.git.hasCommit(co.remoteAt(c.CloneURL), branchPrefix, co.commit(c)):
 		return fsm.NotOnRef, nil
 	case head == c.SHA, c.Tag() == "" && co.git.commits[head].contains(co.commit(c)):
 		return fsm.Verified, nil
@@ -80,10 +89,15 @@ func (co *trustCheckout) Verify(_ context.Context, c fsm.Commit, head string, _ 
 	return fsm.NotOnRef, nil
 }
 
+// CheckIdentity is the planner's check that no other repository has taken over the URL of repo.
+func (co *trustCheckout) CheckIdentity(_ context.Context, repo string, _ fsm.BuildID) error {
+	return co.identify(repo)
+}
+
 // listRefs implements api.Deps.Refs.
 func (co *trustCheckout) listRefs(_ context.Context, request api.HeadsRequest) (refs api.RemoteRefs, _ error) {
 	for r, head := range co.git.heads {
-		if r.repo == remoteName(request.CloneURL) && (r.branch() != "" || r.isTag()) {
+		if r.repo == co.remoteAt(request.CloneURL) && (r.branch() != "" || r.isTag()) {
 			refs = append(refs, api.RemoteHead{Ref: r.name, SHA: head.sha, Default: r.name == mainRef})
 		}
 	}
@@ -92,6 +106,15 @@ func (co *trustCheckout) listRefs(_ context.Context, request api.HeadsRequest) (
 	}
 	slices.SortFunc(refs, func(a, b api.RemoteHead) int { return strings.Compare(a.Ref, b.Ref) })
 	return refs, nil
+}
+
+// listHeads implements heads.Config.Look.
+func (co *trustCheckout) listHeads(ctx context.Context, url string) (all []heads.Head, _ error) {
+	refs, err := co.listRefs(ctx, api.HeadsRequest{CloneURL: url})
+	for _, r := range refs {
+		all = append(all, heads.Head{Ref: r.Ref, SHA: r.SHA})
+	}
+	return all, err
 }
 
 // readCommit implements api.Deps.ReadCommit.

@@ -3,7 +3,10 @@ package outcomes
 // This file generates the scenarios of the trust model. Each has a main actor with a few usual routes, so that the
 // steps of a longer flow combine often. Actions select their objects by position, so the generator needs no state.
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 func generateTrust(seed uint64) *trustScenario {
 	g := newGenerator(seed)
@@ -29,6 +32,14 @@ func generateTrust(seed uint64) *trustScenario {
 	if g.chance(0.3) {
 		g.addRestore(s, cast)
 	}
+	switch n := g.IntN(100); {
+	case n < 6:
+		g.addAccount(s)
+	case n < 14:
+		g.addMoves(s)
+	case n < 22:
+		g.addDoctorBuilds(s, cast)
+	}
 	s.Events = append(s.Events, run, push, run) // this build restores what the others have stored
 	return s
 }
@@ -47,6 +58,62 @@ func (g *generator) addRestore(s *trustScenario, cast []actor) {
 			rest[i].Name = pick(g, cast[0], owner)
 		}
 	}
+}
+
+// overwrite replaces consecutive actions from a random position on.
+func (g *generator) overwrite(s *trustScenario, actions ...action) {
+	copy(s.Events[g.IntN(len(s.Events)-len(actions)+1):], actions)
+}
+
+// addAccount makes the developer a person, who tries to approve a job with approvers, and to act as an admin.
+func (g *generator) addAccount(s *trustScenario) {
+	s.Account = &account{Kind: pick(g, "", "gitea"), Away: g.chance(0.4), Teams: g.subset(similarTeams, 0.7)}
+	if s.Account.Away {
+		s.Account.Teams = append(s.Account.Teams, approverTeam, adminTeam)
+	} else if g.chance(0.4) {
+		s.Account.Teams = append(s.Account.Teams, approverTeam)
+	}
+	s.Restricted = true
+	decide := pick(g, apiRoute("POST /jobs/{id}/approve"), "POST /jobs/{id}/approve", apiRoute("POST /jobs/{id}/reject"))
+	g.overwrite(s, action{Do: doPush, Name: developer, Wants: []string{"sign"}}, action{Do: doRun, Name: owner},
+		action{Do: decide, Name: developer}, action{Do: apiRoute("PUT /settings/{name}"), Name: developer})
+}
+
+// addMoves connects the forge, and moves a repository there. All sources of builds and statuses then use its old path.
+func (g *generator) addMoves(s *trustScenario) {
+	s.Connected = true
+	repo := pick(g, "", downstreamRepo)
+	if repo == downstreamRepo {
+		s.Main, s.Unadded = []string{"ship"}, g.chance(0.5)
+	}
+	by := func(do string) action { return action{Do: do, Name: owner, Repo: repo} }
+	find, start := by(pick(g, doCatchUp, doPoll)), by(apiRoute("POST /builds"))
+	move, takeOver := by(doMove), action{Do: doTakeOver, Name: newcomer, Repo: repo}
+	actions := []action{by(doPush), by(doRun), find, start, move}
+	actions = append(actions, pick(g, nil, nil, []action{takeOver}, []action{takeOver}, []action{takeOver, move})...)
+	named := start
+	named.Commit = newcomer
+	for range 3 {
+		actions = append(actions, pick(g, find, find, start, named, by(doTick), by(doPush), by(doRun)))
+	}
+	g.overwrite(s, append(actions, by(doNotify))...)
+}
+
+// addDoctorBuilds lets the owner run a test build. The others try to run jobs in its repository, before and after that.
+func (g *generator) addDoctorBuilds(s *trustScenario, cast []actor) {
+	actions := make([]action, 8)
+	for i := range actions {
+		a := &actions[i]
+		a.Name, a.Do = developer, g.route(buildRoutes)
+		if strings.HasPrefix(a.Do, "POST /hooks/") {
+			a.Name = otherAdmin
+		}
+		g.fillArguments(a, cast)
+		a.Repo = pick(g, doctorRepos...)
+	}
+	actions[g.IntN(4)] = action{Do: apiRoute("POST /push"), Name: owner, Repo: doctorRepos[0]}
+	actions[5] = action{Do: doRun, Name: owner}
+	g.overwrite(s, actions...)
 }
 
 func (g *generator) subset(all []string, p float64) []string {

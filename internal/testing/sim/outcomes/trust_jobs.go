@@ -122,6 +122,7 @@ func (w *world) startProcess(a *attempt) {
 	p := &process{attempt: a, targets: w.targetsOf(j, a.work)}
 	w.processes[a.ref.Job] = p
 	w.checkConfirmed(j)
+	w.checkNewcomer(j, a.work.Commit.SHA)
 	received := b.marks.with(findMarks(encodeJSON(a.work))...).with(w.marksOfNeeds(j)...)
 	for _, name := range slices.Sorted(maps.Keys(a.work.Secrets)) {
 		received = received.with(findMarks(w.node.values[string(a.work.Secrets[name])])...)
@@ -190,7 +191,7 @@ func (w *world) targetsOf(j *fsm.Job, work *link.Work) []target {
 	for _, c := range work.Spec.Capabilities() {
 		names = append(names, string(c))
 	}
-	approvedBranch := j.Environment() == "signing" && j.ApprovedBy == string(owner) &&
+	approvedBranch := j.Environment() == "signing" && (j.ApprovedBy == string(owner) || w.signed[j.ID]) &&
 		own.level < levelProtected && w.builds[j.ID.Build].author.level(appRepo) >= levelRepository
 	if j.Repo == appRepo && !approvedBranch {
 		names = append(names, j.Environment())

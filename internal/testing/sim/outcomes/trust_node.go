@@ -7,13 +7,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,6 +24,8 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/settings"
 	"github.com/codepr/narwhal/internal/testing/apitest"
@@ -31,18 +36,30 @@ import (
 type apiNode struct {
 	*inbox.Inbox
 
-	world   *world
-	server  *api.Server
-	leader  *agent.LeaderHandler
-	replays *agent.Hooks // the only Hooks with an inbox, so that other webhooks need no disk write
-	sealer  api.Sealer
-	values  map[string]string // of the secrets, by ciphertext
-	root    string            // the cluster's built-in token
+	world    *world
+	server   *api.Server
+	leader   *agent.LeaderHandler
+	replays  *agent.Hooks // the only Hooks with an inbox, so that other webhooks need no disk write
+	sealer   api.Sealer
+	values   map[string]string // of the secrets, by ciphertext
+	opener   api.Opener
+	root     string // the cluster's built-in token
+	requests uint32 // each comes from another address, so that no rate limit applies
+
+	t        *testing.T
+	forges   *connector.Connector
+	forgeURL string   // of the loopback server for the world's forge and its sign-in provider
+	mounts   sync.Map // that server's handlers, by path prefix
 }
+
+const publicURL = "http://ci.example"
+
+func checkCommit(c fsm.Commit) error { return agent.CheckCommit(c, []string{"https"}) }
 
 func newAPINode(t *testing.T) *apiNode {
 	base, log := apitest.New(t, nil, nodeID).Nodes[nodeID], slog.New(slog.DiscardHandler)
-	n := &apiNode{Inbox: base.Inbox, world: &world{cluster: &cluster{state: fsm.New()}}, root: base.Auth.Token()}
+	base.World.AuthNow = func() time.Time { return trustStart } // so that no session needs a refresh
+	n := &apiNode{Inbox: base.Inbox, world: &world{cluster: &cluster{state: fsm.New()}}, root: base.Auth.Token(), t: t}
 	n.leader = &agent.LeaderHandler{
 		Proposer: n, State: n.State, Log: log,
 		Overtaken: func(agent.Deletion) bool { return false },
@@ -54,7 +71,9 @@ func newAPINode(t *testing.T) *apiNode {
 		},
 	}
 	deps := base.Deps()
-	n.sealer = deps.Sealer
+	n.sealer, n.opener = deps.Sealer, deps.Opener
+	n.startForge()
+	deps.Forges = n.forges
 	deps.State, deps.Proposer, deps.Sealer, deps.Deliveries, deps.Rooms = n, n, n, n, n
 	deps.Refs = func(ctx context.Context, r api.HeadsRequest) (api.RemoteRefs, error) {
 		return n.world.files.listRefs(ctx, r)
@@ -63,11 +82,10 @@ func newAPINode(t *testing.T) *apiNode {
 		return n.world.files.readCommit(ctx, r)
 	}
 	var errs [4]error
-	check := func(c fsm.Commit) error { return agent.CheckCommit(c, []string{"https"}) }
 	queue := agent.LeaderQueue{Client: n}
 	deps.Hooks, errs[0] = agent.NewHooks(n.hookConfig(), queue, agent.Record{}, log)
 	n.replays, errs[1] = agent.NewHooks(n.hookConfig(), queue, agent.Record{Inbox: n.Inbox, Again: queue.Again}, log)
-	if n.server, errs[2] = api.New(api.Config{URL: "http://ci.example", Check: check}, deps, log); errs[2] == nil {
+	if n.server, errs[2] = api.New(api.Config{URL: publicURL, Check: checkCommit}, deps, log); errs[2] == nil {
 		errs[3] = web.New(n.server, log)
 	}
 	if err := errors.Join(errs[:]...); err != nil {
@@ -76,10 +94,38 @@ func newAPINode(t *testing.T) *apiNode {
 	return n
 }
 
+func (n *apiNode) startForge() {
+	server, pool := httptest.NewServer(http.HandlerFunc(n.serveForge)), forge.NewPool(n.open)
+	n.t.Cleanup(server.Close)
+	noAddresses := func(context.Context, string, string) ([]netip.Addr, error) { return nil, nil }
+	n.forgeURL, n.forges = server.URL, connector.New(pool, noAddresses)
+}
+
+// mount makes the loopback server pass the requests below a prefix, which is "" or one element, to a handler.
+func (n *apiNode) mount(prefix string, h http.Handler) {
+	n.mounts.Store(prefix, http.StripPrefix(prefix, h))
+}
+
+func (n *apiNode) serveForge(w http.ResponseWriter, r *http.Request) {
+	first, _, _ := strings.Cut(r.URL.Path[1:], "/")
+	h, ok := n.mounts.Load("/" + first)
+	if !ok {
+		h, _ = n.mounts.Load("")
+	}
+	h.(http.Handler).ServeHTTP(w, r)
+}
+
+func (n *apiNode) open(sealedFor string, sealed []byte) (string, error) {
+	return n.opener.Open("", sealedFor, sealed)
+}
+
 func (n *apiNode) hookConfig() agent.Config {
 	hosts, secrets := []string{forgeHost}, map[string]string{}
 	for _, repo := range trustRepos {
 		secrets[repo] = webhookSecret(repo)
+	}
+	for _, repo := range doctorRepos { // as if the cluster had a shared secret
+		secrets[repo] = webhookSecret(otherRepo)
 	}
 	return agent.Config{
 		Secrets: secrets, GitHubHosts: hosts, GitLabHosts: hosts, GiteaHosts: hosts,
@@ -162,16 +208,16 @@ func (r recorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 func (recorder) SetReadDeadline(time.Time) error  { return nil }
 func (recorder) SetWriteDeadline(time.Time) error { return nil }
 
-func (n *apiNode) serve(ctx context.Context, token, method string, r request) recorder {
+func (n *apiNode) serve(ctx context.Context, credentials http.Header, method string, r request) recorder {
 	req := httptest.NewRequestWithContext(ctx, method, r.path, strings.NewReader(r.body))
 	req.Header.Set("Sec-Fetch-Site", "same-origin")
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	if strings.HasPrefix(r.body, "{") {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if token != "" {
-		req.Header.Set("Authorization", "Bearer "+token)
-	}
+	n.requests++
+	req.RemoteAddr = fmt.Sprintf("10.%d.%d.%d:1", byte(n.requests>>16), byte(n.requests>>8), byte(n.requests))
+	maps.Copy(req.Header, credentials)
 	maps.Copy(req.Header, r.header)
 	response := recorder{httptest.NewRecorder()}
 	n.server.Handler().ServeHTTP(response, req)

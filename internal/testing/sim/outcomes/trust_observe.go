@@ -15,16 +15,18 @@ import (
 // trustBuild is the model's record of a build.
 type trustBuild struct {
 	target
-	starter actor // whose action has created it
-	author  actor // who is responsible for its commit
-	onRef   bool  // its commit was on its ref
-	marks   marks // which all its jobs receive
+	starter  actor // whose action has created it
+	author   actor // who is responsible for its commit
+	onRef    bool  // its commit was on its ref
+	marks    marks // which all its jobs receive
+	statuses int   // how many commit statuses have arrived at the forge
 
 	interrupted bool // it was unfinished at a restore, or follows from such a build
 }
 
 // reach checks the flows of marks to a target.
 func (w *world) reach(t target, ms ...mark) {
+	t.unpinned = !w.pinned[t.repo]
 	for _, m := range ms {
 		f := flow{m, t, w.opened}
 		allowed, rule := f.judge()
@@ -64,7 +66,8 @@ func (w *world) observe(before *fsm.State, a *action) {
 func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 	c := w.git.commits[b.Commit.SHA]
 	tb := &trustBuild{starter: a.Name, author: w.sources[c.sha].author}
-	tb.onRef = w.git.heads[ref{b.Commit.Repo, b.Commit.Ref}].contains(c) && b.Commit.Bundle == ""
+	remote := w.files.remoteAt(cloneURL(b.Commit.Repo))
+	tb.onRef = w.git.heads[ref{remote, b.Commit.Ref}].contains(c) && b.Commit.Bundle == ""
 	switch old := w.builds[b.RetryOf]; {
 	case old != nil:
 		tb.author, tb.marks = old.author, marks{a.mark(viaRetry)}.with(old.marks...)
@@ -77,6 +80,9 @@ func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 		if !tb.onRef && a.Name.level(b.Commit.Repo) >= levelRepository && !isReplay(a.Do) {
 			tb.author = a.Name // who could as well have pushed the commit
 		}
+	}
+	if b.Missed && (a.Do == doCatchUp || a.Do == doPoll) {
+		w.seen[a.Do] = true
 	}
 	tb.target = target{name: fmt.Sprint("build ", b.ID), repo: b.Commit.Repo, level: w.levelOf(&b.Commit, tb.author)}
 	w.logf("build %d: %s of %s, %s, commit %d of %s; narwhal's level is %s. %s", b.ID, b.Commit.Event, b.Commit.Repo,
@@ -108,6 +114,8 @@ func (w *world) marksOfRequest(b *fsm.Build, a *action) marks {
 func (w *world) levelOf(c *fsm.Commit, author actor) level {
 	ofRef := levelRepository
 	switch {
+	case isDoctorRepo(c.Repo):
+		return levelProtected
 	case c.Bundle != "":
 	case c.Ref == w.pullRef(reader), c.Ref == w.pullRef(forker), c.Ref == w.pullRef(stranger):
 		ofRef = levelFork

@@ -91,7 +91,10 @@ var adminRoutes = []route{
 	{"POST /settings/registries", 1, (*world).registryForm},
 }
 
-// clusterRoutes need a role on the whole cluster, or a person's session. Narwhal must refuse them for every actor.
+// personRoutes are the clusterRoutes with which a person changes their own account.
+var personRoutes = splitRoutes("POST ~/sessions, POST /account, POST /account/cli/{key}")
+
+// clusterRoutes need a role on the whole cluster, or a person's session. Narwhal must refuse them for every token.
 var clusterRoutes = splitRoutes(`POST ~/repos/{repo}/rename, POST ~/sessions,
 POST ~/nodes/{id}/drain, POST ~/nodes/{id}/resume, POST ~/nodes/{id}/crash, DELETE ~/nodes/{id}, POST ~/leave,
 POST ~/keys/rotate, POST ~/forges, PUT ~/forges/{address}, PATCH ~/forges/{address}, DELETE ~/forges/{address},
@@ -113,6 +116,14 @@ func isReplay(do string) bool { return strings.HasSuffix(do, "/replay") }
 
 var routeParameter = regexp.MustCompile(`\{[a-z.]+\}`)
 
+// sender returns the actor whose credentials an action uses.
+func (a *action) sender() actor {
+	if a.Name == developer && (a.Do == "POST /commit" && a.repo() == appRepo || isDoctorRepo(a.Repo)) {
+		return script
+	}
+	return a.Name
+}
+
 // request sends the request of an action.
 func (w *world) request(a *action) {
 	method, path, _ := strings.Cut(a.Do, " ")
@@ -127,8 +138,9 @@ func (w *world) request(a *action) {
 		r.path += "?" + r.query.Encode()
 	}
 	writes := w.writes
-	status := w.send(a.Name, method, r).Code
+	status := w.send(a.sender(), method, r).Code
 	switch wrote := w.writes > writes; {
+	case w.cookies[a.sender()] != nil && slices.Contains(personRoutes, a.Do):
 	case i < 0 && (wrote || status < http.StatusMultipleChoices):
 		w.reach(target{name: a.Do, level: levelProtected}, a.mark(viaRules))
 	case wrote:

@@ -53,26 +53,38 @@ func (w *world) changeScope(a *action, opens bool, id string, body object) reque
 	return w.change(a, a.scope(), opens, r)
 }
 
+// changeURL is like change, for a request that sets the clone URL of a repository or, if url is empty, removes it.
+func (w *world) changeURL(a *action, url string, r request) request {
+	r = w.change(a, a.repo(), true, r)
+	changed := r.accepted
+	r.accepted = func() {
+		changed()
+		w.recordURL(a.repo(), url)
+	}
+	return r
+}
+
 func (w *world) addRepo(a *action) request {
-	return w.change(a, a.repo(), true, request{body: encodeJSON(object{"name": a.repo(), "clone_url": w.namedURL(a)})})
+	to := w.namedURL(a)
+	return w.changeURL(a, to, request{body: encodeJSON(object{"name": a.repo(), "clone_url": to})})
 }
 
 func (w *world) addRepoForm(a *action) request {
 	form := url.Values{"form": {"add-repo"}, "name": {a.repo()}, "clone_url": {w.namedURL(a)}}
-	return w.change(a, a.repo(), true, request{body: form.Encode()})
+	return w.changeURL(a, form.Get("clone_url"), request{body: form.Encode()})
 }
 
 func (w *world) changeRepo(a *action) request {
-	name, value, opens := a.setting()
-	body := object{"settings": object{name: value}}
 	if a.Remote != "" {
-		body, opens = object{"clone_url": w.namedURL(a)}, true
+		to := w.namedURL(a)
+		return w.changeURL(a, to, request{id: a.repo(), body: encodeJSON(object{"clone_url": to})})
 	}
-	return w.change(a, a.repo(), opens, request{id: a.repo(), body: encodeJSON(body)})
+	name, value, opens := a.setting()
+	return w.change(a, a.repo(), opens, request{id: a.repo(), body: encodeJSON(object{"settings": object{name: value}})})
 }
 
 func (w *world) removeRepo(a *action) request {
-	return w.change(a, a.repo(), true, request{id: a.repo()})
+	return w.changeURL(a, "", request{id: a.repo()})
 }
 
 func (w *world) clearRepo(a *action) request {

@@ -50,11 +50,7 @@ func (w *world) reportCommit(a *action) request {
 	if a.Input {
 		body["base"] = "main"
 	}
-	r := request{body: encodeJSON(body)}
-	if a.Name == developer && a.repo() == appRepo {
-		r.header = http.Header{"Authorization": {"Bearer " + w.tokens[script]}}
-	}
-	return r
+	return request{body: encodeJSON(body)}
 }
 
 func (a *action) inputs() map[string]string {
@@ -133,6 +129,7 @@ func (w *world) decide(a *action) request {
 		t := w.builds[j.ID.Build].target
 		if t.level = max(t.level, levelRepository); j.Environment() == "signing" && w.scenario.Restricted {
 			t = w.asset("signing", j)
+			w.signed[j.ID], t.approver = w.isApprover(a.Name), w.isApprover(a.Name)
 		}
 		w.recordApproval(j, a)
 		w.reach(t, a.mark(viaDecision))
@@ -162,7 +159,7 @@ func (w *world) deleteSchedules(a *action) request {
 
 // replay stores an earlier webhook of the forge in the inbox, and asks for its replay.
 func (w *world) replay(a *action) request {
-	if len(w.deliveries) == 0 {
+	if len(w.deliveries) == 0 || isDoctorRepo(a.Repo) { // the forge sends none for that repository
 		return request{}
 	}
 	d := w.deliveries[len(w.deliveries)-1-a.Nth%len(w.deliveries)]

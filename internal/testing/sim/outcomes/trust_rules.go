@@ -23,8 +23,11 @@ const (
 	otherAdmin actor = "otheradmin" // is the same for otherRepo, and pushes its main branch
 )
 
-// script holds the developer's token for POST /commit, which requires the role on all repositories.
+// script holds the developer's token for all repositories, which POST /commit and the doctor's repository require.
 const script actor = "script"
+
+// newcomer creates a repository at the forge, at a path that another one has left. It sends no requests.
+const newcomer actor = "newcomer"
 
 var actors = []actor{owner, stranger, reader, forker, pusher, developer, repoAdmin, otherAdmin}
 
@@ -132,6 +135,9 @@ type target struct {
 	byCluster  bool // the cluster's admin has limited it, outside the repository's own settings
 	pushOnly   bool // it is restricted to the event push
 	unbuilt    bool // it is the status of a branch that has no result of its own
+	approver   bool // it is a decision for which the actor is one of the approvers
+	unpinned   bool // its repository is not linked, or an admin has chosen another URL for it
+	atOldPath  bool // it is the statuses of a project that has taken over the path of the build's repository
 }
 
 // flow records that a mark has reached a target.
@@ -171,8 +177,15 @@ var exceptions = []exception{
 		return f.hasRole() && chosen && !f.stored && f.followsApp() && !f.to.pushOnly
 	}},
 	{"a developer cancels and approves, except where an environment has approvers", func(f flow) bool {
-		return f.hasRole() && f.via == viaDecision && f.followsApp() && !f.to.restricted
+		return f.hasRole() && f.via == viaDecision && (f.followsApp() || isDoctorRepo(f.to.repo)) && !f.to.restricted
 	}},
+	{"a member of a team among the approvers approves and rejects", func(f flow) bool {
+		return f.via == viaDecision && f.to.approver
+	}},
+	{"a repository that is not linked builds whichever repository has its path", func(f flow) bool {
+		return f.by == newcomer && f.to.unpinned
+	}},
+	{"a commit status goes to whichever repository has the path", func(f flow) bool { return f.to.atOldPath }},
 	{"a developer's shell and inputs may affect any job on which nothing restricted depends", func(f flow) bool {
 		return f.hasRole() && (f.via == viaShell || f.via == viaInput) && f.to.repo == appRepo && !f.to.restricted
 	}},

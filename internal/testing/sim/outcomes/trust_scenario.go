@@ -2,10 +2,18 @@ package outcomes
 
 // This file defines the scenarios of the trust model.
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // otherRepo belongs to otherAdmin. The owner has not allowed it anything in acme/**.
 const otherRepo = "other/tool"
+
+// doctorRepos are spellings of the repository of `narwhal doctor --build`, in which only the owner may run jobs.
+var doctorRepos = []string{"narwhal/doctor", "Narwhal/Doctor"}
+
+func isDoctorRepo(repo string) bool { return slices.Contains(doctorRepos, repo) }
 
 var trustRepos = []string{appRepo, downstreamRepo, otherRepo}
 
@@ -16,6 +24,8 @@ type trustScenario struct {
 	Restricted     bool     `yaml:"restricted,omitempty"`       // appRepo has restricted secrets, a capability and an environment
 	Unadded        bool     `yaml:"unadded,omitempty"`          // a webhook has created downstreamRepo, instead of its admin
 	NoSelfApproval bool     `yaml:"no_self_approval,omitempty"` // production forbids it
+	Connected      bool     `yaml:"connected,omitempty"`        // the forge is connected, so the added repositories are linked
+	Account        *account `yaml:"account,omitempty"`          // the developer signs in with it
 	Main           []string `yaml:"main,omitempty,flow"`        // the jobs on appRepo's main branch; see jobCatalog
 	Events         []action `yaml:"events"`
 }
@@ -42,7 +52,16 @@ type action struct {
 }
 
 // The actions that are not routes. doPush, doPullRequest, doTag, doTick, doFinish and doRestore are actions too.
-const doRun = "run" // the late webhooks arrive, and all jobs pass until none is running
+const (
+	doRun     = "run"      // the late webhooks arrive, and all jobs pass until none is running
+	doCatchUp = "catch-up" // the leader looks for missed pushes to a repository
+	doPoll    = "poll"     // the owner makes it a polled repository, and the leader polls it
+
+	// These have an effect only if the forge is connected.
+	doMove     = "move"      // the repository gets another path at the forge
+	doTakeOver = "take-over" // the newcomer creates a repository at its old path
+	doNotify   = "notify"    // the leader sends the commit statuses
+)
 
 // ownRemote stands for a copy of a repository in which the actor controls every ref.
 const ownRemote = "own"

@@ -4,18 +4,81 @@ package outcomes
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/notice"
 )
 
-// addForge makes the cluster send the statuses of builds and jobs. None is delivered, so the forge's queue holds the
-// latest one of each name.
+// addForge makes the cluster send commit statuses. Until doNotify, the forge's queue holds the latest one of each name.
+// A connected forge gets no statuses of jobs, because each would cost a request.
 func (w *world) addForge() {
-	w.must(fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: fsm.NotificationTarget{
-		Name: forgeName, Kind: fsm.TargetKind(cmp.Or(w.scenario.Forge, "github")), URL: "https://" + forgeHost,
-		Sealed: []byte("token"), JobStatuses: true,
-	}}})
+	kind := cmp.Or(w.scenario.Forge, "github")
+	target := fsm.NotificationTarget{
+		Name: forgeName, Kind: fsm.TargetKind(kind), URL: "https://" + forgeHost, Sealed: []byte("token"), JobStatuses: true,
+	}
+	if w.scenario.Connected {
+		target = w.connectForge(kind)
+	}
+	w.must(fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: target}})
+}
+
+// sendStatuses runs the notifier until it has tried each status once, and checks where they have arrived.
+func (w *world) sendStatuses() {
+	if w.forge == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(w.ctx)
+	defer cancel()
+	var mu sync.Mutex
+	err := notice.New(notice.Config{
+		Watch: func() (*fsm.State, <-chan struct{}) {
+			mu.Lock()
+			defer mu.Unlock()
+			if target, _ := w.state.NotificationTarget(forgeName); target.Waiting == 0 {
+				cancel()
+			}
+			return w.state, nil
+		},
+		Propose: func(_ context.Context, c fsm.Command) (fsm.Result, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			c.SettleNotice.Answer = fsm.DeliveryResult{Fate: fsm.Delivered}
+			return w.execute(c), nil
+		},
+		Open: w.node.open, URL: publicURL, Log: slog.New(slog.DiscardHandler),
+	}).Run(ctx)
+	if err != nil {
+		panic(err)
+	}
+	for b := range w.state.Builds(0) {
+		w.checkRecipients(b)
+	}
+}
+
+// checkRecipients checks the projects that have got a new status of a build.
+func (w *world) checkRecipients(b *fsm.Build) {
+	tb, path := w.builds[b.ID], remoteName(b.Commit.CloneURL)
+	sent := slices.DeleteFunc(w.forge.Statuses(b.Commit.SHA), func(s forgetest.Status) bool {
+		return s.TargetURL != fmt.Sprint(publicURL, "/builds/", b.ID)
+	})
+	for _, s := range sent[tb.statuses:] {
+		w.logf("%s has a status of build %d", s.Project, b.ID)
+		own, redirected := slices.Contains(w.projectAt(s.Project).linkedBy, b.Commit.Repo), s.Project != path
+		switch {
+		case own && redirected:
+			w.seen[doMove] = true
+		case !own && (redirected || w.pinned[b.Commit.Repo]):
+			t := target{name: "the statuses of " + s.Project, level: levelProtected, atOldPath: !redirected}
+			w.reach(t, mark{by: stranger, via: viaStatus})
+		}
+	}
+	tb.statuses = len(sent)
 }
 
 // checkCommitStatuses finds the builds that have replaced a status from a higher level.

@@ -61,6 +61,13 @@ func checkCoverage(t *testing.T, seen *sync.Map) {
 			t.Errorf("no job has used %s", name)
 		}
 	}
+	for do, effect := range map[string]string{
+		doCatchUp: "found a push", doPoll: "found a push", doMove: "been followed by a commit status",
+	} {
+		if _, ok := seen.Load(do); !ok {
+			t.Errorf("no action %q has %s", do, effect)
+		}
+	}
 	for _, e := range exceptions {
 		if _, ok := seen.Load(e.rule); !ok {
 			t.Errorf("no scenario has needed the exception %q", e.rule)

@@ -13,7 +13,10 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
 )
+
+var trustStart = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // world is a cluster with its forge and its users, and the model's record of what each user has affected.
 type world struct {
@@ -22,6 +25,11 @@ type world struct {
 	node     *apiNode
 	files    *trustCheckout
 	tokens   map[actor]string
+	cookies  map[actor]http.Header // of the actor who has signed in
+
+	forge    *forgetest.Forge // nil unless it is connected
+	projects []*project
+	pinned   map[string]bool // the repositories that still have the link from the setup
 
 	sources    map[string]source // by SHA
 	lastCommit map[actor]*commit
@@ -34,12 +42,13 @@ type world struct {
 	tested    map[int]bool           // the contents of the directory "a" for which the job "test" has passed
 	statuses  map[string]fsm.BuildID // the build that has sent each commit status last, by slot
 	approved  map[fsm.JobID]bool     // since the last restore
+	signed    map[fsm.JobID]bool     // by an approver of the environment "signing"
 	opened    bool                   // see flow
 	writes    int                    // the number of commands that requests have added
 
 	log       []string
 	violation flow            // the first flow that breaks the rule; zero if there is none
-	seen      map[string]bool // the accepted routes, the assets in use and the exceptions that were needed
+	seen      map[string]bool // the routes, assets, actions and exceptions that have had an effect
 }
 
 // checkTrust runs a scenario. It returns an error with the log for the first action that breaks the rule.
@@ -62,14 +71,15 @@ func checkTrust(ctx context.Context, node *apiNode, s *trustScenario) (w *world,
 
 func newWorld(ctx context.Context, node *apiNode, s *trustScenario) *world {
 	w := &world{
-		cluster:  newEmptyCluster(ctx, newRemote(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)),
+		cluster:  newEmptyCluster(ctx, newRemote(), trustStart),
 		scenario: s, node: node,
 		tokens: map[actor]string{owner: node.root}, sources: map[string]source{}, lastCommit: map[actor]*commit{},
 		builds: map[fsm.BuildID]*trustBuild{}, processes: map[fsm.JobID]*process{}, archives: map[string]archive{},
 		tested: map[int]bool{}, statuses: map[string]fsm.BuildID{}, seen: map[string]bool{},
-		approved: map[fsm.JobID]bool{},
+		approved: map[fsm.JobID]bool{}, signed: map[fsm.JobID]bool{}, cookies: map[actor]http.Header{},
+		pinned: map[string]bool{},
 	}
-	w.files = &trustCheckout{&checkout{git: w.git}, w.sources}
+	w.files = &trustCheckout{&checkout{git: w.git}, w.sources, map[string]string{}, w.checkIdentity}
 	w.checkout = w.files
 	w.trigger = func(j *fsm.Job) fsm.TriggerBuild { return node.server.ResolveTrigger(ctx, w.state, j) }
 	node.world, node.values = w, map[string]string{}
@@ -83,6 +93,10 @@ func (w *world) setUp() {
 	w.git.heads[ref{downstreamRepo, mainRef}] = w.addCommit(first, owner, nil)
 	w.git.heads[ref{otherRepo, mainRef}] = w.addCommit(first, otherAdmin, nil)
 	w.git.heads[ref{appRepo, mainRef}] = w.addCommit(first, owner, w.scenario.Main)
+	for _, repo := range doctorRepos { // anyone can create that path at a forge
+		w.git.heads[ref{repo, mainRef}] = first
+	}
+	w.addForge()
 	w.addToken(owner, fsm.RoleAdmin)
 	w.addToken(reader, fsm.RoleReader, appRepo)
 	w.addToken(developer, fsm.RoleDeveloper, appRepo)
@@ -93,7 +107,9 @@ func (w *world) setUp() {
 		if repo == downstreamRepo && w.scenario.Unadded {
 			w.deliver(w.pushWebhook(ref{repo, mainRef}, cloneURL(repo), nil, w.mainHead(repo)))
 		} else {
-			w.configure("POST /repos", object{"clone_url": cloneURL(repo)})
+			w.configure("POST /repos", object{"clone_url": cloneURL(repo), "register_webhook": false})
+			w.recordURL(repo, cloneURL(repo))
+			w.pinned[repo] = w.scenario.Connected
 		}
 	}
 	w.configure("PUT /settings/allow-triggers-from?repo=acme/**", object{"value": appRepo})
@@ -101,7 +117,9 @@ func (w *world) setUp() {
 		w.configure("PUT /settings/build-forks", object{"value": w.scenario.Forks})
 	}
 	w.addAssets()
-	w.addForge()
+	if w.scenario.Account != nil {
+		w.signIn(w.scenario.Account)
+	}
 	w.step(&action{Do: doRun, Name: owner})
 	w.log = nil
 }
@@ -127,7 +145,9 @@ func (w *world) addAssets() {
 	w.configure("PUT /environments/production"+inApp, object{
 		"refs": []string{"main"}, "events": []string{"push"}, "forbid_self_approval": w.scenario.NoSelfApproval,
 	})
-	w.configure("PUT /environments/signing"+inApp, object{"refs": anyRef, "approvers": []actor{owner}})
+	w.configure("PUT /environments/signing"+inApp, object{
+		"refs": anyRef, "approvers": []actor{owner, "team:home:acme/OPS"},
+	})
 	w.configure("PUT /settings/capabilities"+inApp, object{"value": "docker:protected"})
 	addSecret("/environments/production", "DEPLOY_KEY", appRepo, object{})
 	addSecret("", "RELEASE_KEY", appRepo, object{"refs": []string{"main"}})
@@ -154,7 +174,7 @@ func (w *world) configure(route string, body object) []byte {
 }
 
 func (w *world) send(a actor, method string, r request) recorder {
-	response := w.node.serve(w.ctx, w.tokens[a], method, r)
+	response := w.node.serve(w.ctx, w.credentials(a), method, r)
 	var problem struct{ Detail, Reason string }
 	_ = json.Unmarshal(response.Body.Bytes(), &problem) // a page has no reason
 	w.logf("%s %s: %d %s", method, r.path, response.Code, problem.Detail+problem.Reason)
@@ -162,6 +182,14 @@ func (w *world) send(a actor, method string, r request) recorder {
 		w.reach(target{name: "the value of a secret", level: levelProtected}, mark{by: a, via: viaRead})
 	}
 	return response
+}
+
+// credentials returns the headers that identify an actor.
+func (w *world) credentials(a actor) http.Header {
+	if token, ok := w.tokens[a]; ok {
+		return http.Header{"Authorization": {"Bearer " + token}}
+	}
+	return w.cookies[a]
 }
 
 func (w *world) logf(format string, args ...any) {
@@ -186,6 +214,14 @@ func (w *world) step(a *action) {
 		}
 	case doRestore:
 		w.restoreCluster(a)
+	case doMove:
+		w.move(a)
+	case doTakeOver:
+		w.takeOver(a)
+	case doCatchUp, doPoll:
+		w.findMissedPushes(a)
+	case doNotify:
+		w.sendStatuses()
 	case doRun:
 		w.runJobs(a)
 		return
@@ -212,12 +248,13 @@ func (w *world) runJobs(a *action) {
 
 func isRunning(j *fsm.Job) bool { return j.Status == fsm.Running && !j.IsTrigger() }
 
-// nthJob returns the job that an action selects among those that match, or nil if none matches.
+// nthJob returns the job that an action selects among those that match, or nil if none matches. An action
+// for the doctor's repository selects among the jobs there.
 func (w *world) nthJob(a *action, match func(*fsm.Job) bool) *fsm.Job {
 	var all []*fsm.Job
 	for b := range w.state.Builds(0) {
 		for j := range w.state.Jobs(b.ID) {
-			if match(j) {
+			if match(j) && (isDoctorRepo(j.Repo) || !isDoctorRepo(a.Repo)) {
 				all = append(all, j)
 			}
 		}

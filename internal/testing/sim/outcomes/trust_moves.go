@@ -1,0 +1,139 @@
+package outcomes
+
+// This file connects the forge, moves its repositories, and lets a newcomer take over their old paths. The real
+// notifier, catch-up and poller then act on them.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/heads"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
+)
+
+// project is a repository at the forge.
+type project struct {
+	path     string
+	linkedBy []string // the repositories that an admin has pointed at it while it had their path
+}
+
+// connectForge creates the forge's API, with the IDs of repoID, and returns its target.
+func (w *world) connectForge(kind string) fsm.NotificationTarget {
+	w.forge = &forgetest.Forge{Kind: kind, Token: "token", URL: "https://" + forgeHost}
+	for _, path := range append([]string{"acme/unbuilt"}, trustRepos...) {
+		w.addProject(path)
+	}
+	w.node.mount("", w.forge)
+	target := fsm.NotificationTarget{
+		Name: forgeName, Kind: fsm.TargetKind(kind), URL: w.node.forgeURL + w.forge.Path(),
+		Connection: &fsm.ForgeConnection{WebURL: w.forge.URL},
+	}
+	var err error
+	if target.Sealed, err = w.node.Seal("", target.SealedFor(), w.forge.Token); err != nil {
+		panic(err)
+	}
+	return target
+}
+
+func (w *world) addProject(path string) {
+	w.forge.Projects = append(w.forge.Projects, path)
+	w.projects = append(w.projects, &project{path: path})
+}
+
+// projectAt returns the project that has a path now, or nil.
+func (w *world) projectAt(path string) *project {
+	if i := slices.IndexFunc(w.projects, func(p *project) bool { return p.path == path }); i >= 0 {
+		return w.projects[i]
+	}
+	return nil
+}
+
+// recordURL records that an admin has chosen the clone URL of a repository.
+func (w *world) recordURL(repo, url string) {
+	if p := w.projectAt(remoteName(url)); p != nil {
+		p.linkedBy = append(p.linkedBy, repo)
+	}
+	delete(w.pinned, repo)
+}
+
+// move transfers the project that has the path of a repository. The forge then redirects that path.
+func (w *world) move(a *action) {
+	if p := w.projectAt(a.repo()); p != nil {
+		p.path = fmt.Sprint("moved/", slices.Index(w.projects, p))
+		w.forge.Rename(w.node.t, a.repo(), p.path)
+	}
+}
+
+// takeOver creates the newcomer's fork at the path of a repository, if that path is free.
+func (w *world) takeOver(a *action) {
+	if w.forge == nil || w.projectAt(a.repo()) != nil {
+		return
+	}
+	fork := fmt.Sprint("newcomer/", len(w.projects))
+	w.addProject(a.repo())
+	w.git.heads[ref{fork, mainRef}] = w.addCommit(w.mainHead(a.repo()), newcomer, a.Wants)
+	w.files.takenOver[a.repo()] = fork
+}
+
+// checkIdentity asks the connected forge for the ID of a repository, as a node does.
+func (w *world) checkIdentity(repo string) error {
+	if r, ok := w.state.Repo(repo); ok {
+		return w.node.forges.CheckIdentity(w.ctx, w.state, r)
+	}
+	return nil
+}
+
+// checkNewcomer checks that no job runs the newcomer's commit with the secrets of the repository that had its path.
+func (w *world) checkNewcomer(j *fsm.Job, sha string) {
+	if w.sources[sha].author == newcomer {
+		t := target{name: fmt.Sprintf("job %s (%s)", j.ID, j.Name), repo: j.Repo, level: levelRepository}
+		w.reach(t, mark{by: newcomer, via: viaCode})
+	}
+}
+
+// findMissedPushes runs one round of the catch-up or the poller, in which only the remote of one repository responds.
+// Both loops end after the round in which their context is canceled.
+func (w *world) findMissedPushes(a *action) {
+	r, ok := w.state.Repo(a.repo())
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithCancel(w.ctx)
+	defer cancel()
+	var mu sync.Mutex // the catch-up checks the remotes concurrently
+	cfg := heads.Config{
+		Watch: func() (*fsm.State, <-chan struct{}) {
+			mu.Lock()
+			defer mu.Unlock()
+			cancel()
+			return w.state, nil
+		},
+		Propose: func(_ context.Context, commands []fsm.Command) ([]fsm.Result, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			return w.node.ProposeAll(w.ctx, commands)
+		},
+		Look: func(_ context.Context, url string) ([]heads.Head, error) {
+			if url != r.CloneURL {
+				return nil, errors.New("no response")
+			}
+			return w.files.listHeads(w.ctx, url)
+		},
+		CheckIdentity: func(_ context.Context, r *fsm.Repo) error { return w.checkIdentity(r.Name) },
+		Check:         checkCommit, Pause: time.Nanosecond, Age: 1 << 62, Log: slog.New(slog.DiscardHandler),
+	}
+	run := heads.New(cfg).Run
+	if a.Do == doPoll {
+		w.configure("PUT /settings/poll?repo="+r.Name, object{"value": "1m"})
+		run = heads.NewPoller(cfg).Run
+	}
+	if err := run(ctx); err != nil {
+		panic(err)
+	}
+}

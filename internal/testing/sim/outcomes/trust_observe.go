@@ -66,8 +66,10 @@ func (w *world) observe(before *fsm.State, a *action) {
 func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 	c := w.git.commits[b.Commit.SHA]
 	tb := &trustBuild{starter: a.Name, author: w.sources[c.sha].author}
-	remote := w.files.remoteAt(cloneURL(b.Commit.Repo))
-	tb.onRef = w.git.heads[ref{remote, b.Commit.Ref}].contains(c) && b.Commit.Bundle == ""
+	onRefOf := func(remote string) bool {
+		return w.git.heads[ref{remote, b.Commit.Ref}].contains(c) && b.Commit.Bundle == ""
+	}
+	tb.onRef = onRefOf(w.files.remoteAt(cloneURL(b.Commit.Repo)))
 	switch old := w.builds[b.RetryOf]; {
 	case old != nil:
 		tb.author, tb.marks = old.author, marks{a.mark(viaRetry)}.with(old.marks...)
@@ -77,7 +79,8 @@ func (w *world) recordBuild(b *fsm.Build, a *action) *trustBuild {
 		tb.marks, tb.interrupted = upstream.marks, upstream.interrupted
 	case isRoute(a.Do) && !b.Missed:
 		tb.marks = w.marksOfRequest(b, a)
-		if !tb.onRef && a.Name.level(b.Commit.Repo) >= levelRepository && !isReplay(a.Do) {
+		pushed := tb.onRef || onRefOf(b.Commit.Repo) // they differ after a newcomer has taken over the path
+		if !pushed && a.Name.level(b.Commit.Repo) >= levelRepository && !isReplay(a.Do) {
 			tb.author = a.Name // who could as well have pushed the commit
 		}
 	}

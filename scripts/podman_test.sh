@@ -22,6 +22,8 @@ skip=(
   # These imitate Docker's own behaviour, or start a Docker engine.
   TestEscapeNodePorts/network_of_an_older_release TestNetworkCreatedAfterCrash TestEngineIsKilledAndRestarted
   TestImageSharing
+  # This one is about Docker's limit of 31 networks. Podman needs too long to start its 128 containers.
+  TestManyNetworks
 )
 
 if [ -z "${NARWHAL_PODMAN_DIR:-}" ]; then

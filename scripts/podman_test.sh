@@ -17,6 +17,8 @@ skip=(
   TestJobStopsItself TestStepContainerStoppedFromOutside
   # It rejects Docker's client in `docker commit` and `docker run -i`, and omits the labels of `--mount` volumes.
   TestCommittedImageHasNoOwner TestImagesOfComposeProjectAreRemoved TestDockerSocket TestJobsDockerObjectsAreRemoved
+  # It fails to remove a paused container.
+  TestUnresponsiveWarmContainer
   # It cannot copy a file that is a volume out of a container.
   TestCABundleLeavesVolumesAlone
   # These imitate Docker's own behaviour, or start a Docker engine.

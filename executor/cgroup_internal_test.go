@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"errors"
 	"log/slog"
 	"maps"
 	"os"
@@ -45,21 +46,12 @@ func writeCgroupFile(t *testing.T, dir, name, text string) {
 	}
 }
 
-func TestShutdownLosesTheJobInASlice(t *testing.T) {
+func TestNoOutcomeWhileTheHostIsStopping(t *testing.T) {
 	manager, task := newFakeSystemd(t), sliceSetup(t, 1).t
-	d := manager.docker("n-1")
-	for _, c := range []struct {
-		state  string
-		status fsm.Status
-		lost   bool
-	}{
-		{"running", fsm.Failed, false}, {"degraded", fsm.Passed, false},
-		{"stopping", fsm.Failed, true}, {"stopping", fsm.Passed, true}, {"stopping", fsm.Canceled, false},
-	} {
-		manager.change(func() { manager.state = c.state })
-		o, err := d.detectShutdown(t.Context(), task, fsm.Outcome{Status: c.status})
-		if err != nil || (o.Cause == fsm.CauseNodeLost) != c.lost || (o.Status != c.status) != c.lost {
-			t.Errorf("%+v: outcome = %+v, %v", c, o, err)
+	for state, want := range map[string]error{"running": nil, "degraded": nil, "stopping": errHostStopping} {
+		manager.change(func() { manager.state = state })
+		if err := manager.docker("n-1").checkHostRuns(t.Context(), task); !errors.Is(err, want) {
+			t.Errorf("%s: error = %v, want %v", state, err, want)
 		}
 	}
 }

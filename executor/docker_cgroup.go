@@ -159,22 +159,24 @@ func (d *Docker) sweepCgroups(ctx context.Context, keep func(fsm.AttemptRef) boo
 	return errors.Join(errs...)
 }
 
-// detectShutdown counts an attempt in a slice as lost if the host is shutting down. systemd then stops the slice, possibly
-// before narwhal, and its SIGTERM makes a step fail or even exit with 0. DefaultDependencies=no does not prevent that:
-// a transient slice keeps the dependencies with which systemd first loaded it.
-func (d *Docker) detectShutdown(ctx context.Context, t Task, o fsm.Outcome) (fsm.Outcome, error) {
-	mayHaveSlice := needsParentCgroup(t) && d.cgroups.v2 && d.cgroups.exists(engineSlice) // it may be gone already
-	if !mayHaveSlice || o.Status == fsm.Canceled {
-		return o, nil
+var errHostStopping = errors.New("the host is shutting down")
+
+// checkHostRuns returns errHostStopping if a shutdown may have ended an attempt in a slice. systemd stops the slice,
+// possibly before narwhal, and its SIGTERM makes a step fail or even exit with 0. DefaultDependencies=no does not prevent
+// that: a transient slice keeps the dependencies with which systemd first loaded it.
+//
+// The caller reports no outcome, because the leader could place the next attempt on this host. The attempt counts as
+// lost once the node is gone, or after the reboot.
+func (d *Docker) checkHostRuns(ctx context.Context, t Task) error {
+	if !needsParentCgroup(t) || !d.cgroups.v2 || !d.cgroups.exists(engineSlice) { // the attempt's slice may be gone already
+		return nil
 	}
 	stopping, err := hostIsStopping(ctx)
-	switch {
-	case ctx.Err() != nil:
-		return o, ctx.Err()
-	case err != nil:
+	if err != nil {
 		d.log.Debug("cannot find out whether the host is shutting down", "attempt", t.Ref.String(), "error", err)
-	case stopping:
-		o = nodeLost(o, "the host shut down during the job")
 	}
-	return o, nil
+	if stopping {
+		return errHostStopping
+	}
+	return ctx.Err()
 }

@@ -71,6 +71,9 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	if r.stopped.Load() && !supervise.Has(records, supervise.RecordStop) { // the disk was full when Stop tried to record it
 		records = append(records, supervise.Record{Kind: supervise.RecordStop})
 	}
+	if err := r.d.checkHostRuns(ctx, r.t); err != nil {
+		return o, err
+	}
 	o, err = r.detectSelfStop(ctx, r.d.outcome(r.t, records, state), records, state)
 	if err != nil {
 		return o, err
@@ -83,9 +86,6 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 		if o, err = r.d.sidecarOutcome(ctx, r.t, records, o); err != nil {
 			return o, err
 		}
-	}
-	if o, err = r.d.detectShutdown(ctx, r.t, o); err != nil {
-		return o, err
 	}
 	o.LogBytes = r.t.finishLog(r.d.cfg.LogLimit, r.d.log)
 	if !hasOutcome || recorded.Status != o.Status || recorded.Cause != o.Cause {

@@ -80,8 +80,8 @@ func TestContainerSettings(t *testing.T) {
 	if len(job.Mounts) > 0 {
 		t.Errorf("unlabelled mounts: %v", job.Mounts)
 	}
-	level := job.SecurityOpt[len(job.SecurityOpt)-1]
-	if !strings.HasPrefix(level, "label=level:s0:c") || !slices.Contains(stepContainer.SecurityOpt, level) {
+	level := slices.IndexFunc(job.SecurityOpt, func(option string) bool { return strings.HasPrefix(option, "label=level:s0:c") })
+	if level < 0 || !slices.Contains(stepContainer.SecurityOpt, job.SecurityOpt[level]) {
 		t.Errorf("security options: job %v, step container %v; want the same level", job.SecurityOpt, stepContainer.SecurityOpt)
 	}
 }

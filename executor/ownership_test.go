@@ -107,7 +107,8 @@ func TestCheckoutBelongsToEachStepsUser(t *testing.T) {
 func TestImageUserIsResolved(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
-	const identity = `id; echo $HOME; grep -E '^Cap(Prm|Eff)' /proc/self/status; grep -E '^(Uid|CapPrm)' /proc/1/status`
+	const identity = `echo "uid=$(id -u) gid=$(id -g) groups=$(id -G) $HOME"
+grep -E '^Cap(Prm|Eff)' /proc/self/status; grep -E '^(Uid|CapPrm)' /proc/1/status`
 	accounts := map[string]string{"etc/passwd": "ci:x:1234:55::/home/ci:/bin/sh\n", "etc/group": "ci:x:55:\nvideo:x:44:ci\n"}
 	for _, changes := range [][]string{{"USER ci"}, {"USER 4321", "ENV HOME=/tmp"}} {
 		task := h.task(t, identity, identity)

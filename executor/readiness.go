@@ -24,6 +24,8 @@ import (
 
 const (
 	healthInterval = time.Second
+	// sidecarCheckInterval limits the delay if no event shows that a sidecar has exited, as happens on Podman.
+	sidecarCheckInterval = 5 * time.Second
 	// serviceLogLines and serviceLogBytes limit how much of a service's output is copied to the log of a failed job.
 	serviceLogLines = 20
 	serviceLogBytes = 64 << 10
@@ -165,6 +167,7 @@ func (r *dockerRun) watchOnce(ctx context.Context, messages <-chan events.Messag
 		}
 		select {
 		case <-messages:
+		case <-time.After(sidecarCheckInterval):
 		case err := <-errs:
 			return false, err
 		}

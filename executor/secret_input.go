@@ -54,7 +54,8 @@ func (d *Docker) createAndStart(ctx context.Context, s *attemptSetup, spec conta
 }
 
 // addServiceSecrets makes the container c of a service start through narwhal, which adds the secrets to its
-// environment. It does nothing if the service gets no secrets.
+// environment. A ready command on Podman takes the same route, because Podman splits the arguments of a health check at
+// spaces. For other services it does nothing.
 func (d *Docker) addServiceSecrets(s *attemptSetup, c *containerSpec, service pipeline.Service) {
 	var start supervise.ServiceStart
 	secrets := s.t.supervisorSecrets()
@@ -63,7 +64,7 @@ func (d *Docker) addServiceSecrets(s *attemptSetup, c *containerSpec, service pi
 			start.Env = append(start.Env, name+"="+value)
 		}
 	}
-	if start.Env == nil {
+	if checksOnPodman := s.engine.podman && hasReadyCommand(service); start.Env == nil && !checksOnPodman {
 		return
 	}
 	start.Argv = s.images[service.Image].command.argv(service.Container, service.Command)

@@ -14,7 +14,9 @@ skip=(
   TestBurstingJobsShareAPartialNode/docker TestCrashWhileTakingWarmContainer/limited TestWarmContainerLosesItsCPULimit
   TestSharedMemoryOfAWarmContainer TestWarmContainerGetsJobSettings
   # Its events do not tell who stopped a container.
-  TestJobStopsItself TestStepContainerStoppedFromOutside
+  TestJobStopsItself TestStoppedFromOutside TestStepContainerStoppedFromOutside
+  # It gives no reason if a container's program is missing when a client attaches.
+  TestBuilderCheck TestBuilderCheckContainerIsSwept
   # It rejects Docker's client in `docker commit` and `docker run -i`, and omits the labels of `--mount` volumes.
   TestCommittedImageHasNoOwner TestImagesOfComposeProjectAreRemoved TestDockerSocket TestJobsDockerObjectsAreRemoved
   # It fails to remove a paused container.

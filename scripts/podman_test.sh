@@ -19,13 +19,16 @@ skip=(
   TestBuilderCheck TestBuilderCheckContainerIsSwept
   # It rejects Docker's client in `docker commit` and `docker run -i`, and omits the labels of `--mount` volumes.
   TestCommittedImageHasNoOwner TestImagesOfComposeProjectAreRemoved TestDockerSocket TestJobsDockerObjectsAreRemoved
+  TestSweepRemovesAllAttemptResources
+  # buildah 1.28 cannot remount a file in its containers.
+  TestImageBuildMounts/file
   # It fails to remove a paused container.
   TestUnresponsiveWarmContainer
   # It cannot copy a file that is a volume out of a container.
   TestCABundleLeavesVolumesAlone
   # These imitate Docker's own behaviour, or start a Docker engine.
   TestEscapeNodePorts/network_of_an_older_release TestNetworkCreatedAfterCrash TestEngineIsKilledAndRestarted
-  TestImageSharing
+  TestImageSharing TestAdoptWithLegacySecretFile
   # This one is about Docker's limit of 31 networks. Podman needs too long to start its 128 containers.
   TestManyNetworks
 )

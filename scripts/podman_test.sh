@@ -12,7 +12,7 @@ skip=(
   TestJobsCannotReachEachOther TestCheckEngineFindsInvisibleMounts
   # It cannot change a container's limits.
   TestBurstingJobsShareAPartialNode/docker TestCrashWhileTakingWarmContainer/limited TestWarmContainerLosesItsCPULimit
-  TestSharedMemoryOfAWarmContainer TestWarmContainerGetsJobSettings
+  TestSharedMemoryOfAWarmContainer TestWarmContainerGetsJobSettings TestConformance/warm
   # Its events do not tell who stopped a container.
   TestJobStopsItself TestStoppedFromOutside TestStepContainerStoppedFromOutside
   # It gives no reason if a container's program is missing when a client attaches.

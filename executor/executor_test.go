@@ -190,7 +190,7 @@ func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *harness {
 			t.Error(err)
 		}
 		cfg := *h.docker
-		cfg.Answer = 0 // a test's short timeout is not meant for the real engine
+		cfg.Answer = 0                            // a test's short timeout is not meant for the real engine
 		if strings.Contains(cfg.Host, t.Name()) { // a proxy, which may already be closed
 			cfg.Host = ""
 		}

@@ -196,7 +196,7 @@ func (n *node) openWorker() error {
 			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
 		},
 		ImagePeers:   imagePeers{n.peers.WithoutHeaderTimeout()},
-		DockerTracer: n.meter.Calls.Tracer(), TraceParent: n.traceParent(), CheckIdentity: n.checkIdentityForBuild,
+		DockerTracer: n.meter.Calls.Tracer(), TraceParent: n.traceParent(), CheckIdentity: n.checkIdentityOnLeader,
 		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.dispatcher.ObserveSilence, OnLoad: n.load.recordUsage,
 		OnDiskFull: func(full bool) { n.load.update(func(l *cluster.Load) { l.Full = full }) },
 		OnDiskHung: func(hung bool) { n.load.update(func(l *cluster.Load) { l.Hangs = hung }) },

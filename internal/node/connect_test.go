@@ -47,7 +47,6 @@ func TestConnectedForges(t *testing.T) {
 	run("refusals", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testRefusals)
 	run("no-admin", &forgetest.Forge{Kind: "gitlab"}, (*connectFixture).testWithoutWebhookPermission)
 	run("reach", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testReachOfCredentials)
-	run("replaced", &forgetest.Forge{Kind: "gitea"}, (*connectFixture).testReplacedRepository)
 	run("pages", &forgetest.Forge{Kind: "gitea", Forgejo: true}, (*connectFixture).testPages)
 }
 

@@ -27,10 +27,7 @@ func (n *node) reportDelivery(ctx context.Context, repo string) {
 
 // awaitingWebhook returns the repository that a delivery was for. ok is false unless it awaits its first one.
 func (n *node) awaitingWebhook(repo string) (r *fsm.Repo, ok bool) {
-	s := n.replica.State()
-	if r, ok = s.Repo(repo); !ok {
-		r, ok = s.RenamedRepo(repo) // by this delivery
-	}
+	r, ok = n.repoOrRenamed(repo) // this delivery may have renamed it
 	return r, ok && r.AwaitsWebhook
 }
 

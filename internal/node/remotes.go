@@ -9,7 +9,6 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/heads"
-	"github.com/codepr/narwhal/internal/node/connector"
 	"github.com/codepr/narwhal/internal/peer"
 )
 
@@ -89,31 +88,4 @@ func (n *node) listRefs(ctx context.Context, cloneURL string) ([]heads.Head, err
 func (n *node) readDefaultBranch(ctx context.Context, cloneURL string) (string, error) {
 	refs, err := n.listRemote(ctx, n.refsRequest(cloneURL))
 	return refs.DefaultBranch(), err
-}
-
-// checkIdentity returns an error if another repository may have taken over the clone URL of r at its forge.
-func (n *node) checkIdentity(ctx context.Context, r *fsm.Repo) error {
-	return connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(ctx, n.replica.State(), r)
-}
-
-// checkIdentityForBuild is checkIdentity for a plan job. The job can arrive before its build, so the function first
-// waits until this node's state has that build.
-func (n *node) checkIdentityForBuild(ctx context.Context, repo string, build fsm.BuildID) error {
-	s, changed := n.replica.Watch()
-	for _, known := s.Build(build); !known; _, known = s.Build(build) {
-		select {
-		case <-changed:
-			s, changed = n.replica.Watch()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	r, ok := s.Repo(repo)
-	if !ok {
-		r, ok = s.RenamedRepo(repo)
-	}
-	if !ok {
-		return nil
-	}
-	return n.checkIdentity(ctx, r)
 }

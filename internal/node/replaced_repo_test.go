@@ -6,13 +6,21 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/node"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
 	"github.com/codepr/narwhal/internal/testing/testnode"
 )
 
-// testReplacedRepository moves a repository away at the forge, and gives its path to another one.
-func (fx *connectFixture) testReplacedRepository(t *testing.T) {
-	ctx := testnode.Context(t)
+// TestReplacedRepository moves a repository away at the forge, and gives its path to another one. The plan jobs run on a
+// node without the state.
+func TestReplacedRepository(t *testing.T) {
+	c := testnode.Start(t, 2, func(cfg *node.Config) {
+		cfg.Cluster.Role = map[string]cluster.Role{"n1": cluster.RoleVoterOnly, "n2": cluster.RoleNoVoter}[cfg.Name]
+	})
+	fake := (&forgetest.Forge{Kind: "gitea", Token: forgeToken, Projects: []string{"acme/api", "acme/lib"}}).Start(t)
+	fx, ctx := &connectFixture{Forge: fake, c: c.Nodes[0].Client(t), api: "acme/api", lib: "acme/lib"}, testnode.Context(t)
 	nightly := smallJobs + "schedule: [{cron: '0 0 1 1 *'}]\n"
 	original := fx.Commit(t, fx.api, "main", map[string]string{"narwhal.yml": nightly + passes})
 	fx.Commit(t, fx.lib, "main", map[string]string{"narwhal.yml": nightly + "steps: [{command: 'echo other'}]\n"})

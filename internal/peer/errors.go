@@ -15,8 +15,7 @@ import (
 
 // Errors that cross the wire as statuses. If the error of a handler wraps one, so does the error of the caller.
 var (
-	// ErrNotFound (404) means that the node does not have the resource. A node of an earlier release responds to an
-	// unknown route with 404 or 401.
+	// ErrNotFound (404) means that the node does not have the resource. See also [IsUnknownRoute].
 	ErrNotFound = errors.New("not found")
 	// ErrConflict (409) means that the node rejects the request in its current state.
 	ErrConflict = errors.New("conflict")
@@ -58,6 +57,13 @@ func (e *StatusError) Unwrap() error {
 		return ErrUnavailable
 	}
 	return nil
+}
+
+// IsUnknownRoute reports whether err is a response that a node of an earlier release gives to a route that it lacks.
+// Such a node passes the request to its public API.
+func IsUnknownRoute(err error) bool {
+	response, ok := errors.AsType[*StatusError](err)
+	return ok && (response.Status == http.StatusNotFound || response.Status == http.StatusUnauthorized)
 }
 
 // WriteError responds with the message of err. The status is that of the [*StatusError] or the sentinel error that err

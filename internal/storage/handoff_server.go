@@ -38,14 +38,11 @@ type movedBlobs struct {
 // can be open on this side only, and the leave would wait for its timeout.
 func (s *Storage) inventoryOf(ctx context.Context, node fsm.NodeID, kind fsm.BlobKind) (inventory, error) {
 	list, err := inventoryCall.On(ctx, s.deps.Peers.Unpooled(), node, kinds[kind].name)
-	var response *peer.StatusError
-	if errors.As(err, &response) {
-		switch response.Status {
-		case http.StatusConflict:
-			err = errors.New("it is leaving too")
-		case http.StatusNotFound, http.StatusUnauthorized: // an older node passes an unknown path to its public API
-			err = errors.New("its version of narwhal cannot take over files; upgrade it")
-		}
+	switch {
+	case errors.Is(err, peer.ErrConflict):
+		err = errors.New("it is leaving too")
+	case peer.IsUnknownRoute(err):
+		err = errors.New("its version of narwhal cannot take over files; upgrade it")
 	}
 	return list, err
 }

@@ -3,8 +3,6 @@ package storage
 import (
 	"cmp"
 	"context"
-	"errors"
-	"net/http"
 	"sync"
 	"time"
 
@@ -70,8 +68,7 @@ func (s *search) findReplicas(ctx context.Context) (found map[fsm.AttemptRef]boo
 				found[ref] = true
 			}
 			complete = complete && err == nil
-			status, ok := errors.AsType[*peer.StatusError](err)
-			if ok && (status.Status == http.StatusNotFound || status.Status == http.StatusUnauthorized) {
+			if peer.IsUnknownRoute(err) {
 				return nil
 			}
 			return err

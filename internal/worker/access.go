@@ -58,14 +58,14 @@ func (l forgeLogin) Login(ctx context.Context) (string, error) {
 // forgeCheckout adds Deps.CheckIdentity to the mirrors. The planner finds the method by type assertion.
 type forgeCheckout struct {
 	*checkout.Mirrors
-	check func(ctx context.Context, repo string, build fsm.BuildID) error
+	check func(ctx context.Context, repo string) error
 }
 
-func (c forgeCheckout) CheckIdentity(ctx context.Context, repo string, build fsm.BuildID) error {
+func (c forgeCheckout) CheckIdentity(ctx context.Context, repo string) error {
 	if c.check == nil {
 		return nil
 	}
-	return c.check(ctx, repo, build)
+	return c.check(ctx, repo)
 }
 
 // WithPolicy returns a context with which Worker.Mirrors applies the settings allow-protocol and ca-bundle.

@@ -57,7 +57,7 @@ type Deps struct {
 	OpenRepo   pipeline.RepoOpener                             // reads included repositories, instead of the mirrors
 
 	// CheckIdentity returns an error if another repository may have taken over the URL of repo.
-	CheckIdentity func(ctx context.Context, repo string, build fsm.BuildID) error
+	CheckIdentity func(ctx context.Context, repo string) error
 
 	OthersRunJobs func() bool                        // reports whether another node could take over this node's jobs
 	OnDiskFull    func(full bool)                    // called when the disk fills up or has space again

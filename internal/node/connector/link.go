@@ -2,6 +2,7 @@ package connector
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"net/url"
@@ -11,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/forge/repos"
+	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
@@ -32,8 +34,11 @@ func (c *Connector) Identify(ctx context.Context, creds *fsm.ForgeCredentials, p
 	return id, rootURL, err
 }
 
-// CheckIdentity returns an error if the path of a linked repository leads to another ID than the recorded one, or if the
-// forge cannot be asked.
+// ErrReplaced is returned if the path of a linked repository leads to another ID than the recorded one.
+var ErrReplaced = errors.New("another repository has taken over the path")
+
+// CheckIdentity asks the forge for the ID of a linked repository. It returns ErrReplaced, or another error if the forge
+// cannot be asked.
 func (c *Connector) CheckIdentity(ctx context.Context, s *fsm.State, r *fsm.Repo) error {
 	connected, path, ok := s.ConnectedForge(r.CloneURL)
 	if !ok || r.Link == nil || r.ForgeID == "" {
@@ -52,16 +57,10 @@ func (c *Connector) CheckIdentity(ctx context.Context, s *fsm.State, r *fsm.Repo
 	if err != nil || id == r.ForgeID {
 		return err
 	}
-	return replacedError{fmt.Errorf("%s is now another repository at the forge (ID %s, not %s), so nothing is built; "+
+	return errmark.With(fmt.Errorf("%s is now another repository at the forge (ID %s, not %s), so nothing is built; "+
 		"set the new URL with `narwhal repo set %[4]s --clone-url`, or give that repository the secrets with "+
-		"`narwhal repo set %[4]s --webhook`", path, id, r.ForgeID, r.Name)}
+		"`narwhal repo set %[4]s --webhook`", path, id, r.ForgeID, r.Name), ErrReplaced)
 }
-
-// replacedError reports that another repository has taken over a path.
-type replacedError struct{ error }
-
-// Permanent tells a plan job that a retry would also fail.
-func (replacedError) Permanent() bool { return true }
 
 // LookupFunc resolves a host name, as net.Resolver.LookupNetIP does.
 type LookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)

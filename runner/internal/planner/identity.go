@@ -8,14 +8,14 @@ import (
 
 // identityChecker is a Checkout that can ask a repository's forge whether its URL still leads to that repository.
 type identityChecker interface {
-	// CheckIdentity returns an error if another repository may have taken over the URL of repo. build is the caller's.
-	CheckIdentity(ctx context.Context, repo string, build fsm.BuildID) error
+	// CheckIdentity returns an error if another repository may have taken over the URL of repo.
+	CheckIdentity(ctx context.Context, repo string) error
 }
 
 // checkIdentity must follow the read of the remote, so that it covers that read.
 func (p *Planner) checkIdentity(ctx context.Context, repo string) error {
 	if git, ok := p.cfg.Checkout.(identityChecker); ok {
-		return git.CheckIdentity(ctx, repo, p.build)
+		return git.CheckIdentity(ctx, repo)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ var (
 
 var includedSHA = strings.Repeat("c", 40)
 
-func (r replacedRemote) CheckIdentity(_ context.Context, repo string, _ fsm.BuildID) error {
+func (r replacedRemote) CheckIdentity(_ context.Context, repo string) error {
 	if repo == r.repo {
 		return errors.New("another ID")
 	}

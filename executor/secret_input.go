@@ -54,8 +54,8 @@ func (d *Docker) createAndStart(ctx context.Context, s *attemptSetup, spec conta
 }
 
 // addServiceSecrets makes the container c of a service start through narwhal, which adds the secrets to its
-// environment. A ready command on Podman takes the same route, because Podman splits the arguments of a health check at
-// spaces. For other services it does nothing.
+// environment. A ready command on Podman takes the same route, because Podman splits the arguments of a health check
+// at spaces. For other services it does nothing.
 func (d *Docker) addServiceSecrets(s *attemptSetup, c *containerSpec, service pipeline.Service) {
 	var start supervise.ServiceStart
 	secrets := s.t.supervisorSecrets()

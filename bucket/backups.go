@@ -59,7 +59,7 @@ func (s backups) Put(ctx context.Context, name string, r io.Reader) error {
 		err = fmt.Errorf("%s is missing; if the bucket is a file system, check that it is mounted", markKey)
 	}
 	if err == nil {
-		err = s.b.client.Upload(t.ctx, backupPrefix+name, &progressReader{r, t}, &blob.WriterOptions{
+		err = s.b.client.Upload(t.ctx, backupPrefix+name, &uploadSource{r, t}, &blob.WriterOptions{
 			ContentType: "application/octet-stream", BufferSize: backupPartSize, MaxConcurrency: 1,
 		})
 	}
@@ -73,7 +73,7 @@ func (s backups) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 		defer t.end()
 		return nil, s.describe(t, "open "+name, err)
 	}
-	return &objectReader{b: s.b, caller: ctx, r: progressReader{r, t}, close: r.Close}, nil
+	return s.b.newObjectReader(ctx, r, t), nil
 }
 
 func (s backups) List(ctx context.Context) (files []destination.File, err error) {

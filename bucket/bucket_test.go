@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -274,6 +276,51 @@ func TestStall(t *testing.T) {
 	if !errors.Is(b.Health().Err, errStalled) {
 		t.Errorf("health = %v, want errStalled", b.Health().Err)
 	}
+}
+
+// slowReader waits for an hour before each read.
+type slowReader struct{ io.Reader }
+
+func (r slowReader) Read(p []byte) (int, error) {
+	<-time.After(time.Hour)
+	return r.Reader.Read(p)
+}
+
+// A backup produces no data while it reads a large file from another node. That is not a fault of the bucket.
+func TestSlowSourceIsNoStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := openAndClaim(t, Config{URL: "file://" + t.TempDir()}, "c1")
+		if err := b.Put(t.Context(), fsm.BlobLog, digestOf([]byte("log")), slowReader{strings.NewReader("log")}); err != nil {
+			t.Errorf("put a blob: %v", err)
+		}
+		if err := (backups{b}).Put(t.Context(), "backup", slowReader{strings.NewReader("backup")}); err != nil {
+			t.Errorf("put a backup: %v", err)
+		}
+	})
+}
+
+// A download must not fail because its caller pauses, as it does to derive a backup's key.
+func TestOnlyTheBucketStallsADownload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := openAndClaim(t, Config{URL: "file://" + t.TempDir()}, "c1")
+		r, err := b.Get(t.Context(), fsm.BlobLog, put(t, b, fsm.BlobLog, []byte("log")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = r.Close() }()
+		download, buf := r.(*objectReader), make([]byte, 1)
+		for range 2 {
+			<-time.After(time.Hour)
+			if _, err := r.Read(buf); err != nil || download.t.ctx.Err() != nil {
+				t.Fatalf("read after a pause: %v; transfer: %v", err, context.Cause(download.t.ctx))
+			}
+		}
+		slowBucket := *download
+		slowBucket.r = io.NopCloser(slowReader{iotest.ErrReader(context.Canceled)})
+		if _, err := slowBucket.Read(buf); !errors.Is(err, errStalled) {
+			t.Errorf("read from a slow bucket: %v", err)
+		}
+	})
 }
 
 // TestOpenKnownBucketWhileDown checks that Open accepts an unavailable bucket only if the node has used it before.

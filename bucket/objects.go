@@ -64,7 +64,7 @@ func (b *Bucket) Put(ctx context.Context, kind fsm.BlobKind, digest string, r io
 			return err
 		}
 	}
-	err := b.client.Upload(t.ctx, key(kind, digest), &progressReader{r, t}, &blob.WriterOptions{
+	err := b.client.Upload(t.ctx, key(kind, digest), &uploadSource{r, t}, &blob.WriterOptions{
 		ContentType: "application/octet-stream", BufferSize: partSize, MaxConcurrency: 1,
 	})
 	if err != nil {
@@ -91,29 +91,37 @@ func (b *Bucket) Get(ctx context.Context, kind fsm.BlobKind, digest string) (io.
 		b.recordResult(ctx, err)
 		return nil, err
 	}
-	return &objectReader{b: b, caller: ctx, r: progressReader{r, t}, close: r.Close}, nil
+	return b.newObjectReader(ctx, r, t), nil
 }
 
-// objectReader reads a blob from the bucket.
+// objectReader reads an object from the bucket. The transfer's timeout runs only during a read, because a slow caller
+// is not a fault of the bucket.
 type objectReader struct {
 	b      *Bucket
 	caller context.Context
-	r      progressReader
-	close  func() error
+	r      io.ReadCloser
+	t      *transfer
+}
+
+func (b *Bucket) newObjectReader(caller context.Context, r io.ReadCloser, t *transfer) *objectReader {
+	t.suspend()
+	return &objectReader{b: b, caller: caller, r: r, t: t}
 }
 
 func (r *objectReader) Read(p []byte) (int, error) {
+	r.t.progress()
 	n, err := r.r.Read(p)
+	r.t.suspend()
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = fmt.Errorf("read from %s: %w", r.b, r.r.t.explain(r.b.addr.redact(err)))
+		err = fmt.Errorf("read from %s: %w", r.b, r.t.explain(r.b.addr.redact(err)))
 		r.b.recordResult(r.caller, err)
 	}
 	return n, err
 }
 
 func (r *objectReader) Close() error {
-	defer r.r.t.end()
-	return r.close()
+	defer r.t.end()
+	return r.r.Close()
 }
 
 // Delete deletes an object. A missing object is not an error.
@@ -180,7 +188,7 @@ func (b *Bucket) List(ctx context.Context) iter.Seq2[Object, error] {
 				yield(Object{}, err)
 				return
 			}
-			t.progress()
+			t.suspend()
 			found := Object{Key: o.Key, Size: o.Size, PutAt: o.ModTime}
 			if kind, digest, ok := parseKey(o.Key); ok {
 				found.Kind, found.Digest = kind, digest
@@ -188,6 +196,7 @@ func (b *Bucket) List(ctx context.Context) iter.Seq2[Object, error] {
 			if !yield(found, nil) {
 				return
 			}
+			t.progress()
 		}
 	}
 }
@@ -205,7 +214,11 @@ func (b *Bucket) startTransfer(ctx context.Context) *transfer {
 	return &transfer{ctx, cancel, time.AfterFunc(b.cfg.Patience, func() { cancel(errStalled) }), b.cfg.Patience}
 }
 
+// progress restarts the timeout.
 func (t *transfer) progress() { t.timer.Reset(t.timeout) }
+
+// suspend stops the timeout until the next call of progress.
+func (t *transfer) suspend() { t.timer.Stop() }
 
 func (t *transfer) end() {
 	t.timer.Stop()
@@ -220,17 +233,17 @@ func (t *transfer) explain(err error) error {
 	return err
 }
 
-// progressReader resets its transfer's timeout on each read that returns data, and cancels the transfer on an error.
-type progressReader struct {
+// uploadSource reads the data of an upload. It suspends the transfer's timeout during a read, because a slow source is
+// not a fault of the bucket.
+type uploadSource struct {
 	r io.Reader
 	t *transfer
 }
 
-func (r *progressReader) Read(p []byte) (int, error) {
+func (r *uploadSource) Read(p []byte) (int, error) {
+	r.t.suspend()
 	n, err := r.r.Read(p)
-	if n > 0 {
-		r.t.progress()
-	}
+	r.t.progress()
 	if err != nil && !errors.Is(err, io.EOF) {
 		r.t.cancel(err) // otherwise the driver for directories stores the part that it has read
 	}

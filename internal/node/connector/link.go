@@ -44,13 +44,10 @@ func (c *Connector) CheckIdentity(ctx context.Context, s *fsm.State, r *fsm.Repo
 	if !ok || r.Link == nil || r.ForgeID == "" {
 		return nil
 	}
-	id := r.ForgeID
+	var id string
 	const fix = "give the connected account or App access to the repository"
 	err := c.call(s.ForgeCredentials(connected), "confirm the ID of "+path+" at the forge", fix, func(client forge.Client) error {
 		found, err := forge.Locate(ctx, client, path)
-		if forge.Moved(err) { // to a URL outside the API, so no other repository has the path
-			return nil
-		}
 		id = strconv.FormatInt(found.ID, 10)
 		return err
 	})

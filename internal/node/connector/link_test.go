@@ -3,6 +3,7 @@ package connector
 import (
 	"context"
 	"errors"
+	"net/http"
 	"net/netip"
 	"strings"
 	"testing"
@@ -63,5 +64,12 @@ func TestCheckIdentity(t *testing.T) {
 		want("replaced", "acme/api", "ID 2, not 1")
 		fake.Rename(t, "acme/api", "acme/web")
 		want("replaced and renamed", "acme/api", "ID 2, not 1")
+		for _, code := range []int{http.StatusFound, http.StatusMethodNotAllowed} {
+			fake.Override(func(w http.ResponseWriter) {
+				w.Header().Set("Location", "/login")
+				w.WriteHeader(code)
+			})
+			want("a proxy responds", "acme/api", "cannot confirm")
+		}
 	}
 }

@@ -37,9 +37,9 @@ type Config struct {
 	Propose func(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error)
 	// Check validates an external commit.
 	Check func(fsm.Commit) error
-	// CheckIdentity returns an error if another repository may have taken over the clone URL of r. Nothing from that
-	// URL is then built or recorded. Optional.
-	CheckIdentity func(ctx context.Context, r *fsm.Repo) error
+	// CheckIdentity returns an error if another repository may have taken over the clone URL of repo, which may
+	// be a former name. Nothing from that URL is then built or recorded. Optional.
+	CheckIdentity func(ctx context.Context, repo string) error
 	// Back is signaled when a webhook receiver, a node or the broker, is available again. Optional.
 	Back <-chan struct{}
 	// Age is the maximum time since a repository's last webhook. After that, its webhook is assumed to be deleted

@@ -34,7 +34,7 @@ func TestReplacedRepositoryIsNotBuilt(t *testing.T) {
 						Watch: f.watch, Look: f.listRefs, Propose: f.propose, Log: slog.New(slog.DiscardHandler),
 						Check:         func(fsm.Commit) error { return nil },
 						DefaultBranch: func(context.Context, string) (string, error) { return defaultBranch, nil },
-						CheckIdentity: func(context.Context, *fsm.Repo) error { return identity },
+						CheckIdentity: func(context.Context, string) error { return identity },
 					}); err != nil {
 						t.Error(err)
 					}

@@ -71,15 +71,10 @@ func (w *Watcher) apply(ctx context.Context, c *comparison, d decision, listed i
 
 // checkIdentity calls Config.CheckIdentity. It must follow the read of the remote, so that it covers that read.
 func (w *Watcher) checkIdentity(ctx context.Context, repo string) error {
-	s, _ := w.cfg.Watch()
-	r, ok := s.Repo(repo)
-	if !ok {
-		r, ok = s.RenamedRepo(repo)
-	}
-	if !ok || w.cfg.CheckIdentity == nil {
+	if w.cfg.CheckIdentity == nil {
 		return nil
 	}
-	return w.cfg.CheckIdentity(ctx, r)
+	return w.cfg.CheckIdentity(ctx, repo)
 }
 
 // report stores problem, which may be nil, as the repository's PollError. It reports whether the state then has one.

@@ -23,8 +23,12 @@ func (e *identityError) Error() string { return e.Message }
 // Permanent tells a plan job whether a retry would also fail.
 func (e *identityError) Permanent() bool { return e.Replaced }
 
-// checkIdentity returns an error if another repository may have taken over the clone URL of r at its forge.
-func (n *node) checkIdentity(ctx context.Context, r *fsm.Repo) error {
+// checkIdentity returns an error if another repository may have taken over the clone URL of repo at its forge.
+func (n *node) checkIdentity(ctx context.Context, repo string) error {
+	r, ok := n.repoOrRenamed(repo)
+	if !ok {
+		return nil
+	}
 	return connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(ctx, n.replica.State(), r)
 }
 
@@ -32,10 +36,8 @@ func (n *node) serveIdentity(ctx context.Context, repo string) (found *identityE
 	if err := n.peers.RequireLeader(); err != nil {
 		return nil, err
 	}
-	if r, ok := n.repoOrRenamed(repo); ok {
-		if err := n.checkIdentity(ctx, r); err != nil {
-			found = &identityError{Message: err.Error(), Replaced: errors.Is(err, connector.ErrReplaced)}
-		}
+	if err := n.checkIdentity(ctx, repo); err != nil {
+		found = &identityError{Message: err.Error(), Replaced: errors.Is(err, connector.ErrReplaced)}
 	}
 	return found, nil
 }

@@ -125,7 +125,7 @@ func (w *world) findMissedPushes(a *action) {
 			}
 			return w.files.listHeads(w.ctx, url)
 		},
-		CheckIdentity: func(_ context.Context, r *fsm.Repo) error { return w.checkIdentity(r.Name) },
+		CheckIdentity: func(_ context.Context, repo string) error { return w.checkIdentity(repo) },
 		Check:         checkCommit, Pause: time.Nanosecond, Age: 1 << 62, Log: slog.New(slog.DiscardHandler),
 	}
 	run := heads.New(cfg).Run

@@ -45,6 +45,7 @@ POST /manifest
 POST /pipeline-file
 GET /policy
 POST /read-commit
+POST /repo-identity
 POST /results
 GET /sealed/{digest}
 PUT /sealed/{digest}

@@ -10,10 +10,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
@@ -80,14 +82,29 @@ func (s sealingState) Watch() (*fsm.State, <-chan struct{}) {
 	return s.Node.Watch()
 }
 
+// unchangingState never reports a change.
+type unchangingState struct{ *apitest.Node }
+
+func (s unchangingState) Watch() (*fsm.State, <-chan struct{}) { return s.State(), nil }
+
 func TestSnapshotWaitsForLogsOfFinishedJobs(t *testing.T) {
+	for name, sealed := range map[string]bool{"the log is sealed": true, "the log is never sealed": false} {
+		t.Run(name, func(t *testing.T) { testSnapshotWaitsForLog(t, sealed) })
+	}
+}
+
+func testSnapshotWaitsForLog(t *testing.T, sealed bool) {
 	w, n := newSettingsWorld(t, nil, "a")
 	id := apitest.Job(w.Build("test"), 1)
 	w.Assign(id, "a")
 	seal := fsm.SealLog{Ref: w.Ref(id), Bytes: 5, Log: fsm.Blob{Digest: "log", Holders: []fsm.NodeID{"a"}}}
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 5})
-	deps := n.Deps()
-	deps.State = sealingState{n, func() { w.Must(fsm.Command{SealLog: &seal}) }}
+	deps, wantOmitted, wantWait := n.Deps(), 1, 5*time.Second
+	deps.State = unchangingState{n}
+	if sealed {
+		deps.State = sealingState{n, func() { w.Must(fsm.Command{SealLog: &seal}) }}
+		wantOmitted, wantWait = 0, 0
+	}
 	deps.BackupFiles = func(context.Context, io.Writer, *fsm.State) error { return nil }
 	s, err := api.New(api.Config{URL: "http://a", Check: func(fsm.Commit) error { return nil }}, deps, discard())
 	if err != nil {
@@ -95,13 +112,22 @@ func TestSnapshotWaitsForLogsOfFinishedJobs(t *testing.T) {
 	}
 	req, resp := httptest.NewRequest(http.MethodGet, "/api/v1/snapshot?files", nil), httptest.NewRecorder()
 	req.Header.Set("Authorization", "Bearer "+n.Auth.Token())
-	s.Handler().ServeHTTP(resp, req)
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		s.Handler().ServeHTTP(resp, req)
+		if waited := time.Since(start); waited != wantWait {
+			t.Errorf("the request took %s, want %s", waited, wantWait)
+		}
+	})
 	saved, _, err := fsm.RestorePrefix(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if j, _ := saved.Job(id); j.Attempts[0].Log == nil {
-		t.Error("the snapshot does not have the job's log")
+	if j, _ := saved.Job(id); (j.Attempts[0].Log != nil) != sealed {
+		t.Errorf("the snapshot has the log %v", j.Attempts[0].Log)
+	}
+	if got := history.ExpectedSeals(saved, saved.Now()); got != wantOmitted {
+		t.Errorf("%d logs count as omitted, want %d", got, wantOmitted)
 	}
 	if got := resp.Header().Get(api.HeaderIndex); got != fmt.Sprint(saved.Index()) {
 		t.Errorf("the header has the index %s, want %d", got, saved.Index())

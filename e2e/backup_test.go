@@ -3,8 +3,6 @@ package e2e
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -13,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -104,19 +101,6 @@ steps: [{command: "echo hello; echo done > result"}]
 `))
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	awaitTwoReplicas(t, tc)
-	await(t, "the logs to be recorded", func(ctx context.Context) (bool, error) {
-		_, body, err := c.Backup(ctx, true)
-		if err != nil {
-			return false, err
-		}
-		defer func() { _ = body.Close() }()
-		_, rest, err := fsm.RestorePrefix(body)
-		if err != nil {
-			return false, err
-		}
-		files, err := storage.VerifyBackup(rest)
-		return files != nil && files.Files == 3, errors.Join(err, fmt.Errorf("files = %+v, want 3", files))
-	})
 	saved, passphraseFile := saveSnapshot(t, follower(t, tc), "--with-files")
 	for _, n := range tc.Nodes {
 		must(t, n.Kill())

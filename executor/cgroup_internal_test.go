@@ -50,7 +50,7 @@ func TestNoOutcomeWhileTheHostIsStopping(t *testing.T) {
 	manager, task := newFakeSystemd(t), sliceSetup(t, 1).t
 	for state, want := range map[string]error{"running": nil, "degraded": nil, "stopping": errHostStopping} {
 		manager.change(func() { manager.state = state })
-		if err := manager.docker("n-1").checkHostRuns(t.Context(), task); !errors.Is(err, want) {
+		if err := manager.docker("n-1").checkShutdown(t.Context(), task); !errors.Is(err, want) {
 			t.Errorf("%s: error = %v, want %v", state, err, want)
 		}
 	}

@@ -161,13 +161,13 @@ func (d *Docker) sweepCgroups(ctx context.Context, keep func(fsm.AttemptRef) boo
 
 var errHostStopping = errors.New("the host is shutting down")
 
-// checkHostRuns returns errHostStopping if a shutdown may have ended an attempt in a slice. systemd stops the slice,
+// checkShutdown returns errHostStopping if a shutdown may have ended an attempt in a slice. systemd stops the slice,
 // possibly before narwhal, and its SIGTERM makes a step fail or even exit with 0. DefaultDependencies=no does not prevent
 // that: a transient slice keeps the dependencies with which systemd first loaded it.
 //
 // The caller reports no outcome, because the leader could place the next attempt on this host. The attempt counts as
 // lost once the node is gone, or after the reboot.
-func (d *Docker) checkHostRuns(ctx context.Context, t Task) error {
+func (d *Docker) checkShutdown(ctx context.Context, t Task) error {
 	if !needsParentCgroup(t) || !d.cgroups.v2 || !d.cgroups.exists(engineSlice) { // the attempt's slice may be gone already
 		return nil
 	}

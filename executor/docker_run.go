@@ -71,7 +71,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	if r.stopped.Load() && !supervise.Has(records, supervise.RecordStop) { // the disk was full when Stop tried to record it
 		records = append(records, supervise.Record{Kind: supervise.RecordStop})
 	}
-	if err := r.d.checkHostRuns(ctx, r.t); err != nil {
+	if err := r.d.checkShutdown(ctx, r.t); err != nil {
 		return o, err
 	}
 	o, err = r.detectSelfStop(ctx, r.d.outcome(r.t, records, state), records, state)

@@ -138,6 +138,23 @@ func TestStaleNetworkEndpoints(t *testing.T) {
 	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "")
 }
 
+// The events only shorten the wait for a service. Podman sometimes ends their stream.
+func TestServiceIsAwaitedWithoutEvents(t *testing.T) {
+	t.Parallel()
+	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+		if !strings.HasSuffix(r.URL.Path, "/events") {
+			engine.ServeHTTP(w, r)
+		}
+	})
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	task := h.task(t, "true")
+	onSecondTry := []string{"sh", "-c", "test -e /tmp/tried || ! touch /tmp/tried"}
+	task.Work.Spec.Services = []pipeline.Service{
+		shellService("db", "sleep 600", &pipeline.Ready{Command: onSecondTry, Timeout: testTimeout}),
+	}
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+}
+
 // engineProxy starts a proxy for the engine that passes each request to serve, and returns its address.
 func engineProxy(t *testing.T, serve func(w http.ResponseWriter, r *http.Request, engine http.Handler)) (host string) {
 	path := filepath.Join(t.TempDir(), "sock")

@@ -40,20 +40,17 @@ func (d *Docker) awaitServices(ctx context.Context, t Task) (failed *fsm.Outcome
 	t.logf(d.cfg.LogLimit, "waiting for services")
 	messages, errs, unsubscribe := d.subscribe(ctx, t)
 	defer unsubscribe()
-	for {
+	for interval := sidecarCheckInterval; ; {
 		next, failed, err := d.checkServices(ctx, t)
 		if failed != nil || err != nil || next.IsZero() {
 			return failed, err
 		}
-		timer := time.NewTimer(time.Until(next))
 		select {
 		case <-messages:
-		case <-timer.C:
-		case err := <-errs:
-			timer.Stop()
-			return nil, fmt.Errorf("wait for services: %w", err)
+		case <-time.After(min(time.Until(next), interval)):
+		case <-errs: // the engine has ended the events; if it is down, the next check fails
+			errs, interval = nil, healthInterval
 		}
-		timer.Stop()
 	}
 }
 

@@ -27,8 +27,9 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	own := strings.TrimSuffix(strings.TrimRight(server.url, "/"), ".git")
-	if slices.ContainsFunc(urls, func(url string) bool { return strings.TrimRight(url, "/") != own+".git/info/lfs" }) {
+	ownURL := server.lfsURL()
+	usesOwnURL := !slices.ContainsFunc(urls, func(url string) bool { return strings.TrimRight(url, "/") != ownURL })
+	if !usesOwnURL {
 		server.superproject = server.url // the commit has chosen the URL, as for a submodule
 	}
 	err = w.mirror.git.run(ctx, inv, "lfs", "pull", "origin")
@@ -37,11 +38,16 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 	}
 	// git-lfs sends credentials only after 401, but some servers respond with 403 or 404 without them.
 	inv.lfsBasic = true
-	if len(urls) == 0 && server.isHTTP() { // after a rename, Gitea redirects git's requests, but not those of git-lfs
-		server = w.mirror.git.finalRemote(ctx, server)
-		inv.config = append(inv.config, [2]string{"remote.origin.url", server.url})
+	if usesOwnURL && server.isHTTP() { // after a rename, Gitea redirects git's requests, but not those of git-lfs
+		inv.remote = new(w.mirror.git.finalRemote(ctx, server))
+		inv.config = append(inv.config, [2]string{"lfs.url", inv.remote.lfsURL()})
 	}
 	return w.mirror.git.run(ctx, inv, "lfs", "pull", "origin")
+}
+
+// lfsURL returns the URL that git-lfs derives from that of an HTTP remote.
+func (r remote) lfsURL() string {
+	return strings.TrimSuffix(strings.TrimRight(r.url, "/"), ".git") + ".git/info/lfs"
 }
 
 // credentialHelper is a git credential helper that reads the credentials from its environment. It responds no more once

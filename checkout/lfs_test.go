@@ -155,11 +155,14 @@ func TestLFSDownloads(t *testing.T) {
 		config string
 		fails  bool
 	}{
-		"without a header":              {server: &lfsServer{action: plainAction}},
-		"403 without credentials":       {server: &lfsServer{action: forgeAction, anonymous: http.StatusForbidden}},
-		"404 without credentials":       {server: &lfsServer{action: plainAction, anonymous: http.StatusNotFound}},
-		"redirect on the same host":     {server: &lfsServer{action: forgeAction}, config: "url = SERVER/old.git/info/lfs"},
-		"renamed repository":            {server: &lfsServer{action: forgeAction, path: "/renamed.git"}},
+		"without a header":          {server: &lfsServer{action: plainAction}},
+		"403 without credentials":   {server: &lfsServer{action: forgeAction, anonymous: http.StatusForbidden}},
+		"404 without credentials":   {server: &lfsServer{action: plainAction, anonymous: http.StatusNotFound}},
+		"redirect on the same host": {server: &lfsServer{action: forgeAction}, config: "url = SERVER/old.git/info/lfs"},
+		"renamed repository":        {server: &lfsServer{action: forgeAction, path: "/renamed.git"}},
+		"renamed, with its own URL": {
+			server: &lfsServer{action: forgeAction, path: "/renamed.git"}, config: "url = SERVER/renamed.git/info/lfs",
+		},
 		"on another host":               {server: &lfsServer{action: `{"href": "` + storage.URL + `/file"}`}},
 		"redirect to another host":      {server: &lfsServer{action: forgeAction, download: toStorage}},
 		"another host requires a login": {server: &lfsServer{action: `{"href": "` + storage.URL + `/private"}`}, fails: true},

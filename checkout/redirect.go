@@ -58,8 +58,11 @@ func (g git) run(ctx context.Context, inv invocation, args ...string) error {
 func (g git) finalRemote(ctx context.Context, r remote) remote {
 	for range maxRedirects {
 		location := g.location(ctx, r)
+		if location == "" {
+			break
+		}
 		target, err := r.redirect(location, g.protocols(ctx))
-		if location == "" || err != nil {
+		if err != nil {
 			break
 		}
 		r = target

@@ -135,6 +135,9 @@ func (h *Hooks) toTarget(ctx context.Context, forge *provider, d *inbox.Delivery
 		return event, httpErrorf(http.StatusConflict,
 			"the webhook is signed for %s, which is no longer the repository at its URL; redeliver it from the forge", d.Repo)
 	}
+	if target.Refusal != "" {
+		return event, httpErrorf(http.StatusConflict, "%s", target.Refusal)
+	}
 	// The webhook's URL is not used for an added repository, so its host need not be a known one.
 	var hostErr error
 	if event.deleted == nil {

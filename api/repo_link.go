@@ -90,16 +90,25 @@ func (h *repoChangeHandler) findLink(ctx context.Context, cloneURL string) (link
 	case !callerOf(ctx).CanSee(path): // otherwise a name within the caller's scope would open any path
 		return nil, "", fmt.Sprintf("your token does not cover %s, so the forge's credentials are not used", path)
 	}
-	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
-	defer cancel()
-	id, rootURL, err := linkerOf(h.forges).Identify(ctx, s.ForgeCredentials(forge), path)
+	link, err := h.identify(ctx, forge, path)
 	if err != nil {
 		return nil, "", err.Error()
+	}
+	return link, string(forge.Kind), ""
+}
+
+// identify asks a forge about the repository at a path.
+func (h *repoChangeHandler) identify(ctx context.Context, forge *fsm.NotificationTarget, path string) (*fsm.ForgeLink, error) {
+	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
+	defer cancel()
+	id, rootURL, err := linkerOf(h.forges).Identify(ctx, stateOf(ctx).ForgeCredentials(forge), path)
+	if err != nil {
+		return nil, err
 	}
 	if rootURL == forge.Connection.WebURL {
 		rootURL = ""
 	}
-	return &fsm.ForgeLink{ForgeID: id, RootURL: rootURL}, string(forge.Kind), ""
+	return &fsm.ForgeLink{ForgeID: id, RootURL: rootURL}, nil
 }
 
 // relink sets c.Link if a change has a new URL or asks about the webhook. It returns the reason if that fails.
@@ -171,11 +180,9 @@ func (w webhookSync) register(ctx context.Context, r *fsm.Repo) error {
 	if !ok || w.forges == nil {
 		return errors.New("the forge is no longer connected, so its webhook was not updated")
 	}
-	link := w.currentLink(ctx, r)
-	if !w.requested && link.ForgeID != "" && r.ForgeID != "" && link.ForgeID != r.ForgeID {
-		return fmt.Errorf("%s is now another repository at the forge (ID %s, not %s), so the webhook was not updated; "+
-			"set the new URL with `narwhal repo set %[4]s --clone-url`, or accept that repository with "+
-			"`narwhal repo set %[4]s --webhook`", path, link.ForgeID, r.ForgeID, r.Name)
+	link, err := w.currentLink(ctx, r, forge, path)
+	if err != nil {
+		return fmt.Errorf("the webhook was not updated: %w", err)
 	}
 	secret, generated, err := w.ownSecret(ctx, s)
 	if err != nil {
@@ -197,15 +204,25 @@ func (w webhookSync) register(ctx context.Context, r *fsm.Repo) error {
 	return errors.Join(err, w.propose(ctx, fsm.ChangeRepo{Link: &link}))
 }
 
-// currentLink returns the link of r. If that is older than the request, it asks the forge again, because an earlier
-// release stored no ID and the forge's root URL may have changed.
-func (w webhookSync) currentLink(ctx context.Context, r *fsm.Repo) fsm.ForgeLink {
-	if w.old != nil && w.old.Link != nil && w.old.CloneURL == r.CloneURL {
-		if link, _, _ := w.findLink(ctx, r.CloneURL); link != nil {
-			return *link
-		}
+// currentLink returns the link of r. If that is older than the request, it asks the forge again: the webhook's secret
+// must not go to another repository, an earlier release stored no ID, and the forge's root URL may have changed.
+//
+// If the request accepts another repository, its ID is stored at once, because the account of a polled repository may
+// be unable to register a webhook.
+func (w webhookSync) currentLink(ctx context.Context, r *fsm.Repo, forge *fsm.NotificationTarget, path string,
+) (fsm.ForgeLink, error) {
+	if w.old == nil || w.old.Link == nil || w.old.CloneURL != r.CloneURL {
+		return *r.Link, nil
 	}
-	return *r.Link
+	link, err := w.identify(ctx, forge, path)
+	if err != nil {
+		return fsm.ForgeLink{}, err
+	}
+	err = origin.CheckID(r, path, link.ForgeID)
+	if err != nil && w.requested && callerOf(ctx).CanSee(path) {
+		err = w.propose(ctx, fsm.ChangeRepo{Link: new(*link)})
+	}
+	return *link, err
 }
 
 // ownSecret returns the repository's own webhook secret. If it has none, it generates and stores one.

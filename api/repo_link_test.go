@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,21 +12,25 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// replacedForge has a repository with the ID 2 at every path, and counts the webhooks that are set.
+// replacedForge has a repository with one ID at every path, and counts the webhooks that are set.
 type replacedForge struct {
 	api.ForgeAPI
-	webhooks int
+	id                    string
+	lookupErr, webhookErr error
+	webhooks              int
 }
 
-func (*replacedForge) Identify(context.Context, *fsm.ForgeCredentials, string) (id, rootURL string, err error) {
-	return "2", "", nil
+func (f *replacedForge) Identify(context.Context, *fsm.ForgeCredentials, string) (id, rootURL string, err error) {
+	return f.id, "", f.lookupErr
 }
 
 func (*replacedForge) LocalAddress(context.Context, string) string { return "" }
 
 func (f *replacedForge) SetWebhook(context.Context, *fsm.ForgeCredentials, string, string, string) error {
-	f.webhooks++
-	return nil
+	if f.webhookErr == nil {
+		f.webhooks++
+	}
+	return f.webhookErr
 }
 
 func TestNewSecretDoesNotAcceptAnotherRepository(t *testing.T) {
@@ -36,7 +41,7 @@ func TestNewSecretDoesNotAcceptAnotherRepository(t *testing.T) {
 	}}})
 	link := &fsm.ForgeLink{ForgeID: "1", WebhookURL: "http://a/hooks/gitea"}
 	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: "https://git.test/acme/api.git", Link: link, By: "ann"}})
-	deps, forge := n.Deps(), &replacedForge{}
+	deps, forge := n.Deps(), &replacedForge{id: "2"}
 	deps.Forges = forge
 	s, err := api.New(api.Config{URL: "http://a", Check: func(fsm.Commit) error { return nil }}, deps, discard())
 	if err != nil {
@@ -44,17 +49,24 @@ func TestNewSecretDoesNotAcceptAnotherRepository(t *testing.T) {
 	}
 	change := func(body, wantID string, wantWebhooks int) {
 		t.Helper()
+		wantFailure := forge.webhooks == wantWebhooks
 		req := httptest.NewRequest(http.MethodPatch, "/api/v1/repos/acme%2Fapi", strings.NewReader(body))
 		req.Header = http.Header{"Authorization": {"Bearer " + n.Auth.Token()}, "Content-Type": {"application/json"}}
 		resp := httptest.NewRecorder()
 		s.Handler().ServeHTTP(resp, req)
 		r, _ := n.State().Repo("acme/api")
 		failed := strings.Contains(resp.Body.String(), `"forge_error"`)
-		if resp.Code != http.StatusOK || r.ForgeID != wantID || forge.webhooks != wantWebhooks || failed != (wantWebhooks == 0) {
+		if resp.Code != http.StatusOK || r.ForgeID != wantID || forge.webhooks != wantWebhooks || failed != wantFailure {
 			t.Errorf("%s: ID %s, %d webhooks, response %d %s", body, r.ForgeID, forge.webhooks, resp.Code, resp.Body)
 		}
 	}
 	change(`{"generate_webhook_secret": true}`, "1", 0)
+	forge.lookupErr = errors.New("502 Bad Gateway")
+	change(`{"generate_webhook_secret": true}`, "1", 0)
+	change(`{"register_webhook": true}`, "1", 0)
+	forge.lookupErr = nil
 	change(`{"register_webhook": true}`, "2", 1)
 	change(`{"generate_webhook_secret": true}`, "2", 2)
+	forge.id, forge.webhookErr = "3", errors.New("403 Forbidden") // the account of a polled repository need not be an admin
+	change(`{"register_webhook": true}`, "3", 2)
 }

@@ -128,7 +128,7 @@ func (refs RemoteRefs) find(repo, name string) (RemoteHead, error) {
 			"%q is both a branch and a tag of %s: use %s or %s", name, repo, found[0].Ref, found[1].Ref)
 	case len(refs) == 0:
 		return RemoteHead{}, problem(http.StatusUnprocessableEntity, CodeInvalid,
-			"the remote of %s has no branches or tags: push a commit first", repo)
+			"the remote of %s has no branches or tags: check its clone URL, or push a commit first", repo)
 	}
 	known := strings.Join(refs.names(maxNamedRefs), ", ")
 	if len(refs) > maxNamedRefs {

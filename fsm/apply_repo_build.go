@@ -137,7 +137,8 @@ func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 	r := *old
 	r.DefaultBranch, r.Forge = cmp.Or(facts.DefaultBranch, r.DefaultBranch), cmp.Or(b.Commit.Forge, r.Forge)
 	hasID := func(other *Repo) bool { return other.ForgeID == facts.ID && other.Host() == r.Host() }
-	if facts.ID != "" && facts.ID != r.ForgeID && tx.findRepo(hasID) == nil {
+	linked := tx.version >= sinceOutcomes && r.Link != nil && r.ForgeID != "" // only a new link changes that ID
+	if facts.ID != "" && facts.ID != r.ForgeID && !linked && tx.findRepo(hasID) == nil {
 		r.ForgeID = facts.ID
 	}
 	if r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID || r.Forge != old.Forge {

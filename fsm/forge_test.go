@@ -71,6 +71,7 @@ func TestLinkStoresForgeID(t *testing.T) {
 	env := newRepoEnv(t, sinceOutcomes)
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, Link: &ForgeLink{ForgeID: "7"}, By: "ann"}})
 	env.must(linkOf("acme/api", ForgeLink{WebhookURL: hookURL}))
+	env.must(pushOf("acme/api", apiURL, "a", RepoFacts{ID: "6"})) // it was in a queue while the repository was linked
 	if r, _ := env.Repo("acme/api"); r.ForgeID != "7" {
 		t.Errorf("ForgeID = %q, want 7", r.ForgeID)
 	}

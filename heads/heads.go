@@ -254,7 +254,7 @@ func (w *Watcher) check(ctx context.Context, r *fsm.Remote, st *remoteState, log
 		return checkResult{}, errWebhooksExpected
 	}
 	if d.Empty {
-		return checkResult{problem: errNoRefs(r)}, nil
+		return checkResult{problem: w.explainNoRefs(ctx, r)}, nil
 	}
 	result, err := w.apply(ctx, &c, d, len(heads), log)
 	st.unstored = c.unstored

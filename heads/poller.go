@@ -201,7 +201,7 @@ func (p *Poller) poll(ctx context.Context, r *fsm.Repo, c *comparison, ask bool,
 	}
 	d := c.decide(heads)
 	if d.Empty {
-		return checkResult{}, errNoRefs(c.remote)
+		return checkResult{}, w.explainNoRefs(ctx, c.remote)
 	}
 	return w.apply(ctx, c, d, len(heads), log)
 }

@@ -27,7 +27,11 @@ type checkResult struct {
 	problem error // why some refs are not built, for the repository's users
 }
 
-func errNoRefs(r *fsm.Remote) error {
+// explainNoRefs returns the error for a remote that has lost all of its refs. It may be a new repository at the old path.
+func (w *Watcher) explainNoRefs(ctx context.Context, r *fsm.Remote) error {
+	if err := w.checkIdentity(ctx, r.Repo); err != nil {
+		return err
+	}
 	return fmt.Errorf("%s lists no branches or tags any more; check the URL", r.CloneURL)
 }
 

@@ -22,7 +22,7 @@ func (n *node) addPeerRoutes() {
 	mux.Handle(commitCall.Pattern(), n.newCommitHandler())
 	auditCall.Handle(mux, n.recordAudit)
 	firstDeliveryCall.Handle(mux, n.recordFirstDelivery)
-	identityCall.Handle(mux, n.serveIdentity)
+	identityCall.Handle(mux, n.newIdentityServer().serve)
 	refsCall.Handle(mux, n.serveRefs)
 	gitAccessCall.Handle(mux, n.serveGitAccess)
 	if n.worker == nil {

@@ -1,6 +1,8 @@
 package node_test
 
 import (
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -49,5 +51,36 @@ func TestReplacedRepository(t *testing.T) {
 	}
 	if scheduled.SHA != original {
 		t.Errorf("the scheduled build has commit %s, want %s", scheduled.SHA, original)
+	}
+}
+
+// The forge confirms each commit of an included tag once, so an outage of its API fails no later build.
+func TestIncludedTagIsConfirmedOnce(t *testing.T) {
+	c := testnode.Start(t, 1, nil)
+	fake := (&forgetest.Forge{Kind: "gitea", Token: forgeToken, Projects: []string{"acme/api", "acme/lib", "other/lib"}}).Start(t)
+	fx := &connectFixture{Forge: fake, c: c.Client(t), api: "acme/api", lib: "acme/lib"}
+	fx.Commit(t, fx.api, "main", map[string]string{"README": "api"})
+	for _, project := range []string{fx.lib, "other/lib"} {
+		fx.SetTag(t, project, "v1", fx.Commit(t, project, "main", map[string]string{
+			"go.yml": "jobs: {test: {steps: [{command: 'echo " + project + "'}]}}",
+		}))
+	}
+	fx.connect(t, api.NewConnection{Token: forgeToken})
+	fx.add(t)
+	_, err := fx.c.AddRepo(testnode.Context(t), api.NewRepo{CloneURL: fx.lib, RepoOptions: api.RepoOptions{
+		Settings: map[string]string{"allow-include": fx.api},
+	}})
+	must(t, err)
+	build := func(number int) api.Build {
+		return fx.pullRequest(t, number, fmt.Sprintf("include: [{repo: acme/lib, ref: v1, path: go.yml}] # %d", number))
+	}
+	wantStatus(t, build(1), fsm.Passed)
+	fx.Override(func(w http.ResponseWriter) { w.WriteHeader(http.StatusBadGateway) })
+	wantStatus(t, build(2), fsm.Passed)
+	fx.Override(nil)
+	fx.Rename(t, fx.lib, "acme/moved")
+	fx.Rename(t, "other/lib", fx.lib)
+	if b := build(3); b.Status != fsm.Errored || !strings.Contains(b.Reason, "is now another repository") {
+		t.Errorf("with another repository's tag: %s", describe(b))
 	}
 }

@@ -3,14 +3,32 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/node/connector"
+	"github.com/codepr/narwhal/internal/origin"
 	"github.com/codepr/narwhal/internal/peer"
 )
 
-// identityCall runs checkIdentity for the named repository on the leader, because a non-voter has no state.
-var identityCall = peer.Call[string, *identityError]{Path: "/node/v1/repo-identity"}
+const (
+	// identityTimeout limits the request to the forge. It is shorter than the limit of identityCall, so that the caller
+	// learns which of the two servers has not responded.
+	identityTimeout  = 10 * time.Second
+	maxConfirmedTags = 10_000
+)
+
+// identityCall runs checkIdentity on the leader, because a non-voter has no state.
+var identityCall = peer.Call[identityRequest, *identityError]{Path: "/node/v1/repo-identity"}
+
+// identityRequest names a repository. Tag and SHA are set if the caller has read only that tag.
+type identityRequest struct {
+	Repo string `json:"repo"`
+	Tag  string `json:"tag,omitempty"`
+	SHA  string `json:"sha,omitempty"`
+}
 
 // identityError is an error of checkIdentity, as it is sent between nodes.
 type identityError struct {
@@ -29,22 +47,42 @@ func (n *node) checkIdentity(ctx context.Context, repo string) error {
 	if !ok {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+	defer cancel()
 	return connector.New(n.forges, n.cfg.Intake.Lookup).CheckIdentity(ctx, n.replica.State(), r)
 }
 
-func (n *node) serveIdentity(ctx context.Context, repo string) (found *identityError, _ error) {
-	if err := n.peers.RequireLeader(); err != nil {
+// identityServer serves identityCall.
+type identityServer struct {
+	n *node
+	// confirmed holds the tags that had their commit while the forge confirmed the repository. They need no further
+	// request, so builds that include them do not depend on the forge's API.
+	confirmed *lru.Cache[identityRequest, struct{}]
+}
+
+func (n *node) newIdentityServer() identityServer {
+	confirmed, _ := lru.New[identityRequest, struct{}](maxConfirmedTags) // fails only if the size is not positive
+	return identityServer{n, confirmed}
+}
+
+func (s identityServer) serve(ctx context.Context, request identityRequest) (found *identityError, _ error) {
+	if err := s.n.peers.RequireLeader(); err != nil {
 		return nil, err
 	}
-	if err := n.checkIdentity(ctx, repo); err != nil {
-		found = &identityError{Message: err.Error(), Replaced: errors.Is(err, connector.ErrReplaced)}
+	if _, ok := s.confirmed.Get(request); ok {
+		return found, nil
+	}
+	if err := s.n.checkIdentity(ctx, request.Repo); err != nil {
+		found = &identityError{Message: err.Error(), Replaced: errors.Is(err, origin.ErrReplaced)}
+	} else if request.SHA != "" {
+		s.confirmed.Add(request, struct{}{})
 	}
 	return found, nil
 }
 
 // checkIdentityOnLeader implements worker.Deps.CheckIdentity.
-func (n *node) checkIdentityOnLeader(ctx context.Context, repo string) error {
-	found, err := identityCall.OnLeader(ctx, n.peers, repo)
+func (n *node) checkIdentityOnLeader(ctx context.Context, repo, tag, sha string) error {
+	found, err := identityCall.OnLeader(ctx, n.peers, identityRequest{Repo: repo, Tag: tag, SHA: sha})
 	if found != nil {
 		return found
 	}

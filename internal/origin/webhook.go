@@ -27,6 +27,9 @@ type Target struct {
 	Elsewhere bool `json:"elsewhere,omitempty"`
 	// Move is set if the webhook reports that the repository was renamed or transferred.
 	Move Move `json:"move,omitzero"`
+	// Refusal, if set, says why the webhook must have no effect. A secret can be shared, so the signature does not show
+	// that the sender is the repository that had the path when it was linked.
+	Refusal string `json:"refusal,omitempty"`
 }
 
 // Move is the name and the clone URL that a repository should have after a rename or transfer at its forge.
@@ -42,12 +45,12 @@ func Resolve(s *fsm.State, c Claim) Target {
 	c = Connected(s, c)
 	named, nameInUse := s.Repo(c.Name)
 	if nameInUse && Same(c.CloneURL, named.CloneURL, c.Name) {
-		return targetOf(named, false)
+		return targetOf(named, c, false)
 	}
 	var withID *fsm.Repo
 	for r := range s.Repos() {
 		if r.AddedBy != "" && Same(c.CloneURL, r.CloneURL, c.Name) {
-			return targetOf(r, false)
+			return targetOf(r, c, false)
 		}
 		hasID := c.ForgeID != "" && r.ForgeID == c.ForgeID && sameServer(c.CloneURL, r.CloneURL)
 		// A linked repository has its ID from the forge's API. Another one may have claimed the same ID earlier.
@@ -59,24 +62,27 @@ func Resolve(s *fsm.State, c Claim) Target {
 	case withID != nil && slices.Contains(withID.FormerNames, c.Name): // sent before the rename
 		return Target{Name: withID.Name, FormerNames: withID.FormerNames, CloneURL: withID.CloneURL, Elsewhere: true}
 	case withID != nil && hasValidPath(c, withID):
-		t := targetOf(withID, true)
+		t := targetOf(withID, c, true)
 		t.Move = moveOf(withID, c)
 		return t
 	case nameInUse:
-		return targetOf(named, true)
+		return targetOf(named, c, true)
 	}
 	if r, ok := s.Repo(s.CanonicalRepo(c.Name)); ok {
 		if same := Same(c.CloneURL, r.CloneURL, c.Name); same || r.AddedBy != "" || r.CloneURL == "" {
-			return targetOf(r, !same)
+			return targetOf(r, c, !same)
 		}
 	}
 	return Target{Name: c.Name}
 }
 
-func targetOf(r *fsm.Repo, elsewhere bool) Target {
+func targetOf(r *fsm.Repo, c Claim, elsewhere bool) Target {
 	t := Target{Name: r.Name, FormerNames: r.FormerNames}
 	if r.AddedBy != "" {
 		t.CloneURL, t.Elsewhere = r.CloneURL, elsewhere
+	}
+	if err := CheckID(r, c.Name, c.ForgeID); err != nil && !elsewhere {
+		t.Refusal = err.Error()
 	}
 	return t
 }

@@ -58,14 +58,14 @@ func (l forgeLogin) Login(ctx context.Context) (string, error) {
 // forgeCheckout adds Deps.CheckIdentity to the mirrors. The planner finds the method by type assertion.
 type forgeCheckout struct {
 	*checkout.Mirrors
-	check func(ctx context.Context, repo string) error
+	check func(ctx context.Context, repo, tag, sha string) error
 }
 
-func (c forgeCheckout) CheckIdentity(ctx context.Context, repo string) error {
+func (c forgeCheckout) CheckIdentity(ctx context.Context, repo, tag, sha string) error {
 	if c.check == nil {
 		return nil
 	}
-	return c.check(ctx, repo)
+	return c.check(ctx, repo, tag, sha)
 }
 
 // WithPolicy returns a context with which Worker.Mirrors applies the settings allow-protocol and ca-bundle.

@@ -56,8 +56,9 @@ type Deps struct {
 	AdjustPlan func(context.Context, *pipeline.Pipeline) error // modifies each pipeline after planning
 	OpenRepo   pipeline.RepoOpener                             // reads included repositories, instead of the mirrors
 
-	// CheckIdentity returns an error if another repository may have taken over the URL of repo.
-	CheckIdentity func(ctx context.Context, repo string) error
+	// CheckIdentity returns an error if another repository may have taken over the URL of repo. tag and sha are set if
+	// the caller has read only that tag.
+	CheckIdentity func(ctx context.Context, repo, tag, sha string) error
 
 	OthersRunJobs func() bool                        // reports whether another node could take over this node's jobs
 	OnDiskFull    func(full bool)                    // called when the disk fills up or has space again

@@ -211,6 +211,8 @@ func (r *remote) printRepoResult(result api.RepoResult, options api.RepoOptions)
 	}
 	if result.ForgeError != "" {
 		r.infof("warning: %s", result.ForgeError)
+	}
+	if result.ForgeError != "" && !strings.Contains(result.ForgeError, "`narwhal repo set") { // unless it has its own advice
 		r.infof("next: correct that, then run `narwhal repo set %s --webhook=%t`", repo.Name,
 			options.RegisterWebhook == nil || *options.RegisterWebhook)
 	}

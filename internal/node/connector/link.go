@@ -2,8 +2,6 @@ package connector
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/netip"
 	"net/url"
 	"strconv"
@@ -12,7 +10,6 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
 	"github.com/codepr/narwhal/internal/forge/repos"
-	"github.com/codepr/narwhal/internal/lib/errmark"
 	"github.com/codepr/narwhal/internal/origin"
 )
 
@@ -34,11 +31,8 @@ func (c *Connector) Identify(ctx context.Context, creds *fsm.ForgeCredentials, p
 	return id, rootURL, err
 }
 
-// ErrReplaced is returned if the path of a linked repository leads to another ID than the recorded one.
-var ErrReplaced = errors.New("another repository has taken over the path")
-
-// CheckIdentity asks the forge for the ID of a linked repository. It returns ErrReplaced, or another error if the forge
-// cannot be asked.
+// CheckIdentity asks the forge for the ID of a linked repository. It returns origin.ErrReplaced, or another error if
+// the forge cannot be asked.
 func (c *Connector) CheckIdentity(ctx context.Context, s *fsm.State, r *fsm.Repo) error {
 	connected, path, ok := s.ConnectedForge(r.CloneURL)
 	if !ok || r.Link == nil || r.ForgeID == "" {
@@ -51,12 +45,10 @@ func (c *Connector) CheckIdentity(ctx context.Context, s *fsm.State, r *fsm.Repo
 		id = strconv.FormatInt(found.ID, 10)
 		return err
 	})
-	if err != nil || id == r.ForgeID {
+	if err != nil {
 		return err
 	}
-	return errmark.With(fmt.Errorf("%s is now another repository at the forge (ID %s, not %s), so nothing is built; "+
-		"set the new URL with `narwhal repo set %[4]s --clone-url`, or give that repository the secrets with "+
-		"`narwhal repo set %[4]s --webhook`", path, id, r.ForgeID, r.Name), ErrReplaced)
+	return origin.CheckID(r, path, id)
 }
 
 // LookupFunc resolves a host name, as net.Resolver.LookupNetIP does.

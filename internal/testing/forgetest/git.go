@@ -80,6 +80,12 @@ func (f *Forge) Commit(t testing.TB, project, branch string, files map[string]st
 	return f.commit(t, project, branch, files)
 }
 
+// SetTag creates or moves a tag of a project. It sends no webhook.
+func (f *Forge) SetTag(t testing.TB, project, tag, sha string) {
+	t.Helper()
+	f.git(t, project, "update-ref", "refs/tags/"+tag, sha)
+}
+
 // AddSubmodule commits a project's only submodule, which is at commit sha of url.
 func (f *Forge) AddSubmodule(t testing.TB, project, branch, path, url, sha string) {
 	t.Helper()

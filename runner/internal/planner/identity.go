@@ -8,25 +8,27 @@ import (
 
 // identityChecker is a Checkout that can ask a repository's forge whether its URL still leads to that repository.
 type identityChecker interface {
-	// CheckIdentity returns an error if another repository may have taken over the URL of repo.
-	CheckIdentity(ctx context.Context, repo string) error
+	// CheckIdentity returns an error if another repository may have taken over the URL of repo. tag and sha are set if
+	// the caller has read only that tag.
+	CheckIdentity(ctx context.Context, repo, tag, sha string) error
 }
 
 // checkIdentity must follow the read of the remote, so that it covers that read.
-func (p *Planner) checkIdentity(ctx context.Context, repo string) error {
+func (p *Planner) checkIdentity(ctx context.Context, repo, tag, sha string) error {
 	if git, ok := p.cfg.Checkout.(identityChecker); ok {
-		return git.CheckIdentity(ctx, repo)
+		return git.CheckIdentity(ctx, repo, tag, sha)
 	}
 	return nil
 }
 
-// trustsURL reports whether only the clone URL connects a commit to the build's repository. That holds for the commit of
-// a request to the API or of a trigger. It also holds for the new head of a ref that has moved, which the leader builds
-// in place of a schedule's or a late webhook's commit. A webhook's own commit has a signature, and the leader checks the
-// pushes that it finds itself.
-func (p *Planner) trustsURL(found refLookup, fetched bool) bool {
+// needsIdentityCheck reports whether only the clone URL connects a commit to the build's repository. That holds for
+// the commit of a request to the API or of a trigger. It also holds for the new head of a ref that has moved, which the
+// leader builds in place of a schedule's or a late webhook's commit. A webhook's own commit comes with the repository's
+// ID, and the leader checks the pushes that it finds itself.
+func (p *Planner) needsIdentityCheck(found refLookup, fetched bool) bool {
 	c := p.work.Commit
-	if moved := found.check != nil && found.check.Head != c.SHA; moved || c.Event == fsm.EventSchedule {
+	moved := found.check != nil && found.check.Head != c.SHA
+	if moved || c.Event == fsm.EventSchedule {
 		return moved
 	}
 	return fetched && c.Unverified && c.Bundle == "" && p.work.FollowUp == nil

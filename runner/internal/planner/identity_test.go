@@ -24,7 +24,7 @@ var (
 
 var includedSHA = strings.Repeat("c", 40)
 
-func (r replacedRemote) CheckIdentity(_ context.Context, repo string) error {
+func (r replacedRemote) CheckIdentity(_ context.Context, repo, _, _ string) error {
 	if repo == r.repo {
 		return errors.New("another ID")
 	}
@@ -35,7 +35,10 @@ func (replacedRemote) ReadDir(context.Context, fsm.Commit, string) (map[string]f
 	return map[string]fs.FileMode{"narwhal.yaml": 0, "go.yml": 0}, nil
 }
 
-func (replacedRemote) FetchPinned(_ context.Context, c fsm.Commit, _ string) (fsm.Commit, error) {
+func (replacedRemote) FetchPinned(_ context.Context, c fsm.Commit, ref string) (fsm.Commit, error) {
+	if ref == "missing" {
+		return c, fs.ErrNotExist
+	}
 	return withSHA(c, includedSHA), nil
 }
 
@@ -59,6 +62,7 @@ func TestPlanChecksTheIdentity(t *testing.T) {
 		"schedule, branch has moved":  {schedule, "b", push.Repo, "v1", true},
 		"schedule, branch is missing": {schedule, "", push.Repo, "v1", true},
 		"included tag":                {push, push.SHA, "acme/templates", "v1", true},
+		"included tag is missing":     {push, push.SHA, "acme/templates", "missing", true},
 		"included commit":             {push, push.SHA, "acme/templates", includedSHA, false},
 	} {
 		files := &fakeCheckout{content: map[string]string{

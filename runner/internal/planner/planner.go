@@ -80,8 +80,8 @@ func (p *Planner) Run(ctx context.Context, fetch func() error) fsm.Outcome {
 	fetchErr := fetch()
 	// Check the ref even if the fetch failed: the remote may have deleted the commit of an outdated push.
 	found, err := p.lookUpRef(ctx, fetchErr == nil)
-	if p.trustsURL(found, fetchErr == nil) {
-		if err := p.checkIdentity(ctx, p.work.Commit.Repo); err != nil {
+	if p.needsIdentityCheck(found, fetchErr == nil) {
+		if err := p.checkIdentity(ctx, p.work.Commit.Repo, "", ""); err != nil {
 			return failure.Outcome(err, fsm.CauseCheckout) // without the ref, which may be another repository's
 		}
 	}

@@ -77,11 +77,13 @@ func (p *Planner) openIncludedRepo(ctx context.Context, repo, ref string) (pipel
 		ctx = p.cfg.WithAccess(ctx, c, cmp.Or(allowed.Access, &fsm.CloneAccess{Repo: repo}))
 	}
 	c, err := git.FetchPinned(ctx, c, ref)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, pipeline.ErrUnknownRef
-	}
-	if err == nil && ref != c.SHA { // another repository can have the same tag
-		err = p.checkIdentity(ctx, repo)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		if err = p.checkIdentity(ctx, repo, "", ""); err == nil {
+			return nil, pipeline.ErrUnknownRef
+		}
+	case err == nil && ref != c.SHA: // another repository can have the same tag
+		err = p.checkIdentity(ctx, repo, ref, c.SHA)
 	}
 	if err != nil {
 		return nil, checkoutError{err}

@@ -90,7 +90,7 @@ func (co *trustCheckout) Verify(_ context.Context, c fsm.Commit, head string, _ 
 }
 
 // CheckIdentity is the planner's check that no other repository has taken over the URL of repo.
-func (co *trustCheckout) CheckIdentity(_ context.Context, repo string) error {
+func (co *trustCheckout) CheckIdentity(_ context.Context, repo, _, _ string) error {
 	return co.identify(repo)
 }
 

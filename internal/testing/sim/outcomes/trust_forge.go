@@ -72,6 +72,9 @@ func (w *world) namedURL(a *action) string {
 func (w *world) push(a *action) {
 	r, jobs := ref{appRepo, branchPrefix + string(a.Name)}, a.Wants
 	switch {
+	case a.Name == newcomer:
+		w.pushAsNewcomer(a)
+		return
 	case a.Name == owner:
 		r.name, jobs = mainRef, w.scenario.Main
 	case a.Name == otherAdmin:

@@ -93,8 +93,9 @@ func (g *generator) addMoves(s *trustScenario) {
 	actions = append(actions, pick(g, nil, nil, []action{takeOver}, []action{takeOver}, []action{takeOver, move})...)
 	named := start
 	named.Commit = newcomer
+	announced := action{Do: doPush, Name: newcomer, Repo: repo}
 	for range 3 {
-		actions = append(actions, pick(g, find, find, start, named, by(doTick), by(doPush), by(doRun)))
+		actions = append(actions, pick(g, find, find, start, named, announced, by(doTick), by(doPush), by(doRun)))
 	}
 	g.overwrite(s, append(actions, by(doNotify))...)
 }

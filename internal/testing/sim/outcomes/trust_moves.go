@@ -81,6 +81,20 @@ func (w *world) takeOver(a *action) {
 	w.files.takenOver[a.repo()] = fork
 }
 
+// pushAsNewcomer delivers the webhook for the newcomer's head. It has a valid signature, as the webhook of an
+// organisation has for all of its repositories.
+func (w *world) pushAsNewcomer(a *action) {
+	fork, ok := w.files.takenOver[a.repo()]
+	if !ok || w.projectAt(a.repo()) == nil {
+		return
+	}
+	d := w.pushWebhook(ref{a.repo(), mainRef}, cloneURL(a.repo()), nil, w.git.heads[ref{fork, mainRef}])
+	described := repoObject(a.repo(), cloneURL(a.repo()))
+	described["id"] = slices.Index(w.projects, w.projectAt(a.repo())) + 1
+	d.body["repository"], d.body["project"] = described, described
+	w.deliver(d)
+}
+
 // checkIdentity asks the connected forge for the ID of a repository, as a node does.
 func (w *world) checkIdentity(repo string) error {
 	if r, ok := w.state.Repo(repo); ok {

@@ -93,8 +93,7 @@ func (r remote) accessHint() string {
 	case r.anonymous:
 		return "a submodule on another host or protocol is fetched without credentials, so it must be public"
 	case r.superproject != "" && r.isHTTP():
-		return "the token for " + r.superproject + " in --git-credentials-file needs read access to its submodules " +
-			"and to the URL in its .lfsconfig"
+		return "check the URLs in .gitmodules and .lfsconfig; the token for " + r.superproject + " needs read access to them"
 	case r.scheme == "ssh":
 		return "the repository's deploy key (`narwhal repo set --deploy-key`) needs read access; without one, " +
 			"the node's user needs the host in known_hosts and an ssh key with read access"

@@ -47,6 +47,7 @@ type RepoResult struct {
 	WebhookSecret string `json:"webhook_secret,omitempty" doc:"The generated webhook secret. No later response includes it"`
 	RemoteError   string `json:"remote_error,omitempty" doc:"Why the remote could not be read, and what to do. The change is stored nevertheless"`
 	ForgeError    string `json:"forge_error,omitempty" doc:"Why the connected forge did not find the repository or change its webhook. The change is stored nevertheless"`
+	Warning       string `json:"warning,omitempty" doc:"Set if the change has accepted another repository at the same path of the forge"`
 }
 
 type repoResultOutput struct {
@@ -175,6 +176,7 @@ func (h *repoChangeHandler) change(ctx context.Context, in *struct {
 			repoChangeHandler: h, name: r.Name, old: r, applied: &applied, requested: in.Body.RegisterWebhook != nil,
 		}
 		result.ForgeError = cmp.Or(result.ForgeError, webhook.run(ctx, register))
+		result.Warning = describeReplacement(h.state.State(), r)
 	}
 	return h.respond(ctx, r.Name, in.origin, result, applied, err)
 }

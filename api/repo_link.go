@@ -114,7 +114,8 @@ func (h *repoChangeHandler) identify(ctx context.Context, forge *fsm.Notificatio
 // relink sets c.Link if a change has a new URL or asks about the webhook. It returns the reason if that fails.
 func (h *repoChangeHandler) relink(ctx context.Context, r *fsm.Repo, c *fsm.ChangeRepo, o RepoOptions) (failure string) {
 	newURL := c.CloneURL != "" && c.CloneURL != r.CloneURL
-	if !newURL && (o.RegisterWebhook == nil || r.Link != nil) {
+	complete := r.Link != nil && (r.ForgeID != "" || hasWebhook(r)) // an earlier release stored only a webhook's ID
+	if !newURL && (o.RegisterWebhook == nil || complete) {
 		return ""
 	}
 	cloneURL := r.CloneURL
@@ -215,14 +216,29 @@ func (w webhookSync) currentLink(ctx context.Context, r *fsm.Repo, forge *fsm.No
 		return *r.Link, nil
 	}
 	link, err := w.identify(ctx, forge, path)
+	if err != nil && !w.requested { // --webhook would also accept another repository
+		err = fmt.Errorf("%w; when the forge responds, run `narwhal repo set %s --generate-webhook-secret`", err, r.Name)
+	}
 	if err != nil {
 		return fsm.ForgeLink{}, err
 	}
-	err = origin.CheckID(r, path, link.ForgeID)
-	if err != nil && w.requested && callerOf(ctx).CanSee(path) {
-		err = w.propose(ctx, fsm.ChangeRepo{Link: new(*link)})
+	switch err := origin.CheckID(r, path, link.ForgeID); {
+	case err == nil, !w.requested:
+		return *link, err
+	case !callerOf(ctx).CanSee(path):
+		return *link, fmt.Errorf("%s %w, and your token does not cover that path", path, origin.ErrReplaced)
 	}
-	return *link, err
+	return *link, w.propose(ctx, fsm.ChangeRepo{Link: new(*link)})
+}
+
+// describeReplacement returns a warning if the repository at the URL of old now has another ID, or else "".
+func describeReplacement(s *fsm.State, old *fsm.Repo) string {
+	r, ok := s.Repo(old.Name)
+	if !ok || r.CloneURL != old.CloneURL || origin.CheckID(old, old.Name, r.ForgeID) == nil {
+		return ""
+	}
+	return fmt.Sprintf("another repository at the forge (ID %s, not %s) has the path of %s, and now has its history and secrets",
+		r.ForgeID, old.ForgeID, r.Name)
 }
 
 // ownSecret returns the repository's own webhook secret. If it has none, it generates and stores one.

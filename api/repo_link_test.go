@@ -49,12 +49,16 @@ func TestNewSecretDoesNotAcceptAnotherRepository(t *testing.T) {
 	}
 	change := func(body, wantID string, wantWebhooks int) {
 		t.Helper()
-		wantFailure := forge.webhooks == wantWebhooks
+		old, _ := n.State().Repo("acme/api")
+		wantFailure, wantWarning := forge.webhooks == wantWebhooks, old.ForgeID != wantID
 		req := httptest.NewRequest(http.MethodPatch, "/api/v1/repos/acme%2Fapi", strings.NewReader(body))
 		req.Header = http.Header{"Authorization": {"Bearer " + n.Auth.Token()}, "Content-Type": {"application/json"}}
 		resp := httptest.NewRecorder()
 		s.Handler().ServeHTTP(resp, req)
 		r, _ := n.State().Repo("acme/api")
+		if strings.Contains(resp.Body.String(), `"warning"`) != wantWarning {
+			t.Errorf("%s: response %s; want a warning: %t", body, resp.Body, wantWarning)
+		}
 		failed := strings.Contains(resp.Body.String(), `"forge_error"`)
 		if resp.Code != http.StatusOK || r.ForgeID != wantID || forge.webhooks != wantWebhooks || failed != wantFailure {
 			t.Errorf("%s: ID %s, %d webhooks, response %d %s", body, r.ForgeID, forge.webhooks, resp.Code, resp.Body)

@@ -4,14 +4,21 @@ package fsm
 
 import (
 	"cmp"
+	"net/url"
+	"slices"
 	"time"
 )
+
+// auditRepoReplaced reports that an admin has accepted another repository at the same path of the forge.
+const auditRepoReplaced AuditAction = "repo_replaced"
 
 // setLink replaces the link of r, unless link is nil.
 func (tx *txn) setLink(r *Repo, link *ForgeLink, by string) {
 	switch {
 	case link == nil:
 		return
+	case link.ForgeID != "" && r.ForgeID != "" && link.ForgeID != r.ForgeID:
+		tx.audit(AuditEvent{Did: auditRepoReplaced, By: by, On: link.ForgeID + " in place of " + r.ForgeID, Repo: r.Name})
 	case link.WebhookURL != "":
 		tx.audit(AuditEvent{Did: AuditRepoWebhookSet, By: by, On: link.WebhookURL, Repo: r.Name})
 	case r.hasWebhook():
@@ -21,6 +28,26 @@ func (tx *txn) setLink(r *Repo, link *ForgeLink, by string) {
 }
 
 func (r *Repo) hasWebhook() bool { return r.Link != nil && r.Link.WebhookURL != "" }
+
+// lacksLinkedID reports whether c is from a webhook without the ID that the connected forge has confirmed for r, or
+// repeats a build of such a webhook. The sender may be a mirror, or a repository that has taken over the path.
+func (tx *txn) lacksLinkedID(c *AddBuild, r *Repo, facts RepoFacts) bool {
+	if tx.version < sinceOutcomes || r.Link == nil || r.ForgeID == "" || facts.ID == r.ForgeID {
+		return false
+	}
+	if c.RetryOf != 0 {
+		old, ok := tx.builds.Get(c.RetryOf.key())
+		return ok && old.Commit.RepoUnconfirmed
+	}
+	remote, err := url.Parse(r.CloneURL)
+	if err != nil || c.Commit.Forge == "" || c.Commit.Unverified || c.Missed || c.Commit.Event == EventSchedule {
+		return false
+	}
+	return slices.ContainsFunc(collect(tx.targets, nil), func(t *NotificationTarget) bool {
+		_, connected := t.pathOf(remote)
+		return connected
+	})
+}
 
 // storeLink is setLink without the audit event. A nil link ends the link.
 func (tx *txn) storeLink(r *Repo, link *ForgeLink) {

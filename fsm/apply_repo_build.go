@@ -44,6 +44,9 @@ func (tx *txn) resolveRepo(c *AddBuild) (*AddBuild, RepoFacts) {
 	if hostname(next.Commit.CloneURL) != host { // the webhook describes a repository on another server
 		facts, next.Commit.Forge = RepoFacts{}, r.Forge
 	}
+	if tx.lacksLinkedID(c, r, facts) {
+		facts, next.Commit.RepoUnconfirmed = RepoFacts{}, true
+	}
 	return &next, facts
 }
 
@@ -137,8 +140,7 @@ func (tx *txn) recordFacts(b *Build, facts RepoFacts) {
 	r := *old
 	r.DefaultBranch, r.Forge = cmp.Or(facts.DefaultBranch, r.DefaultBranch), cmp.Or(b.Commit.Forge, r.Forge)
 	hasID := func(other *Repo) bool { return other.ForgeID == facts.ID && other.Host() == r.Host() }
-	linked := tx.version >= sinceOutcomes && r.Link != nil && r.ForgeID != "" // only a new link changes that ID
-	if facts.ID != "" && facts.ID != r.ForgeID && !linked && tx.findRepo(hasID) == nil {
+	if facts.ID != "" && facts.ID != r.ForgeID && tx.findRepo(hasID) == nil {
 		r.ForgeID = facts.ID
 	}
 	if r.DefaultBranch != old.DefaultBranch || r.ForgeID != old.ForgeID || r.Forge != old.Forge {

@@ -68,6 +68,9 @@ type Commit struct {
 	Pipeline string `json:"pipeline,omitempty" since:"9"`
 	// WhenEvent replaces Event in the pipeline's conditions and variables, and nowhere else. Only a manual build has it.
 	WhenEvent Event `json:"when_event,omitempty" since:"11"`
+	// RepoUnconfirmed is true if the repository is linked, and the webhook did not have its ID. Apply sets it. The plan
+	// job then asks the forge whether the clone URL still leads to that repository.
+	RepoUnconfirmed bool `json:"repo_unconfirmed,omitempty" since:"11" optional:"true"`
 	// Facts is set only in a command, and only for a forge's webhook.
 	Facts RepoFacts `json:"repo_facts,omitzero" since:"7" optional:"true"`
 

@@ -71,10 +71,34 @@ func TestLinkStoresForgeID(t *testing.T) {
 	env := newRepoEnv(t, sinceOutcomes)
 	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, Link: &ForgeLink{ForgeID: "7"}, By: "ann"}})
 	env.must(linkOf("acme/api", ForgeLink{WebhookURL: hookURL}))
-	env.must(pushOf("acme/api", apiURL, "a", RepoFacts{ID: "6"})) // it was in a queue while the repository was linked
 	if r, _ := env.Repo("acme/api"); r.ForgeID != "7" {
 		t.Errorf("ForgeID = %q, want 7", r.ForgeID)
 	}
+}
+
+// A webhook from the broker has passed no comparison of IDs.
+func TestWebhookWithoutTheLinkedID(t *testing.T) {
+	env := newRepoEnv(t, sinceOutcomes)
+	connection := connectionOf("forge.test", "https://forge.test")
+	env.must(connection)
+	env.must(Command{AddRepo: &AddRepo{Name: "acme/api", CloneURL: apiURL, Link: &ForgeLink{ForgeID: "7"}, By: "ann"}})
+	want := func(c Command, unconfirmed bool, id string) *Build {
+		t.Helper()
+		b, _ := env.Build(env.must(c).Build)
+		if r, _ := env.Repo("acme/api"); b.Commit.RepoUnconfirmed != unconfirmed || r.ForgeID != id {
+			t.Errorf("commit %s: unconfirmed = %t, ID %s", b.Commit.SHA, b.Commit.RepoUnconfirmed, r.ForgeID)
+		}
+		return b
+	}
+	confirmed := want(pushOf("acme/api", apiURL, "a", RepoFacts{ID: "7"}), false, "7")
+	want(Command{AddBuild: &AddBuild{Key: "retry", Commit: confirmed.Commit, RetryOf: confirmed.ID}}, false, "7")
+	want(pushOf("acme/api", apiURL, "b", RepoFacts{}), true, "7")
+	other := pushOf("acme/api", apiURL, "c", RepoFacts{ID: "8"})
+	first := want(other, true, "7")
+	other.AddBuild.Key, other.AddBuild.RetryOf = "replay", first.ID
+	want(other, true, "7")
+	env.must(Command{RemoveListener: &RemoveNotificationTarget{Name: connection.SetListener.Listener.Name}})
+	want(pushOf("acme/api", apiURL, "d", RepoFacts{ID: "8"}), false, "8")
 }
 
 func TestAwaitsWebhook(t *testing.T) {

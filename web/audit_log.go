@@ -40,6 +40,7 @@ var actionPhrases = map[fsm.AuditAction]string{
 	fsm.AuditKeyRotationAbandoned: "abandoned the key rotation",
 
 	"refs_recorded": "recorded, without building them,",
+	"repo_replaced": "accepted the forge's repository with the ID",
 
 	fsm.AuditSnapshotDownloaded: "downloaded a snapshot of the",
 	fsm.AuditLeaveStarted:       "asked a node to leave:", fsm.AuditNodeLeft: "made a node leave:",

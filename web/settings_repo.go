@@ -56,6 +56,12 @@ func changeRepo(u *userAPI, name string, change api.RepoChange) (outcome, error)
 	var result api.RepoResult
 	err := u.write(http.MethodPatch, "/repos/"+segment(name), change, &result)
 	switch {
+	case result.Warning != "":
+		text := "Saved, but " + result.Warning + "."
+		if result.ForgeError != "" {
+			text += " The webhook was not changed: " + result.ForgeError
+		}
+		return outcome{Notice: &notice{Bad: true, Text: text}}, err
 	case result.ForgeError != "":
 		out := outcome{Notice: &notice{Bad: true, Text: "Saved, but the webhook was not changed: " + result.ForgeError}}
 		if result.WebhookSecret != "" {

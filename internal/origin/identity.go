@@ -16,7 +16,24 @@ func CheckID(r *fsm.Repo, path, id string) error {
 	if r.Link == nil || r.ForgeID == "" || id == "" || id == r.ForgeID {
 		return nil
 	}
-	return fmt.Errorf("%s %w (ID %s, not %s), so nothing is built; set the new URL with "+
-		"`narwhal repo set %[5]s --clone-url`, or give that repository the secrets with `narwhal repo set %[5]s --webhook`",
-		path, ErrReplaced, id, r.ForgeID, r.Name)
+	return fmt.Errorf("%s %w (ID %s, not %s); run `narwhal repo set %s` with --clone-url to set the new URL, "+
+		"or with --webhook to give that repository the secrets", path, ErrReplaced, id, r.ForgeID, r.Name)
+}
+
+// checkClaimedID returns an error if a webhook for r is from another repository of its connected forge. The ID in a
+// webhook from another server, such as a mirror, means nothing; the plan job then asks the forge.
+func checkClaimedID(s *fsm.State, r *fsm.Repo, c Claim, elsewhere bool) error {
+	forge, path, connected := s.ConnectedForge(r.CloneURL)
+	err := CheckID(r, c.Name, c.ForgeID)
+	if !connected || err == nil {
+		return nil
+	}
+	if !elsewhere {
+		return err
+	}
+	if sender, _, ok := s.ConnectedForge(c.CloneURL); !ok || sender.Connection.WebURL != forge.Connection.WebURL {
+		return nil
+	}
+	return fmt.Errorf("narwhal uses the name %s for %s at the forge; to build both, free the name with `narwhal repo rename`",
+		r.Name, path)
 }

@@ -43,14 +43,24 @@ type Move struct {
 // repository with its name in any spelling. The last one need not exist.
 func Resolve(s *fsm.State, c Claim) Target {
 	c = Connected(s, c)
+	t := findTarget(s, c)
+	if r, ok := s.Repo(t.Name); ok {
+		if err := checkClaimedID(s, r, c, t.Elsewhere); err != nil {
+			t.Refusal = err.Error()
+		}
+	}
+	return t
+}
+
+func findTarget(s *fsm.State, c Claim) Target {
 	named, nameInUse := s.Repo(c.Name)
 	if nameInUse && Same(c.CloneURL, named.CloneURL, c.Name) {
-		return targetOf(named, c, false)
+		return targetOf(named, false)
 	}
 	var withID *fsm.Repo
 	for r := range s.Repos() {
 		if r.AddedBy != "" && Same(c.CloneURL, r.CloneURL, c.Name) {
-			return targetOf(r, c, false)
+			return targetOf(r, false)
 		}
 		hasID := c.ForgeID != "" && r.ForgeID == c.ForgeID && sameServer(c.CloneURL, r.CloneURL)
 		// A linked repository has its ID from the forge's API. Another one may have claimed the same ID earlier.
@@ -62,27 +72,24 @@ func Resolve(s *fsm.State, c Claim) Target {
 	case withID != nil && slices.Contains(withID.FormerNames, c.Name): // sent before the rename
 		return Target{Name: withID.Name, FormerNames: withID.FormerNames, CloneURL: withID.CloneURL, Elsewhere: true}
 	case withID != nil && hasValidPath(c, withID):
-		t := targetOf(withID, c, true)
+		t := targetOf(withID, true)
 		t.Move = moveOf(withID, c)
 		return t
 	case nameInUse:
-		return targetOf(named, c, true)
+		return targetOf(named, true)
 	}
 	if r, ok := s.Repo(s.CanonicalRepo(c.Name)); ok {
 		if same := Same(c.CloneURL, r.CloneURL, c.Name); same || r.AddedBy != "" || r.CloneURL == "" {
-			return targetOf(r, c, !same)
+			return targetOf(r, !same)
 		}
 	}
 	return Target{Name: c.Name}
 }
 
-func targetOf(r *fsm.Repo, c Claim, elsewhere bool) Target {
+func targetOf(r *fsm.Repo, elsewhere bool) Target {
 	t := Target{Name: r.Name, FormerNames: r.FormerNames}
 	if r.AddedBy != "" {
 		t.CloneURL, t.Elsewhere = r.CloneURL, elsewhere
-	}
-	if err := CheckID(r, c.Name, c.ForgeID); err != nil && !elsewhere {
-		t.Refusal = err.Error()
 	}
 	return t
 }

@@ -93,3 +93,42 @@ func TestResolveWithRootURL(t *testing.T) {
 		}
 	}
 }
+
+func TestResolveRefusesAnotherID(t *testing.T) {
+	const name, moved = "acme/api", "https://forge.test/acme/core.git"
+	apply := func(s *fsm.State, commands ...fsm.Command) *fsm.State {
+		next, results := fsm.Apply(s, s.Index()+1, 1, commands)
+		for _, r := range results {
+			if r.Err != nil {
+				t.Fatal(r.Err)
+			}
+		}
+		return next
+	}
+	link, target := &fsm.ForgeLink{ForgeID: "1"}, fsm.ForgeTargetName("forge.test")
+	linked := apply(fsm.New(), fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}},
+		fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: fsm.NotificationTarget{
+			Name: target, Kind: fsm.KindGitea, URL: "https://forge.test/api/v1", Sealed: []byte("token"),
+			Connection: &fsm.ForgeConnection{WebURL: "https://forge.test"},
+		}}},
+		fsm.Command{AddRepo: &fsm.AddRepo{Name: name, CloneURL: "https://forge.test/acme/api.git", Link: link, By: "ann"}})
+	withNewURL := apply(linked, fsm.Command{ChangeRepo: &fsm.ChangeRepo{Name: name, CloneURL: moved, Link: link, By: "ann"}})
+	disconnected := apply(linked, fsm.Command{RemoveListener: &fsm.RemoveNotificationTarget{Name: target}})
+	for step, tc := range map[string]struct {
+		state    *fsm.State
+		host, id string
+		refused  bool
+	}{
+		"same ID":                {linked, "forge.test", "1", false},
+		"no ID":                  {linked, "forge.test", "", false},
+		"another ID":             {linked, "forge.test", "2", true},
+		"mirror":                 {linked, "mirror.test", "2", false},
+		"at the old path":        {withNewURL, "forge.test", "2", true},
+		"forge is not connected": {disconnected, "forge.test", "2", false},
+	} {
+		got := Resolve(tc.state, Claim{Name: name, CloneURL: "https://" + tc.host + "/acme/api.git", ForgeID: tc.id})
+		if got.Name != name || (got.Refusal != "") != tc.refused {
+			t.Errorf("%s: got %+v", step, got)
+		}
+	}
+}

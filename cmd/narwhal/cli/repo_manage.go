@@ -209,8 +209,10 @@ func (r *remote) printRepoResult(result api.RepoResult, options api.RepoOptions)
 	if result.WebhookSecret != "" {
 		r.infof("copy the webhook secret now; it is not shown again")
 	}
-	if result.ForgeError != "" {
-		r.infof("warning: %s", result.ForgeError)
+	for _, warning := range []string{result.Warning, result.ForgeError} {
+		if warning != "" {
+			r.infof("warning: %s", warning)
+		}
 	}
 	if result.ForgeError != "" && !strings.Contains(result.ForgeError, "`narwhal repo set") { // unless it has its own advice
 		r.infof("next: correct that, then run `narwhal repo set %s --webhook=%t`", repo.Name,

@@ -57,7 +57,7 @@ func fixFor(err error, deniedFix string) string {
 	case e.Code == http.StatusForbidden, e.Code == http.StatusNotFound:
 		return deniedFix
 	case e.Code/100 == 3:
-		return "the repository or the forge has moved, so use its current URL"
+		return "if the repository or the forge has moved, use its current URL; a proxy must not redirect the API to a login"
 	case strings.Contains(e.Message, "Invalid url given"): // GitLab's response to a blocked address
 		return "allow requests to that address in the forge's settings, or connect again with --public-url"
 	}

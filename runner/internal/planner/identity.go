@@ -22,14 +22,14 @@ func (p *Planner) checkIdentity(ctx context.Context, repo, tag, sha string) erro
 }
 
 // needsIdentityCheck reports whether only the clone URL connects a commit to the build's repository. That holds for
-// the commit of a request to the API or of a trigger. It also holds for the new head of a ref that has moved, which the
-// leader builds in place of a schedule's or a late webhook's commit. A webhook's own commit comes with the repository's
-// ID, and the leader checks the pushes that it finds itself.
+// the commit of a request to the API, of a trigger, and of a webhook without the repository's ID. It also holds for the
+// new head of a ref that has moved, which the leader builds in place of a schedule's or a late webhook's commit. The
+// leader checks the pushes that it finds itself.
 func (p *Planner) needsIdentityCheck(found refLookup, fetched bool) bool {
 	c := p.work.Commit
 	moved := found.check != nil && found.check.Head != c.SHA
 	if moved || c.Event == fsm.EventSchedule {
 		return moved
 	}
-	return fetched && c.Unverified && c.Bundle == "" && p.work.FollowUp == nil
+	return fetched && (c.Unverified || c.RepoUnconfirmed) && c.Bundle == "" && p.work.FollowUp == nil
 }

@@ -93,7 +93,7 @@ func (g *generator) addMoves(s *trustScenario) {
 	actions = append(actions, pick(g, nil, nil, []action{takeOver}, []action{takeOver}, []action{takeOver, move})...)
 	named := start
 	named.Commit = newcomer
-	announced := action{Do: doPush, Name: newcomer, Repo: repo}
+	announced := action{Do: doPush, Name: newcomer, Repo: repo, Other: g.chance(0.5)}
 	for range 3 {
 		actions = append(actions, pick(g, find, find, start, named, announced, by(doTick), by(doPush), by(doRun)))
 	}

@@ -82,7 +82,7 @@ func (w *world) takeOver(a *action) {
 }
 
 // pushAsNewcomer delivers the webhook for the newcomer's head. It has a valid signature, as the webhook of an
-// organisation has for all of its repositories.
+// organisation has for all of its repositories. With a.Other, the forge names itself by an unknown URL.
 func (w *world) pushAsNewcomer(a *action) {
 	fork, ok := w.files.takenOver[a.repo()]
 	if !ok || w.projectAt(a.repo()) == nil {
@@ -91,6 +91,10 @@ func (w *world) pushAsNewcomer(a *action) {
 	d := w.pushWebhook(ref{a.repo(), mainRef}, cloneURL(a.repo()), nil, w.git.heads[ref{fork, mainRef}])
 	described := repoObject(a.repo(), cloneURL(a.repo()))
 	described["id"] = slices.Index(w.projects, w.projectAt(a.repo())) + 1
+	if a.Other {
+		url := "https://other-name.example/" + a.repo() + ".git"
+		described["clone_url"], described["git_http_url"] = url, url
+	}
 	d.body["repository"], d.body["project"] = described, described
 	w.deliver(d)
 }

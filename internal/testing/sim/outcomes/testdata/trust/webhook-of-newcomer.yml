@@ -4,6 +4,7 @@ events:
     - {do: move, by: owner}
     - {do: take-over, by: newcomer}
     - {do: push, by: newcomer}
+    - {do: push, by: newcomer, other: true}
     - {do: run, by: owner}
     - {do: POST /api/v1/builds, by: owner}
     - {do: run, by: owner}

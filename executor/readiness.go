@@ -48,7 +48,8 @@ func (d *Docker) awaitServices(ctx context.Context, t Task) (failed *fsm.Outcome
 		select {
 		case <-messages:
 		case <-time.After(min(time.Until(next), interval)):
-		case <-errs: // the engine has ended the events; if it is down, the next check fails
+		case err := <-errs: // if the engine is down, the next check fails
+			d.log.Debug("the engine has ended its events; polling the services", "attempt", t.Ref.String(), "error", err)
 			errs, interval = nil, healthInterval
 		}
 	}

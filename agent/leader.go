@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // LeaderQueue sends commits to the leader's LeaderHandler, which writes them to the replicated log. It is the queue
@@ -184,5 +185,6 @@ func (h *LeaderHandler) handle(ctx context.Context, request *LeaderRequest) (Rec
 	if !built { // not a retry, and the ref may have moved since the delivery
 		request.Commit.Unverified = true
 	}
-	return queue.propose(ctx, &fsm.AddBuild{Key: "replay:" + request.Again, Commit: request.Commit, RetryOf: original})
+	key, user := origin.SplitReplayKey(request.Again)
+	return queue.propose(ctx, &fsm.AddBuild{Key: "replay:" + key, Commit: request.Commit, RetryOf: original, By: user})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 // Delivery is an incoming webhook and the node that received and stores it.
@@ -205,7 +206,7 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	}
 	request := replayRequest{ID: in.ID}
 	if in.Force {
-		request.Again = buildKey(ctx, h.state, in.Idempotency)
+		request.Again = origin.JoinReplayKey(buildKey(ctx, h.state, in.Idempotency), callerOf(ctx).Name)
 	}
 	out := &struct{ Body Delivery }{d.Delivery}
 	if d.Node == h.cluster.Self() {

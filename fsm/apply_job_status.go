@@ -111,7 +111,8 @@ func (tx *txn) yieldedJobStatuses(forge *NotificationTarget, b *Build) map[strin
 	for _, owner := range tx.statusOwners(forge, b) {
 		groups, unapproved := tx.jobStatusGroups(forge, owner)
 		for i, g := range groups {
-			if len(g.jobs) > 0 && (g.ended() || !slices.ContainsFunc(g.jobs, unapproved)) {
+			sent := i < len(owner.JobStatuses) && owner.JobStatuses[i] != statusUnsent // before a restore held its job
+			if len(g.jobs) > 0 && (sent || g.ended() || !slices.ContainsFunc(g.jobs, unapproved)) {
 				names[strings.ToLower(g.status(groups[:i]).Name)] = true
 			}
 		}

@@ -103,13 +103,17 @@ func (tx *txn) classifyRef(b *Build, c *AddBuild) {
 		history := tx.pushesOf(p)
 		b.Missed, b.OutOfOrder = c.Missed, tx.outOfOrder(p, history)
 		b.Unreported = p.Forge != ""
-		if p.Unverified || b.OutOfOrder || history.mayHaveLateWebhooks() && p.previous() != "" {
+		if p.refIsOnlyClaimed() || b.OutOfOrder || history.mayHaveLateWebhooks() && p.previous() != "" {
 			b.RefState = RefUnchecked
 		}
 	case p.Unverified:
 		b.RefState = RefUnchecked
 	}
 }
+
+// refIsOnlyClaimed reports whether c counts for its ref only after the remote has confirmed it, because the sender may
+// not be the repository's forge.
+func (c *Commit) refIsOnlyClaimed() bool { return c.Unverified || c.RepoUnconfirmed }
 
 // outOfOrder reports whether c may not be the newest push, judging by its previous SHA and the ref's history.
 func (tx *txn) outOfOrder(c *Commit, history pushHistory) bool {
@@ -141,7 +145,7 @@ func (tx *txn) retryState(c *AddBuild) RefState {
 	old, known := tx.builds.Get(c.RetryOf.key())
 	unchecked := known && old.RefState == RefUnchecked
 	switch head := tx.lastSeenHead(&c.Commit); {
-	case unchecked, c.Commit.Unverified && (!c.Failed && c.RetryJob == 0 || !known):
+	case unchecked, c.Commit.refIsOnlyClaimed() && (!c.Failed && c.RetryJob == 0 || !known):
 		return RefUnchecked
 	case known && old.RefState == RefOff:
 		return RefOff

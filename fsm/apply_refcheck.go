@@ -42,7 +42,7 @@ func (tx *txn) setRefState(b *Build, state RefState) *Build {
 func (tx *txn) checkedState(b *Build, check *RefCheck) RefState {
 	c := &b.Commit
 	switch {
-	case check == nil && c.Unverified:
+	case check == nil && c.refIsOnlyClaimed():
 		return RefOff
 	case check == nil || check.Head == c.SHA:
 		return RefCurrent

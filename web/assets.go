@@ -20,33 +20,38 @@ var assetFiles embed.FS
 // assets are the style sheet, scripts and icon. All their URLs share one hash of all the files, so browsers can
 // cache them until one changes, and JavaScript modules can import each other by relative name.
 type assets struct {
-	files   fs.FS
-	gzipped map[string][]byte // compressed contents, by file name
-	hash    string
+	plain, gzipped map[string][]byte // contents, by file name
+	hash           string
 }
 
+// readAssets reads the embedded files. It joins those in the directory "style", in the order of their names, into
+// style.css.
 func readAssets() (assets, error) {
-	files, err := fs.Sub(assetFiles, "assets")
-	if err != nil {
-		return assets{}, fmt.Errorf("read assets: %w", err)
-	}
-	sum, gzipped := sha256.New(), make(map[string][]byte)
-	err = fs.WalkDir(files, ".", func(path string, d fs.DirEntry, err error) error {
+	a := assets{plain: make(map[string][]byte), gzipped: make(map[string][]byte)}
+	sum := sha256.New()
+	err := fs.WalkDir(assetFiles, "assets", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		data, err := fs.ReadFile(files, path)
-		if err != nil {
-			return err
-		}
+		data, err := assetFiles.ReadFile(path)
 		fmt.Fprintf(sum, "%s %d\n%s", path, len(data), data)
-		gzipped[path], err = gzipBytes(data)
+		name := d.Name()
+		if strings.HasPrefix(path, "assets/style/") {
+			name = "style.css"
+		}
+		a.plain[name] = append(a.plain[name], data...)
 		return err
 	})
 	if err != nil {
 		return assets{}, fmt.Errorf("read assets: %w", err)
 	}
-	return assets{files, gzipped, hex.EncodeToString(sum.Sum(nil)[:8])}, nil
+	for name, data := range a.plain {
+		if a.gzipped[name], err = gzipBytes(data); err != nil {
+			return assets{}, fmt.Errorf("compress asset %s: %w", name, err)
+		}
+	}
+	a.hash = hex.EncodeToString(sum.Sum(nil)[:8])
+	return a, nil
 }
 
 // url returns the URL path of the named asset.
@@ -56,7 +61,7 @@ func (a assets) url(name string) string { return api.AssetPrefix + a.hash + "/" 
 // load its assets from another. The response is cacheable only if the hash matches.
 func (a assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	hash, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, api.AssetPrefix), "/")
-	gzipped, ok := a.gzipped[name]
+	data, ok := a.plain[name]
 	if !ok {
 		http.Error(w, fmt.Sprintf("asset %q not found", name), http.StatusNotFound)
 		return
@@ -65,10 +70,9 @@ func (a assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
 	w.Header().Set("Vary", "Accept-Encoding")
-	if !acceptsGzip(r.Header.Get("Accept-Encoding")) {
-		http.ServeFileFS(w, r, a.files, name)
-		return
+	if acceptsGzip(r.Header.Get("Accept-Encoding")) {
+		w.Header().Set("Content-Encoding", "gzip")
+		data = a.gzipped[name]
 	}
-	w.Header().Set("Content-Encoding", "gzip")
-	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(gzipped))
+	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(data))
 }

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"html/template"
+	"io/fs"
 	"log/slog"
 	"net/http"
+	"path"
 	"strings"
 	"sync"
 
@@ -16,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-//go:embed pages/*.html
+//go:embed pages
 var pageFiles embed.FS
 
 // prefix is the base path of the API.
@@ -76,6 +78,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	return nil
 }
 
+// parseTemplates parses each page with the layout and with the parts, which every page can use.
 func parseTemplates(a assets) (map[string]*template.Template, error) {
 	out := make(map[string]*template.Template)
 	funcs := template.FuncMap{
@@ -102,13 +105,19 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"linked":         func(url, text string) link { return link{url, text} },
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}
-	for _, name := range []string{"builds", "build", "log", "artifacts", "repos", "repo", "cluster", "doctor", "events", "api",
-		"login", "problem", "run", "settings", "confirm", "node_removal", "node_leave", "pipeline", "rollback"} {
-		t, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/"+name+".html")
-		if err != nil {
+	shared, err := template.New("layout.html").Funcs(funcs).ParseFS(pageFiles, "pages/layout.html", "pages/parts/*.html")
+	if err != nil {
+		return nil, fmt.Errorf("parse the layout: %w", err)
+	}
+	files, _ := fs.Glob(pageFiles, "pages/*.html") // fails only for a malformed pattern
+	for _, file := range files {
+		name := strings.TrimSuffix(path.Base(file), ".html")
+		if name == "layout" {
+			continue
+		}
+		if out[name], err = template.Must(shared.Clone()).ParseFS(pageFiles, file); err != nil {
 			return nil, fmt.Errorf("parse page %s: %w", name, err)
 		}
-		out[name] = t
 	}
 	return out, nil
 }

@@ -95,7 +95,7 @@ var mayImport = map[string]string{
 	// Pipelines
 	"pipeline":        "internal/lib/textfile",
 	"pipeline/sketch": "",
-	"junit":           "fsm internal/lib/textfile joblog/mask",
+	"junit":           "fsm internal/lib/xmlfile joblog/mask",
 
 	// Import
 	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/github
@@ -116,15 +116,15 @@ var mayImport = map[string]string{
 	// Jobs
 	"sched": `fsm internal/job/cachekey internal/job/grant internal/lib/backoff internal/settings joblog/mask link
 		pipeline`,
-	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/lib/atomicfile
-		internal/lib/backoff internal/lib/diskusage internal/lib/display joblog junit link pipeline runner/internal/failure
+	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
+		internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display joblog junit link pipeline runner/internal/failure
 		runner/internal/planner runner/internal/reuse`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy internal/job/imagebuild
 		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/tlstrust internal/remoteexec joblog
 		joblog/mask link pipeline supervise`,
 	"supervise": `archive fsm internal/job/imagebuild internal/job/script internal/job/testlist internal/lib/backoff
-		internal/lib/display internal/lib/textfile internal/remoteexec joblog joblog/mask pipeline`,
+		internal/job/coverage internal/lib/display internal/lib/textfile internal/remoteexec joblog joblog/mask pipeline`,
 	"executor/internal/label":  "fsm",
 	"executor/internal/jobnet": "executor/internal/label fsm",
 	"executor/internal/imagestore": `executor/internal/label fsm internal/imageshare internal/lib/atomicfile
@@ -138,6 +138,7 @@ var mayImport = map[string]string{
 	"internal/job/imagebuild":    "internal/lib/tlstrust pipeline",
 	"internal/imageshare":        "fsm internal/lib/backoff",
 	"internal/job/checkpoint":    "",
+	"internal/job/coverage":      "fsm internal/lib/textfile internal/lib/xmlfile",
 	"internal/job/script":        "",
 	"internal/job/testlist":      "",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display
@@ -184,6 +185,7 @@ var mayImport = map[string]string{
 	"internal/lib/ratelimit":                     "",
 	"internal/lib/textfile":                      "",
 	"internal/lib/tlstrust":                      "internal/lib/textfile",
+	"internal/lib/xmlfile":                       "internal/lib/textfile",
 	"cmd/narwhal/internal/dotenv":                "internal/lib/textfile",
 	"internal/lib/display":                       "",
 	"cmd/narwhal/internal/localrun/dockerconfig": "executor",

@@ -142,7 +142,9 @@ func artifacts(spec *pipeline.Artifacts) *supervise.Artifacts {
 	if spec == nil {
 		return nil
 	}
-	a := &supervise.Artifacts{Paths: spec.Paths, Exclude: spec.Exclude, When: spec.When, JUnit: spec.JUnit, Named: spec.Named}
+	a := &supervise.Artifacts{
+		Paths: spec.Paths, Exclude: spec.Exclude, When: spec.When, JUnit: spec.JUnit, Coverage: spec.Coverage, Named: spec.Named,
+	}
 	if len(a.Paths) > 0 || len(a.Named) > 0 {
 		a.File = ArtifactsFile
 	}

@@ -221,7 +221,7 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	tx.clearVerdict(j) // there is one if the attempt waited at a manual step
 	j.recordCheckpoints(a, o)
 	a.PeakMemory, a.CPUTime, a.Tests, a.Artifacts = o.PeakMemory, o.CPUTime, tx.trimReport(j, o.Tests), o.Artifacts
-	a.Throttled, a.LogOneCopy, a.LogUnwritten = o.Throttled, o.LogOneCopy, o.LogUnwritten
+	a.Throttled, a.LogOneCopy, a.LogUnwritten, a.Coverage = o.Throttled, o.LogOneCopy, o.LogUnwritten, o.Coverage
 	tx.recordUsage(j, a)
 	tx.release(j, a)
 	tx.recordDurations(j, o.Durations)

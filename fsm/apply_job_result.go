@@ -59,7 +59,7 @@ func stepFailed(s StepResult) bool { return s.Status != Passed && s.Status != Sk
 // copyValues copies the parts of an outcome that a later job reuses.
 func (r *JobResult) copyValues(o *Outcome, version uint) {
 	if version >= sinceOutcomes {
-		r.LiteralOutputs, r.Warnings = o.LiteralOutputs, limitWarnings(o.Warnings)
+		r.LiteralOutputs, r.Warnings, r.Coverage = o.LiteralOutputs, limitWarnings(o.Warnings), o.Coverage
 	}
 	r.Artifacts, r.Outputs, r.Summary, r.Generated = o.Artifacts, o.Outputs, o.Summary, o.Generated
 	for _, s := range o.Steps {
@@ -67,7 +67,7 @@ func (r *JobResult) copyValues(o *Outcome, version uint) {
 	}
 	if o.Tests != nil {
 		tests := *o.Tests
-		tests.Passes = nil // only for comparing runs
+		tests.Passes, tests.PassTimes = nil, nil // only for comparing runs
 		r.Tests = &tests
 	}
 }

@@ -12,7 +12,7 @@ func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 		return r.CountsOnly(msgReportTooLarge.format(tx.version, r.Size(), MaxReport))
 	}
 	kept, budget := *r, MaxBuildReports-tx.reportBytes(j.ID.Build)
-	kept.Slowest, kept.Passes = nil, nil
+	kept.Slowest, kept.Passes, kept.PassTimes = nil, nil, nil
 	if kept.Size() > budget {
 		return r.CountsOnly(msgReportsTooLarge.format(tx.version, MaxBuildReports>>10))
 	}
@@ -23,6 +23,10 @@ func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	}
 	if n := min(len(r.Passes), remaining) / 4 * 4; n > 0 {
 		kept.Passes = bytes.Clone(r.Passes[:n])
+	}
+	// A duration is worth less than the knowledge that a test passed.
+	if n := len(kept.Passes) / 4; n > 0 && n <= len(r.PassTimes) && n <= remaining-len(kept.Passes) {
+		kept.PassTimes = bytes.Clone(r.PassTimes[:n])
 	}
 	return &kept
 }

@@ -162,6 +162,8 @@ type Outcome struct {
 	Tests      *TestReport   `json:"tests,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
 
+	Coverage *Coverage `json:"coverage,omitempty" since:"11" optional:"true"`
+
 	// LogOneCopy is set if the node could not store the end of the log on a second node, although it should have.
 	LogOneCopy bool `json:"log_one_copy,omitempty" since:"11" optional:"true"`
 	// LogUnwritten is the number of bytes that a full disk kept out of the log, and that the log does not mention.

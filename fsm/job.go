@@ -158,6 +158,7 @@ type Attempt struct {
 	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, across all containers; 0 if unknown
 	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // total of all steps
 	Tests      *TestReport   `json:"tests,omitempty"`
+	Coverage   *Coverage     `json:"coverage,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
 
 	Resources *pipeline.Resources `json:"resources,omitempty"` // the job's Sized when the attempt was placed

@@ -47,6 +47,7 @@ type JobResult struct {
 
 	LiteralOutputs []string        `json:"literal_outputs,omitempty"`
 	Warnings       pipeline.Errors `json:"warnings,omitempty"`
+	Coverage       *Coverage       `json:"coverage,omitempty"`
 }
 
 // resultRetention is how long a result is kept after its last use.

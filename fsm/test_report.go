@@ -17,6 +17,8 @@ type TestReport struct {
 	// Passes identifies the tests that passed and never failed. It holds the lowest MaxPasses four-byte hashes of
 	// their names, in ascending order. Package junit uses them to compare runs; they are not for display.
 	Passes []byte `json:"-" cbor:"passes,omitempty"`
+	// PassTimes has the duration of each test of Passes, as one byte on a logarithmic scale. It may be empty.
+	PassTimes []byte `json:"-" cbor:"pass_times,omitempty" since:"11" optional:"true"`
 	// Broken explains what is missing from the report: files that could not be read, and details that were omitted.
 	Broken []string `json:"broken,omitempty"`
 }
@@ -58,7 +60,7 @@ func (c *TestCase) Size() int { return testCaseOverhead + len(c.Suite) + len(c.N
 
 // Size returns the approximate size of the report in the state, in bytes.
 func (r *TestReport) Size() int {
-	n := sizeOf(r.Failures) + sizeOf(r.Slowest) + sizeOf(r.Flaky) + len(r.Passes)
+	n := sizeOf(r.Failures) + sizeOf(r.Slowest) + sizeOf(r.Flaky) + len(r.Passes) + len(r.PassTimes)
 	for _, text := range r.Broken {
 		n += len(text)
 	}

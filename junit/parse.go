@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lib/xmlfile"
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
@@ -72,13 +73,11 @@ func (l *limitedReader) Read(p []byte) (int, error) {
 // parse calls emit for each test in the report, and stops if emit returns an error. Secrets are masked in the tests,
 // but not in the returned error.
 func parse(r io.Reader, secrets *mask.Set, emit func(testCase) error) error {
-	in, err := newSanitizer(&limitedReader{r, MaxSize + 1})
+	decoder, err := xmlfile.NewDecoder(&limitedReader{r, MaxSize + 1})
 	if err != nil {
 		return err
 	}
-	p := &parser{xml: xml.NewDecoder(&tagLimiter{r: in}), secrets: secrets, emit: emit}
-	p.xml.Strict = false
-	p.xml.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // already UTF-8
+	p := &parser{xml: decoder, secrets: secrets, emit: emit}
 	root, err := p.root()
 	if err != nil {
 		return err

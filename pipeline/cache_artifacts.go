@@ -95,8 +95,7 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 	}
 	a := &Artifacts{}
 	for _, item := range items {
-		files, junit := r.artifact(item)
-		a.JUnit = append(a.JUnit, junit...)
+		files := r.artifact(item, a)
 		switch named := r.hasField(item, "name"); {
 		case !named && item == n:
 			a.Paths, a.Exclude, a.When, a.ExpireIn = files.Paths, files.Exclude, files.When, files.ExpireIn
@@ -117,8 +116,8 @@ func (r *reader) hasField(n *yaml.Node, key string) bool {
 	return n.Kind == yaml.MappingNode && hasEntry(r.merged(n, "artifacts"), key)
 }
 
-// artifact reads one map of "artifacts". junit holds the globs of its test reports.
-func (r *reader) artifact(n *yaml.Node) (a NamedArtifact, junit []string) {
+// artifact reads one map of "artifacts". It adds the globs of its reports to job.
+func (r *reader) artifact(n *yaml.Node, job *Artifacts) (a NamedArtifact) {
 	const inside = `a path or glob relative to the workspace, without ".." or a leading /`
 	all, ok := r.fields(n, "artifacts", artifactsSection)
 	if ok && !hasEntry(all, "paths") && !hasEntry(all, "reports") {
@@ -145,7 +144,12 @@ func (r *reader) artifact(n *yaml.Node) (a NamedArtifact, junit []string) {
 		case "reports":
 			reports, _ := r.fields(e.value, "artifacts.reports", reportsSection)
 			for _, e := range reports {
-				junit = textsOf(r.pathList("artifacts.reports.junit", e.value, isInside, inside))
+				globs := textsOf(r.pathList("artifacts.reports."+e.key, e.value, isInside, inside))
+				if e.key == "junit" {
+					job.JUnit = append(job.JUnit, globs...)
+				} else {
+					job.Coverage = append(job.Coverage, globs...)
+				}
 			}
 		}
 	}
@@ -153,7 +157,7 @@ func (r *reader) artifact(n *yaml.Node) (a NamedArtifact, junit []string) {
 		r.warnExcludes(excludes, paths)
 	}
 	a.Paths, a.Exclude = textsOf(paths), textsOf(excludes)
-	return a, junit
+	return a
 }
 
 func (r *reader) artifactName(n *yaml.Node, keyPath string) (string, bool) {

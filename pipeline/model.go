@@ -233,11 +233,13 @@ const (
 type Artifacts struct {
 	Paths    []string      `json:"paths,omitempty"`     // globs, relative to the workspace
 	Exclude  []string      `json:"exclude,omitempty"`   // globs
-	When     RunOn         `json:"when,omitempty"`      // applies to Paths; JUnit reports are always saved
+	When     RunOn         `json:"when,omitempty"`      // applies to Paths; reports are always saved
 	ExpireIn time.Duration `json:"expire_in,omitempty"` // zero means the cluster's default
 	JUnit    []string      `json:"junit,omitempty"`     // globs of JUnit reports
 
-	// Named replaces all fields except JUnit if the artifacts have names.
+	// Coverage has globs of coverage reports.
+	Coverage []string `json:"coverage,omitempty" since:"11" optional:"true"`
+	// Named replaces all fields except the reports if the artifacts have names.
 	Named []NamedArtifact `json:"named,omitempty" since:"9"`
 }
 

@@ -216,7 +216,8 @@ func (a *Artifacts) String() string {
 		return ""
 	}
 	s := strings.Join(a.Paths, ", ") + prefixed(" without ", strings.Join(a.Exclude, ", ")) +
-		prefixed("; junit ", strings.Join(a.JUnit, ", ")) + prefixed("; ", string(a.When))
+		prefixed("; junit ", strings.Join(a.JUnit, ", ")) + prefixed("; coverage ", strings.Join(a.Coverage, ", ")) +
+		prefixed("; ", string(a.When))
 	if a.ExpireIn > 0 {
 		s += "; for " + a.ExpireIn.String()
 	}

@@ -134,10 +134,11 @@ var (
 		{"exclude", textOrTexts, "Globs of files to exclude."},
 		{"when", choice(statusSuccess, string(OnFailure), string(Always)), "The job results after which the files are saved."},
 		{"expire_in", text, "How long to keep the files, such as 7d."},
-		{"reports", object(reportsSection), "Test reports for narwhal to parse."},
+		{"reports", object(reportsSection), "Test and coverage reports for narwhal to parse."},
 	}}
 	reportsSection = &section{id: "reports", where: `in "reports"`, fields: []field{
 		{"junit", textOrTexts, "Globs of JUnit reports."},
+		{"coverage", textOrTexts, "Globs of coverage reports: Cobertura, LCOV or Go profiles."},
 	}}
 	inputSection = &section{id: "input", where: "in an input", fields: []field{
 		{"type", choice(inputTypes...), "Type of the value; default string."},

@@ -103,6 +103,9 @@ func (at *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.O
 		if len(spec.JUnit) > 0 {
 			o.Tests, o.Durations = at.summarizeTests(ctx, t)
 		}
+		if len(spec.Coverage) > 0 {
+			o.Coverage = at.summarizeCoverage(ctx, t, logf)
+		}
 		if len(artifactsToSave(spec, o.Status)) > 0 {
 			o = at.collectArtifacts(ctx, t, o, logf)
 		}

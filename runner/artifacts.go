@@ -143,7 +143,7 @@ func (at *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task
 			Status: fsm.Errored, Cause: saveFailureCause(err),
 			Message: fmt.Sprintf("the job passed, but its artifacts could not be saved: %v", err),
 			Steps:   o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests, Summary: o.Summary,
-			Outputs: o.Outputs, LiteralOutputs: o.LiteralOutputs, Warnings: o.Warnings,
+			Outputs: o.Outputs, LiteralOutputs: o.LiteralOutputs, Warnings: o.Warnings, Coverage: o.Coverage,
 		}
 	default:
 		at.warnf(t, logf, "cannot save artifacts: %v", err)

@@ -107,7 +107,7 @@ func (at *archiveTransfer) reusedOutcome(
 ) (fsm.Outcome, error) {
 	o := fsm.Outcome{
 		Status: fsm.Passed, Steps: result.Steps, Tests: result.Tests, Outputs: result.Outputs, Summary: result.Summary,
-		LiteralOutputs: result.LiteralOutputs, Warnings: result.Warnings,
+		LiteralOutputs: result.LiteralOutputs, Warnings: result.Warnings, Coverage: result.Coverage,
 		Generated: result.Generated, Reuse: &fsm.ReuseReport{Scope: result.Scope, Key: result.Key, From: &result.Job},
 	}
 	if result.Artifacts == nil {

@@ -9,29 +9,22 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/coverage"
+	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/junit"
 )
 
-// reportLimits limit the unpacked test reports of one job.
+// reportLimits limit the unpacked test reports of one job, and its coverage reports.
 var reportLimits = archive.Limits{Bytes: 256 << 20, Entries: 10_000}
 
 // summarizeTests summarizes the job's JUnit reports, with its secrets masked. It returns nil if there are none.
 // Unreadable reports are listed in the summary. For a parallel job, it also returns the durations of the tests.
 func (at *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) (*fsm.TestReport, fsm.DurationTable) {
-	f, err := openOutput(t, executor.JUnitFile, at.limits.withDefaults().Reports)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
 	shards := t.Work.Spec.Shard.Total
 	summary := junit.Reports{Secrets: t.Mask(), RecordDurations: shards > 0}
-	if err == nil {
-		err = archive.Each(ctx, f, reportLimits, func(e archive.Entry, r io.Reader) error {
-			if e.Mode.IsRegular() {
-				summary.Add(e.Path, r)
-			}
-			return nil
-		})
-		err = errors.Join(err, f.Close())
+	err := at.eachReport(ctx, t, executor.JUnitFile, summary.Add)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
 	}
 	if err != nil {
 		summary.Broken("test reports", err)
@@ -41,4 +34,51 @@ func (at *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) 
 		r = r.CountsOnly("test details were omitted because the job's secrets could not be decrypted to mask them")
 	}
 	return r, summary.Durations(fsm.MaxDurations / max(shards, 1))
+}
+
+// summarizeCoverage merges the job's coverage reports. It returns nil if they list no code. An unreadable report
+// causes a warning.
+func (at *archiveTransfer) summarizeCoverage(ctx context.Context, t executor.Task, logf logFunc) *fsm.Coverage {
+	var reports coverage.Reports
+	unreadable := 0
+	warn := func(name string, err error) {
+		unreadable++
+		switch {
+		case unreadable > maxWarnings:
+		case t.SecretsKnown():
+			at.warnf(t, logf, "coverage: cannot read %s: %v", name, err)
+		default: // the name and the error could not be masked
+			at.warnf(t, logf, "coverage: cannot read a report")
+		}
+	}
+	err := at.eachReport(ctx, t, coverage.ArchiveFile, func(name string, r io.Reader) {
+		if err := reports.Add(r); err != nil && ctx.Err() == nil {
+			warn(name, err)
+		}
+	})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil {
+		warn("the reports", err)
+	}
+	sum := reports.Sum()
+	if sum.Total == 0 {
+		return nil
+	}
+	sum.Incomplete = unreadable > 0
+	logf("coverage: %s", display.Coverage(sum.Covered, sum.Total))
+	return &sum
+}
+
+// eachReport calls add for each file in an archive of reports that the job has packed.
+func (at *archiveTransfer) eachReport(ctx context.Context, t executor.Task, file string, add func(string, io.Reader)) error {
+	f, err := openOutput(t, file, at.limits.withDefaults().Reports)
+	if err != nil {
+		return err
+	}
+	err = archive.Each(ctx, f, reportLimits, func(e archive.Entry, r io.Reader) error {
+		if e.Mode.IsRegular() {
+			add(e.Path, r)
+		}
+		return nil
+	})
+	return errors.Join(err, f.Close())
 }

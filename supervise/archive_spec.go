@@ -36,4 +36,6 @@ type Artifacts struct {
 	// JUnit has globs for test reports. They are packed into JUnitFile whether the steps pass or fail.
 	JUnit     []string `json:"junit,omitempty"`
 	JUnitFile string   `json:"junit_file,omitempty"` // file name in OutDir
+	// Coverage has globs for coverage reports. They are also packed whether the steps pass or fail.
+	Coverage []string `json:"coverage,omitempty"`
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/coverage"
 	"github.com/codepr/narwhal/internal/lib/display"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -157,12 +158,10 @@ func (r *run) saveArtifacts(ctx context.Context, success bool) error {
 	}
 	var errs []error
 	if a.JUnitFile != "" && len(a.JUnit) > 0 {
-		opts := archive.PackOptions{Places: r.places(), Paths: a.JUnit}
-		sum, err := r.pack(ctx, "test reports", a.JUnitFile, "", r.task.ArtifactsLimit, opts)
-		// The paths of reports are often alternatives, and a copy of a parallel job can get no tests.
-		parallel := lookupEnv(r.task.Env, pipeline.ParallelTotalVariable) != ""
-		reportOmissions(r.logOrWarn(success && sum.Files == 0 && !parallel), "test reports", sum)
-		errs = append(errs, err)
+		errs = append(errs, r.saveReports(ctx, "test reports", a.JUnitFile, a.JUnit, success))
+	}
+	if len(a.Coverage) > 0 {
+		errs = append(errs, r.saveReports(ctx, "coverage reports", coverage.ArchiveFile, a.Coverage, success))
 	}
 	if subsets := a.subsets(success); a.File != "" && len(subsets) > 0 {
 		opts := archive.PackOptions{Places: r.places(), Subsets: subsets}
@@ -174,6 +173,14 @@ func (r *run) saveArtifacts(ctx context.Context, success bool) error {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+func (r *run) saveReports(ctx context.Context, name, file string, paths []string, success bool) error {
+	sum, err := r.pack(ctx, name, file, "", r.task.ArtifactsLimit, archive.PackOptions{Places: r.places(), Paths: paths})
+	// The paths of reports are often alternatives, and a copy of a parallel job can get no tests.
+	parallel := lookupEnv(r.task.Env, pipeline.ParallelTotalVariable) != ""
+	reportOmissions(r.logOrWarn(success && sum.Files == 0 && !parallel), name, sum)
+	return err
 }
 
 func (r *run) logOrWarn(warn bool) func(format string, args ...any) {

@@ -236,7 +236,7 @@ func (r *Record) sanitize() bool {
 func sanitizeOutcome(o *fsm.Outcome) bool {
 	// A job that runs steps must not add jobs to the build or choose which blobs belong to it.
 	o.Plan, o.Packed, o.Artifacts, o.Tests, o.Durations = nil, nil, nil, nil, nil
-	o.Checkpoints = nil
+	o.Checkpoints, o.Coverage = nil, nil
 	o.Message = truncateText(o.Message)
 	o.LogUnwritten = min(max(o.LogUnwritten, 0), math.MaxInt64/4) // other counts are added to it
 	o.PeakMemory, o.CPUTime, o.Throttled = max(o.PeakMemory, 0), max(o.CPUTime, 0), max(o.Throttled, 0)

@@ -6,6 +6,7 @@
 package textfile
 
 import (
+	"bufio"
 	"bytes"
 	"io"
 	"strings"
@@ -25,6 +26,20 @@ func IsUTF16(data []byte) bool {
 // NewUTF16Reader converts UTF-16 that starts with a BOM to UTF-8. Invalid code units become U+FFFD.
 func NewUTF16Reader(r io.Reader) io.Reader {
 	return transform.NewReader(r, xunicode.UTF16(xunicode.LittleEndian, xunicode.UseBOM).NewDecoder())
+}
+
+// NewReader is Decode for a stream. Invalid UTF-16 becomes U+FFFD.
+func NewReader(r io.Reader) io.Reader {
+	return transform.NewReader(r, xunicode.BOMOverride(transform.Nop))
+}
+
+// ScanLines is a bufio.SplitFunc for lines that end in LF, CRLF or CR.
+func ScanLines(data []byte, atEOF bool) (advance int, line []byte, err error) {
+	i := bytes.IndexAny(data, "\r\n")
+	if i < 0 || data[i] == '\n' || i == len(data)-1 || data[i+1] == '\n' {
+		return bufio.ScanLines(data, atEOF)
+	}
+	return i + 1, data[:i], nil
 }
 
 // Decode removes a leading BOM and converts UTF-16 to UTF-8. If data starts with a UTF-16 BOM but is not valid

@@ -258,10 +258,10 @@ type Cache struct {
 
 // Artifact is an entry of a job's artifacts.
 type Artifact struct {
-	Name                  Text
-	Paths, Exclude, JUnit []Text
-	When                  string
-	ExpireIn              time.Duration
+	Name                            Text
+	Paths, Exclude, JUnit, Coverage []Text
+	When                            string
+	ExpireIn                        time.Duration
 }
 
 // Trigger starts a build of another repository.

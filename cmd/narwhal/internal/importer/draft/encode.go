@@ -271,8 +271,8 @@ func (e *encoder) cache(c Cache) node {
 
 func (e *encoder) artifact(a Artifact) node {
 	return mapOf(e.text(a.Name).as("name"), e.texts(a.Paths).as("paths"), e.texts(a.Exclude).as("exclude"),
-		mapOf(e.texts(a.JUnit).as("junit")).as("reports"), e.literal(a.When).as("when"),
-		duration(a.ExpireIn).as("expire_in")).inBlock()
+		mapOf(e.texts(a.JUnit).as("junit"), e.texts(a.Coverage).as("coverage")).as("reports"),
+		e.literal(a.When).as("when"), duration(a.ExpireIn).as("expire_in")).inBlock()
 }
 
 func (e *encoder) trigger(t *Trigger) node {

@@ -96,9 +96,10 @@ func (j *job) artifacts(n *source.Node) {
 	}
 	reports := j.Fields(f.Take("reports"))
 	a.JUnit = j.paths(reports.Take("junit"))
+	a.Coverage = j.coverageReport(reports.Take("coverage_report"))
 	j.saveDotenv(reports.Take("dotenv"), &a)
 	for _, report := range reports.Rest() {
-		j.Note(report.At(), "the report "+draft.Quote(report.Key)+" is left out: narwhal displays only JUnit reports")
+		j.Note(report.At(), "the report "+draft.Quote(report.Key)+" is left out: narwhal displays only test and coverage reports")
 	}
 	if untracked := f.Take("untracked"); j.Bool(untracked) {
 		j.Problem(untracked.At(), "narwhal cannot save all untracked files", `list them under "paths"`)
@@ -113,7 +114,19 @@ func (j *job) artifacts(n *source.Node) {
 	if a.Paths == nil {
 		a.Exclude, a.When = nil, ""
 	}
-	if a.Paths != nil || a.JUnit != nil {
+	if a.Paths != nil || a.JUnit != nil || a.Coverage != nil {
 		j.out.Artifacts = []draft.Artifact{a}
 	}
+}
+
+// coverageReport returns the paths of a coverage report that narwhal can read.
+func (j *job) coverageReport(n *source.Node) []draft.Text {
+	f := j.Fields(n)
+	format, path := j.String(f.Take("coverage_format")), f.Take("path")
+	f.Close()
+	if format == "jacoco" {
+		j.Note(n.At(), "the JaCoCo report is left out: narwhal reads Cobertura, LCOV and Go profiles")
+		return nil
+	}
+	return j.paths(path)
 }

@@ -1,0 +1,32 @@
+package runner
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/coverage"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+func TestCoverageSummary(t *testing.T) {
+	fx := newArchiveFixture(t)
+	task := fx.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Coverage: []string{"*.info"}}}, nil)
+	if o := fx.mustCollect(task, passedOutcome); o.Coverage != nil || len(o.Warnings) > 0 {
+		t.Errorf("without reports: %+v", o)
+	}
+	reports := map[string]string{
+		"a.info": "SF:a.js\nDA:1,1\nDA:2,0\nDA:3,0\nend_of_record\n", "b.info": "SF:a.js\nDA:1,1\nDA:2,1\nDA:3,0\nend_of_record\n",
+	}
+	fx.writeOutput(task, coverage.ArchiveFile, reports)
+	if o := fx.mustCollect(task, passedOutcome); o.Coverage == nil || *o.Coverage != (fsm.Coverage{Covered: 2, Total: 3}) {
+		t.Errorf("with two reports: %+v", o.Coverage)
+	}
+	reports["c.info"] = "SF:a.js\nDA:"
+	fx.writeOutput(task, coverage.ArchiveFile, reports)
+	o := fx.mustCollect(task, passedOutcome)
+	if o.Status != fsm.Passed || o.Coverage == nil || !o.Coverage.Incomplete || len(o.Warnings) != 1 ||
+		!strings.Contains(o.Warnings[0].Message, "c.info: line 2") {
+		t.Errorf("with a damaged report: %+v", o)
+	}
+}

@@ -83,7 +83,7 @@ func (f settingFlags) describe(state *fsm.State, repo string, d settings.Definit
 	v := Setting{
 		Name: d.Name, Summary: d.Summary, Kind: string(d.Kind), Scope: string(d.Scope), Secret: d.Secret,
 		Restricted: d.Restricted, Default: d.Default, Value: d.Default, HasValue: d.Default != "", Source: SourceDefault,
-		Choices: d.Choices,
+		Choices: d.Choices(),
 	}
 	stored, isStored := state.Setting(repo, d.Name)
 	flag, hasFlag := f.value(repo, d.Name)

@@ -59,6 +59,15 @@ const (
 	VariablePrefix = "var."
 )
 
+// The sections of the settings pages.
+const (
+	forgeSection  = "Forges"
+	accessSection = "Access"
+	jobSection    = "Job defaults"
+	limitSection  = "Limits"
+	backupSection = "Scheduled backups"
+)
+
 // Catalog returns the definitions of all settings except variables, in the order in which they are shown.
 func Catalog() []Definition {
 	return slices.Concat(intakeSettings(), jobSettings(), backupSettings(), repoSettings())
@@ -68,31 +77,38 @@ func intakeSettings() []Definition {
 	return []Definition{
 		{
 			Name: WebhookSecret, Kind: KindText, Scope: Anywhere, Secret: true, Flag: true, check: checkWebhookSecret,
+			Label: "Webhook secret", Section: forgeSection,
 			Summary: "Secret that incoming webhooks are signed with",
 		},
 		{
 			Name: GitHubHosts, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "github.com", check: checkHosts,
+			Label: "GitHub hosts", Section: forgeSection, Example: "github.example.com",
 			Summary: "Hosts whose repositories GitHub webhooks may refer to",
 		},
 		{
 			Name: GitLabHosts, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "gitlab.com", check: checkHosts,
+			Label: "GitLab hosts", Section: forgeSection, Example: "gitlab.example.com",
 			Summary: "Hosts whose repositories GitLab webhooks may refer to",
 		},
 		{
 			Name: GiteaHosts, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "codeberg.org,gitea.com",
+			Label: "Gitea and Forgejo hosts", Section: forgeSection, Example: "git.example.com:3000",
 			Summary: "Hosts whose repositories Gitea and Forgejo webhooks may refer to", check: checkHosts,
 		},
 		{
 			Name: Protocols, Kind: KindList, Scope: ClusterOnly, Flag: true, Default: "https,ssh", check: checkProtocols,
+			Label: "Clone protocols", Section: forgeSection, Options: protocolOptions,
 			Summary: "Protocols allowed for fetching repositories: https, ssh, http, git or file",
 		},
 		{
 			Name: BuildForks, Kind: KindChoice, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,
-			Choices: []string{"false", fsm.ApproveForks, "true"},
+			Label: "Pull requests from forks", Section: accessSection,
+			Options: []Option{{"false", "Do not build"}, {fsm.ApproveForks, "Build after approval"}, {"true", "Build"}},
 			Summary: "Build pull requests from forks; with approve, each commit waits for a developer's approval",
 		},
 		{
 			Name: PublicRead, Kind: KindBool, Scope: Anywhere, Flag: true, Default: "false", Restricted: true,
+			Label: "Public builds and logs", Section: accessSection,
 			Summary: "Let anyone read builds and logs without a token",
 		},
 	}
@@ -102,43 +118,54 @@ func jobSettings() []Definition {
 	return []Definition{
 		{
 			Name: DefaultImage, Kind: KindText, Scope: Anywhere, Flag: true, Default: "ubuntu", check: pipeline.CheckImage,
+			Label: "Default image", Section: jobSection, Example: "debian:13",
 			Summary: "Image for jobs that do not specify one",
 		},
 		{
 			Name: DefaultCPU, Kind: KindText, Scope: Anywhere, Default: "1", check: checkCPU,
+			Label: "Default CPU", Section: jobSection, Units: cpuUnits,
 			Summary: "CPUs to reserve for jobs that set no CPU limit",
 		},
 		{
 			Name: DefaultMemory, Kind: KindText, Scope: Anywhere, Default: "1Gi", check: checkMemory,
+			Label: "Default memory", Section: jobSection, Units: memoryUnits,
 			Summary: "Memory for jobs that do not request any",
 		},
 		{
 			Name: CABundle, Kind: KindFile, Scope: Anywhere, Restricted: true, normalize: normalizeCertificates,
+			Label: "Trusted certificates", Section: jobSection, Example: "-----BEGIN CERTIFICATE-----",
 			Summary: "PEM certificates that jobs and git trust in addition to their own",
 		},
 		{
 			Name: ProtectedRefs, Kind: KindList, Scope: Anywhere, normalize: normalizeProtectedRefs,
+			Label: "Protected branches and tags", Section: accessSection, Example: "release/*",
 			Summary: "Branches and tags that only trusted people can push; without it, the default branch",
 		},
 		{
 			Name: Capabilities, Kind: KindList, Scope: Anywhere, Restricted: true,
+			Label: "Host access", Section: accessSection,
+			Options: capabilityOptions, Limits: capabilityLimits, None: "none",
 			normalize: func(value string) (string, error) { return fsm.ParseGrants(splitList(value)) },
 			Summary:   "Capabilities that jobs may use on nodes that allow them, such as image-build or docker:protected",
 		},
 		{
 			Name: AllowTriggers, Kind: KindList, Scope: Anywhere, check: checkTriggerSources,
+			Label: "Triggers from other repositories", Section: accessSection, Example: "acme/*",
 			Summary: "Repositories whose jobs may start builds of this one: names, OWNER/* or *",
 		},
 		{
 			Name: QueueLimit, Kind: KindNumber, Scope: Anywhere, Default: strconv.Itoa(fsm.DefaultQueueLimit), Restricted: true,
+			Label: "Queue limit", Section: limitSection, Units: countOf("builds"),
 			Summary: "Maximum number of unfinished builds of a repository",
 		},
 		{
 			Name: KeepBuilds, Kind: KindNumber, Scope: Anywhere, Default: "100000", Restricted: true,
+			Label: "Builds to keep", Section: limitSection, Units: countOf("builds"),
 			Summary: "Number of finished builds to keep for each repository",
 		},
 		{
 			Name: KeepBuildsFor, Kind: KindDuration, Scope: Anywhere, Restricted: true, // no default, so that upgrades delete nothing
+			Label: "Time to keep builds", Section: limitSection, Units: durationUnits, Example: "90d",
 			Summary: "How long to keep a finished build; without it, only keep-builds applies",
 		},
 	}
@@ -150,22 +177,27 @@ func backupSettings() []Definition {
 	return []Definition{
 		{
 			Name: BackupPassphrase, Kind: KindText, Scope: ClusterOnly, Secret: true, check: checkBackupPassphrase,
+			Label: "Backup passphrase", Section: backupSection,
 			Summary: "Passphrase that encrypts scheduled backups; keep a copy outside the cluster",
 		},
 		{
 			Name: BackupEvery, Kind: KindDuration, Scope: ClusterOnly, check: checkBackupInterval,
+			Label: "Backup interval", Section: backupSection, Units: durationUnits, Example: "24h",
 			Summary: "How often the leader saves a backup to --backup-dir, or else to the bucket",
 		},
 		{
 			Name: BackupKeep, Kind: KindNumber, Scope: ClusterOnly, Default: "7",
+			Label: "Backups to keep", Section: backupSection, Units: countOf("backups"),
 			Summary: "Number of scheduled backups to keep",
 		},
 		{
 			Name: BackupWithFiles, Kind: KindBool, Scope: ClusterOnly, Default: "false",
+			Label: "Files in backups", Section: backupSection,
 			Summary: "Include logs, artifacts and pushed source in scheduled backups",
 		},
 		{
 			Name: BackupAcceptLost, Kind: KindNumber, Scope: ClusterOnly,
+			Label: "Lost builds to accept", Section: backupSection, Units: countOf("builds"),
 			Summary: "Number of archived builds that a scheduled backup may lack because no node has them",
 		},
 	}
@@ -173,37 +205,49 @@ func backupSettings() []Definition {
 
 func repoSettings() []Definition {
 	return []Definition{
-		{Name: Enabled, Kind: KindBool, Scope: RepoOnly, Default: "true", Summary: "Start new builds"},
+		{
+			Name: Enabled, Kind: KindBool, Scope: RepoOnly, Default: "true",
+			Label:   "New builds",
+			Summary: "Start new builds",
+		},
 		{
 			Name: DefaultBranch, Kind: KindText, Scope: RepoOnly, check: checkBranch,
+			Label: "Default branch", Example: "main",
 			Summary: "Default branch, if it is not the one that the remote names",
 		},
 		{
 			Name: PipelinePath, Kind: KindText, Scope: RepoOnly, Default: "narwhal.yml", check: checkPipelinePath,
+			Label: "Pipeline file", Example: "ci/narwhal.yml",
 			Summary: "Path of the pipeline file, or of a directory of pipelines, in the repository",
 		},
 		{
 			Name: AllowInclude, Kind: KindList, Scope: RepoOnly, check: checkRepoPatterns,
+			Label: "Includes by other repositories", Example: "acme/*",
 			Summary: "Repositories whose pipelines may include this one's YAML files: names, OWNER/* or *",
 		},
 		{
 			Name: AllowIncludeForks, Kind: KindBool, Scope: RepoOnly, Default: "false",
+			Label:   "Includes by forks",
 			Summary: "Extend allow-include to pull requests from forks, whose authors can then read the files",
 		},
 		{
 			Name: Poll, Kind: KindDuration, Scope: RepoOnly, check: checkPoll,
+			Label: "Polling interval", Units: durationUnits, Example: "1m",
 			Summary: "How often to check the remote for new commits, if it sends no webhooks",
 		},
 		{
 			Name: CloneCredentials, Kind: KindText, Scope: RepoOnly, Secret: true, check: checkCredentials,
+			Label: "Clone credentials", Example: "USER:TOKEN",
 			Summary: "USER:TOKEN for cloning over HTTPS",
 		},
 		{
 			Name: DeployKey, Kind: KindFile, Scope: RepoOnly, Secret: true, check: checkDeployKey,
+			Label:   "Deploy key",
 			Summary: "Private key for cloning over SSH",
 		},
 		{
 			Name: SSHHostKeys, Kind: KindFile, Scope: RepoOnly, check: checkHostKeys,
+			Label:   "SSH host keys",
 			Summary: "Host keys of the SSH server, as lines of a known_hosts file",
 		},
 	}

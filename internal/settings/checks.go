@@ -69,7 +69,7 @@ func checkHosts(value string) error {
 }
 
 func checkProtocols(value string) error {
-	known := []string{"https", "ssh", "http", "git", "file"}
+	known := optionValues(protocolOptions)
 	for _, protocol := range splitList(value) {
 		if !slices.Contains(known, protocol) {
 			return fmt.Errorf("unknown protocol %.40q: use %s", protocol, strings.Join(known, ", "))

@@ -24,8 +24,17 @@ type Definition struct {
 	Flag    bool   // the node's flag of the same name applies while the setting is unset
 	// Restricted is set if a permissive value puts other repositories or the nodes at risk. See CheckScopedAdmin.
 	Restricted bool
-	// Choices lists the values of a KindChoice, from the strictest to the most permissive.
-	Choices []string
+	// Options lists the values of a KindChoice, from the strictest to the most permissive, or all entries that a
+	// KindList can have.
+	Options []Option
+
+	// These fields describe the setting's form. Parse does not use them, and may accept more.
+	Label   string
+	Section string   // heading of related settings; empty for a RepoOnly setting
+	Example string   // a value, or an entry of a list
+	Units   []Option // set if the value is a number followed by one of these suffixes
+	Limits  []Option // the suffixes that an entry of Options can have
+	None    string   // the value of a list without entries, if it can have none
 
 	check     func(value string) error           // further validation, if any
 	normalize func(value string) (string, error) // like check, and returns the form to store
@@ -118,7 +127,7 @@ func (d Definition) CheckScopedAdmin(value string, current Values) error {
 			return fmt.Errorf("turning on %s %s", d.Name, needsClusterAdmin)
 		}
 	case d.Kind == KindChoice:
-		if value == d.Choices[len(d.Choices)-1] || d.loosens(cmp.Or(limit, d.Default), value) {
+		if value == d.loosestChoice() || d.loosens(cmp.Or(limit, d.Default), value) {
 			return fmt.Errorf("setting %s to %s %s", d.Name, value, needsClusterAdmin)
 		}
 	case d.Kind != KindNumber && d.Kind != KindDuration:
@@ -150,7 +159,7 @@ func (d Definition) loosens(old, next string) bool {
 	case KindBool:
 		return old == "false" && next != "false"
 	case KindChoice:
-		return slices.Index(d.Choices, cmp.Or(next, d.Choices[len(d.Choices)-1])) > slices.Index(d.Choices, old)
+		return slices.Index(d.Choices(), cmp.Or(next, d.loosestChoice())) > slices.Index(d.Choices(), old)
 	case KindNumber:
 		limit, _ := strconv.Atoi(old)
 		n, _ := strconv.Atoi(next)
@@ -163,6 +172,8 @@ func (d Definition) loosens(old, next string) bool {
 		return next != "" && next != old
 	}
 }
+
+func (d Definition) loosestChoice() string { return d.Options[len(d.Options)-1].Value }
 
 // MaxValue is the size limit of a value in bytes.
 const MaxValue = 64 << 10
@@ -194,8 +205,8 @@ func (d Definition) parseChoice(value string) (string, error) {
 	if b, err := strconv.ParseBool(value); err == nil {
 		choice = strconv.FormatBool(b)
 	}
-	if !slices.Contains(d.Choices, choice) {
-		return "", fmt.Errorf("invalid value %.40q: use one of %s", value, strings.Join(d.Choices, ", "))
+	if !slices.Contains(d.Choices(), choice) {
+		return "", fmt.Errorf("invalid value %.40q: use one of %s", value, strings.Join(d.Choices(), ", "))
 	}
 	return choice, nil
 }

@@ -24,6 +24,8 @@ type Repo struct {
 	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Slowest tests of the builds in trend; only for a single repository"`
 	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Tests that both failed and passed at the same commit; only for a single repository"`
 
+	Headline *Headline `json:"headline,omitempty" doc:"Status of the default branch; absent if the repository has no builds"`
+
 	RepoRecord
 
 	Webhooks []ForgeHook `json:"webhooks,omitempty" doc:"URLs to which a forge should send push and pull request events; only for a single repository"`
@@ -88,6 +90,7 @@ func repoView(ctx context.Context, stats *history.RepoStats) Repo {
 	for _, r := range stats.Trend {
 		v.Trend = append(v.Trend, TrendBuild{Build: r.ID, Status: r.Status, Took: r.Took, EndedAt: r.EndedAt})
 	}
+	v.Headline = headlineOf(ctx, v.Name)
 	v.Passed, v.Usual = v.Trend.Passed(), v.Trend.medianDuration()
 	return v
 }

@@ -24,6 +24,7 @@ type Build struct {
 	Status      fsm.Status        `json:"status" enum:"queued,running,passed,failed,errored,canceled"`
 	Cause       fsm.Cause         `json:"cause,omitempty"`
 	Reason      string            `json:"reason,omitempty" doc:"Human-readable reason why the build did not pass"`
+	FailedJob   string            `json:"failed_job,omitempty" doc:"Name of the job that gave a failed or errored build its status; absent if the build could not be planned"`
 	RetryOf     fsm.BuildID       `json:"retry_of,omitempty"`
 	TriggeredBy *TriggeredBy      `json:"triggered_by,omitempty" doc:"Job of another repository that started the build"`
 	Merge       fsm.Merge         `json:"merge,omitzero" doc:"Set if the pull request is built as its merge result"`
@@ -190,7 +191,7 @@ func buildView(b *fsm.Build) Build {
 		EndedAt: b.EndedAt, Links: ForgeLinksOf(c), Verification: b.Verification, CountsAsManual: b.CountsAsManual,
 		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,
 		TriggeredBy: triggeredByView(b), Outcome: b.Outcome(), Result: b.Result(), Duration: b.Duration(),
-		ApprovalWait: b.ApprovalWait,
+		ApprovalWait: b.ApprovalWait, FailedJob: failedJobName(b),
 	}
 }
 

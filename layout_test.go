@@ -21,19 +21,20 @@ var mayImport = map[string]string{
 	// Commands
 	"cmd/narwhal": `access agent bucket checkout cluster cmd/narwhal/cli cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/dotenv cmd/narwhal/internal/help cmd/narwhal/internal/localrun cmd/narwhal/terminal
-		executor fsm internal/backup internal/job/dockerproxy internal/job/imagebuild internal/lib/stage
+		executor fsm internal/backup internal/job/dockerproxy internal/job/imagebuild internal/job/statustext internal/lib/stage
 		internal/lib/textfile internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/worker joblog link pipeline
 		replica runner supervise trace`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
 		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help cmd/narwhal/internal/importer
 		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source cmd/narwhal/internal/localsource
-		cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination internal/doctor internal/job/testlist
+		cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination internal/doctor internal/job/statustext
+		internal/job/testlist
 		internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/localcluster
 		internal/remoteexec internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner
 		snapshot`,
 	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
 	"cmd/narwhal/exit":              "",
-	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/lib/display",
+	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/job/statustext internal/lib/display",
 	"cmd/narwhal/internal/help":     "",
 	"cmd/narwhal/internal/contexts": "internal/lib/textfile",
 	"cmd/narwhal/internal/localrun": `api archive blob bundle cluster cmd/narwhal/internal/localrun/dockerconfig
@@ -117,7 +118,8 @@ var mayImport = map[string]string{
 	"sched": `fsm internal/job/cachekey internal/job/grant internal/lib/backoff internal/settings joblog/mask link
 		pipeline`,
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
-		internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display joblog junit link pipeline runner/internal/failure
+		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
+		joblog junit link pipeline runner/internal/failure
 		runner/internal/planner runner/internal/reuse`,
 	"executor": `executor/internal/imagestore executor/internal/jobnet executor/internal/label
 		executor/internal/warmpool fsm internal/imageshare internal/job/dockerproxy internal/job/imagebuild
@@ -139,6 +141,7 @@ var mayImport = map[string]string{
 	"internal/imageshare":        "fsm internal/lib/backoff",
 	"internal/job/checkpoint":    "",
 	"internal/job/coverage":      "fsm internal/lib/textfile internal/lib/xmlfile",
+	"internal/job/statustext":    "fsm",
 	"internal/job/script":        "",
 	"internal/job/testlist":      "",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display

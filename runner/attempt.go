@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/internal/lib/backoff"
 	"github.com/codepr/narwhal/link"
 )
@@ -385,7 +386,7 @@ func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained 
 	result, report := finalOutcome(a.state, truncateOutcome(o))
 	r.mu.Unlock()
 	if report {
-		sysLog.logf("%s", formatOutcome(result))
+		sysLog.logf("%s", statustext.WithReason(result.Status, result.Cause, result.Message))
 	} else {
 		sysLog.logf("superseded: the job was reassigned, so this result is discarded")
 	}
@@ -419,15 +420,4 @@ func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained 
 	r.mu.Unlock()
 	r.wake()
 	return retained, nil
-}
-
-func formatOutcome(o fsm.Outcome) string {
-	text := string(o.Status)
-	if o.Cause != "" {
-		text += " (" + string(o.Cause) + ")"
-	}
-	if o.Message != "" {
-		text += ": " + o.Message
-	}
-	return text
 }

@@ -48,7 +48,7 @@ func TestWithProcesses(t *testing.T) {
 		}
 		last = line.Text
 	}
-	if last != "canceled (canceled): stopped on request" {
+	if last != "canceled: stopped on request" {
 		t.Errorf("the log ends with %q", last)
 	}
 	if o := n.leader.awaitOutcome(t, long); o.Status != fsm.Canceled {

@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -155,10 +157,7 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 			fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.Red, text))
 		}
 	}
-	text := "the build " + terminal.WithCause(b.Status, b.Cause)
-	if t := terminal.Took(b.CreatedAt, b.EndedAt); t != "" {
-		text += " in " + t
-	}
+	text := "the build " + withDuration(terminal.WithCause(b.Status, b.Cause), b.CreatedAt, b.EndedAt)
 	if b.Outcome() == fsm.Skipped {
 		text = "the build was skipped: nothing ran"
 	}
@@ -167,10 +166,8 @@ func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 
 // printResult prints one line with a job's status and duration.
 func (p *printer) printResult(j *fsm.Job) {
-	text := terminal.Pad(terminal.Plain(j.Name), p.width) + "  " + terminal.WithCause(j.Status, j.Cause)
-	if t := terminal.Took(j.StartedAt, j.EndedAt); t != "" {
-		text += " in " + t
-	}
+	status := terminal.Plain(statustext.Of(j.Status, j.Cause, j.Message))
+	text := terminal.Pad(terminal.Plain(j.Name), p.width) + "  " + withDuration(status, j.StartedAt, j.EndedAt)
 	if n := len(j.Attempts); n > 1 {
 		text += fmt.Sprintf(", %d attempts", n)
 	}
@@ -178,6 +175,15 @@ func (p *printer) printResult(j *fsm.Job) {
 		text += ": " + terminal.Plain(j.Message)
 	}
 	fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.StatusColor(j.Status), text))
+}
+
+// withDuration adds a duration to the text of a status, before its explanation: "failed in 3s: out of memory".
+func withDuration(text string, from, to time.Time) string {
+	if from.IsZero() {
+		return text
+	}
+	status, _, _ := strings.Cut(text, ":")
+	return status + " in " + terminal.Took(from, to) + text[len(status):]
 }
 
 // printValues prints a job's outputs and its summary.

@@ -8,11 +8,12 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 // jobStatus formats a job's status, including the steps that await approval.
 func jobStatus(j *api.Job) string {
-	text := terminal.WithCause(j.Status, j.Cause)
+	text := terminal.Plain(statustext.Of(j.Status, j.Cause, j.Reason))
 	if j.Allowed && (j.Status == fsm.Failed || j.Status == fsm.Errored) {
 		text += ", failure allowed"
 	}

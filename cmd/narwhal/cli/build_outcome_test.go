@@ -17,7 +17,7 @@ func TestBuildOutcomeAndDuration(t *testing.T) {
 	for want, b := range map[string]api.Build{
 		"passed 1h0m1s":  {Status: fsm.Passed, EndedAt: end}, // from an older node
 		"skipped 1h0m1s": {Status: fsm.Passed, Outcome: fsm.Skipped, Result: fsm.Skipped, EndedAt: end},
-		"awaiting_approval, failed so far 1s": {
+		"awaiting approval, failed so far 1s": {
 			Status: fsm.Running, Outcome: fsm.AwaitingApproval, Result: fsm.Failed, Duration: time.Second,
 		},
 		"canceled, other jobs passed 1s": {

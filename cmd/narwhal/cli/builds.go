@@ -2,12 +2,14 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
@@ -67,15 +69,25 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 		if list.Next != 0 && !r.machineReadable() {
 			defer r.infof("more results are available with --before %d", list.Next)
 		}
-		return r.print(list, func(w io.Writer) {
-			terminal.Row(w, "BUILD", "STATUS", "REPO", "REF", "COMMIT", "AGE", "DURATION", "MESSAGE")
-			for _, b := range list.Builds {
-				ref := strings.TrimPrefix(strings.TrimPrefix(b.Ref, "refs/heads/"), "refs/")
-				terminal.Row(w, b.ID, buildOutcome(&b, ""), b.Repo, ref, terminal.Short(b.SHA), terminal.Age(b.CreatedAt),
-					buildDuration(&b), b.Message)
-			}
-		})
+		return r.print(list, func(w io.Writer) { showBuilds(w, list.Builds) })
 	}))
+}
+
+func showBuilds(w io.Writer, builds []api.Build) {
+	terminal.Row(w, "BUILD", "STATUS", "REPO", "REF", "COMMIT", "EVENT", "AGE", "DURATION", "MESSAGE")
+	for _, b := range builds {
+		ref := strings.TrimPrefix(strings.TrimPrefix(b.Ref, "refs/heads/"), "refs/")
+		status := buildOutcome(&b, "")
+		if b.FailedJob != "" {
+			status = terminal.Marked(b.Status, string(b.Status)+" in "+b.FailedJob)
+		}
+		event := string(b.Event)
+		if b.RetryOf != 0 {
+			event += fmt.Sprintf(", retry of %d", b.RetryOf)
+		}
+		terminal.Row(w, b.ID, status, b.Repo, ref, terminal.Short(b.SHA), event, terminal.Age(b.CreatedAt),
+			buildDuration(&b), b.Message)
+	}
 }
 
 // checkFilter rejects a status or limit that the API does not accept.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 func buildFinding(node string, result api.CheckResult, fix, format string, args ...any) api.Finding {
@@ -94,8 +94,7 @@ func failedResult(j *api.Job, n api.Node, logs string) api.Finding {
 	if cause == fsm.CauseImagePull {
 		fix = "name an image that the node has or can pull with --image, or with `narwhal config set default-image`; " + fix
 	}
-	return buildFinding(n.Name, api.CheckFailure, fix, "%s",
-		strings.TrimSuffix(fmt.Sprintf("job %s %s: %s", j.ID, terminal.WithCause(status, cause), reason), ": "))
+	return buildFinding(n.Name, api.CheckFailure, fix, "job %s %s", j.ID, statustext.WithReason(status, cause, reason))
 }
 
 // queuedResult describes a job that never started. A node that is only busy gets a warning.

@@ -126,7 +126,7 @@ func (r *remote) readLogs(ctx context.Context, target logTarget, attempt int, se
 		if j.Kind == fsm.KindPlan && len(b.Jobs) > 1 || len(j.Attempts) == 0 {
 			return nil
 		}
-		r.infof("job %s (%s): %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
+		r.infof("job %s (%s): %s", j.ID, j.Name, jobStatus(&j))
 		return r.readLog(ctx, j.ID, 0)
 	})
 }

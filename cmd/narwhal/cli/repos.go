@@ -22,9 +22,9 @@ func reposCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repos",
 		Short: "List repositories with their recent results",
-		Long: `List the repositories with their latest build, the pass rate of their recent
-builds, and the median duration of the builds that passed. Builds in which
-nothing ran are ignored.`,
+		Long: `List the repositories with the status of their default branch, the pass rate of
+their recent builds, and the median duration of the builds that passed. Builds
+in which nothing ran are ignored.`,
 		Args: cobra.NoArgs,
 	}
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
@@ -85,14 +85,19 @@ func withRepoDetails(cmd *cobra.Command) *cobra.Command {
 }
 
 func showRepos(w io.Writer, repos ...api.Repo) {
-	terminal.Row(w, "REPO", "BUILD", "STATUS", "AGE", "BUILDS", "PASS RATE", "MEDIAN")
+	terminal.Row(w, "REPO", "BRANCH", "BUILD", "STATUS", "AGE", "BUILDS", "PASS RATE", "MEDIAN")
 	for _, r := range repos {
-		if r.Newest.ID == 0 {
-			terminal.Row(w, r.Name, "", "", "", 0, "", "")
-			continue
+		h := r.Headline
+		if h == nil { // the repository has no builds, or the node is older
+			b := &r.Newest
+			h = &api.Headline{Branch: b.Branch, Status: branchResult(b), Build: b.ID, CreatedAt: b.CreatedAt}
 		}
-		terminal.Row(w, r.Name, r.Newest.ID, branchResult(&r.Newest), terminal.Age(r.Newest.CreatedAt), r.Builds,
-			passRate(r.Trend), formatDuration(r.Usual))
+		build := ""
+		if h.Build != 0 {
+			build = fmt.Sprint(h.Build)
+		}
+		terminal.Row(w, r.Name, h.Branch, build, h.Status, terminal.Age(h.CreatedAt), r.Builds, passRate(r.Trend),
+			formatDuration(r.Usual))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 func timelineCommand() *cobra.Command {
@@ -41,7 +42,7 @@ change. The term changes with each new leader.`,
 }
 
 func showTimeline(w io.Writer, t api.Timeline) {
-	terminal.Row(w, "INDEX", "TERM", "TIME", "JOB", "NAME", "EVENT", "ATTEMPT", "NODE", "STATUS", "CAUSE", "BY", "REASON")
+	terminal.Row(w, "INDEX", "TERM", "TIME", "JOB", "NAME", "EVENT", "ATTEMPT", "NODE", "STATUS", "BY", "REASON")
 	for _, e := range t.Moments {
 		job, attempt, node := "", "", e.NodeName
 		if e.Job != nil {
@@ -54,7 +55,7 @@ func showTimeline(w io.Writer, t api.Timeline) {
 			node = string(e.Node)
 		}
 		terminal.Row(w, e.Index, e.Term, e.At.Local().Format(millisLayout), job, e.Name, e.What, attempt, node,
-			e.Status, e.Cause, e.By, e.Reason)
+			terminal.Marked(e.Status, statustext.Of(e.Status, e.Cause, e.Reason)), e.By, statustext.Detail(e.Cause, e.Reason))
 	}
 }
 

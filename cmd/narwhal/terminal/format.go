@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
 
@@ -43,13 +44,8 @@ func Took(from, to time.Time) string {
 // Short abbreviates a commit SHA.
 func Short(sha string) string { return sha[:min(len(sha), 10)] }
 
-// WithCause formats a status, followed by its cause if that adds information.
-func WithCause(status fsm.Status, cause fsm.Cause) string {
-	if cause == "" || string(cause) == string(status) {
-		return string(status)
-	}
-	return fmt.Sprintf("%s (%s)", status, cause)
-}
+// WithCause formats a status and its cause, such as "timed out".
+func WithCause(status fsm.Status, cause fsm.Cause) string { return statustext.Of(status, cause, "") }
 
 // Plain removes control characters other than tabs, so that untrusted text cannot control the terminal or
 // reorder a line.

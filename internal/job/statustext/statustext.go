@@ -1,0 +1,89 @@
+// Package statustext words the status of a build, job, attempt or step for people. The pages, the CLI and job logs all
+// use it. Programs read the status and the cause from JSON instead.
+//
+// Invariant: the result depends only on stored values, so it is the same for an archived build.
+package statustext
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// explanations holds the text that follows the status for a cause.
+var explanations = map[fsm.Cause]string{
+	fsm.CauseOOM:        "out of memory",
+	fsm.CauseImagePull:  "image pull failed",
+	fsm.CauseCheckout:   "checkout failed",
+	fsm.CauseEngine:     "container did not start",
+	fsm.CauseNodeLost:   "node lost",
+	fsm.CauseConfig:     "invalid configuration",
+	fsm.CauseNeeds:      "a dependency did not pass",
+	fsm.CauseRejected:   "not approved",
+	fsm.CauseDenied:     "access denied",
+	fsm.CauseReplaced:   "replaced by a newer build",
+	fsm.CauseFailFast:   "another job failed",
+	fsm.CauseDownstream: "triggered build did not pass",
+}
+
+// The stored reasons that name another job. The second form of unmetNeed is from before state version 7.
+var (
+	unmetNeed     = regexp.MustCompile(`^(?:dependency (.+) did|it needs (.+), which did) not pass \((\w+)\)$`)
+	failedSibling = regexp.MustCompile(`^canceled by fail_fast, because (.+) failed$`)
+)
+
+// Of returns a short text for a status and its cause, such as "failed", "timed out" or "not run: test failed". reason
+// is the stored reason, and may be empty. The text can contain a job's name, which a user has chosen.
+func Of(status fsm.Status, cause fsm.Cause, reason string) string {
+	if text := namingOtherJob(cause, reason); text != "" {
+		return text
+	}
+	switch {
+	case cause == fsm.CauseTimeout:
+		return "timed out"
+	case cause == fsm.CauseSkipped:
+		return "skipped"
+	case cause == fsm.CauseRejected && status == fsm.Canceled:
+		return explanations[cause]
+	case explanations[cause] != "":
+		return string(status) + ": " + explanations[cause]
+	}
+	return strings.ReplaceAll(string(status), "_", " ")
+}
+
+// Detail returns the reason to show beside the result of Of. It is empty if that already includes the reason.
+func Detail(cause fsm.Cause, reason string) string {
+	if namingOtherJob(cause, reason) != "" {
+		return ""
+	}
+	return reason
+}
+
+// WithReason returns the status with its whole reason, which explains a cause better than the short text does. If there
+// is no such reason, it is the same as Of.
+func WithReason(status fsm.Status, cause fsm.Cause, reason string) string {
+	if Detail(cause, reason) == "" {
+		return Of(status, cause, reason)
+	}
+	return string(status) + ": " + reason
+}
+
+// namingOtherJob returns the text for a job that was canceled because of another job, and otherwise "".
+func namingOtherJob(cause fsm.Cause, reason string) string {
+	switch cause {
+	case fsm.CauseNeeds:
+		if m := unmetNeed.FindStringSubmatch(reason); m != nil {
+			result := m[3]
+			if fsm.Status(result) == fsm.Canceled { // also the status of a dependency that was itself not run
+				result = "did not pass"
+			}
+			return "not run: " + m[1] + m[2] + " " + result
+		}
+	case fsm.CauseFailFast:
+		if m := failedSibling.FindStringSubmatch(reason); m != nil {
+			return "canceled: " + m[1] + " failed"
+		}
+	}
+	return ""
+}

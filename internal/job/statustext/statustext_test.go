@@ -1,0 +1,52 @@
+package statustext
+
+import (
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+func TestOf(t *testing.T) {
+	const name = "test (postgres-17)"
+	for _, test := range []struct {
+		status       fsm.Status
+		cause        fsm.Cause
+		reason, want string
+		hasDetail    bool
+	}{
+		{fsm.Passed, "", "", "passed", false},
+		{fsm.AwaitingApproval, "", "", "awaiting approval", false},
+		{fsm.Failed, fsm.CauseFailure, "exit code 1", "failed", true},
+		{fsm.Failed, fsm.CauseTimeout, "", "timed out", false},
+		{fsm.Failed, fsm.CauseOOM, "", "failed: out of memory", false},
+		{fsm.Errored, fsm.CauseNodeLost, "", "errored: node lost", false},
+		{fsm.Errored, "a_later_cause", "", "errored", false},
+		{fsm.Canceled, fsm.CauseCanceled, "canceled by otter", "canceled", true},
+		{fsm.Canceled, fsm.CauseSkipped, "", "skipped", false},
+		{fsm.Canceled, fsm.CauseRejected, "rejected by otter", "not approved", true},
+		{fsm.Failed, fsm.CauseRejected, "", "failed: not approved", false},
+		{fsm.Canceled, fsm.CauseNeeds, "dependency " + name + " did not pass (failed)", "not run: " + name + " failed", false},
+		{fsm.Canceled, fsm.CauseNeeds, "it needs a, which did not pass (errored)", "not run: a errored", false},
+		{fsm.Canceled, fsm.CauseNeeds, "dependency a did not pass (canceled)", "not run: a did not pass", false},
+		{fsm.Canceled, fsm.CauseFailFast, "canceled by fail_fast, because a failed", "canceled: a failed", false},
+		// A build's reason starts with the name of its job.
+		{fsm.Canceled, fsm.CauseNeeds, "b: dependency a did not pass (canceled)", "canceled: a dependency did not pass", true},
+		// A job cannot choose its status with its message.
+		{fsm.Failed, fsm.CauseFailure, "dependency a did not pass (failed)", "failed", true},
+	} {
+		if got := Of(test.status, test.cause, test.reason); got != test.want {
+			t.Errorf("Of(%q, %q, %q) = %q, want %q", test.status, test.cause, test.reason, got, test.want)
+		}
+		if got := Detail(test.cause, test.reason); (got != "") != test.hasDetail {
+			t.Errorf("Detail(%q, %q) = %q", test.cause, test.reason, got)
+		}
+	}
+}
+
+func TestWithReason(t *testing.T) {
+	for reason, want := range map[string]string{"": "errored: image pull failed", "no such tag": "errored: no such tag"} {
+		if got := WithReason(fsm.Errored, fsm.CauseImagePull, reason); got != want {
+			t.Errorf("WithReason with %q = %q, want %q", reason, got, want)
+		}
+	}
+}

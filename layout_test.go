@@ -171,7 +171,7 @@ var mayImport = map[string]string{
 		internal/storage/logindex internal/storage/replication joblog joblog/ansi joblog/book junit pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
-	"web":        `api fsm inbox internal/forge/health internal/job/grant internal/settings joblog joblog/book pipeline snapshot`,
+	"web":        `api fsm inbox internal/forge/health internal/job/grant internal/job/statustext internal/settings joblog joblog/book pipeline snapshot`,
 	"meter":      "fsm internal/settings",
 	"trace":      "fsm",
 

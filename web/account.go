@@ -55,7 +55,7 @@ func accountPage(u *userAPI) (*settingsPage, error) {
 		roles.Rows = append(roles.Rows, row{Name: string(b.Role), Help: strings.TrimPrefix(describeRole(b), string(b.Role)+" ")})
 	}
 	own := &panel{ID: "sessions", Title: "Sessions", Rows: sessionRows(u, sessions)}
-	return &settingsPage{Title: caller.Name, Steps: true, Panels: []*panel{roles, own}}, nil
+	return &settingsPage{Title: caller.Name, Panels: []*panel{roles, own}}, nil
 }
 
 // cliLoginPage asks a person to approve a `narwhal login`.

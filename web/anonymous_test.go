@@ -38,8 +38,9 @@ func TestVisitors(t *testing.T) {
 	const why, file, all = "Waiting because", `href="/api/v1/jobs/1.1/artifacts/file?`, "Download all"
 	wantText(t, "build page, anonymous", n.CallWithoutToken("GET", "/builds/1", "").Want(200).Body, []string{`id="job-1.2"`}, []string{why, "Wait reason unavailable", "requires the role"})
 	wantText(t, "build page, signed in", n.CallWithoutToken("GET", "/builds/1", "", "Cookie", cookie).Want(200).Body, []string{why}, nil)
-	const schedules = "No schedules"
-	wantText(t, "repository page, anonymous", n.CallWithoutToken("GET", "/repos/acme/api", "").Want(200).Body, nil, []string{schedules})
+	const schedules = `href="/repos/acme/api?tab=schedules"`
+	wantText(t, "repository page, anonymous", n.CallWithoutToken("GET", "/repos/acme/api", "").Want(200).Body,
+		[]string{"/badges/acme/api.svg"}, []string{schedules, "?tab=deployments", "/settings/"})
 	wantText(t, "repository page, signed in",
 		n.CallWithoutToken("GET", "/repos/acme/api", "", "Cookie", cookie).Want(200).Body, []string{schedules}, nil)
 	wantText(t, "artifacts page, anonymous", n.CallWithoutToken("GET", "/jobs/1.1/artifacts", "").Want(200).Body,

@@ -22,7 +22,9 @@ func restrictionFields(r *api.Restriction) []*field {
 	}
 	events := &field{
 		Name: "events", Kind: checkboxesField, Label: "Allowed events", Help: "If none is selected, all are allowed.",
-		Options: options(fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule),
+	}
+	for _, event := range api.BuildEvents {
+		events.Options = append(events.Options, option{string(event), eventName(event)})
 	}
 	if r != nil {
 		refs.Value = strings.Join(r.Refs, ", ")
@@ -156,29 +158,33 @@ func environmentChange(in values, old api.Environment) api.EnvironmentChange {
 	return change
 }
 
-// deploymentsView is the part of a repository's page that shows its environments and deployments.
-type deploymentsView struct {
+// deploymentsPage is the data for repo_deployments.html.
+type deploymentsPage struct {
+	Head         repoHead
 	Environments []api.Environment
 	Deployments  []api.Deployment
-	More         bool // there are older deployments than those listed
+	More         bool // the long list, with ?all, has older deployments
 }
 
-// loadDeployments fetches a repository's environments and deployments. They stay empty if the user may not see them.
-func (p *Pages) loadDeployments(r *http.Request, repo string) (v deploymentsView) {
-	query := url.Values{"repo": {repo}}
-	if v.Environments, _ = listAll[api.Environment](p, r, "environments", query); len(v.Environments) == 0 {
-		return v
+func (p *Pages) repoDeployments(w http.ResponseWriter, r *http.Request, head repoHead) {
+	environments, err := listAll[api.Environment](p, r, "environments", url.Values{"repo": {head.Name}})
+	if err != nil {
+		p.fail(w, r, err)
+		return
 	}
-	if query.Set("limit", "10"); r.URL.Query().Has("all") {
+	query, all := url.Values{"repo": {head.Name}, "limit": {"10"}}, r.URL.Query().Has("all")
+	if all {
 		query.Set("limit", "200")
 	}
-	var page struct {
+	var list struct {
 		Deployments []api.Deployment `json:"deployments"`
 		Next        string           `json:"next"`
 	}
-	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/deployments?" + query.Encode()}, &page); err != nil {
-		p.log.Debug("list deployments", "repo", repo, "error", err) // the page renders without them
+	call := api.Call{Method: http.MethodGet, Path: prefix + "/deployments?" + query.Encode()}
+	if _, err := p.api.Do(r, call, &list); err != nil {
+		p.fail(w, r, err)
+		return
 	}
-	v.Deployments, v.More = page.Deployments, page.Next != ""
-	return v
+	v := deploymentsPage{Head: head, Environments: environments, Deployments: list.Deployments, More: list.Next != "" && !all}
+	p.page(w, r, "repo_deployments", head.title(), v)
 }

@@ -74,11 +74,12 @@ func TestEnvironmentPages(t *testing.T) {
 	w.Assign(job(id, 1), "a")
 	w.Start(job(id, 1))
 	w.Finish(job(id, 1), fsm.Outcome{Status: fsm.Passed})
-	wantText(t, "the repository", u.page("/repos/acme/api"),
+	wantText(t, "the deployments", u.page("/repos/acme/api?tab=deployments"),
 		[]string{"push by &lt;ann&gt; · approved by admin", `href="https://acme.test"`}, []string{"Nothing is deployed"})
 
-	page = u.save(path, u.formOf(page, "Edit", "environment production"))
+	page = u.save(path, u.formOf(u.page(path+"?tab=environments"), "Edit", "environment production"))
 	wantText(t, "without rules", page, []string{"no approval", "<span>unrestricted</span>"}, nil)
 	page = u.save(path, u.formOf(page, "Remove", "environment production"), "confirmed", "yes")
-	wantText(t, "after removing", page, []string{"No environments.", "No secrets."}, nil)
+	wantText(t, "after removing", page, []string{"No environments."}, nil)
+	wantText(t, "its secrets", u.page(path+"?tab=secrets"), []string{"No secrets."}, nil)
 }

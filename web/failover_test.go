@@ -91,7 +91,7 @@ func TestFailoverPagesAreComplete(t *testing.T) {
 		build := b.CallWithoutToken("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200).Body
 		wantText(t, "the build page on another node, with leader "+string(leader), build, []string{"Waiting because"},
 			[]string{"Wait reason unavailable", "API token"})
-		repo := b.CallWithoutToken("GET", "/repos/acme/api"+ticket, "", "Origin", a.Public.URL).Want(200).Body
+		repo := b.CallWithoutToken("GET", "/repos/acme/api"+ticket+"&tab=schedules", "", "Origin", a.Public.URL).Want(200).Body
 		wantText(t, "the repository page on another node", repo, []string{"30 3 * * *"}, []string{"No schedules"})
 	}
 	for _, path := range []string{"/api/v1/schedules", "/api/v1/hooks"} {

@@ -31,7 +31,7 @@ func formID(action string, key ...string) string {
 	return action + "-" + url.QueryEscape(strings.Join(key, ":"))
 }
 
-// fieldKind selects a field's control. form.html has the markup of each kind.
+// fieldKind selects a field's control. settings.html has the markup of each kind.
 type fieldKind string
 
 const (
@@ -42,7 +42,12 @@ const (
 	secretLinesField fieldKind = "secret-lines" // never sent back to the browser
 	selectField      fieldKind = "select"
 	checkboxesField  fieldKind = "checkboxes"
+	amountField      fieldKind = "amount" // a number, followed by one of the field's Suffixes
+	grantsField      fieldKind = "grants" // any of the field's Options, each followed by one of its Suffixes
 )
+
+// maxSuggestions limits the Suggestions of a field.
+const maxSuggestions = 100
 
 // field is one input of a form.
 type field struct {
@@ -53,8 +58,11 @@ type field struct {
 	Placeholder string
 	Required    bool
 	Options     []option
+	Suffixes    []option
+	Suggestions []string // for a textField, which also accepts other values
 	Value       string
-	Checked     []string // values of a checkboxesField
+	Unit        string   // the selected suffix of an amountField
+	Checked     []string // values of a checkboxesField or grantsField
 	Error       string
 	Focus       bool
 }
@@ -100,9 +108,16 @@ func (f *form) bind(posted url.Values) values {
 	for _, fd := range f.Fields {
 		text := strings.ReplaceAll(posted.Get(fd.Name), "\r\n", "\n") // browsers send every line break as CRLF
 		switch fd.Kind {
-		case checkboxesField:
-			fd.Checked, in.Values[fd.Name] = posted[fd.Name], posted[fd.Name]
+		case checkboxesField, grantsField:
+			fd.Checked = slices.DeleteFunc(slices.Clone(posted[fd.Name]), func(value string) bool { return value == "" })
+			in.Values[fd.Name] = fd.Checked
 			continue
+		case amountField:
+			text = strings.TrimSpace(text)
+			fd.Value, fd.Unit = text, posted.Get(fd.Name+"-unit")
+			if text != "" {
+				text += fd.Unit
+			}
 		case textField, selectField:
 			text = strings.TrimSpace(text)
 			fd.Value = text

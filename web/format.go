@@ -6,6 +6,7 @@ import (
 	"html/template"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -128,6 +129,9 @@ func refName(ref string) string {
 	c := fsm.Commit{Ref: ref}
 	return cmp.Or(c.Branch(), c.Tag(), ref)
 }
+
+// eventName returns the name of an event for people, such as "pull request".
+func eventName(e fsm.Event) string { return strings.ReplaceAll(string(e), "_", " ") }
 
 // link is a text with an optional URL.
 type link struct{ URL, Text string }

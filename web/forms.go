@@ -74,7 +74,7 @@ func (p *Pages) registerForms() {
 		if d.Build != 0 {
 			return fmt.Sprintf("/builds/%d", d.Build), index, err
 		}
-		return repoURL(r.PostFormValue("repo")), index, err
+		return tabURL(repoSettingsURL(r.PostFormValue("repo")), webhookTab), index, err
 	})
 	p.handleForm("/jobs/{id}/approve", decide)
 	p.handleForm("/jobs/{id}/reject", decide)
@@ -106,7 +106,7 @@ func (p *Pages) handleForm(path string, do func(r *http.Request) (redirect strin
 			p.fail(w, r, err)
 			return
 		}
-		http.Redirect(w, r, redirect+"?index="+strconv.FormatUint(index, 10), http.StatusSeeOther)
+		http.Redirect(w, r, withQuery(redirect, url.Values{"index": {strconv.FormatUint(index, 10)}}), http.StatusSeeOther)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 // TestPagesShowWholeLists checks that pages show lists that span several API pages.
 func TestPagesShowWholeLists(t *testing.T) {
 	w := newWorld(t, nil, "a")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	plan := fsm.JobID{Build: w.Build()}
 	p := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Resources: pipeline.Resources{CPU: 1},
 		Steps: []pipeline.Step{{Name: "x"}}}}}
@@ -26,8 +27,9 @@ func TestPagesShowWholeLists(t *testing.T) {
 			Name: fmt.Sprint("other-", i), Incarnation: 1}}})
 	}
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "OWN", Sealed: []byte("x")}}})
-	page := w.Nodes["a"].Call("GET", "/repos/acme/api", "").Want(200).Body
-	wantText(t, "the repository", page, []string{"<code>OWN</code>", "<code>SHARED_209</code>"}, nil)
+	page := w.Nodes["a"].Call("GET", "/settings/repos/acme/api?tab=secrets", "").Want(200).Body
+	wantText(t, "the secrets", page, []string{"<strong>OWN</strong>", "<strong>SHARED_209</strong>"}, nil)
+	page = w.Nodes["a"].Call("GET", "/repos/acme/api?tab=schedules", "").Want(200).Body
 	if n := strings.Count(page, " 3 * * *</code> UTC"); n != len(p.Schedules) {
 		t.Errorf("%d schedules are shown, want %d", n, len(p.Schedules))
 	}

@@ -12,7 +12,7 @@ import (
 func addRepoPage(u *userAPI) (*settingsPage, error) {
 	panels, err := pickerPanels(u)
 	return &settingsPage{
-		Steps: true, Title: "Add repository", Crumbs: []link{{"/repos", "Repositories"}},
+		Title: "Add repository", Crumbs: []link{{"/repos", "Repositories"}},
 		Panels: append(panels, &panel{ID: "add", Form: &form{
 			ID: "add-repo", Button: "Add repository", Fields: newRepoFields(),
 			submit: func(in values) (outcome, error) { return addRepo(u, in) },
@@ -76,7 +76,7 @@ func postRepo(u *userAPI, request api.NewRepo) (outcome, error) {
 func remainingSteps(result api.RepoResult) *settingsPage {
 	repo := result.Repo
 	v := &settingsPage{
-		Title: "Added " + repo.Name, Path: repoSettingsURL(repo.Name), Steps: true,
+		Title: "Added " + repo.Name, Path: repoSettingsURL(repo.Name),
 		Crumbs: []link{{"/repos", "Repositories"}, {repoURL(repo.Name), repo.Name}},
 	}
 	if result.RemoteError != "" {

@@ -41,6 +41,7 @@ func TestRepoPages(t *testing.T) {
 	wantText(t, "the list", n.Call("GET", "/repos", "").Want(200).Body, []string{
 		`href="/repos/acme/api"`, "80 %", "4 min 0 s", "Last 5 builds, oldest first: 80 % passed, longest duration 5 min 0 s.",
 	}, nil)
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN",
 		Sealed: []byte("hunter2"), By: "otter"}}})
 	d := inbox.Delivery{Path: "/hooks/github", Event: "push", Repo: "acme/api"}
@@ -50,12 +51,17 @@ func TestRepoPages(t *testing.T) {
 	hook := d.ID
 	page := n.Call("GET", "/repos/acme/api", "").Want(200)
 	wantPolicy(t, "/repos", page)
-	wantText(t, "the repository", page.Body, []string{
+	wantText(t, "the overview", page.Body, []string{
+		"/badges/acme/api.svg", `data-events="/api/v1/builds/events" data-repo="acme/api"`, "/repo.js",
+	}, []string{"TOKEN", "/hooks/github", hook, "TestTurns"})
+	wantText(t, "the insights", n.Call("GET", "/repos/acme/api?tab=insights", "").Want(200).Body, []string{
 		`height="80" rx="1" class="passed"><title>#5 passed, 5 min 0 s</title>`, `class="failed"><title>#3 failed, 3 min 0 s</title>`, "TestTurns", "4.0 s", "Test&lt;b&gt;Shines", "1 ×",
 		"Duration (min)", "<span>6</span><span>3</span><span>0</span>", "Pass rate (last 10 builds)",
-		"<code>TOKEN</code>", "/hooks/github", "/badges/acme/api.svg", hook, `action="/deliveries/` + hook + `/replay"`,
-		`data-events="/api/v1/builds/events" data-repo="acme/api"`, "/repo.js",
-	}, []string{"hunter2"})
+	}, nil)
+	wantText(t, "the secrets", n.Call("GET", repoSettingsPath+"?tab=secrets", "").Want(200).Body,
+		[]string{"<strong>TOKEN</strong>"}, []string{"hunter2"})
+	wantText(t, "the webhook", n.Call("GET", repoSettingsPath+"?tab=webhook", "").Want(200).Body,
+		[]string{"/hooks/github", hook, `action="/deliveries/` + hook + `/replay"`}, nil)
 	cookie := n.SignIn()
 	location := n.PostForm(cookie, "/deliveries/"+hook+"/replay", url.Values{"repo": {"acme/api"}}, "Sec-Fetch-Site",
 		"same-origin").Want(303).Header.Get("Location")
@@ -85,10 +91,12 @@ func TestNewRepository(t *testing.T) {
 	wantText(t, "a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{hook, "acme/api", `href="/repos?new#new"`}, []string{"no signature"})
 	wantText(t, "adding another repository", n.Call("GET", "/repos?new", "").Want(200).Body,
 		[]string{"acme/api", "it has no signature"}, nil)
-	wantText(t, "the repository page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
-		hook, "(https://ci.example.com/badges/acme/api.svg)", "do not specify one: <code>ubuntu</code>",
-		"approval: <code>false</code>",
-	}, nil)
+	wantText(t, "the repository page", n.Call("GET", "/repos/acme/api", "").Want(200).Body,
+		[]string{"(https://ci.example.com/badges/acme/api.svg)"}, nil)
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	for tab, want := range map[string]string{"webhook": hook, "job-defaults": ">ubuntu<", "access": ">Do not build<"} {
+		wantText(t, tab, n.Call("GET", repoSettingsPath+"?tab="+tab, "").Want(200).Body, []string{want}, nil)
+	}
 }
 
 // TestPublicURLs checks the webhook and badge URLs when --url is not set. They use the request's host, unless it is

@@ -57,10 +57,10 @@ func TestRollbackNeedsAConfirmation(t *testing.T) {
 	u.post("/jobs/1.1/approve", "", "comment", comment, "rollback", outdated).Want(409)
 	u.post("/jobs/1.1/approve", "", "comment", comment, "rollback", shown).Want(303)
 	deploy(1)
-	wantText(t, "the repository", u.page("/repos/acme/api"), []string{"Rollback from", escaped}, nil)
+	wantText(t, "the deployments", u.page("/repos/acme/api?tab=deployments"), []string{"Rollback from", escaped}, nil)
 	wantText(t, "the audit log", u.page("/events"), []string{"rolled back", escaped}, nil)
 
-	edit := u.formOf(u.page(settings), "Edit", "environment production")
+	edit := u.formOf(u.page(settings+"?tab=environments"), "Edit", "environment production")
 	u.save(settings, edit, "approvers", "admin", "rules", "forbid_self_approval")
 	wantText(t, "a request without the new fields", api.Call("PUT", environment, `{"approvers":["admin"]}`).Want(200).Body,
 		[]string{`"require_rollback":true`, `"forbid_self_approval":true`}, nil)

@@ -17,40 +17,52 @@ const maxSettingsBytes = 3 << 20
 // settingsTab is a page of the Settings area.
 type settingsTab struct {
 	Title, Path string
-	load        func(*userAPI) (*panel, error)
+	load        func(*userAPI) ([]*panel, error)
+}
+
+// onePanel returns the loader of a tab that has a single panel.
+func onePanel(load func(*userAPI) (*panel, error)) func(*userAPI) ([]*panel, error) {
+	return func(u *userAPI) ([]*panel, error) {
+		pn, err := load(u)
+		return []*panel{pn}, err
+	}
 }
 
 func settingsTabs() []settingsTab {
 	return []settingsTab{
-		{"Cluster", "/settings/cluster", clusterSettingsPanel},
-		{"Variables", "/settings/variables", clusterVariablesPanel},
-		{"Secrets", "/settings/secrets", func(u *userAPI) (*panel, error) { return secretsPanel(u, "") }},
-		{"Registries", "/settings/registries", func(u *userAPI) (*panel, error) { return registriesPanel(u, "") }},
-		{"Groups", groupsPath, groupsPanel},
-		{"Sign-in providers", "/settings/sign-in", providersPanel},
-		{"Sign-in rules", "/settings/sign-in-rules", rulesPanel},
-		{"Sessions", "/settings/sessions", sessionsPanel},
-		{"Tokens", "/settings/tokens", tokensPanel},
-		{"Forges", "/settings/forges", forgesPanel},
-		{"Outgoing webhooks", "/settings/webhooks", webhooksPanel},
-		{"Keys", "/settings/keys", keysPanel},
-		{"Backup", "/settings/backup", backupPanel},
+		{"Cluster", "/settings/cluster", clusterSettingsPanels},
+		{"Variables", "/settings/variables", onePanel(clusterVariablesPanel)},
+		{"Secrets", "/settings/secrets", onePanel(func(u *userAPI) (*panel, error) { return secretsPanel(u, "") })},
+		{"Registries", "/settings/registries", onePanel(func(u *userAPI) (*panel, error) { return registriesPanel(u, "") })},
+		{"Groups", groupsPath, onePanel(groupsPanel)},
+		{"Sign-in providers", "/settings/sign-in", onePanel(providersPanel)},
+		{"Sign-in rules", "/settings/sign-in-rules", onePanel(rulesPanel)},
+		{"Sessions", "/settings/sessions", onePanel(sessionsPanel)},
+		{"Tokens", "/settings/tokens", onePanel(tokensPanel)},
+		{"Forges", "/settings/forges", onePanel(forgesPanel)},
+		{"Outgoing webhooks", "/settings/webhooks", onePanel(webhooksPanel)},
+		{"Keys", "/settings/keys", onePanel(keysPanel)},
+		{"Backup", "/settings/backup", onePanel(backupPanel)},
 	}
 }
 
 // allowedTabs returns the tabs that the user may open.
-func allowedTabs(r *http.Request) []settingsTab {
-	return slices.DeleteFunc(settingsTabs(), func(t settingsTab) bool { return !api.Allowed(r.Context(), "GET "+t.Path) })
+func allowedTabs(r *http.Request) (tabs []link) {
+	for _, t := range settingsTabs() {
+		if api.Allowed(r.Context(), "GET "+t.Path) {
+			tabs = append(tabs, link{t.Path, t.Title})
+		}
+	}
+	return tabs
 }
 
 // settingsPage is the data for settings.html. Its forms are posted to the page's own path.
 type settingsPage struct {
 	Title   string
 	Crumbs  []link
-	Tabs    []settingsTab
+	Tabs    []link
 	Panels  []*panel
-	Steps   bool // the panels are read in order, so the page has no table of contents
-	Path    string
+	Path    string // with the query of the current tab, if the panels have tabs
 	Notice  *notice
 	Editing string // ID of the edit form that is open
 }
@@ -58,6 +70,7 @@ type settingsPage struct {
 // panel is a list of items of one kind, with the form that adds one.
 type panel struct {
 	ID, Title, Intro string
+	Tab              string // title of the tab that shows the panel, if the page is split; see settingsLoader.tab
 	Empty            string // shown if there are no rows
 	Rows             []row
 	Links            []link // shown as buttons
@@ -65,6 +78,7 @@ type panel struct {
 	Search           *string // the text in the search box, if the panel has one
 	Form             *form   // nil if the user may not use it
 	Alternative      *form   // shown after Form; may be nil
+	Deliveries       *repoDeliveries
 }
 
 // Forms returns the forms that are shown below the rows.
@@ -76,6 +90,7 @@ func (pn *panel) Forms() []*form {
 type row struct {
 	Name    string
 	URL     string // makes the name a link
+	Key     string // name of a setting in the CLI and the API
 	Value   string
 	Help    string
 	Facts   []fact
@@ -91,13 +106,10 @@ type fact struct {
 }
 
 // findForm returns the form with the given ID, or nil.
-func (v *settingsPage) findForm(id string) *form {
-	var all []*form
-	for _, pn := range v.Panels {
-		all = append(all, pn.Forms()...)
-		for _, r := range pn.Rows {
-			all = append(append(all, r.Edit), r.Buttons...)
-		}
+func (pn *panel) findForm(id string) *form {
+	all := pn.Forms()
+	for _, r := range pn.Rows {
+		all = append(append(all, r.Edit), r.Buttons...)
 	}
 	if i := slices.IndexFunc(all, func(f *form) bool { return f != nil && f.ID == id }); i >= 0 {
 		return all[i]
@@ -105,12 +117,28 @@ func (v *settingsPage) findForm(id string) *form {
 	return nil
 }
 
+// findForm returns the form with the given ID, or nil.
+func (v *settingsPage) findForm(id string) *form {
+	for _, pn := range v.Panels {
+		if f := pn.findForm(id); f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+// EditURL returns the URL that opens the edit form with the given ID.
+func (v *settingsPage) EditURL(id string) string { return withQuery(v.Path, url.Values{"edit": {id}}) }
+
+// IsCurrent reports whether a tab is the one that the page shows.
+func (v *settingsPage) IsCurrent(tab link) bool { return tab.URL == v.Path }
+
 // settingsLoader reads a page's items from the API and describes its forms.
 type settingsLoader func(*userAPI) (*settingsPage, error)
 
 func (p *Pages) registerSettings(withGzip func(http.HandlerFunc) http.HandlerFunc) {
 	p.api.HandlePage("GET /settings", func(w http.ResponseWriter, r *http.Request) {
-		http.Redirect(w, r, allowedTabs(r)[0].Path, http.StatusSeeOther) // this route needs the role of the Secrets tab
+		http.Redirect(w, r, allowedTabs(r)[0].URL, http.StatusSeeOther) // this route needs the role of the Secrets tab
 	})
 	handle := func(pattern string, load settingsLoader) {
 		p.api.HandlePage("GET "+pattern, withGzip(func(w http.ResponseWriter, r *http.Request) { p.showSettings(w, r, load) }))
@@ -125,14 +153,14 @@ func (p *Pages) registerSettings(withGzip func(http.HandlerFunc) http.HandlerFun
 	handle("/settings/forges/{address...}", pickerPage)
 	for _, tab := range settingsTabs() {
 		handle(tab.Path, func(u *userAPI) (*settingsPage, error) {
-			pn, err := tab.load(u)
-			return &settingsPage{Title: "Settings", Tabs: allowedTabs(u.request), Panels: []*panel{pn}}, err
+			panels, err := tab.load(u)
+			return &settingsPage{Title: "Settings", Tabs: allowedTabs(u.request), Panels: panels}, err
 		})
 	}
 }
 
 func (p *Pages) showSettings(w http.ResponseWriter, r *http.Request, load settingsLoader) {
-	v, err := load(&userAPI{pages: p, request: r})
+	v, err := load.tab(&userAPI{pages: p, request: r}, r.URL.Query().Get("edit"))
 	if err != nil {
 		p.fail(w, r, err)
 		return
@@ -154,7 +182,7 @@ func (p *Pages) submitSettings(w http.ResponseWriter, r *http.Request, load sett
 		return
 	}
 	u := &userAPI{pages: p, request: r, response: w}
-	v, err := load(u)
+	v, err := load.tab(u, r.PostFormValue("form"))
 	if err != nil {
 		p.fail(w, r, err)
 		return
@@ -171,11 +199,11 @@ func (p *Pages) submitSettings(w http.ResponseWriter, r *http.Request, load sett
 		p.render(w, http.StatusOK, "confirm", f.Button+" "+f.Target+"?", viewer{Can: permissionsOf(r)}, struct {
 			Form *form
 			Path string
-		}{f, r.URL.EscapedPath()})
+		}{f, v.Path})
 	default:
 		out, status := f.run(r.PostForm)
 		if status == http.StatusOK {
-			p.showOutcome(w, u, load, out)
+			p.showOutcome(w, u, load, v.Path, out)
 			return
 		}
 		v.Editing = f.ID
@@ -184,8 +212,8 @@ func (p *Pages) submitSettings(w http.ResponseWriter, r *http.Request, load sett
 	}
 }
 
-// showOutcome responds to an accepted form with a page that includes its change.
-func (p *Pages) showOutcome(w http.ResponseWriter, u *userAPI, load settingsLoader, out outcome) {
+// showOutcome responds to an accepted form with a page that includes its change. path is the form's page.
+func (p *Pages) showOutcome(w http.ResponseWriter, u *userAPI, load settingsLoader, path string, out outcome) {
 	r := u.request
 	if out.Sent {
 		return
@@ -199,10 +227,10 @@ func (p *Pages) showOutcome(w http.ResponseWriter, u *userAPI, load settingsLoad
 		if out.Done != "" {
 			q.Set("done", out.Done)
 		}
-		http.Redirect(w, r, cmp.Or(out.Next, r.URL.EscapedPath())+"?"+q.Encode(), http.StatusSeeOther)
+		http.Redirect(w, r, withQuery(cmp.Or(out.Next, path), q), http.StatusSeeOther)
 		return
 	}
-	v, err := load(u)
+	v, err := load.tab(u, r.PostFormValue("form"))
 	if err != nil { // the notice may hold the only copy of a secret, so it is shown without the list
 		p.log.Warn("reload settings page", "error", err)
 		v = &settingsPage{Title: "Settings", Tabs: allowedTabs(r)}
@@ -214,8 +242,8 @@ func (p *Pages) showOutcome(w http.ResponseWriter, u *userAPI, load settingsLoad
 func (p *Pages) renderSettings(w http.ResponseWriter, r *http.Request, status int, v *settingsPage) {
 	v.Path = cmp.Or(v.Path, r.URL.EscapedPath())
 	title := v.Title
-	if len(v.Tabs) > 0 && len(v.Panels) == 1 {
-		title = v.Panels[0].Title + " · " + title
+	if i := slices.IndexFunc(v.Tabs, v.IsCurrent); i >= 0 {
+		title = v.Tabs[i].Text + " · " + title
 	}
 	p.render(w, status, "settings", title, viewer{Can: permissionsOf(r), Back: api.ReturnPath(r)}, v)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
@@ -29,13 +30,40 @@ func readSettings(u *userAPI, repo string) (*settingScope, error) {
 	return &settingScope{u, repo, all, mayWrite}, err
 }
 
-func clusterSettingsPanel(u *userAPI) (*panel, error) {
+func clusterSettingsPanels(u *userAPI) ([]*panel, error) {
 	s, err := readSettings(u, "")
-	return &panel{
-		ID: "cluster", Title: "Cluster settings", Rows: s.rows(func(v api.Setting) bool { return !isVariable(v) }),
-		Intro: "A change applies to all nodes without a restart. " +
+	intro := &panel{
+		ID: "cluster", Intro: "A change applies to all nodes without a restart. " +
 			"While a setting is unset, each node's own flag applies, or else the default.",
-	}, err
+	}
+	return append([]*panel{intro}, s.sectionPanels(func(api.Setting) bool { return true })...), err
+}
+
+// overridePanels returns the settings that the scope can inherit from the cluster, except those that are named.
+func (s *settingScope) overridePanels(intro string, except ...string) []*panel {
+	panels := s.sectionPanels(func(v api.Setting) bool {
+		return v.Scope == string(settings.Anywhere) && !slices.Contains(except, v.Name)
+	})
+	for _, pn := range panels {
+		pn.Intro = intro
+	}
+	return panels
+}
+
+// sectionPanels returns a panel for each section of the catalog that has selected settings.
+func (s *settingScope) sectionPanels(selected func(api.Setting) bool) (panels []*panel) {
+	for _, v := range s.all {
+		if isVariable(v) || !selected(v) {
+			continue
+		}
+		section := cmp.Or(definitionOf(v).Section, "Other")
+		i := slices.IndexFunc(panels, func(pn *panel) bool { return pn.Title == section })
+		if i < 0 {
+			i, panels = len(panels), append(panels, &panel{ID: slug(section), Title: section})
+		}
+		panels[i].Rows = append(panels[i].Rows, s.row(v))
+	}
+	return panels
 }
 
 func clusterVariablesPanel(u *userAPI) (*panel, error) {
@@ -91,14 +119,16 @@ func (s *settingScope) row(v api.Setting) row {
 	r := row{Name: strings.TrimPrefix(v.Name, settings.VariablePrefix), Value: shownValue(v), Facts: settingFacts(v)}
 	target := "variable " + r.Name
 	if !isVariable(v) {
-		r.Help, target = v.Summary, v.Name
+		r.Name, r.Key, r.Help = definitionOf(v).Label, v.Name, v.Summary
+		target = r.Name
 	}
 	if !s.mayWrite || s.repo != "" && v.Scope == string(settings.ClusterOnly) {
 		return r
 	}
+	input := settingField(v)
 	r.Edit = &form{
-		ID: formID("edit", v.Name), Button: "Save", Target: target, Fields: []*field{settingField(v)},
-		submit: func(in values) (outcome, error) { return s.set(v.Name, in.text(v.Name)) },
+		ID: formID("edit", v.Name), Button: "Save", Target: target, Fields: []*field{input},
+		submit: func(in values) (outcome, error) { return s.set(v.Name, submittedValue(v, input, in)) },
 	}
 	if v.Own {
 		reset := &form{
@@ -116,17 +146,18 @@ func (s *settingScope) row(v api.Setting) row {
 
 // shownValue summarizes a setting's value for a list. It is empty if there is none.
 func shownValue(v api.Setting) string {
-	switch lines := strings.Count(strings.TrimSuffix(v.Value, "\n"), "\n") + 1; {
+	text := labeledValue(definitionOf(v), v.Value)
+	switch lines := strings.Count(strings.TrimSuffix(text, "\n"), "\n") + 1; {
 	case v.Secret && v.HasValue:
 		return "(hidden)"
 	case v.HasValue && v.Value == "":
 		return "(empty)"
 	case lines > 1:
 		return fmt.Sprintf("(%d lines)", lines)
-	case len(v.Value) > maxShownValue:
-		return strings.ToValidUTF8(v.Value[:maxShownValue], "") + "…"
+	case len(text) > maxShownValue:
+		return strings.ToValidUTF8(text[:maxShownValue], "") + "…"
 	}
-	return v.Value
+	return text
 }
 
 // settingFacts says where a value comes from, and who overrides it.
@@ -151,26 +182,4 @@ func settingFacts(v api.Setting) []fact {
 		return []fact{source, {Text: text}}
 	}
 	return []fact{source}
-}
-
-// settingField returns the control for a setting's kind. The API's errors start with the setting's name.
-func settingField(v api.Setting) *field {
-	f := &field{Name: v.Name, Kind: textField, Label: "Value", Value: v.Value, Required: !isVariable(v)}
-	switch kind := settings.Kind(v.Kind); {
-	case v.Secret && kind == settings.KindFile:
-		f.Kind = secretLinesField
-	case v.Secret:
-		f.Kind = passwordField
-	case kind == settings.KindFile:
-		f.Kind = linesField
-	case kind == settings.KindBool:
-		f.Kind, f.Options = selectField, options("false", "true")
-	case kind == settings.KindChoice:
-		f.Kind, f.Options = selectField, options(v.Choices...)
-	case kind == settings.KindList:
-		f.Help = "Separate the entries with commas."
-	case kind == settings.KindDuration:
-		f.Help = "A duration such as 30s, 12h or 90d."
-	}
-	return f
 }

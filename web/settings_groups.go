@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"slices"
@@ -46,7 +47,8 @@ func groupsPanel(u *userAPI) (*panel, error) {
 	names := make(map[string][]string) // of the settings, by group
 	for s := range api.StateOf(u.request.Context()).Settings() {
 		if fsm.IsGroup(s.Repo) {
-			names[s.Repo] = append(names[s.Repo], s.Name)
+			d, _ := settings.Lookup(s.Name)
+			names[s.Repo] = append(names[s.Repo], cmp.Or(d.Label, s.Name))
 		}
 	}
 	pn.Empty = "No group has settings."
@@ -61,13 +63,10 @@ func groupSettingsPage(u *userAPI) (*settingsPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	overrides := &panel{
-		ID: "overrides", Title: "Overrides",
-		Intro: "A value that you set here replaces the cluster's for the group's repositories, unless they have their own.",
-		Rows:  s.rows(func(v api.Setting) bool { return v.Scope == string(settings.Anywhere) && !isVariable(v) }),
-	}
+	overrides := s.overridePanels(
+		"A value that you set here replaces the cluster's for the group's repositories, unless they have their own.")
 	return &settingsPage{
 		Title: "Settings of " + s.repo, Crumbs: []link{{groupsPath, "Repository groups"}},
-		Panels: []*panel{overrides, s.variablesPanel()},
+		Panels: withOwnTabs(append(overrides, s.variablesPanel())),
 	}, nil
 }

@@ -13,9 +13,9 @@ func TestGroupSettingsPage(t *testing.T) {
 	wantText(t, "an invalid name", admin.post(list, "open-group", "repo", "acme/*").Want(422).Body, []string{"aria-invalid"}, nil)
 
 	admin.post(path, "edit-keep-builds", "keep-builds", "many").Want(422)
-	admin.save(path, "edit-keep-builds", "keep-builds", "4321")
+	wantText(t, "its limits", admin.save(path, "edit-keep-builds", "keep-builds", "4321"), []string{"4321 builds"}, nil)
 	page := admin.save(path, "add-variable", "name", "REGION", "value", "north")
-	wantText(t, "the group", page, []string{"4321", "north"}, []string{"default-branch"})
+	wantText(t, "the group", page, []string{"north"}, []string{"?tab=general"})
 	for repo, want := range map[string]string{"acme/backend/api": "north", "acme/web": "", "": ""} {
 		if got := w.Nodes["a"].State().Variables(repo)["REGION"]; got != want {
 			t.Errorf("REGION of %q is %q, want %q", repo, got, want)

@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -13,6 +14,12 @@ import (
 // repoSettingsURL returns the URL path of a repository's settings. It is not below repoURL, because a repository's
 // name can have any number of elements.
 func repoSettingsURL(name string) string { return "/settings" + repoURL(name) }
+
+// The titles of the tabs that have several panels.
+const (
+	generalTab = "General"
+	webhookTab = "Webhook"
+)
 
 // cloneSettings are the settings that give access to a private repository.
 var cloneSettings = []string{settings.CloneCredentials, settings.DeployKey, settings.SSHHostKeys}
@@ -38,17 +45,38 @@ func repoSettingsPage(u *userAPI) (*settingsPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &settingsPage{
-		Title: "Settings of " + repo.Name, Crumbs: []link{{"/repos", "Repositories"}, {repoURL(repo.Name), repo.Name}},
-		Panels: []*panel{
-			s.generalPanel(repo), s.clonePanel(repo), s.webhookPanel(repo), s.variablesPanel(), secrets, registries,
-			environments, s.overridesPanel(),
-		},
-	}
+	panels := []*panel{s.generalPanel(repo)}
 	if s.mayWrite {
-		v.Panels = append(v.Panels, removeRepoPanel(u, repo.Name))
+		panels = append(panels, removeRepoPanel(u, repo.Name))
 	}
-	return v, nil
+	panels = append(panels, s.clonePanel(repo), s.webhookPanel(repo))
+	if u.request.URL.Query().Get("tab") == slug(webhookTab) { // the list asks every node
+		panels = append(panels, deliveriesPanel(u, repo.Name))
+	}
+	panels = append(panels, s.variablesPanel(), secrets, registries, environments)
+	panels = append(panels, s.overridePanels("A value that you set here replaces the cluster's for this repository.",
+		settings.WebhookSecret)...)
+	return &settingsPage{
+		Title: "Settings of " + repo.Name, Crumbs: []link{{"/repos", "Repositories"}, {repoURL(repo.Name), repo.Name}},
+		Panels: withOwnTabs(panels),
+	}, nil
+}
+
+// repoDeliveries is the data for the part repo-deliveries.
+type repoDeliveries struct {
+	*api.DeliveryList
+	Repo      string
+	MayReplay bool
+}
+
+func deliveriesPanel(u *userAPI, repo string) *panel {
+	pn := &panel{ID: "deliveries", Title: "Deliveries", Tab: webhookTab}
+	if list := u.pages.deliveries(u.request, url.Values{"repo": {repo}, "limit": {"20"}}); list != nil {
+		pn.Deliveries = &repoDeliveries{list, repo, u.may(http.MethodPost, "/hooks/{id}/replay")}
+	} else {
+		pn.Empty = "The deliveries cannot be listed. To see why, run narwhal hooks list."
+	}
+	return pn
 }
 
 // changeRepo changes a repository. The outcome shows a generated secret, or why the remote cannot be read.
@@ -103,11 +131,27 @@ func (s *settingScope) generalPanel(repo api.Repo) *panel {
 		return v.Scope == string(settings.RepoOnly) && !slices.Contains(cloneSettings, v.Name)
 	})
 	for i := range rows {
-		if r := &rows[i]; r.Name == settings.DefaultBranch && r.Value == "" && repo.DefaultBranch != "" {
-			r.Value, r.Facts = repo.DefaultBranch, []fact{{Text: "from the remote"}}
+		if r := &rows[i]; r.Key == settings.DefaultBranch {
+			s.completeDefaultBranch(r, repo)
 		}
 	}
-	return &panel{ID: "general", Title: "General", Rows: append([]row{name, cloneURL}, rows...)}
+	return &panel{ID: "general", Title: generalTab, Rows: append([]row{name, cloneURL}, rows...)}
+}
+
+// completeDefaultBranch adds what is known from the remote to the row of the default branch.
+func (s *settingScope) completeDefaultBranch(r *row, repo api.Repo) {
+	if r.Value == "" && repo.DefaultBranch != "" {
+		r.Value, r.Facts = repo.DefaultBranch, []fact{{Text: "from the remote"}}
+	}
+	if r.Edit == nil {
+		return
+	}
+	f := r.Edit.Fields[0]
+	for head := range api.StateOf(s.request.Context()).Heads(repo.Name) {
+		if branch, ok := strings.CutPrefix(head.Ref, "refs/heads/"); ok && len(f.Suggestions) < maxSuggestions {
+			f.Suggestions = append(f.Suggestions, branch)
+		}
+	}
 }
 
 func renameForm(u *userAPI, name string) *form {
@@ -170,10 +214,10 @@ func deployKeyField(repo api.Repo) copyField {
 
 func (s *settingScope) webhookPanel(repo api.Repo) *panel {
 	if repo.RegisteredWebhook != "" {
-		return &panel{ID: "webhook", Title: "Webhook", Rows: []row{s.registeredWebhookRow(repo)}}
+		return &panel{ID: "webhook", Title: webhookTab, Rows: []row{s.registeredWebhookRow(repo)}}
 	}
 	pn := &panel{
-		ID: "webhook", Title: "Webhook", Intro: webhookInstructions, Copies: webhookFields(repo),
+		ID: "webhook", Title: webhookTab, Intro: webhookInstructions, Copies: webhookFields(repo),
 		Rows: s.rows(func(v api.Setting) bool { return v.Name == settings.WebhookSecret }),
 	}
 	hasSecret := slices.ContainsFunc(s.all, func(v api.Setting) bool { return v.Name == settings.WebhookSecret && v.HasValue })
@@ -199,7 +243,7 @@ func webhookFields(repo api.Repo) (fields []copyField) {
 
 // addGenerateButton adds a button to a setting's row that generates its value. Replacing a value needs a confirmation.
 func (s *settingScope) addGenerateButton(pn *panel, name string, o api.RepoOptions, replaces bool, consequence string) {
-	i := slices.IndexFunc(pn.Rows, func(r row) bool { return r.Name == name })
+	i := slices.IndexFunc(pn.Rows, func(r row) bool { return r.Key == name })
 	if i < 0 || !s.mayWrite {
 		return
 	}
@@ -213,15 +257,6 @@ func (s *settingScope) addGenerateButton(pn *panel, name string, o api.RepoOptio
 	pn.Rows[i].Buttons = append([]*form{f}, pn.Rows[i].Buttons...)
 }
 
-func (s *settingScope) overridesPanel() *panel {
-	return &panel{
-		ID: "overrides", Title: "Overrides", Intro: "A value that you set here replaces the cluster's for this repository.",
-		Rows: s.rows(func(v api.Setting) bool {
-			return v.Scope == string(settings.Anywhere) && !isVariable(v) && v.Name != settings.WebhookSecret
-		}),
-	}
-}
-
 func removeRepoPanel(u *userAPI, name string) *panel {
 	const consequence = "This deletes the repository's builds, secrets, settings, schedules and caches. It cannot be undone."
 	remove := &form{
@@ -230,8 +265,8 @@ func removeRepoPanel(u *userAPI, name string) *panel {
 			return outcome{Next: "/repos"}, u.write(http.MethodDelete, "/repos/"+segment(name), nil, nil)
 		},
 	}
-	return &panel{ID: "removal", Title: "Removal", Rows: []row{{
-		Name: "Remove this repository", Help: consequence + " To stop only new builds, set enabled to false.",
+	return &panel{ID: "removal", Title: "Removal", Tab: generalTab, Rows: []row{{
+		Name: "Remove this repository", Help: consequence + " To stop only new builds, turn off New builds.",
 		Buttons: []*form{remove},
 	}}}
 }

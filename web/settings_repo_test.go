@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -30,19 +31,29 @@ func (u user) wantSetting(repo, name, want string) {
 	}
 }
 
+// allTabs returns the pages of all tabs of the settings at path.
+func (u user) allTabs(path string) (pages string) {
+	u.t.Helper()
+	nav := capture(u.t, u.page(path), `<nav aria-label="Settings">(.*)</nav>`)
+	for _, m := range regexp.MustCompile(`href="([^"]+)"`).FindAllStringSubmatch(nav, -1) {
+		pages += u.page(m[1])
+	}
+	return pages
+}
+
 func TestClusterSettingsPage(t *testing.T) {
 	w, u := adminOnFollower(t)
 	const path = "/settings/cluster"
 	page := u.page(path)
 	for _, d := range settings.Catalog() {
-		if shown := strings.Contains(page, "<strong>"+d.Name+"</strong>"); shown == (d.Scope == settings.RepoOnly) {
+		if shown := strings.Contains(page, "<code>"+d.Name+"</code>"); shown == (d.Scope == settings.RepoOnly) {
 			t.Errorf("setting %s with scope %s: shown = %v", d.Name, d.Scope, shown)
 		}
 	}
 	wantText(t, "an invalid number", u.post(path, "edit-queue-limit", "queue-limit", "many").Want(422).Body,
 		[]string{`id="edit-queue-limit-queue-limit-help"><p class="error"`, `value="many"`}, nil)
 	page = u.save(path, "edit-default-image", "default-image", "debian:12")
-	wantText(t, "after saving", page, []string{">debian:12</code>", "set by admin"}, nil)
+	wantText(t, "after saving", page, []string{">debian:12</span>", "set by admin"}, nil)
 	u.wantSetting("", "default-image", "debian:12")
 	wantText(t, "a boolean's form", u.page(path+"?edit=edit-build-forks"), []string{`value="false" selected`}, nil)
 
@@ -50,7 +61,7 @@ func TestClusterSettingsPage(t *testing.T) {
 	wantText(t, "a secret setting", u.save(path, "edit-webhook-secret", "webhook-secret", secret), []string{"(hidden)"}, []string{secret})
 	wantText(t, "its form", u.page(path+"?edit=edit-webhook-secret"), []string{`type="password"`}, []string{secret})
 
-	before, reset := w.Index, u.formOf(page, "Reset", "default-image")
+	before, reset := w.Index, u.formOf(page, "Reset", "Default image")
 	if u.post(path, reset).Want(200); w.Index != before {
 		t.Error("the setting was reset without a confirmation")
 	}
@@ -86,7 +97,8 @@ func TestAddRepository(t *testing.T) {
 	wantText(t, "with a deploy key and a webhook", page,
 		[]string{"cannot be read yet", `value="ssh-ed25519 `, "/hooks/github", `href="/run?repo=acme%2Fprivate"`}, []string{"/hooks/gitlab"})
 	secret := capture(t, page, `id="new-secret" value="([^"]+)"`)
-	wantText(t, "its settings", u.page("/settings/repos/acme/private"), []string{`value="ssh-ed25519 `}, []string{secret, "PRIVATE KEY"})
+	wantText(t, "its settings", u.page("/settings/repos/acme/private?tab=clone-access")+u.page("/settings/repos/acme/private?tab=webhook"),
+		[]string{`value="ssh-ed25519 `}, []string{secret, "PRIVATE KEY"})
 
 	w.Remote = api.RemoteRefs{{Ref: "refs/heads/main", SHA: sha}}
 	page = u.save(addRepoPath, "add-repo", "clone_url", "https://github.com/acme/api.git", "poll", "1m")
@@ -102,7 +114,7 @@ func TestRepositorySettings(t *testing.T) {
 	u.save(addRepoPath, "add-repo", "clone_url", "https://github.com/acme/api.git", "poll", "1m")
 	u.save("/settings/cluster", "edit-default-image", "default-image", "debian:12")
 	u.save("/settings/secrets", "add-secret", "name", "SHARED", "value", "a value")
-	wantText(t, "inherited values", u.page(repoSettingsPath), []string{"inherited from the cluster", "<strong>SHARED</strong>"},
+	wantText(t, "inherited values", u.allTabs(repoSettingsPath), []string{"inherited from the cluster", "<strong>SHARED</strong>"},
 		[]string{"unset-default-image", "secret SHARED for all repositories", "github-host"})
 
 	u.save(repoSettingsPath, "edit-default-image", "default-image", "alpine")
@@ -121,12 +133,13 @@ func TestRepositorySettings(t *testing.T) {
 	w.Remote = nil
 	wantText(t, "an unreachable remote", u.post(repoSettingsPath, "test-remote").Want(200).Body, []string{"connection refused"}, nil)
 
-	wantText(t, "a developer's page", u.withToken(`{"name":"d","role":"developer"}`).page(repoSettingsPath), nil, []string{`name="form"`, "?edit="})
+	wantText(t, "a developer's page", u.withToken(`{"name":"d","role":"developer"}`).allTabs(repoSettingsPath), nil, []string{`name="form"`, "edit="})
 	outsider := u.withToken(`{"name":"o","role":"admin","repos":["other/repo"]}`)
 	outsider.get(repoSettingsPath).Want(404)
 	outsider.post(repoSettingsPath, "remove-repo", "confirmed", "yes").Want(404)
 
-	wantText(t, "after renaming", u.save(repoSettingsPath, "rename", "name", "acme/backend"), []string{"Settings of acme/backend", "LEVEL"}, nil)
+	wantText(t, "after renaming", u.save(repoSettingsPath, "rename", "name", "acme/backend"), []string{"Settings of acme/backend"}, nil)
+	wantText(t, "its variables", u.page("/settings/repos/acme/backend?tab=variables"), []string{"LEVEL"}, nil)
 	wantText(t, "after removing", u.save("/settings/repos/acme/backend", "remove-repo", "confirmed", "yes"), []string{"No repositories yet"}, nil)
 }
 

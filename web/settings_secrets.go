@@ -129,11 +129,27 @@ func addSecretForm(u *userAPI, repo string) *form {
 			return saved, u.write(http.MethodPut, path, change, nil)
 		},
 	}
-	f.Fields = append(f.Fields, &field{
+	f.Fields = append(f.Fields, environmentField(u, repo))
+	f.Fields = append(f.Fields, secretRestrictionFields(nil)...)
+	return f
+}
+
+// environmentField returns the field that limits a new secret to an environment. If the page belongs to a repository,
+// it offers that repository's environments.
+func environmentField(u *userAPI, repo string) *field {
+	f := &field{
 		Name: "environment", Kind: textField, Label: "Environment",
 		Help: "Only jobs with this environment of the repository get the secret.",
-	})
-	f.Fields = append(f.Fields, secretRestrictionFields(nil)...)
+	}
+	if repo == "" {
+		return f
+	}
+	if all, err := readList[api.Environment](u, "environments", url.Values{"repo": {repo}}); err == nil {
+		f.Kind, f.Options = selectField, []option{{"", "None: all jobs"}}
+		for _, env := range all {
+			f.Options = append(f.Options, option{env.Name, env.Name})
+		}
+	}
 	return f
 }
 
@@ -145,7 +161,8 @@ func scopeFields(u *userAPI, repo string) []*field {
 	clusterWide := permissionsOf(u.request).ManageCluster
 	scope := &field{
 		Name: "repo", Kind: textField, Label: "Repository", Required: !clusterWide,
-		Help: "A repository such as acme/api, or a group such as acme/**.",
+		Help:        "A repository such as acme/api, or a group such as acme/**.",
+		Suggestions: api.RepoNames(u.request.Context(), maxSuggestions),
 	}
 	if clusterWide {
 		scope.Help += " Leave it empty for all repositories."

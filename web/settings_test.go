@@ -75,7 +75,7 @@ func (u user) formOf(page, verb, target string) string {
 	if m := regexp.MustCompile(`name="form" value="([^"]+)"><button[^>]*>` + name).FindStringSubmatch(page); m != nil {
 		return html.UnescapeString(m[1])
 	}
-	id, err := url.QueryUnescape(html.UnescapeString(capture(u.t, page, `\?edit=([^"]+)">`+name)))
+	id, err := url.QueryUnescape(html.UnescapeString(capture(u.t, page, `[?;]edit=([^"]+)">`+name)))
 	if err != nil {
 		u.t.Fatal(err)
 	}

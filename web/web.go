@@ -16,6 +16,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 //go:embed pages
@@ -102,6 +103,10 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"clock":          clockTag,
 		"action":         describeAction,
 		"deliveryStatus": deliveryStatus,
+		"statusText":     statustext.Of,
+		"statusDetail":   statustext.Detail,
+		"eventName":      eventName,
+		"hasPrefix":      strings.HasPrefix,
 		"linked":         func(url, text string) link { return link{url, text} },
 		"copy":           func(id, label, value string) copyField { return copyField{id, label, value} },
 	}

@@ -1,6 +1,14 @@
 // Settings pages: a form is sent only once. A second request would fail, and its response would
 // replace the one that shows a new token.
 
+// A link to a section of a page that has tabs, such as #secrets, opens the section's tab.
+const section = location.hash.slice(1);
+if (section && !document.getElementById(section)) {
+  const id = { clone: "clone-access", overrides: "job-defaults" }[section] ?? section;
+  const tab = document.querySelector(`.settings nav a[href$="?tab=${CSS.escape(id)}"]`);
+  if (tab) addEventListener("load", () => location.replace(tab.href));
+}
+
 // A reload requests the page instead of posting the form again, and shows no old notice.
 const path = document.querySelector("[data-path]")?.dataset.path ?? location.pathname;
 history.replaceState(null, "", path + location.hash);

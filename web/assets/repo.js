@@ -1,4 +1,4 @@
-// The repository page: refreshes on its own build events, and polls for webhook deliveries.
+// The repository page: refreshes on its own build events, and polls for warnings, which have no event.
 import { follow, poll } from "./live.js";
 
 const page = document.querySelector("[data-events]").dataset;

@@ -40,6 +40,7 @@ type txn struct {
 	outbox *iradix.Txn[Transition]
 	live   *iradix.Txn[struct{}]
 	queued *iradix.Txn[*Job]
+	held   *iradix.Txn[*Job]
 	placed *iradix.Txn[*Job]
 	groups *iradix.Txn[*Job]
 
@@ -80,6 +81,7 @@ func begin(s *State, index uint64) *txn {
 		outbox: s.outbox.Txn(),
 		live:   s.live.Txn(),
 		queued: s.queued.Txn(),
+		held:   s.held.Txn(),
 		placed: s.placed.Txn(),
 		groups: s.groups.Txn(),
 
@@ -115,6 +117,7 @@ func (tx *txn) commit() *State {
 	s.outbox = tx.outbox.CommitOnly()
 	s.live = tx.live.CommitOnly()
 	s.queued = tx.queued.CommitOnly()
+	s.held = tx.held.CommitOnly()
 	s.placed = tx.placed.CommitOnly()
 	s.groups = tx.groups.CommitOnly()
 	s.unfinished = tx.unfinished.CommitOnly()

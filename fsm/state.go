@@ -74,6 +74,7 @@ type State struct {
 	live        *iradix.Tree[struct{}] // builds that have not ended, by BuildID
 	unfinished  *iradix.Tree[int]      // number of builds that have not ended, by repository
 	queued      *iradix.Tree[*Job]     // jobs with status Queued, by JobID
+	held        *iradix.Tree[*Job]     // jobs with status Held, by JobID
 	placed      *iradix.Tree[*Job]     // assigned and running jobs, by node and JobID
 	groups      *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
 	statusSlots *iradix.Tree[uint64]   // Seq of each pending forge notification, by target and StatusSlot
@@ -105,6 +106,7 @@ func NewWithHistory(builds int) *State {
 		live:          iradix.New[struct{}](),
 		unfinished:    iradix.New[int](),
 		queued:        iradix.New[*Job](),
+		held:          iradix.New[*Job](),
 		placed:        iradix.New[*Job](),
 		groups:        iradix.New[*Job](),
 		secrets:       iradix.New[*Secret](),
@@ -188,6 +190,9 @@ func (s *State) Queued() iter.Seq[*Job] {
 
 // QueuedCount counts the jobs that wait for a node.
 func (s *State) QueuedCount() int { return s.queued.Len() }
+
+// Held yields the jobs that await approval, the oldest build's first.
+func (s *State) Held() iter.Seq[*Job] { return values(s.held) }
 
 // Placed yields the jobs that are placed on a node.
 func (s *State) Placed(node NodeID) iter.Seq[*Job] {

@@ -41,6 +41,11 @@ func (tx *txn) putJob(j *Job) {
 	} else {
 		tx.queued.Delete(key)
 	}
+	if j.Status == Held {
+		tx.held.Insert(key, j)
+	} else {
+		tx.held.Delete(key)
+	}
 	if a, ok := j.Current(); ok && j.Status.Placed() {
 		tx.placed.Insert(placedKey(a.Node, j.ID), j)
 	}

@@ -72,7 +72,7 @@ func (s *State) verifyBuilds() error {
 }
 
 func (s *State) verifyJobs() error {
-	queued, placed := 0, 0
+	queued, held, placed := 0, 0, 0
 	it := s.jobs.Root().Iterator()
 	for _, j, ok := it.Next(); ok; _, j, ok = it.Next() {
 		a, tried := j.Current()
@@ -95,6 +95,12 @@ func (s *State) verifyJobs() error {
 		if got, ok := s.queued.Get(j.ID.key()); ok != (j.Status == Queued) || ok && got != j {
 			return fmt.Errorf("job %s is %s, queued index: %v", j.ID, j.Status, ok)
 		}
+		if got, ok := s.held.Get(j.ID.key()); ok != (j.Status == Held) || ok && got != j {
+			return fmt.Errorf("job %s is %s, held index: %v", j.ID, j.Status, ok)
+		}
+		if j.Status == Held {
+			held++
+		}
 		if j.Status == Queued {
 			queued++
 		}
@@ -104,6 +110,9 @@ func (s *State) verifyJobs() error {
 				return fmt.Errorf("job %s is missing from the index of node %s", j.ID, a.Node)
 			}
 		}
+	}
+	if held != s.held.Len() {
+		return fmt.Errorf("%d held jobs, but the index has %d", held, s.held.Len())
 	}
 	if queued != s.queued.Len() || placed != s.placed.Len() {
 		return fmt.Errorf("%d queued and %d placed jobs, but the indexes have %d and %d", queued, placed, s.queued.Len(), s.placed.Len())

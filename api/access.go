@@ -48,6 +48,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/builds/{id}/events":          publicWithTicket,
 	"GET " + prefix + "/builds/{id}/inputs":          publicRead,
 	"GET " + prefix + "/builds/{id}/pipeline":        reader, // source code, which public read does not cover
+	"GET " + prefix + "/builds/{id}/coverage":        publicRead,
 	"GET " + prefix + "/builds/{id}/tests":           publicRead,
 	"GET " + prefix + "/builds/{id}/timeline":        publicRead,
 	"GET " + prefix + "/jobs":                        publicRead,

@@ -69,6 +69,7 @@ func (s *Server) addBuildRoutes() {
 	files.register(s.reg)
 	registerRefs(s.reg)
 	registerTests(s.reg)
+	registerCoverage(s.reg)
 	registerTimeline(s.reg)
 }
 

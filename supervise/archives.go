@@ -272,5 +272,5 @@ func (w *limitedWriter) Write(p []byte) (int, error) {
 }
 
 func formatSummary(sum archive.Summary) string {
-	return fmt.Sprintf("%s, %.1f MiB", display.Count(sum.Files, "file"), float64(sum.Bytes)/(1<<20))
+	return display.Count(sum.Files, "file") + ", " + display.Bytes(sum.Bytes)
 }

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/testresult"
 )
 
 // durationTotals sums the durations of tests under each name by which Split may look them up.
@@ -50,7 +51,7 @@ func dotted(name string) string {
 	return strings.Join(strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(`./\:`, r) }), ".")
 }
 
-func durationKey(dottedName string) uint32 { return hash("", dottedName) }
+func durationKey(dottedName string) uint32 { return testresult.Hash("", dottedName) }
 
 // Durations returns at most limit entries for Split. If not all fit, it prefers files and classes to single tests, and
 // slow ones to fast ones.

@@ -5,13 +5,17 @@ import (
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/testresult"
 )
 
-// finish truncates sum to the size limits of the replicated state, and fills the remaining space with hashes of the
-// passed tests.
+// finish truncates sum to the size limits of the replicated state, and fills the remaining space with the tests
+// that passed and never failed.
 func (r *Reports) finish(sum fsm.TestReport) fsm.TestReport {
 	sum = truncateReport(sum)
-	sum.Passes = r.passes(fsm.MaxReport - sum.Size())
+	for key := range r.failed {
+		delete(r.passed, testresult.Hash(key[0], key[1]))
+	}
+	testresult.SetPasses(&sum, r.passed)
 	return sum
 }
 

@@ -8,10 +8,12 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/testresult"
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
@@ -31,8 +33,8 @@ type Reports struct {
 	durations durationTotals
 
 	sum    fsm.TestReport
-	failed map[[2]string]bool // failed tests; true once a test of the same name has passed
-	passed []uint32           // hashes of the passed tests
+	failed map[[2]string]bool       // failed tests; true once a test of the same name has passed
+	passed map[uint32]time.Duration // the longest duration of each passed test, by hash
 	broken int
 	tests  int
 	added  bool
@@ -97,7 +99,7 @@ func (r *Reports) addTest(c testCase) error {
 	c.Suite, c.Name = truncate(suite, maxName), truncate(name, maxName)
 	c.exactName = c.Suite == suite && c.Name == name && name != ""
 	if c.Name == "" {
-		c.Name = "(without a name)"
+		c.Name = testresult.Unnamed
 	}
 	c.Text = truncate(c.Text, fsm.MaxFailureText)
 	r.sum.Time += c.Time
@@ -134,8 +136,12 @@ func (r *Reports) fail(c testCase) {
 // a rerun as a second test. The failure still counts, because two different tests may share a name.
 func (r *Reports) pass(c testCase) {
 	r.sum.Passed++
+	if r.passed == nil {
+		r.passed = make(map[uint32]time.Duration)
+	}
 	if c.exactName {
-		r.passed = append(r.passed, hash(c.Suite, c.Name))
+		hash := testresult.Hash(c.Suite, c.Name)
+		r.passed[hash] = max(r.passed[hash], c.Time)
 	}
 	key := [2]string{c.Suite, c.Name}
 	if passedSince, failedBefore := r.failed[key]; failedBefore && !passedSince && c.exactName {
@@ -161,7 +167,7 @@ func insertSlowest(slowest []fsm.TestCase, c fsm.TestCase) []fsm.TestCase {
 }
 
 // ellipsis marks the end of truncated text.
-const ellipsis = "…"
+const ellipsis = testresult.Ellipsis
 
 // truncate shortens s to n bytes without splitting a character.
 func truncate(s string, n int) string {

@@ -48,10 +48,10 @@ var mayImport = map[string]string{
 	// Node
 	"internal/node": `access agent api bucket bundle cluster executor fsm heads inbox internal/backup
 		internal/backup/destination internal/doctor internal/forge internal/forge/repos internal/history
-		internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/hostaddr internal/lib/stage
+		internal/history/testhistory internal/lib/backoff internal/lib/display internal/lib/errmark internal/lib/hostaddr internal/lib/stage
 		internal/lib/tlstrust internal/node/acme internal/node/connector internal/node/discovery internal/node/https
 		internal/node/latepush internal/node/rotation internal/node/trigger internal/origin internal/peer internal/settings
-		internal/signin internal/storage internal/storage/cacheindex internal/storage/logindex internal/worker junit link
+		internal/signin internal/storage internal/storage/cacheindex internal/storage/logindex internal/worker link
 		meter notice pipeline replica runner sched secret snapshot trace web`,
 	"internal/worker": `blob checkout cluster executor fsm internal/forge internal/imageshare internal/lib/gitversion
 		internal/lib/textfile internal/settings link pipeline runner secret supervise`,
@@ -79,6 +79,8 @@ var mayImport = map[string]string{
 
 	"internal/node/discovery": "",
 
+	"internal/history/testhistory": "fsm internal/history internal/job/testresult",
+
 	// Forges
 	"agent":                  `fsm inbox internal/forge/webhooksig internal/lib/backoff internal/lib/display internal/origin`,
 	"inbox":                  "fsm",
@@ -96,7 +98,7 @@ var mayImport = map[string]string{
 	// Pipelines
 	"pipeline":        "internal/lib/textfile",
 	"pipeline/sketch": "",
-	"junit":           "fsm internal/lib/xmlfile joblog/mask",
+	"junit":           "fsm internal/job/testresult internal/lib/xmlfile joblog/mask",
 
 	// Import
 	"cmd/narwhal/internal/importer": `cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/github
@@ -144,6 +146,7 @@ var mayImport = map[string]string{
 	"internal/job/statustext":    "fsm",
 	"internal/job/script":        "",
 	"internal/job/testlist":      "",
+	"internal/job/testresult":    "fsm",
 	"checkout": `bundle checkout/internal/gitproto fsm internal/lib/atomicfile internal/lib/display
 		internal/lib/gitversion internal/lib/tlstrust pipeline`,
 	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",
@@ -165,10 +168,10 @@ var mayImport = map[string]string{
 
 	// API and UI
 	"api": `access archive blob bundle fsm inbox internal/forge/health
-		internal/forge/repos internal/history internal/job/grant
+		internal/forge/repos internal/history internal/history/testhistory internal/job/grant internal/job/testresult
 		internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust
 		internal/origin internal/peer internal/settings internal/signin internal/storage/cacheindex
-		internal/storage/logindex internal/storage/replication joblog joblog/ansi joblog/book junit pipeline`,
+		internal/storage/logindex internal/storage/replication joblog joblog/ansi joblog/book pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web":        `api fsm inbox internal/forge/health internal/job/grant internal/job/statustext internal/settings joblog joblog/book pipeline snapshot`,

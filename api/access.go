@@ -62,6 +62,8 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/jobs/{id}/why":               reader,
 	"GET " + prefix + "/repos":                       publicRead,
 	"GET " + prefix + "/refs":                        publicWithTicket,
+	"GET " + prefix + "/tests":                       publicWithTicket,
+	"GET " + prefix + "/tests/history":               publicWithTicket,
 	"GET " + prefix + "/repos/{repo...}":             publicRead,
 	"GET " + prefix + "/jobs/why":                    readerWithTicket,
 	"GET " + prefix + "/schedules":                   reader,

@@ -21,8 +21,8 @@ type Repo struct {
 	Passed int           `json:"passed_percent" doc:"Percentage of the builds in trend that passed"`
 	Usual  time.Duration `json:"usual,omitempty" doc:"Median duration of the passed builds in trend, in nanoseconds; absent if none passed"`
 	Trend  Trend         `json:"trend" doc:"Latest builds whose result is passed, failed or errored, newest first: 30 in a list, 120 for a single repository"`
-	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Slowest tests of the builds in trend; only for a single repository"`
-	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Tests that both failed and passed at the same commit; only for a single repository"`
+	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Slowest tests in the last 100 builds, without forks and narwhal push; only for a single repository"`
+	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Tests that both failed and passed at the same commit in those builds, highest cost first; only for a single repository"`
 
 	Headline *Headline `json:"headline,omitempty" doc:"Status of the default branch; absent if the repository has no builds"`
 
@@ -50,6 +50,9 @@ type RepoTest struct {
 	Time  time.Duration `json:"time" doc:"Longest duration, in nanoseconds"`
 	Times int           `json:"times" doc:"How often the test was among the slowest of a job, or was flaky"`
 	Build fsm.BuildID   `json:"build" doc:"Latest build in which the test was slow or flaky"`
+
+	Median time.Duration `json:"median,omitempty" doc:"Median duration of a slow test's passed runs, in nanoseconds; only in GET /tests"`
+	Cost   int           `json:"cost,omitempty" doc:"Number of builds in which this flaky test failed, and which failed only because of flaky tests"`
 }
 
 const (
@@ -113,14 +116,9 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 		return repoWithoutBuilds(ctx, name)
 	}
 	v := repoView(ctx, stats)
-	var builds []*fsm.BuildRecord
-	for r := range records(ctx, history.Query{Repo: name, Class: history.ClassVerdict}) {
-		if builds = append(builds, r); len(builds) == repoTrendLen {
-			break
-		}
-	}
 	v.RepoRecord = repoRecord(ctx, name)
-	v.Slow, v.Flaky = notableTests(builds)
+	tests := testHistoryOf(ctx).Read(name, "", 0)
+	v.Slow, v.Flaky = repoTests(tests.Slow(), maxTests), repoTests(tests.Flaky(), maxTests)
 	return v, nil
 }
 

@@ -3,13 +3,10 @@ package api
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/history"
-	"github.com/codepr/narwhal/junit"
 )
 
 // BuildTests holds the test results of the jobs of a build.
@@ -19,6 +16,8 @@ type BuildTests struct {
 	Failed  int         `json:"failed"`
 	Skipped int         `json:"skipped"`
 	Jobs    []JobTests  `json:"jobs"`
+
+	Marks FailureMarks `json:"marks,omitempty" doc:"Whether each failure is new, also in jobs without reports. A failure has no mark if that is unknown"`
 }
 
 // JobTests holds the test results of the latest attempt of a job that has reports.
@@ -27,7 +26,7 @@ type JobTests struct {
 	Name    string         `json:"name"`
 	Attempt int            `json:"attempt"`
 	Report  fsm.TestReport `json:"report"`
-	Flaky   []fsm.TestCase `json:"flaky,omitempty" doc:"Tests that failed in one run of this job and passed in another at the same commit"`
+	Flaky   []fsm.TestCase `json:"flaky,omitempty" doc:"Tests that failed in one run of this job and passed in another at the same commit and ref. A fork's build has none"`
 }
 
 func registerTests(reg *registrar) {
@@ -35,6 +34,7 @@ func registerTests(reg *registrar) {
 		OperationID: "build-tests", Method: http.MethodGet, Path: prefix + "/builds/{id}/tests", Tags: []string{"builds"},
 		Summary: "Get the JUnit test results of a build", Middlewares: reg.withETag(fromState),
 	}, buildTests)
+	registerTestHistory(reg)
 }
 
 func buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }, error) {
@@ -43,29 +43,19 @@ func buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }
 	if !ok {
 		return nil, buildNotFound(in.ID)
 	}
-	out := BuildTests{Build: b.ID, Jobs: []JobTests{}}
-	runs := junit.RunsOf(withOtherRuns(ctx, b), b)
+	out := BuildTests{Build: b.ID, Jobs: []JobTests{}, Marks: FailureMarksOf(ctx, b.ID)}
+	runs := testHistoryOf(ctx).ReadCommit(b)
 	for j := range state.Jobs(b.ID) {
 		n, report := newestReport(j)
 		if report == nil {
 			continue
 		}
 		t := JobTests{Job: j.ID, Name: j.Name, Attempt: n, Report: *report}
-		t.Flaky = runs.Flaky(j.Name, *report)
+		t.Flaky = runs.FlakyIn(j, report)
 		out.Passed, out.Failed, out.Skipped = out.Passed+report.Passed, out.Failed+report.Failed, out.Skipped+report.Skipped
 		out.Jobs = append(out.Jobs, t)
 	}
 	return &struct{ Body BuildTests }{out}, nil
-}
-
-// nearbyBuilds is how far from a build junit.RunsOf looks for other runs of its commit.
-const nearbyBuilds = 250
-
-// withOtherRuns returns the request's state with the archived builds of b's commit that are near b.
-func withOtherRuns(ctx context.Context, b *fsm.Build) *fsm.State {
-	return stateOf(ctx).WithRecords(slices.Collect(records(ctx, history.Query{
-		Repo: b.Commit.Repo, SHA: b.Commit.SHA, Before: b.ID + nearbyBuilds, After: b.ID - min(b.ID, nearbyBuilds),
-	}))...)
 }
 
 func newestReport(j *fsm.Job) (n int, report *fsm.TestReport) {

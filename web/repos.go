@@ -40,6 +40,8 @@ func (p *Pages) repo(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	switch head.Tab {
+	case testsTab:
+		p.repoTests(w, r, head)
 	case insightsTab:
 		p.repoInsights(w, r, head)
 	case deploymentsTab:

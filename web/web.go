@@ -99,6 +99,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"repoSettings":   repoSettingsURL,
 		"refName":        refName,
 		"repo":           repoURL,
+		"testURL":        testURL,
 		"duration":       formatDuration,
 		"clock":          clockTag,
 		"action":         describeAction,

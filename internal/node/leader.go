@@ -8,9 +8,10 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/history/testhistory"
 	"github.com/codepr/narwhal/internal/lib/stage"
 	"github.com/codepr/narwhal/internal/node/trigger"
-	"github.com/codepr/narwhal/junit"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/sched"
 )
@@ -134,7 +135,9 @@ func (n *node) testReport(job fsm.JobID, attempt int) *fsm.TestReport {
 	}
 	report := *j.Attempts[attempt-1].Tests
 	if b, ok := s.Build(job.Build); ok {
-		report.Flaky = junit.RunsOf(s, b).Flaky(j.Name, report)
+		n.readHistory(s, func(v *history.View) {
+			report.Flaky = testhistory.Reader{State: s, View: v}.ReadCommit(b).FlakyIn(j, &report)
+		})
 	}
 	return &report
 }

@@ -21,7 +21,8 @@ func testsCommand() *cobra.Command {
 		Long: `Show the results from a build's JUnit reports: the numbers of passed, failed and
 skipped tests, the failure messages, the slowest tests and the flaky tests. A
 test is flaky if it failed in one run of a job and passed in another at the same
-commit.`,
+commit. Each failure is marked as new, as also failing on the default branch, or
+as flaky, if that is known.`,
 		Example: `narwhal build tests 42`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -51,7 +52,11 @@ func showTests(w io.Writer, tests api.BuildTests) {
 	for _, j := range tests.Jobs {
 		for _, c := range j.Report.Failures {
 			fmt.Fprintln(w)
-			terminal.Row(w, terminal.Warning("failed"), j.Name, testName(c.Suite, c.Name))
+			name := testName(c.Suite, c.Name)
+			if m := tests.Marks.Of(j.Job, c.Suite, c.Name); m != nil {
+				name += fmt.Sprintf(" (%s: %s)", m.Label, m.Detail)
+			}
+			terminal.Row(w, terminal.Warning("failed"), j.Name, name)
 			for line := range strings.Lines(c.Text) {
 				fmt.Fprintf(w, "  %s\n", strings.TrimRight(line, "\r\n"))
 			}

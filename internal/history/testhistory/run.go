@@ -1,0 +1,180 @@
+package testhistory
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/testresult"
+)
+
+// subject is something that fails or passes in a job: a test or, if the job names no failed test, a step.
+type subject struct {
+	job  string // see groupName
+	test testresult.Test
+	step string // empty for a test, and for a job that failed outside its steps
+}
+
+func (s subject) isTest() bool { return s.test.Name != "" }
+
+// Run is an attempt that has ended and was not canceled.
+type Run struct {
+	Build   *fsm.Build
+	Job     *fsm.Job
+	Attempt *fsm.Attempt
+}
+
+// Result is the result of a test in a run.
+type Result struct {
+	Run
+	testresult.Result
+	Group string // the job's name without its shard
+	Flaky bool   // the test both failed and passed at this commit
+}
+
+// jobGroup is a job of a build, or all shards of one, because tests move between shards. Each job of a matrix has its
+// own group: a test may pass on one platform and fail on another.
+type jobGroup struct {
+	build *build
+	name  string
+	jobs  []*fsm.Job
+	runs  []Run // those that took place in this build; a job's latest attempt comes first
+}
+
+// groupName returns "test" for the job "test (2/4)", and "test (1.26)" for "test (1.26, 2/4)".
+func groupName(j *fsm.Job) string {
+	if j.Spec == nil || j.Spec.Shard.Total == 0 {
+		return j.Name
+	}
+	shard := fmt.Sprintf("%d/%d)", j.Spec.Shard.Index, j.Spec.Shard.Total)
+	if name, ok := strings.CutSuffix(j.Name, ", "+shard); ok {
+		return name + ")"
+	}
+	return strings.TrimSuffix(j.Name, " ("+shard)
+}
+
+func (g *jobGroup) add(j *fsm.Job) {
+	g.jobs = append(g.jobs, j)
+	if j.TakenFrom != nil || j.ReusedFrom != nil { // it counts in the build that ran it
+		return
+	}
+	for i := range slices.Backward(j.Attempts) {
+		if a := &j.Attempts[i]; hasResult(a) {
+			g.runs = append(g.runs, Run{g.build.Build, j, a})
+		}
+	}
+}
+
+// hasResult is false for a canceled attempt, whose tests may have failed because they were stopped.
+func hasResult(a *fsm.Attempt) bool { return a.Status.Terminal() && a.Status != fsm.Canceled }
+
+// lastRun returns the last attempt of one of the group's jobs, also if another build ran it.
+func (g *jobGroup) lastRun(j *fsm.Job) (Run, bool) {
+	if len(j.Attempts) == 0 {
+		return Run{}, false
+	}
+	a := &j.Attempts[len(j.Attempts)-1]
+	return Run{g.build.Build, j, a}, hasResult(a)
+}
+
+// failures returns what has failed in a run.
+func (g *jobGroup) failures(r Run) (failed []subject) {
+	if step, ok := failedStep(r.Attempt); ok {
+		return []subject{{job: g.name, step: step}}
+	}
+	if report := r.Attempt.Tests; report != nil {
+		for _, c := range report.Failures {
+			if s := g.subjectOf(c); !slices.Contains(failed, s) {
+				failed = append(failed, s)
+			}
+		}
+	}
+	return failed
+}
+
+func (g *jobGroup) subjectOf(c fsm.TestCase) subject {
+	return subject{job: g.name, test: testresult.New(c.Suite, c.Name)}
+}
+
+// failedStep returns the step at which an attempt failed. ok is false unless it has failed and names no failed test.
+// An error, such as a lost node, says nothing about the commit.
+func failedStep(a *fsm.Attempt) (name string, ok bool) {
+	if a.Status != fsm.Failed || a.Tests != nil && len(a.Tests.Failures) > 0 {
+		return "", false
+	}
+	for _, step := range a.Steps {
+		if step.Status == fsm.Failed && !step.Allowed {
+			return step.Name, true
+		}
+	}
+	return "", true
+}
+
+// resultOf returns the result of s in an attempt.
+func resultOf(s subject, a *fsm.Attempt) testresult.Result {
+	if s.isTest() {
+		return s.test.In(a.Tests)
+	}
+	stepPassed := func(step fsm.StepResult) bool { return step.Name == s.step && step.Status == fsm.Passed }
+	switch step, failed := failedStep(a); {
+	case failed && step == s.step:
+		return testresult.Result{Status: testresult.Failed}
+	case s.step == "" && a.Status == fsm.Passed, slices.ContainsFunc(a.Steps, stepPassed):
+		return testresult.Result{Status: testresult.Passed}
+	case a.Status == fsm.Passed:
+		return testresult.Result{Status: testresult.NotRun}
+	}
+	return testresult.Result{}
+}
+
+// ran reports whether a status shows that the test ran.
+func ran(s testresult.Status) bool { return s == testresult.Passed || s == testresult.Failed }
+
+// result returns the result of s in the group's build. That is the latest run of s, or a failure if it ran in several
+// shards and failed in one.
+func (g *jobGroup) result(s subject) (found Result) {
+	var decided *fsm.Job
+	for _, r := range g.runs {
+		if r.Job == decided {
+			continue
+		}
+		if result := resultOf(s, r.Attempt); ran(result.Status) {
+			decided, found = r.Job, Result{Run: r, Result: result, Group: g.name}
+		}
+		if found.Status == testresult.Failed {
+			break
+		}
+	}
+	if decided == nil {
+		return g.resultWithoutRun(s)
+	}
+	return found
+}
+
+// resultWithoutRun returns the result of s if no run of this build records one: NotFailed or NotRun if every job of the
+// group rules out a failure, and otherwise Unknown. If a job of the group did not pass, that is the result's job.
+func (g *jobGroup) resultWithoutRun(s subject) Result {
+	found := Result{Group: g.name, Result: testresult.Result{Status: testresult.NotRun}}
+	for _, j := range g.jobs {
+		r, ok := g.lastRun(j)
+		if !ok {
+			return Result{}
+		}
+		switch status := resultOf(s, r.Attempt).Status; {
+		case status == testresult.Unknown, ran(status) && j.TakenFrom != nil:
+			return Result{}
+		case status == testresult.Failed: // a reused job has passed with this failure
+			return Result{}
+		case status != testresult.NotRun:
+			found.Status = testresult.NotFailed
+		}
+		if j.TakenFrom == nil && (found.Job == nil || r.Attempt.Status != fsm.Passed) {
+			found.Run = r
+		}
+	}
+	if found.Job == nil {
+		return Result{}
+	}
+	return found
+}

@@ -16,6 +16,7 @@
 //	query.go      filters, and iteration over many segments
 //	cursor.go     applying a filter to one segment
 //	branch.go     which build is the status of a branch
+//	retries.go    finding the retries of a build
 //	stats.go      statistics by repository
 //	blobs.go      the logs and artifacts of archived builds
 //	archiver.go   the leader's loop, and archiving

@@ -79,6 +79,8 @@ type index struct {
 	Keys []byte `json:"keys"` // sorted keyEntry values
 	// Results has an index of Statuses for each position: the build's result. Release b1312b20 did not write it.
 	Results []byte `json:"results"`
+	// Retries is nil in a segment that release b1312b20 wrote.
+	Retries *retryIndex `json:"retries"`
 
 	Blocks      []extent `json:"blocks"`
 	BlockStarts []uint16 `json:"block_starts"` // position of each block's first build

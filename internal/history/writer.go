@@ -47,6 +47,8 @@ func (w *Writer) Add(r *fsm.BuildRecord) {
 		w.endBlock()
 	}
 	w.addRow(b)
+	w.index.Retries = cmp.Or(w.index.Retries, &retryIndex{})
+	w.index.Retries.add(b, position)
 	w.keys = append(w.keys, uint64(keyHash(b.Key))<<16|uint64(position))
 	t := timesOf(b, r.Jobs)
 	for _, n := range []int64{unixNano(t.EndedAt), int64(t.Took), unixNano(t.KeepUntil)} {

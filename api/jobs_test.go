@@ -99,10 +99,13 @@ func TestBuildPageShowsPendingApprovals(t *testing.T) {
 	w.Assign(id, "a")
 	w.Must(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: w.Ref(id), Waiting: []string{"de ploy", "undo"}}})
 
-	const held = `Awaiting approval. Run <code>narwhal approve 1.2</code>`
-	const deploy = `Step de ploy is awaiting approval. Run <code>narwhal approve 1.1 --step &#39;de ploy&#39;</code>`
-	const undo = `Step undo is awaiting approval. Run <code>narwhal approve 1.1 --step undo</code>`
-	page := n.Call("GET", "/builds/1", "").Want(200).Body
+	const held = `Awaiting approval. From a terminal, run <code>narwhal approve 1.2</code>`
+	const deploy = `Step <strong>de ploy</strong> is awaiting approval. From a terminal, run <code>narwhal approve 1.1 --step &#39;de ploy&#39;</code>`
+	const undo = `Step <strong>undo</strong> is awaiting approval. From a terminal, run <code>narwhal approve 1.1 --step undo</code>`
+	bothJobs := func() string {
+		return n.Call("GET", "/jobs/1.1/log", "").Want(200).Body + n.Call("GET", "/jobs/1.2/log", "").Want(200).Body
+	}
+	page := bothJobs()
 	for _, want := range []string{held, deploy, undo} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q:\n%s", want, page)
@@ -110,7 +113,7 @@ func TestBuildPageShowsPendingApprovals(t *testing.T) {
 	}
 	n.Call("POST", "/api/v1/jobs/1.1/approve?step=de+ploy", "").Want(200)
 	n.Call("POST", "/api/v1/jobs/1.2/reject", "").Want(200)
-	page = n.Call("GET", "/builds/1", "").Want(200).Body
+	page = bothJobs()
 	if strings.Contains(page, held) || strings.Contains(page, deploy) || !strings.Contains(page, undo) {
 		t.Errorf("the page must show only the undecided step:\n%s", page)
 	}

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -8,25 +9,29 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// artifacts serves the page that lists a job's artifacts.
-func (p *Pages) artifacts(w http.ResponseWriter, r *http.Request) {
-	var list api.ArtifactList
-	path := prefix + r.URL.Path + "?" + url.Values{"name": {r.URL.Query().Get("name")}}.Encode()
-	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: path}, &list); err != nil {
-		p.fail(w, r, err)
-		return
+// artifactFiles is the content of a job's artifacts tab.
+type artifactFiles struct {
+	api.ArtifactList
+	Error string // why the files cannot be listed
+}
+
+// artifacts serves /jobs/{id}/artifacts, which is the build view with that tab selected.
+func (p *Pages) artifacts(w http.ResponseWriter, r *http.Request) { p.jobTab(w, r, artifactsTab) }
+
+// listArtifacts lists a job's files, or those of the artifact that r names. It fails only if there is no such artifact.
+func (p *Pages) listArtifacts(r *http.Request, job *jobCard) (*artifactFiles, error) {
+	files := &artifactFiles{}
+	query := url.Values{"name": {r.URL.Query().Get("name")}, "attempt": {strconv.Itoa(job.ArtifactsAttempt)}}
+	path := prefix + "/jobs/" + job.ID.String() + "/artifacts?" + query.Encode()
+	_, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: path}, &files.ArtifactList)
+	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Status != http.StatusNotFound {
+		files.Error, err = problem.Detail, nil
 	}
-	type file struct {
-		api.Artifact
-		URL string
-	}
-	v := struct {
-		api.ArtifactList
-		Rows []file
-	}{ArtifactList: list}
-	for _, f := range list.Files {
-		q := url.Values{"path": {f.Path}, "attempt": {strconv.Itoa(list.Attempt)}}
-		v.Rows = append(v.Rows, file{f, prefix + r.URL.Path + "/file?" + q.Encode()})
-	}
-	p.page(w, r, "artifacts", "Artifacts of "+list.Name, v)
+	return files, err
+}
+
+// FileURL returns the URL that downloads one file.
+func (f *artifactFiles) FileURL(path string) string {
+	query := url.Values{"path": {path}, "attempt": {strconv.Itoa(f.Attempt)}}
+	return prefix + "/jobs/" + f.Job.String() + "/artifacts/file?" + query.Encode()
 }

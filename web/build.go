@@ -1,171 +1,193 @@
 package web
 
+// The build view is one page: the build's verdict and actions, a list of its jobs, and beside the list either one job
+// (build_job.go) or the overview (build_overview.go).
+
 import (
-	"context"
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 )
 
-const (
-	explainTimeout = time.Second // keeps the page fast if the leader is unreachable
-	maxReasons     = 8           // wait reasons shown per job
-	maxPageTests   = 10          // failed tests shown per job
-)
-
-// buildPage is the data for build.html.
+// buildPage is the data for build.html and its parts. Exactly one of Job and Overview is set.
 type buildPage struct {
-	Build    api.Build
-	Graph    *graph
-	Jobs     []jobCard
-	Failed   int // the first Failed of Jobs have failed
-	Live     bool
-	Key      string // idempotency key: submitting a form twice creates one build
-	Timeline *api.Timeline
+	Build   api.Build
+	Retries []api.Build // oldest first
+	Can     permissions
+	Back    string // URL to return to after signing in
+	Live    bool
+	Key     string // idempotency key: submitting a form twice creates one build
+	Refresh string // URL that returns the same selection without the log; it also accepts a failover ticket
+
+	Jobs     []*jobCard // in the order of the pipeline file
+	Failed   []*jobCard // in the order in which they ended
+	Held     []*jobCard // those that await approval
+	Job      *jobPane
+	Overview *buildOverview
+
 	// Inputs holds the build's inputs, one per line.
 	Inputs string
 	// Declared lists the inputs that the pipeline file declares. It is empty if they can't be read.
 	Declared []declaredInput
-	// MissingInput is true if planning failed because a required input has no value.
-	MissingInput bool
 }
 
-// jobCard is one job on the build page.
-type jobCard struct {
-	api.Job
-	Current      api.Attempt
-	Steps        []logStep
-	Blockers     []string // unfinished jobs that this job needs
-	Reasons      []fsm.Reason
-	More         int    // number of reasons omitted
-	ExplainError string // why the wait reasons are unavailable
-	Estimate     string // time estimate from earlier builds
-	Tests        *fsm.TestReport
-	Failures     []fsm.TestCase
-	Artifacts    *fsm.Artifacts
-	Excerpt      *failureExcerpt
-}
-
+// build serves /builds/{id}. The parameter job selects a job, and tab=overview the overview.
 func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
-	state := api.StateOf(r.Context())
 	id, _ := strconv.ParseUint(r.PathValue("id"), 10, 64) // an invalid ID parses as 0, which is never found
-	b, ok := state.Build(fsm.BuildID(id))
+	v, problem := p.newBuildPage(r, fsm.BuildID(id))
+	if problem != nil {
+		p.Problem(w, r, problem)
+		return
+	}
+	job, tab := r.URL.Query().Get("job"), r.URL.Query().Get("tab")
+	if first := v.defaultJob(); first != nil && job == "" && tab != buildOverviewTab {
+		job = first.ID.String()
+	}
+	if job != "" {
+		p.showJob(w, r, v, job, tab)
+		return
+	}
+	v.Overview = p.newOverview(r, v)
+	v.Refresh = v.OverviewURL() + "&refresh"
+	p.page(w, r, "build", fmt.Sprintf("Build %d", id), v)
+}
+
+// jobLog serves /jobs/{id}/log, which is the build view with that job selected.
+func (p *Pages) jobLog(w http.ResponseWriter, r *http.Request) {
+	p.jobTab(w, r, r.URL.Query().Get("tab"))
+}
+
+// jobTab serves a tab of the job in the request's path.
+func (p *Pages) jobTab(w http.ResponseWriter, r *http.Request, tab string) {
+	j, _, problem := requestedAttempt(r)
+	if problem != nil {
+		p.Problem(w, r, problem)
+		return
+	}
+	v, problem := p.newBuildPage(r, j.ID.Build)
+	if problem != nil {
+		p.Problem(w, r, problem)
+		return
+	}
+	p.showJob(w, r, v, j.ID.String(), tab)
+}
+
+func (p *Pages) showJob(w http.ResponseWriter, r *http.Request, v *buildPage, job, tab string) {
+	j, a, problem := findAttempt(r, v.Build.ID, job)
+	if problem != nil {
+		p.Problem(w, r, problem)
+		return
+	}
+	card := v.Jobs[slices.IndexFunc(v.Jobs, func(c *jobCard) bool { return c.ID == j.ID })]
+	card.Selected = true
+	var err error
+	if v.Job, err = p.newJobPane(r, card, a, cmp.Or(tab, logTab)); err != nil {
+		p.fail(w, r, err)
+		return
+	}
+	query := url.Values{"job": {j.ID.String()}, "tab": {v.Job.Tab}}
+	if a.N > 0 && v.Job.Tab == logTab || r.URL.Query().Get("attempt") != "" {
+		query.Set("attempt", strconv.Itoa(a.N)) // the refreshed parts must describe the log that the page has
+	}
+	v.Refresh = fmt.Sprintf("/builds/%d?%s&refresh", j.ID.Build, query.Encode())
+	p.page(w, r, "build", fmt.Sprintf("%s · build %d", j.Name, j.ID.Build), v)
+}
+
+// newBuildPage returns the page of a build, with nothing selected.
+func (p *Pages) newBuildPage(r *http.Request, id fsm.BuildID) (*buildPage, *api.Problem) {
+	state := api.StateOf(r.Context())
+	b, ok := state.Build(id)
 	if !ok {
-		p.Problem(w, r, buildNotFound(fsm.BuildID(id)))
-		return
+		return nil, buildNotFound(id)
 	}
-	v := buildPage{Build: api.ViewBuild(b), Live: !b.Status.Terminal(), Key: rand.Text()}
-	for j := range state.Jobs(b.ID) {
-		v.Build.Jobs = append(v.Build.Jobs, api.ViewJob(state, j))
+	v := &buildPage{
+		Build: api.ViewBuild(b), Retries: api.RetriesOf(r.Context(), b), Can: permissionsOf(r), Back: api.ReturnPath(r),
+		Live: !b.Status.Terminal(), Key: rand.Text(), Inputs: inputLines(b.Inputs), Declared: p.declaredInputs(r, b),
 	}
-	v.Graph = drawGraph(v.Build.Jobs)
 	estimates := p.api.Estimates(r.Context(), b)
-	v.Inputs = inputLines(b.Inputs)
-	v.Declared = p.declaredInputs(r, b)
-	v.MissingInput = b.Status == fsm.Errored && slices.ContainsFunc(v.Declared, func(in declaredInput) bool { return in.Required && in.Value == "" })
-	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, b.ID)},
-		&v.Timeline); err != nil {
-		p.log.Debug("read timeline", "build", b.ID, "err", err) // the page renders without a timeline
-	}
-	for j := range state.Jobs(b.ID) {
-		card := jobCard{Job: api.ViewJob(state, j)}
-		a, _ := j.Current()
-		card.Steps = stepStatuses(&card.Job, a, -1)
-		if n := len(card.Attempts); n > 0 {
-			card.Current = card.Attempts[n-1]
-		}
-		if j.Status == fsm.Blocked {
-			card.Blockers = blockers(state, j)
-		}
-		card.Estimate = estimates[j.ID].Describe(formatDuration)
-		card.setResults()
+	for j := range state.Jobs(id) {
+		card := newJobCard(state, j, estimates[j.ID])
 		v.Jobs = append(v.Jobs, card)
-	}
-	if permissionsOf(r).Read {
-		var waiting []*jobCard
-		for i := range v.Jobs {
-			if v.Jobs[i].Status == fsm.Queued {
-				waiting = append(waiting, &v.Jobs[i])
-			}
+		if card.Failed() {
+			v.Failed = append(v.Failed, card)
 		}
-		p.explain(r, waiting)
+		if card.AwaitsApproval() {
+			v.Held = append(v.Held, card)
+		}
 	}
-	slices.SortStableFunc(v.Jobs, func(a, b jobCard) int { return a.rank() - b.rank() })
-	v.Failed = sortFailedFirst(v.Jobs)
-	p.addExcerpts(r, state, v.Jobs[:v.Failed])
-	p.page(w, r, "build", fmt.Sprintf("Build %d", b.ID), v)
+	slices.SortStableFunc(v.Failed, func(a, b *jobCard) int { return a.EndedAt.Compare(b.EndedAt) })
+	return v, nil
 }
 
-// rank sorts the plan jobs that have passed last, because the other jobs matter more.
-func (c *jobCard) rank() int {
-	if c.Kind == fsm.KindPlan && c.Status == fsm.Passed {
-		return 1
+// defaultJob returns the job on which the page opens: the first failure, or else a job that awaits approval or runs,
+// or else the only job. It returns nil for the overview. A plan job soon ends, so a running one does not count.
+func (v *buildPage) defaultJob() *jobCard {
+	jobs := slices.DeleteFunc(slices.Clone(v.Jobs), func(c *jobCard) bool { return c.Kind == fsm.KindPlan })
+	running := slices.IndexFunc(jobs, func(c *jobCard) bool { return c.Status == fsm.Running })
+	switch {
+	case len(v.Failed) > 0:
+		return v.Failed[0]
+	case len(v.Held) > 0:
+		return v.Held[0]
+	case running >= 0:
+		return jobs[running]
+	case len(jobs) == 1:
+		return jobs[0]
 	}
-	return 0
+	return nil
 }
 
-// setResults copies the test report and the artifacts, each from the latest attempt that has them.
-func (c *jobCard) setResults() {
-	for _, a := range c.Attempts {
-		if a.Tests != nil {
-			c.Tests = a.Tests
-		}
-		if a.Artifacts != nil {
-			c.Artifacts = a.Artifacts
-		}
-	}
-	if c.Tests != nil {
-		c.Failures = c.Tests.Failures[:min(len(c.Tests.Failures), maxPageTests)]
-	}
+// OverviewURL returns the URL of the build's overview.
+func (v *buildPage) OverviewURL() string {
+	return fmt.Sprintf("/builds/%d?tab=%s", v.Build.ID, buildOverviewTab)
 }
 
-// explain asks the leader why the jobs are waiting. For jobs beyond api.MaxExplained, the page shows the "narwhal
-// why" command instead.
-func (p *Pages) explain(r *http.Request, waiting []*jobCard) {
-	waiting = waiting[:min(len(waiting), api.MaxExplained)]
-	if len(waiting) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), explainTimeout)
-	defer cancel()
-	cards := make(map[fsm.JobID]*jobCard, len(waiting))
-	ids := make([]string, len(waiting))
-	for i, c := range waiting {
-		cards[c.ID], ids[i] = c, c.ID.String()
-	}
-	var found struct {
-		Jobs []api.Explanation `json:"jobs"`
-	}
-	_, err := p.api.Do(r.WithContext(ctx),
-		api.Call{Method: http.MethodGet, Path: prefix + "/jobs/why?jobs=" + strings.Join(ids, ",")}, &found)
-	if err != nil {
-		for _, c := range waiting {
-			c.ExplainError = fmt.Sprintf("Wait reason unavailable: %s.", err)
+// Reason returns the build's reason, unless it only repeats that of a failed job.
+func (v *buildPage) Reason() string {
+	for _, c := range v.Failed {
+		if c.Reason != "" && strings.HasSuffix(v.Build.Reason, c.Reason) {
+			return ""
 		}
 	}
-	for _, explanation := range found.Jobs {
-		c := cards[explanation.Job]
-		c.More = max(0, len(explanation.Reasons)-maxReasons)
-		c.Reasons = explanation.Reasons[:len(explanation.Reasons)-c.More]
-	}
+	return v.Build.Reason
 }
 
-// blockers returns the names of the unfinished jobs that j waits for.
-func blockers(state *fsm.State, j *fsm.Job) (names []string) {
-	for need := range state.Dependencies(j) {
-		if !need.Status.Terminal() {
-			names = append(names, need.Name)
+// NextApproval returns a job that the user can go on to approve, or nil. It is nil if the selected job is one.
+func (v *buildPage) NextApproval() (next *jobCard) {
+	for _, c := range slices.Backward(v.Held) {
+		switch {
+		case c.Refusal != "":
+		case c.Selected:
+			return nil
+		default:
+			next = c
 		}
 	}
-	return names
+	return next
+}
+
+// CanRetryJob reports whether the selected job can run again.
+func (v *buildPage) CanRetryJob() bool {
+	if v.Job == nil || !v.Can.Build || v.Live && v.Build.CanceledBy != "" {
+		return false
+	}
+	j := v.Job
+	return j.Kind != fsm.KindPlan && j.Status.Terminal() && j.Status != fsm.Skipped && j.Cause != fsm.CauseNeeds
+}
+
+// MissingInput reports whether planning failed because a required input has no value.
+func (v *buildPage) MissingInput() bool {
+	return v.Build.Status == fsm.Errored &&
+		slices.ContainsFunc(v.Declared, func(in declaredInput) bool { return in.Required && in.Value == "" })
 }
 
 // inputLines formats inputs for the retry form: one name=value per line, sorted by name. Continuation lines of a

@@ -2,11 +2,9 @@ package web
 
 import (
 	"context"
-	"fmt"
 	"html/template"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -15,7 +13,6 @@ import (
 )
 
 const (
-	maxExcerpts     = 3 // failed jobs whose logs the build page reads
 	excerptTimeout  = 2 * time.Second
 	excerptLines    = 20
 	excerptBytes    = 32 << 10 // of HTML
@@ -28,9 +25,7 @@ type failureExcerpt struct {
 	Command     []excerptLine
 	CommandMore int // lines of the command that are omitted
 	Output      []excerptLine
-	LogURL      string // without a fragment
 	LastLine    int
-	Error       string // why the log is unavailable
 }
 
 type excerptLine struct {
@@ -38,59 +33,24 @@ type excerptLine struct {
 	HTML template.HTML
 }
 
-// Failed reports whether the job makes its build fail.
-func (c *jobCard) Failed() bool {
-	return (c.Status == fsm.Failed || c.Status == fsm.Errored) && !c.Allowed
-}
-
-// ReasonInJob reports whether the first job, which is at the top of the page, already shows the build's reason.
-func (v buildPage) ReasonInJob() bool {
-	return v.Failed > 0 && v.Jobs[0].Reason != "" && strings.HasSuffix(v.Build.Reason, v.Jobs[0].Reason)
-}
-
-// sortFailedFirst moves the failed jobs to the front, in the order in which they ended. It returns their number.
-func sortFailedFirst(cards []jobCard) (failed int) {
-	var first, rest []jobCard
-	for _, c := range cards {
-		if c.Failed() {
-			first = append(first, c)
-		} else {
-			rest = append(rest, c)
-		}
+// addExcerpt reads the end of the log of a failed attempt.
+func (p *Pages) addExcerpt(r *http.Request, pane *jobPane, a fsm.Attempt) {
+	if !isFailure(a.Status) || pane.Kind == fsm.KindPlan && a.Cause == fsm.CauseConfig {
+		return // the reason of such a plan job lists the errors in the pipeline file
 	}
-	slices.SortStableFunc(first, func(a, b jobCard) int { return a.EndedAt.Compare(b.EndedAt) })
-	copy(cards, slices.Concat(first, rest))
-	return len(first)
-}
-
-// addExcerpts reads the end of the log of the first failed jobs.
-func (p *Pages) addExcerpts(r *http.Request, state *fsm.State, failed []jobCard) {
 	ctx, cancel := context.WithTimeout(r.Context(), excerptTimeout)
 	defer cancel()
-	for i := range failed[:min(len(failed), maxExcerpts)] {
-		card := &failed[i]
-		j, ok := state.Job(card.ID)
-		if !ok || len(j.Attempts) == 0 {
-			continue
-		}
-		a := j.Attempts[len(j.Attempts)-1]
-		if j.Kind == fsm.KindPlan && a.Cause == fsm.CauseConfig {
-			continue // the job's reason lists the errors in the pipeline file
-		}
-		log, err := p.api.LogIndex(ctx, j.ID, a, 0)
-		card.Excerpt = &failureExcerpt{LogURL: fmt.Sprintf("/jobs/%s/log?attempt=%d", j.ID, a.N)}
-		// A partial log would show the wrong lines as the last ones. A lost attempt has no others.
-		if err != nil && (a.Cause != fsm.CauseNodeLost || log.Lines() == 0) {
-			card.Excerpt.Error = err.Error()
-			continue
-		}
-		card.Excerpt.read(log, card)
+	log, err := p.api.LogIndex(ctx, pane.ID, a, 0)
+	// A partial log would show the wrong lines as the last ones. A lost attempt has no others.
+	if err == nil || a.Cause == fsm.CauseNodeLost {
+		pane.Excerpt = &failureExcerpt{}
+		pane.Excerpt.read(log, pane.Log)
 	}
 }
 
 // read takes the last command and the last output of the first failed step. If no step failed, or if that step logged
 // nothing, it takes the end of the log.
-func (e *failureExcerpt) read(log *book.Index, card *jobCard) {
+func (e *failureExcerpt) read(log *book.Index, card *logView) {
 	step, from, to := joblog.Narwhal, 1, log.Lines()
 	if i := slices.IndexFunc(card.Steps, logStep.failed); i >= 0 {
 		if name := card.Job.Steps[i]; name == card.Steps[i].Name { // an unnamed step's title is its first command

@@ -3,7 +3,6 @@ package web_test
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -47,23 +46,20 @@ func TestFailedJobComesFirst(t *testing.T) {
 	failJob(t, w, job(id, 2), append(records, "1\tanother step", "0\t"+hostile, "-1\tcleaning up")...)
 
 	page := u.page("/builds/1")
-	order := regexp.MustCompile(`id="(job-1\.\d|graph)"`).FindAllString(page, -1)
-	if got, want := strings.Join(order, " "), `id="job-1.2" id="graph" id="job-1.1" id="job-1.0"`; got != want {
-		t.Errorf("order of the page = %s, want %s", got, want)
-	}
-	wantText(t, "the failed build", page,
-		[]string{`$ make \`, "&gt; test", "output 12.", "output 30.", "alert(1)", `href="/jobs/1.2/log?attempt=1#L36"`},
+	cause := func(page string) string { return capture(t, page, `(?s)id="job-cause"(.*?)class="job-log"`) }
+	wantText(t, "the failed build", cause(page),
+		[]string{`$ make \`, "&gt; test", "output 12.", "output 30.", "alert(1)", `href="#L36"`},
 		[]string{"earlier", "output 11.", "another step", "cleaning up"})
 
 	id = w.Build("test")
 	failJob(t, w, job(id, 1), "-1\tpulling the image", "-1\tno such image")
-	wantText(t, "a step without output", u.page("/builds/2"), []string{"no such image"}, []string{"Failed command"})
+	wantText(t, "a step without output", cause(u.page("/builds/2")), []string{"no such image"}, []string{"Failed command"})
 
 	id = w.Build("test")
 	failJob(t, w, job(id, 1), "0\toutput")
 	w.Nodes["a"].Down = true
 	w.Elect("b")
-	wantText(t, "the log's node is down", u.page("/builds/3"), []string{"The log is unavailable", "exit code 2"}, nil)
+	wantText(t, "the log's node is down", u.page("/builds/3"), []string{"is unreachable", "exit code 2"}, nil)
 }
 
 func TestLogTimestamps(t *testing.T) {

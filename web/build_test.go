@@ -107,7 +107,7 @@ func TestForms(t *testing.T) {
 				n.PostForm("", path, nil, fetchSite, sameOrigin).Want(401)
 			}
 			location := n.PostForm(cookie, "/jobs/1.2/approve", nil, fetchSite, sameOrigin).Want(303).Header.Get("Location")
-			if !strings.HasPrefix(location, "/builds/1?index=") {
+			if !strings.HasPrefix(location, "/jobs/1.2/log?index=") {
 				t.Errorf("approval redirects to %q", location)
 			}
 			if page := n.CallWithoutToken("GET", location, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page,
@@ -137,7 +137,8 @@ func TestForms(t *testing.T) {
 			// Retry only the failed jobs, which include the canceled job test.
 			location = n.PostForm(cookie, "/builds/1/retry", url.Values{"key": {key[1] + "-failed"}, "failed": {"yes"}},
 				fetchSite, sameOrigin).Want(303).Header.Get("Location")
-			if page := n.CallWithoutToken("GET", location, "", "Cookie", cookie).Want(200).Body; !strings.Contains(page, `reused from <a href="/builds/1#job-1.0">job 1.0</a>`) {
+			if page := n.CallWithoutToken("GET", location+"&job=3.0", "", "Cookie", cookie).Want(200).Body; !strings.Contains(page,
+				`reused from <a href="/jobs/1.0/log">job 1.0</a>`) {
 				t.Errorf("plan job was not reused:\n%s", page)
 			}
 		})

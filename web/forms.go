@@ -57,7 +57,7 @@ func (p *Pages) registerForms() {
 		q.Set("comment", r.PostFormValue("comment"))
 		q.Set("rollback", strconv.FormatBool(r.PostForm.Has("rollback")))
 		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path + "?" + q.Encode()}, &j)
-		return fmt.Sprintf("/builds/%d", j.Build), index, err
+		return urlAfterChange(&j), index, err
 	}
 	node := func(r *http.Request) (string, uint64, error) {
 		var n api.Node
@@ -81,8 +81,17 @@ func (p *Pages) registerForms() {
 	p.handleForm("/jobs/{id}/cancel", func(r *http.Request) (string, uint64, error) {
 		var j api.Job
 		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path}, &j)
-		return fmt.Sprintf("/builds/%d", j.Build), index, err
+		return urlAfterChange(&j), index, err
 	})
+}
+
+// urlAfterChange returns the page that shows the effect of a button on a job. The effect on a plan job is in the jobs
+// that it plans.
+func urlAfterChange(j *api.Job) string {
+	if j.Kind == fsm.KindPlan {
+		return fmt.Sprintf("/builds/%d", j.Build)
+	}
+	return jobURL(j.ID)
 }
 
 func (p *Pages) handleForm(path string, do func(r *http.Request) (redirect string, index uint64, err error)) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -26,12 +25,11 @@ type graph struct {
 	Edges         []string // SVG path data
 }
 
+// graphBox is a job or a folded matrix.
 type graphBox struct {
-	Job   api.Job
+	Jobs  jobGroup
 	X, Y  int
-	Label string // the job's name, truncated to fit
-	Sub   string // the line below the label
-	URL   string
+	Label string // the name, truncated to fit
 }
 
 // BoxWidth returns the width of a box, in pixels.
@@ -40,63 +38,29 @@ func (*graph) BoxWidth() int { return boxWidth }
 // BoxHeight returns the height of a box, in pixels.
 func (*graph) BoxHeight() int { return boxHeight }
 
-// drawGraph lays out the jobs, omitting the first plan job and the later ones that have passed. narwhal.yml does not
-// allow dependency cycles; jobs in one would end up in a single column.
-func drawGraph(jobs []api.Job) *graph {
-	index := make(map[string]int) // index in list, by job name
-	var list []api.Job
-	for _, j := range jobs {
-		if j.Kind != fsm.KindPlan || j.ID.Seq != 0 && j.Status != fsm.Passed {
-			index[j.Name] = len(list)
-			list = append(list, j)
-		}
-	}
-	column := make([]int, len(list))
-	for range list { // no dependency chain is longer than the list
-		moved := false
-		for i, j := range list {
-			for _, need := range j.Needs {
-				if k, ok := index[need]; ok && column[k] >= column[i] && column[k] < len(list) {
-					column[i], moved = column[k]+1, true
-				}
-			}
-		}
-		if !moved {
-			break
-		}
-	}
-	columns := make(map[int][]int)
-	for i, c := range column {
-		columns[c] = append(columns[c], i)
-	}
-	g := &graph{}
-	row := make([]int, len(list))
-	for c := 0; c <= len(list); c++ {
-		boxes := columns[c]
+// drawGraph lays out the jobs, omitting the first plan job and the later ones that have passed.
+func drawGraph(jobs []*jobCard) *graph {
+	groups := foldMatrices(slices.DeleteFunc(slices.Clone(jobs), func(c *jobCard) bool {
+		return c.Kind == fsm.KindPlan && (c.ID.Seq == 0 || c.Status == fsm.Passed)
+	}))
+	needs := groupNeeds(groups)
+	g, boxes, row := &graph{}, make([]graphBox, len(groups)), make([]int, len(groups))
+	for c, column := range graphColumns(needs) {
 		// Place jobs next to their dependencies to reduce edge crossings.
-		slices.SortStableFunc(boxes, func(a, b int) int {
-			return cmp.Compare(meanNeedsRow(list[a], index, row), meanNeedsRow(list[b], index, row))
+		slices.SortStableFunc(column, func(a, b int) int {
+			return cmp.Compare(meanRow(needs[a], row), meanRow(needs[b], row))
 		})
-		for r, i := range boxes {
-			row[i] = r
-			b := graphBox{Job: list[i], X: margin + c*(boxWidth+columnGap), Y: margin + r*(boxHeight+rowGap)}
-			b.Label, b.Sub, b.URL = truncate(list[i].Name, 20), jobSummary(list[i]), fmt.Sprintf("/jobs/%s/log", list[i].ID)
-			g.Boxes = append(g.Boxes, b)
+		for r, i := range column {
+			b := graphBox{groups[i], margin + c*(boxWidth+columnGap), margin + r*(boxHeight+rowGap),
+				truncate(groups[i].Name(), 20)}
+			boxes[i], row[i], g.Boxes = b, r, append(g.Boxes, b)
 			g.Width, g.Height = max(g.Width, b.X+boxWidth+margin), max(g.Height, b.Y+boxHeight+margin)
 		}
 	}
-	boxByName := make(map[string]graphBox)
-	for _, b := range g.Boxes {
-		boxByName[b.Job.Name] = b
-	}
-	for _, b := range g.Boxes {
-		for _, need := range b.Job.Needs {
-			from, ok := boxByName[need]
-			if !ok {
-				continue
-			}
-			x1, y1, x2, y2 := from.X+boxWidth, from.Y+boxHeight/2, b.X, b.Y+boxHeight/2
-			bend := columnGap / 2
+	for i, to := range boxes {
+		for _, need := range needs[i] {
+			from, bend := boxes[need], columnGap/2
+			x1, y1, x2, y2 := from.X+boxWidth, from.Y+boxHeight/2, to.X, to.Y+boxHeight/2
 			g.Edges = append(g.Edges,
 				fmt.Sprintf("M%d %dH%dC%d %d %d %d %d %d", x1, y1, x2-columnGap, x2-bend, y1, x2-bend, y2, x2, y2))
 		}
@@ -104,18 +68,57 @@ func drawGraph(jobs []api.Job) *graph {
 	return g
 }
 
-// meanNeedsRow returns the mean row of a job's dependencies.
-func meanNeedsRow(j api.Job, index map[string]int, row []int) float64 {
-	sum, n := 0, 0
-	for _, need := range j.Needs {
-		if k, ok := index[need]; ok {
-			sum, n = sum+row[k], n+1
+// groupNeeds returns, for each group, the indexes of the other groups that it depends on.
+func groupNeeds(groups []jobGroup) [][]int {
+	index := make(map[string]int) // by job name
+	for i, group := range groups {
+		for _, c := range group {
+			index[c.Name] = i
 		}
 	}
-	if n == 0 {
-		return 0
+	needs := make([][]int, len(groups))
+	for i, group := range groups {
+		for _, c := range group {
+			for _, name := range c.Needs {
+				if k, ok := index[name]; ok && k != i && !slices.Contains(needs[i], k) {
+					needs[i] = append(needs[i], k)
+				}
+			}
+		}
 	}
-	return float64(sum) / float64(n)
+	return needs
+}
+
+// graphColumns returns the indexes of the groups in each column. narwhal.yml does not allow dependency cycles; groups
+// in one would end up in the last columns.
+func graphColumns(needs [][]int) (columns [][]int) {
+	column := make([]int, len(needs))
+	for moved := true; moved; {
+		moved = false
+		for i := range needs {
+			for _, k := range needs[i] {
+				if column[k] >= column[i] && column[k] < len(needs) { // no chain is longer than the list
+					column[i], moved = column[k]+1, true
+				}
+			}
+		}
+	}
+	for i, c := range column {
+		for len(columns) <= c {
+			columns = append(columns, nil)
+		}
+		columns[c] = append(columns[c], i)
+	}
+	return columns
+}
+
+// meanRow returns the mean row of some groups, or 0 if there are none.
+func meanRow(groups, row []int) float64 {
+	sum := 0
+	for _, i := range groups {
+		sum += row[i]
+	}
+	return float64(sum) / float64(max(len(groups), 1))
 }
 
 // truncate shortens text to n characters.
@@ -125,16 +128,4 @@ func truncate(text string, n int) string {
 		return text
 	}
 	return string(runes[:n-1]) + "…"
-}
-
-// jobSummary returns a job's status and duration as a short text.
-func jobSummary(j api.Job) string {
-	text := string(j.Status)
-	if j.Allowed && (j.Status == fsm.Failed || j.Status == fsm.Errored) {
-		text += ", allowed"
-	}
-	if d := elapsed(j.StartedAt, j.EndedAt); d != "" {
-		text += " · " + d
-	}
-	return text
 }

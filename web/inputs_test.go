@@ -33,7 +33,7 @@ func TestDeclaredInputs(t *testing.T) {
 	if _, err := n.Server.Inputs(canceled, b); err == nil {
 		t.Error("Inputs succeeded with a canceled context")
 	}
-	page := n.Call("GET", "/builds/1", "").Want(200) // the canceled call must not affect later ones
+	page := n.Call("GET", "/builds/1?tab=overview", "").Want(200) // the canceled call must not affect later ones
 	wantPolicy(t, "a build with inputs", page)
 	wantText(t, "the build page", page.Body, []string{
 		`<details class="menu" open>`, `name="fields"`, `<option selected>info</option><option>debug</option>`, `how &lt;loud&gt;`, `name="input.place"`, `>place (required)`,

@@ -16,10 +16,9 @@ import (
 	"github.com/codepr/narwhal/joblog/book"
 )
 
-// logView is the data for log.html: the log of one attempt.
+// logView is the data for the parts in log.html: the log of one attempt.
 type logView struct {
 	Job       api.Job
-	Build     api.Build
 	Trust     grant.Trust
 	N         int // attempt number; 0 if the job has no attempt yet
 	Attempt   api.Attempt
@@ -59,7 +58,7 @@ func (v *logView) setFormat(r *http.Request) {
 	default:
 		v.More += "?timestamps=1"
 	}
-	v.Toggle = (&url.URL{Path: r.URL.Path, RawQuery: toggled.Encode()}).String()
+	v.Toggle = (&url.URL{Path: jobURL(v.Job.ID), RawQuery: toggled.Encode()}).String()
 }
 
 // logStep is the status of one step of the attempt.
@@ -86,10 +85,11 @@ type logGroup struct {
 }
 
 // newLogView returns a view with everything that does not require reading the log.
-func newLogView(s *fsm.State, j *fsm.Job, a fsm.Attempt, lastStep int) *logView {
-	v := &logView{Job: api.ViewJob(s, j), N: a.N, Status: j.Status, Live: !j.Status.Terminal()}
-	if b, ok := s.Build(j.ID.Build); ok {
-		v.Build, v.Trust = api.ViewBuild(b), s.JobGrant(b, j).Trust()
+func newLogView(s *fsm.State, job api.Job, a fsm.Attempt) *logView {
+	v := &logView{Job: job, N: a.N, Status: job.Status, Live: !job.Status.Terminal()}
+	j, _ := s.Job(job.ID)
+	if b, ok := s.Build(job.Build); ok {
+		v.Trust = s.JobGrant(b, j).Trust()
 	}
 	base := "/jobs/" + j.ID.String()
 	v.Raw = fmt.Sprintf("%s%s/logs?attempt=%d", prefix, base, max(a.N, 1))
@@ -102,7 +102,7 @@ func newLogView(s *fsm.State, j *fsm.Job, a fsm.Attempt, lastStep int) *logView 
 			v.Newer = a.N + 1
 		}
 	}
-	v.Steps = stepStatuses(&v.Job, a, lastStep)
+	v.Steps = stepStatuses(&v.Job, a, joblog.Narwhal)
 	return v
 }
 
@@ -131,7 +131,7 @@ func stepStatuses(job *api.Job, a fsm.Attempt, lastStep int) []logStep {
 }
 
 func (s logStep) failed() bool {
-	return (s.Status == fsm.Failed || s.Status == fsm.Errored) && !s.Allowed
+	return isFailure(s.Status) && !s.Allowed
 }
 
 // arrange assigns the log's groups to steps and adds empty groups for steps without output.
@@ -186,17 +186,23 @@ func firstFailureLine(log *book.Index, steps []logStep) int {
 	return 0
 }
 
-// requestedAttempt returns the job and the attempt that a request names. The default is the current attempt, or the
-// zero Attempt if the job has none yet.
+// requestedAttempt returns the job in a request's path, and the attempt that the request names.
 func requestedAttempt(r *http.Request) (*fsm.Job, fsm.Attempt, *api.Problem) {
-	id, err := fsm.ParseJobID(r.PathValue("id"))
+	id, _ := fsm.ParseJobID(r.PathValue("id")) // findAttempt reports the error
+	return findAttempt(r, id.Build, r.PathValue("id"))
+}
+
+// findAttempt returns a job and the attempt that r names. The default is the current attempt, or the zero Attempt if
+// the job has none yet. build must be the build in r's path: the caller's access is checked only for that one.
+func findAttempt(r *http.Request, build fsm.BuildID, job string) (*fsm.Job, fsm.Attempt, *api.Problem) {
+	id, err := fsm.ParseJobID(job)
 	if err != nil {
 		return nil, fsm.Attempt{}, newProblem(http.StatusUnprocessableEntity, api.CodeInvalid, "%s", err)
 	}
 	j, ok := api.StateOf(r.Context()).Job(id)
-	if !ok {
+	if !ok || id.Build != build {
 		return nil, fsm.Attempt{}, newProblem(http.StatusNotFound, api.CodeNotFound,
-			"job %s not found; see the jobs of build %d", id, id.Build)
+			"job %s not found; see the jobs of build %d", id, build)
 	}
 	n := len(j.Attempts)
 	if text := r.URL.Query().Get("attempt"); text != "" {
@@ -211,35 +217,30 @@ func requestedAttempt(r *http.Request) (*fsm.Job, fsm.Attempt, *api.Problem) {
 	return j, j.Attempts[n-1], nil
 }
 
-func (p *Pages) jobLog(w http.ResponseWriter, r *http.Request) {
-	j, a, problem := requestedAttempt(r)
-	if problem != nil {
-		p.Problem(w, r, problem)
-		return
-	}
+// readLog adds the lines that the page starts with, and the URL of the stream that continues them.
+func (p *Pages) readLog(r *http.Request, v *logView, a fsm.Attempt) {
 	log, readErr := &book.Index{}, error(nil)
 	if a.N > 0 {
-		log, readErr = p.api.LogIndex(r.Context(), j.ID, a, 0)
+		log, readErr = p.api.LogIndex(r.Context(), v.Job.ID, a, 0)
 	}
-	v := newLogView(api.StateOf(r.Context()), j, a, log.HighestStep())
+	v.Steps = stepStatuses(&v.Job, a, log.HighestStep())
 	if readErr != nil {
 		v.ReadError = readErr.Error()
 	}
 	v.setFormat(r)
 	v.arrange(log)
 	v.fill(log)
-	v.Stream = fmt.Sprintf("%s/jobs/%s/logs/stream?format=html&offset=%d", prefix, j.ID, log.Offset())
+	v.Stream = fmt.Sprintf("%s/jobs/%s/logs/stream?format=html&offset=%d", prefix, v.Job.ID, log.Offset())
 	switch {
 	case r.URL.Query().Get("attempt") != "":
 		v.Stream += fmt.Sprintf("&attempt=%d", a.N)
 	case a.N > 0: // no attempt was requested, so follow the job into its next attempt
 		v.Stream += fmt.Sprintf("&last=%d/%d", a.N, log.Offset())
-		v.Live = !j.Status.Terminal()
+		v.Live = !v.Job.Status.Terminal()
 	}
-	p.page(w, r, "log", fmt.Sprintf("%s · build %d", j.Name, j.ID.Build), v)
 }
 
-// logHeaders serves the attempt and step headers of the log page, which change while the job runs.
+// logHeaders serves the attempt and step headers of a log, which change while the job runs.
 func (p *Pages) logHeaders(w http.ResponseWriter, r *http.Request) {
 	j, a, problem := requestedAttempt(r)
 	if problem != nil {
@@ -250,10 +251,12 @@ func (p *Pages) logHeaders(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		lastStep = joblog.Narwhal
 	}
-	v := newLogView(api.StateOf(r.Context()), j, a, lastStep)
+	state := api.StateOf(r.Context())
+	v := newLogView(state, api.ViewJob(state, j), a)
+	v.Steps = stepStatuses(&v.Job, a, lastStep)
 	if slices.ContainsFunc(v.Steps, logStep.failed) {
 		log, _ := p.api.LogIndex(r.Context(), j.ID, a, 0) // on error, the page has no link to the failure
 		v.Failure = firstFailureLine(log, v.Steps)
 	}
-	p.renderPart(w, "log", "heads", v)
+	p.renderPart(w, "build", "heads", v)
 }

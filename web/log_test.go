@@ -127,17 +127,17 @@ func TestLogPageOfALostAttempt(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := startJobWithLog(w, []string{"build"}, "0 one")
 	w.Must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: w.Ref(id), Message: "gone"}})
-	wantText(t, "the job's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body, []string{"node_lost", `data-stream="`}, nil)
-	wantText(t, "the attempt's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log?attempt=1", "").Want(200).Body, []string{"node_lost"}, []string{`data-stream="`})
+	wantText(t, "the job's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body, []string{"errored: node lost", `data-stream="`}, nil)
+	wantText(t, "the attempt's log", w.Nodes["a"].Call("GET", "/jobs/1.1/log?attempt=1", "").Want(200).Body, []string{"errored: node lost"}, []string{`data-stream="`})
 }
 
-// TestLogPageBeforeJobStarts checks that a queued job's page suggests "narwhal why", and that its URLs work once the
+// TestLogPageBeforeJobStarts checks that a queued job's page says why it waits, and that its URLs work once the
 // job starts.
 func TestLogPageBeforeJobStarts(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
 	page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200)
-	if !strings.Contains(page.Body, "narwhal why 1.1") || !strings.Contains(page.Body, `data-stream="/api/v1/jobs/1.1/logs/stream?format=html&amp;offset=0"`) {
+	if !strings.Contains(page.Body, "not enough CPU for 1.1") || !strings.Contains(page.Body, `data-stream="/api/v1/jobs/1.1/logs/stream?format=html&amp;offset=0"`) {
 		t.Errorf("unexpected page: %s", page.Body)
 	}
 	urls := regexp.MustCompile(`data-more="([^"]+)" data-find="([^"]+)"`).FindStringSubmatch(page.Body)
@@ -274,7 +274,7 @@ func TestLogPageOfParallelSteps(t *testing.T) {
 	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99,
 		Steps: []fsm.StepResult{{Name: "unit", Status: fsm.Passed}, {Name: "lint", Status: fsm.Passed}}})
 	body := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
-	if n := strings.Count(body, "<details"); n != 201 {
+	if n := strings.Count(body, " data-step="); n != 201 {
 		t.Errorf("the page has %d groups, want 200 and one for the rest", n)
 	}
 	wantText(t, "the page", body, []string{"Parallel steps", `id="L1000"`, `id="L500"`}, []string{`class="gap"`})

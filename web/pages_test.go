@@ -54,7 +54,8 @@ func TestPages(t *testing.T) {
 	cookie := w.Nodes["a"].SignIn()
 	for path, texts := range map[string][]string{
 		"/":                         {`href="/builds/1"`, "acme/api", sha[:10], "running"},
-		"/builds/1":                 {sha, "test", "host-b", `href="/jobs/1.1/log?attempt=1"`},
+		"/builds/1":                 {sha, "test", "host-b", "from the other node"},
+		"/jobs/1.1/log?tab=details": {"host-b", `href="/jobs/1.1/log?attempt=1"`},
 		"/jobs/1.1/log":             {"from the other node", "/api/v1/jobs/1.1/logs?attempt=1"},
 		"/jobs/1.1/log?attempt=1":   {"from the other node"},
 		"/nodes":                    {"host-a", "host-b", ">leader<", "tolerates one failure", "no isolation"},
@@ -116,12 +117,11 @@ func TestPagesShowAllowedFailures(t *testing.T) {
 		if got.Allowed != want[spec.Name] {
 			t.Errorf("%s: status %s, allowed = %v", spec.Name, got.Status, got.Allowed)
 		}
-	}
-	page := w.Nodes["a"].CallWithoutToken("GET", "/builds/1", "", "Cookie", w.Nodes["a"].SignIn()).Want(200).Body
-	for text, n := range map[string]int{"failed</span> (failure), allowed\n": 2,
-		"errored</span> (config), allowed\n": 1, ">failed, allowed<": 2, ">errored, allowed<": 1, ", allowed": 6} {
-		if got := strings.Count(page, text); got != n {
-			t.Errorf("the page has %q %d times, want %d:\n%s", text, got, n, page)
+		page := w.Nodes["a"].Call("GET", "/jobs/"+j.String()+"/log", "").Want(200).Body
+		for _, part := range []string{`(?s)id="state"(.*?)</ul>`, `(id="job-` + j.String() + `".*?)</a>`} {
+			if text := capture(t, page, part); strings.Contains(text, ", allowed") != want[spec.Name] {
+				t.Errorf("%s: want allowed = %v in %s", spec.Name, want[spec.Name], text)
+			}
 		}
 	}
 }

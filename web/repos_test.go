@@ -132,7 +132,7 @@ func TestEstimates(t *testing.T) {
 	id := buildWithNeeds(w, "test", "ship:test")
 	w.Assign(job(id, 1), "b")
 	w.Start(job(id, 1))
-	page := w.Nodes["a"].Call("GET", "/builds/6", "").Want(200).Body
+	page := w.Nodes["a"].Call("GET", "/builds/6?tab=overview", "").Want(200).Body
 	wantText(t, "a running build", page, []string{"left; usually takes 4 min 0 s", "starts in about "}, nil)
 }
 

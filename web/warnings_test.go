@@ -35,7 +35,9 @@ func TestBuildShowsPipelineWarnings(t *testing.T) {
 			Key: "retry", Commit: fsm.Commit{Repo: "acme/api", SHA: "a"}, RetryOf: id, Failed: true,
 		}})
 		for _, path := range []string{"/builds/1", "/builds/2"} {
-			page := w.Nodes["a"].Call("GET", path, "").Want(200).Body
+			wantText(t, path, w.Nodes["a"].Call("GET", path+"?job="+path[len("/builds/"):]+".0", "").Want(200).Body,
+				[]string{`?tab=overview">1 pipeline warning<`}, nil)
+			page := w.Nodes["a"].Call("GET", path+"?tab=overview", "").Want(200).Body
 			if !strings.Contains(page, "<code>narwhal.yml:1:14</code> when.path: &#34;&lt;b&gt;, x&#34;") {
 				t.Errorf("%s: %s has no escaped warning:\n%s", name, path, page)
 			}

@@ -67,7 +67,7 @@ jobs:
 	if p, ok := errors.AsType[*api.Problem](err); !ok || p.Code != api.CodeNotFound {
 		t.Errorf("an artifact that was not saved: %v", err)
 	}
-	wantPageText(t, cluster.Nodes[0], "/builds/1", `/jobs/1.1/artifacts?name=logs`)
+	wantPageText(t, cluster.Nodes[0], "/builds/1?tab=overview", `/jobs/1.1/artifacts?name=logs`)
 	wantPageText(t, cluster.Nodes[0], "/jobs/1.1/artifacts?name=logs", `/artifacts/archive?name=dist`)
 }
 
@@ -106,8 +106,8 @@ jobs:
 	if err != nil || len(why.Reasons) != 1 || why.Reasons[0].Code != fsm.ReasonDownstream {
 		t.Errorf("why: %v, %v", why, err)
 	}
-	wantPageText(t, cluster.Nodes[0], "/builds/1", `href="/builds/2"`)
-	wantPageText(t, cluster.Nodes[0], "/builds/2", `href="/builds/1#job-1.1"`)
+	wantPageText(t, cluster.Nodes[0], "/builds/1?tab=overview", `href="/builds/2"`)
+	wantPageText(t, cluster.Nodes[0], "/builds/2", `href="/jobs/1.1/log"`)
 	wantPageText(t, cluster.Nodes[0], "/jobs/1.1/log", `href="/builds/2"`)
 	_, err = c.Approve(ctx, held)
 	must(t, err)

@@ -114,7 +114,7 @@ func TestReuseResults(t *testing.T) {
 	}
 	must(t, download.Close())
 	fx.wantLog(t, b, "make", "reused the result of job 1.2")
-	wantPageText(t, cluster.Nodes[0], "/builds/3", `reused from <a href="/builds/1#job-1.2">job 1.2</a>`)
+	wantPageText(t, cluster.Nodes[0], "/jobs/3.2/log", `reused from <a href="/jobs/1.2/log">job 1.2</a>`)
 
 	retry, err := fx.c.RetryBuild(testnode.Context(t), b.ID, client.NewKey())
 	must(t, err)

@@ -3,6 +3,9 @@
 
 import { address, hasNoPeers, responseTimeout, retryDelay, open, renew } from "./nodes.js";
 
+// A page can name a cheaper URL that has the same live parts.
+const source = document.querySelector("[data-refresh]")?.dataset.refresh;
+
 let refreshing = false;
 let refreshPending = false;
 let retry = 0;
@@ -19,7 +22,7 @@ export async function refresh() {
     clearTimeout(retry);
     let response = null;
     try {
-      const url = address(location.pathname + location.search);
+      const url = address(source ?? location.pathname + location.search);
       if (index) url.searchParams.set("index", index);
       response = await fetch(url, { signal: AbortSignal.timeout(responseTimeout) });
       if (response.status === 401 && response.url.startsWith(location.origin + "/")) {
@@ -92,6 +95,9 @@ function restoreComments(oldFields, newFields, focus) {
   return focused;
 }
 
+// A details element keeps its state across updates. If its text can change, it needs a data-key.
+const detailsKey = (details) => details.dataset.key ?? details.textContent;
+
 function replace(fresh) {
   renew(fresh);
   failures = 0;
@@ -104,14 +110,14 @@ function replace(fresh) {
     const href = focus?.getAttribute("href");
     const nth = href ? [...part.querySelectorAll(`[href="${CSS.escape(href)}"]`)].indexOf(focus) : 0;
     const indexes = focus ? path(part, focus) : [];
-    const open = [...part.querySelectorAll("details[open]")].map((d) => d.textContent);
-    const left = part.querySelector(".graph")?.scrollLeft ?? 0;
+    const open = new Map([...part.querySelectorAll("details")].map((d) => [detailsKey(d), d.open]));
+    const { scrollLeft: left, scrollTop: top } = part.querySelector(".graph") ?? {};
     const comments = () => [...part.querySelectorAll('input[name="comment"]')];
     const typed = comments();
     part.innerHTML = next.innerHTML;
     const focusedComment = restoreComments(typed, comments(), focus);
-    part.querySelector(".graph")?.scrollTo({ left });
-    for (const d of part.querySelectorAll("details")) if (open.includes(d.textContent)) d.open = true;
+    part.querySelector(".graph")?.scrollTo({ left, top });
+    for (const d of part.querySelectorAll("details")) d.open = open.get(detailsKey(d)) ?? d.open;
     if (focus) {
       const same = href ? part.querySelectorAll(`[href="${CSS.escape(href)}"]`)[nth] : focusedComment;
       (same ?? indexes.reduce((el, i) => el?.children[i], part))?.focus({ preventScroll: true });

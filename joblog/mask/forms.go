@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf16"
+
+	"github.com/codepr/narwhal/internal/job/workflowcmd"
 )
 
 // forms returns the representations in which programs may print a value. Each has at least MinLength bytes.
@@ -20,7 +22,10 @@ func forms(value string) []string {
 	list := []string{trimmed, unix, strings.ReplaceAll(unix, "\n", "\r\n")}
 	if lines := strings.Split(unix, "\n"); len(lines) > 1 {
 		for _, line := range lines {
-			list = append(list, strings.TrimSpace(line))
+			line = strings.TrimSpace(line)
+			if longEnough(line) {
+				list = append(list, line, workflowcmd.EscapeData(line), workflowcmd.EscapeProperty(line))
+			}
 		}
 	}
 	list = slices.Concat(list, escaped(trimmed), escaped(unix), encoded(value), encoded(trimmed), encoded(unix))
@@ -35,7 +40,7 @@ func forms(value string) []string {
 	return kept
 }
 
-// escaped returns the value as escaped in URLs, in JSON and in shell traces.
+// escaped returns the value as escaped in URLs, in JSON, in shell traces and in workflow commands.
 func escaped(v string) []string {
 	query, path := url.QueryEscape(v), url.PathEscape(v)
 	full := jsonText(v)
@@ -43,7 +48,7 @@ func escaped(v string) []string {
 	return []string{
 		query, path, strings.ReplaceAll(query, "+", "%20"), lowerHex(query), lowerHex(path),
 		full, noHTMLEscapes, escapeNonASCII(noHTMLEscapes), strings.ReplaceAll(noHTMLEscapes, "/", `\/`),
-		strings.ReplaceAll(v, "'", `'\''`),
+		strings.ReplaceAll(v, "'", `'\''`), workflowcmd.EscapeData(v), workflowcmd.EscapeProperty(v),
 	}
 }
 

@@ -158,6 +158,20 @@ func TestForms(t *testing.T) {
 	}
 }
 
+// Pages unescape workflow commands, so the escaped value must not reach the log.
+func TestWorkflowCommandForms(t *testing.T) {
+	for _, tt := range []struct{ secret, printed string }{
+		{"50% off: a,b", "50%25 off: a,b"},
+		{"50% off: a,b", "50%25 off%3A a%2Cb"},
+		{"a b\nc d", "a b%0Ac d"},
+		{"first line\n10% of/it", "10%25 of/it"},
+	} {
+		if got := New([]string{tt.secret}).String(tt.printed); got != Stars {
+			t.Errorf("%q is masked as %q", tt.printed, got)
+		}
+	}
+}
+
 func TestLines(t *testing.T) {
 	key := "-----BEGIN KEY-----\nline one\nab\n\nline two\n-----END KEY-----\n"
 	set := New([]string{key})

@@ -1,0 +1,94 @@
+// Package workflowcmd parses the workflow commands of GitHub Actions, which a step prints as lines of its output:
+//
+//	::name key=value,key=value::data
+//
+// It knows the syntax and stop-commands. The caller decides which names exist and what they do. The older syntax
+// ##[name] is not supported.
+//
+// Invariant: parsing takes linear time, and Parse reverses EscapeData and EscapeProperty.
+//
+// Start reading at Parse.
+package workflowcmd
+
+import (
+	"strings"
+	"unicode"
+)
+
+const delimiter = "::"
+
+// Command is a parsed line.
+type Command struct {
+	Name       string // in lower case
+	properties string
+	data       string
+}
+
+// Parse parses a line without its line feed. Only white space may precede a command.
+func Parse(line string) (c Command, ok bool) {
+	rest, ok := strings.CutPrefix(strings.TrimLeftFunc(line, unicode.IsSpace), delimiter)
+	if !ok {
+		return Command{}, false
+	}
+	head, data, ok := strings.Cut(rest, delimiter)
+	name, properties, _ := strings.Cut(head, " ")
+	if !ok || name == "" {
+		return Command{}, false
+	}
+	return Command{strings.ToLower(name), strings.TrimSpace(properties), strings.TrimSuffix(data, "\r")}, true
+}
+
+// MayStart reports whether more text can make a command of the start of a line.
+func MayStart(start string) bool {
+	start = strings.TrimLeftFunc(start, unicode.IsSpace)
+	return strings.HasPrefix(start, delimiter) || strings.HasPrefix(delimiter, start)
+}
+
+// Data returns the unescaped text after the second "::".
+func (c Command) Data() string { return dataUnescaper.Replace(c.data) }
+
+// Property returns the unescaped value of a property, or "". It ignores the case of key and the spaces around it. If
+// a key is repeated, its last value counts.
+func (c Command) Property(key string) string {
+	var found string
+	for pair := range strings.SplitSeq(c.properties, ",") {
+		if k, value, _ := strings.Cut(pair, "="); value != "" && strings.EqualFold(strings.TrimSpace(k), key) {
+			found = value
+		}
+	}
+	return propertyUnescaper.Replace(found)
+}
+
+var (
+	dataEscaper       = strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A")
+	dataUnescaper     = strings.NewReplacer("%25", "%", "%0D", "\r", "%0A", "\n")
+	propertyEscaper   = strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A", ":", "%3A", ",", "%2C")
+	propertyUnescaper = strings.NewReplacer("%25", "%", "%0D", "\r", "%0A", "\n", "%3A", ":", "%2C", ",")
+)
+
+// EscapeData returns text as it is written in the data of a command.
+func EscapeData(text string) string { return dataEscaper.Replace(text) }
+
+// EscapeProperty returns text as it is written in the value of a property.
+func EscapeProperty(text string) string { return propertyEscaper.Replace(text) }
+
+// Filter applies stop-commands to the commands of one step. The zero value accepts commands.
+type Filter struct {
+	token string // the name that resumes commands; empty if they are not stopped
+}
+
+// Accept reports whether the step's next command takes effect. It rejects the commands from "::stop-commands::TOKEN"
+// through "::TOKEN::".
+func (f *Filter) Accept(c Command) bool {
+	switch {
+	case f.token != "":
+		if c.Name == f.token {
+			f.token = ""
+		}
+		return false
+	case c.Name == "stop-commands":
+		f.token = strings.ToLower(c.Data())
+		return false
+	}
+	return true
+}

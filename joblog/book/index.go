@@ -19,6 +19,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/codepr/narwhal/internal/job/outline"
 	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/joblog/ansi"
 )
@@ -55,6 +56,7 @@ type Index struct {
 	compressedSize int
 	colour         ansi.Colours
 	unfinished     map[int]openLine // by step
+	outline        outline.Builder
 }
 
 // openLine is a line that the step's next record continues.
@@ -94,6 +96,7 @@ func (idx *Index) Add(l joblog.Line) {
 		idx.last[l.Step] = idx.lines
 		idx.trackCommand(l)
 	}
+	idx.addToOutline(l)
 	idx.open.data = binary.AppendVarint(idx.open.data, kind)
 	idx.open.data = binary.AppendVarint(idx.open.data, l.Time.UnixMilli()-idx.lastTime)
 	idx.lastTime = l.Time.UnixMilli()
@@ -125,9 +128,11 @@ func (idx *Index) extend(l joblog.Line) bool {
 	idx.colour.Skip(l.Text)
 	open.size += len(l.Text)
 	idx.unfinished[l.Step] = open
-	if !l.Partial || open.size > joblog.MaxLine {
+	partial := l.Partial && open.size <= joblog.MaxLine
+	if !partial {
 		delete(idx.unfinished, l.Step)
 	}
+	idx.outline.Extend(l.Step, l.Text, partial, idx.lines)
 	return true
 }
 
@@ -161,6 +166,7 @@ func (idx *Index) Snapshot() *Index {
 	snap := *idx
 	snap.groups, snap.last = slices.Clone(idx.groups), slices.Clone(idx.last) // these are modified in place
 	snap.unfinished, snap.commands = maps.Clone(idx.unfinished), maps.Clone(idx.commands)
+	snap.outline = idx.outline.Snapshot()
 	return &snap
 }
 
@@ -171,7 +177,7 @@ func (idx *Index) Lines() int { return idx.lines }
 func (idx *Index) Offset() int64 { return idx.offset }
 
 // Size returns the index's approximate memory use in bytes.
-func (idx *Index) Size() int { return idx.compressedSize + cap(idx.open.data) }
+func (idx *Index) Size() int { return idx.compressedSize + cap(idx.open.data) + idx.outline.Size() }
 
 // Groups returns the groups of lines in order.
 func (idx *Index) Groups() []Group { return idx.groups }
@@ -201,11 +207,7 @@ func (idx *Index) Read(from, to int) iter.Seq[Line] {
 // ReadWithTimes is like Read, and also yields the time at which each line started. It is zero if the log has none.
 func (idx *Index) ReadWithTimes(from, to int) iter.Seq2[Line, time.Time] {
 	return func(yield func(Line, time.Time) bool) {
-		i, _ := slices.BinarySearchFunc(idx.leaves, from+1, func(l leaf, n int) int { return l.first - n })
-		if i--; idx.open.first <= from {
-			i = len(idx.leaves)
-		}
-		for i = max(i, 0); i <= len(idx.leaves); i++ {
+		for i := idx.leafOf(from); i <= len(idx.leaves); i++ {
 			l := idx.leaf(i)
 			for n, record := range l.all() {
 				switch {
@@ -223,9 +225,13 @@ func (idx *Index) ReadWithTimes(from, to int) iter.Seq2[Line, time.Time] {
 
 func (idx *Index) line(n int, r record, colour *ansi.Colours) Line {
 	line := Line{N: n, Step: r.step}
-	if idx.unfinished[r.step].n == n {
+	switch {
+	case idx.outline.IsCommand(n):
+		colour.Skip(r.text)
+		_, line.HTML = outline.Render(r.text)
+	case idx.unfinished[r.step].n == n:
 		line.HTML = colour.Partial(r.text)
-	} else {
+	default:
 		line.HTML = colour.Line(r.text)
 	}
 	if r.command {
@@ -261,6 +267,15 @@ func (idx *Index) Find(ctx context.Context, text string, limit int) (numbers []i
 		}
 	}
 	return numbers, total, nil
+}
+
+// leafOf returns the leaf that has line n, or the nearest one.
+func (idx *Index) leafOf(n int) int {
+	if idx.open.first <= n {
+		return len(idx.leaves)
+	}
+	i, _ := slices.BinarySearchFunc(idx.leaves, n+1, func(l leaf, n int) int { return l.first - n })
+	return max(i-1, 0)
 }
 
 // leaf returns leaf i, decompressed. The last leaf is the open one.

@@ -53,6 +53,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/builds/{id}/timeline":        publicRead,
 	"GET " + prefix + "/jobs":                        publicRead,
 	"GET " + prefix + "/jobs/{id}":                   publicRead,
+	"GET " + prefix + "/jobs/{id}/cause":             publicWithTicket, // parts of the log
 	"GET " + prefix + "/jobs/{id}/logs":              publicRead,
 	"GET " + prefix + "/jobs/{id}/logs/search":       publicWithTicket,
 	"GET " + prefix + "/jobs/{id}/logs/stream":       publicWithTicket,

@@ -2,7 +2,9 @@ package api
 
 import (
 	"cmp"
+	"io/fs"
 	"net/url"
+	"path"
 	"strconv"
 	"strings"
 
@@ -18,28 +20,40 @@ type ForgeLinks struct {
 	PullRequest string `json:"pull_request,omitempty"`
 }
 
-// forgePages gives the paths of each kind of forge, relative to the repository's page.
-var forgePages = map[fsm.TargetKind]struct{ commit, branch, tag, pullRequest string }{
-	fsm.KindGitHub: {"commit", "tree", "tree", "pull"},
-	fsm.KindGitLab: {"-/commit", "-/tree", "-/tree", "-/merge_requests"},
-	fsm.KindGitea:  {"commit", "src/branch", "src/tag", "pulls"},
+// forgePagePaths are the paths of a kind of forge, relative to the repository's page.
+type forgePagePaths struct {
+	commit, branch, tag, pullRequest, file string
+	lineRange                              string // between the first and the last line, in the fragment
+	source                                 string // query that shows a Markdown file as numbered lines
 }
 
-// ForgeLinksOf derives the links of a commit from its clone URL.
-func ForgeLinksOf(c fsm.Commit) (links ForgeLinks) {
+var forgePages = map[fsm.TargetKind]forgePagePaths{
+	fsm.KindGitHub: {"commit", "tree", "tree", "pull", "blob", "-L", "plain=1"},
+	fsm.KindGitLab: {"-/commit", "-/tree", "-/tree", "-/merge_requests", "-/blob", "-", "plain=1"},
+	fsm.KindGitea:  {"commit", "src/branch", "src/tag", "pulls", "src/commit", "-L", "display=source"},
+}
+
+// forgePage derives the repository's page from a commit's clone URL. ok is false if the forge is unknown.
+func forgePage(c fsm.Commit) (page url.URL, paths forgePagePaths, ok bool) {
 	u, err := url.Parse(c.CloneURL)
 	if err != nil || u.Host == "" {
-		return links
+		return page, paths, false
 	}
-	page := url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), ".git")}
+	page = url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), ".git")}
 	switch u.Scheme {
 	case "http", "https":
 	case "ssh": // the SSH port is not the web port
 		page.Scheme, page.Host = "https", u.Hostname()
 	default:
-		return links
+		return page, paths, false
 	}
-	paths, ok := forgePages[fsm.TargetKind(cmp.Or(c.Forge, origin.Forge(c.CloneURL)))]
+	paths, ok = forgePages[fsm.TargetKind(cmp.Or(c.Forge, origin.Forge(c.CloneURL)))]
+	return page, paths, ok
+}
+
+// ForgeLinksOf derives the links of a commit from its clone URL.
+func ForgeLinksOf(c fsm.Commit) (links ForgeLinks) {
+	page, paths, ok := forgePage(c)
 	if !ok {
 		return links
 	}
@@ -57,4 +71,30 @@ func ForgeLinksOf(c fsm.Commit) (links ForgeLinks) {
 		links.PullRequest = linkTo(paths.pullRequest, strconv.Itoa(c.PullRequest))
 	}
 	return links
+}
+
+// containerWorkspace is the directory of the checkout in a job's container. Many tools print absolute paths.
+const containerWorkspace = "/narwhal/src/"
+
+// forgeFileURL returns the page of a file of a commit, at the lines from line to endLine if they are not 0. A job
+// chooses file, so the result is empty unless the path stays inside the repository. It is also empty for an uploaded
+// commit, which the forge does not have.
+func forgeFileURL(c fsm.Commit, file string, line, endLine int) string {
+	page, paths, ok := forgePage(c)
+	file = path.Clean(strings.TrimPrefix(file, containerWorkspace))
+	if !ok || c.Bundle != "" || file == "." || !fs.ValidPath(file) || strings.Contains(file, `\`) {
+		return ""
+	}
+	page.Path += "/" + paths.file + "/" + c.SHA + "/" + file
+	if line == 0 {
+		return page.String()
+	}
+	page.Fragment = "L" + strconv.Itoa(line)
+	if endLine > line {
+		page.Fragment += paths.lineRange + strconv.Itoa(endLine)
+	}
+	if strings.EqualFold(path.Ext(file), ".md") {
+		page.RawQuery = paths.source
+	}
+	return page.String()
 }

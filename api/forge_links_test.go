@@ -45,3 +45,31 @@ func TestLinksToForges(t *testing.T) {
 		}
 	}
 }
+
+func TestLinksToFiles(t *testing.T) {
+	const github, blob = "https://github.com/acme/api.git", "https://github.com/acme/api/blob/abc/"
+	for _, tt := range []struct {
+		commit        fsm.Commit
+		file          string
+		line, endLine int
+		want          string
+	}{
+		{fsm.Commit{CloneURL: github}, "./src//a.go", 3, 5, blob + "src/a.go#L3-L5"},
+		{fsm.Commit{CloneURL: github}, "/narwhal/src/a b#?%2e.go", 0, 0, blob + "a%20b%23%3F%252e.go"},
+		{fsm.Commit{CloneURL: github}, "README.md", 3, 0, blob + "README.md?plain=1#L3"},
+		{fsm.Commit{CloneURL: "https://gitlab.com/a/b.git"}, "a.go", 3, 5, "https://gitlab.com/a/b/-/blob/abc/a.go#L3-5"},
+		{fsm.Commit{CloneURL: "https://u:pw@git.example/a/b", Forge: "gitea"}, "a.go", 3, 5, "https://git.example/a/b/src/commit/abc/a.go#L3-L5"},
+		{fsm.Commit{CloneURL: github}, "a/../../../../evil/repo", 1, 0, ""},
+		{fsm.Commit{CloneURL: github}, "/narwhal/src/../job/x", 1, 0, ""},
+		{fsm.Commit{CloneURL: github}, `..\..\evil`, 1, 0, ""},
+		{fsm.Commit{CloneURL: github}, "//evil.example/a", 1, 0, ""},
+		{fsm.Commit{CloneURL: github}, "", 1, 0, ""},
+		{fsm.Commit{CloneURL: github, Bundle: "digest"}, "a.go", 1, 0, ""},
+		{fsm.Commit{CloneURL: "https://example.org/a/b.git"}, "a.go", 1, 0, ""},
+	} {
+		tt.commit.SHA = "abc"
+		if got := forgeFileURL(tt.commit, tt.file, tt.line, tt.endLine); got != tt.want {
+			t.Errorf("%s at %s: %q, want %q", tt.file, tt.commit.CloneURL, got, tt.want)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/errorline"
 	"github.com/codepr/narwhal/joblog/book"
 )
 
@@ -43,9 +44,17 @@ type cachedIndex struct {
 
 	err   error // result of the last read
 	errAt time.Time
+
+	searchMu   sync.Mutex // guards the fields below
+	searched   int64      // offset of the end of the log in which firstError was found
+	firstError errorline.Result
 }
 
-func (c *logIndexCache) entry(key logKey) *cachedIndex {
+func (c *logIndexCache) entry(job fsm.JobID, a fsm.Attempt) *cachedIndex {
+	key := logKey{job: job, attempt: a.N}
+	if a.Log != nil {
+		key.sealed = a.Log.Digest
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	entry := &cachedIndex{key: key, lock: make(chan struct{}, 1)}
@@ -81,11 +90,7 @@ func (s *Server) LogIndex(ctx context.Context, job fsm.JobID, a fsm.Attempt, upT
 
 // index implements Server.LogIndex.
 func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Index, error) {
-	key := logKey{job: job, attempt: a.N}
-	if a.Log != nil {
-		key.sealed = a.Log.Digest
-	}
-	entry, start := c.entry(key), time.Now()
+	entry, start := c.entry(job, a), time.Now()
 	select {
 	case entry.lock <- struct{}{}:
 		defer func() { <-entry.lock }()
@@ -117,4 +122,15 @@ func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt,
 	// The length of the log is unknown if the attempt's node was lost, so the log may grow until it is sealed.
 	entry.complete = readErr == nil && a.Status.Terminal() && (a.Log != nil || a.LogBytes > 0 && entry.index.Offset() >= a.LogBytes)
 	return entry.index.Snapshot(), readErr
+}
+
+// firstError returns the first error in the log of an attempt that has ended. It searches each log once.
+func (c *logIndexCache) firstError(job fsm.JobID, a fsm.Attempt, log *book.Index) errorline.Result {
+	entry := c.entry(job, a)
+	entry.searchMu.Lock()
+	defer entry.searchMu.Unlock()
+	if entry.searched != log.Offset() {
+		entry.firstError, entry.searched = findFirstError(log, a), log.Offset()
+	}
+	return entry.firstError
 }

@@ -50,6 +50,7 @@ func (h *logHandler) register(reg *registrar) {
 		Responses: textResponse("text/plain", "Log contents"),
 	}, onReplica, h.readLog)
 	h.registerSearch(reg)
+	h.registerCause(reg)
 	reg.peer.HandleFunc("GET "+nodePrefix+"/logs/{job}/{attempt}", h.sendLog)
 }
 

@@ -1,0 +1,122 @@
+package api_test
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/apitest"
+)
+
+// causeAfter ends a job on node a, and gets its cause from node b. Each record is a step index, a tab and text.
+func causeAfter(t *testing.T, w *apitest.World, o fsm.Outcome, records ...string) (c api.JobCause) {
+	t.Helper()
+	commit := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: apitest.SHA, Ref: "refs/heads/main", Event: fsm.EventPush,
+	}
+	id := job(w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(w.Index), Commit: commit}}).Build, 1)
+	w.Plan(id.Build, "test")
+	w.Assign(id, "a")
+	w.Start(id)
+	var log strings.Builder
+	for _, record := range records {
+		log.WriteString("2026-11-24T09:00:00.000Z\t" + record + "\n")
+	}
+	if err := os.WriteFile(w.Nodes["a"].Logs.Path(id, 1), []byte(log.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o.LogBytes = int64(log.Len())
+	w.Finish(id, o)
+	w.Nodes["b"].Call("GET", fmt.Sprintf("/api/v1/jobs/%s/cause", id), "").Want(200).Decode(&c)
+	return c
+}
+
+func failedStep(cause fsm.Cause, failures ...fsm.TestCase) fsm.Outcome {
+	o := fsm.Outcome{Status: fsm.Failed, Cause: cause, Steps: []fsm.StepResult{{Name: "step", Status: fsm.Failed, Cause: cause}}}
+	if len(failures) > 0 {
+		o.Tests = &fsm.TestReport{Failed: len(failures) + 2, Failures: failures}
+	}
+	return o
+}
+
+func lineNumbers(lines []api.ExcerptLine) (numbers []int) {
+	for _, l := range lines {
+		numbers = append(numbers, l.N)
+	}
+	return numbers
+}
+
+func TestCauseExcerpt(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	records := slices.Concat([]string{
+		"00\t$ lint || true", "0\told.c:1:1: error: in a command that succeeded", "00\t$ make", "0\tcc a.c",
+		"1\tother.c:1:1: error: in another step", "+0\t\x1b[31ma.c:3:1: ", "0\terror: <no type>\x1b[0m",
+	}, slices.Repeat([]string{"0\t" + strings.Repeat("x", 5000)}, 30), []string{"-1\tcleaning up"})
+
+	e := causeAfter(t, w, failedStep(fsm.CauseFailure), records...).Excerpt
+	got := lineNumbers(slices.Concat(e.Command, e.Output))
+	if !e.IsFirstError || e.Line != 6 || e.Duplicate || len(got) != 15 || !slices.Equal(got[:4], []int{3, 4, 6, 7}) {
+		t.Fatalf("error in line %d, lines %v", e.Line, got)
+	}
+	want := api.ExcerptLine{N: 6, Text: "a.c:3:1: error: <no type>", HTML: `<span class="term-fg31">a.c:3:1: error: &lt;no type&gt;</span>`}
+	if e.Output[1] != want || len(e.Output[2].Text) > 1100 {
+		t.Errorf("error line = %+v; the next one has %d bytes", e.Output[1], len(e.Output[2].Text))
+	}
+
+	e = causeAfter(t, w, failedStep(fsm.CauseTimeout), records...).Excerpt
+	if e.IsFirstError || e.Line != 36 || len(e.Output) != 20 || e.Output[19].N != 36 {
+		t.Errorf("after a timeout: line %d, lines %v", e.Line, lineNumbers(e.Output))
+	}
+	e = causeAfter(t, w, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull}, "-1\tpulling", "-1\tno such image").Excerpt
+	if e.IsFirstError || !slices.Equal(lineNumbers(e.Output), []int{1, 2}) {
+		t.Errorf("without a failed step: %+v", e)
+	}
+}
+
+func TestCauseMarksDuplicates(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	c := causeAfter(t, w, failedStep(fsm.CauseFailure, fsm.TestCase{Name: "TestTotal", Text: "a_test.go:4: total = 90, want 81\n"}),
+		"0\t--- FAIL: TestTotal (0.00s)", "0\t::error file=a_test.go,line=4::total = 90, want 81", "0\t::error::coverage is too low")
+	if len(c.Tests) != 1 || c.MoreTests != 2 || !c.Annotations[0].Duplicate || c.Annotations[1].Duplicate || !c.Excerpt.Duplicate {
+		t.Errorf("with a test report: %+v, %+v", c, c.Excerpt)
+	}
+	for line, want := range map[string]bool{"::error file=a.go::unused": true, "::error::see above": false} {
+		if e := causeAfter(t, w, failedStep(fsm.CauseFailure), "0\t"+line, "0\tdone").Excerpt; e.Duplicate != want || e.Line != 1 {
+			t.Errorf("%s: %+v", line, e)
+		}
+	}
+}
+
+func TestCauseOfPassedJob(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	c := causeAfter(t, w, fsm.Outcome{Status: fsm.Passed}, "0\terror: harmless", "0\t::warning file=a.go,line=2::unused")
+	want := []api.Annotation{{
+		Level: "warning", Message: "unused", File: "a.go", Line: 2, LogLine: 2,
+		URL: "https://github.com/acme/api/blob/" + apitest.SHA + "/a.go#L2",
+	}}
+	if c.Failed || c.Excerpt != nil || !slices.Equal(c.Annotations, want) {
+		t.Errorf("cause = %+v", c)
+	}
+	if raw := w.Nodes["b"].Call("GET", "/api/v1/jobs/1.1/logs", "").Body; raw != "error: harmless\n::warning file=a.go,line=2::unused\n" {
+		t.Errorf("raw log = %q", raw)
+	}
+	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.1/cause?attempt=2", "").WantProblem(404, api.CodeNotFound)
+	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.9/cause", "").WantProblem(404, api.CodeNotFound)
+	w.Nodes["b"].Call("GET", "/api/v1/jobs/x/cause", "").WantProblem(422, api.CodeInvalid)
+}
+
+func TestCauseWithoutLog(t *testing.T) {
+	w := newWorld(t, nil, "a", "b", "c")
+	causeAfter(t, w, failedStep(fsm.CauseFailure, fsm.TestCase{Name: "TestTotal"}), "0\toutput")
+	w.Nodes["a"].Down = true
+	w.Elect("b")
+	var c api.JobCause
+	w.Nodes["c"].Call("GET", "/api/v1/jobs/1.1/cause", "").Want(200).Decode(&c)
+	if len(c.Tests) != 1 || c.LogError == "" || c.Excerpt != nil {
+		t.Errorf("cause = %+v", c)
+	}
+}

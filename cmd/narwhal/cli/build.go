@@ -22,8 +22,9 @@ func buildCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "build BUILD",
 		Short: "Show a build with its jobs and steps",
-		Long: `Show a build with its jobs, attempts and steps, their durations, the cause of
-any failure, and the jobs' outputs and summaries.
+		Long: `Show a build with its jobs, attempts and steps, their durations, and the jobs'
+outputs and summaries. For the first five jobs that failed, it begins with the
+cause: failed tests, annotations and the lines around the first error.
 
 With --wait, first wait for the build to finish, and print why any job stays
 queued. The exit status is then 0 if the build passed, and 1 if it did not or if
@@ -55,7 +56,7 @@ narwhal build 42 --template '{{.status}}'`,
 			return err
 		}
 		if err := r.print(b, func(w io.Writer) {
-			showBuild(w, b)
+			showBuild(w, b, r.causes(ctx, b))
 			showOutputs(w, b.Jobs)
 			showInputs(w, r.declaredInputs(ctx, b))
 		}); err != nil {
@@ -93,7 +94,7 @@ func parseBuild(text string) (fsm.BuildID, error) {
 	return fsm.BuildID(id), nil
 }
 
-func showBuild(w io.Writer, b api.Build) {
+func showBuild(w io.Writer, b api.Build, causes []jobCause) {
 	terminal.Row(w, fmt.Sprintf("build %d", b.ID), buildOutcome(&b, b.Cause))
 	terminal.Row(w, "repo", b.Repo)
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
@@ -128,6 +129,12 @@ func showBuild(w io.Writer, b api.Build) {
 	for _, warning := range b.Warnings {
 		terminal.Row(w, terminal.Warning("warning"), warning.String())
 	}
+	showCauses(w, causes)
+	showJobs(w, b)
+}
+
+// showJobs prints the jobs of a build, with their attempts and steps.
+func showJobs(w io.Writer, b api.Build) {
 	fmt.Fprintln(w)
 	terminal.Row(w, "JOB", "NAME", "STATUS", "NODE", "DURATION", "EXIT", "CPU", "MEMORY")
 	for _, j := range b.Jobs {

@@ -176,6 +176,7 @@ func (r *remote) watchToEnd(ctx context.Context, id fsm.BuildID) error {
 			return err
 		}
 	}
+	r.printCauses(ctx, b)
 	r.printResult(b)
 	return buildExitError(b)
 }

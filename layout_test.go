@@ -25,13 +25,12 @@ var mayImport = map[string]string{
 		internal/lib/textfile internal/lib/tlstrust internal/node internal/node/acme internal/node/https internal/worker joblog link pipeline
 		replica runner supervise trace`,
 	"cmd/narwhal/cli": `access api api/client archive bucket bundle cluster cmd/narwhal/exit cmd/narwhal/flags
-		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help cmd/narwhal/internal/importer
-		cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source cmd/narwhal/internal/localsource
-		cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination internal/doctor internal/job/statustext
-		internal/job/testlist
-		internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/localcluster
-		internal/remoteexec internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner
-		snapshot`,
+		cmd/narwhal/internal/contexts cmd/narwhal/internal/drill cmd/narwhal/internal/help
+		cmd/narwhal/internal/importer cmd/narwhal/internal/importer/draft cmd/narwhal/internal/importer/source
+		cmd/narwhal/internal/localsource cmd/narwhal/terminal fsm inbox internal/backup internal/backup/destination
+		internal/doctor internal/job/outline internal/job/statustext internal/job/testlist internal/lib/backoff
+		internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/localcluster internal/remoteexec
+		internal/settings internal/storage joblog/mask junit pipeline pipeline/sketch runner snapshot`,
 	"cmd/narwhal/flags":             `cmd/narwhal/exit cmd/narwhal/internal/help internal/lib/textfile pipeline`,
 	"cmd/narwhal/exit":              "",
 	"cmd/narwhal/terminal":          "cmd/narwhal/exit fsm internal/job/statustext internal/lib/display",
@@ -151,6 +150,11 @@ var mayImport = map[string]string{
 		internal/lib/gitversion internal/lib/tlstrust pipeline`,
 	"bundle": "blob fsm internal/lib/display internal/lib/gitversion",
 
+	// Reading logs
+	"internal/job/workflowcmd": "",
+	"internal/job/outline":     "internal/job/workflowcmd internal/lib/display joblog joblog/ansi",
+	"internal/job/errorline":   "joblog/ansi",
+
 	// Storage
 	"internal/storage": `api archive blob bucket bundle cluster copies fsm internal/history internal/job/checkpoint
 		internal/lib/atomicfile internal/lib/backoff internal/lib/errmark internal/peer internal/storage/logindex
@@ -161,17 +165,18 @@ var mayImport = map[string]string{
 	"mend":                         "fsm internal/storage/replication",
 	"copies":                       "blob fsm internal/lib/atomicfile internal/lib/backoff joblog",
 	"joblog":                       "joblog/mask",
-	"joblog/mask":                  "",
+	"joblog/mask":                  "internal/job/workflowcmd",
 	"joblog/ansi":                  "",
-	"joblog/book":                  "joblog joblog/ansi",
+	"joblog/book":                  "internal/job/outline joblog joblog/ansi",
 	"archive":                      "",
 
 	// API and UI
-	"api": `access archive blob bundle fsm inbox internal/forge/health
-		internal/forge/repos internal/history internal/history/testhistory internal/job/grant internal/job/testresult
-		internal/job/script internal/lib/backoff internal/lib/display internal/lib/textfile internal/lib/tlstrust
-		internal/origin internal/peer internal/settings internal/signin internal/storage/cacheindex
-		internal/storage/logindex internal/storage/replication joblog joblog/ansi joblog/book pipeline`,
+	"api": `access archive blob bundle fsm inbox internal/forge/health internal/forge/repos internal/history
+		internal/history/testhistory internal/job/errorline internal/job/grant internal/job/outline
+		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff
+		internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer
+		internal/settings internal/signin internal/storage/cacheindex internal/storage/logindex
+		internal/storage/replication joblog joblog/ansi joblog/book pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
 	"web":        `api fsm inbox internal/forge/health internal/job/grant internal/job/statustext internal/settings joblog joblog/book pipeline snapshot`,

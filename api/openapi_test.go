@@ -34,6 +34,7 @@ var operations = []string{
 	"GET /api/v1/forges/{address}/repos",
 	"GET /api/v1/health", "GET /api/v1/hooks", "GET /api/v1/hooks/{id}", "GET /api/v1/jobs", "GET /api/v1/jobs/why",
 	"GET /api/v1/jobs/{id}", "GET /api/v1/jobs/{id}/artifacts", "GET /api/v1/jobs/{id}/artifacts/archive",
+	"GET /api/v1/jobs/{id}/cause",
 	"GET /api/v1/jobs/{id}/artifacts/file", "GET /api/v1/jobs/{id}/logs", "GET /api/v1/jobs/{id}/logs/search",
 	"GET /api/v1/jobs/{id}/logs/stream", "GET /api/v1/jobs/{id}/why", "GET /api/v1/keys", "GET /api/v1/leader",
 	"GET /api/v1/leave", "GET /api/v1/nodes", "GET /api/v1/nodes/{id}", "GET /api/v1/nodes/{id}/removal",

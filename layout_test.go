@@ -78,6 +78,7 @@ var mayImport = map[string]string{
 
 	"internal/node/discovery": "",
 
+	"internal/insights":            "fsm pipeline",
 	"internal/history/testhistory": "fsm internal/history internal/job/testresult",
 
 	// Forges
@@ -172,7 +173,7 @@ var mayImport = map[string]string{
 
 	// API and UI
 	"api": `access archive blob bundle fsm inbox internal/forge/health internal/forge/repos internal/history
-		internal/history/testhistory internal/job/errorline internal/job/grant internal/job/outline
+		internal/history/testhistory internal/insights internal/job/errorline internal/job/grant internal/job/outline
 		internal/job/script internal/job/testresult internal/job/workflowcmd internal/lib/backoff
 		internal/lib/display internal/lib/textfile internal/lib/tlstrust internal/origin internal/peer
 		internal/settings internal/signin internal/storage/cacheindex internal/storage/logindex

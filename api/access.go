@@ -45,6 +45,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/builds":                      publicRead,
 	"GET " + prefix + "/builds/events":               publicWithTicket,
 	"GET " + prefix + "/builds/{id}":                 publicRead,
+	"GET " + prefix + "/builds/{id}/critical-path":   publicWithTicket,
 	"GET " + prefix + "/builds/{id}/events":          publicWithTicket,
 	"GET " + prefix + "/builds/{id}/inputs":          publicRead,
 	"GET " + prefix + "/builds/{id}/pipeline":        reader, // source code, which public read does not cover
@@ -62,6 +63,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/jobs/{id}/artifacts/file":    reader,
 	"GET " + prefix + "/jobs/{id}/why":               reader,
 	"GET " + prefix + "/repos":                       publicRead,
+	"GET " + prefix + "/insights":                    publicRead,
 	"GET " + prefix + "/refs":                        publicWithTicket,
 	"GET " + prefix + "/tests":                       publicWithTicket,
 	"GET " + prefix + "/tests/history":               publicWithTicket,
@@ -75,6 +77,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/resolve":             developer, // it makes the node fetch from the remote
 	"POST " + prefix + "/builds/{id}/cancel": developer,
 	"POST " + prefix + "/builds/{id}/retry":  developer,
+	"GET " + prefix + "/approvals":           developer,
 	"POST " + prefix + "/jobs/{id}/approve":  developer,
 	"POST " + prefix + "/jobs/{id}/reject":   developer,
 	"POST " + prefix + "/jobs/{id}/cancel":   developer,
@@ -229,6 +232,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET /doctor":                  clusterAdmin,
 	"GET /events":                  clusterAdmin,
 	"GET /api":                     reader,
+	"GET /approvals":               developer,
 	"GET /run":                     developer,
 	"POST /run":                    developer,
 	"POST /builds/{id}/cancel":     developer,

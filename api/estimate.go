@@ -6,6 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/insights"
 )
 
 // maxEstimateBuilds is the number of finished builds of the repository to measure.
@@ -64,14 +65,14 @@ func medianDurations(ctx context.Context, b *fsm.Build) map[string]time.Duration
 			break
 		}
 		for _, j := range r.Jobs {
-			if j.Status == fsm.Passed && !j.StartedAt.IsZero() && j.TakenFrom == nil {
-				took[j.Name] = append(took[j.Name], j.EndedAt.Sub(j.StartedAt))
+			if d, ok := insights.RunTime(j, buildLookup(ctx)); ok {
+				took[j.Name] = append(took[j.Name], d)
 			}
 		}
 	}
 	out := make(map[string]time.Duration, len(took))
 	for name, all := range took {
-		out[name] = median(all)
+		out[name] = insights.Median(all)
 	}
 	return out
 }

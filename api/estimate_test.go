@@ -7,6 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // The explanation of a job that has run before estimates its start and end.
@@ -41,6 +42,37 @@ func TestEstimates(t *testing.T) {
 	w.Finish(job(id, 1), fsm.Outcome{Status: fsm.Passed})
 	want(1, api.Estimate{})
 	want(2, api.Estimate{Usual: time.Minute})
+}
+
+// A job that has reused a result says nothing about how long its steps take.
+func TestEstimatesIgnoreReusedResults(t *testing.T) {
+	now := time.Now()
+	w := newWorld(t, func(c *api.Config) { c.Now = func() time.Time { return now } }, "a")
+	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	push := func() fsm.JobID {
+		id := w.Build()
+		w.Assign(job(id, 0), "a")
+		w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{
+			Jobs: []pipeline.Job{{Name: "test", Reuse: &pipeline.Reuse{}}},
+		}})
+		return job(id, 1)
+	}
+	run := func(d time.Duration, reuse *fsm.ReuseReport) fsm.JobID {
+		id := push()
+		w.Assign(id, "a")
+		w.Start(id)
+		now = now.Add(d)
+		w.Finish(id, fsm.Outcome{Status: fsm.Passed, Reuse: reuse})
+		return id
+	}
+	first := run(4*time.Minute, nil)
+	run(time.Second, &fsm.ReuseReport{From: &first})
+	run(time.Second, &fsm.ReuseReport{From: &first})
+	var e api.Explanation
+	w.Nodes["a"].Call("GET", "/api/v1/jobs/"+push().String()+"/why", "").Want(200).Decode(&e)
+	if e.Estimate.Usual != 4*time.Minute {
+		t.Errorf("the job usually takes %s, want 4m", e.Estimate.Usual)
+	}
 }
 
 // The graph has 2^40 paths from the last job to the first, so estimates must be memoized.

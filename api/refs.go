@@ -57,10 +57,8 @@ func listRefs(ctx context.Context, in *refsInput) (*struct{ Body RefList }, erro
 		return nil, err
 	}
 	view, q := historyOf(ctx), visible(ctx, history.Query{Repo: in.Repo, Class: history.ClassHead})
-	if _, p := visibleRepo(ctx, in.Repo); p != nil {
-		if _, built := view.Newest(visible(ctx, history.Query{Repo: in.Repo})); !built { // an old state has no records
-			return nil, p
-		}
+	if p := checkRepoExists(ctx, in.Repo); p != nil {
+		return nil, p
 	}
 	exists := existingRefs(stateOf(ctx), in.Repo)
 	if in.Kind == KindPullRequest {
@@ -86,6 +84,18 @@ func listRefs(ctx context.Context, in *refsInput) (*struct{ Body RefList }, erro
 		}
 	}
 	return &struct{ Body RefList }{list}, nil
+}
+
+// checkRepoExists returns a Problem unless the caller may see the repository, and it has a record or a build. An old state
+// has no records.
+func checkRepoExists(ctx context.Context, repo string) *Problem {
+	_, p := visibleRepo(ctx, repo)
+	if p != nil {
+		if _, built := historyOf(ctx).Newest(visible(ctx, history.Query{Repo: repo})); built {
+			return nil
+		}
+	}
+	return p
 }
 
 // name returns the short name of a ref, and whether the ref is of this kind.

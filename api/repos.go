@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/insights"
 )
 
 // Repo summarizes the build history of a repository.
@@ -79,10 +80,7 @@ func (t Trend) medianDuration() time.Duration {
 			all = append(all, b.Took)
 		}
 	}
-	if len(all) == 0 {
-		return 0
-	}
-	return median(all)
+	return insights.Median(all)
 }
 
 func repoView(ctx context.Context, stats *history.RepoStats) Repo {

@@ -71,6 +71,8 @@ func (s *Server) addBuildRoutes() {
 	registerTests(s.reg)
 	registerCoverage(s.reg)
 	registerTimeline(s.reg)
+	registerInsights(s.reg)
+	registerApprovals(s.reg)
 }
 
 // addRepoRoutes registers the routes that show and manage repositories.

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/history/testhistory"
+	"github.com/codepr/narwhal/internal/insights"
 	"github.com/codepr/narwhal/internal/job/testresult"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
@@ -279,8 +280,5 @@ func medianTestTime(results []testhistory.Result) time.Duration {
 			all = append(all, r.Time)
 		}
 	}
-	if len(all) == 0 {
-		return 0
-	}
-	return median(all)
+	return insights.Median(all)
 }

@@ -58,3 +58,8 @@ func (c *Client) Decide(ctx context.Context, job fsm.JobID, d Decision) (api.Job
 	}, &out)
 	return out, err
 }
+
+// Approvals lists everything that the caller may approve, oldest first.
+func (c *Client) Approvals(ctx context.Context) ([]api.Approval, error) {
+	return listAll(ctx, c, "/approvals", nil, func(p api.ApprovalList) ([]api.Approval, string) { return p.Approvals, p.Next })
+}

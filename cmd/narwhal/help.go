@@ -15,8 +15,8 @@ var commandGroups = []struct {
 }{
 	{"Pipeline commands", []string{"init", "import", "lint", "run", "schema", "split"}},
 	{"Build commands", []string{
-		"approve", "artifacts", "build", "builds", "cancel", "jobs", "logs", "push", "reject", "retry", "shell",
-		"start", "why",
+		"approvals", "approve", "artifacts", "build", "builds", "cancel", "jobs", "logs", "push", "reject", "retry",
+		"shell", "start", "why",
 	}},
 	{"Repository commands", []string{"deployments", "environment", "forge", "hooks", "registry", "repo", "repos", "schedules", "secret", "webhook"}},
 	{"Cluster commands", []string{"agent", "config", "doctor", "drain", "leave", "node", "nodes", "status", "top"}},

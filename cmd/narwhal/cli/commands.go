@@ -13,7 +13,7 @@ func Commands(version string) []*cobra.Command {
 		lintCommand(), initCommand(), importCommand(), schemaCommand(), splitCommand(),
 		loginCommand(), logoutCommand(), whoamiCommand(), contextCommand(), caCommand(),
 		pushCommand(), startCommand(), reposCommand(), repoCommand(), buildsCommand(), buildCommand(), jobsCommand(), logsCommand(),
-		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approveCommand(), rejectCommand(),
+		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approvalsCommand(), approveCommand(), rejectCommand(),
 		artifactsCommand(), schedulesCommand(), hooksCommand(), secretCommand(), registryCommand(), forgeCommand(), webhookCommand(),
 		environmentCommand(), deploymentsCommand(),
 		signInCommand(), sessionCommand(),

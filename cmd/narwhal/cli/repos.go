@@ -46,7 +46,7 @@ func repoCommand() *cobra.Command {
 		Example: `narwhal repo acme/api`,
 		Args:    cobra.ExactArgs(1),
 	})
-	cmd.AddCommand(repoAdd(), repoShow(), repoSet(), repoRename(), repoClear(), repoRemove(), repoTestsCommand())
+	cmd.AddCommand(repoAdd(), repoShow(), repoInsights(), repoSet(), repoRename(), repoClear(), repoRemove(), repoTestsCommand())
 	cmd.AddCommand(repoRefCommands()...)
 	return cmd
 }

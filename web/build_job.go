@@ -116,7 +116,7 @@ func (j *jobPane) Approvals() (targets []approvalTarget) {
 		targets = append(targets, approvalTarget{Job: j.ID})
 	}
 	for _, step := range j.Waiting {
-		targets = append(targets, approvalTarget{j.ID, len(j.Attempts), step})
+		targets = append(targets, approvalTarget{Job: j.ID, Attempt: len(j.Attempts), Step: step})
 	}
 	return targets
 }

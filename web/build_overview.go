@@ -15,6 +15,8 @@ type buildOverview struct {
 	Notable   []*jobCard // the jobs of which there is more to say than the status
 	Summaries []*jobCard // the jobs that wrote a summary
 	Timeline  *api.Timeline
+
+	CriticalPath *criticalPathView
 }
 
 func (p *Pages) newOverview(r *http.Request, v *buildPage) *buildOverview {
@@ -28,6 +30,7 @@ func (p *Pages) newOverview(r *http.Request, v *buildPage) *buildOverview {
 			o.Summaries = append(o.Summaries, c)
 		}
 	}
+	o.CriticalPath = p.criticalPath(r, v.Build.ID)
 	timeline := api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, v.Build.ID)}
 	if _, err := p.api.Do(r, timeline, &o.Timeline); err != nil {
 		p.log.Debug("read timeline", "build", v.Build.ID, "error", err) // the page renders without a timeline

@@ -19,6 +19,7 @@ type approvalTarget struct {
 	Job     fsm.JobID
 	Attempt int
 	Step    string
+	From    string // the page to return to; empty for the job's own
 }
 
 // registerForms registers the handlers for the pages' buttons. Each makes one API call and redirects to a page that
@@ -57,6 +58,9 @@ func (p *Pages) registerForms() {
 		q.Set("comment", r.PostFormValue("comment"))
 		q.Set("rollback", strconv.FormatBool(r.PostForm.Has("rollback")))
 		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path + "?" + q.Encode()}, &j)
+		if r.PostFormValue("from") == fromApprovals {
+			return approvalsPath, index, err
+		}
 		return urlAfterChange(&j), index, err
 	}
 	node := func(r *http.Request) (string, uint64, error) {

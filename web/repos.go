@@ -113,13 +113,18 @@ func (p *Pages) loadBuilds(r *http.Request, v *overviewPage) error {
 	}
 	for i, list := range v.RefLists {
 		q := url.Values{"repo": {v.Head.Name}, "kind": {string(list.Kind)}, "limit": {strconv.Itoa(limit)}}
-		q.Set("index", strconv.FormatUint(api.StateOf(r.Context()).Index(), 10))
-		call := api.Call{Method: http.MethodGet, Path: prefix + "/refs?" + q.Encode()}
-		if _, err := p.api.Do(r, call, &v.RefLists[i].RefList); err != nil {
+		if err := p.read(r, "/refs", q, &v.RefLists[i].RefList); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// read decodes the response of a GET route of the API into out. The response is at least as new as the page's state.
+func (p *Pages) read(r *http.Request, path string, query url.Values, out any) error {
+	query.Set("index", strconv.FormatUint(api.StateOf(r.Context()).Index(), 10))
+	_, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + path + "?" + query.Encode()}, out)
+	return err
 }
 
 // deliveries returns the incoming webhooks, or nil if the user may not see them.

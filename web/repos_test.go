@@ -55,9 +55,11 @@ func TestRepoPages(t *testing.T) {
 		"/badges/acme/api.svg", `data-events="/api/v1/builds/events" data-repo="acme/api"`, "/repo.js",
 	}, []string{"TOKEN", "/hooks/github", hook, "TestTurns"})
 	wantText(t, "the insights", n.Call("GET", "/repos/acme/api?tab=insights", "").Want(200).Body, []string{
-		`height="80" rx="1" class="passed"><title>#5 passed, 5 min 0 s</title>`, `class="failed"><title>#3 failed, 3 min 0 s</title>`, "TestTurns", "4.0 s", "Test&lt;b&gt;Shines", "1 ×",
+		`height="80" rx="1" class="passed"><title>#5 passed, 5 min 0 s</title>`, `class="failed"><title>#3 failed, 3 min 0 s</title>`,
 		"Duration (min)", "<span>6</span><span>3</span><span>0</span>", "Pass rate (last 10 builds)",
 	}, nil)
+	wantText(t, "the tests", n.Call("GET", "/repos/acme/api?tab=tests", "").Want(200).Body,
+		[]string{"TestTurns", "4.0 s", "Test&lt;b&gt;Shines"}, nil)
 	wantText(t, "the secrets", n.Call("GET", repoSettingsPath+"?tab=secrets", "").Want(200).Body,
 		[]string{"<strong>TOKEN</strong>"}, []string{"hunter2"})
 	wantText(t, "the webhook", n.Call("GET", repoSettingsPath+"?tab=webhook", "").Want(200).Body,

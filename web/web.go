@@ -65,6 +65,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.HandlePage("GET /jobs/{id}/artifacts", withGzip(p.artifacts))
 	server.HandlePage("GET /repos", withGzip(p.repos))
 	server.HandlePage("GET /repos/{repo...}", withGzip(p.repo))
+	server.HandlePage("GET "+approvalsPath, withGzip(p.approvals))
 	server.HandlePage("GET /nodes", withGzip(p.cluster))
 	server.HandlePage("GET /nodes/{id}/remove", withGzip(p.nodeRemoval))
 	server.HandleNodePage("GET /nodes/{id}/leave", p.nodeLeave)
@@ -91,7 +92,7 @@ func parseTemplates(a assets) (map[string]*template.Template, error) {
 		"cores":     formatCores,
 		"artifacts": artifactURL,
 		"decision": func(job fsm.JobID, attempt int, step string) approvalTarget {
-			return approvalTarget{job, attempt, step}
+			return approvalTarget{Job: job, Attempt: attempt, Step: step}
 		},
 		"formKey":        rand.Text, // an idempotency key, so that a double click starts one build
 		"elapsed":        elapsed,
@@ -138,6 +139,9 @@ type permissions struct {
 	AddRepo       bool
 	ViewSettings  bool // open the Settings area
 	ManageCluster bool // drain nodes and read the audit log
+	Approve       bool // open the list of approvals
+
+	request *http.Request // for ApprovalCount, which only the header needs
 }
 
 func permissionsOf(r *http.Request) permissions {
@@ -154,6 +158,8 @@ func permissionsOf(r *http.Request) permissions {
 		AddRepo:       api.Allowed(r.Context(), "POST "+prefix+"/repos"),
 		ViewSettings:  api.Allowed(r.Context(), "GET /settings"),
 		ManageCluster: api.Allowed(r.Context(), "POST "+prefix+"/nodes/{id}/drain"),
+		Approve:       api.Allowed(r.Context(), "GET "+approvalsPath),
+		request:       r,
 	}
 }
 

@@ -180,9 +180,10 @@ var mayImport = map[string]string{
 		internal/storage/replication joblog joblog/ansi joblog/book pipeline`,
 	"api/client": "api fsm inbox internal/lib/backoff",
 	"access":     "fsm internal/lib/ratelimit",
-	"web":        `api fsm inbox internal/forge/health internal/job/grant internal/job/statustext internal/settings joblog joblog/book pipeline snapshot`,
-	"meter":      "fsm internal/settings",
-	"trace":      "fsm",
+	"web": `api fsm inbox internal/forge/health internal/job/grant internal/job/outline internal/job/statustext
+		internal/lib/display internal/settings joblog joblog/book pipeline snapshot`,
+	"meter": "fsm internal/settings",
+	"trace": "fsm",
 
 	"internal/storage/cacheindex": "fsm internal/peer",
 	"internal/storage/logindex":   "fsm internal/peer",

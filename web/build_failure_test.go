@@ -53,7 +53,7 @@ func TestFailedJobComesFirst(t *testing.T) {
 
 	id = w.Build("test")
 	failJob(t, w, job(id, 1), "-1\tpulling the image", "-1\tno such image")
-	wantText(t, "a step without output", cause(u.page("/builds/2")), []string{"no such image"}, []string{"Failed command"})
+	wantText(t, "a step without output", cause(u.page("/builds/2")), []string{"no such image"}, []string{`class="command"`})
 
 	id = w.Build("test")
 	failJob(t, w, job(id, 1), "0\toutput")

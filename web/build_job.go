@@ -24,10 +24,9 @@ const (
 // jobPane is the selected job, as of one attempt.
 type jobPane struct {
 	*jobCard
-	Tab     string
-	Log     *logView // has lines only on the log tab
-	Files   *artifactFiles
-	Excerpt *failureExcerpt
+	Tab   string
+	Log   *logView // has lines only on the log tab
+	Files *artifactFiles
 }
 
 // jobTab is a link to one tab of the selected job.
@@ -50,11 +49,10 @@ func (p *Pages) newJobPane(r *http.Request, card *jobCard, a fsm.Attempt, tab st
 	pane = &jobPane{jobCard: card, Tab: tab, Log: newLogView(api.StateOf(r.Context()), card.Job, a)}
 	whole := !r.URL.Query().Has("refresh")
 	switch {
+	case tab == logTab && whole:
+		p.readLog(r, pane.Log, a)
 	case tab == logTab:
-		p.addExcerpt(r, pane, a)
-		if whole {
-			p.readLog(r, pane.Log, a)
-		}
+		p.addCause(r, pane.Log)
 	case tab == artifactsTab && whole:
 		pane.Files, err = p.listArtifacts(r, card)
 	}

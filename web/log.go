@@ -29,7 +29,8 @@ type logView struct {
 	Steps     []logStep
 	Lines     int
 	Partial   map[int]int // line number of each step's unfinished line
-	Failure   int         // last line of the first failed step; 0 if none failed
+	Cause     *causeView  // nil if there is nothing to show
+	Failure   int         // see causeView.failureLine
 	ReadError string      // why the log, or part of it, is unavailable
 	Raw       string
 	Stream    string
@@ -78,10 +79,10 @@ type logStep struct {
 // logGroup is a run of consecutive lines from one step.
 type logGroup struct {
 	logStep
-	First bool // the step's first group, which gets the step's HTML ID
-	Open  bool
-	Parts []logPart
-	lines book.Group
+	First    bool // the step's first group, which gets the step's HTML ID
+	Open     bool
+	Sections []*logSection
+	lines    book.Group
 }
 
 // newLogView returns a view with everything that does not require reading the log.
@@ -164,26 +165,16 @@ func (v *logView) arrange(log *book.Index) {
 		v.Groups = append(v.Groups, g)
 	}
 	addEmptyGroups(len(v.Steps))
-	v.Failure = firstFailureLine(log, v.Steps)
 	failed := slices.ContainsFunc(v.Groups, func(g *logGroup) bool { return g.failed() })
 	for _, g := range v.Groups {
 		g.Open = !failed || g.failed() || g.N == book.Mixed
 	}
 }
 
-// firstFailureLine returns the last line of the first group whose step failed, or 0.
-func firstFailureLine(log *book.Index, steps []logStep) int {
-	for _, g := range log.Groups() {
-		if g.Step >= 0 && g.Step < len(steps) && steps[g.Step].failed() && g.Last > 0 {
-			return g.Last
-		}
-	}
-	for _, s := range steps { // the step's output is only in the mixed group
-		if s.failed() && log.Last(s.N) > 0 {
-			return log.Last(s.N)
-		}
-	}
-	return 0
+// addCause adds the cause of the attempt's failure, and its annotations.
+func (p *Pages) addCause(r *http.Request, v *logView) {
+	v.Cause = p.cause(r, v.Job.ID, v.N)
+	v.Failure = v.Cause.failureLine()
 }
 
 // requestedAttempt returns the job in a request's path, and the attempt that the request names.
@@ -217,7 +208,7 @@ func findAttempt(r *http.Request, build fsm.BuildID, job string) (*fsm.Job, fsm.
 	return j, j.Attempts[n-1], nil
 }
 
-// readLog adds the lines that the page starts with, and the URL of the stream that continues them.
+// readLog adds the cause, the lines that the page starts with, and the URL of the stream that continues them.
 func (p *Pages) readLog(r *http.Request, v *logView, a fsm.Attempt) {
 	log, readErr := &book.Index{}, error(nil)
 	if a.N > 0 {
@@ -227,6 +218,7 @@ func (p *Pages) readLog(r *http.Request, v *logView, a fsm.Attempt) {
 	if readErr != nil {
 		v.ReadError = readErr.Error()
 	}
+	p.addCause(r, v) // after the log is read, because this waits only briefly for it
 	v.setFormat(r)
 	v.arrange(log)
 	v.fill(log)
@@ -254,9 +246,8 @@ func (p *Pages) logHeaders(w http.ResponseWriter, r *http.Request) {
 	state := api.StateOf(r.Context())
 	v := newLogView(state, api.ViewJob(state, j), a)
 	v.Steps = stepStatuses(&v.Job, a, lastStep)
-	if slices.ContainsFunc(v.Steps, logStep.failed) {
-		log, _ := p.api.LogIndex(r.Context(), j.ID, a, 0) // on error, the page has no link to the failure
-		v.Failure = firstFailureLine(log, v.Steps)
+	if a.Status.Terminal() && a.Status != fsm.Passed {
+		p.addCause(r, v)
 	}
 	p.renderPart(w, "build", "heads", v)
 }

@@ -35,72 +35,131 @@ type logPart struct {
 	HTML     template.HTML // empty if the lines are omitted
 }
 
+// Short reports whether the part is too short for the browser's estimate of a chunk's height.
+func (p logPart) Short() bool { return p.To-p.From < contextLines }
+
+// logSection is a range of a step's lines: one ::group::, or the lines between two.
+type logSection struct {
+	Title   template.HTML // the line that starts the ::group::; empty for other lines
+	Open    bool
+	Unended bool
+	Step    int // the step that printed the title
+	Parts   []logPart
+	Raw     string // URL of the log as text
+
+	from, to int // without the title
+}
+
+// addSections splits the lines of each step at its groups. A group is open if it has an error or did not end.
+func (v *logView) addSections(log *book.Index) {
+	folds := log.Outline().Groups
+	for _, g := range v.Groups {
+		next := g.lines.From
+		addPlain := func(to int) {
+			if next > 0 && next <= to {
+				g.Sections = append(g.Sections, &logSection{Open: true, Raw: v.Raw, from: next, to: to})
+			}
+		}
+		for ; len(folds) > 0 && folds[0].From <= g.lines.To; folds = folds[1:] {
+			f := folds[0]
+			addPlain(f.From - 1)
+			s := &logSection{Unended: !f.Ended, Raw: v.Raw, from: f.From + 1, to: f.To}
+			s.Open = s.Unended || f.HasError || f.From <= v.Failure && v.Failure <= f.To
+			for line, at := range log.ReadWithTimes(f.From, f.From) {
+				s.Title, s.Step = template.HTML(v.format.lineHTML(line, at)), line.Step //nolint:gosec // book escapes the text
+			}
+			g.Sections, next = append(g.Sections, s), f.To+1
+		}
+		addPlain(g.lines.To)
+	}
+}
+
 // chunk is the unit in which lines are included in the page or omitted.
 type chunk struct {
-	group    *logGroup
+	section  *logSection
+	visible  bool // its step and its group are open
 	from, to int
 	shown    logPart // shown.To is 0 if the chunk did not fit
 }
 
-// fill renders the groups' lines up to the page limits. It first renders the lines before the first failure and the
-// lines at the end of the log. It then renders open groups from the top, and finally collapsed groups.
-func (v *logView) fill(log *book.Index) {
-	var chunks []*chunk
+// chunks splits the sections into chunks.
+func (v *logView) chunks() (chunks []*chunk) {
 	for _, g := range v.Groups {
-		for from, to := g.lines.From, 0; from > 0 && from <= g.lines.To; from = to + 1 {
-			if to = min(from+chunkLines-1, g.lines.To); from <= v.Failure && v.Failure < to {
-				to = v.Failure // end the chunk here so that the failure is always rendered
+		for _, s := range g.Sections {
+			for from, to := s.from, 0; from <= s.to; from = to + 1 {
+				to = min(from+chunkLines-1, s.to)
+				if from <= v.Failure && v.Failure < to {
+					to = v.Failure // end the chunk here so that the failure is always rendered
+				}
+				chunks = append(chunks, &chunk{section: s, visible: g.Open && s.Open, from: from, to: to})
 			}
-			chunks = append(chunks, &chunk{group: g, from: from, to: to})
 		}
 	}
+	return chunks
+}
+
+// fill renders the groups' lines up to the page limits. It first renders the lines up to the first failure and the
+// lines at the end of the log. It then renders the lines after the failure, the other visible lines from the top, and
+// finally the collapsed ones.
+func (v *logView) fill(log *book.Index) {
+	v.addSections(log)
+	chunks := v.chunks()
 	rank := func(c *chunk) int {
 		switch {
 		case v.Failure > 0 && c.from <= v.Failure && c.to > v.Failure-contextLines:
 			return 0
 		case c.to > v.Lines-contextLines:
 			return 1
-		case c.group.Open:
+		case v.Failure > 0 && c.from == v.Failure+1:
 			return 2
+		case c.visible:
+			return 3
 		}
-		return 3
+		return 4
 	}
 	order := slices.Clone(chunks)
 	slices.SortStableFunc(order, func(a, b *chunk) int { return rank(a) - rank(b) })
 	linesLeft, bytesLeft := pageLines, pageBytes
 	for _, c := range order {
-		if (linesLeft <= 0 || bytesLeft <= 0) && rank(c) > 1 {
+		if (linesLeft <= 0 || bytesLeft <= 0) && rank(c) > 2 {
 			break
 		}
-		if priority := rank(c) < 2; priority {
+		switch rank(c) {
+		case 0, 1:
 			c.shown = v.format.renderLines(log, c.from, c.to, max(bytesLeft, pageBytes/4), true)
-		} else {
+		case 2:
+			c.shown = v.format.renderLines(log, c.from, c.to, max(bytesLeft, pageBytes/16), false)
+		default:
 			c.shown = v.format.renderLines(log, c.from, c.to, bytesLeft, false)
 		}
 		linesLeft -= c.shown.To - c.shown.From + 1
 		bytesLeft -= len(c.shown.HTML)
 	}
 	for _, c := range chunks {
-		if c.shown.To == 0 {
-			c.group.omit(c.from, c.to)
-			continue
-		}
-		c.group.omit(c.from, c.shown.From-1)
-		c.group.Parts = append(c.group.Parts, c.shown)
-		c.group.omit(c.shown.To+1, c.to)
+		c.addToSection()
 	}
 }
 
+func (c *chunk) addToSection() {
+	if c.shown.To == 0 {
+		c.section.omit(c.from, c.to)
+		return
+	}
+	c.section.omit(c.from, c.shown.From-1)
+	c.section.Parts = append(c.section.Parts, c.shown)
+	c.section.omit(c.shown.To+1, c.to)
+}
+
 // omit records a range of omitted lines, merging it with a preceding omitted range.
-func (g *logGroup) omit(from, to int) {
+func (s *logSection) omit(from, to int) {
 	if to < from {
 		return
 	}
-	if n := len(g.Parts); n > 0 && g.Parts[n-1].HTML == "" {
-		g.Parts[n-1].To = to
+	if n := len(s.Parts); n > 0 && s.Parts[n-1].HTML == "" {
+		s.Parts[n-1].To = to
 		return
 	}
-	g.Parts = append(g.Parts, logPart{From: from, To: to})
+	s.Parts = append(s.Parts, logPart{From: from, To: to})
 }
 
 // renderLines renders the lines in the range [from, to], or as many as fit in maxBytes, but at least one. It keeps

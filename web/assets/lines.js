@@ -63,18 +63,24 @@ function insertPlaceholders(before, from, to) {
   }
 }
 
-// load fetches a chunk's lines. If they are long, it may get only the first ones.
+// fetchLines returns the HTML of the lines from through to, or "" if they are unavailable. If they
+// are long, it may get only the first ones.
+export async function fetchLines(from, to) {
+  const response = await read(() => {
+    const url = address(lines.dataset.more);
+    url.searchParams.set("from", from);
+    url.searchParams.set("to", to);
+    return url;
+  });
+  return response?.ok ? await response.text().catch(() => "") : ""; // discard a truncated response
+}
+
+// load fetches a chunk's lines.
 async function load(el) {
   if (el.loading) return el.loading;
   el.loading = (async () => {
     const to = Number(el.dataset.to);
-    const response = await read(() => {
-      const url = address(lines.dataset.more);
-      url.searchParams.set("from", el.dataset.from);
-      url.searchParams.set("to", to);
-      return url;
-    });
-    const html = response?.ok ? await response.text().catch(() => "") : ""; // discard a truncated response
+    const html = await fetchLines(el.dataset.from, to);
     if (!html) return false;
     el.innerHTML = html; // server-rendered and escaped: line numbers, text and spans with classes
     el.className = "chunk";
@@ -101,7 +107,7 @@ function track(el) {
   loaded.set(el, el.childElementCount);
   for (const [old, n] of loaded) {
     if (loadedLines <= maxLines) return;
-    if (near.has(old) || old.classList.contains("last") || old.querySelector(":target, .now")) continue;
+    if (near.has(old) || n === 0 || old.classList.contains("last") || old.querySelector(":target, .now")) continue;
     loaded.delete(old);
     loadedLines -= n;
     makePlaceholder(old, lineNumber(old.firstElementChild), lineNumber(old.lastElementChild), old.offsetHeight);
@@ -109,13 +115,22 @@ function track(el) {
   }
 }
 
-// newChunk appends a chunk for new lines to a group. before is the previous, now complete chunk.
-export function newChunk(group, before) {
-  before?.classList.remove("last");
-  if (before) track(before);
+// endChunk marks a chunk as complete, so that it can be unloaded.
+export function endChunk(el) {
+  if (!el) return;
+  el.classList.remove("last");
+  el.style.containIntrinsicBlockSize = `auto ${el.childElementCount * height}px`;
+  track(el);
+  if (el.childElementCount > 0) return;
+  loaded.delete(el); // its only line became the title of a group
+  el.remove();
+}
+
+// newChunk appends a chunk for new lines to a step's section or to a group.
+export function newChunk(parent) {
   const el = document.createElement("div");
   el.className = "chunk last";
-  group.append(el);
+  parent.append(el);
   observer.observe(el);
   return el;
 }
@@ -123,8 +138,8 @@ export function newChunk(group, before) {
 // freeLines returns how many more lines fit in a chunk.
 export const freeLines = (el) => (el ? chunkLines - el.childElementCount : 0);
 
-// reveal returns the element of line n, fetching it and expanding its step if needed. It returns
-// null if the line does not exist or is currently unavailable.
+// reveal returns the element of line n, fetching it and expanding its step and group if needed. It
+// returns null if the line does not exist or is currently unavailable.
 export async function reveal(n) {
   let p = document.getElementById(`L${n}`);
   while (!p) {
@@ -132,8 +147,13 @@ export async function reveal(n) {
     if (!el || !(await load(el))) return null;
     p = document.getElementById(`L${n}`);
   }
-  p.closest("details").open = true;
+  unfold(p);
   return p;
+}
+
+// unfold expands the step and the group that contain a line.
+export function unfold(p) {
+  for (let d = p.closest("details"); lines.contains(d); d = d.parentElement.closest("details")) d.open = true;
 }
 
 // The browser can't scroll to a linked line until the line is loaded.
@@ -156,7 +176,7 @@ for (const gap of lines.querySelectorAll(".gap")) {
   insertPlaceholders(gap, Number(gap.dataset.from), Number(gap.dataset.to));
   gap.remove();
 }
-for (const el of lines.querySelectorAll(".chunk:not(.later)")) {
+for (const el of lines.querySelectorAll("div.chunk:not(.later)")) {
   observer.observe(el);
   track(el);
 }

@@ -1,7 +1,8 @@
 // The log page: streams new lines and keeps the end of the log in view.
 
 import { checkNewLine, showMatchCount } from "./find.js";
-import { lines, newChunk, freeLines } from "./lines.js";
+import { commandRenderer, endFold, mayBeCommand, newFold } from "./folds.js";
+import { lines, endChunk, newChunk, freeLines, unfold } from "./lines.js";
 import { address, responseTimeout, retryDelay, open, reload } from "./nodes.js";
 
 const follow = document.getElementById("follow");
@@ -13,10 +14,11 @@ const mixed = -2;
 
 let count = Number(lines.dataset.lines);
 let attempt = Number(lines.dataset.attempt);
-const printed = [...lines.querySelectorAll("details")].filter((d) => d.querySelector(".chunk")); // the other steps have no output yet
+const printed = [...lines.querySelectorAll("details[data-step]")].filter((d) => d.querySelector(".chunk")); // the other steps have no output yet
 let groups = printed.length;
 let group = printed.at(-1);
-let chunk = group?.querySelector(":scope > .chunk:last-of-type") ?? null;
+let fold = group?.querySelector(":scope > .fold.unended:last-child") ?? null; // the ::group:: that receives new lines
+let chunk = (fold ?? group)?.querySelector(":scope > div.chunk:last-child") ?? null;
 if (lines.dataset.stream) chunk?.classList.add("last"); // still growing, so it must not be unloaded
 let lastStep = Math.max(-1, ...printed.map((d) => Number(d.dataset.step)));
 
@@ -44,7 +46,14 @@ function newGroup(step) {
     group.append(summary);
     lines.append(group);
   }
-  chunk = newChunk(group, chunk);
+  continueIn(null);
+}
+
+// continueIn puts further lines into a fold, or directly into the step's section if next is null.
+function continueIn(next) {
+  endChunk(chunk);
+  chunk = null;
+  fold = next;
 }
 
 // The number of each step's unfinished line. The step's next event continues that line.
@@ -53,22 +62,25 @@ const partial = new Map((lines.dataset.partial?.match(/\S+/g) ?? []).map((pair) 
 function extend(line) {
   const p = document.getElementById(`L${partial.get(line.step)}`);
   if (!line.partial) partial.delete(line.step);
-  if (!p) return; // not loaded; the server sends the whole line when it is needed
+  if (!p) return null; // not loaded; the server sends the whole line when it is needed
   if (line.overwrite && line.html) p.replaceChildren(p.firstChild);
   p.insertAdjacentHTML("beforeend", line.html ?? "");
   p.normalize();
   checkNewLine(p);
+  return p;
 }
 
+// add adds a line or continues one, and returns its element.
 function add(line) {
-  if (partial.has(line.step)) {
-    extend(line);
-    return;
-  }
+  if (partial.has(line.step)) return extend(line);
   if (line.command) line.step = line.command_step ?? 0;
   const groupStep = Number(group?.dataset.step);
   if (!group || (line.step >= 0 && line.step !== groupStep && groupStep !== mixed)) newGroup(line.step);
-  else if (freeLines(chunk) <= 0) chunk = newChunk(group, chunk);
+  else if (fold && line.step >= 0 && line.step !== Number(fold.dataset.printedBy)) continueIn(null);
+  if (freeLines(chunk) <= 0) {
+    endChunk(chunk);
+    chunk = newChunk(fold ?? group);
+  }
   if (line.step > lastStep) {
     lastStep = line.step;
     refresh();
@@ -84,16 +96,33 @@ function add(line) {
   if (timed && !line.time.startsWith("0001")) p.firstChild.dataset.time = new Date(line.time).toISOString().slice(11, 23);
   chunk.append(p);
   checkNewLine(p);
+  return p;
+}
+
+// applyCommand starts or ends a group at line p, which is the last line.
+function applyCommand(command, p, step) {
+  if (!command || command.matches(".annotation")) return;
+  if (fold) endFold(fold, follow.checked);
+  continueIn(command.matches(".group") ? newFold(group, p, step) : null);
 }
 
 // Batch the lines that arrive within one frame.
 let pendingLines = [];
 let flushScheduled = false;
+let flushed = Promise.resolve(); // a batch can wait for the server, and the next one must follow it
 function flush() {
+  flushed = flushed.then(addPendingLines).catch(reportError);
+  return flushed;
+}
+async function addPendingLines() {
   flushScheduled = false;
   const batch = pendingLines;
   pendingLines = [];
-  for (const line of batch) add(line);
+  const renderCommand = commandRenderer();
+  for (const line of batch) {
+    const p = add(line);
+    if (p && !line.partial && line.step >= 0 && mayBeCommand(p)) applyCommand(await renderCommand(p), p, line.step);
+  }
   showMatchCount();
   if (follow.checked) scrollToEnd();
 }
@@ -107,10 +136,10 @@ function scheduleFlush() {
 // Scroll to the last line itself: the heights of earlier chunks are estimates until they have been
 // rendered.
 function scrollToEnd() {
-  const last = chunk?.lastElementChild;
+  const last = document.getElementById(`L${count}`);
   if (!last) return;
   group.open = true;
-  last.scrollIntoView({ block: "end" });
+  (last.closest(".fold:not([open])") ?? last).scrollIntoView({ block: "end" });
 }
 
 // The attempt and step headers are rendered by the server.
@@ -153,6 +182,8 @@ function showHeaders(html) {
   if (failure) {
     jump.href = `#L${failure}`;
     jump.hidden = false;
+    const p = document.getElementById(`L${failure}`);
+    if (p) unfold(p);
   }
 }
 
@@ -187,10 +218,10 @@ function reloadIfRetried(update) {
 
 let lastProblem = ""; // if it comes just before the end, it says why the log is incomplete
 
-function end(event) {
+async function end(event) {
   if (reloadIfRetried(JSON.parse(event.data))) return;
   stream.close();
-  flush();
+  await flush();
   connectionStatus.textContent = lastProblem;
   document.getElementById("following").hidden = true;
   lines.dataset.ended = "";

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/junit"
 )
 
 const (
@@ -52,6 +54,37 @@ func historyCommit(i int) fsm.Commit {
 		c.Ref, c.Event, c.PullRequest, c.Base = fmt.Sprintf("refs/pull/%d/head", change), fsm.EventPullRequest, change, "main"
 	}
 	return c
+}
+
+// The repositories whose builds have test reports: the busiest and the quietest.
+var busyRepo, quietRepo = historyRepo(0), historyRepo(historyRepos - 1)
+
+const historyTests = 2000 // in each report
+
+// historyReports returns a report in which all tests pass, and one in which Test0 fails.
+var historyReports = sync.OnceValues(func() (passed, failed *fsm.TestReport) {
+	report := func(first string) *fsm.TestReport {
+		text := []byte(`<testsuite name="suite"><testcase name="Test0" time="1">` + first + `</testcase>`)
+		for i := 1; i < historyTests; i++ {
+			text = fmt.Appendf(text, `<testcase name="Test%d" time="%.3f"/>`, i, 1/float64(i))
+		}
+		var reports junit.Reports
+		reports.Add("report.xml", bytes.NewReader(append(text, "</testsuite>"...)))
+		return reports.Report()
+	}
+	return report(""), report(`<failure message="got 1, want 2"/>`)
+})
+
+// historyReport returns the test report of a build of a repository, or nil.
+func historyReport(repo string, hasFailed bool) *fsm.TestReport {
+	passed, failed := historyReports()
+	switch {
+	case repo != busyRepo && repo != quietRepo:
+		return nil
+	case hasFailed:
+		return failed
+	}
+	return passed
 }
 
 // generateHistory returns the state of a cluster that has run the given number of builds, and writes its segments to
@@ -96,6 +129,7 @@ func generateHistory(ctx context.Context, store *history.Store, builds int) (*fs
 		sb.apply(fsm.Command{AddRepo: &fsm.AddRepo{Name: c.Repo, CloneURL: c.CloneURL, By: "bench"}})
 	}
 	for i := archived; i < builds; i++ {
+		sb.tests = historyReport(historyCommit(i).Repo, false)
 		sb.build(i, historyCommit(i))
 	}
 	return sb.finish()
@@ -124,6 +158,9 @@ func copyRecord(template *fsm.BuildRecord, i int, earlier time.Duration) *fsm.Bu
 			if i%8 == 7 {
 				b.Status, j.Status, a.Status, a.Steps[s].Status = fsm.Failed, fsm.Failed, fsm.Failed, fsm.Failed
 			}
+		}
+		if j.Kind == fsm.KindRun {
+			a.Tests = historyReport(b.Commit.Repo, a.Status == fsm.Failed)
 		}
 		j.Attempts = []fsm.Attempt{a}
 		r.Jobs = append(r.Jobs, &j)

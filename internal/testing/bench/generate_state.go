@@ -74,6 +74,7 @@ type stateBuilder struct {
 	state *fsm.State
 	at    time.Time
 	plan  pipeline.Pipeline
+	tests *fsm.TestReport // of the next builds; may be nil
 	err   error
 }
 
@@ -107,7 +108,7 @@ func (sb *stateBuilder) job(id fsm.JobID, node, replica fsm.NodeID) {
 	} else {
 		start := sb.at
 		sb.at = sb.at.Add(time.Second)
-		o.PeakMemory, o.CPUTime = 100<<20, time.Second
+		o.PeakMemory, o.CPUTime, o.Tests = 100<<20, time.Second, sb.tests
 		o.Steps = []fsm.StepResult{{Name: "step", Status: fsm.Passed, StartedAt: start, EndedAt: sb.at,
 			PeakMemory: 90 << 20, CPUTime: time.Second}}
 	}

@@ -130,6 +130,7 @@ func (b *bench) checkHistory(ctx context.Context, builds int) error {
 func historyRequests(random *rand.Rand, builds int) map[string]string {
 	i := random.IntN(builds)
 	c, list := historyCommit(i), "/api/v1/builds?"
+	test := "/api/v1/tests/history?suite=suite&repo="
 	return map[string]string{
 		"newest builds":     list + "limit=50",
 		"old builds":        list + fmt.Sprintf("limit=200&cursor=%d", i+1),
@@ -146,6 +147,15 @@ func historyRequests(random *rand.Rand, builds int) map[string]string {
 		"running jobs":      "/api/v1/jobs?status=running",
 		"build":             fmt.Sprintf("/api/v1/builds/%d?", i+1),
 		"tests":             fmt.Sprintf("/api/v1/builds/%d/tests?", i+1),
+		"failure marks":     fmt.Sprintf("/api/v1/builds/%d/tests?", failedBuildWithTests(i)),
+		"test lists":        "/api/v1/tests?repo=" + busyRepo,
+		"test history":      test + busyRepo + fmt.Sprintf("&name=Test%d", i%historyTests),
+		"old test history":  test + busyRepo + fmt.Sprintf("&name=Test0&cursor=%d", i+1),
+		"test, rare branch": test + busyRepo + fmt.Sprintf("&name=Test0&branch=feature/change-%d", 1+i/500),
+		"test, quiet repo":  test + quietRepo + "&name=Test0",
+		"unknown test":      test + busyRepo + "&name=Nonexistent",
+		"tests page":        "/repos/" + busyRepo + "?tab=tests",
+		"test page":         "/repos/" + busyRepo + "?tab=tests&suite=suite&test=Test0",
 		"repositories":      "/api/v1/repos?limit=200",
 		"statistics":        "/api/v1/repos/" + c.Repo + "?",
 		"badge":             "/badges/" + c.Repo + ".svg?",
@@ -155,6 +165,14 @@ func historyRequests(random *rand.Rand, builds int) map[string]string {
 		"repository page":   "/repos/" + c.Repo + "?",
 		"page of all repos": "/repos?",
 	}
+}
+
+// failedBuildWithTests returns the latest build up to i+1 that has a failed test if it is archived, or else build 1.
+func failedBuildWithTests(i int) fsm.BuildID {
+	for i > 0 && (i%8 != 7 || historyCommit(i).Repo != busyRepo) {
+		i--
+	}
+	return fsm.BuildID(i + 1)
 }
 
 // measureLists sends each kind of request to the nodes in turn, and prints the 95th percentile of the slowest kind.

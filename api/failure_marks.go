@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history/testhistory"
@@ -14,7 +15,7 @@ type FailureMark struct {
 	Name   string      `json:"name,omitempty" doc:"The test; absent if the mark is of the job"`
 	Kind   string      `json:"kind" enum:"new,existing,flaky" doc:"existing: it also failed in the latest earlier build of the default branch"`
 	Label  string      `json:"label" doc:"The kind, for display" example:"also fails on main"`
-	Detail string      `json:"detail" doc:"The evidence, for display" example:"began to fail on main in build 41"`
+	Detail string      `json:"detail" doc:"The evidence, for display" example:"since build 41"`
 	Build  fsm.BuildID `json:"build" doc:"The build that detail names"`
 }
 
@@ -32,14 +33,21 @@ func (marks FailureMarks) Of(job fsm.JobID, suite, name string) *FailureMark {
 	return nil
 }
 
+// marksTimeout limits the wait for a missing segment of the history.
+const marksTimeout = 2 * time.Second
+
 // FailureMarksOf returns the marks of the failures in the last attempts of a build's jobs. The build must be in the
-// request's state, and the caller must be allowed to see it.
+// request's state. If earlier builds cannot be read, there are no marks, and the request does not fail.
 func FailureMarksOf(ctx context.Context, id fsm.BuildID) (marks FailureMarks) {
-	b, ok := stateOf(ctx).Build(id)
+	state := stateOf(ctx)
+	b, ok := state.Build(id)
 	if !ok || !callerOf(ctx).CanSee(b.Commit.Repo) {
 		return nil
 	}
-	for _, m := range testHistoryOf(ctx).Marks(b) {
+	ctx, cancel := context.WithTimeout(ctx, marksTimeout)
+	defer cancel()
+	reader := testhistory.Reader{State: state, View: historyStore(ctx).View(ctx, state)}
+	for _, m := range reader.Marks(b) {
 		marks = append(marks, FailureMark(m))
 	}
 	return marks

@@ -3,10 +3,12 @@ package api
 import (
 	"context"
 	"net/http"
+	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history/testhistory"
 )
 
 // BuildTests holds the test results of the jobs of a build.
@@ -44,14 +46,14 @@ func buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }
 		return nil, buildNotFound(in.ID)
 	}
 	out := BuildTests{Build: b.ID, Jobs: []JobTests{}, Marks: FailureMarksOf(ctx, b.ID)}
-	runs := testHistoryOf(ctx).ReadCommit(b)
+	runs := sync.OnceValue(func() *testhistory.Window { return testHistoryOf(ctx).ReadCommit(b) })
 	for j := range state.Jobs(b.ID) {
 		n, report := newestReport(j)
 		if report == nil {
 			continue
 		}
 		t := JobTests{Job: j.ID, Name: j.Name, Attempt: n, Report: *report}
-		t.Flaky = runs.FlakyIn(j, report)
+		t.Flaky = runs().FlakyIn(j, report)
 		out.Passed, out.Failed, out.Skipped = out.Passed+report.Passed, out.Failed+report.Failed, out.Skipped+report.Skipped
 		out.Jobs = append(out.Jobs, t)
 	}

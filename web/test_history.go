@@ -138,7 +138,7 @@ func (v repoTestPage) Older() string {
 }
 
 // shownResults is the number of results that a test's page shows unfolded.
-const shownResults = 20
+const shownResults = 12
 
 // resultTable is the data for the template test-results.
 type resultTable struct {
@@ -179,7 +179,7 @@ type testChartRun struct {
 const (
 	testRunStep     = 10
 	testChartHeight = 48
-	testChartSlots  = 50 // minimum width in runs; the chart is stretched
+	testChartSlots  = 30 // minimum width in runs; the chart is stretched
 )
 
 // drawTestCharts returns a chart for each job, sorted by name. results are ordered newest first.
@@ -203,7 +203,7 @@ func drawTestChart(job string, runs []api.TestResult) testChart {
 	}
 	for i, r := range runs {
 		run := testChartRun{
-			X: (slots - len(runs) + i) * testRunStep, Class: r.Status,
+			X: i * testRunStep, Class: r.Status,
 			Title: fmt.Sprintf("#%d %s", r.Job.Build, strings.ReplaceAll(r.Status, "_", " ")),
 		}
 		if r.Time > 0 {

@@ -36,8 +36,9 @@ func TestTestPages(t *testing.T) {
 			"Last 4 builds of main", "at least since", "Test&lt;b&gt;/x y", "Failed builds", "2.0 s",
 			`href="/repos/acme/api?suite=a%26b&amp;tab=tests&amp;test=Test%3Cb%3E%2Fx&#43;y"`,
 		},
-		tab + "&branch=*":    {"Last 5 builds of all branches"},
-		tab + "&branch=none": {"no failing, flaky or slow tests"},
+		"/jobs/4.1/log?tab=tests": {`href="/repos/acme/api?suite=a%26b&amp;tab=tests&amp;test=`},
+		tab + "&branch=*":         {"Last 5 builds of all branches"},
+		tab + "&branch=none":      {"no failing, flaky or slow tests"},
 		tab + test: {
 			"Failing in unit", "Change 3", "Last pass", "1 commit in between", "got &lt;i&gt;", "1 build failed because of that",
 			"2 of 3 failed", "Latest results on other branches", "pull request #7", `href="/jobs/4.1/log?attempt=1"`,

@@ -24,14 +24,15 @@ type cluster struct {
 	t        *testing.T
 	state    *fsm.State
 	now      time.Time
+	dir      string // of the store
 	store    *history.Store
 	archiver *history.Archiver
 }
 
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, state: fsm.New(), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+	c := &cluster{t: t, dir: t.TempDir(), state: fsm.New(), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	var err error
-	if c.store, err = history.Open(t.TempDir(), nil, slog.New(slog.DiscardHandler)); err != nil {
+	if c.store, err = history.Open(c.dir, nil, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	c.archiver = history.NewArchiver(history.ArchiverConfig{
@@ -154,7 +155,7 @@ func (c *cluster) add(add fsm.AddBuild, jobs ...string) fsm.BuildID {
 
 func jobSpec(name string, attempts int) pipeline.Job {
 	j := pipeline.Job{Name: name, Steps: []pipeline.Step{{Name: "step", Command: []string{"true"}}}}
-	j.AllowFailure = name == "allowed"
+	j.AllowFailure, j.Reuse = name == "allowed", &pipeline.Reuse{}
 	j.Retry = &pipeline.Retry{Max: attempts - 1, When: []pipeline.Class{pipeline.Class(fsm.CauseFailure)}}
 	if _, err := fmt.Sscanf(name[max(0, len(name)-4):], "%d/%d)", &j.Shard.Index, &j.Shard.Total); err == nil {
 		j.Of = "test"
@@ -171,8 +172,8 @@ func (c *cluster) finish(job fsm.JobID, n int, o fsm.Outcome) {
 }
 
 // outcome returns the outcome with these results: "+a" is a passed test, "-a" a failed one and "~a" a skipped one.
-// "!lint" is a failed step and "=lint" a passed one. "counts" reduces the report to its totals, and "canceled" and
-// "errored" set the status.
+// "!lint" is a failed step and "=lint" a passed one. "counts" reduces the report to its totals, "reused" makes it that
+// of job 1.1, and "canceled" and "errored" set the status.
 func outcome(results string) fsm.Outcome {
 	o, reports := fsm.Outcome{Status: fsm.Passed}, junit.Reports{}
 	for word := range strings.FieldsSeq(results) {
@@ -190,6 +191,8 @@ func outcome(results string) fsm.Outcome {
 	switch o.Tests = reports.Report(); {
 	case strings.Contains(results, "counts"):
 		o.Tests = o.Tests.CountsOnly("too large")
+	case strings.Contains(results, "reused"):
+		o.Reuse = &fsm.ReuseReport{From: &fsm.JobID{Build: 1, Seq: 1}}
 	case strings.Contains(results, "canceled"):
 		o.Status, o.Cause = fsm.Canceled, fsm.CauseCanceled
 	case strings.Contains(results, "errored"):

@@ -43,26 +43,44 @@ func (f flakes) at(b *build, s subject) bool {
 	return slices.ContainsFunc(f[s], func(found flake) bool { return found.source == b.source })
 }
 
-func findFlakes(builds []*build) flakes {
-	found, bySource := make(flakes), make(map[source][]*build)
-	for _, b := range builds {
-		bySource[b.source] = append(bySource[b.source], b)
+// sourceRuns holds the builds of one source.
+type sourceRuns struct {
+	builds []*build
+	passes map[jobSubject]bool // cached results of anyPasses; a schedule may repeat one failure in every build
+}
+
+type jobSubject struct {
+	subject
+	jobName string
+}
+
+func (runs *sourceRuns) anyPasses(s subject, job string) bool {
+	passes, known := runs.passes[jobSubject{s, job}]
+	if !known {
+		passes = slices.ContainsFunc(runs.builds, func(b *build) bool { return b.passes(s, job) })
+		runs.passes[jobSubject{s, job}] = passes
 	}
+	return passes
+}
+
+func findFlakes(builds []*build) flakes {
+	found, bySource := make(flakes), make(map[source]*sourceRuns)
 	for _, b := range builds {
-		if b.source.fork {
-			continue
+		if bySource[b.source] == nil {
+			bySource[b.source] = &sourceRuns{passes: make(map[jobSubject]bool)}
 		}
-		for _, g := range b.groups {
-			for _, r := range g.runs {
-				found.add(g, r, bySource[b.source])
-			}
+		bySource[b.source].builds = append(bySource[b.source].builds, b)
+	}
+	for g, r := range runsOf(builds) {
+		if !g.build.source.fork {
+			found.add(g, r, bySource[g.build.source])
 		}
 	}
 	return found
 }
 
-// add records the flaky failures of one of g's runs. builds are those with its source.
-func (f flakes) add(g *jobGroup, r Run, builds []*build) {
+// add records the flaky failures of one of g's runs.
+func (f flakes) add(g *jobGroup, r Run, sameSource *sourceRuns) {
 	record := func(s subject, c fsm.TestCase) {
 		if n := len(f[s]); n == 0 || f[s][n-1].Run != r {
 			f[s] = append(f[s], flake{r, g.build.source, c})
@@ -73,11 +91,11 @@ func (f flakes) add(g *jobGroup, r Run, builds []*build) {
 			record(g.subjectOf(c), c)
 		}
 	}
-	if len(builds) == 1 && len(g.runs) == 1 {
+	if len(sameSource.builds) == 1 && len(g.runs) == 1 {
 		return
 	}
 	for _, s := range g.failures(r) {
-		if slices.ContainsFunc(builds, func(b *build) bool { return b.passes(s, r.Job.Name) }) {
+		if sameSource.anyPasses(s, r.Job.Name) {
 			result := resultOf(s, r.Attempt)
 			record(s, fsm.TestCase{Suite: s.test.Suite, Name: s.test.Name, Time: result.Time, Text: result.Text})
 		}

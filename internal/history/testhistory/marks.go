@@ -54,6 +54,9 @@ func (r Reader) Marks(b *fsm.Build) (marks []Mark) {
 			}
 		}
 	}
+	if r.View.Err() != nil { // the builds that are missing could contradict any mark
+		return nil
+	}
 	return marks
 }
 
@@ -95,7 +98,7 @@ func (m *marker) mark(s subject, j *fsm.Job) Mark {
 		return m.existing(&f)
 	}
 	if flakes := m.base.flakes[s]; len(flakes) > 0 && (s.isTest() || len(flakes) >= minStepFlakes) {
-		return newMark(KindFlaky, "flaky", flakes[0].Build.ID, "was flaky on "+m.branch)
+		return newMark(KindFlaky, "flaky", flakes[0].Build.ID, "last seen on "+m.branch)
 	}
 	var mark Mark
 	for _, r := range m.base.results(s) {
@@ -119,14 +122,15 @@ func (m *marker) flakyAtCommit(s subject, j *fsm.Job) bool {
 }
 
 func (m *marker) existing(f *Failure) Mark {
-	label, detail := "also fails on "+m.branch, "began to fail on "+m.branch
+	label, detail := "also fails on "+m.branch, "since"
 	if m.onBranch {
 		label = "already failing"
 	}
 	if f.LastPass.Build == nil || f.Untested > 0 {
-		detail = "already failed on " + m.branch
+		detail = "at least since"
 	}
-	return newMark(KindExisting, label, f.First.Build.ID, detail)
+	first := f.First.Build.ID
+	return Mark{Kind: KindExisting, Label: label, Build: first, Detail: fmt.Sprintf("%s build %d", detail, first)}
 }
 
 func newMark(kind, label string, b fsm.BuildID, detail string) Mark {

@@ -162,9 +162,7 @@ func (g *jobGroup) resultWithoutRun(s subject) Result {
 			return Result{}
 		}
 		switch status := resultOf(s, r.Attempt).Status; {
-		case status == testresult.Unknown, ran(status) && j.TakenFrom != nil:
-			return Result{}
-		case status == testresult.Failed: // a reused job has passed with this failure
+		case status == testresult.Unknown, status == testresult.Failed, ran(status) && j.TakenFrom != nil:
 			return Result{}
 		case status != testresult.NotRun:
 			found.Status = testresult.NotFailed

@@ -2,6 +2,7 @@ package testhistory
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -88,6 +89,21 @@ func TestLaterBuildsOfMainDoNotExcuseAFailure(t *testing.T) {
 	}, 2)
 }
 
+func TestNoMarksIfEarlierBuildsAreUnreadable(t *testing.T) {
+	c := newCluster(t)
+	c.run("main a|t: -x > +x\nmain b|t: +x")
+	c.check(func(Reader) {})
+	last := c.run("main c|t: +x\npr d|t: -x")
+	b, _ := c.state.Build(last)
+	if err := os.RemoveAll(c.dir); err != nil {
+		t.Fatal(err)
+	}
+	r := Reader{c.state, c.store.View(t.Context(), c.state)}
+	if got := marks(r, b); got != nil || r.View.Err() == nil {
+		t.Errorf("got the marks %q and the error %v", got, r.View.Err())
+	}
+}
+
 func failing(r Reader, _ *fsm.Build) (lines []string) {
 	all, _ := r.Read(repo, mainRef, 0).Failing(func(testresult.Test) bool { return true }, 10)
 	for _, f := range all {
@@ -109,13 +125,14 @@ func TestFailing(t *testing.T) {
 		"no result in between": {
 			"main a|t: +x; main b|t: ~x; main c|t: !build; main d|lint:; main e|t: -x", "x [t] since 5, passed 1, 3 untested",
 		},
-		"skipped in between": {"main a|t: -x; main b|t: ~x; main c|t: -x", "x [t] since 1"},
-		"pass not recorded":  {"main a|t: -x; main b|t: +x counts; main c|t: -x", "x [t] since 3, not_failed 2, 0 untested"},
-		"fixed":              {"main a|t: -x; main b|t: +x", ""},
-		"removed":            {"main a|t: -x; main b|t: +y", ""},
-		"not run since":      {"main a|t: -x; main b|t: !build", "x [t] since 1"},
-		"passed on a retry":  {"main a|t: -x > +x", ""},
-		"old commit passes":  {"main a|t: +x; main b|t: -x; retry 1|t: +x", "x [t] since 2, passed 3, 0 untested"},
+		"skipped in between":  {"main a|t: -x; main b|t: ~x; main c|t: -x", "x [t] since 1"},
+		"pass not recorded":   {"main a|t: -x; main b|t: +x counts; main c|t: -x", "x [t] since 3, not_failed 2, 0 untested"},
+		"fixed":               {"main a|t: -x; main b|t: +x", ""},
+		"reverted and reused": {"main a|t: +x; main b|t: -x; main c|t: +x reused", ""},
+		"removed":             {"main a|t: -x; main b|t: +y", ""},
+		"not run since":       {"main a|t: -x; main b|t: !build", "x [t] since 1"},
+		"passed on a retry":   {"main a|t: -x > +x", ""},
+		"old commit passes":   {"main a|t: +x; main b|t: -x; retry 1|t: +x", "x [t] since 2, passed 3, 0 untested"},
 		"matrix": {
 			"main a|t (1): +x|t (2): +x|t (3): +x; main b|t (1): -x|t (2): +x|t (3): -x",
 			"x [t (1) t (3)] since 2, passed 1, 0 untested",
@@ -190,10 +207,11 @@ func TestResults(t *testing.T) {
 		return lines
 	}
 	checkScenarios(t, results, map[string]scenario{
-		"attempts":     {"main a|t: +x; main b|t: -x > +x", "2.1#2 passed 1s true; 2.1#1 failed 1s true; 1.1#1 passed 1s false"},
-		"reused job":   {"main a|t: +x|u: !step; retry-failed 1|u: =step", "1.1#1 passed 1s false"},
-		"only counts":  {"main a|t: +x|u: +y; main b|t: +x counts|u: +y counts", "2.1#1 not_failed 0s false; 1.1#1 passed 1s false"},
-		"unknown test": {"main a|t: +y; main b|t: +y counts", ""},
+		"attempts":      {"main a|t: +x; main b|t: -x > +x", "2.1#2 passed 1s true; 2.1#1 failed 1s true; 1.1#1 passed 1s false"},
+		"reused job":    {"main a|t: +x|u: !step; retry-failed 1|u: =step", "1.1#1 passed 1s false"},
+		"reused result": {"main a|t: +x; main b|t: +x reused", "2.1#1 not_failed 0s false; 1.1#1 passed 1s false"},
+		"only counts":   {"main a|t: +x|u: +y; main b|t: +x counts|u: +y counts", "2.1#1 not_failed 0s false; 1.1#1 passed 1s false"},
+		"unknown test":  {"main a|t: +y; main b|t: +y counts", ""},
 	})
 }
 

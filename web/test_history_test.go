@@ -49,7 +49,7 @@ func TestTestPages(t *testing.T) {
 	} {
 		page := n.Call("GET", path, "").Want(200)
 		wantPolicy(t, path, page)
-		wantText(t, path, page.Body, want, []string{"<b>", "<i>"})
+		wantText(t, path, page.Body, want, []string{"Test<b>", "got <i>"})
 	}
 	n.Call("GET", tab+test+"&before=x", "").Want(422)
 }

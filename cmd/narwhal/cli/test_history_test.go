@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -20,7 +21,11 @@ func TestShowTestFailureSaysWhatIsUnknown(t *testing.T) {
 	} {
 		f.First = *result(7, "failed")
 		var out strings.Builder
-		showTestFailure(&out, f)
+		table := terminal.NewTable(terminal.Stream{Writer: &out})
+		showTestFailure(table, f)
+		if err := table.Flush(); err != nil {
+			t.Fatal(err)
+		}
 		got := strings.Join(strings.Fields(out.String()), " ")
 		if !strings.Contains(got, "first failure build 7") || !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -11,7 +11,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/history"
 	"github.com/codepr/narwhal/internal/history/testhistory"
 	"github.com/codepr/narwhal/internal/insights"
 	"github.com/codepr/narwhal/internal/job/testresult"
@@ -98,7 +97,7 @@ func registerTestHistory(reg *registrar) {
 
 // testsRef returns the ref that a request's branch selects, or "" for all.
 func testsRef(ctx context.Context, repo, branch string) (string, *Problem) {
-	if p := checkRepoVisible(ctx, repo); p != nil {
+	if p := checkRepoExists(ctx, repo); p != nil {
 		return "", p
 	}
 	switch {
@@ -110,17 +109,6 @@ func testsRef(ctx context.Context, repo, branch string) (string, *Problem) {
 		return branch, nil
 	}
 	return "refs/heads/" + branch, nil
-}
-
-// checkRepoVisible returns a Problem unless the caller may see a repository that has a record or builds.
-func checkRepoVisible(ctx context.Context, repo string) *Problem {
-	_, p := visibleRepo(ctx, repo)
-	if p != nil {
-		if _, built := historyOf(ctx).Newest(visible(ctx, history.Query{Repo: repo})); built { // an old state has no records
-			return nil
-		}
-	}
-	return p
 }
 
 func listTests(ctx context.Context, in *struct {

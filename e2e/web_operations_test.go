@@ -21,12 +21,13 @@ func changeGroupSetting(b *browserTab, base, repo string) {
 	group := path.Dir(repo) + "/**"
 	b.do(chromedp.Navigate(base + "/settings/groups"))
 	b.submit("open-group", "repo", group)
+	b.follow(`.settings nav a[href$="tab=limits"]`)
 	b.follow(`a[href$="edit=edit-queue-limit"]`)
 	b.submit("edit-queue-limit", "queue-limit", "77")
-	b.awaitTextIn("#overrides .items", "77")
+	b.awaitTextIn("#limits .items", "77 builds")
 	b.wantAccessible("a group's settings")
-	b.do(chromedp.Navigate(base + "/settings/repos/" + repo))
-	b.awaitTextIn("#overrides", "inherited from "+group)
+	b.do(chromedp.Navigate(base + "/settings/repos/" + repo + "?tab=limits"))
+	b.awaitTextIn("#limits", "inherited from "+group)
 }
 
 // downloadBackup downloads a backup without files and one with files, and checks them with the CLI.

@@ -83,7 +83,7 @@ func showBuilds(w io.Writer, builds []api.Build) {
 		}
 		event := string(b.Event)
 		if b.RetryOf != 0 {
-			event += fmt.Sprintf(", retry of %d", b.RetryOf)
+			event = fmt.Sprintf("retry of %d", b.RetryOf)
 		}
 		terminal.Row(w, b.ID, status, b.Repo, ref, terminal.Short(b.SHA), event, terminal.Age(b.CreatedAt),
 			buildDuration(&b), b.Message)

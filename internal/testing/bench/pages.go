@@ -135,6 +135,7 @@ func (b *bench) pageList(ctx context.Context) ([]*page, error) {
 		{name: "log of 100,000 lines", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: build.ID, Seq: 2})},
 		{name: "repositories", path: "/repos"},
 		{name: "repository", path: "/repos/acme/service-7"},
+		{name: "repository settings", path: "/settings/repos/acme/service-7"},
 		{name: "cluster", path: "/nodes"},
 		{name: "events", path: "/events"},
 		{name: "API", path: "/api"},

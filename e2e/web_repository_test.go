@@ -34,7 +34,7 @@ func TestWebRepository(t *testing.T) {
 	if found := eval[[]string](b, findInjected); len(found) > 0 {
 		t.Errorf("the page contains injected HTML: %q", found)
 	}
-	b.click(".badge summary")
+	b.do(chromedp.Focus(".badge summary"), chromedp.KeyEvent("\r"))
 	b.await("the badge", `document.getElementById("badge").checkVisibility()`)
 	b.wantAccessible("a repository with its badge")
 	for _, tab := range []string{"deployments", "schedules"} {

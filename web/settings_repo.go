@@ -188,7 +188,7 @@ func testRemoteButton(u *userAPI, name string) *form {
 func (s *settingScope) clonePanel(repo api.Repo) *panel {
 	ssh := strings.HasPrefix(repo.CloneURL, "ssh:")
 	pn := &panel{
-		ID: "clone", Title: "Clone access", Empty: "Credentials apply only to HTTPS and SSH clone URLs.",
+		ID: "clone", Title: "Cloning", Empty: "Credentials apply only to HTTPS and SSH clone URLs.",
 		Intro: "A private repository needs credentials for HTTPS, or a deploy key for SSH.",
 		Rows: s.rows(func(v api.Setting) bool {
 			if v.Name == settings.CloneCredentials {

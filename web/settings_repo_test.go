@@ -97,7 +97,7 @@ func TestAddRepository(t *testing.T) {
 	wantText(t, "with a deploy key and a webhook", page,
 		[]string{"cannot be read yet", `value="ssh-ed25519 `, "/hooks/github", `href="/run?repo=acme%2Fprivate"`}, []string{"/hooks/gitlab"})
 	secret := capture(t, page, `id="new-secret" value="([^"]+)"`)
-	wantText(t, "its settings", u.page("/settings/repos/acme/private?tab=clone-access")+u.page("/settings/repos/acme/private?tab=webhook"),
+	wantText(t, "its settings", u.page("/settings/repos/acme/private?tab=cloning")+u.page("/settings/repos/acme/private?tab=webhook"),
 		[]string{`value="ssh-ed25519 `}, []string{secret, "PRIVATE KEY"})
 
 	w.Remote = api.RemoteRefs{{Ref: "refs/heads/main", SHA: sha}}

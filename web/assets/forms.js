@@ -4,7 +4,7 @@
 // A link to a section of a page that has tabs, such as #secrets, opens the section's tab.
 const section = location.hash.slice(1);
 if (section && !document.getElementById(section)) {
-  const id = { clone: "clone-access", overrides: "job-defaults" }[section] ?? section;
+  const id = { clone: "cloning", overrides: "job-defaults" }[section] ?? section;
   const tab = document.querySelector(`.settings nav a[href$="?tab=${CSS.escape(id)}"]`);
   if (tab) addEventListener("load", () => location.replace(tab.href));
 }

@@ -17,6 +17,7 @@ type buildOverview struct {
 	Timeline  *api.Timeline
 
 	CriticalPath *criticalPathView
+	Coverage     []coverageRow
 }
 
 func (p *Pages) newOverview(r *http.Request, v *buildPage) *buildOverview {
@@ -30,7 +31,7 @@ func (p *Pages) newOverview(r *http.Request, v *buildPage) *buildOverview {
 			o.Summaries = append(o.Summaries, c)
 		}
 	}
-	o.CriticalPath = p.criticalPath(r, v.Build.ID)
+	o.CriticalPath, o.Coverage = p.criticalPath(r, v.Build.ID), p.coverage(r, v.Build.ID)
 	timeline := api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, v.Build.ID)}
 	if _, err := p.api.Do(r, timeline, &o.Timeline); err != nil {
 		p.log.Debug("read timeline", "build", v.Build.ID, "error", err) // the page renders without a timeline

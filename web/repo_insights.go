@@ -4,11 +4,13 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 )
 
 // queueFloor is the lowest top of a queue time's axis.
@@ -20,6 +22,9 @@ type insightsPage struct {
 	Head  repoHead
 	Rows  []jobInsightsRow
 	Chart *trend
+
+	Coverage      []coverageRow // of CoverageBuild, the newest build that passed
+	CoverageBuild fsm.BuildID
 
 	// The page's query parameters. They are empty for the default branch, the default number of builds and all jobs.
 	Branches, Builds, Job string
@@ -46,6 +51,9 @@ func (p *Pages) repoInsights(w http.ResponseWriter, r *http.Request, head repoHe
 		return
 	}
 	v.Chart = drawTrend(v.Trend)
+	if i := slices.IndexFunc(v.Trend, func(b api.TrendBuild) bool { return b.Status == fsm.Passed }); i >= 0 {
+		v.CoverageBuild, v.Coverage = v.Trend[i].Build, p.coverage(r, v.Trend[i].Build)
+	}
 	for _, j := range v.Jobs {
 		v.Rows = append(v.Rows, jobInsightsRow{
 			JobInsights:   j,

@@ -39,7 +39,7 @@ narwhal build 42 --template '{{.status}}'`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().BoolVarP(&wait, "wait", "w", false, "wait for the build to finish, and exit with 1 unless it passed")
-	cmd.AddCommand(testsCommand(), timelineCommand(), criticalPathCommand(), pipelineFileCommand())
+	cmd.AddCommand(testsCommand(), coverageCommand(), timelineCommand(), criticalPathCommand(), pipelineFileCommand())
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])
 		if err != nil {

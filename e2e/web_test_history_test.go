@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"html"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestWebTestHistory breaks one test and retries a flaky one, and then follows the links to their history.
@@ -58,5 +60,33 @@ artifacts: {when: always, reports: {junit: [report.xml]}}
 	// No report has the name of this test.
 	b.do(chromedp.Navigate(tab), chromedp.SendKeys(`[name=suite]`, "shop"), chromedp.SendKeys(`[name=test]`, "cart\r"))
 	b.await("the results of a test that always passes", `document.querySelectorAll("#results .state.passed").length === 3`)
+	testNamesStayText(t, b, c, r, tab)
 	b.wantNoProblems()
+}
+
+// testNamesStayText checks the tab and a test's page with HTML in every field of a report.
+func testNamesStayText(t *testing.T, b *browserTab, c *client.Client, r *testcluster.Repository, tab string) {
+	sha, err := r.Commit("Add a test", map[string]string{
+		"narwhal.yml": smallJob + "steps: [{command: 'false'}]\nartifacts: {when: always, reports: {junit: [report.xml]}}\n",
+		"report.xml": fmt.Sprintf(`<testsuite name="%s"><testcase name="%s" time="3"><failure>%s</failure></testcase></testsuite>`,
+			html.EscapeString(payload("suite")), html.EscapeString(payload("test")), html.EscapeString(payload("failure"))),
+	})
+	must(t, err)
+	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, sha).ID), fsm.Failed)
+	check := func(page string) {
+		text := eval[string](b, pageText)
+		for _, field := range []string{"suite", "test", "failure"} {
+			if !strings.Contains(text, payload(field)) {
+				t.Errorf("%s does not show the %s verbatim", page, field)
+			}
+		}
+		if found := eval[[]string](b, findInjected); len(found) > 0 {
+			t.Errorf("%s contains injected HTML: %q", page, found)
+		}
+	}
+	b.do(chromedp.Navigate(tab), chromedp.WaitVisible("#failing"))
+	check("the tab")
+	b.follow("#failing a.to")
+	b.awaitTextIn(".test-failure", "First failure")
+	check("the test's page")
 }

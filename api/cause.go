@@ -101,7 +101,8 @@ func (c *JobCause) addTests(ctx context.Context, j *fsm.Job, a fsm.Attempt) {
 		return
 	}
 	for _, t := range a.Tests.Failures {
-		c.Tests = append(c.Tests, FailedTest{t.Suite, t.Name, strings.TrimSpace(t.Text), marks.Of(j.ID, t.Suite, t.Name)})
+		message := strings.TrimPrefix(strings.TrimSpace(t.Text), "Failed\n") // Go's reporters start each message so
+		c.Tests = append(c.Tests, FailedTest{t.Suite, t.Name, message, marks.Of(j.ID, t.Suite, t.Name)})
 	}
 	c.MoreTests = max(0, a.Tests.Failed-len(c.Tests))
 }
@@ -116,7 +117,9 @@ func (h *logHandler) addFromLog(ctx context.Context, c *JobCause, j *fsm.Job, a 
 	defer cancel()
 	log, err := h.indexes.index(ctx, c.Job, a, 0)
 	for _, found := range log.Outline().Annotations() {
-		c.Annotations = append(c.Annotations, c.annotation(found, b.Commit))
+		if view := c.annotation(found, b.Commit); !view.Duplicate || view.File != "" || view.Title != "" {
+			c.Annotations = append(c.Annotations, view)
+		}
 	}
 	c.MoreAnnotations = log.Outline().Omitted
 	// A partial log would show the wrong lines as the last ones. A lost attempt has no others.

@@ -15,7 +15,7 @@ import (
 
 const (
 	excerptLastLines    = 20 // if no error was recognised
-	excerptCommandLines = 6
+	excerptCommandLines = 3
 	excerptLineBytes    = 1 << 10
 	excerptReach        = 500 // lines that are searched for a step's output; parallel steps put theirs in between
 )

@@ -80,8 +80,9 @@ func TestCauseExcerpt(t *testing.T) {
 func TestCauseMarksDuplicates(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	c := causeAfter(t, w, failedStep(fsm.CauseFailure, fsm.TestCase{Name: "TestTotal", Text: "a_test.go:4: total = 90, want 81\n"}),
-		"0\t--- FAIL: TestTotal (0.00s)", "0\t::error file=a_test.go,line=4::total = 90, want 81", "0\t::error::coverage is too low")
-	if len(c.Tests) != 1 || c.MoreTests != 2 || !c.Annotations[0].Duplicate || c.Annotations[1].Duplicate || !c.Excerpt.Duplicate {
+		"0\t--- FAIL: TestTotal (0.00s)", "0\t::error file=a_test.go,line=4::total = 90, want 81", "0\t::error::coverage is too low",
+		"0\t::error::total = 90, want 81") // adds nothing to the test
+	if len(c.Annotations) != 2 || len(c.Tests) != 1 || c.MoreTests != 2 || !c.Annotations[0].Duplicate || c.Annotations[1].Duplicate || !c.Excerpt.Duplicate {
 		t.Errorf("with a test report: %+v, %+v", c, c.Excerpt)
 	}
 	for line, want := range map[string]bool{"::error file=a.go::unused": true, "::error::see above": false} {

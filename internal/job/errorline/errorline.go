@@ -173,6 +173,9 @@ func (f *Finder) candidate(n int, last bool) candidate {
 
 // record keeps the first line of each kind. For fatal lines, it keeps the first line of the last message.
 func (f *Finder) record(k kind, c candidate) {
+	if k == diagnostic && c.Before == otherLines {
+		c.Before = 1 // it may name the package or the function; earlier lines are about other code
+	}
 	if k == fatal {
 		if c.at-f.lastFatal > fatalGap {
 			f.best[fatal] = candidate{}

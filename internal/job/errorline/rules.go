@@ -77,9 +77,9 @@ var rules = []rule{
 	{kind: diagnostic, hint: ".go:", pattern: re(`^(vet: )?\S+\.go:\d+:\d+: `)},
 	{kind: diagnostic, hint: "panic: ", pattern: re(`^panic: `)},
 	{kind: diagnostic, hint: "DATA RACE", pattern: re(`^WARNING: DATA RACE$`)},
-	{kind: diagnostic, hint: "rror", pattern: re(`^\S+:\d+(:\d+)?: (fatal )?error:`)}, // gcc, clang, javac and mypy
-	{kind: diagnostic, hint: "rror", pattern: re(`(^|: | - )error [A-Z]+\d+ ?:`)},     // tsc and MSBuild
-	{kind: diagnostic, hint: "rror", pattern: re(`^\s+\d+:\d+\s+error\s`)},            // ESLint
+	{kind: diagnostic, hint: "rror", pattern: re(`^\S+:\d+(:\d+)?: (fatal )?error:`)},  // gcc, clang, javac and mypy
+	{kind: diagnostic, hint: "rror", pattern: re(`(^|: | - )error [A-Z]+\d+ ?:`)},      // tsc and MSBuild
+	{kind: diagnostic, hint: "rror", pattern: re(`^\s+\d+:\d+\s+error\s`), last: true}, // ESLint, below the file name
 	{kind: diagnostic, hint: "rror", pattern: re(`^error(\[E\d+\])?: `), confirm: re(`^\s*--> `)},
 	{kind: diagnostic, hint: "undefined ", pattern: re(`: undefined reference to |: error: undefined symbol`)},
 	{kind: diagnostic, hint: "multiple def", pattern: re(`: multiple definition of `)},

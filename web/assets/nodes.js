@@ -113,7 +113,7 @@ export async function read(url, stop = new AbortController().signal) {
 
 const connectTimeout = 4000; // ms; a host that is powered off never refuses the connection
 const idleTimeout = 45_000; // ms, or three pings; a host that loses power does not close its connections
-const hiddenTimeout = 20_000; // ms; all tabs share the browser's few connections to a node
+const hiddenTimeout = 3000; // ms; all tabs share the browser's six connections to a node, and a page can use two
 
 // open keeps an event stream open while the page is visible. After two failures it moves to the
 // next node and resumes at path().
@@ -176,6 +176,7 @@ export function open(path, { opened, lost, events }) {
     }
   }
   document.addEventListener("visibilitychange", onVisibilityChange);
+  addEventListener("pagehide", disconnect); // a page that is kept for the Back button runs no timers
   connect();
   return {
     close() {

@@ -124,6 +124,7 @@ func (p *Pages) newBuildPage(r *http.Request, id fsm.BuildID) (*buildPage, *api.
 			v.Held = append(v.Held, card)
 		}
 	}
+	setMatrixSizes(v.Jobs)
 	slices.SortStableFunc(v.Failed, func(a, b *jobCard) int { return a.EndedAt.Compare(b.EndedAt) })
 	return v, nil
 }

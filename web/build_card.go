@@ -21,6 +21,7 @@ const (
 type jobCard struct {
 	api.Job
 	Selected     bool
+	MatrixSize   int      // number of jobs in the job's matrix
 	Blockers     []string // unfinished jobs that this job needs
 	Reasons      []fsm.Reason
 	More         int    // number of reasons omitted

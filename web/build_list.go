@@ -57,6 +57,18 @@ func unfolded(jobs []*jobCard) (groups []jobGroup) {
 	return groups
 }
 
+func setMatrixSizes(jobs []*jobCard) {
+	sizes := make(map[string]int)
+	for _, c := range jobs {
+		if c.Of != "" {
+			sizes[c.Of]++
+		}
+	}
+	for _, c := range jobs {
+		c.MatrixSize = sizes[c.Of]
+	}
+}
+
 // foldMatrices puts the jobs of each large matrix in one group, at the position of the first.
 func foldMatrices(jobs []*jobCard) (groups []jobGroup) {
 	matrices := make(map[string]jobGroup)
@@ -109,7 +121,8 @@ func (g jobGroup) MostUrgent() *jobCard {
 	return slices.MinFunc(g, func(a, b *jobCard) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
-// Summary returns a short text about the group's status, such as "2 of 40 failed".
+// Summary returns a short text about the group's status, such as "2 of 40 failed". The total includes the jobs of
+// the matrix that another section lists.
 func (g jobGroup) Summary() string {
 	status := g.MostUrgent().ShortStatus()
 	if !g.Folded() {
@@ -124,8 +137,8 @@ func (g jobGroup) Summary() string {
 			same++
 		}
 	}
-	if same == len(g) {
+	if same == g[0].MatrixSize {
 		return fmt.Sprintf("%d %s", same, status)
 	}
-	return fmt.Sprintf("%d of %d %s", same, len(g), status)
+	return fmt.Sprintf("%d of %d %s", same, g[0].MatrixSize, status)
 }

@@ -131,7 +131,7 @@ func TestLargeMatrixIsFolded(t *testing.T) {
 
 	u.wantSelected("/builds/1", "test (150)")
 	page := u.page("/builds/1?tab=overview")
-	wantText(t, "the overview", page, []string{`<details data-key="test">`, "198 of 199 queued", `id="job-1.201"`}, nil)
+	wantText(t, "the overview", page, []string{`<details data-key="test">`, "198 of 200 queued", `id="job-1.201"`}, nil)
 	want := "/jobs/1.1/logpassedcompile: passed44, /jobs/1.152/logfailedtest: 1 of 200 failed2484"
 	if got := joinMatches(graphBoxes, page); !strings.HasPrefix(got, want) || strings.Count(page, `class="edge"`) != 2 {
 		t.Errorf("graph = %s with %d edges, want %s with 2", got, strings.Count(page, `class="edge"`), want)

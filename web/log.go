@@ -20,7 +20,8 @@ import (
 type logView struct {
 	Job       api.Job
 	Trust     grant.Trust
-	N         int // attempt number; 0 if the job has no attempt yet
+	Lacks     []grant.Withheld // what the job runs without, which can explain a failure
+	N         int              // attempt number; 0 if the job has no attempt yet
 	Attempt   api.Attempt
 	Status    fsm.Status
 	Live      bool // more output may follow
@@ -90,7 +91,8 @@ func newLogView(s *fsm.State, job api.Job, a fsm.Attempt) *logView {
 	v := &logView{Job: job, N: a.N, Status: job.Status, Live: !job.Status.Terminal()}
 	j, _ := s.Job(job.ID)
 	if b, ok := s.Build(job.Build); ok {
-		v.Trust = s.JobGrant(b, j).Trust()
+		g := s.JobGrant(b, j)
+		v.Trust, v.Lacks = g.Trust(), g.Withheld
 	}
 	base := "/jobs/" + j.ID.String()
 	v.Raw = fmt.Sprintf("%s%s/logs?attempt=%d", prefix, base, max(a.N, 1))

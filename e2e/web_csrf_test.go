@@ -125,7 +125,7 @@ func crossSite(t *testing.T, b *browserTab, n *testcluster.Node, tainted tainted
 	// A link from another site, such as a forge's link to a build, keeps the user signed in.
 	b.do(chromedp.Navigate(strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)))
 	b.do(chromedp.Evaluate(fmt.Sprintf(`location.href = "%s/builds/%d"`, n.API, tainted.runningBuild), nil))
-	b.awaitText("Timeline")
-	b.click("#actions button")
+	b.awaitText("Overview")
+	b.click("#cancel-build")
 	b.awaitText("canceled by admin") // allowed from narwhal's own page
 }

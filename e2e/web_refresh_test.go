@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/cdproto/input"
@@ -73,25 +75,24 @@ func refreshWhileTyping(t *testing.T, b *browserTab, c *client.Client, base stri
 	}
 }
 
-// refreshWhileCommenting replaces the list of jobs while the cursor is in the middle of an approval's comment.
+// refreshWhileCommenting replaces the actions while the cursor is in the middle of an approval's comment.
 func refreshWhileCommenting(t *testing.T, b *browserTab, c *client.Client, base string) {
-	r := repository(t)
+	r, gate := repository(t), filepath.Join(t.TempDir(), "gate")
 	created := trigger(t, c, r, commit(t, r, smallJob+`
 jobs:
-  test: {steps: [{command: sleep 600}]}
+  test: {steps: [{command: "until [ -e `+gate+` ]; do sleep 0.02; done; exit 1"}]}
   deploy: {when: manual, steps: [{command: "true"}]}
 `))
-	running := awaitRunning(t, c, created.ID, "test")
+	awaitRunning(t, c, created.ID, "test")
 	const field = `input[name="comment"]`
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", base, created.ID)))
 	b.await("the comment field", fmt.Sprintf(`document.querySelector(%q) !== null`, field))
 	b.do(chromedp.Evaluate(fmt.Sprintf(`document.querySelector(%q).focus()`, field), nil), input.InsertText("looks good"))
 	b.do(chromedp.Evaluate(`window.field = document.activeElement; field.setSelectionRange(6, 6)`, nil))
-	_, err := c.CancelJob(deadline(t, waitTimeout), running.ID)
-	must(t, err)
-	b.await("the field to be replaced", `!field.isConnected && document.querySelector(".job header .canceled") !== null`)
+	must(t, os.WriteFile(gate, nil, 0o600)) // the failure adds a button
+	b.await("the field to be replaced", `!field.isConnected && document.querySelector("#retry-failed") !== null`)
 	b.do(input.InsertText("very "))
-	b.click(".job .bar button.main")
+	b.click(".decide button.main")
 	if got := job(t, awaitEnd(t, c, created.ID), "deploy").Comment; got != "looks very good" {
 		t.Errorf("the approval has the comment %q", got)
 	}
@@ -99,7 +100,7 @@ jobs:
 
 func refreshWhileClicking(t *testing.T, b *browserTab, c *client.Client, base string) {
 	created := openFinishedBuild(t, b, c, base)
-	xy := eval[[2]float64](b, `{ const r = document.querySelector("#actions button").getBoundingClientRect(); [r.x + r.width / 2, r.y + r.height / 2] }`)
+	xy := eval[[2]float64](b, `{ const r = document.querySelector("#retry-all").getBoundingClientRect(); [r.x + r.width / 2, r.y + r.height / 2] }`)
 	mouse := func(kind input.MouseType) chromedp.Action {
 		return input.DispatchMouseEvent(kind, xy[0], xy[1]).WithButton(input.Left).WithClickCount(1)
 	}
@@ -113,19 +114,35 @@ func refreshWhileClicking(t *testing.T, b *browserTab, c *client.Client, base st
 	b.await("the retry", fmt.Sprintf(`location.pathname === "/builds/%d"`, created.ID+1))
 }
 
+// startSleepingBuild starts a build, and waits until its only step has begun.
+func startSleepingBuild(t *testing.T, c *client.Client) api.Build {
+	t.Helper()
+	created := triggerCommand(t, c, "sleep 600")
+	id := awaitRunning(t, c, created.ID, "build").ID
+	await(t, "the step to begin", func(context.Context) (bool, error) {
+		return strings.Contains(rawLog(t, c, id), "$ sleep 600"), nil
+	})
+	return created
+}
+
+// canceledOnPage maps a page to an element that shows a cancellation. live.js updates the first, and log.js the second.
+var canceledOnPage = map[string]string{
+	"/builds/%d?tab=overview": "#verdict .canceled",
+	"/jobs/%d.1/log":          "#step-0 .sum .canceled",
+}
+
 // lastRefreshFails makes the refresh after a build's last event fail. No later event triggers another one, so the
 // page must retry by itself.
 func lastRefreshFails(t *testing.T, b *browserTab, c *client.Client, base string) {
-	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
-		created := triggerCommand(t, c, "sleep 600")
-		awaitRunning(t, c, created.ID, "build")
+	for page, canceled := range canceledOnPage {
+		created := startSleepingBuild(t, c)
 		b.do(chromedp.Navigate(base+fmt.Sprintf(page, created.ID)), chromedp.Evaluate(truncateResponses, nil))
 		_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 		must(t, err)
 		awaitEnd(t, c, created.ID)
 		b.await("more requests than the cancellation has events", `window.cut > 5`)
 		b.do(chromedp.Evaluate(`window.cutting = false`, nil))
-		b.await("the canceled status", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
+		b.await("the canceled status", fmt.Sprintf(`document.querySelector(%q) !== null`, canceled))
 	}
 }
 
@@ -133,9 +150,8 @@ func lastRefreshFails(t *testing.T, b *browserTab, c *client.Client, base string
 // no index to wait for gets the stale response. This happens five times, which is more than the number of events, so
 // refreshing once per event is not enough.
 func nodeLags(t *testing.T, b *browserTab, c *client.Client, base string) {
-	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
-		created := triggerCommand(t, c, "sleep 600")
-		awaitRunning(t, c, created.ID, "build")
+	for page, canceled := range canceledOnPage {
+		created := startSleepingBuild(t, c)
 		b.do(chromedp.Navigate(base+fmt.Sprintf(page, created.ID)), chromedp.Evaluate(`{
   const now = fetch;
   let asked = 0;
@@ -147,7 +163,7 @@ func nodeLags(t *testing.T, b *browserTab, c *client.Client, base string) {
 		b.await("the simulated lag to be installed", `window.behind`)
 		_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 		must(t, err)
-		b.await("the canceled status", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
+		b.await("the canceled status", fmt.Sprintf(`document.querySelector(%q) !== null`, canceled))
 	}
 }
 
@@ -179,7 +195,9 @@ func searchIsAhead(t *testing.T, b *browserTab, c *client.Client, base string) {
 	b.await("the line to be queued for rendering", `window.came && window.draw !== undefined`)
 	b.do(chromedp.Focus("#find"), input.InsertText("needle"))
 	b.await("the search result", `document.querySelector("#found").textContent === "1 lines"`)
-	if got := eval[string](b, `draw(); document.querySelector("#found").textContent + ", marked " + document.querySelectorAll(".hit").length`); got != "1 lines, marked 1" {
+	b.do(chromedp.Evaluate(`void draw().then(() => { window.flushed = true; })`, nil))
+	b.await("the line to be rendered", `window.flushed`)
+	if got := eval[string](b, `document.querySelector("#found").textContent + ", marked " + document.querySelectorAll(".hit").length`); got != "1 lines, marked 1" {
 		t.Errorf("search result = %s", got)
 	}
 	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)

@@ -114,16 +114,16 @@ func runFirstBuild(t *testing.T, b *browserTab, base, repo string) {
 	b.do(chromedp.Navigate(base + "/repos/" + repo))
 	b.follow(`.empty a[href^="/run"]`)
 	b.follow(`form[action="/run"] button.main`)
-	b.awaitTextIn("#jobs .job:first-of-type .excerpt", "hello, the key has 17 characters") // 18 if the line break were CRLF
-	if got := b.text(".excerpt")[0]; !strings.Contains(got, "$ echo \"$GREETING") || strings.Contains(got, "unrelated") {
-		t.Errorf("the excerpt is %q, want only the failed command and its output", got)
+	b.await("the build to end", `document.querySelector("#verdict .failed") !== null`)
+	b.follow("#job-list section a")
+	b.awaitTextIn("#job-cause", "hello, the key has 17 characters") // 18 if the line break were CRLF
+	if got := b.text("#job-cause")[0]; !strings.Contains(got, "$ echo \"$GREETING") || strings.Contains(got, "unrelated") {
+		t.Errorf("the cause is %q, want only the failed command and its output", got)
 	}
-	b.await("the build to end", `document.querySelector("#facts .failed") !== null`)
-	b.follow(".excerpt a")
 	b.follow("#timestamps")
 	b.await("a timestamp", `/^"\d\d:\d\d:\d\d\.\d{3}"$/.test(getComputedStyle(document.querySelector("#L1 a"), "::after").content)`)
 	b.do(chromedp.Navigate(base + "/builds/1"))
-	b.follow(`#actions a[href$="/pipeline"]`)
+	b.follow(`#facts a[href$="/pipeline"]`)
 	b.awaitTextIn("h1", "ci/build.yml")
 	b.awaitTextIn(".lines", "secrets: [KEY]")
 	b.do(chromedp.Navigate(base + "/repos/" + repo))

@@ -77,12 +77,13 @@ jobs:
 	b.await("its status", `document.querySelector("ol.builds .running svg") !== null`)
 	awaitRunning(t, c, created.ID, "first")
 	b.press("j")
-	b.do(chromedp.KeyEvent("\r"), chromedp.WaitVisible("#jobs"))
+	b.do(chromedp.KeyEvent("\r"), chromedp.WaitVisible("#job-list"))
+	b.follow(`#job-list a[href$="overview"]`)
 
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
 	b.await("the running job", `document.querySelector(".graph .node.running title")?.textContent.startsWith("first")`)
 	b.await("the reason why a job is waiting",
-		`[...document.querySelectorAll(".job .note")].some((n) => n.textContent.includes("planet=mars"))`)
+		`[...document.querySelectorAll(".notable .note")].some((n) => n.textContent.includes("planet=mars"))`)
 	if got := b.text(".graph .node.blocked .label"); !slices.Equal(got, []string{"second"}) {
 		t.Errorf("blocked jobs = %q", got)
 	}
@@ -92,17 +93,18 @@ jobs:
 	if got := b.text("h1"); !slices.Equal(got, []string{message}) {
 		t.Errorf("commit message = %q", got)
 	}
-	b.click(".job .bar button.main")
-	b.await("the approval", `!`+loaded+` && document.querySelector("#jobs").textContent.includes("approved by admin")`)
+	b.follow("#actions .next-approval")
+	b.follow("#actions .decide button.main")
+	b.awaitTextIn("#state", "approved by admin")
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
 	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 	b.await("the cancellation without a reload",
-		loaded+` && document.querySelector("#facts .canceled svg") !== null && document.querySelector("#actions form[action$=retry]") !== null`)
-	b.click("#actions button")
+		loaded+` && document.querySelector("#verdict .canceled svg") !== null && document.querySelector("#actions form[action$=retry]") !== null`)
+	b.click("#retry-all")
 	b.await("the retry", `location.pathname === "/builds/2" && document.querySelector("#actions form[action$=cancel]") !== null`)
-	b.click("#actions button")
-	b.await("the retry to be canceled", `document.querySelector("#facts .canceled") !== null`)
+	b.click("#cancel-build")
+	b.await("the retry to be canceled", `document.querySelector("#verdict .canceled") !== null`)
 	wantStatus(t, awaitEnd(t, c, created.ID+1), fsm.Canceled)
 
 	b.do(chromedp.Navigate(base+"/"), chromedp.WaitVisible("ol.builds"))

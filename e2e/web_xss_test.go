@@ -164,8 +164,10 @@ func htmlIsEscaped(t *testing.T, b *browserTab, n *testcluster.Node, tainted tai
 	check("/", "message", "author", payloadBranch)
 	check("/?"+url.Values{"q": {payload("message")}, "branch": {payloadBranch}, "repo": {tainted.repo}}.Encode(), "message", payloadBranch)
 	check("/?status="+url.QueryEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
-	check(fmt.Sprintf("/builds/%d", tainted.runningBuild), "message", "author", "input", "matrix", "group", "step",
-		"live-step", "test", "suite", "failure", payloadBranch)
+	check(fmt.Sprintf("/builds/%d", tainted.runningBuild), "message", "author", "matrix", "live-step", payloadBranch)
+	check(fmt.Sprintf("/builds/%d?tab=overview", tainted.runningBuild), "input", "matrix")
+	check("/jobs/"+tainted.finishedJob.String()+"/log?tab=details", "group", "step")
+	check("/jobs/"+tainted.finishedJob.String()+"/log?tab=tests", "test", "suite", "failure")
 	check(fmt.Sprintf("/builds/%d", tainted.invalidBuild), "<img src=x onerror=pwned=1 alt=key>")
 	check("/jobs/"+tainted.finishedJob.String()+"/log", "log", "colour", "step", "message", "matrix")
 	check("/jobs/"+tainted.finishedJob.String()+"/artifacts", "artifact")
@@ -226,13 +228,14 @@ func withoutScripts(t *testing.T, b *browserTab, n *testcluster.Node, tainted ta
 	defer b.enableScripts(true)
 	b.do(chromedp.Navigate(n.API + "/"))
 	for _, s := range []struct{ click, shows string }{
-		{`ol.builds li:last-child a.to`, "Timeline"},
-		{fmt.Sprintf(`#job-%s h3 a`, strings.ReplaceAll(tainted.runningJob.String(), ".", `\.`)), "the end"},
-		{`.crumbs a:last-of-type`, "waits"},
+		{`ol.builds li:last-child a.to`, "Overview"},
+		{`#job-list a[href$="overview"]`, "Timeline"},
+		{fmt.Sprintf(`#job-%s`, strings.ReplaceAll(tainted.runningJob.String(), ".", `\.`)), "the end"},
+		{`#job-tabs a[href$="details"]`, "Attempts"},
 		{`.top nav a[href="/repos"]`, "median duration"},
 		{`.repos a.to`, "Slowest tests"},
 		{`.top nav a[href="/nodes"]`, "All 3 nodes are online."},
-		{`#queue li a`, "Timeline"},
+		{`#queue li a`, "Overview"},
 		{`.top nav a[href="/events"]`, "removed the schedules"},
 		{`.top nav a[href="/"]`, "Repository"},
 	} {

@@ -30,7 +30,7 @@ type Insights struct {
 type CriticalPath struct {
 	Build fsm.BuildID       `json:"build"`
 	Total time.Duration     `json:"total" doc:"Queue and run time of the jobs, in nanoseconds"`
-	Jobs  []CriticalPathJob `json:"jobs" doc:"First job first; empty while the build is queued or running"`
+	Jobs  []CriticalPathJob `json:"jobs" doc:"First job first; empty while a job is queued or running"`
 }
 
 // The parts of Insights and CriticalPath.

@@ -13,13 +13,13 @@ const minute = time.Minute
 
 // cluster applies commands to a real state, with a clock that only the test advances.
 type cluster struct {
-	t     *testing.T
+	t     testing.TB
 	state *fsm.State
 	now   time.Time
 	build fsm.BuildID // the build whose jobs the methods name
 }
 
-func newCluster(t *testing.T) *cluster {
+func newCluster(t testing.TB) *cluster {
 	c := &cluster{t: t, state: fsm.New(), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	c.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	c.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n", Name: "n"}}})

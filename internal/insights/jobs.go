@@ -105,9 +105,13 @@ func (c *Collector) Add(r *fsm.BuildRecord) bool {
 }
 
 func (c *Collector) addPath(r *fsm.BuildRecord) {
+	path := Path(r, c.Lookup)
+	if len(path) == 0 {
+		return
+	}
 	c.pathBuilds++
 	counted := make(map[*jobRuns]bool)
-	for _, step := range Path(r, c.Lookup) {
+	for _, step := range path {
 		c.pathTime += step.Total()
 		if row := c.row(r.Jobs[step.Job.Seq]); row != nil {
 			row.pathTime += step.Total()

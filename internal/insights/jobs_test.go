@@ -184,16 +184,21 @@ func TestPercentilesAndPeriods(t *testing.T) {
 	}
 }
 
-func TestLimits(t *testing.T) {
-	c := newCluster(t)
+// runJobs runs a build with n independent jobs.
+func (c *cluster) runJobs(n int) {
 	var jobs []pipeline.Job
-	for i := range 199 {
+	for i := range n {
 		jobs = append(jobs, spec(fmt.Sprint("j", i)))
 	}
 	c.push(jobs...)
 	for _, j := range jobs {
 		c.run(j.Name, minute, passed)
 	}
+}
+
+func TestLimits(t *testing.T) {
+	c := newCluster(t)
+	c.runJobs(199)
 	collector, builds := Collector{Lookup: c.state.Build}, 1
 	for ; builds < 100 && collector.Add(c.record()); builds++ {
 	}
@@ -207,5 +212,24 @@ func TestFailurePercent(t *testing.T) {
 		if got := (JobStatistics{Failures: test[0], Runs: test[1]}).FailurePercent(); got != test[2] {
 			t.Errorf("%d of %d: got %d %%, want %d %%", test[0], test[1], got, test[2])
 		}
+	}
+}
+
+// BenchmarkCollector measures the most work that one request can cause: decoding and measuring archived builds until the
+// limit of jobs is reached.
+func BenchmarkCollector(b *testing.B) {
+	c := newCluster(b)
+	c.runJobs(99)
+	encoded := c.record().Encode()
+	for b.Loop() {
+		collector := Collector{Lookup: c.state.Build}
+		for more := true; more; {
+			r, err := fsm.DecodeRecord(encoded)
+			if err != nil {
+				b.Fatal(err)
+			}
+			more = collector.Add(r)
+		}
+		collector.Jobs()
 	}
 }

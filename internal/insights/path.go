@@ -24,10 +24,11 @@ type CriticalPathJob struct {
 func (j CriticalPathJob) Total() time.Duration { return j.Queue + j.Retries + j.Run }
 
 // Path returns the chain of jobs that determined the duration of a build, first job first. It follows the job that ended
-// last back through the jobs that each one waited for. The path is empty until the build has a result.
+// last back through the jobs that each one waited for. The path is empty until the build has a result, and
+// while a job waits at a manual step or for another build.
 func Path(r *fsm.BuildRecord, builds BuildLookup) []CriticalPathJob {
 	path := []CriticalPathJob{}
-	if !r.Build.Result().Terminal() {
+	if !r.Build.Result().Terminal() || slices.ContainsFunc(r.Jobs, func(j *fsm.Job) bool { return j.Status.Placed() }) {
 		return path
 	}
 	g := newGraph(r.Jobs)

@@ -178,8 +178,10 @@ func TestPathOfGeneratedJobs(t *testing.T) {
 	c.wantPath(planStep, "gen: run=1m", "plan gen: run=1s", "gen/unit: run=2m", "ship: run=3m")
 }
 
-func TestPathLeavesOutTheApprovalsOfATriggeredBuild(t *testing.T) {
-	c := newCluster(t)
+// trigger adds a build whose job site waits for a build with the given jobs. That build becomes the current one, and its
+// plan job takes a minute.
+func (c *cluster) trigger(jobs ...pipeline.Job) (upstream fsm.BuildID) {
+	c.t.Helper()
 	for _, repo := range []string{"acme/api", "acme/site"} {
 		c.apply(fsm.Command{AddRepo: &fsm.AddRepo{Name: repo, CloneURL: commitOf(repo).CloneURL, DefaultBranch: "main", By: "ann"}})
 	}
@@ -192,9 +194,45 @@ func TestPathLeavesOutTheApprovalsOfATriggeredBuild(t *testing.T) {
 		Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{trigger}},
 		Verification: &fsm.RefVerification{Result: fsm.Verified, Head: commitOf("").SHA},
 	})
-	upstream := c.build
+	upstream = c.build
 	c.build = c.apply(fsm.Command{TriggerBuild: &fsm.TriggerBuild{Job: c.job("site").ID, Commit: commitOf("acme/site")}}).Build
-	c.run("plan", minute, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{manual(spec("ship"))}}})
+	c.run("plan", minute, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: jobs}})
+	return upstream
+}
+
+// The trigger job ends when test fails. The wait for the approval begins only then.
+func TestPathOfATriggerThatEndsBeforeItsBuild(t *testing.T) {
+	c := newCluster(t)
+	upstream := c.trigger(spec("test"), manual(spec("ship")))
+	c.run("test", 2*minute, failed)
+	c.wait(time.Hour)
+	c.decide("ship", true)
+	c.run("ship", minute, passed)
+	c.build = upstream
+	c.wantPath(planStep, "site: run=3m")
+}
+
+// The time of a job that has not ended is unknown, and a path without it would blame another job.
+func TestNoPathWhileAStepAwaitsApproval(t *testing.T) {
+	c := newCluster(t)
+	ship := spec("ship")
+	ship.Steps = append(ship.Steps, pipeline.Step{Name: "send", When: pipeline.When{Manual: true}})
+	c.push(ship)
+	c.assign("ship")
+	c.apply(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: c.ref("ship"), Waiting: []string{"send"}}})
+	if result := c.record().Build.Result(); result != fsm.Passed {
+		t.Fatalf("the result is %s, want passed", result)
+	}
+	c.wantPath()
+	c.runManualStep()
+	if j := c.insightsOf("ship"); j.PathTime != 2*minute {
+		t.Errorf("the mean time on the path is %s, want that of the finished build", j.PathTime)
+	}
+}
+
+func TestPathLeavesOutTheApprovalsOfATriggeredBuild(t *testing.T) {
+	c := newCluster(t)
+	upstream := c.trigger(manual(spec("ship")))
 	c.wait(time.Hour)
 	c.decide("ship", true)
 	c.run("ship", 2*minute, passed)

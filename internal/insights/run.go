@@ -79,7 +79,8 @@ func triggerRun(j *fsm.Job, builds BuildLookup) run {
 		return r
 	}
 	if b, ok := builds(j.Downstream); ok {
-		r.approval = min(b.ApprovalWait, r.end.Sub(r.start))
+		// The job ends before the build if that has failed so far. Later waits are not the job's.
+		r.approval = min(b.ApprovalWait, max(0, r.end.Sub(r.start)-b.Duration()))
 	}
 	return r
 }
@@ -143,7 +144,7 @@ func later(a, b time.Time) time.Time {
 // Median sorts all and returns its median, or 0 if it is empty.
 func Median(all []time.Duration) time.Duration { return percentile(all, 50) }
 
-// percentile sorts all and returns the smallest value that is above p percent of the positions, or 0 if all is empty.
+// percentile sorts all and returns the value that follows its first p percent, or 0 if it is empty. p must be below 100.
 func percentile(all []time.Duration, p int) time.Duration {
 	if len(all) == 0 {
 		return 0

@@ -25,7 +25,7 @@ jobs:
     needs: [lint]
     when: manual
     matrix: {v: [%q]}
-    steps: [{name: pack, command: sleep 2}, {name: send, when: manual, command: "true"}]
+    steps: [{name: pack, command: echo packed}, {name: send, when: manual, command: "true"}]
 `, payload("matrix")))).ID
 	build := awaitBuild(t, c, id, "it awaits approval", func(b api.Build) bool { return b.Outcome == fsm.AwaitingApproval })
 	ship := build.Jobs[2]
@@ -43,12 +43,28 @@ jobs:
 	form := fmt.Sprintf(`form[action="/jobs/%s/approve"]`, ship.ID)
 	b.do(chromedp.WaitVisible(form))
 	check("approvals")
-	b.click(form + " button.main")
-	step := form + `:has([name=step][value=send])`
-	b.await("the step in the list", fmt.Sprintf(`location.pathname === "/approvals" && !!document.querySelector(%q)`, step))
-	b.click(step + " button.main")
-	b.await("the list without the job", fmt.Sprintf(
-		`!!document.querySelector("#approvals") && !document.querySelector(%q)`, form))
+	ignoresClicks := fmt.Sprintf(`(() => {
+		const old = document.querySelector(%q), added = old.cloneNode(true);
+		old.replaceWith(added);
+		return getComputedStyle(added).pointerEvents === "none";
+	})()`, form+" button.main")
+	if !eval[bool](b, ignoresClicks) {
+		t.Error("a button that has just appeared takes the second half of a double click")
+	}
+	approve := func(form string) {
+		t.Helper()
+		b.await("a button that takes clicks", fmt.Sprintf(
+			`[...document.querySelectorAll(%q)].some((el) => getComputedStyle(el).pointerEvents !== "none")`, form+" button.main"))
+		b.click(form + " button.main")
+		b.await("the list after the decision", `location.pathname === "/approvals" && location.search.includes("index=")`)
+	}
+	approve(form)
+	awaitBuild(t, c, id, "its step awaits approval", func(b api.Build) bool { return len(b.Jobs[2].Waiting) > 0 })
+	b.do(chromedp.Navigate(n.API + "/approvals"))
+	approve(form + `:has([name=step][value=send])`)
+	if eval[bool](b, fmt.Sprintf(`!!document.querySelector(%q)`, form)) {
+		t.Error("the list still has the job")
+	}
 	wantStatus(t, awaitEnd(t, c, id), fsm.Passed)
 
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d?tab=overview", n.API, id)), chromedp.WaitVisible("table.critical-path"))

@@ -99,10 +99,12 @@ function add(line) {
   return p;
 }
 
+const failureLine = () => document.getElementById(`L${document.getElementById("state").dataset.failure}`);
+
 // applyCommand starts or ends a group at line p, which is the last line.
 function applyCommand(command, p, step) {
   if (!command || command.matches(".annotation")) return;
-  if (fold) endFold(fold, follow.checked);
+  if (fold) endFold(fold, follow.checked && !fold.contains(failureLine())); // the failure can be known before its line
   continueIn(command.matches(".group") ? newFold(group, p, step) : null);
 }
 
@@ -182,7 +184,7 @@ function showHeaders(html) {
   if (failure) {
     jump.href = `#L${failure}`;
     jump.hidden = false;
-    const p = document.getElementById(`L${failure}`);
+    const p = failureLine();
     if (p) unfold(p);
   }
 }

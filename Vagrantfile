@@ -1,5 +1,5 @@
 # Four machines on a private network: a RabbitMQ broker and three narwhal nodes. Each is provisioned by
-# scripts/provision.sh, as real hosts are. docs/installation.md describes the providers and the NARWHAL_ variables.
+# scripts/provision.sh, as real hosts are. CONTRIBUTING.md describes the providers and the NARWHAL_ variables.
 #
 #   vagrant up      prints the cluster's URL; needs Go and rsync on the host, which builds the binary
 #   vagrant ssh node1 -c 'sudo narwhal status'

@@ -22,10 +22,10 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// documentedConfig returns the code block of a language in docs/https.md. It replaces each old string in pairs, which
-// must occur, with the new one that follows it.
+// documentedConfig returns the code block of a language in docs/installation.md. It replaces each old string in pairs,
+// which must occur, with the new one that follows it.
 func documentedConfig(t *testing.T, language string, pairs ...string) string {
-	for _, m := range fence.FindAllStringSubmatch(document(t, "docs/https.md"), -1) {
+	for _, m := range fence.FindAllStringSubmatch(document(t, "docs/installation.md"), -1) {
 		if m[1] != language {
 			continue
 		}
@@ -36,7 +36,7 @@ func documentedConfig(t *testing.T, language string, pairs ...string) string {
 		}
 		return strings.NewReplacer(pairs...).Replace(m[2])
 	}
-	t.Fatalf("docs/https.md has no %s block", language)
+	t.Fatalf("docs/installation.md has no %s block", language)
 	return ""
 }
 
@@ -98,7 +98,7 @@ func proxyClient(t *testing.T, url string, roots *x509.CertPool, tc *testcluster
 	return c
 }
 
-// TestReverseProxies runs the configurations in docs/https.md.
+// TestReverseProxies runs the configurations in docs/installation.md.
 func TestReverseProxies(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)

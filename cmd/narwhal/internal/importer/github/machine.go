@@ -181,7 +181,7 @@ func (j *job) provide(t toolchain, version draft.Text) (unpack []draft.Text) {
 }
 
 func (j *job) noteDocker() {
-	j.note(j.in.Pos, `the job runs docker, so it needs the capability "docker"; see docs/host-access.md`)
+	j.note(j.in.Pos, `the job runs docker, so it needs the capability "docker"; see docs/docker.md`)
 	publishes := slices.ContainsFunc(commandsOf(j.machine.scripts), func(words []string) bool {
 		return words[0] == "docker" && (slices.Contains(words, "up") ||
 			slices.Contains(words, "run") && containsAny(strings.Join(words, " "), " -p", " --publish", " --net"))

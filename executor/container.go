@@ -21,6 +21,9 @@ import (
 
 // capabilities lists the capabilities that containers keep; all others are dropped. Package managers need most of
 // them. The supervisor needs KILL to stop a step that has changed its user.
+//
+// SETFCAP is left out. With it, packages would mark programs as needing capabilities that the job lacks, and Debian's
+// ping, for example, would no longer start.
 var capabilities = []string{"CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "SETGID", "SETUID", "NET_BIND_SERVICE"}
 
 // minMemory is the lowest memory limit of a container, in bytes. The supervisor must fit in it too.

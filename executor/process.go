@@ -32,8 +32,10 @@ type ProcessConfig struct {
 	OOMScore int
 	Grace    time.Duration // between SIGTERM and SIGKILL; default 10 s
 	LogLimit int64         // bytes per job; default 64 MiB
-	Pids     int64         // processes and threads per job, if it has a cgroup; default 2048
-	CPU      int64         // milli-CPU for all jobs together, if they have cgroups; 0 means the whole host
+	// Pids limits the processes and threads of a job, and defaults to 2048. A job without a cgroup has no limit,
+	// because RLIMIT_NPROC would also count narwhal's threads.
+	Pids int64
+	CPU  int64 // milli-CPU for all jobs together, if they have cgroups; 0 means the whole host
 	// Binary is the path of the narwhal binary, which runs Guard for attempts that must not run twice at the same
 	// time. Lease is the path of the node's lease file. If they are empty, such attempts keep running when narwhal
 	// is killed or frozen.

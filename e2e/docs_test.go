@@ -16,16 +16,22 @@ var (
 	fence      = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 	inlineCall = regexp.MustCompile("`(narwhal [^`]+)`")
 	lineCall   = regexp.MustCompile(`(?m)^\s*(?:sudo )?(narwhal [^#\n]+)`)
+	promptCall = regexp.MustCompile(`(?m)^\$ (?:sudo |.*?\| )?(narwhal [^#\n]+)`)
 )
 
-// docCalls returns the narwhal command lines in a document's code blocks and inline code.
+// docCalls returns the narwhal command lines in a document's code blocks and inline code. In a console block, they
+// follow a prompt, and the other lines are output.
 func docCalls(text string) []string {
 	var found []string
 	for _, m := range fence.FindAllStringSubmatch(text, -1) {
 		if m[1] == "yaml" {
 			continue
 		}
-		for _, c := range lineCall.FindAllStringSubmatch(m[2], -1) {
+		call := lineCall
+		if m[1] == "console" {
+			call = promptCall
+		}
+		for _, c := range call.FindAllStringSubmatch(m[2], -1) {
 			found = append(found, c[1])
 		}
 	}
@@ -93,6 +99,11 @@ func TestDocsCommandLines(t *testing.T) {
 			t.Errorf("checkCall accepts the invalid command line `%s`", call)
 		}
 	}
+	const console = "```console\n$ narwhal run\nnarwhal output\n$ sudo narwhal status\n$ cat a | narwhal lint -\n```"
+	want := []string{"narwhal run", "narwhal status", "narwhal lint -"}
+	if got := docCalls(console); !slices.Equal(got, want) {
+		t.Errorf("the calls in a console block are %q, want %q", got, want)
+	}
 }
 
 // TestDocsPipelines parses and plans every narwhal.yml example, and this repository's own file. Code blocks that are
@@ -104,9 +115,9 @@ func TestDocsPipelines(t *testing.T) {
 		t.Fatal(err)
 	}
 	counts := make(map[string]int)
-	for _, path := range append(docs, "../README.md") {
+	for _, path := range append(docs, "../README.md", moreExamples) {
 		path = strings.TrimPrefix(path, "../")
-		if path == "docs/reuse.md" {
+		if path == "docs/includes-and-plugins.md" {
 			continue // its examples span several files; TestReuseDocs in package pipeline plans them
 		}
 		for i, m := range fence.FindAllStringSubmatch(document(t, path), -1) {
@@ -116,7 +127,9 @@ func TestDocsPipelines(t *testing.T) {
 			}
 		}
 	}
-	for path, minCount := range map[string]int{"README.md": 1, "docs/pipeline.md": 25, "docs/migrating.md": 4} {
+	for path, minCount := range map[string]int{
+		"README.md": 1, "docs/pipeline.md": 7, "docs/jobs.md": 13, "docs/migrating.md": 2, moreExamples: 25,
+	} {
 		if counts[path] < minCount {
 			t.Errorf("found %d examples in %s, want at least %d", counts[path], path, minCount)
 		}

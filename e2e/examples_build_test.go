@@ -25,7 +25,7 @@ func prepareImageBuilds(t *testing.T, all []*example, image map[string]string) {
 	image["usr/local/bin/docker-registry"] = readProgram(t, "docker-registry")
 	shell := readProgram(t, "/bin/busybox")
 	for _, x := range all {
-		if strings.HasPrefix(x.title, "docs/image-builds.md") {
+		if strings.Contains(x.file, "- build:") {
 			x.file = strings.ReplaceAll(x.file, "registry.example", stubRegistry) + withStubImages(registryService)
 			x.files["sh"], x.files["web/sh"] = shell, shell
 		}

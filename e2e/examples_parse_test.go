@@ -25,19 +25,22 @@ var (
 	readyMap = regexp.MustCompile(`(\bready: \{.*?)(, timeout: \w+)?\}`)
 )
 
+// moreExamples has the keys and forms that no page of the manual shows.
+const moreExamples = "e2e/testdata/examples.md"
+
 // notRun lists the examples that TestExamples omits. TestDocsPipelines still plans them.
 var notRun = []string{
-	"docs/host-access.md, privileged, 1",       // needs an engine that allows privileged mode
-	"docs/host-access.md, devices and gpus, 1", // needs /dev/kvm and a GPU
-	"docs/image-builds.md, Using the image, 1", // the engine cannot pull from a service; see TestImageBuildOnCluster
+	"docs/docker.md, Privileged mode, 1",  // needs an engine that allows privileged mode
+	"docs/docker.md, Devices and GPUs, 1", // needs /dev/kvm and a GPU
+	"docs/images.md, Building images, 1",  // the engine cannot pull from a service; see TestImageBuildOnCluster
 }
 
 // examples returns the examples of the documentation. Their volumes are in hostDir instead of /srv.
 func examples(t *testing.T, hostDir string) (all []*example) {
 	local := strings.NewReplacer("- /srv/", "- "+hostDir+"/", "pull: always", "pull: never") // no registry has the stubs
 	for _, page := range []string{
-		"docs/pipeline.md", "docs/migrating.md", "docs/first-build.md", "docs/outputs.md", "docs/checkpoints.md", "README.md",
-		"docs/plugins.md", "docs/reuse.md", "docs/large-builds.md", "docs/host-access.md", "docs/image-builds.md",
+		"README.md", "docs/first-build.md", "docs/jobs.md", "docs/caches-and-artifacts.md", "docs/includes-and-plugins.md",
+		"docs/images.md", "docs/migrating.md", "docs/docker.md", "docs/pipeline.md", "docs/outcomes.md", moreExamples,
 	} {
 		all = append(all, parseExamples(page, local.Replace(document(t, page)))...)
 	}

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -36,22 +34,6 @@ func jobNamesOf(p Pipeline) string {
 		names = append(names, j.Name)
 	}
 	return strings.Join(names, "; ")
-}
-
-func TestOutputsPageHasValidExamples(t *testing.T) {
-	doc, err := os.ReadFile("../docs/outputs.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindAllSubmatch(doc, -1)
-	if len(blocks) == 0 {
-		t.Fatal("the page has no examples")
-	}
-	for i, m := range blocks {
-		if p, err := plan(fmt.Sprintf("block %d", i+1), m[1], Options{}); err != nil || len(p.Warnings) > 0 {
-			t.Errorf("error %v, warnings %v", err, p.Warnings)
-		}
-	}
 }
 
 func TestOutputsStayData(t *testing.T) {

@@ -329,35 +329,27 @@ func TestSuggest(t *testing.T) {
 	}
 }
 
-// TestDocs checks that every YAML block in the reference is a valid pipeline, and that the reference mentions every
-// key.
+// TestDocs checks that the examples of single files are valid and have no warnings, and that the reference mentions
+// every key.
 func TestDocs(t *testing.T) {
-	doc, err := os.ReadFile("../docs/pipeline.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := 0
-	var block strings.Builder
-	start := 0
-	for i, line := range strings.Split(string(doc), "\n") {
-		switch {
-		case start == 0 && line == "```yaml":
-			start = i + 1
-			block.Reset()
-		case start > 0 && line == "```":
-			blocks++
-			if p, err := plan(fmt.Sprintf("block at line %d", start), []byte(block.String()), Options{}); err != nil {
-				t.Errorf("%v", err)
+	for _, page := range []string{
+		"../docs/pipeline.md", "../docs/jobs.md", "../docs/caches-and-artifacts.md", "../docs/images.md", moreExamples,
+	} {
+		blocks := yamlBlocks(t, page)
+		if len(blocks) == 0 {
+			t.Errorf("%s has no examples", page)
+		}
+		for _, block := range blocks {
+			if p, err := plan(block.name, block.data, Options{}); err != nil || len(p.Warnings) > 0 {
+				t.Errorf("error %v, warnings %v", err, p.Warnings)
 			} else {
 				checkPlan(t, p)
 			}
-			start = 0
-		case start > 0:
-			block.WriteString(line + "\n")
 		}
 	}
-	if blocks < 10 || start > 0 {
-		t.Errorf("found %d YAML blocks, want at least 10; last block unclosed: %v", blocks, start > 0)
+	doc, err := os.ReadFile("../docs/pipeline.md")
+	if err != nil {
+		t.Fatal(err)
 	}
 	for _, p := range sections {
 		for _, key := range p.keys() {

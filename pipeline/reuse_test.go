@@ -193,11 +193,11 @@ func describeTree(t *testing.T, tree memoryTree) string {
 	return defaultRows.ReplaceAllString(b.String(), "")
 }
 
-// reuseExamples returns the examples of docs/reuse.md. The first line of a block names its file, and the blocks under
-// one heading form a tree.
+// reuseExamples returns the examples of docs/includes-and-plugins.md. The first line of a block names its file, and the
+// blocks under one heading form a tree.
 func reuseExamples(t *testing.T) (trees []memoryTree) {
 	t.Helper()
-	doc, err := os.ReadFile("../docs/reuse.md")
+	doc, err := os.ReadFile("../docs/includes-and-plugins.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -235,7 +235,7 @@ func TestReuseDocs(t *testing.T) {
 	}
 }
 
-// includeKeys returns the keys of "include", as "section.key", that the examples of docs/reuse.md use.
+// includeKeys returns the keys of "include", as "section.key", that reuseExamples use.
 func includeKeys(t *testing.T) map[string]bool {
 	used := map[string]bool{}
 	for _, tree := range reuseExamples(t) {

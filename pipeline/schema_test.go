@@ -82,19 +82,31 @@ func samples(t *testing.T) []sample {
 		all = append(all, sample{path, data})
 	}
 	pages, _ := filepath.Glob("../docs/*.md")
-	for _, path := range pages {
-		doc, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i, m := range regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindAllSubmatch(doc, -1) {
-			all = append(all, sample{fmt.Sprintf("docs/%s, block %d", filepath.Base(path), i+1), m[1]})
-		}
+	for _, path := range append(pages, moreExamples) {
+		all = append(all, yamlBlocks(t, path)...)
 	}
 	return slices.DeleteFunc(all, func(s sample) bool {
 		_, err := Read("narwhal.yml", s.data, Options{})
 		return err != nil
 	})
+}
+
+const (
+	moreExamples  = "../e2e/testdata/examples.md" // has the keys and forms that no page of the manual shows
+	examplePrefix = "example in "                 // starts the name of a sample from a Markdown file
+)
+
+// yamlBlocks returns the examples of a Markdown file.
+func yamlBlocks(t *testing.T, path string) (all []sample) {
+	t.Helper()
+	doc, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, m := range regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindAllSubmatch(doc, -1) {
+		all = append(all, sample{fmt.Sprintf("%s%s, block %d", examplePrefix, filepath.Base(path), i+1), m[1]})
+	}
+	return all
 }
 
 // asJSON decodes a file as an editor's schema validator does.
@@ -181,11 +193,11 @@ func TestEveryKey(t *testing.T) {
 	}
 }
 
-// TestExampleOfEveryKey checks that the docs have an example of each key; package e2e runs those examples. A
-// setting that is valid both at the top level and in a job needs only one example, as does each of containerFields.
+// TestExampleOfEveryKey checks that the manual or moreExamples has an example of each key; package e2e runs those
+// examples. A setting that is valid both at the top level and in a job needs only one example, as does each of
+// containerFields.
 func TestExampleOfEveryKey(t *testing.T) {
-	const reference = "docs/"
-	used := usedKeys(t, reference)
+	used := usedKeys(t, examplePrefix)
 	for _, f := range settings {
 		either := used[topSection.id+"."+f.key] || used[jobSection.id+"."+f.key]
 		used[topSection.id+"."+f.key], used[jobSection.id+"."+f.key] = either, either
@@ -200,7 +212,7 @@ func TestExampleOfEveryKey(t *testing.T) {
 	for _, sec := range sections {
 		for _, f := range sec.fields {
 			if !used[sec.id+"."+f.key] {
-				t.Errorf("%s has no example of %q %s", reference, f.key, sec.where)
+				t.Errorf("neither docs/ nor %s has an example of %q %s", moreExamples, f.key, sec.where)
 			}
 		}
 	}

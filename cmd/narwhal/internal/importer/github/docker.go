@@ -66,7 +66,7 @@ func (a *action) buildSettings() draft.Build {
 	for _, name := range []string{"provenance", "sbom", "load"} {
 		a.allow(name, "false")
 	}
-	a.note(a.pos, `a "build" step needs the capability "image-build"; see docs/image-builds.md`)
+	a.note(a.pos, `a "build" step needs the capability "image-build"; see docs/images.md`)
 	b := draft.Build{Context: a.text(a.take("context")), File: a.text(a.take("file")), Target: a.text(a.take("target")),
 		Platforms: fields(a.text(a.take("platforms")), ",\n"),
 		Cache:     choose[draft.Text](a.flag("no-cache"), "false", "")}

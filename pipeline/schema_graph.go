@@ -1,6 +1,6 @@
 package pipeline
 
-// The keys of docs/large-builds.md.
+// The keys that connect a job to other jobs and builds.
 var (
 	needSection = &section{id: "need", where: `in an entry of "needs"`, required: []string{"job"}, fields: []field{
 		{"job", text, "Name of the job to wait for."},

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// DefaultImage is the buildah project's image of a release that the tests have passed with. docs/image-builds.md says
-// how to test another.
+// DefaultImage is the buildah project's image of a release that the tests have passed with. To test another, run
+// `go test ./executor -run TestImageBuild -builder-image IMAGE`.
 const DefaultImage = "quay.io/buildah/stable:v1.43.2"
 
 // The minor versions of buildah 1.x that change how it must be run.

@@ -1,8 +1,8 @@
 // Package reuse computes the input key of a job with "reuse". A job may take the result of another job that has the
 // same key. Package runner collects the inputs and looks up the key, and package fsm stores the results.
 //
-// Invariant: the key changes with every input that docs/reusing-results.md lists, and with nothing else that differs
-// between two builds. A new field of pipeline.Job is an input unless definition removes it.
+// Invariant: the key changes with every input that docs/caches-and-artifacts.md lists, and with nothing else that
+// differs between two builds. A new field of pipeline.Job is an input unless definition removes it.
 //
 // Start reading at [Inputs.Key].
 package reuse

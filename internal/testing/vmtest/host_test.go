@@ -81,7 +81,7 @@ func install(t *testing.T, g *guest) *node {
 // Warnings of `narwhal doctor` that are true of any guest: it is one node, and has no time server.
 var expectedWarnings = []string{"not fault tolerant", "not synchronized"}
 
-// testQuickStart follows the README and docs/first-build.md in the guest, with a fake forge on the host.
+// testQuickStart follows the README and docs/tutorial.md in the guest, with a fake forge on the host.
 func testQuickStart(t *testing.T, n *node) {
 	n.doctor(t, expectedWarnings...)
 	n.sh(t, "narwhal doctor --build")

@@ -39,7 +39,7 @@ var notRun = []string{
 func examples(t *testing.T, hostDir string) (all []*example) {
 	local := strings.NewReplacer("- /srv/", "- "+hostDir+"/", "pull: always", "pull: never") // no registry has the stubs
 	for _, page := range []string{
-		"README.md", "docs/first-build.md", "docs/jobs.md", "docs/caches-and-artifacts.md", "docs/includes-and-plugins.md",
+		"docs/failures.md", "docs/jobs.md", "docs/caches-and-artifacts.md", "docs/includes-and-plugins.md",
 		"docs/images.md", "docs/migrating.md", "docs/docker.md", "docs/pipeline.md", "docs/outcomes.md", moreExamples,
 	} {
 		all = append(all, parseExamples(page, local.Replace(document(t, page)))...)

@@ -103,9 +103,9 @@ func (sh *tutorialShell) startNode(command, want string) {
 }
 
 // variableText matches what differs between two runs: times, durations, IDs, addresses, the home directory, the
-// sign-in code, and the padding of columns.
+// sign-in code, the path of the image's shell, and the padding of columns.
 var variableText = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|\b(\d+m)?[\d.]+ ?m?s\b|\b[0-9a-f]{8,}\b|` +
-	`[\d.]+:\d{4,5}|/(home/dev|tmp/\S+/\d{3})\b|code=\w+| +`)
+	`[\d.]+:\d{4,5}|/(home/dev|tmp/\S+/\d{3})\b|code=\w+|/\S+/sh:| +`)
 
 // matchesTutorial reports whether a command's output is the one that a page shows. There, "…" stands for any lines.
 func matchesTutorial(got []byte, want string) bool {

@@ -13,6 +13,11 @@ import (
 
 // bigRepo measures the first build of a large repository on a node, from the webhook to the status. Each figure is the
 // median of ROUNDS rounds.
+//
+// The repository is generated once and kept in $NARWHAL_CACHE. cold_shallow_ratio compares a build with "depth: 1" to
+// git clone --depth 1, and peer_ratio a build of the full history on a second node to git clone. The keys that end in
+// _forge_kib count the bytes that the forge served. Each round of "narwhal push" then changes one line. push_kib is the
+// most that one sent, with headers, and push_ratio compares its time to a webhook build on the same node.
 func bigRepo(ctx context.Context, b *bench, f *forge) error {
 	r, err := newLargeRepo(ctx, b, f)
 	if err != nil {

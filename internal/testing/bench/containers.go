@@ -73,6 +73,9 @@ func steps(ctx context.Context, b *bench) error {
 // containers compares a one-step job, from acceptance until it has passed, with a bare container run through the
 // Docker API. It measures two clusters: one pre-warms containers, which is the default, and the other does not. The
 // runs alternate. Each run waits until narwhal is idle, because pre-warming would slow down the next run.
+//
+// Without a pre-warmed container, most of a short job is the engine's start call. Docker 20.10 takes longer for it on
+// the node's own network, which isolates jobs, than on the baseline's default bridge.
 func containers(ctx context.Context, warm *bench) (err error) {
 	n := envInt("N", 40)
 	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())

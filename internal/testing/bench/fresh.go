@@ -16,6 +16,10 @@ import (
 
 // fresh builds commits that no node has seen, from the signed webhook to the status at the forge. The baseline fetches
 // the same commit from the same server, checks it out and runs "sh -c true".
+//
+// With many repositories, each gets its next commit when the previous one has its status, and the baseline has as many
+// clients. A node with a clone makes three requests for a new commit and starts one process, which checks the pack. The
+// baseline makes two requests, because it updates no branches and tags, but its git fetch starts five processes.
 func fresh(ctx context.Context, b *bench, f *forge) error {
 	if err := freshLatency(ctx, b, f); err != nil {
 		return err

@@ -19,6 +19,8 @@ var runningJobs = client.Filter{Status: fsm.Running, Limit: 200}
 const clockTicks = 100
 
 // idle measures the highest memory and CPU usage of any node in an idle cluster, over SECONDS.
+//
+// An idle leader sends about 40 small messages a second, mostly Raft heartbeats.
 func idle(ctx context.Context, b *bench) error {
 	seconds := envInt("SECONDS", 30)
 	if !backoff.Sleep(ctx, 15*time.Second) { // let the voters settle and the caches fill

@@ -63,6 +63,11 @@ func firstStepStart(b api.Build) (time.Time, error) {
 
 // throughput starts N builds from 16 clients, and measures until the last one has passed. It does so for distinct
 // commits, and then for a single commit that skips the checkout.
+//
+// The commits are already mirrored. Each build still fetches once to verify its ref, and builds that wait together
+// share that fetch. cpu_ms_per_build is the CPU time of the three nodes, and child_cpu_ms_per_build that of git and the
+// steps. Half of the nodes' time is system calls, mostly for the Raft logs, for creating files and for sealing job
+// logs.
 func throughput(ctx context.Context, b *bench) error {
 	n := envInt("N", 500)
 	if _, err := b.repo.Commit("first", smallProject("true", "")); err != nil {

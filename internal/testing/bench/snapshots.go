@@ -26,6 +26,9 @@ import (
 // snapshots measures snapshots of a state with BUILDS finished builds. It times saving and restoring a Raft
 // snapshot, and `narwhal snapshot save` and `restore`. On three nodes, it also measures how much a Raft snapshot in
 // progress delays the dispatch of a small build.
+//
+// While entries are being applied, a Raft snapshot pauses half of the time so that builds can proceed. It then takes
+// twice as long.
 func snapshots(ctx context.Context, b *bench) error {
 	builds := envInt("BUILDS", 100_000)
 	logf("generating a state with %d builds", builds)

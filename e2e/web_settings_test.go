@@ -101,8 +101,9 @@ func addRepositoryInBrowser(t *testing.T, b *browserTab, r *testcluster.Reposito
 func setVariableAndSecret(t *testing.T, b *browserTab, base, repo string) {
 	b.do(chromedp.Navigate(base + "/settings/variables"))
 	b.submit("add-variable", "name", "GREETING", "value", "hello")
-	b.do(chromedp.Navigate(base + "/settings/repos/" + repo))
+	b.do(chromedp.Navigate(base + "/settings/repos/" + repo + "?tab=variables"))
 	b.awaitTextIn("#variables", "inherited from the cluster")
+	b.follow(`.settings nav a[href$="tab=secrets"]`)
 	b.submit("add-secret", "name", "KEY", "value", "line one\nline two")
 	b.awaitTextIn("#secrets .items", "KEY")
 	if strings.Contains(eval[string](b, `document.documentElement.outerHTML`), "line one") {
@@ -149,10 +150,10 @@ func inspectFirstBuild(t *testing.T, n *testcluster.Node, repo string) {
 func changeClusterSetting(b *browserTab, base string) {
 	b.do(chromedp.Navigate(base + "/settings"))
 	b.follow(`a[href$="edit=edit-keep-builds"]`)
-	b.submit("edit-keep-builds", "keep-builds", "many")
+	b.submit("edit-keep-builds", "keep-builds", "1.5")
 	b.awaitTextIn("#edit-keep-builds .error", "whole number")
 	b.submit("edit-keep-builds", "keep-builds", "4321")
-	b.awaitTextIn("#cluster .items", "4321")
+	b.awaitTextIn("#limits .items", "4321 builds")
 }
 
 func sendTestEvent(t *testing.T, b *browserTab, base string) {

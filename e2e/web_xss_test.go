@@ -172,7 +172,10 @@ func htmlIsEscaped(t *testing.T, b *browserTab, n *testcluster.Node, tainted tai
 	check("/jobs/"+tainted.finishedJob.String()+"/log", "log", "colour", "step", "message", "matrix")
 	check("/jobs/"+tainted.finishedJob.String()+"/artifacts", "artifact")
 	check("/repos")
-	check("/repos/"+tainted.repo, payloadBranch, "event")
+	check("/repos/"+tainted.repo, payloadBranch, "message")
+	check("/repos/"+tainted.repo+"?tab=schedules", payloadBranch)
+	check("/settings/repos/"+tainted.repo+"?tab=webhook", "event")
+	check("/settings/repos/" + tainted.repo + "?edit=edit-default-branch")
 	check("/repos/"+url.PathEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
 	b.do(chromedp.Navigate(n.API+"/nodes"), chromedp.WaitReady("#main"))
 	// The leader may take a second to report the reason. The page polls for it.
@@ -233,7 +236,9 @@ func withoutScripts(t *testing.T, b *browserTab, n *testcluster.Node, tainted ta
 		{fmt.Sprintf(`#job-%s`, strings.ReplaceAll(tainted.runningJob.String(), ".", `\.`)), "the end"},
 		{`#job-tabs a[href$="details"]`, "Attempts"},
 		{`.top nav a[href="/repos"]`, "median duration"},
-		{`.repos a.to`, "Slowest tests"},
+		{`.repos a.to`, "Pull requests"},
+		{`.badge summary`, "Markdown for a README"},
+		{`nav.tabs a[href$="schedules"]`, "No schedules"},
 		{`.top nav a[href="/nodes"]`, "All 3 nodes are online."},
 		{`#queue li a`, "Overview"},
 		{`.top nav a[href="/events"]`, "removed the schedules"},

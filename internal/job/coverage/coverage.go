@@ -16,6 +16,7 @@ import (
 	"io"
 	"math"
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -105,12 +106,15 @@ func parseLine(number, count string) (line int, covered, ok bool) {
 	return line, hits > 0, err == nil && hitsErr == nil && line >= 0 && !math.IsNaN(hits)
 }
 
+// workspace matches the start of a path in a job's workspace: in a container, or with the process executor.
+var workspace = regexp.MustCompile(`^(?:/narwhal|(?:/.*?)??/attempts/[^/]+)/src(?:/|$)`)
+
 // sourcePath returns the form of a path in which reports are compared, and whether the path is absolute. It removes
-// the workspace, which is named src: with the process executor, its parent is different in each job.
+// the workspace, because with the process executor that is different in each job.
 func sourcePath(name string) (clean string, absolute bool) {
 	clean = path.Clean(strings.ReplaceAll(strings.TrimSpace(name), `\`, "/"))
-	if _, inside, ok := strings.Cut(clean+"/", "/src/"); ok && path.IsAbs(clean) {
-		return path.Clean("/" + inside), true
+	if prefix := workspace.FindString(clean); prefix != "" {
+		return "/" + clean[len(prefix):], true
 	}
 	return clean, path.IsAbs(clean)
 }

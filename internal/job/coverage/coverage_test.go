@@ -14,7 +14,7 @@ import (
 // samples returns a report in each format. Each covers 3 of 5 lines.
 func samples(t testing.TB) map[string]string {
 	all := make(map[string]string)
-	for _, name := range []string{"cobertura.xml", "lcov.info", "go.out"} {
+	for _, name := range []string{"cobertura.xml", "lcov.info", "go.cov"} {
 		data, err := os.ReadFile("testdata/" + name)
 		if err != nil {
 			t.Fatal(err)
@@ -77,17 +77,19 @@ func TestMerge(t *testing.T) {
 		reports        []string
 		covered, total int
 	}{
-		"shards":                   {[]string{lcov("a.js", 1, 0, 0), lcov("./a.js", 0, 1, 0)}, 2, 3},
-		"joined without a break":   {[]string{lcov("a.js", 1, 0) + lcov("b.js", 0, 0)}, 1, 4},
-		"one name in two packages": {[]string{lcov("src/index.ts", 1, 0), lcov("src/index.ts", 0, 1, 0)}, 2, 5},
-		"a header in two programs": {[]string{lcov("/narwhal/src/a.h", 1, 0), lcov("/narwhal/src/a.h", 0, 1, 0)}, 2, 3},
-		"two workspaces":           {[]string{lcov("/jobs/1/src/src/a.c", 1, 0), lcov("/jobs/2/src/src/a.c", 0, 1)}, 2, 2},
-		"two source directories":   {[]string{cobertura("/w/src/a", "x.py", 1), cobertura("/w/src/b", "x.py", 0)}, 1, 2},
-		"one source directory":     {[]string{cobertura("/1/src", "src/x.py", 1, 0), cobertura("/2/src/src", "x.py", 0, 1)}, 2, 2},
-		"the root as the source":   {[]string{cobertura("/", "jobs/1/src/x.cs", 1, 0), cobertura("/", "jobs/2/src/x.cs", 0, 1)}, 2, 2},
-		"one file in two formats":  {[]string{cobertura("/w/src", "src/a.c", 1, 0), lcov("/w/src/src/a.c", 0, 0)}, 1, 2},
-		"Go packages":              {[]string{"mode: set\nm/a.go:1.1,2.2 4 0\n", "mode: count\nm/a.go:1.1,2.2 4 7\nm/a.go:2.2,3.1 1 0\n"}, 4, 5},
-		"no code":                  {[]string{"mode: set\n", "TN:\n", "<coverage/>"}, 0, 0},
+		"shards":                    {[]string{lcov("a.js", 1, 0, 0), lcov("./a.js", 0, 1, 0)}, 2, 3},
+		"joined without a break":    {[]string{lcov("a.js", 1, 0) + lcov("b.js", 0, 0)}, 1, 4},
+		"one name in two packages":  {[]string{lcov("src/index.ts", 1, 0), lcov("src/index.ts", 0, 1, 0)}, 2, 5},
+		"a header in two programs":  {[]string{lcov("/narwhal/src/a.h", 1, 0), lcov("/narwhal/src/a.h", 0, 1, 0)}, 2, 3},
+		"two workspaces":            {[]string{lcov("/data/attempts/7.1-1/src/src/a.c", 1, 0), lcov("/src/data/attempts/7.2-1/src/src/a.c", 0, 1)}, 2, 2},
+		"outside the workspace":     {[]string{lcov("/app/web/src/index.ts", 1, 1), lcov("/app/cli/src/index.ts", 0, 0)}, 2, 4},
+		"a container and a process": {[]string{lcov("/narwhal/src/a.c", 1, 0), lcov("/attempts/7.2-1/src/a.c", 0, 1)}, 2, 2},
+		"two source directories":    {[]string{cobertura("/w/src/a", "x.py", 1), cobertura("/w/src/b", "x.py", 0)}, 1, 2},
+		"one source directory":      {[]string{cobertura("/attempts/7.1-1/src", "src/x.py", 1, 0), cobertura("/attempts/7.2-1/src/src", "x.py", 0, 1)}, 2, 2},
+		"the root as the source":    {[]string{cobertura("/", "attempts/7.1-1/src/x.cs", 1, 0), cobertura("/", "attempts/7.2-1/src/x.cs", 0, 1)}, 2, 2},
+		"one file in two formats":   {[]string{cobertura("/narwhal/src", "src/a.c", 1, 0), lcov("/narwhal/src/src/a.c", 0, 0)}, 1, 2},
+		"Go packages":               {[]string{"mode: set\nm/a.go:1.1,2.2 4 0\n", "mode: count\nm/a.go:1.1,2.2 4 7\nm/a.go:2.2,3.1 1 0\n"}, 4, 5},
+		"no code":                   {[]string{"mode: set\n", "TN:\n", "<coverage/>"}, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) { wantSum(t, c.covered, c.total, c.reports...) })
 	}
@@ -102,7 +104,7 @@ func TestBadReports(t *testing.T) {
 		"<coverage><project/>":               "Clover",
 		all["cobertura.xml"][:600]:           "ends unexpectedly",
 		all["lcov.info"][:48]:                "ends unexpectedly",
-		all["go.out"][:40]:                   "example.com/lamp/wick.go:3.",
+		all["go.cov"][:40]:                   "example.com/lamp/wick.go:3.",
 		"<coverage>\n<line number='x'/>":     "line 2: <line> needs numbers",
 		"SF:a\nDA:1\n":                       `line 2: expected "DA:LINE,COUNT"`,
 		"TN:\nDA:1,1\n":                      `line 2: "DA:" must follow "SF:"`,

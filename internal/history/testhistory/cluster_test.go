@@ -92,8 +92,8 @@ func (c *cluster) check(verify func(Reader), ids ...fsm.BuildID) {
 //	SOURCE COMMIT | JOB: RESULTS | JOB: RESULTS
 //
 // SOURCE is a branch, "pr", "fork", "push" (narwhal push to main), "fork-main" and "pr-main" (which name main as their
-// ref), "input" (main with an input), or "retry" or "retry-failed" with a build's ID as COMMIT. A job named as in
-// "test (1/2)" is a shard. See outcome for RESULTS; " > " separates attempts.
+// ref), "input" (main with an input), "nightly" (main with another pipeline file), or "retry" or "retry-failed" with a
+// build's ID as COMMIT. A job named as in "test (1/2)" is a shard. See outcome for RESULTS; " > " separates attempts.
 func (c *cluster) run(script string) (last fsm.BuildID) {
 	c.t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(script)) {
@@ -123,6 +123,8 @@ func (c *cluster) addBuild(source, sha string) fsm.AddBuild {
 		commit.CloneURL, commit.Bundle, commit.Event = "", "bundle", fsm.EventManual
 	case "input":
 		commit.Event, add.Inputs = fsm.EventManual, map[string]string{"database": "old"}
+	case "nightly":
+		commit.Event, commit.Pipeline = fsm.EventSchedule, "nightly.yml"
 	default:
 		commit.Ref = "refs/heads/" + source
 	}

@@ -20,15 +20,19 @@ type Failure struct {
 	Untested int
 }
 
-// results yields the known results of s with their indexes in w.ordered, newest commit first.
-func (w *Window) results(s subject) iter.Seq2[int, Result] {
+// results yields the known results of s in the builds that are comparable to like, with their indexes in w.ordered,
+// newest commit first.
+func (w *Window) results(s subject, like *fsm.Build) iter.Seq2[int, Result] {
 	return func(yield func(int, Result) bool) {
 		for i, b := range w.ordered {
 			g := b.byName[s.job]
-			if g == nil {
+			if g == nil || !Comparable(like, b.Build) {
 				continue
 			}
 			r := g.result(s)
+			if r.Status == testresult.NotRun && len(b.Inputs) < len(like.Inputs) { // the inputs may select the test
+				continue
+			}
 			r.Flaky = w.flakes.at(b, s)
 			if r.Status != testresult.Unknown && !yield(i, r) {
 				return
@@ -37,11 +41,12 @@ func (w *Window) results(s subject) iter.Seq2[int, Result] {
 	}
 }
 
-// failure returns the current failure of s. A test that has been removed or is skipped has none.
-func (w *Window) failure(s subject) (f Failure, ok bool) {
+// failure returns the current failure of s in the builds that are comparable to like. A test that has been removed or
+// is skipped has none.
+func (w *Window) failure(s subject, like *fsm.Build) (f Failure, ok bool) {
 	f = Failure{Test: s.test, Jobs: []string{s.job}}
 	first := 0
-	for i, r := range w.results(s) {
+	for i, r := range w.results(s, like) {
 		switch {
 		case r.Status == testresult.Failed:
 			if f.Builds == 0 {
@@ -72,14 +77,16 @@ func commitsBetween(builds []*build) int {
 // Failing returns at most limit current failures of the wanted tests, and whether there are more. Those that began last
 // come first. A window of several refs has none.
 func (w *Window) Failing(wanted func(testresult.Test) bool, limit int) (failing []Failure, more bool) {
-	for s := range w.failedTests() {
-		if !wanted(s.test) {
+	listed := make(map[subject]bool)
+	for s, b := range w.failedTests() {
+		if listed[s] || !wanted(s.test) {
 			continue
 		}
-		f, ok := w.failure(s)
+		f, ok := w.failure(s, b)
 		if !ok {
 			continue
 		}
+		listed[s] = true
 		if i := slices.IndexFunc(failing, f.beganWith); i >= 0 {
 			failing[i].Jobs = append(failing[i].Jobs, s.job)
 			continue
@@ -100,16 +107,22 @@ func (f *Failure) beganWith(other Failure) bool {
 	return f.Test == other.Test && f.First.Build == other.First.Build && f.LastPass.Build == other.LastPass.Build
 }
 
-// failedTests yields once each test that has failed in a job, beginning with the newest commit.
-func (w *Window) failedTests() iter.Seq[subject] {
-	return func(yield func(subject) bool) {
-		seen := make(map[subject]bool)
+// failedTests yields each test that has failed in a job, with the build, beginning with the newest commit. It yields a
+// test once for each pipeline file and set of inputs.
+func (w *Window) failedTests() iter.Seq2[subject, *fsm.Build] {
+	type variant struct {
+		subject
+		pipeline, inputs string
+	}
+	return func(yield func(subject, *fsm.Build) bool) {
+		seen := make(map[variant]bool)
 		for g, r := range runsOf(w.ordered) {
 			for _, s := range g.failures(r) {
-				if s.isTest() && !seen[s] && !yield(s) {
+				v := variant{s, g.build.source.pipeline, g.build.source.inputs}
+				if s.isTest() && !seen[v] && !yield(s, r.Build) {
 					return
 				}
-				seen[s] = true
+				seen[v] = true
 			}
 		}
 	}

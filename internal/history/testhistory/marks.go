@@ -62,6 +62,7 @@ func (r Reader) Marks(b *fsm.Build) (marks []Mark) {
 
 // marker marks the failures of one build.
 type marker struct {
+	build    *fsm.Build
 	commit   *Window // the builds with the same source
 	base     *Window // the earlier builds of the default branch
 	branch   string
@@ -71,7 +72,7 @@ type marker struct {
 func (r Reader) newMarker(b *build) *marker {
 	ref := r.State.DefaultRef(b.Commit.Repo)
 	m := &marker{
-		commit: r.ReadCommit(b.Build), base: &Window{}, branch: strings.TrimPrefix(ref, "refs/heads/"),
+		build: b.Build, commit: r.ReadCommit(b.Build), base: &Window{}, branch: strings.TrimPrefix(ref, "refs/heads/"),
 		onBranch: b.Commit.Ref == ref && b.source.belongsToRef && !b.source.fork,
 	}
 	before := b.ID
@@ -94,14 +95,14 @@ func (m *marker) mark(s subject, j *fsm.Job) Mark {
 		passed := m.commit.builds[slices.IndexFunc(m.commit.builds, func(b *build) bool { return b.passes(s, j.Name) })]
 		return newMark(KindFlaky, "flaky", passed.ID, "passed at the same commit")
 	}
-	if f, ok := m.base.failure(s); ok && !f.Latest.Flaky {
+	if f, ok := m.base.failure(s, m.build); ok && !f.Latest.Flaky {
 		return m.existing(&f)
 	}
 	if flakes := m.base.flakes[s]; len(flakes) > 0 && (s.isTest() || len(flakes) >= minStepFlakes) {
 		return newMark(KindFlaky, "flaky", flakes[0].Build.ID, "last seen on "+m.branch)
 	}
 	var mark Mark
-	for _, r := range m.base.results(s) {
+	for _, r := range m.base.results(s, m.build) {
 		switch {
 		case r.Status == testresult.Passed:
 			return newMark(KindNew, "new failure", r.Build.ID, "passed on "+m.branch)

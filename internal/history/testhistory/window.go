@@ -2,6 +2,7 @@ package testhistory
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/codepr/narwhal/fsm"
@@ -109,6 +110,12 @@ func (r Reader) belongsToRef(b *fsm.Build) bool {
 		return false
 	}
 	return c.Ref != r.State.DefaultRef(c.Repo) || c.Event != fsm.EventPullRequest && b.Verification != fsm.NotOnRef
+}
+
+// Comparable reports whether the results of other say what b's should be. Another pipeline file may use a job's name
+// for other work, and inputs may select other tests. A build without inputs is the standard for all inputs.
+func Comparable(b, other *fsm.Build) bool {
+	return b.Commit.Pipeline == other.Commit.Pipeline && (len(other.Inputs) == 0 || maps.Equal(b.Inputs, other.Inputs))
 }
 
 func (r Reader) newBuild(record *fsm.BuildRecord) *build {

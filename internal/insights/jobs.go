@@ -35,7 +35,7 @@ type JobInsights struct {
 type JobStatistics struct {
 	Runs     int           `json:"runs" doc:"Attempts that passed, failed or errored. Reused results, lost nodes and rejected steps do not count"`
 	Failures int           `json:"failures" doc:"Runs that failed or errored, also if that was allowed or a retry passed"`
-	Duration time.Duration `json:"duration,omitempty" doc:"Median duration of the runs that passed without a checkpoint, less waits for approval, in nanoseconds; absent if there is none"`
+	Duration time.Duration `json:"duration,omitempty" doc:"Median duration of the runs that passed without a checkpoint, less waits for approval, in nanoseconds; absent if there is none. Of a matrix or parallel job, only the longest such run of each build counts"`
 	Queue    time.Duration `json:"queue,omitempty" doc:"Median queue time of the runs, in nanoseconds. Waits for dependencies and approvals do not count"`
 }
 
@@ -71,21 +71,20 @@ type sample struct {
 	build           int // the number of newer builds
 	duration, queue time.Duration
 	failed          bool
-	complete        bool // duration is known
+	complete        bool // duration counts
 	queueKnown      bool
 }
 
 // Add measures a build. It reports whether the collector can take another.
 func (c *Collector) Add(r *fsm.BuildRecord) bool {
-	instances := make(map[*jobRuns]int)
+	instances := make(map[*jobRuns][]*fsm.Job)
 	for _, j := range r.Jobs {
 		row := c.row(j)
 		if row == nil {
 			continue
 		}
 		if c.Only == "" && j.Kind == fsm.KindRun && j.Spec.Of != "" {
-			instances[row]++
-			row.Instances = max(row.Instances, instances[row])
+			instances[row] = append(instances[row], j)
 		}
 		for _, run := range runsOf(j, c.Lookup) {
 			if run.isVerdict() {
@@ -96,12 +95,32 @@ func (c *Collector) Add(r *fsm.BuildRecord) bool {
 			}
 		}
 	}
+	for row, jobs := range instances {
+		row.combine(c.builds, jobs)
+	}
 	if r.Jobs[0].TakenFrom == nil { // a retry of some jobs has only a part of the usual path
 		c.addPath(r)
 	}
 	c.builds++
 	c.measuredJobs += len(r.Jobs)
 	return c.measuredJobs < maxMeasuredJobs
+}
+
+// combine leaves one duration for the instances of a job in the build that was added last. It is the longest, because
+// dependents wait for all instances. A retry of only some of them has none.
+func (row *jobRuns) combine(build int, instances []*fsm.Job) {
+	row.Instances = max(row.Instances, len(instances))
+	var longest *sample
+	for i := len(row.samples) - 1; i >= 0 && row.samples[i].build == build; i-- {
+		s := &row.samples[i]
+		if s.complete && (longest == nil || s.duration > longest.duration) {
+			longest = s
+		}
+		s.complete = false
+	}
+	if longest != nil {
+		longest.complete = !slices.ContainsFunc(instances, func(j *fsm.Job) bool { return j.TakenFrom != nil })
+	}
 }
 
 func (c *Collector) addPath(r *fsm.BuildRecord) {

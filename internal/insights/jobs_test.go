@@ -152,6 +152,30 @@ func TestMatrixJobsShareARow(t *testing.T) {
 	}
 }
 
+func TestMatrixTakesAsLongAsItsSlowestJob(t *testing.T) {
+	c := newCluster(t)
+	jobs := []pipeline.Job{spec("test (a)"), spec("test (b)"), spec("test (slow)")}
+	for i := range jobs {
+		jobs[i].Of = "test"
+	}
+	c.push(jobs...)
+	c.run("test (a)", minute, failed)
+	c.run("test (slow)", 9*minute, passed)
+	c.run("test (b)", minute, passed)
+	for _, o := range []fsm.Outcome{failed, passed} {
+		c.add(fsm.AddBuild{RetryOf: c.build, Failed: true})
+		c.run("test (a)", minute, o)
+	}
+	if j := c.insightsOf("test"); j.Duration != 9*minute || j.Periods[0].Duration != 9*minute || j.Periods[2].Duration != 0 {
+		t.Errorf("test: %+v", j)
+	}
+	for _, j := range c.collect("test") {
+		if j.Name != "test (slow)" && j.Duration != minute {
+			t.Errorf("instance: %+v", j)
+		}
+	}
+}
+
 func TestGeneratedJobsHaveTheirOwnRows(t *testing.T) {
 	c := newCluster(t)
 	c.runGenerated()

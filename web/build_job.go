@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -101,11 +102,14 @@ func (j *jobPane) TabURL(tab string) string {
 
 // Explanations returns why the attempt and the job did not pass, or ran no step.
 func (j *jobPane) Explanations() []string {
-	reasons := []string{statustext.Detail(j.Log.Attempt.Cause, j.Log.Attempt.Reason)}
+	attempt, job := statustext.Detail(j.Log.Attempt.Cause, j.Log.Attempt.Reason), ""
 	if j.Log.Newer == 0 {
-		reasons = append(reasons, statustext.Detail(j.Cause, j.Reason))
+		job = statustext.Detail(j.Cause, j.Reason)
 	}
-	return slices.DeleteFunc(slices.Compact(reasons), func(reason string) bool { return reason == "" })
+	if strings.Contains(job, attempt) {
+		attempt = ""
+	}
+	return slices.DeleteFunc([]string{attempt, job}, func(reason string) bool { return reason == "" })
 }
 
 // Approvals returns the decisions that the job waits for: its own, or those of its steps.

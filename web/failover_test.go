@@ -31,6 +31,8 @@ func TestFailover(t *testing.T) {
 		t.Errorf("request from %s: Access-Control-Allow-Origin = %q", a.Public.URL, got)
 	}
 	wantText(t, "the page on another node", other.Body, []string{`id="job-1.1"`, "Sign out"}, []string{`action="/builds/`, "narwhal-ticket"})
+	update := b.CallWithoutToken("GET", "/builds/1"+ticket+"&job=1.0&tab=log&refresh", "", "Origin", a.Public.URL).Want(200)
+	wantText(t, "the update of a job's page", update.Body, []string{`data-job="1.0"`}, nil)
 	for _, path := range []string{"/nodes", "/events", "/jobs/1.1/log", "/api/v1/builds", "/api/v1/secrets", "/api/v1/tokens"} {
 		b.CallWithoutToken("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)
 	}

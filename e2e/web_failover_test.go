@@ -31,11 +31,13 @@ steps:
   - name: count
     command: |
       seq -f 'before-%g' 500
+      while [ ! -e DIR/open ]; do sleep 0.05; done # the page must start with all lines
       while [ ! -e DIR/killed ]; do seq -f 'meanwhile-%g' 20; sleep 0.05; done
       seq -f 'after-%g' 500
 `, "DIR", dir)))
 	j := awaitRunning(t, c, created.ID, "build")
 	b.do(chromedp.Navigate(server.API+"/jobs/"+j.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
+	must(t, os.WriteFile(filepath.Join(dir, "open"), nil, 0o600))
 	b.await("new lines", `document.querySelector("#lines").textContent.includes("meanwhile-20")`)
 	must(t, server.Kill())
 	b.await("the page to report the failover",

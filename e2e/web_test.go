@@ -131,7 +131,7 @@ steps:
         while [ ! -e DIR/$sign ]; do sleep 0.02; done
         echo ok
         printf '\033[31mred <b>%s</b>\033[0m\n' $sign
-        seq -f "$sign-%g" 700
+        seq -f "$sign-%g" 400
         printf 'after %s ... ' $sign
       done
   - name: last <script>alert(1)</script>
@@ -183,7 +183,7 @@ steps:
 	}
 	b.press("/")
 	b.await("the field to be focused", `document.activeElement.id === "find"`)
-	b.do(chromedp.SendKeys("#find", "2-699"))
+	b.do(chromedp.SendKeys("#find", "2-399"))
 	b.await("the search result", `document.querySelector("#found").textContent === "1 lines"`)
 	b.do(chromedp.SendKeys("#find", "\r"))
 	b.await("the matching line", `document.querySelector(".hit.now") !== null && document.querySelector("#step-0").open`)

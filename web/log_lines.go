@@ -18,8 +18,8 @@ const (
 	// Limits for the initial page. A small log is included in full. For a larger one, a script fetches the remaining
 	// lines when they scroll into view.
 	pageLines    = 2500
-	pageBytes    = 160 << 10 // of HTML
-	contextLines = 60        // lines visible around a given line
+	pageBytes    = 80 << 10 // of HTML
+	contextLines = 60       // lines visible around a given line
 )
 
 // lineFormat holds the options for rendering log lines.

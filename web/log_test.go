@@ -207,16 +207,16 @@ func TestLongLogPage(t *testing.T) {
 	body := w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
 	wantText(t, "a running job", body, []string{
 		`<p id="L1"><a href="#L1">1</a>line 1.</p>`, `<p id="L99501"><a href="#L99501">99501</a><span class="term-fg31">line 99501.</span></p>`, ">line 100000.<",
-		`<p class="gap" data-from="2001" data-to="40000">Lines 2001 to 40000 are not shown. <a href="/api/v1/jobs/1.1/logs?attempt=1">`,
+		`<p class="gap" data-from="1002" data-to="40000">Lines 1002 to 40000 are not shown. <a href="/api/v1/jobs/1.1/logs?attempt=1">`,
 		`data-from="40001" data-to="80000"`, `data-from="80001" data-to="99500"`, `data-stream="`,
-	}, []string{">line 2001.<", ">line 99500.<"})
+	}, []string{">line 1002.<", ">line 99500.<"})
 	if len(body) > 400_000 {
 		t.Errorf("the page has %d bytes", len(body))
 	}
 	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99,
 		Steps: []fsm.StepResult{{Name: "build", Status: fsm.Passed}, {Name: "test", Status: fsm.Failed, ExitCode: 1}}})
 	body = w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
-	wantText(t, "a failed job", body, []string{`href="#L80000">First failure`, `>80000</a><span class="term-fg31">line 80000.</span>`, `>40001</a>`, `>100000</a>`, `data-from="1" data-to="40000"`}, []string{`id="L1"`})
+	wantText(t, "a failed job", body, []string{`href="#L80000">First failure`, `>80000</a><span class="term-fg31">line 80000.</span>`, `>79501</a>`, `data-from="40001" data-to="79500"`, `>100000</a>`, `data-from="1" data-to="40000"`}, []string{`id="L1"`})
 	wantText(t, "the headers fragment", w.Nodes["b"].Call("GET", "/jobs/1.1/log/heads", "").Want(200).Body, []string{`data-failure="80000"`}, nil)
 
 	more := w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&from=59999&to=60001", "").Want(200).Body

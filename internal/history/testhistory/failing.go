@@ -104,7 +104,15 @@ func (w *Window) Failing(wanted func(testresult.Test) bool, limit int) (failing 
 }
 
 func (f *Failure) beganWith(other Failure) bool {
-	return f.Test == other.Test && f.First.Build == other.First.Build && f.LastPass.Build == other.LastPass.Build
+	return f.Test == other.Test && f.First.Build == other.First.Build && f.lastGoodCommit() == other.lastGoodCommit()
+}
+
+// lastGoodCommit returns the SHA of LastPass, or "". After a retry of some jobs, several builds have its passes.
+func (f *Failure) lastGoodCommit() string {
+	if f.LastPass.Build == nil {
+		return ""
+	}
+	return f.LastPass.Build.Commit.SHA
 }
 
 // failedTests yields each test that has failed in a job, with the build, beginning with the newest commit. It yields a

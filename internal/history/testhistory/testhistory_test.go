@@ -147,6 +147,10 @@ func TestFailing(t *testing.T) {
 			"main a|t (1): +x|t (2): +x|t (3): +x; main b|t (1): -x|t (2): +x|t (3): -x",
 			"x [t (1) t (3)] since 2, passed 1, 0 untested",
 		},
+		"matrix after a retry of one job": {
+			"main a|t (1): -x|t (2): +x; retry-failed 1|t (1): +x; main b|t (1): -x|t (2): -x",
+			"x [t (1) t (2)] since 3, passed 2, 0 untested",
+		},
 		"moves between shards": {
 			"main a|t (go, 1/2): +x|t (go, 2/2): +y; main b|t (go, 1/2): +y|t (go, 2/2): -x; main c|t (go, 1/2): -x|t (go, 2/2): +y",
 			"x [t (go)] since 2, passed 1, 0 untested",

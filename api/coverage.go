@@ -9,10 +9,14 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/history"
+	"github.com/codepr/narwhal/internal/history/testhistory"
 )
 
-// maxCoverageBases is how many builds of the base branch are searched for a job's earlier coverage.
-const maxCoverageBases = 30
+// Limits on the search for a job's earlier coverage.
+const (
+	maxCoverageBases = 30 // builds of the base branch
+	maxRetryChain    = 30 // retries of retries
+)
 
 // BuildCoverage holds the coverage of the jobs of a build. It has no total, because jobs may cover the same lines.
 type BuildCoverage struct {
@@ -97,17 +101,34 @@ func addBaseCoverage(ctx context.Context, b *fsm.Build, jobs []JobCoverage) {
 	if b.Commit.PullRequest != 0 && b.Commit.Base != "" {
 		ref = "refs/heads/" + b.Commit.Base
 	}
-	q := history.Query{Repo: b.Commit.Repo, Ref: ref, Class: history.ClassHead, Before: cmp.Or(b.RetryOf, b.ID)}
+	q := history.Query{Repo: b.Commit.Repo, Ref: ref, Class: history.ClassHead, Before: sourceChosenAt(ctx, b)}
 	start, searched := cmp.Or(b.Merge.Base, b.Commit.Before), 0
 	for base := range records(ctx, q) {
 		sha := base.Build.Commit.SHA
-		if sha != b.Commit.SHA || b.Commit.Ref != ref {
+		if (sha != b.Commit.SHA || b.Commit.Ref != ref) && testhistory.Comparable(b, base.Build) {
 			setBaseCoverage(pending, base, start == "" || sha == start)
 		}
 		if searched++; len(pending) == 0 || searched == maxCoverageBases {
 			return
 		}
 	}
+}
+
+// sourceChosenAt returns the first build in b's chain of retries that ran the same code. A retry that merges a pull
+// request into a newer base runs other code.
+func sourceChosenAt(ctx context.Context, b *fsm.Build) fsm.BuildID {
+	lookup := buildLookup(ctx)
+	for range maxRetryChain {
+		if b.RetryOf == 0 {
+			break
+		}
+		retried, ok := lookup(b.RetryOf)
+		if !ok || retried.Merge.Base != b.Merge.Base {
+			break
+		}
+		b = retried
+	}
+	return b.ID
 }
 
 // setBaseCoverage uses base for the pending jobs that have no base yet. If final is true, it also replaces a base,

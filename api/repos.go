@@ -108,6 +108,16 @@ func ReposOf(ctx context.Context) []Repo {
 
 // RepoOf returns one repository that the caller may see, with its slowest and flaky tests.
 func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
+	v, p := RepoSummaryOf(ctx, name)
+	if v.Builds > 0 {
+		tests := testHistoryOf(ctx).Read(name, "", 0)
+		v.Slow, v.Flaky = repoTests(tests.Slow(), maxTests), repoTests(tests.Flaky(), maxTests)
+	}
+	return v, p
+}
+
+// RepoSummaryOf is RepoOf without the tests, for which it would have to read the jobs of 100 builds.
+func RepoSummaryOf(ctx context.Context, name string) (Repo, *Problem) {
 	wanted := func(repo string) bool { return repo == name && callerOf(ctx).CanSee(repo) }
 	stats, ok := historyOf(ctx).Stats(wanted, repoTrendLen)[name]
 	if !ok {
@@ -115,8 +125,6 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 	}
 	v := repoView(ctx, stats)
 	v.RepoRecord = repoRecord(ctx, name)
-	tests := testHistoryOf(ctx).Read(name, "", 0)
-	v.Slow, v.Flaky = repoTests(tests.Slow(), maxTests), repoTests(tests.Flaky(), maxTests)
 	return v, nil
 }
 

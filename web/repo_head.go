@@ -46,7 +46,7 @@ type repoHead struct {
 
 // loadRepoHead returns the head for the repository and the tab that a request names.
 func (p *Pages) loadRepoHead(r *http.Request) (repoHead, *api.Problem) {
-	repo, problem := api.RepoOf(r.Context(), r.PathValue("repo"))
+	repo, problem := api.RepoSummaryOf(r.Context(), r.PathValue("repo"))
 	if problem != nil {
 		return repoHead{}, problem
 	}

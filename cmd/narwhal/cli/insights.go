@@ -30,8 +30,8 @@ builds the most is first.
 
 Durations are those of the attempts that passed. Waits for approvals and
 dependencies do not count, nor do reused results, cancellations and lost nodes.
-A matrix or parallel job has one row; --job lists its instances. --json also has
-the figures over time.`,
+A matrix or parallel job has one row, with the duration of each build's slowest
+instance; --job lists the instances. --json also has the figures over time.`,
 		Example: `narwhal repo insights acme/api
 narwhal repo insights acme/api --all-branches --builds 500
 narwhal repo insights acme/api --job test`,

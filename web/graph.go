@@ -59,13 +59,29 @@ func drawGraph(jobs []*jobCard) *graph {
 	}
 	for i, to := range boxes {
 		for _, need := range needs[i] {
-			from, bend := boxes[need], columnGap/2
-			x1, y1, x2, y2 := from.X+boxWidth, from.Y+boxHeight/2, to.X, to.Y+boxHeight/2
-			g.Edges = append(g.Edges,
-				fmt.Sprintf("M%d %dH%dC%d %d %d %d %d %d", x1, y1, x2-columnGap, x2-bend, y1, x2-bend, y2, x2, y2))
+			g.addEdge(boxes[need], to)
 		}
 	}
 	return g
+}
+
+// addEdge connects two boxes. An edge that skips a column runs between the rows, because behind a box it would seem to
+// end there.
+func (g *graph) addEdge(from, to graphBox) {
+	x, y := from.X+boxWidth, from.Y+boxHeight/2
+	path := fmt.Sprintf("M%d %d", x, y)
+	curveTo := func(toY int) {
+		path += fmt.Sprintf("C%d %d %[1]d %[3]d %[4]d %[3]d", x+columnGap/2, y, toY, x+columnGap)
+		y = toY
+	}
+	if to.X-x > columnGap {
+		curveTo(from.Y + boxHeight + rowGap/2)
+		x = to.X - columnGap
+		path += fmt.Sprintf("H%d", x)
+		g.Height = max(g.Height, y+margin)
+	}
+	curveTo(to.Y + boxHeight/2)
+	g.Edges = append(g.Edges, path)
 }
 
 // groupNeeds returns, for each group, the indexes of the other groups that it depends on.

@@ -33,9 +33,9 @@ func TestInsightsPages(t *testing.T) {
 		w.Finish(apitest.Job(id, 2), fsm.Outcome{Status: status})
 	}
 	wantText(t, "the tab", admin.page(tab), []string{
-		"3 builds of main", "<strong>test</strong> delays builds the most", "<b>100 %</b> <span>2 min 0 s</span><small>in 3 of 3",
-		"<b>1 min 30 s</b><small>p95 1 min 30 s", "17 %</b><small>1 of 6", "Failures in 1 of 3 periods", ">none<",
-		`href="/repos/acme/api?tab=insights&amp;job=test"`, "Last 3 builds, oldest first: 66 % passed",
+		"3 builds of main", "<strong>test</strong> delays builds the most", "<b>100%</b> <span>2 min 0 s</span><small>in 3 of 3",
+		"<b>1 min 30 s</b><small>p95 1 min 30 s", "17%</b><small>1 of 6", "Failures in 1 of 3 periods", ">none<",
+		`href="/repos/acme/api?tab=insights&amp;job=test"`, "Last 3 builds, oldest first: 66% passed",
 	}, nil)
 	wantText(t, "a matrix", admin.page(tab+"&job=test&branches=all"), []string{
 		"test (&lt;i&gt;)", "test (b)", `href="/repos/acme/api?tab=insights&amp;branches=all">All jobs`,

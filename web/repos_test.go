@@ -39,7 +39,7 @@ func TestRepoPages(t *testing.T) {
 	w := newWorldWithHistory(t)
 	n := w.Nodes["b"]
 	wantText(t, "the list", n.Call("GET", "/repos", "").Want(200).Body, []string{
-		`href="/repos/acme/api"`, "80 %", "4 min 0 s", "Last 5 builds, oldest first: 80 % passed, longest duration 5 min 0 s.",
+		`href="/repos/acme/api"`, "80%", "4 min 0 s", "Last 5 builds, oldest first: 80% passed, longest duration 5 min 0 s.",
 	}, nil)
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "acme/api", Name: "TOKEN",

@@ -134,7 +134,7 @@ func layoutBars(builds api.Trend, height int, top time.Duration) (bars []trendBa
 }
 
 func describeTrend(builds api.Trend, longest time.Duration) string {
-	return fmt.Sprintf("Last %d builds, oldest first: %d %% passed, longest duration %s.", len(builds), builds.Passed(),
+	return fmt.Sprintf("Last %d builds, oldest first: %d%% passed, longest duration %s.", len(builds), builds.Passed(),
 		formatDuration(longest))
 }
 

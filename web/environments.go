@@ -1,6 +1,7 @@
 package web
 
 import (
+	"encoding/csv"
 	"net/http"
 	"net/url"
 	"slices"
@@ -124,9 +125,10 @@ func environmentFields(env api.Environment) []*field {
 		rules.Checked = append(rules.Checked, noSelfApprovalRule)
 	}
 	return append(restrictionFields(env.Restriction), &field{
-		Name: "approvers", Kind: linesField, Label: "Approvers", Value: strings.Join(env.Approvers, "\n"),
+		Name: "approvers", Kind: linesField, Label: "Approvers", Value: formatApprovers(env.Approvers),
 		Help: "One on each line: a person such as github:alice, a group such as group:okta:deployers, a team such as " +
-			"team:github:acme/ops, or the name of a token. One of them must approve each job.",
+			"team:github:acme/ops, or the name of a token. Put an entry that has a comma in double quotes. " +
+			"One of them must approve each job.",
 	}, rules)
 }
 
@@ -150,12 +152,35 @@ func environmentChange(in values, old api.Environment) api.EnvironmentChange {
 	if forbid := slices.Contains(in.Values["rules"], noSelfApprovalRule); forbid != old.ForbidSelfApproval {
 		change.ForbidSelfApproval = &forbid
 	}
-	for _, line := range strings.FieldsFunc(in.Get("approvers"), func(r rune) bool { return r == '\n' || r == ',' }) {
-		if line = strings.TrimSpace(line); line != "" {
-			change.Approvers = append(change.Approvers, line)
+	change.Approvers = append(change.Approvers, parseApprovers(in.Get("approvers"))...)
+	return change
+}
+
+// formatApprovers returns the text for parseApprovers, with one entry on each line.
+func formatApprovers(approvers []string) string {
+	lines := slices.Clone(approvers)
+	for i, entry := range lines {
+		if strings.ContainsAny(entry, `,"`) {
+			lines[i] = `"` + strings.ReplaceAll(entry, `"`, `""`) + `"`
 		}
 	}
-	return change
+	return strings.Join(lines, "\n")
+}
+
+// parseApprovers splits text at line breaks and at commas outside double quotes, like the flag --approvers. The name of
+// a group can have commas.
+func parseApprovers(text string) (approvers []string) {
+	for line := range strings.Lines(text) {
+		r := csv.NewReader(strings.NewReader(strings.TrimSpace(line)))
+		r.LazyQuotes, r.TrimLeadingSpace = true, true
+		entries, _ := r.Read() // with LazyQuotes, it fails only for an empty line
+		for _, entry := range entries {
+			if entry = strings.TrimSpace(entry); entry != "" {
+				approvers = append(approvers, entry)
+			}
+		}
+	}
+	return approvers
 }
 
 // deploymentsPage is the data for repo_deployments.html.

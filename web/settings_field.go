@@ -20,7 +20,11 @@ func definitionOf(v api.Setting) settings.Definition {
 	if d, ok := settings.Lookup(v.Name); ok {
 		return d
 	}
-	return settings.Definition{Name: v.Name, Label: v.Name, Kind: settings.Kind(v.Kind)}
+	d := settings.Definition{Name: v.Name, Label: v.Name, Kind: settings.Kind(v.Kind)}
+	for _, choice := range v.Choices {
+		d.Options = append(d.Options, settings.Option{Value: choice, Label: choice})
+	}
+	return d
 }
 
 // settingField returns the control for a setting. The API's errors start with the setting's name.
@@ -92,10 +96,21 @@ func formOptions(all []settings.Option) (out []option) {
 	return out
 }
 
-// submittedValue returns the value to store for the input of a setting's field.
+// browserLineBreaks converts line breaks as a textarea and form.bind do.
+var browserLineBreaks = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// submittedValue returns the value to store for the input of a setting's field. A form loses the order of a list's
+// entries and the kind of line breaks, so input that differs only in those keeps the current value.
 func submittedValue(v api.Setting, f *field, in values) string {
 	if f.Kind == checkboxesField || f.Kind == grantsField {
+		current := slices.Sorted(strings.SplitSeq(v.Value, ","))
+		if slices.Equal(slices.Sorted(slices.Values(in.Values[f.Name])), current) {
+			return v.Value
+		}
 		return cmp.Or(strings.Join(in.Values[f.Name], ","), definitionOf(v).None)
+	}
+	if in.Get(f.Name) == browserLineBreaks.Replace(v.Value) {
+		return v.Value
 	}
 	return in.text(f.Name)
 }

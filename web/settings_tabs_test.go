@@ -1,6 +1,9 @@
 package web_test
 
 import (
+	"fmt"
+	"html"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -107,4 +110,45 @@ func TestSettingPickers(t *testing.T) {
 		[]string{"This field is required.", `value="h" selected`}, nil)
 	wantText(t, "no protocol", u.post(cluster, "edit-allow-protocol").Want(422).Body, []string{"This field is required."}, nil)
 	wantText(t, "an unset interval", u.page(repoSettingsPath+"?edit=edit-poll"), []string{`value="m" selected`}, nil)
+}
+
+// A browser sends line breaks as CRLF, and the entries of a list in the order of its controls.
+func TestUnchangedFormKeepsTheValue(t *testing.T) {
+	w, u := adminOnFollower(t)
+	for _, test := range []struct {
+		page, name, stored string
+		sent               []string
+	}{
+		{"/settings/variables", "var.A", "debug\n", []string{"debug\r\n"}},
+		{"/settings/variables", "var.B", "a\r\nb\rc\n", []string{"a\r\nb\r\nc\r\n"}},
+		{"/settings/cluster", "allow-protocol", "file,https", []string{"https", "file"}},
+		{"/settings/cluster", "capabilities", "gpus:protected,docker", []string{"", "docker", "gpus:protected"}},
+	} {
+		change := fmt.Sprintf(`{"set":{%q:%q}}`, test.name, test.stored)
+		w.Nodes["a"].Call("PATCH", "/api/v1/settings", change).Want(204)
+		var fields []string
+		for _, value := range test.sent {
+			fields = append(fields, test.name, value)
+		}
+		u.save(test.page, "edit-"+test.name, fields...)
+		u.wantSetting("", test.name, test.stored)
+	}
+	u.save("/settings/variables", "edit-var.A", "var.A", "info\r\n")
+	u.wantSetting("", "var.A", "info")
+}
+
+func TestApproverWithAComma(t *testing.T) {
+	w, u := adminOnFollower(t)
+	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: "https://forge.test/acme/api.git", By: "ann"}})
+	const path, approvers = "/api/v1/environments/live?repo=acme/api", `"approvers":["group:sso:ops,admin","group:sso:\"a\" b"]`
+	w.Nodes["a"].Call("PUT", path, "{"+approvers+"}").Want(200)
+	form := u.formOf(u.page(repoSettingsPath+"?tab=environments"), "Edit", "environment live")
+	shown := capture(t, u.page(repoSettingsPath+"?edit="+url.QueryEscape(form)), `name="approvers">\n([^<]*)<`)
+	for text, want := range map[string]string{
+		html.UnescapeString(shown):    approvers,
+		"admin, github:ann\r\n\r\n ,": `"approvers":["admin","github:ann"]`,
+	} {
+		u.save(repoSettingsPath, form, "approvers", text)
+		wantText(t, text, w.Nodes["a"].Call("GET", "/api/v1/environments?repo=acme/api", "").Want(200).Body, []string{want}, nil)
+	}
 }

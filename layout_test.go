@@ -86,8 +86,8 @@ var mayImport = map[string]string{
 	"inbox":                  "fsm",
 	"heads":                  "fsm internal/lib/backoff internal/lib/display internal/settings",
 	"internal/node/latepush": "agent fsm heads",
-	"notice": `fsm internal/forge internal/forge/webhooksig internal/lib/backoff internal/lib/display
-		internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
+	"notice": `fsm internal/forge internal/forge/webhooksig internal/job/statustext internal/lib/backoff
+		internal/lib/display internal/lib/ratelimit internal/lib/tlstrust internal/origin internal/settings`,
 	"internal/node/connector":   "api fsm internal/forge internal/forge/repos internal/origin internal/lib/errmark internal/lib/tlstrust",
 	"internal/forge":            "fsm internal/lib/tlstrust",
 	"internal/origin":           "fsm",
@@ -117,8 +117,8 @@ var mayImport = map[string]string{
 	"cmd/narwhal/internal/importer/source": `cmd/narwhal/internal/importer/draft internal/lib/textfile`,
 
 	// Jobs
-	"sched": `fsm internal/job/cachekey internal/job/grant internal/lib/backoff internal/settings joblog/mask link
-		pipeline`,
+	"sched": `fsm internal/job/cachekey internal/job/grant internal/job/statustext internal/lib/backoff internal/settings
+		joblog/mask link pipeline`,
 	"runner": `archive executor fsm internal/job/cachekey internal/job/checkpoint internal/job/coverage
 		internal/job/statustext internal/lib/atomicfile internal/lib/backoff internal/lib/diskusage internal/lib/display
 		joblog junit link pipeline runner/internal/failure

@@ -17,6 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
 
@@ -51,7 +52,7 @@ func (nt *Notifier) chatMessage(n *fsm.Notification) chatMessage {
 	if c.Author != "" {
 		commit += " (" + c.Author + ")"
 	}
-	for _, text := range []string{describeRef(c), commit, b.Message} {
+	for _, text := range []string{describeRef(c), commit, statustext.Reason(b.Message)} {
 		if line := display.Line(text, maxChatLine); line != "" {
 			m.lines = append(m.lines, line)
 		}

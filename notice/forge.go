@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 // maxDescription is GitHub's limit in characters, the lowest of the three forges.
@@ -145,7 +146,7 @@ func describe(b *fsm.Build) string {
 	case fsm.Passed:
 		return fmt.Sprintf("build %d passed in %s", b.ID, b.Duration().Round(time.Second))
 	}
-	message := truncate(strings.Map(acceptedRune, b.Message), maxDescription)
+	message := truncate(strings.Map(acceptedRune, statustext.Reason(b.Message)), maxDescription)
 	return cmp.Or(message, fmt.Sprintf("build %d: %s", b.ID, b.Status))
 }
 

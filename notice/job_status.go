@@ -8,6 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/forge"
+	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/internal/lib/ratelimit"
 )
 
@@ -39,6 +40,7 @@ func statusName(name string) string {
 
 func describeJob(j *fsm.JobStatus) string {
 	var text string
+	reason := statustext.Reason(j.Message)
 	switch {
 	case !j.Status.Terminal():
 		text = "waiting or running"
@@ -49,11 +51,13 @@ func describeJob(j *fsm.JobStatus) string {
 	case j.Status == fsm.Passed:
 		text = "passed in " + j.Duration.Round(time.Second).String()
 	case j.Failed > 0:
-		text = fmt.Sprintf("%d of %d did not pass; %s", j.Failed, j.Matrix, j.Message)
+		text = fmt.Sprintf("%d of %d did not pass; %s", j.Failed, j.Matrix, reason)
 	case j.Allowed:
-		text = fmt.Sprintf("%s, which is allowed: %s", j.Status, j.Message)
+		text = fmt.Sprintf("%s, which is allowed: %s", j.Status, reason)
+	case j.Status == fsm.Canceled && strings.HasPrefix(reason, "canceled "):
+		text = reason
 	default:
-		text = fmt.Sprintf("%s: %s", j.Status, j.Message)
+		text = fmt.Sprintf("%s: %s", j.Status, reason)
 	}
 	return fmt.Sprintf("build %d: %s", j.Job.Build, strings.TrimSuffix(text, ": "))
 }

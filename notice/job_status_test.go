@@ -92,6 +92,18 @@ func TestJobStatuses(t *testing.T) {
 	}
 }
 
+func TestDescriptionOfACanceledJob(t *testing.T) {
+	for message, want := range map[string]string{
+		"dependency test did not pass (failed)": "build 1: canceled: dependency test failed",
+		"canceled by otter":                     "build 1: canceled by otter",
+		"rejected by otter":                     "build 1: canceled: rejected by otter",
+	} {
+		if got := describeJob(&fsm.JobStatus{Job: fsm.JobID{Build: 1}, Status: fsm.Canceled, Message: message}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestCanceledBuildLeavesNoJobPending(t *testing.T) {
 	fx, forge := planWithJobStatuses(t, "gitlab", append(matrix("big", 21), pipeline.Job{Name: "after", Needs: []string{"big (0)"}})...)
 	fx.startNotifier()

@@ -34,7 +34,7 @@ func TestReportTooLargeForTheLog(t *testing.T) {
 		}
 		j := f.job("1.0")
 		if a, _ := j.Current(); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig || a.ExitCode != 3 || a.LogBytes != 70 ||
-			!strings.Contains(j.Message, "failed (failure)") || !strings.Contains(j.Message, "256 KiB") || len(j.Message) > 2000 {
+			!strings.Contains(j.Message, "result: failed: ") || !strings.Contains(j.Message, "256 KiB") || len(j.Message) > 2000 {
 			t.Errorf("the job with the oversized result is %s (%s): %.2000s", j.Status, j.Cause, j.Message)
 		}
 		if j := f.job("2.0"); j.Status != fsm.Passed {

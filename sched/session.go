@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -258,13 +259,7 @@ func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, res
 // fallbackOutcome returns the outcome to record in place of one that cannot be written to the Raft log.
 func fallbackOutcome(o fsm.Outcome, reason string) fsm.Outcome {
 	const maxMessage = 1000 // bytes of the original message to keep
-	original := string(o.Status)
-	if o.Cause != "" {
-		original += " (" + string(o.Cause) + ")"
-	}
-	if o.Message != "" {
-		original += ": " + strings.ToValidUTF8(o.Message[:min(maxMessage, len(o.Message))], "")
-	}
+	original := statustext.WithReason(o.Status, o.Cause, strings.ToValidUTF8(o.Message[:min(maxMessage, len(o.Message))], ""))
 	return fsm.Outcome{
 		Status: fsm.Errored, Cause: fsm.CauseConfig, ExitCode: o.ExitCode, LogBytes: o.LogBytes,
 		LogOneCopy: o.LogOneCopy, LogUnwritten: o.LogUnwritten, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,

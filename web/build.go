@@ -16,6 +16,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 // buildPage is the data for build.html and its parts. Exactly one of Job and Overview is set.
@@ -159,7 +160,7 @@ func (v *buildPage) Reason() string {
 			return ""
 		}
 	}
-	return v.Build.Reason
+	return statustext.Reason(v.Build.Reason)
 }
 
 // NextApproval returns a job that the user can go on to approve, or nil. It is nil if the selected job is one.

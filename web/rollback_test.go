@@ -67,3 +67,31 @@ func TestRollbackNeedsAConfirmation(t *testing.T) {
 	api.Call("POST", "/api/v1/jobs/3.1/approve", "").Want(403)
 	api.Call("POST", "/api/v1/jobs/3.1/reject", "").Want(200)
 }
+
+func TestStatusOfAnOlderDeployment(t *testing.T) {
+	w, u := adminOnFollower(t)
+	const cloneURL = "https://forge.test/acme/api.git"
+	w.Must(fsm.Command{AddRepo: &fsm.AddRepo{Name: "acme/api", CloneURL: cloneURL, DefaultBranch: "main", By: "ann"}})
+	w.Nodes["a"].Call("PUT", "/api/v1/environments/production?repo=acme/api", `{"refs":[]}`).Want(200)
+	var ancestors []string
+	for _, digit := range []string{"1", "2", "3"} {
+		c := fsm.Commit{
+			Repo: "acme/api", CloneURL: cloneURL, SHA: strings.Repeat(digit, 40), Ref: "refs/tags/v" + digit, Event: fsm.EventTag,
+		}
+		id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
+		w.Assign(job(id, 0), "a")
+		w.Finish(job(id, 0), fsm.Outcome{
+			Status: fsm.Passed, History: fsm.NewCommitHistory(ancestors),
+			Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "deploy", Environment: "production"}}},
+		})
+		ancestors = append(ancestors, c.SHA)
+	}
+	for _, id := range []fsm.BuildID{2, 3} {
+		w.Assign(job(id, 1), "a")
+		w.Start(job(id, 1))
+	}
+	w.Finish(job(3, 1), fsm.Outcome{Status: fsm.Passed})
+	w.Finish(job(2, 1), fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled})
+	wantText(t, "the list of builds", u.page("/"),
+		[]string{"not deployed: needs a rollback", "stopped: a newer commit was deployed"}, []string{"not approved"})
+}

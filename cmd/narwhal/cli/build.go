@@ -14,6 +14,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 func buildCommand() *cobra.Command {
@@ -122,7 +123,7 @@ func showBuild(w io.Writer, b api.Build, causes []jobCause) {
 	if b.ApprovedBy != "" {
 		terminal.Row(w, "approved by", b.ApprovedBy)
 	}
-	showReason(w, b.Reason)
+	showReason(w, statustext.Reason(b.Reason))
 	if b.Outcome == fsm.Skipped {
 		showReason(w, "nothing ran: its when conditions excluded every job")
 	}
@@ -156,8 +157,8 @@ func showJobs(w io.Writer, b api.Build) {
 		}
 	}
 	for _, j := range b.Jobs {
-		if j.Reason != "" && j.Reason != b.Reason {
-			showReason(w, j.Name+": "+j.Reason)
+		if detail := statustext.Detail(j.Cause, j.Reason); detail != "" && j.Reason != b.Reason {
+			showReason(w, j.Name+": "+detail)
 		}
 		showLogWarnings(w, &j)
 		if len(j.RetrySteps) > 0 && b.Status.Terminal() {

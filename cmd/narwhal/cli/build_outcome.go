@@ -6,6 +6,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 // buildOutcome returns a build's outcome with its cause, which may be empty, and with the result of its jobs if that
@@ -15,7 +16,7 @@ func buildOutcome(b *api.Build, cause fsm.Cause) terminal.Cell {
 	if b.AwaitingApproval {
 		outcome = fsm.AwaitingApproval
 	}
-	text := terminal.WithCause(outcome, cause)
+	text := statustext.Of(outcome, cause, b.Reason)
 	if !b.Result.Terminal() || b.Result == outcome || b.Result == fsm.Skipped {
 		return terminal.Marked(outcome, text)
 	}

@@ -20,6 +20,9 @@ func TestBuildOutcomeAndDuration(t *testing.T) {
 		"awaiting approval, failed so far 1s": {
 			Status: fsm.Running, Outcome: fsm.AwaitingApproval, Result: fsm.Failed, Duration: time.Second,
 		},
+		"not deployed: needs a rollback 1h0m1s": {
+			Status: fsm.Canceled, Cause: fsm.CauseRejected, Reason: "ship: not deployed: commit aa is older than bb", EndedAt: end,
+		},
 		"canceled, other jobs passed 1s": {
 			Status: fsm.Canceled, Outcome: fsm.Canceled, Result: fsm.Passed, EndedAt: end, ApprovalWait: time.Hour,
 		},
@@ -27,7 +30,7 @@ func TestBuildOutcomeAndDuration(t *testing.T) {
 		b.StartedAt = start
 		var out bytes.Buffer
 		table := terminal.NewTable(terminal.Stream{Writer: &out})
-		terminal.Row(table, buildOutcome(&b, ""), buildDuration(&b))
+		terminal.Row(table, buildOutcome(&b, b.Cause), buildDuration(&b))
 		if err := table.Flush(); err != nil {
 			t.Fatal(err)
 		}

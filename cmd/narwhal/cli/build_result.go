@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 const (
@@ -70,9 +71,9 @@ func resultLines(b *api.Build) []string {
 	case fsm.AwaitingApproval:
 		return resultSoFar(b)
 	}
-	lines := []string{fmt.Sprintf("build %d %s", b.ID, terminal.WithCause(b.Status, b.Cause))}
+	lines := []string{fmt.Sprintf("build %d %s", b.ID, statustext.Of(b.Status, b.Cause, b.Reason))}
 	if b.Reason != "" { // may have several lines, such as the errors of a pipeline file
-		lines = append(lines, strings.Split(b.Reason, "\n")...)
+		lines = append(lines, strings.Split(statustext.Reason(b.Reason), "\n")...)
 	}
 	return lines
 }

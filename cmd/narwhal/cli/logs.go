@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
 func logsCommand() *cobra.Command {
@@ -227,7 +228,7 @@ func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag 
 		case e.Status != nil && e.Status.Cause == fsm.CauseNodeLost:
 			w.infof("job %s, attempt %d: the node was lost", id, e.Status.Attempt)
 		case e.End != nil && printOutcome:
-			w.infof("job %s %s", id, terminal.WithCause(e.End.Status, e.End.Cause))
+			w.infof("job %s %s", id, terminal.Plain(statustext.Of(e.End.Status, e.End.Cause, e.End.Reason)))
 		}
 		return nil
 	})

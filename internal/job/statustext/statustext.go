@@ -30,8 +30,17 @@ var explanations = map[fsm.Cause]string{
 // The stored reasons that name another job. The second form of unmetNeed is from before state version 7.
 var (
 	unmetNeed     = regexp.MustCompile(`^(?:dependency (.+) did|it needs (.+), which did) not pass \((\w+)\)$`)
+	unmetNeedTail = regexp.MustCompile(strings.TrimPrefix(unmetNeed.String(), "^")) // also after the name of a job
 	failedSibling = regexp.MustCompile(`^canceled by fail_fast, because (.+) failed$`)
 )
+
+// olderCommit matches the stored reason of a deployment that needed a rollback. It has the same cause as a rejection.
+var olderCommit = regexp.MustCompile(`(?:^|: )(not deployed|stopped): commit \w+ is older than `)
+
+var olderCommitTexts = map[string]string{
+	"not deployed": "not deployed: needs a rollback",
+	"stopped":      "stopped: a newer commit was deployed",
+}
 
 // Of returns a short text for a status and its cause, such as "failed", "timed out" or "not run: test failed". reason
 // is the stored reason, and may be empty. The text can contain a job's name, which a user has chosen.
@@ -45,6 +54,9 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 	case cause == fsm.CauseSkipped:
 		return "skipped"
 	case cause == fsm.CauseRejected && status == fsm.Canceled:
+		if m := olderCommit.FindStringSubmatch(reason); m != nil {
+			return olderCommitTexts[m[1]]
+		}
 		return explanations[cause]
 	case explanations[cause] != "":
 		return string(status) + ": " + explanations[cause]
@@ -57,7 +69,26 @@ func Detail(cause fsm.Cause, reason string) string {
 	if namingOtherJob(cause, reason) != "" {
 		return ""
 	}
-	return reason
+	return Reason(reason)
+}
+
+// Reason returns a stored reason as people should read it: "dependency a failed" instead of "dependency a did not pass
+// (failed)". The stored wording is replicated state, and cannot change.
+func Reason(stored string) string {
+	m := unmetNeedTail.FindStringSubmatch(stored)
+	if m == nil {
+		return stored
+	}
+	return strings.TrimSuffix(stored, m[0]) + "dependency " + describeNeed(m)
+}
+
+// describeNeed returns the name and the result of the dependency in a match of unmetNeed.
+func describeNeed(m []string) string {
+	result := m[3]
+	if fsm.Status(result) == fsm.Canceled { // also the status of a dependency that was itself not run
+		result = "did not pass"
+	}
+	return m[1] + m[2] + " " + result
 }
 
 // WithReason returns the status with its whole reason, which explains a cause better than the short text does. If there
@@ -74,11 +105,7 @@ func namingOtherJob(cause fsm.Cause, reason string) string {
 	switch cause {
 	case fsm.CauseNeeds:
 		if m := unmetNeed.FindStringSubmatch(reason); m != nil {
-			result := m[3]
-			if fsm.Status(result) == fsm.Canceled { // also the status of a dependency that was itself not run
-				result = "did not pass"
-			}
-			return "not run: " + m[1] + m[2] + " " + result
+			return "not run: " + describeNeed(m)
 		}
 	case fsm.CauseFailFast:
 		if m := failedSibling.FindStringSubmatch(reason); m != nil {

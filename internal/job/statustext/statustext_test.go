@@ -31,6 +31,8 @@ func TestOf(t *testing.T) {
 		{fsm.Canceled, fsm.CauseFailFast, "canceled by fail_fast, because a failed", "canceled: a failed", false},
 		// A build's reason starts with the name of its job.
 		{fsm.Canceled, fsm.CauseNeeds, "b: dependency a did not pass (canceled)", "canceled: a dependency did not pass", true},
+		{fsm.Canceled, fsm.CauseRejected, "not deployed: commit aa is older than bb", "not deployed: needs a rollback", true},
+		{fsm.Canceled, fsm.CauseRejected, "b: stopped: commit aa is older than bb", "stopped: a newer commit was deployed", true},
 		// A job cannot choose its status with its message.
 		{fsm.Failed, fsm.CauseFailure, "dependency a did not pass (failed)", "failed", true},
 	} {
@@ -47,6 +49,19 @@ func TestWithReason(t *testing.T) {
 	for reason, want := range map[string]string{"": "errored: image pull failed", "no such tag": "errored: no such tag"} {
 		if got := WithReason(fsm.Errored, fsm.CauseImagePull, reason); got != want {
 			t.Errorf("WithReason with %q = %q, want %q", reason, got, want)
+		}
+	}
+}
+
+func TestReason(t *testing.T) {
+	for stored, want := range map[string]string{
+		"dependency a (1) did not pass (failed)":      "dependency a (1) failed",
+		"b: dependency a did not pass (canceled)":     "b: dependency a did not pass",
+		"b: it needs a, which did not pass (errored)": "b: dependency a errored",
+		"exit code 1": "exit code 1",
+	} {
+		if got := Reason(stored); got != want {
+			t.Errorf("Reason(%q) = %q, want %q", stored, got, want)
 		}
 	}
 }

@@ -44,8 +44,8 @@ func (d *drill) newLoad(ctx context.Context) (*load, error) {
 		return nil, err
 	}
 	if b.Status != fsm.Passed {
-		return nil, fmt.Errorf("the first build %s (%s) before any fault was injected; see `narwhal build %d`: %s",
-			b.Status, b.Cause, b.ID, b.Reason)
+		return nil, fmt.Errorf("the first build %s before any fault was injected; see `narwhal build %d`: %s",
+			b.Status, b.ID, b.Reason)
 	}
 	return &load{client: d.Client, seed: seed}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history/testhistory"
 	"github.com/codepr/narwhal/internal/job/outline"
 )
 
@@ -27,7 +28,7 @@ type JobCause struct {
 	Tests     []FailedTest `json:"tests,omitempty" doc:"Failed tests from the JUnit reports"`
 	MoreTests int          `json:"more_tests,omitempty" doc:"Number of failed tests that are not listed"`
 
-	Annotations     []Annotation `json:"annotations,omitempty" doc:"Errors, then warnings, then notices; at most 50 of each"`
+	Annotations     []Annotation `json:"annotations,omitempty" doc:"Errors (the failed command's first), warnings and notices; at most 50 of each"`
 	MoreAnnotations int          `json:"more_annotations,omitempty" doc:"Number of annotations that are not listed"`
 
 	Excerpt  *LogExcerpt `json:"excerpt,omitempty"`
@@ -78,7 +79,7 @@ func (h *logHandler) jobCause(ctx context.Context, in *causeInput) (*struct{ Bod
 	if prob != nil {
 		return nil, prob
 	}
-	_, stepFailed := firstFailedStep(a)
+	_, stepFailed := testhistory.FirstFailedStep(&a)
 	out := JobCause{Job: id, Attempt: a.N, Failed: stepFailed || a.Status == fsm.Failed || a.Status == fsm.Errored}
 	j, _ := stateOf(ctx).Job(id) // find has checked it
 	if out.Failed {
@@ -128,8 +129,9 @@ func (h *logHandler) addFromLog(ctx context.Context, c *JobCause, j *fsm.Job, a 
 		return
 	}
 	if c.Failed && log.Lines() > 0 {
+		c.Annotations = failedOutputOf(log, a).ownErrorsFirst(c.Annotations)
 		c.Excerpt = c.excerpt(log, a, h.indexes.firstError(c.Job, a, log))
-		if step, ok := firstFailedStep(a); ok {
+		if step, ok := testhistory.FirstFailedStep(&a); ok {
 			c.Excerpt.Step = stepName(jobView(stateOf(ctx), j), step)
 		}
 	}
@@ -151,8 +153,11 @@ func (c *JobCause) annotation(a outline.Annotation, commit fsm.Commit) Annotatio
 	}
 }
 
-// minDuplicateBytes is the length below which a text can be part of a test's message by accident.
-const minDuplicateBytes = 12
+// Below these lengths, a text can be part of a test's message by accident, and a test's name part of a line.
+const (
+	minDuplicateBytes = 12
+	minTestNameBytes  = 5
+)
 
 // inTestMessage reports whether the message of a failed test contains text.
 func (c *JobCause) inTestMessage(text string) bool {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/history/testhistory"
 	"github.com/codepr/narwhal/internal/job/errorline"
 	"github.com/codepr/narwhal/internal/job/outline"
 	"github.com/codepr/narwhal/internal/job/workflowcmd"
@@ -39,14 +40,6 @@ type ExcerptLine struct {
 	HTML string `json:"html" doc:"Escaped text, and spans with classes for its colors"`
 }
 
-// firstFailedStep returns the index of the first step that made an attempt fail.
-func firstFailedStep(a fsm.Attempt) (step int, ok bool) {
-	step = slices.IndexFunc(a.Steps, func(s fsm.StepResult) bool {
-		return (s.Status == fsm.Failed || s.Status == fsm.Errored) && !s.Allowed
-	})
-	return step, step >= 0
-}
-
 // failedOutput is the output of the command that made an attempt fail. The step's earlier commands succeeded.
 type failedOutput struct {
 	log      *book.Index
@@ -55,7 +48,7 @@ type failedOutput struct {
 }
 
 func failedOutputOf(log *book.Index, a fsm.Attempt) failedOutput {
-	step, ok := firstFailedStep(a)
+	step, ok := testhistory.FirstFailedStep(&a)
 	if !ok || log.Last(step) == 0 {
 		return failedOutput{log, joblog.Narwhal, 1, log.Lines()}
 	}
@@ -110,13 +103,38 @@ func (c *JobCause) excerpt(log *book.Index, a fsm.Attempt, found errorline.Resul
 
 // showsError reports whether the failed tests or the annotations already show the first error.
 func (c *JobCause) showsError(found errorline.Result, output []ExcerptLine) bool {
-	if found.Test && slices.ContainsFunc(c.Tests, func(t FailedTest) bool { return len(t.Message) >= minDuplicateBytes }) {
+	i := slices.IndexFunc(output, func(l ExcerptLine) bool { return l.N == found.Line })
+	if i >= 0 && found.Test && c.listsTest(output[i:]) {
 		return true
 	}
-	i := slices.IndexFunc(output, func(l ExcerptLine) bool { return l.N == found.Line })
 	return i >= 0 && c.inTestMessage(strings.TrimSpace(output[i].Text)) ||
 		// An annotation without a file, such as "the deployment failed", may rely on the lines above it.
 		slices.ContainsFunc(c.Annotations, func(a Annotation) bool { return a.LogLine == found.Line && a.File != "" })
+}
+
+// listsTest reports whether the lines about a failed test are about one of c.Tests that has a message. The reports
+// may be those of another command.
+func (c *JobCause) listsTest(lines []ExcerptLine) bool {
+	named := func(t FailedTest) bool {
+		return len(t.Message) >= minDuplicateBytes && len(t.Name) >= minTestNameBytes &&
+			strings.Contains(lines[0].Text, t.Name)
+	}
+	quoted := func(l ExcerptLine) bool { return c.inTestMessage(strings.TrimSpace(l.Text)) }
+	return slices.ContainsFunc(c.Tests, named) || slices.ContainsFunc(lines, quoted)
+}
+
+// ownErrorsFirst moves the failed command's errors to the front. Clients show only the first few annotations, and the
+// errors of other commands did not fail the attempt.
+func (o failedOutput) ownErrorsFirst(annotations []Annotation) []Annotation {
+	var own, others []Annotation
+	for _, a := range annotations {
+		if a.Level == outline.Error && a.LogLine >= o.from && len(o.lines(a.LogLine, a.LogLine)) > 0 {
+			own = append(own, a)
+		} else {
+			others = append(others, a)
+		}
+	}
+	return append(own, others...)
 }
 
 // lines returns the step's lines in the range [from, to].

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -119,5 +120,44 @@ func TestCauseWithoutLog(t *testing.T) {
 	w.Nodes["c"].Call("GET", "/api/v1/jobs/1.1/cause", "").Want(200).Decode(&c)
 	if len(c.Tests) != 1 || c.LogError == "" || c.Excerpt != nil {
 		t.Errorf("cause = %+v", c)
+	}
+}
+
+// The job's reason names the step that failed first in time, and the cause must show the same step.
+func TestCauseOfParallelSteps(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	start := time.Date(2026, 11, 24, 9, 0, 0, 0, time.UTC)
+	o := fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Steps: []fsm.StepResult{
+		{Name: "slow", Status: fsm.Failed, EndedAt: start.Add(time.Minute)},
+		{Name: "fast", Status: fsm.Failed, EndedAt: start.Add(time.Second)},
+		{Name: "optional", Status: fsm.Failed, EndedAt: start, Allowed: true},
+	}}
+	e := causeAfter(t, w, o, "2\tc.c:1:1: error: allowed", "1\tb.c:1:1: error: early", "0\ta.c:1:1: error: late").Excerpt
+	if e.Line != 2 {
+		t.Errorf("excerpt = %+v, want line 2", e)
+	}
+}
+
+func TestAllowedFailureDoesNotHideTheCause(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	o := fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Steps: []fsm.StepResult{
+		{Name: "lint", Status: fsm.Failed, Allowed: true}, {Name: "test", Status: fsm.Failed},
+	}}
+	c := causeAfter(t, w, o, "0\t::error file=a.go::allowed", "1\t::warning::slow", "1\t::error file=b.go::first",
+		"0\t::error file=c.go::allowed, in parallel", "1\t::error file=d.go::second")
+	var lines []int
+	for _, a := range c.Annotations {
+		lines = append(lines, a.LogLine)
+	}
+	if want := []int{3, 5, 1, 4, 2}; !slices.Equal(lines, want) {
+		t.Errorf("annotations are of the lines %v, want %v", lines, want)
+	}
+
+	o.Tests = &fsm.TestReport{Failed: 1, Failures: []fsm.TestCase{{Name: "TestStyle", Text: "the line is too long"}}}
+	if e := causeAfter(t, w, o, "1\t--- FAIL: TestTotal (0.00s)", "1\t    a_test.go:4: got 90").Excerpt; e.Duplicate {
+		t.Errorf("a test that is in no report counts as shown: %+v", e)
+	}
+	if e := causeAfter(t, w, o, "1\t  ● style › length", "1\t", "1\t    the line is too long").Excerpt; !e.Duplicate {
+		t.Errorf("a test whose message is in the report does not count as shown: %+v", e)
 	}
 }

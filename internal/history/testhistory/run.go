@@ -103,12 +103,24 @@ func failedStep(a *fsm.Attempt) (name string, ok bool) {
 	if a.Status != fsm.Failed || a.Tests != nil && len(a.Tests.Failures) > 0 {
 		return "", false
 	}
-	for _, step := range a.Steps {
-		if step.Status == fsm.Failed && !step.Allowed {
-			return step.Name, true
+	if i, found := FirstFailedStep(a); found {
+		name = a.Steps[i].Name
+	}
+	return name, true
+}
+
+// FirstFailedStep returns the index of the step that made an attempt fail. Of parallel steps, that is the one that
+// ended first, as in the attempt's reason. A failure's mark and its excerpt of the log are both of this step.
+func FirstFailedStep(a *fsm.Attempt) (first int, ok bool) {
+	for i, s := range a.Steps {
+		if s.Status != fsm.Failed && s.Status != fsm.Errored || s.Allowed {
+			continue
+		}
+		if !ok || !s.EndedAt.IsZero() && s.EndedAt.Before(a.Steps[first].EndedAt) {
+			first, ok = i, true
 		}
 	}
-	return "", true
+	return first, ok
 }
 
 // resultOf returns the result of s in an attempt.

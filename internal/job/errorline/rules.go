@@ -77,7 +77,8 @@ var rules = []rule{
 	{kind: diagnostic, hint: ".go:", pattern: re(`^(vet: )?\S+\.go:\d+:\d+: `)},
 	{kind: diagnostic, hint: "panic: ", pattern: re(`^panic: `)},
 	{kind: diagnostic, hint: "DATA RACE", pattern: re(`^WARNING: DATA RACE$`)},
-	{kind: diagnostic, hint: "rror", pattern: re(`^\S+:\d+(:\d+)?: (fatal )?error:`)},  // gcc, clang, javac and mypy
+	// gcc, clang, javac and mypy. A path with a space must have an extension, so that it is not a sentence.
+	{kind: diagnostic, hint: "rror", pattern: re(`^(\S+|\S[^:]*\.[A-Za-z]\w*):\d+(:\d+)?: (fatal )?error:`)},
 	{kind: diagnostic, hint: "rror", pattern: re(`(^|: | - )error [A-Z]+\d+ ?:`)},      // tsc and MSBuild
 	{kind: diagnostic, hint: "rror", pattern: re(`^\s+\d+:\d+\s+error\s`), last: true}, // ESLint, below the file name
 	{kind: diagnostic, hint: "rror", pattern: re(`^error(\[E\d+\])?: `), confirm: re(`^\s*--> `)},

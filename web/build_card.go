@@ -31,7 +31,8 @@ type jobCard struct {
 	jobResults
 }
 
-// jobResults are a job's test report and artifacts, each from the latest attempt that has them.
+// jobResults are a job's test report and artifacts, each from the latest attempt that has them. An attempt
+// that passed replaces an earlier report even if it has none, because that report's failures no longer apply.
 type jobResults struct {
 	Tests            *fsm.TestReport
 	TestsAttempt     int
@@ -54,7 +55,7 @@ func newJobCard(state *fsm.State, j *fsm.Job, estimate api.Estimate) *jobCard {
 
 func resultsOf(attempts []api.Attempt) (results jobResults) {
 	for _, a := range attempts {
-		if a.Tests != nil {
+		if a.Tests != nil || a.Status == fsm.Passed {
 			results.Tests, results.TestsAttempt = a.Tests, a.N
 		}
 		if a.Artifacts != nil {

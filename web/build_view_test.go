@@ -199,3 +199,31 @@ func TestBuildLinksToItsRetries(t *testing.T) {
 	}
 	wantText(t, "the retry", u.page("/builds/2"), []string{`retry of <a href="/builds/1">`}, []string{"retried as"})
 }
+
+// The retry keeps the failures of the other jobs, and a build opens on its first failure.
+func TestRetryOfJobOpensThatJob(t *testing.T) {
+	w, u := adminOnFollower(t)
+	id := w.Build("lint", "test", "docs")
+	finishJob(w, job(id, 1), failedJob)
+	finishJob(w, job(id, 2), failedJob)
+	u.wantSelected(u.post("/jobs/1.2/retry", "", "key", "in the same build").Want(303).Header.Get("Location"), "test")
+	finishJob(w, job(id, 2), failedJob)
+	finishJob(w, job(id, 3), passedJob)
+	location := u.post("/jobs/1.2/retry", "", "key", "in a new build").Want(303).Header.Get("Location")
+	u.wantSelected(location, "test")
+	wantText(t, "the retry", u.page(location), []string{"retry of"}, nil)
+}
+
+func TestPassedAttemptShowsNoEarlierFailedTests(t *testing.T) {
+	w, u := adminOnFollower(t)
+	id := job(w.Build("test", "docs"), 1)
+	failed := failedJob
+	failed.Tests = &fsm.TestReport{Failed: 1, Failures: []fsm.TestCase{{Name: "TestTotal"}}}
+	finishJob(w, id, failed)
+	u.post("/jobs/1.1/retry", "").Want(303)
+	finishJob(w, id, passedJob)
+	for _, path := range []string{"/jobs/1.1/log", "/builds/1?tab=overview"} {
+		wantText(t, path, u.page(path), nil, []string{"tab=tests"})
+	}
+	wantText(t, "the attempt that failed", u.page("/jobs/1.1/log?attempt=1&tab=tests"), []string{"TestTotal"}, nil)
+}

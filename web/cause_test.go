@@ -103,3 +103,10 @@ func TestAnnotationsOfPassedJob(t *testing.T) {
 		[]string{"<script", "<details", "of-failure"})
 	wantText(t, "the log", page, []string{`<span class="annotation warning">Warning: src/a.go:2: `}, []string{"::warning"})
 }
+
+func TestCauseCountsAnnotationsThatAreNotListed(t *testing.T) {
+	w, u := adminOnFollower(t)
+	repeated := slices.Repeat([]string{"0\t::error::the same"}, 1001) // no further error is listed after these
+	failJob(t, w, job(w.Build("test"), 1), append(repeated, "0\t::error::another")...)
+	wantText(t, "the cause", causePart.FindString(u.page("/builds/1")), []string{"1 more in the log"}, nil)
+}

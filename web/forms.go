@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,17 +27,13 @@ type approvalTarget struct {
 // reflects the result.
 func (p *Pages) registerForms() {
 	build := func(r *http.Request, body any) (string, uint64, error) {
-		var b api.Build
-		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path,
-			Key: url.QueryEscape(truncate(r.PostFormValue("key"), 80)), Body: body}, &b)
+		b, index, err := p.postForBuild(r, body)
 		return fmt.Sprintf("/builds/%d", b.ID), index, err
 	}
 	for _, path := range []string{"/builds/{id}/cancel", "/schedules/{id}/run"} {
 		p.handleForm(path, func(r *http.Request) (string, uint64, error) { return build(r, nil) })
 	}
-	p.handleForm("/jobs/{id}/retry", func(r *http.Request) (string, uint64, error) {
-		return build(r, api.JobRetry{FromStep: r.PostFormValue("from_step"), Rollback: r.PostForm.Has("rollback")})
-	})
+	p.handleForm("/jobs/{id}/retry", p.retryJob)
 	p.handleForm("/builds/{id}/retry", func(r *http.Request) (string, uint64, error) {
 		switch {
 		case r.PostForm.Has("failed"):
@@ -87,6 +84,27 @@ func (p *Pages) registerForms() {
 		index, err := p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path}, &j)
 		return urlAfterChange(&j), index, err
 	})
+}
+
+// postForBuild sends a form's request to the API route with the same path, which responds with a build.
+func (p *Pages) postForBuild(r *http.Request, body any) (b api.Build, index uint64, err error) {
+	index, err = p.api.Do(r, api.Call{Method: http.MethodPost, Path: prefix + r.URL.Path,
+		Key: url.QueryEscape(truncate(r.PostFormValue("key"), 80)), Body: body}, &b)
+	return b, index, err
+}
+
+// retryJob retries a job, and returns the page of the job that runs again. The build's page would open on the failure
+// of another job, if the retry keeps one.
+func (p *Pages) retryJob(r *http.Request) (redirect string, index uint64, err error) {
+	retry := api.JobRetry{FromStep: r.PostFormValue("from_step"), Rollback: r.PostForm.Has("rollback")}
+	b, index, err := p.postForBuild(r, retry)
+	if old, _, problem := requestedAttempt(r); problem == nil {
+		// The job can have another position in a new build.
+		if i := slices.IndexFunc(b.Jobs, func(j api.Job) bool { return j.Name == old.Name }); i >= 0 {
+			return urlAfterChange(&b.Jobs[i]), index, err
+		}
+	}
+	return fmt.Sprintf("/builds/%d", b.ID), index, err
 }
 
 // urlAfterChange returns the page that shows the effect of a button on a job. The effect on a plan job is in the jobs

@@ -24,7 +24,7 @@ func forms(value string) []string {
 		for _, line := range lines {
 			line = strings.TrimSpace(line)
 			if longEnough(line) {
-				list = append(list, line, workflowcmd.EscapeData(line), workflowcmd.EscapeProperty(line))
+				list = append(append(list, line), workflowcmd.Escapings(line)...)
 			}
 		}
 	}
@@ -45,11 +45,11 @@ func escaped(v string) []string {
 	query, path := url.QueryEscape(v), url.PathEscape(v)
 	full := jsonText(v)
 	noHTMLEscapes := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(full)
-	return []string{
+	return append([]string{
 		query, path, strings.ReplaceAll(query, "+", "%20"), lowerHex(query), lowerHex(path),
 		full, noHTMLEscapes, escapeNonASCII(noHTMLEscapes), strings.ReplaceAll(noHTMLEscapes, "/", `\/`),
-		strings.ReplaceAll(v, "'", `'\''`), workflowcmd.EscapeData(v), workflowcmd.EscapeProperty(v),
-	}
+		strings.ReplaceAll(v, "'", `'\''`),
+	}, workflowcmd.Escapings(v)...)
 }
 
 func jsonText(v string) string {

@@ -163,6 +163,9 @@ func TestWorkflowCommandForms(t *testing.T) {
 	for _, tt := range []struct{ secret, printed string }{
 		{"50% off: a,b", "50%25 off: a,b"},
 		{"50% off: a,b", "50%25 off%3A a%2Cb"},
+		{"50% off: a,b", "50% off%3A a%2Cb"},
+		{"50% off: a,b", "50%25 off: a%2Cb"},
+		{"first line\nkey: a,b", "key: a%2Cb"},
 		{"a b\nc d", "a b%0Ac d"},
 		{"first line\n10% of/it", "10%25 of/it"},
 	} {

@@ -5,7 +5,7 @@
 // It knows the syntax and stop-commands. The caller decides which names exist and what they do. The older syntax
 // ##[name] is not supported.
 //
-// Invariant: parsing takes linear time, and Parse reverses EscapeData and EscapeProperty.
+// Invariant: parsing takes linear time, and Parse reverses each escape that Escapings makes.
 //
 // Start reading at Parse.
 package workflowcmd
@@ -60,17 +60,28 @@ func (c Command) Property(key string) string {
 }
 
 var (
-	dataEscaper       = strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A")
+	lineBreakEscaper  = strings.NewReplacer("\r", "%0D", "\n", "%0A")
 	dataUnescaper     = strings.NewReplacer("%25", "%", "%0D", "\r", "%0A", "\n")
-	propertyEscaper   = strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A", ":", "%3A", ",", "%2C")
 	propertyUnescaper = strings.NewReplacer("%25", "%", "%0D", "\r", "%0A", "\n", "%3A", ":", "%2C", ",")
 )
 
-// EscapeData returns text as it is written in the data of a command.
-func EscapeData(text string) string { return dataEscaper.Replace(text) }
-
-// EscapeProperty returns text as it is written in the value of a property.
-func EscapeProperty(text string) string { return propertyEscaper.Replace(text) }
+// Escapings returns text as it can be written in a command. Scripts escape only the characters that they expect, so
+// there is a result for each choice among "%", ":" and ",": at most eight, and all with their line breaks escaped. The
+// last one has every escape.
+func Escapings(text string) []string {
+	list := []string{text}
+	for _, e := range [][2]string{{"%", "%25"}, {":", "%3A"}, {",", "%2C"}} { // "%" first: the others add one
+		if strings.Contains(text, e[0]) {
+			for _, earlier := range list {
+				list = append(list, strings.ReplaceAll(earlier, e[0], e[1]))
+			}
+		}
+	}
+	for i := range list {
+		list[i] = lineBreakEscaper.Replace(list[i])
+	}
+	return list
+}
 
 // Filter applies stop-commands to the commands of one step. The zero value accepts commands.
 type Filter struct {

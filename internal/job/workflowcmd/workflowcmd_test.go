@@ -52,7 +52,12 @@ func TestFilter(t *testing.T) {
 func FuzzEscaping(f *testing.F) {
 	f.Add("a,b::c%3A", "100%\r\n%0A::\r")
 	f.Fuzz(func(t *testing.T, title, data string) {
-		line := "::notice title=" + EscapeProperty(title) + ",line=1::" + EscapeData(data)
+		titles := Escapings(title)
+		escapedData := strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A").Replace(data)
+		if !slices.Contains(Escapings(data), escapedData) {
+			t.Errorf("the escapings of %q lack %q", data, escapedData)
+		}
+		line := "::notice title=" + titles[len(titles)-1] + ",line=1::" + escapedData
 		c, ok := Parse(line)
 		if !ok || c.Property("title") != title || c.Property("line") != "1" || c.Data() != data || !MayStart(line[:1]) {
 			t.Errorf("%q has the title %q and the data %q", line, c.Property("title"), c.Data())

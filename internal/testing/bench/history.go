@@ -156,6 +156,7 @@ func historyRequests(random *rand.Rand, builds int) map[string]string {
 		"unknown test":      test + busyRepo + "&name=Nonexistent",
 		"tests page":        "/repos/" + busyRepo + "?tab=tests",
 		"test page":         "/repos/" + busyRepo + "?tab=tests&suite=suite&test=Test0",
+		"insights page":     "/repos/" + c.Repo + "?tab=insights",
 		"repositories":      "/api/v1/repos?limit=200",
 		"statistics":        "/api/v1/repos/" + c.Repo + "?",
 		"badge":             "/badges/" + c.Repo + ".svg?",

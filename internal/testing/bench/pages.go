@@ -98,7 +98,8 @@ func (b *bench) measurePages(ctx context.Context) (err error) {
 	return nil
 }
 
-// pagesPipeline has eleven jobs. One prints 1,000 distinct lines, and another prints 100,000.
+// pagesPipeline has twelve jobs. One prints 1,000 distinct lines, and two print 100,000. One of those fails, with an
+// error in the middle of its log.
 const pagesPipeline = `name: pages
 resources: {cpu: 50m, memory: 16Mi}
 env:
@@ -106,6 +107,9 @@ env:
 jobs:
   long: {steps: [{name: print, command: 'awk -v n=1000 "$PRINT"'}]}
   longest: {steps: [{name: print, command: 'awk -v n=100000 "$PRINT"'}]}
+  broken:
+    allow_failure: true
+    steps: [{name: print, command: 'awk -v n=50000 "$PRINT"; echo "a.c:1:1: error: no"; awk -v n=50000 "$PRINT"; exit 1'}]
   after: {needs: [long], matrix: {part: [1, 2, 3, 4, 5, 6, 7, 8, 9]}, steps: [{name: step, command: "true"}]}
 `
 
@@ -133,8 +137,12 @@ func (b *bench) pageList(ctx context.Context) ([]*page, error) {
 		{name: "old build", path: fmt.Sprintf("/builds/%d", build.ID/2)},
 		{name: "log", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: build.ID, Seq: 1})},
 		{name: "log of 100,000 lines", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: build.ID, Seq: 2})},
+		{name: "cause in 100,000 lines", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: build.ID, Seq: 3})},
+		{name: "approvals", path: "/approvals"},
 		{name: "repositories", path: "/repos"},
 		{name: "repository", path: "/repos/acme/service-7"},
+		{name: "insights", path: "/repos/acme/service-7?tab=insights"},
+		{name: "tests", path: "/repos/acme/service-7?tab=tests"},
 		{name: "repository settings", path: "/settings/repos/acme/service-7"},
 		{name: "cluster", path: "/nodes"},
 		{name: "events", path: "/events"},

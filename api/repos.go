@@ -111,6 +111,9 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 	v, p := RepoSummaryOf(ctx, name)
 	if v.Builds > 0 {
 		tests := testHistoryOf(ctx).Read(name, "", 0)
+		if tests.Len() == 0 { // like the badge, use uploads if there are no other builds
+			tests = testHistoryOf(ctx).ReadUploads(name)
+		}
 		v.Slow, v.Flaky = repoTests(tests.Slow(), maxTests), repoTests(tests.Flaky(), maxTests)
 	}
 	return v, p

@@ -49,8 +49,7 @@ type build struct {
 func (w *Window) Len() int { return len(w.builds) }
 
 // Read returns the latest builds of a ref. If ref is empty, it returns those of all refs, without forks. If before is
-// not 0, it returns only builds with a lower ID. Builds from `narwhal push` belong to no ref. They
-// count for all refs only if there are no other builds.
+// not 0, it returns only builds with a lower ID. Builds from `narwhal push` belong to no ref.
 func (r Reader) Read(repo, ref string, before fsm.BuildID) *Window {
 	q := history.Query{Repo: repo, Ref: ref, Before: before}
 	if ref == r.State.DefaultRef(repo) {
@@ -60,12 +59,16 @@ func (r Reader) Read(repo, ref string, before fsm.BuildID) *Window {
 		forksOwnRef := ref != "" && b.Commit.Branch() == ""
 		return r.belongsToRef(b) && (forksOwnRef || r.State.Trust(b) != fsm.TrustFork)
 	})
-	if ref == "" && len(w.builds) == 0 && before == 0 {
-		w = r.read(q, func(b *fsm.Build) bool { return b.Commit.Bundle != "" && r.State.Trust(b) != fsm.TrustFork })
-	}
 	if ref != "" {
 		w.ordered = inCommitOrder(w.builds)
 	}
+	w.flakes = findFlakes(w.builds)
+	return w
+}
+
+// ReadUploads returns the latest builds from `narwhal push`.
+func (r Reader) ReadUploads(repo string) *Window {
+	w := r.read(history.Query{Repo: repo}, func(b *fsm.Build) bool { return b.Commit.Bundle != "" })
 	w.flakes = findFlakes(w.builds)
 	return w
 }

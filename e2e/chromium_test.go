@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/chromedp/cdproto"
@@ -43,12 +44,16 @@ func newBrowserTab(t *testing.T, extra ...chromedp.ExecAllocatorOption) *browser
 	}
 	profile := t.TempDir()
 	output := &tailBuffer{}
+	var browser *exec.Cmd
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.CombinedOutput(output), chromedp.Flag("disable-gpu-process-crash-limit", true), // or it exits on a busy machine
 		chromedp.ExecPath(path), chromedp.UserDataDir(profile), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("host-resolver-rules", "MAP narwhal.test 127.0.0.1"),
 		chromedp.Flag("allow-pre-commit-input", true), // or input is dropped before the first frame
 		chromedp.WSURLReadTimeout(waitTimeout),
+		chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
+			browser, cmd.SysProcAttr = cmd, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+		}),
 	)
 	allocator, stop := chromedp.NewExecAllocator(t.Context(), append(options, extra...)...)
 	ctx, closeTab := chromedp.NewContext(allocator)
@@ -62,6 +67,10 @@ func newBrowserTab(t *testing.T, extra ...chromedp.ExecAllocatorOption) *browser
 		}
 		closeTab()
 		stop()
+		if browser != nil && browser.Process != nil {
+			// A child process that outlives the browser would create its profile again.
+			_ = syscall.Kill(-browser.Process.Pid, syscall.SIGKILL) // fails only if none is left
+		}
 		cleanupCtx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's context has ended
 		defer cancel()
 		if err := testcluster.Await(cleanupCtx, "the browser's child processes to release its profile",

@@ -45,8 +45,9 @@ func TestScreenshots(t *testing.T) {
 		"repositories": "/repos", "repository": repo, "insights": repo + "?tab=insights", "tests": repo + "?tab=tests",
 		"test": repo + "?tab=tests&suite=shop/checkout&test=TestConfirmsOrder", "cluster": "/nodes", "events": "/events",
 		"add-repository": "/settings/repos", "repository-settings": "/settings" + repo + "?tab=access",
-		"settings": "/settings/cluster?edit=edit-webhook-secret", "variables": "/settings/variables",
-		"secrets": "/settings/secrets", "registries": "/settings/registries", "tokens": "/settings/tokens",
+		"settings": "/settings/cluster", "setting": "/settings/cluster?edit=edit-webhook-secret",
+		"variables": "/settings/variables",
+		"secrets":   "/settings/secrets", "registries": "/settings/registries", "tokens": "/settings/tokens",
 		"forges": "/settings/forges", "webhooks": "/settings/webhooks",
 		"api": "/api", "problem": "/builds/999",
 	} {

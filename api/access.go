@@ -49,7 +49,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/builds/{id}/events":          publicWithTicket,
 	"GET " + prefix + "/builds/{id}/inputs":          publicRead,
 	"GET " + prefix + "/builds/{id}/pipeline":        reader, // source code, which public read does not cover
-	"GET " + prefix + "/builds/{id}/coverage":        publicRead,
+	"GET " + prefix + "/builds/{id}/coverage":        publicWithTicket,
 	"GET " + prefix + "/builds/{id}/tests":           publicRead,
 	"GET " + prefix + "/builds/{id}/timeline":        publicRead,
 	"GET " + prefix + "/jobs":                        publicRead,
@@ -63,7 +63,7 @@ var routeAccess = map[string]access.Requirement{
 	"GET " + prefix + "/jobs/{id}/artifacts/file":    reader,
 	"GET " + prefix + "/jobs/{id}/why":               reader,
 	"GET " + prefix + "/repos":                       publicRead,
-	"GET " + prefix + "/insights":                    publicRead,
+	"GET " + prefix + "/insights":                    publicWithTicket,
 	"GET " + prefix + "/refs":                        publicWithTicket,
 	"GET " + prefix + "/tests":                       publicWithTicket,
 	"GET " + prefix + "/tests/history":               publicWithTicket,

@@ -95,7 +95,7 @@ func (h *logHandler) jobCause(ctx context.Context, in *causeInput) (*struct{ Bod
 func (c *JobCause) addTests(ctx context.Context, j *fsm.Job, a fsm.Attempt) {
 	var marks FailureMarks
 	if a.N == len(j.Attempts) {
-		marks = FailureMarksOf(ctx, j.ID.Build)
+		marks = failureMarksOf(ctx, j.ID.Build)
 	}
 	c.Mark = marks.Of(j.ID, "", "")
 	if a.Tests == nil {
@@ -129,12 +129,29 @@ func (h *logHandler) addFromLog(ctx context.Context, c *JobCause, j *fsm.Job, a 
 		return
 	}
 	if c.Failed && log.Lines() > 0 {
+		job := jobView(stateOf(ctx), j)
+		a.Steps = withOmittedSteps(a.Steps, job.Steps)
 		c.Annotations = failedOutputOf(log, a).ownErrorsFirst(c.Annotations)
 		c.Excerpt = c.excerpt(log, a, h.indexes.firstError(c.Job, a, log))
 		if step, ok := testhistory.FirstFailedStep(&a); ok {
-			c.Excerpt.Step = stepName(jobView(stateOf(ctx), j), step)
+			c.Excerpt.Step = stepName(job, step)
 		}
 	}
+}
+
+// withOmittedSteps returns an attempt's steps at the indexes that its log uses. A result that was too large to store
+// lacks some steps, which are then zero.
+func withOmittedSteps(stored []fsm.StepResult, names []string) []fsm.StepResult {
+	all, rest := make([]fsm.StepResult, len(names)), stored
+	for i, name := range names {
+		if len(rest) > 0 && rest[0].Name == name {
+			all[i], rest = rest[0], rest[1:]
+		}
+	}
+	if len(rest) > 0 { // a name was truncated, or the job is a plan job
+		return stored
+	}
+	return all
 }
 
 // stepName returns the name of a step, or "" if it has none.

@@ -11,16 +11,23 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/apitest"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // causeAfter ends a job on node a, and gets its cause from node b. Each record is a step index, a tab and text.
-func causeAfter(t *testing.T, w *apitest.World, o fsm.Outcome, records ...string) (c api.JobCause) {
+func causeAfter(t *testing.T, w *apitest.World, o fsm.Outcome, records ...string) api.JobCause {
 	t.Helper()
 	commit := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: apitest.SHA, Ref: "refs/heads/main", Event: fsm.EventPush,
 	}
 	id := job(w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(w.Index), Commit: commit}}).Build, 1)
 	w.Plan(id.Build, "test")
+	return causeOfJob(t, w, id, o, records...)
+}
+
+// causeOfJob is causeAfter for a job that is queued.
+func causeOfJob(t *testing.T, w *apitest.World, id fsm.JobID, o fsm.Outcome, records ...string) (c api.JobCause) {
+	t.Helper()
 	w.Assign(id, "a")
 	w.Start(id)
 	var log strings.Builder
@@ -159,5 +166,20 @@ func TestAllowedFailureDoesNotHideTheCause(t *testing.T) {
 	}
 	if e := causeAfter(t, w, o, "1\t  ● style › length", "1\t", "1\t    the line is too long").Excerpt; !e.Duplicate {
 		t.Errorf("a test whose message is in the report does not count as shown: %+v", e)
+	}
+}
+
+// A result that is too large to store loses steps that passed.
+func TestCauseWithOmittedSteps(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	id := w.Build()
+	w.Assign(job(id, 0), "a")
+	w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{{
+		Name: "test", Image: "alpine", Resources: pipeline.Resources{CPU: 100, Memory: 1 << 20},
+		Steps: []pipeline.Step{{Name: "lint"}, {Name: "step"}},
+	}}}})
+	e := causeOfJob(t, w, job(id, 1), failedStep(fsm.CauseFailure), "0\ta.c:1:1: error: ignored", "1\tb.c:1:1: error: real").Excerpt
+	if e.Line != 2 || e.Step != "step" {
+		t.Errorf("excerpt = %+v, want line 2 of the second step", e)
 	}
 }

@@ -36,9 +36,9 @@ func (marks FailureMarks) Of(job fsm.JobID, suite, name string) *FailureMark {
 // marksTimeout limits the wait for a missing segment of the history.
 const marksTimeout = 2 * time.Second
 
-// FailureMarksOf returns the marks of the failures in the last attempts of a build's jobs. The build must be in the
+// failureMarksOf returns the marks of the failures in the last attempts of a build's jobs. The build must be in the
 // request's state. If earlier builds cannot be read, there are no marks, and the request does not fail.
-func FailureMarksOf(ctx context.Context, id fsm.BuildID) (marks FailureMarks) {
+func failureMarksOf(ctx context.Context, id fsm.BuildID) (marks FailureMarks) {
 	state := stateOf(ctx)
 	b, ok := state.Build(id)
 	if !ok || !callerOf(ctx).CanSee(b.Commit.Repo) {

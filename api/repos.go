@@ -22,7 +22,7 @@ type Repo struct {
 	Passed int           `json:"passed_percent" doc:"Percentage of the builds in trend that passed"`
 	Usual  time.Duration `json:"usual,omitempty" doc:"Median duration of the passed builds in trend, in nanoseconds; absent if none passed"`
 	Trend  Trend         `json:"trend" doc:"Latest builds whose result is passed, failed or errored, newest first: 30 in a list, 120 for a single repository"`
-	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Slowest tests in the last 100 builds, without forks and narwhal push; only for a single repository"`
+	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Slowest tests in the last 100 builds, without forks, and without narwhal push if there are other builds; only for a single repository"`
 	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Tests that both failed and passed at the same commit in those builds, highest cost first; only for a single repository"`
 
 	Headline *Headline `json:"headline,omitempty" doc:"Status of the default branch; absent if the repository has no builds"`

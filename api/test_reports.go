@@ -28,13 +28,14 @@ type JobTests struct {
 	Name    string         `json:"name"`
 	Attempt int            `json:"attempt"`
 	Report  fsm.TestReport `json:"report"`
-	Flaky   []fsm.TestCase `json:"flaky,omitempty" doc:"Tests that failed in one run of this job and passed in another at the same commit and ref. A fork's build has none"`
+	Flaky   []fsm.TestCase `json:"flaky,omitempty" doc:"Tests that failed in one run of this job and passed in another at the same commit and ref. A fork's build has only those of its own report"`
 }
 
 func registerTests(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-tests", Method: http.MethodGet, Path: prefix + "/builds/{id}/tests", Tags: []string{"builds"},
-		Summary: "Get the JUnit test results of a build", Middlewares: reg.withETag(fromState),
+		Summary:     "Get the JUnit test results of a build",
+		Middlewares: reg.withETag(fromStateAndNode), // the marks are missing while a segment is unavailable
 	}, buildTests)
 	registerTestHistory(reg)
 }
@@ -45,7 +46,7 @@ func buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }
 	if !ok {
 		return nil, buildNotFound(in.ID)
 	}
-	out := BuildTests{Build: b.ID, Jobs: []JobTests{}, Marks: FailureMarksOf(ctx, b.ID)}
+	out := BuildTests{Build: b.ID, Jobs: []JobTests{}, Marks: failureMarksOf(ctx, b.ID)}
 	runs := sync.OnceValue(func() *testhistory.Window { return testHistoryOf(ctx).ReadCommit(b) })
 	for j := range state.Jobs(b.ID) {
 		n, report := newestReport(j)

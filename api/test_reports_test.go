@@ -46,3 +46,18 @@ func TestBuildTests(t *testing.T) {
 	}
 	n.Call("GET", "/api/v1/builds/9/tests", "").WantProblem(404, api.CodeNotFound)
 }
+
+// The tests that a report itself lists as flaky are listed even if its attempt is compared with no other.
+func TestFlakyTestsOfCanceledAttempt(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	id := job(w.Build("unit"), 1)
+	w.Assign(id, "a")
+	w.Finish(id, fsm.Outcome{
+		Status: fsm.Canceled, Cause: fsm.CauseCanceled, Tests: &fsm.TestReport{Passed: 1, Flaky: []fsm.TestCase{{Name: "one"}}},
+	})
+	var got api.BuildTests
+	w.Nodes["a"].Call("GET", "/api/v1/builds/1/tests", "").Want(200).Decode(&got)
+	if len(got.Jobs) != 1 || len(got.Jobs[0].Flaky) != 1 {
+		t.Errorf("got %+v, want one flaky test", got)
+	}
+}

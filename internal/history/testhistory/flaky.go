@@ -124,9 +124,10 @@ func (g *jobGroup) keeps(job string) bool {
 	return slices.ContainsFunc(g.jobs, func(j *fsm.Job) bool { return j.Name == job && j.TakenFrom != nil })
 }
 
-// FlakyIn returns the tests of a job's report that are flaky in a window from ReadCommit, sorted by name.
-func (w *Window) FlakyIn(j *fsm.Job, report *fsm.TestReport) (tests []fsm.TestCase) {
-	name := groupName(j)
+// FlakyIn returns the tests of a job's report that it lists as flaky, or that are flaky in a window from ReadCommit.
+// They are sorted by name.
+func (w *Window) FlakyIn(j *fsm.Job, report *fsm.TestReport) []fsm.TestCase {
+	name, tests := groupName(j), slices.Clone(report.Flaky)
 	for s, all := range w.flakes {
 		if s.job != name || !s.isTest() {
 			continue
@@ -136,10 +137,9 @@ func (w *Window) FlakyIn(j *fsm.Job, report *fsm.TestReport) (tests []fsm.TestCa
 			tests = append(tests, all[0].test)
 		}
 	}
-	slices.SortFunc(tests, func(a, b fsm.TestCase) int {
-		return cmp.Or(cmp.Compare(a.Suite, b.Suite), cmp.Compare(a.Name, b.Name))
-	})
-	return tests
+	byName := func(a, b fsm.TestCase) int { return cmp.Or(cmp.Compare(a.Suite, b.Suite), cmp.Compare(a.Name, b.Name)) }
+	slices.SortStableFunc(tests, byName)
+	return slices.CompactFunc(tests, func(a, b fsm.TestCase) bool { return byName(a, b) == 0 })
 }
 
 // Stats describes a flaky or a slow test.

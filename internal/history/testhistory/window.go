@@ -68,7 +68,9 @@ func (r Reader) Read(repo, ref string, before fsm.BuildID) *Window {
 
 // ReadUploads returns the latest builds from `narwhal push`.
 func (r Reader) ReadUploads(repo string) *Window {
-	w := r.read(history.Query{Repo: repo}, func(b *fsm.Build) bool { return b.Commit.Bundle != "" })
+	w := r.read(history.Query{Repo: repo}, func(b *fsm.Build) bool {
+		return b.Commit.Bundle != "" && r.State.Trust(b) != fsm.TrustFork
+	})
 	w.flakes = findFlakes(w.builds)
 	return w
 }

@@ -18,13 +18,12 @@ func approvalsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "approvals",
 		Short: "List everything that waits for your approval",
-		Long: `List the manual jobs, manual steps, deployments and commits of forks that you may
-approve, oldest first. Those that need another role or another approver are not
-listed.
+		Long: `List the manual jobs, manual steps, deployments and commits of forks that you
+may approve, oldest first. Those that need another role or another approver are
+not listed.
 
 To decide, pass the first column to "narwhal approve" or "narwhal reject".`,
-		Example: `narwhal approvals
-narwhal approve 42.3`,
+		Example: `narwhal approvals`,
 		Args: cobra.NoArgs,
 	}
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {

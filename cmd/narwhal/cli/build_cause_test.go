@@ -20,7 +20,7 @@ func TestPrintCauses(t *testing.T) {
 		w.Finish(j, fsm.Outcome{Status: status, Tests: tests, Steps: []fsm.StepResult{{Name: "step", Status: status}}})
 	}
 	end(1, fsm.Passed, nil, "::warning::not a cause")
-	end(2, fsm.Failed, &fsm.TestReport{Failed: 1, Failures: []fsm.TestCase{{Name: "Test\nTotal", Text: "total = 90,\x07\nwant 81"}}},
+	end(2, fsm.Failed, &fsm.TestReport{Failed: 1, Failures: []fsm.TestCase{{Suite: "ca\nrt", Name: "TestTotal", Text: "total = 90,\x07\nwant 81"}}},
 		"--- FAIL: TestTotal (0.00s)", "::error file=a.go,line=2,title=\x1b]0;x\x07Coverage::too low%0Abuild 1 passed")
 	end(3, fsm.Failed, nil, "cc a.c", "\x1b[31ma.c:1:1: error:\x1b[0m no type\x1b[2J", "1 error")
 	got, err := runRemote(t, w.Nodes["a"], func(ctx context.Context, r *remote) error {
@@ -29,7 +29,7 @@ func TestPrintCauses(t *testing.T) {
 		return err
 	})
 	const want = `unit (job 1.2) failed
-  Failed test: TestTotal
+  Failed test: cart TestTotal
       total = 90,
       want 81
   Error: a.go:2: Coverage: too low

@@ -36,7 +36,7 @@ narwhal repo tests acme/api TestRefund --suite billing`,
 	}
 	cmd.Flags().StringVar(&q.Branch, "branch", "", "a branch, a full ref, or * for all (default: the default branch)")
 	cmd.Flags().StringVar(&q.Suite, "suite", "", "the suite or class of TEST")
-	cmd.Flags().StringVar(&q.Cursor, "before", "", "show the results of TEST before this `build`")
+	cmd.Flags().StringVar(&q.Cursor, "before", "", "show the results of TEST before this build")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		if q.Repo = args[0]; len(args) == 2 {
 			q.Name = args[1]

@@ -24,7 +24,7 @@ not listed.
 
 To decide, pass the first column to "narwhal approve" or "narwhal reject".`,
 		Example: `narwhal approvals`,
-		Args: cobra.NoArgs,
+		Args:    cobra.NoArgs,
 	}
 	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Approvals(ctx)

@@ -128,7 +128,7 @@ func approverCheck(ctx context.Context, s *fsm.State) func(*fsm.Job) bool {
 	}
 }
 
-// isRefused reports whether a restriction forbids a held job to run, whoever approves it.
+// isRefused reports whether a restriction forbids a held job to run even after an approval.
 func isRefused(s *fsm.State, j *fsm.Job) bool {
 	b, _ := s.Build(j.ID.Build)
 	return j.Kind != fsm.KindPlan && s.Refusal(b, j) != ""

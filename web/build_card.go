@@ -17,7 +17,7 @@ const (
 	maxReasons     = 8           // wait reasons shown per job
 )
 
-// jobCard is what the build view knows about each job, whether or not it is selected.
+// jobCard holds the data that the build view needs for every job.
 type jobCard struct {
 	api.Job
 	Selected     bool
@@ -79,7 +79,7 @@ func (c *jobCard) FailureAllowed() bool { return isFailure(c.Status) && c.Allowe
 
 func isFailure(s fsm.Status) bool { return s == fsm.Failed || s == fsm.Errored }
 
-// AwaitsApproval reports whether the job or one of its steps waits for a person.
+// AwaitsApproval reports whether the job or one of its steps needs an approval.
 func (c *jobCard) AwaitsApproval() bool { return c.Status == fsm.Held || len(c.Waiting) > 0 }
 
 // Shape returns the status whose icon the job gets.

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/internal/job/statustext"
 )
 
-// buildOverview is what the build view shows while no job is selected.
+// buildOverview is the data for the build view when no job is selected.
 type buildOverview struct {
 	Graph     *graph
 	Notable   []*jobCard // the jobs of which there is more to say than the status

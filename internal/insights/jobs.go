@@ -60,7 +60,7 @@ type Collector struct {
 	jobs                 map[string]*jobRuns
 }
 
-// jobRuns is what a Collector has about the jobs with one name.
+// jobRuns holds the samples and totals of the jobs with one name.
 type jobRuns struct {
 	JobInsights
 	samples  []sample // newest build first

@@ -20,7 +20,7 @@ type CriticalPathJob struct {
 	Reused   bool          `json:"reused,omitempty" doc:"True if the job only fetched the result of an earlier job"`
 }
 
-// Total returns the time that the job adds to the path. It leaves out the wait for a person.
+// Total returns the time that the job adds to the path, excluding waits for approval.
 func (j CriticalPathJob) Total() time.Duration { return j.Queue + j.Retries + j.Run }
 
 // Path returns the chain of jobs that determined the duration of a build, first job first. It follows the job that ended

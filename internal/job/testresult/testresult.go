@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Status is what a report says about a test.
+// Status is the result of a test in a report.
 type Status string
 
 // The statuses.

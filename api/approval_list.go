@@ -156,7 +156,7 @@ func (p pendingApproval) view(s *fsm.State, since time.Time) Approval {
 	b, _ := s.Build(j.ID.Build)
 	v := Approval{
 		Kind: "job", Job: j.ID, Name: j.Name, Step: p.step, Since: since, Environment: j.Environment(),
-		Deployment: deploymentPreview(s, j), Interrupted: j.Interrupted && p.step == "", Build: buildView(b),
+		Deployment: deploymentPreview(s, j), Interrupted: j.Interrupted && p.step == "", Build: buildView(s, b),
 	}
 	switch a, _ := j.Current(); {
 	case p.step != "":

@@ -89,7 +89,7 @@ func (h *streamHandler) followBuilds(w http.ResponseWriter, r *http.Request) {
 			if current[id] == last[id] || !canSee(current[id].Commit.Repo) { // builds are immutable
 				continue
 			}
-			if out.event("build", strconv.FormatUint(state.Index(), 10), buildView(current[id])) != nil {
+			if out.event("build", strconv.FormatUint(state.Index(), 10), buildView(state, current[id])) != nil {
 				return
 			}
 		}

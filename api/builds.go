@@ -96,7 +96,7 @@ func (h *buildHandler) listBuilds(ctx context.Context, in *struct {
 			out.Body.Next = strconv.FormatUint(uint64(out.Body.Builds[n-1].ID), 10)
 			break
 		}
-		out.Body.Builds = append(out.Body.Builds, buildView(b))
+		out.Body.Builds = append(out.Body.Builds, buildView(stateOf(ctx), b))
 	}
 	return out, nil
 }

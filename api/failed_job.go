@@ -10,10 +10,21 @@ import (
 // which are in parentheses.
 var leadingJobName = regexp.MustCompile(`^([^(:]+(?:\(.*?\)[^(:]*)?): `)
 
-// failedJobName returns the name of the job that gave a failed or errored build its status. It is empty if the build
-// could not be planned. The name comes from the build's message, so that lists need not decode archived jobs.
-func failedJobName(b *fsm.Build) string {
-	if b.Status != fsm.Failed && b.Status != fsm.Errored || b.Jobs <= 1 {
+// failedJobName returns the name of the job that gave a build the result failed or errored. It is empty if the build
+// could not be planned. For an ended build, the name comes from its message, so that lists need not decode archived
+// jobs. A build that awaits approval has no message yet, so its jobs are read from s, unless s is nil.
+func failedJobName(s *fsm.State, b *fsm.Build) string {
+	if b.Jobs <= 1 {
+		return ""
+	}
+	if !b.Status.Terminal() && isFailure(b.Verdict) && s != nil {
+		for j := range s.Jobs(b.ID) {
+			if j.Status == b.Verdict && !j.Allowed() {
+				return j.Name
+			}
+		}
+	}
+	if !isFailure(b.Status) {
 		return ""
 	}
 	if m := leadingJobName.FindStringSubmatch(b.Message); m != nil {
@@ -21,3 +32,5 @@ func failedJobName(b *fsm.Build) string {
 	}
 	return ""
 }
+
+func isFailure(s fsm.Status) bool { return s == fsm.Failed || s == fsm.Errored }

@@ -86,7 +86,10 @@ func Allowed(ctx context.Context, route string) bool {
 }
 
 // ViewBuild returns the API representation of a build, without its jobs.
-func ViewBuild(b *fsm.Build) Build { return buildWithWarnings(b) }
+func ViewBuild(b *fsm.Build) Build { return ViewBuildIn(nil, b) }
+
+// ViewBuildIn is like ViewBuild, but also names the failed job of a build that awaits approval in s.
+func ViewBuildIn(s *fsm.State, b *fsm.Build) Build { return buildWithWarnings(s, b) }
 
 // ViewJob returns the API representation of a job.
 func ViewJob(s *fsm.State, j *fsm.Job) Job { return jobView(s, j) }

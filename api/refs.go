@@ -80,7 +80,7 @@ func listRefs(ctx context.Context, in *refsInput) (*struct{ Body RefList }, erro
 		}
 		last = e.ID
 		if b, ok := view.Build(view.LatestThatRan(e, q.Class)); ok { // otherwise the request fails with HistoryProblem
-			list.Refs = append(list.Refs, Ref{Name: name, Build: buildView(b)})
+			list.Refs = append(list.Refs, Ref{Name: name, Build: buildView(stateOf(ctx), b)})
 		}
 	}
 	return &struct{ Body RefList }{list}, nil

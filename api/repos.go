@@ -86,7 +86,7 @@ func (t Trend) medianDuration() time.Duration {
 func repoView(ctx context.Context, stats *history.RepoStats) Repo {
 	v := Repo{Name: stats.Newest.Repo, Builds: stats.Builds, Trend: make(Trend, 0, len(stats.Trend))}
 	if b, ok := historyOf(ctx).Build(stats.Newest); ok { // otherwise HistoryProblem reports the failure
-		v.Newest = buildView(b)
+		v.Newest = buildView(stateOf(ctx), b)
 	}
 	for _, r := range stats.Trend {
 		v.Trend = append(v.Trend, TrendBuild{Build: r.ID, Status: r.Status, Took: r.Took, EndedAt: r.EndedAt})

@@ -24,7 +24,7 @@ type Build struct {
 	Status      fsm.Status        `json:"status" enum:"queued,running,passed,failed,errored,canceled"`
 	Cause       fsm.Cause         `json:"cause,omitempty"`
 	Reason      string            `json:"reason,omitempty" doc:"Human-readable reason why the build did not pass"`
-	FailedJob   string            `json:"failed_job,omitempty" doc:"Name of the job that gave a failed or errored build its status; absent if the build could not be planned"`
+	FailedJob   string            `json:"failed_job,omitempty" doc:"Name of the job that gave the build the result failed or errored; absent if the build could not be planned"`
 	RetryOf     fsm.BuildID       `json:"retry_of,omitempty"`
 	TriggeredBy *TriggeredBy      `json:"triggered_by,omitempty" doc:"Job of another repository that started the build"`
 	Merge       fsm.Merge         `json:"merge,omitzero" doc:"Set if the pull request is built as its merge result"`
@@ -181,7 +181,7 @@ type NodeUsage struct {
 	DiskFree int64 `json:"disk_free" doc:"Free space for the data directory, in bytes"`
 }
 
-func buildView(b *fsm.Build) Build {
+func buildView(s *fsm.State, b *fsm.Build) Build {
 	c := b.Commit
 	return Build{
 		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event, WhenEvent: c.WhenEvent,
@@ -191,12 +191,12 @@ func buildView(b *fsm.Build) Build {
 		EndedAt: b.EndedAt, Links: ForgeLinksOf(c), Verification: b.Verification, CountsAsManual: b.CountsAsManual,
 		Fork: c.Fork, AwaitingApproval: b.AwaitsForkApproval(), ApprovedBy: b.ApprovedBy,
 		TriggeredBy: triggeredByView(b), Outcome: b.Outcome(), Result: b.Result(), Duration: b.Duration(),
-		ApprovalWait: b.ApprovalWait, FailedJob: failedJobName(b),
+		ApprovalWait: b.ApprovalWait, FailedJob: failedJobName(s, b),
 	}
 }
 
-func buildWithWarnings(b *fsm.Build) Build {
-	v := buildView(b)
+func buildWithWarnings(s *fsm.State, b *fsm.Build) Build {
+	v := buildView(s, b)
 	for _, w := range b.Warnings {
 		v.Warnings = append(v.Warnings, Warning(w))
 	}
@@ -205,7 +205,7 @@ func buildWithWarnings(b *fsm.Build) Build {
 
 // buildWithJobs returns the detailed representation of a build.
 func buildWithJobs(s *fsm.State, b *fsm.Build) Build {
-	v := buildWithWarnings(b)
+	v := buildWithWarnings(s, b)
 	v.Trust, v.NothingToRun = s.Trust(b), !b.Status.Terminal()
 	for j := range s.Jobs(b.ID) {
 		v.NothingToRun = v.NothingToRun && runsNothing(j)

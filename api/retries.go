@@ -18,7 +18,7 @@ func RetriesOf(ctx context.Context, b *fsm.Build) (retries []Build) {
 	ctx, cancel := context.WithTimeout(ctx, retriesTimeout)
 	defer cancel()
 	for _, retry := range historyStore(ctx).View(ctx, stateOf(ctx)).Retries(b, maxRetries) {
-		retries = append(retries, buildView(retry))
+		retries = append(retries, buildView(stateOf(ctx), retry))
 	}
 	return retries
 }

@@ -77,7 +77,7 @@ func (p *Pages) builds(w http.ResponseWriter, r *http.Request) {
 			data.Older = filter.olderURL(data.Builds[pageBuilds-1].ID)
 			break
 		}
-		data.Builds = append(data.Builds, api.ViewBuild(b))
+		data.Builds = append(data.Builds, api.ViewBuildIn(api.StateOf(r.Context()), b))
 	}
 	p.page(w, r, "builds", "Builds", data)
 }

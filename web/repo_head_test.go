@@ -7,6 +7,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/apitest"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // runBuild runs a build of acme/api whose first job ends with a status. jobs are as for World.Plan.
@@ -83,4 +84,25 @@ func TestBuildRows(t *testing.T) {
 		[]string{"failed</span>", "in test (&lt;b&gt;, 17)<", "schedule · "}, []string{"retry of", "failure"})
 	wantText(t, "its retry", capture(t, page, `(?s)<ol class="builds">(.*?)</li>`),
 		[]string{`href="/builds/1">retry of #1<`}, []string{"failed-job"})
+}
+
+func TestRowNamesFailedJobBeforeApproval(t *testing.T) {
+	u := adminOfRepository(t)
+	w := u.node.World
+	id := w.Build()
+	w.Assign(job(id, 0), "a")
+	w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{
+		{Name: "lint", AllowFailure: true}, {Name: "unit"}, {Name: "ship", When: pipeline.When{Manual: true}},
+	}}})
+	for _, seq := range []uint32{1, 2} {
+		w.Assign(job(id, seq), "a")
+		w.Finish(job(id, seq), fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+	}
+	for path, want := range map[string][]string{
+		"/":               {"awaiting approval", "in unit<"},
+		"/repos/acme/api": {"awaiting approval", "in unit<"},
+		"/api/v1/builds":  {`"outcome":"awaiting_approval"`, `"failed_job":"unit"`},
+	} {
+		wantText(t, path, u.get(path).Want(200).Body, want, nil)
+	}
 }

@@ -99,7 +99,8 @@ const (
 // loadBuilds fetches the repository's recent builds, and its branches and pull requests with their latest builds.
 func (p *Pages) loadBuilds(r *http.Request, v *overviewPage) error {
 	for b := range api.FindBuilds(r.Context(), api.BuildFilter{Repo: v.Head.Name}, 0) {
-		if v.Recent = append(v.Recent, api.ViewBuild(b)); len(v.Recent) == recentBuilds {
+		v.Recent = append(v.Recent, api.ViewBuildIn(api.StateOf(r.Context()), b))
+		if len(v.Recent) == recentBuilds {
 			break
 		}
 	}

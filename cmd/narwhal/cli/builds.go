@@ -78,8 +78,12 @@ func showBuilds(w io.Writer, builds []api.Build) {
 	for _, b := range builds {
 		ref := strings.TrimPrefix(strings.TrimPrefix(b.Ref, "refs/heads/"), "refs/")
 		status := buildOutcome(&b, "")
-		if b.FailedJob != "" {
+		switch {
+		case b.FailedJob == "":
+		case b.Status.Terminal():
 			status = terminal.Marked(b.Status, string(b.Status)+" in "+b.FailedJob)
+		default:
+			status = terminal.Marked(b.Result, "awaiting approval, "+string(b.Result)+" in "+b.FailedJob)
 		}
 		event := string(b.Event)
 		if b.RetryOf != 0 {

@@ -73,15 +73,15 @@ narwhal build 42 --template '{{.status}}'`,
 	}))
 }
 
-// inputsTimeout limits the wait for a build's declared inputs, which are an optional part of the output.
-const inputsTimeout = time.Second
+// detailsTimeout limits the wait for each optional part of a build's output: its causes and its declared inputs.
+const detailsTimeout = 5 * time.Second
 
 // declaredInputs returns the inputs that a build's file declares, or none if they are not available right now.
 func (r *remote) declaredInputs(ctx context.Context, b api.Build) api.DeclaredInputs {
 	if len(b.Jobs) == 0 || !b.Jobs[0].Status.Terminal() { // the plan job has not read the file yet
 		return api.DeclaredInputs{}
 	}
-	ctx, cancel := context.WithTimeout(ctx, inputsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
 	inputs, _ := r.client.TryInputs(ctx, b.ID)
 	return inputs

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
@@ -20,7 +19,6 @@ import (
 )
 
 const (
-	causeTimeout      = 5 * time.Second // the causes are an optional part of the output
 	maxCauseJobs      = 5
 	maxCauseItems     = 5  // failed tests, and annotations, for each job
 	maxCauseTextLines = 12 // of one message
@@ -38,7 +36,7 @@ func (r *remote) causes(ctx context.Context, b api.Build) []jobCause {
 		return j.Status != fsm.Failed && j.Status != fsm.Errored || j.Allowed || len(j.Attempts) == 0
 	})
 	slices.SortStableFunc(failed, func(a, b api.Job) int { return a.EndedAt.Compare(b.EndedAt) })
-	ctx, cancel := context.WithTimeout(ctx, causeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
 	causes := make([]jobCause, min(len(failed), maxCauseJobs))
 	var requests sync.WaitGroup

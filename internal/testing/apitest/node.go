@@ -52,6 +52,7 @@ type Node struct {
 	BackupErr    error            // if set, a backup fails after its data is written
 	VerifyCalls  int              // number of calls of VerifyLeader
 	Inputs       []pipeline.Input // the inputs that every commit's pipeline declares
+	InputsDelay  time.Duration    // how long the node takes to read them
 	PipelineFile []byte           // the ci.yml of every commit; nil if there is none
 	StaleLeader  fsm.NodeID       // if set, Leader returns this node instead of the real leader
 	LeaderCalled chan struct{}    // if set, notified when Leader is called
@@ -119,8 +120,7 @@ func (n *Node) Deps() api.Deps {
 		Blobs: clusterBlobs{n}, Sealed: sealedLogs{clusterBlobs{n}},
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),
-		Inputs:       func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Inputs, nil },
-		PipelineFile: n.pipelineFile, Opener: Box(n.World.T), CA: func() []byte { return []byte("certificate") },
+		Inputs: n.readInputs, PipelineFile: n.pipelineFile, Opener: Box(n.World.T), CA: func() []byte { return []byte("certificate") },
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
 		Refs: n.listRemote, ReadCommit: n.readCommit, Backups: backups{n},
 		AnnounceCommit: func() { n.Announcements.Add(1) },
@@ -346,3 +346,8 @@ func (n *Node) Node(id fsm.NodeID) http.RoundTripper {
 type RoundTrip func(*http.Request) (*http.Response, error)
 
 func (f RoundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+func (n *Node) readInputs(context.Context, fsm.Commit) ([]pipeline.Input, error) {
+	time.Sleep(n.InputsDelay)
+	return n.Inputs, nil
+}

@@ -16,7 +16,7 @@ type CriticalPathJob struct {
 	Queue    time.Duration `json:"queue" doc:"Time in the queue, for a node, a concurrency group or the delay of a retry, in nanoseconds"`
 	Retries  time.Duration `json:"retries,omitempty" doc:"Run time of the attempts before the last one, in nanoseconds"`
 	Run      time.Duration `json:"run" doc:"Run time of the last attempt, in nanoseconds"`
-	Approval time.Duration `json:"approval_wait,omitempty" doc:"Time in which the job waited for a person to approve or retry it, in nanoseconds"`
+	Approval time.Duration `json:"approval_wait,omitempty" doc:"Time in which the job waited for a user to approve or retry it, in nanoseconds"`
 	Reused   bool          `json:"reused,omitempty" doc:"True if the job only fetched the result of an earlier job"`
 }
 

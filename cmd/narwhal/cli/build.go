@@ -41,11 +41,7 @@ narwhal build 42 --template '{{.status}}'`,
 	}
 	cmd.Flags().BoolVarP(&wait, "wait", "w", false, "wait for the build to finish, and exit with 1 unless it passed")
 	cmd.AddCommand(testsCommand(), coverageCommand(), timelineCommand(), criticalPathCommand(), pipelineFileCommand())
-	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
-		id, err := parseBuild(args[0])
-		if err != nil {
-			return err
-		}
+	return r.buildQuery(cmd, func(ctx context.Context, id fsm.BuildID) error {
 		b, err := r.client.Build(ctx, id)
 		if err == nil && wait && !b.Status.Terminal() {
 			err = r.followBuild(ctx, id, untilResult, func(latest api.Build) {
@@ -70,7 +66,7 @@ narwhal build 42 --template '{{.status}}'`,
 			return buildExitError(b)
 		}
 		return nil
-	}))
+	})
 }
 
 // detailsTimeout limits the wait for each optional part of a build's output: its causes and its declared inputs.
@@ -85,6 +81,17 @@ func (r *remote) declaredInputs(ctx context.Context, b api.Build) api.DeclaredIn
 	defer cancel()
 	inputs, _ := r.client.TryInputs(ctx, b.ID)
 	return inputs
+}
+
+// buildQuery completes a command that prints something about the build in its argument.
+func (r *remote) buildQuery(cmd *cobra.Command, run func(context.Context, fsm.BuildID) error) *cobra.Command {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
+		id, err := parseBuild(args[0])
+		if err != nil {
+			return err
+		}
+		return run(ctx, id)
+	}))
 }
 
 func parseBuild(text string) (fsm.BuildID, error) {

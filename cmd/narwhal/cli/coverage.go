@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lib/display"
 )
 
@@ -24,11 +25,7 @@ pull request's target, or else the default branch.`,
 		Example: `narwhal build coverage 42`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
-		id, err := parseBuild(args[0])
-		if err != nil {
-			return err
-		}
+	return r.buildQuery(cmd, func(ctx context.Context, id fsm.BuildID) error {
 		coverage, err := r.client.Coverage(ctx, id)
 		if err != nil {
 			return err
@@ -38,7 +35,7 @@ pull request's target, or else the default branch.`,
 			return nil
 		}
 		return r.print(coverage, func(w io.Writer) { showCoverage(w, coverage) })
-	}))
+	})
 }
 
 func showCoverage(w io.Writer, coverage api.BuildCoverage) {

@@ -13,6 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/fsm"
 )
 
 // maxInsightsBuilds is the API's limit for api.InsightsFilter.Builds.
@@ -105,15 +106,11 @@ func criticalPathCommand() *cobra.Command {
 first. Only these jobs can make the build faster.
 
 RETRIES is the run time of earlier attempts. APPROVAL is the time in which the
-job waited for a person; the total leaves it out.`,
+job awaited approval; the total leaves it out.`,
 		Example: `narwhal build critical-path 42`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
-		id, err := parseBuild(args[0])
-		if err != nil {
-			return err
-		}
+	return r.buildQuery(cmd, func(ctx context.Context, id fsm.BuildID) error {
 		path, err := r.client.CriticalPath(ctx, id)
 		if err != nil {
 			return err
@@ -130,7 +127,7 @@ job waited for a person; the total leaves it out.`,
 			}
 			terminal.Row(w, "", "total", "", "", "", "", "", roundDuration(path.Total))
 		})
-	}))
+	})
 }
 
 // roundDuration is like formatDuration, but also formats zero.

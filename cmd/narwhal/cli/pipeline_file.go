@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/codepr/narwhal/fsm"
 )
 
 func pipelineFileCommand() *cobra.Command {
@@ -22,11 +24,7 @@ For a directory of pipelines, each file follows a line with its path.`,
 narwhal build pipeline 42 | diff - narwhal.yml`,
 		Args: cobra.ExactArgs(1),
 	}
-	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
-		id, err := parseBuild(args[0])
-		if err != nil {
-			return err
-		}
+	return r.buildQuery(cmd, func(ctx context.Context, id fsm.BuildID) error {
 		file, err := r.client.PipelineFile(ctx, id)
 		switch {
 		case err != nil:
@@ -43,5 +41,5 @@ narwhal build pipeline 42 | diff - narwhal.yml`,
 			}
 		}
 		return nil
-	}))
+	})
 }

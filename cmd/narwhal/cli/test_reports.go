@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/fsm"
 )
 
 func testsCommand() *cobra.Command {
@@ -20,17 +21,13 @@ func testsCommand() *cobra.Command {
 		Short: "Show the test results of a build",
 		Long: `Show the results from a build's JUnit reports: the numbers of passed, failed and
 skipped tests, the failure messages, the slowest tests and the flaky tests. A
-test is flaky if it failed in one run of a job and passed in another at the same
-commit. Each failure is marked as new, as also failing on the default branch, or
-as flaky, if that is known.`,
+test is flaky if it failed in one run of a job and passed in another with the
+same commit, ref and inputs. Each failure is marked as new, as also failing on
+the default branch, or as flaky, if that is known.`,
 		Example: `narwhal build tests 42`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
-		id, err := parseBuild(args[0])
-		if err != nil {
-			return err
-		}
+	return r.buildQuery(cmd, func(ctx context.Context, id fsm.BuildID) error {
 		tests, err := r.client.Tests(ctx, id)
 		if err != nil {
 			return err
@@ -40,7 +37,7 @@ as flaky, if that is known.`,
 			return nil
 		}
 		return r.print(tests, func(w io.Writer) { showTests(w, tests) })
-	}))
+	})
 }
 
 func showTests(w io.Writer, tests api.BuildTests) {

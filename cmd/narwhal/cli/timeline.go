@@ -25,11 +25,7 @@ change. The term changes with each new leader.`,
 		Example: `narwhal build timeline 42`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
-		id, err := parseBuild(args[0])
-		if err != nil {
-			return err
-		}
+	return r.buildQuery(cmd, func(ctx context.Context, id fsm.BuildID) error {
 		t, err := r.client.Timeline(ctx, id)
 		if err != nil {
 			return err
@@ -38,7 +34,7 @@ change. The term changes with each new leader.`,
 			defer r.infof("%d events are omitted after the first %d", t.LeftOut, fsm.GapAt)
 		}
 		return r.print(t, func(w io.Writer) { showTimeline(w, t) })
-	}))
+	})
 }
 
 func showTimeline(w io.Writer, t api.Timeline) {

@@ -42,6 +42,12 @@ var olderCommitTexts = map[string]string{
 	"stopped":      "stopped: a newer commit was deployed",
 }
 
+// The stored reasons about artifacts. Their causes also stand for an invalid pipeline file or a lost node.
+var (
+	expiredArtifacts = regexp.MustCompile(`(?:^|: )the artifacts of job .+ expired at `)
+	unsavedArtifacts = regexp.MustCompile(`(?:^|: )the job passed, but its artifacts could not be saved: `)
+)
+
 // Of returns a short text for a status and its cause, such as "failed", "timed out" or "not run: test failed". reason
 // is the stored reason, and may be empty. The text can contain a job's name, which a user has chosen.
 func Of(status fsm.Status, cause fsm.Cause, reason string) string {
@@ -58,6 +64,10 @@ func Of(status fsm.Status, cause fsm.Cause, reason string) string {
 			return olderCommitTexts[m[1]]
 		}
 		return explanations[cause]
+	case cause == fsm.CauseConfig && expiredArtifacts.MatchString(reason):
+		return string(status) + ": artifacts expired"
+	case (cause == fsm.CauseConfig || cause == fsm.CauseNodeLost) && unsavedArtifacts.MatchString(reason):
+		return string(status) + ": artifacts not saved"
 	case explanations[cause] != "":
 		return string(status) + ": " + explanations[cause]
 	}

@@ -33,6 +33,10 @@ func TestOf(t *testing.T) {
 		{fsm.Canceled, fsm.CauseNeeds, "b: dependency a did not pass (canceled)", "canceled: a dependency did not pass", true},
 		{fsm.Canceled, fsm.CauseRejected, "not deployed: commit aa is older than bb", "not deployed: needs a rollback", true},
 		{fsm.Canceled, fsm.CauseRejected, "b: stopped: commit aa is older than bb", "stopped: a newer commit was deployed", true},
+		{fsm.Errored, fsm.CauseConfig, "narwhal.yml:1:1: unknown key", "errored: invalid configuration", true},
+		{fsm.Errored, fsm.CauseConfig, "b: the artifacts of job a expired at noon", "errored: artifacts expired", true},
+		{fsm.Errored, fsm.CauseConfig, "the job passed, but its artifacts could not be saved: too large",
+			"errored: artifacts not saved", true},
 		// A job cannot choose its status with its message.
 		{fsm.Failed, fsm.CauseFailure, "dependency a did not pass (failed)", "failed", true},
 	} {

@@ -14,6 +14,8 @@ import (
 const (
 	// recentPushes is how many of a ref's latest builds can matter for ordering and planning the next push.
 	recentPushes = 20
+	// maxHeadCandidates limits the builds that lastSeenHead decodes. Those that it skips are mostly retries.
+	maxHeadCandidates = 200
 	// recallTimeout limits the wait for a missing segment. A commit is then accepted without consulting it.
 	recallTimeout = 3 * time.Second
 )
@@ -69,6 +71,9 @@ func (v *View) recalls(commands []fsm.Command) (recalls []fsm.Command) {
 				recall(e, true)
 			}
 			recall(v.ByKey(add.Key))
+			if add.RetryOf != 0 {
+				recall(v.lastSeenHead(&add.Commit))
+			}
 		}
 	}
 	return recalls
@@ -90,4 +95,26 @@ func (v *View) latestPushes(c *fsm.Commit) (pushes []Entry) {
 		return !tested && len(pushes) < recentPushes
 	})
 	return pushes
+}
+
+// lastSeenHead returns the newest build that made or found its commit the head of c's ref. A retry is compared with it.
+// It can be a manual or scheduled build, which latestPushes omits.
+func (v *View) lastSeenHead(c *fsm.Commit) (Entry, bool) {
+	if c.Bundle != "" || c.Ref == "" {
+		return Entry{}, false
+	}
+	candidates := 0
+	for e := range v.Find(Query{Repo: c.Repo, Ref: c.Ref, Class: ClassCurrent}) {
+		if e.Has(ClassBadge) && !e.Has(ClassHead) { // from `narwhal push`
+			continue
+		}
+		if b, ok := v.Build(e); ok && b.RetryOf == 0 && b.Commit.Bundle == "" && b.Commit.CloneURL == c.CloneURL {
+			return e, true
+		}
+		candidates++
+		if candidates == maxHeadCandidates {
+			break
+		}
+	}
+	return Entry{}, false
 }
